@@ -70,23 +70,21 @@ func Open(o Options) (*Backend, error) {
 	if err != nil {
 		return nil, err
 	}
-	var left checkpoint
-	left, o.checkpointed = openCheckpoint(o)
-	db, err := o.Engine.open(o, o.Path)
-	if err != nil || o.checkpointed == (fingerprint{}) || db.fingerprint() != o.checkpointed {
-		left.forget()
+	b := &Backend{o: o, active: newLayer(0), wake: make(chan struct{}, 1)}
+	b.o.checkpointed = b.checkpoint.open(o)
+	b.o.Damaged = func(err error) { b.DropCheckpoint(); o.Damaged(err) }
+	db, err := o.Engine.open(b.o, o.Path)
+	if err != nil || db.vouched() == 0 {
+		b.checkpoint.forget()
 	}
 	if err != nil {
 		return nil, err
 	}
-	if o.CheckpointAbove != 0 && !o.ReadOnly {
-		_ = o.FS.Remove(o.Path + checkpointSuffix) // if this life meets damage, the next one looks at everything
-	}
-	b := &Backend{o: o, db: db, checkpoint: left, damage: db.damage(), active: newLayer(0), wake: make(chan struct{}, 1)}
+	b.db, b.damage = db, db.damage()
 	b.room = sync.NewCond(&b.mu)
 	b.stopped, b.stop = context.WithCancelCause(context.Background())
 	if b.view, err = b.openView(db); err != nil {
-		left.forget()
+		b.checkpoint.forget()
 		return nil, errors.Join(fmt.Errorf("read %s: %w", o.Path, err), db.close())
 	}
 	b.size.Store(b.view.size)
@@ -97,6 +95,7 @@ func Open(o Options) (*Backend, error) {
 	if !o.ReadOnly && !o.Manual {
 		b.goroutines.Go(b.flusher)
 		b.goroutines.Go(b.scrubber)
+		b.goroutines.Go(b.checkpointer)
 	}
 	return b, nil
 }
@@ -225,6 +224,10 @@ func (b *Backend) Close() error {
 	if errors.Is(err, ErrClosed) {
 		return nil // a second Close
 	}
+	if err == nil {
+		b.checkpointBeyond(context.Background(), b.o.CheckpointAbove/checkpointShare)
+		err = b.Flush() // which tells if the file has failed meanwhile
+	}
 	return b.closeFile(err)
 }
 
@@ -249,9 +252,6 @@ func (b *Backend) closeFile(err error) error {
 	if err == nil && b.written {
 		err = b.db.leave()
 	}
-	if err == nil && (b.written || b.checkpoint.used) { // a start that was refused must not slow the next
-		b.leaveCheckpoint()
-	}
 	if err := errors.Join(err, b.db.close()); err != nil {
 		return fmt.Errorf("close %s: %w", b.o.Path, err)
 	}
@@ -270,6 +270,9 @@ func (b *Backend) fail(err error) {
 	b.active.settle(nil, b.err)
 	b.room.Broadcast()
 	b.mu.Unlock()
+	if _, damaged := errors.AsType[*DamageError](err); damaged {
+		b.DropCheckpoint()
+	}
 	b.o.Logger.Error("backend can no longer be written", zap.String("path", b.o.Path), zap.Error(err))
 	b.o.Fatal(err)
 }

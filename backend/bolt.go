@@ -175,7 +175,11 @@ func (b *boltFile) write(f func(writeTx) error) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := f(boltWrite{tx}); err != nil {
+	err = f(boltWrite{tx})
+	if keys := tx.Bucket([]byte("key")); err == nil && keys != nil && b.pages.voucher != 0 {
+		err = keys.SetSequence(uint64(tx.ID())) // see pageFile.signed
+	}
+	if err != nil {
 		return errors.Join(err, tx.Rollback())
 	}
 	if err := tx.Commit(); err != nil {
@@ -223,8 +227,13 @@ func (b *boltFile) syncing(on bool) {
 func (b *boltFile) sync() error                { return b.db.Sync() }
 func (b *boltFile) stat() (os.FileInfo, error) { return b.f.Stat() }
 func (b *boltFile) damage() error              { return b.pages.bad }
-func (b *boltFile) fingerprint() fingerprint   { return b.pages.fingerprint() }
+func (b *boltFile) vouched() voucher           { return b.pages.voucher }
 func (b *boltFile) named(path string)          { b.pages.named(path) }
+
+func (b *boltFile) vouch(v voucher) error {
+	b.pages.voucher = v
+	return b.pages.noteVoucher()
+}
 
 // leave writes the list of free pages, so that the next open need not walk all pages
 // to find them.

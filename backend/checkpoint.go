@@ -2,62 +2,63 @@ package backend
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
 	"theseus/internal/crc32c"
 	"theseus/internal/vfs"
+	"theseus/internal/wait"
 )
 
-// The checkpoint (docs/format/checkpoint.md) is what the user of a large file had made of it when
-// it was closed, so that the next Open need not read it all. It names that state of the file by
-// the checksums of all its pages, and counts for one Open.
+// The checkpoint (docs/format/checkpoint.md) is what the user of a large file has made of it up to
+// some time, so that the next Open need read only what came after. It counts as long as the file
+// vouches for it, which ends when anybody else writes to the file.
 const (
-	checkpointMagic  = "theseus db.index\x01"
+	checkpointMagic  = "theseus db.index\x02"
 	checkpointSuffix = ".index"
 	maxBlockBytes    = 256 << 20
 	blockHeaderBytes = 8 // length, and CRC-32C of all blocks up to its end
+
+	checkpointLook = 5 * time.Second // between two looks whether one is due
+	checkpointRest = 10              // times as long as one has taken passes before the next
+	// One is due when a start would have to read this part of the file, and Options.CheckpointAbove
+	// at least; at Close, when it would have to read this part of the latter.
+	checkpointShare = 32
 )
 
-// ErrNoCheckpoint is returned by ReadCheckpoint where there is none of this state of the file.
+// ErrNoCheckpoint is returned by ReadCheckpoint where the file vouches for none.
 var ErrNoCheckpoint = errors.New("there is no checkpoint")
 
-// Checkpointer makes a checkpoint of blocks, none empty, which put does not keep.
-type Checkpointer func(put func(block []byte) error) error
-
-// CheckpointWith has Close call fn, when all is flushed, if the file is as large as
-// Options.CheckpointAbove. It belongs to the writer.
-func (b *Backend) CheckpointWith(fn Checkpointer) { b.checkpoint.write = fn }
-
-// ReadCheckpoint calls fn with the blocks of the checkpoint of the file as it was opened; each is
-// valid during the call. After an error, also one of fn, all of them are to be forgotten. It gives
-// them once, and belongs to the writer.
-func (b *Backend) ReadCheckpoint(fn func(block []byte) error) error {
-	f := b.checkpoint.found
-	if f == nil {
-		return ErrNoCheckpoint
-	}
-	defer b.checkpoint.forget()
-	start := time.Now()
-	if err := readBlocks(f, fn); err != nil {
-		b.o.Logger.Warn("the checkpoint of the index is of no use; all keys are read from the database", zap.Error(err))
-		return err
-	}
-	b.checkpoint.used = true
-	b.o.Logger.Info("read the checkpoint of the index", zap.Duration("took", time.Since(start)))
-	return nil
+// A Checkpointer is the user of a file, as far as checkpoints go. Its methods are called one at a
+// time, beside the writer.
+type Checkpointer interface {
+	// Behind is how many bytes a start would have to read beside the checkpoint that was last
+	// written or read; math.MaxInt64 if that is of no use any more.
+	Behind() int64
+	// Blocks makes a checkpoint of blocks, none empty, which put does not keep. What the writer has
+	// done by its end is in the file before the checkpoint counts.
+	Blocks(put func(block []byte) error) error
 }
 
+// voucher names a checkpoint by the checksum of its blocks; 0 is none.
+type voucher uint32
+
 type checkpoint struct {
-	found vfs.File // at its first block; nil: none
-	used  bool     // it was read to its end
-	write Checkpointer
+	mu     sync.Mutex // held while one is read or written. Order: before fileMu
+	of     Checkpointer
+	found  vfs.File    // by Open, at its first block; nil: none
+	stands bool        // the last one that was read or begun is whole
+	void   atomic.Bool // see DropCheckpoint
 }
 
 func (c *checkpoint) forget() {
@@ -67,27 +68,166 @@ func (c *checkpoint) forget() {
 	}
 }
 
-// fingerprint names a state of a file: by its meta page, and by the checksums of all pages in use.
-type fingerprint struct {
-	Meta  uint64
-	Pages uint64
-}
-
-// openCheckpoint returns the checkpoint beside a file, if there is one, and which state it is of.
-func openCheckpoint(o Options) (c checkpoint, of fingerprint) {
+// open looks for the checkpoint beside a file, and returns what the file has to vouch for.
+func (c *checkpoint) open(o Options) (v voucher) {
 	if o.CheckpointAbove == 0 || o.ReadOnly {
-		return c, of
+		return 0
 	}
 	f, err := o.FS.OpenFile(o.Path+checkpointSuffix, os.O_RDONLY, 0)
 	if err != nil {
-		return c, of
+		return 0
 	}
 	c.found = f
 	magic := make([]byte, len(checkpointMagic))
-	if _, err = io.ReadFull(f, magic); err != nil || string(magic) != checkpointMagic || binary.Read(f, binary.LittleEndian, &of) != nil {
-		c.forget()
+	if _, err = io.ReadFull(f, magic); err != nil || string(magic) != checkpointMagic || binary.Read(f, binary.LittleEndian, &v) != nil {
+		return 0
 	}
-	return c, of
+	return v
+}
+
+// CheckpointWith has checkpoints written from now on, whenever one is due and by Close.
+func (b *Backend) CheckpointWith(of Checkpointer) {
+	b.checkpoint.mu.Lock()
+	defer b.checkpoint.mu.Unlock()
+	b.checkpoint.of = of
+}
+
+// ReadCheckpoint calls fn with the blocks of the checkpoint that Open has found; each is valid
+// during the call. After an error, also one of fn, all of them are to be forgotten. It gives them once.
+func (b *Backend) ReadCheckpoint(fn func(block []byte) error) error {
+	c, start := &b.checkpoint, time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.found == nil {
+		return ErrNoCheckpoint
+	}
+	defer c.forget()
+	if err := readBlocks(c.found, fn); err != nil {
+		b.o.Logger.Warn("the checkpoint of the index is of no use; all keys are read from the database", zap.Error(err))
+		return err
+	}
+	c.stands = true
+	b.o.Logger.Info("read the checkpoint of the index", zap.Duration("took", time.Since(start)))
+	return nil
+}
+
+// DropCheckpoint has the next Open look at all of the file: there is a doubt about it, or about what
+// was made of it. Any goroutine may call it.
+func (b *Backend) DropCheckpoint() {
+	if b.checkpoint.void.Store(true); b.o.CheckpointAbove != 0 && !b.o.ReadOnly {
+		_ = b.o.FS.Remove(b.o.Path + checkpointSuffix) // most often there is none
+	}
+}
+
+// checkpointer is the goroutine that writes checkpoints.
+func (b *Backend) checkpointer() {
+	for range wait.Every(b.stopped, checkpointLook, nil) {
+		start := time.Now()
+		b.Checkpoint()
+		wait.Pause(b.stopped, checkpointRest*time.Since(start))
+	}
+}
+
+// Checkpoint writes one if it is due. It is for Options.Manual: else the backend does so itself. It
+// must not be called within a unit.
+func (b *Backend) Checkpoint() {
+	b.checkpointBeyond(b.stopped, max(b.o.CheckpointAbove, b.SizeInUse()/checkpointShare))
+}
+
+// checkpointBeyond writes one unless the last is less than so many bytes behind. Without one a
+// start is slower and no more, so an error is only told.
+func (b *Backend) checkpointBeyond(ctx context.Context, bytes int64) {
+	c, start := &b.checkpoint, time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.of == nil || b.o.CheckpointAbove == 0 || b.SizeInUse() < b.o.CheckpointAbove || b.damage != nil ||
+		c.stands && c.of.Behind() <= bytes || !b.mayVouch() {
+		return
+	}
+	tmp := b.o.Path + checkpointSuffix + ".tmp"
+	b.o.Logger.Info("writing a checkpoint of the index, for the next start", zap.String("path", b.o.Path+checkpointSuffix))
+	v, err := b.writeCheckpoint(ctx, tmp)
+	if err == nil {
+		err = b.Flush()
+	}
+	if err == nil {
+		err = b.adopt(tmp, v)
+	}
+	if c.stands = err == nil; c.stands {
+		b.o.Logger.Info("wrote the checkpoint of the index", zap.Duration("took", time.Since(start)))
+	} else if _ = b.o.FS.Remove(tmp); ctx.Err() == nil {
+		b.o.Logger.Warn("failed to write the checkpoint of the index; the next start may read all keys from the database", zap.Error(err))
+	}
+}
+
+// mayVouch tells that the file is this life's own: it was written to, and has its name still.
+func (b *Backend) mayVouch() bool {
+	b.fileMu.Lock()
+	defer b.fileMu.Unlock()
+	return b.written && !b.checkpoint.void.Load() && b.checkPath() == nil
+}
+
+// writeCheckpoint syncs block by block, so that no sync of the log waits behind much.
+func (b *Backend) writeCheckpoint(ctx context.Context, path string) (voucher, error) {
+	f, err := b.o.FS.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close() // what it could tell, the last sync has
+	synced := func(err error) error {
+		if err = cmp.Or(err, ctx.Err()); err != nil || b.o.NoSync {
+			return err
+		}
+		return f.Datasync()
+	}
+	w := blockWriter{to: io.NewOffsetWriter(f, int64(len(checkpointMagic)+binary.Size(voucher(0))))}
+	err = b.checkpoint.of.Blocks(func(block []byte) error { return synced(w.put(block)) })
+	if err == nil {
+		err = w.put(nil)
+	}
+	v := voucher(max(w.sum, 1))
+	if err == nil {
+		_, err = f.WriteAt(binary.LittleEndian.AppendUint32([]byte(checkpointMagic), uint32(v)), 0)
+	}
+	return v, synced(err)
+}
+
+// adopt makes a written checkpoint the one that counts. A crash in the middle leaves none.
+func (b *Backend) adopt(tmp string, v voucher) error {
+	b.fileMu.Lock()
+	err := b.checkPath()
+	if err == nil {
+		if err = b.db.vouch(v); err != nil {
+			b.fail(fmt.Errorf("note the checkpoint of %s: %w", b.o.Path, err))
+		}
+	}
+	b.fileMu.Unlock()
+	if err == nil {
+		err = b.o.FS.Rename(tmp, b.o.Path+checkpointSuffix)
+	}
+	if b.checkpoint.void.Load() { // meanwhile
+		b.DropCheckpoint()
+	}
+	if err != nil || b.o.NoSync {
+		return err
+	}
+	return syncDir(b.o.FS, b.o.Path)
+}
+
+// blockWriter frames blocks; an empty one ends them.
+type blockWriter struct {
+	to  io.Writer
+	sum uint32
+}
+
+func (w *blockWriter) put(block []byte) error {
+	head := binary.LittleEndian.AppendUint32(nil, uint32(len(block)))
+	w.sum = crc32c.Update(crc32c.Update(w.sum, head), block)
+	_, err := w.to.Write(binary.LittleEndian.AppendUint32(head, w.sum))
+	if err == nil {
+		_, err = w.to.Write(block)
+	}
+	return err
 }
 
 func readBlocks(r io.Reader, fn func([]byte) error) error {
@@ -110,44 +250,4 @@ func readBlocks(r io.Reader, fn func([]byte) error) error {
 			return err
 		}
 	}
-}
-
-// writeBlocks ends them with an empty one.
-func writeBlocks(w io.Writer, blocks Checkpointer) error {
-	var sum uint32
-	put := func(block []byte) error {
-		head := binary.LittleEndian.AppendUint32(nil, uint32(len(block)))
-		sum = crc32c.Update(crc32c.Update(sum, head), block)
-		_, err := w.Write(binary.LittleEndian.AppendUint32(head, sum))
-		if err == nil {
-			_, err = w.Write(block)
-		}
-		return err
-	}
-	if err := blocks(put); err != nil {
-		return err
-	}
-	return put(nil)
-}
-
-// leaveCheckpoint writes one, after the last commit. It is not synced: what is torn is not used,
-// and without one a start is slower and no more. It needs fileMu.
-func (b *Backend) leaveCheckpoint() {
-	if b.checkpoint.write == nil || b.o.CheckpointAbove == 0 || b.SizeInUse() < b.o.CheckpointAbove ||
-		b.o.ReadOnly || b.damage != nil || b.checkPath() != nil {
-		return
-	}
-	path, start := b.o.Path+checkpointSuffix, time.Now()
-	b.o.Logger.Info("writing a checkpoint of the index, for the next start", zap.String("path", path))
-	f, err := b.o.FS.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err == nil {
-		_, err = io.WriteString(f, checkpointMagic)
-		err = errors.Join(err, binary.Write(f, binary.LittleEndian, b.db.fingerprint()), writeBlocks(f, b.checkpoint.write), f.Close())
-	}
-	if err != nil {
-		_ = b.o.FS.Remove(path)
-		b.o.Logger.Warn("failed to write the checkpoint of the index; the next start reads all keys from the database", zap.Error(err))
-		return
-	}
-	b.o.Logger.Info("wrote the checkpoint of the index", zap.Duration("took", time.Since(start)))
 }

@@ -10,20 +10,51 @@ import (
 	"go.etcd.io/bbolt"
 )
 
+// says is a Checkpointer of one block that never gets old.
+type says string
+
+func (says) Behind() int64                         { return 0 }
+func (s says) Blocks(put func([]byte) error) error { return put([]byte(s)) }
+
 // checkpointed leaves a closed file with a checkpoint that says "index".
 func checkpointed(t *testing.T) Options {
 	t.Helper()
 	o := Options{Path: filepath.Join(t.TempDir(), "db"), CheckpointAbove: 1, Manual: true}
+	live(t, o, func(b *Backend) { b.CheckpointWith(says("index")) })
+	return o
+}
+
+// live opens a file, writes, does something more, and closes it.
+func live(t *testing.T, o Options, more func(*Backend)) {
+	t.Helper()
 	b, err := Open(o)
+	noError(t, err)
+	(&grower{t: t, b: b}).grow(100 << 10)
+	more(b)
+	noError(t, b.Close())
+}
+
+func noError(t *testing.T, err error) {
+	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.CheckpointWith(func(put func([]byte) error) error { return put([]byte("index")) })
-	(&grower{t: t, b: b}).grow(100 << 10)
-	if err := b.Close(); err != nil {
-		t.Fatal(err)
+}
+
+// keep reads files, and returns what puts them back.
+func keep(t *testing.T, paths ...string) (back func()) {
+	t.Helper()
+	all := map[string][]byte{}
+	for _, path := range paths {
+		var err error
+		all[path], err = os.ReadFile(path)
+		noError(t, err)
 	}
-	return o
+	return func() {
+		for path, b := range all {
+			noError(t, os.WriteFile(path, b, 0o600))
+		}
+	}
 }
 
 // flipGrown damages the value of a record in the file.
@@ -37,36 +68,60 @@ func flipGrown(path string, i int) error {
 	return os.WriteFile(path, all, 0o600)
 }
 
-func TestCheckpointIsOfOneState(t *testing.T) {
+func TestCheckpointIsVouchedFor(t *testing.T) {
+	foreign := func(withFreelist bool) func(*testing.T, Options) {
+		return func(t *testing.T, o Options) {
+			db, err := bbolt.Open(o.Path, 0o600, &bbolt.Options{NoFreelistSync: !withFreelist})
+			noError(t, err)
+			noError(t, errors.Join(db.Update(func(tx *bbolt.Tx) error { return tx.Bucket([]byte("key")).Put([]byte("k"), nil) }), db.Close()))
+		}
+	}
+	// crash leaves the files as they were after a flush, and those that are not named as Close does.
+	crash := func(before func(*Backend), suffixes ...string) func(*testing.T, Options) {
+		return func(t *testing.T, o Options) {
+			var backs []func()
+			live(t, o, func(b *Backend) {
+				before(b)
+				for _, s := range suffixes {
+					backs = append(backs, keep(t, o.Path+s))
+				}
+			})
+			for _, back := range backs {
+				back()
+			}
+		}
+	}
+	nothing := func(*Backend) {}
 	for _, tt := range []struct {
 		name string
-		harm func(path string) error
+		harm func(*testing.T, Options)
 		want string
 	}{
-		{"as it was left", func(string) error { return nil }, "index"},
-		{"without checksums", func(path string) error { return os.Remove(sumsPath(path)) }, "index"},
-		{"other content under the same meta page", func(path string) error { return errors.Join(flipGrown(path, 57), os.Remove(sumsPath(path))) }, ""},
-		{"another program has written", func(path string) error {
-			db, err := bbolt.Open(path, 0o600, nil)
-			if err != nil {
-				return err
-			}
-			return errors.Join(db.Update(func(tx *bbolt.Tx) error { return tx.Bucket([]byte("key")).Put([]byte("k"), nil) }), db.Close())
-		}, ""},
+		{"as it was left", func(*testing.T, Options) {}, "index"},
+		{"after a crash", crash(nothing, "", sumsSuffix), "index"},
+		{"after a crash between the file and its checksums", crash(nothing, sumsSuffix), "index"},
+		{"after a crash behind a defragmentation", crash(func(b *Backend) { noError(t, b.Defrag(t.Context(), nil)) }, "", sumsSuffix), "index"},
+		{"after a doubt", crash(func(b *Backend) { b.CheckpointWith(says("doubted")); b.DropCheckpoint() }), ""},
+		{"an older file is put back", crash(func(b *Backend) { b.CheckpointWith(says("newer")) }, "", sumsSuffix), ""},
+		{"an older checkpoint is put back", crash(func(b *Backend) { b.CheckpointWith(says("newer")) }, checkpointSuffix), ""},
+		{"without checksums", func(t *testing.T, o Options) { noError(t, os.Remove(sumsPath(o.Path))) }, ""},
+		{"a tool of ours has written", func(t *testing.T, o Options) { live(t, Options{Path: o.Path}, nothing) }, ""},
+		{"another program has written", foreign(false), ""},
+		{"and left a list of free pages", foreign(true), ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			o := checkpointed(t)
-			if err := tt.harm(o.Path); err != nil {
-				t.Fatal(err)
+			tt.harm(t, o)
+			for range 2 { // our own writes change nothing of it
+				live(t, o, func(b *Backend) {
+					got := ""
+					err := b.ReadCheckpoint(func(block []byte) error { got += string(block); return nil })
+					if got != tt.want || (err == nil) != (tt.want != "") {
+						t.Errorf("the checkpoint says %q (%v), want %q", got, err, tt.want)
+					}
+					(&grower{t: t, b: b, n: 100}).check()
+				})
 			}
-			b, got := open(t, o), ""
-			err := b.ReadCheckpoint(func(block []byte) error { got += string(block); return nil })
-			if got != tt.want || (err == nil) != (tt.want != "") {
-				t.Errorf("the checkpoint says %q (%v), want %q", got, err, tt.want)
-			}
-			g := grower{t: t, b: b}
-			g.grow(200 << 10)
-			g.check()
 		})
 	}
 }
@@ -101,11 +156,13 @@ func TestDamageBehindACheckpoint(t *testing.T) {
 
 func FuzzBlocks(f *testing.F) {
 	var seed bytes.Buffer
-	_ = writeBlocks(&seed, func(put func([]byte) error) error { return errors.Join(put([]byte("one")), put([]byte("two"))) })
+	w := blockWriter{to: &seed}
+	_ = errors.Join(w.put([]byte("one")), w.put([]byte("two")), w.put(nil))
 	f.Add(seed.Bytes())
 	f.Fuzz(func(t *testing.T, in []byte) {
 		var out bytes.Buffer
-		err := writeBlocks(&out, func(put func([]byte) error) error { return readBlocks(bytes.NewReader(in), put) })
+		w := blockWriter{to: &out}
+		err := errors.Join(readBlocks(bytes.NewReader(in), w.put), w.put(nil))
 		if err == nil && !bytes.HasPrefix(in, out.Bytes()) {
 			t.Errorf("%x was read as %x", in, out.Bytes())
 		}

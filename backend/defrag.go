@@ -282,7 +282,7 @@ func (b *Backend) swap(c *copier) error {
 	}
 	c.db.named(b.o.Path)
 	c.db.syncing(!b.o.NoSync)
-	old := b.db
+	old, checkpointed := b.db, b.db.vouched()
 	b.db, b.copy, b.written = c.db, nil, true
 	b.mu.Lock()
 	b.showLocked(view)
@@ -297,11 +297,13 @@ func (b *Backend) swap(c *copier) error {
 	} else {
 		b.goroutines.Go(closeOld)
 	}
-	if b.o.NoSync {
-		return nil
+	if !b.o.NoSync { // or a crash might bring the old file back, without what is written from now on
+		err = syncDir(b.o.FS, b.o.Path)
 	}
-	if err := syncDir(b.o.FS, b.o.Path); err != nil {
-		// A crash might bring the old file back, without what is written from now on.
+	if err == nil && checkpointed != 0 {
+		err = b.db.vouch(checkpointed)
+	}
+	if err != nil {
 		b.o.Fatal(fmt.Errorf("defragment %s: %w", b.o.Path, err))
 	}
 	return nil

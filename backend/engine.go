@@ -31,8 +31,10 @@ type file interface {
 	stat() (os.FileInfo, error)
 	// damage returns what Options.KeepDamaged has let in.
 	damage() error
-	// fingerprint names the newest committed state; zero if the engine cannot.
-	fingerprint() fingerprint
+	// vouch notes durably that a checkpoint is of this file. vouched returns that; after
+	// open, Options.checkpointed if nobody else has written since it was noted, and else 0.
+	vouch(voucher) error
+	vouched() voucher
 	// named tells it that its path is another one now.
 	named(path string)
 	// leave prepares a proper end: what makes the next open fast.

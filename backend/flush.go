@@ -116,6 +116,12 @@ func (b *Backend) flushNext() bool {
 func (b *Backend) commit(group []*layer) error {
 	b.fileMu.Lock()
 	defer b.fileMu.Unlock()
+	b.mu.RLock()
+	err := b.err // of another who had the file
+	b.mu.RUnlock()
+	if err != nil {
+		return err
+	}
 	view, err := b.writeGroup(group)
 	if err == nil {
 		b.dropGroup(group, view)

@@ -37,6 +37,7 @@ const (
 	opCreate = iota
 	opPut
 	opDelete
+	opVouch // of no bucket; an image has none
 )
 
 func (opLog) open(o Options, path string) (file, error) {
@@ -63,19 +64,23 @@ func (opLog) open(o Options, path string) (file, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", path, err), f.Close())
 	}
+	if l.state.voucher != o.checkpointed {
+		l.state.voucher = 0
+	}
 	return l, nil
 }
 
 // opState is an immutable state, in which trees share what did not change.
 type opState struct {
-	trees map[Bucket]*opTree
-	bytes int64 // of its operations, in an image
+	trees   map[Bucket]*opTree
+	bytes   int64 // of its operations, in an image
+	voucher voucher
 }
 
 type opTree = btree.Map[string, []byte]
 
 func (s opState) clone() opState {
-	c := opState{trees: make(map[Bucket]*opTree, len(s.trees)), bytes: s.bytes}
+	c := opState{trees: make(map[Bucket]*opTree, len(s.trees)), bytes: s.bytes, voucher: s.voucher}
 	for name, tree := range s.trees {
 		c.trees[name] = tree.Copy()
 	}
@@ -87,6 +92,11 @@ func opBytes(name Bucket, key string, value []byte) int64 {
 }
 
 func (s *opState) apply(kind byte, name Bucket, key string, value []byte) {
+	if kind == opVouch {
+		v, _ := binary.Uvarint(value)
+		s.voucher = voucher(v)
+		return
+	}
 	tree := s.trees[name]
 	if tree == nil {
 		tree = &opTree{}
@@ -194,7 +204,7 @@ func (s *opState) replay(body []byte) error {
 		key := uint64(binary.LittleEndian.Uint32(body[2:]))
 		value := uint64(binary.LittleEndian.Uint32(body[6:]))
 		body = body[opHeaderBytes:]
-		if kind > opDelete || name+key+value > uint64(len(body)) {
+		if kind > opVouch || name+key+value > uint64(len(body)) {
 			return errors.New("an operation is cut short")
 		}
 		s.apply(kind, Bucket(body[:name]), string(body[name:name+key]), slices.Clip(body[name+key:][:value]))
@@ -225,7 +235,7 @@ func (l *opFile) update(f func(writeTx) error) error {
 
 func (l *opFile) begin() (readTx, error)     { return opRead{l.state}, nil }
 func (l *opFile) beginLoose(int64) readTx    { return nil }
-func (l *opFile) fingerprint() fingerprint   { return fingerprint{} }
+func (l *opFile) vouched() voucher           { return l.state.voucher }
 func (l *opFile) syncing(on bool)            { l.noSync = !on }
 func (l *opFile) sync() error                { return l.f.Sync() }
 func (l *opFile) stat() (os.FileInfo, error) { return l.f.Stat() }
@@ -233,6 +243,13 @@ func (l *opFile) damage() error              { return nil }
 func (l *opFile) named(string)               {}
 func (l *opFile) leave() error               { return nil }
 func (l *opFile) close() error               { return l.f.Close() }
+
+func (l *opFile) vouch(v voucher) error {
+	return l.update(func(tx writeTx) error {
+		tx.(*opWrite).do(opVouch, "", nil, binary.AppendUvarint(nil, uint64(v)))
+		return nil
+	})
+}
 
 type opWrite struct {
 	state opState

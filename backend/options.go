@@ -55,7 +55,7 @@ type Options struct {
 	// KeepDamaged opens a file in which nothing but values of keys is damaged;
 	// Backend.Damage tells. For a member that answers nobody until it is repaired.
 	KeepDamaged bool
-	// CheckpointAbove is how many bytes of the file have to be in use for Close to leave a
+	// CheckpointAbove is how many bytes of the file have to be in use for it to be given a
 	// checkpoint (CheckpointWith). Open does not walk a file that has one: its pages are compared
 	// with their checksums when they are read. 0: none is written, and none is read.
 	CheckpointAbove int64
@@ -75,7 +75,7 @@ type Options struct {
 	// what is wrong. Default: Fatal, then panic.
 	Damaged func(error)
 
-	checkpointed fingerprint // the state that the checkpoint is of
+	checkpointed voucher // of the checkpoint that lies beside the file
 }
 
 // withDefaults returns o completed, or an error that names the field.

@@ -176,6 +176,8 @@ type pageBucket struct {
 	root   uint64
 	inline node   // where root is 0
 	within uint64 // the page that inline is in
+
+	sequence uint64 // bbolt's, which etcd has no use for
 }
 
 func (b *pageBucket) top() node {
@@ -329,7 +331,7 @@ func (p *pages) bucketsBelow(root uint64) (map[Bucket]readBucket, error) {
 		if !s.isBucket(s.at) {
 			return nil, fmt.Errorf("the file holds %q at its top, which is no bucket", name)
 		}
-		b := &pageBucket{pages: p, root: order.Uint64(s.value(s.at))}
+		b := &pageBucket{pages: p, root: order.Uint64(s.value(s.at)), sequence: order.Uint64(s.value(s.at)[8:])}
 		if b.root == 0 {
 			b.inline, b.within = nodeOf(s.value(s.at)[bucketBytes:]), root
 			if n := len(c.path); n > 1 {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 
@@ -27,11 +28,15 @@ func sumsPath(db string) string { return db + sumsSuffix }
 // pageSum is the checksum of the node that begins at a page, 0 when none does any more.
 type pageSum struct{ page, sum uint32 }
 
+// voucherPage is no page: its sum is the voucher of the checkpoint.
+const voucherPage = math.MaxUint32
+
 // savedSums is what the file says.
 type savedSums struct {
 	exists              bool
 	txid, state, before uint64
 	sums                []uint32
+	voucher             voucher
 	end                 int64 // of the last record
 }
 
@@ -98,6 +103,8 @@ func parseSums(b []byte, pages uint64) (s savedSums) {
 		for e := body[sumsStampBytes:]; len(e) >= 8; e = e[8:] {
 			if page := uint64(binary.LittleEndian.Uint32(e)); page < pages {
 				s.sums[page] = binary.LittleEndian.Uint32(e[4:])
+			} else if page == voucherPage {
+				s.voucher = voucher(binary.LittleEndian.Uint32(e[4:]))
 			}
 		}
 		s.end += sumsHeaderBytes + int64(n)

@@ -1,9 +1,7 @@
 package backend
 
 import (
-	"encoding/binary"
 	"fmt"
-	"hash/fnv"
 	"os"
 	"syscall"
 
@@ -26,6 +24,8 @@ type pageFile struct {
 	kept  map[uint64]struct{}
 	log   sumLog
 	bad   error // damaged values were let in: Options.KeepDamaged
+
+	voucher voucher
 }
 
 // openPages maps the file and checks all that is in use, its checksums included if
@@ -75,8 +75,9 @@ func (p *pageFile) close() {
 // load takes over what the check of the file has found, and compares it with what
 // was noted when the nodes were written.
 func (p *pageFile) load(o Options, c *checker) error {
-	if end, ok := p.loadCheckpointed(o, c); ok {
-		return p.log.resume(end)
+	p.damaged = func(err error) { panic(err) }
+	if saved, ok := p.loadCheckpointed(o, c); ok {
+		return p.resume(o, saved)
 	}
 	m, err := c.check()
 	if err != nil {
@@ -105,35 +106,60 @@ func (p *pageFile) load(o Options, c *checker) error {
 		log.Info("the last checksums of the database's pages are missing, as after a power cut; those of its last transaction are made anew")
 	case how == notOurs && saved.exists:
 		log.Info("the database was written by another program, or is another one; the checksums of its pages are made anew")
-	case how == exact && p.log.path != "" && p.bad == nil:
-		err = p.log.resume(saved.end)
 	}
 	p.markUsed()
-	return err
+	if p.log.path == "" || p.bad != nil || how != exact && how != oneAhead {
+		return nil
+	}
+	return p.resume(o, saved)
 }
 
-// loadCheckpointed takes the saved checksums over without a walk, if they and the file are as a
-// checkpoint says that they were left. It returns where their records end.
-func (p *pageFile) loadCheckpointed(o Options, c *checker) (end int64, ok bool) {
-	if o.checkpointed == (fingerprint{}) || p.log.path == "" {
-		return 0, false
+// resume goes on from checksums that are of this file, and of its newest state or the one before.
+func (p *pageFile) resume(o Options, saved savedSums) error {
+	newest := saved.txid == p.now.txid
+	if saved.voucher == o.checkpointed && (newest || p.signed()) {
+		p.voucher = saved.voucher
+	}
+	if !newest || p.voucher != saved.voucher {
+		return nil // the next commit makes them anew
+	}
+	return p.log.resume(saved.end)
+}
+
+// signed tells that the newest transaction is one of ours that knew of a checkpoint.
+func (p *pageFile) signed() bool {
+	top, _ := p.bucketsBelow(p.now.root)
+	keys, ok := top["key"].(*pageBucket)
+	return ok && keys.sequence == p.now.txid
+}
+
+// loadCheckpointed takes the saved checksums over without a walk, if they vouch for the checkpoint.
+func (p *pageFile) loadCheckpointed(o Options, c *checker) (saved savedSums, ok bool) {
+	if o.checkpointed == 0 || p.log.path == "" {
+		return saved, false
 	}
 	m, err := c.newestMeta()
 	if err != nil || m.freelist == noFreelist { // bbolt would walk it, unchecked
-		return 0, false
+		return saved, false
 	}
-	saved, err := readSums(o.FS, p.log.path, m.pages)
-	if err != nil || saved.of(m, c.other) != exact {
-		return 0, false
+	saved, err = readSums(o.FS, p.log.path, m.pages)
+	if err != nil || saved.voucher != o.checkpointed {
+		return saved, false
 	}
+	defer func() { _ = recover() }() // of damage, which the walk will name
 	p.now, p.prior, p.pageSize, p.sums = m, c.other.sum, m.pageSize, saved.sums
 	p.markUsed()
-	for _, id := range m.roots() {
-		if _, err := p.check(id); err != nil {
-			return 0, false
+	switch saved.of(m, c.other) {
+	case exact:
+		for _, id := range m.roots() {
+			p.node(id)
 		}
+		return saved, true
+	case oneAhead:
+		p.now = c.other
+		return saved, p.advance() == nil && p.signed()
 	}
-	return saved.end, p.fingerprint() == o.checkpointed
+	return saved, false
 }
 
 // markUsed takes the pages that have a checksum for those in use.
@@ -144,18 +170,6 @@ func (p *pageFile) markUsed() {
 			p.setUsed(uint64(id), true)
 		}
 	}
-}
-
-func (p *pageFile) fingerprint() fingerprint {
-	h := fnv.New64a()
-	var b [4]byte
-	for id, sum := range p.sums {
-		if p.isUsed(uint64(id)) {
-			binary.LittleEndian.PutUint32(b[:], sum)
-			_, _ = h.Write(b[:])
-		}
-	}
-	return fingerprint{Meta: p.now.sum, Pages: h.Sum64()}
 }
 
 // compare returns the nodes that are not what the saved checksums say, and how many
@@ -192,7 +206,6 @@ func (p *pageFile) letIn(o Options, bad []uint64) error {
 	if !o.KeepDamaged || o.ReadOnly {
 		return p.bad
 	}
-	p.damaged = func(err error) { panic(err) }
 	top, err := p.bucketsBelow(p.now.root)
 	if err != nil {
 		return err
@@ -245,6 +258,9 @@ func (p *pageFile) ready() error {
 		return err
 	}
 	var all []pageSum
+	if p.voucher != 0 {
+		all = append(all, pageSum{voucherPage, uint32(p.voucher)})
+	}
 	for id, sum := range p.sums {
 		if p.isUsed(uint64(id)) {
 			all = append(all, pageSum{uint32(id), sum})
@@ -271,10 +287,23 @@ func (p *pageFile) advance() error {
 	if changed, err = p.freed(old, changed); err != nil {
 		return err
 	}
+	return p.note(changed)
+}
+
+// noteVoucher makes the voucher durable.
+func (p *pageFile) noteVoucher() error {
+	if p.log.f == nil {
+		return p.ready()
+	}
+	return p.note([]pageSum{{voucherPage, uint32(p.voucher)}})
+}
+
+// note adds a record of the newest state to the file of checksums.
+func (p *pageFile) note(changed []pageSum) error {
 	if p.log.f == nil {
 		return nil
 	}
-	full, err := p.log.add(next.txid, next.sum, old.sum, changed)
+	full, err := p.log.add(p.now.txid, p.now.sum, p.prior, changed)
 	if err == nil && full {
 		p.log.close()
 		err = p.ready()

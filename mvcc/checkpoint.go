@@ -3,43 +3,85 @@ package mvcc
 import (
 	"encoding/binary"
 	"errors"
+	"math"
+	"slices"
+	"sync/atomic"
+
+	"theseus/backend"
 )
 
-// The index in a checkpoint (docs/format/checkpoint.md): blocks of whole keys in ascending order.
-const checkpointBlockBytes = 1 << 20
+// The index in a checkpoint (docs/format/checkpoint.md): a block with its revision, then blocks of
+// whole keys in ascending order. It may have records that a compaction has removed since: nobody
+// can ask for those, and the next compaction forgets them.
+const checkpointBlockBytes = 256 << 10
 
-var errCheckpoint = errors.New("a block of the checkpoint is no part of an index")
+// recordBytes is what it costs a start to read a record beside its bytes, counted in such.
+const recordBytes = 256
 
-// writeCheckpoint is the store's backend.Checkpointer. The writer has ended.
-func (s *Store) writeCheckpoint(put func([]byte) error) error {
-	if s.txn.s != nil {
-		return errors.New("a transaction was not ended")
+var (
+	errCheckpoint = errors.New("a block of the checkpoint is no part of an index")
+	// Such a compaction may have removed the tombstone of a key that the checkpoint has.
+	errOutdated = errors.New("a later revision than its own has been compacted")
+)
+
+// checkpoints is the store as a backend.Checkpointer.
+type checkpoints struct {
+	s      *Store
+	rev    int64        // of the last one
+	behind atomic.Int64 // bytes of the records after it
+}
+
+func (c *checkpoints) Behind() int64 {
+	if c.s.compacted.Load() > c.rev {
+		return math.MaxInt64
 	}
+	return c.behind.Load()
+}
+
+// Blocks walks the tree as any reader does.
+func (c *checkpoints) Blocks(put func([]byte) error) error {
+	c.behind.Store(0)
+	c.rev = c.s.rev.Load()
+	err := put(appendNumbers(nil, c.rev))
 	var b []byte
 	before := ""
-	for c := s.tree.seek(""); c.leaf != nil; c.next() {
-		for _, e := range c.leaf.entries[:c.leaf.n] {
-			b, before = appendEntry(b, e, before), e.key()
+	for at := c.s.tree.seek(""); at.leaf != nil && err == nil; at.next() {
+		for _, e := range at.leaf.entries[:at.leaf.n] {
+			if r := e.head.Load().upTo(c.rev); r != nil {
+				b, before = appendEntry(b, e.key(), r, before), e.key()
+			}
 		}
 		if len(b) >= checkpointBlockBytes {
-			if err := put(b); err != nil {
-				return err
-			}
-			b = b[:0]
+			b, err = b[:0], put(b)
 		}
 	}
-	if len(b) == 0 {
-		return nil
+	if len(b) == 0 || err != nil {
+		return err
 	}
 	return put(b)
 }
 
+// upTo returns the history up to a revision, nil if there is none. Of a record that is superseded
+// by now only the stamp is known, and no more is needed: a start meets the later one in the file.
+func (r *record) upTo(rev int64) *record {
+	if r.main <= rev {
+		return r
+	}
+	older := r.older()
+	n := newerThan(older, rev)
+	if n == 0 {
+		return nil
+	}
+	s := state{stamp: older[n-1]}
+	s.since(older[:n-1])
+	return s.record()
+}
+
 // appendEntry appends a key, without what it shares with the one before, and its records.
-func appendEntry(b []byte, e *entry, before string) []byte {
-	r, shared := e.head.Load(), commonLen(before, e.key())
-	kv := r.kv(nil)
-	b = appendNumbers(b, int64(shared), int64(len(e.key())-shared))
-	b = append(b, e.key()[shared:]...)
+func appendEntry(b []byte, key string, r *record, before string) []byte {
+	kv, shared := r.kv(nil), commonLen(before, key)
+	b = appendNumbers(b, int64(shared), int64(len(key)-shared))
+	b = append(b, key[shared:]...)
 	b = appendNumbers(b, r.main, int64(r.stamp().sub), r.main-kv.Create, kv.Version, kv.Lease, int64(len(r.older())))
 	for _, at := range r.older() {
 		b = appendNumbers(b, r.main-at.main, int64(at.sub))
@@ -54,7 +96,26 @@ func appendNumbers(b []byte, all ...int64) []byte {
 	return b
 }
 
-// addBlock takes the keys of a block of a checkpoint.
+// fromCheckpoint gathers the keys of the backend's checkpoint, with what the file has after it.
+func (r *restorer) fromCheckpoint(v *backend.View) error {
+	c, begun := &r.s.checkpoints, false
+	err := r.s.b.ReadCheckpoint(func(block []byte) error {
+		if begun {
+			return r.addBlock(block)
+		}
+		begun, c.rev = true, (&numbers{b: block}).next()
+		if r.rev = c.rev; r.s.compacted.Load() > c.rev {
+			return errOutdated
+		}
+		err := r.scan(v, mainKey(c.rev+1))
+		r.later, r.entries = r.entries, nil
+		return err
+	})
+	r.entries = append(r.entries, r.later...)
+	return err
+}
+
+// addBlock takes the keys of a block of a checkpoint, and those of later that are up to them.
 func (r *restorer) addBlock(b []byte) error {
 	var key []byte
 	for in := (numbers{b: b}); len(in.b) > 0; {
@@ -68,8 +129,19 @@ func (r *restorer) addBlock(b []byte) error {
 		if in.bad || len(r.entries) > 0 && stringOf(key) <= before {
 			return errCheckpoint
 		}
-		r.put(r.newEntry(key), &next)
-		r.rev = max(r.rev, next.main)
+		var e *entry
+		for len(r.later) > 0 && r.later[0].key() <= stringOf(key) {
+			e, r.later = r.later[0], r.later[1:]
+			r.entries = append(r.entries, e)
+		}
+		if e == nil || e.key() != stringOf(key) {
+			r.put(r.newEntry(key), &next)
+			continue
+		}
+		head := e.head.Load()
+		whole := head.state()
+		whole.since(slices.Concat(next.record().older(), []stamp{next.stamp}, head.older()))
+		e.head.Store(whole.record())
 	}
 	return nil
 }

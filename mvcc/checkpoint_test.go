@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"errors"
+	"math/rand/v2"
 	"os"
 	"slices"
 	"testing"
@@ -11,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// goldenBlock is of the keys of withCheckpoint, in version 1 of the format.
+// goldenBlock is of the keys of withCheckpoint, in version 2 of the format.
 const goldenBlock = "00026161" + "030001020701" + "0100" + "010162" + "050105000001" + "0100" + "000163" + "060000010000"
 
 // withCheckpoint has a key with a history and a lease, a deleted one, and a plain one.
@@ -29,7 +30,7 @@ func withCheckpoint(t testing.TB) *fixture {
 
 func (f *fixture) index() (all string) {
 	f.t.Helper()
-	if err := f.s.writeCheckpoint(func(b []byte) error { all += hex.EncodeToString(b); return nil }); err != nil {
+	if err := (&checkpoints{s: f.s}).Blocks(func(b []byte) error { all += hex.EncodeToString(b); return nil }); err != nil {
 		f.t.Fatal(err)
 	}
 	return all
@@ -60,7 +61,7 @@ func TestCheckpoint(t *testing.T) {
 		f.open()
 		kv, _ := f.s.Get([]byte("aa"))
 		rev, _ := f.s.Revision()
-		if diff := cmp.Diff(goldenBlock, f.index()); diff != "" || rev != 6 || string(kv.Value()) != "2" || !slices.Equal(attached, []string{"aa"}) {
+		if diff := cmp.Diff("06"+goldenBlock, f.index()); diff != "" || rev != 6 || string(kv.Value()) != "2" || !slices.Equal(attached, []string{"aa"}) {
 			t.Fatalf("with %x: revision %d, value %q, leased %q, index: %s", content, rev, kv.Value(), attached, diff)
 		}
 	}
@@ -72,6 +73,51 @@ func TestCheckpointOutlivesAStartThatWroteNothing(t *testing.T) {
 	closed := f.b.Close()
 	if _, err := os.Stat(f.path + ".index"); closed != nil || err != nil {
 		t.Error(closed, err)
+	}
+}
+
+// meddled is a store's checkpoints with a writer that goes on while they are made.
+type meddled struct {
+	*checkpoints
+	write func()
+}
+
+func (m meddled) Blocks(put func([]byte) error) error {
+	return m.checkpoints.Blocks(func(block []byte) error { m.write(); return put(block) })
+}
+
+// TestStartFromAnOlderCheckpoint: whatever was written and compacted during it and since, the store is the model.
+func TestStartFromAnOlderCheckpoint(t *testing.T) {
+	for seed := range uint64(6) {
+		d := &duel{t: t, f: newFixture(t, Options{}), m: newModel(), rng: rand.New(rand.NewPCG(seed, 4)), keys: []int{8, 60}[seed%2]}
+		d.f.checkpointAbove = 1
+		d.f.reopen()
+		some := func() {
+			for range d.rng.IntN(12) {
+				d.write(d.ops())
+			}
+			d.compact()
+			d.f.compactStep(d.rng.IntN(300))
+		}
+		for range 25 {
+			some()
+			if err := d.f.b.Flush(); err != nil {
+				t.Fatal(err)
+			}
+			d.f.b.CheckpointWith(meddled{&d.f.s.checkpoints, some})
+			d.f.b.Checkpoint()
+			d.f.b.CheckpointWith(nil) // as in a crash
+			some()
+			d.f.reopen()
+			if err := d.f.s.tree.check(); err != nil {
+				t.Fatal(err)
+			}
+			d.hash()
+			for range 20 {
+				d.read()
+			}
+		}
+		d.finish()
 	}
 }
 

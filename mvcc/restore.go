@@ -13,19 +13,29 @@ import (
 // uses the store yet.
 func (s *Store) restore(attach func(id int64, key []byte)) error {
 	return s.b.View(func(v *backend.View) error {
+		if err := s.restoreMarks(v); err != nil {
+			return err
+		}
 		r := restorer{s: s}
-		if s.b.ReadCheckpoint(r.addBlock) != nil {
+		if r.fromCheckpoint(v) != nil {
 			r = restorer{s: s}
-			if err := v.Scan(keyBucket, nil, nil, r.add); err != nil || r.err != nil {
-				return cmp.Or(r.err, err)
+			if err := r.scan(v, nil); err != nil {
+				return err
 			}
-			r.known = nil
-			sortEntries(r.entries)
 		}
 		s.rev.Store(max(s.rev.Load(), r.rev))
 		r.finish(attach)
-		return s.restoreMarks(v)
+		s.sweep.left = s.sweep.aged.len // for a compaction that is taken up
+		return nil
 	})
+}
+
+// scan gathers the keys of the records from one on, and sorts them.
+func (r *restorer) scan(v *backend.View, from []byte) error {
+	err := v.Scan(keyBucket, from, nil, r.add)
+	r.known = nil
+	sortEntries(r.entries)
+	return cmp.Or(r.err, err)
 }
 
 // restoreMarks takes up the compactions. The current revision is at least that of
@@ -70,8 +80,9 @@ func mark(v *backend.View, key []byte) (rev int64, err error) {
 type restorer struct {
 	s       *Store
 	entries []*entry
-	known   []known // a hash table of entries, by linear probing; a power of two of places
-	rev     int64   // of the record at hand
+	later   []*entry // changed after the checkpoint that is being read, and not among entries yet; in order
+	known   []known  // a hash table of entries, by linear probing; a power of two of places
+	rev     int64    // of the record at hand
 	err     error
 	// Entries, records and names are made in blocks.
 	spareEntries []entry
@@ -104,6 +115,7 @@ func (r *restorer) add(k, v []byte) bool {
 	}
 	r.put(r.entry(f.key), &next)
 	r.rev = at.main
+	r.s.checkpoints.behind.Add(recordBytes + int64(len(v)))
 	return true
 }
 

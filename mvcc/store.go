@@ -39,6 +39,7 @@ type Store struct {
 	torn          atomic.Int64
 	compactHashes compactHashes
 	room          room
+	checkpoints   checkpoints
 
 	// Of the writer.
 	txn   Txn
@@ -68,7 +69,8 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	if err := s.restore(o.AttachLease); err != nil {
 		return nil, fmt.Errorf("restore keys: %w", err)
 	}
-	b.CheckpointWith(s.writeCheckpoint)
+	s.checkpoints.s = s
+	b.CheckpointWith(&s.checkpoints)
 	return s, nil
 }
 
@@ -98,7 +100,7 @@ func (s *Store) Get(key []byte) (KV, bool) {
 			continue // the value may have been removed under our hands: read anew
 		}
 		if err != nil {
-			panic(lost(string(key), err))
+			panic(s.lost(string(key), err))
 		}
 		return kv, ok
 	}
@@ -128,8 +130,10 @@ func (s *Store) lookup(e *entry, rev int64) (KV, bool, error) {
 	return f.kv(raw), true, err
 }
 
-// lost is what to panic with where an error of lookup has no explanation.
-func lost(key string, err error) string {
+// lost is what to panic with where an error of lookup has no explanation. The next start makes the
+// index anew.
+func (s *Store) lost(key string, err error) string {
+	s.b.DropCheckpoint()
 	return fmt.Sprintf("invariant broken: read key %q: %v", key, err)
 }
 
@@ -177,7 +181,7 @@ func (s *Store) Prev(e *Event) []byte {
 		return nil
 	}
 	if err != nil {
-		panic(lost(string(e.Key), err))
+		panic(s.lost(string(e.Key), err))
 	}
 	if !ok {
 		return nil

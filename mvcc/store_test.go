@@ -37,7 +37,7 @@ func newFixture(t testing.TB, o Options) *fixture {
 
 func (f *fixture) open() {
 	f.t.Helper()
-	b, err := backend.Open(backend.Options{Path: f.path, NoSync: true, CheckpointAbove: f.checkpointAbove})
+	b, err := backend.Open(backend.Options{Path: f.path, NoSync: true, CheckpointAbove: f.checkpointAbove, Manual: f.checkpointAbove != 0})
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -59,7 +59,7 @@ func (t *Txn) Rev() int64 {
 func (t *Txn) Get(key []byte) (KV, bool) {
 	kv, ok, err := t.s.lookup(t.s.table.get(t.s.table.tag(key), key), t.Rev())
 	if err != nil {
-		panic(lost(string(key), err))
+		panic(t.s.lost(string(key), err))
 	}
 	return kv, ok
 }
@@ -124,7 +124,7 @@ func (t *Txn) Put(key, value []byte, lease int64) (prev KV, rev int64) {
 func (t *Txn) previous(e *entry, old *record) KV {
 	raw, err := t.s.raw(e, old)
 	if err != nil {
-		panic(lost(e.key(), err))
+		panic(t.s.lost(e.key(), err))
 	}
 	return old.kv(raw)
 }
@@ -213,6 +213,11 @@ func (t *Txn) End() []Event {
 	if len(events) > 0 {
 		s.rev.Store(t.begin + 1)
 		s.room.settle()
+		bytes := 0
+		for i := range events {
+			bytes += recordBytes + len(events[i].Raw)
+		}
+		s.checkpoints.behind.Add(int64(bytes))
 		s.holdTree(len(events))
 	}
 	*t = Txn{}

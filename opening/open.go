@@ -222,7 +222,7 @@ func (o *Opener) Database(v2 []byte, index uint64) (*backend.Backend, *machine.M
 }
 
 // checkpointAbove is the size of a database, in bytes, from which a start takes long enough
-// to prepare it at the stop before.
+// to be prepared for.
 const checkpointAbove = 128 << 20
 
 // openBackend opens the database file.

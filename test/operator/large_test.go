@@ -70,7 +70,11 @@ func TestLargerThanItsBudget(t *testing.T) {
 	m.Stop()
 	m.Start()
 	m.WaitHealthy()
-	awaitLog(t, m, "read the checkpoint of the index", 1)
+	bulk(t, m, 1000, valueBytes)
+	m.Kill()
+	m.Start()
+	m.WaitHealthy()
+	awaitLog(t, m, "read the checkpoint of the index", 2)
 	if said, _ := exec.Command(m.Binary.Path, "ctl", "--endpoints", m.ClientURL(), "--command-timeout=1m", "endpoint", "status", "-w", "json").CombinedOutput(); !regexp.MustCompile(`"Memory":.*"index":{"used":\d{8}}`).Match(said) {
 		t.Errorf("the status does not tell of the memory: %s", said)
 	}

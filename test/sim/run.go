@@ -45,6 +45,7 @@ type plan struct {
 	leases  bool          // most of what clients ask is about leases
 	mixed   bool          // members are of several versions
 	births  bool          // members come to life as package birth decides
+	cold    bool          // see member.Options.Cold
 }
 
 // Options of a run, beside its seed.
@@ -63,7 +64,7 @@ type Options struct {
 // the product's own database, and long ones, in which leases are long enough to be
 // checkpointed and learners come and go. A search runs each seed once
 // as each of them.
-var Kinds = []string{"all", leaseKind, rotKind, longKind, versionKind, birthKind}
+var Kinds = []string{"all", leaseKind, rotKind, longKind, versionKind, birthKind, coldKind}
 
 const (
 	leaseKind = "leases"
@@ -73,13 +74,15 @@ const (
 	versionKind = "versions"
 	// birthKind has members that find no data where there was some.
 	birthKind = "births"
+	// coldKind has members with next to no memory, that start from checkpoints of their index.
+	coldKind = "cold"
 )
 
 // leaseHarms are those that move leadership or time while leases are kept alive.
 var leaseHarms = []string{"power cuts", "members cut off", "pauses", "slow disks", "slow appliers", "leadership handed over"}
 
 func newPlan(seed uint64, o Options, rng *rand.Rand) *plan {
-	p := &plan{Seed: seed, Length: o.Length, broken: o.broken, leases: o.Kind == leaseKind}
+	p := &plan{Seed: seed, Length: o.Length, broken: o.broken, leases: o.Kind == leaseKind, cold: o.Kind == coldKind}
 	if p.Length == 0 {
 		p.Length = time.Minute
 	}
@@ -245,9 +248,9 @@ func (w *world) addHost(id uint64, founders []pmember.Member) *host {
 		W: w, Disk: vfs.NewCrash(w.rng.Uint64()), Rate: 1 + (w.rng.Float64()-0.5)*2*(fastest-1),
 		Options: member.Options{
 			ID: id, ClusterID: clusterID, Founders: founders, SnapshotCount: w.plan.shots, CatchUpEntries: w.plan.shots / 4, SegmentBytes: w.plan.segment,
-			PersistCheckpoints: w.plan.long && w.plan.Seed%2 == 0,
-			Sync:               func() time.Duration { return sync() + h.weak.slow },
-			Apply:              func() time.Duration { return apply() + h.weak.lazy }, Flush: quick(5 * time.Millisecond),
+			PersistCheckpoints: w.plan.long && w.plan.Seed%2 == 0, Cold: w.plan.cold,
+			Sync:  func() time.Duration { return sync() + h.weak.slow },
+			Apply: func() time.Duration { return apply() + h.weak.lazy }, Flush: quick(5 * time.Millisecond),
 		},
 	}
 	if w.plan.dir != "" {

@@ -107,6 +107,13 @@ func TestBirthSeeds(t *testing.T) {
 	seeds(t, birthKind, 48, "directories that are not mounted", "quorums without their directories", "members held: their data is lost", "members held: somebody is to be heard first", "clusters founded by a quorum")
 }
 
+// TestColdSeeds runs seeds in which power cuts, compactions and new files come between the
+// checkpoint of an index and the start that finds it.
+func TestColdSeeds(t *testing.T) {
+	seeds(t, coldKind, 40, "backend: read the checkpoint of the index", "backend: the checkpoint of the index is of no use; all keys are read from the database",
+		"snapshots installed", "defragmentations", "repairs")
+}
+
 // seeds runs the first ones as a kind, which must have met all that is named.
 func seeds(t *testing.T, kind string, n uint64, rare ...string) {
 	if testing.Short() {

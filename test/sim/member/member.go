@@ -73,6 +73,8 @@ type Options struct {
 	SegmentBytes                  int64
 	// PersistCheckpoints is machine's.
 	PersistCheckpoints bool
+	// Cold has a few entries fill what may be pending, and the index checkpointed every few dozen.
+	Cold bool
 	// Version is the etcd that the member is as good as; zero leaves all that has to do with
 	// versions out. Etcd says that it stands in for one: so it tells the others, and dies of
 	// what that one dies of.

@@ -14,6 +14,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 
 	"theseus/backend"
 	"theseus/machine"
@@ -94,6 +96,11 @@ func (m *Member) openBackend() (*backend.Backend, error) {
 	o := backend.Options{
 		Path: m.dbPath(), FS: m.storeFS(), Engine: backend.OpLog, Manual: true,
 		Fatal: func(err error) { m.fails(err) },
+	}
+	if m.Cold {
+		told := zapcore.NewCore(zapcore.NewJSONEncoder(zapcore.EncoderConfig{}), zapcore.AddSync(io.Discard), zap.InfoLevel)
+		o.CheckpointAbove, o.PendingLimitBytes = 2<<10, 512
+		o.Logger = zap.New(told, zap.Hooks(func(e zapcore.Entry) error { m.W.Count("backend: " + e.Message); return nil }))
 	}
 	if m.Dir != "" {
 		return m.openBolt(o)
