@@ -98,10 +98,14 @@ var h2loadDone = regexp.MustCompile(`requests: (\d+) total, \d+ started, (\d+) d
 var h2loadData = regexp.MustCompile(`\((\d+)\) data`)
 
 // h2load posts one gRPC message over and over, from so many connections with so
-// many streams each, to the first member. Errors of gRPC succeed by HTTP, so the answers
-// are known by their size: so many bytes at least.
+// many streams each, to the first member: so many times, or with 0 for the length of the run. Errors
+// of gRPC succeed by HTTP, so the answers are known by their size: so many bytes at least.
 func h2load(method string, m proto.Message, conns, streams, requests, answer int) workload {
-	return func(c *cluster, _ time.Duration, _ int) (sample, error) {
+	return func(c *cluster, length time.Duration, _ int) (sample, error) {
+		until := fmt.Sprint("--requests=", requests)
+		if requests == 0 {
+			until = fmt.Sprintf("--duration=%dms", length.Milliseconds())
+		}
 		body, err := proto.Marshal(m)
 		if err != nil {
 			return sample{}, err
@@ -113,7 +117,7 @@ func h2load(method string, m proto.Message, conns, streams, requests, answer int
 			return sample{}, err
 		}
 		before := c.cpu()
-		out, err := exec.Command("h2load", "-c", strconv.Itoa(conns), "-m", strconv.Itoa(streams), "-t", "1", "-n", strconv.Itoa(requests), "-d", file,
+		out, err := exec.Command("h2load", "-c", strconv.Itoa(conns), "-m", strconv.Itoa(streams), "-t", "1", until, "-d", file,
 			"-H", "content-type: application/grpc", "-H", "te: trailers", c.members[0].clientURL()+method).CombinedOutput()
 		if err != nil {
 			return sample{}, fmt.Errorf("h2load: %w: %s", err, tail(string(out), 300))
@@ -126,7 +130,8 @@ func h2load(method string, m proto.Message, conns, streams, requests, answer int
 		if data == nil {
 			return sample{}, fmt.Errorf("h2load does not say how much was answered: %s", tail(string(out), 600))
 		}
-		if bytes, _ := strconv.Atoi(string(data[1])); bytes < requests*answer {
+		requests, _ := strconv.Atoi(string(done[3]))
+		if bytes, _ := strconv.Atoi(string(data[1])); requests == 0 || bytes < requests*answer {
 			return sample{}, fmt.Errorf("h2load: %d requests brought %d bytes, where each answer has %d or more", requests, bytes, answer)
 		}
 		perSecond, _ := strconv.ParseFloat(string(rate[3]), 64)

@@ -49,9 +49,9 @@ type workload func(c *cluster, length time.Duration, size int) (sample, error)
 var value256, value1024 = strings.Repeat("v", 256), strings.Repeat("v", 1024)
 
 var rows = []row{
-	{name: "put, h2load", group: quick, members: 1, run: h2load("/etcdserverpb.KV/Put", &pb.PutRequest{Key: []byte("bench"), Value: []byte(value256)}, 16, 16, 60_000, 10)},
-	{name: "get linearizable, h2load", group: quick, members: 1, run: read(value256, &pb.RangeRequest{Key: []byte("k/00000000")}, 16, 16, 100_000, 256)},
-	{name: "get serializable, h2load", members: 1, run: read(value256, &pb.RangeRequest{Key: []byte("k/00000000"), Serializable: true}, 16, 16, 100_000, 256)},
+	{name: "put, h2load", group: quick, members: 1, run: h2load("/etcdserverpb.KV/Put", &pb.PutRequest{Key: []byte("bench"), Value: []byte(value256)}, 16, 16, 0, 10)},
+	{name: "get linearizable, h2load", group: quick, members: 1, run: read(value256, &pb.RangeRequest{Key: []byte("k/00000000")}, 16, 16, 256)},
+	{name: "get serializable, h2load", members: 1, run: read(value256, &pb.RangeRequest{Key: []byte("k/00000000"), Serializable: true}, 16, 16, 256)},
 	{name: "put, 1 client", members: 1, run: put(1, 1, value256)},
 	{name: "put, 64 clients", group: quick, members: 1, run: put(64, 16, value256)},
 	{name: "put, 1000 clients", members: 1, run: put(1000, 32, value256)},
@@ -63,7 +63,7 @@ var rows = []row{
 	{name: "watch, 500 watchers, cheap readers", group: quick, members: 1, run: rawFanOut(500, 10)},
 	{name: "list 10000 x 1 KiB", members: 1, run: list(0)},
 	{name: "list page of 500", group: quick, members: 1, run: list(500)},
-	{name: "list 10000 x 1 KiB, h2load", group: quick, members: 1, run: read(value1024, &pb.RangeRequest{Key: []byte("k/"), RangeEnd: []byte("k0")}, 2, 1, 200, 10_000*1024)},
+	{name: "list 10000 x 1 KiB, h2load", group: quick, members: 1, run: read(value1024, &pb.RangeRequest{Key: []byte("k/"), RangeEnd: []byte("k0")}, 2, 1, 10_000*1024)},
 	{name: "list 20000 x 2 KB at a past revision", members: 1, run: withClient(listPast(0))},
 	{name: "the same in pages of 500", members: 1, run: withClient(listPast(500))},
 	{name: "one event to 50 watchers", members: 1, run: withClient(eventLatency)},
@@ -98,8 +98,8 @@ func filled(value string, run workload) workload {
 	}
 }
 
-func read(value string, m *pb.RangeRequest, conns, streams, requests, answer int) workload {
-	return filled(value, h2load("/etcdserverpb.KV/Range", m, conns, streams, requests, answer))
+func read(value string, m *pb.RangeRequest, conns, streams, answer int) workload {
+	return filled(value, h2load("/etcdserverpb.KV/Range", m, conns, streams, 0, answer))
 }
 
 func get(workers, conns int, opts ...clientv3.OpOption) workload {
