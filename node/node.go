@@ -11,18 +11,17 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
-
-	"theseus/internal/wait"
 )
 
-// Node is one member's raft with its goroutines: one each for raft, for the log, for
-// the state machine, and one, the keeper, for what may take long and holds nobody up.
+// Node is one member's raft with the crew that runs its stages: raft, the log, the state
+// machine, and the keeper, for what may take long and holds nobody up.
 type Node struct {
 	o      Options
 	core   *Core
 	disk   *Disk
 	feeder *Feeder
 
+	crew      *crew
 	inbox     *inbox
 	toDisk    *queue[diskJob]
 	toFeed    *queue[feedJob]
@@ -33,6 +32,7 @@ type Node struct {
 	commit    atomic.Uint64
 	onDisk    atomic.Uint64 // index of the newest snapshot on disk
 	sending   sending
+	appends   appends
 
 	ended    chan struct{} // closed when Run returns
 	failOnce sync.Once
@@ -50,8 +50,17 @@ func New(o Options) (*Node, error) {
 	n := &Node{
 		o: o, core: core, disk: NewDisk(o, log), feeder: NewFeeder(o, log),
 		ended: make(chan struct{}),
-		inbox: newInbox(), toDisk: newQueue[diskJob](), toFeed: newQueue[feedJob](), toKeep: newQueue[keepJob](),
 	}
+	var (
+		work  Work
+		batch diskBatch
+		fed   feedBatch
+	)
+	n.crew = newCrew()
+	n.inbox = &inbox{stage: n.crew.add(func() { n.round(&work) })}
+	n.toDisk = newQueue(n.crew, func(jobs []diskJob) { n.diskTurn(jobs, &batch) })
+	n.toFeed = newQueue(n.crew, func(jobs []feedJob) { n.feedTurn(jobs, &fed) })
+	n.toKeep = newQueue(n.crew, n.keepTurn)
 	n.o.Contents = nil // the log has them, and lets go of them
 	if o.Snapshot != nil {
 		n.onDisk.Store(o.Snapshot.Metadata.Index)
@@ -66,10 +75,8 @@ func (n *Node) Run(ctx context.Context) error {
 	ctx, n.cancel = context.WithCancel(ctx)
 	defer n.cancel()
 	defer close(n.ended)
-	var feed, keep, disk sync.WaitGroup
-	feed.Go(n.feedLoop)
-	keep.Go(n.keepLoop)
-	disk.Go(n.diskLoop)
+	n.inbox.wake()
+	stop := n.crew.start()
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -78,13 +85,16 @@ func (n *Node) Run(ctx context.Context) error {
 		// The keeper waits for the disk and the feeder for raft, so they end in this
 		// order, and raft last.
 		n.toFeed.close(true)
-		feed.Wait()
+		n.toFeed.settle()
 		n.toKeep.close(false) // the next program may depend on a snapshot that was asked for
-		keep.Wait()
+		n.toKeep.settle()
+		n.inbox.wake() // for a commit index that it has held back
+		n.inbox.settle()
 		n.toDisk.close(false)
-		disk.Wait()
+		n.toDisk.settle()
 	}()
-	n.raftLoop(ended)
+	n.tickUntil(ended)
+	stop()
 	return n.failure
 }
 
@@ -98,24 +108,17 @@ func (n *Node) fail(err error) {
 	n.cancel()
 }
 
-// raftLoop is the raft goroutine: it takes everything that waits, steps it, and
-// hands out what comes of it.
-func (n *Node) raftLoop(ended <-chan struct{}) {
+func (n *Node) tickUntil(ended <-chan struct{}) {
 	ticker := time.NewTicker(n.o.Tick)
 	defer ticker.Stop()
-	last := time.Now()
-	var work Work
-	n.round(&work)
-	for {
+	for last := time.Now(); ; {
 		select {
-		case <-n.inbox.wake:
 		case now := <-ticker.C:
-			n.tick(now.Sub(last))
+			n.inbox.tick(now.Sub(last))
 			last = now
 		case <-ended:
 			return
 		}
-		n.round(&work)
 	}
 }
 
@@ -137,6 +140,9 @@ func (n *Node) drop(ents []raftpb.Entry, why error) {
 // that the commit index they bring leaves together with the new entries.
 func (n *Node) round(work *Work) {
 	in := n.inbox.take(n.core.Waiting())
+	if in.tick > 0 {
+		n.tick(in.tick)
+	}
 	for _, fn := range in.calls {
 		fn(n.core)
 	}
@@ -181,8 +187,8 @@ func (n *Node) flush() {
 		if n.toDisk.busy() {
 			return
 		}
-		n.gated.Store(false)      // it became free in between and may not have seen the flag
-		wait.Signal(n.inbox.wake) // for proposals that have seen it
+		n.gated.Store(false) // it became free in between and may not have seen the flag
+		n.inbox.wake()       // for proposals that have seen it
 	}
 	n.core.Flush()
 }
@@ -192,11 +198,13 @@ func (n *Node) dispatch(w *Work) {
 	if len(w.Send) > 0 {
 		n.o.Transport.Send(w.Send)
 	}
-	for _, m := range w.Append {
-		n.toDisk.put(diskJob{msg: m})
+	for _, m := range n.appends.due(w) {
+		n.toDisk.add(diskJob{msg: m})
+		n.toDisk.follow()
 	}
 	for _, m := range w.Apply {
-		n.toFeed.put(feedJob{msg: m})
+		n.toFeed.add(feedJob{msg: m})
+		n.toFeed.follow()
 	}
 	for i := range w.Snaps {
 		n.sendSnapshot(w.Snaps[i])
@@ -261,7 +269,7 @@ func (n *Node) ProposeConfChange(term uint64, cc raftpb.ConfChange) error {
 func (n *Node) propose(e raftpb.Entry) error {
 	err := n.inbox.propose(e)
 	if !n.gated.Load() {
-		wait.Signal(n.inbox.wake)
+		n.inbox.wake()
 	}
 	return err
 }

@@ -511,15 +511,11 @@ func TestRecordFreesTheDisk(t *testing.T) {
 	n.toDisk.put(diskJob{record: &raftpb.SnapshotMetadata{}, done: make(chan error, 1)})
 	jobs := n.toDisk.take()
 	n.gated.Store(true) // as flush does when it finds the disk busy
-	if jobs, err = n.diskStep(jobs, &diskBatch{}); err != nil || len(jobs) != 0 {
-		t.Fatalf("%d jobs left, %v", len(jobs), err)
-	}
+	n.diskTurn(jobs, &diskBatch{})
 	if n.toDisk.busy() || n.gated.Load() {
 		t.Error("the disk still counts as busy")
 	}
-	select {
-	case <-n.inbox.wake:
-	default:
+	if !n.inbox.due {
 		t.Error("the raft goroutine is not told")
 	}
 }

@@ -2,54 +2,55 @@ package node
 
 import (
 	"sync"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
-
-	"theseus/internal/wait"
 )
 
-// queue hands items from any goroutine to one. It has no limit of its own: what goes
+// queue hands items from any goroutine to a stage. It has no limit of its own: what goes
 // in is limited by raft, which waits for answers (see the limits in api.go).
 type queue[T any] struct {
+	*stage
 	mu     sync.Mutex
-	cond   sync.Cond
 	items  []T
 	spare  []T
-	taken  bool // the taker is busy with what it took
+	taken  bool // the stage is busy with what it took
 	closed bool
 }
 
-func newQueue[T any]() *queue[T] {
+// newQueue adds a stage that gives all that waits to do.
+func newQueue[T any](c *crew, do func([]T)) *queue[T] {
 	q := &queue[T]{}
-	q.cond.L = &q.mu
+	q.stage = c.add(func() {
+		items := q.take()
+		do(items)
+		clear(items)
+	})
 	return q
 }
 
-// put adds items; after close they are dropped.
-func (q *queue[T]) put(items ...T) {
-	q.mu.Lock()
-	if !q.closed {
-		q.items = append(q.items, items...)
-	}
-	q.mu.Unlock()
-	q.cond.Signal()
+// put adds an item and wakes the stage; after close it is dropped.
+func (q *queue[T]) put(item T) {
+	q.add(item)
+	q.wake()
 }
 
-// take waits for items and returns all there are. They are valid until the next
-// take. It returns none once the queue is closed and empty.
+// add is put for who sees to the stage's turn itself.
+func (q *queue[T]) add(item T) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.closed {
+		q.items = append(q.items, item)
+	}
+}
+
+// take returns all items there are. They are valid until the next take.
 func (q *queue[T]) take() []T {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	clear(q.spare)
-	q.spare = q.spare[:0]
-	q.taken = false
-	for len(q.items) == 0 && !q.closed {
-		q.cond.Wait()
-	}
-	items := q.items
-	q.items, q.spare = q.spare, items
-	q.taken = len(items) > 0
-	return items
+	q.items, q.spare = q.spare[:0], q.items
+	q.taken = len(q.spare) > 0
+	return q.spare
 }
 
 // done says that what was taken has been dealt with.
@@ -66,7 +67,7 @@ func (q *queue[T]) busy() bool {
 	return q.taken || len(q.items) > 0
 }
 
-// close lets the taker finish; with drop it forgets what was not taken.
+// close lets the stage finish; with drop it forgets what was not taken.
 func (q *queue[T]) close(drop bool) {
 	q.mu.Lock()
 	q.closed = true
@@ -74,13 +75,12 @@ func (q *queue[T]) close(drop bool) {
 		q.items = nil
 	}
 	q.mu.Unlock()
-	q.cond.Broadcast()
 }
 
 // inbox is what waits for the raft goroutine.
 type inbox struct {
+	*stage
 	mu        sync.Mutex
-	wake      chan struct{}
 	closed    bool
 	in        input
 	spare     input
@@ -97,6 +97,7 @@ type input struct {
 	reads       [][]byte
 	calls       []func(*Core)
 	unreachable []uint64
+	tick        time.Duration // since the tick before; 0: none is due
 }
 
 func (in *input) reset() {
@@ -105,11 +106,10 @@ func (in *input) reset() {
 	clear(in.local)
 	clear(in.reads)
 	clear(in.calls)
+	in.tick = 0
 	in.props, in.msgs, in.local = in.props[:0], in.msgs[:0], in.local[:0]
 	in.reads, in.calls, in.unreachable = in.reads[:0], in.calls[:0], in.unreachable[:0]
 }
-
-func newInbox() *inbox { return &inbox{wake: make(chan struct{}, 1)} }
 
 // with changes the intake under the lock and wakes the raft goroutine.
 func (b *inbox) with(fn func(*input) error) error {
@@ -121,7 +121,7 @@ func (b *inbox) with(fn func(*input) error) error {
 	err := fn(&b.in)
 	b.mu.Unlock()
 	if err == nil {
-		wait.Signal(b.wake)
+		b.wake()
 	}
 	return err
 }
@@ -141,13 +141,11 @@ func (b *inbox) propose(e raftpb.Entry) error {
 	return nil
 }
 
-// local brings answers of another stage. It works after close too, until the raft
-// goroutine has ended.
+// local brings answers of another stage, after close too. It wakes nobody.
 func (b *inbox) local(ms []raftpb.Message) {
 	b.mu.Lock()
 	b.in.local = append(b.in.local, ms...)
 	b.mu.Unlock()
-	wait.Signal(b.wake)
 }
 
 // call runs fn on the raft goroutine, after close too.
@@ -155,7 +153,15 @@ func (b *inbox) call(fn func(*Core)) {
 	b.mu.Lock()
 	b.in.calls = append(b.in.calls, fn)
 	b.mu.Unlock()
-	wait.Signal(b.wake)
+	b.wake()
+}
+
+// tick lets time pass, after close too. Ticks that raft had no time for count as one.
+func (b *inbox) tick(since time.Duration) {
+	b.mu.Lock()
+	b.in.tick += since
+	b.mu.Unlock()
+	b.wake()
 }
 
 // take returns what has come in since the last take; it is valid until the next one.

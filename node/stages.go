@@ -6,8 +6,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
-
-	"theseus/internal/wait"
 )
 
 // errEnding is what waits for the disk gets when the node ends first.
@@ -20,34 +18,29 @@ type diskJob struct {
 	done   chan<- error // of the record, with room for one
 }
 
-// diskLoop is the goroutine of the log. After an error it only empties its queue:
-// nothing may be acknowledged any more.
-func (n *Node) diskLoop() {
-	var batch diskBatch
-	broken := false
-	for {
-		jobs := n.toDisk.take()
-		if len(jobs) == 0 {
-			return
+// diskTurn is a turn of the log. After an error it only empties its queue: nothing may be
+// acknowledged any more.
+func (n *Node) diskTurn(jobs []diskJob, b *diskBatch) {
+	for len(jobs) > 0 && b.err == nil {
+		if jobs, b.err = n.diskStep(jobs, b); b.err != nil {
+			n.fail(b.err)
+		} else if len(jobs) > 0 {
+			n.inbox.wake()
 		}
-		for len(jobs) > 0 {
-			if broken {
-				refuse(jobs)
-				break
-			}
-			var err error
-			if jobs, err = n.diskStep(jobs, &batch); err != nil {
-				broken = true
-				n.fail(err)
-			}
-		}
+	}
+	refuse(jobs)
+	// The disk is free before raft's next round: the proposals that it holds leave with the answers.
+	n.toDisk.done()
+	if n.gated.Swap(false) || len(b.saved.Local) > 0 {
+		n.inbox.follow()
 	}
 }
 
-// diskBatch is scratch of the disk goroutine.
+// diskBatch is what the log keeps from one turn to the next.
 type diskBatch struct {
 	msgs  []raftpb.Message
 	saved Saved
+	err   error
 }
 
 // diskStep carries out the appends up to the next record as one batch, or one record,
@@ -56,13 +49,7 @@ func (n *Node) diskStep(jobs []diskJob, b *diskBatch) ([]diskJob, error) {
 	if at := jobs[0].record; at != nil {
 		err := n.disk.Record(*at)
 		jobs[0].done <- err
-		if jobs = jobs[1:]; len(jobs) == 0 && err == nil {
-			n.toDisk.done()
-			if n.gated.Swap(false) { // nothing else would tell that the disk is free
-				wait.Signal(n.inbox.wake)
-			}
-		}
-		return jobs, err
+		return jobs[1:], err
 	}
 	clear(b.msgs)
 	b.msgs = b.msgs[:0]
@@ -84,17 +71,7 @@ func (n *Node) diskStep(jobs []diskJob, b *diskBatch) ([]diskJob, error) {
 	if !n.o.WAL.Prepared() && n.preparing.CompareAndSwap(false, true) {
 		n.toKeep.put(keepJob{prepare: true})
 	}
-	if len(jobs) == 0 {
-		// The disk is free, as far as the raft goroutine is concerned, before it hears
-		// of the answers: the proposals that it holds leave in the same round.
-		n.toDisk.done()
-	}
-	held := n.gated.Swap(false)
-	if len(b.saved.Local) > 0 {
-		n.inbox.local(b.saved.Local)
-	} else if held {
-		wait.Signal(n.inbox.wake)
-	}
+	n.inbox.local(b.saved.Local)
 	return jobs, nil
 }
 
@@ -118,36 +95,38 @@ func (j *feedJob) applies() bool {
 	return j.install == nil && j.stream == nil && len(j.msg.Entries) > 0
 }
 
-// feedLoop is the apply goroutine.
-func (n *Node) feedLoop() {
-	var msgs []raftpb.Message
-	var fed Fed
-	for {
-		jobs := n.toFeed.take()
-		if len(jobs) == 0 {
+// feedBatch is scratch of the apply stage.
+type feedBatch struct {
+	msgs []raftpb.Message
+	fed  Fed
+}
+
+// feedTurn is a turn of the state machine.
+func (n *Node) feedTurn(jobs []feedJob, b *feedBatch) {
+	for len(jobs) > 0 {
+		clear(b.msgs)
+		b.msgs = b.msgs[:0]
+		for len(jobs) > 0 && jobs[0].applies() {
+			b.msgs = append(b.msgs, jobs[0].msg)
+			jobs = jobs[1:]
+		}
+		var err error
+		if len(b.msgs) > 0 {
+			err = n.feeder.Apply(b.msgs, n.applyConfChange, &b.fed)
+		} else {
+			err = n.feedOther(&jobs[0], &b.fed)
+			jobs = jobs[1:]
+		}
+		if err != nil {
+			n.toFeed.close(true) // what was acknowledged is in the log and comes again
+			n.fail(err)
 			return
 		}
-		for len(jobs) > 0 {
-			clear(msgs)
-			msgs = msgs[:0]
-			for len(jobs) > 0 && jobs[0].applies() {
-				msgs = append(msgs, jobs[0].msg)
-				jobs = jobs[1:]
-			}
-			var err error
-			if len(msgs) > 0 {
-				err = n.feeder.Apply(msgs, n.applyConfChange, &fed)
-			} else {
-				err = n.feedOther(&jobs[0], &fed)
-				jobs = jobs[1:]
-			}
-			if err != nil {
-				n.fail(err)
-				return // what was acknowledged is in the log and comes again
-			}
-			n.afterFeed(&fed)
+		if n.afterFeed(&b.fed); len(jobs) > 0 {
+			n.inbox.wake()
 		}
 	}
+	n.inbox.follow()
 }
 
 func (n *Node) feedOther(j *feedJob, fed *Fed) error {
@@ -207,20 +186,14 @@ type keepJob struct {
 	received, release uint64
 }
 
-// keepLoop is the keeper's goroutine.
-func (n *Node) keepLoop() {
-	for {
-		jobs := n.toKeep.take()
-		if len(jobs) == 0 {
-			return
-		}
-		for i := range jobs {
-			if err := n.keep(&jobs[i]); err != nil {
-				if !errors.Is(err, errEnding) {
-					n.fail(err)
-				}
-				return
+// keepTurn is a turn of the keeper.
+func (n *Node) keepTurn(jobs []keepJob) {
+	for i := range jobs {
+		if err := n.keep(&jobs[i]); err != nil {
+			if n.toKeep.close(true); !errors.Is(err, errEnding) {
+				n.fail(err)
 			}
+			return
 		}
 	}
 }
