@@ -22,6 +22,7 @@ import (
 	"theseus/gate"
 	"theseus/httpapi"
 	"theseus/internal/memory"
+	"theseus/peer"
 	"theseus/rpc"
 	"theseus/server"
 )
@@ -254,10 +255,10 @@ func (m *Member) dialSelf() (*grpc.ClientConn, error) {
 }
 
 func (m *Member) servePeers(handler http.Handler) {
-	h := &http.Server{Handler: handler, ErrorLog: zap.NewStdLog(zap.NewNop()), ReadHeaderTimeout: sniffTimeout, ConnContext: server.PeerConn}
+	h := &http.Server{Handler: handler, ErrorLog: zap.NewStdLog(zap.NewNop()), ReadHeaderTimeout: sniffTimeout, ConnContext: peer.ConnContext}
 	for _, l := range m.ls.peers {
 		m.lg.Info("serving peer traffic", zap.String("address", l.Addr().String()))
-		m.serveHTTP(h, server.PeerListener(l))
+		m.serveHTTP(h, peer.Listener(l))
 	}
 }
 

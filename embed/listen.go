@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/config"
+	"theseus/peer"
 )
 
 // listener is one bound address and the URL it was bound for.
@@ -57,7 +58,7 @@ func bind(c *config.Config, sec security, lg *zap.Logger) (*listeners, error) {
 			if j := slices.IndexFunc(kind.urls, at); j >= 0 {
 				urls = append(urls, kind.urls[j])
 			}
-			all, err := bindOne(c, urls, kind.side, lg)
+			all, err := bindOne(c, urls, kind.side, kind.to == &ls.peers, lg)
 			if err != nil {
 				ls.close()
 				return nil, explainBind(kind.flag, err)
@@ -72,7 +73,7 @@ func bind(c *config.Config, sec security, lg *zap.Logger) (*listeners, error) {
 func addressOf(u url.URL) string { return u.Host + u.Path }
 
 // bindOne takes one address for a URL, or for two of which one is plain and one secure.
-func bindOne(c *config.Config, urls []url.URL, s *side, lg *zap.Logger) ([]listener, error) {
+func bindOne(c *config.Config, urls []url.URL, s *side, forPeers bool, lg *zap.Logger) ([]listener, error) {
 	encrypted := slices.ContainsFunc(urls, secure)
 	if encrypted && s.server == nil {
 		return nil, fmt.Errorf("%s needs a certificate", urls[0].String())
@@ -87,6 +88,9 @@ func bindOne(c *config.Config, urls []url.URL, s *side, lg *zap.Logger) ([]liste
 		return nil, err
 	}
 	bound = &patient{Listener: bound, log: lg}
+	if forPeers {
+		bound = peer.Sockets(bound)
+	}
 	if !encrypted {
 		return []listener{{bound, urls[0]}}, nil
 	}

@@ -25,6 +25,7 @@ type outgoing struct {
 	mu     sync.Mutex
 	closed bool
 	conn   net.Conn
+	writer *chunkWriter // of conn
 	queue  []raftpb.Message
 	spare  []raftpb.Message
 }
@@ -33,12 +34,19 @@ func (o *outgoing) init(p *peer, kind string, enc func() encoder) {
 	o.p, o.kind, o.encoder, o.wake = p, kind, enc, make(chan struct{}, 1)
 }
 
-// put queues m if there is a connection and the queue has room.
+// put writes or queues m if there is a connection and the queue has room.
 func (o *outgoing) put(m *raftpb.Message) (attached, queued bool) {
 	o.mu.Lock()
 	if o.conn == nil {
 		o.mu.Unlock()
 		return false, false
+	}
+	if w := o.writer; len(o.queue) == 0 && w.beginHurry(m) {
+		o.mu.Unlock()
+		if !w.hurry(m) {
+			o.put(&linkBeat) // which takes along what is left
+		}
+		return true, true
 	}
 	if len(o.queue) >= streamQueue {
 		o.mu.Unlock()
@@ -51,7 +59,7 @@ func (o *outgoing) put(m *raftpb.Message) (attached, queued bool) {
 }
 
 // attach makes conn the one to write to.
-func (o *outgoing) attach(conn net.Conn) bool {
+func (o *outgoing) attach(conn net.Conn, w *chunkWriter) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.closed {
@@ -61,7 +69,7 @@ func (o *outgoing) attach(conn net.Conn) bool {
 		o.conn.Close()
 		o.p.lg.Warn("closed TCP streaming connection with remote peer", zap.String("stream-writer-type", o.kind))
 	}
-	o.conn = conn
+	o.conn, o.writer = conn, w
 	o.p.lg.Info("established TCP streaming connection with remote peer", zap.String("stream-writer-type", o.kind))
 	return true
 }
@@ -116,27 +124,30 @@ func (o *outgoing) close() {
 
 // serve writes to conn until it fails, is replaced, or the peer ends.
 func (o *outgoing) serve(conn net.Conn) {
-	if !o.attach(conn) {
+	w := &chunkWriter{enc: o.encoder(), peer: o.p}
+	w.socket, w.through = socketBelow(conn)
+	if !o.attach(conn, w) {
 		conn.Close()
 		return
 	}
 	o.p.status.activate()
 	o.p.t.wg.Go(func() { o.watch(conn) })
-	w := chunkWriter{conn: &timedConn{Conn: conn, write: ioTimeout}, enc: o.encoder(), peer: o.p}
+	timed := &timedConn{Conn: conn, write: ioTimeout}
 	beat := time.NewTicker(linkHeartbeat)
 	defer beat.Stop()
 	for {
-		var err error
 		select {
 		case <-o.wake:
-			msgs, mine := o.take(conn)
-			if !mine {
-				return
-			}
-			err = w.write(msgs)
 		case <-beat.C:
-			err = w.write([]raftpb.Message{linkBeat})
+			o.put(&linkBeat)
 		case <-o.p.ctx.Done():
+			return
+		}
+		w.mu.Lock()
+		msgs, mine := o.take(conn)
+		err := w.write(timed, msgs)
+		w.mu.Unlock()
+		if !mine {
 			return
 		}
 		if err != nil {
@@ -171,16 +182,45 @@ var errTalks = errors.New("the peer writes on a stream that it reads")
 // chunkWriter encodes a batch into one buffer and writes it as one chunk of HTTP's
 // chunked encoding, header and end included: one system call a batch.
 type chunkWriter struct {
-	conn net.Conn
-	enc  encoder
-	peer *peer
-	buf  []byte
+	peer    *peer
+	socket  *socket // nil: nothing is written in a hurry
+	through net.Conn
+
+	mu  sync.Mutex // held by who writes, from before it takes the queue
+	enc encoder
+	buf []byte
+}
+
+// hurryBytes is the largest message that is written by who sends it.
+const hurryBytes = 16 << 10
+
+// beginHurry reports whether hurry may be called, as it must be then.
+func (w *chunkWriter) beginHurry(m *raftpb.Message) bool {
+	if w.socket == nil || m.Size() > hurryBytes || !w.mu.TryLock() {
+		return false
+	}
+	if w.socket.behind() {
+		w.mu.Unlock()
+		return false
+	}
+	return true
+}
+
+// hurry writes without waiting, and reports whether nothing is left to be written.
+func (w *chunkWriter) hurry(m *raftpb.Message) bool {
+	defer w.mu.Unlock()
+	w.socket.hurried.Store(true)
+	defer w.socket.hurried.Store(false)
+	if w.write(w.through, []raftpb.Message{*m}) != nil {
+		w.socket.Close() // as watch notices
+	}
+	return !w.socket.behind()
 }
 
 // chunkHeader is the room for the size of a chunk in hex and the end of its line.
 const chunkHeader = 16 + 2
 
-func (w *chunkWriter) write(msgs []raftpb.Message) error {
+func (w *chunkWriter) write(to net.Conn, msgs []raftpb.Message) error {
 	for len(msgs) > 0 {
 		b := append(w.buf[:0], make([]byte, chunkHeader)...)
 		for len(msgs) > 0 && len(b) < writeBatch {
@@ -199,7 +239,7 @@ func (w *chunkWriter) write(msgs []raftpb.Message) error {
 		if w.buf = b; cap(b) > keepBuffer {
 			w.buf = nil
 		}
-		if _, err := w.conn.Write(b[start:]); err != nil {
+		if _, err := to.Write(b[start:]); err != nil {
 			return err
 		}
 		w.peer.metrics.sent.Add(float64(size))

@@ -155,7 +155,7 @@ func startBeside(t *testing.T, binary string) *beside {
 	})
 	b.startNode(t, tr, map[uint64]string{b.ourID: ourURL, b.theirID: theirURL})
 	srv := &http.Server{Handler: tr.Handler()}
-	go func() { _ = srv.Serve(peer.Listener(l)) }()
+	go func() { _ = srv.Serve(peer.Listener(peer.Sockets(l))) }()
 	t.Cleanup(func() { srv.Close() })
 	tr.AddPeer(b.theirID, []string{theirURL})
 

@@ -121,7 +121,7 @@ func listen(t *testing.T, id uint64, adjust func(*Options)) *end {
 	}
 	e.Transport = New(o)
 	e.srv = &http.Server{Handler: e.Handler()}
-	go func() { _ = e.srv.Serve(Listener(l)) }()
+	go func() { _ = e.srv.Serve(Listener(Sockets(l))) }()
 	t.Cleanup(func() {
 		e.Close()
 		e.srv.Close()

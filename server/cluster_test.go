@@ -129,7 +129,7 @@ func (m *testMember) tryStart() error {
 	}
 	var h lateHandler
 	m.web = &http.Server{Handler: &h}
-	go func(web *http.Server, l net.Listener) { _ = web.Serve(peer.Listener(l)) }(m.web, m.listener)
+	go func(web *http.Server, l net.Listener) { _ = web.Serve(peer.Listener(peer.Sockets(l))) }(m.web, m.listener)
 	s, err := New(m.o)
 	if err != nil {
 		_ = m.web.Close()

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -123,13 +122,6 @@ func (p peerService) DowngradeEnabled(ctx context.Context) (bool, error) {
 	}
 	return p.s.members().Downgrade().Enabled, nil
 }
-
-// PeerListener gives the connections of a peer address the deadlines that etcd's
-// have: five seconds for each read or write.
-func PeerListener(l net.Listener) net.Listener { return peer.Listener(l) }
-
-// PeerConn is the ConnContext of the server of a PeerListener.
-func PeerConn(ctx context.Context, c net.Conn) context.Context { return peer.ConnContext(ctx, c) }
 
 // PeerHandler answers on the peer addresses: raft's streams and posts, snapshots,
 // /members, /version, leases, hashes, promotion.

@@ -51,7 +51,7 @@ var rooms = []room{
 	{name: "server", imports: belowServer, spawns: true},
 	{name: "rpc", imports: []string{"server", "access", "api", "version", "internal"}, spawns: true},
 	{name: "httpapi", imports: []string{"api", "version"}, spawns: true},
-	{name: "embed", imports: []string{"config", "discovery", "gate", "opening", "birth", "upkeep", "server", "rpc", "httpapi", "version", "internal"}, spawns: true},
+	{name: "embed", imports: []string{"config", "discovery", "gate", "opening", "birth", "upkeep", "peer", "server", "rpc", "httpapi", "version", "internal"}, spawns: true},
 	{name: "load", imports: []string{"internal"}, spawns: true},
 	{name: "printer", imports: []string{"api"}},
 	{name: "ctl", imports: []string{"load", "printer", "api", "version", "internal"}, spawns: true},
