@@ -23,10 +23,11 @@ type Call struct {
 	id uint32
 	m  *Method
 
-	requestHead
-	begun time.Time // for Options.Done
-	buf   *[]byte   // what Buffer gave out
-	ctx   callContext
+	*requestHead
+	deadline time.Time // zero: none
+	begun    time.Time // for Options.Done
+	buf      *[]byte   // what Buffer gave out
+	ctx      callContext
 
 	// Of the reader.
 	p       parser
@@ -42,13 +43,16 @@ type Call struct {
 	reset bool // reset by either side, or the connection is gone
 }
 
-// requestHead is what a call keeps of its header block.
+// requestHead is what a call keeps of its header block. Calls that say the same share one.
 type requestHead struct {
+	namedFields
+	fields []hpack.HeaderField // metadata, -bin values decoded
+}
+
+type namedFields struct {
 	agent, authority string
 	ctype, accepts   string
-	fields           []hpack.HeaderField // metadata, -bin values decoded
-	enc              string              // grpc-encoding: "" or "gzip"
-	deadline         time.Time           // zero: none
+	enc              string // grpc-encoding: "" or "gzip"
 }
 
 // incoming is the flow of a call's request.

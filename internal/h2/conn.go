@@ -326,8 +326,10 @@ func (c *conn) setting(s http2.Setting) error {
 		}
 	case http2.SettingMaxFrameSize:
 		c.maxFrame = min(int(s.Val), 1<<20)
+	case http2.SettingHeaderTableSize:
+		c.table.limit(s.Val)
 	}
-	return nil // our header blocks use no table, so the table's size is all the same
+	return nil
 }
 
 // resetStream resets a stream of which the peer broke the rules.

@@ -96,8 +96,59 @@ func (c *conn) onPing(f *http2.PingFrame) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.control.WritePing(true, f.Data)
+	c.answerProbe()
+	if f.Data == probePing && c.dataBytes < probeBytes {
+		c.holdProbe()
+	} else {
+		c.control.WritePing(true, f.Data)
+	}
+	c.dataBytes = 0
 	return c.strike(time.Now())
+}
+
+// probePing is the ping by which grpc-go finds out how large its windows should be. It sends the next
+// one with the first DATA after the answer, so that each small call costs both sides a read and a
+// write more. Where too little flows for a window to matter, the answer takes its time.
+var probePing = [8]byte{2, 4, 16, 16, 9, 14, 7, 7}
+
+// probe is such a ping that waits.
+type probe struct {
+	probed     bool
+	dataBytes  int // sent since the last ping
+	probeTimer *time.Timer
+}
+
+// holdProbe, as the two below, needs c.mu.
+func (c *conn) holdProbe() {
+	if c.probed = true; c.probeTimer != nil {
+		c.probeTimer.Reset(probeTime)
+		return
+	}
+	c.probeTimer = time.AfterFunc(probeTime, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.answerProbe()
+		c.kick()
+	})
+}
+
+func (s *socket) answerProbe() {
+	if s.probed {
+		s.probed = false
+		s.control.WritePing(true, probePing)
+	}
+}
+
+// beginData begins a DATA frame of n bytes.
+func (call *Call) beginData(n int) {
+	c := call.c
+	if c.dataBytes += n; c.dataBytes >= probeBytes {
+		c.answerProbe()
+	}
+	c.sendWin -= int64(n)
+	call.sendWin -= int64(n)
+	c.sent++
+	c.out.frame(http2.FrameData, 0, call.id, n)
 }
 
 // strike enforces the keepalive rule as grpc-go does: a ping is free after we have

@@ -26,6 +26,8 @@ type peerConn struct {
 	buf bytes.Buffer
 	enc *hpack.Encoder
 	dec *hpack.Decoder
+
+	fields []hpack.HeaderField // of the last HEADERS that next has returned
 }
 
 // raw serves s over a pipe and has said preface and settings.
@@ -109,9 +111,13 @@ func (p *peerConn) next() http2.Frame {
 		if err != nil {
 			p.t.Fatalf("read: %v", err)
 		}
-		switch f.(type) {
+		switch f := f.(type) {
 		case *http2.SettingsFrame, *http2.WindowUpdateFrame:
 			continue
+		case *http2.HeadersFrame:
+			if p.fields, err = p.dec.DecodeFull(f.HeaderBlockFragment()); err != nil {
+				p.t.Fatal(err)
+			}
 		}
 		return f
 	}
@@ -125,14 +131,10 @@ func (p *peerConn) result(id uint32) string {
 	for {
 		switch f := p.next().(type) {
 		case *http2.HeadersFrame:
-			fields, err := p.dec.DecodeFull(f.HeaderBlockFragment())
-			if err != nil {
-				p.t.Fatal(err)
-			}
 			if f.StreamID != id {
 				continue
 			}
-			for _, h := range fields {
+			for _, h := range p.fields {
 				switch h.Name {
 				case ":status", "grpc-status", "grpc-message":
 					out = append(out, strings.TrimPrefix(h.Name, ":")+"="+h.Value)

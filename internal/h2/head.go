@@ -1,11 +1,14 @@
 package h2
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"log"
 	"math"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,8 +40,10 @@ type headers struct {
 	hdID      uint32 // its stream; 0: none
 	hdEnd     bool   // END_STREAM was set
 	fragments int
-	lastPath  string  // the path of lastMethod
-	lastM     *Method // what the last call looked up
+	again     []byte       // the block of hd, if it would mean the same once more
+	lastHead  *requestHead // of the last call
+	lastPath  string       // the path of lastMethod
+	lastM     *Method      // what the last call looked up
 }
 
 // keptFields is how many fields' room a connection keeps for its next header block.
@@ -54,13 +59,49 @@ func (h *head) reset() {
 
 // onHeaders begins a header block: a new call, or trailers of an open one.
 func (c *conn) onHeaders(f *http2.HeadersFrame) error {
+	c.hdID, c.hdEnd, c.fragments = f.StreamID, f.StreamEnded(), 0
+	block := f.HeaderBlockFragment()
+	plain := f.HeadersEnded() && !f.HasPriority() && len(block) > 0 && len(block) <= againBytes
+	if plain && bytes.Equal(block, c.again) {
+		return c.onBlock()
+	}
+	if c.again = c.again[:0]; plain && leavesTable(block) && !debugging() {
+		c.again = append(c.again, block...)
+	}
 	c.hd.reset()
 	c.dec.SetEmitEnabled(true)
-	c.hdID, c.hdEnd, c.fragments = f.StreamID, f.StreamEnded(), 0
 	if f.HasPriority() && f.Priority.StreamDep == f.StreamID {
 		c.hd.wrong = true
 	}
-	return c.onFragment(f.HeaderBlockFragment(), f.HeadersEnded())
+	return c.onFragment(block, f.HeadersEnded())
+}
+
+// againBytes is the longest header block that is remembered: most calls have that of the one before.
+const againBytes = 126
+
+// leavesTable tells that a header block of up to againBytes surely does not change the dynamic table:
+// it has indexed fields and literals without indexing, all with short numbers (RFC 7541, 6).
+func leavesTable(b []byte) bool {
+	for i := 0; i < len(b); {
+		first, texts := b[i], 1
+		i++
+		switch {
+		case first >= 0x80 && first < 0xff:
+			continue
+		case first >= 0x20:
+			return false
+		case first&0x0f == 0: // with its name
+			texts = 2
+		case first&0x0f == 0x0f: // the index of its name goes on
+			if i++; i > len(b) || b[i-1] >= 0x80 {
+				return false
+			}
+		}
+		for ; texts > 0 && i < len(b); texts-- {
+			i += 1 + int(b[i]&0x7f) // beyond the end, the decoder refuses it
+		}
+	}
+	return true
 }
 
 // onFragment decodes a part of a header block. Decoding goes on for a block that
@@ -122,11 +163,13 @@ func (r *headers) onField(f hpack.HeaderField) {
 	}
 }
 
+func debugging() bool { return strings.Contains(os.Getenv("GODEBUG"), "http2debug=2") }
+
 // fieldsTo is what a decoder hands its fields to. Under GODEBUG=http2debug=2 the framing
 // library logs each frame, and whoever debugs clients looks for the fields in the words
 // that follow, which the library has where it decodes them itself.
 func fieldsTo(take func(hpack.HeaderField)) func(hpack.HeaderField) {
-	if !strings.Contains(os.Getenv("GODEBUG"), "http2debug=2") {
+	if !debugging() {
 		return take
 	}
 	return func(f hpack.HeaderField) {
@@ -238,11 +281,8 @@ func (c *conn) accept(h *head) error {
 		return c.refuse(http.StatusUnsupportedMediaType,
 			status.Newf(codes.InvalidArgument, "invalid gRPC request content-type %q", h.ctype))
 	}
-	call := &Call{c: c, id: c.hdID, requestHead: requestHead{agent: h.agent, authority: h.authority, ctype: h.ctype, accepts: h.accept}}
+	call := &Call{c: c, id: c.hdID}
 	call.ctx.call = call
-	if h.authority == "" {
-		call.authority = h.host
-	}
 	if st := call.takeHead(h); st != nil {
 		return c.refuse(http.StatusBadRequest, st)
 	}
@@ -301,9 +341,6 @@ func isGRPC(ctype string) bool {
 
 // takeHead copies what a call keeps of its header block.
 func (call *Call) takeHead(h *head) *status.Status {
-	if h.encoding != "identity" {
-		call.enc = h.encoding
-	}
 	if h.hasTimeout {
 		d, err := decodeTimeout(h.timeout)
 		if err != nil {
@@ -314,16 +351,24 @@ func (call *Call) takeHead(h *head) *status.Status {
 		}
 		call.deadline = time.Now().Add(d)
 	}
-	if len(h.fields) == 0 {
+	named := namedFields{agent: h.agent, authority: cmp.Or(h.authority, h.host), ctype: h.ctype, accepts: h.accept}
+	if h.encoding != "identity" {
+		named.enc = h.encoding
+	}
+	if last := call.c.lastHead; last != nil && last.namedFields == named && slices.Equal(last.fields, h.fields) {
+		call.requestHead = last
 		return nil
 	}
-	call.fields = append([]hpack.HeaderField(nil), h.fields...)
+	call.requestHead = &requestHead{named, slices.Clone(h.fields)}
 	for i, f := range call.fields {
 		v, err := decodeMetadata(f)
 		if err != nil {
 			return status.Newf(codes.Internal, "malformed binary metadata %q in header %q: %v", f.Value, f.Name, err)
 		}
 		call.fields[i].Value = v
+	}
+	if h.bytes <= defaultTableBytes && slices.Equal(call.fields, h.fields) { // nothing was decoded
+		call.c.lastHead = call.requestHead
 	}
 	return nil
 }
@@ -335,7 +380,7 @@ func (c *conn) refuse(httpStatus int, st *status.Status) error {
 	block := appendField(appendStatus(nil, httpStatus), "content-type", "application/grpc")
 	block = appendStatusFields(block, st)
 	c.sent++
-	c.out.headers(c.hdID, block, true, c.maxFrame)
+	c.out.headers(c.hdID, c.table.shorten(block), true, c.maxFrame)
 	if !c.hdEnd {
 		c.control.WriteRSTStream(c.hdID, http2.ErrCodeNo)
 	}

@@ -110,7 +110,7 @@ func (c *conn) openHTTP(h *head) error {
 	if !c.takeWeb() {
 		return c.resetStream(c.hdID, http2.ErrCodeRefusedStream)
 	}
-	call := &Call{c: c, id: c.hdID, m: &c.srv.web, requestHead: requestHead{ctype: h.ctype, agent: h.agent, authority: h.authority}}
+	call := &Call{c: c, id: c.hdID, m: &c.srv.web, requestHead: &requestHead{namedFields: namedFields{ctype: h.ctype, agent: h.agent, authority: h.authority}}}
 	call.ctx.call = call
 	call.started = true
 	call.sendCond = sync.NewCond(&c.mu)

@@ -69,6 +69,11 @@ const (
 	// (grpc-go).
 	pingIdle = 2 * time.Hour
 
+	// A probePing is answered when probeBytes of DATA have been sent, a quarter of the
+	// least window, or after probeTime.
+	probeBytes = 16 << 10
+	probeTime  = 50 * time.Millisecond
+
 	// maxIdleFrames bounds frames that neither open a stream nor carry data, since
 	// the last that did or that we sent. Beyond it: ENHANCE_YOUR_CALM.
 	maxIdleFrames = 10_000

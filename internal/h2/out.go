@@ -1,6 +1,7 @@
 package h2
 
 import (
+	"bytes"
 	"net"
 	"slices"
 	"sync"
@@ -127,6 +128,43 @@ var (
 	headGzipBlock = fixedBlock("gzip")
 	tailOKBlock   = appendField(nil, "grpc-status", "0")
 )
+
+// table is what we have put into the peer's dynamic table (RFC 7541, 2.3.2): the content type, then
+// the status OK, and nothing else, so that their places stay.
+type table struct {
+	entries   int
+	off, tell bool // the peer wants a smaller one, so that it has none; it has yet to be told
+}
+
+const defaultTableBytes = 4096
+
+var (
+	// headBlocks and tailOKBlocks say the same as headBlock and tailOKBlock, by the number of entries.
+	headBlocks   = [3][]byte{appendLiteral([]byte{0x88, 0x40 | 31}, "application/grpc"), {0x88, 0x80 | 62}, {0x88, 0x80 | 63}}
+	tailOKBlocks = [3][]byte{tailOKBlock, appendLiteral(appendLiteral([]byte{0x40}, "grpc-status"), "0"), {0x80 | 62}}
+)
+
+// limit takes the peer's SETTINGS_HEADER_TABLE_SIZE.
+func (t *table) limit(bytes uint32) {
+	if bytes < defaultTableBytes && !t.off {
+		t.off, t.tell = true, true
+	}
+}
+
+// shorten returns the next header block of the connection as it is to be sent.
+func (t *table) shorten(block []byte) []byte {
+	switch {
+	case t.tell:
+		t.tell = false
+		return append([]byte{0x20}, block...) // the size is 0 from here on
+	case t.off:
+	case bytes.Equal(block, headBlock):
+		block, t.entries = headBlocks[t.entries], max(t.entries, 1)
+	case t.entries > 0 && bytes.Equal(block, tailOKBlock):
+		block, t.entries = tailOKBlocks[t.entries], 2
+	}
+	return block
+}
 
 // fixedBlock is the head of a gRPC response.
 func fixedBlock(encoding string) []byte {

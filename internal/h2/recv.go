@@ -3,7 +3,6 @@ package h2
 import (
 	"encoding/binary"
 	"io"
-	"slices"
 
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/codes"
@@ -18,8 +17,8 @@ type parser struct {
 	need   int    // bytes of it that are to come
 }
 
-// firstAlloc bounds what is allocated on a length field's word alone.
-const firstAlloc = 64 << 10
+// trust is how many times as much as has come of a message is allocated on its length field's word.
+const trust = 8
 
 // feed takes some bytes and calls deliver for each message they complete. It
 // returns the status that ends the call, or nil.
@@ -38,7 +37,7 @@ func (p *parser) feed(b []byte, max int, deliver func(msg []byte, compressed boo
 		}
 		n := min(p.need, len(b))
 		if have := len(p.msg); have+n > cap(p.msg) { // append's small steps would copy it five times
-			p.msg = slices.Grow(p.msg, min(p.need, 3*have))
+			p.msg = append(make([]byte, 0, min(have+p.need, trust*(have+n))), p.msg...)
 		}
 		p.msg = append(p.msg, b[:n]...)
 		p.need -= n
@@ -61,7 +60,7 @@ func (p *parser) begin(max int) *status.Status {
 		return tooLarge(n, max)
 	}
 	p.need = int(n)
-	p.msg = make([]byte, 0, min(p.need, firstAlloc))
+	p.msg = []byte{}
 	return nil
 }
 

@@ -46,6 +46,7 @@ type socket struct {
 	raw syscall.RawConn // for writes that do not wait; nil where not possible
 
 	out     outbuf
+	table   table
 	control *http2.Framer // of frames that are no answer, into out
 	spare   outbuf        // out's twin while one is being written
 	unsent  []byte        // rest of an attempt that the socket did not take
@@ -55,6 +56,7 @@ type socket struct {
 	broken  bool          // nothing more is written
 	sent    uint64        // HEADERS and DATA frames sent
 	drained sync.Cond
+	probe
 
 	tryBuf []byte // arguments and results of attempt; the owner of writing has them
 	tryN   int
@@ -70,7 +72,7 @@ func (call *Call) sendHead(block []byte) {
 	call.headSent = true
 	c := call.c
 	c.sent++
-	c.out.headers(call.id, block, false, c.maxFrame)
+	c.out.headers(call.id, c.table.shorten(block), false, c.maxFrame)
 }
 
 // sendMessage sends or queues one gRPC message. If it is ours it does not change
@@ -90,10 +92,7 @@ func (c *conn) sendData(call *Call, prefix, p []byte, ours bool) {
 		c.queue(call, prefix, p)
 		return
 	}
-	c.sendWin -= int64(n)
-	call.sendWin -= int64(n)
-	c.sent++
-	c.out.frame(http2.FrameData, 0, call.id, n)
+	call.beginData(n)
 	c.out.copy(prefix)
 	if ours {
 		c.payload(p)
@@ -198,12 +197,9 @@ func (c *conn) pump() {
 
 // sendFrame sends n bytes of the call's queue as one DATA frame.
 func (c *conn) sendFrame(call *Call, n int) {
-	c.sendWin -= int64(n)
-	call.sendWin -= int64(n)
 	call.sent += n
 	call.addQueued(-n)
-	c.sent++
-	c.out.frame(http2.FrameData, 0, call.id, n)
+	call.beginData(n)
 	if call.source != nil {
 		c.sendSource(call, n)
 		return
@@ -239,7 +235,7 @@ func (c *conn) sendTail(call *Call) {
 	if call.tail == nil {
 		c.out.frame(http2.FrameData, http2.FlagDataEndStream, call.id, 0)
 	} else {
-		c.out.headers(call.id, call.tail, true, c.maxFrame)
+		c.out.headers(call.id, c.table.shorten(call.tail), true, c.maxFrame)
 	}
 	call.tail = nil
 	if !call.ended { // the peer must stop sending
