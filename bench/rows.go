@@ -53,6 +53,7 @@ var rows = []row{
 	{name: "get linearizable, h2load", group: quick, members: 1, run: read(value256, &pb.RangeRequest{Key: []byte("k/00000000")}, 16, 16, 256)},
 	{name: "get serializable, h2load", members: 1, run: read(value256, &pb.RangeRequest{Key: []byte("k/00000000"), Serializable: true}, 16, 16, 256)},
 	{name: "put, 1 client", members: 1, run: put(1, 1, value256)},
+	{name: "get, 1 client, beside one that puts", members: 1, run: beside(put(1, 1, value256), get(1, 1))},
 	{name: "put, 64 clients", group: quick, members: 1, run: put(64, 16, value256)},
 	{name: "put, 1000 clients", members: 1, run: put(1000, 32, value256)},
 	{name: "get linearizable, 64 clients", members: 1, run: get(64, 16)},
@@ -83,6 +84,17 @@ func put(workers, conns int, value string) workload {
 		_, err := cli.Put(ctx, fmt.Sprintf("put/%d/%d", w, i%1000), value)
 		return err
 	})
+}
+
+// beside measures one workload while another runs, whose processor time cannot be told from its own.
+func beside(other, run workload) workload {
+	return func(c *cluster, length time.Duration, size int) (sample, error) {
+		ended := make(chan error, 1)
+		go func() { _, err := other(c, length, size); ended <- err }()
+		s, err := run(c, length, size)
+		s.cpu = 0
+		return s, errors.Join(err, <-ended)
+	}
 }
 
 // listed is how many keys there are for the rows that read.

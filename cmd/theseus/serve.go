@@ -49,6 +49,7 @@ func serve(name string, args []string) int {
 		return refuse(err)
 	}
 	defer closeConsole()
+	slackenTimers()
 	memory.Tend(embed.Budget(cfg))
 	m, err := startOr(signals, cfg)
 	if err != nil {

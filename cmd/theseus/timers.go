@@ -1,0 +1,19 @@
+package main
+
+import (
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// slackenTimers lets the kernel end this process's sleeps a little late. While threads wait for the
+// disk, Go's monitor thread looks at them every 20 µs, which takes up to a quarter of a member's
+// processor time (docs/benchmarks.md); no request waits for a timer. A slack that the operator has
+// chosen (TimerSlackNSec= of systemd) stays, and so does that of a build with cgo.
+func slackenTimers() {
+	const usual, slack = 50 * time.Microsecond, 500 * time.Microsecond
+	if now, _ := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); time.Duration(now) == usual {
+		_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(slack), 0)
+	}
+}
