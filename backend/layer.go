@@ -39,7 +39,7 @@ const overheadBytes = 48
 func newLayer(sizeHint int) *layer {
 	l := &layer{runs: make(map[Bucket]*run, 8)}
 	if sizeHint > 0 {
-		l.run("key").asc = make([]write, 0, sizeHint)
+		l.run("key").asc = make([]write, 0, sizeHint+sizeHint/4)
 	}
 	return l
 }

@@ -56,6 +56,13 @@ func (v *fileView) release() {
 // for each older state that somebody still reads. Those keep pages from being used again.
 func (b *Backend) OpenViews() int { return int(b.views.Load()) }
 
+// Closed tells that nothing is found any more.
+func (b *Backend) Closed() bool {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return b.view == nil
+}
+
 // Get returns the value of key, nil if there is none. The caller must not modify it.
 func (b *Backend) Get(bucket Bucket, key []byte) []byte {
 	k := unsafe.String(unsafe.SliceData(key), len(key))

@@ -3,6 +3,7 @@ package backend
 import (
 	"fmt"
 	"os"
+	"slices"
 	"syscall"
 
 	"go.uber.org/zap"
@@ -23,6 +24,7 @@ type pageFile struct {
 	used  []uint64 // the pages at which a node of it begins, a bit each
 	kept  map[uint64]struct{}
 	log   sumLog
+	back  readBack
 	bad   error // damaged values were let in: Options.KeepDamaged
 
 	voucher voucher
@@ -344,25 +346,67 @@ func (m meta) roots() []uint64 {
 // added walks the new tree down to what was there before, which kept collects.
 func (p *pageFile) added(m meta) (changed []pageSum, err error) {
 	clear(p.kept)
-	for todo := m.roots(); len(todo) > 0; {
-		id := todo[len(todo)-1]
-		todo = todo[:len(todo)-1]
-		if p.isUsed(id) {
-			p.kept[id] = struct{}{}
-			continue
+	p.back.pages = nil
+	for level := m.roots(); len(level) > 0; {
+		level = slices.DeleteFunc(level, func(id uint64) bool {
+			if p.isUsed(id) {
+				p.kept[id] = struct{}{}
+			}
+			return p.isUsed(id)
+		})
+		slices.Sort(level)
+		var below []uint64
+		for i, id := range level {
+			b, err := p.back.node(p, level[i:])
+			if err != nil {
+				return nil, err
+			}
+			p.sums[id] = sumOf(b)
+			p.setUsed(id, true)
+			changed = append(changed, pageSum{uint32(id), p.sums[id]})
+			if n := nodeOf(b); n.leaf || order.Uint16(b[8:]) == flagBranch {
+				below = n.children(below)
+			}
 		}
-		b := p.span(id)
-		if b == nil {
-			return nil, p.damage(id)
-		}
-		p.sums[id] = sumOf(b)
-		p.setUsed(id, true)
-		changed = append(changed, pageSum{uint32(id), p.sums[id]})
-		if n := nodeOf(b); n.leaf || order.Uint16(b[8:]) == flagBranch {
-			todo = n.children(todo)
-		}
+		level = below
 	}
 	return changed, nil
+}
+
+// readBack reads what a commit has written, neighbours in one piece. Through the map each page
+// would cost a fault, and count as the member's memory though nobody may ever ask for it.
+type readBack struct {
+	room  []byte
+	pages []byte // of room
+	first uint64
+}
+
+const readBackPages = 64
+
+// node returns the first of some nodes, which are in ascending order. It is valid until the next call.
+func (r *readBack) node(p *pageFile, ids []uint64) ([]byte, error) {
+	id, size := ids[0], uint64(p.pageSize)
+	for pages := uint64(1); id < p.now.pages && pages <= p.now.pages-id; {
+		if from := (id - r.first) * size; id >= r.first && from < uint64(len(r.pages)) {
+			if pages = uint64(order.Uint32(r.pages[from+12:])) + 1; from+pages*size <= uint64(len(r.pages)) {
+				return r.pages[from:][:pages*size], nil
+			}
+		}
+		end := id + pages
+		for _, next := range ids[1:] {
+			if next > end+pages || next >= id+readBackPages {
+				break
+			}
+			end = max(end, next+pages)
+		}
+		n := int((min(end, p.now.pages) - id) * size)
+		r.room = slices.Grow(r.room, n)
+		r.pages, r.first = r.room[:n], id
+		if _, err := p.f.ReadAt(r.pages, int64(id*size)); err != nil {
+			return nil, err
+		}
+	}
+	return nil, p.damage(id)
 }
 
 // freed walks the old tree down to what the new one has kept.

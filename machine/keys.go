@@ -61,8 +61,9 @@ func (m *Machine) putKey(c *call) error {
 // writePut is a put whose conditions are met: the value, and the lease it hangs on.
 func (m *Machine) writePut(t *mvcc.Txn, r *pb.PutRequest) (prev mvcc.KV, rev int64) {
 	value, lease := r.Value, r.Lease
-	if r.IgnoreValue || r.IgnoreLease {
-		kv, _ := t.Get(r.Key)
+	var kv mvcc.KV
+	if r.IgnoreValue || r.IgnoreLease || r.PrevKv {
+		kv, _ = t.Get(r.Key)
 		if r.IgnoreValue {
 			value = kv.Value()
 		}
@@ -71,6 +72,7 @@ func (m *Machine) writePut(t *mvcc.Txn, r *pb.PutRequest) (prev mvcc.KV, rev int
 		}
 	}
 	prev, rev = t.Put(r.Key, value, lease)
+	prev.Raw = kv.Raw
 	switch {
 	case lease == prev.Lease:
 	case lease != 0:

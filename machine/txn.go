@@ -68,6 +68,9 @@ func (m *Machine) txn(c *call) error {
 	}
 	refused = cmp.Or(refused, stripped)
 	path := m.scratch.path
+	if n := len(branch(r, path[0])); n > 1 {
+		t.Grow(n)
+	}
 	x := runner{m: m, t: t, v: written{t}, answers: c.mine && refused == nil}
 	resp := x.run(r, &path)
 	if x.err != nil {

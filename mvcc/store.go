@@ -39,6 +39,7 @@ type Store struct {
 	torn          atomic.Int64
 	compactHashes compactHashes
 	room          room
+	prevWanted    atomic.Bool
 	checkpoints   checkpoints
 
 	// Of the writer.
@@ -169,15 +170,20 @@ func (s *Store) fetched(at stamp, raw []byte) ([]byte, error) {
 	return raw, nil
 }
 
+// WantPrev has changes bring the values that they replace from now on, but for those of a large
+// delete: a compaction may take them before Prev is asked. Until then no write reads the file. Any
+// goroutine may call it.
+func (s *Store) WantPrev() { s.prevWanted.Store(true) }
+
 // Prev returns the encoded KeyValue that e replaced: nil if there was none or if
-// it is compacted. Any goroutine may call it.
+// it is compacted, or the backend closed. Any goroutine may call it.
 func (s *Store) Prev(e *Event) []byte {
 	if e.Prev != nil || !e.Delete && e.Create == e.Rev.Main {
 		return e.Prev
 	}
 	before := e.Rev.Main - 1
 	kv, ok, err := s.lookup(s.table.get(s.table.tag(e.Key), e.Key), before)
-	if before < s.compacted.Load() {
+	if before < s.compacted.Load() || err != nil && s.b.Closed() {
 		return nil
 	}
 	if err != nil {

@@ -45,6 +45,7 @@ func (f *fixture) open() {
 	if f.s, err = Open(b, f.o); err != nil {
 		f.t.Fatal(err)
 	}
+	f.s.WantPrev()
 }
 
 func (f *fixture) reopen() {
@@ -552,5 +553,19 @@ func TestLargeDeleteLeavesValuesInTheFile(t *testing.T) {
 		if (e.Prev != nil) != (i < 4) || len(f.s.Prev(&e)) < prevBytes/4 {
 			t.Errorf("event %d holds %d bytes of its value, and %d are told", i, len(e.Prev), len(f.s.Prev(&e)))
 		}
+	}
+}
+
+// TestPrevIsReadOnDemand, also by a watcher that is caught up from a store which was just replaced.
+func TestPrevIsReadOnDemand(t *testing.T) {
+	f := newFixture(t, Options{ValueBudgetBytes: -1})
+	f.s.prevWanted.Store(false)
+	f.put("k", "before")
+	e := &f.unit(func(t *Txn) { t.Put([]byte("k"), nil, 0) })[0]
+	if told := (KV{Raw: f.s.Prev(e)}).Value(); e.Prev != nil || string(told) != "before" {
+		t.Errorf("the event holds %q, and %q is told", e.Prev, told)
+	}
+	if err := f.b.Close(); err != nil || f.s.Prev(e) != nil {
+		t.Errorf("a closed store (%v) tells %q", err, f.s.Prev(e))
 	}
 }

@@ -2,6 +2,9 @@ package mvcc
 
 import (
 	"math/bits"
+	"slices"
+
+	"theseus/api"
 
 	"theseus/internal/must"
 )
@@ -15,7 +18,7 @@ type Event struct {
 	// mod_revision of a delete.
 	Raw []byte
 	// Prev is the encoded KeyValue before the change, nil if there was none. Only
-	// Txn.End reports it, and not for all keys of a large delete; for the others ask Store.Prev.
+	// Txn.End reports it, and not always (Store.WantPrev); for the others ask Store.Prev.
 	Prev []byte
 	// Create is the create_revision of a put; it equals Rev.Main when the key is new.
 	Create int64
@@ -47,6 +50,9 @@ func (s *Store) Begin() *Txn {
 	return &s.txn
 }
 
+// Grow makes room for so many changes more.
+func (t *Txn) Grow(changes int) { t.events = slices.Grow(t.events, changes) }
+
 // Rev returns the revision at Begin, plus one once the transaction has changed something.
 func (t *Txn) Rev() int64 {
 	if len(t.events) > 0 {
@@ -75,7 +81,7 @@ func (t *Txn) Range(o RangeOptions) (RangeResult, error) {
 	return res, err
 }
 
-// Put sets key and returns what it held before (zero: nothing) and the revision
+// Put sets key and returns what it held before (zero: nothing; Raw as Event.Prev) and the revision
 // of the change. It copies both slices.
 func (t *Txn) Put(key, value []byte, lease int64) (prev KV, rev int64) {
 	s := t.s
@@ -93,7 +99,7 @@ func (t *Txn) Put(key, value []byte, lease int64) (prev KV, rev int64) {
 	}
 	// The record's key in the file and its value share one buffer with the index,
 	// the backend and the watchers.
-	buf := at.appendKey(make([]byte, 0, revBytes+f.size()))
+	buf := at.appendKey(api.Room(revBytes + f.size()))
 	buf = f.append(buf)
 	raw := buf[revBytes:]
 	s.b.Put(keyBucket, buf[:revBytes:revBytes], raw)
@@ -122,6 +128,9 @@ func (t *Txn) Put(key, value []byte, lease int64) (prev KV, rev int64) {
 
 // previous returns the live record that a change replaces.
 func (t *Txn) previous(e *entry, old *record) KV {
+	if !t.s.prevWanted.Load() && old.main <= t.begin {
+		return old.kv(nil)
+	}
 	raw, err := t.s.raw(e, old)
 	if err != nil {
 		panic(t.s.lost(e.key(), err))

@@ -54,6 +54,9 @@ func checkTxn(r *pb.TxnRequest, maxOps int) error {
 		return err
 	}
 	for _, branch := range [2][]*pb.RequestOp{r.Success, r.Failure} {
+		if !conflictPossible(branch) {
+			continue
+		}
 		if _, err := changesOf(branch); err != nil {
 			return err
 		}
@@ -160,6 +163,7 @@ func changesOf(ops []*pb.RequestOp) (changes, error) {
 	if !conflictPossible(ops) {
 		return c.plain(ops), nil
 	}
+	c.puts = make(map[string]struct{}, len(ops))
 	for _, op := range ops {
 		if d := op.GetRequestDeleteRange(); d != nil {
 			c.dels.add(d.Key, d.RangeEnd)
@@ -243,9 +247,6 @@ func (c *changes) put(key string, except map[string]struct{}) error {
 	}
 	if c.dels.has(key) {
 		return api.ErrDuplicateKey
-	}
-	if c.puts == nil {
-		c.puts = map[string]struct{}{}
 	}
 	c.puts[key] = struct{}{}
 	return nil

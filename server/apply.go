@@ -56,9 +56,9 @@ func (a *applier) Mine(id uint64) bool { return a.s.requests.mine(id) }
 
 // Ran measures an entry.
 func (a *applier) Ran(e *machine.Entry, res *machine.Result) {
-	after := time.Now()
-	a.s.observeApply(e, res, after.Sub(a.before))
-	a.before = after
+	took := time.Since(a.before)
+	a.s.observeApply(e, res, took)
+	a.before = a.before.Add(took)
 	if e.Legacy() {
 		a.s.versions.Legacy(e.Index)
 	}

@@ -103,7 +103,7 @@ func (h *Hub) share(bytes int) int {
 // goroutine that applies. It keeps events, costs the same for any number of
 // watchers, and never blocks.
 func (h *Hub) Notify(events []mvcc.Event, rev int64) {
-	if len(events) == 0 {
+	if len(events) == 0 || h.passUnwatched(rev) {
 		return
 	}
 	bytes := 0
@@ -122,6 +122,20 @@ func (h *Hub) Notify(events []mvcc.Event, rev int64) {
 	}
 	h.inMu.Unlock()
 	wait.Signal(h.inWake)
+}
+
+// passUnwatched moves the position at once if no watcher is synced, and spares a thread the waking.
+// What is still in the inbox is overtaken.
+func (h *Hub) passUnwatched(rev int64) bool {
+	if !h.mu.TryLock() {
+		return false
+	}
+	defer h.mu.Unlock()
+	if h.index.count > 0 {
+		return false
+	}
+	h.skipTo(rev)
+	return true
 }
 
 // Restore tells that another store has replaced the one of before: a snapshot of the
@@ -232,6 +246,9 @@ func (h *Hub) moveTo(rev int64) {
 // place puts a watcher that stands nowhere among the synced or the ready. The
 // lock is held.
 func (h *Hub) place(w *watcher) {
+	if w.spec.flags&withPrev != 0 {
+		h.kv.WantPrev()
+	}
 	if w.next <= h.position {
 		h.makeReady(w)
 		return

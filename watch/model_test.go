@@ -465,3 +465,5 @@ func (p *play) askProgress(c *client) {
 		p.t.Errorf("progress answered: %v, want %v", got, want)
 	}
 }
+
+func (d *dumb) WantPrev() {}

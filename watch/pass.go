@@ -73,7 +73,7 @@ func (f *frames) make(kv history, events []mvcc.Event, i int32, fl flags) {
 		*list = make([][]byte, len(events))
 	}
 	if (*list)[i] == nil {
-		if fl&withPrev != 0 && prev == nil && events[i].Delete {
+		if fl&withPrev != 0 && prev == nil {
 			prev = kv.Prev(&events[i])
 		}
 		(*list)[i] = encodeEvent(&events[i], prev)
