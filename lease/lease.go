@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"iter"
@@ -41,8 +42,7 @@ type Store struct {
 	minTTL int64
 
 	mu     sync.RWMutex // guards what follows; only the writer locks it for writing
-	leases map[int64]*entry
-	owner  map[string]int64 // attached key to its lease
+	leases map[int64]entry
 }
 
 type entry struct {
@@ -65,7 +65,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	if err := b.CreateBuckets(bucket); err != nil {
 		return nil, fmt.Errorf("create bucket %s: %w", bucket, err)
 	}
-	s := &Store{b: b, minTTL: o.MinTTL, leases: map[int64]*entry{}, owner: map[string]int64{}}
+	s := &Store{b: b, minTTL: o.MinTTL, leases: map[int64]entry{}}
 	var bad error
 	err := b.Scan(bucket, nil, nil, func(k, v []byte) bool {
 		l, err := decode(v)
@@ -77,7 +77,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 			return false
 		}
 		l.TTL = max(l.TTL, s.minTTL)
-		s.leases[l.ID] = &entry{Lease: l}
+		s.leases[l.ID] = entry{Lease: l}
 		return true
 	})
 	if err == nil {
@@ -105,7 +105,7 @@ func (s *Store) Grant(l Lease) (ttl int64, err error) {
 	s.b.Put(bucket, recordKey(l.ID), encode(l))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.leases[l.ID] = &entry{Lease: l}
+	s.leases[l.ID] = entry{Lease: l}
 	return l.TTL, nil
 }
 
@@ -115,64 +115,45 @@ func (s *Store) Grant(l Lease) (ttl int64, err error) {
 func (s *Store) Revoke(id int64) (keys [][]byte, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.leases[id]
-	if e == nil {
+	e, ok := s.leases[id]
+	if !ok {
 		return nil, api.ErrLeaseNotFound
 	}
 	keys = e.sortedKeys()
-	for _, k := range keys {
-		delete(s.owner, string(k))
-	}
 	delete(s.leases, id)
 	s.b.Delete(bucket, recordKey(id))
 	return keys, nil
 }
 
-// Attach attaches key to a lease, and detaches it from another that it hangs on.
-// Id 0, and a lease that does not exist, leave the key without a lease: the
-// caller has refused a put with an unknown lease, so that only a backend whose
-// lease is gone can bring one here.
+// Attach attaches key, which hangs on no other, to a lease. Id 0, and a lease that does not exist,
+// leave the key without one: the caller has refused a put with an unknown lease, so that only a
+// backend whose lease is gone can bring one here.
 func (s *Store) Attach(id int64, key []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old, ok := s.owner[string(key)]; ok {
-		if old == id {
-			return
-		}
-		s.detach(old, key)
-	}
-	e := s.leases[id]
-	if e == nil {
+	e, ok := s.leases[id]
+	switch k := string(key); {
+	case !ok || k == e.key && k != "":
 		return
-	}
-	k := string(key)
-	switch {
+	case e.more != nil:
+		e.more[k] = struct{}{}
 	case e.key == "" && k != "":
 		e.key = k
-	case e.more == nil:
-		e.more = map[string]struct{}{k: {}}
 	default:
-		e.more[k] = struct{}{}
+		e.more = map[string]struct{}{k: {}}
 	}
-	s.owner[k] = id
+	s.leases[id] = e
 }
 
-// Detach detaches key from whatever lease it hangs on.
-func (s *Store) Detach(key []byte) {
+// Detach takes key off a lease, if it hangs on it.
+func (s *Store) Detach(id int64, key []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if id, ok := s.owner[string(key)]; ok {
-		s.detach(id, key)
-	}
-}
-
-func (s *Store) detach(id int64, key []byte) {
-	delete(s.owner, string(key))
-	e := s.leases[id]
-	if e.key == string(key) {
+	e, ok := s.leases[id]
+	if delete(e.more, string(key)); ok && e.key == string(key) {
 		e.key = ""
+		s.leases[id] = e
 	}
-	delete(e.more, string(key))
 }
 
 // Checkpoint sets what remains of the lease with l's ID, and tells whether there is one. persist says whether it goes to the file too, which every member
@@ -180,30 +161,24 @@ func (s *Store) detach(id int64, key []byte) {
 func (s *Store) Checkpoint(l Lease, persist bool) (ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := s.leases[l.ID]
-	if e == nil {
+	e, ok := s.leases[l.ID]
+	if !ok {
 		return false
 	}
 	e.Remaining = l.Remaining
+	s.leases[l.ID] = e
 	if persist {
 		s.b.Put(bucket, recordKey(l.ID), encode(e.Lease))
 	}
 	return true
 }
 
-// LeaseOf returns the lease that key is attached to, 0 for none.
-func (s *Store) LeaseOf(key []byte) int64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.owner[string(key)]
-}
-
 // Lookup returns a lease and copies of the keys attached to it, sorted.
 func (s *Store) Lookup(id int64) (l Lease, keys [][]byte, ok bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	e := s.leases[id]
-	if e == nil {
+	e, ok := s.leases[id]
+	if !ok {
 		return Lease{}, nil, false
 	}
 	return e.Lease, e.sortedKeys(), true
@@ -214,15 +189,11 @@ func (s *Store) Lookup(id int64) (l Lease, keys [][]byte, ok bool) {
 func (s *Store) Owned(id int64, fn func(key string) bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if id == 0 {
-		for k := range s.owner {
-			if !fn(k) {
-				return
-			}
-		}
-		return
+	of := s.leases
+	if id != 0 {
+		of = map[int64]entry{id: s.leases[id]}
 	}
-	if e := s.leases[id]; e != nil {
+	for _, e := range of {
 		for k := range e.keys {
 			if !fn(k) {
 				return
@@ -235,8 +206,8 @@ func (s *Store) Owned(id int64, fn func(key string) bool) {
 func (s *Store) Get(id int64) (l Lease, ok bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	e := s.leases[id]
-	if e == nil {
+	e, ok := s.leases[id]
+	if !ok {
 		return Lease{}, false
 	}
 	return e.Lease, true
@@ -302,9 +273,10 @@ func (s *Store) Exists(id int64) bool {
 
 func (e *entry) sortedKeys() [][]byte {
 	keys := make([][]byte, 0, 1+len(e.more))
-	for _, k := range slices.Sorted(e.keys) {
+	for k := range e.keys {
 		keys = append(keys, []byte(k))
 	}
+	slices.SortFunc(keys, bytes.Compare)
 	return keys
 }
 

@@ -137,13 +137,12 @@ func TestAttachments(t *testing.T) {
 	for _, k := range []string{"b", "a", "c", "a"} {
 		s.Attach(1, []byte(k))
 	}
-	s.Attach(2, []byte("c")) // moves it
+	s.Detach(1, []byte("c"))
+	s.Attach(2, []byte("c"))
 	s.Attach(9, []byte("x")) // no such lease
-	s.Attach(2, []byte("d"))
-	s.Attach(9, []byte("d")) // the key's lease has gone: it hangs on none
-	s.Attach(2, []byte("e"))
+	s.Detach(9, []byte("x"))
 	s.Attach(0, []byte("e"))
-	s.Detach([]byte("never"))
+	s.Detach(2, []byte("a")) // it is another's
 	for _, tt := range []struct {
 		id   int64
 		want string
@@ -152,12 +151,7 @@ func TestAttachments(t *testing.T) {
 			t.Errorf("lease %d has keys %q, %v; want %q", tt.id, keys, ok, tt.want)
 		}
 	}
-	for k, want := range map[string]int64{"a": 1, "c": 2, "d": 0, "e": 0, "x": 0} {
-		if got := s.LeaseOf([]byte(k)); got != want {
-			t.Errorf("key %s hangs on %d, want %d", k, got, want)
-		}
-	}
-	s.Detach([]byte("c"))
+	s.Detach(2, []byte("c"))
 	unit(b, func() {
 		if keys, err := s.Revoke(2); err != nil || len(keys) != 0 {
 			t.Errorf("revoke 2 = %q, %v", keys, err)
@@ -169,7 +163,7 @@ func TestAttachments(t *testing.T) {
 			t.Errorf("revoke again: %v", err)
 		}
 	})
-	if s.LeaseOf([]byte("a")) != 0 || s.Exists(1) || len(s.List()) != 0 {
+	if s.Exists(1) || len(s.List()) != 0 {
 		t.Error("something of the revoked leases is left")
 	}
 	if _, _, ok := s.Lookup(1); ok {
@@ -245,17 +239,19 @@ func TestModel(t *testing.T) {
 			}
 			delete(alive, id)
 		case 2:
-			s.Detach([]byte(key))
+			s.Detach(model[key], []byte(key))
 			delete(model, key)
 		default:
+			s.Detach(model[key], []byte(key))
 			s.Attach(id, []byte(key))
 			delete(model, key)
 			if alive[id] {
 				model[key] = id
 			}
 		}
-		if got := s.LeaseOf([]byte(key)); got != model[key] {
-			t.Fatalf("key %s hangs on %d, want %d", key, got, model[key])
+		n := 0
+		if s.Owned(0, func(string) bool { n++; return true }); n != len(model) {
+			t.Fatalf("%d keys are attached, want %d", n, len(model))
 		}
 	}
 }

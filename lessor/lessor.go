@@ -323,7 +323,9 @@ func (s *Lessor) Run(ctx context.Context) {
 		var inheriting uint64
 		s.under(func(t *tenure.Tenure, now time.Time) {
 			t.Tick(now, s.m.Allowed(version.LeaseCheckpoint))
-			inheriting = s.inheriting
+			if inheriting = s.inheriting; t.Overdue() {
+				wait.Kick(s.wake)
+			}
 		})
 		if inheriting != 0 {
 			s.inheritAll(ctx, inheriting)

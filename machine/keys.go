@@ -73,12 +73,9 @@ func (m *Machine) writePut(t *mvcc.Txn, r *pb.PutRequest) (prev mvcc.KV, rev int
 	}
 	prev, rev = t.Put(r.Key, value, lease)
 	prev.Raw = kv.Raw
-	switch {
-	case lease == prev.Lease:
-	case lease != 0:
+	if lease != prev.Lease {
+		m.leases.Detach(prev.Lease, r.Key)
 		m.leases.Attach(lease, r.Key)
-	default:
-		m.leases.Detach(r.Key)
 	}
 	return prev, rev
 }
@@ -110,7 +107,7 @@ func (m *Machine) writeDelete(t *mvcc.Txn, r *pb.DeleteRangeRequest, mine bool) 
 	if n > 0 {
 		for i := range t.Deleted {
 			if e := &t.Deleted[i]; e.PrevLease != 0 {
-				m.leases.Detach(e.Key)
+				m.leases.Detach(e.PrevLease, e.Key)
 			}
 		}
 	}

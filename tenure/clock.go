@@ -1,6 +1,7 @@
 package tenure
 
 import (
+	"container/heap"
 	"slices"
 	"time"
 )
@@ -15,8 +16,8 @@ type clock struct {
 	forgetAt   moment // when forgetting a checkpoint is tried again; 0 none
 	waiters    *waiters
 
-	due      moment // when the queue looks at it; not after its next event
-	position int    // in the queue
+	position int32 // in its queue
+	overdue  bool  // that is Tenure.overdue
 }
 
 // moment is a time since the clocks of the term were started: there may be many.
@@ -66,7 +67,14 @@ func (c *clock) wake(now moment) moment {
 
 // queue is a min-heap of clocks by due time. Ties go by id, so that what comes out does not
 // hang on the order in which they went in.
-type queue []*clock
+type queue []slot
+
+// slot has what it is ordered by beside its clock, which may be anywhere in the memory.
+type slot struct {
+	due moment // when the queue looks at it; not after its next event
+	id  int64
+	c   *clock
+}
 
 func (q queue) Len() int { return len(q) }
 func (q queue) Less(i, j int) bool {
@@ -77,21 +85,43 @@ func (q queue) Less(i, j int) bool {
 }
 func (q queue) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]
-	q[i].position, q[j].position = i, j
+	q[i].c.position, q[j].c.position = int32(i), int32(j)
 }
 
 // Push implements heap.Interface.
 func (q *queue) Push(x any) {
-	c := x.(*clock)
-	c.position = len(*q)
-	*q = append(*q, c)
+	s := x.(slot)
+	s.c.position = int32(len(*q))
+	*q = append(*q, s)
 }
 
 // Pop implements heap.Interface.
 func (q *queue) Pop() any {
 	old := *q
-	c := old[len(old)-1]
-	old[len(old)-1] = nil
+	c := old[len(old)-1].c
+	old[len(old)-1] = slot{}
 	*q = old[:len(old)-1]
 	return c
+}
+
+// crowd are the leases whose time is over, and that wait to be given up. They leave in sweeps over
+// their ids, which is the order of their records: at random each would cost every member a page of
+// its file.
+type crowd struct {
+	queue      // by the number of their sweep
+	last  slot // that has left
+}
+
+func (w *crowd) join(c *clock) {
+	s := slot{w.last.due, c.id, c}
+	if c.overdue = true; c.id <= w.last.id {
+		s.due++
+	}
+	heap.Push(&w.queue, s)
+}
+
+func (w *crowd) next() *clock {
+	w.last = w.queue[0]
+	w.last.c.overdue = false
+	return heap.Pop(&w.queue).(*clock)
 }

@@ -19,6 +19,7 @@ const (
 	CheckpointEvery   = 5 * time.Minute        // also the time left from which a lease is checkpointed
 	CheckpointsAtOnce = 1000                   // leases that one Tick checkpoints
 	MaxRenewals       = 1 << 20                // that wait; more are refused
+	looksAtOnce       = 2000                   // clocks that one Tick looks at
 )
 
 // ErrNotPrimary says that this member is not the leader, whose clock alone counts.
@@ -61,9 +62,11 @@ type Tenure struct {
 	led  uint64 // that raft says this member leads; 0 none
 	term uint64 // the same once its first entry is applied: the clocks run
 
-	base   time.Time // when the clocks were started
-	leases map[int64]*clock
-	queue  queue
+	base    time.Time // when the clocks were started
+	leases  map[int64]*clock
+	queue   queue
+	overdue crowd
+	hurried bool // the last Tick has left some of what was due
 
 	round        uint64 // last round begun
 	next, flight []renewal
@@ -129,7 +132,7 @@ func (t *Tenure) end() {
 		t.answer(r, 0, ErrNotPrimary)
 	}
 	t.term, t.leases, t.queue, t.next, t.flight = 0, nil, nil, nil, nil
-	t.revoking, t.gaveUp = 0, 0
+	t.revoking, t.gaveUp, t.overdue, t.hurried = 0, 0, crowd{}, false
 	t.out.drop()
 }
 
@@ -153,14 +156,9 @@ func (t *Tenure) Started(term uint64, now time.Time, n int, leases iter.Seq[Leas
 	for x := range leases {
 		c := newClock(x)
 		c.expiry = t.o.Extension + seconds(cmp.Or(max(x.Remaining, 0), x.TTL))
-		t.leases[x.ID] = c
-		t.queue = append(t.queue, c)
-	}
-	for i, c := range t.queue {
 		t.setCheckpoint(c, 0)
-		c.due, c.position = c.wake(0), i
+		t.add(c, 0)
 	}
-	heap.Init(&t.queue)
 	return true
 }
 
@@ -178,15 +176,14 @@ func (t *Tenure) Inherit(l Lease, now time.Time) {
 }
 
 func (t *Tenure) add(c *clock, now moment) {
-	c.due = c.wake(now)
 	t.leases[c.id] = c
-	heap.Push(&t.queue, c)
+	heap.Push(&t.queue, slot{c.wake(now), c.id, c})
 }
 
-// Overdue tells that Tick has more leases to give up, and room for them: a crowd need not wait
+// Overdue tells that Tick has more leases to look at, or to give up and room for them: a crowd need not wait
 // for TickEvery.
 func (t *Tenure) Overdue() bool {
-	return t.revoking <= RevokesAtOnce/2 && len(t.queue) > 0 && t.queue[0].due <= t.gaveUp
+	return t.hurried || t.revoking <= RevokesAtOnce/2 && t.overdue.Len() > 0
 }
 
 // Term is the term whose clocks run here, 0 if none do.
@@ -212,7 +209,11 @@ func (t *Tenure) Revoked(id int64) {
 	if c.again != 0 {
 		t.revoking = max(0, t.revoking-1)
 	}
-	heap.Remove(&t.queue, c.position)
+	in := &t.queue
+	if c.overdue {
+		in = &t.overdue.queue
+	}
+	heap.Remove(in, int(c.position))
 	delete(t.leases, id)
 	for _, r := range c.all() {
 		t.answer(r, 0, api.ErrLeaseNotFound)
@@ -242,18 +243,23 @@ func (t *Tenure) Tick(at time.Time, checkpoints bool) {
 	if now-t.gaveUp >= RevokeRetry {
 		t.revoking = 0 // what has not come through by now was lost
 	}
-	for len(t.queue) > 0 && t.queue[0].due <= now {
-		if t.revoking >= RevokesAtOnce || len(t.out.Checkpoint) >= CheckpointsAtOnce {
+	for t.revoking < RevokesAtOnce && t.overdue.Len() > 0 {
+		c := t.overdue.next()
+		t.giveUp(c, now)
+		heap.Push(&t.queue, slot{c.again, c.id, c})
+	}
+	t.hurried = false
+	for looks := 0; len(t.queue) > 0 && t.queue[0].due <= now; looks++ {
+		if t.hurried = looks >= looksAtOnce; t.hurried || len(t.out.Checkpoint) >= CheckpointsAtOnce {
 			return
 		}
-		c := t.queue[0]
+		c := t.queue[0].c
 		switch {
+		case c.expiry <= now && c.again > now:
+		case c.expiry <= now && t.revoking < RevokesAtOnce:
+			t.giveUp(c, now)
 		case c.expiry <= now:
-			if c.again <= now {
-				c.again = now + RevokeRetry
-				t.out.Revoke = append(t.out.Revoke, c.id)
-				t.revoking, t.gaveUp = t.revoking+1, now
-			}
+			t.overdue.join(heap.Pop(&t.queue).(*clock))
 		case c.forgetAt != 0 && c.forgetAt <= now:
 			t.forget(c, now)
 		case c.checkpoint != 0 && c.checkpoint <= now:
@@ -265,6 +271,12 @@ func (t *Tenure) Tick(at time.Time, checkpoints bool) {
 		}
 		t.move(c, now)
 	}
+}
+
+func (t *Tenure) giveUp(c *clock, now moment) {
+	c.again = now + RevokeRetry
+	t.out.Revoke = append(t.out.Revoke, c.id)
+	t.revoking, t.gaveUp = t.revoking+1, now
 }
 
 // Left is what a lease still has, in whole seconds, negative when it is overdue. It counts
@@ -293,8 +305,10 @@ func (t *Tenure) setCheckpoint(c *clock, now moment) {
 // move puts a clock where its next event is. Renewals do not: an event that has moved away is
 // found out when the old one comes.
 func (t *Tenure) move(c *clock, now moment) {
-	c.due = c.wake(now)
-	heap.Fix(&t.queue, c.position)
+	if !c.overdue {
+		t.queue[c.position].due = c.wake(now)
+		heap.Fix(&t.queue, int(c.position))
+	}
 }
 
 func seconds(n int64) time.Duration { return time.Duration(n) * time.Second }

@@ -245,3 +245,29 @@ func BenchmarkRenew(b *testing.B) {
 		}
 	}
 }
+
+// TestCrowdLeavesInSweeps: by id, and those of low ids that come later do not keep the others waiting.
+func TestCrowdLeavesInSweeps(t *testing.T) {
+	const n = 3 * looksAtOnce
+	x := leading(Options{})
+	for i := range int64(n) {
+		x.Granted(Lease{ID: 2*n - i, TTL: 10}, t0.Add(time.Duration(i)))
+	}
+	x.Granted(Lease{ID: 1, TTL: 12}, t0)
+	for x.Tick(at(11), true); x.Overdue(); {
+		x.Tick(at(11), true)
+	}
+	x.Revoked(n + 7) // by its owner, while it waits
+	var all []int64
+	var a Actions
+	for x.Take(&a); len(a.Revoke) > 0; x.Take(&a) {
+		for _, id := range a.Revoke {
+			all = append(all, id)
+			x.Revoked(id)
+		}
+		x.Tick(at(12), true)
+	}
+	if len(all) != n || all[n-1] != 1 || !slices.IsSorted(all[RevokesAtOnce:n-1]) {
+		t.Errorf("%d of %d leases were given up, the last ones in this order: %v", len(all), n, all[len(all)-5:])
+	}
+}
