@@ -151,7 +151,9 @@ func (b *Backend) checkpointBeyond(ctx context.Context, bytes int64) {
 		err = b.Flush()
 	}
 	if err == nil {
+		letGo := b.holdSpace(b.o.Path + checkpointSuffix)
 		err = b.adopt(tmp, v)
+		letGo(err == nil)
 	}
 	if c.stands = err == nil; c.stands {
 		b.o.Logger.Info("wrote the checkpoint of the index", zap.Duration("took", time.Since(start)))

@@ -19,7 +19,7 @@ import (
 // Bounds of a defragmentation: how much one step copies at least, and after how much the
 // copy is synced, so that no sync of the log waits behind much of it.
 const (
-	stepBytes = 1 << 20
+	stepBytes = 256 << 10
 	syncBytes = stepBytes / 2
 )
 
@@ -273,11 +273,13 @@ func (b *Backend) swap(c *copier) error {
 	if err != nil {
 		return err
 	}
+	letGo := b.holdSpace(b.o.Path)
 	if err = removeSums(b.o.FS, b.o.Path); err == nil {
 		err = b.o.FS.Rename(c.path, b.o.Path)
 	}
 	if err != nil {
 		view.release()
+		letGo(false)
 		return err
 	}
 	c.db.named(b.o.Path)
@@ -287,16 +289,6 @@ func (b *Backend) swap(c *copier) error {
 	b.mu.Lock()
 	b.showLocked(view)
 	b.mu.Unlock()
-	closeOld := func() { // waits for the readers of the old file
-		if err := old.close(); err != nil {
-			b.o.Logger.Warn("close the file before defragmentation", zap.Error(err))
-		}
-	}
-	if b.o.Manual {
-		closeOld()
-	} else {
-		b.goroutines.Go(closeOld)
-	}
 	if !b.o.NoSync { // or a crash might bring the old file back, without what is written from now on
 		err = syncDir(b.o.FS, b.o.Path)
 	}
@@ -306,7 +298,36 @@ func (b *Backend) swap(c *copier) error {
 	if err != nil {
 		b.o.Fatal(fmt.Errorf("defragment %s: %w", b.o.Path, err))
 	}
+	closeOld := func() { // waits for the readers of the old file
+		if err := old.close(); err != nil {
+			b.o.Logger.Warn("close the file before defragmentation", zap.Error(err))
+		}
+		letGo(err == nil)
+	}
+	if b.o.Manual {
+		closeOld()
+	} else {
+		b.goroutines.Go(closeOld)
+	}
 	return nil
+}
+
+// holdSpace keeps the file of a path, which is about to be replaced, from being freed at once. gone
+// says that it is replaced for good.
+func (b *Backend) holdSpace(path string) (letGo func(gone bool)) {
+	if b.o.Manual || b.o.NoSync {
+		return func(bool) {}
+	}
+	f, err := b.o.FS.OpenFile(path, os.O_RDWR, 0)
+	return func(gone bool) {
+		switch {
+		case err != nil:
+		case gone:
+			vfs.Dispose(b.stopped, f)
+		default:
+			_ = f.Close()
+		}
+	}
 }
 
 // abandon removes a copy that will not be used.

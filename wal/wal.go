@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -306,14 +307,17 @@ func (w *WAL) purge(s segment) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	if err := w.fs.Lock(f); err != nil {
-		return err
+	if err = w.fs.Lock(f); err == nil {
+		err = w.fs.Remove(w.path(s))
 	}
-	if err := w.fs.Remove(w.path(s)); err != nil {
-		return err
+	if err == nil {
+		err = w.fs.SyncDir(w.dir)
 	}
-	return w.fs.SyncDir(w.dir)
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	vfs.Dispose(context.Background(), f)
+	return nil
 }
 
 func (w *WAL) holds(s segment) bool {

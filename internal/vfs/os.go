@@ -1,9 +1,11 @@
 package vfs
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"time"
 )
 
 // OS is the file system of the operating system.
@@ -82,4 +84,25 @@ func (f osFile) extend(size int64) error {
 		return nil
 	}
 	return f.Truncate(size)
+}
+
+// disposeBytes are freed at a time.
+const disposeBytes = 4 << 20
+
+// Dispose closes a file, open for writing, whose removal is durable. If nobody else has it, open or by
+// another name, its space is given back piece by piece first, until ctx ends: to free a gigabyte at
+// once holds up every sync on the disk for a tenth of a second.
+func Dispose(ctx context.Context, f File) {
+	defer f.Close()
+	of, ok := OSFile(f)
+	if !ok {
+		return
+	}
+	for size := abandonedBytes(of) - disposeBytes; size > 0 && ctx.Err() == nil; size -= disposeBytes {
+		begin := time.Now()
+		if of.Truncate(size) != nil {
+			return
+		}
+		time.Sleep(time.Since(begin))
+	}
 }

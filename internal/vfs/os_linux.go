@@ -43,3 +43,17 @@ func lockFile(f *os.File) error {
 	}
 	return os.NewSyscallError("fcntl", err)
 }
+
+// abandonedBytes is the size of a file that has no name and is open this once, else 0. Only of such a
+// one the system gives a lease for writing.
+func abandonedBytes(f *os.File) int64 {
+	var st unix.Stat_t
+	if unix.Fstat(int(f.Fd()), &st) != nil || st.Nlink > 0 {
+		return 0
+	}
+	if _, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
+		return 0
+	}
+	_, _ = unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
+	return st.Size
+}

@@ -22,3 +22,5 @@ func lockFile(f *os.File) error {
 	}
 	return os.NewSyscallError("flock", err)
 }
+
+func abandonedBytes(*os.File) int64 { return 0 }
