@@ -85,8 +85,8 @@ type Options struct {
 	// HashPassword hashes a plain password that an old member proposed. Default
 	// auth.HashPassword with its default cost.
 	HashPassword func(password string) ([]byte, error)
-	// ValueBudgetBytes is mvcc's.
-	ValueBudgetBytes int64
+	// ValueBudgetBytes and IndexBudgetBytes are mvcc's.
+	ValueBudgetBytes, IndexBudgetBytes int64
 }
 
 func (o *Options) fill() {
@@ -217,7 +217,7 @@ func (m *Machine) openRooms() (err error) {
 	if m.leases, err = lease.Open(m.b, lease.Options{MinTTL: m.o.MinLeaseTTL}); err != nil {
 		return err
 	}
-	m.kv, err = mvcc.Open(m.b, mvcc.Options{ValueBudgetBytes: m.o.ValueBudgetBytes, AttachLease: m.leases.Attach})
+	m.kv, err = mvcc.Open(m.b, mvcc.Options{ValueBudgetBytes: m.o.ValueBudgetBytes, IndexBudgetBytes: m.o.IndexBudgetBytes, AttachLease: m.leases.Attach})
 	if err != nil {
 		return err
 	}

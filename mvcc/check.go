@@ -41,7 +41,7 @@ func (t *tree) check() error {
 			if in.level > 1 {
 				got, err = node(c.inner, least, false)
 			} else {
-				got, err = c.leaf.check(least, &prev)
+				got, err = c.leaf.open().check(least, &prev)
 			}
 			if err != nil {
 				return sum, err
@@ -77,10 +77,8 @@ func (l *leaf) check(least string, prev *string) (child, error) {
 	if l.live.Load()>>l.n != 0 {
 		return c, fmt.Errorf("marks %b of %d entries", l.live.Load(), l.n)
 	}
-	for _, e := range l.entries[l.n:] {
-		if e != nil {
-			return c, fmt.Errorf("an entry beyond the %d of a leaf", l.n)
-		}
+	if len(l.entries) != l.n {
+		return c, fmt.Errorf("%d entries in a leaf of %d", len(l.entries), l.n)
 	}
 	return c, nil
 }

@@ -44,14 +44,8 @@ func (c *checkpoints) Blocks(put func([]byte) error) error {
 	c.rev = c.s.rev.Load()
 	err := put(appendNumbers(nil, c.rev))
 	var b []byte
-	before := ""
 	for at := c.s.tree.seek(""); at.leaf != nil && err == nil; at.next() {
-		for _, e := range at.leaf.entries[:at.leaf.n] {
-			if r := e.head.Load().upTo(c.rev); r != nil {
-				b, before = appendEntry(b, e.key(), r, before), e.key()
-			}
-		}
-		if len(b) >= checkpointBlockBytes {
+		if b = at.leaf.appendUpTo(b, c.rev); len(b) >= checkpointBlockBytes {
 			b, err = b[:0], put(b)
 		}
 	}
@@ -59,6 +53,20 @@ func (c *checkpoints) Blocks(put func([]byte) error) error {
 		return err
 	}
 	return put(b)
+}
+
+// appendUpTo appends the keys of a leaf with their history up to a revision.
+func (l *leaf) appendUpTo(b []byte, rev int64) []byte {
+	if l.packed != nil && l.packed.newest <= rev {
+		return append(b, l.packed.keys...)
+	}
+	before := ""
+	for _, e := range l.open().entries {
+		if r := e.head.Load().upTo(rev); r != nil {
+			b, before = appendEntry(b, e.key(), r, before), e.key()
+		}
+	}
+	return b
 }
 
 // upTo returns the history up to a revision, nil if there is none. Of a record that is superseded
@@ -96,52 +104,44 @@ func appendNumbers(b []byte, all ...int64) []byte {
 	return b
 }
 
-// fromCheckpoint gathers the keys of the backend's checkpoint, with what the file has after it.
-func (r *restorer) fromCheckpoint(v *backend.View) error {
-	c, begun := &r.s.checkpoints, false
-	err := r.s.b.ReadCheckpoint(func(block []byte) error {
+// fromCheckpoint adds the keys of the backend's checkpoint, with what the file has after it, and
+// returns the last revision of all that.
+func (d *loader) fromCheckpoint(v *backend.View) (rev int64, err error) {
+	c, begun := &d.s.checkpoints, false
+	err = d.s.b.ReadCheckpoint(func(block []byte) (err error) {
 		if begun {
-			return r.addBlock(block)
+			return d.addBlock(block)
 		}
-		begun, c.rev = true, (&numbers{b: block}).next()
-		if r.rev = c.rev; r.s.compacted.Load() > c.rev {
+		if begun, c.rev = true, (&numbers{b: block}).next(); d.s.compacted.Load() > c.rev {
 			return errOutdated
 		}
-		err := r.scan(v, mainKey(c.rev+1))
-		r.later, r.entries = r.entries, nil
+		d.later, rev, err = d.s.scan(v, mainKey(c.rev+1))
 		return err
 	})
-	r.entries = append(r.entries, r.later...)
-	return err
+	return max(rev, c.rev), err
 }
 
-// addBlock takes the keys of a block of a checkpoint, and those of later that are up to them.
-func (r *restorer) addBlock(b []byte) error {
+// addBlock adds the keys of a block of a checkpoint, and those of later that are up to them.
+func (d *loader) addBlock(b []byte) error {
 	var key []byte
 	for in := (numbers{b: b}); len(in.b) > 0; {
-		before := ""
-		if n := len(r.entries); n > 0 {
-			before = r.entries[n-1].key()
-		}
-		key = append(key[:0], before[:in.upTo(len(before))]...)
-		key = append(key, in.bytes()...)
-		next := in.state()
-		if in.bad || len(r.entries) > 0 && stringOf(key) <= before {
+		key = in.key(key)
+		then := in.state()
+		if in.bad || d.last != nil && stringOf(key) <= d.last.key() {
 			return errCheckpoint
 		}
-		var e *entry
-		for len(r.later) > 0 && r.later[0].key() <= stringOf(key) {
-			e, r.later = r.later[0], r.later[1:]
-			r.entries = append(r.entries, e)
+		for ; len(d.later) > 0 && d.later[0].key() < stringOf(key); d.later = d.later[1:] {
+			d.add(d.later[0])
 		}
-		if e == nil || e.key() != stringOf(key) {
-			r.put(r.newEntry(key), &next)
-			continue
+		if len(d.later) > 0 && d.later[0].key() == stringOf(key) {
+			head := d.later[0].head.Load()
+			older := slices.Concat(then.record().older(), []stamp{then.stamp}, head.older())
+			then, d.later = head.state(), d.later[1:]
+			then.since(older)
 		}
-		head := e.head.Load()
-		whole := head.state()
-		whole.since(slices.Concat(next.record().older(), []stamp{next.stamp}, head.older()))
-		e.head.Store(whole.record())
+		d.last = d.blocks.entry(key, d.s.table.tag(key))
+		d.last.head.Store(d.blocks.record(&then))
+		d.add(d.last)
 	}
 	return nil
 }
@@ -175,6 +175,12 @@ func (in *numbers) bytes() (b []byte) {
 	return b
 }
 
+// key reads one into the place of the one before.
+func (in *numbers) key(before []byte) []byte {
+	shared := in.upTo(len(before))
+	return append(before[:shared], in.bytes()...)
+}
+
 func (in *numbers) state() (s state) {
 	s.stamp = stamp{main: in.next(), sub: uint32(in.next())}
 	s.create, s.version, s.lease = s.main-in.next(), in.next(), in.next()
@@ -186,4 +192,17 @@ func (in *numbers) state() (s state) {
 		s.since(older)
 	}
 	return s
+}
+
+func (in *numbers) skipState() {
+	in.skip(5)
+	in.skip(2 * in.next())
+}
+
+func (in *numbers) skip(n int64) {
+	i := 0
+	for ; n > 0 && i < len(in.b); i++ {
+		n -= int64(^in.b[i] >> 7) // a number ends with a byte below 128
+	}
+	in.b = in.b[i:]
 }

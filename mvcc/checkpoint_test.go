@@ -89,7 +89,7 @@ func (m meddled) Blocks(put func([]byte) error) error {
 // TestStartFromAnOlderCheckpoint: whatever was written and compacted during it and since, the store is the model.
 func TestStartFromAnOlderCheckpoint(t *testing.T) {
 	for seed := range uint64(6) {
-		d := &duel{t: t, f: newFixture(t, Options{}), m: newModel(), rng: rand.New(rand.NewPCG(seed, 4)), keys: []int{8, 60}[seed%2]}
+		d := &duel{t: t, f: newFixture(t, Options{IndexBudgetBytes: []int64{0, 4000, -1}[seed%3]}), m: newModel(), rng: rand.New(rand.NewPCG(seed, 4)), keys: []int{8, 60}[seed%2]}
 		d.f.checkpointAbove = 1
 		d.f.reopen()
 		some := func() {
@@ -125,7 +125,7 @@ func FuzzCheckpoint(f *testing.F) {
 	seed, _ := hex.DecodeString(goldenBlock)
 	f.Add(seed)
 	f.Fuzz(func(t *testing.T, block []byte) {
-		r := restorer{s: &Store{tree: newTree()}}
+		r := loader{s: &Store{tree: newTree()}}
 		r.s.table = newTable(r.s.tree)
 		if r.addBlock(block) != nil {
 			return

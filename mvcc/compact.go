@@ -63,6 +63,7 @@ func (s *Store) CompactStep(max int) (more bool) {
 	}
 	clear(w.gone)
 	w.gone = w.gone[:0]
+	s.packSome(max)
 	if done {
 		s.finishSweep()
 	}
@@ -74,6 +75,10 @@ func (s *Store) sweepKeys(rev int64, records, looks int) (done bool) {
 	w := &s.sweep
 	for ; w.left > 0 && records > 0 && looks > 0; looks-- {
 		e, gone := w.aged.first(), len(w.gone)
+		if e.tag.Load() == standIn {
+			key := []byte(e.key())
+			e, looks = s.own(s.table.tag(key), key), looks-leafKeys/2
+		}
 		removed, whole := s.compactEntry(e, rev, records)
 		if !whole {
 			return false

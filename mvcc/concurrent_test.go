@@ -19,7 +19,7 @@ import (
 func TestReadersBesideTheWriter(t *testing.T) {
 	for _, budget := range []int64{0, 2000, -1} {
 		t.Run(fmt.Sprint("budget ", budget), func(t *testing.T) {
-			w := &writing{t: t, f: newFixture(t, Options{ValueBudgetBytes: budget})}
+			w := &writing{t: t, f: newFixture(t, Options{ValueBudgetBytes: budget, IndexBudgetBytes: budget})}
 			w.round(0)
 			stop := make(chan struct{})
 			var readers sync.WaitGroup

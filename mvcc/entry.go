@@ -18,7 +18,7 @@ type entry struct {
 	head    atomic.Pointer[record]
 	name    *byte // of the key, which is nameLen bytes long and never changes
 	nameLen uint32
-	tag     tag
+	tag     atomic.Uint32 // or standIn
 }
 
 // newEntry makes an entry without a record.
@@ -29,7 +29,8 @@ func newEntry(key string, tag tag) *entry {
 }
 
 func (e *entry) setKey(key string, tag tag) {
-	e.name, e.nameLen, e.tag = unsafe.StringData(key), uint32(len(key)), tag
+	e.name, e.nameLen = unsafe.StringData(key), uint32(len(key))
+	e.tag.Store(tag)
 }
 
 func (e *entry) key() string { return unsafe.String(e.name, e.nameLen) }

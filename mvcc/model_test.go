@@ -257,9 +257,9 @@ func sortModel(kvs []*mvccpb.KeyValue, o RangeOptions) {
 // compactions, restarts and crashes anywhere, and compares everything that can be
 // asked.
 func TestModel(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range uint64(18) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			o := Options{ValueBudgetBytes: []int64{0, 400, -1}[seed%3]}
+			o := Options{ValueBudgetBytes: []int64{0, 400, -1}[seed%3], IndexBudgetBytes: []int64{0, 0, -1, 4000, 4000}[seed%5]}
 			keys := []int{8, 60, 400}[seed/3%3]
 			d := &duel{t: t, f: newFixture(t, o), m: newModel(), rng: rand.New(rand.NewPCG(seed, 3)), keys: keys}
 			d.f.checkpointAbove = int64(seed % 2)

@@ -16,26 +16,28 @@ func (s *Store) restore(attach func(id int64, key []byte)) error {
 		if err := s.restoreMarks(v); err != nil {
 			return err
 		}
-		r := restorer{s: s}
-		if r.fromCheckpoint(v) != nil {
-			r = restorer{s: s}
-			if err := r.scan(v, nil); err != nil {
+		keys := loader{s: s}
+		rev, err := keys.fromCheckpoint(v)
+		if err != nil {
+			keys = loader{s: s}
+			if keys.later, rev, err = s.scan(v, nil); err != nil {
 				return err
 			}
 		}
-		s.rev.Store(max(s.rev.Load(), r.rev))
-		r.finish(attach)
+		s.rev.Store(max(s.rev.Load(), rev))
+		keys.finish(attach)
 		s.sweep.left = s.sweep.aged.len // for a compaction that is taken up
 		return nil
 	})
 }
 
-// scan gathers the keys of the records from one on, and sorts them.
-func (r *restorer) scan(v *backend.View, from []byte) error {
-	err := v.Scan(keyBucket, from, nil, r.add)
+// scan returns the keys of the records from one on, in order, and the last revision of them.
+func (s *Store) scan(v *backend.View, from []byte) (entries []*entry, rev int64, err error) {
+	r := restorer{s: s}
+	err = v.Scan(keyBucket, from, nil, r.add)
 	r.known = nil
 	sortEntries(r.entries)
-	return cmp.Or(r.err, err)
+	return r.entries, r.rev, cmp.Or(r.err, err)
 }
 
 // restoreMarks takes up the compactions. The current revision is at least that of
@@ -80,11 +82,14 @@ func mark(v *backend.View, key []byte) (rev int64, err error) {
 type restorer struct {
 	s       *Store
 	entries []*entry
-	later   []*entry // changed after the checkpoint that is being read, and not among entries yet; in order
-	known   []known  // a hash table of entries, by linear probing; a power of two of places
-	rev     int64    // of the record at hand
+	known   []known // a hash table of entries, by linear probing; a power of two of places
+	rev     int64   // of the record at hand
 	err     error
-	// Entries, records and names are made in blocks.
+	blocks  blocks
+}
+
+// blocks makes entries, records and names some at a time.
+type blocks struct {
 	spareEntries []entry
 	spareRecords []record
 	spareNames   []byte
@@ -132,19 +137,39 @@ func (r *restorer) refuse(err error) (goOn bool) {
 func (r *restorer) put(e *entry, next *state) {
 	old := e.head.Load()
 	next.succeeds(old)
-	switch {
-	case old != nil && old.wide() != nil:
+	if old != nil && old.wide() != nil {
 		old.wide().set(next)
-	case next.plain():
-		if len(r.spareRecords) == 0 {
-			r.spareRecords = make([]record, blockEntries)
-		}
-		r.spareRecords[0].set(next)
-		e.head.Store(&r.spareRecords[0])
-		r.spareRecords = r.spareRecords[1:]
-	default:
-		e.head.Store(next.record())
+	} else {
+		e.head.Store(r.blocks.record(next))
 	}
+}
+
+func (b *blocks) record(s *state) *record {
+	if !s.plain() {
+		return s.record()
+	}
+	if len(b.spareRecords) == 0 {
+		b.spareRecords = make([]record, blockEntries)
+	}
+	r := &b.spareRecords[0]
+	r.set(s)
+	b.spareRecords = b.spareRecords[1:]
+	return r
+}
+
+// entry makes one without a record.
+func (b *blocks) entry(key []byte, tag tag) *entry {
+	if len(b.spareEntries) == 0 {
+		b.spareEntries = make([]entry, blockEntries)
+	}
+	if len(b.spareNames) < len(key) {
+		b.spareNames = make([]byte, max(len(key), blockNames))
+	}
+	e, name := &b.spareEntries[0], b.spareNames[:len(key)]
+	copy(name, key)
+	e.setKey(stringOf(name), tag)
+	b.spareEntries, b.spareNames = b.spareEntries[1:], b.spareNames[len(key):]
+	return e
 }
 
 // known is an entry by its number, from 1 on. It has no pointer for the collector to follow.
@@ -164,10 +189,14 @@ func (r *restorer) entry(key []byte) *entry {
 			}
 		}
 	}
-	k := r.place(r.s.table.tag(key), func(e *entry) bool { return e.key() == stringOf(key) })
+	tag := r.s.table.tag(key)
+	k := r.place(tag, func(e *entry) bool { return e.key() == stringOf(key) })
 	if k.number == 0 {
-		k.tag = r.newEntry(key).tag
-		k.number = uint32(len(r.entries))
+		if n := len(r.entries); n == cap(r.entries) {
+			r.entries = slices.Grow(r.entries, n) // append's small steps would leave four times its size behind
+		}
+		r.entries = append(r.entries, r.blocks.entry(key, tag))
+		*k = known{tag, uint32(len(r.entries))}
 	}
 	return r.entries[k.number-1]
 }
@@ -177,40 +206,6 @@ func (r *restorer) place(t tag, meant func(*entry) bool) *known {
 	for i := int(t); ; i++ {
 		if k := &r.known[i&(len(r.known)-1)]; k.number == 0 || k.tag == t && meant(r.entries[k.number-1]) {
 			return k
-		}
-	}
-}
-
-// newEntry adds an entry without a record.
-func (r *restorer) newEntry(key []byte) *entry {
-	if len(r.spareEntries) == 0 {
-		r.spareEntries = make([]entry, blockEntries)
-	}
-	if len(r.spareNames) < len(key) {
-		r.spareNames = make([]byte, max(len(key), blockNames))
-	}
-	e, name := &r.spareEntries[0], r.spareNames[:len(key)]
-	copy(name, key)
-	e.setKey(stringOf(name), r.s.table.tag(key))
-	r.spareEntries, r.spareNames = r.spareEntries[1:], r.spareNames[len(key):]
-	if n := len(r.entries); n == cap(r.entries) {
-		r.entries = slices.Grow(r.entries, n) // append's small steps would leave four times its size behind
-	}
-	r.entries = append(r.entries, e)
-	return e
-}
-
-// finish takes over the keys, which are in order by now.
-func (r *restorer) finish(attach func(id int64, key []byte)) {
-	r.s.tree.load(r.entries)
-	for _, e := range r.entries {
-		r.s.table.count(e, 1)
-		head := e.head.Load()
-		if head.aged() {
-			r.s.sweep.aged.push(e)
-		}
-		if lease := head.kv(nil).Lease; lease != 0 && attach != nil {
-			attach(lease, []byte(e.key()))
 		}
 	}
 }

@@ -97,7 +97,7 @@ func (r *room) settle() {
 
 // offer keeps a value that was read from the file, if that was not the first time lately.
 func (r *room) offer(e *entry, rec *record, raw []byte) {
-	if r.budget == 0 || len(raw) == 0 || !r.seen.again(e.tag) || !r.mu.TryLock() {
+	if tag := e.tag.Load(); r.budget == 0 || len(raw) == 0 || tag == standIn || !r.seen.again(tag) || !r.mu.TryLock() {
 		return
 	}
 	defer r.mu.Unlock()
@@ -128,15 +128,20 @@ func (r *room) look(some int) {
 		if rec.main != k.main || w == nil || w.value == nil {
 			continue // it is gone
 		}
-		if crowded && !w.used.Swap(false) {
-			s := rec.state()
-			s.raw = nil
-			if r.exchange(k.e, rec, &s) {
-				continue
-			}
+		if !crowded || w.used.Swap(false) || !r.evict(k.e, rec) {
+			r.queue.push(k)
 		}
-		r.queue.push(k)
 	}
+}
+
+// evict leaves the value of an entry's record to the file. It fails if somebody else was faster.
+func (r *room) evict(e *entry, rec *record) bool {
+	s := rec.state()
+	if s.raw == nil {
+		return true
+	}
+	s.raw = nil
+	return r.exchange(e, rec, &s)
 }
 
 // seen are the tags of keys whose values were read from the file lately, as far as others
@@ -155,9 +160,9 @@ func (s *seen) again(t tag) bool {
 		tags = s.tags.Load()
 	}
 	place := &tags[t>>2%seenTags]
-	if place.Load() == uint32(t) {
+	if place.Load() == t {
 		return true
 	}
-	place.Store(uint32(t))
+	place.Store(t)
 	return false
 }

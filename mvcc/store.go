@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"cmp"
 	"fmt"
 	"sync/atomic"
 
@@ -13,12 +14,14 @@ type Options struct {
 	// ValueBudgetBytes bounds the encoded newest values that are kept in memory;
 	// values beyond it are read from the file. Default 1 GiB; negative: none.
 	ValueBudgetBytes int64
+	// IndexBudgetBytes bounds the keys that are not packed. Default 256 MiB; negative: all are.
+	IndexBudgetBytes int64
 	// AttachLease is called by Open, in key order, for each key whose newest record
 	// names a lease.
 	AttachLease func(id int64, key []byte)
 }
 
-const defaultBudgetBytes = 1 << 30
+const defaultBudgetBytes, defaultIndexBytes = 1 << 30, 256 << 20
 
 // Store is the multi-version store.
 type Store struct {
@@ -43,8 +46,9 @@ type Store struct {
 	checkpoints   checkpoints
 
 	// Of the writer.
-	txn   Txn
-	sweep sweep
+	txn    Txn
+	sweep  sweep
+	packer packer
 
 	unchecked int64 // changes since the index was checked, where costly assertions run
 }
@@ -58,6 +62,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	s.table = newTable(s.tree)
 	s.room.budget = max(o.ValueBudgetBytes, 0)
 	s.room.unread = min(s.room.budget, unreadBytes)
+	s.packer.budget = cmp.Or(o.IndexBudgetBytes, defaultIndexBytes)
 	s.compactHashes.above = thinAbove
 	s.rev.Store(1)
 	s.compacted.Store(-1)
@@ -87,9 +92,11 @@ func (s *Store) Len() int64 { return s.tree.count(&everything, s.rev.Load()) }
 // ValueBytes returns the size of the values that are in memory. Any goroutine may call it.
 func (s *Store) ValueBytes() int64 { return s.room.taken.Load() }
 
-// IndexBytes returns about what the keys take in memory, without their values and their history.
-// Any goroutine may call it.
-func (s *Store) IndexBytes() int64 { return s.table.bytes.Load() }
+// IndexBytes returns about what the keys take in memory, without their values and their history:
+// those within the budget, and those that are packed. Any goroutine may call it.
+func (s *Store) IndexBytes() (plain, packed int64) {
+	return s.table.bytes.Load(), s.packer.bytes.Load()
+}
 
 // Get returns the newest value of key. Any goroutine may call it.
 func (s *Store) Get(key []byte) (KV, bool) {

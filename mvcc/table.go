@@ -15,7 +15,7 @@ type table struct {
 	tree   *tree
 	seed   maphash.Seed
 	places atomic.Pointer[[]atomic.Pointer[entry]] // a power of two of them
-	keys   int                                     // in the tree; of the writer
+	keys   int                                     // in leaves that are not packed; of the writer
 	bytes  atomic.Int64                            // that they cost
 }
 
@@ -26,7 +26,11 @@ const (
 )
 
 // tag is 32 bits of a key's hash.
-type tag uint32
+type tag = uint32
+
+// standIn is the tag of no key, but of an entry that is in no leaf, since that is packed: the writer
+// will not change it.
+const standIn tag = 0
 
 func newTable(of *tree) *table {
 	t := &table{tree: of, seed: maphash.MakeSeed()}
@@ -39,21 +43,37 @@ func (t *table) resize(n int) {
 	t.places.Store(&places)
 }
 
-func (t *table) tag(key []byte) tag { return tag(maphash.Bytes(t.seed, key)) }
+func (t *table) tag(key []byte) tag { return tag(maphash.Bytes(t.seed, key)) | 1<<31 }
 
-// get returns the entry of a key, nil if there is none. Any goroutine may call it.
+// get returns the entry of a key, or a stand-in, nil if there is none. Any goroutine may call it.
 func (t *table) get(tag tag, key []byte) *entry {
-	places := *t.places.Load()
-	place := &places[int(tag)&(len(places)-1)]
-	// An entry that has left the tree ends in a tombstone for good, and its key may have another.
-	if e := place.Load(); e != nil && e.tag == tag && e.key() == stringOf(key) && !e.head.Load().tomb() {
-		return e
-	}
-	e := t.tree.get(stringOf(key))
-	if e != nil {
-		place.Store(e)
+	e := t.known(tag, key)
+	if e == nil {
+		if e = t.tree.get(stringOf(key)); e != nil && e.tag.Load() != standIn {
+			t.place(tag).Store(e)
+		}
 	}
 	return e
+}
+
+func (t *table) place(tag tag) *atomic.Pointer[entry] {
+	places := *t.places.Load()
+	return &places[int(tag)&(len(places)-1)]
+}
+
+// known returns the entry of a key if it is at its place.
+func (t *table) known(tag tag, key []byte) *entry {
+	// An entry that has left the tree ends in a tombstone for good, and its key may have another.
+	if e := t.place(tag).Load(); e != nil && e.tag.Load() == tag && e.key() == stringOf(key) && !e.head.Load().tomb() {
+		return e
+	}
+	return nil
+}
+
+// forget makes a stand-in of an entry whose leaf is packed.
+func (t *table) forget(e *entry) {
+	t.place(e.tag.Swap(standIn)).CompareAndSwap(e, nil)
+	t.count(e, -1)
 }
 
 // count is told of an entry that comes into the tree (1) or leaves it (-1). Only the writer calls it.

@@ -40,7 +40,18 @@ type leaf struct {
 	n       int
 	last    atomic.Int64 // newest change of live, noted before it
 	live    atomic.Uint32
-	entries [leafKeys]*entry
+	entries []*entry // nil in a packed one
+	packed  *packed
+}
+
+// newLeaf makes a leaf with its places for n entries in one piece.
+func newLeaf(n int) *leaf {
+	l := &struct {
+		leaf
+		room [leafKeys]*entry
+	}{}
+	l.n, l.entries = n, l.room[:n]
+	return &l.leaf
 }
 
 // inner has places for its children: leaves at level 1, inner nodes above.
@@ -66,13 +77,21 @@ func newTree() *tree {
 	return t
 }
 
-// get returns the entry of a key, nil if there is none.
-func (t *tree) get(key string) *entry {
+// placeOf returns that of the leaf which has key, if any has.
+func (t *tree) placeOf(key string) *place {
 	in := t.root.Load()
 	for in.level > 1 {
 		in = in.place[in.find(key)].inner.Load()
 	}
-	l := in.place[in.find(key)].leaf.Load()
+	return &in.place[in.find(key)]
+}
+
+// get returns the entry of a key, or a stand-in, nil if there is none.
+func (t *tree) get(key string) *entry {
+	l := t.placeOf(key).leaf.Load()
+	if l.packed != nil {
+		return l.packed.get(key)
+	}
 	if at := l.find(key); at < l.n && l.entries[at].key() == key {
 		return l.entries[at]
 	}
@@ -240,8 +259,8 @@ func (l *leaf) insert(e *entry, main int64) (first, second *leaf) {
 
 // part copies the entries of [from, to).
 func (l *leaf) part(from, to int) *leaf {
-	c := &leaf{n: to - from}
-	copy(c.entries[:], l.entries[from:to])
+	c := newLeaf(to - from)
+	copy(c.entries, l.entries[from:to])
 	c.live.Store(l.live.Load() >> from & lowBits(to-from))
 	c.last.Store(l.last.Load())
 	return c
@@ -249,7 +268,7 @@ func (l *leaf) part(from, to int) *leaf {
 
 // with copies the entries of [from, to) with e, live, in its place at.
 func (l *leaf) with(from, to, at int, e *entry, main int64) *leaf {
-	c := &leaf{n: to - from + 1}
+	c := newLeaf(to - from + 1)
 	at -= from
 	copy(c.entries[:at], l.entries[from:])
 	c.entries[at] = e
@@ -345,7 +364,7 @@ func (in *inner) remove(key string) *inner {
 
 func (l *leaf) without(at int) *leaf {
 	c := l.part(0, at)
-	c.n = l.n - 1
+	c.n, c.entries = l.n-1, c.entries[:l.n-1]
 	copy(c.entries[at:], l.entries[at+1:l.n])
 	c.live.Store(l.live.Load()&lowBits(at) | l.live.Load()>>(at+1)<<at)
 	return c
@@ -381,7 +400,7 @@ func (in *inner) shrink(i int, c child, n int) *inner {
 
 func mergeable(a, b child) bool {
 	if a.leaf != nil {
-		return a.leaf.n+b.leaf.n <= leafMerge
+		return a.leaf.n+b.leaf.n <= leafMerge && a.leaf.packed == nil && b.leaf.packed == nil
 	}
 	return a.inner.n+b.inner.n <= innerMerge
 }
@@ -390,7 +409,7 @@ func merge(a, b child) child {
 	m := child{least: a.least, count: a.count + b.count, last: max(a.last, b.last)}
 	if a.leaf != nil {
 		l := a.leaf.part(0, a.leaf.n)
-		copy(l.entries[l.n:], b.leaf.entries[:b.leaf.n])
+		l.entries = append(l.entries, b.leaf.entries...)
 		l.live.Store(l.live.Load() | b.leaf.live.Load()<<l.n)
 		l.n += b.leaf.n
 		l.last.Store(m.last)

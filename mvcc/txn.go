@@ -88,7 +88,7 @@ func (t *Txn) Put(key, value []byte, lease int64) (prev KV, rev int64) {
 	at := stamp{main: t.begin + 1, sub: uint32(len(t.events)) << 1}
 	f := fields{key: key, create: at.main, mod: at.main, version: 1, value: value, lease: lease}
 	tag := s.table.tag(key)
-	e := s.table.get(tag, key)
+	e := s.own(tag, key)
 	var old *record
 	if e != nil {
 		old = e.head.Load()
@@ -143,7 +143,7 @@ func (t *Txn) DeleteRange(key, end []byte) (n int64) {
 	iv := newInterval(key, end)
 	before := len(t.events)
 	if iv.one {
-		if e := t.s.table.get(t.s.table.tag(key), key); e != nil && !e.head.Load().tomb() {
+		if e := t.s.own(t.s.table.tag(key), key); e != nil && !e.head.Load().tomb() {
 			t.delete(e)
 			t.s.tree.setLive(e.key(), t.begin+1, false)
 		}
@@ -159,16 +159,16 @@ func (t *Txn) DeleteRange(key, end []byte) (n int64) {
 func (t *Txn) deleteLeaves(iv *interval) {
 	from := true
 	for c := t.s.tree.seek(iv.from); c.leaf != nil; c.next() {
-		l := c.leaf
+		l := c.leaf.open()
 		if l.n == 0 {
 			continue
 		}
 		to := iv.bounded && l.entries[l.n-1].key() >= iv.to
-		gone := l.within(iv, from, to) & l.live.Load()
-		for m := gone; m != 0; m &= m - 1 {
-			t.delete(l.entries[bits.TrailingZeros32(m)])
-		}
-		if gone != 0 {
+		if gone := l.within(iv, from, to) & l.live.Load(); gone != 0 {
+			c.leaf = t.s.unpack(c.place())
+			for m := gone; m != 0; m &= m - 1 {
+				t.delete(c.leaf.entries[bits.TrailingZeros32(m)])
+			}
 			c.flip(t.begin+1, gone)
 		}
 		if to {
@@ -229,6 +229,7 @@ func (t *Txn) End() []Event {
 		s.checkpoints.behind.Add(int64(bytes))
 		s.holdTree(len(events))
 	}
+	s.packSome(1 + len(events))
 	*t = Txn{}
 	return events
 }

@@ -1,29 +1,14 @@
 package mvcc
 
-import "math/bits"
+import (
+	"math/bits"
+	"slices"
+)
 
-// load fills an empty tree with entries in ascending order. It is for a restore.
-func (t *tree) load(entries []*entry) {
-	if len(entries) == 0 {
+// load fills an empty tree with leaves in ascending order. It is for a restore.
+func (t *tree) load(level []child) {
+	if len(level) == 0 {
 		return
-	}
-	const fill = leafKeys - leafKeys/8 // some room for what comes between
-	level := make([]child, 0, len(entries)/fill+1)
-	for len(entries) > 0 {
-		l := &leaf{n: min(fill, len(entries))}
-		copy(l.entries[:], entries[:l.n])
-		live, last := uint32(0), int64(0)
-		for i, e := range l.entries[:l.n] {
-			r := e.head.Load()
-			if !r.tomb() {
-				live |= 1 << i
-			}
-			last = max(last, r.lastFlip())
-		}
-		l.live.Store(live)
-		l.last.Store(last)
-		level = append(level, l.asChild(entries[0].key()))
-		entries = entries[l.n:]
 	}
 	for height := 1; ; height++ {
 		const fill = innerKids - innerKids/8
@@ -80,6 +65,7 @@ func (in *inner) count(iv *interval, from, to bool, rev int64) (n int64) {
 }
 
 func (l *leaf) count(iv *interval, from, to bool, rev int64) int64 {
+	l = l.open()
 	return int64(bits.OnesCount32(l.visible(l.within(iv, from, to), rev)))
 }
 
@@ -157,6 +143,22 @@ func (c *cursor) down(in *inner, choose func(*inner) int) {
 	}
 }
 
+// place returns that of the leaf.
+func (c *cursor) place() *place {
+	s := c.path[c.depth-1]
+	return &s.in.place[s.i]
+}
+
+// least returns a key by which seek finds the leaf; at the end, the first leaf.
+func (c *cursor) least() string {
+	for _, s := range slices.Backward(c.path[:c.depth]) {
+		if s.i > 0 {
+			return s.in.least[s.i]
+		}
+	}
+	return ""
+}
+
 // next moves to the next leaf.
 func (c *cursor) next() { c.move(1, firstPlace) }
 
@@ -188,7 +190,7 @@ func (t *tree) ascend(iv *interval, rev int64, fn func(l *leaf, marked uint32) b
 	}
 	from := true
 	for c := t.seek(iv.from); c.leaf != nil; c.next() {
-		l := c.leaf
+		l := c.leaf.open()
 		if l.n == 0 {
 			continue
 		}
@@ -212,7 +214,7 @@ func (t *tree) descend(iv *interval, rev int64, fn func(l *leaf, marked uint32) 
 	}
 	to := iv.bounded
 	for ; c.leaf != nil; c.prev() {
-		l := c.leaf
+		l := c.leaf.open()
 		if l.n == 0 {
 			continue
 		}

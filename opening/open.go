@@ -281,7 +281,7 @@ func (o *Opener) openMachine(be *backend.Backend, v2 []byte, index uint64) (*mac
 	m, err := machine.Open(machine.Options{
 		Backend: be, SelfID: o.self, V2: v2, V2Index: index, ServerVersion: o.Version,
 		MinLeaseTTL: o.MinLeaseTTL(), MaxLearners: o.MaxLearners, QuotaBytes: o.QuotaBytes,
-		PersistCheckpoints: o.LeaseCheckpointPersist, ValueBudgetBytes: o.ValueBudgetBytes,
+		PersistCheckpoints: o.LeaseCheckpointPersist, ValueBudgetBytes: o.ValueBudgetBytes, IndexBudgetBytes: o.IndexBudgetBytes,
 		StripRanges: func() bool {
 			cv, ok := m.Members().Version()
 			return ok && cv.Less(version.V3_7)

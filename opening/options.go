@@ -134,8 +134,8 @@ type Storage struct {
 	DefragBytes int64
 	// UnsafeNoSync skips every fsync: for tests, data is lost in a crash.
 	UnsafeNoSync bool
-	// ValueBudgetBytes bounds the values held in memory. Default: mvcc's.
-	ValueBudgetBytes int64
+	// ValueBudgetBytes bounds the values held in memory, IndexBudgetBytes the keys that are not packed. Default: mvcc's.
+	ValueBudgetBytes, IndexBudgetBytes int64
 	// PendingBytes bounds what is applied and not in the file yet. Default: backend's.
 	PendingBytes int64
 	// MaxLearners bounds learners in the cluster. Default 1.

@@ -231,5 +231,6 @@ func (s *Server) measureFeatures(b meter.Set) {
 func (s *core) Memory() memory.Shares {
 	st := s.state.Now()
 	kv := st.Machine.KV()
-	return memory.Shares{Index: kv.IndexBytes(), Values: kv.ValueBytes(), Log: s.node.LogBytes(), Pending: st.Backend.Pending(), Watches: s.hub.Backlog()}
+	plain, packed := kv.IndexBytes()
+	return memory.Shares{Index: plain, Packed: packed, Values: kv.ValueBytes(), Log: s.node.LogBytes(), Pending: st.Backend.Pending(), Watches: s.hub.Backlog()}
 }

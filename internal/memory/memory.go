@@ -11,11 +11,12 @@ import (
 	"strings"
 )
 
-// Shares of a budget bound what can grow in a member. What it needs for each key has no
+// Shares of a budget bound what can grow in a member. What it needs for a packed key has no
 // bound: without it there is no answer.
 type Shares struct {
 	All     int64 // the budget itself
 	Index   int64 // keys
+	Packed  int64 // the keys beyond that, in a quarter of the room
 	Values  int64 // newest values beside the file
 	Log     int64 // entries for followers that lag
 	Pending int64 // what is applied and not in the file yet
@@ -36,7 +37,7 @@ const StatusHeader = "theseus-memory"
 // Report puts what is used beside the bounds, by the names of the shares.
 func (s Shares) Report(used Shares) map[string]Use {
 	return map[string]Use{
-		"all": {used.All, s.All}, "index": {used.Index, s.Index}, "values": {used.Values, s.Values}, "log": {used.Log, s.Log},
+		"all": {used.All, s.All}, "index": {used.Index, s.Index}, "packed": {used.Packed, s.Packed}, "values": {used.Values, s.Values}, "log": {used.Log, s.Log},
 		"pending": {used.Pending, s.Pending}, "answers": {used.Answers, s.Answers}, "watches": {used.Watches, s.Watches},
 	}
 }
@@ -46,6 +47,7 @@ func (s Shares) Report(used Shares) map[string]Use {
 func Share(budget int64) Shares {
 	return Shares{
 		All:     budget,
+		Index:   max(budget/16, 4<<20),
 		Values:  min(budget/4, 1<<30),
 		Log:     min(max(budget/16, 4<<20), 64<<20),
 		Pending: min(max(budget/16, 8<<20), 64<<20),

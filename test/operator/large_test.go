@@ -75,7 +75,7 @@ func TestLargerThanItsBudget(t *testing.T) {
 	m.Start()
 	m.WaitHealthy()
 	awaitLog(t, m, "read the checkpoint of the index", 2)
-	if said, _ := exec.Command(m.Binary.Path, "ctl", "--endpoints", m.ClientURL(), "--command-timeout=1m", "endpoint", "status", "-w", "json").CombinedOutput(); !regexp.MustCompile(`"Memory":.*"index":{"used":\d{8}}`).Match(said) {
+	if said, _ := exec.Command(m.Binary.Path, "ctl", "--endpoints", m.ClientURL(), "--command-timeout=1m", "endpoint", "status", "-w", "json").CombinedOutput(); !regexp.MustCompile(`"Memory":.*"index":{"used":\d{8},"limit":16000000}.*"packed":{"used":\d{7}}`).Match(said) {
 		t.Errorf("the status does not tell of the memory: %s", said)
 	}
 

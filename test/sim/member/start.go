@@ -111,7 +111,7 @@ func (m *Member) openBackend() (*backend.Backend, error) {
 func (m *Member) openMachine(be *backend.Backend, v2 []byte, index uint64) (*machine.Machine, error) {
 	budget := []int64{0, 300, -1}[(m.ID+uint64(m.Life))%3] // what is in memory must make no difference
 	return machine.Open(machine.Options{
-		ValueBudgetBytes: budget, Backend: be, SelfID: m.ID, V2: v2, V2Index: index, MinLeaseTTL: 2, MaxLearners: 2, QuotaBytes: -1, PersistCheckpoints: m.PersistCheckpoints, ServerVersion: m.Version,
+		ValueBudgetBytes: budget, IndexBudgetBytes: budget, Backend: be, SelfID: m.ID, V2: v2, V2Index: index, MinLeaseTTL: 2, MaxLearners: 2, QuotaBytes: -1, PersistCheckpoints: m.PersistCheckpoints, ServerVersion: m.Version,
 	})
 }
 
