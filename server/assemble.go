@@ -135,7 +135,7 @@ func (s *Server) wire(x *opening.Opened) error {
 			s.end(ErrRemoved)
 		},
 	})
-	s.hub = watch.New(x.Machine.KV(), watch.Options{
+	s.hub = watch.NewHubs(x.Machine.KV(), watch.Options{
 		ClusterID: s.clusterID, MemberID: s.id, Term: s.lead.Term, FragmentBytes: int(s.o.MaxRequestBytes) + 512<<10,
 		ProgressInterval: s.o.WatchProgressInterval, BacklogBytes: s.o.WatchBytes, Registerer: s.o.Registerer,
 	})

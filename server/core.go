@@ -40,7 +40,7 @@ type core struct {
 	snaps     *snap.Dir
 	node      *node.Node
 	transport *peer.Transport
-	hub       *watch.Hub
+	hub       watch.Hubs
 	lead      *tenure.Leadership
 	fence     *repair.Fence
 

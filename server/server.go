@@ -74,7 +74,7 @@ func (s *Server) Start() {
 		hexid.Field("cluster-id", s.clusterID), zap.String("cluster-version", s.clusterVersionText()))
 	ctx, end := context.WithCancel(context.Background())
 	s.raftEnd = end
-	s.tasks.Go(func() { _ = s.hub.Run(s.ctx) })
+	s.tasks.Go(func() { s.hub.Run(s.ctx) })
 	s.tasks.Go(func() { s.readers.serve(s.ctx) })
 	go func() {
 		defer close(s.nodeDone)
@@ -220,7 +220,7 @@ func (s *requests) readStates(all []raft.ReadState) {
 }
 
 // WatchHub is where watch streams are made.
-func (s *core) WatchHub() *watch.Hub { return s.hub }
+func (s *core) WatchHub() watch.Hubs { return s.hub }
 
 // Stop hands leadership over and waits for it while requests are still served
 // (at most a request timeout, less if ctx ends), then refuses new work, closes

@@ -13,17 +13,15 @@ import (
 
 // Hub finds the watchers of every event.
 type Hub struct {
-	o          Options
-	limits     limits
-	eventsSent atomic.Int64
-	backlog    atomic.Int64 // bytes and sending of all streams
+	*common
+	o      Options
+	limits limits
+	open   atomic.Int32 // how many streams
 
 	inMu   sync.Mutex // guards the inbox
 	in     inbox
 	inWake chan struct{} // the inbox has something
 	work   chan struct{} // the ready have somebody
-
-	unprovenWake chan struct{} // unproven has somebody
 
 	mu       sync.Mutex // guards what follows, and the state of all watchers
 	kv       history
@@ -36,7 +34,6 @@ type Hub struct {
 	stopped  bool
 	slow     int // watchers that are neither synced nor dead
 	unproven map[*watcher]unprovenWatcher
-	seq      uint64 // of the last that was unproven
 	pass     passBuffers
 }
 
@@ -59,17 +56,7 @@ type ask struct {
 // New returns a hub over kv. Events flow while Run is running.
 func New(kv *mvcc.Store, o Options) *Hub { return newHub(kv, o) }
 
-func newHub(kv history, o Options) *Hub {
-	o.setDefaults()
-	h := &Hub{
-		o: o, limits: defaultLimits, kv: kv, index: newIndex(), streams: map[*Stream]struct{}{},
-		inWake: make(chan struct{}, 1), work: make(chan struct{}, 1),
-		unproven: map[*watcher]unprovenWatcher{}, unprovenWake: make(chan struct{}, 1),
-	}
-	h.position, _ = kv.Revision()
-	h.register()
-	return h
-}
+func newHub(kv history, o Options) *Hub { return newHubs(kv, o, 1)[0] }
 
 // Run owns the Hub's goroutines until ctx is done, which ends all streams with
 // api.ErrStopped. It returns nil.
@@ -331,5 +318,6 @@ func (h *Hub) endStream(s *Stream, err error) {
 		h.asks = slices.DeleteFunc(h.asks, func(a ask) bool { return a.stream == s })
 	}
 	delete(h.streams, s)
+	h.open.Add(-1)
 	s.end(err)
 }

@@ -2,10 +2,9 @@ package watch
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// register shows the Hub's counts under the names that etcd gave them. They are
+// register shows the Hubs' counts under the names that etcd gave them. They are
 // computed when they are asked for.
-func (h *Hub) register() {
-	r := h.o.Registerer
+func (all Hubs) register(r prometheus.Registerer) {
 	if r == nil {
 		return
 	}
@@ -14,21 +13,24 @@ func (h *Hub) register() {
 			Namespace: "etcd_debugging", Subsystem: "mvcc", Name: name, Help: help,
 		}, fn))
 	}
-	gauge("watch_stream_total", "Total number of watch streams.", h.locked(func() int { return len(h.streams) }))
-	gauge("watcher_total", "Total number of watchers.", h.locked(func() int { return h.index.count + h.slow }))
-	gauge("slow_watcher_total", "Total number of unsynced slow watchers.", h.locked(func() int { return h.slow }))
-	gauge("pending_events_total", "Total number of pending events to be sent.", h.locked(h.pendingEvents))
+	gauge("watch_stream_total", "Total number of watch streams.", all.sum(func(h *Hub) int { return len(h.streams) }))
+	gauge("watcher_total", "Total number of watchers.", all.sum(func(h *Hub) int { return h.index.count + h.slow }))
+	gauge("slow_watcher_total", "Total number of unsynced slow watchers.", all.sum(func(h *Hub) int { return h.slow }))
+	gauge("pending_events_total", "Total number of pending events to be sent.", all.sum((*Hub).pendingEvents))
 	r.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Namespace: "etcd_debugging", Subsystem: "mvcc", Name: "events_total",
 		Help: "Total number of events sent by this member.",
-	}, func() float64 { return float64(h.eventsSent.Load()) }))
+	}, func() float64 { return float64(all[0].eventsSent.Load()) }))
 }
 
-func (h *Hub) locked(fn func() int) func() float64 {
-	return func() float64 {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		return float64(fn())
+func (all Hubs) sum(of func(*Hub) int) func() float64 {
+	return func() (n float64) {
+		all.each(func(h *Hub) {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			n += float64(of(h))
+		})
+		return n
 	}
 }
 

@@ -27,8 +27,7 @@ func (s *Stream) CreateIf(r *pb.WatchCreateRequest, refusal func() string) { s.c
 
 // addUnproven notes a new watcher. The lock is held.
 func (h *Hub) addUnproven(w *watcher, refusal func() string) {
-	h.seq++
-	h.unproven[w] = unprovenWatcher{refusal: refusal, seq: h.seq}
+	h.unproven[w] = unprovenWatcher{refusal: refusal, seq: h.seq.Add(1)}
 	wait.Signal(h.unprovenWake)
 }
 
@@ -37,11 +36,7 @@ func (h *Hub) Unproven() <-chan struct{} { return h.unprovenWake }
 
 // ProofPoint returns what to hand to Prove once the member has applied everything that
 // was committed when ProofPoint was called.
-func (h *Hub) ProofPoint() (seq uint64) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.seq
-}
+func (h *Hub) ProofPoint() (seq uint64) { return h.seq.Load() }
 
 // Prove ends the judging of watchers up to a point of ProofPoint.
 func (h *Hub) Prove(seq uint64) {

@@ -68,6 +68,7 @@ func (h *Hub) NewStream() *Stream {
 		return s
 	}
 	h.streams[s] = struct{}{}
+	h.open.Add(1)
 	return s
 }
 

@@ -1,0 +1,96 @@
+package watch
+
+import (
+	"context"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"theseus/mvcc"
+)
+
+// Hubs shares the streams of a member out among a Hub for each processor, so that no lock is over
+// all watchers and no goroutine serves them all. Its methods are those of Hub.
+type Hubs []*Hub
+
+const (
+	maxHubs = 16
+	// crowd is how many streams a Hub gets before the next gets any: each that has watchers is woken
+	// by every write, and encodes the events for itself.
+	crowd = 128
+)
+
+// common is what the Hubs of a member have together.
+type common struct {
+	eventsSent   atomic.Int64
+	backlog      atomic.Int64  // bytes and sending of all streams
+	seq          atomic.Uint64 // of the last watcher that was unproven
+	unprovenWake chan struct{} // there is one
+}
+
+// NewHubs returns hubs over kv.
+func NewHubs(kv *mvcc.Store, o Options) Hubs {
+	return newHubs(kv, o, min(runtime.GOMAXPROCS(0), maxHubs))
+}
+
+func newHubs(kv history, o Options, n int) Hubs {
+	o.setDefaults()
+	all, c := make(Hubs, n), &common{unprovenWake: make(chan struct{}, 1)}
+	for i := range all {
+		all[i] = &Hub{
+			common: c, o: o, limits: defaultLimits, kv: kv, index: newIndex(), streams: map[*Stream]struct{}{},
+			inWake: make(chan struct{}, 1), work: make(chan struct{}, 1), unproven: map[*watcher]unprovenWatcher{},
+		}
+		all[i].position, _ = kv.Revision()
+	}
+	all.register(o.Registerer)
+	return all
+}
+
+// NewStream makes it at the first Hub of those with the fewest crowds.
+func (all Hubs) NewStream() *Stream {
+	return slices.MinFunc(all, func(a, b *Hub) int { return int(a.open.Load()/crowd - b.open.Load()/crowd) }).NewStream()
+}
+
+// Run is Hub.Run of all.
+func (all Hubs) Run(ctx context.Context) {
+	var wg sync.WaitGroup
+	all.each(func(h *Hub) { wg.Go(func() { _ = h.Run(ctx) }) })
+	wg.Wait()
+}
+
+func (all Hubs) each(do func(*Hub)) {
+	for _, h := range all {
+		do(h)
+	}
+}
+
+// Notify is Hub.Notify of all.
+func (all Hubs) Notify(events []mvcc.Event, rev int64) {
+	all.each(func(h *Hub) { h.Notify(events, rev) })
+}
+
+// Restore is Hub.Restore of all.
+func (all Hubs) Restore(kv *mvcc.Store) { all.each(func(h *Hub) { h.Restore(kv) }) }
+
+// Recheck is Hub.Recheck of all.
+func (all Hubs) Recheck() { all.each((*Hub).Recheck) }
+
+// Prove is Hub.Prove of all.
+func (all Hubs) Prove(seq uint64) { all.each(func(h *Hub) { h.Prove(seq) }) }
+
+// Unproved is Hub.Unproved of all.
+func (all Hubs) Unproved() (n int) {
+	all.each(func(h *Hub) { n += h.Unproved() })
+	return n
+}
+
+// Unproven is Hub.Unproven, which they have in common.
+func (all Hubs) Unproven() <-chan struct{} { return all[0].Unproven() }
+
+// ProofPoint is Hub.ProofPoint, which they have in common.
+func (all Hubs) ProofPoint() uint64 { return all[0].ProofPoint() }
+
+// Backlog is Hub.Backlog, which they have in common.
+func (all Hubs) Backlog() int64 { return all[0].Backlog() }

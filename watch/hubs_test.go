@@ -1,0 +1,45 @@
+package watch
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// TestHubs: streams are shared out by crowds, and each Hub serves and judges its own.
+func TestHubs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, refusal := newDumb(), ""
+		all := newHubs(d, Options{}, 3)
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go all.Run(ctx)
+		var streams []*Stream
+		watch := func(n int) {
+			for range n {
+				s := all.NewStream()
+				s.CreateIf(&pb.WatchCreateRequest{Key: []byte("k")}, func() string { return refusal })
+				streams = append(streams, s)
+			}
+		}
+		watch(crowd + 1)
+		if a, b, c := all[0].open.Load(), all[1].open.Load(), all[2].open.Load(); a != crowd || b != 1 || c != 0 {
+			t.Errorf("the hubs have %d, %d and %d streams", a, b, c)
+		}
+		proven := all.ProofPoint()
+		watch(2 * crowd)
+		all.Prove(proven)
+		refusal = "no more"
+		all.Recheck()
+		all.Notify(d.apply(change{"k", "v"}), d.current())
+		synctest.Wait()
+		for i, s := range streams {
+			_, err := s.Poll()
+			if events, _, _ := s.Sent(); err != nil || (events == 1) != (i <= crowd) {
+				t.Fatalf("stream %d got %d events: %v", i, events, err)
+			}
+		}
+	})
+}
