@@ -136,6 +136,8 @@ var (
 	ErrFenced           = fail(codes.Unavailable, "etcdserver: member is fenced: its data differs from the quorum's")
 	ErrCanceled         = fail(codes.Canceled, "etcdserver: request canceled")
 	ErrDeadlineExceeded = fail(codes.DeadlineExceeded, "etcdserver: context deadline exceeded")
+	// ErrAnswerTooLarge is ours: etcd takes what memory it needs.
+	ErrAnswerTooLarge = fail(codes.ResourceExhausted, "etcdserver: the transaction was carried out, but its ranges do not fit the memory budget: read them by themselves, or with a limit")
 )
 
 // Errors of downgrades, and of an enum value that names no method.

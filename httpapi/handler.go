@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -52,6 +53,9 @@ func New(o Options) (http.Handler, error) {
 	mux.HandleFunc("/version", o.version)
 	mux.Handle("/debug/vars", newPages(expvar.Handler()))
 	if o.Pprof {
+		if runtime.SetMutexProfileFraction(-1) == 0 {
+			runtime.SetMutexProfileFraction(5) // or /debug/pprof/mutex stays empty
+		}
 		mux.HandleFunc("/debug/pprof/", pprof.Index)
 		mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
 		mux.HandleFunc("/debug/pprof/profile", pprof.Profile)

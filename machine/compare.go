@@ -36,17 +36,25 @@ func holds(v view, c *pb.Compare) bool {
 		}
 		return verdict(c, r)
 	}
-	res, err := v.Range(mvcc.RangeOptions{Key: c.Key, End: c.RangeEnd})
-	if err != nil || len(res.KVs) == 0 {
-		return missing
-	}
-	for _, raw := range res.KVs {
-		if !verdict(c, decodeOperand(raw)) {
-			return false
+	for from := c.Key; ; {
+		res, err := v.Range(mvcc.RangeOptions{Key: from, End: c.RangeEnd, Limit: comparedAtOnce})
+		if err != nil || len(res.KVs) == 0 {
+			return missing
 		}
+		for _, raw := range res.KVs {
+			if !verdict(c, decodeOperand(raw)) {
+				return false
+			}
+		}
+		if !res.More {
+			return true
+		}
+		from = append(bytes.Clone(mvcc.KV{Raw: res.KVs[len(res.KVs)-1]}.Key()), 0)
 	}
-	return true
 }
+
+// comparedAtOnce is how many keys a compare has in memory: every member does it, also at each start.
+const comparedAtOnce = 64
 
 // verdict compares what is there with what is asked; a target that is unset asks for
 // zero, and one that is not known is equal, as in etcd.

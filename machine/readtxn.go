@@ -54,19 +54,19 @@ func (m *Machine) ReadTxn(r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	for {
 		at := pin(m.kv)
 		path := choose(at, r, nil)
-		resp, err := at.readTxn(r, path)
+		resp, err := at.readTxn(r, path, m.o.answerBytes())
 		if !at.gone {
 			return resp, err
 		}
 	}
 }
 
-func (p *pinned) readTxn(r *pb.TxnRequest, path []bool) (*pb.TxnResponse, error) {
+func (p *pinned) readTxn(r *pb.TxnRequest, path []bool, bytes int64) (*pb.TxnResponse, error) {
 	rest := path
 	if err := p.checkRanges(r, &rest); err != nil {
 		return nil, err
 	}
-	x := runner{v: p, answers: true}
+	x := runner{v: p, answers: true, left: bytes}
 	resp := x.run(r, &path)
 	if x.err != nil {
 		return nil, x.err

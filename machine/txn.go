@@ -71,9 +71,11 @@ func (m *Machine) txn(c *call) error {
 	if n := len(branch(r, path[0])); n > 1 {
 		t.Grow(n)
 	}
-	x := runner{m: m, t: t, v: written{t}, answers: c.mine && refused == nil}
+	x := runner{m: m, t: t, v: written{t}, answers: c.mine && refused == nil, left: m.o.answerBytes()}
 	resp := x.run(r, &path)
-	if x.err != nil {
+	if x.err == api.ErrAnswerTooLarge {
+		refused, x.answers = x.err, false
+	} else if x.err != nil {
 		panic(fmt.Sprintf("machine: run a range that was checked: %v", x.err))
 	}
 	rev := t.Rev()
@@ -215,7 +217,11 @@ type runner struct {
 	v       view // what ranges read
 	answers bool
 	err     error // of a range
+	left    int64 // bytes that ranges may still bring
 }
+
+// answerBytes is what the ranges of one transaction may bring: they are in memory as a whole.
+func (o *Options) answerBytes() int64 { return max(2*cmp.Or(o.ValueBudgetBytes, 1<<30), 64<<20) }
 
 // txnAnswer and putOpAnswer are answers with their parts: one allocation for all.
 type txnAnswer struct {
@@ -277,7 +283,17 @@ func (x *runner) op(op *pb.RequestOp, path *[]bool) *pb.ResponseOp {
 }
 
 func (x *runner) rangeKeys(r *pb.RangeRequest) *pb.ResponseOp {
-	res, err := x.v.Range(RangeOptions(r))
-	x.err = cmp.Or(x.err, err)
+	if x.err != nil {
+		return nil
+	}
+	o := RangeOptions(r)
+	o.MaxBytes = x.left
+	res, err := x.v.Range(o)
+	for _, kv := range res.KVs {
+		x.left -= int64(len(kv))
+	}
+	if x.err = err; x.left <= 0 {
+		x.err = api.ErrAnswerTooLarge
+	}
 	return &pb.ResponseOp{Response: &pb.ResponseOp_ResponseRange{ResponseRange: rangeResponse(res)}}
 }

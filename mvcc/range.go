@@ -25,6 +25,8 @@ type RangeOptions struct {
 	MinMod, MaxMod, MinCreate, MaxCreate int64
 	// Lend allows a result with a Loan.
 	Lend bool
+	// MaxBytes, unless 0, is how much may be copied from the file; beyond: api.ErrAnswerTooLarge.
+	MaxBytes int64
 }
 
 // RangeResult is the answer to a range.
@@ -192,6 +194,9 @@ func (g *gather) value(e *entry, r *record) (raw []byte, err error) {
 	if g.o.KeysOnly || g.o.Lend && int64(g.copied) >= min(maxCopiedBytes, g.s.room.budget/16) {
 		g.lent += len(raw)
 		return raw, nil
+	}
+	if g.o.MaxBytes != 0 && int64(g.copied) > g.o.MaxBytes {
+		return nil, api.ErrAnswerTooLarge
 	}
 	raw, g.copied = bytes.Clone(raw), g.copied+len(raw)
 	if own {

@@ -75,7 +75,7 @@ func (h *hotCall) inTurn(n int, fn func(error)) {
 
 func (h *hotCall) answerList(l *list) {
 	held := l.heldBytes()
-	if h.c.Compressed() {
+	if h.c.Compressed(l.size) {
 		held += l.size
 	}
 	h.inTurn(held, func(err error) {

@@ -10,8 +10,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/encoding/gzip"
+	"google.golang.org/grpc/status"
 
 	"theseus/server"
 )
@@ -89,5 +91,33 @@ func TestLargeDelete(t *testing.T) {
 		if answered, watched := len(deleted.PrevKvs[i].GetValue()), len(events[i].PrevKv.GetValue()); answered != size || watched != size {
 			t.Errorf("value %d has %d bytes in the answer, and %d in its event", i, answered, watched)
 		}
+	}
+}
+
+// TestRangesBeyondTheBudget: what cannot be sent from the file is refused, or done in pieces.
+func TestRangesBeyondTheBudget(t *testing.T) {
+	const keys = 70
+	m := newMember(t, func(so *server.Options, _ *Options) { so.ValueBudgetBytes = -1 })
+	cli, ctx := m.client(), t.Context()
+	for i := range keys {
+		if _, err := cli.Put(ctx, fmt.Sprintf("k%02d", i), strings.Repeat("v", 1<<20)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	all, half := clientv3.OpGet("k", clientv3.WithPrefix()), clientv3.OpGet("k", clientv3.WithPrefix(), clientv3.WithLimit(keys/2))
+	for i, ops := range [][]clientv3.Op{{all}, {half, half}, {all, clientv3.OpPut("written", "")}} {
+		if _, err := cli.Txn(ctx).Then(ops...).Commit(); status.Code(err) != codes.ResourceExhausted {
+			t.Errorf("transaction %d: %v", i, err)
+		}
+	}
+	for below, want := range map[int64]bool{keys + 1: false, keys + 2: true} { // the last key decides
+		r, err := cli.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision("k").WithPrefix(), "<", below), clientv3.Compare(clientv3.Version("written"), "=", 1)).Commit()
+		if err != nil || r.Succeeded != want {
+			t.Errorf("all are below revision %d: %v, %v", below, r, err)
+		}
+	}
+	r, err := pb.NewKVClient(m.conn()).Range(ctx, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}, grpc.UseCompressor(gzip.Name), grpc.MaxCallRecvMsgSize(1<<30))
+	if len(r.GetKvs()) != keys {
+		t.Errorf("with compression: %d keys, %v", len(r.GetKvs()), err)
 	}
 }

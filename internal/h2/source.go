@@ -17,8 +17,9 @@ type source struct {
 	io.Closer
 }
 
-// Compressed tells that the answer will be compressed, for which all of it is in memory.
-func (call *Call) Compressed() bool { return call.enc != "" }
+// Compressed tells that ReplyFrom will compress an answer of that size, for which all of it is in
+// memory. gRPC leaves it to the server.
+func (call *Call) Compressed(size int) bool { return call.enc != "" && size <= 16<<20 }
 
 // ReplyFrom is Reply with a message of size bytes that is read from r, frame by frame, as the peer
 // takes it. The call must have been given Room. r is read and closed under the connection's lock,
@@ -29,7 +30,7 @@ func (call *Call) ReplyFrom(r io.ReadCloser, size int) {
 		_ = r.Close()
 		call.Reply(nil, status.Errorf(codes.ResourceExhausted, "grpc: trying to send message larger than max (%d vs. %d)", size, math.MaxInt32))
 		return
-	case call.Compressed():
+	case call.Compressed(size):
 		msg := make([]byte, size)
 		_, err := io.ReadFull(r, msg)
 		_ = r.Close()
