@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/wait"
+	"theseus/load"
 )
 
 // This file has the rows about stores that do not fit into memory, and about their space.
@@ -46,7 +47,7 @@ func highest(of func() float64) (end func() float64) {
 func (c *cluster) anonymous() float64 { return c.weighed(sample{}).anon }
 
 // hotAndCold restarts a store, and has one client read a thousand of its keys again and again,
-// and then any of them.
+// and any of them. Then a hundredth is written again, and the member is killed and started.
 func hotAndCold(c *cluster, length time.Duration, keys int) (sample, error) {
 	s, err := restart(value1024)(c, length, keys)
 	if err != nil {
@@ -64,7 +65,14 @@ func hotAndCold(c *cluster, length time.Duration, keys int) (sample, error) {
 	cold, err := among(keys)
 	hot, failed := among(min(keys, 1000))
 	s.p50, s.p99, s.cold = hot.p50, hot.p99, cold.p50
-	return c.weighed(s), errors.Join(err, failed)
+	s = c.weighed(s)
+	if err = errors.Join(err, failed, fill(c, "k/", keys/100, value1024), c.members[0].cmd.Process.Kill()); err != nil {
+		return s, err
+	}
+	c.stop()
+	err = errors.Join(c.start(), holds(c, "k/", keys))
+	s.recovered = c.took
+	return s, err
 }
 
 // listAll is one answer with all keys, of a member that has just started.
@@ -119,7 +127,7 @@ func churned(c *cluster, cli *clientv3.Client, _ time.Duration, puts int) (sampl
 			return sample{}, err
 		}
 	}
-	s, err := atRest(c, patience/2, 0)
+	s, err := atRest(c, 0, 30)
 	status, failed := cli.Status(ctx, c.members[0].clientURL())
 	if err = errors.Join(err, failed); err == nil {
 		s.loose = float64(status.DbSize) / float64(status.DbSizeInUse)
@@ -128,18 +136,39 @@ func churned(c *cluster, cli *clientv3.Client, _ time.Duration, puts int) (sampl
 }
 
 // atRest is what the puts of other rows feel where nothing else is asked for.
-func atRest(c *cluster, length time.Duration, _ int) (sample, error) {
+func atRest(c *cluster, _ time.Duration, seconds int) (sample, error) {
 	end, err := c.beat()
 	if err != nil {
 		return sample{}, err
 	}
-	time.Sleep(length)
+	time.Sleep(time.Duration(seconds) * time.Second)
 	return end()
 }
 
-// stoppedFollower loads the leader for so many seconds while a follower stands still. The row's
+// forSeconds and forPuts are the same load: as much as a server takes, and as much for every server.
+func forSeconds(c *cluster, seconds int) (sample, error) {
+	return put(256, 16, value256)(c, time.Duration(seconds)*time.Second, 0)
+}
+
+func forPuts(c *cluster, puts int) (sample, error) {
+	clis, closeAll, err := c.clients(16)
+	if err != nil {
+		return sample{}, err
+	}
+	defer closeAll()
+	return summarise(load.Loop(256, load.Counted(int64(puts)), func(w, i int) error {
+		_, err := clis[w%len(clis)].Put(context.Background(), fmt.Sprintf("put/%d/%d", w, i%1000), value256)
+		return err
+	}), 0)
+}
+
+func stoppedFollower(loaded func(*cluster, int) (sample, error)) workload {
+	return func(c *cluster, _ time.Duration, size int) (sample, error) { return catchUp(c, loaded, size) }
+}
+
+// catchUp loads the leader while a follower stands still. The row's
 // time is until that has caught up; the memory is the leader's, in the end after 15 s of rest.
-func stoppedFollower(c *cluster, _ time.Duration, seconds int) (sample, error) {
+func catchUp(c *cluster, loaded func(*cluster, int) (sample, error), size int) (sample, error) {
 	ctx := context.Background()
 	clis, closeAll, err := c.clients(len(c.members))
 	if err != nil {
@@ -155,7 +184,7 @@ func stoppedFollower(c *cluster, _ time.Duration, seconds int) (sample, error) {
 	before, end := alone.anonymous(), highest(alone.anonymous)
 	defer end()
 	_ = c.members[late].cmd.Process.Signal(syscall.SIGSTOP)
-	s, err := put(256, 16, value256)(alone, time.Duration(seconds)*time.Second, 0)
+	s, err := loaded(alone, size)
 	_ = c.members[late].cmd.Process.Signal(syscall.SIGCONT)
 	begin := time.Now()
 	now, failed := leads.Put(ctx, "last", "")

@@ -19,7 +19,7 @@ import (
 // largeRows are what a member meets in large clusters. Each ends by itself, and says by an
 // error what did not come in time.
 var largeRows = []row{
-	{name: "%d leases, an election, then all expire", size: 100_000, group: large, members: 3, run: manyLeases},
+	{name: "%d leases, an election, then all expire", size: 1_000_000, group: large, members: 3, run: manyLeases},
 	{name: "%d watchers, a key each, then all resume", size: 100_000, group: large, members: 1, run: crowd(false)},
 	{name: "%d watchers of one prefix, then all resume", size: 100_000, group: large, members: 1, run: crowd(true)},
 	{name: "%d idle connections", size: 10_000, group: large, members: 1, run: connections(false)},
@@ -33,14 +33,15 @@ var largeRows = []row{
 	{name: "put of 100 KB", group: large, members: 1, run: putLarge(100_000)},
 	{name: "put of 1 MB", group: large, members: 1, run: putLarge(1_000_000)},
 	{name: "transaction of 1000 puts", group: large, members: 1, run: longTxn(1000)},
-	{name: "puts at rest", group: large, members: 1, run: atRest},
-	{name: "puts at rest, 3 members", group: large, members: 3, run: atRest},
+	{name: "puts at rest for %d s", size: 30, group: large, members: 1, run: atRest},
+	{name: "puts at rest for %d s, 3 members", size: 30, group: large, members: 3, run: atRest},
 	{name: "%d keys of 1 KiB: restart, hot and cold reads", size: 1_000_000, group: large, members: 1, run: hotAndCold},
 	{name: "restart with %d small keys", size: 10_000_000, group: large, members: 1, run: restart("v")},
 	{name: "one list of %d x 1 KiB", size: 1_000_000, group: large, members: 1, run: listAll},
 	{name: "defrag of %d x 1 KiB under load", size: 1_000_000, group: large, members: 1, run: withClient(defragmented)},
 	{name: "puts after a churn of %d x 1 KiB", size: 2_000_000, group: large, members: 1, run: withClient(churned)},
-	{name: "a follower stopped for %d s of load", size: 60, group: large, members: 3, run: stoppedFollower},
+	{name: "a follower stopped for %d s of load", size: 60, group: large, members: 3, run: stoppedFollower(forSeconds)},
+	{name: "a follower stopped for %d puts", size: 600_000, group: large, members: 3, run: stoppedFollower(forPuts)},
 }
 
 // patience is how long a large row waits for what the servers have yet to do.

@@ -29,6 +29,7 @@ type sample struct {
 	client    time.Duration // CPU of the Go client a request
 	worst     time.Duration // the longest request, where the row is about that
 	took      time.Duration // rows that measure one duration
+	recovered time.Duration // a start after kill -9
 	late      time.Duration // how long after its time a lease expired
 	cold      time.Duration // the median read of a key that nobody has read before
 

@@ -31,6 +31,9 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		} else {
 			r.print(stdout)
 		}
+		for _, err := range r.failed {
+			_, _ = fmt.Fprintf(stdout, "\nNot measured: %v\n", err)
+		}
 		r.noise.print(stdout)
 		return 0, nil
 	})
@@ -134,6 +137,7 @@ type run struct {
 	stderr  io.Writer
 	results map[string]map[string][]sample // by row, by target
 	order   []string
+	failed  []error // large rows that an etcd did not get through
 	noise   noise
 }
 
@@ -175,10 +179,15 @@ func (r *run) all(ctx context.Context, todo []row) error {
 			for _, t := range targets {
 				_, _ = fmt.Fprintf(r.stderr, "round %d: %s: %s\n", round+1, t.Name, w.title(r.o.scale))
 				s, err := r.measure(ctx, t, w)
-				if err != nil {
-					return fmt.Errorf("%s: %s: %w", t.Name, w.title(r.o.scale), err)
+				if err == nil {
+					r.add(w.title(r.o.scale), t.Name, s)
+					continue
 				}
-				r.add(w.title(r.o.scale), t.Name, s)
+				err = fmt.Errorf("%s: %s: %w", t.Name, w.title(r.o.scale), err)
+				if t.Name == ours || w.group != large || ctx.Err() != nil {
+					return err
+				}
+				r.failed = append(r.failed, err)
 			}
 		}
 	}

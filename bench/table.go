@@ -30,6 +30,7 @@ var figures = []figure{
 	{"CPU µs", func(s sample) float64 { return s.cpu.Seconds() * 1e6 }, true, "%.1f"},
 	{"client µs", func(s sample) float64 { return s.client.Seconds() * 1e6 }, true, "%.1f"},
 	{"ms", func(s sample) float64 { return s.took.Seconds() * 1e3 }, true, "%.0f"},
+	{"ms after kill -9", func(s sample) float64 { return s.recovered.Seconds() * 1e3 }, true, "%.0f"},
 	{"late ms", func(s sample) float64 { return s.late.Seconds() * 1e3 }, true, "%.0f"},
 	{"KiB each", func(s sample) float64 { return s.each }, true, "%.1f"},
 	{"file / in use", func(s sample) float64 { return s.loose }, true, "%.2f"},
@@ -60,7 +61,7 @@ func (r *run) line(row string, f figure) (values []float64, ratio float64, ok bo
 	best := 0.0
 	for _, v := range r.o.against {
 		m := median(r.results[row]["etcd "+v], f.of)
-		if values = append(values, m); best == 0 || f.lowerBetter == (m < best) {
+		if values = append(values, m); best == 0 || m != 0 && f.lowerBetter == (m < best) {
 			best = m
 		}
 	}

@@ -38,7 +38,7 @@ type server struct {
 }
 
 // startServer starts one on these members and returns when it is ready.
-func startServer(t testing.TB, program string, number int, etcd []string) *server {
+func startServer(t testing.TB, program string, number int, etcd []string, flags ...string) *server {
 	t.Helper()
 	ca := cluster.NewAuthority(t)
 	ca.Issue("accounts", "accounts", 2)
@@ -57,6 +57,7 @@ func startServer(t testing.TB, program string, number int, etcd []string) *serve
 		"--service-cluster-ip-range=10.96.0.0/16", "--authorization-mode=RBAC", "--token-auth-file="+tokens,
 		"--service-account-issuer=https://kubernetes.default.svc", "--disable-admission-plugins=ServiceAccount",
 		"--service-account-key-file="+ca.Path("accounts.key"), "--service-account-signing-key-file="+ca.Path("accounts.key"))
+	s.cmd.Args = append(s.cmd.Args, flags...)
 	s.cmd.Stdout, s.cmd.Stderr = log, log
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := s.cmd.Start(); err != nil {
