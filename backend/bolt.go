@@ -133,18 +133,7 @@ type boltFile struct {
 	onCommit func(rebalance, spill, write time.Duration) // may be nil
 }
 
-// Without a list of its free pages, which a crash leaves none of, bbolt opens a file by reading
-// every page, one at a time. So a file that may not be in memory stores the list with each commit,
-// as long as that is cheap.
-const (
-	listAboveBytes = 2 << 30
-	listUpToPages  = 1 << 15
-)
-
-func (b *boltFile) update(f func(writeTx) error) error {
-	stats := b.db.Stats()
-	return b.commit(f, b.pages.now.size() > listAboveBytes && stats.FreePageN+stats.PendingPageN <= listUpToPages)
-}
+func (b *boltFile) update(f func(writeTx) error) error { return b.commit(f, false) }
 
 func (b *boltFile) commit(f func(writeTx) error, withFreelist bool) error {
 	b.db.NoFreelistSync = !withFreelist

@@ -55,9 +55,8 @@ type checker struct {
 	data     []byte
 	size     int64
 	pageSize int64
-	pages    uint64 // the first page that was never used
-	other    meta   // of the transaction before, if it is valid
-	seen     []uint64
+	pages    uint64   // the first page that was never used
+	other    meta     // of the transaction before, if it is valid
 	found    []uint32 // the checksum of the node that begins at a page
 }
 
@@ -135,7 +134,7 @@ func readMeta(page []byte) (m meta, why string) {
 
 // tree checks everything that a meta page leads to.
 func (c *checker) tree(m meta) error {
-	c.seen, c.found = make([]uint64, (c.pages+63)/64), make([]uint32, c.pages)
+	c.found = make([]uint32, c.pages)
 	if err := c.page(m.root, bounds{}, 0); err != nil {
 		return err
 	}
@@ -145,7 +144,7 @@ func (c *checker) tree(m meta) error {
 	return c.freelist(m.freelist)
 }
 
-func (c *checker) isSeen(page uint64) bool { return c.seen[page/64]&(1<<(page%64)) != 0 }
+func (c *checker) isSeen(page uint64) bool { return c.found[page] != 0 }
 
 // header is the beginning of a page.
 type header struct {
@@ -174,7 +173,7 @@ func (c *checker) claim(id uint64) (header, error) {
 		if c.isSeen(p) {
 			return h, c.damage(offset, "page %d is used twice", p)
 		}
-		c.seen[p/64] |= 1 << (p % 64)
+		c.found[p] = overflowSum
 	}
 	b = b[:int64(extra+1)*c.pageSize]
 	c.found[id] = sumOf(b)

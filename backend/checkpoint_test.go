@@ -3,6 +3,8 @@ package backend
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
@@ -167,4 +169,58 @@ func FuzzBlocks(f *testing.F) {
 			t.Errorf("%x was read as %x", in, out.Bytes())
 		}
 	})
+}
+
+// TestFreePagesAfterACrash: bbolt itself finds that no page is both free and in use, and none is lost.
+func TestFreePagesAfterACrash(t *testing.T) {
+	o, rng := checkpointed(t), rand.New(rand.NewPCG(1, 2))
+	for round := range 12 {
+		var db, sums func()
+		live(t, o, func(b *Backend) {
+			noError(t, b.ReadCheckpoint(func([]byte) error { return nil }))
+			for range 3 {
+				sums = keep(t, sumsPath(o.Path))
+				b.Begin()
+				for range 200 {
+					b.Put("key", fmt.Append(nil, "k", rng.IntN(400)), make([]byte, rng.IntN(1<<rng.IntN(17))))
+					b.Delete("key", fmt.Append(nil, "k", rng.IntN(400)))
+				}
+				b.End()
+				noError(t, b.Flush())
+			}
+			if db = keep(t, o.Path); round%2 == 0 { // else they are one behind
+				sums = keep(t, sumsPath(o.Path))
+			}
+		})
+		db()
+		sums()
+		b, err := Open(o)
+		noError(t, err)
+		file := b.db.(*boltFile)
+		if file.pages.now.freelist == noFreelist {
+			t.Error("the free pages are not listed")
+		}
+		noError(t, file.db.View(func(tx *bbolt.Tx) (all error) {
+			for err := range tx.Check() {
+				all = errors.Join(all, err)
+			}
+			return all
+		}))
+		noError(t, b.Close())
+		b, err = Open(Options{Path: o.Path, ReadOnly: true}) // which walks, and compares all checksums
+		noError(t, err)
+		noError(t, b.Close())
+	}
+}
+
+// TestSumsOfVersionOne are compared, and tell nothing of free pages.
+func TestSumsOfVersionOne(t *testing.T) {
+	o := checkpointed(t)
+	sums, err := os.ReadFile(sumsPath(o.Path))
+	noError(t, err)
+	copy(sums, sumsMagicV1)
+	noError(t, errors.Join(os.WriteFile(sumsPath(o.Path), sums, 0o600), flipGrown(o.Path, 57)))
+	if _, err := Open(o); !errors.As(err, new(*DamageError)) {
+		t.Errorf("a flipped bit: %v", err)
+	}
 }

@@ -85,13 +85,12 @@ func (n node) toward(key []byte) int {
 	return i
 }
 
-// sumOf is the checksum of a node; 0 stands for none.
-func sumOf(b []byte) uint32 {
-	if sum := crc32c.Checksum(b); sum != 0 {
-		return sum
-	}
-	return 1
-}
+// overflowSum stands in the place of a checksum for a page that goes on with the node before it, as 0
+// does for one that is free.
+const overflowSum = 1
+
+// sumOf is the checksum of a node.
+func sumOf(b []byte) uint32 { return max(crc32c.Checksum(b), overflowSum+1) }
 
 // mapping is a map of the file. One that the file has outgrown ends with its last view.
 type mapping struct {

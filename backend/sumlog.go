@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -16,7 +17,8 @@ import (
 // further one what one transaction changed. A record is durable after its transaction
 // and before the next one begins, so that the database is at most one ahead.
 const (
-	sumsMagic       = "theseus db.sums\x01"
+	sumsMagic       = "theseus db.sums\x02"
+	sumsMagicV1     = "theseus db.sums\x01" // which says nothing of overflow pages
 	sumsSuffix      = ".sums"
 	sumsHeaderBytes = 8  // of a record: its length and CRC-32C
 	sumsStampBytes  = 24 // transaction, checksums of its meta page and of the one before
@@ -33,7 +35,7 @@ const voucherPage = math.MaxUint32
 
 // savedSums is what the file says.
 type savedSums struct {
-	exists              bool
+	exists, old         bool // old: of version 1
 	txid, state, before uint64
 	sums                []uint32
 	voucher             voucher
@@ -82,8 +84,8 @@ func readSums(fs vfs.FS, path string, pages uint64) (savedSums, error) {
 }
 
 func parseSums(b []byte, pages uint64) (s savedSums) {
-	s.exists = true
-	if len(b) < len(sumsMagic) || string(b[:len(sumsMagic)]) != sumsMagic {
+	s.exists, s.old = true, bytes.HasPrefix(b, []byte(sumsMagicV1))
+	if !s.old && !bytes.HasPrefix(b, []byte(sumsMagic)) {
 		return s
 	}
 	s.end = int64(len(sumsMagic))
@@ -103,7 +105,7 @@ func parseSums(b []byte, pages uint64) (s savedSums) {
 		for e := body[sumsStampBytes:]; len(e) >= 8; e = e[8:] {
 			if page := uint64(binary.LittleEndian.Uint32(e)); page < pages {
 				s.sums[page] = binary.LittleEndian.Uint32(e[4:])
-			} else if page == voucherPage {
+			} else if page == voucherPage && !s.old {
 				s.voucher = voucher(binary.LittleEndian.Uint32(e[4:]))
 			}
 		}

@@ -21,7 +21,7 @@ type pageFile struct {
 	f     *os.File
 	now   meta     // the newest commit
 	prior uint64   // the checksum of the meta page before it
-	used  []uint64 // the pages at which a node of it begins, a bit each
+	used  []uint64 // its pages, a bit each
 	kept  map[uint64]struct{}
 	log   sumLog
 	back  readBack
@@ -46,7 +46,10 @@ func openPages(o Options, f *os.File, path string) (*pageFile, error) {
 		return nil, err
 	}
 	c := &checker{file: path, size: info.Size(), data: p.data[:info.Size()]}
-	if err := p.load(o, c); err != nil {
+	if err = p.load(o, c); err == nil {
+		err = p.listFree(o)
+	}
+	if err != nil {
 		p.close()
 		return nil, err
 	}
@@ -122,7 +125,7 @@ func (p *pageFile) resume(o Options, saved savedSums) error {
 	if saved.voucher == o.checkpointed && (newest || p.signed()) {
 		p.voucher = saved.voucher
 	}
-	if !newest || p.voucher != saved.voucher {
+	if !newest || saved.old || p.voucher != saved.voucher {
 		return nil // the next commit makes them anew
 	}
 	return p.log.resume(saved.end)
@@ -141,7 +144,7 @@ func (p *pageFile) loadCheckpointed(o Options, c *checker) (saved savedSums, ok 
 		return saved, false
 	}
 	m, err := c.newestMeta()
-	if err != nil || m.freelist == noFreelist { // bbolt would walk it, unchecked
+	if err != nil {
 		return saved, false
 	}
 	saved, err = readSums(o.FS, p.log.path, m.pages)
@@ -181,13 +184,16 @@ func (p *pageFile) compare(saved savedSums, how int) (bad []uint64, all int) {
 		return nil, 0
 	}
 	for id, want := range saved.sums {
+		if want <= overflowSum {
+			continue
+		}
 		got := p.sums[id]
 		if got == 0 && how == oneAhead { // freed by a commit that is not noted, which cannot have written there
 			if b := p.span(uint64(id)); b != nil {
 				got = sumOf(b)
 			}
 		}
-		if want == 0 || got == 0 && how == fellBack {
+		if got == 0 && how == fellBack {
 			continue
 		}
 		if all++; got != want {
@@ -361,9 +367,7 @@ func (p *pageFile) added(m meta) (changed []pageSum, err error) {
 			if err != nil {
 				return nil, err
 			}
-			p.sums[id] = sumOf(b)
-			p.setUsed(id, true)
-			changed = append(changed, pageSum{uint32(id), p.sums[id]})
+			changed = p.change(changed, id, b, sumOf(b))
 			if n := nodeOf(b); n.leaf || order.Uint16(b[8:]) == flagBranch {
 				below = n.children(below)
 			}
@@ -371,6 +375,18 @@ func (p *pageFile) added(m meta) (changed []pageSum, err error) {
 		level = below
 	}
 	return changed, nil
+}
+
+// change notes that a node has come with that checksum, or gone with 0. The checksum of one that is
+// gone stays, for views that still have it.
+func (p *pageFile) change(changed []pageSum, id uint64, node []byte, sum uint32) []pageSum {
+	for end := id + uint64(int64(len(node))/p.pageSize); id < end; id, sum = id+1, min(sum, overflowSum) {
+		if p.setUsed(id, sum != 0); sum != 0 {
+			p.sums[id] = sum
+		}
+		changed = append(changed, pageSum{uint32(id), sum})
+	}
+	return changed
 }
 
 // readBack reads what a commit has written, neighbours in one piece. Through the map each page
@@ -422,8 +438,7 @@ func (p *pageFile) freed(m meta, changed []pageSum) ([]pageSum, error) {
 			return nil, err
 		}
 		must.True(p.isUsed(id), "page %d of the old tree is in use", id)
-		p.setUsed(id, false)
-		changed = append(changed, pageSum{uint32(id), 0})
+		changed = p.change(changed, id, b, 0)
 		if n := nodeOf(b); n.leaf || order.Uint16(b[8:]) == flagBranch {
 			todo = n.children(todo)
 		}
