@@ -528,3 +528,22 @@ func anyMessage(rng *rand.Rand) raftpb.Message {
 	}
 	return m
 }
+
+// TestFollowerThatIsFull takes no more entries while it has committed ones to apply.
+func TestFollowerThatIsFull(t *testing.T) {
+	c, log, err := NewCore(Options{ID: 1, Peers: peersOf(1, 2, 3), LogBytes: 1 << 20})
+	must(t, err)
+	var w Work
+	data := make([]byte, 1<<20)
+	for range 100 {
+		c.Work(&w)
+		for _, m := range w.Append {
+			must(t, log.Append(m.Entries))
+		}
+		next := []raftpb.Entry{{Index: c.last + 1, Term: 1, Data: data}}
+		must(t, c.Step(raftpb.Message{Type: raftpb.MsgApp, From: 2, To: 1, Term: 1, Index: c.last, LogTerm: 1, Commit: c.last, Entries: next}))
+	}
+	if over := log.Bytes() - c.fullBytes; over < 0 || over > int64(len(data)) {
+		t.Errorf("it holds %d bytes, and is full with %d", log.Bytes(), c.fullBytes)
+	}
+}

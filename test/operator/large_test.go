@@ -16,6 +16,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"theseus/load"
 	"theseus/test/cluster"
@@ -75,7 +77,7 @@ func TestLargerThanItsBudget(t *testing.T) {
 	m.Start()
 	m.WaitHealthy()
 	awaitLog(t, m, "read the checkpoint of the index", 2)
-	if said, _ := exec.Command(m.Binary.Path, "ctl", "--endpoints", m.ClientURL(), "--command-timeout=1m", "endpoint", "status", "-w", "json").CombinedOutput(); !regexp.MustCompile(`"Memory":.*"index":{"used":\d{8},"limit":16000000}.*"packed":{"used":\d{7}}`).Match(said) {
+	if said, _ := exec.Command(m.Binary.Path, "ctl", "--endpoints", m.ClientURL(), "--command-timeout=1m", "endpoint", "status", "-w", "json").CombinedOutput(); !regexp.MustCompile(`"Memory":.*"index":{"used":\d{8},"limit":16777216}.*"packed":{"used":\d{7}}`).Match(said) {
 		t.Errorf("the status does not tell of the memory: %s", said)
 	}
 
@@ -94,6 +96,9 @@ func TestLargerThanItsBudget(t *testing.T) {
 		}
 	}
 
+	crowdOfLists(t, m, keys/4)
+	withinBudget(t, m, budget, "after a hundred such lists")
+
 	var rev int64
 	noError(t, cluster.Eventually(t, func(ctx context.Context) error {
 		r, err := cli.Delete(ctx, bulkKey(keys/50), clientv3.WithFromKey())
@@ -109,6 +114,27 @@ func TestLargerThanItsBudget(t *testing.T) {
 		}
 		return err
 	}))
+}
+
+// crowdOfLists asks for a hundred lists of so many keys and reads none, until one is refused.
+func crowdOfLists(t *testing.T, m *cluster.Member, keys int) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	conn, refused := m.Client().ActiveConnection(), make(chan error, 100)
+	for range cap(refused) {
+		list, err := conn.NewStream(ctx, &grpc.StreamDesc{}, pb.KV_Range_FullMethodName)
+		noError(t, err)
+		noError(t, list.SendMsg(&pb.RangeRequest{Key: []byte(bulkKey(0)), RangeEnd: []byte(bulkKey(keys))}))
+		go func() {
+			if head, _ := list.Header(); head == nil {
+				refused <- list.RecvMsg(&pb.RangeResponse{})
+			}
+		}()
+	}
+	if err := <-refused; status.Code(err) != codes.ResourceExhausted {
+		t.Errorf("one of a hundred lists: %v", err)
+	}
 }
 
 // TestCatchUpFromSegments: a follower, ours or etcd, that has missed more than the leader holds in
