@@ -165,8 +165,8 @@ type gather struct {
 	copied, lent int           // bytes of such values
 }
 
-// maxCopiedBytes of the values that a range reads from the file are copied, fewer with a small
-// budget, before the rest is lent: a slow reader of a usual answer keeps no pages of the file.
+// Up to maxCopiedBytes, fewer with a small budget, the values that a range reads from the file are
+// copied, beyond that lent: a slow reader of a usual answer keeps no pages of the file.
 const maxCopiedBytes = 16 << 20
 
 // value returns what an entry of the walk has at its revision.
@@ -191,7 +191,7 @@ func (g *gather) value(e *entry, r *record) (raw []byte, err error) {
 	if raw, err = g.s.fetched(at, g.loan.Get(at.appendKey(key[:0]))); err != nil {
 		return nil, err
 	}
-	if g.o.KeysOnly || g.o.Lend && int64(g.copied) >= min(maxCopiedBytes, g.s.room.budget/16) {
+	if g.o.KeysOnly || g.o.Lend && g.expected(raw) > min(maxCopiedBytes, g.s.room.budget/16) {
 		g.lent += len(raw)
 		return raw, nil
 	}
@@ -203,6 +203,11 @@ func (g *gather) value(e *entry, r *record) (raw []byte, err error) {
 		g.s.room.offer(e, r, raw)
 	}
 	return raw, nil
+}
+
+// expected is how much will have been copied, if the values to come are like this one.
+func (g *gather) expected(raw []byte) int64 {
+	return int64(g.copied+g.lent) + int64(len(raw))*(g.most-int64(len(g.raws)+len(g.kvs)))
 }
 
 // end lets go of the loan, and ends it unless it is the one that is handed on.

@@ -35,7 +35,9 @@ type kept struct {
 }
 
 const (
-	unreadBytes = 16 << 20
+	// Values that nobody has read since they came leave for others that are read above unreadBytes,
+	// for others that are written above writtenBytes.
+	unreadBytes, writtenBytes = 12 << 20, 2 << 20
 	// looksPerValue is how many values are looked at for each that comes, and roomLooks how
 	// many at once beyond the budget.
 	looksPerValue = 2
@@ -89,7 +91,7 @@ func (r *room) settle() {
 	for _, k := range r.written {
 		r.queue.push(k)
 	}
-	r.look(looksPerValue * len(r.written))
+	r.look(looksPerValue*len(r.written), min(r.unread, writtenBytes))
 	r.mu.Unlock()
 	clear(r.written)
 	r.written = r.written[:0]
@@ -101,7 +103,7 @@ func (r *room) offer(e *entry, rec *record, raw []byte) {
 		return
 	}
 	defer r.mu.Unlock()
-	r.look(looksPerValue)
+	r.look(looksPerValue, r.unread)
 	if r.taken.Load()+int64(len(raw)) > r.budget {
 		return
 	}
@@ -114,10 +116,10 @@ func (r *room) offer(e *entry, rec *record, raw []byte) {
 
 // look looks at values from the head of the queue on: at some, and at more as long as
 // the budget does not hold. r.mu is held.
-func (r *room) look(some int) {
+func (r *room) look(some int, unread int64) {
 	for looks := 0; r.queue.len > 0; looks++ {
 		taken := r.taken.Load()
-		crowded := taken > r.unread
+		crowded := taken > unread
 		stale := r.queue.len > 2*r.values.Load()+fewKept
 		if !crowded && !stale || looks >= some && (taken <= r.budget || looks >= roomLooks) {
 			return

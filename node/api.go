@@ -149,7 +149,7 @@ const (
 	maxSnapshotsSent    = 4         // at once; another peer's fails and is asked for again
 	maxHeldEntries      = 500_000   // in memory behind the applied index while a snapshot is sent
 	maxReplayBytes      = 64 << 20  // applied since the last disk snapshot, which a start reads into memory; one is taken
-	maxAloneBytes       = 16 << 20  // of entries in the memory of a member without followers; older ones go
+	maxAloneBytes       = 4 << 20   // of entries in the memory of a member without followers; older ones go
 
 	holdFor        = 10 * time.Second // a proposal without a leader; then it is dropped
 	holdCompaction = 30 * time.Second // after a snapshot was sent, so that its receiver can catch up

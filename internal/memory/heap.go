@@ -15,7 +15,7 @@ import (
 // in use. GOMEMLIMIT and GOGC, where they are set, stand in its place. It is for a program
 // that is a member, not for one that has a member in it.
 func Tend(budget int64) {
-	h := &heap{budget: budget, percent: 100}
+	h := &heap{budget: budget, percent: 100, at: time.Now().Add(-time.Millisecond)} // a start is in a hurry
 	_, h.limited = os.LookupEnv("GOMEMLIMIT")
 	_, h.paced = os.LookupEnv("GOGC")
 	if !h.limited || !h.paced {
@@ -57,6 +57,9 @@ type heap struct {
 	percent        int
 	limit          int64
 	limited, paced bool // by the environment
+
+	at        time.Time // of the last adjustment
+	allocated int64     // until then
 }
 
 // afterEach has the heap adjusted after each collection, which is when a dead object is
@@ -70,9 +73,11 @@ func (h *heap) afterEach() {
 }
 
 func (h *heap) adjust() {
-	live := read("/gc/heap/live:bytes")
+	live, allocated := read("/gc/heap/live:bytes"), read("/gc/heap/allocs:bytes")
+	perSecond := float64(allocated-h.allocated) / time.Since(h.at).Seconds()
+	h.at, h.allocated = time.Now(), allocated
 	// Each change stops the program for a moment, so small ones are left out.
-	if percent := roomFor(live); !h.paced && (percent > h.percent+h.percent/8 || percent < h.percent-h.percent/8) {
+	if percent := roomFor(live, perSecond); !h.paced && (percent > h.percent+h.percent/8 || percent < h.percent-h.percent/8) {
 		h.percent = percent
 		debug.SetGCPercent(percent)
 	}

@@ -99,8 +99,10 @@ func groupFiles(root string) []string {
 // roomFor is how much the heap may grow, in percent of what is in use, before the collector
 // runs. Go's 100 doubles whatever a member holds, which is much of a large heap, and has a
 // small one collected every few thousand requests. As the work of a collection grows with the
-// heap, and its frequency falls with the room, the root of both is where they balance.
-func roomFor(live int64) int {
-	const least, even = 4 << 20, 64 << 20
+// heap, and its frequency falls with the room, the root of both is where they balance: at
+// 100 for a heap as large as what is allocated in a second.
+func roomFor(live int64, perSecond float64) int {
+	const least = 4 << 20
+	even := min(max(perSecond, 2*least), 64<<20)
 	return max(int(100*math.Sqrt(even/float64(max(live, least)))), 30)
 }
