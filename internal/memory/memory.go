@@ -104,5 +104,5 @@ func groupFiles(root string) []string {
 func roomFor(live int64, perSecond float64) int {
 	const least = 4 << 20
 	even := min(max(perSecond, 2*least), 64<<20)
-	return max(int(100*math.Sqrt(even/float64(max(live, least)))), 30)
+	return max(int(100*math.Sqrt(even/float64(max(live, least)))), 60)
 }

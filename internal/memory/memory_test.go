@@ -38,12 +38,12 @@ func TestDefault(t *testing.T) {
 }
 
 func TestRoomFalls(t *testing.T) {
-	for live, want := range map[int64]int{0: 400, 16 << 20: 200, 64 << 20: 100, 256 << 20: 50, 8 << 30: 30} {
+	for live, want := range map[int64]int{0: 400, 16 << 20: 200, 64 << 20: 100, 144 << 20: 66, 8 << 30: 60} {
 		if got := roomFor(live, 1<<30); got != want {
 			t.Errorf("%d%% for %d bytes, want %d%%", got, live, want)
 		}
 	}
-	if got := roomFor(64<<20, 16<<20); got != 50 {
+	if got := roomFor(16<<20, 16<<20); got != 100 {
 		t.Errorf("%d%% where little is allocated", got)
 	}
 }
