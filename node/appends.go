@@ -2,31 +2,30 @@ package node
 
 import "go.etcd.io/raft/v3/raftpb"
 
-// appends takes what only notes a commit index out of the way of the entries that it commits. To
-// raft that is a slow disk, and a lost message.
+// appends knows which of raft's appends only note a commit index.
 type appends struct {
 	hard raftpb.HardState // of the last that had one
 	ack  raftpb.Message   // the last acknowledgement
-	held []raftpb.Message
 }
 
-// due returns what is to go to the disk now, valid until the next call. What is held back comes with
-// the next round, at the latest that of the apply's answer.
-func (a *appends) due(w *Work) (now []raftpb.Message) {
-	urgent := len(w.Apply) == 0 || len(a.held) > 0
-	clear(a.held[len(a.held):cap(a.held)])
+// store hands the appends and applies of a round to their stages. A commit index alone is written in
+// microseconds: the apply follows it on the same goroutine, sooner than another would wake.
+func (n *Node) store(w *Work) {
+	brief := len(w.Append) > 0 && !n.toDisk.busy()
+	for _, m := range w.Apply {
+		n.toFeed.add(feedJob{msg: m})
+	}
 	for _, m := range w.Append {
-		if a.onlyCommits(&m) {
-			m.Responses = nil
+		if n.appends.onlyCommits(&m) {
+			m.Responses = nil // to raft, lost on the way
 		} else {
-			urgent = true
+			brief = false
 		}
-		a.held = append(a.held, m)
+		n.toDisk.add(diskJob{msg: m})
 	}
-	if urgent {
-		now, a.held = a.held, a.held[:0]
+	if n.toDisk.resume(); !brief {
+		n.toFeed.resume()
 	}
-	return now
 }
 
 // onlyCommits tells that an append brings a commit index, and at most repeats an acknowledgement. A

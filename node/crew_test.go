@@ -1,7 +1,6 @@
 package node
 
 import (
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -37,30 +36,26 @@ func TestNoStageWaitsForAnother(t *testing.T) {
 	})
 }
 
-func TestAppendsThatMayWait(t *testing.T) {
+func TestAppendsThatOnlyCommit(t *testing.T) {
 	ack := func(index uint64) []raftpb.Message {
 		return []raftpb.Message{{Type: raftpb.MsgAppResp, To: 2, Term: 1, Index: index}}
 	}
 	var a appends
 	for _, tt := range []struct {
-		name    string
-		m       raftpb.Message
-		answers []int // of each append that is due
+		name string
+		m    raftpb.Message
+		want bool
 	}{
-		{"entries", raftpb.Message{Term: 1, Commit: 1, Entries: make([]raftpb.Entry, 1), Responses: ack(5)}, []int{1}},
-		{"their commit waits", raftpb.Message{Term: 1, Commit: 2, Responses: ack(5)}, nil},
-		{"for one round", raftpb.Message{Term: 1, Commit: 3}, []int{0, 0}},
-		{"a leader that asks again", raftpb.Message{Responses: ack(5)}, []int{1}},
-		{"another acknowledgement", raftpb.Message{Term: 1, Commit: 4, Responses: ack(4)}, []int{1}},
-		{"a vote", raftpb.Message{Term: 1, Vote: 3, Commit: 5}, []int{0}},
-		{"a term", raftpb.Message{Term: 2, Vote: 3, Commit: 6}, []int{0}},
+		{"entries", raftpb.Message{Term: 1, Commit: 1, Entries: make([]raftpb.Entry, 1), Responses: ack(5)}, false},
+		{"their commit", raftpb.Message{Term: 1, Commit: 2, Responses: ack(5)}, true},
+		{"a leader's", raftpb.Message{Term: 1, Commit: 3}, true},
+		{"a leader that asks again", raftpb.Message{Responses: ack(5)}, false},
+		{"another acknowledgement", raftpb.Message{Term: 1, Commit: 4, Responses: ack(4)}, false},
+		{"a vote", raftpb.Message{Term: 1, Vote: 3, Commit: 5}, false},
+		{"a term", raftpb.Message{Term: 2, Vote: 3, Commit: 6}, false},
 	} {
-		var got []int
-		for _, m := range a.due(&Work{Append: []raftpb.Message{tt.m}, Apply: make([]raftpb.Message, 1)}) {
-			got = append(got, len(m.Responses))
-		}
-		if !slices.Equal(got, tt.answers) {
-			t.Errorf("%s: %v, want %v", tt.name, got, tt.answers)
+		if got := a.onlyCommits(&tt.m); got != tt.want {
+			t.Errorf("%s: %v", tt.name, got)
 		}
 	}
 }

@@ -88,8 +88,6 @@ func (n *Node) Run(ctx context.Context) error {
 		n.toFeed.settle()
 		n.toKeep.close(false) // the next program may depend on a snapshot that was asked for
 		n.toKeep.settle()
-		n.inbox.wake() // for a commit index that it has held back
-		n.inbox.settle()
 		n.toDisk.close(false)
 		n.toDisk.settle()
 	}()
@@ -198,14 +196,7 @@ func (n *Node) dispatch(w *Work) {
 	if len(w.Send) > 0 {
 		n.o.Transport.Send(w.Send)
 	}
-	for _, m := range n.appends.due(w) {
-		n.toDisk.add(diskJob{msg: m})
-		n.toDisk.follow()
-	}
-	for _, m := range w.Apply {
-		n.toFeed.add(feedJob{msg: m})
-		n.toFeed.follow()
-	}
+	n.store(w)
 	for i := range w.Snaps {
 		n.sendSnapshot(w.Snaps[i])
 	}

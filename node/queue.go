@@ -44,6 +44,15 @@ func (q *queue[T]) add(item T) {
 	}
 }
 
+// resume is follow, if there are items.
+func (q *queue[T]) resume() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(q.items) > 0 {
+		q.follow()
+	}
+}
+
 // take returns all items there are. They are valid until the next take.
 func (q *queue[T]) take() []T {
 	q.mu.Lock()

@@ -29,6 +29,7 @@ func (n *Node) diskTurn(jobs []diskJob, b *diskBatch) {
 		}
 	}
 	refuse(jobs)
+	n.toFeed.resume() // see store
 	// The disk is free before raft's next round: the proposals that it holds leave with the answers.
 	n.toDisk.done()
 	if n.gated.Swap(false) || len(b.saved.Local) > 0 {
