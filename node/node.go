@@ -88,6 +88,7 @@ func (n *Node) Run(ctx context.Context) error {
 		n.toFeed.settle()
 		n.toKeep.close(false) // the next program may depend on a snapshot that was asked for
 		n.toKeep.settle()
+		n.inbox.settle() // its first round, which founds a cluster, may still be due
 		n.toDisk.close(false)
 		n.toDisk.settle()
 	}()

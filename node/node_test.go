@@ -676,3 +676,21 @@ func TestLostLogIsFatal(t *testing.T) {
 		}
 	})
 }
+
+// TestFoundedThoughStoppedAtOnce: an empty log would make the next start depend on its flags.
+func TestFoundedThoughStoppedAtOnce(t *testing.T) {
+	ended, end := context.WithCancel(t.Context())
+	end()
+	for range 20 {
+		o, err := open(vfs.NewCrash(1), image{})
+		must(t, err)
+		opt := o.options(1, peersOf(1))
+		opt.Applier, opt.Transport = &toy{}, newCluster(t)
+		n, err := New(opt)
+		must(t, err)
+		must(t, errors.Join(n.Run(ended), o.wal.Close()))
+		if last, _ := n.core.log.LastIndex(); last == 0 {
+			t.Fatal("the log is empty")
+		}
+	}
+}

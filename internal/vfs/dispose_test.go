@@ -21,7 +21,9 @@ func TestDisposeLeavesOthersTheirFile(t *testing.T) {
 			err = os.Link(path, path+".kept")
 		} else {
 			var other *os.File
-			other, err = os.Open(path)
+			if other, err = os.Open(path); err != nil {
+				t.Fatal(err)
+			}
 			defer other.Close()
 			stat = other.Stat
 		}
