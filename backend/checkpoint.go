@@ -140,6 +140,10 @@ func (b *Backend) checkpointBeyond(ctx context.Context, bytes int64) {
 	c, start := &b.checkpoint, time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.stands && b.SizeInUse() < b.o.CheckpointAbove && b.mayVouch() { // the file has become small
+		c.stands = false
+		_ = b.o.FS.Remove(b.o.Path + checkpointSuffix)
+	}
 	if c.of == nil || b.o.CheckpointAbove == 0 || b.SizeInUse() < b.o.CheckpointAbove || b.damage != nil ||
 		c.stands && c.of.Behind() <= bytes || !b.mayVouch() {
 		return

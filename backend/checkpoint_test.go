@@ -106,6 +106,10 @@ func TestCheckpointIsVouchedFor(t *testing.T) {
 		{"after a doubt", crash(func(b *Backend) { b.CheckpointWith(says("doubted")); b.DropCheckpoint() }), ""},
 		{"an older file is put back", crash(func(b *Backend) { b.CheckpointWith(says("newer")) }, "", sumsSuffix), ""},
 		{"an older checkpoint is put back", crash(func(b *Backend) { b.CheckpointWith(says("newer")) }, checkpointSuffix), ""},
+		{"the file has become small", func(t *testing.T, o Options) {
+			o.CheckpointAbove = 1 << 30
+			live(t, o, func(b *Backend) { noError(t, b.ReadCheckpoint(func([]byte) error { return nil })) })
+		}, ""},
 		{"without checksums", func(t *testing.T, o Options) { noError(t, os.Remove(sumsPath(o.Path))) }, ""},
 		{"a tool of ours has written", func(t *testing.T, o Options) { live(t, Options{Path: o.Path}, nothing) }, ""},
 		{"another program has written", foreign(false), ""},
