@@ -22,7 +22,7 @@ func (w *WAL) path(s segment) string { return filepath.Join(w.dir, s.name) }
 
 // fillStep is how much of a prepared segment is filled between two syncs: a
 // short one each time, so that the syncs of Save beside it do not wait long.
-const fillStep = 256 << 10
+const fillStep = 1 << 20
 
 // Prepared tells whether the next segment file is there.
 func (w *WAL) Prepared() bool { return w.ready.Load() }
