@@ -85,7 +85,7 @@ bench-quick: BENCH = --quick --rounds 1 --length 1s --scale 0.1 --against 3.5
 bench-graphs: BENCH = --graphs docs/graphs
 bench-large: export ETCD_MEMORY_BUDGET = 4GB
 bench-large: BENCH = --rounds 1 --against '' --only 'hot and cold' --scale $(or $(GB),20)
-bench bench-quick bench-graphs bench-large: build peers ## ours against real etcd 3.5 and 3.7 in one run, all rows, for two hours (BENCH= leaves the large ones out); bench-quick: ten rows' ratios in two minutes; bench-graphs: docs/graphs; bench-large: 20 GB (GB=30) on 4 GB
+bench bench-quick bench-graphs bench-large: build peers ## ours against real etcd 3.5 and 3.7 in one run, all rows, for hours (BENCH= leaves the large ones out); bench-quick: ten rows' ratios in two minutes; bench-graphs: docs/graphs; bench-large: 20 GB (GB=30) on 4 GB
 	@command -v h2load >/dev/null || { echo "bench: installing h2load (Debian's nghttp2-client)"; \
 		as=$$([ "$$(id -u)" = 0 ] || echo sudo); $$as apt-get update -qq && $$as apt-get install -y -q nghttp2-client; }
 	./build/theseus bench --peers build/peers $(BENCH)
