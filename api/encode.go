@@ -93,9 +93,9 @@ func AppendKV(dst []byte, kv *mvccpb.KeyValue) []byte { return appendKeyValue(ds
 // SizeKV is the length of what AppendKV appends.
 func SizeKV(kv *mvccpb.KeyValue) int { return sizeKeyValue(kv) }
 
-// Room returns an empty buffer for a message of about size bytes, most of which are appended in one
+// Buffer returns an empty buffer for a message of about size bytes, most of which are appended in one
 // piece. A large one is left to that append, which does not clear what it is about to fill.
-func Room(size int) []byte {
+func Buffer(size int) []byte {
 	if size > 64<<10 {
 		size = 64
 	}

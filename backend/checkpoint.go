@@ -57,7 +57,7 @@ type checkpoint struct {
 	mu     sync.Mutex // held while one is read or written. Order: before fileMu
 	of     Checkpointer
 	found  vfs.File    // by Open, at its first block; nil: none
-	stands bool        // the last one that was read or begun is whole
+	stands bool        // the last one was read or written without an error
 	void   atomic.Bool // see DropCheckpoint
 }
 

@@ -99,7 +99,7 @@ func (t *Txn) Put(key, value []byte, lease int64) (prev KV, rev int64) {
 	}
 	// The record's key in the file and its value share one buffer with the index,
 	// the backend and the watchers.
-	buf := at.appendKey(api.Room(revBytes + f.size()))
+	buf := at.appendKey(api.Buffer(revBytes + f.size()))
 	buf = f.append(buf)
 	raw := buf[revBytes:]
 	s.b.Put(keyBucket, buf[:revBytes:revBytes], raw)

@@ -73,7 +73,7 @@ func (s *proposer) propose(h *pb.RequestHeader, field int, body []byte, w Waiter
 // proposeIn is propose as leader of a term; 0 is none.
 func (s *proposer) proposeIn(term uint64, h *pb.RequestHeader, field int, body []byte, w Waiter) uint64 {
 	h.ID = s.ids.Next()
-	data := api.AppendInternal(api.Room(len(body)+len(h.Username)+48), field, body, h)
+	data := api.AppendInternal(api.Buffer(len(body)+len(h.Username)+48), field, body, h)
 	if len(data) > int(s.o.MaxRequestBytes) {
 		w.Done(Outcome{Err: api.ErrRequestTooLarge})
 		return 0
