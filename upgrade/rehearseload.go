@@ -74,7 +74,7 @@ func (r *LoadResult) during(recs []record, steps map[string]plan.Step) {
 			s := steps[rec.Step]
 			over := n+1 < len(recs) && recs[n+1].Time.Before(f.began)
 			name := strings.TrimSpace(rec.Step + " (" + s.Text() + ")")
-			if expected := !over && !ours[s.Member] && dropped(s.Kind, f.Text); expected || !f.felt {
+			if expected := !over && !ours[s.Member] && Dropped(s.Kind, f.Text); expected || !f.felt {
 				f.Step, f.felt = name, expected
 			}
 			if s.Kind == plan.Ready {
@@ -84,10 +84,10 @@ func (r *LoadResult) during(recs []record, steps map[string]plan.Step) {
 	}
 }
 
-// dropped says whether a real etcd's clients see such an error at such a step: when it is
+// Dropped says whether a real etcd's clients see such an error at such a step: when it is
 // ended it drops what it is answering, and while it hands the leadership over it drops
 // what it is asked to write, its own clients' with an error and the followers' without.
-func dropped(k plan.Kind, text string) bool {
+func Dropped(k plan.Kind, text string) bool {
 	marks := map[plan.Kind][]string{
 		plan.Stop: {"transport is closing", "closing transport", "error reading from server", "server stopped", "raft: stopped", "connection reset",
 			"missing HTTP content-type", "without sending trailers"}, // these two over TLS, from a handler of net/http

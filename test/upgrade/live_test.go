@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -24,6 +23,7 @@ import (
 	"theseus/test/history"
 	tool "theseus/upgrade"
 	"theseus/upgrade/host"
+	"theseus/upgrade/plan"
 )
 
 // live is a cluster of processes that nobody but the tool moves.
@@ -326,11 +326,7 @@ func call(ctx context.Context, c *clientv3.Client, q history.Request) (a history
 // hand when it is ended, or that reaches it while it gives the leadership away. Theseus
 // does neither.
 func droppedByEtcd(err string) bool {
-	return slices.ContainsFunc([]string{"error reading from server: EOF", "raft proposal dropped", "possibly due to previous leader failure", "connection reset by peer",
-		// Over TLS, where its gRPC is a handler of net/http that ends without an answer, or in
-		// the middle of one. Theseus ends a call of gRPC with trailers or a reset only.
-		"malformed header: missing HTTP content-type", "server closed the stream without sending trailers"},
-		func(text string) bool { return strings.Contains(err, text) })
+	return tool.Dropped(plan.Stop, err) || strings.Contains(err, "raft proposal dropped") || strings.Contains(err, "possibly due to previous leader failure")
 }
 
 // end stops the clients and holds what they were told against what may be: mayFail is for
