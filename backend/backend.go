@@ -225,7 +225,7 @@ func (b *Backend) Close() error {
 		return nil // a second Close
 	}
 	if err == nil {
-		b.checkpointBeyond(context.Background(), b.o.CheckpointAbove/checkpointShare)
+		_ = b.checkpointBeyond(context.Background(), b.o.CheckpointAbove/checkpointShare)
 		err = b.Flush() // which tells if the file has failed meanwhile
 	}
 	return b.closeFile(err)

@@ -29,8 +29,9 @@ const (
 	maxBlockBytes    = 256 << 20
 	blockHeaderBytes = 8 // length, and CRC-32C of all blocks up to its end
 
-	checkpointLook = 5 * time.Second // between two looks whether one is due
-	checkpointRest = 10              // times as long as one has taken passes before the next
+	checkpointLook  = 5 * time.Second // between two looks whether one is due
+	checkpointRest  = 10              // times as long as one has taken passes before the next
+	checkpointRetry = time.Minute     // and so much more after one that failed
 	// One is due when a start would have to read this part of the file, and Options.CheckpointAbove
 	// at least; at Close, when it would have to read this part of the latter.
 	checkpointShare = 32
@@ -123,20 +124,22 @@ func (b *Backend) DropCheckpoint() {
 func (b *Backend) checkpointer() {
 	for range wait.Every(b.stopped, checkpointLook, nil) {
 		start := time.Now()
-		b.Checkpoint()
-		wait.Pause(b.stopped, checkpointRest*time.Since(start))
+		err := b.checkpointBeyond(b.stopped, b.dueBytes())
+		if wait.Pause(b.stopped, checkpointRest*time.Since(start)); err != nil {
+			wait.Pause(b.stopped, checkpointRetry)
+		}
 	}
 }
 
 // Checkpoint writes one if it is due. It is for Options.Manual: else the backend does so itself. It
 // must not be called within a unit.
-func (b *Backend) Checkpoint() {
-	b.checkpointBeyond(b.stopped, max(b.o.CheckpointAbove, b.SizeInUse()/checkpointShare))
-}
+func (b *Backend) Checkpoint() { _ = b.checkpointBeyond(b.stopped, b.dueBytes()) }
+
+func (b *Backend) dueBytes() int64 { return max(b.o.CheckpointAbove, b.SizeInUse()/checkpointShare) }
 
 // checkpointBeyond writes one unless the last is less than so many bytes behind. Without one a
-// start is slower and no more, so an error is only told.
-func (b *Backend) checkpointBeyond(ctx context.Context, bytes int64) {
+// start is slower and no more, so an error, which it logs, ends nothing.
+func (b *Backend) checkpointBeyond(ctx context.Context, bytes int64) error {
 	c, start := &b.checkpoint, time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -146,7 +149,7 @@ func (b *Backend) checkpointBeyond(ctx context.Context, bytes int64) {
 	}
 	if c.of == nil || b.o.CheckpointAbove == 0 || b.SizeInUse() < b.o.CheckpointAbove || b.damage != nil ||
 		c.stands && c.of.Behind() <= bytes || !b.mayVouch() {
-		return
+		return nil
 	}
 	tmp := b.o.Path + checkpointSuffix + ".tmp"
 	b.o.Logger.Info("writing a checkpoint of the index, for the next start", zap.String("path", b.o.Path+checkpointSuffix))
@@ -164,6 +167,7 @@ func (b *Backend) checkpointBeyond(ctx context.Context, bytes int64) {
 	} else if _ = b.o.FS.Remove(tmp); ctx.Err() == nil {
 		b.o.Logger.Warn("failed to write the checkpoint of the index; the next start may read all keys from the database", zap.Error(err))
 	}
+	return err
 }
 
 // mayVouch tells that the file is this life's own: it was written to, and has its name still.
@@ -173,7 +177,8 @@ func (b *Backend) mayVouch() bool {
 	return b.written && !b.checkpoint.void.Load() && b.checkPath() == nil
 }
 
-// writeCheckpoint syncs block by block, so that no sync of the log waits behind much.
+// writeCheckpoint syncs block by block, so that no sync of the log waits behind much, and gives up
+// before it takes the last room of the disk.
 func (b *Backend) writeCheckpoint(ctx context.Context, path string) (voucher, error) {
 	f, err := b.o.FS.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -187,7 +192,14 @@ func (b *Backend) writeCheckpoint(ctx context.Context, path string) (voucher, er
 		return f.Datasync()
 	}
 	w := blockWriter{to: io.NewOffsetWriter(f, int64(len(checkpointMagic)+binary.Size(voucher(0))))}
-	err = b.checkpoint.of.Blocks(func(block []byte) error { return synced(w.put(block)) })
+	err = b.checkpoint.of.Blocks(func(block []byte) error {
+		if _, real := vfs.OSFile(f); real {
+			if err := vfs.Spare(path, int64(len(block))); err != nil {
+				return err
+			}
+		}
+		return synced(w.put(block))
+	})
 	if err == nil {
 		err = w.put(nil)
 	}

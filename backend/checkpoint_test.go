@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"go.etcd.io/bbolt"
@@ -226,5 +227,18 @@ func TestSumsOfVersionOne(t *testing.T) {
 	noError(t, errors.Join(os.WriteFile(sumsPath(o.Path), sums, 0o600), flipGrown(o.Path, 57)))
 	if _, err := Open(o); !errors.As(err, new(*DamageError)) {
 		t.Errorf("a flipped bit: %v", err)
+	}
+}
+
+func TestCheckpointLeavesRoom(t *testing.T) {
+	dir := t.TempDir()
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64m"); err != nil {
+		t.Skipf("no small disk: %v", err)
+	}
+	t.Cleanup(func() { noError(t, syscall.Unmount(dir, 0)) })
+	o := Options{Path: filepath.Join(dir, "db"), CheckpointAbove: 1, Manual: true}
+	live(t, o, func(b *Backend) { b.CheckpointWith(says("index")) })
+	if left, _ := filepath.Glob(o.Path + checkpointSuffix + "*"); len(left) > 0 {
+		t.Errorf("on a disk that is nearly full: %v", left)
 	}
 }

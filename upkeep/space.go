@@ -2,20 +2,18 @@ package upkeep
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/sys/unix"
 
 	"theseus/backend"
+	"theseus/internal/vfs"
 	"theseus/internal/wait"
 	"theseus/machine"
 )
 
 const (
-	// spareBytes are left on the disk beside the copy that a member makes by itself.
-	spareBytes = 256 << 20
+
 	// A file is reclaimed when so many looks in a row, a second apart, find it bloated: pages that a
 	// compaction has freed may be wanted again at once.
 	bloatedLooks = 10
@@ -72,12 +70,12 @@ func (s *Maintenance) shrink(ctx context.Context, rest func()) error {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	return s.m.Stored(func(be *backend.Backend, _ *machine.Machine) error {
-		if err := diskHas(s.o.Dir, be.SizeInUse()+spareBytes); err != nil {
+		if err := vfs.Spare(s.o.Dir, be.SizeInUse()); err != nil {
 			s.o.Log.Warn("the file is larger than what is in use, and is not defragmented", zap.Error(err))
 			return err
 		}
 		return s.defragment(ctx, be, func() {
-			if err := diskHas(s.o.Dir, spareBytes); err != nil { // others write to it, too
+			if err := vfs.Spare(s.o.Dir, 0); err != nil { // others write to it, too
 				giveUp(err)
 			}
 			rest()
@@ -89,22 +87,6 @@ func (s *Maintenance) shrink(ctx context.Context, rest func()) error {
 // snapshot would be, or a gigabyte, but no more than a quarter of what the disk has left.
 func (s *Maintenance) CatchUpBytes() int64 {
 	_, inUse := s.sizes()
-	free, _ := diskFree(s.o.WALDir)
+	free, _ := vfs.Free(s.o.WALDir)
 	return min(max(2*inUse, 1<<30), free/4)
-}
-
-func diskHas(dir string, bytes int64) error {
-	free, err := diskFree(dir)
-	if err == nil && free < bytes {
-		err = fmt.Errorf("the disk of %s has %d bytes left, and %d are needed", dir, free, bytes)
-	}
-	return err
-}
-
-func diskFree(dir string) (bytes int64, err error) {
-	var fs unix.Statfs_t
-	if err := unix.Statfs(dir, &fs); err != nil {
-		return 0, fmt.Errorf("look for room at %s: %w", dir, err)
-	}
-	return int64(fs.Bavail) * int64(fs.Bsize), nil
 }
