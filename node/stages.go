@@ -69,7 +69,7 @@ func (n *Node) diskStep(jobs []diskJob, b *diskBatch) ([]diskJob, error) {
 	if len(b.saved.Send) > 0 {
 		n.o.Transport.Send(b.saved.Send)
 	}
-	if !n.o.WAL.Prepared() && n.preparing.CompareAndSwap(false, true) {
+	if n.o.WAL.Due() && n.preparing.CompareAndSwap(false, true) {
 		n.toKeep.put(keepJob{prepare: true})
 	}
 	n.inbox.local(b.saved.Local)

@@ -27,10 +27,14 @@ const fillStep = 1 << 20
 // Prepared tells whether the next segment file is there.
 func (w *WAL) Prepared() bool { return w.ready.Load() }
 
+// Due tells that it is time to Prepare: half of the tail is used, so that a start has the disk
+// for itself. It belongs to the goroutine of Save.
+func (w *WAL) Due() bool { return w.off >= w.o.SegmentBytes/2 && !w.Prepared() }
+
 // Prepare makes the next segment file ahead of time, so that Save need not, and
 // fills it with zeroes, which makes the syncs of its records cheaper. It is
-// meant for another goroutine than that of Save, after Open or Create and
-// whenever Prepared is false; then it does nothing. It takes as long as writing
+// meant for another goroutine than that of Save, whenever it is Due. It
+// takes as long as writing
 // SegmentBytes does; a Save that needs the file meanwhile takes it as it is.
 func (w *WAL) Prepare() error {
 	w.prep.Lock()

@@ -451,7 +451,7 @@ func (m *Member) diskDone() {
 		m.onDisk = max(m.onDisk, s.Metadata.Index)
 	}
 	m.W.Send(m, saved.Send)
-	if !m.log.Prepared() {
+	if m.log.Due() {
 		m.keeps = append(m.keeps, keepJob{prepare: true})
 	}
 	m.answer(saved.Local)
