@@ -49,6 +49,9 @@ const (
 	// maxOpenStreams bounds open streams where no announced limit does.
 	maxOpenStreams = 1 << 20
 
+	// fewConns are written to by who has answered on them, which costs less than to wake writers.
+	// For more it pays to have other processors do it.
+	fewConns = 16
 	// copyBelow is the size up to which payload is copied beside its frame
 	// header; larger payload is written from where it lies.
 	copyBelow = 4 << 10

@@ -431,7 +431,7 @@ func (s *Server) Release() {
 		c.corked = false
 		switch {
 		case c.busy:
-		case len(list) == 1: // one client, which should not wait for another thread to wake
+		case len(list) <= fewConns:
 			c.writeNow()
 		default:
 			c.startWriter()
