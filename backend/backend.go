@@ -132,7 +132,7 @@ func (b *Backend) End() {
 	must.True(b.inUnit, "End without Begin")
 	b.inUnit = false
 	switch {
-	case b.sealEnd, b.active.ops >= b.o.FlushOps && len(b.sealed) == 0:
+	case b.sealEnd, b.active.bytes >= layerBytes, b.active.ops >= b.o.FlushOps && len(b.sealed) == 0:
 		b.sealLocked()
 	case b.active.ops > 0 && !b.armed:
 		b.armed = true

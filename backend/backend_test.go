@@ -623,3 +623,19 @@ func (g *grower) check() {
 		}
 	}
 }
+
+func TestCommitsAreBounded(t *testing.T) {
+	const megabytes = 3 * commitBytes >> 20
+	commits := 0
+	b, err := Open(Options{Path: filepath.Join(t.TempDir(), "db"), Manual: true, NoSync: true, OnFlush: func(time.Duration) { commits++ }})
+	noError(t, err)
+	for i := range megabytes {
+		b.Begin()
+		b.Put("key", []byte{byte(i)}, make([]byte, 1<<20))
+		b.End()
+	}
+	if b.FlushNow(); commits != 3 || b.Pending() != 0 {
+		t.Errorf("%d MiB in %d commits, %d bytes are left", megabytes, commits, b.Pending())
+	}
+	noError(t, b.Close())
+}

@@ -124,7 +124,7 @@ func (b *Backend) DropCheckpoint() {
 func (b *Backend) checkpointer() {
 	for range wait.Every(b.stopped, checkpointLook, nil) {
 		start := time.Now()
-		err := b.checkpointBeyond(b.stopped, b.dueBytes())
+		err := b.Checkpoint()
 		if wait.Pause(b.stopped, checkpointRest*time.Since(start)); err != nil {
 			wait.Pause(b.stopped, checkpointRetry)
 		}
@@ -132,10 +132,10 @@ func (b *Backend) checkpointer() {
 }
 
 // Checkpoint writes one if it is due. It is for Options.Manual: else the backend does so itself. It
-// must not be called within a unit.
-func (b *Backend) Checkpoint() { _ = b.checkpointBeyond(b.stopped, b.dueBytes()) }
-
-func (b *Backend) dueBytes() int64 { return max(b.o.CheckpointAbove, b.SizeInUse()/checkpointShare) }
+// must not be called within a unit. An error has been logged, and ends nothing.
+func (b *Backend) Checkpoint() error {
+	return b.checkpointBeyond(b.stopped, max(b.o.CheckpointAbove, b.SizeInUse()/checkpointShare))
+}
 
 // checkpointBeyond writes one unless the last is less than so many bytes behind. Without one a
 // start is slower and no more, so an error, which it logs, ends nothing.

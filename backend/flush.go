@@ -14,6 +14,10 @@ import (
 // only ever go to the end of "key", so that half-empty pages would stay so.
 const fillPercent = 0.9
 
+// A layer is sealed at layerBytes, and a commit takes no further one beyond commitBytes: syncs of the
+// log wait behind it, and writers at the limit for its end.
+const layerBytes, commitBytes = 4 << 20, 12 << 20
+
 // sealLocked hands the active layer to the flusher. It needs mu and no open unit.
 func (b *Backend) sealLocked() {
 	b.sealEnd = false
@@ -89,7 +93,8 @@ func (b *Backend) sealSoonLocked() {
 func (b *Backend) flushNext() bool {
 	b.mu.RLock()
 	n := 0
-	for n < len(b.sealed) {
+	for bytes := int64(0); n < len(b.sealed) && bytes < commitBytes; {
+		bytes += b.sealed[n].bytes
 		n++
 		if len(b.sealed[n-1].waiters) > 0 {
 			break

@@ -31,7 +31,7 @@ type Options struct {
 	// FlushInterval is how long the first pending write may wait for its flush.
 	// Default 100ms.
 	FlushInterval time.Duration
-	// FlushOps pending operations start a flush at once. Default 10,000.
+	// FlushOps pending operations start a flush at once, as 4 MiB do. Default 10,000.
 	FlushOps int
 	// PendingLimitBytes bounds the writes that are not in the file yet; Begin
 	// waits when there are more. One unit may exceed it. Default 128 MiB.

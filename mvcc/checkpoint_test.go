@@ -105,7 +105,7 @@ func TestStartFromAnOlderCheckpoint(t *testing.T) {
 				t.Fatal(err)
 			}
 			d.f.b.CheckpointWith(meddled{&d.f.s.checkpoints, some})
-			d.f.b.Checkpoint()
+			_ = d.f.b.Checkpoint()
 			d.f.b.CheckpointWith(nil) // as in a crash
 			some()
 			d.f.reopen()

@@ -51,7 +51,7 @@ func (m *Member) flushSoon() {
 	m.after(flushInterval, func() {
 		m.flushing = false
 		m.be.FlushNow()
-		m.be.Checkpoint()
+		_ = m.be.Checkpoint()
 	})
 }
 
