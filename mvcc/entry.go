@@ -47,15 +47,20 @@ type record struct {
 type wide struct {
 	record
 	lease int64
-	// past holds the earlier records of the key that are not compacted, in ascending
-	// order. Successive records share it: the next one writes behind what this one sees.
-	past    *[]stamp
-	earlier uint32 // how many of past are the record's
-	above   uint32 // the high half of the version
-	value   *byte  // the encoded KeyValue, of size bytes; nil if it is only in the file
-	size    uint32
-	// used tells that a reader took the value since the room looked at it last.
-	used atomic.Bool
+	history
+	value *byte         // the encoded KeyValue; nil if it is only in the file
+	size  atomic.Uint32 // of it, and markUsed
+	above uint32        // the high half of the version
+}
+
+// markUsed tells that a reader took the value since the room looked at it last.
+const markUsed = 1 << 31
+
+// history is a slice, in 16 bytes, of the earlier records of a key that are not compacted, in ascending
+// order. Successive records share its array: the next one writes behind what this one sees.
+type history struct {
+	past            *stamp
+	earlier, places uint32
 }
 
 // The marks of a record.
@@ -69,9 +74,8 @@ const (
 type state struct {
 	stamp
 	create, version, lease int64
-	past                   *[]stamp
-	earlier                uint32
-	raw                    []byte // the value, if it is in memory
+	history
+	raw []byte // the value, if it is in memory
 }
 
 // plain tells that the state needs no wide record.
@@ -102,8 +106,9 @@ func (r *record) set(s *state) {
 func (w *wide) set(s *state) {
 	w.record.set(s)
 	w.bits |= markWide
-	w.lease, w.past, w.earlier, w.above = s.lease, s.past, s.earlier, uint32(s.version>>32)
-	w.value, w.size = unsafe.SliceData(s.raw), uint32(len(s.raw))
+	w.lease, w.history, w.above = s.lease, s.history, uint32(s.version>>32)
+	w.value = unsafe.SliceData(s.raw)
+	w.size.Store(uint32(len(s.raw)))
 }
 
 // wide returns the rest of the record, nil if there is none.
@@ -118,13 +123,13 @@ func (r *record) state() state {
 	s := state{stamp: r.stamp(), create: r.create, version: int64(r.version)}
 	if w := r.wide(); w != nil {
 		s.version |= int64(w.above) << 32
-		s.lease, s.past, s.earlier, s.raw = w.lease, w.past, w.earlier, w.raw()
+		s.lease, s.history, s.raw = w.lease, w.history, w.raw()
 	}
 	return s
 }
 
 // raw returns the value, nil if it is not in memory.
-func (w *wide) raw() []byte { return unsafe.Slice(w.value, w.size) }
+func (w *wide) raw() []byte { return unsafe.Slice(w.value, w.size.Load()&^markUsed) }
 
 // use returns the value, nil if it is not in memory, and notes that somebody wanted it.
 func (r *record) use() []byte {
@@ -132,8 +137,8 @@ func (r *record) use() []byte {
 	if w == nil || w.value == nil {
 		return nil
 	}
-	if !w.used.Load() {
-		w.used.Store(true)
+	if w.size.Load()&markUsed == 0 {
+		w.size.Or(markUsed)
 	}
 	return w.raw()
 }
@@ -156,7 +161,7 @@ func (r *record) older() []stamp {
 	if w == nil || w.earlier == 0 {
 		return nil
 	}
-	return (*w.past)[:w.earlier]
+	return unsafe.Slice(w.past, w.places)[:w.earlier]
 }
 
 // aged tells whether some compaction will have something to remove of the key.
@@ -197,25 +202,16 @@ func (s *state) succeeds(old *record) {
 		return
 	}
 	older := old.older()
-	n := len(older)
-	if n > 0 {
-		s.past = old.wide().past
+	if n := len(older); n == cap(older) {
+		older = append(make([]stamp, 0, max(1, 2*n)), older...)
 	}
-	if n == 0 || n == len(*s.past) {
-		grown := make([]stamp, max(1, 2*n))
-		copy(grown, older)
-		s.past = &grown
-	}
-	(*s.past)[n] = old.stamp()
-	s.earlier = uint32(n + 1)
+	s.since(append(older, old.stamp()))
 }
 
-// since leaves the state no more history than older, which is the end of its own.
+// since makes older the history of the state.
 func (s *state) since(older []stamp) {
-	s.past, s.earlier = nil, uint32(len(older)) // without any, the array goes
-	if len(older) > 0 {
-		older = older[:cap(older)]
-		s.past = &older
+	if s.history = (history{}); len(older) > 0 { // without any, the array goes
+		s.history = history{&older[0], uint32(len(older)), uint32(cap(older))}
 	}
 }
 

@@ -18,8 +18,9 @@ func (s *Store) Events(fromRev, toRev int64, maxRevs int, fn func([]Event) error
 	if next < s.compacted.Load() {
 		return next, api.ErrCompacted
 	}
-	for revs := maxRevs; next <= toRev; {
-		events, end, err := s.readEvents(next, toRev, revs)
+	for revs, room := maxRevs, 0; next <= toRev; {
+		events, end, err := s.readEvents(make([]Event, 0, room), next, toRev, revs)
+		room = len(events) + len(events)/8
 		if err != nil {
 			return next, err
 		}
@@ -49,9 +50,9 @@ func (s *Store) Events(fromRev, toRev int64, maxRevs int, fn func([]Event) error
 // receiver does not hold pages of the file.
 const eventsBytes = 1 << 20
 
-// readEvents reads whole main revisions from one on: at most revs of them (0: no
+// readEvents appends whole main revisions from one on: at most revs of them (0: no
 // limit), and about eventsBytes. end is the revision to go on from.
-func (s *Store) readEvents(from, to int64, revs int) (events []Event, end int64, err error) {
+func (s *Store) readEvents(events []Event, from, to int64, revs int) (_ []Event, end int64, err error) {
 	left := eventsBytes
 	end = to + 1
 	scanErr := s.b.Scan(keyBucket, mainKey(from), mainKey(to+1), func(k, v []byte) bool {
@@ -70,7 +71,7 @@ func (s *Store) readEvents(from, to int64, revs int) (events []Event, end int64,
 			return false
 		}
 		events = append(events, e)
-		left -= len(v)
+		left -= recordBytes + len(v)
 		return true
 	})
 	return events, end, errors.Join(err, scanErr)

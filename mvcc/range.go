@@ -199,7 +199,7 @@ func (g *gather) value(e *entry, r *record) (raw []byte, err error) {
 		return nil, api.ErrAnswerTooLarge
 	}
 	raw, g.copied = bytes.Clone(raw), g.copied+len(raw)
-	if own {
+	if own && g.o.Rev <= 0 { // who names a revision goes through pages, and would push out what is hot
 		g.s.room.offer(e, r, raw)
 	}
 	return raw, nil

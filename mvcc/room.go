@@ -62,7 +62,7 @@ func (r *room) replace(e *entry, next *record) {
 func (r *room) exchange(e *entry, old *record, s *state) bool {
 	next := s.record()
 	if was, is := old.wide(), next.wide(); was != nil && is != nil {
-		is.used.Store(was.used.Load())
+		is.size.Or(was.size.Load() & markUsed)
 	}
 	if !e.head.CompareAndSwap(old, next) {
 		return false
@@ -78,7 +78,7 @@ func (r *room) count(rec *record, by int64) bool {
 	if w == nil || w.value == nil {
 		return false
 	}
-	r.taken.Add(by * int64(w.size))
+	r.taken.Add(by * int64(len(w.raw())))
 	r.values.Add(by)
 	return true
 }
@@ -130,7 +130,7 @@ func (r *room) look(some int, unread int64) {
 		if rec.main != k.main || w == nil || w.value == nil {
 			continue // it is gone
 		}
-		if !crowded || w.used.Swap(false) || !r.evict(k.e, rec) {
+		if !crowded || w.size.And(markUsed-1)&markUsed != 0 || !r.evict(k.e, rec) {
 			r.queue.push(k)
 		}
 	}

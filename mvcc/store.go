@@ -21,7 +21,8 @@ type Options struct {
 	AttachLease func(id int64, key []byte)
 }
 
-const defaultBudgetBytes, defaultIndexBytes = 1 << 30, 256 << 20
+// DefaultValueBytes is that of Options.ValueBudgetBytes.
+const DefaultValueBytes, defaultIndexBytes = 1 << 30, 256 << 20
 
 // Store is the multi-version store.
 type Store struct {
@@ -56,7 +57,7 @@ type Store struct {
 // Open restores the index from the backend.
 func Open(b *backend.Backend, o Options) (*Store, error) {
 	if o.ValueBudgetBytes == 0 {
-		o.ValueBudgetBytes = defaultBudgetBytes
+		o.ValueBudgetBytes = DefaultValueBytes
 	}
 	s := &Store{b: b, tree: newTree()}
 	s.table = newTable(s.tree)
