@@ -136,9 +136,10 @@ type Keep struct{ Snapshots, Segments int }
 const (
 	maxMessageBytes     = 1 << 20   // entries in one MsgApp; one entry may be larger
 	maxInflightMessages = 512       // MsgApps sent and not acknowledged; replication pauses
-	maxInflightBytes    = 32 << 20  // the same in bytes
+	maxInflightBytes    = 8 << 20   // the same in bytes
 	maxUncommittedBytes = 512 << 20 // in a leader's log; proposals are held
 	maxApplyingBytes    = 16 << 20  // handed to the Applier and not applied; commits wait in the log
+	maxUnapplied        = 1 << 17   // committed entries that wait on a follower; it takes no more
 	maxBatchEntries     = 4096      // in one proposal step of the leader; the rest goes in the next
 	maxForwardBytes     = 1 << 20   // of proposals in one message to the leader
 	maxProposals        = 1 << 16   // that wait; Propose is refused

@@ -446,7 +446,7 @@ func (c *Core) Step(m raftpb.Message) error {
 		return nil
 	case raftpb.MsgApp:
 		// Entries stay in memory until they are applied, and may come faster than that.
-		if b := c.rn.BasicStatus(); b.Commit > b.Applied && c.log.Bytes() > c.fullBytes {
+		if b := c.rn.BasicStatus(); b.Commit > b.Applied+maxUnapplied || b.Commit > b.Applied && c.log.Bytes() > c.fullBytes {
 			return nil // as if lost on the way
 		}
 	case raftpb.MsgTransferLeader:

@@ -547,3 +547,25 @@ func TestFollowerThatIsFull(t *testing.T) {
 		t.Errorf("it holds %d bytes, and is full with %d", log.Bytes(), c.fullBytes)
 	}
 }
+
+// TestFollowerThatIsFullOfSmallEntries counts them too: each costs more than its data.
+func TestFollowerThatIsFullOfSmallEntries(t *testing.T) {
+	c, log, err := NewCore(Options{ID: 1, Peers: peersOf(1, 2, 3)})
+	must(t, err)
+	var w Work
+	const atOnce = maxUnapplied / 8
+	for range 16 {
+		c.Work(&w)
+		for _, m := range w.Append {
+			must(t, log.Append(m.Entries))
+		}
+		next := make([]raftpb.Entry, atOnce)
+		for i := range next {
+			next[i] = raftpb.Entry{Index: c.last + 1 + uint64(i), Term: 1}
+		}
+		must(t, c.Step(raftpb.Message{Type: raftpb.MsgApp, From: 2, To: 1, Term: 1, Index: c.last, LogTerm: 1, Commit: c.last + atOnce, Entries: next}))
+	}
+	if c.last < maxUnapplied || c.last > maxUnapplied+atOnce {
+		t.Errorf("it holds %d entries", c.last)
+	}
+}

@@ -95,7 +95,8 @@ func (w *WAL) Recall(lo, hi uint64) ([]raftpb.Entry, error) {
 }
 
 // entries reads those of [lo, hi) behind a mark, at which r stands.
-func (r *reader) entries(from mark, lo, hi uint64) (ents []raftpb.Entry, err error) {
+func (r *reader) entries(from mark, lo, hi uint64) ([]raftpb.Entry, error) {
+	ents := make([]raftpb.Entry, 0, hi-lo)
 	for index, crc := from.index, from.crc; index < hi; {
 		rec, frame, what, err := r.next(crc)
 		if err != nil {

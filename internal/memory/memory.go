@@ -100,9 +100,10 @@ func groupFiles(root string) []string {
 // runs. Go's 100 doubles whatever a member holds, which is much of a large heap, and has a
 // small one collected every few thousand requests. As the work of a collection grows with the
 // heap, and its frequency falls with the room, the root of both is where they balance: at
-// 100 for a heap as large as what is allocated in a second.
+// 100 for a heap as large as what is allocated in a second. Beyond 60 it is 40 MiB at most.
 func roomFor(live int64, perSecond float64) int {
-	const least = 4 << 20
+	const least, most = 4 << 20, 40 << 20
+	live = max(live, least)
 	even := min(max(perSecond, 2*least), 64<<20)
-	return max(int(100*math.Sqrt(even/float64(max(live, least)))), 60)
+	return max(min(int(100*math.Sqrt(even/float64(live))), int(100*most/live)), 60)
 }

@@ -38,7 +38,7 @@ func TestDefault(t *testing.T) {
 }
 
 func TestRoomFalls(t *testing.T) {
-	for live, want := range map[int64]int{0: 400, 16 << 20: 200, 64 << 20: 100, 144 << 20: 66, 8 << 30: 60} {
+	for live, want := range map[int64]int{0: 400, 16 << 20: 200, 40 << 20: 100, 64 << 20: 62, 8 << 30: 60} {
 		if got := roomFor(live, 1<<30); got != want {
 			t.Errorf("%d%% for %d bytes, want %d%%", got, live, want)
 		}
