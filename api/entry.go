@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 )
 
 // FieldLegacy is the field number, for AppendInternal, of the v2 store: proposed bare, by us
@@ -22,6 +23,31 @@ func AppendInternal(dst []byte, field int, body []byte, h *pb.RequestHeader) []b
 		dst = appendBody(dst, field, body)
 	}
 	return dst
+}
+
+// Framed is an encoded request behind five bytes that are free to be written, as is its capacity.
+type Framed []byte
+
+const frameBytes = 5
+
+// Body is the request; nil of nil.
+func (f Framed) Body() []byte { return f[min(frameBytes, len(f)):] }
+
+// Internal is AppendInternal around the body where it lies. It may be called once.
+func (f Framed) Internal(field int, h *pb.RequestHeader) []byte {
+	head := appendLen(make([]byte, 0, 2*frameBytes), uint64(field), len(f.Body()))
+	if field > FieldHeader || len(head) > frameBytes {
+		return AppendInternal(nil, field, f.Body(), h)
+	}
+	data := f[frameBytes-len(head):]
+	copy(data, head)
+	return appendRequestHeader(appendLen(data, FieldHeader, sizeRequestHeader(h)), h)
+}
+
+// Frame encodes a request.
+func Frame(r proto.Message) Framed {
+	const header = 16 // of nobody in particular
+	return Append(make([]byte, frameBytes, frameBytes+Size(r)+header), r)
 }
 
 func appendBody(dst []byte, field int, body []byte) []byte {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"math"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -195,4 +196,20 @@ func FuzzLegacyRequest(f *testing.F) {
 			t.Errorf("%x: %s", b, d)
 		}
 	})
+}
+
+func TestInternalInPlace(t *testing.T) {
+	for _, size := range []int{0, 1, 125, 126, 16380, 16381, 3 << 20} {
+		for _, field := range []int{FieldPut, FieldAuthEnable} {
+			r, h := &pb.PutRequest{Value: bytes.Repeat([]byte{7}, size)}, &pb.RequestHeader{ID: math.MaxUint64}
+			f, body := Frame(r), Append(nil, r)
+			got := f.Internal(field, h)
+			if !bytes.Equal(got, AppendInternal(nil, field, body, h)) || !bytes.Equal(f.Body(), body) {
+				t.Errorf("field %d with %d bytes is encoded otherwise, or changed", field, size)
+			}
+			if clear(f); field == FieldPut && got[0] != 0 {
+				t.Errorf("%d bytes were copied", size)
+			}
+		}
+	}
 }

@@ -92,17 +92,18 @@ func (m *Machine) deleteRange(c *call) error {
 		return c.refuse(err)
 	}
 	t := m.kv.Begin()
-	resp := m.writeDelete(t, r, c.mine)
-	c.res.Events = t.End()
-	if c.mine {
+	x := runner{m: m, t: t, answers: c.mine, left: m.o.answerBytes()}
+	resp := x.delete(r)
+	if c.res.Events, c.res.Err = t.End(), x.err; resp != nil {
 		c.res.Resp = resp
 	}
 	return nil
 }
 
-// writeDelete deletes, and takes the keys off their leases. Without a caller there
+// delete deletes, and takes the keys off their leases. Without a caller there
 // is no answer.
-func (m *Machine) writeDelete(t *mvcc.Txn, r *pb.DeleteRangeRequest, mine bool) *pb.DeleteRangeResponse {
+func (x *runner) delete(r *pb.DeleteRangeRequest) *pb.DeleteRangeResponse {
+	m, t := x.m, x.t
 	n := t.DeleteRange(r.Key, r.RangeEnd)
 	if n > 0 {
 		for i := range t.Deleted {
@@ -111,14 +112,19 @@ func (m *Machine) writeDelete(t *mvcc.Txn, r *pb.DeleteRangeRequest, mine bool) 
 			}
 		}
 	}
-	if !mine {
+	if !x.answers {
 		return nil
 	}
 	resp := &pb.DeleteRangeResponse{Header: &pb.ResponseHeader{Revision: t.Rev()}, Deleted: n}
 	if r.PrevKv && n > 0 {
 		resp.PrevKvs = make([]*mvccpb.KeyValue, n)
 		for i := range t.Deleted {
-			resp.PrevKvs[i] = decodeKV(m.kv.Prev(&t.Deleted[i]))
+			raw := m.kv.Prev(&t.Deleted[i])
+			if x.left -= int64(len(raw)); x.left <= 0 {
+				x.err = api.ErrAnswerTooLarge
+				return nil
+			}
+			resp.PrevKvs[i] = decodeKV(raw)
 		}
 	}
 	return resp

@@ -216,12 +216,14 @@ type runner struct {
 	t       *mvcc.Txn
 	v       view // what ranges read
 	answers bool
-	err     error // of a range
-	left    int64 // bytes that ranges may still bring
+	err     error // of a range, or that the answer is too large
+	left    int64 // bytes that ranges and deletes may still bring
 }
 
-// answerBytes is what the ranges of one transaction may bring: they are in memory as a whole.
-func (o *Options) answerBytes() int64 { return max(2*cmp.Or(o.ValueBudgetBytes, 1<<30), 64<<20) }
+// answerBytes is what the ranges and deletes of one request may bring: they are in memory as a whole.
+func (o *Options) answerBytes() int64 {
+	return max(2*cmp.Or(o.ValueBudgetBytes, mvcc.DefaultValueBytes), 64<<20)
+}
 
 // txnAnswer and putOpAnswer are answers with their parts: one allocation for all.
 type txnAnswer struct {
@@ -269,7 +271,7 @@ func (x *runner) op(op *pb.RequestOp, path *[]bool) *pb.ResponseOp {
 			return &a.op
 		}
 	case *pb.RequestOp_RequestDeleteRange:
-		resp := x.m.writeDelete(x.t, q.RequestDeleteRange, x.answers)
+		resp := x.delete(q.RequestDeleteRange)
 		if x.answers {
 			return &pb.ResponseOp{Response: &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: resp}}
 		}

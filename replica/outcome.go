@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"context"
+
 	"google.golang.org/protobuf/proto"
 
 	"theseus/mvcc"
@@ -9,6 +11,14 @@ import (
 // A Waiter is told how a request ended, exactly once, on a goroutine of the server
 // that it must not hold up (encode and hand over, no more).
 type Waiter interface{ Done(o Outcome) }
+
+// ContextOf returns what ends when a Waiter's client has gone, if it has a method Context to say so.
+func ContextOf(w Waiter) context.Context {
+	if w, ok := w.(interface{ Context() context.Context }); ok {
+		return w.Context()
+	}
+	return context.Background()
+}
 
 // Outcome is what became of a request: an error, or an answer. Resp is the answer
 // of the request's kind with a header that holds the revision only (FillHeader

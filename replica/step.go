@@ -77,16 +77,8 @@ func (s *Step) Publish(index uint64, now auth.State, sh Shell) {
 		s.auth = now
 		sh.PermissionsMoved()
 	}
-	n := 0
-	for i := range s.results {
-		n += len(s.results[i].Events)
-	}
-	if n > 0 {
-		events := make([]mvcc.Event, 0, n) // whoever is told keeps them
-		for i := range s.results {
-			events = append(events, s.results[i].Events...)
-		}
-		sh.Changed(events, events[n-1].Rev.Main)
+	if events := s.events(); len(events) > 0 {
+		sh.Changed(events, events[len(events)-1].Rev.Main)
 	}
 	for i := range s.results {
 		for _, e := range s.results[i].Effects {
@@ -97,6 +89,22 @@ func (s *Step) Publish(index uint64, now auth.State, sh Shell) {
 	sh.Answer(s.results)
 	s.Reads.AppliedTo(index)
 	s.Forget()
+}
+
+// events returns those of the batch, for whoever is told to keep.
+func (s *Step) events() []mvcc.Event {
+	if len(s.results) == 1 {
+		return s.results[0].Events
+	}
+	n := 0
+	for i := range s.results {
+		n += len(s.results[i].Events)
+	}
+	events := make([]mvcc.Event, 0, n)
+	for i := range s.results {
+		events = append(events, s.results[i].Events...)
+	}
+	return events
 }
 
 // Forget drops the batch, as Publish does: for one of which nothing was applied.

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -29,7 +30,7 @@ type hotCall struct {
 // begin decodes the request into req and admits the call. If it returns false the
 // call has been answered. raw is the request's bytes if they may become part of a
 // raft entry as they are, else nil.
-func (h *hotCall) begin(f *Front, c *h2.Call, req proto.Message) (raw []byte, ok bool) {
+func (h *hotCall) begin(f *Front, c *h2.Call, req proto.Message) (raw api.Framed, ok bool) {
 	h.f, h.c, h.req = f, c, req
 	if f.o.WarnUnary > 0 || f.debug {
 		h.began = time.Now()
@@ -45,7 +46,7 @@ func (h *hotCall) begin(f *Front, c *h2.Call, req proto.Message) (raw []byte, ok
 		return nil, false
 	}
 	if plain {
-		raw = c.Request()
+		raw = c.Framed()
 	}
 	return raw, true
 }
@@ -67,6 +68,9 @@ func (h *hotCall) Done(o server.Outcome) {
 		h.inTurn(n, func(err error) { h.answer(server.Outcome{Resp: resp, Err: err}) })
 	}
 }
+
+// Context ends when the client has gone.
+func (h *hotCall) Context() context.Context { return h.c.Context() }
 
 // inTurn runs fn when there is room for n bytes, or with the reason why there will be none.
 func (h *hotCall) inTurn(n int, fn func(error)) {
@@ -176,7 +180,7 @@ func (f *Front) appendRange(c *h2.Call, r server.RangeResult) []byte {
 func hotMethod[R any, P interface {
 	*R
 	proto.Message
-}](f *Front, check func(P) error, start func(who access.Credentials, r P, raw []byte, w server.Waiter)) func(*h2.Call) {
+}](f *Front, check func(P) error, start func(who access.Credentials, r P, raw api.Framed, w server.Waiter)) func(*h2.Call) {
 	type call struct {
 		hotCall
 		r R
@@ -199,16 +203,16 @@ func hotMethod[R any, P interface {
 // stands have no use for its bytes.
 func (f *Front) hotMethods() map[string]func(*h2.Call) {
 	return map[string]func(*h2.Call){
-		pb.KV_Range_FullMethodName: hotMethod(f, checkRange, func(who access.Credentials, r *pb.RangeRequest, _ []byte, w server.Waiter) {
+		pb.KV_Range_FullMethodName: hotMethod(f, checkRange, func(who access.Credentials, r *pb.RangeRequest, _ api.Framed, w server.Waiter) {
 			f.srv.StartRange(who, r, w)
 		}),
 		pb.KV_Put_FullMethodName:         hotMethod(f, checkPut, f.srv.StartPut),
 		pb.KV_DeleteRange_FullMethodName: hotMethod(f, checkDeleteRange, f.srv.StartDeleteRange),
 		pb.KV_Txn_FullMethodName:         hotMethod(f, func(r *pb.TxnRequest) error { return checkTxn(r, f.maxOps) }, f.srv.StartTxn),
-		pb.Lease_LeaseGrant_FullMethodName: hotMethod(f, unchecked, func(who access.Credentials, r *pb.LeaseGrantRequest, _ []byte, w server.Waiter) {
+		pb.Lease_LeaseGrant_FullMethodName: hotMethod(f, unchecked, func(who access.Credentials, r *pb.LeaseGrantRequest, _ api.Framed, w server.Waiter) {
 			f.srv.StartLeaseGrant(who, r, w)
 		}),
-		pb.Lease_LeaseRevoke_FullMethodName: hotMethod(f, unchecked, func(who access.Credentials, r *pb.LeaseRevokeRequest, _ []byte, w server.Waiter) {
+		pb.Lease_LeaseRevoke_FullMethodName: hotMethod(f, unchecked, func(who access.Credentials, r *pb.LeaseRevokeRequest, _ api.Framed, w server.Waiter) {
 			f.srv.StartLeaseRevoke(who, r, w)
 		}),
 	}

@@ -29,6 +29,7 @@ func (s *kvService) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.C
 var (
 	errStreamSort    = status.Error(codes.Unimplemented, "RangeStream does not support custom sort orders")
 	errStreamFilters = status.Error(codes.Unimplemented, "RangeStream does not support revision filters")
+	errStreamSorted  = status.Error(codes.ResourceExhausted, "RangeStream sorts no more than 16 MiB by anything but keys: use Range")
 )
 
 func checkRangeStream(r *pb.RangeRequest) error {
@@ -55,9 +56,6 @@ func (f *Front) rangeStream(ctx context.Context, s *h2.Stream) error {
 		return err
 	}
 	defer f.traceStep(ctx, streamedRange{&p.r})()
-	if p.r.SortTarget != pb.RangeRequest_KEY {
-		return f.rangeSorted(ctx, s, &p.r)
-	}
 	p.r.SortOrder = pb.RangeRequest_NONE
 	p.left = p.r.Limit
 	for {
@@ -75,27 +73,13 @@ func (f *Front) rangeStream(ctx context.Context, s *h2.Stream) error {
 	}
 }
 
-// rangeSorted answers in one message what is sorted by something else than its keys, in the
-// order that KV.Range gives it: nothing can be sent before all is read. etcd sorts each
-// chunk and goes on behind its last key, so that a long answer repeats keys.
-func (f *Front) rangeSorted(ctx context.Context, s *h2.Stream, r *pb.RangeRequest) error {
-	res, err := f.srv.Range(ctx, r)
-	if err != nil {
-		return err
-	}
-	h := pb.ResponseHeader{Revision: res.Rev}
-	f.srv.FillHeader(&h)
-	if err := s.SendRaw([][]byte{rangeStreamMessage(&h, res.KVs, res.More, res.Count)}); err != nil {
-		f.sendFailed(s, "range-stream")
-		return err
-	}
-	return nil
-}
-
 // firstChunk is how many keys the first message of a RangeStream holds. The next
 // holds twice as many while messages stay below half of a request's largest size,
 // and half as many after one above twice that size.
 const firstChunk = 10
+
+// chunkBytes ends a message whose values are larger than those before have led to expect.
+const chunkBytes = 16 << 20
 
 // pager reads a range chunk by chunk.
 type pager struct {
@@ -109,14 +93,30 @@ type pager struct {
 }
 
 // next reads one chunk and returns it as an encoded RangeStreamResponse.
+//
+// What is sorted by something else than its keys is one chunk, in the order that KV.Range gives it. etcd
+// sorts each chunk and goes on behind its last key, so that a long answer repeats keys.
 func (p *pager) next(ctx context.Context) (msg []byte, last bool, err error) {
-	p.r.Limit = p.chunk
-	if p.left > 0 && p.left < p.chunk {
+	sorted := p.r.SortTarget != pb.RangeRequest_KEY
+	if p.r.Limit = p.chunk; sorted || p.left > 0 && p.left < p.chunk {
 		p.r.Limit = p.left
 	}
-	res, err := p.f.srv.Range(ctx, &p.r)
+	res, err := p.f.srv.Lend(ctx, &p.r)
 	if err != nil {
 		return nil, false, err
+	}
+	if loan := res.Loan; loan != nil {
+		defer loan.End()
+		if !loan.Hold() {
+			return nil, false, api.ErrStopped
+		}
+		defer loan.Release()
+	}
+	if n := fitting(res.KVs); n < len(res.KVs) {
+		if sorted {
+			return nil, false, errStreamSorted
+		}
+		res.KVs, res.More, p.chunk = res.KVs[:n], true, int64(n)
 	}
 	if !p.begun {
 		p.begin(res.Rev, res.Count)
@@ -138,6 +138,14 @@ func (p *pager) next(ctx context.Context) (msg []byte, last bool, err error) {
 		p.chunk = max(1, p.chunk/2)
 	}
 	return msg, false, nil
+}
+
+// fitting is how many of the values begin within chunkBytes.
+func fitting(kvs [][]byte) (n int) {
+	for bytes := 0; n < len(kvs) && bytes < chunkBytes; n++ {
+		bytes += len(kvs[n])
+	}
+	return n
 }
 
 // begin pins the revision: all further chunks are read locally at it.

@@ -3,7 +3,9 @@ package rpc
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
@@ -119,5 +121,43 @@ func TestRangesBeyondTheBudget(t *testing.T) {
 	r, err := pb.NewKVClient(m.conn()).Range(ctx, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}, grpc.UseCompressor(gzip.Name), grpc.MaxCallRecvMsgSize(1<<30))
 	if len(r.GetKvs()) != keys {
 		t.Errorf("with compression: %d keys, %v", len(r.GetKvs()), err)
+	}
+	_, err = cli.Delete(ctx, "k", clientv3.WithPrefix(), clientv3.WithPrevKV())
+	if left, failed := cli.Do(ctx, all); status.Code(err) != codes.ResourceExhausted || failed != nil || left.Get().Count != 0 {
+		t.Errorf("a delete that asks for all values: %v, then %v", err, failed)
+	}
+}
+
+// TestRangeStreamMeetsLargeValues after small ones, which have let its chunks grow.
+func TestRangeStreamMeetsLargeValues(t *testing.T) {
+	const small, large = 70, 40
+	m := newMember(t, func(so *server.Options, _ *Options) { so.ValueBudgetBytes = -1 })
+	kv, ctx := pb.NewKVClient(m.conn()), t.Context()
+	for i := range small + large {
+		if _, err := kv.Put(ctx, &pb.PutRequest{Key: fmt.Appendf(nil, "k%03d", i), Value: make([]byte, i/small<<20)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	read := func(by pb.RangeRequest_SortTarget, limit int64) (n int, err error) {
+		s, err := kv.RangeStream(ctx, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), SortTarget: by, Limit: limit}, grpc.MaxCallRecvMsgSize(chunkBytes+2<<20))
+		for err == nil {
+			var r *pb.RangeStreamResponse
+			r, err = s.Recv()
+			for _, got := range r.GetRangeResponse().GetKvs() {
+				if string(got.Key) != fmt.Sprintf("k%03d", n) || len(got.Value) != n/small<<20 {
+					t.Fatalf("key %d is %s, with %d bytes", n, got.Key, len(got.Value))
+				}
+				n++
+			}
+		}
+		return n, err
+	}
+	for limit, want := range map[int64]int{0: small + large, 100: 100} {
+		if n, err := read(pb.RangeRequest_KEY, limit); n != want || err != io.EOF {
+			t.Errorf("%d keys of %d, %v", n, want, err)
+		}
+	}
+	if _, err := read(pb.RangeRequest_MOD, 0); !errors.Is(err, errStreamSorted) {
+		t.Errorf("sorted: %v", err)
 	}
 }

@@ -78,7 +78,7 @@ func BenchmarkPut(b *testing.B) {
 			for i := range b.N {
 				<-w.free
 				r := &pb.PutRequest{Key: keys[i%len(keys)], Value: value}
-				s.StartPut(Credentials{}, r, api.Append(make([]byte, 0, 300), r), w)
+				s.StartPut(Credentials{}, r, api.Frame(r), w)
 			}
 			w.drain()
 		})

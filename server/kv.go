@@ -27,16 +27,16 @@ type kvService struct {
 // StartPut proposes a put. raw is r encoded, as it came, if those bytes are plain
 // (api.UnmarshalPlain), else nil; both must not change any more. The request must
 // have passed rpc's validation.
-func (s *kvService) StartPut(c Credentials, r *pb.PutRequest, raw []byte, w Waiter) {
+func (s *kvService) StartPut(c Credentials, r *pb.PutRequest, raw api.Framed, w Waiter) {
 	if s.AuthOn() {
-		s.later(c, w, func(ctx context.Context) Outcome { return outcome(s.Put(ctx, r, raw)) })
+		s.later(c, w, func(ctx context.Context) Outcome { return outcome(s.Put(ctx, r, raw.Body())) })
 		return
 	}
 	if err := s.admitPut(r); err != nil {
 		w.Done(Outcome{Err: err})
 		return
 	}
-	s.propose(&pb.RequestHeader{}, api.FieldPut, encoded(r, raw), w)
+	s.propose(api.FieldPut, r, raw, w)
 }
 
 // Put writes one key. raw may be nil; r is encoded then.
@@ -62,16 +62,16 @@ func (s *kvService) admitPut(r *pb.PutRequest) error {
 }
 
 // StartDeleteRange proposes a delete; see StartPut for raw.
-func (s *kvService) StartDeleteRange(c Credentials, r *pb.DeleteRangeRequest, raw []byte, w Waiter) {
+func (s *kvService) StartDeleteRange(c Credentials, r *pb.DeleteRangeRequest, raw api.Framed, w Waiter) {
 	if s.AuthOn() {
-		s.later(c, w, func(ctx context.Context) Outcome { return outcome(s.DeleteRange(ctx, r, raw)) })
+		s.later(c, w, func(ctx context.Context) Outcome { return outcome(s.DeleteRange(ctx, r, raw.Body())) })
 		return
 	}
 	if err := s.admit(); err != nil {
 		w.Done(Outcome{Err: err})
 		return
 	}
-	s.propose(&pb.RequestHeader{}, api.FieldDeleteRange, encoded(r, raw), w)
+	s.propose(api.FieldDeleteRange, r, raw, w)
 }
 
 // DeleteRange deletes keys.
@@ -86,7 +86,7 @@ func (s *kvService) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest, r
 func (s *kvService) StartRange(c Credentials, r *pb.RangeRequest, w Waiter) {
 	if s.AuthOn() {
 		s.later(c, w, func(ctx context.Context) Outcome {
-			res, err := s.rangeKeys(ctx, r, true)
+			res, err := s.Lend(ctx, r)
 			return Outcome{Range: res, Err: err}
 		})
 		return
@@ -128,7 +128,7 @@ func (x *rangeCall) Ready(err error) {
 }
 
 func (x *rangeCall) read() {
-	res, err := x.s.read(x.r, true)
+	res, err := x.s.read(replica.ContextOf(x.w), x.r, true)
 	s, c, r, w := x.s, x.c, x.r, x.w
 	*x = rangeCall{}
 	rangeCalls.Put(x)
@@ -140,7 +140,12 @@ func (x *rangeCall) read() {
 	w.Done(Outcome{Range: res, Err: err})
 }
 
-// Range reads keys. RangeStream of rpc pins a revision with it and pages.
+// Lend is Range with a result that may have a Loan. RangeStream of rpc pins a revision with it and pages.
+func (s *kvService) Lend(ctx context.Context, r *pb.RangeRequest) (RangeResult, error) {
+	return s.rangeKeys(ctx, r, true)
+}
+
+// Range reads keys.
 func (s *kvService) Range(ctx context.Context, r *pb.RangeRequest) (RangeResult, error) {
 	return s.rangeKeys(ctx, r, false)
 }
@@ -154,7 +159,7 @@ func (s *kvService) rangeKeys(ctx context.Context, r *pb.RangeRequest, lend bool
 	var res RangeResult
 	err := s.Reading(ctx, func(st *state.Store, h *pb.RequestHeader) error {
 		return st.Machine.Auth().Check(h.Username, h.AuthRevision, r.Key, r.RangeEnd, authpb.READ)
-	}, func() (err error) { res.Loan.End(); res, err = s.read(r, lend); return err })
+	}, func() (err error) { res.Loan.End(); res, err = s.read(ctx, r, lend); return err })
 	if err != nil {
 		res.Loan.End()
 		return RangeResult{}, err
@@ -163,9 +168,12 @@ func (s *kvService) rangeKeys(ctx context.Context, r *pb.RangeRequest, lend bool
 }
 
 // read reads local state as it is now.
-func (s *kvService) read(r *pb.RangeRequest, lend bool) (RangeResult, error) {
+func (s *kvService) read(ctx context.Context, r *pb.RangeRequest, lend bool) (RangeResult, error) {
 	if replica.Heavy(r) {
 		defer s.readers.turn(replica.Keys(s.state.Now().Machine.KV(), r))()
+		if err := ctx.Err(); err != nil { // those behind it need not wait for what nobody wants
+			return RangeResult{}, err
+		}
 	}
 	if err := s.fence.Err(); err != nil {
 		return RangeResult{}, err
@@ -185,9 +193,9 @@ func (s *kvService) read(r *pb.RangeRequest, lend bool) (RangeResult, error) {
 }
 
 // StartTxn proposes a transaction, or reads when it writes nothing; see StartPut for raw.
-func (s *kvService) StartTxn(c Credentials, r *pb.TxnRequest, raw []byte, w Waiter) {
+func (s *kvService) StartTxn(c Credentials, r *pb.TxnRequest, raw api.Framed, w Waiter) {
 	if s.AuthOn() {
-		s.later(c, w, func(ctx context.Context) Outcome { return outcome(s.Txn(ctx, r, raw)) })
+		s.later(c, w, func(ctx context.Context) Outcome { return outcome(s.Txn(ctx, r, raw.Body())) })
 		return
 	}
 	if writes, local := replica.TxnKind(r); !writes {
@@ -205,10 +213,10 @@ func (s *kvService) StartTxn(c Credentials, r *pb.TxnRequest, raw []byte, w Wait
 		return
 	}
 	if s.state.Holding(func(st *state.Store) error { return st.Machine.CheckTxn(h, r) }) != nil { // as far as this member knows
-		s.later(c, w, func(ctx context.Context) Outcome { return outcome(s.Txn(ctx, r, raw)) })
+		s.later(c, w, func(ctx context.Context) Outcome { return outcome(s.Txn(ctx, r, raw.Body())) })
 		return
 	}
-	s.propose(h, api.FieldTxn, encoded(r, raw), w)
+	s.propose(api.FieldTxn, r, raw, w)
 }
 
 // txnCall is a transaction without writes that waits for its read index.
@@ -322,7 +330,7 @@ func (s *Server) StartLeaseGrant(c Credentials, r *pb.LeaseGrantRequest, w Waite
 		w.Done(Outcome{Err: err})
 		return
 	}
-	s.propose(&pb.RequestHeader{}, api.FieldLeaseGrant, encoded(r, nil), w)
+	s.propose(api.FieldLeaseGrant, r, nil, w)
 }
 
 // StartLeaseRevoke proposes the end of a lease.
@@ -335,5 +343,5 @@ func (s *Server) StartLeaseRevoke(c Credentials, r *pb.LeaseRevokeRequest, w Wai
 		w.Done(Outcome{Err: err})
 		return
 	}
-	s.propose(&pb.RequestHeader{}, api.FieldLeaseRevoke, encoded(r, nil), w)
+	s.propose(api.FieldLeaseRevoke, r, nil, w)
 }

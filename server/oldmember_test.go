@@ -102,7 +102,7 @@ func TestNoProposalPassesTheGate(t *testing.T) {
 		}
 		for _, field := range []int{api.FieldClusterVersionSet, api.FieldClusterMemberAttrSet, api.FieldDowngradeInfoSet, 1013, 9999} {
 			w := newCall()
-			m.propose(m.RootHeader(), field, body, w)
+			m.proposeIn(0, m.RootHeader(), field, body, w)
 			if o, _ := w.wait(m.context()); o.Err != api.ErrNotCapable {
 				t.Errorf("%s proposes field %d: %v", m.o.Name, field, o.Err)
 			}

@@ -64,25 +64,29 @@ func (s *proposer) admit() error {
 	return nil
 }
 
-// propose makes an entry of an encoded body and hands it to raft; w is told when it
-// is applied, or why it will not be. It returns the request's id, 0 if w was told.
-func (s *proposer) propose(h *pb.RequestHeader, field int, body []byte, w Waiter) uint64 {
-	return s.proposeIn(0, h, field, body, w)
+// propose makes an entry of a request of nobody in particular, in the place of raw unless that is
+// nil, and hands it to raft; w is told when it is applied, or why it will not be.
+func (s *proposer) propose(field int, r proto.Message, raw api.Framed, w Waiter) {
+	if raw == nil {
+		raw = api.Frame(r)
+	}
+	h := pb.RequestHeader{ID: s.ids.Next()}
+	s.hand(h.ID, field, node.Proposal{Data: raw.Internal(field, &h)}, w)
 }
 
-// proposeIn is propose as leader of a term; 0 is none.
+// proposeIn is propose under a header, as leader of a term; 0 is none. It returns the request's id, 0 if w was told.
 func (s *proposer) proposeIn(term uint64, h *pb.RequestHeader, field int, body []byte, w Waiter) uint64 {
 	h.ID = s.ids.Next()
 	data := api.AppendInternal(api.Buffer(len(body)+len(h.Username)+48), field, body, h)
-	if len(data) > int(s.o.MaxRequestBytes) {
-		w.Done(Outcome{Err: api.ErrRequestTooLarge})
-		return 0
-	}
 	return s.hand(h.ID, field, node.Proposal{Data: data, Term: term}, w)
 }
 
 // hand gives a finished entry to raft, unless somebody would die of it.
 func (s *proposer) hand(id uint64, field int, p node.Proposal, w Waiter) uint64 {
+	if field != api.FieldLegacy && len(p.Data) > int(s.o.MaxRequestBytes) {
+		w.Done(Outcome{Err: api.ErrRequestTooLarge})
+		return 0
+	}
 	var ok bool
 	if p.Seen, ok = s.gate.Admits(field); !ok {
 		w.Done(Outcome{Err: api.ErrNotCapable})

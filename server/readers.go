@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"sync"
 
+	"theseus/internal/wait"
 	"theseus/replica"
 )
 
@@ -62,14 +63,7 @@ func (q *readQueue) put(batch []replica.WaitingRead) {
 	q.mu.Lock()
 	q.queue = append(q.queue, batch...)
 	q.mu.Unlock()
-	q.signal()
-}
-
-func (q *readQueue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	wait.Signal(q.wake)
 }
 
 // take moves up to readChunk reads into buf and reports whether more are left.
@@ -102,7 +96,7 @@ func (q *readQueue) serve(ctx context.Context) {
 		for {
 			chunk, more := q.take(buf)
 			if more {
-				q.signal()
+				wait.Signal(q.wake)
 			}
 			for i := range chunk {
 				chunk[i].Read.Ready(nil)

@@ -216,7 +216,7 @@ func (h host) Probe(ctx context.Context, serializable bool) error {
 			return err
 		}
 	}
-	_, err := h.read(&pb.RangeRequest{Key: []byte("a"), Limit: 1, KeysOnly: true}, false)
+	_, err := h.read(ctx, &pb.RangeRequest{Key: []byte("a"), Limit: 1, KeysOnly: true}, false)
 	return err
 }
 

@@ -104,7 +104,7 @@ func TestStartForms(t *testing.T) {
 	c.wg.Add(2 * n)
 	for range n {
 		r := &pb.PutRequest{Key: []byte("k"), Value: []byte("v")}
-		m.StartPut(Credentials{}, r, api.Append(nil, r), &c)
+		m.StartPut(Credentials{}, r, api.Frame(r), &c)
 		m.StartRange(Credentials{}, &pb.RangeRequest{Key: []byte("k")}, &c)
 	}
 	c.wg.Wait()
@@ -443,5 +443,33 @@ func TestLateLegacyRequestIsCovered(t *testing.T) {
 	m.stop()
 	if at := n.Status().SnapshotIndex; at <= before {
 		t.Errorf("the snapshot is of index %d, and the request stands behind %d", at, before)
+	}
+}
+
+// leaving is a Waiter whose client may go.
+type leaving struct {
+	collector
+	ctx context.Context
+}
+
+func (w *leaving) Context() context.Context { return w.ctx }
+
+func TestListOfWhoHasGone(t *testing.T) {
+	m := newCluster(t, 1, nil).members[0]
+	m.put("k", "v")
+	var turns []func()
+	for range maxHeavy {
+		turns = append(turns, m.readers.turn(1))
+	}
+	ctx, leave := context.WithCancel(t.Context())
+	w := &leaving{ctx: ctx}
+	w.wg.Add(1)
+	m.StartRange(Credentials{}, &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}, w)
+	leave()
+	for _, end := range turns {
+		end()
+	}
+	if w.wg.Wait(); w.got[0].Err != context.Canceled {
+		t.Errorf("it was read: %+v", w.got[0])
 	}
 }

@@ -3,6 +3,7 @@ package h2
 import (
 	"context"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -31,7 +32,7 @@ type Call struct {
 
 	// Of the reader.
 	p       parser
-	req     []byte
+	req     []byte  // with its prefix
 	started bool    // the handler has been called
 	stream  *Stream // of a streaming or blocking handler
 	body    *body   // of a request that is not gRPC
@@ -85,7 +86,11 @@ func (call *Call) Method() *Method { return call.m }
 
 // Request is the request message. It is the call's own memory and never changes:
 // it may be kept and aliased.
-func (call *Call) Request() []byte { return call.req }
+func (call *Call) Request() []byte { return slices.Clip(call.req[prefixBytes:]) }
+
+// Framed is Request with five bytes before it, and most often capacity for sixteen more. Those are
+// the handler's, who may so wrap the request without a copy.
+func (call *Call) Framed() []byte { return call.req }
 
 // Header is the first value of a metadata name (lower case); ok tells whether it
 // was sent. Values of -bin names are decoded.

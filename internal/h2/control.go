@@ -139,7 +139,7 @@ func (s *socket) answerProbe() {
 	}
 }
 
-// beginData begins a DATA frame of n bytes.
+// beginData is followed by n bytes of DATA.
 func (call *Call) beginData(n int) {
 	c := call.c
 	if c.dataBytes += n; c.dataBytes >= probeBytes {
@@ -148,7 +148,11 @@ func (call *Call) beginData(n int) {
 	c.sendWin -= int64(n)
 	call.sendWin -= int64(n)
 	c.sent++
-	c.out.frame(http2.FrameData, 0, call.id, n)
+	if call.source != nil { // which may take its frame back
+		c.out.frame(http2.FrameData, 0, call.id, n)
+	} else {
+		c.out.data(call.id, n, c.maxFrame)
+	}
 }
 
 // strike enforces the keepalive rule as grpc-go does: a ping is free after we have

@@ -736,3 +736,33 @@ func TestFieldsAreLogged(t *testing.T) {
 		t.Errorf("%d fields taken, and the log says %q", taken, out.String())
 	}
 }
+
+// TestDataIsJoined as far as it is of one stream, nothing comes between, and the peer takes it.
+func TestDataIsJoined(t *testing.T) {
+	var o outbuf
+	send := func(id uint32, text string) { o.data(id, len(text), 4); o.copy([]byte(text)) }
+	send(1, "a")
+	o.data(1, 1, 4)
+	o.refer([]byte("b"))
+	send(1, "cd")
+	send(1, "e")
+	send(3, "f")
+	send(1, "g")
+	http2.NewFramer(&o, nil).WritePing(false, [8]byte{})
+	send(1, "h")
+	o.headers(3, []byte{0x88}, true, 4)
+	send(1, "i")
+	bufs, got := o.buffers(nil), ""
+	for fr := http2.NewFramer(nil, &bufs); len(bufs) > 0; {
+		f, err := fr.ReadFrame()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if d, ok := f.(*http2.DataFrame); ok {
+			got += fmt.Sprintf("%d%s ", d.StreamID, d.Data())
+		}
+	}
+	if want := "1abcd 1e 3f 1g 1h 1i "; got != want {
+		t.Errorf("%s, want %s", got, want)
+	}
+}

@@ -107,7 +107,8 @@ func FuzzMessages(f *testing.F) {
 			var p parser
 			for b := data; len(b) > 0; {
 				n := min(max(step, 1), len(b))
-				st := p.feed(b[:n], 1<<12, func(msg []byte, compressed bool) *status.Status {
+				st := p.feed(b[:n], 1<<12, func(framed []byte) *status.Status {
+					msg := framed[prefixBytes:]
 					got = append(got, string(msg))
 					return nil
 				})

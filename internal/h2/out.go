@@ -16,6 +16,9 @@ type outbuf struct {
 	b    []byte
 	refs []ref
 	n    int // bytes, refs included
+	// The last frame, if it is DATA: its stream, else 0, and where its header is.
+	dataID uint32
+	dataAt int
 }
 
 // ref is payload that goes after b[:at].
@@ -25,7 +28,7 @@ type ref struct {
 }
 
 func (o *outbuf) reset() {
-	o.b, o.n = o.b[:0], 0
+	o.b, o.n, o.dataID = o.b[:0], 0, 0
 	clear(o.refs)
 	o.refs = o.refs[:0]
 }
@@ -36,46 +39,65 @@ const frameHeaderBytes = 9
 func (o *outbuf) frame(t http2.FrameType, flags http2.Flags, id uint32, length int) {
 	o.b = append(o.b, byte(length>>16), byte(length>>8), byte(length), byte(t), byte(flags),
 		byte(id>>24), byte(id>>16), byte(id>>8), byte(id))
-	o.n += frameHeaderBytes
+	o.n, o.dataID = o.n+frameHeaderBytes, 0
+}
+
+// data begins a DATA frame of n bytes, or makes the stream's last one longer, up to joined bytes:
+// a peer pays for each frame.
+func (o *outbuf) data(id uint32, n, joined int) {
+	if o.dataID == id {
+		h := o.b[o.dataAt:]
+		if n := n + (int(h[0])<<16 | int(h[1])<<8 | int(h[2])); n <= joined {
+			h[0], h[1], h[2] = byte(n>>16), byte(n>>8), byte(n)
+			return
+		}
+	}
+	o.frame(http2.FrameData, 0, id, n)
+	o.dataID, o.dataAt = id, len(o.b)-frameHeaderBytes
 }
 
 // copy appends payload that may change afterwards.
 func (o *outbuf) copy(p []byte) {
-	if len(o.b)+len(p) > cap(o.b) {
-		o.grow(len(p))
-	}
+	o.expect(len(p))
 	o.b = append(o.b, p...)
 	o.n += len(p)
+}
+
+// expect makes room for n more bytes.
+func (o *outbuf) expect(n int) {
+	if len(o.b)+n > cap(o.b) {
+		o.grow(n)
+	}
 }
 
 // extend appends n bytes for the caller to fill.
 func (o *outbuf) extend(n int) []byte {
 	at := len(o.b)
-	if at+n > cap(o.b) {
-		o.grow(n)
-	}
+	o.expect(n)
 	o.b, o.n = slices.Grow(o.b, n)[:at+n], o.n+n
 	return o.b[at:]
 }
 
 // retract takes back the last n bytes, none of which were referred to.
-func (o *outbuf) retract(n int) { o.b, o.n = o.b[:len(o.b)-n], o.n-n }
+func (o *outbuf) retract(n int) { o.b, o.n, o.dataID = o.b[:len(o.b)-n], o.n-n, 0 }
 
 // Write implements io.Writer, for a framer.
 func (o *outbuf) Write(p []byte) (int, error) {
+	o.dataID = 0
 	o.copy(p)
 	return len(p), nil
 }
 
-// grow makes room for n more bytes. A buffer that outgrows what a connection keeps is
+// grow is expect without room. A buffer that outgrows what a connection keeps is
 // exchanged for one of the largest size at once: growing step by step would copy, and
 // leave to the collector, several times what is sent.
 func (o *outbuf) grow(n int) {
-	if len(o.b)+n <= pooledBytes || len(o.b)+n > largeBytes {
-		return // append does it
+	switch need := len(o.b) + n; {
+	case need <= pooledBytes:
+		o.b = append(make([]byte, 0, min(2*need, pooledBytes)), o.b...)
+	case need <= largeBytes:
+		o.b = append((*largeBufs.Get().(*[]byte))[:0], o.b...)
 	}
-	large := largeBufs.Get().(*[]byte)
-	o.b = append((*large)[:0], o.b...)
 }
 
 // largeBufs holds grown buffers of connections that have nothing to write, for

@@ -13,16 +13,19 @@ import (
 type parser struct {
 	prefix [5]byte
 	np     int    // bytes of prefix that have come
-	msg    []byte // the message so far
+	msg    []byte // the message so far, behind its prefix
 	need   int    // bytes of it that are to come
 }
+
+// prefixBytes come before each message; marginBytes are left free behind it (Call.Framed).
+const prefixBytes, marginBytes = 5, 16
 
 // trust is how many times as much as has come of a message is allocated on its length field's word.
 const trust = 8
 
-// feed takes some bytes and calls deliver for each message they complete. It
+// feed takes some bytes and calls deliver for each message they complete, with its prefix. It
 // returns the status that ends the call, or nil.
-func (p *parser) feed(b []byte, max int, deliver func(msg []byte, compressed bool) *status.Status) *status.Status {
+func (p *parser) feed(b []byte, max int, deliver func(framed []byte) *status.Status) *status.Status {
 	for len(b) > 0 {
 		if p.np < 5 {
 			n := copy(p.prefix[p.np:], b)
@@ -36,8 +39,8 @@ func (p *parser) feed(b []byte, max int, deliver func(msg []byte, compressed boo
 			}
 		}
 		n := min(p.need, len(b))
-		if have := len(p.msg); have+n > cap(p.msg) { // append's small steps would copy it five times
-			p.msg = append(make([]byte, 0, min(have+p.need, trust*(have+n))), p.msg...)
+		if have := len(p.msg); have+n+marginBytes > cap(p.msg) { // append's small steps would copy it five times
+			p.msg = append(make([]byte, 0, min(have+p.need, trust*(have+n))+marginBytes), p.msg...)
 		}
 		p.msg = append(p.msg, b[:n]...)
 		p.need -= n
@@ -45,7 +48,7 @@ func (p *parser) feed(b []byte, max int, deliver func(msg []byte, compressed boo
 		if p.need == 0 {
 			msg := p.msg
 			p.np, p.msg = 0, nil
-			if st := deliver(msg, p.prefix[0] == 1); st != nil {
+			if st := deliver(msg); st != nil {
 				return st
 			}
 		}
@@ -60,7 +63,7 @@ func (p *parser) begin(max int) *status.Status {
 		return tooLarge(n, max)
 	}
 	p.need = int(n)
-	p.msg = []byte{}
+	p.msg = p.prefix[:] // until feed makes room
 	return nil
 }
 
@@ -71,7 +74,7 @@ func tooLarge(n uint32, max int) *status.Status {
 // partial tells whether a message has begun and not ended.
 func (p *parser) partial() bool { return p.np > 0 }
 
-// whole returns the message of a DATA frame that holds exactly one, uncompressed.
+// whole copies a DATA frame that holds exactly one message, uncompressed.
 func whole(b []byte, max int) ([]byte, bool) {
 	if len(b) < 5 || b[0] != 0 {
 		return nil, false
@@ -80,9 +83,9 @@ func whole(b []byte, max int) ([]byte, bool) {
 	if int(n) != len(b)-5 || int(n) > max {
 		return nil, false
 	}
-	msg := make([]byte, n)
-	copy(msg, b[5:])
-	return msg, true
+	msg := make([]byte, len(b)+marginBytes)
+	copy(msg, b)
+	return msg[:len(b)], true
 }
 
 // open registers a call and starts what can start before its message.
@@ -208,7 +211,8 @@ func (call *Call) releaseHeld() {
 }
 
 // deliver takes a complete message.
-func (call *Call) deliver(msg []byte, compressed bool) *status.Status {
+func (call *Call) deliver(framed []byte) *status.Status {
+	msg, compressed := framed[prefixBytes:], framed[0] == 1
 	if compressed && call.enc == "" {
 		return status.New(codes.Internal, "grpc: compressed flag set with identity or empty encoding")
 	}
@@ -227,8 +231,9 @@ func (call *Call) deliver(msg []byte, compressed bool) *status.Status {
 		if msg, st = gunzip(msg, call.c.srv.o.MaxMessageBytes); st != nil {
 			return st
 		}
+		framed = append(framed[:prefixBytes], msg...)
 	}
-	call.req = msg
+	call.req = framed
 	return nil
 }
 
@@ -287,7 +292,7 @@ func (c *conn) start(call *Call) error {
 	m := call.m
 	m.Started.Add(1)
 	m.Received.Add(1)
-	m.ReceivedBytes.Add(uint64(len(call.req)))
+	m.ReceivedBytes.Add(uint64(len(call.Request())))
 	call.started = true
 	call.clock()
 	if m.inline != nil {

@@ -115,7 +115,7 @@ func (call *Call) runStream() {
 func (call *Call) runUnary() {
 	defer call.c.wg.Done()
 	defer call.recovered()
-	decode := func(m any) error { return call.decode(call.req, m) }
+	decode := func(m any) error { return call.decode(call.Request(), m) }
 	m, err := call.m.unary.Handler(call.m.impl, call.Context(), decode, call.c.srv.o.UnaryInterceptor)
 	if err != nil {
 		call.stream.finish(nil, err)
@@ -307,6 +307,11 @@ func (s *Stream) send(msgs [][]byte, ours bool) error {
 	head := s.headBlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if n := len(msgs); n > 1 && c.sendWin > 0 && call.queued == 0 {
+		c.out.expect(min(n*(prefixBytes+len(msgs[0])), outHighBytes-len(c.out.b)))
+	}
+	sent, bytes := 0, 0
+	defer func() { call.m.Sent.Add(uint64(sent)); call.m.SentBytes.Add(uint64(bytes)) }()
 	for _, msg := range msgs {
 		if err := s.room(); err != nil {
 			return err
@@ -314,10 +319,13 @@ func (s *Stream) send(msgs [][]byte, ours bool) error {
 		call.sendHead(head)
 		flag, out := call.compress(msg)
 		call.sendMessage(flag, out, ours || flag == 1)
-		call.m.Sent.Add(1)
-		call.m.SentBytes.Add(uint64(len(msg)))
+		sent, bytes = sent+1, bytes+len(msg)
 	}
-	c.kick()
+	if len(c.streams) == 1 || c.out.n > pooledBytes { // there is nobody to wait for, or enough for a write
+		c.writeNow()
+	} else {
+		c.kick()
+	}
 	return nil
 }
 
