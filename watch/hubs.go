@@ -16,9 +16,9 @@ type Hubs []*Hub
 
 const (
 	maxHubs = 16
-	// crowd is how many streams a Hub gets before the next gets any: each that has watchers is woken
+	// streamsInTurn is how many streams a Hub gets before the next gets any: each that has watchers is woken
 	// by every write, and encodes the events for itself.
-	crowd = 128
+	streamsInTurn = 128
 )
 
 // common is what the Hubs of a member have together.
@@ -48,9 +48,9 @@ func newHubs(kv history, o Options, n int) Hubs {
 	return all
 }
 
-// NewStream makes it at the first Hub of those with the fewest crowds.
+// NewStream makes it at the first Hub of those that have the fewest, counted in streamsInTurn.
 func (all Hubs) NewStream() *Stream {
-	return slices.MinFunc(all, func(a, b *Hub) int { return int(a.open.Load()/crowd - b.open.Load()/crowd) }).NewStream()
+	return slices.MinFunc(all, func(a, b *Hub) int { return int(a.open.Load()/streamsInTurn - b.open.Load()/streamsInTurn) }).NewStream()
 }
 
 // Run is Hub.Run of all.

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// TestHubs: streams are shared out by crowds, and each Hub serves and judges its own.
+// TestHubs: streams are shared out in turn, and each Hub serves and judges its own.
 func TestHubs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d, refusal := newDumb(), ""
@@ -24,12 +24,12 @@ func TestHubs(t *testing.T) {
 				streams = append(streams, s)
 			}
 		}
-		watch(crowd + 1)
-		if a, b, c := all[0].open.Load(), all[1].open.Load(), all[2].open.Load(); a != crowd || b != 1 || c != 0 {
+		watch(streamsInTurn + 1)
+		if a, b, c := all[0].open.Load(), all[1].open.Load(), all[2].open.Load(); a != streamsInTurn || b != 1 || c != 0 {
 			t.Errorf("the hubs have %d, %d and %d streams", a, b, c)
 		}
 		proven := all.ProofPoint()
-		watch(2 * crowd)
+		watch(2 * streamsInTurn)
 		all.Prove(proven)
 		refusal = "no more"
 		all.Recheck()
@@ -37,7 +37,7 @@ func TestHubs(t *testing.T) {
 		synctest.Wait()
 		for i, s := range streams {
 			_, err := s.Poll()
-			if events, _, _ := s.Sent(); err != nil || (events == 1) != (i <= crowd) {
+			if events, _, _ := s.Sent(); err != nil || (events == 1) != (i <= streamsInTurn) {
 				t.Fatalf("stream %d got %d events: %v", i, events, err)
 			}
 		}
