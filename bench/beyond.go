@@ -114,7 +114,8 @@ func defragmented(c *cluster, cli *clientv3.Client, _ time.Duration, keys int) (
 }
 
 // churned writes every key ten times, with a compaction after every second time. What puts feel
-// is of the 30 seconds from the last compaction on, and the file is as they leave it.
+// is of the time from the last compaction on, 10 s for a gigabyte and 30 s at least,
+// and the file is as they leave it.
 func churned(c *cluster, cli *clientv3.Client, _ time.Duration, puts int) (sample, error) {
 	ctx := context.Background()
 	for round := range 5 {
@@ -127,7 +128,7 @@ func churned(c *cluster, cli *clientv3.Client, _ time.Duration, puts int) (sampl
 			return sample{}, err
 		}
 	}
-	s, err := atRest(c, 0, 30)
+	s, err := atRest(c, 0, max(30, puts/100_000))
 	status, failed := cli.Status(ctx, c.members[0].clientURL())
 	if err = errors.Join(err, failed); err == nil {
 		s.loose = float64(status.DbSize) / float64(status.DbSizeInUse)

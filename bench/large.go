@@ -36,6 +36,7 @@ var largeRows = []row{
 	{name: "puts at rest for %d s", size: 30, group: large, members: 1, run: atRest},
 	{name: "puts at rest for %d s, 3 members", size: 30, group: large, members: 3, run: atRest},
 	{name: "%d keys of 1 KiB: restart, hot and cold reads", size: 1_000_000, group: large, members: 1, run: hotAndCold},
+	{name: "restart with %d keys of 1 KiB", size: 1_000_000, group: large, members: 1, run: restart(value1024)},
 	{name: "restart with %d small keys", size: 10_000_000, group: large, members: 1, run: restart("v")},
 	{name: "one list of %d x 1 KiB", size: 1_000_000, group: large, members: 1, run: listAll},
 	{name: "defrag of %d x 1 KiB under load", size: 1_000_000, group: large, members: 1, run: withClient(defragmented)},
