@@ -335,6 +335,7 @@ func (b *Backend) abandon(c *copier) {
 	b.fileMu.Lock()
 	b.copy = nil
 	b.fileMu.Unlock()
+	defer b.holdSpace(c.path)(true) // whatever a crash leaves of it is removed by the next start
 	if err := errors.Join(c.db.close(), b.o.FS.Remove(c.path)); err != nil {
 		b.o.Logger.Warn("remove unfinished defragmentation", zap.String("path", c.path), zap.Error(err))
 	}

@@ -1,7 +1,9 @@
 package upkeep
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"go.uber.org/zap"
@@ -18,6 +20,9 @@ const (
 	// compaction has freed may be wanted again at once.
 	bloatedLooks = 10
 	bloatBytes   = 64 << 20 // less is not worth it
+	// busyBytes of change in what is in use between two looks, or of writes that wait for the file, say that
+	// this is not the time: the copy would be of what is about to go, or take the disk from the clients.
+	busyBytes = 8 << 20
 	// restShare is how many times as long as a step has taken the reclamation rests after it.
 	restShare = 3
 )
@@ -25,32 +30,39 @@ const (
 // bloated tells whether a file is more than half as large again as what is in use of it.
 func bloated(file, inUse int64) bool { return file-inUse > max(inUse/2, bloatBytes) }
 
-// Reclaim defragments the file whenever it has been bloated for a while, until ctx ends. It takes
-// its time, unless another defragmentation waits for it.
+// Reclaim defragments the file whenever it has been bloated and calm for a while, until ctx ends. It takes
+// its time, unless another defragmentation waits for it, and gives up for a heavy load.
 func (s *Maintenance) Reclaim(ctx context.Context) {
 	if s.o.KeepFreePages {
 		return
 	}
-	looks := 0
+	looks, before := 0, int64(0)
 	for range wait.Every(ctx, time.Second, nil) {
-		if !bloated(s.sizes()) || s.copying.Load() > 0 {
+		file, inUse := s.sizes()
+		if !bloated(file, inUse) || max(inUse-before, before-inUse) > busyBytes || s.copying.Load() > 0 {
 			looks = 0
 		} else if looks++; looks >= bloatedLooks {
 			if looks = 0; s.shrink(ctx, s.resting(ctx)) != nil {
 				wait.Pause(ctx, shrinkRest)
 			}
 		}
+		before = inUse
 	}
 }
 
+var errBusy = errors.New("clients' writes need the disk; it is tried again later")
+
 // resting returns what to do between two steps.
-func (s *Maintenance) resting(ctx context.Context) func() {
+func (s *Maintenance) resting(ctx context.Context) func(*backend.Backend) error {
 	begun := time.Now()
-	return func() {
+	return func(be *backend.Backend) error {
 		if s.copying.Load() == 1 {
 			wait.Pause(ctx, min(restShare*time.Since(begun), 100*time.Millisecond))
 		}
-		begun = time.Now()
+		if begun = time.Now(); be.Pending() > busyBytes {
+			return errBusy
+		}
+		return nil
 	}
 }
 
@@ -64,9 +76,11 @@ func (s *Maintenance) sizes() (file, inUse int64) {
 
 // Shrink defragments in the member's own name, where the disk has room for the copy and to
 // spare: the log must not run out of it.
-func (s *Maintenance) Shrink(ctx context.Context) error { return s.shrink(ctx, func() {}) }
+func (s *Maintenance) Shrink(ctx context.Context) error {
+	return s.shrink(ctx, func(*backend.Backend) error { return nil })
+}
 
-func (s *Maintenance) shrink(ctx context.Context, rest func()) error {
+func (s *Maintenance) shrink(ctx context.Context, rest func(*backend.Backend) error) error {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	return s.m.Stored(func(be *backend.Backend, _ *machine.Machine) error {
@@ -75,10 +89,9 @@ func (s *Maintenance) shrink(ctx context.Context, rest func()) error {
 			return err
 		}
 		return s.defragment(ctx, be, func() {
-			if err := vfs.Spare(s.o.Dir, 0); err != nil { // others write to it, too
+			if err := cmp.Or(rest(be), vfs.Spare(s.o.Dir, 0)); err != nil { // others write to the disk, too
 				giveUp(err)
 			}
-			rest()
 		})
 	})
 }

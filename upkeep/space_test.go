@@ -2,6 +2,7 @@ package upkeep
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -23,19 +24,28 @@ func (m stored) Stored(fn func(*backend.Backend, *machine.Machine) error) error 
 
 func TestReclaim(t *testing.T) { synctest.Test(t, reclaim) }
 
-func reclaim(t *testing.T) {
-	dir := t.TempDir()
+func put(be *backend.Backend, key string, size int) {
+	be.Begin()
+	defer be.End()
+	be.Put("key", []byte(key), make([]byte, size))
+}
+
+func bloatedFile(t *testing.T) (_ *backend.Backend, dir string) {
+	dir = t.TempDir()
 	be, err := backend.Open(backend.Options{Path: filepath.Join(dir, "db"), NoSync: true, Manual: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer be.Close()
-	for _, size := range []int{bloatBytes + 1<<20, 1} {
-		be.Begin()
-		be.Put("key", []byte("k"), make([]byte, size))
-		be.End()
+	t.Cleanup(func() { _ = be.Close() })
+	for _, size := range []int{bloatBytes + 3*busyBytes, 1} {
+		put(be, "k", size)
 		be.FlushNow()
 	}
+	return be, dir
+}
+
+func reclaim(t *testing.T) {
+	be, dir := bloatedFile(t)
 	for _, tt := range []struct {
 		keep, shrinks bool
 		looks         time.Duration
@@ -45,5 +55,28 @@ func reclaim(t *testing.T) {
 		if cancel(); (be.Size() < bloatBytes) != tt.shrinks {
 			t.Errorf("%+v: the file has %d bytes", tt, be.Size())
 		}
+	}
+}
+
+func TestReclaimYields(t *testing.T) { synctest.Test(t, reclaimYields) }
+
+func reclaimYields(t *testing.T) {
+	be, dir := bloatedFile(t)
+	s := NewMaintenance(stored{be: be}, MaintenanceOptions{Dir: dir, Log: zap.NewNop()})
+	ctx, cancel := context.WithCancel(t.Context())
+	go s.Reclaim(ctx)
+	for i := range 4 {
+		put(be, "k", i%2*2*busyBytes)
+		be.FlushNow()
+		time.Sleep(bloatedLooks / 2 * time.Second)
+		synctest.Wait()
+	}
+	if cancel(); be.Size() < bloatBytes {
+		t.Fatal("it was copied while much came and went")
+	}
+	rest := s.resting(t.Context())
+	err := s.shrink(t.Context(), func(be *backend.Backend) error { put(be, "more", busyBytes); return rest(be) })
+	if !errors.Is(err, errBusy) || be.Size() < bloatBytes {
+		t.Errorf("the copy went on while writes waited: %v", err)
 	}
 }
