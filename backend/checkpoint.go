@@ -194,7 +194,7 @@ func (b *Backend) writeCheckpoint(ctx context.Context, path string) (voucher, er
 	w := blockWriter{to: io.NewOffsetWriter(f, int64(len(checkpointMagic)+binary.Size(voucher(0))))}
 	err = b.checkpoint.of.Blocks(func(block []byte) error {
 		if _, real := vfs.OSFile(f); real {
-			if err := vfs.Spare(path, int64(len(block))); err != nil {
+			if err := vfs.Fits(path, int64(len(block))+b.o.SpareBytes); err != nil {
 				return err
 			}
 		}

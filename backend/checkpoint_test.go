@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"go.etcd.io/bbolt"
@@ -231,14 +230,11 @@ func TestSumsOfVersionOne(t *testing.T) {
 }
 
 func TestCheckpointLeavesRoom(t *testing.T) {
-	dir := t.TempDir()
-	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64m"); err != nil {
-		t.Skipf("no small disk: %v", err)
-	}
-	t.Cleanup(func() { noError(t, syscall.Unmount(dir, 0)) })
-	o := Options{Path: filepath.Join(dir, "db"), CheckpointAbove: 1, Manual: true}
-	live(t, o, func(b *Backend) { b.CheckpointWith(says("index")) })
-	if left, _ := filepath.Glob(o.Path + checkpointSuffix + "*"); len(left) > 0 {
-		t.Errorf("on a disk that is nearly full: %v", left)
+	for spare, want := range map[int64]int{1: 1, 1 << 62: 0} {
+		o := Options{Path: filepath.Join(t.TempDir(), "db"), CheckpointAbove: 1, SpareBytes: spare, Manual: true}
+		live(t, o, func(b *Backend) { b.CheckpointWith(says("index")) })
+		if files, _ := filepath.Glob(o.Path + checkpointSuffix + "*"); len(files) != want {
+			t.Errorf("with %d bytes to spare: %v", spare, files)
+		}
 	}
 }

@@ -59,6 +59,8 @@ type Options struct {
 	// checkpoint (CheckpointWith). Open does not walk a file that has one: its pages are compared
 	// with their checksums when they are read. 0: none is written, and none is read.
 	CheckpointAbove int64
+	// SpareBytes of the disk are not taken by a checkpoint. Default vfs.SpareBytes.
+	SpareBytes int64
 	// FreelistType is bbolt's, "hashmap" (default) or "array".
 	FreelistType string
 	// Mlock keeps the pages of the file in memory.
@@ -85,6 +87,7 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	o.Logger = cmp.Or(o.Logger, zap.NewNop())
 	o.FS = cmp.Or(o.FS, vfs.OS)
+	o.SpareBytes = cmp.Or(o.SpareBytes, vfs.SpareBytes)
 	o.Engine = cmp.Or(o.Engine, Bolt)
 	o.LockTimeout = cmp.Or(o.LockTimeout, time.Second)
 	o.FlushInterval = cmp.Or(o.FlushInterval, 100*time.Millisecond)

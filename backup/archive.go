@@ -14,8 +14,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"theseus/archive"
 	"theseus/internal/vfs"
 	"theseus/offline"
@@ -239,11 +237,7 @@ func sumOf(path string) (sum string, size int64, err error) {
 const marginBytes = 64 << 20
 
 // freeBytes is of the file system of dir; tests set another.
-var freeBytes = func(dir string) (int64, error) {
-	var st unix.Statfs_t
-	err := unix.Statfs(dir, &st)
-	return int64(st.Bavail) * int64(st.Bsize), err
-}
+var freeBytes = vfs.Free
 
 // room looks whether dir has space for so many bytes.
 func room(dir string, need int64) error {

@@ -84,12 +84,12 @@ func (s *Maintenance) shrink(ctx context.Context, rest func(*backend.Backend) er
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	return s.m.Stored(func(be *backend.Backend, _ *machine.Machine) error {
-		if err := vfs.Spare(s.o.Dir, be.SizeInUse()); err != nil {
+		if err := vfs.Fits(s.o.Dir, be.SizeInUse()+vfs.SpareBytes); err != nil {
 			s.o.Log.Warn("the file is larger than what is in use, and is not defragmented", zap.Error(err))
 			return err
 		}
 		return s.defragment(ctx, be, func() {
-			if err := cmp.Or(rest(be), vfs.Spare(s.o.Dir, 0)); err != nil { // others write to the disk, too
+			if err := cmp.Or(rest(be), vfs.Fits(s.o.Dir, vfs.SpareBytes)); err != nil { // others write to the disk, too
 				giveUp(err)
 			}
 		})

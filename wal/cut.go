@@ -33,8 +33,7 @@ func (w *WAL) Due() bool { return w.off >= w.o.SegmentBytes/2 && !w.Prepared() }
 
 // Prepare makes the next segment file ahead of time, so that Save need not, and
 // fills it with zeroes, which makes the syncs of its records cheaper. It is
-// meant for another goroutine than that of Save, whenever it is Due. It
-// takes as long as writing
+// meant for another goroutine than that of Save, whenever it is Due. It takes as long as writing
 // SegmentBytes does; a Save that needs the file meanwhile takes it as it is.
 func (w *WAL) Prepare() error {
 	w.prep.Lock()

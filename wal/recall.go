@@ -96,7 +96,7 @@ func (w *WAL) Recall(lo, hi uint64) ([]raftpb.Entry, error) {
 
 // entries reads those of [lo, hi) behind a mark, at which r stands.
 func (r *reader) entries(from mark, lo, hi uint64) ([]raftpb.Entry, error) {
-	ents := make([]raftpb.Entry, 0, hi-lo)
+	ents := make([]raftpb.Entry, 0, min(hi-lo, 1<<15)) // hi may lie far beyond the log
 	for index, crc := from.index, from.crc; index < hi; {
 		rec, frame, what, err := r.next(crc)
 		if err != nil {

@@ -310,8 +310,6 @@ func (s *Stream) send(msgs [][]byte, ours bool) error {
 	if n := len(msgs); n > 1 && c.sendWin > 0 && call.queued == 0 {
 		c.out.expect(min(n*(prefixBytes+len(msgs[0])), outHighBytes-len(c.out.b)))
 	}
-	sent, bytes := 0, 0
-	defer func() { call.m.Sent.Add(uint64(sent)); call.m.SentBytes.Add(uint64(bytes)) }()
 	for _, msg := range msgs {
 		if err := s.room(); err != nil {
 			return err
@@ -319,7 +317,8 @@ func (s *Stream) send(msgs [][]byte, ours bool) error {
 		call.sendHead(head)
 		flag, out := call.compress(msg)
 		call.sendMessage(flag, out, ours || flag == 1)
-		sent, bytes = sent+1, bytes+len(msg)
+		call.m.Sent.Add(1)
+		call.m.SentBytes.Add(uint64(len(msg)))
 	}
 	if len(c.streams) == 1 || c.out.n > pooledBytes { // there is nobody to wait for, or enough for a write
 		c.writeNow()

@@ -6,13 +6,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// spareBytes are left to the log and the database by whatever a member can do without.
-const spareBytes = 256 << 20
+// SpareBytes are left to the log and the database by whatever a member can do without.
+const SpareBytes = 256 << 20
 
-// Spare fails unless the disk of a path of the operating system has room for so many bytes, and 256 MiB to spare.
-func Spare(path string, bytes int64) error {
+// Fits fails unless the disk of a path of the operating system has room for so many bytes.
+func Fits(path string, bytes int64) error {
 	free, err := Free(path)
-	if bytes += spareBytes; err == nil && free < bytes {
+	if err == nil && free < bytes {
 		err = fmt.Errorf("the disk of %s has %d bytes left, and %d are needed", path, free, bytes)
 	}
 	return err
