@@ -75,7 +75,7 @@ type Word struct {
 // Agreed tells the caller that it need not wait for ever.
 func Founds(cluster, self uint64, recalls bool, words []Word) *Held {
 	var waiting []string
-	vouched, agree := false, 0
+	running, agree := 0, 0
 	if recalls {
 		agree = 1
 	}
@@ -89,9 +89,13 @@ func Founds(cluster, self uint64, recalls bool, words []Word) *Held {
 		if w.New && w.Recalls {
 			agree++
 		}
-		vouched = vouched || !w.Silent && w.Ours && !w.New && !w.Lost // it was founded when all others were new, this one included
+		if !w.Silent && w.Ours && !w.New && !w.Lost {
+			running++ // it was founded when all others were new, this one included
+		}
 	}
-	if len(waiting) == 0 || vouched {
+	// One that runs may lag, and know nothing of this member's life since. Without a record to tell
+	// of that, it takes a quorum.
+	if len(waiting) == 0 || recalls && running > 0 || running > (len(words)+1)/2 {
 		return nil
 	}
 	held := &Held{

@@ -52,6 +52,14 @@ func TestFounds(t *testing.T) {
 		}
 	}
 
+	// Without a record, one that runs is not enough: it may lag.
+	if Founds(0xc, 1, false, []Word{founded, silent("c")}) == nil {
+		t.Error("without a record, one of three vouches")
+	}
+	if held := Founds(0xc, 1, false, []Word{founded, founded, founded, silent("e")}); held != nil {
+		t.Errorf("three of five do not vouch: %v", held)
+	}
+
 	// Who need not wait for ever for who is silent.
 	for _, tt := range []struct {
 		name    string

@@ -114,8 +114,8 @@ func (w *world) started(h *host) {
 }
 
 // unmount starts some of the founders without their disks, which come back after a while.
-// Without a record nobody but the others can tell that there has been data: one of them keeps
-// his then, and all have told their names.
+// Without a record nobody but the others can tell that there has been data: one who has heard
+// all tell their names keeps his then. Where only one is left who has not, the guard fails (docs/birth.md).
 func (w *world) unmount(h *host) {
 	f := w.furthest()
 	if w.replacing || f == nil || f.Applied() < uint64(len(w.judge.log)) {
@@ -129,7 +129,7 @@ func (w *world) unmount(h *host) {
 		}
 	}
 	some = slices.DeleteFunc(some, func(x *host) bool { return x.ID > uint64(w.plan.Members) || x.away != nil || x.lost || x.Blank() })
-	if !w.recalls() && (unknown || slices.ContainsFunc(w.order, func(id uint64) bool { return w.members[id].away != nil }) || len(some) == len(w.order)) {
+	if !w.recalls() && (unknown || slices.ContainsFunc(w.order, func(id uint64) bool { return w.members[id].away != nil }) || slices.ContainsFunc(some, func(x *host) bool { return x.ID == f.ID })) {
 		return
 	}
 	for _, x := range some {

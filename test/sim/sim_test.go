@@ -97,7 +97,7 @@ func TestLongSeeds(t *testing.T) {
 // TestVersionSeeds runs seeds with members of several versions: an entry that one of them
 // dies of fails the run.
 func TestVersionSeeds(t *testing.T) {
-	seeds(t, versionKind, 20, "members as etcd 3.4", "members as etcd 3.5", "members as etcd 3.6", "members as theseus 3.4", "downgrades enabled", "downgrades cancelled",
+	seeds(t, versionKind, 40, "members as etcd 3.4", "members as etcd 3.5", "members as etcd 3.6", "members as theseus 3.4", "downgrades enabled", "downgrades cancelled",
 		"members that move to another version", "members that go back to an older version", "snapshots forced", "holds of the cluster version", "cluster versions that rise", "members that go back under a hold")
 }
 
