@@ -93,6 +93,9 @@ func Founds(cluster, self uint64, recalls bool, words []Word) *Held {
 			running++ // it was founded when all others were new, this one included
 		}
 	}
+	if held := forgotten(cluster, words); held != nil {
+		return held
+	}
 	// One that runs may lag, and know nothing of this member's life since. Without a record to tell
 	// of that, it takes a quorum.
 	if len(waiting) == 0 || recalls && running > 0 || running > (len(words)+1)/2 {
@@ -108,6 +111,25 @@ func Founds(cluster, self uint64, recalls bool, words []Word) *Held {
 		held.Next = "start the others; a quorum is here and has never had data, so the cluster is founded without them after --birth-wait, and they join it when they come"
 	}
 	return held
+}
+
+// forgotten holds a member if too many say that they are new. A founding puts an entry for each
+// founder into the log, and the next one was on a quorum of them: so who has applied it knows that
+// there was data, however far he lags. Words of different moments may hold a founder until its next look.
+func forgotten(cluster uint64, words []Word) *Held {
+	witness, founders, blank := Newest(words), len(words)+1, 1
+	for _, w := range words {
+		if w.New && slices.ContainsFunc(witness.Members, func(m member.Member) bool { return m.ID == w.Of.ID }) {
+			blank++
+		}
+	}
+	if witness.Applied <= uint64(founders) || founders-blank > founders/2 {
+		return nil
+	}
+	return &Held{
+		Reason: fmt.Sprintf("cluster %s is not new: member %s has applied entries that a quorum had, and %d of its %d founders have no data", hexid.Text(cluster), witness.Of.Name, blank, founders),
+		Next:   "mount or put back their data directories; if those are gone for good, restore a backup, since that member may lack what was acknowledged",
+	}
 }
 
 // against is what the word says against founding the cluster.

@@ -25,7 +25,10 @@ func TestFounds(t *testing.T) {
 	recalls := func(name string) Word { w := fresh(name); w.Recalls = true; return w }
 	silent := func(name string) Word { return Word{Of: of(name), Silent: true} }
 	founded := lives(0xc, 1, 2, 3)
-	founded.Ours = true
+	founded.Ours, founded.Applied = true, 3
+	lags := founded // it has seen a leader's first entry, and nobody's name
+	lags.Applied++
+	founder := func(id uint64) Word { w := fresh("c"); w.Of.ID = id; return w }
 	for _, tt := range []struct {
 		name  string
 		words []Word
@@ -39,6 +42,10 @@ func TestFounds(t *testing.T) {
 		{"one is silent, one has just founded it", []Word{founded, {Of: of("c"), Silent: true}}, ""},
 		{"one is silent, an etcd has just founded it", []Word{lives(0xc, 1, 2, 3), {Of: of("c"), Silent: true}}, "waiting for c"},
 		{"one is silent, one has lost its data", []Word{{Of: of("c"), Silent: true}, {Of: of("b"), Ours: true, Lost: true, Reason: "gone"}}, "member b says that this cluster is not new: gone"},
+		{"one has just founded it, one is new", []Word{founded, founder(3)}, ""},
+		{"one lags, and the others are wiped", []Word{lags, founder(3)}, "cluster c is not new: member b has applied"},
+		{"the others have founded it without this one", []Word{lags, lags}, ""},
+		{"who says that it is new was removed", []Word{lags, founder(4)}, ""},
 		{"one was started for another", []Word{{Of: of("b"), Ours: true, New: true, For: 0xd}}, "member b was started for cluster d and this one for c"},
 		{"it lives without this one", []Word{lives(0xc, 2, 3)}, "cluster c lives already, as member b says, and member 1 is not in it"},
 		{"one is of another", []Word{lives(0xd, 2)}, "member b belongs to cluster d already"},

@@ -114,14 +114,12 @@ func (w *world) started(h *host) {
 }
 
 // unmount starts some of the founders without their disks, which come back after a while.
-// Without a record nobody but the others can tell that there has been data: one who has heard
-// all tell their names keeps his then. Where only one is left who has not, the guard fails (docs/birth.md).
+// Without a record nobody but the others can tell that there has been data: a witness keeps his then.
 func (w *world) unmount(h *host) {
 	f := w.furthest()
 	if w.replacing || f == nil || f.Applied() < uint64(len(w.judge.log)) {
 		return
 	}
-	unknown := slices.ContainsFunc(f.Members(), func(m pmember.Member) bool { return len(m.ClientURLs) == 0 })
 	some := []*host{h}
 	for _, id := range w.order {
 		if x := w.members[id]; x != h && w.rng.IntN(2) == 0 {
@@ -129,7 +127,7 @@ func (w *world) unmount(h *host) {
 		}
 	}
 	some = slices.DeleteFunc(some, func(x *host) bool { return x.ID > uint64(w.plan.Members) || x.away != nil || x.lost || x.Blank() })
-	if !w.recalls() && (unknown || slices.ContainsFunc(w.order, func(id uint64) bool { return w.members[id].away != nil }) || slices.ContainsFunc(some, func(x *host) bool { return x.ID == f.ID })) {
+	if !w.recalls() && (slices.ContainsFunc(w.order, func(id uint64) bool { return w.members[id].away != nil }) || !w.witnessed(some)) {
 		return
 	}
 	for _, x := range some {
@@ -148,6 +146,18 @@ func (w *world) unmount(h *host) {
 		for _, x := range some {
 			w.mount(x)
 		}
+	})
+}
+
+// witnessed tells whether another member knows that these have had data (docs/birth.md): he has heard
+// all tell their names, or, if they are a quorum, anything at all since the founding.
+func (w *world) witnessed(wiped []*host) bool {
+	return slices.ContainsFunc(w.order, func(id uint64) bool {
+		x := w.members[id]
+		if !x.Up || slices.Contains(wiped, x) || x.Applied() <= uint64(w.plan.Members) {
+			return false
+		}
+		return len(wiped) > w.plan.Members/2 || !slices.ContainsFunc(x.Members(), func(m pmember.Member) bool { return len(m.ClientURLs) == 0 })
 	})
 }
 
