@@ -190,7 +190,7 @@ func (r *runner) begin(ctx context.Context, id hexid.ID, revision int64, gap str
 	r.mu.Lock()
 	r.log, r.due, r.rotate = r.w.log, time.Now(), false
 	r.mu.Unlock()
-	wait.Kick(r.hurry)
+	wait.Signal(r.hurry)
 	return follow.Place{Revision: revision}, nil
 }
 

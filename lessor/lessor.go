@@ -95,7 +95,7 @@ func (s *Lessor) Granted(l lease.Lease) {
 func (s *Lessor) Revoked(id int64) {
 	s.under(func(t *tenure.Tenure, _ time.Time) {
 		if t.Revoked(id); t.Overdue() {
-			wait.Kick(s.wake)
+			wait.Signal(s.wake)
 		}
 	})
 	s.revoked.Inc()
@@ -120,7 +120,7 @@ func (s *Lessor) Started(term uint64) (runs bool) {
 			runs = t.Started(term, now, n, allLeases(leases))
 		} else if runs = t.Started(term, now, 0, slices.Values([]tenure.Lease{})); runs {
 			s.inheriting = term
-			wait.Kick(s.wake)
+			wait.Signal(s.wake)
 		}
 	})
 	return runs
@@ -324,7 +324,7 @@ func (s *Lessor) Run(ctx context.Context) {
 		s.under(func(t *tenure.Tenure, now time.Time) {
 			t.Tick(now, s.m.Allowed(version.LeaseCheckpoint))
 			if inheriting = s.inheriting; t.Overdue() {
-				wait.Kick(s.wake)
+				wait.Signal(s.wake)
 			}
 		})
 		if inheriting != 0 {

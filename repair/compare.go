@@ -424,7 +424,7 @@ func (s *Healing) checkCompactions(ctx context.Context, agreed int64) int64 {
 		if !p.Same() {
 			s.o.Log.Error("Detected compaction hash mismatch", zap.Int64("revision", h.HashRevision), zap.Int64("compact-revision", h.CompactRevision), zap.Any("groups", groupTexts(p)))
 			s.act(ctx, p, leads, s.healer.ComparedCompaction)
-			wait.Kick(s.look)
+			wait.Signal(s.look)
 			break
 		}
 		if p.Complete() {

@@ -141,7 +141,7 @@ func (s *Healing) fenceIn(c *heal.Conviction) {
 	if err := vfs.WriteFileAtomic(s.o.FS, FencePath(s.o.DataDir), c.Encode(), 0o600); err != nil {
 		s.o.Log.Error("failed to note the fence: a restart will serve until the next comparison; do not restart this member before it is repaired", zap.String("path", FencePath(s.o.DataDir)), zap.Error(err))
 	}
-	wait.Kick(s.look)
+	wait.Signal(s.look)
 }
 
 // unfence takes it down. The lock is held.

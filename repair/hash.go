@@ -179,7 +179,7 @@ func (h *Hashes) hasten(n int) {
 	h.mu.Lock()
 	h.hurried += n
 	h.mu.Unlock()
-	wait.Kick(h.hurry)
+	wait.Signal(h.hurry)
 }
 
 // takeHashes works the queue off.

@@ -62,7 +62,7 @@ func NewCompaction(m Compacted, o CompactionOptions) *Compaction {
 }
 
 // Kick says that there may be something to remove.
-func (c *Compaction) Kick() { wait.Kick(c.wake) }
+func (c *Compaction) Kick() { wait.Signal(c.wake) }
 
 // Wait returns when everything up to rev is gone from the database.
 func (c *Compaction) Wait(ctx context.Context, rev int64) error {

@@ -101,8 +101,8 @@ func (s *Monitor) Opened() {
 
 // Kick has the monitor look at once.
 func (s *Monitor) Kick() {
-	wait.Kick(s.wake)
-	wait.Kick(s.storage)
+	wait.Signal(s.wake)
+	wait.Signal(s.storage)
 }
 
 // Lowered is told that the entry at index has lowered the cluster version.
@@ -140,7 +140,7 @@ func (s *Monitor) Changed(from, to version.Version) {
 		s.cut.Store(true)
 	}
 	s.o.Log.Info("enabled capabilities for version", zap.String("cluster-version", to.MinorString()))
-	wait.Kick(s.storage)
+	wait.Signal(s.storage)
 }
 
 // Published is told that a member has published itself. While a founder has never come, it
@@ -149,7 +149,7 @@ func (s *Monitor) Changed(from, to version.Version) {
 func (s *Monitor) Published() {
 	if cv, _ := s.m.Members().Version(); cv == version.Min {
 		s.cut.Store(true)
-		wait.Kick(s.storage)
+		wait.Signal(s.storage)
 	}
 }
 
@@ -166,7 +166,7 @@ func (s *Monitor) Legacy(index uint64) {
 func (s *Monitor) DowngradeChanged(d member.Downgrade) {
 	if cv, _ := s.m.Members().Version(); version.CutsLog(cv, cv) {
 		s.cut.Store(true)
-		wait.Kick(s.storage)
+		wait.Signal(s.storage)
 	}
 	if d.Enabled {
 		s.o.Log.Warn("The server is ready to downgrade when the cluster version is lowered", zap.String("target-version", d.Target))
@@ -185,7 +185,7 @@ func (s *Monitor) LeaseChanged(id int64, granted bool) {
 		return
 	}
 	s.o.Log.Info("the hold of the cluster version has ended", zap.String("cluster-version", cv.MinorString()))
-	wait.Kick(s.wake)
+	wait.Signal(s.wake)
 }
 
 // MonitorVersions decides the cluster version while this member leads.

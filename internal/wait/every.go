@@ -30,11 +30,3 @@ func Every(ctx context.Context, interval time.Duration, wake <-chan struct{}) it
 
 // Pause waits for d, or less if ctx ends.
 func Pause(ctx context.Context, d time.Duration) { System{}.Sleep(ctx, d, nil) }
-
-// Kick leaves a word on a channel that has room for one, unless there is one already.
-func Kick(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
-}
