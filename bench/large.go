@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -188,10 +189,12 @@ func crowd(prefix bool) workload {
 	}
 }
 
-// compacted is what puts feel while a history of ten versions of each key is compacted.
+// compacted is what puts feel while a history of ten versions of each key is compacted. They
+// were written in no order, so that neighbours in the file are of keys far apart.
 func compacted(c *cluster, _ time.Duration, size int) (sample, error) {
 	for range 10 {
-		if err := fill(c, "k/", size/10, value256); err != nil {
+		order := rand.Perm(size / 10)
+		if err := fillInOrder(c, "k/", size/10, value256, func(i int) int { return order[i] }); err != nil {
 			return sample{}, err
 		}
 	}

@@ -220,6 +220,11 @@ func eventLatency(c *cluster, cli *clientv3.Client, length time.Duration, _ int)
 
 // fill puts n keys in transactions of 100, from eight clients.
 func fill(c *cluster, prefix string, n int, value string) error {
+	return fillInOrder(c, prefix, n, value, func(i int) int { return i })
+}
+
+// fillInOrder is fill, whose put number i goes to the key that order names.
+func fillInOrder(c *cluster, prefix string, n int, value string, order func(i int) int) error {
 	clis, closeAll, err := c.clients(8)
 	if err != nil {
 		return err
@@ -230,7 +235,7 @@ func fill(c *cluster, prefix string, n int, value string) error {
 		from := int(next.Add(100)) - 100
 		var ops []clientv3.Op
 		for i := from; i < min(n, from+100); i++ {
-			ops = append(ops, clientv3.OpPut(fmt.Sprintf("%s%08d", prefix, i), value))
+			ops = append(ops, clientv3.OpPut(fmt.Sprintf("%s%08d", prefix, order(i)), value))
 		}
 		_, err := clis[w].Txn(context.Background()).Then(ops...).Commit()
 		return err

@@ -5,15 +5,23 @@ import (
 )
 
 // sweep is the removal of superseded records, in pieces. It belongs to the writer.
+//
+// A compaction goes over the aged keys twice: to find what is superseded, and, when that has left
+// the file, to forget it. So the file loses its records in their own order, which rewrites each page
+// once, and it never has one that the index, or a checkpoint of it, does not know.
 type sweep struct {
 	queue []int64 // revisions scheduled, oldest first; the first one is at work
 	// aged has each key once that has a history or is deleted: no other has anything to
-	// remove. The compaction at work has yet to look at the first left of them.
-	aged queue[*entry]
-	left int64
-	gone []*entry
-	keys []byte // room for the keys of removed records
+	// remove. The compaction at work is about the first left of them, and has yet to find what
+	// the last unseen of those lose.
+	aged         queue[*entry]
+	left, unseen int64
+	doomed       sorter
+	keys         []byte // room for the keys of removed records
 }
+
+// begin makes the keys that are aged now those of the compaction at work.
+func (w *sweep) begin() { w.left, w.unseen = w.aged.len, w.aged.len }
 
 // Compact forgets, logically, what is older than rev: from now on reads below
 // rev fail. The space goes by CompactStep. It fails with api.ErrCompacted or
@@ -35,7 +43,7 @@ func (s *Store) Compact(rev int64) error {
 func (s *Store) schedule(rev int64) {
 	s.sweep.queue = append(s.sweep.queue, rev)
 	if len(s.sweep.queue) == 1 {
-		s.sweep.left = s.sweep.aged.len
+		s.sweep.begin()
 		s.under.Store(rev)
 	}
 }
@@ -44,53 +52,95 @@ func (s *Store) schedule(rev int64) {
 // finished one; -1 is none. Any goroutine may call it.
 func (s *Store) Compacting() (under, finished int64) { return s.under.Load(), s.finished.Load() }
 
-// looksPerRecord is how many keys a step may look at for each record that it may remove.
-const looksPerRecord = 8
+// What the parts of a step count for. To note a superseded record is 1.
+const (
+	lookCost   = 4  // at a key
+	removeCost = 16 // of a record from the file, or of a key from the tree
+	unpackCost = 64
+)
 
-// CompactStep removes at most max superseded records, and a tombstone with the last of
-// them, and reports whether there is more to do. It belongs to the writer, inside a unit of the backend and
+// CompactStep removes at most max superseded records, or does as much of the work around that, and
+// reports whether there is more to do. It belongs to the writer, inside a unit of the backend and
 // outside of a transaction.
 func (s *Store) CompactStep(max int) (more bool) {
 	w := &s.sweep
 	if len(w.queue) == 0 {
 		return false
 	}
-	s.torn.Store(w.queue[0])
-	done := s.sweepKeys(w.queue[0], max, max*looksPerRecord)
-	for _, e := range w.gone {
-		s.tree.remove(e.key())
-		s.table.count(e, -1)
+	rev, max := w.queue[0], min(max, 1<<24)
+	s.torn.Store(rev)
+	for work := max * removeCost; work > 0 && w.left > 0; {
+		switch {
+		case w.unseen > 0:
+			work -= s.findNext(rev)
+		case !w.doomed.empty():
+			work -= s.removeNext()
+		default:
+			work -= s.forgetNext(rev)
+		}
 	}
-	clear(w.gone)
-	w.gone = w.gone[:0]
 	s.packSome(max)
-	if done {
+	if w.left == 0 {
 		s.finishSweep()
 	}
 	return len(w.queue) > 0
 }
 
-// sweepKeys goes on over the aged keys and reports whether it came to their end.
-func (s *Store) sweepKeys(rev int64, records, looks int) (done bool) {
+// findNext notes the superseded records of a key.
+func (s *Store) findNext(rev int64) (cost int) {
 	w := &s.sweep
-	for ; w.left > 0 && records > 0 && looks > 0; looks-- {
-		e, gone := w.aged.first(), len(w.gone)
-		if e.tag.Load() == standIn {
-			key := []byte(e.key())
-			e, looks = s.own(s.table.tag(key), key), looks-leafKeys/2
-		}
-		removed, whole := s.compactEntry(e, rev, records)
-		if !whole {
-			return false
-		}
-		records -= removed
-		w.aged.pop()
-		w.left--
-		if len(w.gone) == gone && e.head.Load().aged() {
-			w.aged.push(e)
-		}
+	e := w.aged.nth(w.left - w.unseen)
+	w.unseen--
+	if e.tag.Load() == standIn {
+		e, cost = s.tree.get(e.key()), lookCost
 	}
-	return w.left == 0
+	r := e.head.Load()
+	n, all := r.superseded(rev)
+	if all {
+		w.doomed.add(r.stamp())
+	}
+	return cost + lookCost + w.doomed.addRun(r.older()[:n])
+}
+
+// removeNext deletes the oldest of those records from the file.
+func (s *Store) removeNext() (cost int) {
+	w := &s.sweep
+	if cap(w.keys)-len(w.keys) < tombBytes {
+		w.keys = make([]byte, 0, 256*tombBytes) // the backend keeps the old one
+	}
+	from := len(w.keys)
+	w.keys = w.doomed.next().appendKey(w.keys)
+	s.b.Delete(keyBucket, w.keys[from:len(w.keys):len(w.keys)])
+	s.removed.Add(1)
+	return removeCost
+}
+
+// forgetNext takes those of a key out of the index. They are the same as before, whatever was written since.
+func (s *Store) forgetNext(rev int64) (cost int) {
+	w := &s.sweep
+	e := w.aged.pop()
+	w.left--
+	if e.tag.Load() == standIn {
+		key := []byte(e.key())
+		if s.tree.placeOf(e.key()).leaf.Load().packed != nil {
+			cost = unpackCost
+		}
+		e = s.own(s.table.tag(key), key)
+	}
+	r := e.head.Load()
+	switch n, all := r.superseded(rev); {
+	case all:
+		s.tree.remove(e.key())
+		s.table.count(e, -1)
+		return cost + removeCost
+	case n > 0:
+		s.trim(e, r.older()[n:])
+		cost += lookCost
+	}
+	if e.head.Load().aged() {
+		w.aged.push(e)
+	}
+	return cost + lookCost
 }
 
 // supersede notes that the record of an entry, nil if it has none, becomes history.
@@ -100,38 +150,21 @@ func (w *sweep) supersede(e *entry, old *record) {
 	}
 }
 
-// compactEntry removes what a compaction at rev does not keep of a key, oldest first, and
-// returns how many records that were, and whether it was all: a key can have any number.
+// superseded returns how many of the older records a compaction at rev removes, and whether this
+// one goes too.
 //
 // Of the records up to rev the newest is kept, unless it is a tombstone below
 // rev: a tombstone at rev itself stays until the next compaction. (That is etcd's
 // rule from 3.4.34 and 3.5.16 on.)
-func (s *Store) compactEntry(e *entry, rev int64, max int) (removed int, whole bool) {
-	r := e.head.Load()
+func (r *record) superseded(rev int64) (n int, all bool) {
 	older := r.older()
-	n := len(older)
-	if r.main > rev {
-		if n = newerThan(older, rev); n == 0 {
-			return 0, true
-		}
-		if last := older[n-1]; !last.tomb() || last.main == rev {
-			n--
-		}
+	if r.main <= rev {
+		return len(older), r.tomb() && r.main < rev
 	}
-	switch {
-	case n > max:
-		n = max
-	case r.tomb() && r.main < rev:
-		s.sweep.gone = append(s.sweep.gone, e)
-		return s.removeRecords(older) + s.removeRecords([]stamp{r.stamp()}), true
-	default:
-		whole = true
+	if n = newerThan(older, rev); n > 0 && (!older[n-1].tomb() || older[n-1].main == rev) {
+		n--
 	}
-	if n > 0 {
-		s.removeRecords(older[:n])
-		s.trim(e, older[n:])
-	}
-	return n, whole
+	return n, false
 }
 
 // trim gives an entry a shorter history.
@@ -146,21 +179,6 @@ func (s *Store) trim(e *entry, older []stamp) {
 	}
 }
 
-// removeRecords deletes records from the file and returns their number.
-func (s *Store) removeRecords(stamps []stamp) int {
-	w := &s.sweep
-	for _, at := range stamps {
-		if cap(w.keys)-len(w.keys) < tombBytes {
-			w.keys = make([]byte, 0, 256*tombBytes) // the backend keeps the old one
-		}
-		from := len(w.keys)
-		w.keys = at.appendKey(w.keys)
-		s.b.Delete(keyBucket, w.keys[from:len(w.keys):len(w.keys)])
-	}
-	s.removed.Add(int64(len(stamps)))
-	return len(stamps)
-}
-
 // Removed returns how many records compactions have removed since Open. Any goroutine may
 // call it.
 func (s *Store) Removed() int64 { return s.removed.Load() }
@@ -172,7 +190,7 @@ func (s *Store) finishSweep() {
 	s.b.Put(metaBucket, finishedKey, mainKey(rev))
 	s.compactHashes.finish(rev)
 	w.queue = w.queue[1:]
-	w.left = w.aged.len
+	w.begin()
 	s.under.Store(-1)
 	if len(w.queue) > 0 {
 		s.under.Store(w.queue[0])

@@ -26,7 +26,7 @@ func (s *Store) restore(attach func(id int64, key []byte)) error {
 		}
 		s.rev.Store(max(s.rev.Load(), rev))
 		keys.finish(attach)
-		s.sweep.left = s.sweep.aged.len // for a compaction that is taken up
+		s.sweep.begin() // for a compaction that is taken up
 		return nil
 	})
 }

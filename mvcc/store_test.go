@@ -539,7 +539,7 @@ func TestCompactionLeavesUntouchedKeys(t *testing.T) {
 	if err := f.compact(rev); err != nil {
 		t.Fatal(err)
 	}
-	if more := f.compactStep(4); more || f.s.Removed() != 3 || f.s.sweep.aged.len != 0 {
+	if more := f.compactStep(6); more || f.s.Removed() != 3 || f.s.sweep.aged.len != 0 {
 		t.Errorf("one small step removed %d records of 3, and left %d keys to look at; more: %v", f.s.Removed(), f.s.sweep.aged.len, more)
 	}
 }
@@ -567,5 +567,45 @@ func TestPrevIsReadOnDemand(t *testing.T) {
 	}
 	if err := f.b.Close(); err != nil || f.s.Prev(e) != nil {
 		t.Errorf("a closed store (%v) tells %q", err, f.s.Prev(e))
+	}
+}
+
+// Removed key by key, each record would cost a page of the file.
+func TestCompactionGoesThroughTheFileOnce(t *testing.T) {
+	for _, index := range []int64{0, -1} {
+		f := newFixture(t, Options{IndexBudgetBytes: index})
+		rng := rand.New(rand.NewPCG(1, 2))
+		for range 3 * looseStamps {
+			switch key := fmt.Sprint(rng.IntN(500)); rng.IntN(10) {
+			case 0:
+				f.del(key)
+			case 1:
+				f.put("often", "v")
+			default:
+				f.put(key, "v")
+			}
+		}
+		f.put("last", "v")
+		rev, _ := f.s.Revision()
+		if err := f.compact(rev); err != nil {
+			t.Fatal(err)
+		}
+		before, reached := f.records(), ""
+		for more := true; more; {
+			more = f.compactStep(100)
+			now, from := f.records(), reached
+			for at := range before {
+				if _, kept := now[at]; kept {
+					continue
+				}
+				if reached = max(reached, at); at < from {
+					t.Fatalf("record %x went after %x", at, from)
+				}
+			}
+			before = now
+		}
+		if int64(len(before)) != f.s.Len() {
+			t.Errorf("%d records are left of %d keys", len(before), f.s.Len())
+		}
 	}
 }
