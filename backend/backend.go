@@ -59,6 +59,7 @@ type Backend struct {
 type gauges struct {
 	size, sizeInUse atomic.Int64
 	views           atomic.Int32 // see OpenViews
+	haste           atomic.Int32 // calls of Defrag without a step, under way or waiting
 	loans           sync.Map     // of *Loan, those that have not ended
 }
 

@@ -16,12 +16,9 @@ import (
 	"theseus/internal/vfs"
 )
 
-// Bounds of a defragmentation: how much one step copies at least, and after how much the
-// copy is synced, so that no sync of the log waits behind much of it.
-const (
-	stepBytes = 256 << 10
-	syncBytes = stepBytes / 2
-)
+// A step of a defragmentation copies stepBytes at least, and hasteBytes while somebody waits for the
+// end. Each is synced, so that no sync of the log waits behind much of it.
+const stepBytes, hasteBytes = 256 << 10, 2 << 20
 
 // copier is a defragmentation under way: a copy of the file that has taken over
 // all keys up to a place. Of what was flushed since the step before, a step repeats on the
@@ -29,7 +26,8 @@ const (
 // it gets there. So the copy is exact once the place is the end, however much was written
 // meanwhile, and no long read transaction keeps the old file from reusing pages.
 type copier struct {
-	path string
+	path   string
+	noSync bool
 
 	// The layers that the file has and the copy has not seen; guarded by Backend.mu.
 	behind      []*layer
@@ -41,7 +39,6 @@ type copier struct {
 	bucket Bucket // all buckets before it are copied,
 	key    string // and of it the keys up to this one
 	done   bool   // the place is the end
-	copied int64  // bytes, all in all
 	err    error  // of a step; there is none after it
 }
 
@@ -58,9 +55,9 @@ func (c *copier) covers(bucket Bucket, key string) bool {
 	return key <= c.key
 }
 
-// copySome is one step, and tells how far the copy is. Flushes go on beside it. It copies
-// twice as much as they have brought, and stepBytes, so that no load keeps it from its end.
-func (b *Backend) copySome(c *copier) (copied int64, done bool, err error) {
+// copySome is one step, and tells whether it was the last. Flushes go on beside it. It copies
+// twice as much as they have brought, and some bytes, so that no load keeps it from its end.
+func (b *Backend) copySome(c *copier, some int) (done bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock() // also if it meets damage, which ends it by a panic
 	b.mu.Lock()
@@ -73,10 +70,10 @@ func (b *Backend) copySome(c *copier) (copied int64, done bool, err error) {
 			if err := writeLayers(to, behind, c.covers); err != nil || c.done {
 				return err
 			}
-			return c.copyPiece(from, to, stepBytes+2*int(flushed))
+			return c.copyPiece(from, to, some+2*int(flushed))
 		})
 	}
-	return c.copied, c.done, c.err
+	return c.done, c.err
 }
 
 // hurryCopy has a flush take a step for a copier that is far behind, whose layers would else
@@ -86,7 +83,7 @@ func (b *Backend) hurryCopy() {
 	far := b.copy != nil && b.copy.behindBytes > b.o.PendingLimitBytes/4
 	b.mu.RUnlock()
 	if far {
-		_, _, _ = b.copySome(b.copy) // the copier hears of an error at its own next step
+		_, _ = b.copySome(b.copy, stepBytes) // the copier hears of an error at its own next step
 	}
 }
 
@@ -127,7 +124,6 @@ func (c *copier) copyKeys(in cursor, out writeBucket, left int) (int, error) {
 		}
 		last = k
 		left -= len(k) + len(v) + overheadBytes
-		c.copied += int64(len(k) + len(v))
 	}
 	c.key = string(last)
 	return left, nil
@@ -170,10 +166,14 @@ func (b *Backend) checkPath() error {
 }
 
 // Defrag rewrites the file without its free pages while reads and writes go on.
-// step, if not nil, is called between bounded steps. An error, also that of ctx,
+// step is called between small steps; without it they are larger. An error, also that of ctx,
 // leaves the old file in use; one with damage in it (Damage) is not copied. There is one
 // defragmentation at a time; a second call waits for the first.
 func (b *Backend) Defrag(ctx context.Context, step func()) error {
+	if step == nil && !b.o.Manual {
+		b.haste.Add(1)
+		defer b.haste.Add(-1)
+	}
 	b.defragging.Lock()
 	defer b.defragging.Unlock()
 	if b.o.ReadOnly {
@@ -211,7 +211,7 @@ func (b *Backend) startCopy() (*copier, error) {
 		return nil, err
 	}
 	removeLeftovers(b.o.FS, b.o.Path)
-	c := &copier{path: b.o.Path + tmpSuffix + "defrag"}
+	c := &copier{path: b.o.Path + tmpSuffix + "defrag", noSync: b.o.NoSync}
 	if c.db, err = b.o.Engine.open(b.o, c.path); err != nil {
 		return nil, errors.Join(err, b.o.FS.Remove(c.path))
 	}
@@ -222,23 +222,30 @@ func (b *Backend) startCopy() (*copier, error) {
 	return c, nil
 }
 
+// copyAll takes steps up to the end. In haste each is synced while the next is taken.
 func (b *Backend) copyAll(ctx context.Context, c *copier, step func()) error {
-	synced := int64(0)
+	var syncing sync.WaitGroup
+	var unsynced error
+	defer syncing.Wait()
 	for done := false; !done; {
-		if err := errors.Join(context.Cause(ctx), context.Cause(b.stopped)); err != nil {
+		err := errors.Join(context.Cause(ctx), context.Cause(b.stopped))
+		if err != nil {
 			return err
 		}
 		if b.held.Load() > 0 {
 			return ErrReplaced
 		}
-		var copied int64
-		var err error
-		copied, done, err = b.copySome(c)
-		if err == nil && (copied-synced > syncBytes || done) {
-			synced = copied
-			err = b.syncCopy(c)
+		some := stepBytes
+		if b.haste.Load() > 0 {
+			some = hasteBytes
 		}
-		if err != nil {
+		done, err = b.copySome(c, some)
+		if syncing.Wait(); err != nil || unsynced != nil {
+			return errors.Join(err, unsynced)
+		}
+		if some == hasteBytes && !done {
+			syncing.Go(func() { unsynced = c.sync() })
+		} else if err := c.sync(); err != nil {
 			return err
 		}
 		if step != nil {
@@ -248,8 +255,8 @@ func (b *Backend) copyAll(ctx context.Context, c *copier, step func()) error {
 	return nil
 }
 
-func (b *Backend) syncCopy(c *copier) error {
-	if b.o.NoSync {
+func (c *copier) sync() error {
+	if c.noSync {
 		return nil
 	}
 	return c.db.sync()
@@ -260,10 +267,10 @@ func (b *Backend) syncCopy(c *copier) error {
 func (b *Backend) swap(c *copier) error {
 	b.fileMu.Lock()
 	defer b.fileMu.Unlock()
-	if _, _, err := b.copySome(c); err != nil { // what the last flushes added
+	if _, err := b.copySome(c, 0); err != nil { // what the last flushes added
 		return err
 	}
-	if err := b.syncCopy(c); err != nil {
+	if err := c.sync(); err != nil {
 		return err
 	}
 	if err := b.checkPath(); err != nil {
@@ -298,18 +305,22 @@ func (b *Backend) swap(c *copier) error {
 	if err != nil {
 		b.o.Fatal(fmt.Errorf("defragment %s: %w", b.o.Path, err))
 	}
-	closeOld := func() { // waits for the readers of the old file
+	b.aside(func() { // waits for the readers of the old file
 		if err := old.close(); err != nil {
 			b.o.Logger.Warn("close the file before defragmentation", zap.Error(err))
 		}
 		letGo(err == nil)
-	}
-	if b.o.Manual {
-		closeOld()
-	} else {
-		b.goroutines.Go(closeOld)
-	}
+	})
 	return nil
+}
+
+// aside does what only Close has to wait for.
+func (b *Backend) aside(do func()) {
+	if b.o.Manual {
+		do()
+	} else {
+		b.goroutines.Go(do)
+	}
 }
 
 // holdSpace keeps the file of a path, which is about to be replaced, from being freed at once. gone
@@ -335,7 +346,8 @@ func (b *Backend) abandon(c *copier) {
 	b.fileMu.Lock()
 	b.copy = nil
 	b.fileMu.Unlock()
-	defer b.holdSpace(c.path)(true) // whatever a crash leaves of it is removed by the next start
+	letGo := b.holdSpace(c.path)
+	defer b.aside(func() { letGo(true) }) // whatever a crash leaves of it is removed by the next start
 	if err := errors.Join(c.db.close(), b.o.FS.Remove(c.path)); err != nil {
 		b.o.Logger.Warn("remove unfinished defragmentation", zap.String("path", c.path), zap.Error(err))
 	}
