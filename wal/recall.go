@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"sort"
+	"sync"
 
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -63,6 +64,9 @@ func (w *WAL) Since(index uint64) (segments int, bytes int64) {
 	return segments, int64(segments) * w.o.SegmentBytes
 }
 
+// recallers keep their windows from one Recall to the next.
+var recallers = sync.Pool{New: func() any { return new(reader) }}
+
 // Recall reads entries back, from index lo on and below hi: at least one, and about a megabyte at
 // most. They must be committed, and Save must have returned for them. It fails with ErrForgotten, a
 // *DamageError, or as the file does. It may run beside Save and Purge.
@@ -82,7 +86,8 @@ func (w *WAL) Recall(lo, hi uint64) ([]raftpb.Entry, error) {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, ErrForgotten
 	}
-	var r reader
+	r := recallers.Get().(*reader)
+	defer recallers.Put(r)
 	if err == nil {
 		defer f.Close() // it was only read
 		err = r.reset(f)
