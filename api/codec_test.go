@@ -150,6 +150,9 @@ func agree(t *testing.T, kind proto.Message, b []byte) {
 	if !proto.Equal(got, want) {
 		t.Fatalf("%s %x: read as %v\nprotobuf reads  %v", name, b, got, want)
 	}
+	if err := arena.Unmarshal(b, got); err != nil || !proto.Equal(got, want) {
+		t.Fatalf("%s %x: read as %v after other messages (%v)\nprotobuf reads  %v", name, b, got, err, want)
+	}
 	if len(got.ProtoReflect().GetUnknown()) > 0 {
 		t.Fatalf("%s %x: unknown fields are kept", name, b)
 	}
@@ -161,6 +164,9 @@ func agree(t *testing.T, kind proto.Message, b []byte) {
 		t.Fatalf("%s %x: plain, but protobuf finds unknown fields in it: %v", name, b, strict)
 	}
 }
+
+// arena has what the message before left, for agree.
+var arena Arena
 
 func TestUnmarshalAgainstProto(t *testing.T) {
 	for _, kind := range decoded {

@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -15,7 +16,7 @@ import (
 // must not change as long as m is in use. Unknown fields are dropped. After an
 // error m holds nothing of use.
 func Unmarshal(b []byte, m proto.Message) error {
-	_, err := unmarshal(b, m)
+	_, err := unmarshal(b, m, nil)
 	return err
 }
 
@@ -26,12 +27,44 @@ func Unmarshal(b []byte, m proto.Message) error {
 // Others must be encoded anew with [Append]: older decoders refuse or merge them
 // differently, which ends those members or lets their data diverge.
 func UnmarshalPlain(b []byte, m proto.Message) (plain bool, err error) {
-	odd, err := unmarshal(b, m)
+	odd, err := unmarshal(b, m, nil)
 	return !odd && err == nil, err
 }
 
-func unmarshal(b []byte, m proto.Message) (odd bool, err error) {
-	d := decoder{depth: maxDepth - 1}
+// An Arena has the compares and operations of the last message that was read with it, and gives their
+// memory to the next. The zero value is ready.
+type Arena struct {
+	boxes []any
+	taken int
+}
+
+// Unmarshal is the package's, but m is valid only until the next call.
+func (a *Arena) Unmarshal(b []byte, m proto.Message) error {
+	a.taken = 0
+	_, err := unmarshal(b, m, a)
+	a.boxes = slices.Delete(a.boxes, a.taken, len(a.boxes)) // they would keep an older b
+	return err
+}
+
+// take returns a zero T; a may be nil.
+func take[T any](a *Arena) *T {
+	if a == nil {
+		return new(T)
+	}
+	if a.taken++; a.taken > len(a.boxes) {
+		a.boxes = append(a.boxes, nil)
+	}
+	box, same := a.boxes[a.taken-1].(*T)
+	if !same {
+		box = new(T)
+		a.boxes[a.taken-1] = box
+	}
+	*box = *new(T)
+	return box
+}
+
+func unmarshal(b []byte, m proto.Message, a *Arena) (odd bool, err error) {
+	d := decoder{depth: maxDepth - 1, arena: a}
 	if _, entry := m.(*pb.InternalRaftRequest); entry {
 		d.depth = maxDepth
 	}

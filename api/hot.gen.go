@@ -951,10 +951,10 @@ func (d *decoder) readWatchRequest(b []byte, m *pb.WatchRequest) error {
 			r.odd = r.odd || m.GetRequestUnion() != nil
 			one, ok := m.GetRequestUnion().(*pb.WatchRequest_CreateRequest)
 			if !ok {
-				box := new(struct {
+				box := take[struct {
 					one  pb.WatchRequest_CreateRequest
 					body pb.WatchCreateRequest
-				})
+				}](d.arena)
 				box.one.CreateRequest, one = &box.body, &box.one
 				m.RequestUnion = one
 			}
@@ -965,10 +965,10 @@ func (d *decoder) readWatchRequest(b []byte, m *pb.WatchRequest) error {
 			r.odd = r.odd || m.GetRequestUnion() != nil
 			one, ok := m.GetRequestUnion().(*pb.WatchRequest_CancelRequest)
 			if !ok {
-				box := new(struct {
+				box := take[struct {
 					one  pb.WatchRequest_CancelRequest
 					body pb.WatchCancelRequest
-				})
+				}](d.arena)
 				box.one.CancelRequest, one = &box.body, &box.one
 				m.RequestUnion = one
 			}
@@ -979,10 +979,10 @@ func (d *decoder) readWatchRequest(b []byte, m *pb.WatchRequest) error {
 			r.odd = r.odd || m.GetRequestUnion() != nil
 			one, ok := m.GetRequestUnion().(*pb.WatchRequest_ProgressRequest)
 			if !ok {
-				box := new(struct {
+				box := take[struct {
 					one  pb.WatchRequest_ProgressRequest
 					body pb.WatchProgressRequest
-				})
+				}](d.arena)
 				box.one.ProgressRequest, one = &box.body, &box.one
 				m.RequestUnion = one
 			}
@@ -1062,14 +1062,14 @@ func (d *decoder) readRequestHeader(b []byte, m *pb.RequestHeader) error {
 
 func (d *decoder) newCompare(b []byte) (m *pb.Compare, err error) {
 	r := d.enter(b)
-	box := new(struct {
+	box := take[struct {
 		m              pb.Compare
 		Version        pb.Compare_Version
 		CreateRevision pb.Compare_CreateRevision
 		ModRevision    pb.Compare_ModRevision
 		Value          pb.Compare_Value
 		Lease          pb.Compare_Lease
-	})
+	}](d.arena)
 	m = &box.m
 	for r.next() {
 		switch r.Tag {
@@ -1121,11 +1121,11 @@ func (d *decoder) newRequestOp(b []byte) (m *pb.RequestOp, err error) {
 			r.odd = r.odd || m.GetRequest() != nil
 			one, ok := m.GetRequest().(*pb.RequestOp_RequestRange)
 			if !ok {
-				box := new(struct {
+				box := take[struct {
 					m    pb.RequestOp
 					one  pb.RequestOp_RequestRange
 					body pb.RangeRequest
-				})
+				}](d.arena)
 				box.one.RequestRange, one = &box.body, &box.one
 				if m == nil {
 					m = &box.m
@@ -1139,11 +1139,11 @@ func (d *decoder) newRequestOp(b []byte) (m *pb.RequestOp, err error) {
 			r.odd = r.odd || m.GetRequest() != nil
 			one, ok := m.GetRequest().(*pb.RequestOp_RequestPut)
 			if !ok {
-				box := new(struct {
+				box := take[struct {
 					m    pb.RequestOp
 					one  pb.RequestOp_RequestPut
 					body pb.PutRequest
-				})
+				}](d.arena)
 				box.one.RequestPut, one = &box.body, &box.one
 				if m == nil {
 					m = &box.m
@@ -1157,11 +1157,11 @@ func (d *decoder) newRequestOp(b []byte) (m *pb.RequestOp, err error) {
 			r.odd = r.odd || m.GetRequest() != nil
 			one, ok := m.GetRequest().(*pb.RequestOp_RequestDeleteRange)
 			if !ok {
-				box := new(struct {
+				box := take[struct {
 					m    pb.RequestOp
 					one  pb.RequestOp_RequestDeleteRange
 					body pb.DeleteRangeRequest
-				})
+				}](d.arena)
 				box.one.RequestDeleteRange, one = &box.body, &box.one
 				if m == nil {
 					m = &box.m
@@ -1175,11 +1175,11 @@ func (d *decoder) newRequestOp(b []byte) (m *pb.RequestOp, err error) {
 			r.odd = r.odd || m.GetRequest() != nil
 			one, ok := m.GetRequest().(*pb.RequestOp_RequestTxn)
 			if !ok {
-				box := new(struct {
+				box := take[struct {
 					m    pb.RequestOp
 					one  pb.RequestOp_RequestTxn
 					body pb.TxnRequest
-				})
+				}](d.arena)
 				box.one.RequestTxn, one = &box.body, &box.one
 				if m == nil {
 					m = &box.m

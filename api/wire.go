@@ -30,8 +30,9 @@ const (
 
 // decoder is what the decoding of one message and of all within it shares.
 type decoder struct {
-	depth int  // levels that may still be entered
-	odd   bool // something was seen that plain bytes do not hold
+	depth int    // levels that may still be entered
+	odd   bool   // something was seen that plain bytes do not hold
+	arena *Arena // may be nil
 }
 
 // enter begins the reading of a nested message; one that is nested too deep is broken.

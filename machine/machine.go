@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"theseus/api"
 	"theseus/auth"
 	"theseus/backend"
 	"theseus/lease"
@@ -161,6 +162,7 @@ type scratch struct {
 	put  pb.PutRequest
 	del  pb.DeleteRangeRequest
 	txn  pb.TxnRequest
+	ops  api.Arena // of txn
 	path []bool
 }
 

@@ -43,7 +43,7 @@ func (w written) lookup(key []byte) (operand, bool) {
 
 func (m *Machine) txn(c *call) error {
 	r := &m.scratch.txn
-	if err := api.Unmarshal(c.body, r); err != nil {
+	if err := m.scratch.ops.Unmarshal(c.body, r); err != nil {
 		return err
 	}
 	if !known(r) {
@@ -216,8 +216,9 @@ type runner struct {
 	t       *mvcc.Txn
 	v       view // what ranges read
 	answers bool
-	err     error // of a range, or that the answer is too large
-	left    int64 // bytes that ranges and deletes may still bring
+	err     error          // of a range, or that the answer is too large
+	left    int64          // bytes that ranges and deletes may still bring
+	put     *pb.ResponseOp // the answer of all puts that ask for no previous value
 }
 
 // answerBytes is what the ranges and deletes of one request may bring: they are in memory as a whole.
@@ -265,10 +266,7 @@ func (x *runner) op(op *pb.RequestOp, path *[]bool) *pb.ResponseOp {
 	case *pb.RequestOp_RequestPut:
 		prev, rev := x.m.writePut(x.t, q.RequestPut)
 		if x.answers {
-			a := &putOpAnswer{}
-			a.put.fill(rev, q.RequestPut.PrevKv, prev)
-			a.oneof.ResponsePut, a.op.Response = &a.put.resp, &a.oneof
-			return &a.op
+			return x.putAnswer(rev, q.RequestPut.PrevKv, prev)
 		}
 	case *pb.RequestOp_RequestDeleteRange:
 		resp := x.delete(q.RequestDeleteRange)
@@ -282,6 +280,18 @@ func (x *runner) op(op *pb.RequestOp, path *[]bool) *pb.ResponseOp {
 		}
 	}
 	return nil
+}
+
+func (x *runner) putAnswer(rev int64, withPrev bool, prev mvcc.KV) *pb.ResponseOp {
+	if !withPrev && x.put != nil {
+		return x.put
+	}
+	a := &putOpAnswer{}
+	a.put.fill(rev, withPrev, prev)
+	if a.oneof.ResponsePut, a.op.Response = &a.put.resp, &a.oneof; !withPrev {
+		x.put = &a.op
+	}
+	return &a.op
 }
 
 func (x *runner) rangeKeys(r *pb.RangeRequest) *pb.ResponseOp {

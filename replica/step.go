@@ -16,7 +16,8 @@ type Step struct {
 
 	entry   machine.Entry // the one at hand
 	results []machine.Result
-	auth    auth.State // as of the last batch
+	events  [][]mvcc.Event // of those that have any
+	auth    auth.State     // as of the last batch
 }
 
 // Shell is the member around a Step. None of its methods may wait.
@@ -28,8 +29,8 @@ type Shell interface {
 
 	// PermissionsMoved is told that users, roles or authentication itself have changed.
 	PermissionsMoved()
-	// Changed hands over the changes of keys, whole revisions up to rev.
-	Changed(events []mvcc.Event, rev int64)
+	// Changed hands over the changes of keys, those of each revision up to rev. The outer slice is used again.
+	Changed(events [][]mvcc.Event, rev int64)
 	// Effect does what an entry asks of the member.
 	Effect(e machine.Effect)
 	// Applied says that everything up to index can be read.
@@ -59,7 +60,9 @@ func (s *Step) Run(m *machine.Machine, ents []raftpb.Entry, change func(raftpb.C
 				forced = true
 			}
 		}
-		s.results = append(s.results, res)
+		if s.results = append(s.results, res); len(res.Events) > 0 {
+			s.events = append(s.events, res.Events)
+		}
 		sh.Ran(e, &s.results[len(s.results)-1])
 		if forced {
 			return i + 1, true, nil
@@ -77,8 +80,8 @@ func (s *Step) Publish(index uint64, now auth.State, sh Shell) {
 		s.auth = now
 		sh.PermissionsMoved()
 	}
-	if events := s.events(); len(events) > 0 {
-		sh.Changed(events, events[len(events)-1].Rev.Main)
+	if n := len(s.events); n > 0 {
+		sh.Changed(s.events, s.events[n-1][0].Rev.Main)
 	}
 	for i := range s.results {
 		for _, e := range s.results[i].Effects {
@@ -91,25 +94,10 @@ func (s *Step) Publish(index uint64, now auth.State, sh Shell) {
 	s.Forget()
 }
 
-// events returns those of the batch, for whoever is told to keep.
-func (s *Step) events() []mvcc.Event {
-	if len(s.results) == 1 {
-		return s.results[0].Events
-	}
-	n := 0
-	for i := range s.results {
-		n += len(s.results[i].Events)
-	}
-	events := make([]mvcc.Event, 0, n)
-	for i := range s.results {
-		events = append(events, s.results[i].Events...)
-	}
-	return events
-}
-
 // Forget drops the batch, as Publish does: for one of which nothing was applied.
 func (s *Step) Forget() {
 	s.entry = machine.Entry{}
 	clear(s.results)
-	s.results = s.results[:0]
+	clear(s.events)
+	s.results, s.events = s.results[:0], s.events[:0]
 }

@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -36,8 +37,8 @@ func (s *told) Ran(e *machine.Entry, res *machine.Result) {
 
 func (s *told) PermissionsMoved() { s.say("permissions moved: on %v", s.m.Auth().Enabled()) }
 
-func (s *told) Changed(events []mvcc.Event, rev int64) {
-	s.say("changed to %d: %d events", rev, len(events))
+func (s *told) Changed(events [][]mvcc.Event, rev int64) {
+	s.say("changed to %d: %d events", rev, len(slices.Concat(events...)))
 }
 
 func (s *told) Effect(e machine.Effect) {

@@ -278,6 +278,9 @@ func (s *intervals) join(o intervals) {
 
 // has tells whether key lies in one of the intervals.
 func (s *intervals) has(key string) bool {
+	if len(s.list) == 0 {
+		return false
+	}
 	s.merge()
 	k := []byte(key)
 	i, found := slices.BinarySearchFunc(s.list, k, func(v interval, k []byte) int { return bytes.Compare(v.from, k) })

@@ -68,7 +68,7 @@ func (a *applier) Ran(e *machine.Entry, res *machine.Result) {
 func (a *applier) PermissionsMoved() { a.s.hub.Recheck() }
 
 // Changed tells the watchers; that only queues.
-func (a *applier) Changed(events []mvcc.Event, rev int64) {
+func (a *applier) Changed(events [][]mvcc.Event, rev int64) {
 	a.s.metrics.count(events)
 	a.s.hub.Notify(events, rev)
 }

@@ -120,14 +120,15 @@ func (s *Server) memberChanged(c member.Change) {
 }
 
 // count adds to the metrics what happened to keys.
-func (m *metrics) count(events []mvcc.Event) {
+func (m *metrics) count(revisions [][]mvcc.Event) {
 	puts, deletes, size := 0, 0, 0
-	for i := range events {
-		if events[i].Delete {
-			deletes++
-		} else {
-			puts++
-			size += len(events[i].Raw)
+	for _, events := range revisions {
+		for i := range events {
+			if events[i].Delete {
+				deletes++
+			} else {
+				puts, size = puts+1, size+len(events[i].Raw)
+			}
 		}
 	}
 	m.putBytes.Add(float64(size))

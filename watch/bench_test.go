@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"theseus/mvcc"
 )
 
 // BenchmarkFanOut measures events that reach watchers of one prefix, as encoded
@@ -54,7 +56,7 @@ func fanOut(b *testing.B, streams, watchers, batch int) {
 	n := 0
 	for b.Loop() {
 		events := d.apply(change{fmt.Sprint("/registry/pods/default/p", n%1000), value})
-		h.Notify(events, d.current())
+		h.Notify([][]mvcc.Event{events}, d.current())
 		n++
 		if n%batch == 0 {
 			for h.eventsSent.Load() < int64(n*streams*watchers) {

@@ -22,6 +22,7 @@ type Hub struct {
 	in     inbox
 	inWake chan struct{} // the inbox has something
 	work   chan struct{} // the ready have somebody
+	joined []mvcc.Event  // room for a pass, of the goroutine that takes the inbox
 
 	mu       sync.Mutex // guards what follows, and the state of all watchers
 	kv       history
@@ -85,26 +86,29 @@ func (h *Hub) share(bytes int) int {
 	return bytes
 }
 
-// Notify hands over the events of whole revisions, in order; rev is the revision
+// Notify hands over batches of whole revisions, in order; rev is the revision
 // of the last of them. It is called after the store shows them, by the one
-// goroutine that applies. It keeps events, costs the same for any number of
+// goroutine that applies. It keeps each batch, costs the same for any number of
 // watchers, and never blocks.
-func (h *Hub) Notify(events []mvcc.Event, rev int64) {
+func (h *Hub) Notify(events [][]mvcc.Event, rev int64) {
 	if len(events) == 0 || h.passUnwatched(rev) {
 		return
 	}
-	bytes := 0
-	for i := range events {
-		bytes += len(events[i].Raw) + len(events[i].Prev)
+	n, bytes := 0, 0
+	for _, batch := range events {
+		n += len(batch)
+		for i := range batch {
+			bytes += len(batch[i].Raw) + len(batch[i].Prev)
+		}
 	}
 	h.inMu.Lock()
 	in := &h.in
 	in.rev = rev
-	if in.lost || in.events > 0 && (in.events+len(events) > h.limits.inboxEvents || in.bytes+bytes > h.limits.inboxBytes) {
+	if in.lost || in.events > 0 && (in.events+n > h.limits.inboxEvents || in.bytes+bytes > h.limits.inboxBytes) {
 		*in = inbox{rev: rev, life: in.life, lost: true}
 	} else {
-		in.batches = append(in.batches, events)
-		in.events += len(events)
+		in.batches = append(in.batches, events...)
+		in.events += n
 		in.bytes += bytes
 	}
 	h.inMu.Unlock()
@@ -193,8 +197,12 @@ func (h *Hub) serveInbox(in *inbox) {
 		}
 		return
 	}
-	for p := (passes{limits: &h.limits, batches: in.batches}); p.next(); {
+	p := passes{limits: &h.limits, batches: in.batches, buf: h.joined}
+	for p.next() {
 		h.servePass(p.events, in.life)
+	}
+	if h.joined = nil; cap(p.buf) <= keptEvents {
+		h.joined = p.buf
 	}
 }
 

@@ -67,7 +67,7 @@ func (all Hubs) each(do func(*Hub)) {
 }
 
 // Notify is Hub.Notify of all.
-func (all Hubs) Notify(events []mvcc.Event, rev int64) {
+func (all Hubs) Notify(events [][]mvcc.Event, rev int64) {
 	all.each(func(h *Hub) { h.Notify(events, rev) })
 }
 

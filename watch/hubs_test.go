@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"theseus/mvcc"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -33,7 +35,7 @@ func TestHubs(t *testing.T) {
 		all.Prove(proven)
 		refusal = "no more"
 		all.Recheck()
-		all.Notify(d.apply(change{"k", "v"}), d.current())
+		all.Notify([][]mvcc.Event{d.apply(change{"k", "v"})}, d.current())
 		synctest.Wait()
 		for i, s := range streams {
 			_, err := s.Poll()

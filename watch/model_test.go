@@ -336,7 +336,7 @@ func (p *play) txn() {
 
 func (p *play) notify() {
 	if len(p.held) > 0 {
-		p.h.Notify(p.held, p.held[len(p.held)-1].Rev.Main)
+		p.h.Notify([][]mvcc.Event{p.held}, p.held[len(p.held)-1].Rev.Main)
 	}
 	p.held = nil
 }

@@ -8,6 +8,9 @@ import (
 	"theseus/mvcc"
 )
 
+// keptEvents is for how many of a pass there stays room.
+const keptEvents = 4096
+
 // passes cuts what came through the inbox into pieces of whole revisions.
 type passes struct {
 	limits  *limits
@@ -22,6 +25,7 @@ type passes struct {
 func (p *passes) next() bool {
 	p.events = nil
 	revs, bytes, last := 0, 0, int64(-1)
+	clear(p.buf)
 	p.buf = p.buf[:0]
 	for len(p.batches) > 0 {
 		batch := p.batches[0][p.at:]
@@ -38,7 +42,7 @@ func (p *passes) next() bool {
 		}
 		whole := n == len(batch)
 		if whole && len(p.batches) == 1 && len(p.buf) == 0 {
-			p.events, p.batches = batch, nil // the usual case: no copy
+			p.events, p.batches = batch, nil // no copy
 			return len(batch) > 0
 		}
 		p.buf = append(p.buf, batch[:n]...)

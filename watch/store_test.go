@@ -141,7 +141,7 @@ func TestRealStore(t *testing.T) {
 	}
 	for range 500 {
 		if events := txn(); len(events) > 0 {
-			h.Notify(events, r.dumb.current())
+			h.Notify([][]mvcc.Event{events}, r.dumb.current())
 		}
 	}
 	total, want := 0, map[int64][]string{}

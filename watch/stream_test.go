@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
+	"theseus/mvcc"
 )
 
 // testHub is a hub over a dumb store, with a running Run, inside a bubble.
@@ -43,7 +44,7 @@ func inBubble(t *testing.T, o Options, fn func(t *testing.T, h *testHub)) {
 // change applies a transaction and tells the hub.
 func (h *testHub) change(changes ...change) {
 	if events := h.d.apply(changes...); len(events) > 0 {
-		h.Notify(events, h.d.current())
+		h.Notify([][]mvcc.Event{events}, h.d.current())
 	}
 }
 
@@ -282,9 +283,9 @@ func TestProgressWaits(t *testing.T) {
 		one, two := h.d.apply(change{"a", "x"}), h.d.apply(change{"b", "x"})
 		s.Progress()
 		h.expect(s, "before Notify", "0@1 created")
-		h.Notify(one, 2)
+		h.Notify([][]mvcc.Event{one}, 2)
 		h.expect(s, "half of it", "0@2 PUT a@2")
-		h.Notify(two, 3)
+		h.Notify([][]mvcc.Event{two}, 3)
 		h.expect(s, "all of it", "-1@3")
 		h.d.apply(change{"b", "y"})
 		for range 2 * asksLimit {
@@ -656,7 +657,7 @@ func TestRepairGoesBack(t *testing.T) {
 		}
 		right := &dumb{revs: slices.Clone(h.d.revs), live: maps.Clone(h.d.live), compacted: -1} // revision 3
 		wrong := h.d.apply(change{"f", "wrong"})
-		h.Notify(wrong, 4)
+		h.Notify([][]mvcc.Event{wrong}, 4)
 		h.expect(served, "what is wrong", "0@4 PUT f@4")
 		h.expect(future, "not yet", "0@1 created")
 		h.d = right

@@ -204,11 +204,11 @@ func readMessage(b *bytes.Buffer, t reflect.Type) {
 	}
 	flat := element && len(fs) > 0 // with the members of its oneof in one box
 	if flat {
-		fmt.Fprintf(b, "box := new(struct {\nm %s\n", goName(t))
+		fmt.Fprintf(b, "box := take[struct {\nm %s\n", goName(t))
 		for _, x := range members {
 			fmt.Fprintf(b, "%s %s\n", reflect.TypeOf(x).Field(0).Name, goName(reflect.TypeOf(x)))
 		}
-		fmt.Fprint(b, "})\nm = &box.m\n")
+		fmt.Fprint(b, "}](d.arena)\nm = &box.m\n")
 	}
 	fmt.Fprint(b, "for r.next() {\nswitch r.Tag {\n")
 	last := 0
@@ -259,7 +259,7 @@ func readBoxed(b *bytes.Buffer, t, x reflect.Type, oneof string, element bool) {
 		fail, whole, first = "return nil, err", "m "+goName(t)+"\n", "if m == nil {\nm = &box.m\n}\n"
 	}
 	fmt.Fprintf(b, "case %d<<3 | WireBytes:\nr.odd = r.odd || m.Get%s() != nil\none, ok := m.Get%s().(*%s)\nif !ok {\n", fs[0].number, oneof, oneof, goName(x))
-	fmt.Fprintf(b, "box := new(struct {\n%sone %s\nbody %s\n})\nbox.one.%s, one = &box.body, &box.one\n%sm.%s = one\n}\n",
+	fmt.Fprintf(b, "box := take[struct {\n%sone %s\nbody %s\n}](d.arena)\nbox.one.%s, one = &box.body, &box.one\n%sm.%s = one\n}\n",
 		whole, goName(x), goName(body), x.Field(0).Name, first, oneof)
 	fmt.Fprintf(b, "if err := d.read%s(r.Buf, %s); err != nil {\n%s\n}\n", body.Name(), fs[0].v, fail)
 }

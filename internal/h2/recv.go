@@ -40,7 +40,11 @@ func (p *parser) feed(b []byte, max int, deliver func(framed []byte) *status.Sta
 		}
 		n := min(p.need, len(b))
 		if have := len(p.msg); have+n+marginBytes > cap(p.msg) { // append's small steps would copy it five times
-			p.msg = append(make([]byte, 0, min(have+p.need, trust*(have+n))+marginBytes), p.msg...)
+			size := have + p.need
+			for size/trust >= have+n { // so that what is thrown away is a small part of the whole
+				size /= trust
+			}
+			p.msg = append(make([]byte, 0, size+marginBytes), p.msg...)
 		}
 		p.msg = append(p.msg, b[:n]...)
 		p.need -= n

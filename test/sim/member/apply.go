@@ -67,7 +67,7 @@ func (a *applier) Ran(e *machine.Entry, res *machine.Result) {
 func (a *applier) PermissionsMoved() { a.hub.Recheck() }
 
 // Changed tells the watchers.
-func (a *applier) Changed(events []mvcc.Event, rev int64) { a.hub.Notify(events, rev) }
+func (a *applier) Changed(events [][]mvcc.Event, rev int64) { a.hub.Notify(events, rev) }
 
 // Effect does what an entry asks.
 func (a *applier) Effect(e machine.Effect) { (*Member)(a).effect(e) }

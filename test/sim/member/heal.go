@@ -32,7 +32,7 @@ func (m *Member) Differ(key, value []byte, more int) {
 		for range more {
 			t := kv.Begin()
 			_, rev := t.Put(key, value, 0)
-			m.hub.Notify(t.End(), rev)
+			m.hub.Notify([][]mvcc.Event{t.End()}, rev)
 		}
 		m.mach.End()
 		m.be.FlushNow()
