@@ -2,7 +2,6 @@ package mvcc
 
 import (
 	"fmt"
-	"math/bits"
 
 	"theseus/internal/must"
 )
@@ -50,7 +49,10 @@ func (t *tree) check() error {
 				return sum, fmt.Errorf("place %d of level %d has %d live keys and revision %d, below it are %d and %d",
 					i, in.level, c.count, c.last, got.count, got.last)
 			}
-			sum.count += c.count
+			if got.aged != c.aged {
+				return sum, fmt.Errorf("place %d of level %d: marked as aged %v, below it %v", i, in.level, c.aged, got.aged)
+			}
+			sum.count, sum.aged = sum.count+c.count, sum.aged || c.aged
 			sum.last = max(sum.last, c.last)
 		}
 		return sum, nil
@@ -60,7 +62,7 @@ func (t *tree) check() error {
 }
 
 func (l *leaf) check(least string, prev *string) (child, error) {
-	c := child{count: int64(bits.OnesCount32(l.live.Load())), last: l.last.Load()}
+	c := l.asChild(least)
 	for i, e := range l.entries[:l.n] {
 		if e.key() < least || e.key() <= *prev && *prev != "" {
 			return c, fmt.Errorf("key %q after %q, in a leaf from %q", e.key(), *prev, least)
@@ -69,6 +71,9 @@ func (l *leaf) check(least string, prev *string) (child, error) {
 		r := e.head.Load()
 		if live := l.live.Load()>>i&1 == 1; live == r.tomb() {
 			return c, fmt.Errorf("key %q: live %v, tombstone %v", e.key(), live, r.tomb())
+		}
+		if aged := l.aged.Load()>>i&1 == 1; aged != r.aged() {
+			return c, fmt.Errorf("key %q: marked as aged %v, with %d older records", e.key(), aged, len(r.older()))
 		}
 		if r.lastFlip() > c.last {
 			return c, fmt.Errorf("key %q flipped at %d, its leaf says %d", e.key(), r.lastFlip(), c.last)

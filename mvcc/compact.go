@@ -10,18 +10,13 @@ import (
 // the file, to forget it. So the file loses its records in their own order, which rewrites each page
 // once, and it never has one that the index, or a checkpoint of it, does not know.
 type sweep struct {
-	queue []int64 // revisions scheduled, oldest first; the first one is at work
-	// aged has each key once that has a history or is deleted: no other has anything to
-	// remove. The compaction at work is about the first left of them, and has yet to find what
-	// the last unseen of those lose.
-	aged         queue[*entry]
-	left, unseen int64
-	doomed       sorter
-	keys         []byte // room for the keys of removed records
+	queue  []int64 // revisions scheduled, oldest first; the first one is at work
+	hand   string  // the first key that the round has yet to come to
+	found  bool    // the first round is over
+	doomed sorter
+	aged   int    // keys that have aged since the last step
+	keys   []byte // room for the keys of removed records
 }
-
-// begin makes the keys that are aged now those of the compaction at work.
-func (w *sweep) begin() { w.left, w.unseen = w.aged.len, w.aged.len }
 
 // Compact forgets, logically, what is older than rev: from now on reads below
 // rev fail. The space goes by CompactStep. It fails with api.ErrCompacted or
@@ -43,7 +38,7 @@ func (s *Store) Compact(rev int64) error {
 func (s *Store) schedule(rev int64) {
 	s.sweep.queue = append(s.sweep.queue, rev)
 	if len(s.sweep.queue) == 1 {
-		s.sweep.begin()
+		s.sweep.aged = 0
 		s.under.Store(rev)
 	}
 }
@@ -56,7 +51,7 @@ func (s *Store) Compacting() (under, finished int64) { return s.under.Load(), s.
 const (
 	lookCost   = 4  // at a key
 	removeCost = 16 // of a record from the file, or of a key from the tree
-	unpackCost = 64
+	unpackCost = 64 // of a leaf
 )
 
 // CompactStep removes at most max superseded records, or does as much of the work around that, and
@@ -69,40 +64,57 @@ func (s *Store) CompactStep(max int) (more bool) {
 	}
 	rev, max := w.queue[0], min(max, 1<<24)
 	s.torn.Store(rev)
-	for work := max * removeCost; work > 0 && w.left > 0; {
-		switch {
-		case w.unseen > 0:
-			work -= s.findNext(rev)
-		case !w.doomed.empty():
+	// A round also meets keys that age meanwhile, which must not keep it from its end.
+	spare, done := lookCost*min(w.aged, 4096), false
+	w.aged = 0
+	for work := max * removeCost; work > 0 && !done; {
+		if w.found && !w.doomed.empty() {
 			work -= s.removeNext()
-		default:
-			work -= s.forgetNext(rev)
+			continue
+		}
+		cost := s.visitNext(rev)
+		free := min(cost, spare)
+		work, spare = work-cost+free, spare-free
+		if w.hand == "" {
+			done, w.found = w.found, true
 		}
 	}
 	s.packSome(max)
-	if w.left == 0 {
+	if done {
 		s.finishSweep()
 	}
 	return len(w.queue) > 0
 }
 
-// findNext notes the superseded records of a key.
-func (s *Store) findNext(rev int64) (cost int) {
+// visitNext takes a round one leaf further. At its end the hand is where it began.
+func (s *Store) visitNext(rev int64) (cost int) {
 	w := &s.sweep
-	e := w.aged.nth(w.left - w.unseen)
-	w.unseen--
-	if e.tag.Load() == standIn {
-		e, cost = s.tree.get(e.key()), lookCost
+	from := w.hand
+	p, next := s.tree.root.Load().nextAged(from)
+	if w.hand = next; p == nil {
+		return 0
 	}
-	r := e.head.Load()
-	n, all := r.superseded(rev)
-	if all {
-		w.doomed.add(r.stamp())
+	l := p.leaf.Load()
+	if l.packed != nil {
+		cost = unpackCost
 	}
-	return cost + lookCost + w.doomed.addRun(r.older()[:n])
+	if w.found {
+		for e := range s.unpack(p).agedFrom(from) {
+			cost += lookCost + s.forget(e, rev)
+		}
+		return cost
+	}
+	for e := range l.open().agedFrom(from) {
+		r := e.head.Load()
+		n, all := r.superseded(rev)
+		if cost += lookCost + w.doomed.addRun(r.older()[:n]); all {
+			w.doomed.add(r.stamp())
+		}
+	}
+	return cost
 }
 
-// removeNext deletes the oldest of those records from the file.
+// removeNext deletes the oldest of the records that were found from the file.
 func (s *Store) removeNext() (cost int) {
 	w := &s.sweep
 	if cap(w.keys)-len(w.keys) < tombBytes {
@@ -115,38 +127,38 @@ func (s *Store) removeNext() (cost int) {
 	return removeCost
 }
 
-// forgetNext takes those of a key out of the index. They are the same as before, whatever was written since.
-func (s *Store) forgetNext(rev int64) (cost int) {
-	w := &s.sweep
-	e := w.aged.pop()
-	w.left--
-	if e.tag.Load() == standIn {
-		key := []byte(e.key())
-		if s.tree.placeOf(e.key()).leaf.Load().packed != nil {
-			cost = unpackCost
-		}
-		e = s.own(s.table.tag(key), key)
-	}
+// forget takes the superseded records of a key out of the index. They are those that were found, whatever
+// was written since.
+func (s *Store) forget(e *entry, rev int64) (cost int) {
 	r := e.head.Load()
-	switch n, all := r.superseded(rev); {
-	case all:
+	n, all := r.superseded(rev)
+	if all {
+		s.tree.root.Load().setAged(e.key(), false)
 		s.tree.remove(e.key())
 		s.table.count(e, -1)
-		return cost + removeCost
-	case n > 0:
-		s.trim(e, r.older()[n:])
-		cost += lookCost
+		return removeCost
 	}
-	if e.head.Load().aged() {
-		w.aged.push(e)
+	if n == 0 {
+		return 0
 	}
-	return cost + lookCost
+	older := r.older()
+	s.table.bytes.Add(historyBytes(len(older)-n) - historyBytes(len(older)))
+	if s.trim(e, older[n:]); !e.head.Load().aged() {
+		s.tree.root.Load().setAged(e.key(), false)
+	}
+	return lookCost
 }
 
 // supersede notes that the record of an entry, nil if it has none, becomes history.
-func (w *sweep) supersede(e *entry, old *record) {
-	if old != nil && !old.aged() {
-		w.aged.push(e)
+func (s *Store) supersede(e *entry, old *record) {
+	if old == nil {
+		return
+	}
+	n := len(old.older())
+	s.table.bytes.Add(historyBytes(n+1) - historyBytes(n))
+	if !old.aged() {
+		s.tree.root.Load().setAged(e.key(), true)
+		s.sweep.aged++
 	}
 }
 
@@ -190,7 +202,7 @@ func (s *Store) finishSweep() {
 	s.b.Put(metaBucket, finishedKey, mainKey(rev))
 	s.compactHashes.finish(rev)
 	w.queue = w.queue[1:]
-	w.begin()
+	w.found = false
 	s.under.Store(-1)
 	if len(w.queue) > 0 {
 		s.under.Store(w.queue[0])

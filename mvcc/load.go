@@ -13,10 +13,10 @@ type loader struct {
 	last   *entry   // of a checkpoint so far
 	blocks blocks
 
-	filling      []*entry
-	leaves       []child
-	bytes        int64 // of the keys so far, were none packed
-	aged, leased []*entry
+	filling []*entry
+	leaves  []child
+	bytes   int64 // of the keys so far, were none packed
+	leased  []*entry
 }
 
 // leafFill leaves some room for what comes between.
@@ -31,30 +31,20 @@ func (d *loader) add(e *entry) {
 func (d *loader) endLeaf() {
 	l := newLeaf(len(d.filling))
 	copy(l.entries, d.filling)
-	live, last := uint32(0), int64(0)
+	live, aged, last := uint32(0), uint32(0), int64(0)
 	for i, e := range l.entries {
 		r := e.head.Load()
-		if !r.tomb() {
-			live |= 1 << i
-		}
-		last, d.bytes = max(last, r.lastFlip()), d.bytes+keyBytes+int64(e.nameLen)
-	}
-	l.live.Store(live)
-	l.last.Store(last)
-	if d.bytes > d.s.packer.budget {
-		l = cmp.Or(l.pack(), l)
-	}
-	for _, e := range d.filling {
-		r := e.head.Load()
+		live, aged = withBit(live, i, !r.tomb()), withBit(aged, i, r.aged())
 		if r.kv(nil).Lease != 0 {
 			d.leased = append(d.leased, e)
 		}
-		if r.aged() && l.packed != nil {
-			e = newEntry(strings.Clone(e.key()), standIn) // which keeps no block
-		}
-		if r.aged() {
-			d.aged = append(d.aged, e)
-		}
+		last, d.bytes = max(last, r.lastFlip()), d.bytes+e.bytes()
+	}
+	l.live.Store(live)
+	l.aged.Store(aged)
+	l.last.Store(last)
+	if d.bytes > d.s.packer.budget {
+		l = cmp.Or(l.pack(), l)
 	}
 	d.leaves, d.filling = append(d.leaves, l.asChild(strings.Clone(d.filling[0].key()))), d.filling[:0]
 }
@@ -75,9 +65,6 @@ func (d *loader) finish(attach func(id int64, key []byte)) {
 		for _, e := range c.leaf.entries {
 			d.s.table.count(e, 1)
 		}
-	}
-	for _, e := range d.aged {
-		d.s.sweep.aged.push(e)
 	}
 	for _, e := range d.leased {
 		if attach != nil {

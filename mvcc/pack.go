@@ -44,6 +44,7 @@ func (l *leaf) pack() *leaf {
 // marking gives a leaf of the same keys the marks of this one.
 func (l *leaf) marking(same *leaf) *leaf {
 	same.live.Store(l.live.Load())
+	same.aged.Store(l.aged.Load())
 	same.last.Store(l.last.Load())
 	return same
 }

@@ -3,6 +3,7 @@ package mvcc
 import (
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"testing"
 )
 
@@ -58,5 +59,28 @@ func BenchmarkPacked(b *testing.B) {
 				}
 			})
 		}
+	}
+}
+
+// Keys that wait for a compaction are packed as any others, and nothing else keeps them.
+func TestHistoryIsWithinTheBudget(t *testing.T) {
+	const keys = 50_000
+	heap := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // pools let go at the second
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	f := newFixture(t, Options{IndexBudgetBytes: 64 << 10, ValueBudgetBytes: -1})
+	before := heap()
+	for i := range 3 * keys {
+		f.put(fmt.Sprintf("%08d", i%keys), "v")
+	}
+	if err := f.b.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	if each := (heap() - before) / keys; each > 80 {
+		t.Errorf("a key with two older records takes %d bytes", each)
 	}
 }

@@ -19,14 +19,10 @@ func (q *queue[T]) push(x T) {
 	q.len++
 }
 
-// nth is the one that so many are before.
-func (q *queue[T]) nth(n int64) T {
-	n += int64(q.at)
-	return q.blocks[n/queueBlock][n%queueBlock]
-}
+func (q *queue[T]) first() T { return q.blocks[0][q.at] }
 
 func (q *queue[T]) pop() (x T) {
-	x, q.blocks[0][q.at] = q.nth(0), x
+	x, q.blocks[0][q.at] = q.first(), x
 	q.len--
 	if q.at++; q.at == queueBlock {
 		q.blocks[0] = nil

@@ -26,7 +26,6 @@ func (s *Store) restore(attach func(id int64, key []byte)) error {
 		}
 		s.rev.Store(max(s.rev.Load(), rev))
 		keys.finish(attach)
-		s.sweep.begin() // for a compaction that is taken up
 		return nil
 	})
 }

@@ -93,7 +93,7 @@ func (s *Store) Len() int64 { return s.tree.count(&everything, s.rev.Load()) }
 // ValueBytes returns the size of the values that are in memory. Any goroutine may call it.
 func (s *Store) ValueBytes() int64 { return s.room.taken.Load() }
 
-// IndexBytes returns about what the keys take in memory, without their values and their history:
+// IndexBytes returns about what the keys take in memory, without their values:
 // those within the budget, and those that are packed. Any goroutine may call it.
 func (s *Store) IndexBytes() (plain, packed int64) {
 	return s.table.bytes.Load(), s.packer.bytes.Load()

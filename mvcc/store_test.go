@@ -539,8 +539,8 @@ func TestCompactionLeavesUntouchedKeys(t *testing.T) {
 	if err := f.compact(rev); err != nil {
 		t.Fatal(err)
 	}
-	if more := f.compactStep(6); more || f.s.Removed() != 3 || f.s.sweep.aged.len != 0 {
-		t.Errorf("one small step removed %d records of 3, and left %d keys to look at; more: %v", f.s.Removed(), f.s.sweep.aged.len, more)
+	if more := f.compactStep(6); more || f.s.Removed() != 3 || f.s.tree.root.Load().aged != 0 {
+		t.Errorf("one small step removed %d records of 3, and left the marks %b; more: %v", f.s.Removed(), f.s.tree.root.Load().aged, more)
 	}
 }
 
@@ -606,6 +606,44 @@ func TestCompactionGoesThroughTheFileOnce(t *testing.T) {
 		}
 		if int64(len(before)) != f.s.Len() {
 			t.Errorf("%d records are left of %d keys", len(before), f.s.Len())
+		}
+	}
+}
+
+// Leaves split, join and are packed between the two rounds of a compaction, which have to agree all the same.
+func TestCompactionBesideWrites(t *testing.T) {
+	f := newFixture(t, Options{IndexBudgetBytes: 50_000})
+	rng := rand.New(rand.NewPCG(3, 4))
+	write := func(n int) {
+		for range n {
+			if key := fmt.Sprint(rng.IntN(4000)); rng.IntN(2) == 0 {
+				f.del(key)
+			} else {
+				f.put(key, "v")
+			}
+		}
+	}
+	for range 4 {
+		write(5000)
+		rev, _ := f.s.Revision()
+		if err := f.compact(rev); err != nil {
+			t.Fatal(err)
+		}
+		for f.compactStep(10) {
+			write(10)
+		}
+		known := 0
+		for at := f.s.tree.seek(""); at.leaf != nil; at.next() {
+			for _, e := range at.leaf.open().entries {
+				r := e.head.Load()
+				if n, all := r.superseded(rev); n > 0 || all {
+					t.Fatalf("key %q was left out", e.key())
+				}
+				known += 1 + len(r.older())
+			}
+		}
+		if n := len(f.records()); n != known {
+			t.Fatalf("the file has %d records, the index %d", n, known)
 		}
 	}
 }

@@ -25,6 +25,18 @@ const (
 	keyBytes     = 62 // what a key costs beside its name: entry, record, and its place in the tree
 )
 
+// bytes is about what a key that is not packed takes, without its value.
+func (e *entry) bytes() int64 {
+	return keyBytes + int64(e.nameLen) + historyBytes(len(e.head.Load().older()))
+}
+
+// historyBytes is what so many older records add to that. Those of a long history are left out: it is not
+// packed, and would only have all other keys packed in its place.
+func historyBytes(records int) int64 {
+	const wideBytes, stampBytes = 40, 16
+	return int64(wideBytes*min(records, 1) + stampBytes*min(records, maxPackedHistory/leafKeys))
+}
+
 // tag is 32 bits of a key's hash.
 type tag = uint32
 
@@ -79,7 +91,7 @@ func (t *table) forget(e *entry) {
 // count is told of an entry that comes into the tree (1) or leaves it (-1). Only the writer calls it.
 func (t *table) count(e *entry, by int) {
 	t.keys += by
-	t.bytes.Add(int64(by) * (keyBytes + int64(e.nameLen)))
+	t.bytes.Add(int64(by) * e.bytes())
 	if n := len(*t.places.Load()); n < min(placesPerKey*t.keys, maxPlaces) {
 		t.resize(2 * n)
 	}

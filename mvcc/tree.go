@@ -25,8 +25,8 @@ type tree struct {
 }
 
 const (
-	leafKeys   = 32 // one bit each in leaf.live
-	innerKids  = 64
+	leafKeys   = 32           // one bit each in leaf.live
+	innerKids  = 64           // one bit each in inner.aged
 	leafFew    = leafKeys / 4 // below this a node joins its neighbour,
 	innerFew   = innerKids / 4
 	leafMerge  = leafKeys * 3 / 4 // if they have no more than this together
@@ -40,7 +40,8 @@ type leaf struct {
 	n       int
 	last    atomic.Int64 // newest change of live, noted before it
 	live    atomic.Uint32
-	entries []*entry // nil in a packed one
+	aged    atomic.Uint32 // see aged.go
+	entries []*entry      // nil in a packed one
 	packed  *packed
 }
 
@@ -57,6 +58,7 @@ func newLeaf(n int) *leaf {
 // inner has places for its children: leaves at level 1, inner nodes above.
 type inner struct {
 	n, level int
+	aged     uint64            // see aged.go
 	least    [innerKids]string // of each child but the first, no key below it is less
 	place    [innerKids]place
 }
@@ -132,11 +134,12 @@ type child struct {
 	leaf        *leaf
 	inner       *inner
 	count, last int64
+	aged        bool
 }
 
 func (in *inner) child(i int) child {
 	p := &in.place[i]
-	return child{in.least[i], p.leaf.Load(), p.inner.Load(), p.count.Load(), p.last.Load()}
+	return child{in.least[i], p.leaf.Load(), p.inner.Load(), p.count.Load(), p.last.Load(), in.aged>>i&1 != 0}
 }
 
 func (in *inner) set(i int, c child) {
@@ -146,6 +149,7 @@ func (in *inner) set(i int, c child) {
 	p.inner.Store(c.inner)
 	p.count.Store(c.count)
 	p.last.Store(c.last)
+	in.aged = withBit(in.aged, i, c.aged)
 }
 
 // newInner makes a node of children.
@@ -159,7 +163,7 @@ func newInner(level int, children []child) *inner {
 
 // asChild sums a node up for the place above it.
 func (in *inner) asChild(least string) child {
-	c := child{least: least, inner: in}
+	c := child{least: least, inner: in, aged: in.aged != 0}
 	for i := range in.n {
 		c.count += in.place[i].count.Load()
 		c.last = max(c.last, in.place[i].last.Load())
@@ -168,7 +172,7 @@ func (in *inner) asChild(least string) child {
 }
 
 func (l *leaf) asChild(least string) child {
-	return child{least: least, leaf: l, count: int64(bits.OnesCount32(l.live.Load())), last: l.last.Load()}
+	return child{least: least, leaf: l, count: int64(bits.OnesCount32(l.live.Load())), last: l.last.Load(), aged: l.aged.Load() != 0}
 }
 
 // change notes that the number of live keys below a place changes at main.
@@ -262,6 +266,7 @@ func (l *leaf) part(from, to int) *leaf {
 	c := newLeaf(to - from)
 	copy(c.entries, l.entries[from:to])
 	c.live.Store(l.live.Load() >> from & lowBits(to-from))
+	c.aged.Store(l.aged.Load() >> from & lowBits(to-from))
 	c.last.Store(l.last.Load())
 	return c
 }
@@ -273,8 +278,12 @@ func (l *leaf) with(from, to, at int, e *entry, main int64) *leaf {
 	copy(c.entries[:at], l.entries[from:])
 	c.entries[at] = e
 	copy(c.entries[at+1:c.n], l.entries[from+at:to])
-	live := l.live.Load() >> from & lowBits(to-from)
-	c.live.Store(live&lowBits(at) | 1<<at | live>>at<<(at+1))
+	spread := func(marks uint32) uint32 {
+		marks = marks >> from & lowBits(to-from)
+		return marks&lowBits(at) | marks>>at<<(at+1)
+	}
+	c.live.Store(spread(l.live.Load()) | 1<<at)
+	c.aged.Store(spread(l.aged.Load()))
 	c.last.Store(main)
 	return c
 }
@@ -312,7 +321,7 @@ func (l *leaf) flip(main int64, mask uint32, live bool) {
 	}
 }
 
-// remove takes out entries that are not live, whose absence no reader notices.
+// remove takes out entries that are neither live nor marked as aged, whose absence no reader notices.
 // Only the writer calls it.
 func (t *tree) remove(key string) {
 	root := t.root.Load()
@@ -367,6 +376,7 @@ func (l *leaf) without(at int) *leaf {
 	c.n, c.entries = l.n-1, c.entries[:l.n-1]
 	copy(c.entries[at:], l.entries[at+1:l.n])
 	c.live.Store(l.live.Load()&lowBits(at) | l.live.Load()>>(at+1)<<at)
+	c.aged.Store(l.aged.Load()&lowBits(at) | l.aged.Load()>>(at+1)<<at)
 	return c
 }
 
@@ -406,11 +416,12 @@ func mergeable(a, b child) bool {
 }
 
 func merge(a, b child) child {
-	m := child{least: a.least, count: a.count + b.count, last: max(a.last, b.last)}
+	m := child{least: a.least, count: a.count + b.count, last: max(a.last, b.last), aged: a.aged || b.aged}
 	if a.leaf != nil {
 		l := a.leaf.part(0, a.leaf.n)
 		l.entries = append(l.entries, b.leaf.entries...)
 		l.live.Store(l.live.Load() | b.leaf.live.Load()<<l.n)
+		l.aged.Store(l.aged.Load() | b.leaf.aged.Load()<<l.n)
 		l.n += b.leaf.n
 		l.last.Store(m.last)
 		m.leaf = l

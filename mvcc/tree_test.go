@@ -35,6 +35,7 @@ func (o *orchard) set(key string, live bool) {
 	}
 	old := e.head.Load()
 	next.succeeds(old)
+	o.tree.root.Load().setAged(key, true)
 	if live && !old.tomb() {
 		next.create = old.create
 	}
@@ -47,6 +48,7 @@ func (o *orchard) set(key string, live bool) {
 // drop takes a dead key out, as a compaction does.
 func (o *orchard) drop(key string) {
 	if e := o.entries[key]; e != nil && e.head.Load().tomb() {
+		o.tree.root.Load().setAged(key, false)
 		o.tree.remove(key)
 		delete(o.entries, key)
 	}

@@ -105,7 +105,7 @@ func (t *Txn) Put(key, value []byte, lease int64) (prev KV, rev int64) {
 	s.b.Put(keyBucket, buf[:revBytes:revBytes], raw)
 	next := state{stamp: at, create: f.create, version: f.version, lease: lease}
 	next.succeeds(old)
-	s.sweep.supersede(e, old)
+	s.supersede(e, old)
 	if s.room.budget > 0 {
 		next.raw = raw
 	}
@@ -208,7 +208,7 @@ func (t *Txn) delete(e *entry) {
 	s.b.Put(keyBucket, buf[:tombBytes:tombBytes], raw[:size:size])
 	next := state{stamp: at}
 	next.succeeds(old)
-	s.sweep.supersede(e, old)
+	s.supersede(e, old)
 	s.room.replace(e, next.record())
 	t.events = append(t.events, Event{
 		Delete: true, Rev: at.rev(), Key: keyIn(raw, len(e.key())), Raw: raw, Prev: prev.Raw, PrevLease: prev.Lease,
