@@ -15,7 +15,6 @@ import (
 )
 
 const (
-
 	// A file is reclaimed when so many looks in a row, a second apart, find it bloated: pages that a
 	// compaction has freed may be wanted again at once.
 	bloatedLooks = 10
@@ -39,7 +38,7 @@ func (s *Maintenance) Reclaim(ctx context.Context) {
 	looks, before := 0, int64(0)
 	for range wait.Every(ctx, time.Second, nil) {
 		file, inUse := s.sizes()
-		if !bloated(file, inUse) || max(inUse-before, before-inUse) > busyBytes || s.copying.Load() > 0 {
+		if !bloated(file, inUse) || max(inUse-before, before-inUse) > busyBytes || s.copying.Load() > 0 || s.compacting() {
 			looks = 0
 		} else if looks++; looks >= bloatedLooks {
 			if looks = 0; s.shrink(ctx, s.resting(ctx)) != nil {
@@ -64,6 +63,15 @@ func (s *Maintenance) resting(ctx context.Context) func(*backend.Backend) error 
 		}
 		return nil
 	}
+}
+
+func (s *Maintenance) compacting() bool {
+	under := int64(-1)
+	_ = s.m.Stored(func(_ *backend.Backend, m *machine.Machine) error { // or it is closed
+		under, _ = m.KV().Compacting()
+		return nil
+	})
+	return under >= 0
 }
 
 func (s *Maintenance) sizes() (file, inUse int64) {

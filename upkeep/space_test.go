@@ -14,20 +14,29 @@ import (
 	"theseus/machine"
 )
 
-// stored is a member that has a file and nothing else.
+// stored is a member that has a file, its machine, and nothing else.
 type stored struct {
 	Member
 	be *backend.Backend
+	m  *machine.Machine
 }
 
-func (m stored) Stored(fn func(*backend.Backend, *machine.Machine) error) error { return fn(m.be, nil) }
+func over(t *testing.T, be *backend.Backend) stored {
+	m, err := machine.Open(machine.Options{Backend: be})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return stored{be: be, m: m}
+}
+
+func (m stored) Stored(fn func(*backend.Backend, *machine.Machine) error) error { return fn(m.be, m.m) }
 
 func TestReclaim(t *testing.T) { synctest.Test(t, reclaim) }
 
 func put(be *backend.Backend, key string, size int) {
 	be.Begin()
 	defer be.End()
-	be.Put("key", []byte(key), make([]byte, size))
+	be.Put("ballast", []byte(key), make([]byte, size))
 }
 
 func bloatedFile(t *testing.T) (_ *backend.Backend, dir string) {
@@ -51,7 +60,7 @@ func reclaim(t *testing.T) {
 		looks         time.Duration
 	}{{true, false, 2 * bloatedLooks}, {false, false, bloatedLooks / 2}, {false, true, 2 * bloatedLooks}} {
 		ctx, cancel := context.WithTimeout(t.Context(), tt.looks*time.Second)
-		NewMaintenance(stored{be: be}, MaintenanceOptions{Dir: dir, KeepFreePages: tt.keep, Log: zap.NewNop()}).Reclaim(ctx)
+		NewMaintenance(over(t, be), MaintenanceOptions{Dir: dir, KeepFreePages: tt.keep, Log: zap.NewNop()}).Reclaim(ctx)
 		if cancel(); (be.Size() < bloatBytes) != tt.shrinks {
 			t.Errorf("%+v: the file has %d bytes", tt, be.Size())
 		}
@@ -62,7 +71,7 @@ func TestReclaimYields(t *testing.T) { synctest.Test(t, reclaimYields) }
 
 func reclaimYields(t *testing.T) {
 	be, dir := bloatedFile(t)
-	s := NewMaintenance(stored{be: be}, MaintenanceOptions{Dir: dir, Log: zap.NewNop()})
+	s := NewMaintenance(over(t, be), MaintenanceOptions{Dir: dir, Log: zap.NewNop()})
 	ctx, cancel := context.WithCancel(t.Context())
 	go s.Reclaim(ctx)
 	for i := range 4 {
@@ -79,4 +88,21 @@ func reclaimYields(t *testing.T) {
 	if !errors.Is(err, errBusy) || be.Size() < bloatBytes {
 		t.Errorf("the copy went on while writes waited: %v", err)
 	}
+}
+
+// A compaction that hashes, or looks for its records, changes nothing in the file for a long time.
+func TestReclaimWaitsForACompaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		be, dir := bloatedFile(t)
+		m := over(t, be)
+		be.Begin()
+		err := m.m.KV().Compact(1)
+		be.End()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*bloatedLooks*time.Second)
+		defer cancel()
+		NewMaintenance(m, MaintenanceOptions{Dir: dir, Log: zap.NewNop()}).Reclaim(ctx)
+		if err != nil || be.Size() < bloatBytes {
+			t.Errorf("what is about to go was copied (%v)", err)
+		}
+	})
 }
