@@ -6,7 +6,6 @@ import (
 	"math"
 	"runtime"
 	"slices"
-	"strings"
 	"text/tabwriter"
 )
 
@@ -68,10 +67,18 @@ func (r *run) line(row string, f figure) (values []float64, ratio float64, ok bo
 	if ratio = values[0] / best; f.lowerBetter {
 		ratio = best / values[0]
 	}
-	if best == 0 {
+	if best == 0 || values[0] == 0 {
 		ratio = math.NaN() // there is nothing to compare with
 	}
 	return values, ratio, values[0] != 0
+}
+
+// cell is empty where nothing was measured.
+func cell(format string, v float64) string {
+	if v == 0 || math.IsNaN(v) {
+		return ""
+	}
+	return fmt.Sprintf(format, v)
 }
 
 // print writes a Markdown table with a line a row and figure.
@@ -91,9 +98,9 @@ func (r *run) print(w io.Writer) {
 			}
 			_, _ = fmt.Fprintf(tw, "| %s\t| %s", name, f.unit)
 			for _, v := range values {
-				_, _ = fmt.Fprintf(tw, "\t| "+f.format, v)
+				_, _ = fmt.Fprint(tw, "\t| ", cell(f.format, v))
 			}
-			_, _ = fmt.Fprintf(tw, "\t| %s\t|\n", strings.TrimPrefix(fmt.Sprintf("%.2f", ratio), "NaN"))
+			_, _ = fmt.Fprintf(tw, "\t| %s\t|\n", cell("%.2f", ratio))
 		}
 	}
 	_ = tw.Flush()
@@ -114,11 +121,8 @@ func (r *run) printRatios(w io.Writer) {
 	for _, name := range r.order {
 		_, _ = fmt.Fprintf(tw, "| %s", name)
 		for _, f := range inUse {
-			cell := ""
-			if _, ratio, ok := r.line(name, f); ok {
-				cell = fmt.Sprintf("%.2f", ratio)
-			}
-			_, _ = fmt.Fprintf(tw, "\t| %s", cell)
+			_, ratio, _ := r.line(name, f)
+			_, _ = fmt.Fprint(tw, "\t| ", cell("%.2f", ratio))
 		}
 		_, _ = fmt.Fprint(tw, "\t|\n")
 	}
