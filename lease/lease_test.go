@@ -3,6 +3,7 @@ package lease
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -297,4 +298,30 @@ func FuzzDecode(f *testing.F) {
 			t.Errorf("%x reads as %+v, which reads again as %+v, %v", b, l, again, err)
 		}
 	})
+}
+
+func TestIDs(t *testing.T) {
+	s, b, _ := open(t, Options{})
+	want := []int64{math.MinInt64, -1, 1, 2, 3, math.MaxInt64}
+	b.Begin()
+	defer b.End()
+	for n := 1; n <= len(want)+1; n++ {
+		for _, id := range slices.Backward(want) {
+			if _, err := s.Grant(Lease{ID: id, TTL: 5}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var got []int64
+		for ids := range s.IDs(n) {
+			got = append(got, ids...)
+			for _, id := range ids { // the store is used meanwhile
+				if _, err := s.Revoke(id); err != nil || len(ids) > n {
+					t.Fatalf("%d at a time: %v, %v", n, ids, err)
+				}
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%d at a time: %v", n, got)
+		}
+	}
 }

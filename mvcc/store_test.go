@@ -647,3 +647,19 @@ func TestCompactionBesideWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestPagesOfAListLeaveValuesInTheFile(t *testing.T) {
+	f := newFixture(t, Options{})
+	f.put("k", "v")
+	f.reopen()
+	for _, rev := range []int64{2, 0} {
+		for range 3 {
+			if _, err := f.s.Range(RangeOptions{Key: []byte("a"), End: []byte("z"), Rev: rev}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if n := f.s.ValueBytes(); (n > 0) != (rev == 0) {
+			t.Errorf("%d bytes are kept after ranges at revision %d", n, rev)
+		}
+	}
+}

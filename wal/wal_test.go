@@ -622,3 +622,17 @@ func BenchmarkRead(b *testing.B) {
 		}
 	})
 }
+
+func TestDue(t *testing.T) {
+	w, err := Create(dir, nil, Options{FS: newDisk(t, 1), SegmentBytes: 3 << 10})
+	check(t, err)
+	for i, want := range []bool{false, true} {
+		if check(t, w.Save(state(1, 1, 0), entries(1, uint64(i+1), 1, 1<<10))); w.Due() != want {
+			t.Errorf("due after %d thirds of the segment: %v", i+1, !want)
+		}
+	}
+	if check(t, w.Prepare()); w.Due() {
+		t.Error("due, and prepared")
+	}
+	check(t, w.Close())
+}
