@@ -179,7 +179,9 @@ func (r *Recorder) Keep(ctx context.Context, removed func() bool) {
 		r.update()
 	}
 	if !removed() {
-		r.update()
+		if revision, _, others := r.Now(); revision > r.record.Revision || others != r.record.Others || r.told {
+			r.update()
+		}
 		return
 	}
 	if err := r.FS.Remove(r.Path); err != nil {
