@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"math"
 	"slices"
 	"sync"
 
-	"github.com/tidwall/btree"
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"theseus/api"
@@ -43,10 +41,8 @@ type Store struct {
 	b      *backend.Backend
 	minTTL int64
 
-	mu sync.RWMutex // guards what follows; only the writer locks it for writing
-	// By id: leases come and expire in about that order, and with a million in a hash table each
-	// cost the writer, and the collector each time, a miss of the processor's cache.
-	leases btree.Map[int64, entry]
+	mu     sync.RWMutex // guards what follows; only the writer locks it for writing
+	leases map[int64]entry
 }
 
 type entry struct {
@@ -69,7 +65,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	if err := b.CreateBuckets(bucket); err != nil {
 		return nil, fmt.Errorf("create bucket %s: %w", bucket, err)
 	}
-	s := &Store{b: b, minTTL: o.MinTTL}
+	s := &Store{b: b, minTTL: o.MinTTL, leases: map[int64]entry{}}
 	var bad error
 	err := b.Scan(bucket, nil, nil, func(k, v []byte) bool {
 		l, err := decode(v)
@@ -81,7 +77,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 			return false
 		}
 		l.TTL = max(l.TTL, s.minTTL)
-		s.leases.Set(l.ID, entry{Lease: l})
+		s.leases[l.ID] = entry{Lease: l}
 		return true
 	})
 	if err == nil {
@@ -109,7 +105,7 @@ func (s *Store) Grant(l Lease) (ttl int64, err error) {
 	s.b.Put(bucket, recordKey(l.ID), encode(l))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.leases.Set(l.ID, entry{Lease: l})
+	s.leases[l.ID] = entry{Lease: l}
 	return l.TTL, nil
 }
 
@@ -119,11 +115,12 @@ func (s *Store) Grant(l Lease) (ttl int64, err error) {
 func (s *Store) Revoke(id int64) (keys [][]byte, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e, ok := s.leases.Delete(id)
+	e, ok := s.leases[id]
 	if !ok {
 		return nil, api.ErrLeaseNotFound
 	}
 	keys = e.sortedKeys()
+	delete(s.leases, id)
 	s.b.Delete(bucket, recordKey(id))
 	return keys, nil
 }
@@ -134,7 +131,7 @@ func (s *Store) Revoke(id int64) (keys [][]byte, err error) {
 func (s *Store) Attach(id int64, key []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e, ok := s.leases.Get(id)
+	e, ok := s.leases[id]
 	switch k := string(key); {
 	case !ok || k == e.key && k != "":
 		return
@@ -145,17 +142,17 @@ func (s *Store) Attach(id int64, key []byte) {
 	default:
 		e.more = map[string]struct{}{k: {}}
 	}
-	s.leases.Set(id, e)
+	s.leases[id] = e
 }
 
 // Detach takes key off a lease, if it hangs on it.
 func (s *Store) Detach(id int64, key []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e, ok := s.leases.Get(id)
+	e, ok := s.leases[id]
 	if delete(e.more, string(key)); ok && e.key == string(key) {
 		e.key = ""
-		s.leases.Set(id, e)
+		s.leases[id] = e
 	}
 }
 
@@ -164,12 +161,12 @@ func (s *Store) Detach(id int64, key []byte) {
 func (s *Store) Checkpoint(l Lease, persist bool) (ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e, ok := s.leases.Get(l.ID)
+	e, ok := s.leases[l.ID]
 	if !ok {
 		return false
 	}
 	e.Remaining = l.Remaining
-	s.leases.Set(l.ID, e)
+	s.leases[l.ID] = e
 	if persist {
 		s.b.Put(bucket, recordKey(l.ID), encode(e.Lease))
 	}
@@ -180,7 +177,7 @@ func (s *Store) Checkpoint(l Lease, persist bool) (ok bool) {
 func (s *Store) Lookup(id int64) (l Lease, keys [][]byte, ok bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	e, ok := s.leases.Get(id)
+	e, ok := s.leases[id]
 	if !ok {
 		return Lease{}, nil, false
 	}
@@ -192,12 +189,11 @@ func (s *Store) Lookup(id int64) (l Lease, keys [][]byte, ok bool) {
 func (s *Store) Owned(id int64, fn func(key string) bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	of := s.leases
 	if id != 0 {
-		e, _ := s.leases.Get(id)
-		e.keys(fn)
-		return
+		of = map[int64]entry{id: s.leases[id]}
 	}
-	for _, e := range s.leases.Scan {
+	for _, e := range of {
 		for k := range e.keys {
 			if !fn(k) {
 				return
@@ -210,7 +206,7 @@ func (s *Store) Owned(id int64, fn func(key string) bool) {
 func (s *Store) Get(id int64) (l Lease, ok bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	e, ok := s.leases.Get(id)
+	e, ok := s.leases[id]
 	if !ok {
 		return Lease{}, false
 	}
@@ -218,36 +214,54 @@ func (s *Store) Get(id int64) (l Lease, ok bool) {
 }
 
 // List returns all leases, in order of id.
-func (s *Store) List() []Lease { return slices.AppendSeq(make([]Lease, 0, s.Len()), s.Each) }
+func (s *Store) List() []Lease {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	all := make([]Lease, 0, len(s.leases))
+	for _, id := range slices.Sorted(maps.Keys(s.leases)) {
+		all = append(all, s.leases[id].Lease)
+	}
+	return all
+}
 
 // Len is how many leases there are.
 func (s *Store) Len() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.leases.Len()
+	return len(s.leases)
 }
 
-// Each calls fn with all leases, in order of id, until it returns false. fn must not call the
+// Each calls fn with all leases, in no order, until it returns false. fn must not call the
 // store.
 func (s *Store) Each(fn func(Lease) bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	s.leases.Scan(func(_ int64, e entry) bool { return fn(e.Lease) })
+	for _, e := range s.leases {
+		if !fn(e.Lease) {
+			return
+		}
+	}
 }
 
-// IDs ranges over the ids of all leases, n at a time and in order, while the store is used.
+// IDs ranges over the ids of all leases, n at a time and in no order, while the store is used.
 // Those that are granted or revoked meanwhile may be among them or not. The slice is used again.
 func (s *Store) IDs(n int) iter.Seq[[]int64] {
 	return func(yield func([]int64) bool) {
-		ids := make([]int64, 0, n+1)
-		for from := int64(math.MinInt64); ; from, ids = ids[n], ids[:0] {
-			s.mu.RLock()
-			s.leases.Ascend(from, func(id int64, _ entry) bool { ids = append(ids, id); return len(ids) <= n })
+		ids := make([]int64, 0, n)
+		s.mu.RLock()
+		for id := range s.leases { // a map may change between the steps of a range
+			if ids = append(ids, id); len(ids) < n {
+				continue
+			}
 			s.mu.RUnlock()
-			if !yield(ids[:min(n, len(ids))]) || len(ids) <= n {
+			if !yield(ids) {
 				return
 			}
+			ids = ids[:0]
+			s.mu.RLock()
 		}
+		s.mu.RUnlock()
+		yield(ids)
 	}
 }
 

@@ -320,7 +320,7 @@ func TestIDs(t *testing.T) {
 				}
 			}
 		}
-		if !slices.Equal(got, want) {
+		if slices.Sort(got); !slices.Equal(got, want) {
 			t.Errorf("%d at a time: %v", n, got)
 		}
 	}
