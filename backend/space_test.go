@@ -90,3 +90,27 @@ func TestOutgrowsItsMap(t *testing.T) {
 	g.grow(8 * leastMap)
 	g.check()
 }
+
+// Without a step the copy is synced beside the next of its large steps.
+func TestDefragInHaste(t *testing.T) {
+	b, err := Open(Options{Path: filepath.Join(t.TempDir(), "db")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	const records = 4 * hasteBytes / 4000
+	key := func(i int) []byte { return fmt.Appendf(nil, "%08d", i) }
+	b.Begin()
+	for i := range records {
+		b.Put("key", key(i), bytes.Repeat(key(i), 500))
+	}
+	b.End()
+	if err := errors.Join(b.Flush(), b.Defrag(t.Context(), nil)); err != nil {
+		t.Fatal(err)
+	}
+	for i := range records {
+		if !bytes.Equal(b.Get("key", key(i)), bytes.Repeat(key(i), 500)) {
+			t.Fatalf("record %d is not in the copy", i)
+		}
+	}
+}

@@ -194,7 +194,7 @@ func crowd(prefix bool) workload {
 func compacted(c *cluster, _ time.Duration, size int) (sample, error) {
 	for range 10 {
 		order := rand.Perm(size / 10)
-		if err := fillInOrder(c, "k/", size/10, value256, func(i int) int { return order[i] }); err != nil {
+		if err := fillPermuted(c, "k/", size/10, value256, func(i int) int { return order[i] }); err != nil {
 			return sample{}, err
 		}
 	}

@@ -220,11 +220,11 @@ func eventLatency(c *cluster, cli *clientv3.Client, length time.Duration, _ int)
 
 // fill puts n keys in transactions of 100, from eight clients.
 func fill(c *cluster, prefix string, n int, value string) error {
-	return fillInOrder(c, prefix, n, value, func(i int) int { return i })
+	return fillPermuted(c, prefix, n, value, func(i int) int { return i })
 }
 
-// fillInOrder is fill, whose put number i goes to the key that order names.
-func fillInOrder(c *cluster, prefix string, n int, value string, order func(i int) int) error {
+// fillPermuted is fill, whose put number i goes to the key that order names.
+func fillPermuted(c *cluster, prefix string, n int, value string, order func(i int) int) error {
 	clis, closeAll, err := c.clients(8)
 	if err != nil {
 		return err
