@@ -71,7 +71,7 @@ func Open(o Options) (*Backend, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Backend{o: o, active: newLayer(0), wake: make(chan struct{}, 1)}
+	b := &Backend{o: o, active: newLayer(), wake: make(chan struct{}, 1)}
 	b.o.checkpointed = b.checkpoint.open(o)
 	b.o.Damaged = func(err error) { b.DropCheckpoint(); o.Damaged(err) }
 	db, err := o.Engine.open(b.o, o.Path)

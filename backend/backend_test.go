@@ -14,12 +14,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"go.etcd.io/bbolt"
-	bbolterrors "go.etcd.io/bbolt/errors"
+
+	"theseus/internal/vfs"
 )
 
 // open opens a backend in a folder of the test and checks the file at the end.
@@ -50,7 +52,7 @@ func open(t testing.TB, o Options) *Backend {
 // verify checks the file with our own checker and with bbolt's.
 func verify(t testing.TB, path string) {
 	t.Helper()
-	f, err := os.Open(path)
+	f, err := vfs.OS.OpenFile(path, os.O_RDONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -537,14 +539,19 @@ func TestBeginWaitsForRoom(t *testing.T) {
 
 func TestFailedFlushIsFatal(t *testing.T) {
 	fatal := make(chan error, 1)
-	b := open(t, Options{NoSync: true, FlushInterval: time.Hour, Fatal: func(err error) { fatal <- err }})
-	b.fileMu.Lock()
-	b.db.(*boltFile).db.MaxSize = 32 << 10 // stands for a disk that is full
-	b.fileMu.Unlock()
+	full := false
+	disk := vfs.NewFault(vfs.OS, func(op vfs.Op, path string) error {
+		if full && op == vfs.OpWrite && filepath.Base(path) == "db" {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	b := open(t, Options{FS: disk, NoSync: true, FlushInterval: time.Hour, Fatal: func(err error) { fatal <- err }})
+	full = true
 	b.Begin()
 	b.Put("key", []byte("a"), make([]byte, 1<<20))
 	b.End()
-	if err := b.Flush(); !errors.Is(err, bbolterrors.ErrMaxSizeReached) {
+	if err := b.Flush(); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("flush to a full disk: %v", err)
 	}
 	if err := <-fatal; err == nil || !strings.Contains(err.Error(), b.o.Path) {

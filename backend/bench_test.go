@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"theseus/internal/vfs"
 )
 
 func revision(i int) []byte {
@@ -94,7 +96,7 @@ func BenchmarkOpen300MB(b *testing.B) {
 	}
 	checking := time.Duration(0)
 	for b.Loop() {
-		f, err := os.Open(be.o.Path)
+		f, err := vfs.OS.OpenFile(be.o.Path, os.O_RDONLY, 0)
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -5,28 +5,27 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime/debug"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
-	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
 
 	"theseus/internal/vfs"
 )
 
-// Bolt is the engine of the product: the file of etcd.
+// Bolt is the engine of the product: the file of etcd, in the format of bbolt.
 var Bolt Engine = bolt{}
 
 type bolt struct{}
 
-// Where there is no room for the maps of a file, smaller ones are tried, down to leastMap: a
+// Where there is no room for the map of a file, smaller ones are tried, down to leastMap: a
 // kernel of a small arm64 machine has 512 GiB for all, and a limit (ulimit -v) or an emulator
-// may leave less. A defragmentation makes a copy with as many maps beside them.
+// may leave less. A defragmentation makes a copy with a map beside it.
 const (
 	leastMap   = 1 << 20
-	mapsAtOnce = 4
+	mapsAtOnce = 2
 )
 
 func (bolt) open(o Options, path string) (file, error) {
@@ -34,7 +33,7 @@ func (bolt) open(o Options, path string) (file, error) {
 	fresh := errors.Is(err, os.ErrNotExist)
 	var space unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_AS, &space) == nil { // most of it is for the heap, and for a file that grows
-		o.MapBytes = int64(min(uint64(o.MapBytes), uint64(space.Cur)/(8*mapsAtOnce)))
+		o.MapBytes = int64(min(uint64(o.MapBytes), uint64(space.Cur)/(16*mapsAtOnce)))
 	}
 	b, err := openMapped(o, path)
 	for errors.Is(err, syscall.ENOMEM) && o.MapBytes > leastMap {
@@ -44,10 +43,11 @@ func (bolt) open(o Options, path string) (file, error) {
 	if err != nil {
 		return nil, err
 	}
-	if fresh && !o.NoSync {
-		if err := syncDir(o.FS, path); err != nil {
-			return nil, errors.Join(err, b.close())
-		}
+	if err = b.lockPages(); err == nil && fresh && !o.NoSync {
+		err = syncDir(o.FS, path)
+	}
+	if err != nil {
+		return nil, errors.Join(err, b.close())
 	}
 	b.pages.damaged = o.Damaged
 	return b, nil
@@ -58,163 +58,115 @@ func openMapped(o Options, path string) (*boltFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &boltFile{f: f, mapBytes: o.MapBytes, onCommit: o.OnCommit}
-	if info, err := f.Stat(); err != nil || info.Size() > 0 {
-		if err == nil {
-			b.pages, err = openPages(o, f, path)
-		}
-		if err != nil {
-			return nil, errors.Join(err, f.Close())
-		}
-	}
-	if b.db, err = openBolt(path, f, &bbolt.Options{
-		NoFreelistSync:  true, // as etcd since 3.3: a commit writes what changed, open finds the free pages
-		FreelistType:    bbolt.FreelistType(o.FreelistType),
-		ReadOnly:        o.ReadOnly,
-		PreLoadFreelist: true, // for SizeInUse
-		InitialMmapSize: int(o.MapBytes),
-		NoSync:          o.NoSync,
-		Mlock:           o.Mlock,
-		OpenFile:        func(string, int, os.FileMode) (*os.File, error) { return f, nil },
-	}); err != nil {
-		if b.pages != nil {
-			b.pages.close()
-		}
-		return nil, err
-	}
-	if b.pages == nil { // it is new
+	b := &boltFile{noSync: o.NoSync, mlock: o.Mlock, onCommit: o.OnCommit}
+	if b.length, err = lengthOf(o, f); err == nil {
 		b.pages, err = openPages(o, f, path)
 	}
 	if err != nil {
-		return nil, errors.Join(err, b.close())
+		return nil, errors.Join(err, f.Close())
 	}
+	b.tx.file, b.tx.tree.tx = b, &b.tx
+	b.space = space{taken: slices.Clone(b.pages.used), end: b.pages.now.pages, views: map[meta]int{}}
 	return b, nil
 }
 
-// openBolt turns bbolt's panics about pages that checkFile does not know to be
-// bad into an error.
-func openBolt(path string, f *os.File, o *bbolt.Options) (db *bbolt.DB, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = errors.Join(&DamageError{File: path, What: fmt.Sprint(p)}, f.Close())
-		}
-	}()
-	db, err = bbolt.Open(path, 0o600, o) // closes f if it fails
-	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", path, err)
+// lengthOf returns that of a file, after it has made a database of an empty one.
+func lengthOf(o Options, f vfs.File) (int64, error) {
+	info, err := f.Stat()
+	switch {
+	case err != nil:
+		return 0, err
+	case info.Size() > 0:
+		return info.Size(), nil
+	case o.ReadOnly:
+		return 0, &DamageError{File: f.Name(), What: "it is empty"}
 	}
-	return db, nil
+	n, err := f.WriteAt(emptyFile(int64(os.Getpagesize())), 0)
+	if err == nil && !o.NoSync {
+		err = f.Datasync()
+	}
+	if err != nil {
+		return 0, errors.Join(fmt.Errorf("make %s: %w", f.Name(), err), f.Truncate(0))
+	}
+	return int64(n), nil
 }
 
-// mappable returns the file of the operating system that bbolt needs.
+// mappable returns the file of the operating system that a map and a lock need.
 func mappable(f vfs.File) (*os.File, error) {
 	if of, ok := vfs.OSFile(f); ok {
 		return of, nil
 	}
-	return nil, fmt.Errorf("open %s: bbolt needs a file of the operating system", f.Name())
+	return nil, fmt.Errorf("open %s: a database needs a file of the operating system", f.Name())
 }
 
-// boltFile is one open file. bbolt writes it; it is read by way of pages, which
-// compare each node that they meet with its checksum.
-//
-// bbolt's Close must not run while read transactions are open: it holds the lock that
-// ending one of them takes, and so would wait for ever for a second one that the same
-// goroutine is to end.
+// boltFile is one open file. It is read by way of pages, which compare each node that they
+// meet with its checksum.
 type boltFile struct {
-	db    *bbolt.DB
-	f     *os.File // what db has open
-	pages *pageFile
-	views sync.WaitGroup
-	stuck bool // a write has met damage, and holds bbolt's lock for ever
+	pages  *pageFile
+	length int64 // of the file, which may go on behind its last page
+	space  space
+	tx     boltWrite
+	mover  mover
+	views  sync.WaitGroup
 
-	mapBytes int64          // bbolt's map is at least so long
-	loose    sync.WaitGroup // the view of beginLoose
-
-	onCommit func(rebalance, spill, write time.Duration) // may be nil
+	noSync, mlock bool
+	settled       bool                                    // the newest state is known to be durable
+	locked        []byte                                  // what mlock holds
+	onCommit      func(gather, write, sync time.Duration) // may be nil
 }
 
-func (b *boltFile) update(f func(writeTx) error) error { return b.commit(f, false) }
+func (b *boltFile) update(f func(writeTx) error) error { return b.commit(f, plainly) }
 
-func (b *boltFile) commit(f func(writeTx) error, withFreelist bool) error {
-	b.db.NoFreelistSync = !withFreelist
-	if err := b.pages.ready(); err != nil {
+// leave writes the list of free pages, so that the next open need not walk all pages
+// to find them.
+func (b *boltFile) leave() error { return b.commit(func(writeTx) error { return nil }, listing) }
+
+func (b *boltFile) commit(f func(writeTx) error, how finish) error {
+	if !b.settled { // who was killed in a sync may have left a meta page in the system's memory alone
+		b.tx.sync()
+		b.settled = true
+	}
+	before := b.pages.now
+	if err := b.tx.commit(f, how); err != nil {
 		return err
 	}
-	if err := b.write(f); err != nil {
-		return err
-	}
-	return b.pages.advance()
-}
-
-// write runs f in a transaction. bbolt panics at a damaged page that it is to change. Such
-// a transaction is left as it is: to roll it back bbolt would walk all pages, and meet the
-// same one on a goroutine of its own, which ends the process without a word about the file.
-func (b *boltFile) write(f func(writeTx) error) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // a damaged length leads beyond the file
-	defer func() {
-		switch p := recover().(type) {
-		case nil:
-		case *DamageError: // of the file that is copied to this one
-			b.stuck, err = true, p
-		default:
-			b.stuck, err = true, &DamageError{File: b.pages.file, What: fmt.Sprint(p)}
+	// Both meta pages stay of use, and an image is read up to its last page.
+	_, viewed := b.space.viewed()
+	needed := max(b.pages.now.size(), before.size(), int64(viewed)*before.pageSize)
+	if b.length > needed {
+		needed = max(needed, b.length-trimBytes)
+		if err := b.pages.f.Truncate(needed); err != nil {
+			return err
 		}
-	}()
-	tx, err := b.db.Begin(true)
-	if err != nil {
-		return err
 	}
-	err = f(boltWrite{tx})
-	if keys := tx.Bucket([]byte("key")); err == nil && keys != nil && b.pages.voucher != 0 {
-		err = keys.SetSequence(uint64(tx.ID())) // see pageFile.signed
+	b.length = needed
+	return b.lockPages()
+}
+
+// lockPages has all pages stay in memory, with Options.Mlock.
+func (b *boltFile) lockPages() error {
+	all, from := b.pages.data[:b.pages.now.size()], 0
+	if len(b.locked) > 0 && &b.locked[0] == &all[0] { // or it is another map
+		from = min(len(b.locked), len(all))
 	}
-	if err != nil {
-		return errors.Join(err, tx.Rollback())
+	if b.locked = all; !b.mlock || from == len(all) {
+		return nil
 	}
-	if err := tx.Commit(); err != nil {
-		return err
-	}
-	if took := tx.Stats(); b.onCommit != nil {
-		b.onCommit(took.GetRebalanceTime(), took.GetSpillTime(), took.GetWriteTime())
-	}
-	return nil
+	return os.NewSyscallError("mlock", unix.Mlock(all[from:]))
 }
 
 func (b *boltFile) begin() (readTx, error) {
-	tx, err := b.db.Begin(false)
-	if err != nil {
-		return nil, err
-	}
-	return b.view(tx), nil
-}
-
-// beginLoose is for a file that may outgrow its map: bbolt maps it anew only while it has no
-// read transaction. None is needed to read the newest state, through our own map, up to the end
-// of the next commit: that writes no page of the state before.
-func (b *boltFile) beginLoose(bytes int64) readTx {
-	b.loose.Wait()
-	// A commit may rewrite every page, and leave the new ones a quarter full.
-	if 3*b.pages.now.size()+4*bytes+leastMap < b.mapBytes {
-		return nil
-	}
-	b.loose.Add(1)
-	return b.view(nil)
-}
-
-func (b *boltFile) view(tx *bbolt.Tx) readTx {
+	r := &boltRead{file: b, pages: b.pages.pages, meta: b.pages.now, inUse: b.pages.inUse}
 	b.views.Add(1)
-	state := b.pages.pages
-	state.users.Add(1)
-	return &boltRead{tx: tx, file: b, pages: &state, meta: b.pages.now}
+	b.space.hold(r.meta, 1)
+	r.pages.users.Add(1)
+	return r, nil
 }
 
-func (b *boltFile) syncing(on bool) {
-	b.db.NoSync, b.db.NoGrowSync = !on, !on
-	b.pages.log.noSync = !on
-}
+func (b *boltFile) syncing(on bool) { b.noSync, b.pages.log.noSync = !on, !on }
 
-func (b *boltFile) sync() error                { return b.db.Sync() }
-func (b *boltFile) stat() (os.FileInfo, error) { return b.f.Stat() }
+func (b *boltFile) sync() error                { return b.pages.f.Datasync() }
+func (b *boltFile) stat() (os.FileInfo, error) { return b.pages.f.Stat() }
 func (b *boltFile) damage() error              { return b.pages.bad }
 func (b *boltFile) vouched() voucher           { return b.pages.voucher }
 func (b *boltFile) named(path string)          { b.pages.named(path) }
@@ -224,57 +176,43 @@ func (b *boltFile) vouch(v voucher) error {
 	return b.pages.noteVoucher()
 }
 
-// leave writes the list of free pages, so that the next open need not walk all pages
-// to find them.
-func (b *boltFile) leave() error {
-	b.loose.Wait()
-	return b.commit(func(writeTx) error { return nil }, true)
-}
-
+// close lets go of the lock by name: a map that a panic has left behind would keep it.
 func (b *boltFile) close() error {
 	b.views.Wait()
-	if b.pages != nil {
-		defer b.pages.close()
-	}
-	if b.stuck { // bbolt's map of the file stays, and would keep the lock
-		return errors.Join(syscall.Flock(int(b.f.Fd()), syscall.LOCK_UN), b.f.Close())
-	}
-	return b.db.Close()
-}
-
-type boltWrite struct{ tx *bbolt.Tx }
-
-func (w boltWrite) create(name Bucket) (writeBucket, error) {
-	in, err := w.tx.CreateBucketIfNotExists([]byte(name))
-	if err == nil && name == "key" {
-		in.FillPercent = fillPercent
-	}
-	return in, err
+	b.pages.close()
+	return errors.Join(syscall.Flock(b.pages.fd, syscall.LOCK_UN), b.pages.f.Close())
 }
 
 type boltRead struct {
-	tx    *bbolt.Tx // keeps the pages; nil in a view of beginLoose
 	file  *boltFile
-	pages *pages
+	pages pages
 	meta  meta
+	inUse uint64 // pages
 }
 
 func (r *boltRead) buckets() (map[Bucket]readBucket, error) { return r.pages.bucketsBelow(r.meta.root) }
 
-func (r *boltRead) sizes() (all, inUse int64) {
-	stats, all := r.file.db.Stats(), r.meta.size()
-	// Pages that the last commit freed are pending until the next one may use them.
-	return all, all - int64(stats.FreePageN+stats.PendingPageN)*r.meta.pageSize
+func (r *boltRead) sizes() (all, inUse int64) { return r.meta.size(), int64(r.inUse) * r.meta.pageSize }
+
+// WriteTo gives both meta pages the same state; the first counts.
+func (r *boltRead) WriteTo(w io.Writer) (int64, error) {
+	older := r.meta
+	older.txid--
+	metas := [][]byte{r.meta.page(), older.page()}
+	for id, page := range metas {
+		order.PutUint64(page, uint64(id))
+	}
+	n, err := w.Write(slices.Concat(metas...))
+	if err != nil {
+		return int64(n), err
+	}
+	rest := r.meta.size() - int64(n)
+	copied, err := io.CopyN(w, io.NewSectionReader(r.file.pages.f, int64(n), rest), rest)
+	return int64(n) + copied, err
 }
 
-func (r *boltRead) WriteTo(w io.Writer) (int64, error) { return r.tx.WriteTo(w) }
-
 func (r *boltRead) end() {
-	if r.tx != nil {
-		_ = r.tx.Rollback() // of a read transaction: cannot fail
-	} else {
-		r.file.loose.Done()
-	}
+	r.file.space.hold(r.meta, -1)
 	r.pages.release()
 	r.file.views.Done()
 }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"theseus/internal/vfs"
 )
 
 // sampleFile makes a small file with branches, an overflow page and inline buckets.
@@ -60,7 +62,7 @@ func newest(b []byte) (at, other int, root, freelist uint64) {
 }
 
 // checkFile checks all that is in use, checksums included.
-func checkFile(f *os.File) error {
+func checkFile(f vfs.File) error {
 	o, err := Options{Path: f.Name(), ReadOnly: true}.withDefaults()
 	if err != nil {
 		return err

@@ -200,17 +200,9 @@ func TestFreePagesAfterACrash(t *testing.T) {
 		sums()
 		b, err := Open(o)
 		noError(t, err)
-		file := b.db.(*boltFile)
-		if file.pages.now.freelist == noFreelist {
-			t.Error("the free pages are not listed")
-		}
-		noError(t, file.db.View(func(tx *bbolt.Tx) (all error) {
-			for err := range tx.Check() {
-				all = errors.Join(all, err)
-			}
-			return all
-		}))
+		(&grower{t: t, b: b}).grow(1) // so that it leaves a list of them
 		noError(t, b.Close())
+		verify(t, o.Path)
 		b, err = Open(Options{Path: o.Path, ReadOnly: true}) // which walks, and compares all checksums
 		noError(t, err)
 		noError(t, b.Close())

@@ -20,10 +20,8 @@ type file interface {
 	update(f func(writeTx) error) error
 	// begin opens a view of the newest committed state.
 	begin() (readTx, error)
-	// beginLoose is called before an update of so many bytes. If that may have to wait
-	// for all views of begin to end, it returns one for readers to have meanwhile, else nil.
-	// The update after the next waits for its end, and it gives no image.
-	beginLoose(bytes int64) readTx
+	// shrink is a step of Backend.Shrink.
+	shrink() (more bool, err error)
 	// syncing says whether each update is synced; sync makes up for those that were not.
 	syncing(on bool)
 	sync() error

@@ -10,10 +10,6 @@ import (
 	"theseus/internal/wait"
 )
 
-// fillPercent is how full bbolt leaves pages when it splits them: new revisions
-// only ever go to the end of "key", so that half-empty pages would stay so.
-const fillPercent = 0.9
-
 // A layer is sealed at layerBytes, and a commit takes no further one beyond commitBytes: syncs of the
 // log wait behind it, and writers at the limit for its end.
 const layerBytes, commitBytes = 4 << 20, 12 << 20
@@ -26,7 +22,7 @@ func (b *Backend) sealLocked() {
 		return
 	}
 	b.sealed = append(b.sealed, b.active)
-	b.active = newLayer(b.active.ops)
+	b.active = newLayer()
 	wait.Signal(b.wake)
 }
 
@@ -138,36 +134,13 @@ func (b *Backend) commit(group []*layer) error {
 // writeGroup commits layers in one transaction and opens a view of the result.
 // It needs fileMu.
 func (b *Backend) writeGroup(group []*layer) (*fileView, error) {
-	ops, bytes := 0, int64(0)
-	for _, l := range group {
-		ops, bytes = ops+l.ops, bytes+l.bytes
-	}
-	if ops > 0 {
-		if err := b.loosen(bytes); err != nil {
-			return nil, err
-		}
+	if slices.ContainsFunc(group, func(l *layer) bool { return l.ops > 0 }) {
 		if err := b.db.update(func(tx writeTx) error { return writeLayers(tx, group, everything) }); err != nil {
 			return nil, err
 		}
 		b.written = true
 	}
 	return b.openView(b.db)
-}
-
-// loosen gives readers a view that a commit of so many bytes does not wait for. No Snapshot gets
-// it, since there are sealed layers for as long as it is shown. It needs fileMu.
-func (b *Backend) loosen(bytes int64) error {
-	tx := b.db.beginLoose(bytes)
-	if tx == nil {
-		return nil
-	}
-	view, err := b.viewOf(tx)
-	if err == nil {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		b.showLocked(view)
-	}
-	return err
 }
 
 // dropGroup makes view the one that readers get, in place of the layers that it

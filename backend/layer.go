@@ -18,13 +18,47 @@ type layer struct {
 	waiters []*Snapshot // who wants to know when the layer is in the file
 }
 
-// run holds the pending writes of one bucket. Keys that arrive in ascending
-// order, as new revisions do, are appended to asc, which costs next to nothing;
-// all others go to rest. Since asc only grows upwards, a key that is in both was
-// in asc first: rest wins.
+// run holds the pending writes of one bucket. Keys that arrive in ascending order, as new revisions do, are
+// appended to the first of asc, which costs next to nothing; those that ascend below them, as a
+// compaction's do, to the second; all others go to rest. Since each only grows upwards, a key that is
+// in two was in the earlier one first: the later one wins.
 type run struct {
-	asc  []write
+	asc  [2]ascending
 	rest btree.Map[string, []byte]
+}
+
+// ascending are writes in the order of their keys, in blocks, so that none is ever copied. A copy of it
+// stays as it is.
+type ascending struct {
+	full [][]write
+	last []write // empty only if there are no writes
+}
+
+const blockWrites = 256
+
+// add fails unless the key is above all others.
+func (a *ascending) add(w write) bool {
+	n := len(a.last)
+	if n > 0 && a.last[n-1].key >= w.key {
+		return false
+	}
+	if n == blockWrites {
+		a.full, a.last = append(a.full, a.last), make([]write, 0, blockWrites)
+	}
+	a.last = append(a.last, w)
+	return true
+}
+
+// from returns the writes from a key on: those of its block, and the others.
+func (a *ascending) from(key string) (block []write, after ascending) {
+	if n := len(a.last); n == 0 || a.last[n-1].key < key {
+		return nil, after
+	}
+	block = a.last
+	if i := sort.Search(len(a.full), func(i int) bool { return a.full[i][blockWrites-1].key >= key }); i < len(a.full) {
+		block, after = a.full[i], ascending{a.full[i+1:], a.last}
+	}
+	return block[sort.Search(len(block), func(i int) bool { return block[i].key >= key }):], after
 }
 
 // write is one pending write. A nil value deletes the key.
@@ -36,13 +70,7 @@ type write struct {
 // overheadBytes is what a pending write costs beside its key and value.
 const overheadBytes = 48
 
-func newLayer(sizeHint int) *layer {
-	l := &layer{runs: make(map[Bucket]*run, 8)}
-	if sizeHint > 0 {
-		l.run("key").asc = make([]write, 0, sizeHint+sizeHint/4)
-	}
-	return l
-}
+func newLayer() *layer { return &layer{runs: make(map[Bucket]*run, 8)} }
 
 func (l *layer) run(bucket Bucket) *run {
 	if l.last == bucket {
@@ -63,10 +91,10 @@ func (l *layer) write(bucket Bucket, key, value []byte) int64 {
 	n := int64(len(key) + len(value) + overheadBytes)
 	// The caller never modifies the slice again, so that a string may share it.
 	rec := write{stringOf(key), value}
-	if k := len(r.asc); k == 0 || r.asc[k-1].key < rec.key {
-		r.asc = append(r.asc, rec)
-	} else if prev, replaced := r.rest.Set(rec.key, value); replaced {
-		n -= int64(len(key) + len(prev) + overheadBytes)
+	if !r.asc[0].add(rec) && !r.asc[1].add(rec) {
+		if prev, replaced := r.rest.Set(rec.key, value); replaced {
+			n -= int64(len(key) + len(prev) + overheadBytes)
+		}
 	}
 	l.ops++
 	l.bytes += n
@@ -83,19 +111,12 @@ func (r *run) get(key string) (value []byte, found bool) {
 			return value, true
 		}
 	}
-	i := seek(r.asc, key)
-	if i < len(r.asc) && r.asc[i].key == key {
-		return r.asc[i].value, true
+	for i := len(r.asc) - 1; i >= 0; i-- {
+		if block, _ := r.asc[i].from(key); len(block) > 0 && block[0].key == key {
+			return block[0].value, true
+		}
 	}
 	return nil, false
-}
-
-// seek returns the place of the first write at or after key.
-func seek(asc []write, key string) int {
-	if n := len(asc); n == 0 || asc[n-1].key < key {
-		return n
-	}
-	return sort.Search(len(asc), func(i int) bool { return asc[i].key >= key })
 }
 
 // frozen returns the runs as they are now, safe to read without a lock. On the
@@ -106,7 +127,7 @@ func (l *layer) frozen(isActive bool) map[Bucket]*run {
 	}
 	runs := make(map[Bucket]*run, len(l.runs))
 	for name, r := range l.runs {
-		f := &run{asc: r.asc[:len(r.asc):len(r.asc)]}
+		f := &run{asc: r.asc}
 		if r.rest.Len() > 0 {
 			f.rest = *r.rest.Copy()
 		}
@@ -129,7 +150,10 @@ func (l *layer) settle(view *fileView, err error) {
 
 // runCursor walks a frozen run in key order.
 type runCursor struct {
-	asc  []write
+	asc [2]struct {
+		block []write // empty only at the end
+		after ascending
+	}
 	rest btree.MapIter[string, []byte]
 	more bool  // rest has an element
 	cur  write // valid unless done
@@ -137,7 +161,10 @@ type runCursor struct {
 }
 
 func (r *run) cursor(from string) *runCursor {
-	c := &runCursor{asc: r.asc[seek(r.asc, from):]}
+	c := &runCursor{}
+	for i := range r.asc {
+		c.asc[i].block, c.asc[i].after = r.asc[i].from(from)
+	}
 	if r.rest.Len() > 0 {
 		c.rest = r.rest.Iter()
 		c.more = c.rest.Seek(from)
@@ -147,17 +174,21 @@ func (r *run) cursor(from string) *runCursor {
 }
 
 func (c *runCursor) next() {
-	switch {
-	case c.more && (len(c.asc) == 0 || c.rest.Key() <= c.asc[0].key):
-		c.cur = write{c.rest.Key(), c.rest.Value()}
-		if len(c.asc) > 0 && c.asc[0].key == c.cur.key {
-			c.asc = c.asc[1:]
+	c.done = true
+	for i := range c.asc {
+		if b := c.asc[i].block; len(b) > 0 && (c.done || b[0].key <= c.cur.key) {
+			c.cur, c.done = b[0], false
 		}
+	}
+	if c.more && (c.done || c.rest.Key() <= c.cur.key) {
+		c.cur, c.done = write{c.rest.Key(), c.rest.Value()}, false
 		c.more = c.rest.Next()
-	case len(c.asc) > 0:
-		c.cur = c.asc[0]
-		c.asc = c.asc[1:]
-	default:
-		c.done = true
+	}
+	for i := range c.asc {
+		if a := &c.asc[i]; len(a.block) > 0 && a.block[0].key == c.cur.key {
+			if a.block = a.block[1:]; len(a.block) == 0 {
+				a.block, a.after = a.after.from("")
+			}
+		}
 	}
 }

@@ -23,7 +23,7 @@ const lockRetry = 20 * time.Millisecond
 
 // openLocked opens, or creates, the file and takes the lock that bbolt takes
 // (flock, exclusive unless read-only), before anybody looks at the content.
-func openLocked(fs vfs.FS, path string, readOnly bool, timeout time.Duration) (*os.File, error) {
+func openLocked(fs vfs.FS, path string, readOnly bool, timeout time.Duration) (vfs.File, error) {
 	flag, how := os.O_RDWR|os.O_CREATE, syscall.LOCK_EX
 	if readOnly {
 		flag, how = os.O_RDONLY, syscall.LOCK_SH
@@ -40,7 +40,7 @@ func openLocked(fs vfs.FS, path string, readOnly bool, timeout time.Duration) (*
 		err = syscall.Flock(int(f.Fd()), how|syscall.LOCK_NB)
 		switch {
 		case err == nil:
-			return f, nil
+			return opened, nil
 		case errors.Is(err, syscall.EINTR):
 		case !errors.Is(err, syscall.EWOULDBLOCK):
 			return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), f.Close())

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
 	"theseus/internal/vfs"
@@ -18,7 +17,7 @@ type Bucket string
 
 // MaxKeyBytes is the longest key that the file takes; a longer or an empty key is
 // a bug of the caller, and Put panics.
-const MaxKeyBytes = bbolt.MaxKeySize
+const MaxKeyBytes = 32768
 
 // Options configures Open. The zero value of each field but Path is a default.
 type Options struct {
@@ -37,8 +36,7 @@ type Options struct {
 	// waits when there are more. One unit may exceed it. Default 128 MiB.
 	PendingLimitBytes int64
 	// MapBytes is the size of the memory map at first, address space and not memory. A
-	// file may outgrow it; from a third of it on, a flush may wait for readers of older
-	// states. Default 256 GiB; less where there is no room for that.
+	// file may outgrow it. Default 256 GiB; less where there is no room for that.
 	MapBytes int64
 	// FS is where the file is. Default vfs.OS, which is the only one that Bolt can map.
 	FS vfs.FS
@@ -61,14 +59,12 @@ type Options struct {
 	CheckpointAbove int64
 	// SpareBytes of the disk are not taken by a checkpoint. Default vfs.SpareBytes.
 	SpareBytes int64
-	// FreelistType is bbolt's, "hashmap" (default) or "array".
-	FreelistType string
 	// Mlock keeps the pages of the file in memory.
 	Mlock bool
 	// OnFlush is told how long each flush took, from the flushing goroutine.
 	OnFlush func(time.Duration)
 	// OnCommit is told how long the parts of each commit took, with Bolt.
-	OnCommit func(rebalance, spill, write time.Duration)
+	OnCommit func(gather, write, sync time.Duration)
 	// Fatal is told of a failed write or fsync, after which the file can no
 	// longer be trusted and the backend flushes no more. Default: panic.
 	Fatal func(error)
@@ -101,14 +97,6 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.Damaged == nil {
 		o.Damaged = func(err error) { o.Fatal(err); panic(err) }
-	}
-	switch bbolt.FreelistType(o.FreelistType) {
-	case "":
-		o.FreelistType = string(bbolt.FreelistMapType)
-	case bbolt.FreelistMapType, bbolt.FreelistArrayType:
-	default:
-		return o, fmt.Errorf("backend: Options.FreelistType %q is neither %q nor %q",
-			o.FreelistType, bbolt.FreelistMapType, bbolt.FreelistArrayType)
 	}
 	return o, nil
 }

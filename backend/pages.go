@@ -13,7 +13,7 @@ import (
 )
 
 // node is a branch or a leaf with its overflow, or the leaf within the record of a
-// small bucket. Its bytes are those that the checker or bbolt's writer left: they were
+// small bucket. Its bytes are those that the checker or the writer left: they were
 // compared with their checksum, so that no bounds are checked again.
 type node struct {
 	body  []byte // elements first
@@ -105,11 +105,12 @@ func (m *mapping) release() {
 }
 
 // pages are a state of a file that is mapped into memory: those that lie below the
-// root do not change as long as bbolt has a read transaction of that state.
+// root do not change as long as there is a view of that state.
 type pages struct {
 	*mapping
 	file     string
 	pageSize int64
+	end      uint64   // the first page that the state does not have
 	sums     []uint32 // of the node that begins at a page
 	// damaged is told of a node that is not what was written. It must not return:
 	// what would be answered is wrong.
@@ -119,11 +120,11 @@ type pages struct {
 // span returns the bytes of a node, nil if they are not within the file.
 func (p *pages) span(id uint64) []byte {
 	from := int64(id) * p.pageSize
-	if id >= uint64(len(p.sums)) || from+p.pageSize > int64(len(p.data)) {
+	if id >= p.end {
 		return nil
 	}
 	n := (int64(order.Uint32(p.data[from+12:])) + 1) * p.pageSize
-	if from+n > int64(len(p.sums))*p.pageSize || from+n > int64(len(p.data)) {
+	if from+n > int64(p.end)*p.pageSize {
 		return nil
 	}
 	return p.data[from:][:n:n]
@@ -154,13 +155,13 @@ func (p *pages) node(id uint64) node {
 // longWalk is after how many leaves a cursor is taken to go on for long.
 const longWalk = 16
 
-// readAhead has the system fetch the children of a branch, neighbours in one piece. The map is
+// readAhead has the system fetch some children of a branch, neighbours in one piece. The map is
 // for reads at random: of a file that is larger than the memory a walk would wait for each page.
-func (p *pages) readAhead(n node) {
+func (p *pages) readAhead(n node, first, end int) {
 	const near = 8 // pages
-	for i := 0; i < n.count; {
+	for i := first; i < end; {
 		from, to := n.child(i), n.child(i)
-		for i++; i < n.count && n.child(i)-to <= near; i++ {
+		for i++; i < end && n.child(i)-to <= near; i++ {
 			to = n.child(i)
 		}
 		if to > from {
@@ -297,7 +298,7 @@ func (c *pageCursor) descend() (key, value []byte) {
 			return c.settle()
 		}
 		if s.at == 0 && c.leaves >= longWalk {
-			c.in.readAhead(s.node)
+			c.in.readAhead(s.node, 0, s.count)
 		}
 		c.path = append(c.path, step{node: c.in.node(s.child(s.at))})
 	}

@@ -24,11 +24,7 @@ func (b *Backend) openView(db file) (*fileView, error) {
 	if err != nil {
 		return nil, err
 	}
-	return b.viewOf(tx)
-}
-
-func (b *Backend) viewOf(tx readTx) (v *fileView, err error) {
-	v = &fileView{tx: tx, open: &b.views}
+	v := &fileView{tx: tx, open: &b.views}
 	v.size, v.sizeInUse = tx.sizes()
 	v.refs.Store(1)
 	v.open.Add(1)

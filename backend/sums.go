@@ -2,29 +2,26 @@ package backend
 
 import (
 	"fmt"
-	"os"
-	"slices"
 	"syscall"
 
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"theseus/internal/must"
 	"theseus/internal/vfs"
 )
 
 // pageFile is a mapped file with the checksum of every node in use, which it follows
 // from one commit to the next. Whoever writes the file owns it; views have a copy of
-// the pages, and bbolt leaves alone what they can see.
+// the pages, and space leaves alone what they can see.
 type pageFile struct {
 	pages
-	f     *os.File
-	now   meta     // the newest commit
-	prior uint64   // the checksum of the meta page before it
-	used  []uint64 // its pages, a bit each
-	kept  map[uint64]struct{}
+	f     vfs.File
+	fd    int    // of f
+	now   meta   // the newest commit
+	prior uint64 // the checksum of the meta page before it
+	used  bitmap // its pages, with the two meta pages
+	inUse uint64 // how many they are
 	log   sumLog
-	back  readBack
 	bad   error // damaged values were let in: Options.KeepDamaged
 
 	voucher voucher
@@ -32,8 +29,12 @@ type pageFile struct {
 
 // openPages maps the file and checks all that is in use, its checksums included if
 // they are of this very file.
-func openPages(o Options, f *os.File, path string) (*pageFile, error) {
-	p := &pageFile{f: f, kept: map[uint64]struct{}{}, log: sumLog{fs: o.FS, noSync: o.NoSync}}
+func openPages(o Options, f vfs.File, path string) (*pageFile, error) {
+	of, err := mappable(f)
+	if err != nil {
+		return nil, err
+	}
+	p := &pageFile{f: f, fd: int(of.Fd()), log: sumLog{fs: o.FS, noSync: o.NoSync}}
 	p.file = path
 	if path == o.Path && !o.ReadOnly { // and not that of a copy
 		p.log.path = sumsPath(path)
@@ -46,19 +47,16 @@ func openPages(o Options, f *os.File, path string) (*pageFile, error) {
 		return nil, err
 	}
 	c := &checker{file: path, size: info.Size(), data: p.data[:info.Size()]}
-	if err = p.load(o, c); err == nil {
-		err = p.listFree(o)
-	}
-	if err != nil {
+	if err := p.load(o, c); err != nil {
 		p.close()
 		return nil, err
 	}
-	_ = unix.Madvise(p.data, unix.MADV_RANDOM) // as bbolt asks for its own map; advice only
+	_ = unix.Madvise(p.data, unix.MADV_RANDOM) // advice only
 	return p, nil
 }
 
 func (p *pageFile) mapUpTo(size int64) error {
-	data, err := syscall.Mmap(int(p.f.Fd()), 0, int(size), syscall.PROT_READ, syscall.MAP_SHARED)
+	data, err := syscall.Mmap(p.fd, 0, int(size), syscall.PROT_READ, syscall.MAP_SHARED)
 	if err != nil {
 		return fmt.Errorf("map %s: %w", p.file, err)
 	}
@@ -88,7 +86,7 @@ func (p *pageFile) load(o Options, c *checker) error {
 	if err != nil {
 		return err
 	}
-	p.now, p.prior, p.pageSize, p.sums = m, c.other.sum, m.pageSize, c.found
+	p.now, p.prior, p.pageSize, p.sums, p.end = m, c.other.sum, m.pageSize, c.found, m.pages
 	saved, err := readSums(o.FS, sumsPath(p.file), m.pages)
 	if err != nil {
 		return err
@@ -152,7 +150,7 @@ func (p *pageFile) loadCheckpointed(o Options, c *checker) (saved savedSums, ok 
 		return saved, false
 	}
 	defer func() { _ = recover() }() // of damage, which the walk will name
-	p.now, p.prior, p.pageSize, p.sums = m, c.other.sum, m.pageSize, saved.sums
+	p.now, p.prior, p.pageSize, p.sums, p.end = m, c.other.sum, m.pageSize, saved.sums, m.pages
 	p.markUsed()
 	switch saved.of(m, c.other) {
 	case exact:
@@ -161,18 +159,19 @@ func (p *pageFile) loadCheckpointed(o Options, c *checker) (saved savedSums, ok 
 		}
 		return saved, true
 	case oneAhead:
-		p.now = c.other
-		return saved, p.advance() == nil && p.signed()
+		p.catchUp(c.other)
+		return saved, p.signed()
 	}
 	return saved, false
 }
 
 // markUsed takes the pages that have a checksum for those in use.
 func (p *pageFile) markUsed() {
-	p.used = make([]uint64, (len(p.sums)+63)/64)
+	p.used, p.inUse = make(bitmap, (len(p.sums)+63)/64), 0
 	for id, sum := range p.sums {
-		if sum != 0 {
-			p.setUsed(uint64(id), true)
+		if sum != 0 || id < 2 {
+			p.used.set(uint64(id), true)
+			p.inUse++
 		}
 	}
 }
@@ -234,18 +233,6 @@ func (p *pageFile) letIn(o Options, bad []uint64) error {
 	return nil
 }
 
-func (p *pageFile) isUsed(id uint64) bool {
-	return id/64 < uint64(len(p.used)) && p.used[id/64]&(1<<(id%64)) != 0
-}
-
-func (p *pageFile) setUsed(id uint64, is bool) {
-	if is {
-		p.used[id/64] |= 1 << (id % 64)
-	} else {
-		p.used[id/64] &^= 1 << (id % 64)
-	}
-}
-
 // ready sees to it, before a commit, that the file of checksums is of the state before.
 func (p *pageFile) ready() error {
 	if p.log.path == "" || p.log.f != nil {
@@ -270,31 +257,20 @@ func (p *pageFile) ready() error {
 		all = append(all, pageSum{voucherPage, uint32(p.voucher)})
 	}
 	for id, sum := range p.sums {
-		if p.isUsed(uint64(id)) {
+		if id >= 2 && p.used.has(uint64(id)) {
 			all = append(all, pageSum{uint32(id), sum})
 		}
 	}
 	return p.log.begin(p.now.txid, p.now.sum, p.prior, all)
 }
 
-// advance takes over what a commit has changed. A node that it has rewritten is
-// compared with its checksum once more: it must not have passed on a flipped bit.
-func (p *pageFile) advance() error {
-	old, next := p.now, p.newest()
-	if next.txid != old.txid+1 {
-		return fmt.Errorf("%s is at transaction %d, not %d: another process has written to it", p.file, next.txid, old.txid+1)
-	}
+// follow takes over what a commit has changed.
+func (p *pageFile) follow(next meta, changed []pageSum) error {
 	if err := p.grow(next.pages); err != nil {
 		return err
 	}
-	p.now, p.prior = next, old.sum
-	changed, err := p.added(next)
-	if err != nil {
-		return err
-	}
-	if changed, err = p.freed(old, changed); err != nil {
-		return err
-	}
+	p.now, p.prior, p.end = next, p.now.sum, next.pages
+	p.change(changed)
 	return p.note(changed)
 }
 
@@ -319,22 +295,12 @@ func (p *pageFile) note(changed []pageSum) error {
 	return err
 }
 
-// newest returns the meta page that counts.
-func (p *pageFile) newest() meta {
-	m, why := readMeta(p.data)
-	if other, problem := readMeta(p.data[p.pageSize:]); why != "" || problem == "" && other.txid > m.txid {
-		m = other
-	}
-	return m
-}
-
 // grow makes room for the pages of a larger file. Views keep what they have.
 func (p *pageFile) grow(pages uint64) error {
 	if n := uint64(len(p.sums)); pages > n {
 		sums := make([]uint32, max(pages, n+n/4))
 		copy(sums, p.sums)
 		p.sums = sums
-		p.used = append(p.used, make([]uint64, (len(sums)+63)/64-len(p.used))...)
 	}
 	if need := int64(pages) * p.pageSize; need > int64(len(p.data)) {
 		return p.mapUpTo(need + need/4)
@@ -349,99 +315,61 @@ func (m meta) roots() []uint64 {
 	return []uint64{m.root, m.freelist}
 }
 
-// added walks the new tree down to what was there before, which kept collects.
-func (p *pageFile) added(m meta) (changed []pageSum, err error) {
-	clear(p.kept)
-	p.back.pages = nil
-	for level := m.roots(); len(level) > 0; {
-		level = slices.DeleteFunc(level, func(id uint64) bool {
-			if p.isUsed(id) {
-				p.kept[id] = struct{}{}
-			}
-			return p.isUsed(id)
-		})
-		slices.Sort(level)
-		var below []uint64
-		for i, id := range level {
-			b, err := p.back.node(p, level[i:])
-			if err != nil {
-				return nil, err
-			}
-			changed = p.change(changed, id, b, sumOf(b))
-			if n := nodeOf(b); n.leaf || order.Uint16(b[8:]) == flagBranch {
-				below = n.children(below)
-			}
-		}
-		level = below
+// appendSums adds the pages of a node that has come with that checksum, or gone with 0.
+func appendSums(to []pageSum, id uint64, pages int, sum uint32) []pageSum {
+	for i := range uint32(pages) {
+		to = append(to, pageSum{uint32(id) + i, sum})
+		sum = min(sum, overflowSum)
 	}
-	return changed, nil
+	return to
 }
 
-// change notes that a node has come with that checksum, or gone with 0. The checksum of one that is
-// gone stays, for views that still have it.
-func (p *pageFile) change(changed []pageSum, id uint64, node []byte, sum uint32) []pageSum {
-	for end := id + uint64(int64(len(node))/p.pageSize); id < end; id, sum = id+1, min(sum, overflowSum) {
-		if p.setUsed(id, sum != 0); sum != 0 {
-			p.sums[id] = sum
-		}
-		changed = append(changed, pageSum{uint32(id), sum})
-	}
-	return changed
-}
-
-// readBack reads what a commit has written, neighbours in one piece. Through the map each page
-// would cost a fault, and count as the member's memory though nobody may ever ask for it.
-type readBack struct {
-	room  []byte
-	pages []byte // of room
-	first uint64
-}
-
-const readBackPages = 64
-
-// node returns the first of some nodes, which are in ascending order. It is valid until the next call.
-func (r *readBack) node(p *pageFile, ids []uint64) ([]byte, error) {
-	id, size := ids[0], uint64(p.pageSize)
-	for pages := uint64(1); id < p.now.pages && pages <= p.now.pages-id; {
-		if from := (id - r.first) * size; id >= r.first && from < uint64(len(r.pages)) {
-			if pages = uint64(order.Uint32(r.pages[from+12:])) + 1; from+pages*size <= uint64(len(r.pages)) {
-				return r.pages[from:][:pages*size], nil
-			}
-		}
-		end := id + pages
-		for _, next := range ids[1:] {
-			if next > end+pages || next >= id+readBackPages {
-				break
-			}
-			end = max(end, next+pages)
-		}
-		n := int((min(end, p.now.pages) - id) * size)
-		r.room = slices.Grow(r.room, n)
-		r.pages, r.first = r.room[:n], id
-		if _, err := p.f.ReadAt(r.pages, int64(id*size)); err != nil {
-			return nil, err
+// change takes note of pages that have come and gone. The checksum of one that is gone stays, for views
+// that still have it.
+func (p *pageFile) change(changed []pageSum) {
+	for _, c := range changed {
+		if p.used.set(uint64(c.page), c.sum != 0); c.sum != 0 {
+			p.sums[c.page] = c.sum
+			p.inUse++
+		} else {
+			p.inUse--
 		}
 	}
-	return nil, p.damage(id)
 }
 
-// freed walks the old tree down to what the new one has kept.
-func (p *pageFile) freed(m meta, changed []pageSum) ([]pageSum, error) {
+// catchUp makes the checksums of the state before the newest those of the newest. It walks the new tree down to
+// what was there before, and the old one down to the same nodes. It panics at damage.
+func (p *pageFile) catchUp(old meta) {
+	var changed []pageSum
+	kept := map[uint64]bool{}
+	p.walk(p.now, func(id uint64) []byte {
+		if kept[id] = p.used.has(id); kept[id] {
+			return nil
+		}
+		b := p.span(id)
+		if b == nil || order.Uint64(b) != id {
+			panic(p.damage(id))
+		}
+		p.change(appendSums(nil, id, len(b)/int(p.pageSize), sumOf(b)))
+		return b
+	})
+	p.walk(old, func(id uint64) []byte {
+		if kept[id] {
+			return nil
+		}
+		p.node(id)
+		changed = appendSums(changed, id, len(p.span(id))/int(p.pageSize), 0)
+		return p.span(id)
+	})
+	p.change(changed)
+}
+
+// walk goes down from the roots of a state as far as enter returns the nodes.
+func (p *pageFile) walk(m meta, enter func(id uint64) []byte) {
 	for todo := m.roots(); len(todo) > 0; {
-		id := todo[len(todo)-1]
-		todo = todo[:len(todo)-1]
-		if _, ok := p.kept[id]; ok {
-			continue
-		}
-		b, err := p.check(id)
-		if err != nil {
-			return nil, err
-		}
-		must.True(p.isUsed(id), "page %d of the old tree is in use", id)
-		changed = p.change(changed, id, b, 0)
-		if n := nodeOf(b); n.leaf || order.Uint16(b[8:]) == flagBranch {
-			todo = n.children(todo)
+		b := enter(todo[len(todo)-1])
+		if todo = todo[:len(todo)-1]; b != nil && order.Uint16(b[8:]) != flagFreelist {
+			todo = nodeOf(b).children(todo)
 		}
 	}
-	return changed, nil
 }

@@ -30,7 +30,7 @@ func (m *Member) options(sec security) (server.Options, gate.Options, error) {
 		Self: self, BirthRecord: m.birthRecord(), Registerer: m.registry,
 		Storage: opening.Storage{
 			QuotaBytes: c.QuotaBytes, FlushInterval: c.BatchInterval, FlushOps: c.BatchLimit,
-			FreelistType: c.FreelistType, UnsafeNoSync: c.UnsafeNoFsync, Mlock: c.MemoryMlock, DefragBytes: int64(c.DefragThresholdMB) << 20,
+			UnsafeNoSync: c.UnsafeNoFsync, Mlock: c.MemoryMlock, DefragBytes: int64(c.DefragThresholdMB) << 20,
 			ValueBudgetBytes: shares.Values, IndexBudgetBytes: shares.Index, PendingBytes: shares.Pending, MaxLearners: c.MaxLearners, LeaseCheckpointPersist: gates["LeaseCheckpointPersist"],
 		},
 		NoElectionTickAdvance: !c.TickAdvance, NoPreVote: !c.PreVote,

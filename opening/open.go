@@ -227,19 +227,15 @@ const checkpointAbove = 128 << 20
 
 // openBackend opens the database file.
 func (o *Opener) openBackend() (*backend.Backend, error) {
-	freelist := o.FreelistType
-	if freelist == "map" {
-		freelist = "hashmap"
-	}
 	start := time.Now()
 	be, err := backend.Open(backend.Options{
 		Path: o.DBPath(), FS: o.FS, Logger: o.Logger, FlushInterval: o.FlushInterval, FlushOps: o.FlushOps,
-		FreelistType: freelist, NoSync: o.UnsafeNoSync, Mlock: o.Mlock, PendingLimitBytes: o.PendingBytes,
+		NoSync: o.UnsafeNoSync, Mlock: o.Mlock, PendingLimitBytes: o.PendingBytes,
 		OnFlush: func(took time.Duration) { o.Measures.Flush.Observe(took.Seconds()) },
-		OnCommit: func(rebalance, spill, write time.Duration) {
-			o.Measures.Rebalance.Observe(rebalance.Seconds())
-			o.Measures.Spill.Observe(spill.Seconds())
-			o.Measures.Write.Observe(write.Seconds())
+		OnCommit: func(gather, write, sync time.Duration) { // under the names of what bbolt does in their places
+			o.Measures.Rebalance.Observe(gather.Seconds())
+			o.Measures.Spill.Observe(write.Seconds())
+			o.Measures.Write.Observe(sync.Seconds())
 		},
 		Fatal: func(err error) { o.Fatal(fmt.Errorf("database %s: %w", o.DBPath(), err)) },
 		Damaged: func(err error) {

@@ -126,8 +126,6 @@ type Storage struct {
 	// Defaults 100 ms and 10,000.
 	FlushInterval time.Duration
 	FlushOps      int
-	// FreelistType is bbolt's: "map" (default) or "array".
-	FreelistType string
 	// Mlock keeps the pages of the db file in memory.
 	Mlock bool
 	// DefragBytes that can be given back make a start defragment first. 0: never.

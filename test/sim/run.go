@@ -173,7 +173,6 @@ func Run(seed uint64, o Options) (res Result) {
 		}
 		defer os.RemoveAll(dir)
 		p.dir = dir
-		debug.SetPanicOnFault(true) // a page that is damaged may lead bbolt outside of its map
 	}
 	w := newWorld(p, rng)
 	defer w.leave()

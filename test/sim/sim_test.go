@@ -86,7 +86,7 @@ func TestLeaseSeeds(t *testing.T) {
 // TestRotSeeds runs seeds in which disks rot under bbolt's files, the log and the
 // snapshots: a wrong value that anybody is told fails the run.
 func TestRotSeeds(t *testing.T) {
-	seeds(t, rotKind, 40, "damage done: .db", "damage done: .wal", "damage done: .sums", "damage done: .snap", "damage fenced at a start", "damage found: .db", "repairs", "members replaced")
+	seeds(t, rotKind, 40, "damage done: .db", "damage done: .wal", "damage done: .sums", "damage done: .snap", "damage fenced at a start", "damage found: .db", "steps of shrinking", "repairs", "members replaced")
 }
 
 // TestLongSeeds runs seeds of a quarter of an hour each.

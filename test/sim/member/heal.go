@@ -205,6 +205,12 @@ func (m *Member) Defragment() {
 			return
 		}
 		be := m.be
+		if m.Dir != "" { // a file of pages, which can move
+			_, err := be.Shrink()
+			if m.W.Count("steps of shrinking"); err != nil {
+				return // Fatal was told
+			}
+		}
 		next, stop := iter.Pull(func(yield func(struct{}) bool) {
 			err := be.Defrag(context.Background(), func() { yield(struct{}{}) })
 			switch {

@@ -233,12 +233,6 @@ func (m *Member) after(d time.Duration, fn func()) {
 // follows from the failure is part of that end.
 func (m *Member) guard(fn func()) {
 	defer func() {
-		if m.broken == nil && m.Up {
-			if !m.Rotten {
-				return
-			}
-			m.rotted(recover())
-		}
 		if m.broken != nil {
 			if r := recover(); r != nil && !m.excused(m.broken) {
 				panic(r)

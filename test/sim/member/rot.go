@@ -1,13 +1,10 @@
 package member
 
 import (
-	"bytes"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 
 	"theseus/backend"
@@ -28,14 +25,12 @@ func (m *Member) snapDir() string { return filepath.Join("/", m.Dir, "m/snap") }
 
 func (m *Member) dbPath() string { return filepath.Join(m.snapDir(), "db") }
 
-// mapBytes is more than a run writes, also by a length with a flipped bit:
-// to map again bbolt would wait for readers, on the one goroutine.
-const mapBytes = 16 << 30
+// mapBytes is little, so that files outgrow it.
+const mapBytes = 64 << 10
 
 // openBolt opens the product's database, as server does.
 func (m *Member) openBolt(o backend.Options) (*backend.Backend, error) {
 	o.Engine, o.KeepDamaged, o.NoSync, o.MapBytes = backend.Bolt, true, true, mapBytes
-	o.FreelistType = "array" // the other one hands out pages in another order each time
 	o.Fatal = func(err error) {
 		if m.Up {
 			m.fails(err)
@@ -113,19 +108,6 @@ func IsDamage(err error) bool {
 	var inSnap *snap.DamageError
 	var inDB *backend.DamageError
 	return errors.As(err, &inLog) || errors.As(err, &inSnap) || errors.As(err, &inDB) || errors.Is(err, errMissing)
-}
-
-// rotted takes a panic of bbolt, which meets damaged pages when it writes, for the end of
-// the member; any other goes on.
-func (m *Member) rotted(r any) {
-	switch {
-	case r == nil:
-	case m.Rotten && bytes.Contains(debug.Stack(), []byte("go.etcd.io/bbolt.")):
-		m.W.Count("damage met by a panic of bbolt")
-		m.broken = &backend.DamageError{File: m.dbPath(), What: fmt.Sprint(r)}
-	default:
-		panic(r)
-	}
 }
 
 // Rot damages one of the member's files: a bit, or a piece that was written to the wrong
