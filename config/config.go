@@ -42,7 +42,7 @@ type Config struct {
 	QuotaBytes           int64         `flag:"quota-backend-bytes" help:"Alarm when the backend exceeds this size; 0 means 2 GiB, negative no limit."`
 	KeepFreePages        bool          `flag:"keep-free-pages" help:"Leave the free pages of a database below its quota to 'ctl defrag', as etcd does. Without this flag a file that is half as large again as what is in use is defragmented in the background. Theseus only."`
 	KeepNoSpaceAlarm     bool          `flag:"keep-nospace-alarm" help:"Leave the NOSPACE alarm, which stops writes, to 'ctl alarm disarm', as etcd does. Without this flag it ends by itself once there is room below the quota. Theseus only."`
-	FreelistType         string        `flag:"backend-bbolt-freelist-type" default:"map" help:"Freelist of the backend: array or map."`
+	FreelistType         string        `flag:"backend-bbolt-freelist-type" default:"map" help:"array or map, as in etcd; it makes no difference here."`
 	BatchInterval        time.Duration `flag:"backend-batch-interval" help:"Longest time between two flushes of the backend; 0 means 100ms."`
 	BatchLimit           int           `flag:"backend-batch-limit" help:"Most operations between two flushes of the backend; 0 means 10000."`
 	MaxTxnOps            uint          `flag:"max-txn-ops" default:"128" help:"Most operations permitted in a transaction."`
@@ -79,7 +79,7 @@ type Config struct {
 	CompactionRetention string        `group:"Compaction" flag:"auto-compaction-retention" default:"0" help:"Auto compaction retention: '0' disables, a bare number is hours or revisions."`
 	CompactionMode      string        `flag:"auto-compaction-mode" default:"periodic" help:"Interpret retention as 'periodic' or 'revision'."`
 	CompactionBatch     int           `flag:"compaction-batch-limit" help:"Most revisions deleted in one step; 0 means 1000."`
-	CompactionSleep     time.Duration `flag:"compaction-sleep-interval" help:"Pause between two steps; 0 means 10ms."`
+	CompactionSleep     time.Duration `flag:"compaction-sleep-interval" help:"Pause between two steps; 0 means 10ms, and less in a long compaction."`
 
 	// Security.
 	ClientTLS, PeerTLS                                TLS

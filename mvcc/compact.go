@@ -47,8 +47,9 @@ func (s *Store) schedule(rev int64) {
 // finished one; -1 is none. Any goroutine may call it.
 func (s *Store) Compacting() (under, finished int64) { return s.under.Load(), s.finished.Load() }
 
-// What the parts of a step count for. To note a superseded record is 1.
+// What the parts of a step count for, about as their times are.
 const (
+	noteCost   = 4  // of a superseded record, which is sorted with others
 	lookCost   = 4  // at a key
 	removeCost = 16 // of a record from the file, or of a key from the tree
 	unpackCost = 64 // of a leaf
@@ -107,7 +108,7 @@ func (s *Store) visitNext(rev int64) (cost int) {
 	for e := range l.open().agedFrom(from) {
 		r := e.head.Load()
 		n, all := r.superseded(rev)
-		if cost += lookCost + w.doomed.addRun(r.older()[:n]); all {
+		if cost += lookCost + noteCost*w.doomed.addRun(r.older()[:n]); all {
 			w.doomed.add(r.stamp())
 		}
 	}

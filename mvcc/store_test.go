@@ -222,7 +222,7 @@ func TestLongHistoryGoesInPieces(t *testing.T) {
 			f.reopen()
 		}
 	}
-	if steps != 11 {
+	if steps != 12 { // and one for finding them, twice
 		t.Errorf("101 records went in %d steps of 10", steps)
 	}
 	f.reopen()

@@ -50,7 +50,7 @@ type Options struct {
 	// KeepFreePages leaves the defragmentation of a file below its quota to the operator.
 	KeepFreePages bool
 	// CompactionBatch revisions are removed at a time, CompactionPause apart.
-	// Defaults 1,000 and 10 ms.
+	// Defaults 1,000, and 10 ms that become less as a compaction goes on.
 	CompactionBatch int
 	CompactionPause time.Duration
 
@@ -114,7 +114,6 @@ func (o Options) normalize() (Options, error) {
 	setDefault(&o.MaxTxnOps, 128)
 	setDefault(&o.MaxRequestBytes, defaultRequestBytes)
 	setDefault(&o.CompactionBatch, 1000)
-	setDefault(&o.CompactionPause, 10*time.Millisecond)
 	setDefault(&o.MaxLearners, 1)
 	setDefault(&o.BcryptCost, 10)
 	setDefault(&o.AuthTokenTTL, 300*time.Second)

@@ -1,6 +1,7 @@
 package upkeep
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -25,7 +26,8 @@ type Compacted interface {
 	Writing(fn func(*machine.Machine) error) error
 }
 
-// CompactionOptions say at which pace the history goes: Batch revisions, Pause apart.
+// CompactionOptions say at which pace the history goes: Batch revisions, Pause apart. Without a Pause
+// it is etcd's at first, and less as a compaction goes on.
 type CompactionOptions struct {
 	Batch   int
 	Pause   time.Duration
@@ -43,6 +45,7 @@ type Compaction struct {
 	keys                prometheus.Counter
 	last                prometheus.Gauge
 	wake                chan struct{}
+	begun, rested       time.Time // of Run: since when there is work, and the end of the last pause
 
 	mu       sync.Mutex
 	finished int64         // revision up to which everything is gone
@@ -107,6 +110,7 @@ func (c *Compaction) Run(ctx context.Context) {
 func (c *Compaction) compactAll(ctx context.Context) {
 	start := time.Now()
 	var paused time.Duration
+	c.begun, c.rested = start, start
 	for more := true; ctx.Err() == nil; {
 		err := c.m.Stored(func(be *backend.Backend, m *machine.Machine) error {
 			if err := c.hash(ctx, m.KV()); err != nil {
@@ -135,10 +139,25 @@ func (c *Compaction) compactAll(ctx context.Context) {
 		if err != nil || !more {
 			return
 		}
-		pause := time.Now()
-		wait.Pause(ctx, c.o.Pause)
-		paused += time.Since(pause)
+		paused += c.rest(ctx)
 	}
+}
+
+// The pause is etcd's at first and halved each pauseHalfLife: etcd's pace is 100,000 records a second, and
+// clients may write more.
+const firstPause, pauseHalfLife = 10 * time.Millisecond, 10 * time.Second
+
+// pauseAfter returns the pause after a step that took so long, when there has been work for so long.
+func pauseAfter(step, busy time.Duration) time.Duration {
+	return min(max(firstPause>>(busy/pauseHalfLife), restShare*step), firstPause)
+}
+
+// rest pauses between two steps, and returns for how long.
+func (c *Compaction) rest(ctx context.Context) time.Duration {
+	now := time.Now()
+	wait.Pause(ctx, cmp.Or(c.o.Pause, pauseAfter(now.Sub(c.rested), now.Sub(c.begun))))
+	c.rested = time.Now()
+	return c.rested.Sub(now)
 }
 
 // step removes a piece, between two batches of entries.
@@ -159,7 +178,7 @@ func (c *Compaction) hash(ctx context.Context, kv *mvcc.Store) error {
 	x, err := kv.StartCompactionHash()
 	for done := x == nil; !done && err == nil; {
 		if done, err = x.Step(); !done && err == nil {
-			wait.Pause(ctx, c.o.Pause)
+			c.rest(ctx)
 			err = ctx.Err()
 		}
 	}

@@ -16,11 +16,11 @@ import (
 
 const (
 	// A file is reclaimed when so many looks in a row, a second apart, find it bloated: pages that a
-	// compaction has freed may be wanted again at once.
-	bloatedLooks = 10
-	bloatBytes   = 64 << 20 // less is not worth it
-	// busyBytes of change in what is in use between two looks, or of writes that wait for the file, say that
-	// this is not the time: the copy would be of what is about to go, or take the disk from the clients.
+	// compaction has freed may be wanted again at once. While one is at work it takes compactingLooks
+	// times as many, since what would be moved may be about to go.
+	bloatedLooks, compactingLooks = 10, 6
+	bloatBytes                    = 64 << 20 // less is not worth it
+	// busyBytes of writes that wait for the file say that the clients need the disk.
 	busyBytes = 8 << 20
 	// restShare is how many times as long as a step has taken the reclamation rests after it.
 	restShare = 3
@@ -29,34 +29,58 @@ const (
 // bloated tells whether a file is more than half as large again as what is in use of it.
 func bloated(file, inUse int64) bool { return file-inUse > max(inUse/2, bloatBytes) }
 
-// Reclaim defragments the file whenever it has been bloated and calm for a while, until ctx ends. It takes
-// its time, unless another defragmentation waits for it, and gives up for a heavy load.
+// Reclaim gives space back whenever the file has been bloated for a while, until ctx ends. It takes its
+// time. The file shrinks in place, under any load. Only where that does not do, since large values find no
+// room between small ones, it is copied, and that gives up for a heavy load.
 func (s *Maintenance) Reclaim(ctx context.Context) {
 	if s.o.KeepFreePages {
 		return
 	}
-	looks, before := 0, int64(0)
+	looks := 0
 	for range wait.Every(ctx, time.Second, nil) {
-		file, inUse := s.sizes()
-		if !bloated(file, inUse) || max(inUse-before, before-inUse) > busyBytes || s.copying.Load() > 0 || s.compacting() {
+		if looks++; !bloated(s.sizes()) || s.copying.Load() > 0 {
 			looks = 0
-		} else if looks++; looks >= bloatedLooks {
-			if looks = 0; s.shrink(ctx, s.resting(ctx)) != nil {
-				wait.Pause(ctx, shrinkRest)
-			}
 		}
-		before = inUse
+		if looks < bloatedLooks || looks < compactingLooks*bloatedLooks && s.compacting() {
+			continue
+		}
+		if looks = 0; !s.shrinkInPlace(ctx) && ctx.Err() == nil && !s.compacting() && s.shrink(ctx, s.resting(ctx)) != nil {
+			wait.Pause(ctx, shrinkRest)
+		}
 	}
+}
+
+// shrinkInPlace reports whether it has brought anything, or need not.
+func (s *Maintenance) shrinkInPlace(ctx context.Context) (helped bool) {
+	start := time.Now()
+	before, _ := s.sizes()
+	for more := true; more && ctx.Err() == nil; {
+		begun := time.Now()
+		err := s.m.Stored(func(be *backend.Backend, _ *machine.Machine) (err error) { more, err = be.Shrink(); return err })
+		if err != nil {
+			return true // the member ends
+		}
+		rest(ctx, begun)
+	}
+	file, inUse := s.sizes()
+	s.o.Log.Info("gave free pages of the database back", zap.Int64("current-db-size-bytes-diff", file-before),
+		zap.Int64("current-db-size-bytes", file), zap.Int64("current-db-size-in-use-bytes", inUse), zap.Duration("took", time.Since(start)))
+	return before-file > bloatBytes/4 || !bloated(file, inUse)
+}
+
+// rest follows a step of work that nobody waits for.
+func rest(ctx context.Context, begun time.Time) {
+	wait.Pause(ctx, min(restShare*time.Since(begun), 100*time.Millisecond))
 }
 
 var errBusy = errors.New("clients' writes need the disk; it is tried again later")
 
-// resting returns what to do between two steps.
+// resting returns what to do between two steps of a copy.
 func (s *Maintenance) resting(ctx context.Context) func(*backend.Backend) error {
 	begun := time.Now()
 	return func(be *backend.Backend) error {
 		if s.copying.Load() == 1 {
-			wait.Pause(ctx, min(restShare*time.Since(begun), 100*time.Millisecond))
+			rest(ctx, begun)
 		}
 		if begun = time.Now(); be.Pending() > busyBytes {
 			return errBusy
@@ -88,7 +112,7 @@ func (s *Maintenance) Shrink(ctx context.Context) error {
 	return s.shrink(ctx, func(*backend.Backend) error { return nil })
 }
 
-func (s *Maintenance) shrink(ctx context.Context, rest func(*backend.Backend) error) error {
+func (s *Maintenance) shrink(ctx context.Context, between func(*backend.Backend) error) error {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	return s.m.Stored(func(be *backend.Backend, _ *machine.Machine) error {
@@ -97,7 +121,7 @@ func (s *Maintenance) shrink(ctx context.Context, rest func(*backend.Backend) er
 			return err
 		}
 		return s.defragment(ctx, be, func() {
-			if err := cmp.Or(rest(be), vfs.Fits(s.o.Dir, vfs.SpareBytes)); err != nil { // others write to the disk, too
+			if err := cmp.Or(between(be), vfs.Fits(s.o.Dir, vfs.SpareBytes)); err != nil { // others write to the disk, too
 				giveUp(err)
 			}
 		})

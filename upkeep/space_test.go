@@ -3,6 +3,8 @@ package upkeep
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -67,27 +69,52 @@ func reclaim(t *testing.T) {
 	}
 }
 
-func TestReclaimYields(t *testing.T) { synctest.Test(t, reclaimYields) }
+// TestReclaimUnderLoad: much comes and goes all the time, and the file stays the same one.
+func TestReclaimUnderLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		be, dir := bloatedFile(t)
+		before, _ := os.Stat(filepath.Join(dir, "db"))
+		go NewMaintenance(over(t, be), MaintenanceOptions{Dir: dir, Log: zap.NewNop()}).Reclaim(t.Context())
+		for i := range 2 * bloatedLooks {
+			put(be, "k", i%2*2*busyBytes)
+			be.FlushNow()
+			time.Sleep(time.Second + time.Millisecond)
+			synctest.Wait()
+		}
+		if after, err := os.Stat(filepath.Join(dir, "db")); err != nil || !os.SameFile(before, after) || after.Size() > bloatBytes {
+			t.Errorf("the file has %d bytes, or is a copy (%v)", be.Size(), err)
+		}
+	})
+}
 
-func reclaimYields(t *testing.T) {
-	be, dir := bloatedFile(t)
-	s := NewMaintenance(over(t, be), MaintenanceOptions{Dir: dir, Log: zap.NewNop()})
-	ctx, cancel := context.WithCancel(t.Context())
-	go s.Reclaim(ctx)
-	for i := range 4 {
-		put(be, "k", i%2*2*busyBytes)
+// TestReclaimCopiesWhatCannotMove: values at the end are larger than all that is free in a row.
+func TestReclaimCopiesWhatCannotMove(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		be, dir := bloatedFile(t)
+		for i := range 108 {
+			put(be, fmt.Sprintf("v%03d", i), (1+i/100*9)<<20)
+			be.FlushNow()
+		}
+		for i := range 100 {
+			if i%5 != 0 {
+				put(be, fmt.Sprintf("v%03d", i), 0)
+			}
+		}
+		s := NewMaintenance(over(t, be), MaintenanceOptions{Dir: dir, Log: zap.NewNop()})
+		rest := s.resting(t.Context())
+		err := s.shrink(t.Context(), func(be *backend.Backend) error { put(be, "k", busyBytes); return rest(be) })
+		if put(be, "k", 0); !errors.Is(err, errBusy) {
+			t.Errorf("the copy went on while writes waited: %v", err)
+		}
 		be.FlushNow()
-		time.Sleep(bloatedLooks / 2 * time.Second)
-		synctest.Wait()
-	}
-	if cancel(); be.Size() < bloatBytes {
-		t.Fatal("it was copied while much came and went")
-	}
-	rest := s.resting(t.Context())
-	err := s.shrink(t.Context(), func(be *backend.Backend) error { put(be, "more", busyBytes); return rest(be) })
-	if !errors.Is(err, errBusy) || be.Size() < bloatBytes {
-		t.Errorf("the copy went on while writes waited: %v", err)
-	}
+		before, _ := os.Stat(filepath.Join(dir, "db"))
+		ctx, cancel := context.WithTimeout(t.Context(), 4*bloatedLooks*time.Second)
+		defer cancel()
+		s.Reclaim(ctx)
+		if after, err := os.Stat(filepath.Join(dir, "db")); err != nil || os.SameFile(before, after) || bloated(after.Size(), be.SizeInUse()) {
+			t.Errorf("the file has %d bytes, or is no copy (%v)", be.Size(), err)
+		}
+	})
 }
 
 // A compaction that hashes, or looks for its records, changes nothing in the file for a long time.
@@ -102,7 +129,12 @@ func TestReclaimWaitsForACompaction(t *testing.T) {
 		defer cancel()
 		NewMaintenance(m, MaintenanceOptions{Dir: dir, Log: zap.NewNop()}).Reclaim(ctx)
 		if err != nil || be.Size() < bloatBytes {
-			t.Errorf("what is about to go was copied (%v)", err)
+			t.Errorf("what is about to go was moved (%v)", err)
+		}
+		ctx, cancel = context.WithTimeout(t.Context(), 2*compactingLooks*bloatedLooks*time.Second)
+		defer cancel()
+		if NewMaintenance(m, MaintenanceOptions{Dir: dir, Log: zap.NewNop()}).Reclaim(ctx); be.Size() > bloatBytes {
+			t.Error("a compaction without an end keeps the file large")
 		}
 	})
 }
