@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -122,9 +123,8 @@ func (b *boltFile) update(f func(writeTx) error) error { return b.commit(f, plai
 func (b *boltFile) leave() error { return b.commit(func(writeTx) error { return nil }, listing) }
 
 func (b *boltFile) commit(f func(writeTx) error, how finish) error {
-	if !b.settled { // who was killed in a sync may have left a meta page in the system's memory alone
-		b.tx.sync()
-		b.settled = true
+	if err := b.settle(); err != nil {
+		return err
 	}
 	before := b.pages.now
 	if err := b.tx.commit(f, how); err != nil {
@@ -141,6 +141,23 @@ func (b *boltFile) commit(f func(writeTx) error, how finish) error {
 	}
 	b.length = needed
 	return b.lockPages()
+}
+
+// settle makes what Open has found durable, before a page of an older state is written over. Who was killed in a
+// sync may have left it in the system's memory alone; after one that failed, only writing again helps.
+func (b *boltFile) settle() error {
+	p, settled := b.pages, b.settled
+	if b.settled = true; settled || b.noSync {
+		return nil
+	}
+	_, err := p.f.WriteAt(slices.Clone(p.data[:2*p.pageSize]), 0)
+	if err == nil {
+		err = p.f.Datasync()
+	}
+	if err == nil && p.log.f != nil {
+		err = cmp.Or(p.log.f.Datasync(), syncDir(p.log.fs, p.log.path))
+	}
+	return err
 }
 
 // lockPages has all pages stay in memory, with Options.Mlock.

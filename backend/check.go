@@ -39,7 +39,7 @@ const (
 var order = binary.NativeEndian
 
 // check walks all pages that are in use and tells what is wrong with the first bad
-// one; bbolt would meet it by a panic, or, where the file is shorter than it says, by
+// one; a read would meet it by a panic, or, where the file is shorter than it says, by
 // a SIGBUS. It returns the meta page that counts.
 func (c *checker) check() (meta, error) {
 	m, err := c.newestMeta()

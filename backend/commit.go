@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"maps"
+	"runtime/debug"
 	"slices"
 	"time"
 )
@@ -53,6 +54,7 @@ func (t *boltWrite) commit(f func(writeTx) error, how finish) (err error) {
 	}
 	t.from, t.pageSize, t.batches, t.changed = p.pages, int(p.pageSize), map[Bucket]*batch{}, t.changed[:0]
 	t.from.damaged = func(err error) { panic(err) }
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the disk may fail to read a mapped page
 	defer t.end(&err)
 	if err := f(t); err != nil {
 		return err
@@ -87,6 +89,8 @@ func (t *boltWrite) end(err *error) {
 	case nil:
 	case *DamageError:
 		*err = p
+	case interface{ Addr() uintptr }:
+		*err = &DamageError{File: t.from.file, What: fmt.Sprint("a page cannot be read: ", p)}
 	default:
 		panic(p)
 	}

@@ -1,8 +1,8 @@
-// Package backend keeps named buckets of sorted keys in one bbolt file, the file
+// Package backend keeps named buckets of sorted keys in one file of bbolt's format, the
 // `db` of an etcd data directory, byte-compatible both ways.
 //
 // One goroutine writes, in units: everything between [Backend.Begin] and
-// [Backend.End] reaches the file in one bbolt transaction or not at all. Writes
+// [Backend.End] reaches the file in one transaction or not at all. Writes
 // go to a layer in memory and a background flush moves them to the file, so that
 // a write never waits for the disk (it does wait in Begin when the flush is
 // further behind than Options.PendingLimitBytes). What makes a write durable is

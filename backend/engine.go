@@ -68,7 +68,7 @@ type readBucket interface {
 	cursor() cursor
 }
 
-// cursor is bbolt's; a key is nil at the end.
+// cursor walks a bucket; a key is nil at the end.
 type cursor interface {
 	First() (key, value []byte)
 	Seek(from []byte) (key, value []byte)

@@ -7,7 +7,7 @@ import (
 	"unsafe"
 )
 
-// fileView is one read transaction that many readers share: opening one for each
+// fileView is one state of the file that many readers share: opening one for each
 // read would cost more than the read. A view is replaced after every flush and ends
 // when its last user lets go of it.
 type fileView struct {

@@ -4,13 +4,15 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"theseus/internal/wait"
 )
 
-// The scrub reads all of the file once and again, so slowly that nobody notices:
-// 30 GB in two hours.
+// The scrub reads all of the file once and again, so slowly that nobody notices: 30 GB in two hours, in
+// pieces that no sync of the log waits long for. It rests between two rounds.
 const (
-	scrubEvery = time.Second
-	scrubBytes = 4 << 20
+	scrubEvery, scrubRest = time.Second / 32, time.Second
+	scrubBytes            = 128 << 10
 )
 
 // place is where something that takes its time has come.
@@ -21,14 +23,9 @@ type place struct {
 
 // scrubber is the goroutine that reads what nobody asks for.
 func (b *Backend) scrubber() {
-	tick := time.NewTicker(scrubEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-b.stopped.Done():
-			return
-		case <-tick.C:
-			b.Scrub(scrubBytes)
+	for pause := scrubRest; (wait.System{}).Sleep(b.stopped, pause, nil); {
+		if pause = scrubEvery; b.Scrub(scrubBytes) {
+			pause = scrubRest
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,10 @@ const (
 	lookBranches = 64
 	trimBytes    = 4 << 20
 )
+
+// ErrViewed is returned by Shrink while what is left to do waits for a reader of an older state. The next
+// call goes on.
+var ErrViewed = errors.New("the end of the file is still being read")
 
 // Shrink takes one step towards a file that is little longer than what is in use, in place: nodes near its
 // end move to free pages before them, and what is free at the end is cut off. It reports whether a
@@ -29,7 +34,9 @@ func (b *Backend) Shrink() (more bool, err error) {
 		return false, err
 	}
 	var view *fileView
-	if more, err = b.db.shrink(); err == nil {
+	if more, err = b.db.shrink(); err == ErrViewed {
+		return true, err
+	} else if err == nil {
 		b.written = true
 		view, err = b.openView(b.db)
 	}
@@ -40,6 +47,10 @@ func (b *Backend) Shrink() (more bool, err error) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.view == nil { // meanwhile
+		view.release()
+		return false, ErrClosed
+	}
 	b.showLocked(view)
 	return more, nil
 }
@@ -47,8 +58,10 @@ func (b *Backend) Shrink() (more bool, err error) {
 // mover goes round the buckets for nodes beyond a limit. To write a record again as it is moves its leaf,
 // and all branches above it.
 type mover struct {
-	place      // where the round goes on
-	ended bool // only the end of the file is left to be cut
+	place        // where the round goes on
+	ended bool   // only the end of the file is left to be cut
+	busy  uint64 // the last transaction that has done something
+	idle  int    // steps since then
 
 	// Of a step.
 	tx           *boltWrite
@@ -56,12 +69,25 @@ type mover struct {
 	bytes, looks int // left
 }
 
+// idleSteps end the round: it takes two transactions for a page to be free.
+const idleSteps = 3
+
 func (b *boltFile) shrink() (more bool, err error) {
-	m, before, length := &b.mover, b.pages.now, b.length
+	m, before, length, moves := &b.mover, b.pages.now, b.length, !b.mover.ended
+	if viewed, _ := b.space.viewed(); m.idle > 0 && len(viewed) > 0 && viewed[0] < m.busy {
+		return true, ErrViewed
+	}
+	if m.busy == 0 { // a round begins when what was released before it is free
+		m.busy, m.idle = before.txid, 1
+		return true, b.commit(func(writeTx) error { return nil }, plainly)
+	}
 	err = b.commit(func(writeTx) error { return m.step(&b.tx) }, trimming)
-	grown := int64(b.pages.now.pages-before.pages) * before.pageSize // what was moved has found no room
-	m.ended = m.ended || grown > moveBytes/2
-	if more = !m.ended || grown < 0 || b.length < length || m.bytes < moveBytes && grown == 0; !more {
+	grown := b.pages.now.size() - before.size()
+	m.ended = m.ended || grown > moveBytes/2 // what was moved has found no room
+	if m.idle++; moves || grown < 0 || b.length < length {
+		m.busy, m.idle = b.pages.now.txid, 0
+	}
+	if more = m.idle < idleSteps; !more {
 		*m = mover{}
 	}
 	return more, err
@@ -75,7 +101,7 @@ func (m *mover) step(tx *boltWrite) error {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if name > m.bucket {
+		if _, _ = tx.create(name); name > m.bucket { // which moves the page that has its record
 			m.place = place{bucket: name}
 		}
 		if in := all[name].(*pageBucket); name == m.bucket && in.root != 0 && !m.visit(in.root, tx.height(tx.read(in.root), m.key), false) {

@@ -40,7 +40,8 @@ func (b bitmap) next(id, end uint64, want bool) uint64 {
 }
 
 // space hands out the pages of a file, the lowest first, so that its end comes free. A page that a
-// transaction has released is handed out again by a later one, once no view has it.
+// transaction has released is handed out again once no view has it, and neither meta page: the older one counts
+// if the newer is damaged.
 type space struct {
 	taken   bitmap // by the newest state, by the transaction under way, or pending
 	end     uint64 // the first page beyond those of the file
@@ -89,7 +90,7 @@ func (s *space) viewed() (txids []uint64, end uint64) {
 func (s *space) begin(txid uint64) {
 	viewed, _ := s.viewed()
 	s.pending = slices.DeleteFunc(s.pending, func(x extent) bool {
-		if i, _ := slices.BinarySearch(viewed, x.born); i < len(viewed) && viewed[i] < x.gone {
+		if i, _ := slices.BinarySearch(viewed, x.born); x.gone+1 == txid || i < len(viewed) && viewed[i] < x.gone {
 			return false
 		}
 		s.mark(x.id, x.pages, false)
@@ -124,7 +125,15 @@ func (s *space) find(pages int) uint64 {
 	if s.tooLong != 0 && pages >= s.tooLong {
 		return s.end
 	}
-	for id, n := max(s.from[pages], s.from[1]), uint64(pages); ; {
+	id, known := s.from[pages]
+	if !known {
+		for fewer, from := range s.from { // where there is no room for fewer there is none for these
+			if fewer < pages {
+				id = max(id, from)
+			}
+		}
+	}
+	for n := uint64(pages); ; {
 		if id = s.taken.next(id, s.end, false); id+n > s.end {
 			s.tooLong = pages
 			return s.end

@@ -216,6 +216,30 @@ func TestPowerCutInACommit(t *testing.T) {
 	}
 }
 
+// TestOlderMetaPageStaysOfUse: the power goes while nodes are written, and the newest meta page is damaged.
+func TestOlderMetaPageStaysOfUse(t *testing.T) {
+	s, path := newScribe(shape{4096, 300, 10, 10}, 3), filepath.Join(t.TempDir(), "db")
+	var left []byte
+	b := open(t, Options{Path: path, Manual: true, FS: vfs.NewFault(vfs.OS, func(op vfs.Op, name string) error {
+		if op == vfs.OpSync && name == path && left == nil {
+			left = contents(t, path)
+		}
+		return nil
+	})})
+	var states []model
+	for i := range 10 {
+		s.write(b)
+		left = nil
+		b.FlushNow()
+		if states = append(states, s.want.clone()); i >= 2 {
+			at, _, _, _ := newest(left)
+			if left[at+pageHeaderBytes] ^= 1; !states[i-2].equal(readByBbolt(t, left)) {
+				t.Fatalf("flush %d has written over the state before the last", i)
+			}
+		}
+	}
+}
+
 // hollow returns a file of which three quarters are free, before what is in use.
 func hollow(t *testing.T) (*Backend, grower) {
 	b := open(t, Options{Manual: true, NoSync: true})
@@ -262,9 +286,16 @@ func TestShrinkUnderLoad(t *testing.T) {
 func TestShrinkBesideAnImage(t *testing.T) {
 	b, _ := hollow(t)
 	want := dump(t, b, names)
+	_, err := b.Shrink()
+	noError(t, err)
 	image, err := b.Snapshot()
 	noError(t, err)
-	shrinkAll(t, b, func() {})
+	for more := true; more && err == nil; {
+		more, err = b.Shrink()
+	}
+	if err != ErrViewed {
+		t.Fatal(err)
+	}
 	var file bytes.Buffer
 	_, err = image.WriteTo(&file)
 	if noError(t, errors.Join(err, image.Close())); !want.equal(readByBbolt(t, file.Bytes())) {
@@ -308,7 +339,7 @@ func TestOldViewKeepsOnlyItsOwn(t *testing.T) {
 		rewrite()
 	}
 	_, err = image.WriteTo(io.Discard)
-	if noError(t, errors.Join(err, image.Close())); b.Size() > 5*b.SizeInUse() {
+	if noError(t, errors.Join(err, image.Close())); b.Size() > 7*b.SizeInUse() {
 		t.Errorf("%d bytes of file for %d in use", b.Size(), b.SizeInUse())
 	}
 }

@@ -20,10 +20,13 @@ const (
 	// times as many, since what would be moved may be about to go.
 	bloatedLooks, compactingLooks = 10, 6
 	bloatBytes                    = 64 << 20 // less is not worth it
-	// busyBytes of writes that wait for the file say that the clients need the disk.
+	// busyBytes more in use from one look to the next say that the clients need the free pages; so many writes
+	// that wait for the file, that they need the disk.
 	busyBytes = 8 << 20
 	// restShare is how many times as long as a step has taken the reclamation rests after it.
-	restShare = 3
+	restShare, longestRest = 3, 100 * time.Millisecond
+	// stepRoomBytes of the disk have to be free for a step in place: a large value may find no free pages.
+	stepRoomBytes = 16 << 20
 )
 
 // bloated tells whether a file is more than half as large again as what is in use of it.
@@ -36,12 +39,15 @@ func (s *Maintenance) Reclaim(ctx context.Context) {
 	if s.o.KeepFreePages {
 		return
 	}
-	looks := 0
+	looks, before := 0, int64(0)
 	for range wait.Every(ctx, time.Second, nil) {
-		if looks++; !bloated(s.sizes()) || s.copying.Load() > 0 {
+		file, inUse := s.sizes()
+		if looks++; !bloated(file, inUse) || s.copying.Load() > 0 {
 			looks = 0
 		}
-		if looks < bloatedLooks || looks < compactingLooks*bloatedLooks && s.compacting() {
+		filling := inUse-before > busyBytes
+		before = inUse
+		if filling || looks < bloatedLooks || looks < compactingLooks*bloatedLooks && s.compacting() {
 			continue
 		}
 		if looks = 0; !s.shrinkInPlace(ctx) && ctx.Err() == nil && !s.compacting() && s.shrink(ctx, s.resting(ctx)) != nil {
@@ -56,11 +62,18 @@ func (s *Maintenance) shrinkInPlace(ctx context.Context) (helped bool) {
 	before, _ := s.sizes()
 	for more := true; more && ctx.Err() == nil; {
 		begun := time.Now()
-		err := s.m.Stored(func(be *backend.Backend, _ *machine.Machine) (err error) { more, err = be.Shrink(); return err })
-		if err != nil {
-			return true // the member ends
+		err := vfs.Fits(s.o.Dir, stepRoomBytes)
+		if err == nil {
+			err = s.m.Stored(func(be *backend.Backend, _ *machine.Machine) (err error) { more, err = be.Shrink(); return err })
 		}
-		rest(ctx, begun)
+		switch err {
+		case nil:
+			rest(ctx, begun)
+		case backend.ErrViewed:
+			wait.Pause(ctx, longestRest)
+		default:
+			return false
+		}
 	}
 	file, inUse := s.sizes()
 	s.o.Log.Info("gave free pages of the database back", zap.Int64("current-db-size-bytes-diff", file-before),
@@ -70,7 +83,7 @@ func (s *Maintenance) shrinkInPlace(ctx context.Context) (helped bool) {
 
 // rest follows a step of work that nobody waits for.
 func rest(ctx context.Context, begun time.Time) {
-	wait.Pause(ctx, min(restShare*time.Since(begun), 100*time.Millisecond))
+	wait.Pause(ctx, min(restShare*time.Since(begun), longestRest))
 }
 
 var errBusy = errors.New("clients' writes need the disk; it is tried again later")
