@@ -2,6 +2,7 @@ package lease
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"iter"
@@ -13,6 +14,7 @@ import (
 
 	"theseus/api"
 	"theseus/backend"
+	"theseus/internal/slab"
 )
 
 // bucket is the room's own: 8 bytes of id, big endian, to the encoded record.
@@ -42,7 +44,7 @@ type Store struct {
 	minTTL int64
 
 	mu     sync.RWMutex // guards what follows; only the writer locks it for writing
-	leases map[int64]entry
+	leases slab.Map[entry]
 }
 
 type entry struct {
@@ -65,7 +67,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	if err := b.CreateBuckets(bucket); err != nil {
 		return nil, fmt.Errorf("create bucket %s: %w", bucket, err)
 	}
-	s := &Store{b: b, minTTL: o.MinTTL, leases: map[int64]entry{}}
+	s := &Store{b: b, minTTL: o.MinTTL}
 	var bad error
 	err := b.Scan(bucket, nil, nil, func(k, v []byte) bool {
 		l, err := decode(v)
@@ -77,7 +79,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 			return false
 		}
 		l.TTL = max(l.TTL, s.minTTL)
-		s.leases[l.ID] = entry{Lease: l}
+		s.leases.At(s.leases.Add(l.ID)).Lease = l
 		return true
 	})
 	if err == nil {
@@ -105,7 +107,7 @@ func (s *Store) Grant(l Lease) (ttl int64, err error) {
 	s.b.Put(bucket, recordKey(l.ID), encode(l))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.leases[l.ID] = entry{Lease: l}
+	s.leases.At(s.leases.Add(l.ID)).Lease = l
 	return l.TTL, nil
 }
 
@@ -115,14 +117,12 @@ func (s *Store) Grant(l Lease) (ttl int64, err error) {
 func (s *Store) Revoke(id int64) (keys [][]byte, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e, ok := s.leases[id]
+	e, ok := s.leases.Delete(id)
 	if !ok {
 		return nil, api.ErrLeaseNotFound
 	}
-	keys = e.sortedKeys()
-	delete(s.leases, id)
 	s.b.Delete(bucket, recordKey(id))
-	return keys, nil
+	return e.sortedKeys(), nil
 }
 
 // Attach attaches key, which hangs on no other, to a lease. Id 0, and a lease that does not exist,
@@ -131,10 +131,9 @@ func (s *Store) Revoke(id int64) (keys [][]byte, err error) {
 func (s *Store) Attach(id int64, key []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e, ok := s.leases[id]
+	e := s.leases.Get(id)
 	switch k := string(key); {
-	case !ok || k == e.key && k != "":
-		return
+	case e == nil || k == e.key && k != "":
 	case e.more != nil:
 		e.more[k] = struct{}{}
 	case e.key == "" && k != "":
@@ -142,17 +141,16 @@ func (s *Store) Attach(id int64, key []byte) {
 	default:
 		e.more = map[string]struct{}{k: {}}
 	}
-	s.leases[id] = e
 }
 
 // Detach takes key off a lease, if it hangs on it.
 func (s *Store) Detach(id int64, key []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e, ok := s.leases[id]
-	if delete(e.more, string(key)); ok && e.key == string(key) {
-		e.key = ""
-		s.leases[id] = e
+	if e := s.leases.Get(id); e != nil {
+		if delete(e.more, string(key)); e.key == string(key) {
+			e.key = ""
+		}
 	}
 }
 
@@ -161,12 +159,11 @@ func (s *Store) Detach(id int64, key []byte) {
 func (s *Store) Checkpoint(l Lease, persist bool) (ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e, ok := s.leases[l.ID]
-	if !ok {
+	e := s.leases.Get(l.ID)
+	if e == nil {
 		return false
 	}
 	e.Remaining = l.Remaining
-	s.leases[l.ID] = e
 	if persist {
 		s.b.Put(bucket, recordKey(l.ID), encode(e.Lease))
 	}
@@ -177,8 +174,8 @@ func (s *Store) Checkpoint(l Lease, persist bool) (ok bool) {
 func (s *Store) Lookup(id int64) (l Lease, keys [][]byte, ok bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	e, ok := s.leases[id]
-	if !ok {
+	e := s.leases.Get(id)
+	if e == nil {
 		return Lease{}, nil, false
 	}
 	return e.Lease, e.sortedKeys(), true
@@ -189,15 +186,24 @@ func (s *Store) Lookup(id int64) (l Lease, keys [][]byte, ok bool) {
 func (s *Store) Owned(id int64, fn func(key string) bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	of := s.leases
-	if id != 0 {
-		of = map[int64]entry{id: s.leases[id]}
-	}
-	for _, e := range of {
-		for k := range e.keys {
-			if !fn(k) {
-				return
+	if id == 0 {
+		for e := range s.all {
+			for k := range e.keys {
+				if !fn(k) {
+					return
+				}
 			}
+		}
+	} else if e := s.leases.Get(id); e != nil {
+		e.keys(fn)
+	}
+}
+
+// all ranges over the leases, under mu.
+func (s *Store) all(yield func(*entry) bool) {
+	for p := range s.leases.End() {
+		if e := s.leases.At(p); e.ID != 0 && !yield(e) {
+			return
 		}
 	}
 }
@@ -206,8 +212,8 @@ func (s *Store) Owned(id int64, fn func(key string) bool) {
 func (s *Store) Get(id int64) (l Lease, ok bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	e, ok := s.leases[id]
-	if !ok {
+	e := s.leases.Get(id)
+	if e == nil {
 		return Lease{}, false
 	}
 	return e.Lease, true
@@ -215,12 +221,9 @@ func (s *Store) Get(id int64) (l Lease, ok bool) {
 
 // List returns all leases, in order of id.
 func (s *Store) List() []Lease {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	all := make([]Lease, 0, len(s.leases))
-	for _, id := range slices.Sorted(maps.Keys(s.leases)) {
-		all = append(all, s.leases[id].Lease)
-	}
+	all := make([]Lease, 0, s.Len())
+	s.Each(func(l Lease) bool { all = append(all, l); return true })
+	slices.SortFunc(all, func(a, b Lease) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 
@@ -228,7 +231,7 @@ func (s *Store) List() []Lease {
 func (s *Store) Len() int {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return len(s.leases)
+	return s.leases.Len()
 }
 
 // Each calls fn with all leases, in no order, until it returns false. fn must not call the
@@ -236,7 +239,7 @@ func (s *Store) Len() int {
 func (s *Store) Each(fn func(Lease) bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	for _, e := range s.leases {
+	for e := range s.all {
 		if !fn(e.Lease) {
 			return
 		}
@@ -249,8 +252,11 @@ func (s *Store) IDs(n int) iter.Seq[[]int64] {
 	return func(yield func([]int64) bool) {
 		ids := make([]int64, 0, n)
 		s.mu.RLock()
-		for id := range s.leases { // a map may change between the steps of a range
-			if ids = append(ids, id); len(ids) < n {
+		for p := slab.Place(0); p < s.leases.End(); p++ {
+			if id := s.leases.At(p).ID; id != 0 {
+				ids = append(ids, id)
+			}
+			if len(ids) < n {
 				continue
 			}
 			s.mu.RUnlock()

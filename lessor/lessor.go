@@ -116,9 +116,9 @@ func (s *Lessor) Lead(term uint64) {
 func (s *Lessor) Started(term uint64) (runs bool) {
 	leases := s.o.State.Now().Machine.Leases()
 	s.under(func(t *tenure.Tenure, now time.Time) {
-		if n := leases.Len(); n <= clocksAtOnce {
-			runs = t.Started(term, now, n, allLeases(leases))
-		} else if runs = t.Started(term, now, 0, slices.Values([]tenure.Lease{})); runs {
+		if leases.Len() <= clocksAtOnce {
+			runs = t.Started(term, now, allLeases(leases))
+		} else if runs = t.Started(term, now, slices.Values([]tenure.Lease{})); runs {
 			s.inheriting = term
 			wait.Signal(s.wake)
 		}

@@ -143,15 +143,25 @@ func (t *Txn) DeleteRange(key, end []byte) (n int64) {
 	iv := newInterval(key, end)
 	before := len(t.events)
 	if iv.one {
-		if e := t.s.own(t.s.table.tag(key), key); e != nil && !e.head.Load().tomb() {
-			t.delete(e)
-			t.s.tree.setLive(e.key(), t.begin+1, false)
-		}
+		t.deleteOne(iv.from)
 	} else if !iv.empty() {
 		t.deleteLeaves(&iv)
 	}
 	t.Deleted = t.events[before:len(t.events):len(t.events)]
 	return int64(len(t.Deleted))
+}
+
+// deleteOne does not ask the table: the way down the tree is needed for its counts anyway.
+func (t *Txn) deleteOne(key string) {
+	c := t.s.tree.seek(key)
+	if c.leaf == nil || c.leaf.packed != nil && c.leaf.packed.get(key) == nil {
+		return
+	}
+	c.leaf = t.s.unpack(c.place())
+	if i := c.leaf.find(key); c.leaf.live.Load()>>i&1 != 0 && c.leaf.entries[i].key() == key {
+		t.delete(c.leaf.entries[i])
+		c.flip(t.begin+1, 1<<i)
+	}
 }
 
 // deleteLeaves deletes leaf by leaf, so that the counts above are touched once

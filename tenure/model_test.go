@@ -135,7 +135,7 @@ func (m *model) applyOne(x *subject, e entry) []func() {
 	switch {
 	case e.start:
 		return []func(){func() {
-			if x.t.Started(e.term, m.now, len(x.leases), maps.Values(x.leases)) {
+			if x.t.Started(e.term, m.now, maps.Values(x.leases)) {
 				m.note("the clocks of member %d run in term %d, %d leases", x.number, e.term, len(x.leases))
 				m.tally["promotions"]++
 			}

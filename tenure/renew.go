@@ -44,19 +44,21 @@ func (t *Tenure) admit(r *renewal) bool {
 
 // serve renews a lease and puts the renewal where it waits.
 func (t *Tenure) serve(r renewal, now moment) {
-	c := t.leases[r.id]
+	c := t.leases.Get(r.id)
 	switch {
 	case c == nil:
 		t.next = append(t.next, r) // it may have been granted meanwhile
 	case c.expiry <= now:
-		w := c.wait()
+		w := t.waiters[c.id]
 		w.overdue = append(w.overdue, r)
+		t.waiters[c.id] = w
 	case c.remaining > 0:
 		// The next leader would give it what is left of the checkpoint, and no more. It may
 		// come from a member that checkpoints where this one does not.
 		t.touch(c, now)
-		w := c.wait()
-		if w.forgetting = append(w.forgetting, r); len(w.forgetting) == 1 {
+		w := t.waiters[c.id]
+		w.forgetting = append(w.forgetting, r)
+		if t.waiters[c.id] = w; len(w.forgetting) == 1 {
 			t.forget(c, now)
 			t.move(c, now)
 		}
@@ -95,7 +97,7 @@ func (t *Tenure) Confirmed(term, round uint64, err error, now time.Time) {
 }
 
 func (t *Tenure) confirmed(r renewal, err error, now moment) {
-	c := t.leases[r.id]
+	c := t.leases.Get(r.id)
 	switch {
 	case err != nil || r.id == 0:
 		t.answer(r, 0, err)

@@ -2,7 +2,6 @@ package tenure
 
 import (
 	"cmp"
-	"container/heap"
 	"errors"
 	"iter"
 	"slices"
@@ -63,10 +62,9 @@ type Tenure struct {
 	term uint64 // the same once its first entry is applied: the clocks run
 
 	base    time.Time // when the clocks were started
-	leases  map[int64]*clock
-	queue   queue
-	overdue crowd
-	hurried bool // the last Tick has left some of what was due
+	leases  clocks
+	waiters map[int64]waiters // by lease
+	hurried bool              // the last Tick has left some of what was due
 
 	round        uint64 // last round begun
 	next, flight []renewal
@@ -121,30 +119,27 @@ func (t *Tenure) Lead(term uint64) {
 
 func (t *Tenure) end() {
 	all := slices.Concat(t.flight, t.next)
-	for _, c := range t.leases {
-		if len(all) == t.waiting {
-			break // most often at once
-		}
-		all = append(all, c.all()...)
+	for _, w := range t.waiters {
+		all = append(all, w.all()...)
 	}
 	slices.SortFunc(all, func(a, b renewal) int { return cmp.Compare(a.number, b.number) })
 	for _, r := range all {
 		t.answer(r, 0, ErrNotPrimary)
 	}
-	t.term, t.leases, t.queue, t.next, t.flight = 0, nil, nil, nil, nil
-	t.revoking, t.gaveUp, t.overdue, t.hurried = 0, 0, crowd{}, false
+	t.term, t.leases, t.waiters, t.next, t.flight = 0, clocks{}, nil, nil, nil
+	t.revoking, t.gaveUp, t.hurried = 0, 0, false
 	t.out.drop()
 }
 
 // Started is told that the first entry of a term is applied, and of all leases there are
-// then, about n. If this member leads the term, every lease gets what is left of it, or its whole TTL,
+// then. If this member leads the term, every lease gets what is left of it, or its whole TTL,
 // plus the extension, so that none ends because leadership moved. Where they are many, they may
 // be left out here and brought by Inherit. It reports whether the clocks run.
 //
 // It may be told again in the same term: raft puts an entry like the first one in the place of a
 // change of membership that it refuses. The clocks go on then. A lease that was given up would else
 // begin anew and be kept alive, and its revoke, which is on its way, would end it all the same.
-func (t *Tenure) Started(term uint64, now time.Time, n int, leases iter.Seq[Lease]) bool {
+func (t *Tenure) Started(term uint64, now time.Time, leases iter.Seq[Lease]) bool {
 	if term == 0 || term != t.led {
 		return false
 	}
@@ -152,12 +147,9 @@ func (t *Tenure) Started(term uint64, now time.Time, n int, leases iter.Seq[Leas
 		return true
 	}
 	t.end()
-	t.term, t.base, t.leases, t.queue = term, now, make(map[int64]*clock, n), make(queue, 0, n)
+	t.term, t.base, t.waiters = term, now, map[int64]waiters{}
 	for x := range leases {
-		c := newClock(x)
-		c.expiry = t.o.Extension + seconds(cmp.Or(max(x.Remaining, 0), x.TTL))
-		t.setCheckpoint(c, 0)
-		t.add(c, 0)
+		t.Inherit(x, now)
 	}
 	return true
 }
@@ -166,24 +158,19 @@ func (t *Tenure) Started(term uint64, now time.Time, n int, leases iter.Seq[Leas
 // to be done before Renew or Left is asked about it. Within the extension it makes no difference when; after
 // it the lease's time counts from now, which is never too early, also for one that was just granted.
 func (t *Tenure) Inherit(l Lease, now time.Time) {
-	if t.term == 0 || t.leases[l.ID] != nil {
+	if t.term == 0 || t.leases.Get(l.ID) != nil {
 		return
 	}
-	c, at := newClock(l), t.at(now)
+	c, at := t.leases.add(l), t.at(now)
 	c.expiry = max(t.o.Extension, at) + seconds(cmp.Or(max(l.Remaining, 0), l.TTL))
 	t.setCheckpoint(c, at)
-	t.add(c, at)
-}
-
-func (t *Tenure) add(c *clock, now moment) {
-	t.leases[c.id] = c
-	heap.Push(&t.queue, slot{c.wake(now), c.id, c})
+	t.leases.timed.push(c, c.wake(at))
 }
 
 // Overdue tells that Tick has more leases to look at, or to give up and room for them: a crowd need not wait
 // for TickEvery.
 func (t *Tenure) Overdue() bool {
-	return t.hurried || t.revoking <= RevokesAtOnce/2 && t.overdue.Len() > 0
+	return t.hurried || t.revoking <= RevokesAtOnce/2 && len(t.leases.overdue.slots) > 0
 }
 
 // Term is the term whose clocks run here, 0 if none do.
@@ -192,46 +179,44 @@ func (t *Tenure) Term() uint64 { return t.term }
 // Granted is told of an applied grant. A lease that the start of the term has found already,
 // because both were applied in one batch, keeps its clock.
 func (t *Tenure) Granted(l Lease, now time.Time) {
-	if t.term == 0 || t.leases[l.ID] != nil {
+	if t.term == 0 || t.leases.Get(l.ID) != nil {
 		return
 	}
-	c, at := newClock(l), t.at(now)
+	c, at := t.leases.add(l), t.at(now)
 	t.touch(c, at)
-	t.add(c, at)
+	t.leases.timed.push(c, c.wake(at))
 }
 
 // Revoked is told of an applied revoke.
 func (t *Tenure) Revoked(id int64) {
-	c := t.leases[id]
-	if c == nil {
+	c, ok := t.leases.remove(id)
+	if !ok {
 		return
 	}
 	if c.again != 0 {
 		t.revoking = max(0, t.revoking-1)
 	}
-	in := &t.queue
-	if c.overdue {
-		in = &t.overdue.queue
-	}
-	heap.Remove(in, int(c.position))
-	delete(t.leases, id)
-	for _, r := range c.all() {
+	for _, r := range t.waiters[id].all() {
 		t.answer(r, 0, api.ErrLeaseNotFound)
 	}
+	delete(t.waiters, id)
 }
 
 // Checkpointed is told of an applied checkpoint, by the lease's ID and what remains of it;
 // nothing says that an earlier one is forgotten.
 func (t *Tenure) Checkpointed(l Lease, now time.Time) {
-	c := t.leases[l.ID]
+	c := t.leases.Get(l.ID)
 	if c == nil {
 		return
 	}
 	c.remaining = l.Remaining
 	t.setCheckpoint(c, t.at(now))
-	if w := c.waiters; l.Remaining == 0 && w != nil {
+	if w, ok := t.waiters[l.ID]; ok && l.Remaining == 0 {
 		t.next = append(t.next, w.forgetting...)
 		w.forgetting, c.forgetAt = nil, 0
+		if t.waiters[l.ID] = w; len(w.overdue) == 0 {
+			delete(t.waiters, l.ID)
+		}
 	}
 	t.move(c, t.at(now))
 }
@@ -243,23 +228,23 @@ func (t *Tenure) Tick(at time.Time, checkpoints bool) {
 	if now-t.gaveUp >= RevokeRetry {
 		t.revoking = 0 // what has not come through by now was lost
 	}
-	for t.revoking < RevokesAtOnce && t.overdue.Len() > 0 {
-		c := t.overdue.next()
+	for t.revoking < RevokesAtOnce && len(t.leases.overdue.slots) > 0 {
+		c := t.leases.nextOverdue()
 		t.giveUp(c, now)
-		heap.Push(&t.queue, slot{c.again, c.id, c})
+		t.leases.timed.push(c, c.again)
 	}
 	t.hurried = false
-	for looks := 0; len(t.queue) > 0 && t.queue[0].due <= now; looks++ {
+	for looks, timed := 0, &t.leases.timed; len(timed.slots) > 0 && timed.slots[0].due <= now; looks++ {
 		if t.hurried = looks >= looksAtOnce; t.hurried || len(t.out.Checkpoint) >= CheckpointsAtOnce {
 			return
 		}
-		c := t.queue[0].c
+		c := t.leases.At(timed.slots[0].place)
 		switch {
 		case c.expiry <= now && c.again > now:
 		case c.expiry <= now && t.revoking < RevokesAtOnce:
 			t.giveUp(c, now)
 		case c.expiry <= now:
-			t.overdue.join(heap.Pop(&t.queue).(*clock))
+			t.leases.crowd(c)
 		case c.forgetAt != 0 && c.forgetAt <= now:
 			t.forget(c, now)
 		case c.checkpoint != 0 && c.checkpoint <= now:
@@ -282,7 +267,7 @@ func (t *Tenure) giveUp(c *clock, now moment) {
 // Left is what a lease still has, in whole seconds, negative when it is overdue. It counts
 // only if the term is confirmed: see Ask.
 func (t *Tenure) Left(id int64, now time.Time) (int64, error) {
-	c := t.leases[id]
+	c := t.leases.Get(id)
 	switch {
 	case t.term == 0:
 		return 0, ErrNotPrimary
@@ -306,8 +291,7 @@ func (t *Tenure) setCheckpoint(c *clock, now moment) {
 // found out when the old one comes.
 func (t *Tenure) move(c *clock, now moment) {
 	if !c.overdue {
-		t.queue[c.position].due = c.wake(now)
-		heap.Fix(&t.queue, int(c.position))
+		t.leases.timed.move(c, c.wake(now))
 	}
 }
 

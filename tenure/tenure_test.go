@@ -18,7 +18,7 @@ func at(s float64) time.Time { return t0.Add(time.Duration(s * float64(time.Seco
 func leading(o Options, leases ...Lease) *Tenure {
 	t := New(o)
 	t.Lead(5)
-	t.Started(5, t0, len(leases), slices.Values(leases))
+	t.Started(5, t0, slices.Values(leases))
 	return t
 }
 
@@ -77,7 +77,7 @@ func TestTenure(t *testing.T) {
 	}{
 		"who does not lead knows nothing": {New(sec), []step{
 			{granted(1, 10, 0), ""}, {tick(100), ""}, {renew("x", 1, 0), "tell x not a primary lessor"},
-			{func(t *Tenure) { t.Started(5, t0, 1, slices.Values([]Lease{{ID: 1, TTL: 10}})) }, ""}, {tick(100), ""},
+			{func(t *Tenure) { t.Started(5, t0, slices.Values([]Lease{{ID: 1, TTL: 10}})) }, ""}, {tick(100), ""},
 		}},
 		"expiry": {leading(sec, Lease{ID: 1, TTL: 10}, Lease{ID: 2, TTL: 10, Remaining: 3}), []step{
 			{granted(3, 5, 0), ""}, {tick(3.9), ""},
@@ -109,7 +109,7 @@ func TestTenure(t *testing.T) {
 		}},
 		"a second entry like the first one of the term": {leading(sec, Lease{ID: 1, TTL: 2}), []step{
 			{tick(3), "term 5:; revoke [1]"},
-			{func(t *Tenure) { t.Started(5, at(3), 1, slices.Values([]Lease{{ID: 1, TTL: 2}})) }, ""},
+			{func(t *Tenure) { t.Started(5, at(3), slices.Values([]Lease{{ID: 1, TTL: 2}})) }, ""},
 			{renew("a", 1, 4), ""}, {revoked(1), "tell a etcdserver: requested lease not found"},
 		}},
 		"expired while the round goes": {leading(sec, Lease{ID: 1, TTL: 2}), []step{
@@ -119,8 +119,8 @@ func TestTenure(t *testing.T) {
 			{renew("a", 1, 1), "term 5:; confirm 1"}, {renew("b", 1, 1), ""}, {tick(2), "term 5:; revoke [2]"}, {renew("c", 2, 3), ""},
 			{func(t *Tenure) { t.Tick(at(5), true); t.Lead(0) }, "tell a not a primary lessor; tell b not a primary lessor; tell c not a primary lessor"},
 			{confirm(1, 5), ""}, {tick(100), ""}, {lead(7), ""}, {tick(100), ""},
-			{func(t *Tenure) { t.Started(6, at(100), 1, slices.Values([]Lease{{ID: 1, TTL: 10}})) }, ""}, {tick(200), ""},
-			{func(t *Tenure) { t.Started(7, at(200), 1, slices.Values([]Lease{{ID: 1, TTL: 10}})) }, ""}, {confirm(1, 201), ""},
+			{func(t *Tenure) { t.Started(6, at(100), slices.Values([]Lease{{ID: 1, TTL: 10}})) }, ""}, {tick(200), ""},
+			{func(t *Tenure) { t.Started(7, at(200), slices.Values([]Lease{{ID: 1, TTL: 10}})) }, ""}, {confirm(1, 201), ""},
 			{tick(210), ""}, {tick(211), "term 7:; revoke [1]"},
 		}},
 		"checkpoints": {leading(long), []step{

@@ -40,7 +40,7 @@ var rooms = []room{
 	{name: "discovery", imports: []string{"member", "internal"}},
 	{name: "gate", imports: []string{"opening", "birth", "member", "wal", "peer", "version", "api", "internal"}},
 	{name: "replica", imports: []string{"machine", "mvcc", "auth", "version", "api"}, pure: true},
-	{name: "tenure", imports: []string{"api"}, pure: true},
+	{name: "tenure", imports: []string{"api", "internal"}, pure: true},
 	{name: "state", imports: []string{"machine", "member", "auth", "backend", "api", "internal"}},
 	{name: "versions", imports: []string{"version", "member", "machine", "peer", "api", "internal"}},
 	{name: "membership", imports: []string{"version", "member", "node", "peer", "api", "internal"}},

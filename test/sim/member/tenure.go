@@ -63,7 +63,7 @@ func (m *Member) started(term uint64) {
 	for _, l := range m.mach.Leases().List() {
 		all = append(all, tenure.Lease{ID: l.ID, TTL: l.TTL, Remaining: l.Remaining})
 	}
-	m.under(func(t *tenure.Tenure, now time.Time) { t.Started(term, now, len(all), slices.Values(all)) })
+	m.under(func(t *tenure.Tenure, now time.Time) { t.Started(term, now, slices.Values(all)) })
 }
 
 // Renew keeps a lease alive; a follower asks the leader.
