@@ -193,7 +193,7 @@ const fillBytes = 256 << 10
 
 func (w *WAL) write(b []byte) error {
 	start := time.Now()
-	if _, err := w.tail.WriteAt(b, w.off); err != nil {
+	if err := w.put(b); err != nil {
 		return fmt.Errorf("write segment %s: %w", w.path(w.seg), err)
 	}
 	if w.o.OnWrite != nil {
@@ -206,6 +206,15 @@ func (w *WAL) write(b []byte) error {
 		return w.fill()
 	}
 	return nil
+}
+
+// put writes at the end of the records, and spoils b.
+func (w *WAL) put(b []byte) (err error) {
+	if w.o.UnsafeNoSync {
+		_, err = w.tail.WriteAt(b, w.off)
+		return err
+	}
+	return vfs.WriteOnce(w.tail, b, w.off)
 }
 
 // fill writes zeroes ahead of the records. Space that is only reserved has to be

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"syscall"
 	"time"
+	"unsafe"
 )
 
 // OS is the file system of the operating system.
@@ -84,6 +86,43 @@ func (f osFile) extend(size int64) error {
 		return nil
 	}
 	return f.Truncate(size)
+}
+
+// Writes from directBytes on go past the system's cache, as far as they are whole blocks.
+const directBytes, blockBytes = 256 << 10, 4096
+
+// WriteOnce is f.WriteAt for bytes that are about to be synced and will hardly be read. Many of them go past the
+// system's cache, where it can: that spares a copy, and leaves the cache to what is read. What a killed process
+// leaves is a prefix, as of WriteAt. The contents of b, up to its capacity, are lost; nobody else may use f meanwhile.
+func WriteOnce(f File, b []byte, off int64) error {
+	of, real := OSFile(f)
+	if !real || len(b) < directBytes {
+		_, err := f.WriteAt(b, off)
+		return err
+	}
+	head := int(-off & (blockBytes - 1))
+	if _, err := f.WriteAt(b[:head], off); err != nil {
+		return err
+	}
+	// The rest has to begin at a block of the memory, too.
+	room := b[:cap(b)]
+	if len(room)-(len(b)-head) < blockBytes {
+		room = make([]byte, len(b)+blockBytes)
+	}
+	rest := room[-uintptr(unsafe.Pointer(&room[0]))&(blockBytes-1):][:len(b)-head]
+	copy(rest, b[head:])
+	off, n := off+int64(head), 0
+	if setDirect(of, true) == nil {
+		var err error
+		if n, err = f.WriteAt(rest[:len(rest)&^(blockBytes-1)], off); errors.Is(err, syscall.EINVAL) {
+			err = nil // this file system wants other blocks
+		}
+		if err := errors.Join(err, setDirect(of, false)); err != nil {
+			return err
+		}
+	}
+	_, err := f.WriteAt(rest[n:], off+int64(n))
+	return err
 }
 
 // disposeBytes are freed at a time.

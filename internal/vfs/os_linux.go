@@ -33,6 +33,16 @@ func (f osFile) Preallocate(size int64) error {
 	return os.NewSyscallError("fallocate", err)
 }
 
+// setDirect has writes go past the system's cache, or no longer.
+func setDirect(f *os.File, on bool) error {
+	flags := 0
+	if on {
+		flags = unix.O_DIRECT
+	}
+	_, err := unix.FcntlInt(f.Fd(), unix.F_SETFL, flags)
+	return os.NewSyscallError("fcntl", err)
+}
+
 // lockFile takes an open-file-description lock. It must be of that kind: a
 // flock would not keep a real etcd out, nor would its locks keep us out.
 func lockFile(f *os.File) error {

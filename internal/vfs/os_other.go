@@ -15,6 +15,8 @@ func (f osFile) Datasync() error { return f.Sync() }
 // Preallocate implements File.
 func (f osFile) Preallocate(size int64) error { return f.extend(size) }
 
+func setDirect(*os.File, bool) error { return errors.ErrUnsupported }
+
 func lockFile(f *os.File) error {
 	err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
