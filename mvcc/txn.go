@@ -3,6 +3,7 @@ package mvcc
 import (
 	"math/bits"
 	"slices"
+	"unsafe"
 
 	"theseus/api"
 
@@ -209,7 +210,7 @@ func (t *Txn) delete(e *entry) {
 	}
 	at := newStamp(Rev{t.begin + 1, int64(len(t.events))}, true)
 	// The record's value is the key alone; what watchers get has the revision behind it.
-	f := fields{key: []byte(e.key())}
+	f := fields{key: unsafe.Slice(e.name, e.nameLen)}
 	size := f.size()
 	f.mod = at.main
 	buf := at.appendKey(make([]byte, 0, tombBytes+f.size()))
