@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -306,6 +305,25 @@ func TestShrinkBesideAnImage(t *testing.T) {
 	}
 }
 
+// TestImageOfAFileThatIsCut: the free pages at the end of a state are part of its image.
+func TestImageOfAFileThatIsCut(t *testing.T) {
+	b, _ := hollow(t)
+	for before := b.Size(); b.Size() > before-trimBytes; {
+		_, err := b.Shrink()
+		noError(t, err)
+	}
+	image, err := b.Snapshot()
+	noError(t, err)
+	for range 4 {
+		_, _ = b.Shrink()
+	}
+	var file bytes.Buffer
+	_, err = image.WriteTo(&file)
+	if err = errors.Join(err, image.Close()); err != nil || b.Size() >= image.Size() {
+		t.Errorf("an image of %d bytes beside a file of %d: %v", image.Size(), b.Size(), err)
+	}
+}
+
 // TestShrinkEndsAmongSmallHoles: large values at the end find no room between small ones.
 func TestShrinkEndsAmongSmallHoles(t *testing.T) {
 	b := open(t, Options{Manual: true, NoSync: true})
@@ -331,14 +349,28 @@ func TestShrinkEndsAmongSmallHoles(t *testing.T) {
 // TestOldViewKeepsOnlyItsOwn: what is written and replaced beside a slow reader does not make the file grow.
 func TestOldViewKeepsOnlyItsOwn(t *testing.T) {
 	b := open(t, Options{Manual: true, NoSync: true})
-	rewrite := func() { (&grower{t: t, b: b}).grow(200 << 10) }
+	round := byte(0)
+	rewrite := func() {
+		b.Begin()
+		for i := range 200 {
+			b.Put("key", revision(i), bytes.Repeat([]byte{round}, 1000))
+		}
+		b.End()
+		b.FlushNow()
+		round++
+	}
 	rewrite()
+	want := dump(t, b, names)
 	image, err := b.Snapshot()
 	noError(t, err)
 	for range 30 {
 		rewrite()
 	}
-	_, err = image.WriteTo(io.Discard)
+	var file bytes.Buffer
+	_, err = image.WriteTo(&file)
+	if !want.equal(readByBbolt(t, file.Bytes())) {
+		t.Error("the image has changed")
+	}
 	if noError(t, errors.Join(err, image.Close())); b.Size() > 7*b.SizeInUse() {
 		t.Errorf("%d bytes of file for %d in use", b.Size(), b.SizeInUse())
 	}
