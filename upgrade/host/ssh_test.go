@@ -40,9 +40,11 @@ func startSSHD(t *testing.T) *server {
 	public := newKey(t, filepath.Join(s.dir, "id"))
 	hostPublic := newKey(t, filepath.Join(s.dir, "host"))
 	writeTest(t, filepath.Join(s.dir, "authorized"), public+"\n")
-	url := freeURL(t)
-	_, port, err := net.SplitHostPort(strings.TrimPrefix(url, "http://"))
+	free, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
+	_, port, err := net.SplitHostPort(free.Addr().String())
+	must(t, err)
+	must(t, free.Close())
 	s.target = me.Username + "@127.0.0.1:" + port
 	if me.Uid == "0" {
 		must(t, os.MkdirAll("/run/sshd", 0o755)) // where an sshd that root starts puts itself
