@@ -25,7 +25,7 @@ type Alarmed interface {
 	Allowed(version.Feature) bool
 	// BesideEtcd tells whether another member says that it runs etcd.
 	BesideEtcd(context.Context) bool
-	Shrink(context.Context) error // see Maintenance
+	Rewrite(context.Context) error // see Maintenance
 	// Leading puts ctx under the term that this member leads; see tenure.Leadership.
 	Leading(context.Context) (context.Context, bool)
 	LinearizableReadNotify(context.Context) error

@@ -16,9 +16,9 @@ import (
 const (
 	maxQuotaBytes = 8 << 30     // above which etcd warns
 	quotaEvery    = time.Second // how often a member looks how much of its quota is used
-	// shrinkRest is between two defragmentations of a file that has outgrown its quota, and
+	// rewriteRest is between two defragmentations of a file that has outgrown its quota, and
 	// after one that failed. Where writes are refused until then there is none.
-	shrinkRest = time.Minute
+	rewriteRest = time.Minute
 )
 
 // WatchQuota warns before the quota is used up, and ends NOSPACE alarms once there is room
@@ -35,8 +35,8 @@ func (s *Alarms) WatchQuota(ctx context.Context) {
 		}
 		warned = step
 		refused := x.Used() > x.InUse
-		if x.Quota > 0 && x.File > x.Quota && s.roomy(x.InUse, x.Quota) && (refused && fine || time.Since(shrunk) > shrinkRest) {
-			fine, shrunk = s.m.Shrink(ctx) == nil, time.Now()
+		if x.Quota > 0 && x.File > x.Quota && s.roomy(x.InUse, x.Quota) && (refused && fine || time.Since(shrunk) > rewriteRest) {
+			fine, shrunk = s.m.Rewrite(ctx) == nil, time.Now()
 			x = s.m.Machine().Space()
 		}
 		if !s.o.KeepNoSpace && s.roomy(x.Used(), x.Quota) {

@@ -50,14 +50,14 @@ func (s *Maintenance) Reclaim(ctx context.Context) {
 		if filling || looks < bloatedLooks || looks < compactingLooks*bloatedLooks && s.compacting() {
 			continue
 		}
-		if looks = 0; !s.shrinkInPlace(ctx) && ctx.Err() == nil && !s.compacting() && s.shrink(ctx, s.resting(ctx)) != nil {
-			wait.Pause(ctx, shrinkRest)
+		if looks = 0; !s.shrink(ctx) && ctx.Err() == nil && !s.compacting() && s.rewrite(ctx, s.resting(ctx)) != nil {
+			wait.Pause(ctx, rewriteRest)
 		}
 	}
 }
 
-// shrinkInPlace reports whether it has brought anything, or need not.
-func (s *Maintenance) shrinkInPlace(ctx context.Context) (helped bool) {
+// shrink reports whether it has brought anything, or need not.
+func (s *Maintenance) shrink(ctx context.Context) (helped bool) {
 	start := time.Now()
 	before, _ := s.sizes()
 	for more := true; more && ctx.Err() == nil; {
@@ -119,13 +119,13 @@ func (s *Maintenance) sizes() (file, inUse int64) {
 	return file, inUse
 }
 
-// Shrink defragments in the member's own name, where the disk has room for the copy and to
+// Rewrite defragments in the member's own name, where the disk has room for the copy and to
 // spare: the log must not run out of it.
-func (s *Maintenance) Shrink(ctx context.Context) error {
-	return s.shrink(ctx, func(*backend.Backend) error { return nil })
+func (s *Maintenance) Rewrite(ctx context.Context) error {
+	return s.rewrite(ctx, func(*backend.Backend) error { return nil })
 }
 
-func (s *Maintenance) shrink(ctx context.Context, between func(*backend.Backend) error) error {
+func (s *Maintenance) rewrite(ctx context.Context, between func(*backend.Backend) error) error {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	return s.m.Stored(func(be *backend.Backend, _ *machine.Machine) error {

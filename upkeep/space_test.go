@@ -102,7 +102,7 @@ func TestReclaimCopiesWhatCannotMove(t *testing.T) {
 		}
 		s := NewMaintenance(over(t, be), MaintenanceOptions{Dir: dir, Log: zap.NewNop()})
 		rest := s.resting(t.Context())
-		err := s.shrink(t.Context(), func(be *backend.Backend) error { put(be, "k", busyBytes); return rest(be) })
+		err := s.rewrite(t.Context(), func(be *backend.Backend) error { put(be, "k", busyBytes); return rest(be) })
 		if put(be, "k", 0); !errors.Is(err, errBusy) {
 			t.Errorf("the copy went on while writes waited: %v", err)
 		}
