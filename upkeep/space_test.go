@@ -87,6 +87,27 @@ func TestReclaimUnderLoad(t *testing.T) {
 	})
 }
 
+func TestReclaimLeavesWhatClientsFill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		be, dir := bloatedFile(t)
+		put(be, "k", 3*bloatBytes)
+		be.FlushNow()
+		put(be, "k", 1)
+		be.FlushNow()
+		before := be.Size()
+		go NewMaintenance(over(t, be), MaintenanceOptions{Dir: dir, Log: zap.NewNop()}).Reclaim(t.Context())
+		for i := range bloatedLooks + 2 {
+			put(be, fmt.Sprintf("v%02d", i), busyBytes+1<<20)
+			be.FlushNow()
+			time.Sleep(time.Second + time.Millisecond)
+			synctest.Wait()
+		}
+		if be.Size() < before {
+			t.Errorf("the file went from %d to %d bytes while it was filled", before, be.Size())
+		}
+	})
+}
+
 // TestReclaimCopiesWhatCannotMove: values at the end are larger than all that is free in a row.
 func TestReclaimCopiesWhatCannotMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
