@@ -166,7 +166,8 @@ func (t *boltWrite) writeBuckets(txid uint64) (records []write) {
 // writeFreelist lists the pages that the next state does not use.
 func (t *boltWrite) writeFreelist() uint64 {
 	const long = 0xFFFF // from so many on the first id is their count
-	id, page := t.allocate(pageHeaderBytes + 8*(1+len(t.file.space.unused())))
+	most := int(t.file.space.end-t.file.pages.inUse) + len(t.changed)
+	id, page := t.allocate(pageHeaderBytes + 8*(1+most))
 	ids := t.file.space.unused()
 	order.PutUint16(page[8:], flagFreelist)
 	order.PutUint16(page[10:], uint16(min(len(ids), long)))

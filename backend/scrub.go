@@ -24,7 +24,8 @@ type place struct {
 // scrubber is the goroutine that reads what nobody asks for.
 func (b *Backend) scrubber() {
 	for pause := scrubRest; (wait.System{}).Sleep(b.stopped, pause, nil); {
-		if pause = scrubEvery; b.Scrub(scrubBytes) {
+		read, end := b.scrub(scrubBytes) // a large value is more than a piece
+		if pause = scrubEvery * time.Duration(read/scrubBytes); end {
 			pause = scrubRest
 		}
 	}
@@ -35,10 +36,15 @@ func (b *Backend) scrubber() {
 // whether it has come to the end; the next call begins anew. One goroutine at a time
 // may call it, with Options.Manual only: else the backend does so itself.
 func (b *Backend) Scrub(n int) (end bool) {
+	_, end = b.scrub(n)
+	return end
+}
+
+func (b *Backend) scrub(n int) (read int, end bool) {
 	b.mu.RLock()
 	if b.view == nil {
 		b.mu.RUnlock()
-		return true
+		return 0, true
 	}
 	view := b.view.acquire()
 	b.mu.RUnlock()
@@ -53,12 +59,12 @@ func (b *Backend) Scrub(n int) (end bool) {
 		}
 		c := view.buckets[name].cursor()
 		for k, v := c.Seek(from); k != nil; k, v = c.Next() {
-			if n -= len(k) + len(v); n < 0 {
+			if read += len(k) + len(v); read > n {
 				b.scrubbing = place{name, append(slices.Clone(k), 0)}
-				return false
+				return read, false
 			}
 		}
 	}
 	b.scrubbing = place{}
-	return true
+	return read, true
 }

@@ -239,6 +239,33 @@ func TestOlderMetaPageStaysOfUse(t *testing.T) {
 	}
 }
 
+// TestLongFreelist: from 65,535 free pages on the list has another form.
+func TestLongFreelist(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	noError(t, os.WriteFile(path, emptyFile(1024), 0o600))
+	b, err := Open(Options{Path: path, Manual: true, NoSync: true})
+	noError(t, err)
+	for _, size := range []int{66_000 << 10, 1} {
+		b.Begin()
+		b.Put("key", []byte("k"), make([]byte, size))
+		b.End()
+		b.FlushNow()
+	}
+	noError(t, b.Close())
+	verify(t, path)
+}
+
+func TestScrubCountsLargeValues(t *testing.T) {
+	b := open(t, Options{Manual: true, NoSync: true})
+	b.Begin()
+	b.Put("key", []byte("k"), make([]byte, 8*scrubBytes))
+	b.End()
+	b.FlushNow()
+	if read, _ := b.scrub(scrubBytes); read < 8*scrubBytes {
+		t.Errorf("it says that it has read %d bytes", read)
+	}
+}
+
 // hollow returns a file of which three quarters are free, before what is in use.
 func hollow(t *testing.T) (*Backend, grower) {
 	b := open(t, Options{Manual: true, NoSync: true})

@@ -76,6 +76,9 @@ func (s *Maintenance) shrink(ctx context.Context) (helped bool) {
 		}
 	}
 	file, inUse := s.sizes()
+	if file >= before {
+		return !bloated(file, inUse)
+	}
 	s.o.Log.Info("gave free pages of the database back", zap.Int64("current-db-size-bytes-diff", file-before),
 		zap.Int64("current-db-size-bytes", file), zap.Int64("current-db-size-in-use-bytes", inUse), zap.Duration("took", time.Since(start)))
 	return before-file > bloatBytes/4 || !bloated(file, inUse)
