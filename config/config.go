@@ -41,7 +41,7 @@ type Config struct {
 	MemoryBudget         Size          `flag:"memory-budget" help:"Memory that values, the log, answers and the Go heap are to stay within, such as 512MB or 4GB. What does not fit is read from the file. 0 means a third of what the machine or the control group has. Theseus only."`
 	QuotaBytes           int64         `flag:"quota-backend-bytes" help:"Alarm when the backend exceeds this size; 0 means 2 GiB, negative no limit."`
 	KeepFreePages        bool          `flag:"keep-free-pages" help:"Leave the free pages of a database below its quota to 'ctl defrag', as etcd does. Without this flag a file that is half as large again as what is in use shrinks in the background. Theseus only."`
-	KeepNoSpaceAlarm     bool          `flag:"keep-nospace-alarm" help:"Leave the NOSPACE alarm, which stops writes, to 'ctl alarm disarm', as etcd does. Without this flag it ends by itself once there is room below the quota. Theseus only."`
+	KeepNoSpaceAlarm     bool          `flag:"keep-nospace-alarm" help:"Leave the NOSPACE alarm, which stops writes, to 'ctl alarm disarm', as etcd does. Without this flag it ends by itself once there is room below the quota, and lets transactions pass that make room. Theseus only."`
 	FreelistType         string        `flag:"backend-bbolt-freelist-type" default:"map" help:"array or map, as in etcd; it makes no difference here."`
 	BatchInterval        time.Duration `flag:"backend-batch-interval" help:"Longest time between two flushes of the backend; 0 means 100ms."`
 	BatchLimit           int           `flag:"backend-batch-limit" help:"Most operations between two flushes of the backend; 0 means 10000."`

@@ -348,11 +348,5 @@ func allLeases(st *lease.Store) func(func(tenure.Lease) bool) {
 // own and never come up in a cluster that nobody writes to. Every version knows the
 // revocation of a lease, and what a lease that does not exist answers interests nobody.
 func (s *Lessor) Nudge() {
-	s.m.ProposeAsRoot(0, api.FieldLeaseRevoke, &pb.LeaseRevokeRequest{ID: s.m.NewLease()}, nobody{})
+	s.m.ProposeAsRoot(0, api.FieldLeaseRevoke, &pb.LeaseRevokeRequest{ID: s.m.NewLease()}, replica.Nobody{})
 }
-
-// nobody waits for nothing.
-type nobody struct{}
-
-// Done implements replica.Waiter.
-func (nobody) Done(replica.Outcome) {}

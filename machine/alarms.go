@@ -99,6 +99,9 @@ func (m *Machine) alarm(c *call, r *pb.AlarmRequest) error {
 		}
 		resp.Alarms = []*pb.AlarmMember{one}
 	case pb.AlarmRequest_DEACTIVATE:
+		if r.Alarm == pb.AlarmType_NOSPACE {
+			m.space.lifted = c.Index
+		}
 		if m.space.alarms.set(m.b, one, false) {
 			c.effect(AlarmChanged{Alarm: one, Active: false})
 			resp.Alarms = []*pb.AlarmMember{one}

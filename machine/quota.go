@@ -67,6 +67,7 @@ type space struct {
 	alarms     alarms
 	quotaBytes int64 // negative: no bound
 	dbSize     func() (file, inUse int64)
+	lifted     uint64 // index of the last entry that asked for the end of a NOSPACE alarm
 }
 
 func (s *space) now() Space {

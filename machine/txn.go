@@ -58,7 +58,7 @@ func (m *Machine) txn(c *call) error {
 	if err != nil {
 		return c.refuse(err)
 	}
-	fits := m.space.fits(cost)
+	fits := m.space.fits(cost) || c.Index == m.space.lifted+1 // for which the alarm was lifted: see Shrinks
 	t := m.kv.Begin()
 	m.scratch.path = choose(written{t}, r, m.scratch.path[:0])
 	stripped, err := m.check(written{t}, r, strip)

@@ -240,11 +240,15 @@ type Proposal struct {
 	Seen uint64
 }
 
-// Propose queues a proposal; it is proposed, or forwarded to the leader, together
-// with all others that wait. While there is no leader it is held. ErrBusy when too many
+// Propose queues proposals, one right after the other; they are proposed, or forwarded to the leader, together
+// with all others that wait. While there is no leader they are held. ErrBusy when too many
 // wait.
-func (n *Node) Propose(p Proposal) error {
-	return n.propose(raftpb.Entry{Data: p.Data, Term: p.Term, Index: p.Seen})
+func (n *Node) Propose(ps ...Proposal) error {
+	ents := make([]raftpb.Entry, 0, 1)
+	for _, p := range ps {
+		ents = append(ents, raftpb.Entry{Data: p.Data, Term: p.Term, Index: p.Seen})
+	}
+	return n.propose(ents...)
 }
 
 // ProposeConfChange queues a change of configuration, bound to a term as a
@@ -258,8 +262,8 @@ func (n *Node) ProposeConfChange(term uint64, cc raftpb.ConfChange) error {
 }
 
 // propose lets the raft goroutine sleep while it would only hold the entry: the disk wakes it.
-func (n *Node) propose(e raftpb.Entry) error {
-	err := n.inbox.propose(e)
+func (n *Node) propose(ents ...raftpb.Entry) error {
+	err := n.inbox.propose(ents)
 	if !n.gated.Load() {
 		n.inbox.wake()
 	}

@@ -136,7 +136,7 @@ func (b *inbox) with(fn func(*input) error) error {
 }
 
 // propose wakes nobody.
-func (b *inbox) propose(e raftpb.Entry) error {
+func (b *inbox) propose(ents []raftpb.Entry) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
@@ -145,8 +145,8 @@ func (b *inbox) propose(e raftpb.Entry) error {
 	case len(b.in.props)+b.held >= maxProposals || b.propBytes+b.heldBytes >= maxProposalBytes:
 		return ErrBusy
 	}
-	b.in.props = append(b.in.props, e)
-	b.propBytes += len(e.Data)
+	b.in.props = append(b.in.props, ents...)
+	b.propBytes += int(dataBytes(ents))
 	return nil
 }
 

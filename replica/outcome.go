@@ -12,6 +12,12 @@ import (
 // that it must not hold up (encode and hand over, no more).
 type Waiter interface{ Done(o Outcome) }
 
+// Nobody is the Waiter of what interests nobody.
+type Nobody struct{}
+
+// Done implements Waiter.
+func (Nobody) Done(Outcome) {}
+
 // ContextOf returns what ends when a Waiter's client has gone, if it has a method Context to say so.
 func ContextOf(w Waiter) context.Context {
 	if w, ok := w.(interface{ Context() context.Context }); ok {

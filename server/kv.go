@@ -194,7 +194,7 @@ func (s *kvService) read(ctx context.Context, r *pb.RangeRequest, lend bool) (Ra
 
 // StartTxn proposes a transaction, or reads when it writes nothing; see StartPut for raw.
 func (s *kvService) StartTxn(c Credentials, r *pb.TxnRequest, raw api.Framed, w Waiter) {
-	if s.AuthOn() {
+	if s.AuthOn() || s.mayShrink(r) {
 		s.later(c, w, func(ctx context.Context) Outcome { return outcome(s.Txn(ctx, r, raw.Body())) })
 		return
 	}
@@ -208,7 +208,7 @@ func (s *kvService) StartTxn(c Credentials, r *pb.TxnRequest, raw api.Framed, w 
 		return
 	}
 	h := &pb.RequestHeader{}
-	if err := s.admitTxn(r); err != nil {
+	if err := cmp.Or(s.admitTxn(r), s.alarms.AdmitSpace(r)); err != nil {
 		w.Done(Outcome{Err: err})
 		return
 	}
@@ -272,6 +272,15 @@ func (s *kvService) Txn(ctx context.Context, r *pb.TxnRequest, raw []byte) (*pb.
 		if err := s.admitTxn(r); err != nil {
 			return nil, err
 		}
+		full := s.alarms.AdmitSpace(r)
+		if s.mayShrink(r) {
+			if o, ok := s.shrink(ctx, r, encoded(r, raw)); ok {
+				return replica.Answer[*pb.TxnResponse](o.Resp, o.Err)
+			}
+		}
+		if full != nil {
+			return nil, full
+		}
 		m, err := s.request(ctx, api.FieldTxn, encoded(r, raw), check)
 		return replica.Answer[*pb.TxnResponse](m, err)
 	}
@@ -301,7 +310,7 @@ func (s *kvService) admitTxn(r *pb.TxnRequest) error {
 			return api.ErrNotCapable
 		}
 	}
-	return s.alarms.AdmitSpace(r)
+	return nil
 }
 
 // Compact drops old revisions; with r.Physical it waits until they are gone here.

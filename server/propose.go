@@ -76,28 +76,41 @@ func (s *proposer) propose(field int, r proto.Message, raw api.Framed, w Waiter)
 
 // proposeIn is propose under a header, as leader of a term; 0 is none. It returns the request's id, 0 if w was told.
 func (s *proposer) proposeIn(term uint64, h *pb.RequestHeader, field int, body []byte, w Waiter) uint64 {
-	h.ID = s.ids.Next()
-	data := api.AppendInternal(api.Buffer(len(body)+len(h.Username)+48), field, body, h)
-	return s.hand(h.ID, field, node.Proposal{Data: data, Term: term}, w)
+	p := s.entry(h, field, body)
+	p.Term = term
+	return s.hand(h.ID, field, p, w)
 }
 
-// hand gives a finished entry to raft, unless somebody would die of it.
+// entry encodes a request under a header, which gets its id.
+func (s *proposer) entry(h *pb.RequestHeader, field int, body []byte) node.Proposal {
+	h.ID = s.ids.Next()
+	return node.Proposal{Data: api.AppendInternal(api.Buffer(len(body)+len(h.Username)+48), field, body, h)}
+}
+
+// hand gives a finished entry to raft.
 func (s *proposer) hand(id uint64, field int, p node.Proposal, w Waiter) uint64 {
-	if field != api.FieldLegacy && len(p.Data) > int(s.o.MaxRequestBytes) {
-		w.Done(Outcome{Err: api.ErrRequestTooLarge})
+	if !s.expect(id, field, &p, w) {
 		return 0
 	}
-	var ok bool
-	if p.Seen, ok = s.gate.Admits(field); !ok {
-		w.Done(Outcome{Err: api.ErrNotCapable})
-		return 0
-	}
-	s.pending.Add(id, replica.Waiting{W: w, Since: time.Now(), Field: field})
 	if err := s.node.Propose(p); err != nil {
 		s.fail(id, err)
 		return 0
 	}
 	return id
+}
+
+// expect has w wait for an entry that is about to be proposed. If somebody would die of it, w is told so.
+func (s *proposer) expect(id uint64, field int, p *node.Proposal, w Waiter) (ok bool) {
+	if field != api.FieldLegacy && len(p.Data) > int(s.o.MaxRequestBytes) {
+		w.Done(Outcome{Err: api.ErrRequestTooLarge})
+		return false
+	}
+	if p.Seen, ok = s.gate.Admits(field); !ok {
+		w.Done(Outcome{Err: api.ErrNotCapable})
+		return false
+	}
+	s.pending.Add(id, replica.Waiting{W: w, Since: time.Now(), Field: field})
+	return true
 }
 
 // fail tells who waits for the request that raft did not take it.

@@ -2,6 +2,7 @@ package upkeep
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -115,6 +116,20 @@ func (s *Alarms) AdmitSpace(r proto.Message) error {
 	}
 	s.RaiseNoSpace()
 	return api.ErrNoSpace
+}
+
+// NoSpace lists the members whose alarm NOSPACE stands in the way of a request: this one too, if it is
+// about to be raised.
+func (s *Alarms) NoSpace(r proto.Message) (members []uint64) {
+	for _, a := range s.Alarms() {
+		if a.Alarm == pb.AlarmType_NOSPACE {
+			members = append(members, a.MemberID)
+		}
+	}
+	if !slices.Contains(members, s.m.ID()) && !s.m.Machine().QuotaAvailable(r) {
+		members = append(members, s.m.ID())
+	}
+	return members
 }
 
 // RaiseNoSpace proposes this member's NOSPACE alarm, once at a time.
