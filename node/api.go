@@ -140,6 +140,7 @@ const (
 	maxUncommittedBytes = 512 << 20 // in a leader's log; proposals are held
 	maxApplyingBytes    = 16 << 20  // handed to the Applier and not applied; commits wait in the log
 	maxUnapplied        = 1 << 17   // committed entries that wait on a follower; it takes no more
+	muchUnapplied       = 1 << 15   // the same, from which on it would rather wait with more: see Node.Backlog
 	maxBatchEntries     = 4096      // in one proposal step of the leader; the rest goes in the next
 	maxForwardBytes     = 1 << 20   // of proposals in one message to the leader
 	maxProposals        = 1 << 16   // that wait; Propose is refused

@@ -142,27 +142,22 @@ func (l *Log) held(lo, hi, maxSize uint64) ([]raftpb.Entry, error) {
 	case lo >= hi:
 		return nil, nil
 	}
-	var out []raftpb.Entry
-	var size uint64
-	for lo < hi {
-		block := l.blocks[(lo-l.base)/blockEntries]
-		at := (lo - l.base) % blockEntries
-		part := block[at:min(uint64(len(block)), at+hi-lo)]
-		n := 0
-		for n < len(part) {
-			if size += uint64(part[n].Size()); size > maxSize && (n > 0 || len(out) > 0) {
-				hi = lo + uint64(n)
-				break
-			}
-			n++
+	end, size := lo+1, uint64(l.at(lo).Size())
+	for ; end < hi; end++ {
+		if size += uint64(l.at(end).Size()); size > maxSize {
+			break
 		}
-		part = part[:n:n]
-		if out == nil {
-			out = part // most often all of it: no copy
-		} else {
-			out = append(out, part...)
-		}
-		lo += uint64(n)
+	}
+	part := func(from uint64) []raftpb.Entry {
+		block := l.blocks[(from-l.base)/blockEntries][(from-l.base)%blockEntries:]
+		return slices.Clip(block[:min(uint64(len(block)), end-from)])
+	}
+	if first := part(lo); uint64(len(first)) == end-lo {
+		return first, nil // most often: no copy
+	}
+	out := make([]raftpb.Entry, 0, end-lo)
+	for len(out) < cap(out) {
+		out = append(out, part(lo+uint64(len(out)))...)
 	}
 	return out, nil
 }

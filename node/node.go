@@ -293,6 +293,17 @@ func (n *Node) Step(m raftpb.Message) error {
 	})
 }
 
+// Backlog returns the index that should be applied before a leader's next entries are given to Step; it is
+// applied already unless they come faster than that. Who waits for it spares the leader sending again
+// what would be dropped.
+func (n *Node) Backlog() (index uint64) {
+	commit := n.Commit()
+	if n.LogBytes() > 2*n.o.LogBytes {
+		return commit
+	}
+	return commit - min(commit, muchUnapplied)
+}
+
 // TransferLeader begins to hand leadership to a member; watch Status for the end.
 // Proposals are held meanwhile.
 func (n *Node) TransferLeader(to uint64) { n.inbox.call(func(c *Core) { c.TransferLeader(to) }) }

@@ -221,7 +221,7 @@ func (d *appDecoder) entries(m *raftpb.Message) error {
 		Term: d.state.term, LogTerm: d.state.term, Index: d.state.index,
 	}
 	if count > 0 {
-		m.Entries = make([]raftpb.Entry, 0, min(count, 1024))
+		m.Entries = make([]raftpb.Entry, 0, min(count, 4096))
 	}
 	left := uint64(maxFrameBytes)
 	for range count {

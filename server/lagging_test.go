@@ -3,10 +3,13 @@ package server
 import (
 	"context"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/access"
 	"theseus/api"
@@ -277,4 +280,29 @@ func TestWritesAtLaggingMember(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestEntriesWaitForABacklog: a follower that is far behind with its apply holds up the stream of entries, and
+// no heartbeat. What it took at once it would have to drop, and its leader to send again.
+func TestEntriesWaitForABacklog(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	lead, late := c.leader(), c.follower()
+	c.agree()
+	catchUp := late.lag()
+	for late.node.Backlog() <= late.state.Applied.Current() {
+		var answered sync.WaitGroup
+		for range 1000 {
+			answered.Add(1)
+			lead.StartPut(Credentials{}, &pb.PutRequest{Key: []byte("k")}, nil, waiterFunc(func(Outcome) { answered.Done() }))
+		}
+		answered.Wait()
+	}
+	stale := raftpb.Message{Type: raftpb.MsgApp, From: lead.id, To: late.id, Term: 1, Entries: []raftpb.Entry{{Index: 1, Term: 1}}}
+	begun := time.Now()
+	must(t, raftPeer{late.Server}.Process(t.Context(), stale))
+	if took := time.Since(begun); took < late.o.ElectionTimeout()/4 {
+		t.Errorf("entries were taken after %v", took)
+	}
+	catchUp()
+	c.agree()
 }

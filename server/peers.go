@@ -23,12 +23,20 @@ const appliedPatience = time.Second
 // raftPeer is the member as the transport sees it: peer.Handler.
 type raftPeer struct{ s *Server }
 
-// Process takes a message for raft.
-func (p raftPeer) Process(_ context.Context, m raftpb.Message) error {
+// Process takes a message for raft. Entries may have to wait, a quarter of an election timeout at most, and with them
+// the stream that they come by.
+func (p raftPeer) Process(ctx context.Context, m raftpb.Message) error {
 	s := p.s
 	if s.members().Removed(m.From) {
 		s.log.Warn("rejected Raft message from removed member", hexid.Field("local-member-id", s.id), hexid.Field("removed-member-id", m.From))
 		return peer.ErrMemberRemoved
+	}
+	if m.Type == raftpb.MsgApp && len(m.Entries) > 0 {
+		if index := s.node.Backlog(); index > s.state.Applied.Current() {
+			ctx, cancel := context.WithTimeout(ctx, s.o.ElectionTimeout()/4)
+			defer cancel()
+			_ = s.state.Applied.Wait(ctx, index) // else raft may drop them
+		}
 	}
 	return s.node.Step(m)
 }

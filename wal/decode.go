@@ -57,7 +57,7 @@ func nextField(b []byte) (f field, rest []byte, err error) {
 
 // eachField calls fn with the fields of a message, none of which may come twice, until fn
 // refuses one.
-func eachField(b []byte, fn func(f *field) error) error {
+func eachField(b []byte, fn func(f field) error) error {
 	var seen uint
 	for len(b) > 0 {
 		f, rest, err := nextField(b)
@@ -68,7 +68,7 @@ func eachField(b []byte, fn func(f *field) error) error {
 			return errField
 		}
 		seen |= 1 << (f.num & 15)
-		if err := fn(&f); err != nil {
+		if err := fn(f); err != nil {
 			return err
 		}
 		b = rest
@@ -78,7 +78,7 @@ func eachField(b []byte, fn func(f *field) error) error {
 
 // decodeVarints decodes a message of varint fields 1 to len(out) only.
 func decodeVarints(b []byte, out []uint64) error {
-	return eachField(b, func(f *field) error {
+	return eachField(b, func(f field) error {
 		if f.wire != 0 || f.num < 1 || f.num > len(out) {
 			return errField
 		}
@@ -90,7 +90,7 @@ func decodeVarints(b []byte, out []uint64) error {
 // decodeEntry decodes an entry. Its Data aliases b.
 func decodeEntry(b []byte, e *raftpb.Entry) error {
 	*e = raftpb.Entry{}
-	err := eachField(b, func(f *field) error {
+	err := eachField(b, func(f field) error {
 		switch {
 		case f.num == 1 && f.wire == 0 && f.val <= uint64(raftpb.EntryConfChangeV2):
 			e.Type = raftpb.EntryType(f.val)
@@ -133,7 +133,7 @@ func decodeSnapshot(b []byte) (s Snapshot, err error) {
 	if len(b) == 0 {
 		return s, errors.New("it is empty")
 	}
-	err = eachField(b, func(f *field) error {
+	err = eachField(b, func(f field) error {
 		switch {
 		case f.num == 1 && f.wire == 0:
 			s.Index = f.val
