@@ -91,14 +91,17 @@ func (s *Lessor) Granted(l lease.Lease) {
 	s.ttl.Observe(float64(l.TTL))
 }
 
-// Revoked is told of a lease that is gone.
-func (s *Lessor) Revoked(id int64) {
+// Revoked is told of leases that are gone.
+func (s *Lessor) Revoked(ids []int64) {
 	s.under(func(t *tenure.Tenure, _ time.Time) {
-		if t.Revoked(id); t.Overdue() {
+		for _, id := range ids {
+			t.Revoked(id)
+		}
+		if t.Overdue() {
 			wait.Signal(s.wake)
 		}
 	})
-	s.revoked.Inc()
+	s.revoked.Add(float64(len(ids)))
 }
 
 // Checkpointed is told what remained of a lease.

@@ -74,7 +74,7 @@ var hot = [...]*handler{
 	api.FieldTxn:             {apply: (*Machine).txn},
 	api.FieldCompaction:      {apply: decoded(itself, (*Machine).compact)},
 	api.FieldLeaseGrant:      {apply: decoded(itself, (*Machine).leaseGrant)},
-	api.FieldLeaseRevoke:     {apply: decoded(itself, (*Machine).leaseRevoke)},
+	api.FieldLeaseRevoke:     {apply: (*Machine).leaseRevoke},
 	api.FieldAlarm:           {apply: decoded(itself, (*Machine).alarm)},
 	api.FieldLeaseCheckpoint: {apply: decoded(itself, (*Machine).leaseCheckpoint)},
 }

@@ -4,6 +4,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"theseus/api"
 	"theseus/lease"
 	"theseus/version"
 )
@@ -27,7 +28,11 @@ func (m *Machine) leaseGrant(c *call, r *pb.LeaseGrantRequest) error {
 
 // leaseRevoke deletes the lease's keys in their order, in one transaction, so that
 // every member gives them the same revisions.
-func (m *Machine) leaseRevoke(c *call, r *pb.LeaseRevokeRequest) error {
+func (m *Machine) leaseRevoke(c *call) error {
+	r := &m.scratch.gone
+	if err := api.Unmarshal(c.body, r); err != nil {
+		return err
+	}
 	if err := m.space.gate(false); err != nil {
 		return c.refuse(err)
 	}

@@ -161,6 +161,7 @@ type scratch struct {
 	call call
 	put  pb.PutRequest
 	del  pb.DeleteRangeRequest
+	gone pb.LeaseRevokeRequest
 	txn  pb.TxnRequest
 	ops  api.Arena // of txn
 	path []bool

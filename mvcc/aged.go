@@ -30,6 +30,14 @@ func (in *inner) setAged(key string, aged bool) bool {
 	return in.aged != 0
 }
 
+// setAged marks keys of the cursor's leaf, which is not packed.
+func (c *cursor) setAged(keys uint32) {
+	c.leaf.aged.Or(keys)
+	for _, s := range c.path[:c.depth] {
+		s.in.aged |= 1 << s.i
+	}
+}
+
 // nextAged returns the place of the first leaf with an aged key, from the one that a key leads to, nil if
 // there is none. The leaves after it begin at next; "" if there are none below this node.
 func (in *inner) nextAged(from string) (p *place, next string) {

@@ -150,17 +150,17 @@ func (s *Store) forget(e *entry, rev int64) (cost int) {
 	return lookCost
 }
 
-// supersede notes that the record of an entry, nil if it has none, becomes history.
-func (s *Store) supersede(e *entry, old *record) {
+// supersede notes that a record, which may be nil, becomes history, and reports whether its key ages by that.
+func (s *Store) supersede(old *record) (ages bool) {
 	if old == nil {
-		return
+		return false
 	}
 	n := len(old.older())
 	s.table.bytes.Add(historyBytes(n+1) - historyBytes(n))
-	if !old.aged() {
-		s.tree.root.Load().setAged(e.key(), true)
+	if ages = !old.aged(); ages {
 		s.sweep.aged++
 	}
+	return ages
 }
 
 // superseded returns how many of the older records a compaction at rev removes, and whether this

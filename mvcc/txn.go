@@ -106,7 +106,9 @@ func (t *Txn) Put(key, value []byte, lease int64) (prev KV, rev int64) {
 	s.b.Put(keyBucket, buf[:revBytes:revBytes], raw)
 	next := state{stamp: at, create: f.create, version: f.version, lease: lease}
 	next.succeeds(old)
-	s.supersede(e, old)
+	if s.supersede(old) {
+		s.tree.root.Load().setAged(e.key(), true)
+	}
 	if s.room.budget > 0 {
 		next.raw = raw
 	}
@@ -160,6 +162,7 @@ func (t *Txn) deleteOne(key string) {
 	}
 	c.leaf = t.s.unpack(c.place())
 	if i := c.leaf.find(key); c.leaf.live.Load()>>i&1 != 0 && c.leaf.entries[i].key() == key {
+		c.setAged(1 << i)
 		t.delete(c.leaf.entries[i])
 		c.flip(t.begin+1, 1<<i)
 	}
@@ -177,6 +180,7 @@ func (t *Txn) deleteLeaves(iv *interval) {
 		to := iv.bounded && l.entries[l.n-1].key() >= iv.to
 		if gone := l.within(iv, from, to) & l.live.Load(); gone != 0 {
 			c.leaf = t.s.unpack(c.place())
+			c.setAged(gone)
 			for m := gone; m != 0; m &= m - 1 {
 				t.delete(c.leaf.entries[bits.TrailingZeros32(m)])
 			}
@@ -199,7 +203,7 @@ func (c *cursor) flip(main int64, gone uint32) {
 	c.leaf.flip(main, gone, false)
 }
 
-// delete writes the tombstone of a live entry.
+// delete writes the tombstone of a live entry, which the caller marks in its leaf.
 func (t *Txn) delete(e *entry) {
 	s := t.s
 	old := e.head.Load()
@@ -219,7 +223,7 @@ func (t *Txn) delete(e *entry) {
 	s.b.Put(keyBucket, buf[:tombBytes:tombBytes], raw[:size:size])
 	next := state{stamp: at}
 	next.succeeds(old)
-	s.supersede(e, old)
+	s.supersede(old)
 	s.room.replace(e, next.record())
 	t.events = append(t.events, Event{
 		Delete: true, Rev: at.rev(), Key: keyIn(raw, len(e.key())), Raw: raw, Prev: prev.Raw, PrevLease: prev.Lease,

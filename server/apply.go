@@ -20,9 +20,10 @@ import (
 // run on the apply goroutine; the writer lock lets bounded pieces of other work
 // (compaction, storage migration) in between batches.
 type applier struct {
-	s      *Server
-	step   replica.Step
-	before time.Time // when the entry at hand was begun
+	s       *Server
+	step    replica.Step
+	before  time.Time // when the entry at hand was begun
+	revoked []int64   // leases that the lessor has not been told of
 }
 
 // Apply runs committed entries as one unit of the backend, then tells everybody who
@@ -73,11 +74,29 @@ func (a *applier) Changed(events [][]mvcc.Event, rev int64) {
 	a.s.hub.Notify(events, rev)
 }
 
-// Effect does what an entry asks.
-func (a *applier) Effect(e machine.Effect) { a.s.effect(e) }
+// Effect does what an entry asks. Of leases that go one after the other the lessor is told at once: it may
+// be busy with a crowd of them, and each would wait for it.
+func (a *applier) Effect(e machine.Effect) {
+	if r, ok := e.(machine.LeaseRevoked); ok {
+		a.revoked = append(a.revoked, r.ID)
+	} else {
+		a.tellRevoked()
+	}
+	a.s.effect(e)
+}
+
+func (a *applier) tellRevoked() {
+	if len(a.revoked) > 0 {
+		a.s.lessor.Revoked(a.revoked)
+		a.revoked = a.revoked[:0]
+	}
+}
 
 // Applied lets those go who wait for an index.
-func (a *applier) Applied(index uint64) { a.s.state.Applied.Advance(index) }
+func (a *applier) Applied(index uint64) {
+	a.tellRevoked()
+	a.s.state.Applied.Advance(index)
+}
 
 // Answer tells the proposers that wait.
 func (a *applier) Answer(results []machine.Result) {

@@ -51,7 +51,6 @@ func (s *Server) effect(e machine.Effect) {
 		s.lessor.Granted(e.Lease)
 		s.versions.LeaseChanged(e.Lease.ID, true)
 	case machine.LeaseRevoked:
-		s.lessor.Revoked(e.ID)
 		s.versions.LeaseChanged(e.ID, false)
 	case machine.LeaseCheckpointed:
 		s.lessor.Checkpointed(lease.Lease{ID: e.ID, Remaining: e.Remaining})

@@ -13,7 +13,7 @@ import (
 // Rules of expiry (interop 7.8, D.8).
 const (
 	TickEvery         = 100 * time.Millisecond // how often Tick wants to be called
-	RevokesAtOnce     = 500                    // leases given up and not yet revoked, about, so that a slow cluster sets the pace
+	RevokesAtOnce     = 1000                   // leases given up and not yet revoked, about, so that a slow cluster sets the pace
 	RevokeRetry       = 3 * time.Second        // what did not come through is tried again
 	CheckpointEvery   = 5 * time.Minute        // also the time left from which a lease is checkpointed
 	CheckpointsAtOnce = 1000                   // leases that one Tick checkpoints
