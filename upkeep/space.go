@@ -122,12 +122,17 @@ func (s *Maintenance) sizes() (file, inUse int64) {
 	return file, inUse
 }
 
-// Rewrite defragments in the member's own name, where the disk has room for the copy and to
-// spare: the log must not run out of it.
+// Rewrite makes the file as small as what is in use, in the member's own name and in a hurry: it is
+// defragmented. Where that fails, most often since the disk has no room for the copy, it shrinks in place as far as it can.
 func (s *Maintenance) Rewrite(ctx context.Context) error {
-	return s.rewrite(ctx, func(*backend.Backend) error { return nil })
+	err := s.rewrite(ctx, func(*backend.Backend) error { return nil })
+	if err != nil {
+		s.shrink(ctx)
+	}
+	return err
 }
 
+// rewrite defragments where the disk has room for the copy and to spare: the log must not run out of it.
 func (s *Maintenance) rewrite(ctx context.Context, between func(*backend.Backend) error) error {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
+	"theseus/internal/vfs"
 	"theseus/machine"
 )
 
@@ -43,7 +46,11 @@ func put(be *backend.Backend, key string, size int) {
 
 func bloatedFile(t *testing.T) (_ *backend.Backend, dir string) {
 	dir = t.TempDir()
-	be, err := backend.Open(backend.Options{Path: filepath.Join(dir, "db"), NoSync: true, Manual: true})
+	return bloatedOn(t, dir, vfs.OS), dir
+}
+
+func bloatedOn(t *testing.T, dir string, disk vfs.FS) *backend.Backend {
+	be, err := backend.Open(backend.Options{FS: disk, Path: filepath.Join(dir, "db"), NoSync: true, Manual: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +59,7 @@ func bloatedFile(t *testing.T) (_ *backend.Backend, dir string) {
 		put(be, "k", size)
 		be.FlushNow()
 	}
-	return be, dir
+	return be
 }
 
 func reclaim(t *testing.T) {
@@ -158,4 +165,21 @@ func TestReclaimWaitsForACompaction(t *testing.T) {
 			t.Error("a compaction without an end keeps the file large")
 		}
 	})
+}
+
+// TestRewriteWithoutRoomForACopy: a file that has outgrown its quota stops all writes until it is smaller.
+func TestRewriteWithoutRoomForACopy(t *testing.T) {
+	var full atomic.Bool
+	dir := t.TempDir()
+	be := bloatedOn(t, dir, vfs.NewFault(vfs.OS, func(op vfs.Op, _ string) error {
+		if op == vfs.OpOpen && full.Load() {
+			return syscall.ENOSPC
+		}
+		return nil
+	}))
+	full.Store(true)
+	err := NewMaintenance(over(t, be), MaintenanceOptions{Dir: dir, Log: zap.NewNop()}).Rewrite(t.Context())
+	if full.Store(false); !vfs.IsFull(err) || be.Size() >= bloatBytes {
+		t.Errorf("the file has %d bytes after: %v", be.Size(), err)
+	}
 }
