@@ -239,6 +239,44 @@ func TestOlderMetaPageStaysOfUse(t *testing.T) {
 	}
 }
 
+// TestWhatWasFoundIsSyncedFirst: the last life was killed before the sync of its meta page. The pages that this
+// freed are those of the state on the disk, and a power cut must not find them written over.
+func TestWhatWasFoundIsSyncedFirst(t *testing.T) {
+	s, path := newScribe(shape{4096, 300, 10, 10}, 4), filepath.Join(t.TempDir(), "db")
+	s.writeByBbolt(t, path)
+	found, synced := contents(t, path), false
+	b := open(t, Options{Path: path, Manual: true, FS: vfs.NewFault(vfs.OS, func(op vfs.Op, name string) error {
+		if op == vfs.OpSync && name == path && !synced {
+			if synced = true; !bytes.Equal(found, contents(t, path)) {
+				t.Error("the file was changed before its first sync")
+			}
+		}
+		return nil
+	})})
+	s.write(b)
+	if b.FlushNow(); !synced {
+		t.Error("there was no sync")
+	}
+}
+
+// TestPageThatCannotBeRead: the system answers an access to the map with a signal, as it does for a bad sector.
+func TestPageThatCannotBeRead(t *testing.T) {
+	var told error
+	path := filepath.Join(t.TempDir(), "db")
+	b, err := Open(Options{Path: path, Manual: true, Fatal: func(err error) { told = err }})
+	noError(t, err)
+	s := newScribe(shape{4096, 300, 10, 10}, 5)
+	s.write(b)
+	b.FlushNow()
+	noError(t, os.Truncate(path, int64(2*os.Getpagesize())))
+	before := contents(t, path)
+	s.write(b)
+	b.FlushNow()
+	if _, damaged := errors.AsType[*DamageError](told); !damaged || b.Close() == nil || !bytes.Equal(before, contents(t, path)) {
+		t.Errorf("the member is told %v, or the file was written to", told)
+	}
+}
+
 // TestLongFreelist: from 65,535 free pages on the list has another form.
 func TestLongFreelist(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
