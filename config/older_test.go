@@ -37,6 +37,9 @@ func outcome(name string, c *Config, err error) compat.Row {
 			return compat.Row{Name: "--" + name, Is: compat.Better, Note: "taken, and the log says: " + w.Message}
 		}
 	}
+	if name == "backend-bbolt-freelist-type" {
+		return compat.Row{Name: "--" + name, Is: compat.Better, Note: "taken, and makes no difference: free pages are kept in one way"}
+	}
 	return compat.Row{Name: "--" + name, Is: compat.Same}
 }
 

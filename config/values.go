@@ -105,7 +105,7 @@ type dur struct{ p *time.Duration }
 func (v dur) Set(s string) error {
 	d, err := time.ParseDuration(s)
 	if err != nil {
-		return errParse
+		return fmt.Errorf("%w: a duration has a unit, as in 500ms, 5s or 10m", errParse)
 	}
 	*v.p = d
 	return nil
