@@ -109,7 +109,7 @@ func (o *Options) fill() {
 
 // Machine is the state machine. Begin, Apply, End, SetConfState, CompactStep,
 // MigrateStorage and SnapshotData belong to one goroutine; the readers (KV, Leases,
-// Auth, Members, Alarms, Applied, ReadTxn, the Checks, QuotaAvailable, Full, Shrinks, Space) may be any.
+// Auth, Members, Alarms, Applied, ReadTxn, the Checks, QuotaAvailable, Shrinks, Space) may be any.
 type Machine struct {
 	o       Options
 	b       *backend.Backend

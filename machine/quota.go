@@ -15,15 +15,15 @@ const (
 
 func putCost(r *pb.PutRequest) int64 { return costPut + int64(len(r.Key)) + int64(len(r.Value)) }
 
-// txnCost is that of the branch that costs more.
-func txnCost(r *pb.TxnRequest) int64 { return max(opsCost(r.Success), opsCost(r.Failure)) }
+// TxnCost is what the puts of a transaction take of the quota, in bytes: those of the branch that takes more.
+func TxnCost(r *pb.TxnRequest) int64 { return max(opsCost(r.Success), opsCost(r.Failure)) }
 
 func opsCost(ops []*pb.RequestOp) (cost int64) {
 	for _, op := range ops {
 		if put := op.GetRequestPut(); put != nil {
 			cost += putCost(put)
 		} else if nested := op.GetRequestTxn(); nested != nil {
-			cost += txnCost(nested)
+			cost += TxnCost(nested)
 		}
 	}
 	return cost
@@ -36,7 +36,7 @@ func (m *Machine) QuotaAvailable(r proto.Message) bool {
 	case *pb.PutRequest:
 		return m.space.fits(putCost(r))
 	case *pb.TxnRequest:
-		return m.space.fits(txnCost(r))
+		return m.space.fits(TxnCost(r))
 	case *pb.LeaseGrantRequest:
 		return m.space.fits(costLeaseGrant)
 	}

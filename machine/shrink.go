@@ -17,12 +17,6 @@ const (
 	leastReserve = 64 << 20
 )
 
-// Full tells whether a transaction would be refused for want of space, by the quota or by an alarm.
-func (m *Machine) Full(r *pb.TxnRequest) bool {
-	cost := txnCost(r)
-	return cost > 0 && (m.space.alarms.raised(pb.AlarmType_NOSPACE) || !m.space.fits(cost))
-}
-
 // Shrinks tells whether a transaction makes room: the branches that it would take now put nothing, or less
 // than they delete and replace. Beyond the reserve none does.
 func (m *Machine) Shrinks(r *pb.TxnRequest) bool {

@@ -55,8 +55,8 @@ func TestShrinks(t *testing.T) {
 		"Kubernetes before it compacts":        {do(set(compactorKey, 10)), true},
 		"anything else in its key":             {do(set(compactorKey, 100)), false},
 	} {
-		if got := r.m.Shrinks(c.r); got != c.want || !r.m.Full(c.r) {
-			t.Errorf("%s: shrinks: %v, full: %v", name, got, r.m.Full(c.r))
+		if got := r.m.Shrinks(c.r); got != c.want {
+			t.Errorf("%s: shrinks: %v", name, got)
 		}
 	}
 	if inUse = quota + quota/10; r.m.Shrinks(do(set("big", 0))) {

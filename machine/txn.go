@@ -49,7 +49,7 @@ func (m *Machine) txn(c *call) error {
 	if !known(r) {
 		return errUnknownOp
 	}
-	cost := txnCost(r)
+	cost := TxnCost(r)
 	if err := m.space.gate(cost > 0); err != nil {
 		return c.refuse(err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"theseus/access"
 	"theseus/api"
+	"theseus/machine"
 	"theseus/node"
 	"theseus/replica"
 	"theseus/state"
@@ -14,7 +15,7 @@ import (
 
 // mayShrink tells whether a transaction is refused for want of space, unless it shrinks the store.
 func (s *kvService) mayShrink(r *pb.TxnRequest) bool {
-	return !s.o.KeepNoSpaceAlarm && s.state.Now().Machine.Full(r)
+	return !s.o.KeepNoSpaceAlarm && len(s.alarms.NoSpace(r)) > 0 && machine.TxnCost(r) > 0
 }
 
 // shrink carries out a transaction that makes room in a full store; ok is false, and nothing is done, if
