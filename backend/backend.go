@@ -58,6 +58,7 @@ type Backend struct {
 // gauges are what anybody may look at or change at any time, without a lock.
 type gauges struct {
 	size, sizeInUse atomic.Int64
+	deletes         deleteCost
 	views           atomic.Int32 // see OpenViews
 	haste           atomic.Int32 // calls of Defrag without a step, under way or waiting
 	loans           sync.Map     // of *Loan, those that have not ended
@@ -163,6 +164,12 @@ func (b *Backend) write(bucket Bucket, key, value []byte) {
 	b.mu.Lock()
 	must.True(b.inUnit, "a write outside a unit")
 	b.pending += b.active.write(bucket, key, value)
+	if value == nil {
+		cost := b.deletes.bytes.Load()
+		b.active.deletes++
+		b.active.bytes += cost
+		b.pending += cost
+	}
 	b.mu.Unlock()
 }
 
@@ -202,7 +209,7 @@ func (b *Backend) Size() int64 { return b.size.Load() }
 // SizeInUse returns Size without the free pages.
 func (b *Backend) SizeInUse() int64 { return b.sizeInUse.Load() }
 
-// Pending returns the bytes that are written and not in the file yet.
+// Pending returns the bytes that are written and not in the file yet. A delete counts as the pages that it will touch.
 func (b *Backend) Pending() int64 {
 	b.mu.RLock()
 	defer b.mu.RUnlock()

@@ -185,6 +185,7 @@ func (b *boltFile) syncing(on bool) { b.noSync, b.pages.log.noSync = !on, !on }
 func (b *boltFile) sync() error                { return b.pages.f.Datasync() }
 func (b *boltFile) stat() (os.FileInfo, error) { return b.pages.f.Stat() }
 func (b *boltFile) damage() error              { return b.pages.bad }
+func (b *boltFile) replaced() int64            { return b.tx.replaced }
 func (b *boltFile) vouched() voucher           { return b.pages.voucher }
 func (b *boltFile) named(path string)          { b.pages.named(path) }
 

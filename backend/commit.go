@@ -19,6 +19,7 @@ type boltWrite struct {
 	batches  map[Bucket]*batch
 	tree     treeWriter
 	changed  []pageSum
+	replaced int64 // bytes of the nodes that were freed
 	err      error // the first one; nothing is written after it
 
 	// Nodes on their way to neighbouring pages, from first on.
@@ -53,6 +54,7 @@ func (t *boltWrite) commit(f func(writeTx) error, how finish) (err error) {
 		return err
 	}
 	t.from, t.pageSize, t.batches, t.changed = p.pages, int(p.pageSize), map[Bucket]*batch{}, t.changed[:0]
+	t.replaced = 0
 	t.from.damaged = func(err error) { panic(err) }
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the disk may fail to read a mapped page
 	defer t.end(&err)
@@ -197,6 +199,7 @@ func (t *boltWrite) free(id uint64, raw []byte) {
 	if raw == nil {
 		panic(t.from.damage(id))
 	}
+	t.replaced += int64(len(raw))
 	t.file.space.release(id, len(raw)/t.pageSize)
 	t.changed = appendSums(t.changed, id, len(raw)/t.pageSize, 0)
 }

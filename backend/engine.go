@@ -18,6 +18,8 @@ type Engine interface {
 type file interface {
 	// update carries out f in one transaction: all of it is durable, or nothing.
 	update(f func(writeTx) error) error
+	// replaced is how many bytes of the file the last update has read in order to replace them.
+	replaced() int64
 	// begin opens a view of the newest committed state.
 	begin() (readTx, error)
 	// shrink is a step of Backend.Shrink.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"theseus/internal/must"
@@ -139,8 +140,28 @@ func (b *Backend) writeGroup(group []*layer) (*fileView, error) {
 			return nil, err
 		}
 		b.written = true
+		b.deletes.learn(group, b.db.replaced())
 	}
 	return b.openView(b.db)
+}
+
+// Fewer than manyDeletes say nothing about the next ones, and none counts for more than mostDeleteBytes.
+const manyDeletes, mostDeleteBytes = 256, 4 << 10
+
+// deleteCost is what a delete counts for beside its key: the bytes of the file that one has had replaced lately.
+// Neighbours share their pages; of those far apart each takes one, so that a commit that looks small would write
+// hundreds of megabytes, while writers wait for its end.
+type deleteCost struct{ bytes atomic.Int64 }
+
+// learn is told of a commit.
+func (c *deleteCost) learn(group []*layer, replaced int64) {
+	deletes := 0
+	for _, l := range group {
+		deletes += l.deletes
+	}
+	if deletes >= manyDeletes {
+		c.bytes.Store(min(replaced/int64(deletes), mostDeleteBytes))
+	}
 }
 
 // dropGroup makes view the one that readers get, in place of the layers that it

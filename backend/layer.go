@@ -14,6 +14,7 @@ type layer struct {
 	last    Bucket
 	lastRun *run
 	ops     int
+	deletes int // among them
 	bytes   int64
 	waiters []*Snapshot // who wants to know when the layer is in the file
 }

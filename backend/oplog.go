@@ -235,6 +235,7 @@ func (l *opFile) update(f func(writeTx) error) error {
 
 func (l *opFile) begin() (readTx, error)     { return opRead{l.state}, nil }
 func (l *opFile) shrink() (bool, error)      { return false, nil }
+func (l *opFile) replaced() int64            { return 0 }
 func (l *opFile) vouched() voucher           { return l.state.voucher }
 func (l *opFile) syncing(on bool)            { l.noSync = !on }
 func (l *opFile) sync() error                { return l.f.Sync() }

@@ -277,6 +277,27 @@ func TestPageThatCannotBeRead(t *testing.T) {
 	}
 }
 
+// TestDeletesCountAsTheirPages: commits of deletes that are far apart are bounded as those of puts are.
+func TestDeletesCountAsTheirPages(t *testing.T) {
+	g := grower{t: t, b: open(t, Options{Manual: true, NoSync: true})}
+	g.grow(16 << 20)
+	weigh := func(from, apart int) int64 {
+		g.b.Begin()
+		for i := range manyDeletes {
+			key, _ := grown(from + i*apart)
+			g.b.Delete("key", key)
+		}
+		g.b.End()
+		defer g.b.FlushNow()
+		return g.b.Pending() / manyDeletes
+	}
+	weigh(0, 20)
+	afterFar, afterNear := weigh(10_000, 1), weigh(11_000, 1)
+	if afterFar < mostDeleteBytes || afterNear > mostDeleteBytes/2 {
+		t.Errorf("a delete counts for %d bytes after some that were far apart, and for %d after neighbours", afterFar, afterNear)
+	}
+}
+
 // TestLongFreelist: from 65,535 free pages on the list has another form.
 func TestLongFreelist(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
