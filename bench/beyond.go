@@ -113,18 +113,63 @@ func defragmented(c *cluster, cli *clientv3.Client, _ time.Duration, keys int) (
 	return s, errors.Join(err, felt)
 }
 
+// churnPause between two puts makes 20 MB a second, which every server here can take.
+const churnPause = 50 * time.Microsecond
+
+// churning writes every key ten times, in no order and a pause apart, and asks for a compaction whenever a tenth of
+// them has been written anew; it does not wait for any. What puts feel is of the time from the second writing on.
+func churning(pause time.Duration, compacts bool) func(*cluster, *clientv3.Client, time.Duration, int) (sample, error) {
+	return func(c *cluster, cli *clientv3.Client, _ time.Duration, puts int) (sample, error) {
+		keys, part := puts/10, puts/100
+		status := func() (*clientv3.StatusResponse, error) {
+			return cli.Status(context.Background(), c.members[0].clientURL())
+		}
+		if err := errors.Join(fill(c, "k/", keys, value1024), compactAll(cli, true)); err != nil { // which has all in the file
+			return sample{}, err
+		}
+		live, err := status()
+		if err != nil {
+			return sample{}, err
+		}
+		end, err := c.beat()
+		if err != nil {
+			return sample{}, err
+		}
+		most, begin := live.DbSize, time.Now()
+		var order []int
+		for n := 0; n < 90 && err == nil; n++ {
+			if n%10 == 0 {
+				order = rand.Perm(keys)
+			}
+			err = fillPermuted(c, "k/", part, value1024, func(i int) int {
+				if i%100 == 0 { // a transaction begins
+					time.Sleep(time.Until(begin.Add(time.Duration(n*part+i) * pause)))
+				}
+				return order[n%10*part+i]
+			})
+			if err == nil && compacts {
+				err = compactAll(cli, false)
+			}
+			now, failed := status()
+			if err = errors.Join(err, failed); err == nil {
+				most = max(most, now.DbSize)
+			}
+		}
+		took := time.Since(begin)
+		s, felt := end()
+		s.stall = c.members[0].longestStall()
+		s.perSecond, s.swollen = float64(90*part)/took.Seconds(), float64(most)/float64(live.DbSizeInUse)
+		return s, errors.Join(err, felt)
+	}
+}
+
 // churned writes every key ten times, with a compaction after every second time. What puts feel
 // is of the time from the last compaction on, 10 s for a gigabyte and 30 s at least,
 // and the file is as they leave it.
 func churned(c *cluster, cli *clientv3.Client, _ time.Duration, puts int) (sample, error) {
 	ctx := context.Background()
 	for round := range 5 {
-		err := errors.Join(fill(c, "k/", puts/10, value1024), fill(c, "k/", puts/10, value1024))
-		now, failed := cli.Get(ctx, "k")
-		if err = errors.Join(err, failed); err == nil {
-			_, err = pb.NewKVClient(cli.ActiveConnection()).Compact(ctx, &pb.CompactionRequest{Revision: now.Header.Revision, Physical: round < 4})
-		}
-		if err != nil {
+		if err := errors.Join(fill(c, "k/", puts/10, value1024), fill(c, "k/", puts/10, value1024), compactAll(cli, round < 4)); err != nil {
 			return sample{}, err
 		}
 	}

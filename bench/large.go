@@ -28,9 +28,12 @@ var largeRows = []row{
 	{name: "put, 64 clients, 5 members", group: large, members: 5, run: put(64, 20, value256)},
 	{name: "put, 64 clients, 7 members", group: large, members: 7, run: put(64, 21, value256)},
 	{name: "put, 64 clients, 9 members", group: large, members: 9, run: put(64, 18, value256)},
-	{name: "puts while %d revisions are compacted", size: 1_000_000, group: large, members: 1, run: compacted},
+	{name: "puts while %d revisions are compacted", size: 1_000_000, group: large, members: 1, run: compacted(true)},
+	{name: "puts while %d revisions are not compacted", size: 1_000_000, group: large, members: 1, run: compacted(false)},
 	{name: "put of 256 B", group: large, members: 1, run: putLarge(256)},
+	{name: "put of 256 B, h2load", group: large, members: 1, run: h2load(pb.KV_Put_FullMethodName, &pb.PutRequest{Key: []byte("bench"), Value: make([]byte, 256)}, 16, 1, 0, 10)},
 	{name: "put of 4 KB", group: large, members: 1, run: putLarge(4_000)},
+	{name: "put of 4 KB, h2load", group: large, members: 1, run: h2load(pb.KV_Put_FullMethodName, &pb.PutRequest{Key: []byte("bench"), Value: make([]byte, 4_000)}, 16, 1, 0, 10)},
 	{name: "put of 100 KB", group: large, members: 1, run: putLarge(100_000)},
 	{name: "put of 1 MB", group: large, members: 1, run: putLarge(1_000_000)},
 	{name: "transaction of 1000 puts", group: large, members: 1, run: longTxn(1000)},
@@ -41,6 +44,9 @@ var largeRows = []row{
 	{name: "restart with %d small keys", size: 10_000_000, group: large, members: 1, run: restart("v")},
 	{name: "one list of %d x 1 KiB", size: 1_000_000, group: large, members: 1, run: listAll},
 	{name: "defrag of %d x 1 KiB under load", size: 1_000_000, group: large, members: 1, run: withClient(defragmented)},
+	{name: "a churn of %d x 1 KiB, compacted", size: 2_000_000, group: large, members: 1, run: withClient(churning(churnPause, true))},
+	{name: "a churn of %d x 1 KiB, not compacted", size: 2_000_000, group: large, members: 1, run: withClient(churning(churnPause, false))},
+	{name: "a churn of %d x 1 KiB at full speed, compacted", size: 2_000_000, group: large, members: 1, run: withClient(churning(0, true))},
 	{name: "puts after a churn of %d x 1 KiB", size: 2_000_000, group: large, members: 1, run: withClient(churned)},
 	{name: "a follower stopped for %d s of load", size: 60, group: large, members: 3, run: stoppedFollower(forSeconds)},
 	{name: "a follower stopped for %d puts", size: 600_000, group: large, members: 3, run: stoppedFollower(forPuts)},
@@ -184,42 +190,60 @@ func crowd(prefix bool) workload {
 		if err := await("telling all watchers again", patience, all); err != nil {
 			return s, fmt.Errorf("%w: %d events of %d", err, got.Load(), events)
 		}
-		s.took = time.Since(begin)
-		return s, nil
+		if s.took = time.Since(begin); !prefix {
+			s.event, err = eventCPU(c, watchers, &got)
+		}
+		return s, err
 	}
 }
 
-// compacted is what puts feel while a history of ten versions of each key is compacted. They
-// were written in no order, so that neighbours in the file are of keys far apart.
-func compacted(c *cluster, _ time.Duration, size int) (sample, error) {
-	for range 10 {
-		order := rand.Perm(size / 10)
-		if err := fillPermuted(c, "k/", size/10, value256, func(i int) int { return order[i] }); err != nil {
+// eventCPU is what it costs more to put keys that have a watcher each than as many that have none.
+func eventCPU(c *cluster, keys int, got *atomic.Int64) (time.Duration, error) {
+	const rounds = 5
+	err, more := fill(c, "u/", keys, "v"), time.Duration(0)
+	for i := 0; i < rounds && err == nil; i++ {
+		begin, all := c.cpu(), got.Load()+int64(keys)
+		err = fill(c, "u/", keys, "v")
+		between := c.cpu()
+		err = errors.Join(err, fill(c, "w/", keys, "v"), await("telling all watchers", patience, func() bool { return got.Load() == all }))
+		more += c.cpu() - between - (between - begin)
+	}
+	return more / time.Duration(rounds*keys), err
+}
+
+// compacted is what puts feel while a history of ten versions of each key is compacted, or for about as long beside
+// one that is not. They were written in no order, so that neighbours in the file are of keys far apart.
+func compacted(really bool) workload {
+	return withClient(func(c *cluster, cli *clientv3.Client, length time.Duration, size int) (sample, error) {
+		for range 10 {
+			order := rand.Perm(size / 10)
+			if err := fillPermuted(c, "k/", size/10, value256, func(i int) int { return order[i] }); err != nil {
+				return sample{}, err
+			}
+		}
+		if !really {
+			return atRest(c, length, max(1, size/80_000))
+		}
+		end, err := c.beat()
+		if err != nil {
 			return sample{}, err
 		}
+		cpu, begin := c.cpu(), time.Now()
+		err = compactAll(cli, true)
+		took := time.Since(begin)
+		s, felt := end()
+		s.took, s.cpu = took, (c.cpu()-cpu)/time.Duration(size)
+		return c.weighed(s), errors.Join(err, felt)
+	})
+}
+
+// compactAll has all history removed, and waits for that if it is physical.
+func compactAll(cli *clientv3.Client, physical bool) error {
+	now, err := cli.Get(context.Background(), "k")
+	if err == nil {
+		_, err = pb.NewKVClient(cli.ActiveConnection()).Compact(context.Background(), &pb.CompactionRequest{Revision: now.Header.Revision, Physical: physical})
 	}
-	clis, closeAll, err := c.clients(1)
-	if err != nil {
-		return sample{}, err
-	}
-	defer closeAll()
-	now, err := clis[0].Get(context.Background(), "k")
-	if err != nil {
-		return sample{}, err
-	}
-	end, err := c.beat()
-	if err != nil {
-		return sample{}, err
-	}
-	cpu, begin := c.cpu(), time.Now()
-	_, err = clis[0].Compact(context.Background(), now.Header.Revision, clientv3.WithCompactPhysical())
-	took := time.Since(begin)
-	s, felt := end()
-	if err = errors.Join(err, felt); err != nil {
-		return sample{}, err
-	}
-	s.took, s.cpu = took, (c.cpu()-cpu)/time.Duration(size)
-	return c.weighed(s), nil
+	return err
 }
 
 // beat puts 200 times a second, whatever the server does, until it is ended, and says what

@@ -27,7 +27,9 @@ type sample struct {
 	p50, p99  time.Duration
 	cpu       time.Duration // server CPU a request, over all members
 	client    time.Duration // CPU of the Go client a request
+	event     time.Duration // server CPU an event, without that of its put
 	worst     time.Duration // the longest request, where the row is about that
+	stall     time.Duration // the longest that an apply has waited, as the next bound of a histogram
 	took      time.Duration // rows that measure one duration
 	recovered time.Duration // a start after kill -9
 	late      time.Duration // how long after its time a lease expired
@@ -35,6 +37,7 @@ type sample struct {
 
 	grown              float64 // MiB of anonymous memory at its highest, above that of before
 	loaded             float64 // MiB of anonymous memory when the keys were put
+	swollen            float64 // size of the file at its highest, over what the live keys take
 	loose              float64 // size of the file over what is in use
 	peak, anon, mapped float64 // MiB of the largest member, of rows that measure memory
 	each               float64 // KiB that a connection costs

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -130,6 +132,23 @@ func (m *member) waitHealthy() error {
 	}
 	text, _ := os.ReadFile(m.dir + ".log")
 	return fmt.Errorf("%s did not become healthy; its log ends: %s", m.target.Name, tail(string(text), 500))
+}
+
+// longestStall is the bound of the highest bucket of that histogram with anything in it; 0 of an etcd.
+func (m *member) longestStall() (longest time.Duration) {
+	resp, err := http.Get(m.clientURL() + "/metrics")
+	if err != nil {
+		return 0
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(resp.Body)
+	below := "0"
+	for _, b := range regexp.MustCompile(`theseus_server_apply_stall_seconds_bucket\{le="([0-9.e-]+)"\} (\S+)`).FindAllStringSubmatch(string(text), -1) {
+		if bound, _ := strconv.ParseFloat(b[1], 64); b[2] != below {
+			longest, below = time.Duration(bound*float64(time.Second)), b[2]
+		}
+	}
+	return longest
 }
 
 func tail(s string, n int) string { return s[max(0, len(s)-n):] }
