@@ -47,6 +47,16 @@ func (s *Store) schedule(rev int64) {
 // finished one; -1 is none. Any goroutine may call it.
 func (s *Store) Compacting() (under, finished int64) { return s.under.Load(), s.finished.Load() }
 
+// MergeCompactions makes one of those that wait, as far as none of them is Pinned or has begun: the last
+// removes all that the others would. CompactStep has to follow, since it is too late for a hash. It belongs to the writer.
+func (s *Store) MergeCompactions() {
+	w := &s.sweep
+	for len(w.queue) > 1 && s.torn.Load() != w.queue[0] && !Pinned(w.queue[0]) && !Pinned(w.queue[1]) {
+		w.queue = w.queue[1:]
+		s.under.Store(w.queue[0])
+	}
+}
+
 // What the parts of a step count for, about as their times are.
 const (
 	noteCost   = 4  // of a superseded record, which is sorted with others
@@ -156,6 +166,7 @@ func (s *Store) supersede(old *record) (ages bool) {
 		return false
 	}
 	n := len(old.older())
+	s.superseded.Add(1)
 	s.table.bytes.Add(historyBytes(n+1) - historyBytes(n))
 	if ages = !old.aged(); ages {
 		s.sweep.aged++
@@ -195,6 +206,9 @@ func (s *Store) trim(e *entry, older []stamp) {
 // Removed returns how many records compactions have removed since Open. Any goroutine may
 // call it.
 func (s *Store) Removed() int64 { return s.removed.Load() }
+
+// Superseded returns how many records have become history since Open. Any goroutine may call it.
+func (s *Store) Superseded() int64 { return s.superseded.Load() }
 
 // finishSweep notes that a compaction is done and begins the next one.
 func (s *Store) finishSweep() {

@@ -48,10 +48,14 @@ const thinAbove = 4_000_000
 // thinned tells which compactions of a large store have no hash, so that frequent ones
 // cost no more than those of a smaller store. It says the same on every member: what
 // some would hash and others not could not be compared.
-func thinned(rev, keys, above int64) bool {
-	mixed := uint64(rev) * 0x9e3779b97f4a7c15 >> 32 // compactions may come at regular revisions
-	return mixed%uint64(keys/above+1) != 0
-}
+func thinned(rev, keys, above int64) bool { return lot(rev)%uint64(keys/above+1) != 0 }
+
+// Pinned tells which compactions keep their hash when they come faster than they are done: one in sixteen, the same
+// on every member. Nothing else can be compared in such a store.
+func Pinned(rev int64) bool { return lot(rev)>>28 == 0 }
+
+// lot is 32 bits that a revision stands for: compactions may come at regular ones.
+func lot(rev int64) uint64 { return uint64(rev) * 0x9e3779b97f4a7c15 >> 32 }
 
 // CompactHashes returns the hashes of the last finished compactions, oldest first.
 // Any goroutine may call it.

@@ -38,6 +38,7 @@ type Store struct {
 	// under and finished are the compaction at work and the last one done; -1: none.
 	under, finished atomic.Int64
 	removed         atomic.Int64 // see Removed
+	superseded      atomic.Int64 // see Superseded
 	// torn is the compaction that has begun to remove records, so that it is too late
 	// to hash what it finds.
 	torn          atomic.Int64

@@ -27,7 +27,7 @@ type Compacted interface {
 }
 
 // CompactionOptions say at which pace the history goes: Batch revisions, Pause apart. Without a Pause
-// it is etcd's at first, and less as a compaction goes on.
+// it is etcd's at first, less as a compaction goes on, and none while clients make history faster.
 type CompactionOptions struct {
 	Batch   int
 	Pause   time.Duration
@@ -45,7 +45,8 @@ type Compaction struct {
 	keys                prometheus.Counter
 	last                prometheus.Gauge
 	wake                chan struct{}
-	begun, rested       time.Time // of Run: since when there is work, and the end of the last pause
+	pace                pace      // of Run
+	outrun              time.Time // of Run: when a compaction last waited for another
 
 	mu       sync.Mutex
 	finished int64         // revision up to which everything is gone
@@ -110,17 +111,17 @@ func (c *Compaction) Run(ctx context.Context) {
 func (c *Compaction) compactAll(ctx context.Context) {
 	start := time.Now()
 	var paused time.Duration
-	c.begun, c.rested = start, start
+	c.pace = pace{begun: start, rested: start, superseded: -1}
 	for more := true; ctx.Err() == nil; {
 		err := c.m.Stored(func(be *backend.Backend, m *machine.Machine) error {
-			if err := c.hash(ctx, m.KV()); err != nil {
+			if err := c.hash(ctx, be, m.KV()); err != nil {
 				if ctx.Err() != nil {
 					return err
 				}
 				c.o.Log.Warn("failed to hash before a compaction", zap.Error(err))
 			}
 			_, before := m.KV().Compacting()
-			left, err := c.step(m)
+			left, err := c.step(m, c.hurries(be, m.KV()))
 			if err != nil {
 				return err
 			}
@@ -133,38 +134,39 @@ func (c *Compaction) compactAll(ctx context.Context) {
 				start, paused = time.Now(), 0
 			}
 			c.done(finished)
-			more = left || under > finished
+			if more = left || under > finished; more {
+				paused += c.rest(ctx, be, m.KV())
+			}
 			return nil
 		})
 		if err != nil || !more {
 			return
 		}
-		paused += c.rest(ctx)
 	}
 }
 
-// The pause is etcd's at first and halved each pauseHalfLife: etcd's pace is 100,000 records a second, and
-// clients may write more.
-const firstPause, pauseHalfLife = 10 * time.Millisecond, 10 * time.Second
-
-// pauseAfter returns the pause after a step that took so long, when there has been work for so long.
-func pauseAfter(step, busy time.Duration) time.Duration {
-	return min(max(firstPause>>(busy/pauseHalfLife), restShare*step), firstPause)
-}
-
-// rest pauses between two steps, and returns for how long.
-func (c *Compaction) rest(ctx context.Context) time.Duration {
-	now := time.Now()
-	wait.Pause(ctx, cmp.Or(c.o.Pause, pauseAfter(now.Sub(c.rested), now.Sub(c.begun))))
-	c.rested = time.Now()
-	return c.rested.Sub(now)
+// rest pauses between two steps, and returns for how long. It waits for the file, too, or clients would have to; but
+// not while they supersede half as much as the next step removes.
+func (c *Compaction) rest(ctx context.Context, be *backend.Backend, kv *mvcc.Store) time.Duration {
+	now, superseded := time.Now(), kv.Superseded()
+	if pause := cmp.Or(c.o.Pause, c.pace.pause(now, superseded, c.o.Batch)); pause > 0 {
+		wait.Pause(ctx, pause)
+	}
+	for be.Pending() > busyBytes/2 && kv.Superseded()-superseded < int64(c.o.Batch/2) && time.Since(now) < longestRest && ctx.Err() == nil {
+		wait.Pause(ctx, time.Millisecond)
+	}
+	c.pace.rested = time.Now()
+	return c.pace.rested.Sub(now)
 }
 
 // step removes a piece, between two batches of entries.
-func (c *Compaction) step(m *machine.Machine) (left bool, err error) {
+func (c *Compaction) step(m *machine.Machine, merge bool) (left bool, err error) {
 	before := m.KV().Removed()
 	err = c.m.Writing(func(now *machine.Machine) error {
 		start := time.Now()
+		if now == m && merge {
+			m.KV().MergeCompactions()
+		}
 		left = now == m && m.CompactStep(c.o.Batch)
 		c.held.Observe(time.Since(start).Seconds() * 1000)
 		return nil
@@ -173,12 +175,28 @@ func (c *Compaction) step(m *machine.Machine) (left bool, err error) {
 	return left, err
 }
 
+// hurryFor is how long compactions are hurried after one has had to wait for another.
+const hurryFor = time.Minute
+
+// hurries tells that the compaction at work does without its hash, and takes along those that wait. A hash reads the
+// whole store, however little there is to remove: compactions that come often would fall behind for good.
+func (c *Compaction) hurries(be *backend.Backend, kv *mvcc.Store) bool {
+	under, _ := kv.Compacting()
+	if _, last := kv.Revision(); under >= 0 && last > under && be.SizeInUse() > bloatBytes {
+		c.outrun = time.Now()
+	}
+	return time.Since(c.outrun) < hurryFor && !mvcc.Pinned(under)
+}
+
 // hash takes the hash of the compaction that is about to begin, at the compaction's pace.
-func (c *Compaction) hash(ctx context.Context, kv *mvcc.Store) error {
+func (c *Compaction) hash(ctx context.Context, be *backend.Backend, kv *mvcc.Store) error {
+	if c.hurries(be, kv) {
+		return nil
+	}
 	x, err := kv.StartCompactionHash()
-	for done := x == nil; !done && err == nil; {
+	for done := x == nil; !done && err == nil && !c.hurries(be, kv); {
 		if done, err = x.Step(); !done && err == nil {
-			c.rest(ctx)
+			c.rest(ctx, be, kv)
 			err = ctx.Err()
 		}
 	}
