@@ -5,11 +5,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/access"
 	"theseus/api"
@@ -282,8 +280,8 @@ func TestWritesAtLaggingMember(t *testing.T) {
 	}
 }
 
-// TestEntriesWaitForABacklog: a follower that is far behind with its apply holds up the stream of entries, and
-// no heartbeat. What it took at once it would have to drop, and its leader to send again.
+// TestEntriesWaitForABacklog: a follower that is far behind with its apply holds up the stream of entries: what it
+// took at once it would have to drop, and its leader to send again. If that does not help it is still there for the quorum.
 func TestEntriesWaitForABacklog(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	lead, late := c.leader(), c.follower()
@@ -297,12 +295,9 @@ func TestEntriesWaitForABacklog(t *testing.T) {
 		}
 		answered.Wait()
 	}
-	stale := raftpb.Message{Type: raftpb.MsgApp, From: lead.id, To: late.id, Term: 1, Entries: []raftpb.Entry{{Index: 1, Term: 1}}}
-	begun := time.Now()
-	must(t, raftPeer{late.Server}.Process(t.Context(), stale))
-	if took := time.Since(begun); took < late.o.ElectionTimeout()/4 {
-		t.Errorf("entries were taken after %v", took)
-	}
+	lead.put("k", "one more")
+	c.eventually("entries to have waited", func() bool { return late.stuckAt.Load() == late.state.Applied.Current() })
+	c.eventually("the follower to have them", func() bool { return late.node.Commit() == lead.node.Commit() })
 	catchUp()
 	c.agree()
 }

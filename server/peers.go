@@ -23,8 +23,7 @@ const appliedPatience = time.Second
 // raftPeer is the member as the transport sees it: peer.Handler.
 type raftPeer struct{ s *Server }
 
-// Process takes a message for raft. Entries may have to wait, a quarter of an election timeout at most, and with them
-// the stream that they come by.
+// Process takes a message for raft.
 func (p raftPeer) Process(ctx context.Context, m raftpb.Message) error {
 	s := p.s
 	if s.members().Removed(m.From) {
@@ -32,13 +31,22 @@ func (p raftPeer) Process(ctx context.Context, m raftpb.Message) error {
 		return peer.ErrMemberRemoved
 	}
 	if m.Type == raftpb.MsgApp && len(m.Entries) > 0 {
-		if index := s.node.Backlog(); index > s.state.Applied.Current() {
-			ctx, cancel := context.WithTimeout(ctx, s.o.ElectionTimeout()/4)
-			defer cancel()
-			_ = s.state.Applied.Wait(ctx, index) // else raft may drop them
-		}
+		p.awaitBacklog(ctx)
 	}
 	return s.node.Step(m)
+}
+
+// awaitBacklog holds up the stream that entries come by while the apply is far behind. It does not go on waiting
+// for one that stands still, as in a repair: the others may need this member for their quorum.
+func (p raftPeer) awaitBacklog(ctx context.Context) {
+	s := p.s
+	if index, applied := s.node.Backlog(), s.state.Applied.Current(); index > applied && applied != s.stuckAt.Load() {
+		ctx, cancel := context.WithTimeout(ctx, s.o.ElectionTimeout()/2)
+		defer cancel()
+		if s.state.Applied.Wait(ctx, index) != nil {
+			s.stuckAt.Store(applied)
+		}
+	}
 }
 
 // IsRemoved tells whether the id was removed once.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -61,6 +62,8 @@ type Server struct {
 	compaction *upkeep.Compaction
 	compactor  *upkeep.AutoCompaction
 	versions   *versions.Monitor
+
+	stuckAt atomic.Uint64 // the applied index at which entries of the leader have last waited in vain
 
 	cancel   context.CancelFunc
 	stopOnce sync.Once
