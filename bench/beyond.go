@@ -113,7 +113,7 @@ func defragmented(c *cluster, cli *clientv3.Client, _ time.Duration, keys int) (
 	return s, errors.Join(err, felt)
 }
 
-// churnPause between two puts makes 20 MB a second, which every server here can take.
+// churnPause between two puts makes 20 MB a second: the same load for every server that keeps up with it.
 const churnPause = 50 * time.Microsecond
 
 // churning writes every key ten times, in no order and a pause apart, and asks for a compaction whenever a tenth of
