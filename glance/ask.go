@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"theseus/internal/facts"
 	"theseus/internal/lazy"
-	"theseus/upgrade/plan"
 	"theseus/version"
 )
 
@@ -32,7 +32,7 @@ type Asker struct {
 
 // About asks a member for its status and, if that is answered, all the other questions,
 // each within the limit. What it cannot or will not answer to those stays not known.
-func (a Asker) About(ctx context.Context, limit time.Duration, m *plan.Member, more ...func(context.Context, *plan.Member) error) {
+func (a Asker) About(ctx context.Context, limit time.Duration, m *facts.Member, more ...func(context.Context, *facts.Member) error) {
 	if err := Bounded(ctx, limit, func(ctx context.Context) error { return a.Status(ctx, m) }); err != nil {
 		m.Err = OneLine(err)
 		return
@@ -46,7 +46,7 @@ func (a Asker) About(ctx context.Context, limit time.Duration, m *plan.Member, m
 var alarmText = lazy.Regexp(`^(?:memberID:(\d+)\s*)?alarm:\s*(\w+)`)
 
 // Status asks for what every other question needs to be known first.
-func (a Asker) Status(ctx context.Context, m *plan.Member) error {
+func (a Asker) Status(ctx context.Context, m *facts.Member) error {
 	s, err := a.Client.Status(ctx, m.Endpoint)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (a Asker) Status(ctx context.Context, m *plan.Member) error {
 	for _, e := range s.Errors {
 		if a := alarmText().FindStringSubmatch(e); a != nil {
 			id, _ := strconv.ParseUint(a[1], 10, 64)
-			m.Alarms = append(m.Alarms, plan.Alarm{Member: id, Name: a[2]})
+			m.Alarms = append(m.Alarms, facts.Alarm{Member: id, Name: a[2]})
 		}
 	}
 	if d := s.DowngradeInfo; d != nil && d.Enabled {
@@ -74,7 +74,7 @@ func (a Asker) Status(ctx context.Context, m *plan.Member) error {
 }
 
 // Versions reads /version and, from the date of the answer, the clock.
-func (a Asker) Versions(ctx context.Context, m *plan.Member) error {
+func (a Asker) Versions(ctx context.Context, m *facts.Member) error {
 	asked := time.Now()
 	body, r, err := Get(ctx, a.HTTP, m.Endpoint+"/version")
 	if err != nil {
@@ -105,10 +105,10 @@ func (a Asker) Versions(ctx context.Context, m *plan.Member) error {
 // Quiet tells whether /health of a member leaves nothing in the log. Up to etcd 3.4.28 each
 // request is an entry of the v2 store there, on which 3.6 ends when it reads it, and with
 // --enable-v2 up to 3.5.
-func Quiet(m *plan.Member) bool { return m.Theseus != "" || m.Server.AtLeast(version.V3_6) }
+func Quiet(m *facts.Member) bool { return m.Theseus != "" || m.Server.AtLeast(version.V3_6) }
 
 // Health asks /health where that is quiet, and else for a linearizable read, as etcdctl does.
-func (a Asker) Health(ctx context.Context, m *plan.Member) error {
+func (a Asker) Health(ctx context.Context, m *facts.Member) error {
 	if !Quiet(m) {
 		return a.reads(ctx, m)
 	}
@@ -134,7 +134,7 @@ func (a Asker) Health(ctx context.Context, m *plan.Member) error {
 
 // Alarms asks those that do not tell their alarms with their status, which is since
 // 3.4. The question is an entry in the log, though one that changes nothing.
-func (a Asker) Alarms(ctx context.Context, m *plan.Member) error {
+func (a Asker) Alarms(ctx context.Context, m *facts.Member) error {
 	if m.Theseus != "" || m.Server.AtLeast(version.V3_4) {
 		return nil
 	}
@@ -143,13 +143,13 @@ func (a Asker) Alarms(ctx context.Context, m *plan.Member) error {
 		return err
 	}
 	for _, a := range r.Alarms {
-		m.Alarms = append(m.Alarms, plan.Alarm{Member: a.MemberID, Name: a.Alarm.String()})
+		m.Alarms = append(m.Alarms, facts.Alarm{Member: a.MemberID, Name: a.Alarm.String()})
 	}
 	return nil
 }
 
 // Sees asks for the membership without a round of the cluster: what this member has.
-func (a Asker) Sees(ctx context.Context, m *plan.Member) error {
+func (a Asker) Sees(ctx context.Context, m *facts.Member) error {
 	r, err := a.Client.MemberList(ctx, clientv3.WithSerializable())
 	if err != nil {
 		return err
@@ -157,9 +157,9 @@ func (a Asker) Sees(ctx context.Context, m *plan.Member) error {
 	for _, p := range r.Members {
 		slices.Sort(p.PeerURLs)
 		slices.Sort(p.ClientURLs)
-		m.Sees = append(m.Sees, plan.Peer{ID: p.ID, Name: p.Name, Peers: p.PeerURLs, Clients: p.ClientURLs, Learner: p.IsLearner})
+		m.Sees = append(m.Sees, facts.Peer{ID: p.ID, Name: p.Name, Peers: p.PeerURLs, Clients: p.ClientURLs, Learner: p.IsLearner})
 	}
-	slices.SortFunc(m.Sees, func(a, b plan.Peer) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(m.Sees, func(a, b facts.Peer) int { return cmp.Compare(a.ID, b.ID) })
 	return nil
 }
 
@@ -182,7 +182,7 @@ func Get(ctx context.Context, c *http.Client, target string) (body []byte, r *ht
 }
 
 // reads takes a linearizable read for health.
-func (a Asker) reads(ctx context.Context, m *plan.Member) error {
+func (a Asker) reads(ctx context.Context, m *facts.Member) error {
 	_, err := a.Client.Get(ctx, "health")
 	if m.Healthy = err == nil || Denied(err); !m.Healthy {
 		m.Reason = OneLine(err)

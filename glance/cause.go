@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/internal/diagnose"
-	"theseus/upgrade/plan"
+	"theseus/internal/facts"
 )
 
 // A member's Err has the form "PREFIX cause; next step" with one of these prefixes.
@@ -34,7 +34,7 @@ func Unconnectable(ctx context.Context, c *http.Client, endpoint string) string 
 }
 
 // blameLogin names a refused login as the cause at the members that asked for one.
-func blameLogin(views []plan.Member, login error) {
+func blameLogin(views []facts.Member, login error) {
 	for i := range views {
 		if v := &views[i]; errors.Is(login, rpctypes.ErrAuthFailed) && Denied(errors.New(v.Err)) {
 			v.Err = cannotLogIn + OneLine(login) + "; check the user name and the password"

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"theseus/upgrade/plan"
+	"theseus/internal/facts"
 )
 
 // lookLimit bounds one question of a look, and so what a silent member delays.
@@ -114,16 +114,16 @@ func (e *Eye) look(ctx context.Context) Cluster {
 		views, took = append(views, found...), append(took, times...)
 		peers = membership(views)
 	}
-	if slices.ContainsFunc(views, func(v plan.Member) bool { return v.Err != "" && Denied(errors.New(v.Err)) }) {
+	if slices.ContainsFunc(views, func(v facts.Member) bool { return v.Err != "" && Denied(errors.New(v.Err)) }) {
 		e.as = Login{} // a member that was started again does not know the token: the next look has a new one
 	}
 	blameLogin(views, login)
-	facts := settle(peers, views)
-	e.remember(facts)
-	c := Judge(began, facts)
+	members := settle(peers, views)
+	e.remember(members)
+	c := Judge(began, members)
 	for i := range c.Members {
 		m := &c.Members[i]
-		if at := slices.IndexFunc(views, func(v plan.Member) bool { return v.Endpoint == m.Endpoint && v.Healthy }); at >= 0 {
+		if at := slices.IndexFunc(views, func(v facts.Member) bool { return v.Endpoint == m.Endpoint && v.Healthy }); at >= 0 {
 			m.Answered = took[at]
 		}
 	}
@@ -135,9 +135,9 @@ func (e *Eye) look(ctx context.Context) Cluster {
 }
 
 // remember keeps whom to ask next: who was named, and the members that were found.
-func (e *Eye) remember(facts []plan.Member) {
+func (e *Eye) remember(members []facts.Member) {
 	e.who = slices.Clone(e.reach.Endpoints)
-	for _, m := range facts {
+	for _, m := range members {
 		if m.Endpoint != "" && !slices.Contains(e.who, m.Endpoint) {
 			e.who = append(e.who, m.Endpoint)
 		}
@@ -151,8 +151,8 @@ func (e *Eye) remember(facts []plan.Member) {
 }
 
 // all asks the members behind some endpoints, and says how long each took to tell its health.
-func (e *Eye) all(ctx context.Context, endpoints []string) ([]plan.Member, []time.Duration) {
-	views, took := make([]plan.Member, len(endpoints)), make([]time.Duration, len(endpoints))
+func (e *Eye) all(ctx context.Context, endpoints []string) ([]facts.Member, []time.Duration) {
+	views, took := make([]facts.Member, len(endpoints)), make([]time.Duration, len(endpoints))
 	var wg sync.WaitGroup
 	for i, endpoint := range endpoints {
 		v := &views[i]
@@ -182,7 +182,7 @@ func (e *Eye) asker(endpoint string) (Asker, error) {
 
 // glance asks for what a table shows. HTTP comes first: a port that nobody listens on says
 // so at once, and a member that is held says why in full; gRPC's client would go on trying.
-func (a Asker) glance(ctx context.Context, m *plan.Member) (took time.Duration) {
+func (a Asker) glance(ctx context.Context, m *facts.Member) (took time.Duration) {
 	err := Bounded(ctx, lookLimit, func(ctx context.Context) error { return a.Versions(ctx, m) })
 	if refused := new(net.OpError); errors.As(err, &refused) && refused.Op == "dial" {
 		m.Err = OneLine(refused.Err)
@@ -197,7 +197,7 @@ func (a Asker) glance(ctx context.Context, m *plan.Member) (took time.Duration) 
 			return 0
 		}
 	}
-	ask := []func(context.Context, *plan.Member) error{a.Alarms, a.Sees}
+	ask := []func(context.Context, *facts.Member) error{a.Alarms, a.Sees}
 	began := time.Now()
 	if m.Server.IsZero() { // there is no HTTP on this port
 		ask = append(ask, a.reads)

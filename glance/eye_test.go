@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"theseus/internal/facts"
 	"theseus/test/cluster"
-	"theseus/upgrade/plan"
 )
 
 // TestEyeFindsTheOthers names one member of a real cluster of three; one is then killed.
@@ -68,7 +68,7 @@ func TestLookLeavesNothing(t *testing.T) {
 	}
 	defer eye.Close()
 	index := func() uint64 {
-		m := plan.Member{Endpoint: endpoint}
+		m := facts.Member{Endpoint: endpoint}
 		if err := (Asker{Client: c.Client()}).Status(t.Context(), &m); err != nil {
 			t.Fatal(err)
 		}

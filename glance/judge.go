@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/facts"
 	"theseus/internal/hexid"
-	"theseus/upgrade/plan"
 )
 
 // Cluster is a cluster at one moment.
@@ -52,11 +52,11 @@ const fullShare = 0.8
 
 // Judge makes a cluster of what its members said. A member's own words come first: one
 // that is held or fenced says why, and what to do.
-func Judge(taken time.Time, facts []plan.Member) Cluster {
+func Judge(taken time.Time, views []facts.Member) Cluster {
 	c := Cluster{Taken: taken}
-	rows := Rows(facts)
-	for i := range facts {
-		f := &facts[i]
+	rows := Rows(views)
+	for i := range views {
+		f := &views[i]
 		m := Member{Row: rows[i], Endpoint: f.Endpoint, Well: Fine(*f), DBSize: f.DBSize, DBInUse: f.DBInUse, Quota: f.Quota, Quiet: Quiet(f)}
 		if f.ID != 0 {
 			m.ID = hexid.Text(f.ID)
@@ -79,12 +79,12 @@ func Judge(taken time.Time, facts []plan.Member) Cluster {
 			c.Version = f.Cluster.MinorString()
 		}
 	}
-	c.Well, c.Verdict = verdict(facts, c.Members)
+	c.Well, c.Verdict = verdict(views, c.Members)
 	return c
 }
 
 // account says in the member's own words, where it has any, what is wrong with it.
-func (m *Member) account(f *plan.Member) {
+func (m *Member) account(f *facts.Member) {
 	reason := strings.TrimPrefix(f.Reason, "etcdserver: not ready: ")
 	switch {
 	case reason != f.Reason: // a Theseus that is held: what is wrong; what to do
@@ -113,7 +113,7 @@ func (m *Member) account(f *plan.Member) {
 }
 
 // room is what there is to say of a member's alarms and of the room that is left to it.
-func (m *Member) room(f *plan.Member) (text, next string) {
+func (m *Member) room(f *facts.Member) (text, next string) {
 	switch {
 	case slices.Contains(m.Alarms, "CORRUPT"):
 		return "alarm CORRUPT", "members have different data: find the inconsistent one with theseus ctl endpoint hashkv --cluster, replace it, then " +
@@ -129,7 +129,7 @@ func (m *Member) room(f *plan.Member) (text, next string) {
 }
 
 // verdict is the state of the whole in one line.
-func verdict(facts []plan.Member, members []Member) (well bool, text string) {
+func verdict(views []facts.Member, members []Member) (well bool, text string) {
 	voters, fine, leaders, worst, alarm := 0, 0, 0, "", ""
 	for i, m := range members {
 		if m.Role == "leader" {
@@ -137,7 +137,7 @@ func verdict(facts []plan.Member, members []Member) (well bool, text string) {
 		}
 		if m.Role != "learner" {
 			voters++
-			if Fine(facts[i]) {
+			if Fine(views[i]) {
 				fine++
 			}
 		}
@@ -152,11 +152,11 @@ func verdict(facts []plan.Member, members []Member) (well bool, text string) {
 	switch {
 	case len(members) == 0:
 		return false, "no member is responding"
-	case fine < voters/2+1 && leaders == 0 && membership(facts) != nil:
+	case fine < voters/2+1 && leaders == 0 && membership(views) != nil:
 		return false, fmt.Sprintf("no quorum: %d of %s healthy, %d needed: writes and linearizable reads fail", fine, count(voters, "voter"), voters/2+1)
 	case alarm != "":
 		return false, alarm
-	case worst != "" && fine < voters && membership(facts) != nil:
+	case worst != "" && fine < voters && membership(views) != nil:
 		return false, worst + "; " + tolerates(spare, "more failure")
 	case worst != "":
 		return false, worst
@@ -182,7 +182,7 @@ func count(n int, what string) string {
 const notStarted = "was added and has never started"
 
 // membership is the list of members as the one has it that is furthest.
-func membership(views []plan.Member) []plan.Peer {
+func membership(views []facts.Member) []facts.Peer {
 	best := -1
 	for i := range views {
 		if len(views[i].Sees) > 0 && (best < 0 || Level(views[i]) > Level(views[best])) {
@@ -197,14 +197,14 @@ func membership(views []plan.Member) []plan.Peer {
 
 // isOf says whether a view is that of a peer: by its id or, when it did not answer, by
 // where it was asked.
-func isOf(v *plan.Member, p *plan.Peer) bool {
+func isOf(v *facts.Member, p *facts.Peer) bool {
 	return v.ID == p.ID || v.ID == 0 && slices.Contains(p.Clients, v.Endpoint)
 }
 
 // unseen are the peers that no view is of.
-func unseen(peers []plan.Peer, views []plan.Member) (out []plan.Peer) {
+func unseen(peers []facts.Peer, views []facts.Member) (out []facts.Peer) {
 	for _, p := range peers {
-		if !slices.ContainsFunc(views, func(v plan.Member) bool { return isOf(&v, &p) }) {
+		if !slices.ContainsFunc(views, func(v facts.Member) bool { return isOf(&v, &p) }) {
 			out = append(out, p)
 		}
 	}
@@ -213,9 +213,9 @@ func unseen(peers []plan.Peer, views []plan.Member) (out []plan.Peer) {
 
 // settle makes one line a member, by name. Without a list of members, which a member may
 // refuse to give without a login, there is one for each endpoint.
-func settle(peers []plan.Peer, views []plan.Member) (out []plan.Member) {
+func settle(peers []facts.Peer, views []facts.Member) (out []facts.Member) {
 	for _, p := range peers {
-		line := plan.Member{ID: p.ID, Err: notStarted}
+		line := facts.Member{ID: p.ID, Err: notStarted}
 		for _, v := range views {
 			if isOf(&v, &p) && (line.Err != "" || v.Err == "") {
 				line = v
@@ -229,12 +229,12 @@ func settle(peers []plan.Peer, views []plan.Member) (out []plan.Member) {
 		out = append(out, line)
 	}
 	for _, v := range views {
-		known := slices.ContainsFunc(out, func(m plan.Member) bool { return m.ID != 0 && m.ID == v.ID || m.Endpoint == v.Endpoint })
+		known := slices.ContainsFunc(out, func(m facts.Member) bool { return m.ID != 0 && m.ID == v.ID || m.Endpoint == v.Endpoint })
 		if !known && (v.Err == "" || len(peers) == 0) {
 			v.Name = cmp.Or(v.Name, v.Endpoint)
 			out = append(out, v)
 		}
 	}
-	slices.SortStableFunc(out, func(a, b plan.Member) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(out, func(a, b facts.Member) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }

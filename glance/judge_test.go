@@ -5,83 +5,83 @@ import (
 	"testing"
 	"time"
 
-	"theseus/upgrade/plan"
+	"theseus/internal/facts"
 	"theseus/version"
 )
 
 // three are the members of a healthy cluster, as they see each other.
-func three() []plan.Member {
-	var all []plan.Member
-	peers := []plan.Peer{{ID: 1, Name: "a", Clients: []string{"http://a:1"}}, {ID: 2, Name: "b", Clients: []string{"http://b:1"}}, {ID: 3, Name: "c", Clients: []string{"http://c:1"}}}
+func three() []facts.Member {
+	var all []facts.Member
+	peers := []facts.Peer{{ID: 1, Name: "a", Clients: []string{"http://a:1"}}, {ID: 2, Name: "b", Clients: []string{"http://b:1"}}, {ID: 3, Name: "c", Clients: []string{"http://c:1"}}}
 	for _, p := range peers {
-		all = append(all, plan.Member{ID: p.ID, Endpoint: p.Clients[0], ClusterID: 9, Leader: 2, Healthy: true, Server: version.V(3, 6, 1),
+		all = append(all, facts.Member{ID: p.ID, Endpoint: p.Clients[0], ClusterID: 9, Leader: 2, Healthy: true, Server: version.V(3, 6, 1),
 			Cluster: version.V3_6, Index: 100, Applied: 100, Revision: 50, DBSize: 1 << 20, DBInUse: 1 << 19, Quota: 1 << 31, Sees: peers})
 	}
 	return all
 }
 
 // silent is a member that cannot be connected to.
-func silent(endpoint string) plan.Member {
-	return plan.Member{Endpoint: endpoint, Err: "connection refused"}
+func silent(endpoint string) facts.Member {
+	return facts.Member{Endpoint: endpoint, Err: "connection refused"}
 }
 
 func TestJudge(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		change  func(all []plan.Member) []plan.Member
+		change  func(all []facts.Member) []facts.Member
 		verdict string
 		line    int // of the member that matters
 		state   string
 		next    string
 	}{
-		{"all well", func(all []plan.Member) []plan.Member { return all }, "healthy: 3 members, tolerates 1 failure", 0, "healthy|", ""},
-		{"one silent", func(all []plan.Member) []plan.Member { all[0] = silent("http://a:1"); return all },
+		{"all well", func(all []facts.Member) []facts.Member { return all }, "healthy: 3 members, tolerates 1 failure", 0, "healthy|", ""},
+		{"one silent", func(all []facts.Member) []facts.Member { all[0] = silent("http://a:1"); return all },
 			"a: not responding; tolerates no more failures", 0, "does not answer|connection refused", "check on its host"},
-		{"two silent", func(all []plan.Member) []plan.Member {
+		{"two silent", func(all []facts.Member) []facts.Member {
 			all[0].Leader, all[0].Healthy, all[1], all[2] = 0, false, silent("http://b:1"), silent("http://c:1")
 			return all
 		}, "no quorum: 0 of 3 voters healthy, 2 needed", 0, "sees no leader|", "start the members"},
-		{"held", func(all []plan.Member) []plan.Member {
+		{"held", func(all []facts.Member) []facts.Member {
 			all[2] = silent("http://c:1")
 			all[2].Err, all[2].Reason = "etcdserver: not ready", "etcdserver: not ready: it has no data: it was wiped; put it back; or replace it"
 			return all
 		}, "c: blocked from starting", 2, "held|it has no data: it was wiped", "put it back; or replace it"},
-		{"wants a login", func(all []plan.Member) []plan.Member {
+		{"wants a login", func(all []facts.Member) []facts.Member {
 			all[2].Err = "etcdserver: user name is empty"
 			return all
 		}, "c: login required", 2, "wants a login|", "authentication is enabled"},
-		{"fenced", func(all []plan.Member) []plan.Member {
+		{"fenced", func(all []facts.Member) []facts.Member {
 			all[2].Healthy, all[2].Reason = false, "FENCED: data differs"
 			return all
 		}, "c: fenced", 2, "fenced|data differs", "wait"},
-		{"stalled", func(all []plan.Member) []plan.Member {
+		{"stalled", func(all []facts.Member) []facts.Member {
 			all[2].Healthy, all[2].Reason = false, "RANGE ERROR:etcdserver: member's disk is stalled: a WAL write does not finish"
 			return all
 		}, "c: disk stalled; tolerates no more failures", 2, "disk stalled|a WAL write does not finish", "on its host"},
-		{"full", func(all []plan.Member) []plan.Member {
+		{"full", func(all []facts.Member) []facts.Member {
 			for i := range all {
-				all[i].Healthy, all[i].Reason, all[i].Alarms = false, "ALARM NOSPACE", []plan.Alarm{{Member: 2, Name: "NOSPACE"}}
+				all[i].Healthy, all[i].Reason, all[i].Alarms = false, "ALARM NOSPACE", []facts.Alarm{{Member: 2, Name: "NOSPACE"}}
 			}
 			return all
 		}, "alarm NOSPACE: writes are refused", 1, "alarm NOSPACE|", "theseus ctl compaction 50"},
-		{"nearly full of nothing", func(all []plan.Member) []plan.Member {
+		{"nearly full of nothing", func(all []facts.Member) []facts.Member {
 			all[0].Quota = 1<<20 + 9999
 			all[0].DBInUse = 1 << 10
 			return all
 		},
 			"a: 99% of its quota", 0, "99% of its quota|", "theseus ctl defrag --endpoints http://a:1"},
-		{"a Theseus that is full of nothing", func(all []plan.Member) []plan.Member {
+		{"a Theseus that is full of nothing", func(all []facts.Member) []facts.Member {
 			all[0].Quota, all[0].Theseus = 1<<20+9999, "0.2.0"
 			return all
 		}, "healthy: 3 members, tolerates 1 failure", 0, "healthy|", ""},
-		{"added", func(all []plan.Member) []plan.Member {
+		{"added", func(all []facts.Member) []facts.Member {
 			for i := range all {
-				all[i].Sees = append(all[i].Sees[:3:3], plan.Peer{ID: 16})
+				all[i].Sees = append(all[i].Sees[:3:3], facts.Peer{ID: 16})
 			}
 			return all
 		}, "10: never started", 0, "never started|", "start it"},
-		{"refuses its list", func(all []plan.Member) []plan.Member { all[0].Sees = nil; return all[:1] }, "healthy: 1 member, tolerates no failures", 0, "healthy|", ""},
-		{"no member", func(all []plan.Member) []plan.Member { return nil }, "no member is responding", -1, "", ""},
+		{"refuses its list", func(all []facts.Member) []facts.Member { all[0].Sees = nil; return all[:1] }, "healthy: 1 member, tolerates no failures", 0, "healthy|", ""},
+		{"no member", func(all []facts.Member) []facts.Member { return nil }, "no member is responding", -1, "", ""},
 	} {
 		views := c.change(three())
 		got := Judge(time.Now(), settle(membership(views), views))
@@ -103,7 +103,7 @@ func TestTwoWaysToOneMember(t *testing.T) {
 	views := three()
 	again := views[0]
 	again.Endpoint = "http://127.0.0.1:1"
-	views = append([]plan.Member{silent("http://nat:1"), again}, views...)
+	views = append([]facts.Member{silent("http://nat:1"), again}, views...)
 	peers := membership(views)
 	if got := settle(peers, views); len(got) != 3 || got[0].Name != "a" || got[0].Err != "" {
 		t.Errorf("%+v", got)

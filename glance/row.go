@@ -3,11 +3,11 @@ package glance
 import (
 	"strings"
 
-	"theseus/upgrade/plan"
+	"theseus/internal/facts"
 )
 
 // Level is how far a member has applied the log; before 3.4 only how far it has it.
-func Level(v plan.Member) uint64 {
+func Level(v facts.Member) uint64 {
 	if v.Applied > 0 {
 		return v.Applied
 	}
@@ -15,10 +15,10 @@ func Level(v plan.Member) uint64 {
 }
 
 // Fine says that a member is well by its own account.
-func Fine(v plan.Member) bool { return v.Err == "" && v.Healthy && v.Leader != 0 }
+func Fine(v facts.Member) bool { return v.Err == "" && v.Healthy && v.Leader != 0 }
 
 // Trouble is why a member is not fine.
-func Trouble(v plan.Member) string {
+func Trouble(v facts.Member) string {
 	switch {
 	case v.Err != "":
 		return v.Name + " does not answer (" + v.Err + ")"
@@ -33,17 +33,17 @@ func Trouble(v plan.Member) string {
 }
 
 // Leader is the view of the member that the fine members call leader.
-func Leader(views []plan.Member) (plan.Member, bool) {
+func Leader(views []facts.Member) (facts.Member, bool) {
 	for _, v := range views {
 		if v.Err == "" && v.Leader != 0 && v.Leader == v.ID {
 			return v, true
 		}
 	}
-	return plan.Member{}, false
+	return facts.Member{}, false
 }
 
 // Program is a member's program for people.
-func Program(v plan.Member) string {
+func Program(v facts.Member) string {
 	switch {
 	case v.Err != "" || v.Server.IsZero():
 		return "?"
@@ -62,7 +62,7 @@ type Row struct {
 }
 
 // Rows are the members as a table shows them. A lag of -1 is not known.
-func Rows(views []plan.Member) (out []Row) {
+func Rows(views []facts.Member) (out []Row) {
 	lead, ok := Leader(views)
 	for _, v := range views {
 		e := Row{Name: v.Name, Version: Program(v), Role: "follower", Lag: -1, State: "healthy"}

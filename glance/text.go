@@ -7,6 +7,8 @@ import (
 	"text/tabwriter"
 	"time"
 	"unicode"
+
+	"theseus/internal/bytesize"
 )
 
 // Text is the cluster as lines, none wider than so many columns (0: as wide as it takes).
@@ -124,14 +126,7 @@ func Bytes(n int64) string {
 	if n <= 0 {
 		return "-"
 	}
-	f, units := float64(n), []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	for f >= 1000 && len(units) > 1 {
-		f, units = f/1024, units[1:]
-	}
-	if f < 10 && units[0] != "B" {
-		return strconv.FormatFloat(f, 'f', 1, 64) + " " + units[0]
-	}
-	return strconv.FormatFloat(f, 'f', 0, 64) + " " + units[0]
+	return bytesize.Text(n)
 }
 
 // Took is how long an answer took; one that did not come is a dash.

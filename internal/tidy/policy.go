@@ -24,6 +24,8 @@ var rooms = []room{
 	{name: "config", imports: []string{"internal"}},
 	{name: "internal/parse", imports: []string{"version", "internal"}, pure: true},
 	{name: "internal/rules", imports: []string{"version"}, pure: true},
+	{name: "internal/facts", imports: []string{"version"}, pure: true},
+	{name: "internal/bytesize", pure: true},
 	{name: "internal/stall", pure: true},
 	{name: "internal/failover", pure: true},
 	{name: "internal/fair", pure: true},
@@ -72,9 +74,9 @@ var rooms = []room{
 	{name: "follow", imports: []string{"segment", "internal"}, spawns: true},
 	{name: "backup", imports: []string{"archive", "segment", "follow", "lease", "offline", "machine", "mvcc", "backend", "wal", "snap", "version", "api", "internal"}, spawns: true},
 	{name: "upgrade/review", imports: []string{"config", "version", "internal"}, pure: true},
-	{name: "upgrade/plan", imports: []string{"upgrade/review", "version", "internal/rules", "internal/parse"}, pure: true},
+	{name: "upgrade/plan", imports: []string{"internal/facts", "internal/bytesize", "upgrade/review", "version", "internal/rules", "internal/parse"}, pure: true},
 	{name: "upgrade/host", imports: []string{"internal"}, spawns: true},
-	{name: "glance", imports: []string{"upgrade/plan", "version", "internal"}, spawns: true},
+	{name: "glance", imports: []string{"version", "internal"}, spawns: true},
 	{name: "explain", imports: []string{"glance", "internal"}, spawns: true},
 	{name: "upgrade", imports: []string{"glance", "upgrade/review", "upgrade/plan", "upgrade/host", "backup", "offline", "backend", "load", "version", "api", "internal", "internal/pin"}, spawns: true},
 	{name: "console", imports: []string{"glance", "upgrade", "version", "internal"}, spawns: true},
@@ -109,7 +111,7 @@ const (
 // flatTypes are exempt from maxFields, but not from maxMethods. Each is a flat
 // list of settings or facts that grows by one field per flag. The key is
 // "folder.Type".
-var flatTypes = []string{"config.Config", "node.Options", "server.Options", "upgrade/plan.Member"}
+var flatTypes = []string{"config.Config", "node.Options", "server.Options", "internal/facts.Member"}
 
 // longFunctions are the exceptions to maxFunctionLines: the loop, the dispatch
 // switch, and tables that are code. The key is "folder.Function".

@@ -81,19 +81,8 @@ func (t Target) For(image, packaged bool) Target {
 // program is the path, the image or the package.
 func (t Target) program() string { return cmp.Or(t.Image, t.Binary, t.Package) }
 
-// program is what the member's host says that it runs, "" if that was not asked.
-func (m Member) program() string { return cmp.Or(m.Image, m.Binary, m.Package) }
-
-// Runs names what a member runs, for people.
-func (m Member) Runs() string {
-	switch {
-	case m.Theseus != "":
-		return "Theseus " + m.Theseus
-	case m.Server.IsZero():
-		return "unknown (no response)"
-	}
-	return "etcd " + m.Server.String()
-}
+// programOf is what the member's host says that it runs, "" if that was not asked.
+func programOf(m Member) string { return cmp.Or(m.Image, m.Binary, m.Package) }
 
 // from names all that runs now, the lowest first.
 func (f Facts) from() string {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/bytesize"
 	"theseus/internal/parse"
 	"theseus/upgrade/review"
 	"theseus/version"
@@ -75,7 +76,7 @@ func (r *remarks) right(c cluster, m Member) {
 	if p, ok := c.peer(m); ok && p.Name != "" && p.Name != m.Name {
 		r.add("NAME-DIFFERS", m.Name, "its name in the cluster is "+p.Name, "")
 	}
-	if m.HostErr == "" && !m.Running && m.program() != "" {
+	if m.HostErr == "" && !m.Running && programOf(m) != "" {
 		r.add("HOST-WRONG", m.Name, "responds at "+m.Endpoint+", but its host reports that it is not running", "")
 	}
 	p, ok := c.peer(m)
@@ -151,17 +152,7 @@ func (r *remarks) space(m Member) {
 }
 
 // Size writes bytes for people.
-func Size(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	x, i := float64(n), 0
-	for x >= 1024 && i < len(units)-1 {
-		x, i = x/1024, i+1
-	}
-	if i == 0 {
-		return fmt.Sprintf("%d B", n)
-	}
-	return fmt.Sprintf("%.1f %s", x, units[i])
-}
+func Size(n int64) string { return bytesize.Text(n) }
 
 // membership compares what the members say of each other.
 func (r *remarks) membership(f Facts, c cluster) {

@@ -63,7 +63,7 @@ func (r *remarks) movable(c cluster, l leg, m Member) {
 	if m.HostErr != "" {
 		r.add("HOST-LOST", m.Name, "must be upgraded, but its host is unreachable: "+m.HostErr, "")
 	}
-	if m.HostErr == "" && m.program() == "" {
+	if m.HostErr == "" && programOf(m) == "" {
 		r.add("HOST-SILENT", m.Name, "its host was not inspected, so the plan can be shown but not applied", "add its host to the inventory")
 	}
 	if !l.lower.IsZero() && m.Err != "" {

@@ -9,19 +9,6 @@ import (
 	"theseus/version"
 )
 
-// V2Use is what one member shows of the v2 API.
-type V2Use struct {
-	Served   bool    `json:"served,omitempty"`
-	Keys     int     `json:"keys,omitempty"`     // keys and directories that could be read
-	Auth     bool    `json:"auth,omitempty"`     // v2 authentication is on, or v2 users or roles exist
-	Complete bool    `json:"complete,omitempty"` // it returns hidden keys, users and roles, which etcd does not
-	Watchers int     `json:"watchers,omitempty"`
-	Requests int64   `json:"requests,omitempty"` // writes and failed reads since it started
-	Rate     float64 `json:"rate,omitempty"`     // requests per second while facts were gathered
-	Denied   bool    `json:"denied,omitempty"`   // the inventory's login may not read the keys
-	Err      string  `json:"err,omitempty"`      // why the keys could not be read
-}
-
 // v2Use sums up the members' use of the v2 API.
 func (f Facts) v2Use() (sum V2Use, data bool) {
 	for _, m := range f.answering() {
@@ -32,12 +19,12 @@ func (f Facts) v2Use() (sum V2Use, data bool) {
 	return sum, data
 }
 
-func (u V2Use) live() bool { return u.Watchers > 0 || u.Rate > 0 }
+func v2Live(u V2Use) bool { return u.Watchers > 0 || u.Rate > 0 }
 
 // V2InUse reports whether the cluster has v2 data or active v2 clients.
 func (f Facts) V2InUse() bool {
 	use, data := f.v2Use()
-	return data || use.live() || see(f).version.V2Only()
+	return data || v2Live(use) || see(f).version.V2Only()
 }
 
 // DropsV2 reports whether the target is an etcd that has no v2 store.
@@ -49,12 +36,12 @@ func (r *remarks) v2(f Facts, route []leg) {
 	drops := slices.ContainsFunc(route, func(l leg) bool { return l.target.DropsV2() })
 	switch {
 	case data && drops:
-		r.add("V2-KEYS", "", "the v2 store contains "+use.contents()+": etcd 3.6 exits with \"detected disallowed custom content in v2store\", and 3.7 discards them", "")
+		r.add("V2-KEYS", "", "the v2 store contains "+v2Contents(use)+": etcd 3.6 exits with \"detected disallowed custom content in v2store\", and 3.7 discards them", "")
 	case data:
-		r.addAs("V2-KEYS", review.Info, "", "the v2 store contains "+use.contents()+": with v2 data, rollback goes to etcd 3.5 or older",
+		r.addAs("V2-KEYS", review.Info, "", "the v2 store contains "+v2Contents(use)+": with v2 data, rollback goes to etcd 3.5 or older",
 			"none needed: before a move to etcd 3.6 or later, run theseus upgrade migrate-v2")
 	}
-	if use.live() {
+	if v2Live(use) {
 		r.add("V2-TRAFFIC", "", fmt.Sprintf("v2 clients are active: about %.1f requests per second, %d watchers", use.Rate, use.Watchers), "")
 	}
 	if data && !use.Complete && !f.Scratch {
@@ -68,7 +55,7 @@ func (r *remarks) v2(f Facts, route []leg) {
 		why, mend := cutsOffV2(m, route, data)
 		switch {
 		case why == "":
-		case data || use.live():
+		case data || v2Live(use):
 			r.add("V2-CUT-OFF", m.Name, "its v2 clients would be cut off: "+why, mend)
 		case use.Requests > 0:
 			r.addAs("V2-CUT-OFF", review.Warn, m.Name, "v2 clients are not active now, but have used this cluster, and would be cut off: "+why, mend)
@@ -76,7 +63,7 @@ func (r *remarks) v2(f Facts, route []leg) {
 	}
 }
 
-func (u V2Use) contents() string {
+func v2Contents(u V2Use) string {
 	text := "keys"
 	switch {
 	case u.Keys == 1:
