@@ -30,13 +30,7 @@ var Flags = review.Flags()
 // Hazards lists the codes of review findings.
 //
 // Deprecated: Use [review.Hazards].
-var Hazards = func() []Hazard {
-	all := make([]Hazard, len(review.Hazards))
-	for i, h := range review.Hazards {
-		all[i] = Hazard(h)
-	}
-	return all
-}()
+var Hazards = hazards(review.Hazards)
 
 // Lookup returns the entry of Hazards with the given code.
 //

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/upgrade/review"
 	"theseus/version"
 )
@@ -29,7 +30,7 @@ func Make(f Facts) (Plan, []Remark) {
 	m := maker{f: f, c: c, plan: &p}
 	if m.run(route); m.short != "" {
 		p.Steps = []Step{}
-		r.add("NO-QUORUM", m.short, "stopping this member would lose quorum, because other members are unhealthy and the plan does not restart them", "repair the unhealthy members first")
+		r.add(finding.NoQuorum, m.short, "stopping this member would lose quorum, because other members are unhealthy and the plan does not restart them", "repair the unhealthy members first")
 		return p, r.sorted(f)
 	}
 	r.there(p, f)
@@ -42,9 +43,9 @@ func (r *remarks) unheld(f Facts, c cluster, last leg) {
 	switch {
 	case !f.Hold || last.holds(c) || !c.version.Trunc().Less(last.await):
 	case !last.target.Theseus:
-		r.add("HOLD-NONE", "", "etcd does not support a version pin: the cluster version rises as soon as the last member runs the next minor version", "")
+		r.add(finding.HoldNone, "", "etcd does not support a version pin: the cluster version rises as soon as the last member runs the next minor version", "")
 	default:
-		r.add("HOLD-NONE", "", fmt.Sprintf("some etcd members are newer than cluster version %s and will raise it when they become leader", c.version.MinorString()), "")
+		r.add(finding.HoldNone, "", fmt.Sprintf("some etcd members are newer than cluster version %s and will raise it when they become leader", c.version.MinorString()), "")
 	}
 }
 
@@ -138,7 +139,7 @@ func (r *remarks) route(f Facts, c cluster) []leg {
 				break
 			}
 		}
-		r.add("TARGET-UNKNOWN", "", why, "")
+		r.add(finding.TargetUnknown, "", why, "")
 		return nil
 	}
 	if c.version.IsZero() {
@@ -181,7 +182,7 @@ func (r *remarks) up(f Facts, c cluster, to version.Version) (legs []leg) {
 			continue
 		}
 		if least := floors[version.V(v.Major, minor+1, 0)]; h.Version.Less(least) {
-			r.addAs("PATCH-FLOOR", review.Block, "", fmt.Sprintf("hops lists etcd %s, which is too old for an upgrade to 3.%d", h.Version, minor+1),
+			r.addAs(finding.PatchFloor, review.Block, "", fmt.Sprintf("hops lists etcd %s, which is too old for an upgrade to 3.%d", h.Version, minor+1),
 				fmt.Sprintf("list etcd %s or a later patch release in hops", least))
 		}
 		legs = append(legs, leg{target: h, await: v})
@@ -210,7 +211,7 @@ func (r *remarks) floor(f Facts, c cluster, t Target) []leg {
 	}
 	h, ok := f.hop(least)
 	if !ok || h.Version.Less(least) {
-		r.addAs("PATCH-FLOOR", review.Block, old, fmt.Sprintf("runs a patch release below %s, the minimum for an upgrade to etcd %s", least, t.Version.MinorString()),
+		r.addAs(finding.PatchFloor, review.Block, old, fmt.Sprintf("runs a patch release below %s, the minimum for an upgrade to etcd %s", least, t.Version.MinorString()),
 			fmt.Sprintf("add the binary or image of etcd %s or a later patch release to hops", least))
 		return nil
 	}
@@ -221,17 +222,17 @@ func (r *remarks) floor(f Facts, c cluster, t Target) []leg {
 func (r *remarks) down(f Facts, c cluster, to version.Version) (legs []leg) {
 	switch {
 	case to.Less(version.FloorDowngrade):
-		r.add("LOWER-NEVER", "", fmt.Sprintf("the cluster version cannot be downgraded below %s, and this cluster is at %s", version.FloorDowngrade.MinorString(), c.version.MinorString()),
+		r.add(finding.LowerNever, "", fmt.Sprintf("the cluster version cannot be downgraded below %s, and this cluster is at %s", version.FloorDowngrade.MinorString(), c.version.MinorString()),
 			"restore a backup taken at the old version into a new cluster")
 		return nil
 	case c.theseus:
 		return nil // any version in one step
 	case c.version.Less(version.V3_6):
-		r.add("LOWER-NEVER", "", fmt.Sprintf("etcd %s cannot downgrade its cluster version", c.version.MinorString()),
+		r.add(finding.LowerNever, "", fmt.Sprintf("etcd %s cannot downgrade its cluster version", c.version.MinorString()),
 			"upgrade to Theseus first: it can downgrade as far as 3.4")
 		return nil
 	case to.Less(version.V3_5):
-		r.add("LOWER-NEVER", "", "etcd cannot be downgraded below 3.5", "upgrade to Theseus first: it can downgrade as far as 3.4")
+		r.add(finding.LowerNever, "", "etcd cannot be downgraded below 3.5", "upgrade to Theseus first: it can downgrade as far as 3.4")
 		return nil
 	}
 	from := c.version.Minor - 1
@@ -257,7 +258,7 @@ func (r *remarks) down(f Facts, c cluster, to version.Version) (legs []leg) {
 func (r *remarks) hop(f Facts, c cluster, v version.Version, goes string) (Target, bool) {
 	h, ok := f.hop(v)
 	if !ok {
-		r.add("HOP-MISSING", "", fmt.Sprintf("etcd %s one minor version at a time, and hops has no %s release for the path from %s to %s", goes, v.MinorString(), c.version.MinorString(), f.Target),
+		r.add(finding.HopMissing, "", fmt.Sprintf("etcd %s one minor version at a time, and hops has no %s release for the path from %s to %s", goes, v.MinorString(), c.version.MinorString(), f.Target),
 			fmt.Sprintf("add the binary or image of etcd %s to hops", v.MinorString()))
 	}
 	return h, ok

@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 
+	"theseus/internal/finding"
 	"theseus/upgrade/review"
 	"theseus/version"
 )
@@ -33,9 +34,9 @@ func (r *remarks) apiServers(f Facts, route []leg) {
 	for _, m := range f.answering() {
 		switch to := f.Target.Version; {
 		case RestartsAPIServers(m.Server, to):
-			r.addAs("KUBERNETES-RESTART", severity, "", fmt.Sprintf("%s after the move to %s: %s", subject, f.Target, why), "")
+			r.addAs(finding.KubernetesRestart, severity, "", fmt.Sprintf("%s after the move to %s: %s", subject, f.Target, why), "")
 		case RestartsAPIServers(to, m.Server):
-			r.addAs("KUBERNETES-RESTART", severity, "", fmt.Sprintf("%s after a rollback to %s: %s", subject, m.Runs(), why), "")
+			r.addAs(finding.KubernetesRestart, severity, "", fmt.Sprintf("%s after a rollback to %s: %s", subject, m.Runs(), why), "")
 		}
 	}
 }

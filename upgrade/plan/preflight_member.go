@@ -7,7 +7,11 @@ import (
 	"strings"
 	"time"
 
+<<<<<<< Updated upstream
 	"theseus/internal/bytesize"
+=======
+	"theseus/internal/finding"
+>>>>>>> Stashed changes
 	"theseus/internal/parse"
 	"theseus/upgrade/review"
 	"theseus/version"
@@ -27,12 +31,12 @@ const (
 
 // member asks one member about itself.
 func (r *remarks) member(f Facts, c cluster, m Member) {
-	switch lost := func(x Remark) bool { return x.Code == "HOST-LOST" && x.Member == m.Name }; {
+	switch lost := func(x Remark) bool { return x.Code == finding.HostLost.String() && x.Member == m.Name }; {
 	case m.HostErr == "" || slices.ContainsFunc(r.all, lost):
 	case f.Target == (Target{}): // any target would mean to move it
-		r.add("HOST-LOST", m.Name, "cannot be upgraded, because its host is unreachable: "+m.HostErr, "")
+		r.add(finding.HostLost, m.Name, "cannot be upgraded, because its host is unreachable: "+m.HostErr, "")
 	default:
-		r.add("HOST-SILENT", m.Name, "needs no upgrade, but its host is unreachable: "+m.HostErr, "")
+		r.add(finding.HostSilent, m.Name, "needs no upgrade, but its host is unreachable: "+m.HostErr, "")
 	}
 	r.certificate(f, m, "client", m.ClientCert)
 	r.certificate(f, m, "peer", m.PeerCert)
@@ -41,32 +45,32 @@ func (r *remarks) member(f Facts, c cluster, m Member) {
 		if m.Running {
 			why += " (its process is running)"
 		}
-		r.add("NO-ANSWER", m.Name, why, "")
+		r.add(finding.NoAnswer, m.Name, why, "")
 		return
 	}
 	if !m.Healthy {
-		r.add("UNHEALTHY", m.Name, "reports that it is unhealthy: "+cmp.Or(m.Reason, "no reason given"), "")
+		r.add(finding.Unhealthy, m.Name, "reports that it is unhealthy: "+cmp.Or(m.Reason, "no reason given"), "")
 	}
 	if lag := f.Lag(m); lag > lagLimit {
-		r.add("LAGS", m.Name, fmt.Sprintf("is %d entries behind", lag), "")
+		r.add(finding.Lags, m.Name, fmt.Sprintf("is %d entries behind", lag), "")
 	}
 	for _, a := range m.Alarms {
-		r.add("ALARM", f.nameOf(a.Member), fmt.Sprintf("the %s alarm is active", a.Name), "")
+		r.add(finding.Alarm, f.nameOf(a.Member), fmt.Sprintf("the %s alarm is active", a.Name), "")
 	}
 	if off := m.ClockOffset.Abs(); off >= clockLimit {
-		r.add("CLOCK", m.Name, fmt.Sprintf("its clock differs from this machine's by %s", m.ClockOffset), "")
+		r.add(finding.Clock, m.Name, fmt.Sprintf("its clock differs from this machine's by %s", m.ClockOffset), "")
 	}
 	if m.Auth && !f.Login {
-		r.add("AUTH-NO-LOGIN", "", "", "")
+		r.add(finding.AuthNoLogin, "", "", "")
 	}
 	if m.AuthLapsed {
-		r.add("AUTH-LAPSED", m.Name, "", "")
+		r.add(finding.AuthLapsed, m.Name, "", "")
 	}
 	if m.Leader == 0 {
-		r.add("NO-LEADER", m.Name, "has no leader", "")
+		r.add(finding.NoLeader, m.Name, "has no leader", "")
 	}
 	if m.SlowApplies+m.SlowReads > slowLimit || m.LeaderChanges > restlessLimit {
-		r.add("SLOW", m.Name, fmt.Sprintf("%d slow applies, %d slow reads and %d leader changes since it started", m.SlowApplies, m.SlowReads, m.LeaderChanges), "")
+		r.add(finding.Slow, m.Name, fmt.Sprintf("%d slow applies, %d slow reads and %d leader changes since it started", m.SlowApplies, m.SlowReads, m.LeaderChanges), "")
 	}
 	r.right(c, m)
 }
@@ -74,14 +78,19 @@ func (r *remarks) member(f Facts, c cluster, m Member) {
 // right asks whether host and endpoint are the same member, with the cluster's name.
 func (r *remarks) right(c cluster, m Member) {
 	if p, ok := c.peer(m); ok && p.Name != "" && p.Name != m.Name {
-		r.add("NAME-DIFFERS", m.Name, "its name in the cluster is "+p.Name, "")
+		r.add(finding.NameDiffers, m.Name, "its name in the cluster is "+p.Name, "")
 	}
+<<<<<<< Updated upstream
 	if m.HostErr == "" && !m.Running && programOf(m) != "" {
 		r.add("HOST-WRONG", m.Name, "responds at "+m.Endpoint+", but its host reports that it is not running", "")
+=======
+	if m.HostErr == "" && !m.Running && m.program() != "" {
+		r.add(finding.HostWrong, m.Name, "responds at "+m.Endpoint+", but its host reports that it is not running", "")
+>>>>>>> Stashed changes
 	}
 	p, ok := c.peer(m)
 	if name := running(m, "name"); ok && name != "" && p.Name != "" && name != p.Name {
-		r.add("HOST-WRONG", m.Name, fmt.Sprintf("its host runs a member named %s, but the member at %s is named %s", name, m.Endpoint, p.Name), "")
+		r.add(finding.HostWrong, m.Name, fmt.Sprintf("its host runs a member named %s, but the member at %s is named %s", name, m.Endpoint, p.Name), "")
 	}
 }
 
@@ -105,9 +114,9 @@ func (r *remarks) certificate(f Facts, m Member, port string, end time.Time) {
 	}
 	switch left := end.Sub(f.Taken); {
 	case left <= 0:
-		r.addAs("CERT-SOON", review.Block, m.Name, fmt.Sprintf("its %s certificate expired on %s", port, end.Format(time.DateOnly)), "")
+		r.addAs(finding.CertSoon, review.Block, m.Name, fmt.Sprintf("its %s certificate expired on %s", port, end.Format(time.DateOnly)), "")
 	case left < certLimit:
-		r.add("CERT-SOON", m.Name, fmt.Sprintf("its %s certificate expires on %s, in %d days", port, end.Format(time.DateOnly), int(left.Hours()/24)), "")
+		r.add(finding.CertSoon, m.Name, fmt.Sprintf("its %s certificate expires on %s, in %d days", port, end.Format(time.DateOnly), int(left.Hours()/24)), "")
 	}
 }
 
@@ -139,15 +148,15 @@ func (r *remarks) space(m Member) {
 			sev = review.Warn
 		}
 		if sev != "" {
-			r.addAs("QUOTA-NEAR", sev, m.Name, fmt.Sprintf("the database uses %s of its %s quota", Size(m.DBSize), Size(q)), "")
+			r.addAs(finding.QuotaNear, sev, m.Name, fmt.Sprintf("the database uses %s of its %s quota", Size(m.DBSize), Size(q)), "")
 		}
 	}
 	switch {
 	case m.Free == 0:
 	case m.Free < m.DBSize+spareBytes:
-		r.addAs("DISK-LOW", review.Block, m.Name, fmt.Sprintf("%s free on the data disk, for a database of %s", Size(m.Free), Size(m.DBSize)), "")
+		r.addAs(finding.DiskLow, review.Block, m.Name, fmt.Sprintf("%s free on the data disk, for a database of %s", Size(m.Free), Size(m.DBSize)), "")
 	case m.Free < 2*m.DBSize+2*spareBytes:
-		r.add("DISK-LOW", m.Name, fmt.Sprintf("%s free on the data disk, for a database of %s", Size(m.Free), Size(m.DBSize)), "")
+		r.add(finding.DiskLow, m.Name, fmt.Sprintf("%s free on the data disk, for a database of %s", Size(m.Free), Size(m.DBSize)), "")
 	}
 }
 
@@ -163,25 +172,25 @@ func (r *remarks) membership(f Facts, c cluster) {
 			continue
 		}
 		if other, twice := ids[m.ID]; twice {
-			r.add("SAME-MEMBER", m.Name, "its endpoint reaches the same member as the endpoint of "+other, "")
+			r.add(finding.SameMember, m.Name, "its endpoint reaches the same member as the endpoint of "+other, "")
 		}
 		ids[m.ID] = m.Name
 		if cluster = cmp.Or(cluster, m.ClusterID); m.ClusterID != cluster {
-			r.add("CLUSTER-DIFFERS", m.Name, fmt.Sprintf("belongs to cluster %x, but the others belong to %x", m.ClusterID, cluster), "")
+			r.add(finding.ClusterDiffers, m.Name, fmt.Sprintf("belongs to cluster %x, but the others belong to %x", m.ClusterID, cluster), "")
 			continue
 		}
 		if _, ok := c.peer(m); !ok && len(c.peers) > 0 {
-			r.add("ZOMBIE", m.Name, "is running, but is missing from the member list of most members", "")
+			r.add(finding.Zombie, m.Name, "is running, but is missing from the member list of most members", "")
 		} else if len(m.Sees) > 0 && len(c.peers) > 0 && !alike(m.Sees, c.peers) {
-			r.add("MEMBERSHIP-DIFFERS", m.Name, "its member list is "+names(m.Sees)+"; most members have "+names(c.peers), "")
+			r.add(finding.MembershipDiffers, m.Name, "its member list is "+names(m.Sees)+"; most members have "+names(c.peers), "")
 		}
 	}
 	n := len(c.voters())
 	if learners := len(c.peers) - n; learners > 1 {
-		r.add("LEARNERS", "", fmt.Sprintf("%d members are learners", learners), "")
+		r.add(finding.Learners, "", fmt.Sprintf("%d members are learners", learners), "")
 	}
 	if n > 2 && n%2 == 0 {
-		r.add("EVEN-VOTERS", "", fmt.Sprintf("%d voters tolerate the loss of %d, the same as %d voters", n, (n-1)/2, n-1), "")
+		r.add(finding.EvenVoters, "", fmt.Sprintf("%d voters tolerate the loss of %d, the same as %d voters", n, (n-1)/2, n-1), "")
 	}
 }
 
@@ -209,7 +218,7 @@ func names(ps []Peer) string {
 func (r *remarks) leaders(f Facts, c cluster) {
 	for _, m := range f.answering() {
 		if m.Leader != 0 && m.Leader != c.leader {
-			r.add("LEADER-SPLIT", m.Name, fmt.Sprintf("reports leader %s, but the others report %s", cmp.Or(f.nameOf(m.Leader), fmt.Sprintf("%x", m.Leader)), cmp.Or(f.nameOf(c.leader), fmt.Sprintf("%x", c.leader))), "")
+			r.add(finding.LeaderSplit, m.Name, fmt.Sprintf("reports leader %s, but the others report %s", cmp.Or(f.nameOf(m.Leader), fmt.Sprintf("%x", m.Leader)), cmp.Or(f.nameOf(c.leader), fmt.Sprintf("%x", c.leader))), "")
 		}
 	}
 }
@@ -225,21 +234,21 @@ func (r *remarks) whole(f Facts) {
 		}
 	}
 	if len(quotas) > 1 {
-		r.add("QUOTA-DIFFERS", "", "", "")
+		r.add(finding.QuotaDiffers, "", "", "")
 	}
 	if rate >= 1 || leases > 0 {
-		r.add("LOAD", "", fmt.Sprintf("about %.0f writes per second, %d leases", rate, leases), "")
+		r.add(finding.Load, "", fmt.Sprintf("about %.0f writes per second, %d leases", rate, leases), "")
 	}
 	if f.Scratch || f.Target == (Target{}) {
 		return
 	}
 	switch a := f.Backup; {
 	case a.URL == "":
-		r.add("ARCHIVE-NONE", "", "", "")
+		r.add(finding.ArchiveNone, "", "", "")
 	case a.Err != "":
-		r.add("ARCHIVE-FAILS", "", a.Err, "")
+		r.add(finding.ArchiveFails, "", a.Err, "")
 	case a.Free > 0 && a.Free < 2*biggest+spareBytes:
-		r.add("ARCHIVE-SPACE", "", fmt.Sprintf("%s free, too little to store and verify the backup of a %s database", Size(a.Free), Size(biggest)), "")
+		r.add(finding.ArchiveSpace, "", fmt.Sprintf("%s free, too little to store and verify the backup of a %s database", Size(a.Free), Size(biggest)), "")
 	}
 }
 
@@ -268,11 +277,11 @@ func (r *remarks) hashes(f Facts) {
 		case m.Hash.Revision != best.h.Revision || m.Hash.Compacted != best.h.Compacted || newHash(m) != best.new && m.Hash.Compacted > 0:
 			unknown = append(unknown, m.Name)
 		default:
-			r.add("HASH-DIFFERS", m.Name, fmt.Sprintf("its hash at revision %d is %d, but most members have %d", m.Hash.Revision, m.Hash.Hash, best.h.Hash), "")
+			r.add(finding.HashDiffers, m.Name, fmt.Sprintf("its hash at revision %d is %d, but most members have %d", m.Hash.Revision, m.Hash.Hash, best.h.Hash), "")
 		}
 	}
 	if len(unknown) > 0 && len(f.Members) > 1 && !see(f).version.V2Only() {
-		r.add("HASH-UNKNOWN", "", "the data of "+strings.Join(unknown, ", ")+" could not be compared at a common revision", "")
+		r.add(finding.HashUnknown, "", "the data of "+strings.Join(unknown, ", ")+" could not be compared at a common revision", "")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/upgrade/review"
 	"theseus/version"
 )
@@ -13,21 +14,21 @@ import (
 // knowable says what must be known before any way can be found.
 func (r *remarks) knowable(f Facts, c cluster) {
 	if c.version.IsZero() {
-		r.add("VERSION-UNKNOWN", "", "", "")
+		r.add(finding.VersionUnknown, "", "", "")
 	} else if len(c.peers) == 0 {
-		r.add("MEMBERSHIP-UNKNOWN", "", "", "")
+		r.add(finding.MembershipUnknown, "", "", "")
 	}
 	for _, p := range c.peers {
 		listed := slices.ContainsFunc(f.Members, func(m Member) bool { q, ok := c.peer(m); return ok && q.ID == p.ID })
 		switch {
 		case p.Learner && (p.Name == Learner || f.Learner != "" && slices.Contains(p.Peers, f.Learner)):
-			r.add("LEARNER-LEFT", "", fmt.Sprintf("learner %x at %s belongs to a rehearsal that is still running or was killed", p.ID, strings.Join(p.Peers, ",")), "")
+			r.add(finding.LearnerLeft, "", fmt.Sprintf("learner %x at %s belongs to a rehearsal that is still running or was killed", p.ID, strings.Join(p.Peers, ",")), "")
 		case p.Name == "" && p.Learner:
-			r.addAs("UNSTARTED", review.Warn, "", fmt.Sprintf("learner %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")), "")
+			r.addAs(finding.Unstarted, review.Warn, "", fmt.Sprintf("learner %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")), "")
 		case p.Name == "":
-			r.add("UNSTARTED", "", fmt.Sprintf("member %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")), "")
+			r.add(finding.Unstarted, "", fmt.Sprintf("member %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")), "")
 		case !listed:
-			r.add("NOT-LISTED", "", fmt.Sprintf("member %s (%x) is in the cluster but not in the inventory", p.Name, p.ID), "")
+			r.add(finding.NotListed, "", fmt.Sprintf("member %s (%x) is in the cluster but not in the inventory", p.Name, p.ID), "")
 		}
 	}
 }
@@ -44,11 +45,11 @@ func (r *remarks) margin(f Facts, c cluster, route []leg) {
 		}
 	}
 	if well < c.quorum() {
-		r.add("NO-QUORUM", "", fmt.Sprintf("%d of %d voters are healthy; quorum needs %d", well, len(c.voters()), c.quorum()), "")
+		r.add(finding.NoQuorum, "", fmt.Sprintf("%d of %d voters are healthy; quorum needs %d", well, len(c.voters()), c.quorum()), "")
 	}
 	for _, m := range f.Members {
 		if to := m.Lowering; !to.IsZero() && len(route) > 0 && !slices.ContainsFunc(route, func(l leg) bool { return l.await.SameMinor(to) }) {
-			r.add("LOWERING", "", "a downgrade to "+to.MinorString()+" is in progress", "")
+			r.add(finding.Lowering, "", "a downgrade to "+to.MinorString()+" is in progress", "")
 		}
 	}
 	for _, l := range route {
@@ -61,22 +62,27 @@ func (r *remarks) margin(f Facts, c cluster, route []leg) {
 // movable asks whether one member can be moved.
 func (r *remarks) movable(c cluster, l leg, m Member) {
 	if m.HostErr != "" {
-		r.add("HOST-LOST", m.Name, "must be upgraded, but its host is unreachable: "+m.HostErr, "")
+		r.add(finding.HostLost, m.Name, "must be upgraded, but its host is unreachable: "+m.HostErr, "")
 	}
+<<<<<<< Updated upstream
 	if m.HostErr == "" && programOf(m) == "" {
 		r.add("HOST-SILENT", m.Name, "its host was not inspected, so the plan can be shown but not applied", "add its host to the inventory")
+=======
+	if m.HostErr == "" && m.program() == "" {
+		r.add(finding.HostSilent, m.Name, "its host was not inspected, so the plan can be shown but not applied", "add its host to the inventory")
+>>>>>>> Stashed changes
 	}
 	if !l.lower.IsZero() && m.Err != "" {
-		r.addAs("NO-ANSWER", review.Block, m.Name, "does not respond, and a downgrade of the cluster version needs every member", "start it on its existing data first")
+		r.addAs(finding.NoAnswer, review.Block, m.Name, "does not respond, and a downgrade of the cluster version needs every member", "start it on its existing data first")
 	}
 	switch n := len(c.voters()); {
 	case !c.voter(m):
 	case n == 2:
-		r.add("TWO-VOTERS", "", "", "")
+		r.add(finding.TwoVoters, "", "", "")
 	case n == 1:
-		r.add("ONE-VOTER", "", "", "")
+		r.add(finding.OneVoter, "", "", "")
 	case m.ID != 0 && m.ID == c.leader && m.Theseus == "" && m.Server.Less(version.V3_3):
-		r.add("LEADER-STAYS", m.Name, fmt.Sprintf("etcd %s has no API for leadership transfer", m.Server.MinorString()), "")
+		r.add(finding.LeaderStays, m.Name, fmt.Sprintf("etcd %s has no API for leadership transfer", m.Server.MinorString()), "")
 	}
 }
 
@@ -85,10 +91,10 @@ func (r *remarks) rebuilt(m Member, target Target) {
 	switch prog := target.of(m).program(); {
 	case !m.Rebuilt:
 	case m.Binary == prog && m.Image == "":
-		r.addAs("REBUILT", review.Warn, m.Name, prog+" was overwritten after the member started: the running binary is no longer on disk, so a rollback cannot restore it",
+		r.addAs(finding.Rebuilt, review.Warn, m.Name, prog+" was overwritten after the member started: the running binary is no longer on disk, so a rollback cannot restore it",
 			"install the new binary at a different path, and make that path the target")
 	default:
-		r.add("REBUILT", m.Name, fmt.Sprintf("runs a build of %s that differs from %s", target, prog), "")
+		r.add(finding.Rebuilt, m.Name, fmt.Sprintf("runs a build of %s that differs from %s", target, prog), "")
 	}
 }
 
@@ -101,7 +107,7 @@ func (r *remarks) staged(m Member, route []leg) {
 			continue
 		}
 		if why, failed := strings.CutPrefix(text, "error: "); failed {
-			r.add("STAGE-FAILED", m.Name, prog+": "+why, "")
+			r.add(finding.StageFailed, m.Name, prog+": "+why, "")
 			continue
 		}
 		v, product, theseus := ReadVersion(text)
@@ -111,7 +117,7 @@ func (r *remarks) staged(m Member, route []leg) {
 		}
 		if v != l.target.Version || theseus != l.target.Theseus || product != l.target.Product {
 			here := Target{Version: v, Theseus: theseus, Product: product}
-			r.add("STAGE-DIFFERS", m.Name, fmt.Sprintf("%s is %s (%s) on this host; expected %s (%s)", prog, here, v, l.target, l.target.Version), "")
+			r.add(finding.StageDiffers, m.Name, fmt.Sprintf("%s is %s (%s) on this host; expected %s (%s)", prog, here, v, l.target, l.target.Version), "")
 		}
 	}
 }
@@ -133,10 +139,10 @@ func (r *remarks) commandLine(m Member, route []leg) {
 		}
 		for _, found := range review.CommandLine(m.Args, m.Env, m.File, o) {
 			sev := found.Severity
-			if found.Code == "FLAG-TOO-NEW" && sev == review.Warn {
+			if found.Code == finding.FlagTooNew.String() && sev == review.Warn {
 				sev = review.Block // it runs now, and the target does not start with it
 			}
-			r.addAs(found.Code, sev, m.Name, fmt.Sprintf("%s (target: %s)", found.Why, l.target), found.Mend)
+			r.note(Remark{Code: found.Code, Severity: sev, Member: m.Name, Why: fmt.Sprintf("%s (target: %s)", found.Why, l.target), Mend: found.Mend})
 		}
 		from, ours = l.target.Version, l.target.Theseus
 	}
@@ -167,14 +173,14 @@ func (r *remarks) young(c cluster, l leg, m Member) {
 	later := snapshotCount(m, version.V3_6) // 3.6 cuts a longer log as soon as it runs
 	switch to := l.target.Version; {
 	case to.SameMinor(version.V3_6) && m.Server.Less(quietHealth) && uncut(snapshotCount(m, m.Server)):
-		r.add("HOP-YOUNG", m.Name, fmt.Sprintf("no snapshot has truncated the Raft log of etcd %s, whose health probes write v2 entries (QGET): etcd 3.6 exits with \"detected disallowed v2 WAL\"", m.Server), "")
+		r.add(finding.HopYoung, m.Name, fmt.Sprintf("no snapshot has truncated the Raft log of etcd %s, whose health probes write v2 entries (QGET): etcd 3.6 exits with \"detected disallowed v2 WAL\"", m.Server), "")
 	case !to.SameMinor(version.V3_7):
 	case c.lowest.SameMinor(version.V3_5) && m.Index <= later && uncut(later):
-		r.addAs("HOP-YOUNG", review.Block, m.Name, "no snapshot has truncated the Raft log since etcd 3.5 wrote v2 entries to it: etcd 3.7 exits with \"unmarshal should never fail\"", mendYoung)
+		r.addAs(finding.HopYoung, review.Block, m.Name, "no snapshot has truncated the Raft log since etcd 3.5 wrote v2 entries to it: etcd 3.7 exits with \"unmarshal should never fail\"", mendYoung)
 	case c.lowest.SameMinor(version.V3_5) && m.Snapshot > 0 && m.Index-min(m.Index, uint64(m.Snapshot)) <= later:
-		r.add("HOP-YOUNG", m.Name, "if etcd 3.5 was started after its last snapshot, the Raft log contains v2 entries: etcd 3.7 exits with \"unmarshal should never fail\"", mendYoung)
+		r.add(finding.HopYoung, m.Name, "if etcd 3.5 was started after its last snapshot, the Raft log contains v2 entries: etcd 3.7 exits with \"unmarshal should never fail\"", mendYoung)
 	case c.lowest.SameMinor(version.V3_6) && uncut(later):
-		r.add("HOP-YOUNG", m.Name, "there is no recent snapshot: if the cluster was created before 3.6, the Raft log contains v2 entries and etcd 3.7 exits with \"unmarshal should never fail\"", "")
+		r.add(finding.HopYoung, m.Name, "there is no recent snapshot: if the cluster was created before 3.6, the Raft log contains v2 entries and etcd 3.7 exits with \"unmarshal should never fail\"", "")
 	}
 }
 
@@ -186,7 +192,7 @@ var replacedFloor = version.V(3, 5, 32)
 
 func (r *remarks) replaced(l leg, m Member) {
 	if l.target.Version.SameMinor(version.V3_6) && m.Server.AtLeast(floors[version.V3_6]) && m.Server.Less(replacedFloor) {
-		r.add("PATCH-FLOOR", m.Name, fmt.Sprintf("%s is below %s, the recommended minimum for an upgrade to 3.6 if a member was ever replaced", m.Server, replacedFloor), "")
+		r.add(finding.PatchFloor, m.Name, fmt.Sprintf("%s is below %s, the recommended minimum for an upgrade to 3.6 if a member was ever replaced", m.Server, replacedFloor), "")
 	}
 }
 
@@ -214,12 +220,12 @@ func (r *remarks) kubernetes(f Facts, route []leg) {
 	}
 	for _, k := range f.Kube {
 		if why, failed := strings.CutPrefix(k, "error: "); failed {
-			r.add("KUBERNETES", "", "the version of a kube-apiserver is unknown: "+why, "list the version number in kubernetes.apiservers")
+			r.add(finding.Kubernetes, "", "the version of a kube-apiserver is unknown: "+why, "list the version number in kubernetes.apiservers")
 			continue
 		}
 		v, err := version.Parse(k)
 		if err != nil {
-			r.add("KUBERNETES", "", fmt.Sprintf("%q is not a Kubernetes version", k), "use the form 1.29.3")
+			r.add(finding.Kubernetes, "", fmt.Sprintf("%q is not a Kubernetes version", k), "use the form 1.29.3")
 			continue
 		}
 		minor := 0
@@ -231,11 +237,11 @@ func (r *remarks) kubernetes(f Facts, route []leg) {
 		to := f.Target.Version
 		switch {
 		case minor == 0:
-			r.add("KUBERNETES", "", fmt.Sprintf("Kubernetes %s is too old for this check", v), "")
+			r.add(finding.Kubernetes, "", fmt.Sprintf("Kubernetes %s is too old for this check", v), "")
 		case to.Minor < minor:
-			r.add("KUBERNETES", "", fmt.Sprintf("Kubernetes %s shipped with etcd 3.%d and may need features that %s lacks", v, minor, to.MinorString()), "")
+			r.add(finding.Kubernetes, "", fmt.Sprintf("Kubernetes %s shipped with etcd 3.%d and may need features that %s lacks", v, minor, to.MinorString()), "")
 		case to.Minor > minor+1:
-			r.addAs("KUBERNETES", review.Info, "", fmt.Sprintf("Kubernetes %s shipped with etcd 3.%d; %s supports everything that it uses", v, minor, to.MinorString()), "")
+			r.addAs(finding.Kubernetes, review.Info, "", fmt.Sprintf("Kubernetes %s shipped with etcd 3.%d; %s supports everything that it uses", v, minor, to.MinorString()), "")
 		}
 	}
 }
@@ -248,10 +254,10 @@ func (r *remarks) versions(f Facts, c cluster) {
 			runs = append(runs, m.Runs())
 		}
 		if !m.Cluster.IsZero() && m.Cluster.Trunc() != c.version.Trunc() {
-			r.add("VERSION-WAITS", m.Name, fmt.Sprintf("reports cluster version %s, but others report %s", m.Cluster.MinorString(), c.version.MinorString()), "")
+			r.add(finding.VersionWaits, m.Name, fmt.Sprintf("reports cluster version %s, but others report %s", m.Cluster.MinorString(), c.version.MinorString()), "")
 		}
 	}
 	if slices.Sort(runs); len(runs) > 1 {
-		r.add("VERSION-MIXED", "", strings.Join(runs, ", ")+" are running together; the cluster version is "+cmp.Or(c.version, version.Min).MinorString(), "")
+		r.add(finding.VersionMixed, "", strings.Join(runs, ", ")+" are running together; the cluster version is "+cmp.Or(c.version, version.Min).MinorString(), "")
 	}
 }

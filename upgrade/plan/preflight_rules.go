@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/internal/rules"
 	"theseus/upgrade/review"
 	"theseus/version"
@@ -48,7 +49,7 @@ func (r *remarks) betweenReleases(releases []version.Version, auth bool, when st
 		}
 	}
 	if len(differences) > 0 {
-		r.add("APPLY-DIFFERS", "", fmt.Sprintf("etcd %s %s and can end up with different data: %s", strings.Join(names, ", "), when, strings.Join(differences, "; ")), "")
+		r.add(finding.ApplyDiffers, "", fmt.Sprintf("etcd %s %s and can end up with different data: %s", strings.Join(names, ", "), when, strings.Join(differences, "; ")), "")
 	}
 }
 
@@ -65,7 +66,7 @@ func (r *remarks) withinRelease(releases []version.Version) {
 		cases = append(cases, "a range request inside a write transaction fails, for example on a compacted revision")
 	}
 	if len(cases) > 0 {
-		r.addAs("APPLY-DIFFERS", review.Info, "", "even etcd members of the same release can diverge if "+strings.Join(cases, ", or if "),
+		r.addAs(finding.ApplyDiffers, review.Info, "", "even etcd members of the same release can diverge if "+strings.Join(cases, ", or if "),
 			"none needed now: the upgrade compares the members' data before each step and stops on an alarm")
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 	"theseus/internal/parse"
 )
@@ -71,12 +72,12 @@ func (r *script) other(c *command) {
 			r.health, r.gated = c.order, r.gated || within.cond || within.strict
 		}
 	case name == "source" || name == "." || name == "eval":
-		r.add("REMOTE-CODE", c.line, name+" runs inline code, which was not analyzed", "")
+		r.add(finding.RemoteCode, c.line, name+" runs inline code, which was not analyzed", "")
 	case !known(name) && slices.ContainsFunc(c.words, func(w word) bool { return ownFlags().MatchString(w.text) }): // etcd, by whatever name
 	case !known(name):
-		r.add("NOT-UNDERSTOOD", c.line, "the command name is known only at run time", "")
+		r.add(finding.NotUnderstood, c.line, "the command name is known only at run time", "")
 	case !slices.Contains(harmless, name):
-		r.add("NOT-UNDERSTOOD", c.line, "the command "+c.words[0].text+" is unknown, so it was not analyzed", "")
+		r.add(finding.NotUnderstood, c.line, "the command "+c.words[0].text+" is unknown, so it was not analyzed", "")
 	}
 }
 
@@ -108,7 +109,7 @@ func (r *script) program(c *command) {
 	case !r.opt.From.IsZero() && err == nil && v.Major == 3:
 		judge{r.sheet}.jump(c.line, r.opt.From, v)
 	case r.opt.From.IsZero():
-		r.add("VERSION-UNCHECKED", c.line, strings.TrimSpace("etcd "+r.release)+" replaces the running binary without a check of the running version", "check the running version first (pass --from-version), and keep the old binary for a rollback")
+		r.add(finding.VersionUnchecked, c.line, strings.TrimSpace("etcd "+r.release)+" replaces the running binary without a check of the running version", "check the running version first (pass --from-version), and keep the old binary for a rollback")
 	}
 }
 
@@ -121,12 +122,12 @@ func (r *script) killed(c *command) {
 	name := c.name()
 	switch {
 	case name == "kill" && strings.Contains(c.in, "etcd"):
-		r.add("KILL-HARD", c.line, "", "")
+		r.add(finding.KillHard, c.line, "", "")
 	case name == "kill" && nameKill().MatchString(c.raw), name != "kill" && strings.Contains(c.raw, "etcd"):
 		if r.service && name == "kill" {
 			return
 		}
-		r.add("KILL-BROAD", c.line, "this kills every process with a matching name, etcd or not, and does not transfer leadership first", "")
+		r.add(finding.KillBroad, c.line, "this kills every process with a matching name, etcd or not, and does not transfer leadership first", "")
 	default:
 		return
 	}
@@ -142,8 +143,8 @@ func (r *script) stopped(c *command) {
 		r.change(c.order)
 		return
 	}
-	if r.backup == 0 && r.health == 0 && !r.has("STOP-UNGUARDED") {
-		r.add("STOP-UNGUARDED", c.line, "", "")
+	if r.backup == 0 && r.health == 0 && !r.has(finding.StopUnguarded) {
+		r.add(finding.StopUnguarded, c.line, "", "")
 	}
 	r.down = c.has("stop")
 	r.change(c.order)
@@ -244,7 +245,7 @@ func (r *script) removal(c *command) {
 			r.wipe(c, w.text+" contains the member's data directory")
 			return
 		case !w.known() && deep && (!passingName().MatchString(r.plain(w.text))):
-			r.add("NOT-UNDERSTOOD", c.line, "this removes or moves "+w.text+", a path that is known only at run time", "")
+			r.add(finding.NotUnderstood, c.line, "this removes or moves "+w.text+", a path that is known only at run time", "")
 		}
 	}
 }
@@ -258,10 +259,10 @@ func staticPods(p string) bool {
 func (r *script) wipe(c *command, why string) {
 	r.change(c.order)
 	if r.replacesMember(c) {
-		r.addAs("DATA-REMOVED", Warn, c.line, why+"; that is safe only if it belongs to the member that this script removes from the cluster", "check that this runs on the host of the removed member")
+		r.addAs(finding.DataRemoved, Warn, c.line, why+"; that is safe only if it belongs to the member that this script removes from the cluster", "check that this runs on the host of the removed member")
 		return
 	}
-	r.add("DATA-REMOVED", c.line, why, "")
+	r.add(finding.DataRemoved, c.line, why, "")
 	r.wiped, r.grave = c.order, true
 }
 
@@ -293,7 +294,7 @@ func (r *script) copied(c *command) {
 		case held && r.down && r.backup == 0: // a copy of a member that is stopped is a backup
 			r.backup = max(r.changed, 1)
 		case held && !r.down:
-			r.add("BACKUP-CP", c.line, w.text+" is copied while the member may be writing", "")
+			r.add(finding.BackupCP, c.line, w.text+" is copied while the member may be writing", "")
 			return
 		}
 	}
@@ -307,14 +308,14 @@ func (r *script) docker(c *command, ws []word) {
 		r.wipe(c, "this removes a volume, which may contain the data directory")
 	case has("rm") && etcd && !has("image", "network", "volume", "images", "i") && !r.service:
 		if slices.ContainsFunc(ws, func(w word) bool { return w.text == "-f" || w.text == "--force" || w.text == "-fv" }) && !r.down {
-			r.add("CONTAINER-FORCED", c.line, "", "")
+			r.add(finding.ContainerForced, c.line, "", "")
 		} else {
-			r.add("CONTAINER-REMOVED", c.line, "", "")
+			r.add(finding.ContainerRemoved, c.line, "", "")
 		}
 		r.change(c.order)
 		r.grave = true
 	case has("kill") && etcd && !r.service:
-		r.add("KILL-HARD", c.line, "", "")
+		r.add(finding.KillHard, c.line, "", "")
 		r.change(c.order)
 	case has("stop", "restart") && etcd && !r.service:
 		r.down = has("stop")
@@ -338,41 +339,41 @@ func (r *script) etcdctl(c *command, ws []word) {
 		v2 = Info
 	}
 	if ws := c.arguments(); len(ws) > 0 && slices.Contains(oldCommands, ws[0].text) {
-		r.addAs("ETCDCTL-V2", v2, c.line, ws[0].text+" is a v2 etcdctl command and works only on the v2 store", "use the v3 commands: put, get, del, watch")
+		r.addAs(finding.EtcdctlV2, v2, c.line, ws[0].text+" is a v2 etcdctl command and works only on the v2 store", "use the v3 commands: put, get, del, watch")
 	}
 	if has("--ca-file") {
-		r.addAs("ETCDCTL-V2", v2, c.line, "--ca-file is a v2 etcdctl flag; the v3 etcdctl uses --cacert", "use --cacert")
+		r.addAs(finding.EtcdctlV2, v2, c.line, "--ca-file is a v2 etcdctl flag; the v3 etcdctl uses --cacert", "use --cacert")
 	}
 	switch {
 	case has("cluster-health"):
-		r.addAs("ETCDCTL-V2", v2, c.line, "cluster-health is a v2 command: etcdctl 3.4 and 3.5 need ETCDCTL_API=2 for it, and 3.6 removed it", "use etcdctl endpoint health --cluster")
+		r.addAs(finding.EtcdctlV2, v2, c.line, "cluster-health is a v2 command: etcdctl 3.4 and 3.5 need ETCDCTL_API=2 for it, and 3.6 removed it", "use etcdctl endpoint health --cluster")
 	case has("snapshot") && has("save"):
 		if r.backup == 0 {
 			r.backup = c.order
 		}
 		if i := slices.IndexFunc(ws, func(w word) bool { return strings.HasPrefix(path.Clean(w.text), "/var/lib/etcd/") }); i >= 0 {
-			r.add("BACKUP-INSIDE", ws[i].line, "", "")
+			r.add(finding.BackupInside, ws[i].line, "", "")
 		}
 	case has("backup"):
 		r.old = c.line
 	case has("snapshot") && (has("restore") || has("status")):
 		if c.name() == "etcdctl" {
-			r.add("ETCDCTL-MOVED", c.line, "etcdctl 3.6 removed snapshot restore and snapshot status", "use etcdutl snapshot restore or etcdutl snapshot status")
+			r.add(finding.EtcdctlMoved, c.line, "etcdctl 3.6 removed snapshot restore and snapshot status", "use etcdutl snapshot restore or etcdutl snapshot status")
 		}
 		if has("restore") && !r.opt.NewCluster {
-			r.add("DATA-RESTORED", c.line, "", "")
+			r.add(finding.DataRestored, c.line, "", "")
 			r.change(c.order)
 		}
 	case has("migrate"):
-		r.add("ETCDCTL-V2", c.line, "etcdctl 3.5 removed migrate", "")
+		r.add(finding.EtcdctlV2, c.line, "etcdctl 3.5 removed migrate", "")
 	case has("del") && (has("--prefix") || has("--from-key") || has("--range")), has("rm") && has("--recursive"):
-		r.add("KEYS-DELETED", c.line, "", "")
+		r.add(finding.KeysDeleted, c.line, "", "")
 		r.change(c.order)
 	case has("member") && has("remove"):
-		r.add("MEMBER-REMOVED", c.line, "", "")
+		r.add(finding.MemberRemoved, c.line, "", "")
 		r.change(c.order)
 	case has("defrag") && has("--cluster"):
-		r.add("DEFRAG-ALL", c.line, "", "")
+		r.add(finding.DefragAll, c.line, "", "")
 	}
 	if has("cluster-health") || has("endpoint") && (has("health") || has("status")) {
 		r.health, r.gated = c.order, r.gated || c.cond || c.strict
@@ -384,7 +385,7 @@ func (r *script) kubernetes(c *command) {
 	etcd := strings.Contains(c.raw, "etcd")
 	switch {
 	case c.name() == "helm" && etcd && strings.Contains(c.raw, "persistence.enabled=false"):
-		r.add("DATA-UNMOUNTED", c.line, "without persistence, the data is lost when the pod is deleted", "set persistence.enabled=true")
+		r.add(finding.DataUnmounted, c.line, "without persistence, the data is lost when the pod is deleted", "set persistence.enabled=true")
 		r.change(c.order)
 	case c.has("reset") && c.name() == "kubeadm", strings.Contains(c.raw, "--cluster-reset"):
 		r.wipe(c, c.name()+" reset removes the member and its data from this host")

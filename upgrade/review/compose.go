@@ -6,6 +6,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 )
 
@@ -91,7 +92,7 @@ func (s *sheet) composed(line int, c, named node) {
 		l.restart = r.line()
 	}
 	if k := c.at("stop_signal"); strings.Contains(k.text(), "KILL") {
-		s.add("KILL-HARD", k.line(), "", "")
+		s.add(finding.KillHard, k.line(), "", "")
 	}
 	vars := map[string]string{}
 	for _, f := range c.at("env_file").words() {
@@ -113,10 +114,10 @@ func (s *sheet) composed(line int, c, named node) {
 	started := s.start(l, ws, vars)
 	if update := c.at("deploy", "update_config"); started != nil && update.Node != nil {
 		if o := update.at("order"); o.text() == "start-first" {
-			s.add("PARALLEL", o.line(), "the new container starts before the old one stops, so two members use one data directory", "set order: stop-first")
+			s.add(finding.Parallel, o.line(), "the new container starts before the old one stops, so two members use one data directory", "set order: stop-first")
 		}
 		if p := update.at("parallelism"); p.Node != nil && p.text() != "1" && p.word().known() {
-			s.add("PARALLEL", p.line(), "", "set parallelism: 1")
+			s.add(finding.Parallel, p.line(), "", "set parallelism: 1")
 		}
 	}
 }
@@ -141,7 +142,7 @@ func (s *sheet) commandWords(c node) []word {
 	}
 	sh, err := s.parse(strings.ReplaceAll(c.text(), "$", `\$`), c.word().line-1, nil)
 	if err != nil || len(sh.commands) == 0 {
-		s.add("NOT-UNDERSTOOD", c.line(), "this command could not be parsed", "")
+		s.add(finding.NotUnderstood, c.line(), "this command could not be parsed", "")
 		return nil
 	}
 	return slices.Clone(sh.commands[0].words)

@@ -9,6 +9,7 @@ import (
 	"sort"
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/internal/textfile"
 )
 
@@ -90,7 +91,7 @@ func decode(data []byte) (text string, whole bool) {
 // unreadFrom reports input that was not analyzed, while no reader is at work on it.
 func (d *desk) unreadFrom(line int, why string) {
 	s := &sheet{desk: d, paper: &paper{before: line - 1}}
-	s.add("NOT-UNDERSTOOD", line, why, "check it manually")
+	s.add(finding.NotUnderstood, line, why, "check it manually")
 	d.found = append(d.found, s.found...)
 }
 
@@ -160,7 +161,7 @@ func (s *sheet) find(pattern string) (out []*paper) {
 			if i := slices.IndexFunc(s.papers, func(p *paper) bool { return p.path == a.Name }); i >= 0 {
 				out = append(out, s.papers[i])
 			} else if a.Data == nil {
-				s.add("NOT-UNDERSTOOD", 0, a.Name+" is unreadable or too large, so it was not analyzed", "check that file manually")
+				s.add(finding.NotUnderstood, 0, a.Name+" is unreadable or too large, so it was not analyzed", "check that file manually")
 			} else if len(s.papers) < mostPapers {
 				out = append(out, s.open(a.Name, a.Data))
 			}
@@ -225,21 +226,20 @@ type sheet struct {
 }
 
 // add notes a hazard at a line of the desk, 0 for the whole file; why and mend "" take the table's.
-func (s *sheet) add(code string, line int, why, mend string) { s.addAs(code, "", line, why, mend) }
+func (s *sheet) add(code finding.Code, line int, why, mend string) {
+	s.addAs(code, "", line, why, mend)
+}
 
 // addAs is add with another severity than the table's.
-func (s *sheet) addAs(code string, sev Severity, line int, why, mend string) {
-	h, ok := Lookup(code)
-	if !ok {
-		panic("unknown hazard code " + code)
-	}
-	f := Finding{Code: code, Severity: cmp.Or(sev, h.Severity), File: s.page(s.before + 1).name, Why: s.plain(cmp.Or(why, h.Title)), Mend: s.plain(cmp.Or(mend, h.Mend))}
+func (s *sheet) addAs(code finding.Code, sev Severity, line int, why, mend string) {
+	h := code.Hazard()
+	f := Finding{Code: h.Code, Severity: cmp.Or(sev, h.Severity), File: s.page(s.before + 1).name, Why: s.plain(cmp.Or(why, h.Title)), Mend: s.plain(cmp.Or(mend, h.Mend))}
 	if line > 0 && line <= len(s.lines) {
 		at := s.page(line)
 		f.File, f.Line = at.name, line-at.before
 		f.Text = excerpt(s.plain(s.lines[line-1]))
 	}
-	if unread[code] {
+	if unread[f.Code] {
 		s.blind[max(line, s.before+1)] = true
 	}
 	if !s.told[f] {
@@ -265,6 +265,6 @@ func (s *sheet) skipped(from, to int) {
 	}
 }
 
-func (s *sheet) has(codes ...string) bool {
-	return slices.ContainsFunc(s.found, func(f Finding) bool { return slices.Contains(codes, f.Code) })
+func (s *sheet) has(codes ...finding.Code) bool {
+	return slices.ContainsFunc(s.found, func(f Finding) bool { return finding.OneOf(f.Code, codes...) })
 }

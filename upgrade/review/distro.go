@@ -7,6 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 )
 
@@ -83,7 +84,7 @@ func (s distro) operator(top node) {
 		l.given(options, byFlag)
 	}
 	if n := spec.any("size", "replicas"); n.text() == "2" || n.text() == "4" || n.text() == "6" {
-		s.add("EVEN-MEMBERS", n.line(), n.text()+" members is an even number", "")
+		s.add(finding.EvenMembers, n.line(), n.text()+" members is an even number", "")
 	}
 	s.judgePart(l)
 }
@@ -98,7 +99,7 @@ func (s distro) k0s(top node) {
 // members says when a number of them is even.
 func (s distro) members(n, line int) {
 	if n > 0 && n%2 == 0 {
-		s.add("EVEN-MEMBERS", line, fmt.Sprintf("%d members is an even number", n), "")
+		s.add(finding.EvenMembers, line, fmt.Sprintf("%d members is an even number", n), "")
 	}
 }
 
@@ -119,7 +120,7 @@ func (s distro) rke(top node) {
 	}
 	l.given(etcd.at("extra_args"), byFlag)
 	if b := etcd.at("backup_config", "enabled"); b.text() == "false" {
-		s.addAs("BACKUP-NONE", Warn, b.line(), "scheduled snapshots are disabled", "set enabled: true, or save a snapshot before each change")
+		s.addAs(finding.BackupNone, Warn, b.line(), "scheduled snapshots are disabled", "set enabled: true, or save a snapshot before each change")
 	}
 	s.judgePart(l)
 }
@@ -149,10 +150,10 @@ func (s distro) k3s(top node) {
 	l.given(top.at("etcd-arg"), byFlag)
 	l.given(top.at("etcd-arg+"), byFlag)
 	if r := top.at("cluster-reset"); r.text() == "true" {
-		s.add("FORCE-NEW", r.line(), "cluster-reset turns this server into a one-member cluster at every start", "")
+		s.add(finding.ForceNew, r.line(), "cluster-reset turns this server into a one-member cluster at every start", "")
 	}
 	if b := top.at("etcd-disable-snapshots"); b.text() == "true" {
-		s.addAs("BACKUP-NONE", Warn, b.line(), "scheduled snapshots are disabled", "remove this setting, or save a snapshot before each change")
+		s.addAs(finding.BackupNone, Warn, b.line(), "scheduled snapshots are disabled", "remove this setting, or save a snapshot before each change")
 	}
 	s.judgePart(l)
 }
@@ -239,13 +240,13 @@ func (s distro) helm(top node) {
 	}
 	l.given(v.at("extraArgs"), byFlag)
 	if p := v.at("persistence", "enabled"); p.off() {
-		s.add("DATA-UNMOUNTED", p.line(), "without persistence, the data is lost when the pod is deleted", "set persistence.enabled: true")
+		s.add(finding.DataUnmounted, p.line(), "without persistence, the data is lost when the pod is deleted", "set persistence.enabled: true")
 	}
 	if p := v.at("podManagementPolicy"); p.text() == "Parallel" {
-		s.addAs("PARALLEL", Info, p.line(), "members start in parallel; a chart update still replaces them one at a time", "confirm that the pods are replaced one at a time")
+		s.addAs(finding.Parallel, Info, p.line(), "members start in parallel; a chart update still replaces them one at a time", "confirm that the pods are replaced one at a time")
 	}
 	if n := v.any("replicaCount", "replicas"); n.text() == "2" || n.text() == "4" || n.text() == "6" {
-		s.add("EVEN-MEMBERS", n.line(), n.text()+" members is an even number", "")
+		s.add(finding.EvenMembers, n.line(), n.text()+" members is an even number", "")
 	}
 	if c := v.at("configuration"); c.text() != "" {
 		s.file("etcd.conf.yaml", c)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"theseus/internal/filekey"
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 	"theseus/version"
 )
@@ -64,10 +65,10 @@ func (s judge) effects(l *launch, from version.Version) {
 		case s.opt.NewCluster || f.Kind == "group" || st.name == "config-file" || isDefault(st) || l.overridden(st):
 		case after.theseus && slices.Contains(withoutEffect, st.name):
 			if !before.theseus && !before.ignores(st) {
-				s.addAs("EFFECT-CHANGED", Info, st.line, "etcd applies "+st.written()+", but it has no effect in Theseus", "none needed")
+				s.addAs(finding.EffectChanged, Info, st.line, "etcd applies "+st.written()+", but it has no effect in Theseus", "none needed")
 			}
 		case after.theseus && !before.theseus && st.name == "logger" && st.value == "capnslog":
-			s.addAs("EFFECT-CHANGED", Warn, st.line, "Theseus has no capnslog logger, and logs JSON lines", "adapt what parses the log, or set log-format to console")
+			s.addAs(finding.EffectChanged, Warn, st.line, "Theseus has no capnslog logger, and logs JSON lines", "adapt what parses the log, or set log-format to console")
 		case before.ignores(st) && !after.ignores(st) && (f.Until == 0 || strings.Contains(f.Instead, "-") && !strings.HasPrefix(f.Instead, "nothing")):
 			s.effect(l, st, fmt.Sprintf("%s ignores %s, but %s applies it", before, st.written(), after))
 		case before.theseus && after.ignores(st):
@@ -78,7 +79,7 @@ func (s judge) effects(l *launch, from version.Version) {
 		l.settings = slices.DeleteFunc(l.settings, func(st setting) bool {
 			instead, ignored := filekey.Ignored(st.key)
 			if ignored && !before.theseus {
-				s.addAs("FLAG-UNKNOWN", Warn, st.line, "etcd ignores "+st.written()+" in a configuration file", "use "+cmp.Or(instead, "the flag"))
+				s.addAs(finding.FlagUnknown, Warn, st.line, "etcd ignores "+st.written()+" in a configuration file", "use "+cmp.Or(instead, "the flag"))
 			}
 			return ignored
 		})
@@ -109,7 +110,7 @@ func (s judge) effect(l *launch, st setting, why string) {
 	case decidesAccess().MatchString(st.name) && (tls || l.part || strings.HasPrefix(st.name, "discovery")):
 		sev, why = Block, why+", which changes who can connect"
 	}
-	s.addAs("EFFECT-CHANGED", sev, st.line, why, fix)
+	s.addAs(finding.EffectChanged, sev, st.line, why, fix)
 }
 
 // written names a setting as its file has it.
@@ -149,7 +150,7 @@ func (s judge) trustedCA(l *launch, before, after side) {
 			continue
 		}
 		why := fmt.Sprintf("%s accepts a %s without a certificate unless %sclient-cert-auth is set, but %s requires one as soon as %s is set", before, who, prefix, after, ca.name)
-		s.soften(who == "peer" || l.part, "EFFECT-CHANGED", ca.line, why, "give every "+who+" a certificate and set "+prefix+"client-cert-auth before the upgrade, or remove "+ca.name)
+		s.soften(who == "peer" || l.part, finding.EffectChanged, ca.line, why, "give every "+who+" a certificate and set "+prefix+"client-cert-auth before the upgrade, or remove "+ca.name)
 	}
 }
 
@@ -162,9 +163,9 @@ func (s judge) retention(l *launch, before, after side) {
 	mode, _ := l.get("auto-compaction-mode")
 	switch number := isInt().MatchString(keep.value); {
 	case mode.value == "revision" && !number:
-		s.addAs("FLAG-TYPE", Warn, keep.line, "in revision mode, the nanoseconds of "+keep.value+" count as revisions, so in practice nothing is compacted", "set auto-compaction-mode to periodic, or give a number of revisions")
+		s.addAs(finding.FlagType, Warn, keep.line, "in revision mode, the nanoseconds of "+keep.value+" count as revisions, so in practice nothing is compacted", "set auto-compaction-mode to periodic, or give a number of revisions")
 	case mode.value == "" && number && keep.from == byFile && !s.opt.NewCluster && !before.theseus && !before.before(4) && before.version.Minor < 6 && !after.before(6):
-		s.addAs("EFFECT-CHANGED", Warn, keep.line, fmt.Sprintf("without auto-compaction-mode in the file, etcd 3.4 and 3.5 compact nothing, but %s deletes history older than %s hours", after, keep.value),
+		s.addAs(finding.EffectChanged, Warn, keep.line, fmt.Sprintf("without auto-compaction-mode in the file, etcd 3.4 and 3.5 compact nothing, but %s deletes history older than %s hours", after, keep.value),
 			"set auto-compaction-mode: periodic if you want that, or remove the key")
 	}
 }
@@ -173,7 +174,7 @@ func (s judge) retention(l *launch, before, after side) {
 func (s judge) configVariable(l *launch) {
 	before, after := side{s.opt.FromTheseus, s.opt.From}, side{s.opt.theseus(), s.opt.To}
 	if c, ok := l.get("config-file"); ok && c.from == byEnv && before.before(4) && !after.before(4) {
-		s.add("EFFECT-CHANGED", c.line, fmt.Sprintf("%s ignores ETCD_CONFIG_FILE, but %s reads that file and ignores all flags and other variables", before, after),
+		s.add(finding.EffectChanged, c.line, fmt.Sprintf("%s ignores ETCD_CONFIG_FILE, but %s reads that file and ignores all flags and other variables", before, after),
 			"unset the variable, or pass --config-file before the upgrade")
 	}
 }
@@ -186,11 +187,11 @@ func (s judge) refusedByRelease(l *launch, st setting) bool {
 	name, minor := "etcd "+l.release.MinorString(), max(1, l.release.Minor)
 	switch f, ok := Flags()[st.name]; {
 	case !ok && ownNames()[st.name]:
-		s.add("FLAG-UNKNOWN", st.line, "only Theseus has --"+st.name+": "+name+", which is started here, exits with code 2", "remove the flag until the member runs Theseus")
+		s.add(finding.FlagUnknown, st.line, "only Theseus has --"+st.name+": "+name+", which is started here, exits with code 2", "remove the flag until the member runs Theseus")
 	case ok && f.Until > 0 && minor > f.Until:
-		s.add("FLAG-REMOVED", st.line, fmt.Sprintf("--%s was removed in %s: %s, which is started here, exits with code 2", st.name, hop(f.Until+1), name), f.fix())
+		s.add(finding.FlagRemoved, st.line, fmt.Sprintf("--%s was removed in %s: %s, which is started here, exits with code 2", st.name, hop(f.Until+1), name), f.fix())
 	case ok && minor < f.Since:
-		s.addAs("FLAG-TOO-NEW", Block, st.line, fmt.Sprintf("--%s was added in %s: %s, which is started here, exits with code 2", st.name, hop(f.Since), name), "")
+		s.addAs(finding.FlagTooNew, Block, st.line, fmt.Sprintf("--%s was added in %s: %s, which is started here, exits with code 2", st.name, hop(f.Since), name), "")
 	default:
 		return false
 	}

@@ -3,6 +3,7 @@ package review
 import (
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 )
 
@@ -29,7 +30,7 @@ func (s *sheet) assignments(p *paper) (out []assignment) {
 		}
 		head := assignmentHead().FindStringSubmatch(line)
 		if head == nil {
-			s.add("NOT-UNDERSTOOD", at, "this line of an environment file is not NAME=VALUE, so it was not analyzed", "")
+			s.add(finding.NotUnderstood, at, "this line of an environment file is not NAME=VALUE, so it was not analyzed", "")
 			continue
 		}
 		value, more := envValue(line[len(head[0]):], lines[i+1:])
@@ -76,7 +77,7 @@ func (s *sheet) envFile() {
 		} else if sh, err := s.parse("etcd "+a.value, a.line-1, nil); err == nil && len(sh.commands) > 0 {
 			l.args(s, sh.commands[0].words[1:])
 		} else {
-			s.add("NOT-UNDERSTOOD", a.line, "the flags in "+a.name+" could not be parsed", "")
+			s.add(finding.NotUnderstood, a.line, "the flags in "+a.name+" could not be parsed", "")
 		}
 	}
 	if len(l.settings) > 0 {

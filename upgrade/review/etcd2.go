@@ -3,6 +3,7 @@ package review
 import (
 	"fmt"
 
+	"theseus/internal/finding"
 	"theseus/version"
 )
 
@@ -34,13 +35,13 @@ func (s judge) etcd2Flag(st setting, from version.Version) bool {
 	}
 	switch on := st.value != "false" && st.value != "0"; {
 	case st.name == "experimental-v3demo" && on:
-		s.add("FLAG-REFUSED", st.line, "the v3 preview of etcd 2.3 has a format of its own, which no later release reads", "copy the keys to a new cluster")
+		s.add(finding.FlagRefused, st.line, "the v3 preview of etcd 2.3 has a format of its own, which no later release reads", "copy the keys to a new cluster")
 	case st.from == byFlag && s.opt.theseus():
-		s.addAs("FLAG-REMOVED", Warn, st.line, "--"+st.name+" was removed in 3.0: Theseus accepts it with a warning", fix)
+		s.addAs(finding.FlagRemoved, Warn, st.line, "--"+st.name+" was removed in 3.0: Theseus accepts it with a warning", fix)
 	case st.from == byFlag:
-		s.add("FLAG-REMOVED", st.line, "--"+st.name+" was removed in 3.0: the member does not start (exit code 2)", fix)
+		s.add(finding.FlagRemoved, st.line, "--"+st.name+" was removed in 3.0: the member does not start (exit code 2)", fix)
 	case fix != "remove it":
-		s.add("FLAG-REMOVED", st.line, "the variable for --"+st.name+" was removed in 3.0: the member would use other addresses", fix)
+		s.add(finding.FlagRemoved, st.line, "the variable for --"+st.name+" was removed in 3.0: the member would use other addresses", fix)
 	}
 	return true
 }
@@ -55,7 +56,7 @@ func (s judge) etcd2Ports(l *launch, from version.Version) {
 		old, now     int
 	}{{"listen-client-urls", "", 4001, 2379}, {"listen-peer-urls", "peer-", 7001, 2380}} {
 		if !l.set(p.flag) && !l.set(p.prefix+"addr") && !l.set(p.prefix+"bind-addr") {
-			s.add("DEFAULT-CHANGED", l.line, fmt.Sprintf("--%s is not set, and its default loses port %d in 3.0", p.flag, p.old),
+			s.add(finding.DefaultChanged, l.line, fmt.Sprintf("--%s is not set, and its default loses port %d in 3.0", p.flag, p.old),
 				fmt.Sprintf("if anything uses that port, set --%s=http://localhost:%d,http://localhost:%d and the advertised URLs first", p.flag, p.now, p.old))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/agext/levenshtein"
 
 	"theseus/internal/filekey"
+	"theseus/internal/finding"
 	"theseus/version"
 )
 
@@ -81,7 +82,7 @@ func (s judge) hops(l *launch, from version.Version) {
 		if !ok {
 			switch own := s.opt.theseus() && ownNames()[st.name]; {
 			case own && refused != "":
-				s.add("FLAG-REFUSED", st.line, "Theseus does not start with --"+st.name+": "+refused, "")
+				s.add(finding.FlagRefused, st.line, "Theseus does not start with --"+st.name+": "+refused, "")
 			case !own:
 				s.unknownFlag(st)
 			}
@@ -89,7 +90,7 @@ func (s judge) hops(l *launch, from version.Version) {
 		}
 		switch {
 		case refused != "" && wrongType(st) == "":
-			s.soften(!known(st.value) && strings.HasPrefix(st.name, "discovery"), "FLAG-REFUSED", st.line, "Theseus does not start with --"+st.name+": "+refused, "")
+			s.soften(!known(st.value) && strings.HasPrefix(st.name, "discovery"), finding.FlagRefused, st.line, "Theseus does not start with --"+st.name+": "+refused, "")
 		case taken && (st.value == "off" || st.value == "false"): // as if it were not there
 		case f.Until > 0 && minorOf3(to) > f.Until:
 			s.removedFlag(st, f, taken)
@@ -98,12 +99,12 @@ func (s judge) hops(l *launch, from version.Version) {
 			if st.from == byFlag {
 				sev = Block
 			}
-			s.addAs("FLAG-TOO-NEW", sev, st.line, fmt.Sprintf("--%s was added in %s, so the target %s rejects it", st.name, hop(f.Since), to.MinorString()), "remove the flag until the target supports it")
+			s.addAs(finding.FlagTooNew, sev, st.line, fmt.Sprintf("--%s was added in %s, so the target %s rejects it", st.name, hop(f.Since), to.MinorString()), "remove the flag until the target supports it")
 		case !from.IsZero() && max(1, minorOf3(from)) < f.Since && st.from == byFlag:
-			s.addAs("FLAG-TOO-NEW", Info, st.line, fmt.Sprintf("--%s was added in %s: after a rollback to %s, the member does not start with it", st.name, hop(f.Since), from.MinorString()), "")
+			s.addAs(finding.FlagTooNew, Info, st.line, fmt.Sprintf("--%s was added in %s: after a rollback to %s, the member does not start with it", st.name, hop(f.Since), from.MinorString()), "")
 		}
 		if f.Until == 0 && strings.HasPrefix(f.Instead, "nothing: accepted") {
-			s.add("FLAG-DEPRECATED", st.line, "--"+st.name+" is accepted and ignored", "")
+			s.add(finding.FlagDeprecated, st.line, "--"+st.name+" is accepted and ignored", "")
 		}
 	}
 	if from.IsZero() || l.part {
@@ -112,7 +113,7 @@ func (s judge) hops(l *launch, from version.Version) {
 	s.etcd2Ports(l, from)
 	for _, c := range changes {
 		if _, set := l.get(c.flag); !set && c.minor > minorOf3(from) && c.minor <= to.Minor && c.felt(l) {
-			s.add("DEFAULT-CHANGED", l.line, fmt.Sprintf("--%s is not set; its default changes from %s to %s in %s", c.flag, c.was, c.is, hop(c.minor)), "")
+			s.add(finding.DefaultChanged, l.line, fmt.Sprintf("--%s is not set; its default changes from %s to %s in %s", c.flag, c.was, c.is, hop(c.minor)), "")
 		}
 	}
 }
@@ -124,11 +125,11 @@ func (s judge) unknownFlag(st setting) {
 	}
 	switch st.from {
 	case byFlag:
-		s.add("FLAG-UNKNOWN", st.line, fmt.Sprintf("flag provided but not defined: -%s; the member exits with code 2", st.name), mend)
+		s.add(finding.FlagUnknown, st.line, fmt.Sprintf("flag provided but not defined: -%s; the member exits with code 2", st.name), mend)
 	case byEnv:
-		s.addAs("FLAG-UNKNOWN", sev, st.line, fmt.Sprintf("no etcd release reads the variable for --%s; etcd only logs a warning", st.name), mend)
+		s.addAs(finding.FlagUnknown, sev, st.line, fmt.Sprintf("no etcd release reads the variable for --%s; etcd only logs a warning", st.name), mend)
 	default:
-		s.addAs("FLAG-UNKNOWN", Warn, st.line, fmt.Sprintf("no etcd release knows the key %s; it is silently ignored", st.name), mend)
+		s.addAs(finding.FlagUnknown, Warn, st.line, fmt.Sprintf("no etcd release knows the key %s; it is silently ignored", st.name), mend)
 	}
 }
 
@@ -156,7 +157,7 @@ func (s judge) removedFlag(st setting, f Flag, taken bool) {
 	what, then := map[source]string{byFlag: "--" + st.name, byEnv: "the variable for --" + st.name, byFile: st.name, bySetting: "the setting " + st.name}[st.from], ""
 	switch {
 	case taken && st.name == "enable-v2":
-		s.addAs("FLAG-REMOVED", Info, st.line, what+" was removed in "+gone+": Theseus still serves the v2 API, but etcd of that version does not", "none needed for Theseus")
+		s.addAs(finding.FlagRemoved, Info, st.line, what+" was removed in "+gone+": Theseus still serves the v2 API, but etcd of that version does not", "none needed for Theseus")
 		return
 	case taken:
 		then = "Theseus accepts it with a warning, but etcd of that version rejects it"
@@ -176,11 +177,11 @@ func (s judge) removedFlag(st setting, f Flag, taken bool) {
 	case taken || st.from != byFlag:
 		sev = Warn
 	}
-	s.addAs("FLAG-REMOVED", sev, st.line, what+" was removed in "+gone+": "+then, f.fix())
+	s.addAs(finding.FlagRemoved, sev, st.line, what+" was removed in "+gone+": "+then, f.fix())
 }
 
 // soften adds a hazard that is only worth a warning under a condition.
-func (s judge) soften(mild bool, code string, line int, why, mend string) {
+func (s judge) soften(mild bool, code finding.Code, line int, why, mend string) {
 	sev := Severity("")
 	if mild {
 		sev = Warn

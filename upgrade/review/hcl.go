@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	"github.com/zclconf/go-cty/cty"
+
+	"theseus/internal/finding"
 )
 
 // hcl reads Terraform's files, of which the texts that become files and commands on a machine
@@ -18,7 +20,7 @@ func (s *sheet) hcl() {
 	f, diags := hclsyntax.ParseConfig([]byte(s.text), "", hcl.InitialPos)
 	for _, d := range diags {
 		if d.Severity == hcl.DiagError {
-			s.add("NOT-UNDERSTOOD", s.before+max(1, d.Subject.Start.Line), "this could not be parsed: "+d.Summary, "")
+			s.add(finding.NotUnderstood, s.before+max(1, d.Subject.Start.Line), "this could not be parsed: "+d.Summary, "")
 			break
 		}
 	}
@@ -62,7 +64,7 @@ func (s terraform) blocks(body *hclsyntax.Body, depth int) {
 			continue
 		}
 		if p := b.Body.Attributes["max_parallel"]; b.Type == "update" && p != nil && s.textOf(p.Expr).text != "1" {
-			s.add("PARALLEL", s.at(p.Expr), "", "set max_parallel = 1")
+			s.add(finding.Parallel, s.at(p.Expr), "", "set max_parallel = 1")
 		}
 		s.blocks(b.Body, depth+1)
 	}
@@ -150,7 +152,7 @@ func (s terraform) named(w word) {
 		return r
 	}, w.text), "/")
 	if len(s.find(name)) == 0 && strings.Contains(name, "etcd") {
-		s.add("NOT-UNDERSTOOD", w.line, name+" was not found, so it was not analyzed", "add that file to the review")
+		s.add(finding.NotUnderstood, w.line, name+" was not found, so it was not analyzed", "add that file to the review")
 	}
 }
 

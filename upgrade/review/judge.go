@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 	"theseus/internal/parse"
 	"theseus/version"
@@ -36,7 +37,7 @@ func (s judge) all(l *launch) {
 	} else if m := versionIn().FindString(image); m != "" {
 		v, err := version.Parse(m)
 		if err == nil && (v.Major > 3 || v.Less(version.V2_3)) {
-			s.add("VERSION-JUMP", l.imageLine, fmt.Sprintf("%s is older than 2.3, the oldest supported version", v), "upgrade to etcd 2.3 or later first")
+			s.add(finding.VersionJump, l.imageLine, fmt.Sprintf("%s is older than 2.3, the oldest supported version", v), "upgrade to etcd 2.3 or later first")
 		} else if err == nil {
 			l.release = v
 			s.versions(l, v)
@@ -52,7 +53,7 @@ func (s judge) all(l *launch) {
 				l.release = v
 			}
 		}
-		s.add("IMAGE-FLOATING", l.imageLine, "the image "+l.image+what, "")
+		s.add(finding.ImageFloating, l.imageLine, "the image "+l.image+what, "")
 	}
 	s.effects(l, from)
 	s.hops(l, from)
@@ -67,7 +68,7 @@ func (s judge) all(l *launch) {
 	s.refusedWhole(l)
 	s.unfilled(l)
 	if l.background {
-		s.add("BACKGROUND", l.line, "", "")
+		s.add(finding.Background, l.line, "", "")
 	}
 }
 
@@ -119,7 +120,7 @@ func (s judge) unfilled(l *launch) {
 		}
 	}
 	if n > 0 {
-		s.add("TEMPLATE", first, fmt.Sprintf(openPlaces, n), "")
+		s.add(finding.Template, first, fmt.Sprintf(openPlaces, n), "")
 	}
 }
 
@@ -127,7 +128,7 @@ func (s judge) unfilled(l *launch) {
 func (s judge) versions(l *launch, v version.Version) {
 	from := s.opt.From
 	if l.script && from.IsZero() && !s.opt.NewCluster {
-		s.add("VERSION-UNCHECKED", l.imageLine, fmt.Sprintf("this installs %s without a check of the running version", v), "")
+		s.add(finding.VersionUnchecked, l.imageLine, fmt.Sprintf("this installs %s without a check of the running version", v), "")
 	}
 	if l.script && !from.IsZero() {
 		s.jump(l.imageLine, from, v)
@@ -144,11 +145,11 @@ func (s judge) versions(l *launch, v version.Version) {
 func (s judge) jump(line int, from, v version.Version) {
 	switch {
 	case v.Trunc().Less(from.Trunc()):
-		s.add("VERSION-JUMP", line, fmt.Sprintf("%s is older than the running %s: an older binary refuses to join a cluster with a newer cluster version", v, from), "downgrade the cluster version first (etcdctl downgrade)")
+		s.add(finding.VersionJump, line, fmt.Sprintf("%s is older than the running %s: an older binary refuses to join a cluster with a newer cluster version", v, from), "downgrade the cluster version first (etcdctl downgrade)")
 	case v.Minor-minorOf3(from) > 1 && v.Minor >= 6:
-		s.add("VERSION-JUMP", line, fmt.Sprintf("%s is not a supported upgrade from %s: members panic on log entries from the other version", v, from), "")
+		s.add(finding.VersionJump, line, fmt.Sprintf("%s is not a supported upgrade from %s: members panic on log entries from the other version", v, from), "")
 	case minorOf3(v)-minorOf3(from) > 1:
-		s.addAs("VERSION-JUMP", Warn, line, fmt.Sprintf("%s to %s skips a minor version", from, v), "")
+		s.addAs(finding.VersionJump, Warn, line, fmt.Sprintf("%s to %s skips a minor version", from, v), "")
 	}
 	s.floor(line, from)
 }
@@ -159,14 +160,14 @@ func (s judge) floor(line int, runs version.Version) {
 		sev, then = Info, "; Theseus does not need that patch release"
 	}
 	if runs.Minor == 5 && runs.Patch < 3 {
-		s.addAs("PATCH-FLOOR", Warn, line, fmt.Sprintf("members that run %s can have inconsistent data after a crash; 3.5.3 fixed this", runs), "compare the hashes of all members first: etcdctl endpoint hashkv --cluster")
+		s.addAs(finding.PatchFloor, Warn, line, fmt.Sprintf("members that run %s can have inconsistent data after a crash; 3.5.3 fixed this", runs), "compare the hashes of all members first: etcdctl endpoint hashkv --cluster")
 		return
 	}
 	if runs.Minor == 5 && runs.Patch < 26 && to.Minor >= 6 {
-		s.addAs("PATCH-FLOOR", sev, line, fmt.Sprintf("%s is too old to upgrade to 3.6, which needs 3.5.26, or 3.5.32 if members were ever replaced%s", runs, then), "")
+		s.addAs(finding.PatchFloor, sev, line, fmt.Sprintf("%s is too old to upgrade to 3.6, which needs 3.5.26, or 3.5.32 if members were ever replaced%s", runs, then), "")
 	}
 	if runs.Minor == 6 && runs.Patch < 11 && to.Minor >= 7 {
-		s.addAs("PATCH-FLOOR", sev, line, fmt.Sprintf("%s is too old to upgrade to 3.7, which needs 3.6.11%s", runs, then), "")
+		s.addAs(finding.PatchFloor, sev, line, fmt.Sprintf("%s is too old to upgrade to 3.7, which needs 3.6.11%s", runs, then), "")
 	}
 }
 
@@ -186,7 +187,7 @@ func (s judge) twice(l *launch) {
 						place += " of " + at.name
 					}
 				}
-				s.add("FLAG-TWICE", e.line, fmt.Sprintf("%s is also set %s, which is fatal in etcd 3.4 and later", e.name, place), "")
+				s.add(finding.FlagTwice, e.line, fmt.Sprintf("%s is also set %s, which is fatal in etcd 3.4 and later", e.name, place), "")
 			}
 		}
 	}
@@ -209,7 +210,7 @@ func (s judge) dataDir(l *launch) {
 		return
 	}
 	if release().MatchString(d.value) && d.known() {
-		s.addAs("DATA-MOVED", Warn, d.line, d.value+" is inside a release's directory: the next release uses another directory and would start empty", "keep the data directory separate from the binaries")
+		s.addAs(finding.DataMoved, Warn, d.line, d.value+" is inside a release's directory: the next release uses another directory and would start empty", "keep the data directory separate from the binaries")
 	}
 	if !l.container {
 		return
@@ -235,15 +236,15 @@ func (s judge) mounted(l *launch, d setting) {
 		if len(l.mounts) > 0 {
 			but = "; the volume is mounted at " + l.mounts[0].inside
 		}
-		s.add("DATA-UNMOUNTED", d.line, d.value+" is not on a volume, so the data is lost with the container"+but, "")
+		s.add(finding.DataUnmounted, d.line, d.value+" is not on a volume, so the data is lost with the container"+but, "")
 	case on == nil:
 	case on.ephemeral:
-		s.add("DATA-UNMOUNTED", on.line, "the volume that holds "+d.value+" is deleted with the pod", "")
+		s.add(finding.DataUnmounted, on.line, "the volume that holds "+d.value+" is deleted with the pod", "")
 	case strings.ContainsAny(s.plain(on.host), "/$") && s.volatile(l, on.host, on.line):
 	case movedName().MatchString(on.host) && l.script:
-		s.add("DATA-MOVED", on.line, fmt.Sprintf("the host path %s does not look like the one in use: an existing member that starts empty panics (tocommit out of range)", on.host), "")
+		s.add(finding.DataMoved, on.line, fmt.Sprintf("the host path %s does not look like the one in use: an existing member that starts empty panics (tocommit out of range)", on.host), "")
 	case movedName().MatchString(on.host):
-		s.addAs("DATA-MOVED", Warn, on.line, fmt.Sprintf("the host path %s does not look like the one in use", on.host), "")
+		s.addAs(finding.DataMoved, Warn, on.line, fmt.Sprintf("the host path %s does not look like the one in use", on.host), "")
 	}
 }
 
@@ -251,7 +252,7 @@ func (s judge) mounted(l *launch, d setting) {
 // has; a start by hand and a new container do not.
 func (s judge) dataDefault(l *launch) {
 	if l.part && l.container && !l.durable() {
-		s.add("DATA-UNMOUNTED", l.line, "the container has no volume that could keep the data, so the data is lost with the container", "")
+		s.add(finding.DataUnmounted, l.line, "the container has no volume that could keep the data, so the data is lost with the container", "")
 	}
 	if s.opt.NewCluster || l.part {
 		return
@@ -260,11 +261,11 @@ func (s judge) dataDefault(l *launch) {
 	where := cmp.Or(n.value, "default") + ".etcd"
 	switch {
 	case l.home == "" && (l.container || l.script):
-		s.add("DATA-DEFAULT", l.line, "no --data-dir: the default is "+where+" under the working directory", "")
+		s.add(finding.DataDefault, l.line, "no --data-dir: the default is "+where+" under the working directory", "")
 	case l.home != "":
-		s.addAs("DATA-DEFAULT", Info, l.line, "no --data-dir: the default is "+path.Join(l.home, where)+", which changes if --name changes", "")
+		s.addAs(finding.DataDefault, Info, l.line, "no --data-dir: the default is "+path.Join(l.home, where)+", which changes if --name changes", "")
 	default:
-		s.addAs("DATA-DEFAULT", Warn, l.line, "no --data-dir: the default is "+where+" under the working directory, which is / for a service", "")
+		s.addAs(finding.DataDefault, Warn, l.line, "no --data-dir: the default is "+where+" under the working directory, which is / for a service", "")
 	}
 }
 
@@ -277,31 +278,31 @@ func (s judge) identity(l *launch) {
 		return
 	}
 	if st, ok := l.get("force-new-cluster"); ok && !isFalse(st.value) {
-		s.add("FORCE-NEW", st.line, "", "")
+		s.add(finding.ForceNew, st.line, "", "")
 	}
 	ic, listed := l.get("initial-cluster")
 	if st, ok := l.get("initial-cluster-state"); ok && st.value == "new" {
 		if l.wiped {
-			s.addAs("STATE-NEW", Block, st.line, "the script removes data, and then "+stateNew, "")
+			s.addAs(finding.StateNew, Block, st.line, "the script removes data, and then "+stateNew, "")
 		} else {
-			s.add("STATE-NEW", st.line, stateNew, "")
+			s.add(finding.StateNew, st.line, stateNew, "")
 		}
 	} else if !ok && listed && strings.Contains(ic.value, ",") && !l.part {
-		s.add("STATE-DEFAULT", ic.line, "", "")
+		s.add(finding.StateDefault, ic.line, "", "")
 	}
 	peer, hasPeer := l.get("initial-advertise-peer-urls")
 	name, named := l.get("name")
 	if named && name.known() && hasPeer && computed(peer.value) && name.line > 0 && (!listed || strings.Contains(ic.value, ",")) && !strings.ContainsAny(s.lines[name.line-1], "$%{") {
-		s.add("NAME-CONSTANT", name.line, "the address is computed but the name "+name.value+" is fixed, so every host gets the same name", "")
+		s.add(finding.NameConstant, name.line, "the address is computed but the name "+name.value+" is fixed, so every host gets the same name", "")
 	}
 	if !listed {
 		return
 	}
 	if _, ok := l.get("initial-cluster-token"); !ok && strings.Contains(ic.value, ",") && !l.part {
-		s.add("TOKEN-DEFAULT", ic.line, "", "")
+		s.add(finding.TokenDefault, ic.line, "", "")
 	}
 	if ic.known() && hasPeer && computed(peer.value) && l.script {
-		s.add("CLUSTER-LITERAL", ic.line, "", "")
+		s.add(finding.ClusterLiteral, ic.line, "", "")
 	}
 	s.even(ic)
 	if ic.known() {
@@ -327,7 +328,7 @@ func (s judge) even(ic setting) {
 		}
 	}
 	if len(names)%2 == 0 {
-		s.add("EVEN-MEMBERS", ic.line, fmt.Sprintf("initial-cluster lists %d members, an even number", len(names)), "")
+		s.add(finding.EvenMembers, ic.line, fmt.Sprintf("initial-cluster lists %d members, an even number", len(names)), "")
 	}
 }
 
@@ -343,11 +344,11 @@ func (s judge) list(ic, name, peer setting, named, addressed bool) {
 		return
 	}
 	if len(mine) == 0 {
-		s.add("NAME-UNLISTED", ic.line, "initial-cluster does not list "+name.value, "")
+		s.add(finding.NameUnlisted, ic.line, "initial-cluster does not list "+name.value, "")
 		return
 	}
 	if addressed && !slices.Contains(mine, strings.TrimSuffix(strings.Split(peer.value, ",")[0], "/")) {
-		s.add("PEER-URL-CHANGED", peer.line, fmt.Sprintf("initial-cluster lists a different URL, %s, for %s", strings.Join(mine, ","), name.value), "")
+		s.add(finding.PeerURLChanged, peer.line, fmt.Sprintf("initial-cluster lists a different URL, %s, for %s", strings.Join(mine, ","), name.value), "")
 	}
 }
 
@@ -375,10 +376,10 @@ func (s judge) urls(l *launch) {
 			host, port, scheme := splitURL(raw)
 			tls, plain = tls || scheme == "https", plain || scheme == "http"
 			if port == u.wrong && !strings.Contains(other.value, ":"+port) {
-				s.add("URL-PORT", st.line, fmt.Sprintf("--%s contains %s, but port %s normally serves the other kind of traffic", u.name, raw, port), "")
+				s.add(finding.URLPort, st.line, fmt.Sprintf("--%s contains %s, but port %s normally serves the other kind of traffic", u.name, raw, port), "")
 			}
 			if u.advertise && local(host, true) && !s.single(l) {
-				s.add("URL-LOOPBACK", st.line, fmt.Sprintf("--%s contains %s, which only this host can reach", u.name, raw), "")
+				s.add(finding.URLLoopback, st.line, fmt.Sprintf("--%s contains %s, which only this host can reach", u.name, raw), "")
 			}
 		}
 		s.tls(l, st, u.cert, u.auto, tls, plain)
@@ -401,7 +402,7 @@ func (s judge) dropped(l *launch) {
 		st, ok := l.get(u.name)
 		for _, raw := range strings.Split(st.value, ",") {
 			if host, _, scheme := splitURL(raw); ok && https && scheme == "http" && !local(host, false) {
-				s.add("TLS-DROPPED", st.line, fmt.Sprintf("--%s contains %s, while other URLs of this member use https", u.name, raw), "")
+				s.add(finding.TLSDropped, st.line, fmt.Sprintf("--%s contains %s, while other URLs of this member use https", u.name, raw), "")
 			}
 		}
 	}
@@ -430,13 +431,13 @@ func (s judge) tls(l *launch, st setting, cert, auto string, tls, plain bool) {
 		if sec, ok := l.get("client-transport-security"); ok && cert == "peer-cert-file" {
 			line = sec.line
 		}
-		s.add("TLS-MISSING", line, fmt.Sprintf("--%s uses https, but %s is not set, so the listener has no certificate", st.name, cert), "")
+		s.add(finding.TLSMissing, line, fmt.Sprintf("--%s uses https, but %s is not set, so the listener has no certificate", st.name, cert), "")
 	}
 	if plain && !tls && has && st.known() {
-		s.add("TLS-IGNORED", c.line, fmt.Sprintf("--%s uses http, so the certificate is ignored", st.name), "")
+		s.add(finding.TLSIgnored, c.line, fmt.Sprintf("--%s uses http, so the certificate is ignored", st.name), "")
 	}
 	if a, ok := l.get(auto); ok && plain && !tls && a.value != "false" {
-		s.add("TLS-IGNORED", a.line, fmt.Sprintf("--%s uses http, so --%s has no effect", st.name, auto), "")
+		s.add(finding.TLSIgnored, a.line, fmt.Sprintf("--%s uses http, so --%s has no effect", st.name, auto), "")
 	}
 }
 

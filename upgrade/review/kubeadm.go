@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 	"theseus/internal/parse"
 	"theseus/version"
@@ -82,11 +83,11 @@ func (r *script) judgeControlPlane() {
 		}
 	}
 	if p.applied && p.newest != nil && p.plane.Trunc().Less(p.kubelet.Trunc()) {
-		p.add("KUBE-VERSION-JUMP", p.newest.line, fmt.Sprintf("kubelet %s is newer than the control plane, which this script upgrades only to %s", p.kubelet.MinorString(), p.plane.MinorString()), "")
+		p.add(finding.KubeVersionJump, p.newest.line, fmt.Sprintf("kubelet %s is newer than the control plane, which this script upgrades only to %s", p.kubelet.MinorString(), p.plane.MinorString()), "")
 	}
 	if len(out) > 0 && !p.uncordonsElsewhere() {
 		for _, c := range out {
-			p.add("KUBE-CORDONED", c.line, "", "")
+			p.add(finding.KubeCordoned, c.line, "", "")
 		}
 	}
 }
@@ -168,9 +169,9 @@ func (p *controlPlane) at(c *command) string {
 func (p *controlPlane) upgrade(c *command, to version.Version) {
 	switch {
 	case p.plane.IsZero():
-		p.addAs("VERSION-UNCHECKED", Info, c.line, "the running Kubernetes version is unknown, so this upgrade to "+to.MinorString()+" was not checked for a skipped minor version", "pass --kubernetes-version")
+		p.addAs(finding.VersionUnchecked, Info, c.line, "the running Kubernetes version is unknown, so this upgrade to "+to.MinorString()+" was not checked for a skipped minor version", "pass --kubernetes-version")
 	case to.Minor > p.plane.Minor+1:
-		p.add("KUBE-VERSION-JUMP", c.line, fmt.Sprintf("Kubernetes %s (from %s) to %s skips a minor version, which kubeadm does not support", p.plane.MinorString(), p.source, to.MinorString()), "")
+		p.add(finding.KubeVersionJump, c.line, fmt.Sprintf("Kubernetes %s (from %s) to %s skips a minor version, which kubeadm does not support", p.plane.MinorString(), p.source, to.MinorString()), "")
 	}
 	p.plane, p.source, p.applied = to, p.at(c), true
 }
@@ -192,13 +193,13 @@ func (p *controlPlane) etcdImage(c *command) {
 	open := slices.ContainsFunc(c.words, func(w word) bool { return !w.known() && strings.HasPrefix(w.text, "--etcd-upgrade") })
 	switch {
 	case patched:
-		p.addAs("KUBE-ETCD-IMAGE", Info, c.line, why+", unless one of the patches sets the image", "confirm that the patch for etcd is in that directory on every node")
+		p.addAs(finding.KubeEtcdImage, Info, c.line, why+", unless one of the patches sets the image", "confirm that the patch for etcd is in that directory on every node")
 	case configured || open:
-		p.addAs("KUBE-ETCD-IMAGE", Warn, c.line, why+", unless settings that were not reviewed prevent it", "")
+		p.addAs(finding.KubeEtcdImage, Warn, c.line, why+", unless settings that were not reviewed prevent it", "")
 	case c.has("node"):
-		p.addAs("KUBE-ETCD-IMAGE", Warn, c.line, "on a control-plane node, "+why, "")
+		p.addAs(finding.KubeEtcdImage, Warn, c.line, "on a control-plane node, "+why, "")
 	default:
-		p.add("KUBE-ETCD-IMAGE", c.line, why, "")
+		p.add(finding.KubeEtcdImage, c.line, why, "")
 	}
 }
 
@@ -237,7 +238,7 @@ func (p *controlPlane) install(c *command, program, minor string) {
 	if from := cmp.Or(p.kubelet, p.plane); !from.IsZero() && v.Minor > from.Minor+1 {
 		why := fmt.Sprintf("the kubelet goes from %s to %s, which skips a minor version", from.MinorString(), v.MinorString())
 		// Kubernetes lets a kubelet lag behind the control plane, and then catch up in one step.
-		judge{p.sheet}.soften(p.applied && v.Minor <= p.plane.Minor, "KUBE-VERSION-JUMP", c.line, why, "")
+		judge{p.sheet}.soften(p.applied && v.Minor <= p.plane.Minor, finding.KubeVersionJump, c.line, why, "")
 		p.kubelet, p.newest = v, nil
 		return
 	}

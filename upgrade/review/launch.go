@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"theseus/internal/filekey"
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 	"theseus/internal/textfile"
 	"theseus/version"
@@ -112,9 +113,9 @@ func (l *launch) args(s *sheet, words []word) {
 		if !strings.HasPrefix(w.text, "-") {
 			if !w.known() {
 				l.part = true
-				s.add("NOT-UNDERSTOOD", w.line, "the value of "+w.text+" is known only at run time, so its flags were not analyzed", "")
+				s.add(finding.NotUnderstood, w.line, "the value of "+w.text+" is known only at run time, so its flags were not analyzed", "")
 			} else if w.text != "" {
-				s.add("FLAG-UNKNOWN", w.line, fmt.Sprintf("%q is not a valid flag", w.text), "")
+				s.add(finding.FlagUnknown, w.line, fmt.Sprintf("%q is not a valid flag", w.text), "")
 			}
 			continue
 		}
@@ -161,7 +162,7 @@ func (l *launch) file(s *sheet, top node) {
 		case isIgnored:
 			ignored = append(ignored, st)
 		case key == "auto-compaction-retention" && v.Tag != "!!str" && known(v.text()):
-			judge{s}.soften(refused == "", "FLAG-TYPE", k.Line, "auto-compaction-retention must be a string in 3.3 and later, which cannot load a file that has a number here", `quote it: "`+v.text()+`h" or "`+v.text()+`"`)
+			judge{s}.soften(refused == "", finding.FlagType, k.Line, "auto-compaction-retention must be a string in 3.3 and later, which cannot load a file that has a number here", `quote it: "`+v.text()+`h" or "`+v.text()+`"`)
 			fallthrough
 		default:
 			l.settings = append(l.settings, st)
@@ -190,7 +191,7 @@ func (s *sheet) joined(l *launch) {
 	}
 	judge{s}.configVariable(l)
 	if slices.ContainsFunc(l.settings, func(st setting) bool { return st.name != "config-file" }) {
-		s.add("CONFIG-SHADOWS", c.line, "--config-file is set, so all other flags and variables are ignored", "")
+		s.add(finding.ConfigShadows, c.line, "--config-file is set, so all other flags and variables are ignored", "")
 	}
 	for _, name := range append(l.outside(c.value), c.value) {
 		for _, p := range s.find(name) {
@@ -204,7 +205,7 @@ func (s *sheet) joined(l *launch) {
 		}
 	}
 	l.settings, l.part = []setting{c}, true
-	s.add("NOT-UNDERSTOOD", c.line, c.value+" contains the settings and was not analyzed", "add that file to the review")
+	s.add(finding.NotUnderstood, c.line, c.value+" contains the settings and was not analyzed", "add that file to the review")
 }
 
 // onlyDocument reports the YAML documents after the first in a configuration file.
@@ -214,7 +215,7 @@ func (s judge) onlyDocument(p *paper) {
 		if len(docs) > 1 {
 			line = docs[1].Line
 		}
-		s.add("NOT-UNDERSTOOD", p.before+line, "etcd and Theseus read only the first YAML document of a configuration file, so the rest has no effect and was not analyzed", "remove the '---' between the settings")
+		s.add(finding.NotUnderstood, p.before+line, "etcd and Theseus read only the first YAML document of a configuration file, so the rest has no effect and was not analyzed", "remove the '---' between the settings")
 	}
 }
 
@@ -361,7 +362,7 @@ func (s *sheet) envFrom(l *launch, name string, line int) (all []assignment) {
 	}
 	if len(files) == 0 {
 		l.part = true
-		s.add("NOT-UNDERSTOOD", line, name+" was not found, so its settings were not analyzed", "add that file to the review")
+		s.add(finding.NotUnderstood, line, name+" was not found, so its settings were not analyzed", "add that file to the review")
 	}
 	return all
 }

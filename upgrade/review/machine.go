@@ -7,6 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 )
 
@@ -47,7 +48,7 @@ func (s *sheet) encoded(name string, content node, encoding string) {
 	case "b64", "base64":
 		text, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(content.text()), ""))
 		if err != nil {
-			s.add("NOT-UNDERSTOOD", content.line(), name+" could not be decoded", "")
+			s.add(finding.NotUnderstood, content.line(), name+" could not be decoded", "")
 			return
 		}
 		s.open(s.page(content.line()).name+" ("+name+")", text)
@@ -55,10 +56,10 @@ func (s *sheet) encoded(name string, content node, encoding string) {
 		if text := content.text(); kindOf(name, text) != kindUnknown || strings.HasPrefix(text, "#!") {
 			s.file(name, content)
 		} else if strings.Contains(strings.TrimSpace(text), "\n") && strings.Contains(strings.ToLower(name+text), "etcd") && !passing(name) {
-			s.add("NOT-UNDERSTOOD", content.line(), "the format of "+name+" is not recognized, so it was not analyzed", "check it manually")
+			s.add(finding.NotUnderstood, content.line(), "the format of "+name+" is not recognized, so it was not analyzed", "check it manually")
 		}
 	default:
-		s.add("NOT-UNDERSTOOD", content.line(), name+" is compressed, so it was not analyzed", "add that file to the review")
+		s.add(finding.NotUnderstood, content.line(), name+" is compressed, so it was not analyzed", "add that file to the review")
 	}
 }
 
@@ -111,7 +112,7 @@ func (s *sheet) dataURL(name, source string, line int, compression string) {
 		data = string(raw)
 	}
 	if err != nil || compression != "" {
-		s.add("NOT-UNDERSTOOD", line, name+" is compressed or could not be decoded, so it was not analyzed", "add that file to the review")
+		s.add(finding.NotUnderstood, line, name+" is compressed or could not be decoded, so it was not analyzed", "add that file to the review")
 		return
 	}
 	if kindOf(name, data) != kindUnknown {

@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 	"theseus/internal/textfile"
 )
@@ -79,7 +80,7 @@ func (s *sheet) yaml() {
 			return
 		}
 		if err != nil {
-			s.add("NOT-UNDERSTOOD", s.before+lineOf(err), "this document and the rest of the file were not analyzed: "+textfile.YAMLError([]byte(s.text), err).Error(), "")
+			s.add(finding.NotUnderstood, s.before+lineOf(err), "this document and the rest of the file were not analyzed: "+textfile.YAMLError([]byte(s.text), err).Error(), "")
 			s.skipped(read+1, s.before+2+strings.Count(s.text, "\n"))
 			return
 		}
@@ -142,7 +143,7 @@ func (s *sheet) document(top node, depth int) {
 
 func (s *sheet) set(spec node) {
 	if p := spec.at("podManagementPolicy"); p.text() == "Parallel" {
-		s.addAs("PARALLEL", Warn, p.line(), "members are started and removed in parallel; a template change still replaces them one at a time", "use podManagementPolicy: OrderedReady, or change only the template")
+		s.addAs(finding.Parallel, Warn, p.line(), "members are started and removed in parallel; a template change still replaces them one at a time", "use podManagementPolicy: OrderedReady, or change only the template")
 	}
 	var claims []string
 	for _, c := range spec.at("volumeClaimTemplates").list() {
@@ -216,7 +217,7 @@ func (s *sheet) hook(h node, around *launch) {
 	if ws := h.at("exec", "command").words(); len(ws) > 0 {
 		s.hooked(ws, around)
 	} else {
-		s.add("NOT-UNDERSTOOD", h.line(), "this hook has no command that could be analyzed", "")
+		s.add(finding.NotUnderstood, h.line(), "this hook has no command that could be analyzed", "")
 	}
 }
 
@@ -251,7 +252,7 @@ func (s *sheet) start(l *launch, ws []word, vars map[string]string) *launch {
 			return l
 		}
 		if etcdImage(l.image) && r.changed == 0 && r.backup == 0 && r.health == 0 {
-			s.add("NOT-UNDERSTOOD", ws[0].line, "this does not start etcd directly", "")
+			s.add(finding.NotUnderstood, ws[0].line, "this does not start etcd directly", "")
 		}
 		return nil
 	}
@@ -293,7 +294,7 @@ func (s *sheet) probes(c node, l *launch) {
 			}
 		}
 		if !served {
-			s.add("PROBE-UNSERVED", get.line(), p+" uses "+scheme+" on port "+port+", which no listener of this member serves", "")
+			s.add(finding.ProbeUnserved, get.line(), p+" uses "+scheme+" on port "+port+", which no listener of this member serves", "")
 		}
 	}
 }
@@ -310,7 +311,7 @@ func (s *sheet) configMap(top node) {
 			case !encoded:
 				s.encoded(k.Value, v, "")
 			case strings.HasPrefix(k.Value, "ETCD_"):
-				s.add("NOT-UNDERSTOOD", k.Line, k.Value+" is encoded, so its value was not analyzed", "")
+				s.add(finding.NotUnderstood, k.Line, k.Value+" is encoded, so its value was not analyzed", "")
 			case kindOf(k.Value, "") != kindUnknown && kindOf(k.Value, "") != kindOther:
 				s.encoded(k.Value, v, "base64")
 			}

@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 )
 
@@ -107,7 +108,7 @@ func (t *tasks) play(p node) {
 	hosts := p.at("hosts").text()
 	if serial := p.at("serial"); !oneHost().MatchString(hosts) && !p.at("run_once").on() {
 		if ws := serial.words(); len(ws) > 0 && ws[0].text != "1" && strings.Contains(hosts, "etcd") && p.is("roles") {
-			t.addAs("PARALLEL", Warn, ws[0].line, "this play runs on "+ws[0].text+" of the hosts at the same time", "set serial: 1, and add a task that waits until the member is healthy")
+			t.addAs(finding.Parallel, Warn, ws[0].line, "this play runs on "+ws[0].text+" of the hosts at the same time", "set serial: 1, and add a task that waits until the member is healthy")
 		}
 		t.on = []*loop{{line: p.line(), hosts: true, unsure: (!known(hosts) || hostName().MatchString(hosts)) && serial.Node == nil, together: serial.Node == nil || len(serial.words()) > 0 && serial.words()[0].text != "1"}}
 	}
@@ -151,7 +152,7 @@ func (t *tasks) include(name string, line int) {
 	}
 	t.depth--
 	if len(files) == 0 && line > 0 && strings.Contains(strings.ToLower(t.plain(name)), "etcd") {
-		t.add("NOT-UNDERSTOOD", line, name+" was not found, so its tasks were not analyzed", "add that file to the review")
+		t.add(finding.NotUnderstood, line, name+" was not found, so its tasks were not analyzed", "add that file to the review")
 	}
 }
 
@@ -320,14 +321,14 @@ func (t *tasks) module(c command, name string, p params) {
 		t.do(c, 0, "mount", "-t", p["fstype"].text, p.first("path", "name").text)
 	case "lineinfile", "blockinfile", "replace":
 		if w := p.first("line", "block", "replace"); forcesNew().MatchString(w.text) && p["state"].text != "absent" && !t.opt.NewCluster {
-			t.add("FORCE-NEW", w.line, "", "")
+			t.add(finding.ForceNew, w.line, "", "")
 		}
 	case "uri":
 		t.do(c, p["url"].line, "curl", p["url"].text)
 	case "apt", "yum", "dnf", "package", "zypper", "apk", "pacman":
 		if w := p.first("name", "pkg", "package", "deb"); strings.Contains(w.text, "etcd") || strings.Contains(w.text, "kube") && p["state"].text != "absent" {
 			if p["state"].text == "latest" && strings.Contains(w.text, "etcd") {
-				t.add("VERSION-UNCHECKED", w.line, newest, "")
+				t.add(finding.VersionUnchecked, w.line, newest, "")
 			}
 			t.do(c, w.line, "yum", "install", w.text)
 		}
@@ -342,7 +343,7 @@ func (t *tasks) module(c command, name string, p params) {
 			all += w.text
 		}
 		if !slices.Contains(idle, name) && strings.Contains(strings.ToLower(t.plain(all)+name), "etcd") {
-			t.add("NOT-UNDERSTOOD", c.line, "the module "+name+" is unknown, so it was not analyzed", "")
+			t.add(finding.NotUnderstood, c.line, "the module "+name+" is unknown, so it was not analyzed", "")
 		}
 	}
 }
@@ -359,7 +360,7 @@ func (t *tasks) placed(c command, p params) {
 		t.put(dest.text, content.text, content.line-1)
 	case src.text != "" && strings.Contains(strings.ToLower(t.plain(src.text+dest.text)), "etcd") && !passing(plainName(src.text)) && !passing(dest.text) && src.known():
 		if len(t.find(src.text)) == 0 {
-			t.add("NOT-UNDERSTOOD", src.line, src.text+" was not found, so the file that this task installs was not analyzed", "add that file to the review")
+			t.add(finding.NotUnderstood, src.line, src.text+" was not found, so the file that this task installs was not analyzed", "add that file to the review")
 		}
 	}
 }

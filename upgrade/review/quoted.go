@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 )
 
@@ -220,7 +221,7 @@ func (s *sheet) code() {
 	if !lang.role {
 		p.tail()
 	}
-	s.add("NOT-UNDERSTOOD", 0, "support for "+lang.name+" is partial: quoted commands and files, settings named like etcd flags, and removals and stops are analyzed; computed values are not", "")
+	s.add(finding.NotUnderstood, 0, "support for "+lang.name+" is partial: quoted commands and files, settings named like etcd flags, and removals and stops are analyzed; computed values are not", "")
 	p.rest()
 }
 
@@ -466,7 +467,7 @@ func (p *program) resources() {
 		case t.text == "package" || t.text == "class":
 			if strings.Contains(at.text, "etcd") && (verb == "latest" || verb == "upgrade") {
 				p.took(i, name)
-				p.add("VERSION-UNCHECKED", at.line, newest, "")
+				p.add(finding.VersionUnchecked, at.line, newest, "")
 			}
 		case verb == "latest" || verb == "upgrade":
 		case t.text == "file" || t.text == "directory":

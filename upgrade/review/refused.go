@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"theseus/config"
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 	"theseus/version"
 )
@@ -107,10 +108,10 @@ func reason(err error) string {
 }
 
 // said are hazards that say in their own words what config would refuse a start for.
-var said = []string{"FLAG-REFUSED", "FLAG-TYPE", "FLAG-UNKNOWN", "FLAG-TWICE", "TLS-MISSING"}
+var said = []finding.Code{finding.FlagRefused, finding.FlagType, finding.FlagUnknown, finding.FlagTwice, finding.TLSMissing}
 
 func (s judge) toldAlready() bool {
-	return slices.ContainsFunc(s.found, func(f Finding) bool { return f.Severity == Block && slices.Contains(said, f.Code) })
+	return slices.ContainsFunc(s.found, func(f Finding) bool { return f.Severity == Block && finding.OneOf(f.Code, said...) })
 }
 
 // refusedWhole asks for all settings of a start together, if every one of them is known.
@@ -137,7 +138,7 @@ func (s judge) refusedWhole(l *launch) {
 			line = st.line
 		}
 	}
-	s.add("FLAG-REFUSED", line, "Theseus does not start with these settings: "+reason(err), "")
+	s.add(finding.FlagRefused, line, "Theseus does not start with these settings: "+reason(err), "")
 }
 
 // parse has config read the settings as it would at a start; nil if one is not known.
@@ -178,7 +179,7 @@ func CommandLine(args []string, env map[string]string, file string, o Options) [
 		l = fileSettings(s, file)
 	} else if c, ok := l.get("config-file"); ok {
 		l.settings, l.part = nil, true
-		s.add("NOT-UNDERSTOOD", 0, c.value+" contains the settings and could not be read", "add that file to the review")
+		s.add(finding.NotUnderstood, 0, c.value+" contains the settings and could not be read", "add that file to the review")
 	}
 	j := judge{s}
 	j.effects(l, o.From)
@@ -186,7 +187,7 @@ func CommandLine(args []string, env map[string]string, file string, o Options) [
 	j.values(l)
 	j.twice(l)
 	if st, ok := l.get("initial-cluster-state"); ok && st.value == "new" {
-		s.add("STATE-NEW", 0, stateNew, "")
+		s.add(finding.StateNew, 0, stateNew, "")
 	}
 	j.refusedWhole(l)
 	for i := range s.found {
@@ -201,7 +202,7 @@ func fileSettings(s *sheet, text string) *launch {
 	text, _ = decode([]byte(text))
 	top, err := s.tree(&paper{text: text})
 	if err != nil || top.Node == nil {
-		s.add("FLAG-REFUSED", 0, "the configuration file is not valid YAML, so the member cannot start", "")
+		s.add(finding.FlagRefused, 0, "the configuration file is not valid YAML, so the member cannot start", "")
 		return l
 	}
 	l.file(s, top)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 )
 
@@ -286,7 +287,7 @@ func (r *script) take(c command, depth int) {
 	}
 	switch {
 	case depth >= deepest:
-		r.add("NOT-UNDERSTOOD", c.line, "commands are nested too deeply; the innermost were not analyzed", "")
+		r.add(finding.NotUnderstood, c.line, "commands are nested too deeply; the innermost were not analyzed", "")
 	case isExec:
 		c.in = in
 		r.takeWords(c, rest, depth)
@@ -340,7 +341,7 @@ func (r *script) takeWrapped(c command, w wrapper, depth int) {
 		c.loops = append(slices.Clone(c.loops), &loop{line: c.line})
 	}
 	if w.fed {
-		r.add("NOT-UNDERSTOOD", c.line, "the arguments that "+c.name()+" adds to its command are known only at run time", "")
+		r.add(finding.NotUnderstood, c.line, "the arguments that "+c.name()+" adds to its command are known only at run time", "")
 	}
 	rest := w.after(c.words[1:])
 	if c.name() == "exec" { // the script becomes the member: it is what starts it at every time
@@ -411,7 +412,7 @@ func (r *script) takeWords(c command, ws []word, depth int) {
 // takeText takes a text that another shell reads.
 func (r *script) takeText(c command, text word, depth int) {
 	if r.texts++; r.texts > mostTexts {
-		r.add("NOT-UNDERSTOOD", text.line, "commands are nested too deeply; this one was not analyzed", "")
+		r.add(finding.NotUnderstood, text.line, "commands are nested too deeply; this one was not analyzed", "")
 		return
 	}
 	sh, err := r.parse(text.text, text.line-1, r.vars)
@@ -424,7 +425,7 @@ func (r *script) takeText(c command, text word, depth int) {
 }
 
 func (r *script) notRead(c command) {
-	r.add("REMOTE-CODE", c.line, "the code that "+c.name()+" runs is unknown, so it was not analyzed", "")
+	r.add(finding.RemoteCode, c.line, "the code that "+c.name()+" runs is unknown, so it was not analyzed", "")
 }
 
 // takeInput takes the here-document that a shell, here or elsewhere, reads.
@@ -499,7 +500,7 @@ func (r *script) takeFile(c command, depth int) bool {
 	}
 	if sources && within(r.plain(name), "/etc/default", "/etc/sysconfig", "/etc/conf.d") {
 		r.around.part = true
-		r.add("NOT-UNDERSTOOD", c.line, name+" was not found, so its settings were not analyzed", "add that file to the review")
+		r.add(finding.NotUnderstood, c.line, name+" was not found, so its settings were not analyzed", "add that file to the review")
 		return true
 	}
 	return false

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 )
 
@@ -51,7 +52,7 @@ type Report struct {
 
 // Skip adds a file or folder that the caller did not pass to [Read], and the reason.
 func (r *Report) Skip(name, why string) {
-	r.Findings = append(r.Findings, Finding{Code: "NOT-UNDERSTOOD", Severity: Warn, File: strings.ToValidUTF8(name, "?"), Why: "not read: " + why, Mend: "review it by name, or check it manually"})
+	r.Findings = append(r.Findings, Finding{Code: finding.NotUnderstood.String(), Severity: Warn, File: strings.ToValidUTF8(name, "?"), Why: "not read: " + why, Mend: "review it by name, or check it manually"})
 	r.Files, r.Lines, r.Unread, r.Skipped = r.Files+1, r.Lines+1, r.Unread+1, r.Skipped+1
 }
 
@@ -88,7 +89,7 @@ func (d *desk) read(p *paper) {
 	if read := readers[p.kind]; read != nil {
 		read(s)
 	} else {
-		s.add("NOT-UNDERSTOOD", 0, "the file format is not recognized, so the file was not analyzed", "give the file its usual extension, or check it manually")
+		s.add(finding.NotUnderstood, 0, "the file format is not recognized, so the file was not analyzed", "give the file its usual extension, or check it manually")
 		s.skipped(p.before+1, p.before+2+strings.Count(p.text, "\n"))
 	}
 	d.found = append(d.found, s.found...)

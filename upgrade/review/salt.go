@@ -5,6 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 )
 
@@ -54,7 +55,7 @@ func (s *sheet) salt(top node) {
 			module := modules[function.Value]
 			if module == nil {
 				if about := s.plain(id.Value + p["name"].text + function.Value); strings.Contains(about, "etcd") && !quietStates().MatchString(function.Value) {
-					s.add("NOT-UNDERSTOOD", function.Line, "the state "+function.Value+" is unknown, so it was not analyzed", "")
+					s.add(finding.NotUnderstood, function.Line, "the state "+function.Value+" is unknown, so it was not analyzed", "")
 				}
 				continue
 			}

@@ -10,6 +10,7 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 	"theseus/internal/parse"
 )
@@ -78,7 +79,7 @@ func (r *script) broken(text word, err error) {
 	var mistake syntax.ParseError
 	if errors.As(err, &mistake) {
 		line := text.line + max(int(mistake.Pos.Line()), 1) - 1
-		r.add("NOT-UNDERSTOOD", line, "shell syntax error; the script was analyzed only up to this line: "+mistake.Text, "")
+		r.add(finding.NotUnderstood, line, "shell syntax error; the script was analyzed only up to this line: "+mistake.Text, "")
 		r.skipped(line, text.line+1+strings.Count(text.text, "\n"))
 	}
 }
@@ -104,7 +105,7 @@ func (r *script) judgeAll() {
 		r.written(w)
 	}
 	if r.old > 0 && r.backup == 0 {
-		r.add("BACKUP-V2", r.old, "", "")
+		r.add(finding.BackupV2, r.old, "", "")
 	}
 	inMemory := r.memoryMounts()
 	for _, l := range r.launches {
@@ -113,7 +114,7 @@ func (r *script) judgeAll() {
 			l.release = v
 		}
 		if r.wiped > 0 && l.restart > 0 {
-			r.add("RESTART-WIPES", l.restart, "a script that deletes the data is restarted automatically", "")
+			r.add(finding.RestartWipes, l.restart, "a script that deletes the data is restarted automatically", "")
 		}
 		l.wiped = r.wiped > 0
 		r.judge(l)
@@ -207,11 +208,11 @@ func (r *script) looped(c *command) {
 		return
 	}
 	if around.told = true; around.unsure {
-		r.addAs("PARALLEL", Warn, c.line, "this runs on all hosts at once, unless the caller limits it to one at a time", "run it on one host at a time (Ansible: serial: 1; Salt: --batch-size 1), and wait until the member is healthy")
+		r.addAs(finding.Parallel, Warn, c.line, "this runs on all hosts at once, unless the caller limits it to one at a time", "run it on one host at a time (Ansible: serial: 1; Salt: --batch-size 1), and wait until the member is healthy")
 		return
 	}
 	if around.together {
-		r.add("PARALLEL", c.line, "this runs on all hosts of the play at once", "set serial: 1, and add a task that waits until the member is healthy")
+		r.add(finding.Parallel, c.line, "this runs on all hosts of the play at once", "set serial: 1, and add a task that waits until the member is healthy")
 		return
 	}
 	for _, d := range r.commands {
@@ -220,17 +221,17 @@ func (r *script) looped(c *command) {
 		}
 	}
 	if c.handler && !r.replaces(c.order) {
-		r.addAs("LOOP-NO-GATE", Warn, c.line, "this handler restarts the members in turn after a configuration change, without a health check; data and binary are unchanged, so each member is usually back before the next one stops",
+		r.addAs(finding.LoopNoGate, Warn, c.line, "this handler restarts the members in turn after a configuration change, without a health check; data and binary are unchanged, so each member is usually back before the next one stops",
 			"add a task after it that waits until the member is healthy")
 		return
 	}
 	at := r.page(around.line)
-	r.add("LOOP-NO-GATE", c.line, fmt.Sprintf("the loop at line %d changes one member after another without a health check", around.line-at.before), "")
+	r.add(finding.LoopNoGate, c.line, fmt.Sprintf("the loop at line %d changes one member after another without a health check", around.line-at.before), "")
 }
 
 // replaces tells whether data or the program are others by then.
 func (r *script) replaces(order int) bool {
-	return r.grave || r.release != "" || r.has("VERSION-UNCHECKED", "DATA-REMOVED") || slices.ContainsFunc(r.commands, func(d command) bool {
+	return r.grave || r.release != "" || r.has(finding.VersionUnchecked, finding.DataRemoved) || slices.ContainsFunc(r.commands, func(d command) bool {
 		return d.order < order && (d.has("install") || slices.Contains([]string{"cp", "mv", "install", "tar", "unzip"}, d.name())) && strings.Contains(d.raw+texts(d.words), "etcd")
 	})
 }
@@ -241,7 +242,7 @@ func (r *script) documents(c *command) {
 		if kindOf(d.name, d.text) != kindUnknown && d.name != "" {
 			r.put(d.name, d.text, d.before)
 		} else if d.name != "" && !passing(d.name) && strings.Contains(strings.ToLower(d.name+d.text), "etcd") {
-			r.add("NOT-UNDERSTOOD", c.line, "the text written to "+d.name+" was not analyzed", "add that text to the review")
+			r.add(finding.NotUnderstood, c.line, "the text written to "+d.name+" was not analyzed", "add that text to the review")
 		}
 	}
 }
@@ -257,15 +258,15 @@ func (r *script) written(w write) {
 	switch {
 	case p == "" || strings.Trim(p, "0123456789") == "": // another descriptor
 	case within(p, r.data...) || strings.Contains(p, "member/wal") || strings.Contains(p, "member/snap"):
-		r.add("DATA-REMOVED", w.line, p+" is in the data directory and is overwritten", "")
+		r.add(finding.DataRemoved, w.line, p+" is in the data directory and is overwritten", "")
 		r.change(w.order)
 		r.grave = true
 	case passing(p), !w.to.known() && passingName().MatchString(r.plain(p)):
 	case !w.to.known():
-		r.add("NOT-UNDERSTOOD", w.line, "this writes to "+p+", a path that is known only at run time", "")
+		r.add(finding.NotUnderstood, w.line, "this writes to "+p+", a path that is known only at run time", "")
 	case !strings.Contains(strings.ToLower(r.plain(p)), "etcd"):
 	default:
-		r.add("NOT-UNDERSTOOD", w.line, "the text written to "+p+" was not analyzed", "add that text to the review")
+		r.add(finding.NotUnderstood, w.line, "the text written to "+p+" was not analyzed", "add that text to the review")
 	}
 }
 
@@ -274,16 +275,16 @@ func (r *script) tail() {
 	if r.changed == 0 || r.opt.NewCluster {
 		return
 	}
-	if (r.backup == 0 || r.backup > r.changed) && !r.has("BACKUP-V2", "BACKUP-CP") {
+	if (r.backup == 0 || r.backup > r.changed) && !r.has(finding.BackupV2, finding.BackupCP) {
 		sev := Severity("")
 		if !r.grave { // a restart on the same data and program
 			sev = Warn
 		}
-		r.addAs("BACKUP-NONE", sev, 0, "", "")
+		r.addAs(finding.BackupNone, sev, 0, "", "")
 	}
 	if r.health < r.lastChange {
-		r.add("HEALTH-NONE", 0, "", "")
-	} else if !r.gated && !r.has("LOOP-NO-GATE") {
-		r.add("GATE-NONE", 0, "", "")
+		r.add(finding.HealthNone, 0, "", "")
+	} else if !r.gated && !r.has(finding.LoopNoGate) {
+		r.add(finding.GateNone, 0, "", "")
 	}
 }

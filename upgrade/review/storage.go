@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 )
 
@@ -25,9 +26,9 @@ func (s judge) volatile(l *launch, dir string, line int) bool {
 	dir = s.plain(dir)
 	switch {
 	case volatilePath().MatchString(path.Clean(dir)) || path.IsAbs(dir) && within(dir, l.inMemory...):
-		s.add("DATA-MOVED", line, dir+" is on storage that a reboot clears", persistentStorage)
+		s.add(finding.DataMoved, line, dir+" is on storage that a reboot clears", persistentStorage)
 	case doubtfulPath().MatchString(dir):
-		s.addAs("DATA-MOVED", Warn, line, dir+" looks like temporary storage, which a reboot or a cleanup job may clear", persistentStorage)
+		s.addAs(finding.DataMoved, Warn, line, dir+" looks like temporary storage, which a reboot or a cleanup job may clear", persistentStorage)
 	default:
 		return false
 	}

@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 	"theseus/internal/textfile"
 )
@@ -153,7 +154,7 @@ func (d *desk) fill(name, text string, before int) string {
 	f.text(text[at:])
 	if f.places > 0 {
 		s := &sheet{desk: d, paper: &paper{before: before}}
-		s.add("TEMPLATE", 0, fmt.Sprintf(openPlaces, f.places), "")
+		s.add(finding.Template, 0, fmt.Sprintf(openPlaces, f.places), "")
 		d.found = append(d.found, s.found...)
 	}
 	return d.settle(tidy(text, f.out.String()))
@@ -314,7 +315,7 @@ func (s *sheet) openUp(text string, pattern *regexp.Regexp, instead func(string)
 	if len(places) == 0 {
 		return text
 	}
-	s.add("TEMPLATE", first, fmt.Sprintf(openPlaces, len(places)), "")
+	s.add(finding.Template, first, fmt.Sprintf(openPlaces, len(places)), "")
 	return pattern.ReplaceAllStringFunc(text, instead)
 }
 

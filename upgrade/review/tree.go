@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"theseus/internal/finding"
 )
 
 // mostNodes bounds what is looked at of one tree: aliases may make it endless.
@@ -15,7 +17,7 @@ func (s *sheet) anyTree(top node) {
 	t := &tree{program: &program{script: s.script(&launch{script: true}, nil), seen: map[int]bool{}}, left: mostNodes}
 	t.walk(top, 0)
 	t.judgeAll()
-	s.add("NOT-UNDERSTOOD", top.line(), "unknown document type: only its containers, commands and files were analyzed", "")
+	s.add(finding.NotUnderstood, top.line(), "unknown document type: only its containers, commands and files were analyzed", "")
 	for line, end := top.line(), top.end(); line <= end; line++ {
 		if !t.seen[line] {
 			s.skipped(line, line+1)

@@ -4,6 +4,7 @@ import (
 	"path"
 	"strings"
 
+	"theseus/internal/finding"
 	"theseus/internal/textfile"
 )
 
@@ -30,7 +31,7 @@ func directives(s *sheet, p *paper) (out []directive) {
 		switch {
 		case key == "" || key[0] == '#' || key[0] == ';' || key[0] == '[' || !known(key[:min(len(key), 3)]):
 		case !ok || key[0] == '-':
-			s.add("NOT-UNDERSTOOD", p.before+start+1, "this line is not KEY=VALUE, so it was not analyzed; the line before it may lack a final backslash", "")
+			s.add(finding.NotUnderstood, p.before+start+1, "this line is not KEY=VALUE, so it was not analyzed; the line before it may lack a final backslash", "")
 		default:
 			out = append(out, directive{strings.TrimSpace(key), strings.TrimSpace(value), p.before + start + 1})
 		}
@@ -69,7 +70,7 @@ func (s *sheet) unit() {
 			}
 		case "KillSignal":
 			if strings.Contains(d.value, "KILL") {
-				s.add("KILL-HARD", d.line, "", "")
+				s.add(finding.KillHard, d.line, "", "")
 			}
 		case "TemporaryFileSystem":
 			for _, dir := range strings.Fields(d.value) {
@@ -152,11 +153,11 @@ func (s *sheet) runs(l *launch, execs []directive, vars map[string]string) {
 		}
 		sh, err := s.parse(s.specifiers(strings.ReplaceAll(text, "$$", "$")), d.line-1, vars)
 		if len(sh.commands) == 0 {
-			s.add("NOT-UNDERSTOOD", d.line, d.key+" could not be parsed", "")
+			s.add(finding.NotUnderstood, d.line, d.key+" could not be parsed", "")
 			continue
 		}
 		if err != nil {
-			s.add("NOT-UNDERSTOOD", d.line, "part of "+d.key+" could not be parsed", "")
+			s.add(finding.NotUnderstood, d.line, "part of "+d.key+" could not be parsed", "")
 		}
 		r.readAll(sh, nil, 0)
 	}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"theseus/internal/filekey"
+	"theseus/internal/finding"
 	"theseus/internal/lazy"
 	"theseus/internal/parse"
 )
@@ -48,16 +49,16 @@ func (s judge) values(l *launch) {
 			if accepted {
 				why += "; Theseus starts with it, but etcd does not"
 			}
-			s.soften(accepted && l.release.IsZero(), "FLAG-TYPE", st.line, why, "")
+			s.soften(accepted && l.release.IsZero(), finding.FlagType, st.line, why, "")
 		}
 	}
 	if q, ok := l.get("quota-backend-bytes"); ok && q.known() && !s.opt.NewCluster {
 		switch n, err := parse.Size(q.value); {
 		case err != nil:
 		case n > 0 && n < 2<<30:
-			s.add("QUOTA-LOW", q.line, fmt.Sprintf("the quota is %d bytes, below the default of 2 GiB: a larger store raises NOSPACE", n), "")
+			s.add(finding.QuotaLow, q.line, fmt.Sprintf("the quota is %d bytes, below the default of 2 GiB: a larger store raises NOSPACE", n), "")
 		case n > 8<<30:
-			s.add("QUOTA-HIGH", q.line, fmt.Sprintf("the quota is %d GiB; etcd recommends at most 8 GiB", n>>30), "")
+			s.add(finding.QuotaHigh, q.line, fmt.Sprintf("the quota is %d GiB; etcd recommends at most 8 GiB", n>>30), "")
 		}
 	}
 }
