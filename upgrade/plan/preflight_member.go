@@ -7,11 +7,8 @@ import (
 	"strings"
 	"time"
 
-<<<<<<< Updated upstream
 	"theseus/internal/bytesize"
-=======
 	"theseus/internal/finding"
->>>>>>> Stashed changes
 	"theseus/internal/parse"
 	"theseus/upgrade/review"
 	"theseus/version"
@@ -80,13 +77,8 @@ func (r *remarks) right(c cluster, m Member) {
 	if p, ok := c.peer(m); ok && p.Name != "" && p.Name != m.Name {
 		r.add(finding.NameDiffers, m.Name, "its name in the cluster is "+p.Name, "")
 	}
-<<<<<<< Updated upstream
 	if m.HostErr == "" && !m.Running && programOf(m) != "" {
-		r.add("HOST-WRONG", m.Name, "responds at "+m.Endpoint+", but its host reports that it is not running", "")
-=======
-	if m.HostErr == "" && !m.Running && m.program() != "" {
 		r.add(finding.HostWrong, m.Name, "responds at "+m.Endpoint+", but its host reports that it is not running", "")
->>>>>>> Stashed changes
 	}
 	p, ok := c.peer(m)
 	if name := running(m, "name"); ok && name != "" && p.Name != "" && name != p.Name {

@@ -64,13 +64,8 @@ func (r *remarks) movable(c cluster, l leg, m Member) {
 	if m.HostErr != "" {
 		r.add(finding.HostLost, m.Name, "must be upgraded, but its host is unreachable: "+m.HostErr, "")
 	}
-<<<<<<< Updated upstream
 	if m.HostErr == "" && programOf(m) == "" {
-		r.add("HOST-SILENT", m.Name, "its host was not inspected, so the plan can be shown but not applied", "add its host to the inventory")
-=======
-	if m.HostErr == "" && m.program() == "" {
 		r.add(finding.HostSilent, m.Name, "its host was not inspected, so the plan can be shown but not applied", "add its host to the inventory")
->>>>>>> Stashed changes
 	}
 	if !l.lower.IsZero() && m.Err != "" {
 		r.addAs(finding.NoAnswer, review.Block, m.Name, "does not respond, and a downgrade of the cluster version needs every member", "start it on its existing data first")

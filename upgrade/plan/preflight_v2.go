@@ -37,23 +37,13 @@ func (r *remarks) v2(f Facts, route []leg) {
 	drops := slices.ContainsFunc(route, func(l leg) bool { return l.target.DropsV2() })
 	switch {
 	case data && drops:
-<<<<<<< Updated upstream
-		r.add("V2-KEYS", "", "the v2 store contains "+v2Contents(use)+": etcd 3.6 exits with \"detected disallowed custom content in v2store\", and 3.7 discards them", "")
+		r.add(finding.V2Keys, "", "the v2 store contains "+v2Contents(use)+": etcd 3.6 exits with \"detected disallowed custom content in v2store\", and 3.7 discards them", "")
 	case data:
-		r.addAs("V2-KEYS", review.Info, "", "the v2 store contains "+v2Contents(use)+": with v2 data, rollback goes to etcd 3.5 or older",
+		r.addAs(finding.V2Keys, review.Info, "", "the v2 store contains "+v2Contents(use)+": with v2 data, rollback goes to etcd 3.5 or older",
 			"none needed: before a move to etcd 3.6 or later, run theseus upgrade migrate-v2")
 	}
 	if v2Live(use) {
-		r.add("V2-TRAFFIC", "", fmt.Sprintf("v2 clients are active: about %.1f requests per second, %d watchers", use.Rate, use.Watchers), "")
-=======
-		r.add(finding.V2Keys, "", "the v2 store contains "+use.contents()+": etcd 3.6 exits with \"detected disallowed custom content in v2store\", and 3.7 discards them", "")
-	case data:
-		r.addAs(finding.V2Keys, review.Info, "", "the v2 store contains "+use.contents()+": with v2 data, rollback goes to etcd 3.5 or older",
-			"none needed: before a move to etcd 3.6 or later, run theseus upgrade migrate-v2")
-	}
-	if use.live() {
 		r.add(finding.V2Traffic, "", fmt.Sprintf("v2 clients are active: about %.1f requests per second, %d watchers", use.Rate, use.Watchers), "")
->>>>>>> Stashed changes
 	}
 	if data && !use.Complete && !f.Scratch {
 		r.add(finding.V2Backup, "", "", "")
@@ -66,13 +56,8 @@ func (r *remarks) v2(f Facts, route []leg) {
 		why, mend := cutsOffV2(m, route, data)
 		switch {
 		case why == "":
-<<<<<<< Updated upstream
 		case data || v2Live(use):
-			r.add("V2-CUT-OFF", m.Name, "its v2 clients would be cut off: "+why, mend)
-=======
-		case data || use.live():
 			r.add(finding.V2CutOff, m.Name, "its v2 clients would be cut off: "+why, mend)
->>>>>>> Stashed changes
 		case use.Requests > 0:
 			r.addAs(finding.V2CutOff, review.Warn, m.Name, "v2 clients are not active now, but have used this cluster, and would be cut off: "+why, mend)
 		}
