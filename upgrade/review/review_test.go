@@ -18,6 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"theseus/config"
+	"theseus/upgrade/review/internal/rules"
 )
 
 // rewriting says that the golden files are to be written anew, by datadriven's flag.
@@ -46,7 +47,7 @@ func TestCorpus(t *testing.T) {
 	}
 	for _, e := range files {
 		name := strings.TrimSuffix(e, ".expect")
-		found := Read([]Artefact{{name, read(t, name)}}, Options{}).Findings
+		found := Read([]Artefact{{Name: name, Data: read(t, name)}}, Options{}).Findings
 		for _, want := range strings.Split(strings.TrimSpace(string(read(t, e))), "\n") {
 			m := expectLine.FindStringSubmatch(want)
 			if m == nil {
@@ -104,7 +105,7 @@ func artefacts(t *testing.T, name string) (as []Artefact, o Options) {
 		if filepath.Base(path) == "with-values.yaml" {
 			return yaml.Unmarshal(read(t, path), &o.Values)
 		}
-		as = append(as, Artefact{rel, read(t, path)})
+		as = append(as, Artefact{Name: rel, Data: read(t, path)})
 		return nil
 	})
 	if err != nil {
@@ -169,7 +170,7 @@ func TestOrder(t *testing.T) {
 		{strings.Repeat("ssh h $(", 40) + "rm -rf /var/lib/etcd" + strings.Repeat(")", 40), "DATA-REMOVED", true},
 		{strings.Repeat("sudo ", 40) + "rm -rf /var/lib/etcd", "NOT-UNDERSTOOD", true},
 	} {
-		got := slices.ContainsFunc(Read([]Artefact{{"a.sh", []byte(c.text)}}, Options{}).Findings, func(f Finding) bool { return f.Code == c.code })
+		got := slices.ContainsFunc(Read([]Artefact{{Name: "a.sh", Data: []byte(c.text)}}, Options{}).Findings, func(f Finding) bool { return f.Code == c.code })
 		if got != c.want {
 			t.Errorf("%s: %s is %v", c.text, c.code, got)
 		}
@@ -185,7 +186,7 @@ func TestRefused(t *testing.T) {
 			names = append(names, name)
 		}
 	}
-	for name := range ownNames() {
+	for name := range rules.TheseusFlags() {
 		if name != "config-file" && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
@@ -214,7 +215,7 @@ func TestRefused(t *testing.T) {
 					continue
 				}
 				refused++
-				if r := Read([]Artefact{{c.name, []byte(c.text)}}, Options{}); !Blocks(r.Findings) {
+				if r := Read([]Artefact{{Name: c.name, Data: []byte(c.text)}}, Options{}); !Blocks(r.Findings) {
 					t.Errorf("%s %s: Theseus does not start with it, and nothing blocks", c.name, strings.ReplaceAll(c.text, "\n", "; "))
 				}
 			}
@@ -238,7 +239,7 @@ func FuzzReview(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, name := range []string{"a.sh", "a.yaml", "a.service", "a.env", "a.tf", "Makefile", "Dockerfile", "Procfile", "a.j2", "a", "a.rb", "a.pp", "a.py", "a.ps1", "a.nix", "a.cmd", "a.md", "a.sls"} {
-			Read([]Artefact{{name, data}, {"b.service", []byte("[Service]\nEnvironmentFile=a.env\nExecStart=a.sh")}}, Options{Values: map[string]any{"x": "{{ x }}"}})
+			Read([]Artefact{{Name: name, Data: data}, {Name: "b.service", Data: []byte("[Service]\nEnvironmentFile=a.env\nExecStart=a.sh")}}, Options{Values: map[string]any{"x": "{{ x }}"}})
 		}
 	})
 }
@@ -252,7 +253,7 @@ func TestBrackets(t *testing.T) {
 			text := []byte("etcd\n" + strings.Repeat(unit, n/len(unit)))
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
-			Read([]Artefact{{"x.py", text}}, Options{})
+			Read([]Artefact{{Name: "x.py", Data: text}}, Options{})
 			runtime.ReadMemStats(&after)
 			took[i] = after.TotalAlloc - before.TotalAlloc
 		}

@@ -23,7 +23,7 @@ type ruleCase struct {
 func checkRules(t *testing.T, o Options, cases []ruleCase, others ...Artefact) {
 	t.Helper()
 	for _, c := range cases {
-		r := Read(append([]Artefact{{c.name, []byte(c.text)}}, others...), o)
+		r := Read(append([]Artefact{{Name: c.name, Data: []byte(c.text)}}, others...), o)
 		checkFindings(t, c.name+"\n"+c.text, r.Findings, c.want)
 	}
 }
@@ -69,13 +69,13 @@ func TestUnreadInputIsNamed(t *testing.T) {
 		{"map.yaml", "kind: ConfigMap\ndata:\n  notes: |\n    reset etcd\n    by hand\n", "3 warn NOT-UNDERSTOOD"},
 		{"blank.yaml", "\n\x01\n", "NOT-UNDERSTOOD"},
 	} {
-		r := Read([]Artefact{{c.name, []byte(c.text)}}, Options{})
+		r := Read([]Artefact{{Name: c.name, Data: []byte(c.text)}}, Options{})
 		if checkFindings(t, c.text, r.Findings, c.want); r.Unread == 0 {
 			t.Errorf("%q counts as read", c.text)
 		}
 	}
 	checkRules(t, Options{}, []ruleCase{{"etcd.service", "[Service]\nExecStart=/bin/etcd --config-file /etc/etcd.yaml\n", "3 warn NOT-UNDERSTOOD"}},
-		Artefact{"etcd.yaml", []byte("data-dir: /srv/a\n---\nforce-new-cluster: true\n")})
+		Artefact{Name: "etcd.yaml", Data: []byte("data-dir: /srv/a\n---\nforce-new-cluster: true\n")})
 }
 
 func TestVariables(t *testing.T) {
@@ -248,5 +248,5 @@ func TestControlPlane(t *testing.T) {
 		{"a.yml", "- hosts: nodes\n  tasks:\n  - apt: {name: [kubectl=1.30.1-1.1, kubelet=1.30.1-1.1]}\n", "block KUBE-VERSION-JUMP"},
 	})
 	checkRules(t, Options{}, []ruleCase{{"a.sh", "kubeadm upgrade apply v1.30.2\n", "block KUBE-VERSION-JUMP, !KUBE-ETCD-IMAGE"}},
-		Artefact{"kubeadm.yaml", []byte("kind: ClusterConfiguration\nkubernetesVersion: v1.28.4\netcd:\n  external:\n    endpoints: [https://a:2379]\n")})
+		Artefact{Name: "kubeadm.yaml", Data: []byte("kind: ClusterConfiguration\nkubernetesVersion: v1.28.4\netcd:\n  external:\n    endpoints: [https://a:2379]\n")})
 }

@@ -1,0 +1,152 @@
+package formats
+
+import (
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"theseus/internal/finding"
+	"theseus/internal/lazy"
+	"theseus/upgrade/review/internal/input"
+	"theseus/upgrade/review/internal/launch"
+	"theseus/upgrade/review/internal/shell"
+)
+
+// composeOld says that a document is a compose file of the first form, without "services".
+func composeOld(top input.Node) bool {
+	for _, v := range top.Pairs() {
+		if v.At("image").Text() == "" || !v.Has("command") && !v.Has("ports") && !v.Has("volumes") {
+			return false
+		}
+	}
+	return top.Shape() == yaml.MappingNode && len(top.Content) > 0
+}
+
+// substitution is what compose fills in: $NAME, ${NAME}, ${NAME:-default}, and $$ for one.
+var substitution = lazy.Regexp(`\$\$|\$\{(\w+)(:?[-?+])?([^}]*)\}|\$(\w+)`)
+
+// interpolate fills in every text of a tree from an environment; the rest becomes holes.
+func interpolate(s *input.Pass, n *yaml.Node, env map[string]string) {
+	if n.Kind == yaml.ScalarNode && strings.Contains(n.Value, "$") {
+		n.Value = substitution().ReplaceAllStringFunc(n.Value, func(m string) string {
+			parts := substitution().FindStringSubmatch(m)
+			v, ok := env[parts[1]+parts[4]]
+			switch {
+			case m == "$$":
+				return "$"
+			case ok && v != "":
+				return v
+			case strings.HasSuffix(parts[2], "-"):
+				return parts[3]
+			}
+			return s.Hole(m)
+		})
+	}
+	for _, c := range n.Content {
+		interpolate(s, c, env)
+	}
+}
+
+// readCompose reviews the services of a compose file or a swarm's stack.
+func readCompose(s *input.Pass, top input.Node) {
+	env := map[string]string{}
+	for _, p := range s.Find(".env") {
+		p.Done = true
+		for _, a := range launch.Assignments(s, p) {
+			env[a.Name] = a.Value
+		}
+	}
+	interpolate(s, top.Node, env)
+	services := top.At("services")
+	if services.Node == nil {
+		services = top
+	}
+	for key, c := range services.Pairs() {
+		if c.Shape() == yaml.MappingNode {
+			readService(s, key.Line, c, top.At("volumes"))
+		}
+	}
+}
+
+func readService(s *input.Pass, line int, c, named input.Node) {
+	l := &launch.Launch{Line: line, Image: c.At("image").Text(), ImageLine: c.At("image").StartLine(), Container: true, Home: c.At("working_dir").Text()}
+	ws := append(commandWords(s, c.At("entrypoint")), commandWords(s, c.At("command"))...)
+	if !shell.ConcernsEtcd(l.Image, ws) && !setsEtcdVariables(c.At("environment")) {
+		return
+	}
+	for _, v := range c.At("volumes").List() {
+		if v.Shape() == yaml.MappingNode {
+			l.Mounts = append(l.Mounts, launch.Mount{Host: v.At("source").Text(), Inside: v.At("target").Text(), Line: v.StartLine(), Ephemeral: v.At("type").Text() == "tmpfs"})
+		} else {
+			l.Mounts = append(l.Mounts, launch.Volume(v.Text(), v.StartLine()))
+		}
+	}
+	for i, m := range l.Mounts {
+		l.Mounts[i].Ephemeral = m.Ephemeral || named.At(m.Host, "driver_opts", "type").Text() == "tmpfs"
+	}
+	for _, w := range c.At("tmpfs").Words() {
+		l.Mounts = append(l.Mounts, launch.Tmpfs(w.Text, w.Line))
+	}
+	if other := c.First("volumes_from", "extends"); other.Node != nil {
+		l.Mounts = append(l.Mounts, launch.Mount{Inside: s.Hole("the volumes of another service"), Line: other.StartLine()})
+	}
+	if r := c.First("restart"); r.Text() == "always" || r.Text() == "unless-stopped" {
+		l.Restart = r.StartLine()
+	}
+	if k := c.At("stop_signal"); strings.Contains(k.Text(), "KILL") {
+		s.Add(finding.KillHard, k.StartLine(), "", "")
+	}
+	vars := map[string]string{}
+	for _, f := range c.At("env_file").Words() {
+		for _, a := range launch.ReadEnvFile(s, l, f.Text, f.Line) {
+			vars[a.Name] = a.Value
+		}
+	}
+	set := func(name, value string, line int) {
+		vars[name] = value
+		l.AddEnv(name, value, line)
+	}
+	for _, e := range c.At("environment").List() {
+		k, v, _ := strings.Cut(e.Text(), "=")
+		set(k, v, e.StartLine())
+	}
+	for key, value := range c.At("environment").Pairs() {
+		set(key.Value, value.Text(), key.Line)
+	}
+	started := readContainer(s, l, ws, vars)
+	if update := c.At("deploy", "update_config"); started != nil && update.Node != nil {
+		if o := update.At("order"); o.Text() == "start-first" {
+			s.Add(finding.Parallel, o.StartLine(), "the new container starts before the old one stops, so two members use one data directory", "set order: stop-first")
+		}
+		if p := update.At("parallelism"); p.Node != nil && p.Text() != "1" && p.Word().Known() {
+			s.Add(finding.Parallel, p.StartLine(), "", "set parallelism: 1")
+		}
+	}
+}
+
+// setsEtcdVariables reports whether an environment has a variable that only an etcd server reads.
+func setsEtcdVariables(env input.Node) bool {
+	l := &launch.Launch{}
+	for _, e := range env.List() {
+		name, value, _ := strings.Cut(e.Text(), "=")
+		l.AddEnv(name, value, 0)
+	}
+	for name, value := range env.Pairs() {
+		l.AddEnv(name.Value, value.Text(), 0)
+	}
+	return l.HasServerSettings()
+}
+
+// commandWords are those of a command that is a list, or one line for a shell to split.
+func commandWords(s *input.Pass, c input.Node) []input.Word {
+	if c.Text() == "" {
+		return c.Words()
+	}
+	sh, err := shell.Parse(s, strings.ReplaceAll(c.Text(), "$", `\$`), c.Word().Line-1, nil)
+	if err != nil || len(sh.Commands) == 0 {
+		s.Add(finding.NotUnderstood, c.StartLine(), "this command could not be parsed", "")
+		return nil
+	}
+	return slices.Clone(sh.Commands[0].Words)
+}

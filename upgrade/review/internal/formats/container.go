@@ -1,0 +1,42 @@
+package formats
+
+import (
+	"strings"
+
+	"theseus/internal/finding"
+	"theseus/upgrade/review/internal/input"
+	"theseus/upgrade/review/internal/launch"
+	"theseus/upgrade/review/internal/rules"
+	"theseus/upgrade/review/internal/shell"
+)
+
+// readContainer reads what a container runs: etcd by its command, by its image, or by a script. It
+// returns the start, if there is one.
+func readContainer(s *input.Pass, l *launch.Launch, ws []input.Word, vars map[string]string) *launch.Launch {
+	if len(ws) == 0 || strings.HasPrefix(ws[0].Text, "-") || !ws[0].Known() {
+		if !launch.IsEtcdImage(l.Image) && (len(ws) > 0 || !l.HasServerSettings()) {
+			return nil
+		}
+		l.AddArgs(s, ws)
+		rules.Launch(s, l)
+		return l
+	}
+	if !shell.ConcernsEtcd(l.Image, ws) && !l.HasServerSettings() {
+		return nil
+	}
+	r := shell.NewScript(s, l, vars)
+	r.Service = true
+	r.AddWords(shell.Command{Words: ws, Line: ws[0].Line, Around: l}, ws, 0)
+	did := rules.Commands(r)
+	if len(did.Launches) == 0 {
+		if l.HasServerSettings() {
+			rules.PartialLaunch(s, l)
+			return l
+		}
+		if launch.IsEtcdImage(l.Image) && !did.Manages {
+			s.Add(finding.NotUnderstood, ws[0].Line, "this does not start etcd directly", "")
+		}
+		return nil
+	}
+	return did.Launches[0]
+}

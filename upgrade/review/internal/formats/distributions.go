@@ -1,0 +1,154 @@
+package formats
+
+import (
+	"fmt"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"theseus/internal/finding"
+	"theseus/internal/lazy"
+	"theseus/upgrade/review/internal/input"
+	"theseus/upgrade/review/internal/launch"
+	"theseus/upgrade/review/internal/rules"
+)
+
+// What installs Kubernetes, or etcd by itself, has settings of etcd in files of its own. The
+// rest of them it makes up: what is not there is not missing.
+
+// distro reads the files of what installs etcd.
+type distro struct{ *input.Pass }
+
+// in is one of its readers as the table of documents has them.
+func in(read func(distro, input.Node)) func(*input.Pass, input.Node) {
+	return func(s *input.Pass, top input.Node) { read(distro{s}, top) }
+}
+
+// addSettings reads settings that are written as a mapping, as names and values, or as words.
+func addSettings(l *launch.Launch, n input.Node, from launch.Origin) {
+	for k, v := range n.Pairs() {
+		l.Settings = append(l.Settings, launch.Setting{Name: strings.TrimLeft(k.Value, "-"), Value: v.Text(), Line: k.Line, From: from})
+	}
+	for _, e := range n.List() {
+		if e.Kind == yaml.MappingNode {
+			l.Settings = append(l.Settings, launch.Setting{Name: e.At("name").Text(), Value: e.At("value").Text(), Line: e.StartLine(), From: from})
+		} else if name, value, _ := strings.Cut(strings.TrimLeft(e.Text(), "-"), "="); name != "" {
+			l.Settings = append(l.Settings, launch.Setting{Name: name, Value: value, Line: e.StartLine(), From: from})
+		}
+	}
+}
+
+// setImageTag is an image of etcd, if its version is there.
+func setImageTag(l *launch.Launch, tag input.Node) {
+	if tag.Text() != "" {
+		l.Image, l.ImageLine = "etcd:"+tag.Text(), tag.StartLine()
+	}
+}
+
+// kubeadm reads what its ClusterConfiguration says of etcd.
+func (s distro) kubeadm(top input.Node) {
+	etcd := top.At("etcd", "local")
+	l := &launch.Launch{Line: etcd.StartLine()}
+	setImageTag(l, etcd.At("imageTag"))
+	addSettings(l, etcd.At("extraArgs"), launch.ByFlag)
+	if dir := etcd.At("dataDir"); dir.Text() != "" {
+		rules.HostDir(s.Pass, l, dir.Text(), dir.StartLine())
+	}
+	for _, e := range etcd.At("extraEnvs").List() {
+		l.AddEnv(e.At("name").Text(), e.At("value").Text(), e.StartLine())
+	}
+	rules.PartialLaunch(s.Pass, l)
+}
+
+// kops reads the clusters of etcd in its Cluster.
+func (s distro) kops(top input.Node) {
+	for _, c := range top.At("spec", "etcdClusters").List() {
+		l := &launch.Launch{Line: c.StartLine()}
+		setImageTag(l, c.At("version"))
+		s.members(len(c.At("etcdMembers").List()), c.StartLine())
+		rules.PartialLaunch(s.Pass, l)
+	}
+}
+
+// operator reads the clusters that operators make.
+func (s distro) operator(top input.Node) {
+	spec := top.At("spec")
+	l := &launch.Launch{Line: spec.StartLine()}
+	setImageTag(l, spec.At("version"))
+	for _, options := range []input.Node{spec.First("options", "etcdOptions"), spec.At("etcd", "extraArgs")} {
+		addSettings(l, options, launch.ByFlag)
+	}
+	if n := spec.First("size", "replicas"); n.Text() == "2" || n.Text() == "4" || n.Text() == "6" {
+		s.Add(finding.EvenMembers, n.StartLine(), n.Text()+" members is an even number", "")
+	}
+	rules.PartialLaunch(s.Pass, l)
+}
+
+// k0s reads its ClusterConfig.
+func (s distro) k0s(top input.Node) {
+	l := &launch.Launch{Line: top.At("spec", "storage", "etcd").StartLine()}
+	addSettings(l, top.At("spec", "storage", "etcd", "extraArgs"), launch.ByFlag)
+	rules.PartialLaunch(s.Pass, l)
+}
+
+// members says when a number of them is even.
+func (s distro) members(n, line int) {
+	if n > 0 && n%2 == 0 {
+		s.Add(finding.EvenMembers, line, fmt.Sprintf("%d members is an even number", n), "")
+	}
+}
+
+// rke reads the first Rancher Kubernetes Engine's cluster.yml.
+func (s distro) rke(top input.Node) {
+	etcd, voters := top.At("services", "etcd"), 0
+	for _, n := range top.At("nodes").List() {
+		for _, role := range n.At("role").Words() {
+			if role.Text == "etcd" {
+				voters++
+			}
+		}
+	}
+	s.members(voters, top.At("nodes").StartLine())
+	l := &launch.Launch{Line: etcd.StartLine(), Image: etcd.At("image").Text(), ImageLine: etcd.At("image").StartLine()}
+	if image := top.At("system_images", "etcd"); l.Image == "" {
+		l.Image, l.ImageLine = image.Text(), image.StartLine()
+	}
+	addSettings(l, etcd.At("extra_args"), launch.ByFlag)
+	if b := etcd.At("backup_config", "enabled"); b.Text() == "false" {
+		s.AddAs(finding.BackupNone, finding.Warn, b.StartLine(), "scheduled snapshots are disabled", "set enabled: true, or save a snapshot before each change")
+	}
+	rules.PartialLaunch(s.Pass, l)
+}
+
+// talos reads the part about etcd of a machine's configuration.
+func (s distro) talos(top input.Node) {
+	etcd := top.At("cluster", "etcd")
+	l := &launch.Launch{Line: etcd.StartLine(), Image: etcd.At("image").Text(), ImageLine: etcd.At("image").StartLine()}
+	addSettings(l, etcd.At("extraArgs"), launch.ByFlag)
+	rules.PartialLaunch(s.Pass, l)
+}
+
+var k3sKeys = lazy.Regexp(`^(etcd-.*|cluster-init|cluster-reset.*|datastore-.*|write-kubeconfig.*|tls-san\+?|kubelet-arg\+?|kube-.*-arg\+?|flannel-.*|node-(ip|name|label|taint)\+?|cluster-cidr|service-cidr|cni|server)$`)
+
+func k3sConfig(top input.Node) bool {
+	for k := range top.Pairs() {
+		if k3sKeys().MatchString(k.Value) {
+			return true
+		}
+	}
+	return false
+}
+
+// k3s reads the configuration of K3s and RKE2.
+func (s distro) k3s(top input.Node) {
+	l := &launch.Launch{Line: top.StartLine()}
+	addSettings(l, top.At("etcd-arg"), launch.ByFlag)
+	addSettings(l, top.At("etcd-arg+"), launch.ByFlag)
+	if r := top.At("cluster-reset"); r.Text() == "true" {
+		s.Add(finding.ForceNew, r.StartLine(), "cluster-reset turns this server into a one-member cluster at every start", "")
+	}
+	if b := top.At("etcd-disable-snapshots"); b.Text() == "true" {
+		s.AddAs(finding.BackupNone, finding.Warn, b.StartLine(), "scheduled snapshots are disabled", "remove this setting, or save a snapshot before each change")
+	}
+	rules.PartialLaunch(s.Pass, l)
+}

@@ -1,0 +1,94 @@
+package formats
+
+import (
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"theseus/upgrade/review/internal/input"
+	"theseus/upgrade/review/internal/launch"
+	"theseus/upgrade/review/internal/rules"
+	"theseus/upgrade/review/internal/shell"
+)
+
+// image is what starts a container: the words of its entry point and its command.
+type image struct{ entry, cmd []input.Word }
+
+// readDockerfile reads how an image starts, and with which variables. What runs while it is built
+// touches no member. Flags and volumes come with the container.
+func readDockerfile(s *input.Pass) {
+	l, start := &launch.Launch{Line: s.Before + 1, Partial: true}, image{}
+	vars := map[string]string{}
+	lines := strings.Split(s.Text, "\n")
+	for i := 0; i < len(lines); i++ {
+		at, text := s.Before+i+1, strings.TrimSpace(lines[i])
+		for strings.HasSuffix(text, `\`) && i+1 < len(lines) {
+			i++
+			text = strings.TrimSuffix(text, `\`) + " " + strings.TrimSpace(lines[i])
+		}
+		verb, rest, _ := strings.Cut(text, " ")
+		rest = strings.TrimSpace(rest)
+		switch strings.ToUpper(verb) {
+		case "FROM": // what came before was another stage
+			l.Settings, start = nil, image{}
+			if name, _, _ := strings.Cut(strings.TrimPrefix(rest, "--platform=$BUILDPLATFORM "), " "); launch.IsEtcdImage(name) {
+				l.Image, l.ImageLine = name, at
+			}
+		case "ARG":
+			if k, v, ok := strings.Cut(rest, "="); ok {
+				vars[k] = strings.Trim(v, `"'`)
+			}
+		case "ENV":
+			dockerEnv(s, l, rest, at, vars)
+		case "WORKDIR":
+			l.Home = rest
+		case "ENTRYPOINT":
+			start = image{entry: execForm(s, rest, at)}
+		case "CMD":
+			start.cmd = execForm(s, rest, at)
+		}
+	}
+	for name, v := range vars {
+		l.Image = strings.NewReplacer("${"+name+"}", v, "$"+name, v).Replace(l.Image)
+	}
+	readEntrypoint(s, l, append(start.entry, start.cmd...), vars)
+}
+
+// dockerEnv reads ENV NAME=VALUE..., and ENV NAME VALUE.
+func dockerEnv(s *input.Pass, l *launch.Launch, rest string, line int, vars map[string]string) {
+	if name, value, _ := strings.Cut(rest, " "); !strings.Contains(name, "=") {
+		rest = name + "='" + strings.TrimSpace(value) + "'"
+	}
+	sh, err := shell.Parse(s, "env "+rest, line-1, vars)
+	if err != nil || len(sh.Commands) == 0 {
+		return
+	}
+	for _, w := range sh.Commands[0].Words[1:] {
+		k, v, _ := strings.Cut(w.Text, "=")
+		vars[k] = v
+		l.AddEnv(k, v, line)
+	}
+}
+
+// execForm reads a command as a list in JSON or as a text for the shell.
+func execForm(s *input.Pass, text string, line int) (out []input.Word) {
+	var list []string
+	if strings.HasPrefix(text, "[") && yaml.Unmarshal([]byte(text), &list) == nil {
+		for _, w := range list {
+			out = append(out, input.Word{Text: w, Line: line})
+		}
+		return out
+	}
+	return []input.Word{{Text: "sh", Line: line}, {Text: "-c", Line: line}, {Text: text, Line: line}}
+}
+
+// readEntrypoint reads what an image runs when nobody says otherwise.
+func readEntrypoint(s *input.Pass, l *launch.Launch, ws []input.Word, vars map[string]string) {
+	r := shell.NewScript(s, l, vars)
+	if r.Service = true; len(ws) > 0 {
+		r.AddWords(shell.Command{Words: ws, Line: ws[0].Line, Around: l}, ws, 0)
+	}
+	if len(rules.Commands(r).Launches) == 0 {
+		rules.PartialLaunch(s, l)
+	}
+}

@@ -1,0 +1,33 @@
+package formats
+
+import (
+	"strings"
+
+	"theseus/internal/finding"
+	"theseus/internal/lazy"
+	"theseus/upgrade/review/internal/input"
+	"theseus/upgrade/review/internal/launch"
+	"theseus/upgrade/review/internal/rules"
+	"theseus/upgrade/review/internal/shell"
+)
+
+// flagLists matches the variables that an init script or a unit passes to etcd as flags.
+var flagLists = lazy.Regexp(`^(ETCD_(\w+_)?|DAEMON_)(OPTS|OPTIONS|ARGS)$`)
+
+// readEnvFile reviews a file of ETCD_ variables that nothing here names. The rest may stand
+// where etcd is started.
+func readEnvFile(s *input.Pass) {
+	l := &launch.Launch{Line: s.Before + 1, Partial: true}
+	for _, a := range launch.Assignments(s, s.Document) {
+		if !flagLists().MatchString(a.Name) || !strings.HasPrefix(a.Value, "-") || !strings.Contains(s.Path+s.Text, "ETCD_") && !strings.Contains(s.Path, "etcd") {
+			l.AddEnv(a.Name, a.Value, a.Line)
+		} else if sh, err := shell.Parse(s, "etcd "+a.Value, a.Line-1, nil); err == nil && len(sh.Commands) > 0 {
+			l.AddArgs(s, sh.Commands[0].Words[1:])
+		} else {
+			s.Add(finding.NotUnderstood, a.Line, "the flags in "+a.Name+" could not be parsed", "")
+		}
+	}
+	if len(l.Settings) > 0 {
+		rules.Launch(s, l)
+	}
+}

@@ -1,0 +1,133 @@
+package formats
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"theseus/internal/finding"
+	"theseus/internal/lazy"
+	"theseus/upgrade/review/internal/input"
+	"theseus/upgrade/review/internal/launch"
+	"theseus/upgrade/review/internal/rules"
+	"theseus/upgrade/review/internal/shell"
+)
+
+func readWorkload(s *input.Pass, spec input.Node) {
+	if p := spec.At("podManagementPolicy"); p.Text() == "Parallel" {
+		s.AddAs(finding.Parallel, finding.Warn, p.StartLine(), "members are started and removed in parallel; a template change still replaces them one at a time", "use podManagementPolicy: OrderedReady, or change only the template")
+	}
+	var claims []string
+	for _, c := range spec.At("volumeClaimTemplates").List() {
+		claims = append(claims, c.At("metadata", "name").Text())
+	}
+	readPod(s, spec.At("template", "spec"), claims)
+}
+
+func readPod(s *input.Pass, spec input.Node, claims []string) {
+	volumes := map[string]launch.Mount{}
+	for _, c := range claims {
+		volumes[c] = launch.Mount{}
+	}
+	for _, v := range spec.At("volumes").List() {
+		if slices.Contains(claims, v.At("name").Text()) { // charts have both, for a choice
+			continue
+		}
+		volumes[v.At("name").Text()] = launch.Mount{Host: v.At("hostPath", "path").Text(), Ephemeral: slices.ContainsFunc(v.Content, func(c *yaml.Node) bool { return c.Value == "emptyDir" || c.Value == "ephemeral" })}
+	}
+	for _, c := range append(spec.At("initContainers").List(), spec.At("containers").List()...) {
+		l := &launch.Launch{Line: c.StartLine(), Image: c.At("image").Text(), ImageLine: c.At("image").StartLine(), Container: true, Home: c.At("workingDir").Text()}
+		for _, m := range c.At("volumeMounts").List() {
+			if v, ok := volumes[m.At("name").Text()]; ok || !input.Known(m.At("name").Text()) {
+				v.Inside, v.Line, v.ReadOnly = m.At("mountPath").Text(), m.StartLine(), m.At("readOnly").Text() == "true"
+				l.Mounts = append(l.Mounts, v)
+			}
+		}
+		vars := map[string]string{}
+		for _, e := range c.At("env").List() {
+			name, value := e.At("name").Text(), e.At("value").Text()
+			if !e.Has("value") {
+				value = s.Hole("$(" + name + ")")
+			}
+			vars[name] = expand(s, value, vars)
+			l.AddEnv(name, vars[name], e.StartLine())
+		}
+		l.Partial = len(c.At("envFrom").List()) > 0
+		if started := readContainer(s, l, expanded(s, append(c.At("command").Words(), c.At("args").Words()...), vars), vars); started != nil {
+			readProbes(s, c, started)
+		}
+		for _, hook := range []string{"preStop", "postStart"} {
+			readHook(s, c.At("lifecycle", hook), l)
+		}
+	}
+}
+
+var reference = lazy.Regexp(`\$\((\w+)\)`)
+
+// expand fills in what the kubelet does, $(NAME), and makes holes of the rest.
+func expand(s *input.Pass, text string, vars map[string]string) string {
+	return reference().ReplaceAllStringFunc(text, func(m string) string {
+		if v, ok := vars[m[2:len(m)-1]]; ok {
+			return v
+		}
+		return s.Hole(m)
+	})
+}
+
+func expanded(s *input.Pass, ws []input.Word, vars map[string]string) []input.Word {
+	for i := range ws {
+		ws[i].Text = expand(s, ws[i].Text, vars)
+	}
+	return ws
+}
+
+// readHook reviews a command that the kubelet runs in the container.
+func readHook(s *input.Pass, h input.Node, around *launch.Launch) {
+	if h.Node == nil || h.First("httpGet", "tcpSocket", "sleep").Node != nil {
+		return
+	}
+	if ws := h.At("exec", "command").Words(); len(ws) > 0 {
+		readHookCommand(s, ws, around)
+	} else {
+		s.Add(finding.NotUnderstood, h.StartLine(), "this hook has no command that could be analyzed", "")
+	}
+}
+
+func readHookCommand(s *input.Pass, ws []input.Word, around *launch.Launch) {
+	r := shell.NewScript(s, around, nil)
+	r.Service = true
+	r.AddWords(shell.Command{Words: ws, Line: ws[0].Line, Around: around}, ws, 0)
+	rules.Commands(r)
+}
+
+func readProbes(s *input.Pass, c input.Node, l *launch.Launch) {
+	for _, p := range []string{"livenessProbe", "readinessProbe", "startupProbe"} {
+		get := c.At(p, "httpGet")
+		if port := get.At("port").Text(); port != "" && strings.Trim(port, "0123456789") == "" {
+			rules.Probe(s, l, input.Word{Text: p, Line: get.StartLine()}, cmp.Or(strings.ToLower(get.At("scheme").Text()), "http"), port)
+		}
+	}
+}
+
+// readConfigMap puts the files that an object holds in the session. Members and jobs name them.
+func readConfigMap(s *input.Pass, top input.Node) {
+	variables := &launch.Launch{Line: top.StartLine()}
+	for _, key := range []string{"data", "stringData", "binaryData"} {
+		encoded := key == "binaryData" || key == "data" && top.At("kind").Text() == "Secret"
+		for k, v := range top.At(key).Pairs() {
+			switch {
+			case strings.HasPrefix(k.Value, "ETCD_") && !encoded:
+				variables.AddEnv(k.Value, v.Text(), k.Line)
+			case !encoded:
+				putEncoded(s, k.Value, v, "")
+			case strings.HasPrefix(k.Value, "ETCD_"):
+				s.Add(finding.NotUnderstood, k.Line, k.Value+" is encoded, so its value was not analyzed", "")
+			case input.KindOf(k.Value, "") != input.KindUnknown && input.KindOf(k.Value, "") != input.KindOther:
+				putEncoded(s, k.Value, v, "base64")
+			}
+		}
+	}
+	rules.PartialLaunch(s, variables)
+}

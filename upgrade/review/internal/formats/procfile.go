@@ -1,0 +1,23 @@
+package formats
+
+import (
+	"strings"
+
+	"theseus/upgrade/review/internal/input"
+	"theseus/upgrade/review/internal/launch"
+	"theseus/upgrade/review/internal/rules"
+	"theseus/upgrade/review/internal/shell"
+)
+
+// readProcfile reads lines NAME: COMMAND, each a process.
+func readProcfile(s *input.Pass) {
+	r := shell.NewScript(s, &launch.Launch{Home: "."}, nil)
+	r.Service = true
+	for i, line := range strings.Split(s.Text, "\n") {
+		name, text, ok := strings.Cut(line, ":")
+		if ok && !strings.HasPrefix(strings.TrimSpace(name), "#") {
+			r.AddText(input.Word{Text: strings.TrimSpace(text), Line: s.Before + i + 1})
+		}
+	}
+	rules.Commands(r)
+}

@@ -1,0 +1,32 @@
+package formats
+
+import (
+	"theseus/internal/lazy"
+	"theseus/upgrade/review/internal/input"
+	"theseus/upgrade/review/internal/launch"
+	"theseus/upgrade/review/internal/rules"
+	"theseus/upgrade/review/internal/shell"
+)
+
+// initScript is one that a supervisor runs at every start and stop.
+var initScript = lazy.Regexp(`### BEGIN INIT INFO|(?m)^# *chkconfig:|^#!.*(openrc-run|runscript)`)
+
+// userData is what a machine runs at its first start, when nothing is there yet.
+const userData = "user-data"
+
+// readShell reviews a script that somebody runs.
+func readShell(s *input.Pass) {
+	r := shell.NewScript(s, &launch.Launch{Script: true}, nil)
+	if r.Service = initScript().MatchString(s.Text) || s.Path == userData; r.Service {
+		r.Around.Script = false
+	}
+	sh := r.AddText(input.Word{Text: shell.MaskPlaceholders(s, s.Text), Line: s.Before + 1})
+	if program := sh.Vars["command"]; r.Service && launch.IsEtcd(program) { // OpenRC's way to say it
+		r.AddNestedText(shell.Command{Words: []input.Word{{Text: program, Line: s.Before + 1}}, Line: s.Before + 1, Around: r.Around}, input.Word{Text: program + " " + sh.Vars["command_args"], Line: s.Before + 1}, 0)
+	}
+	if r.Service {
+		rules.Commands(r)
+	} else {
+		rules.Procedure(r)
+	}
+}

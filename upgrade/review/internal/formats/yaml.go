@@ -1,0 +1,152 @@
+package formats
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"theseus/internal/finding"
+	"theseus/internal/lazy"
+	"theseus/internal/textfile"
+	"theseus/upgrade/review/internal/input"
+	"theseus/upgrade/review/internal/launch"
+	"theseus/upgrade/review/internal/rules"
+)
+
+// reader is for one kind of YAML document: how it is known, and who reads it.
+type reader struct {
+	is   func(top input.Node) bool
+	read func(s *input.Pass, top input.Node)
+}
+
+func kindIs(kinds ...string) func(input.Node) bool {
+	return func(top input.Node) bool { return slices.Contains(kinds, top.At("kind").Text()) }
+}
+
+// holds says that a document has one of some keys.
+func holds(keys ...string) func(input.Node) bool {
+	return func(top input.Node) bool { return top.First(keys...).Node != nil }
+}
+
+// forms are those that are read, the first that fits. A function, since lists hold documents.
+func forms() []reader {
+	return []reader{
+		{kindIs("Pod"), func(s *input.Pass, top input.Node) { readPod(s, top.At("spec"), nil) }},
+		{kindIs("ConfigMap", "Secret"), readConfigMap},
+		{kindIs("ClusterConfiguration"), in(distro.kubeadm)},
+		{func(top input.Node) bool { return top.At("spec", "etcdClusters").Node != nil }, in(distro.kops)},
+		{kindIs("EtcdCluster", "Etcd"), in(distro.operator)},
+		{func(top input.Node) bool { return top.At("spec", "storage", "etcd").Node != nil }, in(distro.k0s)},
+		{kindIs("MachineConfig"), func(s *input.Pass, top input.Node) { readIgnition(s, top.At("spec", "config")) }},
+		{func(top input.Node) bool {
+			return top.At("spec", "jobTemplate", "spec", "template", "spec").Node != nil
+		}, func(s *input.Pass, top input.Node) {
+			readPod(s, top.At("spec", "jobTemplate", "spec", "template", "spec"), nil)
+		}},
+		{func(top input.Node) bool { return top.At("spec", "template", "spec").Node != nil }, func(s *input.Pass, top input.Node) { readWorkload(s, top.At("spec")) }},
+		{kindIs(quiet...), func(*input.Pass, input.Node) {}},
+		{surelyHelm, in(distro.helm)},
+		{func(top input.Node) bool {
+			return len(top.At("nodes").List()) > 0 && top.At("services", "etcd").Node != nil
+		}, in(distro.rke)},
+		{func(top input.Node) bool { return top.Has("services") && !top.Has("kind") || composeOld(top) }, readCompose},
+		{func(top input.Node) bool { return top.Shape() == yaml.SequenceNode && playbook(top) }, readPlaybook},
+		{states, readSalt},
+		{holds("write_files", "runcmd", "bootcmd", "coreos", "cloud_final_modules"), readCloudInit},
+		{func(top input.Node) bool {
+			return top.Has("ignition") || top.Has("variant") || top.Has("systemd") || top.Has("storage") && top.Has("passwd")
+		}, readIgnition},
+		{func(top input.Node) bool {
+			return top.Has("machine") && top.Has("cluster") || top.At("cluster", "etcd").Node != nil
+		}, in(distro.talos)},
+		{func(top input.Node) bool { return etcdConfig(top) }, func(s *input.Pass, top input.Node) {
+			l := &launch.Launch{Line: top.StartLine()}
+			l.AddConfigFile(s, top)
+			rules.Launch(s, l)
+		}},
+		{holds("jobs", "runs", "stages", "before_script"), in(distro.pipeline)},
+		{func(top input.Node) bool { return k3sConfig(top) }, in(distro.k3s)},
+		{func(top input.Node) bool { return helmValues(top) }, in(distro.helm)},
+		{func(top input.Node) bool { return variables(top) }, in(distro.variables)},
+	}
+}
+
+// quiet are objects by which no member is started or stopped.
+var quiet = strings.Fields(`Service ServiceAccount Namespace Role RoleBinding ClusterRole ClusterRoleBinding PodDisruptionBudget NetworkPolicy PersistentVolume PersistentVolumeClaim StorageClass
+	Ingress Endpoints EndpointSlice ServiceMonitor PrometheusRule PodMonitor LimitRange ResourceQuota PriorityClass CustomResourceDefinition Certificate Issuer ClusterIssuer InitConfiguration
+	JoinConfiguration KubeletConfiguration KubeProxyConfiguration Kustomization HorizontalPodAutoscaler`)
+
+// readYAML reviews every document of a YAML file.
+func readYAML(s *input.Pass) {
+	dec := yaml.NewDecoder(strings.NewReader(s.ReplacePlaceholders(s.Text, alone(), func(string) string { return "" })))
+	for read := s.Before; ; { // the last line of the documents so far
+		var doc yaml.Node
+		err := dec.Decode(&doc)
+		if errors.Is(err, io.EOF) {
+			return
+		}
+		if err != nil {
+			s.Add(finding.NotUnderstood, s.Before+lineOf(err), "this document and the rest of the file were not analyzed: "+textfile.YAMLError([]byte(s.Text), err).Error(), "")
+			s.Skipped(read+1, s.Before+2+strings.Count(s.Text, "\n"))
+			return
+		}
+		if len(doc.Content) == 0 {
+			continue
+		}
+		top := input.Node{Node: doc.Content[0]}
+		top.Shift(s.Before)
+		read = top.EndLine()
+		readDocument(s, top, 0)
+	}
+}
+
+// alone are lines that envsubst or Terraform puts whole blocks in place of.
+var alone = lazy.Regexp(`(?m)^\$\{?\w+\}?$`)
+
+var errorLine = lazy.Regexp(`line (\d+)`)
+
+// lineOf is the line that an error of the parser tells, or the first.
+func lineOf(err error) int {
+	n := 0
+	if m := errorLine().FindStringSubmatch(err.Error()); m != nil {
+		for _, c := range m[1] {
+			n = min(n*10+int(c-'0'), input.MaxLines)
+		}
+	}
+	return max(n, 1)
+}
+
+// readDocument reviews one document of a YAML file, or one item of a list in it.
+func readDocument(s *input.Pass, top input.Node, depth int) {
+	if items := top.At("items").List(); strings.HasSuffix(top.At("kind").Text(), "List") && len(items) > 0 && depth < input.MaxDepth { // an alias may lead back here
+		for _, item := range items {
+			readDocument(s, item, depth+1)
+		}
+		return
+	}
+	for _, f := range forms() {
+		if f.is(top) {
+			f.read(s, top)
+			return
+		}
+	}
+	readUnknownYAML(s, top)
+}
+
+// etcdConfig says that a document is etcd's own configuration.
+func etcdConfig(top input.Node) bool {
+	known, all := 0, 0
+	for i := 0; top.Shape() == yaml.MappingNode && i+1 < len(top.Content); i += 2 {
+		key := top.Content[i].Value
+		if all++; launch.Flags()[key].Name != "" {
+			known++
+		}
+		if input.EtcdKeys().MatchString(key+":") && key != "data-dir" {
+			return true
+		}
+	}
+	return known > 0 && known*2 > all
+}

@@ -1,0 +1,62 @@
+package input
+
+import (
+	"strings"
+)
+
+// The open places of a text are runes of a private area, one for each, so that every format
+// is read on around them; what is shown has the text's own words again.
+const (
+	firstHole = '\uE000'
+	mostHoles = 6000
+)
+
+func (d *Session) Hole(source string) string {
+	if len(d.holes) < mostHoles {
+		d.holes = append(d.holes, source)
+	}
+	return string(rune(firstHole + len(d.holes) - 1))
+}
+
+func IsHole(r rune) bool { return r >= firstHole && r < firstHole+mostHoles }
+
+// Known says that no part of a text is open.
+func Known(text string) bool { return !strings.ContainsFunc(text, IsHole) }
+
+// Plain is a text with the words that its holes stand for.
+func (d *Session) Plain(text string) string {
+	if Known(text) {
+		return text
+	}
+	var b strings.Builder
+	for _, r := range text {
+		if i := int(r - firstHole); IsHole(r) && i < len(d.holes) {
+			b.WriteString(d.holes[i])
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
+
+// Word is one word of a command after its constants were put in. What is not constant is a
+// hole in it.
+type Word struct {
+	Text string
+	Line int
+}
+
+func (w Word) Known() bool { return Known(w.Text) }
+
+// MaxCommandLines is how many lines one command goes over at most, for the search in it.
+const MaxCommandLines = 80
+
+func Indent(line string) int { return len(line) - len(strings.TrimLeft(line, " \t")) }
+
+func Texts(ws []Word) string {
+	all := make([]string, len(ws))
+	for i, w := range ws {
+		all[i] = w.Text
+	}
+	return strings.Join(all, " ")
+}

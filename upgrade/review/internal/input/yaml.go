@@ -1,0 +1,178 @@
+package input
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"theseus/internal/textfile"
+)
+
+// Node wraps a YAML node with safe ways down. What has no value counts as not there.
+type Node struct{ *yaml.Node }
+
+// Shift moves a tree to its place in the session.
+func (n Node) Shift(lines int) {
+	n.Line += lines
+	for _, c := range n.Content {
+		Node{c}.Shift(lines)
+	}
+}
+
+func (n Node) At(keys ...string) Node {
+	for _, k := range keys {
+		var next Node
+		for key, value := range n.Resolve().Pairs() {
+			if key.Value == k {
+				next = value
+			}
+		}
+		n = next
+	}
+	return n.Resolve()
+}
+
+// First is the first of several keys that is there.
+func (n Node) First(keys ...string) Node {
+	for _, k := range keys {
+		if v := n.At(k); v.Node != nil {
+			return v
+		}
+	}
+	return Node{}
+}
+
+func (n Node) Has(key string) bool { return n.At(key).Node != nil }
+
+// Pairs are the keys and values of a mapping, without those that are empty.
+func (n Node) Pairs() iter.Seq2[*yaml.Node, Node] {
+	return func(yield func(*yaml.Node, Node) bool) {
+		if n.Node == nil || n.Kind != yaml.MappingNode {
+			return
+		}
+		all := n.Content
+		for i := 0; i+1 < len(n.Content); i += 2 {
+			if n.Content[i].Value == "<<" { // what is merged stands first, so that the mapping's own keys win
+				for _, from := range append(Node{n.Content[i+1]}.Resolve().List(), Node{n.Content[i+1]}.Resolve()) {
+					if from.Kind == yaml.MappingNode {
+						all = append(slices.Clone(from.Content), all...)
+					}
+				}
+			}
+		}
+		for i := 0; i+1 < len(all); i += 2 {
+			if v := (Node{all[i+1]}).Resolve(); v.Node != nil && v.Tag != "!!null" && !yield(all[i], v) {
+				return
+			}
+		}
+	}
+}
+
+// Resolve follows an alias.
+func (n Node) Resolve() Node {
+	for i := 0; n.Node != nil && n.Kind == yaml.AliasNode && i < 8; i++ {
+		n.Node = n.Alias
+	}
+	return n
+}
+
+func (n Node) Text() string {
+	if n.Node == nil || n.Kind != yaml.ScalarNode {
+		return ""
+	}
+	return n.Value
+}
+
+// IsTrue and off report whether a scalar is true or false, in any of YAML's spellings.
+func (n Node) IsTrue() bool { value, _ := textfile.Bool(n.Text()); return value }
+
+func (n Node) IsFalse() bool { value, ok := textfile.Bool(n.Text()); return ok && !value }
+
+func (n Node) StartLine() int {
+	if n.Node == nil {
+		return 0
+	}
+	return n.Line
+}
+
+// Word is a scalar on its line. The text of a block begins on the line after its mark.
+func (n Node) Word() Word {
+	w := Word{n.Text(), n.StartLine()}
+	if n.IsBlock() {
+		w.Line++
+	}
+	return w
+}
+
+func (n Node) IsBlock() bool {
+	return n.Node != nil && n.Kind == yaml.ScalarNode && n.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0
+}
+
+func (n Node) List() (out []Node) {
+	if n.Node != nil && n.Kind == yaml.SequenceNode {
+		for _, c := range n.Content {
+			out = append(out, Node{c}.Resolve())
+		}
+	}
+	return out
+}
+
+// Words are the scalars of a list, or the one there is.
+func (n Node) Words() (out []Word) {
+	if n.Text() != "" {
+		return []Word{n.Word()}
+	}
+	for _, w := range n.List() {
+		out = append(out, w.Word())
+	}
+	return out
+}
+
+// EndLine is the last line of a tree.
+func (n Node) EndLine() int {
+	if n.Node == nil {
+		return 0
+	}
+	last := n.Line + strings.Count(n.Value, "\n")
+	for _, c := range n.Content {
+		last = max(last, Node{c}.EndLine())
+	}
+	return last
+}
+
+// PutNode puts a text that a tree holds in the session as a file of its own. One that is written
+// with escapes has no lines here, and becomes a page.
+func (s *Pass) PutNode(name string, n Node) *Document {
+	text := n.Text()
+	if n.IsBlock() || !strings.Contains(text, "\n") {
+		return s.Put(name, text, n.Word().Line-1)
+	}
+	return s.Open(s.PageAt(n.StartLine()).Name+" ("+name+")", []byte(text))
+}
+
+// Shape is the kind of a node, 0 of one that is not there.
+func (n Node) Shape() yaml.Kind {
+	if n.Node == nil {
+		return 0
+	}
+	return n.Kind
+}
+
+// Tree is the first document of a document.
+func (s *Pass) Tree(p *Document) (Node, error) {
+	var doc yaml.Node
+	if err := yaml.Unmarshal([]byte(p.Text), &doc); err != nil || len(doc.Content) == 0 {
+		return Node{}, err
+	}
+	top := Node{doc.Content[0]}
+	top.Shift(p.Before)
+	return top, nil
+}
+
+// MaxDepth bounds lists in lists.
+const MaxDepth = 4
+
+// MaxNodes bounds what is looked at of one tree: aliases may make it endless.
+const MaxNodes = 100_000

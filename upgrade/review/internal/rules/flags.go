@@ -1,0 +1,152 @@
+package rules
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/agext/levenshtein"
+
+	"theseus/internal/filekey"
+	"theseus/internal/finding"
+	"theseus/upgrade/review/internal/input"
+	"theseus/upgrade/review/internal/launch"
+	"theseus/version"
+)
+
+// changes are the defaults that differ between two minors, each with when a member feels it.
+var changes = []struct {
+	flag    string
+	minor   int
+	was, is string
+	felt    func(l *launch.Launch) bool
+}{
+	{"snapshot-count", 2, "10000", "100000", always},
+	{"enable-v2", 4, "true", "false", always},
+	{"cors", 4, "none", "*", func(l *launch.Launch) bool { return l.IsSet("host-whitelist") }},
+	{"pre-vote", 5, "false", "true", func(l *launch.Launch) bool {
+		ic, ok := l.Get("initial-cluster")
+		return ok && strings.Contains(ic.Value, ",")
+	}},
+	{"logger", 5, "capnslog", "zap (JSON lines)", func(l *launch.Launch) bool {
+		return l.IsSet("log-output") || l.IsSet("log-outputs") || l.IsSet("log-package-levels") || l.IsSet("debug")
+	}},
+	{"snapshot-count", 6, "100000", "10000", always},
+	{"discovery-fallback", 6, "proxy", "exit", func(l *launch.Launch) bool { return l.IsSet("discovery") || l.IsSet("discovery-srv") }},
+}
+
+func always(*launch.Launch) bool { return true }
+
+func hop(minor int) string { return fmt.Sprintf("3.%d", minor) }
+
+// hops checks every setting against every minor from the running to the target.
+func (s judge) hops(l *launch.Launch, from version.Version) {
+	to := s.Target()
+	for _, st := range l.Settings {
+		if s.etcd2Flag(st, from) || s.refusedByRelease(l, st) || st.Name == filekey.ClientAllowedCN {
+			continue
+		}
+		refused := s.refusal(st)
+		taken := s.ToTheseus() && refused == ""
+		f, ok := launch.Flags()[st.Name]
+		if !ok {
+			switch own := s.ToTheseus() && TheseusFlags()[st.Name]; {
+			case own && refused != "":
+				s.Add(finding.FlagRefused, st.Line, "Theseus does not start with --"+st.Name+": "+refused, "")
+			case !own:
+				s.unknownFlag(st)
+			}
+			continue
+		}
+		switch {
+		case refused != "" && wrongType(st) == "":
+			s.AddOrWarn(!input.Known(st.Value) && strings.HasPrefix(st.Name, "discovery"), finding.FlagRefused, st.Line, "Theseus does not start with --"+st.Name+": "+refused, "")
+		case taken && (st.Value == "off" || st.Value == "false"): // as if it were not there
+		case f.Until > 0 && minorOf3(to) > f.Until:
+			s.removedFlag(st, f, taken)
+		case f.Since > max(1, minorOf3(to)):
+			sev := finding.Warn
+			if st.From == launch.ByFlag {
+				sev = finding.Block
+			}
+			s.AddAs(finding.FlagTooNew, sev, st.Line, fmt.Sprintf("--%s was added in %s, so the target %s rejects it", st.Name, hop(f.Since), to.MinorString()), "remove the flag until the target supports it")
+		case !from.IsZero() && max(1, minorOf3(from)) < f.Since && st.From == launch.ByFlag:
+			s.AddAs(finding.FlagTooNew, finding.Info, st.Line, fmt.Sprintf("--%s was added in %s: after a rollback to %s, the member does not start with it", st.Name, hop(f.Since), from.MinorString()), "")
+		}
+		if f.Until == 0 && strings.HasPrefix(f.Instead, "nothing: accepted") {
+			s.Add(finding.FlagDeprecated, st.Line, "--"+st.Name+" is accepted and ignored", "")
+		}
+	}
+	if from.IsZero() || l.Partial {
+		return
+	}
+	s.etcd2Ports(l, from)
+	for _, c := range changes {
+		if _, set := l.Get(c.flag); !set && c.minor > minorOf3(from) && c.minor <= to.Minor && c.felt(l) {
+			s.Add(finding.DefaultChanged, l.Line, fmt.Sprintf("--%s is not set; its default changes from %s to %s in %s", c.flag, c.was, c.is, hop(c.minor)), "")
+		}
+	}
+}
+
+func (s judge) unknownFlag(st launch.Setting) {
+	mend, sev := "", finding.Info // a variable may be for a script
+	if name := nearest(st.Name); name != "" {
+		mend, sev = "use "+name, finding.Warn
+	}
+	switch st.From {
+	case launch.ByFlag:
+		s.Add(finding.FlagUnknown, st.Line, fmt.Sprintf("flag provided but not defined: -%s; the member exits with code 2", st.Name), mend)
+	case launch.ByEnv:
+		s.AddAs(finding.FlagUnknown, sev, st.Line, fmt.Sprintf("no etcd release reads the variable for --%s; etcd only logs a warning", st.Name), mend)
+	default:
+		s.AddAs(finding.FlagUnknown, finding.Warn, st.Line, fmt.Sprintf("no etcd release knows the key %s; it is silently ignored", st.Name), mend)
+	}
+}
+
+// nearest is the flag that a name is a slip of the pen away from.
+func nearest(name string) (best string) {
+	for _, f := range slices.Sorted(maps.Keys(launch.Flags())) {
+		if n := levenshtein.Distance(name, f, nil); n <= 2 && n < len(f)/2 && (best == "" || n < levenshtein.Distance(name, best, nil)) {
+			best = f
+		}
+	}
+	return best
+}
+
+// flagFix says what to do about a flag that was removed.
+func flagFix(f launch.Flag) string {
+	if rest, ok := strings.CutPrefix(f.Instead, "nothing: "); ok {
+		return "remove it: " + rest
+	}
+	return "use " + f.Instead
+}
+
+// removedFlag is one that an etcd of the target's version has no more. Theseus knows it still.
+func (s judge) removedFlag(st launch.Setting, f launch.Flag, taken bool) {
+	gone := hop(f.Until + 1)
+	what, then := map[launch.Origin]string{launch.ByFlag: "--" + st.Name, launch.ByEnv: "the variable for --" + st.Name, launch.ByFile: st.Name, launch.BySetting: "the setting " + st.Name}[st.From], ""
+	switch {
+	case taken && st.Name == "enable-v2":
+		s.AddAs(finding.FlagRemoved, finding.Info, st.Line, what+" was removed in "+gone+": Theseus still serves the v2 API, but etcd of that version does not", "none needed for Theseus")
+		return
+	case taken:
+		then = "Theseus accepts it with a warning, but etcd of that version rejects it"
+	case st.From == launch.ByFlag:
+		then = "the member does not start (exit code 2)"
+	case st.From == launch.ByEnv:
+		then = "it has no effect, and only a warning is logged"
+	case st.From == launch.BySetting:
+		then = "as a flag it stops the member from starting; elsewhere it has no effect"
+	default:
+		then = "the key is silently ignored"
+	}
+	sev := finding.Severity("")
+	switch {
+	case taken && st.From != launch.ByFlag: // neither minds it
+		sev = finding.Info
+	case taken || st.From != launch.ByFlag:
+		sev = finding.Warn
+	}
+	s.AddAs(finding.FlagRemoved, sev, st.Line, what+" was removed in "+gone+": "+then, flagFix(f))
+}

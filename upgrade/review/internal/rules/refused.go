@@ -1,0 +1,98 @@
+package rules
+
+import (
+	"slices"
+	"strings"
+	"sync"
+
+	"theseus/config"
+	"theseus/internal/finding"
+	"theseus/upgrade/review/internal/launch"
+)
+
+// What Theseus takes is not written down here: config, by which it starts, is asked.
+
+// refusal says why Theseus does not start with a setting; empty if it does, or if the
+// target is an etcd.
+func (s judge) refusal(st launch.Setting) string {
+	switch {
+	case !s.ToTheseus() || st.Name == "config-file" || st.Name == "version" || strings.ContainsAny(st.Name, "= "):
+		return ""
+	case st.From == launch.ByFile:
+		return st.Refused
+	case st.From == launch.ByEnv && launch.Flags()[st.Name].Name == "" && !TheseusFlags()[st.Name]:
+		return "" // it may be for a script
+	case st.Known():
+		return s.ask(st.Name, st.Value)
+	case launch.Flags()[st.Name].Until == 0 || launch.Flags()[st.Name].Kind != "string" || s.ask(st.Name, "off") == "":
+		return "" // it depends on what it will hold
+	}
+	return s.ask(st.Name, "x")
+}
+
+// defaults has the default of every flag of Theseus.
+var defaults = sync.OnceValue(func() map[string]string {
+	all := map[string]string{}
+	for line := range strings.Lines(config.Usage("")) {
+		if rest, ok := strings.CutPrefix(line, "  --"); ok {
+			name, value, _ := strings.Cut(rest, " ")
+			all[name] = strings.Trim(value, "'\n")
+		}
+	}
+	return all
+})
+
+// TheseusFlags are the flags of Theseus.
+var TheseusFlags = sync.OnceValue(func() map[string]bool {
+	names := map[string]bool{}
+	for name := range defaults() {
+		names[name] = true
+	}
+	return names
+})
+
+// ask has config read one flag.
+func (s judge) ask(name, value string) string {
+	arg := "--" + name + "=" + value
+	why, asked := s.Refusals[arg]
+	if !asked {
+		_, err := config.Parse([]string{arg}, nil, nil)
+		why = launch.Reason(err)
+		s.Refusals[arg] = why
+	}
+	return why
+}
+
+// said are hazards that say in their own words what config would refuse a start for.
+var said = []finding.Code{finding.FlagRefused, finding.FlagType, finding.FlagUnknown, finding.FlagTwice, finding.TLSMissing}
+
+func (s judge) toldAlready() bool {
+	return slices.ContainsFunc(s.Found, func(f finding.Finding) bool { return f.Severity == finding.Block && finding.OneOf(f.Code, said...) })
+}
+
+// refusedWhole asks for all settings of a start together, if every one of them is known.
+func (s judge) refusedWhole(l *launch.Launch) {
+	if !s.ToTheseus() || l.Partial || s.toldAlready() {
+		return
+	}
+	c, err := l.Parse()
+	if c == nil && err == nil {
+		return
+	}
+	if err == nil {
+		err = c.Validate()
+	}
+	if err == nil && s.Options.NewCluster && !c.Discovery.Asked() {
+		_, err = c.Founders()
+	}
+	if err == nil {
+		return
+	}
+	line := l.Line
+	for _, st := range l.Settings {
+		if strings.Contains(err.Error(), "--"+st.Name) {
+			line = st.Line
+		}
+	}
+	s.Add(finding.FlagRefused, line, "Theseus does not start with these settings: "+launch.Reason(err), "")
+}

@@ -1,0 +1,65 @@
+package rules
+
+import (
+	"fmt"
+	"strconv"
+
+	"theseus/internal/filekey"
+	"theseus/internal/finding"
+	"theseus/internal/lazy"
+	"theseus/internal/parse"
+	"theseus/upgrade/review/internal/launch"
+)
+
+var (
+	isInt      = lazy.Regexp(`^-?\d+$`)
+	isDuration = lazy.Regexp(`^[+-]?(0|(\d+(\.\d+)?(ns|us|µs|ms|s|m|h))+)$`)
+)
+
+// wrongType names what a value should be and is not; empty if it is.
+func wrongType(st launch.Setting) string {
+	if _, ignored := filekey.Ignored(st.Key); ignored || !st.Known() || st.Value == "" && st.From == launch.ByEnv {
+		return ""
+	}
+	switch kind := launch.Flags()[st.Name].Kind; {
+	case kind == "bool":
+		if _, err := strconv.ParseBool(st.Value); err != nil {
+			return "a boolean"
+		}
+	case kind == "uint" || kind == "int":
+		if !isInt().MatchString(st.Value) || kind == "uint" && st.Value[0] == '-' {
+			return "a number"
+		}
+	case kind == "duration" && st.From == launch.ByFile:
+		if !isInt().MatchString(st.Value) {
+			return "a number of nanoseconds in a configuration file"
+		}
+	case kind == "duration":
+		if !isDuration().MatchString(st.Value) {
+			return "a duration with a unit"
+		}
+	}
+	return ""
+}
+
+// values checks that the target reads each value.
+func (s judge) values(l *launch.Launch) {
+	for _, st := range l.Settings {
+		if want := wrongType(st); want != "" {
+			why, accepted := fmt.Sprintf("%s must be %s, not %q", st.Name, want, st.Value), s.ToTheseus() && s.refusal(st) == ""
+			if accepted {
+				why += "; Theseus starts with it, but etcd does not"
+			}
+			s.AddOrWarn(accepted && l.Release.IsZero(), finding.FlagType, st.Line, why, "")
+		}
+	}
+	if q, ok := l.Get("quota-backend-bytes"); ok && q.Known() && !s.Options.NewCluster {
+		switch n, err := parse.Size(q.Value); {
+		case err != nil:
+		case n > 0 && n < 2<<30:
+			s.Add(finding.QuotaLow, q.Line, fmt.Sprintf("the quota is %d bytes, below the default of 2 GiB: a larger store raises NOSPACE", n), "")
+		case n > 8<<30:
+			s.Add(finding.QuotaHigh, q.Line, fmt.Sprintf("the quota is %d GiB; etcd recommends at most 8 GiB", n>>30), "")
+		}
+	}
+}

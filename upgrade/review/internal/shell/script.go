@@ -1,0 +1,417 @@
+package shell
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+
+	"theseus/internal/finding"
+	"theseus/internal/lazy"
+	"theseus/upgrade/review/internal/input"
+	"theseus/upgrade/review/internal/launch"
+)
+
+// Script is a list of commands in the order in which they run: those of a shell script, a unit
+// or a playbook.
+type Script struct {
+	*input.Pass
+	Around       *launch.Launch // what holds for every start in it
+	vars         map[string]string
+	Service      bool      // a supervisor runs it whenever the member starts and stops
+	Commands     []Command // all of them, also those that others run, in order
+	Writes       []Redirect
+	Functions    map[string]bool
+	order, texts int
+}
+
+// NewScript returns an empty script. Each start of etcd in it begins as a copy of around.
+func NewScript(s *input.Pass, around *launch.Launch, vars map[string]string) *Script {
+	if vars == nil {
+		vars = map[string]string{}
+	}
+	return &Script{Pass: s, Around: around, vars: vars, Functions: map[string]bool{}}
+}
+
+// AddText takes in a text of the shell.
+func (r *Script) AddText(text input.Word) *Parsed {
+	sh, err := Parse(r.Pass, text.Text, text.Line-1, r.vars)
+	r.broken(text, err)
+	r.AddParsed(sh, nil, 0)
+	return sh
+}
+
+// broken says where a text of the shell cannot be read on.
+func (r *Script) broken(text input.Word, err error) {
+	var mistake syntax.ParseError
+	if errors.As(err, &mistake) {
+		line := text.Line + max(int(mistake.Pos.Line()), 1) - 1
+		r.Add(finding.NotUnderstood, line, "shell syntax error; the script was analyzed only up to this line: "+mistake.Text, "")
+		r.Skipped(line, text.Line+1+strings.Count(text.Text, "\n"))
+	}
+}
+
+// AddParsed takes in the commands of a text, in their order, as what the command
+// around it runs.
+func (r *Script) AddParsed(sh *Parsed, around *Command, depth int) {
+	for name := range sh.functions {
+		r.Functions[name] = true
+	}
+	writes := sh.writes
+	noted := func(before int) {
+		for len(writes) > 0 && writes[0].before <= before {
+			w := writes[0]
+			writes, r.order = writes[1:], r.order+1
+			w.Order = r.order
+			r.Writes = append(r.Writes, w)
+		}
+	}
+	for i, c := range sh.Commands {
+		noted(i)
+		c.Strict = sh.strict
+		c.Around = r.Around
+		if around != nil {
+			c.inherit(around)
+		}
+		r.take(c, depth)
+	}
+	noted(len(sh.Commands))
+}
+
+// inherit gives an inner command what holds for the one that runs it.
+func (c *Command) inherit(around *Command) {
+	c.Loops = append(slices.Clone(around.Loops), c.Loops...)
+	c.Cond = c.Cond || around.Cond
+	c.Background = c.Background || around.Background
+	c.Strict = c.Strict || around.Strict
+	c.Around = around.Around
+	if around.In != "" {
+		c.In = around.In
+	}
+	if len(c.Docs) > 0 {
+		return
+	}
+	c.Docs = slices.Clone(around.Docs)
+	for i := range c.Docs {
+		if ws := unwrap(c.Words); c.Docs[i].Name == "" && path.Base(ws[0].Text) == "tee" {
+			c.Docs[i].Name = ws[len(ws)-1].Text
+		}
+	}
+}
+
+// take puts a command in the script's order; in place of a wrapper what it runs.
+func (r *Script) take(c Command, depth int) {
+	c.Words = plainEngine(c.Words)
+	if strings.HasPrefix(c.Words[0].Text, "/etc/init.d/") && len(c.Words) > 1 {
+		c.Words = append([]input.Word{{Text: "service", Line: c.Line}, {Text: c.Name(), Line: c.Line}}, c.Words[1:]...)
+	}
+	if program := r.meant(c.Words[0].Text); program != "" {
+		c.Words = append([]input.Word{{Text: program, Line: c.Words[0].Line}}, c.Words[1:]...)
+	}
+	name := c.Name()
+	w, isWrapper := wrapped[name]
+	rest, in, isExec := execOf(name, c.Words[1:])
+	if r.Functions[name] {
+		isWrapper = false
+	}
+	switch {
+	case depth >= MaxNesting:
+		r.Add(finding.NotUnderstood, c.Line, "commands are nested too deeply; the innermost were not analyzed", "")
+	case isExec:
+		c.In = in
+		r.AddWords(c, rest, depth)
+	case name == "start-stop-daemon":
+		r.takeDaemon(c, depth)
+	case (name == "docker" || name == "podman" || name == "nerdctl" || name == "ctr") && len(c.Words) > 2 && (c.Words[1].Text == "run" || c.Words[1].Text == "create"):
+		r.takeContainer(c, depth)
+	case name == "env" && c.Has("-S", "--split-string"):
+		if i := slices.IndexFunc(c.Words, func(x input.Word) bool { return x.Text == "-S" || x.Text == "--split-string" }); i+1 < len(c.Words) {
+			r.AddNestedText(c, join(c.Words[i+1:]), depth)
+		}
+	case slices.Contains(far, name) && c.Has("ssh", "exec", "shell", "run"):
+		r.takeFar(c, depth)
+	case isWrapper:
+		r.takeWrapped(c, w, depth)
+	case r.takeFile(c, depth):
+	default:
+		r.place(c)
+		// What stands before a command may be empty, an option or sudo.
+		if next := c.Words[1:]; !c.Words[0].Known() && len(next) > 0 && next[0].Known() && Recognizes(next[0].Text) {
+			r.AddWords(c, next, depth)
+		}
+	}
+}
+
+// far are tools that reach into machines, with the command behind --, in an option, or on
+// standard input.
+var far = strings.Fields("vagrant gcloud multipass lxc incus limactl minikube machinectl juju docker-machine")
+
+func (r *Script) takeFar(c Command, depth int) {
+	for i, w := range c.Words[:len(c.Words)-1] {
+		if w.Text == "--" || w.Text == "-c" || w.Text == "--command" {
+			r.AddNestedText(c, join(c.Words[i+1:]), depth)
+			return
+		}
+		if text, ok := strings.CutPrefix(w.Text, "--command="); ok {
+			r.AddNestedText(c, input.Word{Text: text, Line: w.Line}, depth)
+			return
+		}
+	}
+	if len(c.Docs) > 0 {
+		r.takeInput(c, depth)
+	} else {
+		r.place(c)
+	}
+}
+
+// takeWrapped takes what a wrapper runs.
+func (r *Script) takeWrapped(c Command, w Wrapper, depth int) {
+	if w.many {
+		c.Loops = append(slices.Clone(c.Loops), &Loop{Line: c.Line})
+	}
+	if w.fed {
+		r.Add(finding.NotUnderstood, c.Line, "the arguments that "+c.Name()+" adds to its command are known only at run time", "")
+	}
+	rest := w.Strip(c.Words[1:])
+	if c.Name() == "exec" { // the script becomes the member: it is what starts it at every time
+		around := *c.Around
+		around.Script, c.Around = false, &around
+	}
+	switch {
+	case w.Form == asShell:
+		r.takeShell(c, w, depth)
+	case w.Form == InOption && w.user != "" && c.Has(w.user) && len(rest) > 0:
+		r.AddWords(c, Wrapper{Values: "-u"}.Strip(c.Words[1:]), depth)
+	case w.Form == InOption:
+		r.takeOption(c, w, depth)
+	case len(rest) == 0 && w.stdin:
+		r.takeInput(c, depth)
+	case len(rest) == 0:
+		r.place(c)
+	case w.Form == asText:
+		if i := slices.IndexFunc(rest, func(x input.Word) bool { return strings.HasPrefix(x.Text, ":::") }); i > 0 {
+			rest = rest[:i]
+		}
+		r.AddNestedText(c, join(rest), depth)
+	default:
+		r.AddWords(c, rest, depth)
+	}
+}
+
+// meant is the program that a variable is named after, as in $ETCDCTL or ${DOCKER_BIN}.
+func (r *Script) meant(text string) string {
+	if input.Known(path.Base(text)) {
+		return ""
+	}
+	name := strings.ToLower(strings.Trim(r.Plain(text), "${} "))
+	for _, ending := range []string{"_bin", "_cmd", "_path", "bin", "cmd"} {
+		name = strings.TrimSuffix(name, ending)
+	}
+	if Recognizes(name) {
+		return name
+	}
+	return ""
+}
+
+func Recognizes(name string) bool {
+	_, ok := wrapped[path.Base(name)]
+	return ok || slices.Contains(judged, path.Base(name))
+}
+
+func (r *Script) place(c Command) {
+	r.order++
+	c.Order = r.order
+	r.Commands = append(r.Commands, c)
+}
+
+// AddWords takes words that are run as a command with no shell between.
+func (r *Script) AddWords(c Command, ws []input.Word, depth int) {
+	if len(ws) == 0 {
+		return
+	}
+	c.Words, c.Line = ws, ws[0].Line
+	texts := make([]string, len(ws))
+	for i, w := range ws {
+		texts[i] = w.Text
+	}
+	c.Raw = r.Plain(strings.Join(texts, " "))
+	r.take(c, depth+1)
+}
+
+// AddNestedText takes a text that another shell reads.
+func (r *Script) AddNestedText(c Command, text input.Word, depth int) {
+	if r.texts++; r.texts > MaxTexts {
+		r.Add(finding.NotUnderstood, text.Line, "commands are nested too deeply; this one was not analyzed", "")
+		return
+	}
+	sh, err := Parse(r.Pass, text.Text, text.Line-1, r.vars)
+	r.broken(text, err)
+	if !text.Known() && len(sh.Commands) == 1 && len(sh.Commands[0].Words) == 1 && !sh.Commands[0].Words[0].Known() {
+		r.notRead(c)
+		return
+	}
+	r.AddParsed(sh, &c, depth+1)
+}
+
+func (r *Script) notRead(c Command) {
+	r.Add(finding.RemoteCode, c.Line, "the code that "+c.Name()+" runs is unknown, so it was not analyzed", "")
+}
+
+// takeInput takes the here-document that a shell, here or elsewhere, reads.
+func (r *Script) takeInput(c Command, depth int) {
+	docs := c.Docs
+	c.Docs = nil
+	if len(docs) == 0 {
+		r.notRead(c)
+	}
+	for _, d := range docs {
+		if d.Name != "" { // its output goes there
+			r.order++
+			r.Writes = append(r.Writes, Redirect{To: input.Word{Text: d.Name}, Line: c.Line, Order: r.order})
+		}
+		r.AddNestedText(c, input.Word{Text: d.Text, Line: d.Before + 1}, depth)
+	}
+}
+
+// takeShell takes the text after -c, the file that is named, or what a shell gets on its
+// standard input.
+func (r *Script) takeShell(c Command, w Wrapper, depth int) {
+	text, input := false, false
+	rest := w.Strip(c.Words[1:])
+	for _, o := range c.Words[1 : len(c.Words)-len(rest)] {
+		if short := strings.HasPrefix(o.Text, "-") && !strings.HasPrefix(o.Text, "--"); short {
+			text = text || strings.Contains(o.Text, "c")
+			input = input || strings.Contains(o.Text, "s")
+			c.Strict = c.Strict || strings.Contains(o.Text, "e")
+		}
+	}
+	switch {
+	case text && len(rest) > 0:
+		r.AddNestedText(c, rest[0], depth)
+	case !text && (input || len(rest) == 0):
+		r.takeInput(c, depth)
+	default:
+		inner := c
+		if inner.Words = rest; len(rest) == 0 || !r.takeFile(inner, depth) {
+			r.notRead(c)
+		}
+	}
+}
+
+// ordinary are files that shells source and that start and stop nothing.
+var ordinary = lazy.Regexp(`^(/etc/(profile|os-release|lsb-release|environment|bashrc|(rc\.d/)?init\.d/functions|profile\.d/.*)|/lib/.*|/usr/lib/.*|.*\.bashrc|.*\.profile)$`)
+
+// takeFile takes the script that a command names, if it is here.
+func (r *Script) takeFile(c Command, depth int) bool {
+	name, sources := c.Words[0].Text, c.Words[0].Text == "." || c.Words[0].Text == "source"
+	if sources && len(c.Words) > 1 {
+		if name = c.Words[1].Text; ordinary().MatchString(name) {
+			return true
+		}
+	}
+	if !strings.Contains(name, "/") && !strings.HasSuffix(name, ".sh") || launch.IsEtcd(name) && !sources {
+		return false
+	}
+	for _, p := range r.Find(name) {
+		switch {
+		case p.Kind == input.KindEnv && sources:
+			p.Done = true
+			for _, a := range launch.Assignments(r.Pass, p) {
+				r.vars[a.Name] = a.Value
+				c.Around.AddEnv(a.Name, a.Value, a.Line)
+			}
+			return true
+		case p.Kind == input.KindShell && p != r.Document:
+			p.Done = true
+			r.AddNestedText(c, input.Word{Text: p.Text, Line: p.Before + 1}, depth)
+			return true
+		}
+	}
+	if sources && input.Within(r.Plain(name), "/etc/default", "/etc/sysconfig", "/etc/conf.d") {
+		r.Around.Partial = true
+		r.Add(finding.NotUnderstood, c.Line, name+" was not found, so its settings were not analyzed", "add that file to the review")
+		return true
+	}
+	return false
+}
+
+// takeDaemon takes what start-stop-daemon starts; with --stop it ends it.
+func (r *Script) takeDaemon(c Command, depth int) {
+	var program, args []input.Word
+	for i, w := range c.Words {
+		name, value, whole := strings.Cut(w.Text, "=")
+		switch {
+		case w.Text == "--":
+			args = c.Words[i+1:]
+		case !slices.Contains([]string{"--exec", "-x", "--startas", "-a"}, name) || args != nil:
+		case whole:
+			program = []input.Word{{Text: value, Line: w.Line}}
+		case i+1 < len(c.Words):
+			program = []input.Word{c.Words[i+1]}
+		}
+	}
+	if c.Has("--stop", "-K", "--status", "-T") || program == nil {
+		c.Words = append([]input.Word{{Text: "systemctl", Line: c.Line}, {Text: "stop", Line: c.Line}}, program...)
+		r.place(c)
+		return
+	}
+	r.AddWords(c, append(program, args...), depth)
+}
+
+// takeContainer takes what a new container runs: etcd, or another command among its mounts.
+func (r *Script) takeContainer(c Command, depth int) {
+	l, rest := dockerRun(r.Pass, c.Around, c.Line, c.Words[2:])
+	if l == nil {
+		r.place(c)
+		return
+	}
+	if c.Name() == "ctr" && len(rest) > 0 {
+		rest = rest[1:] // the container's name
+	}
+	c.Around = l
+	switch starts := len(rest) == 0 || strings.HasPrefix(rest[0].Text, "-") || !rest[0].Known() && launch.IsEtcdImage(l.Image); {
+	case len(rest) > 0 && launch.IsEtcd(rest[0].Text):
+		l.AddArgs(r.Pass, rest[1:])
+	case starts && launch.IsEtcdImage(l.Image):
+		l.AddArgs(r.Pass, rest)
+	case starts:
+		c.Words = []input.Word{{Text: ":", Line: c.Line}}
+		r.place(c)
+		return
+	default:
+		c.In = l.Image
+		r.AddWords(c, rest, depth)
+		return
+	}
+	c.Start = l
+	r.place(c)
+}
+
+// takeOption takes the text that is the value of an option.
+func (r *Script) takeOption(c Command, w Wrapper, depth int) {
+	names := strings.Fields(w.text)
+	for i, o := range c.Words {
+		if c.Name() == "ansible" && i > 0 && slices.Contains([]string{"-m", "--module-name"}, c.Words[i-1].Text) &&
+			!slices.Contains([]string{"shell", "command", "raw"}, strings.TrimPrefix(o.Text, "ansible.builtin.")) {
+			r.place(c)
+			return
+		}
+	}
+	for i, o := range c.Words {
+		if _, v, ok := strings.Cut(o.Text, "="); ok && strings.HasPrefix(o.Text, names[1]+"=") {
+			r.AddNestedText(c, input.Word{Text: v, Line: o.Line}, depth)
+			return
+		}
+		if (o.Text == names[1] || takesValue(names[:1], o.Text) && strings.HasPrefix(o.Text, "-")) && i+1 < len(c.Words) {
+			r.AddNestedText(c, c.Words[i+1], depth)
+			return
+		}
+	}
+	if w.stdin && !c.Has("-u") {
+		r.takeInput(c, depth)
+		return
+	}
+	r.place(c)
+}
