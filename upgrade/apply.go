@@ -1,19 +1,17 @@
 package upgrade
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"os/signal"
 	"slices"
-	"strings"
-	"syscall"
 
+	"theseus/internal/display"
+	"theseus/internal/inventory"
+	"theseus/internal/journal"
+	"theseus/internal/runcli"
 	"theseus/internal/textfile"
 	"theseus/internal/vfs"
-	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 )
 
@@ -78,50 +76,15 @@ EXAMPLE
   theseus upgrade rollback -f prod.yaml --member s2
 `
 
-// interruptible ends ctx at the first signal, and the program at the second: the journal
-// is right at every instruction. A terminal that went away is no second signal, and what
-// is written to it is lost and stops nothing.
-func (v *verb) interruptible() (context.Context, func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	signal.Ignore(syscall.SIGPIPE)
-	gone := make(chan struct{})
-	go func() {
-		defer close(gone)
-		for ctx.Err() == nil {
-			if _, ok := <-signals; !ok {
-				return
-			}
-			_, _ = fmt.Fprintf(v.stderr, "\ntheseus upgrade %s: stopping once the current member is back up; interrupt again to exit immediately\n", v.name)
-			cancel()
-		}
-		for s := range signals {
-			if s != syscall.SIGHUP {
-				os.Exit(1)
-			}
-		}
-	}()
-	return ctx, func() { signal.Stop(signals); close(signals); <-gone; cancel() }
-}
-
 // options are those of a run on real hosts, which the caller closes.
 func (v *verb) options(yes bool) (RunOptions, error) {
-	hosts, err := v.inv.Hosts()
-	o := RunOptions{Inventory: v.inv, Hosts: hosts, Dir: v.inv.State, File: v.file, Out: v.stdout, Format: v.format, Yes: yes, Backup: backupOf(v.inv)}
-	if v.format == "text" && isTerminal(v.stdout) {
-		o.Format = "live"
-		if isTerminal(os.Stdin) {
-			o.Ask = v.ask
-		}
+	if err := clusterIdle(vfs.OS, v.inv.State); err != nil {
+		return RunOptions{}, err
 	}
+	hosts, err := v.inv.Hosts()
+	o := RunOptions{Inventory: v.inv, Hosts: hosts, Dir: v.inv.State, File: v.file, Out: v.Stdout, Yes: yes, Backup: backupOf(v.inv)}
+	o.Format, o.Ask = v.Terminal()
 	return o, err
-}
-
-func (v *verb) ask(question string) bool {
-	_, _ = fmt.Fprintf(v.stdout, "%s [yes/no] ", question)
-	line, err := bufio.NewReader(os.Stdin).ReadString('\n')
-	return err == nil && strings.TrimSpace(line) == "yes"
 }
 
 // result shows how a run ended.
@@ -130,26 +93,20 @@ func (v *verb) result(s Summary, err error) error {
 	if err != nil && !errors.As(err, &stop) {
 		return err
 	}
-	if v.format == "json" {
-		newScreen(v.stdout, "json").json(event{Event: "summary", Summary: &s})
-	} else if err := s.show(v.stdout); err != nil {
+	if v.Format == "json" {
+		display.Summary(v.Stdout, s)
+	} else if err := s.show(v.Stdout); err != nil {
 		return err
 	}
 	if stop == nil {
 		return nil
 	}
-	if v.format != "json" {
-		_, _ = fmt.Fprintf(v.stderr, "\ntheseus upgrade %s: stopped\n%s", v.name, stop.Message())
-	}
-	if stop.Block {
-		return errBlocks
-	}
-	return exit{code: 1}
+	return v.Stopped(stop)
 }
 
 func (v *verb) apply(args []string) error {
-	planFile, yes, hold := v.flags.String("plan", "", ""), v.flags.Bool("yes", false, ""), v.holdFlags()
-	wait := v.flags.Bool("pause-clients", false, "")
+	planFile, yes, hold := v.Flags.String("plan", "", ""), v.Flags.Bool("yes", false, ""), v.holdFlags()
+	wait := v.Flags.Bool("pause-clients", false, "")
 	if err := v.open(args); err != nil {
 		return err
 	}
@@ -162,9 +119,9 @@ func (v *verb) apply(args []string) error {
 	if err != nil {
 		return err
 	}
-	defer closeHosts(o.Hosts)
+	defer inventory.CloseHosts(o.Hosts)
 	o.PauseClients = *wait
-	going, err := unfinished(v.inv.State)
+	going, err := journal.Unfinished(vfs.OS, v.inv.State)
 	if err != nil {
 		return err
 	}
@@ -175,7 +132,7 @@ func (v *verb) apply(args []string) error {
 		going = !o.Anew
 	}
 	if hold.given() && (going || *planFile != "") {
-		return exit{2, "--hold and --no-hold apply only to a new plan, and a plan already exists; " + command(v.file, "finish") + " removes its version pin"}
+		return runcli.Exit{Code: 2, Text: "--hold and --no-hold apply only to a new plan, and a plan already exists; " + command(v.file, "finish") + " removes its version pin"}
 	}
 	if *planFile != "" {
 		if o.Plan, err = loadPlan(*planFile); err != nil {
@@ -191,10 +148,10 @@ func (v *verb) apply(args []string) error {
 		}
 	}
 	s, err := Run(ctx, o)
-	if err := v.result(s, err); err != nil || s.Held == nil || v.format == "json" {
+	if err := v.result(s, err); err != nil || s.Held == nil || v.Format == "json" {
 		return err
 	}
-	_, err = fmt.Fprintf(v.stdout, "\nnext:    monitor the cluster; %s\n", afterHold(v.file))
+	_, err = fmt.Fprintf(v.Stdout, "\nnext:    monitor the cluster; %s\n", afterHold(v.file))
 	return err
 }
 
@@ -214,19 +171,19 @@ func (v *verb) decide(ctx context.Context, o RunOptions, planFile string, hold *
 			remarks = append(remarks, m)
 		}
 	}
-	w := v.stdout
-	if v.format == "json" {
-		w = v.stderr
+	w := v.Stdout
+	if v.Format == "json" {
+		w = v.Stderr
 	}
 	if plan.Blocked(remarks) {
 		if err := showRemarks(w, remarks); err != nil {
 			return p, err
 		}
-		return p, exit{3, fmt.Sprintf("a finding blocks the upgrade; nothing was changed. Fix it, then run 'theseus upgrade check -f %s'", v.file)}
+		return p, runcli.Exit{Code: 3, Text: fmt.Sprintf("a finding blocks the upgrade; nothing was changed. Fix it, then run 'theseus upgrade check -f %s'", v.file)}
 	}
 	if given := o.Plan; len(given.Steps) > 0 {
 		if !sameSteps(given, p) {
-			return p, exit{3, fmt.Sprintf("the cluster has changed since %s was created; nothing was changed. Create and review a new plan: theseus upgrade plan -f %s -o json", planFile, v.file)}
+			return p, runcli.Exit{Code: 3, Text: fmt.Sprintf("the cluster has changed since %s was created; nothing was changed. Create and review a new plan: theseus upgrade plan -f %s -o json", planFile, v.file)}
 		}
 		for i := range given.Steps { // the cluster may have begun to use v2 since the plan was saved
 			given.Steps[i].V2 = p.Steps[i].V2
@@ -238,28 +195,13 @@ func (v *verb) decide(ctx context.Context, o RunOptions, planFile string, hold *
 		return p, err
 	}
 	if v.inv.Backup.Archive == "" {
-		return p, exit{3, "no backup archive is configured; nothing was changed. Add to the inventory: backup: {archive: \"dir:/var/backups/etcd\"}"}
+		return p, runcli.Exit{Code: 3, Text: "no backup archive is configured; nothing was changed. Add to the inventory: backup: {archive: \"dir:/var/backups/etcd\"}"}
 	}
 	if err := showPlan(w, p, remarks); err != nil {
 		return p, err
 	}
 	_, err = fmt.Fprintln(w)
 	return p, err
-}
-
-func closeHosts(hosts map[string]host.Executor) {
-	for _, h := range hosts {
-		_ = h.Close() // the member is left as it is
-	}
-}
-
-// unfinished says whether the state directory holds a run that is not over.
-func unfinished(dir string) (bool, error) {
-	recs, _, err := readJournal(vfs.OS, dir)
-	if err != nil || len(recs) == 0 {
-		return false, err
-	}
-	return replay(recs).ended == "", nil
 }
 
 func loadPlan(path string) (p plan.Plan, err error) {
@@ -277,7 +219,7 @@ func loadPlan(path string) (p plan.Plan, err error) {
 }
 
 func (v *verb) rollback(args []string) error {
-	member, yes := v.flags.String("member", "", ""), v.flags.Bool("yes", false, "")
+	member, yes := v.Flags.String("member", "", ""), v.Flags.Bool("yes", false, "")
 	if err := v.open(args); err != nil {
 		return err
 	}
@@ -287,7 +229,7 @@ func (v *verb) rollback(args []string) error {
 	if err != nil {
 		return err
 	}
-	defer closeHosts(o.Hosts)
+	defer inventory.CloseHosts(o.Hosts)
 	s, err := Rollback(ctx, o, *member)
 	return v.result(s, err)
 }

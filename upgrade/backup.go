@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/backup"
+	"theseus/internal/health"
 	"theseus/upgrade/plan"
 )
 
@@ -73,13 +74,13 @@ func TakeBackup(ctx context.Context, inv *Inventory, progress func(backup.Progre
 
 // takeFrom takes it from one member.
 func takeFrom(ctx context.Context, inv *Inventory, endpoint string, progress func(backup.Progress)) (backup.Manifest, error) {
-	v2, err := inv.v2Options()
+	v2, err := inv.V2Client()
 	if err != nil {
 		return backup.Manifest{}, err
 	}
 	connect := inv.Client
-	if inv.atEtcd2(ctx) { // a login would wait for a gRPC API; Take does not use this client then
-		connect = func(endpoints ...string) (*clientv3.Client, error) { return inv.client("", "", endpoints) }
+	if health.AtEtcd2(ctx, inv) { // a login would wait for a gRPC API; Take does not use this client then
+		connect = func(endpoints ...string) (*clientv3.Client, error) { return inv.ClientAs("", "", endpoints) }
 	}
 	c, err := connect(endpoint)
 	if err != nil {
@@ -88,7 +89,8 @@ func takeFrom(ctx context.Context, inv *Inventory, endpoint string, progress fun
 	defer func() { _ = c.Close() }()
 	return backup.Take(ctx, backup.Options{
 		Archive: inv.Backup.Archive, Cluster: inv.Cluster, Source: c, Endpoint: endpoint,
-		Witnesses: inv.Endpoints(), Tool: backup.Tool(), Progress: progress, V2: v2,
+		Witnesses: inv.Endpoints(), Tool: backup.Tool(), Progress: progress,
+		V2:      backup.V2Options{HTTP: v2.HTTP, User: v2.User, Password: v2.Password, Hidden: inv.V2.Hidden},
 		Connect: func(endpoint string) (*clientv3.Client, error) { return inv.Client(endpoint) },
 	})
 }

@@ -10,18 +10,17 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/glance"
+	"theseus/internal/display"
+	"theseus/internal/health"
 	"theseus/internal/v2check"
 	"theseus/load"
 )
 
 const (
-	canaryTTL     = 60                    // seconds; a killed tool's keys go with their lease
 	canaryEvery   = 50 * time.Millisecond // between two calls
 	canaryTimeout = 3 * time.Second       // of one call, after which a client has failed
 )
-
-// canaryPrefix is where everything that the tool writes into a cluster stands.
-func canaryPrefix(cluster string) string { return "theseus-upgrade/" + cluster + "/canary/" }
 
 // Felt is what clients would have felt, as the canary measured it: one client with the
 // endpoints of all members that writes and reads all the time, and one watcher.
@@ -80,7 +79,7 @@ func (r *run) startCanary() {
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &canary{inv: r.o.Inventory, cancel: cancel, v2: startV2Load(r.o.Inventory, r.steps)}
 	r.canary = c
-	if !c.inv.atEtcd2(ctx) {
+	if !health.AtEtcd2(ctx, c.inv) {
 		c.wg.Go(func() { c.run(ctx) })
 	}
 }
@@ -103,7 +102,7 @@ func (c *canary) run(ctx context.Context) {
 	c.streams = streams
 	c.point()
 	c.mu.Unlock()
-	key := canaryPrefix(c.inv.Cluster) + "load"
+	key := health.CanaryPrefix(c.inv.Cluster) + "load"
 	from, lease, err := c.first(ctx, calls, key)
 	if err != nil {
 		c.fail(err)
@@ -121,7 +120,7 @@ func (c *canary) run(ctx context.Context) {
 	c.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), canaryTimeout)
 	defer cancel()
-	_, _ = calls.Delete(ctx, canaryPrefix(c.inv.Cluster), clientv3.WithPrefix()) // else they go with the lease
+	_, _ = calls.Delete(ctx, health.CanaryPrefix(c.inv.Cluster), clientv3.WithPrefix()) // else they go with the lease
 	_, _ = calls.Revoke(ctx, lease)
 }
 
@@ -133,9 +132,9 @@ func (c *canary) fail(err error) {
 
 // first makes the lease and the first write, from whose revision the watcher starts.
 func (c *canary) first(ctx context.Context, cli *clientv3.Client, key string) (int64, clientv3.LeaseID, error) {
-	ctx, cancel := context.WithTimeout(ctx, touchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, health.TouchTimeout)
 	defer cancel()
-	lease, err := cli.Grant(ctx, canaryTTL)
+	lease, err := cli.Grant(ctx, health.CanaryTTL)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -179,7 +178,7 @@ func (c *canary) failed(what string, err error) {
 	c.felt.Failed++
 	c.past[len(c.past)-1].Failed++ // took has noted the request
 	if c.felt.FirstError == "" {
-		c.felt.FirstError = what + ": " + oneLine(err)
+		c.felt.FirstError = what + ": " + glance.OneLine(err)
 	}
 }
 
@@ -268,7 +267,7 @@ func (c *canary) stalled(limit time.Duration) string {
 	if worst <= limit {
 		return ""
 	}
-	return short(worst)
+	return display.Short(worst)
 }
 
 // now is one line for the table.
@@ -279,7 +278,7 @@ func (c *canary) now() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err != nil {
-		return "clients: not measured: " + oneLine(c.err)
+		return "clients: not measured: " + glance.OneLine(c.err)
 	}
 	f := c.felt
 	return fmt.Sprintf("clients: %d requests, %d failed, longest gap %s", f.Writes+f.Reads, f.Failed, time.Duration(f.LongestGap*float64(time.Second)).Round(time.Millisecond))
@@ -307,10 +306,10 @@ func (c *canary) result() Felt {
 	v2 := c.v2.Stop()
 	f.V2Writes, f.V2Failed, f.V2LongestGap = v2.Writes, v2.Failed, v2.LongestGap.Round(time.Millisecond).Seconds()
 	if v2.FirstError != nil && f.FirstError == "" {
-		f.FirstError = "v2 write: " + oneLine(v2.FirstError)
+		f.FirstError = "v2 write: " + glance.OneLine(v2.FirstError)
 	}
 	if c.err != nil && f.FirstError == "" {
-		f.FirstError = strings.TrimSpace("not measured: " + oneLine(c.err))
+		f.FirstError = strings.TrimSpace("not measured: " + glance.OneLine(c.err))
 	}
 	return f
 }

@@ -10,6 +10,9 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/runcli"
 	"theseus/upgrade/plan"
 )
 
@@ -49,13 +52,13 @@ func (v *verb) check(args []string) error {
 	}
 	_, findings := new(holdFlags).evaluate(f)
 	remarks := append(append([]plan.Remark{}, v.canary(ctx, f)...), findings...)
-	if v.format == "json" {
-		err = encode(v.stdout, map[string]any{"facts": f, "remarks": remarks, "blocks": plan.Blocked(remarks)})
-	} else if err = showMembers(v.stdout, f); err == nil {
-		err = showRemarks(v.stdout, remarks)
+	if v.Format == "json" {
+		err = encode(v.Stdout, map[string]any{"facts": f, "remarks": remarks, "blocks": plan.Blocked(remarks)})
+	} else if err = showMembers(v.Stdout, f); err == nil {
+		err = showRemarks(v.Stdout, remarks)
 	}
 	if err == nil && plan.Blocked(remarks) {
-		return errBlocks
+		return runcli.ErrBlocked
 	}
 	return err
 }
@@ -76,7 +79,7 @@ func (v *verb) canary(ctx context.Context, f plan.Facts) []plan.Remark {
 		return nil
 	}
 	var err error
-	if !clusterVersion(f.Members).V2Only() {
+	if !health.ClusterVersion(f.Members).V2Only() {
 		err = v.touchV3(ctx, eps)
 	}
 	if err == nil {
@@ -86,7 +89,7 @@ func (v *verb) canary(ctx context.Context, f plan.Facts) []plan.Remark {
 		return nil
 	}
 	h, _ := plan.PreflightLookup("CANARY")
-	return []plan.Remark{{Code: h.Code, Severity: h.Severity, Why: "the canary request failed: " + oneLine(err), Mend: h.Mend}}
+	return []plan.Remark{{Code: h.Code, Severity: h.Severity, Why: "the canary request failed: " + glance.OneLine(err), Mend: h.Mend}}
 }
 
 func (v *verb) touchV3(ctx context.Context, endpoints []string) error {
@@ -95,7 +98,9 @@ func (v *verb) touchV3(ctx context.Context, endpoints []string) error {
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	return bounded(ctx, askTimeout, func(ctx context.Context) error { return touch(ctx, c, canaryPrefix(v.inv.Cluster)+"check") })
+	return glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
+		return health.Touch(ctx, c, health.CanaryPrefix(v.inv.Cluster)+"check")
+	})
 }
 
 // showMembers prints the members side by side: a row for each thing asked, a column for

@@ -11,19 +11,15 @@ import (
 	"time"
 
 	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
 	"theseus/internal/vfs"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 )
 
-// Bounds of what one question may take. A member that hangs costs its own answers only.
-const (
-	askTimeout   = 5 * time.Second // for one request
-	hashTimeout  = 2 * time.Minute // for a hash, which reads the whole database
-	hostTimeout  = 30 * time.Second
-	stageTimeout = 10 * time.Minute       // an image may have to be fetched
-	rateSpan     = 300 * time.Millisecond // the least time over which the write rate is taken
-)
+// rateSpan is the least time over which the write rate is taken.
+const rateSpan = 300 * time.Millisecond
 
 // gatherer asks all members at once; every member's answers go into its own line of facts.
 type gatherer struct {
@@ -45,19 +41,19 @@ type asker struct {
 // nothing but what Stage puts in place. Without hosts it asks over the wire only. What
 // could not be learned stays zero; an error means that nothing could be asked at all.
 func Gather(ctx context.Context, inv *Inventory, hosts map[string]host.Executor) (plan.Facts, error) {
-	g := &gatherer{inv: inv, began: time.Now(), etcd2: inv.atEtcd2(ctx)}
+	g := &gatherer{inv: inv, began: time.Now(), etcd2: health.AtEtcd2(ctx, inv)}
 	if err := g.open(); err != nil {
 		return plan.Facts{}, err
 	}
 	defer g.close()
 	g.each(func(i int, m *plan.Member) {
 		if m.Err == "" && g.etcd2 {
-			askEtcd2(ctx, inv, m)
+			health.AskEtcd2(ctx, inv, m)
 		} else if m.Err == "" {
 			a := g.ask[i]
-			a.About(ctx, askTimeout, m, a.Versions, a.Health, a.Alarms, a.Sees, a.leases, a.authed, a.metrics)
-			if err := bounded(ctx, hashTimeout, func(ctx context.Context) error { return a.lapsedAuth(ctx, m) }); err != nil && m.Err == "" {
-				m.Err = "cannot read its authentication setting: " + oneLine(err)
+			a.About(ctx, health.AskTimeout, m, a.Versions, a.Health, a.Alarms, a.Sees, a.leases, a.authed, a.metrics)
+			if err := glance.Bounded(ctx, health.HashTimeout, func(ctx context.Context) error { return a.lapsedAuth(ctx, m) }); err != nil && m.Err == "" {
+				m.Err = "cannot read its authentication setting: " + glance.OneLine(err)
 			}
 		}
 	})
@@ -84,7 +80,7 @@ func Gather(ctx context.Context, inv *Inventory, hosts map[string]host.Executor)
 
 // open makes the clients and the empty lines of facts.
 func (g *gatherer) open() error {
-	limits, err := g.inv.limits()
+	limits, err := g.inv.ParseLimits()
 	if err != nil {
 		return err
 	}
@@ -97,7 +93,7 @@ func (g *gatherer) open() error {
 	for i, m := range g.inv.Members {
 		g.facts.Members[i] = plan.Member{Name: m.Name, Endpoint: m.Endpoint}
 	}
-	rejected := make([]*loginError, len(g.ask))
+	rejected := make([]*inventory.LoginError, len(g.ask))
 	g.each(func(i int, m *plan.Member) {
 		if m.Err = reach(m.Endpoint); m.Err != "" || g.etcd2 {
 			return
@@ -108,10 +104,10 @@ func (g *gatherer) open() error {
 		c, err := g.inv.Client(m.Endpoint)
 		if err != nil && g.facts.Login { // without quorum nobody can log in; much is told without
 			errors.As(err, &rejected[i])
-			c, err = g.inv.client("", "", []string{m.Endpoint})
+			c, err = g.inv.ClientAs("", "", []string{m.Endpoint})
 		}
 		if err != nil {
-			m.Err = oneLine(err)
+			m.Err = glance.OneLine(err)
 			return
 		}
 		g.ask[i] = asker{glance.Asker{Client: c, HTTP: g.http}, g.inv}
@@ -126,11 +122,11 @@ func (g *gatherer) open() error {
 func reach(endpoint string) string {
 	u, err := url.Parse(endpoint)
 	if err != nil {
-		return oneLine(err)
+		return glance.OneLine(err)
 	}
-	c, err := net.DialTimeout("tcp", u.Host, askTimeout)
+	c, err := net.DialTimeout("tcp", u.Host, health.AskTimeout)
 	if err != nil {
-		return oneLine(err)
+		return glance.OneLine(err)
 	}
 	_ = c.Close()
 	return ""
@@ -147,19 +143,19 @@ func (g *gatherer) close() {
 
 // each runs f for every member at the same time and waits for all.
 func (g *gatherer) each(f func(i int, m *plan.Member)) {
-	each(len(g.facts.Members), func(i int) { f(i, &g.facts.Members[i]) })
+	health.Each(len(g.facts.Members), func(i int) { f(i, &g.facts.Members[i]) })
 }
 
 // rates asks for the revision once more, long enough after the first time.
 func (g *gatherer) rates(ctx context.Context) {
-	if g.etcd2 || pause(ctx, rateSpan-time.Since(g.began)) != nil {
+	if g.etcd2 || health.Pause(ctx, rateSpan-time.Since(g.began)) != nil {
 		return
 	}
 	g.each(func(i int, m *plan.Member) {
 		if m.Err != "" {
 			return
 		}
-		_ = bounded(ctx, askTimeout, func(ctx context.Context) error {
+		_ = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
 			s, err := g.ask[i].Client.Status(ctx, m.Endpoint)
 			if err == nil && s.Header.Revision > m.Revision {
 				m.WriteRate = float64(s.Header.Revision-m.Revision) / time.Since(g.began).Seconds()

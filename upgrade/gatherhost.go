@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"theseus/glance"
+	"theseus/internal/health"
 	"theseus/internal/lazy"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
@@ -19,12 +21,12 @@ import (
 // host asks the member's host what runs there, and puts the target in place.
 func (g *gatherer) host(ctx context.Context, m *plan.Member, x host.Executor) {
 	var st host.State
-	err := bounded(ctx, hostTimeout, func(ctx context.Context) (err error) {
+	err := glance.Bounded(ctx, health.HostTimeout, func(ctx context.Context) (err error) {
 		st, err = x.Inspect(ctx)
 		return err
 	})
 	if err != nil {
-		m.HostErr = oneLine(err)
+		m.HostErr = glance.OneLine(err)
 		return
 	}
 	m.Running, m.Binary, m.Image, m.Package = st.Running, st.Program.Binary, st.Program.Image, st.Program.Package
@@ -32,22 +34,22 @@ func (g *gatherer) host(ctx context.Context, m *plan.Member, x host.Executor) {
 	m.Snapshot = g.snapshot(m.Name, st.DataDir)
 	m.Staged = map[string]string{}
 	for _, p := range append([]Program{g.inv.Target}, g.inv.Hops...) {
-		if p = p.of(st.Program); p.host() == (host.Program{}) {
+		if p = p.For(st.Program); p.Host() == (host.Program{}) {
 			continue
 		}
 		text := ""
-		err := bounded(ctx, stageTimeout, func(ctx context.Context) (err error) {
-			text, err = x.Stage(ctx, p.host())
+		err := glance.Bounded(ctx, health.StageTimeout, func(ctx context.Context) (err error) {
+			text, err = x.Stage(ctx, p.Host())
 			return err
 		})
 		if err != nil {
-			text = "error: " + oneLine(err)
+			text = "error: " + glance.OneLine(err)
 		}
-		m.Staged[p.host().String()] = strings.TrimSpace(text)
+		m.Staged[p.Host().String()] = strings.TrimSpace(text)
 	}
-	target := g.inv.Target.of(st.Program).host()
+	target := g.inv.Target.For(st.Program).Host()
 	if _, product, ours := plan.ReadVersion(m.Staged[target.String()]); ours && product == m.Theseus {
-		_ = bounded(ctx, hostTimeout, func(ctx context.Context) error {
+		_ = glance.Bounded(ctx, health.HostTimeout, func(ctx context.Context) error {
 			m.Rebuilt = !x.Runs(ctx, target)
 			return nil
 		})
@@ -91,7 +93,7 @@ func (g *gatherer) targets(ctx context.Context) {
 // itself if it is on this machine, or else from the inventory.
 func (g *gatherer) target(ctx context.Context, p Program) plan.Target {
 	t := plan.Target{Binary: p.Binary, Image: p.Image, Package: p.Package}
-	if p.host() == (host.Program{}) {
+	if p.Host() == (host.Program{}) {
 		return t
 	}
 	text := ""
@@ -103,7 +105,7 @@ func (g *gatherer) target(ctx context.Context, p Program) plan.Target {
 		}
 	}
 	if text == "" && p.Binary != "" {
-		_ = bounded(ctx, askTimeout, func(ctx context.Context) error {
+		_ = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
 			out, err := exec.CommandContext(ctx, p.Binary, "--version").Output()
 			text = string(out)
 			return err

@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/glance"
+	"theseus/internal/health"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
@@ -38,7 +39,7 @@ func (a asker) leases(ctx context.Context, m *plan.Member) error {
 // authed reads a key without a login: a member with auth on refuses that. The RPC made
 // for the question is a log entry, on which members before 3.4.31 end.
 func (a asker) authed(ctx context.Context, m *plan.Member) error {
-	c, err := a.inv.client("", "", []string{m.Endpoint})
+	c, err := a.inv.ClientAs("", "", []string{m.Endpoint})
 	if err != nil {
 		return err
 	}
@@ -92,7 +93,7 @@ func (g *gatherer) hashes(ctx context.Context) {
 			if m.Err != "" || common == 0 {
 				return
 			}
-			err := bounded(ctx, hashTimeout, func(ctx context.Context) error { return g.ask[i].hash(ctx, m, common) })
+			err := glance.Bounded(ctx, health.HashTimeout, func(ctx context.Context) error { return g.ask[i].hash(ctx, m, common) })
 			compacted[i] = err != nil && strings.Contains(err.Error(), "compacted")
 		})
 		if !slices.Contains(compacted, true) {
@@ -100,27 +101,18 @@ func (g *gatherer) hashes(ctx context.Context) {
 		}
 		g.each(func(i int, m *plan.Member) {
 			if m.Err == "" {
-				_ = bounded(ctx, askTimeout, func(ctx context.Context) error { return g.ask[i].Status(ctx, m) })
+				_ = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error { return g.ask[i].Status(ctx, m) })
 			}
 		})
 	}
 }
 
 func (a asker) hash(ctx context.Context, m *plan.Member, rev int64) error {
-	h, err := hashOf(ctx, a.Client, m.Endpoint, rev)
+	h, err := health.HashOf(ctx, a.Client, m.Endpoint, rev)
 	if err == nil {
 		m.Compacted, m.Hash = h.Compacted, &h
 	}
 	return err
-}
-
-// hashOf asks a member for its hash of all keys up to a revision.
-func hashOf(ctx context.Context, c *clientv3.Client, endpoint string, rev int64) (plan.Hash, error) {
-	r, err := c.HashKV(ctx, endpoint, rev)
-	if err != nil {
-		return plan.Hash{}, err
-	}
-	return plan.Hash{Revision: rev, Compacted: r.CompactRevision, Hash: r.Hash}, nil
 }
 
 // certificates looks at what the member shows on its client and its peer port.
@@ -157,7 +149,7 @@ func expiry(ctx context.Context, raw string) (end time.Time) {
 			}
 			return nil
 		}}
-	_ = bounded(ctx, askTimeout, func(ctx context.Context) error {
+	_ = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
 		d := tls.Dialer{Config: conf, NetDialer: &net.Dialer{}}
 		c, err := d.DialContext(ctx, "tcp", u.Host)
 		if err == nil {
@@ -175,13 +167,13 @@ func (g *gatherer) kubernetes(ctx context.Context) (all []string) {
 			all = append(all, strings.TrimPrefix(a, "v"))
 			continue
 		}
-		err := bounded(ctx, askTimeout, func(ctx context.Context) error {
+		err := glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
 			v, err := apiserver(ctx, a)
 			all = append(all, v)
 			return err
 		})
 		if err != nil {
-			all[len(all)-1] = "error: " + a + ": " + oneLine(err)
+			all[len(all)-1] = "error: " + a + ": " + glance.OneLine(err)
 		}
 	}
 	return all

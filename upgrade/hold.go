@@ -15,7 +15,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
+	"theseus/internal/journal"
 	"theseus/internal/pin"
+	"theseus/internal/runcli"
 	"theseus/internal/vfs"
 	"theseus/upgrade/plan"
 	"theseus/version"
@@ -105,11 +109,11 @@ func (w *liveWire) with(ctx context.Context, f func(context.Context, *clientv3.C
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	return bounded(ctx, moveTimeout, func(ctx context.Context) error { return f(ctx, c) })
+	return glance.Bounded(ctx, health.MoveTimeout, func(ctx context.Context) error { return f(ctx, c) })
 }
 
 func (w *liveWire) hold(ctx context.Context, d time.Duration) error {
-	if w.atEtcd2(ctx) {
+	if w.AtEtcd2(ctx) {
 		return nil
 	}
 	return w.with(ctx, func(ctx context.Context, c *clientv3.Client) error { return BeginHold(ctx, c, d) })
@@ -126,7 +130,7 @@ func unless(good, err error) error {
 }
 
 func (w *liveWire) held(ctx context.Context) (h *version.Hold, err error) {
-	if w.atEtcd2(ctx) {
+	if w.AtEtcd2(ctx) {
 		return &version.Hold{}, nil
 	}
 	err = w.with(ctx, func(ctx context.Context, c *clientv3.Client) error { h, err = ReadHold(ctx, c); return err })
@@ -139,21 +143,11 @@ func heldNow(ctx context.Context, w wire, views []view) (*Held, error) {
 	if err != nil || h == nil {
 		return nil, err
 	}
-	x := &Held{Version: clusterVersion(views).MinorString(), Since: h.Since.UTC()}
+	x := &Held{Version: health.ClusterVersion(views).MinorString(), Since: h.Since.UTC()}
 	if h.Left > 0 {
 		x.Until = time.Now().Add(h.Left).UTC().Truncate(time.Second)
 	}
 	return x, nil
-}
-
-// clusterVersion is the highest that a member sees.
-func clusterVersion(views []view) (highest version.Version) {
-	for _, v := range views {
-		if highest.Less(v.Cluster.Trunc()) {
-			highest = v.Cluster.Trunc()
-		}
-	}
-	return highest
 }
 
 // hold is the step that begins the hold. One that stands already, by hand or from before
@@ -165,7 +159,7 @@ func hold(r *run, ctx context.Context, s plan.Step) (string, error) {
 	}
 	var h *Held
 	if err = r.w.hold(ctx, limit); err == nil {
-		h, err = heldNow(ctx, r.w, r.observe(ctx))
+		h, err = heldNow(ctx, r.w, r.check.Observe(ctx))
 	}
 	switch {
 	case err != nil:
@@ -179,12 +173,12 @@ func hold(r *run, ctx context.Context, s plan.Step) (string, error) {
 // release is the step that ends it. On the way forward all members have to be well: while
 // one does not tell its version nothing rises, and who waits for it would not know why.
 func release(r *run, ctx context.Context, _ plan.Step) (string, error) {
-	views := r.observe(ctx)
-	if r.p.back != nil && clusterVersion(views).V2Only() {
+	views := r.check.Observe(ctx)
+	if r.p.Back != nil && health.ClusterVersion(views).V2Only() {
 		return "etcd 2.3 stores no version pin", nil
 	}
 	for _, v := range views {
-		if bad := trouble(v); bad != "" && r.p.back == nil {
+		if bad := glance.Trouble(v); bad != "" && r.p.Back == nil {
 			return "", fmt.Errorf("the cluster version stays pinned: %s", bad)
 		}
 	}
@@ -200,14 +194,14 @@ var errHeld = errors.New("the cluster version is pinned")
 // soaks tells whether the walk ends before s: the hold stands, and nobody has asked for
 // its end. What cannot be asked stands.
 func (r *run) soaks(ctx context.Context, s plan.Step) bool {
-	if s.Kind != plan.Release || r.o.Finish || r.p.back != nil || !slices.ContainsFunc(r.steps, func(t plan.Step) bool { return t.Kind == plan.Hold }) {
+	if s.Kind != plan.Release || r.o.Finish || r.p.Back != nil || !slices.ContainsFunc(r.steps, func(t plan.Step) bool { return t.Kind == plan.Hold }) {
 		return false
 	}
-	views := r.observe(ctx)
+	views := r.check.Observe(ctx)
 	h, err := heldNow(ctx, r.w, views)
 	if err != nil {
-		r.show.note("cannot determine whether the cluster version is pinned: %s", oneLine(err))
-		h = &Held{Version: clusterVersion(views).MinorString()}
+		r.show.Note("cannot determine whether the cluster version is pinned: %s", glance.OneLine(err))
+		h = &Held{Version: health.ClusterVersion(views).MinorString()}
 	}
 	r.held = h
 	return h != nil
@@ -215,10 +209,10 @@ func (r *run) soaks(ctx context.Context, s plan.Step) bool {
 
 // toRelease is the step that ends the hold, if all before it is done.
 func toRelease(p *progress, steps []plan.Step) (end plan.Step, ok bool) {
-	if p.ended != "" || p.back != nil {
+	if p.Ended != "" || p.Back != nil {
 		return end, false
 	}
-	i := slices.IndexFunc(steps, func(s plan.Step) bool { return s.Kind == plan.Release || !p.done[s.ID] })
+	i := slices.IndexFunc(steps, func(s plan.Step) bool { return s.Kind == plan.Release || !p.Done[s.ID] })
 	if i < 0 || steps[i].Kind != plan.Release {
 		return end, false
 	}
@@ -233,9 +227,9 @@ type holdFlags struct {
 }
 
 func (v *verb) holdFlags() *holdFlags {
-	h := &holdFlags{flags: v.flags}
-	v.flags.DurationVar(&h.limit, "hold", 0, "")
-	v.flags.BoolVar(&h.none, "no-hold", false, "")
+	h := &holdFlags{flags: v.Flags}
+	v.Flags.DurationVar(&h.limit, "hold", 0, "")
+	v.Flags.BoolVar(&h.none, "no-hold", false, "")
 	return h
 }
 
@@ -248,7 +242,7 @@ func (h *holdFlags) given() bool { return h.has("hold") || h.has("no-hold") }
 
 func (h *holdFlags) check() error {
 	if h.has("hold") && (h.none || h.limit <= 0) {
-		return exit{2, fmt.Sprintf("--hold %s: give a positive duration such as 24h, or use --no-hold alone", h.limit)}
+		return runcli.Exit{Code: 2, Text: fmt.Sprintf("--hold %s: give a positive duration such as 24h, or use --no-hold alone", h.limit)}
 	}
 	return nil
 }
@@ -264,16 +258,16 @@ func afterHold(file string) string {
 // overtaken tells whether the run waits for its 'finish' and the inventory has come to name
 // another Theseus than its members run: that one is tried under the same hold.
 func (v *verb) overtaken(ctx context.Context, o RunOptions) (bool, error) {
-	recs, _, err := readJournal(vfs.OS, o.Dir)
+	recs, err := journal.Read[plan.Step](vfs.OS, o.Dir)
 	if err != nil {
 		return false, err
 	}
-	p, err := readPlan(vfs.OS, o.Dir, recs)
+	p, err := journal.ReadPlan[plan.Plan](vfs.OS, o.Dir, recs)
 	if err != nil {
 		return false, err
 	}
-	now := replay(recs)
-	if end, waits := toRelease(now, p.Steps); !waits || now.done[end.ID] {
+	now := journal.Replay(recs)
+	if end, waits := toRelease(now, p.Steps); !waits || now.Done[end.ID] {
 		return false, nil
 	}
 	f, err := Gather(ctx, v.inv, o.Hosts)
@@ -290,14 +284,14 @@ func (s *Status) soak(ctx context.Context, w *liveWire, views []view, file strin
 	}
 	switch s.Held = h; {
 	case err != nil:
-		s.State = "held when it was last asked (" + oneLine(err) + ")"
+		s.State = "held when it was last asked (" + glance.OneLine(err) + ")"
 	case h == nil:
 		s.State, s.Next = "the hold is over", command(file, "finish")+" completes the upgrade"
 	}
-	a := asker{Asker: glance.Asker{HTTP: w.http}}
-	each(len(views), func(i int) {
+	a := asker{Asker: glance.Asker{HTTP: w.HTTP}}
+	health.Each(len(views), func(i int) {
 		if views[i].Err == "" { // who does not tell counts nothing
-			_ = bounded(ctx, lookTimeout, func(ctx context.Context) error { return a.metrics(ctx, &views[i]) })
+			_ = glance.Bounded(ctx, health.LookTimeout, func(ctx context.Context) error { return a.metrics(ctx, &views[i]) })
 		}
 	})
 	var leaders, applies, reads int64
@@ -315,7 +309,7 @@ func wayNow(steps []plan.Step, views []view) plan.WayBack {
 			before = s.Before.Version.Trunc()
 		}
 	}
-	switch cluster := clusterVersion(views); {
+	switch cluster := health.ClusterVersion(views); {
 	case before.IsZero():
 		return ""
 	case !before.Less(cluster):
@@ -327,26 +321,26 @@ func wayNow(steps []plan.Step, views []view) plan.WayBack {
 }
 
 func (v *verb) finish(args []string) error {
-	yes := v.flags.Bool("yes", false, "")
+	yes := v.Flags.Bool("yes", false, "")
 	if err := v.open(args); err != nil {
 		return err
 	}
-	recs, _, err := readJournal(vfs.OS, v.inv.State)
+	recs, err := journal.Read[plan.Step](vfs.OS, v.inv.State)
 	if err != nil {
 		return err
 	}
-	switch now := replay(recs); {
-	case now.ended == ended:
-		_, err := fmt.Fprintf(v.stdout, "%s: the upgrade is already complete and has no version pin\n", v.inv.Cluster)
+	switch now := journal.Replay(recs); {
+	case now.Ended == ended:
+		_, err := fmt.Fprintf(v.Stdout, "%s: the upgrade is already complete and has no version pin\n", v.inv.Cluster)
 		return err
-	case len(recs) == 0 || now.ended != "":
+	case len(recs) == 0 || now.Ended != "":
 		return fmt.Errorf("no upgrade in %s is waiting for 'finish': to remove a version pin that was set manually, run 'theseus ctl hold end'", v.inv.State)
 	}
-	p, err := readPlan(vfs.OS, v.inv.State, recs)
+	p, err := journal.ReadPlan[plan.Plan](vfs.OS, v.inv.State, recs)
 	if err != nil {
 		return err
 	}
-	if _, ok := toRelease(replay(recs), p.Steps); !ok {
+	if _, ok := toRelease(journal.Replay(recs), p.Steps); !ok {
 		return fmt.Errorf("not all members are upgraded yet: %s continues, %s shows what remains", command(v.file, "apply"), command(v.file, "status"))
 	}
 	ctx, done := v.interruptible()
@@ -355,7 +349,7 @@ func (v *verb) finish(args []string) error {
 	if err != nil {
 		return err
 	}
-	defer closeHosts(o.Hosts)
+	defer inventory.CloseHosts(o.Hosts)
 	o.Finish = true
 	s, err := Run(ctx, o)
 	return v.result(s, err)

@@ -7,6 +7,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"theseus/glance"
+	"theseus/internal/inventory"
 )
 
 // authProbeKey is read to find out whether a client may read at all. It need not exist.
@@ -16,7 +19,7 @@ const authProbeKey = "theseus-upgrade-auth"
 // enabled and the client is anonymous or lacks the root role.
 func refused(ctx context.Context, c *clientv3.Client) bool {
 	_, err := c.Get(ctx, authProbeKey, clientv3.WithSerializable(), clientv3.WithKeysOnly())
-	return denied(err)
+	return glance.Denied(err)
 }
 
 // authError returns the message for a request that failed because of authentication, and nil
@@ -24,9 +27,9 @@ func refused(ctx context.Context, c *clientv3.Client) bool {
 func (s *survey) authError(err error) error {
 	switch {
 	case errors.Is(err, rpctypes.ErrAuthFailed):
-		return fmt.Errorf("%w: check --user and --password-file", &loginError{user: s.auth.User, cause: err})
-	case denied(err):
-		return fmt.Errorf("authentication is enabled (%s): pass a user with the root role with --user and --password-file", oneLine(err))
+		return fmt.Errorf("%w: check --user and --password-file", &inventory.LoginError{User: s.auth.User, Cause: err})
+	case glance.Denied(err):
+		return fmt.Errorf("authentication is enabled (%s): pass a user with the root role with --user and --password-file", glance.OneLine(err))
 	}
 	return nil
 }
@@ -53,7 +56,7 @@ func memberID(ctx context.Context, c *clientv3.Client, endpoint string) (uint64,
 	if err == nil {
 		return status.Header.GetMemberId(), nil
 	}
-	if !denied(err) {
+	if !glance.Denied(err) {
 		return 0, err
 	}
 	list, err := c.MemberList(ctx, clientv3.WithSerializable())

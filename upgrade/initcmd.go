@@ -17,6 +17,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
+	"theseus/internal/runcli"
 	"theseus/internal/textfile"
 	"theseus/upgrade/host"
 	"theseus/upgrade/review"
@@ -85,27 +88,27 @@ func (v *verb) init(args []string) error {
 	s := survey{}
 	var logins []string
 	key, password := "", ""
-	v.flags.StringVar(&s.file, "o", "upgrade.yaml", "")
-	v.flags.Func("ssh", "", func(l string) error { logins = append(logins, l); return nil })
-	v.flags.StringVar(&key, "ssh-key", "", "")
-	v.flags.StringVar(&s.cluster, "cluster", "", "")
-	v.flags.StringVar(&s.auth.User, "user", "", "")
-	v.flags.StringVar(&password, "password-file", "", "")
-	s.reach.Flags(v.flags)
-	if err := v.flags.Parse(args); errors.Is(err, flag.ErrHelp) {
+	v.Flags.StringVar(&s.file, "o", "upgrade.yaml", "")
+	v.Flags.Func("ssh", "", func(l string) error { logins = append(logins, l); return nil })
+	v.Flags.StringVar(&key, "ssh-key", "", "")
+	v.Flags.StringVar(&s.cluster, "cluster", "", "")
+	v.Flags.StringVar(&s.auth.User, "user", "", "")
+	v.Flags.StringVar(&password, "password-file", "", "")
+	s.reach.Flags(v.Flags)
+	if err := v.Flags.Parse(args); errors.Is(err, flag.ErrHelp) {
 		return err
 	} else if err != nil {
-		return exit{2, err.Error()}
+		return runcli.Exit{Code: 2, Text: err.Error()}
 	}
 	switch err := s.reach.Complete(); {
 	case err != nil:
-		return exit{2, err.Error()}
-	case v.flags.NArg() > 0:
-		return exit{2, fmt.Sprintf("unexpected argument %q", v.flags.Arg(0))}
+		return runcli.Exit{Code: 2, Text: err.Error()}
+	case v.Flags.NArg() > 0:
+		return runcli.Exit{Code: 2, Text: fmt.Sprintf("unexpected argument %q", v.Flags.Arg(0))}
 	case (s.auth.User == "") != (password == ""):
-		return exit{2, "--user and --password-file must be used together"}
-	case s.cluster != "" && !clusterName().MatchString(s.cluster):
-		return exit{2, fmt.Sprintf("--cluster %q: use only letters, digits, dots and dashes", s.cluster)}
+		return runcli.Exit{Code: 2, Text: "--user and --password-file must be used together"}
+	case s.cluster != "" && !inventory.ValidName(s.cluster):
+		return runcli.Exit{Code: 2, Text: fmt.Sprintf("--cluster %q: use only letters, digits, dots and dashes", s.cluster)}
 	}
 	if _, err := os.Lstat(s.file); s.file != "-" && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s already exists: choose another file with -o", s.file)
@@ -115,11 +118,11 @@ func (v *verb) init(args []string) error {
 	}
 	ctx, stop := untilStopped()
 	defer stop()
-	say := func(format string, args ...any) { _, _ = fmt.Fprintf(v.stderr, format+"\n", args...) }
+	say := func(format string, args ...any) { _, _ = fmt.Fprintf(v.Stderr, format+"\n", args...) }
 	if err := s.look(ctx, logins, key, say); err != nil {
 		return err
 	}
-	return s.write(v.stdout)
+	return s.write(v.Stdout)
 }
 
 // files makes the paths of the operator's files absolute.
@@ -151,11 +154,11 @@ func (s *survey) listWithLogin(ctx context.Context) error {
 func (s *survey) look(ctx context.Context, logins []string, key string, say func(format string, args ...any)) error {
 	say("inspecting this machine and querying %s ...", strings.Join(s.reach.Endpoints, ", "))
 	var here []host.Found
-	if err := bounded(ctx, hostTimeout, func(ctx context.Context) (err error) {
+	if err := glance.Bounded(ctx, health.HostTimeout, func(ctx context.Context) (err error) {
 		here, err = host.Find(ctx, host.Spec{})
 		return err
 	}); err != nil {
-		s.missed = append(s.missed, "this machine: "+oneLine(err))
+		s.missed = append(s.missed, "this machine: "+glance.OneLine(err))
 	}
 	s.borrow(here)
 	if err := s.listWithLogin(ctx); err != nil {
@@ -167,15 +170,15 @@ func (s *survey) look(ctx context.Context, logins []string, key string, say func
 	}
 	all := make([][]host.Found, len(hosts))
 	errs := make([]error, len(hosts))
-	each(len(hosts), func(i int) {
-		errs[i] = bounded(ctx, hostTimeout, func(ctx context.Context) (err error) {
+	health.Each(len(hosts), func(i int) {
+		errs[i] = glance.Bounded(ctx, health.HostTimeout, func(ctx context.Context) (err error) {
 			all[i], err = host.Find(ctx, host.Spec{SSH: hosts[i], SSHKey: key})
 			return err
 		})
 	})
 	for i, err := range errs {
 		if err != nil {
-			s.missed = append(s.missed, hosts[i]+": "+oneLine(err))
+			s.missed = append(s.missed, hosts[i]+": "+glance.OneLine(err))
 		}
 	}
 	s.match(append(here, slices.Concat(all...)...))
@@ -212,7 +215,7 @@ func (s *survey) list(ctx context.Context) error {
 			continue
 		}
 		var got []*pb.Member
-		err := bounded(ctx, askTimeout, func(ctx context.Context) error {
+		err := glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
 			if status, ok, err := s.etcd2Status(ctx, e); ok {
 				got = v3Members(status)
 				return err
@@ -235,13 +238,13 @@ func (s *survey) list(ctx context.Context) error {
 			err = errors.New(text)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("list members at %s: %s", e, oneLine(err)))
+			errs = append(errs, fmt.Errorf("list members at %s: %s", e, glance.OneLine(err)))
 			continue
 		}
 		s.asked = e
 		slices.SortFunc(got, func(a, b *pb.Member) int { return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 		s.members = make([]surveyed, len(got))
-		each(len(got), func(i int) { s.members[i] = s.meet(ctx, got[i]) })
+		health.Each(len(got), func(i int) { s.members[i] = s.meet(ctx, got[i]) })
 		return nil
 	}
 	return fmt.Errorf("%w: pass a reachable member with --endpoints, and client certificates with --cacert, --cert and --key", errors.Join(errs...))
@@ -264,7 +267,7 @@ func (s *survey) meet(ctx context.Context, m *pb.Member) surveyed {
 	for _, u := range urls {
 		err := errors.New(reach(u))
 		if err.Error() == "" {
-			err = bounded(ctx, askTimeout, func(ctx context.Context) error {
+			err = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
 				id, err := s.idAt(ctx, u)
 				if err == nil && id != m.ID {
 					err = errors.New("a different member responded")
@@ -345,7 +348,7 @@ func (s *survey) match(found []host.Found) {
 			n := likeness(s.members[i].Member, set)
 			if n > best {
 				best, same, s.members[i].found = n, 0, &found[j]
-				if token := set["initial-cluster-token"]; s.cluster == "" && clusterName().MatchString(token) {
+				if token := set["initial-cluster-token"]; s.cluster == "" && inventory.ValidName(token) {
 					s.cluster = token
 				}
 			} else if n == best {

@@ -25,8 +25,8 @@ func (s *survey) write(stdout io.Writer) error {
 	inv := new(Inventory)
 	err := textfile.YAML([]byte(text), inv)
 	if err == nil {
-		inv.resolve("/")
-		err = inv.validate()
+		inv.Resolve("/")
+		err = inv.Validate()
 	}
 	if err != nil {
 		return fmt.Errorf("cannot generate a valid inventory for this cluster: %w: write it manually; see docs/reference/inventory.md", err)

@@ -14,14 +14,18 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/journal"
 	"theseus/internal/vfs"
+	"theseus/upgrade/plan"
 )
 
 const (
 	// learnerName is the note of a learner that a rehearsal has in the running cluster: one
 	// line of a journal. It is there from before the learner is added until it is removed.
 	learnerName = "learner.jsonl"
-	recLearner  = recordKind("learner") // text: its peer URL, by which it is known
+	recLearner  = journal.Kind("learner") // text: its peer URL, by which it is known
 
 	learnerAdded = 15 * time.Second // after so long no request to add one is under way any more
 	learnerGone  = time.Minute      // for its removal
@@ -35,7 +39,7 @@ func readLearner(fs vfs.FS, dir string) (record, error) {
 	}
 	var r record
 	if err == nil {
-		r, err = decodeRecord(bytes.TrimSuffix(line, []byte("\n")))
+		r, err = journal.Decode[plan.Step](bytes.TrimSuffix(line, []byte("\n")))
 	}
 	if err != nil {
 		return record{}, fmt.Errorf("read the record of a rehearsal's learner, %s: %w: remove the learner if 'etcdctl member list' shows one, then delete this file", filepath.Join(dir, learnerName), err)
@@ -44,7 +48,7 @@ func readLearner(fs vfs.FS, dir string) (record, error) {
 }
 
 func writeLearner(fs vfs.FS, dir, peer string) error {
-	line, err := encodeRecord(record{V: journalFormat, Seq: 1, Time: time.Now().UTC().Truncate(time.Millisecond), Kind: recLearner, Text: peer})
+	line, err := journal.Encode(record{V: journal.Format, Seq: 1, Time: time.Now().UTC().Truncate(time.Millisecond), Kind: recLearner, Text: peer})
 	if err == nil {
 		err = vfs.WriteFileAtomic(fs, filepath.Join(dir, learnerName), line, 0o600)
 	}
@@ -66,7 +70,7 @@ func dropLearner(ctx context.Context, inv *Inventory) (string, error) {
 	defer cancel()
 	for {
 		gone := false
-		err = bounded(ctx, askTimeout, func(ctx context.Context) error {
+		err = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
 			c, err := inv.Client()
 			if err != nil {
 				return err
@@ -79,7 +83,7 @@ func dropLearner(ctx context.Context, inv *Inventory) (string, error) {
 		if err == nil && (gone || time.Since(note.Time) > learnerAdded) {
 			break
 		}
-		if pause(ctx, pollEvery) != nil {
+		if health.Pause(ctx, health.PollEvery) != nil {
 			return note.Text, fmt.Errorf("the rehearsal's learner at %s is still in the cluster: %w; it does not vote, and %s removes it", note.Text, cmp.Or(err, ctx.Err()), command("", "rehearse", "--remove-learner"))
 		}
 	}
@@ -115,14 +119,14 @@ func (v *verb) tidyLearner(ctx context.Context) error {
 	if note, err := readLearner(vfs.OS, v.inv.State); err != nil || note.Text == "" {
 		return err
 	}
-	lock, err := openJournalLock(vfs.OS, v.inv.State)
+	lock, err := journal.Lock(vfs.OS, v.inv.State)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = lock.Close() }()
 	peer, err := dropLearner(ctx, v.inv)
-	if err == nil && peer != "" && v.format != "json" {
-		_, err = fmt.Fprintf(v.stdout, "removed     the learner at %s, left in the cluster by a killed rehearsal\n", peer)
+	if err == nil && peer != "" && v.Format != "json" {
+		_, err = fmt.Fprintf(v.Stdout, "removed     the learner at %s, left in the cluster by a killed rehearsal\n", peer)
 	}
 	return err
 }

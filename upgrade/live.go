@@ -3,6 +3,7 @@ package upgrade
 import (
 	"time"
 
+	"theseus/internal/journal"
 	"theseus/internal/vfs"
 	"theseus/upgrade/plan"
 )
@@ -40,30 +41,30 @@ func Follow(inv *Inventory, file string) (l Live, err error) {
 		return l, err
 	}
 	l.Cluster, l.From, l.To = inv.Cluster, p.From, p.To
-	recs, _, err := readJournal(vfs.OS, inv.State)
+	recs, err := journal.Read[plan.Step](vfs.OS, inv.State)
 	if err != nil || len(recs) == 0 {
 		return l, err
 	}
 	l.Steps, l.Seq, l.Clients, l.Said = follow(recs, p.Steps, time.Now()), len(recs), readPulse(vfs.OS, inv.State).Clients, readSaid(inv.State)
 	if !l.Busy {
-		l.Offers = offers(replay(recs), p.Steps)
+		l.Offers = offers(journal.Replay(recs), p.Steps)
 	}
 	return l, nil
 }
 
 // follow puts what the records say beside the steps that they are of.
 func follow(recs []record, steps []plan.Step, now time.Time) (out []LiveStep) {
-	p := replay(recs)
-	if p.back != nil {
-		steps = p.back.Steps
+	p := journal.Replay(recs)
+	if p.Back != nil {
+		steps = p.Back.Steps
 	}
 	began, last := map[string]time.Time{}, map[string]record{}
 	for _, r := range recs {
 		switch r.Kind {
-		case recIntent:
+		case journal.Intent:
 			began[r.Step] = r.Time
 			last[r.Step] = r
-		case recDone, recFailed:
+		case journal.Done, journal.Failed:
 			last[r.Step] = r
 		}
 	}
@@ -71,11 +72,11 @@ func follow(recs []record, steps []plan.Step, now time.Time) (out []LiveStep) {
 		one := LiveStep{ID: s.ID, What: s.Text(), Why: s.Why, Member: s.Member, Doing: doing[s.Kind], Began: began[s.ID], WayBack: ways[s.WayBack], Point: s.Point}
 		r := last[s.ID]
 		switch {
-		case p.done[s.ID]:
+		case p.Done[s.ID]:
 			one.State, one.Text, one.Took = "done", r.Text, r.Time.Sub(one.Began)
-		case p.intent[s.ID]:
+		case p.Intent[s.ID]:
 			one.State, one.Took = "now", now.Sub(one.Began)
-		case r.Kind == recFailed:
+		case r.Kind == journal.Failed:
 			one.State, one.Text, one.Took = "failed", r.Text, r.Time.Sub(one.Began)
 		}
 		out = append(out, one)

@@ -6,13 +6,22 @@ import (
 	"testing"
 	"time"
 
+	"theseus/internal/journal"
 	"theseus/upgrade/plan"
 )
 
 // TestFollow shows a run by the records that it has written so far.
 func TestFollow(t *testing.T) {
 	steps := []plan.Step{{ID: "01-s1-stage", Kind: plan.Stage, Member: "s1"}, {ID: "02-s1-ready", Kind: plan.Ready, Member: "s1"}, {ID: "03-lower", Kind: plan.Lower}}
-	recs := goldenRecords()
+	recs := []record{
+		{Kind: journal.Begin},
+		{Kind: journal.Intent, Step: "01-s1-stage"}, {Kind: journal.Done, Step: "01-s1-stage", Text: "3.7.3"},
+		{Kind: journal.Intent, Step: "02-s1-ready"}, {Kind: journal.Failed, Step: "02-s1-ready", Text: "s1 ended right after its start"},
+		{Kind: journal.Back, Cause: "02-s1-ready", Steps: []plan.Step{{ID: "u5-1-s1-ready", Kind: plan.Ready, Member: "s1"}}},
+	}
+	for i := range recs {
+		recs[i].Time = time.Unix(int64(i), 0)
+	}
 	show := func(n int) string {
 		var out []string
 		for _, s := range follow(recs[:n], steps, recs[n-1].Time.Add(time.Minute)) {

@@ -15,8 +15,8 @@ type refusing struct {
 	left int // refusals; negative: it was cancelled
 }
 
-func (w *refusing) look(ctx context.Context, name string) view {
-	v := w.fakeCluster.look(ctx, name)
+func (w *refusing) Look(ctx context.Context, name string) view {
+	v := w.fakeCluster.Look(ctx, name)
 	if w.left >= 0 {
 		v.Lowering, v.Cluster = version.V3_4, version.V3_4
 	}

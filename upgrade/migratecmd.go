@@ -8,6 +8,9 @@ import (
 	"net/http"
 	"path"
 
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/runcli"
 	"theseus/internal/v2client"
 	"theseus/internal/v2migrate"
 	"theseus/internal/v2tree"
@@ -47,32 +50,32 @@ EXAMPLE
 `
 
 func migrateV2(v *verb, args []string) error {
-	from, to := v.flags.String("from", "", ""), v.flags.String("to", "", "")
+	from, to := v.Flags.String("from", "", ""), v.Flags.String("to", "", "")
 	o := v2migrate.Options{Step: v2migrate.Copy}
-	v.flags.BoolVar(&o.Overwrite, "overwrite", false, "")
-	v.flags.BoolVar(&o.Force, "force", false, "")
-	v.flags.BoolVar(&o.Users, "remove-users", false, "")
+	v.Flags.BoolVar(&o.Overwrite, "overwrite", false, "")
+	v.Flags.BoolVar(&o.Force, "force", false, "")
+	v.Flags.BoolVar(&o.Users, "remove-users", false, "")
 	steps := map[v2migrate.Step]*bool{}
 	for _, s := range []v2migrate.Step{v2migrate.DryRun, v2migrate.Compare, v2migrate.Remove} {
-		steps[s] = v.flags.Bool(string(s), false, "")
+		steps[s] = v.Flags.Bool(string(s), false, "")
 	}
 	if err := v.open(args); err != nil {
 		return err
 	}
 	for s, given := range steps {
 		if *given && o.Step != v2migrate.Copy {
-			return exit{2, "give only one of --dry-run, --compare and --remove; --compare shows what --remove would check"}
+			return runcli.Exit{Code: 2, Text: "give only one of --dry-run, --compare and --remove; --compare shows what --remove would check"}
 		} else if *given {
 			o.Step = s
 		}
 	}
 	switch {
 	case *from == "":
-		return exit{2, "--from is required: give a v2 directory, or / for all keys"}
+		return runcli.Exit{Code: 2, Text: "--from is required: give a v2 directory, or / for all keys"}
 	case (o.Force || o.Users) && o.Step != v2migrate.Remove:
-		return exit{2, "--force and --remove-users apply only to --remove"}
+		return runcli.Exit{Code: 2, Text: "--force and --remove-users apply only to --remove"}
 	case o.Overwrite && (o.Step == v2migrate.Remove || o.Step == v2migrate.Compare):
-		return exit{2, "--overwrite applies only to the copy and to --dry-run"}
+		return runcli.Exit{Code: 2, Text: "--overwrite applies only to the copy and to --dry-run"}
 	}
 	ctx, stop := untilStopped()
 	defer stop()
@@ -87,24 +90,24 @@ func migrateV2(v *verb, args []string) error {
 	}
 	defer func() { _ = m.V3.Close() }()
 	report, err := m.Run(ctx, o)
-	if v.format == "json" {
-		return errors.Join(encode(v.stdout, report), err)
+	if v.Format == "json" {
+		return errors.Join(encode(v.Stdout, report), err)
 	}
-	if report.Show(v.stdout); err == nil && o.Step == v2migrate.Copy {
-		fmt.Fprintln(v.stdout, "next: switch the clients to v3, then run the same command with --remove")
+	if report.Show(v.Stdout); err == nil && o.Step == v2migrate.Copy {
+		fmt.Fprintln(v.Stdout, "next: switch the clients to v3, then run the same command with --remove")
 	}
 	return err
 }
 
 // migrationSource picks a member that serves the v2 keys. It prefers one that lists hidden keys.
 func migrationSource(ctx context.Context, inv *Inventory, writes bool) (best v2tree.Source, err error) {
-	members, err := inv.v2Members(func(string) bool { return true })
+	members, err := inv.V2Members(func(string) bool { return true })
 	if err != nil {
 		return best, err
 	}
 	for _, m := range members {
 		var t *v2tree.Tree
-		failed := bounded(ctx, hostTimeout, func(ctx context.Context) (err error) {
+		failed := glance.Bounded(ctx, health.HostTimeout, func(ctx context.Context) (err error) {
 			if t, err = m.Read(ctx); err == nil && writes { // Theseus returns its store even when the API is off
 				_, err = m.Key(ctx, http.MethodGet, "/", nil)
 			}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"theseus/internal/journal"
 	"theseus/internal/vfs"
 	"theseus/upgrade/plan"
 )
@@ -27,16 +28,16 @@ type Offer struct {
 // offers computes from the records what can be done now. A new run is none of it: it begins
 // with a plan that somebody has read.
 func offers(now *progress, steps []plan.Step) (all []Offer) {
-	if b := now.back; b != nil && b.Cause == "" {
+	if b := now.Back; b != nil && b.Cause == "" {
 		return []Offer{{Verb: "rollback", Does: "Completes the rollback that is in progress."}}
 	} else if b != nil {
 		return []Offer{{Verb: "apply", Does: "Finishes undoing step " + b.Cause + " and changes nothing else."}}
 	}
-	left := slices.DeleteFunc(slices.Clone(steps), func(s plan.Step) bool { return now.done[s.ID] })
+	left := slices.DeleteFunc(slices.Clone(steps), func(s plan.Step) bool { return now.Done[s.ID] })
 	if end, held := toRelease(now, steps); held {
 		all = append(all, Offer{Verb: "finish", Point: agree(now, left),
 			Does: "Removes the version pin: the cluster version rises and new formats are written. The rollback path will then be: " + ways[end.WayBack] + "."})
-	} else if now.ended == "" && len(left) > 0 {
+	} else if now.Ended == "" && len(left) > 0 {
 		o := Offer{Verb: "apply", Does: fmt.Sprintf("Resumes the current plan. %d of %d steps remain; the next is: %s.", len(left), len(steps), left[0].Text())}
 		if i := slices.IndexFunc(left, func(s plan.Step) bool { return s.Kind == plan.Release }); i >= 0 {
 			left = left[:i] // it ends before
@@ -53,14 +54,14 @@ func offers(now *progress, steps []plan.Step) (all []Offer) {
 
 // agree tells whether the steps go beyond a point that nobody has agreed to yet.
 func agree(now *progress, steps []plan.Step) bool {
-	return slices.ContainsFunc(steps, func(s plan.Step) bool { return s.Point && !now.yes[s.ID] })
+	return slices.ContainsFunc(steps, func(s plan.Step) bool { return s.Point && !now.Yes[s.ID] })
 }
 
 // movedBy are the members that have another program by the run, the last one first, with
 // what they ran before.
 func movedBy(now *progress, steps []plan.Step) (who []string) {
 	for _, s := range slices.Backward(steps) {
-		if s.Kind == plan.Swap && s.Before != nil && (now.done[s.ID] || now.intent[s.ID]) {
+		if s.Kind == plan.Swap && s.Before != nil && (now.Done[s.ID] || now.Intent[s.ID]) {
 			who = append(who, fmt.Sprintf("%s (%s)", s.Member, s.Before))
 		}
 	}
@@ -97,19 +98,19 @@ func (l Launch) Start() (*os.Process, error) {
 	if _, err := os.Stat(inv.State); err != nil {
 		return nil, ErrGoneOn // nothing to begin with
 	}
-	j, err := openJournal(vfs.OS, inv.State)
+	j, err := journal.Open[plan.Plan, plan.Step](vfs.OS, inv.State, "")
 	if err != nil {
 		return nil, err
 	}
-	defer j.close() // the process tries a moment for the lock
-	if len(j.recs) == 0 || len(j.recs) != l.Seq {
+	defer j.Close() // the process tries a moment for the lock
+	if len(j.Records) == 0 || len(j.Records) != l.Seq {
 		return nil, ErrGoneOn
 	}
-	p, err := j.plan()
+	p, err := j.Plan()
 	if err != nil {
 		return nil, err
 	}
-	all := offers(replay(j.recs), p.Steps)
+	all := offers(journal.Replay(j.Records), p.Steps)
 	i := slices.IndexFunc(all, func(o Offer) bool { return o.Verb == l.Verb })
 	if i < 0 {
 		return nil, ErrGoneOn
@@ -121,7 +122,7 @@ func (l Launch) Start() (*os.Process, error) {
 		}
 		words = append(words, "--yes")
 	}
-	return l.spawn(j.path(saidName), words)
+	return l.spawn(j.Path(saidName), words)
 }
 
 func (l Launch) spawn(said string, words []string) (_ *os.Process, err error) {

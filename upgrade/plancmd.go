@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/inventory"
+	"theseus/internal/runcli"
 	"theseus/upgrade/plan"
 	"theseus/upgrade/review"
 )
@@ -51,7 +53,7 @@ func gatherAll(ctx context.Context, inv *Inventory, withHosts bool) (plan.Facts,
 	if err != nil {
 		return plan.Facts{}, err
 	}
-	defer closeHosts(hosts)
+	defer inventory.CloseHosts(hosts)
 	return Gather(ctx, inv, hosts)
 }
 
@@ -81,16 +83,16 @@ func (v *verb) plan(args []string) error {
 		return err
 	}
 	p, remarks := hold.evaluate(f)
-	if v.format == "json" {
-		err = encode(v.stdout, p)
+	if v.Format == "json" {
+		err = encode(v.Stdout, p)
 		if err == nil && len(remarks) > 0 {
-			err = showRemarks(v.stderr, remarks)
+			err = showRemarks(v.Stderr, remarks)
 		}
 	} else {
-		err = showPlan(v.stdout, p, remarks)
+		err = showPlan(v.Stdout, p, remarks)
 	}
 	if err == nil && plan.Blocked(remarks) {
-		return errBlocks
+		return runcli.ErrBlocked
 	}
 	return err
 }

@@ -36,12 +36,12 @@ type Second struct {
 // tell writes the pulse. A disk that is full must not stop a run.
 func tell(r *run) {
 	p := Pulse{Clients: r.canary.seconds()}
-	p.Waits, p.Since = r.show.awaited()
+	p.Waits, p.Since = r.show.Awaited()
 	text, err := json.Marshal(p)
 	if err != nil {
 		return
 	}
-	name := r.j.path(pulseName)
+	name := r.j.Path(pulseName)
 	f, err := r.o.FS.OpenFile(name+".tmp", os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return

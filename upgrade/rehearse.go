@@ -14,6 +14,9 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/backup"
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/journal"
 	"theseus/internal/vfs"
 	"theseus/offline"
 	"theseus/upgrade/plan"
@@ -137,7 +140,7 @@ func (r *rehearsal) say(format string, args ...any) {
 func (r *rehearsal) open(ctx context.Context, images unpacked) error {
 	tls, err := seal(ctx, r.o.Inventory, r.facts)
 	if err != nil {
-		r.unlike("the copy runs without TLS: %s", oneLine(err))
+		r.unlike("the copy runs without TLS: %s", glance.OneLine(err))
 	}
 	members, err := programs(ctx, r.o.Inventory, r.facts, r.o.From, images, tls)
 	if err != nil {
@@ -171,7 +174,7 @@ func (r *rehearsal) open(ctx context.Context, images unpacked) error {
 			r.unlike("%s is down in production but running in the copy", m.Name)
 		}
 		if err := tls.strange(r.facts, m); err != nil {
-			r.predict("certificates", m.Name+": "+oneLine(err), nil, "upgraded members would refuse to connect to "+m.Name+": add the host of its peer URL to its peer certificate")
+			r.predict("certificates", m.Name+": "+glance.OneLine(err), nil, "upgraded members would refuse to connect to "+m.Name+": add the host of its peer URL to its peer certificate")
 		}
 		if m.Learner {
 			r.unlike("%s is a learner in production but a voter in the copy", m.Name)
@@ -243,7 +246,7 @@ func (r *rehearsal) perform(ctx context.Context) error {
 		if r.o.WithLog {
 			step, means = "log", "the members' current version cannot start from their own Raft log: do not restart any member until you know why"
 		}
-		r.predict(step, oneLine(err), r.s.logs(cmp.Or(name, r.s.members[0].Name)), means)
+		r.predict(step, glance.OneLine(err), r.s.logs(cmp.Or(name, r.s.members[0].Name)), means)
 		return nil
 	}
 	if unlike != "" {
@@ -270,7 +273,7 @@ func (r *rehearsal) perform(ctx context.Context) error {
 func (r *rehearsal) walk(ctx context.Context) bool {
 	f, err := Gather(ctx, r.s.inv, r.s.hosts)
 	if err != nil {
-		r.predict("check", oneLine(err), nil, "the same check would fail in production, before any change")
+		r.predict("check", glance.OneLine(err), nil, "the same check would fail in production, before any change")
 		return true
 	}
 	f.Scratch = true
@@ -353,7 +356,7 @@ func (r *rehearsal) went(ctx context.Context, p plan.Plan, err error) bool {
 	case err == nil || ctx.Err() != nil:
 		return err == nil
 	case !errors.As(err, &stop):
-		r.predict("run", oneLine(err), nil, "the upgrade would fail at the same point in production")
+		r.predict("run", glance.OneLine(err), nil, "the upgrade would fail at the same point in production")
 		return false
 	}
 	step := byID(p.Steps, nil)[stop.Step]
@@ -394,11 +397,11 @@ func (r *rehearsal) predict(step, seen string, log []string, means string) {
 func (r *rehearsal) judgeLoad(ctx context.Context, end func(context.Context) (LoadResult, error)) {
 	res, err := end(ctx)
 	r.res.Load = &res
-	if recs, _, err := readJournal(vfs.OS, r.s.inv.State); err == nil {
+	if recs, err := journal.Read[plan.Step](vfs.OS, r.s.inv.State); err == nil {
 		res.during(recs, byID(r.steps, recs))
 	}
 	if err != nil {
-		r.predict("load", oneLine(err), nil, "client requests would fail after the upgrade")
+		r.predict("load", glance.OneLine(err), nil, "client requests would fail after the upgrade")
 	}
 	if res.Lost > 0 {
 		r.predict("load", fmt.Sprintf("%d of %d acknowledged writes are missing at the end", res.Lost, res.Acked), nil, "writes would be lost: do not upgrade")
@@ -438,13 +441,13 @@ func (r *rehearsal) judgeFailures(res LoadResult) {
 func (r *rehearsal) judgeData(ctx context.Context) {
 	w, err := newLiveWire(r.s.inv)
 	if err != nil {
-		r.predict("hashes", oneLine(err), nil, "data consistency could not be checked")
+		r.predict("hashes", glance.OneLine(err), nil, "data consistency could not be checked")
 		return
 	}
-	defer w.close()
+	defer w.Close()
 	var top int64
 	for _, m := range r.s.members {
-		top = max(top, w.look(ctx, m.Name).Revision)
+		top = max(top, w.Look(ctx, m.Name).Revision)
 	}
 	var first plan.Hash
 	for i, m := range r.s.members {
@@ -457,12 +460,12 @@ func (r *rehearsal) judgeData(ctx context.Context) {
 			continue
 		}
 		if err != nil {
-			r.predict("hashes", m.Name+" returned no hash: "+oneLine(err), nil, "the member's data could not be verified")
+			r.predict("hashes", m.Name+" returned no hash: "+glance.OneLine(err), nil, "the member's data could not be verified")
 		} else if max(h.Compacted, 0) == max(first.Compacted, 0) && h.Hash != first.Hash {
 			r.predict("hashes", fmt.Sprintf("at revision %d, %s has hash %d and %s has %d", top, r.s.members[0].Name, first.Hash, m.Name, h.Hash), nil, "members would have different data: do not upgrade")
 		}
 		// What was compacted since the backup cannot be compared any more.
-		h, err = w.hash(ctx, m.Name, r.m.Revision)
+		h, err = w.Hash(ctx, m.Name, r.m.Revision)
 		if err == nil && max(h.Compacted, 0) == max(r.m.Compacted, 0) && h.Hash != r.m.HashKV {
 			r.predict("hashes", fmt.Sprintf("%s has hash %d at the backup's revision %d, but the real cluster has %d", m.Name, h.Hash, r.m.Revision, r.m.HashKV), nil, "the upgrade would change data: do not upgrade")
 		}
@@ -472,10 +475,10 @@ func (r *rehearsal) judgeData(ctx context.Context) {
 // hashSoon asks again while a member has not come as far.
 func hashSoon(ctx context.Context, w wire, name string, rev int64) (plan.Hash, error) {
 	for end := time.Now().Add(loadSettle); ; {
-		h, err := w.hash(ctx, name, rev)
+		h, err := w.Hash(ctx, name, rev)
 		if err == nil || status.Code(err) == codes.Unimplemented || time.Now().After(end) || ctx.Err() != nil {
 			return h, err
 		}
-		_ = pause(ctx, pollEvery) // ctx is looked at above
+		_ = health.Pause(ctx, health.PollEvery) // ctx is looked at above
 	}
 }

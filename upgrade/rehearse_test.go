@@ -17,6 +17,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"theseus/backup"
+	"theseus/internal/journal"
 	"theseus/test/cluster"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
@@ -245,7 +246,7 @@ func TestLoadDuring(t *testing.T) {
 		{Kind: plan.Start, Member: "a"}, {Kind: plan.Ready, Member: "a", Target: new}, {Kind: plan.Stop, Member: "a"}} {
 		s.ID = fmt.Sprint(i)
 		steps[s.ID] = s
-		recs = append(recs, record{Kind: recIntent, Step: s.ID, Time: at(10 * i)}, record{Kind: recDone, Step: s.ID, Time: at(10*i + 9)})
+		recs = append(recs, record{Kind: journal.Intent, Step: s.ID, Time: at(10 * i)}, record{Kind: journal.Done, Step: s.ID, Time: at(10*i + 9)})
 	}
 	for _, k := range []struct {
 		began, ended int

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/display"
+	"theseus/internal/runcli"
 	"theseus/upgrade/plan"
 	"theseus/upgrade/review"
 )
@@ -62,17 +64,17 @@ EXAMPLE
 `
 
 func (v *verb) rehearse(args []string) error {
-	o := RehearseOptions{Out: v.stdout}
-	v.flags.StringVar(&o.Backup, "backup", "", "")
-	v.flags.StringVar(&o.From, "from-binary", "", "")
-	v.flags.StringVar(&o.To, "to-binary", "", "")
-	v.flags.BoolVar(&o.WithLog, "with-log", false, "")
-	v.flags.StringVar(&o.Peer.Cert, "peer-cert", "", "")
-	v.flags.StringVar(&o.Peer.Key, "peer-key", "", "")
-	v.flags.StringVar(&o.Peer.CACert, "peer-cacert", "", "")
-	remove := v.flags.Bool("remove-learner", false, "")
-	v.flags.BoolVar(&o.Keep, "keep", false, "")
-	limit := v.flags.Duration("timeout", 30*time.Minute, "")
+	o := RehearseOptions{Out: v.Stdout}
+	v.Flags.StringVar(&o.Backup, "backup", "", "")
+	v.Flags.StringVar(&o.From, "from-binary", "", "")
+	v.Flags.StringVar(&o.To, "to-binary", "", "")
+	v.Flags.BoolVar(&o.WithLog, "with-log", false, "")
+	v.Flags.StringVar(&o.Peer.Cert, "peer-cert", "", "")
+	v.Flags.StringVar(&o.Peer.Key, "peer-key", "", "")
+	v.Flags.StringVar(&o.Peer.CACert, "peer-cacert", "", "")
+	remove := v.Flags.Bool("remove-learner", false, "")
+	v.Flags.BoolVar(&o.Keep, "keep", false, "")
+	limit := v.Flags.Duration("timeout", 30*time.Minute, "")
 	if err := v.open(args); err != nil {
 		return err
 	}
@@ -84,7 +86,7 @@ func (v *verb) rehearse(args []string) error {
 	if err := v.aimed(); err != nil && o.To == "" {
 		return err
 	}
-	if o.Inventory, o.Format = v.inv, v.format; o.Format == "text" && isTerminal(v.stdout) {
+	if o.Inventory, o.Format = v.inv, v.Format; o.Format == "text" && display.IsTerminal(v.Stdout) {
 		o.Format = "live"
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, *limit, fmt.Errorf("the rehearsal did not finish within %s: raise --timeout", *limit))
@@ -96,15 +98,15 @@ func (v *verb) rehearse(args []string) error {
 	case err != nil:
 		return err
 	case o.Format == "json":
-		err = json.NewEncoder(v.stdout).Encode(struct { // the last of the lines
+		err = json.NewEncoder(v.Stdout).Encode(struct { // the last of the lines
 			Event string `json:"event"`
 			Rehearsal
 		}{"rehearsal", r})
 	default:
-		err = r.show(v.stdout)
+		err = r.show(v.Stdout)
 	}
 	if err == nil && !r.Passed {
-		return errBlocks
+		return runcli.ErrBlocked
 	}
 	return err
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"theseus/glance"
+	"theseus/internal/health"
 	"theseus/internal/v2client"
 	"theseus/internal/v2tree"
 	"theseus/internal/wait"
@@ -35,7 +37,7 @@ type v2Writer struct {
 }
 
 func startV2Writer(ctx context.Context, inv *Inventory) (*v2Writer, error) {
-	members, err := inv.v2Members(func(string) bool { return true })
+	members, err := inv.V2Members(func(string) bool { return true })
 	if err != nil {
 		return nil, err
 	}
@@ -55,14 +57,14 @@ func startV2Writer(ctx context.Context, inv *Inventory) (*v2Writer, error) {
 // send tries the members in turn, from the n-th on, until one responds or canaryTimeout has passed.
 func (w *v2Writer) send(ctx context.Context, n int, method, key string, params url.Values) (r *v2client.Response, err error) {
 	for begin := time.Now(); ctx.Err() == nil; n++ {
-		err = bounded(ctx, v2LoadTry, func(ctx context.Context) (err error) {
+		err = glance.Bounded(ctx, v2LoadTry, func(ctx context.Context) (err error) {
 			r, err = w.members[n%len(w.members)].Key(ctx, method, key, params)
 			return err
 		})
 		if err == nil || time.Since(begin) > canaryTimeout {
 			return r, err
 		}
-		_ = pause(ctx, loadEvery) // the loop sees the end of ctx
+		_ = health.Pause(ctx, loadEvery) // the loop sees the end of ctx
 	}
 	return nil, ctx.Err()
 }
@@ -74,7 +76,7 @@ func (w *v2Writer) write(ctx context.Context) {
 		_, err := w.send(context.WithoutCancel(ctx), n, http.MethodPut, key, url.Values{"value": {"load"}})
 		if w.result.Requests++; err != nil {
 			w.result.Failed++
-			w.result.Failures = append(w.result.Failures, LoadFailed{Time: time.Now(), began: began, Text: "v2 write: " + oneLine(err)})
+			w.result.Failures = append(w.result.Failures, LoadFailed{Time: time.Now(), began: began, Text: "v2 write: " + glance.OneLine(err)})
 			continue
 		}
 		w.acked = append(w.acked, key)
@@ -112,7 +114,7 @@ func (w *v2Writer) end(ctx context.Context) (LoadResult, error) {
 	w.stop()
 	w.writer.Wait()
 	// The watcher needs a request for each event, so it gets time for as long as it advances.
-	for left, since := w.missed(), time.Now(); left > 0 && time.Since(since) < loadSettle && pause(ctx, pollEvery) == nil; {
+	for left, since := w.missed(), time.Now(); left > 0 && time.Since(since) < loadSettle && health.Pause(ctx, health.PollEvery) == nil; {
 		if now := w.missed(); now < left {
 			left, since = now, time.Now()
 		}
@@ -140,7 +142,7 @@ func (w *v2Writer) end(ctx context.Context) (LoadResult, error) {
 
 // startClients starts the load on the copy, and returns the function that ends it.
 func (r *rehearsal) startClients(ctx context.Context) (end func(context.Context) (LoadResult, error), err error) {
-	if r.s.inv.atEtcd2(ctx) {
+	if health.AtEtcd2(ctx, r.s.inv) {
 		w, err := startV2Writer(ctx, r.s.inv)
 		if err != nil {
 			return nil, err

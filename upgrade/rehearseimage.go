@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"theseus/glance"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 )
@@ -66,7 +67,7 @@ func (r *rehearsal) unpack(ctx context.Context) (u unpacked, err error) {
 			file, err = host.Extract(ctx, of, p.Image, dir)
 		}
 		if err != nil { // a program can still be named
-			r.say("not found   %s: %s", p, oneLine(err))
+			r.say("not found   %s: %s", p, glance.OneLine(err))
 			continue
 		}
 		u.at[p.String()] = file

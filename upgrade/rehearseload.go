@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"theseus/glance"
+	"theseus/internal/journal"
 	"theseus/load"
 	"theseus/upgrade/plan"
 	"theseus/version"
@@ -57,7 +59,7 @@ func endLoad(ctx context.Context, w *load.Writers) (LoadResult, error) {
 	felt, err := w.End(ctx)
 	res := LoadResult{Requests: felt.Requests, Failed: felt.Failed, Acked: felt.Acked, Lost: felt.Lost, Missed: felt.Missed, LongestGap: felt.LongestGap.Seconds()}
 	for _, f := range felt.Failures {
-		res.Failures = append(res.Failures, LoadFailed{Time: f.Ended, began: f.Began, Text: f.What + ": " + oneLine(f.Err)})
+		res.Failures = append(res.Failures, LoadFailed{Time: f.Ended, began: f.Began, Text: f.What + ": " + glance.OneLine(f.Err)})
 	}
 	return res, err
 }
@@ -69,7 +71,7 @@ func (r *LoadResult) during(recs []record, steps map[string]plan.Step) {
 		f := &r.Failures[i]
 		ours := map[string]bool{} // members that serve as Theseus by then
 		for n, rec := range recs {
-			if rec.Kind != recIntent || rec.Time.After(f.Time) {
+			if rec.Kind != journal.Intent || rec.Time.After(f.Time) {
 				continue
 			}
 			s := steps[rec.Step]

@@ -20,6 +20,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/glance"
+	"theseus/internal/display"
+	"theseus/internal/health"
+	"theseus/internal/journal"
 	"theseus/internal/textfile"
 	"theseus/internal/vfs"
 	"theseus/offline"
@@ -37,7 +40,7 @@ const learnerFlags = "snapshot-count heartbeat-interval election-timeout cipher-
 // mayLearn says why no learner may join the cluster now.
 func mayLearn(f plan.Facts) error {
 	for _, m := range f.Members {
-		if bad := trouble(m); bad != "" {
+		if bad := glance.Trouble(m); bad != "" {
 			return fmt.Errorf("cannot add a learner while a member is unhealthy: %s: fix that first, or rehearse without --with-log", bad)
 		}
 		if m.Cluster.Less(version.V3_4) {
@@ -59,10 +62,10 @@ func mayLearn(f plan.Facts) error {
 // and leaves, and each copy has what it has brought.
 func (r *rehearsal) learn(ctx context.Context, s *scratch) (err error) {
 	inv := r.o.Inventory
-	if err := makeDir(vfs.OS, inv.State); err != nil {
+	if err := journal.MakeDir(vfs.OS, inv.State); err != nil {
 		return fmt.Errorf("state directory: %w", err)
 	}
-	lock, err := openJournalLock(vfs.OS, inv.State) // no upgrade begins meanwhile
+	lock, err := journal.Lock(vfs.OS, inv.State) // no upgrade begins meanwhile
 	if err != nil {
 		return err
 	}
@@ -87,7 +90,7 @@ func (r *rehearsal) learn(ctx context.Context, s *scratch) (err error) {
 		}
 		r.res.Log = &log
 	}
-	r.say("log         %s, fetched by a learner that was in the cluster for %s", describe(*r.res.Log), short(time.Since(began)))
+	r.say("log         %s, fetched by a learner that was in the cluster for %s", describe(*r.res.Log), display.Short(time.Since(began)))
 	return nil
 }
 
@@ -220,7 +223,7 @@ func outward(ctx context.Context, f plan.Facts) (ip net.IP, err error) {
 			if err != nil {
 				return nil, err
 			}
-			err = bounded(ctx, askTimeout, func(ctx context.Context) error {
+			err = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
 				c, err := new(net.Dialer).DialContext(ctx, "tcp", u.Host)
 				if err != nil {
 					return err
@@ -231,7 +234,7 @@ func outward(ctx context.Context, f plan.Facts) (ip net.IP, err error) {
 				return c.Close()
 			})
 			if err != nil {
-				return nil, fmt.Errorf("cannot add a learner: this machine cannot reach %s at its peer URL %s: %s: rehearse on a member's host, or without --with-log", m.Name, raw, oneLine(err))
+				return nil, fmt.Errorf("cannot add a learner: this machine cannot reach %s at its peer URL %s: %s: rehearse on a member's host, or without --with-log", m.Name, raw, glance.OneLine(err))
 			}
 		}
 	}
@@ -248,7 +251,7 @@ func (l *learner) visit(ctx context.Context) error {
 	err = l.wait(ctx, func() (bool, string, error) {
 		err := l.join(ctx, c)
 		if errors.Is(rpctypes.Error(err), rpctypes.ErrUnhealthy) { // as a member says that was started just now
-			return false, oneLine(err), nil
+			return false, glance.OneLine(err), nil
 		}
 		return true, "", err
 	})
@@ -277,7 +280,7 @@ func (l *learner) run(ctx context.Context, x host.Executor) error {
 	if err != nil {
 		return err
 	}
-	if err = bounded(ctx, hostTimeout, x.Start); err == nil {
+	if err = glance.Bounded(ctx, health.HostTimeout, x.Start); err == nil {
 		err = l.level(ctx, x, at+1)
 	}
 	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), scratchStop)
@@ -294,9 +297,9 @@ func (l *learner) committed(ctx context.Context) (last uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	defer w.close()
+	defer w.Close()
 	for _, m := range l.r.facts.Members {
-		last = max(last, w.look(ctx, m.Name).Index)
+		last = max(last, w.Look(ctx, m.Name).Index)
 	}
 	if last == 0 {
 		return 0, errors.New("no member reported its Raft index")
@@ -309,7 +312,7 @@ func (l *learner) join(ctx context.Context, c *clientv3.Client) error {
 	if err := writeLearner(vfs.OS, l.r.o.Inventory.State, l.peer); err != nil {
 		return err
 	}
-	return bounded(ctx, moveTimeout, func(ctx context.Context) error {
+	return glance.Bounded(ctx, health.MoveTimeout, func(ctx context.Context) error {
 		added, err := c.MemberAddAsLearner(ctx, []string{l.peer})
 		if err != nil {
 			return err
@@ -349,10 +352,10 @@ func (l *learner) known(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer w.close()
+	defer w.Close()
 	return l.wait(ctx, func() (bool, string, error) {
 		for _, m := range l.r.facts.Members {
-			v := w.look(ctx, m.Name)
+			v := w.Look(ctx, m.Name)
 			if !slices.ContainsFunc(v.Sees, func(p plan.Peer) bool { return slices.Contains(p.Peers, l.peer) }) {
 				return false, m.Name + " does not list the learner yet " + v.Err, nil
 			}
@@ -369,8 +372,8 @@ func (l *learner) level(ctx context.Context, x host.Executor, want uint64) error
 			return false, "", fmt.Errorf("the learner exited: %s", st.Detail)
 		}
 		m := plan.Member{Endpoint: l.metrics}
-		if err := bounded(ctx, askTimeout, func(ctx context.Context) error { return a.metrics(ctx, &m) }); err != nil {
-			return false, "it does not respond yet: " + oneLine(err), nil
+		if err := glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error { return a.metrics(ctx, &m) }); err != nil {
+			return false, "it does not respond yet: " + glance.OneLine(err), nil
 		}
 		return m.Applied >= want, fmt.Sprintf("it has %d of %d entries: check that the members can reach this machine at %s", m.Applied, want, l.peer), nil
 	})
@@ -387,7 +390,7 @@ func (l *learner) wait(ctx context.Context, done func() (ok bool, waits string, 
 		if time.Since(began) > limit {
 			return fmt.Errorf("the learner is not ready after %s: %s", limit, waits)
 		}
-		if err := pause(ctx, pollEvery); err != nil {
+		if err := health.Pause(ctx, health.PollEvery); err != nil {
 			return err
 		}
 	}

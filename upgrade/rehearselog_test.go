@@ -10,6 +10,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/journal"
 	"theseus/internal/vfs"
 	"theseus/test/cluster"
 )
@@ -71,7 +72,7 @@ func TestLearnerLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 	const peer = "http://127.0.0.1:1"
-	if err := makeDir(vfs.OS, inv.State); err != nil {
+	if err := journal.MakeDir(vfs.OS, inv.State); err != nil {
 		t.Fatal(err)
 	}
 	if err := writeLearner(vfs.OS, inv.State, peer); err != nil {

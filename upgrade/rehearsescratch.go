@@ -19,6 +19,9 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"theseus/backup"
+	"theseus/glance"
+	"theseus/internal/display"
+	"theseus/internal/health"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 	"theseus/version"
@@ -129,7 +132,7 @@ func mostCommon(f plan.Facts) (best version.Version) {
 
 // tellVersion asks a program of this machine for its version.
 func tellVersion(ctx context.Context, path string) (text string, err error) {
-	err = bounded(ctx, askTimeout, func(ctx context.Context) error {
+	err = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
 		out, err := exec.CommandContext(ctx, path, "--version").Output()
 		text = string(out)
 		return err
@@ -259,7 +262,7 @@ func (s *scratch) inventory(o RehearseOptions, t TLS, limits plan.Limits) error 
 			if i > 0 {
 				flag = "a local binary in hops"
 			}
-			return fmt.Errorf("%s is not a binary on this machine: provide the same version with %s", p.host(), flag)
+			return fmt.Errorf("%s is not a binary on this machine: provide the same version with %s", p.Host(), flag)
 		}
 	}
 	inv.Limits.Stall, inv.Limits.Stop = limits.Stall.String(), limits.Stop.String()
@@ -305,7 +308,7 @@ func (s *scratch) file() string { return filepath.Join(s.dir, "inventory.yaml") 
 // is what it is in production. A version that does not come is told, and is no error.
 func (s *scratch) start(ctx context.Context, want version.Version) (unlike string, err error) {
 	for _, m := range s.members {
-		if err := bounded(ctx, hostTimeout, s.hosts[m.Name].Start); err != nil {
+		if err := glance.Bounded(ctx, health.HostTimeout, s.hosts[m.Name].Start); err != nil {
 			return "", fmt.Errorf("start the copy of %s: %w", m.Name, err)
 		}
 	}
@@ -313,13 +316,13 @@ func (s *scratch) start(ctx context.Context, want version.Version) (unlike strin
 	if err != nil {
 		return "", err
 	}
-	defer w.close()
+	defer w.Close()
 	began := time.Now()
 	for {
 		bad, at := "", ""
 		for _, m := range s.members {
-			v := w.look(ctx, m.Name)
-			if text := trouble(v); text != "" {
+			v := w.Look(ctx, m.Name)
+			if text := glance.Trouble(v); text != "" {
 				bad = text
 			} else if !v.Cluster.SameMinor(want) {
 				at = v.Cluster.MinorString()
@@ -334,18 +337,18 @@ func (s *scratch) start(ctx context.Context, want version.Version) (unlike strin
 		case bad == "" && waited > scratchVersion:
 			return fmt.Sprintf("the copy has cluster version %s, the real cluster has %s", at, want.MinorString()), s.alone(ctx)
 		case bad != "" && waited > scratchServe:
-			return "", fmt.Errorf("the restored copy is still unhealthy after %s: %s", short(waited), bad)
+			return "", fmt.Errorf("the restored copy is still unhealthy after %s: %s", display.Short(waited), bad)
 		}
 		if name, said := s.ended(ctx); name != "" {
 			return "", fmt.Errorf("the copy of %s exited: %s", name, said)
 		}
-		_ = pause(ctx, pollEvery) // ctx is looked at above
+		_ = health.Pause(ctx, health.PollEvery) // ctx is looked at above
 	}
 }
 
 // alone removes the learner that brought the log, which the log knows of.
 func (s *scratch) alone(ctx context.Context) error {
-	if s.inv.atEtcd2(ctx) {
+	if health.AtEtcd2(ctx, s.inv) {
 		return nil
 	}
 	c, err := s.inv.Client()
@@ -353,7 +356,7 @@ func (s *scratch) alone(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = c.Close() }()
-	return bounded(ctx, moveTimeout, func(ctx context.Context) error {
+	return glance.Bounded(ctx, health.MoveTimeout, func(ctx context.Context) error {
 		r, err := c.MemberList(ctx)
 		if err != nil {
 			return err
@@ -385,7 +388,7 @@ func (s *scratch) logs(name string) []string {
 	if x == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), health.LookTimeout)
 	defer cancel()
 	lines, err := x.Logs(ctx, 5)
 	if err != nil {
@@ -400,7 +403,7 @@ func (s *scratch) close(keep bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), scratchStop)
 	defer cancel()
 	errs := make([]error, len(s.members))
-	each(len(s.members), func(i int) {
+	health.Each(len(s.members), func(i int) {
 		x := s.hosts[s.members[i].Name]
 		if x == nil {
 			return

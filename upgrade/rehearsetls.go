@@ -13,6 +13,9 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
 	"theseus/internal/textfile"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
@@ -49,7 +52,7 @@ func seal(ctx context.Context, inv *Inventory, f plan.Facts) (*sealed, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer closeHosts(hosts)
+	defer inventory.CloseHosts(hosts)
 	s := &sealed{members: map[string]papers{}, client: papers{}, skip: inv.TLS.SkipVerify || inv.TLS.CACert == ""}
 	for _, m := range f.Members {
 		if s.members[m.Name], err = s.read(ctx, hosts[m.Name], m); err != nil {
@@ -81,7 +84,7 @@ func (s *sealed) read(ctx context.Context, x host.Executor, m plan.Member) (pape
 		if set[flag] == "" {
 			continue
 		}
-		err := bounded(ctx, hostTimeout, func(ctx context.Context) error {
+		err := glance.Bounded(ctx, health.HostTimeout, func(ctx context.Context) error {
 			text, err := x.Certificates(ctx, set[flag])
 			if err == nil {
 				p[flag], err = s.twins.parse(text)

@@ -12,7 +12,7 @@ import (
 // stopped, and once that member is ready.
 func repin(ctx context.Context, r *run, s plan.Step) error {
 	at := slices.IndexFunc(r.steps, func(t plan.Step) bool { return t.Kind == plan.Hold })
-	if at < 0 || r.p.back != nil {
+	if at < 0 || r.p.Back != nil {
 		return nil
 	}
 	after := r.steps[at:]
@@ -23,7 +23,7 @@ func repin(ctx context.Context, r *run, s plan.Step) error {
 	if h, err := r.w.held(ctx); err != nil || h != nil {
 		return nil
 	}
-	r.show.note("the version pin is gone, probably because its lease was revoked: pinning the cluster version again")
+	r.show.Note("the version pin is gone, probably because its lease was revoked: pinning the cluster version again")
 	_, err := hold(r, ctx, after[0])
 	return err
 }

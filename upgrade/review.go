@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"theseus/internal/parse"
+	"theseus/internal/runcli"
 	"theseus/upgrade/review"
 	"theseus/version"
 )
@@ -50,20 +51,20 @@ EXAMPLES
 `
 
 // errUnread ends a review that found nothing in the way, and could not read everything.
-var errUnread = exit{code: 4}
+var errUnread = runcli.Exit{Code: 4}
 
 func (v *verb) review(args []string) error {
 	o := review.Options{Find: beside, Values: map[string]any{}}
-	from, to := v.flags.String("from-version", "", ""), v.flags.String("to-version", "", "")
-	v.flags.Func("kubernetes-version", "", func(text string) (err error) {
+	from, to := v.Flags.String("from-version", "", ""), v.Flags.String("to-version", "", "")
+	v.Flags.Func("kubernetes-version", "", func(text string) (err error) {
 		if o.Kubernetes, err = parse.Version(text); err != nil || o.Kubernetes.Major != 1 {
 			return errors.New("expected a Kubernetes version such as 1.30 or v1.30.4")
 		}
 		return nil
 	})
-	v.flags.BoolVar(&o.NewCluster, "new-cluster", false, "")
-	v.flags.Func("values", "", func(name string) error { return mergeValues(o.Values, name) })
-	err := v.parse(args, "text", "json", "sarif")
+	v.Flags.BoolVar(&o.NewCluster, "new-cluster", false, "")
+	v.Flags.Func("values", "", func(name string) error { return mergeValues(o.Values, name) })
+	err := v.Parse(args, "text", "json", "sarif")
 	if err != nil {
 		return err
 	}
@@ -73,11 +74,11 @@ func (v *verb) review(args []string) error {
 	if o.To, err = minor("to-version", *to); err != nil {
 		return err
 	}
-	if v.flags.NArg() == 0 {
-		return exit{2, "no file to review"}
+	if v.Flags.NArg() == 0 {
+		return runcli.Exit{Code: 2, Text: "no file to review"}
 	}
 	var in reviewInput
-	for _, name := range v.flags.Args() {
+	for _, name := range v.Flags.Args() {
 		if err := in.add(name); err != nil {
 			return err
 		}
@@ -87,14 +88,14 @@ func (v *verb) review(args []string) error {
 		r.Skip(s.name, s.why)
 	}
 	if in.unrelated > 0 {
-		_, _ = fmt.Fprintf(v.stderr, "files left out because they do not mention etcd or Kubernetes: %d\n", in.unrelated)
+		_, _ = fmt.Fprintf(v.Stderr, "files left out because they do not mention etcd or Kubernetes: %d\n", in.unrelated)
 	}
-	err = show(v.stdout, v.format, r)
+	err = show(v.Stdout, v.Format, r)
 	switch {
 	case err != nil:
 		return err
 	case review.Blocks(r.Findings):
-		return errBlocks
+		return runcli.ErrBlocked
 	case r.Unread > 0:
 		return errUnread
 	}
@@ -108,7 +109,7 @@ func minor(name, text string) (version.Version, error) {
 	}
 	v, err := parse.Version(text)
 	if err != nil || v.Less(version.Min) && !v.SameMinor(version.V2_3) || version.Current.Less(v.Trunc()) {
-		return v, exit{2, fmt.Sprintf("--%s %q: want a version from 2.3 to %s", name, text, version.Current.MinorString())}
+		return v, runcli.Exit{Code: 2, Text: fmt.Sprintf("--%s %q: want a version from 2.3 to %s", name, text, version.Current.MinorString())}
 	}
 	return v, nil
 }

@@ -8,6 +8,9 @@ import (
 	"strings"
 
 	"theseus/backup"
+	"theseus/glance"
+	"theseus/internal/display"
+	"theseus/internal/journal"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
@@ -23,17 +26,17 @@ type way struct {
 
 // undo takes a failed step back at once, if that can be done, and says how all ended.
 func (r *run) undo(ctx context.Context, failed *stepFailed) error {
-	s := failed.step
-	out := &Stop{Step: s.ID, What: oneLine(failed.err), Seen: failed.seen,
+	s := failed.Step
+	out := &Stop{Step: s.ID, What: glance.OneLine(failed.Err), Seen: failed.Seen,
 		Next: "fix the cause; " + r.command(r.o.verb()) + " retries, " + r.command("rollback") + " rolls back"}
 	if s.Kind == plan.Stop {
 		if st, err := r.o.Hosts[s.Member].Inspect(ctx); err == nil && st.Running {
-			out.State = r.state()
+			out.State = r.check.State()
 			out.Undid = "nothing to undo: " + s.Member + " is still running its previous version"
 			return out
 		}
 	} else if !critical(s.Kind) {
-		out.State = r.state()
+		out.State = r.check.State()
 		return out
 	}
 	w := r.wayOf(s)
@@ -41,14 +44,14 @@ func (r *run) undo(ctx context.Context, failed *stepFailed) error {
 		w.refuse = r.tooNew(ctx, s)
 	}
 	if w.refuse != "" {
-		out.Undid, out.State = "nothing: "+w.refuse, r.state()
+		out.Undid, out.State = "nothing: "+w.refuse, r.check.State()
 		out.Next = r.command("status") + " shows the current state; " + r.command("rollback") + " rolls back, " + r.command("apply") + " retries"
 		return out
 	}
-	b := record{Kind: recBack, Cause: s.ID, Text: oneLine(failed.err), Steps: w.steps, Undoes: w.undoes}
-	if err := r.note(b); err != nil {
-		r.blind = true
-		r.p.take(&b)
+	b := record{Kind: journal.Back, Cause: s.ID, Text: glance.OneLine(failed.Err), Steps: w.steps, Undoes: w.undoes}
+	if err := r.j.Append(b); err != nil {
+		r.runner.BestEffort = true // the member is brought back without the journal
+		r.p.Take(&b)
 	}
 	return r.walkBack(ctx, failed)
 }
@@ -61,7 +64,7 @@ func (r *run) wayOf(s plan.Step) way {
 		return way{refuse: "the step is not in the plan"}
 	}
 	w := way{undoes: map[string][]string{}}
-	w.member(fmt.Sprintf("u%d", len(r.j.recs)), steps, false, r.p.broken[s.Member])
+	w.member(fmt.Sprintf("u%d", len(r.j.Records)), steps, false, r.p.Broken[s.Member])
 	return w
 }
 
@@ -113,7 +116,7 @@ func (w *way) undo(ids ...string) {
 
 // tooNew says why the old program would refuse the directory: the cluster version rose.
 func (r *run) tooNew(ctx context.Context, s plan.Step) string {
-	views := r.observe(ctx) // once: the member is down meanwhile, and does not answer
+	views := r.check.Observe(ctx) // once: the member is down meanwhile, and does not answer
 	for _, t := range r.groupOf(s.ID) {
 		for _, v := range views {
 			if t.Before != nil && v.Err == "" && t.Before.Version.Trunc().Less(v.Cluster.Trunc()) {
@@ -127,14 +130,14 @@ func (r *run) tooNew(ctx context.Context, s plan.Step) string {
 // walkBack walks the way back that the journal has, to its end. cause is the failed
 // step that it undoes, nil when the operator asked for it.
 func (r *run) walkBack(ctx context.Context, cause *stepFailed) error {
-	b := r.p.back
+	b := r.p.Back
 	if cause != nil {
 		ctx = context.WithoutCancel(ctx) // a member is down
-		r.show.note("undoing %s", cause.step.ID)
+		r.show.Note("undoing %s", cause.Step.ID)
 	}
 	err := r.walk(ctx, b.Steps)
 	if err == nil {
-		if err = r.note(record{Kind: recBacked}); r.blind {
+		if err = r.j.Append(record{Kind: journal.Backed}); r.runner.BestEffort {
 			err = nil
 		}
 	}
@@ -144,17 +147,17 @@ func (r *run) walkBack(ctx context.Context, cause *stepFailed) error {
 		adviseAPIServers(r.show, b.Steps)
 		return nil
 	case err == nil:
-		return &Stop{Step: cause.step.ID, What: oneLine(cause.err), Seen: cause.seen, State: r.state(),
-			Undid: cause.step.Member + " runs its previous version again and is healthy",
+		return &Stop{Step: cause.Step.ID, What: glance.OneLine(cause.Err), Seen: cause.Seen, State: r.check.State(),
+			Undid: cause.Step.Member + " runs its previous version again and is healthy",
 			Next:  "fix the cause; " + r.command("apply") + " retries, " + r.command("rollback") + " rolls back"}
 	case errors.As(err, &failed):
-		out := &Stop{Step: failed.step.ID, What: oneLine(failed.err), Seen: failed.seen, State: r.state(),
+		out := &Stop{Step: failed.Step.ID, What: glance.OneLine(failed.Err), Seen: failed.Seen, State: r.check.State(),
 			Next: "fix the cause; " + r.command("rollback") + " resumes the rollback"}
 		if cause != nil {
-			out.What = fmt.Sprintf("%s (while undoing %s: %s)", oneLine(failed.err), cause.step.ID, oneLine(cause.err))
+			out.What = fmt.Sprintf("%s (while undoing %s: %s)", glance.OneLine(failed.Err), cause.Step.ID, glance.OneLine(cause.Err))
 			out.Next = "fix the cause; " + r.command("apply") + " resumes the undo and changes nothing else"
 			if len(out.Seen) == 0 {
-				out.Seen = cause.seen
+				out.Seen = cause.Seen
 			}
 		}
 		return out
@@ -168,10 +171,10 @@ func (r *run) walkBack(ctx context.Context, cause *stepFailed) error {
 
 // adviseAPIServers says if the steps of a rollback leave Kubernetes API servers with a wrong idea
 // of what etcd supports.
-func adviseAPIServers(show *screen, steps []plan.Step) {
+func adviseAPIServers(show *display.Screen, steps []plan.Step) {
 	for _, s := range steps {
 		if s.Kind == plan.Swap && s.Before != nil && s.Target != nil && plan.RestartsAPIServers(s.Before.Version, s.Target.Version) {
-			show.note("if Kubernetes uses this cluster, restart every kube-apiserver now: it may still rely on watch progress notifications, which are unreliable in %s", s.Target)
+			show.Note("if Kubernetes uses this cluster, restart every kube-apiserver now: it may still rely on watch progress notifications, which are unreliable in %s", s.Target)
 		}
 	}
 }
@@ -184,44 +187,44 @@ func Rollback(ctx context.Context, o RunOptions, member string) (Summary, error)
 		return Summary{}, err
 	}
 	defer r.close()
-	if r.p = replay(r.j.recs); len(r.j.recs) == 0 {
+	if len(r.j.Records) == 0 {
 		return Summary{}, fmt.Errorf("no upgrade is recorded in %s: nothing to roll back", o.Dir)
 	}
-	p, err := r.j.plan()
+	p, err := r.j.Plan()
 	if err != nil {
 		return Summary{}, err
 	}
 	r.steps, r.o.Plan = p.Steps, p
-	if err := r.note(record{Kind: recResume, Text: "rollback"}); err != nil {
+	if err := r.j.Append(record{Kind: journal.Resume, Text: "rollback"}); err != nil {
 		return Summary{}, r.stopped(err)
 	}
 	return r.perform(ctx, func(ctx context.Context) error { return r.back(ctx, member) })
 }
 
 func (r *run) back(ctx context.Context, member string) error {
-	if b := r.p.back; b != nil && b.Cause != "" { // what apply did not end undoing
+	if b := r.p.Back; b != nil && b.Cause != "" { // what apply did not end undoing
 		var s *Stop
-		err := r.walkBack(ctx, &stepFailed{step: r.step(b.Cause), err: errors.New(b.Text)})
-		if r.p.back != nil || !errors.As(err, &s) {
+		err := r.walkBack(ctx, &stepFailed{Step: r.step(b.Cause), Err: errors.New(b.Text)})
+		if r.p.Back != nil || !errors.As(err, &s) {
 			return err
 		}
 	}
-	if r.p.back == nil {
-		views := r.observe(ctx)
+	if r.p.Back == nil {
+		views := r.check.Observe(ctx)
 		w := r.wayBack(views, member)
 		if w.none {
-			return &Stop{Block: true, What: w.refuse, State: r.state(), Next: r.command("status") + " shows the current state"}
+			return &Stop{Block: true, What: w.refuse, State: r.check.State(), Next: r.command("status") + " shows the current state"}
 		}
 		if w.refuse != "" {
-			return &Stop{Block: true, What: w.refuse, State: r.state(), Next: r.restoreText(ctx, views)}
+			return &Stop{Block: true, What: w.refuse, State: r.check.State(), Next: r.restoreText(ctx, views)}
 		}
 		if len(w.steps) > 0 {
-			if err := r.note(record{Kind: recBack, Steps: w.steps, Undoes: w.undoes}); err != nil {
+			if err := r.j.Append(record{Kind: journal.Back, Steps: w.steps, Undoes: w.undoes}); err != nil {
 				return r.stopped(err)
 			}
 		}
 	}
-	if b := r.p.back; b != nil {
+	if b := r.p.Back; b != nil {
 		plans := r.steps
 		r.steps = b.Steps
 		err := r.regate(ctx)
@@ -233,7 +236,7 @@ func (r *run) back(ctx context.Context, member string) error {
 		}
 	}
 	if member == "" && !r.moved(r.steps) {
-		return r.note(record{Kind: recEnd, Text: "rolled back"})
+		return r.j.Append(record{Kind: journal.End, Text: "rolled back"})
 	}
 	return nil
 }
@@ -242,8 +245,8 @@ func (r *run) back(ctx context.Context, member string) error {
 // they cost.
 func (r *run) restoreText(ctx context.Context, views []view) string {
 	file, v2Backup := "FILE", ""
-	for _, rec := range r.j.recs {
-		if s := r.step(rec.Step); rec.Kind == recDone && s.Kind == plan.Backup {
+	for _, rec := range r.j.Records {
+		if s := r.step(rec.Step); rec.Kind == journal.Done && s.Kind == plan.Backup {
 			id, _, _ := strings.Cut(rec.Text, ":")
 			file = strings.TrimPrefix(r.o.Inventory.Backup.Archive, "dir:") + "/" + id + ".db"
 			if m, err := backup.Load(ctx, r.o.Inventory.Backup.Archive, id); err == nil && m.V2 != nil {
@@ -294,7 +297,7 @@ func (r *run) wayBack(views []view, member string) way {
 			now[v.Name] = r.last(v.Name)
 		}
 	}
-	id := fmt.Sprintf("r%d", len(r.j.recs))
+	id := fmt.Sprintf("r%d", len(r.j.Records))
 	for i := len(r.steps) - 1; i >= 0; i-- {
 		s := r.steps[i]
 		if s.Kind != plan.Swap || member != "" && s.Member != member || !r.moved(r.groupOf(s.ID)) {
@@ -313,7 +316,7 @@ func (r *run) wayBack(views []view, member string) way {
 			cluster = before
 		}
 		from, to := group(r.steps, i)
-		w.member(id, r.steps[from:to], true, r.p.broken[s.Member])
+		w.member(id, r.steps[from:to], true, r.p.Broken[s.Member])
 		w.undo(r.later(to)...)
 		now[s.Member] = *s.Before
 		if member != "" {
@@ -348,7 +351,7 @@ func (r *run) last(name string) (t plan.Target) {
 // moved says whether any of the steps has stopped its member.
 func (r *run) moved(steps []plan.Step) bool {
 	return slices.ContainsFunc(steps, func(s plan.Step) bool {
-		return takesDown(s.Kind) && (r.p.done[s.ID] || r.p.intent[s.ID])
+		return takesDown(s.Kind) && (r.p.Done[s.ID] || r.p.Intent[s.ID])
 	})
 }
 
@@ -386,12 +389,12 @@ func (w *way) raise(id string, steps []plan.Step, now map[string]plan.Target, cl
 // release ends a hold that was begun and stands, once nobody runs Theseus any more. Else
 // the version would rise.
 func (w *way) release(id string, steps []plan.Step, now map[string]plan.Target, p *progress) {
-	over := slices.ContainsFunc(steps, func(s plan.Step) bool { return s.Kind == plan.Release && p.done[s.ID] })
+	over := slices.ContainsFunc(steps, func(s plan.Step) bool { return s.Kind == plan.Release && p.Done[s.ID] })
 	for _, t := range now {
 		over = over || t.Theseus
 	}
 	for _, s := range steps {
-		if s.Kind == plan.Hold && !over && (p.done[s.ID] || p.intent[s.ID]) {
+		if s.Kind == plan.Hold && !over && (p.Done[s.ID] || p.Intent[s.ID]) {
 			w.add(id+"-%d", plan.Step{Kind: plan.Release, Why: "remove the version pin: no Theseus member remains", WayBack: plan.NothingDone})
 			w.undo(s.ID)
 		}

@@ -10,6 +10,11 @@ import (
 	"sync"
 	"time"
 
+	"theseus/glance"
+	"theseus/internal/display"
+	"theseus/internal/health"
+	"theseus/internal/journal"
+	"theseus/internal/runner"
 	"theseus/internal/vfs"
 	"theseus/internal/wait"
 	"theseus/upgrade/host"
@@ -41,58 +46,31 @@ type RunOptions struct {
 	hook func(what string) // tests: every point where the program can be killed
 }
 
-// Stop is why a run ended before its end. Error is one line; Message has what a person
-// needs at night.
-type Stop struct {
-	Step  string // that failed; empty: none did
-	What  string // what failed, and what was seen
-	Seen  []string
-	Undid string // what was undone
-	State string // how the cluster stands now
-	Next  string // the command
-	Block bool   // nothing failed: the run waits for a person (exit code 3)
-}
+// The journal's and the runner's types for the steps of an upgrade.
+type (
+	record     = journal.Record[plan.Step]
+	progress   = journal.Progress[plan.Step]
+	stepFailed = runner.Failed[plan.Step]
+)
 
-func (s *Stop) Error() string { return s.What }
-
-// Message is the whole of it, a few lines.
-func (s *Stop) Message() string {
-	var b strings.Builder
-	line := func(head, text string) {
-		if text != "" {
-			fmt.Fprintf(&b, "%-8s %s\n", head, text)
-		}
-	}
-	if s.Step != "" {
-		line("failed:", s.Step)
-	}
-	line("why:", s.What)
-	for i, l := range s.Seen {
-		line([]string{"log:", ""}[min(i, 1)], l)
-	}
-	line("undone:", s.Undid)
-	line("now:", s.State)
-	line("next:", s.Next)
-	return b.String()
-}
+// paintEvery is how often the table is refreshed while an executor works.
+const paintEvery = 500 * time.Millisecond
 
 // run is one walk along a plan, forward or back.
 type run struct {
 	o      RunOptions
 	limits plan.Limits
-	j      *journal
-	p      *progress
+	j      *journal.Journal[plan.Plan, plan.Step]
+	p      *progress // of j
+	runner *runner.Runner[plan.Plan, plan.Step]
+	check  *health.Checker
 	steps  []plan.Step // of the plan, not of a way back
 	w      wire
 	canary *canary
-	show   *screen
+	show   *display.Screen
 	names  []string
 	begun  time.Time
 	held   *Held // why the walk ended before its end
-	blind  bool  // the journal cannot be written: only a member that is down is brought back
-
-	mu    sync.Mutex // guards views, which the table's painter refreshes too
-	views []view
 }
 
 // openRun opens the journal and everything that a walk needs.
@@ -101,7 +79,7 @@ func openRun(o RunOptions) (*run, error) {
 		o.FS = vfs.OS
 	}
 	if o.Limits == (plan.Limits{}) {
-		l, err := o.Inventory.limits()
+		l, err := o.Inventory.ParseLimits()
 		if err != nil {
 			return nil, err
 		}
@@ -114,26 +92,33 @@ func openRun(o RunOptions) (*run, error) {
 		}
 		r.names = append(r.names, m.Name)
 	}
-	j, err := openJournal(o.FS, o.Dir)
+	j, err := journal.Open[plan.Plan, plan.Step](o.FS, o.Dir, "")
 	if err != nil {
 		return nil, err
 	}
-	j.hook, r.j = o.hook, j
+	if err := clusterIdle(o.FS, o.Dir); err != nil {
+		j.Close()
+		return nil, err
+	}
+	j.Hook, r.j, r.p = o.hook, j, j.Progress
 	if r.w == nil {
 		if r.w, err = newLiveWire(o.Inventory); err != nil {
-			j.close()
+			j.Close()
 			return nil, err
 		}
 	}
-	r.show = newScreen(o.Out, o.Format)
+	r.show = display.New(o.Out, o.Format)
+	r.check = &health.Checker{Probe: r.w, Names: r.names, Hosts: o.Hosts, Limits: o.Limits, Display: r.show}
+	r.runner = &runner.Runner[plan.Plan, plan.Step]{Journal: j, Display: r.show, Describe: describeStep, Do: r.do, Before: r.before,
+		Evidence: r.evidence, ErrorText: glance.OneLine, Ask: o.Ask, Yes: o.Yes}
 	return r, nil
 }
 
 func (r *run) close() {
 	r.canary.end()
-	r.show.close()
-	r.w.close()
-	r.j.close()
+	r.show.Clear()
+	r.w.Close()
+	r.j.Close()
 }
 
 // ended is the text of the last record of a run that went to its end.
@@ -161,7 +146,7 @@ func Run(ctx context.Context, o RunOptions) (Summary, error) {
 // perform walks, with the canary and the table at work meanwhile, and sums up.
 func (r *run) perform(ctx context.Context, walk func(context.Context) error) (Summary, error) {
 	r.startCanary()
-	r.show.extra = r.canary.now
+	r.show.Extra = r.canary.now
 	stopPainter := r.painter(ctx)
 	err := walk(ctx)
 	stopPainter()
@@ -170,34 +155,32 @@ func (r *run) perform(ctx context.Context, walk func(context.Context) error) (Su
 
 // prepare begins a run, or takes up the one that is there.
 func (r *run) prepare(ctx context.Context) error {
-	r.p = replay(r.j.recs)
-	if len(r.j.recs) > 0 && (r.p.ended != "" || r.o.Anew) {
-		if p, err := r.j.plan(); err == nil && r.p.ended == ended && (len(r.o.Plan.Steps) == 0 || sameSteps(p, r.o.Plan)) {
+	if len(r.j.Records) > 0 && (r.p.Ended != "" || r.o.Anew) {
+		if p, err := r.j.Plan(); err == nil && r.p.Ended == ended && (len(r.o.Plan.Steps) == 0 || sameSteps(p, r.o.Plan)) {
 			r.steps, r.o.Plan = p.Steps, p
 			return nil // killed after its last record: it is done, and no plan is good for a second time
 		}
-		if err := r.j.archive(); err != nil {
+		if err := r.j.Archive(); err != nil {
 			return err
 		}
-		r.p = replay(nil)
 	}
-	if len(r.j.recs) == 0 {
+	if len(r.j.Records) == 0 {
 		if len(r.o.Plan.Steps) == 0 {
 			return errors.New("the plan has no steps: nothing to do")
 		}
 		var broken []string
-		for _, v := range r.observe(ctx) {
-			if trouble(v) != "" {
+		for _, v := range r.check.Observe(ctx) {
+			if glance.Trouble(v) != "" {
 				broken = append(broken, v.Name)
 			}
 		}
-		if err := r.j.begin(r.o.Plan, broken); err != nil {
+		if err := r.j.Begin(r.o.Plan, broken); err != nil {
 			return fmt.Errorf("nothing was changed: %w", err)
 		}
-		r.p, r.steps = replay(r.j.recs), r.o.Plan.Steps
+		r.steps = r.o.Plan.Steps
 		return nil
 	}
-	p, err := r.j.plan()
+	p, err := r.j.Plan()
 	if err != nil {
 		return err
 	}
@@ -206,7 +189,7 @@ func (r *run) prepare(ctx context.Context) error {
 			Next: r.command("apply") + " without --plan resumes it, " + r.command("rollback") + " rolls back"}
 	}
 	r.steps, r.o.Plan = p.Steps, p
-	return r.j.append(record{Kind: recResume, Text: "apply"})
+	return r.j.Append(record{Kind: journal.Resume, Text: "apply"})
 }
 
 func sameSteps(a, b plan.Plan) bool {
@@ -233,16 +216,16 @@ func command(file string, words ...string) string {
 
 // forward walks the plan from where the journal stands.
 func (r *run) forward(ctx context.Context) error {
-	if b := r.p.back; b != nil && b.Cause == "" {
+	if b := r.p.Back; b != nil && b.Cause == "" {
 		return &Stop{Block: true, What: "a rollback is in progress", Next: r.command("rollback")}
 	} else if b != nil {
-		return r.walkBack(ctx, &stepFailed{step: r.step(b.Cause), err: errors.New(b.Text)})
+		return r.walkBack(ctx, &stepFailed{Step: r.step(b.Cause), Err: errors.New(b.Text)})
 	}
 	if err := r.regate(ctx); err != nil {
 		return err
 	}
 	err := r.walk(ctx, r.steps)
-	if err == errHeld {
+	if errors.Is(err, errHeld) {
 		return nil
 	}
 	var failed *stepFailed
@@ -252,10 +235,10 @@ func (r *run) forward(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.p.ended == ended {
+	if r.p.Ended == ended {
 		return nil
 	}
-	return r.stopped(r.note(record{Kind: recEnd, Text: ended}))
+	return r.stopped(r.j.Append(record{Kind: journal.End, Text: ended}))
 }
 
 func (r *run) step(id string) plan.Step {
@@ -263,16 +246,6 @@ func (r *run) step(id string) plan.Step {
 	s.ID = id
 	return s
 }
-
-// stepFailed is a step that was tried and not done.
-type stepFailed struct {
-	step plan.Step
-	err  error
-	seen []string
-}
-
-func (e *stepFailed) Error() string { return e.step.ID + ": " + e.err.Error() }
-func (e *stepFailed) Unwrap() error { return e.err }
 
 // critical are the steps between which a member is down, or not yet known to be well.
 func critical(k plan.Kind) bool { return k == plan.Swap || k == plan.Start || k == plan.Ready }
@@ -315,12 +288,12 @@ func (r *run) regate(ctx context.Context) error {
 			continue
 		}
 		steps := r.groupOf(s.ID)
-		finished := slices.ContainsFunc(steps, func(t plan.Step) bool { return t.Kind == plan.Ready && r.p.done[t.ID] })
+		finished := slices.ContainsFunc(steps, func(t plan.Step) bool { return t.Kind == plan.Ready && r.p.Done[t.ID] })
 		if finished || r.moved(steps) && !r.runs(ctx, s.Member, s.Before) {
 			continue
 		}
 		for _, t := range steps {
-			delete(r.p.done, t.ID)
+			delete(r.p.Done, t.ID)
 		}
 	}
 	return ctx.Err()
@@ -332,115 +305,76 @@ func (r *run) runs(ctx context.Context, name string, before *plan.Target) bool {
 	return err == nil && st.Running && (before == nil || st.Program == program(before))
 }
 
-// walk does the steps that are not done yet, in their order.
+// describeStep tells the runner how to show a step, and whether it may be interrupted.
+func describeStep(s plan.Step) runner.Step {
+	d := runner.Step{ID: s.ID, Title: title(s), Why: s.Why, Member: s.Member, Doing: doing[s.Kind]}
+	if critical(s.Kind) {
+		d.Risk = runner.Critical
+	} else if takesDown(s.Kind) {
+		d.Risk = runner.Disruptive
+	}
+	return d
+}
+
+// title is a step for people.
+func title(s plan.Step) string {
+	parts := []string{string(s.Kind)}
+	for _, p := range []string{s.Member, s.Version} {
+		if p != "" {
+			parts = append(parts, p)
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+// doing is what happens to the member of a step.
+var doing = map[plan.Kind]string{plan.Stop: "stopping", plan.Swap: "switching version", plan.Start: "starting", plan.Ready: "catching up",
+	plan.MoveLeader: "transferring leadership"}
+
+// walk runs the steps that are not done yet. The error is a *stepFailed, errHeld or a *Stop.
 func (r *run) walk(ctx context.Context, steps []plan.Step) error {
-	for i, s := range steps {
-		if r.p.done[s.ID] {
-			continue
-		}
-		sctx := ctx
-		if critical(s.Kind) || s.Kind == plan.Stop && r.p.intent[s.ID] {
-			sctx = context.WithoutCancel(ctx) // a member is down: bring it back first
-		} else if ctx.Err() != nil {
-			return r.stopped(context.Cause(ctx))
-		}
-		if r.soaks(ctx, s) {
-			return errHeld
-		}
-		if err := r.point(steps, i); err != nil {
-			return err
-		}
-		if s.Kind == plan.Stop && !r.blind {
-			if err := r.j.reserve(); err != nil {
-				return r.stopped(err)
-			}
-		}
-		if err := r.do(sctx, s, i+1, len(steps)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// point asks before the step from which only the backup leads back. When that step is one
-// of those that move a member, it asks before the first of them, while all members run.
-func (r *run) point(steps []plan.Step, i int) error {
-	from, to := group(steps, i)
-	at := slices.IndexFunc(steps[from:to], func(s plan.Step) bool { return s.Point })
-	if at < 0 || r.o.Yes {
-		return nil
-	}
-	s := steps[from+at]
-	if r.p.yes[s.ID] {
-		return nil
-	}
-	question := fmt.Sprintf("%s: %s. The rollback path will then be: %s. Continue?", s.ID, s.Why, ways[s.WayBack])
-	r.show.clear()
-	if r.o.Ask == nil || !r.o.Ask(question) {
-		return &Stop{Block: true, What: "not confirmed: " + question, State: r.state(), Next: r.command(r.o.verb(), "--yes") + " continues, " + r.command("rollback") + " rolls back"}
-	}
-	return r.stopped(r.note(record{Kind: recYes, Step: s.ID}))
-}
-
-// note makes a record durable and takes it into account.
-func (r *run) note(rec record) error {
-	if err := r.j.append(rec); err != nil {
+	err := r.runner.Walk(ctx, steps)
+	var failed *stepFailed
+	var declined *runner.Declined
+	switch {
+	case errors.As(err, &failed), errors.Is(err, errHeld):
 		return err
+	case errors.As(err, &declined):
+		return &Stop{Block: true, What: err.Error(), State: r.check.State(), Next: r.command(r.o.verb(), "--yes") + " continues, " + r.command("rollback") + " rolls back"}
 	}
-	r.p.take(&r.j.recs[len(r.j.recs)-1])
+	return r.stopped(err)
+}
+
+// before ends the walk at a version pin, and asks before the point of no return. When that point
+// is among the steps that move a member, it asks before the first of them, while all members run.
+func (r *run) before(ctx context.Context, steps []plan.Step, i int) error {
+	if r.soaks(ctx, steps[i]) {
+		return errHeld
+	}
+	from, to := group(steps, i)
+	for _, s := range steps[from:to] {
+		if s.Point {
+			return r.runner.Confirm(s.ID, fmt.Sprintf("%s: %s. The rollback path will then be: %s. Continue?", s.ID, s.Why, ways[s.WayBack]))
+		}
+	}
 	return nil
 }
 
-// do is one step: intent, act, result. A journal that cannot be written stops the run
-// before the step, but it leaves no member down: that one is brought back without it.
-func (r *run) do(ctx context.Context, s plan.Step, n, of int) error {
-	if err := r.note(record{Kind: recIntent, Step: s.ID}); err != nil && !r.blind {
-		if critical(s.Kind) {
-			return &stepFailed{step: s, err: err}
-		}
-		return r.stopped(err)
-	}
-	r.show.begin(s, n, of)
-	begin := time.Now()
-	detail, err := r.act(ctx, s)
-	if err != nil && ctx.Err() != nil {
-		return r.stopped(context.Cause(ctx))
-	}
+// do is act with the login failure that may be behind its error.
+func (r *run) do(ctx context.Context, s plan.Step) (string, error) {
+	text, err := r.act(ctx, s)
 	if err != nil {
-		err = r.o.Inventory.logins.explain(err)
-		seen := r.lastLines(s)
-		_ = r.note(record{Kind: recFailed, Step: s.ID, Text: oneLine(err)}) // an intent without a result says the same
-		r.show.failed(s, err)
-		return &stepFailed{step: s, err: err, seen: seen}
+		return "", r.o.Inventory.ExplainLogin(err)
 	}
-	if err := r.note(record{Kind: recDone, Step: s.ID, Text: detail}); err != nil && !r.blind {
-		if takesDown(s.Kind) {
-			return &stepFailed{step: s, err: err}
-		}
-		return r.stopped(err)
-	}
-	r.show.end(s, detail, time.Since(begin))
-	return nil
+	return text, nil
 }
 
-// lastLines are what the member wrote before its step failed.
-func (r *run) lastLines(s plan.Step) []string {
-	x := r.o.Hosts[s.Member]
-	if x == nil || !takesDown(s.Kind) {
+// evidence is what the member logged before its step failed.
+func (r *run) evidence(s plan.Step) []string {
+	if !takesDown(s.Kind) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
-	defer cancel()
-	lines, err := x.Logs(ctx, 5)
-	if err != nil {
-		return nil
-	}
-	for i, l := range lines {
-		if len(l) > 500 {
-			lines[i] = l[:500] + " ..."
-		}
-	}
-	return lines
+	return r.check.LastLines(s.Member)
 }
 
 // stopped is the end of a run in good order, with nothing half done; nil without an error.
@@ -449,59 +383,9 @@ func (r *run) stopped(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, context.Canceled):
-		return &Stop{What: "interrupted between steps", State: r.state(), Next: r.command(r.o.verb()) + " continues, " + r.command("rollback") + " rolls back"}
+		return &Stop{What: "interrupted between steps", State: r.check.State(), Next: r.command(r.o.verb()) + " continues, " + r.command("rollback") + " rolls back"}
 	}
-	return &Stop{What: err.Error(), State: r.state(), Next: r.command(r.o.verb()) + " continues after you fix the cause"}
-}
-
-// observe asks all members at the same time, and keeps what they said for the table.
-func (r *run) observe(ctx context.Context) []view {
-	views := make([]view, len(r.names))
-	each(len(r.names), func(i int) { views[i] = r.w.look(ctx, r.names[i]) })
-	r.mu.Lock()
-	r.views = views
-	r.mu.Unlock()
-	r.show.table(views)
-	return views
-}
-
-// each runs f for all numbers below n at the same time.
-func each(n int, f func(i int)) {
-	var wg sync.WaitGroup
-	for i := range n {
-		wg.Go(func() { f(i) })
-	}
-	wg.Wait()
-}
-
-// state is one line on how the members stand.
-func (r *run) state() string {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*lookTimeout)
-	defer cancel()
-	var parts []string
-	for _, v := range r.observe(ctx) {
-		text := v.Name + " " + versionOf(v)
-		if bad := trouble(v); bad != "" {
-			text = bad
-		}
-		parts = append(parts, text)
-	}
-	return strings.Join(parts, ", ")
-}
-
-// pause waits for the next look.
-func (r *run) pause(ctx context.Context) error { return pause(ctx, pollEvery) }
-
-// pause waits so long, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return &Stop{What: err.Error(), State: r.check.State(), Next: r.command(r.o.verb()) + " continues after you fix the cause"}
 }
 
 // painter keeps the table true while an executor works, and explains what the members
@@ -519,7 +403,7 @@ func (r *run) painter(ctx context.Context) func() {
 		})
 		wg.Go(func() {
 			e := newExplainer()
-			look := func() { r.observe(ctx); e.look(ctx, r) }
+			look := func() { r.check.Observe(ctx); e.look(ctx, r) }
 			look()
 			for range wait.Every(ctx, paintEvery, nil) {
 				look()
@@ -527,12 +411,4 @@ func (r *run) painter(ctx context.Context) func() {
 		})
 	}
 	return func() { cancel(); wg.Wait() }
-}
-
-// short is a duration for people.
-func short(d time.Duration) string {
-	if d < time.Second {
-		return d.Round(time.Millisecond).String()
-	}
-	return d.Round(100 * time.Millisecond).String()
 }

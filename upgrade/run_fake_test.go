@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"theseus/internal/inventory"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 	"theseus/version"
@@ -175,7 +176,7 @@ func (f *fakeCluster) downVoters() (n int) {
 	return n
 }
 
-func (f *fakeCluster) look(_ context.Context, name string) view {
+func (f *fakeCluster) Look(_ context.Context, name string) view {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.index++
@@ -205,7 +206,7 @@ func (f *fakeCluster) look(_ context.Context, name string) view {
 	return v
 }
 
-func (f *fakeCluster) hash(_ context.Context, name string, rev int64) (plan.Hash, error) {
+func (f *fakeCluster) Hash(_ context.Context, name string, rev int64) (plan.Hash, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.programs[f.member(name).program].version.Less(version.V3_3) {
@@ -218,22 +219,22 @@ func (f *fakeCluster) hash(_ context.Context, name string, rev int64) (plan.Hash
 	return h, nil
 }
 
-func (f *fakeCluster) count(_ context.Context, name string, _ int64) (int64, error) {
+func (f *fakeCluster) Count(_ context.Context, name string, _ int64) (int64, error) {
 	if name == f.badCount {
 		return 6, nil
 	}
 	return 7, nil
 }
 
-func (f *fakeCluster) announceMove(_ context.Context, follower string, _ uint64) {
+func (f *fakeCluster) AnnounceMove(_ context.Context, follower string, _ uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.announced = append(f.announced, follower)
 }
 
-func (f *fakeCluster) port(context.Context, string) uint16 { return 0 }
+func (f *fakeCluster) Port(context.Context, string) uint16 { return 0 }
 
-func (f *fakeCluster) moveLeader(_ context.Context, leader string, to uint64) error {
+func (f *fakeCluster) MoveLeader(_ context.Context, leader string, to uint64) error {
 	if f.member(leader).id != f.leader {
 		return errors.New("not leader")
 	}
@@ -275,14 +276,14 @@ func (f *fakeCluster) release(context.Context) error {
 
 func (f *fakeCluster) held(context.Context) (*version.Hold, error) { return f.standing, nil }
 
-func (f *fakeCluster) touch(context.Context, string) error {
+func (f *fakeCluster) Touch(context.Context, string) error {
 	if f.leader == 0 {
 		return errors.New("no leader")
 	}
 	return nil
 }
 
-func (f *fakeCluster) close() {}
+func (f *fakeCluster) Close() {}
 
 // fakeHost is the executor of one member.
 type fakeHost struct {
@@ -384,12 +385,12 @@ func (f *fakeCluster) planOf(t testing.TB, hold bool, to string, hops ...string)
 		}
 		return plan.Target{Version: b.version, Theseus: b.theseus, Product: b.product, Binary: p}
 	}
-	facts := plan.Facts{Cluster: "fake", Hold: hold, Taken: time.Unix(0, 0), Target: target(to), Limits: defaultLimits, Backup: plan.Archive{URL: "dir:/b", Free: 1 << 40}}
+	facts := plan.Facts{Cluster: "fake", Hold: hold, Taken: time.Unix(0, 0), Target: target(to), Limits: inventory.DefaultLimits, Backup: plan.Archive{URL: "dir:/b", Free: 1 << 40}}
 	for _, h := range hops {
 		facts.Hops = append(facts.Hops, target(h))
 	}
 	for _, m := range f.members {
-		v := f.look(t.Context(), m.name)
+		v := f.Look(t.Context(), m.name)
 		v.Running, v.Binary, v.Snapshot, v.Quota = m.running, m.program, 1<<40, 1<<31
 		v.Staged = map[string]string{}
 		v.Hash = &plan.Hash{Revision: 40, Compacted: 1, Hash: 42}

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"theseus/internal/journal"
 	"theseus/internal/vfs"
 	"theseus/upgrade/plan"
 	"theseus/version"
@@ -311,12 +312,12 @@ func TestMeasure(t *testing.T) {
 	for _, x := range []struct {
 		id   string
 		kind plan.Kind
-		rec  recordKind
+		rec  journal.Kind
 		at   int64
 	}{
-		{"1", plan.Stop, recIntent, 10}, {"1", plan.Stop, recIntent, 12}, {"1", plan.Stop, recDone, 13}, {"2", plan.Ready, recDone, 17},
-		{"3", plan.Stop, recIntent, 20}, {"3", plan.Stop, recFailed, 25},
-		{"3", plan.Stop, recIntent, 30}, {"3", plan.Stop, recDone, 31}, {"4", plan.Ready, recDone, 32}, {"5", plan.Ready, recDone, 90},
+		{"1", plan.Stop, journal.Intent, 10}, {"1", plan.Stop, journal.Intent, 12}, {"1", plan.Stop, journal.Done, 13}, {"2", plan.Ready, journal.Done, 17},
+		{"3", plan.Stop, journal.Intent, 20}, {"3", plan.Stop, journal.Failed, 25},
+		{"3", plan.Stop, journal.Intent, 30}, {"3", plan.Stop, journal.Done, 31}, {"4", plan.Ready, journal.Done, 32}, {"5", plan.Ready, journal.Done, 90},
 	} {
 		steps = append(steps, plan.Step{ID: x.id, Kind: x.kind, Member: "m"})
 		recs = append(recs, record{Kind: x.rec, Step: x.id, Time: time.Unix(x.at, 0)})

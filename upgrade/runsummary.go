@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"theseus/glance"
+	"theseus/internal/journal"
 	"theseus/internal/vfs"
 	"theseus/upgrade/plan"
 )
@@ -48,37 +50,37 @@ const resultHeld = "held"
 // finish ends the load, adds up and stores. A summary that cannot be written is no
 // reason to call a run failed.
 func (r *run) finish(err error) Summary {
-	views := r.observe(context.Background())
+	views := r.check.Observe(context.Background())
 	r.canary.end()
 	var old Summary
-	if text, err := vfs.ReadFile(r.o.FS, r.j.path(summaryName)); err == nil {
+	if text, err := vfs.ReadFile(r.o.FS, r.j.Path(journal.SummaryName)); err == nil {
 		_ = json.Unmarshal(text, &old)
 	}
 	s := Summary{Cluster: r.o.Plan.Cluster, From: r.o.Plan.From, To: r.o.Plan.To, Result: "stopped", Parts: old.Parts + 1,
-		Began: r.j.recs[0].Time, Ended: time.Now().UTC().Truncate(time.Millisecond),
+		Began: r.j.Records[0].Time, Ended: time.Now().UTC().Truncate(time.Millisecond),
 		Wall: old.Wall + time.Since(r.begun).Round(time.Millisecond).Seconds(), Clients: old.Clients}
 	s.Clients.add(r.canary.result())
 	var stop *Stop
 	switch {
-	case err == nil && r.p.ended != "":
-		s.Result = r.p.ended
+	case err == nil && r.p.Ended != "":
+		s.Result = r.p.Ended
 	case err == nil && r.held != nil:
 		s.Result, s.Held = resultHeld, r.held
 	case err == nil:
 		s.Result = "one member rolled back"
-	case errors.As(err, &stop) && stop.Block && r.p.ended != "" && old.Result != "":
+	case errors.As(err, &stop) && stop.Block && r.p.Ended != "" && old.Result != "":
 		s.Result = old.Result // a rollback that was refused takes nothing from a run that is over
 	case errors.As(err, &stop):
 		s.Stop = stop
 	default:
-		s.Stop = &Stop{What: oneLine(err)}
+		s.Stop = &Stop{What: glance.OneLine(err)}
 	}
-	s.Members, s.Backup = measure(r.j.recs, r.steps, r.names)
+	s.Members, s.Backup = measure(r.j.Records, r.steps, r.names)
 	for i, v := range views {
-		s.Members[i].Version = versionOf(v)
+		s.Members[i].Version = glance.Program(v)
 	}
 	if text, err := json.MarshalIndent(s, "", "  "); err == nil {
-		_ = vfs.WriteFileAtomic(r.o.FS, r.j.path(summaryName), append(text, '\n'), 0o600)
+		_ = vfs.WriteFileAtomic(r.o.FS, r.j.Path(journal.SummaryName), append(text, '\n'), 0o600)
 	}
 	return s
 }
@@ -91,21 +93,21 @@ func measure(recs []record, steps []plan.Step, names []string) (out []MemberSumm
 	kinds, asked, ended := byID(steps, recs), map[string]time.Time{}, map[string]bool{}
 	for _, rec := range recs {
 		s := kinds[rec.Step]
-		if s.Kind == plan.Backup && rec.Kind == recDone {
+		if s.Kind == plan.Backup && rec.Kind == journal.Done {
 			backup = rec.Text
 		}
 		i := slices.Index(names, s.Member)
 		since, away := asked[s.Member]
 		switch {
 		case i < 0:
-		case s.Kind == plan.Stop && rec.Kind == recIntent && !away: // else the tool was killed meanwhile
+		case s.Kind == plan.Stop && rec.Kind == journal.Intent && !away: // else the tool was killed meanwhile
 			asked[s.Member] = rec.Time
-		case s.Kind == plan.Stop && rec.Kind == recFailed:
+		case s.Kind == plan.Stop && rec.Kind == journal.Failed:
 			delete(asked, s.Member)
-		case s.Kind == plan.Stop && rec.Kind == recDone && away && !ended[s.Member]:
+		case s.Kind == plan.Stop && rec.Kind == journal.Done && away && !ended[s.Member]:
 			out[i].Ending += rec.Time.Sub(since).Seconds()
 			ended[s.Member] = true
-		case s.Kind == plan.Ready && rec.Kind == recDone:
+		case s.Kind == plan.Ready && rec.Kind == journal.Done:
 			out[i].Moves++
 			if away { // else it was down before
 				down := rec.Time.Sub(since).Seconds()

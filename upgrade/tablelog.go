@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 	"time"
+
+	"theseus/internal/health"
 )
 
 // expected are log lines that look bad and are what a rolling change looks like, with
@@ -39,6 +41,9 @@ type explainer struct {
 
 func newExplainer() *explainer { return &explainer{last: map[string]string{}} }
 
+// explainEvery is the time between two reads of the logs.
+const explainEvery = 2 * time.Second
+
 // explainLines are read of a log at a time.
 const explainLines = 60
 
@@ -46,9 +51,9 @@ func (e *explainer) look(ctx context.Context, r *run) {
 	if time.Now().Before(e.next) {
 		return
 	}
-	e.next = time.Now().Add(sayEvery)
+	e.next = time.Now().Add(explainEvery)
 	for _, name := range r.names {
-		lctx, cancel := context.WithTimeout(ctx, lookTimeout)
+		lctx, cancel := context.WithTimeout(ctx, health.LookTimeout)
 		lines, err := r.o.Hosts[name].Logs(lctx, explainLines)
 		cancel()
 		if err != nil || len(lines) == 0 {
@@ -60,7 +65,7 @@ func (e *explainer) look(ctx context.Context, r *run) {
 			continue // what was written before the run is not ours to explain
 		}
 		for _, means := range explain(since(lines, first)) {
-			r.show.note("%s logged %q, which is expected: %s", name, means[0], means[1])
+			r.show.Note("%s logged %q, which is expected: %s", name, means[0], means[1])
 		}
 	}
 }

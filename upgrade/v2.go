@@ -5,53 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"theseus/backup"
-	"theseus/internal/textfile"
+	"theseus/glance"
+	"theseus/internal/health"
 	"theseus/internal/v2check"
 	"theseus/internal/v2client"
 	"theseus/internal/v2tree"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
-
-// V2 is the inventory's section for the v2 API.
-type V2 struct {
-	Auth   Auth     `json:"auth,omitzero"`    // default: the inventory's login
-	Hidden []string `json:"hidden,omitempty"` // hidden keys and directories, which etcd does not list
-}
-
-// v2Options returns how the v2 API of the members is reached.
-func (inv *Inventory) v2Options() (o backup.V2Options, err error) {
-	login := inv.V2.Auth
-	if login == (Auth{}) {
-		login = inv.Auth
-	}
-	if login.PasswordFile != "" {
-		text, err := textfile.Read(login.PasswordFile, textfile.Settings)
-		if err != nil {
-			return o, fmt.Errorf("read the password for the v2 API: %w", err)
-		}
-		o.User, o.Password = login.User, strings.TrimRight(string(text), "\r\n")
-	}
-	o.Hidden = inv.V2.Hidden
-	o.HTTP, err = inv.HTTP()
-	return o, err
-}
-
-// v2Members returns the members whose names are wanted, in the inventory's order.
-func (inv *Inventory) v2Members(want func(name string) bool) ([]v2tree.Source, error) {
-	o, err := inv.v2Options()
-	var all []v2tree.Source
-	for _, m := range inv.Members {
-		if want(m.Name) {
-			c := v2client.Client{Endpoint: m.Endpoint, HTTP: o.HTTP, User: o.User, Password: o.Password, OrGuest: true}
-			all = append(all, v2tree.Source{Name: m.Name, Client: c, Hidden: o.Hidden})
-		}
-	}
-	return all, err
-}
 
 // surveyV2 adds the use of the v2 API to the facts of the members that responded.
 func surveyV2(ctx context.Context, inv *Inventory, f *plan.Facts) error {
@@ -61,7 +24,7 @@ func surveyV2(ctx context.Context, inv *Inventory, f *plan.Facts) error {
 			asked[m.Name] = m
 		}
 	}
-	members, err := inv.v2Members(func(name string) bool { return asked[name] != nil })
+	members, err := inv.V2Members(func(name string) bool { return asked[name] != nil })
 	if err != nil {
 		return err
 	}
@@ -70,7 +33,7 @@ func surveyV2(ctx context.Context, inv *Inventory, f *plan.Facts) error {
 		m.V2Keys = u.Keys > 0
 		m.V2 = plan.V2Use{Served: u.Served, Keys: u.Keys, Auth: u.Auth, Complete: u.Complete, Watchers: u.Watchers, Requests: u.Requests, Rate: u.Rate, Denied: u.Denied}
 		if u.Err != nil {
-			m.V2.Err = oneLine(u.Err)
+			m.V2.Err = glance.OneLine(u.Err)
 		}
 	}
 	return nil
@@ -78,8 +41,8 @@ func surveyV2(ctx context.Context, inv *Inventory, f *plan.Facts) error {
 
 // touchServingV2 is touchV2 for the members that serve the v2 API, if the cluster uses it.
 func touchServingV2(ctx context.Context, inv *Inventory, f plan.Facts) error {
-	members, err := inv.v2Members(func(name string) bool {
-		m := named(f.Members, name)
+	members, err := inv.V2Members(func(name string) bool {
+		m := health.Named(f.Members, name)
 		return m.V2.Served && !m.V2.Denied && m.Leader != 0
 	})
 	if err == nil && len(members) > 0 && f.V2InUse() {
@@ -102,7 +65,7 @@ func touchV2(ctx context.Context, members []v2tree.Source) (*v2tree.Tree, error)
 		}
 	}
 	var t *v2tree.Tree
-	err := bounded(ctx, hashTimeout, func(ctx context.Context) (err error) {
+	err := glance.Bounded(ctx, health.HashTimeout, func(ctx context.Context) (err error) {
 		t, err = v2tree.CompareAll(ctx, members)
 		return err
 	})
@@ -123,20 +86,22 @@ func checkV2(ctx context.Context, r *run, views []view) (string, error) {
 	if r.o.wire != nil || !slices.ContainsFunc(r.steps, func(s plan.Step) bool { return s.V2 }) {
 		return "", nil
 	}
-	members, err := r.o.Inventory.v2Members(func(name string) bool { return keepsV2(r.steps, name) && trouble(named(views, name)) == "" })
+	members, err := r.o.Inventory.V2Members(func(name string) bool {
+		return keepsV2(r.steps, name) && glance.Trouble(health.Named(views, name)) == ""
+	})
 	if err != nil || len(members) == 0 {
 		return "", err
 	}
-	r.show.waiting("testing the v2 API and comparing the v2 keys")
+	r.show.Waiting("testing the v2 API and comparing the v2 keys")
 	for try := 1; ; try++ {
 		t, err := touchV2(ctx, members)
 		switch {
 		case err == nil:
 			return fmt.Sprintf(", v2 canary passed, v2 keys equal (%d)", len(t.Entries)), nil
 		case try < v2Tries && ctx.Err() == nil:
-			_ = r.pause(ctx) // the next try sees the end of ctx
-		case r.p.back != nil:
-			r.show.note("the v2 check failed: %s", oneLine(err))
+			_ = health.Pause(ctx, health.PollEvery) // the next try sees the end of ctx
+		case r.p.Back != nil:
+			r.show.Note("the v2 check failed: %s", glance.OneLine(err))
 			return ", v2 check failed", nil
 		default:
 			return "", err
@@ -148,18 +113,18 @@ func checkV2(ctx context.Context, r *run, views []view) (string, error) {
 // do not cover a rollback, or keys that were written after the plan was made.
 func fitsV2(ctx context.Context, r *run, name string) error {
 	steps := r.steps
-	if r.p.back != nil {
-		steps = r.p.back.Steps
+	if r.p.Back != nil {
+		steps = r.p.Back.Steps
 	}
-	next := slices.IndexFunc(steps, func(s plan.Step) bool { return s.Kind == plan.Swap && s.Member == name && !r.p.done[s.ID] })
+	next := slices.IndexFunc(steps, func(s plan.Step) bool { return s.Kind == plan.Swap && s.Member == name && !r.p.Done[s.ID] })
 	if r.o.wire != nil || next < 0 || steps[next].Target == nil || !steps[next].Target.DropsV2() {
 		return nil
 	}
-	members, err := r.o.Inventory.v2Members(func(n string) bool { return n == name })
+	members, err := r.o.Inventory.V2Members(func(n string) bool { return n == name })
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
+	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
 	defer cancel()
 	t, err := members[0].Read(ctx)
 	if err == nil && !t.Empty() || v2client.Code(err) == v2client.CodeUnauthorized {
@@ -170,7 +135,7 @@ func fitsV2(ctx context.Context, r *run, name string) error {
 
 // startV2Load starts the background v2 client of a run. It returns nil if v2 is not in use.
 func startV2Load(inv *Inventory, steps []plan.Step) *v2check.Load {
-	members, err := inv.v2Members(func(name string) bool { return keepsV2(steps, name) })
+	members, err := inv.V2Members(func(name string) bool { return keepsV2(steps, name) })
 	if err != nil || len(members) == 0 { // the first health check reports the error
 		return nil
 	}
@@ -186,7 +151,7 @@ func (r *rehearsal) judgeV2(ctx context.Context) {
 	if !r.facts.V2InUse() {
 		return
 	}
-	members, err := r.s.inv.v2Members(func(name string) bool { return keepsV2(r.steps, name) })
+	members, err := r.s.inv.V2Members(func(name string) bool { return keepsV2(r.steps, name) })
 	if err == nil && len(members) == 0 {
 		r.unlike("the v2 API was not tested: the copy has no v2 keys, or does not serve them")
 		return
@@ -199,7 +164,7 @@ func (r *rehearsal) judgeV2(ctx context.Context) {
 		err = v2check.Expires(ctx, members[0].Client)
 	}
 	if err != nil {
-		r.predict("v2", oneLine(err), nil, "v2 clients would fail after the upgrade")
+		r.predict("v2", glance.OneLine(err), nil, "v2 clients would fail after the upgrade")
 		return
 	}
 	r.res.V2 = fmt.Sprintf("canary passed, TTLs expire, %d keys and directories equal on %d members", len(t.Entries), len(members))
@@ -215,7 +180,7 @@ func (r *rehearsal) judgeV2(ctx context.Context) {
 		saved, err = v2tree.Decode(data)
 	}
 	if err != nil {
-		r.predict("v2", oneLine(err), nil, "the v2 keys could not be compared with the backup")
+		r.predict("v2", glance.OneLine(err), nil, "the v2 keys could not be compared with the backup")
 	} else if d := v2tree.Differ(saved.Lasting(), t.Lasting()); d != "" {
 		r.predict("v2", "the copy and the backup differ: "+d, nil, "the upgrade would change v2 data: do not upgrade")
 	} else {

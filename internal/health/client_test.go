@@ -1,10 +1,11 @@
-package upgrade
+package health
 
 import (
 	"os"
 	"path/filepath"
 	"testing"
 
+	"theseus/internal/inventory"
 	"theseus/test/cluster"
 )
 
@@ -26,19 +27,19 @@ func TestHash_login(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := newLiveWire(&Inventory{Members: []InventoryMember{{Name: m.Name, Endpoint: m.ClientURL()}}, Auth: Auth{User: "root", PasswordFile: password}})
+	w, err := Dial(&inventory.Inventory{Members: []inventory.Member{{Name: m.Name, Endpoint: m.ClientURL()}}, Auth: inventory.Auth{User: "root", PasswordFile: password}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer w.close()
-	before, err := w.hash(ctx, m.Name, 1)
+	defer w.Close()
+	before, err := w.Hash(ctx, m.Name, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	m.Stop()
 	m.Start()
 	m.WaitHealthy()
-	if after, err := w.hash(ctx, m.Name, 1); err != nil || after != before {
+	if after, err := w.Hash(ctx, m.Name, 1); err != nil || after != before {
 		t.Errorf("%+v %v after a restart, %+v before", after, err, before)
 	}
 }

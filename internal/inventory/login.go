@@ -1,4 +1,4 @@
-package upgrade
+package inventory
 
 import (
 	"context"
@@ -25,14 +25,14 @@ const (
 	tokenStrikes = 3
 )
 
-// loginError is a login that the cluster rejected.
-type loginError struct {
-	user  string
-	cause error
+// LoginError is a login that the cluster rejected.
+type LoginError struct {
+	User  string
+	Cause error
 }
 
-func (e *loginError) Error() string { return fmt.Sprintf("login as %s failed: %v", e.user, e.cause) }
-func (e *loginError) Unwrap() error { return e.cause }
+func (e *LoginError) Error() string { return fmt.Sprintf("login as %s failed: %v", e.User, e.Cause) }
+func (e *LoginError) Unwrap() error { return e.Cause }
 
 // errTokensRejected must not wrap rpctypes.ErrInvalidAuthToken, which would make the etcd
 // client log in again.
@@ -71,10 +71,13 @@ type logins struct {
 	lastAt   time.Time
 }
 
+// ExplainLogin adds a recent login failure of any client of this inventory to err.
+func (inv *Inventory) ExplainLogin(err error) error { return inv.logins.explain(err) }
+
 // explain adds a recent login failure to the error of a step. Such a failure often shows up
 // only as a timeout or a stall.
 func (l *logins) explain(err error) error {
-	var named *loginError
+	var named *LoginError
 	if l == nil || errors.As(err, &named) {
 		return err
 	}
@@ -103,7 +106,7 @@ type session struct {
 }
 
 func newSession(shared *logins, user, password string) *session {
-	if shared == nil { // the inventory was not created by LoadInventory
+	if shared == nil { // the inventory was not created by Load
 		shared = new(logins)
 	}
 	return &session{shared: shared, user: user, password: password, turn: make(chan struct{}, 1)}
@@ -193,7 +196,7 @@ func (s *session) requestFailed(began time.Time, use int, err error) {
 
 // fail records a failed login. The caller holds shared.mu.
 func (s *session) fail(b *loginBackoff, cause error) error {
-	err := &loginError{user: s.user, cause: cause}
+	err := &LoginError{User: s.user, Cause: cause}
 	b.fail(err)
 	s.shared.last, s.shared.lastAt = err, time.Now()
 	return err

@@ -1,25 +1,15 @@
-package upgrade
+package inventory
 
 import (
 	"cmp"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"go.etcd.io/etcd/client/pkg/v3/transport"
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
-
-	"theseus/glance"
 	"theseus/internal/lazy"
 	"theseus/internal/parse"
 	"theseus/internal/textfile"
@@ -29,11 +19,11 @@ import (
 
 // Inventory is the one file that every verb reads. Keys that it does not know are errors.
 type Inventory struct {
-	Cluster string            `json:"cluster"`
-	Members []InventoryMember `json:"members"`
-	TLS     TLS               `json:"tls"`
-	Auth    Auth              `json:"auth"`
-	V2      V2                `json:"v2,omitzero"`
+	Cluster string   `json:"cluster"`
+	Members []Member `json:"members"`
+	TLS     TLS      `json:"tls"`
+	Auth    Auth     `json:"auth"`
+	V2      V2       `json:"v2,omitzero"`
 	Backup  struct {
 		Archive string `json:"archive"` // dir:/path
 	} `json:"backup"`
@@ -52,8 +42,8 @@ type Inventory struct {
 	logins *logins // shared by all clients of this inventory
 }
 
-// InventoryMember is one member: how it is reached and how it is run.
-type InventoryMember struct {
+// Member is one member: how it is reached and how it is run.
+type Member struct {
 	Name     string    `json:"name"`
 	Endpoint string    `json:"endpoint"`
 	Host     host.Spec `json:"host"`
@@ -82,12 +72,12 @@ type Program struct {
 	Version string `json:"version,omitempty"`
 }
 
-// defaultLimits are what the inventory leaves out.
-var defaultLimits = plan.Limits{Stall: 2 * time.Second, Catchup: 10 * time.Minute, Stop: time.Minute}
+// DefaultLimits are what the inventory leaves out.
+var DefaultLimits = plan.Limits{Stall: 2 * time.Second, Catchup: 10 * time.Minute, Stop: time.Minute}
 
-// LoadInventory reads and checks an inventory. Relative paths in it become absolute,
+// Load reads and checks an inventory. Relative paths in it become absolute,
 // from the folder of the file, and the default of State is filled in.
-func LoadInventory(path string) (*Inventory, error) {
+func Load(path string) (*Inventory, error) {
 	data, err := textfile.Read(path, textfile.Settings)
 	if err != nil {
 		return nil, fmt.Errorf("read the inventory: %w: pass it with -f FILE, or create one with 'theseus upgrade init'", err)
@@ -101,8 +91,8 @@ func LoadInventory(path string) (*Inventory, error) {
 	if err != nil {
 		return nil, fmt.Errorf("inventory %s: %w", path, err)
 	}
-	inv.resolve(dir)
-	if err := inv.validate(); err != nil {
+	inv.Resolve(dir)
+	if err := inv.Validate(); err != nil {
 		return nil, fmt.Errorf("inventory %s: %w", path, err)
 	}
 	return inv, nil
@@ -124,8 +114,8 @@ func (inv *Inventory) plainVersions() {
 	}
 }
 
-// resolve makes every relative path absolute.
-func (inv *Inventory) resolve(dir string) {
+// Resolve makes every relative path absolute.
+func (inv *Inventory) Resolve(dir string) {
 	abs := func(p *string) {
 		if *p != "" && !filepath.IsAbs(*p) {
 			*p = filepath.Join(dir, *p)
@@ -165,9 +155,12 @@ func (inv *Inventory) resolve(dir string) {
 
 var clusterName = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
-// validate names the first field that is wrong, and what to write there.
-func (inv *Inventory) validate() error {
-	if !clusterName().MatchString(inv.Cluster) {
+// ValidName reports whether name may be the name of a cluster or a member.
+func ValidName(name string) bool { return clusterName().MatchString(name) }
+
+// Validate names the first field that is wrong, and what to write there.
+func (inv *Inventory) Validate() error {
+	if !ValidName(inv.Cluster) {
 		return fmt.Errorf("cluster: %q: use a name made of letters, digits, dots and dashes", inv.Cluster)
 	}
 	if len(inv.Members) == 0 {
@@ -190,15 +183,15 @@ func (inv *Inventory) validate() error {
 	if a := inv.Backup.Archive; a != "" && len(a) <= len("dir:") || a != "" && !strings.HasPrefix(a, "dir:") {
 		return fmt.Errorf("backup.archive: %q: use dir: followed by a path, such as dir:/var/backups/etcd", a)
 	}
-	if err := inv.Target.validate("target", false); err != nil {
+	if err := inv.Target.check("target", false); err != nil {
 		return err
 	}
 	for i, h := range inv.Hops {
-		if err := h.validate(fmt.Sprintf("hops[%d]", i), true); err != nil {
+		if err := h.check(fmt.Sprintf("hops[%d]", i), true); err != nil {
 			return err
 		}
 	}
-	if _, err := inv.limits(); err != nil {
+	if _, err := inv.ParseLimits(); err != nil {
 		return err
 	}
 	for i, a := range inv.Kubernetes.APIServers {
@@ -211,9 +204,9 @@ func (inv *Inventory) validate() error {
 }
 
 // validateMember checks one line of members.
-func (inv *Inventory) validateMember(i int, m InventoryMember) error {
+func (inv *Inventory) validateMember(i int, m Member) error {
 	at := fmt.Sprintf("members[%d]", i)
-	if !clusterName().MatchString(m.Name) {
+	if !ValidName(m.Name) {
 		return fmt.Errorf("%s.name: %q: use a name made of letters, digits, dots and dashes", at, m.Name)
 	}
 	u, err := url.Parse(m.Endpoint)
@@ -239,9 +232,9 @@ func (inv *Inventory) validateMember(i int, m InventoryMember) error {
 
 var packageVersion = lazy.Regexp(`^[A-Za-z0-9][\w.+-]*=[\w.+:~^-]+$`)
 
-func (p Program) validate(at string, must bool) error {
+func (p Program) check(at string, must bool) error {
 	switch {
-	case p.host() == host.Program{} && (must || p.Version != ""):
+	case p.Host() == host.Program{} && (must || p.Version != ""):
 		return fmt.Errorf("%s: set binary, image or package", at)
 	case p.Binary != "" && !filepath.IsAbs(p.Binary):
 		return fmt.Errorf("%s.binary: %q: use the absolute path on the members' hosts", at, p.Binary)
@@ -255,21 +248,21 @@ func (p Program) validate(at string, must bool) error {
 	return nil
 }
 
-// of is the program as a member can run it that runs now.
-func (p Program) of(now host.Program) Program {
+// For is the program as a member can run it that runs now.
+func (p Program) For(now host.Program) Program {
 	t := plan.Target{Binary: p.Binary, Image: p.Image, Package: p.Package}.For(now.Image != "", now.Package != "")
 	p.Binary, p.Image, p.Package = t.Binary, t.Image, t.Package
 	return p
 }
 
-// host is the program as executors name it.
-func (p Program) host() host.Program {
+// Host is the program as executors name it.
+func (p Program) Host() host.Program {
 	return host.Program{Binary: p.Binary, Image: p.Image, Package: p.Package}
 }
 
-// limits returns the operator's limits with the defaults filled in.
-func (inv *Inventory) limits() (plan.Limits, error) {
-	l := defaultLimits
+// ParseLimits returns the operator's limits with the defaults filled in.
+func (inv *Inventory) ParseLimits() (plan.Limits, error) {
+	l := DefaultLimits
 	for _, f := range []struct {
 		name, text string
 		to         *time.Duration
@@ -289,6 +282,15 @@ func (inv *Inventory) limits() (plan.Limits, error) {
 	return l, nil
 }
 
+// Member returns the member with this name.
+func (inv *Inventory) Member(name string) (Member, bool) {
+	i := slices.IndexFunc(inv.Members, func(m Member) bool { return m.Name == name })
+	if i < 0 {
+		return Member{}, false
+	}
+	return inv.Members[i], true
+}
+
 // Endpoints are those of all members.
 func (inv *Inventory) Endpoints() []string {
 	var all []string
@@ -296,101 +298,6 @@ func (inv *Inventory) Endpoints() []string {
 		all = append(all, m.Endpoint)
 	}
 	return all
-}
-
-// Reach is how glance reaches the members.
-func (inv *Inventory) Reach() glance.Reach {
-	return glance.Reach{Endpoints: inv.Endpoints(), TLS: transport.TLSInfo{TrustedCAFile: inv.TLS.CACert, CertFile: inv.TLS.Cert, KeyFile: inv.TLS.Key, InsecureSkipVerify: inv.TLS.SkipVerify}}
-}
-
-// tlsConfig is nil when no endpoint is https.
-func (inv *Inventory) tlsConfig() (*tls.Config, error) {
-	if !slices.ContainsFunc(inv.Endpoints(), func(e string) bool { return strings.HasPrefix(e, "https://") }) {
-		return nil, nil
-	}
-	c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: inv.TLS.SkipVerify}
-	if inv.TLS.CACert != "" {
-		var err error
-		if c.RootCAs, err = textfile.CertPool(inv.TLS.CACert); err != nil {
-			return nil, fmt.Errorf("read tls.cacert: %w", err)
-		}
-	}
-	if inv.TLS.Cert != "" {
-		pair, err := textfile.KeyPair(inv.TLS.Cert, inv.TLS.Key)
-		if err != nil {
-			return nil, fmt.Errorf("load tls.cert and tls.key: %w", err)
-		}
-		c.Certificates = []tls.Certificate{pair}
-	}
-	return c, nil
-}
-
-// Client makes a client of the cluster: of the given endpoints, or of all members.
-func (inv *Inventory) Client(endpoints ...string) (*clientv3.Client, error) {
-	password, err := inv.password(endpoints)
-	if err != nil {
-		return nil, err
-	}
-	return inv.client(inv.Auth.User, password, endpoints)
-}
-
-// password reads auth.passwordFile. If the file has two readings, it asks the cluster once which
-// is right. That login is kept apart from the others, which a rejected password would delay.
-func (inv *Inventory) password(endpoints []string) (string, error) {
-	if inv.Auth.PasswordFile == "" {
-		return "", nil
-	}
-	all, err := textfile.Passwords(inv.Auth.PasswordFile)
-	if err != nil {
-		return "", fmt.Errorf("auth.passwordFile: %w", err)
-	}
-	if len(all) == 1 {
-		return all[0], nil
-	}
-	shared := cmp.Or(inv.logins, new(logins))
-	if known := shared.reading.Load(); known != nil && slices.Contains(all, *known) {
-		return *known, nil
-	}
-	apart := *inv
-	apart.logins = nil
-	switch c, err := apart.client(inv.Auth.User, all[1], endpoints); {
-	case err == nil:
-		_ = c.Close() // it has served its purpose
-		shared.reading.Store(&all[1])
-		return all[1], nil
-	case errors.Is(err, rpctypes.ErrAuthFailed):
-		shared.reading.Store(&all[0])
-	}
-	return all[0], nil
-}
-
-// client makes a client with a login, or without one when user is empty.
-func (inv *Inventory) client(user, password string, endpoints []string) (*clientv3.Client, error) {
-	conf, err := inv.tlsConfig()
-	if err != nil {
-		return nil, err
-	}
-	if len(endpoints) == 0 {
-		endpoints = inv.Endpoints()
-	}
-	return clientv3.New(clientv3.Config{
-		Endpoints: endpoints, TLS: conf, Username: user, Password: password,
-		DialTimeout: 5 * time.Second, DialKeepAliveTime: 5 * time.Second, DialKeepAliveTimeout: 5 * time.Second,
-		Logger: zap.NewNop(), // what went wrong is in the errors
-		// A member that is started again is seen at once, and not after gRPC's second.
-		DialOptions: []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.5, MaxDelay: 250 * time.Millisecond}, MinConnectTimeout: 2 * time.Second}),
-			grpc.WithChainUnaryInterceptor(newSession(inv.logins, user, password).intercept)},
-	})
-}
-
-// HTTP makes a client for the members' HTTP paths, with the same TLS.
-func (inv *Inventory) HTTP() (*http.Client, error) {
-	conf, err := inv.tlsConfig()
-	if err != nil {
-		return nil, err
-	}
-	return &http.Client{Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true}}, nil
 }
 
 // Hosts makes the executor of every member, by name. The caller closes each.
@@ -420,4 +327,11 @@ func (inv *Inventory) Hosts() (map[string]host.Executor, error) {
 		}
 	}
 	return hosts, nil
+}
+
+// CloseHosts closes the executors that [Inventory.Hosts] returned.
+func CloseHosts(hosts map[string]host.Executor) {
+	for _, h := range hosts {
+		_ = h.Close() // the member is left as it is
+	}
 }

@@ -1,4 +1,4 @@
-package upgrade
+package inventory
 
 import (
 	"os"
@@ -32,7 +32,7 @@ func loadText(t *testing.T, text string) (*Inventory, string, error) {
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	inv, err := LoadInventory(path)
+	inv, err := Load(path)
 	return inv, dir, err
 }
 
@@ -49,7 +49,7 @@ func TestInventory(t *testing.T) {
 			t.Errorf("%s, want %s in %s", got, want, dir)
 		}
 	}
-	l, err := inv.limits()
+	l, err := inv.ParseLimits()
 	if err != nil || l.Stall != time.Second || l.Catchup != 5*time.Minute || l.Stop != time.Minute {
 		t.Errorf("%+v, %v", l, err)
 	}
@@ -62,7 +62,7 @@ func TestInventoryAsWritten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := inv.limits()
+	l, err := inv.ParseLimits()
 	if err != nil || inv.Kubernetes.APIServers[0] != "1.30" || inv.Members[0].Name != "01" || inv.Hops[0].Version != "3.5.35" || l.Catchup != 24*time.Hour {
 		t.Errorf("%+v, %v", inv, err)
 	}
@@ -84,7 +84,7 @@ func TestMixedHosts(t *testing.T) {
 		{Program{Image: "i", Package: "p=1"}, host.Program{Binary: "/x"}, "p=1"},
 		{Program{Binary: "/b"}, host.Program{Image: "x"}, "/b"}, // the host says that it cannot
 	} {
-		if got := c.p.of(c.now).host(); got.String() != c.want {
+		if got := c.p.For(c.now).Host(); got.String() != c.want {
 			t.Errorf("%+v where %+v runs: %+v, want %s", c.p, c.now, got, c.want)
 		}
 	}
@@ -130,7 +130,7 @@ func TestInventoryIsStrict(t *testing.T) {
 	if _, _, err := loadText(t, "cluster: c\n"); err == nil || !strings.Contains(err.Error(), "members: empty") {
 		t.Error(err)
 	}
-	if _, err := LoadInventory(filepath.Join(t.TempDir(), "none")); err == nil {
+	if _, err := Load(filepath.Join(t.TempDir(), "none")); err == nil {
 		t.Error("a file that is not there was loaded")
 	}
 }

@@ -1,4 +1,4 @@
-package upgrade
+package journal
 
 import (
 	"bytes"
@@ -16,21 +16,23 @@ import (
 	"theseus/upgrade/plan"
 )
 
+type record = Record[plan.Step]
+
 var rewriteJournal = flag.Bool("rewrite-journal", false, "write the golden journal again")
 
 // goldenRecords are one of each kind, as a run writes them.
 func goldenRecords() []record {
 	at := time.Date(2026, 11, 21, 13, 9, 51, 885e6, time.UTC)
 	recs := []record{
-		{Kind: recBegin, Plan: planHash([]byte("{}\n")), Broken: []string{"s4"}},
-		{Kind: recIntent, Step: "01-s1-stage"}, {Kind: recDone, Step: "01-s1-stage", Text: "3.7.3"},
-		{Kind: recIntent, Step: "02-s1-ready"}, {Kind: recFailed, Step: "02-s1-ready", Text: "s1 ended right after its start"},
-		{Kind: recBack, Cause: "02-s1-ready", Text: "s1 ended right after its start", Undoes: map[string][]string{"u5-1-s1-ready": {"02-s1-ready"}},
+		{Kind: Begin, Plan: planHash([]byte("{}\n")), Broken: []string{"s4"}},
+		{Kind: Intent, Step: "01-s1-stage"}, {Kind: Done, Step: "01-s1-stage", Text: "3.7.3"},
+		{Kind: Intent, Step: "02-s1-ready"}, {Kind: Failed, Step: "02-s1-ready", Text: "s1 ended right after its start"},
+		{Kind: Back, Cause: "02-s1-ready", Text: "s1 ended right after its start", Undoes: map[string][]string{"u5-1-s1-ready": {"02-s1-ready"}},
 			Steps: []plan.Step{{ID: "u5-1-s1-ready", Kind: plan.Ready, Member: "s1", Why: "it serves again as before", WayBack: plan.SwapBack}}},
-		{Kind: recBacked}, {Kind: recResume, Text: "apply"}, {Kind: recYes, Step: "03-lower"}, {Kind: recEnd, Text: ended},
+		{Kind: Backed}, {Kind: Resume, Text: "apply"}, {Kind: Yes, Step: "03-lower"}, {Kind: End, Text: "done"},
 	}
 	for i := range recs {
-		recs[i].V, recs[i].Seq, recs[i].Time = journalFormat, i+1, at.Add(time.Duration(i)*time.Second)
+		recs[i].V, recs[i].Seq, recs[i].Time = Format, i+1, at.Add(time.Duration(i)*time.Second)
 	}
 	return recs
 }
@@ -39,7 +41,7 @@ func encodeAll(t testing.TB, recs []record) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	for _, r := range recs {
-		line, err := encodeRecord(r)
+		line, err := Encode(r)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -50,7 +52,7 @@ func encodeAll(t testing.TB, recs []record) []byte {
 
 // TestJournal_golden keeps the format: a run that one release began, another one ends.
 func TestJournal_golden(t *testing.T) {
-	file := filepath.Join("testdata", "journal", "v1.jsonl")
+	file := filepath.Join("testdata", "v1.jsonl")
 	text := encodeAll(t, goldenRecords())
 	if *rewriteJournal {
 		if err := os.WriteFile(file, text, 0o644); err != nil {
@@ -64,7 +66,7 @@ func TestJournal_golden(t *testing.T) {
 	if diff := cmp.Diff(string(want), string(text)); diff != "" {
 		t.Error(diff)
 	}
-	recs, good, err := decodeJournal(want)
+	recs, good, err := decodeJournal[plan.Step](want)
 	if err != nil || good != len(want) {
 		t.Fatalf("%d of %d bytes: %v", good, len(want), err)
 	}
@@ -79,7 +81,7 @@ func TestJournal_torn(t *testing.T) {
 	text := encodeAll(t, goldenRecords())
 	for cut := range len(text) {
 		torn := append(bytes.Clone(text[:cut]), make([]byte, cut%3)...)
-		recs, good, err := decodeJournal(torn)
+		recs, good, err := decodeJournal[plan.Step](torn)
 		if err != nil {
 			t.Fatalf("cut at %d: %v", cut, err)
 		}
@@ -96,7 +98,7 @@ func TestJournal_damaged(t *testing.T) {
 	for at := range text {
 		bad := bytes.Clone(text)
 		bad[at] ^= 0x20
-		recs, _, err := decodeJournal(bad)
+		recs, _, err := decodeJournal[plan.Step](bad)
 		if at < last && err == nil {
 			t.Fatalf("byte %d: %d records are read from a damaged journal", at, len(recs))
 		}
@@ -108,59 +110,81 @@ func TestJournal_damaged(t *testing.T) {
 
 func TestJournal_lockAndPlan(t *testing.T) {
 	fs := vfs.NewCrash(1)
-	j, err := openJournal(fs, "/a/b/state")
+	j, err := Open[plan.Plan, plan.Step](fs, "/a/b/state", "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := openJournal(fs, "/a/b/state"); !errors.Is(err, errBusy) {
+	if _, err := Open[plan.Plan, plan.Step](fs, "/a/b/state", ""); !errors.Is(err, ErrBusy) {
 		t.Fatalf("a second run got in: %v", err)
 	}
 	p := plan.Plan{Format: 1, Cluster: "c", Steps: []plan.Step{{ID: "01-gate", Kind: plan.Gate}}}
-	if err := j.begin(p, nil); err != nil {
+	if err := j.Begin(p, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := j.reserve(); err != nil {
+	if err := j.Reserve(); err != nil {
 		t.Fatal(err)
 	}
-	if err := j.append(record{Kind: recIntent, Step: "01-gate"}); err != nil {
+	if err := j.Append(record{Kind: Intent, Step: "01-gate"}); err != nil {
 		t.Fatal(err)
 	}
 	fs = fs.Crash() // the power fails: every record that was appended is there
-	if j, err = openJournal(fs, "/a/b/state"); err != nil {
+	if j, err = Open[plan.Plan, plan.Step](fs, "/a/b/state", ""); err != nil {
 		t.Fatal(err)
 	}
-	if len(j.recs) != 2 || j.recs[1].Step != "01-gate" {
-		t.Fatalf("records %+v", j.recs)
+	if len(j.Records) != 2 || j.Records[1].Step != "01-gate" {
+		t.Fatalf("records %+v", j.Records)
 	}
-	got, err := j.plan()
+	got, err := j.Plan()
 	if err != nil || got.Cluster != "c" {
 		t.Fatalf("plan %+v: %v", got, err)
 	}
-	j.close()
+	j.Close()
 	if err := vfs.WriteFileAtomic(fs, "/a/b/state/plan.json", []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if j, err = openJournal(fs, "/a/b/state"); err != nil {
+	if j, err = Open[plan.Plan, plan.Step](fs, "/a/b/state", ""); err != nil {
 		t.Fatal(err)
 	}
-	defer j.close()
-	if _, err := j.plan(); err == nil || !strings.Contains(err.Error(), "not the plan that this run started with") {
+	defer j.Close()
+	if _, err := j.Plan(); err == nil || !strings.Contains(err.Error(), "not the plan that this run started with") {
 		t.Errorf("a changed plan: %v", err)
+	}
+}
+
+// TestJournal_subdirectory checks that two journals of one state directory exclude each other
+// and keep their own records.
+func TestJournal_subdirectory(t *testing.T) {
+	fs := vfs.NewCrash(1)
+	j, err := Open[string, string](fs, "/state", ClusterDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open[string, string](fs, "/state", ""); !errors.Is(err, ErrBusy) {
+		t.Fatalf("both journals are open: %v", err)
+	}
+	if err := j.Begin("plan", nil); err != nil {
+		t.Fatal(err)
+	}
+	fs = fs.Crash()
+	for dir, want := range map[string]bool{"/state": false, "/state/cluster": true} {
+		if got, err := Unfinished(fs, dir); err != nil || got != want {
+			t.Errorf("Unfinished(%s) = %t, %v", dir, got, err)
+		}
 	}
 }
 
 func FuzzDecodeJournal(f *testing.F) {
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		recs, good, err := decodeJournal(data)
+		recs, good, err := decodeJournal[plan.Step](data)
 		if err != nil {
 			return
 		}
 		if good > len(data) {
 			t.Fatalf("%d good bytes of %d", good, len(data))
 		}
-		_ = replay(recs) // must not panic, whatever the records say
-		again, n, err := decodeJournal(data[:good])
+		_ = Replay(recs) // must not panic, whatever the records say
+		again, n, err := decodeJournal[plan.Step](data[:good])
 		if err != nil || n != good || len(again) != len(recs) {
 			t.Fatalf("the good part reads as %d records of %d bytes: %v", len(again), n, err)
 		}

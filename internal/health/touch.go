@@ -1,0 +1,66 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"theseus/glance"
+)
+
+// CanaryTTL is in seconds. The keys of a killed tool expire with their lease.
+const CanaryTTL = 60
+
+// CanaryPrefix is where everything that the tool writes into a cluster stands.
+func CanaryPrefix(cluster string) string { return "theseus-upgrade/" + cluster + "/canary/" }
+
+// Touch is one canary by hand. Its key goes with its lease even when we are killed.
+func (w *Client) Touch(ctx context.Context, without string) error {
+	var eps []string
+	for _, m := range w.inv.Members {
+		if m.Name != without || len(w.inv.Members) == 1 {
+			eps = append(eps, m.Endpoint)
+		}
+	}
+	c, err := w.inv.Client(eps...)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	return glance.Bounded(ctx, TouchTimeout, func(ctx context.Context) error { return Touch(ctx, c, CanaryPrefix(w.inv.Cluster)+"gate") })
+}
+
+// Touch writes, reads and watches one key under a lease, and then revokes the lease.
+func Touch(ctx context.Context, c *clientv3.Client, key string) error {
+	lease, err := c.Grant(ctx, CanaryTTL)
+	if err != nil {
+		return fmt.Errorf("lease grant: %w", err)
+	}
+	put, err := c.Put(ctx, key, "canary", clientv3.WithLease(lease.ID))
+	if err != nil {
+		return fmt.Errorf("write: %w", err)
+	}
+	got, err := c.Get(ctx, key)
+	if err != nil {
+		return fmt.Errorf("linearizable read: %w", err)
+	}
+	if len(got.Kvs) != 1 || got.Kvs[0].ModRevision < put.Header.Revision {
+		return fmt.Errorf("linearizable read did not return the write at revision %d: the members may have diverged", put.Header.Revision)
+	}
+	wctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	select {
+	case r, ok := <-c.Watch(clientv3.WithRequireLeader(wctx), key, clientv3.WithRev(put.Header.Revision)):
+		if !ok || r.Err() != nil {
+			return fmt.Errorf("watch: %w", errors.Join(r.Err(), ctx.Err()))
+		}
+	case <-ctx.Done():
+		return fmt.Errorf("watch: no event for revision %d", put.Header.Revision)
+	}
+	if _, err := c.Revoke(ctx, lease.ID); err != nil {
+		return fmt.Errorf("lease revoke: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package runner
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Stop is why a run ended before its end. Error is one line; Message has what a person
+// needs at night.
+type Stop struct {
+	Step  string // that failed; empty: none did
+	What  string // what failed, and what was seen
+	Seen  []string
+	Undid string // what was undone
+	State string // how the cluster stands now
+	Next  string // the command
+	Block bool   // nothing failed: the run waits for a person (exit code 3)
+}
+
+func (s *Stop) Error() string { return s.What }
+
+// Message is the whole of it, a few lines.
+func (s *Stop) Message() string {
+	var b strings.Builder
+	line := func(head, text string) {
+		if text != "" {
+			fmt.Fprintf(&b, "%-8s %s\n", head, text)
+		}
+	}
+	if s.Step != "" {
+		line("failed:", s.Step)
+	}
+	line("why:", s.What)
+	for i, l := range s.Seen {
+		line([]string{"log:", ""}[min(i, 1)], l)
+	}
+	line("undone:", s.Undid)
+	line("now:", s.State)
+	line("next:", s.Next)
+	return b.String()
+}
