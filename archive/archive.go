@@ -47,8 +47,9 @@ func (ready) Ready(context.Context) error { return nil }
 
 // Object is what List tells of one.
 type Object struct {
-	Name string // the whole of it, prefix included
-	Size int64  // bytes
+	Name     string    // the whole of it, prefix included
+	Size     int64     // bytes
+	Modified time.Time // when the store received it, by the store's clock; zero for a folder
 }
 
 // Folder tells whether it stands for several objects.
@@ -169,8 +170,8 @@ func (e *LockedError) Error() string {
 
 // appendListed adds an entry of an object store's listing of prefix. It leaves out foreign names,
 // and the empty object that consoles create to stand for the listed folder itself.
-func appendListed(all []Object, prefix, name string, size int64) []Object {
-	o := Object{Name: name, Size: size}
+func appendListed(all []Object, prefix, name string, size int64, modified time.Time) []Object {
+	o := Object{Name: name, Size: size, Modified: modified}
 	if ValidName(strings.TrimSuffix(name, "/")) != nil || o.Folder() && name == prefix {
 		return all
 	}

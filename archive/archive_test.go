@@ -11,8 +11,10 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"theseus/archive"
 	"theseus/internal/vfs"
@@ -79,6 +81,10 @@ func testStore(t *testing.T, url string) {
 	} {
 		all, err := s.List(ctx, prefix)
 		for i := range all {
+			if !all[i].Folder() && time.Since(all[i].Modified).Abs() > time.Hour {
+				t.Errorf("%s was just written, but its time is %s", all[i].Name, all[i].Modified)
+			}
+			all[i].Modified = time.Time{}
 			if strings.HasPrefix(url, "age:") && i < len(want) {
 				all[i].Size = want[i].Size // it is that of what is stored
 			}
@@ -196,7 +202,7 @@ func TestDirLinks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if all, err := s.List(t.Context(), ""); err != nil || !cmp.Equal(all, []archive.Object{{Name: "a.log/"}, {Name: "b", Size: 1}}) {
+	if all, err := s.List(t.Context(), ""); err != nil || !cmp.Equal(all, []archive.Object{{Name: "a.log/"}, {Name: "b", Size: 1}}, cmpopts.IgnoreTypes(time.Time{})) {
 		t.Errorf("list: %v, %v", all, err)
 	}
 }

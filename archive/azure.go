@@ -53,8 +53,9 @@ func (c *container) List(ctx context.Context, prefix string) (all []Object, err 
 				Blob []struct {
 					Name       string
 					Properties struct {
-						Size int64  `xml:"Content-Length"`
-						Type string `xml:"ResourceType"`
+						Size     int64  `xml:"Content-Length"`
+						Type     string `xml:"ResourceType"`
+						Modified string `xml:"Last-Modified"`
 					}
 				}
 				BlobPrefix []struct{ Name string }
@@ -70,11 +71,12 @@ func (c *container) List(ctx context.Context, prefix string) (all []Object, err 
 		}
 		for _, b := range page.Blobs.Blob {
 			if b.Properties.Type != "directory" { // which stands among the prefixes, too
-				all = appendListed(all, prefix, strings.TrimPrefix(b.Name, c.prefix), b.Properties.Size)
+				modified, _ := http.ParseTime(b.Properties.Modified) // zero if the server omits it
+				all = appendListed(all, prefix, strings.TrimPrefix(b.Name, c.prefix), b.Properties.Size, modified)
 			}
 		}
 		for _, p := range page.Blobs.BlobPrefix {
-			all = appendListed(all, prefix, strings.TrimPrefix(p.Name, c.prefix), 0)
+			all = appendListed(all, prefix, strings.TrimPrefix(p.Name, c.prefix), 0, time.Time{})
 		}
 		if page.NextMarker == "" {
 			return sorted(all), nil

@@ -191,14 +191,15 @@ func (s *azureServer) put(w http.ResponseWriter, r *http.Request, name string, b
 // list tells of two at once, the folders among them.
 func (s *azureServer) list(w http.ResponseWriter, q url.Values) {
 	type entry struct {
-		XMLName xml.Name
-		Name    string
-		Size    int `xml:"Properties>Content-Length"`
+		XMLName  xml.Name
+		Name     string
+		Size     int    `xml:"Properties>Content-Length"`
+		Modified string `xml:"Properties>Last-Modified"`
 	}
 	var all []entry
 	for _, name := range slices.Sorted(maps.Keys(s.blobs)) {
 		rest, ok := strings.CutPrefix(name, q.Get("prefix"))
-		e := entry{xml.Name{Local: "Blob"}, name, len(s.blobs[name].content)}
+		e := entry{xml.Name{Local: "Blob"}, name, len(s.blobs[name].content), time.Now().UTC().Format(http.TimeFormat)}
 		if folder, _, deeper := strings.Cut(rest, "/"); deeper && q.Get("delimiter") == "/" {
 			e = entry{XMLName: xml.Name{Local: "BlobPrefix"}, Name: q.Get("prefix") + folder + "/"}
 		}

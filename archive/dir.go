@@ -68,7 +68,7 @@ func (d *dir) List(ctx context.Context, prefix string) ([]Object, error) {
 		case info.IsDir():
 			all = append(all, Object{Name: folder + f.Name() + "/"})
 		case info.Mode().IsRegular():
-			all = append(all, Object{Name: folder + f.Name(), Size: info.Size()})
+			all = append(all, Object{Name: folder + f.Name(), Size: info.Size(), Modified: info.ModTime()})
 		}
 	}
 	return sorted(all), nil

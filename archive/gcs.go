@@ -81,6 +81,7 @@ func googleLogin(base *http.Client) service {
 type googleObject struct {
 	Name       string            `json:"name,omitempty"`
 	Size       int64             `json:"size,string,omitempty"`
+	Created    time.Time         `json:"timeCreated,omitzero"`
 	CRC32C     string            `json:"crc32c,omitempty"`
 	Metadata   map[string]string `json:"metadata,omitempty"`
 	Generation string            `json:"generation,omitempty"`
@@ -115,7 +116,7 @@ func (g *googleBucket) object(name string) string {
 }
 
 func (g *googleBucket) List(ctx context.Context, prefix string) (all []Object, err error) {
-	q := url.Values{"prefix": {g.prefix + prefix}, "delimiter": {"/"}, "fields": {"items(name,size),prefixes,nextPageToken"}}
+	q := url.Values{"prefix": {g.prefix + prefix}, "delimiter": {"/"}, "fields": {"items(name,size,timeCreated),prefixes,nextPageToken"}}
 	for {
 		var page struct {
 			Items         []googleObject
@@ -133,7 +134,7 @@ func (g *googleBucket) List(ctx context.Context, prefix string) (all []Object, e
 			page.Items = append(page.Items, googleObject{Name: folder})
 		}
 		for _, o := range page.Items {
-			all = appendListed(all, prefix, strings.TrimPrefix(o.Name, g.prefix), o.Size)
+			all = appendListed(all, prefix, strings.TrimPrefix(o.Name, g.prefix), o.Size, o.Created)
 		}
 		if page.NextPageToken == "" {
 			return sorted(all), nil

@@ -122,7 +122,7 @@ func (b *bucket) List(ctx context.Context, prefix string) ([]Object, error) {
 		if o.Err != nil {
 			return nil, fmt.Errorf("list the archive: %w", b.why(ctx, o.Err))
 		}
-		all = appendListed(all, prefix, strings.TrimPrefix(o.Key, b.prefix), o.Size)
+		all = appendListed(all, prefix, strings.TrimPrefix(o.Key, b.prefix), o.Size, o.LastModified)
 	}
 	if ctx.Err() != nil { // the iterator then ends between two pages, without an error
 		return nil, fmt.Errorf("list the archive: %w", context.Cause(ctx))
