@@ -77,7 +77,7 @@ ecosystem: build ## run the etcd client code of CoreDNS, Traefik and Vault again
 archives: build peers ## test backups against a real S3 server and a Google Cloud Storage emulator; builds both first
 	cd test/s3 && GOWORK=off $(GO) build -o $(CURDIR)/build/s3 .
 	GOBIN=$(CURDIR)/build $(GO) install github.com/fsouza/fake-gcs-server@v1.56.1
-	S3_SERVER=$(CURDIR)/build/s3 GCS_SERVER=$(CURDIR)/build/fake-gcs-server $(GO) test -vet off -count 1 -timeout 10m ./archive ./backup -run 'S3|GCS'
+	S3_SERVER=$(CURDIR)/build/s3 GCS_SERVER=$(CURDIR)/build/fake-gcs-server $(GO) test -vet off -count 1 -timeout 10m ./archive ./internal/backup -run 'S3|GCS'
 
 nerdctl: ## test upgrades of nerdctl containers; builds nerdctl first, needs root and Debian's containerd
 	cd "$$($(GO) mod download -json github.com/containerd/nerdctl/v2@v2.4.2 | sed -n 's/.*"Dir": "\(.*\)".*/\1/p')" && GOWORK=off $(GO) build -o $(CURDIR)/build/nerdctl ./cmd/nerdctl
@@ -102,7 +102,7 @@ mutants: peers ## reintroduce known bugs one at a time and check that a test cat
 	$(GO) run ./test/mutants $(if $(ONLY),-run '$(ONLY)')
 
 docs: ## regenerate the flag, command, metric and finding-code references in docs/reference
-	THESEUS_REWRITE=1 $(GO) test -vet off -count 1 -p 1 -run '^TestReference' ./config ./cmd/theseus ./embed ./backup ./proxy ./upgrade
+	THESEUS_REWRITE=1 $(GO) test -vet off -count 1 -p 1 -run '^TestReference' ./config ./cmd/theseus ./embed ./internal/backup ./proxy ./upgrade
 
 # bench runs every workload and takes hours; BENCH= leaves out the large ones.
 # bench-quick runs ten workloads in two minutes. bench-graphs writes build/graphs.

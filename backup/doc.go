@@ -24,4 +24,8 @@
 // A crash can leave an ID.db.part file or a temporary directory whose name starts with
 // .proof-. No later call uses them, and they are safe to delete. The file formats are
 // described in docs/format/archive.md and docs/format/segments.md.
+//
+// This package holds the released names. They forward to the library, theseus/internal/backup,
+// whose documentation has the fields and methods of each type (go doc theseus/internal/backup
+// Options), and to the command line, theseus/internal/backupcmd.
 package backup

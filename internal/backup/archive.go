@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"theseus/archive"
+	"theseus/internal/bytesize"
 	"theseus/internal/vfs"
 	"theseus/offline"
 )
@@ -35,6 +36,18 @@ func Dir(archive string) (string, error) {
 		return "", fmt.Errorf("archive %q: use dir:PATH, such as dir:/var/backups/etcd", archive)
 	}
 	return filepath.Abs(dir)
+}
+
+// Location returns the URL of an archive as a user names it: a bare path is a directory. With
+// recipients (even an empty, non-nil list) or an identity file, the archive is encrypted.
+func Location(text string, recipients []string, identityFile string) string {
+	if text != "" && !strings.Contains(text, ":") {
+		text = "dir:" + text
+	}
+	if text != "" && (recipients != nil || identityFile != "") {
+		text = archive.Sealed(text, recipients, identityFile)
+	}
+	return text
 }
 
 // openArchive is for archives that are no directory; tests have one of their own.
@@ -146,7 +159,7 @@ const tellBytes = 64 << 20 // between two words of told
 func (t *told) Write(p []byte) (int, error) {
 	if t.done += int64(len(p)); t.tell != nil && t.done-t.last >= tellBytes {
 		t.last = t.done
-		t.tell(fmt.Sprintf("%s %s of %s of the full backup", t.what, sizeText(t.done), sizeText(t.size)))
+		t.tell(fmt.Sprintf("%s %s of %s of the full backup", t.what, bytesize.Text(t.done), bytesize.Text(t.size)))
 	}
 	return len(p), nil
 }
@@ -254,7 +267,7 @@ func room(dir string, need int64) error {
 		return fmt.Errorf("check free space in %s: %w", dir, err)
 	}
 	if free < need {
-		return fmt.Errorf("%w: %s has %s free, but %s is needed (the snapshot, a copy for verification, and a margin): free some space, or use another archive", ErrNoRoom, dir, sizeText(free), sizeText(need))
+		return fmt.Errorf("%w: %s has %s free, but %s is needed (the snapshot, a copy for verification, and a margin): free some space, or use another archive", ErrNoRoom, dir, bytesize.Text(free), bytesize.Text(need))
 	}
 	return nil
 }

@@ -74,14 +74,18 @@ func openPast(ctx context.Context, url, cluster string) (*past, error) {
 	return p, nil
 }
 
-var errNone = errors.New("no full backup found")
+// ErrNoBackup means that an archive has no full backup of the cluster.
+var ErrNoBackup = errors.New("no full backup found")
+
+// NoBackupError is ErrNoBackup for an empty archive, with the next step for the user.
+func NoBackupError(url string) error { return noneOf("", url, nil) }
 
 // noneOf says what to look at where an archive has no full backup of a cluster.
 func noneOf(cluster, url string, all []Manifest) error {
 	if len(all) > 0 {
-		return fmt.Errorf("%w for cluster %s in %s: set --cluster to a name that theseus backup list shows", errNone, cluster, archive.Place(url))
+		return fmt.Errorf("%w for cluster %s in %s: set --cluster to a name that theseus backup list shows", ErrNoBackup, cluster, archive.Place(url))
 	}
-	return fmt.Errorf("%w in %s: set --archive to the location used by theseus backup run or take", errNone, archive.Place(url))
+	return fmt.Errorf("%w in %s: set --archive to the location used by theseus backup run or take", ErrNoBackup, archive.Place(url))
 }
 
 // oneCluster is the cluster that is meant: nobody gets the keys of another one by chance.
@@ -190,6 +194,15 @@ type Reached struct {
 	V2       *V2Store  `json:",omitempty"` // of Rewind: the v2 data, which is that of the full backup
 	V2Err    string    `json:",omitempty"` // of Rewind: why the full backup has none
 	leases   map[hexid.ID]int64
+}
+
+// String says which state it is.
+func (r Reached) String() string {
+	seen := "at the time of the full backup"
+	if !r.Seen.IsZero() {
+		seen = "seen " + Point{Time: r.Seen}.String()
+	}
+	return fmt.Sprintf("revision %d, %s, %d changes after the full backup", r.Revision, seen, r.Changes)
 }
 
 // Missed is a time in which nobody looked, and changes that happened in it, or perhaps

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
+	"theseus/internal/bytesize"
 	"theseus/internal/crc32c"
 	"theseus/internal/hexid"
 	"theseus/internal/lazy"
@@ -200,17 +200,7 @@ func (m *Manifest) String() string {
 	if len(proof) == 0 { // of a release that took such a backup
 		proof = []string{"restored as a test, but not compared with any member"}
 	}
-	return fmt.Sprintf("%s: revision %d, %s, %s, %s", m.ID, m.Revision, counted(m.Keys, "key"), sizeText(m.Size), strings.Join(proof, ", ")) + m.v2Text()
-}
-
-// sizeText is a number of bytes for people.
-func sizeText(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	f, i := float64(n), 0
-	for f >= 1024 && i < len(units)-1 {
-		f, i = f/1024, i+1
-	}
-	return strings.TrimSuffix(strconv.FormatFloat(f, 'f', 1, 64), ".0") + " " + units[i]
+	return fmt.Sprintf("%s: revision %d, %s, %s, %s", m.ID, m.Revision, counted(m.Keys, "key"), bytesize.Text(m.Size), strings.Join(proof, ", ")) + m.v2Text()
 }
 
 // counted is a number of things for people.

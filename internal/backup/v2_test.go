@@ -11,7 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/backup"
+	"theseus/internal/backup"
+	"theseus/internal/backupcmd"
 	"theseus/internal/v2client"
 	"theseus/internal/v2tree"
 	"theseus/test/cluster"
@@ -32,7 +33,7 @@ func putV2(t *testing.T, m *cluster.Member, key string, params url.Values) {
 func commandSays(t *testing.T, code int, line string, parts ...string) {
 	t.Helper()
 	var out bytes.Buffer
-	if got := backup.Main(strings.Fields(line), &out, &out); got != code {
+	if got := backupcmd.Main(strings.Fields(line), &out, &out); got != code {
 		t.Fatalf("%s: exit code %d\n%s", line, got, &out)
 	}
 	for _, part := range parts {

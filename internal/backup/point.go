@@ -34,9 +34,9 @@ func ParsePoint(text string, now time.Time) (Point, error) {
 	return Point{Time: t}, nil
 }
 
-// pointArgument is ParsePoint for the value of a flag, or for an argument if flag is "". Except
+// PointArgument is ParsePoint for the value of a flag, or for an argument if flag is "". Except
 // after --revision, it refuses a number that a person could also mean as a time.
-func pointArgument(flag, text string, now time.Time) (Point, error) {
+func PointArgument(flag, text string, now time.Time) (Point, error) {
 	text = strings.TrimSpace(text)
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n > 0 {
 		if flag == "revision" {

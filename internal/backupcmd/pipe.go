@@ -1,4 +1,4 @@
-package backup
+package backupcmd
 
 import (
 	"context"
@@ -8,15 +8,16 @@ import (
 	"os"
 	"path/filepath"
 
+	"theseus/internal/backup"
 	"theseus/internal/outfile"
 )
 
 // rewind is Rewind whose File may also be a pipe, or "-" for standard output. The snapshot is
 // then built in a temporary directory, and the command's messages go to standard error if
 // the snapshot takes their place.
-func (c *command) rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
+func (c *command) rewind(ctx context.Context, o backup.RewindOptions) (at backup.Reached, err error) {
 	if !outfile.Direct(o.File, c.stdout) {
-		return Rewind(ctx, o)
+		return backup.Rewind(ctx, o)
 	}
 	out, err := outfile.Create(o.File, c.stdout)
 	if err != nil {
@@ -32,7 +33,7 @@ func (c *command) rewind(ctx context.Context, o RewindOptions) (at Reached, err 
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
 	o.File = filepath.Join(work, "snapshot.db")
-	if at, err = Rewind(ctx, o); err != nil {
+	if at, err = backup.Rewind(ctx, o); err != nil {
 		return at, err
 	}
 	f, err := os.Open(o.File)

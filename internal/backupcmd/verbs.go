@@ -1,4 +1,4 @@
-package backup
+package backupcmd
 
 import (
 	"cmp"
@@ -7,11 +7,10 @@ import (
 	"flag"
 	"fmt"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
+
+	"theseus/internal/backup"
 )
 
 type runFlags struct{ fullEvery, lag time.Duration }
@@ -23,19 +22,19 @@ func (f *runFlags) add(fs *flag.FlagSet) {
 
 // pastFlags say of when and of what.
 type pastFlags struct {
-	at           Point
+	at           backup.Point
 	prefix       string
-	since, until Point
+	since, until backup.Point
 	overwrite    bool
 }
 
 func (f *pastFlags) add(fs *flag.FlagSet) {
-	for name, to := range map[string]*Point{"at": &f.at, "revision": &f.at, "since": &f.since, "until": &f.until} {
+	for name, to := range map[string]*backup.Point{"at": &f.at, "revision": &f.at, "since": &f.since, "until": &f.until} {
 		fs.Func(name, "", func(text string) (err error) {
-			if *to != (Point{}) {
+			if *to != (backup.Point{}) {
 				return errors.New("give only one time or revision")
 			}
-			*to, err = pointArgument(name, text, time.Now())
+			*to, err = backup.PointArgument(name, text, time.Now())
 			return err
 		})
 	}
@@ -56,8 +55,8 @@ func (c *command) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = Run(ctx, RunOptions{Archive: c.archive, Cluster: cmp.Or(c.cluster, "etcd"), Endpoints: strings.Split(c.endpoints, ","),
-		Connect: c.client, V2: v2, FullEvery: c.fullEvery, Lag: c.lag, Care: c.care, Tool: Tool(), Tell: func(line string) {
+	err = backup.Run(ctx, backup.RunOptions{Archive: c.archive, Cluster: cmp.Or(c.cluster, "etcd"), Endpoints: strings.Split(c.endpoints, ","),
+		Connect: c.client, V2: v2, FullEvery: c.fullEvery, Lag: c.lag, Care: c.care, Tool: backup.Tool(), Tell: func(line string) {
 			_, _ = fmt.Fprintf(c.stdout, "%s %s\n", time.Now().Format("2006-01-02 15:04:05"), line)
 		}})
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
@@ -74,9 +73,6 @@ type restoreFlags struct {
 	compacted, informers bool
 	noV2                 bool
 }
-
-// kubernetesBump is more revisions than a cluster writes between a backup and its loss.
-const kubernetesBump = 1_000_000_000
 
 func (f *restoreFlags) add(fs *flag.FlagSet) {
 	fs.StringVar(&f.dataDir, "data-dir", "", "")
@@ -105,12 +101,12 @@ func (f *restoreFlags) checkRestore() error {
 
 // made are the members whose data directories are made: all, each in a folder of its own,
 // or the one that is named.
-func (f *restoreFlags) made() ([]RestoreOptions, error) {
+func (f *restoreFlags) made() ([]backup.RestoreOptions, error) {
 	if f.file != "" {
 		return nil, nil
 	}
 	if f.informers {
-		f.bump = max(f.bump, kubernetesBump)
+		f.bump = max(f.bump, backup.KubernetesBump)
 	}
 	var names []string
 	urls := map[string][]string{}
@@ -128,12 +124,12 @@ func (f *restoreFlags) made() ([]RestoreOptions, error) {
 	if f.name != "" || len(names) == 1 {
 		names, dir = []string{cmp.Or(f.name, names[0])}, func(string) string { return f.dataDir }
 	}
-	var all []RestoreOptions
+	var all []backup.RestoreOptions
 	for _, name := range names {
 		if urls[name] == nil {
 			return nil, fmt.Errorf("--name %s is not in --initial-cluster %s", name, f.members)
 		}
-		all = append(all, RestoreOptions{DataDir: dir(name), Name: name, Cluster: f.members, PeerURLs: strings.Join(urls[name], ","), Token: f.token, Bump: f.bump})
+		all = append(all, backup.RestoreOptions{DataDir: dir(name), Name: name, Cluster: f.members, PeerURLs: strings.Join(urls[name], ","), Token: f.token, Bump: f.bump})
 	}
 	return all, nil
 }
@@ -147,7 +143,7 @@ func (c *command) restore(ctx context.Context) error {
 		return err
 	}
 	told := time.Now()
-	at, err := c.rewind(ctx, RewindOptions{Archive: c.archive, Cluster: c.cluster, To: c.at, Backup: c.id, NoV2: c.noV2, File: c.file, Members: members, Progress: func(line string) {
+	at, err := c.rewind(ctx, backup.RewindOptions{Archive: c.archive, Cluster: c.cluster, To: c.at, Backup: c.id, NoV2: c.noV2, File: c.file, Members: members, Progress: func(line string) {
 		if time.Since(told) > tellEvery {
 			told = time.Now()
 			_, _ = fmt.Fprintln(c.stderr, line)
@@ -161,7 +157,7 @@ func (c *command) restore(ctx context.Context) error {
 	}
 	_, _ = fmt.Fprintf(c.stdout, "%s\n", at)
 	c.warn(at)
-	for _, note := range at.v2Notes(len(members) > 0, c.file != "") {
+	for _, note := range backup.V2Notes(at, len(members) > 0, c.file != "") {
 		_, _ = fmt.Fprintln(c.stdout, note)
 	}
 	for _, m := range members {
@@ -173,21 +169,12 @@ func (c *command) restore(ctx context.Context) error {
 	return nil
 }
 
-// String says which state it is.
-func (r Reached) String() string {
-	seen := "at the time of the full backup"
-	if !r.Seen.IsZero() {
-		seen = "seen " + Point{Time: r.Seen}.String()
-	}
-	return fmt.Sprintf("revision %d, %s, %d changes after the full backup", r.Revision, seen, r.Changes)
-}
-
 // warn says where a time was asked for that nobody watched.
-func (c *command) warn(at Reached) {
+func (c *command) warn(at backup.Reached) {
 	if m := at.Missed; m != nil {
 		_, _ = fmt.Fprintf(c.stderr, "the backup was not following the cluster from %s to %s: changes in that period have no exact time and are not "+
 			"included; use --revision to include them\n",
-			Point{Time: m.From}, Point{Time: m.Until})
+			backup.Point{Time: m.From}, backup.Point{Time: m.Until})
 	}
 }
 
@@ -197,7 +184,7 @@ func (c *command) undelete(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = cli.Close() }()
-	n, err := Undelete(ctx, UndeleteOptions{Archive: c.archive, Cluster: c.cluster, Prefix: []byte(c.prefix), To: c.at, Client: cli, Overwrite: c.overwrite})
+	n, err := backup.Undelete(ctx, backup.UndeleteOptions{Archive: c.archive, Cluster: c.cluster, Prefix: []byte(c.prefix), To: c.at, Client: cli, Overwrite: c.overwrite})
 	if err != nil {
 		return err
 	}
@@ -210,7 +197,7 @@ func (c *command) undelete(ctx context.Context) error {
 }
 
 func (c *command) get(ctx context.Context) error {
-	e, at, err := Get(ctx, c.archive, c.cluster, []byte(c.args[0]), c.at)
+	e, at, err := backup.Get(ctx, c.archive, c.cluster, []byte(c.args[0]), c.at)
 	if err != nil {
 		return err
 	}
@@ -228,19 +215,19 @@ func (c *command) get(ctx context.Context) error {
 	return err
 }
 
-func seenText(e *Entry) string {
+func seenText(e *backup.Entry) string {
 	switch {
 	case e.Seen.IsZero():
 		return ", before the full backup"
 	case e.Late:
-		return ", at some time before " + Point{Time: e.Seen}.String()
+		return ", at some time before " + backup.Point{Time: e.Seen}.String()
 	}
-	return ", seen " + Point{Time: e.Seen}.String()
+	return ", seen " + backup.Point{Time: e.Seen}.String()
 }
 
 func (c *command) log(ctx context.Context) error {
 	empty := true
-	err := History(ctx, c.archive, c.cluster, []byte(c.prefix), c.since, c.until, func(e *Entry, gap string) error {
+	err := backup.History(ctx, c.archive, c.cluster, []byte(c.prefix), c.since, c.until, func(e *backup.Entry, gap string) error {
 		empty = false
 		if c.format == "json" {
 			if e == nil {
@@ -252,36 +239,36 @@ func (c *command) log(ctx context.Context) error {
 			_, err := fmt.Fprintf(c.stdout, "GAP: %s\n", gap)
 			return err
 		}
-		late, what := " ", "put     "+keyText(e.Key)+" "+valueText(e.Value)
+		late, what := " ", "put     "+backup.KeyText(e.Key)+" "+backup.ValueText(e.Value)
 		if e.Late {
 			late = "<"
 		}
 		if e.Deleted {
-			what = "delete  " + keyText(e.Key)
+			what = "delete  " + backup.KeyText(e.Key)
 		}
 		_, err := fmt.Fprintf(c.stdout, "%-10d %s%s  %s\n", e.Revision, late, e.Seen.Local().Format("2006-01-02 15:04:05.000"), what)
 		return err
 	})
-	if err == nil && empty && c.since != (Point{}) { // show how --since was read
+	if err == nil && empty && c.since != (backup.Point{}) { // show how --since was read
 		_, _ = fmt.Fprintf(c.stderr, "no changes found from %s to %s\n", c.since, c.until)
 	}
 	return err
 }
 
 func (c *command) diff(ctx context.Context) error {
-	var points [2]Point
+	var points [2]backup.Point
 	for i, text := range c.args {
 		var err error
-		if points[i], err = pointArgument("", text, time.Now()); err != nil {
+		if points[i], err = backup.PointArgument("", text, time.Now()); err != nil {
 			return err
 		}
 	}
-	all, at, err := Diff(ctx, c.archive, c.cluster, []byte(c.prefix), points[0], points[1])
+	all, at, err := backup.Diff(ctx, c.archive, c.cluster, []byte(c.prefix), points[0], points[1])
 	if err != nil {
 		return err
 	}
 	if c.format == "json" {
-		return encode(c.stdout, append([]Difference{}, all...))
+		return encode(c.stdout, append([]backup.Difference{}, all...))
 	}
 	for i, sign := range []string{"---", "+++"} {
 		_, _ = fmt.Fprintf(c.stdout, "%s %s\n", sign, at[i])
@@ -289,36 +276,11 @@ func (c *command) diff(ctx context.Context) error {
 	}
 	for _, d := range all {
 		if d.Old != nil && !d.Old.Deleted {
-			_, _ = fmt.Fprintf(c.stdout, "-%s %s\n", keyText(d.Key), valueText(d.Old.Value))
+			_, _ = fmt.Fprintf(c.stdout, "-%s %s\n", backup.KeyText(d.Key), backup.ValueText(d.Old.Value))
 		}
 		if d.New != nil && !d.New.Deleted {
-			_, _ = fmt.Fprintf(c.stdout, "+%s %s\n", keyText(d.Key), valueText(d.New.Value))
+			_, _ = fmt.Fprintf(c.stdout, "+%s %s\n", backup.KeyText(d.Key), backup.ValueText(d.New.Value))
 		}
 	}
 	return nil
-}
-
-// maxShown is how much of a value is shown, in bytes.
-const maxShown = 80
-
-// keyText is a key as it is, or quoted if it would not be readable.
-func keyText(key []byte) string {
-	if readable(key) && !strings.ContainsAny(string(key), " \"") {
-		return string(key)
-	}
-	return strconv.Quote(string(key))
-}
-
-func valueText(value []byte) string {
-	switch {
-	case !readable(value):
-		return fmt.Sprintf("(%d bytes)", len(value))
-	case len(value) > maxShown:
-		return fmt.Sprintf("%q... (%d bytes)", strings.ToValidUTF8(string(value[:maxShown]), ""), len(value))
-	}
-	return strconv.Quote(string(value))
-}
-
-func readable(b []byte) bool {
-	return utf8.Valid(b) && !strings.ContainsFunc(string(b), func(r rune) bool { return !unicode.IsPrint(r) && !unicode.IsSpace(r) })
 }

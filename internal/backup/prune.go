@@ -4,16 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"text/tabwriter"
 	"time"
 
 	"theseus/archive"
+	"theseus/internal/bytesize"
 	"theseus/internal/parse"
 )
 
@@ -250,8 +249,8 @@ func removeAll(ctx context.Context, s archive.Store, names []string) error {
 	return errors.Join(bad[:]...)
 }
 
-// summary counts what goes, for people.
-func summary(all []Fate) string {
+// PruneSummary counts what goes, for people.
+func PruneSummary(all []Fate) string {
 	var gone, locked int
 	var size int64
 	for i := range all {
@@ -263,41 +262,9 @@ func summary(all []Fate) string {
 			locked++
 		}
 	}
-	text := fmt.Sprintf("%d of %d, %s", gone, len(all), sizeText(size))
+	text := fmt.Sprintf("%d of %d, %s", gone, len(all), bytesize.Text(size))
 	if locked > 0 {
 		text += fmt.Sprintf("; %d are locked and were kept", locked)
 	}
 	return text
-}
-
-func (c *command) prune(ctx context.Context) error {
-	all, err := Prune(ctx, c.archive, c.cluster, c.care.Keep, c.dry)
-	if c.format == "json" {
-		return errors.Join(encode(c.stdout, append([]Fate{}, all...)), err)
-	}
-	showFates(c.stdout, all)
-	if err != nil {
-		return err
-	}
-	verb := "removed: "
-	if c.dry {
-		verb = "--dry-run: nothing was removed; would remove: "
-	}
-	_, err = fmt.Fprintln(c.stdout, verb+summary(all))
-	return err
-}
-
-func showFates(to io.Writer, all []Fate) {
-	w := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
-	for i := range all {
-		f, what, why := &all[i], "keep", strings.Join(all[i].Kept, ", ")
-		why = strings.Replace(why, "last proven", "last verified", 1) // the JSON value is released and stays
-		if f.Gone() {
-			what = "remove"
-		} else if f.Locked != "" {
-			why = f.Locked
-		}
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", what, f.Name, f.Until.UTC().Format(time.RFC3339), sizeText(f.Size), why)
-	}
-	_ = w.Flush() // fails with stdout, where nobody reads then
 }

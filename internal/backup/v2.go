@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"net/http"
 	"path/filepath"
@@ -17,7 +16,6 @@ import (
 	"time"
 
 	"theseus/archive"
-	"theseus/internal/textfile"
 	"theseus/internal/v2client"
 	"theseus/internal/v2tree"
 	"theseus/internal/vfs"
@@ -36,32 +34,6 @@ type V2Options struct {
 	HTTP           *http.Client // nil: the backup has no v2 data, and does not look for any
 	User, Password string       // needed if v2 authentication is on
 	Hidden         []string     // hidden keys and directories to look up in etcd, which does not list them
-}
-
-// v2Flags are the flags behind V2Options.
-type v2Flags struct{ v2Hidden, v2User, v2PasswordFile string }
-
-func (f *v2Flags) add(fs *flag.FlagSet) {
-	fs.StringVar(&f.v2Hidden, "v2-hidden", "", "")
-	fs.StringVar(&f.v2User, "v2-user", "", "")
-	fs.StringVar(&f.v2PasswordFile, "v2-password-file", "", "")
-}
-
-func (c *command) v2Options() (o V2Options, err error) {
-	o.User, o.Hidden = cmp.Or(c.v2User, c.user), strings.FieldsFunc(c.v2Hidden, func(r rune) bool { return r == ',' })
-	if file := cmp.Or(c.v2PasswordFile, c.passwordFile); file != "" {
-		text, err := textfile.Read(file, textfile.Settings)
-		if err != nil {
-			return o, fmt.Errorf("read the password for the v2 API: %w", err)
-		}
-		o.Password = strings.TrimRight(string(text), "\r\n")
-	}
-	transport := &http.Transport{DisableKeepAlives: true}
-	if strings.Contains(c.endpoints, "https://") {
-		transport.TLSClientConfig, err = c.tlsConfig()
-	}
-	o.HTTP = &http.Client{Transport: transport}
-	return o, err
 }
 
 // V2Store describes the v2 data of a backup, which is in the file ID.v2.
@@ -276,8 +248,8 @@ func provesV2(dataDir string, saved []byte) error {
 	return nil
 }
 
-// v2Notes are the lines that a restore prints about the v2 data.
-func (r Reached) v2Notes(dataDirs, file bool) (notes []string) {
+// V2Notes are the lines that a restore prints about the v2 data.
+func V2Notes(r Reached, dataDirs, file bool) (notes []string) {
 	v := r.V2
 	switch {
 	case r.V2Err != "":

@@ -8,7 +8,7 @@ import (
 	"filippo.io/age"
 
 	"theseus/archive"
-	"theseus/backup"
+	"theseus/internal/backup"
 	"theseus/test/cluster"
 )
 

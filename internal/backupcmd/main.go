@@ -1,7 +1,6 @@
-package backup
+package backupcmd
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -21,6 +20,8 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/archive"
+	"theseus/internal/backup"
+	"theseus/internal/bytesize"
 	"theseus/internal/diagnose"
 	"theseus/internal/help"
 	"theseus/internal/parse"
@@ -149,6 +150,9 @@ EXAMPLE
   theseus backup verify --archive dir:/var/backups/etcd
 `
 
+// askTimeout bounds the wait for a connection, and for the headers of a metrics request.
+const askTimeout = 10 * time.Second
+
 // command is one command line.
 type command struct {
 	archive, cluster, endpoints string
@@ -251,12 +255,11 @@ func (c *command) parse(verb string, args []string) error {
 		}
 		c.args, args = append(c.args, fs.Arg(0)), fs.Args()[1:]
 	}
-	if c.archive != "" && !strings.Contains(c.archive, ":") {
-		c.archive = "dir:" + c.archive
+	var recipients []string
+	if c.encryptTo != "" {
+		recipients = strings.FieldsFunc(c.encryptTo, func(r rune) bool { return r == ',' })
 	}
-	if c.archive != "" && c.encryptTo+c.identity != "" {
-		c.archive = archive.Sealed(c.archive, strings.FieldsFunc(c.encryptTo, func(r rune) bool { return r == ',' }), c.identity)
-	}
+	c.archive = backup.Location(c.archive, recipients, c.identity)
 	return c.check(verb)
 }
 
@@ -286,9 +289,9 @@ func (c *command) check(verb string) error {
 		return c.checkRestore()
 	case verb == "run" && c.encryptTo != "" && c.identity == "":
 		return errors.New("--encrypt-to requires --identity: run reads the archive to resume and to verify backups")
-	case verb == "prune" && c.care.Keep == (Keep{}):
+	case verb == "prune" && c.care.Keep == (backup.Keep{}):
 		return errors.New("--keep is required: give a retention policy, such as hourly=48,daily=30,changes=7d")
-	case verb == "undelete" && (c.prefix == "" || c.at == Point{}):
+	case verb == "undelete" && (c.prefix == "" || c.at == backup.Point{}):
 		return errors.New("--prefix and either --at or --revision are required")
 	}
 	return nil
@@ -305,12 +308,12 @@ func (c *command) take(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	stage := Stage("")
-	m, err := Take(ctx, Options{
-		Archive: c.archive, Cluster: c.cluster, Source: cli, Endpoint: endpoints[0], Witnesses: endpoints, Connect: c.client, V2: v2, Tool: Tool(),
-		Progress: func(p Progress) {
-			if p.Stage != stage && p.Stage != Kept && c.format == "text" {
-				_, _ = fmt.Fprintf(c.stderr, "%s (%s)\n", p.Stage, sizeText(max(p.Done, p.Total)))
+	stage := backup.Stage("")
+	m, err := backup.Take(ctx, backup.Options{
+		Archive: c.archive, Cluster: c.cluster, Source: cli, Endpoint: endpoints[0], Witnesses: endpoints, Connect: c.client, V2: v2, Tool: backup.Tool(),
+		Progress: func(p backup.Progress) {
+			if p.Stage != stage && p.Stage != backup.Kept && c.format == "text" {
+				_, _ = fmt.Fprintf(c.stderr, "%s (%s)\n", p.Stage, bytesize.Text(max(p.Done, p.Total)))
 			}
 			stage = p.Stage
 		},
@@ -366,42 +369,17 @@ func (c *command) tlsConfig() (conf *tls.Config, err error) {
 	return conf, nil
 }
 
-// listed is a backup, and how far the changes after it reach.
-type listed struct {
-	Manifest
-	Through *through `json:"through,omitempty"`
-}
-
-type through struct {
-	Revision int64     `json:"revision"`
-	Time     time.Time `json:"time"`
-}
-
 func (c *command) list(ctx context.Context) error {
-	backups, bad := List(ctx, c.archive)
-	if len(backups) == 0 && bad != nil {
+	catalog, bad := backup.ReadCatalog(ctx, c.archive)
+	if catalog == nil {
 		return bad
 	}
-	if len(backups) == 0 {
-		_, _ = fmt.Fprintf(c.stderr, "%v\n", noneOf(c.cluster, c.archive, nil))
+	all := catalog.Backups
+	if len(all) == 0 {
+		_, _ = fmt.Fprintf(c.stderr, "%v\n", backup.NoBackupError(c.archive))
 	}
-	s, err := openArchive(c.archive)
-	if err != nil {
-		return err
-	}
-	logs, err := logs(ctx, s)
-	if errors.Is(err, archive.ErrSealed) {
+	if catalog.Sealed {
 		_, _ = fmt.Fprintln(c.stderr, "The changes are encrypted: use --identity to see the last archived revision.")
-	} else {
-		bad = errors.Join(bad, err)
-	}
-	all := []listed{}
-	for i := range backups {
-		one := listed{Manifest: backups[i]}
-		if l := logOf(logs, &backups[i]); l != nil {
-			one.Through = &through{l.end().Tail.Last, l.end().Tail.Until}
-		}
-		all = append(all, one)
 	}
 	if c.format == "json" {
 		return errors.Join(encode(c.stdout, all), bad)
@@ -413,13 +391,11 @@ func (c *command) list(ctx context.Context) error {
 		if t := all[i].Through; t != nil {
 			on = fmt.Sprintf("%d, %s", t.Revision, t.Time.Format(time.RFC3339))
 		}
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\t%d of %d\t%s\n", m.ID, m.Taken.Format(time.RFC3339), m.Revision, m.Keys, sizeText(m.Size), m.Versions.Server, m.Proven(), len(m.Witnesses), on)
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\t%d of %d\t%s\n", m.ID, m.Taken.Format(time.RFC3339), m.Revision, m.Keys, bytesize.Text(m.Size), m.Versions.Server, m.Proven(), len(m.Witnesses), on)
 	}
 	_ = w.Flush() // fails with stdout, where nobody reads then
-	for _, l := range logs {
-		if l.Head.Gap != "" {
-			_, _ = fmt.Fprintf(c.stdout, "GAP before revision %d: %s\n", l.Head.First, l.Head.Gap)
-		}
+	for _, gap := range catalog.Gaps {
+		_, _ = fmt.Fprintf(c.stdout, "GAP before revision %d: %s\n", gap.Before, gap.Reason)
 	}
 	return bad
 }
@@ -428,20 +404,7 @@ func (c *command) verify(ctx context.Context) error {
 	if c.all {
 		return c.verifyAll(ctx)
 	}
-	all, err := List(ctx, c.archive)
-	if len(all) == 0 {
-		return errors.Join(noneOf(c.cluster, c.archive, nil), err)
-	}
-	c.id = cmp.Or(c.id, all[len(all)-1].ID)
-	m, err := Load(ctx, c.archive, c.id)
-	if err != nil {
-		return err
-	}
-	p, err := openPast(ctx, c.archive, m.Cluster)
-	if err != nil {
-		return err
-	}
-	led, err := p.prove(ctx, &m)
+	m, led, err := backup.VerifyWithChanges(ctx, c.archive, c.id)
 	if err != nil {
 		return err
 	}
@@ -452,7 +415,7 @@ func (c *command) verify(ctx context.Context) error {
 	return err
 }
 
-func (c *command) show(m *Manifest) error {
+func (c *command) show(m *backup.Manifest) error {
 	if c.format == "json" {
 		return encode(c.stdout, m)
 	}

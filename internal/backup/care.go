@@ -3,19 +3,11 @@ package backup
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
-	"net"
-	"net/http"
-	"net/url"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"theseus/internal/meter"
 	"theseus/internal/wait"
@@ -77,7 +69,7 @@ func (r *runner) taken(ctx context.Context, m *Manifest) {
 	case err != nil:
 		r.o.Tell("cannot remove old backups: " + oneLine(err))
 	default:
-		r.o.Tell("old backups removed: " + summary(all))
+		r.o.Tell("old backups removed: " + PruneSummary(all))
 	}
 }
 
@@ -95,7 +87,7 @@ func (r *runner) proofs(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if errors.Is(err, errNone) { // the first takes long
+		if errors.Is(err, ErrNoBackup) { // the first takes long
 			continue
 		}
 		r.g.failed.Set(meter.Truth(err != nil))
@@ -164,81 +156,4 @@ func VerifyAll(ctx context.Context, archive, cluster string, tell func(m *Manife
 		err = errors.Join(noneOf(cluster, archive, backups), err)
 	}
 	return bad, errors.Join(err, context.Cause(ctx))
-}
-
-// careFlags are those of Care, of prune, and of verify.
-type careFlags struct {
-	care        Care
-	dry, all    bool
-	metricsURLs string
-}
-
-func (f *careFlags) add(fs *flag.FlagSet, verb string) {
-	keep := func(text string) (err error) {
-		f.care.Keep, err = ParseKeep(text)
-		return err
-	}
-	switch verb {
-	case "run":
-		fs.Func("keep", "", keep)
-		fs.DurationVar(&f.care.VerifyEvery, "verify-every", day, "")
-		fs.StringVar(&f.metricsURLs, "listen-metrics-urls", "", "")
-	case "prune":
-		fs.Func("keep", "", keep)
-		fs.BoolVar(&f.dry, "dry-run", false, "")
-	case "verify":
-		fs.BoolVar(&f.all, "all", false, "")
-	}
-}
-
-func (c *command) verifyAll(ctx context.Context) error {
-	type result struct {
-		ID  string `json:"id"`
-		Err string `json:"err,omitempty"`
-	}
-	bad, err := VerifyAll(ctx, c.archive, c.cluster, func(m *Manifest, err error) {
-		r, line := result{ID: m.ID}, "good  "+m.String()
-		if err != nil {
-			r.Err = oneLine(err)
-			line = "BAD   " + m.ID + ": " + r.Err
-		}
-		if c.format == "json" {
-			_ = encodeLine(c.stdout, r)
-			return
-		}
-		_, _ = fmt.Fprintln(c.stdout, line)
-	})
-	if err == nil && bad > 0 {
-		err = fmt.Errorf("%d backups failed verification: do not use them, and take a new backup now", bad)
-	}
-	return err
-}
-
-// serveMetrics answers Prometheus at http://HOST:PORT/metrics, of one or more URLs as in
-// etcd's flag of that name, until stop is called.
-func serveMetrics(urls string) (r prometheus.Registerer, stop func(), err error) {
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
-	mux := http.NewServeMux()
-	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: askTimeout}
-	var all sync.WaitGroup
-	stop = func() {
-		_ = server.Close()
-		all.Wait()
-	}
-	for text := range strings.SplitSeq(urls, ",") {
-		u, err := url.Parse(text)
-		if err != nil || u.Scheme != "http" || u.Port() == "" {
-			stop()
-			return nil, nil, fmt.Errorf("--listen-metrics-urls %q: use http://HOST:PORT", text)
-		}
-		l, err := net.Listen("tcp", u.Host)
-		if err != nil {
-			stop()
-			return nil, nil, fmt.Errorf("--listen-metrics-urls: %w", err)
-		}
-		all.Go(func() { _ = server.Serve(l) }) // ends with stop
-	}
-	return registry, stop, nil
 }

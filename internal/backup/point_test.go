@@ -7,7 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"theseus/backup"
+	"theseus/internal/backup"
+	"theseus/internal/backupcmd"
 )
 
 // TestAmbiguousPoints checks that a number which could be a time never selects a revision.
@@ -26,13 +27,13 @@ func TestAmbiguousPoints(t *testing.T) {
 		"prune --keep changes=1M":                     "months",
 	} {
 		var out, errs bytes.Buffer
-		if code := backup.Main(append(strings.Fields(args), "--archive", t.TempDir()), &out, &errs); code == 0 || !strings.Contains(errs.String(), want) {
+		if code := backupcmd.Main(append(strings.Fields(args), "--archive", t.TempDir()), &out, &errs); code == 0 || !strings.Contains(errs.String(), want) {
 			t.Errorf("%s: exit code %d, %q; want %q", args, code, errs.String(), want)
 		}
 	}
 	for _, args := range []string{"--revision 1430", "--at rev:1430", "--at 312", "--at 1d", "--at @" + unix} {
 		var out, errs bytes.Buffer
-		if code := backup.Main(append(strings.Fields("get k "+args), "--archive", t.TempDir()), &out, &errs); code != 1 {
+		if code := backupcmd.Main(append(strings.Fields("get k "+args), "--archive", t.TempDir()), &out, &errs); code != 1 {
 			t.Errorf("%s: exit code %d, %q; want 1 for the empty archive", args, code, errs.String())
 		}
 	}

@@ -45,6 +45,9 @@ const (
 	lostTTL = 60
 )
 
+// KubernetesBump is more revisions than a cluster writes between a backup and its loss.
+const KubernetesBump = 1_000_000_000
+
 // Rewind brings a state of the past back, exactly: values, leases, and all revisions down
 // to the order within a transaction. What fails leaves nothing behind.
 func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
@@ -56,6 +59,11 @@ func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
 	if err != nil {
 		return at, err
 	}
+	return p.rewind(ctx, m, o)
+}
+
+// rewind is Rewind from the full backup m.
+func (p *past) rewind(ctx context.Context, m *Manifest, o RewindOptions) (at Reached, err error) {
 	var v2 []byte
 	if !o.NoV2 && len(o.Members) > 0 {
 		if v2, err = ReadV2(ctx, p.url, m); err != nil {

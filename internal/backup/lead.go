@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,24 @@ func (l Led) String() string {
 		return fmt.Sprintf("replaying %s gives the same hash as %s", counted(l.At.Changes, "change"), l.To)
 	}
 	return fmt.Sprintf("followed by %s without a gap, up to revision %d", counted(l.At.Changes, "change"), l.At.Revision)
+}
+
+// VerifyWithChanges verifies one full backup, the newest if id is empty, and the changes after
+// it up to the next one.
+func VerifyWithChanges(ctx context.Context, url, id string) (m Manifest, led Led, err error) {
+	all, err := List(ctx, url)
+	if len(all) == 0 {
+		return m, led, errors.Join(NoBackupError(url), err)
+	}
+	if m, err = Load(ctx, url, cmp.Or(id, all[len(all)-1].ID)); err != nil {
+		return m, led, err
+	}
+	p, err := openPast(ctx, url, m.Cluster)
+	if err != nil {
+		return m, led, err
+	}
+	led, err = p.prove(ctx, &m)
+	return m, led, err
 }
 
 // prove reads a backup once, and all changes after it up to the next one, and proves both.

@@ -16,7 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"theseus/archive"
-	"theseus/backup"
+	"theseus/internal/backup"
 	"theseus/test/cluster"
 )
 
@@ -72,7 +72,7 @@ func TestCare(t *testing.T) {
 	if behind := float64(time.Now().Unix()) - value(t, metrics, "theseus_backup_changes_timestamp_seconds"); behind > 120 {
 		t.Errorf("the changes are %v s behind", behind)
 	}
-	alerts, err := os.ReadFile("../packaging/prometheus/backup.rules.yaml")
+	alerts, err := os.ReadFile("../../packaging/prometheus/backup.rules.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

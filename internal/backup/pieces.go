@@ -10,6 +10,7 @@ import (
 	"math"
 	"slices"
 	"sort"
+	"time"
 
 	"theseus/archive"
 	"theseus/segment"
@@ -33,6 +34,7 @@ type piece struct {
 	name     string
 	from, to int64 // numbers of its first and last segment
 	size     int64 // bytes
+	modified time.Time
 }
 
 func segmentName(log string, number int64) string {
@@ -51,7 +53,7 @@ func pieces(ctx context.Context, s archive.Store, log string) ([]piece, error) {
 	}
 	var all []piece
 	for _, o := range objects {
-		p := piece{name: o.Name, size: o.Size}
+		p := piece{name: o.Name, size: o.Size, modified: o.Modified}
 		n, _ := fmt.Sscanf(o.Name[len(log+logSuffix)+1:], "%d-%d", &p.from, &p.to)
 		if n == 1 {
 			p.to = p.from
