@@ -1,0 +1,103 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"time"
+
+	"theseus/archive"
+	"theseus/internal/lazy"
+)
+
+// Freshness says how recent the backups of a cluster are.
+type Freshness struct {
+	Cluster   string
+	ClusterID ID        // of the newest full backup
+	Backup    string    // its ID
+	Full      time.Time // when it was taken
+	Changes   time.Time // changes are archived up to this time; zero if none are
+	Estimated bool      // the segments are encrypted, so Changes is when the store received the last
+}
+
+// datedName matches the names that newName gives to manifests and logs: the cluster, the time
+// and the suffix.
+var datedName = lazy.Regexp(`^(.+)-(\d{8}T\d{6}Z)-[0-9a-f]{4}(\.json|\.log/)$`)
+
+// dated is a manifest or log, known only by its name.
+type dated struct{ id, stamp string }
+
+// Latest returns the times of the last full backup and of the last archived change. It needs no
+// decryption key, and normally two listings, one manifest and one segment header.
+func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
+	s, err := openArchive(url)
+	if err != nil {
+		return Freshness{}, err
+	}
+	top, err := s.List(ctx, "")
+	if err != nil {
+		return Freshness{}, err
+	}
+	manifests, logs := map[string][]dated{}, map[string][]dated{}
+	for _, o := range top { // sorted by name, and so by time within a cluster
+		part, into := datedName().FindStringSubmatch(o.Name), logs
+		if part == nil {
+			continue
+		}
+		if part[3] == manifestSuffix {
+			into = manifests
+		}
+		into[part[1]] = append(into[part[1]], dated{o.Name[:len(o.Name)-len(part[3])], part[2]})
+	}
+	if len(manifests) == 0 {
+		return Freshness{}, NoBackupError(url)
+	}
+	if cluster, err = oneCluster(slices.Collect(maps.Keys(manifests)), cluster); err != nil {
+		return Freshness{}, err
+	}
+	f, all := Freshness{Cluster: cluster}, manifests[cluster]
+	if len(all) == 0 {
+		return f, fmt.Errorf("%w for cluster %s in %s: use a name that theseus backup list shows", ErrNoBackup, cluster, archive.Place(url))
+	}
+	m, err := load(ctx, s, all[len(all)-1].id)
+	if err != nil {
+		return f, err
+	}
+	f.ClusterID, f.Backup, f.Full = m.ClusterID, m.ID, m.Taken
+	all = logs[cluster]
+	for i, l := range slices.Backward(all) { // logs that began in the same second have no order
+		if !f.Changes.IsZero() && l.stamp != all[i+1].stamp {
+			break
+		}
+		until, estimated, err := logEnd(ctx, s, l.id)
+		if err != nil {
+			return f, err
+		}
+		if until.After(f.Changes) {
+			f.Changes, f.Estimated = until, estimated
+		}
+	}
+	return f, nil
+}
+
+// logEnd returns the time up to which a log has all changes, or zero if it is empty.
+func logEnd(ctx context.Context, s archive.Store, log string) (until time.Time, estimated bool, err error) {
+	all, err := pieces(ctx, s, log)
+	if err != nil || len(all) == 0 {
+		return until, false, err
+	}
+	// The last segment, and not a pack that ends with it: a pack is written later.
+	last := slices.MaxFunc(all, func(a, b piece) int { return cmp.Or(cmp.Compare(a.to, b.to), cmp.Compare(a.from, b.from)) })
+	h, err := last.header(ctx, s)
+	switch {
+	case errors.Is(err, archive.ErrSealed):
+		return last.modified, true, nil
+	case errors.Is(err, fs.ErrNotExist): // pruned meanwhile
+		return until, false, nil
+	}
+	return h.Until, false, err
+}

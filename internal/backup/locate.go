@@ -1,0 +1,108 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"time"
+
+	"theseus/segment"
+)
+
+// Located is the state that a restore to a point would give.
+type Located struct {
+	Reached
+	Backup Manifest  // the full backup that the restore starts from
+	Until  time.Time // the archive has every change after Backup up to this time
+}
+
+// Locate resolves a point without writing anything. It reads the changes that lead there, so it
+// fails where a restore would fail on a missing or damaged segment.
+func Locate(ctx context.Context, url, cluster string, to Point) (Located, error) {
+	p, err := openPast(ctx, url, cluster)
+	if err != nil {
+		return Located{}, err
+	}
+	m, l, err := p.base(to)
+	if err != nil {
+		return Located{}, err
+	}
+	found := Located{Backup: *m, Until: m.Taken}
+	if l != nil {
+		found.Until = latest(m.Taken, l.end().Tail.Until)
+	}
+	found.Reached, err = p.changes(ctx, l, m.Revision, to, func(*segment.Change) error { return nil })
+	found.V2, found.V2Err = m.V2, m.V2Err
+	return found, err
+}
+
+// Export writes the state at a point to a new snapshot file. It returns the v2 store of the full
+// backup that it started from, for RestoreOptions.V2, or nil if there is none.
+func Export(ctx context.Context, url, cluster string, to Point, file string) (at Reached, v2 []byte, err error) {
+	p, err := openPast(ctx, url, cluster)
+	if err != nil {
+		return at, nil, err
+	}
+	m, _, err := p.base(to)
+	if err != nil {
+		return at, nil, err
+	}
+	if v2, err = ReadV2(ctx, url, m); err != nil {
+		return at, nil, err
+	}
+	at, err = p.rewind(ctx, m, RewindOptions{To: to, File: file})
+	return at, v2, err
+}
+
+// summaryKeys is how many keys a Summary names.
+const summaryKeys = 10
+
+// Summary counts the changes in a range of revisions.
+type Summary struct {
+	From, Last    int64 // the revisions counted; Last is below From if there are none
+	Puts, Deletes int64
+	Keys          [][]byte  // the first distinct keys, at most 10
+	First, Latest time.Time // when the first and the last change were seen
+}
+
+// ChangesAfter summarizes the changes between a revision and the newest state of the archive.
+// If the archive has the earlier ones only as part of a full backup, From is above revision+1.
+func ChangesAfter(ctx context.Context, url, cluster string, revision int64) (Summary, error) {
+	p, err := openPast(ctx, url, cluster)
+	if err != nil {
+		return Summary{}, err
+	}
+	m, l := p.newest()
+	if l == nil {
+		last := max(revision, m.Revision)
+		return Summary{From: last + 1, Last: last}, nil
+	}
+	for l.Head.First > revision+1 {
+		i := slices.IndexFunc(p.logs, func(older *Log) bool { return older.next == l })
+		if i < 0 {
+			break
+		}
+		l = p.logs[i]
+	}
+	sum := Summary{From: max(revision+1, l.Head.First)}
+	at, err := p.changes(ctx, l, sum.From-1, Point{}, func(c *segment.Change) error {
+		sum.add(c)
+		return nil
+	})
+	sum.Last = at.Revision
+	return sum, err
+}
+
+func (s *Summary) add(c *segment.Change) {
+	if c.Delete {
+		s.Deletes++
+	} else {
+		s.Puts++
+	}
+	if s.Latest = c.Time; s.First.IsZero() {
+		s.First = c.Time
+	}
+	if len(s.Keys) < summaryKeys && !slices.ContainsFunc(s.Keys, func(k []byte) bool { return bytes.Equal(k, c.Key) }) {
+		s.Keys = append(s.Keys, bytes.Clone(c.Key))
+	}
+}
