@@ -96,14 +96,7 @@ func (c *container) Read(ctx context.Context, name string) (io.ReadCloser, error
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", name, c.why(ctx, err))
 	}
-	same := a.Header.Get("Etag")
-	return &reading{ReadCloser: a.Body, again: func(at int64) (io.ReadCloser, http.Header, error) {
-		a, err := c.do(ctx, http.MethodGet, c.blob(name), http.Header{"If-Match": {same}, "Range": {fmt.Sprintf("bytes=%d-", at)}}, nil)
-		if err != nil {
-			return nil, nil, err
-		}
-		return a.Body, a.Header, nil
-	}}, nil
+	return c.resumable(ctx, a.Body, c.blob(name), http.Header{"If-Match": {a.Header.Get("Etag")}}), nil
 }
 
 // Create has the service compare checksums, and look whether the name is free in the moment in

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-
-	"theseus/internal/wait"
 )
 
 // uploader is the part of Create that differs between the object stores.
@@ -68,7 +66,7 @@ func createObject(ctx context.Context, s uploader, name string, content io.ReadS
 			return taken(name)
 		}
 	}
-	for try, pause := 1, firstAgain; ; try, pause = try+1, 2*pause {
+	for range attempts(ctx) {
 		if err = s.upload(ctx, u); err == nil {
 			return nil
 		}
@@ -84,10 +82,9 @@ func createObject(ctx context.Context, s uploader, name string, content io.ReadS
 		if unknown == nil || kind == exists && mayNotRead {
 			return taken(name)
 		}
-		if kind == refused || try == maxTries || ctx.Err() != nil {
+		if kind == refused {
 			break
 		}
-		wait.Pause(ctx, pause)
 	}
 	if why := s.why(ctx, err); !errors.Is(why, fs.ErrNotExist) { // a vanished upload is not a missing object
 		err = why

@@ -154,14 +154,7 @@ func (g *googleBucket) Read(ctx context.Context, name string) (io.ReadCloser, er
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", name, g.why(ctx, err))
 	}
-	generation := a.Header.Get("X-Goog-Generation")
-	return &reading{ReadCloser: a.Body, again: func(at int64) (io.ReadCloser, http.Header, error) {
-		a, err := g.do(ctx, http.MethodGet, g.object(name)+"?alt=media&generation="+generation, http.Header{"Range": {fmt.Sprintf("bytes=%d-", at)}}, nil)
-		if err != nil {
-			return nil, nil, err
-		}
-		return a.Body, a.Header, nil
-	}}, nil
+	return g.resumable(ctx, a.Body, g.object(name)+"?alt=media&generation="+a.Header.Get("X-Goog-Generation"), http.Header{}), nil
 }
 
 // Remove leaves what is locked. In a bucket with versions the service keeps those as its owner

@@ -15,7 +15,6 @@ import (
 	"strings"
 
 	"theseus/internal/crc32c"
-	"theseus/internal/wait"
 )
 
 // errSessionGone marks a resumable upload that Google no longer knows.
@@ -100,7 +99,7 @@ func (g *googleBucket) send(ctx context.Context, session string, u upload, buffe
 		}
 		a, err := g.once(ctx, http.MethodPut, session, header, chunk)
 		if transient(err) { // an unknown part of the chunk was stored
-			wait.Pause(ctx, firstAgain<<setbacks)
+			backOff(ctx, setbacks)
 			a, err = g.do(ctx, http.MethodPut, session, status, nil)
 		}
 		if answered(err, http.StatusNotFound) {

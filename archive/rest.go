@@ -11,15 +11,9 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"time"
-
-	"theseus/internal/wait"
 )
 
 const maxAnswer = 16 << 20 // bytes, but for the content of objects
-
-// firstAgain is the pause before a request is repeated. It doubles each time. Tests shorten it.
-var firstAgain = 500 * time.Millisecond
 
 // service is asked over HTTP, by a client that shows who asks. Whoever is nobody is told so by
 // the first request.
@@ -57,14 +51,26 @@ func transient(err error) bool { return err != nil && !rejected(err) && !errors.
 var errSamePage = errors.New("the service returns the same page again")
 
 // do sends a request, and repeats it after a transient failure. The caller closes the body.
-func (s service) do(ctx context.Context, method, to string, header http.Header, body []byte) (*http.Response, error) {
-	for try, pause := 1, firstAgain; ; try, pause = try+1, 2*pause {
-		a, err := s.once(ctx, method, to, header, body)
-		if !transient(err) || try == maxTries || ctx.Err() != nil {
-			return a, err
+func (s service) do(ctx context.Context, method, to string, header http.Header, body []byte) (a *http.Response, err error) {
+	for range attempts(ctx) {
+		if a, err = s.once(ctx, method, to, header, body); !transient(err) {
+			break
 		}
-		wait.Pause(ctx, pause)
 	}
+	return a, err
+}
+
+// resumable returns the body of a download, which goes on where it broke off. The URL and the header
+// must select the version of the object that the download began with.
+func (s service) resumable(ctx context.Context, body io.ReadCloser, from string, header http.Header) io.ReadCloser {
+	return &reading{ReadCloser: body, again: func(at int64) (io.ReadCloser, http.Header, error) {
+		header.Set("Range", fmt.Sprintf("bytes=%d-", at))
+		a, err := s.do(ctx, http.MethodGet, from, header, nil)
+		if err != nil {
+			return nil, nil, err
+		}
+		return a.Body, a.Header, nil
+	}}
 }
 
 // once sends a request. Success is a 2xx status, or 308 for a chunk of a resumable upload.
