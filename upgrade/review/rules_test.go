@@ -220,6 +220,33 @@ func TestEffects(t *testing.T) {
 	}
 }
 
+func TestV2Default(t *testing.T) {
+	v3_3 := version.V(3, 3, 27)
+	for _, c := range []struct {
+		from, to version.Version
+		arg      string
+		want     string // empty: no finding
+	}{
+		{from: v3_3, want: "Theseus goes on serving the v2 API"},
+		{from: version.V(2, 3, 8), want: "Theseus goes on serving the v2 API"},
+		{from: v3_3, to: version.V3_5, want: "from true to false in 3.4"},
+		{from: v3_3, to: version.V3_6, want: "etcd 3.6 does not have it"},
+		{from: v3_3, arg: "--enable-v2=false"},
+		{from: version.V(3, 2, 32), to: v3_3},
+		{from: version.V(3, 4, 37)},
+	} {
+		got := ""
+		for _, f := range CommandLine(strings.Fields("--name=default "+c.arg), nil, "", Options{From: c.from, To: c.to}) {
+			if f.Code == "DEFAULT-CHANGED" && strings.Contains(f.Why, "enable-v2") {
+				got += f.Why
+			}
+		}
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s to %s with %q: got %q, want %q", c.from, c.to, c.arg, got, c.want)
+		}
+	}
+}
+
 func TestControlPlane(t *testing.T) {
 	apply := func(to string) string { return "sudo kubeadm upgrade apply -y " + to + " --etcd-upgrade=false\n" }
 	checkRules(t, Options{}, []ruleCase{

@@ -23,7 +23,6 @@ var changes = []struct {
 	felt    func(l *launch.Launch) bool
 }{
 	{"snapshot-count", 2, "10000", "100000", always},
-	{"enable-v2", 4, "true", "false", always},
 	{"cors", 4, "none", "*", func(l *launch.Launch) bool { return l.IsSet("host-whitelist") }},
 	{"pre-vote", 5, "false", "true", func(l *launch.Launch) bool {
 		ic, ok := l.Get("initial-cluster")
@@ -82,10 +81,29 @@ func (s judge) hops(l *launch.Launch, from version.Version) {
 		return
 	}
 	s.etcd2Ports(l, from)
+	s.v2Default(l, from)
 	for _, c := range changes {
 		if _, set := l.Get(c.flag); !set && c.minor > minorOf3(from) && c.minor <= to.Minor && c.felt(l) {
 			s.Add(finding.DefaultChanged, l.Line, fmt.Sprintf("--%s is not set; its default changes from %s to %s in %s", c.flag, c.was, c.is, hop(c.minor)), "")
 		}
+	}
+}
+
+// v2Default reports what becomes of the v2 API, which etcd 3.3 and older serve by default. Those
+// before 3.2 reject --enable-v2, so the advice names the variable.
+func (s judge) v2Default(l *launch.Launch, from version.Version) {
+	const keep = "if clients use the v2 API, set ETCD_ENABLE_V2=true (enable-v2: true in a configuration file)"
+	to := s.Target()
+	switch _, set := l.Get("enable-v2"); {
+	case set || minorOf3(from) >= 4 || minorOf3(to) < 4:
+	case s.ToTheseus():
+		s.Add(finding.DefaultChanged, l.Line, "--enable-v2 is not set; Theseus goes on serving the v2 API if the cluster has v2 data, and turns it off otherwise",
+			"none needed if there is v2 data; otherwise, "+keep)
+	case to.Minor < 6:
+		s.Add(finding.DefaultChanged, l.Line, "--enable-v2 is not set; its default changes from true to false in 3.4", keep)
+	default:
+		s.Add(finding.DefaultChanged, l.Line, "--enable-v2 is not set; the v2 API is off by default from 3.4, and etcd "+to.MinorString()+" does not have it",
+			"if clients use the v2 API, make Theseus the target, or move them to v3 first (theseus upgrade migrate-v2)")
 	}
 }
 
