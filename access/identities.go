@@ -197,6 +197,11 @@ func (s *Identities) awaitToken(ctx context.Context, c Credentials) error {
 	if !ok || index > s.log.Commit()+maxAhead {
 		return nil // no member can have issued it
 	}
+	// A token from before a restore can name an index that the new log does not reach for a long
+	// time. A valid token's entry is committed, so catching up with the leader settles the question.
+	if index > s.log.Commit() && s.log.LinearizableReadNotify(ctx) == nil {
+		return nil
+	}
 	if index > s.state.Applied.Current() && s.log.WaitApplied(ctx, index) != nil {
 		return api.ErrInvalidAuthToken
 	}
