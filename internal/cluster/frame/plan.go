@@ -1,0 +1,120 @@
+package frame
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"unicode"
+)
+
+// planFormat is the version of plan.json (docs/format/journal.md).
+const planFormat = 1
+
+// Plan is what a command is going to do. It does not change once the run has begun.
+type Plan struct {
+	// The frame fills in these four.
+	Format  int      `json:"format"`
+	Cluster string   `json:"cluster"`
+	Command string   `json:"command"`
+	Request []string `json:"request,omitempty"`
+
+	Summary  []string        `json:"summary,omitempty"`
+	Warnings []string        `json:"warnings,omitempty"`
+	Steps    []Step          `json:"steps"`
+	After    []string        `json:"after,omitempty"` // what the operator should do after success
+	Data     json.RawMessage `json:"data,omitempty"`  // the command's own facts
+}
+
+// Kind is what a step does. Each command declares its own kinds.
+type Kind string
+
+// Step is one journaled action. It may be repeated after a crash, so it must be idempotent.
+type Step struct {
+	ID     string `json:"id"`
+	Kind   Kind   `json:"kind"`
+	Member string `json:"member,omitempty"`
+	Why    string `json:"why"`
+	// Critical means that a member is down when the step begins, so Ctrl-C does not stop it.
+	Critical bool `json:"critical,omitempty"`
+	// Recheck repeats the step on resume, unless the next step without Recheck is done.
+	Recheck bool `json:"recheck,omitempty"`
+}
+
+// Add appends steps and gives each an ID, such as "3-m2-stop".
+func (p *Plan) Add(steps ...Step) {
+	for _, s := range steps {
+		s.ID = fmt.Sprintf("%d-%s", len(p.Steps)+1, s.Kind)
+		if s.Member != "" {
+			s.ID = fmt.Sprintf("%d-%s-%s", len(p.Steps)+1, s.Member, s.Kind)
+		}
+		p.Steps = append(p.Steps, s)
+	}
+}
+
+// SetData stores the command's facts as JSON.
+func (p *Plan) SetData(v any) (err error) {
+	p.Data, err = json.Marshal(v)
+	return err
+}
+
+// ReadData decodes what SetData stored.
+func (p *Plan) ReadData(v any) error {
+	if err := json.Unmarshal(p.Data, v); err != nil {
+		return fmt.Errorf("read the plan's data: %w", err)
+	}
+	return nil
+}
+
+// Text formats the plan for people, and marks the steps whose IDs are in done.
+func (p *Plan) Text(done map[string]bool) string {
+	var b strings.Builder
+	for _, line := range p.Summary {
+		b.WriteString(printable(line) + "\n")
+	}
+	if len(p.Steps) > 0 {
+		b.WriteString("\n")
+	}
+	rows := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	for i, s := range p.Steps {
+		why := s.Why
+		if done[s.ID] {
+			why = "(done) " + why
+		}
+		_, _ = fmt.Fprintf(rows, "%3d\t%s\t%s\n", i+1, printable(s.title()), printable(why))
+	}
+	_ = rows.Flush() // to memory
+	if len(p.Warnings) > 0 {
+		b.WriteString("\n")
+	}
+	for _, line := range p.Warnings {
+		b.WriteString("warning: " + printable(line) + "\n")
+	}
+	return b.String()
+}
+
+func (s Step) title() string { return strings.TrimSpace(string(s.Kind) + " " + s.Member) }
+
+// stale returns the IDs of the Recheck steps that a resumed run repeats.
+func (p *Plan) stale(done map[string]bool) (ids []string) {
+	passed := false // the next step without Recheck is done
+	for _, s := range slices.Backward(p.Steps) {
+		if !s.Recheck {
+			passed = done[s.ID]
+		} else if !passed && done[s.ID] {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+// printable replaces control characters, which member names and log lines may contain.
+func printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, s)
+}
