@@ -14,6 +14,9 @@
 // reads the progress of a run from another process, and [Rehearse] runs the plan on a
 // temporary copy of the cluster.
 //
+// This package holds only the public names. The code is in the packages under upgrade/internal,
+// and in the internal packages inventory, journal, runner, health, display and runcli.
+//
 // docs/operate/upgrade.md is the operator's guide, docs/format/journal.md defines the
 // journal, and DESIGN.md in this directory explains the design.
 package upgrade

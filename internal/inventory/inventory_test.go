@@ -162,3 +162,11 @@ target: {binary: bin/theseus}
 		t.Error(err)
 	}
 }
+
+// TestInventoryWithoutTarget: only an upgrade needs one.
+func TestInventoryWithoutTarget(t *testing.T) {
+	inv, _, err := loadText(t, strings.Replace(goodInventory, "target: {binary: /opt/theseus/theseus}\n", "", 1))
+	if err != nil || inv.Target != (Program{}) {
+		t.Fatalf("%+v, %v", inv, err)
+	}
+}

@@ -1,0 +1,238 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"theseus/internal/display"
+	"theseus/internal/inventory"
+	"theseus/internal/journal"
+	"theseus/internal/runcli"
+	"theseus/internal/runner"
+	"theseus/internal/textfile"
+	"theseus/internal/vfs"
+	"theseus/upgrade/internal/gather"
+	"theseus/upgrade/internal/rollout"
+	"theseus/upgrade/plan"
+)
+
+const applyUsage = `NAME
+  theseus upgrade apply - run the plan, or resume an interrupted upgrade
+
+USAGE
+  theseus upgrade apply -f INVENTORY [flags]
+
+  Checks the cluster, creates a plan, takes a verified backup, and replaces the members one
+  at a time. Every step is recorded in a journal, so you can kill apply at any point and
+  run it again to resume. A member that fails to start is rolled back. Ctrl-C stops once
+  the current member is back up; a second Ctrl-C exits immediately.
+
+  When the target is Theseus, the cluster version stays pinned at its old value, so any
+  member can be rolled back without a downgrade. 'finish' removes the pin. If you change
+  the target to a newer Theseus before then, apply installs it under the same pin. etcd
+  does not support the pin: its cluster version rises when the last member is upgraded.
+
+FLAGS
+  -f FILE       inventory file (default upgrade.yaml)
+  --hold TIME   let the version pin expire after this time, such as 24h; by default it
+                lasts until 'finish'
+  --no-hold     do not pin the cluster version: it rises when the last member is upgraded
+  --pause-clients
+                delay the clients of an etcd leader by about 200 ms during its leadership
+                transfer, so that it drops no requests (needs root and nftables on its host)
+  --plan FILE   run a plan saved by 'plan -o json' instead of creating one
+  --yes         pass a point of no return without asking
+  -o FORMAT     text (default; a live table on a terminal) or json (one object per line)
+
+EXIT CODES
+  0 done, or nothing to do   1 a step failed, or interrupted   2 usage error
+  3 blocked by a finding or a missing confirmation
+
+EXAMPLE
+  theseus upgrade apply -f prod.yaml
+`
+
+const rollbackUsage = `NAME
+  theseus upgrade rollback - roll back all members, or one
+
+USAGE
+  theseus upgrade rollback -f INVENTORY [flags]
+
+  Reinstalls the previous version on each upgraded member, in reverse order, with the same
+  health checks as apply. The cluster version is downgraded first if the previous version
+  requires it. If the only rollback path is to restore the backup, rollback changes nothing
+  and prints the restore commands. You can kill it and run it again to resume.
+
+FLAGS
+  -f FILE        inventory file (default upgrade.yaml)
+  --member NAME  roll back only this member; 'apply' upgrades it again
+  --yes          pass a point of no return without asking
+  -o FORMAT      text (default; a live table on a terminal) or json (one object per line)
+
+EXIT CODES
+  0 done, or nothing to roll back   1 a step failed, or interrupted   2 usage error
+  3 rollback is not possible, for example because it requires restoring the backup
+
+EXAMPLE
+  theseus upgrade rollback -f prod.yaml --member s2
+`
+
+// options are those of a run on real hosts, which the caller closes.
+func (v *verb) options(yes bool) (rollout.RunOptions, error) {
+	if err := rollout.ClusterIdle(vfs.OS, v.inv.State); err != nil {
+		return rollout.RunOptions{}, err
+	}
+	hosts, err := v.inv.Hosts()
+	o := rollout.RunOptions{Inventory: v.inv, Hosts: hosts, Dir: v.inv.State, File: v.file, Out: v.Stdout, Yes: yes, Backup: rollout.BackupOf(v.inv)}
+	o.Format, o.Ask = v.Terminal()
+	return o, err
+}
+
+// result shows how a run ended.
+func (v *verb) result(s rollout.Summary, err error) error {
+	var stop *runner.Stop
+	if err != nil && !errors.As(err, &stop) {
+		return err
+	}
+	if v.Format == "json" {
+		display.Summary(v.Stdout, s)
+	} else if err := rollout.ShowSummary(v.Stdout, s); err != nil {
+		return err
+	}
+	if stop == nil {
+		return nil
+	}
+	return v.Stopped(stop)
+}
+
+func (v *verb) apply(args []string) error {
+	planFile, yes, hold := v.Flags.String("plan", "", ""), v.Flags.Bool("yes", false, ""), v.holdFlags()
+	wait := v.Flags.Bool("pause-clients", false, "")
+	if err := v.open(args); err != nil {
+		return err
+	}
+	if err := hold.check(); err != nil {
+		return err
+	}
+	ctx, done := v.interruptible()
+	defer done()
+	o, err := v.options(*yes)
+	if err != nil {
+		return err
+	}
+	defer inventory.CloseHosts(o.Hosts)
+	o.PauseClients = *wait
+	going, err := journal.Unfinished(vfs.OS, v.inv.State)
+	if err != nil {
+		return err
+	}
+	if going && *planFile == "" {
+		if o.Anew, err = rollout.Overtaken(ctx, o); err != nil {
+			return err
+		}
+		going = !o.Anew
+	}
+	if hold.given() && (going || *planFile != "") {
+		return runcli.Exit{Code: 2, Text: "--hold and --no-hold apply only to a new plan, and a plan already exists; " + rollout.Command(v.file, "finish") + " removes its version pin"}
+	}
+	if *planFile != "" {
+		if o.Plan, err = loadPlan(*planFile); err != nil {
+			return err
+		}
+		if o.Plan.Cluster != v.inv.Cluster {
+			return fmt.Errorf("plan %s is for cluster %q, but the inventory is for %q", *planFile, o.Plan.Cluster, v.inv.Cluster)
+		}
+	}
+	if !going {
+		if o.Plan, err = v.decide(ctx, o, *planFile, hold); err != nil || len(o.Plan.Steps) == 0 {
+			return err
+		}
+	}
+	s, err := rollout.Run(ctx, o)
+	if err := v.result(s, err); err != nil || s.Held == nil || v.Format == "json" {
+		return err
+	}
+	_, err = fmt.Fprintf(v.Stdout, "\nnext:    monitor the cluster; %s\n", rollout.AfterHold(v.file))
+	return err
+}
+
+// decide checks the cluster and makes the plan, or holds the given one against it. A
+// plan without steps says that there is nothing to do.
+func (v *verb) decide(ctx context.Context, o rollout.RunOptions, planFile string, hold *holdFlags) (plan.Plan, error) {
+	f, err := gather.Gather(ctx, v.inv, o.Hosts)
+	if err != nil {
+		return plan.Plan{}, err
+	}
+	if hold.of(&f); planFile != "" {
+		f.Hold = slices.ContainsFunc(o.Plan.Steps, func(s plan.Step) bool { return s.Kind == plan.Hold })
+	}
+	p, remarks := plan.Make(f)
+	for _, m := range plan.Check(f) {
+		if !slices.ContainsFunc(remarks, func(o plan.Remark) bool { return o.Code == m.Code && o.Member == m.Member }) {
+			remarks = append(remarks, m)
+		}
+	}
+	w := v.Stdout
+	if v.Format == "json" {
+		w = v.Stderr
+	}
+	if plan.Blocked(remarks) {
+		if err := rollout.ShowRemarks(w, remarks); err != nil {
+			return p, err
+		}
+		return p, runcli.Exit{Code: 3, Text: fmt.Sprintf("a finding blocks the upgrade; nothing was changed. Fix it, then run 'theseus upgrade check -f %s'", v.file)}
+	}
+	if given := o.Plan; len(given.Steps) > 0 {
+		if !rollout.SameSteps(given, p) {
+			return p, runcli.Exit{Code: 3, Text: fmt.Sprintf("the cluster has changed since %s was created; nothing was changed. Create and review a new plan: theseus upgrade plan -f %s -o json", planFile, v.file)}
+		}
+		for i := range given.Steps { // the cluster may have begun to use v2 since the plan was saved
+			given.Steps[i].V2 = p.Steps[i].V2
+		}
+		p = given
+	}
+	if len(p.Steps) == 0 {
+		_, err := fmt.Fprintf(w, "%s already runs %s: nothing to do\n", v.inv.Cluster, p.To)
+		return p, err
+	}
+	if v.inv.Backup.Archive == "" {
+		return p, runcli.Exit{Code: 3, Text: "no backup archive is configured; nothing was changed. Add to the inventory: backup: {archive: \"dir:/var/backups/etcd\"}"}
+	}
+	if err := rollout.ShowPlan(w, p, remarks); err != nil {
+		return p, err
+	}
+	_, err = fmt.Fprintln(w)
+	return p, err
+}
+
+func loadPlan(path string) (p plan.Plan, err error) {
+	text, err := textfile.Read(path, textfile.Document)
+	if err != nil {
+		return p, fmt.Errorf("read the plan: %w", err)
+	}
+	if err := textfile.JSON(text, &p, true); err != nil {
+		return p, fmt.Errorf("plan %s: %w: write it again with 'theseus upgrade plan'", path, err)
+	}
+	if p.Format != 1 {
+		return p, fmt.Errorf("plan %s has format %d; this version supports only format 1", path, p.Format)
+	}
+	return p, nil
+}
+
+func (v *verb) rollback(args []string) error {
+	member, yes := v.Flags.String("member", "", ""), v.Flags.Bool("yes", false, "")
+	if err := v.open(args); err != nil {
+		return err
+	}
+	ctx, done := v.interruptible()
+	defer done()
+	o, err := v.options(*yes)
+	if err != nil {
+		return err
+	}
+	defer inventory.CloseHosts(o.Hosts)
+	s, err := rollout.Rollback(ctx, o, *member)
+	return v.result(s, err)
+}

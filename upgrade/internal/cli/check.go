@@ -1,0 +1,236 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"theseus/glance"
+	"theseus/internal/bytesize"
+	"theseus/internal/health"
+	"theseus/internal/runcli"
+	"theseus/upgrade/internal/rollout"
+	"theseus/upgrade/plan"
+)
+
+const checkUsage = `NAME
+  theseus upgrade check - check whether the cluster is ready for an upgrade
+
+USAGE
+  theseus upgrade check -f INVENTORY [flags]
+
+  Queries every member, prints the results side by side, and lists each finding with its
+  fix. If the inventory has no target, only the cluster is checked. If it has a target and
+  hosts, the target is staged on each host and its version is verified. The only write to
+  the cluster is one test key with a lease, which is removed again. If the v2 API is in use,
+  check also reports its keys and traffic, tests it with a hidden key, and compares the
+  members' v2 keys.
+
+FLAGS
+  -f FILE      inventory file (default upgrade.yaml)
+  -o FORMAT    text (default) or json
+
+EXIT CODES
+  0 no blocking finding   1 error   2 usage error   3 a finding blocks the upgrade
+
+EXAMPLE
+  theseus upgrade check -f prod.yaml
+`
+
+func (v *verb) check(args []string) error {
+	if err := v.open(args); err != nil {
+		return err
+	}
+	ctx, stop := untilStopped()
+	defer stop()
+	f, err := v.facts(ctx)
+	if err != nil {
+		return err
+	}
+	_, findings := new(holdFlags).evaluate(f)
+	remarks := append(append([]plan.Remark{}, v.canary(ctx, f)...), findings...)
+	if v.Format == "json" {
+		err = encode(v.Stdout, map[string]any{"facts": f, "remarks": remarks, "blocks": plan.Blocked(remarks)})
+	} else if err = showMembers(v.Stdout, f); err == nil {
+		err = rollout.ShowRemarks(v.Stdout, remarks)
+	}
+	if err == nil && plan.Blocked(remarks) {
+		return runcli.ErrBlocked
+	}
+	return err
+}
+
+// canary writes one key with a lease, reads it, watches it and removes it, through the
+// members that answer. A cluster that cannot do it anyway is not asked.
+func (v *verb) canary(ctx context.Context, f plan.Facts) []plan.Remark {
+	var eps []string
+	for _, m := range f.Members {
+		if m.Err == "" && m.Leader != 0 {
+			eps = append(eps, m.Endpoint)
+		}
+		if m.Auth && !f.Login || f.LoginErr != "" {
+			return nil
+		}
+	}
+	if len(eps) == 0 {
+		return nil
+	}
+	var err error
+	if !health.ClusterVersion(f.Members).V2Only() {
+		err = v.touchV3(ctx, eps)
+	}
+	if err == nil {
+		err = rollout.TouchServingV2(ctx, v.inv, f)
+	}
+	if err == nil {
+		return nil
+	}
+	h, _ := plan.PreflightLookup("CANARY")
+	return []plan.Remark{{Code: h.Code, Severity: h.Severity, Why: "the canary request failed: " + glance.OneLine(err), Mend: h.Mend}}
+}
+
+func (v *verb) touchV3(ctx context.Context, endpoints []string) error {
+	c, err := v.inv.Client(endpoints...)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	return glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
+		return health.Touch(ctx, c, health.CanaryPrefix(v.inv.Cluster)+"check")
+	})
+}
+
+// showMembers prints the members side by side: a row for each thing asked, a column for
+// each member.
+func showMembers(w io.Writer, f plan.Facts) error {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for _, row := range columns {
+		cells := []string{row.name}
+		seen := false
+		for _, m := range f.Members {
+			cell := "?"
+			if m.Err == "" || row.dead {
+				cell = row.cell(f, m)
+				seen = seen || cell != ""
+			}
+			if cell == "" {
+				cell = "-"
+			}
+			cells = append(cells, cell)
+		}
+		if seen {
+			_, _ = fmt.Fprintln(t, strings.Join(cells, "\t"))
+		}
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(w)
+	return err
+}
+
+// columns are the rows of the table: what is told of a member, empty if not known.
+// Rows with dead are told of members that do not answer, too.
+var columns = []struct {
+	name string
+	dead bool
+	cell func(f plan.Facts, m plan.Member) string
+}{
+	{"member", true, func(_ plan.Facts, m plan.Member) string { return m.Name }},
+	{"reachable", true, func(_ plan.Facts, m plan.Member) string { return yes(m.Err == "") }},
+	{"version", false, func(_ plan.Facts, m plan.Member) string { return m.Runs() }},
+	{"cluster version", false, func(_ plan.Facts, m plan.Member) string { return minorOf(m.Cluster.IsZero(), m.Cluster.MinorString()) }},
+	{"storage version", false, func(_ plan.Facts, m plan.Member) string { return minorOf(m.Storage.IsZero(), m.Storage.MinorString()) }},
+	{"role", false, func(_ plan.Facts, m plan.Member) string { return role(m) }},
+	{"healthy", false, func(_ plan.Facts, m plan.Member) string { return yes(m.Healthy) }},
+	{"term", false, func(_ plan.Facts, m plan.Member) string { return fmt.Sprint(m.Term) }},
+	{"committed", false, func(_ plan.Facts, m plan.Member) string { return fmt.Sprint(m.Index) }},
+	{"lag", false, func(f plan.Facts, m plan.Member) string { return fmt.Sprint(f.Lag(m)) }},
+	{"revision", false, func(_ plan.Facts, m plan.Member) string { return fmt.Sprint(m.Revision) }},
+	{"hash", false, func(_ plan.Facts, m plan.Member) string {
+		if m.Hash == nil {
+			return ""
+		}
+		return fmt.Sprintf("%08x", m.Hash.Hash)
+	}},
+	{"member list size", false, func(_ plan.Facts, m plan.Member) string { return fmt.Sprint(len(m.Sees)) }},
+	{"alarms", false, func(_ plan.Facts, m plan.Member) string {
+		var names []string
+		for _, a := range m.Alarms {
+			names = append(names, a.Name)
+		}
+		return strings.Join(names, ",")
+	}},
+	{"database", false, func(_ plan.Facts, m plan.Member) string { return bytesize.Text(m.DBSize) }},
+	{"quota", false, func(_ plan.Facts, m plan.Member) string { return sizeOf(m.Quota) }},
+	{"disk free", true, func(_ plan.Facts, m plan.Member) string { return sizeOf(m.Free) }},
+	{"leases", false, func(_ plan.Facts, m plan.Member) string {
+		if m.Leases < 0 {
+			return "?"
+		}
+		return fmt.Sprint(m.Leases)
+	}},
+	{"writes/s", false, func(_ plan.Facts, m plan.Member) string { return fmt.Sprint(math.Round(m.WriteRate)) }},
+	{"v2 API", false, v2Cell},
+	{"auth", false, func(_ plan.Facts, m plan.Member) string { return yes(m.Auth) }},
+	{"clock offset", false, func(_ plan.Facts, m plan.Member) string { return m.ClockOffset.String() }},
+	{"client cert expires", true, func(_ plan.Facts, m plan.Member) string { return dateOf(m.ClientCert) }},
+	{"peer cert expires", true, func(_ plan.Facts, m plan.Member) string { return dateOf(m.PeerCert) }},
+	{"binary or image", true, func(_ plan.Facts, m plan.Member) string { return cmp.Or(m.Image, m.Binary, m.Package) }},
+}
+
+func yes(b bool) string {
+	if b {
+		return "yes"
+	}
+	return "no"
+}
+
+func role(m plan.Member) string {
+	switch {
+	case m.ID == m.Leader && m.ID != 0:
+		return "leader"
+	case m.Learner:
+		return "learner"
+	}
+	return "follower"
+}
+
+func minorOf(unknown bool, text string) string {
+	if unknown {
+		return ""
+	}
+	return text
+}
+
+func sizeOf(n int64) string {
+	if n == 0 {
+		return ""
+	}
+	return bytesize.Text(n)
+}
+
+func dateOf(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Format(time.DateOnly)
+}
+
+// v2Cell is the row "v2 API" of check's table.
+func v2Cell(_ plan.Facts, m plan.Member) string {
+	switch u := m.V2; {
+	case u.Denied:
+		return "access denied"
+	case u.Served:
+		return fmt.Sprintf("%d keys, %.1f req/s, %d watchers", u.Keys, u.Rate, u.Watchers)
+	case u.Keys > 0:
+		return fmt.Sprintf("off, %d keys", u.Keys)
+	}
+	return ""
+}

@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"fmt"
+
+	"theseus/internal/inventory"
+	"theseus/internal/journal"
+	"theseus/internal/vfs"
+	"theseus/upgrade/internal/rollout"
+	"theseus/upgrade/plan"
+)
+
+const finishUsage = `NAME
+  theseus upgrade finish - remove the version pin and complete the upgrade
+
+USAGE
+  theseus upgrade finish -f INVENTORY [flags]
+
+  After 'apply', the cluster version is pinned so that any member can be rolled back. This
+  command removes the pin and waits for the cluster version to rise; members may then write
+  new formats. 'rollback' still works afterwards, but must downgrade the cluster version
+  first. If that will be impossible, finish asks for confirmation.
+
+FLAGS
+  -f FILE      inventory file (default upgrade.yaml)
+  --yes        pass a point of no return without asking
+  -o FORMAT    text (default; a live table on a terminal) or json (one object per line)
+
+EXIT CODES
+  0 done   1 failed, or interrupted   2 usage error   3 not confirmed
+
+EXAMPLE
+  theseus upgrade finish -f prod.yaml
+`
+
+func (v *verb) finish(args []string) error {
+	yes := v.Flags.Bool("yes", false, "")
+	if err := v.open(args); err != nil {
+		return err
+	}
+	recs, err := journal.Read[plan.Step](vfs.OS, v.inv.State)
+	if err != nil {
+		return err
+	}
+	switch now := journal.Replay(recs); {
+	case now.Ended == rollout.Ended:
+		_, err := fmt.Fprintf(v.Stdout, "%s: the upgrade is already complete and has no version pin\n", v.inv.Cluster)
+		return err
+	case len(recs) == 0 || now.Ended != "":
+		return fmt.Errorf("no upgrade in %s is waiting for 'finish': to remove a version pin that was set manually, run 'theseus ctl hold end'", v.inv.State)
+	}
+	p, err := journal.ReadPlan[plan.Plan](vfs.OS, v.inv.State, recs)
+	if err != nil {
+		return err
+	}
+	if _, ok := rollout.ToRelease(journal.Replay(recs), p.Steps); !ok {
+		return fmt.Errorf("not all members are upgraded yet: %s continues, %s shows what remains", rollout.Command(v.file, "apply"), rollout.Command(v.file, "status"))
+	}
+	ctx, done := v.interruptible()
+	defer done()
+	o, err := v.options(*yes)
+	if err != nil {
+		return err
+	}
+	defer inventory.CloseHosts(o.Hosts)
+	o.Finish = true
+	s, err := rollout.Run(ctx, o)
+	return v.result(s, err)
+}

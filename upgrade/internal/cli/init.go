@@ -1,0 +1,417 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
+	"theseus/internal/runcli"
+	"theseus/internal/textfile"
+	"theseus/upgrade/host"
+	"theseus/upgrade/internal/gather"
+	"theseus/upgrade/review"
+)
+
+const initUsage = `NAME
+  theseus upgrade init - write an inventory of a running cluster
+
+USAGE
+  theseus upgrade init [--endpoints URL] [--ssh LOGIN] [flags]
+
+  Gets the member list from one endpoint, and inspects each host to detect how its member
+  runs: as a systemd unit, an OpenRC, runit or s6 service, a container, a static pod or a
+  plain process. StatefulSet pods are recognized by their peer URLs. Anything that is
+  missing, such as credentials for a cluster with authentication, is marked with a
+  "fill in:" comment. init changes nothing in the cluster and never overwrites a file.
+
+FLAGS
+  -o FILE      inventory file to write (default upgrade.yaml; - for standard output)
+  --ssh LOGIN  user@ logs in to every member's host; user@host[:port] logs in to one host
+               and can be repeated. Without it, only this machine is inspected
+  --ssh-key FILE
+               SSH private key (default: the agent and the default key files)
+  --cluster NAME
+               cluster name (default: its --initial-cluster-token)
+  --endpoints URL,...
+               client URLs; one reachable member is enough (default http://127.0.0.1:2379)
+  --cacert FILE
+  --cert FILE
+  --key FILE   client TLS files (default on a member's host: that member's files)
+  --insecure-skip-tls-verify
+               do not verify the members' certificates (for testing only)
+  --user NAME
+  --password-file FILE
+               a user with the root role, if authentication is enabled
+
+EXIT CODES
+  0 inventory written   1 error   2 usage error
+
+EXAMPLES
+  theseus upgrade init --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key --ssh root@
+  theseus upgrade check
+`
+
+// survey is what init has learned.
+type survey struct {
+	cluster string
+	asked   string // the endpoint that told the members
+	file    string // the inventory to be
+	reach   glance.Reach
+	auth    inventory.Auth
+	refused bool // authentication is enabled, and the given credentials (if any) cannot read
+	members []surveyed
+	missed  []string // hosts that could not be looked at, each with why
+}
+
+// surveyed is one member as the cluster knows it, and how it is run if that was found.
+type surveyed struct {
+	*pb.Member
+	endpoint string
+	answers  bool
+	found    *host.Found
+}
+
+func (v *verb) init(args []string) error {
+	s := survey{}
+	var logins []string
+	key, password := "", ""
+	v.Flags.StringVar(&s.file, "o", "upgrade.yaml", "")
+	v.Flags.Func("ssh", "", func(l string) error { logins = append(logins, l); return nil })
+	v.Flags.StringVar(&key, "ssh-key", "", "")
+	v.Flags.StringVar(&s.cluster, "cluster", "", "")
+	v.Flags.StringVar(&s.auth.User, "user", "", "")
+	v.Flags.StringVar(&password, "password-file", "", "")
+	s.reach.Flags(v.Flags)
+	if err := v.Flags.Parse(args); errors.Is(err, flag.ErrHelp) {
+		return err
+	} else if err != nil {
+		return runcli.Exit{Code: 2, Text: err.Error()}
+	}
+	switch err := s.reach.Complete(); {
+	case err != nil:
+		return runcli.Exit{Code: 2, Text: err.Error()}
+	case v.Flags.NArg() > 0:
+		return runcli.Exit{Code: 2, Text: fmt.Sprintf("unexpected argument %q", v.Flags.Arg(0))}
+	case (s.auth.User == "") != (password == ""):
+		return runcli.Exit{Code: 2, Text: "--user and --password-file must be used together"}
+	case s.cluster != "" && !inventory.ValidName(s.cluster):
+		return runcli.Exit{Code: 2, Text: fmt.Sprintf("--cluster %q: use only letters, digits, dots and dashes", s.cluster)}
+	}
+	if _, err := os.Lstat(s.file); s.file != "-" && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s already exists: choose another file with -o", s.file)
+	}
+	if err := s.files(&key, password); err != nil {
+		return err
+	}
+	ctx, stop := untilStopped()
+	defer stop()
+	say := func(format string, args ...any) { _, _ = fmt.Fprintf(v.Stderr, format+"\n", args...) }
+	if err := s.look(ctx, logins, key, say); err != nil {
+		return err
+	}
+	return s.write(v.Stdout)
+}
+
+// files makes the paths of the operator's files absolute.
+func (s *survey) files(key *string, password string) (err error) {
+	for _, p := range []*string{key, &password, &s.reach.TLS.TrustedCAFile, &s.reach.TLS.CertFile, &s.reach.TLS.KeyFile} {
+		if *p != "" {
+			if *p, err = filepath.Abs(*p); err != nil {
+				return err
+			}
+		}
+	}
+	s.auth.PasswordFile = password
+	return nil
+}
+
+// listWithLogin is list, with the password of the password file if there is one.
+func (s *survey) listWithLogin(ctx context.Context) error {
+	if s.auth.PasswordFile == "" {
+		return s.list(ctx)
+	}
+	_, err := textfile.Login(s.auth.PasswordFile, func(password string) (struct{}, error) {
+		s.reach.As = glance.Login{User: s.auth.User, Password: password}
+		return struct{}{}, s.list(ctx)
+	})
+	return err
+}
+
+// look asks this machine, the cluster and then the other hosts.
+func (s *survey) look(ctx context.Context, logins []string, key string, say func(format string, args ...any)) error {
+	say("inspecting this machine and querying %s ...", strings.Join(s.reach.Endpoints, ", "))
+	var here []host.Found
+	if err := glance.Bounded(ctx, health.HostTimeout, func(ctx context.Context) (err error) {
+		here, err = host.Find(ctx, host.Spec{})
+		return err
+	}); err != nil {
+		s.missed = append(s.missed, "this machine: "+glance.OneLine(err))
+	}
+	s.borrow(here)
+	if err := s.listWithLogin(ctx); err != nil {
+		return err
+	}
+	hosts := s.hosts(logins)
+	if len(hosts) > 0 {
+		say("inspecting %s ...", strings.Join(hosts, ", "))
+	}
+	all := make([][]host.Found, len(hosts))
+	errs := make([]error, len(hosts))
+	health.Each(len(hosts), func(i int) {
+		errs[i] = glance.Bounded(ctx, health.HostTimeout, func(ctx context.Context) (err error) {
+			all[i], err = host.Find(ctx, host.Spec{SSH: hosts[i], SSHKey: key})
+			return err
+		})
+	})
+	for i, err := range errs {
+		if err != nil {
+			s.missed = append(s.missed, hosts[i]+": "+glance.OneLine(err))
+		}
+	}
+	s.match(append(here, slices.Concat(all...)...))
+	return ctx.Err()
+}
+
+// borrow takes the files of a member on this machine for those of the client, when https is
+// asked for and none were named.
+func (s *survey) borrow(here []host.Found) {
+	if t := s.reach.TLS; t.TrustedCAFile != "" || t.CertFile != "" || t.InsecureSkipVerify || !strings.HasPrefix(s.reach.Endpoints[0], "https:") {
+		return
+	}
+	for _, f := range here {
+		set := review.Settings(f.Args, f.Env, f.File)
+		files := []string{set["trusted-ca-file"], set["cert-file"], set["key-file"]}
+		if !slices.ContainsFunc(files, func(name string) bool { _, err := os.Stat(name); return !filepath.IsAbs(name) || err != nil }) {
+			s.reach.TLS.TrustedCAFile, s.reach.TLS.CertFile, s.reach.TLS.KeyFile = files[0], files[1], files[2]
+			return
+		}
+	}
+}
+
+// list asks the endpoints, one after the other, for the members, and each member whether it
+// is the one that it is said to be.
+func (s *survey) list(ctx context.Context) error {
+	var errs []error
+	web, err := s.reach.HTTP()
+	if err != nil {
+		return err
+	}
+	for _, e := range s.reach.Endpoints {
+		if why := glance.Unconnectable(ctx, web, e); why != "" {
+			errs = append(errs, fmt.Errorf("list members at %s: %s", e, why))
+			continue
+		}
+		var got []*pb.Member
+		err := glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
+			if status, ok, err := s.etcd2Status(ctx, e); ok {
+				got = v3Members(status)
+				return err
+			}
+			c, err := s.reach.Client(s.reach.As, e)
+			if err != nil {
+				return err
+			}
+			defer func() { _ = c.Close() }()
+			r, err := c.MemberList(ctx)
+			if err == nil {
+				got, s.refused = r.Members, gather.Refused(ctx, c)
+			}
+			return err
+		})
+		if err := s.authError(err); err != nil {
+			return err
+		}
+		if text := gather.Reach(e); err != nil && text != "" {
+			err = errors.New(text)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("list members at %s: %s", e, glance.OneLine(err)))
+			continue
+		}
+		s.asked = e
+		slices.SortFunc(got, func(a, b *pb.Member) int { return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
+		s.members = make([]surveyed, len(got))
+		health.Each(len(got), func(i int) { s.members[i] = s.meet(ctx, got[i]) })
+		return nil
+	}
+	return fmt.Errorf("%w: pass a reachable member with --endpoints, and client certificates with --cacert, --cert and --key", errors.Join(errs...))
+}
+
+// meet finds the URL by which a member itself answers from here: one that it advertises, the
+// one that was asked, or its own port at the address of its peer URL.
+func (s *survey) meet(ctx context.Context, m *pb.Member) surveyed {
+	urls := append(slices.Clone(m.ClientURLs), s.asked)
+	for _, c := range m.ClientURLs {
+		for _, p := range m.PeerURLs {
+			cu, err1 := url.Parse(c)
+			pu, err2 := url.Parse(p)
+			if err1 == nil && err2 == nil {
+				urls = append(urls, cu.Scheme+"://"+net.JoinHostPort(pu.Hostname(), cu.Port()))
+			}
+		}
+	}
+	urls = append(urls, s.reach.Endpoints...) // forwarded ports, say, which only the operator knows
+	for _, u := range urls {
+		err := errors.New(gather.Reach(u))
+		if err.Error() == "" {
+			err = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
+				id, err := s.idAt(ctx, u)
+				if err == nil && id != m.ID {
+					err = errors.New("a different member responded")
+				}
+				return err
+			})
+		}
+		if err == nil {
+			return surveyed{Member: m, endpoint: u, answers: true}
+		}
+	}
+	return surveyed{Member: m, endpoint: urls[0]}
+}
+
+// idAt returns the ID of the member at an endpoint.
+func (s *survey) idAt(ctx context.Context, endpoint string) (uint64, error) {
+	if status, ok, err := s.etcd2Status(ctx, endpoint); ok {
+		return status.ID, err
+	}
+	c, err := s.reach.Client(s.reach.As, endpoint)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = c.Close() }()
+	return memberID(ctx, c, endpoint)
+}
+
+// hosts are the logins to look at: those that are named, and for user@ those of the members
+// that are not on this machine.
+func (s *survey) hosts(logins []string) (all []string) {
+	for _, l := range logins {
+		if !strings.HasSuffix(l, "@") {
+			all = append(all, l)
+			continue
+		}
+		for _, m := range s.members {
+			if name := m.host(); name != "" && !local(name) {
+				all = append(all, l+name)
+			}
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// host is the address that the other members know.
+func (m surveyed) host() string {
+	for _, p := range m.PeerURLs {
+		if u, err := url.Parse(p); err == nil {
+			return u.Hostname()
+		}
+	}
+	return ""
+}
+
+// local tells whether a name leads to this machine.
+func local(name string) bool {
+	ips, err := net.LookupIP(name)
+	if err != nil {
+		return false
+	}
+	own, _ := net.InterfaceAddrs()
+	return slices.ContainsFunc(ips, func(ip net.IP) bool {
+		return ip.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
+			n, ok := a.(*net.IPNet)
+			return ok && n.IP.Equal(ip)
+		})
+	})
+}
+
+// match gives each member the program that runs it.
+func (s *survey) match(found []host.Found) {
+	found = distinct(found)
+	for i := range s.members {
+		best, same := 0, 0
+		for j := range found {
+			set := review.Settings(found[j].Args, found[j].Env, found[j].File)
+			n := likeness(s.members[i].Member, set)
+			if n > best {
+				best, same, s.members[i].found = n, 0, &found[j]
+				if token := set["initial-cluster-token"]; s.cluster == "" && inventory.ValidName(token) {
+					s.cluster = token
+				}
+			} else if n == best {
+				same++
+			}
+		}
+		if best > 0 && same > 0 {
+			s.members[i].found = &host.Found{Note: "more than one process matches this member: check whether a copy of it is running"}
+		}
+		if f := s.members[i].found; f == nil || f.Spec.Kind == "" {
+			if spec, ok := host.PodOf(s.members[i].host()); ok {
+				s.members[i].found = &host.Found{Spec: spec}
+			}
+		}
+	}
+	s.cluster = cmp.Or(s.cluster, "etcd")
+}
+
+// distinct has each process once. One that was seen here and by a login to this machine has
+// the login: the operator asked for it.
+func distinct(found []host.Found) (out []host.Found) {
+	for _, f := range found {
+		i := slices.IndexFunc(out, func(o host.Found) bool {
+			return o.PID == f.PID && o.Boot == f.Boot && slices.Equal(o.Args, f.Args)
+		})
+		if i < 0 {
+			out = append(out, f)
+		} else if f.Spec.Kind != "" {
+			out[i] = f
+		}
+	}
+	return out
+}
+
+// likeness is how sure it is that a program with these settings is m: 0 not at all, 2 when
+// it has one of m's URLs. A URL can be changed later than the flags, a port hardly ever is.
+func likeness(m *pb.Member, set map[string]string) (n int) {
+	if cmp.Or(set["name"], "default") != m.Name {
+		return 0
+	}
+	for _, side := range []struct {
+		flag, plain string
+		urls        []string
+	}{
+		{"initial-advertise-peer-urls", "http://" + cmp.Or(set["peer-addr"], "localhost:2380"), m.PeerURLs},
+		{"advertise-client-urls", "http://" + cmp.Or(set["addr"], "localhost:2379"), m.ClientURLs},
+	} {
+		for u := range strings.SplitSeq(cmp.Or(set[side.flag], side.plain), ",") {
+			for _, known := range side.urls {
+				a, err1 := url.Parse(strings.TrimSpace(u))
+				b, err2 := url.Parse(known)
+				if err1 != nil || err2 != nil {
+					continue
+				}
+				if a.Host == b.Host && a.Hostname() != "localhost" {
+					return 2
+				}
+				if a.Port() == b.Port() {
+					n = 1
+				}
+			}
+		}
+	}
+	return n
+}

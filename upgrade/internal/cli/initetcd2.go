@@ -1,0 +1,28 @@
+package cli
+
+import (
+	"context"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"theseus/internal/health"
+	"theseus/internal/v2client"
+)
+
+// etcd2Status returns the status of the member at an endpoint if its cluster is at the version
+// of etcd 2.
+func (s *survey) etcd2Status(ctx context.Context, endpoint string) (status v2client.Status, ok bool, err error) {
+	c := v2client.Client{Endpoint: endpoint}
+	if c.HTTP, err = s.reach.HTTP(); err != nil || !health.ClusterVersionAt(ctx, c).V2Only() {
+		return status, false, nil // the gRPC client reports the same problem
+	}
+	status, err = c.Status(ctx)
+	return status, true, err
+}
+
+func v3Members(status v2client.Status) (all []*pb.Member) {
+	for _, m := range status.Members {
+		all = append(all, &pb.Member{ID: uint64(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
+	}
+	return all
+}

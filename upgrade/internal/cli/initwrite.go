@@ -1,0 +1,199 @@
+package cli
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	yaml3 "go.yaml.in/yaml/v3"
+	"sigs.k8s.io/yaml"
+
+	"theseus/glance"
+	"theseus/internal/inventory"
+	"theseus/internal/textfile"
+)
+
+// write writes the inventory, and says what it has of each member.
+func (s *survey) write(stdout io.Writer) error {
+	notes := s.pidFiles()
+	text := s.text()
+	inv := new(inventory.Inventory)
+	err := textfile.YAML([]byte(text), inv)
+	if err == nil {
+		inv.Resolve("/")
+		err = inv.Validate()
+	}
+	if err != nil {
+		return fmt.Errorf("cannot generate a valid inventory for this cluster: %w: write it manually; see docs/reference/inventory.md", err)
+	}
+	if s.file == "-" {
+		_, err := io.WriteString(stdout, text)
+		return err
+	}
+	for name, pid := range notes {
+		if err := create(name, strconv.Itoa(pid)+"\n"); err != nil {
+			return err
+		}
+	}
+	if err := create(s.file, text); err != nil {
+		return err
+	}
+	_, _ = fmt.Fprintf(stdout, "%s: %d members of %s\n", s.file, len(s.members), s.cluster)
+	for _, m := range s.members {
+		_, _ = fmt.Fprintf(stdout, "  %s\n", strings.Join(strings.Fields(m.Name+"  "+m.how()), " "))
+	}
+	for _, m := range s.missed {
+		_, _ = fmt.Fprintf(stdout, "skipped: %s\n", m)
+	}
+	if s.refused {
+		_, _ = fmt.Fprintf(stdout, "auth:    authentication is enabled: set auth in %s to a user with the root role\n", s.file)
+	}
+	if left := strings.Count(text, todo); left > 0 {
+		_, _ = fmt.Fprintf(stdout, "to do:   complete the %d lines marked %q\n", left, todo)
+	}
+	_, err = fmt.Fprintf(stdout, "next:    review the file, then run theseus upgrade check -f %s\n", s.file)
+	return err
+}
+
+// create writes a file that must not be there yet.
+func create(name, text string) error {
+	f, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+	if errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%s already exists: move it, or choose another file with -o", name)
+	}
+	if err != nil {
+		return fmt.Errorf("write the inventory: %w", err)
+	}
+	_, err = io.WriteString(f, text)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return errors.Join(fmt.Errorf("write the inventory: %w", err), os.Remove(name)) // it is ours
+	}
+	return nil
+}
+
+// pidFiles names a pid file for each process that has none, beside the inventory, and
+// returns what is to stand in them.
+func (s *survey) pidFiles() map[string]int {
+	notes := map[string]int{}
+	for _, m := range s.members {
+		if m.found == nil || m.found.Spec.Kind != "process" || m.found.Spec.PIDFile != "" {
+			continue
+		}
+		dir := filepath.Dir(s.file)
+		if abs, err := filepath.Abs(dir); err == nil {
+			dir = abs
+		}
+		name := filepath.Join(dir, s.cluster+"-"+m.Name+".pid")
+		if raw, err := os.ReadFile(name); err != nil || strings.TrimSpace(string(raw)) != strconv.Itoa(m.found.PID) {
+			notes[name] = m.found.PID
+		}
+		m.found.Spec.PIDFile = name
+		if s.file == "-" {
+			m.found.Note = fmt.Sprintf("first run: echo %d > %s", m.found.PID, name)
+		}
+	}
+	return notes
+}
+
+// todo marks a comment that stands for what is missing.
+const todo = "fill in:"
+
+// text is the inventory.
+func (s *survey) text() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "# Inventory for theseus upgrade, generated from %s and the members' hosts.\n", s.asked)
+	for _, m := range s.missed {
+		b.WriteString(comment("", "Not inspected: "+m))
+	}
+	fmt.Fprintf(&b, "cluster: %s\nmembers:\n", flow(s.cluster))
+	for _, m := range s.members {
+		b.WriteString(m.text())
+	}
+	if t := s.reach.TLS; strings.HasPrefix(s.asked, "https:") {
+		fmt.Fprintf(&b, "tls: %s\n", flow(inventory.TLS{CACert: t.TrustedCAFile, Cert: t.CertFile, Key: t.KeyFile, SkipVerify: t.InsecureSkipVerify}))
+	}
+	b.WriteString(s.authText())
+	fmt.Fprintf(&b, "# %s the backup directory, with space for twice the database; rehearse and apply need it:\n# backup: {archive: \"dir:/var/backups/etcd\"}\n", todo)
+	fmt.Fprintf(&b, "# %s the upgrade target: a binary on every host, an image or a package (several, if members are deployed differently):\n# target: {binary: /usr/bin/theseus}\n", todo)
+	return b.String()
+}
+
+// text are the lines of one member.
+func (m surveyed) text() string {
+	if m.Name == "" {
+		return comment("  ", fmt.Sprintf("%s %s was added but never started: start it, or run theseus ctl member remove %x", todo, strings.Join(m.PeerURLs, ","), m.ID))
+	}
+	text := fmt.Sprintf("  - name: %s\n    endpoint: %s\n", flow(m.Name), flow(m.endpoint))
+	if !m.answers {
+		text += comment("    ", todo+" this endpoint is unreachable from this machine: replace it with a reachable URL")
+	}
+	if m.found != nil && m.found.Spec.Kind != "" {
+		if m.found.Note != "" {
+			text += comment("    ", m.found.Note)
+		}
+		return text + "    host: " + flow(m.found.Spec) + "\n"
+	}
+	return text + comment("    ", todo+" "+m.how()) + comment("    ", "host: {kind: systemd, ssh: root@"+m.host()+", unit: etcd}")
+}
+
+// comment is text as one line that YAML passes over, whatever a cluster or host has in it.
+func comment(indent, text string) string {
+	return indent + "# " + glance.Plain(strings.Join(strings.Fields(text), " ")) + "\n"
+}
+
+// how says in a line how a member is run, or why that is not known.
+func (m surveyed) how() string {
+	switch {
+	case m.found == nil:
+		return "could not detect how it is run: use --ssh user@" + m.host() + ", or write the host entry manually"
+	case m.found.Spec.Kind == "":
+		return m.found.Note
+	}
+	x := m.found.Spec
+	what := x.Kind + " " + x.Unit + x.Service + x.Container + x.Manifest + x.Pod
+	if x.Kind == "process" {
+		what += strconv.Itoa(m.found.PID)
+	}
+	if x.SSH != "" {
+		what += " at " + x.SSH
+	}
+	return what
+}
+
+// flow writes a value as YAML on one line, with quotes only where they are needed.
+func flow(v any) string {
+	raw, err := json.Marshal(v)
+	var n yaml3.Node
+	if err == nil {
+		err = yaml3.Unmarshal(raw, &n)
+	}
+	if err != nil || len(n.Content) == 0 {
+		return string(raw)
+	}
+	plain(n.Content[0])
+	out, err := yaml3.Marshal(n.Content[0])
+	if err != nil {
+		return string(raw)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// plain takes away the quotes of JSON, but where a reader of YAML 1.1 would see no string.
+func plain(n *yaml3.Node) {
+	var read any
+	switch {
+	case n.Kind != yaml3.ScalarNode:
+		n.Style = yaml3.FlowStyle
+	case n.Tag != "!!str" || yaml.Unmarshal([]byte(n.Value), &read) == nil && read == n.Value:
+		n.Style = 0
+	}
+	for _, c := range n.Content {
+		plain(c)
+	}
+}

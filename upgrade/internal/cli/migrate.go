@@ -1,0 +1,135 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"path"
+
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
+	"theseus/internal/runcli"
+	"theseus/internal/v2client"
+	"theseus/internal/v2migrate"
+	"theseus/internal/v2tree"
+	"theseus/upgrade/internal/rollout"
+)
+
+const migrateUsage = `NAME
+  theseus upgrade migrate-v2 - copy v2 keys to v3 keys, and remove the v2 keys afterwards
+
+USAGE
+  theseus upgrade migrate-v2 -f INVENTORY --from PATH [--to PREFIX] [--dry-run | --compare | --remove]
+
+  Copies each v2 key below PATH to a v3 key in the same running cluster, then compares the
+  two. A key that expires, by its own TTL or that of a directory, gets a lease for the time
+  it has left. The v2 keys stay until you run the command again with --remove. Stop the v2
+  clients first: later v2 writes are not copied. Every step can be repeated.
+
+FLAGS
+  -f FILE       inventory file (default upgrade.yaml)
+  --from PATH   the v2 directory or key to copy; / for all
+  --to PREFIX   replaces PATH at the start of each key (default: PATH, which keeps the names)
+  --dry-run     list what would be copied, and write nothing
+  --overwrite   replace v3 keys that differ; without it, they stop the copy before it begins
+  --compare     only compare the v2 keys with the v3 keys
+  --remove      compare, take a backup if the inventory has an archive, and remove the v2 keys
+  --force       with --remove: also remove v2 keys whose v3 keys differ or are missing
+  --remove-users
+                with --remove: also remove all v2 users and roles (needs a Theseus member)
+  -o FORMAT     text (default) or json
+
+EXIT CODES
+  0 done, and the keys are equal   1 error, or keys differ   2 usage error
+
+EXAMPLE
+  theseus upgrade migrate-v2 -f prod.yaml --from /coreos.com/network --dry-run
+  theseus upgrade migrate-v2 -f prod.yaml --from /coreos.com/network
+  theseus upgrade migrate-v2 -f prod.yaml --from /coreos.com/network --remove
+`
+
+func migrateV2(v *verb, args []string) error {
+	from, to := v.Flags.String("from", "", ""), v.Flags.String("to", "", "")
+	o := v2migrate.Options{Step: v2migrate.Copy}
+	v.Flags.BoolVar(&o.Overwrite, "overwrite", false, "")
+	v.Flags.BoolVar(&o.Force, "force", false, "")
+	v.Flags.BoolVar(&o.Users, "remove-users", false, "")
+	steps := map[v2migrate.Step]*bool{}
+	for _, s := range []v2migrate.Step{v2migrate.DryRun, v2migrate.Compare, v2migrate.Remove} {
+		steps[s] = v.Flags.Bool(string(s), false, "")
+	}
+	if err := v.open(args); err != nil {
+		return err
+	}
+	for s, given := range steps {
+		if *given && o.Step != v2migrate.Copy {
+			return runcli.Exit{Code: 2, Text: "give only one of --dry-run, --compare and --remove; --compare shows what --remove would check"}
+		} else if *given {
+			o.Step = s
+		}
+	}
+	switch {
+	case *from == "":
+		return runcli.Exit{Code: 2, Text: "--from is required: give a v2 directory, or / for all keys"}
+	case (o.Force || o.Users) && o.Step != v2migrate.Remove:
+		return runcli.Exit{Code: 2, Text: "--force and --remove-users apply only to --remove"}
+	case o.Overwrite && (o.Step == v2migrate.Remove || o.Step == v2migrate.Compare):
+		return runcli.Exit{Code: 2, Text: "--overwrite applies only to the copy and to --dry-run"}
+	}
+	ctx, stop := untilStopped()
+	defer stop()
+	m := v2migrate.Migration{From: path.Clean("/" + *from)}
+	m.To, o.Backup = cmp.Or(*to, m.From), rollout.BackupOf(v.inv)
+	var err error
+	if m.V2, err = migrationSource(ctx, v.inv, o.Step == v2migrate.Remove); err != nil {
+		return err
+	}
+	if m.V3, err = v.inv.Client(m.V2.Endpoint); err != nil {
+		return fmt.Errorf("connect to %s: %w", m.V2.Name, err)
+	}
+	defer func() { _ = m.V3.Close() }()
+	report, err := m.Run(ctx, o)
+	if v.Format == "json" {
+		return errors.Join(encode(v.Stdout, report), err)
+	}
+	if report.Show(v.Stdout); err == nil && o.Step == v2migrate.Copy {
+		fmt.Fprintln(v.Stdout, "next: switch the clients to v3, then run the same command with --remove")
+	}
+	return err
+}
+
+// migrationSource picks a member that serves the v2 keys. It prefers one that lists hidden keys.
+func migrationSource(ctx context.Context, inv *inventory.Inventory, writes bool) (best v2tree.Source, err error) {
+	members, err := inv.V2Members(func(string) bool { return true })
+	if err != nil {
+		return best, err
+	}
+	for _, m := range members {
+		var t *v2tree.Tree
+		failed := glance.Bounded(ctx, health.HostTimeout, func(ctx context.Context) (err error) {
+			if t, err = m.Read(ctx); err == nil && writes { // Theseus returns its store even when the API is off
+				_, err = m.Key(ctx, http.MethodGet, "/", nil)
+			}
+			return err
+		})
+		switch {
+		case failed == nil && t.Complete:
+			return m, nil
+		case failed == nil && best.Name == "":
+			best = m
+		case errors.Is(failed, v2client.ErrNotServed):
+			err = cmp.Or(err, fmt.Errorf("%s: %w: start a member with --enable-v2", m.Name, failed))
+		case v2client.Code(failed) == v2client.CodeUnauthorized:
+			err = fmt.Errorf("%s: %w: set v2.auth in the inventory to the root user of the v2 API", m.Name, failed)
+		case failed != nil:
+			err = cmp.Or(err, fmt.Errorf("%s: %w", m.Name, failed))
+		}
+	}
+	if best.Name == "" {
+		return best, fmt.Errorf("no member serves the v2 keys: %w", err)
+	}
+	return best, nil
+}

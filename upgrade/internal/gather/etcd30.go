@@ -1,0 +1,57 @@
+package gather
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"theseus/backend"
+	"theseus/upgrade/plan"
+	"theseus/version"
+)
+
+// lapsedAuth finds out whether etcd 3.0 has authentication enabled in its database without
+// enforcing it, as it does after every restart. Any later release would enforce it, and would
+// refuse the writes that the other members accept. Only a snapshot shows the stored setting.
+func (a asker) lapsedAuth(ctx context.Context, m *plan.Member) (err error) {
+	if m.Err != "" || m.Theseus != "" || !m.Server.SameMinor(version.Min) || m.Auth {
+		return nil
+	}
+	root, err := a.Client.UserGet(ctx, "root")
+	if err != nil || !slices.Contains(root.Roles, "root") { // it cannot have been enabled
+		return nil
+	}
+	dir, err := os.MkdirTemp("", "theseus-check-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	path := filepath.Join(dir, "db")
+	if err := a.saveSnapshot(ctx, path); err != nil {
+		return err
+	}
+	b, err := backend.Open(backend.Options{Path: path, ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	m.AuthLapsed = bytes.Equal(b.Get("auth", []byte("authEnabled")), []byte{1})
+	return b.Close()
+}
+
+func (a asker) saveSnapshot(ctx context.Context, path string) error {
+	from, err := a.Client.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = from.Close() }()
+	to, err := os.OpenFile(filepath.Clean(path), os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	return errors.Join(err, to.Close())
+}

@@ -1,0 +1,140 @@
+package gather
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
+	"theseus/internal/lazy"
+	"theseus/upgrade/host"
+	"theseus/upgrade/plan"
+	"theseus/version"
+)
+
+// host asks the member's host what runs there, and puts the target in place.
+func (g *gatherer) host(ctx context.Context, m *plan.Member, x host.Executor) {
+	var st host.State
+	err := glance.Bounded(ctx, health.HostTimeout, func(ctx context.Context) (err error) {
+		st, err = x.Inspect(ctx)
+		return err
+	})
+	if err != nil {
+		m.HostErr = glance.OneLine(err)
+		return
+	}
+	m.Running, m.Binary, m.Image, m.Package = st.Running, st.Program.Binary, st.Program.Image, st.Program.Package
+	m.Args, m.Env, m.File, m.Free = st.Args, st.Env, st.File, st.Free
+	m.Snapshot = g.snapshot(m.Name, st.DataDir)
+	m.Staged = map[string]string{}
+	for _, p := range append([]inventory.Program{g.inv.Target}, g.inv.Hops...) {
+		if p = p.For(st.Program); p.Host() == (host.Program{}) {
+			continue
+		}
+		text := ""
+		err := glance.Bounded(ctx, health.StageTimeout, func(ctx context.Context) (err error) {
+			text, err = x.Stage(ctx, p.Host())
+			return err
+		})
+		if err != nil {
+			text = "error: " + glance.OneLine(err)
+		}
+		m.Staged[p.Host().String()] = strings.TrimSpace(text)
+	}
+	target := g.inv.Target.For(st.Program).Host()
+	if _, product, ours := plan.ReadVersion(m.Staged[target.String()]); ours && product == m.Theseus {
+		_ = glance.Bounded(ctx, health.HostTimeout, func(ctx context.Context) error {
+			m.Rebuilt = !x.Runs(ctx, target)
+			return nil
+		})
+	}
+}
+
+var snapName = lazy.Regexp(`^[0-9a-f]{16}-([0-9a-f]{16})\.snap$`)
+
+// snapshot is the index of the newest snapshot in a data directory of this machine:
+// -1 says that there is none, 0 that the directory could not be read.
+func (g *gatherer) snapshot(name, dir string) int64 {
+	for _, m := range g.inv.Members {
+		if m.Name == name && m.Host.SSH != "" {
+			return 0 // it is a path of another machine
+		}
+	}
+	files, err := os.ReadDir(filepath.Join(dir, "member", "snap"))
+	if err != nil || dir == "" {
+		return 0
+	}
+	newest := int64(-1)
+	for _, f := range files {
+		if m := snapName().FindStringSubmatch(f.Name()); m != nil {
+			if i, err := strconv.ParseInt(m[1], 16, 64); err == nil {
+				newest = max(newest, i)
+			}
+		}
+	}
+	return newest
+}
+
+// targets fills in the versions of the target and the hops.
+func (g *gatherer) targets(ctx context.Context) {
+	g.facts.Target = g.target(ctx, g.inv.Target)
+	for _, h := range g.inv.Hops {
+		g.facts.Hops = append(g.facts.Hops, g.target(ctx, h))
+	}
+}
+
+// target learns a program's version from the members' hosts, or from the program
+// itself if it is on this machine, or else from the inventory.
+func (g *gatherer) target(ctx context.Context, p inventory.Program) plan.Target {
+	t := plan.Target{Binary: p.Binary, Image: p.Image, Package: p.Package}
+	if p.Host() == (host.Program{}) {
+		return t
+	}
+	text := ""
+	for _, m := range g.facts.Members {
+		for _, name := range []string{p.Binary, p.Image, p.Package} {
+			if s, ok := m.Staged[name]; ok && text == "" && !strings.HasPrefix(s, "error: ") {
+				text = s
+			}
+		}
+	}
+	if text == "" && p.Binary != "" {
+		_ = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
+			out, err := exec.CommandContext(ctx, p.Binary, "--version").Output()
+			text = string(out)
+			return err
+		})
+	}
+	t.Version, t.Product, t.Theseus = plan.ReadVersion(text)
+	if v, err := version.Parse(p.Version); err == nil {
+		t.Version = v
+	}
+	if text == "" && strings.Contains(p.Image, "theseus") { // nobody could ask the image
+		t.Theseus = true
+	}
+	return t
+}
+
+// archive looks at the place of backups, which is on this machine.
+func archive(url string) plan.Archive {
+	a := plan.Archive{URL: url}
+	dir, ok := strings.CutPrefix(url, "dir:")
+	if !ok {
+		return a
+	}
+	free, at, err := host.Free(dir) // it is made by the first backup: the file system is that of its parents
+	if err != nil {
+		a.Err = at + ": " + err.Error()
+	} else if err := unix.Access(at, unix.W_OK); err != nil {
+		a.Err = at + " is not writable: " + err.Error()
+	}
+	a.Free = free
+	return a
+}

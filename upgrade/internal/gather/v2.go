@@ -1,0 +1,34 @@
+package gather
+
+import (
+	"context"
+
+	"theseus/glance"
+	"theseus/internal/inventory"
+	"theseus/internal/v2check"
+	"theseus/upgrade/plan"
+	"theseus/version"
+)
+
+// surveyV2 adds the use of the v2 API to the facts of the members that responded.
+func surveyV2(ctx context.Context, inv *inventory.Inventory, f *plan.Facts) error {
+	asked := map[string]*plan.Member{}
+	for i := range f.Members {
+		if m := &f.Members[i]; m.Err == "" && (m.Theseus != "" || m.Server.Less(version.V3_6)) {
+			asked[m.Name] = m
+		}
+	}
+	members, err := inv.V2Members(func(name string) bool { return asked[name] != nil })
+	if err != nil {
+		return err
+	}
+	for i, u := range v2check.Survey(ctx, members) {
+		m := asked[members[i].Name]
+		m.V2Keys = u.Keys > 0
+		m.V2 = plan.V2Use{Served: u.Served, Keys: u.Keys, Auth: u.Auth, Complete: u.Complete, Watchers: u.Watchers, Requests: u.Requests, Rate: u.Rate, Denied: u.Denied}
+		if u.Err != nil {
+			m.V2.Err = glance.OneLine(u.Err)
+		}
+	}
+	return nil
+}

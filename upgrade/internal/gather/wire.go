@@ -1,0 +1,211 @@
+package gather
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/upgrade/plan"
+	"theseus/version"
+)
+
+func (a asker) leases(ctx context.Context, m *plan.Member) error {
+	r, err := a.Client.Leases(ctx)
+	if err != nil { // members before 3.3 cannot list them
+		m.Leases = -1
+		return err
+	}
+	m.Leases = len(r.Leases)
+	if slices.Contains(r.Leases, clientv3.LeaseStatus{ID: version.HoldLease}) {
+		m.Leases-- // it is no client's
+	}
+	return nil
+}
+
+// authed reads a key without a login: a member with auth on refuses that. The RPC made
+// for the question is a log entry, on which members before 3.4.31 end.
+func (a asker) authed(ctx context.Context, m *plan.Member) error {
+	c, err := a.inv.ClientAs("", "", []string{m.Endpoint})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	m.Auth = Refused(ctx, c)
+	return nil
+}
+
+// metrics takes what Status of older members does not tell.
+func (a asker) metrics(ctx context.Context, m *plan.Member) error { return Metrics(ctx, a.HTTP, m) }
+
+// Metrics adds the counters and sizes on a member's metrics page to m.
+func Metrics(ctx context.Context, client *http.Client, m *plan.Member) error {
+	body, r, err := glance.Get(ctx, client, m.Endpoint+"/metrics")
+	if err != nil || r.StatusCode != http.StatusOK {
+		return err
+	}
+	lines := bufio.NewScanner(strings.NewReader(string(body)))
+	for lines.Scan() {
+		name, text, _ := strings.Cut(lines.Text(), " ")
+		v, err := strconv.ParseFloat(text, 64)
+		if err != nil {
+			continue
+		}
+		switch name {
+		case "etcd_server_quota_backend_bytes":
+			m.Quota = int64(v)
+		case "etcd_server_proposals_applied_total":
+			m.Applied = cmp.Or(m.Applied, uint64(v))
+		case "etcd_mvcc_db_total_size_in_use_in_bytes":
+			m.DBInUse = cmp.Or(m.DBInUse, int64(v))
+		case "etcd_server_slow_apply_total":
+			m.SlowApplies = int64(v)
+		case "etcd_server_slow_read_indexes_total":
+			m.SlowReads = int64(v)
+		case "etcd_server_leader_changes_seen_total":
+			m.LeaderChanges = int64(v)
+		}
+	}
+	return nil
+}
+
+// hashes asks all members for the hash at one revision that all of them have.
+func (g *gatherer) hashes(ctx context.Context) {
+	for range 2 { // a compaction between the two rounds makes the first for nothing
+		common := int64(0)
+		for _, m := range g.facts.Members {
+			if m.Err == "" && m.Revision > 0 && (common == 0 || m.Revision < common) {
+				common = m.Revision
+			}
+		}
+		compacted := make([]bool, len(g.facts.Members))
+		g.each(func(i int, m *plan.Member) {
+			if m.Err != "" || common == 0 {
+				return
+			}
+			err := glance.Bounded(ctx, health.HashTimeout, func(ctx context.Context) error { return g.ask[i].hash(ctx, m, common) })
+			compacted[i] = err != nil && strings.Contains(err.Error(), "compacted")
+		})
+		if !slices.Contains(compacted, true) {
+			return
+		}
+		g.each(func(i int, m *plan.Member) {
+			if m.Err == "" {
+				_ = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error { return g.ask[i].Status(ctx, m) })
+			}
+		})
+	}
+}
+
+func (a asker) hash(ctx context.Context, m *plan.Member, rev int64) error {
+	h, err := health.HashOf(ctx, a.Client, m.Endpoint, rev)
+	if err == nil {
+		m.Compacted, m.Hash = h.Compacted, &h
+	}
+	return err
+}
+
+// certificates looks at what the member shows on its client and its peer port.
+func (g *gatherer) certificates(ctx context.Context, m *plan.Member) {
+	m.ClientCert = expiry(ctx, m.Endpoint)
+	for i := range g.facts.Members { // a dead member's peer URL is known to the others
+		for _, p := range g.facts.Members[i].Sees {
+			if p.ID == m.ID && m.ID != 0 || m.ID == 0 && p.Name == m.Name {
+				for _, u := range p.Peers {
+					if t := expiry(ctx, u); !t.IsZero() && (m.PeerCert.IsZero() || t.Before(m.PeerCert)) {
+						m.PeerCert = t
+					}
+				}
+				return
+			}
+		}
+	}
+}
+
+// expiry is the end of the certificate that a server shows; zero when it shows none.
+func expiry(ctx context.Context, raw string) (end time.Time) {
+	u, err := url.Parse(raw)
+	if err != nil || u.Scheme != "https" {
+		return end
+	}
+	// Nothing is sent over this connection: whom it belongs to is judged elsewhere, and
+	// a certificate that has ended must be seen, too.
+	conf := &tls.Config{ServerName: u.Hostname(), InsecureSkipVerify: true, MinVersion: tls.VersionTLS12,
+		VerifyConnection: func(s tls.ConnectionState) error {
+			for _, c := range s.PeerCertificates {
+				if end.IsZero() || c.NotAfter.Before(end) {
+					end = c.NotAfter
+				}
+			}
+			return nil
+		}}
+	_ = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
+		d := tls.Dialer{Config: conf, NetDialer: &net.Dialer{}}
+		c, err := d.DialContext(ctx, "tcp", u.Host)
+		if err == nil {
+			_ = c.Close()
+		}
+		return err
+	})
+	return end
+}
+
+// kubernetes asks the API servers for their versions, or takes those that are given.
+func (g *gatherer) kubernetes(ctx context.Context) (all []string) {
+	for _, a := range g.inv.Kubernetes.APIServers {
+		if !strings.Contains(a, "://") {
+			all = append(all, strings.TrimPrefix(a, "v"))
+			continue
+		}
+		err := glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
+			v, err := apiserver(ctx, a)
+			all = append(all, v)
+			return err
+		})
+		if err != nil {
+			all[len(all)-1] = "error: " + a + ": " + glance.OneLine(err)
+		}
+	}
+	return all
+}
+
+// apiserver asks one for its version. The answer is public and nothing is sent, so
+// its certificate, which the inventory has no CA for, is not judged.
+func apiserver(ctx context.Context, base string) (string, error) {
+	c := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12}, DisableKeepAlives: true}}
+	body, r, err := glance.Get(ctx, c, strings.TrimSuffix(base, "/")+"/version")
+	if err != nil {
+		return "", err
+	}
+	var v struct{ GitVersion string }
+	if err := json.Unmarshal(body, &v); err != nil {
+		return "", err
+	}
+	if v.GitVersion == "" {
+		return "", fmt.Errorf("response %s contains no version", r.Status)
+	}
+	return strings.TrimPrefix(v.GitVersion, "v"), nil
+}
+
+// authProbeKey is read to find out whether a client may read at all. It need not exist.
+const authProbeKey = "theseus-upgrade-auth"
+
+// Refused reports whether the cluster refuses this client a read, because authentication is
+// enabled and the client is anonymous or lacks the root role.
+func Refused(ctx context.Context, c *clientv3.Client) bool {
+	_, err := c.Get(ctx, authProbeKey, clientv3.WithSerializable(), clientv3.WithKeysOnly())
+	return glance.Denied(err)
+}

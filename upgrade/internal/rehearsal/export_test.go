@@ -1,0 +1,4 @@
+package rehearsal
+
+// Helpers for the tests that go through the command line.
+var Production, PIDs, Scratches, Untouched = production, pids, scratches, untouched

@@ -1,0 +1,138 @@
+package rehearsal
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"theseus/upgrade/review"
+)
+
+// tlsFlags go along where the copies speak TLS, those that name files with others in their place.
+const tlsFlags = "cert-file key-file client-cert-auth trusted-ca-file auto-tls client-cert-allowed-hostname client-cert-file " +
+	"client-key-file ca-file peer-ca-file peer-cert-file peer-key-file peer-client-cert-auth peer-trusted-ca-file peer-auto-tls " +
+	"peer-cert-allowed-cn peer-cert-allowed-hostname peer-client-cert-file peer-client-key-file peer-skip-client-san-verification " +
+	"experimental-peer-skip-client-san-verification self-signed-cert-validity cipher-suites tls-min-version tls-max-version"
+
+// goes says what a flag's value is at a copy, if it is another one, and why it cannot go
+// along to a scratch cluster; empty: it can. files are those of a copy that speaks TLS.
+func goes(name string, files map[string]string) (value, why string) {
+	if files != nil && slices.Contains(strings.Fields(tlsFlags), name) {
+		return files[name], ""
+	}
+	return "", stays(name)
+}
+
+// stays says of a flag why it cannot go along to a scratch cluster that speaks plain HTTP.
+func stays(name string) string {
+	for _, f := range []struct{ why, names string }{
+		{"the copy uses its own value", "name data-dir wal-dir listen-client-urls listen-client-http-urls listen-peer-urls advertise-client-urls " +
+			"initial-advertise-peer-urls initial-cluster initial-cluster-state initial-cluster-token listen-metrics-urls addr bind-addr peer-addr peer-bind-addr"},
+		{"the copy runs without TLS", tlsFlags},
+		{"it applies to the real certificates", "client-crl-file peer-crl-file"},
+		{"it refers to resources outside the copy", "discovery discovery-srv discovery-srv-name discovery-fallback discovery-proxy discovery-endpoints discovery-token " +
+			"proxy cors host-whitelist log-output log-outputs enable-log-rotation log-rotation-config-json socket-reuse-port socket-reuse-address " +
+			"experimental-distributed-tracing-address enable-distributed-tracing experimental-enable-distributed-tracing birth-record birth-archive"},
+		{"its keys are on the member's host", "auth-token"},
+		{"it is for disaster recovery", "force-new-cluster unsafe-no-fsync on-data-loss"},
+		{"the configuration file is copied instead", "config-file"},
+	} {
+		if slices.Contains(strings.Fields(f.names), name) {
+			return f.why
+		}
+	}
+	for _, prefix := range []string{"discovery-", "proxy-"} {
+		if strings.HasPrefix(name, prefix) {
+			return "it refers to resources outside the copy"
+		}
+	}
+	return ""
+}
+
+// transferFile is a member's configuration file as its copy is started with it: what cannot
+// go along is taken out, and told, and everything else stands as it was written.
+func transferFile(text string, own []string, files map[string]string) (file []byte, left []string, err error) {
+	var doc yaml.Node
+	if err := yaml.Unmarshal([]byte(text), &doc); err != nil || len(doc.Content) == 0 || doc.Content[0].Kind != yaml.MappingNode {
+		return nil, nil, errors.New("its configuration file is not a YAML mapping")
+	}
+	top := doc.Content[0]
+	// keep passes over the keys of a mapping, whose flags begin with prefix.
+	keep := func(at *yaml.Node, prefix string) {
+		var kept []*yaml.Node
+		for i := 0; i+1 < len(at.Content); i += 2 {
+			key, value := at.Content[i], at.Content[i+1]
+			other, why := goes(prefix+key.Value, files)
+			if files == nil && strings.HasSuffix(key.Value, "-transport-security") {
+				why = stays("cert-file")
+			}
+			switch {
+			case why != "":
+				left = append(left, prefix+key.Value+": "+why)
+				continue
+			case other != "" && value.Value != "":
+				value = &yaml.Node{Kind: yaml.ScalarNode, Value: other, Style: yaml.DoubleQuotedStyle}
+			}
+			kept = append(kept, key, value)
+		}
+		at.Content = kept
+	}
+	for i := 0; i+1 < len(top.Content) && files != nil; i += 2 {
+		switch top.Content[i].Value {
+		case "client-transport-security":
+			keep(top.Content[i+1], "")
+		case "peer-transport-security":
+			keep(top.Content[i+1], "peer-")
+		}
+	}
+	keep(top, "")
+	for i := 0; i+1 < len(own); i += 2 {
+		top.Content = append(top.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: strings.TrimPrefix(own[i], "--")}, &yaml.Node{Kind: yaml.ScalarNode, Value: own[i+1], Style: yaml.DoubleQuotedStyle})
+	}
+	file, err = yaml.Marshal(top)
+	return file, left, err
+}
+
+// transfer splits a member's arguments and environment into what its copy is started
+// with and what is left out, each with why.
+func transfer(args []string, env, files map[string]string) (flags, environ, left []string) {
+	for i := 0; i < len(args); i++ {
+		a := args[i]
+		if !strings.HasPrefix(a, "-") {
+			flags = append(flags, a) // no flag: etcd refuses it, and so will the copy
+			continue
+		}
+		name, _, whole := strings.Cut(strings.TrimLeft(a, "-"), "=")
+		words := []string{a}
+		if f := review.Flags()[name]; !whole && f.Kind != "bool" && i+1 < len(args) && !strings.HasPrefix(args[i+1], "-") {
+			i++
+			words = append(words, args[i])
+		}
+		value, why := goes(name, files)
+		if why != "" {
+			left = append(left, "--"+name+": "+why)
+			continue
+		}
+		if value != "" {
+			words = []string{"--" + name, value}
+		}
+		flags = append(flags, words...)
+	}
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		flag, ours := strings.CutPrefix(name, "ETCD_")
+		value, why := goes(strings.ToLower(strings.ReplaceAll(flag, "_", "-")), files)
+		switch {
+		case !ours && !slices.Contains([]string{"GOGC", "GOMEMLIMIT", "GOMAXPROCS", "GODEBUG"}, name):
+			continue // of the machine, not of the member
+		case ours && why != "":
+			left = append(left, name+": "+why)
+			continue
+		}
+		environ = append(environ, name+"="+cmp.Or(value, env[name]))
+	}
+	return flags, environ, left
+}

@@ -1,0 +1,85 @@
+package rehearsal
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
+	"theseus/internal/vfs"
+	"theseus/upgrade/internal/learnerfile"
+	"theseus/upgrade/internal/rollout"
+)
+
+const (
+	learnerAdded = 15 * time.Second // after so long no request to add one is under way any more
+	learnerGone  = time.Minute      // for its removal
+)
+
+// DropLearner removes the learner that the note names from the cluster, and then the note.
+// The caller holds the lock of the state directory. It returns the learner's peer URL, "" if
+// there was no note.
+func DropLearner(ctx context.Context, inv *inventory.Inventory) (string, error) {
+	note, err := learnerfile.Read(vfs.OS, inv.State)
+	if err != nil || note.Text == "" {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, learnerGone)
+	defer cancel()
+	for {
+		gone := false
+		err = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
+			c, err := inv.Client()
+			if err != nil {
+				return err
+			}
+			defer func() { _ = c.Close() }()
+			gone, err = removeLearner(ctx, c, note.Text)
+			return err
+		})
+		// One that is not there may be about to come, if the tool was killed while it asked.
+		if err == nil && (gone || time.Since(note.Time) > learnerAdded) {
+			break
+		}
+		if health.Pause(ctx, health.PollEvery) != nil {
+			return note.Text, fmt.Errorf("the rehearsal's learner at %s is still in the cluster: %w; it does not vote, and %s removes it", note.Text, cmp.Or(err, ctx.Err()), rollout.Command("", "rehearse", "--remove-learner"))
+		}
+	}
+	if err := os.Remove(filepath.Join(inv.State, learnerfile.Name)); err != nil {
+		return note.Text, fmt.Errorf("the learner was removed, but its record could not be deleted: %w", err)
+	}
+	return note.Text, vfs.OS.SyncDir(inv.State)
+}
+
+// removeLearner removes the learner with this peer URL, and tells whether there was one. It
+// never removes a voter.
+func removeLearner(ctx context.Context, c *clientv3.Client, peer string) (bool, error) {
+	r, err := c.MemberList(ctx)
+	if err != nil {
+		return false, err
+	}
+	for _, m := range r.Members {
+		if !slices.Equal(m.PeerURLs, []string{peer}) {
+			continue
+		}
+		if !m.IsLearner {
+			return false, fmt.Errorf("member %x at %s has been promoted to a voter and will not be removed", m.ID, peer)
+		}
+		_, err := c.MemberRemove(ctx, m.ID)
+		if err = rpctypes.Error(err); errors.Is(err, rpctypes.ErrMemberNotFound) {
+			err = nil
+		}
+		return true, err
+	}
+	return false, nil
+}

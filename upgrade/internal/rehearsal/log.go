@@ -1,0 +1,421 @@
+package rehearsal
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sys/unix"
+
+	"theseus/glance"
+	"theseus/internal/display"
+	"theseus/internal/health"
+	"theseus/internal/journal"
+	"theseus/internal/textfile"
+	"theseus/internal/vfs"
+	"theseus/offline"
+	"theseus/upgrade/host"
+	"theseus/upgrade/internal/gather"
+	"theseus/upgrade/internal/learnerfile"
+	"theseus/upgrade/internal/rollout"
+	"theseus/upgrade/plan"
+	"theseus/upgrade/review"
+	"theseus/version"
+)
+
+// learnerFlags are the settings of a member that its learner has too: what shapes the log, and
+// what the members' peers ask of each other. No quota: who has less than the others would have
+// the whole cluster stop its writes.
+const learnerFlags = "snapshot-count heartbeat-interval election-timeout cipher-suites tls-min-version tls-max-version"
+
+// mayLearn says why no learner may join the cluster now.
+func mayLearn(f plan.Facts) error {
+	for _, m := range f.Members {
+		if bad := glance.Trouble(m); bad != "" {
+			return fmt.Errorf("cannot add a learner while a member is unhealthy: %s: fix that first, or rehearse without --with-log", bad)
+		}
+		if m.Cluster.Less(version.V3_4) {
+			return fmt.Errorf("learners need etcd 3.4 or later, and the cluster is at %s: rehearse without --with-log", m.Cluster.MinorString())
+		}
+		if len(peerURLs(f, m)) == 0 {
+			return fmt.Errorf("%s is not in the cluster's member list", m.Name)
+		}
+		for _, p := range m.Sees {
+			if p.Learner {
+				return fmt.Errorf("the cluster already has a learner, %s, and etcd allows only one: promote or remove it, or rehearse without --with-log", cmp.Or(p.Name, strings.Join(p.Peers, ",")))
+			}
+		}
+	}
+	return nil
+}
+
+// learn fills the copies' directories with the cluster's own log: a learner joins, catches up
+// and leaves, and each copy has what it has brought.
+func (r *rehearsal) learn(ctx context.Context, s *scratch) (err error) {
+	inv := r.o.Inventory
+	if err := journal.MakeDir(vfs.OS, inv.State); err != nil {
+		return fmt.Errorf("state directory: %w", err)
+	}
+	lock, err := journal.Lock(vfs.OS, inv.State) // no upgrade begins meanwhile
+	if err != nil {
+		return err
+	}
+	defer func() { _ = lock.Close() }()
+	if err := rollout.ClusterIdle(vfs.OS, inv.State); err != nil {
+		return err
+	}
+	l, err := r.newLearner(ctx, s)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	err = l.visit(ctx)
+	// It goes whatever has happened, also when the operator has had enough.
+	if _, gone := DropLearner(context.WithoutCancel(ctx), inv); gone != nil || err != nil {
+		return errors.Join(err, gone)
+	}
+	var id [8]byte
+	_, _ = rand.Read(id[:]) // never fails
+	peers := l.addresses()
+	for i, c := range s.members {
+		log, err := offline.Twin(l.dir, s.dataDir(c), offline.TwinOptions{Member: r.facts.Members[i].ID, Cluster: binary.BigEndian.Uint64(id[:]), Peer: peers})
+		if err != nil {
+			return fmt.Errorf("create the data directory for the copy of %s: %w", c.Name, err)
+		}
+		r.res.Log = &log
+	}
+	r.say("log         %s, fetched by a learner that was in the cluster for %s", describe(*r.res.Log), display.Short(time.Since(began)))
+	return nil
+}
+
+func describe(l offline.Log) string {
+	if l.Snapshot == 0 {
+		return fmt.Sprintf("all %d entries", l.Last)
+	}
+	return fmt.Sprintf("the snapshot at entry %d and the following entries up to %d", l.Snapshot, l.Last)
+}
+
+// learner is a process of the members' version that is a member for a while.
+type learner struct {
+	r       *rehearsal
+	s       *scratch
+	dir     string
+	peer    string // its peer URL
+	listen  string // the same by its address
+	metrics string // where it tells how far it is; no key can be read there
+	program Member
+	flags   []string
+	joined  string // what --initial-cluster is, once it is added
+}
+
+// newLearner finds out how a learner would be run, and whether the members reach it.
+func (r *rehearsal) newLearner(ctx context.Context, s *scratch) (*learner, error) {
+	ip, err := outward(ctx, r.facts)
+	if err != nil {
+		return nil, err
+	}
+	own, err := loopbacks(1)
+	if err != nil {
+		return nil, err
+	}
+	l := &learner{r: r, s: s, dir: filepath.Join(s.dir, plan.Learner+".etcd"), metrics: "http://" + own[0] + ":2379"}
+	// The oldest program is one that the cluster takes.
+	i, secure := 0, false
+	for j, m := range r.facts.Members {
+		if m.Server.Less(r.facts.Members[i].Server) {
+			i = j
+		}
+		secure = secure || speaksTLS(peerURLs(r.facts, m)...)
+	}
+	set, err := r.papersOf(i, secure)
+	if err != nil {
+		return nil, err
+	}
+	l.program = s.members[i]
+	for _, name := range strings.Fields(learnerFlags + " " + tlsFlags) {
+		if set[name] != "" && (strings.HasPrefix(name, "peer-") || strings.Contains(learnerFlags, name)) {
+			l.flags = append(l.flags, "--"+name+"="+set[name])
+		}
+	}
+	if ip.IsLoopback() && !secure {
+		l.listen = "http://" + own[0] + ":2380"
+		l.peer = l.listen
+		return l, nil
+	}
+	free, err := net.Listen("tcp", net.JoinHostPort(ip.String(), "0"))
+	if err != nil {
+		return nil, fmt.Errorf("find a port for a learner: %w", err)
+	}
+	l.listen = web(secure) + free.Addr().String()
+	_, port, _ := net.SplitHostPort(free.Addr().String())
+	_ = free.Close()
+	name, err := certified(set["peer-cert-file"], ip)
+	l.peer = web(secure) + net.JoinHostPort(name, port)
+	return l, err
+}
+
+// certified is this machine's address, or the name that a certificate has for it instead.
+func certified(file string, ip net.IP) (string, error) {
+	if file == "" {
+		return ip.String(), nil
+	}
+	text, err := textfile.ReadPEM(file)
+	if err != nil {
+		return "", fmt.Errorf("the learner's certificate: %w", err)
+	}
+	certs, err := new(twins).parse(text)
+	if err != nil {
+		return "", fmt.Errorf("the learner's certificate %s: %w", file, err)
+	}
+	if certs[0].VerifyHostname(ip.String()) == nil || len(certs[0].DNSNames) == 0 {
+		return ip.String(), nil
+	}
+	return certs[0].DNSNames[0], nil
+}
+
+// papersOf returns the settings of member i, with files that a learner here can show to the
+// members: those that the operator names, or else of a member on this machine.
+func (r *rehearsal) papersOf(i int, secure bool) (map[string]string, error) {
+	members := r.facts.Members
+	set := review.Settings(members[i].Args, members[i].Env, members[i].File)
+	if !secure || set["peer-auto-tls"] == "true" {
+		return set, nil
+	}
+	for flag, file := range map[string]string{"peer-cert-file": r.o.Peer.Cert, "peer-key-file": r.o.Peer.Key, "peer-trusted-ca-file": r.o.Peer.CACert} {
+		if r.o.Peer.Cert != "" {
+			set[flag] = file
+		}
+	}
+	if r.o.Peer.Cert != "" {
+		return set, nil
+	}
+	for j, m := range members {
+		h, has := r.o.Inventory.Members[j].Host, review.Settings(m.Args, m.Env, m.File)
+		if h.SSH != "" || m.Image != "" || has["peer-cert-file"] == "" {
+			continue
+		}
+		here := true
+		for _, flag := range []string{"peer-cert-file", "peer-key-file", "peer-trusted-ca-file"} {
+			if has[flag] != "" && !filepath.IsAbs(has[flag]) {
+				has[flag] = filepath.Join(h.Dir, has[flag])
+			}
+			set[flag] = has[flag]
+			here = here && (has[flag] == "" || unix.Access(has[flag], unix.R_OK) == nil)
+		}
+		if here {
+			return set, nil
+		}
+	}
+	return nil, errors.New("the learner needs a peer certificate, and this machine has none: pass one with --peer-cert, --peer-key and --peer-cacert, or rehearse on a member's host")
+}
+
+// outward is the address at which members reach this machine.
+func outward(ctx context.Context, f plan.Facts) (ip net.IP, err error) {
+	for _, m := range f.Members {
+		for _, raw := range peerURLs(f, m) {
+			u, err := url.Parse(raw)
+			if err != nil {
+				return nil, err
+			}
+			err = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
+				c, err := new(net.Dialer).DialContext(ctx, "tcp", u.Host)
+				if err != nil {
+					return err
+				}
+				if at, ok := c.LocalAddr().(*net.TCPAddr); ok && (ip == nil || ip.IsLoopback()) {
+					ip = at.IP
+				}
+				return c.Close()
+			})
+			if err != nil {
+				return nil, fmt.Errorf("cannot add a learner: this machine cannot reach %s at its peer URL %s: %s: rehearse on a member's host, or without --with-log", m.Name, raw, glance.OneLine(err))
+			}
+		}
+	}
+	return ip, nil
+}
+
+// visit is all that happens between the learner's addition and its removal.
+func (l *learner) visit(ctx context.Context) error {
+	c, err := l.r.o.Inventory.Client()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	err = l.wait(ctx, func() (bool, string, error) {
+		err := l.join(ctx, c)
+		if errors.Is(rpctypes.Error(err), rpctypes.ErrUnhealthy) { // as a member says that was started just now
+			return false, glance.OneLine(err), nil
+		}
+		return true, "", err
+	})
+	if err != nil {
+		return fmt.Errorf("add a learner: %w", err)
+	}
+	l.r.say("learner     %s joins the cluster to fetch the Raft log", l.peer)
+	x, err := host.New(l.spec())
+	if err != nil {
+		return err
+	}
+	err = l.known(ctx)
+	// At each start a member tells the cluster its name. The second time that is an entry which
+	// no snapshot has yet, and the log is known to be one that the old program starts with.
+	for range 2 {
+		if err == nil {
+			err = l.run(ctx, x)
+		}
+	}
+	return err
+}
+
+// run starts the learner, and ends it when it is level.
+func (l *learner) run(ctx context.Context, x host.Executor) error {
+	at, err := l.committed(ctx)
+	if err != nil {
+		return err
+	}
+	if err = glance.Bounded(ctx, health.HostTimeout, x.Start); err == nil {
+		err = l.level(ctx, x, at+1)
+	}
+	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), scratchStop)
+	defer cancel()
+	if x.Stop(ending) != nil {
+		err = errors.Join(err, l.s.kill(x))
+	}
+	return err
+}
+
+// committed is the last index that a member of the cluster tells.
+func (l *learner) committed(ctx context.Context) (last uint64, err error) {
+	w, err := health.Dial(l.r.o.Inventory)
+	if err != nil {
+		return 0, err
+	}
+	defer w.Close()
+	for _, m := range l.r.facts.Members {
+		last = max(last, w.Look(ctx, m.Name).Index)
+	}
+	if last == 0 {
+		return 0, errors.New("no member reported its Raft index")
+	}
+	return last, nil
+}
+
+// join adds the learner, once it is noted.
+func (l *learner) join(ctx context.Context, c *clientv3.Client) error {
+	if err := learnerfile.Write(vfs.OS, l.r.o.Inventory.State, l.peer); err != nil {
+		return err
+	}
+	return glance.Bounded(ctx, health.MoveTimeout, func(ctx context.Context) error {
+		added, err := c.MemberAddAsLearner(ctx, []string{l.peer})
+		if err != nil {
+			return err
+		}
+		var all []string
+		for _, m := range added.Members {
+			name := fmt.Sprintf("%x", m.ID) // names may be the same, and are not looked at
+			if m.ID == added.Member.ID {
+				name = plan.Learner
+			}
+			for _, u := range m.PeerURLs {
+				all = append(all, name+"="+u)
+			}
+		}
+		l.joined = strings.Join(all, ",")
+		return nil
+	})
+}
+
+// spec is how the learner is run. Clients have no way to it: what it advertises is where nobody
+// listens, and its own port is a socket in the copy's directory.
+func (l *learner) spec() host.Spec {
+	base := filepath.Join(l.s.dir, plan.Learner)
+	args := append([]string{l.program.Program}, l.program.words...)
+	args = append(args, "--name", plan.Learner, "--data-dir", l.dir, "--initial-cluster", l.joined, "--initial-cluster-state", "existing",
+		"--listen-peer-urls", l.listen, "--initial-advertise-peer-urls", l.peer,
+		"--listen-client-urls", "unix://localhost:1", "--advertise-client-urls", web(l.program.tls.client)+"127.0.0.1:1",
+		"--listen-metrics-urls", l.metrics, "--quota-backend-bytes", "-1")
+	env := slices.DeleteFunc(slices.Clone(l.program.env), func(kv string) bool { return strings.HasPrefix(kv, "ETCD_") })
+	return host.Spec{Kind: "process", Command: append(args, l.flags...), Env: env, Dir: l.s.dir, PIDFile: base + ".pid", Log: base + ".log"}
+}
+
+// known waits until all members have the learner in their list: one that starts before is
+// refused by who has not, and ends.
+func (l *learner) known(ctx context.Context) error {
+	w, err := health.Dial(l.r.o.Inventory)
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	return l.wait(ctx, func() (bool, string, error) {
+		for _, m := range l.r.facts.Members {
+			v := w.Look(ctx, m.Name)
+			if !slices.ContainsFunc(v.Sees, func(p plan.Peer) bool { return slices.Contains(p.Peers, l.peer) }) {
+				return false, m.Name + " does not list the learner yet " + v.Err, nil
+			}
+		}
+		return true, "", nil
+	})
+}
+
+// level waits until the learner has applied so many entries.
+func (l *learner) level(ctx context.Context, x host.Executor, want uint64) error {
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	return l.wait(ctx, func() (bool, string, error) {
+		if st, err := x.Inspect(ctx); err == nil && !st.Running {
+			return false, "", fmt.Errorf("the learner exited: %s", st.Detail)
+		}
+		m := plan.Member{Endpoint: l.metrics}
+		if err := glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error { return gather.Metrics(ctx, client, &m) }); err != nil {
+			return false, "it does not respond yet: " + glance.OneLine(err), nil
+		}
+		return m.Applied >= want, fmt.Sprintf("it has %d of %d entries: check that the members can reach this machine at %s", m.Applied, want, l.peer), nil
+	})
+}
+
+// wait asks until done says so, or the time that a member may take to catch up is over.
+func (l *learner) wait(ctx context.Context, done func() (ok bool, waits string, err error)) error {
+	limit := l.r.facts.Limits.Catchup
+	for began := time.Now(); ; {
+		ok, waits, err := done()
+		if ok || err != nil {
+			return err
+		}
+		if time.Since(began) > limit {
+			return fmt.Errorf("the learner is not ready after %s: %s", limit, waits)
+		}
+		if err := health.Pause(ctx, health.PollEvery); err != nil {
+			return err
+		}
+	}
+}
+
+// addresses returns what stands in the copies for peer URLs of the real cluster: the copies'
+// own, and for every other, of members that are gone or have moved, one where nobody listens.
+func (l *learner) addresses() func(string) string {
+	at := map[string]string{}
+	for i, m := range l.r.facts.Members {
+		for _, u := range peerURLs(l.r.facts, m)[:1] {
+			at[u] = l.s.members[i].peer()
+		}
+	}
+	return func(u string) string {
+		if at[u] == "" {
+			n := len(at)
+			at[u] = fmt.Sprintf("http://127.255.%d.%d:1", n>>8&255, n&255)
+		}
+		return at[u]
+	}
+}

@@ -1,0 +1,61 @@
+package rehearsal
+
+import (
+	"errors"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"theseus/internal/inventory"
+	"theseus/internal/vfs"
+	"theseus/test/cluster"
+	"theseus/upgrade/internal/gather"
+	"theseus/upgrade/internal/learnerfile"
+)
+
+// TestRehearseWithLog begins copies with the cluster's own log, which a learner has brought: all
+// of it, since no member has taken a snapshot. Of the learner nothing is left.
+func TestRehearseWithLog(t *testing.T) {
+	t.Parallel()
+	c, file := production(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, "3.5")}, cluster.Theseus(t).Path)
+	was, tmp := pids(c), t.TempDir()
+	inv, err := inventory.Load(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &rehearsal{o: Options{Inventory: inv, Dir: tmp, WithLog: true, Out: t.Output()}}
+	if r.facts, err = gather.All(t.Context(), inv, true); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(mayLearn(r.facts), r.open(t.Context(), unpacked{})); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := r.s.close(false); err != nil || len(scratches(t, tmp)) > 0 {
+			t.Errorf("%v, left behind: %v", err, scratches(t, tmp))
+		}
+	}()
+	if r.res.Log == nil || r.res.Log.Snapshot != 0 || r.res.Log.Last < 50 {
+		t.Errorf("log: %+v", r.res.Log)
+	}
+	if unlike, err := r.s.start(t.Context(), r.facts.Members[0].Cluster); unlike != "" || err != nil {
+		t.Fatal(unlike, err)
+	}
+	if r.judgeData(t.Context()); len(r.res.Predictions) > 0 {
+		t.Errorf("the data: %+v", r.res.Predictions)
+	}
+	copies, err := r.s.inv.Client()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = copies.Close() }()
+	for name, cli := range map[string]*clientv3.Client{"production": c.Client(), "the copy": copies} {
+		if list, err := cli.MemberList(t.Context()); err != nil || len(list.Members) != 3 {
+			t.Errorf("%s has the members %v, %v", name, list, err)
+		}
+	}
+	if note, err := learnerfile.Read(vfs.OS, inv.State); err != nil || note.Text != "" {
+		t.Errorf("noted: %+v, %v", note, err)
+	}
+	untouched(t, c, was)
+}

@@ -1,0 +1,489 @@
+package rehearsal
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"theseus/backup"
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
+	"theseus/internal/journal"
+	"theseus/internal/runner"
+	"theseus/internal/vfs"
+	"theseus/offline"
+	"theseus/upgrade/internal/gather"
+	"theseus/upgrade/internal/rollout"
+	"theseus/upgrade/plan"
+	"theseus/upgrade/review"
+	"theseus/version"
+)
+
+// Options say what is rehearsed. The zero value of all but Inventory works.
+type Options struct {
+	Inventory *inventory.Inventory
+	Backup    string        // ID of one in the archive; empty: one is taken and proven now
+	From      string        // the program that the copies start with; empty: the members' own
+	To        string        // the target's program on this machine; empty: the inventory's
+	Dir       string        // where the scratch cluster's directory is made; empty: the system's place for such
+	WithLog   bool          // a learner joins the cluster for a while, so that the copies have its log
+	Peer      inventory.TLS // what that learner shows the members; empty: the files of a member on this machine
+	Keep      bool          // leave the scratch cluster's files for a person to look at
+	Out       io.Writer
+	Format    string // text (default), live or json
+}
+
+// Rehearsal is what came of one.
+type Rehearsal struct {
+	Cluster     string           `json:"cluster"`
+	From        string           `json:"from"`
+	To          string           `json:"to"`
+	Backup      string           `json:"backup,omitempty"`
+	Steps       int              `json:"steps"`
+	Members     []Member         `json:"members,omitempty"`
+	Log         *offline.Log     `json:"log,omitempty"`    // the cluster's own, that the copies began with
+	Unlike      []string         `json:"unlike,omitempty"` // in what the copy is not like the cluster
+	Felt        []string         `json:"felt,omitempty"`   // by clients, as must be expected
+	Remarks     []plan.Remark    `json:"remarks"`          // of check, on the real cluster
+	Predictions []Prediction     `json:"predictions"`
+	Run         *rollout.Summary `json:"run,omitempty"`
+	Back        string           `json:"back,omitempty"` // the member that was taken back and forth, or why none was
+	Load        *LoadResult      `json:"load,omitempty"`
+	V2          string           `json:"v2,omitempty"` // what was verified of the v2 API
+	Wall        float64          `json:"wall"`         // seconds
+	Kept        string           `json:"kept,omitempty"`
+	Passed      bool             `json:"passed"`
+}
+
+// Prediction is a failure that the copy met and the real cluster would.
+type Prediction struct {
+	Step  string   `json:"step"`
+	Seen  string   `json:"seen"`
+	Log   []string `json:"log,omitempty"`
+	Means string   `json:"means"` // for production
+}
+
+// rehearsal is one under way.
+type rehearsal struct {
+	o     Options
+	res   Rehearsal
+	facts plan.Facts
+	steps []plan.Step // of the copy's plan
+	s     *scratch
+	m     backup.Manifest
+}
+
+// Rehearse carries the plan out on a copy of the cluster: made from a backup, on
+// loopback addresses of this machine, with the same number of members, names, programs
+// and flags as far as those transfer, and under load. The real cluster is read and
+// nothing else. An error means that there was no rehearsal; what the copy met is in the
+// predictions. Whatever was made is gone when it returns, unless it was to be kept.
+func Rehearse(ctx context.Context, o Options) (_ Rehearsal, err error) {
+	r := &rehearsal{o: o, res: Rehearsal{Cluster: o.Inventory.Cluster, Predictions: []Prediction{}, Remarks: []plan.Remark{}}}
+	if r.o.Out == nil {
+		r.o.Out = io.Discard
+	}
+	began := time.Now()
+	hosted := !slices.ContainsFunc(o.Inventory.Members, func(m inventory.Member) bool { return m.Host.Kind == "" })
+	if r.facts, err = gather.All(ctx, o.Inventory, hosted); err != nil {
+		return r.res, err
+	}
+	pinned := r.facts
+	pinned.Hold = true // the default of apply
+	p, findings := rollout.Evaluate(pinned)
+	r.res.From, r.res.To, r.res.Steps = p.From, p.To, len(p.Steps)
+	r.res.Remarks = append(r.res.Remarks, findings...)
+	if len(p.Steps) == 0 { // blocked, or nothing to do
+		r.res.Passed = !plan.Blocked(findings)
+		return r.res, nil
+	}
+	if o.WithLog {
+		if err := mayLearn(r.facts); err != nil {
+			return r.res, err
+		}
+	}
+	images, err := r.unpack(ctx)
+	defer func() { err = errors.Join(err, images.close(o.Keep)) }()
+	if err != nil {
+		return r.res, err
+	}
+	if err := r.open(ctx, images); err != nil {
+		return r.res, err
+	}
+	defer func() {
+		if cerr := r.s.close(o.Keep); err == nil {
+			err = cerr
+		}
+	}()
+	if o.Keep {
+		r.res.Kept = r.s.dir
+	}
+	if err := r.perform(ctx); err != nil {
+		return r.res, err
+	}
+	r.res.Wall = time.Since(began).Seconds()
+	r.res.Passed = len(r.res.Predictions) == 0 && !plan.Blocked(r.res.Remarks)
+	return r.res, nil
+}
+
+// say writes one line of progress.
+func (r *rehearsal) say(format string, args ...any) {
+	if r.o.Format != "json" {
+		_, _ = fmt.Fprintf(r.o.Out, format+"\n", args...)
+	}
+}
+
+// open takes the backup and makes the copy.
+func (r *rehearsal) open(ctx context.Context, images unpacked) error {
+	tls, err := seal(ctx, r.o.Inventory, r.facts)
+	if err != nil {
+		r.unlike("the copy runs without TLS: %s", glance.OneLine(err))
+	}
+	members, err := programs(ctx, r.o.Inventory, r.facts, r.o.From, images, tls)
+	if err != nil {
+		return err
+	}
+	if err := r.same(ctx); err != nil {
+		return err
+	}
+	if r.m, err = r.backup(ctx); err != nil {
+		return err
+	}
+	r.res.Backup, r.res.Members = r.m.ID, members
+	r.say("backup      %s", r.m.String())
+	fill := func(s *scratch) error { return s.restore(ctx, r.o.Inventory.Backup.Archive, r.m.ID) }
+	if r.o.WithLog {
+		fill = func(s *scratch) error { return r.learn(ctx, s) }
+	}
+	if r.s, err = makeScratch(r.o, r.m, members, tls, r.facts.Limits, fill); err != nil {
+		return err
+	}
+	for i, m := range r.s.members {
+		r.say("copy        %s: %s on %s%s", m.Name, m.Program, m.addr, withFlags(m))
+		for _, l := range m.LeftOut {
+			if i == 0 || !slices.Equal(m.LeftOut, r.s.members[0].LeftOut) {
+				r.say("            omitted %s", l)
+			}
+		}
+	}
+	for _, m := range r.facts.Members {
+		if m.Err != "" {
+			r.unlike("%s is down in production but running in the copy", m.Name)
+		}
+		if err := tls.strange(r.facts, m); err != nil {
+			r.predict("certificates", m.Name+": "+glance.OneLine(err), nil, "upgraded members would refuse to connect to "+m.Name+": add the host of its peer URL to its peer certificate")
+		}
+		if m.Learner {
+			r.unlike("%s is a learner in production but a voter in the copy", m.Name)
+		}
+	}
+	return nil
+}
+
+// same refuses a program in the target's place that is of another version.
+func (r *rehearsal) same(ctx context.Context) error {
+	if r.o.To == "" {
+		return nil
+	}
+	text, err := tellVersion(ctx, r.o.To)
+	if err != nil {
+		return fmt.Errorf("--to-binary: %w", err)
+	}
+	is, _, ours := plan.ReadVersion(text)
+	if t := r.facts.Target; !is.SameMinor(t.Version) || ours != t.Theseus {
+		return fmt.Errorf("--to-binary: %s is %s, but the target is %s: use the same version", r.o.To, firstLine(text), t)
+	}
+	return nil
+}
+
+func withFlags(m Member) string {
+	if m.file != "" {
+		return ", with its configuration file"
+	}
+	if len(m.Flags)+len(m.env) == 0 {
+		return ""
+	}
+	return ", with " + strings.Join(append(slices.Clone(m.env), m.Flags...), " ")
+}
+
+func (r *rehearsal) unlike(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	r.res.Unlike = append(r.res.Unlike, text)
+	r.say("differs     %s", text)
+}
+
+// backup takes one, or looks at the one that was named.
+func (r *rehearsal) backup(ctx context.Context) (backup.Manifest, error) {
+	archive := r.o.Inventory.Backup.Archive
+	if r.o.Backup == "" {
+		return rollout.TakeBackup(ctx, r.o.Inventory, nil)
+	}
+	if archive == "" {
+		return backup.Manifest{}, errors.New("the inventory has no backup archive: add backup: {archive: \"dir:/var/backups/etcd\"}")
+	}
+	return backup.Verify(ctx, archive, r.o.Backup)
+}
+
+// perform brings the copy up, walks the plan under load, and looks at what became of
+// the data. An error is an interruption, or a fault of the rehearsal itself.
+func (r *rehearsal) perform(ctx context.Context) error {
+	var want version.Version
+	for _, m := range r.facts.Members {
+		if want.Less(m.Cluster) {
+			want = m.Cluster
+		}
+	}
+	unlike, err := r.s.start(ctx, want)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if err != nil {
+		name, _ := r.s.ended(ctx)
+		step, means := "restore", "a cluster restored from this backup does not start, so the backup is no rollback path; check the log first"
+		if r.o.WithLog {
+			step, means = "log", "the members' current version cannot start from their own Raft log: do not restart any member until you know why"
+		}
+		r.predict(step, glance.OneLine(err), r.s.logs(cmp.Or(name, r.s.members[0].Name)), means)
+		return nil
+	}
+	if unlike != "" {
+		r.unlike("%s", unlike)
+	}
+	end, err := r.startClients(ctx)
+	if err != nil {
+		return err
+	}
+	healthy := r.walk(ctx)
+	if ctx.Err() != nil {
+		_, _ = end(ctx) // it only stops the clients now
+		return context.Cause(ctx)
+	}
+	r.judgeLoad(ctx, end)
+	if healthy {
+		r.judgeData(ctx)
+		r.judgeV2(ctx)
+	}
+	return nil
+}
+
+// walk is the plan, and one member back and forth. It tells whether the copy is whole.
+func (r *rehearsal) walk(ctx context.Context) bool {
+	f, err := gather.Gather(ctx, r.s.inv, r.s.hosts)
+	if err != nil {
+		r.predict("check", glance.OneLine(err), nil, "the same check would fail in production, before any change")
+		return true
+	}
+	f.Scratch, f.Hold = true, true
+	p, remarks := plan.Make(f)
+	if plan.Blocked(remarks) {
+		for _, m := range remarks {
+			if m.Severity == review.Block {
+				r.predict("plan", m.Code+": "+m.Why, nil, "the plan for the copy is blocked: "+m.Mend)
+			}
+		}
+		return true
+	}
+	if len(p.Steps) == 0 { // as when only the end of a hold is left to do: no restored cluster is held
+		r.res.Back = "nothing is left to do on the copy"
+		r.say("%s", r.res.Back)
+		return true
+	}
+	r.steps = p.Steps
+	r.say("")
+	o := rollout.RunOptions{Inventory: r.s.inv, Hosts: r.s.hosts, Plan: p, Dir: r.s.inv.State, File: r.s.file(), Limits: f.Limits,
+		Out: r.o.Out, Format: r.o.Format, Yes: true}
+	sum, err := rollout.Run(ctx, o)
+	r.res.Run = &sum
+	if !r.went(ctx, p, err) {
+		return false
+	}
+	if !r.backAndForth(ctx, p, o) {
+		return false
+	}
+	if sum.Held == nil {
+		return true
+	}
+	r.say("\nremoving the version pin")
+	o.Finish = true
+	sum, err = rollout.Run(ctx, o) // r.res.Run now covers the whole run
+	return r.went(ctx, p, err)
+}
+
+// backAndForth takes the member that was moved first back and moves it again, if there
+// is a rollback path other than the backup at the step where apply stops.
+func (r *rehearsal) backAndForth(ctx context.Context, p plan.Plan, o rollout.RunOptions) bool {
+	name := ""
+	for _, s := range p.Steps {
+		if s.Kind == plan.Swap && name == "" {
+			name = s.Member
+		}
+	}
+	last := len(p.Steps) - 1
+	if r.res.Run.Held != nil {
+		last = slices.IndexFunc(p.Steps, func(s plan.Step) bool { return s.Kind == plan.Release }) - 1
+	}
+	switch end := p.Steps[last].WayBack; {
+	case name == "":
+		r.res.Back = "the plan replaces no member"
+		return true
+	case end != plan.SwapBack && end != plan.LowerFirst:
+		r.res.Back = "not tested: after this plan, the only rollback path is to restore the backup"
+		r.say("%s", r.res.Back)
+		return true
+	}
+	r.say("\nrolling %s back, then upgrading it again", name)
+	_, err := rollout.Rollback(ctx, o, name)
+	if !r.went(ctx, p, err) {
+		return false
+	}
+	o.Plan = plan.Plan{}
+	_, err = rollout.Run(ctx, o)
+	if !r.went(ctx, p, err) {
+		return false
+	}
+	r.res.Back = name
+	return true
+}
+
+// went turns the end of a run into a prediction. It tells whether the run went well.
+func (r *rehearsal) went(ctx context.Context, p plan.Plan, err error) bool {
+	var stop *runner.Stop
+	switch {
+	case err == nil || ctx.Err() != nil:
+		return err == nil
+	case !errors.As(err, &stop):
+		r.predict("run", glance.OneLine(err), nil, "the upgrade would fail at the same point in production")
+		return false
+	}
+	step := rollout.ByID(p.Steps, nil)[stop.Step]
+	name := cmp.Or(stop.Step, "run")
+	if step.ID != "" {
+		name += " (" + step.Text() + ")"
+	}
+	r.predict(name, stop.What, stop.Seen, meaning(step, stop))
+	return false
+}
+
+// meaning is what a failed step would be in production.
+func meaning(s plan.Step, stop *runner.Stop) string {
+	switch s.Kind {
+	case plan.Stage:
+		return "the target does not run; nothing would have been changed"
+	case plan.Gate, plan.MoveLeader:
+		return "the upgrade would stop before changing " + s.Member + ", with all members running"
+	case plan.Stop:
+		return s.Member + " would hang while stopping; the tool never kills a member"
+	case plan.Swap, plan.Start, plan.Ready:
+		undone := "it could not be rolled back automatically"
+		if stop.Undid != "" {
+			undone = "undone: " + stop.Undid
+		}
+		return fmt.Sprintf("%s would be down while the other members keep quorum; %s", s.Member, undone)
+	case plan.AwaitVersion, plan.Lower:
+		return "all members would be running, between two versions, with this rollback path: " + rollout.Ways[s.WayBack]
+	}
+	return "the upgrade would stop at this step; " + cmp.Or(stop.Undid, "nothing would be undone")
+}
+
+func (r *rehearsal) predict(step, seen string, log []string, means string) {
+	r.res.Predictions = append(r.res.Predictions, Prediction{Step: step, Seen: seen, Log: log, Means: means})
+}
+
+// judgeLoad ends the clients and says what they felt.
+func (r *rehearsal) judgeLoad(ctx context.Context, end func(context.Context) (LoadResult, error)) {
+	res, err := end(ctx)
+	r.res.Load = &res
+	if recs, err := journal.Read[plan.Step](vfs.OS, r.s.inv.State); err == nil {
+		res.during(recs, rollout.ByID(r.steps, recs))
+	}
+	if err != nil {
+		r.predict("load", glance.OneLine(err), nil, "client requests would fail after the upgrade")
+	}
+	if res.Lost > 0 {
+		r.predict("load", fmt.Sprintf("%d of %d acknowledged writes are missing at the end", res.Lost, res.Acked), nil, "writes would be lost: do not upgrade")
+	}
+	if res.Missed > 0 {
+		r.predict("load", fmt.Sprintf("a watcher missed %d of %d acknowledged writes", res.Missed, res.Acked), nil, "controllers that rely on watches would miss changes")
+	}
+	r.judgeFailures(res)
+	if stall := r.facts.Limits.Stall.Seconds(); res.LongestGap > stall && len(r.s.members) > 2 {
+		r.predict("load", fmt.Sprintf("writes stalled for %s (limit: %s)", rollout.Seconds(res.LongestGap), r.facts.Limits.Stall), nil, "clients would see the same stall")
+	}
+}
+
+// judgeFailures tells the requests that failed. Those that a real etcd drops because it
+// is ended, or gives the leadership away, whoever makes it, predict nothing.
+func (r *rehearsal) judgeFailures(res LoadResult) {
+	first := -1
+	for i, f := range res.Failures {
+		if f.felt {
+			text := f.Step + ": " + f.Text + " (etcd drops in-flight requests when it stops or transfers leadership)"
+			if !slices.Contains(r.res.Felt, text) {
+				r.res.Felt = append(r.res.Felt, text)
+			}
+		} else if first < 0 {
+			first = i
+		}
+	}
+	if first >= 0 {
+		f := res.Failures[first]
+		r.predict(cmp.Or(f.Step, "load"), fmt.Sprintf("%d requests, %d failed; first failure that an etcd shutdown or leadership transfer does not explain: %s", res.Requests, res.Failed, f.Text), nil,
+			"clients that do not retry would see these errors")
+	}
+}
+
+// judgeData compares the members with each other and, at the backup's revision, with
+// the cluster that the backup is of.
+func (r *rehearsal) judgeData(ctx context.Context) {
+	w, err := health.Dial(r.s.inv)
+	if err != nil {
+		r.predict("hashes", glance.OneLine(err), nil, "data consistency could not be checked")
+		return
+	}
+	defer w.Close()
+	var top int64
+	for _, m := range r.s.members {
+		top = max(top, w.Look(ctx, m.Name).Revision)
+	}
+	var first plan.Hash
+	for i, m := range r.s.members {
+		h, err := hashSoon(ctx, w, m.Name, top)
+		if i == 0 {
+			first = h
+		}
+		if status.Code(err) == codes.Unimplemented {
+			r.say("%s returned no hash: its version does not support HashKV", m.Name)
+			continue
+		}
+		if err != nil {
+			r.predict("hashes", m.Name+" returned no hash: "+glance.OneLine(err), nil, "the member's data could not be verified")
+		} else if max(h.Compacted, 0) == max(first.Compacted, 0) && h.Hash != first.Hash {
+			r.predict("hashes", fmt.Sprintf("at revision %d, %s has hash %d and %s has %d", top, r.s.members[0].Name, first.Hash, m.Name, h.Hash), nil, "members would have different data: do not upgrade")
+		}
+		// What was compacted since the backup cannot be compared any more.
+		h, err = w.Hash(ctx, m.Name, r.m.Revision)
+		if err == nil && max(h.Compacted, 0) == max(r.m.Compacted, 0) && h.Hash != r.m.HashKV {
+			r.predict("hashes", fmt.Sprintf("%s has hash %d at the backup's revision %d, but the real cluster has %d", m.Name, h.Hash, r.m.Revision, r.m.HashKV), nil, "the upgrade would change data: do not upgrade")
+		}
+	}
+}
+
+// hashSoon asks again while a member has not come as far.
+func hashSoon(ctx context.Context, w *health.Client, name string, rev int64) (plan.Hash, error) {
+	for end := time.Now().Add(loadSettle); ; {
+		h, err := w.Hash(ctx, name, rev)
+		if err == nil || status.Code(err) == codes.Unimplemented || time.Now().After(end) || ctx.Err() != nil {
+			return h, err
+		}
+		_ = health.Pause(ctx, health.PollEvery) // ctx is looked at above
+	}
+}

@@ -1,0 +1,440 @@
+package rehearsal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"sigs.k8s.io/yaml"
+
+	"theseus/backup"
+	"theseus/glance"
+	"theseus/internal/bytesize"
+	"theseus/internal/display"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
+	"theseus/upgrade/host"
+	"theseus/upgrade/plan"
+	"theseus/version"
+)
+
+const (
+	scratchPrefix  = "theseus-rehearse-"
+	scratchCatchup = 2 * time.Minute // what a copy on one machine may take to be level
+	scratchServe   = time.Minute     // for the restored cluster to be healthy
+	scratchVersion = 30 * time.Second
+	scratchStop    = 12 * time.Second // then it is killed: it is ours, and holds a copy
+	scratchLog     = 64 << 20         // bytes that a member's log takes beside the data, twice
+)
+
+// Member is the copy of one member.
+type Member struct {
+	Name    string   `json:"name"`
+	Program string   `json:"program"` // that it starts with
+	Flags   []string `json:"flags"`   // that came along
+	LeftOut []string `json:"leftOut,omitempty"`
+	env     []string
+	words   []string // before the flags
+	file    string   // the text of the real one's configuration file, if it has one
+	addr    string
+	tls     struct{ client, peer bool } // which ports speak it
+	files   map[string]string           // in place of its certificates, by flag; nil: the copies speak no TLS
+}
+
+func (m Member) client() string { return web(m.tls.client) + m.addr + ":2379" }
+func (m Member) peer() string   { return web(m.tls.peer) + m.addr + ":2380" }
+
+func web(secure bool) string {
+	if secure {
+		return "https://"
+	}
+	return "http://"
+}
+
+// scratch is a cluster of this machine's that has the real one's data.
+type scratch struct {
+	dir     string
+	cluster string // its --initial-cluster
+	members []Member
+	inv     *inventory.Inventory
+	hosts   map[string]host.Executor
+	guard   *guard // ends all of it if the tool is killed
+}
+
+// programs finds what each copy starts with: the production member's own program where
+// it is on this machine, or else the one the operator names.
+func programs(ctx context.Context, inv *inventory.Inventory, f plan.Facts, from string, images unpacked, s *sealed) ([]Member, error) {
+	common := mostCommon(f)
+	var all []Member
+	for i, m := range f.Members {
+		want := m.Server
+		if want.IsZero() {
+			want = common
+		}
+		path := from
+		if h := inv.Members[i].Host; path == "" && h.SSH == "" && m.Image == "" {
+			path = m.Binary
+		}
+		if path == "" {
+			path = images.program(m)
+		}
+		if path == "" {
+			return nil, fmt.Errorf("the binary of %s is not on this machine: pass an etcd %s binary with --from-binary", m.Name, want)
+		}
+		text, err := tellVersion(ctx, path)
+		if err != nil {
+			return nil, fmt.Errorf("the binary of %s: %w: pass an etcd %s binary with --from-binary", m.Name, err, want)
+		}
+		is, _, ours := plan.ReadVersion(text)
+		if !ours && !is.SameMinor(want) || m.Err == "" && ours != (m.Theseus != "") {
+			return nil, fmt.Errorf("%s is %s, but %s runs %s: pass the same version with --from-binary", path, firstLine(text), m.Name, m.Runs())
+		}
+		c := Member{Name: m.Name, Program: path, files: s.files(m.Name)}
+		if s != nil {
+			c.tls.client, c.tls.peer = speaksTLS(m.Endpoint), speaksTLS(peerURLs(f, m)...)
+		}
+		if ours && filepath.Base(path) != "etcd" {
+			c.words = []string{"serve"}
+		}
+		c.Flags, c.env, c.LeftOut = transfer(m.Args, m.Env, c.files)
+		if c.file = m.File; c.file != "" {
+			if _, c.LeftOut, err = transferFile(c.file, nil, c.files); err != nil {
+				return nil, fmt.Errorf("%s: %w", m.Name, err)
+			}
+			c.Flags, c.env = nil, slices.DeleteFunc(c.env, func(kv string) bool { return strings.HasPrefix(kv, "ETCD_") })
+		}
+		if len(c.Flags) == 0 {
+			c.Flags = []string{}
+		}
+		all = append(all, c)
+	}
+	return all, nil
+}
+
+func mostCommon(f plan.Facts) (best version.Version) {
+	n := map[version.Version]int{}
+	for _, m := range f.Members {
+		if n[m.Server]++; !m.Server.IsZero() && n[m.Server] > n[best] {
+			best = m.Server
+		}
+	}
+	return best
+}
+
+// tellVersion asks a program of this machine for its version.
+func tellVersion(ctx context.Context, path string) (text string, err error) {
+	err = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
+		out, err := exec.CommandContext(ctx, path, "--version").Output()
+		text = string(out)
+		return err
+	})
+	return text, err
+}
+
+func firstLine(text string) string {
+	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
+	return line
+}
+
+// makeScratch has every member's directory filled and writes the inventory of the copy.
+// Nothing runs yet. On error nothing is left.
+func makeScratch(o Options, m backup.Manifest, members []Member, t *sealed, limits plan.Limits, fill func(*scratch) error) (s *scratch, err error) {
+	dir, err := os.MkdirTemp(o.Dir, scratchPrefix)
+	if err != nil {
+		return nil, fmt.Errorf("create a directory for the temporary cluster: %w", err)
+	}
+	s = &scratch{dir: dir, members: members, hosts: map[string]host.Executor{}}
+	guard, err := watch(dir, o.Keep)
+	if err != nil {
+		return nil, errors.Join(err, os.Remove(dir))
+	}
+	s.guard = guard
+	defer func() {
+		if err != nil {
+			_ = os.RemoveAll(dir)
+			guard.dismiss()
+		}
+	}()
+	if err := roomFor(dir, int64(len(members))*2*(m.Size+scratchLog)); err != nil {
+		return nil, err
+	}
+	hosts, err := loopbacks(len(members))
+	if err != nil {
+		return nil, err
+	}
+	var parts []string
+	for i := range members {
+		members[i].addr = hosts[i]
+		parts = append(parts, members[i].Name+"="+members[i].peer())
+	}
+	s.cluster = strings.Join(parts, ",")
+	certificates, err := t.write(dir, members)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.inventory(o, certificates, limits); err != nil {
+		return nil, err
+	}
+	return s, fill(s)
+}
+
+// token is of its own: no copy can ever join the real cluster.
+func (s *scratch) token() string { return filepath.Base(s.dir) }
+
+// restore fills the directories from a backup.
+func (s *scratch) restore(ctx context.Context, archive, id string) error {
+	for _, c := range s.members {
+		err := backup.Restore(ctx, archive, id, backup.RestoreOptions{
+			DataDir: s.dataDir(c), Name: c.Name, Cluster: s.cluster, PeerURLs: c.peer(), Token: s.token()})
+		if err != nil {
+			return fmt.Errorf("restore a copy of %s: %w", c.Name, err)
+		}
+	}
+	return nil
+}
+
+func roomFor(dir string, need int64) error {
+	free, _, err := host.Free(dir)
+	if err != nil {
+		return fmt.Errorf("check free space in %s: %w", dir, err)
+	}
+	if free < need {
+		return fmt.Errorf("the temporary cluster needs %s, but %s has %s free: set TMPDIR to another directory", bytesize.Text(need), dir, bytesize.Text(free))
+	}
+	return nil
+}
+
+// loopbacks returns n loopback addresses on which etcd's own ports are free.
+func loopbacks(n int) (hosts []string, err error) {
+	// A program that is started meanwhile would have copies of what is held here, and keep
+	// the members from their ports until its exec.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	var held []net.Listener
+	defer func() {
+		for _, l := range held {
+			_ = l.Close()
+		}
+	}()
+	for range 1000 * n {
+		if len(hosts) == n {
+			break
+		}
+		addr := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), 1+rand.IntN(250), 1+rand.IntN(250))
+		a, err := net.Listen("tcp", addr+":2379")
+		if err != nil {
+			continue
+		}
+		held = append(held, a)
+		b, err := net.Listen("tcp", addr+":2380")
+		if err != nil {
+			continue
+		}
+		held, hosts = append(held, b), append(hosts, addr)
+	}
+	if len(hosts) < n {
+		return nil, errors.New("no free loopback address in 1000 attempts: check that 127.0.0.0/8 is available on this machine")
+	}
+	return hosts, nil
+}
+
+func (s *scratch) dataDir(m Member) string { return filepath.Join(s.dir, m.Name+".etcd") }
+
+// inventory makes the copy's own, and writes it beside the data for those who keep it.
+func (s *scratch) inventory(o Options, t inventory.TLS, limits plan.Limits) error {
+	inv := &inventory.Inventory{Cluster: o.Inventory.Cluster + "-rehearsal", TLS: t, Auth: o.Inventory.Auth, V2: o.Inventory.V2, State: filepath.Join(s.dir, "state")}
+	inv.Target, inv.Hops = o.Inventory.Target, slices.Clone(o.Inventory.Hops)
+	if o.To != "" {
+		inv.Target = inventory.Program{Binary: o.To}
+	}
+	for i, p := range append([]inventory.Program{inv.Target}, inv.Hops...) {
+		if _, err := os.Stat(p.Binary); p.Binary == "" || err != nil {
+			flag := "--to-binary"
+			if i > 0 {
+				flag = "a local binary in hops"
+			}
+			return fmt.Errorf("%s is not a binary on this machine: provide the same version with %s", p.Host(), flag)
+		}
+	}
+	inv.Limits.Stall, inv.Limits.Stop = limits.Stall.String(), limits.Stop.String()
+	inv.Limits.Catchup = min(limits.Catchup, scratchCatchup).String()
+	for _, m := range s.members {
+		args := append([]string{m.Program}, m.words...)
+		own := []string{"--name", m.Name, "--data-dir", s.dataDir(m),
+			"--listen-client-urls", m.client(), "--advertise-client-urls", m.client(),
+			"--listen-peer-urls", m.peer(), "--initial-advertise-peer-urls", m.peer(),
+			"--initial-cluster", s.cluster, "--initial-cluster-token", s.token(), "--initial-cluster-state", "existing"}
+		base := filepath.Join(s.dir, m.Name)
+		if m.file != "" {
+			text, _, err := transferFile(m.file, own, m.files)
+			if err == nil {
+				err = os.WriteFile(base+".conf.yaml", text, 0o600)
+			}
+			if err != nil {
+				return fmt.Errorf("write the configuration file of the copy of %s: %w", m.Name, err)
+			}
+			own = []string{"--config-file", base + ".conf.yaml"}
+		}
+		args = append(args, own...)
+		inv.Members = append(inv.Members, inventory.Member{Name: m.Name, Endpoint: m.client(), Host: host.Spec{
+			Kind: "process", Command: append(args, m.Flags...), Env: m.env, Dir: s.dir, PIDFile: base + ".pid", Log: base + ".log"}})
+	}
+	text, err := yaml.Marshal(inv)
+	if err == nil {
+		err = os.WriteFile(s.file(), text, 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("write the temporary cluster's inventory: %w", err)
+	}
+	if s.inv, err = inventory.Load(s.file()); err != nil {
+		return err
+	}
+	s.hosts, err = s.inv.Hosts()
+	return err
+}
+
+func (s *scratch) file() string { return filepath.Join(s.dir, "inventory.yaml") }
+
+// start brings the copy up and waits until all members are well and the cluster version
+// is what it is in production. A version that does not come is told, and is no error.
+func (s *scratch) start(ctx context.Context, want version.Version) (unlike string, err error) {
+	for _, m := range s.members {
+		if err := glance.Bounded(ctx, health.HostTimeout, s.hosts[m.Name].Start); err != nil {
+			return "", fmt.Errorf("start the copy of %s: %w", m.Name, err)
+		}
+	}
+	w, err := health.Dial(s.inv)
+	if err != nil {
+		return "", err
+	}
+	defer w.Close()
+	began := time.Now()
+	for {
+		bad, at := "", ""
+		for _, m := range s.members {
+			v := w.Look(ctx, m.Name)
+			if text := glance.Trouble(v); text != "" {
+				bad = text
+			} else if !v.Cluster.SameMinor(want) {
+				at = v.Cluster.MinorString()
+			}
+		}
+		waited := time.Since(began)
+		switch {
+		case ctx.Err() != nil:
+			return "", context.Cause(ctx)
+		case bad == "" && at == "":
+			return "", s.alone(ctx)
+		case bad == "" && waited > scratchVersion:
+			return fmt.Sprintf("the copy has cluster version %s, the real cluster has %s", at, want.MinorString()), s.alone(ctx)
+		case bad != "" && waited > scratchServe:
+			return "", fmt.Errorf("the restored copy is still unhealthy after %s: %s", display.Short(waited), bad)
+		}
+		if name, said := s.ended(ctx); name != "" {
+			return "", fmt.Errorf("the copy of %s exited: %s", name, said)
+		}
+		_ = health.Pause(ctx, health.PollEvery) // ctx is looked at above
+	}
+}
+
+// alone removes the learner that brought the log, which the log knows of.
+func (s *scratch) alone(ctx context.Context) error {
+	if health.AtEtcd2(ctx, s.inv) {
+		return nil
+	}
+	c, err := s.inv.Client()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	return glance.Bounded(ctx, health.MoveTimeout, func(ctx context.Context) error {
+		r, err := c.MemberList(ctx)
+		if err != nil {
+			return err
+		}
+		for _, m := range r.Members {
+			if m.IsLearner {
+				if _, err := c.MemberRemove(ctx, m.ID); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// ended names a copy that does not run, and its last words.
+func (s *scratch) ended(ctx context.Context) (name, said string) {
+	for _, m := range s.members {
+		if st, err := s.hosts[m.Name].Inspect(ctx); err == nil && !st.Running {
+			return m.Name, st.Detail
+		}
+	}
+	return "", ""
+}
+
+// logs are a copy's last lines.
+func (s *scratch) logs(name string) []string {
+	x := s.hosts[name]
+	if x == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), health.LookTimeout)
+	defer cancel()
+	lines, err := x.Logs(ctx, 5)
+	if err != nil {
+		return nil
+	}
+	return lines
+}
+
+// close ends what runs, and removes everything unless it is to be kept.
+func (s *scratch) close(keep bool) error {
+	defer s.guard.dismiss()
+	ctx, cancel := context.WithTimeout(context.Background(), scratchStop)
+	defer cancel()
+	errs := make([]error, len(s.members))
+	health.Each(len(s.members), func(i int) {
+		x := s.hosts[s.members[i].Name]
+		if x == nil {
+			return
+		}
+		if err := x.Stop(ctx); err != nil {
+			errs[i] = s.kill(x)
+		}
+		_ = x.Close()
+	})
+	if keep {
+		return errors.Join(errs...)
+	}
+	return errors.Join(append(errs, os.RemoveAll(s.dir))...)
+}
+
+// kill ends a copy that did not end by itself: its process is our own, by the pid that
+// its executor found.
+func (s *scratch) kill(x host.Executor) error {
+	st, err := x.Inspect(context.Background())
+	if err != nil || !st.Running {
+		return err
+	}
+	text, _, _ := strings.Cut(st.ID, "@")
+	pid, err := strconv.Atoi(text)
+	if err != nil || pid <= 1 {
+		return fmt.Errorf("stop a temporary member: %s is still running: stop it manually", st.Detail)
+	}
+	if err := unix.Kill(pid, unix.SIGKILL); err != nil {
+		return fmt.Errorf("stop a temporary member: kill %d: %w", pid, err)
+	}
+	return nil
+}

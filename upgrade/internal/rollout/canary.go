@@ -1,0 +1,316 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"theseus/glance"
+	"theseus/internal/display"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
+	"theseus/internal/v2check"
+	"theseus/load"
+)
+
+const (
+	canaryEvery   = 50 * time.Millisecond // between two calls
+	CanaryTimeout = 3 * time.Second       // of one call, after which a client has failed
+)
+
+// Felt is what clients would have felt, as the canary measured it: one client with the
+// endpoints of all members that writes and reads all the time, and one watcher.
+type Felt struct {
+	Writes     int     `json:"writes"`
+	Reads      int     `json:"reads"`
+	Failed     int     `json:"failed"`
+	LongestGap float64 `json:"longestGap"` // seconds in which no write of all went well
+	Slowest    float64 `json:"slowest"`    // seconds that one request took
+	Events     int     `json:"events"`     // that the watcher was sent
+	Missed     int     `json:"missed"`     // acknowledged writes that the watcher was not sent
+	LeasesLost int     `json:"leasesLost"`
+	FirstError string  `json:"firstError,omitempty"`
+
+	// Of a second client, which runs where the v2 API is in use.
+	V2Writes     int     `json:"v2Writes,omitempty"`
+	V2Failed     int     `json:"v2Failed,omitempty"` // writes that no member accepted
+	V2LongestGap float64 `json:"v2LongestGap,omitempty"`
+}
+
+// add puts the parts of a run that was taken up again together.
+func (f *Felt) add(o Felt) {
+	f.Writes, f.Reads, f.Failed = f.Writes+o.Writes, f.Reads+o.Reads, f.Failed+o.Failed
+	f.Events, f.Missed, f.LeasesLost = f.Events+o.Events, f.Missed+o.Missed, f.LeasesLost+o.LeasesLost
+	f.LongestGap, f.Slowest = max(f.LongestGap, o.LongestGap), max(f.Slowest, o.Slowest)
+	f.V2Writes, f.V2Failed, f.V2LongestGap = f.V2Writes+o.V2Writes, f.V2Failed+o.V2Failed, max(f.V2LongestGap, o.V2LongestGap)
+	if f.FirstError == "" {
+		f.FirstError = o.FirstError
+	}
+}
+
+// canary is a light load for as long as a run takes. Its streams keep off the member
+// that is about to be stopped, since a stream makes real etcd take 8 s to end; its
+// calls do not, since they are to feel what clients feel. A nil canary measures nothing.
+type canary struct {
+	inv    *inventory.Inventory
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+	book   load.Book     // of its writes
+	v2     *v2check.Load // nil: the v2 API is not in use
+
+	mu      sync.Mutex // guards what follows
+	felt    Felt
+	last    time.Time // of the last write that went well
+	worst   time.Duration
+	past    []Second
+	streams *clientv3.Client
+	avoids  string
+	err     error // why nothing can be measured
+}
+
+func (r *run) startCanary() {
+	if r.o.NoCanary || r.o.wire != nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	c := &canary{inv: r.o.Inventory, cancel: cancel, v2: startV2Load(r.o.Inventory, r.steps)}
+	r.canary = c
+	if !health.AtEtcd2(ctx, c.inv) {
+		c.wg.Go(func() { c.run(ctx) })
+	}
+}
+
+// run connects, and keeps the writer, the reader and the watcher going until ctx ends.
+func (c *canary) run(ctx context.Context) {
+	calls, err := c.inv.Client()
+	if err != nil {
+		c.fail(err)
+		return
+	}
+	defer func() { _ = calls.Close() }()
+	streams, err := c.inv.Client()
+	if err != nil {
+		c.fail(err)
+		return
+	}
+	defer func() { _ = streams.Close() }()
+	c.mu.Lock()
+	c.streams = streams
+	c.point()
+	c.mu.Unlock()
+	key := health.CanaryPrefix(c.inv.Cluster) + "load"
+	from, lease, err := c.first(ctx, calls, key)
+	if err != nil {
+		c.fail(err)
+		return
+	}
+	var wg sync.WaitGroup
+	wrote := make(chan struct{}) // closed when no write is in flight any more
+	wg.Go(func() { defer close(wrote); c.write(ctx, calls, key, lease) })
+	wg.Go(func() { c.read(ctx, calls, key) })
+	wg.Go(func() { c.watch(ctx, streams, key, from, wrote) })
+	wg.Go(func() { c.keep(ctx, streams, lease) })
+	wg.Wait()
+	c.mu.Lock()
+	c.streams = nil
+	c.mu.Unlock()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), CanaryTimeout)
+	defer cancel()
+	_, _ = calls.Delete(ctx, health.CanaryPrefix(c.inv.Cluster), clientv3.WithPrefix()) // else they go with the lease
+	_, _ = calls.Revoke(ctx, lease)
+}
+
+func (c *canary) fail(err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.err = err
+}
+
+// first makes the lease and the first write, from whose revision the watcher starts.
+func (c *canary) first(ctx context.Context, cli *clientv3.Client, key string) (int64, clientv3.LeaseID, error) {
+	ctx, cancel := context.WithTimeout(ctx, health.TouchTimeout)
+	defer cancel()
+	lease, err := cli.Grant(ctx, health.CanaryTTL)
+	if err != nil {
+		return 0, 0, err
+	}
+	put, err := cli.Put(ctx, key, "0", clientv3.WithLease(lease.ID))
+	if err != nil {
+		return 0, 0, err
+	}
+	return put.Header.Revision + 1, lease.ID, nil
+}
+
+// canaryFlight bounds the calls that are on their way; above it a beat is left out.
+const canaryFlight = 100
+
+// took notes how long one request took. The caller holds the lock.
+func (c *canary) took(begin time.Time) {
+	c.felt.Slowest = max(c.felt.Slowest, c.beat(time.Since(begin)).Slowest)
+}
+
+func (c *canary) write(ctx context.Context, cli *clientv3.Client, key string, lease clientv3.LeaseID) {
+	c.mu.Lock()
+	c.last = time.Now()
+	c.mu.Unlock()
+	load.Beat(ctx, canaryEvery, CanaryTimeout, canaryFlight, func(ctx context.Context, n int) {
+		begin := time.Now()
+		put, err := cli.Put(ctx, key, fmt.Sprint(n), clientv3.WithLease(lease))
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.took(begin)
+		if c.felt.Writes++; err != nil {
+			c.failed("write", err)
+			return
+		}
+		gap := time.Since(c.last)
+		c.last, c.worst = time.Now(), max(c.worst, gap)
+		c.felt.LongestGap = max(c.felt.LongestGap, gap.Round(time.Millisecond).Seconds())
+		c.book.Wrote(put.Header.Revision)
+	})
+}
+
+func (c *canary) failed(what string, err error) {
+	c.felt.Failed++
+	c.past[len(c.past)-1].Failed++ // took has noted the request
+	if c.felt.FirstError == "" {
+		c.felt.FirstError = what + ": " + glance.OneLine(err)
+	}
+}
+
+func (c *canary) read(ctx context.Context, cli *clientv3.Client, key string) {
+	load.Beat(ctx, canaryEvery, CanaryTimeout, canaryFlight, func(ctx context.Context, _ int) {
+		begin := time.Now()
+		_, err := cli.Get(ctx, key)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.took(begin)
+		if c.felt.Reads++; err != nil {
+			c.failed("read", err)
+		}
+	})
+}
+
+// watch follows the key from a revision. It goes on a little after ctx has ended, so
+// that the last writes are not called missed.
+func (c *canary) watch(ctx context.Context, cli *clientv3.Client, key string, from int64, wrote <-chan struct{}) {
+	wctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stopAfter := context.AfterFunc(ctx, func() {
+		defer cancel()
+		<-wrote // the write in flight may be acknowledged only now
+		c.book.Settle(wctx, CanaryTimeout)
+	})
+	defer stopAfter()
+	c.book.Follow(wctx, cli, key, from)
+}
+
+// keep keeps the lease alive.
+func (c *canary) keep(ctx context.Context, cli *clientv3.Client, lease clientv3.LeaseID) {
+	for ctx.Err() == nil {
+		alive, err := cli.KeepAlive(ctx, lease)
+		if err != nil {
+			return
+		}
+		for range alive {
+		}
+		if ctx.Err() == nil {
+			c.mu.Lock()
+			c.felt.LeasesLost++
+			c.mu.Unlock()
+			return
+		}
+	}
+}
+
+// avoid moves the streams away from a member that is about to be stopped; the empty name
+// lets them go anywhere again.
+func (c *canary) avoid(name string) {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.avoids = name
+	c.point()
+}
+
+func (c *canary) point() {
+	if c.streams == nil {
+		return
+	}
+	var eps []string
+	for _, m := range c.inv.Members {
+		if m.Name != c.avoids || len(c.inv.Members) == 1 {
+			eps = append(eps, m.Endpoint)
+		}
+	}
+	if !slices.Equal(eps, c.streams.Endpoints()) {
+		c.streams.SetEndpoints(eps...)
+	}
+}
+
+// stalled says how long writes stood still since it was asked last, if that is longer
+// than the limit. One or two members cannot be moved without a gap.
+func (c *canary) stalled(limit time.Duration) string {
+	if c == nil || len(c.inv.Members) < 3 {
+		return ""
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	worst := c.worst
+	c.worst = 0
+	if worst <= limit {
+		return ""
+	}
+	return display.Short(worst)
+}
+
+// now is one line for the table.
+func (c *canary) now() string {
+	if c == nil {
+		return ""
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err != nil {
+		return "clients: not measured: " + glance.OneLine(c.err)
+	}
+	f := c.felt
+	return fmt.Sprintf("clients: %d requests, %d failed, longest gap %s", f.Writes+f.Reads, f.Failed, time.Duration(f.LongestGap*float64(time.Second)).Round(time.Millisecond))
+}
+
+// end stops the load, removes its keys and waits.
+func (c *canary) end() {
+	if c == nil {
+		return
+	}
+	c.cancel()
+	c.v2.Stop()
+	c.wg.Wait()
+}
+
+// result is what was measured, after end.
+func (c *canary) result() Felt {
+	if c == nil {
+		return Felt{}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f := c.felt
+	f.Events, f.Missed = c.book.Events(), c.book.Missed()
+	v2 := c.v2.Stop()
+	f.V2Writes, f.V2Failed, f.V2LongestGap = v2.Writes, v2.Failed, v2.LongestGap.Round(time.Millisecond).Seconds()
+	if v2.FirstError != nil && f.FirstError == "" {
+		f.FirstError = "v2 write: " + glance.OneLine(v2.FirstError)
+	}
+	if c.err != nil && f.FirstError == "" {
+		f.FirstError = strings.TrimSpace("not measured: " + glance.OneLine(c.err))
+	}
+	return f
+}

@@ -1,0 +1,264 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/journal"
+	"theseus/internal/pin"
+	"theseus/internal/vfs"
+	"theseus/upgrade/internal/gather"
+	"theseus/upgrade/plan"
+	"theseus/version"
+)
+
+// Held is a hold of the cluster version that stands.
+type Held struct {
+	Version string    `json:"version"`        // the cluster's
+	Since   time.Time `json:"since"`          // to a second
+	Until   time.Time `json:"until,omitzero"` // when it ends by itself; zero: by 'finish' only
+}
+
+func (h Held) String() string {
+	text := fmt.Sprintf("the cluster version is pinned at %s since %s", h.Version, h.Since.Local().Format(time.DateTime))
+	if h.Since.IsZero() { // a cluster of etcd 2 has always been pinned
+		text = "the cluster version is pinned at " + h.Version
+	}
+	if h.Until.IsZero() {
+		return text + ", until 'finish'"
+	}
+	return text + ", until " + h.Until.Local().Format(time.DateTime) + " or 'finish'"
+}
+
+// BeginHold keeps the cluster version from rising for d, or until EndHold if d is 0. A hold
+// that stands is left as it is.
+func BeginHold(ctx context.Context, c *clientv3.Client, d time.Duration) error {
+	_, err := clientv3.RetryLeaseClient(c).LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: version.HoldLease, TTL: version.HoldTTL(time.Now(), d)})
+	return unless(rpctypes.ErrNotCapable, unless(rpctypes.ErrLeaseExist, err)) // cluster version 2.3 is always pinned
+}
+
+// EndHold lets the cluster version rise again.
+func EndHold(ctx context.Context, c *clientv3.Client) error {
+	_, err := pin.End(ctx, clientv3.RetryLeaseClient(c))
+	return unless(rpctypes.ErrLeaseNotFound, err)
+}
+
+// ReadHold returns the hold that stands, nil if there is none.
+func ReadHold(ctx context.Context, c *clientv3.Client) (*version.Hold, error) {
+	r, err := clientv3.RetryLeaseClient(c).LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: version.HoldLease})
+	if status.Code(err) == codes.Unimplemented {
+		return renewHold(ctx, c)
+	}
+	if err != nil || r.TTL < 0 {
+		return nil, unless(rpctypes.ErrLeaseNotFound, err)
+	}
+	h := version.ReadHold(time.Now(), r.GrantedTTL, r.TTL)
+	return &h, nil
+}
+
+// renewHold is ReadHold for etcd 3.0, which reports on a lease only by renewing it.
+func renewHold(ctx context.Context, c *clientv3.Client) (*version.Hold, error) {
+	r, err := c.KeepAliveOnce(ctx, version.HoldLease)
+	if err != nil {
+		return nil, unless(rpctypes.ErrLeaseNotFound, err)
+	}
+	h := version.ReadHold(time.Now(), r.TTL, r.TTL)
+	return &h, nil
+}
+
+// with runs f with a client of all members.
+func (w *liveWire) with(ctx context.Context, f func(context.Context, *clientv3.Client) error) error {
+	c, err := w.inv.Client()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	return glance.Bounded(ctx, health.MoveTimeout, func(ctx context.Context) error { return f(ctx, c) })
+}
+
+func (w *liveWire) hold(ctx context.Context, d time.Duration) error {
+	if w.AtEtcd2(ctx) {
+		return nil
+	}
+	return w.with(ctx, func(ctx context.Context, c *clientv3.Client) error { return BeginHold(ctx, c, d) })
+}
+
+func (w *liveWire) release(ctx context.Context) error { return w.with(ctx, EndHold) }
+
+// unless is err, or nil if it says what is as good as success.
+func unless(good, err error) error {
+	if err = rpctypes.Error(err); errors.Is(err, good) {
+		return nil
+	}
+	return err
+}
+
+func (w *liveWire) held(ctx context.Context) (h *version.Hold, err error) {
+	if w.AtEtcd2(ctx) {
+		return &version.Hold{}, nil
+	}
+	err = w.with(ctx, func(ctx context.Context, c *clientv3.Client) error { h, err = ReadHold(ctx, c); return err })
+	return h, err
+}
+
+// heldNow is the hold that stands, with the version that it keeps; nil if there is none.
+func heldNow(ctx context.Context, w wire, views []view) (*Held, error) {
+	h, err := w.held(ctx)
+	if err != nil || h == nil {
+		return nil, err
+	}
+	x := &Held{Version: health.ClusterVersion(views).MinorString(), Since: h.Since.UTC()}
+	if h.Left > 0 {
+		x.Until = time.Now().Add(h.Left).UTC().Truncate(time.Second)
+	}
+	return x, nil
+}
+
+// hold is the step that begins the hold. One that stands already, by hand or from before
+// the tool was killed, is left as it is.
+func hold(r *run, ctx context.Context, s plan.Step) (string, error) {
+	limit, err := time.ParseDuration(s.For)
+	if err != nil && s.For != "" {
+		return "", fmt.Errorf("invalid pin duration %q in the plan: %w", s.For, err)
+	}
+	var h *Held
+	if err = r.w.hold(ctx, limit); err == nil {
+		h, err = heldNow(ctx, r.w, r.check.Observe(ctx))
+	}
+	switch {
+	case err != nil:
+		return "", fmt.Errorf("pin the cluster version: %w", err)
+	case h == nil:
+		return "", errors.New("the version pin was removed right after it was set: check whether another client removes it")
+	}
+	return h.String(), nil
+}
+
+// release is the step that ends it. On the way forward all members have to be well: while
+// one does not tell its version nothing rises, and who waits for it would not know why.
+func release(r *run, ctx context.Context, _ plan.Step) (string, error) {
+	views := r.check.Observe(ctx)
+	if r.p.Back != nil && health.ClusterVersion(views).V2Only() {
+		return "etcd 2.3 stores no version pin", nil
+	}
+	for _, v := range views {
+		if bad := glance.Trouble(v); bad != "" && r.p.Back == nil {
+			return "", fmt.Errorf("the cluster version stays pinned: %s", bad)
+		}
+	}
+	if err := r.w.release(ctx); err != nil {
+		return "", fmt.Errorf("unpin the cluster version: %w", err)
+	}
+	return "the cluster version is no longer pinned", nil
+}
+
+// errHeld ends a walk at the end of the hold, for which it takes a 'finish'.
+var errHeld = errors.New("the cluster version is pinned")
+
+// soaks tells whether the walk ends before s: the hold stands, and nobody has asked for
+// its end. What cannot be asked stands.
+func (r *run) soaks(ctx context.Context, s plan.Step) bool {
+	if s.Kind != plan.Release || r.o.Finish || r.p.Back != nil || !slices.ContainsFunc(r.steps, func(t plan.Step) bool { return t.Kind == plan.Hold }) {
+		return false
+	}
+	views := r.check.Observe(ctx)
+	h, err := heldNow(ctx, r.w, views)
+	if err != nil {
+		r.show.Note("cannot determine whether the cluster version is pinned: %s", glance.OneLine(err))
+		h = &Held{Version: health.ClusterVersion(views).MinorString()}
+	}
+	r.held = h
+	return h != nil
+}
+
+// ToRelease is the step that ends the hold, if all before it is done.
+func ToRelease(p *progress, steps []plan.Step) (end plan.Step, ok bool) {
+	if p.Ended != "" || p.Back != nil {
+		return end, false
+	}
+	i := slices.IndexFunc(steps, func(s plan.Step) bool { return s.Kind == plan.Release || !p.Done[s.ID] })
+	if i < 0 || steps[i].Kind != plan.Release {
+		return end, false
+	}
+	return steps[i], true
+}
+
+// AfterHold is what the operator can do while the cluster version is held.
+func AfterHold(file string) string {
+	return Command(file, "finish") + " removes the version pin, " + Command(file, "rollback") + " rolls back"
+}
+
+// Overtaken tells whether the run waits for its 'finish' and the inventory has come to name
+// another Theseus than its members run: that one is tried under the same hold.
+func Overtaken(ctx context.Context, o RunOptions) (bool, error) {
+	recs, err := journal.Read[plan.Step](vfs.OS, o.Dir)
+	if err != nil {
+		return false, err
+	}
+	p, err := journal.ReadPlan[plan.Plan](vfs.OS, o.Dir, recs)
+	if err != nil {
+		return false, err
+	}
+	now := journal.Replay(recs)
+	if end, waits := ToRelease(now, p.Steps); !waits || now.Done[end.ID] {
+		return false, nil
+	}
+	f, err := gather.Gather(ctx, o.Inventory, o.Hosts)
+	return f.Target.Theseus && slices.ContainsFunc(f.Members, func(m plan.Member) bool {
+		return m.Theseus != "" && (m.Rebuilt || f.Target.Product != "" && m.Theseus != f.Target.Product)
+	}), err
+}
+
+// soak completes the status of a run that waits for 'finish'.
+func (s *Status) soak(ctx context.Context, w *liveWire, views []view, file string) {
+	h, err := heldNow(ctx, w, views)
+	if s.Summary != nil {
+		s.Summary.Held = nil // it says how it was
+	}
+	switch s.Held = h; {
+	case err != nil:
+		s.State = "held when it was last asked (" + glance.OneLine(err) + ")"
+	case h == nil:
+		s.State, s.Next = "the hold is over", Command(file, "finish")+" completes the upgrade"
+	}
+	health.Each(len(views), func(i int) {
+		if views[i].Err == "" { // who does not tell counts nothing
+			_ = glance.Bounded(ctx, health.LookTimeout, func(ctx context.Context) error { return gather.Metrics(ctx, w.HTTP, &views[i]) })
+		}
+	})
+	var leaders, applies, reads int64
+	for _, v := range views {
+		leaders, applies, reads = max(leaders, v.LeaderChanges), applies+v.SlowApplies, reads+v.SlowReads
+	}
+	s.Felt = fmt.Sprintf("%d leader changes, %d slow writes and %d slow reads since the members started", leaders, applies, reads)
+}
+
+// wayNow is the way back from a run as the cluster is now.
+func wayNow(steps []plan.Step, views []view) plan.WayBack {
+	var before version.Version
+	for _, s := range steps {
+		if s.Kind == plan.Swap && s.Before != nil && !s.Before.Version.IsZero() && (before.IsZero() || s.Before.Version.Less(before)) {
+			before = s.Before.Version.Trunc()
+		}
+	}
+	switch cluster := health.ClusterVersion(views); {
+	case before.IsZero():
+		return ""
+	case !before.Less(cluster):
+		return plan.SwapBack
+	case canLower(views, cluster, before):
+		return plan.LowerFirst
+	}
+	return plan.Restore
+}

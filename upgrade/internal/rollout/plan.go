@@ -1,0 +1,74 @@
+package rollout
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"theseus/upgrade/plan"
+	"theseus/upgrade/review"
+)
+
+// Evaluate returns the plan for f, and the findings for that same plan. check, plan and rehearse
+// all use it, so they name the same point of no return.
+func Evaluate(f plan.Facts) (plan.Plan, []plan.Remark) {
+	p, _ := plan.Make(f) // Check repeats these findings
+	return p, plan.Check(f)
+}
+
+// Ways are the ways back in words.
+var Ways = map[plan.WayBack]string{
+	plan.NothingDone: "nothing to undo",
+	plan.SwapBack:    "reinstall the old version, one member at a time",
+	plan.LowerFirst:  "downgrade the cluster version, then reinstall the old version",
+	plan.Restore:     "restore the backup, which loses all writes made since it was taken",
+}
+
+// ShowPlan prints a plan as a numbered list; the way back is told where it changes.
+func ShowPlan(w io.Writer, p plan.Plan, remarks []plan.Remark) error {
+	if len(p.Steps) > 0 {
+		_, _ = fmt.Fprintf(w, "%s: from %s to %s in %d steps\n", p.Cluster, p.From, p.To, len(p.Steps))
+	}
+	way := plan.WayBack("")
+	for i, s := range p.Steps {
+		if s.WayBack != way {
+			way = s.WayBack
+			_, _ = fmt.Fprintf(w, "\n  rollback path: %s\n", Ways[way])
+		}
+		mark := ""
+		if s.Point {
+			mark = "   << point of no return"
+		}
+		_, _ = fmt.Fprintf(w, "%4d. %-40s %s%s\n", i+1, s.Text(), s.Why, mark)
+	}
+	if len(p.Steps) > 0 && len(remarks) > 0 {
+		_, _ = fmt.Fprintln(w)
+	}
+	return ShowRemarks(w, remarks)
+}
+
+// ShowRemarks prints findings with what to do about each. What is the same at several
+// members is said once.
+func ShowRemarks(w io.Writer, remarks []plan.Remark) error {
+	n := map[review.Severity]int{}
+	said := map[plan.Remark]bool{}
+	for _, r := range remarks {
+		n[r.Severity]++
+		one := r
+		one.Member = ""
+		if said[one] {
+			continue
+		}
+		said[one] = true
+		var of []string
+		for _, o := range remarks {
+			if o.Code == r.Code && o.Severity == r.Severity && o.Why == r.Why && o.Mend == r.Mend {
+				of = append(of, cmp.Or(o.Member, "cluster"))
+			}
+		}
+		_, _ = fmt.Fprintf(w, "%s: %s %s\n    why: %s\n    fix: %s\n\n", strings.Join(of, ", "), r.Severity, r.Code, r.Why, r.Mend)
+	}
+	_, err := fmt.Fprintf(w, "%d block, %d warn, %d info\n", n[review.Block], n[review.Warn], n[review.Info])
+	return err
+}

@@ -1,0 +1,82 @@
+package rollout
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"theseus/internal/vfs"
+)
+
+// pulseName is the file by which a run tells who looks on how it goes. It is written anew
+// every second and not synced, and nothing but looking depends on it.
+const pulseName = "live.json"
+
+// maxSeconds is how far back it tells what clients felt.
+const maxSeconds = 600
+
+// Pulse is what only the process that works on a run knows.
+type Pulse struct {
+	Waits   string    `json:"waits,omitempty"` // what the step waits for
+	Since   time.Time `json:"since,omitzero"`
+	Clients []Second  `json:"clients"`
+}
+
+// Second is what clients felt in one second, as the canary measured it.
+type Second struct {
+	At       time.Time `json:"at"`
+	Requests int       `json:"requests"`
+	Failed   int       `json:"failed,omitempty"`
+	Slowest  float64   `json:"slowest"` // seconds that one request took
+}
+
+// tell writes the pulse. A disk that is full must not stop a run.
+func tell(r *run) {
+	p := Pulse{Clients: r.canary.seconds()}
+	p.Waits, p.Since = r.show.Awaited()
+	text, err := json.Marshal(p)
+	if err != nil {
+		return
+	}
+	name := r.j.Path(pulseName)
+	f, err := r.o.FS.OpenFile(name+".tmp", os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
+	if err != nil {
+		return
+	}
+	_, err = f.Write(text)
+	if errors.Join(err, f.Close()) == nil {
+		_ = r.o.FS.Rename(name+".tmp", name)
+	}
+}
+
+// readPulse reads what was told last; nothing where a crash has torn it.
+func readPulse(fs vfs.FS, dir string) (p Pulse) {
+	text, err := vfs.ReadFile(fs, filepath.Join(dir, pulseName))
+	if err != nil || json.Unmarshal(text, &p) != nil {
+		return Pulse{}
+	}
+	return p
+}
+
+// beat counts a request that has ended just now. The caller holds the lock.
+func (c *canary) beat(took time.Duration) *Second {
+	now := time.Now().UTC().Truncate(time.Second)
+	if n := len(c.past); n == 0 || c.past[n-1].At.Before(now) {
+		c.past = append(c.past[max(0, n-maxSeconds+1):], Second{At: now})
+	}
+	s := &c.past[len(c.past)-1]
+	s.Requests, s.Slowest = s.Requests+1, max(s.Slowest, took.Round(time.Millisecond).Seconds())
+	return s
+}
+
+func (c *canary) seconds() []Second {
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Clone(c.past)
+}

@@ -1,0 +1,191 @@
+package rollout
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"path/filepath"
+	"strings"
+
+	"theseus/glance"
+	"theseus/internal/display"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
+	"theseus/internal/journal"
+	"theseus/internal/runner"
+	"theseus/internal/vfs"
+	"theseus/upgrade/host"
+	"theseus/upgrade/internal/learnerfile"
+	"theseus/upgrade/plan"
+)
+
+// Status is what status tells.
+type Status struct {
+	State   string       `json:"state"` // none, running, unfinished, held, rolling back, done, rolled back, or which member was taken back
+	Done    int          `json:"done"`
+	Of      int          `json:"of"`
+	At      string       `json:"at,omitempty"`     // the step that is being done, or would be next
+	Busy    bool         `json:"busy,omitempty"`   // somebody works on it now
+	Waits   string       `json:"waits,omitempty"`  // for what, then
+	Failed  string       `json:"failed,omitempty"` // the last failure, if nothing went well after it
+	Held    *Held        `json:"held,omitempty"`
+	Back    string       `json:"back,omitempty"` // the way back as the cluster is now, where all members have moved
+	Felt    string       `json:"felt,omitempty"` // what the members counted while the cluster version was held
+	Next    string       `json:"next,omitempty"`
+	Learner string       `json:"learner,omitempty"` // of a rehearsal, which is in the cluster or was left there
+	Members []glance.Row `json:"members"`
+	Summary *Summary     `json:"summary,omitempty"`
+}
+
+// Report is a Status with what its text needs.
+type Report struct {
+	Status
+	plan  plan.Plan
+	views []view
+}
+
+// Inspect reads the journal and queries the members. file is how commands in the report name the
+// inventory.
+func Inspect(inv *inventory.Inventory, file string) (Report, error) {
+	w, err := newLiveWire(inv)
+	if err != nil {
+		return Report{}, err
+	}
+	defer w.Close()
+	views := make([]view, len(inv.Members))
+	health.Each(len(views), func(i int) { views[i] = w.Look(context.Background(), inv.Members[i].Name) })
+	if hosts, err := inv.Hosts(); err == nil { // without them the wire tells enough
+		hostSays(views, hosts)
+		inventory.CloseHosts(hosts)
+	}
+	s, p, err := readStatus(vfs.OS, inv.State, file)
+	if err != nil {
+		return Report{}, err
+	}
+	s.Members = glance.Rows(views)
+	if s.State == resultHeld {
+		s.soak(context.Background(), w, views, file)
+	}
+	if note, err := learnerfile.Read(vfs.OS, inv.State); err != nil || note.Text != "" {
+		switch {
+		case err != nil:
+			s.Learner = glance.OneLine(err)
+		case journal.Locked(vfs.OS, inv.State):
+			s.Learner = "a running rehearsal has a learner at " + note.Text
+		default:
+			s.Learner = "a killed rehearsal left a learner at " + note.Text + ": " + Command(file, "rehearse", "--remove-learner") + " removes it"
+		}
+	}
+	if s.State == Ended || s.Felt != "" {
+		s.Back = Ways[wayNow(p.Steps, views)]
+	}
+	return Report{s, p, views}, nil
+}
+
+// hostSays puts what the host says of a member that does not answer.
+func hostSays(views []view, hosts map[string]host.Executor) {
+	health.Each(len(views), func(i int) {
+		v := &views[i]
+		if v.Err == "" || hosts[v.Name] == nil {
+			return
+		}
+		_ = glance.Bounded(context.Background(), health.HostTimeout, func(ctx context.Context) error {
+			st, err := hosts[v.Name].Inspect(ctx)
+			if err == nil && !st.Running {
+				v.Err = "not running; it is configured to start " + st.Program.String()
+			}
+			return err
+		})
+	})
+}
+
+// readStatus reads a run without disturbing it.
+func readStatus(fs vfs.FS, dir, file string) (s Status, p plan.Plan, err error) {
+	recs, err := journal.Read[plan.Step](fs, dir)
+	if err != nil {
+		return s, p, err
+	}
+	if len(recs) == 0 {
+		return Status{State: "none", Next: Command(file, "apply")}, p, nil
+	}
+	if p, err = journal.ReadPlan[plan.Plan](fs, dir, recs); err != nil {
+		return s, p, err
+	}
+	now := journal.Replay(recs)
+	steps := p.Steps
+	s.State, s.Next = "unfinished", Command(file, "apply")+" continues, "+Command(file, "rollback")+" rolls back"
+	switch {
+	case now.Ended != "":
+		s.State, s.Next = now.Ended, ""
+	case now.Took != nil:
+		s.State = now.Took.Member + " was taken back, as asked"
+		s.Next = Command(file, "apply") + " upgrades it again, " + Command(file, "rollback") + " rolls back the other members"
+	case now.Back != nil && now.Back.Cause == "":
+		s.State, s.Next, steps = "rolling back", Command(file, "rollback")+" resumes it", now.Back.Steps
+	case now.Back != nil:
+		s.State, s.Next, steps = "undoing "+now.Back.Cause, Command(file, "apply")+" resumes it", now.Back.Steps
+	}
+	if end, ok := ToRelease(now, steps); ok && !now.Done[end.ID] {
+		s.State, s.Next = resultHeld, AfterHold(file)
+	}
+	waits := now.Ended != "" || now.Took != nil || s.State == resultHeld // for nothing but the operator
+	for _, st := range steps {
+		if now.Done[st.ID] {
+			s.Done++
+		} else if s.At == "" && !waits {
+			s.At = st.ID + ": " + st.Why
+		}
+	}
+	s.Of = len(steps)
+	if journal.Locked(fs, dir) && ClusterIdle(fs, dir) == nil {
+		s.State, s.Next, s.Busy, s.Waits = s.State+", and being worked on now", "", true, readPulse(fs, dir).Waits
+	}
+	if now.Failed != nil {
+		s.Failed = now.Failed.Step + ": " + now.Failed.Text
+	}
+	if text, err := vfs.ReadFile(fs, filepath.Join(dir, journal.SummaryName)); err == nil {
+		sum := new(Summary)
+		if json.Unmarshal(text, sum) == nil {
+			s.Summary = sum
+		}
+	}
+	return s, p, nil
+}
+
+// stateText translates Status.State or Summary.Result for text output. The values
+// themselves appear in JSON and do not change between releases.
+func stateText(state string) string {
+	return strings.NewReplacer(
+		"held when it was last asked", "version pinned at the last check",
+		"the hold is over", "version pin ended",
+		resultHeld, "version pinned",
+		"was taken back, as asked", "was rolled back on request",
+		", and being worked on now", ", running now",
+	).Replace(state)
+}
+
+// Show writes the report for people.
+func (s Report) Show(w io.Writer) error {
+	p, views := s.plan, s.views
+	var b strings.Builder
+	if s.State == "none" {
+		fmt.Fprintf(&b, "no upgrade has been started\n")
+	} else {
+		fmt.Fprintf(&b, "%s: %s → %s: %s, %d of %d steps done\n", p.Cluster, p.From, p.To, stateText(s.State), s.Done, s.Of)
+	}
+	held := ""
+	if s.Held != nil {
+		held = s.Held.String()
+	}
+	for _, l := range [][2]string{{"pin:", held}, {"rollback:", s.Back}, {"metrics:", s.Felt}, {"step:", s.At}, {"waiting:", s.Waits}, {"failed:", s.Failed}, {"learner:", s.Learner}, {"next:", s.Next}} {
+		if l[1] != "" {
+			fmt.Fprintf(&b, "%-9s %s\n", l[0], l[1])
+		}
+	}
+	b.WriteString("\n" + strings.Join(display.MemberTable(views, runner.Step{}), "\n") + "\n")
+	if _, err := io.WriteString(w, b.String()); err != nil || s.Summary == nil {
+		return err
+	}
+	return ShowSummary(w, *s.Summary)
+}

@@ -1,0 +1,329 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
+	"theseus/upgrade/host"
+	"theseus/upgrade/plan"
+	"theseus/upgrade/review"
+	"theseus/version"
+)
+
+// act does one step. Each kind asks first whether it is done, since the tool may have
+// been killed after it was.
+func (r *run) act(ctx context.Context, s plan.Step) (string, error) {
+	if x := r.o.Hosts[s.Member]; x == nil && (TakesDown(s.Kind) || s.Kind == plan.Stage) {
+		return "", fmt.Errorf("member %q has no host in the inventory", s.Member)
+	}
+	do := acts[s.Kind]
+	if do == nil {
+		return "", fmt.Errorf("unknown step kind %q: the plan was created by a newer version of theseus", s.Kind)
+	}
+	if s.Kind == plan.Stop {
+		if err := repin(ctx, r, s); err != nil {
+			return "", err
+		}
+	}
+	text, err := do(r, ctx, s)
+	if err == nil && s.Kind == plan.Ready {
+		err = repin(ctx, r, s)
+	}
+	return text, err
+}
+
+// acts is what each kind of step does. It returns what is to be told of it.
+var acts = map[plan.Kind]func(r *run, ctx context.Context, s plan.Step) (string, error){
+	plan.Backup:       (*run).backup,
+	plan.Stage:        (*run).stage,
+	plan.Gate:         (*run).gate,
+	plan.MoveLeader:   (*run).transferLeader,
+	plan.Stop:         (*run).stopMember,
+	plan.Swap:         (*run).swap,
+	plan.Start:        (*run).start,
+	plan.Ready:        (*run).ready,
+	plan.AwaitVersion: (*run).awaitVersion,
+	plan.Lower:        (*run).lower,
+	plan.Hold:         hold,
+	plan.Release:      release,
+	plan.Finish:       (*run).finishHosts,
+}
+
+func (r *run) backup(ctx context.Context, _ plan.Step) (string, error) {
+	if r.o.Backup == nil {
+		return "", errors.New("cannot take a backup: set backup.archive in the inventory")
+	}
+	r.show.Waiting("taking a backup and verifying it with a test restore")
+	return r.o.Backup(ctx)
+}
+
+func (r *run) stage(ctx context.Context, s plan.Step) (string, error) {
+	r.show.Waiting("checking that %s runs on the host", program(s.Target))
+	text := ""
+	err := glance.Bounded(ctx, health.StageTimeout, func(ctx context.Context) (err error) {
+		text, err = r.o.Hosts[s.Member].Stage(ctx, program(s.Target))
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	is, _, ours := plan.ReadVersion(text)
+	if !is.IsZero() && s.Target != nil && (!is.SameMinor(s.Target.Version) || ours != s.Target.Theseus) {
+		return "", fmt.Errorf("%s reports %s, but the plan expects %s: install the correct binary", program(s.Target), glance.OneLine(errors.New(text)), s.Target.Version)
+	}
+	return is.String(), nil
+}
+
+// inHand is what a leader has to answer the calls that it has in hand.
+const inHand = 50 * time.Millisecond
+
+// pauseClients keeps back what clients send to a real leader, if that is asked for, since it
+// would drop what they write while it hands over. It waits for what the leader has in hand.
+func (r *run) pauseClients(ctx context.Context, leader view) (resume func()) {
+	if !r.o.PauseClients || leader.Theseus != "" {
+		return func() {}
+	}
+	st, err := r.o.Hosts[leader.Name].Inspect(ctx)
+	if err == nil {
+		i := slices.IndexFunc(r.o.Inventory.Members, func(m inventory.Member) bool { return m.Name == leader.Name })
+		resume, err = host.Pause(ctx, r.o.Inventory.Members[i].Host, st.PID, listens(st, leader.Endpoint), r.w.Port(ctx, leader.Name))
+	}
+	if err != nil {
+		r.show.Note("could not pause the clients of %s for the leadership transfer: %s", leader.Name, glance.OneLine(err))
+		return func() {}
+	}
+	_ = health.Pause(ctx, inHand) // an interrupt ends the pause, too
+	return resume
+}
+
+// listens are the addresses of a member's client port, where it runs.
+func listens(st host.State, endpoint string) (at []netip.AddrPort) {
+	for u := range strings.SplitSeq(cmp.Or(review.Settings(st.Args, st.Env, "")["listen-client-urls"], endpoint), ",") {
+		parsed, err := url.Parse(u)
+		if err != nil {
+			continue
+		}
+		port, err := strconv.ParseUint(parsed.Port(), 10, 16)
+		if err != nil {
+			continue
+		}
+		ip, err := netip.ParseAddr(parsed.Hostname())
+		if err != nil { // a name: any address of that port
+			ip = netip.IPv4Unspecified()
+		}
+		at = append(at, netip.AddrPortFrom(ip, uint16(port)))
+	}
+	return at
+}
+
+// settled says whether the member is through already, so that it need not give the
+// leadership away again.
+func (r *run) settled(name string) bool {
+	steps := r.steps
+	if r.p.Back != nil {
+		steps = r.p.Back.Steps
+	}
+	for _, s := range steps {
+		if s.Kind == plan.Ready && s.Member == name && r.p.Done[s.ID] {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *run) swap(ctx context.Context, s plan.Step) (string, error) {
+	x := r.o.Hosts[s.Member]
+	st, err := x.Inspect(ctx)
+	if err != nil {
+		return "", fmt.Errorf("inspect %s: %w", s.Member, err)
+	}
+	if st.Program == program(s.Target) {
+		return "already " + st.Program.String(), nil
+	}
+	if err := glance.Bounded(ctx, health.StageTimeout, func(ctx context.Context) error { return x.Swap(ctx, program(s.Target)) }); err != nil {
+		return "", err
+	}
+	return st.Program.String() + " → " + program(s.Target).String(), nil
+}
+
+// atVersion says which members are not at a cluster version yet; storage too, where they
+// tell it.
+func (r *run) atVersion(ctx context.Context, views []view, want version.Version, lowering bool) (missing []string) {
+	for _, v := range views {
+		switch {
+		case v.Err != "" && (r.p.Broken[v.Name] || r.check.IsDown(ctx, v.Name)): // it learns it when it is back
+		case v.Err != "":
+			missing = append(missing, glance.Trouble(v))
+		case !v.Cluster.SameMinor(want):
+			missing = append(missing, fmt.Sprintf("%s is at cluster version %s", v.Name, v.Cluster.MinorString()))
+		case lowering && want.Less(v.Storage.Trunc()), !lowering && !v.Storage.IsZero() && v.Storage.Trunc().Less(want):
+			missing = append(missing, fmt.Sprintf("%s is at storage version %s", v.Name, v.Storage.MinorString()))
+		}
+	}
+	return missing
+}
+
+// awaitVersion waits until the cluster version is there. A downgrade that is enabled to
+// an earlier version, from a way back that was begun once, would keep it down for ever
+// and is cancelled.
+func (r *run) awaitVersion(ctx context.Context, s plan.Step) (string, error) {
+	want, err := version.Parse(s.Version + ".0")
+	if err != nil {
+		return "", fmt.Errorf("invalid version %q in the plan: %w", s.Version, err)
+	}
+	head, cancelled, first := "cluster version "+s.Version, false, true
+	err = r.check.Await(ctx, func(views []view) (string, error) {
+		missing := r.atVersion(ctx, views, want, false)
+		if len(missing) == 0 {
+			return "", nil
+		}
+		if first { // one that was begun by hand; those of plans are over by now
+			if h, err := heldNow(ctx, r.w, views); err == nil && h != nil {
+				return "", fmt.Errorf("%s cannot be reached: %s; 'theseus ctl hold end' removes the pin", head, h)
+			}
+			first = false
+		}
+		for _, v := range views {
+			low := v.Lowering
+			if cancelled || low.IsZero() || !low.Less(want) {
+				continue
+			}
+			// The leader refuses as long as it takes a member for the older program.
+			if err := r.w.unlower(ctx); err != nil {
+				missing = append(missing, fmt.Sprintf("a downgrade to %s is enabled and cannot be canceled yet (%s)", low.MinorString(), glance.OneLine(err)))
+				break
+			}
+			cancelled = true
+			r.show.Note("canceled the downgrade to %s, which kept the cluster version from rising", low.MinorString())
+		}
+		return head + ": " + strings.Join(missing, ", "), nil
+	}, func(after, waits string) error {
+		return fmt.Errorf("%s was not reached after %s%s", head, after, strings.TrimPrefix(waits, head))
+	})
+	return "all members are at cluster version " + s.Version, err
+}
+
+// lower lowers the cluster version online. When the limit passes it is taken back.
+func (r *run) lower(ctx context.Context, s plan.Step) (string, error) {
+	want, err := version.Parse(s.Version + ".0")
+	if err != nil {
+		return "", fmt.Errorf("invalid version %q in the plan: %w", s.Version, err)
+	}
+	head, asked := "cluster version "+s.Version+": ", false
+	err = r.check.Await(ctx, func(views []view) (string, error) {
+		missing := r.atVersion(ctx, views, want, true)
+		if len(missing) == 0 {
+			return "", nil
+		}
+		if !asked {
+			if err := r.enable(ctx, views, s.Version, want); err != nil {
+				return "", err
+			}
+			asked = true
+		}
+		return head + strings.Join(missing, ", "), nil
+	}, func(after, waits string) error {
+		text := "the downgrade was canceled"
+		if err := r.w.unlower(ctx); err != nil {
+			text = "the downgrade could not be canceled: " + glance.OneLine(err)
+		}
+		return fmt.Errorf("the cluster version did not drop to %s within %s (%s); %s", s.Version, after, strings.TrimPrefix(waits, head), text)
+	})
+	return "cluster and storage versions are at " + s.Version, err
+}
+
+// enable asks for the downgrade unless it runs already.
+func (r *run) enable(ctx context.Context, views []view, text string, want version.Version) error {
+	var other, cluster version.Version
+	for _, v := range views {
+		if v.Lowering.SameMinor(want) {
+			return nil
+		}
+		if other.Less(v.Lowering) {
+			other = v.Lowering
+		}
+		if cluster.Less(v.Cluster) {
+			cluster = v.Cluster
+		}
+	}
+	if !canLower(views, cluster.Trunc(), want) {
+		return fmt.Errorf("these members cannot downgrade the cluster version from %s to %s online: etcd supports that from 3.6, one minor version at a time", cluster.MinorString(), text)
+	}
+	if !other.IsZero() {
+		if err := r.w.unlower(ctx); err != nil {
+			return fmt.Errorf("cancel the downgrade to %s: %w", other.MinorString(), err)
+		}
+	}
+	if err := r.w.lower(ctx, text); err != nil {
+		return fmt.Errorf("enable the downgrade to %s: %w", text, err)
+	}
+	return nil
+}
+
+func (r *run) finishHosts(ctx context.Context, s plan.Step) (string, error) {
+	for _, name := range r.names {
+		if s.Member != "" && s.Member != name {
+			continue
+		}
+		if err := glance.Bounded(ctx, health.HostTimeout, r.o.Hosts[name].Finish); err != nil {
+			return "", fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return "removed the files kept for rollback; the backup remains", nil
+}
+
+// transfer describes how the member of a step gives up its leadership.
+func (r *run) transfer(s plan.Step) health.Transfer {
+	return health.Transfer{From: s.Member, To: s.To, Prefer: r.settled, Pause: r.pauseClients}
+}
+
+func (r *run) transferLeader(ctx context.Context, s plan.Step) (string, error) {
+	return r.check.MoveLeader(ctx, r.transfer(s))
+}
+
+// stopMember ends the member after it has asked once more, at the last moment, whether
+// the others hold quorum by themselves.
+func (r *run) stopMember(ctx context.Context, s plan.Step) (string, error) {
+	return r.check.StopIf(ctx, s.Member, func() error {
+		err := r.check.MayStop(ctx, r.transfer(s))
+		if err == nil {
+			r.canary.avoid(s.Member)
+		}
+		return err
+	})
+}
+
+func (r *run) start(ctx context.Context, s plan.Step) (string, error) {
+	return r.check.Start(ctx, s.Member)
+}
+
+// ready waits until the member is healthy, serves what it ought to, has caught up with
+// the leader, and has the same data as the others.
+func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
+	text, views, err := r.check.ReadyViews(ctx, s.Member, func(v view) error {
+		if text := right(v, s.Target); text != "" {
+			return fmt.Errorf("%s runs the wrong version: %s", s.Member, text)
+		}
+		return nil
+	})
+	if err != nil {
+		return "", err
+	}
+	v2, err := checkV2(ctx, r, views)
+	if err != nil {
+		return "", err
+	}
+	r.canary.avoid("")
+	return text + v2, nil
+}

@@ -1,0 +1,72 @@
+package rollout
+
+import (
+	"context"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"theseus/glance"
+	"theseus/internal/health"
+	"theseus/internal/inventory"
+	"theseus/upgrade/plan"
+	"theseus/version"
+)
+
+// view is what one member said of itself at one moment.
+type view = plan.Member
+
+// wire is the cluster as a run sees it: members are asked one by one, by the names of
+// the inventory. The tests have a second one that breaks where they say.
+type wire interface {
+	health.Probe
+	// Port is ours of the connection over which a member is asked; 0: not known.
+	Port(ctx context.Context, name string) uint16
+	// Touch writes, reads, watches and leases once, and leaves nothing behind. It asks
+	// every member but the named one.
+	Touch(ctx context.Context, without string) error
+	Close()
+
+	// lower enables a downgrade of the whole cluster; unlower takes that back.
+	lower(ctx context.Context, to string) error
+	unlower(ctx context.Context) error
+	// hold keeps the cluster version from rising, for so long (0: until release); held reads
+	// what stands, nil if nothing does.
+	hold(ctx context.Context, limit time.Duration) error
+	release(ctx context.Context) error
+	held(ctx context.Context) (*version.Hold, error)
+}
+
+// liveWire is the real one.
+type liveWire struct {
+	*health.Client
+	inv *inventory.Inventory
+}
+
+func newLiveWire(inv *inventory.Inventory) (*liveWire, error) {
+	c, err := health.Dial(inv)
+	if err != nil {
+		return nil, err
+	}
+	return &liveWire{c, inv}, nil
+}
+
+func (w *liveWire) lower(ctx context.Context, to string) error {
+	return w.downgrade(ctx, clientv3.DowngradeEnable, to)
+}
+
+func (w *liveWire) unlower(ctx context.Context) error {
+	return w.downgrade(ctx, clientv3.DowngradeCancel, "")
+}
+
+func (w *liveWire) downgrade(ctx context.Context, action clientv3.DowngradeAction, to string) error {
+	c, err := w.inv.Client()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	return glance.Bounded(ctx, health.MoveTimeout, func(ctx context.Context) error {
+		_, err := c.Downgrade(ctx, action, to)
+		return err
+	})
+}
