@@ -48,7 +48,8 @@ var typeName = regexp.MustCompile(`[\w./-]+\.\w+`)
 // missing returns the lines of a released API list that the current list does not satisfy.
 func missing(released, current []string) []string {
 	// A type may move if an alias stays behind, so types are compared by their current names.
-	moved := map[string]string{}
+	// An unexported type needs no alias, because no program can name it. Such moves are listed here.
+	moved := map[string]string{"upgrade.scratchMember": "upgrade/internal/rehearsal.Member"}
 	for _, line := range current {
 		if name, target, ok := strings.Cut(line, " alias "); ok {
 			moved[name] = target
