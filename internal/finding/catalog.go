@@ -87,6 +87,7 @@ var catalog = [preflightEnd]Hazard{
 	MembershipUnknown: {"MEMBERSHIP-UNKNOWN", Block, "no member returned the member list", "wait for a leader; if none is elected, check the members' logs"},
 	Zombie:            {"ZOMBIE", Block, "a removed member is still running", "stop it and remove it from the inventory"},
 	NotListed:         {"NOT-LISTED", Block, "a cluster member is missing from the inventory", "add it to members in the inventory, or remove it from the cluster if it is permanently gone"},
+	NotAMember:        {"NOT-A-MEMBER", Block, "the inventory lists a member that is not in the cluster", "delete its entry from the inventory, or add it with theseus cluster add"},
 	Unstarted:         {"UNSTARTED", Block, "a member was added but never started", "start it or remove it: an unstarted voter raises the quorum size but cannot vote"},
 	LearnerLeft:       {"LEARNER-LEFT", Block, "a rehearsal's learner is in the cluster", "wait for the rehearsal to end; if it was killed, run theseus upgrade rehearse --remove-learner on the same machine"},
 	NameDiffers:       {"NAME-DIFFERS", Warn, "a member has different names in the inventory and in the cluster", "use the cluster's member names, so that the logs and the plan match"},

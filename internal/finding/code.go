@@ -91,6 +91,7 @@ const (
 	MembershipUnknown
 	Zombie
 	NotListed
+	NotAMember
 	Unstarted
 	LearnerLeft
 	NameDiffers

@@ -37,6 +37,10 @@ func (r *remarks) member(f Facts, c cluster, m Member) {
 	}
 	r.certificate(f, m, "client", m.ClientCert)
 	r.certificate(f, m, "peer", m.PeerCert)
+	if _, known := c.peer(m); m.Err != "" && !known && len(c.peers) > 0 {
+		r.add(finding.NotAMember, m.Name, "does not respond, and the cluster has no member of that name", "")
+		return
+	}
 	if m.Err != "" {
 		why := "does not respond: " + m.Err
 		if m.Running {
