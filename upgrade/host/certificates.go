@@ -14,7 +14,7 @@ func (s *shell) certificates(ctx context.Context, file string) ([]byte, error) {
 	if !path.IsAbs(file) {
 		return nil, fmt.Errorf("read the certificates in %s: the member's working directory is unknown: use an absolute path", file)
 	}
-	out, err := s.script(ctx, `exec sed -n '/-BEGIN CERTIFICATE-/,/-END CERTIFICATE-/p' "$1"`, file)
+	out, err := s.Script(ctx, `exec sed -n '/-BEGIN CERTIFICATE-/,/-END CERTIFICATE-/p' "$1"`, file)
 	if err != nil {
 		return nil, fmt.Errorf("read the certificates in %s: %w", file, err)
 	}

@@ -8,6 +8,9 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
+
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
 )
 
 // containers moves a member that is a container, whichever engine has it. The engine is
@@ -52,6 +55,10 @@ type containerEngine interface {
 	quiet(ctx context.Context, c container.InspectResponse) error
 	restore(ctx context.Context, c container.InspectResponse) error
 	logs(ctx context.Context, c container.InspectResponse, lines int) ([]string, error)
+	// source returns the directory on the host that holds a mount's files while c is stopped.
+	source(ctx context.Context, c container.InspectResponse, m container.MountPoint) (string, error)
+	// readFile reads a file by its absolute path in c, which need not run.
+	readFile(ctx context.Context, c container.InspectResponse, file string) ([]byte, error)
 }
 
 // live returns the member's container. While a Swap is between its two renames it has
@@ -77,7 +84,7 @@ func (x *containers) Inspect(ctx context.Context) (State, error) {
 	c := got.Container
 	st := State{
 		Running: c.State.Running, Program: Program{Image: x.imageName(ctx, c)},
-		Args: containerArgs(c), Env: environment(containerEnv(c)), Detail: "container " + short(c.ID) + " " + string(c.State.Status),
+		Args: containerArgs(c), Env: executor.Environment(containerEnv(c)), Detail: "container " + short(c.ID) + " " + string(c.State.Status),
 	}
 	if c.State.Running {
 		st.ID, st.PID = short(c.ID)+"@"+c.State.StartedAt, c.State.Pid
@@ -90,7 +97,7 @@ func (x *containers) Inspect(ctx context.Context) (State, error) {
 	at := func(p string) string { return onHost(c, p) }
 	if dir := containerDir(c); dir != "" {
 		if st.DataDir = at(dir); st.DataDir != "" {
-			st.Free = x.host.freeBytes(ctx, st.DataDir)
+			st.Free = x.host.FreeBytes(ctx, st.DataDir)
 		}
 	}
 	x.host.configured(ctx, &st, at)
@@ -99,7 +106,7 @@ func (x *containers) Inspect(ctx context.Context) (State, error) {
 
 // onHost returns where a path in c is on the host, or "" if it is on no mount that has a source.
 func onHost(c container.InspectResponse, p string) string {
-	p = from(c.Config.WorkingDir)(p)
+	p = executor.From(c.Config.WorkingDir)(p)
 	if m, ok := mountOf(c, p); ok && m.Source != "" {
 		return m.Source + strings.TrimPrefix(p, strings.TrimSuffix(m.Destination, "/"))
 	}
@@ -140,7 +147,7 @@ func (x *containers) imageName(ctx context.Context, c container.InspectResponse)
 // containerArgs returns the member's own arguments: what comes after its program.
 func containerArgs(c container.InspectResponse) []string {
 	all := append([]string{c.Path}, c.Args...)
-	return memberArgs(all[len(programWords(all)):])
+	return executor.MemberArgs(all[len(programWords(all)):])
 }
 
 // containerDir returns the data directory in c, and "" when its command line does not
@@ -150,12 +157,12 @@ func containerDir(c container.InspectResponse) string {
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") || shellLine(c) {
 		return ""
 	}
-	return dataDir(args, environment(containerEnv(c)), c.Config.WorkingDir)
+	return executor.DataDir(args, executor.Environment(containerEnv(c)), c.Config.WorkingDir)
 }
 
 // shellLine tells whether c's command is a line of shell, which is not looked into.
 func shellLine(c container.InspectResponse) bool {
-	return shellAt(append([]string{c.Path}, c.Args...)) >= 0 || len(c.Args) > 0 && c.Args[0] == "-c"
+	return executor.ShellAt(append([]string{c.Path}, c.Args...)) >= 0 || len(c.Args) > 0 && c.Args[0] == "-c"
 }
 
 // Runs compares the images' IDs.
@@ -229,7 +236,7 @@ func (x *containers) Start(ctx context.Context) error {
 				return err
 			}
 			last, _ := x.Logs(ctx, 1)
-			return fmt.Errorf("start container %s: it exited immediately with status %d (%s): see %s logs %s", x.spec.Container, c.State.ExitCode, clip(strings.Join(last, "")), x.spec.Kind, x.spec.Container)
+			return fmt.Errorf("start container %s: it exited immediately with status %d (%s): see %s logs %s", x.spec.Container, c.State.ExitCode, hostshell.Clip(strings.Join(last, "")), x.spec.Kind, x.spec.Container)
 		}
 	}
 	return x.on.restore(ctx, c)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"theseus/internal/executor"
 	shipped "theseus/internal/image"
 )
 
@@ -30,7 +31,7 @@ func (r *remake) env(from, to imageDefaults) []string {
 		old = containerEnv(r.old)
 	}
 	env := without(old, slices.DeleteFunc(slices.Clone(from.Env), isSetting))
-	have := environment(env)
+	have := executor.Environment(env)
 	for _, kv := range to.Env {
 		name, _, _ := strings.Cut(kv, "=")
 		if _, ok := have[name]; !ok && isSetting(kv) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"theseus/internal/executor"
 	shipped "theseus/internal/image"
 )
 
@@ -35,7 +36,7 @@ func TestRemakeKeepsSettings(t *testing.T) {
 		argv := slices.Concat(conf.Entrypoint, conf.Cmd)
 		r := &remake{old: container.InspectResponse{Path: argv[0], Args: argv[1:], Config: conf}}
 		if c.name == "the next release" {
-			r.words = []string{serveWord}
+			r.words = []string{executor.ServeWord}
 		}
 		entrypoint, cmd := r.command(c.from, c.to)
 		line, env := strings.Join(slices.Concat(entrypoint, cmd), " "), strings.Join(r.env(c.from, c.to), " ")

@@ -20,6 +20,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 	"golang.org/x/crypto/ssh"
+
+	"theseus/internal/hostshell"
 )
 
 const (
@@ -79,7 +81,7 @@ func (x *docker) tunnel(ctx context.Context, socket string) (net.Conn, error) {
 		_ = x.remote.Close()
 		x.remote = nil
 	}
-	remote, err := dialSSH(ctx, x.spec)
+	remote, err := hostshell.DialSSH(ctx, hostshell.Login{SSH: x.spec.SSH, SSHKey: x.spec.SSHKey})
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +140,7 @@ func (x *docker) logs(ctx context.Context, c container.InspectResponse, lines in
 		return nil, fmt.Errorf("read the log of %s: %w: the log driver may not support reading: check the driver's destination", strings.TrimPrefix(c.Name, "/"), err)
 	}
 	defer func() { _ = r.Close() }()
-	out := &limited{left: maxLogBytes}
+	out := &hostshell.Limited{Left: maxLogBytes}
 	if c.Config.Tty {
 		_, err = out.ReadFrom(r)
 	} else {
@@ -147,7 +149,7 @@ func (x *docker) logs(ctx context.Context, c container.InspectResponse, lines in
 	if err != nil {
 		return nil, fmt.Errorf("read the log of %s: %w: try docker logs", strings.TrimPrefix(c.Name, "/"), err)
 	}
-	return lastLines(string(bytes.ReplaceAll(out.Bytes(), []byte("\r\n"), []byte("\n"))), lines), nil
+	return hostshell.LastLines(string(bytes.ReplaceAll(out.Bytes(), []byte("\r\n"), []byte("\n"))), lines), nil
 }
 
 // Close ends the connections to the engine and the host.
@@ -393,10 +395,11 @@ func (x *docker) quiet(ctx context.Context, c container.InspectResponse) error {
 	return x.setPolicy(ctx, c, container.RestartPolicy{Name: container.RestartPolicyDisabled})
 }
 
-// restore gives c the restart policy that the note has.
+// restore gives c the restart policy that the note has, and removes the note: a later Start must
+// not bring back a policy that the operator has taken away since.
 func (x *docker) restore(ctx context.Context, c container.InspectResponse) error {
 	note, ok, err := x.inspect(ctx, x.noteName())
-	if err != nil || !ok || !c.HostConfig.RestartPolicy.IsNone() {
+	if err != nil || !ok {
 		return err
 	}
 	name, count, _ := strings.Cut(note.Container.Config.Labels[restartLabel], ":")
@@ -404,7 +407,16 @@ func (x *docker) restore(ctx context.Context, c container.InspectResponse) error
 	if err != nil {
 		return fmt.Errorf("read the saved restart policy from container %s: %q: set the policy with docker update --restart, then remove that container", x.noteName(), count)
 	}
-	return x.setPolicy(ctx, c, container.RestartPolicy{Name: container.RestartPolicyMode(name), MaximumRetryCount: n})
+	if c.HostConfig.RestartPolicy.IsNone() {
+		if err := x.setPolicy(ctx, c, container.RestartPolicy{Name: container.RestartPolicyMode(name), MaximumRetryCount: n}); err != nil {
+			return err
+		}
+	}
+	// Its volumes are the empty ones that the image declares.
+	if _, err := x.engine.ContainerRemove(ctx, note.Container.ID, client.ContainerRemoveOptions{RemoveVolumes: true}); err != nil && !errdefs.IsNotFound(err) {
+		return fmt.Errorf("remove container %s: %w: check that the engine is running", x.noteName(), err)
+	}
+	return nil
 }
 
 func (x *docker) setPolicy(ctx context.Context, c container.InspectResponse, policy container.RestartPolicy) error {

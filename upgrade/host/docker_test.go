@@ -22,6 +22,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"theseus/test/cluster"
+	"theseus/test/sshd"
 )
 
 // engine is the real engine of this machine, with the images, networks and containers
@@ -476,8 +477,8 @@ func TestDockerOverSSH(t *testing.T) {
 	a, b := e.image("a", program, "/etcd", `CMD ["/etcd"]`), e.image("b", program, "/etcd", `CMD ["/etcd"]`, "LABEL of=b")
 	dir := t.TempDir()
 	name := e.create("-s", container.Config{Image: a, Cmd: []string{"/etcd", "--data-dir=/data"}}, container.HostConfig{Binds: []string{dir + ":/data"}}, nil)
-	sshd := startSSHD(t)
-	x := open(t, Spec{Kind: "docker", Container: name, SSH: sshd.target, SSHKey: filepath.Join(sshd.dir, "id"), Socket: strings.TrimPrefix(e.api.DaemonHost(), "unix://")}).(*docker)
+	sshd := sshd.Start(t)
+	x := open(t, Spec{Kind: "docker", Container: name, SSH: sshd.Target, SSHKey: filepath.Join(sshd.Dir, "id"), Socket: strings.TrimPrefix(e.api.DaemonHost(), "unix://")}).(*docker)
 	for _, p := range []Program{{Image: b}, {Image: a}} {
 		must(t, x.Start(t.Context()))
 		must(t, x.remote.Close())

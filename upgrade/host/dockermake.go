@@ -15,6 +15,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
 	shipped "theseus/internal/image"
 )
 
@@ -125,9 +127,9 @@ func (r *remake) command(from, to imageDefaults) (entrypoint, cmd []string) {
 		entrypoint, cmd = to.Entrypoint, slices.Clone(to.Cmd)
 	}
 	if n := len(programWords(slices.Concat(entrypoint, cmd))); n < len(entrypoint) {
-		entrypoint = slices.Concat(entrypoint[:n], r.words, memberArgs(entrypoint[n:]))
+		entrypoint = slices.Concat(entrypoint[:n], r.words, executor.MemberArgs(entrypoint[n:]))
 	} else if at := n - len(entrypoint); n > 0 {
-		cmd = slices.Concat(cmd[:at], r.words, memberArgs(cmd[at:]))
+		cmd = slices.Concat(cmd[:at], r.words, executor.MemberArgs(cmd[at:]))
 	}
 	if len(entrypoint) == 0 && len(to.Entrypoint) > 0 {
 		entrypoint = []string{""} // the engine's spelling for none, not even the image's
@@ -169,7 +171,7 @@ func (r *remake) unknown() error {
 			switch v := string(part.raw[key]); {
 			case known[key] || slices.Contains([]string{"null", "0", "false", `""`, "[]", "{}", "-1"}, v):
 			default:
-				return fmt.Errorf("container %s has %s.%s=%s, which this tool cannot carry over: re-create the container manually without it", r.name, part.name, key, clip(v))
+				return fmt.Errorf("container %s has %s.%s=%s, which this tool cannot carry over: re-create the container manually without it", r.name, part.name, key, hostshell.Clip(v))
 			}
 		}
 	}

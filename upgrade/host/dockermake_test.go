@@ -6,11 +6,10 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/network"
-
-	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 )
 
 func ipam(t *testing.T, subnet string) *network.IPAM {

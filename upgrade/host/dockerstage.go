@@ -8,6 +8,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
+
+	"theseus/internal/hostshell"
 )
 
 // Stage makes sure that the container can be re-created from p without losing anything, that p
@@ -123,7 +125,7 @@ func (x *docker) version(ctx context.Context, r *remake) (version string, err er
 			return err
 		}
 		if status := got.Container.State.ExitCode; status != 0 {
-			return fmt.Errorf("get the version of %s: %s exited with status %d (%s): check that it is built for this architecture", p, strings.Join(argv, " "), status, clip(strings.Join(out, " ")))
+			return fmt.Errorf("get the version of %s: %s exited with status %d (%s): check that it is built for this architecture", p, strings.Join(argv, " "), status, hostshell.Clip(strings.Join(out, " ")))
 		}
 		version, err = printed(p, strings.Join(out, "\n"))
 		return err

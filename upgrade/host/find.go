@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"theseus/internal/executor"
 	"theseus/internal/lazy"
 )
 
@@ -35,19 +36,19 @@ type finder struct {
 func Find(ctx context.Context, login Spec) ([]Found, error) {
 	f := finder{shell: newShell(login), login: Spec{SSH: login.SSH, SSHKey: login.SSHKey}}
 	defer func() { _ = f.Close() }()
-	out, err := f.script(ctx, `id -u && cat /proc/sys/kernel/random/boot_id`)
+	out, err := f.Script(ctx, `id -u && cat /proc/sys/kernel/random/boot_id`)
 	if err != nil {
 		return nil, fmt.Errorf("find members: %w", err)
 	}
 	who, boot, _ := strings.Cut(strings.TrimSpace(out), "\n")
 	f.boot = boot
 	if who != "0" {
-		if _, err := f.run(ctx, "sudo", "-n", "true"); err == nil {
+		if _, err := f.Run(ctx, "sudo", "-n", "true"); err == nil {
 			f.login.Sudo = true
-			f.prefix = newShell(f.login).prefix
+			f.Prefix = newShell(f.login).Prefix
 		}
 	}
-	out, err = f.script(ctx, `grep -lE "etcd|theseus|initial-cluster" /proc/[0-9]*/cmdline 2>/dev/null || true`)
+	out, err = f.Script(ctx, `grep -lE "etcd|theseus|initial-cluster" /proc/[0-9]*/cmdline 2>/dev/null || true`)
 	if err != nil {
 		return nil, fmt.Errorf("find members: %w", err)
 	}
@@ -83,7 +84,7 @@ func (f finder) look(ctx context.Context, pid string) (seen, bool) {
 
 // seen returns what /proc tells of a process that runs a program.
 func (s *shell) seen(ctx context.Context, pid string) (seen, error) {
-	out, err := s.script(ctx, lookScript, pid)
+	out, err := s.Script(ctx, lookScript, pid)
 	w := strings.Split(strings.TrimSuffix(out, "\x00"), "\x00")
 	if err == nil && len(w) < 7 {
 		err = fmt.Errorf("pid %s has no executable", pid)
@@ -92,8 +93,8 @@ func (s *shell) seen(ctx context.Context, pid string) (seen, error) {
 		return seen{}, err
 	}
 	p := seen{pid: pid, exe: strings.TrimSuffix(w[0], " (deleted)"), dir: w[1], log: w[2], parent: w[3], parentName: w[4], cgroup: w[5], args: w[6:]}
-	raw, _ := s.readFile(ctx, "/proc/"+pid+"/environ") // refused for another user's process
-	p.env = environment(strings.Split(string(raw), "\x00"))
+	raw, _ := s.ReadFile(ctx, "/proc/"+pid+"/environ") // refused for another user's process
+	p.env = executor.Environment(strings.Split(string(raw), "\x00"))
 	p.openrc = p.env["RC_SVCNAME"]
 	maps.DeleteFunc(p.env, func(name, _ string) bool {
 		return !strings.HasPrefix(name, "ETCD_") && !slices.Contains([]string{"GOGC", "GOMEMLIMIT", "GOMAXPROCS", "GODEBUG"}, name)
@@ -106,7 +107,7 @@ func (p seen) memberArgs() []string {
 	if len(p.args) > 1 && p.args[1] == "etcd" {
 		return p.args[2:]
 	}
-	return memberArgs(p.args[1:])
+	return executor.MemberArgs(p.args[1:])
 }
 
 // looksLikeMember tells a command line that starts a member from one of etcd's tools.
@@ -114,7 +115,7 @@ func looksLikeMember(args []string) bool {
 	name, rest := path.Base(args[0]), args[1:]
 	switch {
 	case strings.HasPrefix(name, "theseus"):
-		if len(rest) == 0 || rest[0] != serveWord && rest[0] != "etcd" {
+		if len(rest) == 0 || rest[0] != executor.ServeWord && rest[0] != "etcd" {
 			return false
 		}
 		rest = rest[1:]
@@ -132,11 +133,11 @@ func looksLikeMember(args []string) bool {
 func (f finder) judge(ctx context.Context, p seen) Found {
 	m := Found{Args: p.memberArgs(), Env: p.env, Boot: f.boot}
 	m.PID, _ = strconv.Atoi(p.pid)
-	if name := configFile(m.Args, m.Env); name != "" {
+	if name := executor.ConfigFile(m.Args, m.Env); name != "" {
 		if !path.IsAbs(name) {
 			name = path.Join("/", p.dir, name)
 		}
-		text, err := f.readFile(ctx, "/proc/"+p.pid+"/root"+name) // as the member sees it, also in a container
+		text, err := f.ReadFile(ctx, "/proc/"+p.pid+"/root"+name) // as the member sees it, also in a container
 		if m.File = string(text); err != nil {
 			m.Note = "its configuration file could not be read"
 		}
@@ -205,7 +206,7 @@ func keeper(cgroup string) (kind, name string) {
 // mainOf tells whether a process is what a unit is about, and not something that was
 // started from within it, as from a login.
 func (f finder) mainOf(ctx context.Context, unit string, p seen) bool {
-	out, err := f.run(ctx, "systemctl", "show", "-p", "MainPID", "--", unit)
+	out, err := f.Run(ctx, "systemctl", "show", "-p", "MainPID", "--", unit)
 	main := parseShow(out)["MainPID"]
 	return err == nil && (main == p.pid || main == p.parent && main != "1")
 }
@@ -235,7 +236,7 @@ for f in "${d:-/etc/kubernetes/manifests}"/*; do [ -f "$f" ] && printf '%s\0' "$
 
 // pod looks for the manifest of a member that a kubelet runs.
 func (f finder) pod(ctx context.Context, args []string) (Spec, string) {
-	out, err := f.script(ctx, manifestScript)
+	out, err := f.Script(ctx, manifestScript)
 	if err != nil {
 		return Spec{}, err.Error()
 	}
@@ -269,7 +270,7 @@ func (f finder) supervised(ctx context.Context, p seen) (Spec, bool) {
 	default:
 		return spec, false
 	}
-	dir, err := f.run(ctx, "readlink", "/proc/"+p.parent+"/cwd")
+	dir, err := f.Run(ctx, "readlink", "/proc/"+p.parent+"/cwd")
 	spec.Service = strings.TrimSpace(dir)
 	return spec, err == nil && spec.Service != ""
 }
@@ -289,7 +290,7 @@ func (f finder) process(ctx context.Context, p seen, m Found) (Spec, string) {
 	}
 	spec := Spec{Kind: "process", Command: []string{p.exe}, Dir: p.dir}
 	if len(p.args) > len(m.Args)+1 {
-		spec.Command = append(spec.Command, serveWord)
+		spec.Command = append(spec.Command, executor.ServeWord)
 	}
 	spec.Command = append(spec.Command, m.Args...)
 	for _, name := range slices.Sorted(maps.Keys(p.env)) {
@@ -298,7 +299,7 @@ func (f finder) process(ctx context.Context, p seen, m Found) (Spec, string) {
 	if path.IsAbs(p.log) && !strings.HasPrefix(p.log, "/dev/") && !strings.HasSuffix(p.log, " (deleted)") {
 		spec.Log = p.log
 	}
-	out, _ := f.script(ctx, `grep -lx -- "$1" /run/*.pid /run/*/*.pid "$2"/*.pid 2>/dev/null`, p.pid, p.dir)
+	out, _ := f.Script(ctx, `grep -lx -- "$1" /run/*.pid /run/*/*.pid "$2"/*.pid 2>/dev/null`, p.pid, p.dir)
 	spec.PIDFile, _, _ = strings.Cut(out, "\n")
 	return spec, ""
 }
@@ -312,13 +313,13 @@ func (f finder) nerdctl(ctx context.Context, p seen) (Spec, string) {
 	if err != nil {
 		return Spec{}, err.Error()
 	}
-	if spec.Namespace = setting(shim.args, nil, "namespace", ""); spec.Namespace == "default" {
+	if spec.Namespace = executor.Setting(shim.args, nil, "namespace", ""); spec.Namespace == "default" {
 		spec.Namespace = ""
 	}
-	if at := setting(shim.args, nil, "address", ""); at != "/run/containerd/containerd.sock" {
+	if at := executor.Setting(shim.args, nil, "address", ""); at != "/run/containerd/containerd.sock" {
 		spec.Socket = at
 	}
-	spec.Container = setting(shim.args, nil, "id", "")
+	spec.Container = executor.Setting(shim.args, nil, "id", "")
 	x, err := newNerdctl(spec)
 	if err != nil {
 		return spec, err.Error()

@@ -81,7 +81,7 @@ type Spec struct {
 	Dir       string   `json:"dir,omitempty"`       // process: working directory
 	PIDFile   string   `json:"pidFile,omitempty"`   // process: where the pid stands; our notes stand beside it
 	Log       string   `json:"log,omitempty"`       // process: where its output is appended; empty means PIDFile with .log behind it. openrc, runit, s6: where it is read
-	Sudo      bool     `json:"sudo,omitempty"`      // all but process and docker: every command goes through `sudo -n`
+	Sudo      bool     `json:"sudo,omitempty"`      // all but process and statefulset: every command goes through `sudo -n`
 	Crictl    []string `json:"crictl,omitempty"`    // staticpod: what asks the container runtime; empty means crictl
 	TryImage  []string `json:"tryImage,omitempty"`  // staticpod: what runs an image once, {image} in its place; empty means ctr
 	Namespace string   `json:"namespace,omitempty"` // statefulset; nerdctl: containerd's, empty means default

@@ -7,6 +7,9 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
 )
 
 // swapChecker is an executor that can tell, while its member runs, whether Stop, Swap and Start
@@ -17,9 +20,9 @@ type swapChecker interface {
 
 // writable makes sure that files can be created in each directory, or that it can be created.
 func (s *shell) writable(ctx context.Context, dirs ...string) error {
-	out, err := s.script(ctx, `for d; do while [ ! -e "$d" ]; do d=$(dirname -- "$d"); done; [ -w "$d" ] || { echo "$d"; break; }; done`, dirs...)
+	out, err := s.Script(ctx, `for d; do while [ ! -e "$d" ]; do d=$(dirname -- "$d"); done; [ -w "$d" ] || { echo "$d"; break; }; done`, dirs...)
 	if dir := strings.TrimSpace(out); dir != "" {
-		return fmt.Errorf("%s%s is not writable: run as root or set host.sudo, and check that its file system is not read-only", dir, s.where())
+		return fmt.Errorf("%s%s is not writable: run as root or set host.sudo, and check that its file system is not read-only", dir, s.Where())
 	}
 	return err
 }
@@ -28,7 +31,7 @@ func (s *shell) writable(ctx context.Context, dirs ...string) error {
 // launcher, and lose the flags and variables that it adds.
 func (s *shell) notLauncher(ctx context.Context, program string) error {
 	launcher := s.interpreter(ctx, program) != ""
-	if !launcher && !memberName().MatchString(path.Base(program)) {
+	if !launcher && !executor.MemberName().MatchString(path.Base(program)) {
 		_, err := s.tellVersion(ctx, Program{Binary: program})
 		launcher = err != nil
 	}
@@ -49,8 +52,8 @@ func (s *shell) executableBy(ctx context.Context, pid, program string) error {
 	if pid == "" {
 		return nil
 	}
-	out, err := s.script(ctx, accessScript, pid, program)
-	if exit, ok := errors.AsType[*exitError](err); ok && exit.code == codeMissing { // the process has just ended
+	out, err := s.Script(ctx, accessScript, pid, program)
+	if exit, ok := errors.AsType[*hostshell.ExitError](err); ok && exit.Code == hostshell.CodeMissing { // the process has just ended
 		return nil
 	}
 	if err != nil {
@@ -58,7 +61,7 @@ func (s *shell) executableBy(ctx context.Context, pid, program string) error {
 	}
 	if uid, file := deniedAt(out); file != "" {
 		return fmt.Errorf("the member runs as user %s, who may not execute %s because of the permissions of %s%s: install the program with mode 755 in a directory such as /opt/theseus",
-			uid, program, file, s.where())
+			uid, program, file, s.Where())
 	}
 	return nil
 }

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+
+	"theseus/internal/hostshell"
 )
 
 // kube asks an API server over HTTP. The way there is a `kubectl proxy` of its own, on a
@@ -102,7 +104,7 @@ func (k *kube) send(ctx context.Context, method, path string, body []byte) ([]by
 
 func (k *kube) answer(resp *http.Response) ([]byte, error) {
 	defer func() { _ = resp.Body.Close() }()
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxOutput))
+	raw, err := io.ReadAll(io.LimitReader(resp.Body, hostshell.MaxOutput))
 	if err != nil {
 		return nil, fmt.Errorf("read the API server's response: %w", err)
 	}
@@ -115,7 +117,7 @@ func (k *kube) answer(resp *http.Response) ([]byte, error) {
 	}
 	if json.Unmarshal(raw, &status) != nil || status.Message == "" {
 		tool := strings.Join(k.kubectl, " ")
-		return nil, &kubeError{resp.StatusCode, fmt.Sprintf("cannot reach the API server: %s: check that `%s get pods` works", clip(strings.TrimSpace(string(raw))), tool)}
+		return nil, &kubeError{resp.StatusCode, fmt.Sprintf("cannot reach the API server: %s: check that `%s get pods` works", hostshell.Clip(strings.TrimSpace(string(raw))), tool)}
 	}
 	for _, c := range status.Details.Causes {
 		if !strings.Contains(status.Message, c.Message) {
@@ -141,7 +143,7 @@ func (k *kube) open(ctx context.Context) (*http.Client, error) {
 		return nil, fmt.Errorf("create a directory for the kubectl socket: %w", err)
 	}
 	socket := filepath.Join(dir, "socket")
-	said := &limited{left: maxVersion}
+	said := &hostshell.Limited{Left: hostshell.MaxSaid}
 	cmd := exec.Command("/bin/sh", append(append([]string{"-c", proxyScript, "sh"}, k.kubectl...), "proxy", "--unix-socket="+socket)...)
 	cmd.Stderr, cmd.SysProcAttr = said, &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for the tool
 	in, err1 := cmd.StdinPipe()
@@ -165,7 +167,7 @@ func (k *kube) open(ctx context.Context) (*http.Client, error) {
 			return nil, context.Cause(ctx)
 		}
 		return nil, fmt.Errorf("start `%s proxy`: %s: install kubectl (Debian package kubernetes-client), or set host.kubectl to the command to use instead",
-			strings.Join(k.kubectl, " "), clip(strings.Join(strings.Fields(line+said.String()), " ")))
+			strings.Join(k.kubectl, " "), hostshell.Clip(strings.Join(strings.Fields(line+said.String()), " ")))
 	}
 	var d net.Dialer
 	k.end = end

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/executor"
 	shipped "theseus/internal/image"
 	"theseus/internal/lazy"
 )
@@ -68,8 +69,12 @@ type kubeContainer struct {
 	Command, Args                []string
 	Env                          []struct {
 		Name, Value string
-		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
+		ValueFrom   struct {
+			FieldRef                      struct{ FieldPath string }
+			ConfigMapKeyRef, SecretKeyRef *struct{}
+		}
 	}
+	EnvFrom                                                []struct{}
 	VolumeMounts                                           []struct{ Name, MountPath string }
 	SecurityContext                                        any
 	Lifecycle, StartupProbe, ReadinessProbe, LivenessProbe json.RawMessage
@@ -173,16 +178,16 @@ func filled(text string, env map[string]string) string {
 // flags returns the member's arguments, and none where a shell makes them.
 func (c kubeContainer) flags(env map[string]string) []string {
 	all := slices.Concat(c.Command, c.Args)
-	if shellAt(all) >= 0 {
+	if executor.ShellAt(all) >= 0 {
 		return nil
 	}
-	if len(c.Command) == 0 && (len(all) == 0 || !memberName().MatchString(path.Base(all[0]))) {
+	if len(c.Command) == 0 && (len(all) == 0 || !executor.MemberName().MatchString(path.Base(all[0]))) {
 		all = append([]string{"etcd"}, all...) // stands for the image's entrypoint
 	}
 	for i := range all {
 		all[i] = filled(all[i], env)
 	}
-	return memberArgs(all[len(programWords(all)):])
+	return executor.MemberArgs(all[len(programWords(all)):])
 }
 
 // volumeOf returns the volume that a path is on, "" if it is on none.
@@ -202,10 +207,10 @@ func (c kubeContainer) volumeOf(file string) (volume string) {
 func (c kubeContainer) losesData(pod kubePodSpec) bool {
 	env := c.environment(kubeMeta{}, "")
 	args := c.flags(env)
-	if shellAt(slices.Concat(c.Command, c.Args)) >= 0 { // a script's words are as good as flags to find one of them
+	if executor.ShellAt(slices.Concat(c.Command, c.Args)) >= 0 { // a script's words are as good as flags to find one of them
 		args = strings.Fields(os.Expand(strings.Join(slices.Concat(c.Command, c.Args), " "), func(name string) string { return env[name] }))
 	}
-	if configFile(args, env) != "" {
+	if executor.ConfigFile(args, env) != "" {
 		return false
 	}
 	lost := func(dirs ...string) bool {
@@ -222,12 +227,12 @@ func (c kubeContainer) losesData(pod kubePodSpec) bool {
 	}
 	var dirs []string
 	for _, workDir := range workDirs(c.WorkingDir) {
-		dirs = append(dirs, dataDir(args, env, workDir))
+		dirs = append(dirs, executor.DataDir(args, env, workDir))
 	}
-	if setting(args, env, "data-dir", "ETCD_DATA_DIR") == "" && (len(c.Command) == 0 || path.Base(c.Command[0]) == "theseus") {
+	if executor.Setting(args, env, "data-dir", "ETCD_DATA_DIR") == "" && (len(c.Command) == 0 || path.Base(c.Command[0]) == "theseus") {
 		dirs = append(dirs, shipped.DataDir)
 	}
-	wal := setting(args, env, "wal-dir", "ETCD_WAL_DIR")
+	wal := executor.Setting(args, env, "wal-dir", "ETCD_WAL_DIR")
 	return lost(dirs...) || path.IsAbs(wal) && lost(wal)
 }
 

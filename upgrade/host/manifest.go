@@ -2,6 +2,7 @@ package host
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -11,6 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"theseus/internal/executor"
 	shipped "theseus/internal/image"
 	"theseus/internal/textfile"
 )
@@ -22,6 +24,7 @@ type podManifest struct {
 	container string
 	image     string
 	setsUser  bool   // it has a runAsUser
+	user      *int64 // that runAsUser
 	workDir   string // empty if the image decides
 	command   []string
 	args      []string
@@ -56,6 +59,7 @@ func parseManifest(text []byte) (*podManifest, error) {
 				VolumeMounts  []struct {
 					Name      string
 					MountPath string `yaml:"mountPath"`
+					SubPath   string `yaml:"subPath"`
 				} `yaml:"volumeMounts"`
 			}
 			Volumes []struct {
@@ -86,13 +90,14 @@ func parseManifest(text []byte) (*podManifest, error) {
 	c := pod.Spec.Containers[at]
 	m := &podManifest{pod: pod.Metadata.Name, namespace: pod.Metadata.Namespace, container: c.Name, image: c.Image, workDir: c.WorkingDir, command: c.Command, args: c.Args, env: map[string]string{}}
 	m.setsUser = c.Security.User != nil || pod.Spec.Security.User != nil
+	m.user = cmp.Or(c.Security.User, pod.Spec.Security.User)
 	for _, e := range c.Env {
 		m.env[e.Name] = e.Value
 	}
 	for _, v := range c.VolumeMounts {
 		for _, of := range pod.Spec.Volumes {
 			if of.Name == v.Name && of.HostPath.Path != "" {
-				m.mounts = append(m.mounts, podMount{of.HostPath.Path, v.MountPath})
+				m.mounts = append(m.mounts, podMount{path.Join(of.HostPath.Path, v.SubPath), v.MountPath})
 			}
 		}
 	}
@@ -172,13 +177,13 @@ func offset(text []byte, line, column int) int {
 // memberArgs returns the arguments behind the member's program, and none where a shell makes them.
 func (m *podManifest) memberArgs() []string {
 	all := slices.Concat(m.command, m.args)
-	if shellAt(all) >= 0 {
+	if executor.ShellAt(all) >= 0 {
 		return nil
 	}
-	if len(m.command) > 0 || len(all) > 0 && memberName().MatchString(path.Base(all[0])) {
+	if len(m.command) > 0 || len(all) > 0 && executor.MemberName().MatchString(path.Base(all[0])) {
 		all = all[1:]
 	}
-	return memberArgs(all)
+	return executor.MemberArgs(all)
 }
 
 // resolve returns the host path of the first path, for each working directory that the

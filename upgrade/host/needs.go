@@ -9,6 +9,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 	"mvdan.cc/sh/v3/syntax"
+
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
 )
 
 // need is a program or file that a member uses inside its container, and that no mount provides.
@@ -27,14 +30,10 @@ const (
 	insteadOfHealthCheck = `use the exec form, as in test: ["CMD", "etcdctl", "endpoint", "health"], or remove the health check`
 )
 
-var shells = []string{"sh", "ash", "bash", "dash"}
-
-func isShell(program string) bool { return slices.Contains(shells, path.Base(program)) }
-
 // trial returns a harmless command that the runtime refuses as not found if the image lacks n.
 // For a file that is there but is no program, it refuses with another error.
 func (n need) trial() []string {
-	if isShell(n.path) {
+	if executor.IsShell(n.path) {
 		return []string{n.path, "-c", "exit 0"}
 	}
 	return []string{n.path, "--version"}
@@ -49,7 +48,7 @@ func (n need) missingBy(message string) bool {
 // refusal is the error for an image that lacks n.
 func (n need) refusal(image string) error {
 	what := n.path
-	if isShell(n.path) {
+	if executor.IsShell(n.path) {
 		what = "shell (" + n.path + ")"
 	}
 	return fmt.Errorf("%s has no %s, which %s needs: %s; or build an image that has it", image, what, n.by, n.instead)
@@ -90,7 +89,7 @@ func (s *needs) command(argv []string, by, instead string) {
 
 // script adds the file of a command such as "sh /start.sh".
 func (s *needs) script(argv []string, by string) {
-	if i := shellAt(argv); i >= 0 && i+1 < len(argv) {
+	if i := executor.ShellAt(argv); i >= 0 && i+1 < len(argv) {
 		s.file(argv[i+1], by)
 	}
 }
@@ -105,7 +104,7 @@ func (s *needs) file(name, by string) {
 // settings adds the files that the member reads at its start, such as a certificate that was
 // built into the old image or copied into the container.
 func (s *needs) settings(st State) {
-	if name := configFile(st.Args, st.Env); name != "" {
+	if name := executor.ConfigFile(st.Args, st.Env); name != "" {
 		s.file(name, "--config-file")
 		type files struct {
 			Cert string `yaml:"cert-file"`
@@ -124,13 +123,13 @@ func (s *needs) settings(st State) {
 	}
 	for _, flag := range strings.Fields(`cert-file key-file trusted-ca-file client-cert-file client-key-file client-crl-file
 		peer-cert-file peer-key-file peer-trusted-ca-file peer-client-cert-file peer-client-key-file peer-crl-file`) {
-		s.file(setting(st.Args, st.Env, flag, "ETCD_"+strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))), "--"+flag)
+		s.file(executor.Setting(st.Args, st.Env, flag, "ETCD_"+strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))), "--"+flag)
 	}
 }
 
 // interpreter returns the program in the "#!" line of a file on the host, or "" if it has none.
 func (s *shell) interpreter(ctx context.Context, file string) string {
-	out, err := s.script(ctx, `[ -f "$1" ] && head -c 256 "$1"`, file)
+	out, err := s.Script(ctx, `[ -f "$1" ] && head -c 256 "$1"`, file)
 	line, _, _ := strings.Cut(out, "\n")
 	if rest, ok := strings.CutPrefix(line, "#!"); ok && err == nil {
 		program, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
@@ -139,24 +138,10 @@ func (s *shell) interpreter(ctx context.Context, file string) string {
 	return ""
 }
 
-// shellAt returns the index of the shell that a command line runs, directly or through an init
-// such as tini, and -1 if it runs none.
-func shellAt(argv []string) int {
-	for i, word := range argv {
-		switch base := path.Base(word); {
-		case isShell(word):
-			return i
-		case strings.HasPrefix(base, "etcd"), strings.HasPrefix(base, "theseus"), strings.HasPrefix(word, "-") && word != "--":
-			return -1
-		}
-	}
-	return -1
-}
-
 // versionCommand returns a command that prints the version of the member that argv starts, and
 // starts it in the same way. Of a shell's script it runs only the member's program.
 func versionCommand(argv []string) []string {
-	i := shellAt(argv)
+	i := executor.ShellAt(argv)
 	if i < 0 {
 		return append(slices.Clone(programWords(argv)), "--version")
 	}
@@ -168,24 +153,24 @@ func versionCommand(argv []string) []string {
 		}
 		syntax.Walk(file, func(n syntax.Node) bool {
 			if call, ok := n.(*syntax.CallExpr); ok && len(call.Args) > 0 {
-				name := constant(call.Args[0])
+				name := executor.Constant(call.Args[0])
 				if name == "exec" && len(call.Args) > 1 {
-					name = constant(call.Args[1])
+					name = executor.Constant(call.Args[1])
 				}
-				if memberName().MatchString(path.Base(name)) && path.Ext(name) != ".sh" {
+				if executor.MemberName().MatchString(path.Base(name)) && path.Ext(name) != ".sh" {
 					program = name
 				}
 			}
 			return true
 		})
 	}
-	return slices.Concat(argv[:i+1], []string{"-c", quoteWord(program) + " --version"})
+	return slices.Concat(argv[:i+1], []string{"-c", hostshell.Quote(program) + " --version"})
 }
 
 // noShell returns the refusal of an image if message, from a failed versionCommand of argv, says
 // that the image lacks the shell. Otherwise it returns nil.
 func noShell(argv []string, image, message string) error {
-	i := shellAt(argv)
+	i := executor.ShellAt(argv)
 	if i < 0 {
 		return nil
 	}

@@ -13,6 +13,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/client"
+
+	"theseus/internal/hostshell"
 )
 
 // nerdctl runs a member as a container of containerd, by the commands nerdctl and, for what
@@ -48,12 +50,12 @@ func (x *nerdctl) argv(program string, args ...string) []string {
 }
 
 func (x *nerdctl) run(ctx context.Context, args ...string) (string, error) {
-	return x.host.run(ctx, x.argv("nerdctl", args...)...)
+	return x.host.Run(ctx, x.argv("nerdctl", args...)...)
 }
 
 // label sets labels of c; one without a value is removed.
 func (x *nerdctl) label(ctx context.Context, c container.InspectResponse, labels ...string) error {
-	if _, err := x.host.run(ctx, x.argv("ctr", append([]string{"containers", "label", c.ID}, labels...)...)...); err != nil {
+	if _, err := x.host.Run(ctx, x.argv("ctr", append([]string{"containers", "label", c.ID}, labels...)...)...); err != nil {
 		return fmt.Errorf("label container %s: %w: check that ctr is installed and that host.socket is containerd's address", x.spec.Container, err)
 	}
 	return nil
@@ -62,8 +64,8 @@ func (x *nerdctl) label(ctx context.Context, c container.InspectResponse, labels
 // inspect takes a name or an ID.
 func (x *nerdctl) inspect(ctx context.Context, name string) (client.ContainerInspectResult, bool, error) {
 	all, err := x.look(ctx, name)
-	var exit *exitError
-	if errors.As(err, &exit) && strings.Contains(exit.said, "no such") {
+	var exit *hostshell.ExitError
+	if errors.As(err, &exit) && strings.Contains(exit.Said, "no such") {
 		return client.ContainerInspectResult{}, false, nil
 	}
 	if err != nil {
@@ -283,7 +285,7 @@ func (x *nerdctl) try(ctx context.Context, r *remake, argv []string) (string, er
 		return "", err
 	}
 	run := []string{"run", "--rm", "--pull", "never", "--network", "none", "--name", x.trial(), "--label", ofLabel + "=" + r.name, "--entrypoint", argv[0], r.ref}
-	out, err := x.host.script(ctx, `exec "$@" 2>&1`, x.argv("nerdctl", append(run, argv[1:]...)...)...)
+	out, err := x.host.Script(ctx, `exec "$@" 2>&1`, x.argv("nerdctl", append(run, argv[1:]...)...)...)
 	if err != nil {
 		gone, cancel := context.WithTimeout(context.WithoutCancel(ctx), versionTimeout)
 		defer cancel()
@@ -376,7 +378,7 @@ func (x *nerdctl) ports(ctx context.Context, c container.InspectResponse) (flags
 	for line := range strings.Lines(out) {
 		inside, at, ok := strings.Cut(strings.TrimSpace(line), " -> ")
 		if !ok {
-			return nil, fmt.Errorf("list the published ports of %s: %q is not a port: check that nerdctl port works on that host", x.spec.Container, clip(line))
+			return nil, fmt.Errorf("list the published ports of %s: %q is not a port: check that nerdctl port works on that host", x.spec.Container, hostshell.Clip(line))
 		}
 		flags = append(flags, "--publish="+at+":"+inside)
 	}
@@ -402,7 +404,7 @@ func (x *nerdctl) end(ctx context.Context, c container.InspectResponse) error {
 		}
 		if time.Now().After(again) {
 			// It may have ended meanwhile: the next look tells.
-			_, _ = x.host.run(ctx, x.argv("ctr", "tasks", "kill", "--signal", "SIGTERM", c.ID)...)
+			_, _ = x.host.Run(ctx, x.argv("ctr", "tasks", "kill", "--signal", "SIGTERM", c.ID)...)
 			again = time.Now().Add(termAgain)
 		}
 		return false, nil
@@ -453,11 +455,11 @@ func (x *nerdctl) logs(ctx context.Context, c container.InspectResponse, lines i
 	if lines <= 0 {
 		return nil, nil
 	}
-	out, err := x.host.script(ctx, `exec "$@" 2>&1`, x.argv("nerdctl", "logs", "--tail", fmt.Sprint(lines), c.ID)...)
+	out, err := x.host.Script(ctx, `exec "$@" 2>&1`, x.argv("nerdctl", "logs", "--tail", fmt.Sprint(lines), c.ID)...)
 	if err != nil {
 		return nil, fmt.Errorf("read the log of %s: %w: the log driver may not support reading: check the driver's destination", strings.TrimPrefix(c.Name, "/"), err)
 	}
-	return lastLines(out, lines), nil
+	return hostshell.LastLines(out, lines), nil
 }
 
 // Close ends the connection to the host.

@@ -20,6 +20,8 @@ import (
 
 	"github.com/moby/moby/client"
 
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
 	"theseus/test/cluster"
 )
 
@@ -41,8 +43,8 @@ type call struct {
 
 // answer says what the host said: to what is asked for the first time as the first time, and so
 // on, and in the end as the last time.
-func (k *talk) answer(_ context.Context, argv []string, _ []byte, out, said io.Writer) (int, error) {
-	asked := quoteArgv(argv)
+func (k *talk) answer(_ context.Context, argv []string, _ io.Reader, out, said io.Writer) (int, error) {
+	asked := hostshell.QuoteArgv(argv)
 	at := slices.IndexFunc(k.Calls, func(c call) bool { return c.Asked == asked })
 	if at < 0 {
 		return 0, fmt.Errorf("never asked before: %s", asked)
@@ -62,6 +64,11 @@ func nerdctlMember(t *testing.T, x Executor) {
 	was := inspect(t, x)
 	if !was.Running || was.Args[0] != "--name=s1" || filepath.Base(was.DataDir) != "data" || was.Env["MINE"] != "1" {
 		t.Fatalf("State: %+v", was)
+	}
+	d, err := x.(executor.Definer).Definition(t.Context())
+	must(t, err)
+	if at, err := d.HostPath(t.Context(), executor.DataDir(d.Args, d.Env, "")); err != nil || at != was.DataDir || !d.Active {
+		t.Fatalf("Definition: %+v, %q, %v", d, at, err)
 	}
 	for _, p := range []Program{{Image: "kv:b"}, was.Program} {
 		version, err := x.Stage(t.Context(), p)
@@ -92,7 +99,7 @@ func TestNerdctlRecorded(t *testing.T) {
 		k := new(talk)
 		must(t, json.Unmarshal(bytes.ReplaceAll(raw, []byte("nerdctl/image-digest"), []byte(label)), k))
 		x := open(t, Spec{Kind: "nerdctl", Container: "kv"})
-		x.(*nerdctl).host.here = k.answer
+		x.(*nerdctl).host.Local = k.answer
 		nerdctlMember(t, x)
 	}
 }
@@ -238,10 +245,10 @@ func (c *containerd) listen(x Executor, k *talk) {
 		}
 		return slices.Index(k.Said, said)
 	}
-	x.(*nerdctl).host.here = func(ctx context.Context, argv []string, stdin []byte, out, said io.Writer) (int, error) {
+	x.(*nerdctl).host.Local = func(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) {
 		var o, e bytes.Buffer
-		code, err := runHere(ctx, argv, stdin, io.MultiWriter(out, &o), io.MultiWriter(said, &e))
-		k.Calls = append(k.Calls, call{tidy.Replace(quoteArgv(argv)), code, index(o.String()), index(e.String())})
+		code, err := hostshell.RunHere(ctx, argv, stdin, io.MultiWriter(out, &o), io.MultiWriter(said, &e))
+		k.Calls = append(k.Calls, call{tidy.Replace(hostshell.QuoteArgv(argv)), code, index(o.String()), index(e.String())})
 		return code, err
 	}
 }
@@ -297,14 +304,14 @@ func TestNerdctlKilledAnywhere(t *testing.T) {
 	c.image("docker.io/library/kv:b", program, map[string]any{"Labels": map[string]string{"of": "b"}})
 	c.run("nerdctl", "run", "--detach", "--name", "kv", "--network", "host", "--restart", "always", "--volume", c.dir+":/data", "kv:a", "--data-dir=/data")
 	x, left := open(t, Spec{Kind: "nerdctl", Container: "kv"}), -1
-	x.(*nerdctl).host.here = func(ctx context.Context, argv []string, stdin []byte, out, said io.Writer) (int, error) {
+	x.(*nerdctl).host.Local = func(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) {
 		if !slices.ContainsFunc(argv, func(a string) bool { return a == "inspect" || a == "ps" || a == "logs" }) {
 			if left == 0 {
 				return 0, errKilled
 			}
 			left--
 		}
-		return runHere(ctx, argv, stdin, out, said)
+		return hostshell.RunHere(ctx, argv, stdin, out, said)
 	}
 	was := inspect(t, x)
 	for _, s := range []struct {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
+
+	"theseus/internal/hostshell"
 )
 
 // native is what is read of a container as containerd has it; sameAs compares the rest.
@@ -22,6 +24,7 @@ type native struct {
 		Process struct {
 			Args, Env []string
 			Cwd       string
+			User      struct{ UID, GID uint32 }
 			Rlimits   []struct {
 				Type       string
 				Soft, Hard uint64
@@ -82,6 +85,9 @@ func (n native) docker() container.InspectResponse {
 		HostConfig: &container.HostConfig{AutoRemove: n.Labels["nerdctl/auto-remove"] == "true"},
 		State:      &container.State{Status: container.StateCreated},
 		Mounts:     n.mounts(),
+	}
+	if u := n.Spec.Process.User; u.UID != 0 {
+		c.Config.User = fmt.Sprintf("%d:%d", u.UID, u.GID)
 	}
 	nameless := ofJSON[[]string](n, "nerdctl/anonymous-volumes")
 	for _, m := range c.Mounts {
@@ -218,12 +224,12 @@ func (r *remake) sameAs(made client.ContainerInspectResult) error {
 	}
 	for _, k := range slices.Sorted(maps.Keys(want)) {
 		if want[k] != got[k] {
-			return fmt.Errorf("container %s has %s=%s, which this tool cannot carry over: re-create the container manually without it", r.name, k, clip(want[k]))
+			return fmt.Errorf("container %s has %s=%s, which this tool cannot carry over: re-create the container manually without it", r.name, k, hostshell.Clip(want[k]))
 		}
 	}
 	for _, k := range slices.Sorted(maps.Keys(got)) {
 		if _, ok := want[k]; !ok && !strings.HasPrefix(k, "Labels.") { // which a newer nerdctl has more of
-			return fmt.Errorf("container %s has no %s, but a re-created one would have %s: re-create the container manually", r.name, k, clip(got[k]))
+			return fmt.Errorf("container %s has no %s, but a re-created one would have %s: re-create the container manually", r.name, k, hostshell.Clip(got[k]))
 		}
 	}
 	return nil

@@ -50,7 +50,6 @@ func (s *Spec) Validate() error {
 	}
 	const (
 		services = "openrc runit s6"
-		shells   = "systemd " + services + " nerdctl staticpod"
 		remote   = "systemd " + services + " docker nerdctl staticpod"
 	)
 	fields := []field{
@@ -66,7 +65,7 @@ func (s *Spec) Validate() error {
 		{"env", len(s.Env) > 0, "process", ""},
 		{"dir", s.Dir != "", "process", ""},
 		{"log", s.Log != "", "process " + services, ""},
-		{"sudo", s.Sudo, shells, ""},
+		{"sudo", s.Sudo, remote, ""},
 		{"crictl", len(s.Crictl) > 0, "staticpod", ""},
 		{"tryImage", len(s.TryImage) > 0, "staticpod", ""},
 		{"namespace", s.Namespace != "", "statefulset nerdctl", "statefulset"},

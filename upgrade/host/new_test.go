@@ -1,10 +1,13 @@
 package host
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"theseus/internal/executor"
 )
 
 // TestNew is about what an inventory may say of a host.
@@ -39,36 +42,6 @@ func TestNew(t *testing.T) {
 		}
 		if err == nil {
 			must(t, x.Close())
-		}
-	}
-}
-
-func errorText(err error) string {
-	if err == nil {
-		return ""
-	}
-	return err.Error()
-}
-
-func TestDataDir(t *testing.T) {
-	for _, c := range []struct {
-		args string
-		env  map[string]string
-		want string
-	}{
-		{"", nil, "/srv/default.etcd"},
-		{"--name s1", nil, "/srv/s1.etcd"},
-		{"-name=s1 --data-dir", nil, "/srv/s1.etcd"},
-		{"--data-dir=/a --data-dir /b", nil, "/b"},
-		{"-data-dir x", nil, "/srv/x"},
-		{"", map[string]string{"ETCD_DATA_DIR": "/e"}, "/e"},
-		{"--data-dir=/a", map[string]string{"ETCD_DATA_DIR": "/e"}, "/a"},
-		{"", map[string]string{"ETCD_NAME": "n"}, "/srv/n.etcd"},
-		{"--config-file=/etc/etcd.yaml --data-dir=/a", nil, ""},
-		{"", map[string]string{"ETCD_CONFIG_FILE": "f"}, ""},
-	} {
-		if got := dataDir(strings.Fields(c.args), c.env, "/srv"); got != c.want {
-			t.Errorf("%q with %v: %q, want %q", c.args, c.env, got, c.want)
 		}
 	}
 }
@@ -131,5 +104,15 @@ func TestPrinted(t *testing.T) {
 	}
 	if _, err := printed(p, "curl 7\n"); err == nil || !strings.Contains(err.Error(), `it printed "curl 7"`) {
 		t.Errorf("another program: %v", err)
+	}
+}
+
+func TestConfigured(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "it's a file")
+	writeTest(t, file, "data-dir: data\nname: a\n")
+	st := State{Args: []string{"--config-file=it's a file"}}
+	newShell(Spec{}).configured(t.Context(), &st, executor.From(filepath.Dir(file)))
+	if st.File != "data-dir: data\nname: a\n" || st.DataDir != filepath.Join(filepath.Dir(file), "data") || st.Free == 0 {
+		t.Fatalf("configured: %+v", st)
 	}
 }

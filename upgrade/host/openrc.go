@@ -7,6 +7,7 @@ import (
 	"path"
 	"strings"
 
+	"theseus/internal/hostshell"
 	"theseus/internal/lazy"
 )
 
@@ -29,7 +30,7 @@ func newOpenRC(spec Spec) (Executor, error) {
 
 var serviceName = lazy.Regexp(`^\w[\w.+-]*$`)
 
-func (o openrc) String() string { return o.name + o.where() }
+func (o openrc) String() string { return o.name + o.Where() }
 func (o openrc) own() string    { return "/etc/init.d/" + o.name }
 func (o openrc) over() string   { return "/usr/local/etc/init.d/" + o.name }
 
@@ -43,7 +44,7 @@ for _conf in "/etc/conf.d/` + o.name + `.$RC_RUNLEVEL" /etc/conf.d/` + o.name + 
 	[ -e "$_conf" ] && . "$_conf" && break
 done
 . ` + o.own() + `
-command=` + quoteWord(program) + `
+command=` + hostshell.Quote(program) + `
 command_args="` + args + `"
 `
 }
@@ -55,12 +56,12 @@ printf '%s\0' "$(command -v "$command")" "${output_log:-$error_log}"`
 
 // read returns the program that a script starts, and the log that it names.
 func (o openrc) read(ctx context.Context, file string) (program, log string, err error) {
-	out, err := o.script(ctx, settings, o.name, file)
+	out, err := o.Script(ctx, settings, o.name, file)
 	got := strings.Split(out, "\x00")
-	var exit *exitError
+	var exit *hostshell.ExitError
 	switch {
-	case errors.As(err, &exit) && exit.code == codeMissing:
-		return "", "", fmt.Errorf("find %s%s: no such service: correct host.service", file, o.where())
+	case errors.As(err, &exit) && exit.Code == hostshell.CodeMissing:
+		return "", "", fmt.Errorf("find %s%s: no such service: correct host.service", file, o.Where())
 	case err == nil && (len(got) < 2 || !path.IsAbs(got[0])):
 		err = errors.New("it does not set command to an existing program: make OpenRC start the member with command=")
 	}
@@ -74,7 +75,7 @@ func (o openrc) defined(ctx context.Context) (now, own string, err error) {
 	if own, _, err = o.read(ctx, o.own()); err != nil {
 		return "", "", err
 	}
-	there, err := o.exists(ctx, o.over())
+	there, err := o.Exists(ctx, o.over())
 	if err != nil || !there {
 		return own, own, err
 	}
@@ -105,16 +106,16 @@ func (o openrc) look(ctx context.Context) (pid string, wanted bool, said string,
 
 // ask returns the member's pid, and the code and words of OpenRC.
 func (o openrc) ask(ctx context.Context) (pid string, code int, said string, err error) {
-	out, err := o.script(ctx, lookOpenRC, o.name)
-	var exit *exitError
-	if errors.As(err, &exit) && exit.code >= rcStopped {
-		code, err = exit.code, nil
+	out, err := o.Script(ctx, lookOpenRC, o.name)
+	var exit *hostshell.ExitError
+	if errors.As(err, &exit) && exit.Code >= rcStopped {
+		code, err = exit.Code, nil
 	}
 	if err != nil {
 		return "", 1, "", fmt.Errorf("query OpenRC for %s: %w", o, err)
 	}
 	pid, said, _ = strings.Cut(out, "\n")
-	return pid, code, strings.Trim(strings.Join(lastLines(said, 1), ""), " *"), nil
+	return pid, code, strings.Trim(strings.Join(hostshell.LastLines(said, 1), ""), " *"), nil
 }
 
 // check also tries, with a script of another name, whether this OpenRC looks in /usr/local at all.
@@ -126,18 +127,18 @@ func (o openrc) check(ctx context.Context, _ string, _ []string) error {
 		return err
 	}
 	trial := o.over() + "-theseus-trial"
-	out, err := o.script(ctx, `mkdir -p "${1%/*}" && echo '#!/sbin/openrc-run' >"$1" && chmod 755 "$1" || exit; rc-service --resolve "${1##*/}"; rm -f -- "$1"`, trial)
+	out, err := o.Script(ctx, `mkdir -p "${1%/*}" && echo '#!/sbin/openrc-run' >"$1" && chmod 755 "$1" || exit; rc-service --resolve "${1##*/}"; rm -f -- "$1"`, trial)
 	if err == nil && strings.TrimSpace(out) != trial {
-		err = fmt.Errorf("OpenRC%s does not look in %s, where the new program would be set: upgrade this member by hand", o.where(), path.Dir(trial))
+		err = fmt.Errorf("OpenRC%s does not look in %s, where the new program would be set: upgrade this member by hand", o.Where(), path.Dir(trial))
 	}
 	return err
 }
 
 // graceful refuses a service whose stop is more than SIGTERM.
 func (o openrc) graceful(ctx context.Context) error {
-	out, _ := o.script(ctx, `cat "$1" "/etc/conf.d/$2" 2>/dev/null | grep -v '^[[:space:]]*#' | grep -E 'KILL|kill -9'`, o.own(), o.name)
+	out, _ := o.Script(ctx, `cat "$1" "/etc/conf.d/$2" 2>/dev/null | grep -v '^[[:space:]]*#' | grep -E 'KILL|kill -9'`, o.own(), o.name)
 	if out = strings.TrimSpace(out); out != "" {
-		return fmt.Errorf("%s configures the member to be killed (%s): remove that setting, and restart the service when the cluster can tolerate it", o.own(), clip(out))
+		return fmt.Errorf("%s configures the member to be killed (%s): remove that setting, and restart the service when the cluster can tolerate it", o.own(), hostshell.Clip(out))
 	}
 	return nil
 }
@@ -147,7 +148,7 @@ func (o openrc) stop(ctx context.Context) error {
 	if err := o.graceful(ctx); err != nil {
 		return err
 	}
-	if _, err := o.run(ctx, "rc-service", o.name, "--nodeps", "stop"); err != nil && ctx.Err() != nil {
+	if _, err := o.Run(ctx, "rc-service", o.name, "--nodeps", "stop"); err != nil && ctx.Err() != nil {
 		return err
 	}
 	return nil
@@ -156,10 +157,10 @@ func (o openrc) stop(ctx context.Context) error {
 func (o openrc) start(ctx context.Context) error {
 	_, code, _, err := o.ask(ctx)
 	if err == nil && code != rcStopped { // else OpenRC takes it for started
-		_, err = o.run(ctx, "rc-service", o.name, "zap")
+		_, err = o.Run(ctx, "rc-service", o.name, "zap")
 	}
 	if err == nil {
-		_, err = o.run(ctx, "rc-service", o.name, "--nodeps", "start")
+		_, err = o.Run(ctx, "rc-service", o.name, "--nodeps", "start")
 	}
 	return err
 }
@@ -167,10 +168,10 @@ func (o openrc) start(ctx context.Context) error {
 func (o openrc) put(ctx context.Context, program string, words []string) error {
 	// A service's script must be executable from its first moment on.
 	made := "/usr/local/etc/theseus-upgrade-" + o.name
-	if err := o.writeFile(ctx, made, []byte(o.overText(program, words))); err != nil {
+	if err := o.WriteFile(ctx, made, []byte(o.overText(program, words))); err != nil {
 		return err
 	}
-	out, err := o.script(ctx, `chmod 755 "$1" && mkdir -p "${2%/*}" && mv -f -- "$1" "$2" && sync && rc-service --resolve "$3"`, made, o.over(), o.name)
+	out, err := o.Script(ctx, `chmod 755 "$1" && mkdir -p "${2%/*}" && mv -f -- "$1" "$2" && sync && rc-service --resolve "$3"`, made, o.over(), o.name)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", o.over(), err)
 	}
@@ -180,7 +181,7 @@ func (o openrc) put(ctx context.Context, program string, words []string) error {
 	return nil
 }
 
-func (o openrc) restore(ctx context.Context) error { return o.removeFile(ctx, o.over()) }
+func (o openrc) restore(ctx context.Context) error { return o.RemoveFile(ctx, o.over()) }
 
 func (o openrc) finish(context.Context) error { return nil }
 

@@ -73,7 +73,7 @@ func TestOpenRC(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			must(t, os.RemoveAll(filepath.Join(dir, "m.etcd")))
 			x := open(t, Spec{Kind: "openrc", Service: name, Log: filepath.Join(dir, "log")}).(*service)
-			x.prefix = machine
+			x.Prefix = machine
 			must(t, x.Start(t.Context()))
 			t.Cleanup(func() { must(t, x.Stop(context.Background())) })
 			moveService(t, x, dir, client, etcd, ours)

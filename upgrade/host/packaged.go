@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"theseus/internal/executor"
 )
 
 // packaged is a member on a host whose package manager installs what the member is to run.
@@ -77,7 +79,7 @@ esac`
 
 // ask runs packageScript.
 func (x *packaged) ask(ctx context.Context, what, of string) (string, error) {
-	out, err := x.script(ctx, packageScript, what, of)
+	out, err := x.Script(ctx, packageScript, what, of)
 	return strings.TrimSpace(out), err
 }
 
@@ -85,7 +87,7 @@ func (x *packaged) ask(ctx context.Context, what, of string) (string, error) {
 // manager finds, and returns its path below dir. Nothing is installed.
 func ExtractPackage(ctx context.Context, name, dir string) (string, error) {
 	s := newShell(Spec{})
-	out, err := s.script(ctx, packageScript, "unpack", name, dir)
+	out, err := s.Script(ctx, packageScript, "unpack", name, dir)
 	if err != nil {
 		return "", fmt.Errorf("extract the program from package %s: %w", name, err)
 	}
@@ -200,3 +202,12 @@ func (x *packaged) Swap(ctx context.Context, p Program) error {
 
 // Close ends both connections.
 func (x *packaged) Close() error { return errors.Join(x.Executor.Close(), x.shell.Close()) }
+
+// Definition is that of the executor inside.
+func (x *packaged) Definition(ctx context.Context) (executor.Definition, error) {
+	inner, ok := x.Executor.(executor.Definer)
+	if !ok {
+		return executor.Definition{}, errors.ErrUnsupported
+	}
+	return inner.Definition(ctx)
+}

@@ -34,7 +34,7 @@ func TestPackages(t *testing.T) {
 	spec := Spec{Kind: "openrc", Service: "etcd"}
 	inner := open(t, spec).(*service)
 	x := WithPackages(inner, spec, []string{next}).(*packaged)
-	inner.prefix, x.prefix = machine, machine
+	inner.Prefix, x.Prefix = machine, machine
 	ctx, before, target := t.Context(), Program{Binary: "/opt/kv/bin/etcd", Package: "kv=1"}, Program{Package: next}
 	must(t, x.Start(ctx))
 	if st := inspect(t, x); st.Program != before || !st.Running {

@@ -30,7 +30,7 @@ func Pause(ctx context.Context, spec Spec, pid int, at []netip.AddrPort, but uin
 	}
 	s, limit := newShell(spec), strconv.Itoa(pauseLimit)
 	name := fmt.Sprintf("theseus-pause-%d", time.Now().UnixNano()) // no other's end is this one's
-	if _, err := s.script(ctx, pauseScript, strconv.Itoa(pid), name, limit, pauseRules(name, at, but)); err != nil {
+	if _, err := s.Script(ctx, pauseScript, strconv.Itoa(pid), name, limit, pauseRules(name, at, but)); err != nil {
 		_ = s.Close()
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func Pause(ctx context.Context, spec Spec, pid int, at []netip.AddrPort, but uin
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Duration(pauseLimit)*time.Second)
 		defer cancel()
 		// If this fails the host does it by itself soon.
-		_, _ = s.run(ctx, "nsenter", "-t", strconv.Itoa(pid), "-n", "nft", "delete", "table", "inet", name)
+		_, _ = s.Run(ctx, "nsenter", "-t", strconv.Itoa(pid), "-n", "nft", "delete", "table", "inet", name)
 		_ = s.Close()
 	}, nil
 }

@@ -1,7 +1,6 @@
 package host
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,13 +13,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"theseus/internal/executor"
 	"theseus/internal/wait"
 )
 
 const (
 	versionTimeout = 15 * time.Second      // for a program to tell its version on a loaded machine
 	lookEvery      = 20 * time.Millisecond // between two looks at a process that is not ours to wait for
-	maxVersion     = 64 << 10              // bytes that are read of what a program prints as its version
 )
 
 // process runs a member as a plain process of this machine: a command line, a pid file
@@ -68,7 +67,7 @@ func (x *process) Inspect(ctx context.Context) (State, error) {
 	if err != nil {
 		return State{}, err
 	}
-	st := State{Program: Program{Binary: n.Program}, Args: slices.Clone(memberArgs(x.spec.Command[1:])), Env: environment(x.spec.Env)}
+	st := State{Program: Program{Binary: n.Program}, Args: slices.Clone(executor.MemberArgs(x.spec.Command[1:])), Env: executor.Environment(x.spec.Env)}
 	if p.pid != 0 {
 		st.Running, st.ID, st.PID = true, p.id(), p.pid
 		st.Program.Binary = p.program(n.Program)
@@ -76,10 +75,10 @@ func (x *process) Inspect(ctx context.Context) (State, error) {
 	} else {
 		st.Detail = x.lastWords()
 	}
-	if st.DataDir = dataDir(st.Args, x.environment(), x.spec.Dir); st.DataDir != "" {
+	if st.DataDir = executor.DataDir(st.Args, x.environment(), x.spec.Dir); st.DataDir != "" {
 		st.Free, _, _ = Free(st.DataDir)
 	}
-	newShell(Spec{}).configured(ctx, &st, from(x.spec.Dir))
+	newShell(Spec{}).configured(ctx, &st, executor.From(x.spec.Dir))
 	return st, nil
 }
 
@@ -99,6 +98,9 @@ func (x *process) checkSwap(ctx context.Context, _ string, _ []string) error {
 	if info, err := os.Stat(x.spec.Dir); err != nil || !info.IsDir() {
 		return fmt.Errorf("host.dir: %s is not a directory, so the member could not be started again: correct it", x.spec.Dir)
 	}
+	if err := x.unedited(); err != nil {
+		return err
+	}
 	here := newShell(Spec{})
 	n, err := x.note()
 	if err != nil {
@@ -107,7 +109,7 @@ func (x *process) checkSwap(ctx context.Context, _ string, _ []string) error {
 	launcher := slices.Contains(wrappers, filepath.Base(n.Program))
 	if p, err := x.find(); err == nil && p.pid != 0 && here.interpreter(ctx, n.Program) != "" { // a script that has executed the member with flags of its own
 		running, err := here.seen(ctx, strconv.Itoa(p.pid))
-		launcher = err == nil && !isShell(running.exe) && looksLikeMember(running.args) && !slices.Equal(running.memberArgs(), memberArgs(x.spec.Command[1:]))
+		launcher = err == nil && !executor.IsShell(running.exe) && looksLikeMember(running.args) && !slices.Equal(running.memberArgs(), executor.MemberArgs(x.spec.Command[1:]))
 	}
 	if launcher {
 		return fmt.Errorf("host.command starts the member through %s, which a swap would replace: list the etcd binary and its flags there", n.Program)
@@ -192,7 +194,7 @@ func (x *process) Start(ctx context.Context) error {
 	}
 	p, err := x.find()
 	if err == nil && p.pid == 0 {
-		if err = x.stray(n); err == nil {
+		if err = errors.Join(x.stray(n), x.dropStaleNote(n)); err == nil {
 			err = x.launch(n, lock)
 		}
 	}
@@ -253,7 +255,7 @@ func (x *process) Close() error { return nil }
 
 // environment is what the member is started with: this process's and the inventory's.
 func (x *process) environment() map[string]string {
-	return environment(append(os.Environ(), x.spec.Env...))
+	return executor.Environment(append(os.Environ(), x.spec.Env...))
 }
 
 // lastWords is the last line of the log, for people.
@@ -298,17 +300,4 @@ func untilEvery(ctx context.Context, every time.Duration, done func() (bool, err
 		}
 	}
 	return fmt.Errorf("%w: %w", errNotYet, context.Cause(ctx))
-}
-
-// limited keeps the first bytes that are written to it and drops the rest.
-type limited struct {
-	bytes.Buffer
-	left int
-}
-
-func (l *limited) Write(b []byte) (int, error) {
-	keep := b[:min(len(b), l.left)]
-	l.left -= len(keep)
-	l.Buffer.Write(keep)
-	return len(b), nil
 }

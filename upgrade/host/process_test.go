@@ -108,28 +108,11 @@ func open(t *testing.T, spec Spec) Executor {
 	return x
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func inspect(t *testing.T, x Executor) State {
 	t.Helper()
 	st, err := x.Inspect(t.Context())
 	must(t, err)
 	return st
-}
-
-// waitFor waits until what holds; the test's own deadline is the limit.
-func waitFor(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if err := until(ctx, func() (bool, error) { return holds(), nil }); err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
 }
 
 // TestProcessSteps goes once through every step, and does each of them twice.

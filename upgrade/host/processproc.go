@@ -16,6 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
 	"theseus/internal/vfs"
 )
 
@@ -35,9 +37,8 @@ type note struct {
 
 const noteVersion = 1
 
-// note reads the note, or makes the one that the inventory stands for. When the
-// inventory's program has been changed since, the operator's word is the newer one.
-func (x *process) note() (note, error) {
+// firstNote returns the note that the inventory stands for.
+func (x *process) firstNote() note {
 	name := x.spec.Command[0]
 	if strings.Contains(name, "/") && !filepath.IsAbs(name) {
 		name = filepath.Join(x.spec.Dir, name)
@@ -48,9 +49,16 @@ func (x *process) note() (note, error) {
 		name = found
 	}
 	first := note{Version: noteVersion, From: x.spec.Command[0], definition: definition{Program: name}}
-	if args := x.spec.Command[1:]; len(args) > 0 && args[0] == serveWord {
-		first.Words = []string{serveWord}
+	if args := x.spec.Command[1:]; len(args) > 0 && args[0] == executor.ServeWord {
+		first.Words = []string{executor.ServeWord}
 	}
+	return first
+}
+
+// note reads the note, or makes the one that the inventory stands for. When the
+// inventory's program has been changed since, the operator's word is the newer one.
+func (x *process) note() (note, error) {
+	first := x.firstNote()
 	file := x.spec.PIDFile + ".program"
 	raw, err := os.ReadFile(file)
 	if errors.Is(err, os.ErrNotExist) {
@@ -161,8 +169,8 @@ func parseStat(line string) (pid int, start uint64, ended, ok bool) {
 
 // find returns the member's process if it runs. The record of our own start decides;
 // without it, or when that start has ended, a pid file that something else wrote counts
-// if its process has the member's arguments. One that has others, and was there when the
-// file was written, is an error: the member may well run, and not as the inventory has it.
+// if its process has the member's arguments or data directory. Any other that was there when the
+// file was written is an error: the member may well run, and not as the inventory has it.
 func (x *process) find() (proc, error) {
 	mine, err := x.record()
 	if err != nil || mine.pid != 0 && mine.alive() {
@@ -177,18 +185,22 @@ func (x *process) find() (proc, error) {
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(string(raw)))
 	if err != nil || pid <= 0 {
-		return proc{}, fmt.Errorf("read the pid file %s: %q is not a pid: write the member's pid to it, or remove it if the member is stopped", x.spec.PIDFile, clip(strings.TrimSpace(string(raw))))
+		return proc{}, fmt.Errorf("read the pid file %s: %q is not a pid: write the member's pid to it, or remove it if the member is stopped", x.spec.PIDFile, hostshell.Clip(strings.TrimSpace(string(raw))))
 	}
 	p, ok := lookUp(pid)
 	switch {
 	case !ok || pid == mine.pid: // the file is of a start of ours that has ended
 		return proc{}, nil
-	case x.ours(p):
+	case x.ours(p), x.edited(p):
 		return p, nil
 	case p.age()+pidFileSlack < x.pidFileAge():
 		return proc{}, nil // another process has the pid now
 	}
-	return proc{}, fmt.Errorf("pid file %s: pid %d runs %q, which does not match host.command: %s: correct host.command, or remove the file if the member is stopped", x.spec.PIDFile, pid, clip(strings.Join(p.args(), " ")), x.unlike(p))
+	return proc{}, x.mismatch(p)
+}
+
+func (x *process) mismatch(p proc) error {
+	return fmt.Errorf("pid file %s: pid %d runs %q, which does not match host.command: %s: correct host.command, or remove the file if the member is stopped", x.spec.PIDFile, p.pid, hostshell.Clip(strings.Join(p.args(), " ")), x.unlike(p))
 }
 
 // record reads which process our last start on this boot became.
@@ -245,7 +257,7 @@ func lookUp(pid int) (proc, bool) {
 
 // ours tells whether p has the member's arguments, whatever its program is called.
 func (x *process) ours(p proc) bool {
-	args, want := p.args(), memberArgs(x.spec.Command[1:])
+	args, want := p.args(), executor.MemberArgs(x.spec.Command[1:])
 	if p.launching() || len(args) < 1+len(want) {
 		return false
 	}
@@ -255,20 +267,20 @@ func (x *process) ours(p proc) bool {
 // unlike names the first argument that only the process has, and the first that only
 // host.command has.
 func (x *process) unlike(p proc) string {
-	has, want := p.args(), memberArgs(x.spec.Command[1:])
+	has, want := p.args(), executor.MemberArgs(x.spec.Command[1:])
 	if len(has) > 0 {
-		has = memberArgs(has[1:])
+		has = executor.MemberArgs(has[1:])
 	}
 	only := func(of, beside []string) int {
 		return slices.IndexFunc(of, func(a string) bool { return !slices.Contains(beside, a) })
 	}
 	switch more, less := only(has, want), only(want, has); {
 	case more >= 0 && less >= 0:
-		return fmt.Sprintf("it has %q instead of %q", clip(has[more]), clip(want[less]))
+		return fmt.Sprintf("it has %q instead of %q", hostshell.Clip(has[more]), hostshell.Clip(want[less]))
 	case more >= 0:
-		return fmt.Sprintf("it also has %q", clip(has[more]))
+		return fmt.Sprintf("it also has %q", hostshell.Clip(has[more]))
 	case less >= 0:
-		return fmt.Sprintf("it lacks %q", clip(want[less]))
+		return fmt.Sprintf("it lacks %q", hostshell.Clip(want[less]))
 	}
 	return "the order or number of arguments differs"
 }
@@ -276,7 +288,7 @@ func (x *process) unlike(p proc) string {
 // stray refuses to start a member beside one that runs with the same arguments in the
 // same directory and that the pid file does not know.
 func (x *process) stray(n note) error {
-	if len(memberArgs(x.spec.Command[1:])) == 0 {
+	if len(executor.MemberArgs(x.spec.Command[1:])) == 0 {
 		return nil // nothing to tell one member from another by
 	}
 	entries, err := os.ReadDir("/proc")
@@ -318,7 +330,7 @@ func (x *process) launch(n note, lock *os.File) error {
 	}
 	defer func() { _ = log.Close() }()
 	argv := append([]string{"-c", launchScript, "sh", x.spec.PIDFile, n.Program}, n.Words...)
-	cmd := exec.Command("/bin/sh", append(argv, memberArgs(x.spec.Command[1:])...)...)
+	cmd := exec.Command("/bin/sh", append(argv, executor.MemberArgs(x.spec.Command[1:])...)...)
 	cmd.Env = append(os.Environ(), x.spec.Env...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = x.spec.Dir, log, log
 	cmd.ExtraFiles = []*os.File{lock}

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
 )
 
 // service runs a member under a supervisor that is not systemd. The supervisor stops and
@@ -19,6 +22,8 @@ type service struct {
 type supervisor interface {
 	// defined returns the program that start starts, and the operator's own.
 	defined(ctx context.Context) (now, own string, err error)
+	// launch returns how start would start the member.
+	launch(ctx context.Context) (executor.Launch, error)
 	// look returns the first process of the service, "" if none runs, whether the
 	// supervisor means it to run, and what it says itself.
 	look(ctx context.Context) (pid string, wanted bool, said string, err error)
@@ -57,7 +62,7 @@ func (x *service) Inspect(ctx context.Context) (State, error) {
 	if err != nil { // it ended just now
 		return st, ctx.Err()
 	}
-	stat, err := x.readFile(ctx, "/proc/"+pid+"/stat")
+	stat, err := x.ReadFile(ctx, "/proc/"+pid+"/stat")
 	_, begun, _, ok := parseStat(string(stat))
 	if err != nil || !ok {
 		return st, ctx.Err()
@@ -68,16 +73,16 @@ func (x *service) Inspect(ctx context.Context) (State, error) {
 		st.Program.Binary = p.exe
 	}
 	st.Args, st.Env = p.memberArgs(), p.env
-	if st.DataDir = dataDir(st.Args, st.Env, p.dir); st.DataDir != "" {
-		st.Free = x.freeBytes(ctx, st.DataDir)
+	if st.DataDir = executor.DataDir(st.Args, st.Env, p.dir); st.DataDir != "" {
+		st.Free = x.FreeBytes(ctx, st.DataDir)
 	}
-	x.configured(ctx, &st, from(p.dir))
+	x.configured(ctx, &st, executor.From(p.dir))
 	return st, nil
 }
 
 // executes tells whether a process executes this very file.
 func (x *service) executes(ctx context.Context, pid, program string) bool {
-	_, err := x.script(ctx, `[ "/proc/$1/exe" -ef "$2" ]`, pid, program)
+	_, err := x.Script(ctx, `[ "/proc/$1/exe" -ef "$2" ]`, pid, program)
 	return err == nil
 }
 
@@ -207,11 +212,11 @@ func (x *service) Logs(ctx context.Context, lines int) ([]string, error) {
 	if file == "" || lines <= 0 {
 		return nil, nil
 	}
-	out, err := x.run(ctx, "tail", "-n", strconv.Itoa(lines), "--", file)
+	out, err := x.Run(ctx, "tail", "-n", strconv.Itoa(lines), "--", file)
 	if err != nil {
 		return nil, fmt.Errorf("read the log of %s: %w", x.by, err)
 	}
-	return lastLines(strings.ToValidUTF8(out, "?"), lines), nil
+	return hostshell.LastLines(strings.ToValidUTF8(out, "?"), lines), nil
 }
 
 // Finish forgets what was there before.

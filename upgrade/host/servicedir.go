@@ -11,6 +11,8 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
 	"theseus/internal/lazy"
 )
 
@@ -53,21 +55,21 @@ func newS6(spec Spec) (Executor, error) {
 	})
 }
 
-func (d serviceDir) String() string { return d.name + d.where() }
+func (d serviceDir) String() string { return d.name + d.Where() }
 
 func (d serviceDir) file(name string) string { return path.Join(d.dir, name) }
 
 var (
 	knownStatus = lazy.Regexp(`^(run|finish|down|up)\b`)
 	// firstProcess finds the pid in what `sv status` and s6-svstat say of a service that runs.
-	firstProcess = lazy.Regexp(`^(?:run: [^;]*: |up )\(pid (\d+)\)`)
+	firstProcess = lazy.Regexp(`^(?:run: [^;]*: |up )\(pid (\d+)[ )]`)
 )
 
 func (d serviceDir) look(ctx context.Context) (pid string, wanted bool, said string, err error) {
-	out, err := d.run(ctx, append(slices.Clone(d.status), d.dir)...)
+	out, err := d.Run(ctx, append(slices.Clone(d.status), d.dir)...)
 	said, _, _ = strings.Cut(strings.TrimSpace(out), ";") // the rest is about its logger
 	if err == nil && !knownStatus().MatchString(said) {
-		err = errors.New(clip(said))
+		err = errors.New(hostshell.Clip(said))
 	}
 	if err != nil {
 		return "", false, "", fmt.Errorf("query %s: %w: check that %s is the directory of a supervised service", d, err, d.dir)
@@ -96,8 +98,8 @@ func (d serviceDir) check(ctx context.Context, program string, words []string) e
 
 // graceful refuses a service whose stop is more than SIGTERM.
 func (d serviceDir) graceful(ctx context.Context) error {
-	if out, _ := d.script(ctx, d.killers, d.dir); strings.TrimSpace(out) != "" {
-		return fmt.Errorf("its service directory configures the member to be killed (%s): remove that setting, then run the command again", clip(strings.TrimSpace(out)))
+	if out, _ := d.Script(ctx, d.killers, d.dir); strings.TrimSpace(out) != "" {
+		return fmt.Errorf("its service directory configures the member to be killed (%s): remove that setting, then run the command again", hostshell.Clip(strings.TrimSpace(out)))
 	}
 	return nil
 }
@@ -106,23 +108,23 @@ func (d serviceDir) stop(ctx context.Context) error {
 	if err := d.graceful(ctx); err != nil {
 		return err
 	}
-	_, err := d.run(ctx, append(slices.Clone(d.down), d.dir)...)
+	_, err := d.Run(ctx, append(slices.Clone(d.down), d.dir)...)
 	return err
 }
 
 func (d serviceDir) start(ctx context.Context) error {
-	_, err := d.run(ctx, append(slices.Clone(d.up), d.dir)...)
+	_, err := d.Run(ctx, append(slices.Clone(d.up), d.dir)...)
 	return err
 }
 
 // scripts returns the run script that counts and the operator's own, which are one as
 // long as nothing was swapped.
 func (d serviceDir) scripts(ctx context.Context) (now, own string, err error) {
-	raw, err := d.readFile(ctx, d.file("run"))
+	raw, err := d.ReadFile(ctx, d.file("run"))
 	if err != nil {
 		return "", "", err
 	}
-	kept, err := d.readFile(ctx, d.file(keptRun))
+	kept, err := d.ReadFile(ctx, d.file(keptRun))
 	if errors.Is(err, os.ErrNotExist) {
 		return string(raw), string(raw), nil
 	}
@@ -150,7 +152,7 @@ func (d serviceDir) program(ctx context.Context, script string) (string, error) 
 	if path.IsAbs(at.name) {
 		return at.name, nil
 	}
-	out, err := d.script(ctx, `cd "$1" && p=$(command -v "$2") && case $p in /*) ;; *) p=$PWD/$p;; esac && echo "$p"`, d.dir, at.name)
+	out, err := d.Script(ctx, `cd "$1" && p=$(command -v "$2") && case $p in /*) ;; *) p=$PWD/$p;; esac && echo "$p"`, d.dir, at.name)
 	if err != nil {
 		return "", fmt.Errorf("read %s: %s was not found: use its absolute path in that file", d.file("run"), at.name)
 	}
@@ -176,17 +178,17 @@ func (d serviceDir) put(ctx context.Context, program string, words []string) err
 		return err
 	}
 	// A link is made at once or not at all, and run is there at every moment.
-	if _, err := d.script(ctx, `[ -e "$2" ] || ln -- "$1" "$2"`, d.file("run"), d.file(keptRun)); err != nil {
+	if _, err := d.Script(ctx, `[ -e "$2" ] || ln -- "$1" "$2"`, d.file("run"), d.file(keptRun)); err != nil {
 		return fmt.Errorf("save a copy of %s: %w", d.file("run"), err)
 	}
-	return d.writeFile(ctx, d.file("run"), []byte(text))
+	return d.WriteFile(ctx, d.file("run"), []byte(text))
 }
 
 func (d serviceDir) restore(ctx context.Context) error {
 	if _, err := d.unchanged(ctx); err != nil {
 		return err
 	}
-	if _, err := d.script(ctx, `[ ! -e "$1" ] || mv -f -- "$1" "$2" && sync`, d.file(keptRun), d.file("run")); err != nil {
+	if _, err := d.Script(ctx, `[ ! -e "$1" ] || mv -f -- "$1" "$2" && sync`, d.file(keptRun), d.file("run")); err != nil {
 		return fmt.Errorf("restore the original %s: %w", d.file("run"), err)
 	}
 	return nil
@@ -210,11 +212,11 @@ func (d serviceDir) unchanged(ctx context.Context) (place, error) {
 	return own, nil
 }
 
-func (d serviceDir) finish(ctx context.Context) error { return d.removeFile(ctx, d.file(keptRun)) }
+func (d serviceDir) finish(ctx context.Context) error { return d.RemoveFile(ctx, d.file(keptRun)) }
 
 // log is what the logger has open under the name current, as both supervisors' loggers do.
 func (d serviceDir) log(ctx context.Context) string {
-	out, err := d.script(ctx, `p=$(`+d.logger+`) && for f in /proc/"$p"/fd/*; do readlink "$f"; done | grep '/current$'`, d.dir)
+	out, err := d.Script(ctx, `p=$(`+d.logger+`) && for f in /proc/"$p"/fd/*; do readlink "$f"; done | grep '/current$'`, d.dir)
 	if err != nil {
 		return ""
 	}
@@ -241,8 +243,11 @@ func programIn(script string) (place, error) {
 	first, _, _ := strings.Cut(script, "\n")
 	chain := strings.Contains(first, "execline") // one command over all lines
 	if chain {
-		text = comments().ReplaceAllStringFunc(text, func(c string) string { return strings.Repeat(" ", len(c)) })
+		text = executor.Comments().ReplaceAllStringFunc(text, func(c string) string { return strings.Repeat(" ", len(c)) })
 		text = strings.ReplaceAll(text, "\n", " ")
+		if rest, ok := strings.CutPrefix(text, "     "); ok { // so that a leading export is not the shell's
+			text = "exec " + rest
+		}
 	}
 	file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
 	if err != nil {
@@ -254,12 +259,12 @@ func programIn(script string) (place, error) {
 		if !ok {
 			return true
 		}
-		if i := startedBy(c.Args, chain); i >= 0 {
+		if i := executor.StartedBy(c.Args, chain); i >= 0 {
 			last := c.Args[i]
-			if i+1 < len(c.Args) && constant(c.Args[i+1]) == serveWord {
+			if i+1 < len(c.Args) && executor.Constant(c.Args[i+1]) == executor.ServeWord {
 				last = c.Args[i+1]
 			}
-			found = append(found, place{script, int(c.Args[i].Pos().Offset()), int(last.End().Offset()), constant(c.Args[i])})
+			found = append(found, place{script, int(c.Args[i].Pos().Offset()), int(last.End().Offset()), executor.Constant(c.Args[i])})
 		}
 		return true
 	})
@@ -267,63 +272,4 @@ func programIn(script string) (place, error) {
 		return place{}, errNoProgram
 	}
 	return found[0], nil
-}
-
-var comments = lazy.Regexp(`(?m)^[ \t]*#.*$`)
-
-// startedBy returns which word of a command is the member's program, or -1. The names of
-// users and directories may look like one, but the program stands before flags or at the end.
-func startedBy(words []*syntax.Word, chain bool) int {
-	if len(words) == 0 || !chain && constant(words[0]) != "exec" {
-		return -1
-	}
-	for _, sure := range []func(name string, flag bool) bool{ // the surest sign first
-		func(name string, flag bool) bool { return path.IsAbs(name) && !flag },
-		func(_ string, flag bool) bool { return !flag },
-		func(name string, _ bool) bool { return path.IsAbs(name) },
-	} {
-		for i, w := range words {
-			name, flag := constant(w), i > 0 && strings.HasPrefix(constant(words[i-1]), "-")
-			if !memberName().MatchString(path.Base(name)) || !sure(name, flag) {
-				continue
-			}
-			if i+1 == len(words) {
-				return i
-			}
-			if next := constant(words[i+1]); next == "" || next[0] == '-' || next == serveWord {
-				return i
-			}
-		}
-	}
-	return -1
-}
-
-// memberName matches the file names of members' programs, and none of etcd's tools.
-var memberName = lazy.Regexp(`^(etcd|theseus)([-_.\d][\w.+-]*)?$`)
-
-// constant is a word's text if no part of it is computed, else "".
-func constant(w *syntax.Word) string {
-	var b strings.Builder
-	var add func(parts []syntax.WordPart) bool
-	add = func(parts []syntax.WordPart) bool {
-		for _, p := range parts {
-			switch p := p.(type) {
-			case *syntax.Lit:
-				b.WriteString(p.Value)
-			case *syntax.SglQuoted:
-				b.WriteString(p.Value)
-			case *syntax.DblQuoted:
-				if !add(p.Parts) {
-					return false
-				}
-			default:
-				return false
-			}
-		}
-		return true
-	}
-	if !add(w.Parts) {
-		return ""
-	}
-	return b.String()
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"theseus/internal/executor"
 	"theseus/test/cluster"
 )
 
@@ -135,6 +136,11 @@ func moveService(t *testing.T, x Executor, dir, client string, etcd, ours Progra
 		must(t, x.Stop(ctx))
 		if st := inspect(t, x); st.Running || st.Program != before.Program {
 			t.Fatalf("after Stop: %+v, before %+v", st, before)
+		}
+		d, err := x.(executor.Definer).Definition(ctx)
+		must(t, err)
+		if at, err := d.HostPath(ctx, "m.etcd"); err != nil || at != before.DataDir || d.Active || !slices.Equal(d.Args, before.Args) || d.Env["ETCD_NAME"] != "m" {
+			t.Fatalf("Definition: %+v, %q, %v, but it ran as %+v", d, at, err, before)
 		}
 		must(t, x.Swap(ctx, p))
 		must(t, x.Swap(ctx, p))

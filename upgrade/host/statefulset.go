@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/hostshell"
 	"theseus/internal/lazy"
 )
 
@@ -182,7 +183,7 @@ func (x *statefulSet) Inspect(ctx context.Context) (State, error) {
 func (s kubeContainerStatus) why() string {
 	switch {
 	case s.State.Waiting != nil:
-		return strings.TrimSuffix("waiting: "+s.State.Waiting.Reason+": "+clip(s.State.Waiting.Message), ": ")
+		return strings.TrimSuffix("waiting: "+s.State.Waiting.Reason+": "+hostshell.Clip(s.State.Waiting.Message), ": ")
 	case s.State.Terminated != nil:
 		return fmt.Sprintf("exited with status %d: %s", s.State.Terminated.ExitCode, s.State.Terminated.Reason)
 	}
@@ -377,9 +378,9 @@ func (x *statefulSet) hopeless(ctx context.Context, s kubeContainerStatus, image
 	}
 	switch {
 	case reason == "ImagePullBackOff" || reason == "InvalidImageName" || reason == "ErrImageNeverPull":
-		return fmt.Errorf("its node cannot pull image %s (%s): %s: push the image, correct its name, or give the pod imagePullSecrets", image, reason, clip(s.State.Waiting.Message))
+		return fmt.Errorf("its node cannot pull image %s (%s): %s: push the image, correct its name, or give the pod imagePullSecrets", image, reason, hostshell.Clip(s.State.Waiting.Message))
 	case reason == "CreateContainerConfigError" || reason == "CreateContainerError" || reason == "RunContainerError":
-		return fmt.Errorf("its container cannot be started (%s): %s", reason, clip(s.State.Waiting.Message))
+		return fmt.Errorf("its container cannot be started (%s): %s", reason, hostshell.Clip(s.State.Waiting.Message))
 	case reason == "CrashLoopBackOff" || s.State.Terminated != nil:
 		return fmt.Errorf("it exited immediately (%s)%s", s.why(), lastWords(x.Logs(ctx, 1)))
 	}
@@ -424,7 +425,7 @@ func (x *statefulSet) Logs(ctx context.Context, lines int) ([]string, error) {
 	if err := x.ask(ctx, http.MethodGet, x.podPath(x.pod)+"/log?"+query.Encode(), nil, &text); err != nil {
 		return nil, fmt.Errorf("read the log of pod %s: %w", x.pod, err)
 	}
-	return lastLines(text, lines), nil
+	return hostshell.LastLines(text, lines), nil
 }
 
 // Finish gives back what can be given back; nothing else is kept.

@@ -7,6 +7,9 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
 )
 
 // Stage asks whether the member could be moved and by this user, and runs the image once
@@ -194,11 +197,11 @@ func (x *statefulSet) judge(ctx context.Context, pod *kubePod, t trialOf) (passe
 	if end := s.State.Terminated; end.ExitCode != 0 {
 		text := ""
 		_ = x.call(ctx, http.MethodGet, x.podPath(pod.Metadata.Name)+"/log?container="+tryVersion, nil, &text)
-		return false, fmt.Errorf("%s does not print its version when run with the member's command: %s", t.image, clip(strings.TrimSpace(end.Message+" "+text)))
+		return false, fmt.Errorf("%s does not print its version when run with the member's command: %s", t.image, hostshell.Clip(strings.TrimSpace(end.Message+" "+text)))
 	}
 	for i, n := range t.needs {
 		s := pod.status(needContainer(i))
-		if why := s.failure(); why != "" && (isShell(n.path) || n.missingBy(why)) {
+		if why := s.failure(); why != "" && (executor.IsShell(n.path) || n.missingBy(why)) {
 			return false, n.refusal(t.image)
 		}
 		if s.failure() == "" && s.State.Terminated == nil && s.State.Running == nil {

@@ -10,6 +10,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
 )
 
 // staticPod runs a member as a static pod of a kubelet: a manifest in the folder that
@@ -54,19 +57,19 @@ type manifestFile struct {
 // a Start that was killed leaves both, and a Stop too, with the same text.
 func (x *staticPod) read(ctx context.Context) (manifestFile, error) {
 	f := manifestFile{in: true}
-	text, err := x.shell.readFile(ctx, x.manifest)
+	text, err := x.shell.ReadFile(ctx, x.manifest)
 	if errors.Is(err, os.ErrNotExist) {
 		f.in = false
-		text, err = x.shell.readFile(ctx, x.side)
+		text, err = x.shell.ReadFile(ctx, x.side)
 	}
 	if errors.Is(err, os.ErrNotExist) {
-		return f, fmt.Errorf("find the manifest: neither %s nor %s exists%s: correct host.manifest", x.manifest, x.side, x.shell.where())
+		return f, fmt.Errorf("find the manifest: neither %s nor %s exists%s: correct host.manifest", x.manifest, x.side, x.shell.Where())
 	}
 	if err != nil {
 		return f, err
 	}
 	if f.podManifest, err = parseManifest(text); err != nil {
-		return f, fmt.Errorf("read %s%s: %w", x.manifest, x.shell.where(), err)
+		return f, fmt.Errorf("read %s%s: %w", x.manifest, x.shell.Where(), err)
 	}
 	f.text = text
 	f.neighbors, err = x.neighbors(ctx)
@@ -106,7 +109,7 @@ func (o observed) running() *criContainer {
 
 // ask runs crictl and reads its JSON into v.
 func (x *staticPod) ask(ctx context.Context, v any, args ...string) error {
-	out, err := x.shell.run(ctx, append(slices.Clone(x.crictl), args...)...)
+	out, err := x.shell.Run(ctx, append(slices.Clone(x.crictl), args...)...)
 	if err == nil {
 		err = json.Unmarshal([]byte(out), v)
 	}
@@ -221,11 +224,11 @@ func (x *staticPod) Inspect(ctx context.Context) (State, error) {
 			st.Program.Image = image
 		}
 	}
-	if st.DataDir = f.resolve(func(dir string) string { return dataDir(st.Args, st.Env, dir) }); st.DataDir != "" {
-		st.Free = x.shell.freeBytes(ctx, st.DataDir)
+	if st.DataDir = f.resolve(func(dir string) string { return executor.DataDir(st.Args, st.Env, dir) }); st.DataDir != "" {
+		st.Free = x.shell.FreeBytes(ctx, st.DataDir)
 	}
 	x.shell.configured(ctx, &st, func(p string) string {
-		return f.resolve(func(dir string) string { return from(dir)(p) })
+		return f.resolve(func(dir string) string { return executor.From(dir)(p) })
 	})
 	return st, nil
 }
@@ -253,7 +256,7 @@ const moveScript = `mkdir -p -- "$(dirname -- "$3")" && cp -p -- "$1" "$2" && { 
 	`mv -f -- "$2" "$3" && { sync "$(dirname -- "$3")" 2>/dev/null || sync; } && rm -f -- "$1" && { sync "$(dirname -- "$1")" 2>/dev/null || sync; }`
 
 func (x *staticPod) move(ctx context.Context, from, to string) error {
-	if _, err := x.shell.script(ctx, moveScript, from, path.Join(path.Dir(to), "."+path.Base(to)+".theseus-upgrade"), to); err != nil {
+	if _, err := x.shell.Script(ctx, moveScript, from, path.Join(path.Dir(to), "."+path.Base(to)+".theseus-upgrade"), to); err != nil {
 		return fmt.Errorf("move %s to %s: %w: run as root, or set host.sudo", from, to, err)
 	}
 	return nil
@@ -277,7 +280,7 @@ func (x *staticPod) Stop(ctx context.Context) error {
 		return err == nil && o.running() == nil && !o.ready, err
 	})
 	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("stop pod %s%s: %w: its manifest was moved to %s: check journalctl -u kubelet, then run the command again", f.pod, x.shell.where(), ErrStillRunning, x.side)
+		return fmt.Errorf("stop pod %s%s: %w: its manifest was moved to %s: check journalctl -u kubelet, then run the command again", f.pod, x.shell.Where(), ErrStillRunning, x.side)
 	}
 	return err
 }
@@ -319,7 +322,7 @@ func (x *staticPod) Swap(ctx context.Context, p Program) error {
 	if err := k.add(ctx, f.image, string(f.text)); err != nil {
 		return err
 	}
-	return x.shell.writeFile(ctx, x.side, text)
+	return x.shell.WriteFile(ctx, x.side, text)
 }
 
 // Start moves the manifest in, and waits until the kubelet runs a container of it: one
@@ -359,17 +362,17 @@ func (x *staticPod) Start(ctx context.Context) error {
 		return false, nil
 	})
 	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("start pod %s%s: the kubelet has not started it yet: check journalctl -u kubelet for image %s, then run the command again", f.pod, x.shell.where(), f.image)
+		return fmt.Errorf("start pod %s%s: the kubelet has not started it yet: check journalctl -u kubelet for image %s, then run the command again", f.pod, x.shell.Where(), f.image)
 	}
 	return err
 }
 
 func (x *staticPod) logs(ctx context.Context, id string, lines int) ([]string, error) {
-	out, err := x.shell.script(ctx, `exec "$@" 2>&1`, append(slices.Clone(x.crictl), "logs", "--tail", strconv.Itoa(lines), id)...)
+	out, err := x.shell.Script(ctx, `exec "$@" 2>&1`, append(slices.Clone(x.crictl), "logs", "--tail", strconv.Itoa(lines), id)...)
 	if err != nil {
 		return nil, fmt.Errorf("read the log of container %s: %w", id, err)
 	}
-	return lastLines(out, lines), nil
+	return hostshell.LastLines(out, lines), nil
 }
 
 // Logs asks the runtime for the newest container's output.
@@ -387,5 +390,5 @@ func (x *staticPod) Logs(ctx context.Context, lines int) ([]string, error) {
 
 // Finish forgets earlier manifests; the one in use stays where it is.
 func (x *staticPod) Finish(ctx context.Context) error {
-	return x.shell.removeFile(ctx, x.keptFile())
+	return x.shell.RemoveFile(ctx, x.keptFile())
 }

@@ -10,14 +10,15 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"theseus/internal/vfs"
+	"theseus/internal/executor"
 	"theseus/test/cluster"
+	"theseus/test/sshd"
 )
 
 // kubelet is a stand-in: it watches a folder of manifests, runs the command of the
@@ -210,8 +211,8 @@ func TestStaticPod(t *testing.T) {
 		if os.Getenv("THESEUS_FULL") != "1" {
 			t.Skip("the same over ssh runs with THESEUS_FULL=1")
 		}
-		s := startSSHD(t)
-		tryStaticPod(t, Spec{SSH: s.target, SSHKey: filepath.Join(s.dir, "id")})
+		s := sshd.Start(t)
+		tryStaticPod(t, Spec{SSH: s.Target, SSHKey: filepath.Join(s.Dir, "id")})
 	})
 }
 
@@ -275,6 +276,14 @@ func movePod(t *testing.T, x Executor, client, text, manifest string) {
 	do(t, "stop again", x.Stop)
 	if st := inspect(t, x); st.Running || st.Program != etcd {
 		t.Fatalf("inspect of a stopped member: %+v", st)
+	}
+	d, err := x.(executor.Definer).Definition(t.Context())
+	must(t, err)
+	if at, err := d.HostPath(t.Context(), data+"/member"); err != nil || at != data+"/member" || d.Active || d.Args[0] != "--name=one" {
+		t.Fatalf("definition of a stopped member: %+v, %q, %v", d, at, err)
+	}
+	if _, err := d.HostPath(t.Context(), "/wal"); !errors.Is(err, executor.ErrUnreachable) {
+		t.Fatalf("a path on no volume: %v", err)
 	}
 	do(t, "swap to one that crashes", func(ctx context.Context) error { return x.Swap(ctx, crash) })
 	if err := x.Start(t.Context()); err != nil && !strings.Contains(err.Error(), "exited immediately") {

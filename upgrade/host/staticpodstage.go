@@ -13,6 +13,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"theseus/internal/executor"
 	"theseus/internal/textfile"
 )
 
@@ -47,7 +48,7 @@ func (i criImage) user() string {
 
 // findImage looks an image up in the runtime. Its id is empty if the runtime does not report one.
 func (x *staticPod) findImage(ctx context.Context, name string) (image criImage, err error) {
-	out, err := x.shell.run(ctx, append(slices.Clone(x.crictl), "inspecti", name)...)
+	out, err := x.shell.Run(ctx, append(slices.Clone(x.crictl), "inspecti", name)...)
 	if err != nil || json.Unmarshal([]byte(out), &image) != nil {
 		return criImage{}, err
 	}
@@ -90,11 +91,11 @@ func (x *staticPod) Stage(ctx context.Context, p Program) (string, error) {
 	st := State{Args: f.memberArgs(), Env: f.env}
 	x.shell.configured(ctx, &st, f.hostPath)
 	for _, n := range c.needs(st, func(file string) string { return x.shell.interpreter(ctx, f.hostPath(file)) }) {
-		if said, err := x.tryImage(ctx, p.Image, image, n.trial()); err != nil && (isShell(n.path) || n.missingBy(said)) {
+		if said, err := x.tryImage(ctx, p.Image, image, n.trial()); err != nil && (executor.IsShell(n.path) || n.missingBy(said)) {
 			return "", cmp.Or(context.Cause(ctx), n.refusal(p.Image))
 		}
 	}
-	if shellAt(command) < 0 && c.losesData(spec) {
+	if executor.ShellAt(command) < 0 && c.losesData(spec) {
 		return "", errors.New("the member's data directory or WAL is not on a hostPath volume, so stopping the pod would delete it: back the cluster up, and re-create the member with such a volume")
 	}
 	return printed(p, out)
@@ -133,7 +134,7 @@ func (x *staticPod) pull(ctx context.Context, name, policy string) (criImage, er
 	if err == nil {
 		advice = "the kubelet would pull it although it is on the host: set imagePullPolicy: IfNotPresent in the manifest"
 	}
-	if _, err := x.shell.run(ctx, append(slices.Clone(x.crictl), "pull", name)...); err != nil {
+	if _, err := x.shell.Run(ctx, append(slices.Clone(x.crictl), "pull", name)...); err != nil {
 		return image, fmt.Errorf("pull the image: %w: %s", err, advice)
 	}
 	return x.findImage(ctx, name)
@@ -143,7 +144,7 @@ func (x *staticPod) pull(ctx context.Context, name, policy string) (criImage, er
 func podCommand(c kubeContainer, image criImage, p Program) ([]string, error) {
 	config := image.Info.ImageSpec.Config
 	switch {
-	case len(c.Command) > 0, len(c.Args) > 0 && isShell(c.Args[0]):
+	case len(c.Command) > 0, len(c.Args) > 0 && executor.IsShell(c.Args[0]):
 		return slices.Concat(c.Command, c.Args), nil
 	case config == nil:
 		return []string{"etcd"}, nil
@@ -169,7 +170,7 @@ func (x *staticPod) tryImage(ctx context.Context, name string, image criImage, a
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, 2*versionTimeout, fmt.Errorf("no response within %v", 2*versionTimeout))
 	defer cancel()
-	return x.shell.script(ctx, `exec "$@" 2>&1`, append(try, argv...)...)
+	return x.shell.Script(ctx, `exec "$@" 2>&1`, append(try, argv...)...)
 }
 
 // neighbor is another manifest in the kubelet's directory.
@@ -178,7 +179,7 @@ type neighbor struct{ file, pod, namespace string }
 // neighbors returns the other pods that the kubelet runs from files. It reads every file whose name
 // does not start with a dot, whatever its extension.
 func (x *staticPod) neighbors(ctx context.Context) (all []neighbor, err error) {
-	out, err := x.shell.script(ctx, `for f in "${1%/*}"/*; do if [ -f "$f" ] && [ "$f" != "$1" ]; then printf '%s\0' "$f"; head -c 1000000 "$f" | tr -d '\000'; printf '\0'; fi; done`, x.manifest)
+	out, err := x.shell.Script(ctx, `for f in "${1%/*}"/*; do if [ -f "$f" ] && [ "$f" != "$1" ]; then printf '%s\0' "$f"; head -c 1000000 "$f" | tr -d '\000'; printf '\0'; fi; done`, x.manifest)
 	if err != nil {
 		return nil, fmt.Errorf("read the manifests beside %s: %w", x.manifest, err)
 	}

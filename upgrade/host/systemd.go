@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
 )
 
 const (
@@ -76,13 +79,13 @@ func (u loaded) patient() bool {
 
 // show asks systemd for the unit.
 func (x *systemd) show(ctx context.Context) (loaded, error) {
-	out, err := x.shell.run(ctx, "systemctl", "show", "--no-pager", "-p", shownProperties, "--", x.unit)
+	out, err := x.shell.Run(ctx, "systemctl", "show", "--no-pager", "-p", shownProperties, "--", x.unit)
 	if err != nil {
 		return nil, fmt.Errorf("query systemd for %s: %w", x.unit, err)
 	}
 	u := loaded(parseShow(out))
 	if u["LoadState"] != "loaded" {
-		return nil, fmt.Errorf("query systemd for %s%s: it is %s: set host.unit to the member's unit", x.unit, x.shell.where(), u["LoadState"])
+		return nil, fmt.Errorf("query systemd for %s%s: it is %s: set host.unit to the member's unit", x.unit, x.shell.Where(), u["LoadState"])
 	}
 	return u, nil
 }
@@ -90,6 +93,7 @@ func (x *systemd) show(ctx context.Context) (loaded, error) {
 // defined is what the unit's files say.
 type defined struct {
 	own      execLine   // what the operator's files start
+	ownText  string     // its ExecStart as it is written
 	current  execLine   // what is started now, with our drop-in
 	drop     string     // our drop-in, "" if there is none
 	dropName string     // its file name
@@ -109,7 +113,7 @@ func (x *systemd) read(ctx context.Context, u loaded) (defined, error) {
 			names = append(names, f)
 		}
 	}
-	out, err := x.shell.script(ctx, `for f; do cat -- "$f" && printf '\0' || exit 1; done`, names...)
+	out, err := x.shell.Script(ctx, `for f; do cat -- "$f" && printf '\0' || exit 1; done`, names...)
 	if err != nil {
 		return d, fmt.Errorf("read the files of %s: %w: run systemctl daemon-reload if one was removed", x.unit, err)
 	}
@@ -124,13 +128,14 @@ func (x *systemd) read(ctx context.Context, u loaded) (defined, error) {
 	if d.own, err = parseExec(raw); err != nil {
 		return d, err
 	}
+	d.ownText = raw
 	d.own.program = specifiers(d.own.program, x.unit)
 	if shown := shownPath(u["ExecStart"]); path.Base(shown) == d.own.program {
 		d.own.program = shown // it was found in systemd's path
 	}
 	d.current = d.own
 	for _, name := range []string{swapName, lateSwapName} {
-		switch text, err := x.shell.readFile(ctx, x.file(name)); {
+		switch text, err := x.shell.ReadFile(ctx, x.file(name)); {
 		case err == nil:
 			d.drop, d.dropName = string(text), name
 		case !errors.Is(err, os.ErrNotExist):
@@ -163,7 +168,7 @@ func (x *systemd) Inspect(ctx context.Context) (State, error) {
 	if err != nil {
 		return State{}, err
 	}
-	st := State{Program: Program{Binary: d.current.member()}, Env: environment(lines)}
+	st := State{Program: Program{Binary: d.current.member()}, Env: executor.Environment(lines)}
 	st.Args = d.current.args(x.unit, st.Env)
 	st.Detail = strings.TrimSpace(u["ActiveState"] + " (" + u["SubState"] + ")")
 	if pid := u.pid(); pid != "" {
@@ -172,7 +177,7 @@ func (x *systemd) Inspect(ctx context.Context) (State, error) {
 		st.PID, _ = strconv.Atoi(pid)
 		if exe, args := x.process(ctx, pid, st.Program.Binary); exe != "" && !slices.Contains(wrappers, path.Base(exe)) {
 			st.Program.Binary = exe
-			st.Args = memberArgs(args)
+			st.Args = executor.MemberArgs(args)
 		}
 	} else if u["Result"] != "success" {
 		st.Detail += ", " + u["Result"] + " " + u["ExecMainStatus"]
@@ -181,10 +186,10 @@ func (x *systemd) Inspect(ctx context.Context) (State, error) {
 		st.Detail += ", its files changed after systemd loaded them"
 	}
 	dir := strings.TrimLeft(u["WorkingDirectory"], "!-")
-	if st.DataDir = dataDir(st.Args, st.Env, dir); st.DataDir != "" {
-		st.Free = x.shell.freeBytes(ctx, st.DataDir)
+	if st.DataDir = executor.DataDir(st.Args, st.Env, dir); st.DataDir != "" {
+		st.Free = x.shell.FreeBytes(ctx, st.DataDir)
 	}
-	x.shell.configured(ctx, &st, from(dir))
+	x.shell.configured(ctx, &st, executor.From(dir))
 	return st, nil
 }
 
@@ -196,7 +201,7 @@ func (x *systemd) environment(ctx context.Context, u loaded) ([]string, error) {
 		lines = strings.Fields(u["Environment"])
 	}
 	for _, f := range environmentFiles(u["EnvironmentFiles"]) {
-		raw, err := x.shell.readFile(ctx, f)
+		raw, err := x.shell.ReadFile(ctx, f)
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
@@ -210,7 +215,7 @@ func (x *systemd) environment(ctx context.Context, u loaded) ([]string, error) {
 
 // process returns what pid executes and its arguments; name if it is that very file.
 func (x *systemd) process(ctx context.Context, pid, name string) (exe string, args []string) {
-	out, err := x.shell.script(ctx, `e=$(readlink "/proc/$1/exe") || exit 1; [ "/proc/$1/exe" -ef "$2" ] && e=$2; printf '%s\0' "$e"; cat "/proc/$1/cmdline"`, pid, name)
+	out, err := x.shell.Script(ctx, `e=$(readlink "/proc/$1/exe") || exit 1; [ "/proc/$1/exe" -ef "$2" ] && e=$2; printf '%s\0' "$e"; cat "/proc/$1/cmdline"`, pid, name)
 	words := strings.Split(strings.TrimSuffix(out, "\x00"), "\x00")
 	if err != nil || len(words) < 2 {
 		return "", nil
@@ -233,7 +238,7 @@ func (x *systemd) Stop(ctx context.Context) error {
 		asked = "it was sent SIGTERM and will not be killed: check journalctl -u " + x.unit + ", then run the command again"
 	})
 	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("stop %s%s: %w: %s", x.unit, x.shell.where(), ErrStillRunning, asked)
+		return fmt.Errorf("stop %s%s: %w: %s", x.unit, x.shell.Where(), ErrStillRunning, asked)
 	}
 	return err
 }
@@ -251,7 +256,7 @@ func (x *systemd) stop(ctx context.Context, asked func()) error {
 		return err
 	}
 	if u["ActiveState"] != "deactivating" {
-		if _, err := x.shell.run(ctx, "systemctl", "stop", "--no-block", "--job-mode=ignore-dependencies", "--", x.unit); err != nil {
+		if _, err := x.shell.Run(ctx, "systemctl", "stop", "--no-block", "--job-mode=ignore-dependencies", "--", x.unit); err != nil {
 			return fmt.Errorf("stop %s: %w", x.unit, err)
 		}
 	}
@@ -270,7 +275,7 @@ func (x *systemd) bePatient(ctx context.Context, u loaded) error {
 	if u.patient() {
 		return nil
 	}
-	if err := x.shell.writeFile(ctx, x.file(patienceName), []byte(patience)); err != nil {
+	if err := x.shell.WriteFile(ctx, x.file(patienceName), []byte(patience)); err != nil {
 		return err
 	}
 	if err := x.reload(ctx); err != nil {
@@ -288,20 +293,20 @@ func (x *systemd) bePatient(ctx context.Context, u loaded) error {
 
 // noMorePatience takes the drop-in of Stop away again.
 func (x *systemd) noMorePatience(ctx context.Context) error {
-	switch there, err := x.shell.exists(ctx, x.file(patienceName)); {
+	switch there, err := x.shell.Exists(ctx, x.file(patienceName)); {
 	case err != nil:
 		return fmt.Errorf("check for %s: %w", x.file(patienceName), err)
 	case !there:
 		return nil
 	}
-	if err := x.shell.removeFile(ctx, x.file(patienceName)); err != nil {
+	if err := x.shell.RemoveFile(ctx, x.file(patienceName)); err != nil {
 		return err
 	}
 	return x.reload(ctx)
 }
 
 func (x *systemd) reload(ctx context.Context) error {
-	if _, err := x.shell.run(ctx, "systemctl", "daemon-reload"); err != nil {
+	if _, err := x.shell.Run(ctx, "systemctl", "daemon-reload"); err != nil {
 		return fmt.Errorf("reload the systemd configuration of %s: %w", x.unit, err)
 	}
 	return nil
@@ -364,6 +369,11 @@ func (x *systemd) dropInFor(ctx context.Context, p Program, d defined, k kept) (
 	if text, ok := k.texts[p.Binary]; ok && !d.overruled() {
 		return text, nil
 	}
+	return x.newDropIn(ctx, p, d)
+}
+
+// newDropIn returns a drop-in that starts p with the arguments that the unit has now.
+func (x *systemd) newDropIn(ctx context.Context, p Program, d defined) (string, error) {
 	version, err := x.tellVersion(ctx, p)
 	if err != nil {
 		return "", err
@@ -372,13 +382,13 @@ func (x *systemd) dropInFor(ctx context.Context, p Program, d defined, k kept) (
 	if err != nil {
 		return "", err
 	}
-	return dropIn(command), nil
+	return withOrigin(dropIn(command), d.ownText), nil
 }
 
 // put makes text our only drop-in, under name, and lets systemd see it. Without text there is none.
 func (x *systemd) put(ctx context.Context, name, text string) error {
 	if text != "" {
-		if err := x.shell.writeFile(ctx, x.file(name), []byte(text)); err != nil {
+		if err := x.shell.WriteFile(ctx, x.file(name), []byte(text)); err != nil {
 			return err
 		}
 	}
@@ -386,7 +396,7 @@ func (x *systemd) put(ctx context.Context, name, text string) error {
 		if other == name && text != "" {
 			continue
 		}
-		if err := x.shell.removeFile(ctx, x.file(other)); err != nil {
+		if err := x.shell.RemoveFile(ctx, x.file(other)); err != nil {
 			return err
 		}
 	}
@@ -423,16 +433,14 @@ func (x *systemd) Start(ctx context.Context) error {
 		if err := x.noMorePatience(ctx); err != nil {
 			return err
 		}
-		if u["NeedDaemonReload"] == "yes" {
-			if err := x.reload(ctx); err != nil {
-				return err
-			}
-		}
-		// Without this, a unit that was restarted too often would not be started again.
-		if _, err := x.shell.run(ctx, "systemctl", "reset-failed", "--", x.unit); err != nil && ctx.Err() != nil {
+		if err := x.refresh(ctx, u); err != nil {
 			return err
 		}
-		if _, err := x.shell.run(ctx, "systemctl", "start", "--no-block", "--", x.unit); err != nil {
+		// Without this, a unit that was restarted too often would not be started again.
+		if _, err := x.shell.Run(ctx, "systemctl", "reset-failed", "--", x.unit); err != nil && ctx.Err() != nil {
+			return err
+		}
+		if _, err := x.shell.Run(ctx, "systemctl", "start", "--no-block", "--", x.unit); err != nil {
 			return fmt.Errorf("start %s: %w", x.unit, err)
 		}
 	}
@@ -478,14 +486,14 @@ func (x *systemd) journal(ctx context.Context, u loaded, lines int, supervisor b
 	default:
 		argv = append(argv, "_SYSTEMD_INVOCATION_ID="+id)
 	}
-	out, err := x.shell.run(ctx, argv...)
+	out, err := x.shell.Run(ctx, argv...)
 	if err != nil {
 		return nil, fmt.Errorf("read the journal of %s: %w", x.unit, err)
 	}
-	return lastLines(out, lines), nil
+	return hostshell.LastLines(out, lines), nil
 }
 
 // Finish forgets earlier drop-ins; the one in use stays.
 func (x *systemd) Finish(ctx context.Context) error {
-	return x.shell.removeFile(ctx, x.file(keptName))
+	return x.shell.RemoveFile(ctx, x.file(keptName))
 }

@@ -2,11 +2,8 @@ package host
 
 import (
 	"context"
-	"crypto/ed25519"
-	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,7 +20,9 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
 
+	"theseus/internal/executor"
 	"theseus/test/cluster"
+	"theseus/test/sshd"
 )
 
 // The machine that these tests boot is Debian's with systemd and sshd and nothing else.
@@ -110,7 +110,7 @@ func bootMachine(t *testing.T, dir string, flags ...string) *machine {
 	t.Helper()
 	machineReady(t)
 	m := &machine{name: fmt.Sprintf("theseus-test-systemd-%d", os.Getpid()), key: filepath.Join(dir, "id")}
-	public, home := newKey(t, m.key), filepath.Join(dir, "home")
+	public, home := sshd.NewKey(t, m.key), filepath.Join(dir, "home")
 	if err := os.MkdirAll(filepath.Join(home, ".ssh"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -145,32 +145,6 @@ func bootMachine(t *testing.T, dir string, flags ...string) *machine {
 func (m *machine) exec(t *testing.T, line string) string {
 	t.Helper()
 	return mustCommand(t, "docker", "exec", m.name, "sh", "-c", line)
-}
-
-func writeTest(t *testing.T, name, content string) {
-	t.Helper()
-	if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// newKey writes a private key and returns the line of its public one.
-func newKey(t *testing.T, file string) string {
-	t.Helper()
-	public, private, err := ed25519.GenerateKey(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	block, err := ssh.MarshalPrivateKey(private, "")
-	if err != nil {
-		t.Fatal(err)
-	}
-	writeTest(t, file, string(pem.EncodeToMemory(block)))
-	key, err := ssh.NewPublicKey(public)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
 }
 
 // await asks every so often until try has no error.
@@ -262,7 +236,7 @@ func TestSystemd(t *testing.T) {
 			}
 			defer func() { _ = x.Close() }()
 			if way == "here" {
-				x.(*systemd).shell.prefix = []string{"docker", "exec", "-i", m.name}
+				x.(*systemd).shell.Prefix = []string{"docker", "exec", "-i", m.name}
 			}
 			if way == "ssh" {
 				moveUnit(t, m, x, unit)
@@ -374,6 +348,16 @@ func wrappedUnit(t *testing.T, m *machine, spec Spec) {
 	if st := inspect(t, x); st.Program.Binary != "/opt/theseus/theseus" || st.DataDir != "/var/lib/wrapped" {
 		t.Fatalf("inspect of a stopped member: %+v", st)
 	}
+	m.exec(t, "sed -i 's/--data-dir/--snapshot-count=77 &/' /etc/systemd/system/wrapped.service")
+	if d, err := x.(executor.Definer).Definition(t.Context()); err != nil || d.Active || !slices.Contains(d.Args, "--snapshot-count=77") {
+		t.Fatalf("definition after an edit: %+v, %v", d, err)
+	}
+	do(t, "start after an edit", x.Start)
+	m.holds(t, "way", "wrapped")
+	if st := inspect(t, x); st.Program.Binary != "/opt/theseus/theseus" || !slices.Contains(st.Args, "--snapshot-count=77") {
+		t.Fatalf("inspect after an edit: %+v", st)
+	}
+	do(t, "stop", x.Stop)
 }
 
 // moveUnit moves a real etcd 3.4 away and back, and then to Theseus.

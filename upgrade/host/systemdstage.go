@@ -106,7 +106,7 @@ func (x *systemd) checkSandbox(ctx context.Context, p Program) error {
 	if err := x.executableBy(ctx, u.pid(), p.Binary); err != nil {
 		return err
 	}
-	out, err := x.run(ctx, "systemctl", "show", "--no-pager", "-p", strings.Join(sandboxProperties, ","), "--", x.unit)
+	out, err := x.Run(ctx, "systemctl", "show", "--no-pager", "-p", strings.Join(sandboxProperties, ","), "--", x.unit)
 	if err != nil {
 		return fmt.Errorf("query systemd for %s: %w", x.unit, err)
 	}
@@ -121,7 +121,7 @@ func (x *systemd) checkSandbox(ctx context.Context, p Program) error {
 	try := func(program string) bool {
 		ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 		defer cancel()
-		_, err := x.run(ctx, append(slices.Clone(run), "--", program, "--version")...)
+		_, err := x.Run(ctx, append(slices.Clone(run), "--", program, "--version")...)
 		return err == nil
 	}
 	if len(set) == 0 || try(p.Binary) {

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
 	"theseus/internal/lazy"
 )
 
@@ -178,32 +180,32 @@ func parseExec(raw string) (execLine, error) {
 	e.flags = strings.ReplaceAll(flags, "@", "")
 	var err error
 	if e.program, e.rest, err = unitWord(command); err != nil {
-		return e, fmt.Errorf("read ExecStart=%s: %w", clip(raw), err)
+		return e, fmt.Errorf("read ExecStart=%s: %w", hostshell.Clip(raw), err)
 	}
 	if strings.Contains(flags, "@") {
 		if _, e.rest, err = unitWord(e.rest); err != nil {
-			return e, fmt.Errorf("read ExecStart=%s: %w", clip(raw), err)
+			return e, fmt.Errorf("read ExecStart=%s: %w", hostshell.Clip(raw), err)
 		}
 	}
 	args, err := unitWords(e.rest)
 	if err != nil {
-		return e, fmt.Errorf("read ExecStart=%s: %w", clip(raw), err)
+		return e, fmt.Errorf("read ExecStart=%s: %w", hostshell.Clip(raw), err)
 	}
 	name := path.Base(e.program)
 	switch {
 	case e.program == "" || strings.ContainsAny(name, "$"):
-		return e, fmt.Errorf("read ExecStart=%s: no program is named: specify its path", clip(raw))
+		return e, fmt.Errorf("read ExecStart=%s: no program is named: specify its path", hostshell.Clip(raw))
 	case slices.Contains(args, ";"):
-		return e, fmt.Errorf("read ExecStart=%s: it has several commands: keep only the one that starts the member", clip(raw))
+		return e, fmt.Errorf("read ExecStart=%s: it has several commands: keep only the one that starts the member", hostshell.Clip(raw))
 	case slices.Contains(engines, name):
 		return e, fmt.Errorf("the unit runs %s, so the member is in a container: set host.kind to docker, and set host.container", name)
 	case slices.Contains(wrappers, name):
 		found := innerProgram().FindAllStringSubmatchIndex(e.rest, -1)
 		if len(found) != 1 || len(innerProgram().FindAllString(args[len(args)-1], -1)) != 1 {
-			return e, fmt.Errorf("the unit runs the member through %s, and its program is named %d times in ExecStart=%s: start the program directly", name, len(found), clip(raw))
+			return e, fmt.Errorf("the unit runs the member through %s, and its program is named %d times in ExecStart=%s: start the program directly", name, len(found), hostshell.Clip(raw))
 		}
 		e.from, e.to = found[0][4], max(found[0][5], found[0][7])
-	case args != nil && args[0] == serveWord:
+	case args != nil && args[0] == executor.ServeWord:
 		_, e.rest, _ = unitWord(e.rest)
 	}
 	return e, nil
@@ -277,7 +279,7 @@ func (e execLine) args(unit string, env map[string]string) []string {
 			return env[v[2:len(v)-1]]
 		}))
 	}
-	return memberArgs(args)
+	return executor.MemberArgs(args)
 }
 
 var (

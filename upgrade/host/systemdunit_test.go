@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"theseus/internal/executor"
 )
 
 func TestExecStart(t *testing.T) {
@@ -57,7 +59,7 @@ func TestUnitWords(t *testing.T) {
 
 func TestExecLineWith(t *testing.T) {
 	const centos = `/bin/bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd --name=\"${ETCD_NAME}\" --data-dir=\"${ETCD_DATA_DIR}\""`
-	theseus, serve := "/opt/theseus", []string{serveWord}
+	theseus, serve := "/opt/theseus", []string{executor.ServeWord}
 	for _, c := range []struct {
 		raw, program string
 		words        []string
@@ -163,7 +165,7 @@ func FuzzExecStart(f *testing.F) {
 			return
 		}
 		before := e.args("etcd.service", nil)
-		for _, words := range [][]string{{serveWord}, nil} {
+		for _, words := range [][]string{{executor.ServeWord}, nil} {
 			next, err := e.with("/opt/other/etcd", words)
 			if err != nil && e.to != 0 {
 				return // a shell's words that cannot be edited safely are refused

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"theseus/internal/hostshell"
 )
 
 // maxTail is how far back into a log file Logs looks.
@@ -30,17 +31,7 @@ func tail(file string, lines int) ([]string, error) {
 	if n < len(raw) && err != nil {
 		return nil, fmt.Errorf("read the member's log: %w", err)
 	}
-	return lastLines(string(raw), lines), nil
-}
-
-// lastLines returns the last lines of text without their ends.
-func lastLines(text string, lines int) []string {
-	text = strings.TrimRight(text, "\n")
-	if text == "" || lines <= 0 {
-		return nil
-	}
-	all := strings.Split(text, "\n")
-	return all[max(0, len(all)-lines):]
+	return hostshell.LastLines(string(raw), lines), nil
 }
 
 // lastWords is the last line that a member wrote, for an error.
@@ -48,7 +39,7 @@ func lastWords(lines []string, err error) string {
 	if err != nil || len(lines) == 0 {
 		return ""
 	}
-	return ", last log line: " + clip(lines[len(lines)-1])
+	return ", last log line: " + hostshell.Clip(lines[len(lines)-1])
 }
 
 // Free returns the bytes that are free on the file system of dir, or of the nearest

@@ -1,9 +1,9 @@
-package host
+package hostshell
 
 import (
 	"bytes"
 	"crypto/hmac"
-	"crypto/sha1" // #nosec G505 -- the format of hashed host names
+	"crypto/sha1"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -151,7 +151,7 @@ func (k *knownHosts) algorithms() []string {
 			}
 		}
 	}
-	return append(first, without(hostKeyAlgorithms, first)...)
+	return append(first, slices.DeleteFunc(slices.Clone(hostKeyAlgorithms), func(a string) bool { return slices.Contains(first, a) })...)
 }
 
 // check is the ssh.HostKeyCallback.

@@ -1,4 +1,4 @@
-package host
+package hostshell
 
 import (
 	"context"
@@ -24,8 +24,8 @@ const (
 	sshMisses    = 3                // that go unanswered before the connection is given up
 )
 
-// dialSSH logs in to spec's host. The host's key must be in known_hosts already.
-func dialSSH(ctx context.Context, spec Spec) (*ssh.Client, error) {
+// DialSSH logs in to spec's host. The host's key must be in known_hosts already.
+func DialSSH(ctx context.Context, spec Login) (*ssh.Client, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, sshConnect, fmt.Errorf("no response within %v", sshConnect))
 	defer cancel()
 	config, err := loadSSHConfig(ctx, spec.SSH)
@@ -59,7 +59,7 @@ func dialSSH(ctx context.Context, spec Spec) (*ssh.Client, error) {
 	if err != nil {
 		_ = conn.Close()
 		if proxy, ok := conn.(*commandConn); ok && proxy.said.Len() > 0 {
-			err = fmt.Errorf("%w (its proxy reports: %s)", err, clip(strings.Join(strings.Fields(proxy.said.String()), " ")))
+			err = fmt.Errorf("%w (its proxy reports: %s)", err, Clip(strings.Join(strings.Fields(proxy.said.String()), " ")))
 		}
 		return nil, loginError(spec.SSH, addr, err)
 	}

@@ -1,4 +1,4 @@
-package host
+package hostshell
 
 import (
 	"context"
@@ -47,7 +47,7 @@ func loadSSHConfig(ctx context.Context, target string) (sshConfig, error) {
 	}
 	out, err := exec.CommandContext(ctx, "ssh", append(args, "--", c.host)...).Output()
 	if exit, failed := errors.AsType[*exec.ExitError](err); failed && fileExists(inHome("~/.ssh/config")) {
-		return c, fmt.Errorf("read the ssh configuration for %s: %s: correct it until `ssh -G %s` works", target, clip(strings.Join(strings.Fields(string(exit.Stderr)), " ")), c.host)
+		return c, fmt.Errorf("read the ssh configuration for %s: %s: correct it until `ssh -G %s` works", target, Clip(strings.Join(strings.Fields(string(exit.Stderr)), " ")), c.host)
 	}
 	c.parse(string(out))
 	if len(c.identities) == 0 {
@@ -93,7 +93,7 @@ func (c *sshConfig) parse(out string) {
 
 // expand fills in the tokens of ssh_config that name the host and the user.
 func (c *sshConfig) expand(text string) string {
-	return strings.NewReplacer("%%", "%", "%d", inHome("~"), "%h", quoteWord(c.host), "%n", quoteWord(c.alias), "%p", c.port, "%r", quoteWord(c.user)).Replace(text)
+	return strings.NewReplacer("%%", "%", "%d", inHome("~"), "%h", Quote(c.host), "%n", Quote(c.alias), "%p", c.port, "%r", Quote(c.user)).Replace(text)
 }
 
 // sshFlags makes ssh read the configuration below $HOME. By itself it uses the home directory in
@@ -142,7 +142,7 @@ type commandConn struct {
 	net.Conn
 	cmd   *exec.Cmd
 	ended chan struct{}
-	said  *limited // its standard error; may be read once ended is closed
+	said  *Limited // its standard error; may be read once ended is closed
 }
 
 func dialCommand(cmd *exec.Cmd) (net.Conn, error) {
@@ -158,7 +158,7 @@ func dialCommand(cmd *exec.Cmd) (net.Conn, error) {
 	}
 	ours, theirs := os.NewFile(uintptr(pair[0]), "proxy"), os.NewFile(uintptr(pair[1]), "proxy")
 	defer func() { _ = errors.Join(ours.Close(), theirs.Close()) }()
-	c := &commandConn{cmd: cmd, ended: make(chan struct{}), said: &limited{left: maxVersion}}
+	c := &commandConn{cmd: cmd, ended: make(chan struct{}), said: &Limited{Left: MaxSaid}}
 	if c.Conn, err = net.FileConn(ours); err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package host
+package hostshell
 
 import (
 	"crypto/ecdsa"
@@ -17,6 +17,7 @@ import (
 	"golang.org/x/crypto/ssh/knownhosts"
 
 	"theseus/test/cluster"
+	"theseus/test/sshd"
 )
 
 func publicLine(key ssh.PublicKey) string {
@@ -42,7 +43,7 @@ func TestKnownHosts(t *testing.T) {
 		cluster.Missing(t, "no ssh: apt-get install openssh-client")
 	}
 	dir := t.TempDir()
-	ca, other := newKey(t, filepath.Join(dir, "ca")), newKey(t, filepath.Join(dir, "other"))
+	ca, other := sshd.NewKey(t, filepath.Join(dir, "ca")), sshd.NewKey(t, filepath.Join(dir, "other"))
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(t, err)
 	block, err := ssh.MarshalPrivateKey(private, "")
@@ -79,16 +80,16 @@ func TestKnownHosts(t *testing.T) {
 			{"@cert-authority * CA", "sign a new one for 127.0.0.1"},
 		}},
 	} {
-		s := startSSHD(t, func(s *server) string {
+		s := sshd.Start(t, func(s *sshd.Server) string {
 			c.cert.CertType = ssh.HostCert
-			certify(t, filepath.Join(dir, "ca"), filepath.Join(s.dir, "host"), c.cert)
-			return "HostCertificate " + s.dir + "/host-cert.pub\nHostKey " + dir + "/ecdsa\n"
+			certify(t, filepath.Join(dir, "ca"), filepath.Join(s.Dir, "host"), c.cert)
+			return "HostCertificate " + s.Dir + "/host-cert.pub\nHostKey " + dir + "/ecdsa\n"
 		})
-		host, key, _ := strings.Cut(strings.TrimSpace(s.known), " ")
+		host, key, _ := strings.Cut(strings.TrimSpace(s.Known), " ")
 		fill := strings.NewReplacer("HOST", host, "HASHED", knownhosts.HashHostname(host), "KEY", key, "CA", ca, "OTHER", other, "SECOND", publicLine(second))
 		for _, l := range c.lines {
-			s.knows(t, fill.Replace(l.known)+"\n")
-			client, err := dialSSH(t.Context(), Spec{SSH: s.target, SSHKey: filepath.Join(s.dir, "id")})
+			s.Knows(t, fill.Replace(l.known)+"\n")
+			client, err := DialSSH(t.Context(), Login{SSH: s.Target, SSHKey: filepath.Join(s.Dir, "id")})
 			if err == nil {
 				must(t, client.Close())
 			}
@@ -97,7 +98,7 @@ func TestKnownHosts(t *testing.T) {
 			}
 			// Without a way to log in, ssh ends right after it has checked the host.
 			said, _ := exec.Command("ssh", "-F", "none", "-o", "BatchMode=yes", "-o", "StrictHostKeyChecking=yes", "-o", "PubkeyAuthentication=no", "-o", "KexAlgorithms=curve25519-sha256",
-				"-o", "GlobalKnownHostsFile=none", "-o", "UserKnownHostsFile="+s.dir+"/home/.ssh/known_hosts", "ssh://"+s.target, "true").CombinedOutput()
+				"-o", "GlobalKnownHostsFile=none", "-o", "UserKnownHostsFile="+s.Dir+"/home/.ssh/known_hosts", "ssh://"+s.Target, "true").CombinedOutput()
 			if trusts := strings.Contains(string(said), "Permission denied"); trusts != (l.refusal == "") {
 				t.Errorf("%s certificate, %.80q: OpenSSH says %s", name, l.known, said)
 			}
@@ -110,18 +111,18 @@ func TestSSHConfig(t *testing.T) {
 	if _, err := exec.LookPath("ssh"); err != nil {
 		cluster.Missing(t, "no ssh: apt-get install openssh-client")
 	}
-	s := startSSHD(t, func(s *server) string {
-		writeTest(t, filepath.Join(s.dir, "ca.pub"), newKey(t, filepath.Join(s.dir, "ca"))+"\n")
-		return "TrustedUserCAKeys " + s.dir + "/ca.pub\n"
+	s := sshd.Start(t, func(s *sshd.Server) string {
+		writeTest(t, filepath.Join(s.Dir, "ca.pub"), sshd.NewKey(t, filepath.Join(s.Dir, "ca"))+"\n")
+		return "TrustedUserCAKeys " + s.Dir + "/ca.pub\n"
 	})
-	login, _, _ := strings.Cut(s.target, "@")
-	_, port, _ := strings.Cut(s.target, ":")
-	_, key, _ := strings.Cut(s.known, " ")
-	newKey(t, filepath.Join(s.dir, "certified"))
-	certify(t, filepath.Join(s.dir, "ca"), filepath.Join(s.dir, "certified"), ssh.Certificate{CertType: ssh.UserCert, ValidPrincipals: []string{login}, ValidBefore: ssh.CertTimeInfinity})
-	writeTest(t, filepath.Join(s.dir, "known"), "member "+key)
-	s.knows(t, "")
-	writeTest(t, filepath.Join(s.dir, "home", ".ssh", "config"), strings.NewReplacer("DIR", s.dir, "PORT", port, "LOGIN", login).Replace(`
+	login, _, _ := strings.Cut(s.Target, "@")
+	_, port, _ := strings.Cut(s.Target, ":")
+	_, key, _ := strings.Cut(s.Known, " ")
+	sshd.NewKey(t, filepath.Join(s.Dir, "certified"))
+	certify(t, filepath.Join(s.Dir, "ca"), filepath.Join(s.Dir, "certified"), ssh.Certificate{CertType: ssh.UserCert, ValidPrincipals: []string{login}, ValidBefore: ssh.CertTimeInfinity})
+	writeTest(t, filepath.Join(s.Dir, "known"), "member "+key)
+	s.Knows(t, "")
+	writeTest(t, filepath.Join(s.Dir, "home", ".ssh", "config"), strings.NewReplacer("DIR", s.Dir, "PORT", port, "LOGIN", login).Replace(`
 Host certified
 	IdentityFile DIR/certified
 Host jumped
@@ -140,8 +141,8 @@ Host *
 	UserKnownHostsFile DIR/known
 `))
 	for target, refusal := range map[string]string{"plain": "", "certified": "", "jumped": "", "proxied": "", "broken": "no route today"} {
-		sh := newShell(Spec{SSH: target})
-		out, err := sh.run(t.Context(), "echo", "here")
+		sh := New(Login{SSH: target})
+		out, err := sh.Run(t.Context(), "echo", "here")
 		if (out == "here\n") != (refusal == "") || !strings.Contains(errorText(err), refusal) {
 			t.Errorf("%s: %q, %v", target, out, err)
 		}
@@ -154,14 +155,14 @@ func TestIdentitiesOnly(t *testing.T) {
 	if _, err := exec.LookPath("ssh"); err != nil {
 		cluster.Missing(t, "no ssh: apt-get install openssh-client")
 	}
-	s := startSSHD(t)
-	text, err := os.ReadFile(filepath.Join(s.dir, "id"))
+	s := sshd.Start(t)
+	text, err := os.ReadFile(filepath.Join(s.Dir, "id"))
 	must(t, err)
 	private, err := ssh.ParseRawPrivateKey(text)
 	must(t, err)
 	ring := agent.NewKeyring()
 	must(t, ring.Add(agent.AddedKey{PrivateKey: private}))
-	l, err := net.Listen("unix", filepath.Join(s.dir, "agent"))
+	l, err := net.Listen("unix", filepath.Join(s.Dir, "agent"))
 	must(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	go func() {
@@ -170,10 +171,10 @@ func TestIdentitiesOnly(t *testing.T) {
 			_ = conn.Close()
 		}
 	}()
-	newKey(t, filepath.Join(s.dir, "other"))
-	writeTest(t, filepath.Join(s.dir, "home", ".ssh", "config"),
-		strings.ReplaceAll("IdentitiesOnly yes\nIdentityAgent DIR/agent\nIdentityFile DIR/other\nIdentityFile DIR/authorized\n", "DIR", s.dir))
-	client, err := dialSSH(t.Context(), Spec{SSH: s.target})
+	sshd.NewKey(t, filepath.Join(s.Dir, "other"))
+	writeTest(t, filepath.Join(s.Dir, "home", ".ssh", "config"),
+		strings.ReplaceAll("IdentitiesOnly yes\nIdentityAgent DIR/agent\nIdentityFile DIR/other\nIdentityFile DIR/authorized\n", "DIR", s.Dir))
+	client, err := DialSSH(t.Context(), Login{SSH: s.Target})
 	must(t, err)
 	must(t, client.Close())
 }

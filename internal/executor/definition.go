@@ -1,0 +1,42 @@
+package executor
+
+import (
+	"context"
+	"errors"
+)
+
+// Definition is what a member's next start would use, as its unit, container, manifest or command
+// line has it now. A value that only running a script would tell contains [Unknown].
+type Definition struct {
+	Args []string // without the program
+	Env  map[string]string
+	// Owner is the member's user as chown takes it on the host. It is empty for root, for the user
+	// of this tool, and if it is not known.
+	Owner string
+	// Active reports that the member runs, or that its supervisor is about to start it again.
+	Active bool
+	// HostPath returns where a path, as the member names it, is on the host. Its error wraps
+	// ErrUnreachable if the path is not there.
+	HostPath func(ctx context.Context, name string) (string, error)
+	// ReadFile reads a file, as the member names it.
+	ReadFile func(ctx context.Context, name string) ([]byte, error)
+}
+
+// Definer is an executor that can read its member's definition, whether or not the member runs
+// or has ever run. Reading it changes nothing.
+type Definer interface {
+	Definition(ctx context.Context) (Definition, error)
+}
+
+// ErrUnreachable is the error for a member's file that cannot be reached from its host.
+var ErrUnreachable = errors.New("cannot be reached from the host")
+
+// OnHost returns the definition of a member that sees the host's own files, which read reads.
+func (l Launch) OnHost(read func(ctx context.Context, file string) ([]byte, error)) Definition {
+	at := From(l.Dir)
+	return Definition{
+		Args: l.Args, Env: l.Env, Owner: l.User,
+		HostPath: func(_ context.Context, name string) (string, error) { return at(name), nil },
+		ReadFile: func(ctx context.Context, name string) ([]byte, error) { return read(ctx, at(name)) },
+	}
+}

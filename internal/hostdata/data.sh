@@ -1,0 +1,213 @@
+# The half of package hostdata that runs on the member's host.
+# Arguments: OPERATION DATA-DIR WAL-DIR LABEL OWNER [BIRTH-RECORD...]; WAL-DIR is empty unless it is separate.
+set -eu
+export LC_ALL=C
+umask 077
+op=$1 data=$2 wal=$3 label=$4 owner=$5
+shift 5
+# Theseus refuses a directory that has no member and other names than those with a dot.
+upload=$data/.theseus-upload-$label
+stage=$data/.theseus-stage-$label
+aside=$data/.theseus-aside-$label
+
+fail() { echo "$2" >&2; exit "$1"; }
+there() { [ -e "$1" ] || [ -L "$1" ]; }
+
+# A directory that may not be searched must not pass for an empty one.
+visible() {
+	d=$1
+	until [ -e "$d" ]; do d=${d%/*}; d=${d:-/}; done
+	[ -d "$d" ] || fail 1 "$d is not a directory"
+	[ -x "$d" ] && { [ "$d" != "$1" ] || [ -r "$d" ]; } || fail 1 "$d: Permission denied"
+}
+
+# The script of a killed tool may still run, and this waits for it.
+lock() {
+	exec 9<"$data"
+	flock 9
+}
+
+# A server holds a lock on its database, whoever has started it.
+stopped() {
+	for db in "$data/member/snap/db" "$data/member/snap/db.etcd2"; do
+		[ ! -f "$db" ] || flock -s -n 8 8<"$db" || fail 50 "a process has $db open"
+	done
+}
+
+# A rename would carry a mount along, and the next boot would put it over the new data.
+unmounted() {
+	real=$(cd "$data" && pwd -P)/member
+	if cut -d' ' -f5 /proc/self/mountinfo | sed 's/\\040/ /g; s|.*|:&/|' | grep -qF ":$real/"; then
+		fail 1 "a file system is mounted at or below $real: mount it at the data directory, or at a separate --wal-dir"
+	fi
+}
+
+# The rename of member out of the staged directory is the moment of activation.
+activated() { [ -e "$aside/.activated" ] || { [ -d "$stage" ] && [ ! -e "$stage/member" ]; }; }
+
+mark() {
+	: >"$aside/$1"
+	sync "$aside/$1" "$aside"
+}
+
+make_dir() {
+	[ ! -d "$1" ] || return 0
+	(umask 022 && mkdir -p "${1%/*}/")
+	mkdir -p "$1"
+	sync "${1%/*}/"
+}
+
+# Gives a directory to the owner of $2, if only root could write to it.
+hand_over() {
+	case $(stat -L -c '%u %A' "$1") in
+	'0 '?????-??-?) [ "$(stat -c %u "$2")" = 0 ] || chown "$(stat -c %u:%g "$2")" "$1/" ;;
+	esac
+}
+
+# Puts a whole copy of file $1 at $2, which may be on another file system.
+place() {
+	tmp=${2%/*}/.theseus.tmp
+	rm -f "$tmp"
+	ln "$1" "$tmp" 2>/dev/null || cp -p "$1" "$tmp"
+	sync "$tmp"
+	mv "$tmp" "$2"
+	sync "${2%/*}"
+}
+
+# Moves file $1 to $2, or to $2.N if another file is there.
+keep() {
+	[ -f "$1" ] || return 0
+	to=$2 n=0
+	while there "$to" && ! cmp -s "$1" "$to"; do n=$((n + 1)) to=$2.$n; done
+	there "$to" || place "$1" "$to"
+	sync "${to%/*}"
+	rm "$1"
+	sync "${1%/*}/"
+}
+
+# Moves all data aside. The birth record goes last, because it keeps a member without data from
+# founding a cluster. Nothing is kept inside the WAL directory, which etcd removes when it bootstraps.
+move_aside() {
+	stopped
+	unmounted
+	make_dir "$aside"
+	if there "$data/member"; then
+		to=$aside/member n=0
+		while there "$to"; do n=$((n + 1)) to=$aside/member.$n; done
+		mv "$data/member" "$to"
+	fi
+	sync "$aside" "$data"
+	if [ -n "$wal" ]; then
+		for f in "$wal"/*.wal "$wal"/*.broken "$wal"/[01].tmp; do
+			[ -f "$f" ] || continue
+			# An interrupted activation has installed this one.
+			if [ -e "$aside/.moved" ] && cmp -s "$f" "$stage/wal/${f##*/}"; then continue; fi
+			make_dir "$aside/member"
+			make_dir "$aside/member/wal"
+			keep "$f" "$aside/member/wal/${f##*/}"
+		done
+	fi
+	for f in .theseus-fence.json .theseus-replace.json .theseus-birth.json; do keep "$data/$f" "$aside/$f"; done
+	for f; do keep "$f" "$aside/birth"; done
+	mark .moved
+}
+
+# The member itself has created its directory, which is better evidence than a user's name: the
+# engine may map the users of its containers.
+pick_owner() {
+	if [ -d "$data/member" ] && [ "$(stat -L -c %u "$data/member")" != 0 ]; then
+		owner=$(stat -L -c %u:%g "$data/member")
+	elif [ -z "$owner" ] || [ "${owner%%:*}" = 0 ] || [ "${owner%%:*}" = root ]; then
+		owner=$(stat -L -c %u:%g "$data")
+		[ "$(id -u)" = 0 ] || owner=
+	fi
+	[ "${owner%%:*}" != "$(id -u)" ] && [ "${owner%%:*}" != "$(id -un 2>/dev/null)" ] || owner=
+}
+
+# The staged directory goes by a rename, so that half of one is never taken for staged or activated.
+discard() {
+	rm -rf "$upload"
+	[ -d "$stage" ] || return 0
+	if activated; then mark .activated; fi
+	mv "$stage" "$upload"
+	sync "$data"
+	rm -rf "$upload"
+}
+
+list() {
+	for f in "$data"/member/snap/* "${wal:-$data/member/wal}"/*.wal; do
+		[ -f "$f" ] || continue
+		case $f in "$data"/member/snap/*) kind=snap ;; *) kind=wal ;; esac
+		case ${f##*/} in tmp* | db.tmp* | db.corrupt-* | *.broken) continue ;; esac
+		about=$(stat -L -c '%s %y' "$f") || { [ ! -e "$f" ] && continue; } || exit 1
+		printf '%s\0' "$kind" "${f##*/}" "$about"
+	done
+	[ ! -e "$data/.theseus-fence.json" ] || printf '%s\0' fence - 0
+}
+
+for tool in tar flock cmp stat; do
+	command -v "$tool" >/dev/null || fail 1 "$tool is not installed: install it on the member's host"
+done
+for dir in "$data" "$data/member/snap" "${wal:-$data/member/wal}"; do visible "$dir"; done
+
+case $op in
+list) list ;;
+list-stopped)
+	stopped
+	list
+	;;
+progress)
+	visible "$aside"
+	visible "$stage"
+	[ ! -d "$stage" ] || echo staged
+	[ ! -e "$aside/.moved" ] || echo moved
+	if activated; then echo staged activated; fi
+	;;
+stage)
+	make_dir "$data"
+	lock
+	if activated; then exec cat >/dev/null; fi
+	unmounted
+	discard
+	mkdir "$upload"
+	tar -xof - -C "$upload"
+	# tar takes a connection that ends between two files for the end of the archive.
+	[ -e "$upload/complete" ] || fail 1 "the upload ended early: run the command again"
+	pick_owner
+	[ -z "$owner" ] || chown -R "$owner" "$upload"
+	if [ -n "$wal" ] && [ -d "$upload/member/wal" ]; then mv "$upload/member/wal" "$upload/wal"; fi
+	find "$upload" -exec sync {} +
+	mv "$upload" "$stage"
+	sync "$data"
+	;;
+move-aside)
+	make_dir "$data"
+	lock
+	[ -e "$aside/.moved" ] || move_aside "$@"
+	;;
+activate)
+	[ -d "$data" ] || fail 51 "$stage does not exist"
+	lock
+	if ! activated; then
+		[ -d "$stage" ] || fail 51 "$stage does not exist"
+		move_aside "$@"
+		hand_over "$data" "$stage/member"
+		if [ -n "$wal" ]; then
+			make_dir "$wal"
+			hand_over "$wal" "$stage/member"
+			for f in "$stage"/wal/*; do
+				[ ! -f "$f" ] || [ -e "$wal/${f##*/}" ] || place "$f" "$wal/${f##*/}"
+			done
+			sync "$wal"
+		fi
+		mv "$stage/member" "$data/member"
+	fi
+	sync "$data"
+	discard
+	;;
+discard)
+	[ -d "$data" ] || exit 0
+	lock
+	discard
+	;;
+esac

@@ -1,0 +1,298 @@
+package hostshell
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+)
+
+// MaxOutput is how much of a command's output is kept.
+const MaxOutput = 16 << 20
+
+// MaxSaid is how much of a command's standard error is kept.
+const MaxSaid = 64 << 10
+
+// Shell runs commands and keeps files on a member's host: on this machine, or over
+// ssh on another. Both go through the same commands, so that what is tried here holds
+// there too.
+type Shell struct {
+	login  Login
+	Prefix []string                                                                                    // stands before every command: sudo
+	Local  func(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) // runHere, but in tests
+
+	mu     sync.Mutex
+	client *ssh.Client // nil until the first command
+}
+
+// Login says how to reach a host. The zero value is this machine.
+type Login struct {
+	SSH    string // [user@]host[:port]
+	SSHKey string // private key file; empty means the agent and the default keys
+	Sudo   bool   // every command goes through `sudo -n`
+}
+
+// New returns a shell that connects at its first command.
+func New(login Login) *Shell {
+	s := &Shell{login: login, Local: RunHere}
+	if login.Sudo {
+		s.Prefix = []string{"sudo", "-n", "--"}
+	}
+	return s
+}
+
+// ExitError is a command that ran and ended with a code other than 0.
+type ExitError struct {
+	command string
+	Code    int
+	Said    string
+}
+
+func (e *ExitError) Error() string {
+	return fmt.Sprintf("%s exited with status %d: %s", e.command, e.Code, Clip(e.Said))
+}
+
+// Run runs argv and returns what it wrote to its standard output.
+func (s *Shell) Run(ctx context.Context, argv ...string) (string, error) {
+	return s.feed(ctx, nil, argv...)
+}
+
+// Script runs a line of shell with arguments $1, $2 and so on.
+func (s *Shell) Script(ctx context.Context, line string, args ...string) (string, error) {
+	return s.Run(ctx, append([]string{"sh", "-c", line, "sh"}, args...)...)
+}
+
+// feed runs argv with stdin.
+func (s *Shell) feed(ctx context.Context, stdin []byte, argv ...string) (string, error) {
+	out := &Limited{Left: MaxOutput}
+	err := s.Stream(ctx, bytes.NewReader(stdin), out, argv...)
+	exit, ok := errors.AsType[*ExitError](err)
+	if err != nil && !ok {
+		return "", err
+	}
+	if ok && exit.Said == "" {
+		exit.Said = oneLine(out.String())
+	}
+	return out.String(), err
+}
+
+// Stream runs argv with its standard input read from stdin, which may be nil, and its standard
+// output written to out. Neither is held in memory.
+func (s *Shell) Stream(ctx context.Context, stdin io.Reader, out io.Writer, argv ...string) error {
+	name := argv[0]
+	argv = append(slices.Clone(s.Prefix), argv...)
+	said := &Limited{Left: MaxSaid}
+	var code int
+	var err error
+	if s.login.SSH == "" {
+		code, err = s.Local(ctx, argv, stdin, out, said)
+	} else {
+		code, err = s.runThere(ctx, argv, stdin, out, said)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("run %s%s: %w", name, s.Where(), err)
+	case code != 0:
+		return &ExitError{command: name + s.Where(), Code: code, Said: oneLine(said.String())}
+	}
+	return nil
+}
+
+func oneLine(text string) string { return strings.ReplaceAll(strings.TrimSpace(text), "\n", " ") }
+
+// Where names the host in an error.
+func (s *Shell) Where() string {
+	if s.login.SSH == "" {
+		return ""
+	}
+	return " on " + s.login.SSH
+}
+
+func RunHere(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) {
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, out, said
+	cmd.Dir, cmd.WaitDelay = "/", time.Second
+	err := cmd.Run()
+	if ctx.Err() != nil {
+		return 0, context.Cause(ctx)
+	}
+	var exit *exec.ExitError
+	if errors.As(err, &exit) {
+		return exit.ExitCode(), nil
+	}
+	return 0, err
+}
+
+func (s *Shell) runThere(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) {
+	session, err := s.session(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = session.Close() }()
+	session.Stdin, session.Stdout, session.Stderr = stdin, out, said
+	ended := make(chan error, 1)
+	go func() { ended <- session.Run(QuoteArgv(argv)) }()
+	select {
+	case err = <-ended:
+	case <-ctx.Done():
+		// The output is still the session's until Run has returned.
+		_ = session.Close()
+		select {
+		case <-ended:
+		case <-time.After(time.Second):
+			s.drop() // the connection hangs: the next command makes a new one
+			<-ended
+		}
+		return 0, context.Cause(ctx)
+	}
+	var exit *ssh.ExitError
+	if errors.As(err, &exit) {
+		if exit.Signal() != "" {
+			return 0, fmt.Errorf("it was terminated by SIG%s", exit.Signal())
+		}
+		return exit.ExitStatus(), nil
+	}
+	if err != nil {
+		s.drop()
+		return 0, fmt.Errorf("the connection closed before the command finished: %w", err)
+	}
+	return 0, nil
+}
+
+// session opens a session, on a new connection if there is none or the one that was
+// there has ended. Nothing has run yet when this fails.
+func (s *Shell) session(ctx context.Context) (*ssh.Session, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.client != nil {
+		if session, err := s.client.NewSession(); err == nil {
+			return session, nil
+		}
+		_ = s.client.Close()
+		s.client = nil
+	}
+	client, err := DialSSH(ctx, s.login)
+	if err != nil {
+		return nil, err
+	}
+	session, err := client.NewSession()
+	if err != nil {
+		_ = client.Close()
+		return nil, fmt.Errorf("open an ssh session: %w", err)
+	}
+	s.client = client
+	return session, nil
+}
+
+func (s *Shell) drop() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.client != nil {
+		_ = s.client.Close()
+		s.client = nil
+	}
+}
+
+// Close ends the connection.
+func (s *Shell) Close() error {
+	s.drop()
+	return nil
+}
+
+// Codes of the scripts below, which no command of theirs ends with.
+const CodeMissing = 44
+
+// ReadFile returns a file's content; errors.Is knows os.ErrNotExist.
+func (s *Shell) ReadFile(ctx context.Context, file string) ([]byte, error) {
+	out, err := s.Script(ctx, `[ -e "$1" ] || exit `+strconv.Itoa(CodeMissing)+`; exec cat -- "$1"`, file)
+	var exit *ExitError
+	if errors.As(err, &exit) && exit.Code == CodeMissing {
+		return nil, fmt.Errorf("read %s%s: %w", file, s.Where(), os.ErrNotExist)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", file, err)
+	}
+	if len(out) >= MaxOutput {
+		return nil, fmt.Errorf("read %s: larger than %d bytes", file, MaxOutput)
+	}
+	return []byte(out), nil
+}
+
+// writeScript leaves $1 with the old content or the new one. The length is compared,
+// because a connection that ends early looks like the end of the input. The new file
+// has a dot before its name, which systemd and the kubelet pass over, and the old
+// one's mode and owner.
+const writeScript = `d=$(dirname -- "$1"); t="$d/.$(basename -- "$1").new"; umask 022; mkdir -p -- "$d" && rm -f -- "$t" && ` +
+	`{ [ ! -e "$1" ] || cp -p -- "$1" "$t"; } && cat >"$t" && [ "$(wc -c <"$t")" -eq "$2" ] && ` +
+	`{ sync "$t" 2>/dev/null || sync; } && mv -f -- "$t" "$1" && { sync "$d" 2>/dev/null || sync; }`
+
+// WriteFile makes the folders that lack and replaces file as a whole.
+func (s *Shell) WriteFile(ctx context.Context, file string, content []byte) error {
+	if _, err := s.feed(ctx, content, "sh", "-c", writeScript, "sh", file, strconv.Itoa(len(content))); err != nil {
+		return fmt.Errorf("write %s: %w", file, err)
+	}
+	return nil
+}
+
+// RemoveFile removes a file that may be gone already.
+func (s *Shell) RemoveFile(ctx context.Context, file string) error {
+	if _, err := s.Script(ctx, `rm -f -- "$1" && { sync "$2" 2>/dev/null || sync; }`, file, path.Dir(file)); err != nil {
+		return fmt.Errorf("remove %s: %w", file, err)
+	}
+	return nil
+}
+
+// Exists tells whether there is such a file.
+func (s *Shell) Exists(ctx context.Context, file string) (bool, error) {
+	out, err := s.Script(ctx, `if [ -e "$1" ]; then echo yes; else echo no; fi`, file)
+	return strings.TrimSpace(out) == "yes", err
+}
+
+// FreeBytes returns what is free for a member on the file system of dir, or of the
+// nearest directory above it that exists; 0 if that cannot be told.
+func (s *Shell) FreeBytes(ctx context.Context, dir string) int64 {
+	out, err := s.Script(ctx, `d=$1; while [ ! -e "$d" ] && [ "$d" != / ]; do d=$(dirname -- "$d"); done; df -Pk -- "$d"`, dir)
+	lines := LastLines(out, 1)
+	if err != nil || len(lines) == 0 {
+		return 0
+	}
+	fields := strings.Fields(lines[0])
+	if len(fields) < 6 {
+		return 0
+	}
+	kib, err := strconv.ParseInt(fields[3], 10, 64)
+	if err != nil {
+		return 0
+	}
+	return kib << 10
+}
+
+// QuoteArgv writes argv so that a shell reads the same words.
+func QuoteArgv(argv []string) string {
+	words := make([]string, len(argv))
+	for i, a := range argv {
+		words[i] = Quote(a)
+	}
+	return strings.Join(words, " ")
+}
+
+func Quote(s string) string {
+	plain := s != "" && strings.IndexFunc(s, func(r rune) bool {
+		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune("_-./:@%+,", r)
+	}) < 0
+	if plain {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
