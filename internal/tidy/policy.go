@@ -83,6 +83,7 @@ var rooms = []room{
 	{name: "upgrade/review/internal/formats", imports: []string{"upgrade/review/internal/input", "upgrade/review/internal/launch", "upgrade/review/internal/shell", "upgrade/review/internal/rules", "internal"}, pure: true},
 	{name: "upgrade/review", imports: []string{"upgrade/review/internal/input", "upgrade/review/internal/launch", "upgrade/review/internal/rules", "upgrade/review/internal/formats", "internal"}, pure: true},
 	{name: "upgrade/plan", imports: []string{"internal/facts", "internal/bytesize", "upgrade/review", "version", "internal/finding", "internal/rules", "internal/parse"}, pure: true},
+	{name: "internal/hostdata", imports: []string{"upgrade/host", "internal"}, spawns: true},
 	{name: "upgrade/host", imports: []string{"internal"}, spawns: true},
 	{name: "glance", imports: []string{"version", "internal"}, spawns: true},
 	{name: "internal/inventory", imports: []string{"glance", "upgrade/plan", "upgrade/host", "internal"}},
