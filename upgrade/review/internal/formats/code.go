@@ -13,6 +13,11 @@ import (
 	"theseus/upgrade/review/internal/shell"
 )
 
+// Programs and descriptions in other languages than the shell's are not read as such. What
+// counts here stands in them in a few forms, the same in all of them: commands in quotes, lists
+// of words, texts that become files, settings by the names of etcd's flags, and calls and
+// resources that remove or stop something.
+
 // program reviews a text in such a language.
 type program struct {
 	*shell.Script

@@ -7,14 +7,14 @@ import (
 	"theseus/upgrade/review/internal/input"
 )
 
-// token is a piece of such a text: 's' a text in quotes, 'w' a word, 'n' the end of a line, or a sign.
+// token is a piece of a program: 's' a text in quotes, 'w' a word, 'n' the end of a line, or a sign.
 type token struct {
 	kind byte
 	text string
 	line int
 }
 
-// lexer cuts a text into them.
+// lexer cuts a program into tokens.
 type lexer struct {
 	input.Language
 	text    string

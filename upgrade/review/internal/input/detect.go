@@ -56,6 +56,7 @@ func Aside(name string) bool {
 	return k == KindGuide || k == KindCode && !LanguageOf(name, "").Role
 }
 
+// KindOf detects the format of a file from its name and its text. Either may be empty.
 func KindOf(name, text string) Kind {
 	name = path.Base(PlainName(name))
 	if strings.HasPrefix(text, "#!") {

@@ -24,6 +24,7 @@ var (
 	keptEtcd     = lazy.Regexp(`(?m)^\s*etcdUpgrade:\s*false`)
 )
 
+// KubeFacts reads the facts from the documents that are open at the first call.
 func (d *Session) KubeFacts() *KubeFacts {
 	if d.kube != nil {
 		return d.kube

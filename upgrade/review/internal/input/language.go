@@ -5,11 +5,6 @@ import (
 	"strings"
 )
 
-// Programs and descriptions in other languages than the shell's are not read as such. What
-// counts here stands in them in a few forms, the same in all of them: commands in quotes, lists
-// of words, texts that become files, settings by the names of etcd's flags, and calls and
-// resources that remove or stop something.
-
 // Language is what of a language its quotes depend on.
 type Language struct {
 	Name   string

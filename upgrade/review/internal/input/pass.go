@@ -20,7 +20,7 @@ func (s *Pass) Add(code finding.Code, line int, why, mend string) {
 	s.AddAs(code, "", line, why, mend)
 }
 
-// AddAs is add with another severity than the table's.
+// AddAs is Add with another severity than the table's.
 func (s *Pass) AddAs(code finding.Code, sev finding.Severity, line int, why, mend string) {
 	h := code.Hazard()
 	f := finding.Finding{Code: h.Code, Severity: cmp.Or(sev, h.Severity), File: s.PageAt(s.Before + 1).Name, Why: s.Plain(cmp.Or(why, h.Title)), Mend: s.Plain(cmp.Or(mend, h.Mend))}
@@ -55,6 +55,7 @@ func (s *Pass) Skipped(from, to int) {
 	}
 }
 
+// Has reports whether this pass has a finding with one of the codes.
 func (s *Pass) Has(codes ...finding.Code) bool {
 	return slices.ContainsFunc(s.Found, func(f finding.Finding) bool { return finding.OneOf(f.Code, codes...) })
 }

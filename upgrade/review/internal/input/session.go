@@ -54,6 +54,7 @@ const (
 	MaxLines   = 4 << 20
 )
 
+// NewSession returns a session without files.
 func NewSession(o Options) *Session {
 	return &Session{Options: o, UnreadLines: map[int]bool{}, told: map[finding.Finding]bool{}, Refusals: map[string]string{}}
 }
@@ -127,6 +128,7 @@ func (d *Session) PageAt(line int) Page {
 // endings are those of templates and samples: what they become has the name without.
 var endings = []string{".j2", ".jinja", ".jinja2", ".tpl", ".tmpl", ".tftpl", ".gotmpl", ".erb", ".template", ".in", ".dist", ".example", ".sample"}
 
+// PlainName removes the extensions of templates and samples, such as .j2.
 func PlainName(name string) string {
 	for slices.Contains(endings, path.Ext(name)) {
 		name = strings.TrimSuffix(name, path.Ext(name))

@@ -11,6 +11,7 @@ const (
 	mostHoles = 6000
 )
 
+// Hole returns a new hole that stands for source.
 func (d *Session) Hole(source string) string {
 	if len(d.holes) < mostHoles {
 		d.holes = append(d.holes, source)
@@ -18,6 +19,7 @@ func (d *Session) Hole(source string) string {
 	return string(rune(firstHole + len(d.holes) - 1))
 }
 
+// IsHole reports whether r stands for an unknown value.
 func IsHole(r rune) bool { return r >= firstHole && r < firstHole+mostHoles }
 
 // Known says that no part of a text is open.
@@ -46,13 +48,16 @@ type Word struct {
 	Line int
 }
 
+// Known reports whether the word has no hole.
 func (w Word) Known() bool { return Known(w.Text) }
 
 // MaxCommandLines is how many lines one command goes over at most, for the search in it.
 const MaxCommandLines = 80
 
+// Indent counts the leading spaces and tabs.
 func Indent(line string) int { return len(line) - len(strings.TrimLeft(line, " \t")) }
 
+// Texts joins the words with spaces.
 func Texts(ws []Word) string {
 	all := make([]string, len(ws))
 	for i, w := range ws {

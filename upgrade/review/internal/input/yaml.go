@@ -21,6 +21,7 @@ func (n Node) Shift(lines int) {
 	}
 }
 
+// At follows a path of keys. The result has a nil Node if one is missing.
 func (n Node) At(keys ...string) Node {
 	for _, k := range keys {
 		var next Node
@@ -44,6 +45,7 @@ func (n Node) First(keys ...string) Node {
 	return Node{}
 }
 
+// Has reports whether a mapping has a value for key.
 func (n Node) Has(key string) bool { return n.At(key).Node != nil }
 
 // Pairs are the keys and values of a mapping, without those that are empty.
@@ -78,6 +80,7 @@ func (n Node) Resolve() Node {
 	return n
 }
 
+// Text returns the value of a scalar, or "".
 func (n Node) Text() string {
 	if n.Node == nil || n.Kind != yaml.ScalarNode {
 		return ""
@@ -85,11 +88,13 @@ func (n Node) Text() string {
 	return n.Value
 }
 
-// IsTrue and off report whether a scalar is true or false, in any of YAML's spellings.
+// IsTrue reports whether a scalar is true, in any of YAML's spellings.
 func (n Node) IsTrue() bool { value, _ := textfile.Bool(n.Text()); return value }
 
+// IsFalse reports whether a scalar is false. A missing one is neither true nor false.
 func (n Node) IsFalse() bool { value, ok := textfile.Bool(n.Text()); return ok && !value }
 
+// StartLine returns the first line, or 0 for a missing node.
 func (n Node) StartLine() int {
 	if n.Node == nil {
 		return 0
@@ -106,10 +111,12 @@ func (n Node) Word() Word {
 	return w
 }
 
+// IsBlock reports whether the node is a literal or folded block scalar.
 func (n Node) IsBlock() bool {
 	return n.Node != nil && n.Kind == yaml.ScalarNode && n.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0
 }
 
+// List returns the items of a sequence, with aliases resolved.
 func (n Node) List() (out []Node) {
 	if n.Node != nil && n.Kind == yaml.SequenceNode {
 		for _, c := range n.Content {

@@ -40,6 +40,7 @@ func (l *Launch) AddArgs(s *input.Pass, words []input.Word) {
 	}
 }
 
+// FileSettings returns a start whose settings are those of a configuration file.
 func FileSettings(s *input.Pass, text string) *Launch {
 	l := &Launch{}
 	text, _ = input.Decode([]byte(text))

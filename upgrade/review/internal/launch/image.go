@@ -8,6 +8,7 @@ import (
 	"theseus/upgrade/review/internal/input"
 )
 
+// IsEtcd reports whether a path names the etcd server binary.
 func IsEtcd(s string) bool {
 	base := strings.TrimSuffix(path.Base(s), ".exe")
 	return base == "etcd" || base == "etcd3" || base == "etcd2" || base == "etcd-wrapper"

@@ -32,6 +32,7 @@ type Setting struct {
 // toFill are places that a person or another program is to fill in, as samples have them.
 var toFill = lazy.Regexp(`\{([A-Za-z][\w.-]*)?\}|<[A-Za-z][^<>]*>|@\w+@|__\w+__|\$\{?\w|://[A-Z][A-Z0-9_]+[:/]`)
 
+// Known reports whether the value has neither a hole nor a placeholder.
 func (st Setting) Known() bool { return input.Known(st.Value) && !toFill().MatchString(st.Value) }
 
 // Mount is one volume of a container: host "" is a named or claimed volume.
@@ -62,6 +63,7 @@ type Launch struct {
 	tree       input.Node // the configuration file that they are from, if it is one
 }
 
+// Get returns the first setting with a flag's name.
 func (l *Launch) Get(name string) (Setting, bool) {
 	if i := slices.IndexFunc(l.Settings, func(st Setting) bool { return st.Name == name }); i >= 0 {
 		return l.Settings[i], true
@@ -69,6 +71,7 @@ func (l *Launch) Get(name string) (Setting, bool) {
 	return Setting{}, false
 }
 
+// IsSet reports whether a setting is given and is not false.
 func (l *Launch) IsSet(name string) bool { st, ok := l.Get(name); return ok && !IsFalse(st.Value) }
 
 // Copy is a start under the same conditions, with settings of its own.
@@ -95,6 +98,7 @@ func (st Setting) Written() string {
 	return "--" + st.Name
 }
 
+// IsFalse reports whether a flag's value parses as false.
 func IsFalse(value string) bool {
 	on, err := strconv.ParseBool(value)
 	return err == nil && !on

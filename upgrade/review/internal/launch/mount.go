@@ -18,6 +18,7 @@ func (l *Launch) Outside(inside string) (out []string) {
 	return out
 }
 
+// Volume reads the value of docker run --volume.
 func Volume(v string, line int) Mount {
 	p := strings.Split(v, ":")
 	if len(p) == 1 {
@@ -32,6 +33,7 @@ func Tmpfs(v string, line int) Mount {
 	return Mount{Inside: inside, Line: line, Ephemeral: true}
 }
 
+// MountOption reads the value of docker run --mount.
 func MountOption(v string, line int) Mount {
 	m := Mount{Line: line}
 	for _, kv := range strings.Split(v, ",") {

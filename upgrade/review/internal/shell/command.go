@@ -45,8 +45,10 @@ type HereDoc struct {
 	Before     int
 }
 
+// Name returns the program without its directory.
 func (c *Command) Name() string { return path.Base(c.Words[0].Text) }
 
+// Has reports whether a word of the command equals one of the texts.
 func (c *Command) Has(texts ...string) bool {
 	return slices.ContainsFunc(c.Words, func(w input.Word) bool { return slices.Contains(texts, w.Text) })
 }

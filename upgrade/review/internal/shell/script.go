@@ -215,6 +215,7 @@ func (r *Script) meant(text string) string {
 	return ""
 }
 
+// Recognizes reports whether a program is a known wrapper or has rules of its own.
 func Recognizes(name string) bool {
 	_, ok := wrapped[path.Base(name)]
 	return ok || slices.Contains(judged, path.Base(name))
