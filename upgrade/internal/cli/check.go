@@ -12,6 +12,7 @@ import (
 
 	"theseus/glance"
 	"theseus/internal/bytesize"
+	"theseus/internal/finding"
 	"theseus/internal/health"
 	"theseus/internal/runcli"
 	"theseus/upgrade/internal/rollout"
@@ -90,7 +91,7 @@ func (v *verb) canary(ctx context.Context, f plan.Facts) []plan.Remark {
 	if err == nil {
 		return nil
 	}
-	h, _ := plan.PreflightLookup("CANARY")
+	h := finding.Canary.Hazard()
 	return []plan.Remark{{Code: h.Code, Severity: h.Severity, Why: "the canary request failed: " + glance.OneLine(err), Mend: h.Mend}}
 }
 
