@@ -30,13 +30,14 @@ func (r *run) undo(ctx context.Context, failed *stepFailed) error {
 	s := failed.Step
 	out := &runner.Stop{Step: s.ID, What: glance.OneLine(failed.Err), Seen: failed.Seen,
 		Next: "fix the cause; " + r.command(r.o.verb()) + " retries, " + r.command("rollback") + " rolls back"}
-	if s.Kind == plan.Stop {
-		if st, err := r.o.Hosts[s.Member].Inspect(ctx); err == nil && st.Running {
+	x := r.o.Hosts[s.Member]
+	if x != nil && s.Kind == plan.Stop {
+		if st, err := x.Inspect(ctx); err == nil && st.Running {
 			out.State = r.check.State()
 			out.Undid = "nothing to undo: " + s.Member + " is still running its previous version"
 			return out
 		}
-	} else if !critical(s.Kind) {
+	} else if x == nil || !critical(s.Kind) {
 		out.State = r.check.State()
 		return out
 	}
@@ -349,10 +350,10 @@ func (r *run) last(name string) (t plan.Target) {
 	return t
 }
 
-// moved says whether any of the steps has stopped its member.
+// moved says whether any of the steps has stopped a member that is still in the cluster.
 func (r *run) moved(steps []plan.Step) bool {
 	return slices.ContainsFunc(steps, func(s plan.Step) bool {
-		return TakesDown(s.Kind) && (r.p.Done[s.ID] || r.p.Intent[s.ID])
+		return TakesDown(s.Kind) && !r.removed[s.Member] && (r.p.Done[s.ID] || r.p.Intent[s.ID])
 	})
 }
 

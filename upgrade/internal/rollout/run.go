@@ -59,19 +59,20 @@ const paintEvery = 500 * time.Millisecond
 
 // run is one walk along a plan, forward or back.
 type run struct {
-	o      RunOptions
-	limits plan.Limits
-	j      *journal.Journal[plan.Plan, plan.Step]
-	p      *progress // of j
-	runner *runner.Runner[plan.Plan, plan.Step]
-	check  *health.Checker
-	steps  []plan.Step // of the plan, not of a way back
-	w      wire
-	canary *canary
-	show   *display.Screen
-	names  []string
-	begun  time.Time
-	held   *Held // why the walk ended before its end
+	o       RunOptions
+	limits  plan.Limits
+	j       *journal.Journal[plan.Plan, plan.Step]
+	p       *progress // of j
+	runner  *runner.Runner[plan.Plan, plan.Step]
+	check   *health.Checker
+	steps   []plan.Step // of the plan, not of a way back
+	w       wire
+	canary  *canary
+	show    *display.Screen
+	names   []string
+	begun   time.Time
+	removed map[string]bool // members of the plan that have left the cluster
+	held    *Held           // why the walk ended before its end
 }
 
 // openRun opens the journal and everything that a walk needs.
@@ -149,7 +150,10 @@ func (r *run) perform(ctx context.Context, walk func(context.Context) error) (Su
 	r.startCanary()
 	r.show.Extra = r.canary.now
 	stopPainter := r.painter(ctx)
-	err := walk(ctx)
+	err := r.findRemoved(ctx)
+	if err == nil {
+		err = walk(ctx)
+	}
 	stopPainter()
 	return r.finish(err), err
 }
@@ -287,7 +291,7 @@ func (r *run) groupOf(id string) []plan.Step {
 // somebody else has started.
 func (r *run) regate(ctx context.Context) error {
 	for _, s := range r.steps {
-		if s.Kind != plan.Swap {
+		if s.Kind != plan.Swap || r.removed[s.Member] {
 			continue
 		}
 		steps := r.groupOf(s.ID)
@@ -304,7 +308,11 @@ func (r *run) regate(ctx context.Context) error {
 
 // runs says whether the member runs the program that was there before.
 func (r *run) runs(ctx context.Context, name string, before *plan.Target) bool {
-	st, err := r.o.Hosts[name].Inspect(ctx)
+	x := r.o.Hosts[name]
+	if x == nil { // its next step reports that
+		return false
+	}
+	st, err := x.Inspect(ctx)
 	return err == nil && st.Running && (before == nil || st.Program == program(before))
 }
 
@@ -355,8 +363,10 @@ func (r *run) before(ctx context.Context, steps []plan.Step, i int) error {
 		return errHeld
 	}
 	from, to := group(steps, i)
-	for _, s := range steps[from:to] {
-		if s.Point {
+	for at, s := range steps {
+		// Without a removed member, the cluster may pass its point at an earlier step.
+		early := r.removed[s.Member] && at > i && !TakesDown(steps[i].Kind)
+		if s.Point && (from <= at && at < to || early) {
 			return r.runner.Confirm(s.ID, fmt.Sprintf("%s: %s. The rollback path will then be: %s. Continue?", s.ID, s.Why, Ways[s.WayBack]))
 		}
 	}

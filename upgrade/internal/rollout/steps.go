@@ -24,6 +24,9 @@ import (
 // act does one step. Each kind asks first whether it is done, since the tool may have
 // been killed after it was.
 func (r *run) act(ctx context.Context, s plan.Step) (string, error) {
+	if r.removed[s.Member] {
+		return "skipped: " + s.Member + " is no longer a member", nil
+	}
 	if x := r.o.Hosts[s.Member]; x == nil && (TakesDown(s.Kind) || s.Kind == plan.Stage) {
 		return "", fmt.Errorf("member %q has no host in the inventory", s.Member)
 	}
