@@ -190,8 +190,8 @@ func beside(pattern, by string) []review.Artefact {
 					if data, err := readRegular(name); err == nil { // else the review names it as unread
 						a.Data = data
 					}
-					if rel, err := filepath.Rel(strings.TrimSuffix(at, by), name); err == nil && !filepath.IsAbs(by) {
-						a.Name = rel // as the one that names it was given
+					if rel, err := filepath.Rel(dir, name); err == nil && !filepath.IsAbs(by) {
+						a.Name = filepath.Join(filepath.Dir(by), rel) // as the one that names it was given
 					}
 					found = append(found, a)
 				}
