@@ -21,6 +21,7 @@ import (
 	"theseus/embed"
 	"theseus/explain"
 	"theseus/glance"
+	"theseus/internal/cluster"
 	"theseus/internal/help"
 	"theseus/offline"
 	"theseus/proxy"
@@ -41,7 +42,7 @@ func pages() map[string]string {
 		"theseus explain": explain.Usage,
 	}
 	for _, more := range []map[string]string{
-		upgrade.Pages(), ctl.Pages("theseus ctl"), ctl.Pages("etcdctl"), offline.Pages("theseus offline"), offline.Pages("etcdutl"),
+		upgrade.Pages(), cluster.Pages(), ctl.Pages("theseus ctl"), ctl.Pages("etcdctl"), offline.Pages("theseus offline"), offline.Pages("etcdutl"),
 		proxy.Pages("theseus"), proxy.Pages("etcd"),
 	} {
 		maps.Copy(all, more)

@@ -21,6 +21,7 @@ import (
 	"theseus/embed"
 	"theseus/explain"
 	"theseus/glance"
+	"theseus/internal/cluster"
 	"theseus/internal/help"
 	"theseus/internal/image"
 	"theseus/offline"
@@ -61,6 +62,8 @@ func run(args []string) int {
 		return forward(args)
 	case "upgrade":
 		return upgrade.Main(rest, os.Stdout, os.Stderr)
+	case "cluster":
+		return cluster.Main(rest, os.Stdout, os.Stderr)
 	case "backup":
 		return backup.Main(rest, os.Stdout, os.Stderr)
 	case "console":
@@ -115,6 +118,7 @@ USAGE
   theseus grpc-proxy start     run a gRPC proxy with shared watches, cached reads and namespaces
   theseus gateway start        forward TCP connections to the members of a cluster
   theseus upgrade COMMAND      move a cluster to another version: review, check, plan, rehearse, apply, rollback
+  theseus cluster COMMAND      replace, add, remove or restart members; recover or restore a cluster
   theseus backup COMMAND       back up a running cluster continuously, and restore it to any point in time
   theseus console              serve a web console: members, keys, history, leases, users, live changes
   theseus top                  show live cluster status: members, lag, database size, problems and fixes

@@ -19,6 +19,7 @@ import (
 // Authority signs certificates into a folder.
 type Authority struct {
 	Algorithm x509.SignatureAlgorithm // that certificates are signed with from now on; zero: SHA-256
+	NotAfter  time.Time               // when certificates issued from now on expire; zero: in an hour
 
 	t    testing.TB
 	dir  string
@@ -54,6 +55,9 @@ func (a *Authority) Issue(name, cn string, serial int64, hosts ...string) {
 	c := &x509.Certificate{
 		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: cn}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+	}
+	if !a.NotAfter.IsZero() {
+		c.NotAfter = a.NotAfter
 	}
 	for _, host := range hosts {
 		if ip := net.ParseIP(host); ip != nil {
