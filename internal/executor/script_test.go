@@ -22,14 +22,14 @@ var testFiles = ScriptFiles{
 
 // scripts has the arguments, ETCD_NAME, directory and user of each script, or nothing for an error.
 var scripts = map[string]string{
-	`exec 2>&1; [ -r conf ] && . ./conf; exec chpst -u etcd:etcd etcd ${OPTS:=--none}`:          `["--name" "a"]  /sv etcd:etcd`,
+	`exec 2>&1; [ -r conf ] && . ./conf; exec chpst -u etcd:etcd etcd ${OPTS:=--none}`:           `["--name" "a"]  /sv etcd:etcd`,
 	`set -a; if [ -f conf ]; then . ./conf; fi; set +a; cd /srv || exit; exec /bin/etcd "$OPTS"`: `["--name a"] c /srv `,
 	`[ -r none ] && . ./none; export ETCD_NAME=x; cd d && exec theseus serve ${OPTS:=--none}`:    `["--none"] x /sv/d `,
 	`exec chpst -e ./env -uetcd -C /srv /usr/bin/etcd`:                                           `[] e /srv etcd`,
 	`etcd --version; ETCD_NAME=p etcd --name="$(hostname)"`:                                      `["--name=$(?)"] p /sv `,
-	`exec env ETCD_NAME=v setpriv --reuid=7 /bin/etcd`:                                                `[] v /sv 7`,
+	`exec env ETCD_NAME=v setpriv --reuid=7 /bin/etcd`:                                           `[] v /sv 7`,
 	`D=/a; if test -d /b; then D=/b; fi; exec etcd --data-dir $D`:                                `["--data-dir" "$(?)"]  /sv `,
-	`[ -d /b ] && cd /b; exec etcd -x {1..999999999}`:                                               `["-x" "$(?)"]  $(?) `,
+	`[ -d /b ] && cd /b; exec etcd -x {1..999999999}`:                                            `["-x" "$(?)"]  $(?) `,
 	"#!/bin/execlineb -P\n# c\nexport ETCD_NAME l\ncd /srv\ns6-setuidgid u\netcd --name $N\n":    `["--name" "$(?)"] l /srv u`,
 	`if [ -d m ]; then exec etcd --name a; fi; exec etcd --name b`:                               ``,
 	`eval "$(settings)"; exec etcd`:                                                              ``,

@@ -15,8 +15,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"theseus/internal/wait"
 	"theseus/test/cluster"
+	"theseus/test/hosttest"
 	"theseus/upgrade/host"
 )
 
@@ -115,21 +115,19 @@ func TestServiceDirs(t *testing.T) {
 			t.Cleanup(func() { _ = cmd.Process.Signal(syscall.SIGTERM); _ = cmd.Wait() })
 			spec := host.Spec{Kind: kind, Service: filepath.Join(dir, "m"), Log: filepath.Join(dir, "log")}
 			x := newExecutor(t, spec)
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			for range wait.Every(ctx, 20*time.Millisecond, nil) {
-				if _, err := x.Inspect(ctx); err == nil {
-					break
-				}
-			}
+			ctx := t.Context()
+			hosttest.WaitFor(t, "the supervisor", func() bool { _, err := x.Inspect(ctx); return err == nil })
 			roundTrip(t, spec, url)
 
 			// An edit that makes the member fail: it is not stopped between two restarts.
 			must(t, x.Stop(ctx))
 			tree{"m/conf": "OPTS='--name=m --no-such-flag'\n"}.write(t, dir)
-			brief, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-			defer cancel()
-			_ = x.Start(brief)
+			up := map[string][]string{"runit": {"sv", "up"}, "s6": {"s6-svc", "-u"}}[kind]
+			must(t, exec.Command(up[0], up[1], spec.Service).Run())
+			hosttest.WaitFor(t, "a restart", func() bool {
+				log, _ := os.ReadFile(spec.Log)
+				return strings.Count(string(log), "no-such-flag") > 1
+			})
 			d := openDir(t, spec, x)
 			if err := d.MoveAside(ctx, "loop"); !errors.Is(err, ErrRunning) {
 				t.Fatalf("in a crash loop: %v", err)

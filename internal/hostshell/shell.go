@@ -111,6 +111,9 @@ func (s *Shell) Stream(ctx context.Context, stdin io.Reader, out io.Writer, argv
 
 func oneLine(text string) string { return strings.ReplaceAll(strings.TrimSpace(text), "\n", " ") }
 
+// SetPrefix makes every command run through another, such as sudo or nsenter.
+func (s *Shell) SetPrefix(argv []string) { s.Prefix = argv }
+
 // Where names the host in an error.
 func (s *Shell) Where() string {
 	if s.login.SSH == "" {

@@ -4,6 +4,8 @@
 // s6 service, a Docker or nerdctl container, a static pod, or a pod of a StatefulSet. Most kinds
 // also work over ssh. The inventory keys are in docs/reference/inventory.md.
 //
+// Each family of executors is a package below internal/executor, and is registered in new.go.
+//
 // The package does not speak etcd's API, and it never removes or overwrites a data directory.
 //
 // Every method is idempotent: it first checks whether its work is already done, so a caller that

@@ -1,8 +1,14 @@
 package host
 
 import (
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
+
+	"theseus/test/hosttest"
 )
 
 // TestKeeper reads control groups as hosts of several kinds show them.
@@ -29,16 +35,25 @@ func TestKeeper(t *testing.T) {
 	}
 }
 
-// TestLooksLikeMember tells members from etcd's other programs.
-func TestLooksLikeMember(t *testing.T) {
-	for line, want := range map[string]bool{
-		"etcd": true, "/usr/bin/etcd --name s1": true, "etcd-3.4 --name=s1": true, "theseus serve --name s1": true, "etcd etcd": false,
-		"kv --initial-cluster-state=new": true, "theseus upgrade init": false, "theseus": false, "etcd grpc-proxy start": false,
-		"etcdctl --endpoints x get a": false, "kube-apiserver --etcd-servers=http://x": false, "sh -c etcd": false,
-		"supervise-daemon etcd --start /usr/bin/etcd -- --initial-cluster s1=http://x": false,
-	} {
-		if got := looksLikeMember(strings.Fields(line)); got != want {
-			t.Errorf("%s: %v", line, got)
-		}
+// TestFindSupervised finds a member under real supervisors.
+func TestFindSupervised(t *testing.T) {
+	program := hosttest.Sleeper(t)
+	for _, by := range []struct {
+		kind       Kind
+		supervisor string
+		end        syscall.Signal
+	}{{KindRunit, "runsvdir", syscall.SIGHUP}, {KindS6, "s6-svscan", syscall.SIGTERM}} {
+		t.Run(string(by.kind), func(t *testing.T) {
+			dir := filepath.Join(t.TempDir(), "m")
+			must(t, os.Mkdir(dir, 0o755))
+			must(t, os.WriteFile(filepath.Join(dir, "run"), []byte("#!/bin/sh\nexec "+program+" --name=m >log\n"), 0o755))
+			hosttest.Supervise(t, filepath.Dir(dir), by.supervisor, by.end)
+			hosttest.WaitFor(t, "the member to run", func() bool { log, _ := os.ReadFile(filepath.Join(dir, "log")); return len(log) > 0 })
+			all, err := Find(t.Context(), Spec{})
+			must(t, err)
+			if !slices.ContainsFunc(all, func(f Found) bool { return Kind(f.Spec.Kind) == by.kind && f.Spec.Service == dir }) {
+				t.Errorf("not found as %s: %+v", dir, all)
+			}
+		})
 	}
 }

@@ -1,12 +1,9 @@
 package host
 
 import (
-	"context"
-	"os"
 	"testing"
-	"time"
 
-	"theseus/internal/wait"
+	"theseus/internal/executor"
 )
 
 func must(t *testing.T, err error) {
@@ -16,29 +13,10 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func writeTest(t *testing.T, name, content string) {
+func open(t *testing.T, spec Spec) Executor {
 	t.Helper()
-	if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func errorText(err error) string {
-	if err == nil {
-		return ""
-	}
-	return err.Error()
-}
-
-// waitFor waits until what holds; the test's own deadline is the limit.
-func waitFor(t *testing.T, what string, holds func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for range wait.Every(ctx, 20*time.Millisecond, nil) {
-		if holds() {
-			return
-		}
-	}
-	t.Fatalf("%s: %v", what, ctx.Err())
+	x, err := New(spec)
+	must(t, err)
+	t.Cleanup(func() { must(t, x.Close()) })
+	return x
 }

@@ -1,91 +1,59 @@
 package host
 
 import (
-	"cmp"
 	"context"
-	"errors"
+
+	"theseus/internal/executor"
+	"theseus/internal/executor/container"
+	"theseus/internal/executor/kube"
 )
 
-// Program is what a member runs: one of the three is set, or a binary with the package that
-// it came from.
-type Program struct {
-	Binary  string `json:"binary,omitempty"`  // absolute path on the member's host
-	Image   string `json:"image,omitempty"`   // as the engine or the kubelet names it
-	Package string `json:"package,omitempty"` // its file on the member's host, or NAME=VERSION
-}
+type (
+	// Executor stops, swaps and starts one member. Every method is idempotent.
+	Executor = executor.Executor
+	// Program is what a member runs: a binary, an image or a package.
+	Program = executor.Program
+	// State is what an executor sees of its member.
+	State = executor.State
+	// Kind is a way to run a member: a value of Spec.Kind.
+	Kind = executor.Kind
+)
 
-// String returns the path, the image or the package.
-func (p Program) String() string { return cmp.Or(p.Image, p.Binary, p.Package) }
+// Spec says how one member is run, as the inventory has it under "host". Its fields are the keys
+// in docs/reference/inventory.md.
+type Spec executor.Spec
 
-// State is what an executor sees of its member.
-type State struct {
-	Running bool              `json:"running"`
-	ID      string            `json:"id,omitempty"`      // of this start: pid and start time, container, invocation, pod; another start has another ID
-	PID     int               `json:"pid,omitempty"`     // on the host; 0 means not known
-	Program Program           `json:"program"`           // what runs, or would run when started
-	Args    []string          `json:"args,omitempty"`    // the member's arguments without the program
-	Env     map[string]string `json:"env,omitempty"`     // as defined by the unit, container or manifest
-	File    string            `json:"file,omitempty"`    // the text of its configuration file, when it has one that can be read
-	DataDir string            `json:"dataDir,omitempty"` // on the host, when args, that file or mounts tell it
-	Free    int64             `json:"free,omitempty"`    // bytes free on the file system of DataDir; 0 means not known
-	Detail  string            `json:"detail,omitempty"`  // one line for people: "pid 812", "exited 2, 3 s ago"
-	Waits   string            `json:"waits,omitempty"`   // why its supervisor sends it no clients yet, though it runs; empty: it does, or has no say
-}
+// The ways to run a member.
+const (
+	KindProcess     = executor.KindProcess
+	KindSystemd     = executor.KindSystemd
+	KindOpenRC      = executor.KindOpenRC
+	KindRunit       = executor.KindRunit
+	KindS6          = executor.KindS6
+	KindDocker      = executor.KindDocker
+	KindNerdctl     = executor.KindNerdctl
+	KindStaticPod   = executor.KindStaticPod
+	KindStatefulSet = executor.KindStatefulSet
+)
 
 // ErrStillRunning is returned by Swap on a member that runs, and by Stop when ctx ends
 // before the member has ended: it was asked by SIGTERM and is never killed.
-var ErrStillRunning = errors.New("the member is still running")
+var ErrStillRunning = executor.ErrStillRunning
 
-// Executor moves one member's program. Errors are one line and say what to do next.
-type Executor interface {
-	// Inspect reads and changes nothing.
-	Inspect(ctx context.Context) (State, error)
-	// Stage makes sure that p could be started: it is on the host, it can be executed,
-	// and the member's definition would work with it. It returns p's version as p printed it.
-	// Whatever would make Stop, Swap or Start fail should fail here, while the member runs.
-	Stage(ctx context.Context, p Program) (version string, err error)
-	// Runs tells whether what the member runs now is p to the last byte, wherever it lies.
-	// Where that cannot be told, or nothing runs, it is taken to be.
-	Runs(ctx context.Context, p Program) bool
-	// Stop ends the member by SIGTERM, keeps it from being started again by its
-	// supervisor, and returns when it has ended.
-	Stop(ctx context.Context) error
-	// Swap makes p what Start starts, with everything else as it was. The definition
-	// that was there is kept, so that a Swap to its program puts it back as it was.
-	Swap(ctx context.Context, p Program) error
-	// Start starts what is defined and returns when the program runs (not when it is ready).
-	Start(ctx context.Context) error
-	// Logs returns the last lines that the member wrote.
-	Logs(ctx context.Context, lines int) ([]string, error)
-	// Certificates returns those in a file that the member's settings name, in PEM form. A
-	// private key in the same file stays where it is.
-	Certificates(ctx context.Context, file string) ([]byte, error)
-	// Finish removes what was kept for the way back. Only the end of a run calls it.
-	Finish(ctx context.Context) error
-	// Close ends connections; the member is left as it is.
-	Close() error
+// Extract copies the program that an image starts into dir, under its own name, and returns
+// its path. The image must be on this machine, in Docker's engine or, for members that nerdctl
+// runs, in the same namespace of containerd; nothing of it is run.
+func Extract(ctx context.Context, of Spec, ref, dir string) (file string, err error) {
+	return container.Extract(ctx, executor.Spec(of), ref, dir)
 }
 
-// Spec says how one member is run, as the inventory has it under "host".
-type Spec struct {
-	Kind      string   `json:"kind"`                // one of Kinds
-	SSH       string   `json:"ssh,omitempty"`       // [user@]host[:port]; empty means this machine
-	SSHKey    string   `json:"sshKey,omitempty"`    // private key file; empty means the agent and the default keys
-	Unit      string   `json:"unit,omitempty"`      // systemd
-	Service   string   `json:"service,omitempty"`   // openrc: its name; runit, s6: its directory
-	Container string   `json:"container,omitempty"` // docker, nerdctl
-	Socket    string   `json:"socket,omitempty"`    // docker, nerdctl; empty means the engine's default
-	Manifest  string   `json:"manifest,omitempty"`  // staticpod
-	Command   []string `json:"command,omitempty"`   // process: program and arguments
-	Env       []string `json:"env,omitempty"`       // process: NAME=value, added to this environment
-	Dir       string   `json:"dir,omitempty"`       // process: working directory
-	PIDFile   string   `json:"pidFile,omitempty"`   // process: where the pid stands; our notes stand beside it
-	Log       string   `json:"log,omitempty"`       // process: where its output is appended; empty means PIDFile with .log behind it. openrc, runit, s6: where it is read
-	Sudo      bool     `json:"sudo,omitempty"`      // all but process and statefulset: every command goes through `sudo -n`
-	Crictl    []string `json:"crictl,omitempty"`    // staticpod: what asks the container runtime; empty means crictl
-	TryImage  []string `json:"tryImage,omitempty"`  // staticpod: what runs an image once, {image} in its place; empty means ctr
-	Namespace string   `json:"namespace,omitempty"` // statefulset; nerdctl: containerd's, empty means default
-	Pod       string   `json:"pod,omitempty"`       // statefulset: the member's, with its number
-	Kubectl   []string `json:"kubectl,omitempty"`   // statefulset: what reaches the API server; empty means kubectl
-	Paused    bool     `json:"paused,omitempty"`    // statefulset: what else writes it, such as Argo CD, was told to wait
+// PodOf tells by the name that other members know it by, POD.SERVICE.NAMESPACE.svc, which
+// pod a member is.
+func PodOf(name string) (Spec, bool) {
+	spec, ok := kube.PodOf(name)
+	return Spec(spec), ok
 }
+
+// Free returns the bytes that are free on the file system of dir, or of the nearest
+// directory above it that exists, which is named.
+func Free(dir string) (free int64, at string, err error) { return executor.Free(dir) }

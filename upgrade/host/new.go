@@ -4,26 +4,76 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"theseus/internal/executor"
+	"theseus/internal/executor/container"
+	"theseus/internal/executor/kube"
+	"theseus/internal/executor/process"
+	"theseus/internal/executor/service"
+	"theseus/internal/executor/systemd"
 )
 
-// kinds are the ways to run a member; each file that builds one is named after it.
-var kinds = map[string]func(Spec) (Executor, error){
-	"process":     newProcess,
-	"docker":      newDocker,
-	"nerdctl":     newNerdctl,
-	"systemd":     newSystemd,
-	"openrc":      newOpenRC,
-	"runit":       newRunit,
-	"s6":          newS6,
-	"staticpod":   newStaticPod,
-	"statefulset": newStatefulSet,
+// key is a field of Spec, by its name in the inventory.
+type key string
+
+const (
+	keySSH       key = "ssh"
+	keySSHKey    key = "sshKey"
+	keyUnit      key = "unit"
+	keyService   key = "service"
+	keyContainer key = "container"
+	keySocket    key = "socket"
+	keyManifest  key = "manifest"
+	keyPIDFile   key = "pidFile"
+	keyCommand   key = "command"
+	keyEnv       key = "env"
+	keyDir       key = "dir"
+	keyLog       key = "log"
+	keySudo      key = "sudo"
+	keyCrictl    key = "crictl"
+	keyTryImage  key = "tryImage"
+	keyNamespace key = "namespace"
+	keyPod       key = "pod"
+	keyKubectl   key = "kubectl"
+	keyPaused    key = "paused"
+)
+
+// registration is all that this package knows of one kind.
+type registration struct {
+	kind               Kind
+	open               func(executor.Spec) (Executor, error)
+	requires, optional []key
+	remote             bool // it also takes ssh, sshKey and sudo
+	images             bool // its members run images, so no package of the host is theirs
 }
 
-// Kinds names them for people.
+// registry has every kind, in the order in which messages name them.
+var registry = []registration{
+	{kind: KindProcess, open: process.New, requires: []key{keyPIDFile, keyCommand}, optional: []key{keyEnv, keyDir, keyLog}},
+	{kind: KindSystemd, open: systemd.New, requires: []key{keyUnit}, remote: true},
+	{kind: KindOpenRC, open: service.NewOpenRC, requires: []key{keyService}, optional: []key{keyLog}, remote: true},
+	{kind: KindRunit, open: service.NewRunit, requires: []key{keyService}, optional: []key{keyLog}, remote: true},
+	{kind: KindS6, open: service.NewS6, requires: []key{keyService}, optional: []key{keyLog}, remote: true},
+	{kind: KindDocker, open: container.NewDocker, requires: []key{keyContainer}, optional: []key{keySocket}, remote: true, images: true},
+	{kind: KindNerdctl, open: container.NewNerdctl, requires: []key{keyContainer}, optional: []key{keySocket, keyNamespace}, remote: true, images: true},
+	{kind: KindStaticPod, open: kube.NewStaticPod, requires: []key{keyManifest}, optional: []key{keyCrictl, keyTryImage}, remote: true, images: true},
+	{kind: KindStatefulSet, open: kube.NewStatefulSet, requires: []key{keyNamespace, keyPod}, optional: []key{keyKubectl, keyPaused}, images: true},
+}
+
+// Kinds names the kinds for people. A test keeps it equal to the registry.
 const Kinds = "process, systemd, openrc, runit, s6, docker, nerdctl, staticpod or statefulset"
 
-// ofImages are the kinds whose members run images: no package of a host is theirs.
-const ofImages = "docker nerdctl staticpod statefulset"
+// registered returns the row of the spec's kind, or the zero value if there is none.
+func (s *Spec) registered() registration {
+	if i := slices.IndexFunc(registry, func(r registration) bool { return r.kind == Kind(s.Kind) }); i >= 0 {
+		return registry[i]
+	}
+	return registration{}
+}
+
+func (r registration) takes(k key) bool {
+	return slices.Contains(r.requires, k) || slices.Contains(r.optional, k) || r.remote && (k == keySSH || k == keySSHKey || k == keySudo)
+}
 
 // New returns the executor for spec. It connects to nothing yet: a host that cannot be
 // reached is an error of the first method that needs it.
@@ -31,56 +81,35 @@ func New(spec Spec) (Executor, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
 	}
-	return kinds[spec.Kind](spec)
-}
-
-// field is one field of Spec by its name in the inventory, and the kinds that have it.
-type field struct {
-	name  string
-	set   bool
-	kinds string
-	needs string // the kinds that cannot do without
+	return spec.registered().open(executor.Spec(spec))
 }
 
 // Validate names the first field that the kind lacks, or has no use for: a field that
 // would be passed over in silence is a member that is not run as it was written.
 func (s *Spec) Validate() error {
-	if kinds[s.Kind] == nil {
+	r := s.registered()
+	if r.open == nil {
 		return fmt.Errorf("host.kind: %q: use "+Kinds, s.Kind)
 	}
-	const (
-		services = "openrc runit s6"
-		remote   = "systemd " + services + " docker nerdctl staticpod"
-	)
-	fields := []field{
-		{"ssh", s.SSH != "", remote, ""},
-		{"sshKey", s.SSHKey != "", remote, ""},
-		{"unit", s.Unit != "", "systemd", "systemd"},
-		{"service", s.Service != "", services, services},
-		{"container", s.Container != "", "docker nerdctl", "docker nerdctl"},
-		{"socket", s.Socket != "", "docker nerdctl", ""},
-		{"manifest", s.Manifest != "", "staticpod", "staticpod"},
-		{"pidFile", s.PIDFile != "", "process", "process"},
-		{"command", len(s.Command) > 0, "process", "process"},
-		{"env", len(s.Env) > 0, "process", ""},
-		{"dir", s.Dir != "", "process", ""},
-		{"log", s.Log != "", "process " + services, ""},
-		{"sudo", s.Sudo, remote, ""},
-		{"crictl", len(s.Crictl) > 0, "staticpod", ""},
-		{"tryImage", len(s.TryImage) > 0, "staticpod", ""},
-		{"namespace", s.Namespace != "", "statefulset nerdctl", "statefulset"},
-		{"pod", s.Pod != "", "statefulset", "statefulset"},
-		{"kubectl", len(s.Kubectl) > 0, "statefulset", ""},
-		{"paused", s.Paused, "statefulset", ""},
+	fields := []struct {
+		key key
+		set bool
+	}{
+		{keySSH, s.SSH != ""}, {keySSHKey, s.SSHKey != ""}, {keyUnit, s.Unit != ""}, {keyService, s.Service != ""},
+		{keyContainer, s.Container != ""}, {keySocket, s.Socket != ""}, {keyManifest, s.Manifest != ""},
+		{keyPIDFile, s.PIDFile != ""}, {keyCommand, len(s.Command) > 0}, {keyEnv, len(s.Env) > 0}, {keyDir, s.Dir != ""},
+		{keyLog, s.Log != ""}, {keySudo, s.Sudo}, {keyCrictl, len(s.Crictl) > 0}, {keyTryImage, len(s.TryImage) > 0},
+		{keyNamespace, s.Namespace != ""}, {keyPod, s.Pod != ""}, {keyKubectl, len(s.Kubectl) > 0}, {keyPaused, s.Paused},
 	}
 	for _, f := range fields {
-		if !f.set && slices.Contains(strings.Fields(f.needs), s.Kind) {
-			return fmt.Errorf("host.%s: is missing: kind %s requires it", f.name, s.Kind)
+		if !f.set && slices.Contains(r.requires, f.key) {
+			return fmt.Errorf("host.%s: is missing: kind %s requires it", f.key, s.Kind)
 		}
 	}
 	for _, f := range fields {
-		if f.set && !slices.Contains(strings.Fields(f.kinds), s.Kind) {
-			return fmt.Errorf("host.%s: does not apply to kind %s: remove it, or change the kind to %s", f.name, s.Kind, oneOf(f.kinds))
+		if f.set && !r.takes(f.key) {
+			return fmt.Errorf("host.%s: does not apply to kind %s: remove it, or change the kind to %s", f.key, s.Kind,
+				kindsThat(func(r registration) bool { return r.takes(f.key) }))
 		}
 	}
 	if s.SSHKey != "" && s.SSH == "" {
@@ -89,9 +118,14 @@ func (s *Spec) Validate() error {
 	return nil
 }
 
-// oneOf lists words for people: a, b or c.
-func oneOf(words string) string {
-	all := strings.Fields(words)
-	last := len(all) - 1
-	return strings.Join(append(all[:max(0, last-1):max(0, last-1)], strings.Join(all[max(0, last-1):], " or ")), ", ")
+// kindsThat lists the matching kinds for people: a, b or c.
+func kindsThat(match func(registration) bool) string {
+	var all []string
+	for _, r := range registry {
+		if match(r) {
+			all = append(all, string(r.kind))
+		}
+	}
+	last := max(0, len(all)-2)
+	return strings.Join(append(all[:last:last], strings.Join(all[last:], " or ")), ", ")
 }

@@ -1,13 +1,11 @@
 package host
 
 import (
-	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"theseus/internal/executor"
+	"theseus/test/hosttest"
 )
 
 // TestNew is about what an inventory may say of a host.
@@ -37,7 +35,7 @@ func TestNew(t *testing.T) {
 		{Spec{Kind: "statefulset", Pod: "etcd", Namespace: "prod"}, `host.pod: "etcd": use the name of the member's pod, such as etcd-0`},
 	} {
 		x, err := New(c.spec)
-		if got := errorText(err); got != c.want {
+		if got := hosttest.ErrorText(err); got != c.want {
 			t.Errorf("%+v: %q, want %q", c.spec, got, c.want)
 		}
 		if err == nil {
@@ -46,73 +44,30 @@ func TestNew(t *testing.T) {
 	}
 }
 
-func TestProgramWords(t *testing.T) {
-	for argv, want := range map[string]string{
-		"":                                        "",
-		"/usr/local/bin/etcd --name x":            "/usr/local/bin/etcd",
-		"/theseus serve --name x":                 "/theseus",
-		"/etcd-3.5 --name x":                      "/etcd-3.5",
-		"/tini -- etcd --name x":                  "/tini -- etcd",
-		"/entrypoint.sh etcd --name etcd":         "/entrypoint.sh etcd",
-		"/entrypoint.sh --name etcd":              "/entrypoint.sh",
-		"/bin/sh -c exec etcd --name x":           "/bin/sh",
-		"/my/server --data-dir /etcd --name etcd": "/my/server",
+func TestNewRefusals(t *testing.T) {
+	for _, c := range []struct {
+		spec Spec
+		want string
+	}{
+		{Spec{Kind: "systemd"}, "host.unit"},
+		{Spec{Kind: "systemd", Unit: "a b"}, "one service"},
+		{Spec{Kind: "systemd", Unit: "--all"}, "one service"},
+		{Spec{Kind: "systemd", Unit: "../x"}, "one service"},
+		{Spec{Kind: "systemd", Unit: "etcd", Manifest: "/x"}, "host.manifest"},
+		{Spec{Kind: "staticpod"}, "host.manifest"},
+		{Spec{Kind: "staticpod", Manifest: "etcd.yaml"}, "absolute"},
+		{Spec{Kind: "staticpod", Manifest: "/etcd.yaml"}, "absolute"},
+		{Spec{Kind: "staticpod", Manifest: "/m/etcd.yaml", TryImage: []string{"x"}}, "{image}"},
+		{Spec{Kind: "process", Command: []string{"/x"}, PIDFile: "/x.pid", Sudo: true}, "host.sudo"},
 	} {
-		if got := strings.Join(programWords(strings.Fields(argv)), " "); got != want {
-			t.Errorf("%q: %q, want %q", argv, got, want)
+		if _, err := New(c.spec); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%+v: %v, want %s", c.spec, err, c.want)
 		}
 	}
 }
 
-func TestParseStat(t *testing.T) {
-	const tail = " 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 4711 20 21"
-	type got struct {
-		Pid       int
-		Start     uint64
-		Ended, OK bool
-	}
-	for line, want := range map[string]got{
-		"12 (etcd) S" + tail:     {12, 4711, false, true},
-		"12 (a) Z (b)) R" + tail: {12, 4711, false, true},
-		"12 (etcd) Z" + tail:     {12, 4711, true, true},
-		"12 (etcd) S 1 2":        {},
-		"12 etcd S" + tail:       {},
-		"x (etcd) S" + tail:      {0, 4711, false, false},
-		"":                       {},
-	} {
-		var g got
-		g.Pid, g.Start, g.Ended, g.OK = parseStat(line)
-		if !g.OK {
-			want.Pid, want.Start, g.Pid, g.Start = 0, 0, 0, 0
-		}
-		if diff := cmp.Diff(want, g); diff != "" {
-			t.Errorf("%q (-want +got):\n%s", line, diff)
-		}
-	}
-}
-
-func TestPrinted(t *testing.T) {
-	p := Program{Binary: "/b"}
-	for out, want := range map[string]string{
-		"etcd Version: 3.4.0\nGit SHA: x\n":               "etcd Version: 3.4.0\nGit SHA: x",
-		"theseus Version: 0.1.0\r\netcd Version: 3.7.3\n": "theseus Version: 0.1.0\netcd Version: 3.7.3",
-		"{\"level\":\"info\"}\netcd version: 3.9.0":       "{\"level\":\"info\"}\netcd version: 3.9.0",
-	} {
-		if got, err := printed(p, out); err != nil || got != want {
-			t.Errorf("%q: %q, %v", out, got, err)
-		}
-	}
-	if _, err := printed(p, "curl 7\n"); err == nil || !strings.Contains(err.Error(), `it printed "curl 7"`) {
-		t.Errorf("another program: %v", err)
-	}
-}
-
-func TestConfigured(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "it's a file")
-	writeTest(t, file, "data-dir: data\nname: a\n")
-	st := State{Args: []string{"--config-file=it's a file"}}
-	newShell(Spec{}).configured(t.Context(), &st, executor.From(filepath.Dir(file)))
-	if st.File != "data-dir: data\nname: a\n" || st.DataDir != filepath.Join(filepath.Dir(file), "data") || st.Free == 0 {
-		t.Fatalf("configured: %+v", st)
+func TestKinds(t *testing.T) {
+	if got := kindsThat(func(registration) bool { return true }); got != Kinds {
+		t.Errorf("the registry has %s, but Kinds is %s", got, Kinds)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"theseus/internal/executor"
@@ -15,17 +14,17 @@ import (
 // NAME=VERSION, and known by the latter.
 type packaged struct {
 	Executor
-	*shell
+	*executor.Host
 	targets []string // as the inventory names them
 }
 
 // WithPackages lets x swap its member to packages, too: to targets, and back to the version of
 // them that is installed now.
 func WithPackages(x Executor, spec Spec, targets []string) Executor {
-	if len(targets) == 0 || slices.Contains(strings.Fields(ofImages), spec.Kind) {
+	if len(targets) == 0 || spec.registered().images {
 		return x
 	}
-	return &packaged{x, newShell(spec), targets}
+	return &packaged{x, executor.NewHost(executor.Spec(spec)), targets}
 }
 
 // packageScript asks apt or dnf: $1 is what, $2 of which package or file, and $3 where packages
@@ -86,7 +85,7 @@ func (x *packaged) ask(ctx context.Context, what, of string) (string, error) {
 // ExtractPackage takes the program out of a package that is on this machine, or that its package
 // manager finds, and returns its path below dir. Nothing is installed.
 func ExtractPackage(ctx context.Context, name, dir string) (string, error) {
-	s := newShell(Spec{})
+	s := executor.NewHost(executor.Spec{})
 	out, err := s.Script(ctx, packageScript, "unpack", name, dir)
 	if err != nil {
 		return "", fmt.Errorf("extract the program from package %s: %w", name, err)
@@ -139,12 +138,12 @@ func (x *packaged) Stage(ctx context.Context, p Program) (string, error) {
 		}
 	}
 	if inner, ok := x.Executor.(swapChecker); ok && err == nil {
-		err = inner.checkSwap(ctx, "/usr/bin/theseus", words(out)) // any plain path gives the same result
+		err = inner.CheckSwap(ctx, "/usr/bin/theseus", executor.Words(out)) // any plain path gives the same result
 	}
 	if err != nil {
 		return "", err
 	}
-	return printed(p, out)
+	return executor.Printed(p, out)
 }
 
 // nameOf is the name in NAME=VERSION.
@@ -201,7 +200,7 @@ func (x *packaged) Swap(ctx context.Context, p Program) error {
 }
 
 // Close ends both connections.
-func (x *packaged) Close() error { return errors.Join(x.Executor.Close(), x.shell.Close()) }
+func (x *packaged) Close() error { return errors.Join(x.Executor.Close(), x.Host.Close()) }
 
 // Definition is that of the executor inside.
 func (x *packaged) Definition(ctx context.Context) (executor.Definition, error) {
@@ -210,4 +209,10 @@ func (x *packaged) Definition(ctx context.Context) (executor.Definition, error) 
 		return executor.Definition{}, errors.ErrUnsupported
 	}
 	return inner.Definition(ctx)
+}
+
+// swapChecker is an executor that can tell, while its member runs, whether Stop, Swap and Start
+// would work for a program. The program need not be installed yet.
+type swapChecker interface {
+	CheckSwap(ctx context.Context, program string, words []string) error
 }

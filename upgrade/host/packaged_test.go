@@ -8,6 +8,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"theseus/internal/executor"
+	"theseus/test/hosttest"
 )
 
 // deb makes a package with a member's program, and returns its file.
@@ -18,7 +21,7 @@ func deb(t *testing.T, dir, version string, program []byte, more ...string) stri
 	must(t, os.MkdirAll(filepath.Join(root, "opt/kv/bin"), 0o755))
 	must(t, os.WriteFile(filepath.Join(root, "DEBIAN/control"), fmt.Appendf(nil, "Package: kv\nVersion: %s\nArchitecture: all\nMaintainer: nobody <n@example.org>\nDescription: a member\n%s", version, strings.Join(more, "")), 0o644))
 	must(t, os.WriteFile(filepath.Join(root, "opt/kv/bin/etcd"), program, 0o755))
-	mustCommand(t, "dpkg-deb", "-Znone", "--root-owner-group", "--build", root, root+".deb")
+	hosttest.MustCommand(t, "dpkg-deb", "-Znone", "--root-owner-group", "--build", root, root+".deb")
 	return root + ".deb"
 }
 
@@ -26,24 +29,25 @@ func deb(t *testing.T, dir, version string, program []byte, more ...string) stri
 // and dpkg of a machine of their own.
 func TestPackages(t *testing.T) {
 	dir := t.TempDir()
-	program, err := os.ReadFile(sleeper(t))
+	program, err := os.ReadFile(hosttest.Sleeper(t))
 	must(t, err)
 	old, next := deb(t, dir, "1", program), deb(t, dir, "2", append(program, "rebuilt"...))
-	machine := openrcMachine(t, dir, map[string]string{"init.d/etcd": "#!/sbin/openrc-run\nsupervisor=supervise-daemon\ncommand=/opt/kv/bin/etcd\n"})
-	mustCommand(t, append(machine, "dpkg", "-i", old)...)
+	machine := hosttest.OpenRCMachine(t, dir, map[string]string{"init.d/etcd": "#!/sbin/openrc-run\nsupervisor=supervise-daemon\ncommand=/opt/kv/bin/etcd\n"})
+	hosttest.MustCommand(t, append(machine, "dpkg", "-i", old)...)
 	spec := Spec{Kind: "openrc", Service: "etcd"}
-	inner := open(t, spec).(*service)
+	inner := open(t, spec)
 	x := WithPackages(inner, spec, []string{next}).(*packaged)
-	inner.Prefix, x.Prefix = machine, machine
+	inner.(interface{ SetPrefix([]string) }).SetPrefix(machine)
+	x.SetPrefix(machine)
 	ctx, before, target := t.Context(), Program{Binary: "/opt/kv/bin/etcd", Package: "kv=1"}, Program{Package: next}
 	must(t, x.Start(ctx))
-	if st := inspect(t, x); st.Program != before || !st.Running {
+	if st := hosttest.Inspect(t, x); st.Program != before || !st.Running {
 		t.Fatalf("State: %+v", st)
 	}
 	if _, err := x.Stage(ctx, target); err == nil || !strings.Contains(err.Error(), "kv=1 would be replaced, but its package is no longer available") {
 		t.Fatalf("Stage without a way back: %v", err)
 	}
-	mustCommand(t, append(machine, "cp", old, "/var/lib/theseus-upgrade/")...)
+	hosttest.MustCommand(t, append(machine, "cp", old, "/var/lib/theseus-upgrade/")...)
 	if _, err := x.Stage(ctx, Program{Package: deb(t, dir, "3", program, "Depends: nobody-has-this\n")}); err == nil || !strings.Contains(err.Error(), "nobody-has-this") {
 		t.Fatalf("Stage of what cannot be installed: %v", err)
 	}
@@ -57,7 +61,7 @@ func TestPackages(t *testing.T) {
 		must(t, x.Swap(ctx, p))
 		must(t, x.Swap(ctx, p))
 		must(t, x.Start(ctx))
-		if st := inspect(t, x); st.Program != p || !st.Running || !x.Runs(ctx, p) {
+		if st := hosttest.Inspect(t, x); st.Program != p || !st.Running || !x.Runs(ctx, p) {
 			t.Fatalf("State: %+v, want %s", st, p)
 		}
 	}
@@ -69,12 +73,12 @@ func TestExtractPackage(t *testing.T) {
 	if _, err := exec.LookPath("dpkg-deb"); err != nil {
 		t.Skip("no dpkg-deb on this machine")
 	}
-	program, err := os.ReadFile(sleeper(t))
+	program, err := os.ReadFile(hosttest.Sleeper(t))
 	must(t, err)
 	dir := t.TempDir()
 	file, err := ExtractPackage(t.Context(), deb(t, t.TempDir(), "1", program), dir)
 	must(t, err)
-	if !strings.HasPrefix(file, dir+"/") || mustCommand(t, file, "--version") != "etcd Version: 3.9.9" {
+	if !strings.HasPrefix(file, dir+"/") || hosttest.MustCommand(t, file, "--version") != "etcd Version: 3.9.9" {
 		t.Errorf("it is at %s", file)
 	}
 	if _, err := ExtractPackage(t.Context(), "nobody-has-this=1", t.TempDir()); err == nil {
@@ -84,8 +88,9 @@ func TestExtractPackage(t *testing.T) {
 
 // TestPackagesAreOfHosts: in a mixed cluster, members that run images are not asked for one.
 func TestPackagesAreOfHosts(t *testing.T) {
-	for kind := range kinds {
-		_, asked := WithPackages(&service{}, Spec{Kind: kind}, []string{"theseus=0.2.0"}).(*packaged)
+	for _, r := range registry {
+		kind := string(r.kind)
+		_, asked := WithPackages(nil, Spec{Kind: kind}, []string{"theseus=0.2.0"}).(*packaged)
 		if want := slices.Contains([]string{"process", "systemd", "openrc", "runit", "s6"}, kind); asked != want {
 			t.Errorf("%s: asked for packages: %t, want %t", kind, asked, want)
 		}

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"theseus/internal/executor"
 )
 
 // pauseLimit ends a pause that nobody ends, in seconds: more than an election takes, less
@@ -28,7 +30,7 @@ func Pause(ctx context.Context, spec Spec, pid int, at []netip.AddrPort, but uin
 	if pid == 0 || len(at) == 0 {
 		return nil, errors.New("the member's listen addresses are unknown")
 	}
-	s, limit := newShell(spec), strconv.Itoa(pauseLimit)
+	s, limit := executor.NewHost(executor.Spec(spec)), strconv.Itoa(pauseLimit)
 	name := fmt.Sprintf("theseus-pause-%d", time.Now().UnixNano()) // no other's end is this one's
 	if _, err := s.Script(ctx, pauseScript, strconv.Itoa(pid), name, limit, pauseRules(name, at, but)); err != nil {
 		_ = s.Close()

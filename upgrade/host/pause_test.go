@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"theseus/internal/executor"
 )
 
 // TestPause: what a client sends to a port that is paused arrives when the pause is over,
@@ -83,7 +85,7 @@ func TestPause(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := until(ctx, func() (bool, error) { return !left(), nil }); err != nil {
+	if err := executor.Until(ctx, func() (bool, error) { return !left(), nil }); err != nil {
 		t.Errorf("the rules outlive who asked for them: %v", err)
 	}
 }
