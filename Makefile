@@ -12,7 +12,7 @@ LINT        := $(CURDIR)/build/tools/$(LINT_VERSION)/golangci-lint
 LINT_MODULES := . packaging test/browser
 GO_FILES     = git ls-files -z --cached --others --exclude-standard '*.go'
 
-.PHONY: help build run demo check fmt lint nerdctl vet unit peers test prove interop-full etcd-suite k8s-suite ecosystem archives browser k8s-apiserver fuzz mutants docs bench bench-quick bench-graphs bench-large bench-apiserver dist dist-check clean
+.PHONY: help build run demo check fmt lint nerdctl systemd vet unit peers test prove interop-full etcd-suite k8s-suite ecosystem archives browser k8s-apiserver fuzz mutants docs bench bench-quick bench-graphs bench-large bench-apiserver dist dist-check clean
 
 build: ## build the binary, build/theseus
 	CGO_ENABLED=0 $(GO) build -o build/theseus ./cmd/theseus
@@ -81,7 +81,10 @@ archives: build peers ## test backups against a real S3 server and a Google Clou
 
 nerdctl: ## test upgrades of nerdctl containers; builds nerdctl first, needs root and Debian's containerd
 	cd "$$($(GO) mod download -json github.com/containerd/nerdctl/v2@v2.4.2 | sed -n 's/.*"Dir": "\(.*\)".*/\1/p')" && GOWORK=off $(GO) build -o $(CURDIR)/build/nerdctl ./cmd/nerdctl
-	HOST_TEST_NERDCTL=$(CURDIR)/build/nerdctl $(GO) test -vet off -count 1 -timeout 10m -v -run TestNerdctl ./upgrade/host
+	HOST_TEST_NERDCTL=$(CURDIR)/build/nerdctl $(GO) test -vet off -count 1 -timeout 10m -v -run TestNerdctl ./internal/executor/container
+
+systemd: peers ## test the systemd executor with a real systemd in a container; needs root, Docker and debootstrap
+	THESEUS_FULL=1 THESEUS_REQUIRE_PEERS=1 $(GO) test -vet off -count 1 -timeout 30m -v -run TestSystemd ./internal/executor/systemd
 
 browser: build ## test the console in Debian's chromium (SHOTS=DIR saves screenshots)
 	cd test/browser && GOWORK=off THESEUS=$(CURDIR)/build/theseus $(GO) test -vet off -count 1 -timeout 15m ./...

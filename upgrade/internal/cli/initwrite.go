@@ -17,6 +17,7 @@ import (
 	"theseus/glance"
 	"theseus/internal/inventory"
 	"theseus/internal/textfile"
+	"theseus/upgrade/host"
 )
 
 // write writes the inventory, and says what it has of each member.
@@ -82,7 +83,7 @@ func create(name, text string) error {
 func (s *survey) pidFiles() map[string]int {
 	notes := map[string]int{}
 	for _, m := range s.members {
-		if m.found == nil || m.found.Spec.Kind != "process" || m.found.Spec.PIDFile != "" {
+		if m.found == nil || host.Kind(m.found.Spec.Kind) != host.KindProcess || m.found.Spec.PIDFile != "" {
 			continue
 		}
 		dir := filepath.Dir(s.file)
@@ -157,7 +158,7 @@ func (m surveyed) how() string {
 	}
 	x := m.found.Spec
 	what := x.Kind + " " + x.Unit + x.Service + x.Container + x.Manifest + x.Pod
-	if x.Kind == "process" {
+	if host.Kind(x.Kind) == host.KindProcess {
 		what += strconv.Itoa(m.found.PID)
 	}
 	if x.SSH != "" {

@@ -348,7 +348,7 @@ func (l *learner) spec() host.Spec {
 		"--listen-client-urls", "unix://localhost:1", "--advertise-client-urls", web(l.program.tls.client)+"127.0.0.1:1",
 		"--listen-metrics-urls", l.metrics, "--quota-backend-bytes", "-1")
 	env := slices.DeleteFunc(slices.Clone(l.program.env), func(kv string) bool { return strings.HasPrefix(kv, "ETCD_") })
-	return host.Spec{Kind: "process", Command: append(args, l.flags...), Env: env, Dir: l.s.dir, PIDFile: base + ".pid", Log: base + ".log"}
+	return host.Spec{Kind: string(host.KindProcess), Command: append(args, l.flags...), Env: env, Dir: l.s.dir, PIDFile: base + ".pid", Log: base + ".log"}
 }
 
 // known waits until all members have the learner in their list: one that starts before is

@@ -288,7 +288,7 @@ func (s *scratch) inventory(o Options, t inventory.TLS, limits plan.Limits) erro
 		}
 		args = append(args, own...)
 		inv.Members = append(inv.Members, inventory.Member{Name: m.Name, Endpoint: m.client(), Host: host.Spec{
-			Kind: "process", Command: append(args, m.Flags...), Env: m.env, Dir: s.dir, PIDFile: base + ".pid", Log: base + ".log"}})
+			Kind: string(host.KindProcess), Command: append(args, m.Flags...), Env: m.env, Dir: s.dir, PIDFile: base + ".pid", Log: base + ".log"}})
 	}
 	text, err := yaml.Marshal(inv)
 	if err == nil {
