@@ -145,6 +145,7 @@ func (m *Member) start(sec security) error {
 		m.closeServers()
 		return err
 	}
+	m.watchCertificates(sec)
 	m.serveClients()
 	m.serveMetrics()
 	m.lg.Info("now serving peer/client/metrics", zap.Strings("initial-advertise-peer-urls", texts(m.cfg.AdvertisePeerURLs)),

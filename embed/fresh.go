@@ -76,7 +76,16 @@ func parsePair(texts [][]byte) (*tls.Certificate, error) {
 }
 
 func parsePool(texts [][]byte) (*x509.CertPool, error) {
+	all, err := parseCertificates(texts)
 	pool := x509.NewCertPool()
+	for _, c := range all {
+		pool.AddCert(c)
+	}
+	return pool, err
+}
+
+// parseCertificates returns at least one certificate, or an error.
+func parseCertificates(texts [][]byte) (all []*x509.Certificate, err error) {
 	block, rest := pem.Decode(texts[0])
 	if block == nil {
 		return nil, errors.New("no certificate in the file")
@@ -86,12 +95,12 @@ func parsePool(texts [][]byte) (*x509.CertPool, error) {
 		if err != nil {
 			return nil, err
 		}
-		pool.AddCert(c)
+		all = append(all, c)
 	}
 	if bytes.Contains(rest, []byte("-----BEGIN")) {
 		return nil, errors.New("the last certificate is truncated")
 	}
-	return pool, nil
+	return all, nil
 }
 
 // revocations are the serial numbers that a revocation list names.

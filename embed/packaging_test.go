@@ -25,7 +25,8 @@ var metricName = regexp.MustCompile(`\b(etcd|theseus|grpc_server|process)_[a-z_]
 // from a member's first minute on, also what has not happened yet.
 func TestPackagedExpressions(t *testing.T) {
 	c, _ := pair(t)
-	c.InitialCluster = strings.Split(c.InitialCluster, ",")[0]
+	c.ListenPeerURLs[0].Scheme, c.AdvertisePeerURLs[0].Scheme, c.PeerTLS.Auto = "https", "https", true
+	c.InitialCluster = c.Name + "=" + c.AdvertisePeerURLs[0].String()
 	page := get(t, started(t, c), "/metrics")
 	for _, path := range []string{"../packaging/prometheus/theseus.rules.yaml", "../packaging/grafana/theseus.json"} {
 		text, err := os.ReadFile(path)

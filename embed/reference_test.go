@@ -13,6 +13,7 @@ import (
 func TestReferenceMetrics(t *testing.T) {
 	peer, client := freeURL(t), freeURL(t)
 	c := config.New()
+	peer.Scheme, c.PeerTLS.Auto = "https", true
 	c.DataDir, c.LogLevel, c.Metrics = t.TempDir(), "fatal", "extensive"
 	c.ListenPeerURLs, c.AdvertisePeerURLs = []url.URL{peer}, []url.URL{peer}
 	c.ListenClientURLs, c.AdvertiseClientURLs = []url.URL{client}, []url.URL{client}

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/config"
+	"theseus/internal/selfcert"
 	"theseus/internal/textfile"
 )
 
@@ -33,10 +34,14 @@ type side struct {
 	dial     func() *tls.Config // nil where it dials plain HTTP
 	checkSAN bool               // whether a client must come from where its certificate says
 	rejected func(*tls.Conn, error)
+
+	files     []*certificateFile
+	generated *selfcert.Cert // nil unless the certificate comes from auto TLS
 }
 
 func newSecurity(c *config.Config, lg *zap.Logger) (s security, err error) {
-	client, err := tlsInfo(c, lg, c.ClientTLS, "client", slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs))
+	autoClient := autoCert(c, lg, c.ClientTLS, "client", slices.Concat(c.ListenClientURLs, c.ListenClientHTTPURLs, c.ListenMetricsURLs))
+	client, err := tlsInfo(c, lg, c.ClientTLS, "client", autoClient)
 	if err != nil {
 		return s, err
 	}
@@ -44,7 +49,8 @@ func newSecurity(c *config.Config, lg *zap.Logger) (s security, err error) {
 	if s.client, err = newSide(client, c.ClientTLS, "client"); err != nil {
 		return s, err
 	}
-	peer, err := tlsInfo(c, lg, c.PeerTLS, "peer", c.ListenPeerURLs, x509.ExtKeyUsageClientAuth)
+	autoPeer := autoCert(c, lg, c.PeerTLS, "peer", c.ListenPeerURLs, x509.ExtKeyUsageClientAuth)
+	peer, err := tlsInfo(c, lg, c.PeerTLS, "peer", autoPeer)
 	if err != nil {
 		return s, err
 	}
@@ -53,6 +59,7 @@ func newSecurity(c *config.Config, lg *zap.Logger) (s security, err error) {
 		return s, err
 	}
 	s.peer.checkSAN = !c.PeerSkipSAN
+	s.client.generated, s.peer.generated = autoClient, autoPeer
 	return s, nil
 }
 
@@ -64,6 +71,9 @@ func newSide(info transport.TLSInfo, t config.TLS, name string) (*side, error) {
 	}
 	if err == nil && (!info.Empty() || t.TrustedCA != "") {
 		s.dial, err = dialConfig(info)
+	}
+	if err == nil {
+		s.files, err = certificateFiles(info, name)
 	}
 	if err != nil {
 		cause := textfile.PlainPEM(t.Cert, t.Key, t.ClientCert, t.ClientKey, t.TrustedCA)
@@ -190,27 +200,31 @@ func checkSAN(ctx context.Context, t *tls.Conn) error {
 	return fmt.Errorf("tls: %q does not match any of DNSNames %q%s", host, names, failed)
 }
 
-// tlsInfo is one side as the flags describe it. With auto TLS a certificate is made in the
-// data directory's fixtures folder, and used again at the next start.
-func tlsInfo(c *config.Config, lg *zap.Logger, t config.TLS, name string, listen []url.URL, usages ...x509.ExtKeyUsage) (transport.TLSInfo, error) {
+// autoCert is the certificate that auto TLS keeps in the data directory's fixtures folder, or nil
+// if the side needs none.
+func autoCert(c *config.Config, lg *zap.Logger, t config.TLS, name string, listen []url.URL, usages ...x509.ExtKeyUsage) *selfcert.Cert {
+	var hosts []string
+	for _, u := range listen {
+		if secure(u) {
+			hosts = append(hosts, u.Host)
+		}
+	}
+	if !t.Auto || t.Cert != "" || len(hosts) == 0 {
+		return nil
+	}
+	return &selfcert.Cert{Dir: filepath.Join(c.ResolvedDataDir(), "fixtures", name), Hosts: hosts, Years: c.SelfSignedYears, Usages: usages, Log: lg}
+}
+
+// tlsInfo is one side as the flags describe it, with the certificate auto if that is not nil.
+func tlsInfo(c *config.Config, lg *zap.Logger, t config.TLS, name string, auto *selfcert.Cert) (transport.TLSInfo, error) {
 	info := transport.TLSInfo{
 		CertFile: t.Cert, KeyFile: t.Key, ClientCertFile: t.ClientCert, ClientKeyFile: t.ClientKey,
 		TrustedCAFile: t.TrustedCA, ClientCertAuth: t.ClientCertAuth, CRLFile: t.CRL, Logger: lg,
 	}
-	if t.Auto && t.Cert == "" {
-		var hosts []string
-		for _, u := range listen {
-			if secure(u) {
-				hosts = append(hosts, u.Host)
-			}
-		}
-		if len(hosts) > 0 {
-			made, err := transport.SelfCert(lg, filepath.Join(c.ResolvedDataDir(), "fixtures", name), hosts, c.SelfSignedYears, usages...)
-			if err != nil {
-				return info, fmt.Errorf("generate a certificate for the %s port: %w", name, err)
-			}
-			made.Logger = lg
-			info = made
+	if auto != nil {
+		var err error
+		if info, err = auto.Open(); err != nil {
+			return info, fmt.Errorf("generate a certificate for the %s port: %w", name, err)
 		}
 	}
 	suites, err := tlsutil.GetCipherSuites(c.CipherSuites)

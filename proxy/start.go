@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,6 +22,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/grpclog"
 
+	"theseus/internal/selfcert"
 	"theseus/internal/textfile"
 )
 
@@ -42,6 +44,8 @@ type settings struct {
 	tlsMax   string
 	grpcLog  bool
 	debug    bool
+
+	generated *selfcert.Cert // nil unless the certificate comes from --auto-tls
 }
 
 func (t Terminal) proxyCommand() *cobra.Command {
@@ -150,6 +154,13 @@ func (s *settings) run(ctx context.Context, lg *zap.Logger) error {
 		return err
 	}
 	defer l.Close()
+	if s.generated != nil {
+		renewing, stop := context.WithCancel(ctx)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer stop()
+		wg.Go(func() { s.generated.Keep(renewing, selfcert.CheckEvery) })
+	}
 	// With leased keys New waits for the cluster, and a signal must end that.
 	clientCtx, abort := context.WithCancel(context.Background())
 	defer abort()
@@ -239,7 +250,8 @@ func nameless(get func(*tls.CertificateRequestInfo) (*tls.Certificate, error), l
 func (s *settings) face(lg *zap.Logger) error {
 	s.listenIn.Logger = lg
 	if s.autoTLS && s.listenIn.CertFile == "" {
-		made, err := transport.SelfCert(lg, filepath.Join(s.dataDir, "fixtures", "proxy"), []string{s.listen}, s.years)
+		s.generated = &selfcert.Cert{Dir: filepath.Join(s.dataDir, "fixtures", "proxy"), Hosts: []string{s.listen}, Years: s.years, Log: lg}
+		made, err := s.generated.Open()
 		if err != nil {
 			return fmt.Errorf("generate a certificate: %w", err)
 		}

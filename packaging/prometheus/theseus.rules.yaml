@@ -18,7 +18,7 @@ groups:
         annotations:
           summary: A fenced member could not repair itself.
           description: "{{ $labels.instance }} has been fenced for 30 minutes. If another member fails, the cluster may lose its quorum."
-          runbook: "Check the member's log for the next step. As a last resort, remove the member, empty its data directory, and add it back with member add --learner."
+          runbook: "Check the member's log for the next step. As a last resort, run theseus cluster replace NAME."
       - alert: theseusDiskStalled
         expr: theseus_server_disk_stalled == 1
         for: 15s
@@ -47,7 +47,7 @@ groups:
         annotations:
           summary: Members have different data at the same revision.
           description: "{{ $labels.instance }} found that member {{ $labels.member_id }} differs from the others."
-          runbook: "Back up a member that agrees with the quorum (theseus backup take), then replace the member that differs."
+          runbook: "Back up a member that agrees with the quorum (theseus backup take), then run theseus cluster replace NAME for the member that differs."
       - alert: theseusDataNotCompared
         expr: increase(theseus_server_corruption_checks_total{result="agrees"}[6h]) == 0 and on (instance) (time() - process_start_time_seconds) > 6 * 3600
         for: 30m
@@ -69,3 +69,18 @@ groups:
           summary: The cluster version has been pinned for two weeks.
           description: "{{ $labels.instance }} and the other members still use the old version's formats and features."
           runbook: "If you no longer need a rollback, run theseus upgrade finish or theseus ctl hold end."
+      - alert: theseusCertificateExpiring
+        expr: theseus_certificate_expiry_timestamp_seconds - time() < 14 * 86400 >= 2 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate that a member uses expires within 14 days.
+          description: "{{ $labels.instance }}: the {{ $labels.use }} certificate of the {{ $labels.port }} port expires in {{ $value | humanizeDuration }}."
+          runbook: "Replace the certificate file. New connections use it without a restart."
+      - alert: theseusCertificateAboutToExpire
+        expr: theseus_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: A certificate that a member uses expires within two days, or has expired.
+          description: "{{ $labels.instance }}: new connections fail once the {{ $labels.use }} certificate of the {{ $labels.port }} port has expired."
+          runbook: "Replace the certificate file. New connections use it without a restart."
