@@ -15,8 +15,8 @@ type DamageError struct {
 }
 
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("%s is damaged at offset %d: %s; nothing was changed; restore the member from a snapshot, "+
-		"or remove it from the cluster and add it again with an empty data directory", e.File, e.Offset, e.What)
+	return fmt.Sprintf("%s is damaged at offset %d: %s; nothing was changed; replace the member with `theseus cluster replace NAME`, "+
+		"or restore a backup with `theseus cluster restore` if it is the only member", e.File, e.Offset, e.What)
 }
 
 // The layout of bbolt's pages (docs/format/db.md). Numbers are in the byte order

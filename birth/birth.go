@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"theseus/internal/hexid"
 	"theseus/member"
@@ -43,6 +44,24 @@ func (h *Held) Error() string {
 func (h *Held) Brief() string {
 	what, _, _ := strings.Cut(h.Reason, ": ")
 	return what
+}
+
+// ReplaceCommand is the command that replaces the named member, quoted for a message.
+func ReplaceCommand(name string) string {
+	if strings.HasPrefix(name, "-") || strings.ContainsFunc(name, func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("-_.", r)
+	}) {
+		name = "NAME" // a shell would interpret it
+	}
+	return "`theseus cluster replace " + name + "`"
+}
+
+// Superseded is why a member does not serve when most of its peers belong to another cluster.
+func Superseded(name string, own, other uint64) *Held {
+	return &Held{
+		Reason: fmt.Sprintf("most of this member's peers belong to another cluster: they report cluster %s, as after a restore, and its data is of cluster %s", hexid.Text(other), hexid.Text(own)),
+		Next:   "to move its data aside and join them, run " + ReplaceCommand(name) + "; if its data is the right one, restore the other members too",
+	}
 }
 
 // Word is what one other member says.
@@ -128,7 +147,7 @@ func forgotten(cluster uint64, words []Word) *Held {
 	}
 	return &Held{
 		Reason: fmt.Sprintf("cluster %s is not new: member %s has applied committed entries, but %d of the %d initial members have no data", hexid.Text(cluster), witness.Of.Name, blank, founders),
-		Next:   "mount or put back their data directories; if those are lost, restore a backup, because that member may lack acknowledged writes",
+		Next:   "mount or put back their data directories; if those are lost, restore a backup with `theseus cluster restore`, or run `theseus cluster recover`, although that member may lack acknowledged writes",
 	}
 }
 
@@ -139,7 +158,7 @@ func (w Word) against(cluster, self uint64, founders int) *Held {
 	case w.Lost:
 		return &Held{
 			Reason: fmt.Sprintf("member %s says that this cluster is not new: %s", w.Of.Name, w.Reason),
-			Next:   "do not bootstrap it again: put the data back or restore a backup; if you do want a new cluster, remove the birth records of the old one first",
+			Next:   "do not bootstrap it again: put the data back, or restore a backup with `theseus cluster restore`; if you do want a new cluster, remove the birth records of the old one first",
 		}
 	case w.New && w.For != cluster:
 		return &Held{
@@ -149,12 +168,12 @@ func (w Word) against(cluster, self uint64, founders int) *Held {
 	case w.Cluster == cluster && w.lacks(self, founders):
 		return &Held{
 			Reason: fmt.Sprintf("cluster %s already exists according to member %s, and member %s is not in it", hexid.Text(cluster), w.Of.Name, hexid.Text(self)),
-			Next:   "`member add` this member, if that has not been done, and start it with --initial-cluster-state=existing and the --initial-cluster that the command prints",
+			Next:   "run `theseus cluster add`, or start it with --on-data-loss=replace if it was a member; or `member add` this member, if that has not been done, and start it with --initial-cluster-state=existing and the --initial-cluster that the command prints",
 		}
 	case len(w.Members) > 0 && w.Cluster != cluster:
 		return &Held{
 			Reason: fmt.Sprintf("member %s already belongs to cluster %s, but --initial-cluster-state=new asks for cluster %s", w.Of.Name, hexid.Text(w.Cluster), hexid.Text(cluster)),
-			Next:   "to join that cluster, `member add` this member and start it with --initial-cluster-state=existing and the --initial-cluster that the command prints",
+			Next:   "to join that cluster, run `theseus cluster add`; or `member add` this member and start it with --initial-cluster-state=existing and the --initial-cluster that the command prints",
 		}
 	}
 	return nil

@@ -143,11 +143,15 @@ func Lost(self uint64, existing bool, words []Word, rec *Record, path string) *L
 	if rec == nil {
 		return nil
 	}
-	ofCluster := slices.DeleteFunc(slices.Clone(words), func(w Word) bool { return w.Cluster != uint64(rec.ClusterID) })
 	return &Loss{uint64(rec.MemberID), uint64(rec.ClusterID),
 		fmt.Sprintf("according to its birth record %s it has had data of cluster %s since %s, last seen on %s at revision %d",
 			path, rec.ClusterID, rec.Born.Format(time.RFC3339), rec.Seen.Format(time.RFC3339), rec.Revision),
-		Newest(ofCluster).Members}
+		MembersOf(uint64(rec.ClusterID), words)}
+}
+
+// MembersOf returns the newest member list that a member of the cluster reports, or nil.
+func MembersOf(cluster uint64, words []Word) []member.Member {
+	return Newest(slices.DeleteFunc(slices.Clone(words), func(w Word) bool { return w.Cluster != cluster })).Members
 }
 
 // Replaceable refuses a replacement that would go wrong halfway: the others alone must
@@ -158,7 +162,7 @@ func (l *Loss) Replaceable() error {
 	case len(others) == 0:
 		return errors.New("no other member responds; the replacement continues when one does")
 	case len(member.Voters(others)) < l.Quorum():
-		return errors.New("the other members have no quorum without this one: put its data back, or restore a backup")
+		return errors.New("the other members have no quorum without this one: put its data back, or run `theseus cluster recover`")
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ type Config struct {
 	AdvertiseClientURLs []url.URL     `flag:"advertise-client-urls" default:"http://localhost:2379" help:"Comma-separated URLs at which clients reach this member. Required with --listen-client-urls."`
 	StrictReconfigCheck bool          `flag:"strict-reconfig-check" default:"true" help:"Reject membership changes that would cause a loss of quorum."`
 	PreVote             bool          `flag:"pre-vote" default:"true" help:"Use Raft's pre-vote phase, so that a rejoining member does not disrupt the leader."`
-	ForceNewCluster     bool          `flag:"force-new-cluster" help:"Start a one-member cluster from this member's data, removing all other members. For disaster recovery."`
+	ForceNewCluster     bool          `flag:"force-new-cluster" help:"Start a one-member cluster from this member's data, removing all other members. For disaster recovery; remove it after one start. Refused while the old cluster can have a quorum."`
 	OnDataLoss          string        `flag:"on-data-loss" default:"refuse" help:"What to do when this member has lost its data: 'refuse' (stay blocked from starting and report not ready), 'replace' (rejoin as a learner, then get promoted) or 'exit'. Theseus only."`
 	BirthRecord         string        `flag:"birth-record" default:"auto" help:"Path of the identity marker file that distinguishes a wiped member from a new one. 'auto' means <data-dir>.birth, or a file inside the data directory if that location is not writable or not persistent. Empty disables it. Theseus only."`
 	BirthWait           time.Duration `flag:"birth-wait" default:"30s" help:"How long a quorum of new members waits for the remaining members before it bootstraps the cluster. 0 waits indefinitely. Theseus only."`

@@ -24,6 +24,7 @@ import (
 	"theseus/httpapi"
 	"theseus/internal/audit"
 	"theseus/internal/memory"
+	"theseus/opening"
 	"theseus/peer"
 	"theseus/rpc"
 	"theseus/server"
@@ -138,6 +139,10 @@ func (m *Member) start(sec security) error {
 		err = nil
 	case err == nil:
 		err = m.enter()
+	}
+	if refused := (*opening.ForceError)(nil); errors.As(err, &refused) {
+		m.holdForGood(birth.Held{Reason: refused.Reason, Next: refused.Next})
+		err = nil
 	}
 	if err != nil {
 		at.Close()

@@ -14,6 +14,7 @@ import (
 	"theseus/birth"
 	"theseus/gate"
 	"theseus/httpapi"
+	"theseus/internal/wait"
 	"theseus/rpc"
 	"theseus/server"
 	"theseus/upkeep"
@@ -146,7 +147,21 @@ func (m *Member) holdBack(why birth.Held) {
 }
 
 // holdAt shows the face and keeps asking in the background.
-func (m *Member) holdAt(why birth.Held) {
+func (m *Member) holdAt(why birth.Held) { m.holdWhile(why, m.wait) }
+
+// holdForGood blocks a member whose --force-new-cluster was refused, until it is closed. It never
+// checks again, and does not exit to be restarted: either would force the new cluster as soon as the
+// others are briefly down. Meanwhile its peer port tells other members with the flag that it has data.
+func (m *Member) holdForGood(why birth.Held) {
+	m.holdWhile(why, func(ctx context.Context, h *hold) {
+		for range wait.Every(ctx, lossPoll, nil) {
+			h.set(why, m.lg)
+		}
+	})
+}
+
+// holdWhile shows the face and runs job in the background.
+func (m *Member) holdWhile(why birth.Held, job func(context.Context, *hold)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	h := m.held
 	h.cancel, h.done = cancel, make(chan struct{})
@@ -154,7 +169,7 @@ func (m *Member) holdAt(why birth.Held) {
 	m.show(h.web, h.metrics, h.front.Serve)
 	go func() {
 		defer close(h.done)
-		m.wait(ctx, h)
+		job(ctx, h)
 	}()
 }
 

@@ -53,7 +53,7 @@ func (g *Gate) checkArchive(cluster uint64) *birth.Held {
 		return &birth.Held{
 			Reason: fmt.Sprintf("cluster %s is not new: the archive %s has its backup %s of %s, at revision %d",
 				hexid.Text(cluster), dir, m.Backup.ID, m.Backup.Taken.UTC().Format(time.RFC3339), m.Backup.Revision),
-			Next: "put the data directories back, or restore that backup on every member; or, to start an empty cluster, use a different --initial-cluster-token",
+			Next: "put the data directories back, or restore that backup with `theseus cluster restore`; or, to start an empty cluster, use a different --initial-cluster-token",
 			Lost: true,
 		}
 	}

@@ -140,7 +140,7 @@ func (g *Gate) Pass(ctx context.Context) error {
 	if err := g.CheckDataDir(); err != nil {
 		return err
 	}
-	if wal.Exists(g.FS, g.WALDir) || g.ForceNewCluster {
+	if wal.Exists(g.FS, g.WALDir) {
 		g.tell(peer.Birth{State: peer.BirthLost, Opening: true, Reason: "it has data, and is starting"})
 		return nil
 	}
@@ -176,7 +176,10 @@ func (g *Gate) decide(ctx context.Context, rec *birth.Record) error {
 	}
 	l := birth.Lost(local.Self, g.JoinExisting, words, rec, g.o.BirthRecord)
 	if note != nil && (l == nil || l.Member == 0) {
-		l = &birth.Loss{Member: uint64(note.Old), Cluster: uint64(note.Cluster), Members: birth.Newest(words).Members}
+		l = &birth.Loss{Member: uint64(note.Old), Cluster: uint64(note.Cluster), Members: birth.MembersOf(uint64(note.Cluster), words)}
+	}
+	if awaited, _ := birth.Awaited(words); l == nil && awaited == 0 && g.o.OnDataLoss == LossReplace {
+		l = g.removed(ctx, local, words)
 	}
 	if l != nil {
 		return g.lost(ctx, l, note, words)
@@ -276,7 +279,8 @@ func (g *Gate) mayFound(ctx context.Context, c opening.Cluster, words []birth.Wo
 		}
 		return held
 	}
-	recalls := len(words) > 0 && g.recalls()
+	former := g.formerRecord()
+	recalls := len(words) > 0 && g.recalls() && (former == nil || uint64(former.ClusterID) != c.ID)
 	g.tell(peer.Birth{State: peer.BirthVirgin, ClusterID: c.ID, MemberID: c.Self, Recalls: recalls})
 	held := birth.Founds(c.ID, c.Self, recalls, words)
 	switch {
@@ -321,7 +325,7 @@ func (g *Gate) lost(ctx context.Context, l *birth.Loss, note *opening.Note, word
 	if err != nil {
 		held.Next = "replacing it: " + err.Error()
 		if needsUser(err) {
-			held.Next += "; authentication is on, so run this as root: " + g.byHand(l)
+			held.Next += "; authentication is on, so run this as root: " + birth.ReplaceCommand(g.Name) + ", or " + g.byHand(l)
 		}
 		return held
 	}
@@ -340,18 +344,18 @@ func (g *Gate) nextAfterLoss(l *birth.Loss, words []birth.Word) string {
 		if g.o.BirthRecord != "" {
 			forget = "remove " + g.o.BirthRecord + " on every member"
 		}
-		return "mount or put back the data directory; " + start + "if all data is lost, restore a backup, or, to start an empty cluster, " +
+		return "mount or put back the data directory; " + start + "if all data is lost, restore a backup with `theseus cluster restore`, or, to start an empty cluster, " +
 			forget + " and start them with --initial-cluster-state=new"
 	}
 	if left, need := l.Left(words), l.Quorum(); left < need {
 		return fmt.Sprintf("put the data directory back, or start the members that are down: reachable voters with data: %d, needed for a membership change: %d; "+
-			"if all other data is lost, stop the member that has it, copy its data directory, and start it with --force-new-cluster", left, need)
+			"if their data is lost too, run `theseus cluster recover`", left, need)
 	}
 	then := ", then start it with --initial-cluster-state=existing"
 	if g.JoinExisting {
 		then = ", after which this process continues automatically,"
 	}
-	return "put the data directory back; or replace the member: " + g.byHand(l) + then + " and promote it; or start it with --on-data-loss=replace, which does all of that"
+	return "put the data directory back; or replace the member with " + birth.ReplaceCommand(g.Name) + "; or by hand: " + g.byHand(l) + then + " and promote it; or start it with --on-data-loss=replace, which does all of that"
 }
 
 // byHand are the commands that replace the member.

@@ -124,7 +124,7 @@ func TestGate(t *testing.T) {
 		{"it knows us as started", false, func(self *Options, s *stranger) {
 			s.cluster, s.members = 1, []peer.Member{{ID: 5, Name: "m", PeerURLs: self.PeerURLs, ClientURLs: []string{"http://x:1"}},
 				{ID: 9, Name: "other", PeerURLs: self.InitialCluster["other"], ClientURLs: []string{"http://y:1"}}}
-		}, []string{"has already been bootstrapped: cluster", "lists it as started", "--force-new-cluster"}},
+		}, []string{"has already been bootstrapped: cluster", "lists it as started", "theseus cluster recover"}},
 		{"it is of another cluster", false, func(self *Options, s *stranger) {
 			s.cluster, s.members = 77, []peer.Member{{ID: 9, Name: "z", PeerURLs: []string{"http://z:1"}}}
 		}, []string{"already belongs to cluster 4d"}},

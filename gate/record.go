@@ -36,6 +36,18 @@ func readRecord(fs vfs.FS, path string) (*birth.Record, error) {
 	return birth.DecodeRecord(path, b)
 }
 
+// formerSuffix ends the name of the birth record of a member that was removed from its cluster.
+const formerSuffix = ".removed"
+
+// formerRecord returns the record of the removed member that was here, or nil if none can be read.
+func (g *Gate) formerRecord() *birth.Record {
+	if g.o.BirthRecord == "" {
+		return nil
+	}
+	r, _ := readRecord(g.FS, g.o.BirthRecord+formerSuffix)
+	return r
+}
+
 // insideName is the record's name in the data directory.
 const insideName = ".theseus-birth.json"
 
@@ -149,6 +161,7 @@ func (r *Recorder) Begin(whose birth.Record) {
 	}
 	r.record, r.record.Born = whose, now()
 	r.update()
+	_ = r.FS.Remove(r.Path + formerSuffix) // usually there is none
 }
 
 // now is as exact as the record is.
@@ -169,8 +182,8 @@ func (r *Recorder) update() {
 	r.told = err != nil
 }
 
-// Keep brings the record up to date until ctx ends, and removes it if the member is no
-// longer in its cluster then: it stands in nobody's way.
+// Keep brings the record up to date until ctx ends. If the member is no longer in its cluster
+// then, the record gets formerSuffix, under which it blocks no start.
 func (r *Recorder) Keep(ctx context.Context, removed func() bool) {
 	if r.Path == "" {
 		return
@@ -184,7 +197,7 @@ func (r *Recorder) Keep(ctx context.Context, removed func() bool) {
 		}
 		return
 	}
-	if err := r.FS.Remove(r.Path); err != nil {
-		r.Logger.Warn("cannot remove the birth record of the removed member", zap.Error(err))
+	if err := r.FS.Rename(r.Path, r.Path+formerSuffix); err != nil {
+		r.Logger.Warn("cannot rename the birth record of the removed member", zap.Error(err))
 	}
 }

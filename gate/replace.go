@@ -53,6 +53,9 @@ func (g *Gate) replace(ctx context.Context, l *birth.Loss, note *opening.Note) (
 	if err != nil {
 		return nil, fmt.Errorf("list members: %w", err)
 	}
+	if id := listed.Header.GetClusterId(); id != l.Cluster {
+		return nil, fmt.Errorf("the client URLs of the other members lead to cluster %s, not %s; nothing is changed there", hexid.Text(id), hexid.Text(l.Cluster))
+	}
 	all := listed.Members
 	if slices.ContainsFunc(all, func(m *pb.Member) bool { return m.ID == l.Member }) {
 		r, err := step(ctx, func(ctx context.Context) (*clientv3.MemberRemoveResponse, error) {
@@ -79,6 +82,29 @@ func (g *Gate) replace(ctx context.Context, l *birth.Loss, note *opening.Note) (
 		return nil, errors.New("the cluster does not list this member after its addition")
 	}
 	return c, nil
+}
+
+// removed finds the loss of a member that its cluster no longer lists, as after a forced new cluster.
+// A peer must confirm that it removed an ID that this member had: the one in its former birth record,
+// or the one that its flags bootstrap. No other cluster is joined.
+func (g *Gate) removed(ctx context.Context, local opening.Cluster, words []birth.Word) *birth.Loss {
+	was := []opening.Cluster{local}
+	if r := g.formerRecord(); r != nil {
+		was = append(was, opening.Cluster{ID: uint64(r.ClusterID), Self: uint64(r.MemberID)})
+	}
+	for _, c := range slices.Backward(was) {
+		for _, w := range words {
+			if w.Cluster == c.ID && slices.ContainsFunc(w.Of.PeerURLs, func(u string) bool {
+				ctx, cancel := context.WithTimeout(ctx, askTimeout)
+				defer cancel()
+				removed, _ := g.Client.IsRemoved(ctx, u, c.ID, c.Self, g.Version) // without a response, the next pass asks again
+				return removed
+			}) {
+				return &birth.Loss{Member: c.Self, Cluster: c.ID, What: "cluster " + hexid.Text(c.ID) + " lists it as removed", Members: birth.MembersOf(c.ID, words)}
+			}
+		}
+	}
+	return nil
 }
 
 // added takes this member in if its replacement has come to where it is added, by itself
@@ -121,6 +147,11 @@ func (g *Gate) addition(ctx context.Context, cluster uint64, all []*pb.Member) *
 func (g *Gate) mayReplace(ctx context.Context, l *birth.Loss) error {
 	if err := l.Replaceable(); err != nil {
 		return err
+	}
+	for _, m := range l.Others() {
+		if m.Name == g.Name && !slices.Contains(member.IDs(l.Members), l.Member) {
+			return fmt.Errorf("member %s at %s has taken over the name %q; stop this process, or give it another --name", hexid.Text(m.ID), strings.Join(m.PeerURLs, ","), m.Name)
+		}
 	}
 	// A server of 3.3 takes the learner for a voter, without a word.
 	known := false

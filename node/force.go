@@ -19,6 +19,8 @@ type Force struct {
 	// Join is the JSON with which this member is added if it is none, Promote the one
 	// that makes a voter of it if it is a learner: who is a member cannot be added.
 	Join, Promote []byte
+	// Update is the JSON that gives this member new peer URLs; nil keeps the old ones.
+	Update []byte
 }
 
 // ForceNewCluster makes a cluster of one member out of what the log held (interop
@@ -72,6 +74,9 @@ func forced(f Force, voters, all map[uint64]bool) []raftpb.ConfChange {
 		if id != f.Self {
 			out = append(out, raftpb.ConfChange{Type: raftpb.ConfChangeRemoveNode, NodeID: id})
 		}
+	}
+	if f.Update != nil { // last, because one of the others may have had the URL
+		out = append(out, raftpb.ConfChange{Type: raftpb.ConfChangeUpdateNode, NodeID: f.Self, Context: f.Update})
 	}
 	return out
 }

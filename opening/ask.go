@@ -223,7 +223,7 @@ func (a *Asker) FindCluster(ctx context.Context, local []member.Member, want uin
 // match finds this member among those of the living cluster: every one of them must
 // have the URLs of one of ours.
 func (a *Asker) match(ctx context.Context, local, remote []member.Member) (uint64, error) {
-	const next = "add this member with `member add` first, and use the --initial-cluster that the command prints"
+	const next = "add this member with `theseus cluster add`; or with `member add`, and use the --initial-cluster that the command prints"
 	if len(local) != len(remote) {
 		return 0, fmt.Errorf("error validating peerURLs: member count is unequal: --initial-cluster has %d members, the cluster %d: %s", len(local), len(remote), next)
 	}

@@ -135,7 +135,7 @@ func (o *Opener) checkHistory(ctx context.Context, x *Opened) error {
 		case at >= commit:
 			return o.checkKnown(ctx, x, leader)
 		case late > historyPatience:
-			return fmt.Errorf("the other members, led by %s, have committed up to index %d only, and this one has data up to index %d: they were bootstrapped again or restored without it; nothing was changed: the newest data may be here, in %s; save it, decide which history to keep, then wipe, remove and re-add the members that have the other one",
+			return fmt.Errorf("the other members, led by %s, have committed up to index %d only, and this one has data up to index %d: they were bootstrapped again or restored without it; nothing was changed: the newest data may be here, in %s; save it, decide which history to keep, then run `theseus cluster replace NAME` for the members that have the other one",
 				hexid.Text(leader), at, commit, o.DataDir)
 		}
 	}
@@ -166,7 +166,7 @@ func (o *Opener) checkKnown(ctx context.Context, x *Opened, leader uint64) error
 			if i < 0 || len(told[i].ClientURLs) > 0 {
 				return nil
 			}
-			return fmt.Errorf("the other members, led by %s, do not list this member as started, and it has data up to index %d: they were bootstrapped again without it; nothing was changed: the older data is here, in %s; save it, decide which history to keep, then wipe, remove and re-add the members that have the other one",
+			return fmt.Errorf("the other members, led by %s, do not list this member as started, and it has data up to index %d: they were bootstrapped again without it; nothing was changed: the older data is here, in %s; save it, decide which history to keep, then run `theseus cluster replace NAME` for the members that have the other one",
 				hexid.Text(leader), x.Committed, o.DataDir)
 		}
 	}

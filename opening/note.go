@@ -7,13 +7,13 @@ import (
 	"os"
 	"path/filepath"
 
+	"theseus/birth"
 	"theseus/internal/hexid"
 	"theseus/internal/vfs"
 )
 
 // Note is in the data directory from before a member that has lost its data is removed
-// until the new one votes: a replacement that was killed goes on, and a member that
-// somebody else has removed is not added again.
+// until the new one votes: a replacement that was killed goes on.
 type Note struct {
 	Format  int      `json:"format"` // 1 (docs/format/datadir.md)
 	Cluster hexid.ID `json:"cluster_id"`
@@ -35,7 +35,7 @@ func (s *Self) ReadNote() (*Note, error) {
 		err = json.Unmarshal(b, &n)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read replacement marker %s: %w: remove the file and replace the member manually", s.NotePath(), err)
+		return nil, fmt.Errorf("read replacement marker %s: %w: remove the file and run %s", s.NotePath(), err, birth.ReplaceCommand(s.Name))
 	}
 	return &n, nil
 }

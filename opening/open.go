@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
+	"theseus/birth"
 	"theseus/internal/hexid"
 	"theseus/internal/rules"
 	"theseus/internal/vfs"
@@ -47,6 +48,10 @@ type Start struct {
 	How       string // Founded, Joined or Restarted
 	Joining   bool   // this start joins a living cluster
 	Committed uint64 // what the log knew of as committed
+	// Logged are the members at the end of the log of a restarted member.
+	Logged []member.Member
+	// Dropped are the members that a forced start removes.
+	Dropped []uint64
 }
 
 // Opened is a member's storage, and what raft begins with.
@@ -85,7 +90,11 @@ func (x *Opened) close() {
 // that the member has been found in, nil if the flags say it.
 func (o *Opener) Open(ctx context.Context, in *Cluster) (*Opened, error) {
 	x := &Opened{}
-	if err := o.open(ctx, x, in); err != nil {
+	err := o.open(ctx, x, in)
+	if err == nil {
+		err = o.recordForce()
+	}
+	if err != nil {
 		x.close()
 		return nil, err
 	}
@@ -147,8 +156,8 @@ func (o *Opener) checkUnborn(ctx context.Context, self uint64) error {
 	}
 	for _, m := range remote {
 		if (m.ID == self || m.Name == o.Name) && len(m.ClientURLs) > 0 {
-			return fmt.Errorf("member %s has already been bootstrapped: its data directory %s is empty; to replace it, remove the member from the cluster, add it again, and start it with --initial-cluster-state=existing",
-				hexid.Text(self), o.DataDir)
+			return fmt.Errorf("member %s has already been bootstrapped: its data directory %s is empty; to replace it, run %s",
+				hexid.Text(self), o.DataDir, birth.ReplaceCommand(o.Name))
 		}
 	}
 	return nil

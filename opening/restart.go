@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 
@@ -12,17 +13,17 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
+	"theseus/birth"
 	"theseus/internal/hexid"
 	"theseus/machine"
 	"theseus/member"
-	"theseus/node"
 	"theseus/snap"
 	"theseus/version"
 	"theseus/wal"
 )
 
 // NotTogether is the next step where database and log do not belong together.
-const NotTogether = "put back a database and a WAL from the same point in time, or remove this member from its cluster and add it again with an empty --data-dir; restore a single-member cluster from a backup with etcdutl snapshot restore"
+const NotTogether = "put back a database and a WAL from the same point in time, or replace this member with `theseus cluster replace NAME`; restore a single-member cluster from a backup with `theseus cluster restore` or etcdutl snapshot restore"
 
 // restart opens what an earlier run, of ours or of etcd, left.
 // Everything that can be checked is checked before anything is changed.
@@ -60,6 +61,12 @@ func (o *Opener) restart(ctx context.Context, x *Opened) (err error) {
 	if err := x.Backend.Damage(); err != nil && known && len(member.Voters(member.Except(members.Members(), x.Self))) == 0 {
 		return err // there is nobody to be repaired from
 	}
+	x.Logged = x.loggedMembers(math.MaxUint64)
+	if o.ForceNewCluster {
+		if err := o.checkForce(ctx, x); err != nil {
+			return err
+		}
+	}
 	if err := o.checkOwner(ctx, x); err != nil {
 		return err
 	}
@@ -77,8 +84,8 @@ func (o *Opener) restart(ctx context.Context, x *Opened) (err error) {
 func (o *Opener) checkDB() error {
 	_, err := o.FS.Stat(o.DBPath())
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("database file (%s) of the backend is missing, though there is a log in %s: put the file back, or remove this member from its cluster and add it again with an empty --data-dir",
-			o.DBPath(), o.WALDir)
+		return fmt.Errorf("database file (%s) of the backend is missing, though there is a log in %s: put the file back, or replace this member with %s",
+			o.DBPath(), o.WALDir, birth.ReplaceCommand(o.Name))
 	}
 	return err
 }
@@ -145,8 +152,8 @@ func (o *Opener) openLog(x *Opened) (err error) {
 		last = contents.Entries[n-1].Index
 	}
 	if index > last {
-		return fmt.Errorf("write-ahead log %s ends at index %d, before index %d of the database %s: entries are missing; put the newest segments back, or remove this member from its cluster and add it again with an empty --data-dir",
-			o.WALDir, last, index, o.DBPath())
+		return fmt.Errorf("write-ahead log %s ends at index %d, before index %d of the database %s: entries are missing; put the newest segments back, or replace this member with %s",
+			o.WALDir, last, index, o.DBPath(), birth.ReplaceCommand(o.Name))
 	}
 	// What was applied was committed, also when the log does not say so: commit indexes are
 	// written without a sync. The database must not stay ahead of what is read again.
@@ -205,7 +212,7 @@ func (o *Opener) restore(x *Opened) (err error) {
 		return err
 	}
 	if x.Machine.Members().Removed(x.Self) {
-		return fmt.Errorf("%w: it can no longer use the data directory %s; add the member again with an empty one", ErrRemoved, o.DataDir)
+		return fmt.Errorf("%w: it can no longer use the data directory %s; to bring it back as a new member, run %s", ErrRemoved, o.DataDir, birth.ReplaceCommand(o.Name))
 	}
 	return nil
 }
@@ -248,12 +255,9 @@ func (o *Opener) goOn(ctx context.Context, x *Opened) error {
 		return o.beginAgain(ctx, x)
 	}
 	if o.ForceNewCluster {
-		self := member.Member{ID: x.Self, PeerURLs: o.PeerURLs}
-		force := node.Force{Self: x.Self, Applied: index, Join: member.Context(self, false), Promote: member.Context(self, true)}
-		if err := node.ForceNewCluster(x.WAL, x.Contents, x.Snapshot, force); err != nil {
-			return fmt.Errorf("force a new cluster: %w", err)
+		if err := o.force(x); err != nil {
+			return err
 		}
-		x.Committed = x.Contents.State.Commit
 	}
 	o.Logger.Info("restarting local member", hexid.Field("cluster-id", x.ID), hexid.Field("local-member-id", x.Self), zap.Uint64("commit-index", x.Committed))
 	return nil
@@ -269,7 +273,13 @@ func (o *Opener) beginAgain(ctx context.Context, x *Opened) error {
 	if err != nil {
 		return err
 	}
-	if o.JoinExisting || note != nil { // a replacement joins, whatever the flags say
+	if note != nil { // a replacement joins whatever the flags say, and other members may still be missing
+		if all, cluster, err := o.askMembers(ctx, membersTimeout); err == nil && cluster == x.ID && indexOf(all, x.Self) >= 0 {
+			x.Joining, x.Members = true, all
+			return nil
+		}
+	}
+	if o.JoinExisting || note != nil {
 		found, err := o.FindCluster(ctx, local.Members, x.Self)
 		if err != nil {
 			return err

@@ -43,7 +43,7 @@ func (s *Healing) repairOnce(ctx context.Context, a heal.Action) {
 	}
 	s.healed(func(now time.Time) {
 		if last := s.healer.Fetched(now, err == nil); last {
-			s.o.Log.Error("this member could not repair itself and stays fenced while its data differs; remove it from the cluster and add it again with an empty --data-dir",
+			s.o.Log.Error("this member could not repair itself and stays fenced while its data differs; replace it with `theseus cluster replace NAME`",
 				hexid.Field("local-member-id", s.o.ID), zap.Int("attempts", a.Attempt))
 		}
 	})

@@ -131,11 +131,7 @@ func (s *Server) wire(x *opening.Opened) error {
 	s.transport = peer.New(peer.Options{
 		ID: s.id, ClusterID: s.clusterID, LocalURLs: s.o.PeerURLs, TLS: s.o.PeerTLS, DialFrom: s.o.DialFrom, DialTimeout: s.o.DialTimeout(),
 		ServerVersion: s.version.String, ClusterVersion: s.clusterVersion, Handler: raftPeer{s}, Logger: s.log, Registerer: s.o.Registerer,
-		OnGone: func(id uint64) { s.node.ReportGone(id) },
-		OnRemoved: func(by uint64) {
-			s.log.Error("the member has been permanently removed from the cluster", hexid.Field("local-member-id", s.id), hexid.Field("remote-peer-id", by))
-			s.end(ErrRemoved)
-		},
+		OnGone: func(id uint64) { s.node.ReportGone(id) }, OnRemoved: s.removedBy,
 	})
 	s.hub = watch.NewHubs(x.Machine.KV(), watch.Options{
 		ClusterID: s.clusterID, MemberID: s.id, Term: s.lead.Term, FragmentBytes: int(s.o.MaxRequestBytes) + 512<<10,
@@ -184,7 +180,7 @@ func (s *core) comeTo() (revision int64, version string, others int) {
 }
 
 func (s *core) addPeer(m member.Member) {
-	if m.ID != s.id && !s.start.Joining {
+	if m.ID != s.id && !s.start.Joining && !s.isRemoved(m.ID) {
 		s.transport.AddPeer(m.ID, m.PeerURLs)
 	}
 }

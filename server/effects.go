@@ -104,7 +104,7 @@ func (s *Server) memberChanged(c member.Change) {
 	switch c.Kind {
 	case member.Added:
 		s.log.Info("added member", append(fields, hexid.Field("added-peer-id", m.ID), zap.Strings("added-peer-peer-urls", m.PeerURLs), zap.Bool("added-peer-is-learner", m.IsLearner))...)
-		if m.ID != s.id {
+		if m.ID != s.id && !s.isRemoved(m.ID) {
 			s.transport.AddPeer(m.ID, m.PeerURLs)
 		}
 	case member.Removed:

@@ -26,7 +26,7 @@ type raftPeer struct{ s *Server }
 // Process takes a message for raft.
 func (p raftPeer) Process(ctx context.Context, m raftpb.Message) error {
 	s := p.s
-	if s.members().Removed(m.From) {
+	if s.isRemoved(m.From) {
 		s.log.Warn("rejected Raft message from removed member", hexid.Field("local-member-id", s.id), hexid.Field("removed-member-id", m.From))
 		return peer.ErrMemberRemoved
 	}
@@ -51,7 +51,7 @@ func (p raftPeer) awaitBacklog(ctx context.Context) {
 }
 
 // IsRemoved tells whether the id was removed once.
-func (p raftPeer) IsRemoved(id uint64) bool { return p.s.members().Removed(id) }
+func (p raftPeer) IsRemoved(id uint64) bool { return p.s.isRemoved(id) }
 
 // ReportUnreachable says that a message was lost.
 func (p raftPeer) ReportUnreachable(id uint64) {

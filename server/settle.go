@@ -14,7 +14,8 @@ const settlePause = 50 * time.Millisecond
 
 // Settle waits until the member may answer its clients, and calls held with the reason
 // whenever that takes longer than an election timeout. It returns false if the member
-// has stopped, or ctx has ended, before.
+// has stopped, or ctx has ended, before. A restarted member first asks its peers whether it
+// still belongs to their cluster.
 func (s *Server) Settle(ctx context.Context, held func(birth.Held)) bool {
 	confirmed := make(chan struct{})
 	ctx, cancel := context.WithCancel(ctx)
@@ -28,6 +29,10 @@ func (s *Server) Settle(ctx context.Context, held func(birth.Held)) bool {
 			wait.Pause(ctx, settlePause)
 		}
 	})
+	foreign := make(chan uint64)
+	_ = s.tasks.Go(func() { s.pollStanding(ctx, foreign) })
+	var other uint64 // the cluster that most peers belong to, if not this member's
+	asked := false
 	timer := time.NewTicker(s.o.ElectionTimeout())
 	defer timer.Stop()
 	at, told := birth.Standing{Committed: s.start.Committed}, s.Ready()
@@ -38,6 +43,8 @@ func (s *Server) Settle(ctx context.Context, held func(birth.Held)) bool {
 			at.Confirmed, confirmed = true, nil
 		case <-told:
 			at.Told, told = true, nil
+		case other = <-foreign:
+			asked = true
 		case <-timer.C:
 			at.Waited, long = true, true
 		case <-s.done:
@@ -48,10 +55,16 @@ func (s *Server) Settle(ctx context.Context, held func(birth.Held)) bool {
 		self, _ := s.members().Member(s.id)
 		at.Published, at.Applied = s.start.How == opening.Restarted && len(self.ClientURLs) > 0, s.state.Applied.Current()
 		why := at.Answers()
-		if why == nil {
+		switch {
+		case s.stopping.Load():
+			return false
+		case other != 0 && !at.Confirmed:
+			why = birth.Superseded(s.o.Name, s.clusterID, other)
+		case why == nil && (asked || at.Confirmed && at.Waited): // a quorum alone may consist of removed members
+			_ = s.tasks.Go(s.watchStanding)
 			return true
 		}
-		if long {
+		if long && why != nil {
 			held(*why)
 		}
 	}

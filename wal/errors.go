@@ -51,8 +51,8 @@ func (e *DamageError) Error() string {
 func (e *DamageError) Unwrap() error { return e.Cause }
 
 // rebuild is what to do about damage that only other copies can heal.
-const rebuild = "nothing was changed: keep a copy of the data directory, then remove this member from the cluster " +
-	"and add it again with an empty one, or restore a backup if it is the only member"
+const rebuild = "nothing was changed: keep a copy of the data directory, then replace this member with `theseus cluster replace NAME`, " +
+	"or restore a backup with `theseus cluster restore` if it is the only member"
 
 func damage(file string, off int64, cause error, format string, args ...any) *DamageError {
 	return &DamageError{File: file, Offset: off, What: fmt.Sprintf(format, args...), Do: rebuild, Cause: cause}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
+	"theseus/birth"
 	"theseus/config"
 	"theseus/embed"
 	"theseus/internal/memory"
@@ -75,7 +76,7 @@ func serve(name string, args []string) int {
 		if err == nil || errors.Is(err, server.ErrRemoved) {
 			m.Log().Warn("data-dir used by this member must be removed")
 			fmt.Fprintln(os.Stderr, "theseus: the member has been permanently removed from the cluster and cannot reuse its data directory; to rejoin, "+
-				"run `theseus ctl member add` and start it with an empty directory")
+				"run "+birth.ReplaceCommand(cfg.Name))
 			return 0
 		}
 		return refuse(err)

@@ -50,7 +50,7 @@ var rooms = []room{
 	{name: "node", imports: []string{"wal", "snap", "internal"}, spawns: true},
 	{name: "heal", imports: []string{"internal"}, pure: true},
 	{name: "birth", imports: []string{"member", "internal"}, pure: true},
-	{name: "opening", imports: []string{"machine", "member", "backend", "wal", "snap", "node", "peer", "version", "internal"}, spawns: true},
+	{name: "opening", imports: []string{"birth", "machine", "member", "backend", "wal", "snap", "node", "peer", "version", "internal"}, spawns: true},
 	{name: "discovery", imports: []string{"member", "internal"}},
 	{name: "gate", imports: []string{"opening", "birth", "member", "wal", "peer", "version", "api", "internal"}, spawns: true},
 	{name: "replica", imports: []string{"machine", "mvcc", "auth", "version", "api"}, pure: true},
