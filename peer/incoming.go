@@ -68,6 +68,7 @@ func (p *peer) readStream(s *stream, url string) (opened bool, err error) {
 	p.streamOpened(true)
 	defer p.streamClosed()
 	p.status.activate()
+	p.metrics.unreachable.Set(0)
 	p.lg.Info("established TCP streaming connection with remote peer", zap.String("stream-reader-type", s.name))
 	dec := s.decoder(&countedReader{body, p.metrics.received}, p.t.o.ID, p.id)
 	for {

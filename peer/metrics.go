@@ -13,6 +13,7 @@ type metrics struct {
 	disconnected                          *prometheus.CounterVec
 	sentBytes, receivedBytes              *prometheus.CounterVec
 	sentFailures, receivedFailures        *prometheus.CounterVec
+	unreachable                           *prometheus.GaugeVec
 	rtt                                   *prometheus.HistogramVec
 	snapSent, snapSendFailed              *prometheus.CounterVec
 	snapReceived, snapReceiveFailed       *prometheus.CounterVec
@@ -33,8 +34,11 @@ func newMetrics(r prometheus.Registerer, local uint64) *metrics {
 		}, []string{label}))
 	}
 	m := &metrics{
-		local:                hexid.Text(local),
-		active:               gauge("active_peers", "The current number of active peer connections.", "Local", "Remote"),
+		local:  hexid.Text(local),
+		active: gauge("active_peers", "The current number of active peer connections.", "Local", "Remote"),
+		unreachable: register(r, prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "theseus_network_peer_url_unreachable", Help: "1 if the last probe of a peer's URL failed, even while older connections to the peer work.",
+		}, []string{"To"})),
 		known:                gauge("known_peers", "The current number of known peers.", "Local", "Remote"),
 		disconnected:         counter("disconnected_peers_total", "The total number of disconnected peers.", "Local", "Remote"),
 		sentBytes:            counter("peer_sent_bytes_total", "The total number of bytes sent to peers.", "To"),
@@ -64,7 +68,7 @@ func register[C prometheus.Collector](r prometheus.Registerer, c C) C {
 
 // peerMetrics are those of one peer, looked up once.
 type peerMetrics struct {
-	active                         prometheus.Gauge
+	active, unreachable            prometheus.Gauge
 	disconnected, sent, received   prometheus.Counter
 	sentFailures, receivedFailures prometheus.Counter
 	rtt                            prometheus.Observer
@@ -77,12 +81,13 @@ func (m *metrics) of(id uint64) *peerMetrics {
 		active: m.active.WithLabelValues(m.local, s), disconnected: m.disconnected.WithLabelValues(m.local, s),
 		sent: m.sentBytes.WithLabelValues(s), received: m.receivedBytes.WithLabelValues(s),
 		sentFailures: m.sentFailures.WithLabelValues(s), receivedFailures: m.receivedFailures.WithLabelValues(s),
-		rtt: m.rtt.WithLabelValues(s),
+		rtt: m.rtt.WithLabelValues(s), unreachable: m.unreachable.WithLabelValues(s),
 	}
 }
 
 // forget takes back what would show a peer that is gone.
 func (m *metrics) forget(id uint64) {
 	m.known.DeleteLabelValues(m.local, hexid.Text(id))
+	m.unreachable.DeleteLabelValues(hexid.Text(id))
 	m.active.DeleteLabelValues(m.local, hexid.Text(id))
 }

@@ -148,6 +148,7 @@ func (p *peer) probeLoop() {
 	for p.wait(probeEvery) {
 		drift, err := p.probe()
 		if err != nil {
+			p.metrics.unreachable.Set(1)
 			if time.Since(said) >= probeSay && p.ctx.Err() == nil {
 				said = time.Now()
 				p.lg.Warn("prober detected unhealthy status", zap.String("round-tripper-name", "ROUND_TRIPPER_RAFT_MESSAGE"), zap.Error(err))
@@ -155,6 +156,7 @@ func (p *peer) probeLoop() {
 			continue
 		}
 		said = time.Time{}
+		p.metrics.unreachable.Set(0)
 		if drift.Abs() > maxClockDrift {
 			p.lg.Warn("prober found high clock drift", zap.Duration("clock-drift", drift))
 		}
