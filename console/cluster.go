@@ -56,7 +56,8 @@ type clusterPage struct {
 	glance.Cluster
 	Members         []memberLine
 	Writes, Answers graph
-	Login           bool // would tell more
+	Login           bool   // would tell more
+	Hint            string // explains the advice
 }
 
 // memberLine is a member with the marks of its meter, in bytes.
@@ -75,6 +76,12 @@ func (c *Console) cluster(ctx context.Context, r *request) (any, error) {
 		p.Members = append(p.Members, memberLine{m, m.Quota / 2, m.Quota / 5 * 4})
 	}
 	p.Writes = draw(past, "Writes per second", func(m moment) float64 { return m.writes }, func(v float64) string { return glance.Digits(int64(v)) })
+	if p.NoQuorum {
+		p.Writes.Now, p.Writes.Note = "0", "no quorum"
+	}
+	if p.NeedsInventory() {
+		p.Hint = glance.InventoryHint
+	}
 	p.Answers = answers(past)
 	return p, nil
 }
@@ -95,6 +102,9 @@ func outside(c glance.Cluster) glance.Cluster {
 	}
 	if fine > 0 && fine == len(c.Members) {
 		c.Well, c.Verdict = true, "all members are responding"
+		if at := slices.IndexFunc(c.Problems, func(p glance.Problem) bool { return !p.Warning }); at >= 0 {
+			c.Well, c.Verdict = false, c.Problems[at].Title()
+		}
 	}
 	return c
 }

@@ -174,7 +174,7 @@ func (c *Console) look(ctx context.Context, eye *glance.Eye, age time.Duration) 
 	now := eye.Recent(ctx, age)
 	var well []string
 	for _, m := range now.Members {
-		if m.Well {
+		if m.Well && !c.o.Reach.Downgrades(m.Endpoint) {
 			well = append(well, m.Endpoint)
 		}
 	}

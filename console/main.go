@@ -10,6 +10,7 @@ import (
 
 	"theseus/glance"
 	"theseus/internal/command"
+	human "theseus/internal/parse"
 	"theseus/upgrade"
 )
 
@@ -29,7 +30,7 @@ USAGE
   other than loopback, they cannot even read unless --client-ca or --anyone read is set.
 
 FLAGS
-` + glance.ReachUsage + `  --listen HOST:PORT      address to listen on (default 127.0.0.1:8379)
+` + glance.ReachUsage + glance.ArchiveUsage + `  --listen HOST:PORT      address to listen on (default 127.0.0.1:8379)
   --listen-cert, --listen-key FILE
                           the console's certificate and key, for https
   --client-ca FILE        accept only browsers with a certificate signed by this CA
@@ -81,6 +82,8 @@ func parse(args []string) (o Options, err error) {
 	fs := flag.NewFlagSet("console", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	o.Reach.Flags(fs)
+	var archive glance.Archive
+	archive.Flags(fs)
 	fs.StringVar(&o.Listen, "listen", "127.0.0.1:8379", "")
 	fs.StringVar(&o.CertFile, "listen-cert", "", "")
 	fs.StringVar(&o.KeyFile, "listen-key", "", "")
@@ -88,6 +91,7 @@ func parse(args []string) (o Options, err error) {
 	fs.Func("anyone", "", o.Anyone.set)
 	fs.StringVar(&o.Inventory, "inventory", "", "")
 	fs.Func("hosts", "", func(s string) error { o.Hosts = strings.Split(s, ","); return nil })
+	human.Flags(fs)
 	if err := fs.Parse(args); err != nil {
 		return o, err
 	}
@@ -103,6 +107,7 @@ func parse(args []string) (o Options, err error) {
 			o.Reach = inv.Reach()
 		}
 	}
+	o.Reach.Archive = archive
 	if err := o.Reach.Complete(); err != nil {
 		return o, err
 	}

@@ -28,6 +28,10 @@ type Report struct {
 	Leader   string       `json:"leader,omitempty"` // who leads, and why it came to that
 	Told     bool         `json:"told"`             // reads, watchers and clients are known
 	Notes    []string     `json:"notes,omitempty"`  // what could not be seen, and why
+
+	URLs         []glance.URL         `json:"urls,omitempty"`
+	Certificates []glance.Certificate `json:"certificates,omitempty"`
+	Backup       *glance.Backup       `json:"backup,omitempty"` // nil without an archive
 }
 
 // Finding is one thing that costs time, or soon will.
@@ -109,6 +113,7 @@ const (
 func Explain(f Facts) Report {
 	paid, told := f.paid()
 	r := Report{Taken: f.Cluster.Taken, Told: told, Largest: largest(&f), Prefixes: prefixes(&f, &paid), Clients: clients(&paid), Requests: requests(&f), Limits: limits(&f), Leader: leader(&f), Notes: notes(&f)}
+	r.URLs, r.Certificates, r.Backup = f.Cluster.URLs, f.Cluster.Certificates, f.Cluster.Backup
 	lead := f.leads()
 	answer, voters := quorum(f.Cluster)
 	r.Findings = append(r.Findings, health(f.Cluster)...)
@@ -166,7 +171,7 @@ func member(m *glance.Member, l *Look) Member {
 // health is what a look at the cluster says by itself.
 func health(c glance.Cluster) (out []Finding) {
 	for _, m := range c.Members {
-		f := Finding{What: "state", Who: m.Name, Text: glance.StateText(m.State), Figures: m.Why, Next: m.Next, Weight: unwell}
+		f := Finding{What: "state", Who: m.Name, Text: m.Condition(), Figures: m.Why, Next: m.Next, Weight: unwell}
 		if m.Next == "" && m.Well || strings.Contains(m.State, "quota") { // that is among the limits
 			continue
 		}
@@ -178,12 +183,25 @@ func health(c glance.Cluster) (out []Finding) {
 		}
 		out = append(out, f)
 	}
-	if answer, voters := quorum(c); answer <= voters/2 {
-		out = append(out, Finding{What: "state", Who: "the cluster", Weight: 2 * broken, Next: "start the members that are down: theseus top lists them",
-			Text: fmt.Sprintf("no quorum: %d of %d voters are responding, %d needed: writes and linearizable reads fail", answer, voters, voters/2+1)})
+	for _, p := range c.Problems {
+		if !p.Warning && p.Kind != glance.QuorumProblem {
+			out = append(out, Finding{What: string(p.Kind), Who: p.Who, Text: p.Text, Figures: p.Why, Next: p.Next, Weight: problemWeights[p.Kind]})
+		}
+	}
+	// Facts that an earlier release recorded have neither NoQuorum nor URLs.
+	if answer, voters := quorum(c); c.NoQuorum || c.URLs == nil && answer <= voters/2 {
+		why := fmt.Sprintf("%d of %d voters are responding, %d needed", answer, voters, voters/2+1)
+		if answer > voters/2 {
+			why = fmt.Sprintf("%d of %d voters are responding, but they have no leader", answer, voters)
+		}
+		out = append(out, Finding{What: "state", Who: "the cluster", Weight: 2 * broken, Next: glance.NoQuorumAdvice,
+			Text: "no quorum: " + why + ": writes and linearizable reads fail"})
 	}
 	return out
 }
+
+// problemWeights rank a certificate above the URL that fails because of it.
+var problemWeights = map[glance.ProblemKind]float64{glance.CertificateProblem: unwell - 1, glance.URLProblem: unwell - 2, glance.BackupProblem: filling}
 
 // quorum counts the voters, and those of them that answer.
 func quorum(c glance.Cluster) (answer, voters int) {

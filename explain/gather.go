@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
@@ -31,7 +32,7 @@ type Options struct {
 	Span    time.Duration
 }
 
-// Limits in time. With the usual span all of it takes less than ten seconds, whoever is silent.
+// Limits in time. With the usual span all of it takes about ten seconds if a member is silent.
 const (
 	usualSpan = 3 * time.Second
 	askLimit  = 1500 * time.Millisecond // one question
@@ -65,7 +66,7 @@ func Gather(ctx context.Context, o Options) (f Facts, err error) {
 			pays := o.toll(ctx, m)
 			w := watcher{http: h, url: o.metricsOf(m.Endpoint)}
 			w.quorum = w.page("/health")
-			if c, err := o.Reach.Client(o.Reach.As, m.Endpoint); err == nil && !m.Quiet {
+			if c, err := o.client(m.Endpoint); err == nil && !m.Quiet {
 				w.quorum = func(ctx context.Context) (time.Time, error) { _, err := c.Get(ctx, "health"); return time.Now(), err }
 				defer func() { _ = c.Close() }()
 			}
@@ -78,7 +79,7 @@ func Gather(ctx context.Context, o Options) (f Facts, err error) {
 		return f, unanswered(f.Cluster)
 	}
 	from := f.Cluster.Members[at]
-	c, err := o.Reach.Client(o.Reach.As, from.Endpoint)
+	c, err := o.client(from.Endpoint)
 	if err != nil {
 		f.Keys.Err, f.Writes.Err = glance.OneLine(err), glance.OneLine(err)
 	} else {
@@ -91,8 +92,26 @@ func Gather(ctx context.Context, o Options) (f Facts, err error) {
 	return f, ctx.Err()
 }
 
+// client connects to one member. It does not log in at a URL that would downgrade TLS.
+func (o *Options) client(endpoint string) (*clientv3.Client, error) {
+	if o.Reach.Downgrades(endpoint) {
+		return o.Reach.Client(glance.Login{}, endpoint)
+	}
+	return o.Reach.Client(o.Reach.As, endpoint)
+}
+
 // unanswered is why there is nothing to look at, and what to do.
 func unanswered(c glance.Cluster) error {
+	if c.NoQuorum {
+		return fmt.Errorf("%s: %s", c.Verdict, glance.NoQuorumAdvice)
+	}
+	if len(c.Members) > 1 {
+		var each []string
+		for _, m := range c.Members {
+			each = append(each, glance.Plain(m.Name+": "+m.Condition()+": "+cmp.Or(m.Why, "it gave no status")))
+		}
+		return fmt.Errorf("%s: %s", strings.Join(each, "; "), glance.Plain(c.Members[0].Next))
+	}
 	for _, m := range c.Members {
 		if m.Why != "" && m.Next != "" && !strings.Contains(c.Verdict, m.Why) {
 			return fmt.Errorf("%s: %s: %s", c.Verdict, m.Why, m.Next)
@@ -131,7 +150,7 @@ func (o *Options) toll(ctx context.Context, m glance.Member) (since func() *toll
 	if !strings.HasPrefix(m.Version, "Theseus") {
 		return none
 	}
-	c, err := o.Reach.Client(o.Reach.As, m.Endpoint)
+	c, err := o.client(m.Endpoint)
 	if err != nil {
 		return none
 	}

@@ -24,15 +24,16 @@ USAGE
   The first line names the bottleneck, or says that no problems were found. A bottleneck can be a
   member's disk, network or CPU, a watcher that is not reading its events, or a heavily written prefix.
   All findings follow, worst first, each with its measurements and a fix. Then come tables of members,
-  prefixes, largest values, requests and limits, and the likely cause of the last leader change.
+  prefixes, largest values, requests, limits, certificates and URLs, and the likely cause of the last
+  leader change.
 
-  By default it samples for three seconds and finishes within ten. It reads each member's /metrics
+  By default it samples for three seconds and usually ends within ten. It reads each member's /metrics
   twice, sends small probe requests in between, watches the writes, and scans the keys on one member:
   all of them up to 32 MiB, otherwise a sample of each prefix. It changes nothing. It works with
   etcd 3.4 to 3.7 and with Theseus.
 
 FLAGS
-` + glance.ReachUsage + glance.LoginUsage + `  --metrics-url URL,...   metrics URLs, in the order of --endpoints, for members whose client URLs
+` + glance.ReachUsage + glance.LoginUsage + glance.ArchiveUsage + `  --metrics-url URL,...   metrics URLs, in the order of --endpoints, for members whose client URLs
                           serve only gRPC
   --for DURATION          how long to sample (default 3s)
   -w FORMAT               text (default), json, or facts (the raw measurements, for a bug report)
@@ -87,6 +88,7 @@ func parseArgs(args []string) (o Options, format string, err error) {
 	fs.SetOutput(io.Discard)
 	o.Reach.Flags(fs)
 	o.Reach.LoginFlag(fs)
+	o.Reach.Archive.Flags(fs)
 	fs.Func("metrics-url", "", func(s string) error {
 		for u := range strings.SplitSeq(s, ",") {
 			o.Metrics = append(o.Metrics, strings.TrimSuffix(strings.TrimSuffix(strings.TrimSpace(u), "/"), "/metrics"))

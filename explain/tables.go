@@ -192,6 +192,14 @@ func notes(f *Facts) (out []string) {
 			out = append(out, f.Cluster.Members[i].Name+" returned no metrics ("+l.Silent+"): if it serves them at another URL, set --metrics-url")
 		}
 	}
+	for _, p := range f.Cluster.Problems {
+		if p.Warning {
+			out = append(out, "warning: "+p.Title()+"; fix: "+p.Next)
+		}
+	}
+	if f.Cluster.NeedsInventory() {
+		out = append(out, glance.InventoryHint)
+	}
 	if f.Keys.Err != "" {
 		out = append(out, "the key scan is incomplete: "+f.Keys.Err)
 	}

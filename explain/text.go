@@ -43,7 +43,7 @@ func (r Report) Text() string {
 	table(&b, "LARGEST VALUE\tSIZE", r.Largest, func(v toll.Value) string { return glance.Plain(v.Key) + "\t" + glance.Bytes(v.Bytes) })
 	table(&b, "REQUEST\tPER SECOND", r.Requests, func(q Requests) string { return fmt.Sprintf("%s\t%.1f", glance.Plain(q.Kind), q.Rate) })
 	table(&b, "LIMIT\tCLOSEST MEMBER\tUSAGE", r.Limits, func(l Limit) string { return l.What + "\t" + glance.Plain(l.Who) + "\t" + l.String() })
-	b.WriteString("\n")
+	b.WriteString(glance.Cluster{Taken: r.Taken, URLs: r.URLs, Certificates: r.Certificates, Backup: r.Backup}.Details(0) + "\n")
 	for _, line := range append([]string{r.Leader}, r.Notes...) {
 		if line != "" {
 			b.WriteString(glance.Plain(line) + "\n")

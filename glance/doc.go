@@ -9,6 +9,9 @@
 //	defer eye.Close()
 //	cluster := eye.Look(ctx)
 //
+// A look also probes each given endpoint and each advertised client and peer URL, and no other
+// address. It sends no login to a peer port, or to a discovered URL without TLS if a given one has it.
+//
 // An [Asker] queries a single member; `theseus upgrade` uses it to gather facts. [Judge] and
 // [Rows] are pure functions that turn the responses into a status. [Main] implements
 // `theseus top`.

@@ -1,6 +1,7 @@
 package glance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -24,11 +25,23 @@ type Eye struct {
 	http  *http.Client
 
 	mu   sync.Mutex // guards what follows, and lets one look go on at a time
-	ask  map[string]Asker
+	ask  map[string]*link
 	who  []string // endpoints that were asked last
 	last Cluster
 	as   Login // who asks: by a token, which all members take
 	over bool  // it is closed
+
+	peers     []facts.Peer    // the last member list
+	clusterID uint64          // of the last look
+	peerPort  map[string]bool // by given endpoint; nil until the first login
+	surveyed  survey
+	archive   *archiveState
+}
+
+// link is the connection to one client URL.
+type link struct {
+	Asker
+	checked bool // the URL is known not to be a peer port
 }
 
 // New makes an eye, which connects at its first look.
@@ -37,7 +50,18 @@ func New(reach Reach) (*Eye, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Eye{reach: reach, http: h, ask: map[string]Asker{}, who: reach.Endpoints}, nil
+	reach.Endpoints = distinct(reach.Endpoints)
+	return &Eye{reach: reach, http: h, ask: map[string]*link{}, who: reach.Endpoints}, nil
+}
+
+// distinct returns the endpoints in their order, each once.
+func distinct(endpoints []string) (out []string) {
+	for _, u := range endpoints {
+		if !slices.Contains(out, u) {
+			out = append(out, u)
+		}
+	}
+	return out
 }
 
 // Close ends its connections.
@@ -63,7 +87,17 @@ func (e *Eye) login(ctx context.Context) error {
 	if e.reach.As.User == "" || e.as.Token != "" {
 		return nil
 	}
-	c, err := e.reach.Client(Login{}, e.who...)
+	if e.peerPort == nil {
+		e.peerPort = each(e.reach.Endpoints, func(u string) bool { return isPeerPort(ctx, e.http, u) })
+	}
+	safe := slices.DeleteFunc(slices.Clone(e.who), func(u string) bool {
+		discovered := !slices.Contains(e.reach.Endpoints, u)
+		return e.peerPort[u] || isPeerURL(e.peers, u) || e.reach.Downgrades(u) || discovered && (e.ask[u] == nil || !e.ask[u].checked)
+	})
+	if len(safe) == 0 {
+		return nil
+	}
+	c, err := e.reach.Client(Login{}, safe...)
 	if err != nil {
 		return err
 	}
@@ -100,38 +134,55 @@ func (e *Eye) look(ctx context.Context) Cluster {
 		return e.last
 	}
 	began := time.Now()
-	login := e.login(ctx)
-	views, took := e.all(ctx, e.who)
-	peers := membership(views)
-	var more []string
-	for _, p := range unseen(peers, views) {
-		if len(p.Clients) > 0 && len(more) < maxMembers {
-			more = append(more, p.Clients[0])
-		}
-	}
-	if len(more) > 0 {
-		found, times := e.all(ctx, more)
-		views, took = append(views, found...), append(took, times...)
-		peers = membership(views)
-	}
-	if slices.ContainsFunc(views, func(v facts.Member) bool { return v.Err != "" && Denied(errors.New(v.Err)) }) {
-		e.as = Login{} // a member that was started again does not know the token: the next look has a new one
-	}
-	blameLogin(views, login)
-	members := settle(peers, views)
-	e.remember(members)
-	c := Judge(began, members)
+	s := scene{given: e.reach.Endpoints}
+	var reading sync.WaitGroup
+	reading.Go(func() { s.archive = e.readArchive(ctx) })
+	took := e.discover(ctx, &s)
+	s.survey = e.survey(ctx, &s)
+	reading.Wait()
+	e.remember(s.members)
+	c := s.judge(began)
 	for i := range c.Members {
 		m := &c.Members[i]
-		if at := slices.IndexFunc(views, func(v facts.Member) bool { return v.Endpoint == m.Endpoint && v.Healthy }); at >= 0 {
+		if at := slices.IndexFunc(s.views, func(v facts.Member) bool { return v.Endpoint == m.Endpoint && v.Healthy }); at >= 0 {
 			m.Answered = took[at]
 		}
 	}
-	if span := c.Taken.Sub(e.last.Taken).Seconds(); e.last.Revision > 0 && c.Revision > e.last.Revision {
-		c.Rate = float64(c.Revision-e.last.Revision) / span
-	}
+	c.Rate = rate(e.last, c)
 	e.last = c
 	return c
+}
+
+// rate is the number of revisions a second between two looks. Without a quorum nothing is
+// written, and a revision that rises is only that of a member which was not seen before.
+func rate(before, now Cluster) float64 {
+	if before.NoQuorum || now.NoQuorum || before.ID != now.ID || before.Revision == 0 || now.Revision <= before.Revision {
+		return 0
+	}
+	return float64(now.Revision-before.Revision) / now.Taken.Sub(before.Taken).Seconds()
+}
+
+// discover asks the known endpoints, then every client URL of the members that did not answer
+// at those. It fills in s, and returns how long the health check of each view took.
+func (e *Eye) discover(ctx context.Context, s *scene) []time.Duration {
+	login := e.login(ctx)
+	views, took := e.all(ctx, e.who, nil)
+	s.clusterID = cmp.Or(clusterOf(views[:len(s.given)]), e.clusterID, clusterOf(views))
+	disown(views, s.clusterID)
+	peers := membership(views)
+	found, times := e.all(ctx, unasked(unseen(peers, views), views), peers)
+	disown(found, s.clusterID)
+	s.views, took = append(views, found...), append(took, times...)
+	if slices.ContainsFunc(s.views, func(v facts.Member) bool { return v.Err != "" && Denied(errors.New(v.Err)) }) {
+		e.as = Login{} // a member that was started again does not know the token: the next look has a new one
+	}
+	blameLogin(s.views, login)
+	s.peers = membership(s.views)
+	s.members = settle(s.peers, s.views)
+	if e.clusterID = s.clusterID; s.peers != nil {
+		e.peers = s.peers
+	}
+	return took
 }
 
 // remember keeps whom to ask next: who was named, and the members that were found.
@@ -151,38 +202,53 @@ func (e *Eye) remember(members []facts.Member) {
 }
 
 // all asks the members behind some endpoints, and says how long each took to tell its health.
-func (e *Eye) all(ctx context.Context, endpoints []string) ([]facts.Member, []time.Duration) {
+// It does not connect to an endpoint that is a peer URL of one of peers.
+func (e *Eye) all(ctx context.Context, endpoints []string, peers []facts.Peer) ([]facts.Member, []time.Duration) {
 	views, took := make([]facts.Member, len(endpoints)), make([]time.Duration, len(endpoints))
 	var wg sync.WaitGroup
 	for i, endpoint := range endpoints {
 		v := &views[i]
 		v.Endpoint = endpoint
-		a, err := e.asker(endpoint)
+		if isPeerURL(peers, endpoint) || isPeerURL(e.peers, endpoint) && !slices.Contains(e.reach.Endpoints, endpoint) && peers == nil {
+			v.Err = onPeerPort
+			continue
+		}
+		l, err := e.link(endpoint)
 		if err != nil {
 			v.Err = OneLine(err)
 			continue
 		}
-		wg.Go(func() { took[i] = a.glance(ctx, v) })
+		withheld := e.reach.As != Login{} && e.reach.Downgrades(endpoint)
+		wg.Go(func() {
+			if took[i] = l.glance(ctx, v); withheld && Denied(errors.New(v.Err)) {
+				v.Err = plainLogin
+			}
+		})
 	}
 	wg.Wait()
 	return views, took
 }
 
-func (e *Eye) asker(endpoint string) (Asker, error) {
-	if a, ok := e.ask[endpoint]; ok {
-		return a, nil
+func (e *Eye) link(endpoint string) (*link, error) {
+	if l, ok := e.ask[endpoint]; ok {
+		return l, nil
 	}
-	c, err := e.reach.Client(e.as, endpoint)
+	as := e.as
+	if e.reach.Downgrades(endpoint) {
+		as = Login{}
+	}
+	c, err := e.reach.Client(as, endpoint)
 	if err != nil {
-		return Asker{}, err
+		return nil, err
 	}
-	e.ask[endpoint] = Asker{Client: c, HTTP: e.http}
+	e.ask[endpoint] = &link{Asker: Asker{Client: c, HTTP: e.http}}
 	return e.ask[endpoint], nil
 }
 
 // glance asks for what a table shows. HTTP comes first: a port that nobody listens on says
 // so at once, and a member that is held says why in full; gRPC's client would go on trying.
-func (a Asker) glance(ctx context.Context, m *facts.Member) (took time.Duration) {
+func (l *link) glance(ctx context.Context, m *facts.Member) (took time.Duration) {
+	a := l.Asker
 	err := Bounded(ctx, lookLimit, func(ctx context.Context) error { return a.Versions(ctx, m) })
 	if refused := new(net.OpError); errors.As(err, &refused) && refused.Op == "dial" {
 		m.Err = OneLine(refused.Err)
@@ -197,6 +263,11 @@ func (a Asker) glance(ctx context.Context, m *facts.Member) (took time.Duration)
 			return 0
 		}
 	}
+	if !l.checked && err == nil && isPeerPort(ctx, a.HTTP, m.Endpoint) {
+		*m = facts.Member{Endpoint: m.Endpoint, Err: onPeerPort}
+		return 0
+	}
+	l.checked = true
 	ask := []func(context.Context, *facts.Member) error{a.Alarms, a.Sees}
 	began := time.Now()
 	if m.Server.IsZero() { // there is no HTTP on this port
@@ -206,5 +277,8 @@ func (a Asker) glance(ctx context.Context, m *facts.Member) (took time.Duration)
 		took = time.Since(began)
 	}
 	a.About(ctx, lookLimit, m, ask...)
+	if err == nil && !serves(m) { // an old HTTP connection can outlive the certificate that a new gRPC connection fails on
+		m.Err = cmp.Or(Unconnectable(ctx, a.HTTP, m.Endpoint), m.Err)
+	}
 	return took
 }

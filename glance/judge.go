@@ -22,6 +22,12 @@ type Cluster struct {
 	Well     bool      `json:"well"`    // nothing is wrong
 	Verdict  string    `json:"verdict"` // in one line
 	Members  []Member  `json:"members"`
+
+	NoQuorum     bool          `json:"noQuorum"` // the members that respond show that there is none
+	Problems     []Problem     `json:"problems,omitempty"`
+	URLs         []URL         `json:"urls,omitempty"`
+	Certificates []Certificate `json:"certificates,omitempty"` // the first to expire comes first
+	Backup       *Backup       `json:"backup,omitempty"`       // nil without an archive
 }
 
 // Member is one member of it.
@@ -38,7 +44,17 @@ type Member struct {
 	Why      string        `json:"why,omitempty"`      // more on the state
 	Next     string        `json:"next,omitempty"`     // what to do about it
 	Quiet    bool          `json:"-"`                  // /health may be asked
+	Fault    string        `json:"fault,omitempty"`    // what is behind the State "does not answer", if that is known
 }
+
+// Condition is the member's state for display.
+func (m Member) Condition() string { return cmp.Or(m.Fault, StateText(m.State)) }
+
+// notReady precedes the reason in the health response of a member that is blocked from starting.
+const notReady = "etcdserver: not ready: "
+
+// checkRunning is the first advice for a member that does not answer.
+const checkRunning = "check on its host that it is running, and read the end of its log"
 
 // WantsLogin is the state of a member that tells only users how it is, as those since 3.5 do
 // while authentication is on. That it has Answered says that it is healthy.
@@ -53,7 +69,12 @@ const fullShare = 0.8
 // Judge makes a cluster of what its members said. A member's own words come first: one
 // that is held or fenced says why, and what to do.
 func Judge(taken time.Time, views []facts.Member) Cluster {
-	c := Cluster{Taken: taken}
+	return (&scene{members: views}).judge(taken)
+}
+
+func (s *scene) judge(taken time.Time) Cluster {
+	views := s.members
+	c := Cluster{Taken: taken, NoQuorum: s.lostQuorum()}
 	rows := Rows(views)
 	for i := range views {
 		f := &views[i]
@@ -79,13 +100,22 @@ func Judge(taken time.Time, views []facts.Member) Cluster {
 			c.Version = f.Cluster.MinorString()
 		}
 	}
-	c.Well, c.Verdict = verdict(views, c.Members)
+	s.advise(&c)
+	s.urls(&c)
+	s.certificates(&c)
+	// An expired certificate is the cause of the URL failures that come with it.
+	slices.SortStableFunc(c.Problems, func(a, b Problem) int { return cmp.Compare(a.rank(), b.rank()) })
+	if s.archive != nil {
+		s.archive.judge(&c, s.clusterID)
+	}
+	c.Well, c.Verdict = s.verdict(&c)
+	c.conclude()
 	return c
 }
 
 // account says in the member's own words, where it has any, what is wrong with it.
 func (m *Member) account(f *facts.Member) {
-	reason := strings.TrimPrefix(f.Reason, "etcdserver: not ready: ")
+	reason := strings.TrimPrefix(f.Reason, notReady)
 	switch {
 	case reason != f.Reason: // a Theseus that is held: what is wrong; what to do
 		m.State = "held"
@@ -96,19 +126,23 @@ func (m *Member) account(f *facts.Member) {
 	case strings.Contains(reason, stalledText):
 		_, m.Why, _ = strings.Cut(reason, stalledText)
 		m.State, m.Next = "disk stalled", "on its host, check dmesg and iostat -x 1 5; the member recovers by itself when the disk does"
+	case hasNoLeader(f):
+		m.State, m.Next = "sees no leader", "start the members that are down: electing a leader needs a quorum"
 	case Denied(errors.New(f.Err)): // since etcd 3.5
 		m.State, m.Next = WantsLogin, "authentication is enabled: log in as any user, as in theseus top --user NAME:PASSWORD"
 	case f.Err == notStarted:
 		m.State, m.Next = "never started", "start it with --initial-cluster-state existing and an empty data directory"
 	case f.Err != "":
-		m.State, m.Why, m.Next = "does not answer", cmp.Or(reason, f.Err), "check on its host that it is running, and read the end of its log"
-	case f.Leader == 0:
-		m.State, m.Next = "sees no leader", "start the members that are down: electing a leader needs a quorum"
+		m.State, m.Why, m.Next = "does not answer", cmp.Or(reason, f.Err), checkRunning
 	case !f.Healthy:
 		m.State, m.Why = "not healthy", reason
 	}
 	if why, next, ok := causeOf(f.Err); ok {
 		m.Why, m.Next = why, next
+		m.nameTLSFault()
+	}
+	if f.Err == onPeerPort {
+		m.Fault = "not a client port"
 	}
 }
 
@@ -116,8 +150,8 @@ func (m *Member) account(f *facts.Member) {
 func (m *Member) room(f *facts.Member) (text, next string) {
 	switch {
 	case slices.Contains(m.Alarms, "CORRUPT"):
-		return "alarm CORRUPT", "members have different data: find the inconsistent one with theseus ctl endpoint hashkv --cluster, replace it, then " +
-			"run theseus ctl alarm disarm"
+		return "alarm CORRUPT", "members have different data: find the inconsistent one with theseus ctl endpoint hashkv --cluster, " +
+			"run theseus cluster replace NAME -f INVENTORY, then theseus ctl alarm disarm"
 	case slices.Contains(m.Alarms, "NOSPACE"):
 		return "alarm NOSPACE", fmt.Sprintf("theseus ctl compaction %d, then theseus ctl defrag --cluster, then theseus ctl alarm disarm", f.Revision)
 	case f.Quota > 0 && float64(f.QuotaUsed()) > fullShare*float64(f.Quota) && f.DBInUse > 0 && f.DBInUse < f.QuotaUsed()/2:
@@ -129,39 +163,39 @@ func (m *Member) room(f *facts.Member) (text, next string) {
 }
 
 // verdict is the state of the whole in one line.
-func verdict(views []facts.Member, members []Member) (well bool, text string) {
-	voters, fine, leaders, worst, alarm := 0, 0, 0, "", ""
-	for i, m := range members {
-		if m.Role == "leader" {
-			leaders++
-		}
-		if m.Role != "learner" {
+func (s *scene) verdict(c *Cluster) (well bool, text string) {
+	views := s.members
+	voters, fine, worst, alarm := 0, 0, "", ""
+	for i, m := range c.Members {
+		if !views[i].Learner {
 			voters++
-			if Fine(views[i]) {
+			if Fine(views[i]) || !serves(&views[i]) && s.connected(views[i].ID) { // it votes, though it does not answer here
 				fine++
 			}
 		}
 		if (!m.Well || m.Next != "") && worst == "" {
-			worst = m.Name + ": " + StateText(m.State)
+			worst = m.Name + ": " + m.Condition()
 		}
 		for _, a := range m.Alarms {
 			alarm = fmt.Sprintf("alarm %s: writes are refused", a)
 		}
 	}
-	spare := max(0, fine-voters/2-1) // members above a quorum
+	spare := fine - voters/2 - 1 // members above a quorum
 	switch {
-	case len(members) == 0:
+	case len(c.Members) == 0:
 		return false, "no member is responding"
-	case fine < voters/2+1 && leaders == 0 && membership(views) != nil:
-		return false, fmt.Sprintf("no quorum: %d of %s healthy, %d needed: writes and linearizable reads fail", fine, count(voters, "voter"), voters/2+1)
+	case c.NoQuorum && membership(views) == nil:
+		return false, "no quorum: writes and linearizable reads fail"
+	case c.NoQuorum:
+		return false, fmt.Sprintf("no quorum: 0 of %s healthy, %d needed: writes and linearizable reads fail", count(voters, "voter"), voters/2+1)
 	case alarm != "":
 		return false, alarm
-	case worst != "" && fine < voters && membership(views) != nil:
+	case worst != "" && fine < voters && spare >= 0 && membership(views) != nil:
 		return false, worst + "; " + tolerates(spare, "more failure")
 	case worst != "":
 		return false, worst
 	}
-	return true, fmt.Sprintf("healthy: %s, %s", count(len(members), "member"), tolerates((voters-1)/2, "failure"))
+	return true, fmt.Sprintf("healthy: %s, %s", count(len(c.Members), "member"), tolerates((voters-1)/2, "failure"))
 }
 
 func tolerates(n int, failure string) string {
@@ -201,14 +235,32 @@ func isOf(v *facts.Member, p *facts.Peer) bool {
 	return v.ID == p.ID || v.ID == 0 && slices.Contains(p.Clients, v.Endpoint)
 }
 
-// unseen are the peers that no view is of.
+// unseen are the peers that have answered at no URL yet.
 func unseen(peers []facts.Peer, views []facts.Member) (out []facts.Peer) {
 	for _, p := range peers {
-		if !slices.ContainsFunc(views, func(v facts.Member) bool { return isOf(&v, &p) }) {
+		if !slices.ContainsFunc(views, func(v facts.Member) bool { return isOf(&v, &p) && serves(&v) }) {
 			out = append(out, p)
 		}
 	}
 	return out
+}
+
+// noClientURL is the error of a member whose client URLs cannot be probed or lead to others.
+const noClientURL = "none of its client URLs leads to it from here"
+
+// worth ranks the views of one member by how much they show of it.
+func worth(v *facts.Member) int {
+	switch {
+	case Fine(*v):
+		return 4
+	case v.Err == "":
+		return 3
+	case serves(v):
+		return 2
+	case v.Err != onPeerPort:
+		return 1
+	}
+	return 0
 }
 
 // settle makes one line a member, by name. Without a list of members, which a member may
@@ -216,12 +268,13 @@ func unseen(peers []facts.Peer, views []facts.Member) (out []facts.Peer) {
 func settle(peers []facts.Peer, views []facts.Member) (out []facts.Member) {
 	for _, p := range peers {
 		line := facts.Member{ID: p.ID, Err: notStarted}
+		if len(p.Clients) > 0 {
+			line.Err = noClientURL
+		}
+		best := -1
 		for _, v := range views {
-			if isOf(&v, &p) && (line.Err != "" || v.Err == "") {
-				line = v
-				if v.Err == "" {
-					break
-				}
+			if isOf(&v, &p) && worth(&v) > best {
+				line, best = v, worth(&v)
 			}
 		}
 		line.ID, line.Learner = p.ID, p.Learner

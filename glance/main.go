@@ -24,10 +24,13 @@ USAGE
   shows the reason and a fix. Members that --endpoints does not name are discovered from the member
   list. It shows no keys or values and changes nothing. It works with etcd 3.0 to 3.7 and with Theseus.
 
+  It also checks every endpoint, client URL and peer URL, and shows when each certificate expires.
+  A warning, such as a certificate with 20 days left, does not change the exit code.
+
   Press q to quit. If the output is not a terminal, it prints the status once.
 
 FLAGS
-` + ReachUsage + LoginUsage + `  --every DURATION        refresh interval (default 2s)
+` + ReachUsage + LoginUsage + ArchiveUsage + `  --every DURATION        refresh interval (default 2s)
   --once                  print the status once and exit
   -o FORMAT               text (default) or json, which implies --once
 
@@ -75,6 +78,7 @@ func parse(args []string) (t top, err error) {
 	fs.SetOutput(io.Discard)
 	t.reach.Flags(fs)
 	t.reach.LoginFlag(fs)
+	t.reach.Archive.Flags(fs)
 	fs.DurationVar(&t.every, "every", 2*time.Second, "")
 	fs.BoolVar(&t.once, "once", false, "")
 	fs.StringVar(&t.format, "o", "text", "")

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,7 +25,8 @@ import (
 type Reach struct {
 	Endpoints []string // client URLs
 	TLS       transport.TLSInfo
-	As        Login // who looks: where authentication is on, members since 3.5 tell nobody else how they are
+	As        Login   // who looks: where authentication is on, members since 3.5 tell nobody else how they are
+	Archive   Archive // whose last backup an Eye reports
 }
 
 // Login is who asks: a user with a password, a token, or nobody.
@@ -92,7 +94,14 @@ func (r *Reach) Complete() error {
 		}
 		r.Endpoints[i] = e
 	}
-	return nil
+	return r.Archive.validate()
+}
+
+// Downgrades reports whether a discovered endpoint lacks the TLS that a given one has. A
+// password or token must not be sent to it.
+func (r *Reach) Downgrades(endpoint string) bool {
+	secure := func(u string) bool { return strings.HasPrefix(u, "https://") }
+	return !secure(endpoint) && !slices.Contains(r.Endpoints, endpoint) && slices.ContainsFunc(r.Endpoints, secure)
 }
 
 // maxReply bounds one answer, in bytes: the largest value with room to spare, and what
@@ -120,11 +129,15 @@ func (r *Reach) Client(as Login, endpoints ...string) (*clientv3.Client, error) 
 	return clientv3.New(conf)
 }
 
-// HTTP makes a client for the members' HTTP paths.
+// HTTP makes a client for the members' HTTP paths. It follows no redirect, so it asks only the
+// URLs that it is given.
 func (r *Reach) HTTP() (*http.Client, error) {
 	conf, err := textfile.ClientTLS(r.TLS)
 	if err != nil {
 		return nil, fmt.Errorf("read the client certificates: %w", err)
 	}
-	return &http.Client{Transport: &http.Transport{TLSClientConfig: conf, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 2}}, nil
+	return &http.Client{
+		Transport:     &http.Transport{TLSClientConfig: conf, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 2},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}, nil
 }

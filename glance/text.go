@@ -1,6 +1,7 @@
 package glance
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -42,7 +43,7 @@ func (c Cluster) Text(width int, color bool) string {
 	rows := tabwriter.NewWriter(&t, 0, 0, 2, ' ', 0)
 	_, _ = fmt.Fprintln(rows, "MEMBER\tVERSION\tROLE\tLAG\tDB SIZE\tIN USE\tQUOTA\tLATENCY\tSTATE")
 	for _, m := range c.Members {
-		_, _ = fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", Plain(m.Name), m.Version, m.Role, Lag(m.Lag), Bytes(m.DBSize), Bytes(m.DBInUse), Bytes(m.Quota), Took(m.Answered), Plain(StateText(m.State)))
+		_, _ = fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", Plain(m.Name), Plain(m.Version), m.Role, Lag(m.Lag), Bytes(m.DBSize), Bytes(m.DBInUse), Bytes(m.Quota), Took(m.Answered), Plain(m.Condition()))
 	}
 	_ = rows.Flush() // to memory
 	lines := strings.Split(t.String(), "\n")
@@ -54,18 +55,73 @@ func (c Cluster) Text(width int, color bool) string {
 		}
 		b.WriteString(line + "\n")
 	}
-	for _, m := range c.Members {
-		if m.Next+m.Why == "" {
-			continue
-		}
-		b.WriteString("\n" + wrap(Plain(m.Name)+": "+Plain(StateText(m.State)), width))
-		for _, l := range [][2]string{{"why: ", m.Why}, {"fix: ", m.Next}} {
+	return b.String() + c.notices(width) + c.Details(width)
+}
+
+// notices explains each problem. A lost quorum comes first, because it limits what else can be done.
+func (c Cluster) notices(width int) string {
+	var b strings.Builder
+	notice := func(title, why, next string) {
+		b.WriteString("\n" + wrap(Plain(title), width))
+		for _, l := range [][2]string{{"why: ", why}, {"fix: ", next}} {
 			if l[1] != "" {
 				b.WriteString(wrap("  "+l[0]+Plain(l[1]), width))
 			}
 		}
 	}
+	problems := c.Problems
+	if len(problems) > 0 && problems[0].Kind == QuorumProblem {
+		notice(problems[0].Title(), problems[0].Why, problems[0].Next)
+		problems = problems[1:]
+	}
+	for _, m := range c.Members {
+		if m.Next+m.Why != "" {
+			notice(m.Name+": "+m.Condition(), m.Why, m.Next)
+		}
+	}
+	for _, p := range problems {
+		if p.Warning {
+			notice("warning: "+p.Title(), p.Why, p.Next)
+		} else {
+			notice(p.Title(), p.Why, p.Next)
+		}
+	}
+	if c.NeedsInventory() {
+		b.WriteString("\n" + wrap(InventoryHint, width))
+	}
 	return b.String()
+}
+
+// Details returns the age of the last backup and the tables of certificates and URLs, as lines
+// of at most width columns (0: no limit). Each part begins with an empty line.
+func (c Cluster) Details(width int) string {
+	var t strings.Builder
+	if c.Backup != nil {
+		t.WriteString("\nlast backup: " + c.Backup.Text(c.Taken) + "\n")
+	}
+	rows := tabwriter.NewWriter(&t, 0, 0, 2, ' ', 0)
+	for i, x := range c.Certificates {
+		if i == 0 {
+			_, _ = fmt.Fprint(rows, "\nCERTIFICATE\tOF\tEXPIRES\tTIME LEFT\n")
+		}
+		_, _ = fmt.Fprintf(rows, "%s\t%s\t%s\t%s\n", strings.TrimSuffix(string(x.Use), " certificate"), Plain(x.Who), x.NotAfter.Format(time.RFC3339), x.Left(c.Taken))
+	}
+	for i, u := range c.URLs {
+		if i == 0 {
+			_, _ = fmt.Fprint(rows, "\nURL\tKIND\tMEMBER\tSTATE\n")
+		}
+		state := string(u.State)
+		if u.Why != "" {
+			state += " (" + Plain(u.Why) + ")"
+		}
+		_, _ = fmt.Fprintf(rows, "%s\t%s\t%s\t%s\n", Plain(u.URL), u.Kind, Plain(cmp.Or(u.Member, "-")), state)
+	}
+	_ = rows.Flush() // to memory
+	lines := strings.Split(t.String(), "\n")
+	for i := range lines {
+		lines[i] = clip(lines[i], width)
+	}
+	return strings.Join(lines, "\n")
 }
 
 // Plain takes out what is not to be printed.

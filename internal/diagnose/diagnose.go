@@ -3,6 +3,8 @@
 // etcd's client retries a failed connection until the call times out, and then reports only
 // the timeout. This package repeats the steps of a connection one at a time (address, TCP,
 // TLS, HTTP/2) and names the first that fails. Those steps send no request and no password.
+//
+// [Certificates] and [Peer] probe a client port and a peer port for status displays.
 package diagnose
 
 import (

@@ -83,7 +83,9 @@ func serverCertificate(e *tls.CertificateVerificationError, now time.Time) *Fail
 	var name x509.HostnameError
 	var invalid x509.CertificateInvalidError
 	var unknown x509.UnknownAuthorityError
-	switch {
+	switch ca := outdatedCA(e); {
+	case ca != nil:
+		return &Failure{Cause: "the CA certificate " + cmp.Or(outOfDate(ca, now), "has expired"), Next: "renew it, or correct this machine's clock"}
 	case errors.As(e, &invalid) && invalid.Reason == x509.Expired:
 		return &Failure{Cause: "the server's certificate " + cmp.Or(outOfDate(invalid.Cert, now), "has expired"), Next: "renew it, or correct this machine's clock"}
 	case errors.As(e, &name):

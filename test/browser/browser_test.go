@@ -177,6 +177,24 @@ func look(t *testing.T, ctx context.Context, c cluster, name, path string) {
 	}
 }
 
+// TestProblems looks at the first page while it shows certificates, a dead endpoint and a missing backup.
+func TestProblems(t *testing.T) {
+	if os.Getenv("THESEUS") == "" {
+		t.Skip("THESEUS names no program: use `make browser`")
+	}
+	ctx := open(t)
+	host := fmt.Sprintf("https://127.%d.%d.%d", 1+rand.IntN(250), 1+rand.IntN(250), 1+rand.IntN(250))
+	client, peer := host+":2379", host+":2380"
+	start(t, "serve", "--name", "m", "--data-dir", t.TempDir()+"/m", "--auto-tls", "--peer-auto-tls", "--listen-client-urls", client,
+		"--advertise-client-urls", client+","+peer, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "m="+peer)
+	line, err := start(t, "console", "--endpoints", client+","+host+":4001", "--insecure-skip-tls-verify", "--archive", t.TempDir(), "--listen", "127.0.0.1:0").ReadString('\n')
+	must(t, err)
+	c := cluster{t, client, strings.TrimSpace(line[strings.LastIndex(line, " "):])}
+	must(t, chromedp.Do(ctx, chromedp.Navigate(c.console+"/")))
+	wait(t, ctx, `["the archive has no backup", "peer certificate", "this is a peer port", ":4001 does not work"].every(s => document.body.innerText.includes(s))`)
+	look(t, ctx, c, "problems", "/")
+}
+
 func TestConsole(t *testing.T) {
 	if os.Getenv("THESEUS") == "" {
 		t.Skip("THESEUS names no program: use `make browser`")

@@ -1,0 +1,158 @@
+package glance
+
+import (
+	"slices"
+	"strings"
+
+	"theseus/internal/diagnose"
+	"theseus/internal/facts"
+	"theseus/internal/hexid"
+)
+
+// defaultPeerURL is what a member registers if it is given no peer URL.
+const defaultPeerURL = "http://localhost:2380"
+
+// links are the other members' reports on their connection to one member, as lists of names.
+type links struct {
+	up      []string
+	down    []string
+	failing []string // those of up whose new connections to its peer URL fail
+}
+
+func (s *scene) links(id uint64) (l links) {
+	for _, w := range s.members {
+		r, ok := s.reports[w.ID]
+		switch {
+		case !ok || !r.knowsLinks || w.ID == id || !slices.ContainsFunc(w.Sees, func(p facts.Peer) bool { return p.ID == id }):
+		case !r.active[id]:
+			l.down = append(l.down, w.Name)
+		default:
+			if l.up = append(l.up, w.Name); r.unreachable[id] {
+				l.failing = append(l.failing, w.Name)
+			}
+		}
+	}
+	return l
+}
+
+// connected reports whether another member has a working connection to a member.
+func (s *scene) connected(id uint64) bool { return len(s.links(id).up) > 0 }
+
+// probe returns what a peer URL showed. A port of another cluster counts as a failure.
+func (s *scene) probe(address string) (p diagnose.PeerPort, ok bool) {
+	p, ok = s.ports[address]
+	if p.ClusterID != "" && s.clusterID != 0 && p.ClusterID != hexid.Text(s.clusterID) {
+		p.Cause = "it belongs to another cluster, " + p.ClusterID
+	}
+	return p, ok
+}
+
+// reached reports whether one of the peer URLs answered here, and whether one is on this machine.
+func (s *scene) reached(urls []string) (answered, local bool) {
+	for _, u := range urls {
+		if p, ok := s.probe(u); ok && p.Cause == "" {
+			answered, local = true, local || p.Local
+		}
+	}
+	return answered, local
+}
+
+// peerURL judges a peer URL. A failed probe proves little, because peer ports are often closed
+// to an operator's machine, so the members' reports come first. Those can be outdated too: a
+// connection outlives a change of the URL.
+func (s *scene) peerURL(m *facts.Member, self *facts.Peer, address string) (URL, *Problem) {
+	u := URL{URL: address, Kind: PeerURL, Member: m.Name, State: Working}
+	p, ok := s.probe(address)
+	if !ok {
+		return unchecked(u), nil
+	}
+	l := s.links(m.ID)
+	switch {
+	case len(l.down) > 0 && len(l.up) == 0:
+		u.State, u.Why = Faulty, list(l.down)+" cannot connect to it; from here"+seen(p)
+		if !serves(m) {
+			return u, nil // the member is down, which its row says
+		}
+		return u, s.deadPeerURL(m, u, p)
+	case p.Cause != "":
+		return s.unansweredPeerURL(m, self, u, p)
+	case len(l.down) > 0:
+		u.Why = list(l.down) + " cannot connect to it, but " + list(l.up) + " can"
+		if slices.ContainsFunc(s.members, func(w facts.Member) bool { return slices.Contains(l.down, w.Name) && s.connected(w.ID) }) {
+			return u, &Problem{Text: "some members cannot connect to peer URL " + address, Why: u.Why, Next: checkPeers, Warning: true}
+		}
+	case p.WantsCertificate && len(l.up) == 0:
+		u.Why = "it listens, and requires a peer certificate"
+	}
+	return u, nil
+}
+
+// unansweredPeerURL judges a peer URL that fails from here, of a member that the others have
+// not lost.
+func (s *scene) unansweredPeerURL(m *facts.Member, self *facts.Peer, u URL, p diagnose.PeerPort) (URL, *Problem) {
+	var others []string
+	for _, peer := range s.peers {
+		if peer.ID != m.ID {
+			others = append(others, peer.Peers...)
+		}
+	}
+	l := s.links(m.ID)
+	othersAnswer, onMemberHost := s.reached(others)
+	hasAnother, _ := s.reached(self.Peers)
+	u.State, u.Why = Unreachable, p.Cause
+	switch {
+	case !serves(m) && len(l.up) == 0:
+		return u, nil
+	case len(l.up) > 0 && len(l.failing) == len(l.up):
+		u.State, u.Why = Faulty, "new connections to it fail on "+list(l.failing)+"; from here"+seen(p)
+	case p.Refused && onMemberHost:
+		u.State, u.Why = Faulty, "connection refused, on the host of another member"
+	default:
+		if len(l.up) > 0 {
+			u.Why += "; " + list(l.up) + " can reach the member"
+		}
+		if !p.Refused || !othersAnswer && (len(others) > 0 || u.URL == defaultPeerURL) {
+			return u, nil
+		}
+		return u, &Problem{Text: "peer URL " + u.URL + " refuses connections from here", Warning: true,
+			Why:  "a firewall can cause this, but so can a wrong URL, which fails only when a member connects anew",
+			Next: "try the URL from another member's host; if it fails there, " + correctPeerURL(m)}
+	}
+	problem := s.deadPeerURL(m, u, p)
+	problem.Warning = hasAnother
+	return u, problem
+}
+
+const checkPeers = "check the firewall between the members and their peer certificates; their logs give the connection error"
+
+func (s *scene) deadPeerURL(m *facts.Member, u URL, p diagnose.PeerPort) *Problem {
+	problem := &Problem{Text: "peer URL " + u.URL + " does not work", Why: u.Why, Next: checkPeers}
+	switch {
+	case p.Cause == "":
+	case slices.ContainsFunc(s.members, Fine):
+		problem.Next = correctPeerURL(m) + "; to move it to another host, run theseus cluster replace " + word(m.Name) + " -f INVENTORY"
+	default: // a change of membership needs a quorum
+		problem.Next = "make " + m.Name + " listen at this URL (--listen-peer-urls), and " + checkPeers
+	}
+	return problem
+}
+
+func correctPeerURL(m *facts.Member) string {
+	return "make " + m.Name + " reachable at this URL (--listen-peer-urls), or register the right one with theseus ctl member update " + hexid.Text(m.ID) + " --peer-urls URL"
+}
+
+// seen completes "from here" with the result of a probe.
+func seen(p diagnose.PeerPort) string {
+	if p.Cause == "" {
+		return " it accepts connections"
+	}
+	return ": " + p.Cause
+}
+
+// list joins names as a sentence does.
+func list(names []string) string {
+	if last := len(names) - 1; last > 0 {
+		return strings.Join(names[:last], ", ") + " and " + names[last]
+	}
+	return strings.Join(names, "")
+}

@@ -1,0 +1,165 @@
+package glance
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"theseus/internal/facts"
+)
+
+// Problem is a finding that is not the state of one member.
+type Problem struct {
+	Kind ProblemKind `json:"kind"`
+	Who  string      `json:"who"`  // a member's name, "the cluster" or "this client"
+	Text string      `json:"text"` // in one line
+	Why  string      `json:"why,omitempty"`
+	Next string      `json:"next"` // what to do about it
+	// Warning is set if the cluster is healthy in spite of the problem.
+	Warning bool `json:"warning"`
+}
+
+// ProblemKind is what a Problem is about.
+type ProblemKind string
+
+// The kinds of Problem.
+const (
+	QuorumProblem      ProblemKind = "quorum"
+	URLProblem         ProblemKind = "URL"
+	CertificateProblem ProblemKind = "certificate"
+	BackupProblem      ProblemKind = "backup"
+)
+
+// The values of Problem.Who that are not members.
+const (
+	theCluster = "the cluster"
+	thisClient = "this client"
+)
+
+// Title is the problem in one line.
+func (p Problem) Title() string {
+	if p.Who == theCluster {
+		return p.Text
+	}
+	return p.Who + ": " + p.Text
+}
+
+// rank orders problems for display: the quorum, certificates, the rest, and then warnings.
+func (p Problem) rank() int {
+	switch {
+	case p.Warning:
+		return 3
+	case p.Kind == QuorumProblem:
+		return 0
+	case p.Kind == CertificateProblem:
+		return 1
+	}
+	return 2
+}
+
+// InventoryHint explains the INVENTORY that advice mentions.
+const InventoryHint = "INVENTORY is the file that lists the members and their hosts; theseus upgrade init writes one while the members respond."
+
+// NeedsInventory reports whether any advice names a command that takes an inventory.
+func (c Cluster) NeedsInventory() bool {
+	return slices.ContainsFunc(c.Members, func(m Member) bool { return strings.Contains(m.Next, "INVENTORY") }) ||
+		slices.ContainsFunc(c.Problems, func(p Problem) bool { return strings.Contains(p.Next, "INVENTORY") })
+}
+
+// NoQuorumAdvice is what to do about a lost quorum. The step that loses nothing comes first.
+const NoQuorumAdvice = "first start the stopped members with the data that they have, and repair the network or certificates between those that run. " +
+	"Only if a majority is lost for good: theseus cluster recover -f INVENTORY rebuilds the cluster from a survivor, and " +
+	"theseus cluster restore --at TIME -f INVENTORY from a backup; both can lose recent writes"
+
+// lostQuorum reports whether the members that respond show that there is no quorum. Members
+// that are only unreachable from here do not: one linearizable read proves a quorum.
+func (s *scene) lostQuorum() bool {
+	members := s.members
+	voters, responding, led, leaderless := 0, 0, false, false
+	for _, m := range members {
+		if Fine(m) || m.Healthy && Denied(errors.New(m.Err)) {
+			return false
+		}
+		if !m.Learner {
+			voters++
+		}
+		if m.Err == "" && !m.Learner {
+			responding++
+		}
+		// A learner never campaigns, so it goes on naming a leader that is gone.
+		hasLeader := m.Err == "" && m.Leader != 0 && (!m.Learner || s.reports[m.ID].active[m.Leader] && !s.responds(m.Leader))
+		if hasLeader && (m.Learner || len(m.Alarms) > 0) {
+			return false // it fails its health check for another reason
+		}
+		led = led || hasLeader
+		leaderless = leaderless || hasNoLeader(&m)
+	}
+	return leaderless && !led || membership(members) != nil && responding <= voters/2
+}
+
+func (s *scene) responds(id uint64) bool {
+	return slices.ContainsFunc(s.members, func(m facts.Member) bool { return m.ID == id && m.Err == "" })
+}
+
+// hasNoLeader reports whether a member says that it has no leader. One that gives its status
+// only to users says so in its health check.
+func hasNoLeader(m *facts.Member) bool {
+	return m.Err == "" && m.Leader == 0 || Denied(errors.New(m.Err)) && strings.Contains(m.Reason, "NO LEADER")
+}
+
+// advise completes the members' advice with what depends on the whole cluster. A change of
+// membership needs a quorum, so it is advised only if one is known to exist.
+func (s *scene) advise(c *Cluster) {
+	quorum := slices.ContainsFunc(s.members, Fine)
+	for i := range c.Members {
+		m, f := &c.Members[i], &s.members[i]
+		switch {
+		case m.Next == checkRunning && s.connected(f.ID):
+			m.Fault, m.Why = string(Unreachable), m.Why+"; other members are connected to it, so it is running"
+			m.Next = "check its --advertise-client-urls and the route from this machine, or name a URL that works in --endpoints"
+		case m.Next == checkRunning && quorum && m.Name != m.Endpoint:
+			m.Next += fmt.Sprintf("; if its data or its host is lost, run theseus cluster replace %[1]s -f INVENTORY, or theseus cluster remove %[1]s -f INVENTORY to do without it", word(m.Name))
+		case f.Err == notStarted && quorum:
+			m.Next += "; if theseus cluster add NAME -f INVENTORY was interrupted, run it again; to withdraw the member, run theseus ctl member remove " + m.ID
+		case strings.HasSuffix(m.Next, "and start it with --force-new-cluster"): // the advice of Theseus 0.2.0
+			m.Next += " once, then remove the flag; theseus cluster recover -f INVENTORY does all of this"
+		}
+	}
+	if c.NoQuorum {
+		c.Problems = append(c.Problems, Problem{Kind: QuorumProblem, Who: theCluster, Text: "no quorum", Why: s.whyNoQuorum(), Next: NoQuorumAdvice})
+	}
+}
+
+func (s *scene) whyNoQuorum() string {
+	var silent []string
+	for _, m := range s.members {
+		if !serves(&m) {
+			silent = append(silent, m.Name)
+		}
+	}
+	if silent == nil {
+		return "no member that responds has a leader"
+	}
+	return "no response from " + list(silent) + ", and no member that responds can reach a majority"
+}
+
+// word quotes a name for a shell, if it needs that.
+func word(s string) string {
+	if s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.") == "" {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// conclude folds the problems into the verdict.
+func (c *Cluster) conclude() {
+	serious := slices.IndexFunc(c.Problems, func(p Problem) bool { return !p.Warning })
+	switch {
+	case !c.Well:
+	case serious >= 0:
+		c.Well, c.Verdict = false, c.Problems[serious].Title()
+	case len(c.Problems) > 0:
+		c.Verdict += "; " + count(len(c.Problems), "warning")
+	}
+}

@@ -1,0 +1,163 @@
+package glance
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"theseus/internal/diagnose"
+	"theseus/internal/facts"
+	"theseus/version"
+)
+
+// connectedScene is a healthy cluster whose peer ports all answer from another machine.
+func connectedScene() *scene {
+	s := &scene{views: three(), clusterID: 9, survey: survey{ports: map[string]diagnose.PeerPort{}, reports: map[uint64]report{}}}
+	s.peers = s.views[0].Sees
+	for i, p := range s.peers {
+		s.peers[i].Peers = []string{"http://" + p.Name + ":2"}
+		s.ports["http://"+p.Name+":2"] = diagnose.PeerPort{ClusterID: "9"}
+		s.reports[p.ID] = report{knowsLinks: true, active: map[uint64]bool{1: true, 2: true, 3: true}, unreachable: map[uint64]bool{}}
+	}
+	s.members = settle(s.peers, s.views)
+	return s
+}
+
+func TestPeerURL(t *testing.T) {
+	const c = "http://c:2"
+	refused, dropped := diagnose.PeerPort{Cause: "connection refused", Refused: true}, diagnose.PeerPort{Cause: "the host does not respond"}
+	all := func(p diagnose.PeerPort) func(*scene) {
+		return func(s *scene) { s.ports = map[string]diagnose.PeerPort{"http://a:2": p, "http://b:2": p, c: p} }
+	}
+	const healthy, warned, dead = "healthy: 3 members, tolerates 1 failure", "healthy: 3 members, tolerates 1 failure; 1 warning", "c: peer URL http://c:2 does not work"
+	for _, tc := range []struct {
+		name    string
+		change  func(*scene)
+		state   URLState
+		verdict string
+	}{
+		{"a firewall drops", all(dropped), Unreachable, healthy},
+		{"a firewall rejects", all(refused), Unreachable, healthy},
+		{"a firewall, and no metrics", func(s *scene) { all(refused)(s); s.reports = nil }, Unreachable, healthy},
+		{"another cluster has the address here", all(diagnose.PeerPort{ClusterID: "a", Local: true}), Unreachable, healthy},
+		{"a peer certificate is required", all(diagnose.PeerPort{WantsCertificate: true}), Working, healthy},
+		{"one port drops", func(s *scene) { s.ports[c] = dropped }, Unreachable, healthy},
+		{"one port refuses", func(s *scene) { s.ports[c] = refused }, Unreachable, warned},
+		{"it refuses a member's host", func(s *scene) { s.ports[c], s.ports["http://a:2"] = refused, diagnose.PeerPort{Local: true} }, Faulty, dead},
+		{"behind a firewall, members lost it", func(s *scene) { all(dropped)(s); s.reports[1].active[3], s.reports[2].active[3] = false, false }, Faulty, dead},
+		{"behind a firewall, members' probes fail", func(s *scene) { all(dropped)(s); s.reports[1].unreachable[3], s.reports[2].unreachable[3] = true, true }, Faulty, dead},
+		{"only this machine reaches it", func(s *scene) { s.reports[1].active[3], s.reports[2].active[3] = false, false }, Faulty, dead},
+		{"one link is down", func(s *scene) { s.reports[1].active[3] = false }, Working, warned},
+		{"not probed", func(s *scene) { delete(s.ports, c) }, Unchecked, healthy},
+	} {
+		s := connectedScene()
+		tc.change(s)
+		got := s.judge(time.Now())
+		u := got.URLs[slices.IndexFunc(got.URLs, func(u URL) bool { return u.URL == c })]
+		if u.State != tc.state || got.Verdict != tc.verdict || got.Well != (tc.verdict != dead) {
+			t.Errorf("%s: %+v, %q; want %s, %q", tc.name, u, got.Verdict, tc.state, tc.verdict)
+		}
+	}
+}
+
+func TestLostQuorum(t *testing.T) {
+	alone := func(change func(*facts.Member)) []facts.Member {
+		all := three()
+		change(&all[0])
+		return append(all[:1], silent("http://b:1"), silent("http://c:1"))
+	}
+	for _, tc := range []struct {
+		name  string
+		views []facts.Member
+		lost  bool
+	}{
+		{"a follower reads", alone(func(*facts.Member) {}), false},
+		{"a follower has an alarm", alone(func(m *facts.Member) { m.Healthy, m.Alarms = false, []facts.Alarm{{Name: "NOSPACE"}} }), false},
+		{"a leader has not stepped down yet", alone(func(m *facts.Member) { m.Healthy, m.Leader = false, 1 }), true},
+		{"a learner names a dead leader", alone(func(m *facts.Member) { m.Healthy, m.Sees[0].Learner = false, true }), true},
+		{"no login", []facts.Member{{Endpoint: "http://a:1", Err: "etcdserver: user name is empty", Reason: "RAFT NO LEADER"}}, true},
+		{"nobody responds", []facts.Member{silent("http://a:1")}, false},
+	} {
+		if got := Judge(time.Now(), settle(membership(tc.views), tc.views)); got.NoQuorum != tc.lost || strings.HasPrefix(got.Verdict, "no quorum") != tc.lost {
+			t.Errorf("%s: %q", tc.name, got.Verdict)
+		}
+	}
+}
+
+func TestOldAdviceSaysToRemoveTheFlag(t *testing.T) {
+	views := three()
+	views[0].Err, views[0].Reason = "not ready", notReady+"it has no data; copy its data directory, and start it with --force-new-cluster"
+	if next := Judge(time.Now(), views).Members[0].Next; !strings.Contains(next, "remove the flag") {
+		t.Error(next)
+	}
+}
+
+func TestNoRateWithoutQuorum(t *testing.T) {
+	before := Cluster{Taken: time.Unix(0, 0), Revision: 10}
+	now := Cluster{Taken: time.Unix(2, 0), Revision: 30}
+	if got := rate(before, now); got != 10 {
+		t.Errorf("with a quorum: %v", got)
+	}
+	if now.NoQuorum = true; rate(before, now) != 0 {
+		t.Errorf("without a quorum: %v", rate(before, now))
+	}
+}
+
+func TestCertificateUrgency(t *testing.T) {
+	now := time.Now()
+	for _, tc := range []struct {
+		left, lifetime time.Duration
+		warning        bool
+	}{
+		{8 * day, 365 * day, true}, {6 * day, 365 * day, false}, {6 * day, 0, false},
+		{12 * time.Hour, day, true}, {5 * time.Hour, day, false}, {50 * time.Second, time.Minute, false}, {-time.Second, day, false},
+	} {
+		if p := (Certificate{NotAfter: now.Add(tc.left), lifetime: tc.lifetime}).problem(now); p.Warning != tc.warning {
+			t.Errorf("%s left of %s: %+v", tc.left, tc.lifetime, p)
+		}
+	}
+}
+
+func TestOnlyPlainAddressesAreProbed(t *testing.T) {
+	p := facts.Peer{Clients: []string{"unix://a:1", "http://a:1/path", "http://user:word@a:1", "http://a:1?x", "http://a", "https://[::1]:1", "https://[::1]:1"}}
+	if got := unasked([]facts.Peer{p}, nil); !slices.Equal(got, []string{"https://[::1]:1"}) {
+		t.Error(got)
+	}
+	for i := range 2 * maxURLs {
+		p.Clients = append(p.Clients, "http://a:1"+strings.Repeat("0", i))
+	}
+	if got := unasked([]facts.Peer{p}, nil); len(got) != maxURLs {
+		t.Errorf("%d URLs", len(got))
+	}
+}
+
+const metricsPage = `# TYPE etcd_server_id gauge
+etcd_server_id{server_id="a"} 1
+etcd_network_active_peers{Local="a",Remote="b"} 1
+etcd_network_active_peers{Local="a",Remote="c"} 0
+theseus_network_peer_url_unreachable{To="b"} 1
+theseus_certificate_expiry_timestamp_seconds{port="peer",use="ca"} 1.8e+09
+`
+
+func TestParseReport(t *testing.T) {
+	r := parseReport([]byte(metricsPage), &facts.Member{ID: 10, Server: version.V3_6})
+	if !r.knowsLinks || !r.active[11] || r.active[12] || !r.unreachable[11] ||
+		!slices.Equal(r.certificates, []Certificate{{Use: PeerCACertificate, NotAfter: time.Unix(1.8e9, 0)}}) {
+		t.Errorf("%+v", r)
+	}
+	if r := parseReport([]byte(metricsPage), &facts.Member{ID: 11, Server: version.V3_6}); r.knowsLinks {
+		t.Errorf("another member's metrics: %+v", r)
+	}
+}
+
+func FuzzParseReport(f *testing.F) {
+	f.Add([]byte(metricsPage))
+	f.Fuzz(func(t *testing.T, page []byte) {
+		for _, c := range parseReport(page, &facts.Member{ID: 10}).certificates {
+			if _, err := c.NotAfter.UTC().MarshalJSON(); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}

@@ -1,0 +1,96 @@
+package diagnose
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"syscall"
+)
+
+// PeerPort is what a peer URL showed to a caller without credentials.
+type PeerPort struct {
+	Cause            string            // why no peer port answered; "" if one did
+	Refused          bool              // the host refused the TCP connection
+	Local            bool              // the address is one of this machine's
+	WantsCertificate bool              // the port ended the connection after it asked for a certificate
+	ClusterID        string            // in hex; "" if the port did not report it
+	Certificate      *x509.Certificate // that the port presented, not verified
+}
+
+// Peer asks the peer port at an http or https URL for its cluster ID. It presents no
+// certificate, uses no proxy and follows no redirect. The caller does not know the peers' CA,
+// so the port's certificate is returned without being verified.
+func Peer(ctx context.Context, peerURL string) (p PeerPort) {
+	ctx, cancel := context.WithTimeout(ctx, Limit)
+	defer cancel()
+	t, f := parse(peerURL, nil)
+	if f != nil {
+		return PeerPort{Cause: f.Cause}
+	}
+	conn, done, err := t.dial(ctx)
+	if err != nil {
+		return PeerPort{Cause: dialFailure(err).Cause, Refused: errors.Is(err, syscall.ECONNREFUSED)}
+	}
+	defer done()
+	p.Local = isLocal(conn)
+	asked := false
+	if t.tls != nil {
+		conn = tls.Client(conn, &tls.Config{
+			ServerName: t.name, MinVersion: tls.VersionTLS12, InsecureSkipVerify: true,
+			VerifyConnection: func(s tls.ConnectionState) error { p.Certificate = s.PeerCertificates[0]; return nil },
+			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+				asked = true
+				return &tls.Certificate{}, nil
+			},
+		})
+	}
+	r, err := head(conn, &url.URL{Host: t.address, Path: "/members"})
+	switch {
+	case err != nil && asked:
+		p.WantsCertificate = true
+	case err != nil && timedOut(err):
+		p.Cause = "the server accepts the connection but does not respond"
+	case err != nil:
+		p.Cause = "the server is not a peer port (" + printable(err.Error()) + ")"
+	case r.status != http.StatusOK && r.status < http.StatusInternalServerError: // a member that is starting returns 503
+		p.Cause = "the server is not a peer port (/members: " + http.StatusText(r.status) + ")"
+	default:
+		p.ClusterID = printable(r.clusterID)
+	}
+	return p
+}
+
+// response is what Peer uses of an HTTP response.
+type response struct {
+	status    int
+	clusterID string
+}
+
+// maxHead bounds the status line and headers of a response, in bytes.
+const maxHead = 64 << 10
+
+// head sends one GET request on conn and reads the response up to its body.
+func head(conn net.Conn, u *url.URL) (response, error) {
+	req := &http.Request{Method: http.MethodGet, URL: u, Close: true}
+	if err := req.Write(conn); err != nil {
+		return response{}, err
+	}
+	r, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxHead)), req)
+	if err != nil {
+		return response{}, err
+	}
+	_ = r.Body.Close() // reads the rest, within maxHead
+	return response{r.StatusCode, r.Header.Get("X-Etcd-Cluster-ID")}, nil
+}
+
+func isLocal(conn net.Conn) bool {
+	here, _ := conn.LocalAddr().(*net.TCPAddr)
+	there, _ := conn.RemoteAddr().(*net.TCPAddr)
+	return here != nil && there != nil && (there.IP.IsLoopback() || there.IP.Equal(here.IP))
+}
