@@ -60,7 +60,7 @@ make_dir() {
 # Gives a directory to the owner of $2, if only root could write to it.
 hand_over() {
 	case $(stat -L -c '%u %A' "$1") in
-	'0 '?????-??-?) [ "$(stat -c %u "$2")" = 0 ] || chown "$(stat -c %u:%g "$2")" "$1/" ;;
+	'0 '?????-??-?) [ "$(stat -c %u "$2")" = 0 ] || { chmod 700 "$1/" && chown "$(stat -c %u:%g "$2")" "$1/"; } ;;
 	esac
 }
 

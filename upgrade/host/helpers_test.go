@@ -2,8 +2,6 @@ package host
 
 import (
 	"testing"
-
-	"theseus/internal/executor"
 )
 
 func must(t *testing.T, err error) {

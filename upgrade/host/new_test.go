@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/executor"
 	"theseus/test/hosttest"
 )
 

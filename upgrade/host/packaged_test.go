@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/executor"
 	"theseus/test/hosttest"
 )
 
