@@ -1,0 +1,161 @@
+package rebuild
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"theseus/api"
+	"theseus/auth"
+	"theseus/backend"
+	"theseus/machine"
+	"theseus/member"
+	"theseus/mvcc"
+	"theseus/version"
+)
+
+// Oldest is the oldest cluster version, and the oldest etcd, that can be rebuilt.
+var Oldest = version.V3_4
+
+// ErrTooOld is returned for data of a cluster version below [Oldest].
+var ErrTooOld = errors.New("the data is older than cluster version 3.4")
+
+// State describes the contents of a [Database].
+type State struct {
+	Revision int64
+	Keys     int64
+	Version  version.Version // the cluster version; zero if none was decided
+	Members  []member.Member
+	Removed  []uint64
+	Corrupt  []uint64 // the members that a CORRUPT alarm names
+	PinTTL   int64    // the granted TTL of the version pin in seconds; 0 without a pin
+	HasV2    bool     // v2 clients have stored something
+}
+
+// Database is a closed database file with no log left to apply.
+type Database struct {
+	State
+	path   string
+	v2     []byte // the v2 store as JSON, or nil
+	digest [sha256.Size]byte
+}
+
+// FromSnapshot takes over a snapshot file, whose checksum the caller has verified. v2 is the v2 store
+// that belongs to it, or nil.
+func FromSnapshot(file string, v2 []byte) (db *Database, err error) {
+	info, err := os.Stat(file)
+	if err != nil {
+		return nil, err
+	}
+	if info.Size()%512 == sha256.Size { // a database consists of whole pages
+		if err := os.Truncate(file, info.Size()-sha256.Size); err != nil {
+			return nil, err
+		}
+	}
+	err = withBackend(file, func(b *backend.Backend) error {
+		m, err := machine.Open(machineOptions(b, v2))
+		if err != nil {
+			return err
+		}
+		if m.Members().Downgrade().Enabled { // it was asked of the cluster at that time
+			m.Begin()
+			m.Members().SetDowngrade(member.Downgrade{})
+			m.End()
+		}
+		db, err = describe(file, m)
+		return err
+	})
+	return db, err
+}
+
+// Accepts reports whether authentication is off, or the user has this password and the root role.
+func (db *Database) Accepts(user, password string) (ok bool, err error) {
+	err = withBackend(db.path, func(b *backend.Backend) error {
+		users, err := auth.Open(b)
+		if err != nil {
+			return err
+		}
+		_, wrong := users.CheckPassword(user, password)
+		ok = !users.Enabled() || wrong == nil && users.CheckAdmin(user) == nil
+		return nil
+	})
+	return ok, err
+}
+
+func withBackend(path string, use func(*backend.Backend) error) (err error) {
+	// Open would create a missing database, and fill an empty one.
+	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
+		return errors.Join(errors.New("the database file is missing or empty"), err)
+	}
+	b, err := backend.Open(backend.Options{Path: path, NoSync: true})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, b.Close()) }()
+	if err := use(b); err != nil {
+		return err
+	}
+	return b.Flush()
+}
+
+// machineOptions open a machine that takes its membership from the database.
+func machineOptions(b *backend.Backend, v2 []byte) machine.Options {
+	return machine.Options{Backend: b, V2: v2, NoReplay: true, QuotaBytes: -1, ValueBudgetBytes: -1}
+}
+
+func describe(path string, m *machine.Machine) (*Database, error) {
+	members := m.Members()
+	db := &Database{path: path, v2: m.SnapshotData(), State: State{
+		Members: members.Members(), Removed: members.RemovedIDs(), HasV2: members.V2().HasUserContent(),
+	}}
+	db.Revision, _ = m.KV().Revision()
+	db.Version, _ = members.Version()
+	if !db.Version.IsZero() && db.Version.Less(Oldest) {
+		return nil, fmt.Errorf("%w: it is at %s", ErrTooOld, db.Version.MinorString())
+	}
+	for _, alarm := range m.Alarms() {
+		if alarm.Alarm == pb.AlarmType_CORRUPT {
+			db.Corrupt = append(db.Corrupt, alarm.MemberID)
+		}
+	}
+	if pin, ok := m.Leases().Get(version.HoldLease); ok {
+		db.PinTTL = pin.TTL
+	}
+	var err error
+	db.digest, db.Keys, err = digestKeys(m.KV())
+	return db, err
+}
+
+// digestPage is how many values are in memory at a time.
+const digestPage = 256
+
+// digestKeys hashes the current keys with their values, leases and revisions. Unlike HashKV, the
+// result survives a compaction and a revision bump.
+func digestKeys(kv *mvcc.Store) (sum [sha256.Size]byte, keys int64, err error) {
+	h := sha256.New()
+	for from := []byte{0}; ; {
+		page, err := kv.Range(mvcc.RangeOptions{Key: from, End: []byte{0}, Limit: digestPage})
+		if err != nil {
+			return sum, 0, fmt.Errorf("read the keys: %w", err)
+		}
+		for _, record := range page.KVs {
+			h.Write(binary.AppendUvarint(nil, uint64(len(record))))
+			h.Write(record)
+		}
+		keys += int64(len(page.KVs))
+		if !page.More {
+			return [sha256.Size]byte(h.Sum(nil)), keys, nil
+		}
+		var last mvccpb.KeyValue
+		if err := api.DecodeKV(page.KVs[len(page.KVs)-1], &last); err != nil {
+			return sum, 0, fmt.Errorf("read the keys: %w", err)
+		}
+		from = append(slices.Clone(last.Key), 0)
+	}
+}
