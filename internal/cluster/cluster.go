@@ -7,17 +7,20 @@ import (
 
 	"theseus/internal/cluster/frame"
 	"theseus/internal/cluster/members"
+	"theseus/internal/cluster/recovery"
 	"theseus/internal/runcli"
 )
 
 const usage = `NAME
-  theseus cluster - replace, add, remove and restart members
+  theseus cluster - change the members of a cluster, recover it or restore it
 
 USAGE
   theseus cluster replace NAME       replace a dead or damaged member, or move it
   theseus cluster add NAME           add a member, as a learner first
   theseus cluster remove NAME        remove a member and move its data aside
   theseus cluster restart [NAME...]  restart members one at a time, the leader last
+  theseus cluster recover            rebuild from a survivor after the quorum is lost for good
+  theseus cluster restore [--at T]   restore every member from the backup archive
   theseus cluster abandon            give up an unfinished command
 
   Each command reads the inventory that 'theseus upgrade init' writes, shows its plan, and
@@ -33,6 +36,8 @@ var commands = []frame.Command{
 	members.Add,
 	members.Remove,
 	members.Restart,
+	recovery.Recover,
+	recovery.Restore,
 }
 
 func tool() runcli.Tool {

@@ -1,0 +1,12 @@
+// Package recovery implements `theseus cluster recover` and `theseus cluster restore`.
+//
+// Both build complete data directories on the operator's machine (package rebuild), upload them
+// beside the members' data, stop all members, swap the directories and start the members with their
+// definitions unchanged. They differ in the source: a survivor's data, or the archive.
+//
+// The steps up to the first swap change no member's data, and a resumed run repeats them. The later
+// steps only activate what was uploaded, so a run never rebuilds once the new cluster can have
+// accepted a write.
+//
+// decide.go and check.go hold the decisions, which do no I/O.
+package recovery
