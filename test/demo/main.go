@@ -1,8 +1,8 @@
 // Command demo is `make demo`. It starts a three-member etcd 3.4 cluster on loopback, with
 // TLS and password authentication, and runs the commands that an operator would: review a
 // script, plan and rehearse the upgrade to Theseus, apply it under load, roll one member back
-// and forward, remove the version pin, and restore a deleted prefix. It fails if an
-// acknowledged write is lost, and it leaves no processes or files behind.
+// and forward, remove the version pin, restore a deleted prefix, and recover from the loss of two
+// disks. It fails if an acknowledged write is lost, and it leaves no processes or files behind.
 package main
 
 import (
@@ -104,7 +104,7 @@ func run(ctx context.Context) (err error) {
 	if felt.Lost+felt.Missed > 0 {
 		return errors.New("acknowledged writes were lost or missed by the watcher: this is a bug")
 	}
-	return nil
+	return d.disaster(ctx)
 }
 
 // demo is the cluster and what belongs to it.
