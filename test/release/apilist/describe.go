@@ -98,6 +98,8 @@ func format(t types.Type) string {
 		return "*" + format(t.Elem())
 	case *types.Slice:
 		return "[]" + format(t.Elem())
+	case *types.Array:
+		return fmt.Sprintf("[%d]%s", t.Len(), format(t.Elem()))
 	case *types.Map:
 		return "map[" + format(t.Key()) + "]" + format(t.Elem())
 	case *types.Signature:
