@@ -26,6 +26,7 @@ func (f *Front) register() {
 	f.h2.RegisterService(withStreams(pb.Maintenance_ServiceDesc, rawStreams{"Snapshot": f.snapshot}), &maintenanceService{f: f, Server: f.srv})
 	pb.RegisterAuthServer(f.h2, &authService{Server: f.srv})
 	f.h2.RegisterService(&tollDesc, f)
+	f.h2.RegisterService(withStreams(authWatchDesc, rawStreams{"Watch": f.watchAuth}), f)
 	healthpb.RegisterHealthServer(f.h2, &healthService{f: f})
 	lockpb.RegisterLockServer(f.h2, &lockService{f: f})
 	electionpb.RegisterElectionServer(f.h2, &electionService{f: f})
