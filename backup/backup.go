@@ -83,6 +83,10 @@ type (
 	Point = backup.Point
 	// Reached is the state that a Point resolved to.
 	Reached = backup.Reached
+	// AuthState says which users and roles belong to a point.
+	AuthState = backup.AuthState
+	// AuthVersion is an auth revision, and whether authentication is enabled.
+	AuthVersion = backup.AuthVersion
 	// Missed is a period in which Run was not following the cluster.
 	Missed = backup.Missed
 	// Entry is the state of a key after one change.
@@ -97,6 +101,18 @@ type (
 	UndeleteOptions = backup.UndeleteOptions
 	// Undeleted is the result of Undelete.
 	Undeleted = backup.Undeleted
+	// UndeleteKey is one key of a dry run of Undelete.
+	UndeleteKey = backup.UndeleteKey
+	// UndeleteAction is what Undelete does with one key.
+	UndeleteAction = backup.UndeleteAction
+)
+
+// The actions of Undelete.
+const (
+	UndeleteCreate    UndeleteAction = backup.UndeleteCreate    // the key is missing, and is written
+	UndeleteOverwrite UndeleteAction = backup.UndeleteOverwrite // it has another value, and is written
+	UndeleteSame      UndeleteAction = backup.UndeleteSame      // it already has the archived value
+	UndeleteSkip      UndeleteAction = backup.UndeleteSkip      // it has another value, and is left alone
 )
 
 // Take makes one full backup, verifies it and returns its manifest. A snapshot that fails

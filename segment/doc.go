@@ -2,8 +2,9 @@
 // Segments form a chain without gaps: each records the checksum of the previous one.
 //
 // A segment contains whole revisions, with their changes in order and the time at which each
-// revision was seen. An empty segment records that nothing changed up to a given time. The
-// byte layout is in docs/format/segments.md.
+// revision was seen. An empty segment records that nothing changed up to a given time. A
+// segment may also hold states of the users and roles ([AuthRecord]). The byte layout is in
+// docs/format/segments.md.
 //
 //	b := segment.NewBuilder(header) // header continues the previous segment
 //	err := b.Add(moment)            // call for each batch of changes, in order

@@ -60,6 +60,7 @@ func packed(all []*Segment) (Header, error) {
 	first, last := all[0], all[len(all)-1]
 	h := first.Header
 	h.Segments, h.Last, h.Until, h.Tail, h.Changes, h.Leases = int64(len(all)), last.Last, last.Until, last.Tail, 0, nil
+	h.Auth = last.Auth
 	for i, s := range all {
 		if i > 0 && !s.GoesOn(all[i-1]) {
 			return h, fmt.Errorf("segment: %d does not follow %d", s.Number, all[i-1].Number)

@@ -49,6 +49,8 @@ type Header struct {
 	Bytes   int64  `json:"bytes"` // of the changes before compression
 	// Leases has the time to live, in seconds, of leases that keys here were first seen with.
 	Leases map[hexid.ID]int64 `json:"leases,omitempty"`
+	// Auth marks the last AuthRecord, in whichever segment that is; nil: there is none.
+	Auth *AuthMark `json:"auth,omitempty"`
 	// Segments is how many Pack has put here; 0: it is one itself.
 	Segments int64 `json:"segments,omitempty"`
 }

@@ -53,6 +53,18 @@ func newGauges(c Care, cluster string) gauges {
 // reached hears how far the archive has come.
 func (g *gauges) reached(h *segment.Header) { g.changes.Set(float64(h.Until.UnixMilli()) / 1000) }
 
+// resumed reports what an earlier process left in the archive. last is its log, or nil.
+func (g *gauges) resumed(cluster string, backups []Manifest, last *Log) {
+	for i := range backups { // the oldest first
+		if backups[i].Cluster == cluster {
+			g.full.Set(float64(backups[i].Taken.Unix()))
+		}
+	}
+	if last != nil {
+		g.reached(&last.Tail)
+	}
+}
+
 // taken looks after the archive when a full backup has come into it.
 func (r *runner) taken(ctx context.Context, m *Manifest) {
 	r.g.full.Set(float64(m.Taken.Unix()))

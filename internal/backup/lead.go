@@ -87,6 +87,9 @@ func (p *past) follows(ctx context.Context, m *Manifest) (led Led, err error) {
 		return led, nil
 	}
 	at, err := p.changes(ctx, l, m.Revision, Point{}, func(*segment.Change) error { return nil })
+	if err == nil {
+		_, err = p.authAt(ctx, m, Point{}, &at)
+	}
 	return Led{At: &at}, err
 }
 

@@ -32,6 +32,9 @@ func Locate(ctx context.Context, url, cluster string, to Point) (Located, error)
 		found.Until = latest(m.Taken, l.end().Tail.Until)
 	}
 	found.Reached, err = p.changes(ctx, l, m.Revision, to, func(*segment.Change) error { return nil })
+	if err == nil {
+		_, err = p.authAt(ctx, m, to, &found.Reached)
+	}
 	found.V2, found.V2Err = m.V2, m.V2Err
 	return found, err
 }

@@ -51,6 +51,8 @@ type Manifest struct {
 	// Log names the log in which the changes after Revision begin; empty: nobody kept them.
 	Log string `json:"log,omitempty"`
 
+	Auth *AuthVersion `json:"auth,omitempty"` // of the users and roles in the snapshot; nil: not recorded
+
 	V2    *V2Store `json:"v2,omitempty"`    // nil: the backup has no v2 data
 	V2Err string   `json:"v2Err,omitempty"` // why v2 data that may exist could not be read
 }

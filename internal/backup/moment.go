@@ -42,6 +42,8 @@ type past struct {
 	store   archive.Store
 	backups []Manifest // the oldest first
 	logs    []*Log
+
+	backupOnly bool // restore a full backup as it is, without later changes of users and roles
 }
 
 // openPast reads the manifests and the ends of the logs of one cluster; which, must be said
@@ -159,7 +161,7 @@ func (p *past) start(o *RewindOptions) (*Manifest, error) {
 			return nil, fmt.Errorf("the archive has no backup %q of this cluster: list the backups with theseus backup list", o.Backup)
 		}
 		if p.backups = p.backups[i : i+1]; o.To == (Point{}) {
-			o.To.Revision = p.backups[0].Revision
+			o.To.Revision, p.backupOnly = p.backups[0].Revision, true
 		}
 	}
 	m, _, err := p.base(o.To)
@@ -188,11 +190,12 @@ func (p *past) reach() string {
 // Reached is where a way through the changes ended.
 type Reached struct {
 	Revision int64
-	Seen     time.Time // when its last change was; zero: it is the backup's own revision
-	Changes  int64     // on the way
-	Missed   *Missed   // the point is in a time in which nobody looked
-	V2       *V2Store  `json:",omitempty"` // of Rewind: the v2 data, which is that of the full backup
-	V2Err    string    `json:",omitempty"` // of Rewind: why the full backup has none
+	Seen     time.Time  // when its last change was; zero: it is the backup's own revision
+	Changes  int64      // on the way
+	Missed   *Missed    // the point is in a time in which nobody looked
+	V2       *V2Store   `json:",omitempty"` // of Rewind: the v2 data, which is that of the full backup
+	V2Err    string     `json:",omitempty"` // of Rewind: why the full backup has none
+	Auth     *AuthState `json:",omitempty"` // of Rewind: the users and roles; nil: the archive does not say
 	leases   map[hexid.ID]int64
 }
 

@@ -188,6 +188,23 @@ func Diff(ctx context.Context, archive, cluster string, prefix []byte, from, to 
 // History passes on every change of keys with a prefix between two points, in the order in
 // which they were seen, and the reason of each gap: then e is nil.
 func History(ctx context.Context, url, cluster string, prefix []byte, since, until Point, f func(e *Entry, gap string) error) error {
+	return Events(ctx, url, cluster, prefix, since, until, func(e Event) error {
+		if e.Auth != nil {
+			return nil
+		}
+		return f(e.Entry, e.Gap)
+	})
+}
+
+// Event is one line of the history. Exactly one field is set.
+type Event struct {
+	Entry *Entry
+	Auth  *AuthChange
+	Gap   string // the reason
+}
+
+// Events is History with the changes of users and roles, which it reports if prefix is empty.
+func Events(ctx context.Context, url, cluster string, prefix []byte, since, until Point, f func(Event) error) error {
 	s, err := openArchive(url)
 	if err != nil {
 		return err
@@ -208,11 +225,11 @@ func History(ctx context.Context, url, cluster string, prefix []byte, since, unt
 	}
 	slices.SortStableFunc(all, func(a, b *Log) int { return a.Head.From.Compare(b.Head.From) })
 	for _, l := range all {
-		if l.Head.Cluster != cluster || ends(&l.Tail, since) || begins(&l.Head, until) {
+		if l.Head.Cluster != cluster || ends(&l.Tail, since) || until.endsBefore(&l.Head) {
 			continue
 		}
-		if l.Head.Gap != "" {
-			if err := f(nil, l.Head.Gap); err != nil {
+		if l.Head.Gap != "" && !begins(&l.Head, until) {
+			if err := f(Event{Gap: l.Head.Gap}); err != nil {
 				return err
 			}
 		}
@@ -232,10 +249,10 @@ func begins(h *segment.Header, p Point) bool {
 	return p.Revision > 0 && h.First > p.Revision || !p.Time.IsZero() && h.From.After(p.Time)
 }
 
-func historyOf(ctx context.Context, s archive.Store, l *Log, prefix []byte, since, until Point, f func(*Entry, string) error) error {
+func historyOf(ctx context.Context, s archive.Store, l *Log, prefix []byte, since, until Point, f func(Event) error) error {
 	for got, err := range l.read(ctx, s, func(h *segment.Header) bool { return ends(h, since) }) {
 		if errors.Is(err, errDamaged) {
-			if err := f(nil, err.Error()); err != nil {
+			if err := f(Event{Gap: err.Error()}); err != nil {
 				return err
 			}
 			continue
@@ -243,22 +260,47 @@ func historyOf(ctx context.Context, s archive.Store, l *Log, prefix []byte, sinc
 		if err != nil {
 			return err
 		}
-		if begins(&got.Header, until) {
+		if until.endsBefore(&got.Header) {
 			return nil
 		}
-		err := got.Each(func(c *segment.Change) error {
-			if c.Rev < since.Revision || c.Time.Before(since.Time) || until.beyond(c) || !bytes.HasPrefix(c.Key, prefix) {
-				return nil
-			}
-			e, err := entry(c.KV, c.Rev, c.Delete, c)
-			if err != nil {
-				return err
-			}
-			return f(e, "")
-		})
-		if err != nil {
+		if err := segmentEvents(got, prefix, since, until, f); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// segmentEvents merges a segment's changes of keys with those of users and roles, by revision.
+func segmentEvents(s *segment.Segment, prefix []byte, since, until Point, f func(Event) error) (err error) {
+	var auth []*AuthChange
+	if len(prefix) == 0 {
+		if auth, err = authChanges(s, since, until); err != nil {
+			return err
+		}
+	}
+	authBefore := func(revision int64) error {
+		for ; len(auth) > 0 && auth[0].KeyRevision < revision; auth = auth[1:] {
+			if err := f(Event{Auth: auth[0]}); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	err = s.Each(func(c *segment.Change) error {
+		if c.Rev < since.Revision || c.Time.Before(since.Time) || until.beyond(c) || !bytes.HasPrefix(c.Key, prefix) {
+			return nil
+		}
+		e, err := entry(c.KV, c.Rev, c.Delete, c)
+		if err == nil {
+			err = authBefore(c.Rev)
+		}
+		if err != nil {
+			return err
+		}
+		return f(Event{Entry: e})
+	})
+	if err != nil {
+		return err
+	}
+	return authBefore(s.Last + 1)
 }

@@ -48,7 +48,7 @@ const (
 // KubernetesBump is more revisions than a cluster writes between a backup and its loss.
 const KubernetesBump = 1_000_000_000
 
-// Rewind brings a state of the past back, exactly: values, leases, and all revisions down
+// Rewind brings a state of the past back, exactly: values, leases, users, roles, and all revisions down
 // to the order within a transaction. What fails leaves nothing behind.
 func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
 	p, err := openPast(ctx, o.Archive, o.Cluster)
@@ -202,6 +202,13 @@ func (p *past) replay(ctx context.Context, m *Manifest, o RewindOptions, b *back
 		}
 		return ctx.Err()
 	})
+	if err != nil {
+		return at, err
+	}
+	auth, err := p.authAt(ctx, m, o.To, &at)
+	if err == nil && auth != nil {
+		err = auth.Write(b)
+	}
 	if err != nil {
 		return at, err
 	}

@@ -46,6 +46,7 @@ type runner struct {
 	store archive.Store
 	w     writer
 	g     gauges
+	auth  authWatcher
 
 	proving sync.Mutex // nothing is removed while it is read
 
@@ -78,7 +79,8 @@ func Run(ctx context.Context, o RunOptions) error {
 	}
 	r := &runner{o: o, store: store, hurry: make(chan struct{}, 1), said: map[string]time.Time{}}
 	r.g = newGauges(o.Care, o.Cluster)
-	r.w = writer{store: store, written: r.g.reached, lag: o.Lag - beat(o.Lag), tell: o.Tell, ttl: r.timesToLive}
+	r.w = writer{store: store, written: r.g.reached, lag: o.Lag - beat(o.Lag), tell: o.Tell, ttl: r.timesToLive, auth: r.auth.take}
+	r.auth.o = &r.o
 	place, err := r.resume(ctx)
 	if err != nil {
 		return err
@@ -88,6 +90,7 @@ func Run(ctx context.Context, o RunOptions) error {
 	defer r.closeSide()
 	defer fulls.Wait()
 	defer cancel()
+	defer r.auth.stop(0)
 	fulls.Go(func() { r.fulls(ctx) })
 	fulls.Go(func() { r.proofs(ctx) })
 	fulls.Go(func() { r.packs(ctx) })
@@ -144,39 +147,41 @@ func (r *runner) resume(ctx context.Context) (follow.Place, error) {
 	} else if err != nil {
 		return follow.Place{}, fmt.Errorf("find the end of the archive: %w", err)
 	}
-	id, revision, err := r.now(ctx)
-	if err != nil {
-		return follow.Place{}, err
-	}
 	var last *Log
 	for _, l := range all {
 		if l.Head.Cluster == r.o.Cluster && l.next == nil && (last == nil || l.Tail.Until.After(last.Tail.Until)) {
 			last = l
 		}
 	}
+	backups, err := List(ctx, r.o.Archive)
+	if err != nil {
+		r.o.Tell(oneLine(err))
+	}
+	r.g.resumed(r.o.Cluster, backups, last) // now, because the cluster may be down for long
+	id, revision, err := r.now(ctx)
+	if err != nil {
+		return follow.Place{}, err
+	}
 	switch {
 	case last == nil:
 		return r.begin(ctx, id, revision, "")
 	case last.Tail.ClusterID != id:
+		r.g.gaps.Inc()
 		return r.begin(ctx, id, revision, fmt.Sprintf("the cluster ID has changed: it is %s and was %s", id, last.Tail.ClusterID))
 	}
 	r.w.resume(last)
-	r.g.reached(&last.Tail)
+	r.auth.confirmed = last.Tail.Until
 	if last.cut { // a name cannot be used again
 		if err := r.w.begin(ctx, r.w.b.Header()); err != nil {
 			return follow.Place{}, err
 		}
 	}
 	r.o.Tell(fmt.Sprintf("resuming after revision %d, seen %s", last.Tail.Last, last.Tail.Until.Format(time.RFC3339)))
-	backups, err := List(ctx, r.o.Archive)
-	if err != nil {
-		r.o.Tell(oneLine(err))
-	}
 	r.log, r.due = r.w.log, time.Now()
 	for _, m := range backups {
 		if l := logOf(all, &m); l != nil && l.end() == last {
 			r.due = m.Taken.Add(r.o.FullEvery)
-			r.g.full.Set(float64(m.Taken.Unix()))
+			r.auth.full.Store(&m)
 		}
 	}
 	return follow.Place{Revision: last.Tail.Last, Digest: last.Tail.Tail}, nil
@@ -190,6 +195,8 @@ func (r *runner) begin(ctx context.Context, id hexid.ID, revision int64, gap str
 	}
 	r.mu.Lock()
 	r.log, r.due, r.rotate = r.w.log, time.Now(), false
+	r.auth.full.Store(nil)
+	r.auth.confirmed = time.Now()
 	r.mu.Unlock()
 	wait.Signal(r.hurry)
 	return follow.Place{Revision: revision}, nil
@@ -198,14 +205,19 @@ func (r *runner) begin(ctx context.Context, id hexid.ID, revision int64, gap str
 // follow archives changes, and begins anew behind each gap.
 func (r *runner) follow(ctx context.Context, place follow.Place) error {
 	for {
+		var followed string
 		err := follow.Run(ctx, follow.Options{Endpoints: r.o.Endpoints, Connect: r.o.Connect, Beat: beat(r.o.Lag), Tell: func(endpoint string, revision int64, why error) {
 			if why == nil {
+				followed = endpoint
 				r.o.Tell(fmt.Sprintf("following %s from revision %d", endpoint, revision+1))
 				return
 			}
-			r.once(fmt.Sprintf("lost %s, trying another member: %s", endpoint, oneLine(why)))
-			_ = r.w.flush(ctx) // fails with ctx only, or again
-		}}, place, func(m segment.Moment) error { return r.take(ctx, m) })
+			r.once(fmt.Sprintf("lost %s, trying another member: %s%s", endpoint, oneLine(why), loginHint(why)))
+			_ = r.flush(ctx) // fails with ctx only, or again
+		}}, place, func(m segment.Moment) error {
+			r.auth.start(ctx, r.w.b.Header(), followed) // a moment shows that the cluster has the archive's history
+			return r.take(ctx, m)
+		})
 		gap := new(follow.GapError)
 		if !errors.As(err, &gap) && ctx.Err() == nil {
 			return err // the archive's
@@ -213,9 +225,9 @@ func (r *runner) follow(ctx context.Context, place follow.Place) error {
 		if ctx.Err() != nil {
 			late, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWords)
 			defer cancel()
-			return errors.Join(err, r.w.flush(late))
+			return errors.Join(err, r.flush(late))
 		}
-		if err := r.w.flush(ctx); err != nil {
+		if err := r.flush(ctx); err != nil {
 			return err
 		}
 		id, revision, err := r.now(ctx)
@@ -229,6 +241,11 @@ func (r *runner) follow(ctx context.Context, place follow.Place) error {
 			return err
 		}
 	}
+}
+
+// flush writes everything that is known, after the follower has lost its member.
+func (r *runner) flush(ctx context.Context) error {
+	return errors.Join(r.w.addAuth(r.auth.stop(r.w.b.Header().Last)), r.w.flush(ctx))
 }
 
 // once tells what is the same every second, as while all members are away, once in a while.
@@ -284,6 +301,7 @@ func (r *runner) fulls(ctx context.Context) {
 			r.due = time.Now().Add(min(r.o.FullEvery, retryFull))
 		} else if r.log == log { // else there was a gap meanwhile, and the next one is due already
 			r.due, r.rotate = time.Now().Add(r.o.FullEvery), true
+			r.auth.full.Store(&m)
 		}
 		r.mu.Unlock()
 		if err != nil {

@@ -320,6 +320,11 @@ func (t *taking) prove(ctx context.Context, path string) (err error) {
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
 	t.m.Revision, t.m.Compacted, t.m.Keys = s.revision, s.compacted, s.kv.Len()
+	auth, err := readAuth(s.b)
+	if err != nil {
+		return err
+	}
+	t.m.Auth = &auth.Version
 	t.m.Versions.Cluster = s.versions.Cluster
 	if t.m.Versions.Storage == "" {
 		t.m.Versions.Storage = s.versions.Storage

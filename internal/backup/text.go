@@ -13,7 +13,7 @@ const maxShown = 80
 
 // KeyText is a key as it is, or quoted if it would not be readable.
 func KeyText(key []byte) string {
-	if readable(key) && !strings.ContainsAny(string(key), " \"") {
+	if readable(key) && !strings.ContainsFunc(string(key), func(r rune) bool { return r == '"' || unicode.IsSpace(r) }) {
 		return string(key)
 	}
 	return strconv.Quote(string(key))

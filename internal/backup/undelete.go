@@ -18,6 +18,7 @@ type UndeleteOptions struct {
 	To               Point
 	Client           *clientv3.Client
 	Overwrite        bool // keys that hold something else, too; else they stay as they are
+	DryRun           bool // write nothing, and list every key in Undeleted.Keys
 }
 
 // Undeleted counts keys.
@@ -26,6 +27,41 @@ type Undeleted struct {
 	Same  int     `json:"same"`  // the cluster has them so
 	Other int     `json:"other"` // they hold something else, and were left alone
 	At    Reached `json:"at"`
+
+	DryRun bool          `json:"dryRun,omitempty"` // nothing was written: the counts say what would happen
+	Keys   []UndeleteKey `json:"keys,omitzero"`    // of a dry run, sorted
+}
+
+// UndeleteAction is what Undelete does with one key.
+type UndeleteAction string
+
+// The actions.
+const (
+	UndeleteCreate    UndeleteAction = "create"    // the key is missing, and is written
+	UndeleteOverwrite UndeleteAction = "overwrite" // it has another value, and is written
+	UndeleteSame      UndeleteAction = "same"      // it already has the archived value
+	UndeleteSkip      UndeleteAction = "skip"      // it has another value, and is left alone
+)
+
+// UndeleteKey is one key of a dry run.
+type UndeleteKey struct {
+	Key      []byte         `json:"key"`
+	Action   UndeleteAction `json:"action"`
+	Revision int64          `json:"revision"` // of the archived value
+	Size     int            `json:"size"`     // of the archived value, in bytes
+}
+
+// undeleteAction decides about an archived key. now is nil if the cluster does not have it.
+func undeleteAction(archived *Entry, now *mvccpb.KeyValue, overwrite bool) UndeleteAction {
+	switch {
+	case now == nil:
+		return UndeleteCreate
+	case bytes.Equal(now.Value, archived.Value):
+		return UndeleteSame
+	case overwrite:
+		return UndeleteOverwrite
+	}
+	return UndeleteSkip
 }
 
 // Bounds of one transaction: members allow 128 operations and 1.5 MiB.
@@ -46,6 +82,9 @@ func Undelete(ctx context.Context, o UndeleteOptions) (n Undeleted, err error) {
 	all, at, err := p.state(ctx, o.To, func(k []byte) bool { return bytes.HasPrefix(k, o.Prefix) })
 	if n.At = at; err != nil {
 		return n, err
+	}
+	if o.DryRun {
+		n.DryRun, n.Keys = true, []UndeleteKey{}
 	}
 	var batch []*Entry
 	size := 0
@@ -78,17 +117,22 @@ func (n *Undeleted) bring(ctx context.Context, o *UndeleteOptions, batch []*Entr
 		var puts []clientv3.Op
 		same, other := 0, 0
 		for i, e := range batch {
-			switch kv := now[i]; {
-			case kv != nil && bytes.Equal(kv.Value, e.Value):
+			kv := now[i]
+			action := undeleteAction(e, kv, o.Overwrite)
+			if o.DryRun {
+				n.Keys = append(n.Keys, UndeleteKey{e.Key, action, e.Revision, len(e.Value)})
+			}
+			switch action {
+			case UndeleteSame:
 				same++
-			case kv != nil && !o.Overwrite:
+			case UndeleteSkip:
 				other++
-			default:
+			case UndeleteCreate, UndeleteOverwrite:
 				still = append(still, clientv3.Compare(clientv3.ModRevision(string(e.Key)), "=", kv.GetModRevision()))
 				puts = append(puts, clientv3.OpPut(string(e.Key), string(e.Value)))
 			}
 		}
-		done := len(puts) == 0
+		done := len(puts) == 0 || o.DryRun
 		if !done {
 			r, err := o.Client.Txn(ctx).If(still...).Then(puts...).Commit()
 			if err != nil {

@@ -34,6 +34,8 @@ type writer struct {
 	// written hears of each segment that is in the archive; may be nil.
 	written func(*segment.Header)
 	ttl     func(ctx context.Context, leases map[hexid.ID]int64) // learns how long they live
+	// auth returns the waiting states of the users and roles up to a key revision; may be nil.
+	auth func(keyRevision int64) []segment.AuthRecord
 
 	log    string
 	b      *segment.Builder
@@ -69,7 +71,7 @@ func (w *writer) resume(l *Log) {
 // after begins the segment that follows another.
 func (w *writer) after(h *segment.Header, sum string) {
 	w.b = segment.NewBuilder(segment.Header{Cluster: h.Cluster, ClusterID: h.ClusterID, Number: h.Number + 1, Before: sum,
-		First: h.Last + 1, From: h.Until, Tail: h.Tail})
+		First: h.Last + 1, From: h.Until, Tail: h.Tail, Auth: h.Auth})
 	w.oldest, w.leases = time.Time{}, map[hexid.ID]int64{}
 }
 
@@ -100,6 +102,11 @@ func (w *writer) add(ctx context.Context, m segment.Moment) error {
 	if len(m.Events) > 0 && w.oldest.IsZero() {
 		w.oldest = time.Now()
 	}
+	if w.auth != nil {
+		if err := w.addAuth(w.auth(w.b.Header().Last)); err != nil {
+			return err
+		}
+	}
 	h, idle := w.b.Header(), w.oldest.IsZero()
 	if idle && h.Until.Sub(h.From) < idleEvery || !idle && time.Since(w.oldest) < w.lag && h.Bytes < fullSegment {
 		return nil // more may come
@@ -107,9 +114,22 @@ func (w *writer) add(ctx context.Context, m segment.Moment) error {
 	return w.write(ctx)
 }
 
+// addAuth adds states of the users and roles, which are then due like changes of keys.
+func (w *writer) addAuth(records []segment.AuthRecord) error {
+	for _, r := range records {
+		if err := w.b.AddAuth(r); err != nil {
+			return err
+		}
+		if w.oldest.IsZero() || r.Time.Before(w.oldest) {
+			w.oldest = r.Time
+		}
+	}
+	return nil
+}
+
 // flush writes what is known and not written: changes, or that there were none for a while.
 func (w *writer) flush(ctx context.Context) error {
-	if h := w.b.Header(); !h.Until.After(h.From) {
+	if h := w.b.Header(); h.Bytes == 0 && !h.Until.After(h.From) {
 		return nil
 	}
 	return w.write(ctx)

@@ -22,7 +22,7 @@ import (
 	"theseus/internal/bytesize"
 )
 
-// careFlags are those of Care, of prune, and of verify.
+// careFlags are those of Care, of prune and verify, and --dry-run of undelete.
 type careFlags struct {
 	care        backup.Care
 	dry, all    bool
@@ -41,6 +41,8 @@ func (f *careFlags) add(fs *flag.FlagSet, verb string) {
 		fs.StringVar(&f.metricsURLs, "listen-metrics-urls", "", "")
 	case "prune":
 		fs.Func("keep", "", keep)
+		fs.BoolVar(&f.dry, "dry-run", false, "")
+	case "undelete":
 		fs.BoolVar(&f.dry, "dry-run", false, "")
 	case "verify":
 		fs.BoolVar(&f.all, "all", false, "")

@@ -36,7 +36,7 @@ const Usage = `NAME
 USAGE
   theseus backup run --archive LOCATION --endpoints URL[,URL...] [--full-every 6h] [--backup-lag 1s]
   theseus backup restore --archive LOCATION (--at TIME | --revision N) --data-dir DIR [flags]
-  theseus backup undelete --archive LOCATION --prefix P (--at TIME | --revision N) --endpoints URL[,URL...]
+  theseus backup undelete --archive LOCATION --prefix P (--at TIME | --revision N) --endpoints URL[,URL...] [--dry-run]
   theseus backup get KEY --archive LOCATION [--at TIME | --revision N]
   theseus backup log --archive LOCATION [--prefix P] [--since WHEN] [--until WHEN]
   theseus backup diff WHEN WHEN --archive LOCATION [--prefix P]
@@ -48,6 +48,8 @@ USAGE
   run works until it is stopped. It takes a full backup at every interval, as take does, and archives
   each change within a second. It survives the loss of a member, and after a restart it resumes where
   the archive ends. Changes that were compacted before it could read them are recorded as a gap.
+  Changes to users and roles are archived too: at once from Theseus, and within about 30 seconds from
+  etcd 3.5 and later. With older etcd, only full backups have them.
 
   restore recreates the exact state at a time or revision, as the data directory of one member or of
   all members of a new cluster. undelete writes deleted keys back to the running cluster and leaves
@@ -120,6 +122,7 @@ FLAGS
 
   undelete:
   --overwrite             also restore keys that now have a different value
+  --dry-run               list what would be written and what would be left alone, and change nothing
 
   restore:
   --data-dir DIR          directory to create; must be empty or absent. Without --name, DIR/NAME for each member
@@ -239,10 +242,13 @@ func (c *command) parse(verb string, args []string) error {
 		c.careFlags.add(fs, verb)
 	case "prune", "verify":
 		c.careFlags.add(fs, verb)
+	case "undelete":
+		c.careFlags.add(fs, verb)
+		c.pastFlags.add(fs)
 	case "restore":
 		c.restoreFlags.add(fs)
 		fallthrough
-	case "undelete", "get", "log", "diff":
+	case "get", "log", "diff":
 		c.pastFlags.add(fs)
 	}
 	parse.Flags(fs)

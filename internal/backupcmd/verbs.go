@@ -1,16 +1,19 @@
 package backupcmd
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"theseus/internal/backup"
+	"theseus/internal/bytesize"
 )
 
 type runFlags struct{ fullEvery, lag time.Duration }
@@ -157,6 +160,9 @@ func (c *command) restore(ctx context.Context) error {
 	}
 	_, _ = fmt.Fprintf(c.stdout, "%s\n", at)
 	c.warn(at)
+	if a := at.Auth; a != nil && a.Revision > 1 { // at revision 1 there never was a user or role
+		_, _ = fmt.Fprintln(c.stdout, a)
+	}
 	for _, note := range backup.V2Notes(at, len(members) > 0, c.file != "") {
 		_, _ = fmt.Fprintln(c.stdout, note)
 	}
@@ -184,7 +190,7 @@ func (c *command) undelete(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = cli.Close() }()
-	n, err := backup.Undelete(ctx, backup.UndeleteOptions{Archive: c.archive, Cluster: c.cluster, Prefix: []byte(c.prefix), To: c.at, Client: cli, Overwrite: c.overwrite})
+	n, err := backup.Undelete(ctx, backup.UndeleteOptions{Archive: c.archive, Cluster: c.cluster, Prefix: []byte(c.prefix), To: c.at, Client: cli, Overwrite: c.overwrite, DryRun: c.dry})
 	if err != nil {
 		return err
 	}
@@ -192,8 +198,29 @@ func (c *command) undelete(ctx context.Context) error {
 	if c.format == "json" {
 		return encode(c.stdout, n)
 	}
+	if c.dry {
+		return showDryRun(c.stdout, &n)
+	}
 	_, _ = fmt.Fprintf(c.stdout, "restored %d keys as of revision %d; %d already had that value, and %d have a different value and were skipped\n", n.Put, n.At.Revision, n.Same, n.Other)
 	return nil
+}
+
+func showDryRun(to io.Writer, n *backup.Undeleted) error {
+	w := bufio.NewWriter(to) // keeps the first error for Flush
+	for _, k := range n.Keys {
+		detail := fmt.Sprintf("%s from revision %d", bytesize.Text(int64(k.Size)), k.Revision)
+		switch k.Action {
+		case backup.UndeleteSame:
+			detail = "already has that value"
+		case backup.UndeleteSkip:
+			detail = "has a different value; --overwrite replaces it"
+		case backup.UndeleteCreate, backup.UndeleteOverwrite:
+		}
+		_, _ = fmt.Fprintf(w, "%-9s  %s  (%s)\n", k.Action, backup.KeyText(k.Key), detail)
+	}
+	_, _ = fmt.Fprintf(w, "--dry-run: nothing was written; would restore %d keys as of revision %d; %d already have that value, and %d have a different value and would be skipped\n",
+		n.Put, n.At.Revision, n.Same, n.Other)
+	return w.Flush()
 }
 
 func (c *command) get(ctx context.Context) error {
@@ -227,32 +254,48 @@ func seenText(e *backup.Entry) string {
 
 func (c *command) log(ctx context.Context) error {
 	empty := true
-	err := backup.History(ctx, c.archive, c.cluster, []byte(c.prefix), c.since, c.until, func(e *backup.Entry, gap string) error {
+	err := backup.Events(ctx, c.archive, c.cluster, []byte(c.prefix), c.since, c.until, func(e backup.Event) error {
 		empty = false
 		if c.format == "json" {
-			if e == nil {
-				return encodeLine(c.stdout, map[string]string{"gap": gap})
-			}
-			return encodeLine(c.stdout, e)
+			return encodeEvent(c.stdout, e)
 		}
-		if e == nil {
-			_, err := fmt.Fprintf(c.stdout, "GAP: %s\n", gap)
-			return err
-		}
-		late, what := " ", "put     "+backup.KeyText(e.Key)+" "+backup.ValueText(e.Value)
-		if e.Late {
-			late = "<"
-		}
-		if e.Deleted {
-			what = "delete  " + backup.KeyText(e.Key)
-		}
-		_, err := fmt.Fprintf(c.stdout, "%-10d %s%s  %s\n", e.Revision, late, e.Seen.Local().Format("2006-01-02 15:04:05.000"), what)
+		_, err := fmt.Fprintln(c.stdout, eventText(e))
 		return err
 	})
 	if err == nil && empty && c.since != (backup.Point{}) { // show how --since was read
 		_, _ = fmt.Fprintf(c.stderr, "no changes found from %s to %s\n", c.since, c.until)
 	}
 	return err
+}
+
+func encodeEvent(w io.Writer, e backup.Event) error {
+	switch {
+	case e.Entry != nil:
+		return encodeLine(w, e.Entry)
+	case e.Auth != nil:
+		return encodeLine(w, map[string]*backup.AuthChange{"auth": e.Auth})
+	}
+	return encodeLine(w, map[string]string{"gap": e.Gap})
+}
+
+func eventText(e backup.Event) string {
+	line := func(revision int64, seen time.Time, late bool, what string) string {
+		mark := " "
+		if late {
+			mark = "<"
+		}
+		return fmt.Sprintf("%-10d %s%s  %s", revision, mark, seen.Local().Format("2006-01-02 15:04:05.000"), what)
+	}
+	switch kv := e.Entry; {
+	case e.Auth != nil:
+		return line(e.Auth.KeyRevision, e.Auth.Seen, e.Auth.Late, "auth    "+e.Auth.String())
+	case kv == nil:
+		return "GAP: " + e.Gap
+	case kv.Deleted:
+		return line(kv.Revision, kv.Seen, kv.Late, "delete  "+backup.KeyText(kv.Key))
+	default:
+		return line(kv.Revision, kv.Seen, kv.Late, "put     "+backup.KeyText(kv.Key)+" "+backup.ValueText(kv.Value))
+	}
 }
 
 func (c *command) diff(ctx context.Context) error {

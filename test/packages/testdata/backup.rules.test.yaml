@@ -38,3 +38,19 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: [{labels: '{alertname="theseusBackupRestarting"}', value: 1}, {labels: '{alertname="theseusBackupGap"}', value: 1}]
+  - name: the last backup grows old, and a restart shows 0 for one scrape
+    interval: 1m
+    input_series:
+      - {series: 'theseus_backup_full_timestamp_seconds{job="b",instance="1",cluster="old"}', values: 60x1500}
+      - {series: 'theseus_backup_changes_timestamp_seconds{job="b",instance="1",cluster="old"}', values: 0+60x1500}
+      - {series: 'theseus_backup_full_timestamp_seconds{job="b",instance="2",cluster="behind"}', values: 0+60x1500}
+      - {series: 'theseus_backup_changes_timestamp_seconds{job="b",instance="2",cluster="behind"}', values: 0+60x1440 86400x60}
+      - {series: 'theseus_backup_full_timestamp_seconds{job="b",instance="3",cluster="restarts"}', values: 0+60x1458 0 87480x40}
+      - {series: 'theseus_backup_changes_timestamp_seconds{job="b",instance="3",cluster="restarts"}', values: 0+60x1458 0 87600+60x40}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 24h, exp_samples: []}
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 24h19m
+        exp_samples:
+          - {labels: '{alertname="theseusBackupOld",cluster="old"}', value: 1}
+          - {labels: '{alertname="theseusBackupBehind",cluster="behind"}', value: 1}

@@ -1,0 +1,113 @@
+package backup
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"theseus/archive"
+	"theseus/internal/authstate"
+	"theseus/segment"
+)
+
+func TestPrecedes(t *testing.T) {
+	taken := time.Unix(1000, 0)
+	before, after := taken.Add(-time.Second), taken.Add(time.Minute)
+	current, released := &Manifest{Revision: 10, Taken: taken, Auth: &AuthVersion{Revision: 5}}, &Manifest{Revision: 10, Taken: taken}
+	for name, k := range map[string]struct {
+		m    *Manifest
+		mark segment.AuthMark
+		want bool
+	}{
+		"in the snapshot":             {current, segment.AuthMark{Revision: 5, KeyRevision: 10, Time: before}, false},
+		"older than the snapshot":     {current, segment.AuthMark{Revision: 4, Enabled: true, KeyRevision: 10, Time: before}, false},
+		"changed during the download": {current, segment.AuthMark{Revision: 6, KeyRevision: 10, Time: before}, true},
+		"enabled during the download": {current, segment.AuthMark{Revision: 5, Enabled: true, KeyRevision: 10, Time: before}, true},
+		"before older keys":           {current, segment.AuthMark{Revision: 6, KeyRevision: 9, Time: before}, false},
+		"the cluster was restored":    {current, segment.AuthMark{Revision: 3, KeyRevision: 10, Time: after}, true},
+		"before a backup of 0.2.0":    {released, segment.AuthMark{Revision: 6, KeyRevision: 10, Time: before}, false},
+		"after a backup of 0.2.0":     {released, segment.AuthMark{Revision: 6, KeyRevision: 10, Time: after}, true},
+	} {
+		if got := k.m.precedes(&k.mark); got != k.want {
+			t.Errorf("%s: %t, want %t", name, got, k.want)
+		}
+	}
+}
+
+// authArchive writes two logs. Auth revision n is seen at second 10n and key revision n, each in
+// a segment of its own. The second log begins after auth revision 3.
+func authArchive(t *testing.T) (dir string, p *past) {
+	t.Helper()
+	ctx := t.Context()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir = t.TempDir()
+	store, err := archive.Open("dir:" + dir)
+	check(err)
+	w := writer{store: store}
+	check(w.begin(ctx, segment.Header{Cluster: "prod", First: 2, From: time.Unix(10, 0)}))
+	p = &past{store: store, backups: []Manifest{{ID: "first", Log: w.log, Revision: 1, Taken: time.Unix(10, 0), Auth: &AuthVersion{Revision: 1}}}}
+	for n := int64(2); n <= 5; n++ {
+		seen, sample := time.Unix(10*n, 0), authstate.Sample{State: authstate.State{Version: AuthVersion{Revision: uint64(n)}}}
+		data, err := sample.Encode()
+		check(err)
+		check(w.add(ctx, segment.Moment{Time: seen, Events: []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte("k"), ModRevision: n}}}}))
+		check(w.addAuth([]segment.AuthRecord{{AuthMark: segment.AuthMark{Revision: uint64(n), Sum: sample.State.Sum(), KeyRevision: n, Time: seen}, Data: data}}))
+		check(w.flush(ctx))
+		if n == 3 {
+			check(w.rotate(ctx))
+			p.backups = append(p.backups, Manifest{ID: "second", Log: w.log, Revision: 3, Taken: seen, Auth: &AuthVersion{Revision: 3}})
+		}
+	}
+	check(w.write(ctx))
+	return dir, p
+}
+
+// TestAuthAt finds the users of a point in single segments, in packs, after pruning and beside damage.
+func TestAuthAt(t *testing.T) {
+	ctx := t.Context()
+	// expect takes 0 for an error.
+	expect := func(p *past, from int, to Point, want uint64) {
+		t.Helper()
+		p.logs, _ = logs(ctx, p.store)
+		var at Reached
+		if _, err := p.authAt(ctx, &p.backups[from], to, &at); (err != nil) != (want == 0) || err == nil && at.Auth.Revision != want {
+			t.Errorf("from %s to %s: %v, %v; want auth revision %d", p.backups[from].ID, to, at.Auth, err, want)
+		}
+	}
+	_, p := authArchive(t)
+	for range 2 {
+		for n := int64(1); n <= 5; n++ {
+			expect(p, 0, Point{Revision: n}, uint64(n))
+			expect(p, 0, Point{Time: time.Unix(10*n+9, 0)}, uint64(n))
+		}
+		for _, m := range p.backups {
+			if err := newPacker(p.store, packSegments, packBytes).log(ctx, m.Log, true); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if err := (&Fate{Name: p.backups[0].Log + logSuffix}).remove(ctx, p.store); err != nil {
+		t.Fatal(err)
+	}
+	expect(p, 1, Point{Revision: 3}, 3)
+	expect(p, 1, Point{}, 5)
+
+	dir, p := authArchive(t)
+	damage := func(number int64) {
+		if err := os.WriteFile(filepath.Join(dir, segmentName(p.backups[1].Log, number)), []byte("damaged"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	damage(3) // auth revision 4, which 5 replaces
+	expect(p, 1, Point{}, 5)
+	damage(5)
+	expect(p, 1, Point{}, 0)
+}
