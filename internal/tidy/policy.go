@@ -117,6 +117,7 @@ var impure = []string{"math/rand", "math/rand/v2", "log", "log/slog", "net", "ne
 const (
 	maxFunctionLines = 70
 	maxFileLines     = 800
+	maxPackageLines  = 5500 // without tests; packages under test/ are exempt
 )
 
 // Size limits of a type.

@@ -173,6 +173,21 @@ func TestSizes(t *testing.T) {
 	}
 }
 
+func TestPackageSizes(t *testing.T) {
+	_, all := load(t)
+	lines := map[string]int{}
+	for _, s := range all {
+		if !s.test && !within(s.folder, "test") {
+			lines[s.folder] += s.lines
+		}
+	}
+	for folder, n := range lines {
+		if n > maxPackageLines {
+			t.Errorf("%s: %d lines without tests; the limit is %d: split the package", folder, n, maxPackageLines)
+		}
+	}
+}
+
 // typeSizes counts the methods and fields of every type by hand.
 func typeSizes(all []source) map[string]size {
 	sizes := map[string]size{}
