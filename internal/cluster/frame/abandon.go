@@ -1,7 +1,6 @@
 package frame
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
@@ -51,7 +50,7 @@ func Abandon(rc *runcli.Call, args []string) error {
 	if err := c.show(*p, done); err != nil || c.dryRun {
 		return err
 	}
-	if refusal := (*Refusal)(nil); errors.As(c.confirm(context.Background(), c.env.Command("abandon")), &refusal) {
+	if refusal := (*Refusal)(nil); errors.As(c.confirm(c.env.Command("abandon")), &refusal) {
 		return c.refuse(refusal)
 	}
 	if err := c.end(endAbandoned); err != nil {

@@ -59,9 +59,7 @@ func (cmd Command) Run(rc *runcli.Call, args []string) error {
 		return err
 	}
 	defer c.close()
-	ctx, done := c.Interruptible("stopping at the next safe point")
-	defer done()
-	err = c.run(ctx, cmd, job, request)
+	err = c.run(cmd, job, request)
 	if refusal := (*Refusal)(nil); errors.As(err, &refusal) {
 		return c.refuse(refusal)
 	}
@@ -156,7 +154,7 @@ func (c *call) unfinished() (*Plan, map[string]bool, error) {
 }
 
 // run resumes the unfinished run, or plans and starts a new one.
-func (c *call) run(ctx context.Context, cmd Command, job Job, request []string) error {
+func (c *call) run(cmd Command, job Job, request []string) error {
 	earlier, done, err := c.unfinished()
 	if err != nil {
 		return err
@@ -166,11 +164,16 @@ func (c *call) run(ctx context.Context, cmd Command, job Job, request []string) 
 	case earlier.Cluster != c.env.Inventory.Cluster:
 		return &Refusal{Why: fmt.Sprintf("%s holds an unfinished run for cluster %s", c.dir(), earlier.Cluster), Next: "give each cluster its own state directory in the inventory"}
 	case earlier.Command == cmd.Name && slices.Equal(earlier.Request, request):
-		return c.resume(ctx, job, *earlier, done)
+		return c.resume(job, *earlier, done)
 	case !cmd.Supersedes || earlier.Command == cmd.Name:
 		return &Refusal{Why: "an earlier command is unfinished", Next: c.env.again(*earlier) + " resumes it, " + c.env.Command("abandon") + " gives it up"}
 	}
+	ctx, release := c.Interruptible("stopping")
 	p, err := job.Plan(ctx, c.env)
+	if ctx.Err() != nil { // members that were not asked would look dead
+		err = errors.New("interrupted; nothing was changed")
+	}
+	release() // at the prompt, Ctrl-C ends the program at once
 	if err != nil {
 		return c.env.Inventory.ExplainLogin(err)
 	}
@@ -181,28 +184,28 @@ func (c *call) run(ctx context.Context, cmd Command, job Job, request []string) 
 	if err := c.show(p, nil); err != nil || c.dryRun || len(p.Steps) == 0 {
 		return err
 	}
-	if err := c.confirm(ctx, c.env.again(p)); err != nil {
+	if err := c.confirm(c.env.again(p)); err != nil {
 		return err
 	}
 	if err := c.begin(p); err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
-	return c.walk(ctx, job, p)
+	return c.walk(job, p)
 }
 
-func (c *call) resume(ctx context.Context, job Job, p Plan, done map[string]bool) error {
+func (c *call) resume(job Job, p Plan, done map[string]bool) error {
 	shown := p
 	shown.Summary = append([]string{"Resuming an unfinished run."}, p.Summary...)
 	if err := c.show(shown, done); err != nil || c.dryRun {
 		return err
 	}
-	if err := c.confirm(ctx, c.env.again(p)); err != nil {
+	if err := c.confirm(c.env.again(p)); err != nil {
 		return err
 	}
 	for _, id := range p.stale(done) {
 		delete(c.journal.Progress.Done, id)
 	}
-	return c.walk(ctx, job, p)
+	return c.walk(job, p)
 }
 
 // begin archives the previous run and starts the journal of a new one.
@@ -225,11 +228,11 @@ func (c *call) end(text string) error {
 }
 
 // confirm asks whether to go ahead. again is the command line without --yes.
-func (c *call) confirm(ctx context.Context, again string) error {
+func (c *call) confirm(again string) error {
 	if c.yes {
 		return nil
 	}
-	if _, ask := c.Terminal(); ask != nil && ask("\nContinue?") && ctx.Err() == nil {
+	if _, ask := c.Terminal(); ask != nil && ask("\nContinue?") {
 		return nil
 	}
 	return &Refusal{Why: "not confirmed", Next: again + " --yes"}
@@ -244,7 +247,9 @@ func declined(err error, again string) error {
 }
 
 // walk runs the steps that are not done yet.
-func (c *call) walk(ctx context.Context, job Job, p Plan) error {
+func (c *call) walk(job Job, p Plan) error {
+	ctx, release := c.Interruptible("stopping at the next safe point")
+	defer release()
 	if err := c.journal.Append(journal.Record[Step]{Kind: journal.Resume, Text: c.env.again(p)}); err != nil {
 		return err
 	}

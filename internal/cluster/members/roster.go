@@ -163,6 +163,15 @@ func (r roster) byURL(urls []string) (member, bool) {
 	})
 }
 
+// definedBy finds the member that d defines. If the URLs match none, it goes by the inventory's
+// name, so that a changed address cannot bypass a quorum check.
+func (r roster) definedBy(d definition) (member, bool) {
+	if m, ok := r.find(d.runs); ok {
+		return m, true
+	}
+	return r.find(func(m member) bool { return m.Listed && m.View.Name == d.Name })
+}
+
 // voters returns the voting members, except those with the given IDs.
 func (r roster) voters(except ...uint64) []member {
 	return slices.DeleteFunc(slices.Clone(r.Members), func(m member) bool { return m.Learner || slices.Contains(except, m.ID) })

@@ -222,7 +222,7 @@ func (s *step) stop(ctx context.Context) (string, error) {
 
 // release makes sure that the cluster can do without the running member that d defines.
 func (s *step) release(ctx context.Context, r roster, d definition) error {
-	m, ok := r.find(d.runs)
+	m, ok := r.definedBy(d)
 	switch {
 	case !ok:
 		return nil
@@ -354,7 +354,7 @@ func (s *step) dispensable(ctx context.Context, d definition) bool {
 	if err != nil {
 		return s.blind() || s.restarts() && len(s.env.Inventory.Members) <= 2
 	}
-	m, ok := r.find(d.runs)
+	m, ok := r.definedBy(d)
 	return ok && r.spare(m)
 }
 
