@@ -62,6 +62,7 @@ interop-full: peers build ## run the full matrix of mixed etcd and Theseus clust
 	THESEUS_FULL=1 $(GO) test -timeout 60m ./ctl ./internal/v2ctl
 	THESEUS_FULL=1 THESEUS_REQUIRE_PEERS=1 $(GO) test -timeout 60m -parallel 2 -v ./test/interop
 	THESEUS_FULL=1 THESEUS_REQUIRE_PEERS=1 $(GO) test -timeout 60m -v ./test/faults
+	THESEUS_FULL=1 THESEUS_REQUIRE_PEERS=1 $(GO) test -timeout 60m -v ./test/clusterops
 	THESEUS_FULL=1 THESEUS_REQUIRE_PEERS=1 $(GO) test -timeout 60m -parallel 4 -v ./test/recovery
 	THESEUS_FULL=1 THESEUS_REQUIRE_PEERS=1 $(GO) test -timeout 60m -p 1 -parallel 1 -v -run 'TestOldest|TestV2_|TestPatroni|TestSamples|TestOnePass_auth|TestRehearse_(password|beforeDowngrades)' ./test/upgrade ./upgrade/internal/rehearsal
 
