@@ -321,3 +321,24 @@ func TestAskStanding(t *testing.T) {
 		}
 	}
 }
+
+// TestReplacementResumesInSmallerCluster: a replacement was killed with an empty log, and the other
+// members of --initial-cluster cannot rejoin before it has been promoted.
+func TestReplacementResumesInSmallerCluster(t *testing.T) {
+	s := newStopped(t, running)
+	s.InitialCluster = map[string][]string{"missing": {"http://127.0.0.1:9"}}
+	for _, m := range s.Members {
+		s.InitialCluster[m.Name] = m.PeerURLs
+	}
+	must(t, os.RemoveAll(s.DataDir))
+	o, x := s.opener(t), &Opened{Start: Start{Cluster: s.Cluster}}
+	must(t, o.WriteNote(Note{Cluster: hexid.ID(s.ID), Old: 1}))
+	must(t, o.create(x))
+	x.close()
+	x, err := s.opener(t).Open(t.Context(), nil)
+	must(t, err)
+	defer x.close()
+	if !x.Joining || x.Self != s.Cluster.Self || len(x.Members) != 2 {
+		t.Errorf("it starts as %+v", x.Start)
+	}
+}
