@@ -152,10 +152,10 @@ func (s *Shell) runThere(ctx context.Context, argv []string, stdin io.Reader, ou
 		// The output is still the session's until Run has returned.
 		_ = session.Close()
 		select {
-		case <-ended:
+		case <-ended: //nolint:errcheck // the cause of ctx is the error
 		case <-time.After(time.Second):
 			s.drop() // the connection hangs: the next command makes a new one
-			<-ended
+			<-ended  //nolint:errcheck // as above
 		}
 		return 0, context.Cause(ctx)
 	}

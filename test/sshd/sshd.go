@@ -48,7 +48,7 @@ func Start(t *testing.T, more ...func(*Server) string) *Server {
 	if me.Uid == "0" {
 		must(t, os.MkdirAll("/run/sshd", 0o755)) // where an sshd that root starts puts itself
 	}
-	lines := ""
+	lines := "SetEnv HOME=" + s.Dir + "\n" // so that no session runs the user's login scripts
 	for _, f := range more {
 		lines += f(s)
 	}

@@ -1,10 +1,17 @@
 package systemd
 
 import (
+	"context"
+	"io"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"theseus/internal/executor"
+	"theseus/internal/hostshell"
+	"theseus/test/hosttest"
 )
 
 func TestOutdatedDropIn(t *testing.T) {
@@ -38,5 +45,33 @@ func TestSettingsIn(t *testing.T) {
 	want := loaded{"User": "b", "Group": "", "Environment": `"B=2 3" ETCD_NAME=m`, "EnvironmentFiles": "/etc/default/etcd\n", "WorkingDirectory": "", "StateDirectory": ""}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// TestDefinitionBeforeReload reads real files that were edited after systemd loaded them. Only the
+// answer of systemctl is given; TestSystemd does the same with a real systemd.
+func TestDefinitionBeforeReload(t *testing.T) {
+	dir := t.TempDir()
+	unit, variables := filepath.Join(dir, "unit"), filepath.Join(dir, "variables")
+	hosttest.WriteFile(t, variables, "ETCD_NAME=new\n")
+	x := open(t, executor.Spec{Unit: "theseus-test-definition"}).(*systemd)
+	x.Local = func(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) {
+		if argv[0] != "systemctl" {
+			return hostshell.RunHere(ctx, argv, stdin, out, said)
+		}
+		_, err := io.WriteString(out, "LoadState=loaded\nActiveState=activating\nSubState=auto-restart\nMainPID=0\nNeedDaemonReload=yes\n"+
+			"Environment=ETCD_NAME=old\nUser=old\nFragmentPath="+unit+"\n")
+		return 0, err
+	}
+	for _, command := range []string{
+		"/opt/none/etcd --data-dir=${STATE_DIRECTORY}",
+		"/opt/none/theseus serve --data-dir=%S/kv",
+		`/bin/bash -c "GOMAXPROCS=$(nproc) /opt/none/etcd --data-dir=\"${STATE_DIRECTORY}\""`,
+	} {
+		hosttest.WriteFile(t, unit, "[Service]\nUser=kv\nStateDirectory=kv\nEnvironmentFile=-"+variables+"\nExecStart="+command+"\n")
+		d, err := x.Definition(t.Context())
+		if err != nil || strings.Join(d.Args, " ") != "--data-dir=/var/lib/kv" || d.Env["ETCD_NAME"] != "new" || d.Owner != "kv" || !d.Active {
+			t.Errorf("%s: %+v, %v", command, d, err)
+		}
 	}
 }
