@@ -105,6 +105,9 @@ func TestCertificates(t *testing.T) {
 		}) {
 			t.Errorf("no peer certificate of m3: %+v", got.Certificates)
 		}
+		if b.Ours() && !slices.ContainsFunc(got.Certificates, func(x glance.Certificate) bool { return x.Use == glance.PeerCACertificate && x.Days == 730 }) {
+			t.Errorf("no peer CA from the members' metrics: %+v", got.Certificates)
+		}
 		says(t, top(ca.clientFlags(m1, "old", expired)...), 3, "client certificate expired", "renew the certificate that --cert names")
 		ca.serverFlags(m3, 20*day+time.Hour, year)
 		says(t, top(flags...), 0, "; 1 warning", "m3: the server certificate expires in 20 days")
