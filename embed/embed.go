@@ -294,7 +294,7 @@ func (m *Member) show(web, metrics http.Handler, grpc frontConn) {
 func (m *Member) serveClients() {
 	web := &http.Server{Handler: &m.web, ErrorLog: zap.NewStdLog(zap.NewNop()), ReadHeaderTimeout: sniffTimeout}
 	for _, l := range m.ls.clients {
-		s := newSplitter(l, func(c net.Conn, head []byte) { m.front.Load().serve(c, head) })
+		s := newSplitter(l, m.serveGRPC)
 		if len(m.ls.http) == 0 {
 			s.short = m.newV2Server()
 		}
@@ -314,6 +314,15 @@ func (m *Member) serveClients() {
 		m.serveHTTP(web, l)
 		m.logServing(l, "http")
 	}
+}
+
+// serveGRPC hands a connection to the front. A member that ended before it could serve has none.
+func (m *Member) serveGRPC(c net.Conn, head []byte) {
+	if f := m.front.Load(); f != nil {
+		f.serve(c, head)
+		return
+	}
+	_ = c.Close()
 }
 
 func (m *Member) closeServers() {
