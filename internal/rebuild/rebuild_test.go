@@ -134,7 +134,7 @@ func TestEntriesBeyondTheCommitIndexAreKept(t *testing.T) {
 			if next.ClusterID != clusterID || next.MemberID != 12 || next.LastTerm < 1_000_000 || next.LastIndex < 1_000_000_000 {
 				t.Errorf("new log = %+v", next)
 			}
-			want := rebuild.State{Revision: 4, Keys: 3, Version: must(version.Parse(cluster)), Members: to.Members, Removed: []uint64{1, 2, 3, 9}, PinTTL: 999}
+			want := rebuild.State{Revision: 4, Keys: 3, AuthRevision: 2, Version: must(version.Parse(cluster)), Members: to.Members, Removed: []uint64{1, 2, 3, 9}, PinTTL: 999}
 			if diff := cmp.Diff(want, again.State); diff != "" {
 				t.Error(diff)
 			}

@@ -30,12 +30,14 @@ var ErrTooOld = errors.New("the data is older than cluster version 3.4")
 type State struct {
 	Revision int64
 	Keys     int64
-	Version  version.Version // the cluster version; zero if none was decided
-	Members  []member.Member
-	Removed  []uint64
-	Corrupt  []uint64 // the members that a CORRUPT alarm names
-	PinTTL   int64    // the granted TTL of the version pin in seconds; 0 without a pin
-	HasV2    bool     // v2 clients have stored something
+	// AuthRevision counts the changes to users and roles.
+	AuthRevision uint64
+	Version      version.Version // the cluster version; zero if none was decided
+	Members      []member.Member
+	Removed      []uint64
+	Corrupt      []uint64 // the members that a CORRUPT alarm names
+	PinTTL       int64    // the granted TTL of the version pin in seconds; 0 without a pin
+	HasV2        bool     // v2 clients have stored something
 }
 
 // Database is a closed database file with no log left to apply.
@@ -115,6 +117,7 @@ func describe(path string, m *machine.Machine) (*Database, error) {
 		Members: members.Members(), Removed: members.RemovedIDs(), HasV2: members.V2().HasUserContent(),
 	}}
 	db.Revision, _ = m.KV().Revision()
+	db.AuthRevision = m.Auth().Revision()
 	db.Version, _ = members.Version()
 	if !db.Version.IsZero() && db.Version.Less(Oldest) {
 		return nil, fmt.Errorf("%w: it is at %s", ErrTooOld, db.Version.MinorString())

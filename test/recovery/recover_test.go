@@ -6,7 +6,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -247,11 +249,12 @@ func TestOldMembersStayOut(t *testing.T) {
 	}
 }
 
-// A pinned cluster of etcd 3.5 and Theseus, with an alarm, moves to new addresses with all its data.
+// A pinned cluster of etcd 3.5 and Theseus, with an alarm and v2 data, moves to new addresses with all its data.
 func TestRecoverMixedClusterAtNewAddresses(t *testing.T) {
 	t.Parallel()
-	c := clusterops.New(t, clusterops.Options{Binary: cluster.Etcd(t, "3.5")})
+	c := clusterops.New(t, clusterops.Options{Binary: cluster.Etcd(t, "3.5"), Args: []string{"--enable-v2"}})
 	client, ctx := c.Client(), t.Context()
+	v2(t, http.MethodPut, c.Member("m1"), "old?value=from-v2")
 	revision := put(t, client, "key", "value")
 	_, err := pb.NewLeaseClient(client.ActiveConnection()).LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: version.HoldLease, TTL: version.HoldTTL(time.Now(), 0)})
 	check(t, err)
@@ -275,6 +278,23 @@ func TestRecoverMixedClusterAtNewAddresses(t *testing.T) {
 	if pin, err := c.Client().TimeToLive(ctx, version.HoldLease); err != nil || pin.TTL <= 0 {
 		t.Errorf("the version pin: %+v, %v", pin, err)
 	}
+	for _, m := range c.Members {
+		if got := v2(t, http.MethodGet, m, "old"); !strings.Contains(got, "from-v2") {
+			t.Errorf("the v2 key on %s: %s", m.Name, got)
+		}
+	}
+}
+
+// v2 sends a request for a v2 key, and returns the response.
+func v2(t *testing.T, method string, m *clusterops.Member, key string) string {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), method, m.ClientURL()+"/v2/keys/"+key, nil)
+	check(t, err)
+	response, err := http.DefaultClient.Do(request)
+	check(t, err)
+	body, err := io.ReadAll(response.Body)
+	check(t, errors.Join(err, response.Body.Close()))
+	return string(body)
 }
 
 func TestResumeKeepsLaterWrites(t *testing.T) {

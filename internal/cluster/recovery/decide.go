@@ -93,8 +93,14 @@ func describeAll(sites []site, clusterID uint64) []string {
 
 // archived is the newest point of the archive.
 type archived struct {
-	ClusterID uint64
-	Revision  int64
+	ClusterID    uint64
+	Revision     int64
+	AuthRevision uint64 // 0 if the archive does not say
+}
+
+// newerThan reports whether the archive has changes that d lacks. a may be nil.
+func (a *archived) newerThan(d *data) bool {
+	return a != nil && a.ClusterID == d.ClusterID && cmp.Or(cmp.Compare(a.Revision, d.Revision), cmp.Compare(a.AuthRevision, d.AuthRevision)) > 0
 }
 
 // commandLine returns the command line of a subcommand, for messages.
@@ -145,6 +151,8 @@ func choose(sites []site, from string, archive *archived, command commandLine) (
 		}
 	}
 	c.countVoters(intact)
+	// A quorum that the operator overrules may be members that were bootstrapped again under their old IDs.
+	c.Complete = c.Complete && (from == "" || c.Startable == nil)
 	return c, nil
 }
 

@@ -85,6 +85,7 @@ func TestChoose(t *testing.T) {
 		{name: "only suspect data", sites: stopped(10, 0), change: func(s []site) { s[0].Fenced = true }, refusal: "fenced"},
 		{name: "suspect data on request", sites: stopped(10, 0), change: func(s []site) { s[0].Fenced = true }, from: "m1", want: "m1"},
 		{name: "older data on request", sites: stopped(10, 12, 0), from: "m1", want: "m1 startable newer"},
+		{name: "an overruled quorum proves nothing", sites: stopped(12, 10, 10), from: "m1", want: "m1 startable"},
 		{name: "no data on request", sites: stopped(10, 0, 0), from: "m2", refusal: "m2 has no usable data"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -105,6 +106,17 @@ func TestChoose(t *testing.T) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
+	}
+}
+
+func TestArchiveIsNewer(t *testing.T) {
+	survivor := &data{Log: rebuild.Log{ClusterID: 7}, State: rebuild.State{Revision: 10, AuthRevision: 3}}
+	for a, want := range map[archived]bool{
+		{7, 11, 0}: true, {7, 10, 4}: true, {7, 10, 3}: false, {7, 10, 0}: false, {7, 9, 4}: false, {8, 11, 4}: false,
+	} {
+		if a.newerThan(survivor) != want {
+			t.Errorf("%+v: want %v", a, want)
+		}
 	}
 }
 

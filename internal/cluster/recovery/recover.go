@@ -115,6 +115,9 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	d := recoverPlan{Members: names(reachable(sites))}
 	if reading.Wait(); unread == nil {
 		d.Archive = &archived{ClusterID: uint64(newest.Backup.ClusterID), Revision: newest.Revision}
+		if newest.Auth != nil {
+			d.Archive.AuthRevision = newest.Auth.Revision
+		}
 	} else {
 		p.Warnings = append(p.Warnings, "the archive was not compared: "+glance.OneLine(unread))
 	}
@@ -146,10 +149,6 @@ func (d *data) payload() payload {
 	return payload{Version: d.Version, HasV2: d.HasV2, Bytes: d.DBBytes}
 }
 
-func (a *archived) newerThan(d *data) bool {
-	return a != nil && a.ClusterID == d.ClusterID && a.Revision > d.Revision
-}
-
 func (j *recoverJob) newestArchived(ctx context.Context, env *frame.Env) (backup.Located, error) {
 	url, cluster := j.location(env.Inventory)
 	if url == "" {
@@ -175,6 +174,9 @@ func (j *recoverJob) compareArchive(ctx context.Context, env *frame.Env, p *fram
 		return nil
 	}
 	text := fmt.Sprintf("the archive is newer: it ends at revision %d, and %s at %d", d.Archive.Revision, d.Source, source.Revision)
+	if d.Archive.AuthRevision > source.AuthRevision {
+		text += "; it has later changes to users and roles"
+	}
 	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
 	url, cluster := j.location(env.Inventory)

@@ -224,6 +224,9 @@ func explainRestore(p *frame.Plan, d restorePlan, found backup.Located) {
 	p.Summary = append(p.Summary,
 		fmt.Sprintf("Restore %s to revision %d: full backup %s and %d later changes.", strings.Join(d.Members, ", "), d.Revision, found.Backup.ID, found.Changes),
 		"The revision jumps by a billion and the history is compacted, so that watchers start again.")
+	if found.Auth != nil {
+		p.Summary = append(p.Summary, "It includes the "+found.Auth.String()+".")
+	}
 	warn := func(format string, args ...any) { p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...)) }
 	if d.Old.Revision > d.Revision {
 		warn("every change after revision %d is undone; the cluster has reached revision %d", d.Revision, d.Old.Revision)
