@@ -93,7 +93,7 @@ var rooms = []room{
 	{name: "internal/display", imports: []string{"glance", "internal"}},
 	{name: "internal/health", imports: []string{"glance", "upgrade/plan", "upgrade/host", "version", "api", "internal"}, spawns: true},
 	{name: "internal/rebuild", imports: []string{"machine", "mvcc", "lease", "auth", "member", "backend", "wal", "snap", "version", "api", "internal"}},
-	{name: "internal/cluster/recovery", imports: []string{"glance", "upgrade/plan", "upgrade/host", "member", "version", "internal"}, spawns: true},
+	{name: "internal/cluster/recovery", imports: []string{"archive", "glance", "upgrade/plan", "upgrade/host", "member", "version", "internal"}, spawns: true},
 	{name: "internal/cluster", imports: []string{"glance", "upgrade/plan", "upgrade/host", "wal", "version", "internal"}},
 	{name: "explain", imports: []string{"glance", "internal"}, spawns: true},
 	{name: "upgrade", imports: []string{"glance", "upgrade/review", "upgrade/plan", "upgrade/host", "backup", "offline", "backend", "load", "version", "api", "internal", "internal/pin"}, spawns: true},

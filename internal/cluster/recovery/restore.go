@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/archive"
 	"theseus/glance"
 	"theseus/internal/backup"
 	"theseus/internal/cluster/frame"
@@ -105,7 +106,7 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	if url == "" {
 		return p, &frame.Refusal{Why: "there is no archive to restore from", Next: "set backup.archive in the inventory, or give --archive"}
 	}
-	found, err := backup.Locate(ctx, url, cluster, j.point)
+	found, err := locate(ctx, url, cluster, j.point)
 	if err != nil {
 		return p, err
 	}
@@ -140,6 +141,23 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	addFinalSteps(&p, d.Members)
 	p.After = afterwards(env, sites)
 	return p, p.SetData(d)
+}
+
+// locate finds a point, and makes sure that its full backup can be opened: a manifest needs no key.
+func locate(ctx context.Context, url, cluster string, point backup.Point) (backup.Located, error) {
+	found, err := backup.Locate(ctx, url, cluster, point)
+	if err != nil {
+		return found, err
+	}
+	store, err := archive.Open(url)
+	if err != nil {
+		return found, err
+	}
+	full, err := store.Read(ctx, found.Backup.File)
+	if err != nil {
+		return found, err
+	}
+	return found, full.Close()
 }
 
 // fixed returns a point that means the same state later, while the archive grows.
