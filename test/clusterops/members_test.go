@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -177,7 +178,7 @@ func TestReplaceBroken(t *testing.T) {
 		c.Expect(0, "cleared alarm CORRUPT", "replace", "m2", "--yes")
 		c.Healthy(three...)
 		keptAside(t, damaged, 1)
-		if log := damaged.Log(); !strings.Contains(log, "applied snapshot") && !strings.Contains(log, "applied incoming Raft snapshot") {
+		if log := damaged.Log(); !regexp.MustCompile(`appl(ied|ying) (incoming )?(Raft )?snapshot`).MatchString(log) {
 			t.Errorf("m2 did not catch up from a snapshot:\n%s", log)
 		}
 
@@ -208,7 +209,7 @@ func TestMove(t *testing.T) {
 		c.RunKilled("replace", old.Name)
 		c.Healthy(three...)
 
-		gone := c.Members[0]
+		gone := c.Leader() // so the command begins during an election
 		gone.Wipe()
 		c.Define(gone.Name)
 		c.Expect(0, "stop and disable it", "replace", gone.Name, "--yes")
@@ -308,7 +309,7 @@ func TestRestartWithNewCertificates(t *testing.T) {
 	}
 	c.CA.NotAfter = time.Now().Add(-time.Minute)
 	install(c.CA)
-	c.Expect(3, "expired", "remove", "m1", "--yes")
+	c.Expect(3, "replace them and run", "remove", "m1", "--yes")
 
 	fresh := cluster.NewAuthority(t)
 	install(fresh)
@@ -366,4 +367,22 @@ func TestBeforeLearners(t *testing.T) {
 	c.Forget("m3")
 	c.Healthy("m1", "m2")
 	load.Verify()
+}
+
+// TestLoginRejected checks that no member is stopped for a change that the login may not make.
+func TestLoginRejected(t *testing.T) {
+	t.Parallel()
+	c := New(t, Options{Auth: true})
+	client := c.Client()
+	_, err := client.UserAdd(t.Context(), "reader", rootPassword)
+	c.must(err)
+	c.must(os.WriteFile(filepath.Join(c.Dir, "wrong"), []byte("wrong"), 0o600))
+	c.login = false
+	for _, auth := range []string{"{user: root, passwordFile: wrong}", "{user: reader, passwordFile: password}"} {
+		c.o.Inventory = "auth: " + auth + "\n"
+		c.WriteInventory()
+		c.Expect(3, "root role", "replace", "m2", "--yes")
+	}
+	c.login = true
+	c.Healthy(three...)
 }

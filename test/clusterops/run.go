@@ -103,7 +103,9 @@ func (c *Cluster) KillAfter(suffix string, args ...string) {
 	}
 }
 
-func (c *Cluster) journalDir() string { return filepath.Join(c.Dir, "upgrade-test", journal.ClusterDir) }
+func (c *Cluster) journalDir() string {
+	return filepath.Join(c.Dir, "upgrade-test", journal.ClusterDir)
+}
 
 // dropResult cuts the journal off before a step's last result. The command was killed before it
 // acted on anything later, so this is the journal of a kill just before that record.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"theseus/internal/cluster/frame"
@@ -16,7 +17,7 @@ import (
 )
 
 // electionWait is how long planning waits for the members that respond to agree on a leader.
-const electionWait = 5 * time.Second
+const electionWait = 10 * time.Second
 
 // job is what the four commands share: the connections, and the steps.
 type job struct {
@@ -42,12 +43,15 @@ func (j *job) Close() error {
 
 // settledRoster returns the roster, after waiting out an election.
 func (j *job) settledRoster(ctx context.Context) (roster, error) {
-	for began := time.Now(); ; {
+	for began, first := time.Now(), true; ; first = false {
 		listed, found := j.probe.survey(ctx)
 		r, err := newRoster(j.env.File, listed, found)
-		electing := (err == nil || errors.As(err, new(noLeaderError))) &&
-			slices.ContainsFunc(listed, func(v facts.Member) bool { return v.Err == "" && (err != nil || v.Leader != r.Leader.ID) })
-		if !electing || time.Since(began) > electionWait {
+		leaderless := errors.As(err, new(noLeaderError))
+		electing := (err == nil || leaderless) && slices.ContainsFunc(listed, func(v facts.Member) bool {
+			// A login needs a leader, so during an election it fails with a server's error or times out.
+			return v.Err == "" && (leaderless || v.Leader != r.Leader.ID) || strings.HasPrefix(v.Err, "etcdserver: ") && !strings.Contains(v.Err, "not ready") && !strings.Contains(v.Err, "learner")
+		})
+		if again := first && leaderless || electing && time.Since(began) < electionWait; !again {
 			return r, err
 		}
 		if err := health.Pause(ctx, health.PollEvery); err != nil {
@@ -56,8 +60,22 @@ func (j *job) settledRoster(ctx context.Context) (roster, error) {
 	}
 }
 
-// define reads a member's definition from its host.
+// define reads a member's definition and the state of its data directory from its host.
 func (j *job) define(ctx context.Context, name string) definition {
+	d := j.readSettings(ctx, name)
+	if d.HostErr == nil {
+		ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
+		defer cancel()
+		d.DataErr = j.withData(ctx, name, func(dir *hostdata.Dir) (err error) {
+			d.Usage, err = dir.Usage(ctx)
+			return err
+		})
+	}
+	return d
+}
+
+// readSettings is define without the data directory.
+func (j *job) readSettings(ctx context.Context, name string) definition {
 	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
 	defer cancel()
 	entry, _ := j.env.Inventory.Member(name)
@@ -72,12 +90,7 @@ func (j *job) define(ctx context.Context, name string) definition {
 		d.Running = state.Running
 		d.Settings, err = hostdata.ReadSettings(ctx, x)
 	}
-	if d.HostErr = err; err == nil {
-		d.DataErr = j.withData(ctx, name, func(dir *hostdata.Dir) (err error) {
-			d.Usage, err = dir.Usage(ctx)
-			return err
-		})
-	}
+	d.HostErr = err
 	return d
 }
 

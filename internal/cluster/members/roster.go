@@ -2,6 +2,7 @@ package members
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,12 +35,12 @@ func (m member) label() string {
 
 // roster is the cluster's member list according to its leader, matched with the inventory.
 type roster struct {
-	File     string // of the inventory, for messages
-	ID       uint64
-	Version  version.Version
-	Leader   member
-	Members  []member
-	Outside  []string // inventory entries that are not members
+	File    string // of the inventory, for messages
+	ID      uint64
+	Version version.Version
+	Leader  member
+	Members []member
+	Outside []string // inventory entries that are not members
 }
 
 // noLeaderError means that no member that responds is a working leader.
@@ -65,8 +66,7 @@ func newRoster(file string, listed, found []facts.Member) (roster, error) {
 		}
 	}
 	if leader.ID == 0 {
-		return r, noLeaderError{refuse("start the members that are down; if their data is lost for good, run "+r.command("recover"),
-			"no quorum is visible: %s", cmp.Or(troubles(listed), "the leader does not respond at its client URL"))}
+		return r, r.noLeader(listed)
 	}
 	r.ID, r.Version = leader.ClusterID, leader.Cluster
 	for _, p := range leader.Sees {
@@ -84,6 +84,23 @@ func newRoster(file string, listed, found []facts.Member) (roster, error) {
 	slices.SortStableFunc(r.Members, func(a, b member) int { return cmp.Compare(a.Name, b.Name) })
 	r.Leader, _ = r.byID(leader.ID)
 	return r, nil
+}
+
+// loginAdvice is the next step when the cluster rejects the inventory's login.
+const loginAdvice = "set auth.user and auth.passwordFile in the inventory to a user with the root role"
+
+// noLeader explains why no leader was found. It suggests recovery only if the members look dead.
+func (r roster) noLeader(views []facts.Member) error {
+	next := "start the members that are down; if their data is lost for good, run " + r.command("recover")
+	for _, v := range views {
+		if glance.Denied(errors.New(v.Err)) {
+			return refuse(loginAdvice, "%s rejects the login: %s", v.Name, v.Err)
+		}
+		if strings.Contains(v.Err, "certificate") {
+			next = "check tls in the inventory; if the members' certificates are at fault, replace them and run " + r.command("restart", "--without-quorum")
+		}
+	}
+	return noLeaderError{refuse(next, "no quorum is visible: %s", cmp.Or(troubles(views), "the leader does not respond at its client URL"))}
 }
 
 // oneCluster refuses endpoints that reach different clusters, or one member twice.

@@ -138,7 +138,11 @@ func (s *step) checker(views []facts.Member) (*health.Checker, error) {
 
 // definition reads the definition of the step's member, and refuses one that no longer fits the plan.
 func (s *step) definition(ctx context.Context) (definition, error) {
-	d := s.define(ctx, s.name)
+	read := s.readSettings
+	if s.restarts() {
+		read = s.define
+	}
+	d := read(ctx, s.name)
 	switch {
 	case d.HostErr != nil:
 		return d, d.HostErr
@@ -165,8 +169,16 @@ func (s *step) mayLeave(r roster, old member) error {
 
 func (s *step) check(ctx context.Context) (string, error) {
 	var rest []member
+	var denied error
 	err := s.retry(ctx, func(r roster) error {
 		rest = r.voters(uint64(s.Old), uint64(s.Orphan))
+		// Listing users needs the same role as changing members.
+		if denied = s.atLeader(ctx, r, func(ctx context.Context, c *clientv3.Client) error {
+			_, err := c.UserList(ctx)
+			return err
+		}); glance.Denied(denied) {
+			return denied
+		}
 		if old, ok := r.byID(uint64(s.Old)); ok && !s.joins() {
 			return r.mayRemove(old)
 		} else if !s.joins() {
@@ -174,6 +186,9 @@ func (s *step) check(ctx context.Context) (string, error) {
 		}
 		return r.mayJoin(uint64(s.Old), uint64(s.Orphan))
 	})
+	if glance.Denied(denied) {
+		return "", refuse(loginAdvice, "the login may not change members: %s", glance.OneLine(denied))
+	}
 	text := fmt.Sprintf("%d of %d other voters healthy", countHealthy(rest), len(rest))
 	if err != nil || !s.joins() {
 		return text, err
