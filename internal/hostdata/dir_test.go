@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"theseus/test/cluster"
 	"theseus/test/sshd"
 	"theseus/upgrade/host"
 )
@@ -123,7 +124,7 @@ func TestReplace(t *testing.T) {
 		"ssh":   overSSH,
 		"sudo": func(t *testing.T) host.Spec {
 			if os.Getuid() != 0 || exec.Command("sudo", "-n", "true").Run() != nil {
-				t.Skip("needs root and sudo")
+				cluster.Missing(t, "needs root and sudo")
 			}
 			return host.Spec{Sudo: true}
 		},
@@ -249,7 +250,7 @@ func TestRefusals(t *testing.T) {
 // TestOtherUser reads a directory that the login may not search, which must not look empty.
 func TestOtherUser(t *testing.T) {
 	if _, err := exec.LookPath("setpriv"); err != nil || os.Getuid() != 0 {
-		t.Skip("needs root and setpriv")
+		cluster.Missing(t, "needs root and setpriv")
 	}
 	dir := tree{"d/member/snap/db": "db"}.write(t, t.TempDir())
 	must(t, os.Chmod(dir, 0o700))
@@ -270,7 +271,7 @@ func TestMountPoints(t *testing.T) {
 	out, err := holder.StdoutPipe()
 	must(t, err)
 	if holder.Start() != nil {
-		t.Skip("needs unshare")
+		cluster.Missing(t, "needs unshare")
 	}
 	defer func() { _ = in.Close(); _ = holder.Wait() }()
 	if _, err := out.Read(make([]byte, 8)); err != nil {

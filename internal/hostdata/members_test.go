@@ -105,7 +105,7 @@ func TestServiceDirs(t *testing.T) {
 	for kind, supervisor := range map[string]string{"runit": "runsv", "s6": "s6-supervise"} {
 		t.Run(kind, func(t *testing.T) {
 			if _, err := exec.LookPath(supervisor); err != nil {
-				t.Skipf("needs %s", supervisor)
+				cluster.Missing(t, "needs %s", supervisor)
 			}
 			url, flags := single(t)
 			dir := tree{"m/down": "", "m/conf": "OPTS='" + strings.Join(flags, " ") + "'\n",
@@ -149,7 +149,7 @@ func docker(t *testing.T, args ...string) string {
 
 func TestDocker(t *testing.T) {
 	if os.Getuid() != 0 || exec.Command("docker", "version").Run() != nil {
-		t.Skip("needs root and Docker")
+		cluster.Missing(t, "needs root and Docker")
 	}
 	name := fmt.Sprintf("theseus-test-%d-%d", os.Getpid(), time.Now().UnixNano())
 	program, err := os.ReadFile(cluster.Peer(t, "3.7", "etcd"))
