@@ -150,8 +150,8 @@ func (m *Member) holdBack(why birth.Held) {
 func (m *Member) holdAt(why birth.Held) { m.holdWhile(why, m.wait) }
 
 // holdForGood blocks a member whose --force-new-cluster was refused, until it is closed. It never
-// checks again, and does not exit to be restarted: either would force the new cluster as soon as the
-// others are briefly down. Meanwhile its peer port tells other members with the flag that it has data.
+// checks again: that would force the new cluster as soon as the others are briefly down. It does not
+// exit either, so that its peer port tells other members with the flag that it has data.
 func (m *Member) holdForGood(why birth.Held) {
 	m.holdWhile(why, func(ctx context.Context, h *hold) {
 		for range wait.Every(ctx, lossPoll, nil) {

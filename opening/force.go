@@ -27,7 +27,7 @@ import (
 
 // Two empty files in the data directory (docs/format/datadir.md).
 const (
-	// forcedName exists if the previous start had --force-new-cluster.
+	// forcedName exists if the previous start had --force-new-cluster, even if that was refused.
 	forcedName = ".theseus-forced"
 	// forceOnceName is created by an operator to skip the checks of one forced start. A flag
 	// could be left in a unit, like the one that it would confirm.
@@ -76,7 +76,7 @@ func (o *Opener) checkForce(ctx context.Context, x *Opened) error {
 		o.Logger.Warn("this data directory is a copy of a running member; starting a separate cluster from it", hexid.Field("local-member-id", x.Self))
 		return nil
 	}
-	next := "nothing was changed: remove --force-new-cluster (or ETCD_FORCE_NEW_CLUSTER, or force-new-cluster in the configuration file) and restart this member; " +
+	next := "no data was changed: remove --force-new-cluster (or ETCD_FORCE_NEW_CLUSTER, or force-new-cluster in the configuration file) and restart this member; " +
 		"if the quorum is lost for good, run `theseus cluster recover`; to discard the other members and the writes that only they have, stop them, create the empty file " +
 		once + " and start once more with the flag"
 	if alive := livingQuorum(x.Self, x.Logged, seen); alive != nil {
@@ -84,7 +84,7 @@ func (o *Opener) checkForce(ctx context.Context, x *Opened) error {
 			hexid.Text(x.ID), strings.Join(alive, ", "))}
 	}
 	if others := member.Except(x.Logged, x.Self); len(others) > 0 && o.exists(filepath.Join(o.DataDir, forcedName)) {
-		return &ForceError{Next: next, Reason: fmt.Sprintf("--force-new-cluster is refused: it is still set from the previous start, and cluster %s now has %d members",
+		return &ForceError{Next: next, Reason: fmt.Sprintf("--force-new-cluster is refused: it is still set from the previous start, and cluster %s has %d members",
 			hexid.Text(x.ID), len(others)+1)}
 	}
 	return nil
@@ -224,15 +224,20 @@ func (o *Opener) force(x *Opened) error {
 	return nil
 }
 
+// markForced tells the next start that this one had --force-new-cluster.
+func (o *Opener) markForced() {
+	if err := vfs.WriteFileAtomic(o.FS, filepath.Join(o.DataDir, forcedName), nil, 0o600); err != nil {
+		o.Logger.Warn("cannot record the forced start", zap.Error(err))
+	}
+}
+
 // recordForce notes whether this start had --force-new-cluster, and uses up the operator's confirmation.
 func (o *Opener) recordForce() error {
 	stale := []string{forceOnceName, forcedName}
 	if o.ForceNewCluster {
 		stale = stale[:1]
 		o.Logger.Warn("started with --force-new-cluster; remove the flag now, because this member does not restart with it once the cluster has other members")
-		if err := vfs.WriteFileAtomic(o.FS, filepath.Join(o.DataDir, forcedName), nil, 0o600); err != nil {
-			o.Logger.Warn("cannot record the forced start", zap.Error(err))
-		}
+		o.markForced()
 	}
 	for _, name := range stale {
 		if path := filepath.Join(o.DataDir, name); o.exists(path) {

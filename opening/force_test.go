@@ -184,7 +184,7 @@ func (s *stopped) wantForced(t *testing.T) member.Member {
 	return left[0]
 }
 
-// wantRefused checks that a forced start is refused for the reason, and changes nothing.
+// wantRefused checks that a forced start is refused for the reason, and changes no data.
 func (s *stopped) wantRefused(t *testing.T, reason string) {
 	t.Helper()
 	before := s.files(t)
@@ -197,8 +197,9 @@ func (s *stopped) wantRefused(t *testing.T, reason string) {
 			t.Errorf("%q does not say %q", err, part)
 		}
 	}
+	before[filepath.Join(s.DataDir, forcedName)] = ""
 	if !maps.Equal(before, s.files(t)) {
-		t.Error("the refusal changed the data directory")
+		t.Error("the refusal must add its marker to the data directory, and change nothing else")
 	}
 }
 

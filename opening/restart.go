@@ -64,6 +64,9 @@ func (o *Opener) restart(ctx context.Context, x *Opened) (err error) {
 	x.Logged = x.loggedMembers(math.MaxUint64)
 	if o.ForceNewCluster {
 		if err := o.checkForce(ctx, x); err != nil {
+			if errors.As(err, new(*ForceError)) {
+				o.markForced() // or a restart while the others are briefly down would get through
+			}
 			return err
 		}
 	}

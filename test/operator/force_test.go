@@ -55,6 +55,14 @@ func TestForceIsRefused(t *testing.T) {
 		restartWith(m, forceFlag)
 		waitHeld(t, m, "--force-new-cluster is refused", "remove --force-new-cluster", "theseus cluster recover")
 		put(t, c, "later", 1, 2)
+
+		for _, x := range c.Members { // a power failure, with the flag still in the unit
+			x.Kill()
+		}
+		m.Start()
+		waitHeld(t, m, "--force-new-cluster is refused", "still set from the previous start")
+		c.Members[1].Start()
+		c.Members[2].Start()
 		restartWith(m)
 		wantVoters(t, m, 3, "acknowledged")
 	})
