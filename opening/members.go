@@ -54,7 +54,8 @@ func indexOf(all []member.Member, id uint64) int {
 type Standing struct {
 	// RemovedBy is a member that reports this one as removed, or 0.
 	RemovedBy uint64
-	// Foreign is the cluster that now answers for most of the other voters, or 0.
+	// Foreign is the cluster that now answers for most of the other voters, or 0. A voter that
+	// has never started does not count: it was added with a wrong URL, or started with wrong flags.
 	Foreign uint64
 }
 
@@ -85,7 +86,7 @@ func (a *Asker) AskStanding(ctx context.Context, c Cluster) Standing {
 				if removed {
 					at.RemovedBy = m.ID
 					cancel()
-				} else if cluster != c.ID && !m.IsLearner {
+				} else if cluster != c.ID && !m.IsLearner && m.Name != "" {
 					foreign[m.ID] = cluster
 				}
 			})

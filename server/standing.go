@@ -48,9 +48,17 @@ func (s *core) foreignCluster(ctx context.Context, members []member.Member) uint
 
 // pollStanding sends each result of foreignCluster until ctx ends.
 func (s *core) pollStanding(ctx context.Context, results chan<- uint64) {
+	// A member that joined later has its name only in the entries that are being replayed.
+	_ = s.state.Applied.Wait(ctx, s.start.Committed) // fails only with ctx
+	members := slices.Clone(s.start.Logged)
+	for i := range members {
+		if m, ok := s.members().Member(members[i].ID); ok {
+			members[i].Name = m.Name
+		}
+	}
 	for ; ctx.Err() == nil; wait.Pause(ctx, standingPause) {
 		select {
-		case results <- s.foreignCluster(ctx, s.start.Logged):
+		case results <- s.foreignCluster(ctx, members):
 		case <-ctx.Done():
 		}
 	}

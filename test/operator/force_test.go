@@ -253,6 +253,43 @@ func TestPeersOfAnotherCluster(t *testing.T) {
 	wantVoters(t, restored[0], 2, "k")
 }
 
+// TestOnlyPeerIsOfAnotherCluster: a cluster at the URL of a member that never joined, as after a
+// mistake in `member add`, does not stop the member that has the data. One that takes the place of
+// a member that did join does.
+func TestOnlyPeerIsOfAnotherCluster(t *testing.T) {
+	t.Parallel()
+	t.Run("never joined", func(t *testing.T) {
+		c, other := cluster.New(t, cluster.Options{}), cluster.New(t, cluster.Options{})
+		published(t, c)
+		put(t, c, "k")
+		m := c.Members[0]
+		noError(t, cluster.Change(t, func(ctx context.Context) error {
+			_, err := c.Client().MemberAdd(ctx, []string{other.Members[0].PeerURL()})
+			return err
+		}))
+		m.Stop()
+		m.Start()
+		cli := m.Client()
+		noError(t, cluster.Eventually(t, func(ctx context.Context) error {
+			_, err := cli.Get(ctx, "k", clientv3.WithSerializable())
+			return err
+		}))
+	})
+	t.Run("joined", func(t *testing.T) {
+		c := cluster.New(t, cluster.Options{})
+		m := c.Members[0]
+		put(t, c, "k")
+		second := c.Join(m.Binary, false)
+		wantVoters(t, m, 2, "k")
+		m.Stop()
+		wipe(t, second)
+		restartWith(second, "--birth-record=", "--initial-cluster-state=new", "--initial-cluster", second.Name+"="+second.PeerURL())
+		second.WaitHealthy()
+		m.Start()
+		waitHeld(t, m, "belong to another cluster")
+	})
+}
+
 // TestRemovedMemberWithOwnQuorum: the only voter of the old cluster elects itself at once, before a
 // distant peer can tell it that it was removed.
 func TestRemovedMemberWithOwnQuorum(t *testing.T) {
