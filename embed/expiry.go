@@ -81,13 +81,20 @@ func certificateFiles(info transport.TLSInfo, port string) ([]*certificateFile, 
 	}}), err
 }
 
-// parseChain returns the certificates of a key pair.
+// parseChain returns the certificates of a key pair, at least the first. It skips an intermediate
+// that Go cannot parse: the port presents that all the same, and other clients may accept it.
 func parseChain(texts [][]byte) ([]*x509.Certificate, error) {
 	pair, err := parsePair(texts)
 	if err != nil {
 		return nil, err
 	}
-	return x509.ParseCertificates(slices.Concat(pair.Certificate...))
+	var chain []*x509.Certificate
+	for _, der := range pair.Certificate {
+		if c, err := x509.ParseCertificate(der); err == nil {
+			chain = append(chain, c)
+		}
+	}
+	return chain, nil
 }
 
 func byExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }

@@ -142,6 +142,20 @@ func TestExpiryFollowsFiles(t *testing.T) {
 	}
 }
 
+// TestUnparsableIntermediate: reporting the expiry must not keep a member from starting.
+func TestUnparsableIntermediate(t *testing.T) {
+	ca := cluster.NewAuthority(t)
+	ca.Issue("node", "node", 2)
+	leaf, err := os.ReadFile(ca.Path("node.pem"))
+	noError(t, err)
+	key, err := os.ReadFile(ca.Path("node.key"))
+	noError(t, err)
+	odd := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte("not DER")})
+	if chain, err := parseChain([][]byte{append(leaf, odd...), key}); err != nil || len(chain) != 1 {
+		t.Errorf("%d certificates, %v", len(chain), err)
+	}
+}
+
 func TestExpiryWarnings(t *testing.T) {
 	const day = 24 * time.Hour
 	end := time.Unix(2e9, 0)
