@@ -5,12 +5,12 @@
 // An [Eye] polls the cluster over connections that it keeps open, so the caller must close it.
 // It discovers the remaining members from the endpoints that it is given:
 //
-//	eye := glance.New(reach) // reach holds the endpoints and TLS settings
+//	eye, err := glance.New(reach) // reach holds the endpoints and TLS settings
 //	defer eye.Close()
 //	cluster := eye.Look(ctx)
 //
 // A look also probes each given endpoint and each advertised client and peer URL, and no other
-// address. It sends no login to a peer port, or to a discovered URL without TLS if a given one has it.
+// address. It sends no login to a discovered URL that is a peer port, or that lacks the TLS of a given one.
 //
 // An [Asker] queries a single member; `theseus upgrade` uses it to gather facts. [Judge] and
 // [Rows] are pure functions that turn the responses into a status. [Main] implements

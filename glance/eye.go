@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"theseus/internal/diagnose"
 	"theseus/internal/facts"
 )
 
@@ -31,9 +32,8 @@ type Eye struct {
 	as   Login // who asks: by a token, which all members take
 	over bool  // it is closed
 
-	peers     []facts.Peer    // the last member list
-	clusterID uint64          // of the last look
-	peerPort  map[string]bool // by given endpoint; nil until the first login
+	peers     []facts.Peer // the last member list
+	clusterID uint64       // of the last look
 	surveyed  survey
 	archive   *archiveState
 }
@@ -41,7 +41,8 @@ type Eye struct {
 // link is the connection to one client URL.
 type link struct {
 	Asker
-	checked bool // the URL is known not to be a peer port
+	given   bool // the user named the URL
+	checked bool // the URL is known to be for clients
 }
 
 // New makes an eye, which connects at its first look.
@@ -87,12 +88,9 @@ func (e *Eye) login(ctx context.Context) error {
 	if e.reach.As.User == "" || e.as.Token != "" {
 		return nil
 	}
-	if e.peerPort == nil {
-		e.peerPort = each(e.reach.Endpoints, func(u string) bool { return isPeerPort(ctx, e.http, u) })
-	}
 	safe := slices.DeleteFunc(slices.Clone(e.who), func(u string) bool {
 		discovered := !slices.Contains(e.reach.Endpoints, u)
-		return e.peerPort[u] || isPeerURL(e.peers, u) || e.reach.Downgrades(u) || discovered && (e.ask[u] == nil || !e.ask[u].checked)
+		return discovered && (isPeerURL(e.peers, u) || e.reach.Downgrades(u) || e.ask[u] == nil || !e.ask[u].checked)
 	})
 	if len(safe) == 0 {
 		return nil
@@ -241,8 +239,14 @@ func (e *Eye) link(endpoint string) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.ask[endpoint] = &link{Asker: Asker{Client: c, HTTP: e.http}}
+	e.ask[endpoint] = &link{Asker: Asker{Client: c, HTTP: e.http}, given: slices.Contains(e.reach.Endpoints, endpoint)}
 	return e.ask[endpoint], nil
+}
+
+// peersOnly reports whether the URL is a peer port that must not be used. etcd up to 3.5 serves
+// clients on a peer port without TLS, so one that the user named is used if it speaks gRPC.
+func (l *link) peersOnly(ctx context.Context, endpoint string) bool {
+	return isPeerPort(ctx, l.HTTP, endpoint) && (!l.given || diagnose.Endpoint(ctx, endpoint, tlsOf(l.HTTP)) != nil)
 }
 
 // glance asks for what a table shows. HTTP comes first: a port that nobody listens on says
@@ -263,7 +267,7 @@ func (l *link) glance(ctx context.Context, m *facts.Member) (took time.Duration)
 			return 0
 		}
 	}
-	if !l.checked && err == nil && isPeerPort(ctx, a.HTTP, m.Endpoint) {
+	if !l.checked && err == nil && l.peersOnly(ctx, m.Endpoint) {
 		*m = facts.Member{Endpoint: m.Endpoint, Err: onPeerPort}
 		return 0
 	}

@@ -50,7 +50,11 @@ func TestPeerPortAdvertisedToClients(t *testing.T) {
 			wantURL(t, got, glance.PeerURL, m.PeerURL(), glance.Working, "")
 		}
 		says(t, top("--endpoints", c.Members[0].ClientURL()), 0, "healthy: 3 members, tolerates 1 failure; 3 warnings")
-		says(t, top("--endpoints", c.Members[0].PeerURL()), 3, "not a client port")
+		if b.Ours() {
+			says(t, top("--endpoints", c.Members[0].PeerURL()), 3, "not a client port")
+		} else { // etcd up to 3.5 serves clients on a peer port without TLS
+			says(t, top("--endpoints", c.Members[0].PeerURL()), 0, "healthy: 3 members")
+		}
 	}, "3.3")
 }
 
