@@ -54,7 +54,7 @@ type Backup struct {
 func (b Backup) Text(now time.Time) string {
 	switch {
 	case b.Err != "":
-		return "none found"
+		return "unknown"
 	case b.Changes.After(b.Full):
 		return span(now.Sub(b.Changes)) + " ago (changes), " + span(now.Sub(b.Full)) + " ago (full)"
 	}

@@ -19,6 +19,13 @@ type links struct {
 	failing []string // those of up whose new connections to its peer URL fail
 }
 
+// allFailing reports whether only old connections to the member work.
+func (l links) allFailing() bool { return len(l.up) > 0 && len(l.failing) == len(l.up) }
+
+func (l links) failure(p diagnose.PeerPort) string {
+	return "new connections to it fail on " + list(l.failing) + "; from here" + seen(p)
+}
+
 func (s *scene) links(id uint64) (l links) {
 	for _, w := range s.members {
 		r, ok := s.reports[w.ID]
@@ -76,6 +83,9 @@ func (s *scene) peerURL(m *facts.Member, self *facts.Peer, address string) (URL,
 		return u, s.deadPeerURL(m, u, p)
 	case p.Cause != "":
 		return s.unansweredPeerURL(m, self, u, p)
+	case len(self.Peers) == 1 && l.allFailing(): // with several URLs, the reports may be about another
+		u.State, u.Why = Faulty, l.failure(p)
+		return u, s.deadPeerURL(m, u, p)
 	case len(l.down) > 0:
 		u.Why = list(l.down) + " cannot connect to it, but " + list(l.up) + " can"
 		if slices.ContainsFunc(s.members, func(w facts.Member) bool { return slices.Contains(l.down, w.Name) && s.connected(w.ID) }) {
@@ -103,8 +113,8 @@ func (s *scene) unansweredPeerURL(m *facts.Member, self *facts.Peer, u URL, p di
 	switch {
 	case !serves(m) && len(l.up) == 0:
 		return u, nil
-	case len(l.up) > 0 && len(l.failing) == len(l.up):
-		u.State, u.Why = Faulty, "new connections to it fail on "+list(l.failing)+"; from here"+seen(p)
+	case l.allFailing():
+		u.State, u.Why = Faulty, l.failure(p)
 	case p.Refused && onMemberHost:
 		u.State, u.Why = Faulty, "connection refused, on the host of another member"
 	default:
@@ -126,9 +136,10 @@ func (s *scene) unansweredPeerURL(m *facts.Member, self *facts.Peer, u URL, p di
 const checkPeers = "check the firewall between the members and their peer certificates; their logs give the connection error"
 
 func (s *scene) deadPeerURL(m *facts.Member, u URL, p diagnose.PeerPort) *Problem {
-	problem := &Problem{Text: "peer URL " + u.URL + " does not work", Why: u.Why, Next: checkPeers}
+	problem := &Problem{Text: "peer URL " + u.URL + " does not work", Why: u.Why}
 	switch {
 	case p.Cause == "":
+		problem.Next = "check that this URL leads to " + m.Name + " from the other members' hosts too, and " + checkPeers
 	case slices.ContainsFunc(s.members, Fine):
 		problem.Next = correctPeerURL(m) + "; to move it to another host, run theseus cluster replace " + word(m.Name) + " -f INVENTORY"
 	default: // a change of membership needs a quorum

@@ -76,7 +76,7 @@ const NoQuorumAdvice = "first start the stopped members with the data that they 
 // that are only unreachable from here do not: one linearizable read proves a quorum.
 func (s *scene) lostQuorum() bool {
 	members := s.members
-	voters, responding, led, leaderless := 0, 0, false, false
+	voters, running, led, leaderless := 0, 0, false, false
 	for _, m := range members {
 		if Fine(m) || m.Healthy && Denied(errors.New(m.Err)) {
 			return false
@@ -84,8 +84,8 @@ func (s *scene) lostQuorum() bool {
 		if !m.Learner {
 			voters++
 		}
-		if m.Err == "" && !m.Learner {
-			responding++
+		if !m.Learner && (m.Err == "" || s.connected(m.ID)) {
+			running++
 		}
 		// A learner never campaigns, so it goes on naming a leader that is gone.
 		hasLeader := m.Err == "" && m.Leader != 0 && (!m.Learner || s.reports[m.ID].active[m.Leader] && !s.responds(m.Leader))
@@ -95,7 +95,7 @@ func (s *scene) lostQuorum() bool {
 		led = led || hasLeader
 		leaderless = leaderless || hasNoLeader(&m)
 	}
-	return leaderless && !led || membership(members) != nil && responding <= voters/2
+	return leaderless && !led || membership(members) != nil && running <= voters/2
 }
 
 func (s *scene) responds(id uint64) bool {

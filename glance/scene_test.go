@@ -1,11 +1,14 @@
 package glance
 
 import (
+	"crypto/x509"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"theseus/internal/backup"
 	"theseus/internal/diagnose"
 	"theseus/internal/facts"
 	"theseus/version"
@@ -48,6 +51,8 @@ func TestPeerURL(t *testing.T) {
 		{"behind a firewall, members lost it", func(s *scene) { all(dropped)(s); s.reports[1].active[3], s.reports[2].active[3] = false, false }, Faulty, dead},
 		{"behind a firewall, members' probes fail", func(s *scene) { all(dropped)(s); s.reports[1].unreachable[3], s.reports[2].unreachable[3] = true, true }, Faulty, dead},
 		{"only this machine reaches it", func(s *scene) { s.reports[1].active[3], s.reports[2].active[3] = false, false }, Faulty, dead},
+		{"only this machine reaches it, and old connections last", func(s *scene) { s.reports[1].unreachable[3], s.reports[2].unreachable[3] = true, true }, Faulty, dead},
+		{"one member's probe fails", func(s *scene) { s.reports[1].unreachable[3] = true }, Working, healthy},
 		{"one link is down", func(s *scene) { s.reports[1].active[3] = false }, Working, warned},
 		{"not probed", func(s *scene) { delete(s.ports, c) }, Unchecked, healthy},
 	} {
@@ -81,6 +86,63 @@ func TestLostQuorum(t *testing.T) {
 	} {
 		if got := Judge(time.Now(), settle(membership(tc.views), tc.views)); got.NoQuorum != tc.lost || strings.HasPrefix(got.Verdict, "no quorum") != tc.lost {
 			t.Errorf("%s: %q", tc.name, got.Verdict)
+		}
+	}
+}
+
+// TestQuorumOutOfSight has the only member that responds here fail its health check for a
+// reason of its own, while it is connected to the others.
+func TestQuorumOutOfSight(t *testing.T) {
+	s := connectedScene()
+	s.views[0].Healthy, s.views[0].Reason = false, stalledText+"a WAL sync"
+	s.views[1], s.views[2] = silent("http://b:1"), silent("http://c:1")
+	s.members = settle(s.peers, s.views)
+	delete(s.reports, 2)
+	delete(s.reports, 3)
+	if got := s.judge(time.Now()); got.NoQuorum {
+		t.Errorf("connected: %q", got.Verdict)
+	}
+	clear(s.reports[1].active)
+	if got := s.judge(time.Now()); !got.NoQuorum {
+		t.Errorf("not connected: %q", got.Verdict)
+	}
+}
+
+// TestExpiredCertificateFailsItsURL has connections that are older than the expiry and still work.
+func TestExpiredCertificateFailsItsURL(t *testing.T) {
+	s, expired := connectedScene(), &x509.Certificate{NotAfter: time.Now().Add(-time.Hour)}
+	s.ports["http://c:2"] = diagnose.PeerPort{WantsCertificate: true, Certificate: expired}
+	s.handshakes = map[string]diagnose.Handshake{"http://b:1": {Chain: []*x509.Certificate{expired}}}
+	got := s.judge(time.Now())
+	for _, u := range got.URLs {
+		if want := u.URL == "http://c:2" || u.URL == "http://b:1"; want != (u.State == Faulty && strings.Contains(u.Why, "certificate expired at")) {
+			t.Errorf("%+v", u)
+		}
+	}
+	if len(got.Problems) != 2 {
+		t.Errorf("want one problem for each certificate: %+v", got.Problems)
+	}
+}
+
+func TestBackupProblems(t *testing.T) {
+	now := time.Now()
+	for _, tc := range []struct {
+		archive       archiveState
+		text, problem string
+		warning       bool
+	}{
+		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * time.Hour)}}, "3 hours ago", "", false},
+		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * day)}}, "3 days ago", "the last backup is 3 days old", false},
+		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * day), Changes: now.Add(-time.Minute)}}, "60 seconds ago (changes), 3 days ago (full)", "", false},
+		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * day), Changes: now.Add(-time.Hour)}}, "60 minutes ago (changes), 3 days ago (full)", "no changes were archived for 60 minutes", true},
+		{archiveState{err: errors.New("access denied")}, "unknown", "the archive cannot be read", false},
+	} {
+		c, p := Cluster{Taken: now}, Problem{}
+		if tc.archive.judge(&c, 0); len(c.Problems) > 0 {
+			p = c.Problems[0]
+		}
+		if text := c.Backup.Text(now); text != tc.text || p.Text != tc.problem || p.Warning != tc.warning {
+			t.Errorf("%q, %+v; want %q, %q", text, p, tc.text, tc.problem)
 		}
 	}
 }

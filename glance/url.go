@@ -2,10 +2,12 @@ package glance
 
 import (
 	"cmp"
+	"crypto/x509"
 	"errors"
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
@@ -84,6 +86,9 @@ func unchecked(u URL) URL {
 // urls lists every known URL in c, and adds the problems that they have.
 func (s *scene) urls(c *Cluster) {
 	add := func(u URL, p *Problem) {
+		if x := s.presented(u); u.State == Working && x != nil && c.Taken.After(x.NotAfter) { // only old connections work
+			u.State, u.Why = Faulty, "its certificate"+expiredAt+x.NotAfter.UTC().Format(time.RFC3339)
+		}
 		if c.URLs = append(c.URLs, u); p != nil {
 			p.Kind, p.Who = URLProblem, cmp.Or(u.Member, thisClient)
 			c.Problems = append(c.Problems, *p)
@@ -107,6 +112,17 @@ func (s *scene) urls(c *Cluster) {
 			add(s.peerURL(m, &s.peers[at], u))
 		}
 	}
+}
+
+// presented returns the certificate that the server at a URL presented, or nil.
+func (s *scene) presented(u URL) *x509.Certificate {
+	if u.Kind == PeerURL {
+		return s.ports[u.URL].Certificate
+	}
+	if chain := s.handshakes[u.URL].Chain; len(chain) > 0 {
+		return chain[0]
+	}
+	return nil
 }
 
 // view returns what a client URL answered, or nil if it was not asked.

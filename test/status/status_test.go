@@ -146,7 +146,7 @@ func TestBackupAge(t *testing.T) {
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{})
 	flags := []string{"--endpoints", c.Members[0].ClientURL(), "--archive", t.TempDir()}
-	says(t, top(flags...), 3, "the archive has no backup", "last backup: none found")
+	says(t, top(flags...), 3, "the archive has no backup", "last backup: unknown")
 	says(t, append([]string{"backup", "take", "--cluster", "prod"}, flags...), 0)
 	if b := look(t, 0, flags...).Backup; b == nil || b.ID == "" || b.Full.IsZero() || b.Age <= 0 {
 		t.Errorf("backup: %+v", b)
