@@ -84,13 +84,13 @@ func (f finder) judge(ctx context.Context, p executor.Process) Found {
 		}
 	}
 	switch kind, name := keeper(p.Cgroup); kind {
-	case "pod":
+	case byKubelet:
 		m.Spec, m.Note = f.pod(ctx, m.Args)
-	case "docker":
+	case byDocker:
 		m.Spec, m.Note = f.container(ctx, name, "")
-	case "podman":
+	case byPodman:
 		m.Spec, m.Note = f.container(ctx, name, podmanSocket)
-	case "systemd":
+	case bySystemd:
 		if f.mainOf(ctx, name, p) {
 			m.Spec = f.login
 			m.Spec.Kind, m.Spec.Unit = string(KindSystemd), strings.TrimSuffix(name, ".service")
@@ -99,7 +99,7 @@ func (f finder) judge(ctx context.Context, p executor.Process) Found {
 		m.Spec, m.Note = f.process(ctx, p, m)
 	case "":
 		m.Spec, m.Note = f.process(ctx, p, m)
-	case "nerdctl":
+	case byNerdctl:
 		m.Spec, m.Note = f.nerdctl(ctx, p)
 	default:
 		m.Note = fmt.Sprintf("pid %s is managed by %s (%s), which this tool does not support", p.PID, kind, name)
@@ -109,19 +109,28 @@ func (f finder) judge(ctx context.Context, p executor.Process) Found {
 
 var containerID = lazy.Regexp(`[0-9a-f]{64}`)
 
+// What keeper returns for the managers that have an executor.
+const (
+	byKubelet = "pod"
+	byPodman  = "podman"
+	byDocker  = string(KindDocker)
+	byNerdctl = string(KindNerdctl)
+	bySystemd = string(KindSystemd)
+)
+
 // keeper reads from a process's control groups who keeps it running: a pod, an engine
 // with the container's ID, or systemd with a service; none for a process of its own.
 func keeper(cgroup string) (kind, name string) {
 	id := containerID().FindString(cgroup)
 	switch {
 	case strings.Contains(cgroup, "kubepods"):
-		return "pod", id
+		return byKubelet, id
 	case id != "" && strings.Contains(cgroup, "libpod"):
-		return "podman", id
+		return byPodman, id
 	case id != "" && (strings.Contains(cgroup, "nerdctl") || strings.Contains(cgroup, "/default/"+id)):
-		return "nerdctl", id[:12]
+		return byNerdctl, id[:12]
 	case id != "" && strings.Contains(cgroup, "docker"):
-		return "docker", id
+		return byDocker, id
 	}
 	for line := range strings.Lines(cgroup) {
 		part := strings.SplitN(strings.TrimSpace(line), ":", 3)
@@ -138,7 +147,7 @@ func keeper(cgroup string) (kind, name string) {
 				}
 				return "a systemd user instance", unit
 			}
-			return "systemd", unit
+			return bySystemd, unit
 		}
 	}
 	return "", ""
