@@ -52,8 +52,8 @@ func (f finding) String() string {
 
 // What to do about damage, in the order of preference.
 const (
-	doReplace = "replace this member: remove it from the cluster and add it again with an empty data directory; " +
-		"if it is the only one, restore it from a snapshot"
+	doReplace = "replace this member with theseus cluster replace NAME; " +
+		"if it is the only one, restore a backup with theseus cluster restore, or a snapshot"
 	doRepair = "no action needed: it was never acknowledged, and the next start truncates it"
 )
 
