@@ -21,7 +21,7 @@ run: build ## run one member on loopback, with data in ./data
 	./build/theseus serve --data-dir $(DATA)
 
 demo: RELEASES = 3.4
-demo: build peers ## upgrade a real three-member etcd cluster to Theseus, and roll one member back and forward, and recover from two lost disks
+demo: build peers ## upgrade a real three-member etcd cluster to Theseus, roll one member back and forward, and recover from two lost disks
 	$(GO) run ./test/demo
 
 fmt: ## format all Go files
