@@ -178,8 +178,8 @@ func (c *command) restore(ctx context.Context) error {
 // warn says where a time was asked for that nobody watched.
 func (c *command) warn(at backup.Reached) {
 	if m := at.Missed; m != nil {
-		_, _ = fmt.Fprintf(c.stderr, "the backup was not following the cluster from %s to %s: changes in that period have no exact time and are not "+
-			"included; use --revision to include them\n",
+		_, _ = fmt.Fprintf(c.stderr, "from %s to %s the backup was not following the cluster, or only polling its users and roles: changes that it "+
+			"saw late have no exact time and are not included; use --revision or a later time to include them\n",
 			backup.Point{Time: m.From}, backup.Point{Time: m.Until})
 	}
 }

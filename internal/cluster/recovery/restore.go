@@ -255,7 +255,7 @@ func explainRestore(p *frame.Plan, d restorePlan, found backup.Located) {
 		warn("the backup is of cluster %s, but these members belong to cluster %s", hexid.Text(id), hexid.Text(d.Old.ClusterID))
 	}
 	if m := found.Missed; m != nil {
-		warn("no backup was running from %s to %s, so the state may be older than the time asked for", backup.Point{Time: m.From}, backup.Point{Time: m.Until})
+		warn("the archive has no exact time for changes made from %s to %s, so the state may be older than the time asked for", backup.Point{Time: m.From}, backup.Point{Time: m.Until})
 	}
 	if d.DropV2 {
 		warn("the backup's v2 data is left out, because etcd 3.6 and later do not start with it")
