@@ -133,16 +133,20 @@ func (w *watcher) start(keys []string, f *watchFlags) (opened, error) {
 	return opened{w.c.Watch(clientv3.WithRequireLeader(context.Background()), key, opts...), read}, nil
 }
 
-// follow shows what arrives until the watch ends, and why it ended.
+// follow shows what arrives until the watch ends, and why it ended. A watch that ends because
+// the command closed its client needs no explanation.
 func (w *watcher) follow(o opened, command []string) error {
 	explained := false
 	for resp := range o.events {
+		if resp.Canceled && w.closed() {
+			return nil
+		}
 		explained = resp.Canceled
 		if err := w.response(&resp, command); err != nil {
 			return err
 		}
 	}
-	if explained {
+	if explained || w.closed() {
 		return nil
 	}
 	ctx, cancel := w.timeout()
@@ -154,6 +158,8 @@ func (w *watcher) follow(o opened, command []string) error {
 	}
 	return nil
 }
+
+func (w *watcher) closed() bool { return w.c.Ctx().Err() != nil }
 
 func (w *watcher) response(resp *clientv3.WatchResponse, command []string) error {
 	w.mu.Lock()
