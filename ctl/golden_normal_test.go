@@ -66,24 +66,27 @@ func (n *names) binary(b []byte) []byte {
 var (
 	jsonBase64 = regexp.MustCompile(`"[A-Za-z0-9+/]{8,}={0,2}"`)
 	lockKey    = regexp.MustCompile(`/[0-9a-f]{15,16}\b`)
-	always     = []struct{ re, to string }{
-		{`took = \S+`, `took = <t>`},
-		{`"took":"[^"]*"`, `"took":"<t>"`},
-		{`took [0-9.]+[µnm]?s`, `took <t>`},
-		{`"Took" : \S+`, `"Took" : <t>`},
-		{`(memberID:\d+) +(alarm:)`, `$1 $2`},
-		{`(marshal unsupported for type \S+) .*`, `$1`},
-		{`Member +`, `Member `},
-		{`\d+(\.\d+)? [kM]B`, `<size>`},
-		{`, \d+%, `, `, <n>%, `},
-		{`("dbSize":|"dbSizeInUse":|"DBSize" : |"DBSizeInUse" : )\d+`, `$1<n>`},
+	always     = []struct {
+		re *regexp.Regexp
+		to string
+	}{
+		{regexp.MustCompile(`took = \S+`), `took = <t>`},
+		{regexp.MustCompile(`"took":"[^"]*"`), `"took":"<t>"`},
+		{regexp.MustCompile(`took [0-9.]+[µnm]?s`), `took <t>`},
+		{regexp.MustCompile(`"Took" : \S+`), `"Took" : <t>`},
+		{regexp.MustCompile(`(memberID:\d+) +(alarm:)`), `$1 $2`},
+		{regexp.MustCompile(`(marshal unsupported for type \S+) .*`), `$1`},
+		{regexp.MustCompile(`Member +`), `Member `},
+		{regexp.MustCompile(`\d+(\.\d+)? [kM]B`), `<size>`},
+		{regexp.MustCompile(`, \d+%, `), `, <n>%, `},
+		{regexp.MustCompile(`("dbSize":|"dbSizeInUse":|"DBSize" : |"DBSizeInUse" : )\d+`), `$1<n>`},
 		// what a server proposes by itself is its own business
-		{`(, (?:true|false), (?:true|false), \d+), \d+, \d+,`, `$1, <i>, <i>,`},
-		{`("raftIndex":|"raftAppliedIndex":|"RaftIndex" : |"RaftAppliedIndex" : )\d+`, `$1<i>`},
-		{`remaining\(\d+s\)`, `remaining(<t>)`},
-		{`("TTL" : |"ttl":)\d+`, `$1<t>`},
-		{`lookup (\S+) on \S+: .*? and `, `lookup $1 and `},
-		{`(lookup \S+) on \S+: .*`, `$1`},
+		{regexp.MustCompile(`(, (?:true|false), (?:true|false), \d+), \d+, \d+,`), `$1, <i>, <i>,`},
+		{regexp.MustCompile(`("raftIndex":|"raftAppliedIndex":|"RaftIndex" : |"RaftAppliedIndex" : )\d+`), `$1<i>`},
+		{regexp.MustCompile(`remaining\(\d+s\)`), `remaining(<t>)`},
+		{regexp.MustCompile(`("TTL" : |"ttl":)\d+`), `$1<t>`},
+		{regexp.MustCompile(`lookup (\S+) on \S+: .*? and `), `lookup $1 and `},
+		{regexp.MustCompile(`(lookup \S+) on \S+: .*`), `$1`},
 	}
 	// boxes differ in width when their cells do.
 	box      = regexp.MustCompile(`─+| +`)
@@ -109,7 +112,7 @@ func (n *names) normal(s, dir string, loose bool) string {
 		return `"base64(` + lockKey.ReplaceAllString(string(b), "/<lease>") + `)"`
 	})
 	for _, r := range always {
-		s = regexp.MustCompile(r.re).ReplaceAllString(s, r.to)
+		s = r.re.ReplaceAllString(s, r.to)
 	}
 	if !loose {
 		return s
@@ -152,6 +155,11 @@ func logLine(line string) string {
 		delete(m, k)
 	}
 	if text, ok := m["error"].(string); ok {
+		// gRPC describes a deadline by how far the connection had come.
+		const deadline = "rpc error: code = DeadlineExceeded desc ="
+		if strings.HasPrefix(text, deadline) {
+			text = deadline
+		}
 		m["error"], _, _ = strings.Cut(text, " latest balancer error") // why, as the kernel says it
 	}
 	b, err := json.Marshal(m)

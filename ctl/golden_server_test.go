@@ -50,7 +50,8 @@ func (s *session) server(d *datadriven.TestData) string {
 		"--listen-client-urls", client, "--advertise-client-urls", client,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
 		"--initial-cluster", initial, "--initial-cluster-token", token, "--initial-cluster-state", state,
-		"--heartbeat-interval", "20", "--election-timeout", "200")
+		"--heartbeat-interval", "20", "--election-timeout", "200",
+		"--bcrypt-cost", "4") // the lowest: a login must fit into --dial-timeout on a busy machine
 	args = append(args, strings.Fields(strings.ReplaceAll(d.Input, "DIR", s.dir))...)
 	cmd := exec.Command(command[0], args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -68,6 +69,9 @@ func (s *session) server(d *datadriven.TestData) string {
 		s.addr = addr + ":2379"
 		if s.tls {
 			s.addr = client
+		}
+		if s.observer, err = s.client(); err != nil {
+			s.t.Fatal(err)
 		}
 	}
 	s.waitServing(addr+":2379", d.HasArg("join"))
@@ -90,15 +94,10 @@ func (s *session) lockAddr(addr string) {
 // waitServing waits until the member has done all that it does by itself at the
 // start: the storage version is the last of it.
 func (s *session) waitServing(endpoint string, learner bool) {
-	c, err := s.client()
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	defer c.Close()
 	deadline := time.Now().Add(time.Minute)
 	for ; time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		resp, err := c.Status(ctx, endpoint)
+		resp, err := s.observer.Status(ctx, endpoint)
 		cancel()
 		if err == nil && (resp.StorageVersion == "3.7.0" || learner && resp.Leader != 0) {
 			return
@@ -107,12 +106,11 @@ func (s *session) waitServing(endpoint string, learner bool) {
 	s.t.Fatalf("the server at %s does not serve", endpoint)
 }
 
-// waitWatchers waits until the server has n watchers.
-func (s *session) waitWatchers(n int) {
-	want := fmt.Sprintf("etcd_debugging_mvcc_watcher_total %d\n", n)
+// waitPage waits until one of the server's HTTP pages contains want.
+func (s *session) waitPage(path, want string) {
 	deadline := time.Now().Add(time.Minute)
 	for ; time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		resp, err := http.Get("http://" + s.addr + "/metrics")
+		resp, err := http.Get("http://" + s.addr + path)
 		if err != nil {
 			continue
 		}
@@ -122,5 +120,5 @@ func (s *session) waitWatchers(n int) {
 			return
 		}
 	}
-	s.t.Fatalf("the server never had %d watchers", n)
+	s.t.Fatalf("the server's %s never had %q", path, want)
 }

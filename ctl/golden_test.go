@@ -87,6 +87,8 @@ type session struct {
 	names   names
 	vars    map[string]string
 	servers []*exec.Cmd
+
+	observer *clientv3.Client // the test's own client of the first server
 }
 
 type background struct {
@@ -259,12 +261,18 @@ func (s *session) start(d *datadriven.TestData) string {
 }
 
 // wait waits until a command that goes on has written so many lines, or until the
-// server has so many watchers.
+// server has so many watchers or a cluster version.
 func (s *session) wait(d *datadriven.TestData) string {
+	if d.HasArg("cluster") {
+		var version string
+		d.ScanArgs(s.t, "cluster", &version)
+		s.waitPage("/version", fmt.Sprintf(`"etcdcluster":%q`, version))
+		return ""
+	}
 	n := 0
 	if d.HasArg("watchers") {
 		d.ScanArgs(s.t, "watchers", &n)
-		s.waitWatchers(n)
+		s.waitPage("/metrics", fmt.Sprintf("etcd_debugging_mvcc_watcher_total %d\n", n))
 		return ""
 	}
 	var name string
@@ -342,27 +350,26 @@ func (s *session) capture(d *datadriven.TestData) string {
 	return ""
 }
 
-// learn takes note of ids that differ between runs.
+// learn takes note of ids that differ between runs. The server may refuse, as it does once
+// authentication is on, but it must respond: a missed id would show up as a difference.
 func (s *session) learn() {
-	if s.addr == "" {
+	if s.observer == nil {
 		return
 	}
-	c, err := s.client()
-	if err != nil {
-		return
-	}
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if resp, err := c.MemberList(ctx, clientv3.WithSerializable()); err == nil {
+	if resp, err := s.observer.MemberList(ctx, clientv3.WithSerializable()); err == nil {
 		for _, m := range resp.Members {
 			s.names.member(m.ID)
 		}
 	}
-	if resp, err := c.Leases(ctx); err == nil {
+	if resp, err := s.observer.Leases(ctx); err == nil {
 		for _, l := range resp.Leases {
 			s.names.lease(uint64(l.ID))
 		}
+	}
+	if ctx.Err() != nil {
+		s.t.Fatalf("the server at %s does not list its members and leases", s.addr)
 	}
 }
 
@@ -382,6 +389,9 @@ func (s *session) client() (*clientv3.Client, error) {
 }
 
 func (s *session) close() {
+	if s.observer != nil {
+		_ = s.observer.Close()
+	}
 	for _, b := range s.procs {
 		_ = b.cmd.Process.Kill()
 		_ = b.cmd.Wait()
