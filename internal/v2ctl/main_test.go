@@ -85,7 +85,7 @@ func TestSameOutput(t *testing.T) {
 			theirs := etcdctl{t, []string{cluster.Peer(t, minor, "etcdctl")}, member(t, cluster.Etcd(t, minor))}
 			mine := ours(t, member(t, cluster.Etcd(t, minor)))
 			for line := range strings.Lines(string(script)) {
-				mine.want(line, theirs.run(line))
+				mine.want(line, expected(minor, line, theirs.run(line)))
 			}
 			for _, e := range []etcdctl{theirs, mine} {
 				id := fmt.Sprintf("%x", e.m.ID())
@@ -101,6 +101,23 @@ func TestSameOutput(t *testing.T) {
 			}
 		})
 	}
+}
+
+// expected turns the real etcdctl's output into ours. They differ only beside 3.5.
+func expected(minor, line, theirs string) string {
+	if minor != "3.5" {
+		return theirs
+	}
+	// etcd 3.5 cannot update a directory and responds with status 500, which etcdctl always calls "no leader".
+	if strings.Contains(line, "updatedir /d ") {
+		const body = `{"errorCode":300,"message":"Raft Internal Error","cause":"nodePath /1/d : Not a file ()","index":0}`
+		return strings.ReplaceAll(theirs, "has no leader", fmt.Sprintf("returns HTTP status 500: %q", body))
+	}
+	// A missing argument exits with 128 in 3.5, and with 1 in earlier releases.
+	if text, ok := strings.CutSuffix(theirs, " required\n[exit 128]"); ok {
+		return text + " required\n[exit 1]"
+	}
+	return theirs
 }
 
 // execWatch checks the environment of the command, and that an interrupt ends the watch with 0.
