@@ -115,6 +115,8 @@ func (t Target) validate(db *Database) error {
 	switch {
 	case len(t.Members) == 0 || t.ClusterID == 0:
 		return errors.New("the new cluster needs an ID and a member")
+	case !db.Version.IsZero() && db.Version.Less(Oldest):
+		return fmt.Errorf("%w: it is at %s", ErrTooOld, db.Version.MinorString())
 	case t.BumpTo != 0 && t.BumpTo <= db.Revision+1:
 		return fmt.Errorf("cannot bump revision %d to %d", db.Revision, t.BumpTo)
 	}

@@ -131,7 +131,7 @@ func TestEntriesBeyondTheCommitIndexAreKept(t *testing.T) {
 			dir := rebuild.Dir(out, 12)
 			next, again, err := rebuild.Replay(t.Context(), dir, rebuild.ReplayOptions{})
 			check(err)
-			if next.ClusterID != clusterID || next.MemberID != 12 || next.LastTerm < 1_000_000 || next.LastIndex < 1_000_000_000 {
+			if next.ClusterID != clusterID || next.MemberID != 12 || next.LastTerm < 1_000_000 || next.LastIndex < 1_000_000_000 || !next.Unused {
 				t.Errorf("new log = %+v", next)
 			}
 			want := rebuild.State{Revision: 4, Keys: 3, AuthRevision: 2, Version: must(version.Parse(cluster)), Members: to.Members, Removed: []uint64{1, 2, 3, 9}, PinTTL: 999}
@@ -143,6 +143,17 @@ func TestEntriesBeyondTheCommitIndexAreKept(t *testing.T) {
 				t.Errorf("key %v, user %v, lease %v, alarms %v", kept, m.Auth().Exists("ann"), m.Leases().Exists(7), m.Alarms())
 			}
 		})
+	}
+}
+
+func TestUncommittedMembershipChange(t *testing.T) {
+	h := newHistory("3.7.0")
+	h.append(raftpb.EntryConfChange, must((&raftpb.ConfChange{Type: raftpb.ConfChangeRemoveNode, NodeID: 3}).Marshal()))
+	for commit, want := range map[int]bool{4: true, 5: false} {
+		log, db, err := rebuild.Replay(t.Context(), h.write(t, 4, commit), rebuild.ReplayOptions{})
+		if check(err); log.Reconfiguring != want || len(db.Members) != 2 {
+			t.Errorf("commit index %d: %+v, members %v", commit, log, db.Members)
+		}
 	}
 }
 
@@ -234,7 +245,9 @@ func TestUnusableData(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	if _, _, err := rebuild.Replay(t.Context(), newHistory("3.3.0").write(t, 4, 4), rebuild.ReplayOptions{}); !errors.Is(err, rebuild.ErrTooOld) {
+	_, db, err := rebuild.Replay(t.Context(), newHistory("3.3.0").write(t, 4, 4), rebuild.ReplayOptions{})
+	check(err)
+	if _, err := rebuild.Build(db, target(), t.TempDir()); !errors.Is(err, rebuild.ErrTooOld) {
 		t.Errorf("cluster version 3.3: %v", err)
 	}
 }

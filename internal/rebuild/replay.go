@@ -27,6 +27,8 @@ type Log struct {
 	Term                uint64 // the highest that the member has seen
 	LastTerm, LastIndex uint64 // of the last entry
 	Commit              uint64 // the last entry that the member knew to be committed
+	Unused              bool   // no entry follows its snapshot, as when Build has just written it
+	Reconfiguring       bool   // an entry beyond Commit changes the membership
 }
 
 // Compare orders logs as a Raft election does: by the term of the last entry, then by its index.
@@ -70,6 +72,7 @@ func Replay(ctx context.Context, dir string, o ReplayOptions) (log Log, db *Data
 			return fmt.Errorf("the database has applied entry %d, but the log ends at %d", stored, log.LastIndex)
 		}
 		log.Commit = max(log.Commit, stored)
+		log.Reconfiguring = slices.ContainsFunc(contents.Entries, func(e raftpb.Entry) bool { return e.Index > log.Commit && e.Type != raftpb.EntryNormal })
 		m, err := openForReplay(b, from, o)
 		if err != nil {
 			return err
@@ -139,7 +142,7 @@ func describeLog(from raftpb.SnapshotMetadata, c *wal.Contents) (Log, error) {
 	if n := len(c.Entries); n > 0 {
 		log.LastTerm, log.LastIndex = c.Entries[n-1].Term, c.Entries[n-1].Index
 	}
-	log.Term = max(c.State.Term, log.LastTerm)
+	log.Term, log.Unused = max(c.State.Term, log.LastTerm), len(c.Entries) == 0
 	if log.LastIndex == 0 {
 		return log, errors.New("the log is empty: the member never received an entry")
 	}

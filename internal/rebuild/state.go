@@ -23,7 +23,8 @@ import (
 // Oldest is the oldest cluster version, and the oldest etcd, that can be rebuilt.
 var Oldest = version.V3_4
 
-// ErrTooOld is returned for data of a cluster version below [Oldest].
+// ErrTooOld is returned by [Build] for a cluster version below [Oldest], and by [Replay] for data of
+// etcd 2. Replay reads the rest, because a cluster is at version 3.0 until all its founders have run.
 var ErrTooOld = errors.New("the data is older than cluster version 3.4")
 
 // State describes the contents of a [Database].
@@ -119,9 +120,6 @@ func describe(path string, m *machine.Machine) (*Database, error) {
 	db.Revision, _ = m.KV().Revision()
 	db.AuthRevision = m.Auth().Revision()
 	db.Version, _ = members.Version()
-	if !db.Version.IsZero() && db.Version.Less(Oldest) {
-		return nil, fmt.Errorf("%w: it is at %s", ErrTooOld, db.Version.MinorString())
-	}
 	for _, alarm := range m.Alarms() {
 		if alarm.Alarm == pb.AlarmType_CORRUPT {
 			db.Corrupt = append(db.Corrupt, alarm.MemberID)

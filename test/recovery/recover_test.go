@@ -270,6 +270,7 @@ func TestRecoverMixedClusterAtNewAddresses(t *testing.T) {
 		}
 	}
 	c.WriteInventory()
+	c.Expect(0, "to "+c.Member("m2").PeerURL(), "recover", "--dry-run")
 	c.Expect(0, "No acknowledged write is lost", "recover", "--yes")
 	c.Healthy(all...)
 	if next := put(t, c.Client(), "key", "next"); next != revision+1 {
@@ -326,6 +327,44 @@ func TestResumeKeepsLaterWrites(t *testing.T) {
 	c.MustRun("recover", "--yes")
 	want(t, c.Client(), "old cluster", "1")
 	want(t, c.Client(), "new cluster", "1")
+}
+
+// Members that lose their disks and are restarted found the cluster again, under the same IDs.
+func TestRecoverBesideMembersThatStartedEmpty(t *testing.T) {
+	t.Parallel()
+	c := clusterops.New(t, clusterops.Options{Binary: cluster.Etcd(t, "3.5")})
+	client, seen := c.Client(), int64(0)
+	for range 50 {
+		seen = put(t, client, "key", "value")
+	}
+	c.Healthy(all...)
+	c.Member("m1").Kill()
+	empty := c.Members[1:]
+	for _, m := range empty {
+		m.Wipe()
+	}
+	for _, m := range empty {
+		m.Start()
+	}
+	put(t, c.Client(empty...), "other", "1")
+	c.Expect(3, "started empty", "recover", "--yes")
+	for _, m := range empty {
+		m.Kill()
+	}
+	c.Expect(3, "different histories", "recover", "--yes")
+	c.Expect(0, "different histories", "recover", "--yes", "--from", "m1")
+	c.Healthy(all...)
+	want(t, c.Client(), "key", "value")
+	wantBump(t, c.Client(), seen)
+}
+
+func TestRecoverRefusesAMemberThatItCannotStop(t *testing.T) {
+	t.Parallel()
+	c := clusterops.New(t, clusterops.Options{Size: 1})
+	m1 := c.Member("m1")
+	m1.Spec = c.Define("m2").Spec // a stopped definition, while m1 runs on
+	c.Forget("m2")
+	c.Expect(3, "m1 responds to clients", "recover", "--yes")
 }
 
 // BenchmarkRecover times the command from one running survivor of three, with 100 MB of values, to

@@ -142,6 +142,44 @@ func TestRestoreEncryptedArchiveAfterLosingAllDisks(t *testing.T) {
 	want(t, c.Client(), "key", "value")
 }
 
+func TestInterruptedRestoreKeepsLaterWrites(t *testing.T) {
+	t.Parallel()
+	c := clusterops.New(t, clusterops.Options{Inventory: withArchive})
+	takeBackup(t, c)
+	kill := func() {
+		for _, m := range c.Members {
+			m.Kill()
+		}
+	}
+	for _, step := range []string{"rebuild", "m1-activate"} {
+		kill()
+		c.KillAfter(step, "restore")
+		for _, m := range c.Members[1:] {
+			m.Start()
+		}
+		put(t, c.Client(c.Members[1:]...), "key", step)
+		c.Expect(3, "serves again", "restore", "--yes")
+		c.MustRun("abandon", "--yes")
+	}
+
+	// m1 has the restored data, whose log looks newer than any other.
+	kill()
+	c.Member("m3").Wipe()
+	c.Expect(3, "has never run", "recover", "--yes")
+	c.MustRun("recover", "--yes", "--from", "m2")
+	want(t, c.Client(), "key", "m1-activate")
+}
+
+func TestRestoreWarnsOfALaterUser(t *testing.T) {
+	t.Parallel()
+	c := clusterops.New(t, clusterops.Options{Size: 1, Inventory: withArchive})
+	takeBackup(t, c)
+	_, err := c.Client().UserAdd(t.Context(), "ann", "password")
+	check(t, err)
+	c.Member("m1").Kill()
+	c.Expect(0, "m1 has newer data than the archive", "restore", "--dry-run")
+}
+
 func TestRestoreWithAnOlderPasswordKeepsThePin(t *testing.T) {
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{Size: 1, TLS: true, Auth: true, Inventory: withArchive})

@@ -24,9 +24,19 @@ func checkQuorumLost(sites []site, command commandLine) error {
 		return nil
 	}
 	return &frame.Refusal{
-		Why:  "the cluster has a quorum: " + sites[i].Name + " serves linearizable reads",
-		Next: "replace a dead or damaged member with '" + command("replace", "NAME") + "'",
+		Why: "the cluster has a quorum: " + sites[i].Name + " serves linearizable reads",
+		Next: "replace a dead or damaged member with '" + command("replace", "NAME") +
+			"'; but if the members that serve have lost their data and were started empty, stop them and recover again",
 	}
+}
+
+// checkStillDown refuses to resume a restore over a cluster that has come back, because its new writes
+// were not part of the plan that the operator confirmed.
+func checkStillDown(sites []site) error {
+	if i := slices.IndexFunc(sites, func(s site) bool { return s.Serves }); i >= 0 {
+		return &frame.Refusal{Why: sites[i].Name + " serves again, and may have accepted writes since this run began", Next: "restore again if you still want to"}
+	}
+	return nil
 }
 
 // checkSites refuses hosts and definitions on which a new cluster cannot be started safely. gone are
@@ -37,6 +47,8 @@ func checkSites(sites []site, gone []string) error {
 		switch {
 		case s.Unreachable != "" && s.Responds:
 			return &frame.Refusal{Why: s.Name + " responds to clients, but cannot be stopped: " + s.Unreachable, Next: "repair the access to its host, or stop it there"}
+		case s.Responds:
+			return &frame.Refusal{Why: s.Name + " responds to clients, but its host shows it as stopped", Next: "correct its entry in the inventory, or stop what runs at its endpoint"}
 		case s.Unreachable != "" && !slices.Contains(gone, s.Name):
 			return &frame.Refusal{
 				Why:  "cannot make sure that " + s.Name + " is stopped: " + s.Unreachable,

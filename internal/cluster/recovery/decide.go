@@ -17,7 +17,7 @@ import (
 type site struct {
 	Name        string
 	Unreachable string // why its host cannot be asked; then only Responds and Serves are known
-	Responds    bool   // something responds at its endpoint
+	Responds    bool   // something responds at its endpoint, although its host shows no running member
 	Serves      bool   // it completes a linearizable read
 
 	definition
@@ -53,6 +53,8 @@ func (s *site) suspect() string {
 		return "it is fenced"
 	case slices.Contains(s.Data.Corrupt, s.Data.MemberID):
 		return "a CORRUPT alarm names it"
+	case s.Data.LastTerm <= 1: // the term of the entries that found a cluster
+		return "it has never had a leader, as when it was started empty"
 	}
 	return ""
 }
@@ -115,10 +117,12 @@ type choice struct {
 	Complete bool
 	// Newer is a member with a newer log than the source, which the operator has passed over.
 	Newer *site
+	// Conflict says why the newest log need not be the right one, or is empty.
+	Conflict string
 }
 
 // choose finds the data to recover from: that of the member named from, or else the newest intact log
-// of the cluster. archive is nil if it could not be read.
+// of the cluster. archive is nil if it could not be read. The refusal of a conflict comes with the choice.
 func choose(sites []site, from string, archive *archived, command commandLine) (choice, error) {
 	var c choice
 	var clusterID uint64
@@ -149,11 +153,44 @@ func choose(sites []site, from string, archive *archived, command commandLine) (
 		if c.Source = cmp.Or(c.Source, newest); newest.Data.Compare(c.Source.Data.Log) > 0 {
 			c.Newer = newest
 		}
+		c.Conflict = conflict(newest, intact)
+	}
+	if c.Conflict != "" {
+		if from == "" {
+			return c, refusal(c.Conflict, sites, clusterID, nameTheSource)
+		}
+		return c, nil
 	}
 	c.countVoters(intact)
 	// A quorum that the operator overrules may be members that were bootstrapped again under their old IDs.
 	c.Complete = c.Complete && (from == "" || c.Startable == nil)
 	return c, nil
+}
+
+const nameTheSource = "find out which data is right, and name its member with --from"
+
+// conflict finds logs that cannot be ordered, although they have one cluster ID. Members that lose
+// their data and found the cluster again get their old IDs, and a rebuilt log looks newer than the
+// old cluster's even if that went on.
+func conflict(newest *site, intact []*site) string {
+	const differ = "the members have different histories, as when some were started empty: "
+	voters := member.Voters(newest.Data.Members)
+	var behind []string
+	for _, s := range intact {
+		switch d := s.Data; {
+		case newest.Data.Unused && slices.Contains(newest.Data.Removed, d.MemberID):
+			return fmt.Sprintf("%s has rebuilt data that has never run, and %s has data of the cluster that it was to replace", newest.Name, s.Name)
+		case d.Commit > newest.Data.LastIndex:
+			return fmt.Sprintf("%s%s lacks entries that %s has committed", differ, newest.Name, s.Name)
+		case s.Running: // it may have got more entries since it was copied
+		case d.LastIndex < newest.Data.Commit && slices.Contains(member.IDs(voters), d.MemberID):
+			behind = append(behind, s.Name)
+		}
+	}
+	if len(behind) > len(voters)/2 { // a committed entry is on a majority
+		return fmt.Sprintf("%s%s lack entries that %s has committed", differ, strings.Join(behind, ", "), newest.Name)
+	}
+	return ""
 }
 
 // countVoters sets Startable and Complete.
@@ -175,7 +212,8 @@ func (c *choice) countVoters(intact []*site) {
 		c.Startable = nil
 	}
 	// Every acknowledged write is on a quorum, so it is in the newest log unless the others are one.
-	c.Complete = len(left) < quorum && c.Newer == nil && c.Source.suspect() == ""
+	// If the last change of the voters may not have been committed, the quorums are not known.
+	c.Complete = len(left) < quorum && c.Newer == nil && c.Source.suspect() == "" && !c.Source.Data.Reconfiguring
 }
 
 // whichCluster returns the ID of the cluster that the inventory describes, or 0 if no member has data.
@@ -208,14 +246,13 @@ func whichCluster(sites []site, archive *archived) (uint64, error) {
 			best = append(best, d.ClusterID)
 		}
 	}
-	const next = "find out which data is right, and name its member with --from"
 	switch {
 	case top == 0:
 		return 0, nil
 	case top == unrelated:
-		return 0, refusal("no data matches the members' names or peer URLs", sites, 0, next)
+		return 0, refusal("no data matches the members' names or peer URLs", sites, 0, nameTheSource)
 	case len(best) > 1:
-		return 0, refusal("the members have data of different clusters", sites, 0, next)
+		return 0, refusal("the members have data of different clusters", sites, 0, nameTheSource)
 	}
 	return best[0], nil
 }
@@ -243,6 +280,19 @@ func (c choice) needsNoRecovery(command commandLine) *frame.Refusal {
 
 func refusal(why string, sites []site, clusterID uint64, next string) *frame.Refusal {
 	return &frame.Refusal{Why: why + ". " + strings.Join(describeAll(sites, clusterID), ". "), Next: next}
+}
+
+// moves describes the members that get other peer URLs than they have in old. A member with data
+// ignores --initial-advertise-peer-urls, so its definition may be out of date without anyone noticing.
+func moves(sites []site, old []member.Member) (lines []string) {
+	for _, s := range reachable(sites) {
+		i := slices.IndexFunc(old, func(m member.Member) bool { return m.Name == s.MemberName })
+		if i >= 0 && !slices.ContainsFunc(old, s.definedAs) {
+			lines = append(lines, fmt.Sprintf("the peer URL of %s changes from %s to %s, its --initial-advertise-peer-urls",
+				s.Name, strings.Join(old[i].PeerURLs, ","), strings.Join(s.PeerURLs, ",")))
+		}
+	}
+	return lines
 }
 
 // past is what is known of the old generation of a cluster.

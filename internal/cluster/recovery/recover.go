@@ -15,10 +15,8 @@ import (
 	"theseus/internal/backup"
 	"theseus/internal/cluster/frame"
 	"theseus/internal/hexid"
-	"theseus/internal/hostdata"
 	"theseus/internal/rebuild"
 	"theseus/member"
-	"theseus/upgrade/host"
 )
 
 // Recover is `theseus cluster recover`.
@@ -137,6 +135,7 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	if err := j.compareArchive(ctx, env, &p, d, source); err != nil {
 		return p, err
 	}
+	p.Warnings = append(p.Warnings, moves(sites, source.Members)...)
 	j.explain(&p, c, d)
 	p.Add(frame.Step{Kind: stepStop, Recheck: true, Why: "stop all members, unless the quorum is back"})
 	p.Add(frame.Step{Kind: stepRebuild, Why: "compare the final logs, build all data directories from the newest, and upload them"})
@@ -207,7 +206,9 @@ func (j *recoverJob) explain(p *frame.Plan, c choice, d recoverPlan) {
 	if c.Startable != nil {
 		warn("a quorum has intact data (%s); starting those members would need no recovery", strings.Join(namesOf(c.Startable), ", "))
 	}
-	if c.Newer != nil {
+	if c.Conflict != "" {
+		warn("%s; only the data of %s is used", c.Conflict, d.Source)
+	} else if c.Newer != nil {
 		warn("%s has a newer log, up to revision %d", c.Newer.Name, c.Newer.Data.Revision)
 	}
 	if why := c.Source.suspect(); why != "" {
@@ -342,18 +343,9 @@ func (j *recoverJob) checkUnchanged(ctx context.Context, run *frame.Run, members
 	if err != nil {
 		return err
 	}
-	var old []string
-	for _, name := range members {
-		err := withDir(ctx, run.Env, name, func(_ host.Executor, dir *hostdata.Dir) error {
-			progress, err := dir.Progress(ctx, label(run))
-			if !progress.MovedAside && !progress.Activated {
-				old = append(old, name)
-			}
-			return err
-		})
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
+	old, err := unswapped(ctx, run, members)
+	if err != nil {
+		return err
 	}
 	sites, err := survey(ctx, run.Env, old)
 	if err := cmp.Or(checkQuorumLost(sites, j.command(run.Env)), err); err != nil {

@@ -64,6 +64,7 @@ type restoreJob struct {
 	flags        *flag.FlagSet
 	at, revision string
 	point        backup.Point
+	stopped      bool // this process has seen that the old cluster is down
 }
 
 // restorePlan is the data of a plan.
@@ -75,6 +76,7 @@ type restorePlan struct {
 	Old      past         `json:"old"`
 	PinTTL   *int64       `json:"pinTTL,omitempty"` // of the old cluster's version pin, 0 for none; nil if unknown
 	DropV2   bool         `json:"dropV2,omitempty"`
+	Serving  bool         `json:"serving,omitempty"` // the old cluster had a quorum
 }
 
 // Request implements [frame.Job].
@@ -118,12 +120,13 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		return p, err
 	}
 	d := restorePlan{Members: names(reachable(sites)), Point: fixed(j.point, found), Revision: found.Revision, Bytes: found.Backup.Size}
+	d.Serving = slices.ContainsFunc(sites, func(s site) bool { return s.Serves })
 	d.DropV2 = found.Backup.V2 != nil && slices.ContainsFunc(reachable(sites), func(s site) bool { return s.rejectsV2() })
 	backupVersion, _ := version.Parse(found.Backup.Versions.Cluster) // if it is unknown, the rebuild step checks
 	if err := checkFit(sites, payload{Version: backupVersion, Bytes: d.Bytes}); err != nil {
 		return p, err
 	}
-	old, err := j.findOld(ctx, env, sites, found.Backup, &d, &p)
+	old, err := j.findOld(ctx, env, sites, found, &d, &p)
 	if err != nil {
 		return p, err
 	}
@@ -135,6 +138,7 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 			d.Old.Revision = max(d.Old.Revision, newest.Revision)
 		}
 	}
+	p.Warnings = append(p.Warnings, moves(sites, old)...)
 	explainRestore(&p, d, found)
 	p.Add(frame.Step{Kind: stepRebuild, Recheck: true, Why: "build all data directories from the archive, and upload them"})
 	p.Add(frame.Step{Kind: stepStop, Why: "stop all members"})
@@ -173,7 +177,8 @@ func fixed(asked backup.Point, found backup.Located) backup.Point {
 
 // findOld fills in what is known of the cluster that is replaced, and returns its members. It asks the
 // cluster if that has a quorum, else reads the members' data, and else relies on the backup.
-func (j *restoreJob) findOld(ctx context.Context, env *frame.Env, sites []site, full backup.Manifest, d *restorePlan, p *frame.Plan) ([]member.Member, error) {
+func (j *restoreJob) findOld(ctx context.Context, env *frame.Env, sites []site, found backup.Located, d *restorePlan, p *frame.Plan) ([]member.Member, error) {
+	full := found.Backup
 	d.Old = past{ClusterID: uint64(full.ClusterID), Term: full.Term, Revision: d.Revision}
 	if members := d.askCluster(ctx, env.Inventory, sites); members != nil {
 		p.Summary = append(p.Summary, fmt.Sprintf("The cluster is serving, at revision %d.", d.Old.Revision))
@@ -187,10 +192,11 @@ func (j *restoreJob) findOld(ctx context.Context, env *frame.Env, sites []site, 
 		p.Warnings = append(p.Warnings, "not all of the members' data was read: "+glance.OneLine(err))
 	}
 	var members []member.Member
-	if c, err := choose(sites, "", &archived{ClusterID: d.Old.ClusterID}, j.command(env)); err == nil {
+	if c, _ := choose(sites, "", &archived{ClusterID: d.Old.ClusterID}, j.command(env)); c.Source != nil {
 		newest := c.Source.Data
 		members, d.Old.ClusterID, d.PinTTL = newest.Members, newest.ClusterID, &newest.PinTTL
-		if j.point == (backup.Point{}) && newest.Revision > d.Revision {
+		laterUsers := newest.Revision == d.Revision && found.Auth != nil && newest.AuthRevision > found.Auth.Revision
+		if j.point == (backup.Point{}) && (newest.Revision > d.Revision || laterUsers) {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("%s has newer data than the archive; '%s' would keep it", c.Source.Name, j.command(env)("recover")))
 		}
 	} else {
@@ -274,7 +280,16 @@ func (j *restoreJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (stri
 	case stepRebuild:
 		return j.rebuild(ctx, run, d)
 	case stepStop:
+		j.stopped = true
 		return stopAll(ctx, run, d.Members)
+	case stepActivate:
+		if !j.stopped {
+			old, err := unswapped(ctx, run, d.Members)
+			if err := cmp.Or(err, checkStillDown(probe(ctx, run.Env, old))); err != nil {
+				return "", abandonFirst(run, err)
+			}
+			j.stopped = true
+		}
 	}
 	return finalStep(ctx, run, s, d.Members)
 }
@@ -283,6 +298,9 @@ func (j *restoreJob) rebuild(ctx context.Context, run *frame.Run, d restorePlan)
 	sites, err := resurvey(ctx, run, d.Members)
 	if err := cmp.Or(err, removeStaleWork(run.Env)); err != nil {
 		return "", err
+	}
+	if err := checkStillDown(sites); err != nil && !d.Serving {
+		return "", abandonFirst(run, err)
 	}
 	d.askCluster(ctx, run.Inventory, sites) // a resumed plan may be old
 	err = withWork(run.Env, func(work string) error {

@@ -137,6 +137,24 @@ func stop(ctx context.Context, run *frame.Run, x host.Executor) error {
 	return x.Stop(ctx)
 }
 
+// unswapped returns the members that still have their old data in place.
+func unswapped(ctx context.Context, run *frame.Run, members []string) ([]string, error) {
+	var old []string
+	for _, name := range members {
+		err := withDir(ctx, run.Env, name, func(_ host.Executor, dir *hostdata.Dir) error {
+			progress, err := dir.Progress(ctx, label(run))
+			if !progress.MovedAside && !progress.Activated {
+				old = append(old, name)
+			}
+			return err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return old, nil
+}
+
 func activate(ctx context.Context, run *frame.Run, name string) (result string, err error) {
 	err = withDir(ctx, run.Env, name, func(x host.Executor, dir *hostdata.Dir) error {
 		result = "its old files are in " + dir.AsidePath(label(run))

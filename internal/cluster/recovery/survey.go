@@ -73,6 +73,7 @@ func survey(ctx context.Context, env *frame.Env, members []string) ([]site, erro
 			return nil
 		}
 		s.Running = state.Running
+		s.Responds = !s.Running && responds(ctx, env.Inventory, name)
 		s.Serves = s.Running && serves(ctx, env.Inventory, name) == nil
 		return withDir(ctx, env, name, func(x host.Executor, dir *hostdata.Dir) error { return s.read(ctx, x, state.Program, dir) })
 	})
