@@ -256,6 +256,9 @@ func (x *staticPod) Stop(ctx context.Context) error {
 		return err
 	}
 	if f.in {
+		if err := x.stoppable(f); err != nil {
+			return err
+		}
 		if err := x.move(ctx, x.manifest, x.side); err != nil {
 			return err
 		}

@@ -217,6 +217,21 @@ func TestStaticPod(t *testing.T) {
 	})
 }
 
+func TestStaticPodStopKeepsData(t *testing.T) {
+	manifest := filepath.Join(t.TempDir(), "manifests", "etcd.yaml")
+	text := strings.NewReplacer("hostPath: {path: DATA, type: DirectoryOrCreate}", "emptyDir: {}", "DATA", "/data").Replace(podText)
+	must(t, os.MkdirAll(filepath.Dir(manifest), 0o755))
+	must(t, os.WriteFile(manifest, []byte(text), 0o600))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := open(t, executor.Spec{Kind: "staticpod", Manifest: manifest, Crictl: []string{"false"}}).Stop(ctx); !errors.Is(err, errDataInPod) {
+		t.Errorf("Stop of a pod with an emptyDir: %v", err)
+	}
+	if _, err := os.Stat(manifest); err != nil {
+		t.Errorf("the manifest was moved: %v", err)
+	}
+}
+
 func tryStaticPod(t *testing.T, spec executor.Spec) {
 	t.Helper()
 	dir := t.TempDir()

@@ -96,9 +96,24 @@ func (x *staticPod) Stage(ctx context.Context, p executor.Program) (string, erro
 		}
 	}
 	if executor.ShellAt(command) < 0 && c.losesData(spec) {
-		return "", errors.New("the member's data directory or WAL is not on a hostPath volume, so stopping the pod would delete it: back the cluster up, and re-create the member with such a volume")
+		return "", errDataInPod
 	}
 	return executor.Printed(p, out)
+}
+
+var errDataInPod = errors.New("the member's data directory or WAL is not on a hostPath volume, so stopping the pod would delete it: back the cluster up, and re-create the member with such a volume")
+
+// stoppable refuses a pod whose data would end with it. A restart has no Stage to find that out.
+func (x *staticPod) stoppable(f manifestFile) error {
+	var pod kubePod
+	if err := yaml.Unmarshal(f.text, &pod); err != nil {
+		return fmt.Errorf("read %s: %w: %w", x.manifest, errManifest, textfile.YAMLError(f.text, err))
+	}
+	c, err := pod.Spec.member()
+	if err == nil && executor.ShellAt(slices.Concat(c.Command, c.Args)) < 0 && c.losesData(pod.Spec) {
+		return errDataInPod
+	}
+	return err
 }
 
 // movable refuses a manifest that cannot be edited or moved, and returns its pod and container.

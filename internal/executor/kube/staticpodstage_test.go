@@ -65,7 +65,7 @@ func TestStaticPodStage(t *testing.T) {
 func TestStaticPodNeighbors(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "manifests")
 	must(t, os.Mkdir(dir, 0o700))
-	hosttest.WriteFile(t, filepath.Join(dir, "etcd.yaml"), podText)
+	hosttest.WriteFile(t, filepath.Join(dir, "etcd.yaml"), strings.ReplaceAll(podText, "DATA", "/data"))
 	hosttest.WriteFile(t, filepath.Join(dir, "events.yaml"), strings.Replace(podText, "  name: etcd\n  namespace", "  name: etcd-events\n  namespace", 1))
 	labels := func(pod string) string {
 		return `"labels": {"io.kubernetes.pod.name": "` + pod + `", "io.kubernetes.pod.namespace": "kube-system", "io.kubernetes.container.name": "etcd"}`
