@@ -85,8 +85,9 @@ keep() {
 	sync "${1%/*}/"
 }
 
-# Moves all data aside. The birth record goes last, because it keeps a member without data from
-# founding a cluster. Nothing is kept inside the WAL directory, which etcd removes when it bootstraps.
+# Moves all data aside, and last the birth records that are given as arguments, because they keep a
+# member without data from founding a cluster.
+# Nothing is kept inside the WAL directory, which etcd removes when it bootstraps.
 move_aside() {
 	stopped
 	unmounted
@@ -107,7 +108,8 @@ move_aside() {
 			keep "$f" "$aside/member/wal/${f##*/}"
 		done
 	fi
-	for f in .theseus-fence.json .theseus-replace.json .theseus-birth.json; do keep "$data/$f" "$aside/$f"; done
+	for f in .theseus-fence.json .theseus-replace.json; do keep "$data/$f" "$aside/$f"; done
+	[ "$op" != activate ] || keep "$data/.theseus-birth.json" "$aside/.theseus-birth.json"
 	for f; do keep "$f" "$aside/birth"; done
 	mark .moved
 }
@@ -183,7 +185,13 @@ stage)
 move-aside)
 	make_dir "$data"
 	lock
-	[ -e "$aside/.moved" ] || move_aside "$@"
+	[ ! -e "$aside/.moved" ] || exit 0
+	stopped
+	# No data follows, so the birth record stays. A member that saw its own removal has renamed it.
+	for f in "$data/.theseus-birth.json" "$@"; do
+		there "$f" || [ ! -f "$f.removed" ] || { mv "$f.removed" "$f" && sync "${f%/*}/"; }
+	done
+	move_aside
 	;;
 activate)
 	[ -d "$data" ] || fail 51 "$stage does not exist"

@@ -95,8 +95,9 @@ func (d *Dir) Progress(ctx context.Context, label string) (Progress, error) {
 	return Progress{Staged: slices.Contains(done, "staged"), MovedAside: slices.Contains(done, "moved"), Activated: slices.Contains(done, "activated")}, nil
 }
 
-// MoveAside moves the member's data, its WAL, its birth record and its markers to AsidePath. Once it
-// has succeeded for a label it does nothing. It fails with [ErrRunning] unless the member is stopped.
+// MoveAside moves the member's data, its WAL and its markers to AsidePath. The birth record stays, so
+// that Theseus does not start an empty cluster there. Once MoveAside has succeeded for a label it does
+// nothing. It fails with [ErrRunning] unless the member is stopped.
 func (d *Dir) MoveAside(ctx context.Context, label string) error {
 	p, err := d.Progress(ctx, label)
 	if err != nil || p.MovedAside {
@@ -128,6 +129,13 @@ func (d *Dir) Activate(ctx context.Context, label string) error {
 func (d *Dir) Discard(ctx context.Context, label string) error {
 	_, err := d.run(ctx, opDiscard, label, nil)
 	return d.failed("remove the upload from", err)
+}
+
+// Unused fails with [ErrRunning] if any process has the database open. It locks the database for a
+// moment, so call it only for a member that is not running.
+func (d *Dir) Unused(ctx context.Context) error {
+	_, err := d.list(ctx, opListStopped)
+	return d.failed("read", err)
 }
 
 // stopped refuses a member that runs or is between two restarts.

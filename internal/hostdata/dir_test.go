@@ -211,6 +211,17 @@ func TestStartedInBetween(t *testing.T) {
 		"d/.theseus-aside-L/.moved": "", "d/.theseus-aside-L/.activated": ""})
 }
 
+// TestMoveAsideKeepsBirthRecord checks that a member without data is left with a record that blocks its start.
+func TestMoveAsideKeepsBirthRecord(t *testing.T) {
+	for _, record := range []string{"d.birth", "d/.theseus-birth.json"} {
+		for _, suffix := range []string{"", ".removed"} {
+			dir := tree{"d/member/snap/db": "db", record + suffix: "birth"}.write(t, t.TempDir())
+			must(t, neverStarted(t, host.Spec{}, dir, "--data-dir=d").MoveAside(t.Context(), "L"))
+			wantTree(t, dir, tree{record: "birth", "d/.theseus-aside-L/member/snap/db": "db", "d/.theseus-aside-L/.moved": ""})
+		}
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	files := tree{"d/member/snap/db": "db"}
 	ctx, dir, local := t.Context(), files.write(t, t.TempDir()), newData.write(t, t.TempDir())
@@ -238,7 +249,7 @@ func TestRefusals(t *testing.T) {
 	must(t, err)
 	defer func() { must(t, db.Close()) }()
 	must(t, syscall.Flock(int(db.Fd()), syscall.LOCK_EX))
-	for _, err := range []error{d.MoveAside(ctx, "L"), d.Activate(ctx, "L"), d.Fetch(ctx, filepath.Join(dir, "copy"))} {
+	for _, err := range []error{d.MoveAside(ctx, "L"), d.Activate(ctx, "L"), d.Fetch(ctx, filepath.Join(dir, "copy")), d.Unused(ctx)} {
 		if !errors.Is(err, ErrRunning) {
 			t.Errorf("beside a server that the executor does not know: %v", err)
 		}
