@@ -256,6 +256,61 @@ func TestUnfinishedRun(t *testing.T) {
 	c.Expect(3, "cluster recover", "replace", "m2", "--yes")
 }
 
+// TestStaleResume changes the cluster or a definition behind an interrupted run.
+func TestStaleResume(t *testing.T) {
+	t.Parallel()
+	c := New(t, Options{Size: 1})
+	m2 := c.Define("m2")
+	good := m2.Spec.Command
+	useDir := func(dir string) {
+		m2.Spec.Command = slices.Concat(good, []string{"--data-dir", dir})
+		c.WriteInventory()
+	}
+	useDir(c.Member("m1").DataDir)
+	c.Expect(3, "another process uses", "add", "m2", "--yes")
+
+	// With an empty directory, its flags would start a second cluster.
+	useDir(m2.DataDir)
+	c.KillAfter("install", "add", "m2")
+	useDir(m2.DataDir + "-other")
+	c.Expect(3, "has no data", "add", "m2", "--yes")
+	useDir(m2.DataDir)
+	c.MustRun("add", "m2", "--yes")
+
+	// Another operator, with a state directory of their own, adds the removed member again.
+	c.KillAfter("stop", "remove", "m2")
+	stale := c.journalDir() + "-stale"
+	c.must(os.Rename(c.journalDir(), stale))
+	c.MustRun("add", "m2", "--yes")
+	c.must(errors.Join(os.RemoveAll(c.journalDir()), os.Rename(stale, c.journalDir())))
+	start := m2.State().ID
+	c.Expect(3, "is now member", "remove", "m2", "--yes")
+	c.dropResult("4-m2-stop")
+	c.Expect(3, "is now member", "remove", "m2", "--yes")
+	if m2.State().ID != start {
+		t.Fatal("the new m2 was stopped")
+	}
+	c.MustRun("abandon", "--yes")
+
+	// The founder sees its own removal. Its unit starts again, as after a reboot.
+	m1 := c.Member("m1")
+	m1.Stop() // this records that it has had a peer
+	m1.Start()
+	c.Healthy("m1", "m2")
+	c.MustRun("remove", "m1", "--yes")
+	m1.Start()
+	c.must(cluster.Eventually(t, func(ctx context.Context) error {
+		body, err := m1.get(ctx, "/health")
+		if strings.Contains(body, `"health":"true"`) {
+			t.Fatal("the removed m1 has started a second cluster")
+		}
+		if err == nil && !strings.Contains(body, "birth record") && !strings.Contains(body, "lost") {
+			err = errors.New(body)
+		}
+		return err
+	}))
+}
+
 func TestAnotherCluster(t *testing.T) {
 	t.Parallel()
 	c, other := New(t, Options{Size: 1}), New(t, Options{Size: 1})

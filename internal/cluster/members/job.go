@@ -94,6 +94,13 @@ func (j *job) readSettings(ctx context.Context, name string) definition {
 	return d
 }
 
+// locked reports whether a process has a member's database open.
+func (j *job) locked(ctx context.Context, name string) bool {
+	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
+	defer cancel()
+	return errors.Is(j.withData(ctx, name, func(dir *hostdata.Dir) error { return dir.Unused(ctx) }), hostdata.ErrRunning)
+}
+
 // withData calls f with a member's data directory.
 func (j *job) withData(ctx context.Context, name string, f func(*hostdata.Dir) error) error {
 	x, err := j.env.Host(name)
@@ -131,6 +138,8 @@ func (j *changeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 		return p, err
 	}
 	d := j.define(ctx, j.name)
+	// The second look rules out the member itself, in a crash loop.
+	d.Locked = !d.Running && d.Usage.Exists && j.locked(ctx, j.name) && !j.readSettings(ctx, j.name).Running && j.locked(ctx, j.name)
 	r, err := j.settledRoster(ctx)
 	if err != nil {
 		return p, err

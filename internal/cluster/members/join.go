@@ -126,6 +126,18 @@ func (s *step) install(ctx context.Context) (text string, err error) {
 	return text, err
 }
 
+// installed refuses a data directory that lacks what install has put there, as after an edit of
+// --data-dir. The member would follow its --initial-* flags, and could start a cluster of its own.
+func (s *step) installed(ctx context.Context) error {
+	return s.withData(ctx, s.name, func(dir *hostdata.Dir) error {
+		usage, err := dir.Usage(ctx)
+		if err == nil && !usage.HasWAL {
+			return refuse("correct its data directory or mount its volume; or "+s.startOver(), "%s has no data in %s, although this run has installed it", s.name, dir.Settings().DataDir)
+		}
+		return err
+	})
+}
+
 // unstartedID returns the learner's ID, unless it has run already. An ID must never return with
 // less data than it has acknowledged.
 func (s *step) unstartedID(ctx context.Context) (id uint64, err error) {

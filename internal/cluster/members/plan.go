@@ -39,6 +39,7 @@ type definition struct {
 	Settings       hostdata.Settings
 	DataErr        error // why the data directory could not be read
 	Usage          hostdata.Usage
+	Locked         bool // a process other than this definition's has the database open
 }
 
 // change is the data of a plan that adds or removes members.
@@ -78,6 +79,9 @@ func (r roster) joinable(d definition, old member) (orphan member, err error) {
 	}
 	if d.DataErr != nil {
 		return orphan, refuse("fix that, or change the member by hand (docs/operate/membership.md)", "cannot reach the data directory of %s: %v", d.Name, d.DataErr)
+	}
+	if d.Locked {
+		return orphan, refuse("give "+d.Name+" a data directory of its own, or correct its host entry", "%s is not running, but another process uses its data directory %s", d.Name, d.Settings.DataDir)
 	}
 	if m, ok := r.byURL(d.Settings.PeerURLs); ok && m.ID != old.ID {
 		if m.Name != "" && (!m.Learner || m.Name != d.Name) {
@@ -136,7 +140,7 @@ func planReplace(r roster, d definition) (p frame.Plan, err error) {
 		return p, refuse("correct its host entry in the inventory", "%s responds at %s, but its host reports that it is not running", d.Name, old.View.Endpoint)
 	}
 	// A healthy member elsewhere keeps its vote until its successor has one.
-	overlap := !here && old.healthy() && !slices.ContainsFunc(old.Peers, func(u string) bool { return slices.Contains(d.Settings.PeerURLs, u) })
+	overlap := !here && old.healthy() && !r.corrupt(old) && !slices.ContainsFunc(old.Peers, func(u string) bool { return slices.Contains(d.Settings.PeerURLs, u) })
 	if !overlap {
 		if err := r.mayRemove(old); err != nil {
 			return p, err
@@ -153,9 +157,10 @@ func planReplace(r roster, d definition) (p frame.Plan, err error) {
 	}
 	beginJoin(&p, d, orphan)
 	if overlap {
-		p.Add(stopStep(d.Name))
+		// The new member copies the leader's data, and the check has not compared the old member's.
+		p.Add(handOverStep(), stopStep(d.Name))
 		finishJoin(&p, d)
-		p.Add(verifyStep(d.Name), handOverStep(), removeStep(old))
+		p.Add(verifyStep(d.Name), removeStep(old))
 	} else {
 		r.leave(&p, old, d.Name)
 		finishJoin(&p, d)
@@ -202,6 +207,9 @@ func planRemove(r roster, d definition) (p frame.Plan, err error) {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("its data is left in place: %v", d.DataErr))
 	default:
 		p.Add(frame.Step{Kind: kindMoveAside, Member: d.Name, Why: "keep its data in a subdirectory of " + d.Settings.DataDir})
+		if r.mayFound(d) {
+			p.Warnings = append(p.Warnings, "disable "+d.Name+" at once: if it runs etcd and is started again without its data, as after a reboot, it can start an empty cluster")
+		}
 	}
 	p.After = []string{"disable or delete the unit, container or manifest of " + d.Name + ", so that it does not start again"}
 	if d.Endpoint != "" {
@@ -283,10 +291,15 @@ func sizeWarning(voters int) []string {
 	return []string{fmt.Sprintf("%d voters tolerate no more failures than %d: add or remove another member soon", voters, voters-1)}
 }
 
+// mayFound reports whether d could start a cluster if it had no data. Only Theseus keeps a birth record.
+func (r roster) mayFound(d definition) bool {
+	onEtcd := slices.ContainsFunc(r.Members, func(m member) bool { return m.View.Err == "" && m.View.Theseus == "" })
+	return onEtcd && d.Settings.InitialClusterState != hostdata.StateExisting
+}
+
 // joinWarnings points out settings that let the member join but are likely to cause trouble.
 func (r roster) joinWarnings(d definition) (all []string) {
-	onEtcd := slices.ContainsFunc(r.Members, func(m member) bool { return m.View.Err == "" && m.View.Theseus == "" })
-	if onEtcd && d.Settings.InitialClusterState != hostdata.StateExisting {
+	if r.mayFound(d) {
 		all = append(all, fmt.Sprintf("set --initial-cluster-state=existing for %s: otherwise, if it runs etcd and loses its data, it can start an empty cluster", d.Name))
 	}
 	if m, ok := r.find(func(m member) bool { return m.Name != d.Name && loopback(m.Peers) != loopback(d.Settings.PeerURLs) }); ok {

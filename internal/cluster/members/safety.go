@@ -3,6 +3,7 @@ package members
 import (
 	"slices"
 
+	"theseus/internal/facts"
 	"theseus/version"
 )
 
@@ -20,8 +21,15 @@ func (r roster) mayRemove(m member) error {
 	case countHealthy(rest) < quorum(len(rest)):
 		return refuse("start, replace or remove the unhealthy members first",
 			"without %s, %d of %d voters would be healthy, and a quorum needs %d: %s", m.label(), countHealthy(rest), len(rest), quorum(len(rest)), troubles(viewsOf(rest)))
+	case m.healthy() && !r.corrupt(m) && !slices.ContainsFunc(rest, func(other member) bool { return !r.corrupt(other) }):
+		return refuse("replace or remove the corrupt members first", "%s is the only voter without a CORRUPT alarm", m.label())
 	}
 	return nil
+}
+
+// corrupt reports whether m has a CORRUPT alarm. Such a member still votes, so it counts as healthy.
+func (r roster) corrupt(m member) bool {
+	return slices.ContainsFunc(r.Leader.View.Alarms, func(a facts.Alarm) bool { return a.Member == m.ID && a.Name == "CORRUPT" })
 }
 
 // spare reports whether the others keep the quorum while m is stopped but still a member.
@@ -61,10 +69,13 @@ func (r roster) mayJoin(gone ...uint64) error {
 				"a member can join only while all other voters are healthy, but %s", troubles(viewsOf([]member{m})))
 		}
 	}
-	for _, a := range r.Leader.View.Alarms {
-		if m, ok := r.byID(a.Member); ok && a.Name == "CORRUPT" && !slices.Contains(gone, m.ID) {
-			return refuse("replace it first: "+r.command("replace", m.View.Name), "%s has a CORRUPT alarm, and a new member could copy its data", m.label())
-		}
+	m, ok := r.find(func(m member) bool { return r.corrupt(m) && !slices.Contains(gone, m.ID) })
+	if !ok {
+		return nil
 	}
-	return nil
+	next := "replace it first: " + r.command("replace", m.View.Name)
+	if _, two := r.find(func(other member) bool { return r.corrupt(other) && other.ID != m.ID }); two {
+		next = "remove it first with " + r.command("remove", m.View.Name) + ", and add it again afterwards"
+	}
+	return refuse(next, "%s has a CORRUPT alarm, and a new member could copy its data", m.label())
 }

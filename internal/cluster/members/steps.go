@@ -100,7 +100,7 @@ func (s *step) retry(ctx context.Context, try func(roster) error) error {
 		if errors.As(err, new(*frame.Refusal)) {
 			limit = safetyWait
 		}
-		if err == nil || glance.Denied(err) || time.Since(began) > min(limit, s.env.Limits.Catchup) {
+		if err == nil || glance.Denied(err) || errors.As(err, new(finalError)) || time.Since(began) > min(limit, s.env.Limits.Catchup) {
 			return err
 		}
 		s.run.Waiting("%s", glance.OneLine(err))
@@ -218,7 +218,10 @@ func (s *step) unseat(ctx context.Context, r roster, id uint64) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	return c.MoveLeader(ctx, health.Transfer{From: r.Leader.View.Name})
+	return c.MoveLeader(ctx, health.Transfer{From: r.Leader.View.Name, Prefer: func(name string) bool {
+		_, ok := r.find(func(m member) bool { return m.View.Name == name && !r.corrupt(m) })
+		return ok
+	}})
 }
 
 // stop stops the step's member. If that is a running member of the cluster, the quorum must allow it.
@@ -245,6 +248,8 @@ func (s *step) release(ctx context.Context, r roster, d definition) error {
 		if err := r.mayRestart(m); err != nil {
 			return err
 		}
+	case m.ID != uint64(s.Old):
+		return s.rejoined(m)
 	case !r.spare(m):
 		return refuse("start the members that are down", "the quorum needs %s: %s", m.label(), troubles(viewsOf(r.voters(m.ID))))
 	default:
@@ -255,6 +260,16 @@ func (s *step) release(ctx context.Context, r roster, d definition) error {
 	_, err := s.unseat(ctx, r, m.ID)
 	return err
 }
+
+// rejoined refuses to touch a member that has joined since the plan was made.
+func (s *step) rejoined(m member) error {
+	return finalError{refuse("run "+s.env.Command("abandon")+", because the plan is out of date", "%s is now member %x, which joined after this run began", s.name, m.ID)}
+}
+
+// finalError is a refusal that waiting cannot change.
+type finalError struct{ *frame.Refusal }
+
+func (e finalError) Unwrap() error { return e.Refusal }
 
 // halt stops the step's member without a check, and keeps its supervisor from starting it again.
 func (s *step) halt(ctx context.Context) (string, error) {
@@ -317,7 +332,16 @@ func (s *step) disarm(ctx context.Context, r roster, id uint64) error {
 }
 
 func (s *step) moveAside(ctx context.Context) (text string, err error) {
-	if _, err := s.definition(ctx); err != nil {
+	d, err := s.definition(ctx)
+	if err != nil {
+		return "", err
+	}
+	if err := s.retry(ctx, func(r roster) error {
+		if m, ok := r.byURL(d.Settings.PeerURLs); ok && m.ID != uint64(s.Old) {
+			return s.rejoined(m)
+		}
+		return nil
+	}); err != nil {
 		return "", err
 	}
 	if _, err := s.halt(ctx); err != nil {
@@ -336,6 +360,11 @@ func (s *step) start(ctx context.Context) (string, error) {
 	d, err := s.definition(ctx)
 	if err != nil {
 		return "", err
+	}
+	if s.joins() {
+		if err := s.installed(ctx); err != nil {
+			return "", err
+		}
 	}
 	if d.Running && !s.servesSoon(ctx) && s.dispensable(ctx, d) {
 		if _, err := s.halt(ctx); err != nil {
@@ -416,6 +445,8 @@ func (s *step) verify(ctx context.Context) (string, error) {
 		}
 	}
 	listed, found := s.probe.survey(ctx)
+	// A member that is being moved may be moved because its data differs.
+	found = slices.DeleteFunc(found, func(v facts.Member) bool { return v.ID == uint64(s.Old) && v.Leader != v.ID })
 	c, err := s.checker(slices.Concat(listed, found))
 	if err != nil {
 		return "", err
