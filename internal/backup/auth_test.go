@@ -200,7 +200,7 @@ func TestAuthChanges(t *testing.T) {
 
 func checkAuthLog(t *testing.T, flags []string) {
 	t.Helper()
-	log := succeeds(t, append([]string{"log"}, flags...)...)
+	log := succeeds(t, append([]string{"log", "--with-auth"}, flags...)...)
 	t.Log("\n" + log)
 	rest := log
 	for _, part := range []string{`auth    user "alice" added`, `put     k "2"`, `user "early" deleted`, `put     k "3"`, "authentication enabled",
@@ -210,11 +210,11 @@ func checkAuthLog(t *testing.T, flags []string) {
 			t.Fatalf("%q is missing or out of order in\n%s", part, log)
 		}
 	}
-	if log := succeeds(t, append([]string{"log", "-o", "json"}, flags...)...); !strings.Contains(log, `"changes":[{"kind":"user","name":"early","action":"deleted"}]`) {
+	if log := succeeds(t, append([]string{"log", "--with-auth", "-o", "json"}, flags...)...); !strings.Contains(log, `"changes":[{"kind":"user","name":"early","action":"deleted"}]`) {
 		t.Errorf("as JSON:\n%s", log)
 	}
-	if log := succeeds(t, append([]string{"log", "--prefix", "k"}, flags...)...); strings.Contains(log, "auth") {
-		t.Errorf("with a prefix:\n%s", log)
+	if log := succeeds(t, append([]string{"log", "-o", "json"}, flags...)...); strings.Contains(log, "auth") {
+		t.Errorf("without --with-auth:\n%s", log)
 	}
 }
 

@@ -38,7 +38,7 @@ USAGE
   theseus backup restore --archive LOCATION (--at TIME | --revision N) --data-dir DIR [flags]
   theseus backup undelete --archive LOCATION --prefix P (--at TIME | --revision N) --endpoints URL[,URL...] [--dry-run]
   theseus backup get KEY --archive LOCATION [--at TIME | --revision N]
-  theseus backup log --archive LOCATION [--prefix P] [--since WHEN] [--until WHEN]
+  theseus backup log --archive LOCATION [--prefix P | --with-auth] [--since WHEN] [--until WHEN]
   theseus backup diff WHEN WHEN --archive LOCATION [--prefix P]
   theseus backup take --archive LOCATION --cluster NAME --endpoints URL[,URL...] [flags]
   theseus backup list --archive LOCATION [-o text|json]
@@ -119,6 +119,7 @@ FLAGS
   --revision N            use the state after this revision
   --prefix P              only keys with this prefix
   --since, --until WHEN   only changes in this range
+  --with-auth             with log, also show changes to users and roles
 
   undelete:
   --overwrite             also restore keys that now have a different value

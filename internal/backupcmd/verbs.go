@@ -29,6 +29,7 @@ type pastFlags struct {
 	prefix       string
 	since, until backup.Point
 	overwrite    bool
+	withAuth     bool // log: off by default, because scripts expect only keys and gaps
 }
 
 func (f *pastFlags) add(fs *flag.FlagSet) {
@@ -43,6 +44,7 @@ func (f *pastFlags) add(fs *flag.FlagSet) {
 	}
 	fs.StringVar(&f.prefix, "prefix", "", "")
 	fs.BoolVar(&f.overwrite, "overwrite", false, "")
+	fs.BoolVar(&f.withAuth, "with-auth", false, "")
 }
 
 func (c *command) run(ctx context.Context) error {
@@ -253,8 +255,14 @@ func seenText(e *backup.Entry) string {
 }
 
 func (c *command) log(ctx context.Context) error {
+	if c.withAuth && c.prefix != "" {
+		return errors.New("--with-auth cannot be combined with --prefix: leave one of them out")
+	}
 	empty := true
 	err := backup.Events(ctx, c.archive, c.cluster, []byte(c.prefix), c.since, c.until, func(e backup.Event) error {
+		if e.Auth != nil && !c.withAuth {
+			return nil
+		}
 		empty = false
 		if c.format == "json" {
 			return encodeEvent(c.stdout, e)
