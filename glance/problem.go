@@ -59,7 +59,7 @@ func (p Problem) rank() int {
 }
 
 // InventoryHint explains the INVENTORY that advice mentions.
-const InventoryHint = "INVENTORY is the file that lists the members and their hosts; theseus upgrade init writes one while the members respond."
+const InventoryHint = "INVENTORY is the file that lists the members and their hosts; theseus upgrade init writes one."
 
 // NeedsInventory reports whether any advice names a command that takes an inventory.
 func (c Cluster) NeedsInventory() bool {

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/glance"
 	"theseus/internal/health"
@@ -73,6 +74,7 @@ type survey struct {
 	reach   glance.Reach
 	auth    inventory.Auth
 	refused bool // authentication is enabled, and the given credentials (if any) cannot read
+	alone   bool // no quorum confirmed the member list: it is the view of the endpoint alone
 	members []surveyed
 	missed  []string // hosts that could not be looked at, each with why
 }
@@ -237,8 +239,13 @@ func (s *survey) list(ctx context.Context) error {
 		}
 		if text := gather.Reach(e); err != nil && text != "" {
 			err = errors.New(text)
+		} else if err != nil {
+			got, err = s.listAlone(ctx, e, err)
 		}
-		if err != nil {
+		if errors.Is(err, errLoginNeedsQuorum) {
+			errs = append(errs, fmt.Errorf("list members at %s: %w", e, err))
+			continue
+		} else if err != nil {
 			errs = append(errs, fmt.Errorf("list members at %s: %s", e, glance.OneLine(err)))
 			continue
 		}
@@ -248,7 +255,34 @@ func (s *survey) list(ctx context.Context) error {
 		health.Each(len(got), func(i int) { s.members[i] = s.meet(ctx, got[i]) })
 		return nil
 	}
+	if err := errors.Join(errs...); errors.Is(err, errLoginNeedsQuorum) {
+		return err
+	}
 	return fmt.Errorf("%w: pass a reachable member with --endpoints, and client certificates with --cacert, --cert and --key", errors.Join(errs...))
+}
+
+// listAlone returns one member's own view of the members, which needs no quorum, so that an
+// inventory can still be written for a recovery. cause is why the normal request failed.
+func (s *survey) listAlone(ctx context.Context, endpoint string, cause error) (members []*pb.Member, err error) {
+	c, err := s.reach.Client(glance.Login{}, endpoint) // a login needs a quorum too
+	if err != nil {
+		return nil, cause
+	}
+	defer func() { _ = c.Close() }()
+	err = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
+		r, err := c.MemberList(ctx, clientv3.WithSerializable())
+		if err == nil {
+			members, s.refused = r.Members, s.auth.User == "" && gather.Refused(ctx, c)
+		}
+		return err
+	})
+	if glance.Denied(err) {
+		return nil, errLoginNeedsQuorum
+	} else if err != nil {
+		return nil, cause
+	}
+	s.alone, s.reach.As = true, glance.Login{}
+	return members, nil
 }
 
 // meet finds the URL by which a member itself answers from here: one that it advertises, the

@@ -92,7 +92,7 @@ func TestInitMatches(t *testing.T) {
 		{"twice the same", []host.Found{one, proc(1, "root@s1", one.Args)}, "systemd etcd at root@s1"},
 		{"two of them", []host.Found{one, proc(2, "", one.Args)}, "more than one process matches this member: check whether a copy of it is running"},
 	} {
-		s := survey{members: []surveyed{{Member: &pb.Member{Name: "s1", PeerURLs: []string{"http://10.0.0.1:2380"}, ClientURLs: []string{"http://10.0.0.1:2379"}}}}}
+		s := survey{members: []surveyed{{answers: true, Member: &pb.Member{Name: "s1", PeerURLs: []string{"http://10.0.0.1:2380"}, ClientURLs: []string{"http://10.0.0.1:2379"}}}}}
 		s.match(c.found)
 		if got := s.members[0].how(); got != c.want {
 			t.Errorf("%s: %s, want %s", c.name, got, c.want)
@@ -158,5 +158,31 @@ func TestAnotherBuildIsAnUpgrade(t *testing.T) {
 		if moves := strings.Contains(out, "swap "); moves != (change != "") {
 			t.Errorf("%s: %s", name, out)
 		}
+	}
+}
+
+// TestInitWithoutQuorum checks that a survivor is enough to begin the inventory for a recovery.
+func TestInitWithoutQuorum(t *testing.T) {
+	for name, binary := range map[string]cluster.Binary{"theseus": cluster.Theseus(t), "3.5": cluster.Etcd(t, "3.5")} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := cluster.New(t, cluster.Options{Size: 2, Binary: binary})
+			c.Members[1].Kill()
+			file := filepath.Join(t.TempDir(), "late.yaml")
+			var out, errs bytes.Buffer
+			if code := Main([]string{"init", "--endpoints", c.Members[0].ClientURL(), "-o", file}, &out, &errs); code != 0 {
+				t.Fatalf("exit code %d: %s", code, &errs)
+			}
+			if !strings.Contains(out.String(), "theseus cluster recover") {
+				t.Errorf("the next step is not a recovery:\n%s", &out)
+			}
+			inv, err := inventory.Load(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if len(inv.Members) != 2 || inv.Members[0].Host.Kind == "" || inv.Members[1].Endpoint != c.Members[1].ClientURL() {
+				t.Errorf("members: %+v", inv.Members)
+			}
+		})
 	}
 }

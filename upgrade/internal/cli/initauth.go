@@ -12,6 +12,8 @@ import (
 	"theseus/internal/inventory"
 )
 
+var errLoginNeedsQuorum = errors.New("that needs a login, which fails without a quorum: write the inventory by hand; see docs/reference/inventory.md")
+
 // authError returns the message for a request that failed because of authentication, and nil
 // for any other result. Trying further endpoints would only repeat such a failure.
 func (s *survey) authError(err error) error {

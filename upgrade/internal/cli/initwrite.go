@@ -58,7 +58,12 @@ func (s *survey) write(stdout io.Writer) error {
 	if left := strings.Count(text, todo); left > 0 {
 		_, _ = fmt.Fprintf(stdout, "to do:   complete the %d lines marked %q\n", left, todo)
 	}
-	_, err = fmt.Fprintf(stdout, "next:    review the file, then run theseus upgrade check -f %s\n", s.file)
+	next := "upgrade check"
+	if s.alone {
+		_, _ = fmt.Fprintf(stdout, "warning: no quorum confirmed the member list, so it is that of %s alone\n", s.asked)
+		next = "cluster recover --dry-run"
+	}
+	_, err = fmt.Fprintf(stdout, "next:    review the file, then run theseus %s -f %s\n", next, s.file)
 	return err
 }
 
@@ -132,7 +137,7 @@ func (m surveyed) text() string {
 	}
 	text := fmt.Sprintf("  - name: %s\n    endpoint: %s\n", flow(m.Name), flow(m.endpoint))
 	if !m.answers {
-		text += comment("    ", todo+" this endpoint is unreachable from this machine: replace it with a reachable URL")
+		text += comment("    ", todo+" this endpoint is unreachable from this machine: unless the member is down, replace it with a reachable URL")
 	}
 	if m.found != nil && m.found.Spec.Kind != "" {
 		if m.found.Note != "" {
@@ -151,6 +156,8 @@ func comment(indent, text string) string {
 // how says in a line how a member is run, or why that is not known.
 func (m surveyed) how() string {
 	switch {
+	case m.found == nil && !m.answers:
+		return "could not detect how it is run: write the host entry manually, or use --ssh user@" + m.host() + " if it is running"
 	case m.found == nil:
 		return "could not detect how it is run: use --ssh user@" + m.host() + ", or write the host entry manually"
 	case m.found.Spec.Kind == "":
