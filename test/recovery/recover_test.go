@@ -217,7 +217,7 @@ func TestOldMembersStayOut(t *testing.T) {
 				c.Define(m.Name)
 			}
 			c.Expect(3, "--gone", "recover", "--yes")
-			s.run(c, "recover", "--gone", "m2", "--gone", "m3")
+			s.run(c, "recover", "--gone", "m2,m3")
 			put(t, c.Client(), "key", "new")
 
 			for _, m := range old {

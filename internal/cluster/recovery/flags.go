@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"slices"
+	"strings"
 
 	"theseus/internal/backup"
 	"theseus/internal/cluster/frame"
@@ -13,7 +14,7 @@ import (
 
 // sharedUsage describes the flags of [options].
 const sharedUsage = `  --gone NAME   confirm that a member whose host cannot be reached is down for good;
-                repeat it for each
+                repeat it, or separate names with commas
   --archive URL
                 the backup archive (default: backup.archive in the inventory)
   --cluster NAME
@@ -29,11 +30,12 @@ type options struct {
 }
 
 func (o *options) register(fs *flag.FlagSet) {
-	fs.Func("gone", "", func(name string) error {
-		if name == "" {
+	fs.Func("gone", "", func(list string) error {
+		names := strings.Split(list, ",")
+		if slices.Contains(names, "") {
 			return errors.New("give a member's name")
 		}
-		o.gone = append(o.gone, name)
+		o.gone = append(o.gone, names...)
 		return nil
 	})
 	fs.StringVar(&o.archive, "archive", "", "")
