@@ -184,7 +184,7 @@ func program(text string) Target {
 // member reads one member's line.
 func member(w []string, id uint64) (Member, Peer, error) {
 	m := Member{Name: w[0], Endpoint: "http://" + w[0], ID: id, ClusterID: 0xc, Healthy: true, Running: true,
-		Term: 2, Index: 10_000_000, Applied: 10_000_000, Revision: 100, DBSize: 1 << 20, Quota: 2 << 30, Hash: &Hash{100, 0, 7}, Snapshot: 9_000_000}
+		Term: 2, Index: 10_000_000, Applied: 10_000_000, Revision: 100, DBSize: 1 << 20, Quota: 2 << 30, Hash: &Hash{Revision: 100, Compacted: 0, Hash: 7}, Snapshot: 9_000_000}
 	t := program(w[1])
 	m.Binary, m.Server, m.Theseus, m.Cluster = t.Binary, t.Version, t.Product, t.Version.Trunc()
 	p := Peer{ID: id, Name: w[0], Peers: []string{"http://" + w[0]}}
@@ -217,11 +217,11 @@ func member(w []string, id uint64) (Member, Peer, error) {
 		case "snapshot":
 			m.Snapshot = n
 		case "alarm":
-			m.Alarms = append(m.Alarms, Alarm{id, v})
+			m.Alarms = append(m.Alarms, Alarm{Member: id, Name: v})
 		case "hash":
-			m.Hash = &Hash{100, 0, uint32(n)}
+			m.Hash = &Hash{Revision: 100, Compacted: 0, Hash: uint32(n)}
 		case "compacted":
-			m.Hash = &Hash{100, n, 9}
+			m.Hash = &Hash{Revision: 100, Compacted: n, Hash: 9}
 		case "nohash":
 			m.Hash = nil
 		case "db":
