@@ -182,8 +182,12 @@ func (l *live) client(endpoints ...string) *clientv3.Client {
 	}
 	conf := l.login
 	conf.Endpoints, conf.DialTimeout, conf.Logger = endpoints, time.Minute, zap.NewNop()
-	c, err := clientv3.New(conf)
-	if err != nil {
+	var c *clientv3.Client
+	// A login is a proposal, which an election can drop.
+	if err := cluster.Eventually(l.t, func(context.Context) (err error) {
+		c, err = clientv3.New(conf)
+		return err
+	}); err != nil {
 		l.t.Fatal(err)
 	}
 	l.t.Cleanup(func() { _ = c.Close() })
