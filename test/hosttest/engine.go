@@ -16,6 +16,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
+
+	"theseus/test/cluster"
 )
 
 // engine is the real engine of this machine, with the images, networks and containers
@@ -33,7 +35,7 @@ func NewEngine(t *testing.T) *engine {
 	api, err := client.New(client.FromEnv)
 	must(t, err)
 	if _, err := api.Ping(t.Context(), client.PingOptions{NegotiateAPIVersion: true}); err != nil {
-		t.Skipf("no container engine runs on this machine: %v", err)
+		cluster.Missing(t, "no container engine runs on this machine: %v", err)
 	}
 	e := &engine{t: t, API: api, Name: fmt.Sprintf("theseus-test-%d-%d", os.Getpid(), time.Now().UnixNano())}
 	t.Cleanup(e.close)

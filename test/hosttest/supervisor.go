@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"theseus/internal/executor"
+	"theseus/test/cluster"
 )
 
 // OpenRCMachine is a container in which OpenRC believes that it has booted: this machine's
@@ -66,7 +67,7 @@ func OpenRCMachine(t *testing.T, dir string, services map[string]string, program
 func Supervise(t *testing.T, dir, by string, end syscall.Signal) {
 	t.Helper()
 	if _, err := exec.LookPath(by); err != nil {
-		t.Skipf("no %s on this machine: it is not tried here", by)
+		cluster.Missing(t, "no %s on this machine: it is not tried here", by)
 	}
 	cmd := exec.Command(by, dir)
 	cmd.Stderr = os.Stderr

@@ -16,6 +16,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
+
+	"theseus/test/cluster"
 )
 
 // Server is a real sshd on loopback, of the user that runs the test.
@@ -31,7 +33,7 @@ func Start(t *testing.T, more ...func(*Server) string) *Server {
 	t.Helper()
 	sshd, err := exec.LookPath("/usr/sbin/sshd")
 	if err != nil {
-		t.Skip("no /usr/sbin/sshd on this machine (openssh-server): ssh is not tried here")
+		cluster.Missing(t, "no /usr/sbin/sshd on this machine (openssh-server): ssh is not tried here")
 	}
 	me, err := user.Current()
 	must(t, err)
