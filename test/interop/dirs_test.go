@@ -284,7 +284,9 @@ func hashOf(ctx context.Context, c *cluster.Cluster, m *cluster.Member, rev int6
 func sameEverywhere(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	var rev int64
-	err := cluster.Eventually(t, func(ctx context.Context) error {
+	err := cluster.Eventually(t, func(context.Context) error {
+		ctx, cancel := within(minute) // hashing gigabytes takes longer than one ordinary try
+		defer cancel()
 		hashes := map[string]bool{}
 		for _, m := range c.Members {
 			h, err := hashOf(ctx, c, m, rev)
