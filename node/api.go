@@ -80,6 +80,9 @@ type Options struct {
 	// record. nil when the log starts at its beginning.
 	Snap     *snap.Dir
 	Snapshot *raftpb.Snapshot
+	// RecordFirst reports whether a local snapshot's WAL record is written before its .snap
+	// file. If it is nil, the file is written first.
+	RecordFirst func() bool
 	// Peers bootstraps a new cluster if the log is still empty; nil for
 	// a member that joins.
 	Peers []raft.Peer

@@ -140,7 +140,7 @@ func (d *Disk) install(m *raftpb.Message) error {
 	return d.log.Append(m.Entries)
 }
 
-// Record writes that the .snap of a snapshot of our own is durable. It counts at a start only
+// Record writes the log record of a snapshot of our own. It counts at a start only
 // if the log calls its index committed, which raft may never have asked for: after a start
 // the commit index is what was applied before, whatever the log says.
 func (d *Disk) Record(at raftpb.SnapshotMetadata) error {

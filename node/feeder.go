@@ -71,7 +71,7 @@ func (f *Feeder) HoldLog(n int32) { f.held.Add(n) }
 // Fed is what the apply of a batch brought about.
 type Fed struct {
 	Local []raftpb.Message // for Core.Answer, in order
-	// Snapshots are to be saved: Applier.Flush, then the .snap, then Disk.Record.
+	// Snapshots are to be saved: Applier.Flush, then the .snap and Disk.Record (see Options.RecordFirst).
 	Snapshots []raftpb.Snapshot
 }
 

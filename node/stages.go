@@ -227,7 +227,7 @@ func (n *Node) keep(j *keepJob) error {
 }
 
 // saveSnapshot makes a snapshot of our own durable: the database first, so that it is
-// never behind the .snap, then the .snap, then its record in the log.
+// never behind the .snap, then the .snap and its record in the log.
 func (n *Node) saveSnapshot(s *raftpb.Snapshot) error {
 	at := s.Metadata
 	if at.Index <= n.onDisk.Load() {
@@ -236,18 +236,33 @@ func (n *Node) saveSnapshot(s *raftpb.Snapshot) error {
 	if err := n.o.Applier.Flush(); err != nil {
 		return fmt.Errorf("flush the database: %w", err)
 	}
-	if err := n.o.Snap.Save(*s); err != nil {
-		return fmt.Errorf("save snapshot %d: %w", at.Index, err)
+	first, second := n.writeSnapFile, n.recordSnapshot
+	if n.o.RecordFirst != nil && n.o.RecordFirst() {
+		first, second = second, first
 	}
-	done := make(chan error, 1)
-	n.toDisk.put(diskJob{record: &at, done: done})
-	if err := <-done; err != nil {
+	if err := first(s); err != nil {
+		return err
+	}
+	if err := second(s); err != nil {
 		return err
 	}
 	n.onDisk.Store(at.Index)
 	n.o.Logger.Info("saved snapshot", zap.Uint64("snapshot-index", at.Index))
 	n.release(at.Index)
 	return nil
+}
+
+func (n *Node) writeSnapFile(s *raftpb.Snapshot) error {
+	if err := n.o.Snap.Save(*s); err != nil {
+		return fmt.Errorf("save snapshot %d: %w", s.Metadata.Index, err)
+	}
+	return nil
+}
+
+func (n *Node) recordSnapshot(s *raftpb.Snapshot) error {
+	done := make(chan error, 1)
+	n.toDisk.put(diskJob{record: &s.Metadata, done: done})
+	return <-done
 }
 
 // release gives up files that a durable snapshot has made superfluous. What cannot

@@ -79,8 +79,25 @@ func (o *Opener) restart(ctx context.Context, x *Opened) (err error) {
 	if err := x.Snaps.Clean(); err != nil {
 		return err
 	}
+	o.setAsideUnrecorded(x, records)
 	o.settleConfiguration(x)
 	return o.goOn(ctx, x)
+}
+
+// setAsideUnrecorded renames the .snap files of interrupted snapshots, which would make a later
+// rollback to an old etcd release fail. Theseus does not use them, so an error is only logged.
+func (o *Opener) setAsideUnrecorded(x *Opened, records []wal.Snapshot) {
+	recorded := make([]snap.ID, len(records))
+	for i, r := range records {
+		recorded[i] = snap.ID{Term: r.Term, Index: r.Index}
+	}
+	renamed, err := x.Snaps.SetAsideUnrecorded(recorded)
+	if err != nil {
+		o.Logger.Warn("cannot rename a snapshot file that the WAL does not record; move it away before a rollback to etcd 3.4 or older", zap.Error(err))
+	}
+	for _, id := range renamed {
+		o.Logger.Info("renamed the file of an interrupted snapshot to .snap.broken", zap.Uint64("snapshot-index", id.Index))
+	}
 }
 
 // checkDB refuses a log without its database.

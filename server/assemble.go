@@ -23,6 +23,7 @@ import (
 	"theseus/state"
 	"theseus/tenure"
 	"theseus/upkeep"
+	"theseus/version"
 	"theseus/watch"
 )
 
@@ -197,6 +198,10 @@ func (s *Server) nodeOptions(x *opening.Opened, from uint64) node.Options {
 		Keep:    node.Keep{Snapshots: int(s.o.MaxSnapshots), Segments: int(s.o.MaxWALs)},
 		Applier: &applier{s: s, step: replica.Step{Reads: s.reads}}, Transport: v2Transport{s.transport, s.v2},
 		OnLeader: s.leaderIs, OnReadState: s.readStates, OnDropped: s.dropped, Wanted: s.wanted,
+		RecordFirst: func() bool {
+			cluster, _ := s.members().Version()
+			return version.TrustsNewestSnapFile(cluster)
+		},
 		OnSlowHeartbeat: func(late time.Duration) {
 			s.metrics.heartbeatFailures.Inc()
 			s.log.Warn("leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk",

@@ -251,6 +251,28 @@ func (d *Dir) setAside(damaged []*DamageError) error {
 	return d.fs.SyncDir(d.dir)
 }
 
+// SetAsideUnrecorded renames to .broken every .snap file that is newer than all the recorded ones,
+// and returns their IDs.
+func (d *Dir) SetAsideUnrecorded(recorded []ID) ([]ID, error) {
+	ids, err := d.List()
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(ids, func(id ID) bool { return slices.Contains(recorded, id) }); i >= 0 {
+		ids = ids[:i]
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	for _, id := range ids {
+		path := d.path(id.name())
+		if err := d.fs.Rename(path, path+".broken"); err != nil {
+			return nil, fmt.Errorf("rename unrecorded snapshot: %w", err)
+		}
+	}
+	return ids, d.fs.SyncDir(d.dir)
+}
+
 // Purge removes the oldest .snap and .snap.db files while more than keep of a
 // kind remain, and returns their names. keep ≤ 0 removes nothing.
 func (d *Dir) Purge(keep int) (removed []string, err error) { return d.purge(keep, true) }

@@ -91,6 +91,11 @@ func MigrationTarget(storage, cluster Version) (Version, bool) {
 	return cluster.Trunc(), !storage.SameMinor(cluster)
 }
 
+// TrustsNewestSnapFile reports whether a cluster of this version can be rolled back to a release that
+// starts from the newest .snap file, and exits if the WAL has no record of it. Those are 3.2 and
+// older, 3.3 before 3.3.21, and 3.4 before 3.4.8. An undecided version may become one of them.
+func TrustsNewestSnapFile(cluster Version) bool { return cluster.Less(V3_5) }
+
 // Layout says what of bucket meta is written with every consistent index.
 type Layout struct{ Term, ConfState bool }
 

@@ -23,7 +23,7 @@ const SegmentBytes = 64_000_000
 // it, whoever limits the size of a request does.
 const MaxRecordBytes = 10 << 20
 
-// Snapshot is a snapshot record: a snapshot of this index and term is on disk.
+// Snapshot is a snapshot record: a snapshot was taken or received at this index and term.
 type Snapshot struct {
 	Index, Term uint64
 	// ConfState is the configuration as of Index. Etcd before 3.5 does not write
@@ -145,7 +145,7 @@ func (w *WAL) SaveCommit(index uint64) error {
 	return w.Save(st, nil)
 }
 
-// SaveSnapshot appends a snapshot record and syncs it. The snapshot itself must
+// SaveSnapshot appends a snapshot record and syncs it. The database of that index must
 // be durable by then.
 func (w *WAL) SaveSnapshot(s Snapshot) error {
 	if w.err != nil {

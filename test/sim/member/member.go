@@ -561,14 +561,22 @@ func (m *Member) keepDone() {
 	m.kick()
 }
 
-// saveSnapshot is node's: the database, the .snap, the record in the log.
+// saveSnapshot is node's: the database, then the .snap and the record in the log.
 func (m *Member) saveSnapshot(s *raftpb.Snapshot) {
 	at := s.Metadata
-	if at.Index <= m.onDisk || m.fails(m.be.Flush()) || m.fails(m.dir.Save(*s)) {
+	if at.Index <= m.onDisk || m.fails(m.be.Flush()) {
+		return
+	}
+	cluster, _ := m.mach.Members().Version()
+	recordFirst := !m.Version.IsZero() && version.TrustsNewestSnapFile(cluster)
+	if !recordFirst && m.fails(m.dir.Save(*s)) {
 		return
 	}
 	m.keepBusy = true // until the record is there
 	m.appends = append(m.appends, diskJob{record: &at, done: func() {
+		if recordFirst && m.fails(m.dir.Save(*s)) {
+			return
+		}
 		m.W.Count("snapshots saved")
 		m.keepBusy = false
 		m.release(at.Index)
