@@ -109,6 +109,7 @@ func TestOldest_everyVerb(t *testing.T) {
 func TestOldest_v2Auth(t *testing.T) {
 	full(t)
 	l := startOldest(t, "2.3")
+	l.await("/v2/auth/enable", `"enabled":false`) // 2.3 serves this API up to 500 ms after it has a cluster version
 	for _, args := range []string{"user add root:pw", "auth enable", "-u root:pw role revoke guest -path /* -readwrite"} {
 		cmd := exec.Command(cluster.Peer(t, "2.3", "etcdctl"), append([]string{"--endpoint", l.inv.Members[0].Endpoint}, strings.Fields(args)...)...)
 		if out, err := cmd.CombinedOutput(); err != nil {
