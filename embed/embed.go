@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"sync"
@@ -52,7 +51,7 @@ type Member struct {
 	peers    lateHandler           // of the peer ports
 	web      lateHandler           // of the client ports
 	metrics  lateHandler           // of --listen-metrics-urls
-	https    []io.Closer
+	https    []*http.Server
 	splits   []*splitter
 	tracing  *sdktrace.TracerProvider // nil if there is none
 	audit    *audit.Log               // nil if there is none
@@ -295,9 +294,6 @@ func (m *Member) serveClients() {
 	web := &http.Server{Handler: &m.web, ErrorLog: zap.NewStdLog(zap.NewNop()), ReadHeaderTimeout: sniffTimeout}
 	for _, l := range m.ls.clients {
 		s := newSplitter(l, m.serveGRPC)
-		if len(m.ls.http) == 0 {
-			s.short = m.newV2Server()
-		}
 		m.splits = append(m.splits, s)
 		m.wg.Go(func() {
 			<-m.shown

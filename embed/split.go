@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"theseus/internal/h1"
 	"theseus/rpc"
 )
 
@@ -27,7 +26,6 @@ type frontConn func(c net.Conn, head []byte)
 type splitter struct {
 	l     net.Listener
 	front frontConn
-	short *h1.Server // serves v2 key requests before the HTTP server gets a connection; may be nil
 	http  chan net.Conn
 	done  chan struct{}
 	once  sync.Once
@@ -68,12 +66,8 @@ func (s *splitter) route(c net.Conn) {
 		_ = c.Close()
 	case bytes.Equal(head[:n], preface):
 		s.front(c, head[:n])
-	case s.short == nil:
-		s.toHTTP(rpc.Rewound(c, head[:n]))
 	default:
-		if unread := s.short.Serve(c, head[:n]); unread != nil {
-			s.toHTTP(rpc.Rewound(c, unread))
-		}
+		s.toHTTP(rpc.Rewound(c, head[:n]))
 	}
 }
 
