@@ -13,6 +13,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"theseus/test/encodings"
 )
 
 // decoded are the types that Unmarshal reads by hand, and one that it does not.
@@ -134,7 +136,7 @@ func TestAppendRepairsStrings(t *testing.T) {
 }
 
 // agree checks that Unmarshal reads b as protobuf does, and that what it calls
-// plain is what protobuf would write.
+// plain is exactly what protobuf would write.
 func agree(t *testing.T, kind proto.Message, b []byte) {
 	t.Helper()
 	want, got := kind.ProtoReflect().New().Interface(), kind.ProtoReflect().New().Interface()
@@ -156,12 +158,16 @@ func agree(t *testing.T, kind proto.Message, b []byte) {
 	if len(got.ProtoReflect().GetUnknown()) > 0 {
 		t.Fatalf("%s %x: unknown fields are kept", name, b)
 	}
-	if !plain {
-		return
+	canonical, err := proto.MarshalOptions{Deterministic: true}.Marshal(want)
+	if err != nil {
+		t.Fatal(err)
 	}
-	strict := kind.ProtoReflect().New().Interface()
-	if err := proto.Unmarshal(b, strict); err != nil || !proto.Equal(strict, want) {
-		t.Fatalf("%s %x: plain, but protobuf finds unknown fields in it: %v", name, b, strict)
+	// An entry with a body that is decoded by reflection is never reported as plain.
+	if same := bytes.Equal(b, canonical); plain != same && (plain || name != "InternalRaftRequest") {
+		t.Fatalf("%s %x: plain = %t, and protobuf writes %x", name, b, plain, canonical)
+	}
+	if again := Canonical(got); !bytes.Equal(again, canonical) {
+		t.Fatalf("%s %x: encoded again as %x, and protobuf writes %x", name, b, again, canonical)
 	}
 }
 
@@ -261,7 +267,14 @@ func TestPlain(t *testing.T) {
 	}{
 		{"empty", nil, true},
 		{"key and value", put(0x0a, 1, 'k', 0x12, 1, 'v'), true},
-		{"explicit zero lease", put(0x0a, 1, 'k', 0x18, 0), true},
+		{"explicit zero lease", put(0x0a, 1, 'k', 0x18, 0), false},
+		{"explicit empty value", put(0x0a, 1, 'k', 0x12, 0), false},
+		{"explicit false", put(0x0a, 1, 'k', 0x20, 0), false},
+		{"true as 2", put(0x0a, 1, 'k', 0x20, 2), false},
+		{"long tag", put(0x8a, 0, 1, 'k'), false},
+		{"long length", put(0x0a, 0x81, 0, 'k'), false},
+		{"long number", put(0x18, 0x81, 0x80, 0), false},
+		{"number of two bytes", put(0x18, 0x80, 1), true},
 		{"out of order", put(0x12, 1, 'v', 0x0a, 1, 'k'), false},
 		{"key twice", put(0x0a, 1, 'k', 0x0a, 1, 'k'), false},
 		{"last field twice", put(0x30, 1, 0x30, 1), false},
@@ -397,6 +410,7 @@ func FuzzUnmarshal(f *testing.F) {
 		m := kind.ProtoReflect().New().Interface()
 		fill(r, m.ProtoReflect(), 4)
 		f.Add(i, Append(nil, m))
+		f.Add(i, encodings.Unusual(r, m))
 		f.Add(i, garble(r, kind.ProtoReflect().Descriptor(), 4))
 	}
 	f.Fuzz(func(t *testing.T, i int, b []byte) {

@@ -20,12 +20,11 @@ func Unmarshal(b []byte, m proto.Message) error {
 	return err
 }
 
-// UnmarshalPlain is Unmarshal, and also reports whether b is plain: it holds
-// fields of m only, each in its declared wire type, in ascending order, no
-// singular field and no member of a oneof twice. Every version of etcd reads the
-// same out of plain bytes, so they may become part of a raft entry as they are.
-// Others must be encoded anew with [Append]: older decoders refuse or merge them
-// differently, which ends those members or lets their data diverge.
+// UnmarshalPlain is Unmarshal, and also reports whether b is plain: byte for byte what
+// etcd's encoder writes for m. Only plain bytes may become part of a raft entry as they
+// are. Others must be encoded anew with [Canonical], because etcd's state machine is
+// written for its own encoder's output. Up to 3.6.17, for example, it reads a range_end
+// that is present but empty as "no upper bound".
 func UnmarshalPlain(b []byte, m proto.Message) (plain bool, err error) {
 	odd, err := unmarshal(b, m, nil)
 	return !odd && err == nil, err

@@ -7,6 +7,7 @@
 //   - [Unmarshal] matches proto.Unmarshal, except that it drops unknown fields and that
 //     bytes fields alias the input. The caller must not change the input afterwards.
 //   - [Append] matches deterministic proto.Marshal byte for byte.
+//   - [UnmarshalPlain] and [Canonical] keep every other encoding out of the raft log.
 //   - [AppendKV], [AppendRangeResponse], [AppendEvent] and [AppendInternal] build
 //     messages around parts that are already encoded.
 //   - [Classify] and [LegacyRequest] identify and decode the raft entries of any etcd 3.x.

@@ -21,6 +21,36 @@ func Append(dst []byte, m proto.Message) []byte {
 	return appendCold(dst, m)
 }
 
+// Canonical returns the encoding of a request for a raft entry. Unlike Append, it drops the
+// unknown fields of every type: another member might know them, or fail on them.
+func Canonical(m proto.Message) []byte {
+	if n, ok := sizeHot(m); ok {
+		return Append(make([]byte, 0, n), m)
+	}
+	m = proto.Clone(m)
+	dropUnknown(m.ProtoReflect())
+	return appendCold(nil, m)
+}
+
+// dropUnknown removes the unknown fields of m and of all messages within it.
+func dropUnknown(m protoreflect.Message) {
+	if len(m.GetUnknown()) > 0 {
+		m.SetUnknown(nil)
+	}
+	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		switch {
+		case f.Message() == nil:
+		case f.IsList():
+			for i := range v.List().Len() {
+				dropUnknown(v.List().Get(i).Message())
+			}
+		default:
+			dropUnknown(v.Message())
+		}
+		return true
+	})
+}
+
 // Size returns the length in bytes of what Append appends.
 func Size(m proto.Message) int {
 	if n, ok := sizeHot(m); ok {

@@ -762,15 +762,15 @@ func (d *decoder) readKeyValue(b []byte, m *mvccpb.KeyValue) error {
 		case 1<<3 | WireBytes:
 			m.Key = r.bytes()
 		case 2<<3 | WireVarint:
-			m.CreateRevision = int64(r.Num)
+			m.CreateRevision = int64(r.number())
 		case 3<<3 | WireVarint:
-			m.ModRevision = int64(r.Num)
+			m.ModRevision = int64(r.number())
 		case 4<<3 | WireVarint:
-			m.Version = int64(r.Num)
+			m.Version = int64(r.number())
 		case 5<<3 | WireBytes:
 			m.Value = r.bytes()
 		case 6<<3 | WireVarint:
-			m.Lease = int64(r.Num)
+			m.Lease = int64(r.number())
 		default:
 			r.unknown()
 		}
@@ -787,7 +787,7 @@ func (d *decoder) readPutRequest(b []byte, m *pb.PutRequest) error {
 		case 2<<3 | WireBytes:
 			m.Value = r.bytes()
 		case 3<<3 | WireVarint:
-			m.Lease = int64(r.Num)
+			m.Lease = int64(r.number())
 		case 4<<3 | WireVarint:
 			m.PrevKv = r.bool()
 		case 5<<3 | WireVarint:
@@ -810,13 +810,13 @@ func (d *decoder) readRangeRequest(b []byte, m *pb.RangeRequest) error {
 		case 2<<3 | WireBytes:
 			m.RangeEnd = r.bytes()
 		case 3<<3 | WireVarint:
-			m.Limit = int64(r.Num)
+			m.Limit = int64(r.number())
 		case 4<<3 | WireVarint:
-			m.Revision = int64(r.Num)
+			m.Revision = int64(r.number())
 		case 5<<3 | WireVarint:
-			m.SortOrder = pb.RangeRequest_SortOrder(r.Num)
+			m.SortOrder = pb.RangeRequest_SortOrder(r.enum())
 		case 6<<3 | WireVarint:
-			m.SortTarget = pb.RangeRequest_SortTarget(r.Num)
+			m.SortTarget = pb.RangeRequest_SortTarget(r.enum())
 		case 7<<3 | WireVarint:
 			m.Serializable = r.bool()
 		case 8<<3 | WireVarint:
@@ -824,13 +824,13 @@ func (d *decoder) readRangeRequest(b []byte, m *pb.RangeRequest) error {
 		case 9<<3 | WireVarint:
 			m.CountOnly = r.bool()
 		case 10<<3 | WireVarint:
-			m.MinModRevision = int64(r.Num)
+			m.MinModRevision = int64(r.number())
 		case 11<<3 | WireVarint:
-			m.MaxModRevision = int64(r.Num)
+			m.MaxModRevision = int64(r.number())
 		case 12<<3 | WireVarint:
-			m.MinCreateRevision = int64(r.Num)
+			m.MinCreateRevision = int64(r.number())
 		case 13<<3 | WireVarint:
-			m.MaxCreateRevision = int64(r.Num)
+			m.MaxCreateRevision = int64(r.number())
 		default:
 			r.unknown()
 		}
@@ -892,7 +892,7 @@ func (d *decoder) readCompactionRequest(b []byte, m *pb.CompactionRequest) error
 	for r.next() {
 		switch r.Tag {
 		case 1<<3 | WireVarint:
-			m.Revision = int64(r.Num)
+			m.Revision = int64(r.number())
 		case 2<<3 | WireVarint:
 			m.Physical = r.bool()
 		default:
@@ -907,9 +907,9 @@ func (d *decoder) readLeaseGrantRequest(b []byte, m *pb.LeaseGrantRequest) error
 	for r.next() {
 		switch r.Tag {
 		case 1<<3 | WireVarint:
-			m.TTL = int64(r.Num)
+			m.TTL = int64(r.number())
 		case 2<<3 | WireVarint:
-			m.ID = int64(r.Num)
+			m.ID = int64(r.number())
 		default:
 			r.unknown()
 		}
@@ -922,7 +922,7 @@ func (d *decoder) readLeaseRevokeRequest(b []byte, m *pb.LeaseRevokeRequest) err
 	for r.next() {
 		switch r.Tag {
 		case 1<<3 | WireVarint:
-			m.ID = int64(r.Num)
+			m.ID = int64(r.number())
 		default:
 			r.unknown()
 		}
@@ -935,7 +935,7 @@ func (d *decoder) readLeaseKeepAliveRequest(b []byte, m *pb.LeaseKeepAliveReques
 	for r.next() {
 		switch r.Tag {
 		case 1<<3 | WireVarint:
-			m.ID = int64(r.Num)
+			m.ID = int64(r.number())
 		default:
 			r.unknown()
 		}
@@ -946,9 +946,9 @@ func (d *decoder) readLeaseKeepAliveRequest(b []byte, m *pb.LeaseKeepAliveReques
 func (d *decoder) readWatchRequest(b []byte, m *pb.WatchRequest) error {
 	r := d.enter(b)
 	for r.next() {
+		r.odd = r.odd || m.GetRequestUnion() != nil
 		switch r.Tag {
 		case 1<<3 | WireBytes:
-			r.odd = r.odd || m.GetRequestUnion() != nil
 			one, ok := m.GetRequestUnion().(*pb.WatchRequest_CreateRequest)
 			if !ok {
 				box := take[struct {
@@ -962,7 +962,6 @@ func (d *decoder) readWatchRequest(b []byte, m *pb.WatchRequest) error {
 				return err
 			}
 		case 2<<3 | WireBytes:
-			r.odd = r.odd || m.GetRequestUnion() != nil
 			one, ok := m.GetRequestUnion().(*pb.WatchRequest_CancelRequest)
 			if !ok {
 				box := take[struct {
@@ -976,7 +975,6 @@ func (d *decoder) readWatchRequest(b []byte, m *pb.WatchRequest) error {
 				return err
 			}
 		case 3<<3 | WireBytes:
-			r.odd = r.odd || m.GetRequestUnion() != nil
 			one, ok := m.GetRequestUnion().(*pb.WatchRequest_ProgressRequest)
 			if !ok {
 				box := take[struct {
@@ -1005,7 +1003,7 @@ func (d *decoder) readInternalRaftRequest(b []byte, m *pb.InternalRaftRequest) e
 				return err
 			}
 		case 1<<3 | WireVarint:
-			m.ID = r.Num
+			m.ID = r.number()
 		case 3<<3 | WireBytes:
 			if err := d.readRangeRequest(r.Buf, fresh(&m.Range)); err != nil {
 				return err
@@ -1048,11 +1046,11 @@ func (d *decoder) readRequestHeader(b []byte, m *pb.RequestHeader) error {
 	for r.next() {
 		switch r.Tag {
 		case 1<<3 | WireVarint:
-			m.ID = r.Num
+			m.ID = r.number()
 		case 2<<3 | WireBytes:
 			m.Username = r.text()
 		case 3<<3 | WireVarint:
-			m.AuthRevision = r.Num
+			m.AuthRevision = r.number()
 		default:
 			r.unknown()
 		}
@@ -1072,37 +1070,33 @@ func (d *decoder) newCompare(b []byte) (m *pb.Compare, err error) {
 	}](d.arena)
 	m = &box.m
 	for r.next() {
+		r.odd = r.odd || m.GetTargetUnion() != nil
 		switch r.Tag {
 		case 1<<3 | WireVarint:
-			m.Result = pb.Compare_CompareResult(r.Num)
+			m.Result = pb.Compare_CompareResult(r.enum())
 		case 2<<3 | WireVarint:
-			m.Target = pb.Compare_CompareTarget(r.Num)
+			m.Target = pb.Compare_CompareTarget(r.enum())
 		case 3<<3 | WireBytes:
 			m.Key = r.bytes()
 		case 64<<3 | WireBytes:
 			m.RangeEnd = r.bytes()
 		case 4<<3 | WireVarint:
-			r.odd = r.odd || m.TargetUnion != nil
 			r.mayFollow(64)
 			box.Version.Version = int64(r.Num)
 			m.TargetUnion = &box.Version
 		case 5<<3 | WireVarint:
-			r.odd = r.odd || m.TargetUnion != nil
 			r.mayFollow(64)
 			box.CreateRevision.CreateRevision = int64(r.Num)
 			m.TargetUnion = &box.CreateRevision
 		case 6<<3 | WireVarint:
-			r.odd = r.odd || m.TargetUnion != nil
 			r.mayFollow(64)
 			box.ModRevision.ModRevision = int64(r.Num)
 			m.TargetUnion = &box.ModRevision
 		case 7<<3 | WireBytes:
-			r.odd = r.odd || m.TargetUnion != nil
 			r.mayFollow(64)
 			box.Value.Value = r.Buf
 			m.TargetUnion = &box.Value
 		case 8<<3 | WireVarint:
-			r.odd = r.odd || m.TargetUnion != nil
 			r.mayFollow(64)
 			box.Lease.Lease = int64(r.Num)
 			m.TargetUnion = &box.Lease
@@ -1116,9 +1110,9 @@ func (d *decoder) newCompare(b []byte) (m *pb.Compare, err error) {
 func (d *decoder) newRequestOp(b []byte) (m *pb.RequestOp, err error) {
 	r := d.enter(b)
 	for r.next() {
+		r.odd = r.odd || m.GetRequest() != nil
 		switch r.Tag {
 		case 1<<3 | WireBytes:
-			r.odd = r.odd || m.GetRequest() != nil
 			one, ok := m.GetRequest().(*pb.RequestOp_RequestRange)
 			if !ok {
 				box := take[struct {
@@ -1136,7 +1130,6 @@ func (d *decoder) newRequestOp(b []byte) (m *pb.RequestOp, err error) {
 				return nil, err
 			}
 		case 2<<3 | WireBytes:
-			r.odd = r.odd || m.GetRequest() != nil
 			one, ok := m.GetRequest().(*pb.RequestOp_RequestPut)
 			if !ok {
 				box := take[struct {
@@ -1154,7 +1147,6 @@ func (d *decoder) newRequestOp(b []byte) (m *pb.RequestOp, err error) {
 				return nil, err
 			}
 		case 3<<3 | WireBytes:
-			r.odd = r.odd || m.GetRequest() != nil
 			one, ok := m.GetRequest().(*pb.RequestOp_RequestDeleteRange)
 			if !ok {
 				box := take[struct {
@@ -1172,7 +1164,6 @@ func (d *decoder) newRequestOp(b []byte) (m *pb.RequestOp, err error) {
 				return nil, err
 			}
 		case 4<<3 | WireBytes:
-			r.odd = r.odd || m.GetRequest() != nil
 			one, ok := m.GetRequest().(*pb.RequestOp_RequestTxn)
 			if !ok {
 				box := take[struct {
@@ -1208,16 +1199,15 @@ func (d *decoder) readWatchCreateRequest(b []byte, m *pb.WatchCreateRequest) err
 		case 2<<3 | WireBytes:
 			m.RangeEnd = r.bytes()
 		case 3<<3 | WireVarint:
-			m.StartRevision = int64(r.Num)
+			m.StartRevision = int64(r.number())
 		case 4<<3 | WireVarint:
 			m.ProgressNotify = r.bool()
 		case 5<<3 | WireVarint, 5<<3 | WireBytes:
-			r.repeated()
 			m.Filters = packed(&r, m.Filters)
 		case 6<<3 | WireVarint:
 			m.PrevKv = r.bool()
 		case 7<<3 | WireVarint:
-			m.WatchId = int64(r.Num)
+			m.WatchId = int64(r.number())
 		case 8<<3 | WireVarint:
 			m.Fragment = r.bool()
 		default:
@@ -1232,7 +1222,7 @@ func (d *decoder) readWatchCancelRequest(b []byte, m *pb.WatchCancelRequest) err
 	for r.next() {
 		switch r.Tag {
 		case 1<<3 | WireVarint:
-			m.WatchId = int64(r.Num)
+			m.WatchId = int64(r.number())
 		default:
 			r.unknown()
 		}

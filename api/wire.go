@@ -47,7 +47,7 @@ func (d *decoder) enter(b []byte) reader {
 // leave ends it: r has read all it can.
 func (d *decoder) leave(r *reader) error {
 	d.depth++
-	if r.odd || r.suspect {
+	if r.odd || r.suspect || r.padded {
 		d.odd = true
 	}
 	return r.Err()
@@ -64,6 +64,8 @@ type Fields struct {
 	Num uint64 // the payload of a varint
 	Buf []byte // the payload of a length-delimited field, aliasing the message
 	Bad bool
+
+	padded bool // some varint so far was longer than its value needs
 }
 
 // Read begins the reading of a message.
@@ -86,7 +88,7 @@ func (r *Fields) Next() bool {
 	}
 	tag, num := uint64(b[at]), uint64(0)
 	if at++; tag >= 0x80 {
-		tag, at = longVarint(b, at-1)
+		tag, at = r.varint(b, at-1)
 	}
 	if tag < minTag || tag > maxTag {
 		return r.fail()
@@ -103,7 +105,7 @@ func (r *Fields) Next() bool {
 	if at < len(b) && b[at] < 0x80 {
 		num = uint64(b[at])
 		at++
-	} else if num, at = longVarint(b, at); at == 0 {
+	} else if num, at = r.varint(b, at); at == 0 {
 		return r.fail()
 	}
 	if tag&7 == WireVarint {
@@ -116,6 +118,13 @@ func (r *Fields) Next() bool {
 	r.at = at + int(num)
 	r.Buf = b[at:r.at:r.at]
 	return true
+}
+
+// varint is longVarint, and notes a varint that ends in a needless zero byte.
+func (r *Fields) varint(b []byte, at int) (v uint64, next int) {
+	v, next = longVarint(b, at)
+	r.padded = r.padded || (next > at+1 && b[next-1] == 0)
+	return v, next
 }
 
 func (r *Fields) fail() bool {
@@ -159,9 +168,28 @@ func (r *reader) repeated() { r.mayFollow(r.last) }
 // unknown says that the message has no such field of this wire type.
 func (r *reader) unknown() { r.odd = true }
 
+// The next five methods return the value of a singular field outside a oneof. An encoder omits such
+// a field when it is zero, so an explicit zero is not plain.
+
+func (r *reader) number() uint64 {
+	r.odd = r.odd || r.Num == 0
+	return r.Num
+}
+
+func (r *reader) bool() bool {
+	r.odd = r.odd || r.Num != 1
+	return r.Num != 0
+}
+
+func (r *reader) enum() int32 {
+	r.odd = r.odd || r.Num == 0 || !fitsEnum(r.Num)
+	return int32(r.Num)
+}
+
 // bytes returns the payload as proto3 keeps it: nil when it is empty.
 func (r *reader) bytes() []byte {
 	if len(r.Buf) == 0 {
+		r.odd = true
 		return nil
 	}
 	return r.Buf
@@ -173,26 +201,30 @@ func (r *reader) text() string {
 		r.fail()
 		return ""
 	}
-	return string(r.Buf)
+	return string(r.bytes())
 }
 
+// fitsEnum reports whether v is how an encoder writes a 32-bit value: sign-extended to 64 bits.
+func fitsEnum(v uint64) bool { return uint64(int32(v)) == v }
+
 // packed appends the elements of a repeated enum: one of them, or several in one piece.
+// An encoder writes all of them in one piece.
 func packed[E ~int32](r *reader, to []E) []E {
+	r.odd = r.odd || r.Tag&7 == WireVarint || len(r.Buf) == 0 || len(to) > 0
 	if r.Tag&7 == WireVarint {
 		return append(to, E(r.Num))
 	}
 	for at := 0; at < len(r.Buf); {
 		var v uint64
-		if v, at = longVarint(r.Buf, at); at == 0 {
+		if v, at = r.varint(r.Buf, at); at == 0 {
 			r.fail()
 			break
 		}
+		r.odd = r.odd || !fitsEnum(v)
 		to = append(to, E(v))
 	}
 	return to
 }
-
-func (r *reader) bool() bool { return r.Num != 0 }
 
 // longVarint reads one varint at an offset, which must not be above the length, and
 // returns the offset behind it; 0 if it is cut off or exceeds 64 bits, and v is 0 then.

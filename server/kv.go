@@ -29,16 +29,16 @@ type kvService struct {
 	admission  *admission.Controller
 }
 
-// Put writes one key. raw may be nil; r is encoded then.
-func (s *kvService) Put(ctx context.Context, r *pb.PutRequest, raw []byte) (*pb.PutResponse, error) {
-	return admitted(ctx, s, r, func(ctx context.Context) (*pb.PutResponse, error) { return s.put(ctx, r, raw) })
+// Put writes one key. Like DeleteRange and Txn, it ignores its last argument and encodes r itself.
+func (s *kvService) Put(ctx context.Context, r *pb.PutRequest, _ []byte) (*pb.PutResponse, error) {
+	return admitted(ctx, s, r, func(ctx context.Context) (*pb.PutResponse, error) { return s.put(ctx, r) })
 }
 
-func (s *kvService) put(ctx context.Context, r *pb.PutRequest, raw []byte) (*pb.PutResponse, error) {
+func (s *kvService) put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, error) {
 	if err := s.admitPut(r); err != nil {
 		return nil, err
 	}
-	m, err := s.request(ctx, api.FieldPut, encoded(r, raw), func(st *state.Store, h *pb.RequestHeader) error {
+	m, err := s.request(ctx, api.FieldPut, api.Canonical(r), func(st *state.Store, h *pb.RequestHeader) error {
 		return st.Machine.CheckPut(h, r)
 	})
 	return replica.Answer[*pb.PutResponse](m, err)
@@ -56,12 +56,12 @@ func (s *kvService) admitPut(r *pb.PutRequest) error {
 }
 
 // DeleteRange deletes keys.
-func (s *kvService) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest, raw []byte) (*pb.DeleteRangeResponse, error) {
-	return admitted(ctx, s, r, func(ctx context.Context) (*pb.DeleteRangeResponse, error) { return s.deleteRange(ctx, r, raw) })
+func (s *kvService) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest, _ []byte) (*pb.DeleteRangeResponse, error) {
+	return admitted(ctx, s, r, func(ctx context.Context) (*pb.DeleteRangeResponse, error) { return s.deleteRange(ctx, r) })
 }
 
-func (s *kvService) deleteRange(ctx context.Context, r *pb.DeleteRangeRequest, raw []byte) (*pb.DeleteRangeResponse, error) {
-	m, err := s.request(ctx, api.FieldDeleteRange, encoded(r, raw), func(st *state.Store, h *pb.RequestHeader) error {
+func (s *kvService) deleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
+	m, err := s.request(ctx, api.FieldDeleteRange, api.Canonical(r), func(st *state.Store, h *pb.RequestHeader) error {
 		return st.Machine.CheckDeleteRange(h, r)
 	})
 	return replica.Answer[*pb.DeleteRangeResponse](m, err)
@@ -156,11 +156,11 @@ func (s *kvService) readTxn(ctx context.Context, r *pb.TxnRequest) (resp *pb.Txn
 }
 
 // Txn runs a transaction.
-func (s *kvService) Txn(ctx context.Context, r *pb.TxnRequest, raw []byte) (*pb.TxnResponse, error) {
-	return admitted(ctx, s, r, func(ctx context.Context) (*pb.TxnResponse, error) { return s.txn(ctx, r, raw) })
+func (s *kvService) Txn(ctx context.Context, r *pb.TxnRequest, _ []byte) (*pb.TxnResponse, error) {
+	return admitted(ctx, s, r, func(ctx context.Context) (*pb.TxnResponse, error) { return s.txn(ctx, r) })
 }
 
-func (s *kvService) txn(ctx context.Context, r *pb.TxnRequest, raw []byte) (*pb.TxnResponse, error) {
+func (s *kvService) txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	writes, local := replica.TxnKind(r)
 	if writes {
 		if err := s.admitTxn(r); err != nil {
@@ -168,14 +168,14 @@ func (s *kvService) txn(ctx context.Context, r *pb.TxnRequest, raw []byte) (*pb.
 		}
 		full := s.alarms.AdmitSpace(r)
 		if s.mayShrink(r) {
-			if o, ok := s.shrink(ctx, r, encoded(r, raw)); ok {
+			if o, ok := s.shrink(ctx, r, api.Canonical(r)); ok {
 				return replica.Answer[*pb.TxnResponse](o.Resp, o.Err)
 			}
 		}
 		if full != nil {
 			return nil, full
 		}
-		m, err := s.request(ctx, api.FieldTxn, encoded(r, raw), func(st *state.Store, h *pb.RequestHeader) error {
+		m, err := s.request(ctx, api.FieldTxn, api.Canonical(r), func(st *state.Store, h *pb.RequestHeader) error {
 			return st.Machine.CheckTxn(h, r)
 		})
 		return replica.Answer[*pb.TxnResponse](m, err)
@@ -213,7 +213,7 @@ func (s *kvService) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.C
 }
 
 func (s *kvService) compact(ctx context.Context, r *pb.CompactionRequest) (*pb.CompactionResponse, error) {
-	m, err := s.request(ctx, api.FieldCompaction, encoded(r, nil), func(st *state.Store, h *pb.RequestHeader) error {
+	m, err := s.request(ctx, api.FieldCompaction, api.Canonical(r), func(st *state.Store, h *pb.RequestHeader) error {
 		return st.Machine.Auth().CheckAdmin(h.Username)
 	})
 	if err != nil {

@@ -91,7 +91,7 @@ func TestNoProposalPassesTheGate(t *testing.T) {
 	for _, m := range c.members {
 		<-m.Ready()
 	}
-	body := encoded(&membershippb.ClusterVersionSetRequest{Ver: "3.7.0"}, nil)
+	body := api.Canonical(&membershippb.ClusterVersionSetRequest{Ver: "3.7.0"})
 	for _, m := range c.members {
 		unseeing := versions.NewGate(host{m.Server}, versions.Options{Version: m.version})
 		if _, ok := unseeing.Admits(api.FieldLeaseCheckpoint); !ok {
@@ -142,9 +142,9 @@ func TestAddedBetweenLookAndProposal(t *testing.T) {
 	}
 	done := make(chan error, 1)
 	go func() {
-		body := encoded(&membershippb.ClusterMemberAttrSetRequest{
+		body := api.Canonical(&membershippb.ClusterMemberAttrSetRequest{
 			Member_ID: m.ID(), MemberAttributes: &membershippb.Attributes{Name: "renamed"},
-		}, nil)
+		})
 		done <- m.requestAs(m.context(), m.RootHeader(), api.FieldClusterMemberAttrSet, body, looked).Err
 	}()
 	c.eventually("the drop of what was proposed by the look of before", func() bool { return m.failed() > before })

@@ -316,12 +316,3 @@ func (s *proposer) proposeV2(ctx context.Context, key, value string) error {
 
 // allowed is versions.Gate.Allowed.
 func (s *proposer) allowed(f version.Feature) bool { return s.gate.Allowed(f) }
-
-// encoded returns raw, or r encoded when the caller has no bytes that may become
-// part of an entry.
-func encoded(r proto.Message, raw []byte) []byte {
-	if raw != nil {
-		return raw
-	}
-	return api.Append(make([]byte, 0, api.Size(r)), r)
-}

@@ -121,11 +121,11 @@ func (h host) Leading(ctx context.Context) (context.Context, bool) { return h.le
 func (h host) Configure(ctx context.Context, cc raftpb.ConfChange) error { return h.configure(ctx, cc) }
 
 func (h host) Propose(ctx context.Context, field int, r proto.Message) error {
-	return h.requestAs(ctx, h.RootHeader(), field, encoded(r, nil), nil).Err
+	return h.requestAs(ctx, h.RootHeader(), field, api.Canonical(r), nil).Err
 }
 
 func (h host) Request(ctx context.Context, field int, r proto.Message, check access.Check) (proto.Message, error) {
-	return h.request(ctx, field, encoded(r, nil), check)
+	return h.request(ctx, field, api.Canonical(r), check)
 }
 
 func (h host) ProposeAsAdmin(ctx context.Context, field int, r proto.Message) (proto.Message, error) {
@@ -133,14 +133,14 @@ func (h host) ProposeAsAdmin(ctx context.Context, field int, r proto.Message) (p
 }
 
 func (h host) ProposeAsRoot(term uint64, field int, r proto.Message, w replica.Waiter) {
-	h.proposeIn(term, h.RootHeader(), field, encoded(r, nil), w)
+	h.proposeIn(term, h.RootHeader(), field, api.Canonical(r), w)
 }
 
 func (h host) ProposeAsNobody(ctx context.Context, field int, r proto.Message) (proto.Message, error) {
 	if field == api.FieldAuthenticate {
-		return h.proposeLogin(ctx, encoded(r, nil))
+		return h.proposeLogin(ctx, api.Canonical(r))
 	}
-	o := h.requestAs(ctx, &pb.RequestHeader{}, field, encoded(r, nil), nil)
+	o := h.requestAs(ctx, &pb.RequestHeader{}, field, api.Canonical(r), nil)
 	return o.Resp, o.Err
 }
 

@@ -183,16 +183,16 @@ func (s *kvService) prepare(req proto.Message) (field int, err error) {
 
 // block continues on the blocking path.
 func (x *writeCall) block() {
-	s, req, body := x.s, x.req, x.raw.Body()
+	s, req := x.s, x.req
 	x.proposedAt = 0
 	s.later(x.c, x, func(ctx context.Context) Outcome {
 		switch r := req.(type) {
 		case *pb.PutRequest:
-			return outcome(s.put(ctx, r, body))
+			return outcome(s.put(ctx, r))
 		case *pb.DeleteRangeRequest:
-			return outcome(s.deleteRange(ctx, r, body))
+			return outcome(s.deleteRange(ctx, r))
 		case *pb.TxnRequest:
-			return outcome(s.txn(ctx, r, body))
+			return outcome(s.txn(ctx, r))
 		case *pb.LeaseGrantRequest:
 			return outcome(s.leases.LeaseGrant(ctx, r))
 		}
@@ -309,7 +309,7 @@ func (x *readCall) block() {
 			o.Range, o.Err = s.rangeKeys(ctx, r, true)
 			return o
 		}
-		return outcome(s.txn(ctx, req.(*pb.TxnRequest), nil))
+		return outcome(s.txn(ctx, req.(*pb.TxnRequest)))
 	})
 }
 

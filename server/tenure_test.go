@@ -73,7 +73,7 @@ func TestTermDies(t *testing.T) {
 	if _, err := lead.MoveLeader(lead.context(), &pb.MoveLeaderRequest{TargetID: next.ID()}); err != nil {
 		t.Fatal(err)
 	}
-	revoke := encoded(&pb.LeaseRevokeRequest{ID: grant.ID}, nil)
+	revoke := api.Canonical(&pb.LeaseRevokeRequest{ID: grant.ID})
 	for range 2 { // under the new leader, and when it leads itself again
 		if o := lead.requestAs(ctx, lead.RootHeader(), api.FieldLeaseRevoke, revoke, nil); !errors.Is(o.Err, node.ErrDeposed) {
 			t.Errorf("proposed as leader of a term that is over: %v", o.Err)

@@ -175,7 +175,7 @@ func (f field) readOf(b *bytes.Buffer, always bool) {
 			f.number, f.typ.Elem().Elem().Name(), f.v, f.v)
 		return
 	case kind == reflect.Slice && f.typ.Elem().Kind() == reflect.Int32:
-		fmt.Fprintf(b, "case %d<<3 | WireVarint, %d<<3 | WireBytes:\nr.repeated()\n%s = packed(&r, %s)\n", f.number, f.number, f.v, f.v)
+		fmt.Fprintf(b, "case %d<<3 | WireVarint, %d<<3 | WireBytes:\n%s = packed(&r, %s)\n", f.number, f.number, f.v, f.v)
 		return
 	case kind == reflect.Slice && always: // a member of a oneof is there even when it is empty, hence not nil
 		wire, value = "WireBytes", "r.Buf"
@@ -185,8 +185,12 @@ func (f field) readOf(b *bytes.Buffer, always bool) {
 		wire, value = "WireBytes", "r.text()"
 	case kind == reflect.Bool:
 		value = "r.bool()"
+	case kind == reflect.Int32:
+		value = goName(f.typ) + "(r.enum())"
 	case kind == reflect.Uint64:
-		value = "r.Num"
+		value = "r.number()"
+	case !always:
+		value = goName(f.typ) + "(r.number())"
 	}
 	fmt.Fprintf(b, "case %d<<3 | %s:\n%s = %s\n", f.number, wire, f.v, value)
 }
@@ -210,7 +214,11 @@ func readMessage(b *bytes.Buffer, t reflect.Type) {
 		}
 		fmt.Fprint(b, "}](d.arena)\nm = &box.m\n")
 	}
-	fmt.Fprint(b, "for r.next() {\nswitch r.Tag {\n")
+	fmt.Fprint(b, "for r.next() {\n")
+	if oneof != "" { // Go's protobuf writes a oneof last, so no field may follow it
+		fmt.Fprintf(b, "r.odd = r.odd || m.Get%s() != nil\n", oneof)
+	}
+	fmt.Fprint(b, "switch r.Tag {\n")
 	last := 0
 	for _, f := range fs {
 		last = max(last, f.number)
@@ -245,7 +253,7 @@ func readFlat(b *bytes.Buffer, x reflect.Type, oneof string, last int) {
 	var body bytes.Buffer
 	fs[0].readOf(&body, true)
 	head, rest, _ := strings.Cut(body.String(), "\n")
-	fmt.Fprintf(b, "%s\nr.odd = r.odd || m.%s != nil\nr.mayFollow(%d)\n%sm.%s = &box.%s\n", head, oneof, last, rest, oneof, x.Field(0).Name)
+	fmt.Fprintf(b, "%s\nr.mayFollow(%d)\n%sm.%s = &box.%s\n", head, last, rest, oneof, x.Field(0).Name)
 }
 
 // readBoxed writes the case of a member that is a message. It is made with its wrapper, and
@@ -258,7 +266,7 @@ func readBoxed(b *bytes.Buffer, t, x reflect.Type, oneof string, element bool) {
 	if element {
 		fail, whole, first = "return nil, err", "m "+goName(t)+"\n", "if m == nil {\nm = &box.m\n}\n"
 	}
-	fmt.Fprintf(b, "case %d<<3 | WireBytes:\nr.odd = r.odd || m.Get%s() != nil\none, ok := m.Get%s().(*%s)\nif !ok {\n", fs[0].number, oneof, oneof, goName(x))
+	fmt.Fprintf(b, "case %d<<3 | WireBytes:\none, ok := m.Get%s().(*%s)\nif !ok {\n", fs[0].number, oneof, goName(x))
 	fmt.Fprintf(b, "box := take[struct {\n%sone %s\nbody %s\n}](d.arena)\nbox.one.%s, one = &box.body, &box.one\n%sm.%s = one\n}\n",
 		whole, goName(x), goName(body), x.Field(0).Name, first, oneof)
 	fmt.Fprintf(b, "if err := d.read%s(r.Buf, %s); err != nil {\n%s\n}\n", body.Name(), fs[0].v, fail)
