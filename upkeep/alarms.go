@@ -79,6 +79,10 @@ func (s *Alarms) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.AlarmRespon
 	if r.Alarm == pb.AlarmType_CORRUPT && !s.m.Allowed(version.CorruptAlarm) {
 		return nil, api.ErrNotCapable
 	}
+	_, named := pb.AlarmType_name[int32(r.Alarm)]
+	if !named && r.Action == pb.AlarmRequest_ACTIVATE && !s.m.Allowed(version.UnknownAlarm) {
+		return nil, api.ErrNotCapable
+	}
 	m, err := s.m.ProposeAsAdmin(ctx, api.FieldAlarm, r)
 	if err != nil {
 		return nil, err

@@ -20,6 +20,7 @@ const (
 	AuthStatusEntry                 // InternalRaftRequest.auth_status
 	ManyLearners                    // more than one learner
 	NotEqualCompare                 // Compare result NOT_EQUAL
+	UnknownAlarm                    // raising an AlarmType that has no name; etcd 3.5 panics
 )
 
 var since = [...]Version{
@@ -37,6 +38,7 @@ var since = [...]Version{
 	AuthStatusEntry:  V3_5,
 	ManyLearners:     V3_6,
 	NotEqualCompare:  V3_1,
+	UnknownAlarm:     V3_6,
 }
 
 // Since returns the first minor that knows f. (3.4 learned AuthStatusEntry in its
