@@ -34,10 +34,10 @@ func (b *rulebook) gate(takesSpace bool) error {
 	return nil
 }
 
-// denied reports whether the result of a permission check stops the entry. Up to 3.5, etcd makes
-// no such checks from the moment an alarm is raised.
+// denied reports whether the result of a permission check stops the entry. Up to 3.5.35, etcd
+// makes no such checks from the moment an alarm is raised.
 func (b *rulebook) denied(err error) bool {
-	return err != nil && (!b.enforced(b.lastAlarm) || !b.onlyLastAlarm())
+	return err != nil && (!b.enforced(b.lastAlarm) || !b.onlyLastAlarm() || b.follows(rules.AlarmKeepsChecks))
 }
 
 // takesSpace reports whether the NOSPACE alarm blocks a transaction of this cost.

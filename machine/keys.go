@@ -91,6 +91,7 @@ func (m *Machine) deleteRange(c *call) error {
 	if err := m.applying.mayDelete(c.user, c.rev, r); m.book.denied(err) {
 		return c.refuse(err)
 	}
+	m.book.openDelete(c.body, r)
 	t := m.kv.Begin()
 	x := runner{m: m, t: t, answers: c.mine, left: m.o.answerBytes()}
 	resp := x.delete(r)

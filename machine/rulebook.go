@@ -99,7 +99,8 @@ func (b *rulebook) memberStarted(id uint64) {
 
 // alarmChanged notes that the first alarm of a type was raised, or the last one cleared.
 func (b *rulebook) alarmChanged(kind pb.AlarmType, active bool) {
-	if kind == pb.AlarmType_CORRUPT && !b.follows(rules.CorruptAlarm) {
+	known := kind == pb.AlarmType_NOSPACE || (kind == pb.AlarmType_CORRUPT && b.follows(rules.CorruptAlarm))
+	if !known {
 		return
 	}
 	b.lastAlarm, b.restarted = pb.AlarmType_NONE, nil
@@ -108,9 +109,9 @@ func (b *rulebook) alarmChanged(kind pb.AlarmType, active bool) {
 	}
 }
 
-// onlyLastAlarm reports whether most etcd members enforce lastAlarm and nothing else.
+// onlyLastAlarm reports whether most etcd members enforce lastAlarm and no other alarm.
 func (b *rulebook) onlyLastAlarm() bool {
-	if b.follows(rules.AlarmKeepsChecks) {
+	if b.follows(rules.AlarmsIndependent) {
 		return false
 	}
 	etcd, running := b.record().Etcd, 0

@@ -169,12 +169,16 @@ func TestEachRule(t *testing.T) {
 			x.alarm(activate, pb.AlarmType_NOSPACE)
 			return x.as("root", api.FieldTxn, nesting(txnPutting(put("k", "v", 0))))
 		}},
-		{"delete without permission under NOSPACE", v(3, 5, 35), v(3, 6, 0), func(x *mixed) error {
+		{"delete without permission under NOSPACE", v(3, 5, 35), v(3, 5, 36), func(x *mixed) error {
 			x.alarm(activate, pb.AlarmType_NOSPACE)
 			x.restart()
 			return x.deleteOther()
 		}},
-		{"put after one of two alarms is cleared", v(3, 5, 35), v(3, 6, 0), func(x *mixed) error {
+		{"new user without permission under CORRUPT", v(3, 5, 35), v(3, 5, 36), func(x *mixed) error {
+			x.alarm(activate, pb.AlarmType_CORRUPT)
+			return x.as("app", api.FieldAuthUserAdd, &pb.AuthUserAddRequest{Name: "new"})
+		}},
+		{"put after one of two alarms is cleared", v(3, 5, 37), v(3, 6, 0), func(x *mixed) error {
 			x.alarm(activate, pb.AlarmType_NOSPACE)
 			x.alarm(activate, pb.AlarmType_CORRUPT)
 			x.alarm(deactivate, pb.AlarmType_NOSPACE)
@@ -200,6 +204,15 @@ func TestEtcdEnforcesEverythingAgainAfterItsRestart(t *testing.T) {
 	x.alarm(pb.AlarmRequest_ACTIVATE, pb.AlarmType_NOSPACE)
 	x.etcdStarts()
 	x.restart()
+	if err := x.deleteOther(); !errors.Is(err, api.ErrPermissionDenied) {
+		t.Errorf("delete without permission: %v", err)
+	}
+}
+
+func TestAlarmOfUnknownTypeKeepsChecks(t *testing.T) {
+	x := newMixed(t, version.V3_4, Options{})
+	x.beside(version.V(3, 4, 23))
+	x.alarm(pb.AlarmRequest_ACTIVATE, 9)
 	if err := x.deleteOther(); !errors.Is(err, api.ErrPermissionDenied) {
 		t.Errorf("delete without permission: %v", err)
 	}

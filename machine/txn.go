@@ -65,6 +65,7 @@ func (m *Machine) txn(c *call) error {
 		c.effect(PassedAlarm{Index: c.Index})
 	}
 	fits := shrinks || m.space.fits(cost)
+	m.book.openTxn(c.body, r)
 	m.book.defaultOperands(m.kv, r)
 	m.book.unknownComparisons(r)
 	t := m.kv.Begin()

@@ -3,7 +3,8 @@
 // Every difference is a [Rule] that some release introduced. The table in table.go is the
 // only place that names those releases. The state machine asks [Rule.In] to apply an entry
 // as the etcd members of its cluster do, and "upgrade check" asks [Disagreements] whether
-// those members would differ among themselves.
+// those members would differ among themselves. [TooNew] identifies a release that the table
+// does not cover.
 //
 // A [Record] says which releases the etcd members of a cluster run. It travels through the
 // Raft log, so that every Theseus member switches rules at the same index and a replay gives

@@ -43,6 +43,9 @@ func TestDisagreements(t *testing.T) {
 		{[]string{"3.5.9", "3.5.9", "unknown"}, nil},
 		{[]string{"3.5.10", "3.5.21"}, nil},
 		{[]string{"3.5.21", "3.5.35"}, []Rule{NestedTxnPermissions, TxnPutPermissions, NestedTxnQuota}},
+		{[]string{"3.5.35", "3.5.36"}, []Rule{AlarmKeepsChecks}},
+		{[]string{"3.5.36", "3.5.37"}, nil},
+		{[]string{"3.5.37", "3.6.18"}, []Rule{AlarmsIndependent}},
 		{[]string{"3.6.16", "3.7.3"}, []Rule{TxnRangesChecked, PermissionsOrderedByEnd}},
 	} {
 		var got []Rule
@@ -51,6 +54,31 @@ func TestDisagreements(t *testing.T) {
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("Disagreements(%v) = %v, want %v", c.releases, got, c.want)
+		}
+	}
+}
+
+func TestTooNew(t *testing.T) {
+	for _, last := range newest {
+		if _, tooNew := TooNew(last); tooNew {
+			t.Errorf("%s is too new", last)
+		}
+		if known, tooNew := TooNew(v(last.Major, last.Minor, last.Patch+1)); !tooNew || known != last {
+			t.Errorf("the patch after %s: TooNew = %s, %t", last, known, tooNew)
+		}
+	}
+	for release, want := range map[version.Version]bool{
+		{}: false, v(2, 2, 5): false, v(3, 5, 0): false, v(3, 8, 0): true, v(4, 0, 0): true,
+	} {
+		if _, got := TooNew(release); got != want {
+			t.Errorf("TooNew(%s) = %t", release, got)
+		}
+	}
+	for _, d := range table {
+		for _, first := range d.Since {
+			if _, tooNew := TooNew(first); tooNew {
+				t.Errorf("the table names %s, which is missing from newest", first)
+			}
 		}
 	}
 }

@@ -32,6 +32,8 @@ const (
 	AuthRevisionChecked
 	TxnDeletePermissions
 	CompareNotEqual
+	AlarmsIndependent
+	EmptyRangeEndIsOneKey
 )
 
 // Difference is one row of the table.
@@ -46,6 +48,8 @@ type Difference struct {
 	NeedsAuth bool
 	// ResponseOnly is true if the difference changes responses and never the stored data.
 	ResponseOnly bool
+	// NotFromEtcd is true if the difference shows only in entries that no etcd member proposes.
+	NotFromEtcd bool
 }
 
 func since(releases ...version.Version) []version.Version { return releases }
@@ -104,8 +108,8 @@ var table = [...]Difference{
 		Description: "a put in a nested transaction is applied despite the NOSPACE alarm",
 	},
 	{
-		Rule: AlarmKeepsChecks, Since: since(version.V3_6),
-		Description: "raising an alarm turns off permission checks and the other alarm, and clearing an alarm turns off the other one, until the member restarts",
+		Rule: AlarmKeepsChecks, Since: since(version.V(3, 5, 36)), NeedsAuth: true,
+		Description: "raising an alarm turns off permission checks, until it is cleared or the member restarts",
 	},
 	{
 		Rule: TxnRangesChecked, Since: since(version.V3_7),
@@ -131,6 +135,33 @@ var table = [...]Difference{
 		Rule: CompareNotEqual, Since: since(version.V3_1),
 		Description: "the comparison NOT_EQUAL is true for equal operands too",
 	},
+	{
+		Rule: AlarmsIndependent, Since: since(version.V3_6),
+		Description: "raising or clearing an alarm turns off the other alarm, until the member restarts",
+	},
+	{
+		Rule: EmptyRangeEndIsOneKey, Since: since(version.V(3, 5, 37), version.V(3, 6, 18)), NotFromEtcd: true,
+		Description: `a range end that is present but empty means "no upper bound"`,
+	},
+}
+
+// newest lists the last patch of each minor version that the table covers. Before raising one,
+// compare that release's apply code with its predecessor's, and run "make interop-newest".
+var newest = [...]version.Version{
+	version.V(2, 3, 8), version.V(3, 0, 17), version.V(3, 1, 20), version.V(3, 2, 32), version.V(3, 3, 27),
+	version.V(3, 4, 45), version.V(3, 5, 37), version.V(3, 6, 18), version.V(3, 7, 5),
+}
+
+// TooNew reports whether an etcd release is newer than the table, and so may have rules that the
+// table lacks. known is the newest release before it that the table covers.
+func TooNew(release version.Version) (known version.Version, tooNew bool) {
+	for _, last := range newest {
+		if last.SameMinor(release) {
+			return last, last.Less(release)
+		}
+	}
+	last := newest[len(newest)-1]
+	return last, last.Less(release)
 }
 
 // In reports whether an etcd release follows the rule.
@@ -174,7 +205,8 @@ func Disagreements(releases []string) []Difference {
 	var found []Difference
 	for _, d := range table {
 		lacks := func(v version.Version) bool { return !d.Rule.In(v) }
-		if !d.ResponseOnly && slices.ContainsFunc(parsed, d.Rule.In) && slices.ContainsFunc(parsed, lacks) {
+		possible := !d.ResponseOnly && !d.NotFromEtcd
+		if possible && slices.ContainsFunc(parsed, d.Rule.In) && slices.ContainsFunc(parsed, lacks) {
 			found = append(found, d)
 		}
 	}
