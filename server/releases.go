@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/api"
+	"theseus/internal/hexid"
 	"theseus/internal/rules"
 	"theseus/internal/wait"
 	"theseus/machine"
@@ -183,6 +184,7 @@ func (r *releases) askForApply(now machine.Rules) rules.Record {
 // run keeps the record in the log current until ctx ends.
 func (r *releases) run(ctx context.Context) {
 	var logged version.Version
+	warned := tooNewWarnings{}
 	for done := false; ; {
 		var retry <-chan time.Time
 		if !done {
@@ -195,6 +197,7 @@ func (r *releases) run(ctx context.Context) {
 		case <-retry:
 		}
 		done = r.update(ctx)
+		warned.log(r.host.log, r.host.Machine().Rules().Etcd)
 		if release := r.host.Machine().Rules().Release; release != logged {
 			if logged = release; release.IsZero() {
 				r.host.log.Info("no longer applying entries by the rules of an etcd release")
@@ -202,6 +205,24 @@ func (r *releases) run(ctx context.Context) {
 				r.host.log.Info("applying entries by the rules of an etcd release", zap.Stringer("etcd-version", release))
 			}
 		}
+	}
+}
+
+// tooNewWarnings is the set of etcd releases that this member has warned about.
+type tooNewWarnings map[version.Version]bool
+
+// log warns once about each release that is newer than the table of rules.
+func (warned tooNewWarnings) log(lg *zap.Logger, etcd []rules.Member) {
+	for _, m := range etcd {
+		known, tooNew := rules.TooNew(m.Release)
+		if !tooNew || warned[m.Release] {
+			continue
+		}
+		warned[m.Release] = true
+		lg.Warn("a member runs an etcd release that is newer than this Theseus knows, and may apply entries differently; "+
+			"update Theseus, or keep the time beside that release short",
+			hexid.Field("remote-member-id", m.ID), zap.Stringer("etcd-version", m.Release),
+			zap.Stringer("newest-known-version", known))
 	}
 }
 

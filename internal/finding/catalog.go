@@ -113,6 +113,7 @@ var catalog = [preflightEnd]Hazard{
 	VersionUnknown:    {"VERSION-UNKNOWN", Block, "no member reported the cluster version", "make at least one member reachable at its endpoint"},
 	VersionMixed:      {"VERSION-MIXED", Info, "members run different versions: an upgrade is partly done", "none needed: the plan continues from this state"},
 	ApplyDiffers:      {"APPLY-DIFFERS", Warn, "etcd members can apply the same log entry differently", "avoid the listed requests while different etcd releases run together, and keep that time short"},
+	ApplyUnknown:      {"APPLY-UNKNOWN", Warn, "an etcd release is newer than this Theseus knows", "use a newer Theseus; if there is none, rehearse the upgrade and keep the time beside that release short"},
 	VersionWaits:      {"VERSION-WAITS", Warn, "members report different cluster versions", "retry in a few seconds"},
 	Lowering:          {"LOWERING", Block, "a downgrade to a different version is in progress", "cancel it (etcdctl downgrade cancel), or make that version the target"},
 	HopMissing:        {"HOP-MISSING", Block, "an intermediate version has no binary or image", "add its binary or image to hops"},

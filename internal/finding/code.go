@@ -117,6 +117,7 @@ const (
 	VersionUnknown
 	VersionMixed
 	ApplyDiffers
+	ApplyUnknown
 	VersionWaits
 	Lowering
 	HopMissing

@@ -13,7 +13,7 @@ import (
 
 // applyRules reports where etcd members can apply the same log entry differently, now or
 // while the plan runs two etcd releases together. Theseus follows the rules of the etcd
-// members, so it adds no difference of its own.
+// members, so it adds no difference of its own, unless their release is newer than its table.
 func (r *remarks) applyRules(f Facts, route []leg) {
 	var releases []version.Version
 	auth := false
@@ -24,6 +24,7 @@ func (r *remarks) applyRules(f Facts, route []leg) {
 		// A client certificate of a root user hides that authentication is enabled.
 		auth = auth || m.Auth || running(m, "client-cert-auth") == "true"
 	}
+	r.tooNew(releases, route)
 	r.withinRelease(releases)
 	r.betweenReleases(releases, auth, "are running together")
 	for _, l := range route {
@@ -34,6 +35,23 @@ func (r *remarks) applyRules(f Facts, route []leg) {
 			r.betweenReleases(append(releases, l.target.Version), auth, "will run together during the plan")
 		}
 		releases = []version.Version{l.target.Version}
+	}
+}
+
+// tooNew reports the etcd releases, running or planned, whose rules this program does not know.
+func (r *remarks) tooNew(running []version.Version, route []leg) {
+	releases := slices.Clone(running)
+	for _, l := range route {
+		if !l.target.Theseus {
+			releases = append(releases, l.target.Version)
+		}
+	}
+	slices.SortFunc(releases, version.Version.Compare)
+	for _, release := range slices.Compact(releases) {
+		if known, tooNew := rules.TooNew(release); tooNew {
+			r.add(finding.ApplyUnknown, "", fmt.Sprintf("etcd %s is newer than %s, the last release whose rules this Theseus knows: "+
+				"if it applies log entries differently, the members can end up with different data", release, known), "")
+		}
 	}
 }
 
@@ -59,7 +77,7 @@ func (r *remarks) withinRelease(releases []version.Version) {
 		return slices.ContainsFunc(releases, func(v version.Version) bool { return !rule.In(v) && !v.V2Only() })
 	}
 	var cases []string
-	if lacks(rules.AlarmKeepsChecks) {
+	if lacks(rules.AlarmsIndependent) {
 		cases = append(cases, "one of them restarts while an alarm is active")
 	}
 	if lacks(rules.TxnRangesChecked) {
