@@ -12,7 +12,7 @@ LINT        := $(CURDIR)/build/tools/$(LINT_VERSION)/golangci-lint
 LINT_MODULES := . packaging test/browser
 GO_FILES     = git ls-files -z --cached --others --exclude-standard '*.go'
 
-.PHONY: help build run demo check fmt lint nerdctl systemd vet unit peers test prove interop-full etcd-suite k8s-suite ecosystem archives browser k8s-apiserver fuzz mutants docs bench bench-quick bench-graphs bench-large bench-apiserver dist dist-check clean
+.PHONY: help build run demo check fmt lint nerdctl systemd vet unit peers test prove interop-full interop-newest etcd-suite k8s-suite ecosystem archives browser k8s-apiserver fuzz mutants docs bench bench-quick bench-graphs bench-large bench-apiserver dist dist-check clean
 
 build: ## build the binary, build/theseus
 	CGO_ENABLED=0 $(GO) build -o build/theseus ./cmd/theseus
@@ -44,7 +44,7 @@ unit: ## run the package tests with the race detector and the expensive assertio
 
 check: build vet lint unit ## build, run the static checks and the package tests
 
-peers: ## build real etcd 2.3 to 3.7 and six old patch releases (RELEASES="3.5 3.5.9" for some)
+peers: ## build real etcd 2.3 to 3.7 and nine other patch releases (RELEASES="3.5 3.5.9" for some)
 	./test/interop/peers/build.sh $(RELEASES)
 
 # The etcd releases build on one core, beside the static checks.
@@ -65,6 +65,11 @@ interop-full: peers build ## run the full matrix of mixed etcd and Theseus clust
 	THESEUS_FULL=1 THESEUS_REQUIRE_PEERS=1 $(GO) test -timeout 60m -v ./test/clusterops
 	THESEUS_FULL=1 THESEUS_REQUIRE_PEERS=1 $(GO) test -timeout 60m -parallel 4 -v ./test/recovery
 	THESEUS_FULL=1 THESEUS_REQUIRE_PEERS=1 $(GO) test -timeout 60m -p 1 -parallel 1 -v -run 'TestOldest|TestV2_|TestPatroni|TestSamples|TestOnePass_auth|TestRehearse_(password|beforeDowngrades)' ./test/upgrade ./upgrade/internal/rehearsal
+
+interop-newest: build ## run the differential test against the newest etcd patches that the module proxy has
+	releases=$$(./test/interop/peers/newest.sh) && ./test/interop/peers/build.sh $$releases && \
+		THESEUS_RELEASES="$$releases" THESEUS_FULL=1 THESEUS_REQUIRE_PEERS=1 \
+		$(GO) test -count 1 -timeout 30m -parallel 2 -v -run '^TestDifferential$$' ./test/interop
 
 etcd-suite: peers build ## run etcd's own tests against Theseus and etcd, and compare (ONLY=common/TestKV selects tests)
 	$(GO) run ./test/suite $(if $(ONLY),-run '$(ONLY)')

@@ -4,9 +4,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"theseus/test/encodings"
 )
 
 // The requests of TestDifferential. These are left out, because they crash the real release
@@ -50,6 +55,22 @@ type diffRequest struct {
 	call
 	user string // empty: no token
 	at   int    // the member
+	// encoded is sent in place of the request's canonical encoding, unless it is nil.
+	encoded []byte
+}
+
+func (r diffRequest) message() proto.Message {
+	if r.encoded == nil {
+		return r.req
+	}
+	return verbatim(r.encoded)
+}
+
+// verbatim returns a message whose encoding is b.
+func verbatim(b []byte) proto.Message {
+	m := &emptypb.Empty{}
+	m.ProtoReflect().SetUnknown(b)
+	return m
 }
 
 // diffSource makes random requests that one release understands.
@@ -86,6 +107,8 @@ func (s *diffSource) next() diffRequest {
 	n := s.IntN(100)
 	if len(s.alarms) > 0 && s.oneIn(8) {
 		n = 99 // most writes fail under an alarm, so keep those periods short
+	} else if len(s.alarms) > 0 && s.oneIn(4) {
+		n = 24 // a delete passes NOSPACE, and so shows which other checks the alarm has left on
 	}
 	switch {
 	case n < 24:
@@ -111,6 +134,10 @@ func (s *diffSource) next() diffRequest {
 		if s.authOn {
 			r.user = "root"
 		}
+	}
+	// etcd stores the unknown fields of a permission and returns them. Theseus drops them.
+	if s.oneIn(2) && (r.at == 0 || !strings.HasPrefix(r.method, "Auth/")) {
+		r.encoded = encodings.Unusual(s.Rand, r.req)
 	}
 	return r
 }

@@ -30,15 +30,22 @@ const diffBatchRequests = 60
 
 // TestDifferential sends random requests to a cluster of one Theseus and two etcd members,
 // and compares the members after each. The second etcd member tells a fault of Theseus from
-// a request that splits etcd by itself.
+// a request that splits etcd by itself. Half of the requests are sent in an unusual encoding.
 //
-// THESEUS_SEED replays a run, and THESEUS_BATCHES makes it longer. Without THESEUS_FULL the
-// seed is fixed, so that a failure in CI is caused by the change under test.
+// THESEUS_SEED replays a run, THESEUS_BATCHES makes it longer, and THESEUS_RELEASES selects the
+// etcd releases. Without THESEUS_FULL the seed is fixed, so that a failure in CI is caused by
+// the change under test.
 func TestDifferential(t *testing.T) {
 	releases, seed, batches := []string{"3.5.9", "3.7"}, uint64(1), uint64(6)
 	if full() {
-		releases = []string{"3.0", "3.1", "3.2.18", "3.2", "3.3.10", "3.3", "3.4", "3.5.0", "3.5.9", "3.5.21", "3.5", "3.6.0", "3.6", "3.7"}
+		releases = []string{
+			"3.0", "3.1", "3.2.18", "3.2", "3.3.10", "3.3", "3.4",
+			"3.5.0", "3.5.9", "3.5.21", "3.5", "3.5.37", "3.6.0", "3.6", "3.6.18", "3.7", "3.7.5",
+		}
 		seed, batches = rand.Uint64N(1e9), 12
+	}
+	if named := strings.Fields(os.Getenv("THESEUS_RELEASES")); len(named) > 0 {
+		releases = named
 	}
 	seed, batches = numberFromEnv(t, "THESEUS_SEED", seed), numberFromEnv(t, "THESEUS_BATCHES", batches)
 	for _, release := range releases {
@@ -143,6 +150,9 @@ func (d *differential) step(r diffRequest) {
 		d.succeeded++
 	}
 	d.note("#%d at %s as %q: %s {%s} -> %v", d.sent, d.name(r.at), r.user, r.method, oneLine(r.req), err)
+	if r.encoded != nil {
+		d.history[len(d.history)-1] += fmt.Sprintf(" (sent as %x)", r.encoded)
+	}
 	d.sameKeys()
 	d.sameEvents(d.watches, "live")
 	if !strings.HasPrefix(r.method, "KV/") || r.method == "KV/Compact" {
@@ -253,7 +263,7 @@ func (d *differential) invoke(r diffRequest, resp proto.Message) (err error) {
 			}
 			d.tokens[r.user] = login.Token
 		}
-		err = d.conns[r.at].Invoke(d.withToken(ctx, r.user), "/etcdserverpb."+r.method, r.req, resp)
+		err = d.conns[r.at].Invoke(d.withToken(ctx, r.user), "/etcdserverpb."+r.method, r.message(), resp)
 		if r.user == "" || status.Convert(err).Message() != rpctypes.ErrInvalidAuthToken.Error() {
 			break
 		}

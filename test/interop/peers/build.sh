@@ -3,7 +3,8 @@
 #
 #	build.sh [VERSION]...     (default: all)
 #
-# A VERSION is a minor version from 3.0 to 3.7, 2.3, or one of the old patch releases below.
+# A VERSION is a minor version from 3.0 to 3.7, 2.3, or a patch release. A patch of 3.5 or later
+# that has no folder here is built from a module that is generated beside the binaries.
 #
 # Binaries go to ${THESEUS_PEERS:-<repository>/build/peers}/<version>/.
 # A version that is already there, from the same sources, is left alone.
@@ -46,7 +47,7 @@ settle() {
 # module VERSION FOLDER [NAME=PACKAGE]...: the server is the folder's own main package, if
 # it has one; the rest are named.
 module() {
-	local ver=$1 dir=$here/$2 names=() pair stamp
+	local ver=$1 dir=$2 names=() pair stamp
 	shift 2
 	[ ! -f "$dir/main.go" ] || set -- etcd=. "$@"
 	for pair; do names+=("${pair%%=*}"); done
@@ -65,6 +66,19 @@ module() {
 		done
 	)
 	settle "$ver" "$stamp" "${names[@]}"
+}
+
+# patch_release VERSION: the server of one patch release of 3.5 or later.
+patch_release() {
+	local ver=$1 dir=$here/v$1 server=go.etcd.io/etcd/server/v3
+	[ -d "$dir" ] || dir=$out/.modules/v$ver
+	if [ ! -f "$dir/go.sum" ]; then
+		mkdir -p "$dir"
+		printf 'module theseus/test/interop/peers/v%s\n\ngo 1.26.0\n\ntool %s\n\nrequire %s v%s\n' \
+			"$ver" "$server" "$server" "$ver" >"$dir/go.mod"
+		(cd "$dir" && GOWORK=off go mod tidy) || die "$ver: cannot fetch $server@v$ver; check that the release exists"
+	fi
+	module "$ver" "$dir" etcd=$server
 }
 
 # patched MODULE FILE SCRIPT: build with a temporary copy of MODULE in which sed has run SCRIPT on FILE.
@@ -128,18 +142,18 @@ debian() {
 	settle "$ver" "debian $ver" etcd etcdctl
 }
 
-[ $# -gt 0 ] || set -- 3.7 3.5 3.4 3.6 3.3 3.2 3.1 3.0 2.3 3.5.9 3.5.0 3.5.21 3.6.0 3.3.10 3.2.18
+[ $# -gt 0 ] || set -- 3.7 3.5 3.4 3.6 3.3 3.2 3.1 3.0 2.3 3.5.37 3.6.18 3.7.5 3.5.9 3.5.0 3.5.21 3.6.0 3.3.10 3.2.18
 for ver; do
 	case $ver in
 	3.5 | 3.6 | 3.7)
-		module "$ver" "v${ver/./}" \
+		module "$ver" "$here/v${ver/./}" \
 			etcdctl=go.etcd.io/etcd/etcdctl/v3 etcdutl=go.etcd.io/etcd/etcdutl/v3
 		;;
 	3.4) debian 3.4 ;;
-	3.3) module 3.3 v33 etcdctl=github.com/coreos/etcd/etcdctl ;;
-	2.3 | 3.0 | 3.1 | 3.2) module "$ver" "v${ver/./}" etcd=github.com/coreos/etcd etcdctl=github.com/coreos/etcd/etcdctl ;;
-	3.5.0 | 3.5.9 | 3.5.21 | 3.6.0) module "$ver" "v$ver" etcd=go.etcd.io/etcd/server/v3 ;;
-	3.2.18 | 3.3.10) module "$ver" "v$ver" etcd=github.com/coreos/etcd ;;
-	*) die "unknown version $ver: want 2.3, 3.0 to 3.7, 3.2.18, 3.3.10, 3.5.0, 3.5.9, 3.5.21 or 3.6.0" ;;
+	3.3) module 3.3 "$here/v33" etcdctl=github.com/coreos/etcd/etcdctl ;;
+	2.3 | 3.0 | 3.1 | 3.2) module "$ver" "$here/v${ver/./}" etcd=github.com/coreos/etcd etcdctl=github.com/coreos/etcd/etcdctl ;;
+	3.[5-9].*) patch_release "$ver" ;;
+	3.2.18 | 3.3.10) module "$ver" "$here/v$ver" etcd=github.com/coreos/etcd ;;
+	*) die "unknown version $ver: want 2.3, 3.0 to 3.7, 3.2.18, 3.3.10, or a patch of 3.5 or later" ;;
 	esac
 done

@@ -1,0 +1,53 @@
+package interop
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"theseus/api"
+	"theseus/test/cluster"
+)
+
+// TestRequestsThatEtcdMisreads sends requests to a Theseus member which would harm the etcd 3.5
+// members beside it, if they reached the log as they came.
+func TestRequestsThatEtcdMisreads(t *testing.T) {
+	t.Parallel()
+	etcd := cluster.Etcd(t, "3.5")
+	c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{etcd, cluster.Theseus(t), etcd}})
+	cli, ctx := c.Client(1), t.Context()
+	for _, key := range []string{"a", "k", "m", "z"} {
+		_, err := cli.Put(ctx, key, "v")
+		must(t, err)
+	}
+
+	const emptyRangeEnd = "\x12\x00"
+	del := verbatim(append(api.Append(nil, &pb.DeleteRangeRequest{Key: []byte("k")}), emptyRangeEnd...))
+	must(t, cli.ActiveConnection().Invoke(ctx, pb.KV_DeleteRange_FullMethodName, del, &pb.DeleteRangeResponse{}))
+
+	unknownAlarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 1, Alarm: 9}
+	_, err := pb.NewMaintenanceClient(cli.ActiveConnection()).Alarm(ctx, unknownAlarm)
+	if !errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable) {
+		t.Errorf("an alarm of an unknown type: %v", err)
+	}
+
+	for i, m := range c.Members {
+		var resp *clientv3.GetResponse
+		must(t, cluster.Eventually(t, func(ctx context.Context) (err error) {
+			resp, err = c.Client(i).Get(ctx, "", clientv3.WithPrefix())
+			return err
+		}))
+		var keys []string
+		for _, kv := range resp.Kvs {
+			keys = append(keys, string(kv.Key))
+		}
+		if want := []string{"a", "m", "z"}; !slices.Equal(keys, want) {
+			t.Errorf("%s (%s) has the keys %q, want %q", m.Name, m.Binary.Name, keys, want)
+		}
+	}
+}
