@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,26 +42,42 @@ func signal(sig syscall.Signal) fault {
 	}
 }
 
-// delaySyncs attaches strace to the member, which delays each of its syncs.
-func delaySyncs(delay time.Duration) fault {
+// delaySyncs attaches strace to the member, which delays each of its syncs: of the given files, or of all.
+func delaySyncs(delay time.Duration, files ...string) fault {
 	return func(m *member) (func(), error) {
 		pid := strconv.Itoa(m.cmd.Process.Pid)
 		cmd := exec.Command("strace", "-f", "-qq", "-o", m.dir+".strace", "-p", pid, "-e", "trace=fdatasync,fsync",
 			"-e", fmt.Sprintf("inject=fdatasync,fsync:delay_enter=%d", delay.Microseconds()))
+		for _, file := range files {
+			cmd.Args = append(cmd.Args, "-P", file)
+		}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		if err := cmd.Start(); err != nil {
 			return nil, fmt.Errorf("%w: apt-get install strace", err)
 		}
 		end := func() { _ = cmd.Process.Kill(); _ = cmd.Wait() } // the kernel detaches it
-		err := await("attaching strace, which needs the right to trace processes,", faultTimeout, func() bool {
-			status, _ := os.ReadFile("/proc/" + pid + "/status")
-			return strings.Contains(string(status), fmt.Sprintf("TracerPid:\t%d\n", cmd.Process.Pid))
+		err := await("attaching strace, which needs the right to trace processes,", attachTimeout, func() bool {
+			return traces(cmd.Process.Pid, pid)
 		})
 		if err != nil {
 			end()
 		}
 		return end, err
 	}
+}
+
+const attachTimeout = 10 * time.Second
+
+// traces reports whether the tracer is attached to every thread of a process.
+func traces(tracer int, pid string) bool {
+	threads, _ := filepath.Glob("/proc/" + pid + "/task/*/status")
+	for _, thread := range threads {
+		status, _ := os.ReadFile(thread)
+		if !strings.Contains(string(status), fmt.Sprintf("TracerPid:\t%d\n", tracer)) {
+			return false
+		}
+	}
+	return len(threads) > 0
 }
 
 // attempt is one put during a fault.

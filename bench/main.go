@@ -24,6 +24,9 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	r := &run{stderr: stderr, results: map[string]map[string][]sample{}}
 	parse := func() (err error) { r.o, err = parse(args); return err }
 	return command.Command{Name: "bench", Page: Usage, Stdout: stdout, Stderr: stderr}.Run(parse, func(ctx context.Context) (int, error) {
+		if r.o.slowDisks {
+			return 0, r.matrix(ctx, stdout)
+		}
 		if err := r.measureAll(ctx); err != nil {
 			return 1, err
 		}
@@ -51,6 +54,10 @@ type options struct {
 	large   bool
 	scale   float64
 	graphs  string
+
+	slowDisks bool
+	allFiles  bool
+	parallel  int
 }
 
 // Usage is the page of help.
@@ -80,6 +87,10 @@ FLAGS
                      and write SVG graphs to DIR
   --scale SHARE      scale the number of keys, leases and connections in rows that state
                      one (default 1)
+  --slow-disks       count failed requests in a matrix of slow disks, summed over the rounds, and
+                     fail if more fail than with etcd; --only selects cells; needs strace
+  --all-files        with --slow-disks: delay the syncs of all files, not only of the WAL
+  --parallel N       with --slow-disks: run N cells at once (default 5)
 
 EXIT CODES
   0 success   1 failure   2 usage error
@@ -87,6 +98,7 @@ EXIT CODES
 EXAMPLE
   theseus bench --rounds 1 --against 3.7 --only watch
   theseus bench --rounds 1 --scale 0.1 --only restart
+  theseus bench --rounds 1 --against 3.7 --slow-disks --only '^1 member.*once'
 `
 
 func parse(args []string) (options, error) {
@@ -104,6 +116,9 @@ func parse(args []string) (options, error) {
 	set.BoolVar(&o.large, "large", false, "")
 	set.StringVar(&o.graphs, "graphs", "", "")
 	set.Float64Var(&o.scale, "scale", 1, "")
+	set.BoolVar(&o.slowDisks, "slow-disks", false, "")
+	set.BoolVar(&o.allFiles, "all-files", false, "")
+	set.IntVar(&o.parallel, "parallel", 5, "")
 	human.Flags(set)
 	if err := set.Parse(args); err != nil {
 		return o, err
@@ -112,8 +127,14 @@ func parse(args []string) (options, error) {
 	if o.only, err = regexp.Compile(only); err != nil {
 		return o, fmt.Errorf("--only: %w", err)
 	}
-	if o.rounds < 1 || o.length <= 0 || o.scale <= 0 {
-		return o, errors.New("--rounds, --length and --scale must be greater than 0")
+	if o.rounds < 1 || o.length <= 0 || o.scale <= 0 || o.parallel < 1 {
+		return o, errors.New("--rounds, --length, --scale and --parallel must be greater than 0")
+	}
+	if o.slowDisks && (o.quick || o.large || o.graphs != "") {
+		return o, errors.New("--slow-disks cannot be combined with --quick, --large or --graphs")
+	}
+	if o.allFiles && !o.slowDisks {
+		return o, errors.New("--all-files needs --slow-disks")
 	}
 	if o.self == "" {
 		o.self, err = os.Executable()

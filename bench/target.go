@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -39,6 +40,8 @@ type member struct {
 	log    *os.File
 	flags  []string    // besides the usual ones
 	tls    *tls.Config // for its clients; nil without TLS
+
+	pollEvery time.Duration // of waitHealthy, if the start is not measured
 }
 
 func (m *member) clientURL() string { return m.scheme() + m.host + ":2379" }
@@ -61,12 +64,12 @@ type cluster struct {
 }
 
 // hosts numbers loopback addresses so that no two clusters of a run share one.
-var hosts = 10
+var hosts atomic.Int32
 
 func freeHost() (string, error) {
 	for range 200 {
-		hosts++
-		host := fmt.Sprintf("127.77.%d.%d", hosts/200, 1+hosts%200)
+		n := 10 + hosts.Add(1)
+		host := fmt.Sprintf("127.77.%d.%d", n/200, 1+n%200)
 		l, err := net.Listen("tcp", host+":2379")
 		if err == nil {
 			return host, l.Close()
@@ -130,11 +133,11 @@ func (m *member) start(initial string) error {
 	return m.cmd.Start()
 }
 
-// waitHealthy polls every millisecond: what is measured is the server's start.
+// waitHealthy polls every millisecond by default, because some rows measure the server's start.
 func (m *member) waitHealthy() error {
 	cli := http.Client{Timeout: time.Second, Transport: &http.Transport{TLSClientConfig: m.tls}}
 	defer cli.CloseIdleConnections()
-	for range 120_000 {
+	for begin := time.Now(); time.Since(begin) < 2*time.Minute; {
 		resp, err := cli.Get(m.clientURL() + "/health")
 		if err == nil {
 			_ = resp.Body.Close()
@@ -142,7 +145,7 @@ func (m *member) waitHealthy() error {
 				return nil
 			}
 		}
-		time.Sleep(time.Millisecond)
+		time.Sleep(max(m.pollEvery, time.Millisecond))
 	}
 	text, _ := os.ReadFile(m.dir + ".log")
 	return fmt.Errorf("%s did not become healthy; the end of its log: %s", m.target.Name, tail(string(text), 500))
@@ -183,6 +186,15 @@ func (c *cluster) stop() time.Duration {
 		}
 	}
 	return time.Since(begin)
+}
+
+// kill sends SIGKILL to all. stop still has to wait for them.
+func (c *cluster) kill() {
+	for _, m := range c.members {
+		if m.cmd != nil && m.cmd.Process != nil {
+			_ = m.cmd.Process.Kill()
+		}
+	}
 }
 
 func (c *cluster) remove() {

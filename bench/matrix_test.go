@@ -1,0 +1,78 @@
+package bench
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestScenarios(t *testing.T) {
+	names := map[string]bool{}
+	for _, s := range scenarios() {
+		names[s.String()] = true
+	}
+	if len(names) != 56 {
+		t.Errorf("%d distinct cells, want 56", len(names))
+	}
+	for _, want := range []string{
+		"1 member, leader slow, 4 s once", "3 members, all slow, 0.3 s steady", "2 of 3 members, follower slow, 2.2 s steady",
+	} {
+		if !names[want] {
+			t.Errorf("no cell %q", want)
+		}
+	}
+}
+
+// failing returns the tally of 100 requests of which so many reads failed.
+func failing(reads int) (t tally) {
+	for i := range 100 {
+		r := reply{kind: readRequest, member: "follower 1", took: time.Second}
+		if i < reads {
+			r.took, r.err = 7*time.Second, errors.New("timed out")
+		}
+		t.add(r)
+	}
+	return t
+}
+
+func TestMatrixVerdict(t *testing.T) {
+	broken := tally{err: errors.New("no strace")}
+	for name, c := range map[string]struct {
+		tallies []tally
+		want    verdict
+	}{
+		"fewer failures":       {[]tally{failing(0), failing(50)}, noWorse},
+		"within the allowance": {[]tally{failing(57), failing(50)}, noWorse},
+		"beyond the allowance": {[]tally{failing(58), failing(50)}, worse},
+		"the best etcd counts": {[]tally{failing(3), failing(50), failing(0)}, worse},
+		"Theseus did not run":  {[]tally{broken, failing(0)}, notMeasured},
+		"etcd did not run":     {[]tally{failing(0), broken}, notMeasured},
+		"no etcd":              {[]tally{failing(9)}, notCompared},
+	} {
+		cell := comparison{scenarios()[0], c.tallies}
+		if got := cell.verdict(); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+		err := printMatrix(new(bytes.Buffer), []comparison{cell}, make([]Target, len(c.tallies)))
+		if fails := c.want == worse || c.want == notMeasured; fails != (err != nil) {
+			t.Errorf("%s: the run ends with %v", name, err)
+		}
+	}
+}
+
+func TestPrintMatrix(t *testing.T) {
+	var b bytes.Buffer
+	cells := []comparison{{scenarios()[0], []tally{failing(5), failing(0)}}}
+	_ = printMatrix(&b, cells, []Target{{Name: ours}, {Name: "etcd 3.7"}})
+	got := strings.Join(strings.Fields(b.String()), " ")
+	for _, want := range []string{
+		"| 1 member, leader slow, 0.3 s once | 100 | 5 (0, 5, 0) | 1.00 | 0 | 1.00 | WORSE |",
+		"- theseus: read at follower 1: timed out (5)",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("missing %q in\n%s", want, &b)
+		}
+	}
+}
