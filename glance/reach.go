@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
+	"theseus/internal/drain"
 	"theseus/internal/textfile"
 )
 
@@ -117,8 +118,8 @@ func (r *Reach) Client(as Login, endpoints ...string) (*clientv3.Client, error) 
 	conf := clientv3.Config{
 		Endpoints: endpoints, Username: as.User, Password: as.Password, Token: as.Token, Logger: zap.NewNop(), MaxUnaryRetries: 3, MaxCallRecvMsgSize: maxReply,
 		DialTimeout: 5 * time.Second, DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 3 * time.Second,
-		DialOptions: []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.5, MaxDelay: time.Second}, MinConnectTimeout: 2 * time.Second})},
+		DialOptions: drain.DialOptions(grpc.WithConnectParams(grpc.ConnectParams{
+			Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.5, MaxDelay: time.Second}, MinConnectTimeout: 2 * time.Second})),
 	}
 	if strings.HasPrefix(endpoints[0], "https://") {
 		var err error
@@ -137,7 +138,7 @@ func (r *Reach) HTTP() (*http.Client, error) {
 		return nil, fmt.Errorf("read the client certificates: %w", err)
 	}
 	return &http.Client{
-		Transport:     &http.Transport{TLSClientConfig: conf, IdleConnTimeout: time.Minute, MaxIdleConnsPerHost: 2},
+		Transport:     &http.Transport{TLSClientConfig: conf, IdleConnTimeout: drain.IdleTimeout, MaxIdleConnsPerHost: 2},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}, nil
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"theseus/internal/drain"
 )
 
 // timedConn has a deadline for each read and write: a peer that is stuck is found
@@ -137,8 +139,8 @@ type dialer struct {
 
 func (d dialer) transport() *http.Transport {
 	return &http.Transport{
-		MaxIdleConnsPerHost: 64,                      // renewals of leases are forwarded side by side
-		IdleConnTimeout:     ioTimeout - time.Second, // before the other side closes it
+		MaxIdleConnsPerHost: 64,                // renewals of leases are forwarded side by side
+		IdleConnTimeout:     drain.IdleTimeout, // also before the other side closes it, after ioTimeout
 		ReadBufferSize:      slabBytes,
 		WriteBufferSize:     slabBytes,
 		DialContext:         d.dial,

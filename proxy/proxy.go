@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/internal/diagnose"
+	"theseus/internal/drain"
 	"theseus/internal/h2"
 )
 
@@ -78,7 +79,7 @@ func New(o Options) (*Proxy, error) {
 		return nil, err
 	}
 	p := &Proxy{o: o, client: client, metrics: newMetrics(), release: func() {}}
-	p.web = &http.Client{Transport: &http.Transport{TLSClientConfig: o.ClientTLS}}
+	p.web = &http.Client{Transport: &http.Transport{TLSClientConfig: o.ClientTLS, IdleConnTimeout: drain.IdleTimeout}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.wg.Go(func() {
 		diagnose.Monitor(p.ctx, client, o.Client.TLS, func(f *diagnose.Failure) { o.Log.Warn("cannot reach the cluster", zap.Error(f)) })

@@ -23,6 +23,7 @@ import (
 	"theseus/internal/backup"
 	"theseus/internal/bytesize"
 	"theseus/internal/diagnose"
+	"theseus/internal/drain"
 	"theseus/internal/help"
 	"theseus/internal/parse"
 	"theseus/internal/textfile"
@@ -336,7 +337,8 @@ func (c *command) client(endpoint string) (*clientv3.Client, error) { return c.c
 
 // clientOf connects to any of some members.
 func (c *command) clientOf(endpoints ...string) (*clientv3.Client, error) {
-	cfg := clientv3.Config{Endpoints: endpoints, DialTimeout: askTimeout, Logger: zap.NewNop(), Username: c.user}
+	cfg := clientv3.Config{Endpoints: endpoints, DialTimeout: askTimeout, Logger: zap.NewNop(), Username: c.user,
+		DialOptions: drain.DialOptions()}
 	if strings.HasPrefix(endpoints[0], "https://") {
 		var err error
 		if cfg.TLS, err = c.tlsConfig(); err != nil {

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/backoff"
 
 	"theseus/glance"
+	"theseus/internal/drain"
 	"theseus/internal/textfile"
 )
 
@@ -101,9 +102,9 @@ func (inv *Inventory) ClientAs(user, password string, endpoints []string) (*clie
 		DialTimeout: 5 * time.Second, DialKeepAliveTime: 5 * time.Second, DialKeepAliveTimeout: 5 * time.Second,
 		Logger: zap.NewNop(), // what went wrong is in the errors
 		// A member that is started again is seen at once, and not after gRPC's second.
-		DialOptions: []grpc.DialOption{grpc.WithConnectParams(grpc.ConnectParams{
+		DialOptions: drain.DialOptions(grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff: backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.5, MaxDelay: 250 * time.Millisecond}, MinConnectTimeout: 2 * time.Second}),
-			grpc.WithChainUnaryInterceptor(newSession(inv.logins, user, password).intercept)},
+			grpc.WithChainUnaryInterceptor(newSession(inv.logins, user, password).intercept)),
 	})
 }
 

@@ -86,7 +86,7 @@ func TestApply_etcd34ToTheseus(t *testing.T) {
 func TestApply_held(t *testing.T) {
 	from := "3.4"
 	if os.Getenv("THESEUS_FULL") != "" {
-		from = "3.5" // each stop of it takes 8 s
+		from = "3.5"
 	}
 	l := start(t, cluster.Etcd(t, from), cluster.Theseus(t), nil)
 	held := func(verb, out string) {

@@ -21,7 +21,7 @@ import (
 // command as a process with the program that stands for the image, starts it again when
 // it ends, and writes down what crictl would answer.
 type kubelet struct {
-	t      *testing.T
+	t      testing.TB
 	dir    string            // manifests/, logs/, inspect/, ps.json, pods.json
 	images map[string]string // image to the program that it is
 

@@ -28,7 +28,7 @@ import (
 
 // live is a cluster of processes that nobody but the tool moves.
 type live struct {
-	t    *testing.T
+	t    testing.TB
 	dir  string
 	file string // the inventory
 	inv  tool.Inventory
@@ -56,7 +56,7 @@ func start(t *testing.T, from, to cluster.Binary, hops []cluster.Binary, args ..
 }
 
 // prepare makes room for a cluster on a loopback net of its own.
-func prepare(t *testing.T, scheme string) *live {
+func prepare(t testing.TB, scheme string) *live {
 	t.Helper()
 	l := &live{t: t, dir: t.TempDir(), bin: cluster.Theseus(t).Path, scheme: scheme}
 	pid := os.Getpid()
@@ -386,5 +386,12 @@ func (x *load) end(mayFail int) {
 	}
 	if err := history.CheckWatch([]*history.Stream{stream}, x.rec.Acknowledged()); err != nil {
 		t.Error(err)
+	}
+}
+
+func noError(t testing.TB, err error) {
+	if err != nil {
+		t.Helper()
+		t.Fatal(err)
 	}
 }

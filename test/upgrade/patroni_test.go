@@ -42,7 +42,7 @@ watchdog: {mode: "off"}
 
 // patroni is one PostgreSQL server under the installed Patroni.
 type patroni struct {
-	t                    *testing.T
+	t                    testing.TB
 	name, host, dir, bin string
 	cmd                  *exec.Cmd
 }
@@ -84,7 +84,7 @@ func startPatroni(l *live, name string, number int) *patroni {
 }
 
 // unprivileged gives dir to the user postgres if the test runs as root, which PostgreSQL refuses.
-func unprivileged(t *testing.T, dir string) *syscall.SysProcAttr {
+func unprivileged(t testing.TB, dir string) *syscall.SysProcAttr {
 	if os.Getuid() != 0 {
 		return nil
 	}

@@ -3,7 +3,6 @@ package rollout
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -53,9 +52,7 @@ func (f *Felt) add(o Felt) {
 	}
 }
 
-// canary is a light load for as long as a run takes. Its streams keep off the member
-// that is about to be stopped, since a stream makes real etcd take 8 s to end; its
-// calls do not, since they are to feel what clients feel. A nil canary measures nothing.
+// canary is a light load for as long as a run takes. A nil canary measures nothing.
 type canary struct {
 	inv    *inventory.Inventory
 	cancel context.CancelFunc
@@ -63,14 +60,12 @@ type canary struct {
 	book   load.Book     // of its writes
 	v2     *v2check.Load // nil: the v2 API is not in use
 
-	mu      sync.Mutex // guards what follows
-	felt    Felt
-	last    time.Time // of the last write that went well
-	worst   time.Duration
-	past    []Second
-	streams *clientv3.Client
-	avoids  string
-	err     error // why nothing can be measured
+	mu    sync.Mutex // guards what follows
+	felt  Felt
+	last  time.Time // of the last write that went well
+	worst time.Duration
+	past  []Second
+	err   error // why nothing can be measured
 }
 
 func (r *run) startCanary() {
@@ -93,16 +88,6 @@ func (c *canary) run(ctx context.Context) {
 		return
 	}
 	defer func() { _ = calls.Close() }()
-	streams, err := c.inv.Client()
-	if err != nil {
-		c.fail(err)
-		return
-	}
-	defer func() { _ = streams.Close() }()
-	c.mu.Lock()
-	c.streams = streams
-	c.point()
-	c.mu.Unlock()
 	key := health.CanaryPrefix(c.inv.Cluster) + "load"
 	from, lease, err := c.first(ctx, calls, key)
 	if err != nil {
@@ -113,12 +98,9 @@ func (c *canary) run(ctx context.Context) {
 	wrote := make(chan struct{}) // closed when no write is in flight any more
 	wg.Go(func() { defer close(wrote); c.write(ctx, calls, key, lease) })
 	wg.Go(func() { c.read(ctx, calls, key) })
-	wg.Go(func() { c.watch(ctx, streams, key, from, wrote) })
-	wg.Go(func() { c.keep(ctx, streams, lease) })
+	wg.Go(func() { c.watch(ctx, calls, key, from, wrote) })
+	wg.Go(func() { c.keep(ctx, calls, lease) })
 	wg.Wait()
-	c.mu.Lock()
-	c.streams = nil
-	c.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), CanaryTimeout)
 	defer cancel()
 	_, _ = calls.Delete(ctx, health.CanaryPrefix(c.inv.Cluster), clientv3.WithPrefix()) // else they go with the lease
@@ -225,33 +207,6 @@ func (c *canary) keep(ctx context.Context, cli *clientv3.Client, lease clientv3.
 			c.mu.Unlock()
 			return
 		}
-	}
-}
-
-// avoid moves the streams away from a member that is about to be stopped; the empty name
-// lets them go anywhere again.
-func (c *canary) avoid(name string) {
-	if c == nil {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.avoids = name
-	c.point()
-}
-
-func (c *canary) point() {
-	if c.streams == nil {
-		return
-	}
-	var eps []string
-	for _, m := range c.inv.Members {
-		if m.Name != c.avoids || len(c.inv.Members) == 1 {
-			eps = append(eps, m.Endpoint)
-		}
-	}
-	if !slices.Equal(eps, c.streams.Endpoints()) {
-		c.streams.SetEndpoints(eps...)
 	}
 }
 

@@ -298,13 +298,7 @@ func (r *run) transferLeader(ctx context.Context, s plan.Step) (string, error) {
 // stopMember ends the member after it has asked once more, at the last moment, whether
 // the others hold quorum by themselves.
 func (r *run) stopMember(ctx context.Context, s plan.Step) (string, error) {
-	return r.check.StopIf(ctx, s.Member, func() error {
-		err := r.check.MayStop(ctx, r.transfer(s))
-		if err == nil {
-			r.canary.avoid(s.Member)
-		}
-		return err
-	})
+	return r.check.StopIf(ctx, s.Member, func() error { return r.check.MayStop(ctx, r.transfer(s)) })
 }
 
 func (r *run) start(ctx context.Context, s plan.Step) (string, error) {
@@ -327,6 +321,5 @@ func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	r.canary.avoid("")
 	return text + v2, nil
 }
