@@ -280,11 +280,13 @@ func (c *Config) checkLimits() error {
 	return nil
 }
 
-// gateDefaults are the feature gates of etcd 3.7.
+// gateDefaults are the feature gates of etcd 3.7, and NonBlockingDefrag, which is proposed for etcd.
+// That one has no effect, because a defragmentation here never blocks requests.
 var gateDefaults = map[string]bool{
 	"AllAlpha": false, "AllBeta": false, "StopGRPCServiceOnDefrag": false, "InitialCorruptCheck": false,
 	"CompactHashCheck": false, "LeaseCheckpoint": false, "LeaseCheckpointPersist": false,
 	"SetMemberLocalAddr": false, "TxnModeWriteWithSharedBuffer": true, "FastLeaseKeepAlive": true, "PriorityRequest": false,
+	"NonBlockingDefrag": false,
 }
 
 // Gates returns the value of every feature gate, by name. It returns an error if
