@@ -47,19 +47,24 @@ func (c *Config) readFile(data []byte) error {
 	if err != nil {
 		return err
 	}
+	docs, docsErr := textfile.Documents(text)
+	if len(docs) > 0 {
+		if err := textfile.CheckAliases(docs[0]); err != nil {
+			return err
+		}
+	}
 	asJSON, err := yaml.YAMLToJSON(text)
 	if err != nil {
 		return textfile.YAMLError(text, err)
 	}
 	top := entry{value: asJSON, written: &yaml3.Node{Line: 1}}
-	docs, err := textfile.Documents(text)
 	if len(docs) > 0 {
 		top.written = docs[0]
 	}
-	if len(docs) > 1 || err != nil || len(docs) == 1 && string(asJSON) == "null" {
+	if len(docs) > 1 || docsErr != nil || len(docs) == 1 && string(asJSON) == "null" {
 		c.warn("only the first YAML document of the configuration file is read, as in etcd; remove the '---' between the settings")
 	}
-	if len(docs) == 0 && err == nil {
+	if len(docs) == 0 && docsErr == nil {
 		c.warn("the configuration file has no settings; using the defaults, as etcd does")
 	}
 	entries, err := c.entries(top)
@@ -98,9 +103,10 @@ func (c *Config) entries(parent entry) ([]entry, error) {
 		return nil, parent.wrong(errors.New("expected keys with values, one 'key: value' on each line"))
 	}
 	var all []entry
+	written := valuesByKey(parent.written, 0)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		e := entry{key: strings.TrimPrefix(parent.key+"."+strings.ToLower(name), "."), value: values[name], written: &yaml3.Node{}}
-		nodes := valuesOf(parent.written, name, 0)
+		nodes := written[name]
 		if len(nodes) > 0 {
 			e.written = nodes[len(nodes)-1]
 		}
@@ -123,23 +129,27 @@ func (c *Config) entries(parent entry) ([]entry, error) {
 	return all, nil
 }
 
-// valuesOf returns each value of a key in a mapping or, failing that, in a mapping that it merges.
-func valuesOf(mapping *yaml3.Node, key string, depth int) (found []*yaml3.Node) {
+// valuesByKey returns the values of each key of a mapping. A key that the mapping lacks has those of
+// the first merged mapping with that key.
+func valuesByKey(mapping *yaml3.Node, depth int) map[string][]*yaml3.Node {
 	const deepestMerge = 2
-	var merged []*yaml3.Node
+	found := map[string][]*yaml3.Node{}
 	for i := 0; mapping.Kind == yaml3.MappingNode && i+1 < len(mapping.Content); i += 2 {
-		value := mapping.Content[i+1]
+		name, value := mapping.Content[i].Value, mapping.Content[i+1]
 		if value.Kind == yaml3.AliasNode {
 			value = value.Alias
 		}
-		if name := mapping.Content[i].Value; name == key {
-			found = append(found, value)
-		} else if name == "<<" && depth < deepestMerge && merged == nil {
-			merged = valuesOf(value, key, depth+1)
-		}
+		found[name] = append(found[name], value)
 	}
-	if found == nil {
-		return merged
+	if depth == deepestMerge {
+		return found
+	}
+	for _, merged := range found["<<"] {
+		for name, values := range valuesByKey(merged, depth+1) {
+			if found[name] == nil {
+				found[name] = values
+			}
+		}
 	}
 	return found
 }

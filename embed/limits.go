@@ -62,6 +62,9 @@ func parseLimits(text []byte) (fair.Limits, error) {
 	if len(docs) > 1 {
 		return limits, fmt.Errorf("line %d: the file must hold one YAML document: remove the '---' before this line", docs[1].Line)
 	}
+	if err := textfile.CheckAliases(docs[0]); err != nil {
+		return limits, err
+	}
 	err = eachEntry(docs[0], func(key, value *yaml.Node) (err error) {
 		switch key.Value {
 		case "default":

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"sigs.k8s.io/yaml"
 
 	"theseus/internal/hostshell"
 	"theseus/internal/textfile"
@@ -44,7 +44,7 @@ func (s *Host) Configured(ctx context.Context, st *State, at func(string) string
 	}
 	st.File = string(text)
 	var says struct {
-		DataDir string `yaml:"data-dir"`
+		DataDir string `json:"data-dir"`
 	}
 	if yaml.Unmarshal(text, &says) != nil || says.DataDir == "" {
 		return

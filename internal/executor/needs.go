@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
 	"mvdan.cc/sh/v3/syntax"
+	"sigs.k8s.io/yaml"
 
 	"theseus/internal/hostshell"
 )
@@ -106,13 +106,13 @@ func (s *Needs) Settings(st State) {
 	if name := ConfigFile(st.Args, st.Env); name != "" {
 		s.file(name, "--config-file")
 		type files struct {
-			Cert string `yaml:"cert-file"`
-			Key  string `yaml:"key-file"`
-			CA   string `yaml:"trusted-ca-file"`
+			Cert string `json:"cert-file"`
+			Key  string `json:"key-file"`
+			CA   string `json:"trusted-ca-file"`
 		}
 		var c struct {
-			Client files `yaml:"client-transport-security"`
-			Peer   files `yaml:"peer-transport-security"`
+			Client files `json:"client-transport-security"`
+			Peer   files `json:"peer-transport-security"`
 		}
 		_ = yaml.Unmarshal([]byte(st.File), &c) // the member's settings are reviewed elsewhere
 		for _, f := range []string{c.Client.Cert, c.Client.Key, c.Client.CA, c.Peer.Cert, c.Peer.Key, c.Peer.CA} {

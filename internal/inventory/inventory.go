@@ -166,10 +166,12 @@ func (inv *Inventory) Validate() error {
 	if len(inv.Members) == 0 {
 		return errors.New("members: empty: list every member with its name, endpoint and host")
 	}
+	names, endpoints := map[string]bool{}, map[string]string{}
 	for i, m := range inv.Members {
-		if err := inv.validateMember(i, m); err != nil {
+		if err := validateMember(i, m, names, endpoints); err != nil {
 			return err
 		}
+		names[m.Name], endpoints[m.Endpoint] = true, m.Name
 	}
 	if (inv.TLS.Cert == "") != (inv.TLS.Key == "") {
 		return errors.New("tls: set both cert and key, or neither")
@@ -203,8 +205,8 @@ func (inv *Inventory) Validate() error {
 	return nil
 }
 
-// validateMember checks one line of members.
-func (inv *Inventory) validateMember(i int, m Member) error {
+// validateMember checks one line of members against the names of those before it, and their endpoints.
+func validateMember(i int, m Member, names map[string]bool, endpoints map[string]string) error {
 	at := fmt.Sprintf("members[%d]", i)
 	if !ValidName(m.Name) {
 		return fmt.Errorf("%s.name: %q: use a name made of letters, digits, dots and dashes", at, m.Name)
@@ -213,13 +215,11 @@ func (inv *Inventory) validateMember(i int, m Member) error {
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Port() == "" || strings.Trim(u.Path, "/") != "" {
 		return fmt.Errorf("%s.endpoint: %q: use the member's own client URL, such as https://10.0.0.1:2379", at, m.Endpoint)
 	}
-	for _, o := range inv.Members[:i] {
-		if o.Name == m.Name {
-			return fmt.Errorf("%s.name: %q is listed twice: list each member once", at, m.Name)
-		}
-		if o.Endpoint == m.Endpoint {
-			return fmt.Errorf("%s.endpoint: %q is also the endpoint of %s: each member needs its own", at, m.Endpoint, o.Name)
-		}
+	if names[m.Name] {
+		return fmt.Errorf("%s.name: %q is listed twice: list each member once", at, m.Name)
+	}
+	if other, taken := endpoints[m.Endpoint]; taken {
+		return fmt.Errorf("%s.endpoint: %q is also the endpoint of %s: each member needs its own", at, m.Endpoint, other)
 	}
 	if m.Host.Kind == "" { // it can be looked at over the wire, and not be moved
 		return nil

@@ -79,7 +79,7 @@ func YAML[T any](text []byte, into *T) error {
 		return fmt.Errorf("line %d: a second YAML document starts here: remove the '---' before it, or use one file for each", docs[1].Line)
 	}
 	d := decoder{budget: maxValues}
-	return d.value(docs[0], reflect.ValueOf(into).Elem(), "")
+	return cmp.Or(d.value(docs[0], reflect.ValueOf(into).Elem(), ""), CheckAliases(docs[0]))
 }
 
 // maxValues bounds the values of a document after its aliases are expanded.

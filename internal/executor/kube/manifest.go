@@ -73,7 +73,7 @@ func parseManifest(text []byte) (*podManifest, error) {
 	if err := decoder.Decode(&tree); err != nil {
 		return nil, fmt.Errorf("%w: %w", errManifest, err)
 	}
-	if err := tree.Decode(&pod); err != nil {
+	if err := textfile.KnownFields(&tree, &pod); err != nil {
 		return nil, fmt.Errorf("%w: %w", errManifest, textfile.YAMLError(text, err))
 	}
 	at := 0
@@ -94,11 +94,13 @@ func parseManifest(text []byte) (*podManifest, error) {
 	for _, e := range c.Env {
 		m.env[e.Name] = e.Value
 	}
+	hostPaths := map[string]string{}
+	for _, v := range pod.Spec.Volumes {
+		hostPaths[v.Name] = v.HostPath.Path
+	}
 	for _, v := range c.VolumeMounts {
-		for _, of := range pod.Spec.Volumes {
-			if of.Name == v.Name && of.HostPath.Path != "" {
-				m.mounts = append(m.mounts, podMount{path.Join(of.HostPath.Path, v.SubPath), v.MountPath})
-			}
+		if hostPath := hostPaths[v.Name]; hostPath != "" {
+			m.mounts = append(m.mounts, podMount{path.Join(hostPath, v.SubPath), v.MountPath})
 		}
 	}
 	if containers := child(child(tree.Content[0], "spec"), "containers"); containers != nil && containers.Kind == yaml.SequenceNode {
