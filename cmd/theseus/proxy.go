@@ -11,6 +11,7 @@ import (
 
 // forward runs a proxy until a signal, and ends by that signal, as etcd does.
 func forward(args []string) int {
+	surviveBrokenPipes()
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -41,6 +41,7 @@ func serve(name string, args []string) int {
 	case err != nil:
 		return refuse(err)
 	}
+	surviveBrokenPipes()
 	os.Args = config.Discreet(os.Args) // /debug/vars shows them to everybody
 	cfg.Warnings = slices.Insert(cfg.Warnings, 0, config.Warning{Info: true, Message: "Running: ", Fields: []any{"args", os.Args}})
 	signals := make(chan os.Signal, 2)
@@ -82,6 +83,10 @@ func serve(name string, args []string) int {
 		return refuse(err)
 	}
 }
+
+// surviveBrokenPipes turns a write to a standard output or error without a reader into an ordinary
+// error. By default it ends the process, so a log shipper that exits would take the server with it.
+func surviveBrokenPipes() { signal.Ignore(syscall.SIGPIPE) }
 
 // startOr starts the member, or ends the process by a signal that comes before it has
 // started: discovery may wait for others for as long as they take.
