@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -14,9 +15,11 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/hexid"
+	"theseus/internal/vfs"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/peer"
+	"theseus/wal"
 )
 
 const (
@@ -29,41 +32,58 @@ const (
 	historyUndecided = 5 * time.Second
 )
 
-// CheckDataDir refuses a directory that is somebody else's, before anything is made.
+// CheckDataDir refuses the directory of a v2 proxy, and a new cluster in a directory that is one
+// level away from a member's data. It changes nothing. Other files are no obstacle, because
+// installers write their own there before the first start.
 func (s *Self) CheckDataDir() error {
 	dir := s.DataDir
-	names, err := s.FS.ReadDir(dir)
+	entries, err := s.FS.ReadDir(dir)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return nil
 	case err != nil:
 		return fmt.Errorf("read data directory %s: %w: give this user access to it, or set another --data-dir", dir, err)
 	}
-	var member, proxy bool
-	var strange []string
-	for _, n := range names {
-		switch {
-		case n.Name() == "member":
-			member = true
-		case n.Name() == "proxy":
-			proxy = true
-		case n.Name() == "lost+found": // a file system of its own, as etcd's users are told
-			s.Logger.Warn("found invalid file under data directory", zap.String("filename", n.Name()), zap.String("data-dir", dir))
-		case n.Name() == "fixtures", strings.HasPrefix(n.Name(), "."):
-		default:
-			strange = append(strange, n.Name())
-		}
+	has := func(name string) bool {
+		return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == name })
 	}
 	switch {
-	case proxy:
+	case has("proxy"):
 		return fmt.Errorf("data directory %s belongs to a v2 proxy: set an empty --data-dir", dir)
-	case !member && len(strange) > 0:
-		return fmt.Errorf("data directory %s contains %q and no member directory, so it is not an etcd data directory; set an empty or new --data-dir", dir, strange[0])
+	case has("member") || s.JoinExisting:
+		return nil
+	case holdsMemberData(s.FS, dir):
+		return fmt.Errorf("data directory %s holds a member's snap or wal directory, but not in member/: "+
+			"set --data-dir to the directory that contains member/, or to an empty one for a new cluster", dir)
 	}
-	for _, n := range strange {
-		s.Logger.Warn("found invalid file under data directory", zap.String("filename", n), zap.String("data-dir", dir))
+	for _, e := range entries {
+		if inner := filepath.Join(dir, e.Name()); foreignName(e.Name()) && holdsMemberData(s.FS, filepath.Join(inner, "member")) {
+			return fmt.Errorf("data directory %s has no data, but %s has: set --data-dir to that directory, "+
+				"or move it away to start a new cluster", dir, inner)
+		}
 	}
 	return nil
+}
+
+// holdsMemberData reports whether dir has the contents of a member directory.
+func holdsMemberData(fs vfs.FS, dir string) bool {
+	_, err := fs.Stat(filepath.Join(dir, "snap", "db"))
+	return err == nil || wal.Exists(fs, filepath.Join(dir, "wal"))
+}
+
+// foreignName reports whether a name in the data directory is neither etcd's nor hidden.
+func foreignName(name string) bool {
+	return name != "member" && name != "fixtures" && !strings.HasPrefix(name, ".")
+}
+
+// warnOfForeignFiles logs each entry of the data directory that is not the member's, as etcd does.
+func (s *Self) warnOfForeignFiles() {
+	entries, _ := s.FS.ReadDir(s.DataDir) // CheckDataDir reports the error
+	for _, e := range entries {
+		if foreignName(e.Name()) {
+			s.Logger.Warn("found invalid file under data directory", zap.String("filename", e.Name()), zap.String("data-dir", s.DataDir))
+		}
+	}
 }
 
 // CheckUnusedDB lets a database pass that a start left which ended before it had

@@ -105,6 +105,7 @@ func (o *Opener) open(ctx context.Context, x *Opened, in *Cluster) error {
 	if err := o.CheckDataDir(); err != nil {
 		return err
 	}
+	o.warnOfForeignFiles()
 	switch {
 	case wal.Exists(o.FS, o.WALDir):
 		x.How = Restarted

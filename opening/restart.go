@@ -44,6 +44,9 @@ func (o *Opener) restart(ctx context.Context, x *Opened) (err error) {
 	if x.Snaps, err = o.openSnapDir(); err != nil {
 		return err
 	}
+	if err := o.checkRestoredLog(x, records); err != nil {
+		return err
+	}
 	if err := o.chooseSnapshot(x, records); err != nil {
 		return err
 	}
