@@ -112,7 +112,7 @@ func (a clusterCommands) probe(cfg clientv3.Config) printer.Health {
 	ctx, cancel := a.timeout()
 	defer cancel()
 	start := time.Now()
-	_, err = c.Get(ctx, "health")
+	_, err = c.Get(metadata.AppendToOutgoingContext(ctx, api.NoWaitKey, "true"), "health")
 	h.Took = time.Since(start).String()
 	switch {
 	case errors.Is(err, rpctypes.ErrPermissionDenied):

@@ -77,7 +77,7 @@ type front struct{ serve frontConn }
 //
 // If the member may not join its cluster, Start still succeeds. Until the member is
 // admitted, [Member.Server] returns nil and client requests fail with Unavailable
-// and the reason.
+// and the reason. While a new cluster is forming, they first wait for it.
 func Start(cfg *config.Config) (*Member, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -163,6 +163,7 @@ func (m *Member) enter() error {
 	m.held.gate.Close()
 	o := m.held.options
 	o.Found = m.held.gate.Found()
+	bootstraps := o.Found == nil && !m.held.gate.JoinExisting && !m.held.gate.Begun()
 	srv, err := server.New(o)
 	if err != nil {
 		return err
@@ -180,6 +181,7 @@ func (m *Member) enter() error {
 	if err != nil {
 		return err
 	}
+	m.held.lobby.forming.Store(bootstraps)
 	m.peers.set(srv.PeerHandler())
 	srv.Start()
 	m.srv.Store(srv)
@@ -189,7 +191,8 @@ func (m *Member) enter() error {
 			return
 		}
 		m.show(m.rpc.WithOrigin(h), httpapi.NewMetrics(handlers), m.rpc.Serve)
-		m.held.front.Stop()
+		m.held.lobby.end(m.rpc)
+		m.held.front.Drain()
 		select {
 		case <-srv.Ready():
 			m.lg.Info("ready to serve client requests")
@@ -307,9 +310,20 @@ func (m *Member) serveClients() {
 		m.logServing(l, "grpc+http")
 	}
 	for _, l := range m.ls.http {
-		m.serveHTTP(web, l)
+		m.serveHTTP(web, lateListener{l, m.shown})
 		m.logServing(l, "http")
 	}
+}
+
+// lateListener leaves connections waiting until open is closed.
+type lateListener struct {
+	net.Listener
+	open <-chan struct{}
+}
+
+func (l lateListener) Accept() (net.Conn, error) {
+	<-l.open
+	return l.Listener.Accept()
 }
 
 // serveGRPC hands a connection to the front. A member that ended before it could serve has none.
@@ -407,6 +421,7 @@ func (m *Member) Close() error {
 func (m *Member) close() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
+	m.held.lobby.end(nil)
 	m.held.cancel()
 	<-m.held.done
 	srv := m.srv.Load()

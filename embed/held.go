@@ -39,6 +39,7 @@ type hold struct {
 	web, metrics http.Handler
 	cancel       context.CancelFunc
 	done         chan struct{} // closed when the waiting has ended
+	lobby        lobby
 
 	mu   sync.Mutex
 	why  birth.Held
@@ -73,6 +74,7 @@ func (h *hold) set(why birth.Held, lg *zap.Logger) {
 		say = time.Since(h.said) >= again
 	}
 	h.why = why
+	h.lobby.forming.Store(len(why.Waiting) > 0)
 	if say {
 		h.said = time.Now()
 	}
@@ -105,11 +107,17 @@ func (h *hold) Check(_ context.Context, name string) error {
 }
 
 // handler answers the client port: health and version as ever, the JSON gateway and the v2 API
-// with the reason. On a 404, v2 clients would not try another member.
-func (h *hold) handler(web http.Handler) http.Handler {
+// with the reason, or through admitted if the wait for a new cluster succeeds. On a 404, v2 clients
+// would not try another member.
+func (h *hold) handler(web, admitted http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !strings.HasPrefix(r.URL.Path, "/v3") && !strings.HasPrefix(r.URL.Path, "/v2/") {
 			web.ServeHTTP(w, r)
+			return
+		}
+		// The request's context also ends when a client that still waits closes its side.
+		if h.lobby.await(context.WithoutCancel(r.Context())) != nil {
+			admitted.ServeHTTP(w, r)
 			return
 		}
 		b, _ := json.Marshal(map[string]any{"error": h.brief(), "message": h.brief(), "code": 14})
@@ -123,13 +131,18 @@ func (h *hold) handler(web http.Handler) http.Handler {
 func (m *Member) newHold(at *gate.Gate, o server.Options) (*hold, error) {
 	h := &hold{gate: at, options: o, cancel: func() {}, done: make(chan struct{})}
 	close(h.done)
+	h.lobby.timeout = 5*time.Second + 2*at.ElectionTimeout() // the request timeout
+	h.lobby.ended = make(chan struct{})
 	handlers := m.handlerOptions(h)
 	web, err := httpapi.New(handlers)
 	if err != nil {
 		return nil, err
 	}
-	h.web, h.metrics = h.handler(web), httpapi.NewMetrics(handlers)
-	h.front = rpc.NewHeldFront(h.brief, h.reason)
+	h.web, h.metrics = h.handler(web, &m.web), httpapi.NewMetrics(handlers)
+	h.front = rpc.NewHeldFrontWith(rpc.HeldOptions{
+		Brief: h.brief, Reason: h.reason, Await: h.lobby.await, HTTP: &m.web,
+		MaxRequestBytes: int(m.cfg.MaxRequestBytes), KeepaliveMinTime: m.cfg.KeepAliveMinTime,
+	})
 	return h, nil
 }
 
@@ -186,14 +199,16 @@ func pollAfter(waited time.Duration, others bool) time.Duration {
 func (m *Member) wait(ctx context.Context, h *hold) {
 	for began := time.Now(); ; {
 		h.mu.Lock()
-		poll := pollAfter(time.Since(began), len(h.why.Waiting) > 0)
+		others := len(h.why.Waiting) > 0
 		h.mu.Unlock()
-		timer := time.NewTimer(poll)
-		select {
-		case <-ctx.Done():
-			timer.Stop()
+		var started <-chan struct{}
+		if others {
+			started = h.gate.PeerStarted()
+		}
+		// The first pause bounds the rate of the checks, whoever calls the peer port.
+		if !(wait.System{}).Sleep(ctx, waitPoll, nil) ||
+			!(wait.System{}).Sleep(ctx, pollAfter(time.Since(began), others)-waitPoll, started) {
 			return
-		case <-timer.C:
 		}
 		err := h.gate.Pass(ctx)
 		var why *birth.Held

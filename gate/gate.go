@@ -14,6 +14,7 @@ import (
 
 	"theseus/birth"
 	"theseus/internal/hexid"
+	"theseus/internal/wait"
 	"theseus/member"
 	"theseus/opening"
 	"theseus/peer"
@@ -59,6 +60,8 @@ type Gate struct {
 	agreed  time.Time   // since when a quorum has been there that could found the cluster
 	recalls func() bool // whether a birth record could be written that outlives the data, tried once
 
+	peerStarted chan struct{}
+
 	mu   sync.Mutex
 	self peer.Birth // what others are told
 	told uint64     // the cluster that another member says it is founding
@@ -70,7 +73,8 @@ func New(o Options) (*Gate, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Gate{Asker: a, o: o, recalls: sync.OnceValue(func() bool { return outlives(o.BirthRecord, a.DataDir) && writable(a.FS, o.BirthRecord) })}, nil
+	recalls := sync.OnceValue(func() bool { return outlives(o.BirthRecord, a.DataDir) && writable(a.FS, o.BirthRecord) })
+	return &Gate{Asker: a, o: o, recalls: recalls, peerStarted: make(chan struct{}, 1)}, nil
 }
 
 // Close drops the connections to other members.
@@ -80,10 +84,19 @@ func (g *Gate) Close() { g.Client.Close() }
 // the data directory say it all.
 func (g *Gate) Found() *opening.Cluster { return g.found }
 
+// PeerStarted receives when a member that is past its own startup check has called this one. Pass may
+// then decide differently. Members that are still waiting do not count, or they would wake each other
+// without end.
+func (g *Gate) PeerStarted() <-chan struct{} { return g.peerStarted }
+
 // PeerHandler answers other members as long as this one is not in: what it is, and
 // nothing else. To etcd it looks like a member that has not started.
 func (g *Gate) PeerHandler() http.Handler {
 	mux := http.NewServeMux()
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		wait.Signal(g.peerStarted)
+		http.NotFound(w, r)
+	})
 	mux.HandleFunc("/raft/probing", peer.ServeClock)
 	mux.HandleFunc(peer.PathBirth, func(w http.ResponseWriter, r *http.Request) {
 		g.mu.Lock()

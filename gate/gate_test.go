@@ -387,3 +387,17 @@ func must(t *testing.T, err error) {
 		t.Fatal(err)
 	}
 }
+
+func TestPeerStarted(t *testing.T) {
+	g, err := New(Options{Self: opening.Self{Name: "a", DataDir: t.TempDir(), PeerURLs: []string{"http://127.0.0.1:1"}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer g.Close()
+	for _, path := range []string{peer.PathBirth, "/raft/probing", "/raft/stream/message/1"} {
+		g.PeerHandler().ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil))
+		if woken := len(g.PeerStarted()) > 0; woken != strings.Contains(path, "stream") {
+			t.Errorf("%s: woken is %v", path, woken)
+		}
+	}
+}

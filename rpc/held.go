@@ -3,72 +3,125 @@ package rpc
 import (
 	"context"
 	"net"
+	"net/http"
 	"sync"
+	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"theseus/api"
+	"theseus/internal/h2"
 )
 
-// A HeldFront stands where a Front will be as long as the member is not let into its
-// cluster: every call is answered with Unavailable and the reason, and the health service
-// says NOT_SERVING.
-type HeldFront struct {
-	srv   *grpc.Server
-	conns chan net.Conn
-	done  chan struct{}
-	once  sync.Once
-	wg    sync.WaitGroup
+// HeldOptions configure a HeldFront.
+type HeldOptions struct {
+	// Brief returns the text of a call's error, and Reason what api.Explained finds in its details.
+	Brief, Reason func() string
+	// Await may wait for the member to serve, until ctx ends. It returns the member's front, to which
+	// the call is then passed, or nil. Without Await, every call is refused at once.
+	Await func(ctx context.Context) *Front
+	// HTTP answers HTTP/2 requests that are not gRPC.
+	HTTP http.Handler
+	// MaxRequestBytes and KeepaliveMinTime are those of the member. 0: the defaults of gRPC.
+	MaxRequestBytes  int
+	KeepaliveMinTime time.Duration
 }
 
-// NewHeldFront starts one; at every call brief is asked for the error's text, and reason for
-// what api.Explained finds in its details.
+// A HeldFront stands where a Front will be as long as the member is not let into its
+// cluster: a call is answered with Unavailable and the reason, unless the member is admitted
+// while it waits, and the health service says NOT_SERVING.
+type HeldFront struct {
+	o    HeldOptions
+	h2   *h2.Server
+	done chan struct{} // closed by Drain and Stop
+	once sync.Once
+	wg   sync.WaitGroup
+}
+
+// NewHeldFront starts one that refuses every call at once.
 func NewHeldFront(brief, reason func() string) *HeldFront {
-	f := &HeldFront{conns: make(chan net.Conn), done: make(chan struct{})}
-	f.srv = grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error {
-		return api.Explain(codes.Unavailable, brief(), reason())
-	}))
-	healthpb.RegisterHealthServer(f.srv, heldHealth{})
-	f.wg.Go(func() { _ = f.srv.Serve(f) })
+	return NewHeldFrontWith(HeldOptions{Brief: brief, Reason: reason})
+}
+
+// NewHeldFrontWith starts one. The caller must call Stop.
+func NewHeldFrontWith(o HeldOptions) *HeldFront {
+	f := &HeldFront{o: o, done: make(chan struct{})}
+	t := h2.Options{HTTP: o.HTTP, MinPing: o.KeepaliveMinTime, Fallback: f.call}
+	if o.MaxRequestBytes > 0 {
+		t.MaxMessageBytes = o.MaxRequestBytes + receiveSlack
+	}
+	f.h2 = h2.New(t)
+	healthpb.RegisterHealthServer(f.h2, heldHealth{done: f.done})
 	return f
+}
+
+// reasonMargin is how long before its deadline a call stops waiting, so that the client gets the reason.
+const reasonMargin = 250 * time.Millisecond
+
+// call serves every method but those of the health service.
+func (f *HeldFront) call(_ any, ss grpc.ServerStream) error {
+	s := ss.(*h2.Stream)
+	ctx, cancel := context.WithCancel(s.Context())
+	defer cancel()
+	if _, impatient := s.Call().Header(api.NoWaitKey); impatient || s.Method() == pb.Maintenance_Status_FullMethodName {
+		cancel() // these ask how the member is
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-min(reasonMargin, time.Until(deadline)/10)))
+		defer cancel()
+	}
+	if f.o.Await != nil {
+		if to := f.o.Await(ctx); to != nil {
+			return to.relay(s)
+		}
+	}
+	return api.Explain(codes.Unavailable, f.o.Brief(), f.o.Reason())
 }
 
 // Serve takes one connection, of which head has been read already. It returns at once.
 func (f *HeldFront) Serve(c net.Conn, head []byte) {
-	c = Rewound(c, head)
-	select {
-	case f.conns <- c:
-	case <-f.done:
-		_ = c.Close()
-	}
+	go f.h2.ServeConnHead(c, head) // Stop waits for it, or has it close c
 }
 
-// Stop ends all connections, so that clients come again and find the member.
+// Drain tells clients to connect again, so that they find the member, and lets their open calls
+// finish. It returns at once.
+func (f *HeldFront) Drain() {
+	f.once.Do(func() {
+		close(f.done)
+		f.wg.Go(func() { _ = f.h2.Shutdown(context.Background()) }) // it fails only when its context ends
+	})
+}
+
+// Stop ends all connections and their calls.
 func (f *HeldFront) Stop() {
-	f.srv.Stop()
+	f.Drain()
+	f.h2.Close()
 	f.wg.Wait()
 }
 
-// Accept, Close and Addr make it the listener of its own server.
+// Accept waits for Stop.
+//
+// Deprecated: A HeldFront is not a listener. Pass connections to Serve.
 func (f *HeldFront) Accept() (net.Conn, error) {
-	select {
-	case c := <-f.conns:
-		return c, nil
-	case <-f.done:
-		return nil, net.ErrClosed
-	}
+	<-f.done
+	return nil, net.ErrClosed
 }
 
-// Close ends Accept.
+// Close calls Drain.
+//
+// Deprecated: Use Drain or Stop.
 func (f *HeldFront) Close() error {
-	f.once.Do(func() { close(f.done) })
+	f.Drain()
 	return nil
 }
 
 // Addr is no address.
+//
+// Deprecated: A HeldFront is not a listener.
 func (f *HeldFront) Addr() net.Addr { return &net.UnixAddr{Name: "held", Net: "unix"} }
 
 // Rewound is a connection of which head has been read already, to see which protocol it
@@ -91,6 +144,7 @@ func (r *rewound) Read(b []byte) (int, error) {
 
 type heldHealth struct {
 	healthpb.UnimplementedHealthServer
+	done <-chan struct{}
 }
 
 func notServing() *healthpb.HealthCheckResponse {
@@ -101,10 +155,14 @@ func (heldHealth) Check(context.Context, *healthpb.HealthCheckRequest) (*healthp
 	return notServing(), nil
 }
 
-func (heldHealth) Watch(_ *healthpb.HealthCheckRequest, ss grpc.ServerStreamingServer[healthpb.HealthCheckResponse]) error {
+func (h heldHealth) Watch(_ *healthpb.HealthCheckRequest, ss grpc.ServerStreamingServer[healthpb.HealthCheckResponse]) error {
 	if err := ss.Send(notServing()); err != nil {
 		return err
 	}
-	<-ss.Context().Done() // the connection ends when the member is let in
-	return status.FromContextError(ss.Context().Err()).Err()
+	select {
+	case <-ss.Context().Done():
+		return ss.Context().Err()
+	case <-h.done:
+		return status.Error(codes.Unavailable, "the member's state has changed: connect again")
+	}
 }

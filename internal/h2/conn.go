@@ -130,7 +130,9 @@ func (c *conn) greet() error {
 
 // identify handshakes TLS and makes the peer that handlers see.
 func (c *conn) identify() error {
-	c.peer = &peer.Peer{Addr: c.nc.RemoteAddr(), LocalAddr: c.nc.LocalAddr()}
+	if c.peer == nil {
+		c.peer = &peer.Peer{Addr: c.nc.RemoteAddr(), LocalAddr: c.nc.LocalAddr()}
+	}
 	if tc, ok := c.nc.(*tls.Conn); ok {
 		if err := tc.Handshake(); err != nil {
 			return fmt.Errorf("tls handshake: %w", err)

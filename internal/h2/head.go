@@ -16,6 +16,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -353,6 +354,9 @@ func (s *Server) lookup(path string) (*Method, *status.Status) {
 	switch {
 	case !ok:
 		return nil, status.New(codes.Unimplemented, fmt.Sprintf("malformed method name: %q", path))
+	case s.o.Fallback != nil:
+		desc := &grpc.StreamDesc{StreamName: method, Handler: s.o.Fallback, ClientStreams: true, ServerStreams: true}
+		return &Method{Path: path, Service: service, Name: method, stream: desc}, nil
 	case !s.services[service]:
 		return nil, status.New(codes.Unimplemented, fmt.Sprintf("unknown service %v", service))
 	}

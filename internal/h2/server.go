@@ -59,6 +59,10 @@ type Options struct {
 	// contexts of its calls derive from the result.
 	ConnContext func(ctx context.Context, p *peer.Peer) context.Context
 
+	// Fallback, if set, serves the calls of all methods that are not registered, as streams in both
+	// directions.
+	Fallback grpc.StreamHandler
+
 	// HTTP answers the requests that are not gRPC (by their content type). nil:
 	// they get status 415, as from grpc-go.
 	HTTP http.Handler
@@ -228,6 +232,14 @@ func (s *Server) serve(c *conn) {
 func (s *Server) ServeTrusted(nc net.Conn) {
 	c := newConn(s, nc, nil)
 	c.trusted = true
+	s.serve(c)
+}
+
+// ServeConnFor is ServeConn for a connection in this process that carries the calls of one remote
+// client. Handlers see p as their peer.
+func (s *Server) ServeConnFor(nc net.Conn, p *peer.Peer) {
+	c := newConn(s, nc, nil)
+	c.peer = p
 	s.serve(c)
 }
 

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -115,6 +116,7 @@ func waitHeld(t *testing.T, m *cluster.Member, parts ...string) {
 	if err != nil || h.Status != healthpb.HealthCheckResponse_NOT_SERVING {
 		t.Errorf("health service: %v, %v", h, err)
 	}
+	ctx = metadata.AppendToOutgoingContext(ctx, api.NoWaitKey, "true")
 	err = conn.Invoke(ctx, "/etcdserverpb.KV/Range", &healthpb.HealthCheckRequest{}, &healthpb.HealthCheckResponse{})
 	if status.Code(err) != codes.Unavailable || !strings.Contains(api.Explained(err), parts[0]) {
 		t.Errorf("a call: %v, explained: %s", err, api.Explained(err))
