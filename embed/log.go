@@ -11,6 +11,7 @@ import (
 	"gopkg.in/natefinch/lumberjack.v2"
 
 	"theseus/config"
+	"theseus/internal/logbound"
 	"theseus/internal/textfile"
 )
 
@@ -34,8 +35,7 @@ func NewLogger(c *config.Config) (*zap.Logger, error) {
 	if err != nil {
 		return nil, err
 	}
-	core = zapcore.NewSamplerWithOptions(core, time.Second, 100, 100)
-	return zap.New(core, zap.AddCaller(), zap.AddStacktrace(zapcore.PanicLevel)), nil
+	return zap.New(logbound.New(core), zap.AddCaller(), zap.AddStacktrace(zapcore.PanicLevel)), nil
 }
 
 // newCore encodes and writes entries as the configuration asks for.
