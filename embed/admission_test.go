@@ -231,13 +231,11 @@ func TestRateLimitsCoverEveryEntryPoint(t *testing.T) {
 	errOf := func(_ any, err error) error { return err }
 	stream, err := pb.NewKVClient(alice.ActiveConnection()).RangeStream(m.ctx, &pb.RangeRequest{Key: []byte("a")})
 	m.ok(stream, err)
-	watch := <-alice.Watch(m.ctx, "a")
 	for name, err := range map[string]error{
 		"put":          errOf(alice.Put(m.ctx, "a", "")),
 		"interceptor":  errOf(alice.MemberList(m.ctx)),
 		"lock":         errOf(lockpb.NewLockClient(alice.ActiveConnection()).Lock(m.ctx, &lockpb.LockRequest{Name: []byte("alock")})),
 		"range stream": errOf(stream.Recv()),
-		"watch":        watch.Err(),
 		"JSON":         m.putJSON(token),
 		"in-process":   errOf(m.Server().Range(access.WithCredentials(m.ctx, access.Credentials{Token: token}), &pb.RangeRequest{Key: []byte("a")})),
 	} {

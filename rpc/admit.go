@@ -18,7 +18,9 @@ import (
 	"theseus/access"
 	"theseus/api"
 	"theseus/internal/admission"
+	"theseus/internal/authstate"
 	"theseus/internal/h2"
+	"theseus/rpc/electionpb"
 	"theseus/server"
 )
 
@@ -131,6 +133,9 @@ func (f *Front) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInf
 		err = serve(ctx).Err
 	case info.FullMethod == healthpb.Health_Watch_FullMethodName:
 		err = f.srv.Admit(ctx, &healthpb.HealthCheckRequest{}, serve).Err
+	case info.FullMethod == electionpb.Election_Observe_FullMethodName, info.FullMethod == authstate.WatchMethod:
+		// Clients open these again after every reconnect, like watchers.
+		err = f.srv.Admit(admission.WithPatience(ctx), nil, serve).Err
 	default:
 		err = f.srv.Admit(ctx, nil, serve).Err
 	}

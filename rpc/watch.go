@@ -9,8 +9,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
+	"theseus/internal/admission"
 	"theseus/internal/h2"
 	"theseus/internal/wait"
 )
@@ -22,6 +24,7 @@ type watchService struct{ pb.UnimplementedWatchServer }
 type watchers interface {
 	CreateIf(r *pb.WatchCreateRequest, refusal func() string)
 	Refuse(reason string)
+	Has(id int64) bool
 	Cancel(id int64)
 	Progress()
 	Next(ctx context.Context) ([][]byte, error)
@@ -40,10 +43,10 @@ func (f *Front) watch(ctx context.Context, s *h2.Stream) error {
 	var w watchers = f.srv.WatchHub().NewStream()
 	defer f.tolls.watch(ctx, w)()
 	ctx, cancel := context.WithCancelCause(ctx)
-	received := make(chan struct{})
+	received, delayed := make(chan struct{}), newDelayedRequests()
 	go func() {
 		defer close(received)
-		if err := f.watchRequests(ctx, s, w, endIfLoggedOut(cancel)); err != nil {
+		if err := f.watchRequests(ctx, s, w, delayed, endIfLoggedOut(cancel)); err != nil {
 			cancel(err)
 		}
 	}()
@@ -52,6 +55,7 @@ func (f *Front) watch(ctx context.Context, s *h2.Stream) error {
 	w.Close() // a request that waits for room goes on
 	s.StopRecv()
 	<-received
+	delayed.wait()
 	return err
 }
 
@@ -134,30 +138,33 @@ func (p *pacer) after(responses, events int) time.Duration {
 	return min(time.Duration(responses)*pacePer, paceMost)
 }
 
-// watchRequests takes requests until the client ends (nil if it has only closed its
-// side).
-func (f *Front) watchRequests(ctx context.Context, s *h2.Stream, w watchers, revoked func(error)) error {
+// watchRequests takes requests until the client ends (nil if it has only closed its side). Those
+// that must wait for the rate limit go to delayed, and the others pass them.
+func (f *Front) watchRequests(ctx context.Context, s *h2.Stream, w watchers, delayed *delayedRequests, revoked func(error)) error {
 	for {
-		var r pb.WatchRequest
-		if err := s.RecvMsg(&r); err != nil {
+		r := new(pb.WatchRequest)
+		if err := s.RecvMsg(r); err != nil {
 			if err == io.EOF {
 				return nil
 			}
 			f.receiveFailed(s, "watch")
 			return err
 		}
-		switch x := r.RequestUnion.(type) {
-		case *pb.WatchRequest_CreateRequest:
-			if err := f.srv.Admit(ctx, &r, nil).Err; err != nil {
-				w.Refuse(refusal(err))
-			} else if x.CreateRequest != nil {
-				_ = f.createWatch(ctx, w, x.CreateRequest, revoked) // the client reads a refusal from the stream
-			}
-		case *pb.WatchRequest_CancelRequest:
-			if x.CancelRequest != nil {
-				w.Cancel(x.CancelRequest.WatchId)
-			}
-		case *pb.WatchRequest_ProgressRequest:
+		switch create, cancel := r.GetCreateRequest(), r.GetCancelRequest(); {
+		case create != nil && delayed.empty() && f.srv.AdmitWatcher(ctx, r):
+			_ = f.createWatch(ctx, w, create, revoked) // the client reads a refusal from the stream
+		case create != nil: // clients match responses to their requests by order
+			delayed.add(ctx, proto.Size(r), func() {
+				if f.srv.Admit(admission.WithPatience(ctx), r, nil).Err == nil { // else the stream or the member is ending
+					_ = f.createWatch(ctx, w, create, revoked)
+				}
+			})
+		case cancel != nil && (delayed.empty() || w.Has(cancel.WatchId)):
+			w.Cancel(cancel.WatchId)
+		case cancel != nil: // its watcher may be among the delayed ones
+			id := cancel.WatchId
+			delayed.add(ctx, 0, func() { w.Cancel(id) })
+		case r.GetProgressRequest() != nil:
 			w.Progress()
 		}
 	}

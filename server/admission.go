@@ -74,7 +74,7 @@ func (s *kvService) Admit(ctx context.Context, req proto.Message, serve func(con
 		}
 		s.admission.Finish(call, s.result(call, req, o))
 	}()
-	if err := s.admission.Wait(ctx, call); err != nil {
+	if err := s.admission.WaitPatiently(ctx, call); err != nil {
 		o.Err = err
 		return o
 	}
@@ -87,6 +87,16 @@ func (s *kvService) Admit(ctx context.Context, req proto.Message, serve func(con
 		s.awaitAlarm(ctx, raised)
 	}
 	return o
+}
+
+// AdmitWatcher charges the request for a new watcher to the client's rate limit, if the limit has room
+// for it now. If not, the caller passes it to Admit with admission.WithPatience.
+func (s *kvService) AdmitWatcher(ctx context.Context, req *pb.WatchRequest) bool {
+	if !s.admission.Limiting() {
+		return true
+	}
+	call := &admission.Call{Origin: admission.OriginOf(ctx), User: s.userOf(access.CredentialsOf(ctx)), Bytes: api.Size(req)}
+	return s.admission.Reserve(call) == 0
 }
 
 // pendingAlarm returns what to wait for before a client gets err, or nil. As with etcd, a client that is
@@ -135,8 +145,13 @@ func (s *kvService) admitV2(ctx context.Context, user string, bytes int, change 
 	}
 	result := admission.Result{Record: change}
 	defer func() { s.admission.Finish(call, result) }()
-	if result.Err = s.admission.Wait(ctx, call); result.Err == nil {
-		result.Bytes, result.Err = serve()
+	inDoubt := false
+	if result.Err = s.admission.WaitPatiently(ctx, call); result.Err == nil {
+		result.Bytes, result.Err = serve() // it checks the permissions before it proposes
+		inDoubt = outcomeUnknown(result.Err)
+	}
+	if change != nil {
+		change.Refused = result.Err != nil && !inDoubt
 	}
 	return result.Err
 }
@@ -189,6 +204,9 @@ func (s *kvService) result(c *admission.Call, req proto.Message, o Outcome) admi
 	if c.Audited {
 		if r.Record = audit.Describe(req, o.Resp); r.Record != nil && r.Err == nil && r.Record.Revision == 0 {
 			r.Record.Revision = s.Revision()
+		}
+		if r.Record != nil && r.Err != nil {
+			r.Record.Refused = !outcomeUnknown(r.Err) || !s.mayChange(c.User, r.Record.Keys)
 		}
 	}
 	return r

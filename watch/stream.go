@@ -183,6 +183,13 @@ func (s *Stream) refuse(current int64, reason string) {
 	s.answer(current, api.WatchHead{ID: -1, Created: true, Canceled: true, CancelReason: reason})
 }
 
+// Has reports whether the stream has a watcher with this id.
+func (s *Stream) Has(id int64) bool {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	return s.watchers[id] != nil
+}
+
 // Cancel ends a watcher and answers so. An unknown id is ignored.
 func (s *Stream) Cancel(id int64) {
 	s.ask(func(_ *Hub, current, _ int64) {

@@ -38,10 +38,13 @@ type Log struct {
 	path             string
 	log              *zap.Logger
 	written, dropped prometheus.Counter
+	suppressed       prometheus.Counter
 	backlog          atomic.Int64 // size of the records that are not written yet
 	wake             chan struct{}
 	stop             context.CancelFunc
 	done             chan error
+
+	refusals refusals
 
 	mu    sync.Mutex // guards queue
 	queue []*Record
@@ -65,6 +68,8 @@ func Open(path string, lg *zap.Logger, metrics meter.Set) (*Log, error) {
 	l := &Log{path: path, log: lg, file: file, wake: make(chan struct{}, 1), done: make(chan error, 1)}
 	l.written = metrics.Counter("theseus_audit_records_total", "Number of records written to the audit log.")
 	l.dropped = metrics.Counter("theseus_audit_dropped_records_total", "Number of audit records lost because the backlog was at its limit.")
+	l.suppressed = metrics.Counter("theseus_audit_suppressed_records_total",
+		"Number of refused requests that the audit log counts in a summary instead of recording each.")
 	metrics.GaugeFunc("theseus_audit_backlog_bytes", "Size of the audit records that wait to be written. Above 32 MiB, changes are refused.",
 		func() float64 { return float64(l.backlog.Load()) })
 	ctx, stop := context.WithCancel(context.Background())
@@ -110,8 +115,26 @@ func endsMidLine(path string) bool {
 // Full reports whether the destination has fallen so far behind that no more changes should be admitted.
 func (l *Log) Full() bool { return l.backlog.Load() >= fullBytes }
 
-// Add queues a record, which must not be modified afterwards.
+// Add queues a record, which must not be modified afterwards. One that is Refused may be shortened, or
+// only counted.
 func (l *Log) Add(r *Record) {
+	if r.Refused {
+		if r = shortened(r); !l.refusals.admit(r, time.Now()) {
+			l.suppressed.Inc()
+			return
+		}
+	}
+	l.enqueue(r)
+}
+
+// summarize queues the counts of the suppressed records.
+func (l *Log) summarize() {
+	for _, r := range l.refusals.takeSummaries() {
+		l.enqueue(r)
+	}
+}
+
+func (l *Log) enqueue(r *Record) {
 	if l.backlog.Load() >= maxBytes {
 		l.dropped.Inc()
 		return
@@ -141,14 +164,19 @@ func (l *Log) Close() error {
 }
 
 func (l *Log) run(ctx context.Context) error {
-	checked := time.Now()
+	checked, summarized := time.Now(), time.Now()
 	for range wait.Every(ctx, checkEvery, l.wake) {
+		if time.Since(summarized) >= summaryEvery {
+			summarized = time.Now()
+			l.summarize()
+		}
 		err := l.flush()
 		if time.Since(checked) >= checkEvery/2 {
 			checked = time.Now()
 			l.report(errors.Join(err, l.sync(), l.reopen()))
 		}
 	}
+	l.summarize()
 	err := errors.Join(l.flush(), l.sync())
 	if !l.standard() {
 		err = errors.Join(err, l.file.Close())

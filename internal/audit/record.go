@@ -40,6 +40,13 @@ type Record struct {
 	PeerURLs   URLs     `json:"peer_urls,omitempty"`
 	Action     string   `json:"action,omitempty"`
 	CompactTo  int64    `json:"compact_revision,omitempty"`
+
+	// Refused tells that the request changed nothing, or came from a client that may not make it.
+	// The log bounds the size and the rate of such records, and sets the fields below.
+	Refused     bool `json:"-"`
+	Truncated   bool `json:"truncated,omitempty"`    // a field was cut short or left out
+	KeysOmitted int  `json:"keys_omitted,omitempty"` // how many keys are missing from Keys
+	Suppressed  int  `json:"suppressed,omitempty"`   // the record stands for this many requests
 }
 
 // Op is what a request does to a key.
