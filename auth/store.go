@@ -81,7 +81,7 @@ func load[R proto.Message](b *backend.Backend, bucket backend.Bucket, empty func
 	var bad error
 	err := b.Scan(bucket, nil, nil, func(k, v []byte) bool {
 		r := empty()
-		if bad = proto.Unmarshal(v, r); bad != nil {
+		if bad = api.UnmarshalAnyText(v, r); bad != nil {
 			bad = fmt.Errorf("decode %s/%q: %w", bucket, k, bad)
 			return false
 		}
@@ -251,7 +251,7 @@ func (s *Store) Roles() []string {
 // lock is held.
 func (s *Store) putUser(r *authpb.User) {
 	s.users[string(r.Name)] = &user{record: r}
-	s.b.Put(BucketUsers, slices.Clone(r.Name), api.Append(nil, r))
+	s.b.Put(BucketUsers, slices.Clone(r.Name), api.AppendUser(nil, r))
 }
 
 func (s *Store) putRole(r *authpb.Role) {

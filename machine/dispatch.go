@@ -26,7 +26,7 @@ func decoded[S, R any, P interface {
 }](of func(*Machine) *S, apply func(*S, *call, P) error) func(*Machine, *call) error {
 	return func(m *Machine, c *call) error {
 		r := P(new(R))
-		if err := api.Unmarshal(c.body, r); err != nil {
+		if err := api.UnmarshalAnyText(c.body, r); err != nil {
 			return err
 		}
 		return apply(of(m), c, r)

@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	"google.golang.org/protobuf/proto"
 
+	"theseus/api"
 	"theseus/auth"
 	"theseus/backend"
 )
@@ -138,7 +139,7 @@ type named interface {
 func index(records [][]byte, into named) (map[string][]byte, error) {
 	all := make(map[string][]byte, len(records))
 	for _, record := range records {
-		if err := proto.Unmarshal(record, into); err != nil {
+		if err := api.UnmarshalAnyText(record, into); err != nil {
 			return nil, err
 		}
 		name := string(into.GetName())

@@ -73,7 +73,7 @@ var rooms = []room{
 	{name: "archive", imports: []string{"internal"}},
 	{name: "segment", imports: []string{"api", "internal"}, pure: true},
 	{name: "follow", imports: []string{"segment", "internal"}, spawns: true},
-	{name: "internal/authstate", imports: []string{"auth", "backend", "internal"}, pure: true},
+	{name: "internal/authstate", imports: []string{"auth", "backend", "api", "internal"}, pure: true},
 	{name: "internal/backup", imports: []string{"archive", "segment", "follow", "lease", "offline", "machine", "mvcc", "backend", "wal", "snap", "version", "api", "internal"}, spawns: true},
 	{name: "internal/backupcmd", imports: []string{"archive", "internal"}, spawns: true},
 	{name: "backup", imports: []string{"internal/backup", "internal/backupcmd"}},

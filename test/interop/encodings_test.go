@@ -3,6 +3,7 @@ package interop
 import (
 	"context"
 	"errors"
+	"os/exec"
 	"slices"
 	"testing"
 
@@ -50,4 +51,28 @@ func TestRequestsThatEtcdMisreads(t *testing.T) {
 			t.Errorf("%s (%s) has the keys %q, want %q", m.Name, m.Binary.Name, keys, want)
 		}
 	}
+}
+
+// TestRoleNameThatIsNotUTF8 grants a role that only etcd would create. Theseus must apply the
+// entries, and must still know the role by its exact name after a restart.
+func TestRoleNameThatIsNotUTF8(t *testing.T) {
+	t.Parallel()
+	etcd := cluster.Etcd(t, "3.5")
+	x := newRuleTest(t, etcd, cluster.Theseus(t), etcd)
+	const role = "caf\xe9"
+	for _, args := range [][]string{
+		{"role", "add", role},
+		{"role", "grant-permission", role, "readwrite", "other/1"},
+		{"user", "grant-role", "app", role},
+	} {
+		args = append(args, "--endpoints", x.c.Members[0].ClientURL(), "--user", "root:secret", "--command-timeout", "1m")
+		if out, err := exec.CommandContext(t.Context(), cluster.Peer(t, "3.5", "etcdctl"), args...).CombinedOutput(); err != nil {
+			t.Fatalf("etcdctl %q: %v\n%s", args, err, out)
+		}
+	}
+	x.agree("after the grant")
+	x.swap(1, cluster.Theseus(t))
+	_, err := x.login("app", 1).Delete(t.Context(), "other/1")
+	x.check(err)
+	x.agree("after a delete that needs the role")
 }
