@@ -41,12 +41,23 @@ func Unusual(r *rand.Rand, m proto.Message) []byte {
 	return slices.Concat(e.fields(m.ProtoReflect())...)
 }
 
-type encoder struct {
-	r  *rand.Rand
-	on [quirks]bool
+// Each returns one encoding of m for each kind of quirk, with that quirk wherever it can occur.
+func Each(r *rand.Rand, m proto.Message) (all [][]byte) {
+	for q := range quirks {
+		e := encoder{r: r, always: true}
+		e.on[q] = true
+		all = append(all, slices.Concat(e.fields(m.ProtoReflect())...))
+	}
+	return all
 }
 
-func (e *encoder) uses(q quirk) bool { return e.on[q] && e.r.IntN(2) == 0 }
+type encoder struct {
+	r      *rand.Rand
+	on     [quirks]bool
+	always bool
+}
+
+func (e *encoder) uses(q quirk) bool { return e.on[q] && (e.always || e.r.IntN(2) == 0) }
 
 // fields returns one piece for each field of m. The pieces may be decoded in any order.
 func (e *encoder) fields(m protoreflect.Message) (pieces [][]byte) {

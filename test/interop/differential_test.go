@@ -24,6 +24,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"theseus/test/cluster"
+	"theseus/test/encodings"
 )
 
 const diffBatchRequests = 60
@@ -53,6 +54,7 @@ func TestDifferential(t *testing.T) {
 			t.Parallel()
 			t.Logf("THESEUS_SEED=%d THESEUS_BATCHES=%d", seed, batches)
 			d := newDifferential(t, cluster.Etcd(t, release), seed)
+			d.sweepEncodings()
 			for n := range int(batches) {
 				d.batch(n)
 			}
@@ -113,6 +115,27 @@ func newDifferential(t *testing.T, etcd cluster.Binary, seed uint64) *differenti
 		d.setUp("Auth/RoleGrantPermission", &pb.AuthRoleGrantPermissionRequest{Name: g.user, Perm: perm})
 	}
 	return d
+}
+
+// sweepEncodings sends Theseus each kind of unusual encoding of requests for one missing key.
+// Another key follows it, so a member that sees a range instead gets a different result.
+func (d *differential) sweepEncodings() {
+	d.sameKeys()
+	d.openWatches()
+	d.step(diffRequest{call: call{method: "KV/Put", req: &pb.PutRequest{Key: []byte("d")}}})
+	del := &pb.DeleteRangeRequest{Key: []byte("b")}
+	txn := &pb.TxnRequest{
+		Compare: []*pb.Compare{{Key: del.Key, TargetUnion: &pb.Compare_Version{}}},
+		Success: []*pb.RequestOp{
+			{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("a"), PrevKv: true}}},
+			{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: del}},
+		},
+	}
+	for _, c := range []call{{method: "KV/DeleteRange", req: del}, {method: "KV/Txn", req: txn}} {
+		for _, encoded := range encodings.Each(d.source.Rand, c.req) {
+			d.step(diffRequest{call: c, encoded: encoded})
+		}
+	}
 }
 
 // batch sends one batch of requests. In six batches each member leads once, Theseus is killed
