@@ -21,32 +21,23 @@ type electionService struct {
 
 // Campaign implements electionpb.ElectionServer.
 func (s *electionService) Campaign(ctx context.Context, r *electionpb.CampaignRequest) (*electionpb.CampaignResponse, error) {
-	lease, err := s.f.session(ctx, r.Lease)
-	if err != nil {
+	resp := &electionpb.CampaignResponse{}
+	err := s.f.queue(ctx, r.Name, r.Lease, func(ctx context.Context, p *place) error {
+		h, first, err := p.enter(ctx, func([]byte) []byte { return r.Value })
+		resp.Header, resp.Leader = h, &electionpb.LeaderKey{Name: r.Name, Key: p.key, Rev: p.rev, Lease: p.lease}
+		if err != nil || first {
+			return err
+		}
+		_, err = p.turn(ctx)
+		return err
+	})
+	switch {
+	case errors.Is(err, errSessionExpired):
+		return nil, errCandidateGone
+	case err != nil:
 		return nil, err
 	}
-	p := s.f.newPlace(r.Name, lease)
-	h, mine, _, err := p.enter(ctx, r.Value)
-	if err != nil {
-		return nil, err
-	}
-	if mine != nil && !bytes.Equal(mine.Value, r.Value) {
-		if _, err := p.proclaim(ctx, r.Value); err != nil {
-			p.leave(ctx)
-			return nil, err
-		}
-	}
-	if _, err := p.turn(ctx); err != nil {
-		if ctx.Err() != nil {
-			p.leave(ctx)
-		}
-		if errors.Is(err, errSessionExpired) {
-			err = errCandidateGone
-		}
-		return nil, err
-	}
-	return &electionpb.CampaignResponse{Header: h,
-		Leader: &electionpb.LeaderKey{Name: r.Name, Key: p.key, Rev: p.rev, Lease: lease}}, nil
+	return resp, nil
 }
 
 // proclaim sets the value of a key that is still the one we made.

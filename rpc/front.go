@@ -73,6 +73,7 @@ type Front struct {
 	panics  atomic.Uint64
 	streams openStreams
 	tolls   tolls
+	claims  *claims
 
 	mu      sync.Mutex
 	stopped bool
@@ -91,7 +92,7 @@ func New(o Options) *Front {
 	f := &Front{
 		o: o, srv: o.Server, lg: o.Logger,
 		maxOps: o.Server.MaxTxnOps(), maxSend: o.Server.MaxRequestBytes() + receiveSlack,
-		debug: o.Logger.Core().Enabled(zap.DebugLevel), done: make(chan struct{}),
+		debug: o.Logger.Core().Enabled(zap.DebugLevel), done: make(chan struct{}), claims: newClaims(),
 	}
 	f.metrics = newMetrics(o.Registerer, f)
 	f.h2 = h2.New(f.transport())
@@ -175,12 +176,17 @@ func (f *Front) Serve(c net.Conn, head []byte) { f.h2.ServeConnHead(c, head) }
 func (f *Front) ServeSelf(c net.Conn) { f.h2.ServeTrusted(c) }
 
 // EndStreams ends every open watch, lease and other stream with Unavailable, and
-// those that are opened later; unary calls go on.
-func (f *Front) EndStreams() { f.streams.end(api.ErrStopped) }
+// those that are opened later. It ends lock and campaign calls too; other unary calls go on.
+func (f *Front) EndStreams() {
+	f.streams.end(api.ErrStopped)
+	f.claims.endWaits()
+}
 
 // Shutdown takes no new calls, waits for the open ones, and closes all
 // connections; at the latest when ctx ends.
 func (f *Front) Shutdown(ctx context.Context) error {
+	defer f.claims.endCleanup()
+	defer context.AfterFunc(ctx, f.claims.endCleanup)()
 	err := f.h2.Shutdown(ctx)
 	f.stop()
 	return err
@@ -188,6 +194,7 @@ func (f *Front) Shutdown(ctx context.Context) error {
 
 // Close ends all connections at once.
 func (f *Front) Close() {
+	f.claims.endCleanup()
 	f.h2.Close()
 	f.stop()
 }

@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"bytes"
 	"context"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -18,31 +17,21 @@ type lockService struct {
 
 // Lock implements lockpb.LockServer.
 func (s *lockService) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
-	lease, err := s.f.session(ctx, r.Lease)
-	if err != nil {
-		return nil, err
-	}
-	p := s.f.newPlace(r.Name, lease)
-	h, _, owner, err := p.enter(ctx, nil)
-	if err != nil {
-		return nil, err
-	}
-	if owner != nil && owner.CreateRevision != p.rev && !bytes.Equal(owner.Key, p.key) {
-		if h, err = p.wait(ctx); err != nil {
-			return nil, err
+	resp := &lockpb.LockResponse{}
+	err := s.f.queue(ctx, r.Name, r.Lease, func(ctx context.Context, p *place) error {
+		h, first, err := p.enter(ctx, func(old []byte) []byte { return old })
+		resp.Header, resp.Key = h, p.key
+		if err != nil || first {
+			return err
 		}
-	}
-	return &lockpb.LockResponse{Header: h, Key: p.key}, nil
-}
-
-// wait waits for the lock's turn, and leaves the queue when that fails.
-func (p *place) wait(ctx context.Context) (*pb.ResponseHeader, error) {
-	rev, err := p.turn(ctx)
+		rev, err := p.turn(ctx)
+		resp.Header = s.f.srv.Header(rev)
+		return err
+	})
 	if err != nil {
-		p.leave(ctx)
 		return nil, err
 	}
-	return p.f.srv.Header(rev), nil
+	return resp, nil
 }
 
 // Unlock implements lockpb.LockServer.

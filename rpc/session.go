@@ -2,14 +2,16 @@ package rpc
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"theseus/api"
 )
@@ -19,10 +21,8 @@ import (
 // name owns it; the others wait until all older keys are gone. The layout is that of
 // etcd's clientv3/concurrency, so clients of both kinds can stand in one queue.
 
-const (
-	sessionTTL     = 60              // seconds, of a lease that the server makes
-	cleanupTimeout = 5 * time.Second // for giving up a place in the queue
-)
+// sessionTTL is in seconds, of a lease that the server makes.
+const sessionTTL = 60
 
 // Errors that arrive as Unknown with these texts.
 var (
@@ -48,6 +48,11 @@ type place struct {
 	lease  int64
 	key    []byte
 	rev    int64 // the key's creation revision
+
+	ownLease bool    // the server made the lease for this call
+	writes   []claim // of this call, oldest first
+	// unsettled, if a write failed after its proposal, waits for its result and adds it to writes.
+	unsettled func(context.Context)
 }
 
 // session returns the lease, making one if it is 0.
@@ -73,6 +78,12 @@ func (p *place) created(rev int64) []*pb.Compare {
 		TargetUnion: &pb.Compare_CreateRevision{CreateRevision: rev}}}
 }
 
+// modified is the compare that the key has the modification revision.
+func (p *place) modified(rev int64) []*pb.Compare {
+	return []*pb.Compare{{Result: pb.Compare_EQUAL, Target: pb.Compare_MOD, Key: p.key,
+		TargetUnion: &pb.Compare_ModRevision{ModRevision: rev}}}
+}
+
 func opPut(r *pb.PutRequest) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}}
 }
@@ -85,24 +96,73 @@ func opDelete(r *pb.DeleteRangeRequest) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}}
 }
 
-// enter puts the key with the value if it is not there, and sets rev. mine is the
-// key as it was, or nil if it was not; owner is the queue's first key after it.
-func (p *place) enter(ctx context.Context, value []byte) (h *pb.ResponseHeader, mine, owner *mvccpb.KeyValue, err error) {
-	owners := opRange(p.firstOwner())
-	resp, err := p.f.srv.Txn(ctx, &pb.TxnRequest{
-		Compare: p.created(0),
-		Success: []*pb.RequestOp{opPut(&pb.PutRequest{Key: p.key, Value: value, Lease: p.lease}), owners},
-		Failure: []*pb.RequestOp{opRange(&pb.RangeRequest{Key: p.key}), owners},
-	}, nil)
+// queue runs a lock or campaign call. If take fails, the call leaves nothing behind.
+func (f *Front) queue(ctx context.Context, name []byte, lease int64, take func(context.Context, *place) error) error {
+	if f.claims.full() {
+		return api.ErrTooManyRequests
+	}
+	granted, err := f.session(ctx, lease)
 	if err != nil {
-		return nil, nil, nil, err
+		return err
 	}
-	p.rev = resp.Header.Revision
-	if !resp.Succeeded {
+	p := f.newPlace(name, granted)
+	p.ownLease = lease == 0
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(f.claims.serving, cancel)()
+	f.claims.begin(string(p.key))
+	if err = cmp.Or(take(ctx, p), ctx.Err()); err == nil {
+		f.claims.succeed(string(p.key))
+		return nil
+	}
+	p.leave(ctx)
+	if f.claims.serving.Err() != nil { // unlike an api.Error, this does not arrive as Unknown
+		return status.Error(codes.Unavailable, api.ErrStopped.Error())
+	}
+	return err
+}
+
+// enter writes the key, whether or not it exists, and sets rev. value makes its value of the present
+// one. first says that the key leads the queue.
+func (p *place) enter(ctx context.Context, value func(old []byte) []byte) (h *pb.ResponseHeader, first bool, err error) {
+	var mine *mvccpb.KeyValue
+	for {
+		resp, err := p.write(ctx, mine.GetModRevision(), value(mine.GetValue()))
+		if err != nil {
+			return nil, false, err
+		}
+		if resp.Succeeded {
+			p.rev = cmp.Or(mine.GetCreateRevision(), resp.Header.Revision)
+			return resp.Header, p.leads(resp), nil
+		}
 		mine = firstKV(resp.Responses[0].GetResponseRange())
-		p.rev = mine.GetCreateRevision()
 	}
-	return resp.Header, mine, firstKV(resp.Responses[1].GetResponseRange()), nil
+}
+
+// write puts the key if it has the modification revision prev, where 0 means that it does not exist.
+// Otherwise the response has the key.
+func (p *place) write(ctx context.Context, prev int64, value []byte) (*pb.TxnResponse, error) {
+	record := func(resp *pb.TxnResponse) {
+		if resp.GetSucceeded() {
+			p.writes = append(p.writes, claim{rev: resp.Header.Revision, prev: prev, unheld: prev == 0 || !p.leads(resp)})
+		}
+	}
+	resp, receipt, err := p.f.srv.Locks().Txn(ctx, &pb.TxnRequest{
+		Compare: p.modified(prev),
+		Success: []*pb.RequestOp{opPut(&pb.PutRequest{Key: p.key, Value: value, Lease: p.lease}), opRange(p.firstOwner())},
+		Failure: []*pb.RequestOp{opRange(&pb.RangeRequest{Key: p.key})},
+	})
+	if receipt != nil {
+		p.unsettled = func(ctx context.Context) { record(receipt.Result(ctx)) }
+	}
+	record(resp)
+	return resp, err
+}
+
+// leads reports whether the key was first in the queue after a successful write.
+func (p *place) leads(resp *pb.TxnResponse) bool {
+	owner := firstKV(resp.Responses[1].GetResponseRange())
+	return owner == nil || bytes.Equal(owner.Key, p.key)
 }
 
 func firstKV(r *pb.RangeResponse) *mvccpb.KeyValue {
@@ -142,8 +202,13 @@ func (p *place) turn(ctx context.Context) (int64, error) {
 			return 0, err
 		case mine.GetCreateRevision() != p.rev:
 			return 0, errSessionExpired
-		case ahead == nil:
+		case ahead == nil && mine.ModRevision == p.writes[len(p.writes)-1].rev:
 			return rev, nil
+		case ahead == nil: // another call has written the key, and its clean-up could still delete it
+			if resp, err := p.write(ctx, mine.ModRevision, mine.Value); err != nil || resp.Succeeded {
+				return resp.GetHeader().GetRevision(), err
+			}
+			continue
 		}
 		err = p.f.follow(ctx, deleted, &pb.WatchCreateRequest{Key: ahead.Key, StartRevision: from}, &pb.WatchCreateRequest{Key: p.key, StartRevision: rev})
 		if err != nil && !errors.Is(err, api.ErrCompacted) {
@@ -160,14 +225,6 @@ func (f *Front) firstKey(ctx context.Context, r *pb.RangeRequest) (*mvccpb.KeyVa
 	}
 	kv := &mvccpb.KeyValue{}
 	return kv, res.Rev, api.DecodeKV(bytes.Clone(res.KVs[0]), kv)
-}
-
-// leave deletes the key for a caller that waits no longer.
-func (p *place) leave(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
-	defer cancel()
-	// If this fails the lease ends the key.
-	_, _ = p.f.srv.Txn(ctx, &pb.TxnRequest{Compare: p.created(p.rev), Success: []*pb.RequestOp{opDelete(&pb.DeleteRangeRequest{Key: p.key})}}, nil)
 }
 
 // follow watches until fn says that an event was the last, or the caller loses the permission.

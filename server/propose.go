@@ -205,9 +205,12 @@ func (s *proposer) requestOnce(ctx context.Context, h *pb.RequestHeader, field i
 			return Outcome{Err: err}
 		}
 	}
-	c := newCall()
-	id := s.proposeIn(tenure.TermOf(ctx), h, field, body, c)
-	return s.await(ctx, id, c)
+	c, p := newCall(), s.entry(h, field, body)
+	p.Term = tenure.TermOf(ctx)
+	if field == api.FieldTxn {
+		s.receipts.expect(ctx, h.ID)
+	}
+	return s.await(ctx, s.hand(h.ID, field, p, c), c)
 }
 
 // await waits for a proposed request and completes the header of its answer.

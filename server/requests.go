@@ -14,10 +14,11 @@ import (
 // locks; any goroutine may use them.
 type requests struct {
 	*core
-	ids     *replica.IDs
-	pending *replica.Pending
-	reads   *replica.Reads
-	readers *readers
+	ids      *replica.IDs
+	pending  *replica.Pending
+	reads    *replica.Reads
+	readers  *readers
+	receipts receipts
 	// around stands around answers that are told in one go; nil when nobody cares.
 	around atomic.Pointer[around]
 	// leaderFinal says that the previous leader passes no requests on to its successor.
@@ -44,7 +45,9 @@ func (r *requests) WaitApplied(ctx context.Context, index uint64) error {
 }
 
 // mine reports whether this member made the request and somebody waits for it.
-func (r *requests) mine(id uint64) bool { return r.ids.Ours(id) && r.pending.Has(id) }
+func (r *requests) mine(id uint64) bool {
+	return r.ids.Ours(id) && (r.pending.Has(id) || r.receipts.has(id))
+}
 
 // wanted reports whether somebody waits for a proposal of this member.
 func (r *requests) wanted(e *raftpb.Entry) bool {
@@ -71,6 +74,7 @@ func (r *requests) answer(results []machine.Result, told func(x replica.Waiting,
 		if res.ID == 0 {
 			continue
 		}
+		r.receipts.deliver(res.ID, res.Resp)
 		if x, ok := r.take(res.ID); ok {
 			x.W.Done(Outcome{Resp: res.Resp, Err: res.Err})
 			told(x, res.Err == nil)
