@@ -41,7 +41,7 @@ func gateway(conn *grpc.ClientConn, largest int, s *shares) (http.Handler, error
 			return nil, err
 		}
 	}
-	return s.guard(mux, largest, func(w http.ResponseWriter, r *http.Request, err error) {
+	return s.guard(detachWrites(mux), largest, func(w http.ResponseWriter, r *http.Request, err error) {
 		_, write := runtime.MarshalerForRequest(mux, r)
 		runtime.HTTPError(r.Context(), mux, write, w, r, err)
 	}), nil

@@ -41,6 +41,7 @@ type v2Server interface {
 
 	Hub() (*v2store.Hub, error)
 	CatchUp(context.Context) error
+	Resolve(*api.LegacyRequest)
 	Write(context.Context, *api.LegacyRequest) (*v2store.Event, error)
 	Watch(v2store.WatchRequest) (*v2store.Watcher, error)
 	Export() (json []byte, index, raftIndex uint64)
@@ -108,9 +109,12 @@ func (v *v2) route(w http.ResponseWriter, r *http.Request) bool {
 		defer b.end()
 		r.Body = b
 	}
+	connected := r.Context()
+	r, cancel := detach(r)
+	defer cancel()
 	switch {
 	case under(p, v2KeysPath) && v.server != nil:
-		v.keys(w, r)
+		v.keys(connected, w, r)
 	case under(p, v2KeysPath):
 		v.readOnlyKeys(w, r)
 	case under(p, v2MembersPath):

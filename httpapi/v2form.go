@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"theseus/api"
 	"theseus/internal/v2store"
@@ -74,7 +73,7 @@ func (f *form) optionalFlag(name string) *bool {
 // parseKeyRequest reads the parameters in etcd's order, so that the same error comes first.
 func parseKeyRequest(r *http.Request) (q keyRequest, err error) {
 	q.Method = r.Method
-	q.Path = v2store.KeysDir + strings.TrimSuffix(validUTF8(v2store.Clean(r.URL.Path[len(v2KeysPath):])), "/")
+	q.Path = v2store.KeysDir + strings.TrimSuffix(v2store.Clean(r.URL.Path[len(v2KeysPath):]), "/")
 	if r.Method == http.MethodGet && r.URL.RawQuery == "" {
 		return q, nil
 	}
@@ -84,7 +83,7 @@ func parseKeyRequest(r *http.Request) (q keyRequest, err error) {
 		return q, &v2store.Error{Code: v2store.InvalidForm, Cause: err.Error()}
 	}
 	f := form{Values: r.Form}
-	q.Val, q.PrevValue = validUTF8(f.Get("value")), validUTF8(f.Get("prevValue"))
+	q.Val, q.PrevValue = f.Get("value"), f.Get("prevValue")
 	q.PrevIndex, q.Since = f.number("prevIndex", v2store.IndexNotNumber), f.number("waitIndex", v2store.IndexNotNumber)
 	q.Recursive, q.Sorted, q.Wait = f.flag("recursive"), f.flag("sorted"), f.flag("wait")
 	q.Dir, q.Quorum, q.Stream = f.flag("dir"), f.flag("quorum"), f.flag("stream")
@@ -120,13 +119,4 @@ func expiration(now time.Time, ttlSeconds uint64) int64 {
 		return 0
 	}
 	return now.UnixNano() + int64(ttlSeconds)*int64(time.Second)
-}
-
-// validUTF8 replaces each invalid byte, as the JSON of responses and snapshots does. Otherwise a
-// member that has loaded a snapshot would hold other bytes than one that has not.
-func validUTF8(s string) string {
-	if utf8.ValidString(s) {
-		return s
-	}
-	return string([]rune(s))
 }

@@ -1,11 +1,13 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"strconv"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -49,7 +51,8 @@ var keyCalls = sync.Pool{New: func() any { return new(keyCall) }}
 
 var errKeyCredentials = &v2store.Error{Code: v2store.Unauthorized, Cause: "Insufficient credentials"}
 
-func (v *v2) keys(w http.ResponseWriter, r *http.Request) {
+// keys serves /v2/keys. connected ends when the client closes the connection, or its sending side.
+func (v *v2) keys(connected context.Context, w http.ResponseWriter, r *http.Request) {
 	if !allow(w, r, http.MethodHead, http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete) {
 		return
 	}
@@ -80,7 +83,7 @@ func (v *v2) keys(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		v.metrics.failed.WithLabelValues(method, strconv.Itoa(v.failKey(w, err))).Inc()
 	case q.Wait:
-		v.watch(w, r, c)
+		v.watch(w, r.WithContext(connected), c)
 	default:
 		v.setIndexes(w, c.index)
 		c.body = append(c.body, '\n')
@@ -120,6 +123,12 @@ func (v *v2) runKey(r *http.Request, c *keyCall, change *audit.Record) (err erro
 	}
 	if err := c.authorize(r); err != nil {
 		return err
+	}
+	if c.writes() {
+		v2store.MarkExact(&c.LegacyRequest)
+	}
+	if !utf8.ValidString(c.Path) || !utf8.ValidString(c.PrevValue) {
+		v.server.Resolve(&c.LegacyRequest)
 	}
 	switch {
 	case c.writes():
@@ -179,16 +188,17 @@ func (v *v2) watch(w http.ResponseWriter, r *http.Request, c *keyCall) {
 		_ = control.SetWriteDeadline(time.Time{}) // HTTP/2 has none
 		select {
 		case <-c.watcher.Ready():
-		case <-r.Context().Done():
-			return
+		case <-r.Context().Done(): // a client that has only half-closed still gets what is waiting
 		case <-v.server.Done():
 			return
 		}
 		if c.who = v.identify(r, false); c.authorize(r) != nil {
 			return
 		}
+		gone := r.Context().Err() != nil
 		var events []*v2store.Event
 		events, more = c.watcher.Take()
+		more = more && !gone
 		for _, e := range events {
 			if _, err := out.Write(append(e.AppendJSON(nil), '\n')); err != nil {
 				return

@@ -31,6 +31,7 @@ type V2API struct{ V2 }
 // API sets the mode and returns the whole v2 API.
 func (v V2) API(mode V2Mode) V2API {
 	v.h.v2.mode.Store(int32(mode))
+	v.h.v2.warning.Do(func() { v.h.Go(v.h.v2.warnWhenOpen) })
 	return V2API{v}
 }
 
@@ -54,6 +55,14 @@ func (v V2API) Stats() *v2stats.Recorder { return &v.h.v2.stats }
 
 // CatchUp waits until this member has applied all that is committed.
 func (v V2API) CatchUp(ctx context.Context) error { return v.h.LinearizableReadNotify(ctx) }
+
+// Resolve leads a request to data whose bytes were replaced; see [v2store.Store.Resolve]. Beside etcd
+// it does nothing, so that a request means the same at every member.
+func (v V2API) Resolve(r *api.LegacyRequest) {
+	if len(v.h.Machine().Rules().Etcd) == 0 {
+		v.h.v2.hub.Store().Resolve(r)
+	}
+}
 
 // Write proposes a PUT, POST or DELETE and waits for its event.
 func (v V2API) Write(ctx context.Context, r *api.LegacyRequest) (*v2store.Event, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -44,6 +45,8 @@ type v2Service struct {
 	mode  atomic.Int32 // a V2Mode
 	stats v2stats.Recorder
 	wake  chan struct{}
+
+	warning sync.Once // starts warnWhenOpen
 
 	// lastEntry is the index of the last v2 entry that a snapshot may still have to cover.
 	lastEntry atomic.Uint64

@@ -49,6 +49,8 @@ type V2Store struct {
 	Complete bool     `json:"complete"`
 	Hidden   []string `json:"hidden,omitempty"`
 	AuthLost bool     `json:"authLost,omitempty"` // v2 authentication was on, and is off after a restore
+	// Garbled counts the entries in which etcd replaced bytes that are not UTF-8.
+	Garbled int `json:"garbled,omitempty"`
 
 	Matches []string `json:"matches"` // endpoints of the live members that had the same data
 }
@@ -72,6 +74,9 @@ func (v *V2Store) omits() string {
 	text := "etcd does not list hidden v2 keys, so the backup has only those below " + strings.Join(v.Hidden, ", ")
 	if v.AuthLost {
 		text += "; it has no v2 users or roles, so v2 authentication is OFF after a restore"
+	}
+	if v.Garbled > 0 {
+		text += "; etcd replaced the bytes that are not UTF-8 in " + counted(int64(v.Garbled), "v2 key")
 	}
 	return text
 }
@@ -118,6 +123,7 @@ func (t *taking) takeV2(ctx context.Context) ([]byte, error) {
 	sum := sha256.Sum256(data)
 	t.m.V2 = &V2Store{Size: int64(len(data)), SHA256: hex.EncodeToString(sum[:]), Taken: time.Now().UTC().Truncate(time.Second),
 		Index: tree.Index, Keys: int64(len(tree.Entries)), Complete: tree.Complete, Hidden: tree.Hidden, AuthLost: tree.AuthOn && !tree.Complete, Matches: matches}
+	t.m.V2.Garbled = len(tree.Garbled())
 	return data, nil
 }
 

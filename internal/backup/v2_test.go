@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -103,6 +104,49 @@ func TestV2(t *testing.T) {
 			commandSays(t, 0, "prune --keep monthly=1 --archive "+dir)
 			if left := names(t, dir); len(left) != 3 {
 				t.Errorf("after prune: %v", left)
+			}
+		})
+	}
+}
+
+// TestV2_bytes: a backup from Theseus keeps bytes that are not UTF-8. One from etcd cannot, but says so,
+// and keeps every key.
+func TestV2_bytes(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		from cluster.Binary
+		says string
+		want []string
+	}{
+		"from etcd":    {cluster.Etcd(t, "3.5"), "not UTF-8 in 2 v2 keys", []string{"/\uFFFD=first\uFFFD", "/\uFFFD~=second"}},
+		"from Theseus": {cluster.Theseus(t), "2 v2 keys, equal on 1 live member\n", []string{"/\xe8=first\xff", "/\xe9=second"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := cluster.Options{Binary: c.from, Args: []string{"--enable-v2"}}
+			m, dir := cluster.New(t, o).Members[0], t.TempDir()
+			putV2(t, m, "/\xe8", url.Values{"value": {"first\xff"}})
+			putV2(t, m, "/\xe9", url.Values{"value": {"second"}})
+			commandSays(t, 0, "take --cluster c --endpoints "+m.ClientURL()+" --archive "+dir, c.says)
+			o.Binary = cluster.Theseus(t)
+			restored := cluster.Prepare(t, o)
+			r := restored.Members[0]
+			commandSays(t, 0, "restore --archive "+dir+" --initial-cluster "+restored.InitialCluster()+" --data-dir "+r.Dir)
+			r.Start()
+			r.WaitHealthy()
+			tree, err := v2Of(r).Read(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			var got []string
+			for _, e := range tree.Entries {
+				got = append(got, strings.TrimRight(e.Key, "0123456789")+"="+e.Value)
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("restored %q, want %q", got, c.want)
+			}
+			if _, err := v2Of(r).Key(t.Context(), http.MethodGet, "/\xe8", nil); err != nil {
+				t.Error(err)
 			}
 		})
 	}

@@ -181,6 +181,11 @@ func (a Accounts) Allows(u *User, to Access) bool {
 	})
 }
 
+// Open reports whether a client without credentials may read or write all keys.
+func (a Accounts) Open() bool {
+	return !a.Enabled() || a.Allows(nil, Access{Key: "/"}) || a.Allows(nil, Access{Key: "/", Write: true})
+}
+
 func (to Access) matches(pattern string) bool {
 	if prefix, ok := strings.CutSuffix(pattern, "*"); ok {
 		return strings.HasPrefix(to.Key, prefix)

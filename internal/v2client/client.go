@@ -85,6 +85,8 @@ type Response struct {
 	Node     *Node  `json:"node"`
 	PrevNode *Node  `json:"prevNode"`
 	Index    uint64 `json:"-"` // the X-Etcd-Index header
+	// Replaced says that the member put U+FFFD in the place of bytes that are not UTF-8.
+	Replaced bool `json:"-"`
 }
 
 // Error is a refusal by /v2/keys.
@@ -218,7 +220,14 @@ func (r Reply) Key() (*Response, error) {
 		return nil, errors.New("decode the v2 response: a node is missing")
 	}
 	resp.Index, _ = strconv.ParseUint(r.Header.Get("X-Etcd-Index"), 10, 64) // 0 without the header
+	resp.Replaced = hasReplacedBytes(r.Body)
 	return resp, nil
+}
+
+// hasReplacedBytes relies on Go's JSON encoder, which escapes U+FFFD only where it replaces a byte.
+func hasReplacedBytes(body []byte) bool {
+	escape := []byte(`\ufffd`)
+	return bytes.Contains(body, escape) && bytes.Contains(bytes.ReplaceAll(body, []byte(`\\`), []byte(" ")), escape)
 }
 
 // whole reports whether n and everything below it are not null.

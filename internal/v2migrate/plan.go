@@ -10,11 +10,14 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/v2store"
 	"theseus/internal/v2tree"
 )
 
 // maxPairBytes is etcd's default request limit of 1.5 MiB, less room for the transaction.
 const maxPairBytes = 3<<19 - 16<<10
+
+const garbledFix = "rewrite the key as UTF-8, or upgrade a member to Theseus and run the command again"
 
 // State is how a v3 key relates to its v2 key.
 type State string
@@ -68,6 +71,11 @@ func (p *Plan) Count(s State) (n int) {
 // mapTree lists the keys below from with their v3 names. All start as Missing or TooLarge.
 func mapTree(t *v2tree.Tree, from, to string, now time.Time) (*Plan, error) {
 	p := &Plan{From: from, To: to, Keys: []Key{}, Complete: t.Complete, Auth: t.HasAuth(), authOn: t.AuthOn}
+	for _, e := range t.Garbled() {
+		if v2tree.Under(e.Key, v2store.Replaced(from)) {
+			return nil, fmt.Errorf("%q has bytes that are not UTF-8, which etcd does not return: %s", e.Key, garbledFix)
+		}
+	}
 	ends, filled := map[string]time.Time{}, map[string]bool{}
 	for _, e := range t.Entries { // a directory sorts before its contents
 		end := ends[path.Dir(e.Key)]

@@ -11,6 +11,18 @@ import (
 	"theseus/internal/v2tree"
 )
 
+// TestMapTreeRefusesReplacedBytes: copying them would store other data, and --remove would lose the original.
+func TestMapTreeRefusesReplacedBytes(t *testing.T) {
+	tree := &v2tree.Tree{Replaced: true, Entries: []v2tree.Entry{
+		{Key: "/name/caf\uFFFD/k"}, {Key: "/plain/k"}, {Key: "/value/k", Value: "\uFFFD"},
+	}}
+	for from, refused := range map[string]bool{"/": true, "/name/caf\xe9": true, "/value": true, "/plain": false} {
+		if _, err := mapTree(tree, from, "/new", time.Now()); (err != nil) != refused {
+			t.Errorf("from %q: %v", from, err)
+		}
+	}
+}
+
 func TestMapTree(t *testing.T) {
 	now := time.Unix(2e9, 0)
 	in := func(ms time.Duration) time.Time { return now.Add(ms * time.Millisecond) }

@@ -140,8 +140,9 @@ func (s *Store) create(action Action, p, value string, r *api.LegacyRequest, ref
 	s.index++
 	now := s.hub.now()
 	e := &Event{Action: action, Refresh: refresh}
+	exact := r.Stream // see MarkExact
 	if rest == "" {
-		e.PrevNode = at.view(now)
+		e.PrevNode, exact = at.view(now), at.exactAfter(r, refresh)
 		s.unlink(at, nil)
 	}
 	n := &node{path: p, value: value, created: s.index, modified: s.index}
@@ -151,14 +152,15 @@ func (s *Store) create(action Action, p, value string, r *api.LegacyRequest, ref
 	if r.Expiration >= oldestExpiry {
 		n.expires = r.Expiration
 	}
-	s.link(s.makeParents(p, s.index), n)
+	n.exact = exact
+	s.link(s.makeParents(p, s.index, r.Stream), n)
 	e.Node = n.view(now)
 	s.publish(e)
 	return e, nil
 }
 
 // makeParents returns the directory of p, making what is missing of it. No key may be in the way.
-func (s *Store) makeParents(p string, index uint64) *node {
+func (s *Store) makeParents(p string, index uint64, exact bool) *node {
 	dir, rest := s.descend(p)
 	for {
 		name, below, more := strings.Cut(rest, "/")
@@ -166,6 +168,7 @@ func (s *Store) makeParents(p string, index uint64) *node {
 			return dir
 		}
 		child := newDir(strings.Clone(p[:len(p)-len(rest)+len(name)]), index)
+		child.exact = exact
 		s.link(dir, child)
 		dir, rest = child, below
 	}
@@ -179,6 +182,7 @@ func (s *Store) update(action Action, n *node, r *api.LegacyRequest, refresh boo
 	if !n.isDir() {
 		n.modified = s.index
 	}
+	n.exact = n.exactAfter(r, refresh)
 	if !refresh {
 		s.bytes -= n.size()
 		n.value = r.Val
@@ -203,6 +207,7 @@ func (s *Store) remove(action Action, n *node) *Event {
 		Node: Node{Path: n.path, Dir: n.isDir(), CreatedIndex: n.created, ModifiedIndex: s.index},
 	}
 	s.unlink(n, func(p string) { s.hub.notifyGone(e, p) })
+	s.keepDistinct(n)
 	s.publish(e)
 	return e
 }

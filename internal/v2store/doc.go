@@ -3,7 +3,7 @@
 //
 // The tree has three parts: /0 is the membership, /1 ([KeysDir]) holds the keys of users, and
 // /2 ([AuthDir]) holds v2 users and roles. All paths in this package are full paths; only the
-// JSON for clients drops the /1.
+// JSON for clients drops the /1. Names and values are bytes, and need not be UTF-8.
 //
 // A [Store] is a deterministic state machine. One goroutine gives it the committed requests
 // through [Store.Apply], and any goroutine may read. Keys expire only when a SYNC request brings

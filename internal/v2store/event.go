@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // Action is the kind of a request or event.
@@ -38,6 +39,7 @@ type Node struct {
 	Expires                     int64 // Unix nanoseconds; 0 is never
 	TTL                         int64 // seconds that were left; only events have it
 	CreatedIndex, ModifiedIndex uint64
+	Exact                       bool // its U+FFFD replaces no other byte; only [Store.Entries] sets it
 }
 
 // Event is one change. Events are shared, and never modified.
@@ -158,11 +160,16 @@ var escapeBytes = func() (extra [256]uint8) {
 	return extra
 }()
 
-// quotedLen is at least the length of valid UTF-8 in JSON, without the quotes.
+// quotedLen is at least the length of a string in a snapshot, without the quotes.
 func quotedLen(s string) int {
 	n := len(s)
 	for i := range len(s) {
 		n += int(escapeBytes[s[i]])
+	}
+	if !utf8.ValidString(s) {
+		for i := firstInvalid(s); i >= 0; i = firstInvalid(s) {
+			n, s = n+len(`\udc80`)-1, s[i+1:]
+		}
 	}
 	return n
 }

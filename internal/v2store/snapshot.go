@@ -28,6 +28,7 @@ type savedNode struct {
 	ExpireTime                  string
 	Value                       string
 	Children                    map[string]*savedNode // null for a key
+	Exact                       bool                  // etcd ignores it
 }
 
 type savedQueue struct{ Events []*savedEvent }
@@ -49,7 +50,7 @@ type savedEventNode struct {
 // Parse reads the JSON of a Raft snapshot of any etcd or Theseus release.
 func Parse(data []byte) (*Store, error) {
 	var saved savedStore
-	if err := json.Unmarshal(data, &saved); err != nil {
+	if err := json.Unmarshal(protect(data), &saved); err != nil {
 		return nil, fmt.Errorf("decode v2 store: %w", err)
 	}
 	if saved.Root == nil || saved.Root.Children == nil {
@@ -81,7 +82,10 @@ func (s *Store) load(dir *node, saved *savedNode) {
 		if child == nil || name == "" || name == "." || name == ".." || strings.Contains(name, "/") {
 			continue
 		}
-		n := &node{path: path.Join(dir.path, name), value: child.Value, created: child.CreatedIndex, modified: child.ModifiedIndex}
+		n := &node{
+			path: path.Join(dir.path, unprotect(name)), value: unprotect(child.Value), exact: child.Exact,
+			created: child.CreatedIndex, modified: child.ModifiedIndex,
+		}
 		if at, err := time.Parse(time.RFC3339Nano, child.ExpireTime); err == nil {
 			n.expires = nanosOf(at)
 		}
@@ -126,7 +130,8 @@ func (n *savedEventNode) node() Node {
 		return Node{}
 	}
 	return Node{
-		Path: n.Key, Value: n.Value, Dir: n.Dir, Expires: nanosOf(n.Expiration), TTL: n.TTL, CreatedIndex: n.CreatedIndex, ModifiedIndex: n.ModifiedIndex,
+		Path: unprotect(n.Key), Value: unprotect(n.Value), Dir: n.Dir, Expires: nanosOf(n.Expiration), TTL: n.TTL,
+		CreatedIndex: n.CreatedIndex, ModifiedIndex: n.ModifiedIndex,
 	}
 }
 
@@ -160,11 +165,14 @@ func (s *Store) Snapshot(cluster []Node) []byte {
 }
 
 func (n *node) appendSaved(b []byte) []byte {
-	b = appendString(append(b, `{"Path":`...), n.path)
+	b = appendSavedString(append(b, `{"Path":`...), n.path)
 	b = strconv.AppendUint(append(b, `,"CreatedIndex":`...), n.created, 10)
 	b = strconv.AppendUint(append(b, `,"ModifiedIndex":`...), n.modified, 10)
 	b = appendTime(append(b, `,"ExpireTime":`...), n.expires)
-	b = appendString(append(b, `,"Value":`...), n.value)
+	b = appendSavedString(append(b, `,"Value":`...), n.value)
+	if n.savedExact() {
+		b = append(b, `,"Exact":true`...)
+	}
 	if !n.isDir() {
 		return append(b, `,"Children":null}`...)
 	}
@@ -173,7 +181,7 @@ func (n *node) appendSaved(b []byte) []byte {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = n.children[name].appendSaved(append(appendString(b, name), ':'))
+		b = n.children[name].appendSaved(append(appendSavedString(b, name), ':'))
 	}
 	return append(b, "}}"...)
 }
@@ -209,9 +217,9 @@ func (n *Node) appendSaved(b []byte, withValue bool) []byte {
 	if n.Path == "" {
 		return append(b, "null"...)
 	}
-	b = append(appendString(append(b, `{"key":`...), n.Path), `,"value":`...)
+	b = append(appendSavedString(append(b, `{"key":`...), n.Path), `,"value":`...)
 	if withValue && !n.Dir {
-		b = appendString(b, n.Value)
+		b = appendSavedString(b, n.Value)
 	} else {
 		b = append(b, "null"...)
 	}
@@ -236,7 +244,9 @@ func (s *Store) Entries(dir string) []Node {
 }
 
 func (n *node) appendEntries(all []Node) []Node {
-	all = append(all, n.view(0))
+	e := n.view(0)
+	e.Exact = n.savedExact()
+	all = append(all, e)
 	for _, name := range n.names() {
 		all = n.children[name].appendEntries(all)
 	}
@@ -265,9 +275,9 @@ func FromEntries(index uint64, entries []Node) (*Store, error) {
 }
 
 func (s *Store) insert(e Node) {
-	n := &node{path: e.Path, value: e.Value, created: e.CreatedIndex, modified: e.ModifiedIndex, expires: e.Expires}
+	n := &node{path: e.Path, value: e.Value, created: e.CreatedIndex, modified: e.ModifiedIndex, expires: e.Expires, exact: e.Exact}
 	if e.Dir {
 		n.value, n.children = "", map[string]*node{}
 	}
-	s.link(s.makeParents(e.Path, e.CreatedIndex), n)
+	s.link(s.makeParents(e.Path, e.CreatedIndex, e.Exact), n)
 }

@@ -51,6 +51,7 @@ type node struct {
 	created, modified uint64
 	expires           int64            // Unix nanoseconds; 0 is never
 	children          map[string]*node // nil for a key
+	exact             bool             // see [Store.Resolve]
 }
 
 func newDir(p string, index uint64) *node {

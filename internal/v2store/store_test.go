@@ -244,13 +244,14 @@ func FuzzStore(f *testing.F) {
 	}
 	f.Add(s.Snapshot(nil), "DELETE", "/1/a", "", int64(0))
 	f.Add(s.Snapshot(nil), "POST", "1/a/../q", "v", now)
+	f.Add(s.Snapshot(nil), "PUT", "/1/\xe9/\x00e9", "\\\xff\\udc80\uFFFD", now)
 	f.Add([]byte(`{"Root":{"Children":{"1":{"Value":"x"},"..":{}}},"WatcherHub":{"EventHistory":{"Queue":{"Events":[null,{}]}}}}`), "PUT", "/1/k", "v", int64(-1))
 	f.Fuzz(func(t *testing.T, data []byte, method, p, value string, expires int64) {
 		s, err := Parse(data)
 		if err != nil {
 			return
 		}
-		r := api.LegacyRequest{Method: method, Path: string([]rune(p)), Val: string([]rune(value)), Expiration: expires, Recursive: true}
+		r := api.LegacyRequest{Method: method, Path: p, Val: value, Expiration: expires, Recursive: true}
 		if s.Admit(&r, 1<<20) != nil {
 			return
 		}

@@ -61,7 +61,7 @@ func (s Source) list(ctx context.Context) (*Tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Tree{Since: root.Index, Index: root.Index}
+	t := &Tree{Since: root.Index, Index: root.Index, Replaced: root.Replaced}
 	for _, n := range root.Node.Nodes {
 		t.Entries = appendNode(t.Entries, n)
 	}
@@ -84,6 +84,7 @@ func (s Source) list(ctx context.Context) (*Tree, error) {
 			return nil, err
 		}
 		t.Entries, t.Index = appendNode(t.Entries, r.Node), max(t.Index, r.Index)
+		t.Replaced = t.Replaced || r.Replaced
 	}
 	t.Entries = sorted(t.Entries)
 	t.AuthOn, _ = s.AuthEnabled(ctx) // a member without a cluster version refuses the question

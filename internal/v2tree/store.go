@@ -13,13 +13,14 @@ func (t *Tree) Encode() ([]byte, error) {
 	add := func(dir string, entries []Entry) {
 		for _, e := range entries {
 			n := v2store.Node{Path: dir + e.Key, Value: e.Value, Dir: e.Dir, CreatedIndex: e.Created, ModifiedIndex: e.Modified}
+			n.Exact = e.Exact
 			if !e.Expires.IsZero() {
 				n.Expires = e.Expires.UnixNano()
 			}
 			nodes = append(nodes, n)
 		}
 	}
-	add(v2store.KeysDir, t.Entries)
+	add(v2store.KeysDir, distinct(t.Entries))
 	add(v2store.AuthDir, t.Auth)
 	s, err := v2store.FromEntries(t.Index, nodes)
 	if err != nil {
@@ -45,6 +46,7 @@ func Decode(data []byte) (*Tree, error) {
 func below(s *v2store.Store, dir string) (all []Entry) {
 	for _, n := range s.Entries(dir) {
 		e := Entry{Key: n.Path[len(dir):], Value: n.Value, Dir: n.Dir, Created: n.CreatedIndex, Modified: n.ModifiedIndex}
+		e.Exact = n.Exact
 		if n.Expires != 0 {
 			e.Expires = time.Unix(0, n.Expires).UTC()
 		}

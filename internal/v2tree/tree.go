@@ -24,6 +24,7 @@ type Entry struct {
 	Dir               bool
 	Created, Modified uint64    // v2 indexes
 	Expires           time.Time // zero: never
+	Exact             bool      // as in v2store.Node
 }
 
 // Tree is the v2 data of one member.
@@ -39,6 +40,8 @@ type Tree struct {
 
 	Complete bool     // it has all hidden keys, and the users and roles
 	Hidden   []string // if not Complete, the hidden paths that were looked up by name
+
+	Replaced bool // the member replaced bytes in its responses; see Garbled
 }
 
 // Empty reports whether the tree has neither keys nor authentication data.
@@ -72,8 +75,15 @@ func (t *Tree) covers(key string) bool {
 // sorted orders entries by key, and drops duplicates and canary keys.
 func sorted(all []Entry) []Entry {
 	all = slices.DeleteFunc(all, func(e Entry) bool { return strings.HasPrefix(e.Key, CanaryPrefix) })
-	slices.SortStableFunc(all, func(a, b Entry) int { return cmp.Compare(a.Key, b.Key) })
-	return slices.CompactFunc(all, func(a, b Entry) bool { return a.Key == b.Key })
+	slices.SortStableFunc(all, func(a, b Entry) int {
+		if a.Key == b.Key && ambiguous(a.Key) {
+			return cmp.Compare(a.Created, b.Created)
+		}
+		return cmp.Compare(a.Key, b.Key)
+	})
+	return slices.CompactFunc(all, func(a, b Entry) bool {
+		return a.Key == b.Key && (a.Created == b.Created || !ambiguous(a.Key))
+	})
 }
 
 // simultaneous reports whether two trees show the same moment.
@@ -87,16 +97,17 @@ func simultaneous(a, b *Tree) bool {
 // But an entry that was last modified before earlier was read must be in earlier, unchanged.
 // The description names no value, because values can be secrets.
 func Unexplained(earlier, later *Tree) string {
-	exact := simultaneous(earlier, later)
+	exact, match := simultaneous(earlier, later), earlier.matcher()
 	for _, e := range later.Entries {
 		if !exact && e.Modified > earlier.Since || !earlier.covers(e.Key) {
 			continue
 		}
-		old, ok := earlier.Find(e.Key)
+		old, ok := match(e)
 		switch {
+		case e.Dir && ambiguous(e.Key) && (!ok || old.Created != e.Created): // merged; its keys are compared
 		case !ok:
 			return fmt.Sprintf("only one has %q", e.Key)
-		case old.Dir != e.Dir || old.Value != e.Value:
+		case old.Dir != e.Dir || !alike(old.Value, e.Value):
 			return fmt.Sprintf("%q has different values", e.Key)
 		case old.Created != e.Created || old.Modified != e.Modified:
 			return fmt.Sprintf("%q has indexes %d/%d and %d/%d", e.Key, old.Created, old.Modified, e.Created, e.Modified)

@@ -1,6 +1,7 @@
 package interop
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -122,7 +123,7 @@ func v2Pick[T any](d *v2Differential, of ...T) T { return of[d.IntN(len(of))] }
 func (d *v2Differential) key() string {
 	key := "/t"
 	for range v2Pick(d, 0, 1, 1, 1, 1, 2, 2, 2, 3) {
-		key += "/" + v2Pick(d, "a", "a", "b", "ab", "_h", "%C3%A9%20%3C")
+		key += "/" + v2Pick(d, "a", "a", "b", "ab", "_h", "%C3%A9%20%3C", "%E9", "%E8", "%EF%BF%BD")
 	}
 	return key
 }
@@ -134,7 +135,7 @@ func (d *v2Differential) keyCall() v2Call {
 			form.Set(name, v2Pick(d, values...))
 		}
 	}
-	values := []string{"x", "x", "y", "", "\"<é>\n&\u2028"}
+	values := []string{"x", "x", "y", "", "\"<é>\n&\u2028", "\xe9", "\xe8", "\uFFFD"}
 	if maybe(6, "refresh", "true", "true", "false"); form.Get("refresh") == "true" {
 		form.Set("ttl", "5000")
 	} else if d.IntN(4) > 0 {
@@ -192,9 +193,11 @@ func (d *v2Differential) keysRound(expire bool) {
 // events reads a watch up to its end, or a stream up to the last write of its own key.
 func (d *v2Differential) events(r v2Reply) (all string) {
 	defer r.Body.Close()
+	key, err := json.Marshal(strings.TrimPrefix(r.Request.URL.Path, "/v2/keys"))
+	must(d.t, err)
 	for {
 		line, err := r.in.ReadString('\n')
-		if all += line; err != nil || strings.Contains(line, `"node":{"key":"`+strings.ReplaceAll(strings.TrimPrefix(r.Request.URL.Path, "/v2/keys"), "<", `\u003c`)+`","value":"end"`) {
+		if all += line; err != nil || strings.Contains(line, `"node":{"key":`+string(key)+`,"value":"end"`) {
 			return all
 		}
 	}
@@ -218,6 +221,7 @@ func (d *v2Differential) routes() {
 		`PUT /v2/auth/users/u {"user":"other"}`, `PUT /v2/auth/roles/r {"role":"other"}`,
 		"PATCH /v2/members", "GET /v2/members/zz", "DELETE /v2/members", "DELETE /v2/members/zz", "DELETE /v2/members/abc", "POST /v2/members a=b", "POST /v2/members {}",
 		`POST /v2/members {"peerURLs":["ftp://a:1"]}`, `PUT /v2/members/abc {"peerURLs":["http://127.0.0.1:1"]}`, "POST /v2/stats/self", "PUT /v2/machines",
+		"PUT /v2/auth/users/%E9 {\"user\":\"\xe9\",\"password\":\"p\"}", "GET /v2/auth/users/%E9", "DELETE /v2/auth/roles/%E9",
 	} {
 		words := append(strings.Fields(line), "")
 		d.same(v2Call{method: words[0], path: words[1], body: words[2]})
@@ -227,7 +231,7 @@ func (d *v2Differential) routes() {
 func (d *v2Differential) accountCall() v2Call {
 	user, role := v2Pick(d, "ann", "bob"), v2Pick(d, "r1", "r1", "r2", "guest", "root")
 	patterns := func() string {
-		return v2Pick(d, `[]`, `null`, `["/t/a*"]`, `["/t/b","/t/a*"]`, `["/t/*"]`, `["/t"]`)
+		return v2Pick(d, `[]`, `null`, `["/t/a*"]`, `["/t/b","/t/a*"]`, `["/t/*"]`, `["/t"]`, "[\"/t/\xe9*\"]")
 	}
 	kv := func() string { return fmt.Sprintf(`{"kv":{"read":%s,"write":%s}}`, patterns(), patterns()) }
 	switch d.IntN(10) {
@@ -249,7 +253,7 @@ func (d *v2Differential) permissions(requests uint64) {
 	for _, c := range []v2Call{
 		{method: "PUT", path: "/v2/auth/users/root", body: `{"user":"root","password":"p"}`},
 		{method: "PUT", path: "/v2/auth/users/cat", body: `{"user":"cat","password":"p","roles":["cats"]}`},
-		{method: "PUT", path: "/v2/auth/roles/cats", body: `{"role":"cats","permissions":{"kv":{"read":["/t/b","/t/a*"],"write":["/t/a/*","/t/ab"]}}}`},
+		{method: "PUT", path: "/v2/auth/roles/cats", body: `{"role":"cats","permissions":{"kv":{"read":["/t/b","/t/a*"],"write":["/t/a/*","/t/ab","/t/\ufffd*"]}}}`},
 		{method: "DELETE", path: "/v2/auth/roles/guest"},
 		{method: "PUT", path: "/v2/auth/enable"},
 		{method: "GET", path: "/v2/keys"},

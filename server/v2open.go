@@ -1,0 +1,32 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"theseus/internal/v2auth"
+	"theseus/internal/wait"
+)
+
+// v2OpenEvery is how often a running member looks whether its v2 API has become open.
+const v2OpenEvery = 5 * time.Second
+
+// warnWhenOpen warns at start, and whenever it becomes true later, that v3 authentication is on while
+// anyone can use the v2 API.
+func (v *v2Service) warnWhenOpen(ctx context.Context) {
+	select {
+	case <-v.s.Ready():
+	case <-ctx.Done():
+		return
+	}
+	for warned := false; ctx.Err() == nil; wait.Pause(ctx, v2OpenEvery) {
+		open := v.s.state.Auth().Enabled() && v.served() && v2auth.Accounts{Store: v.hub.Store()}.Open()
+		if open && !warned {
+			v.s.log.Warn("v3 authentication is on, but the v2 API is open to anyone",
+				zap.String("fix", "set --enable-v2=false, or enable v2 authentication and revoke /* from the guest role"))
+		}
+		warned = open
+	}
+}
