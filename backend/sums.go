@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
+	"theseus/internal/memory"
 	"theseus/internal/vfs"
 )
 
@@ -84,6 +85,7 @@ func (p *pageFile) load(o Options, c *checker) error {
 		p.resume(o, saved)
 		return nil
 	}
+	readInOrder(p.fd, c.size)
 	m, err := c.check()
 	if err != nil {
 		return err
@@ -117,6 +119,18 @@ func (p *pageFile) load(o Options, c *checker) error {
 		p.resume(o, saved)
 	}
 	return nil
+}
+
+// readInOrder reads a file into the page cache from start to end, as etcd does. The walk visits pages
+// in key order, which in a long-used file is random and would wait for the disk at every step. The
+// kernel keeps only its read-ahead window in flight, so other processes' syncs do not queue for long.
+func readInOrder(fd int, size int64) {
+	if size > 2*memory.Default("/") { // the server's heap may take the last third, and evict the pages again
+		return
+	}
+	if data, err := syscall.Mmap(fd, 0, int(size), syscall.PROT_READ, syscall.MAP_SHARED|syscall.MAP_POPULATE); err == nil {
+		_ = syscall.Munmap(data) // without any of this, the walk is only slower
+	}
 }
 
 // resume goes on from checksums that are of this file, and of its newest state or the one before.
