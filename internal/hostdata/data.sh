@@ -64,6 +64,15 @@ hand_over() {
 	esac
 }
 
+# Copies its input to its output, and syncs the uploaded database every 8 MiB at most. One sync of
+# gigabytes would hold up the WAL of a member that runs on this disk. The last line reports success.
+sync_in_steps() {
+	while counts=$(dd bs=65536 count=128 2>&1 >&3) && [ "${counts#0+0 }" = "$counts" ]; do
+		[ ! -f "$upload/member/snap/db" ] || sync "$upload/member/snap/db" || return
+	done 3>&1
+	: >"$upload/synced"
+}
+
 # Puts a whole copy of file $1 at $2, which may be on another file system.
 place() {
 	tmp=${2%/*}/.theseus.tmp
@@ -172,9 +181,11 @@ stage)
 	unmounted
 	discard
 	mkdir "$upload"
-	tar -xof - -C "$upload"
+	sync_in_steps | tar -xof - -C "$upload"
 	# tar takes a connection that ends between two files for the end of the archive.
 	[ -e "$upload/complete" ] || fail 1 "the upload ended early: run the command again"
+	[ -e "$upload/synced" ] || fail 1 "cannot sync the upload: check the disk, then run the command again"
+	rm "$upload/synced"
 	pick_owner
 	[ -z "$owner" ] || chown -R "$owner" "$upload"
 	if [ -n "$wal" ] && [ -d "$upload/member/wal" ]; then mv "$upload/member/wal" "$upload/wal"; fi

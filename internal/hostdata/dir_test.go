@@ -196,6 +196,26 @@ for c in mv rm ln mkdir tar; do eval "$c() { change $c \"\$@\"; }"; done
 	}
 }
 
+func TestStageSyncsInSteps(t *testing.T) {
+	const steps = 4
+	db := strings.Repeat("x", steps*8<<20)
+	local, dir := tree{"member/snap/db": db}.write(t, t.TempDir()), t.TempDir()
+	d := neverStarted(t, host.Spec{}, dir, "--data-dir=d")
+	d.script = `sync() { case $1 in */db) return 1 ;; esac; }` + "\n" + dataScript
+	if err := d.Stage(t.Context(), "L", local); err == nil {
+		t.Error("a failed sync was ignored")
+	}
+	d.script = fmt.Sprintf(`sync() { case $1 in */db) echo >>%q ;; esac; }`, dir+"/syncs") + "\n" + dataScript
+	must(t, d.Stage(t.Context(), "L", local))
+	syncs, err := os.ReadFile(dir + "/syncs")
+	must(t, err)
+	staged, err := os.ReadFile(dir + "/d/.theseus-stage-L/member/snap/db")
+	must(t, err)
+	if len(syncs) < steps-1 || string(staged) != db {
+		t.Errorf("%d of %d bytes arrived, with %d syncs", len(staged), len(db), len(syncs))
+	}
+}
+
 // TestStartedInBetween keeps the data that a member has created between two steps, too.
 func TestStartedInBetween(t *testing.T) {
 	ctx, dir := t.Context(), tree{"d/member/snap/db": "first"}.write(t, t.TempDir())

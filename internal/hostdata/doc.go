@@ -9,5 +9,5 @@
 // repeated after the tool was killed or the host lost power. The state is kept in the data directory
 // (docs/format/datadir.md), so that every move of member/ is a rename, even on a mount point.
 //
-// The host needs a POSIX shell, tar, flock, cmp and stat, from GNU or BusyBox.
+// The host needs a POSIX shell, tar, dd, flock, cmp and stat, from GNU or BusyBox.
 package hostdata
