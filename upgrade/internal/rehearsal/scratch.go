@@ -69,7 +69,8 @@ type scratch struct {
 	members []Member
 	inv     *inventory.Inventory
 	hosts   map[string]host.Executor
-	guard   *guard // ends all of it if the tool is killed
+	guard   *guard        // ends all of it if the tool is killed
+	loading time.Duration // added to the limits of a start: see loadTime
 }
 
 // programs finds what each copy starts with: the production member's own program where
@@ -154,7 +155,7 @@ func makeScratch(o Options, m backup.Manifest, members []Member, t *sealed, limi
 	if err != nil {
 		return nil, fmt.Errorf("create a directory for the temporary cluster: %w", err)
 	}
-	s = &scratch{dir: dir, members: members, hosts: map[string]host.Executor{}}
+	s = &scratch{dir: dir, members: members, hosts: map[string]host.Executor{}, loading: loadTime(m.Size, len(members))}
 	guard, err := watch(dir, o.Keep)
 	if err != nil {
 		return nil, errors.Join(err, os.Remove(dir))
@@ -249,6 +250,13 @@ func loopbacks(n int) (hosts []string, err error) {
 	return hosts, nil
 }
 
+// loadTime is how long the copies may take to read their databases. They all start at once on one
+// machine, and etcd needs about 12 s of processor time for each GiB of 1 KiB values.
+func loadTime(dbBytes int64, members int) time.Duration {
+	const perMiB = time.Minute / 1024
+	return time.Duration(dbBytes>>20) * time.Duration(members) * perMiB
+}
+
 func (s *scratch) dataDir(m Member) string { return filepath.Join(s.dir, m.Name+".etcd") }
 
 // inventory makes the copy's own, and writes it beside the data for those who keep it.
@@ -268,7 +276,7 @@ func (s *scratch) inventory(o Options, t inventory.TLS, limits plan.Limits) erro
 		}
 	}
 	inv.Limits.Stall, inv.Limits.Stop = limits.Stall.String(), limits.Stop.String()
-	inv.Limits.Catchup = min(limits.Catchup, scratchCatchup).String()
+	inv.Limits.Catchup = min(limits.Catchup, scratchCatchup+s.loading).String()
 	for _, m := range s.members {
 		args := append([]string{m.Program}, m.words...)
 		own := []string{"--name", m.Name, "--data-dir", s.dataDir(m),
@@ -336,9 +344,9 @@ func (s *scratch) start(ctx context.Context, want version.Version) (unlike strin
 			return "", context.Cause(ctx)
 		case bad == "" && at == "":
 			return "", s.alone(ctx)
-		case bad == "" && waited > scratchVersion:
+		case bad == "" && waited > scratchVersion+s.loading:
 			return fmt.Sprintf("the copy has cluster version %s, the real cluster has %s", at, want.MinorString()), s.alone(ctx)
-		case bad != "" && waited > scratchServe:
+		case bad != "" && waited > scratchServe+s.loading:
 			return "", fmt.Errorf("the restored copy is still unhealthy after %s: %s", display.Short(waited), bad)
 		}
 		if name, said := s.ended(ctx); name != "" {
