@@ -318,7 +318,8 @@ func TestMeasure(t *testing.T) {
 	}{
 		{"1", plan.Stop, journal.Intent, 10}, {"1", plan.Stop, journal.Intent, 12}, {"1", plan.Stop, journal.Done, 13}, {"2", plan.Ready, journal.Done, 17},
 		{"3", plan.Stop, journal.Intent, 20}, {"3", plan.Stop, journal.Failed, 25},
-		{"3", plan.Stop, journal.Intent, 30}, {"3", plan.Stop, journal.Done, 31}, {"4", plan.Ready, journal.Done, 32}, {"5", plan.Ready, journal.Done, 90},
+		{"3", plan.Stop, journal.Intent, 30}, {"3", plan.Stop, journal.Done, 31}, {"4", plan.Ready, recordServing, 32},
+		{"4", plan.Ready, journal.Done, 80}, {"5", plan.Ready, journal.Done, 90},
 	} {
 		steps = append(steps, plan.Step{ID: x.id, Kind: x.kind, Member: "m"})
 		recs = append(recs, record{Kind: x.rec, Step: x.id, Time: time.Unix(x.at, 0)})

@@ -308,9 +308,14 @@ func (r *run) start(ctx context.Context, s plan.Step) (string, error) {
 // ready waits until the member is healthy, serves what it ought to, has caught up with
 // the leader, and has the same data as the others.
 func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
+	serving := false
 	text, views, err := r.check.ReadyViews(ctx, s.Member, func(v view) error {
 		if text := right(v, s.Target); text != "" {
 			return fmt.Errorf("%s runs the wrong version: %s", s.Member, text)
+		}
+		if !serving && glance.Trouble(v) == "" {
+			serving = true
+			_ = r.j.Append(record{Kind: recordServing, Step: s.ID}) // only the summary reads it
 		}
 		return nil
 	})

@@ -40,7 +40,7 @@ type MemberSummary struct {
 	Name    string  `json:"name"`
 	Version string  `json:"version"`
 	Moves   int     `json:"moves"`       // times that it was stopped and ready again
-	Down    float64 `json:"downSeconds"` // from being asked to end until ready, of all moves
+	Down    float64 `json:"downSeconds"` // from being asked to end until it served again, of all moves
 	Longest float64 `json:"longestSeconds"`
 	Ending  float64 `json:"endSeconds"` // of all moves, from being asked to end until it had ended
 }
@@ -86,6 +86,10 @@ func (r *run) finish(err error) Summary {
 	return s
 }
 
+// recordServing is the kind of record that ends a member's downtime. Its ready step goes on to
+// compare data, which takes minutes on a large store.
+const recordServing journal.Kind = "serving"
+
 // measure reads from the journal how long each member was away, and which backup there is.
 func measure(recs []record, steps []plan.Step, names []string) (out []MemberSummary, backup string) {
 	for _, n := range names {
@@ -108,9 +112,11 @@ func measure(recs []record, steps []plan.Step, names []string) (out []MemberSumm
 		case s.Kind == plan.Stop && rec.Kind == journal.Done && away && !ended[s.Member]:
 			out[i].Ending += rec.Time.Sub(since).Seconds()
 			ended[s.Member] = true
-		case s.Kind == plan.Ready && rec.Kind == journal.Done:
-			out[i].Moves++
-			if away { // else it was down before
+		case s.Kind == plan.Ready && (rec.Kind == recordServing || rec.Kind == journal.Done):
+			if rec.Kind == journal.Done {
+				out[i].Moves++
+			}
+			if away { // else it was down before, or is known to serve
 				down := rec.Time.Sub(since).Seconds()
 				out[i].Down, out[i].Longest = out[i].Down+down, max(out[i].Longest, down)
 			}
