@@ -12,7 +12,7 @@ LINT        := $(CURDIR)/build/tools/$(LINT_VERSION)/golangci-lint
 LINT_MODULES := . packaging test/browser
 GO_FILES     = git ls-files -z --cached --others --exclude-standard '*.go'
 
-.PHONY: help build run demo check fmt lint nerdctl systemd vet unit peers test prove interop-full interop-newest etcd-suite k8s-suite ecosystem archives browser k8s-apiserver fuzz mutants docs bench bench-quick bench-graphs bench-large bench-slow-disks bench-apiserver dist dist-check clean
+.PHONY: help build run demo check fmt lint nerdctl systemd vet unit peers test prove interop-full interop-newest etcd-suite k8s-suite ecosystem archives browser k8s-apiserver fuzz mutants docs bench bench-quick bench-graphs bench-large bench-slow-disks bench-upgrade bench-apiserver dist dist-check clean
 
 build: ## build the binary, build/theseus
 	CGO_ENABLED=0 $(GO) build -o build/theseus ./cmd/theseus
@@ -126,6 +126,9 @@ bench bench-quick bench-graphs bench-large: build peers ## benchmark against etc
 	@command -v h2load >/dev/null || { echo "bench: installing h2load (Debian's nghttp2-client)"; \
 		as=$$([ "$$(id -u)" = 0 ] || echo sudo); $$as apt-get update -qq && $$as apt-get install -y -q nghttp2-client; }
 	./build/theseus bench --peers build/peers $(BENCH)
+
+bench-upgrade: build peers ## upgrade and roll back three etcd 3.5 members with 2 GB each, under load; needs root (GB=0.2, ONLY=cold)
+	THESEUS_GB=$(GB) THESEUS_BINARY=$(CURDIR)/build/theseus $(GO) test -vet off -timeout 2h -run '^$$' -bench 'LargeUpgrade/$(ONLY)' -benchtime 1x ./test/upgrade
 
 bench-slow-disks: build peers ## count failed requests on slow disks beside etcd 3.7; needs strace (ONLY='^1 member' selects cells)
 	./build/theseus bench --peers build/peers --rounds 1 --against 3.7 --slow-disks --only '$(value ONLY)'

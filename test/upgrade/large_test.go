@@ -1,0 +1,173 @@
+package upgrade
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	bolt "go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
+
+	generator "theseus/load"
+	"theseus/test/cluster"
+)
+
+const (
+	keysPerGB  = 750_000 // three fill a 4 KiB page
+	valueBytes = 1100
+	logPerGB   = 10_000 // entries in the WAL, which every start reads
+	gapTarget  = 300 * time.Millisecond
+)
+
+// BenchmarkLargeUpgrade checks, upgrades and rolls back three etcd 3.5 members with THESEUS_GB
+// gigabytes each (default 2), and fails if a target is missed. docs/benchmarks.md has the method.
+func BenchmarkLargeUpgrade(b *testing.B) {
+	gb, err := strconv.ParseFloat(cmp.Or(os.Getenv("THESEUS_GB"), "2"), 64)
+	if err != nil || gb*keysPerGB < 1 {
+		b.Fatalf("THESEUS_GB=%s: want a positive number of gigabytes", os.Getenv("THESEUS_GB"))
+	}
+	db := filepath.Join(b.TempDir(), "db")
+	writeDatabase(b, db, int(gb*keysPerGB))
+	for _, cache := range []string{"warm", "cold"} {
+		b.Run(cache, func(b *testing.B) {
+			l := restoreLarge(b, db, int(gb*logPerGB))
+			for _, miss := range measureUpgrade(l, cache == "cold") {
+				b.Error(miss)
+			}
+		})
+	}
+}
+
+// measureUpgrade prints one table, and returns the targets that were missed.
+func measureUpgrade(l *live, cold bool) (missed []string) {
+	fmt.Printf("\n%s\n| step | took | requests | failed | in flight at a stopping etcd | longest write gap | stop | start | downtime |\n|%s\n",
+		l.t.Name(), strings.Repeat("---|", 9))
+	step := func(name string, do func()) observed {
+		o := observe(l, cold, do)
+		fmt.Printf("| %s | %.1f s | %d | %d | %d | %d ms | %s | %s | %s |\n", name, o.took.Seconds(), o.requests, len(o.failed),
+			o.inFlight, o.gap.Milliseconds(), seconds(o.stops), seconds(o.starts), seconds(o.downtimes))
+		return o
+	}
+	etcd := step("restart etcd", func() { restartAll(l) })
+	for _, verb := range []string{"check", "apply", "rollback"} {
+		var out []byte
+		o := step(verb, func() { out = runUnbounded(l, verb) })
+		before := len(missed)
+		if len(o.failed) > 0 {
+			missed = append(missed, fmt.Sprintf("%s: %d requests failed; the first: %s", verb, len(o.failed), o.failed[0]))
+		}
+		if o.gap > gapTarget {
+			missed = append(missed, fmt.Sprintf("%s: write gap of %s %s; the target is %s", verb, o.gap, o.gapAt, gapTarget))
+		}
+		if verb == "apply" && median(o.starts) > median(etcd.starts) {
+			missed = append(missed, fmt.Sprintf("a first start took %s, etcd's restart %s", median(o.starts), median(etcd.starts)))
+		}
+		if len(missed) > before {
+			l.t.Logf("%s:\n%s", verb, out)
+		}
+	}
+	return missed
+}
+
+// runUnbounded runs a subcommand that must succeed, however long it takes.
+func runUnbounded(l *live, verb string) []byte {
+	out, err := exec.CommandContext(l.t.Context(), l.bin, "upgrade", verb, "-f", l.file).CombinedOutput()
+	if err != nil {
+		l.t.Fatalf("%s: %v\n%s", verb, err, out)
+	}
+	return out
+}
+
+// restartAll restarts the members in turn, with the executors that the tool uses.
+func restartAll(l *live) {
+	hosts, err := l.inv.Hosts()
+	noError(l.t, err)
+	for _, m := range l.inv.Members {
+		h := hosts[m.Name]
+		noError(l.t, h.Stop(l.t.Context()))
+		noError(l.t, h.Start(l.t.Context()))
+		noError(l.t, h.Close())
+		l.healthy()
+	}
+}
+
+// writeDatabase writes an etcd database directly, which is much faster than through Raft. The keys
+// are created in random order, and the values do not compress.
+func writeDatabase(t testing.TB, path string, keys int) {
+	db, err := bolt.Open(path, 0o600, &bolt.Options{NoSync: true, NoFreelistSync: true, InitialMmapSize: keys * 2 * valueBytes})
+	noError(t, err)
+	random, rev := rand.NewChaCha8([32]byte{}), int64(1)
+	for batch := range slices.Chunk(rand.New(random).Perm(keys), 10_000) {
+		noError(t, db.Update(func(tx *bolt.Tx) error {
+			for _, name := range []string{"key", "meta", "members", "members_removed", "cluster"} {
+				_, err := tx.CreateBucketIfNotExists([]byte(name))
+				noError(t, err)
+			}
+			bucket, value := tx.Bucket([]byte("key")), make([]byte, valueBytes)
+			bucket.FillPercent = 1
+			for _, n := range batch {
+				rev++
+				_, _ = random.Read(value) // never fails
+				record, err := proto.Marshal(&mvccpb.KeyValue{Key: largeKey(n), Value: value, CreateRevision: rev, ModRevision: rev, Version: 1})
+				noError(t, err)
+				revision := binary.BigEndian.AppendUint64(nil, uint64(rev))
+				noError(t, bucket.Put(binary.BigEndian.AppendUint64(append(revision, '_'), 0), record))
+			}
+			return nil
+		}))
+	}
+	noError(t, db.Sync())
+	noError(t, db.Close())
+}
+
+func largeKey(n int) []byte {
+	return fmt.Appendf(nil, "/registry/pods/namespace-%03d/pod-%08d", n%1000, n)
+}
+
+// restoreLarge starts three etcd 3.5 members from db, and writes some entries to their log.
+func restoreLarge(t testing.TB, db string, entries int) *live {
+	l := prepare(t, "http")
+	for i := 1; i <= 3; i++ {
+		l.process(i, cluster.Etcd(t, "3.5"), "--quota-backend-bytes", strconv.FormatInt(64<<30, 10))
+		command, args := l.inv.Members[i-1].Host.Command, []string{"snapshot", "restore", db, "--skip-hash-check"}
+		for _, flag := range []string{"--name", "--data-dir", "--initial-cluster", "--initial-advertise-peer-urls"} {
+			args = append(args, flag, command[slices.Index(command, flag)+1])
+		}
+		if out, err := exec.Command(cluster.Peer(t, "3.5", "etcdutl"), args...).CombinedOutput(); err != nil {
+			t.Fatalf("restore: %v\n%s", err, out)
+		}
+	}
+	l.target(cluster.Theseus(t))
+	l.up()
+	c, value := l.client(), strings.Repeat("v", valueBytes)
+	const writers = 64
+	noError(t, generator.Loop(writers, generator.Counted(int64(entries)), func(w, n int) error {
+		_, err := c.Put(t.Context(), string(largeKey(n*writers+w)), value)
+		return err
+	}).Err)
+	return l
+}
+
+func median(all []time.Duration) time.Duration { return slices.Sorted(slices.Values(all))[len(all)/2] }
+
+// seconds formats one duration for each member.
+func seconds(all []time.Duration) string {
+	if len(all) == 0 {
+		return "-"
+	}
+	var texts []string
+	for _, d := range all {
+		texts = append(texts, fmt.Sprintf("%.1f", d.Seconds()))
+	}
+	return strings.Join(texts, ", ") + " s"
+}
