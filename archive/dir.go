@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"theseus/internal/pace"
 	"theseus/internal/vfs"
 )
 
@@ -120,7 +121,7 @@ func (d *dir) write(ctx context.Context, file string, content io.Reader) error {
 	if err != nil {
 		return err
 	}
-	if _, err = io.Copy(f, &ended{ctx, content}); err == nil {
+	if _, err = io.Copy(pace.Writer(f), &ended{ctx, content}); err == nil {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())

@@ -13,6 +13,7 @@ import (
 
 	"filippo.io/age"
 
+	"theseus/internal/pace"
 	"theseus/internal/textfile"
 )
 
@@ -105,7 +106,7 @@ func (s *sealed) Create(ctx context.Context, name string, content io.ReadSeeker)
 		return err
 	}
 	defer func() { _ = errors.Join(f.Close(), os.Remove(f.Name())) }()
-	err = s.seal(f, io.MultiReader(&small, &ended{ctx, content}))
+	err = s.seal(pace.Writer(f), io.MultiReader(&small, &ended{ctx, content}))
 	if err == nil {
 		_, err = f.Seek(0, io.SeekStart)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/hexid"
+	"theseus/internal/pace"
 	"theseus/internal/vfs"
 	"theseus/member"
 	"theseus/snap"
@@ -98,7 +99,7 @@ func (r *restoring) copyImage(to vfs.File) error {
 	from := r.stdin
 	if r.from != "-" || from == nil {
 		if info, err := r.fs.Stat(r.from); err != nil || info.Mode()&os.ModeNamedPipe == 0 {
-			return checkHash(r.fs, r.from, to)
+			return checkHash(r.fs, r.from, pace.Writer(to))
 		}
 		pipe, err := r.fs.OpenFile(r.from, os.O_RDONLY, 0)
 		if err != nil {
@@ -108,7 +109,7 @@ func (r *restoring) copyImage(to vfs.File) error {
 		from = pipe
 	}
 	// Only the size tells whether there is a checksum, so it is checked in the copy.
-	size, err := io.Copy(to, from)
+	size, err := io.Copy(pace.Writer(to), from)
 	if err != nil {
 		return fmt.Errorf("copy %s: %w", r.from, err)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/bytesize"
+	"theseus/internal/pace"
 	"theseus/internal/vfs"
 	"theseus/offline"
 )
@@ -174,7 +175,7 @@ func fetch(ctx context.Context, s archive.Store, name, to string, on *told) erro
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(io.MultiWriter(f, on), r)
+	_, err = io.Copy(io.MultiWriter(pace.Writer(f), on), r)
 	return errors.Join(err, f.Close())
 }
 

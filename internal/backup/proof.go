@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"theseus/backend"
+	"theseus/internal/pace"
+	"theseus/internal/vfs"
 	"theseus/mvcc"
 	"theseus/offline"
 )
@@ -17,7 +19,7 @@ const spareBytes = 64 << 20
 
 // scratch is a store that was restored from an image, as a member would be.
 type scratch struct {
-	dir                 string
+	dir, db             string
 	b                   *backend.Backend
 	kv                  *mvcc.Store
 	revision, compacted int64
@@ -50,12 +52,12 @@ func openScratch(ctx context.Context, dir, image string, v2 []byte, move bool) (
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	db := filepath.Join(data, "member", "snap", "db")
-	info, err := os.Stat(db)
+	s.db = filepath.Join(data, "member", "snap", "db")
+	info, err := os.Stat(s.db)
 	if err != nil {
 		return nil, fmt.Errorf("open the restored store: %w", err)
 	}
-	if s.b, err = backend.Open(backend.Options{Path: db, MapBytes: 2*info.Size() + spareBytes, NoSync: true}); err != nil {
+	if s.b, err = backend.Open(backend.Options{Path: s.db, MapBytes: 2*info.Size() + spareBytes, NoSync: true}); err != nil {
 		return nil, fmt.Errorf("open the restored store: %w", err)
 	}
 	if s.kv, err = mvcc.Open(s.b, mvcc.Options{ValueBudgetBytes: -1}); err != nil {
@@ -90,7 +92,7 @@ func (s *scratch) hash(compacted int64) (uint32, error) {
 func (s *scratch) close() error {
 	var err error
 	if s.b != nil {
-		err = s.b.Close()
+		err = errors.Join(s.b.Close(), pace.Remove(vfs.OS, s.db))
 	}
 	return errors.Join(err, os.RemoveAll(s.dir))
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"theseus/backend"
+	"theseus/internal/pace"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
@@ -52,6 +53,6 @@ func (a asker) saveSnapshot(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(to, from)
+	_, err = io.Copy(pace.Writer(to), pace.Reader(ctx, from))
 	return errors.Join(err, to.Close())
 }
