@@ -43,13 +43,14 @@ const (
 // peerHash is what another member says of its keys.
 type peerHash struct {
 	member member.Member
+	route  route
 	hash   peer.HashKV
 	err    error
 }
 
 // peerHashes asks all other members for their hash at a revision, and waits so long for
 // those that are at it.
-func (s *Healing) peerHashes(ctx context.Context, rev int64, patience time.Duration) []peerHash {
+func (s *Healing) peerHashes(ctx context.Context, r routes, rev int64, patience time.Duration) []peerHash {
 	var out []peerHash
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -58,7 +59,7 @@ func (s *Healing) peerHashes(ctx context.Context, rev int64, patience time.Durat
 			continue
 		}
 		wg.Go(func() {
-			h := s.peerHash(ctx, m, rev, patience)
+			h := s.peerHash(ctx, m, r.of(m.ID), rev, patience)
 			mu.Lock()
 			out = append(out, h)
 			mu.Unlock()
@@ -71,9 +72,16 @@ func (s *Healing) peerHashes(ctx context.Context, rev int64, patience time.Durat
 
 // peerHash waits a moment for a member that is a little behind, and longer for one that is
 // at its hash.
-func (s *Healing) peerHash(ctx context.Context, m member.Member, rev int64, patience time.Duration) peerHash {
+func (s *Healing) peerHash(ctx context.Context, m member.Member, by route, rev int64, patience time.Duration) peerHash {
 	for start := time.Now(); ; {
-		h := s.askHash(ctx, m, rev)
+		h := peerHash{member: m, err: errNotAsked}
+		switch {
+		case by == bySnapshot:
+			h = s.snapshotHash(ctx, m, rev)
+		case by == byRequest, by == byCache && s.caughtUp(ctx, m.PeerURLs):
+			h = s.askHash(ctx, m, rev)
+		}
+		h.route = by
 		rest := time.Duration(0)
 		switch took := time.Since(start); {
 		case errors.Is(h.err, api.ErrFutureRev) && took < behindFor:
@@ -141,13 +149,18 @@ const initialPolls = 5
 // nothing (see bare).
 func (s *Healing) initialPoll(ctx context.Context) (p *heal.Poll, confirmed bool, err error) {
 	how := urgent
+	// A member without keys may be about to receive a large store.
+	r := s.routes(ctx, s.small() && !s.bare(), notAsked)
+	if len(r) > 0 && !r.reachAny() {
+		return s.poll(mvcc.Hash{}, s.peerHashes(ctx, r, 0, 0)), false, nil
+	}
 	for range initialPolls {
 		mine, err := s.Hashes.take(ctx, 0, how)
 		if err != nil {
 			return nil, false, err
 		}
 		last := p
-		p = s.poll(mine, s.peerHashes(ctx, mine.HashRevision, 0))
+		p = s.poll(mine, s.peerHashes(ctx, r, mine.HashRevision, 0))
 		if p.Same() || last != nil && p.Confirms(last) {
 			return p, !p.Same() && !s.bare(), nil
 		}
@@ -176,14 +189,16 @@ func (s *Healing) compare(ctx context.Context, how urgency) (*heal.Poll, []peerH
 	if err := s.o.State.Now().Backend.Damage(); err != nil {
 		return nil, nil, err // the next thing is another database
 	}
+	suspicious := s.suspicious.Swap(false) || how == anew
+	r := s.routes(ctx, s.smallEverywhere(ctx), s.snapshots.route(time.Now(), suspicious))
 	mine, ok := s.Hashes.recent(s.o.State.Now(), s.o.Every/2)
-	if !ok || how == anew {
+	if (!ok || how == anew) && (len(r) == 0 || r.reachAny()) {
 		var err error
 		if mine, err = s.Hashes.take(ctx, 0, how); err != nil {
 			return nil, nil, err
 		}
 	}
-	peers := s.compareRevisions(ctx, mine, s.peerHashes(ctx, mine.HashRevision, hashPatience))
+	peers := s.compareRevisions(ctx, mine, s.peerHashes(ctx, r, mine.HashRevision, hashPatience))
 	p := s.poll(mine, peers)
 	s.checks.WithLabelValues(p.Result()).Inc()
 	for _, x := range peers {
@@ -412,17 +427,32 @@ func (s *Healing) CheckCompactions(ctx context.Context) {
 
 func (s *Healing) checkCompactions(ctx context.Context, agreed int64) int64 {
 	var all []mvcc.Hash
-	if s.o.State.Holding(func(st *state.Store) error { all = st.Machine.KV().CompactHashes(); return nil }) != nil {
+	var compacted int64
+	if s.o.State.Holding(func(st *state.Store) error {
+		all = st.Machine.KV().CompactHashes()
+		_, compacted = st.Machine.KV().Revision()
+		return nil
+	}) != nil {
 		return agreed
 	}
 	for _, h := range slices.Backward(all) {
 		if h.HashRevision <= agreed {
 			break
 		}
+		// An etcd member that has not kept the hash of its last compaction would compute it. For an
+		// earlier one it answers from memory or not at all.
+		forEtcd := notAsked
+		if h.HashRevision < compacted {
+			forEtcd = byCache
+		}
+		r := s.routes(ctx, s.small(), forEtcd)
 		ctx, leads := s.m.Leading(ctx)
-		p := s.poll(h, s.peerHashes(ctx, h.HashRevision, 0))
+		p := s.poll(h, s.peerHashes(ctx, r, h.HashRevision, 0))
 		if !p.Same() {
 			s.o.Log.Error("Detected compaction hash mismatch", zap.Int64("revision", h.HashRevision), zap.Int64("compact-revision", h.CompactRevision), zap.Any("groups", groupTexts(p)))
+			if _, sum, ok := p.Right(); !ok || sum != h.Hash {
+				s.suspicious.Store(true)
+			}
 			s.act(ctx, p, leads, s.healer.ComparedCompaction)
 			wait.Signal(s.look)
 			break

@@ -11,6 +11,7 @@ import (
 
 	"theseus/api"
 	"theseus/heal"
+	"theseus/internal/storehash"
 	"theseus/internal/wait"
 	"theseus/mvcc"
 	"theseus/peer"
@@ -41,6 +42,7 @@ type Hashes struct {
 	queue   []*hashing // the first is under way
 	kept    []keptHash // oldest first
 	hurried int        // askers that are in a hurry
+	steady  int        // askers that wait, and want half speed
 	hurry   chan struct{}
 	pace    heal.Pace // belongs to takeHashes
 }
@@ -72,12 +74,16 @@ type urgency int
 
 const (
 	patient urgency = iota // at the pace of the background
+	steady                 // at half speed as long as the asker waits
 	urgent                 // at full speed as long as the asker waits
 	anew                   // urgent, and no hash that was taken before
 )
 
 // Take hashes the keys for a client that waits, up to a revision, 0 for the current one.
 func (h *Hashes) Take(ctx context.Context, rev int64) (mvcc.Hash, error) {
+	if storehash.Paced(ctx) {
+		return h.take(ctx, rev, steady)
+	}
 	return h.take(ctx, rev, urgent)
 }
 
@@ -90,8 +96,8 @@ func (h *Hashes) take(ctx context.Context, rev int64, how urgency) (mvcc.Hash, e
 		return found, err
 	}
 	if how != patient {
-		h.hasten(1)
-		defer h.hasten(-1)
+		h.hasten(how, 1)
+		defer h.hasten(how, -1)
 	}
 	select {
 	case <-f.done:
@@ -174,10 +180,14 @@ func (h *Hashes) join(rev, at int64, how urgency) *hashing {
 	return nil
 }
 
-// hasten counts those who are in a hurry: hashes do not rest meanwhile.
-func (h *Hashes) hasten(n int) {
+// hasten counts those who wait for a hash, which sets how long it rests.
+func (h *Hashes) hasten(how urgency, n int) {
 	h.mu.Lock()
-	h.hurried += n
+	if how == steady {
+		h.steady += n
+	} else {
+		h.hurried += n
+	}
 	h.mu.Unlock()
 	wait.Signal(h.hurry)
 }
@@ -228,10 +238,7 @@ func (h *Hashes) takeHash(ctx context.Context, f *hashing) (st *state.Store, has
 			h.mu.Unlock()
 			err = h.stepHash(ctx, st, x)
 		}
-		h.mu.Lock()
-		hurried := h.hurried > 0
-		h.mu.Unlock()
-		if !errors.Is(err, mvcc.ErrOvertaken) || !hurried {
+		if !errors.Is(err, mvcc.ErrOvertaken) || h.urgency() == patient {
 			hash = x.Hash()
 			hash.Revision = h.state.Revision()
 			return st, hash, err
@@ -264,29 +271,43 @@ func (h *Hashes) stepHash(ctx context.Context, st *state.Store, x *mvcc.Hashing)
 	return nil
 }
 
-// restHash rests after some work as long as the pace wants it and nobody is in a hurry.
-// Work for who is in a hurry is not held against the background's.
+// urgency returns the highest among those who wait.
+func (h *Hashes) urgency() urgency {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case h.hurried > 0:
+		return urgent
+	case h.steady > 0:
+		return steady
+	}
+	return patient
+}
+
+// restHash rests after some work. Unless somebody is in a hurry, that is at least as long as the
+// work took, which leaves half of the disk and of a core to others. If nobody waits, it is also as
+// long as the pace wants; only such work is held against the pace.
 func (h *Hashes) restHash(ctx context.Context, work time.Duration) error {
-	hurried := func() bool {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		return h.hurried > 0
+	begin, background := time.Now(), work
+	if h.urgency() == patient {
+		background = max(work, h.pace.Worked(begin, work))
 	}
-	if hurried() {
-		work = 0
-	}
-	rest := time.NewTimer(h.pace.Worked(time.Now(), work))
-	defer rest.Stop()
-	for !hurried() {
+	for {
+		rest := background
+		switch h.urgency() {
+		case urgent:
+			return ctx.Err()
+		case steady:
+			rest = work
+		}
 		select {
-		case <-rest.C:
+		case <-time.After(rest - time.Since(begin)):
 			return nil
 		case <-h.hurry:
 		case <-ctx.Done():
 			return api.ErrStopped
 		}
 	}
-	return ctx.Err()
 }
 
 // ForPeer is Take for another member, which hears in time that it shall ask again.

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -79,6 +80,10 @@ type Healing struct {
 	// Run's: whether there was a fence since the start, and when the alarm was raised for it.
 	wasFenced bool
 	raised    time.Time
+
+	suspicious atomic.Bool // a compaction's hash was not the quorum's, and no full comparison has followed
+	streaming  sync.Mutex  // held while a snapshot of an etcd member is read
+	snapshots  snapshots
 }
 
 // New makes the healing of a member; fence is what its clients meet.
@@ -86,6 +91,7 @@ func New(m Member, fence *Fence, o Options) *Healing {
 	return &Healing{
 		Hashes: newHashes(&o), Valve: newValve(), Fence: fence, m: m, o: o, measures: newMeasures(o.Metrics),
 		proofs: make(seats, maxProofs), images: make(seats, maxImages), look: make(chan struct{}, 1),
+		snapshots: newSnapshots(o, time.Now()),
 	}
 }
 

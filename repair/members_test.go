@@ -15,6 +15,7 @@ type follower struct{ Member }
 
 func (follower) Leader() uint64                                      { return 0 }
 func (follower) Leading(ctx context.Context) (context.Context, bool) { return ctx, false }
+func (follower) LinearizableReadNotify(context.Context) error        { return nil }
 
 // TestFenceAsksWhoIsThere: before 3.6 a member that restarts hears from its log who the
 // members are, one after the other. While it knows of nobody but itself it is no quorum.

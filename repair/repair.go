@@ -16,6 +16,7 @@ import (
 	"theseus/backend"
 	"theseus/heal"
 	"theseus/internal/hexid"
+	"theseus/internal/pace"
 	"theseus/internal/vfs"
 	"theseus/machine"
 	"theseus/member"
@@ -122,25 +123,11 @@ func (s *Healing) fetch(ctx context.Context, m member.Member, from uint64, path 
 // fetchImage asks an etcd member for a snapshot, on its client port, as anybody may when
 // authentication is off.
 func (s *Healing) fetchImage(ctx context.Context, m member.Member, path string) error {
-	if len(m.ClientURLs) == 0 {
-		return errors.New("it has no client URL")
-	}
-	cfg := clientv3.Config{Endpoints: m.ClientURLs[:1], DialTimeout: hashTimeout, Logger: zap.NewNop()}
-	if s.o.ClientTLS != nil {
-		cfg.TLS = s.o.ClientTLS()
-	}
-	cli, err := clientv3.New(cfg)
+	cli, _, err := s.dialEtcd(ctx, m)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = cli.Close() }()
-	st, err := cli.Status(ctx, m.ClientURLs[0])
-	if err == nil && (st.Header.ClusterId != s.o.ClusterID || st.Header.MemberId != m.ID) {
-		err = fmt.Errorf("member %s of cluster %s answers at %s", hexid.Text(st.Header.MemberId), hexid.Text(st.Header.ClusterId), m.ClientURLs[0])
-	}
-	if err != nil {
-		return err
-	}
 	image, err := cli.Snapshot(ctx)
 	if err != nil {
 		return err
@@ -151,6 +138,33 @@ func (s *Healing) fetchImage(ctx context.Context, m member.Member, path string) 
 	return cutSum(s.o.FS, path)
 }
 
+// dialEtcd connects to the client port of an etcd member, and checks that it is that member.
+func (s *Healing) dialEtcd(ctx context.Context, m member.Member) (*clientv3.Client, *clientv3.StatusResponse, error) {
+	if len(m.ClientURLs) == 0 {
+		return nil, nil, errors.New("it has no client URL")
+	}
+	cfg := clientv3.Config{Endpoints: m.ClientURLs[:1], DialTimeout: hashTimeout, Logger: zap.NewNop()}
+	if s.o.ClientTLS != nil {
+		cfg.TLS = s.o.ClientTLS()
+	}
+	cli, err := clientv3.New(cfg)
+	if err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
+	defer cancel()
+	st, err := cli.Status(ctx, m.ClientURLs[0])
+	if err == nil && (st.Header.GetClusterId() != s.o.ClusterID || st.Header.GetMemberId() != m.ID) {
+		err = fmt.Errorf("member %s of cluster %s answers at %s",
+			hexid.Text(st.Header.GetMemberId()), hexid.Text(st.Header.GetClusterId()), m.ClientURLs[0])
+	}
+	if err != nil {
+		_ = cli.Close()
+		return nil, nil, err
+	}
+	return cli, st, nil
+}
+
 // receive writes what comes to a file of its own and makes it durable. size -1 is unknown.
 func receive(fs vfs.FS, body io.ReadCloser, size int64, path string) error {
 	defer func() { _ = body.Close() }()
@@ -158,7 +172,7 @@ func receive(fs vfs.FS, body io.ReadCloser, size int64, path string) error {
 	if err != nil {
 		return err
 	}
-	n, err := io.Copy(f, body)
+	n, err := io.Copy(pace.Writer(f), body)
 	if err == nil && size >= 0 && n != size {
 		err = fmt.Errorf("it ended after %d of %d bytes", n, size)
 	}

@@ -42,7 +42,7 @@ func (s *Healing) shorterPeers(ctx context.Context, mine mvcc.Hash, peers []peer
 			if !s.caughtUp(ctx, x.member.PeerURLs) {
 				return
 			}
-			if *x = s.peerHash(ctx, x.member, mine.HashRevision, hashPatience); errors.Is(x.err, api.ErrFutureRev) {
+			if *x = s.peerHash(ctx, x.member, x.route, mine.HashRevision, hashPatience); errors.Is(x.err, api.ErrFutureRev) {
 				mu.Lock()
 				defer mu.Unlock()
 				shorter = append(shorter, x)
@@ -91,7 +91,7 @@ func (s *Healing) longerPeers(ctx context.Context, mine mvcc.Hash, peers []peerH
 func (s *Healing) rehash(ctx context.Context, peers []*peerHash) {
 	var rev int64
 	for _, x := range peers {
-		if *x = s.peerHash(ctx, x.member, rev, hashPatience); x.err == nil && rev == 0 {
+		if *x = s.peerHash(ctx, x.member, x.route, rev, hashPatience); x.err == nil && rev == 0 {
 			rev = cmp.Or(x.hash.HashRevision, x.hash.Revision) // etcd 3.5 reports only the latter
 		}
 	}
