@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -20,6 +21,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/archive"
+	"theseus/internal/pace"
+	"theseus/internal/storehash"
 	"theseus/internal/vfs"
 )
 
@@ -39,7 +42,7 @@ type Options struct {
 	Source    Source         // a client of one member, with login and TLS
 	Endpoint  string         // of that member
 	Witnesses []string       // endpoints of all members, which are asked for their hash; default: Endpoint
-	Connect   Connect        // makes a client of one witness that is too old to tell its hash: its keys are read
+	Connect   Connect        // makes a client of a witness that cannot be asked for a hash: an old or a large etcd
 	Tool      string         // the program's version, for the manifest
 	Progress  func(Progress) // called now and then, from the goroutine of Take; may be nil
 	FS        vfs.FS         // nil: vfs.OS
@@ -70,11 +73,10 @@ const (
 
 // Bounds of what is waited for.
 const (
-	askTimeout   = 10 * time.Second // for an answer to a small question
-	liveTimeout  = 3 * time.Second  // for a sign of life of a witness
-	stallTimeout = 30 * time.Second // without a byte of the image
-	hashTimeout  = 2 * time.Minute  // for a hash, which reads the whole database, and a second for each slowBytes of it
-	slowBytes    = 16 << 20
+	askTimeout   = 10 * time.Second       // for an answer to a small question
+	liveTimeout  = 3 * time.Second        // for a sign of life of a witness
+	stallTimeout = 30 * time.Second       // without a byte of the image
+	hashTimeout  = 2 * time.Minute        // for reading a whole store
 	levelTimeout = 30 * time.Second       // for a member that lags behind the image
 	askAgain     = 100 * time.Millisecond // between two questions to one that lags
 	chunkBytes   = 256 << 10
@@ -112,6 +114,8 @@ type taking struct {
 	m     Manifest
 	total int64  // bytes the source has, by its status
 	v2    []byte // the v2 store; nil: none
+
+	turn sync.Mutex // held while a large member is hashed
 }
 
 // Take makes one backup, proves it, and returns its manifest. A file that could not be
@@ -240,7 +244,7 @@ func (t *taking) receive(ctx context.Context) (path string, err error) {
 			_ = t.fs.Remove(path) // what this call itself has begun
 		}
 	}()
-	err = t.stream(ctx, f)
+	err = t.stream(ctx, pace.Writer(f))
 	if err == nil {
 		err = f.Sync()
 	}
@@ -255,17 +259,22 @@ func (t *taking) receive(ctx context.Context) (path string, err error) {
 
 // stream copies the image. The last 32 bytes are the SHA-256 of all before them.
 func (t *taking) stream(ctx context.Context, to io.Writer) error {
+	paced := t.paced(ctx)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stall := time.AfterFunc(stallTimeout, func() {
 		cancel(fmt.Errorf("no data received for %s: try another member", stallTimeout))
 	})
 	defer stall.Stop()
-	r, err := t.o.Source.Snapshot(ctx)
+	snapshot, err := t.o.Source.Snapshot(ctx)
 	if err != nil {
 		return caused(ctx, err)
 	}
-	defer r.Close() //nolint:errcheck // only read
+	defer snapshot.Close() //nolint:errcheck // only read
+	r := io.Reader(snapshot)
+	if paced {
+		r = pace.Reader(ctx, r)
+	}
 	whole, image := sha256.New(), sha256.New()
 	tail := &tailed{to: image}
 	buf := make([]byte, chunkBytes)
@@ -292,6 +301,18 @@ func (t *taking) stream(ctx context.Context, to io.Writer) error {
 		return fmt.Errorf("the %d bytes received do not end with a matching checksum: try again, or use another member", t.m.Size)
 	}
 	return nil
+}
+
+// paced reports whether to limit the rate of the snapshot. The file of an etcd member grows while
+// its snapshot is open, so one near its quota is read at full speed. So is Theseus, whose store
+// may be so large that a compaction would pass the image before it could be compared.
+func (t *taking) paced(ctx context.Context) bool {
+	if t.total <= storehash.SmallBytes {
+		return false
+	}
+	source := t.member(t.o.Endpoint)
+	status, err := source.Status(ctx)
+	return err == nil && status.Theseus == "" && !source.NearQuota(ctx)
 }
 
 // tailed passes on everything but the last 32 bytes.
@@ -336,7 +357,7 @@ func (t *taking) prove(ctx context.Context, path string) (err error) {
 	if v2Only(t.m.Versions.Cluster) {
 		return t.witnessEtcd2()
 	}
-	t.m.Witnesses = t.testimony(ctx)
+	t.m.Witnesses = t.testimony(ctx, path)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -383,11 +404,14 @@ func (t *taking) send(ctx context.Context, part string, manifest []byte) error {
 	if err != nil {
 		return err
 	}
-	err = t.far.Create(ctx, t.m.File, f)
+	err = t.far.Create(ctx, t.m.File, struct {
+		io.Reader
+		io.Seeker
+	}{pace.Reader(ctx, f), f})
 	if err == nil {
 		err = create(ctx, t.far, t.m.ID+manifestSuffix, manifest)
 	}
-	if err = errors.Join(err, f.Close(), t.fs.Remove(part)); err != nil {
+	if err = errors.Join(err, f.Close(), pace.Remove(t.fs, part)); err != nil {
 		return fmt.Errorf("upload the backup to the archive: %w; no backup was created", err)
 	}
 	return nil

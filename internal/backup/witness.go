@@ -5,23 +5,28 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"theseus/internal/facts"
+	"theseus/internal/pace"
+	"theseus/internal/storehash"
 )
 
-// testimony asks all live members at the same time for their hash at the image's
-// revision.
-func (t *taking) testimony(ctx context.Context) []Witness {
+// testimony gets the hashes of all live members at the revision of the image, which is in the
+// given file. Members with large stores take turns, because they may share a disk.
+func (t *taking) testimony(ctx context.Context, image string) []Witness {
 	all := make([]Witness, len(t.o.Witnesses))
 	var wg sync.WaitGroup
 	for i, endpoint := range t.o.Witnesses {
 		wg.Go(func() {
 			all[i] = Witness{Endpoint: endpoint}
-			if err := t.witness(ctx, &all[i]); err != nil {
+			if err := t.witness(ctx, &all[i], image); err != nil {
 				all[i] = Witness{Endpoint: endpoint, Err: oneLine(err)}
 			}
 		})
@@ -32,12 +37,18 @@ func (t *taking) testimony(ctx context.Context) []Witness {
 
 // witness asks one member until it has come as far as the image: in revisions, and in
 // what it has compacted.
-func (t *taking) witness(ctx context.Context, w *Witness) error {
-	if err := t.alive(ctx, w.Endpoint); err != nil {
+func (t *taking) witness(ctx context.Context, w *Witness, image string) error {
+	member, err := t.status(ctx, w.Endpoint)
+	if err != nil {
 		return err
 	}
+	if storehash.Large(member) {
+		t.turn.Lock()
+		defer t.turn.Unlock()
+	}
 	return t.level(ctx, func() error {
-		err := t.hashOf(ctx, w)
+		h, err := t.hashOf(ctx, w.Endpoint, member, image)
+		w.HashKV, w.Compacted = h.Hash, h.Compacted
 		if err == nil && max(w.Compacted, 0) < t.m.Compacted {
 			if t.m.Compacted == t.m.Revision {
 				return errKeptHash
@@ -74,22 +85,57 @@ func oneLine(err error) string { return strings.Join(strings.Fields(err.Error())
 // alive asks a small question first: one that hangs is not waited for as long as a hash
 // may take.
 func (t *taking) alive(ctx context.Context, endpoint string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, liveTimeout, fmt.Errorf("no response within %s", liveTimeout))
-	defer cancel()
-	_, err := t.o.Source.Status(ctx, endpoint)
-	return caused(ctx, err)
+	_, err := t.status(ctx, endpoint)
+	return err
 }
 
-func (t *taking) hashOf(ctx context.Context, w *Witness) error {
-	limit := hashTimeout + time.Duration(t.m.Size/slowBytes)*time.Second
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no hash received within %s", limit))
+func (t *taking) status(ctx context.Context, endpoint string) (facts.Member, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, liveTimeout, fmt.Errorf("no response within %s", liveTimeout))
 	defer cancel()
-	r, err := t.o.Source.HashKV(ctx, w.Endpoint, t.m.Revision)
-	if err != nil {
-		return caused(ctx, err)
+	member, err := t.member(endpoint).Status(ctx)
+	return member, caused(ctx, err)
+}
+
+// member reaches a member through the source's client, which can stream snapshots of the source only.
+func (t *taking) member(endpoint string) storehash.Member {
+	return storehash.Member{Client: t.o.Source, Endpoint: endpoint, HTTP: t.o.V2.HTTP}
+}
+
+// hashOf gets a member's hash without stalling it. That of a large etcd member comes from a
+// snapshot; the source has just sent one.
+func (t *taking) hashOf(ctx context.Context, endpoint string, member facts.Member, image string) (facts.Hash, error) {
+	m := t.member(endpoint)
+	switch {
+	case !storehash.Stalls(member):
+		return m.Ask(ctx, member, t.m.Revision)
+	case storehash.TooOld(member):
+		return facts.Hash{}, storehash.ErrTooOld
+	case endpoint == t.o.Endpoint:
+		return t.hashOfFile(ctx, image)
+	case t.o.Connect == nil:
+		return facts.Hash{}, errors.New("not compared: its store is too large to ask for a hash, and Options.Connect is not set")
 	}
-	w.HashKV, w.Compacted = r.Hash, r.CompactRevision
-	return nil
+	cli, err := t.o.Connect(endpoint)
+	if err != nil {
+		return facts.Hash{}, err
+	}
+	defer func() { _ = cli.Close() }()
+	m.Client = cli
+	return m.Hash(ctx, t.m.Revision)
+}
+
+// hashOfFile hashes the image as it was received, with none of the code that restored it.
+func (t *taking) hashOfFile(ctx context.Context, image string) (facts.Hash, error) {
+	f, err := t.fs.OpenFile(image, os.O_RDONLY, 0)
+	if err != nil {
+		return facts.Hash{}, err
+	}
+	defer func() { _ = f.Close() }()
+	d, err := storehash.Read(pace.Reader(ctx, f))
+	if err != nil {
+		return facts.Hash{}, err
+	}
+	return d.Hash(t.m.Revision, 0)
 }
 
 // judge compares. The members may have been compacted since the image was made; the

@@ -34,7 +34,8 @@ type Member struct {
 	Applied   uint64 `json:"applied"` // 0 below 3.4
 	Revision  int64  `json:"revision"`
 	Compacted int64  `json:"compacted"`
-	Hash      *Hash  `json:"hash,omitempty"` // at one revision that all were asked for; nil: not known
+	Hash      *Hash  `json:"hash,omitempty"`    // at one revision that all were asked for; nil: not known
+	HashErr   string `json:"hashErr,omitempty"` // why Hash is nil, if it was asked for
 
 	DBSize  int64   `json:"dbSize"`
 	DBInUse int64   `json:"dbInUse,omitempty"`

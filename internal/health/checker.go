@@ -28,13 +28,15 @@ const (
 	crashLimit   = 3                // starts of a member by its supervisor before it is called a crash loop
 )
 
-// Checker checks and restarts the named members. It keeps no state between calls.
+// Checker checks and restarts the named members. It keeps no state but Compared.
 type Checker struct {
 	Probe   Probe
 	Names   []string
 	Hosts   map[string]host.Executor // by name; required for a member that is stopped or started
 	Limits  plan.Limits
 	Display *display.Screen // nil shows nothing
+	// Compared is shared by the checkers of one run. If it is nil, every comparison reads all members.
+	Compared Compared
 }
 
 func (c *Checker) screen() *display.Screen {
@@ -122,82 +124,6 @@ func (c *Checker) Settle(ctx context.Context, excuse func(string) bool) ([]View,
 			return nil, err
 		}
 	}
-}
-
-// SameData compares the members' data at one revision, and returns what was found equal. A
-// difference is believed when a second, later revision shows it again.
-func (c *Checker) SameData(ctx context.Context, views []View, excuse func(string) bool) (string, error) {
-	if ClusterVersion(views).V2Only() {
-		return "no v3 data", nil
-	}
-	for try := 0; ; try++ {
-		c.screen().Waiting("comparing the members' hashes")
-		var asked []string
-		rev := int64(0)
-		for _, v := range views {
-			if excuse(v.Name) || v.Err != "" {
-				continue
-			}
-			if asked = append(asked, v.Name); rev == 0 || v.Revision < rev {
-				rev = v.Revision
-			}
-		}
-		same, differ := c.compare(ctx, asked, rev)
-		if differ == "" {
-			return same, nil
-		}
-		if try == 2 {
-			return "", fmt.Errorf("%s: find the inconsistent member before you stop any member ('etcdctl endpoint hashkv', 'theseus upgrade check')", differ)
-		}
-		if err := Pause(ctx, PollEvery); err != nil {
-			return "", err
-		}
-		views = c.Observe(ctx)
-	}
-}
-
-// compare holds the hashes of members against each other. Where some cannot be compared,
-// since the member is too old to tell one or is compacted differently, all are asked how
-// many keys they have, which is little but not nothing.
-func (c *Checker) compare(ctx context.Context, names []string, rev int64) (same, differ string) {
-	if len(names) < 2 {
-		return "no other member to compare data with", ""
-	}
-	hashes, errs := make([]plan.Hash, len(names)), make([]error, len(names))
-	Each(len(names), func(i int) { hashes[i], errs[i] = c.Probe.Hash(ctx, names[i], rev) })
-	first, equal := -1, 0
-	for i, h := range hashes {
-		switch {
-		case errs[i] != nil:
-			c.screen().Note("%s returned no hash: %s", names[i], glance.OneLine(errs[i]))
-		case first < 0:
-			first, equal = i, 1
-		case h.Compacted != hashes[first].Compacted:
-			c.screen().Note("%s and %s are compacted at different revisions, so their hashes cannot be compared", names[first], names[i])
-		case h.Hash != hashes[first].Hash:
-			return "", fmt.Sprintf("at revision %d, %s has hash %d and %s has %d", rev, names[first], hashes[first].Hash, names[i], h.Hash)
-		default:
-			equal++
-		}
-	}
-	if equal == len(names) {
-		return "hashes equal", ""
-	}
-	same = "hash unknown"
-	if equal > 1 {
-		same = fmt.Sprintf("hashes equal on %d of %d members", equal, len(names))
-	}
-	counts := make([]int64, len(names))
-	Each(len(names), func(i int) { counts[i], errs[i] = c.Probe.Count(ctx, names[i], rev) })
-	for i, n := range counts {
-		switch {
-		case errs[i] != nil:
-			return same + ", keys not counted", ""
-		case n != counts[0]:
-			return "", fmt.Sprintf("at revision %d, %s has %d keys and %s has %d", rev, names[0], counts[0], names[i], n)
-		}
-	}
-	return fmt.Sprintf("%s, key counts equal (%d)", same, counts[0]), ""
 }
 
 // Each runs f for all numbers below n at the same time.

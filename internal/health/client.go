@@ -21,6 +21,7 @@ import (
 	"theseus/api"
 	"theseus/glance"
 	"theseus/internal/inventory"
+	"theseus/internal/storehash"
 	"theseus/upgrade/plan"
 )
 
@@ -31,8 +32,8 @@ type View = plan.Member
 type Probe interface {
 	// Look asks one member for everything a health check judges; Err says why it did not answer.
 	Look(ctx context.Context, name string) View
-	// Hash asks one member for its hash of all keys up to a revision.
-	Hash(ctx context.Context, name string, rev int64) (plan.Hash, error)
+	// Asker gets the hash of one member's keys without stalling the member.
+	storehash.Asker
 	// Count asks one member how many keys it has at a revision.
 	Count(ctx context.Context, name string, rev int64) (int64, error)
 	// MoveLeader asks the leader to hand over.
@@ -112,19 +113,34 @@ func (w *Client) Look(ctx context.Context, name string) View {
 
 // Hash implements [Probe].
 func (w *Client) Hash(ctx context.Context, name string, rev int64) (h plan.Hash, err error) {
+	err = w.withMember(name, func(m storehash.Member) error {
+		h, err = m.Hash(ctx, rev)
+		return err
+	})
+	return h, err
+}
+
+// Digest implements [Probe].
+func (w *Client) Digest(ctx context.Context, name string) (d *storehash.Digest, err error) {
+	err = w.withMember(name, func(m storehash.Member) error {
+		d, err = m.Digest(ctx)
+		return err
+	})
+	return d, err
+}
+
+// withMember calls ask, and once more with a new login if the member has forgotten the old one.
+func (w *Client) withMember(name string, ask func(storehash.Member) error) error {
 	for again := false; ; again = true {
 		c, endpoint, err := w.client(name)
 		if err != nil {
-			return h, err
-		}
-		err = glance.Bounded(ctx, HashTimeout, func(ctx context.Context) error {
-			h, err = HashOf(ctx, c, endpoint, rev)
 			return err
-		})
+		}
+		err = ask(storehash.Member{Client: c, Endpoint: endpoint, HTTP: w.HTTP})
 		// What etcd 3.4 says here after a restart, its client does not know for a login that
 		// has ended.
 		if err == nil || again || !strings.Contains(err.Error(), "invalid auth token") {
-			return h, err
+			return err
 		}
 		w.forget(name)
 	}
@@ -210,13 +226,4 @@ func (w *Client) Close() {
 		_ = c.Close()
 	}
 	w.HTTP.CloseIdleConnections()
-}
-
-// HashOf asks a member for its hash of all keys up to a revision.
-func HashOf(ctx context.Context, c *clientv3.Client, endpoint string, rev int64) (plan.Hash, error) {
-	r, err := c.HashKV(ctx, endpoint, rev)
-	if err != nil {
-		return plan.Hash{}, err
-	}
-	return plan.Hash{Revision: rev, Compacted: r.CompactRevision, Hash: r.Hash}, nil
 }

@@ -76,6 +76,7 @@ func (c *Checker) ReadyViews(ctx context.Context, name string, accept func(View)
 	var v View
 	same := ""
 	ids := map[string]bool{}
+	delete(c.Compared, name) // it was restarted
 	err = c.Await(ctx, func(views []View) (string, error) {
 		last = views
 		waits, err := c.stays(ctx, name, ids)

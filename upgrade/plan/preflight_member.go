@@ -277,7 +277,13 @@ func (r *remarks) hashes(f Facts) {
 		}
 	}
 	if len(unknown) > 0 && len(f.Members) > 1 && !see(f).version.V2Only() {
-		r.add(finding.HashUnknown, "", "the data of "+strings.Join(unknown, ", ")+" could not be compared at a common revision", "")
+		text := "the data of " + strings.Join(unknown, ", ") + " could not be compared at a common revision"
+		for _, m := range f.answering() {
+			if m.HashErr != "" {
+				text += "; " + m.Name + ": " + m.HashErr
+			}
+		}
+		r.add(finding.HashUnknown, "", text, "")
 	}
 }
 

@@ -15,12 +15,14 @@ import (
 	"theseus/internal/health"
 	"theseus/internal/hexid"
 	"theseus/internal/inventory"
+	"theseus/internal/storehash"
 )
 
 // probe queries members by name. Unlike health.Client, it also reaches members that the inventory
 // lacks, and it does not let a dead member delay the others.
 type probe struct {
-	inv *inventory.Inventory
+	inv      *inventory.Inventory
+	compared health.Compared // by the steps of this run
 
 	mu      sync.Mutex // guards targets
 	targets map[string]*target
@@ -34,7 +36,7 @@ type target struct {
 }
 
 func newProbe(inv *inventory.Inventory) (*probe, error) {
-	p := &probe{inv: inv, targets: map[string]*target{}}
+	p := &probe{inv: inv, compared: health.Compared{}, targets: map[string]*target{}}
 	for _, m := range inv.Members {
 		if err := p.add(m.Name, m.Endpoint); err != nil {
 			return nil, err
@@ -105,6 +107,11 @@ func (t *target) unreachable(ctx context.Context) string {
 // Hash implements health.Probe.
 func (p *probe) Hash(ctx context.Context, name string, rev int64) (facts.Hash, error) {
 	return p.target(name).Hash(ctx, name, rev)
+}
+
+// Digest implements health.Probe.
+func (p *probe) Digest(ctx context.Context, name string) (*storehash.Digest, error) {
+	return p.target(name).Digest(ctx, name)
 }
 
 // Count implements health.Probe.

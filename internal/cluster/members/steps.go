@@ -122,7 +122,7 @@ func (s *step) atLeader(ctx context.Context, r roster, request func(context.Cont
 
 // checker checks the given members, and can stop and start the step's member.
 func (s *step) checker(views []facts.Member) (*health.Checker, error) {
-	c := &health.Checker{Probe: s.probe, Limits: s.env.Limits, Display: s.run.Screen}
+	c := &health.Checker{Probe: s.probe, Limits: s.env.Limits, Display: s.run.Screen, Compared: s.probe.compared}
 	for _, v := range views {
 		if s.probe.target(v.Name) != nil {
 			c.Names = append(c.Names, v.Name)

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"theseus/internal/display"
+	"theseus/internal/health"
 	"theseus/internal/inventory"
 	"theseus/internal/journal"
 	"theseus/internal/runcli"
@@ -123,7 +125,7 @@ func (v *verb) apply(args []string) error {
 		return err
 	}
 	defer inventory.CloseHosts(o.Hosts)
-	o.PauseClients = *wait
+	o.PauseClients, o.Compared = *wait, health.Compared{}
 	going, err := journal.Unfinished(vfs.OS, v.inv.State)
 	if err != nil {
 		return err
@@ -165,6 +167,7 @@ func (v *verb) decide(ctx context.Context, o rollout.RunOptions, planFile string
 	if err != nil {
 		return plan.Plan{}, err
 	}
+	o.Compared.AddIfEqual(f.Members, time.Now())
 	if hold.of(&f); planFile != "" {
 		f.Hold = slices.ContainsFunc(o.Plan.Steps, func(s plan.Step) bool { return s.Kind == plan.Hold })
 	}

@@ -42,6 +42,15 @@ type asker struct {
 // nothing but what Stage puts in place. Without hosts it asks over the wire only. What
 // could not be learned stays zero; an error means that nothing could be asked at all.
 func Gather(ctx context.Context, inv *inventory.Inventory, hosts map[string]host.Executor) (plan.Facts, error) {
+	f, err := WithoutHashes(ctx, inv, hosts)
+	if err != nil {
+		return f, err
+	}
+	return f, addHashes(ctx, inv, f.Members)
+}
+
+// WithoutHashes is Gather without the comparison of data, which reads every member's whole store.
+func WithoutHashes(ctx context.Context, inv *inventory.Inventory, hosts map[string]host.Executor) (plan.Facts, error) {
 	g := &gatherer{inv: inv, began: time.Now(), etcd2: health.AtEtcd2(ctx, inv)}
 	if err := g.open(); err != nil {
 		return plan.Facts{}, err
@@ -58,7 +67,6 @@ func Gather(ctx context.Context, inv *inventory.Inventory, hosts map[string]host
 			}
 		}
 	})
-	g.hashes(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { g.facts.Kube = g.kubernetes(ctx) })
 	wg.Go(func() { g.facts.Backup = archive(inv.Backup.Archive) })

@@ -82,42 +82,6 @@ func Metrics(ctx context.Context, client *http.Client, m *plan.Member) error {
 	return nil
 }
 
-// hashes asks all members for the hash at one revision that all of them have.
-func (g *gatherer) hashes(ctx context.Context) {
-	for range 2 { // a compaction between the two rounds makes the first for nothing
-		common := int64(0)
-		for _, m := range g.facts.Members {
-			if m.Err == "" && m.Revision > 0 && (common == 0 || m.Revision < common) {
-				common = m.Revision
-			}
-		}
-		compacted := make([]bool, len(g.facts.Members))
-		g.each(func(i int, m *plan.Member) {
-			if m.Err != "" || common == 0 {
-				return
-			}
-			err := glance.Bounded(ctx, health.HashTimeout, func(ctx context.Context) error { return g.ask[i].hash(ctx, m, common) })
-			compacted[i] = err != nil && strings.Contains(err.Error(), "compacted")
-		})
-		if !slices.Contains(compacted, true) {
-			return
-		}
-		g.each(func(i int, m *plan.Member) {
-			if m.Err == "" {
-				_ = glance.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error { return g.ask[i].Status(ctx, m) })
-			}
-		})
-	}
-}
-
-func (a asker) hash(ctx context.Context, m *plan.Member, rev int64) error {
-	h, err := health.HashOf(ctx, a.Client, m.Endpoint, rev)
-	if err == nil {
-		m.Compacted, m.Hash = h.Compacted, &h
-	}
-	return err
-}
-
 // certificates looks at what the member shows on its client and its peer port.
 func (g *gatherer) certificates(ctx context.Context, m *plan.Member) {
 	m.ClientCert = expiry(ctx, m.Endpoint)

@@ -52,7 +52,7 @@ func TakeBackup(ctx context.Context, inv *inventory.Inventory, progress func(bac
 	if inv.Backup.Archive == "" {
 		return backup.Manifest{}, errors.New("the inventory has no backup archive: add backup: {archive: \"dir:/var/backups/etcd\"}")
 	}
-	f, err := gather.Gather(ctx, inv, nil)
+	f, err := gather.WithoutHashes(ctx, inv, nil)
 	if err != nil {
 		return backup.Manifest{}, err
 	}

@@ -214,7 +214,7 @@ func Overtaken(ctx context.Context, o RunOptions) (bool, error) {
 	if end, waits := ToRelease(now, p.Steps); !waits || now.Done[end.ID] {
 		return false, nil
 	}
-	f, err := gather.Gather(ctx, o.Inventory, o.Hosts)
+	f, err := gather.WithoutHashes(ctx, o.Inventory, o.Hosts)
 	return f.Target.Theseus && slices.ContainsFunc(f.Members, func(m plan.Member) bool {
 		return m.Theseus != "" && (m.Rebuilt || f.Target.Product != "" && m.Theseus != f.Target.Product)
 	}), err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -40,6 +41,7 @@ type RunOptions struct {
 	Ask       func(question string) bool
 	Backup    func(ctx context.Context) (id string, err error) // takes and proves one; nil: none can be made
 	NoCanary  bool
+	Compared  health.Compared // members whose data was just found equal; nil: none
 
 	PauseClients bool // of a real leader, while it hands over
 
@@ -110,7 +112,8 @@ func openRun(o RunOptions) (*run, error) {
 		}
 	}
 	r.show = display.New(o.Out, o.Format)
-	r.check = &health.Checker{Probe: r.w, Names: r.names, Hosts: o.Hosts, Limits: o.Limits, Display: r.show}
+	r.check = &health.Checker{Probe: r.w, Names: r.names, Hosts: o.Hosts, Limits: o.Limits, Display: r.show, Compared: health.Compared{}}
+	maps.Copy(r.check.Compared, o.Compared)
 	r.runner = &runner.Runner[plan.Plan, plan.Step]{Journal: j, Display: r.show, Describe: describeStep, Do: r.do, Before: r.before,
 		Evidence: r.evidence, ErrorText: glance.OneLine, Ask: o.Ask, Yes: o.Yes}
 	return r, nil

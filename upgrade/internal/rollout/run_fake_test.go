@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"theseus/internal/inventory"
+	"theseus/internal/storehash"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 	"theseus/version"
@@ -217,6 +218,10 @@ func (f *fakeCluster) Hash(_ context.Context, name string, rev int64) (plan.Hash
 		h.Hash = 43
 	}
 	return h, nil
+}
+
+func (f *fakeCluster) Digest(context.Context, string) (*storehash.Digest, error) {
+	return nil, errors.New("the stores of this cluster are small")
 }
 
 func (f *fakeCluster) Count(_ context.Context, name string, _ int64) (int64, error) {
