@@ -91,6 +91,7 @@ var rooms = []room{
 	{name: "internal/journal", imports: []string{"internal"}},
 	{name: "internal/runner", imports: []string{"internal/journal"}},
 	{name: "internal/display", imports: []string{"glance", "internal"}},
+	{name: "internal/storehash", imports: []string{"version", "api", "internal"}, spawns: true},
 	{name: "internal/health", imports: []string{"glance", "upgrade/plan", "upgrade/host", "version", "api", "internal"}, spawns: true},
 	{name: "internal/rebuild", imports: []string{"machine", "mvcc", "lease", "auth", "member", "backend", "wal", "snap", "version", "api", "internal"}},
 	{name: "internal/cluster/recovery", imports: []string{"archive", "glance", "upgrade/plan", "upgrade/host", "member", "version", "internal"}, spawns: true},
