@@ -132,7 +132,7 @@ var (
 	ErrTimeoutWaitAppliedIndex    = fail(codes.Unavailable, "etcdserver: request timed out, waiting for the applied index took too long")
 	ErrUnhealthy                  = fail(codes.Unavailable, "etcdserver: unhealthy cluster")
 	ErrCorrupt                    = fail(codes.DataLoss, "etcdserver: corrupt cluster")
-	// ErrDiskStalled is ours: etcd lets the request time out. The request had no effect.
+	// ErrDiskStalled is ours: it is why a member with a stalled disk is not ready.
 	ErrDiskStalled = fail(codes.Unavailable, "etcdserver: member's disk is stalled")
 	// ErrFenced is ours: etcd serves wrong data, or stops the whole cluster.
 	ErrFenced           = fail(codes.Unavailable, "etcdserver: member is fenced: its data differs from the quorum's")

@@ -184,8 +184,7 @@ func restore(o *Options) (log *Log, applied uint64, err error) {
 // long and will not be proposed.
 func (c *Core) Tick() (dropped []raftpb.Entry) {
 	c.tick++
-	c.rn.Tick()
-	c.faults.watch.Tick()
+	c.tickRaft()
 	n := 0
 	for n < len(c.waiting) && c.waiting[n].tick+c.hold < c.tick {
 		if p := c.waiting[n]; p.mine && p.entry.Type == raftpb.EntryNormal {
@@ -304,7 +303,7 @@ func (c *Core) forgo() {
 	leads := c.rn.BasicStatus().RaftState == raft.StateLeader
 	c.sift(func(p proposal) bool {
 		if !p.mine {
-			return !leads && c.tick-p.tick > forwardedTicks
+			return !leads && !c.faults.handedOver && c.tick-p.tick > forwardedTicks
 		}
 		return p.tick != c.tick && c.wanted != nil && !c.wanted(&p.entry)
 	})
@@ -565,11 +564,12 @@ func (c *Core) sort(ms []raftpb.Message, w *Work) {
 			// before, asks again, gets the same votes again, and leads the same term with
 			// other entries. So it asks when the term is durable.
 			votes = append(votes, m)
+			c.requestVote(&m)
 		case m.Type == raftpb.MsgReadIndexResp:
 			m.Entries = []raftpb.Entry{{Data: asked(m.Entries[0].Data)}}
 			w.Send = append(w.Send, m)
-		case m.Type == raftpb.MsgHeartbeatResp:
-			m.RejectHint = uint64(c.faults.monitor.Fitness()) // raft does not use the field here
+		case m.Type == raftpb.MsgHeartbeat || m.Type == raftpb.MsgHeartbeatResp:
+			c.annotate(&m)
 			w.Send = append(w.Send, m)
 		case soon && m.Type == raftpb.MsgApp && len(m.Entries) == 0:
 			// It brings no more than the commit index, which the entries that wait here

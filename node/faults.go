@@ -19,12 +19,20 @@ type detectors struct {
 	monitor stall.Monitor
 	pace    stall.Pace // zero unless this member leads
 	watch   failover.Watch
+
+	candidacy failover.Candidacy
+	requests  []raftpb.Message // for votes, of the newest candidacy
+	survey    failover.Survey
+	outbox    []raftpb.Message // repeated requests and probes, for the next Work
+
 	// early are the pre-vote requests that came while this member still had a leader, one for each
 	// candidate, and earlyAt is the tick of the last. raft ignores them.
 	early   []raftpb.Message
 	earlyAt uint64
 	change  *Change // for the next Work
 	handing bool    // a leadership transfer was under way at the last Work
+	// handedOver says that the member's last leadership ended with a transfer.
+	handedOver bool
 }
 
 // Change describes a change of the leader or the term, for the proposals that were waiting.
@@ -38,19 +46,20 @@ type Change struct {
 
 func newDetectors(o *Options) detectors {
 	timeout := time.Duration(o.ElectionTicks) * o.Tick
-	return detectors{preVote: o.PreVote, monitor: stall.NewMonitor(o.Tick, timeout), watch: failover.New(o.ID, o.Tick, timeout)}
+	return detectors{
+		preVote: o.PreVote, monitor: stall.NewMonitor(o.Tick, timeout),
+		watch: failover.New(o.ID, o.Tick, timeout), candidacy: failover.NewCandidacy(o.Tick, timeout),
+	}
 }
 
 // Advance sets the time, by any monotonic clock, for the calls that follow. A Core that is never
 // advanced relies on raft's own election timer.
 func (c *Core) Advance(now time.Duration) { c.faults.now = now }
 
-// Examine takes the state of the storage, once after each Tick, and fills in s.Behind. If this member
+// Examine takes the state of the storage, once after each Tick. If this member
 // leads and another would do better, it begins a handover, and returns that member and the reason.
 func (c *Core) Examine(s stall.Sample) (cond stall.Condition, to uint64, why stall.Cause) {
 	f, b := &c.faults, c.rn.BasicStatus()
-	written, _ := c.log.LastIndex()
-	s.Behind = b.Commit > written
 	cond = f.monitor.Tick(s)
 	if b.RaftState != raft.StateLeader || b.Term != c.term || b.LeadTransferee != raft.None {
 		return cond, raft.None, stall.None
@@ -63,10 +72,18 @@ func (c *Core) Examine(s stall.Sample) (cond stall.Condition, to uint64, why sta
 }
 
 // WaitsForDisk reports whether proposals should stay queued while the Disk is busy, so that they form
-// one batch. A leader whose log lags waits only until its followers have committed the previous batch.
+// one batch. A leader whose log lags waits only until its followers have committed the previous batch, or
+// until the next tick: a follower's next write may begin before its own.
 func (c *Core) WaitsForDisk() bool {
 	b := c.rn.BasicStatus()
-	return b.RaftState == raft.StateLeader && (b.Commit < c.last || c.alone() || !c.logLags())
+	if b.RaftState != raft.StateLeader {
+		return false
+	}
+	if c.alone() || !c.logLags() {
+		return true
+	}
+	overdue := c.faults.monitor.LogWaits() && len(c.waiting) > 0 && c.waiting[0].tick != c.tick
+	return b.Commit < c.last && !overdue
 }
 
 // logLags reports whether a leader's own log is too slow to set the pace of its proposals.
@@ -74,7 +91,10 @@ func (c *Core) logLags() bool { return c.faults.pace.Lags(c.faults.now) || c.fau
 
 // PeerGone reports that all connections with a member have closed and that a new one has failed.
 // Call it after Step has had the last message from them.
-func (c *Core) PeerGone(id uint64) { c.faults.watch.Gone(id) }
+func (c *Core) PeerGone(id uint64) {
+	c.faults.watch.Gone(id)
+	c.faults.pace.Gone(id)
+}
 
 // track shows a valid message to the fault detectors, and reports whether raft should get it.
 func (c *Core) track(m *raftpb.Message) bool {
@@ -83,21 +103,24 @@ func (c *Core) track(m *raftpb.Message) bool {
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
 		if m.Term >= c.term {
 			f.watch.Heard(m.From, m.Term, f.now)
+			c.survey(m)
 		}
 		// The leader probes with an empty append after each heartbeat. The responses would pile up behind a stalled write.
-		return m.Type != raftpb.MsgApp || len(m.Entries) > 0 || f.monitor.Condition().Stalled != stall.Log
+		return m.Type != raftpb.MsgApp || len(m.Entries) > 0 || f.monitor.Fitness() != stall.Stalled
 	case raftpb.MsgAppResp:
 		if c.lead == c.id && m.Term == c.term && !m.Reject {
 			f.pace.Acknowledged(m.From, m.Index, f.now)
 		}
 	case raftpb.MsgHeartbeatResp:
 		if c.lead == c.id && m.Term == c.term {
-			f.pace.Responded(m.From, stall.Fitness(m.RejectHint), f.now)
+			c.trackFollower(m)
 		}
 	case raftpb.MsgPreVote:
 		return c.supports(m)
 	case raftpb.MsgPreVoteResp:
-		return m.Reject || !f.watch.Yields(f.now)
+		return c.trackPreVote(m)
+	case raftpb.MsgVoteResp:
+		c.trackVote(m)
 	}
 	return true
 }
@@ -130,7 +153,7 @@ func (c *Core) failOver() time.Duration {
 	step := f.watch.Next(failover.State{
 		Term: c.rn.BasicStatus().Term, Voters: c.conf.Voters, Prompt: f.monitor.Prompt(),
 		// Without pre-vote, a mistaken campaign would depose a healthy leader.
-		Able: f.preVote && f.monitor.Condition().Stalled != stall.Log,
+		Able: f.preVote && f.monitor.Fitness() != stall.Stalled,
 	}, f.now)
 	if step.Forget {
 		_ = c.rn.ForgetLeader() // it cannot fail
@@ -156,7 +179,7 @@ func (c *Core) noteChange(b raft.BasicStatus) {
 	}
 	f.change = &Change{Ended: c.lead != raft.None, Final: f.watch.Failed(c.lead, f.now)}
 	if c.lead == c.id {
-		f.change.Final = !f.handing
+		f.change.Final, f.handedOver = !f.handing, f.handing
 	}
 	for i := range c.waiting {
 		if c.waiting[i].mine {
@@ -170,6 +193,10 @@ func (c *Core) endRound(b raft.BasicStatus, w *Work) {
 	f := &c.faults
 	c.noteChange(b)
 	f.handing = b.LeadTransferee != raft.None
+	w.Send, f.outbox = append(w.Send, f.outbox...), f.outbox[:0]
+	if b.Lead != raft.None {
+		f.candidacy.Settled()
+	}
 	if w.Change, f.change = f.change, nil; w.Change != nil {
 		if f.pace = (stall.Pace{}); b.RaftState == raft.StateLeader {
 			f.pace.SetVoters(c.id, c.conf.Voters)
@@ -177,5 +204,6 @@ func (c *Core) endRound(b raft.BasicStatus, w *Work) {
 	}
 	if b.RaftState == raft.StateLeader {
 		f.pace.Appended(c.last, f.now)
+		f.pace.Transferring(&f.monitor, b.LeadTransferee, f.now)
 	}
 }

@@ -397,6 +397,12 @@ func (n *Node) LogBytes() int64 { return n.core.log.Bytes() }
 // Commit is the commit index.
 func (n *Node) Commit() uint64 { return n.commit.Load() }
 
+// Written is the index of the last entry that is durable here.
+func (n *Node) Written() uint64 {
+	last, _ := n.core.log.LastIndex() // it cannot fail
+	return last
+}
+
 // Applied is the index that the Applier has run.
 func (n *Node) Applied() uint64 { return n.feeder.Applied() }
 

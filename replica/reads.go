@@ -247,6 +247,8 @@ func splitLate(all []WaitingRead, before time.Time, late []WaitingRead) (rest, _
 }
 
 // FailUnapplied fails the reads that wait only for this member to apply entries.
+//
+// Deprecated: Reads wait for a stalled member until they time out.
 func (r *Reads) FailUnapplied(err error) {
 	r.mu.Lock()
 	batch := r.takeApplied(none)

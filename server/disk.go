@@ -41,12 +41,6 @@ func (d *diskHealth) stallError() error {
 	return fmt.Errorf("%w: %s does not finish", api.ErrDiskStalled, what[c.Stalled])
 }
 
-// blocked reports whether requests that need an entry to be applied would hang.
-func (d *diskHealth) blocked() bool {
-	c := d.stalled.Load()
-	return c != nil && c.Blocked
-}
-
 // health connects the node's fault handling to this member, and registers its metrics.
 func (s *Server) health() node.Health {
 	b := meter.Set{R: s.o.Registerer}
@@ -79,19 +73,7 @@ func (s *core) diskChanged(c stall.Condition) {
 		return
 	}
 	s.disk.stalled.Store(&c)
-	s.log.Warn("disk is stalled; this member is not ready until it recovers", zap.String("cause", string(c.Stalled)), zap.Bool("refusing-requests", c.Blocked))
-}
-
-// failBlocked fails the requests that wait for a stalled disk.
-func (s *requests) failBlocked(now time.Time) {
-	if !s.disk.blocked() {
-		return
-	}
-	for _, x := range s.pending.Expired(now) {
-		s.metrics.proposalsFailed.Inc()
-		x.W.Done(Outcome{Err: api.ErrTimeout}) // as after any timeout, the write may still take effect
-	}
-	s.reads.FailUnapplied(api.ErrDiskStalled)
+	s.log.Warn("disk is stalled; this member is not ready until it recovers", zap.String("cause", string(c.Stalled)))
 }
 
 // watchSpace polls the free space. It has its own goroutine because statfs can hang with the disk.

@@ -144,7 +144,7 @@ func TestStalledDatabase(t *testing.T) {
 	c.eventually("readiness to fail", func() bool { return errors.Is(ready(), api.ErrDiskStalled) })
 	c.replaced(old)
 	must(t, old.Check(old.context(), upkeep.CheckSerializableRead))
-	must(t, old.admit()) // it can still apply entries
+	old.put("b", "1") // it can still apply entries
 	recovers()
 	c.eventually("readiness", func() bool { return ready() == nil })
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"theseus/api"
@@ -66,10 +67,8 @@ func (s *core) whileLeads(ctx context.Context, lead uint64) (context.Context, co
 	return ctx, cancel
 }
 
-// waitLeader returns the leader, waiting an election timeout for one.
+// waitLeader returns the leader, waiting for one until ctx ends.
 func (s *core) waitLeader(ctx context.Context) (uint64, error) {
-	timer := time.NewTimer(s.o.ElectionTimeout())
-	defer timer.Stop()
 	for {
 		changed := s.lead.Changed()
 		if lead := s.Leader(); lead != 0 {
@@ -77,11 +76,12 @@ func (s *core) waitLeader(ctx context.Context) (uint64, error) {
 		}
 		select {
 		case <-changed:
-		case <-timer.C:
-			return 0, api.ErrNoLeader
 		case <-s.done:
 			return 0, api.ErrStopped
 		case <-ctx.Done():
+			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+				return 0, api.ErrNoLeader
+			}
 			return 0, api.Patience(ctx, ctx.Err())
 		}
 	}

@@ -59,10 +59,8 @@ func (s *proposer) admit() error {
 	if err := s.fence.Err(); err != nil {
 		return err // the answer could tell what a key held
 	}
-	if s.disk.blocked() {
-		return api.ErrDiskStalled
-	}
-	if s.node.Commit() > s.state.Applied.Current()+maxBacklog {
+	// Entries that wait for a slow WAL are no backlog of the apply stage.
+	if limit := s.state.Applied.Current() + maxBacklog; s.node.Commit() > limit && s.node.Written() > limit {
 		return api.ErrTooManyRequests
 	}
 	return nil

@@ -170,7 +170,6 @@ func (s *Server) housekeep(ctx context.Context) {
 			x.W.Done(Outcome{Err: s.timeoutError(x.Since)})
 		}
 		s.failForsaken(now)
-		s.failBlocked(now)
 		retried, failed := s.reads.Tick(now)
 		if retried {
 			s.log.Warn("waiting for ReadIndex response took too long, retrying", zap.Duration("retry-timeout", replica.ReadRetry))

@@ -67,8 +67,13 @@ func (v *View) Started(term uint64, now time.Time) {
 	}
 }
 
-// Forsaken returns, once, the time before which requests that still wait are given up.
+// Forsaken returns, once, the time before which requests that still wait are given up. A patience above
+// zero grows with the time that the change of leader took, because on slow disks the requests that were
+// passed on are applied one or two syncs after the term's first entry.
 func (v *View) Forsaken(now time.Time, patience time.Duration) (before time.Time, ok bool) {
+	if patience > 0 && !v.forsaken.IsZero() {
+		patience += 2 * v.started.Sub(v.forsaken)
+	}
 	if v.forsaken.IsZero() || now.Sub(v.started) < patience {
 		return time.Time{}, false
 	}

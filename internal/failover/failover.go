@@ -8,6 +8,8 @@
 // None of this affects safety. Each campaign begins with a pre-vote, which members that still hear from
 // the leader ignore, so a mistaken follower causes no election. If two election timeouts pass without a
 // new term, Raft's own timer takes over.
+//
+// A [Candidacy] lets an election finish on slow disks, and a [Survey] shows whether a follower could win one.
 package failover
 
 import (

@@ -32,8 +32,6 @@ func (a Activity) busy() bool { return a%2 == 1 }
 // Sample is the state of a member's storage at one tick.
 type Sample struct {
 	Log, Apply, Flush Activity
-	// Behind says that the cluster has committed entries that this member has not written yet.
-	Behind bool
 	// LowSpace says that the disk is almost full.
 	LowSpace bool
 	// Restoring says that the member's data is being replaced. That is no stall, but it should not lead.
@@ -56,19 +54,22 @@ const (
 
 // Condition is the result of examining a member's storage.
 type Condition struct {
-	// Stalled is None, Log, Apply or Flush. A stalled member is not ready.
+	// Stalled is None, Log, Apply or Flush. A stalled member is not ready, but it still takes requests:
+	// the stall may end before they time out.
 	Stalled Cause
-	// Blocked says that the member cannot apply entries, so that requests would hang. A stalled
-	// database commit blocks only once the memory for unflushed writes is used up.
-	Blocked bool
 }
+
+// The time without progress, in units, from which a member is stalled.
+const (
+	stalledUnits      = 7  // the default request timeout; a shorter wait only makes requests late
+	stalledFlushUnits = 15 // a commit syncs at least twice, and requests do not wait for it
+)
 
 // Monitor examines one member's storage. It counts ticks, not time, so that a process that was
 // paused or starved of CPU does not blame its disk.
 type Monitor struct {
 	tick, unit        time.Duration
 	log, apply, flush operation
-	behind            time.Duration // for which the running log write has been behind the cluster
 	lowSpace          time.Duration // for which space has been low
 	unfit, sluggish   time.Duration // for which the member remains Unfit, and not Prompt
 	condition         Condition
@@ -103,7 +104,6 @@ func (m *Monitor) Tick(s Sample) Condition {
 	m.log.observe(s.Log, m.tick)
 	m.apply.observe(s.Apply, m.tick)
 	m.flush.observe(s.Flush, m.tick)
-	m.behind = m.count(m.behind, s.Behind && m.log.age > 0)
 	m.lowSpace = m.count(m.lowSpace, s.LowSpace)
 	m.unfit, m.sluggish = max(0, m.unfit-m.tick), max(0, m.sluggish-m.tick)
 	// A member declares itself unfit well before a leader in the same state would hand over, and stays
@@ -126,19 +126,20 @@ func (m *Monitor) count(d time.Duration, holds bool) time.Duration {
 }
 
 func (m *Monitor) evaluate() Condition {
-	// A stall does not end with one slow operation that is directly followed by the next.
-	lasts := func(c Cause, o *operation) bool { return m.condition.Stalled == c && o.prev >= m.unit }
-	// A member that the cluster has left behind gives up sooner: its clients have somewhere else to go.
-	leftBehind := m.behind >= m.unit && m.log.prev < m.unit/2
 	switch {
-	case leftBehind || m.log.age >= m.unit*5/2 || lasts(Log, &m.log):
-		return Condition{Stalled: Log, Blocked: true}
-	case m.flush.age >= 3*m.unit || lasts(Flush, &m.flush):
-		return Condition{Stalled: Flush, Blocked: m.apply.age >= m.unit}
-	case m.apply.age >= 7*m.unit: // one entry may take long, but by now its request has timed out
-		return Condition{Stalled: Apply, Blocked: true}
+	case m.stalls(Log, &m.log, stalledUnits*m.unit):
+		return Condition{Stalled: Log}
+	case m.stalls(Flush, &m.flush, stalledFlushUnits*m.unit):
+		return Condition{Stalled: Flush}
+	case m.apply.age >= stalledUnits*m.unit:
+		return Condition{Stalled: Apply}
 	}
 	return Condition{}
+}
+
+// stalls reports whether an operation has reached its limit, or directly follows one that did.
+func (m *Monitor) stalls(c Cause, o *operation, limit time.Duration) bool {
+	return o.age >= limit || (m.condition.Stalled == c && o.prev >= limit)
 }
 
 // Condition is the result of the last Tick.
@@ -148,7 +149,7 @@ func (m *Monitor) Condition() Condition { return m.condition }
 // the leader measures that itself.
 func (m *Monitor) Fitness() Fitness {
 	switch {
-	case m.condition.Stalled == Log:
+	case max(m.log.age, m.log.prev) >= m.unit*5/2:
 		return Stalled
 	case m.unfit > 0:
 		return Unfit
@@ -162,17 +163,21 @@ func (m *Monitor) Prompt() bool { return m.Fitness() == Fit && m.sluggish == 0 }
 // LogWaits reports whether the running log write began more than a tick ago.
 func (m *Monitor) LogWaits() bool { return m.log.age > 0 }
 
-// trouble is why the member should not lead, if there is a better one.
-func (m *Monitor) trouble() Cause {
+// LogIsSlow reports whether the log waits for a write that may still finish in time. The member's peers
+// may be waiting for writes of their own, so its election timers should stand still.
+func (m *Monitor) LogIsSlow() bool { return m.LogWaits() && m.condition.Stalled != Log }
+
+// trouble is why the member should not lead, if there is a better one, and for how long that has lasted.
+func (m *Monitor) trouble() (Cause, time.Duration) {
 	switch {
 	case m.log.age >= m.unit:
-		return Log
-	case m.condition.Stalled == Flush:
-		return Flush
+		return Log, m.log.age
+	case m.flush.age >= 3*m.unit:
+		return Flush, m.flush.age
 	case m.apply.age >= m.unit:
-		return Apply
+		return Apply, m.apply.age
 	case m.lowSpace >= 2*m.unit:
-		return LowSpace
+		return LowSpace, m.lowSpace
 	}
-	return None
+	return None, 0
 }

@@ -1,7 +1,6 @@
 package stall
 
 import (
-	"cmp"
 	"slices"
 	"time"
 )
@@ -15,6 +14,8 @@ const (
 	slowAbove  = 50 * time.Millisecond
 	slowRatio  = 4
 	slowWrites = 5
+	// patienceUnits is how long a leader waits for a follower that may be busy with one slow write.
+	patienceUnits = 5
 )
 
 // Fitness is what a follower reports about itself with each heartbeat response.
@@ -25,7 +26,7 @@ const (
 	Unknown Fitness = iota // etcd, and older releases
 	Fit
 	Unfit   // it is slow to apply or flush entries, short of space, or restoring its data
-	Stalled // its log has stalled
+	Stalled // a write of its log is taking several units
 )
 
 // Pace is a leader's measurement of how long each voter, itself included, takes to acknowledge entries.
@@ -42,6 +43,10 @@ type Pace struct {
 
 	attempts int           // handovers begun in this term
 	retryAt  time.Duration // no handover begins earlier
+	asks     bool          // see AsksReach
+
+	transferee uint64        // of the leadership transfer under way; 0 for none
+	transferBy time.Duration // when that transfer should have ended, given the speed of the transferee's log
 }
 
 // voter times one entry at a time.
@@ -53,6 +58,7 @@ type voter struct {
 	took    time.Duration // for the entry timed before
 	heard   time.Duration // time of the last response; 0 for never
 	fitness Fitness
+	reach   int // other followers that it reaches, if the leader has asked
 	tried   int // handovers to it that did not succeed
 }
 
@@ -129,11 +135,46 @@ func (p *Pace) Acknowledged(id, index uint64, now time.Duration) {
 	p.slowUntil = now
 }
 
-// Responded records a heartbeat response.
-func (p *Pace) Responded(id uint64, f Fitness, now time.Duration) {
+// Responded records a heartbeat response. reach is the answer to [Pace.AsksReach], and 0 if there is none.
+func (p *Pace) Responded(id uint64, f Fitness, reach int, now time.Duration) {
 	if v := p.find(id); v != nil {
-		v.heard, v.fitness = now, f
+		v.heard, v.fitness, v.reach = now, f, reach
 	}
+}
+
+// Gone records that a follower's connections have closed.
+func (p *Pace) Gone(id uint64) {
+	if v := p.find(id); v != nil {
+		v.heard = 0
+	}
+	if id == p.transferee {
+		p.transferBy = 0
+	}
+}
+
+// Transferring records the target of the leadership transfer under way, or 0 if there is none.
+func (p *Pace) Transferring(m *Monitor, to uint64, now time.Duration) {
+	if to == p.transferee {
+		return
+	}
+	p.transferee, p.transferBy = to, now
+	if v := p.find(to); v != nil && v.took >= slowAbove {
+		// The transferee finishes its running write, catches up, and writes its new term.
+		p.transferBy += min(3*v.took, stalledUnits*m.unit)
+	}
+}
+
+// Waits reports whether the leader's timers should stand still, because slow disks explain what they
+// would take for a failure. That is a transfer that is not over yet, or the silence of etcd followers:
+// those do not respond during a write, and an etcd leader on the same kind of disk would not notice.
+func (p *Pace) Waits(m *Monitor, now time.Duration) bool {
+	if p.transferee != 0 {
+		return now < p.transferBy
+	}
+	return m.LogIsSlow() && slices.ContainsFunc(p.followers, func(v voter) bool {
+		writing := v.timed != 0 && now-max(v.heard, v.since) < patienceUnits*m.unit
+		return v.fitness == Unknown && writing
+	})
 }
 
 func (p *Pace) quorum() int { return (len(p.followers)+1)/2 + 1 }
@@ -150,123 +191,3 @@ func (p *Pace) within(limit, now time.Duration) (n int) {
 
 // Lags reports whether the leader's own log is too slow to set the pace of its proposals.
 func (p *Pace) Lags(now time.Duration) bool { return p.own.latency(now) > lagAbove }
-
-// Handover returns the follower that should take over now, and why; 0 if leadership should stay.
-// After returning one, it returns none for a time that doubles with each attempt.
-func (p *Pace) Handover(m *Monitor, now time.Duration) (to uint64, why Cause) {
-	if why = m.trouble(); why == None && p.slowCount >= slowWrites && p.slowUntil-p.slowSince >= 2*m.unit {
-		why = SlowLog
-	}
-	if why != Log && p.stranded(m, now) {
-		why = NoQuorum
-	}
-	if why == None || now < p.retryAt {
-		return 0, None
-	}
-	v := p.choose(m, why, now)
-	if v == nil {
-		return 0, None
-	}
-	p.retryAt = now + 2*m.unit<<min(p.attempts, 3)
-	p.attempts++
-	v.tried++
-	return v.id, why
-}
-
-// stranded reports whether the leader keeps its quorum only with the heartbeat responses of stalled followers.
-func (p *Pace) stranded(m *Monitor, now time.Duration) bool {
-	working, stalled := 1, 0
-	for i := range p.followers {
-		switch v := &p.followers[i]; {
-		case !v.responds(m, now):
-		case v.fitness == Stalled:
-			stalled++
-		default:
-			working++
-		}
-	}
-	return stalled > 0 && working < p.quorum()
-}
-
-// Successor returns the follower that should take over from a leader that is about to stop; 0 if
-// none responds.
-func (p *Pace) Successor(m *Monitor, now time.Duration) uint64 {
-	if v := p.best(now, func(v *voter) bool { return v.responds(m, now) }); v != nil {
-		return v.id
-	}
-	return 0
-}
-
-// Unhealthy returns the followers that are a poor choice as the next leader.
-func (p *Pace) Unhealthy(m *Monitor, now time.Duration) (ids []uint64) {
-	for i := range p.followers {
-		if v := &p.followers[i]; v.fitness >= Unfit || !v.responds(m, now) || v.latency(now) > p.usual(m, now) {
-			ids = append(ids, v.id)
-		}
-	}
-	return ids
-}
-
-func (v *voter) responds(m *Monitor, now time.Duration) bool {
-	return v.heard != 0 && now-v.heard <= m.unit/2
-}
-
-// usual is the latency up to which a follower's log is no worse than the leader's healthy one.
-func (p *Pace) usual(m *Monitor, now time.Duration) time.Duration {
-	return max(m.unit/4, 2*p.own.latency(now))
-}
-
-// choose returns the best follower that does not share the leader's trouble, if it can win an election.
-func (p *Pace) choose(m *Monitor, why Cause, now time.Duration) *voter {
-	limit, votes := p.usual(m, now), 1 // the leader votes too, if its log works
-	switch why {
-	case Log:
-		limit, votes = m.log.age/slowRatio, 0
-	case SlowLog:
-		limit, votes = p.own.took/slowRatio, 0
-	case NoQuorum:
-		votes = 0
-	}
-	quick := func(v *voter) bool { return v.responds(m, now) && v.latency(now) <= limit && v.fitness != Stalled }
-	// A leader that cannot commit has nothing to lose. The followers that it cannot reach may form a quorum
-	// with its successor, and so may those that wait for a snapshot, which a stalled disk cannot produce.
-	stuck := why == Log || why == NoQuorum
-	hopeful := func(v *voter) bool { return !v.responds(m, now) || m.log.age >= 4*m.unit && v.fitness != Stalled }
-	for i := range p.followers {
-		if v := &p.followers[i]; quick(v) || stuck && hopeful(v) {
-			votes++
-		}
-	}
-	if votes < p.quorum() {
-		return nil
-	}
-	return p.best(now, func(v *voter) bool {
-		switch {
-		case stuck:
-			return quick(v)
-		case why == Apply && m.condition.Stalled == None:
-			return quick(v) && v.fitness == Fit // one that does not report may be applying the same long entry
-		}
-		return quick(v) && v.fitness < Unfit
-	})
-}
-
-// best returns the most promising of the eligible followers, or nil.
-func (p *Pace) best(now time.Duration, eligible func(*voter) bool) (best *voter) {
-	preference := map[Fitness]int{Fit: -1, Unfit: 1, Stalled: 2}
-	for i := range p.followers {
-		v := &p.followers[i]
-		if !eligible(v) {
-			continue
-		}
-		if best == nil || cmp.Or(
-			cmp.Compare(v.tried, best.tried),
-			cmp.Compare(v.latency(now)/slowAbove, best.latency(now)/slowAbove),
-			cmp.Compare(preference[v.fitness], preference[best.fitness]),
-			cmp.Compare(best.match, v.match),
-		) < 0 {
-			best = v
-		}
-	}
-	return best
-}

@@ -22,11 +22,9 @@ func TestMonitor(t *testing.T) {
 		after  time.Duration
 		want   Condition
 	}{
-		"log":                 {Sample{Log: busy}, 2500 * time.Millisecond, Condition{Log, true}},
-		"log, left behind":    {Sample{Log: busy, Behind: true}, time.Second, Condition{Log, true}},
-		"database":            {Sample{Flush: busy}, 3 * time.Second, Condition{Flush, false}},
-		"database, no memory": {Sample{Flush: busy, Apply: busy}, 3 * time.Second, Condition{Flush, true}},
-		"apply":               {Sample{Apply: busy}, 7 * time.Second, Condition{Apply, true}},
+		"log":      {Sample{Log: busy}, 7 * time.Second, Condition{Log}},
+		"database": {Sample{Flush: busy}, 15 * time.Second, Condition{Flush}},
+		"apply":    {Sample{Apply: busy}, 7 * time.Second, Condition{Apply}},
 	} {
 		m := NewMonitor(tick, 200*time.Millisecond) // a short election timeout lowers no limit
 		if got := hold(&m, c.sample, c.after-tick); got != (Condition{}) {
@@ -84,13 +82,61 @@ func TestSuccessor(t *testing.T) {
 		p.Appended(7, now)
 		for i, f := range c.fitness {
 			p.Acknowledged(uint64(i+2), 7, now)
-			p.Responded(uint64(i+2), f, now)
+			p.Responded(uint64(i+2), f, 0, now)
 		}
 		if to, why := p.Handover(&m, now); to != c.want {
 			t.Errorf("%s: handover to %d for %q; want %d", name, to, why, c.want)
 		}
 		if to, _ := p.Handover(&m, now+tick); to != 0 {
 			t.Errorf("%s: another handover at once, to %d", name, to)
+		}
+	}
+}
+
+// leading returns the pace of member 1, whose followers 2 and 3 have not acknowledged its entry 7 yet.
+func leading(now time.Duration) *Pace {
+	var p Pace
+	p.SetVoters(1, []uint64{1, 2, 3})
+	p.Appended(7, now)
+	return &p
+}
+
+// TestSuccessorNeedsAQuorum: the leader's log has stalled, and it does not hear from member 3.
+func TestSuccessorNeedsAQuorum(t *testing.T) {
+	m, now := NewMonitor(tick, time.Second), time.Minute
+	hold(&m, Sample{Log: 1}, 20*time.Second)
+	p := leading(now)
+	p.Acknowledged(2, 7, now)
+	p.Responded(2, Fit, 0, now)
+	if to, _ := p.Handover(&m, now); to != 0 || !p.AsksReach() {
+		t.Errorf("handover to %d, asks %v; want only the question whom the follower reaches", to, p.AsksReach())
+	}
+	p.Responded(2, Fit, 1, now)
+	if to, _ := p.Handover(&m, now); to != 2 {
+		t.Errorf("handover to %d, although member 2 reaches member 3", to)
+	}
+}
+
+// TestLeaderWaitsForEtcdFollowers: their silence is excused only while the leader's own log is slow too.
+func TestLeaderWaitsForEtcdFollowers(t *testing.T) {
+	for name, c := range map[string]struct {
+		own     Sample
+		fitness Fitness
+		silence time.Duration
+		want    bool
+	}{
+		"equally slow":      {Sample{Log: 1}, Unknown, 4 * time.Second, true},
+		"silent for long":   {Sample{Log: 1}, Unknown, 5 * time.Second, false},
+		"a fast leader":     {Sample{}, Unknown, 2 * time.Second, false},
+		"Theseus followers": {Sample{Log: 1}, Fit, 2 * time.Second, false},
+	} {
+		m, began := NewMonitor(tick, time.Second), time.Minute
+		p := leading(began)
+		p.Responded(2, c.fitness, 0, began)
+		p.Responded(3, c.fitness, 0, began)
+		hold(&m, c.own, c.silence)
+		if got := p.Waits(&m, began+c.silence); got != c.want {
+			t.Errorf("%s: waits %v, want %v", name, got, c.want)
 		}
 	}
 }

@@ -15,8 +15,6 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"theseus/test/cluster"
 )
@@ -110,9 +108,6 @@ func stalledLeader(t *testing.T) {
 	shows(t, old, "/livez", "ok")
 	shows(t, old, "/health?serializable=true", `"true"`)
 	shows(t, old, "/metrics", "\ntheseus_server_disk_stalled 1\n")
-	if _, err := at.Put(t.Context(), "refused", "1"); status.Code(err) != codes.Unavailable {
-		t.Errorf("a put at the stalled member: %v", err)
-	}
 	eventually(t, func(ctx context.Context) error { _, err := at.KeepAliveOnce(ctx, lease.ID); return err })
 	for _, args := range [][]string{{"top", "--once"}, {"explain", "--for", "1s"}} {
 		eventually(t, func(context.Context) error {
@@ -124,11 +119,23 @@ func stalledLeader(t *testing.T) {
 		})
 	}
 
+	late := make(chan error, 1)
+	go func() { _, err := at.Put(t.Context(), "late", "1"); late <- err }()
+	eventually(t, func(ctx context.Context) error {
+		r, err := elsewhere.Get(ctx, "late")
+		if err == nil && r.Count == 0 {
+			err = errors.New("the stalled member has not passed the put on")
+		}
+		return err
+	})
 	end()
+	if err := <-late; err != nil {
+		t.Errorf("a put that waited for the end of the stall: %v", err)
+	}
 	old.WaitHealthy()
 	shows(t, old, "/metrics", "\ntheseus_server_disk_stalled 0\n")
 	put(t, at, "after")
-	for key, want := range map[string]int64{"leased": 1, "during": 1, "refused": 0} {
+	for key, want := range map[string]int64{"leased": 1, "during": 1, "late": 1} {
 		if r, err := at.Get(t.Context(), key); err != nil || r.Count != want {
 			t.Errorf("key %s: %v, %v", key, r, err)
 		}

@@ -29,9 +29,9 @@ type disk struct {
 	logUntil, databaseUntil, applyUntil time.Duration
 }
 
-// works reports whether nothing is wrong with the disk.
+// works reports whether nothing is wrong with the disk, except that its syncs may be slow.
 func (d *disk) works(now time.Duration) bool {
-	return !d.full && d.fails == 0 && d.slow+d.lazy == 0 && now >= max(d.logUntil, d.databaseUntil, d.applyUntil)
+	return !d.full && d.fails == 0 && d.lazy == 0 && now >= max(d.logUntil, d.databaseUntil, d.applyUntil)
 }
 
 // ask is a member's Fault.
@@ -111,7 +111,7 @@ func (w *world) weather(p *plan, until time.Duration) {
 			}
 		}
 	}
-	if !h.lost {
+	if !h.lost && w.now >= w.calmUntil {
 		x.do(w, h)
 	}
 	w.after(p.pause/4+time.Duration(w.rng.Int64N(int64(p.pause))), func() { w.weather(p, until) })
@@ -141,7 +141,7 @@ func (w *world) restart(h *host) {
 	if h.Up || h.lost || h.Removed {
 		return
 	}
-	if h.weak.full {
+	if h.weak.full || w.now < h.downUntil {
 		w.after(time.Second, func() { w.restart(h) })
 		return
 	}

@@ -23,6 +23,33 @@ var outages = []harm{
 	{"partial partitions", (*world).cutSome},
 }
 
+// slowQuorum is a harm of liveKind only.
+var slowQuorum = harm{"slow disks with a member down", (*world).slowWithOneDown}
+
+// slowSyncs are the sync times of slowQuorum. With each, a write can wait for one sync, take another, and
+// still end within the request timeout.
+var slowSyncs = []time.Duration{300 * time.Millisecond, 1200 * time.Millisecond, 2200 * time.Millisecond}
+
+// slowWithOneDown kills a member, as a rolling restart does, and slows the disks of some or all of the
+// others. No other harm begins until the liveness check has had time to fail.
+func (w *world) slowWithOneDown(h *host) {
+	each := slowSyncs[w.rng.IntN(len(slowSyncs))]
+	end := w.now + commitWithin + syncsToCommit*each + 5*time.Second
+	if end > w.plan.Length {
+		return
+	}
+	w.hit("slow disks with a member down", h)
+	all := w.rng.IntN(2) == 0
+	for _, id := range w.order {
+		if x := w.members[id]; all || x.Leads() || w.rng.IntN(2) == 0 {
+			x.weak.slow = each
+			w.at(end, func() { x.weak.slow = 0 })
+		}
+	}
+	w.calmUntil, h.downUntil = end, end
+	w.kill(h)
+}
+
 // liveHarms are the other harms of liveKind.
 var liveHarms = []string{"power cuts", "members cut off", "one-way cuts", "pauses", "slow disks", "leadership handed over"}
 
@@ -126,11 +153,15 @@ func (w *world) linked(a, b uint64) bool {
 // more, and votes may be split once or twice.
 const commitWithin = 9 * time.Second
 
+// syncsToCommit is how many syncs of the slowest disk are added to commitWithin: two for pending writes, two for
+// the election, one for a split vote, and two for the write.
+const syncsToCommit = 7
+
 // probeEvery is the time between two writes of the liveness check.
 const probeEvery = 200 * time.Millisecond
 
 // checkLiveness writes through each member in turn, and accuses the cluster if no write succeeds for
-// commitWithin although a quorum could commit.
+// commitWithin, and some syncs if disks are slow, although a quorum could commit.
 func (w *world) checkLiveness(turn int) {
 	if w.now >= w.plan.Length {
 		return
@@ -142,14 +173,21 @@ func (w *world) checkLiveness(turn int) {
 			}
 		})
 	}
+	if w.now-w.excused <= probeEvery {
+		w.slowest = 0
+	}
+	for _, id := range w.order {
+		w.slowest = max(w.slowest, w.members[id].weak.slow)
+	}
+	limit := commitWithin + syncsToCommit*w.slowest
 	switch quorum := w.workingQuorum(); {
 	case quorum == nil:
 		w.excused = w.now
-	case w.now-w.excused > commitWithin:
+	case w.now-w.excused > limit:
 		for _, id := range w.order {
 			w.Note(w.members[id].String())
 		}
-		w.Accuse(fmt.Errorf("members %v are connected and their disks work, but nothing was committed for %v", quorum, commitWithin))
+		w.Accuse(fmt.Errorf("members %v are connected and their disks work, but nothing was committed for %v", quorum, limit))
 	}
 	w.after(probeEvery, func() { w.checkLiveness(turn + 1) })
 }

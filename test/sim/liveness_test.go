@@ -21,10 +21,10 @@ import (
 func TestLivenessSeeds(t *testing.T) {
 	seeds(t, liveKind, 16, "stalled disks", "slow disks", "process deaths", "one-way cuts", "members that hear nothing", "partial partitions",
 		"handovers: wal", "handovers: slow-wal", "handovers: database", "handovers: apply", "stalls noticed: wal",
-		"errors: "+api.ErrDiskStalled.Error(), "errors: "+api.ErrTimeoutDueToLeaderFail.Error())
+		"slow disks with a member down", "errors: "+api.ErrTimeoutDueToLeaderFail.Error())
 }
 
-// scene is a cluster on a fast network, with one fault at a time.
+// scene is a cluster on a fast network that keeps messages in order, with one fault at a time.
 type scene struct {
 	*world
 	t         *testing.T
@@ -35,12 +35,18 @@ type scene struct {
 
 // eachScene plays a script with three and five members, and several seeds.
 func eachScene(t *testing.T, name string, script func(s *scene)) {
+	scenes(t, name, []int{5, 3, 5, 3, 5, 3}, script)
+}
+
+// scenes plays a script once for each of the cluster sizes, each time with another seed.
+func scenes(t *testing.T, name string, sizes []int, script func(s *scene)) {
 	t.Run(name, func(t *testing.T) {
 		defer func(r io.Reader) { crand.Reader = r }(crand.Reader)
-		for seed := uint64(1); seed <= 6 && !t.Failed(); seed++ {
+		for seed := uint64(1); seed <= uint64(len(sizes)) && !t.Failed(); seed++ {
 			crand.Reader = seeded{rand.New(rand.NewPCG(seed, 2))}
-			p := &plan{Seed: seed, Members: 3 + 2*int(seed%2), slow: time.Millisecond, shots: 400, segment: 64 << 10}
+			p := &plan{Seed: seed, Members: sizes[seed-1], slow: time.Millisecond, shots: 4000, segment: 64 << 10}
 			s := &scene{world: newWorld(p, rand.New(rand.NewPCG(seed, 1))), t: t}
+			s.net.arrival = map[[2]uint64]time.Duration{}
 			for _, id := range s.order {
 				s.members[id].Start()
 			}
@@ -52,7 +58,7 @@ func eachScene(t *testing.T, name string, script func(s *scene)) {
 					s.followers = append(s.followers, s.members[id])
 				}
 			}
-			s.load(200*time.Millisecond, s.followers...)
+			s.load(200*time.Millisecond, s.all()...)
 			if script(s); s.verdict != nil || t.Failed() {
 				t.Errorf("seed %d, %d members: verdict %v\n%s", seed, p.Members, s.verdict, s.talk.String())
 			}
@@ -138,9 +144,8 @@ func TestStorageFaults(t *testing.T) {
 		s.lead.weak.logUntil = s.now + 6*time.Second
 		s.unharmed(s.load(2*time.Second, s.followers...))
 		s.elections(1)
-		x := s.load(time.Second, s.lead)
-		s.expect(x.failed == 100 && x.slowest == 0 && s.lead.Stalled() == stall.Log, "the stalled member to refuse at once", x)
-		s.runUntil(s.lead.weak.logUntil + time.Second)
+		x := s.load(4*time.Second, s.lead)
+		s.expect(x.failed+x.open == 0, "the puts at the stalled member to be late, but to succeed", x)
 		s.unharmed(s.load(time.Second, s.lead))
 		s.elections(1)
 	})
@@ -161,8 +166,10 @@ func TestStorageFaults(t *testing.T) {
 	})
 	eachScene(t, "a follower's disk stalls", func(s *scene) {
 		s.followers[0].weak.logUntil = forever
-		x := s.load(2*time.Second, s.followers[0])
-		s.expect(x.failed == 200 && x.slowest < 1500*time.Millisecond, "every put to fail soon", x)
+		x := s.load(6*time.Second, s.followers[0])
+		s.expect(x.failed == 0 && s.followers[0].Stalled() == stall.None, "no verdict before the request timeout", x)
+		x = s.load(time.Second, s.followers[0])
+		s.expect(s.followers[0].Stalled() == stall.Log, "a stall after the request timeout", x)
 		s.unharmed(s.load(time.Second, s.lead, s.followers[1]))
 		s.elections(0)
 	})
@@ -180,7 +187,8 @@ func TestStorageFaults(t *testing.T) {
 		for _, h := range s.all() {
 			h.weak.logUntil, h.weak.databaseUntil = s.now+6*time.Second, s.now+6*time.Second
 		}
-		s.load(7*time.Second, s.all()...)
+		x := s.load(7*time.Second, s.all()...)
+		s.expect(x.failed+x.open == 0, "no failure", x)
 		s.unharmed(s.load(time.Second, s.all()...))
 		s.elections(0)
 	})
@@ -247,7 +255,7 @@ func TestLeaderFaults(t *testing.T) {
 	eachScene(t, "its disk stalls while it reaches a bare quorum", func(s *scene) {
 		s.isolate(s.followers[len(s.followers)/2:])
 		s.lead.weak.logUntil = forever
-		s.load(2*time.Second, s.followers...)
+		s.load(2500*time.Millisecond, s.followers...)
 		s.unharmed(s.load(time.Second, s.followers[0]))
 		s.elections(1)
 	})

@@ -151,7 +151,7 @@ func (p *plan) addOutages(o Options, rng *rand.Rand) {
 	if o.Kind == liveKind {
 		p.live, p.harms, p.tidy, p.loss, p.slow = true, nil, false, 0, min(p.slow, 5*time.Millisecond)
 		p.Length, p.pause, p.think = 2*p.Length, 12*time.Second, 4*thinkTime
-		more = append(more, outages[0]) // twice as often as the others
+		more = append(more, outages[0], slowQuorum) // the first twice as often as the others
 		more = append(more, slices.DeleteFunc(slices.Clone(harms), func(h harm) bool { return !slices.Contains(liveHarms, h.name) })...)
 	}
 	p.harms = append(p.harms, slices.DeleteFunc(more, func(h harm) bool { return slices.Contains(o.Off, h.name) })...)
@@ -270,7 +270,8 @@ func (w *world) addHost(id uint64, founders []pmember.Member) *host {
 		Options: member.Options{
 			ID: id, ClusterID: clusterID, Founders: founders, SnapshotCount: w.plan.shots, CatchUpEntries: w.plan.shots / 4, SegmentBytes: w.plan.segment,
 			PersistCheckpoints: w.plan.long && w.plan.Seed%2 == 0, Cold: w.plan.cold,
-			Sync:  func() time.Duration { return sync() + max(h.weak.slow, h.weak.logUntil-w.now) },
+			Sync:  func() time.Duration { return sync() + max(0, h.weak.logUntil-w.now) },
+			Slow:  func() time.Duration { return h.weak.slow },
 			Apply: func() time.Duration { return apply() + max(h.weak.lazy, h.weak.applyUntil-w.now) }, Flush: quick(5 * time.Millisecond),
 			Stall: func() time.Duration { return max(0, h.weak.databaseUntil-w.now) },
 		},

@@ -35,6 +35,8 @@ type world struct {
 	lastID    uint64
 	quiet     time.Duration // when the clients had fallen silent
 	excused   time.Duration // when the liveness check last saw a commit, a new fault, or no working quorum
+	slowest   time.Duration // the longest sync time of a disk since then
+	calmUntil time.Duration // no new harm begins before this time
 }
 
 // host is a member and the machine that it runs on.
@@ -43,6 +45,8 @@ type host struct {
 	paused bool
 	late   []func() // what came while it was paused
 	lost   bool     // its disk is gone: it never comes back
+	// downUntil is the time before which it is not restarted.
+	downUntil time.Duration
 	// What its wall clock shows is w.now*wallRuns+wallOff: wallRuns is 0 if it has no
 	// battery and begins anew with each start, else 1.
 	wallRuns, wallOff time.Duration
@@ -222,6 +226,8 @@ type network struct {
 	loss  float64            // of messages of members
 	twice float64
 	slow  time.Duration // most that a message takes
+	// arrival, if it is not nil, keeps each link in order, as TCP does. It has the time of the last message.
+	arrival map[[2]uint64]time.Duration
 }
 
 // way is how long a message takes; false: it is lost.
@@ -230,7 +236,12 @@ func (w *world) way(from, to uint64) (time.Duration, bool) {
 		w.met["messages lost"]++
 		return 0, false
 	}
-	return 200*time.Microsecond + time.Duration(w.rng.Int64N(int64(w.net.slow))), true
+	d := 200*time.Microsecond + time.Duration(w.rng.Int64N(int64(w.net.slow)))
+	if link := [2]uint64{from, to}; w.net.arrival != nil {
+		d = max(d, w.net.arrival[link]-w.now)
+		w.net.arrival[link] = w.now + d
+	}
+	return d, true
 }
 
 func (w *world) Send(from *member.Member, ms []raftpb.Message) {

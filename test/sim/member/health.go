@@ -3,6 +3,8 @@ package member
 import (
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"theseus/api"
 	"theseus/internal/stall"
 	"theseus/machine"
@@ -14,7 +16,8 @@ import (
 type health struct {
 	log, apply, flush stall.Meter
 	condition         stall.Condition
-	wakeAt            time.Duration // of the round that is scheduled between two ticks
+	synced            raftpb.HardState // the term and vote of the last log write
+	wakeAt            time.Duration    // of the round that is scheduled between two ticks
 
 	view    tenure.View
 	final   bool   // the previous leader passes no requests on
@@ -30,6 +33,24 @@ func (m *Member) PeerGone(id uint64) {
 		m.core.PeerGone(id)
 		m.round()
 	})
+}
+
+// writeTime is how long the next write of the log takes. A commit index alone is written without a sync.
+func (m *Member) writeTime() time.Duration {
+	syncs := m.appends[0].record != nil
+	for _, j := range m.appends {
+		if j.record != nil {
+			break
+		}
+		syncs = syncs || len(j.msg.Entries) > 0 || j.msg.Snapshot != nil
+		if hard := (raftpb.HardState{Term: j.msg.Term, Vote: j.msg.Vote}); hard.Term != 0 && hard != m.health.synced {
+			syncs, m.health.synced = true, hard
+		}
+	}
+	if syncs {
+		return m.Sync() + m.Slow()
+	}
+	return m.Sync()
 }
 
 // examine shows the core the state of the storage.
@@ -76,13 +97,5 @@ func (m *Member) failForsaken() {
 	}
 	if before, ok := m.health.view.Forsaken(m.wall(), patience); ok {
 		fail(m.requests.pending.Forsaken(before), api.ErrTimeoutDueToLeaderFail)
-	}
-}
-
-// failBlocked fails the requests that wait for a stalled disk.
-func (m *Member) failBlocked() {
-	if m.health.condition.Blocked {
-		fail(m.requests.pending.Expired(m.wall()), api.ErrTimeout)
-		m.reads.FailUnapplied(api.ErrDiskStalled)
 	}
 }

@@ -93,6 +93,8 @@ type Options struct {
 	Dir string
 	// Sync is how long a write of the log takes, Apply an apply, Flush a flush.
 	Sync, Apply, Flush func() time.Duration
+	// Slow is how much longer a write of the log takes if it needs a sync.
+	Slow func() time.Duration
 	// Stall is for how long a commit of the database would hang now.
 	Stall func() time.Duration
 }
@@ -404,7 +406,7 @@ func (m *Member) kick() {
 		m.diskBusy = true
 		m.health.log.Begin()
 		taken := len(m.appends)
-		m.after(m.Sync(), func() { m.diskDone(taken) })
+		m.after(m.writeTime(), func() { m.diskDone(taken) })
 	}
 	if !m.feedBusy && len(m.feeds) > 0 && !m.shut() {
 		m.feedBusy = true

@@ -118,10 +118,6 @@ func (m *Member) propose(h *pb.RequestHeader, term uint64, field int, r proto.Me
 
 // proposeData is server's: nothing passes that somebody would die of.
 func (m *Member) proposeData(id, term uint64, field int, data []byte, done func(Outcome)) {
-	if m.health.condition.Blocked {
-		done(Outcome{Err: api.ErrDiskStalled})
-		return
-	}
 	seen := uint64(0)
 	if m.speech != nil {
 		var ok bool
@@ -227,7 +223,6 @@ func (m *Member) house() {
 		fail(m.requests.pending.Expired(m.wall().Add(-requestTimeout)), api.ErrTimeout)
 	}
 	m.failForsaken()
-	m.failBlocked()
 	m.reads.Tick(m.wall())
 	if m.Now() >= m.clock+tenure.TickEvery {
 		m.clock = m.Now()

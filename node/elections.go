@@ -1,0 +1,101 @@
+package node
+
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"theseus/internal/stall"
+)
+
+// askReach in a heartbeat's RejectHint asks the follower how many other followers it reaches. The response
+// has the number in Index, and the follower's fitness in RejectHint. Raft and etcd ignore these fields there.
+const askReach = 1
+
+// tickRaft advances the election timers, unless slow disks explain what they would take for a failure.
+// In etcd, a write stops them too, because it blocks the Raft loop.
+func (c *Core) tickRaft() {
+	f := &c.faults
+	waits := f.monitor.LogIsSlow()
+	switch c.rn.BasicStatus().RaftState {
+	case raft.StateLeader:
+		if waits = f.pace.Waits(&f.monitor, f.now); waits {
+			// A tick would have sent heartbeats. Raft takes this message only from a local sender.
+			_ = c.rn.Step(raftpb.Message{Type: raftpb.MsgBeat, From: raft.LocalAppendThread})
+		}
+	case raft.StateCandidate:
+		var repeat bool
+		if waits, repeat = f.candidacy.Tick(); repeat {
+			f.outbox = append(f.outbox, f.requests...)
+		}
+	}
+	if !waits {
+		c.rn.Tick()
+		f.watch.Tick()
+	}
+}
+
+// requestVote keeps a vote request of this member, so that it can be repeated.
+func (c *Core) requestVote(m *raftpb.Message) {
+	f := &c.faults
+	if len(f.requests) == 0 || f.requests[0].Term != m.Term {
+		f.requests = f.requests[:0]
+		f.candidacy.Begin(m.Term)
+	}
+	f.requests = append(f.requests, *m)
+}
+
+// trackVote takes a response to a vote request. The member's own comes when its term is durable, which is
+// when the requests leave.
+func (c *Core) trackVote(m *raftpb.Message) {
+	switch {
+	case m.From == c.id:
+		c.faults.candidacy.Asked(m.Term)
+	case m.Reject:
+		c.faults.candidacy.Rejected(m.Term)
+	}
+}
+
+// survey probes the other followers, if the leader's heartbeat asks for it. A probe is a pre-vote request for
+// the current term: every member responds to it once its pending writes are done, and none changes its state.
+func (c *Core) survey(m *raftpb.Message) {
+	f := &c.faults
+	asked := m.Type == raftpb.MsgHeartbeat && m.RejectHint == askReach
+	if !asked || !f.preVote || !f.survey.Begin(f.now) {
+		return
+	}
+	for _, id := range c.conf.Voters {
+		if id != c.id && id != m.From {
+			f.outbox = append(f.outbox, raftpb.Message{Type: raftpb.MsgPreVote, From: c.id, To: id, Term: m.Term})
+		}
+	}
+}
+
+// trackPreVote takes a response to a pre-vote request or a probe, and reports whether raft should get it.
+func (c *Core) trackPreVote(m *raftpb.Message) bool {
+	f, b := &c.faults, c.rn.BasicStatus()
+	if b.RaftState != raft.StateFollower || b.Lead == raft.None {
+		return m.Reject || !f.watch.Yields(f.now)
+	}
+	if m.From != c.id && m.From != b.Lead && slices.Contains(c.conf.Voters, m.From) {
+		f.survey.Answered(m.From)
+	}
+	return false
+}
+
+// annotate adds to an outgoing heartbeat or heartbeat response what the detectors exchange.
+func (c *Core) annotate(m *raftpb.Message) {
+	switch f := &c.faults; {
+	case m.Type == raftpb.MsgHeartbeatResp:
+		m.RejectHint, m.Index = uint64(f.monitor.Fitness()), uint64(f.survey.Reached(f.now))
+	case f.pace.AsksReach():
+		m.RejectHint = askReach
+	}
+}
+
+// trackFollower takes a heartbeat response for the leader.
+func (c *Core) trackFollower(m *raftpb.Message) {
+	reach := min(m.Index, uint64(len(c.conf.Voters)))
+	c.faults.pace.Responded(m.From, stall.Fitness(m.RejectHint), int(reach), c.faults.now)
+}
