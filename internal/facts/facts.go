@@ -127,6 +127,8 @@ type V2Use struct {
 	Watchers int     `json:"watchers,omitempty"`
 	Requests int64   `json:"requests,omitempty"` // writes and failed reads since it started
 	Rate     float64 `json:"rate,omitempty"`     // requests per second while facts were gathered
+	Open     bool    `json:"open,omitempty"`     // a client without credentials can read the root directory
+	Garbled  int     `json:"garbled,omitempty"`  // entries in which etcd replaces bytes that are not UTF-8
 	Denied   bool    `json:"denied,omitempty"`   // the inventory's login may not read the keys
 	Err      string  `json:"err,omitempty"`      // why the keys could not be read
 }

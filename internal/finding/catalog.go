@@ -123,6 +123,8 @@ var catalog = [preflightEnd]Hazard{
 	V2Unreadable:      {"V2-UNREADABLE", Block, "a member's v2 keys cannot be read", "if v2 authentication is on, set v2.auth.user and v2.auth.passwordFile to its root user"},
 	V2Backup:          {"V2-BACKUP", Warn, "a backup from etcd lacks hidden v2 keys and v2 users, because etcd does not return them; the upgrade itself keeps them", "list the hidden keys and directories that you use in v2.hidden, and keep the v2 passwords elsewhere"},
 	V2Traffic:         {"V2-TRAFFIC", Info, "v2 clients are active", "none needed: health checks test the v2 API between steps"},
+	V2Open:            {"V2-OPEN", Warn, "v3 authentication is on, but anyone can use the v2 API", "set --enable-v2=false, or enable v2 authentication and revoke /* from the guest role"},
+	V2Bytes:           {"V2-BYTES", Warn, "v2 names or values have bytes that are not UTF-8: etcd replaces them in its snapshots, so a restart can rename or merge such keys, and a backup from etcd cannot keep them", "rewrite these keys as UTF-8 before the upgrade"},
 	LowerNever:        {"LOWER-NEVER", Block, "the cluster version cannot be downgraded to the target's version", "upgrade to Theseus first"},
 	LeaderStays:       {"LEADER-STAYS", Warn, "the leader does not support leadership transfer on request", "none needed: stopping it causes an election"},
 	WayBackEnds:       {"WAY-BACK-ENDS", Warn, "the plan has a point of no return", "rehearse first, and check the cluster before you confirm that step"},

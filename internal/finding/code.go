@@ -127,6 +127,8 @@ const (
 	V2Unreadable
 	V2Backup
 	V2Traffic
+	V2Open
+	V2Bytes
 	LowerNever
 	LeaderStays
 	WayBackEnds

@@ -35,6 +35,8 @@ type Use struct {
 	Watchers int
 	Requests int64   // writes and failed reads since it started; a survey causes neither
 	Rate     float64 // requests per second during the survey
+	Open     bool    // a client without credentials can read the root directory
+	Garbled  int     // entries in which etcd replaces bytes that are not UTF-8
 	Denied   bool    // the login may not read the keys
 	Err      error   // why the keys could not be read
 }
@@ -83,6 +85,7 @@ func inspect(ctx context.Context, m v2tree.Source) (u Use) {
 		return Use{Err: err}
 	default:
 		u.Keys, u.Complete, u.Auth = len(t.Entries), t.Complete, t.HasAuth()
+		u.Garbled = len(t.Garbled())
 	}
 	// Theseus returns its store even when the API is off.
 	reply, err := m.Do(ctx, v2client.Request{Method: http.MethodGet, Path: "/v2/stats/store"})
@@ -95,7 +98,15 @@ func inspect(ctx context.Context, m v2tree.Source) (u Use) {
 	case u.Denied: // the API is off, or it is that of Theseus 0.2.0, which accepts no login
 		return Use{}
 	}
+	u.Open = u.Served && open(ctx, m.Client)
 	return u
+}
+
+// open asks with HEAD, which does not count as the request of a client.
+func open(ctx context.Context, c v2client.Client) bool {
+	c.User = ""
+	reply, err := c.Do(ctx, v2client.KeyRequest(http.MethodHead, "/", nil))
+	return err == nil && reply.Status == http.StatusOK
 }
 
 // listen sets the rate of each member that serves the API.

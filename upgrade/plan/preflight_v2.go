@@ -16,6 +16,7 @@ func (f Facts) v2Use() (sum V2Use, data bool) {
 		data = data || m.V2Keys || m.V2.Auth
 		sum.Keys, sum.Auth, sum.Complete = max(sum.Keys, m.V2.Keys), sum.Auth || m.V2.Auth, sum.Complete || m.V2.Complete
 		sum.Watchers, sum.Requests, sum.Rate = sum.Watchers+m.V2.Watchers, sum.Requests+m.V2.Requests, sum.Rate+m.V2.Rate
+		sum.Garbled = max(sum.Garbled, m.V2.Garbled)
 	}
 	return sum, data
 }
@@ -48,7 +49,13 @@ func (r *remarks) v2(f Facts, route []leg) {
 	if data && !use.Complete && !f.Scratch {
 		r.add(finding.V2Backup, "", "", "")
 	}
+	if use.Garbled > 0 {
+		r.add(finding.V2Bytes, "", "", "")
+	}
 	for _, m := range f.answering() {
+		if m.Auth && m.V2.Open {
+			r.add(finding.V2Open, m.Name, "", "")
+		}
 		on, set := v2Setting(m)
 		if m.V2.Denied || m.V2.Err != "" && (on || !set && m.Theseus == "" && m.Server.Less(version.V3_4)) {
 			r.add(finding.V2Unreadable, m.Name, "its v2 keys cannot be read, so they can be neither backed up nor compared: "+m.V2.Err, "")

@@ -26,6 +26,7 @@ func surveyV2(ctx context.Context, inv *inventory.Inventory, f *plan.Facts) erro
 		m := asked[members[i].Name]
 		m.V2Keys = u.Keys > 0
 		m.V2 = plan.V2Use{Served: u.Served, Keys: u.Keys, Auth: u.Auth, Complete: u.Complete, Watchers: u.Watchers, Requests: u.Requests, Rate: u.Rate, Denied: u.Denied}
+		m.V2.Open, m.V2.Garbled = u.Open, u.Garbled
 		if u.Err != nil {
 			m.V2.Err = glance.OneLine(u.Err)
 		}
