@@ -108,6 +108,9 @@ func TestPriorityAndLightWritesPassABacklog(t *testing.T) {
 func TestQueuedWritesEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, stop := running(t)
+		if queued, err := a.Start(&Call{Cost: 1 << 40}, nil); queued || err != nil { // more than any window
+			t.Fatalf("the first write: queued %v, %v", queued, err)
+		}
 		_, late := flood(t, a, nil)
 		time.Sleep(timeout + tickEvery)
 		if _, err := late.outcome(); !errors.Is(err, api.ErrTimeout) {
@@ -115,7 +118,7 @@ func TestQueuedWritesEnd(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
-		if err := a.Wait(ctx, &Call{Cost: 1 << 20}); !errors.Is(err, api.ErrCanceled) || a.writes.length() != 0 {
+		if err := a.Wait(ctx, &Call{Cost: 1 << 30}); !errors.Is(err, api.ErrCanceled) || a.writes.length() != 0 {
 			t.Errorf("canceled: %v, with %v still queued", err, a.writes.length())
 		}
 		_, last := flood(t, a, nil)

@@ -27,6 +27,22 @@ type lane struct {
 	queue     fair.Queue[queued]
 	saturated bool // a request had to wait since the last tick
 	closed    bool
+	probe     probe
+}
+
+// probe is the one running request that is being timed, which spares the others two clock readings.
+// Only the lane of writes ends it and uses the result.
+type probe struct {
+	place    *fair.Place // identifies the request; nil if there is none
+	start    time.Time
+	inFlight int64
+}
+
+// started makes a request the probe, unless there is one. l.mu must be held.
+func (l *lane) started(place *fair.Place) {
+	if l.probe.place == nil {
+		l.probe = probe{place, time.Now(), l.queue.InFlight()}
+	}
 }
 
 // queued is a waiting request. The lane sets *place before it calls the waiter.
@@ -42,6 +58,7 @@ func (l *lane) enter(r *fair.Request, q queued) (*fair.Ticket[queued], error) {
 	}
 	var ok bool
 	if *q.place, ok = l.queue.Start(r); ok {
+		l.started(q.place)
 		return nil, nil
 	}
 	l.saturated = true
@@ -56,13 +73,17 @@ func (l *lane) enter(r *fair.Request, q queued) (*fair.Ticket[queued], error) {
 // dispatch starts waiting requests while the window has room.
 func (l *lane) dispatch() {
 	for {
+		now := time.Now()
 		l.mu.Lock()
-		t, place := l.queue.Next()
+		t, place := l.queue.Next(now)
+		if t != nil {
+			l.started(t.Item.place)
+		}
 		l.mu.Unlock()
 		if t == nil {
 			return
 		}
-		l.waited.Observe(time.Since(t.Since).Seconds())
+		l.waited.Observe(max(now.Sub(t.Since), 0).Seconds())
 		*t.Item.place = place
 		t.Item.waiter.Admitted(nil)
 	}
@@ -128,22 +149,13 @@ type writeLane struct {
 	lane
 	window    fair.Window
 	completed int64 // cost since the last tick
-
-	// One write at a time is timed, which spares the others two clock readings.
-	probe         *Call
-	probeStart    time.Time
-	probeInFlight int64
 }
 
 func (l *writeLane) enter(c *Call, w Waiter) (*fair.Ticket[queued], error) {
 	r := fair.Request{Client: c.client(), Cost: c.Cost, Size: c.Cost, Bytes: int64(c.Bytes)}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	t, err := l.lane.enter(&r, queued{&c.place, w})
-	if t == nil && err == nil && l.probe == nil {
-		l.probe, l.probeStart, l.probeInFlight = c, time.Now(), l.queue.InFlight()
-	}
-	return t, err
+	return l.lane.enter(&r, queued{&c.place, w})
 }
 
 // leave frees the place of a write, and reports whether a waiting one can start.
@@ -153,21 +165,25 @@ func (l *writeLane) leave(c *Call, succeeded bool) (runnable bool) {
 	if succeeded {
 		l.completed += c.Cost
 	}
-	if l.probe == c {
-		l.probe = nil
+	if p := l.probe; p.place == &c.place {
+		l.probe = probe{}
 		if succeeded {
-			l.window.Latency(time.Since(l.probeStart), max(l.probeInFlight, l.queue.InFlight()))
+			l.window.Latency(time.Since(p.start), max(p.inFlight, l.queue.InFlight()))
 		}
 	}
 	l.queue.Finish(c.place)
 	return l.queue.Runnable()
 }
 
-// measure ends an interval of the throughput measurement.
+// measure ends an interval of the measurements.
 func (l *writeLane) measure(interval time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.window.Throughput(l.completed, interval, l.saturated)
+	in := fair.Interval{Length: interval, Completed: l.completed, Saturated: l.saturated, Busy: l.queue.InFlight() > 0}
+	if t := l.queue.Oldest(); t != nil {
+		in.Waited = time.Since(t.Since)
+	}
+	l.window.Observe(in)
 	l.completed, l.saturated = 0, l.queue.Len() > 0
 }
 

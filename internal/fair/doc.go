@@ -6,7 +6,7 @@
 // admission supplies the locks and the clock.
 //
 // The queue is hierarchical self-clocked fair queueing (Golestani, "A self-clocked fair queueing
-// scheme for broadband applications", 1994).
+// scheme for broadband applications", 1994), with a bound on how long cost alone can delay a request.
 package fair
 
 // Client identifies the sender of a request.

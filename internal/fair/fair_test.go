@@ -30,11 +30,13 @@ func push(t *testing.T, q *Queue[string], name string, c Client, cost int64, n i
 }
 
 // serve runs up to n waiting requests, one at a time, and returns their names.
-func serve(q *Queue[string], running *Place, n int) (order []string) {
+func serve(q *Queue[string], running *Place, n int) []string { return serveAt(q, running, n, epoch) }
+
+func serveAt(q *Queue[string], running *Place, n int, now time.Time) (order []string) {
 	for ; n > 0 && q.Len() > 0; n-- {
 		q.Finish(*running)
 		var t *Ticket[string]
-		t, *running = q.Next()
+		t, *running = q.Next(now)
 		order = append(order, t.Item)
 	}
 	return order
@@ -51,7 +53,7 @@ func TestSharesAreEqualInCost(t *testing.T) {
 	if got, want := strings.Join(serve(q, &running, 12), ""), "sssLssssLssL"; got != want {
 		t.Errorf("order %s, want %s", got, want)
 	}
-	if len(q.shares) != 0 || q.bytes != 0 {
+	if len(q.shares) != 0 || q.turns.Len() != 0 || q.bytes != 0 {
 		t.Errorf("an empty queue keeps %d shares and %d bytes", len(q.shares), q.bytes)
 	}
 }
@@ -104,6 +106,36 @@ func TestLargeRequestIsNotStarved(t *testing.T) {
 		}
 	}
 	t.Error("new connections with small requests kept a large one waiting beyond its cost")
+}
+
+func TestOverdueRequestRunsWhateverItsCost(t *testing.T) {
+	for name, large := range map[string]Client{"same account": {Conn: 2}, "other account": {User: "u", Conn: 2}} {
+		q, running := fullQueue(0)
+		push(t, q, "b", Client{Conn: 1}, 10, 100)
+		push(t, q, "L", large, 1<<40, 2)
+		push(t, q, "s", large, 10, 3)
+		var rounds []string
+		for _, after := range []time.Duration{overdueAfter - 1, overdueAfter, 2 * overdueAfter} {
+			rounds = append(rounds, strings.Join(serveAt(q, &running, 6, epoch.Add(after)), ""))
+		}
+		// Each large request waits once, and the small ones behind them do not pay for them.
+		if want := []string{"bbbbbb", "Lbbbbb", "Lbsbsb"}; !slices.Equal(rounds, want) {
+			t.Errorf("%s: order %v, want %v", name, rounds, want)
+		}
+	}
+}
+
+func TestOverdueConnectionsGainNoLargerShare(t *testing.T) {
+	for _, cost := range []int64{10, 1 << 40} {
+		q, running := fullQueue(0)
+		for conn := range uint64(200) {
+			push(t, q, "greedy", Client{User: "a", Conn: conn}, cost, 1)
+		}
+		push(t, q, "other", Client{User: "b"}, 10, 100)
+		if got := count(serveAt(q, &running, 100, epoch.Add(time.Second)), "other"); got < 49 {
+			t.Errorf("one connection beside 200 overdue ones of cost %d got %d of 100 turns", cost, got)
+		}
+	}
 }
 
 func TestReserveIsForClientsWithoutABacklog(t *testing.T) {
@@ -180,7 +212,7 @@ func TestWindowKeepsThroughput(t *testing.T) {
 		for range 100 {
 			took, efficiency := round(true)
 			w.Latency(took, minWindow)
-			w.Throughput(int64(efficiency*rate*tick.Seconds()), tick, true)
+			w.Observe(Interval{Length: tick, Completed: int64(efficiency * rate * tick.Seconds()), Saturated: true})
 		}
 		if took, efficiency := round(true); efficiency < 0.8 || took > max(minDelay, roundTrips*fixed)*11/10 {
 			t.Errorf("commit latency %s, shared: a round takes %s, at %.2f of the capacity", fixed, took, efficiency)
@@ -189,25 +221,26 @@ func TestWindowKeepsThroughput(t *testing.T) {
 			t.Errorf("commit latency %s: a lone client gets %.2f of the capacity", fixed, efficiency)
 		}
 		before := w.size
-		if w.Throughput(0, tick, false); w.size != before {
+		if w.Observe(Interval{Length: tick}); w.size != before {
 			t.Error("an idle interval changed the window")
 		}
 	}
 }
 
 func TestIdleLatencyIgnoresStallsAndLoad(t *testing.T) {
+	const slow = 20 * time.Millisecond
 	var w Window
-	if w.Latency(time.Second, maxWindow); w.idle() != 0 {
+	if w.Latency(slow, maxWindow); w.idle() != 0 {
 		t.Errorf("a loaded write set the idle latency to %s", w.idle())
 	}
 	w.Latency(time.Millisecond, OpCost)
 	for range len(w.quiet) - 1 {
-		w.Latency(time.Second, OpCost)
+		w.Latency(slow, OpCost)
 	}
 	if w.idle() != time.Millisecond {
 		t.Errorf("stalls raised the idle latency to %s", w.idle())
 	}
-	if w.Latency(time.Second, OpCost); w.idle() != time.Second {
+	if w.Latency(slow, OpCost); w.idle() != slow {
 		t.Errorf("on a disk that stays slow, the idle latency is %s", w.idle())
 	}
 	if w.Latency(time.Millisecond, maxWindow); w.idle() != time.Millisecond {
@@ -266,6 +299,19 @@ func TestByteDebtIsRepaid(t *testing.T) {
 	l.Sweep(epoch.Add(time.Second))
 	if l.Allow(c, 1, epoch.Add(1900*time.Millisecond)) || !l.Allow(c, 1, epoch.Add(2100*time.Millisecond)) {
 		t.Error("3000 bytes at 1000 a second, with a burst of 1000, must block for two seconds")
+	}
+}
+
+func TestRequestAboveTheByteLimitIsNotStarved(t *testing.T) {
+	var l Limiter
+	l.Set(Limits{Default: Limit{Bytes: 1000}})
+	c, now := Client{User: "u"}, epoch
+	for range 100 { // small requests keep the bucket empty
+		now = now.Add(100 * time.Millisecond)
+		allowed(&l, c, 10, 200, now)
+	}
+	if !l.Allow(c, 1<<20, now.Add(100*time.Millisecond)) {
+		t.Error("a large request was refused when a small one would have passed")
 	}
 }
 

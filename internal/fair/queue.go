@@ -14,6 +14,9 @@ const (
 	maxWaitingBytes = 256 << 20
 )
 
+// overdueAfter is how long a connection may go without a turn before its price stops counting.
+const overdueAfter = 250 * time.Millisecond
+
 // ErrFull means that a request was refused because too many are waiting.
 var ErrFull = errors.New("the admission queue is full")
 
@@ -45,6 +48,9 @@ type Ticket[T any] struct {
 // share of the cost, and each connection the same share of its account's. One connection's requests
 // start in the order of their arrival.
 //
+// By cost alone, an expensive request would wait until the others had been served as much, which can
+// take longer than it may wait. So overdue connections get every second turn, whatever their cost.
+//
 // Beside the window there is a reserve for connections with nothing waiting. It lets a light client
 // start at once while a heavy one keeps the window full.
 //
@@ -58,6 +64,9 @@ type Queue[T any] struct {
 	all     list.List // of *Ticket[T], oldest first
 	bytes   int64     // of the waiting requests
 	arrived uint64    // counts shares, to break ties
+
+	turns  list.List // of the connections' shares, by their since
+	jumped bool      // the last turn went to an overdue connection, out of order
 }
 
 type shareKey struct {
@@ -76,7 +85,11 @@ type share[T any] struct {
 
 	clock    int64 // virtual time: the finish of the child that was served last
 	children shareHeap[T]
-	tickets  list.List // of a connection
+
+	// Of a connection:
+	tickets list.List
+	since   time.Time // its last turn, or when it began to wait
+	inTurns *list.Element
 }
 
 // Resize sets the window and the reserve. Running requests keep their places.
@@ -125,6 +138,7 @@ func (q *Queue[T]) Push(r Request, item T, now time.Time) (*Ticket[T], error) {
 	t.inConn, t.inAll = t.conn.tickets.PushBack(t), q.all.PushBack(t)
 	q.bytes += r.Bytes
 	if t.conn.tickets.Len() == 1 {
+		t.conn.since, t.conn.inTurns = now, q.turns.PushBack(t.conn)
 		q.reorder(t.conn)
 	}
 	return t, nil
@@ -134,14 +148,27 @@ func (q *Queue[T]) Push(r Request, item T, now time.Time) (*Ticket[T], error) {
 func (q *Queue[T]) Runnable() bool { return q.Len() > 0 && q.used < q.window }
 
 // Next starts the waiting request whose turn it is. It returns nil if none waits or the window is full.
-func (q *Queue[T]) Next() (*Ticket[T], Place) {
+func (q *Queue[T]) Next(now time.Time) (*Ticket[T], Place) {
 	if !q.Runnable() {
 		return nil, Place{}
 	}
-	t := q.root.head()
-	for s := t.conn; s.parent != nil; s = s.parent {
-		s.start, s.parent.clock = s.finish, max(s.parent.clock, s.finish)
+	t, longest := q.root.head(), q.turns.Front().Value.(*share[T])
+	q.jumped = !q.jumped && longest != t.conn && now.Sub(longest.since) >= overdueAfter
+	if q.jumped {
+		// It pays no more than the request that it passes. The rest of its cost would starve the requests
+		// behind it.
+		charge := min(t.Cost, longest.head().Cost)
+		t = longest.head()
+		for s := t.conn; s.parent != nil; s = s.parent {
+			s.start = max(s.start+charge, s.parent.clock)
+		}
+	} else {
+		for s := t.conn; s.parent != nil; s = s.parent {
+			s.start, s.parent.clock = s.finish, max(s.parent.clock, s.finish)
+		}
 	}
+	t.conn.since = now
+	q.turns.MoveToBack(t.conn.inTurns)
 	q.Cancel(t)
 	q.used += t.Size
 	return t, Place{size: t.Size}
@@ -163,6 +190,9 @@ func (q *Queue[T]) Cancel(t *Ticket[T]) bool {
 	}
 	conn.tickets.Remove(t.inConn)
 	q.all.Remove(t.inAll)
+	if conn.tickets.Len() == 0 {
+		q.turns.Remove(conn.inTurns)
+	}
 	t.conn = nil
 	q.bytes -= t.Bytes
 	q.reorder(conn)
