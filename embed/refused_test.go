@@ -2,6 +2,8 @@ package embed
 
 import (
 	"encoding/json"
+	"net/http"
+	"net/url"
 	"os"
 	"strings"
 	"testing"
@@ -58,6 +60,24 @@ func TestRateLimitDelaysWatchers(t *testing.T) {
 	want(3, true, false, 0)
 	want(2, false, true, 0)
 	m.ok(observer.Recv())
+}
+
+func TestRateLimitDelaysV2Watcher(t *testing.T) {
+	t.Parallel()
+	cfg := admittingConfig(t)
+	cfg.EnableV2 = true
+	m := admitting{started(t, cfg), t, t.Context()}
+	put, err := http.PostForm("http://"+m.ClientAddrs()[0].String()+"/v2/keys/queue", url.Values{"value": {"first"}})
+	m.ok(put, err)
+	put.Body.Close()
+	c := m.client("")
+	m.limit("anonymous: {requests-per-second: 0.0001}", c, true)
+	m.limit("anonymous: {requests-per-second: 2}", c, false)
+	for range 5 {
+		if got := get(t, m.Member, "/v2/keys/queue?wait=true&recursive=true&waitIndex=1"); !strings.Contains(got, "first") {
+			t.Errorf("got %s", got)
+		}
+	}
 }
 
 func TestRefusedRequestsCannotFillAuditLog(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"theseus/internal/admission"
 	"theseus/internal/audit"
 	"theseus/internal/meter"
 	"theseus/internal/v2auth"
@@ -103,8 +104,12 @@ func (v *v2) admitKey(r *http.Request, c *keyCall) error {
 	case c.writes():
 		change = &audit.Record{Method: "v2.Set", Keys: []audit.Key{{Op: audit.Put, Key: key}}}
 	}
+	ctx := r.Context()
+	if c.Wait && c.Since > 0 && !c.writes() { // without an index, a delayed watcher would miss changes unawares
+		ctx = admission.WithPatience(ctx)
+	}
 	var refusal *v2store.Error
-	err := v.server.Admit(r.Context(), c.who.name(), len(c.Path)+len(c.Val)+len(c.PrevValue), change, func() (int, error) {
+	err := v.server.Admit(ctx, c.who.name(), len(c.Path)+len(c.Val)+len(c.PrevValue), change, func() (int, error) {
 		err := v.runKey(r, c, change)
 		if errors.As(err, &refusal) {
 			return 0, refusal.Code // the cause may quote values, which the audit log must not have
