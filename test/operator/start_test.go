@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -74,24 +75,30 @@ func (s restoreScene) restore(t *testing.T, tool []string, flags ...string) {
 
 func (s restoreScene) wantRefused(t *testing.T, next string) {
 	t.Helper()
-	before := fileTimes(t, s.m.Dir, s.wal)
+	before := fingerprint(t, s.m.Dir, s.wal)
 	said, code := run(t, s.m.Flags()[len(s.m.Binary.Args):]...)
 	wants(t, said, code, 1, "is from before the restore", next)
-	if after := fileTimes(t, s.m.Dir, s.wal); after != before {
+	if after := fingerprint(t, s.m.Dir, s.wal); after != before {
 		t.Errorf("the refused start changed files:\n%s\nwas\n%s", after, before)
 	}
 }
 
-// fileTimes lists the files below dirs with their sizes and modification times. WAL segments are too
-// large to compare again and again.
-func fileTimes(t *testing.T, dirs ...string) string {
+// fingerprint lists the files below dirs with their checksums. WAL segments are too large to read again
+// and again, so their modification times stand in.
+func fingerprint(t *testing.T, dirs ...string) string {
 	t.Helper()
 	var all strings.Builder
 	for _, dir := range dirs {
 		check(t, filepath.Walk(dir, func(path string, info os.FileInfo, err error) error {
-			if err == nil && !info.IsDir() {
-				fmt.Fprintln(&all, path, info.Size(), info.ModTime())
+			if err != nil || info.IsDir() {
+				return err
 			}
+			if filepath.Ext(path) == ".wal" {
+				fmt.Fprintln(&all, path, info.ModTime())
+				return nil
+			}
+			data, err := os.ReadFile(path)
+			fmt.Fprintln(&all, path, crc32.ChecksumIEEE(data))
 			return err
 		}))
 	}
