@@ -84,7 +84,12 @@ func Gather(ctx context.Context, o Options) (f Facts, err error) {
 		f.Keys.Err, f.Writes.Err = glance.OneLine(err), glance.OneLine(err)
 	} else {
 		defer func() { _ = c.Close() }()
-		wg.Go(func() { f.Keys = scan(ctx, c, o.Span, from.DBInUse) })
+		wg.Go(func() {
+			var spared bool
+			if f.Keys, spared = spare(ctx, from, watcher{http: h, url: o.metricsOf(from.Endpoint)}); !spared {
+				f.Keys = scan(ctx, c, o.Span, from.DBInUse)
+			}
+		})
 		wg.Go(func() { f.Writes = listen(ctx, c, o.Span) })
 	}
 	wg.Wait()

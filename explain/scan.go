@@ -2,6 +2,7 @@ package explain
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"time"
 
@@ -23,6 +24,25 @@ const (
 	readBytes  = 32 << 20 // of all pages
 	maxHeard   = 50000    // changes that are listened to
 )
+
+// maxEtcdKeys is the most keys of an etcd member that are scanned. etcd counts every key in the range
+// of a request, whatever its limit, and its writes wait meanwhile: about 250 ms per million keys.
+const maxEtcdKeys = 400_000
+
+const keysMetric = "etcd_debugging_mvcc_keys_total"
+
+// spare reports whether a scan would stall the member, and returns what to show instead.
+func spare(ctx context.Context, m glance.Member, w watcher) (Keys, bool) {
+	if strings.HasPrefix(m.Version, "Theseus") {
+		return Keys{}, false
+	}
+	n, err := w.numbers(ctx)
+	total := int64(n.Values[keysMetric])
+	if err != nil || total <= maxEtcdKeys {
+		return Keys{}, false
+	}
+	return Keys{Total: total, Err: fmt.Sprintf("skipped, because etcd delays writes while it counts its %d keys", total)}, true
+}
 
 // scan reads what is stored, in order. Of a large store it reads some values below each
 // prefix, has the rest counted, and goes on behind them; in the time that is left it reads on
