@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"theseus/internal/pace"
 )
 
 // readerWait is how long a named pipe may be without a reader.
@@ -96,7 +98,7 @@ func createPart(path string) (*File, error) {
 	if err := own(f); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &File{Writer: f, Part: part, file: f, target: target}, nil
+	return &File{Writer: pace.Writer(f), Part: part, file: f, target: target}, nil
 }
 
 // own locks and empties the temporary file. Two commands that shared it would mix their output.
