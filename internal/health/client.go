@@ -53,6 +53,7 @@ type Client struct {
 	inv *inventory.Inventory
 	// pastEtcd2 is true once a member has reported cluster version 3.0 or later.
 	pastEtcd2 atomic.Bool
+	streaming sync.Mutex // held while a snapshot is read
 
 	mu  sync.Mutex                  // guards what follows
 	cli map[string]*clientv3.Client // by member's name, made when first needed
@@ -136,7 +137,7 @@ func (w *Client) withMember(name string, ask func(storehash.Member) error) error
 		if err != nil {
 			return err
 		}
-		err = ask(storehash.Member{Client: c, Endpoint: endpoint, HTTP: w.HTTP})
+		err = ask(storehash.Member{Client: c, Endpoint: endpoint, HTTP: w.HTTP, Turn: &w.streaming})
 		// What etcd 3.4 says here after a restart, its client does not know for a login that
 		// has ended.
 		if err == nil || again || !strings.Contains(err.Error(), "invalid auth token") {

@@ -3,8 +3,10 @@ package storehash
 import (
 	"context"
 	"sync"
+	"time"
 
 	"theseus/internal/facts"
+	"theseus/internal/pace"
 )
 
 // Asker reaches members by name. Its methods do what those of [Member] do.
@@ -52,6 +54,17 @@ func Collect(ctx context.Context, ask Asker, members []facts.Member, rev int64) 
 		}
 	}
 	return all
+}
+
+// ReadTime returns how long Collect needs at least for the snapshots of members, in whole seconds.
+func ReadTime(members []facts.Member) time.Duration {
+	var bytes int64
+	for _, m := range members {
+		if Stalls(m) {
+			bytes += m.DBSize
+		}
+	}
+	return time.Duration(bytes/pace.BytesPerSecond) * time.Second
 }
 
 // lastCompaction returns the latest compaction up to rev that any member has reported.

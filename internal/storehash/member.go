@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -71,6 +72,8 @@ type Member struct {
 	// HTTP reads /version and /metrics. If it is nil or gets no answer, the member is taken for
 	// etcd, and its quota is not watched.
 	HTTP *http.Client
+	// Turn, if set, is held while a snapshot is read. Members that share it are read one at a time.
+	Turn *sync.Mutex
 }
 
 // Status returns the member's identity, program, revision and size.

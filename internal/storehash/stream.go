@@ -26,6 +26,10 @@ var ErrNearQuota = errors.New("its database file grew close to the quota while i
 
 // Digest streams a snapshot of the member at a limited rate, and returns its digest.
 func (m Member) Digest(ctx context.Context) (*Digest, error) {
+	if m.Turn != nil {
+		m.Turn.Lock()
+		defer m.Turn.Unlock()
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()

@@ -15,7 +15,6 @@ import (
 	"theseus/internal/runner"
 	"theseus/internal/textfile"
 	"theseus/internal/vfs"
-	"theseus/upgrade/internal/gather"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
 )
@@ -163,7 +162,7 @@ func (v *verb) apply(args []string) error {
 // decide checks the cluster and makes the plan, or holds the given one against it. A
 // plan without steps says that there is nothing to do.
 func (v *verb) decide(ctx context.Context, o rollout.RunOptions, planFile string, hold *holdFlags) (plan.Plan, error) {
-	f, err := gather.Gather(ctx, v.inv, o.Hosts)
+	f, err := v.gather(ctx, o.Hosts)
 	if err != nil {
 		return plan.Plan{}, err
 	}

@@ -4,9 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"theseus/internal/inventory"
 	"theseus/internal/runcli"
+	"theseus/internal/storehash"
+	"theseus/upgrade/host"
 	"theseus/upgrade/internal/gather"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
@@ -39,7 +42,30 @@ EXAMPLE
 
 // facts asks the cluster and, if its members have them, the hosts.
 func (v *verb) facts(ctx context.Context) (plan.Facts, error) {
-	return gather.All(ctx, v.inv, slices.ContainsFunc(v.inv.Members, func(m inventory.Member) bool { return m.Host.Kind != "" }))
+	if !slices.ContainsFunc(v.inv.Members, func(m inventory.Member) bool { return m.Host.Kind != "" }) {
+		return v.gather(ctx, nil)
+	}
+	hosts, err := v.inv.Hosts()
+	if err != nil {
+		return plan.Facts{}, err
+	}
+	defer inventory.CloseHosts(hosts)
+	return v.gather(ctx, hosts)
+}
+
+// longRead is the time for reading snapshots from which the operator is told what takes so long.
+const longRead = 5 * time.Second
+
+// gather is gather.Gather with a note before a long comparison.
+func (v *verb) gather(ctx context.Context, hosts map[string]host.Executor) (plan.Facts, error) {
+	f, err := gather.WithoutHashes(ctx, v.inv, hosts)
+	if err != nil {
+		return f, err
+	}
+	if takes := storehash.ReadTime(f.Members); takes >= longRead {
+		_, _ = fmt.Fprintf(v.Stderr, "reading the etcd members' snapshots to compare their data; this takes at least %s\n", takes)
+	}
+	return f, gather.AddHashes(ctx, v.inv, f.Members)
 }
 
 // aimed says when an inventory names nothing to move the members to: there is no plan then.

@@ -46,7 +46,7 @@ func Gather(ctx context.Context, inv *inventory.Inventory, hosts map[string]host
 	if err != nil {
 		return f, err
 	}
-	return f, addHashes(ctx, inv, f.Members)
+	return f, AddHashes(ctx, inv, f.Members)
 }
 
 // WithoutHashes is Gather without the comparison of data, which reads every member's whole store.

@@ -14,8 +14,8 @@ import (
 	"theseus/upgrade/plan"
 )
 
-// addHashes gives every member that answers its hash at one revision that all of them have.
-func addHashes(ctx context.Context, inv *inventory.Inventory, members []plan.Member) error {
+// AddHashes gives every member that answers its hash at one revision that all of them have.
+func AddHashes(ctx context.Context, inv *inventory.Inventory, members []plan.Member) error {
 	var asked []*plan.Member
 	for i, m := range members {
 		if m.Err == "" && m.Revision > 0 {
