@@ -10,7 +10,6 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.uber.org/zap"
-	"google.golang.org/grpc/connectivity"
 
 	"theseus/api"
 	"theseus/heal"
@@ -179,18 +178,6 @@ func (s *Healing) hashOfSnapshot(ctx context.Context, m member.Member, rev int64
 	if s.o.ClientTLS != nil {
 		transport.TLSClientConfig = s.o.ClientTLS()
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	var watcher sync.WaitGroup
-	defer watcher.Wait()
-	defer cancel()
-	watcher.Go(func() { // an etcd that stops sends GOAWAY, and then waits for open streams
-		conn := cli.ActiveConnection()
-		for state := conn.GetState(); state != connectivity.Ready && conn.WaitForStateChange(ctx, state); {
-			state = conn.GetState()
-		}
-		conn.WaitForStateChange(ctx, connectivity.Ready)
-		cancel()
-	})
 	begin := time.Now()
 	d, err := storehash.Member{Client: cli, Endpoint: m.ClientURLs[0], HTTP: &http.Client{Transport: transport}}.Digest(ctx)
 	s.snapshots.read(begin, time.Now())

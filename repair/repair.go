@@ -15,6 +15,7 @@ import (
 
 	"theseus/backend"
 	"theseus/heal"
+	"theseus/internal/drain"
 	"theseus/internal/hexid"
 	"theseus/internal/pace"
 	"theseus/internal/vfs"
@@ -143,7 +144,8 @@ func (s *Healing) dialEtcd(ctx context.Context, m member.Member) (*clientv3.Clie
 	if len(m.ClientURLs) == 0 {
 		return nil, nil, errors.New("it has no client URL")
 	}
-	cfg := clientv3.Config{Endpoints: m.ClientURLs[:1], DialTimeout: hashTimeout, Logger: zap.NewNop()}
+	cfg := clientv3.Config{Endpoints: m.ClientURLs[:1], DialTimeout: hashTimeout, Logger: zap.NewNop(),
+		DialOptions: drain.DialOptions()}
 	if s.o.ClientTLS != nil {
 		cfg.TLS = s.o.ClientTLS()
 	}
