@@ -114,9 +114,10 @@ func (o *observer) connect(endpoints ...string) *clientv3.Client {
 	return c
 }
 
-// send makes requests at a fixed rate. One that was sent is not retried.
+// send makes requests at a fixed rate. As in any etcd client, a read is retried after
+// Unavailable, and a put that was sent is not.
 func (o *observer) send(ctx context.Context, client string, c *clientv3.Client) {
-	kv, key := pb.NewKVClient(c.ActiveConnection()), []byte("observer/"+client)
+	kv, key := clientv3.RetryKVClient(c), []byte("observer/"+client)
 	generator.Beat(ctx, requestEvery, requestTimeout, int(2*requestTimeout/requestEvery), func(ctx context.Context, n int) {
 		r, to := request{client: client, write: n%2 == 1, began: time.Now()}, new(peer.Peer)
 		if r.write {
