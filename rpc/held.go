@@ -35,7 +35,7 @@ type HeldOptions struct {
 // cluster: a call is answered with Unavailable and the reason, unless the member is admitted
 // while it waits, and the health service says NOT_SERVING.
 type HeldFront struct {
-	o    HeldOptions
+	o    *HeldOptions
 	h2   *h2.Server
 	done chan struct{} // closed by Drain and Stop
 	once sync.Once
@@ -49,7 +49,7 @@ func NewHeldFront(brief, reason func() string) *HeldFront {
 
 // NewHeldFrontWith starts one. The caller must call Stop.
 func NewHeldFrontWith(o HeldOptions) *HeldFront {
-	f := &HeldFront{o: o, done: make(chan struct{})}
+	f := &HeldFront{o: &o, done: make(chan struct{})}
 	t := h2.Options{HTTP: o.HTTP, MinPing: o.KeepaliveMinTime, Fallback: f.call}
 	if o.MaxRequestBytes > 0 {
 		t.MaxMessageBytes = o.MaxRequestBytes + receiveSlack
