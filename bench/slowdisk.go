@@ -109,7 +109,11 @@ func (s scenario) prepare(ctx context.Context, c *cluster, clis []*clientv3.Clie
 		}
 		clients = clients[:last]
 	}
-	sendFor(ctx, clients, settleTime)
+	for _, r := range sendFor(ctx, clients, settleTime) {
+		if r.err != nil {
+			return nil, fmt.Errorf("a %s failed before the fault (is the machine busy?): %w", r.kind, r.err)
+		}
+	}
 	return clients, leaderFirst(ctx, clients)
 }
 
