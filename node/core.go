@@ -562,7 +562,7 @@ func (c *Core) sort(ms []raftpb.Message, w *Work) {
 			// raft would let a candidate ask for votes while its term is not durable yet.
 			// With the votes of the others it leads; after a crash it is back in the term
 			// before, asks again, gets the same votes again, and leads the same term with
-			// other entries. So it asks when the term is durable.
+			// other entries. So it asks when the term is durable (but see mayAskEarly).
 			votes = append(votes, m)
 			c.requestVote(&m)
 		case m.Type == raftpb.MsgReadIndexResp:

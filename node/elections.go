@@ -25,8 +25,8 @@ func (c *Core) tickRaft() {
 			_ = c.rn.Step(raftpb.Message{Type: raftpb.MsgBeat, From: raft.LocalAppendThread})
 		}
 	case raft.StateCandidate:
-		var repeat bool
-		if waits, repeat = f.candidacy.Tick(); repeat {
+		var send bool
+		if waits, send = f.candidacy.Tick(); send && (f.candidacy.Durable() || c.mayAskEarly()) {
 			f.outbox = append(f.outbox, f.requests...)
 		}
 	}
@@ -46,15 +46,31 @@ func (c *Core) requestVote(m *raftpb.Message) {
 	f.requests = append(f.requests, *m)
 }
 
-// trackVote takes a response to a vote request. The member's own comes when its term is durable, which is
-// when the requests leave.
-func (c *Core) trackVote(m *raftpb.Message) {
+// mayAskEarly reports whether a candidate may request votes before its term is durable. It must have won a
+// pre-vote, or a disk that never finishes would depose a working leader. And the log that the requests
+// describe must be durable: after a crash the member can campaign in the same term, and count a late vote.
+func (c *Core) mayAskEarly() bool {
+	f := &c.faults
+	if !f.preVote || len(f.requests) == 0 || len(f.requests[0].Context) > 0 { // a transfer has no pre-vote
+		return false
+	}
+	term, err := c.log.Term(f.requests[0].Index)
+	return err == nil && term == f.requests[0].LogTerm
+}
+
+// trackVote takes a response to a vote request, and reports whether raft should get it. No vote counts
+// until the member's own is durable, or it could lead a term twice. It then asks everyone again.
+func (c *Core) trackVote(m *raftpb.Message) bool {
+	candidacy := &c.faults.candidacy
 	switch {
 	case m.From == c.id:
-		c.faults.candidacy.Asked(m.Term)
+		candidacy.Synced(m.Term)
 	case m.Reject:
-		c.faults.candidacy.Rejected(m.Term)
+		candidacy.Rejected(m.Term)
+	default:
+		return candidacy.Durable()
 	}
+	return true
 }
 
 // survey probes the other followers, if the leader's heartbeat asks for it. A probe is a pre-vote request for

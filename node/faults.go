@@ -120,7 +120,7 @@ func (c *Core) track(m *raftpb.Message) bool {
 	case raftpb.MsgPreVoteResp:
 		return c.trackPreVote(m)
 	case raftpb.MsgVoteResp:
-		c.trackVote(m)
+		return c.trackVote(m)
 	}
 	return true
 }

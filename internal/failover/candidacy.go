@@ -11,17 +11,21 @@ const (
 
 // Candidacy keeps an election open while its votes are being written.
 //
-// An election takes two syncs, the candidate's and then the voters'. If those outlast Raft's election timer,
+// An election takes a sync at the candidate and one at each voter. If those outlast Raft's election timer,
 // the candidate gives up just before it would win, again and again. So the timer stands still until the
 // candidate is rejected or its patience ends. Meanwhile it repeats its requests, which replaces lost
 // messages and restarts the timers of the members that have already voted for it.
+//
+// The requests normally leave when the candidate's term is durable. If that takes long, the other members
+// would become candidates in the meantime and split the vote, so they also leave at the first tick.
 type Candidacy struct {
 	tick, repeat, unit time.Duration
 
 	term     uint64
-	asked    bool          // the requests have been sent
+	early    bool          // a tick has passed before the term was durable
+	durable  bool          // the term is durable
 	rejected bool          // the vote may be split, which only a new election resolves
-	waited   time.Duration // since the requests were sent, counted in ticks
+	waited   time.Duration // since the term is durable, counted in ticks
 	patience time.Duration // for the current election; 0 after the member has known a leader
 }
 
@@ -30,16 +34,19 @@ func NewCandidacy(tick, electionTimeout time.Duration) Candidacy {
 	return Candidacy{tick: tick, repeat: max(1, electionTimeout/tick/2) * tick, unit: max(electionTimeout, time.Second)}
 }
 
-// Begin records that the member has become a candidate. Its requests leave once the term is durable.
+// Begin records that the member has become a candidate.
 func (c *Candidacy) Begin(term uint64) {
 	if c.waited >= c.patience {
 		c.patience = min(max(2*c.patience, firstPatience*c.unit), maxPatience*c.unit)
 	}
-	c.term, c.asked, c.rejected, c.waited = term, false, false, 0
+	c.term, c.early, c.durable, c.rejected, c.waited = term, false, false, false, 0
 }
 
-// Asked records that the requests of a term have been sent.
-func (c *Candidacy) Asked(term uint64) { c.asked = c.asked || term == c.term }
+// Synced records that the member's vote for itself in a term is durable.
+func (c *Candidacy) Synced(term uint64) { c.durable = c.durable || term == c.term }
+
+// Durable reports whether the term of the newest candidacy is durable.
+func (c *Candidacy) Durable() bool { return c.durable }
 
 // Rejected records that a voter has refused its vote in a term.
 func (c *Candidacy) Rejected(term uint64) { c.rejected = c.rejected || term == c.term }
@@ -48,10 +55,11 @@ func (c *Candidacy) Rejected(term uint64) { c.rejected = c.rejected || term == c
 func (c *Candidacy) Settled() { c.patience = 0 }
 
 // Tick counts a tick of a candidate. It reports whether Raft's election timer should stand still, and
-// whether the requests should be sent again.
-func (c *Candidacy) Tick() (wait, repeat bool) {
-	if !c.asked {
-		return true, false
+// whether the requests should be sent.
+func (c *Candidacy) Tick() (wait, send bool) {
+	if !c.durable {
+		send, c.early = !c.early, true
+		return true, send
 	}
 	if c.rejected || c.waited >= c.patience {
 		return false, false

@@ -8,7 +8,7 @@ import (
 // waitOut counts the ticks for which a candidate's timer stands still, and how often it repeats its requests.
 func waitOut(c *Candidacy, term uint64) (ticks, repeats int) {
 	c.Begin(term)
-	c.Asked(term)
+	c.Synced(term)
 	for {
 		wait, repeat := c.Tick()
 		if !wait {
@@ -36,13 +36,13 @@ func TestCandidacyPatience(t *testing.T) {
 func TestCandidacyEndsWithARejection(t *testing.T) {
 	c := NewCandidacy(100*time.Millisecond, time.Second)
 	c.Begin(3)
-	c.Asked(2)
-	for range 100 {
-		if wait, repeat := c.Tick(); !wait || repeat {
-			t.Fatalf("wait %v, repeat %v before the term is durable", wait, repeat)
+	c.Synced(2)
+	for i := range 100 {
+		if wait, send := c.Tick(); !wait || send != (i == 0) {
+			t.Fatalf("wait %v, send %v at tick %d before the term is durable", wait, send, i)
 		}
 	}
-	c.Asked(3)
+	c.Synced(3)
 	c.Rejected(2)
 	if wait, _ := c.Tick(); !wait {
 		t.Error("a rejection of an earlier term has ended the wait")

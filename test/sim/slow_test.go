@@ -118,8 +118,8 @@ func TestNoHandoverWithoutSuccessor(t *testing.T) {
 	})
 }
 
-// TestElectionOnSlowDisks: the election takes two syncs and the first write two more, whatever the election
-// timeout. A split vote may add one sync and a timeout.
+// TestElectionOnSlowDisks: the election takes one sync and the first write up to two more, whatever the
+// election timeout. A split vote may add one sync and a timeout.
 func TestElectionOnSlowDisks(t *testing.T) {
 	for _, each := range []time.Duration{300 * time.Millisecond, 1200 * time.Millisecond, 2200 * time.Millisecond, 4 * time.Second} {
 		for name, fast := range map[string]int{"all slow": 0, "one fast": 1} {
@@ -131,13 +131,38 @@ func TestElectionOnSlowDisks(t *testing.T) {
 				for _, h := range s.followers[fast:] {
 					h.weak.slow = each
 				}
-				limit := 5*each + 2*time.Second
+				limit := 4*each + 2*time.Second
 				if x := s.serve(limit + 2*each); x.firstPut == 0 || x.firstPut > limit {
 					s.t.Errorf("expected a put to succeed within %v; got %+v", limit, x)
 				}
 			})
 		}
 	}
+}
+
+// TestSlowCandidate: the first in line asks for votes during its own sync, so that the others do not split
+// the vote, but does not count them before that sync has ended.
+func TestSlowCandidate(t *testing.T) {
+	scenes(t, "all syncs take 2.2s", []int{7, 7, 7}, func(s *scene) {
+		s.lead.lost = true
+		s.kill(s.lead)
+		for _, h := range s.followers {
+			h.weak.slow = 2200 * time.Millisecond
+		}
+		s.runUntil(s.now + 3*time.Second)
+		s.elections(1)
+	})
+	scenes(t, "its sync never ends", []int{5, 5, 5}, func(s *scene) {
+		s.lead.lost = true
+		s.kill(s.lead)
+		s.followers[0].weak.slow = forever
+		for end := s.now + 4*time.Second; s.now < end; s.runUntil(s.now + 10*time.Millisecond) {
+			if s.followers[0].Leads() {
+				s.t.Fatal("it leads a term that is not durable")
+			}
+		}
+		s.unharmed(s.load(time.Second, s.followers[1:]...))
+	})
 }
 
 // TestTransferOnSlowDisks: a requested transfer under load outlasts Raft's timeout for it, and fails no request.
