@@ -68,11 +68,11 @@ func TestRefusals(t *testing.T) {
 		damage func(t *testing.T, m *testMember)
 		want   []string // all of these are in the error
 	}{
-		{"foreign directory", func(t *testing.T, m *testMember) {
-			must(t, os.RemoveAll(m.o.DataDir))
-			must(t, os.MkdirAll(m.o.DataDir, 0o700))
-			must(t, os.WriteFile(filepath.Join(m.o.DataDir, "ibdata1"), []byte("x"), 0o600))
-		}, []string{"ibdata1", "--data-dir"}},
+		{"directory above the data", func(t *testing.T, m *testMember) {
+			inner := filepath.Join(m.o.DataDir, "etcd")
+			must(t, os.Mkdir(inner, 0o700))
+			must(t, os.Rename(filepath.Join(m.o.DataDir, "member"), filepath.Join(inner, "member")))
+		}, []string{"has no data", "--data-dir"}},
 		{"proxy directory", func(t *testing.T, m *testMember) {
 			must(t, os.MkdirAll(filepath.Join(m.o.DataDir, "proxy"), 0o700))
 		}, []string{"proxy", "--data-dir"}},
