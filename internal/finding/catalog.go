@@ -80,7 +80,7 @@ var catalog = [preflightEnd]Hazard{
 	Lags:              {"LAGS", Warn, "a member is far behind the others", "wait until it catches up; if it does not, check its disk and network"},
 	Alarm:             {"ALARM", Block, "an alarm is active", "NOSPACE: compact, defragment, then run etcdctl alarm disarm; CORRUPT: find the member whose hash differs, and run theseus cluster replace NAME"},
 	HashDiffers:       {"HASH-DIFFERS", Block, "members have different data at the same revision", "run theseus cluster replace NAME for the member that differs from the majority"},
-	HashUnknown:       {"HASH-UNKNOWN", Info, "the data of some members could not be compared", "etcd before 3.3 cannot hash a revision; compare the key counts manually"},
+	HashUnknown:       {"HASH-UNKNOWN", Info, "the data of some members could not be compared", "remove the cause that the finding names, and check again; for etcd before 3.3, compare the key counts manually"},
 	ClusterDiffers:    {"CLUSTER-DIFFERS", Block, "the inventory lists members of different clusters", "correct the endpoint in the inventory, or the configuration of that member"},
 	SameMember:        {"SAME-MEMBER", Block, "two endpoints reach the same member", "use each member's own client URL, not a load balancer"},
 	MembershipDiffers: {"MEMBERSHIP-DIFFERS", Block, "members disagree about the member list", "wait for the lagging member; if its member list stays different, run theseus cluster replace NAME"},
