@@ -104,7 +104,8 @@ func (t *tracker) NewSubConn(addrs []resolver.Address, o balancer.NewSubConnOpti
 			t.release(server)
 		}
 	}
-	server, err := t.ClientConn.NewSubConn(addrs, o)
+	//lint:ignore SA1019 The balancer's own call is passed on, and has no replacement.
+	server, err := t.ClientConn.NewSubConn(addrs, o) //nolint:staticcheck // as above
 	return server, err
 }
 
