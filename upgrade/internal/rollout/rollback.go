@@ -10,6 +10,7 @@ import (
 	"theseus/backup"
 	"theseus/glance"
 	"theseus/internal/display"
+	"theseus/internal/health"
 	"theseus/internal/journal"
 	"theseus/internal/runner"
 	"theseus/upgrade/plan"
@@ -318,7 +319,8 @@ func (r *run) wayBack(views []view, member string) way {
 			cluster = before
 		}
 		from, to := group(r.steps, i)
-		w.member(id, r.steps[from:to], true, r.p.Broken[s.Member])
+		stillBroken := r.p.Broken[s.Member] && health.Named(views, s.Member).Err != ""
+		w.member(id, r.steps[from:to], true, stillBroken)
 		w.undo(r.later(to)...)
 		now[s.Member] = *s.Before
 		if member != "" {

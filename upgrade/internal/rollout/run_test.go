@@ -269,6 +269,24 @@ func TestHold_anew(t *testing.T) {
 	})
 }
 
+// TestRollback_memberRecovered: a member that was down when the upgrade began and serves now is started again.
+func TestRollback_memberRecovered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(5, "/etcd-3.4")
+		f.member("m4").running, f.broken["m4"] = false, true
+		f.settle()
+		x := &fakeRun{f: f, disk: vfs.NewCrash(1), plan: f.plan(t, "/theseus")}
+		for _, x.back = range []bool{false, true} {
+			if _, _, err := x.once(t.Context(), -1); err != nil {
+				t.Fatal(err)
+			}
+			if !f.member("m4").running {
+				t.Fatalf("m4 is down:\n%s", x.out.String())
+			}
+		}
+	})
+}
+
 // TestRollback_oneMember takes one member back and forth in the middle and at the end.
 func TestRollback_oneMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
