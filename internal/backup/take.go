@@ -115,7 +115,8 @@ type taking struct {
 	total int64  // bytes the source has, by its status
 	v2    []byte // the v2 store; nil: none
 
-	turn sync.Mutex // held while a large member is hashed
+	turn       sync.Mutex // held while a large member is hashed
+	fileHashed bool       // the source's hash is that of the received file
 }
 
 // Take makes one backup, proves it, and returns its manifest. A file that could not be

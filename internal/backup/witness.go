@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -23,15 +24,23 @@ import (
 func (t *taking) testimony(ctx context.Context, image string) []Witness {
 	all := make([]Witness, len(t.o.Witnesses))
 	var wg sync.WaitGroup
+	var compacted atomic.Bool
 	for i, endpoint := range t.o.Witnesses {
 		wg.Go(func() {
 			all[i] = Witness{Endpoint: endpoint}
 			if err := t.witness(ctx, &all[i], image); err != nil {
 				all[i] = Witness{Endpoint: endpoint, Err: oneLine(err)}
+				if errors.Is(err, rpctypes.ErrCompacted) {
+					compacted.Store(true)
+				}
 			}
 		})
 	}
 	wg.Wait()
+	// No compaction reaches the file, so it would be the only witness left, and verify itself.
+	if i := slices.Index(t.o.Witnesses, t.o.Endpoint); i >= 0 && t.fileHashed && compacted.Load() {
+		all[i] = Witness{Endpoint: t.o.Endpoint, Err: oneLine(rpctypes.ErrCompacted)}
+	}
 	return all
 }
 
@@ -111,6 +120,7 @@ func (t *taking) hashOf(ctx context.Context, endpoint string, member facts.Membe
 	case storehash.TooOld(member):
 		return facts.Hash{}, storehash.ErrTooOld
 	case endpoint == t.o.Endpoint:
+		t.fileHashed = true
 		return t.hashOfFile(ctx, image)
 	case t.o.Connect == nil:
 		return facts.Hash{}, errors.New("not compared: its store is too large to ask for a hash, and Options.Connect is not set")

@@ -124,6 +124,7 @@ func (w *Client) Hash(ctx context.Context, name string, rev int64) (h plan.Hash,
 // Digest implements [Probe].
 func (w *Client) Digest(ctx context.Context, name string) (d *storehash.Digest, err error) {
 	err = w.withMember(name, func(m storehash.Member) error {
+		m.Turn = nil // storehash.Collect decides whether members take turns
 		d, err = m.Digest(ctx)
 		return err
 	})

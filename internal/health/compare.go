@@ -12,7 +12,8 @@ import (
 	"theseus/internal/storehash"
 )
 
-// compareTries is how often a difference must be seen, at successive revisions, to be believed.
+// compareTries is how often a difference must be seen, at successive revisions, to be believed,
+// and how often a comparison is tried that a compaction overtakes.
 const compareTries = 3
 
 // SameData compares the members' data at one revision, and returns what was found equal. It
@@ -21,13 +22,16 @@ func (c *Checker) SameData(ctx context.Context, views []View, excuse func(string
 	if ClusterVersion(views).V2Only() {
 		return "no v3 data", nil
 	}
+	order := storehash.InTurn
 	for try := 1; ; try++ {
 		views = slices.DeleteFunc(slices.Clone(views), func(v View) bool { return excuse(v.Name) || v.Err != "" })
 		asked, skipped := c.Compared.choose(views, time.Now())
-		same, differ := c.compare(ctx, asked)
+		same, differ, overtaken := c.compare(ctx, asked, order)
 		switch {
 		case ctx.Err() != nil:
 			return "", context.Cause(ctx)
+		case overtaken && try < compareTries:
+			order = storehash.AtOnce
 		case differ == "":
 			return withSkipped(same, asked, skipped), nil
 		case try == compareTries:
@@ -60,11 +64,10 @@ func nameList(views []View) string {
 	return strings.Join(names, ", ")
 }
 
-// compare compares the hashes of members. If some cannot be compared, because a member is too old
-// or is compacted differently, it compares the numbers of keys, which is weak but better than nothing.
-func (c *Checker) compare(ctx context.Context, views []View) (same, differ string) {
+// compare collects and compares the hashes of members.
+func (c *Checker) compare(ctx context.Context, views []View, order storehash.Order) (same, differ string, overtaken bool) {
 	if len(views) < 2 {
-		return "no other member to compare data with", ""
+		return "no other member to compare data with", "", false
 	}
 	rev := views[0].Revision
 	for _, v := range views {
@@ -74,7 +77,14 @@ func (c *Checker) compare(ctx context.Context, views []View) (same, differ strin
 	if streamed := slices.DeleteFunc(slices.Clone(views), isCheap); len(streamed) > 0 {
 		c.screen().Waiting("comparing the members' hashes: reading a snapshot of %s", nameList(streamed))
 	}
-	answers := storehash.Collect(ctx, c.Probe, views, rev)
+	answers := storehash.Collect(ctx, c.Probe, views, rev, order)
+	same, differ = c.evaluate(ctx, views, answers, rev)
+	return same, differ, storehash.Overtaken(answers)
+}
+
+// evaluate compares the members' answers. If some cannot be compared, because a member is too old
+// or is compacted differently, it compares the numbers of keys, which is weak but better than nothing.
+func (c *Checker) evaluate(ctx context.Context, views []View, answers []storehash.Answer, rev int64) (same, differ string) {
 	first, equal := -1, 0
 	for i, a := range answers {
 		switch {

@@ -2,8 +2,11 @@ package storehash
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/internal/facts"
 	"theseus/internal/pace"
@@ -22,27 +25,40 @@ type Answer struct {
 	Digest *Digest // nil unless a snapshot was read
 }
 
-// Collect returns the hashes of members at rev, which all of them must have reached. Large members
-// take turns, because they may share a disk. A compaction between two turns does no harm unless it
-// passes rev: the snapshots are read first, and hashed as of the latest compaction that is seen.
-func Collect(ctx context.Context, ask Asker, members []facts.Member, rev int64) []Answer {
+// Order is how [Collect] schedules the members with large stores.
+type Order int
+
+const (
+	// InTurn spares a disk that the members share, but a compaction can overtake it (see [Overtaken]).
+	InTurn Order = iota
+	// AtOnce begins with all members at the same moment. A compaction does not affect an open snapshot.
+	AtOnce
+)
+
+// Collect returns the hashes of members at rev, which all of them must have reached. A compaction
+// between two turns does no harm unless it passes rev: the snapshots are read first, and hashed as of
+// the latest compaction that is seen.
+func Collect(ctx context.Context, ask Asker, members []facts.Member, rev int64, order Order) []Answer {
 	all := make([]Answer, len(members))
+	var concurrent sync.WaitGroup
+	schedule := func(m facts.Member, read func()) {
+		if order == InTurn && Large(m) {
+			read()
+		} else {
+			concurrent.Go(read)
+		}
+	}
 	for i, m := range members {
 		if Stalls(m) {
-			all[i].Digest, all[i].Err = ask.Digest(ctx, m.Name)
+			schedule(m, func() { all[i].Digest, all[i].Err = ask.Digest(ctx, m.Name) })
 		}
 	}
-	var small sync.WaitGroup
 	for i, m := range members {
-		hash := func() { all[i].Hash, all[i].Err = ask.Hash(ctx, m.Name, rev) }
-		switch {
-		case !Large(m):
-			small.Go(hash)
-		case !Stalls(m):
-			hash()
+		if !Stalls(m) {
+			schedule(m, func() { all[i].Hash, all[i].Err = ask.Hash(ctx, m.Name, rev) })
 		}
 	}
-	small.Wait()
+	concurrent.Wait()
 	compacted := lastCompaction(all, rev)
 	for i, m := range members {
 		switch a := &all[i]; {
@@ -54,6 +70,21 @@ func Collect(ctx context.Context, ask Asker, members []facts.Member, rev int64) 
 		}
 	}
 	return all
+}
+
+// Overtaken reports whether a compaction has made some answers incomparable. The caller should then
+// collect them again, at a newer revision and [AtOnce].
+func Overtaken(all []Answer) bool {
+	compactions := map[int64]bool{}
+	for _, a := range all {
+		if errors.Is(a.Err, rpctypes.ErrCompacted) {
+			return true
+		}
+		if a.Err == nil {
+			compactions[a.Hash.Compacted] = true
+		}
+	}
+	return len(compactions) > 1
 }
 
 // ReadTime returns how long Collect needs at least for the snapshots of members, in whole seconds.

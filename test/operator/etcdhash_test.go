@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -192,6 +193,65 @@ func TestLargeEtcdIsNotAskedToHash_gates(t *testing.T) {
 		}
 		l.cost()
 	}
+}
+
+// compactAll writes a key and compacts every member up to it.
+func (l largeEtcd) compactAll() {
+	rev := l.put("key", "value")
+	if _, err := l.Members[2].Client().Compact(l.t.Context(), rev); err != nil {
+		l.t.Error(err)
+	}
+	for _, m := range l.Members {
+		l.await(func(ctx context.Context) error { _, err := m.Client().Get(ctx, "key"); return err })
+	}
+}
+
+// compacting compacts the cluster whenever no snapshot is being read any more.
+type compacting struct {
+	health.Probe
+	l       largeEtcd
+	reading *atomic.Int32
+}
+
+func (c compacting) Digest(ctx context.Context, name string) (*storehash.Digest, error) {
+	c.reading.Add(1)
+	d, err := c.Probe.Digest(ctx, name)
+	if c.reading.Add(-1) == 0 {
+		c.l.compactAll()
+	}
+	return d, err
+}
+
+// TestLargeEtcd_compactions: a compaction between two snapshots does not hide a member that differs.
+func TestLargeEtcd_compactions(t *testing.T) {
+	t.Parallel()
+	l := newLargeEtcd(t)
+	l.restart(l.Members[0].Binary, true)
+	client, err := health.Dial(l.inv)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	checker := health.Checker{Probe: compacting{client, l, new(atomic.Int32)}, Names: []string{"m1", "m2", "m3"}}
+	l.await(func(ctx context.Context) error {
+		if slices.ContainsFunc(checker.Observe(ctx), func(v health.View) bool { return v.Err != "" || v.Cluster.IsZero() }) {
+			return errors.New("a member does not answer")
+		}
+		return nil
+	})
+	same, err := checker.SameData(t.Context(), checker.Observe(t.Context()), func(string) bool { return false })
+	if err == nil || !strings.Contains(err.Error(), "m1 has hash") {
+		t.Errorf("the comparison ended with %q, %v", same, err)
+	}
+	m, err := upgrade.TakeBackup(t.Context(), l.inv, func(p backup.Progress) {
+		if p.Stage == backup.Restoring {
+			l.compactAll()
+		}
+	})
+	if err == nil {
+		t.Errorf("a backup was verified by nothing but itself: %+v", m.Witnesses)
+	}
+	l.cost()
 }
 
 // TestLargeEtcdIsNotAskedToHash_member: a Theseus member leaves its etcd peers alone when it starts,

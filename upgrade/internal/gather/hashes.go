@@ -2,10 +2,6 @@ package gather
 
 import (
 	"context"
-	"errors"
-	"slices"
-
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/glance"
 	"theseus/internal/health"
@@ -13,6 +9,9 @@ import (
 	"theseus/internal/storehash"
 	"theseus/upgrade/plan"
 )
+
+// hashRetries is how often hashes are collected again after a compaction has overtaken them.
+const hashRetries = 2
 
 // AddHashes gives every member that answers its hash at one revision that all of them have.
 func AddHashes(ctx context.Context, inv *inventory.Inventory, members []plan.Member) error {
@@ -34,14 +33,14 @@ func AddHashes(ctx context.Context, inv *inventory.Inventory, members []plan.Mem
 	for i, m := range asked {
 		views[i] = *m
 	}
-	answers := storehash.Collect(ctx, client, views, commonRevision(views))
-	if slices.ContainsFunc(answers, func(a storehash.Answer) bool { return errors.Is(a.Err, rpctypes.ErrCompacted) }) {
-		health.Each(len(views), func(i int) { // a compaction has passed that revision
+	answers := storehash.Collect(ctx, client, views, commonRevision(views), storehash.InTurn)
+	for try := 0; try < hashRetries && storehash.Overtaken(answers); try++ {
+		health.Each(len(views), func(i int) {
 			if now := client.Look(ctx, views[i].Name); now.Err == "" {
 				views[i].Revision = now.Revision
 			}
 		})
-		answers = storehash.Collect(ctx, client, views, commonRevision(views))
+		answers = storehash.Collect(ctx, client, views, commonRevision(views), storehash.AtOnce)
 	}
 	for i, a := range answers {
 		if a.Err != nil {
