@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"sync"
 	"testing"
 
 	"go.etcd.io/raft/v3"
@@ -32,6 +33,7 @@ type history map[uint64]uint64
 
 // toy is an Applier whose database is durable as of the last Flush.
 type toy struct {
+	mu           sync.Mutex // orders changes of now and durable with Flush, which the keeper calls
 	now, durable image
 	dir          *snap.Dir
 	fs           vfs.FS
@@ -55,10 +57,12 @@ func (a *toy) Apply(ents []raftpb.Entry, change func(raftpb.ConfChange) raftpb.C
 			}
 			conf := change(cc)
 			if e.Index > a.now.Index {
+				a.mu.Lock()
 				a.now.Conf = conf
 				if cc.Type == raftpb.ConfChangeRemoveNode && cc.NodeID != 0 {
 					a.now.Removed = append(slices.Clone(a.now.Removed), cc.NodeID)
 				}
+				a.mu.Unlock()
 			}
 		}
 		if e.Index <= a.now.Index {
@@ -69,7 +73,9 @@ func (a *toy) Apply(ents []raftpb.Entry, change func(raftpb.ConfChange) raftpb.C
 		}
 		h := fnv.New64a()
 		fmt.Fprintf(h, "%x %d %d %s", a.now.Chain, e.Term, e.Type, e.Data)
+		a.mu.Lock()
 		a.now.Index, a.now.Term, a.now.Chain = e.Index, e.Term, h.Sum64()
+		a.mu.Unlock()
 		if have, ok := a.history[e.Index]; ok && have != a.now.Chain {
 			return i, fmt.Errorf("entry %d of term %d is not what another member has applied", e.Index, e.Term)
 		}
@@ -96,7 +102,9 @@ func (a *toy) ApplySnapshot(s raftpb.Snapshot) error {
 	if im.Index != s.Metadata.Index || (a.history != nil && a.history[im.Index] != im.Chain) {
 		return fmt.Errorf("the database is of index %d, the snapshot of %d", im.Index, s.Metadata.Index)
 	}
+	a.mu.Lock()
 	a.now, a.durable = im, im
+	a.mu.Unlock()
 	return nil
 }
 
@@ -106,13 +114,17 @@ func (a *toy) Snapshot(stream bool) (raftpb.Snapshot, io.ReadCloser, int64, erro
 	if !stream {
 		return s, nil, 0, nil
 	}
+	a.mu.Lock()
 	a.durable = a.now
+	a.mu.Unlock()
 	b, err := json.Marshal(a.now)
 	return s, io.NopCloser(bytes.NewReader(b)), int64(len(b)), err
 }
 
 func (a *toy) Flush() error {
+	a.mu.Lock()
 	a.durable = a.now
+	a.mu.Unlock()
 	return nil
 }
 
