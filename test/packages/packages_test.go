@@ -191,17 +191,17 @@ func stopped(err error) bool {
 // TestOtherArchitecture runs the programs of the packages for arm64 under an emulator, and a
 // cluster of one.
 func TestOtherArchitecture(t *testing.T) {
-	qemu := need(t, emulator, "qemu-user-static")
 	for kind, unpack := range map[string]string{
 		"deb": `dpkg-deb -x "$1" "$2"`, "rpm": `cd "$2" && rpm2cpio "$1" | cpio -id --quiet`, "tar.gz": `tar -xzf "$1" -C "$2" --strip-components=1`,
 	} {
 		t.Run(kind, func(t *testing.T) {
-			dir := t.TempDir()
+			file := made(t, "arm64."+kind)
+			qemu, dir := need(t, emulator, "qemu-user-static"), t.TempDir()
 			if kind == "rpm" {
 				need(t, "rpm2cpio", "rpm2cpio")
 				need(t, "cpio", "cpio")
 			}
-			run(t, "sh", "-ec", unpack, "sh", made(t, "arm64."+kind), dir)
+			run(t, "sh", "-ec", unpack, "sh", file, dir)
 			program := filepath.Join(dir, "usr/bin/theseus")
 			if kind == "tar.gz" {
 				program = filepath.Join(dir, "bin/theseus")
