@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -167,6 +168,7 @@ func TestInitWithoutQuorum(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := cluster.New(t, cluster.Options{Size: 2, Binary: binary})
+			awaitPublished(t, c.Members[0])
 			c.Members[1].Kill()
 			file := filepath.Join(t.TempDir(), "late.yaml")
 			var out, errs bytes.Buffer
@@ -184,5 +186,26 @@ func TestInitWithoutQuorum(t *testing.T) {
 				t.Errorf("members: %+v", inv.Members)
 			}
 		})
+	}
+}
+
+// awaitPublished waits until m knows every member's client URLs. A member can be healthy before that.
+func awaitPublished(t *testing.T, m *cluster.Member) {
+	t.Helper()
+	cli := m.Client()
+	err := cluster.Eventually(t, func(ctx context.Context) error {
+		list, err := cli.MemberList(ctx)
+		if err != nil {
+			return err
+		}
+		for _, peer := range list.Members {
+			if len(peer.ClientURLs) == 0 {
+				return fmt.Errorf("member %x has not published its client URLs", peer.ID)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }
