@@ -189,7 +189,11 @@ func (c connection) listener() (v verdict, direct bool) {
 	case slices.ContainsFunc(atURL, sameScheme):
 		return verdict{}, true
 	case len(atURL) > 0, advertisesOther && !slices.ContainsFunc(s.listen, sameScheme):
-		return verdictf(fails, "set its peer URLs back to "+c.url.Scheme+"; "+changeScheme,
+		hint := changeScheme
+		if secure(c.url) {
+			hint = "if the inventory defines it, use the copy that theseus cluster tls enable has updated"
+		}
+		return verdictf(fails, "set its peer URLs back to "+c.url.Scheme+"; "+hint,
 			"the others dial %s at %s, but its definition listens at %s", c.to.name, c.url, s.listen[0]), false
 	case c.to.up && len(c.to.sockets) > 0 && !slices.ContainsFunc(c.to.sockets, c.to.listening):
 		return verdictf(fails, "set its --listen-peer-urls back; to change its address, use theseus cluster replace",

@@ -40,6 +40,28 @@ func refuseOutsiders(env *frame.Env, v facts.Member, names ...string) *frame.Ref
 	}
 }
 
+// lacksTLS returns a refusal if the inventory defines a process without the peer TLS that the cluster uses. Such a
+// member could not join, and would serve its data on a plain port.
+func lacksTLS(env *frame.Env, views []facts.Member, m member) *frame.Refusal {
+	entry, _ := env.Inventory.Member(m.Name)
+	secure := func(u string) bool { return strings.HasPrefix(u, "https://") }
+	if executor.Kind(entry.Host.Kind) != executor.KindProcess || slices.ContainsFunc(m.settings.ListenPeerURLs, secure) {
+		return nil
+	}
+	v, _ := serving(views)
+	for _, defined := range m.settings.PeerURLs {
+		dialed := strings.Replace(defined, "http://", "https://", 1)
+		listed := func(p facts.Peer) bool { return p.Name == m.Name && slices.Equal(p.Peers, []string{dialed}) }
+		if !secure(defined) && slices.ContainsFunc(v.Sees, listed) {
+			return &frame.Refusal{
+				Why:  fmt.Sprintf("the others dial %s at %s, but this inventory defines it without TLS", m.Name, dialed),
+				Next: "use the inventory that theseus cluster tls enable has updated",
+			}
+		}
+	}
+	return nil
+}
+
 // divided returns a refusal if a member serves without half of the inventory or more, and some of those
 // run or could start. Once all are stopped nothing shows that, and a start could bring up two clusters.
 func divided(env *frame.Env, all []member, views []facts.Member) *frame.Refusal {

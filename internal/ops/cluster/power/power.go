@@ -29,7 +29,8 @@ const (
 
 // member is what a host shows of its member.
 type member struct {
-	state executor.State
+	state    executor.State
+	settings hostdata.Settings // of its next start
 
 	Name    string
 	Err     error // why the host could not be read
@@ -99,7 +100,7 @@ func inspect(ctx context.Context, env *frame.Env, name string) member {
 	state, err := x.Inspect(ctx)
 	m := member{Name: name, Err: err, Running: state.Running, state: state}
 	if definer, ok := x.(executor.Definer); ok && err == nil && !m.Running {
-		d, _ := definer.Definition(ctx) // checkData reports the error
+		d, _ := definer.Definition(ctx) // examine reports the error
 		m.Restarting = d.Active
 	}
 	return m
@@ -114,7 +115,9 @@ func examine(ctx context.Context, env *frame.Env, name string) member {
 	}
 	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
 	defer cancel()
-	if m.Start = checkData(ctx, env, m, x); m.Start.Err("") == nil {
+	if m.settings, err = hostdata.ReadSettings(ctx, x); err != nil {
+		m.Start = unknown(err)
+	} else if m.Start = checkData(ctx, env, m, x); m.Start.Err("") == nil {
 		m.Start = executor.CanStart(ctx, x, host.Program{})
 	}
 	return m
@@ -123,11 +126,7 @@ func examine(ctx context.Context, env *frame.Env, name string) member {
 // checkData answers whether a member's next start would find its data, and not begin a cluster of its own.
 // A running member must also have the space to start again.
 func checkData(ctx context.Context, env *frame.Env, m member, x host.Executor) runner.Answer {
-	name := m.Name
-	settings, err := hostdata.ReadSettings(ctx, x)
-	if err != nil {
-		return unknown(err)
-	}
+	name, settings := m.Name, m.settings
 	if settings.ForceNewCluster {
 		return runner.No(name+" is defined with force-new-cluster, which would split it from the cluster",
 			"remove the setting from its definition")

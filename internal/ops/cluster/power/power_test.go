@@ -8,6 +8,8 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/runner"
 )
@@ -103,6 +105,7 @@ func TestPlanStart(t *testing.T) {
 		{"uuu", serves, ""},
 		{"uud", serves, "m3"},
 		{"ud", servedBy("m1", "m1"), "m1 serves a cluster that does not include m2"},
+		{"uuD", servedBy("m1", "m1", "m2"), "m1 serves a cluster that does not include m3"}, // never added
 		{"uud", servedBy("m1", "m1", "m2", ""), "m3"},
 		{"uuudd", servedBy("m1", "m1", "m2", "m3", "m5"), "m5"},
 		{"uud", append(servedBy("m1", "m1"), servedBy("m2", "m1", "m2", "m3")...), "m3"},
@@ -111,6 +114,29 @@ func TestPlanStart(t *testing.T) {
 	} {
 		if got := outcome(planStart(env, membersOf(c.states), c.views)); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.states, got, c.want)
+		}
+	}
+}
+
+func TestStartRefusesAnInventoryFromBeforeTLS(t *testing.T) {
+	const plain, secure = "http://a:2380", "https://a:2380"
+	for _, c := range []struct {
+		kind                  executor.Kind
+		dialed, defined, want string
+	}{
+		{executor.KindProcess, secure, plain, "the others dial m3 at https://a:2380, but this inventory defines it without TLS"},
+		{executor.KindProcess, secure, secure, "m3"},
+		{executor.KindProcess, plain, plain, "m3"},
+		{executor.KindSystemd, secure, plain, "m3"},
+	} {
+		all, views := membersOf("uud"), servedBy("m1", "m1", "m2", "m3")
+		all[2].settings = hostdata.Settings{PeerURLs: []string{c.defined}, ListenPeerURLs: []string{c.defined}}
+		views[0].Sees[2].Peers = []string{c.dialed}
+		entry := inventory.Member{Name: "m3"}
+		entry.Host.Kind = string(c.kind)
+		old := &frame.Env{Inventory: &inventory.Inventory{Members: []inventory.Member{entry}}}
+		if got := outcome(planStart(old, all, views)); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
 		}
 	}
 }

@@ -79,10 +79,13 @@ func planStart(env *frame.Env, all []member, views []facts.Member) (p frame.Plan
 
 // leftOut returns why a stopped member is not to be started, or nil.
 func leftOut(env *frame.Env, m member, views []facts.Member) *frame.Refusal {
+	if r := outside(env, views, m.Name); r != nil && m.Err == nil {
+		return r
+	}
 	if unmet := m.startErr(); unmet != nil {
 		return &frame.Refusal{Why: unmet.Error(), Next: unmet.Next}
 	}
-	return outside(env, views, m.Name)
+	return lacksTLS(env, views, m)
 }
 
 // Outdated implements frame.Guard. Without a member that has stopped since, there may be no quorum.
