@@ -182,6 +182,9 @@ func (k *kubernetes) run(name string, p object) bool {
 			if command := fmt.Sprint(at(c, "command")); strings.Contains(command, "/bin/sh") && strings.Contains(at(c, "image").(string), "theseus:bare") {
 				state = object{"terminated": object{"exitCode": 128, "message": `exec: "/bin/sh": no such file`}}
 			}
+			if at(c, "image") == chartImage.Image && strings.HasPrefix(fmt.Sprint(at(c, "command")), "[etcd") {
+				state = object{"terminated": object{"exitCode": 128, "message": `exec: "etcd": executable file not found in $PATH`}}
+			}
 			if refusesAuditLog(c) {
 				state = object{"terminated": object{"exitCode": 2}}
 			}
