@@ -76,9 +76,9 @@ for ARCH; do
 	sed -i '/^    "tools": \[/,/^    \]/{/^        "hashes": \[/,/^        \],/d}' "$out/$name.cdx.json"
 done
 
-# Helm's format is a plain archive. The chart's links to the alert rules become files.
+# Helm's format is a plain archive.
 chart=theseus-$VERSION.tgz
-cp -rL "$here/chart" "$tmp/"
+cp -r "$here/chart" "$tmp/"
 even "$tmp/chart"
 (cd "$tmp/chart" && find theseus -type f | sort | tar --owner=0 --group=0 --numeric-owner -cf - -T -) | gzip -9n >"$out/$chart"
 (cd "$out" && sha256sum "$chart" theseus_"$VERSION"_* >SHA256SUMS && cat SHA256SUMS)

@@ -45,7 +45,7 @@ func newRelease(t *testing.T, c *k8scluster.Cluster, name string) *release {
 	t.Helper()
 	r := &release{c: c, namespace: c.Namespace(t), name: name, dir: t.TempDir(), image: c.Image(t)}
 	write(t, r.dir, "kubeconfig", read(t, c.Dir, "kubeconfig"))
-	unpack := fmt.Sprintf("cp -rL '%s' packaging/chart", filepath.Join(cluster.Root(), chartPath))
+	unpack := fmt.Sprintf("cp -r '%s' packaging/chart", filepath.Join(cluster.Root(), chartPath))
 	if dist := os.Getenv("THESEUS_DIST"); dist != "" {
 		unpack = fmt.Sprintf("tar -C packaging/chart -xf '%s'/theseus-*.tgz", dist)
 	}

@@ -1,1 +1,63 @@
-../../../prometheus/backup.rules.yaml
+# Alerts on the metrics of 'theseus backup run --listen-metrics-urls http://HOST:PORT'. They
+# fire per backed-up cluster, whether it runs Theseus or etcd. See docs/operate/backup.md.
+groups:
+  - name: theseus-backup
+    rules:
+      # A dead process exports nothing, so the other alerts fall silent. This one remembers, for
+      # a week, which clusters were backed up.
+      - alert: theseusBackupDown
+        expr: |
+          group by (job, cluster) (
+              max_over_time(theseus_backup_full_timestamp_seconds[7d]) unless on (job, cluster) theseus_backup_full_timestamp_seconds
+            or
+              max_over_time(theseus_backup_full_timestamp_seconds[7d]) and on (job, instance) up == 0
+          )
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: theseus backup run is not running, or cannot be scraped.
+          description: "{{ $labels.cluster }}: start it again. Changes that are compacted meanwhile will be missing from the archive."
+      - alert: theseusBackupAbsent
+        expr: absent_over_time(theseus_backup_full_timestamp_seconds[7d])
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: No theseus backup run reports metrics.
+          description: Start it with --listen-metrics-urls, and let Prometheus scrape that address.
+      - alert: theseusBackupRestarting
+        expr: max_over_time(theseus_backup_full_timestamp_seconds[30m]) and on (job, instance) changes(process_start_time_seconds[30m]) > 3
+        labels: {severity: critical}
+        annotations:
+          summary: theseus backup run keeps restarting.
+          description: "{{ $labels.cluster }}: its output says why it exits."
+      - alert: theseusBackupOld
+        expr: time() - theseus_backup_full_timestamp_seconds > 24 * 3600
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: No full backup has been taken for a day.
+          description: "{{ $labels.cluster }}: check the output of theseus backup run for the cause. It retries every minute."
+      - alert: theseusBackupBehind
+        expr: time() - theseus_backup_changes_timestamp_seconds > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Changes are not reaching the archive.
+          description: "{{ $labels.cluster }}: the archive is full or unreachable, or no member responds. Changes that are compacted before they are archived will be missing."
+      - alert: theseusBackupGap
+        # A gap that is found at the start is counted before the first scrape, so it is no increase.
+        expr: |
+          increase(theseus_backup_gaps_total[6h]) > 0
+          or theseus_backup_gaps_total > 0 and on (job, instance) time() - process_start_time_seconds < 6 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: Changes are missing from the archive.
+          description: "{{ $labels.cluster }}: theseus backup list shows the first missing revision. Keep more history before compacting, or use a faster archive."
+      - alert: theseusBackupNotProven
+        expr: theseus_backup_proof_failed == 1 or time() - theseus_backup_proof_timestamp_seconds > 2 * 24 * 3600
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: The latest backup in the archive has not been verified.
+          description: "{{ $labels.cluster }}: the backup may not be restorable."
+          runbook: "Run theseus backup verify --all to find the damaged backups, and theseus backup take to make a new one."
