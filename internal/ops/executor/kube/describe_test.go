@@ -31,6 +31,12 @@ func TestDescribe(t *testing.T) {
 			want: "m at https://" + long + ":4001; password: key k of Secret root; CA: key one of ConfigMap roots; " +
 				"certificate: key tls.crt of Secret public; key: key tls.key of Secret private",
 		},
+		"the Theseus chart": {
+			container: `env: [{name: THESEUS_ROOT_PASSWORD_FILE, value: /etc/theseus/auth/password}],
+				volumeMounts: [{name: auth, mountPath: /etc/theseus/auth}]`,
+			volumes: `{name: auth, secret: {secretName: root, items: [{key: password, path: password}]}}`,
+			want:    " at http://" + long + ":2379 (guessed); password: key password of Secret root",
+		},
 		"only a server certificate": {
 			container: `args: ["--listen-client-urls=https://0.0.0.0:2379", --cert-file=/tls/tls.crt],
 				volumeMounts: [{name: tls, mountPath: /tls}]`,

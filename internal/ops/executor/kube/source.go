@@ -15,10 +15,11 @@ import (
 	"theseus/internal/setting"
 )
 
-// The variables that give the root password in the Theseus chart and in Bitnami's.
+// The variables that give the root password in Bitnami's chart and in the Theseus chart.
 const (
-	passwordVariable     = "ETCD_ROOT_PASSWORD"
-	passwordFileVariable = passwordVariable + "_FILE"
+	passwordVariable        = "ETCD_ROOT_PASSWORD"
+	passwordFileVariable    = passwordVariable + "_FILE"
+	ownPasswordFileVariable = "THESEUS_ROOT_PASSWORD_FILE"
 )
 
 // Source is where a pod gets a password or a TLS file from. Printing it shows the place, never the value.
@@ -114,7 +115,7 @@ func (d *Description) findSources(c sourceContainer, settings setting.Member) {
 func (c sourceContainer) password() (source *Source) {
 	for _, e := range c.Env {
 		switch from := e.ValueFrom; {
-		case e.Name == passwordFileVariable && e.Value != "":
+		case (e.Name == passwordFileVariable || e.Name == ownPasswordFileVariable) && e.Value != "":
 			return c.file(e.Value)
 		case e.Name != passwordVariable:
 		case from.SecretKeyRef != nil:
