@@ -5,10 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/test/cluster"
 	"theseus/test/k8scluster"
@@ -24,7 +27,7 @@ func TestChart(t *testing.T) {
 	t.Run("secure", func(t *testing.T) {
 		newRelease(t, c, "store").steps(t,
 			step{"install", installSecure}, step{"lost volume", loseVolume}, step{"scale and roll back", scaleSecure},
-			step{"backup", checkArchive}, step{"install again", reinstall})
+			step{"backup", checkArchive}, step{"restore", restore}, step{"install again", reinstall})
 	})
 	t.Run("sample", func(t *testing.T) { applySample(t, newRelease(t, c, "theseus")) })
 }
@@ -152,12 +155,14 @@ func scaleSecure(t *testing.T, r *release) {
 	}
 }
 
+// The start and the end of a command that reads the archive.
+const (
+	backup  = "kubectl exec deployment/store-backup -- theseus backup "
+	archive = " --archive /var/lib/theseus/archive --cluster store"
+)
+
 // checkArchive checks that the archive has every write, although its pod has restarted with each change.
 func checkArchive(t *testing.T, r *release) {
-	const (
-		backup  = "kubectl exec deployment/store-backup -- theseus backup "
-		archive = " --archive /var/lib/theseus/archive --cluster store"
-	)
 	r.await(t, backup+fmt.Sprint("get load/", r.acked.Load()-1)+archive, "value")
 	changes := r.sh(t, backup+"log --prefix load/ --since 1h"+archive+" | grep -o 'load/[0-9][0-9]*' | sort -u | wc -l")
 	if changes != fmt.Sprint(r.acked.Load()) {
@@ -168,6 +173,18 @@ func checkArchive(t *testing.T, r *release) {
 	if _, metrics, err := r.get(t.Context(), address, "/metrics"); !strings.Contains(metrics, "theseus_backup_full_") {
 		t.Errorf("the backup has no metrics: %v", err)
 	}
+}
+
+// restore undoes the deletion of all keys.
+func restore(t *testing.T, r *release) {
+	at := time.Now().Format(time.RFC3339Nano)
+	_, err := r.client(t, r.password, 0).Delete(t.Context(), "load/", clientv3.WithPrefix())
+	must(t, err)
+	r.await(t, backup+"log --prefix load/ --since 1h"+archive, "delete")
+	asOperator := strings.NewReplacer("03:19:14", at, "-n prod", "-n "+r.namespace, "--snapshot", "--yes --snapshot")
+	t.Log(r.sh(t, "PATH=$PATH:'"+filepath.Dir(cluster.Theseus(t).Path)+"'\n"+asOperator.Replace(r.guide(t, "Restore"))))
+	r.sh(t, "kubectl wait --for condition=Ready --timeout 5m pod -l app=store")
+	r.verify(t, 5)
 }
 
 func reinstall(t *testing.T, r *release) {
