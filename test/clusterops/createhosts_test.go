@@ -40,6 +40,16 @@ func TestCreateOnSystemd(t *testing.T) {
 	c.must(load.Verify())
 }
 
+// BenchmarkCreateOnSystemd times the creation of three members over SSH, on hosts that have just booted.
+func BenchmarkCreateOnSystemd(b *testing.B) {
+	for b.Loop() {
+		b.StopTimer()
+		h, c := hosts.Boot(b, hosts.Options{Count: 3}), Blank(b)
+		b.StartTimer()
+		c.MustRun("create", "test", "--hosts", hosts.Addresses(h...), "--ssh=root@", "--yes")
+	}
+}
+
 func TestCreateInDocker(t *testing.T) {
 	Full(t)
 	h := hosts.Boot(t, hosts.Options{Count: 2, Docker: true})

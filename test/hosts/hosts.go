@@ -40,14 +40,14 @@ type Options struct {
 type Host struct {
 	Address string // its IP address
 
-	t         *testing.T
+	t         testing.TB
 	container string
 }
 
 // Boot starts hosts and returns when they accept logins as root and as [Admin]. It sets HOME to a
 // directory with the default SSH key and the hosts' keys, so the test cannot be parallel. The test's
 // cleanup removes the hosts.
-func Boot(t *testing.T, o Options) []*Host {
+func Boot(t testing.TB, o Options) []*Host {
 	t.Helper()
 	prepareImage(t)
 	home := t.TempDir()
@@ -97,7 +97,7 @@ if ! id admin >/dev/null 2>&1; then
 fi
 exec /sbin/init`
 
-func start(t *testing.T, o Options, network, name, public string) *Host {
+func start(t testing.TB, o Options, network, name, public string) *Host {
 	t.Helper()
 	h := &Host{t: t, container: network + "-" + name}
 	argv := []string{
@@ -170,7 +170,7 @@ func (h *Host) Reboot() {
 	h.await(Options{})
 }
 
-func prepareImage(t *testing.T) {
+func prepareImage(t testing.TB) {
 	t.Helper()
 	short.SkipExternal(t)
 	if _, err := hosttest.Command(t, time.Minute, "docker", "version"); err != nil {

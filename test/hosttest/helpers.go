@@ -16,7 +16,7 @@ import (
 	"theseus/test/cluster"
 )
 
-func WriteFile(t *testing.T, name, content string) {
+func WriteFile(t testing.TB, name, content string) {
 	t.Helper()
 	if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
 		t.Fatal(err)
@@ -95,13 +95,13 @@ func StartFails(t *testing.T, x executor.Executor, text string) {
 }
 
 // Repository returns a path below the repository's root.
-func Repository(t *testing.T, name string) string {
+func Repository(t testing.TB, name string) string {
 	t.Helper()
 	return filepath.Join(cluster.Root(), name)
 }
 
 // Command runs a command of the machine that the test is on.
-func Command(t *testing.T, limit time.Duration, argv ...string) (string, error) {
+func Command(t testing.TB, limit time.Duration, argv ...string) (string, error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
@@ -112,7 +112,7 @@ func Command(t *testing.T, limit time.Duration, argv ...string) (string, error) 
 	return strings.TrimSpace(string(out)), err
 }
 
-func MustCommand(t *testing.T, argv ...string) string {
+func MustCommand(t testing.TB, argv ...string) string {
 	t.Helper()
 	out, err := Command(t, time.Minute, argv...)
 	if err != nil {
@@ -132,7 +132,7 @@ func Do(t *testing.T, what string, f func(context.Context) error) {
 	}
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

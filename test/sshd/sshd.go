@@ -94,7 +94,7 @@ func (s *Server) Knows(t *testing.T, lines string) {
 }
 
 // NewKey writes a private key and returns the line of its public one.
-func NewKey(t *testing.T, file string) string {
+func NewKey(t testing.TB, file string) string {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
