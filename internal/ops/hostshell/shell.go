@@ -15,10 +15,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-
-	"golang.org/x/crypto/ssh"
-
-	"theseus/internal/shellquote"
 )
 
 // MaxOutput is how much of a command's output is kept.
@@ -35,8 +31,8 @@ type Shell struct {
 	Prefix []string                                                                                    // stands before every command: sudo
 	Local  func(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) // runHere, but in tests
 
-	mu     sync.Mutex
-	client *ssh.Client // nil until the first command
+	mu      sync.Mutex
+	current *connection // nil until the first command
 }
 
 // Login says how to reach a host. The zero value is this machine.
@@ -157,82 +153,6 @@ func RunHere(ctx context.Context, argv []string, stdin io.Reader, out, said io.W
 		return exit.ExitCode(), nil
 	}
 	return 0, err
-}
-
-func (s *Shell) runThere(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) {
-	session, err := s.session(ctx)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = session.Close() }()
-	session.Stdin, session.Stdout, session.Stderr = stdin, out, said
-	ended := make(chan error, 1)
-	go func() { ended <- session.Run(shellquote.Join(argv...)) }()
-	select {
-	case err = <-ended:
-	case <-ctx.Done():
-		// The output is still the session's until Run has returned.
-		_ = session.Close()
-		select {
-		case <-ended: //nolint:errcheck // the cause of ctx is the error
-		case <-time.After(time.Second):
-			s.drop() // the connection hangs: the next command makes a new one
-			<-ended  //nolint:errcheck // as above
-		}
-		return 0, context.Cause(ctx)
-	}
-	var exit *ssh.ExitError
-	if errors.As(err, &exit) {
-		if exit.Signal() != "" {
-			return 0, fmt.Errorf("it was terminated by SIG%s", exit.Signal())
-		}
-		return exit.ExitStatus(), nil
-	}
-	if err != nil {
-		s.drop()
-		return 0, fmt.Errorf("the connection closed before the command finished: %w", err)
-	}
-	return 0, nil
-}
-
-// session opens a session, on a new connection if there is none or the one that was
-// there has ended. Nothing has run yet when this fails.
-func (s *Shell) session(ctx context.Context) (*ssh.Session, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.client != nil {
-		if session, err := s.client.NewSession(); err == nil {
-			return session, nil
-		}
-		_ = s.client.Close()
-		s.client = nil
-	}
-	client, err := DialSSH(ctx, s.login)
-	if err != nil {
-		return nil, err
-	}
-	session, err := client.NewSession()
-	if err != nil {
-		_ = client.Close()
-		return nil, fmt.Errorf("open an ssh session: %w", err)
-	}
-	s.client = client
-	return session, nil
-}
-
-func (s *Shell) drop() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.client != nil {
-		_ = s.client.Close()
-		s.client = nil
-	}
-}
-
-// Close ends the connection.
-func (s *Shell) Close() error {
-	s.drop()
-	return nil
 }
 
 // Codes of the scripts below, which no command of theirs ends with.

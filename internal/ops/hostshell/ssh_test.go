@@ -172,7 +172,7 @@ func tryAgain(t *testing.T) {
 			t.Fatalf("%q, %v", out, err)
 		}
 		s.mu.Lock()
-		_ = s.client.Conn.Close()
+		_ = s.current.client.Conn.Close()
 		s.mu.Unlock()
 	}
 }
