@@ -220,6 +220,7 @@ func TestMove(t *testing.T) {
 
 // TestUnfinishedRun interrupts a replacement, and checks what may follow.
 func TestUnfinishedRun(t *testing.T) {
+	Full(t)
 	t.Parallel()
 	c := New(t, Options{})
 	m2, m3 := c.Member("m2"), c.Member("m3")

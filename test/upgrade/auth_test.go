@@ -99,6 +99,7 @@ func TestOnePass_auth(t *testing.T) {
 
 // TestOldest_tls upgrades etcd 3.0 with TLS on both ports, rolls it back, and finishes.
 func TestOldest_tls(t *testing.T) {
+	full(t)
 	t.Parallel()
 	l := startWithAuth(t, cluster.Etcd(t, "3.0"), noLogin, "https")
 	_, err := l.client().Put(t.Context(), "v3", "kept")
