@@ -50,7 +50,7 @@ func startCat(t *testing.T, s *Shell) (finish func() error) {
 	return func() error { return errors.Join(feed.Close(), <-ended) }
 }
 
-// onOutput is a writer that calls itself.
+// onOutput is a callback for each write. The output is discarded.
 type onOutput func()
 
 func (f onOutput) Write(p []byte) (int, error) {
