@@ -80,7 +80,7 @@ spec:
                 labelSelector: {matchLabels: {app: theseus}}
       containers:
         - name: theseus
-          image: theseus:0.4.0
+          image: theseus:0.5.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:

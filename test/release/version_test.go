@@ -16,7 +16,7 @@ import (
 )
 
 // lastReleaseCommit is the commit of the newest released version in the changelog.
-const lastReleaseCommit = "ae46205"
+const lastReleaseCommit = "3495c90"
 
 // headings returns the version headings of the changelog, newest first.
 func headings(t *testing.T) (all []string) {
