@@ -70,7 +70,7 @@ locate() {
 	existing "$1"
 	stat -L -c '%d %i' "$d"
 	printf '%s\0' "${1#"$d"}"
-	df -Pk "$d" 2>/dev/null || :
+	! has df || df -Pk "$d" 2>/dev/null || :
 	printf '\0'
 }
 
@@ -87,14 +87,19 @@ activated() { [ -e "$aside/.activated" ] || { [ -d "$stage" ] && [ ! -e "$stage/
 
 mark() {
 	: >"$aside/$1"
-	sync "$aside/$1" "$aside"
+	flush "$aside/$1" "$aside"
+}
+
+flush_tree() {
+	for entry in "$1"/* "$1"/.[!.]*; do [ ! -e "$entry" ] || flush_tree "$entry"; done
+	flush "$1"
 }
 
 make_dir() {
 	[ ! -d "$1" ] || return 0
 	(umask 022 && mkdir -p "${1%/*}/")
 	mkdir -p "$1"
-	sync "${1%/*}/"
+	flush "${1%/*}/"
 }
 
 # Gives a directory to the owner of $2, if only root could write to it.
@@ -108,7 +113,7 @@ hand_over() {
 # the WAL of a member that runs on this disk.
 receive() {
 	while :; do
-		said=$(dd bs=262144 count=32 iflag=fullblock conv=fsync 2>&1 >>"$1") || unwritten "$said"
+		said=$(dd bs=262144 count=32 iflag=fullblock conv=fsync,notrunc 2>&1 >>"$1") || unwritten "$said"
 		case $said in *'32+0 records in'*) ;; *) return 0 ;; esac
 	done
 }
@@ -136,7 +141,7 @@ unpack() {
 place() {
 	tmp=${2%/*}/.theseus.tmp
 	rm -f "$tmp"
-	{ ln "$1" "$tmp" 2>/dev/null || cp -p "$1" "$tmp"; } && sync "$tmp" && mv "$tmp" "$2" && sync "${2%/*}"
+	{ ln "$1" "$tmp" 2>/dev/null || cp -p "$1" "$tmp"; } && flush "$tmp" && mv "$tmp" "$2" && flush "${2%/*}"
 }
 
 # Moves file $1 to $2, or to $2.N if another file is there.
@@ -145,9 +150,9 @@ keep() {
 	to=$2 n=0
 	while there "$to" && ! cmp -s "$1" "$to"; do n=$((n + 1)) to=$2.$n; done
 	there "$to" || place "$1" "$to"
-	sync "${to%/*}"
+	flush "${to%/*}"
 	rm "$1"
-	sync "${1%/*}/"
+	flush "${1%/*}/"
 }
 
 # Moves all data aside, and last the birth records that are given as arguments, because they keep a
@@ -172,7 +177,7 @@ move_aside() {
 		while there "$to"; do n=$((n + 1)) to=$aside/member.$n; done
 		mv "$data/member" "$to"
 	fi
-	sync "$aside" "$data"
+	flush "$aside" "$data"
 	if [ -n "$wal" ]; then
 		for f in "$wal"/*.wal "$wal"/*.broken "$wal"/[01].tmp; do
 			[ -f "$f" ] || continue
@@ -210,7 +215,7 @@ discard() {
 	[ -d "$stage" ] || return 0
 	if activated; then mark .activated; fi
 	mv "$stage" "$upload"
-	sync "$data"
+	flush "$data"
 	rm -rf "$upload"
 }
 
@@ -225,13 +230,13 @@ revert() {
 	discard
 	if [ -e "$aside/.moved" ]; then
 		rm -f "$aside/.activated"
-		sync "$aside"
+		flush "$aside"
 		! there "$data/member" || mv "$data/member" "$upload"
 		[ -z "$wal" ] || rm -f "$wal"/*.wal "$wal"/[01].tmp
 		existing "${wal:-$data}"
-		sync "$data" "$d"
+		flush "$data" "$d"
 		rm -rf "$upload" "$aside/.moved"
-		sync "$aside"
+		flush "$aside"
 	fi
 	rm -rf "$aside/.wal" "$aside/.theseus.tmp" "$aside/member/wal/.theseus.tmp" "${wal:-$data}/.theseus.tmp"
 	if [ -n "$wal" ] && [ -d "$aside/member/wal" ]; then
@@ -242,7 +247,7 @@ revert() {
 	if [ -n "$1" ] && { ! there "$1" || cmp -s "$1" "$aside/birth"; }; then keep "$aside/birth" "$1"; fi
 	! there "$aside/member" || mv "$aside/member" "$data/member"
 	rmdir "$aside" 2>/dev/null || mv "$aside" "$aside.$$" # it has what the member created in between
-	sync "$data"
+	flush "$data"
 }
 
 list() {
@@ -256,9 +261,6 @@ list() {
 	[ ! -e "$data/.theseus-fence.json" ] || printf '%s\0' fence - 0
 }
 
-for tool in tar flock cmp stat awk sha256sum; do
-	command -v "$tool" >/dev/null || fail 1 "$tool is not installed: install it on the member's host"
-done
 for dir in "$data" "$data/member/snap" "${wal:-$data/member/wal}"; do visible "$dir"; done
 
 case $op in
@@ -269,7 +271,7 @@ list-stopped)
 	;;
 usage)
 	read -r machine 2>/dev/null </proc/sys/kernel/random/boot_id || machine=$(uname -n)
-	printf '%s\0' "$machine"
+	printf '%s\n%s\0' "$machine" "${missing_tools-}"
 	locate "$data"
 	locate "${wal:-$data/member/wal}"
 	for f in "$data/.theseus-birth.json" "$@"; do
@@ -297,9 +299,9 @@ stage)
 	pick_owner
 	[ -z "$owner" ] || chown -R "$owner" "$upload"
 	if [ -n "$wal" ] && [ -d "$upload/member/wal" ]; then mv "$upload/member/wal" "$upload/wal"; fi
-	find "$upload" -exec sync {} +
+	flush_tree "$upload"
 	mv "$upload" "$stage"
-	sync "$data"
+	flush "$data"
 	;;
 move-aside)
 	make_dir "$data"
@@ -308,7 +310,7 @@ move-aside)
 	stopped
 	# No data follows, so the birth record stays. A member that saw its own removal has renamed it.
 	for f in "$data/.theseus-birth.json" "$@"; do
-		there "$f" || [ ! -f "$f.removed" ] || { mv "$f.removed" "$f" && sync "${f%/*}/"; }
+		there "$f" || [ ! -f "$f.removed" ] || { mv "$f.removed" "$f" && flush "${f%/*}/"; }
 	done
 	move_aside
 	;;
@@ -325,11 +327,11 @@ activate)
 			for f in "$stage"/wal/*; do
 				[ ! -f "$f" ] || [ -e "$wal/${f##*/}" ] || place "$f" "$wal/${f##*/}"
 			done
-			sync "$wal"
+			flush "$wal"
 		fi
 		mv "$stage/member" "$data/member"
 	fi
-	sync "$data"
+	flush "$data"
 	discard
 	;;
 revert)

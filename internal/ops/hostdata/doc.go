@@ -9,6 +9,6 @@
 // repeated after the tool was killed or the host lost power. The state is kept in the data directory
 // (docs/format/datadir.md), so that every move of member/ is a rename, even on a mount point.
 //
-// The host needs a POSIX shell, tar, dd, flock, cmp, stat, awk and sha256sum, from GNU or BusyBox 1.30.
+// The host needs those of [hostshell.Tools] that an operation uses; [Usage] reports the missing ones.
 // For a StatefulSet, pass Open the result of [executor.ForRepair]; package volume then does the same in a pod.
 package hostdata

@@ -10,6 +10,7 @@ import (
 
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/runner"
 )
 
@@ -33,6 +34,8 @@ type Usage struct {
 	Fingerprint Fingerprint
 	// Reached is the highest revision in its birth records, which outlast its data; 0 if there is none.
 	Reached int64
+	// Missing are the tools that the host lacks. The other fields are valid all the same.
+	Missing hostshell.MissingTools
 
 	Place       // of the data directory
 	WAL   Place // of the WAL directory, separate or not
@@ -46,6 +49,12 @@ type Place struct {
 	Free           int64 // bytes on the file system
 	FreeKnown      bool
 }
+
+// CanMoveAside returns [hostshell.MissingTools] if the host lacks a tool for [Dir.MoveAside].
+func (u Usage) CanMoveAside() error { return u.Missing.Among(moveTools) }
+
+// CanReplace returns [hostshell.MissingTools] if the host lacks a tool to fetch, stage, activate or revert data.
+func (u Usage) CanReplace() error { return u.Missing.Among(replaceTools) }
 
 // Shares reports whether two members have a data or WAL directory in common.
 func (u Usage) Shares(other Usage) bool {
@@ -127,17 +136,18 @@ func (d *directory) usage(ctx context.Context) (Usage, error) {
 	return parseUsage(out)
 }
 
-// parseUsage reads NUL-terminated fields: the machine, two for each directory, the revisions in the
-// birth records, and then a listing.
+// parseUsage reads NUL-terminated fields: the machine and a line with its missing tools, two for each
+// directory, the revisions in the birth records, and then a listing.
 func parseUsage(out string) (Usage, error) {
 	fields := strings.SplitN(out, "\x00", 7)
 	if len(fields) != 7 {
 		return Usage{}, errors.New("the host sent no usage: check that its login scripts print nothing")
 	}
 	l, err := parseListing(fields[6])
+	machine, missing, _ := strings.Cut(fields[0], "\n")
 	u := Usage{
-		Exists: len(l.files) > 0, Fenced: l.fenced, Bytes: l.bytes, Fingerprint: l.sum,
-		Place: parsePlace(fields[0], fields[1], fields[2]), WAL: parsePlace(fields[0], fields[3], fields[4]),
+		Exists: len(l.files) > 0, Fenced: l.fenced, Bytes: l.bytes, Fingerprint: l.sum, Missing: strings.Fields(missing),
+		Place: parsePlace(machine, fields[1], fields[2]), WAL: parsePlace(machine, fields[3], fields[4]),
 	}
 	for word := range strings.FieldsSeq(fields[5]) {
 		// The bound leaves room to raise the revision.

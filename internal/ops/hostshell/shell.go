@@ -3,6 +3,7 @@ package hostshell
 import (
 	"bytes"
 	"context"
+	_ "embed" // for write.sh
 	"errors"
 	"fmt"
 	"io"
@@ -73,18 +74,13 @@ func (e *ExitError) Is(target error) bool {
 
 // Run runs argv and returns what it wrote to its standard output.
 func (s *Shell) Run(ctx context.Context, argv ...string) (string, error) {
-	return s.feed(ctx, nil, argv...)
+	return collect(func(out io.Writer) error { return s.Stream(ctx, nil, out, argv...) })
 }
 
-// Script runs a line of shell with arguments $1, $2 and so on.
-func (s *Shell) Script(ctx context.Context, line string, args ...string) (string, error) {
-	return s.Run(ctx, append([]string{"sh", "-c", line, "sh"}, args...)...)
-}
-
-// feed runs argv with stdin.
-func (s *Shell) feed(ctx context.Context, stdin []byte, argv ...string) (string, error) {
+// collect returns the output of a command that has exited.
+func collect(run func(out io.Writer) error) (string, error) {
 	out := &Limited{Left: MaxOutput}
-	err := s.Stream(ctx, bytes.NewReader(stdin), out, argv...)
+	err := run(out)
 	exit, ok := errors.AsType[*ExitError](err)
 	if err != nil && !ok {
 		return "", err
@@ -98,21 +94,26 @@ func (s *Shell) feed(ctx context.Context, stdin []byte, argv ...string) (string,
 // Stream runs argv with its standard input read from stdin, which may be nil, and its standard
 // output written to out. Neither is held in memory.
 func (s *Shell) Stream(ctx context.Context, stdin io.Reader, out io.Writer, argv ...string) error {
-	name := argv[0]
-	argv = append(slices.Clone(s.Prefix), argv...)
-	said := &Limited{Left: MaxSaid}
-	var code int
-	var err error
-	if s.login.SSH == "" {
-		code, err = s.Local(ctx, argv, stdin, out, said)
-	} else {
-		code, err = s.runThere(ctx, argv, stdin, out, said)
+	code, said, err := s.execute(ctx, argv, stdin, out)
+	return s.outcome(argv[0], code, said, err)
+}
+
+// execute returns a command's exit code and standard error.
+func (s *Shell) execute(ctx context.Context, argv []string, stdin io.Reader, out io.Writer) (int, string, error) {
+	run, said := s.Local, &Limited{Left: MaxSaid}
+	if s.login.SSH != "" {
+		run = s.runThere
 	}
+	code, err := run(ctx, slices.Concat(s.Prefix, argv), stdin, out, said)
+	return code, said.String(), err
+}
+
+func (s *Shell) outcome(name string, code int, said string, err error) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("run %s%s: %w", name, s.Where(), err)
 	case code != 0:
-		return &ExitError{command: name + s.Where(), Code: code, Said: oneLine(said.String())}
+		return &ExitError{command: name + s.Where(), Code: code, Said: oneLine(said)}
 	}
 	return nil
 }
@@ -174,17 +175,14 @@ func (s *Shell) ReadFile(ctx context.Context, file string) ([]byte, error) {
 	return []byte(out), nil
 }
 
-// writeScript leaves $1 with the old content or the new one. The length is compared,
-// because a connection that ends early looks like the end of the input. The new file
-// has a dot before its name, which systemd and the kubelet pass over, and the old
-// one's mode and owner.
-const writeScript = `d=$(dirname -- "$1"); t="$d/.$(basename -- "$1").new"; umask 022; mkdir -p -- "$d" && rm -f -- "$t" && ` +
-	`{ [ ! -e "$1" ] || cp -p -- "$1" "$t"; } && cat >"$t" && [ "$(wc -c <"$t")" -eq "$2" ] && ` +
-	`{ sync "$t" 2>/dev/null || sync; } && mv -f -- "$t" "$1" && { sync "$d" 2>/dev/null || sync; }`
+//go:embed write.sh
+var writeScript string
 
-// WriteFile makes the folders that lack and replaces file as a whole.
+// WriteFile replaces file atomically and durably, and creates the directories above it. A file that
+// exists keeps its owner and mode; if the login may not give files to that owner, it is overwritten in place.
 func (s *Shell) WriteFile(ctx context.Context, file string, content []byte) error {
-	if _, err := s.feed(ctx, content, "sh", "-c", writeScript, "sh", file, strconv.Itoa(len(content))); err != nil {
+	err := s.StreamScript(ctx, bytes.NewReader(content), io.Discard, writeScript, file, strconv.Itoa(len(content)))
+	if err != nil {
 		return fmt.Errorf("write %s: %w", file, err)
 	}
 	return nil
@@ -192,7 +190,7 @@ func (s *Shell) WriteFile(ctx context.Context, file string, content []byte) erro
 
 // RemoveFile removes a file that may be gone already.
 func (s *Shell) RemoveFile(ctx context.Context, file string) error {
-	if _, err := s.Script(ctx, `rm -f -- "$1" && { sync "$2" 2>/dev/null || sync; }`, file, path.Dir(file)); err != nil {
+	if _, err := s.Script(ctx, `rm -f -- "$1" && { [ ! -d "$2" ] || flush "$2"; }`, file, path.Dir(file)); err != nil {
 		return fmt.Errorf("remove %s: %w", file, err)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"io"
 	"net"
 	"os"
 	"os/user"
@@ -70,7 +71,7 @@ func tryShell(t *testing.T, s *Shell) {
 		t.Fatalf("mode %v, %v", info.Mode(), err)
 	}
 	// Input that ends early, as when a connection does, leaves the old content.
-	if _, err := s.feed(ctx, []byte("z"), "sh", "-c", writeScript, "sh", file, "2"); err == nil {
+	if err := s.StreamScript(ctx, strings.NewReader("z"), io.Discard, writeScript, file, "2"); err == nil {
 		t.Fatal("half a file was taken for one")
 	}
 	if got, err := s.ReadFile(ctx, file); err != nil || string(got) != "y" {

@@ -2,7 +2,6 @@
 # $1 names the question. Exit code 47 means that the host lacks the means.
 export LC_ALL=C
 unsupported() { exit 47; }
-has() { command -v "$1" >/dev/null 2>&1; }
 
 # locate PID CONTAINER: prints whether the member shares this shell's network namespace.
 locate() {

@@ -7,8 +7,6 @@ dir=$(dirname -- "$file")
 input="$dir/.theseus-$$.input" new="$dir/.theseus-$$.new"
 trap 'rm -f -- "$input" "$new"' EXIT
 
-flush() { sync "$1" 2>/dev/null || sync; }
-
 # A connection that ends early looks like the end of the input.
 receive() {
 	rm -f -- "$1"

@@ -95,8 +95,8 @@ func (h shellHost) run(ctx context.Context, op operation, file string, data []by
 	if !path.IsAbs(file) {
 		return fmt.Errorf("write %s%s: use an absolute path", file, h.host.Where())
 	}
-	err := h.host.Stream(ctx, bytes.NewReader(data), io.Discard,
-		"sh", "-c", script, "sh", string(op), file, strconv.Itoa(len(data)), owner)
+	err := h.host.StreamScript(ctx, bytes.NewReader(data), io.Discard,
+		script, string(op), file, strconv.Itoa(len(data)), owner)
 	exit, exited := errors.AsType[*hostshell.ExitError](err)
 	switch {
 	case err == nil:

@@ -105,7 +105,7 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 	if _, _, err := s.listed(env); err != nil {
 		return p, err
 	}
-	if s.Addresses, err = checkHosts(ctx, env, s.Members); err != nil {
+	if p.Warnings, err = s.checkHosts(ctx, env); err != nil {
 		return p, err
 	}
 	p.Summary = slices.Concat([]string{fmt.Sprintf("Set up %s like %s, without starting it:", m.Name, model.Name)},

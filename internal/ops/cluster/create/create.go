@@ -219,13 +219,13 @@ func (j *createJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	if err := (supplied{env.Inventory.FS(), s.Certs}).check(s.Members, true); err != nil {
 		return p, err
 	}
-	if s.Addresses, err = checkHosts(ctx, env, s.Members); err != nil {
+	if p.Warnings, err = s.checkHosts(ctx, env); err != nil {
 		return p, err
 	}
 	p.Summary = append([]string{fmt.Sprintf("Create cluster %s, with mutual TLS and authentication:", j.name)},
 		describe(s.Members)...)
 	if n := len(s.Members); n%2 == 0 {
-		p.Warnings = []string{fmt.Sprintf("%d members tolerate no more failures than %d", n, n-1)}
+		p.Warnings = append(p.Warnings, fmt.Sprintf("%d members tolerate no more failures than %d", n, n-1))
 	}
 	p.Add(
 		frame.Step{Kind: kindPrepare, Why: "write " + env.File + ", the certificates and root's login", Recheck: true},

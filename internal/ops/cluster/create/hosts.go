@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"theseus/internal/ops/cluster/frame"
@@ -75,22 +76,26 @@ func survey(ctx context.Context, env *frame.Env, m provision.Member) (s provisio
 	return s, err
 }
 
-// checkHosts refuses hosts that are not free for their members, and returns their addresses.
-func checkHosts(ctx context.Context, env *frame.Env, members []provision.Member) (map[string][]string, error) {
-	var mu sync.Mutex // guards addresses
-	addresses := map[string][]string{}
-	err := onEach(members, func(m provision.Member) error {
-		s, err := survey(ctx, env, m)
-		answer := s.Check(m)
+// checkHosts refuses hosts that are not free for their members, records their addresses, and returns warnings.
+func (s *setup) checkHosts(ctx context.Context, env *frame.Env) (warnings []string, err error) {
+	var mu sync.Mutex // guards s.Addresses and warnings
+	s.Addresses = map[string][]string{}
+	err = onEach(s.Members, func(m provision.Member) error {
+		found, err := survey(ctx, env, m)
+		answer := found.Check(m)
 		if err != nil {
 			answer = unknown(err)
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		addresses[m.Name] = s.Addresses
+		s.Addresses[m.Name] = found.Addresses
+		if len(found.Lacks) > 0 {
+			warnings = append(warnings, fmt.Sprintf("%s could not be restored or replaced: %v", m.Name, found.Lacks))
+		}
 		return answer.Err(m.Where() + " is free for " + m.Name)
 	})
-	return addresses, err
+	slices.Sort(warnings)
+	return warnings, err
 }
 
 func unknown(err error) runner.Answer {

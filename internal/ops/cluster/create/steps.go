@@ -92,7 +92,7 @@ func (job) Requires(run *frame.Run, at frame.Step) []runner.Precondition {
 	switch at.Kind {
 	case kindInstall:
 		return require("the hosts are free", func(ctx context.Context, s setup) error {
-			_, err := checkHosts(ctx, run.Env, s.Members)
+			_, err := (&setup{Members: s.Members}).checkHosts(ctx, run.Env)
 			return err
 		})
 	case kindStart:

@@ -76,6 +76,9 @@ func (r roster) installable(d definition) error {
 	if err := r.exclusive(d); err != nil {
 		return err
 	}
+	if err := d.Usage.CanReplace(); err != nil {
+		return refuse("install what is missing", "cannot replace the data of %s: %v", d.Name, err)
+	}
 	if err := d.Usage.Room(r.Leader.View.DBSize + walReserveBytes); errors.Is(err, hostdata.ErrFreeUnknown) {
 		return refuse("make df work on its host", "cannot tell whether %s has enough space: %v", d.Name, err)
 	} else if err != nil {

@@ -6,8 +6,6 @@ op=$1 kind=$2 service=$3 home=$4 claim_file=$5 claim=$6 binary=$7 image=$8
 shift 8
 umask 022
 
-has() { command -v "$1" >/dev/null 2>&1; }
-flush() { sync "$1" 2>/dev/null || sync; }
 fail() { echo "$1" >&2; exit 1; }
 has_container() { docker container inspect "$service" >/dev/null 2>&1; }
 claimed() { [ ! -L "$claim_file" ] || readlink "$claim_file"; }
@@ -31,6 +29,8 @@ survey_supervisor() {
 
 # The arguments are the ports.
 survey() {
+	need cat chmod dirname ln mkdir mv readlink rm sync wc # for the installation
+	echo "lacks ${missing_tools-}"
 	echo "uid $(id -u)"
 	echo "claim $(claimed)"
 	echo "arch $(od -An -j18 -N2 -tu2 /bin/sh)"
@@ -47,7 +47,7 @@ survey() {
 	done
 	dir=$home
 	while [ ! -e "$dir" ]; do dir=$(dirname -- "$dir"); done
-	df -Pk -- "$dir" | { read -r _ && read -r _ _ _ free _ && echo "free $free"; } || true
+	! has df || df -Pk -- "$dir" | { read -r _ && read -r _ _ _ free _ && echo "free $free"; } || true
 	echo "clock $(date +%s)"
 }
 

@@ -78,13 +78,13 @@ func (h *machine) argv(op operation, args ...string) []string {
 		binary = BinaryPath(m.Cluster)
 	}
 	return slices.Concat([]string{
-		"sh", "-c", script, "sh", string(op), string(m.Kind), ServiceName(m.Cluster), m.Home,
+		string(op), string(m.Kind), ServiceName(m.Cluster), m.Home,
 		m.claimFile(), m.Claim, binary, m.Image,
 	}, args)
 }
 
 func (h *machine) run(ctx context.Context, op operation, args ...string) (string, error) {
-	return h.Run(ctx, h.argv(op, args...)...)
+	return h.Script(ctx, script, h.argv(op, args...)...)
 }
 
 func (h *machine) Survey(ctx context.Context) (Survey, error) {
@@ -170,7 +170,7 @@ func (h *machine) upload(ctx context.Context) error {
 			readErr = source.Stream(ctx, nil, to, "cat", "--", h.m.Source.File)
 			_ = to.Close() // after an error, the checksum differs
 		} else {
-			err = h.Stream(ctx, from, io.Discard, h.argv(opReceive, strings.TrimSpace(want))...)
+			err = h.StreamScript(ctx, from, io.Discard, script, h.argv(opReceive, strings.TrimSpace(want))...)
 			_ = from.Close() // ends the other side, if the host has stopped listening
 		}
 	})

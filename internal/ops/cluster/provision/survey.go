@@ -10,6 +10,7 @@ import (
 
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/runner"
 	"theseus/internal/shellquote"
 )
@@ -40,6 +41,8 @@ type Survey struct {
 	Free         int64         // bytes; 0 if unknown
 	Skew         time.Duration // of its clock against this machine's
 	Addresses    []string      // from which it may dial
+
+	Lacks hostshell.MissingTools // which later commands need
 }
 
 // Owned reports whether the run of m has claimed the host.
@@ -123,6 +126,8 @@ func parseSurvey(text, arch string, from, to time.Time) (s Survey, err error) {
 			s.BusyPorts = append(s.BusyPorts, int(number))
 		case "uid":
 			s.Unprivileged = value != "0"
+		case "lacks":
+			s.Lacks = strings.Fields(value)
 		case "missing":
 			s.Missing = append(s.Missing, value)
 		case "no-image":

@@ -138,6 +138,8 @@ func checkFit(sites []site, p payload) error {
 	}
 	for _, s := range reachable(sites) {
 		switch err := s.Room(p.Bytes + spareBytes); {
+		case s.CanReplace() != nil:
+			return fmt.Errorf("cannot replace the data of %s: %w", s.Name, s.CanReplace())
 		case s.below(rebuild.Oldest):
 			return &frame.Refusal{
 				Why: fmt.Sprintf("%s runs etcd %s; this command needs etcd 3.4 or later, or Theseus",

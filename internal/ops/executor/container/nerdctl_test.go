@@ -46,7 +46,7 @@ type call struct {
 // answer says what the host said: to what is asked for the first time as the first time, and so
 // on, and in the end as the last time.
 func (k *talk) answer(_ context.Context, argv []string, _ io.Reader, out, said io.Writer) (int, error) {
-	asked := shellquote.Join(argv...)
+	asked := recorded(argv)
 	at := slices.IndexFunc(k.Calls, func(c call) bool { return c.Asked == asked })
 	if at < 0 {
 		return 0, fmt.Errorf("never asked before: %s", asked)
@@ -251,7 +251,7 @@ func (c *containerd) listen(x executor.Executor, k *talk) {
 	x.(*nerdctl).host.Local = func(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) {
 		var o, e bytes.Buffer
 		code, err := hostshell.RunHere(ctx, argv, stdin, io.MultiWriter(out, &o), io.MultiWriter(said, &e))
-		k.Calls = append(k.Calls, call{tidy.Replace(shellquote.Join(argv...)), code, index(o.String()), index(e.String())})
+		k.Calls = append(k.Calls, call{tidy.Replace(recorded(argv)), code, index(o.String()), index(e.String())})
 		return code, err
 	}
 }
@@ -416,4 +416,12 @@ func TestNerdctlRealMember(t *testing.T) {
 		must(t, x.Start(t.Context()))
 		hosttest.PutNth(t, at, i+1)
 	}
+}
+
+// recorded returns a command line without the prelude that precedes a one-line script.
+func recorded(argv []string) string {
+	if argv = slices.Clone(argv); argv[0] == "sh" {
+		argv[2] = hostshell.LastLines(argv[2], 1)[0]
+	}
+	return shellquote.Join(argv...)
 }

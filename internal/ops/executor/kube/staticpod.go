@@ -243,8 +243,8 @@ func (x *staticPod) Runs(ctx context.Context, p executor.Program) bool {
 
 // moveScript leaves $1 at $3 as a whole before it takes it away; $2 is the name for as
 // long as it is half of one, with a dot in front.
-const moveScript = `mkdir -p -- "$(dirname -- "$3")" && cp -p -- "$1" "$2" && { sync "$2" 2>/dev/null || sync; } && ` +
-	`mv -f -- "$2" "$3" && { sync "$(dirname -- "$3")" 2>/dev/null || sync; } && rm -f -- "$1" && { sync "$(dirname -- "$1")" 2>/dev/null || sync; }`
+const moveScript = `mkdir -p -- "$(dirname -- "$3")" && cp -p -- "$1" "$2" && flush "$2" && ` +
+	`mv -f -- "$2" "$3" && flush "$(dirname -- "$3")" && rm -f -- "$1" && flush "$(dirname -- "$1")"`
 
 func (x *staticPod) move(ctx context.Context, from, to string) error {
 	if _, err := x.Host.Script(ctx, moveScript, from, path.Join(path.Dir(to), "."+path.Base(to)+".theseus-upgrade"), to); err != nil {

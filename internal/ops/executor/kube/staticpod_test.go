@@ -340,7 +340,7 @@ func TestStaticPodLeavesAStoppedKubeletAlone(t *testing.T) {
 	hosttest.WriteFile(t, manifest, strings.ReplaceAll(podText, "DATA", "/data"))
 	x := open(t, executor.Spec{Kind: "staticpod", Manifest: manifest, Crictl: []string{"false"}}).(*staticPod)
 	x.Local = func(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) {
-		if !slices.Contains(argv, kubeletScript) {
+		if !slices.ContainsFunc(argv, func(a string) bool { return strings.HasSuffix(a, kubeletScript) }) {
 			return hostshell.RunHere(ctx, argv, stdin, out, said)
 		}
 		_, err := io.WriteString(out, "LoadState=loaded\nActiveState=inactive\n")

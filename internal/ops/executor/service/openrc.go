@@ -224,7 +224,7 @@ func (o openrc) put(ctx context.Context, program string, words []string) error {
 	if err := o.WriteFile(ctx, made, []byte(text)); err != nil {
 		return err
 	}
-	out, err := o.Script(ctx, `chmod 755 "$1" && mkdir -p "${2%/*}" && mv -f -- "$1" "$2" && sync && rc-service --resolve "$3"`, made, o.over(), o.name)
+	out, err := o.Script(ctx, `chmod 755 "$1" && mkdir -p "${2%/*}" && mv -f -- "$1" "$2" && flush "$2" "${2%/*}" "${2%/*}/.." && rc-service --resolve "$3"`, made, o.over(), o.name)
 	if err != nil {
 		return fmt.Errorf("write %s: %w", o.over(), err)
 	}

@@ -191,7 +191,7 @@ func (d serviceDir) restore(ctx context.Context) error {
 	}
 	text := now.with(own.script[own.from:own.to])
 	if text == own.script { // run may have been a symbolic link, which the rename puts back
-		_, err = d.Script(ctx, `[ ! -e "$1" ] || mv -f -- "$1" "$2" && sync`, d.file(keptRun), d.file("run"))
+		_, err = d.Script(ctx, `[ ! -e "$1" ] || mv -f -- "$1" "$2" && flush "${2%/*}"`, d.file(keptRun), d.file("run"))
 	} else {
 		err = d.WriteFile(ctx, d.file("run"), []byte(text))
 	}
