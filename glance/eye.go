@@ -276,7 +276,7 @@ func (l *link) glance(ctx context.Context, m *facts.Member) (took time.Duration)
 	ask := []func(context.Context, *facts.Member) error{a.Alarms, a.Sees}
 	began := time.Now()
 	if m.Server.IsZero() { // there is no HTTP on this port
-		ask = append(ask, a.reads)
+		ask = append(ask, a.Reads)
 	} else {
 		_ = remote.Bounded(ctx, lookLimit, func(ctx context.Context) error { return a.Health(ctx, m) })
 		took = time.Since(began)

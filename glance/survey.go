@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"theseus/internal/facts"
+	"theseus/internal/ops/ask"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
 	"theseus/version"
@@ -153,7 +154,7 @@ func (e *Eye) reports(ctx context.Context, members []facts.Member) map[uint64]re
 	defer cancel()
 	return each(ids, func(id uint64) report {
 		page, r, err := Get(ctx, e.http, byID[id].Endpoint+"/metrics")
-		if err != nil || r.StatusCode != http.StatusOK || len(page) == maxAnswer {
+		if err != nil || r.StatusCode != http.StatusOK || len(page) == ask.MaxAnswer {
 			return report{}
 		}
 		return parseReport(page, byID[id])

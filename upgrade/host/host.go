@@ -6,6 +6,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/container"
 	"theseus/internal/ops/executor/kube"
+	"theseus/internal/ops/host"
 )
 
 type (
@@ -21,7 +22,10 @@ type (
 
 // Spec says how one member is run, as the inventory has it under "host". Its fields are the keys
 // in docs/reference/inventory.md.
-type Spec executor.Spec
+type Spec = host.Spec
+
+// Kinds names the kinds for people.
+const Kinds = host.Kinds
 
 // The ways to run a member.
 const (
@@ -57,3 +61,18 @@ func PodOf(name string) (Spec, bool) {
 // Free returns the bytes that are free on the file system of dir, or of the nearest
 // directory above it that exists, which is named.
 func Free(dir string) (free int64, at string, err error) { return executor.Free(dir) }
+
+// New returns the executor for spec. It connects to nothing yet: a host that cannot be
+// reached is an error of the first method that needs it.
+func New(spec Spec) (Executor, error) { return host.New(spec) }
+
+// WithPackages lets x swap its member to packages, too: to targets, and back to the version of
+// them that is installed now.
+func WithPackages(x Executor, spec Spec, targets []string) Executor {
+	return host.WithPackages(x, spec, targets)
+}
+
+// ExtractPackage unpacks a package into dir without installing it, and returns the path of its program.
+func ExtractPackage(ctx context.Context, name, dir string) (string, error) {
+	return host.ExtractPackage(ctx, name, dir)
+}

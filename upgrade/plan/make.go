@@ -69,14 +69,8 @@ func (t Target) of(m Member) Target { return t.For(m.Image != "", m.Package != "
 // For is the target with one program: where several are named, what a member runs now tells
 // which, an image, a program out of a package or any other.
 func (t Target) For(image, packaged bool) Target {
-	switch {
-	case t.Image != "" && (image || t.Binary == "" && t.Package == ""):
-		t.Binary, t.Package = "", ""
-	case t.Package != "" && (packaged || t.Binary == ""):
-		t.Binary, t.Image = "", ""
-	default:
-		t.Image, t.Package = "", ""
-	}
+	p := facts.Artifact{Binary: t.Binary, Image: t.Image, Package: t.Package}.For(image, packaged)
+	t.Binary, t.Image, t.Package = p.Binary, p.Image, p.Package
 	return t
 }
 
@@ -277,19 +271,5 @@ func (f Facts) hop(v version.Version) (best Target, ok bool) {
 
 // ReadVersion reads what a program printed when asked for its version.
 func ReadVersion(text string) (v version.Version, product string, theseus bool) {
-	for line := range strings.Lines(text) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		value = strings.TrimSpace(value)
-		switch name {
-		case "etcd Version":
-			v, _ = version.Parse(value)
-		case "theseus Version":
-			product, theseus = value, true
-		case "Git SHA":
-			if p, ok := strings.CutPrefix(value, "theseus-"); ok {
-				product, theseus = p, true
-			}
-		}
-	}
-	return v, product, theseus
+	return facts.ReadVersion(text)
 }

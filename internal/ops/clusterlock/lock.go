@@ -18,9 +18,9 @@ import (
 	"sync"
 	"time"
 
+	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
-	"theseus/upgrade/host"
 )
 
 const (

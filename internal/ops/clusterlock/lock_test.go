@@ -10,9 +10,10 @@ import (
 	"testing"
 	"unicode"
 
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
 	"theseus/test/cluster"
-	"theseus/upgrade/host"
 )
 
 // site is three members on this machine.
@@ -34,7 +35,7 @@ func (s site) operator(hosts ...int) *inventory.Inventory {
 	}
 	for _, i := range hosts {
 		pidFile := filepath.Join(s.dir, fmt.Sprint(i, ".pid"))
-		inv.Members[i].Host = host.Spec{Kind: string(host.KindProcess), PIDFile: pidFile}
+		inv.Members[i].Host = host.Spec{Kind: string(executor.KindProcess), PIDFile: pidFile}
 	}
 	return inv
 }

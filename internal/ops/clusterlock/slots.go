@@ -12,9 +12,9 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/kube"
+	"theseus/internal/ops/host"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
-	"theseus/upgrade/host"
 )
 
 // placeOf returns the slot on a member's host or its StatefulSet, or nil if it has neither.
@@ -26,7 +26,7 @@ func placeOf(inv *inventory.Inventory, m inventory.Member) *place {
 	if w, ok := inventory.WorldFor(inv).(World); ok {
 		return &place{Slot: w.LockSlot(spec), name: name}
 	}
-	if host.Kind(spec.Kind) == host.KindStatefulSet {
+	if executor.Kind(spec.Kind) == executor.KindStatefulSet {
 		slot, err := kube.NewLockSlot(executor.Spec(spec))
 		if err != nil { // the command reports it when it needs that member
 			return nil

@@ -7,11 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"theseus/glance"
+	"theseus/internal/facts"
 	"theseus/internal/ops/display"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/quorum"
-	"theseus/upgrade/host"
-	"theseus/upgrade/plan"
 )
 
 // Bounds of what is asked, and how often. A wait ends with what is measured; these only say
@@ -33,8 +32,8 @@ const (
 type Checker struct {
 	Probe   Probe
 	Names   []string
-	Hosts   map[string]host.Executor // by name; required for a member that is stopped or started
-	Limits  plan.Limits
+	Hosts   map[string]executor.Executor // by name; required for a member that is stopped or started
+	Limits  facts.Limits
 	Display *display.Screen // nil shows nothing
 	// Compared is shared by the checkers of one run. If it is nil, every comparison reads all members.
 	Compared Compared
@@ -68,8 +67,8 @@ func (c *Checker) State() string {
 	defer cancel()
 	var parts []string
 	for _, v := range c.Observe(ctx) {
-		text := v.Name + " " + glance.Program(v)
-		if bad := glance.Trouble(v); bad != "" {
+		text := v.Name + " " + facts.Program(v)
+		if bad := facts.Trouble(v); bad != "" {
 			text = bad
 		}
 		parts = append(parts, text)
@@ -106,7 +105,7 @@ func (c *Checker) Settle(ctx context.Context, excuse func(string) bool) ([]View,
 	last := ""
 	for {
 		views := c.Observe(ctx)
-		if l, ok := glance.Leader(views); ok && target == 0 {
+		if l, ok := facts.Leader(views); ok && target == 0 {
 			target = l.Index
 		}
 		g := judge(views, excuse, target)

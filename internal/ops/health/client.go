@@ -20,16 +20,16 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/api"
-	"theseus/glance"
 	"theseus/internal/etcderr"
+	"theseus/internal/facts"
+	"theseus/internal/ops/ask"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 	"theseus/internal/storehash"
-	"theseus/upgrade/plan"
 )
 
 // View is what one member said of itself at one moment.
-type View = plan.Member
+type View = facts.Member
 
 // Probe is the part of a [Client] that a [Checker] uses. Tests substitute a simulated cluster.
 type Probe interface {
@@ -130,7 +130,7 @@ func (w *Client) lookWithFallback(ctx context.Context, name string) View {
 		return v
 	}
 	defer func() { _ = c.Close() }()
-	a, anonymous := glance.Asker{Client: c, HTTP: w.HTTP}, View{Name: name, Endpoint: v.Endpoint}
+	a, anonymous := ask.Asker{Client: c, HTTP: w.HTTP}, View{Name: name, Endpoint: v.Endpoint}
 	a.About(ctx, anonymousTimeout, &anonymous, a.Versions, a.Health, a.Sees)
 	if anonymous.Err == "" && (anonymous.Leader == 0 || anonymous.Learner) {
 		return anonymous
@@ -156,7 +156,7 @@ func (w *Client) look(ctx context.Context, name string) View {
 		return v
 	}
 	// What it does not answer stays zero, and a zero passes no gate.
-	a := glance.Asker{Client: c, HTTP: w.HTTP}
+	a := ask.Asker{Client: c, HTTP: w.HTTP}
 	a.About(ctx, LookTimeout, &v, a.Versions, a.Health, a.Alarms, a.Sees)
 	if (v.Err == "" || w.inv.IsStandby(name)) && !v.Healthy && w.inv.Auth.User != "" {
 		w.forget(name) // the client may hold on to a login that ended while the member was away
@@ -165,7 +165,7 @@ func (w *Client) look(ctx context.Context, name string) View {
 }
 
 // Hash implements [Probe].
-func (w *Client) Hash(ctx context.Context, name string, rev int64) (h plan.Hash, err error) {
+func (w *Client) Hash(ctx context.Context, name string, rev int64) (h facts.Hash, err error) {
 	err = w.withMember(name, func(m storehash.Member) error {
 		h, err = m.Hash(ctx, rev)
 		return err

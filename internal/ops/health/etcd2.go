@@ -7,12 +7,12 @@ import (
 	"net/url"
 	"slices"
 
-	"theseus/glance"
+	"theseus/internal/facts"
+	"theseus/internal/ops/ask"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 	v2client "theseus/internal/v2/client"
 	v2tree "theseus/internal/v2/tree"
-	"theseus/upgrade/plan"
 	"theseus/version"
 )
 
@@ -67,7 +67,7 @@ func (w *Client) AtEtcd2(ctx context.Context) bool {
 }
 
 // AskEtcd2 fills in what a member says of itself through the v2 API.
-func AskEtcd2(ctx context.Context, inv *inventory.Inventory, m *plan.Member) {
+func AskEtcd2(ctx context.Context, inv *inventory.Inventory, m *facts.Member) {
 	members, err := inv.V2Members(func(name string) bool { return name == m.Name })
 	if err != nil || len(members) == 0 {
 		remote.SetErr(m, cmp.Or(err, v2client.ErrNotServed))
@@ -76,7 +76,7 @@ func AskEtcd2(ctx context.Context, inv *inventory.Inventory, m *plan.Member) {
 	c := members[0].Client
 	var s v2client.Status
 	if err := remote.Bounded(ctx, AskTimeout, func(ctx context.Context) (err error) {
-		if err = (glance.Asker{HTTP: c.HTTP}).Versions(ctx, m); err == nil {
+		if err = (ask.Asker{HTTP: c.HTTP}).Versions(ctx, m); err == nil {
 			s, err = c.Status(ctx)
 		}
 		return err
@@ -86,9 +86,9 @@ func AskEtcd2(ctx context.Context, inv *inventory.Inventory, m *plan.Member) {
 	}
 	m.ID, m.ClusterID, m.Leader, m.Term, m.Index = s.ID, s.ClusterID, s.Leader, s.Term, s.Index
 	for _, p := range s.Members {
-		m.Sees = append(m.Sees, plan.Peer{ID: uint64(p.ID), Name: p.Name, Peers: slices.Sorted(slices.Values(p.PeerURLs)), Clients: slices.Sorted(slices.Values(p.ClientURLs))})
+		m.Sees = append(m.Sees, facts.Peer{ID: uint64(p.ID), Name: p.Name, Peers: slices.Sorted(slices.Values(p.PeerURLs)), Clients: slices.Sorted(slices.Values(p.ClientURLs))})
 	}
-	slices.SortFunc(m.Sees, func(a, b plan.Peer) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(m.Sees, func(a, b facts.Peer) int { return cmp.Compare(a.ID, b.ID) })
 	err = remote.Bounded(ctx, LookTimeout, func(ctx context.Context) error {
 		_, err := c.Key(ctx, http.MethodGet, v2tree.CanaryPrefix+"health", url.Values{"quorum": {"true"}})
 		return err

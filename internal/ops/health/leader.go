@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"theseus/glance"
+	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/remote"
@@ -34,7 +34,7 @@ func (c *Checker) MoveLeader(ctx context.Context, t Transfer) (string, error) {
 	asked, to := false, View{}
 	for {
 		views := c.Observe(ctx)
-		leader, ok := glance.Leader(views)
+		leader, ok := facts.Leader(views)
 		if ok && leader.Name != t.From && follow(views, leader.ID, t.From) {
 			return leader.Name + " is the leader", nil
 		}
@@ -72,7 +72,7 @@ func (c *Checker) MayStop(ctx context.Context, t Transfer) error {
 		if alarms := activeAlarms(views); len(alarms) > 0 && !c.DespiteAlarms {
 			return fmt.Errorf("not stopped: %s", strings.Join(alarms, "; "))
 		}
-		leader, found := glance.Leader(views)
+		leader, found := facts.Leader(views)
 		if _, other := heir(views, t); moved || !found || !other || leader.Name != t.From {
 			return nil
 		}
@@ -130,13 +130,13 @@ func heir(views []View, t Transfer) (View, bool) {
 func bestVoter(views []View, t Transfer) (best View, ok bool) {
 	for _, v := range views {
 		// etcd 2.3 cannot take over on request.
-		if v.Name == t.From || !glance.Fine(v) || v.Learner || v.Server.V2Only() {
+		if v.Name == t.From || !facts.Fine(v) || v.Learner || v.Server.V2Only() {
 			continue
 		}
 		if v.Name == t.To {
 			return v, true
 		}
-		if better := t.prefers(v.Name) && !t.prefers(best.Name); !ok || better || glance.Level(v) > glance.Level(best) && t.prefers(v.Name) == t.prefers(best.Name) {
+		if better := t.prefers(v.Name) && !t.prefers(best.Name); !ok || better || facts.Level(v) > facts.Level(best) && t.prefers(v.Name) == t.prefers(best.Name) {
 			best, ok = v, true
 		}
 	}

@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"theseus/glance"
+	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/executor"
-	"theseus/upgrade/host"
 )
 
 // Stop stops a member gracefully, if it is running. It does not check the quorum.
@@ -40,7 +39,7 @@ func (c *Checker) StopIf(ctx context.Context, name string, allow func() error) (
 	if st, again := x.Inspect(ctx); again == nil && !st.Running {
 		return "stopped in " + display.Short(time.Since(begin)), nil
 	}
-	if !errors.Is(err, host.ErrStillRunning) { // it was not even asked
+	if !errors.Is(err, executor.ErrStillRunning) { // it was not even asked
 		return "", err
 	}
 	return "", fmt.Errorf("%s did not stop within %s, and the tool never kills a member: %w", name, c.Limits.Stop, err)
@@ -71,7 +70,7 @@ func (c *Checker) withCause(ctx context.Context, name string, err error) error {
 		return err
 	}
 	checked := within(ctx, HostTimeout, func(ctx context.Context) error {
-		return executor.CheckStart(ctx, c.Hosts[name], host.Program{})
+		return executor.CheckStart(ctx, c.Hosts[name], executor.Program{})
 	})
 	if cause, ok := errors.AsType[*executor.StartError](checked); ok {
 		return &executor.StartError{Cause: cause.Cause, Why: exited.Why + ": " + cause.Why, Next: cause.Next}
@@ -96,30 +95,30 @@ func (c *Checker) ReadyViews(
 		if err != nil {
 			return "", c.withCause(ctx, name, err)
 		}
-		if l, ok := glance.Leader(views); ok && target == 0 {
+		if l, ok := facts.Leader(views); ok && target == 0 {
 			target = l.Index
 		}
 		v = Named(views, name)
 		if err := accept(views); err != nil {
 			return "", err
 		}
-		switch bad := glance.Trouble(v); {
+		switch bad := facts.Trouble(v); {
 		case bad != "":
 			return bad, nil
 		case target == 0:
 			return "there is no leader", nil
-		case glance.Level(v) < target:
-			return fmt.Sprintf("%s is catching up: applied %d of %d entries", name, glance.Level(v), target), nil
+		case facts.Level(v) < target:
+			return fmt.Sprintf("%s is catching up: applied %d of %d entries", name, facts.Level(v), target), nil
 		case waits != "":
 			return waits, nil
 		}
-		same, err = c.SameData(ctx, views, func(name string) bool { return glance.Trouble(Named(views, name)) != "" })
+		same, err = c.SameData(ctx, views, func(name string) bool { return facts.Trouble(Named(views, name)) != "" })
 		return "", err
 	}, func(after, waits string) error { return fmt.Errorf("timed out after %s: %s", after, waits) })
 	if err != nil {
 		return "", nil, err
 	}
-	return fmt.Sprintf("%s, caught up, %s", glance.Program(v), same), last, nil
+	return fmt.Sprintf("%s, caught up, %s", facts.Program(v), same), last, nil
 }
 
 // stays tells that a member that was started has ended, once or again and again, or what its

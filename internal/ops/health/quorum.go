@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/glance"
+	"theseus/internal/facts"
 	"theseus/version"
 )
 
@@ -25,7 +25,7 @@ func judge(views []View, excuse func(name string) bool, target uint64) (g gated)
 		if excuse(v.Name) {
 			continue
 		}
-		if text := glance.Trouble(v); text != "" {
+		if text := facts.Trouble(v); text != "" {
 			g.wait = append(g.wait, text)
 			continue
 		}
@@ -44,7 +44,7 @@ func judge(views []View, excuse func(name string) bool, target uint64) (g gated)
 	}
 	g.lag = len(g.wait) == 0
 	for _, v := range seen {
-		if n := glance.Level(v); n < target {
+		if n := facts.Level(v); n < target {
 			g.wait = append(g.wait, fmt.Sprintf("%s has applied %d of %d entries", v.Name, n, target))
 		}
 	}

@@ -9,9 +9,10 @@ import (
 	"strings"
 	"testing"
 
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/host"
 	"theseus/internal/vfs"
 	"theseus/test/short"
-	"theseus/upgrade/host"
 )
 
 func TestSwapRefusesChangedFiles(t *testing.T) {
@@ -118,7 +119,7 @@ for c in mv rm ln mkdir tar; do eval "$c() { change $c \"\$@\"; }"; done
 func TestRoomToRestart(t *testing.T) {
 	roomy, full := Place{FileSystem: "a", Free: 1 << 30, FreeKnown: true}, Place{FileSystem: "b", FreeKnown: true}
 	for _, c := range []struct {
-		state host.State
+		state executor.State
 		usage Usage
 		want  string
 	}{
@@ -126,8 +127,8 @@ func TestRoomToRestart(t *testing.T) {
 		{usage: Usage{HasWAL: true, Place: full, WAL: roomy}, want: "data directory of m1 has 0 B free"},
 		{usage: Usage{HasWAL: true, Place: roomy, WAL: full}, want: "WAL directory of m1 has 0 B free"},
 		{usage: Usage{HasWAL: true}, want: "could not verify"},
-		{state: host.State{DataDir: "/data", Free: 1 << 30}},
-		{state: host.State{DataDir: "/data"}, want: "is full, or df fails"},
+		{state: executor.State{DataDir: "/data", Free: 1 << 30}},
+		{state: executor.State{DataDir: "/data"}, want: "is full, or df fails"},
 		{},
 	} {
 		err := RoomToRestart("m1", c.state, c.usage).Err("it has room")

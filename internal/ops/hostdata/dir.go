@@ -12,9 +12,9 @@ import (
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/host"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/volume"
-	"theseus/upgrade/host"
 )
 
 var (
@@ -100,13 +100,13 @@ type Opener interface {
 // directory is a Dir that runs data.sh on the host, or package volume in a pod.
 type directory struct {
 	member   member
-	executor host.Executor
+	executor executor.Executor
 	shell    *hostshell.Shell
 	script   string
 }
 
 // Open finds the data of the member that x runs. It changes nothing.
-func Open(ctx context.Context, spec host.Spec, x host.Executor) (Dir, error) {
+func Open(ctx context.Context, spec host.Spec, x executor.Executor) (Dir, error) {
 	if opener, ok := x.(Opener); ok {
 		return opener.OpenData(ctx)
 	}

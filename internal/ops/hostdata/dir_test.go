@@ -15,10 +15,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/host"
 	"theseus/test/cluster"
 	"theseus/test/short"
 	"theseus/test/sshd"
-	"theseus/upgrade/host"
 )
 
 func must(t *testing.T, err error) {
@@ -56,7 +57,7 @@ func wantTree(t *testing.T, dir string, want tree) {
 	}
 }
 
-func newExecutor(t *testing.T, spec host.Spec) host.Executor {
+func newExecutor(t *testing.T, spec host.Spec) executor.Executor {
 	t.Helper()
 	x, err := host.New(spec)
 	must(t, err)
@@ -64,7 +65,7 @@ func newExecutor(t *testing.T, spec host.Spec) host.Executor {
 	return x
 }
 
-func openDir(t *testing.T, spec host.Spec, x host.Executor) *directory {
+func openDir(t *testing.T, spec host.Spec, x executor.Executor) *directory {
 	t.Helper()
 	d, err := Open(t.Context(), spec, x)
 	must(t, err)

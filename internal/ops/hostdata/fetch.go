@@ -13,10 +13,10 @@ import (
 	"strconv"
 	"strings"
 
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/progress"
 	"theseus/internal/ops/volume"
-	"theseus/upgrade/host"
 )
 
 // Limits of a listing, above which it is refused. Their product fits an int64.
@@ -61,7 +61,7 @@ func (d *directory) fetch(ctx context.Context, local string, live bool) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(partial) }()
-	if free, at, err := host.Free(partial); err == nil && free < before.bytes {
+	if free, at, err := executor.Free(partial); err == nil && free < before.bytes {
 		return fmt.Errorf("the copy needs %d bytes, but %s has %d free: free some space", before.bytes, at, free)
 	}
 	if err := d.copyFiles(ctx, before, partial, live); err != nil {

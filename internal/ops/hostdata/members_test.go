@@ -15,9 +15,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"theseus/internal/ops/host"
 	"theseus/test/cluster"
 	"theseus/test/hosttest"
-	"theseus/upgrade/host"
 )
 
 // single returns the client URL and the flags of a cluster of one member.

@@ -11,7 +11,6 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
-	"theseus/upgrade/host"
 )
 
 // ClusterState is a value of --initial-cluster-state.
@@ -42,7 +41,7 @@ type Settings struct {
 }
 
 // ReadSettings reads the settings from the member's definition. The member need not run, or ever have run.
-func ReadSettings(ctx context.Context, x host.Executor) (Settings, error) {
+func ReadSettings(ctx context.Context, x executor.Executor) (Settings, error) {
 	m, err := readMember(ctx, x)
 	return m.Settings, err
 }
@@ -55,7 +54,7 @@ type member struct {
 	unreachable  error    // why DataDir is empty
 }
 
-func definition(ctx context.Context, x host.Executor) (executor.Definition, error) {
+func definition(ctx context.Context, x executor.Executor) (executor.Definition, error) {
 	d, ok := x.(executor.Definer)
 	if !ok {
 		return executor.Definition{}, fmt.Errorf("read the member's definition with a %T: %w", x, errors.ErrUnsupported)
@@ -63,7 +62,7 @@ func definition(ctx context.Context, x host.Executor) (executor.Definition, erro
 	return d.Definition(ctx)
 }
 
-func readMember(ctx context.Context, x host.Executor) (member, error) {
+func readMember(ctx context.Context, x executor.Executor) (member, error) {
 	d, err := definition(ctx, x)
 	if err != nil {
 		return member{}, err

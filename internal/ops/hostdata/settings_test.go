@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"theseus/internal/ops/host"
 	"theseus/internal/setting"
-	"theseus/upgrade/host"
 )
 
 func TestReadSettings(t *testing.T) {

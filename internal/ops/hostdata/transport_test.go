@@ -16,14 +16,14 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/host"
 	"theseus/internal/ops/volume"
 	"theseus/internal/vfs"
-	"theseus/upgrade/host"
 )
 
 // served is a member whose files are reached through package volume.
 type served struct {
-	host.Executor
+	executor.Executor
 	executor.Definer
 	volume.Client
 }

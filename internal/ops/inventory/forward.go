@@ -8,7 +8,6 @@ import (
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/kube"
-	"theseus/upgrade/host"
 )
 
 // forwarder returns the way to the members that have forward set, or nil if there is none.
@@ -31,7 +30,7 @@ func (inv *Inventory) validateForwards() error {
 		if !m.Forward {
 			continue
 		}
-		if host.Kind(m.Host.Kind) != host.KindStatefulSet {
+		if executor.Kind(m.Host.Kind) != executor.KindStatefulSet {
 			return fmt.Errorf("members[%d].forward: requires host.kind statefulset: set that, or remove forward", i)
 		}
 		if err := cmp.Or(m.Host.Validate(), kube.CheckPod(executor.Spec(m.Host))); err != nil {

@@ -10,13 +10,14 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/facts"
 	"theseus/internal/lazy"
 	"theseus/internal/ops/connect"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/kube"
+	"theseus/internal/ops/host"
 	"theseus/internal/parse"
 	"theseus/internal/textfile"
-	"theseus/upgrade/host"
-	"theseus/upgrade/plan"
 )
 
 // Inventory is the one file that every verb reads. Keys that it does not know are errors.
@@ -82,7 +83,7 @@ type Program struct {
 }
 
 // DefaultLimits are what the inventory leaves out.
-var DefaultLimits = plan.Limits{Stall: 2 * time.Second, Catchup: 10 * time.Minute, Stop: time.Minute}
+var DefaultLimits = facts.Limits{Stall: 2 * time.Second, Catchup: 10 * time.Minute, Stop: time.Minute}
 
 // Load reads and checks an inventory. Relative paths in it become absolute,
 // from the folder of the file, and the default of State is filled in.
@@ -266,7 +267,7 @@ var packageVersion = lazy.Regexp(`^[A-Za-z0-9][\w.+-]*=[\w.+:~^-]+$`)
 
 func (p Program) check(at string, must bool) error {
 	switch {
-	case p.Host() == host.Program{} && (must || p.Version != ""):
+	case p.Host() == executor.Program{} && (must || p.Version != ""):
 		return fmt.Errorf("%s: set binary, image or package", at)
 	case p.Binary != "" && !filepath.IsAbs(p.Binary):
 		return fmt.Errorf("%s.binary: %q: use the absolute path on the members' hosts", at, p.Binary)
@@ -281,19 +282,19 @@ func (p Program) check(at string, must bool) error {
 }
 
 // For is the program as a member can run it that runs now.
-func (p Program) For(now host.Program) Program {
-	t := plan.Target{Binary: p.Binary, Image: p.Image, Package: p.Package}.For(now.Image != "", now.Package != "")
+func (p Program) For(now executor.Program) Program {
+	t := facts.Artifact(p.Host()).For(now.Image != "", now.Package != "")
 	p.Binary, p.Image, p.Package = t.Binary, t.Image, t.Package
 	return p
 }
 
 // Host is the program as executors name it.
-func (p Program) Host() host.Program {
-	return host.Program{Binary: p.Binary, Image: p.Image, Package: p.Package}
+func (p Program) Host() executor.Program {
+	return executor.Program{Binary: p.Binary, Image: p.Image, Package: p.Package}
 }
 
 // ParseLimits returns the operator's limits with the defaults filled in.
-func (inv *Inventory) ParseLimits() (plan.Limits, error) {
+func (inv *Inventory) ParseLimits() (facts.Limits, error) {
 	l := DefaultLimits
 	for _, f := range []struct {
 		name, text string
@@ -333,8 +334,8 @@ func (inv *Inventory) Endpoints() []string {
 }
 
 // Hosts makes the executor of every member, by name. The caller closes each.
-func (inv *Inventory) Hosts() (map[string]host.Executor, error) {
-	hosts := map[string]host.Executor{}
+func (inv *Inventory) Hosts() (map[string]executor.Executor, error) {
+	hosts := map[string]executor.Executor{}
 	var packages []string
 	for _, p := range append([]Program{inv.Target}, inv.Hops...) {
 		if p.Package != "" {
@@ -362,7 +363,7 @@ func (inv *Inventory) Hosts() (map[string]host.Executor, error) {
 }
 
 // CloseHosts closes the executors that [Inventory.Hosts] returned.
-func CloseHosts(hosts map[string]host.Executor) {
+func CloseHosts(hosts map[string]executor.Executor) {
 	for _, h := range hosts {
 		_ = h.Close() // the member is left as it is
 	}

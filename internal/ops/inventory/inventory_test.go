@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"theseus/upgrade/host"
+	"theseus/internal/ops/executor"
 )
 
 const goodInventory = `
@@ -73,16 +73,16 @@ func TestMixedHosts(t *testing.T) {
 	all := Program{Binary: "/b", Image: "i", Package: "p=1"}
 	for _, c := range []struct {
 		p    Program
-		now  host.Program
+		now  executor.Program
 		want string
 	}{
-		{all, host.Program{Image: "x"}, "i"},
-		{all, host.Program{Binary: "/x"}, "/b"},
-		{all, host.Program{Binary: "/x", Package: "x=1"}, "p=1"},
-		{all, host.Program{Package: "p=1"}, "p=1"},
-		{Program{Binary: "/b", Image: "i"}, host.Program{Binary: "/x", Package: "x=1"}, "/b"},
-		{Program{Image: "i", Package: "p=1"}, host.Program{Binary: "/x"}, "p=1"},
-		{Program{Binary: "/b"}, host.Program{Image: "x"}, "/b"}, // the host says that it cannot
+		{all, executor.Program{Image: "x"}, "i"},
+		{all, executor.Program{Binary: "/x"}, "/b"},
+		{all, executor.Program{Binary: "/x", Package: "x=1"}, "p=1"},
+		{all, executor.Program{Package: "p=1"}, "p=1"},
+		{Program{Binary: "/b", Image: "i"}, executor.Program{Binary: "/x", Package: "x=1"}, "/b"},
+		{Program{Image: "i", Package: "p=1"}, executor.Program{Binary: "/x"}, "p=1"},
+		{Program{Binary: "/b"}, executor.Program{Image: "x"}, "/b"}, // the host says that it cannot
 	} {
 		if got := c.p.For(c.now).Host(); got.String() != c.want {
 			t.Errorf("%+v where %+v runs: %+v, want %s", c.p, c.now, got, c.want)

@@ -4,9 +4,10 @@ import (
 	"context"
 
 	"theseus/internal/ops/connect"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/host"
 	"theseus/internal/textfile"
 	"theseus/internal/vfs"
-	"theseus/upgrade/host"
 )
 
 // World replaces everything outside a command's process. Only the simulator in test/opsim supplies
@@ -17,7 +18,7 @@ import (
 type World interface {
 	connect.Network
 	// Host replaces [host.New].
-	Host(host.Spec) (host.Executor, error)
+	Host(host.Spec) (executor.Executor, error)
 	// FS holds the inventory and the state directory.
 	FS() vfs.FS
 	// Interruptible returns a context that ends when the operator presses Ctrl-C.
@@ -55,7 +56,7 @@ func (inv *Inventory) FS() vfs.FS {
 }
 
 // Host returns an executor for spec. The caller closes it.
-func (inv *Inventory) Host(spec host.Spec) (host.Executor, error) {
+func (inv *Inventory) Host(spec host.Spec) (executor.Executor, error) {
 	if inv.world == nil {
 		return host.New(spec)
 	}

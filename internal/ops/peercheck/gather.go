@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
-	"theseus/glance"
 	"theseus/internal/lazy"
+	"theseus/internal/ops/ask"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
@@ -305,7 +305,7 @@ func (c Checker) report(ctx context.Context, endpoint string) map[uint64]bool {
 	defer client.CloseIdleConnections()
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	page, _, err := glance.Get(ctx, client, strings.TrimSuffix(endpoint, "/")+"/metrics")
+	page, _, err := ask.Get(ctx, client, strings.TrimSuffix(endpoint, "/")+"/metrics")
 	if err != nil {
 		return nil
 	}

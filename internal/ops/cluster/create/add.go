@@ -26,7 +26,6 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/vfs"
 	"theseus/internal/yamledit"
-	"theseus/upgrade/host"
 )
 
 // WithHost returns `theseus cluster add` with the flag --host.
@@ -116,7 +115,7 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 }
 
 // readModel returns the first member that create has set up and whose host responds, as it is defined now.
-func readModel(ctx context.Context, env *frame.Env) (inventory.Member, host.State, error) {
+func readModel(ctx context.Context, env *frame.Env) (inventory.Member, executor.State, error) {
 	refusal := &frame.Refusal{
 		Why:  "--host needs a cluster that 'theseus cluster create' has set up",
 		Next: "define the member on its host and in the inventory, and leave out --host",
@@ -127,7 +126,7 @@ func readModel(ctx context.Context, env *frame.Env) (inventory.Member, host.Stat
 		if !local && m.Host.Unit != service && m.Host.Container != service {
 			continue
 		}
-		var state host.State
+		var state executor.State
 		err := remote.Bounded(ctx, health.HostTimeout, func(ctx context.Context) error {
 			x, err := env.Host(m.Name)
 			if err == nil {
@@ -143,11 +142,11 @@ func readModel(ctx context.Context, env *frame.Env) (inventory.Member, host.Stat
 			refusal.Next = "correct that, then run the command again"
 		}
 	}
-	return inventory.Member{}, host.State{}, refusal
+	return inventory.Member{}, executor.State{}, refusal
 }
 
 // member describes the new member, by the entry and the state of an existing one.
-func (j *hostJob) member(inv *inventory.Inventory, model inventory.Member, state host.State) (provision.Member, error) {
+func (j *hostJob) member(inv *inventory.Inventory, model inventory.Member, state executor.State) (provision.Member, error) {
 	m := provision.Member{
 		Cluster: inv.Cluster, Name: j.name, Kind: executor.Kind(model.Host.Kind), Address: j.address,
 		Home: path.Dir(state.Settings().DataDir()), Claim: rand.Text() + "-" + j.name,

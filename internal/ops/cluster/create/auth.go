@@ -11,7 +11,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/power"
@@ -36,7 +35,7 @@ func (s setup) secure(ctx context.Context, run *frame.Run) (string, error) {
 	}
 	limit := min(health.SettleLimit, run.Limits.Catchup)
 	err = power.Await(ctx, run, s.names(), limit, func(views []facts.Member) (waits string) {
-		i := slices.IndexFunc(views, glance.Fine)
+		i := slices.IndexFunc(views, facts.Fine)
 		if i < 0 {
 			return power.Unsettled(views)
 		}

@@ -11,8 +11,8 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
-	"theseus/upgrade/host"
 )
 
 func parse(words []string) (*createJob, []string, error) {
@@ -83,7 +83,7 @@ func TestNewMemberIsLikeTheOthers(t *testing.T) {
 	model := inventory.Member{
 		Name: "m1", Endpoint: "https://a:3000", Host: host.Spec{Kind: "systemd", SSH: "ops@a:2222", Sudo: true},
 	}
-	m, err := j.member(&inventory.Inventory{Cluster: "c"}, model, host.State{
+	m, err := j.member(&inventory.Inventory{Cluster: "c"}, model, executor.State{
 		Program: executor.Program{Binary: "/opt/newer"},
 		Args:    []string{"--name=m1", "--data-dir=/srv/theseus-c/data", "--force-new-cluster", "--max-learners=2"},
 		Env:     map[string]string{"ETCD_DISCOVERY_PASSWORD": "secret", "ETCD_QUOTA_BACKEND_BYTES": "5"},
@@ -119,7 +119,7 @@ func TestStandbyDoesNotReplaceItself(t *testing.T) {
 			t.Fatal(err)
 		}
 		model := inventory.Member{Name: "m1", Endpoint: "https://a:3000", Host: host.Spec{Kind: "systemd"}}
-		state := host.State{Args: []string{"--data-dir=/srv/theseus-c/data", c.setting}}
+		state := executor.State{Args: []string{"--data-dir=/srv/theseus-c/data", c.setting}}
 		m, err := j.member(&inventory.Inventory{Cluster: "c"}, model, state)
 		if err != nil || slices.Contains(m.Args(), c.setting) != c.inherited {
 			t.Errorf("%+v: got %q, %v", c, m.Args(), err)

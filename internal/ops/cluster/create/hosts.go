@@ -11,12 +11,12 @@ import (
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/host"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
-	"theseus/upgrade/host"
 )
 
 // setup is the data of a plan. It has no secret.
@@ -53,7 +53,7 @@ func withMachine(env *frame.Env, m provision.Member, f func(provision.Machine) e
 }
 
 // withExecutor calls f with the executor of a member that the inventory need not list.
-func withExecutor(env *frame.Env, m provision.Member, f func(host.Executor) error) error {
+func withExecutor(env *frame.Env, m provision.Member, f func(executor.Executor) error) error {
 	spec := host.Spec(m.Spec())
 	if entry, listed := env.Inventory.Member(m.Name); listed && entry.Endpoint == m.ClientURL() {
 		spec = entry.Host
@@ -149,7 +149,7 @@ func (s setup) install(ctx context.Context, run *frame.Run) (string, error) {
 func startable(ctx context.Context, env *frame.Env, m provision.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
 	defer cancel()
-	return withExecutor(env, m, func(x host.Executor) error {
+	return withExecutor(env, m, func(x executor.Executor) error {
 		if state, err := x.Inspect(ctx); err != nil || state.Running {
 			return err
 		}
@@ -163,7 +163,7 @@ func startable(ctx context.Context, env *frame.Env, m provision.Member) error {
 				Next: "change its definition back, then run the command again",
 			}
 		}
-		return executor.CanStart(ctx, x, host.Program{}).Err(m.Name + " can start")
+		return executor.CanStart(ctx, x, executor.Program{}).Err(m.Name + " can start")
 	})
 }
 

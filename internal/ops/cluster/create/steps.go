@@ -12,12 +12,12 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/power"
 	"theseus/internal/ops/cluster/provision"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
 	"theseus/internal/vfs"
-	"theseus/upgrade/host"
 )
 
 // The kinds of steps. They are stored in plan.json.
@@ -187,7 +187,7 @@ func (s setup) start(ctx context.Context, run *frame.Run) (string, error) {
 	return "started", onEach(s.Members, func(m provision.Member) error {
 		x, err := run.Host(m.Name)
 		if err == nil {
-			c := health.Checker{Hosts: map[string]host.Executor{m.Name: x}, Limits: run.Limits}
+			c := health.Checker{Hosts: map[string]executor.Executor{m.Name: x}, Limits: run.Limits}
 			_, err = c.Start(ctx, m.Name)
 		}
 		if err != nil {

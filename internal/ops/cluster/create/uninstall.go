@@ -9,7 +9,6 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
-	"theseus/upgrade/host"
 )
 
 // keyStopping is the journal value that says that an undo has begun to stop the members.
@@ -42,7 +41,7 @@ func (s setup) stopEmpty(ctx context.Context, env *frame.Env) error {
 	return onEach(s.Members, func(m provision.Member) error {
 		found, err := survey(ctx, env, m)
 		if err == nil && defined(m, found) && !found.Started {
-			if err = withExecutor(env, m, func(x host.Executor) error { return x.Stop(ctx) }); err == nil {
+			if err = withExecutor(env, m, func(x executor.Executor) error { return x.Stop(ctx) }); err == nil {
 				found, err = survey(ctx, env, m)
 			}
 		}
@@ -68,7 +67,7 @@ func (s setup) startAgain(ctx context.Context, run *frame.Run) (string, error) {
 		if err := startable(ctx, run.Env, m); err != nil {
 			return err
 		}
-		return withExecutor(run.Env, m, func(x host.Executor) error {
+		return withExecutor(run.Env, m, func(x executor.Executor) error {
 			return remote.Bounded(ctx, health.StageTimeout, x.Start)
 		})
 	})

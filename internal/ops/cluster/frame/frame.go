@@ -19,13 +19,13 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/facts"
 	"theseus/internal/ops/display"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
 	"theseus/internal/shellquote"
-	"theseus/upgrade/host"
-	"theseus/upgrade/plan"
 )
 
 // Command is a subcommand.
@@ -68,18 +68,18 @@ func (r *Refusal) Error() string { return r.Why }
 type Env struct {
 	Inventory *inventory.Inventory
 	File      string // the inventory's path, as the operator gave it
-	Limits    plan.Limits
+	Limits    facts.Limits
 	Stderr    io.Writer // for notes that are not part of the plan
 	// Earlier is the unfinished run that a new plan would replace. It is set only during Job.Plan. The
 	// new run inherits the members that it stopped and the data that it uploaded.
 	Earlier *Run
 
 	mu    sync.Mutex // guards hosts
-	hosts map[string]host.Executor
+	hosts map[string]executor.Executor
 }
 
 // Host returns the executor of a member. The frame closes it.
-func (e *Env) Host(name string) (host.Executor, error) {
+func (e *Env) Host(name string) (executor.Executor, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if x := e.hosts[name]; x != nil {
@@ -97,7 +97,7 @@ func (e *Env) Host(name string) (host.Executor, error) {
 		return nil, fmt.Errorf("host of %s: %w", name, err)
 	}
 	if e.hosts == nil {
-		e.hosts = map[string]host.Executor{}
+		e.hosts = map[string]executor.Executor{}
 	}
 	e.hosts[name] = x
 	return x, nil

@@ -13,7 +13,6 @@ import (
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/peercheck"
 	"theseus/internal/ops/runner"
-	"theseus/upgrade/host"
 )
 
 // These rules decide whether a definition would come back as a working member. The planners apply
@@ -151,7 +150,7 @@ func (j *job) canStart(ctx context.Context, name string) error {
 }
 
 func (j *job) peers() peercheck.Checker {
-	c := peercheck.Checker{Inventory: j.env.Inventory, Hosts: map[string]host.Executor{}}
+	c := peercheck.Checker{Inventory: j.env.Inventory, Hosts: map[string]executor.Executor{}}
 	for _, m := range j.env.Inventory.Members {
 		if x, err := j.env.Host(m.Name); err == nil {
 			c.Hosts[m.Name] = x

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
@@ -29,7 +28,7 @@ func (r roster) includes(name string) error {
 func (s guard) servesApart(ctx context.Context) bool {
 	listed, _ := s.probe.survey(ctx)
 	own := health.Named(listed, s.name)
-	return slices.ContainsFunc(listed, func(v facts.Member) bool { return glance.Fine(v) && quorum.Split(v, own) })
+	return slices.ContainsFunc(listed, func(v facts.Member) bool { return facts.Fine(v) && quorum.Split(v, own) })
 }
 
 // verifyAndDiagnose is verify. If a restarted member runs and cannot rejoin for a reason that another

@@ -14,7 +14,6 @@ import (
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/peercheck"
-	"theseus/upgrade/plan"
 	"theseus/version"
 )
 
@@ -149,7 +148,7 @@ func (j *job) release(ctx context.Context, name string) (r peercheck.Release) {
 	defer cancel()
 	if x, err := j.host(name); err == nil {
 		text, _ := executor.DefinedVersion(ctx, x) // canStart reports a program that does not run
-		r.Version, _, r.Theseus = plan.ReadVersion(text)
+		r.Version, _, r.Theseus = facts.ReadVersion(text)
 	}
 	return r
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync"
 
-	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/diagnose"
@@ -151,7 +150,7 @@ func (p *probe) survey(ctx context.Context) (listed, found []facts.Member) {
 			known := slices.Contains(others, name) || slices.ContainsFunc(listed, func(w facts.Member) bool {
 				return w.ID == peer.ID || slices.Contains(peer.Clients, w.Endpoint)
 			})
-			if glance.Fine(v) && !known && len(peer.Clients) > 0 && p.add(name, peer.Clients[0]) == nil {
+			if facts.Fine(v) && !known && len(peer.Clients) > 0 && p.add(name, peer.Clients[0]) == nil {
 				others = append(others, name)
 			}
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
@@ -24,7 +23,7 @@ type member struct {
 	Standby bool // it is a learner, and the inventory says that it stays one
 }
 
-func (m member) healthy() bool { return glance.Fine(m.View) }
+func (m member) healthy() bool { return facts.Fine(m.View) }
 
 // label names the member in messages.
 func (m member) label() string {
@@ -71,7 +70,7 @@ func (r roster) with(listed, found []facts.Member) (roster, error) {
 	}
 	var leader facts.Member
 	for _, v := range slices.Concat(listed, found) {
-		if glance.Fine(v) && v.Leader == v.ID && len(v.Sees) > 0 && v.Term >= leader.Term {
+		if facts.Fine(v) && v.Leader == v.ID && len(v.Sees) > 0 && v.Term >= leader.Term {
 			leader = v
 		}
 	}
@@ -103,7 +102,7 @@ func (r roster) with(listed, found []facts.Member) (roster, error) {
 // notSplitFrom refuses if m serves, and another member serves a different history of the same cluster.
 func notSplitFrom(m facts.Member, views []facts.Member) error {
 	for _, v := range views {
-		if glance.Fine(m) && glance.Fine(v) && v.ClusterID == m.ClusterID && quorum.Split(v, m) {
+		if facts.Fine(m) && facts.Fine(v) && v.ClusterID == m.ClusterID && quorum.Split(v, m) {
 			return refuse("stop the member that was started with --force-new-cluster, and replace it",
 				"%s and %s have the same cluster ID, but different leaders and members", v.Name, m.Name)
 		}
@@ -250,7 +249,7 @@ func viewsOf(all []member) (views []facts.Member) {
 func troubles(views []facts.Member) string {
 	var all []string
 	for _, v := range views {
-		if text := glance.Trouble(v); text != "" {
+		if text := facts.Trouble(v); text != "" {
 			all = append(all, text)
 		}
 	}

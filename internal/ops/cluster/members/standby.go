@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/version"
@@ -40,7 +39,7 @@ func (r roster) describeStandbys(p *frame.Plan, subject string) {
 			p.Warnings = append(p.Warnings, "the standby "+m.Name+" does not respond, so its copy may be out of date")
 			continue
 		}
-		lag := r.Leader.View.Index - min(r.Leader.View.Index, glance.Level(m.View))
+		lag := r.Leader.View.Index - min(r.Leader.View.Index, facts.Level(m.View))
 		p.Summary = append(p.Summary, fmt.Sprintf("The standby %s is %d entries behind the leader.", m.Name, lag))
 	}
 }

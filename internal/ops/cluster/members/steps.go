@@ -11,7 +11,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/display"
@@ -20,7 +19,6 @@ import (
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
-	"theseus/upgrade/host"
 )
 
 const (
@@ -139,7 +137,7 @@ func (s *step) checker(views []facts.Member) (*health.Checker, error) {
 		return c, nil
 	}
 	x, err := s.host(s.name)
-	c.Hosts = map[string]host.Executor{s.name: x}
+	c.Hosts = map[string]executor.Executor{s.name: x}
 	return c, err
 }
 
@@ -407,7 +405,7 @@ func (s *step) servesSoon(ctx context.Context) bool {
 // serves reports whether the step's member is healthy, or a learner that rejects the health check.
 func (s *step) serves(ctx context.Context) bool {
 	v := s.probe.Look(ctx, s.name)
-	return glance.Fine(v) || v.Cause == facts.NotForLearner || (v.Learner && v.Leader != 0)
+	return facts.Fine(v) || v.Cause == facts.NotForLearner || (v.Learner && v.Leader != 0)
 }
 
 // dispensable reports whether a member that does not serve can be stopped again.
@@ -450,7 +448,7 @@ func (s *step) alive(ctx context.Context, starts map[string]bool) error {
 	}
 	if starts[state.ID] = true; !state.Running || len(starts) > maxStarts {
 		exited := fmt.Errorf("%s exited after it started (%s)", s.name, state.Detail)
-		if cause, ok := errors.AsType[*executor.StartError](executor.CheckStart(ctx, x, host.Program{})); ok {
+		if cause, ok := errors.AsType[*executor.StartError](executor.CheckStart(ctx, x, executor.Program{})); ok {
 			return fmt.Errorf("%w: %w", exited, cause)
 		}
 		return exited
@@ -517,7 +515,7 @@ func (s *step) awaitQuorum(ctx context.Context) ([]facts.Member, []facts.Peer, e
 	for began := time.Now(); ; {
 		listed, found := s.probe.survey(ctx)
 		for _, v := range listed {
-			if glance.Fine(v) && len(v.Sees) > 0 {
+			if facts.Fine(v) && len(v.Sees) > 0 {
 				return slices.Concat(listed, found), v.Sees, nil
 			}
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
@@ -19,13 +18,13 @@ import (
 // until its first start, so a list with such a member may have anyone.
 func lacks(v facts.Member, name string) bool {
 	mayBe := func(p facts.Peer) bool { return p.Name == name || p.Name == "" }
-	return glance.Fine(v) && v.Name != name && len(v.Sees) > 0 && !slices.ContainsFunc(v.Sees, mayBe)
+	return facts.Fine(v) && v.Name != name && len(v.Sees) > 0 && !slices.ContainsFunc(v.Sees, mayBe)
 }
 
 // outside returns a refusal if a cluster serves, and no member that serves lists the named one.
 func outside(env *frame.Env, views []facts.Member, name string) *frame.Refusal {
 	v, serves := serving(views)
-	if !serves || slices.ContainsFunc(views, func(w facts.Member) bool { return glance.Fine(w) && !lacks(w, name) }) {
+	if !serves || slices.ContainsFunc(views, func(w facts.Member) bool { return facts.Fine(w) && !lacks(w, name) }) {
 		return nil
 	}
 	return refuseOutsiders(env, v, name)

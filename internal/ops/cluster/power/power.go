@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 
-	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
@@ -17,7 +16,6 @@ import (
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
-	"theseus/upgrade/host"
 )
 
 // The kinds of steps. They are stored in plan.json.
@@ -60,7 +58,7 @@ func (job) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error)
 	if err != nil {
 		return "", err
 	}
-	c := health.Checker{Hosts: map[string]host.Executor{s.Member: x}, Limits: run.Limits, Display: run.Screen}
+	c := health.Checker{Hosts: map[string]executor.Executor{s.Member: x}, Limits: run.Limits, Display: run.Screen}
 	switch s.Kind {
 	case kindStart:
 		return c.Start(ctx, s.Member)
@@ -118,14 +116,14 @@ func examine(ctx context.Context, env *frame.Env, name string) member {
 	if m.settings, err = hostdata.ReadSettings(ctx, x); err != nil {
 		m.Start = unknown(err)
 	} else if m.Start = checkData(ctx, env, m, x); m.Start.Err("") == nil {
-		m.Start = executor.CanStart(ctx, x, host.Program{})
+		m.Start = executor.CanStart(ctx, x, executor.Program{})
 	}
 	return m
 }
 
 // checkData answers whether a member's next start would find its data, and not begin a cluster of its own.
 // A running member must also have the space to start again.
-func checkData(ctx context.Context, env *frame.Env, m member, x host.Executor) runner.Answer {
+func checkData(ctx context.Context, env *frame.Env, m member, x executor.Executor) runner.Answer {
 	name, settings := m.Name, m.settings
 	if settings.ForceNewCluster {
 		return runner.No(name+" is defined with force-new-cluster, which would split it from the cluster",
@@ -188,7 +186,7 @@ func look(ctx context.Context, env *frame.Env, names []string) ([]facts.Member, 
 // serving returns the view of a member that has a leader.
 func serving(views []facts.Member) (facts.Member, bool) {
 	for _, v := range views {
-		if glance.Fine(v) {
+		if facts.Fine(v) {
 			return v, true
 		}
 	}

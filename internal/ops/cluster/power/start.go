@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/display"
@@ -187,8 +186,8 @@ func Unsettled(views []facts.Member) string {
 		if learner := v.Cause == facts.NotForLearner || (v.Learner && v.Leader != 0); learner {
 			continue
 		}
-		if voters = append(voters, v); !glance.Fine(v) {
-			troubles = append(troubles, glance.Trouble(v))
+		if voters = append(voters, v); !facts.Fine(v) {
+			troubles = append(troubles, facts.Trouble(v))
 		}
 	}
 	differs := func(v facts.Member) bool { return v.ClusterID != voters[0].ClusterID || v.Leader != voters[0].Leader }

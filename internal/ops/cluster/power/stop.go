@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/remote"
@@ -67,7 +66,7 @@ func planStop(env *frame.Env, all []member, views []facts.Member, force bool) (p
 	} else if r != nil {
 		return p, &frame.Refusal{Why: r.Why, Next: r.Next + anyway}
 	}
-	leader, _ := glance.Leader(views)
+	leader, _ := facts.Leader(views)
 	var steps, last []frame.Step
 	for _, m := range all {
 		switch unmet := m.startErr(); {

@@ -12,13 +12,13 @@ import (
 
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/progress"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
 	"theseus/internal/shellquote"
-	"theseus/upgrade/host"
 	"theseus/version"
 )
 
@@ -59,7 +59,7 @@ func readData(ctx context.Context, env *frame.Env, sites []site, work string, wa
 		}
 		options := rebuild.ReplayOptions{Releases: releases, MaxLearners: s.MaxLearners}
 		options.OnRead = progress.Begin(ctx, "reading the data of "+name, rebuild.ReplayPasses*(s.Bytes-s.WALBytes)).Add
-		return withDir(ctx, env, name, func(_ host.Executor, dir hostdata.Dir) error {
+		return withDir(ctx, env, name, func(_ executor.Executor, dir hostdata.Dir) error {
 			return s.readCopy(ctx, env, dir, copyDir(work, i), options)
 		})
 	})

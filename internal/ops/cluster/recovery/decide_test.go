@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/runner"
 	"theseus/member"
-	"theseus/upgrade/plan"
 	"theseus/version"
 )
 
@@ -238,16 +238,16 @@ func TestHashesMatch(t *testing.T) {
 	b := built{Result: rebuild.Result{Revision: 9, Compacted: 8, Hash: 1}, OldHashes: []string{"old"}}
 	for _, c := range []struct {
 		name         string
-		hash         plan.Hash
+		hash         facts.Hash
 		equal, wrong bool
 	}{
-		{name: "m1", hash: plan.Hash{Revision: 9, Compacted: 8, Hash: 1}, equal: true},
-		{name: "m1", hash: plan.Hash{Revision: 9, Compacted: 8, Hash: 2}, wrong: true},
-		{name: "m1", hash: plan.Hash{Revision: 9, Compacted: 9, Hash: 2}},
+		{name: "m1", hash: facts.Hash{Revision: 9, Compacted: 8, Hash: 1}, equal: true},
+		{name: "m1", hash: facts.Hash{Revision: 9, Compacted: 8, Hash: 2}, wrong: true},
+		{name: "m1", hash: facts.Hash{Revision: 9, Compacted: 9, Hash: 2}},
 		{name: "m1"},
-		{name: "old", hash: plan.Hash{Revision: 9, Compacted: 8, Hash: 2}},
+		{name: "old", hash: facts.Hash{Revision: 9, Compacted: 8, Hash: 2}},
 	} {
-		if equal, err := b.matches([]string{c.name}, []plan.Hash{c.hash}); equal != c.equal || (err != nil) != c.wrong {
+		if equal, err := b.matches([]string{c.name}, []facts.Hash{c.hash}); equal != c.equal || (err != nil) != c.wrong {
 			t.Errorf("%+v: got %v, %v", c, equal, err)
 		}
 	}

@@ -7,12 +7,12 @@ import (
 	"slices"
 
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/member"
-	"theseus/upgrade/host"
 )
 
 // scope is the part of a plan's data that both commands have.
@@ -153,7 +153,7 @@ func (w swap) checkLeftOut(ctx context.Context, sites []site) error {
 
 func checkFormers(ctx context.Context, env *frame.Env, all []former) error {
 	errs := make([]error, len(all))
-	health.Each(len(all), func(i int) { errs[i] = all[i].checkGone(ask(ctx, env.Inventory, all[i].Endpoint)) })
+	health.Each(len(all), func(i int) { errs[i] = all[i].checkGone(askEndpoint(ctx, env.Inventory, all[i].Endpoint)) })
 	return cmp.Or(errs...)
 }
 
@@ -185,7 +185,7 @@ func (w swap) readProgress(ctx context.Context, sites []site) error {
 		if sites[i].Unreachable != "" || !slices.Contains(w.Members, name) {
 			return nil
 		}
-		return withDir(ctx, w.Env, name, func(_ host.Executor, dir hostdata.Dir) (err error) {
+		return withDir(ctx, w.Env, name, func(_ executor.Executor, dir hostdata.Dir) (err error) {
 			sites[i].Progress, err = dir.Progress(ctx, label(w.Run))
 			return err
 		})

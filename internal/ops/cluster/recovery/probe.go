@@ -10,8 +10,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/glance"
 	"theseus/internal/facts"
+	"theseus/internal/ops/ask"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 )
@@ -45,9 +45,9 @@ func (r response) serves() bool { return r.Service == serving }
 // connections for one that is not.
 func (r response) responds() bool { return r.Service != noConnection && r.Service != silent }
 
-// ask finds out whether an endpoint belongs to a quorum. It needs no login, because a member refuses a
+// askEndpoint finds out whether an endpoint belongs to a quorum. It needs no login, because a member refuses a
 // read only after a quorum has confirmed it.
-func ask(ctx context.Context, inv *inventory.Inventory, endpoint string) response {
+func askEndpoint(ctx context.Context, inv *inventory.Inventory, endpoint string) response {
 	var found service
 	var pageErr error
 	var asking sync.WaitGroup
@@ -100,7 +100,7 @@ func askVersion(ctx context.Context, inv *inventory.Inventory, endpoint string) 
 		connected.CompareAndSwap(false, err == nil)
 	}})
 	err = remote.Bounded(ctx, probeTimeout, func(ctx context.Context) error {
-		_, _, err := glance.Get(ctx, client, endpoint+"/version")
+		_, _, err := ask.Get(ctx, client, endpoint+"/version")
 		return err
 	})
 	switch {

@@ -9,10 +9,10 @@ import (
 
 	"theseus/internal/cli/plural"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/runner"
-	"theseus/upgrade/host"
 )
 
 // stoppedKey is the journal key of the members' fingerprints after the stop.
@@ -154,7 +154,7 @@ func (r *restoreRun) noteFiles(ctx context.Context) error {
 	sites := make([]site, len(r.Members))
 	err := each(r.Members, func(i int, name string) error {
 		sites[i].Name = name
-		return withDir(ctx, r.Env, name, func(_ host.Executor, dir hostdata.Dir) (err error) {
+		return withDir(ctx, r.Env, name, func(_ executor.Executor, dir hostdata.Dir) (err error) {
 			sites[i].Usage, err = dir.Usage(ctx)
 			return err
 		})

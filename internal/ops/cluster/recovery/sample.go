@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
-	"theseus/upgrade/host"
 )
 
 // Sample describes a member's data.
@@ -31,7 +31,7 @@ func ReadSample(ctx context.Context, env *frame.Env, name string, running bool, 
 		if err := checkRoom(env, work, usage.Bytes); err != nil {
 			return err
 		}
-		return withDir(ctx, env, name, func(_ host.Executor, dir hostdata.Dir) error {
+		return withDir(ctx, env, name, func(_ executor.Executor, dir hostdata.Dir) error {
 			options := rebuild.ReplayOptions{MaxLearners: dir.Settings().MaxLearners}
 			return s.readCopy(ctx, env, dir, filepath.Join(work, "0"), options)
 		})

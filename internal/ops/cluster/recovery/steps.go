@@ -13,8 +13,10 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/display"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
@@ -22,8 +24,6 @@ import (
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
 	"theseus/member"
-	"theseus/upgrade/host"
-	"theseus/upgrade/plan"
 	"theseus/version"
 )
 
@@ -163,7 +163,7 @@ func (w swap) upload(
 	}
 	run.Waiting("uploading the new data")
 	err = each(names(sites), func(i int, name string) error {
-		return withDir(ctx, run.Env, name, func(_ host.Executor, dir hostdata.Dir) error {
+		return withDir(ctx, run.Env, name, func(_ executor.Executor, dir hostdata.Dir) error {
 			return dir.Stage(ctx, label(run), rebuild.Dir(out, t.Members[i].ID))
 		})
 	})
@@ -190,7 +190,7 @@ func (w swap) stopAll(ctx context.Context) (string, error) {
 }
 
 // stop does not ask whether the member runs: its supervisor may be about to restart it.
-func stop(ctx context.Context, run *frame.Run, x host.Executor) error {
+func stop(ctx context.Context, run *frame.Run, x executor.Executor) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), run.Limits.Stop)
 	defer cancel()
 	return x.Stop(ctx)
@@ -206,7 +206,7 @@ func (w swap) activate(ctx context.Context, name string) (result string, err err
 	if err := w.stopPods(ctx, w.Kubernetes.on(name)); err != nil { // they may have been started since a kill
 		return "", err
 	}
-	err = withDir(ctx, w.Env, name, func(x host.Executor, dir hostdata.Dir) error {
+	err = withDir(ctx, w.Env, name, func(x executor.Executor, dir hostdata.Dir) error {
 		result = "its old files are in " + dir.AsidePath(label(w.Run))
 		state, err := dir.Progress(ctx, label(w.Run))
 		if err != nil || state.Activated {
@@ -267,11 +267,11 @@ func (w swap) startIf(ctx context.Context, name string, check func(hostdata.Dir)
 	if state, err := inspect(ctx, w.Env, name, health.HostTimeout); err != nil || state.Running {
 		return err
 	}
-	return withDir(ctx, w.Env, name, func(x host.Executor, dir hostdata.Dir) error {
+	return withDir(ctx, w.Env, name, func(x executor.Executor, dir hostdata.Dir) error {
 		if err := check(dir); err != nil {
 			return err
 		}
-		checker := health.Checker{Hosts: map[string]host.Executor{name: x}}
+		checker := health.Checker{Hosts: map[string]executor.Executor{name: x}}
 		_, err := checker.Start(ctx, name)
 		return err
 	})
@@ -303,7 +303,7 @@ func awaitServing(ctx context.Context, run *frame.Run, name string) error {
 		}
 		if state, failed := inspect(ctx, run.Env, name, health.HostTimeout); failed == nil && !state.Running {
 			x, _ := run.Host(name) // inspect has used it
-			checker := health.Checker{Hosts: map[string]host.Executor{name: x}}
+			checker := health.Checker{Hosts: map[string]executor.Executor{name: x}}
 			return fmt.Errorf("it exited (%s); its log ends: %s", state.Detail, strings.Join(checker.LastLines(name), " "))
 		}
 		if waited := time.Since(begin); waited > run.Limits.Catchup {
@@ -351,7 +351,7 @@ func verifyData(ctx context.Context, run *frame.Run, members []string) (string, 
 		return "", err
 	}
 	defer client.Close()
-	hashes := make([]plan.Hash, len(members))
+	hashes := make([]facts.Hash, len(members))
 	err = each(members, func(i int, name string) (err error) {
 		if hashes[i], err = client.Hash(ctx, name, b.Revision); errors.Is(err, rpctypes.ErrCompacted) {
 			return nil // the zero hash is comparable with nothing
@@ -403,7 +403,7 @@ func checkUnforked(ctx context.Context, run *frame.Run, members []string) error 
 
 // matches reports whether all hashes equal the source's. It returns false if one is not comparable,
 // and an error if one differs.
-func (b built) matches(members []string, hashes []plan.Hash) (bool, error) {
+func (b built) matches(members []string, hashes []facts.Hash) (bool, error) {
 	all := true
 	for i, h := range hashes {
 		switch {

@@ -9,13 +9,12 @@ import (
 	"sync"
 	"time"
 
+	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/remote"
-	"theseus/upgrade/host"
-	"theseus/upgrade/plan"
 )
 
 const (
@@ -37,7 +36,7 @@ func each(names []string, f func(i int, name string) error) error {
 }
 
 // hostOf returns the executor that reaches a member's data, and stops and starts it without a quorum.
-func hostOf(env *frame.Env, name string) (host.Executor, error) {
+func hostOf(env *frame.Env, name string) (executor.Executor, error) {
 	x, err := env.Host(name)
 	return executor.ForRepair(x, executor.AllMembers), err
 }
@@ -50,7 +49,7 @@ func dataTimeout(env *frame.Env, name string) time.Duration {
 
 // withDir opens a member's data directory for the duration of use.
 func withDir(
-	ctx context.Context, env *frame.Env, name string, use func(host.Executor, hostdata.Dir) error,
+	ctx context.Context, env *frame.Env, name string, use func(executor.Executor, hostdata.Dir) error,
 ) (err error) {
 	x, err := hostOf(env, name)
 	if err != nil {
@@ -110,7 +109,7 @@ func surveyOne(ctx context.Context, env *frame.Env, name string, planned []strin
 	}
 	ctx, cancel := context.WithTimeout(ctx, dataTimeout(env, name))
 	defer cancel()
-	err := withDir(ctx, env, name, func(_ host.Executor, dir hostdata.Dir) error { return s.read(ctx, dir) })
+	err := withDir(ctx, env, name, func(_ executor.Executor, dir hostdata.Dir) error { return s.read(ctx, dir) })
 	return s, err
 }
 
@@ -130,7 +129,7 @@ func glimpseOne(ctx context.Context, env *frame.Env, name string, planned []stri
 	s := site{Name: name}
 	m, _ := env.Inventory.Member(name)
 	var asking sync.WaitGroup
-	asking.Go(func() { s.response = ask(ctx, env.Inventory, m.Endpoint) })
+	asking.Go(func() { s.response = askEndpoint(ctx, env.Inventory, m.Endpoint) })
 	state, err := inspect(ctx, env, name, limit)
 	asking.Wait()
 	if s.Running, s.StartID, s.RunsIn = state.Running, state.ID, state.DataDir; err != nil {
@@ -139,10 +138,10 @@ func glimpseOne(ctx context.Context, env *frame.Env, name string, planned []stri
 	return s
 }
 
-func inspect(ctx context.Context, env *frame.Env, name string, limit time.Duration) (host.State, error) {
+func inspect(ctx context.Context, env *frame.Env, name string, limit time.Duration) (executor.State, error) {
 	x, err := hostOf(env, name)
 	if err != nil {
-		return host.State{}, err
+		return executor.State{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -183,7 +182,7 @@ func (s *site) readProgram(ctx context.Context, env *frame.Env) error {
 	ctx, cancel := context.WithTimeout(ctx, health.StageTimeout)
 	defer cancel()
 	printed, err := executor.DefinedVersion(ctx, x)
-	if s.Version, _, s.Theseus = plan.ReadVersion(printed); err == nil && s.Version.IsZero() {
+	if s.Version, _, s.Theseus = facts.ReadVersion(printed); err == nil && s.Version.IsZero() {
 		err = errors.New("its program prints no version")
 	}
 	if err != nil {

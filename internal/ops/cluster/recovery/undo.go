@@ -15,7 +15,6 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/remote"
-	"theseus/upgrade/host"
 )
 
 // The steps of an undo.
@@ -225,7 +224,7 @@ func (w swap) look(ctx context.Context, name string) (site, error) {
 		return s, err
 	}
 	s.Running, s.RunsIn = state.Running, state.DataDir
-	err = withDir(ctx, w.Env, name, func(_ host.Executor, dir hostdata.Dir) (err error) {
+	err = withDir(ctx, w.Env, name, func(_ executor.Executor, dir hostdata.Dir) (err error) {
 		if s.Progress, err = dir.Progress(ctx, label(w.Run)); err != nil {
 			return err
 		}
@@ -260,7 +259,7 @@ func (w swap) revert(ctx context.Context, name string) error {
 	if err != nil || !s.Begun {
 		return err
 	}
-	return withDir(ctx, w.Env, name, func(x host.Executor, dir hostdata.Dir) error {
+	return withDir(ctx, w.Env, name, func(x executor.Executor, dir hostdata.Dir) error {
 		if err := stop(ctx, w.Run, x); err != nil {
 			return err
 		}
@@ -276,7 +275,7 @@ func (w swap) discard(ctx context.Context, labels []string) error {
 	return each(w.Members, func(_ int, name string) error {
 		ctx, cancel := context.WithTimeout(ctx, dataTimeout(w.Env, name))
 		defer cancel()
-		return withDir(ctx, w.Env, name, func(_ host.Executor, dir hostdata.Dir) error {
+		return withDir(ctx, w.Env, name, func(_ executor.Executor, dir hostdata.Dir) error {
 			for _, label := range labels {
 				progress, err := dir.Progress(ctx, label)
 				if err == nil && !progress.Begun {
@@ -339,7 +338,7 @@ func (w swap) release(ctx context.Context) error {
 		defer cancel()
 		state, err := pods[name].Inspect(ctx)
 		if err == nil && !state.Running {
-			err = withDir(ctx, w.Env, name, func(_ host.Executor, dir hostdata.Dir) error {
+			err = withDir(ctx, w.Env, name, func(_ executor.Executor, dir hostdata.Dir) error {
 				return w.checkAsBefore(ctx, dir, up[name])
 			})
 		}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/glance"
 	"theseus/internal/hexid"
+	"theseus/internal/ops/ask"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
@@ -39,7 +39,7 @@ func askMember(ctx context.Context, inv *inventory.Inventory, name string) (v vi
 	}
 	defer func() { _ = client.Close() }()
 	v.Name, v.Endpoint = name, m.Endpoint
-	asker := glance.Asker{Client: client}
+	asker := ask.Asker{Client: client}
 	asker.About(ctx, health.AskTimeout, &v.View, asker.Sees, func(ctx context.Context, _ *health.View) error {
 		pin, err := client.TimeToLive(ctx, version.HoldLease)
 		if err == nil {

@@ -12,13 +12,13 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
 	"theseus/internal/setting"
-	"theseus/upgrade/plan"
 	"theseus/version"
 )
 
@@ -292,7 +292,7 @@ func (j *job) mustRestart(ctx context.Context, s site, files []file) bool {
 	if x, err := j.env.Host(s.name); err == nil {
 		text, _ = executor.DefinedVersion(ctx, x)
 	}
-	release, _, theseus := plan.ReadVersion(text)
+	release, _, theseus := facts.ReadVersion(text)
 	// Before 3.3.4, etcd keeps its first certificate for callers that dial an IP address.
 	keepsCertificate := !release.IsZero() && release.Less(version.V(3, 3, 4))
 	return slices.ContainsFunc(files, func(f file) bool {

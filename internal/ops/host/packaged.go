@@ -13,14 +13,14 @@ import (
 // The executor in it does everything else. A package is named by its file on that host or as
 // NAME=VERSION, and known by the latter.
 type packaged struct {
-	Executor
+	executor.Executor
 	*executor.Host
 	targets []string // as the inventory names them
 }
 
 // WithPackages lets x swap its member to packages, too: to targets, and back to the version of
 // them that is installed now.
-func WithPackages(x Executor, spec Spec, targets []string) Executor {
+func WithPackages(x executor.Executor, spec Spec, targets []string) executor.Executor {
 	if len(targets) == 0 || spec.registered().images {
 		return x
 	}
@@ -95,7 +95,7 @@ func ExtractPackage(ctx context.Context, name, dir string) (string, error) {
 }
 
 // Inspect names the package beside the program, and alone if it is one of the targets.
-func (x *packaged) Inspect(ctx context.Context) (State, error) {
+func (x *packaged) Inspect(ctx context.Context) (executor.State, error) {
 	st, err := x.Executor.Inspect(ctx)
 	if err != nil {
 		return st, err
@@ -106,7 +106,7 @@ func (x *packaged) Inspect(ctx context.Context) (State, error) {
 	}
 	for _, p := range x.targets {
 		if id, err := x.ask(ctx, "id", p); err == nil && id == owner {
-			st.Program = Program{Package: p}
+			st.Program = executor.Program{Package: p}
 			return st, nil
 		}
 	}
@@ -117,9 +117,9 @@ func (x *packaged) Inspect(ctx context.Context) (State, error) {
 // Stage asks the program in a package for its version without installing it, and fetches what
 // it depends on, so that nothing is fetched while the member is stopped. Where that would
 // replace the package that the member runs, that one must be there to go back to.
-func (x *packaged) Stage(ctx context.Context, p Program) (string, error) {
+func (x *packaged) Stage(ctx context.Context, p executor.Program) (string, error) {
 	if p.Package == "" || p.Binary != "" {
-		return x.Executor.Stage(ctx, Program{Binary: p.Binary, Image: p.Image})
+		return x.Executor.Stage(ctx, executor.Program{Binary: p.Binary, Image: p.Image})
 	}
 	out, err := x.try(ctx, p, []string{"--version"})
 	if err != nil {
@@ -154,7 +154,7 @@ func nameOf(id string) string {
 }
 
 // Runs compares the packages, and the file that is installed with the one that runs.
-func (x *packaged) Runs(ctx context.Context, p Program) bool {
+func (x *packaged) Runs(ctx context.Context, p executor.Program) bool {
 	if p.Package == "" {
 		return x.Executor.Runs(ctx, p)
 	}
@@ -163,12 +163,12 @@ func (x *packaged) Runs(ctx context.Context, p Program) bool {
 		return err != nil || !st.Running
 	}
 	program, err := x.ask(ctx, "program", p.Package)
-	return err != nil || x.Executor.Runs(ctx, Program{Binary: program})
+	return err != nil || x.Executor.Runs(ctx, executor.Program{Binary: program})
 }
 
 // Swap installs the package, if it is not, while the member is stopped. What the package's own
 // scripts start is stopped again.
-func (x *packaged) Swap(ctx context.Context, p Program) error {
+func (x *packaged) Swap(ctx context.Context, p executor.Program) error {
 	if p.Package == "" {
 		return x.Executor.Swap(ctx, p)
 	}
@@ -177,7 +177,7 @@ func (x *packaged) Swap(ctx context.Context, p Program) error {
 		return err
 	}
 	if st.Running {
-		return fmt.Errorf("swap to %s: %w: stop it first", p, ErrStillRunning)
+		return fmt.Errorf("swap to %s: %w: stop it first", p, executor.ErrStillRunning)
 	}
 	id, err := x.ask(ctx, "id", p.Package)
 	if err != nil {
@@ -195,16 +195,16 @@ func (x *packaged) Swap(ctx context.Context, p Program) error {
 	if err != nil {
 		return err
 	}
-	return x.Executor.Swap(ctx, Program{Binary: program})
+	return x.Executor.Swap(ctx, executor.Program{Binary: program})
 }
 
 // try unpacks p's package into a temporary directory, and runs its program with args.
-func (x *packaged) try(ctx context.Context, p Program, args []string) (string, error) {
+func (x *packaged) try(ctx context.Context, p executor.Program, args []string) (string, error) {
 	return x.Script(ctx, packageScript, append([]string{"trial", p.Package, ""}, args...)...)
 }
 
 // CheckStart tries the program in a package, unless that package is installed.
-func (x *packaged) CheckStart(ctx context.Context, p Program) error {
+func (x *packaged) CheckStart(ctx context.Context, p executor.Program) error {
 	if p.Package == "" {
 		return executor.CheckStart(ctx, x.Executor, p)
 	}
@@ -217,13 +217,13 @@ func (x *packaged) CheckStart(ctx context.Context, p Program) error {
 		if err != nil {
 			return err
 		}
-		return executor.CheckStart(ctx, x.Executor, Program{Binary: program})
+		return executor.CheckStart(ctx, x.Executor, executor.Program{Binary: program})
 	}
 	d, err := executor.Readable(ctx, x)
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
-	c := executor.Candidate{Program: Program{Package: p.Package}, Host: x.Host}
+	c := executor.Candidate{Program: executor.Program{Package: p.Package}, Host: x.Host}
 	c.Try = func(ctx context.Context, args []string) (string, error) { return x.try(ctx, p, args) }
 	c.Version = func(ctx context.Context) (string, error) {
 		out, err := x.try(ctx, p, []string{"--version"})
@@ -241,7 +241,7 @@ func (x *packaged) DefinedVersion(ctx context.Context) (string, error) {
 }
 
 // programOf returns the member's program in the installed package id, which is p's.
-func (x *packaged) programOf(ctx context.Context, p Program, id string) (string, error) {
+func (x *packaged) programOf(ctx context.Context, p executor.Program, id string) (string, error) {
 	if p.Binary != "" {
 		return p.Binary, nil
 	}

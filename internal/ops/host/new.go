@@ -1,3 +1,4 @@
+// Package host is the table of executors: it validates the host entry of an inventory, and opens its executor.
 package host
 
 import (
@@ -12,6 +13,10 @@ import (
 	"theseus/internal/ops/executor/service"
 	"theseus/internal/ops/executor/systemd"
 )
+
+// Spec says how one member is run, as the inventory has it under "host". Its fields are the keys
+// in docs/reference/inventory.md.
+type Spec executor.Spec
 
 // key is a field of Spec, by its name in the inventory.
 type key string
@@ -41,8 +46,8 @@ const (
 
 // registration is all that this package knows of one kind.
 type registration struct {
-	kind               Kind
-	open               func(executor.Spec) (Executor, error)
+	kind               executor.Kind
+	open               func(executor.Spec) (executor.Executor, error)
 	requires, optional []key
 	remote             bool // it also takes ssh, sshKey and sudo
 	images             bool // its members run images, so no package of the host is theirs
@@ -50,15 +55,15 @@ type registration struct {
 
 // registry has every kind, in the order in which messages name them.
 var registry = []registration{
-	{kind: KindProcess, open: process.New, requires: []key{keyPIDFile, keyCommand}, optional: []key{keyEnv, keyDir, keyLog}},
-	{kind: KindSystemd, open: systemd.New, requires: []key{keyUnit}, remote: true},
-	{kind: KindOpenRC, open: service.NewOpenRC, requires: []key{keyService}, optional: []key{keyLog}, remote: true},
-	{kind: KindRunit, open: service.NewRunit, requires: []key{keyService}, optional: []key{keyLog}, remote: true},
-	{kind: KindS6, open: service.NewS6, requires: []key{keyService}, optional: []key{keyLog}, remote: true},
-	{kind: KindDocker, open: container.NewDocker, requires: []key{keyContainer}, optional: []key{keySocket}, remote: true, images: true},
-	{kind: KindNerdctl, open: container.NewNerdctl, requires: []key{keyContainer}, optional: []key{keySocket, keyNamespace}, remote: true, images: true},
-	{kind: KindStaticPod, open: kube.NewStaticPod, requires: []key{keyManifest}, optional: []key{keyCrictl, keyTryImage}, remote: true, images: true},
-	{kind: KindStatefulSet, open: kube.NewStatefulSet, requires: []key{keyNamespace, keyPod}, optional: []key{keyKubectl, keyPaused, keyHelper}, images: true},
+	{kind: executor.KindProcess, open: process.New, requires: []key{keyPIDFile, keyCommand}, optional: []key{keyEnv, keyDir, keyLog}},
+	{kind: executor.KindSystemd, open: systemd.New, requires: []key{keyUnit}, remote: true},
+	{kind: executor.KindOpenRC, open: service.NewOpenRC, requires: []key{keyService}, optional: []key{keyLog}, remote: true},
+	{kind: executor.KindRunit, open: service.NewRunit, requires: []key{keyService}, optional: []key{keyLog}, remote: true},
+	{kind: executor.KindS6, open: service.NewS6, requires: []key{keyService}, optional: []key{keyLog}, remote: true},
+	{kind: executor.KindDocker, open: container.NewDocker, requires: []key{keyContainer}, optional: []key{keySocket}, remote: true, images: true},
+	{kind: executor.KindNerdctl, open: container.NewNerdctl, requires: []key{keyContainer}, optional: []key{keySocket, keyNamespace}, remote: true, images: true},
+	{kind: executor.KindStaticPod, open: kube.NewStaticPod, requires: []key{keyManifest}, optional: []key{keyCrictl, keyTryImage}, remote: true, images: true},
+	{kind: executor.KindStatefulSet, open: kube.NewStatefulSet, requires: []key{keyNamespace, keyPod}, optional: []key{keyKubectl, keyPaused, keyHelper}, images: true},
 }
 
 // Kinds names the kinds for people. A test keeps it equal to the registry.
@@ -66,7 +71,7 @@ const Kinds = "process, systemd, openrc, runit, s6, docker, nerdctl, staticpod o
 
 // registered returns the row of the spec's kind, or the zero value if there is none.
 func (s *Spec) registered() registration {
-	if i := slices.IndexFunc(registry, func(r registration) bool { return r.kind == Kind(s.Kind) }); i >= 0 {
+	if i := slices.IndexFunc(registry, func(r registration) bool { return r.kind == executor.Kind(s.Kind) }); i >= 0 {
 		return registry[i]
 	}
 	return registration{}
@@ -78,7 +83,7 @@ func (r registration) takes(k key) bool {
 
 // New returns the executor for spec. It connects to nothing yet: a host that cannot be
 // reached is an error of the first method that needs it.
-func New(spec Spec) (Executor, error) {
+func New(spec Spec) (executor.Executor, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"theseus/internal/ops/executor"
 	"theseus/test/cluster"
 	"theseus/test/hosttest"
 	"theseus/test/short"
@@ -41,7 +42,7 @@ func TestPackages(t *testing.T) {
 	x := WithPackages(inner, spec, []string{next}).(*packaged)
 	inner.(interface{ SetPrefix([]string) }).SetPrefix(machine)
 	x.SetPrefix(machine)
-	ctx, before, target := t.Context(), Program{Binary: "/opt/kv/bin/etcd", Package: "kv=1"}, Program{Package: next}
+	ctx, before, target := t.Context(), executor.Program{Binary: "/opt/kv/bin/etcd", Package: "kv=1"}, executor.Program{Package: next}
 	must(t, x.Start(ctx))
 	if st := hosttest.Inspect(t, x); st.Program != before || !st.Running {
 		t.Fatalf("State: %+v", st)
@@ -50,7 +51,7 @@ func TestPackages(t *testing.T) {
 		t.Fatalf("Stage without a way back: %v", err)
 	}
 	hosttest.MustCommand(t, append(machine, "cp", old, "/var/lib/theseus-upgrade/")...)
-	if _, err := x.Stage(ctx, Program{Package: deb(t, dir, "3", program, "Depends: nobody-has-this\n")}); err == nil || !strings.Contains(err.Error(), "nobody-has-this") {
+	if _, err := x.Stage(ctx, executor.Program{Package: deb(t, dir, "3", program, "Depends: nobody-has-this\n")}); err == nil || !strings.Contains(err.Error(), "nobody-has-this") {
 		t.Fatalf("Stage of what cannot be installed: %v", err)
 	}
 	version, err := x.Stage(ctx, target)
@@ -58,7 +59,7 @@ func TestPackages(t *testing.T) {
 	if version != "etcd Version: 3.9.9" || x.Runs(ctx, target) {
 		t.Fatalf("Stage: %q", version)
 	}
-	for _, p := range []Program{target, before, target} {
+	for _, p := range []executor.Program{target, before, target} {
 		must(t, x.CheckStart(ctx, p))
 		must(t, x.Stop(ctx))
 		must(t, x.Swap(ctx, p))
