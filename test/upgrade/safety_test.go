@@ -46,7 +46,7 @@ func (l *live) restartAll(meanwhile func()) {
 	l.startAll()
 }
 
-// A rollback stops nobody while the old program is gone or would reject a flag.
+// A rollback stops nobody while the old program would reject a flag. It does not need the program's file.
 func TestRollback_oldProgramWouldNotStart(t *testing.T) {
 	t.Parallel()
 	old := cluster.Etcd(t, "3.4")
@@ -66,10 +66,7 @@ func TestRollback_oldProgramWouldNotStart(t *testing.T) {
 		}
 	}
 
-	noError(t, os.Rename(old.Path, old.Path+".gone"))
-	refused(old.Path)
-	noError(t, os.Rename(old.Path+".gone", old.Path))
-
+	noError(t, os.Remove(old.Path))
 	m2 := &l.inv.Members[1].Host
 	plain := m2.Command
 	l.restartAll(func() { m2.Command = append(plain, "--audit-log", filepath.Join(l.dir, "audit.log")) })
@@ -78,7 +75,7 @@ func TestRollback_oldProgramWouldNotStart(t *testing.T) {
 
 	m2.Command = plain
 	l.write()
-	says(t, l.must("rollback"), "removed the saved definitions")
+	says(t, l.must("rollback"), "goes back to the copy", "removed the saved definitions")
 	l.versions("3.4.")
 }
 

@@ -84,13 +84,9 @@ func (r *remarks) movable(c cluster, l leg, m Member) {
 
 // rebuilt tells why a member is moved that says the target's version already.
 func (r *remarks) rebuilt(m Member, target Target) {
-	switch prog := target.of(m).program(); {
-	case !m.Rebuilt:
-	case m.Binary == prog && m.Image == "":
-		r.addAs(finding.Rebuilt, review.Warn, m.Name, prog+" was overwritten after the member started: the running binary is no longer on disk, so a rollback cannot restore it",
-			"install the new binary at a different path, and make that path the target")
-	default:
-		r.add(finding.Rebuilt, m.Name, fmt.Sprintf("runs a build of %s that differs from %s", target, prog), "")
+	if m.Rebuilt {
+		why := fmt.Sprintf("runs a build of %s that differs from %s", target, target.of(m).program())
+		r.add(finding.Rebuilt, m.Name, why, "")
 	}
 }
 

@@ -69,9 +69,9 @@ func (s *Host) TellVersion(ctx context.Context, p Program) (string, error) {
 // ProcessRuns tells whether a process runs a file to the last byte, also one that has been
 // replaced since. A shell that runs the member is not looked behind.
 func (s *Host) ProcessRuns(ctx context.Context, pid, file string) bool {
-	exe, err := s.Script(ctx, `readlink "/proc/$1/exe" || exit 0; cmp -s "/proc/$1/exe" "$2"; [ $? -ne 1 ]`, pid, file)
-	var exit *hostshell.ExitError
-	return !errors.As(err, &exit) || slices.Contains(Wrappers, path.Base(strings.TrimSpace(exe)))
+	out, err := s.Script(ctx, `readlink "$1" || exit 1; `+sameScript, "/proc/"+pid+"/exe", file)
+	exe, same := strings.CutSuffix(strings.TrimSpace(out), "\nsame")
+	return err != nil || same || slices.Contains(Wrappers, path.Base(exe))
 }
 
 // ScriptFiles reads the files that a start script on the host refers to.

@@ -159,10 +159,15 @@ func (v *verb) apply(a applyFlags) error {
 		}
 	}
 	s, err := rollout.Run(ctx, o)
-	if err := v.result(s, err); err != nil || s.Held == nil || v.Format == "json" {
+	if err := v.result(s, err); err != nil || v.Format == "json" {
 		return err
 	}
-	_, err = fmt.Fprintf(v.Stdout, "\nnext:    monitor the cluster; %s\n", rollout.AfterHold(v.file))
+	if text := rollout.IgnoredTarget(v.inv, v.storedPlan()); text != "" {
+		fmt.Fprintf(v.Stdout, "\nwarning: %s; once it is finished, apply installs the new target\n", text)
+	}
+	if s.Held != nil {
+		_, err = fmt.Fprintf(v.Stdout, "\nnext:    monitor the cluster; %s\n", rollout.AfterHold(v.file))
+	}
 	return err
 }
 

@@ -98,8 +98,9 @@ func programs(ctx context.Context, inv *inventory.Inventory, f plan.Facts, from 
 		if err != nil {
 			return nil, fmt.Errorf("the binary of %s: %w: pass an etcd %s binary with --from-binary", m.Name, err, want)
 		}
-		is, _, ours := plan.ReadVersion(text)
-		if !ours && !is.SameMinor(want) || m.Err == "" && ours != (m.Theseus != "") {
+		is, product, ours := plan.ReadVersion(text)
+		updated := from == "" && m.Err == "" && (product != m.Theseus || (!ours && is != m.Server))
+		if updated || !ours && !is.SameMinor(want) || m.Err == "" && ours != (m.Theseus != "") {
 			return nil, fmt.Errorf("%s is %s, but %s runs %s: pass the same version with --from-binary", path, firstLine(text), m.Name, m.Runs())
 		}
 		c := Member{Name: m.Name, Program: path, files: s.files(m.Name)}

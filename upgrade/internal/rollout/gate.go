@@ -106,22 +106,22 @@ func standbys(ctx context.Context, r *run) (names []string) {
 	return names
 }
 
-// right says whether a member serves what it ought to, and why not.
-func right(v view, want *plan.Target) string {
-	if want == nil || want.Version.IsZero() {
-		return ""
+// running returns the release that a member reports.
+func running(v view) plan.Target {
+	return plan.Target{Version: v.Server, Theseus: v.Theseus != "", Product: v.Theseus}
+}
+
+// matches reports whether a release is the wanted one, as far as the plan knows that.
+func matches(is plan.Target, want *plan.Target) bool {
+	switch {
+	case want == nil || want.Version.IsZero():
+		return true
+	case is.Theseus != want.Theseus || !is.Version.SameMinor(want.Version):
+		return false
+	case want.Theseus:
+		return want.Product == "" || is.Product == want.Product
 	}
-	switch is := v.Server; {
-	case !is.SameMinor(want.Version):
-		return fmt.Sprintf("it reports version %s, expected %s", is, want.Version)
-	case want.Theseus && v.Theseus == "":
-		return fmt.Sprintf("it is etcd %s, expected Theseus", is)
-	case !want.Theseus && v.Theseus != "":
-		return fmt.Sprintf("it is Theseus, expected etcd %s", want.Version)
-	case !want.Theseus && want.Version.Patch != 0 && is.Patch != want.Version.Patch:
-		return fmt.Sprintf("it reports version %s, expected %s", is, want.Version)
-	}
-	return ""
+	return want.Version.Patch == 0 || is.Version.Patch == want.Version.Patch
 }
 
 func program(t *plan.Target) host.Program {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/ops/inventory"
+	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 	"theseus/upgrade/review"
 )
@@ -87,4 +89,19 @@ func ShowRemarks(w io.Writer, remarks []plan.Remark) error {
 	}
 	_, err := fmt.Fprintf(w, "%d block, %d warn, %d info\n", n[review.Block], n[review.Warn], n[review.Info])
 	return err
+}
+
+// IgnoredTarget says so if the inventory has another target than the plan of an unfinished run.
+func IgnoredTarget(inv *inventory.Inventory, p plan.Plan) string {
+	for _, s := range slices.Backward(p.Steps) {
+		if s.Kind != plan.Swap {
+			continue
+		}
+		planned := program(s.Target)
+		if now := inv.Target.For(planned).Host(); now != planned && now != (host.Program{}) {
+			return fmt.Sprintf("the inventory's target is now %s, but this run keeps its plan for %s", now, planned)
+		}
+		break
+	}
+	return ""
 }

@@ -61,7 +61,7 @@ func (g guard) inspected(swap plan.Step, st *host.State) runner.Precondition {
 			return runner.Unknown(remote.OneLine(err), "make its host reachable")
 		}
 		before := program(swap.Before)
-		known := st.Program == before || st.Program == program(swap.Target)
+		known := g.programs.replaces(swap, st.Program) || st.Program == program(swap.Target)
 		if known || g.p.Back != nil || before == (host.Program{}) {
 			return runner.Yes()
 		}
@@ -153,6 +153,9 @@ func (g guard) startable(swap plan.Step) runner.Precondition {
 		}
 		if err != nil {
 			return runner.Unknown(remote.OneLine(err), "")
+		}
+		if err := g.programs.wrongProgram(ctx, swap.Member, swap.Target); err != nil {
+			return runner.No(swap.Member+": "+err.Error(), fmt.Sprintf("install %s as %s", swap.Target, p))
 		}
 		return runner.Yes()
 	}

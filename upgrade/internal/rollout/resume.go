@@ -37,7 +37,7 @@ func (r *run) recheck(ctx context.Context, steps []plan.Step) {
 			r.redo([]string{swap.ID, stepOf(group, plan.Start).ID})
 		case !st.Running:
 			r.redo([]string{stepOf(group, plan.Start).ID})
-		case swap.Before == nil || st.Program == program(swap.Before):
+		case swap.Before == nil || r.programs.replaces(swap, st.Program):
 			r.redo(ids(group))
 		}
 	}
@@ -72,10 +72,14 @@ func (r changes) redoReverted(ctx context.Context, next plan.Step) error {
 	for _, v := range r.check.Observe(ctx) {
 		swap, ok := r.lastSwap(v.Name)
 		group := groupIn(r.steps, swap.ID)
-		if !ok || !r.p.Done[stepOf(group, plan.Ready).ID] || v.Err != "" || right(v, swap.Target) == "" {
+		reverted := v.Err == "" && !matches(running(v), swap.Target)
+		if program(swap.Before) == program(swap.Target) { // the file may have been updated once more
+			reverted = reverted && matches(running(v), swap.Before)
+		}
+		if !ok || !r.p.Done[stepOf(group, plan.Ready).ID] || !reverted {
 			continue
 		}
-		if st, err := r.inspect(ctx, v.Name); err != nil || st.Program != program(swap.Before) {
+		if st, err := r.inspect(ctx, v.Name); err != nil || !r.programs.replaces(swap, st.Program) {
 			continue
 		}
 		change := fmt.Sprintf("%s was upgraded, but runs %s again", v.Name, program(swap.Before))

@@ -120,7 +120,7 @@ func (r rollback) rescue(ctx context.Context) error {
 // unless the cluster has no leader: then every member that can go back may help.
 func (r rollback) beginBack(ctx context.Context) error {
 	views := r.check.Observe(ctx)
-	w := r.wayBack(views, r.member)
+	w := r.wayBack(ctx, views, r.member)
 	refusal := &runner.Stop{Block: true, What: w.refuse}
 	_, led := glance.Leader(views)
 	switch {

@@ -87,7 +87,8 @@ type run struct {
 	noQuorum    bool                  // the last member that went back found no quorum
 	redone      map[string]bool       // members that were found on their old program, and upgraded again
 	idle        map[string]*stopwatch // how long a member has been out of the quorum, since the last start
-	revisions   map[string]int64      // what members had reached when this process was about to stop them
+	programs    *programs
+	revisions   map[string]int64 // what members had reached when this process was about to stop them
 }
 
 // openRun opens the journal and everything that a walk needs.
@@ -104,6 +105,7 @@ func openRun(o RunOptions) (*run, error) {
 	}
 	r := &run{o: o, limits: o.Limits, w: o.wire, began: time.Now(),
 		redone: map[string]bool{}, idle: map[string]*stopwatch{}, revisions: map[string]int64{}}
+	r.programs = &programs{run: r, tried: map[trial]bool{}}
 	for _, m := range o.Inventory.Members {
 		if o.Hosts[m.Name] == nil {
 			return nil, fmt.Errorf("member %s has no host entry: add one to the inventory", m.Name)
@@ -217,6 +219,9 @@ func (r *run) prepare(ctx context.Context) error {
 			Next: r.command("apply") + " without --plan resumes it, " + r.command("rollback") + " rolls back"}
 	}
 	r.steps, r.o.Plan = WithFinish(p).Steps, p
+	if text := IgnoredTarget(r.o.Inventory, p); text != "" {
+		r.show.Note("warning: %s; %s ends this run instead", text, r.command("rollback"))
+	}
 	return r.j.Append(record{Kind: journal.Resume, Text: "apply"})
 }
 
@@ -361,6 +366,11 @@ func (r *run) before(ctx context.Context, steps []plan.Step, i int) error {
 	}
 	if r.p.Back == nil && (s.Kind == plan.Gate || s.Kind == plan.Release || s.Kind == plan.AwaitVersion) {
 		if err := (changes{r}).redoReverted(ctx, s); err != nil {
+			return err
+		}
+	}
+	if r.p.Back == nil && s.Kind != plan.Stage && !r.programs.keeps {
+		if err := r.programs.keepAll(ctx); err != nil {
 			return err
 		}
 	}

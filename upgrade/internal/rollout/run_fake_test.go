@@ -42,11 +42,12 @@ type fakeMember struct {
 	stuck   bool // does not end on SIGTERM
 	applied uint64
 
-	rejects      string // a program that does not know one of its flags
-	kept         bool   // its host has a copy of its definition
-	diskFull     bool   // its definition cannot be written
-	firewalled   bool   // its new peer connections time out
-	unsupervised bool   // a stop has told its supervisor not to restart it
+	loaded       *behaviour // what runs, if its file has been replaced since the start
+	rejects      string     // a program that does not know one of its flags
+	kept         bool       // its host has a copy of its definition
+	diskFull     bool       // its definition cannot be written
+	firewalled   bool       // its new peer connections time out
+	unsupervised bool       // a stop has told its supervisor not to restart it
 }
 
 // fakeCluster is the second implementation of the wire and of the executors: a cluster
@@ -117,7 +118,7 @@ func (f *fakeCluster) wrong(format string, args ...any) {
 
 // serves says whether a member takes part.
 func (f *fakeCluster) serves(m *fakeMember) bool {
-	return m.running && !f.programs[m.program].sick
+	return m.running && !f.runs(m).sick
 }
 
 // settle elects and decides the cluster version, as the cluster itself does.
@@ -194,7 +195,7 @@ func (f *fakeCluster) Look(_ context.Context, name string) view {
 	defer f.mu.Unlock()
 	f.index++
 	m := f.member(name)
-	b := f.programs[m.program]
+	b := f.runs(m)
 	v := view{Name: name, Endpoint: "fake://" + name}
 	if !m.running || m.hidden {
 		v.Err = "connection refused"
@@ -322,7 +323,7 @@ func (x *fakeHost) Stage(_ context.Context, p host.Program) (string, error) {
 	case b.says != "":
 		return b.says, nil
 	case b.theseus:
-		return "theseus Version: 1\netcd Version: " + b.version.String(), nil
+		return "theseus Version: " + cmp.Or(b.product, "1") + "\netcd Version: " + b.version.String(), nil
 	}
 	return "etcd Version: " + b.version.String(), nil
 }
@@ -341,7 +342,7 @@ func (x *fakeHost) Stop(ctx context.Context) error {
 	if x.f.leader == x.m.id && x.f.voters() > 1 && x.f.serves(x.m) {
 		x.f.wrong("%s was stopped while it led", x.m.name)
 	}
-	x.m.running = false
+	x.m.running, x.m.loaded = false, nil
 	if n := x.f.downVoters(); n > 1 {
 		x.f.wrong("%d voters are down after %s was stopped", n, x.m.name)
 	}

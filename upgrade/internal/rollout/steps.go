@@ -76,20 +76,7 @@ func (r *run) backup(ctx context.Context, _ plan.Step) (string, error) {
 }
 
 func (r *run) stage(ctx context.Context, s plan.Step) (string, error) {
-	r.show.Waiting("checking that %s runs on the host", program(s.Target))
-	text := ""
-	err := remote.Bounded(ctx, health.StageTimeout, func(ctx context.Context) (err error) {
-		text, err = r.o.Hosts[s.Member].Stage(ctx, program(s.Target))
-		return err
-	})
-	if err != nil {
-		return "", err
-	}
-	is, _, ours := plan.ReadVersion(text)
-	if !is.IsZero() && s.Target != nil && (!is.SameMinor(s.Target.Version) || ours != s.Target.Theseus) {
-		return "", fmt.Errorf("%s reports %s, but the plan expects %s: install the correct binary", program(s.Target), remote.OneLine(errors.New(text)), s.Target.Version)
-	}
-	return is.String(), nil
+	return r.programs.try(ctx, s.Member, *cmp.Or(s.Target, &plan.Target{}))
 }
 
 // inHand is what a leader has to answer the calls that it has in hand.
@@ -294,7 +281,11 @@ func (r *run) finishHosts(ctx context.Context, s plan.Step) (string, error) {
 			kept = append(kept, name)
 			continue
 		}
-		if err := remote.Bounded(ctx, health.HostTimeout, r.o.Hosts[name].Finish); err != nil {
+		err = remote.Bounded(ctx, health.HostTimeout, func(ctx context.Context) error {
+			r.programs.discardKept(ctx, name, st.Program)
+			return r.o.Hosts[name].Finish(ctx)
+		})
+		if err != nil {
 			return "", fmt.Errorf("%s: %w", name, err)
 		}
 	}
@@ -348,8 +339,8 @@ func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
 	serving, election := false, r.electionWatch(ctx, s.Member)
 	text, views, err := r.checker().ReadyViews(ctx, s.Member, func(views []view) error {
 		v := health.Named(views, s.Member)
-		if text := right(v, s.Target); text != "" && v.Err == "" && !v.Server.IsZero() {
-			return fmt.Errorf("%s runs the wrong version: %s", s.Member, text)
+		if !matches(running(v), s.Target) && v.Err == "" && !v.Server.IsZero() {
+			return fmt.Errorf("%s runs the wrong version: it is %s, expected %s", s.Member, running(v), s.Target)
 		}
 		if !serving && glance.Trouble(v) == "" {
 			serving = true

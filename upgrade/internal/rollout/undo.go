@@ -83,7 +83,7 @@ func (u *undoer) retreat(ctx context.Context, err error) error {
 func (u *undoer) undo(ctx context.Context, s plan.Step, cause *stepFailed) error {
 	group := groupIn(u.steps, s.ID)
 	w := way{undoes: map[string][]string{}}
-	w.member(fmt.Sprintf("u%d", len(u.j.Records)), group, false, u.p.Broken[s.Member])
+	w.member(fmt.Sprintf("u%d", len(u.j.Records)), group, u.programs.previous(ctx, stepOf(group, plan.Swap)), false, u.p.Broken[s.Member])
 	if w.refuse == "" && !hasStep(group, plan.Stop) && !u.isDown(ctx, s.Member) {
 		w.refuse = s.Member + " was down when the plan was made and may be running now, so it is not stopped"
 	}
@@ -202,7 +202,7 @@ func (u *undoer) abort(ctx context.Context, failed *stepFailed) error {
 	}
 	group := groupIn(b.Steps, s.ID)
 	if (down || u.failsToServe(ctx, failed)) && hasStep(group, plan.Start) && !u.fellBack {
-		if w, ok := u.otherProgram(stepOf(group, plan.Swap)); ok {
+		if w, ok := u.otherProgram(ctx, stepOf(group, plan.Swap)); ok {
 			u.fellBack = true
 			u.beginUndo(w, failed)
 			return u.walkUndo(ctx, failed)
@@ -283,7 +283,7 @@ func (u *undoer) failsToServe(ctx context.Context, failed *stepFailed) bool {
 
 // otherProgram returns the steps that reverse a swap of a way back. A rollback never passes the point
 // of no return for that.
-func (u *undoer) otherProgram(swap plan.Step) (w way, ok bool) {
+func (u *undoer) otherProgram(ctx context.Context, swap plan.Step) (w way, ok bool) {
 	w, id := way{undoes: map[string][]string{}}, fmt.Sprintf("u%d", len(u.j.Records))
 	for _, s := range u.steps {
 		if s.Kind != plan.Swap || s.Member != swap.Member || s.Before == nil {
@@ -291,10 +291,10 @@ func (u *undoer) otherProgram(swap plan.Step) (w way, ok bool) {
 		}
 		group := groupIn(u.steps, s.ID)
 		switch {
-		case *swap.Before == *s.Before && *swap.Target == *s.Target:
-			w.member(id, group, false, false)
+		case u.programs.replaces(s, program(swap.Before)) && *swap.Target == *s.Target:
+			w.member(id, group, u.programs.previous(ctx, s), false, false)
 			return w, true
-		case *swap.Before != *s.Target || *swap.Target != *s.Before:
+		case *swap.Before != *s.Target || !u.programs.replaces(s, program(swap.Target)):
 		case u.rollingBack && stepOf(group, plan.Start).Point:
 		default:
 			if !u.p.Done[s.ID] { // a later rollback must know that the member has moved

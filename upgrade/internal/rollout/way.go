@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,15 +23,15 @@ type way struct {
 	none   bool // there is nothing to take back
 }
 
-// member adds the steps that take one member back. One that was broken before the run need not
-// become healthy. It is started if the plan found it running, and otherwise left down.
-func (w *way) member(id string, group []plan.Step, gate, broken bool) {
+// member adds the steps that take one member back to a program. One that was broken before the run
+// need not become healthy. It is started if the plan found it running, and otherwise left down.
+func (w *way) member(id string, group []plan.Step, to *plan.Target, gate, broken bool) {
 	swap := stepOf(group, plan.Swap)
 	if swap.Before == nil {
 		w.refuse = "the plan does not record what " + group[0].Member + " ran before"
 		return
 	}
-	swap.Before, swap.Target = swap.Target, swap.Before
+	swap.Before, swap.Target = swap.Target, to
 	if gate {
 		w.move(id, swap, plan.Gate)
 	}
@@ -87,7 +88,7 @@ func highestBefore(swap plan.Step) version.Version {
 
 // wayBack computes the way back from what was done: the groups of the plan in reverse,
 // and the cluster version lowered before a program that would refuse it.
-func (r rollback) wayBack(views []view, member string) way {
+func (r rollback) wayBack(ctx context.Context, views []view, member string) way {
 	w := way{undoes: map[string][]string{}}
 	var cluster version.Version
 	now := map[string]plan.Target{} // what each member runs at that point of the way
@@ -95,7 +96,7 @@ func (r rollback) wayBack(views []view, member string) way {
 		if cluster.Less(v.Cluster.Trunc()) {
 			cluster = v.Cluster.Trunc()
 		}
-		if now[v.Name] = (plan.Target{Version: v.Server, Theseus: v.Theseus != ""}); v.Err != "" {
+		if now[v.Name] = running(v); v.Err != "" {
 			now[v.Name] = r.last(v.Name)
 		}
 	}
@@ -123,7 +124,7 @@ func (r rollback) wayBack(views []view, member string) way {
 		from, to := group(r.steps, i)
 		v := health.Named(views, s.Member) // a learner of etcd before 3.6 never passes a health check
 		stillBroken := r.p.Broken[s.Member] && (v.Err != "" || v.Learner)
-		w.member(id, r.steps[from:to], true, stillBroken)
+		w.member(id, r.steps[from:to], r.programs.previous(ctx, s), true, stillBroken)
 		w.undo(r.later(to)...)
 		now[s.Member] = *s.Before
 		if member != "" {

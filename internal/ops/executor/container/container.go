@@ -42,6 +42,7 @@ type containerEngine interface {
 	named(ctx context.Context, prefix string) ([]container.InspectResponse, error)
 	// imageID returns what a container of the image ref has as its Image, and "" if there is no such image.
 	imageID(ctx context.Context, ref string) (string, error)
+	tag(ctx context.Context, id, name string) error
 	// prepare returns what the image of p says of its version, and what to make from it. It
 	// refuses what a container made again would lack.
 	prepare(ctx context.Context, live client.ContainerInspectResult, p executor.Program) (string, *remake, error)

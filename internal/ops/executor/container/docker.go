@@ -352,6 +352,11 @@ func (x *docker) imageID(ctx context.Context, ref string) (string, error) {
 	return img.ID, nil
 }
 
+func (x *docker) tag(ctx context.Context, id, name string) error {
+	_, err := x.engine.ImageTag(ctx, client.ImageTagOptions{Source: id, Target: name})
+	return err
+}
+
 func (x *docker) launch(ctx context.Context, c container.InspectResponse) (err error) {
 	if hidden(c) { // a Swap was interrupted, and is being undone
 		if c, err = x.relabel(ctx, c, showCompose(c.Config.Labels)); err != nil {

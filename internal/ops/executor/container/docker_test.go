@@ -305,6 +305,12 @@ func TestDockerMovedTag(t *testing.T) {
 	if was.Image != first.Image {
 		t.Fatalf("Program %s, want the image's ID %s", was, first.Image)
 	}
+	kept, err := x.(executor.Keeper).Keep(t.Context(), executor.State{}, "")
+	must(t, err)
+	same, err := x.(executor.Keeper).Unchanged(t.Context(), executor.Program{Image: ref}, kept)
+	if kept != was || same || err != nil {
+		t.Fatalf("kept %s, want %s; the tag is unchanged: %t, %v", kept, was, same, err)
+	}
 	must(t, x.Swap(t.Context(), executor.Program{Image: ref}))
 	if st := hosttest.Inspect(t, x); st.Program.Image != ref || e.Names(name)[""].Image == first.Image {
 		t.Fatalf("after Swap to what the name means now: %+v", st)

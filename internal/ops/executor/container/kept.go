@@ -146,3 +146,23 @@ func ownSettings(c container.InspectResponse, images []imageDefaults) (map[strin
 	}
 	return nativeSettings(raw, c.ID)
 }
+
+// Keep gives the container's image a tag of its own, so that the engine does not collect it when its other
+// tag moves. It returns the image's ID.
+func (x *containers) Keep(ctx context.Context, _ executor.State, _ string) (executor.Program, error) {
+	live, err := x.live(ctx)
+	if err != nil {
+		return executor.Program{}, err
+	}
+	id := live.Container.Image
+	return executor.Program{Image: id}, x.on.tag(ctx, id, "localhost/theseus-kept:"+x.spec.Container)
+}
+
+// Unchanged compares the images' IDs.
+func (x *containers) Unchanged(ctx context.Context, p, kept executor.Program) (bool, error) {
+	id, err := x.on.imageID(ctx, p.Image)
+	return id == kept.Image, err
+}
+
+// DiscardKept leaves the tag, because removing an image's last tag deletes it. The next Keep moves it.
+func (x *containers) DiscardKept(context.Context, ...executor.Program) error { return nil }

@@ -189,6 +189,11 @@ func (x *nerdctl) imageID(ctx context.Context, ref string) (string, error) {
 	return img.ID, err
 }
 
+func (x *nerdctl) tag(ctx context.Context, id, name string) error {
+	_, err := x.run(ctx, "tag", id, name)
+	return err
+}
+
 func (x *nerdctl) defaults(ctx context.Context, ref string) (imageDefaults, bool, error) {
 	img, err := x.image(ctx, ref)
 	return imageConfig(img), img.ID != "", err

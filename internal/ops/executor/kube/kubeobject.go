@@ -85,6 +85,7 @@ type kubeContainer struct {
 
 type kubeContainerStatus struct {
 	Name, ContainerID string
+	ImageID           string
 	RestartCount      int
 	State             struct {
 		Running             *struct{}

@@ -27,6 +27,7 @@ import (
 //	PIDFILE.lock    held while a member is being started, by the tool and then by the
 //	                child until it has become the member
 type process struct {
+	executor.Keeper
 	spec executor.Spec
 }
 
@@ -48,7 +49,7 @@ func New(spec executor.Spec) (executor.Executor, error) {
 			return nil, fmt.Errorf("host.env: %q: use the form NAME=value", e)
 		}
 	}
-	return &process{spec: spec}, nil
+	return &process{Keeper: executor.NewHost(spec), spec: spec}, nil
 }
 
 // Inspect looks into the pid file, the notes and /proc.

@@ -58,3 +58,40 @@ func TestCheckStartRunsNoLauncher(t *testing.T) {
 	x = open(t, executor.Spec{Kind: "process", Dir: dir, PIDFile: filepath.Join(dir, "pid"), Command: command})
 	must(t, executor.CheckStart(t.Context(), x, executor.Program{}))
 }
+
+func TestKeepReplacedBinary(t *testing.T) {
+	dir, ctx := t.TempDir(), t.Context()
+	file, client := executor.Program{Binary: filepath.Join(dir, "etcd")}, hosttest.FreeURL(t)
+	install := func(release string) {
+		program, err := os.ReadFile(cluster.Peer(t, release, "etcd"))
+		must(t, err)
+		must(t, os.WriteFile(file.Binary+".new", program, 0o755))
+		must(t, os.Rename(file.Binary+".new", file.Binary))
+	}
+	install("3.4")
+	x := open(t, executor.Spec{Kind: "process", Dir: dir, PIDFile: filepath.Join(dir, "pid"), Command: []string{
+		file.Binary, "--listen-client-urls", client, "--advertise-client-urls", client,
+		"--listen-peer-urls", hosttest.FreeURL(t),
+	}})
+	t.Cleanup(func() { must(t, x.Stop(context.Background())) })
+	must(t, x.Start(ctx))
+	keeper := x.(executor.Keeper)
+	keep := func(label string, unchanged bool) executor.Program {
+		kept, err := keeper.Keep(ctx, hosttest.Inspect(t, x), label)
+		must(t, err)
+		if got, err := keeper.Unchanged(ctx, file, kept); got != unchanged || err != nil {
+			t.Fatalf("%s: unchanged is %t: %v", label, got, err)
+		}
+		return kept
+	}
+	earlier := keep("earlier", true)
+	install("3.5")
+	kept := keep("later", false)
+	must(t, keeper.DiscardKept(ctx, file, kept))
+	if _, err := os.Stat(earlier.Binary); err == nil {
+		t.Error("the earlier copy is left")
+	}
+	if text, err := x.Stage(ctx, kept); err != nil || !strings.Contains(text, "Version: 3.4.") {
+		t.Errorf("the copy prints %q: %v", text, err)
+	}
+}

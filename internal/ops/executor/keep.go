@@ -1,0 +1,100 @@
+package executor
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Keeper is an executor that can preserve its member's program for a rollback, so that it survives when
+// its file is replaced or its tag is moved. What it keeps outlasts Finish.
+type Keeper interface {
+	// Keep preserves the program of a member whose state is st, and returns a name that Swap accepts.
+	// label distinguishes this run's copy from earlier ones.
+	Keep(ctx context.Context, st State, label string) (Program, error)
+	// Unchanged reports whether p is still the program that was kept. The error is
+	// [errors.ErrUnsupported] if only trying p would tell.
+	Unchanged(ctx context.Context, p, kept Program) (bool, error)
+	// DiscardKept removes the copies that Keep has made, except those of the given programs.
+	DiscardKept(ctx context.Context, except ...Program) error
+}
+
+// keepRoom is the free space that a copy needs, in bytes. Its disk may be the member's data disk.
+const keepRoom = 512 << 20
+
+// keptDir returns the directory for the copies of the member's binary. It is beside the member's state
+// files, unless those are in memory or among the host's configuration.
+func (s *Host) keptDir() string {
+	own := cmp.Or(s.Spec.PIDFile, s.Spec.Service, s.Spec.Unit)
+	within := func(dir string) bool { return strings.HasPrefix(own, dir) }
+	switch {
+	case !path.IsAbs(own), slices.ContainsFunc([]string{"/run/", "/var/run/", "/dev/", "/etc/"}, within):
+		return "/var/lib/theseus-upgrade/kept-" + strings.NewReplacer("/", "_", "@", "_").Replace(own)
+	case s.Spec.PIDFile != "":
+		return own + ".theseus-kept"
+	}
+	return path.Join(own, "program.theseus-kept")
+}
+
+const keepScript = `umask 022; mkdir -p -- "${2%/*}" && cat -- "$1" >"$2.new" && chmod 755 "$2.new" &&
+	flush "$2.new" && mv -f -- "$2.new" "$2" && flush "${2%/*}" && exit
+	rm -f -- "$2.new"; exit 1`
+
+// Keep copies the binary out of the running process, which still has it after its file was replaced.
+func (s *Host) Keep(ctx context.Context, st State, label string) (Program, error) {
+	from, name, pid := st.Program.Binary, st.Program.Binary, ""
+	if st.PID != 0 {
+		pid = strconv.Itoa(st.PID)
+		p, err := s.Process(ctx, pid)
+		if err != nil {
+			return Program{}, err
+		}
+		if !IsShell(p.Exe) {
+			from, name = "/proc/"+pid+"/exe", cmp.Or(name, p.Exe)
+		}
+	}
+	if s.FreeBytes(ctx, s.keptDir()) < keepRoom {
+		return Program{}, fmt.Errorf("%s%s needs %d MiB of free space", s.keptDir(), s.Where(), keepRoom>>20)
+	}
+	// Theseus behaves according to the name that it is started under.
+	kept := Program{Binary: path.Join(s.keptDir(), label, path.Base(name))}
+	if _, err := s.Script(ctx, keepScript, from, kept.Binary); err != nil {
+		return Program{}, fmt.Errorf("copy it to %s: %w", kept, err)
+	}
+	if _, err := s.TellVersion(ctx, kept); err != nil {
+		return Program{}, err
+	}
+	return kept, s.ExecutableBy(ctx, pid, kept.Binary)
+}
+
+// Unchanged compares the files.
+func (s *Host) Unchanged(ctx context.Context, p, kept Program) (bool, error) {
+	if p.Binary == "" {
+		return false, errors.ErrUnsupported
+	}
+	out, err := s.Script(ctx, `[ -f "$2" ] || exit 1; [ -x "$1" ] || exit 0; `+sameScript, p.Binary, kept.Binary)
+	return strings.TrimSpace(out) == "same", err
+}
+
+// sameScript prints "same" if the files $1 and $2 have the same contents, and fails if it cannot read them.
+const sameScript = `if [ "$1" -ef "$2" ]; then echo same
+elif has cmp; then if cmp -s -- "$1" "$2"; then echo same; else [ $? = 1 ]; fi
+else a=$(sha256sum <"$1") && b=$(sha256sum <"$2") && { [ "$a" != "$b" ] || echo same; }; fi`
+
+// DiscardKept removes copies of binaries.
+func (s *Host) DiscardKept(ctx context.Context, except ...Program) error {
+	const script = `d=$1; shift; for f in "$d"/*/*; do
+		for used; do [ ! "$f" -ef "$used" ] || continue 2; done; rm -f -- "$f" || exit 1
+	done; rmdir -- "$d"/* "$d" 2>/dev/null; true`
+	args := []string{s.keptDir()}
+	for _, p := range except {
+		args = append(args, p.Binary)
+	}
+	_, err := s.Script(ctx, script, args...)
+	return err
+}

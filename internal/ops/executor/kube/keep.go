@@ -1,0 +1,54 @@
+package kube
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path"
+	"strings"
+
+	"theseus/internal/ops/executor"
+)
+
+// byDigest returns the first of an image's names that has a digest. The kubelet deletes unused images, so
+// only a name that it can pull again preserves one.
+func byDigest(names ...string) (executor.Program, error) {
+	for _, name := range names {
+		// containerd makes up a repository "import-DATE" for an image that was loaded from a file.
+		if strings.Contains(name, "@sha256:") && !strings.HasPrefix(path.Base(name), "import-") {
+			return executor.Program{Image: strings.TrimPrefix(name, "docker-pullable://")}, nil
+		}
+	}
+	return executor.Program{}, errors.New("the runtime reports no registry digest for its image")
+}
+
+// Keep returns the digest of the newest container's image.
+func (x *staticPod) Keep(ctx context.Context, _ executor.State, _ string) (executor.Program, error) {
+	f, err := x.read(ctx)
+	if err != nil {
+		return executor.Program{}, err
+	}
+	o, err := x.observe(ctx, f)
+	if err != nil || len(o.containers) == 0 {
+		return executor.Program{}, cmp.Or(err, errors.New("it has no container"))
+	}
+	image, _ := x.findImage(ctx, o.containers[0].ImageRef) // the reference may be a digest itself
+	return byDigest(append(image.Status.RepoDigests, o.containers[0].ImageRef)...)
+}
+
+// Keep returns the digest of the pod's image.
+func (x *statefulSet) Keep(ctx context.Context, _ executor.State, _ string) (executor.Program, error) {
+	_, c, p, err := x.look(ctx)
+	if err != nil || p == nil {
+		return executor.Program{}, cmp.Or(err, errors.New("it has no pod"))
+	}
+	return byDigest(p.status(c.Name).ImageID)
+}
+
+// Unchanged cannot tell: only a kubelet resolves a tag.
+func (x *statefulSet) Unchanged(context.Context, executor.Program, executor.Program) (bool, error) {
+	return false, errors.ErrUnsupported
+}
+
+// DiscardKept has nothing to remove.
+func (x *statefulSet) DiscardKept(context.Context, ...executor.Program) error { return nil }

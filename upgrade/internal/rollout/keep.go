@@ -1,0 +1,183 @@
+package rollout
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/health"
+	"theseus/internal/ops/journal"
+	"theseus/internal/ops/remote"
+	"theseus/upgrade/host"
+	"theseus/upgrade/plan"
+)
+
+// programs tracks what the programs' names mean during a run, because a file can be replaced and a tag moved.
+type programs struct {
+	*run
+	tried map[trial]bool // found by this process to be of the planned version
+	keeps bool           // this process has called keepAll
+}
+
+// recordKept is the kind of record that names the copy of the program that a swap replaces.
+const recordKept journal.Kind = "kept"
+
+// keepAll preserves the program of each member that has not been moved yet. If that fails it warns,
+// and asks if the program is already gone from its place.
+func (r *programs) keepAll(ctx context.Context) error {
+	r.keeps = true
+	for _, name := range r.names {
+		swap := r.firstSwap(name)
+		if _, moved := r.lastSwap(name); moved || swap.Before == nil || r.kept(swap) != (host.Program{}) {
+			continue
+		}
+		r.show.Waiting("keeping the program of %s for a rollback", name)
+		err := remote.Bounded(ctx, health.StageTimeout, func(ctx context.Context) error { return r.keep(ctx, swap) })
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if err == nil {
+			continue
+		}
+		old := program(swap.Before)
+		r.show.Note("warning: the program of %s cannot be kept (%s), so a rollback needs the original %s",
+			name, remote.OneLine(err), old)
+		if old == program(swap.Target) || r.wrongProgram(ctx, name, swap.Before) != nil {
+			question := fmt.Sprintf("%s has been replaced, so %s cannot be rolled back. Continue?", old, name)
+			if err := r.runner.Confirm("unkept "+name, question); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (r *programs) keep(ctx context.Context, swap plan.Step) error {
+	keeper, ok := r.o.Hosts[swap.Member].(executor.Keeper)
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	st, err := r.inspect(ctx, swap.Member)
+	if err != nil {
+		return err
+	}
+	if st.Program != program(swap.Before) {
+		return fmt.Errorf("it has %s now", st.Program)
+	}
+	kept, err := keeper.Keep(ctx, st, r.j.Records[0].Time.Format("20060102T150405.000"))
+	if err != nil {
+		return err
+	}
+	text, _ := json.Marshal(kept) // it has only strings
+	return r.j.Append(record{Kind: recordKept, Step: swap.ID, Text: string(text)})
+}
+
+// firstSwap returns the plan's first swap of a member, or the zero step.
+func (r *programs) firstSwap(name string) plan.Step {
+	return stepOf(slices.DeleteFunc(slices.Clone(r.steps), func(s plan.Step) bool { return s.Member != name }), plan.Swap)
+}
+
+// kept returns the copy of the program that a swap replaces, or the zero value.
+func (r *programs) kept(swap plan.Step) (p host.Program) {
+	for _, rec := range r.j.Records {
+		if rec.Kind == recordKept && rec.Step == swap.ID {
+			_ = json.Unmarshal([]byte(rec.Text), &p) // the record has a checksum
+		}
+	}
+	return p
+}
+
+// replaces reports whether p is the program that a swap replaces, under its own name or that of its copy.
+func (r *programs) replaces(swap plan.Step, p host.Program) bool {
+	return p == program(swap.Before) || (p == r.kept(swap) && p != host.Program{})
+}
+
+// previous returns the program that undoes a swap: the original if it is intact, and otherwise its copy.
+func (r *programs) previous(ctx context.Context, swap plan.Step) *plan.Target {
+	x, kept, old := r.o.Hosts[swap.Member], r.kept(swap), program(swap.Before)
+	keeper, ok := x.(executor.Keeper)
+	if !ok || kept == (host.Program{}) {
+		return swap.Before
+	}
+	ctx, cancel := context.WithTimeout(ctx, health.StageTimeout)
+	defer cancel()
+	intact, err := keeper.Unchanged(ctx, old, kept)
+	switch {
+	case intact:
+		r.tried[trial{swap.Member, *swap.Before}] = true
+	case old.Package != "": // installing it restores the file
+		intact = r.wrongProgram(ctx, swap.Member, swap.Before) == nil && executor.CheckStart(ctx, x, old) == nil
+	case err != nil:
+		intact = r.wrongProgram(ctx, swap.Member, swap.Before) == nil
+	}
+	if intact {
+		return swap.Before
+	}
+	r.show.Note("%s has been replaced or removed, so %s goes back to the copy %s", old, swap.Member, kept)
+	back := *swap.Before
+	back.Binary, back.Image, back.Package = kept.Binary, kept.Image, ""
+	return &back
+}
+
+// discardKept removes the copies that neither a member, which now has the given program, nor a rollback
+// of this run needs. A copy that stays only takes space.
+func (r *programs) discardKept(ctx context.Context, name string, now host.Program) {
+	keeper, ok := r.o.Hosts[name].(executor.Keeper)
+	if !ok {
+		return
+	}
+	needed := []host.Program{now}
+	if swap := r.firstSwap(name); r.p.Back == nil {
+		needed = append(needed, r.kept(swap), program(swap.Before))
+	}
+	if err := keeper.DiscardKept(ctx, needed...); err != nil {
+		r.show.Note("could not remove the copies of earlier programs of %s: %s", name, remote.OneLine(err))
+	}
+}
+
+// trial is a program on a member's host.
+type trial struct {
+	member  string
+	program plan.Target
+}
+
+// errWrongProgram is the error for a program that reports another version than the plan has for it.
+var errWrongProgram = errors.New("the plan expects")
+
+// try stages a program on a member's host, and returns its version.
+func (r *programs) try(ctx context.Context, name string, want plan.Target) (string, error) {
+	p := program(&want)
+	if p.Package != "" {
+		p.Binary = "" // that file is the installed version's
+	}
+	r.show.Waiting("checking that %s runs on the host of %s", p, name)
+	var is plan.Target
+	err := remote.Bounded(ctx, health.StageTimeout, func(ctx context.Context) error {
+		text, err := r.o.Hosts[name].Stage(ctx, p)
+		is.Version, is.Product, is.Theseus = plan.ReadVersion(text)
+		return err
+	})
+	if err != nil {
+		return "", err
+	}
+	if !is.Version.IsZero() && !matches(is, &want) {
+		return "", fmt.Errorf("%s is %s, but %w %s", p, is, errWrongProgram, want)
+	}
+	r.tried[trial{name, want}] = true
+	return is.Version.String(), nil
+}
+
+// wrongProgram returns an error if a program's name is known to mean another version by now. Staging demands
+// more than a start does, so its other failures are left to the checks before and after the start.
+func (r *programs) wrongProgram(ctx context.Context, name string, want *plan.Target) error {
+	if r.tried[trial{name, *want}] {
+		return nil
+	}
+	if _, err := r.try(ctx, name, *want); errors.Is(err, errWrongProgram) {
+		return err
+	}
+	return nil
+}
