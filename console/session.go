@@ -158,6 +158,8 @@ func (c *Console) login(ctx context.Context, user, password string) (*session, e
 		return nil, errors.New("authentication is off in this cluster: no login is needed")
 	case errors.Is(err, rpctypes.ErrAuthFailed) || remote.Denied(err):
 		return nil, errLogin
+	case remote.CauseOf(err).Unknown():
+		return nil, err
 	case err != nil:
 		return nil, fmt.Errorf("login needs a quorum, and the request failed: %s", remote.OneLine(err))
 	}

@@ -9,15 +9,15 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"theseus/internal/facts"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/diagnose"
+	"theseus/internal/ops/remote"
 )
 
 // connectGrace bounds how much of --command-timeout the first connection may use: the flag is
@@ -143,6 +143,5 @@ func (t attempt) leaderless(f connect.Forwarder) bool {
 	defer func() { _ = c.Close() }()
 	ctx, cancel := context.WithTimeout(context.Background(), diagnose.Limit)
 	defer cancel()
-	_, err = pb.NewKVClient(c.ActiveConnection()).Range(clientv3.WithRequireLeader(ctx), &pb.RangeRequest{Serializable: true})
-	return errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader)
+	return remote.CauseOf(remote.RequireLeader(ctx, c.ActiveConnection())) == facts.NoLeader
 }

@@ -3,11 +3,8 @@ package glance
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"strings"
-
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
@@ -66,14 +63,25 @@ func clusterOf(views []facts.Member) uint64 {
 	return 0
 }
 
-// blameLogin names a refused login as the cause at the members that asked for one.
+// blameLogin names a failed login as the cause at the members that asked for one.
 func blameLogin(views []facts.Member, login error) {
 	for i := range views {
-		if v := &views[i]; errors.Is(login, rpctypes.ErrAuthFailed) && v.Cause.Denied() {
-			remote.SetAdvice(v, facts.LoginRejected, remote.CannotLogIn+remote.OneLine(login),
-				"check the user name and the password")
+		switch v, cause := &views[i], remote.CauseOf(login); {
+		case !v.Cause.Denied():
+		case cause == facts.LoginRejected:
+			remote.SetAdvice(v, cause, remote.CannotLogIn+remote.OneLine(login), "check the user name and the password")
+		case cause == facts.LoginSlow && !hasNoLeader(v):
+			remote.SetErr(v, login)
 		}
 	}
+}
+
+// faults are the conditions that are shown instead of "does not answer".
+var faults = map[facts.Cause]string{
+	facts.PeerPort:     "not a client port",
+	facts.LookupFailed: "name lookup failed",
+	facts.ProxyFailed:  "proxy failed",
+	facts.LoginSlow:    "login timed out",
 }
 
 // withoutAdvice returns a member's Err without the next step that it may end with.

@@ -261,7 +261,7 @@ func (l *link) glance(ctx context.Context, m *facts.Member) (took time.Duration)
 		m.Err, m.Cause = remote.OneLine(refused.Err), remote.CauseOf(refused)
 		return 0
 	}
-	if errors.Is(err, remote.ErrSilent) {
+	if errors.Is(err, remote.ErrSilent) || remote.CauseOf(err) == facts.LookupFailed {
 		remote.SetErr(m, err)
 		return 0
 	}

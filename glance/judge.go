@@ -141,9 +141,7 @@ func (m *Member) account(f *facts.Member) {
 		m.Why, m.Next = withoutAdvice(f), f.Advice
 		m.nameTLSFault(f.Cause)
 	}
-	if f.Cause == facts.PeerPort {
-		m.Fault = "not a client port"
-	}
+	m.Fault = cmp.Or(faults[f.Cause], m.Fault)
 }
 
 // room is what there is to say of a member's alarms and of the room that is left to it.

@@ -85,7 +85,7 @@ func (s *scene) lostQuorum() bool {
 		if !m.Learner {
 			voters++
 		}
-		if !m.Learner && (m.Err == "" || s.connected(m.ID)) {
+		if !m.Learner && (m.Err == "" || m.Cause.Unknown() || s.connected(m.ID)) {
 			running++
 		}
 		// A learner never campaigns, so it goes on naming a leader that is gone.
@@ -116,7 +116,7 @@ func (s *scene) advise(c *Cluster) {
 	for i := range c.Members {
 		m, f := &c.Members[i], &s.members[i]
 		switch {
-		case m.Next == checkRunning && s.connected(f.ID):
+		case (m.Next == checkRunning || f.Cause == facts.LookupFailed) && s.connected(f.ID):
 			m.Fault, m.Why = string(Unreachable), m.Why+"; other members are connected to it, so it is running"
 			m.Next = "check its --advertise-client-urls and the route from this machine, or name a URL that works in --endpoints"
 		case m.Next == checkRunning && quorum && m.Name != m.Endpoint:

@@ -145,7 +145,8 @@ func (s *scene) name(id uint64) string {
 
 // serves reports whether a member answered at a view's URL, if only to refuse the request.
 func serves(v *facts.Member) bool {
-	return v.Err == "" || v.Cause.Denied() || v.Cause == facts.LoginWithheld || v.HealthCause == facts.Blocked
+	noLogin := v.Cause.Denied() || v.Cause == facts.LoginWithheld || v.Cause == facts.LoginSlow
+	return v.Err == "" || noLogin || v.HealthCause == facts.Blocked
 }
 
 // fault returns why a view's URL does not work, and what to do.

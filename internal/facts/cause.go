@@ -20,6 +20,8 @@ const (
 	OtherCluster      Cause = "other-cluster"  // the endpoint belongs to another cluster
 	NotStarted        Cause = "not-started"    // the member was added and has never run
 	ForwardBroken     Cause = "forward-broken" // the way through Kubernetes failed; the member may be well
+	LookupFailed      Cause = "lookup-failed"  // DNS gave no answer; a name that does not exist is Unreachable
+	ProxyFailed       Cause = "proxy-failed"   // the proxy in HTTPS_PROXY did not pass the connection on
 )
 
 // Failures to log in.
@@ -27,6 +29,7 @@ const (
 	LoginRequired Cause = "login-required" // there is no login, or it has ended or lacks the permission
 	LoginRejected Cause = "login-rejected" // the user name or the password is wrong
 	LoginWithheld Cause = "login-withheld" // the login was not sent, because the URL has no TLS
+	LoginSlow     Cause = "login-slow"     // the member responds and has a leader, but the login timed out
 )
 
 // Conditions that a member reports.
@@ -45,6 +48,11 @@ const Other Cause = "other"
 
 // Denied reports whether the member understood the request and refused it because of the login.
 func (c Cause) Denied() bool { return c == LoginRequired || c == LoginRejected }
+
+// Unknown reports whether the failure leaves the member's state unknown: it may be serving other clients.
+func (c Cause) Unknown() bool {
+	return c == ForwardBroken || c == LookupFailed || c == ProxyFailed || c == LoginSlow
+}
 
 // Expired reports whether a certificate has expired.
 func (c Cause) Expired() bool {

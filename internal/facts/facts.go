@@ -160,3 +160,6 @@ type V2Use struct {
 	Denied   bool    `json:"denied,omitempty"`   // the inventory's login may not read the keys
 	Err      string  `json:"err,omitempty"`      // why the keys could not be read
 }
+
+// AuthOn reports whether the member has authentication enabled.
+func (m Member) AuthOn() bool { return m.Auth || m.AuthByCertificate }

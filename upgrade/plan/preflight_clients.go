@@ -61,7 +61,7 @@ func recordAfter(f Facts, old version.Version) rules.Record {
 
 // clientNeeds returns what a member demands of its clients.
 func clientNeeds(m Member) (has rules.Needs) {
-	if m.Auth || m.AuthByCertificate {
+	if m.AuthOn() {
 		has |= rules.NeedsAuth
 	}
 	if !strings.HasPrefix(m.Endpoint, "https:") {

@@ -22,7 +22,7 @@ func (r *remarks) applyRules(f Facts, route []leg) {
 			releases = append(releases, m.Server)
 		}
 		// A client certificate of a root user hides that authentication is enabled.
-		auth = auth || m.Auth || running(m, "client-cert-auth") == "true"
+		auth = auth || m.AuthOn() || running(m, "client-cert-auth") == "true"
 	}
 	r.tooNew(releases, route)
 	r.withinRelease(releases)

@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
@@ -49,6 +50,9 @@ func (r *remarks) unasked(f Facts, m Member) (reported bool) {
 	case cause == facts.ForwardBroken:
 		r.addAs(finding.NoAnswer, review.Block, m.Name, "cannot be asked: "+m.Err,
 			"check that kubectl port-forward to its pod works")
+	case cause.Unknown(), cause == facts.NotForLearner:
+		why := strings.TrimSuffix(m.Err, "; "+m.Advice)
+		r.addAs(finding.NoAnswer, review.Block, m.Name, "cannot be asked: "+why, m.Advice)
 	default:
 		return false
 	}

@@ -53,7 +53,7 @@ func (r *remarks) v2(f Facts, route []leg) {
 		r.add(finding.V2Bytes, "", "", "")
 	}
 	for _, m := range f.answering() {
-		if m.Auth && m.V2.Open {
+		if m.AuthOn() && m.V2.Open {
 			r.add(finding.V2Open, m.Name, "", "")
 		}
 		on, set := v2Setting(m)

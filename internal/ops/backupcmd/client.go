@@ -2,7 +2,6 @@ package backupcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,13 +19,8 @@ import (
 // client connects to any of the given endpoints, or of all.
 func (c *call) client(ctx context.Context, endpoints ...string) (*clientv3.Client, error) {
 	cli, err := c.conn.CheckedClient(ctx, endpoints...)
-	_, unreachable := errors.AsType[*diagnose.Failure](err)
-	switch {
-	case remote.Denied(err):
+	if remote.Denied(err) {
 		return nil, fmt.Errorf("%w: check --user and --password-file, or auth in the inventory", err)
-	case !unreachable && errors.Is(err, context.DeadlineExceeded):
-		user := connect.DisplayName(c.conn.Login.User)
-		return nil, fmt.Errorf("log in as %s: %w: check that the cluster has a quorum", user, err)
 	}
 	return cli, err
 }

@@ -8,6 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
 )
 
@@ -46,7 +47,8 @@ func Confirm(ctx context.Context, m Member) (revision int64, err error) {
 		}
 		return ErrCannotRead
 	})
-	if err == nil || ctx.Err() != nil || remote.Denied(err) || errors.Is(err, ErrCannotRead) {
+	unasked := remote.Denied(err) || errors.Is(err, ErrCannotRead) || errors.As(err, new(*diagnose.Failure))
+	if err == nil || ctx.Err() != nil || unasked {
 		return revision, err
 	}
 	return 0, fmt.Errorf("%w: %w", ErrNoQuorum, err)

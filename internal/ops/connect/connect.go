@@ -8,6 +8,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"slices"
@@ -22,6 +23,7 @@ import (
 
 	"theseus/internal/drain"
 	"theseus/internal/ops/diagnose"
+	"theseus/internal/ops/remote"
 )
 
 const (
@@ -162,8 +164,16 @@ func (o Options) config(endpoints []string) (clientv3.Config, error) {
 		Logger:               zap.NewNop(), // failures are returned as errors
 	}
 	plain := slices.ContainsFunc(slices.Concat(endpoints, o.Endpoints), func(u string) bool { return !Secure(u) })
-	if r, ok := newReloading(conf, o.TLS.TrustedCAFile); ok && !plain {
+	r, reloads := newReloading(conf, o.TLS.TrustedCAFile)
+	if reloads && !plain {
 		cfg.DialOptions = append(cfg.DialOptions, grpc.WithTransportCredentials(r))
+	}
+	if o.Network == nil {
+		keepCause := remote.KeepCause(func(ctx context.Context) error {
+			ctx = diagnose.Through(ctx, DialOf(o.Forwarder))
+			return diagnose.IfAll(diagnose.Each(ctx, endpoints, r.current()), endpoints)
+		})
+		cfg.DialOptions = append(cfg.DialOptions, grpc.WithChainUnaryInterceptor(keepCause))
 	}
 	if o.Polling {
 		cfg.MaxUnaryRetries, cfg.MaxCallRecvMsgSize = pollRetries, pollResponseBytes
@@ -218,7 +228,11 @@ func (o Options) password(cfg clientv3.Config) (string, error) {
 func (o Options) logIn(cfg clientv3.Config, s *session) (*clientv3.Client, error) {
 	cfg.Username, cfg.Password = s.user, s.password
 	cfg.DialOptions = append(slices.Clone(cfg.DialOptions), grpc.WithChainUnaryInterceptor(s.intercept))
-	return o.connect(cfg)
+	c, err := o.connect(cfg)
+	if errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, remote.ErrSilent) { // no cause was found
+		err = fmt.Errorf("log in as %s: %w: check that the cluster has a quorum", DisplayName(s.user), err)
+	}
+	return c, err
 }
 
 func (o Options) connect(cfg clientv3.Config) (*clientv3.Client, error) {

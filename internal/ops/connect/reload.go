@@ -22,7 +22,7 @@ type reloading struct {
 // newReloading reports false if there is no file that can be read again.
 func newReloading(conf *tls.Config, caFile string) (reloading, bool) {
 	if conf == nil || caFile == "" || isPipe(caFile) {
-		return reloading{}, false
+		return reloading{conf: conf}, false
 	}
 	return reloading{credentials.NewTLS(conf), conf, caFile}, true
 }
@@ -30,6 +30,9 @@ func newReloading(conf *tls.Config, caFile string) (reloading, bool) {
 // current falls back on the first CAs while the file cannot be read.
 func (r reloading) current() *tls.Config {
 	conf := r.conf.Clone()
+	if r.caFile == "" {
+		return conf
+	}
 	if pool, err := textfile.CertPool(r.caFile); err == nil {
 		conf.RootCAs = pool
 	}

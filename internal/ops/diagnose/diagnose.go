@@ -1,8 +1,8 @@
 // Package diagnose finds out why a client cannot connect to a member.
 //
 // etcd's client retries a failed connection until the call times out, and then reports only
-// the timeout. This package repeats the steps of a connection one at a time (address, TCP,
-// TLS, HTTP/2) and names the first that fails. Those steps send no request and no password.
+// the timeout. This package repeats the steps of a connection one at a time (address, proxy, TCP,
+// TLS, HTTP/2) and names the first that fails. Those steps send the member no request and no password.
 //
 // [Certificates] and [Peer] probe a client port and a peer port for status displays.
 package diagnose
@@ -12,6 +12,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,9 +38,25 @@ type Failure struct {
 	Silent bool
 	// NoGRPC means that the server speaks only HTTP/1, as etcd 2.3 does.
 	NoGRPC bool
+	// Login means that the connection was made, and the login did not complete.
+	Login bool
+
+	refused bool
 }
 
-func (f *Failure) Error() string { return "cannot connect to " + f.Detail() }
+func (f *Failure) Error() string {
+	if f.Login {
+		return "cannot log in: " + f.Cause + "; " + f.Next
+	}
+	return "cannot connect to " + f.Detail()
+}
+
+// Definite reports whether a call is sure to fail. It is false for nil, for an endpoint that may only be
+// slow, and for one that can be asked over HTTP.
+func (f *Failure) Definite() bool { return f != nil && !f.Silent && !f.NoGRPC }
+
+// Down reports whether the failure is what a stopped or frozen member causes.
+func (f *Failure) Down() bool { return f.refused || f.Kind == facts.NoResponse }
 
 // Detail is the endpoint, the cause and the next step on one line.
 func (f *Failure) Detail() string { return f.Endpoint + ": " + f.Cause + "; " + f.Next }
@@ -51,7 +68,7 @@ func Endpoint(ctx context.Context, endpoint string, conf *tls.Config) *Failure {
 	defer cancel()
 	t, f := parse(endpoint, conf)
 	if f == nil {
-		f = t.probe(ctx)
+		f = t.probeThrough(ctx, proxyFor(ctx, t))
 	}
 	if f != nil {
 		f.Endpoint, f.Kind = endpoint, cmp.Or(f.Kind, facts.Unreachable)
@@ -60,29 +77,28 @@ func Endpoint(ctx context.Context, endpoint string, conf *tls.Config) *Failure {
 }
 
 // Each diagnoses the endpoints at the same time and returns the failures, in their order.
-func Each(ctx context.Context, endpoints []string, conf *tls.Config) (failures []*Failure) {
+func Each(ctx context.Context, endpoints []string, conf *tls.Config) []*Failure {
 	found := make([]*Failure, len(endpoints))
 	var wg sync.WaitGroup
 	for i, e := range endpoints {
 		wg.Go(func() { found[i] = Endpoint(ctx, e, conf) })
 	}
 	wg.Wait()
-	for _, f := range found {
-		if f != nil {
-			failures = append(failures, f)
-		}
-	}
-	return failures
+	return slices.DeleteFunc(found, func(f *Failure) bool { return f == nil })
 }
 
 // Check returns an error if every endpoint fails for a definite reason. It suits a check
 // before the first call: an endpoint that is only slow passes, and so does one that has no gRPC.
 func Check(ctx context.Context, endpoints []string, conf *tls.Config) error {
+	failures := slices.DeleteFunc(Each(ctx, endpoints, conf), func(f *Failure) bool { return !f.Definite() })
+	return IfAll(failures, endpoints)
+}
+
+// IfAll joins the failures if there is one for every endpoint, and returns nil otherwise.
+func IfAll(failures []*Failure, endpoints []string) error {
 	var errs []error
-	for _, f := range Each(ctx, endpoints, conf) {
-		if !f.Silent && !f.NoGRPC {
-			errs = append(errs, f)
-		}
+	for _, f := range failures {
+		errs = append(errs, f)
 	}
 	if len(errs) < len(endpoints) {
 		return nil

@@ -35,7 +35,7 @@ func Peer(ctx context.Context, peerURL string) (p PeerPort) {
 	}
 	conn, done, err := t.dial(ctx)
 	if err != nil {
-		return PeerPort{Cause: dialFailure(err).Cause, Refused: errors.Is(err, syscall.ECONNREFUSED)}
+		return PeerPort{Cause: DialFailure(err).Cause, Refused: errors.Is(err, syscall.ECONNREFUSED)}
 	}
 	defer done()
 	p.Local = isLocal(conn)

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"net/url"
 	"path"
 	"strings"
@@ -57,14 +56,9 @@ func parse(endpoint string, conf *tls.Config) (target, *Failure) {
 }
 
 func (t target) probe(ctx context.Context) *Failure {
-	if proxy := t.proxy(); proxy != nil && ctx.Value(dialKey{}) == nil {
-		return &Failure{Kind: facts.NoResponse,
-			Cause: "no response through the proxy " + proxy.Redacted() + ", which HTTPS_PROXY names",
-			Next:  "add " + t.name + " to NO_PROXY, or check the proxy", Silent: true}
-	}
 	conn, done, err := t.dial(ctx)
 	if err != nil {
-		return dialFailure(err)
+		return DialFailure(err)
 	}
 	defer done()
 	if t.tls != nil {
@@ -76,15 +70,6 @@ func (t target) probe(ctx context.Context) *Failure {
 			Next: "use an https:// endpoint, and give the CA certificate that signed the server's"}
 	}
 	return greetFailure(err)
-}
-
-// proxy returns the HTTP proxy that gRPC would connect through, or nil.
-func (t target) proxy() *url.URL {
-	if t.network != "tcp" {
-		return nil
-	}
-	proxy, _ := http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: "https", Host: t.address}}) // nil if the variable is invalid
-	return proxy
 }
 
 // dial returns a connection whose reads and writes end with ctx.
@@ -102,20 +87,26 @@ func timedOut(err error) bool {
 	return errors.Is(err, net.ErrClosed) || errors.Is(err, context.Canceled) || errors.As(err, &timeout) && timeout.Timeout()
 }
 
-func dialFailure(err error) *Failure {
+// DialFailure explains the error of a dial.
+func DialFailure(err error) *Failure {
+	f := &Failure{Kind: facts.Unreachable, Cause: err.Error(), Next: "check the address and the route to it"}
 	var dns *net.DNSError
 	switch broken := forwardFailure(err); {
 	case broken != nil:
 		return broken
 	case errors.As(err, &dns):
-		return &Failure{Cause: "the host name cannot be resolved (" + dns.Error() + ")", Next: "check the name and this machine's DNS", Silent: !dns.IsNotFound}
+		f.Cause, f.Next = "the host name cannot be resolved ("+dns.Error()+")", "check the name and this machine's DNS"
+		if !dns.IsNotFound {
+			f.Kind, f.Silent = facts.LookupFailed, true
+		}
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return &Failure{Cause: "connection refused", Next: "check that the member is running and listens on this address"}
+		f.Cause, f.Next = "connection refused", "check that the member is running and listens on this address"
+		f.refused = true
 	case timedOut(err):
-		return &Failure{Kind: facts.NoResponse, Cause: "the host does not respond",
-			Next: "check the address, the route and any firewall", Silent: true}
+		f.Cause, f.Next = "the host does not respond", "check the address, the route and any firewall"
+		f.Kind, f.Silent = facts.NoResponse, true
 	}
-	return &Failure{Cause: err.Error(), Next: "check the address and the route to it"}
+	return f
 }
 
 // preface is how an HTTP/2 client begins: the fixed text and an empty SETTINGS frame.

@@ -74,10 +74,8 @@ func connectionCause(err error) facts.Cause {
 		return facts.TLSMismatch
 	case !network, op.Op == "remote error": // the kind of a TLS alert is only in its text
 		return ""
-	case op.Timeout():
-		return facts.NoResponse
 	}
-	return facts.Unreachable
+	return diagnose.DialFailure(op).Kind
 }
 
 // textCause classifies what exists only as text: the messages of a server that are not in etcd's
@@ -124,8 +122,21 @@ func ParseReason(reason string) (cause facts.Cause, detail string) {
 	return CauseOf(errors.New(strings.TrimPrefix(reason, "RANGE ERROR:"))), reason
 }
 
-// SetErr records why a member did not answer.
-func SetErr(m *facts.Member, err error) { m.Err, m.Cause, m.Advice = OneLine(err), CauseOf(err), "" }
+// SetErr records why a member did not answer. It gives no advice for one that seems to be down, because
+// that depends on the command.
+func SetErr(m *facts.Member, err error) {
+	m.Err, m.Cause, m.Advice = OneLine(err), CauseOf(err), ""
+	switch f, diagnosed := errors.AsType[*diagnose.Failure](err); {
+	case !diagnosed:
+	case f.Down():
+		m.Err = f.Cause
+	case f.Login:
+		SetAdvice(m, f.Kind, CannotLogIn+f.Cause, f.Next)
+	default:
+		SetAdvice(m, f.Kind, CannotConnect+f.Cause, f.Next)
+		m.ExpiredAt = f.ExpiredAt
+	}
+}
 
 // SetAdvice records why a member did not answer, and what to do about it.
 func SetAdvice(m *facts.Member, cause facts.Cause, why, next string) {
@@ -141,7 +152,7 @@ func SetUnhealthy(m *facts.Member, err error) {
 // be made with the TLS settings of c, and reports whether it did. A member without gRPC passes.
 func Diagnose(ctx context.Context, c *http.Client, m *facts.Member) bool {
 	f := Connect(ctx, c, m.Endpoint)
-	if f == nil || f.Silent || f.NoGRPC {
+	if !f.Definite() {
 		return false
 	}
 	SetAdvice(m, f.Kind, CannotConnect+f.Cause, f.Next)

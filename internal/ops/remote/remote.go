@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/status"
+
+	"theseus/internal/ops/diagnose"
 )
 
 // ErrSilent is the end of a question that was not answered in time.
@@ -19,10 +21,14 @@ func Bounded(ctx context.Context, limit time.Duration, f func(ctx context.Contex
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w within %s", ErrSilent, limit))
 	defer cancel()
 	err := f(ctx)
-	if err != nil && ctx.Err() != nil {
-		return context.Cause(ctx)
+	switch cause := context.Cause(ctx); {
+	case err == nil, cause == nil:
+		return err
+	case errors.Is(cause, ErrSilent) && errors.As(err, new(*diagnose.Failure)):
+		return timeout{err}
+	default:
+		return cause
 	}
-	return err
 }
 
 // OneLine is what an error says, without the frame that gRPC puts around it.

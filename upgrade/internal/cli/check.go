@@ -172,7 +172,7 @@ var columns = []struct {
 	}},
 	{"writes/s", false, func(_ plan.Facts, m plan.Member) string { return fmt.Sprint(math.Round(m.WriteRate)) }},
 	{"v2 API", false, v2Cell},
-	{"auth", false, func(_ plan.Facts, m plan.Member) string { return yes(m.Auth) }},
+	{"auth", false, func(_ plan.Facts, m plan.Member) string { return yes(m.AuthOn()) }},
 	{"clock offset", false, func(_ plan.Facts, m plan.Member) string { return m.ClockOffset.String() }},
 	{"client cert expires", true, func(_ plan.Facts, m plan.Member) string { return dateOf(m.ClientCert) }},
 	{"peer cert expires", true, func(_ plan.Facts, m plan.Member) string { return dateOf(m.PeerCert) }},

@@ -36,6 +36,7 @@ type gatherer struct {
 type asker struct {
 	glance.Asker // with the login; without a client where none could be made
 	inv          *inventory.Inventory
+	loginErr     error // why the client is anonymous
 }
 
 // Gather asks every member for itself, over the wire and at its host, and changes
@@ -101,38 +102,28 @@ func (g *gatherer) open() error {
 	}
 	rejected := make([]*inventory.LoginError, len(g.ask))
 	g.each(func(i int, m *plan.Member) {
-		if err := g.reach(m.Endpoint); err != nil {
-			remote.SetErr(m, err)
+		if g.etcd2 {
 			return
 		}
-		if g.etcd2 || remote.Diagnose(context.Background(), g.http, m) {
+		if f := remote.Connect(context.Background(), g.http, m.Endpoint); f.Definite() {
+			remote.SetErr(m, f)
 			return
 		}
 		c, err := g.inv.Client(m.Endpoint)
-		if err != nil && g.facts.Login { // without quorum nobody can log in; much is told without
+		// Without a quorum nobody can log in, but a member may report its status to anyone.
+		if err != nil && g.facts.Login && !remote.CauseOf(err).Unknown() {
 			errors.As(err, &rejected[i])
+			g.ask[i].loginErr = err
 			c, err = g.inv.ClientAs("", "", []string{m.Endpoint})
 		}
 		if err != nil {
 			remote.SetErr(m, err)
 			return
 		}
-		g.ask[i] = asker{glance.Asker{Client: c, HTTP: g.http}, g.inv}
+		g.ask[i].Client, g.ask[i].HTTP, g.ask[i].inv = c, g.http, g.inv
 	})
 	if err := cmp.Or(rejected...); err != nil {
 		g.facts.LoginErr = err.Error()
-	}
-	return nil
-}
-
-// reach is Reach over the inventory's network.
-func (g *gatherer) reach(endpoint string) error {
-	network, ok := g.http.Transport.(remote.Connector)
-	if !ok {
-		return Reach(remote.Like(context.Background(), g.http), endpoint)
-	}
-	if failure := network.Connect(context.Background(), endpoint); failure != nil {
-		return failure
 	}
 	return nil
 }

@@ -34,6 +34,9 @@ type question = func(ctx context.Context, m *plan.Member) error
 // member asks one member about itself.
 func (a asker) member(ctx context.Context, m *plan.Member) {
 	if a.About(ctx, health.AskTimeout, m); m.Err != "" {
+		if m.Cause.Denied() && a.loginErr != nil {
+			remote.SetErr(m, a.loginErr)
+		}
 		return
 	}
 	try := func(ask question) error {
@@ -83,7 +86,7 @@ func (a asker) authed(ctx context.Context, m *plan.Member) error {
 	if m.Auth = remote.Denied(err); m.Auth {
 		return nil
 	}
-	if err != nil || a.inv.TLS.Cert == "" || m.Theseus != "" || m.Server.Less(version.V3_2) {
+	if err != nil || a.inv.TLS.Cert == "" || m.Server.Less(version.V3_2) {
 		return err
 	}
 	// The certificate may have logged the client in. A login as nobody fails either way, and says how.

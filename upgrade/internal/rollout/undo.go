@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"theseus/glance"
-	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
@@ -278,7 +277,7 @@ func (u *undoer) failsToServe(ctx context.Context, failed *stepFailed) bool {
 	views := u.check.Observe(ctx)
 	_, led := glance.Leader(views)
 	v := health.Named(views, failed.Step.Member)
-	return led && v.Cause != facts.ForwardBroken && (v.Err != "" || v.Leader == 0)
+	return led && !v.Cause.Unknown() && (v.Err != "" || v.Leader == 0)
 }
 
 // otherProgram returns the steps that reverse a swap of a way back. A rollback never passes the point
