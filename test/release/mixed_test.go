@@ -18,9 +18,8 @@ import (
 // recordedHost is the peer address that record.sh gave to member m1, m2, m3 or m4.
 func recordedHost(m *cluster.Member) string { return "127.0.91.1" + m.Name[1:] }
 
-// recordedCluster returns the members of the recorded mixed cluster, stopped. They find each
-// other only at their recorded peer URLs, so it waits until no other test uses those.
-func recordedCluster(t *testing.T, dir string) []*cluster.Member {
+// reserveRecordedAddresses waits until no other test uses the addresses and paths in the recordings.
+func reserveRecordedAddresses(t *testing.T) {
 	t.Helper()
 	if err := cluster.Eventually(t, func(context.Context) error {
 		lock, err := net.ListenPacket("udp", "127.0.91.11:2379")
@@ -31,6 +30,12 @@ func recordedCluster(t *testing.T, dir string) []*cluster.Member {
 	}); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// recordedCluster returns the members of the recorded mixed cluster, stopped. They find each
+// other only at their recorded peer URLs.
+func recordedCluster(t *testing.T, dir string) []*cluster.Member {
+	t.Helper()
 	members := cluster.Prepare(t, cluster.Options{Size: 4}).Members
 	var initial []string
 	for i, m := range members {

@@ -121,4 +121,28 @@ if ./theseus cluster --help >/dev/null 2>&1; then # since 0.3.0
 	recorded+=(m[1-4] m[1-4].birth mixed add.json rules.txt)
 fi
 
+# A created cluster with a CA rotation half done, and the journal and lock of a restart that was killed.
+if ./theseus cluster --help 2>&1 | grep -q create; then # since 0.4.0
+	created=/tmp/theseus-release-created
+	mkdir $created
+	cp theseus $created
+	ln -s $created/data-local/m1/pid created.pid
+	cd $created
+	export THESEUS_INVENTORY=cluster.yaml
+	./theseus cluster create --local 1 --port 9179 -f cluster.yaml --yes
+	./theseus ctl put created 1
+	./theseus cluster tls renew --valid-for 86400h --yes
+	./theseus cluster tls rotate-ca client --valid-for 86400h --yes
+	./theseus cluster restart --set snapshot-count=777 --yes &
+	until grep -q '"done".*stop' upgrade-local/cluster/journal.jsonl; do kill -0 $!; done
+	kill -9 $!
+	wait $! || true
+	if grep -q '"intent".*start' upgrade-local/cluster/journal.jsonl; then exit 1; fi # killed too late
+	find /dev/shm -name 'theseus-*.lock' -lname "*$created*" -printf '%p %l\n' -delete >"$work/lock.txt"
+	rm -f theseus data-local/m1/{log,pid}
+	cd "$work"
+	mv $created created
+	recorded+=(created lock.txt)
+fi
+
 tar --sparse --sort=name --owner=0 --group=0 --numeric-owner -c "${recorded[@]}" | gzip -9n >"$out"

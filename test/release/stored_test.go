@@ -32,7 +32,11 @@ func TestStored(t *testing.T) {
 			checkJournal(t, dir, m)
 			checkArchive(t, dir, release)
 			if release.AtLeast(version.V(0, 3, 0)) {
+				reserveRecordedAddresses(t)
 				checkMixedCluster(t, dir)
+			}
+			if release.AtLeast(version.V(0, 4, 0)) {
+				checkCreatedCluster(t, dir)
 			}
 		})
 	}

@@ -15,8 +15,8 @@ import (
 	"theseus/version"
 )
 
-// lastReleaseCommit is the commit of the newest released version in the changelog.
-const lastReleaseCommit = "3495c90"
+// commits has the commit of each release.
+var commits = map[string]string{"0.1.0": "01dbe2d", "0.2.0": "1e57e85", "0.3.0": "ae46205", "0.4.0": "3495c90"}
 
 // headings returns the version headings of the changelog, newest first.
 func headings(t *testing.T) (all []string) {
@@ -65,18 +65,19 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// lastRelease returns the binary of the last release.
-func lastRelease(t *testing.T) cluster.Binary {
+// releaseBinary returns the binary of a release.
+func releaseBinary(t *testing.T, release version.Version) cluster.Binary {
 	t.Helper()
 	b := cluster.Theseus(t)
-	if b.Path = os.Getenv("THESEUS_LAST_RELEASE"); b.Path != "" {
+	if dir := os.Getenv("THESEUS_RELEASE_DIR"); dir != "" {
+		b.Path = filepath.Join(dir, "theseus-"+release.String())
 		return b
 	}
 	if os.Getenv("THESEUS_FULL") == "" {
-		t.Skip("builds the last release; set THESEUS_FULL=1")
+		t.Skip("builds a release; set THESEUS_FULL=1")
 	}
 	dir := t.TempDir()
-	run(t, cluster.Root(), "git", "archive", "-o", filepath.Join(dir, "source.tar"), lastReleaseCommit)
+	run(t, cluster.Root(), "git", "archive", "-o", filepath.Join(dir, "source.tar"), commits[release.String()])
 	run(t, dir, "tar", "-xf", "source.tar")
 	b.Path = filepath.Join(dir, "theseus")
 	run(t, dir, "env", "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-o", b.Path, "./cmd/theseus")
@@ -84,7 +85,7 @@ func lastRelease(t *testing.T) cluster.Binary {
 }
 
 func TestUpgradeFromLastRelease(t *testing.T) {
-	c := cluster.New(t, cluster.Options{Size: 3, Binary: lastRelease(t)})
+	c := cluster.New(t, cluster.Options{Size: 3, Binary: releaseBinary(t, released(t)[0])})
 	dir, theseus := t.TempDir(), cluster.Theseus(t).Path
 	run(t, dir, theseus, "ctl", "--endpoints", c.Endpoints()[0], "put", "a", "1")
 	inventory := fmt.Sprintf("cluster: c\nbackup: {archive: %q}\ntarget: {binary: %q}\nmembers:\n",
@@ -110,12 +111,11 @@ func TestUpgradeFromLastRelease(t *testing.T) {
 func inventoryEntry(t *testing.T, dir string, m *cluster.Member) string {
 	t.Helper()
 	pidFile := filepath.Join(dir, m.Name+".pid")
-	write(t, pidFile, strconv.Itoa(m.PID()))
+	own := strconv.Itoa(m.PID())
+	write(t, pidFile, own)
 	t.Cleanup(func() {
-		text, _ := os.ReadFile(pidFile) // it is gone if a command stopped the member
-		first, _, _ := strings.Cut(string(text), "\n")
-		if pid, err := strconv.Atoi(first); err == nil && pid != m.PID() {
-			_ = syscall.Kill(pid, syscall.SIGKILL)
+		if text, _ := os.ReadFile(pidFile); string(text) != own {
+			killStarted(pidFile)
 		}
 	})
 	command := strconv.Quote(m.Binary.Path)
@@ -124,4 +124,13 @@ func inventoryEntry(t *testing.T, dir string, m *cluster.Member) string {
 	}
 	return fmt.Sprintf("  - {name: %s, endpoint: %q, host: {kind: process, dir: %q, pidFile: %q, command: [%s]}}\n",
 		m.Name, m.ClientURL(), dir, pidFile, command)
+}
+
+// killStarted kills the process that a command has started, if there is one.
+func killStarted(pidFile string) {
+	text, _ := os.ReadFile(pidFile) // it is gone if a command stopped the member
+	first, _, _ := strings.Cut(string(text), "\n")
+	if pid, err := strconv.Atoi(first); err == nil && pid > 0 {
+		_ = syscall.Kill(pid, syscall.SIGKILL)
+	}
 }

@@ -1,0 +1,59 @@
+package release
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"theseus/test/cluster"
+)
+
+// createdDir is where record.sh ran `cluster create`. The inventory and the lock depend on that path.
+const createdDir = "/tmp/theseus-release-created"
+
+// checkCreatedCluster takes over a cluster that the release created. The release left a rotation of the
+// client CA half done, and was then killed in `cluster restart --set`, while it held the cluster's lock.
+// The caller has reserved the recorded addresses.
+func checkCreatedCluster(t *testing.T, dir string) {
+	t.Helper()
+	link, holder, _ := strings.Cut(strings.TrimSpace(read(t, dir, "lock.txt")), " ")
+	run(t, dir, "rm", "-rf", createdDir, link)
+	t.Cleanup(func() {
+		killStarted(filepath.Join(createdDir, "data-local", "m1", "pid"))
+		_, _ = os.RemoveAll(createdDir), os.Remove(link)
+	})
+	run(t, dir, "mv", "-T", "created", createdDir)
+	binary := cluster.Theseus(t).Path
+	run(t, createdDir, "ln", "-s", binary, "theseus")
+	run(t, dir, "ln", "-s", holder, link)
+	theseus := func(line string) string {
+		t.Helper()
+		return run(t, createdDir, binary, strings.Fields(line+" -f cluster.yaml")...)
+	}
+
+	other := filepath.Join(createdDir, "other.yaml")
+	write(t, other, read(t, createdDir, "cluster.yaml")+"state: other\n")
+	out, err := exec.CommandContext(t.Context(), binary, "cluster", "start", "--yes", "-f", other).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "cluster restart") {
+		t.Fatalf("the lock did not stop another operator: %v\n%s", err, out)
+	}
+	theseus("cluster restart --set snapshot-count=777 --yes")
+	if _, err := os.Lstat(link); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the lock was not released: %v", err)
+	}
+	if !strings.Contains(read(t, createdDir, "cluster.yaml"), "snapshot-count=777") {
+		t.Error("the restart did not keep its setting")
+	}
+
+	next := read(t, createdDir, "pki-local", "next-client-ca.crt")
+	theseus("cluster tls rotate-ca client --clients-ready --yes")
+	if read(t, createdDir, "data-local", "m1", "pki", "client-ca.crt") != next {
+		t.Error("the member does not trust exactly the CA of the recorded rotation")
+	}
+	if got := theseus("ctl get created --print-value-only --user root --password-file root-local.password"); got != "1\n" {
+		t.Errorf("root read %q", got)
+	}
+}
