@@ -57,6 +57,12 @@ func TestOpenValueNeverBlocks(t *testing.T) {
 		{"a.env", "ETCD_FORCE_NEW_CLUSTER=${FORCE}", "1 warn FORCE-NEW"},
 		{"a.service.j2", "[Service]\nEnvironment=ETCD_NAME={{ a }}\nExecStart=/bin/etcd --name a", "warn FLAG-TWICE"},
 		{"a.service.j2", "[Service]\nExecStart=/bin/etcd --name {{ a }} --force-new-cluster", "block FORCE-NEW"},
+		{"a.yml", "- hosts: etcd\n  tasks:\n  - service: name=etcd state=restarted\n    throttle: '{{ n }}'",
+			"warn PARALLEL, !block"},
+		{"a.yml", "- hosts: etcd\n  tasks:\n  - service: name=etcd state=restarted\n    run_once: '{{ once }}'",
+			"warn PARALLEL, !block"},
+		{"a.yml", "- hosts: etcd\n  throttle: '{{ n }}'\n  tasks:\n  - service: name=etcd state=restarted",
+			"warn PARALLEL, !block"},
 		{"a.yml", "- hosts: etcd\n  serial: '{{ n }}'\n  tasks:\n  - service: name=etcd state=restarted", "warn PARALLEL, !block"},
 	})
 }

@@ -98,11 +98,20 @@ func (t *tasks) single(item input.Node) bool {
 	return false
 }
 
+// mayBeSingle reports whether a variable decides on how many hosts item runs at a time.
+func mayBeSingle(item input.Node) bool {
+	return !input.Known(item.At("throttle").Text()) || !input.Known(item.At("run_once").Text())
+}
+
 // limit applies what single says of item to the tasks below it, until the result is called.
 func (t *tasks) limit(item input.Node) (restore func()) {
 	on := t.on
 	if t.single(item) {
 		t.on = nil
+	} else if len(on) > 0 && on[0].Parallel && mayBeSingle(item) {
+		loop := *on[0]
+		loop.Unsure = true
+		t.on = []*shell.Loop{&loop}
 	}
 	return func() { t.on = on }
 }
@@ -117,6 +126,7 @@ func (t *tasks) play(p input.Node) {
 		unsure := (!input.Known(hosts) || hostName().MatchString(hosts)) && serial.Node == nil
 		t.on = []*shell.Loop{{Line: p.StartLine(), Hosts: true, Unsure: unsure || !input.Known(input.Texts(serial.Words())), Parallel: serial.Node == nil || len(serial.Words()) > 0 && serial.Words()[0].Text != "1"}}
 	}
+	t.limit(p) // its tasks inherit throttle
 	for _, part := range []string{"pre_tasks", "roles", "tasks", "post_tasks", "handlers"} {
 		t.last = part == "handlers"
 		for _, item := range p.At(part).List() {
