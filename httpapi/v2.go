@@ -60,6 +60,9 @@ type v2Server interface {
 // v2Listings is how many responses with a whole subtree are built at a time. Others wait.
 const v2Listings = 2
 
+// maxV2BodyBytes is net/http's limit for a form, and therefore etcd's for a v2 write.
+const maxV2BodyBytes = 10 << 20
+
 // v2 serves etcd's v2 API.
 type v2 struct {
 	V2
@@ -68,7 +71,6 @@ type v2 struct {
 	self, started string // this member's name, and since when it serves
 	clusterID     []string
 	certAuth      bool
-	largest       int // of a request body
 
 	shares    *shares
 	listings  chan struct{}
@@ -79,11 +81,10 @@ type v2 struct {
 
 // withV2 serves the paths below /v2/ while the API is on, and passes all else to next.
 func (o Options) withV2(next http.Handler, s *shares) http.Handler {
-	const percentEncoded = 3
 	v := &v2{
 		V2: o.V2, self: o.Name, started: time.Now().UTC().Format(time.RFC3339Nano), clusterID: []string{hex(o.V2.Header().ClusterId)},
-		certAuth: o.ClientCertAuth, largest: percentEncoded*o.MaxRequestBytes + largeWrite,
-		shares: s, listings: make(chan struct{}, v2Listings), metrics: newV2Metrics(o.Registerer),
+		certAuth: o.ClientCertAuth,
+		shares:   s, listings: make(chan struct{}, v2Listings), metrics: newV2Metrics(o.Registerer),
 	}
 	v.server, _ = o.V2.(v2Server)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -105,7 +106,7 @@ func (v *v2) route(w http.ResponseWriter, r *http.Request) bool {
 		return true
 	}
 	if r.ContentLength < 0 || r.ContentLength > largeWrite {
-		b := &body{ReadCloser: r.Body, s: v.shares, largest: v.largest, late: http.NewResponseController(w).SetReadDeadline}
+		b := &body{ReadCloser: r.Body, s: v.shares, largest: maxV2BodyBytes, late: http.NewResponseController(w).SetReadDeadline}
 		defer b.end()
 		r.Body = b
 	}

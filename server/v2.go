@@ -9,6 +9,7 @@ import (
 	"theseus/node"
 	"theseus/replica"
 	"theseus/tenure"
+	"theseus/wal"
 )
 
 type (
@@ -29,6 +30,10 @@ const (
 	V2Off = v2service.Off
 )
 
+// maxV2EntryBytes leaves room for the framing of a WAL record. As in etcd, --max-request-bytes does not
+// apply to v2 requests.
+const maxV2EntryBytes = wal.MaxRecordBytes - 128
+
 // V2 is for the listener that serves the v2 API.
 func (s *Server) V2() V2 { return s.v2.V2() }
 
@@ -37,7 +42,7 @@ func (s *proposer) proposeV2Request(ctx context.Context, r *api.LegacyRequest) O
 	const fixedBytes = 96 // the tags and numbers of a request
 	r.ID = s.ids.Next()
 	data := r.Append(api.Buffer(len(r.Path) + len(r.Val) + len(r.PrevValue) + fixedBytes))
-	if len(data) > int(s.o.MaxRequestBytes) {
+	if len(data) > maxV2EntryBytes {
 		return Outcome{Err: api.ErrRequestTooLarge}
 	}
 	c := newCall()

@@ -342,15 +342,15 @@ func TestV2Members(t *testing.T) {
 // TestV2Limits: oversized requests and a full store are refused, and so is whoever lacks a permission.
 func TestV2Limits(t *testing.T) {
 	t.Parallel()
-	m := v2Cluster(t, cluster.Options{Args: []string{"--enable-v2", "--max-request-bytes", "400000", "--quota-backend-bytes", "1000000", "--bcrypt-cost", "4"}}).Members[0]
+	m := v2Cluster(t, cluster.Options{Args: []string{"--enable-v2", "--max-request-bytes", "100000", "--quota-backend-bytes", "1000000", "--bcrypt-cost", "4"}}).Members[0]
 	put := func(status int, key string, bytes int) {
 		t.Helper()
 		v2Want(t, m, status, v2Call{method: "PUT", path: "/v2/keys" + key, body: "value=" + strings.Repeat("v", bytes)})
 	}
-	put(http.StatusRequestEntityTooLarge, "/a", 400_000)
-	put(http.StatusRequestEntityTooLarge, "/a", 1_300_000)
+	put(http.StatusRequestEntityTooLarge, "/a", 10<<20)
+	put(http.StatusCreated, "/a", 900_000) // --max-request-bytes does not apply
 	put(http.StatusBadRequest, strings.Repeat("/d", 300), 1)
-	put(http.StatusCreated, "/a", 390_000)
+	put(http.StatusOK, "/a", 390_000)
 	put(http.StatusCreated, "/b", 390_000)
 	put(http.StatusInsufficientStorage, "/c", 390_000)
 	put(http.StatusOK, "/b", 1)
