@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"theseus/internal/facts"
+	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
 )
 
@@ -259,9 +260,12 @@ func (l *link) glance(ctx context.Context, m *facts.Member) (took time.Duration)
 	err := remote.Bounded(ctx, lookLimit, func(ctx context.Context) error { return a.Versions(ctx, m) })
 	if refused := new(net.OpError); errors.As(err, &refused) && refused.Op == "dial" {
 		m.Err, m.Cause = remote.OneLine(refused.Err), remote.CauseOf(refused)
+		if m.Cause == facts.LookupFailed {
+			remote.SetErr(m, diagnose.DialFailure(refused))
+		}
 		return 0
 	}
-	if errors.Is(err, remote.ErrSilent) || remote.CauseOf(err) == facts.LookupFailed {
+	if errors.Is(err, remote.ErrSilent) {
 		remote.SetErr(m, err)
 		return 0
 	}

@@ -27,7 +27,8 @@ func (p *Process) dial(ctx context.Context, url, method string, f func(*Server) 
 		case h == nil || h.refuses() || h.closedAt(url):
 			return errRefused
 		case !h.responds():
-			if trace := httptrace.ContextClientTrace(ctx); trace != nil && !h.Down && !h.ClientBlocked {
+			trace := httptrace.ContextClientTrace(ctx)
+			if trace != nil && trace.ConnectDone != nil && !h.Down && !h.ClientBlocked {
 				trace.ConnectDone("tcp", url, nil)
 			}
 			return errWait

@@ -32,15 +32,15 @@ func KeepCause(unconnected func(context.Context) error) grpc.UnaryClientIntercep
 		if !limited {
 			return invoke(ctx, method, req, reply, conn, opts...)
 		}
-		var cause error
+		var noConnection, noLogin error
 		limit, searched := time.Until(deadline), make(chan struct{})
 		searching, cancel := context.WithCancel(ctx)
 		search := time.AfterFunc(limit-min(diagnose.Limit, limit/2), func() {
 			defer close(searched)
 			if conn.GetState() != connectivity.Ready {
-				cause = unconnected(searching)
+				noConnection = unconnected(searching)
 			} else if method == pb.Auth_Authenticate_FullMethodName {
-				cause = stalledLogin(searching, conn, limit)
+				noLogin = stalledLogin(searching, conn, limit)
 			}
 		})
 		err := invoke(ctx, method, req, reply, conn, opts...)
@@ -48,8 +48,12 @@ func KeepCause(unconnected func(context.Context) error) grpc.UnaryClientIntercep
 		if !search.Stop() {
 			<-searched
 		}
-		if cause != nil && status.Code(err) == codes.DeadlineExceeded {
-			return timeout{cause}
+		switch {
+		case status.Code(err) != codes.DeadlineExceeded:
+		case noLogin != nil:
+			return timeout{noLogin}
+		case noConnection != nil && conn.GetState() != connectivity.Ready:
+			return timeout{noConnection}
 		}
 		return err
 	}
