@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"google.golang.org/grpc/grpclog"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/connect"
 	"theseus/internal/textfile"
 	"theseus/printer"
@@ -191,7 +192,7 @@ func (a *app) clusterEndpoints(ctx context.Context, c *clientv3.Client, all bool
 	}
 	var urls []string
 	for _, m := range members.Members {
-		urls = append(urls, m.ClientURLs...)
+		urls = append(urls, memberurl.All(m.ClientURLs)...)
 	}
 	a.tried.addMembers(urls)
 	return urls, nil

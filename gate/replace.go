@@ -16,6 +16,7 @@ import (
 	"theseus/birth"
 	"theseus/internal/etcderr"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/peerversion"
 	"theseus/member"
 	"theseus/opening"
@@ -180,7 +181,7 @@ func (g *Gate) mayReplace(ctx context.Context, l *birth.Loss) error {
 func (g *Gate) dialOthers(l *birth.Loss) (*clientv3.Client, error) {
 	var eps []string
 	for _, m := range l.Others() {
-		eps = append(eps, m.ClientURLs...)
+		eps = append(eps, memberurl.All(m.ClientURLs)...)
 	}
 	if len(eps) == 0 {
 		return nil, errors.New("no other member has a client URL")

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/peerversion"
 	"theseus/member"
 	"theseus/peer"
@@ -131,6 +132,7 @@ func SameURLs(ctx context.Context, a, b []string) bool {
 	if len(a) != len(b) {
 		return false
 	}
+	a, b = memberurl.All(a), memberurl.All(b)
 	if slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b))) {
 		return true
 	}

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/vfs"
 	"theseus/member"
 	"theseus/node"
@@ -93,7 +94,8 @@ func (o *Opener) checkForce(ctx context.Context, x *Opened) error {
 // runsElsewhere reports whether a running member responds at a URL that it lists for self.
 func runsElsewhere(self uint64, seen map[string]sighting) bool {
 	for url, s := range seen {
-		if i := indexOf(s.members, self); i >= 0 && slices.Contains(s.members[i].PeerURLs, url) {
+		i := indexOf(s.members, self)
+		if i >= 0 && slices.Contains(memberurl.All(s.members[i].PeerURLs), memberurl.Canonical(url)) {
 			return true
 		}
 	}

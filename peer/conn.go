@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"theseus/internal/drain"
+	"theseus/internal/memberurl"
 )
 
 // timedConn has a deadline for each read and write: a peer that is stuck is found
@@ -208,7 +209,7 @@ func socketOf(addr string) string {
 // newRequest makes a request at one of a member's urls. A Unix socket stands whole in the
 // place of the host, with a port that the transport would add otherwise.
 func newRequest(ctx context.Context, method, base, path string, body io.Reader) (*http.Request, error) {
-	base = trimURL(base)
+	base = trimURL(memberurl.Canonical(base))
 	scheme, socket, _ := strings.Cut(base, "://")
 	if scheme != "unix" && scheme != "unixs" {
 		return http.NewRequestWithContext(ctx, method, base+path, body)

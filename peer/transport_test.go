@@ -309,7 +309,7 @@ func TestURLsThatCannotBeDialed(t *testing.T) {
 			t.Errorf("%q: %v", s, list)
 		}
 	}
-	list, err := parseURLs([]string{"http://a:1", "https://b:2/"})
+	list, err := parseURLs([]string{"http://[a]:1", "http://c:service", "https://b:2/"})
 	if err != nil || strings.Join(list, " ") != "http://a:1 https://b:2" {
 		t.Errorf("%v, %v", list, err)
 	}

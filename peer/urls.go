@@ -1,11 +1,14 @@
 package peer
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
 	"strings"
 	"sync"
+
+	"theseus/internal/memberurl"
 )
 
 // urls picks one of a member's urls, and another after a failure.
@@ -15,26 +18,25 @@ type urls struct {
 	pos  int
 }
 
-// parseURLs takes only what can be dialed: http or https with a host and no path, or a
-// Unix socket.
+// parseURLs returns the URLs that can be dialed: http or https with a host and no path, or a
+// Unix socket. It fails only if there is none.
 func parseURLs(in []string) ([]string, error) {
 	var out []string
+	failure := errors.New("no peer urls")
 	for _, s := range in {
-		u, err := url.Parse(strings.TrimSpace(s))
-		if err != nil {
-			return nil, fmt.Errorf("parse peer url: %w", err)
-		}
-		if u.Scheme == "unix" || u.Scheme == "unixs" {
+		switch u, err := url.Parse(memberurl.Canonical(strings.TrimSpace(s))); {
+		case err != nil:
+			failure = fmt.Errorf("parse peer url: %w", err)
+		case u.Scheme == "unix" || u.Scheme == "unixs":
 			out = append(out, trimURL(u.String()))
-			continue
+		case (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || strings.Trim(u.Path, "/") != "":
+			failure = fmt.Errorf("peer url %q is not http(s)://host:port", s)
+		default:
+			out = append(out, (&url.URL{Scheme: u.Scheme, Host: u.Host}).String())
 		}
-		if (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || strings.Trim(u.Path, "/") != "" {
-			return nil, fmt.Errorf("peer url %q is not http(s)://host:port", s)
-		}
-		out = append(out, u.Scheme+"://"+u.Host)
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("no peer urls")
+		return nil, failure
 	}
 	return out, nil
 }

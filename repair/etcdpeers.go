@@ -179,7 +179,7 @@ func (s *Healing) hashOfSnapshot(ctx context.Context, m member.Member, rev int64
 		transport.TLSClientConfig = s.o.ClientTLS()
 	}
 	begin := time.Now()
-	d, err := storehash.Member{Client: cli, Endpoint: m.ClientURLs[0], HTTP: &http.Client{Transport: transport}}.Digest(ctx)
+	d, err := storehash.Member{Client: cli, Endpoint: cli.Endpoints()[0], HTTP: &http.Client{Transport: transport}}.Digest(ctx)
 	s.snapshots.read(begin, time.Now())
 	if err != nil {
 		return peer.HashKV{}, fmt.Errorf("hash a snapshot: %w", err)

@@ -17,6 +17,7 @@ import (
 	"theseus/heal"
 	"theseus/internal/drain"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/pace"
 	"theseus/internal/vfs"
 	"theseus/machine"
@@ -144,7 +145,7 @@ func (s *Healing) dialEtcd(ctx context.Context, m member.Member) (*clientv3.Clie
 	if len(m.ClientURLs) == 0 {
 		return nil, nil, errors.New("it has no client URL")
 	}
-	cfg := clientv3.Config{Endpoints: m.ClientURLs[:1], DialTimeout: hashTimeout, Logger: zap.NewNop(),
+	cfg := clientv3.Config{Endpoints: memberurl.All(m.ClientURLs[:1]), DialTimeout: hashTimeout, Logger: zap.NewNop(),
 		DialOptions: drain.DialOptions()}
 	if s.o.ClientTLS != nil {
 		cfg.TLS = s.o.ClientTLS()
@@ -155,7 +156,7 @@ func (s *Healing) dialEtcd(ctx context.Context, m member.Member) (*clientv3.Clie
 	}
 	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
 	defer cancel()
-	st, err := cli.Status(ctx, m.ClientURLs[0])
+	st, err := cli.Status(ctx, cfg.Endpoints[0])
 	if err == nil && (st.Header.GetClusterId() != s.o.ClusterID || st.Header.GetMemberId() != m.ID) {
 		err = fmt.Errorf("member %s of cluster %s answers at %s",
 			hexid.Text(st.Header.GetMemberId()), hexid.Text(st.Header.GetClusterId()), m.ClientURLs[0])

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 
+	"theseus/internal/memberurl"
 	"theseus/member"
 )
 
@@ -13,7 +14,7 @@ type loggedIn struct{ *Server }
 func (s loggedIn) Promote(ctx context.Context) error {
 	var endpoints []string
 	for _, m := range member.Voters(s.members().Members()) {
-		endpoints = append(endpoints, m.ClientURLs...)
+		endpoints = append(endpoints, memberurl.All(m.ClientURLs)...)
 	}
 	return s.o.Managed.Promote(ctx, endpoints, s.id, s.Votes)
 }

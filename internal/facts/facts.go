@@ -144,6 +144,8 @@ type Peer struct {
 	Peers   []string `json:"peers"`
 	Clients []string `json:"clients,omitempty"`
 	Learner bool     `json:"learner,omitempty"`
+	// Malformed are the peer URLs, as stored, that current Go cannot parse. Peers has their canonical form.
+	Malformed []string `json:"malformed,omitempty"`
 }
 
 // V2Use is what one member shows of the v2 API.

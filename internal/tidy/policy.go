@@ -40,6 +40,7 @@ var rooms = []room{
 	{name: "internal/facts", imports: []string{"version"}, pure: true},
 	{name: "internal/cli/bytesize", pure: true},
 	{name: "internal/setting", imports: []string{"internal"}, pure: true},
+	{name: "internal/memberurl"},
 	{name: "internal/shellquote", pure: true},
 	{name: "internal/stall", pure: true},
 	{name: "internal/ops/finding", pure: true},

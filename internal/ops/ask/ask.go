@@ -8,15 +8,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/facts"
 	"theseus/internal/lazy"
+	"theseus/internal/memberurl"
+	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
 	"theseus/version"
 )
@@ -154,9 +160,7 @@ func (a Asker) Sees(ctx context.Context, m *facts.Member) error {
 		return err
 	}
 	for _, p := range r.Members {
-		slices.Sort(p.PeerURLs)
-		slices.Sort(p.ClientURLs)
-		m.Sees = append(m.Sees, facts.Peer{ID: p.ID, Name: p.Name, Peers: p.PeerURLs, Clients: p.ClientURLs, Learner: p.IsLearner})
+		m.Sees = append(m.Sees, Peer(p))
 	}
 	slices.SortFunc(m.Sees, func(a, b facts.Peer) int { return cmp.Compare(a.ID, b.ID) })
 	return nil
@@ -167,11 +171,19 @@ const MaxAnswer = 4 << 20
 
 // Get asks for one HTTP path. Of the answer at most 4 MiB are read.
 func Get(ctx context.Context, c *http.Client, target string) (body []byte, r *http.Response, err error) {
+	var unresolved atomic.Pointer[net.DNSError] // a request that times out does not say where
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		DNSStart: func(q httptrace.DNSStartInfo) { unresolved.Store(&net.DNSError{Name: q.Host, Err: "no answer"}) },
+		DNSDone:  func(httptrace.DNSDoneInfo) { unresolved.Store(nil) },
+	})
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
 		return nil, nil, err
 	}
 	r, err = c.Do(req)
+	if lookup := unresolved.Load(); err != nil && lookup != nil {
+		err = diagnose.DialFailure(lookup)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -187,4 +199,13 @@ func (a Asker) Reads(ctx context.Context, m *facts.Member) error {
 		remote.SetUnhealthy(m, err)
 	}
 	return nil
+}
+
+// Peer converts an entry of a member list.
+func Peer(m *pb.Member) facts.Peer {
+	p := facts.Peer{ID: m.ID, Name: m.Name, Learner: m.IsLearner, Malformed: memberurl.Malformed(m.PeerURLs)}
+	p.Peers, p.Clients = memberurl.All(m.PeerURLs), memberurl.All(m.ClientURLs)
+	slices.Sort(p.Peers)
+	slices.Sort(p.Clients)
+	return p
 }

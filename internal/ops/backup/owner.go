@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/backupowner"
 	"theseus/internal/ops/backupsource"
 )
@@ -18,7 +19,7 @@ func identities(all ...Manifest) (clusters []backupowner.Cluster) {
 	for i := range all {
 		c := backupowner.Cluster{ID: all[i].ClusterID, Continues: all[i].Continues}
 		for _, m := range all[i].Members {
-			c.PeerURLs = append(c.PeerURLs, m.PeerURLs...)
+			c.PeerURLs = append(c.PeerURLs, memberurl.All(m.PeerURLs)...)
 		}
 		clusters = append(clusters, c)
 	}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
 )
@@ -154,7 +155,7 @@ func settingsOf(v setting.Member) (s Settings, err error) {
 		return cmp.Or(v.Value(flag), otherwise)
 	}
 	urls := func(flag, otherwise string) []string {
-		return strings.FieldsFunc(get(flag, otherwise), func(r rune) bool { return r == ',' || r == ' ' })
+		return memberurl.All(strings.Fields(strings.ReplaceAll(get(flag, otherwise), ",", " ")))
 	}
 	const peerURL, clientURL = "http://localhost:2380", "http://localhost:2379"
 	s = Settings{

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
 	"theseus/version"
@@ -161,7 +162,8 @@ func (s *peerSettings) checksSource(r Release) bool {
 func parseURLs(texts []string) []*url.URL {
 	var urls []*url.URL
 	for _, text := range texts {
-		if u, err := url.Parse(text); err == nil && (u.Scheme == "http" || secure(u)) && portOf(u) != 0 {
+		u, err := url.Parse(memberurl.Canonical(text))
+		if err == nil && (u.Scheme == "http" || secure(u)) && portOf(u) != 0 {
 			urls = append(urls, u)
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"theseus/internal/cli/command"
 	"theseus/internal/cli/connflag"
 	"theseus/internal/cli/help"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
@@ -259,7 +260,7 @@ func (s *survey) list(ctx context.Context) error {
 		if err := s.authError(err); err != nil {
 			return err
 		}
-		if errors.Is(err, errLoginNeedsQuorum) {
+		if errors.Is(err, errLoginNeedsQuorum) || remote.CauseOf(err).Unknown() {
 			errs = append(errs, fmt.Errorf("list members at %s: %w", e, err))
 			continue
 		} else if err != nil {
@@ -271,7 +272,7 @@ func (s *survey) list(ctx context.Context) error {
 		health.Each(len(got), func(i int) { s.members[i] = s.meet(ctx, got[i]) })
 		return nil
 	}
-	if err := errors.Join(errs...); errors.Is(err, errLoginNeedsQuorum) {
+	if err := errors.Join(errs...); errors.Is(err, errLoginNeedsQuorum) || remote.CauseOf(err).Unknown() {
 		return err
 	}
 	return fmt.Errorf("%w: pass a reachable member with --endpoints, and client certificates with --cacert, --cert and --key", errors.Join(errs...))
@@ -295,12 +296,10 @@ func (s *survey) listAt(ctx context.Context, e string) (got []*pb.Member, err er
 		}
 		return err
 	})
-	if s.authError(err) != nil {
+	if s.authError(err) != nil || remote.CauseOf(err).Unknown() {
 		return nil, err
 	}
-	if unreachable := gather.Reach(ctx, e); err != nil && unreachable != nil {
-		return nil, unreachable
-	} else if err != nil {
+	if err != nil {
 		got, err = s.listAlone(ctx, e, err)
 	}
 	slices.SortFunc(got, func(a, b *pb.Member) int {
@@ -336,6 +335,7 @@ func (s *survey) listAlone(ctx context.Context, endpoint string, cause error) (m
 // meet finds the URL by which a member itself answers from here: one that it advertises, the
 // one that was asked, or its own port at the address of its peer URL.
 func (s *survey) meet(ctx context.Context, m *pb.Member) surveyed {
+	m.PeerURLs, m.ClientURLs = memberurl.All(m.PeerURLs), memberurl.All(m.ClientURLs)
 	urls := append(slices.Clone(m.ClientURLs), s.asked)
 	for _, c := range m.ClientURLs {
 		for _, p := range m.PeerURLs {
@@ -479,7 +479,7 @@ func likeness(m *pb.Member, set map[string]string) (n int) {
 	} {
 		for u := range strings.SplitSeq(cmp.Or(set[side.flag], side.plain), ",") {
 			for _, known := range side.urls {
-				a, err1 := url.Parse(strings.TrimSpace(u))
+				a, err1 := url.Parse(memberurl.Canonical(u))
 				b, err2 := url.Parse(known)
 				if err1 != nil || err2 != nil {
 					continue
