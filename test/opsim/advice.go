@@ -36,21 +36,27 @@ type pursuit struct {
 	faults   int        // injected before seen was last cleared
 	repaired bool       // before the last command that stopped
 	diverted bool       // to one of Script.Instead
+	reached  bool       // the goal's own command has done its work
+	returns  int        // to the goal, after the advice has led elsewhere
 }
 
 // advance decides what to run after p, the first of the queue. It reports whether it has repaired the
 // world, as an operator does when the advice is not a command, or when the commands lead nowhere.
 func (t *pursuit) advance(w *World, p *Process) (repaired bool) {
+	// A process may be killed between its last record and its exit.
+	if (p.Code == 0 || p.ending == endDone) && p.pursues(t.goal) {
+		t.reached = true
+	}
 	if p.Code == 0 {
 		t.queue = t.queue[1:]
-		return false
+		return len(t.queue) == 0 && t.conclude(w, p)
 	}
 	// The second operator has no upgrade to roll back.
 	mayDivert := len(w.script.Instead) > 0 &&
 		(p.Operator == w.operators[0] || strings.HasPrefix(w.script.Instead[0], p.Args[0]))
 	if !t.diverted && p.journaled && mayDivert && w.Chance(0.4) {
 		t.goal = complete(strings.Fields(Pick(w, w.script.Instead...)))
-		t.queue, t.diverted = [][]string{t.goal}, true
+		t.queue, t.diverted, t.reached = [][]string{t.goal}, true, false
 		return false
 	}
 	next := Advice(p.Output())
@@ -91,7 +97,7 @@ func (t *pursuit) advance(w *World, p *Process) (repaired bool) {
 	case p.Code != command.CodeBlocked && (repeated || !p.journaled):
 		w.Failf(BadAdvice, "with everything repaired, %s fails and advises no command: %s", p, next)
 	case p.Code == command.CodeBlocked:
-		t.queue = nil
+		return t.conclude(w, p)
 	}
 	return false
 }

@@ -11,14 +11,17 @@ type Rule string
 
 // The rules.
 const (
-	LostWrite   Rule = "lost write"
-	TwoQuorums  Rule = "two quorums"
-	QuorumTaken Rule = "quorum taken away"
-	LeftDown    Rule = "member left down"
-	BadAdvice   Rule = "bad advice"
-	Endless     Rule = "endless command"
-	WrongResult Rule = "wrong result" // by a scenario's own check
-	Unmodelled  Rule = "not modelled"
+	LostWrite    Rule = "lost write"
+	TwoQuorums   Rule = "two quorums"
+	QuorumTaken  Rule = "quorum taken away"
+	LeftDown     Rule = "member left down"
+	BadAdvice    Rule = "bad advice"
+	NoProgress   Rule = "no progress"
+	FalseSuccess Rule = "false success"
+	Unreported   Rule = "unreported failure"
+	Endless      Rule = "endless command"
+	WrongResult  Rule = "wrong result" // by a scenario's own check
+	Unmodelled   Rule = "not modelled"
 
 	RanAcrossRestore Rule = "control plane ran across a restore"
 )
@@ -130,10 +133,14 @@ func (w *World) checkUp(when string, blamed func(*Host) bool) {
 		if h.stopped == nil || h.Server != nil || !w.isMember(h) || !blamed(h) {
 			continue
 		}
-		if w.script.MayStayDown == nil || !w.script.MayStayDown(h) {
+		if !w.mayStayDown(h) {
 			w.Failf(LeftDown, "%s stopped %s, which is still down %s", h.stopped.process, h.Name, when)
 		}
 	}
+}
+
+func (w *World) mayStayDown(h *Host) bool {
+	return w.script.MayStayDown != nil && w.script.MayStayDown(h)
 }
 
 // isMember reports whether a host has the data of a member that has run, and has not been removed.

@@ -49,7 +49,7 @@ func createCluster(w *World) Script {
 	if w.Chance(0.1) {
 		const dir = "/var/lib/theseus-test/data"
 		h, old := w.Hosts[w.rand.IntN(size)], &Data{ClusterID: 1, MemberID: 1, Last: w.firstEntry("old=old")}
-		h.Dirs[dir] = old
+		h.Dirs[dir], script.MayRefuse = old, always
 		script.Check = func(*Process) {
 			if h.Dirs[dir] != old || old.opened > 0 || len(w.Bare.claims) > 0 {
 				w.Failf(WrongResult, "a host was set up, although %s has data", h.Name)

@@ -15,6 +15,7 @@ func directed(t *testing.T, setup func(*World) Script, want ...string) (transcri
 		r := run(t, Scenario{Name: t.Name(), Setup: func(w *World) Script {
 			s := setup(w)
 			s.NoFaults, s.Instead = true, nil
+			s.MayRefuse = always // want says how the run ends
 			return s
 		}}, seed)
 		if r.Violation != nil {

@@ -235,6 +235,7 @@ func (w *World) Inject(at Point, f Fault, h *Host) (repair func()) {
 	if f.OnHost == nil {
 		undo = f.OnProcess(at.Process)
 	} else if undo = f.OnHost(h); undo != nil {
+		h.faults++
 		w.Disturb(h)
 	}
 	if w.settle(); undo == nil {
@@ -247,6 +248,7 @@ func (w *World) Inject(at Point, f Fault, h *Host) (repair func()) {
 		w.Logf("REPAIR %s %s", f.Name, event.Host)
 		undo()
 		if undo = nil; f.OnHost != nil {
+			h.faults--
 			w.Disturb(h)
 			h.supervise()
 		}

@@ -106,20 +106,34 @@ func (f *file) WriteAt(data []byte, at int64) (n int, err error) {
 	return n, err
 }
 
+// ending is the value of the record that ends a run (docs/format/journal.md).
+type ending string
+
+const endDone ending = "done"
+
 // recorded notes a line of the journal. A step begins when the one before it has ended, because the
 // runner checks its preconditions before it records the intent.
 func (p *Process) recorded(line []byte) {
 	var r struct {
 		Kind journal.Kind
 		Step string
+		Text string
 	}
 	if err := json.Unmarshal(line, &r); err != nil {
 		p.w.Failf(WrongResult, "%s wrote a journal line that is not JSON: %v", p, err)
 	}
 	p.journaled = true
 	kind := AtRecord
-	if r.Kind == journal.Done {
+	switch r.Kind {
+	case journal.Begin:
+		p.planned, p.ending = true, ""
+		p.downAtPlan = without(p.w.Hosts, func(h *Host) bool { return h.upSince(p.startedAt) })
+	case journal.Intent:
+		p.intents = append(p.intents, r.Step)
+	case journal.Done:
 		kind = BetweenSteps
+	case journal.End:
+		p.ending = ending(r.Text)
 	}
 	if r.Kind == journal.Done || r.Kind == journal.Failed || r.Kind == journal.Resume || r.Kind == journal.Begin {
 		p.stepBegan = time.Now()

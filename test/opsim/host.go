@@ -99,15 +99,17 @@ type Host struct {
 	Server      *Server   // nil unless the member runs
 	DisturbedAt time.Time // the last fault or repair here
 
-	w        *World
-	wanted   bool // started, and not stopped through an executor since
-	revived  bool // it was down before a command started it, so abandon may put it back that way
-	starts   int
-	lastExit string
-	unnamed  bool                         // its peer certificate lacks the address from which it connects
-	lock     string                       // the slot of the cluster's lock, which a reboot frees
-	progress map[string]hostdata.Progress // by the path to which data is moved aside
-	stopped  *blame                       // the step that took the member down, until it listens again
+	w          *World
+	wanted     bool // started, and not stopped through an executor since
+	revived    bool // it was down before a command started it, so abandon may put it back that way
+	starts     int
+	faults     int  // that are not repaired yet
+	misstarted bool // a fault has made its member start on other data than the cluster's
+	lastExit   string
+	unnamed    bool                         // its peer certificate lacks the address from which it connects
+	lock       string                       // the slot of the cluster's lock, which a reboot frees
+	progress   map[string]hostdata.Progress // by the path to which data is moved aside
+	stopped    *blame                       // the step that took the member down, until it listens again
 }
 
 // AddHost adds a host with a stopped member that has no data. Its flags describe a cluster of its own.
@@ -165,6 +167,11 @@ func (h *Host) Data() *Data { return h.Dirs[h.Flag("data-dir")] }
 
 // Active reports whether the member runs, or its supervisor is about to start it.
 func (h *Host) Active() bool { return h.Server != nil || (h.wanted && h.Supervised) }
+
+// upSince reports whether the member has listened without a break since t.
+func (h *Host) upSince(t time.Time) bool {
+	return h.Server != nil && h.Server.Data != nil && h.Server.listeningAt.Before(t)
+}
 
 // Kill ends the member's process. A supervisor starts it again after a while.
 func (h *Host) Kill() { h.exit("killed") }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"syscall"
 
 	"theseus/internal/ops/executor"
@@ -41,8 +40,10 @@ func withControlPlane(w *World, s Script, foreign func(*Host) bool) Script {
 	s.Check = func(last *Process) {
 		check(last)
 		w.checkPodsBack("at the end", func(h *Host, _ *Pod) bool {
-			lost := h.Down && last.namesPodsOf(h)
-			return !lost && !w.abandonedPodsOf(h)
+			if h.Down {
+				w.requireReport(w.processes(), podsReport(h))
+			}
+			return !h.Down && !w.abandonedPodsOf(h)
 		})
 	}
 	return s
@@ -90,30 +91,29 @@ func (w *World) checkPodsBack(when string, blamed func(*Host, *Pod) bool) {
 	}
 }
 
-// checkPodsAtExit blames a run that has ended by itself for each pod that it has left down without saying so.
+// checkPodsAtExit blames a run that has ended by itself for each pod that it has left down, unless a fault
+// on the pod's host is the cause or the run can be resumed. It must then have said so.
 func (p *Process) checkPodsAtExit() {
-	out := p.Output()
-	unsure := strings.Contains(out, "may stay stopped until") || strings.Contains(out, "undone:  nothing: ")
 	p.w.checkPodsBack(fmt.Sprintf("after exit %d", p.Code), func(h *Host, pod *Pod) bool {
-		return pod.parkedBy.Operator == p.Operator && !p.Operator.DiskFull && !unsure && !p.namesPodsOf(h) &&
-			!p.w.abandonedPodsOf(h)
+		if pod.parkedBy.Operator != p.Operator || p.Operator.DiskFull || p.w.abandonedPodsOf(h) {
+			return false
+		}
+		if !p.hinderedOn(h) && p.ending != "" {
+			return true
+		}
+		p.w.requireReport([]*Process{p}, podsReport(h)+"|may stay stopped until|undone:  nothing: ")
+		return false
 	})
 }
 
-// namesPodsOf reports whether p has said that it could not start the pods of h.
-func (p *Process) namesPodsOf(h *Host) bool {
-	for line := range strings.Lines(p.Output()) {
-		moveBack := strings.Contains(line, " on "+h.Name+": ") && strings.Contains(line, "move it back")
-		if moveBack || (strings.Contains(line, h.Name+": ") && strings.Contains(line, "may still be stopped")) {
-			return true
-		}
-	}
-	return false
-}
+// podsReport matches the report that the pods of h could not be started.
+func podsReport(h *Host) string { return h.Name + ": .*(move it back|may still be stopped)" }
 
-// abandonedPodsOf reports whether abandon has left it to the operator to put the manifests of h back.
+// abandonedPodsOf reports whether a fault has kept abandon from putting the manifests of h back.
 func (w *World) abandonedPodsOf(h *Host) bool {
-	return (&disaster{w: w}).anyProcess(func(p *Process) bool { return p.Args[1] == "abandon" && p.namesPodsOf(h) })
+	hindered := without(w.abandons(), func(p *Process) bool { return !p.hinderedOn(h) })
+	w.requireReport(hindered, podsReport(h))
+	return len(hindered) > 0
 }
 
 // ControlPods implements [executor.ControlPlane]. Without pods it takes no time, as for another kind of host.

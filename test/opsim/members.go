@@ -65,7 +65,7 @@ func besideEmptyMajority(w *World, survivor *Host, line string) Script {
 	}
 	w.connect()
 	w.crown(others[0].Server)
-	return Script{Commands: []string{line}, NoFaults: true, Check: func(*Process) {
+	return Script{Commands: []string{line}, NoFaults: true, MayRefuse: always, Check: func(*Process) {
 		p := w.operators[0].History[0]
 		if p.Code != command.CodeBlocked || p.Acted || !strings.Contains(p.Output(), "recover --from "+survivor.Name) {
 			w.Failf(WrongResult, "%s has not refused to give up the only copy of the data", p)
@@ -151,15 +151,6 @@ func votes(state *State, h *Host) bool {
 	return false
 }
 
-// undoFailed reports whether a fault on h has kept an undo from starting its member, and the undo said so.
-func undoFailed(h *Host) bool {
-	return !h.stopped.couldSee(h) && slices.ContainsFunc(h.stopped.process.Operator.History, func(p *Process) bool {
-		return slices.ContainsFunc([]string{"start-again", "start", "discard"}, func(step string) bool {
-			return strings.Contains(p.Output(), "warning: could not "+step+" "+h.Flag("name"))
-		})
-	})
-}
-
 // membershipScript runs a command that changes the membership. reached tells whether it has had its effect.
 func membershipScript(w *World, line string, reached func(*State) bool) Script {
 	before, sound := w.servers()[0].State(), w.soundDamage()
@@ -168,6 +159,7 @@ func membershipScript(w *World, line string, reached func(*State) bool) Script {
 	return Script{
 		Commands: []string{line}, Rival: "cluster restart " + Pick(w, w.Hosts...).Flag("name"),
 		Instead: []string{"cluster abandon"}, Announced: warnedOfOutage,
+		MayRefuse: func([]string) bool { return w.Migrated },
 		// A new host that boots too early starts an empty cluster of its own, which must not come back.
 		MayStayDown: func(h *Host) bool { return undoFailed(h) || h.Data().ClusterID != cluster },
 		Check: func(last *Process) {
@@ -224,7 +216,7 @@ func withPeerTLS(w *World, line string) Script {
 
 // refusedAtOnce runs a command that must refuse before it changes anything.
 func refusedAtOnce(w *World, line string) Script {
-	return Script{Commands: []string{line}, NoFaults: true, Check: func(*Process) {
+	return Script{Commands: []string{line}, NoFaults: true, MayRefuse: always, Check: func(*Process) {
 		if p := w.operators[0].History[0]; p.Code != command.CodeBlocked || p.Acted {
 			w.Failf(WrongResult, "%s has changed something, or has not refused", p)
 		}

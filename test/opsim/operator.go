@@ -121,21 +121,10 @@ func (o *Operator) checkExit(p *Process) {
 	if p.Code != Killed && p.journaled {
 		o.w.checkUp(fmt.Sprintf("after exit %d", p.Code), func(h *Host) bool {
 			ours := h.stopped.process.Operator == o && (p.Code == 0 || h.stopped.couldSee(h))
-			return ours && !o.DiskFull && !keptDown(p, h)
+			return ours && !o.DiskFull && !o.w.mayStayDown(h) && !keptDown(p, h)
 		})
 		p.checkPodsAtExit()
 	}
-}
-
-// keptDown reports whether p has said that h is down, and that an undo might start a second quorum. The
-// member must still be up once the advice has been followed.
-func keptDown(p *Process, h *Host) bool {
-	out := p.Output()
-	// The second is a member that someone else has started on the new data, as a cluster of one.
-	secondQuorum := strings.Contains(out, "the new cluster may be running on ") ||
-		strings.Contains(out, "could not revert "+h.Name+": the new cluster has run on "+h.Name)
-	return p.Code != 0 && secondQuorum &&
-		(strings.Contains(out, "; "+h.Name+" is down") || strings.Contains(out, "; "+h.Name+" may be down"))
 }
 
 // pursue runs a command, and then whatever the operator is advised to, until a command succeeds or is

@@ -9,13 +9,9 @@ import (
 func stopAndStart(w *World) Script {
 	w.RandomCluster()
 	w.SometimesBroken()
-	ended := map[*Process]bool{}
-	for range maxAttempts {
-		w.At(AtRecord, "end ", func(at Point) { ended[at.Process] = !strings.Contains(at.Process.Output(), "] start ") })
-	}
 	stopped := func() bool {
 		return slices.ContainsFunc(w.operators[0].History, func(p *Process) bool {
-			finished := p.Code == 0 || (p.Code == Killed && ended[p])
+			finished := p.Code == 0 || p.ending == endDone
 			return p.Args[1] == "stop" && finished
 		})
 	}
@@ -23,7 +19,7 @@ func stopAndStart(w *World) Script {
 		Commands: []string{"cluster stop", "cluster start"}, Rival: "cluster start",
 		Announced: warnedOfOutage, Instead: []string{"cluster abandon"},
 		MayStayDown: func(h *Host) bool {
-			return stopped() || undoFailed(h) || undoSpoiled(h) || killedSinceRestart(h)
+			return stopped() || killedSinceRestart(h) || undoFailed(h) || undoSpoiled(h)
 		},
 		Check: func(last *Process) {
 			for _, h := range w.Hosts {
@@ -37,11 +33,13 @@ func stopAndStart(w *World) Script {
 }
 
 // undoSpoiled reports whether an undo has started h, and a fault that came after the stop has made it exit.
-// Unless the member or its host has simply died, the undo must have said that it is not well.
+// Unless its host has simply died, the undo must have said that it is not well.
 func undoSpoiled(h *Host) bool {
-	reported := slices.ContainsFunc(h.stopped.process.Operator.History, func(p *Process) bool {
-		_, watched, _ := strings.Cut(p.Output(), "[1/1] verify")
-		return strings.Contains(watched, " exited after it started") || strings.Contains(watched, h.Name+" does not answer")
-	})
-	return h.wanted && !h.stopped.couldSee(h) && (reported || h.lastExit == "lost power")
+	if !h.wanted || h.stopped.couldSee(h) {
+		return false
+	}
+	if h.lastExit != "lost power" {
+		h.w.requireReport(h.stopped.process.Operator.History, " exited after it started|"+h.Name+" does not answer")
+	}
+	return true
 }

@@ -42,6 +42,13 @@ type Process struct {
 	interrupt   context.CancelFunc
 	interrupts  context.Context
 
+	startedAt  time.Time
+	hindered   map[*Host]bool // the hosts that had a fault while it ran
+	planned    bool           // it has begun a new run
+	downAtPlan []*Host        // the members that were down at some time until then
+	intents    []string       // the IDs of the steps that it has begun
+	ending     ending         // of its run; empty if it has not ended one
+
 	databases       map[*rebuild.Database]*Entry // what it has replayed or exported
 	servedAtStart   int64                        // the leader's revision, or 0
 	archivedAtStart *Entry
@@ -88,6 +95,8 @@ func (o *Operator) start(args []string) *Process {
 		p.archivedAtStart = w.Archive.Last
 	}
 	o.process, o.History = p, append(o.History, p)
+	p.startedAt, p.hindered = time.Now(), map[*Host]bool{}
+	w.noteHindrances()
 	o.writeInventory()
 	w.Logf("%s$ theseus %s", o.Name, strings.Join(args, " "))
 	w.After(commandLimit, func() {

@@ -78,6 +78,7 @@ func (s *Server) boot() {
 			return
 		}
 		h.Dirs[dir] = d
+		h.misstarted = h.misstarted || (d.Last.State.Stray && len(h.w.operators) > 0)
 	}
 	if slices.Contains(s.Args, FatalFlag) {
 		h.exit("the metrics port is in use")
@@ -91,7 +92,7 @@ func (s *Server) boot() {
 	d.opened++
 	if slices.Contains(s.Args, ForceFlag) && d.Last != nil {
 		d.Last = h.w.Fork(d.Last, []Member{{ID: d.MemberID, PeerURL: h.PeerURL()}})
-		d.Last.State.Stray = true
+		d.Last.State.Stray, h.misstarted = true, true
 		if h.hiddenFork = nil; s.started == nil || !s.started.couldSee(h) {
 			h.hiddenFork = d
 		}
@@ -174,6 +175,7 @@ func (w *World) settle() {
 	}
 	w.campaign()
 	w.noteQuorums()
+	w.noteHindrances()
 	w.readThroughPods()
 	w.wake()
 }

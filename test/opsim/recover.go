@@ -145,7 +145,7 @@ func (d *disaster) check(*Process) {
 	if d.emptied && strings.HasPrefix(Advice(first.Output()), "start m1, ") {
 		d.w.Failf(WrongResult, "the advice joins the survivor to members that have restarted empty")
 	}
-	stopped := func(p *Process) bool { return p.Args[1] == "recover" && strings.Contains(p.Output(), "] stop ") }
+	stopped := func(p *Process) bool { return p.Args[1] == "recover" && p.began("stop") }
 	if d.unfit != nil && d.anyProcess(stopped) {
 		d.w.Failf(WrongResult, "the members were stopped, although %s cannot take the new data", d.unfit.Name)
 	}
@@ -176,7 +176,7 @@ func (d *disaster) script(line string) Script {
 		Commands: []string{line}, Rival: line, Instead: []string{"cluster abandon"},
 		Faults:    append(faults, bringBack, bringBack, bringBack, bringBack),
 		Announced: announcedRestore, MayLose: d.mayLose, MayStayDown: d.mayStayDown, Follow: d.follow,
-		Check: d.check,
+		MayRefuse: d.mayRefuse, Check: d.check,
 	}
 }
 
@@ -225,31 +225,21 @@ func installedIn(o *Operator, h *Host) string {
 }
 
 // mayStayDown reports whether a member was down when a run was planned or began to stop it, a fault has
-// killed it since its restart, or abandon has warned that it could not bring the member back.
+// killed it since its restart, or one has kept abandon from bringing it back.
 func (d *disaster) mayStayDown(h *Host) bool {
-	warning := regexp.MustCompile(`(warning: could not|FAIL) (start: |.*\b` + h.Name + `\b)`)
-	return killedSinceRestart(h) || h.cameUpLate || plannedStopped(h) ||
-		d.anyProcess(func(p *Process) bool { return p.Args[1] == "abandon" && warning.MatchString(p.Output()) })
+	return killedSinceRestart(h) || h.cameUpLate || plannedStopped(h) || abandonHindered(h)
 }
 
-// killedSinceRestart reports whether a command has started h again, and a fault has killed it since.
-func killedSinceRestart(h *Host) bool { return h.wanted && h.lastExit == "killed" }
-
-// plannedStopped reports whether h was down in the last survey before a command stopped it. A resumed run
-// does not repeat the survey of its plan.
-func plannedStopped(h *Host) bool {
-	history := h.stopped.process.Operator.History
-	survey := regexp.MustCompile(`(?m)^` + h.Name + `: (stopped, )?`)
-	for _, p := range slices.Backward(history[:slices.Index(history, h.stopped.process)+1]) {
-		if lines := survey.FindAllStringSubmatch(p.Output(), -1); lines != nil {
-			return slices.ContainsFunc(lines, func(m []string) bool { return m[1] != "" })
-		}
+// mayRefuse reports whether there is nothing to recover, or nothing to recover from.
+func (d *disaster) mayRefuse(goal []string) bool {
+	if goal[1] == "recover" {
+		return d.w.Leader() != nil || d.unfit != nil
 	}
 	return false
 }
 
 func (d *disaster) anyProcess(is func(*Process) bool) bool {
-	return slices.ContainsFunc(d.w.operators, func(o *Operator) bool { return slices.ContainsFunc(o.History, is) })
+	return slices.ContainsFunc(d.w.processes(), is)
 }
 
 // bringBack starts the lost members. Sometimes they take writes that only the archive keeps.
@@ -304,7 +294,7 @@ func announcedRestore(p *Process, q Quorum) bool {
 func (d *disaster) mayLose(e *Entry) bool {
 	ignoredArchive := func(p *Process) bool {
 		return p.Args[1] == "recover" && !slices.Contains(p.Args, "--from") && p.Code == 0 &&
-			d.w.Inventory == withArchive && p.archivedAtStart.Contains(e) && strings.Contains(p.Output(), "] activate ")
+			d.w.Inventory == withArchive && p.archivedAtStart.Contains(e) && p.began("activate")
 	}
 	if d.anyProcess(ignoredArchive) {
 		return false

@@ -37,6 +37,9 @@ type Script struct {
 	MayLose func(*Entry) bool
 	// MayStayDown reports whether a member that a command has stopped need not come back.
 	MayStayDown func(*Host) bool
+	// MayRefuse reports whether the state of the world puts a command out of reach. Any other command must
+	// succeed once the faults are repaired.
+	MayRefuse func(goal []string) bool
 	// Follow may replace the command lines that were read from the advice of p. Nil makes the operator
 	// repair what is broken and try again.
 	Follow func(p *Process, advice string, lines [][]string) [][]string

@@ -28,16 +28,15 @@ func changeSettings(w *World) Script {
 	const good, otherScheme = "--snapshot-count=5000", "--listen-peer-urls=https://0.0.0.0:2380"
 	flag := Pick(w, good, good, good, FatalFlag, FatalFlag, IsolatingFlag, UnknownFlag, otherScheme)
 	works := func() bool { // a member without peers cannot be cut off from them
-		alone := slices.ContainsFunc(w.operators[0].History, func(p *Process) bool {
-			return strings.Contains(p.Output(), "warning: with 1 voter")
-		})
+		alone := len(w.Hosts) == 1 || w.damaged()
 		return flag == good || (alone && (flag == IsolatingFlag || flag == otherScheme))
 	}
 	w.SometimesBroken()
 	return Script{
 		Commands: []string{line + " --unset log-level --set " + flag[len("--"):]},
 		Rival:    "cluster restart " + Pick(w, w.Hosts...).Name, Announced: warnedOfOutage,
-		Instead: []string{"cluster abandon"}, MayStayDown: revertFailed,
+		Instead: []string{"cluster abandon"}, MayStayDown: undoFailed,
+		MayRefuse: func([]string) bool { return flag != good },
 		Follow: func(p *Process, _ string, lines [][]string) [][]string {
 			if !works() && p.undisturbed && p.Args[1] == "restart" && p.Operator == w.operators[0] {
 				return [][]string{complete([]string{"cluster", "abandon"})} // the value is the cause
@@ -52,17 +51,6 @@ func changeSettings(w *World) Script {
 	}
 }
 
-// revertFailed reports whether abandon has warned that a fault kept it from bringing h back.
-func revertFailed(h *Host) bool {
-	return undoFailed(h) || (h.DisturbedAt.After(h.stopped.began) && warnedOfRevert(h))
-}
-
-func warnedOfRevert(h *Host) bool {
-	return slices.ContainsFunc(h.w.operators[0].History, func(p *Process) bool {
-		return strings.Contains(p.Output(), "warning: could not revert "+h.Name)
-	})
-}
-
 // checkSettings checks that a member has all of the changes or none, and all after a success.
 func checkSettings(h *Host, last *Process, flag string, works bool) {
 	w, has := h.w, slices.Contains(h.Args, flag)
@@ -71,7 +59,7 @@ func checkSettings(h *Host, last *Process, flag string, works bool) {
 	switch {
 	case has != (h.Flag("log-level") == ""):
 		w.Failf(WrongResult, "%s has only a part of the changes: %v", h.Name, h.Args)
-	case has && !works && !warnedOfRevert(h):
+	case has && !works && !abandonHindered(h):
 		w.Failf(WrongResult, "%s is left with %s", h.Name, flag)
 	case succeeded && (!has || (h.Server != nil && !slices.Contains(h.Server.Args, flag))):
 		w.Failf(WrongResult, "the command succeeded, but %s runs without %s", h.Name, flag)

@@ -9,7 +9,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"theseus/internal/cli/command"
 	"theseus/version"
 )
 
@@ -104,6 +103,7 @@ func (m migration) script(commands ...string) Script {
 	return Script{
 		Commands: commands, Rival: "cluster restart " + Pick(m.w, m.w.Hosts...).Name, Follow: m.follow, Check: m.check,
 		Announced: func(_ *Process, q Quorum) bool { return q.Servers[0].State().Voters() == 1 },
+		MayRefuse: m.mayRefuse,
 		Faults:    append(slices.Clone(CommonFaults), putOldProgramBack(m.from)),
 	}
 }
@@ -165,18 +165,10 @@ func (m migration) split() bool {
 
 // check compares the hosts with what the operator's last command has reported.
 func (m migration) check(last *Process) {
-	output := last.Output()
-	if m.split() {
+	if m.split() || last.Code != 0 {
 		return
 	}
-	onlyRestore := strings.Contains(output, "the only rollback path is to restore the backup")
-	if last.Code == command.CodeBlocked && !onlyRestore && len(m.w.operators) == 1 {
-		m.w.Failf(BadAdvice, "with everything repaired, %s refuses", last)
-	}
-	if last.Code != 0 {
-		return
-	}
-	want, ended := m.to, strings.Contains(output, ": done\n") || strings.Contains(output, ": rolled back\n")
+	want, ended := m.to, last.ending != ""
 	if last.Args[1] == "rollback" {
 		want = m.from
 	}
@@ -186,7 +178,7 @@ func (m migration) check(last *Process) {
 		case disturbed:
 		case h.Program != want && ended:
 			m.w.Failf(WrongResult, "%s succeeded, but %s has %s", last, h.Name, h.Program.Image)
-		case h.Kept != nil && ended && !m.keptOnPurpose(h):
+		case h.Kept != nil && ended && !keptOnPurpose(h):
 			m.w.Failf(WrongResult, "%s has ended the upgrade, but %s has a saved definition", last, h.Name)
 		}
 	}
@@ -203,10 +195,17 @@ func (m migration) check(last *Process) {
 	}
 }
 
-// keptOnPurpose reports whether a command has said that it leaves a host's saved definition.
-func (m migration) keptOnPurpose(h *Host) bool {
-	said := regexp.MustCompile(`except of [^(]*\b` + h.Name + `\b`)
-	return slices.ContainsFunc(m.w.operators[0].History, func(p *Process) bool { return said.MatchString(p.Output()) })
+// keptOnPurpose reports whether a fault may have hidden that h runs when the saved definitions were removed.
+func keptOnPurpose(h *Host) bool {
+	unsure := without(h.w.processes(), func(p *Process) bool { return !p.began("finish") || h.DisturbedAt.IsZero() })
+	h.w.requireReport(unsure, `except of [^(]*\b`+h.Name+`\b`)
+	return len(unsure) > 0
+}
+
+// mayRefuse reports whether the goal is a rollback to a release that can no longer open the data.
+func (m migration) mayRefuse(goal []string) bool {
+	risen := slices.ContainsFunc(m.w.servers(), func(s *Server) bool { return m.from.Version.Less(s.State().Version) })
+	return goal[1] == "rollback" && risen && m.to != Theseus
 }
 
 // TakeBackup implements rollout.BackupTaker. It needs a member that is up to date.
