@@ -55,8 +55,11 @@ func (t *pursuit) advance(w *World, p *Process) (repaired bool) {
 	mayDivert := len(w.script.Instead) > 0 &&
 		(p.Operator == w.operators[0] || strings.HasPrefix(w.script.Instead[0], p.Args[0]))
 	if !t.diverted && p.journaled && mayDivert && w.Chance(0.4) {
-		t.goal = complete(strings.Fields(Pick(w, w.script.Instead...)))
-		t.queue, t.diverted, t.reached = [][]string{t.goal}, true, false
+		t.divert(Pick(w, w.script.Instead...))
+		return false
+	}
+	if p.Code == Killed && w.script.AfterKill != "" {
+		t.divert(w.script.AfterKill)
 		return false
 	}
 	next := Advice(p.Output())
@@ -100,6 +103,11 @@ func (t *pursuit) advance(w *World, p *Process) (repaired bool) {
 		return t.conclude(w, p)
 	}
 	return false
+}
+
+func (t *pursuit) divert(line string) {
+	t.goal = complete(strings.Fields(line))
+	t.queue, t.diverted, t.reached = [][]string{t.goal}, true, false
 }
 
 // Advice returns the text after the last "next:" of a command's output.

@@ -75,8 +75,10 @@ func (c *certified) install(h *Host) {
 	for _, flag := range slices.Concat(c.paths.PeerFlags(), c.paths.ClientFlags()) {
 		h.SetFlag(flag.Name, flag.Value)
 	}
-	h.Server.Args, h.Server.filesAtStart = h.Args, h.TLSFiles
-	c.first[h.Name] = h.Server.Presents("peer-cert-file")
+	if h.Server != nil {
+		h.Server.Args, h.Server.filesAtStart = h.Args, h.TLSFiles
+	}
+	c.first[h.Name] = h.peerCertificate()
 }
 
 // updateApp gives the application the files that are in the store now.

@@ -155,6 +155,9 @@ func (w *World) isMember(h *Host) bool {
 // checkWrites looks for each acknowledged write in the clusters that serve. If none does, it is enough
 // that the write is on a disk, or was on one that a fault has wiped.
 func (w *World) checkWrites() {
+	if w.rewound {
+		return
+	}
 	var logs []*Entry
 	for _, s := range w.servers() {
 		if s.leads() && !s.State().Stray {

@@ -53,14 +53,6 @@ func (x *Executor) do(ctx context.Context, c call, f func() error) error {
 	})
 }
 
-// program finds a release by its image. An unknown one is on no host.
-func program(p host.Program) Program {
-	if i := slices.IndexFunc(programs, func(known Program) bool { return known.Image == p.Image }); i >= 0 {
-		return programs[i]
-	}
-	return Program{Image: p.Image}
-}
-
 // Inspect implements [host.Executor].
 func (x *Executor) Inspect(ctx context.Context) (st host.State, err error) {
 	err = x.read(ctx, "inspect", func() error {
@@ -97,14 +89,14 @@ func (x *Executor) CheckStart(ctx context.Context, p host.Program) error {
 		if p == (host.Program{}) {
 			return x.h.checkStart(x.h.Program)
 		}
-		return x.h.checkStart(program(p))
+		return x.h.checkStart(x.h.program(p))
 	})
 }
 
 // Stage implements [host.Executor].
 func (x *Executor) Stage(ctx context.Context, p host.Program) (text string, err error) {
 	err = x.read(ctx, "stage", func() error {
-		known := program(p)
+		known := x.h.program(p)
 		switch {
 		case !x.h.Images[p.Image]:
 			return x.h.checkStart(known)
@@ -144,7 +136,7 @@ func (p Program) printed() (text string) {
 func (x *Executor) Runs(ctx context.Context, p host.Program) bool {
 	runs := true
 	_ = x.read(ctx, "runs", func() error { // what cannot be told is taken to be so
-		runs = x.h.Server == nil || x.h.Server.Program.Image == p.Image
+		runs = x.h.Server == nil || x.h.Server.Program == x.h.program(p)
 		return nil
 	})
 	return runs
@@ -176,13 +168,13 @@ func (x *Executor) Swap(ctx context.Context, p host.Program) error {
 		case p.Image == old.Image:
 			return nil
 		case !h.Images[p.Image]:
-			return h.checkStart(program(p))
+			return h.checkStart(x.h.program(p))
 		case h.Free == 0:
 			return fmt.Errorf("write the definition: %w", syscall.ENOSPC)
 		case h.Kept == nil:
 			h.Kept = &old
 		}
-		h.Program = program(p)
+		h.Program = x.h.program(p)
 		return nil
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
+	"theseus/upgrade/host"
 	"theseus/version"
 )
 
@@ -37,6 +38,7 @@ var (
 	Etcd35   = Program{Image: "etcd:v3.5.21", Version: version.V(3, 5, 21)}
 	Etcd36   = Program{Image: "etcd:v3.6.5", Version: version.V(3, 6, 5)}
 	Theseus  = Program{Image: "theseus:0.4.0", Version: version.V(3, 7, 3), Theseus: "0.4.0"}
+	etcd33   = Program{Version: version.V(3, 3, 27)} // too old for every modelled cluster
 	programs = []Program{Etcd34, Etcd35, Etcd36, Theseus}
 )
 
@@ -83,6 +85,11 @@ type Host struct {
 	SeparateWAL int64
 	// Opaque hides the program's version, as a launcher script does.
 	Opaque bool
+	// LacksTool makes the scripts that copy data fail.
+	LacksTool bool
+
+	overwritten map[string]Program // the names that do not mean what they say
+	copies      []host.Program     // that were kept for a rollback
 
 	// startOwed is set if one fault may have spoiled the start that ends another. The general repair tries again.
 	startOwed bool
@@ -117,6 +124,7 @@ func (w *World) AddHost(name string, p Program) *Host {
 	h := &Host{
 		Name: name, Program: p, Images: map[string]bool{}, Dirs: map[string]*Data{}, Free: freeBytes, w: w,
 		progress: map[string]hostdata.Progress{}, Supervised: w.Chance(0.5), Enabled: w.Chance(0.5),
+		overwritten: map[string]Program{},
 	}
 	for _, p := range programs {
 		h.Images[p.Image] = true

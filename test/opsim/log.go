@@ -73,7 +73,8 @@ type Data struct {
 	Damage              uint32 // changes its hash; a new member copies the leader's
 	Wreck               *Wreck // nil unless its files are damaged
 
-	opened int // by members
+	opened int  // by members
+	stale  bool // it is an older copy that no member has opened
 }
 
 // Member returns the member with this ID.

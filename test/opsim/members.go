@@ -159,7 +159,11 @@ func membershipScript(w *World, line string, reached func(*State) bool) Script {
 	return Script{
 		Commands: []string{line}, Rival: "cluster restart " + Pick(w, w.Hosts...).Flag("name"),
 		Instead: []string{"cluster abandon"}, Announced: warnedOfOutage,
-		MayRefuse: func([]string) bool { return w.Migrated },
+		MayRefuse: func(goal []string) bool {
+			tooOld := func(h *Host) bool { return h.Program.Version.Less(before.Version) }
+			onlyVoter := goal[1] != "add" && before.Voters() == 1
+			return w.Migrated || onlyVoter || slices.ContainsFunc(w.Hosts, tooOld)
+		},
 		// A new host that boots too early starts an empty cluster of its own, which must not come back.
 		MayStayDown: func(h *Host) bool { return undoFailed(h) || h.Data().ClusterID != cluster },
 		Check: func(last *Process) {
@@ -209,7 +213,8 @@ func withPeerTLS(w *World, line string) Script {
 		h.SetFlag("initial-advertise-peer-urls", url)
 	}
 	if w.Leader().State().Voters() == 1 { // it has no peer to lose
-		return Script{Commands: []string{line + " --dry-run"}, NoFaults: true}
+		onlyVoter := func(goal []string) bool { return goal[1] == "replace" }
+		return Script{Commands: []string{line + " --dry-run"}, NoFaults: true, MayRefuse: onlyVoter}
 	}
 	return refusedAtOnce(w, line)
 }

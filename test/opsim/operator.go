@@ -28,6 +28,7 @@ type Operator struct {
 	disk    vfs.FS
 	process *Process // nil between commands
 	left    bool
+	before  baseline // of the current goal
 }
 
 // Last returns the operator's latest process.
@@ -43,16 +44,26 @@ func (w *World) hire(name string, goals []string) {
 	pause := w.Between(time.Millisecond, 10*time.Millisecond)
 	w.people.Go(func() {
 		time.Sleep(pause)
-		for _, goal := range goals {
-			if !o.pursue(complete(strings.Fields(goal))) {
-				break
-			}
-		}
+		o.work(goals)
 		w.locked(func() {
 			o.left = true
 			w.wake()
 		})
 	})
+}
+
+// work pursues one goal after another, as long as each ends in success.
+func (o *Operator) work(goals []string) {
+	for _, goal := range goals {
+		if !o.pursue(complete(strings.Fields(goal))) {
+			return
+		}
+	}
+	for o.w.script.Next != nil {
+		if goal := o.nextGoal(); goal == "" || !o.pursue(complete(strings.Fields(goal))) {
+			return
+		}
+	}
 }
 
 func (w *World) startRival() {
@@ -61,8 +72,14 @@ func (w *World) startRival() {
 	}
 }
 
+// ownsInventory reports whether the operator writes the inventory. Otherwise the commands do.
+func (o *Operator) ownsInventory() bool {
+	edited := o.w.URLsVary && slices.ContainsFunc(o.History, func(p *Process) bool { return p.journaled })
+	return o.w.Bare == nil && !edited
+}
+
 func (o *Operator) writeInventory() {
-	if o.w.Bare != nil || (o.w.URLsVary && len(o.History) > 1) {
+	if !o.ownsInventory() {
 		return
 	}
 	var text strings.Builder
@@ -131,6 +148,7 @@ func (o *Operator) checkExit(p *Process) {
 // refused for good. It reports whether one succeeded, and the operator has not turned to another goal.
 func (o *Operator) pursue(goal []string) bool {
 	plan := pursuit{queue: [][]string{goal}, goal: goal}
+	o.w.locked(func() { o.before = o.w.baseline() })
 	for len(plan.queue) > 0 {
 		p := o.run(plan.queue[0])
 		if p == nil {

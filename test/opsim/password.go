@@ -10,22 +10,27 @@ import (
 const (
 	lostPassword = "forgotten"
 	newPassword  = "correct-horse"
+	resetLine    = "cluster reset-password --new-password-file " + root + "password"
 )
 
 // resetPassword gives root a new password in a cluster that is whole, lacks a member, is stopped, or has
 // lost its quorum. No write may be lost.
 func resetPassword(w *World) Script {
 	w.RandomCluster()
-	w.EnableAuth()
-	w.Leader().Propose(func(s *State) { s.Password = lostPassword })
+	w.losePassword()
 	w.Write()
 	d := &disaster{w: w}
 	Pick(w, func() {}, func() {}, func() {}, d.loseOne, d.loseOne, d.stopAll, d.loseQuorum)()
-	script := d.script("cluster reset-password --new-password-file " + root + "password" + d.flags())
+	script := d.script(resetLine + d.flags())
 	script.MayLose = func(*Entry) bool { return false }
 	script.Announced = warnedOfOutage
 	script.Check = w.checkPassword
 	return script
+}
+
+func (w *World) losePassword() {
+	w.EnableAuth()
+	w.Leader().Propose(func(s *State) { s.Password = lostPassword })
 }
 
 func (d *disaster) loseOne() {

@@ -1,35 +1,21 @@
 package opsim
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 // stopAndStart stops a whole cluster, and starts it again.
 func stopAndStart(w *World) Script {
 	w.RandomCluster()
 	w.SometimesBroken()
-	stopped := func() bool {
-		return slices.ContainsFunc(w.operators[0].History, func(p *Process) bool {
-			finished := p.Code == 0 || p.ending == endDone
-			return p.Args[1] == "stop" && finished
-		})
-	}
 	return Script{
 		Commands: []string{"cluster stop", "cluster start"}, Rival: "cluster start",
-		Announced: warnedOfOutage, Instead: []string{"cluster abandon"},
-		MayStayDown: func(h *Host) bool {
-			return stopped() || killedSinceRestart(h) || undoFailed(h) || undoSpoiled(h)
-		},
-		Check: func(last *Process) {
-			for _, h := range w.Hosts {
-				excused := strings.Contains(last.Output(), h.Name+" is left out") || h.stopped == nil
-				if last.Args[1] == "start" && last.Code == 0 && h.Server == nil && !excused {
-					w.Failf(LeftDown, "%s has succeeded, but %s is down", last, h.Name)
-				}
-			}
-		},
+		Announced: warnedOfOutage, Instead: []string{"cluster abandon"}, MayStayDown: downAfterStop,
 	}
+}
+
+// downAfterStop reports whether cluster stop has done its work, or a fault has kept its undo from starting h.
+func downAfterStop(h *Host) bool {
+	done := func(p *Process) bool { return p.Args[1] == "stop" && (p.Code == 0 || p.ending == endDone) }
+	return slices.ContainsFunc(h.w.processes(), done) || killedSinceRestart(h) || undoFailed(h) || undoSpoiled(h)
 }
 
 // undoSpoiled reports whether an undo has started h, and a fault that came after the stop has made it exit.

@@ -130,6 +130,9 @@ func (p *Process) exit(code int) {
 	}
 	p.w.Logf("%s exit %d", p.Operator.Name, code)
 	p.ended, p.Code, p.Operator.process = true, code, nil
+	if code == 0 {
+		p.checkSuccess()
+	}
 	p.interrupt()
 	for _, f := range p.files {
 		_ = f.File.Close() // releases its lock; it may be closed already

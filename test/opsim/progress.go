@@ -17,14 +17,25 @@ func (t *pursuit) conclude(w *World, p *Process) (repaired bool) {
 	if t.reached || p.Operator != w.operators[0] || w.outOfReach(t.goal) {
 		return false
 	}
-	if p.pursues(t.goal) || t.returns == maxReturns {
+	w.repair()
+	if started := w.startLeftDown(); (p.pursues(t.goal) && !started) || t.returns == maxReturns {
 		w.Failf(NoProgress, "with everything repaired, %s does not succeed: %s", verb(t.goal), reason(p.Output()))
 		return false
 	}
 	t.returns++
 	t.queue, t.seen, t.attempts = [][]string{t.goal}, nil, 0
-	w.repair()
 	return true
+}
+
+// startLeftDown starts the members that a command has left down with an excuse, and reports whether there were any.
+func (w *World) startLeftDown() bool {
+	w.checkUp("after its advice was followed", func(*Host) bool { return true })
+	down := without(w.Hosts, func(h *Host) bool { return h.stopped == nil || h.Server != nil || !w.isMember(h) })
+	for _, h := range down {
+		h.startOrOwe()
+		w.Disturb(h)
+	}
+	return len(down) > 0
 }
 
 // outOfReach reports whether the state of the world is a reason for a command to refuse.

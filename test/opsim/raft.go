@@ -84,12 +84,19 @@ func (s *Server) boot() {
 		h.exit("the metrics port is in use")
 		return
 	}
+	if s.Program.is(etcd33) {
+		h.exit("the cluster cannot be downgraded")
+		return
+	}
 	if d.Wreck != nil {
 		h.exit("the write-ahead log is damaged")
 		return
 	}
 	s.Data, s.filesAtStart = d, h.TLSFiles
 	d.opened++
+	if d.stale {
+		s.openStale()
+	}
 	if slices.Contains(s.Args, ForceFlag) && d.Last != nil {
 		d.Last = h.w.Fork(d.Last, []Member{{ID: d.MemberID, PeerURL: h.PeerURL()}})
 		d.Last.State.Stray, h.misstarted = true, true

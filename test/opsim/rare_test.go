@@ -1,29 +1,97 @@
 package opsim
 
 import (
-	"slices"
-	"strings"
 	"testing"
+	"time"
 )
 
-// TestRareSchedules runs seeds beyond the default range. Each must still reach the line that it is kept for.
-func TestRareSchedules(t *testing.T) {
-	for _, c := range []struct {
-		name, scenario string
-		seed           uint64
-		reaches        string
-	}{
-		{"an undo finds a member behind a blocked port", "restart", 7142, "running, but not healthy yet"},
-		{"a voter forces a new cluster during a replace", "replace", 14493, "is no longer listed"},
-		{"an undo does not believe a forked member's list", "replace", 67057, "start-again"},
-		{"Ctrl-C interrupts the removal of saved definitions", "upgrade-outage", 92400, "the backup remains"},
-		{"stop says that its key stays in the stopped cluster", "stop-start", 32654, "could not unlock the cluster"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			i := slices.IndexFunc(Scenarios, func(s Scenario) bool { return s.Name == c.scenario })
-			if r := run(t, Scenarios[i], c.seed); r.Violation != nil || !strings.Contains(r.Transcript, c.reaches) {
-				t.Errorf("want a run that passes and reaches %q:\n%s", c.reaches, r.Report())
-			}
+// The tests in this file repeat schedules that only a long search has found.
+
+func TestUndoFindsAMemberBehindABlockedPort(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(1, Theseus)
+		w.At(AfterAct, "stop m1", func(at Point) {
+			repair := w.Inject(at, AddForce, w.Host("m1"))
+			w.Inject(at, BlockClient, w.Host("m1"))
+			w.At(BetweenRuns, "", func(Point) { repair() })
 		})
+		return Script{Commands: []string{"cluster restart"}, Announced: warnedOfOutage, Follow: givingUp}
+	}, "running, but not healthy yet")
+}
+
+func TestReplaceNoticesThatAVoterHasForked(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Etcd35)
+		w.Host("m1").Stop()
+		w.forkAt(BetweenSteps, "m1-stop", "m2")
+		return Script{Commands: []string{"cluster replace m1"}}
+	}, "is no longer listed")
+}
+
+func TestUndoDoesNotBelieveAForkedMembersList(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Etcd36)
+		w.forkAt(AtRecord, "m2-remove", "m3")
+		return Script{Commands: []string{"cluster replace m2"}}
+	}, "start-again m2")
+}
+
+func TestInterruptedRemovalOfSavedDefinitionsResumes(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.injectAt(AtRecord, "-finish", CtrlC, "")
+		return newMigration(w, 3, Etcd35, Theseus).script("upgrade apply", "upgrade rollback")
+	}, "FAULT press Ctrl-C", "the backup remains")
+}
+
+func TestStopSaysThatItsLockStaysInTheCluster(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Etcd35)
+		w.Host("m1").SSHBlocked = true // without its slot, the lock is a key
+		return Script{Commands: []string{"cluster stop --force"}, Announced: warnedOfOutage, MayStayDown: downAfterStop}
+	}, "could not unlock the cluster")
+}
+
+func TestUpgradeChecksTheDirectoryOfALearner(t *testing.T) {
+	for _, stopped := range []bool{false, true} {
+		directed(t, func(w *World) Script {
+			w.Bootstrap(3, Etcd35)
+			h := w.AddLearner("learner", Etcd35)
+			w.At(BetweenSteps, "learner-stage", func(at Point) {
+				if h.Supervised = false; stopped {
+					w.Inject(at, KillMember, h)
+				}
+				w.Inject(at, MoveDataDir, h)
+			})
+			return w.planMigration(Etcd35, Theseus).script("upgrade apply")
+		}, "learner-typo")
 	}
+}
+
+func TestHostLosesPowerDuringARollback(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.At(BetweenRuns, "", func(Point) { w.injectAt(AtRecord, "m1-swap", PowerOff, "m1") })
+		return newMigration(w, 3, Etcd36, Theseus).script("upgrade apply --yes", "upgrade rollback")
+	}, "resumes the undo")
+}
+
+func TestUndoOfAnEditStartsAMemberThatItsSupervisorWasRestarting(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Etcd35)
+		h := w.Host("m1")
+		h.Supervised = true
+		w.injectAt(AtRecord, "m1-stop", KillMember, "m1")
+		w.At(AfterAct, "edit m1", func(at Point) {
+			w.Inject(at, KillCommand, nil)
+			w.After(time.Minute, w.Inject(at, PowerOff, w.Host("m3")))
+		})
+		return Script{Commands: []string{"cluster restart m1 --set snapshot-count=5000"}, AfterKill: "cluster abandon"}
+	}, "abandoning it will start-again m1")
+}
+
+func TestUndoOfAnEditDoesNotTakeAClusterOfOneForAMemberThatIsBack(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Etcd34)
+		w.injectAt(BeforeAct, "start m2", AddForce, "m2")
+		return Script{Commands: []string{"cluster restart m2 --set cipher-suites=none"}}
+	}, "revert m2")
 }

@@ -18,6 +18,7 @@ type disaster struct {
 	gone    []*Host // they have lost power, and may come back
 	idle    []*Host // they are only stopped
 	emptied bool    // a majority has restarted empty
+	alone   bool    // a member has started a cluster of its own
 	unfit   *Host   // it cannot take the new data
 }
 
@@ -116,7 +117,7 @@ func (d *disaster) restartEmpty() {
 func (d *disaster) startAlone() {
 	if h := d.w.Hosts[0]; len(d.w.Hosts) >= 3 {
 		h.Wipe()
-		h.Born = false
+		h.Born, d.alone = false, true
 		h.SetFlag("initial-cluster", h.Name+"="+h.PeerURL())
 		h.Server = &Server{Host: h, Program: h.Program, Args: h.Args}
 		h.Server.boot()
@@ -230,12 +231,25 @@ func (d *disaster) mayStayDown(h *Host) bool {
 	return killedSinceRestart(h) || h.cameUpLate || plannedStopped(h) || abandonHindered(h)
 }
 
-// mayRefuse reports whether there is nothing to recover, or nothing to recover from.
+// mayRefuse reports whether a command has nothing to do, lacks the data that it needs, or would have to
+// choose between two histories.
 func (d *disaster) mayRefuse(goal []string) bool {
-	if goal[1] == "recover" {
-		return d.w.Leader() != nil || d.unfit != nil
+	w := d.w
+	usable := without(w.Hosts, func(h *Host) bool {
+		data := h.Data()
+		return h.Down || data == nil || (data.Wreck != nil && data.Wreck.Left == nil)
+	})
+	switch goal[1] {
+	case "recover":
+		noSource := len(usable) == 0 || d.emptied
+		if slices.Contains(goal, "--from") {
+			noSource = !slices.Contains(usable, w.Hosts[0])
+		}
+		return w.Leader() != nil || d.unfit != nil || noSource
+	case "reset-password":
+		return len(usable) <= len(w.Hosts)/2
 	}
-	return false
+	return d.alone
 }
 
 func (d *disaster) anyProcess(is func(*Process) bool) bool {

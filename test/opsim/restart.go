@@ -8,14 +8,9 @@ func restart(w *World) Script {
 	if w.Chance(0.15) {
 		w.AddLearner("learner", w.Hosts[0].Program)
 	}
-	line, subjects := "cluster restart", w.Hosts
+	line := "cluster restart"
 	if w.Chance(0.3) {
-		subjects = []*Host{Pick(w, w.Hosts...)}
-		line += " " + subjects[0].Name
-	}
-	before := map[*Server]bool{}
-	for _, h := range subjects {
-		before[h.Server] = true
+		line += " " + Pick(w, w.Hosts...).Name
 	}
 	if w.Chance(0.05) {
 		return withPeerTLS(w, line)
@@ -24,15 +19,6 @@ func restart(w *World) Script {
 	return Script{
 		Commands: []string{line}, Rival: "cluster restart " + Pick(w, w.Hosts...).Name, Announced: warnedOfOutage,
 		Instead: []string{"cluster abandon"}, MayStayDown: undoFailed,
-		Check: func(last *Process) {
-			for _, h := range subjects {
-				leftOut := strings.Contains(last.Output(), "the learner "+h.Name+" is left out") ||
-					strings.Contains(last.Output(), h.Name+" is in the inventory but not in the cluster")
-				if last.Code == 0 && last.Args[1] == "restart" && before[h.Server] && !leftOut {
-					w.Failf(WrongResult, "the command succeeded, but %s was not restarted", h.Name)
-				}
-			}
-		},
 	}
 }
 

@@ -19,14 +19,18 @@ type Scenario struct {
 	Setup func(*World) Script
 }
 
-// Script is the part of a run that depends on the command. Only Commands is required.
+// Script is the part of a run that depends on the command. Only Commands or Next is required.
 type Script struct {
 	// Commands are run in turn, such as "cluster restart m1", as long as each ends in success.
 	Commands []string
+	// Next, if set, returns the command after those, or "". The faults are repaired before each call.
+	Next func() string
 	// Rival is what a second operator runs, from another machine.
 	Rival string
 	// Instead are commands that the operator may turn to after one was killed or has stopped.
 	Instead []string
+	// AfterKill, if set, is what the operator always turns to after a command was killed.
+	AfterKill string
 
 	Faults   []Fault // for random injection; nil means CommonFaults
 	NoFaults bool    // none but those of World.At and World.Inject

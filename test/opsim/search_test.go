@@ -90,7 +90,7 @@ func (t *tally) add(r Result) {
 		t.exits[fmt.Sprintf("%s exit %d", r.Scenario, r.World.Operators()[0].Last().Code)]++
 		return
 	}
-	kind := fmt.Sprintf("%s: %.260s", r.Scenario, particulars.ReplaceAllString(r.Violation.Error(), "N"))
+	kind := fmt.Sprintf("%s: %.200s", r.Scenario, particulars.ReplaceAllString(r.Violation.Error(), "N"))
 	t.failures[kind], t.failed = append(t.failures[kind], r.Seed), t.failed+1
 }
 

@@ -1,9 +1,6 @@
 package opsim
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 // The values that the settings scenario gives to flags.
 const (
@@ -43,25 +40,21 @@ func changeSettings(w *World) Script {
 			}
 			return lines
 		},
-		Check: func(last *Process) {
+		Check: func(*Process) {
 			for _, h := range subjects {
-				checkSettings(h, last, flag, works())
+				checkSettings(h, flag, works())
 			}
 		},
 	}
 }
 
-// checkSettings checks that a member has all of the changes or none, and all after a success.
-func checkSettings(h *Host, last *Process, flag string, works bool) {
+// checkSettings checks that a member has all of the changes or none.
+func checkSettings(h *Host, flag string, works bool) {
 	w, has := h.w, slices.Contains(h.Args, flag)
-	succeeded := last.Code == 0 && last.Args[1] == "restart" &&
-		!strings.Contains(last.Output(), h.Name+" is in the inventory but not in the cluster")
 	switch {
 	case has != (h.Flag("log-level") == ""):
 		w.Failf(WrongResult, "%s has only a part of the changes: %v", h.Name, h.Args)
 	case has && !works && !abandonHindered(h):
 		w.Failf(WrongResult, "%s is left with %s", h.Name, flag)
-	case succeeded && (!has || (h.Server != nil && !slices.Contains(h.Server.Args, flag))):
-		w.Failf(WrongResult, "the command succeeded, but %s runs without %s", h.Name, flag)
 	}
 }

@@ -78,24 +78,6 @@ func TestAdviceForAStoppedClusterKeepsTheSettings(t *testing.T) {
 	}, "alice$ theseus cluster start", "does edit m3")
 }
 
-func TestUndoOfAnEdit(t *testing.T) {
-	for _, c := range []struct {
-		name    string
-		seed    uint64
-		reaches string
-	}{
-		{"starts a member that its supervisor was restarting", 32802, "abandoning it will start-again m1"},
-		{"does not take a cluster of one for a member that is back", 30044, "revert m2"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			r := run(t, Scenario{Name: "settings", Setup: changeSettings}, c.seed)
-			if r.Violation != nil || !strings.Contains(r.Transcript, c.reaches) {
-				t.Errorf("want a run that passes and reaches %q:\n%s", c.reaches, r.Report())
-			}
-		})
-	}
-}
-
 func TestLearnerThatAVoterRejectsIsNotStarted(t *testing.T) {
 	for _, transcript := range directed(t, func(w *World) Script {
 		w.Bootstrap(3, Theseus)

@@ -26,8 +26,11 @@ func restoreSnapshot(w *World) Script {
 	return script
 }
 
-func (d *disaster) loseAll() {
-	for _, h := range d.w.Hosts {
+func (d *disaster) loseAll() { lose(d.w.Hosts...) }
+
+// lose stops members for good, and deletes their data.
+func lose(hosts ...*Host) {
+	for _, h := range hosts {
 		h.Stop()
 		h.Enabled = false
 		h.Wipe()

@@ -125,10 +125,7 @@ func (s *sites) restart() Script {
 func (s *sites) upgrade() Script {
 	w := s.w
 	s.build(Pick(w, 1, 2), Etcd36)
-	s.setFlag("listen-client-urls", "http://0.0.0.0:2379") // check refuses a name in a URL to listen on
-	s.setFlag("listen-peer-urls", "http://0.0.0.0:2380")
-	w.Inventory = "backup: {archive: dir:" + root + "backups}\ntarget: {image: " + Theseus.Image + "}\n"
-	return s.keepingStandbys(migration{w, Etcd36, Theseus}.script("upgrade apply", "upgrade finish"))
+	return s.keepingStandbys(w.planMigration(Etcd36, Theseus).script("upgrade apply", "upgrade finish"))
 }
 
 // loseMainSite recovers from standbys that may lag. The main site may come back at any time.

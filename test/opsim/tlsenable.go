@@ -14,6 +14,8 @@ var (
 	AddClient    = Fault{Name: "connect a plain client to", OnHost: func(h *Host) func() { return set(&h.PlainClient) }}
 )
 
+const closePlainLine = "cluster tls close-plain --watch=0s"
+
 // enableTLS turns TLS on in a plain cluster, and sometimes closes the plain client port afterwards.
 func enableTLS(w *World) Script {
 	w.URLsVary = true
@@ -27,7 +29,7 @@ func enableTLS(w *World) Script {
 	}
 	commands := []string{"cluster tls enable"}
 	if w.Chance(0.3) {
-		commands = append(commands, "cluster tls close-plain --watch=0s")
+		commands = append(commands, closePlainLine)
 	}
 	if w.Chance(0.25) {
 		w.Inject(Point{Kind: BetweenRuns}, Pick(w, BlockNewPort, AddNAT, AddNAT, AddClient), Pick(w, w.Hosts...))
@@ -41,6 +43,9 @@ func enableTLS(w *World) Script {
 		Commands: commands, Rival: Pick(w, "cluster tls enable", "cluster restart "+Pick(w, w.Hosts...).Name),
 		Faults:    slices.Concat(CommonFaults, []Fault{BlockNewPort, AddNAT, AddClient}),
 		Announced: warnedOfOutage, Instead: []string{"cluster abandon"}, MayStayDown: undoFailed,
+		MayRefuse: func([]string) bool { // etcd would make a voter of a learner whose URL changes
+			return w.Host("learner") != nil && slices.ContainsFunc(w.Hosts, func(h *Host) bool { return h.Program != Theseus })
+		},
 		Check: func(last *Process) {
 			w.checkAllDial()
 			if last.Code == 0 && last.Args[1] == "tls" {

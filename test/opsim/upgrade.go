@@ -26,13 +26,24 @@ func newMigration(w *World, size int, from, to Program) migration {
 	if w.Chance(0.1) {
 		w.EnableAuth()
 	}
-	for _, h := range w.Hosts { // check refuses a name in a URL to listen on
-		h.SetFlag("listen-client-urls", "http://0.0.0.0:2379")
-		h.SetFlag("listen-peer-urls", "http://0.0.0.0:2380")
+	return w.planMigration(from, to)
+}
+
+// planMigration gives the inventory a target and an archive.
+func (w *World) planMigration(from, to Program) migration {
+	for _, h := range w.Hosts {
+		h.listenEverywhere()
 		h.Server.Args = h.Args
 	}
-	w.Inventory = "backup: {archive: dir:" + root + "backups}\ntarget: {image: " + to.Image + "}\n"
-	return migration{w, from, to}
+	w.Inventory = withArchive + "target: {image: " + to.Image + "}\n"
+	w.migration = migration{w, from, to}
+	return w.migration
+}
+
+// listenEverywhere is needed for an upgrade, whose check refuses a name in a URL to listen on.
+func (h *Host) listenEverywhere() {
+	h.SetFlag("listen-client-urls", "http://0.0.0.0:2379")
+	h.SetFlag("listen-peer-urls", h.w.peerScheme()+"://0.0.0.0:2380")
 }
 
 func randomMigration(w *World) migration {
@@ -116,7 +127,7 @@ func putOldProgramBack(old Program) Fault {
 		healthy := leader != nil && !slices.ContainsFunc(h.w.Hosts, func(o *Host) bool {
 			return o.Server == nil || o.Server.Data == nil || !o.Server.follows(leader)
 		})
-		if !healthy || !leader.State().Pinned() || h.Program == old || h.checkStart(old) != nil {
+		if !healthy || !leader.State().Pinned() || h.Program.is(old) || h.checkStart(old) != nil {
 			return nil
 		}
 		h.Stop()
@@ -176,7 +187,7 @@ func (m migration) check(last *Process) {
 		disturbed := h.DisturbedAt.After(last.stepBegan)
 		switch {
 		case disturbed:
-		case h.Program != want && ended:
+		case !h.Program.is(want) && ended:
 			m.w.Failf(WrongResult, "%s succeeded, but %s has %s", last, h.Name, h.Program.Image)
 		case h.Kept != nil && ended && !keptOnPurpose(h):
 			m.w.Failf(WrongResult, "%s has ended the upgrade, but %s has a saved definition", last, h.Name)

@@ -24,10 +24,11 @@ type World struct {
 	Archive   *Data  // the newest backup, or nil
 	Snapshot  *Entry // the state in the operators' snapshot file, or nil
 
-	seed   uint64
-	script Script
-	began  time.Time
-	people sync.WaitGroup // operators and their processes
+	seed      uint64
+	script    Script
+	migration migration // the upgrade that the inventory describes
+	began     time.Time
+	people    sync.WaitGroup // operators and their processes
 
 	mu         sync.Mutex // guards everything that belongs to the world
 	rand       *rand.Rand
@@ -52,6 +53,7 @@ type World struct {
 
 	acknowledged []*Entry // the last acknowledged write of each branch of the history
 	destroyed    []*Entry // the logs that faults have wiped
+	rewound      bool     // a fault has started a member on a stale copy, so Raft may lose writes
 	wroteAt      time.Time
 }
 
