@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/cli/command"
 	"theseus/test/short"
 )
 
@@ -29,7 +28,7 @@ const (
 	halts    reaction = "halt"   // it refuses when the turn of m2 comes
 	skips    reaction = "skip"   // it succeeds, and its plan leaves m2 out
 	succeeds reaction = "ok"     // the defect does not matter to it
-	fails    reaction = "fail"
+	fails    reaction = "fail"   // after it has stopped or started m2
 )
 
 // commandCase is a row of TestBadDefinitions.
@@ -129,7 +128,7 @@ func (c commandCase) react(t *testing.T, defect Fault) (got reaction, r Result) 
 				got = skips
 			case p.Code == 0:
 				got = succeeds
-			case p.Code != command.CodeBlocked || stopped(m2):
+			case stopped(m2) || (m2.Server != nil && !m2.upSince(began)):
 				got = fails
 			case slices.ContainsFunc(w.Hosts, stopped):
 				got = halts

@@ -18,7 +18,8 @@ func (t *pursuit) conclude(w *World, p *Process) (repaired bool) {
 		return false
 	}
 	w.repair()
-	if started := w.startLeftDown(); (p.pursues(t.goal) && !started) || t.returns == maxReturns {
+	changed := w.startLeftDown() || p.ending != "" // a run that was undone makes room for a new plan
+	if (p.pursues(t.goal) && !changed) || t.returns == maxReturns {
 		w.Failf(NoProgress, "with everything repaired, %s does not succeed: %s", verb(t.goal), reason(p.Output()))
 		return false
 	}

@@ -31,7 +31,7 @@ func TestReplaceNoticesThatAVoterHasForked(t *testing.T) {
 func TestUndoDoesNotBelieveAForkedMembersList(t *testing.T) {
 	directed(t, func(w *World) Script {
 		w.Bootstrap(3, Etcd36)
-		w.forkAt(AtRecord, "m2-remove", "m3")
+		w.forkAt(AtRecord, "-remove", "m3")
 		return Script{Commands: []string{"cluster replace m2"}}
 	}, "start-again m2")
 }

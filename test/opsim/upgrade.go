@@ -68,6 +68,12 @@ func upgradeApply(w *World) Script {
 // upgradeRollback upgrades a cluster undisturbed, and takes all members back or one.
 func upgradeRollback(w *World) Script {
 	m := randomMigration(w)
+	if m.to == Theseus && w.Chance(0.15) { // the upgrade rolls out what a package update has installed
+		for _, h := range w.Hosts {
+			h.overwrite(m.from.Image, m.to)
+		}
+		w.Inventory = strings.Replace(w.Inventory, m.to.Image, m.from.Image, 1)
+	}
 	commands := []string{"upgrade apply --yes"}
 	if m.to == Theseus && w.Chance(0.3) {
 		commands = append(commands, "upgrade finish")
@@ -79,7 +85,7 @@ func upgradeRollback(w *World) Script {
 	s.Instead = []string{"upgrade apply"}
 	w.faultsAfterFirstCommand(&s, func() {
 		if w.Chance(0.3) {
-			w.Inject(Point{Kind: BetweenRuns}, Pick(w, AddOwnFlag, RemoveImage), Pick(w, w.Hosts...))
+			w.Inject(Point{Kind: BetweenRuns}, Pick(w, AddOwnFlag, RemoveImage, m.updateInPlace()), Pick(w, w.Hosts...))
 		}
 	})
 	return s
@@ -119,6 +125,12 @@ func (m migration) script(commands ...string) Script {
 	}
 }
 
+// updateInPlace is a package update that puts the new release under the name of the old one.
+func (m migration) updateInPlace() Fault {
+	overwrite := func(h *Host) func() { return h.overwrite(m.from.Image, m.to) }
+	return Fault{Name: "overwrite the old program with the new one on", OnHost: overwrite}
+}
+
 // putOldProgramBack is a deployment tool that restarts an upgraded member with its old program. It waits
 // for a healthy cluster, and is not repaired.
 func putOldProgramBack(old Program) Fault {
@@ -127,7 +139,8 @@ func putOldProgramBack(old Program) Fault {
 		healthy := leader != nil && !slices.ContainsFunc(h.w.Hosts, func(o *Host) bool {
 			return o.Server == nil || o.Server.Data == nil || !o.Server.follows(leader)
 		})
-		if !healthy || !leader.State().Pinned() || h.Program.is(old) || h.checkStart(old) != nil {
+		_, gone := h.overwritten[old.Image]
+		if !healthy || gone || !leader.State().Pinned() || h.Program.is(old) || h.checkStart(old) != nil {
 			return nil
 		}
 		h.Stop()
