@@ -262,8 +262,10 @@ func TestUndoStartsAMemberThatCameUpBeforeItsStop(t *testing.T) {
 			h.wanted, h.Server = true, &Server{Host: h, Program: h.Program, Args: h.Args}
 			h.Server.boot()
 		}
-		w.At(BetweenSteps, "m1-gate", start)
-		w.At(AtRecord, "-m1-swap", func(Point) { h.Stop() })
+		w.At(BetweenSteps, "m1-gate", func(at Point) {
+			start(at)
+			w.At(AtRecord, "-m1-swap", func(Point) { h.Stop() })
+		})
 		w.At(AtRecord, "back ", start)
 		return s
 	}, "does stop m1", "m1 was started on its previous version")
