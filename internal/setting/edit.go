@@ -113,8 +113,9 @@ type Splice struct {
 }
 
 // Splices returns what the edits do to a member's arguments. Applied in order, no splice moves the word
-// of a later one.
-func (edits Edits) Splices(args []string) (splices []Splice) {
+// of a later one. A variable that the command assigns, as in "env NAME=value etcd", is edited too.
+func (edits Edits) Splices(args []string) []Splice {
+	splices := slices.DeleteFunc(edits.LineSplices(args), func(s Splice) bool { return s.Index == len(args) })
 	for _, e := range edits.From(FromFlag) {
 		given := slices.DeleteFunc(Split(args), func(a Arg) bool { return a.Name != e.Flag })
 		switch {
@@ -136,6 +137,41 @@ func (edits Edits) Splices(args []string) (splices []Splice) {
 		}
 	}
 	return inOrder(splices)
+}
+
+// Outside returns the edits of variables that a command line does not settle. A removal is always one.
+func (edits Edits) Outside(args []string) Edits {
+	assigned := Environment(args)
+	return slices.DeleteFunc(edits.From(FromVariable), func(e Edit) bool {
+		_, inside := assigned[VariableOf(e.Flag)]
+		return inside && !e.Unset
+	})
+}
+
+// Reverse returns the changes that put back what the edits replace.
+func (edits Edits) Reverse() (changes []Change) {
+	for _, e := range edits {
+		changes = append(changes, e.Before)
+	}
+	return slices.Compact(changes)
+}
+
+// Mismatch returns a flag in which after is not before with the edits, or "".
+func (edits Edits) Mismatch(before, after Member) string {
+	want, got := before.Values(), after.Values()
+	for _, e := range edits {
+		now := after.spelled(e.Flag)
+		if (len(now) == 0 && e.Value != "") || (len(now) > 0 && (e.Unset || !now[0].has(e.Value))) {
+			return e.Flag
+		}
+		want[e.Flag] = got[e.Flag]
+	}
+	for _, flag := range slices.Concat(slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(got))) {
+		if want[flag] != got[flag] {
+			return flag
+		}
+	}
+	return ""
 }
 
 // LineSplices is Splices for an environment in the form of NAME=value lines.

@@ -14,13 +14,6 @@ func changesOf(words string) (changes []Change) {
 	return changes
 }
 
-func reversed(edits Edits) (changes []Change) {
-	for _, e := range edits {
-		changes = append(changes, e.Before)
-	}
-	return changes
-}
-
 func TestEditsOfFlagsAndVariables(t *testing.T) {
 	for _, c := range []struct{ name, args, env, changes, wantArgs, wantEnv string }{
 		{"a new flag", "serve --name a", "", "log-level=warn", "serve --name a --log-level=warn", ""},
@@ -47,7 +40,7 @@ func TestEditsOfFlagsAndVariables(t *testing.T) {
 			if _, _, again := apply(args, env, changesOf(c.changes)); len(again) > 0 {
 				t.Errorf("a second time, it edits %v", again)
 			}
-			args, env, _ = apply(args, env, reversed(edits))
+			args, env, _ = apply(args, env, edits.Reverse())
 			want := Read(strings.Fields(c.args), Environment(strings.Fields(c.env))).Values()
 			if got := Read(args, Environment(env)).Values(); !maps.Equal(got, want) {
 				t.Errorf("reversed, the settings are %v, want %v", got, want)
@@ -82,7 +75,7 @@ func TestEditsOfAFile(t *testing.T) {
 		if _, again := apply(got, changesOf(changes)); len(again) > 0 {
 			t.Errorf("%s: a second time, it edits %v", changes, again)
 		}
-		if back, _ := apply(got, reversed(edits)); back != file {
+		if back, _ := apply(got, edits.Reverse()); back != file {
 			t.Errorf("%s, reversed, gives\n%s", changes, back)
 		}
 	}

@@ -85,10 +85,10 @@ func ReadFile(fs FS, name string) ([]byte, error) {
 
 // WriteFileAtomic replaces name by a file with this content: after a crash the
 // name holds either the old content or the new one. The content is written to
-// name + ".tmp" first, and everything is durable when it returns nil.
+// name + ".tmp" first, and everything is durable when it returns nil. A file keeps its owner.
 func WriteFileAtomic(fs FS, name string, data []byte, perm os.FileMode) error {
 	tmp := name + ".tmp"
-	if err := writeSynced(fs, tmp, data, perm); err != nil {
+	if err := writeSynced(fs, tmp, name, data, perm); err != nil {
 		fs.Remove(tmp) // a best effort: the next call truncates what is left
 		return err
 	}
@@ -102,11 +102,12 @@ func WriteFileAtomic(fs FS, name string, data []byte, perm os.FileMode) error {
 	return nil
 }
 
-func writeSynced(fs FS, name string, data []byte, perm os.FileMode) error {
+func writeSynced(fs FS, name, replaced string, data []byte, perm os.FileMode) error {
 	f, err := fs.OpenFile(name, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, perm)
 	if err != nil {
 		return err
 	}
+	inherit(f, replaced, perm)
 	if _, err = f.Write(data); err == nil {
 		err = f.Sync()
 	}

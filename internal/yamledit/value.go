@@ -37,7 +37,7 @@ func (v Value) written(old *yaml.Node, inFlow bool) string {
 	isWord := isBool || strings.EqualFold(v.text, "null")
 	needsQuotes := !plain().MatchString(v.text) || isWord || (inFlow && (old == nil || strings.Contains(v.text, ",")))
 	switch {
-	case old != nil && old.Style&yaml.SingleQuotedStyle != 0:
+	case old != nil && old.Style&yaml.SingleQuotedStyle != 0 && !strings.Contains(v.text, "\n"):
 		return "'" + strings.ReplaceAll(v.text, "'", "''") + "'"
 	case needsQuotes, old != nil && old.Style&yaml.DoubleQuotedStyle != 0:
 		return Quote(v.text)

@@ -163,6 +163,10 @@ func (d document) replace(e entry, v Value) ([]byte, error) {
 	if old.Kind != yaml.ScalarNode && !isFlow(old) && e.parent.Kind == yaml.MappingNode {
 		return d.fill(e, nil, v)
 	}
+	quoted := old.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0
+	if old.Kind == yaml.ScalarNode && !isFlow(e.parent) && !quoted && (old.Style != 0 || d.text[from:to] != old.Value) {
+		to = d.blockEnd(e) // it has several lines, or a tag
+	}
 	*old = *v.node()
 	return d.spliced(from, to, written)
 }

@@ -19,6 +19,9 @@ func TestSetAndDelete(t *testing.T) {
 		{"keeps quotes", "é: 'it''s'\n", "é", String("a'b"), "é: 'a''b'\n", false},
 		{"quotes a word of YAML", "a: x\n", "A", String("yes"), "a: \"yes\"\n", false},
 		{"quotes a comma in brackets", "a: [x, y]", "a/0", String("p,q"), `a: ["p,q", y]`, false},
+		{"replaces a folded value", "a: >-\r\n  x,\r\n  y\r\nb: 1\r\n", "a", String("z"), "a: z\r\nb: 1\r\n", false},
+		{"replaces a literal item", "a:\n- |\n  x\n- y\n", "a/0", String("z"), "a:\n- z\n- y\n", false},
+		{"replaces a wrapped value", "a: x,\n  y\n# b\nb: 1\n", "a", String("z"), "a: z\n# b\nb: 1\n", false},
 		{"replaces a list", "a:\n- x\n- y\nb: 1\n", "a", Literal(`["z"]`), "a: [\"z\"]\nb: 1\n", false},
 		{"fills an empty key", "a:\nb: 1\n", "a", Literal("5"), "a: 5\nb: 1\n", false},
 		{"fills an empty section", "a:\nb: 1\n", "a/c", Literal("5"), "a:\n  c: 5\nb: 1\n", false},
@@ -63,7 +66,7 @@ func TestDelete(t *testing.T) {
 }
 
 func TestRefusesWhatItCannotEditInPlace(t *testing.T) {
-	for _, text := range []string{"a: &x 1\nb: *x\n", "b: &x 1\na: *x\n", "a: >\n  long\n",
+	for _, text := range []string{"a: &x 1\nb: *x\n", "b: &x 1\na: *x\n",
 		"a: 1\n---\nb: 2\n", "- 1\n", "a: \xff"} {
 		if got, err := Set([]byte(text), Path{"a"}, String("new")); !errors.Is(err, ErrLayout) {
 			t.Errorf("Set(%q) = %q, %v; want ErrLayout", text, got, err)

@@ -8,15 +8,15 @@ import (
 	"theseus/internal/setting"
 )
 
-var shells = []string{"sh", "ash", "bash", "dash"}
+var shells = []string{"sh", "ash", "bash", "dash", "ksh", "zsh"}
 
 func IsShell(program string) bool { return slices.Contains(shells, path.Base(program)) }
 
 // ShellAt returns the index of the shell that a command line runs, directly or through an init
 // such as tini, and -1 if it runs none.
 func ShellAt(argv []string) int {
-	for i, word := range argv {
-		switch base := path.Base(word); {
+	for i := ProgramAt(argv); i < len(argv); i++ {
+		switch word, base := argv[i], path.Base(argv[i]); {
 		case IsShell(word):
 			return i
 		case strings.HasPrefix(base, "etcd"), strings.HasPrefix(base, "theseus"), strings.HasPrefix(word, "-") && word != "--":
@@ -33,8 +33,9 @@ const ServeWord = "serve"
 
 // Call is how a definition calls its program. The zero value means that it is not known.
 type Call struct {
-	Program string
-	Serve   bool // ServeWord comes first
+	Program string // behind any launcher or wrapper script that can be read
+	Renamed bool   // it runs under another name
+	Serve   bool   // ServeWord comes first
 }
 
 // MemberArgs returns args without serveWord: the same arguments whichever program has them.

@@ -29,10 +29,19 @@ type Candidate struct {
 	Unchanged bool
 	Host      *Host  // where the member's files are; nil if they cannot be reached
 	PID       string // a process of the member that sees the host's files; may be empty
+	// Volatile is the prefix of files that the supervisor creates at each start. It may be empty.
+	Volatile string
+	// Ready checks the supervisor, and Swappable that the definition can take the program. Both may be nil.
+	Ready, Swappable func(ctx context.Context) error
 }
 
 // Check is [StartChecker.CheckStart] for a member with the definition d.
 func (c Candidate) Check(ctx context.Context, d Definition) error {
+	if c.Ready != nil {
+		if err := c.Ready(ctx); err != nil {
+			return err
+		}
+	}
 	s, err := readStart(ctx, d)
 	if err != nil {
 		return err
@@ -86,7 +95,7 @@ func (c Candidate) checkSettings(ctx context.Context, s start, call Call) error 
 func (c Candidate) checkCall(call Call, printed string) error {
 	needed := len(Words(printed)) > 0
 	switch {
-	case !c.Unchanged || call.Program != c.Program.Binary || call.Program == "" || call.Serve == needed:
+	case !c.Unchanged || call.Program != c.Program.Binary || call.Program == "" || call.Renamed || call.Serve == needed:
 		return nil
 	case needed:
 		why := fmt.Sprintf("%s runs a member only with the word %q before its flags", c.Program, ServeWord)
@@ -147,8 +156,12 @@ func Readable(ctx context.Context, x inspector) (Definition, error) {
 }
 
 // Binary returns the candidate for a member that runs a file of the host. defined is the program that
-// its definition names, and st is its state. The zero p stands for defined.
-func (s *Host) Binary(ctx context.Context, p Program, defined string, st State) (Candidate, error) {
+// its definition names. The zero p stands for defined.
+func (s *Host) Binary(ctx context.Context, x inspector, p Program, defined string) (Candidate, error) {
+	st, err := x.Inspect(ctx)
+	if err != nil {
+		return Candidate{}, err
+	}
 	c := Candidate{Program: p, Host: s, Unchanged: p == (Program{})}
 	if st.PID != 0 {
 		c.PID = fmt.Sprint(st.PID)
@@ -159,10 +172,12 @@ func (s *Host) Binary(ctx context.Context, p Program, defined string, st State) 
 			return c, err
 		}
 		if s.launches(ctx, defined) {
-			if c.Program = st.Program; !st.Running || s.launches(ctx, st.Program.Binary) {
+			if c.Program = s.behind(ctx, x, st); s.launches(ctx, c.Program.Binary) {
 				return c, context.Cause(ctx)
 			}
 		}
+	} else if err := OnlyBinary(p, Kind(s.Spec.Kind)); err != nil {
+		return c, err
 	}
 	c.Version = func(ctx context.Context) (string, error) { return s.TellVersion(ctx, c.Program) }
 	c.Try = func(ctx context.Context, args []string) (string, error) {
@@ -173,13 +188,21 @@ func (s *Host) Binary(ctx context.Context, p Program, defined string, st State) 
 	return c, nil
 }
 
+// behind returns the program that x's wrapper would start, or else the one that runs.
+func (s *Host) behind(ctx context.Context, x Definer, st State) Program {
+	d, err := x.Definition(ctx)
+	if name := d.Call.Program; err == nil && path.IsAbs(name) && !computed(name) && !s.launches(ctx, name) {
+		return Program{Binary: name}
+	}
+	return st.Program
+}
+
 // launches reports whether program is a script or a wrapper, and not the member itself.
 func (s *Host) launches(ctx context.Context, program string) bool {
-	name := path.Base(program)
-	if IsShell(name) || slices.Contains(Wrappers, name) || s.Interpreter(ctx, program) != "" {
+	if IsWrapper(program) || s.Interpreter(ctx, program) != "" {
 		return true
 	}
-	if MemberName().MatchString(name) {
+	if isMember(program) {
 		return false
 	}
 	_, err := s.TellVersion(ctx, Program{Binary: program}) // it may be an init such as tini
@@ -195,9 +218,29 @@ func (c Candidate) Printed(ctx context.Context) (string, error) {
 	return c.Version(ctx)
 }
 
-// VersionOf is [Versioner.DefinedVersion] for an executor that finds its candidates with find.
-func VersionOf(ctx context.Context, find func(context.Context, Program) (Candidate, error)) (string, error) {
-	c, err := find(ctx, Program{})
+// Trier is an executor that can try programs, which is all that the functions below and [Host.Draft] need.
+type Trier interface {
+	inspector
+	Stop(ctx context.Context) error
+	// Candidate returns the means to try p. The zero Program stands for the one that is defined.
+	Candidate(ctx context.Context, p Program) (Candidate, error)
+}
+
+// TryStart implements CheckStart.
+func TryStart(ctx context.Context, x Trier, p Program) error {
+	c, err := x.Candidate(ctx, p)
+	if err != nil {
+		return err
+	}
+	if err := c.CheckReadable(ctx, x); err != nil || c.Swappable == nil {
+		return err
+	}
+	return c.Swappable(ctx)
+}
+
+// VersionOf implements DefinedVersion.
+func VersionOf(ctx context.Context, x Trier) (string, error) {
+	c, err := x.Candidate(ctx, Program{})
 	if err != nil {
 		return "", err
 	}

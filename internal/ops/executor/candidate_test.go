@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"context"
 	"errors"
 	"os"
 	"os/exec"
@@ -25,7 +26,7 @@ func must(t *testing.T, err error) {
 func check(t *testing.T, program, dir, args string, env ...string) error {
 	t.Helper()
 	here := NewHost(Spec{})
-	c, err := here.Binary(t.Context(), Program{Binary: program}, "/old", State{})
+	c, err := here.Binary(t.Context(), stoppedMember{}, Program{Binary: program}, "/old")
 	must(t, err)
 	l := Launch{Args: strings.Fields(args), Env: setting.Environment(env), Dir: dir}
 	return c.Check(t.Context(), l.OnHost(here.ReadFile))
@@ -93,7 +94,7 @@ func TestCheckServeWord(t *testing.T) {
 		script := "#!/bin/sh\nexec " + c.program + " " + c.word + " --name a\n"
 		l, err := ReadScript(script, Launch{Dir: t.TempDir()}, here.ScriptFiles(t.Context()))
 		must(t, err)
-		candidate, err := here.Binary(t.Context(), Program{}, c.program, State{})
+		candidate, err := here.Binary(t.Context(), stoppedMember{}, Program{}, c.program)
 		must(t, err)
 		wantCause(t, candidate.Check(t.Context(), l.OnHost(here.ReadFile)), SettingRejected, c.want)
 	}
@@ -173,3 +174,8 @@ func TestSettling(t *testing.T) {
 		}
 	})
 }
+
+// stoppedMember has no wrapper, so only its state is asked for.
+type stoppedMember struct{ Definer }
+
+func (stoppedMember) Inspect(context.Context) (State, error) { return State{}, nil }

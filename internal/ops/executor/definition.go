@@ -29,6 +29,11 @@ type Definer interface {
 	Definition(ctx context.Context) (Definition, error)
 }
 
+// Reader returns ReadFile for [ReadEntrypoint].
+func (d Definition) Reader(ctx context.Context) func(name string) ([]byte, error) {
+	return func(name string) ([]byte, error) { return d.ReadFile(ctx, name) }
+}
+
 // ErrUnreachable is the error for a member's file that cannot be reached from its host.
 var ErrUnreachable = errors.New("cannot be reached from the host")
 

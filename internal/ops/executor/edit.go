@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -42,20 +41,25 @@ type Edit struct {
 	Places map[string]string // by flag: where it is edited, for people
 	Result Definition        // after the edit
 	Files  []FileEdit        // on the member's host
-	// InInventory means that the flags and variables are host.command and host.env. The caller edits
-	// these in the inventory before it calls Apply.
+	Like   string            // the file whose mode and owner a new one gets; may be empty
+	// InInventory means that the flags and variables are host.command and host.env. The caller adds
+	// the edit of the inventory to Files.
 	InInventory bool
 
 	// Check is [StartChecker.CheckStart] for Result. It also makes sure that the edit can be written.
 	Check func(ctx context.Context) error
 	// Apply makes the edit. The member must have been stopped.
 	Apply func(ctx context.Context) error
+	// Commit, if set, is what the Apply of [Host.Draft] does after it has written the files.
+	Commit func(ctx context.Context) error
+
+	host *Host
 }
 
 // FileEdit is the new text of a file.
 type FileEdit struct {
-	Path string // without symbolic links
-	Text []byte
+	Path      string // without symbolic links
+	Old, Text []byte // nil if there is no such file
 }
 
 // ReadSettings returns the effective settings of a definition, with those of its configuration file.
@@ -68,10 +72,10 @@ func ReadSettings(ctx context.Context, d Definition) (setting.Member, error) {
 }
 
 // Draft begins the edit of x's definition. It edits the configuration file, if there is one. The
-// executor must then add the edits of flags and variables, which it finds in place, and set Check and
-// Apply. Draft also returns the current definition.
+// executor must then add the edits of flags and variables, which it finds in place.
+// Draft also returns the current definition.
 func (s *Host) Draft(
-	ctx context.Context, x Definer, changes []setting.Change, place string,
+	ctx context.Context, x Trier, changes []setting.Change, place string,
 ) (*Edit, Definition, error) {
 	d, err := x.Definition(ctx)
 	var settings setting.Member
@@ -84,7 +88,9 @@ func (s *Host) Draft(
 	if err != nil {
 		return nil, d, err
 	}
-	e := &Edit{Edits: settings.Edits(changes), Places: map[string]string{}, Result: d}
+	e := &Edit{Edits: settings.Edits(changes), Places: map[string]string{}, Result: d, host: s}
+	e.Check = func(ctx context.Context) error { return e.check(ctx, x) }
+	e.Apply = func(ctx context.Context) error { return e.apply(ctx, x) }
 	for _, one := range e.Edits {
 		if computed(one.Before.Value) {
 			return nil, d, Uneditable("its --%s is computed when it starts", one.Flag)
@@ -106,12 +112,13 @@ func (s *Host) editConfigFile(ctx context.Context, e *Edit, d Definition, name s
 	if err != nil {
 		return err
 	}
-	text, err := s.ReadFile(ctx, file)
+	old, err := s.ReadFile(ctx, file)
 	if err != nil {
 		return err
 	}
-	if text, err = e.Edits.File(text); err != nil {
-		return Uneditable("%s: %v", file, err)
+	text, err := ConfigFile.Rewrite(e, file, old)
+	if err != nil {
+		return err
 	}
 	e.Result.ReadFile = func(ctx context.Context, other string) ([]byte, error) {
 		if other == name {
@@ -122,45 +129,53 @@ func (s *Host) editConfigFile(ctx context.Context, e *Edit, d Definition, name s
 	for _, one := range e.Edits {
 		e.Places[one.Flag] = file
 	}
-	return s.AddFile(ctx, e, file, text)
+	return s.AddFile(ctx, e, file, old, text)
 }
 
 // AddFile adds the new text of a file to e. A symbolic link is followed, so that it stays a link.
-func (s *Host) AddFile(ctx context.Context, e *Edit, file string, text []byte) error {
+func (s *Host) AddFile(ctx context.Context, e *Edit, file string, old, text []byte) error {
 	target, err := s.Script(ctx, `readlink -f -- "$1" || printf '%s\n' "$1"`, file)
 	if err != nil {
 		return fmt.Errorf("resolve %s: %w", file, err)
 	}
-	e.Files = append(e.Files, FileEdit{strings.TrimSuffix(target, "\n"), text})
+	e.Files = append(e.Files, FileEdit{strings.TrimSuffix(target, "\n"), old, text})
 	return nil
 }
 
-// WriteFiles writes the files of e, each as a whole, with its mode and owner.
-func (s *Host) WriteFiles(ctx context.Context, e *Edit) error {
+func (e *Edit) apply(ctx context.Context, x Trier) error {
+	st, err := x.Inspect(ctx)
+	if err != nil {
+		return err
+	}
+	if st.Running {
+		return fmt.Errorf("edit its settings: %w (%s)", ErrStillRunning, st.Detail)
+	}
+	err = x.Stop(ctx) // its supervisor may be about to start it
 	for _, f := range e.Files {
-		if err := s.WriteFile(ctx, f.Path, f.Text); err != nil {
-			return err
+		if err == nil {
+			err = e.host.Put(ctx, f.Path, f.Text, e.Like)
 		}
 	}
-	return nil
+	if err != nil || e.Commit == nil {
+		return err
+	}
+	return e.Commit(ctx)
 }
 
-// Expect refuses an edit unless the settings that are read from the new text of a place differ from
-// those of the old text by exactly the edits.
-func (e *Edit) Expect(place string, before, after setting.Member) error {
-	want, got := before.Values(), after.Values()
-	for _, one := range e.Edits {
-		if one.Source != setting.FromFile {
-			want[one.Flag] = one.Value
+// Put replaces a file, or removes it if text is nil. A new file gets the mode and the owner of the file
+// like, unless that is empty.
+func (s *Host) Put(ctx context.Context, file string, text []byte, like string) error {
+	if text == nil {
+		return s.RemoveFile(ctx, file)
+	}
+	const create = `[ -e "$1" ] || { mkdir -p -- "${1%/*}" &&
+		cp -p -- "$2" "$1.new" && : >"$1.new" && mv -- "$1.new" "$1"; }`
+	if like != "" {
+		if _, err := s.Script(ctx, create, file, like); err != nil {
+			return fmt.Errorf("create %s: %w", file, err)
 		}
 	}
-	for _, flag := range slices.Concat(slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(got))) {
-		if want[flag] != got[flag] {
-			return Uneditable("an edit of %s would not give --%s the right value, because a variable or "+
-				"another file decides it", place, flag)
-		}
-	}
-	return nil
+	return s.WriteFile(ctx, file, text)
 }
 
 // Direct reports whether e changes flags or variables, and not a configuration file.
@@ -175,26 +190,11 @@ func Preferring(source setting.Source, changes []setting.Change) []setting.Chang
 	return changes
 }
 
-type stopper interface {
-	Inspect(ctx context.Context) (State, error)
-	Stop(ctx context.Context) error
-}
-
-// Stopped returns an error that matches [ErrStillRunning] if x's member runs. Otherwise it keeps the
-// member's supervisor from starting it.
-func Stopped(ctx context.Context, x stopper) error {
-	st, err := x.Inspect(ctx)
+func (e *Edit) check(ctx context.Context, x Trier) error {
+	c, err := x.Candidate(ctx, Program{})
 	if err != nil {
 		return err
 	}
-	if st.Running {
-		return fmt.Errorf("edit its settings: %w (%s)", ErrStillRunning, st.Detail)
-	}
-	return x.Stop(ctx)
-}
-
-// CheckEdit is [Edit.Check] for the program that the member is defined with.
-func (c Candidate) CheckEdit(ctx context.Context, e *Edit) error {
 	if len(e.Edits) == 0 {
 		return c.Check(ctx, e.Result)
 	}
@@ -209,15 +209,12 @@ func (c Candidate) CheckEdit(ctx context.Context, e *Edit) error {
 	if err := c.tryEdits(ctx, printed, e.Edits); err != nil {
 		return err
 	}
-	if err := c.Check(ctx, e.Result); err != nil {
-		return err
-	}
 	for _, f := range e.Files {
-		if err := c.Host.Writable(ctx, path.Dir(f.Path), f.Path); err != nil {
+		if err := e.host.Writable(ctx, path.Dir(f.Path), f.Path); err != nil {
 			return err
 		}
 	}
-	return nil
+	return c.Check(ctx, e.Result)
 }
 
 // tryEdits tries each new setting as a flag, because a program ignores a variable or a key that it does

@@ -1,11 +1,11 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 
 	"theseus/internal/ops/hostshell"
@@ -71,7 +71,7 @@ func (s *Host) TellVersion(ctx context.Context, p Program) (string, error) {
 func (s *Host) ProcessRuns(ctx context.Context, pid, file string) bool {
 	out, err := s.Script(ctx, `readlink "$1" || exit 1; `+sameScript, "/proc/"+pid+"/exe", file)
 	exe, same := strings.CutSuffix(strings.TrimSpace(out), "\nsame")
-	return err != nil || same || slices.Contains(Wrappers, path.Base(exe))
+	return err != nil || same || IsWrapper(exe)
 }
 
 // ScriptFiles reads the files that a start script on the host refers to.
@@ -82,7 +82,21 @@ func (s *Host) ScriptFiles(ctx context.Context) ScriptFiles {
 			out, err := s.Script(ctx, `cd "$1" && for f in *; do [ ! -f "$f" ] || echo "$f"; done`, dir)
 			return strings.Fields(out), err
 		},
+		Find: func(name string, l Launch) (string, bool) {
+			name = s.LookPath(ctx, name, l)
+			return name, s.Interpreter(ctx, name) != ""
+		},
+		TrustFlags: true,
 	}
+}
+
+// LookPath returns the path of a program that is started as l, or its name if it is not found.
+func (s *Host) LookPath(ctx context.Context, name string, l Launch) string {
+	if strings.Contains(name, "/") {
+		return From(l.Dir)(name)
+	}
+	out, _ := s.Script(ctx, `PATH=${2:+$2:}$PATH; command -v "$1"`, name, l.Env["PATH"])
+	return cmp.Or(strings.TrimSpace(out), name)
 }
 
 // ReadCertificates returns those of a file on the host. What else is in it, such as a private

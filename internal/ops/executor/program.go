@@ -47,6 +47,9 @@ func NamesProgram(argv []string) bool {
 // ProgramWords returns the start of a command line up to the program that is the member:
 // past an init such as tini, or an entrypoint script that is given the program's name.
 func ProgramWords(argv []string) []string {
+	if at := ProgramAt(argv); at > 0 {
+		return argv[:at+len(ProgramWords(argv[at:]))]
+	}
 	if NamesProgram(argv) {
 		return argv[:2]
 	}
@@ -94,6 +97,3 @@ func FullImage(name string) string {
 	}
 	return name
 }
-
-// Wrappers run another program that stands in their arguments.
-var Wrappers = []string{"sh", "bash", "dash", "ksh", "zsh", "env", "nice", "ionice", "chrt", "taskset", "numactl", "setpriv", "runuser", "exec"}

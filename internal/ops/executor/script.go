@@ -1,13 +1,14 @@
 package executor
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"os"
-	"path"
 	"slices"
+	"strconv"
 	"strings"
 
 	"mvdan.cc/sh/v3/expand"
@@ -25,17 +26,22 @@ const (
 
 // Launch is how a program is started.
 type Launch struct {
-	Args []string // without the program
-	Env  map[string]string
-	Dir  string // the working directory
-	User string // user[:group]; empty if it is not changed
-	Call Call
+	Args   []string // without the program
+	Env    map[string]string
+	Dir    string // the working directory
+	User   string // user[:group]; empty if it is not changed
+	Call   Call
+	Forked bool // a script starts it without exec, so a signal to that script does not reach it
 }
 
 // ScriptFiles gives access to the files that a script refers to, by their absolute paths.
 type ScriptFiles struct {
 	Read func(file string) ([]byte, error)  // a missing file is os.ErrNotExist
 	List func(dir string) ([]string, error) // the names of the files; may be nil
+	// Find returns the path of a program that is started as l, and whether it is a script. It may be nil.
+	Find func(name string, l Launch) (file string, isScript bool)
+	// TrustFlags takes a wrapper script that does not show all settings to pass on the flags that it is given.
+	TrustFlags bool
 }
 
 // errScript is the error for a script that does not show how it starts the member.
@@ -46,10 +52,17 @@ var errScript = Opaque(errors.New(
 // It runs nothing: an operator's script may do anything. It follows assignments, cd, sourced files
 // and the usual wrappers, such as env and chpst. What depends on a condition is [Unknown].
 func ReadScript(text string, from Launch, files ScriptFiles) (Launch, error) {
-	r := &scriptReader{files: files, vars: scriptVars{}, dir: from.Dir, user: from.User}
+	return (&commandReader{files: files}).follow(text, nil, from)
+}
+
+// follow reads a script. args are its name and its positional parameters.
+func (c *commandReader) follow(text string, args []string, from Launch) (Launch, error) {
+	r := &scriptReader{commandReader: c, vars: scriptVars{}, dir: from.Dir, user: from.User}
+	r.setParameters(args[min(1, len(args)):], true)
 	for name, value := range from.Env {
 		r.set(name, value, true)
 	}
+	r.set("0", append(slices.Clone(args), Unknown)[0], false)
 	if first, _, _ := strings.Cut(text, "\n"); strings.HasPrefix(first, "#!") && strings.Contains(first, "execline") {
 		r.execline = true
 		text = "exec " + strings.ReplaceAll(Comments().ReplaceAllString(text, ""), "\n", " ")
@@ -62,26 +75,6 @@ func ReadScript(text string, from Launch, files ScriptFiles) (Launch, error) {
 		return Launch{}, r.err
 	}
 	return r.found[0], nil
-}
-
-// ReadCommand tells how a container's command line, which runs a shell, would start the member.
-func ReadCommand(argv []string, from Launch, files ScriptFiles) (Launch, error) {
-	rest := argv[ShellAt(argv)+1:]
-	inline := false
-	for ; len(rest) > 0 && strings.HasPrefix(rest[0], "-"); rest = rest[1:] {
-		inline = inline || !strings.HasPrefix(rest[0], "--") && strings.Contains(rest[0], "c")
-	}
-	if len(rest) != 1 { // the script's own arguments are not followed
-		return Launch{}, errScript
-	}
-	if inline {
-		return ReadScript(rest[0], from, files)
-	}
-	text, err := files.Read(From(from.Dir)(rest[0]))
-	if err != nil {
-		return Launch{}, err
-	}
-	return ReadScript(string(text), from, files)
 }
 
 // scriptVars are a script's variables.
@@ -106,12 +99,11 @@ func (v scriptVars) Each(yield func(string, expand.Variable) bool) {
 // scriptReader follows a script. Its methods take sure, which is false for a statement that may
 // not be run.
 type scriptReader struct {
-	files     ScriptFiles
+	*commandReader
 	vars      scriptVars
 	dir, user string
 	execline  bool
 	exportAll bool // set -a
-	scripts   int  // read so far
 	found     []Launch
 	err       error
 }
@@ -140,6 +132,11 @@ func (r *scriptReader) statement(s *syntax.Stmt, sure bool) {
 		for _, a := range c.Args {
 			r.assign(a, c.Variant.Value == "export", sure)
 		}
+	case *syntax.FuncDecl:
+		outer := r.vars["@"].List
+		r.setParameters(nil, false)
+		r.statement(c.Body, false)
+		r.setParameters(outer, true)
 	case *syntax.BinaryCmd:
 		r.statement(c.X, sure)
 		r.statement(c.Y, sure && c.Op == syntax.AndStmt && (calls(c.X, "cd") || sourcesIfThere(c.X, c.Y)))
@@ -176,6 +173,23 @@ func (r *scriptReader) set(name, value string, export bool) {
 		value = Unknown
 	}
 	_ = r.vars.Set(name, expand.Variable{Set: true, Kind: expand.String, Str: value, Exported: export || r.exportAll})
+}
+
+// setParameters sets "$@", and $1 to $9.
+func (r *scriptReader) setParameters(args []string, sure bool) {
+	if !sure || len(strings.Join(args, " ")) > maxValueBytes {
+		args = []string{Unknown}
+	}
+	r.vars["@"] = expand.Variable{Set: true, Kind: expand.Indexed, List: append([]string{}, args...)}
+	r.vars["*"] = r.vars["@"]
+	for i := range 9 {
+		name := strconv.Itoa(i + 1)
+		if delete(r.vars, name); slices.Contains(args, Unknown) {
+			r.set(name, Unknown, false)
+		} else if i < len(args) {
+			r.set(name, args[i], false)
+		}
+	}
 }
 
 func (r *scriptReader) assign(a *syntax.Assign, export, sure bool) {
@@ -238,16 +252,24 @@ func (r *scriptReader) call(c *syntax.CallExpr, sure bool) {
 		}
 		return
 	}
-	if r.member(c) {
+	argv := r.fields(c.Args)
+	if len(argv) == 0 || r.member(c, argv) {
 		return
 	}
-	words := append(r.fields(c.Args), "", "")
+	words := append(argv, "")
 	switch words[0] {
 	case "cd":
 		if r.dir = From(r.dir)(words[1]); !sure {
 			r.dir = Unknown
 		}
+	case "shift":
+		args := r.vars["@"].List
+		n, err := strconv.ParseUint(cmp.Or(words[1], "1"), 10, 8)
+		r.setParameters(args[min(int(n), len(args)):], sure && err == nil && !slices.Contains(args, Unknown))
 	case "set":
+		if words[1] == "--" {
+			r.setParameters(argv[2:], sure)
+		}
 		if strings.Contains(words[1], "a") && (words[1][0] == '-' || words[1][0] == '+') {
 			r.exportAll = words[1][0] == '-'
 		}
@@ -269,30 +291,13 @@ func (r *scriptReader) call(c *syntax.CallExpr, sure bool) {
 	}
 }
 
-func (r *scriptReader) read(file string) ([]byte, error) {
-	if strings.Contains(file, Unknown) {
-		return nil, errScript
-	}
-	return r.files.Read(file)
-}
-
-// member records c if it starts the member.
-func (r *scriptReader) member(c *syntax.CallExpr) bool {
-	i := StartedBy(c.Args, r.execline)
-	if i < 0 && MemberName().MatchString(path.Base(Constant(c.Args[0]))) {
-		i = 0
-	}
-	if i < 0 {
+// member records c, whose words are argv, if it starts the member.
+func (r *scriptReader) member(c *syntax.CallExpr, argv []string) bool {
+	named := isMember(argv[ProgramAt(argv)])
+	if (!named && argv[0] != "exec") || slices.Contains(argv, "--version") {
 		return false
 	}
-	l := Launch{Args: MemberArgs(r.fields(c.Args[i+1:])), Env: map[string]string{}, Dir: r.dir, User: r.user}
-	if slices.Contains(l.Args, "--version") {
-		return true
-	}
-	before := r.fields(c.Args[:i])
-	if !slices.Contains(before, "-a") { // exec -a gives the program another name
-		l.Call = Call{Program: Constant(c.Args[i]), Serve: len(l.Args) < len(r.fields(c.Args[i+1:]))}
-	}
+	l := Launch{Env: map[string]string{}, Dir: r.dir, User: r.user}
 	outer := maps.Clone(r.vars)
 	for _, a := range c.Assigns {
 		r.assign(a, true, true)
@@ -303,64 +308,12 @@ func (r *scriptReader) member(c *syntax.CallExpr) bool {
 		}
 	}
 	r.vars = outer
-	r.wrappers(&l, before)
-	r.found = append(r.found, l)
-	return true
-}
-
-// wrappers applies the words before the member's program: commands that change its user,
-// directory or variables and then execute it.
-func (r *scriptReader) wrappers(l *Launch, words []string) {
-	command := ""
-	for i := 0; i < len(words); i++ {
-		word, attached := words[i], ""
-		if command == "chpst" && len(word) > 2 && word[0] == '-' {
-			word, attached = word[:2], word[2:]
-		}
-		next := func() string { // the word's argument, past any options
-			for ; attached == "" && i+1 < len(words); i++ {
-				if !strings.HasPrefix(words[i+1], "-") {
-					attached = words[i+1]
-				}
-			}
-			return attached
-		}
-		switch name, value, assigns := strings.Cut(word, "="); {
-		case slices.Contains([]string{"chpst", "env", "runuser", "setpriv"}, path.Base(word)):
-			command = path.Base(word)
-		case slices.Contains([]string{"setuidgid", "s6-setuidgid", "gosu", "su-exec"}, path.Base(word)),
-			word == "-u" && (command == "chpst" || command == "runuser"), word == "--reuid":
-			l.User = strings.TrimPrefix(next(), ":")
-		case name == "--reuid":
-			l.User = value
-		case path.Base(word) == "envdir", path.Base(word) == "s6-envdir", word == "-e" && command == "chpst":
-			r.envDir(l, From(l.Dir)(next()))
-		case word == "cd", word == "-C":
-			l.Dir = From(l.Dir)(next())
-		case word == "export" && i+2 < len(words):
-			l.Env[words[i+1]] = words[i+2]
-			i += 2
-		case word == "envfile", strings.HasPrefix(word, Unknown) && command == "env":
-			r.err = errScript
-		case assigns && command == "env":
-			l.Env[name] = value
-		}
-	}
-}
-
-// envDir adds the variables of a directory that has one file for each.
-func (r *scriptReader) envDir(l *Launch, dir string) {
-	if r.files.List == nil || strings.Contains(dir, Unknown) {
-		r.err = errScript
-		return
-	}
-	names, err := r.files.List(dir)
-	for _, name := range names {
-		text, readErr := r.files.Read(path.Join(dir, name))
-		line, _, _ := strings.Cut(string(text), "\n")
-		l.Env[name], err = strings.TrimRight(line, " \t"), errors.Join(err, readErr)
-	}
-	if err != nil {
+	switch l, err := r.command(argv, l); {
+	case err != nil && (named || !errors.Is(err, ErrOpaque)):
 		r.err = err
+	case err == nil && (isMember(l.Call.Program) || slices.ContainsFunc(l.Args, isEtcdFlag)):
+		l.Forked = l.Forked || argv[0] != "exec"
+		r.found = append(r.found, l)
 	}
+	return true
 }

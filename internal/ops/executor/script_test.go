@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -10,7 +11,7 @@ import (
 var testFiles = ScriptFiles{
 	Read: func(file string) ([]byte, error) {
 		text, ok := map[string]string{
-			"/sv/conf": "OPTS='--name a'\nETCD_NAME=c\n", "/sv/env/ETCD_NAME": "e \nrest", "/sv/loop": ". ./loop; . ./loop", "/start.sh": "exec etcd --name s",
+			"/sv/conf": "OPTS='--name a'\nETCD_NAME=c\n", "/sv/env/ETCD_NAME": "e \nrest", "/sv/loop": ". ./loop; . ./loop",
 		}[file]
 		if !ok {
 			return nil, os.ErrNotExist
@@ -51,14 +52,49 @@ func TestReadScript(t *testing.T) {
 }
 
 func TestReadCommand(t *testing.T) {
-	for want, argv := range map[string][]string{
-		"--name n": {"/tini", "--", "/bin/sh", "-ec", "exec etcd --name $N"},
-		"--name s": {"bash", "start.sh"},
-		"":         {"sh", "/start.sh", "--name=x"},
+	wrappers := map[string]string{
+		"/pass":    `exec "$@"`,
+		"/adds":    `BIN=/bin/etcd; export ETCD_NAME=$1; shift; exec nice "$BIN" "$@" --cors=b`,
+		"/nested":  `exec /adds w "$@"`,
+		"/unclear": `eval "$(settings)"; exec /bin/etcd "$@"`,
+		"/engine":  `exec docker run image /bin/etcd --data-dir /d`,
+		"/loop":    `exec /loop`,
+	}
+	files := ScriptFiles{
+		Read:       func(file string) ([]byte, error) { return []byte(wrappers[file]), nil },
+		Find:       func(name string, _ Launch) (string, bool) { return name, wrappers[name] != "" },
+		TrustFlags: true,
+	}
+	// The program, its arguments, ETCD_NAME, directory and user, or nothing for an opaque command.
+	cases := map[string]string{
+		"env -i -C /srv /bin/etcd":                     "/bin/etcd []  /srv ",
+		"env -u X ETCD_NAME=e /opt/kv serve":           "/opt/kv [] e / ",
+		"runuser -u etcd -- etcd --data-dir /lib/etcd": "etcd [--data-dir /lib/etcd] n / etcd",
+		"setpriv --reuid 7 --init-groups /bin/etcd":    "/bin/etcd [] n / 7",
+		"/nested":                  "/bin/etcd [--cors=b] w / ",
+		"nice sh /adds x --name=a": "/bin/etcd [--name=a --cors=b] x / ",
+		"tini -- sh -ec etcd\t--name\t$ETCD_NAME": "etcd [--name n] n / ",
+		"/unclear --name=a":                       "/unclear [--name=a] n / ",
+		"sh -c exec\tenv\t$(cat)\tetcd":           "",
+		"/unclear":                                "",
+		"/engine":                                 "",
+		"/loop":                                   "",
+	}
+	for _, launcher := range []string{
+		"nice -n -5", "nice -5", "/bin/ionice -c2 -n 0 nice", "taskset -c 0-3", "chrt -r 10", "numactl -N 0 --membind=0",
+		"nohup stdbuf -oL", "prlimit --nofile=9", "flock -n /run/etcd.lock", "ip netns exec etcd", "/pass",
 	} {
-		l, err := ReadCommand(argv, Launch{Env: map[string]string{"N": "n"}}, testFiles)
-		if got := strings.Join(l.Args, " "); got != want || (err != nil) != (want == "") {
-			t.Errorf("%q: %q, %v", argv, got, err)
+		cases[launcher+" /bin/etcd --name etcd"] = "/bin/etcd [--name etcd] n / "
+	}
+	for command, want := range cases {
+		from := Launch{Env: map[string]string{"ETCD_NAME": "n"}, Dir: "/"}
+		l, err := ReadCommand(strings.Split(command, " "), from, files)
+		got := fmt.Sprintf("%s %s %s %s %s", l.Call.Program, l.Args, l.Env["ETCD_NAME"], l.Dir, l.User)
+		if errors.Is(err, ErrOpaque) {
+			got = ""
+		}
+		if got != want {
+			t.Errorf("%s: %q, %v, want %q", command, got, err, want)
 		}
 	}
 }

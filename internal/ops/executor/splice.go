@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 
@@ -51,13 +52,22 @@ func SpliceWords(text string, words []Word, edits setting.Edits, quote func(stri
 
 func hasComment(gap string) bool { return strings.ContainsAny(gap, "#;") }
 
-// EditAssignments returns the text of an environment file or a script with a variable changed or removed
-// in each line that only assigns it, and whether there was such a line. prefix is a pattern for what may
-// stand before the name.
-func EditAssignments(text, prefix string, e setting.Edit) (string, bool) {
-	const value = `(?:"[^"\\$\x60\n]*"|'[^'\n]*'|[^\s"'\\$\x60;&|]*)`
-	name := prefix + regexp.QuoteMeta(setting.VariableOf(e.Flag))
-	line := regexp.MustCompile(`(?m)^([ \t]*` + name + `=)(` + value + `)([ \t]*\r?(?:\n|\z))`)
+// Dialect is a pattern for a line that only assigns the variable %s. Its groups are the value, and what
+// stands before and after it.
+type Dialect string
+
+// The dialects. A value that the shell computes does not match.
+const (
+	ShellScript Dialect = `([ \t]*(?:export[ \t]+)?%s=)((?:"(?:[^"\\$\x60]|\\.)*"|'[^']*'|\\.|[^\s"'\\$\x60;&|])*)` +
+		`((?:[ \t]+(?:#[^\n]*)?)?\r?(?:\n|\z))`
+	EnvironmentFile Dialect = `([ \t]*%s[ \t]*=[ \t]*)((?:"(?:[^"\\]|\\.)*"|'[^']*')*(?:\\.|[^\r\n\\])*?)` +
+		`([ \t]*\r?(?:\n|\z))`
+)
+
+// EditAssignments returns text with a variable changed or removed in each line that only assigns it, and
+// whether there was such a line.
+func EditAssignments(text string, in Dialect, e setting.Edit) (string, bool) {
+	line := regexp.MustCompile(fmt.Sprintf("(?ms)^"+string(in), regexp.QuoteMeta(setting.VariableOf(e.Flag))))
 	found := line.MatchString(text)
 	return line.ReplaceAllStringFunc(text, func(old string) string {
 		if e.Unset {
@@ -71,9 +81,17 @@ func EditAssignments(text, prefix string, e setting.Edit) (string, bool) {
 // AppendAssignment returns the text with a last line that assigns a variable.
 func AppendAssignment(text, prefix string, e setting.Edit) string {
 	if text != "" && !strings.HasSuffix(text, "\n") {
-		text += "\n"
+		text += lineEnd(text)
 	}
-	return text + prefix + setting.VariableOf(e.Flag) + "=" + assigned(e.Value, "") + "\n"
+	return text + prefix + setting.VariableOf(e.Flag) + "=" + assigned(e.Value, "") + lineEnd(text)
+}
+
+// lineEnd returns the line break that text uses.
+func lineEnd(text string) string {
+	if strings.Contains(text, "\r\n") {
+		return "\r\n"
+	}
+	return "\n"
 }
 
 // assigned writes a value so that both systemd and a shell read it, in the quotes of the old one.

@@ -94,7 +94,7 @@ echo; echo "` + keyMark + `"; openssl pkey -in "$1" -passin pass: -pubout 2>/dev
 
 func (c Candidate) readTLSFile(ctx context.Context, d Definition, s setting.Setting) (tlsFile, error) {
 	const codeUnreadable = 45
-	if s.Value == "" {
+	if s.Value == "" || (c.Volatile != "" && strings.HasPrefix(s.Value, c.Volatile)) {
 		return tlsFile{}, nil
 	}
 	at, err := d.HostPath(ctx, s.Value)

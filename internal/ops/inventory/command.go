@@ -7,30 +7,28 @@ import (
 	"slices"
 	"strconv"
 
+	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
 	"theseus/internal/textfile"
 	"theseus/internal/yamledit"
 )
 
-// EditCommand returns the text of an inventory file with the edits made in host.command and host.env of a
-// member. Every other byte stays as it is. It also returns the file's absolute path, without symbolic links.
-func EditCommand(file, name string, edits setting.Edits) (path string, text []byte, err error) {
-	if path, err = filepath.Abs(file); err == nil {
-		path, err = filepath.EvalSymlinks(path)
+// EditCommand returns the edit of an inventory file that makes the edits in host.command and host.env of a
+// member. Every other byte stays as it is.
+func EditCommand(file, name string, edits setting.Edits) (f executor.FileEdit, err error) {
+	if f.Path, err = filepath.Abs(file); err == nil {
+		f.Path, err = filepath.EvalSymlinks(f.Path)
+	}
+	if info, statErr := os.Stat(f.Path); err != nil || statErr != nil || !info.Mode().IsRegular() {
+		return f, fmt.Errorf("the inventory %s is not a regular file", file)
+	}
+	if f.Old, err = textfile.ReadRaw(f.Path, textfile.Settings); err == nil {
+		f.Text, err = withEdits(f.Old, name, edits)
 	}
 	if err != nil {
-		return "", nil, err
+		return f, fmt.Errorf("inventory %s: %w", file, err)
 	}
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return "", nil, fmt.Errorf("the inventory %s is not a regular file", file)
-	}
-	if text, err = textfile.ReadRaw(path, textfile.Settings); err == nil {
-		text, err = withEdits(text, name, edits)
-	}
-	if err != nil {
-		return "", nil, fmt.Errorf("inventory %s: %w", file, err)
-	}
-	return path, text, nil
+	return f, nil
 }
 
 func withEdits(text []byte, name string, edits setting.Edits) ([]byte, error) {
@@ -39,7 +37,7 @@ func withEdits(text []byte, name string, edits setting.Edits) ([]byte, error) {
 		return nil, err
 	}
 	host, command, env := yamledit.Path{"members", strconv.Itoa(i), "host"}, before.Host.Command, before.Host.Env
-	flags, variables := edits.Splices(command), edits.LineSplices(env)
+	flags, variables := edits.Splices(command), edits.Outside(command).LineSplices(env)
 	if text, err = setting.SplicedYAML(text, host.To("command"), len(command), flags); err != nil {
 		return nil, err
 	}

@@ -1,14 +1,17 @@
 package inventory
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
 	"theseus/internal/yamledit"
+	"theseus/test/hosttest"
 )
 
 const commands = `cluster: test
@@ -34,10 +37,10 @@ func TestEditCommand(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		path, text, err := EditCommand(link, name, setting.Read(m.Host.Command, setting.Environment(m.Host.Env)).Edits(
+		f, err := EditCommand(link, name, setting.Read(m.Host.Command, setting.Environment(m.Host.Env)).Edits(
 			[]setting.Change{{Flag: "max-txn-ops", Value: "300"}, {Flag: "max-wals", Unset: true},
 				{Flag: "cors", Value: "*"}}))
-		return path, string(text), err
+		return f.Path, string(f.Text), err
 	}
 	for name, want := range map[string]*strings.Replacer{
 		"a": strings.NewReplacer(`"--max-wals","7",`, "", `"200"`, `"300", "--cors=*"`),
@@ -50,5 +53,26 @@ func TestEditCommand(t *testing.T) {
 	}
 	if _, _, err := edit("c"); !errors.Is(err, yamledit.ErrLayout) {
 		t.Errorf("the edit of an entry with an anchor: %v", err)
+	}
+}
+
+func TestInventoryTakesAnyValue(t *testing.T) {
+	form := executor.Form[[]byte]{
+		Edit: func(text []byte, edits setting.Edits) ([]byte, error) { return withEdits(text, "a", edits) },
+		Read: func(text []byte) (setting.Member, error) {
+			m, _, err := entryIn(text, "a")
+			if err != nil {
+				return setting.Member{}, err
+			}
+			from := executor.Launch{Env: setting.Environment(m.Host.Env)}
+			return executor.Settings(executor.ReadCommand(m.Host.Command, from, executor.ScriptFiles{}))
+		},
+	}
+	for _, host := range []string{
+		" {command: [nice, etcd, --initial-cluster-token, t,]}",
+		" {command: [env, ETCD_INITIAL_CLUSTER_TOKEN=t, etcd]}",
+		"\n    command: [etcd]\n    env:\n    - 'ETCD_INITIAL_CLUSTER_TOKEN=t' # why\n",
+	} {
+		hosttest.CheckForm(t, form, []byte("members:\n- name: a\n  host:"+host), bytes.Clone, nil)
 	}
 }

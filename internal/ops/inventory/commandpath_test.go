@@ -12,7 +12,7 @@ func TestEditCommand_returnsAnAbsolutePath(t *testing.T) {
 	if err := os.WriteFile("c.yaml", []byte("members:\n- name: m1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if path, _, err := EditCommand("c.yaml", "m1", nil); err != nil || !filepath.IsAbs(path) {
-		t.Errorf("got %q, %v", path, err)
+	if f, err := EditCommand("c.yaml", "m1", nil); err != nil || !filepath.IsAbs(f.Path) {
+		t.Errorf("got %q, %v", f.Path, err)
 	}
 }

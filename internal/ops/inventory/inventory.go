@@ -48,6 +48,7 @@ type Inventory struct {
 	proxies  *kube.Proxies   // shared by the port forwards of those clients
 	password string          // of Auth.User, if it was given without a file
 	world    World           // nil outside the simulator
+	file     string          // empty if it was not loaded from one
 }
 
 // Member is one member: how it is reached and how it is run.
@@ -100,7 +101,7 @@ func load(w World, path string, validate func(*Inventory) error) (*Inventory, er
 	if err != nil {
 		return nil, fmt.Errorf("read the inventory: %w: pass it with -f FILE, or create one with 'theseus upgrade init'", err)
 	}
-	inv := &Inventory{logins: new(connect.Logins), proxies: new(kube.Proxies), world: w}
+	inv := &Inventory{logins: new(connect.Logins), proxies: new(kube.Proxies), world: w, file: path}
 	if err := textfile.YAML(data, inv); err != nil {
 		return nil, fmt.Errorf("inventory %s: %w (see docs/reference/inventory.md)", path, err)
 	}

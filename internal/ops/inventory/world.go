@@ -50,7 +50,7 @@ func WorldFor(inv *Inventory) World { return inv.world }
 // FS returns the file system of the state directory.
 func (inv *Inventory) FS() vfs.FS {
 	if inv.world == nil {
-		return vfs.OS
+		return vfs.Beside(inv.file)
 	}
 	return inv.world.FS()
 }

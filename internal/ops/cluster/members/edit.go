@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -28,6 +27,13 @@ func (j *job) planEdit(ctx context.Context, name string, changes []setting.Chang
 	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
 	defer cancel()
 	e, err := editor.PlanEdit(ctx, changes)
+	if err == nil && e.InInventory {
+		f, err := inventory.EditCommand(j.env.File, name, e.Edits)
+		if err != nil {
+			return nil, j.uneditable(name, executor.Uneditable("%v", err))
+		}
+		e.Files = append(e.Files, f)
+	}
 	return e, j.uneditable(name, err)
 }
 
@@ -53,28 +59,37 @@ func (j *job) checkEdit(ctx context.Context, r MemberRestart) error {
 	if err == nil {
 		err = j.uneditable(r.Name, e.Check(ctx))
 	}
-	if start, ok := errors.AsType[*executor.StartError](err); ok && start.Cause == executor.SettingRejected {
+	switch start, ok := errors.AsType[*executor.StartError](err); {
+	case ok && start.Cause == executor.FileUnusable && r.ahead: // the plan installs its files first
+		err = nil
+	case ok && start.Cause == executor.SettingRejected:
 		return refuse("correct the new settings; if the cause is another setting, change that one too",
 			"%s would not start with the new settings: %s", r.Name, start.Why)
-	} else if ok {
+	case ok:
 		return refuse(start.Next, "%s would not start with the new settings: %s", r.Name, start.Why)
 	}
 	if err != nil || len(e.Edits) == 0 || r.reversing {
 		return err
 	}
-	if e.InInventory {
-		path, _, err := inventory.EditCommand(j.env.File, r.Name, e.Edits)
-		if err == nil {
-			err = executor.NewHost(executor.Spec{}).Writable(ctx, filepath.Dir(path), path)
-		}
-		if err != nil {
-			return j.uneditable(r.Name, executor.Uneditable("%v", err))
-		}
-	}
-	if err := j.checkShared(ctx, r, e); err != nil {
+	if err := j.checkShared(ctx, r, e); err != nil || r.ahead {
 		return err
 	}
 	return j.checkEffects(ctx, r.Name, e)
+}
+
+// CheckAhead refuses a plan that restarts a member once for each list of changes, unless all those edits
+// can be made and reversed. Files that they name need not exist yet. It is called after Check.
+func (x *Restarter) CheckAhead(ctx context.Context, name string, rounds ...[]setting.Change) error {
+	r := MemberRestart{Name: name, ahead: true}
+	for _, changes := range rounds {
+		if r.Changes = append(r.Changes, changes...); len(changes) == 0 {
+			continue
+		}
+		if err := x.job.checkEdit(ctx, r); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkShared refuses to edit a file that another member reads too. That member would get the new
@@ -82,7 +97,7 @@ func (j *job) checkEdit(ctx context.Context, r MemberRestart) error {
 func (j *job) checkShared(ctx context.Context, r MemberRestart, e *executor.Edit) error {
 	entry, _ := j.env.Inventory.Member(r.Name)
 	for _, other := range j.env.Inventory.Members {
-		if len(e.Files) == 0 || other.Name == r.Name || other.Host.SSH != entry.Host.SSH {
+		if len(e.Files) == 0 || e.InInventory || other.Name == r.Name || other.Host.SSH != entry.Host.SSH {
 			continue
 		}
 		theirs, err := j.planEdit(ctx, other.Name, r.Changes)
@@ -124,15 +139,6 @@ func (j *job) checkEffects(ctx context.Context, name string, e *executor.Edit) e
 func (j *job) applyEdit(ctx context.Context, name string, e *executor.Edit, changes []setting.Change) error {
 	bounded, cancel := context.WithTimeout(ctx, health.StageTimeout)
 	defer cancel()
-	if e.InInventory {
-		path, text, err := inventory.EditCommand(j.env.File, name, e.Edits)
-		if err == nil {
-			err = executor.NewHost(executor.Spec{}).WriteFile(bounded, path, text)
-		}
-		if err != nil {
-			return err
-		}
-	}
 	if err := e.Apply(bounded); err != nil {
 		return err
 	}

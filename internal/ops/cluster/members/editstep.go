@@ -17,6 +17,9 @@ import (
 // keyBefore, followed by the ID of an edit step, is the journal value with the changes that reverse it.
 const keyBefore = "before:"
 
+// keyPatches is like keyBefore, for the patches that restore its files. Release 0.4.0 stored none.
+const keyPatches = "patches:"
+
 // editStep is a step of a [Restarter].
 type editStep struct {
 	*step
@@ -63,6 +66,11 @@ func (s *editStep) edit(ctx context.Context) (string, error) {
 	for _, one := range e.Edits {
 		before = slices.DeleteFunc(before, func(c setting.Change) bool { return c.Flag == one.Flag })
 		before = append(before, one.Before)
+	}
+	if len(e.Files) > 0 && len(before) == len(e.Edits.Reverse()) { // not the rest of an interrupted edit
+		if err := s.run.Save(keyPatches+s.restart.Edit, e.Reverse()); err != nil {
+			return "", err
+		}
 	}
 	if err := s.run.Save(keyBefore+s.restart.Edit, before); err != nil {
 		return "", err
@@ -162,6 +170,13 @@ func (s *editStep) revert(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	var patches []executor.Patch
+	if _, err := s.run.Load(keyPatches+s.restart.Edit, &patches); err != nil {
+		return "", err
+	}
+	bounded, cancel := context.WithTimeout(ctx, health.HostTimeout)
+	defer cancel()
+	e.Restore(bounded, patches)
 	return describeEdit(e), s.applyEdit(ctx, s.name, e, changes)
 }
 

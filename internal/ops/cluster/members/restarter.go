@@ -27,6 +27,7 @@ type MemberRestart struct {
 
 	shown     string // the edits, as Check found them
 	reversing bool   // the changes put back what the member has run with
+	ahead     bool   // other steps of the plan come first
 }
 
 // Restarter restarts members, possibly with other settings, as steps in the plan of any command. The

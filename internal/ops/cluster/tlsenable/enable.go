@@ -89,9 +89,18 @@ func (j *enableJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	if p.Warnings, err = precheck(ctx, env, r, all); err != nil {
 		return p, err
 	}
-	order, err := j.restarter.Check(ctx, env, &p, trialRestarts(all)...)
+	var restarts []members.MemberRestart
+	for _, c := range all {
+		restarts = append(restarts, members.MemberRestart{Name: c.Name})
+	}
+	order, err := j.restarter.Check(ctx, env, &p, restarts...)
 	if err != nil {
 		return p, err
+	}
+	for _, c := range all {
+		if err := j.restarter.CheckAhead(ctx, c.Name, c.first, c.second); err != nil {
+			return p, err
+		}
 	}
 	place := func(c conversion) int {
 		return slices.IndexFunc(order, func(m members.MemberRestart) bool { return m.Name == c.Name })
@@ -99,21 +108,6 @@ func (j *enableJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	slices.SortStableFunc(all, func(a, b conversion) int { return cmp.Compare(place(a), place(b)) })
 	describe(&p, env, all)
 	return p, errors.Join(j.addSteps(&p, all), p.SetData(all))
-}
-
-// trialRestarts are the restarts to check while planning. The TLS files do not exist yet, so the change
-// that shows whether a definition can be edited is that of the advertised client URLs.
-func trialRestarts(all []conversion) (restarts []members.MemberRestart) {
-	for _, c := range all {
-		trial := members.MemberRestart{Name: c.Name}
-		for _, change := range c.first {
-			if change.Flag == advertiseClients {
-				trial.Changes = append(trial.Changes, change)
-			}
-		}
-		restarts = append(restarts, trial)
-	}
-	return restarts
 }
 
 func describe(p *frame.Plan, env *frame.Env, all []conversion) {

@@ -29,11 +29,12 @@ func (x *containers) Definition(ctx context.Context) (executor.Definition, error
 		return executor.Definition{}, err
 	}
 	c := got.Container
-	l := executor.Launch{Args: containerArgs(c), Env: setting.Environment(containerEnv(c)), Dir: c.Config.WorkingDir, User: c.Config.User}
-	switch argv := append([]string{c.Path}, c.Args...); {
-	case executor.ShellAt(argv) >= 0:
-		l, err = executor.ReadCommand(argv, l, executor.ScriptFiles{Read: func(file string) ([]byte, error) { return x.on.readFile(ctx, c, file) }})
-	case shellLine(c) || len(l.Args) > 0 && !strings.HasPrefix(l.Args[0], "-"):
+	l := executor.Launch{Env: setting.Environment(containerEnv(c)), Dir: c.Config.WorkingDir, User: c.Config.User}
+	argv := append([]string{c.Path}, c.Args...)
+	l, err = executor.ReadEntrypoint(argv, l, func(file string) ([]byte, error) { return x.on.readFile(ctx, c, file) })
+	switch {
+	case err != nil, executor.ShellAt(argv) >= 0:
+	case shellLine(c):
 		err = executor.Opaque(fmt.Errorf("it starts the member through %s: %s", c.Path, executor.InsteadOfCommand))
 	case shipped.Is(c.Config.Env) && setting.Read(l.Args, l.Env).ConfigFile() == "":
 		l = x.inOurImage(ctx, c, l)

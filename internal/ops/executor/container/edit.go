@@ -2,6 +2,7 @@ package container
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"path"
 	"slices"
@@ -17,58 +18,49 @@ import (
 // PlanEdit edits a mounted configuration file, or creates the container again with other flags and
 // variables, because no engine can change those.
 func (x *containers) PlanEdit(ctx context.Context, changes []setting.Change) (*executor.Edit, error) {
+	e, d, err := x.host.Draft(ctx, x, changes, "container "+x.spec.Container)
+	if err != nil || !e.Direct() {
+		return e, err
+	}
+	engine, isDocker := x.on.(*docker)
+	if !isDocker {
+		return nil, executor.Uneditable("the flags and variables of a %s container are fixed when it is created",
+			x.spec.Kind)
+	}
 	live, err := x.live(ctx)
 	if err != nil {
 		return nil, err
 	}
-	e, _, err := x.host.Draft(ctx, x, changes, "container "+x.spec.Container)
-	if err != nil {
-		return nil, err
-	}
-	engine, isDocker := x.on.(*docker)
-	var conf *container.Config
-	if e.Direct() && !isDocker {
-		return nil, executor.Uneditable("the flags and variables of a %s container are fixed when it is created",
-			x.spec.Kind)
-	}
-	if e.Direct() {
-		if conf, err = editedConfig(live.Container, e); err != nil {
-			return nil, err
-		}
-	}
+	edited, err := configForm(ctx, d).Rewrite(e, "its container", live.Container)
+	check := e.Check
 	e.Check = func(ctx context.Context) error {
-		if conf != nil {
-			if err := engine.checkCopy(ctx, live); err != nil {
-				return executor.Uneditable("%v", err)
-			}
+		if err := engine.checkCopy(ctx, live); err != nil {
+			return executor.Uneditable("%v", err)
 		}
-		c, err := x.asItIs(ctx, live.Container)
-		if err != nil {
-			return err
-		}
-		return c.CheckEdit(ctx, e)
+		return check(ctx)
 	}
-	e.Apply = func(ctx context.Context) error {
-		if err := executor.Stopped(ctx, x); err != nil {
-			return err
-		}
-		if conf == nil {
-			return x.host.WriteFiles(ctx, e)
-		}
-		return engine.reconfigure(ctx, conf)
-	}
-	return e, nil
+	e.Commit = func(ctx context.Context) error { return engine.reconfigure(ctx, edited.Config) }
+	return e, err
 }
 
-// editedConfig returns the configuration of c with the edits of flags and variables.
-func editedConfig(c container.InspectResponse, e *executor.Edit) (*container.Config, error) {
+// configForm is the configuration of a container that has the files of d.
+func configForm(ctx context.Context, d executor.Definition) executor.Form[container.InspectResponse] {
+	read := func(c container.InspectResponse) (setting.Member, error) {
+		l := executor.Launch{Env: setting.Environment(containerEnv(c)), Dir: c.Config.WorkingDir}
+		return executor.Settings(executor.ReadEntrypoint(append([]string{c.Path}, c.Args...), l, d.Reader(ctx)))
+	}
+	return executor.Form[container.InspectResponse]{Edit: withEdits, Read: read}
+}
+
+// withEdits returns c with the edits of flags and variables.
+func withEdits(c container.InspectResponse, edits setting.Edits) (container.InspectResponse, error) {
 	if shellLine(c) {
-		return nil, executor.Uneditable("its container starts it through a shell")
+		return c, errors.New("it starts the member through a shell")
 	}
 	conf := *c.Config
 	conf.Entrypoint, conf.Cmd = slices.Clone(conf.Entrypoint), slices.Clone(conf.Cmd)
 	all, n := slices.Concat(conf.Entrypoint, conf.Cmd), len(conf.Entrypoint)
-	for _, s := range e.Edits.Splices(all) {
+	for _, s := range edits.Splices(all) {
 		switch {
 		case s.Index >= len(all):
 			conf.Cmd = append(conf.Cmd, s.Word)
@@ -79,16 +71,13 @@ func editedConfig(c container.InspectResponse, e *executor.Edit) (*container.Con
 			conf.Entrypoint = setting.Spliced(conf.Entrypoint, []setting.Splice{s})
 		}
 	}
-	conf.Env = setting.Spliced(conf.Env, e.Edits.LineSplices(conf.Env))
-	edited, argv := c, slices.Concat(conf.Entrypoint, conf.Cmd)
+	conf.Env = setting.Spliced(conf.Env, edits.Outside(all).LineSplices(conf.Env))
+	argv := slices.Concat(conf.Entrypoint, conf.Cmd)
 	if len(argv) == 0 {
-		return nil, executor.Uneditable("its container has no command")
+		return c, errors.New("it has no command")
 	}
-	edited.Config, edited.Path, edited.Args = &conf, argv[0], argv[1:]
-	read := func(c container.InspectResponse) setting.Member {
-		return setting.Read(containerArgs(c), setting.Environment(containerEnv(c)))
-	}
-	return &conf, e.Expect("its container", read(c), read(edited))
+	c.Config, c.Path, c.Args = &conf, argv[0], argv[1:]
+	return c, nil
 }
 
 // checkCopy refuses a container of which a copy would lack something.

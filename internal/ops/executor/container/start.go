@@ -17,7 +17,7 @@ import (
 
 // CheckStart tries the image with the container's flags, in containers without mounts or network.
 func (x *containers) CheckStart(ctx context.Context, p executor.Program) error {
-	c, err := x.candidate(ctx, p)
+	c, err := x.Candidate(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -33,10 +33,11 @@ func (x *containers) CheckStart(ctx context.Context, p executor.Program) error {
 
 // DefinedVersion asks the container's image.
 func (x *containers) DefinedVersion(ctx context.Context) (string, error) {
-	return executor.VersionOf(ctx, x.candidate)
+	return executor.VersionOf(ctx, x)
 }
 
-func (x *containers) candidate(ctx context.Context, p executor.Program) (executor.Candidate, error) {
+// Candidate implements [executor.Trier].
+func (x *containers) Candidate(ctx context.Context, p executor.Program) (executor.Candidate, error) {
 	live, err := x.live(ctx)
 	if err != nil {
 		return executor.Candidate{}, err

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -26,27 +27,18 @@ func (x *staticPod) PlanEdit(ctx context.Context, changes []setting.Change) (*ex
 	if err := x.checkNotRewritten(f); err != nil {
 		return nil, &executor.NotEditable{Why: err.Error(), Next: "change the settings where the manifest comes from"}
 	}
-	e, _, err := x.Draft(ctx, x, changes, x.manifest)
+	e, d, err := x.Draft(ctx, x, changes, x.manifest)
 	if err != nil {
 		return nil, err
 	}
-	var text []byte
-	if e.Direct() {
-		if text, err = withSettings(f, e); err != nil {
-			return nil, executor.Uneditable("%s: %v", x.manifest, err)
-		}
+	check := e.Check
+	e.Check = func(ctx context.Context) error { return cmp.Or(x.checkEdit(ctx, f, e), check(ctx)) }
+	if !e.Direct() {
+		return e, nil
 	}
-	e.Check = func(ctx context.Context) error { return x.checkEdit(ctx, f, e) }
-	e.Apply = func(ctx context.Context) error {
-		if err := executor.Stopped(ctx, x); err != nil {
-			return err
-		}
-		if text == nil {
-			return x.WriteFiles(ctx, e)
-		}
-		return x.WriteFile(ctx, x.side, text)
-	}
-	return e, nil
+	text, err := manifestForm(d.Reader(ctx)).Rewrite(e, x.manifest, f.text)
+	e.Files = []executor.FileEdit{{Path: x.side, Old: f.text, Text: text}}
+	return e, err
 }
 
 func (x *staticPod) checkEdit(ctx context.Context, f manifestFile, e *executor.Edit) error {
@@ -62,50 +54,60 @@ func (x *staticPod) checkEdit(ctx context.Context, f manifestFile, e *executor.E
 			return &executor.StartError{Cause: executor.FileUnusable, Why: why, Next: "put the file on one"}
 		}
 	}
-	c, err := x.candidate(ctx, executor.Program{})
-	if err != nil {
-		return err
+	return nil
+}
+
+// manifestForm is the manifest of a pod whose files read reads.
+func manifestForm(read func(file string) ([]byte, error)) executor.Form[[]byte] {
+	return executor.Form[[]byte]{Edit: withSettings, Read: func(text []byte) (setting.Member, error) {
+		_, c, err := memberIn(text)
+		if err != nil {
+			return setting.Member{}, err
+		}
+		return executor.Settings(c.launch(kubeMeta{}, "", read))
+	}}
+}
+
+// memberIn returns the member's container in a manifest, and the path to it.
+func memberIn(text []byte) (at yamledit.Path, c kubeContainer, err error) {
+	var pod kubePod
+	if err = yaml.Unmarshal(text, &pod); err == nil {
+		c, err = pod.Spec.member()
 	}
-	return c.CheckEdit(ctx, e)
+	i := slices.IndexFunc(pod.Spec.Containers, func(other kubeContainer) bool { return other.Name == c.Name })
+	return yamledit.Path{"spec", "containers", strconv.Itoa(i)}, c, err
 }
 
 // withSettings returns the manifest with the edits of flags and variables, and every other byte as it was.
-func withSettings(f manifestFile, e *executor.Edit) ([]byte, error) {
-	var pod kubePod
-	if err := yaml.Unmarshal(f.text, &pod); err != nil {
-		return nil, err
+func withSettings(text []byte, edits setting.Edits) ([]byte, error) {
+	at, c, err := memberIn(text)
+	command := slices.Concat(c.Command, c.Args)
+	if err != nil || executor.ShellAt(command) >= 0 {
+		return nil, cmp.Or(err, fmt.Errorf("container %s starts the member through a shell", c.Name))
 	}
-	i := slices.IndexFunc(pod.Spec.Containers, func(c kubeContainer) bool { return c.Name == f.container })
-	if i < 0 || executor.ShellAt(slices.Concat(f.command, f.args)) >= 0 {
-		return nil, fmt.Errorf("container %s starts the member through a shell", f.container)
+	edits = slices.Clone(edits)
+	for i, e := range edits {
+		edits[i].Value = strings.ReplaceAll(e.Value, "$", "$$") // the kubelet reverses this
 	}
-	at := yamledit.Path{"spec", "containers", strconv.Itoa(i)}
-	text, err := withFlags(f.text, at, f.podManifest, e.Edits)
-	for _, one := range e.Edits.From(setting.FromVariable) {
+	text, err = withFlags(text, at, c, edits)
+	for _, e := range edits.Outside(command) {
 		if err == nil {
-			text, err = withVariable(text, at.To("env"), one)
+			text, err = withVariable(text, at.To("env"), e)
 		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	after, err := parseManifest(text)
-	if err != nil {
-		return nil, err
-	}
-	return text, e.Expect("it", setting.Read(f.memberArgs(), f.env), setting.Read(after.memberArgs(), after.env))
+	return text, err
 }
 
 // withFlags edits a container's command and args, which the member sees as one list.
-func withFlags(text []byte, container yamledit.Path, m *podManifest, edits setting.Edits) (_ []byte, err error) {
-	all := slices.Concat(m.command, m.args)
+func withFlags(text []byte, container yamledit.Path, c kubeContainer, edits setting.Edits) (_ []byte, err error) {
+	all := slices.Concat(c.Command, c.Args)
 	for _, s := range edits.Splices(all) {
 		if s.Index < len(all) && strings.Contains(all[s.Index], "$(") {
 			return nil, fmt.Errorf("%s refers to a variable", all[s.Index])
 		}
-		list, n := "command", len(m.command)
-		if s.Index >= n && (len(m.args) > 0 || n == 0) {
-			list, n, s.Index = "args", len(m.args), s.Index-n
+		list, n := "command", len(c.Command)
+		if s.Index >= n && (len(c.Args) > 0 || n == 0) {
+			list, n, s.Index = "args", len(c.Args), s.Index-n
 		}
 		if text, err = setting.SplicedYAML(text, container.To(list), n, []setting.Splice{s}); err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -37,7 +38,7 @@ func TestWithSettings(t *testing.T) {
 		e := &executor.Edit{Edits: setting.Read(m.memberArgs(), m.env).Edits([]setting.Change{
 			{Flag: "max-wals", Value: "2"}, {Flag: "cors", Unset: true}, {Flag: "logger", Value: "zap"},
 		})}
-		got, err := withSettings(manifestFile{podManifest: m, text: []byte(head + c.container)}, e)
+		got, err := manifestForm(nil).Rewrite(e, "it", []byte(head+c.container))
 		if (err != nil) != (c.want == "") || (err == nil && string(got) != head+c.want) {
 			t.Errorf("%s: %v\n%s", c.name, err, got)
 		}
@@ -76,5 +77,16 @@ func TestStatefulSetIsNotEdited(t *testing.T) {
 	if not, ok := errors.AsType[*executor.NotEditable](err); !ok || !strings.Contains(not.Next,
 		"-n db edit statefulset etcd") {
 		t.Errorf("got %#v", err)
+	}
+}
+
+func TestManifestTakesAnyValue(t *testing.T) {
+	for _, container := range []string{
+		"command:\n    - etcd\n    - >-\n      --initial-cluster-token=t\n",
+		"command: [nice, -n, '1', etcd]\n    args: [--initial-cluster-token, 't']",
+		"env:\n    - name: ETCD_INITIAL_CLUSTER_TOKEN\n      value: t\n",
+	} {
+		text := "kind: Pod\nspec:\n  containers:\n  - name: etcd\n    " + container
+		hosttest.CheckForm(t, manifestForm(nil), []byte(text), bytes.Clone, nil)
 	}
 }

@@ -185,17 +185,23 @@ func (c kubeContainer) environment(pod kubeMeta, ip, unknown string) map[string]
 	return env
 }
 
-// flags returns the member's arguments, and none where a shell makes them.
-func (c kubeContainer) flags(env map[string]string) []string {
+// argv returns the container's command line with the variables put in.
+func (c kubeContainer) argv(env map[string]string) []string {
 	all := slices.Concat(c.Command, c.Args)
-	if executor.ShellAt(all) >= 0 {
-		return nil
-	}
-	if len(c.Command) == 0 && !startsWithProgram(all) {
+	if len(c.Command) == 0 && executor.ShellAt(all) < 0 && !startsWithProgram(all[executor.ProgramAt(all):]) {
 		all = append([]string{"etcd"}, all...) // stands for the image's entrypoint
 	}
 	for i := range all {
 		all[i] = filled(all[i], env)
+	}
+	return all
+}
+
+// flags returns the member's arguments, and none where a shell makes them.
+func (c kubeContainer) flags(env map[string]string) []string {
+	all := c.argv(env)
+	if executor.ShellAt(all) >= 0 {
+		return nil
 	}
 	return executor.MemberArgs(all[len(executor.ProgramWords(all)):])
 }

@@ -191,17 +191,7 @@ func offset(text []byte, line, column int) int {
 
 // memberArgs returns the arguments behind the member's program, and none where a shell makes them.
 func (m *podManifest) memberArgs() []string {
-	all := slices.Concat(m.command, m.args)
-	if executor.ShellAt(all) >= 0 {
-		return nil
-	}
-	for i := range all {
-		all[i] = filled(all[i], m.env)
-	}
-	if len(m.command) > 0 || startsWithProgram(all) {
-		all = all[1:]
-	}
-	return executor.MemberArgs(all)
+	return kubeContainer{Command: m.command, Args: m.args}.flags(m.env)
 }
 
 // startsWithProgram reports whether args begin with the member's program. A flag's value may end in its name too.

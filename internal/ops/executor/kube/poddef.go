@@ -4,10 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path"
-	"slices"
 	"strconv"
-
-	"sigs.k8s.io/yaml"
 
 	"theseus/internal/ops/executor"
 )
@@ -19,15 +16,13 @@ func (c kubeContainer) launch(pod kubeMeta, ip string, read func(file string) ([
 		return l, executor.Opaque(fmt.Errorf("container %s takes variables from envFrom, "+
 			"which this tool does not read: list the member's settings under env", c.Name))
 	}
-	argv := slices.Concat(c.Command, c.Args)
-	if executor.ShellAt(argv) < 0 {
+	argv := c.argv(l.Env)
+	found, err := executor.ReadEntrypoint(argv, l, read)
+	if err != nil && executor.ShellAt(argv) < 0 { // such as the scripts of a chart
 		l.Args = c.flags(l.Env)
 		return l, nil
 	}
-	for i := range argv {
-		argv[i] = filled(argv[i], l.Env)
-	}
-	return executor.ReadCommand(argv, l, executor.ScriptFiles{Read: read})
+	return found, err
 }
 
 // Definition reads the manifest, in the kubelet's directory or where Stop has put it.
@@ -40,13 +35,9 @@ func (x *staticPod) Definition(ctx context.Context) (executor.Definition, error)
 	if err != nil {
 		return executor.Definition{}, err
 	}
-	var pod kubePod
-	if err := yaml.Unmarshal(f.text, &pod); err != nil {
-		return executor.Definition{}, fmt.Errorf("read %s: %w", x.manifest, err)
-	}
-	c, err := pod.Spec.member()
+	_, c, err := x.decode(f)
 	if err != nil {
-		return executor.Definition{}, fmt.Errorf("read %s: %w", x.manifest, err)
+		return executor.Definition{}, err
 	}
 	d := executor.Definition{Active: f.in || o.running() != nil}
 	d.HostPath = func(_ context.Context, name string) (string, error) {
@@ -63,7 +54,7 @@ func (x *staticPod) Definition(ctx context.Context) (executor.Definition, error)
 		return x.ReadFile(ctx, at)
 	}
 	// The kubelet adds the node's name to that of the pod.
-	l, err := c.launch(kubeMeta{Name: executor.Unknown, Namespace: f.namespace}, "", func(file string) ([]byte, error) { return d.ReadFile(ctx, file) })
+	l, err := c.launch(kubeMeta{Name: executor.Unknown, Namespace: f.namespace}, "", d.Reader(ctx))
 	if err != nil {
 		return d, fmt.Errorf("read %s: %w", x.manifest, err)
 	}

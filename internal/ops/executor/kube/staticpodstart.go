@@ -26,19 +26,16 @@ func (x *staticPod) CheckStart(ctx context.Context, p executor.Program) error {
 	if err := x.checkKubelet(ctx); err != nil {
 		return err
 	}
-	c, err := x.candidate(ctx, p)
-	if err != nil {
-		return err
-	}
-	return c.CheckReadable(ctx, x)
+	return executor.TryStart(ctx, x, p)
 }
 
 // DefinedVersion asks the manifest's image.
 func (x *staticPod) DefinedVersion(ctx context.Context) (string, error) {
-	return executor.VersionOf(ctx, x.candidate)
+	return executor.VersionOf(ctx, x)
 }
 
-func (x *staticPod) candidate(ctx context.Context, p executor.Program) (c executor.Candidate, err error) {
+// Candidate implements [executor.Trier].
+func (x *staticPod) Candidate(ctx context.Context, p executor.Program) (c executor.Candidate, err error) {
 	f, err := x.read(ctx)
 	if err != nil {
 		return c, err

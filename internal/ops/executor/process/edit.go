@@ -2,7 +2,6 @@ package process
 
 import (
 	"context"
-	"path/filepath"
 	"slices"
 
 	"theseus/internal/ops/executor"
@@ -11,47 +10,28 @@ import (
 
 // PlanEdit edits the configuration file, or else this executor's copy of host.command and host.env.
 func (x *process) PlanEdit(ctx context.Context, changes []setting.Change) (*executor.Edit, error) {
-	here := executor.NewHost(executor.Spec{})
-	e, d, err := here.Draft(ctx, x, changes, "the inventory")
-	if err != nil {
-		return nil, err
+	if len(x.spec.Command) == 1 || executor.IsShell(x.spec.Command[0]) { // a script may not pass on flags
+		changes = executor.Preferring(setting.FromVariable, changes)
 	}
-	edited := &process{spec: x.spec}
-	if e.InInventory = e.Direct(); e.InInventory {
-		if executor.IsShell(x.spec.Command[0]) {
-			return nil, executor.Uneditable("host.command starts it through %s", x.spec.Command[0])
-		}
-		edited.spec.Command = slices.Concat(x.spec.Command[:1], e.Edits.Args(x.spec.Command[1:]))
-		edited.spec.Env = setting.Spliced(x.spec.Env, e.Edits.LineSplices(x.spec.Env))
-		after := setting.Read(edited.spec.Command[1:], edited.environment())
-		if err := e.Expect("the inventory", setting.Read(d.Args, d.Env), after); err != nil {
-			return nil, err
-		}
+	e, _, err := local().Draft(ctx, x, changes, "the inventory")
+	if err != nil || !e.Direct() {
+		return e, err
 	}
-	e.Check = func(ctx context.Context) error { return x.checkEdit(ctx, e) }
-	e.Apply = func(ctx context.Context) error {
-		if err := executor.Stopped(ctx, x); err != nil {
-			return err
-		}
-		x.spec = edited.spec
-		return here.WriteFiles(ctx, e)
+	edited, err := executor.Form[*process]{
+		Edit: (*process).withEdits,
+		Read: func(x *process) (setting.Member, error) { return executor.Settings(x.next(ctx, x.firstNote())) },
+	}.Rewrite(e, "the inventory", x)
+	e.InInventory = true
+	e.Commit = func(context.Context) error {
+		x.spec, x.launcher = edited.spec, edited.launcher
+		return nil
 	}
-	return e, nil
+	return e, err
 }
 
-func (x *process) checkEdit(ctx context.Context, e *executor.Edit) error {
-	if err := x.checkDir(); err != nil {
-		return err
-	}
-	c, err := x.candidate(ctx, executor.Program{})
-	if err != nil {
-		return err
-	}
-	if err := c.Host.Writable(ctx, filepath.Dir(x.spec.PIDFile), x.spec.Log); err != nil {
-		return err
-	}
-	if n, err := x.note(); err == nil && !executor.IsShell(n.Program) {
-		e.Result.Call = executor.Call{Program: n.Program, Serve: len(n.Words) > 0}
-	}
-	return c.CheckEdit(ctx, e)
+func (x *process) withEdits(edits setting.Edits) (*process, error) {
+	spec, command := x.spec, slices.Concat(x.launcher, x.spec.Command)
+	spec.Command = edits.Args(command)
+	spec.Env = setting.Spliced(spec.Env, edits.Outside(command).LineSplices(spec.Env))
+	return newProcess(spec), nil
 }

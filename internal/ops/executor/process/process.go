@@ -28,7 +28,8 @@ import (
 //	                child until it has become the member
 type process struct {
 	executor.Keeper
-	spec executor.Spec
+	spec     executor.Spec // its Command is without the launcher
+	launcher []string      // the words before the program, such as nice -n 5
 }
 
 // New makes every path of spec absolute, so that a tool that is run from
@@ -49,7 +50,19 @@ func New(spec executor.Spec) (executor.Executor, error) {
 			return nil, fmt.Errorf("host.env: %q: use the form NAME=value", e)
 		}
 	}
-	return &process{Keeper: executor.NewHost(spec), spec: spec}, nil
+	return newProcess(spec), nil
+}
+
+func newProcess(spec executor.Spec) *process {
+	at := executor.ProgramAt(spec.Command)
+	x := &process{Keeper: local(), spec: spec, launcher: spec.Command[:at]}
+	x.spec.Command = spec.Command[at:]
+	return x
+}
+
+// local returns this machine.
+func local() *executor.Host {
+	return executor.NewHost(executor.Spec{Kind: string(executor.KindProcess)})
 }
 
 // Inspect looks into the pid file, the notes and /proc.
@@ -63,20 +76,32 @@ func (x *process) Inspect(ctx context.Context) (executor.State, error) {
 		return executor.State{}, err
 	}
 	st := executor.State{Program: executor.Program{Binary: n.Program}, Args: slices.Clone(executor.MemberArgs(x.spec.Command[1:])), Env: setting.Environment(x.spec.Env)}
+	l, err := x.next(ctx, n)
+	if err == nil {
+		st.Args = slices.Clone(l.Args)
+		for name, value := range l.Env {
+			if value != os.Getenv(name) && !strings.Contains(value, executor.Unknown) { // a launcher sets it
+				st.Env[name] = value
+			}
+		}
+	} else {
+		l = x.launched()
+	}
 	if p.pid != 0 {
 		st.Running, st.ID, st.PID = true, p.id(), p.pid
 		st.Program.Binary = p.program(n.Program)
 		st.Detail = fmt.Sprintf("pid %d", p.pid)
 		if args := p.args(); len(args) > 0 && executor.LooksLikeMember(args) {
+			args = args[executor.ProgramAt(args):]
 			st.Args = executor.Process{Args: args}.MemberArgs() // it may have been started from another host.command
 		}
 	} else {
 		st.Detail = x.lastWords()
 	}
-	if st.DataDir = executor.DataDir(st.Args, x.environment(), x.spec.Dir); st.DataDir != "" {
+	if st.DataDir = executor.DataDir(st.Args, l.Env, l.Dir); st.DataDir != "" {
 		st.Free, _, _ = executor.Free(st.DataDir)
 	}
-	executor.NewHost(executor.Spec{}).Configured(ctx, &st, executor.From(x.spec.Dir))
+	executor.NewHost(executor.Spec{}).Configured(ctx, &st, executor.From(l.Dir))
 	return st, nil
 }
 
@@ -93,7 +118,7 @@ func (x *process) Stage(ctx context.Context, p executor.Program) (string, error)
 }
 
 func (x *process) CheckSwap(ctx context.Context, _ string, _ []string) error {
-	if err := x.checkDir(); err != nil {
+	if err := x.ready(ctx); err != nil {
 		return err
 	}
 	if err := x.unedited(); err != nil {
@@ -104,7 +129,10 @@ func (x *process) CheckSwap(ctx context.Context, _ string, _ []string) error {
 	if err != nil {
 		return err
 	}
-	launcher := slices.Contains(executor.Wrappers, filepath.Base(n.Program))
+	launcher := executor.IsWrapper(n.Program)
+	if l, err := x.next(ctx, n); err == nil && !slices.Equal(l.Args, executor.MemberArgs(x.spec.Command[1:])) {
+		launcher = true
+	}
 	if p, err := x.find(); err == nil && p.pid != 0 && here.Interpreter(ctx, n.Program) != "" { // a script that has executed the member with flags of its own
 		running, err := here.Process(ctx, strconv.Itoa(p.pid))
 		launcher = err == nil && !executor.IsShell(running.Exe) && executor.LooksLikeMember(running.Args) && !slices.Equal(running.MemberArgs(), executor.MemberArgs(x.spec.Command[1:]))
@@ -112,7 +140,7 @@ func (x *process) CheckSwap(ctx context.Context, _ string, _ []string) error {
 	if launcher {
 		return fmt.Errorf("host.command starts the member through %s, which a swap would replace: list the etcd binary and its flags there", n.Program)
 	}
-	return here.Writable(ctx, filepath.Dir(x.spec.PIDFile), x.spec.Log)
+	return nil
 }
 
 // Runs compares the files.
@@ -259,11 +287,6 @@ func (x *process) Finish(ctx context.Context) error {
 
 // Close has nothing to end.
 func (x *process) Close() error { return nil }
-
-// environment is what the member is started with: this process's and the inventory's.
-func (x *process) environment() map[string]string {
-	return setting.Environment(append(os.Environ(), x.spec.Env...))
-}
 
 // lastWords is the last line of the log, for people.
 func (x *process) lastWords() string {

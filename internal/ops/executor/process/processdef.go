@@ -18,21 +18,38 @@ func (x *process) Definition(ctx context.Context) (executor.Definition, error) {
 	if err != nil {
 		return executor.Definition{}, err
 	}
-	here := executor.NewHost(executor.Spec{})
-	l := executor.Launch{Args: executor.MemberArgs(x.spec.Command[1:]), Env: x.environment(), Dir: x.spec.Dir}
-	switch {
-	case executor.IsShell(x.spec.Command[0]):
-		l, err = executor.ReadCommand(x.spec.Command, l, here.ScriptFiles(ctx))
-	case len(l.Args) > 0 && !strings.HasPrefix(l.Args[0], "-"), len(l.Args) == 0 && here.Interpreter(ctx, executor.From(l.Dir)(x.spec.Command[0])) != "":
-		err = executor.Opaque(fmt.Errorf("it starts the member through %s: list the etcd binary and its flags there",
-			x.spec.Command[0]))
+	n, err := x.note()
+	if err != nil {
+		return executor.Definition{}, err
 	}
+	l, err := x.next(ctx, n)
 	if err != nil {
 		return executor.Definition{}, fmt.Errorf("read host.command: %w", err)
 	}
-	d := l.OnHost(here.ReadFile)
+	d := l.OnHost(local().ReadFile)
 	d.Active = p.pid != 0
 	return d, nil
+}
+
+// argv returns the command line that Start runs.
+func (x *process) argv(n note) []string {
+	return slices.Concat(x.launcher, []string{n.Program}, n.Words, executor.MemberArgs(x.spec.Command[1:]))
+}
+
+// base returns the directory and the variables that Start runs it with.
+func (x *process) base() executor.Launch {
+	return executor.Launch{Env: setting.Environment(append(os.Environ(), x.spec.Env...)), Dir: x.spec.Dir}
+}
+
+// launched is base after the launcher, as far as that can be told without reading a file.
+func (x *process) launched() executor.Launch {
+	l, _ := x.base().Through(x.launcher, executor.ScriptFiles{})
+	return l
+}
+
+// next returns how Start would start the member.
+func (x *process) next(ctx context.Context, n note) (executor.Launch, error) {
+	return executor.ReadCommand(x.argv(n), x.base(), local().ScriptFiles(ctx))
 }
 
 // edited reports whether p is the member although its arguments differ from host.command, because
@@ -50,7 +67,13 @@ func (x *process) edited(p proc) bool {
 		}
 		return filepath.Clean(executor.DataDir(args, env, dir))
 	}
-	return identity(args[1:], setting.Environment(strings.Split(string(environ), "\x00")), dir) == identity(x.spec.Command[1:], x.environment(), x.spec.Dir)
+	running := identity(args[1:], setting.Environment(strings.Split(string(environ), "\x00")), dir)
+	l, err := x.next(context.Background(), x.firstNote())
+	if err != nil {
+		l = x.launched()
+		l.Args = x.spec.Command[1:]
+	}
+	return running == identity(l.Args, l.Env, l.Dir)
 }
 
 // unedited refuses a member that something else has started with other arguments than those of

@@ -41,7 +41,9 @@ const noteVersion = 1
 func (x *process) firstNote() note {
 	name := x.spec.Command[0]
 	if strings.Contains(name, "/") && !filepath.IsAbs(name) {
-		name = filepath.Join(x.spec.Dir, name)
+		name = filepath.Join(x.launched().Dir, name)
+	} else if len(x.launcher) > 0 { // it searches the member's PATH
+		name = local().LookPath(context.Background(), name, x.launched())
 	}
 	// A program that is not found may be gone by now, replaced by the one that the
 	// note names; if not, Start says so.
@@ -119,8 +121,8 @@ func (p proc) program(name string) string {
 	if err != nil {
 		return name
 	}
-	if args := p.args(); len(args) > 1 && slices.Contains(args[:2], name) {
-		return name // a script: its interpreter is what /proc names
+	if args := p.args(); len(args) > 1 && (slices.Contains(args[:2], name) || executor.ProgramAt(args) > 0) {
+		return name // /proc names a script's interpreter, or a launcher that waits for the member
 	}
 	return strings.TrimSuffix(exe, " (deleted)")
 }
@@ -313,8 +315,7 @@ func (x *process) launch(n note, lock *os.File) error {
 		return fmt.Errorf("open the member's log: %w: set host.log to a writable file", err)
 	}
 	defer func() { _ = log.Close() }()
-	argv := append([]string{"-c", launchScript, "sh", x.spec.PIDFile, n.Program}, n.Words...)
-	cmd := exec.Command("/bin/sh", append(argv, executor.MemberArgs(x.spec.Command[1:])...)...)
+	cmd := exec.Command("/bin/sh", append([]string{"-c", launchScript, "sh", x.spec.PIDFile}, x.argv(n)...)...)
 	cmd.Env = append(os.Environ(), x.spec.Env...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = x.spec.Dir, log, log
 	cmd.ExtraFiles = []*os.File{lock}

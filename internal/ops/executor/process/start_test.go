@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -94,4 +95,26 @@ func TestKeepReplacedBinary(t *testing.T) {
 	if text, err := x.Stage(ctx, kept); err != nil || !strings.Contains(text, "Version: 3.4.") {
 		t.Errorf("the copy prints %q: %v", text, err)
 	}
+}
+
+func TestProgramBehindALauncher(t *testing.T) {
+	dir, ctx, program := t.TempDir(), t.Context(), hosttest.Sleeper(t)
+	other, wrapper := filepath.Join(dir, "etcd"), filepath.Join(dir, "start")
+	must(t, os.Link(program, other))
+	spec := executor.Spec{Kind: "process", Dir: dir, PIDFile: filepath.Join(dir, "pid")}
+	spec.Command = []string{"nice", "-n", "1", "env", "ETCD_NAME=a", program, "--data-dir=" + dir}
+	x := open(t, spec)
+	t.Cleanup(func() { must(t, x.Stop(context.Background())) })
+	must(t, executor.CheckStart(ctx, x, executor.Program{}))
+	must(t, x.Swap(ctx, executor.Program{Binary: other}))
+	must(t, x.Start(ctx))
+	st := hosttest.Inspect(t, x)
+	running, err := local().Process(ctx, strconv.Itoa(st.PID))
+	if err != nil || st.Program.Binary != other || st.Env["ETCD_NAME"] != "a" || running.Env["ETCD_NAME"] != "a" {
+		t.Errorf("after a swap, the state is %+v and the process %+v, %v", st, running, err)
+	}
+
+	must(t, os.WriteFile(wrapper, []byte("#!/bin/sh\nexec "+dir+"/gone/etcd --name=a\n"), 0o755))
+	spec.Command = []string{wrapper}
+	hosttest.Refused(t, executor.CheckStart(ctx, open(t, spec), executor.Program{}), executor.ProgramMissing, "gone")
 }

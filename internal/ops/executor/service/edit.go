@@ -13,100 +13,75 @@ import (
 	"theseus/internal/shellquote"
 )
 
-// exported matches what may stand before an assignment in a script.
-const exported = `(?:export[ \t]+)?`
-
 // PlanEdit edits the configuration file, the run script of runit or s6, or OpenRC's file in /etc/conf.d.
 func (x *service) PlanEdit(ctx context.Context, changes []setting.Change) (*executor.Edit, error) {
-	dir, isDir := x.by.(serviceDir)
 	rc, _ := x.by.(openrc)
-	file, source := "/etc/conf.d/"+rc.name, setting.FromVariable
-	if isDir {
-		file, source = dir.file("run"), setting.FromFlag
+	file, source, form := "/etc/conf.d/"+rc.name, setting.FromVariable, confForm(x.ScriptFiles(ctx))
+	if dir, ok := x.by.(serviceDir); ok {
+		file, source, form = dir.file("run"), setting.FromFlag, runForm(dir.dir, x.ScriptFiles(ctx))
 	}
 	e, _, err := x.Draft(ctx, x, executor.Preferring(source, changes), file)
+	if err != nil || !e.Direct() {
+		return e, err
+	}
+	old, err := x.ReadFile(ctx, file)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	text, err := form.Rewrite(e, file, string(old))
 	if err != nil {
 		return nil, err
 	}
-	if e.Direct() {
-		old, err := x.ReadFile(ctx, file)
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			return nil, err
-		}
-		var text string
-		if isDir {
-			text, err = dir.withSettings(ctx, string(old), e)
-		} else {
-			text, err = withVariables(file, string(old), e.Edits)
-		}
-		if err == nil {
-			err = x.AddFile(ctx, e, file, []byte(text))
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	e.Check = func(ctx context.Context) error {
-		c, _, err := x.candidate(ctx, executor.Program{})
-		if err != nil {
-			return err
-		}
-		return c.CheckEdit(ctx, e)
-	}
-	e.Apply = func(ctx context.Context) error {
-		if err := executor.Stopped(ctx, x); err != nil {
-			return err
-		}
-		return x.WriteFiles(ctx, e)
-	}
-	return e, nil
+	return e, x.AddFile(ctx, e, file, old, []byte(text))
+}
+
+// confForm is a file in /etc/conf.d. The service's script may export what it only assigns.
+func confForm(files executor.ScriptFiles) executor.Form[string] {
+	files.Find = nil
+	return executor.Form[string]{Edit: withVariables, Read: func(text string) (setting.Member, error) {
+		return executor.Settings(executor.ReadScript("set -a\n"+text+"\netcd", executor.Launch{}, files))
+	}}
 }
 
 // withVariables edits the variables in a file of OpenRC. Its flags are in a string that the shell evaluates.
-func withVariables(file, text string, edits setting.Edits) (string, error) {
+func withVariables(text string, edits setting.Edits) (string, error) {
 	for _, e := range edits {
 		var found bool
-		switch text, found = executor.EditAssignments(text, exported, e); {
+		switch text, found = executor.EditAssignments(text, executor.ShellScript, e); {
 		case e.Source == setting.FromFlag:
 			return "", executor.Uneditable("its --%s is in the command_args of its service", e.Flag)
-		case !found && !e.Before.Unset:
-			return "", executor.Uneditable("%s has no plain assignment of %s", file, setting.VariableOf(e.Flag))
-		case !found:
+		case !found && e.Before.Unset:
 			text = executor.AppendAssignment(text, "export ", e)
 		}
 	}
 	return text, nil
 }
 
-// withSettings edits the flags and variables in the run script.
-func (d serviceDir) withSettings(ctx context.Context, script string, e *executor.Edit) (string, error) {
-	words := commandWords(script)
-	if words == nil {
-		return "", executor.Uneditable("%s is not a shell script that ends with exec and the program", d.file("run"))
-	}
-	text, err := executor.SpliceWords(script, words, e.Edits, shellquote.Word)
-	if err != nil {
-		return "", err
-	}
-	for _, one := range e.Edits.From(setting.FromVariable) {
-		var found bool
-		if text, found = executor.EditAssignments(text, exported, one); !found && one.Before.Unset {
-			first, rest, _ := strings.Cut(text, "\n")
-			text = executor.AppendAssignment(first, "export ", one) + rest
-		}
-	}
-	var settings [2]setting.Member
-	for i, version := range []string{script, text} {
-		l, err := executor.ReadScript(version, executor.Launch{Dir: d.dir}, d.ScriptFiles(ctx))
-		if err != nil {
-			return "", executor.Uneditable("%s: %v", d.file("run"), err)
-		}
-		settings[i] = setting.Read(l.Args, l.Env)
-	}
-	return text, e.Expect(d.file("run"), settings[0], settings[1])
+// runForm is the run script in a service directory.
+func runForm(dir string, files executor.ScriptFiles) executor.Form[string] {
+	return executor.Form[string]{Edit: withSettings, Read: func(text string) (setting.Member, error) {
+		return executor.Settings(executor.ReadScript(text, executor.Launch{Dir: dir}, files))
+	}}
 }
 
-// commandWords returns the member's program and arguments in a shell script, or nil.
+// withSettings edits the flags and variables in a run script.
+func withSettings(script string, edits setting.Edits) (string, error) {
+	words := commandWords(script)
+	if words == nil {
+		return "", errors.New("it is not a shell script that ends with exec and the program")
+	}
+	text, err := executor.SpliceWords(script, words, edits, shellquote.Word)
+	for _, e := range edits.From(setting.FromVariable) {
+		var found bool
+		if text, found = executor.EditAssignments(text, executor.ShellScript, e); !found && e.Before.Unset {
+			first, rest, _ := strings.Cut(text, "\n")
+			text = executor.AppendAssignment(first, "export ", e) + rest
+		}
+	}
+	return text, err
+}
+
+// commandWords returns the command that starts the member in a shell script, or nil.
 func commandWords(script string) (words []executor.Word) {
 	file, err := syntax.NewParser().Parse(strings.NewReader(script), "")
 	at, notFound := programIn(script)
@@ -124,9 +99,7 @@ func commandWords(script string) (words []executor.Word) {
 			if word.Computed = word.Value == ""; word.Computed {
 				word.Value = strings.Trim(script[from:to], `"`)
 			}
-			if from >= at.from {
-				words = append(words, word)
-			}
+			words = append(words, word)
 		}
 		return false
 	})

@@ -88,3 +88,23 @@ func TestOpenRCEdit(t *testing.T) {
 		}
 	})
 }
+
+// A real shell runs each edited script, with a program that prints its flags and variables.
+func TestScriptsTakeAnyValue(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "etcd")
+	must(t, os.WriteFile(program, []byte("#!/bin/sh\nprintf '%s\\n' x \"$@\"; env; echo x\n"), 0o755))
+	text := func(script string) []byte { return []byte(script) }
+	actual := func(script string) setting.Member {
+		lines := strings.Split(hosttest.MustCommand(t, "sh", "-c", script+"\nexec "+program), "\n")
+		return setting.Read(lines, setting.Environment(lines))
+	}
+	const variable = "export ETCD_INITIAL_CLUSTER_TOKEN='t' # why\n"
+	hosttest.CheckForm(t, confForm(executor.ScriptFiles{}), variable, text, actual)
+	for _, script := range []string{
+		variable + "exec " + program,
+		"exec nice " + program + " \\\n  --initial-cluster-token \"t\" 2>&1\n",
+		"exec env ETCD_INITIAL_CLUSTER_TOKEN=t " + program,
+	} {
+		hosttest.CheckForm(t, runForm("/", executor.ScriptFiles{}), "#!/bin/sh\n"+script, text, actual)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"strconv"
 	"strings"
 	"time"
@@ -47,7 +48,7 @@ type supervisor interface {
 // Inspect asks the supervisor, and /proc for what really runs. What a stopped member would
 // be started with is not read out of its script.
 func (x *service) Inspect(ctx context.Context) (executor.State, error) {
-	now, _, err := x.by.defined(ctx)
+	now, err := x.program(ctx)
 	if err != nil {
 		return executor.State{}, err
 	}
@@ -175,9 +176,12 @@ func (x *service) Swap(ctx context.Context, p executor.Program) error {
 
 // Start asks the supervisor, and waits until the defined program runs and no shell before it.
 func (x *service) Start(ctx context.Context) error {
-	now, _, err := x.by.defined(ctx)
+	now, err := x.program(ctx)
 	if err != nil {
 		return err
+	}
+	if l, err := x.by.launch(ctx); err == nil && path.IsAbs(l.Call.Program) && x.NotLauncher(ctx, now) != nil {
+		now = l.Call.Program
 	}
 	if _, wanted, _, err := x.by.look(ctx); err != nil || !wanted {
 		if err == nil {

@@ -2,11 +2,13 @@ package service
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
+	"theseus/internal/shellquote"
 )
 
 // Definition reads the service's script.
@@ -22,6 +24,17 @@ func (x *service) Definition(ctx context.Context) (executor.Definition, error) {
 	d := l.OnHost(x.ReadFile)
 	d.Active = pid != "" || wanted
 	return d, nil
+}
+
+// program returns the program that the script names, or else the one that its wrapper starts.
+func (x *service) program(ctx context.Context) (string, error) {
+	now, _, err := x.by.defined(ctx)
+	if errors.Is(err, errNoProgram) {
+		if l, readErr := x.by.launch(ctx); readErr == nil && !l.Forked {
+			return l.Call.Program, nil
+		}
+	}
+	return now, err
 }
 
 func (d serviceDir) launch(ctx context.Context) (executor.Launch, error) {
@@ -46,7 +59,8 @@ printf '%s\0' "$directory" "$command_user" "$start_stop_daemon_args $supervise_d
 for v in $(etcd_variables); do eval "printf '%s\\0' \"$v=\$$v\""; done`
 
 func (o openrc) launch(ctx context.Context) (executor.Launch, error) {
-	if _, _, err := o.read(ctx, o.own()); err != nil {
+	program, _, err := o.defined(ctx)
+	if err != nil {
 		return executor.Launch{}, err
 	}
 	script := o.own()
@@ -66,11 +80,10 @@ func (o openrc) launch(ctx context.Context) (executor.Launch, error) {
 			fmt.Errorf("%s exits when it is read: let it only set variables and define functions", script))
 	}
 	// OpenRC passes both lists of arguments through eval.
-	words := func(text string, l executor.Launch) (executor.Launch, error) {
-		return executor.ReadScript("etcd "+strings.ReplaceAll(text, "\n", " "), l, o.ScriptFiles(ctx))
-	}
+	got[2], got[3] = strings.ReplaceAll(got[2], "\n", " "), strings.ReplaceAll(got[3], "\n", " ")
+	files := o.ScriptFiles(ctx)
 	l := executor.Launch{Dir: got[0], User: got[1], Env: setting.Environment(got[4:])}
-	daemon, err := words(got[2], l)
+	daemon, err := executor.ReadScript("etcd "+got[2], l, executor.ScriptFiles{Read: files.Read})
 	if err != nil {
 		return l, err
 	}
@@ -89,5 +102,8 @@ func (o openrc) launch(ctx context.Context) (executor.Launch, error) {
 			l.Env[name] = text
 		}
 	}
-	return words(got[3], l)
+	if found, err := executor.ReadScript("exec "+shellquote.Word(program)+" "+got[3], l, files); err == nil {
+		return found, nil
+	}
+	return executor.ReadScript("etcd "+got[3], l, executor.ScriptFiles{Read: files.Read}) // it may have any name
 }

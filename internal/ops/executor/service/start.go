@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 
 	"theseus/internal/ops/executor"
@@ -8,43 +9,25 @@ import (
 
 // CheckStart tries the program with the flags of the service's script.
 func (x *service) CheckStart(ctx context.Context, p executor.Program) error {
-	c, swaps, err := x.candidate(ctx, p)
-	if err != nil {
-		return err
-	}
-	if err := c.CheckReadable(ctx, x); err != nil || !swaps {
-		return err
-	}
-	if err := x.by.check(ctx, p.Binary, nil); err != nil {
-		return err
-	}
-	return x.ExecutableBy(ctx, c.PID, p.Binary)
+	return executor.TryStart(ctx, x, p)
 }
 
-// DefinedVersion asks the program that the service's script names.
+// DefinedVersion asks the program that Start would run.
 func (x *service) DefinedVersion(ctx context.Context) (string, error) {
-	c, _, err := x.candidate(ctx, executor.Program{})
-	if err != nil {
-		return "", err
-	}
-	return c.Printed(ctx)
+	return executor.VersionOf(ctx, x)
 }
 
-// candidate also reports whether p is another program than the defined one.
-func (x *service) candidate(ctx context.Context, p executor.Program) (c executor.Candidate, swaps bool, err error) {
-	now, _, err := x.by.defined(ctx)
+// Candidate implements [executor.Trier].
+func (x *service) Candidate(ctx context.Context, p executor.Program) (executor.Candidate, error) {
+	now, err := x.program(ctx)
 	if err != nil {
-		return c, false, err
+		return executor.Candidate{}, err
 	}
-	if swaps = p != (executor.Program{}) && p.Binary != now; swaps {
-		if err := executor.OnlyBinary(p, executor.Kind(x.Spec.Kind)); err != nil {
-			return c, false, err
+	c, err := x.Binary(ctx, x, p, now)
+	if !c.Unchanged && p.Binary != now {
+		c.Swappable = func(ctx context.Context) error {
+			return cmp.Or(x.by.check(ctx, p.Binary, nil), x.ExecutableBy(ctx, c.PID, p.Binary))
 		}
 	}
-	st, err := x.Inspect(ctx)
-	if err != nil {
-		return c, false, err
-	}
-	c, err = x.Binary(ctx, p, now, st)
-	return c, swaps, err
+	return c, err
 }

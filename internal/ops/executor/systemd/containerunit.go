@@ -125,7 +125,8 @@ func engineCommands(text string, env map[string]string) (all [][]string) {
 		if len(words) == 1 && len(words[0]) <= maxAssignment {
 			maps.Copy(env, setting.Environment(words))
 		}
-		if i := slices.IndexFunc(words, func(w string) bool { return slices.Contains(engines, path.Base(w)) }); i >= 0 {
+		isEngine := func(w string) bool { return slices.Contains(executor.Engines, path.Base(w)) }
+		if i := slices.IndexFunc(words, isEngine); i >= 0 {
 			all = append(all, words[i+1:])
 		}
 	}

@@ -80,8 +80,8 @@ func (d defined) with(program string, words []string) (string, error) {
 	return text, nil
 }
 
-// execEntry matches an ExecStart that has a value, with the lines that continue it.
-var execEntry = lazy.Regexp(`(?m)^[ \t]*ExecStart[ \t]*=[ \t]*((?:.*\\\n(?:[ \t]*[#;].*\n)*)*.*\S)`)
+// execEntry matches an ExecStart, with the lines that continue it.
+var execEntry = lazy.Regexp(`(?m)^[ \t]*ExecStart` + entryValue)
 
 // withCommand replaces the command of a drop-in. If only its first line changes, the line breaks and
 // comments within it stay.

@@ -2,32 +2,27 @@ package systemd
 
 import (
 	"context"
-	"errors"
-	"os"
+	"fmt"
 	"strings"
 )
 
-// readEnvironmentFiles returns the assignments in the files that an EnvironmentFile= names. It may
-// be a wildcard. A missing file is skipped: if that is an error, systemd reports it at the start.
-func (x *systemd) readEnvironmentFiles(ctx context.Context, pattern string) ([]string, error) {
-	files := []string{pattern}
-	if strings.ContainsAny(pattern, "*?[") {
-		const glob = `LC_ALL=C; IFS=; for f in $1; do [ ! -f "$f" ] || printf '%s\0' "$f"; done`
-		out, err := x.Script(ctx, glob, pattern)
-		if err != nil {
-			return nil, err
-		}
-		files = strings.FieldsFunc(out, func(r rune) bool { return r == 0 })
+// readEnvironmentFiles returns the files that EnvironmentFile= names, which may be a wildcard. A missing
+// file is skipped: if that is an error, systemd reports it at the start.
+func (x *systemd) readEnvironmentFiles(ctx context.Context, u loaded) (files []unitFile, err error) {
+	const read = `LC_ALL=C; IFS=; for p; do for f in $p; do
+		[ ! -f "$f" ] || { printf '%s\0' "$f" && tr -d '\0' <"$f" && printf '\0'; } || exit 1; done; done`
+	patterns := environmentFiles(u["EnvironmentFiles"])
+	if len(patterns) == 0 {
+		return nil, nil
 	}
-	var env []string
-	for _, file := range files {
-		text, err := x.ReadFile(ctx, file)
-		if err != nil && !errors.Is(err, os.ErrNotExist) {
-			return nil, err
-		}
-		env = append(env, environmentFile(string(text))...)
+	out, err := x.Script(ctx, read, patterns...)
+	if err != nil {
+		return nil, fmt.Errorf("read the environment of %s: %w", x.unit, err)
 	}
-	return env, nil
+	for parts := strings.Split(out, "\x00"); len(parts) > 1; parts = parts[2:] {
+		files = append(files, unitFile{parts[0], parts[1]})
+	}
+	return files, nil
 }
 
 const (

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/shellquote"
@@ -13,21 +12,34 @@ import (
 
 // CheckStart tries the program with the flags that the unit will have after a daemon-reload.
 func (x *systemd) CheckStart(ctx context.Context, p executor.Program) error {
-	u, d, c, err := x.candidate(ctx, p)
+	return executor.TryStart(ctx, x, p)
+}
+
+// DefinedVersion asks the program that Start would run.
+func (x *systemd) DefinedVersion(ctx context.Context) (string, error) {
+	return executor.VersionOf(ctx, x)
+}
+
+// Candidate implements [executor.Trier].
+func (x *systemd) Candidate(ctx context.Context, p executor.Program) (c executor.Candidate, err error) {
+	u, d, err := x.readReloaded(ctx)
 	if err != nil {
-		return err
+		return c, err
 	}
-	if err := u.controllable(x.unit); err != nil {
-		return err
+	defined, unchanged := d.current.member(), p == (executor.Program{})
+	c.Program.Binary = defined
+	if u["RootDirectory"]+u["RootImage"] == "" || !unchanged { // otherwise the program is not the host's
+		c, err = x.Binary(ctx, x, p, defined)
 	}
-	def, err := executor.Readable(ctx, x)
-	if err != nil {
-		return err
+	c.Volatile = "/run/"
+	c.Ready = func(context.Context) error { return u.controllable(x.unit) }
+	if !unchanged && p.Binary != defined {
+		c.Swappable = func(ctx context.Context) error { return x.swappable(ctx, p, d) }
 	}
-	def = withoutRunFiles(def)
-	if err := c.Check(ctx, def); err != nil || p == (executor.Program{}) || p.Binary == d.current.member() {
-		return err
-	}
+	return c, err
+}
+
+func (x *systemd) swappable(ctx context.Context, p executor.Program, d defined) error {
 	want, err := x.dropInFor(ctx, p, d)
 	if err != nil {
 		return err
@@ -39,54 +51,6 @@ func (x *systemd) CheckStart(ctx context.Context, p executor.Program) error {
 		return err
 	}
 	return x.checkSandbox(ctx, p)
-}
-
-// withoutRunFiles hides the files under /run from a check, because the unit creates them when it starts.
-func withoutRunFiles(def executor.Definition) executor.Definition {
-	if hostPath := def.HostPath; hostPath != nil {
-		def.HostPath = func(ctx context.Context, name string) (string, error) {
-			if strings.HasPrefix(name, "/run/") {
-				return "", executor.ErrUnreachable
-			}
-			return hostPath(ctx, name)
-		}
-	}
-	return def
-}
-
-// DefinedVersion asks the program that the unit starts.
-func (x *systemd) DefinedVersion(ctx context.Context) (string, error) {
-	_, _, c, err := x.candidate(ctx, executor.Program{})
-	if err != nil {
-		return "", err
-	}
-	return c.Printed(ctx)
-}
-
-func (x *systemd) candidate(
-	ctx context.Context, p executor.Program,
-) (u loaded, d defined, c executor.Candidate, err error) {
-	if p != (executor.Program{}) {
-		if err := executor.OnlyBinary(p, executor.KindSystemd); err != nil {
-			return u, d, c, err
-		}
-	}
-	if u, err = x.showReloaded(ctx); err != nil {
-		return u, d, c, err
-	}
-	if d, err = x.read(ctx, u); err != nil {
-		return u, d, c, err
-	}
-	st, err := x.Inspect(ctx)
-	if err != nil {
-		return u, d, c, err
-	}
-	defined := d.current.member()
-	if u["RootDirectory"]+u["RootImage"] != "" && p == (executor.Program{}) { // the program is not the host's
-		return u, d, executor.Candidate{Program: executor.Program{Binary: defined}}, nil
-	}
-	c, err = x.Binary(ctx, p, defined, st)
-	return u, d, c, err
 }
 
 // awaitProgram waits until the unit's program runs, or has failed.

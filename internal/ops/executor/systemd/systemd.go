@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -33,7 +32,7 @@ const (
 // shownProperties are what is asked of systemctl show.
 const shownProperties = "Id,LoadState,ActiveState,SubState,Result,MainPID,InvocationID,ExecMainStatus,ExecStart,ExecStop," +
 	"Environment,EnvironmentFiles,FragmentPath,DropInPaths,TimeoutStopUSec,KillSignal,SendSIGKILL,NeedDaemonReload,WorkingDirectory,Job," +
-	"RefuseManualStart,RefuseManualStop,BoundBy"
+	"RefuseManualStart,RefuseManualStop,BoundBy,User,Group,DynamicUser,StateDirectory,RootDirectory,RootImage,BindPaths"
 
 // systemd runs a member as a unit, through systemctl and journalctl: they are on every
 // host that has systemd and say the same over ssh as here, where D-Bus would be a second
@@ -94,11 +93,12 @@ func (x *systemd) show(ctx context.Context) (loaded, error) {
 
 // defined is what the unit's files say.
 type defined struct {
-	own      execLine   // what the operator's files start
-	ownText  string     // its ExecStart as it is written
-	current  execLine   // what is started now, with our drop-in
-	drop     string     // our drop-in, "" if there is none
-	dropName string     // its file name
+	own      execLine // what the operator's files start
+	ownText  string   // its ExecStart as it is written
+	current  execLine // what is started now, with our drop-in
+	drop     string   // our drop-in, "" if there is none
+	dropName string   // its file name
+	fragment unitFile
 	dropIns  []unitFile // the operator's, in systemd's order
 }
 
@@ -120,6 +120,7 @@ func (x *systemd) read(ctx context.Context, u loaded) (defined, error) {
 		return d, fmt.Errorf("read the files of %s: %w: run systemctl daemon-reload if one was removed", x.unit, err)
 	}
 	files := strings.Split(strings.TrimSuffix(out, "\x00"), "\x00")
+	d.fragment = unitFile{names[0], files[0]}
 	for i := 1; i < min(len(files), len(names)); i++ {
 		d.dropIns = append(d.dropIns, unitFile{names[i], files[i]})
 	}
@@ -134,6 +135,9 @@ func (x *systemd) read(ctx context.Context, u loaded) (defined, error) {
 	d.own.program = specifiers(d.own.program, x.unit)
 	if shown := shownPath(u["ExecStart"]); path.Base(shown) == d.own.program {
 		d.own.program = shown // it was found in systemd's path
+	} else if d.own.launcher != "" {
+		from := executor.Launch{Env: setting.Environment(looseWords(u["Environment"])), Dir: u["WorkingDirectory"]}
+		d.own.program = x.LookPath(ctx, d.own.program, from)
 	}
 	d.current = d.own
 	for _, name := range []string{swapName, lateSwapName} {
@@ -172,12 +176,16 @@ func (x *systemd) Inspect(ctx context.Context) (executor.State, error) {
 	}
 	st := executor.State{Program: executor.Program{Binary: d.current.member()}, Env: setting.Environment(lines)}
 	st.Args = d.current.args(x.unit, st.Env)
+	l := executor.Launch{Env: st.Env, Dir: strings.TrimLeft(u["WorkingDirectory"], "!-")}
+	if l, err = l.Through(d.current.expand(d.current.launcher, x.unit, st.Env), x.ScriptFiles(ctx)); err == nil {
+		st.Env = l.Env
+	}
 	st.Detail = strings.TrimSpace(u["ActiveState"] + " (" + u["SubState"] + ")")
 	if pid := u.pid(); pid != "" {
 		st.Running, st.ID = true, u["InvocationID"]+"/"+pid
 		st.Detail += ", pid " + pid
 		st.PID, _ = strconv.Atoi(pid)
-		if exe, args := x.process(ctx, pid, st.Program.Binary); exe != "" && !slices.Contains(executor.Wrappers, path.Base(exe)) {
+		if exe, args := x.process(ctx, pid, st.Program.Binary); exe != "" && !executor.IsWrapper(exe) {
 			st.Program.Binary = exe
 			st.Args = executor.MemberArgs(args)
 		}
@@ -187,28 +195,22 @@ func (x *systemd) Inspect(ctx context.Context) (executor.State, error) {
 	if u["NeedDaemonReload"] == "yes" {
 		st.Detail += ", its files changed after systemd loaded them"
 	}
-	dir := strings.TrimLeft(u["WorkingDirectory"], "!-")
-	if st.DataDir = executor.DataDir(st.Args, st.Env, dir); st.DataDir != "" {
+	if st.DataDir = executor.DataDir(st.Args, st.Env, l.Dir); st.DataDir != "" {
 		st.Free = x.Host.FreeBytes(ctx, st.DataDir)
 	}
-	x.Host.Configured(ctx, &st, executor.From(dir))
+	x.Host.Configured(ctx, &st, executor.From(l.Dir))
 	return st, nil
 }
 
 // environment returns what the unit defines: its own lines first, then its files.
 func (x *systemd) environment(ctx context.Context, u loaded) ([]string, error) {
-	lines, err := unitWords(u["Environment"])
-	if err != nil {
-		lines = strings.Fields(u["Environment"])
+	// systemctl show escapes two more characters than a unit file does.
+	lines := looseWords(strings.NewReplacer(`\\`, `\\`, `\$`, "$", "\\`", "`").Replace(u["Environment"]))
+	files, err := x.readEnvironmentFiles(ctx, u)
+	for _, f := range files {
+		lines = append(lines, environmentFile(f.text)...)
 	}
-	for _, f := range environmentFiles(u["EnvironmentFiles"]) {
-		more, err := x.readEnvironmentFiles(ctx, f)
-		if err != nil {
-			return nil, fmt.Errorf("read the environment of %s: %w", x.unit, err)
-		}
-		lines = append(lines, more...)
-	}
-	return lines, nil
+	return lines, err
 }
 
 // process returns what pid executes and its arguments; name if it is that very file.
@@ -353,10 +355,7 @@ func (x *systemd) Swap(ctx context.Context, p executor.Program) error {
 // put makes text our only drop-in, under name, and lets systemd see it. Without text there is none.
 func (x *systemd) put(ctx context.Context, u loaded, name, text string) error {
 	if text != "" {
-		if err := x.createLike(ctx, x.file(name), u["FragmentPath"]); err != nil {
-			return err
-		}
-		if err := x.Host.WriteFile(ctx, x.file(name), []byte(text)); err != nil {
+		if err := x.Put(ctx, x.file(name), []byte(text), u["FragmentPath"]); err != nil {
 			return err
 		}
 	}
@@ -371,17 +370,6 @@ func (x *systemd) put(ctx context.Context, u loaded, name, text string) error {
 	return x.reload(ctx)
 }
 
-// createLike creates a missing drop-in, empty. It will repeat the unit's flags, so it gets the mode and
-// the owner of the unit file.
-func (x *systemd) createLike(ctx context.Context, file, fragment string) error {
-	const like = `[ -e "$1" ] || { mkdir -p -- "${1%/*}" &&
-		cp -p -- "$2" "$1.new" && : >"$1.new" && mv -- "$1.new" "$1"; }`
-	if _, err := x.Script(ctx, like, file, fragment); err != nil {
-		return fmt.Errorf("create %s: %w", file, err)
-	}
-	return nil
-}
-
 // verify asks systemd what it would start now, and puts back what was there if that is
 // not p: a drop-in that sorts behind ours has the last word.
 func (x *systemd) verify(ctx context.Context, p executor.Program, before defined) error {
@@ -390,7 +378,8 @@ func (x *systemd) verify(ctx context.Context, p executor.Program, before defined
 		return err
 	}
 	shown := shownPath(u["ExecStart"])
-	if shown == p.Binary || (before.own.to != 0 && strings.Contains(u["ExecStart"], p.Binary+" ")) {
+	wrapped := executor.IsWrapper(shown)
+	if shown == p.Binary || (wrapped && strings.Contains(u["ExecStart"], p.Binary+" ")) {
 		return nil
 	}
 	if err := x.put(ctx, u, before.dropName, before.drop); err != nil {

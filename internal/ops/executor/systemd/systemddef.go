@@ -13,16 +13,9 @@ import (
 	"theseus/internal/setting"
 )
 
-// definitionProperties are what a definition needs besides shownProperties.
-const definitionProperties = "User,Group,DynamicUser,StateDirectory,RootDirectory,RootImage,BindPaths"
-
 // Definition reads the unit as systemd will have it after a daemon-reload, which Start does.
 func (x *systemd) Definition(ctx context.Context) (executor.Definition, error) {
-	u, err := x.showReloaded(ctx)
-	if err != nil {
-		return executor.Definition{}, err
-	}
-	d, err := x.read(ctx, u)
+	u, d, err := x.readReloaded(ctx)
 	if err != nil {
 		return executor.Definition{}, err
 	}
@@ -56,35 +49,34 @@ func (x *systemd) Definition(ctx context.Context) (executor.Definition, error) {
 	return def, nil
 }
 
-// launch adds the arguments of command to l, with the specifiers of a system unit resolved.
+// launch returns how a command that is started as l starts the member.
 func (x *systemd) launch(ctx context.Context, command execLine, l executor.Launch) (executor.Launch, error) {
-	name, err := x.Run(ctx, "uname", "-n")
-	if err != nil {
-		return l, err
+	command.launcher, command.rest = x.resolved(ctx, command.launcher), x.resolved(ctx, command.rest)
+	files := x.ScriptFiles(ctx)
+	l.Call.Renamed, files.TrustFlags = command.renamed, false
+	return executor.ReadCommand(command.argv(x.unit, l.Env), l, files)
+}
+
+// resolved returns text of a system unit with the specifiers that depend on the host put in.
+func (x *systemd) resolved(ctx context.Context, text string) string {
+	name := executor.Unknown
+	if strings.Contains(text, "%H") || strings.Contains(text, "%l") {
+		if out, err := x.Run(ctx, "uname", "-n"); err == nil {
+			name = strings.TrimSpace(out)
+		}
 	}
-	name = strings.TrimSpace(name)
 	short, _, _ := strings.Cut(name, ".")
-	ofHost := strings.NewReplacer("%H", name, "%l", short, "%S", "/var/lib", "%E", "/etc", "%t", "/run",
+	return strings.NewReplacer("%%", "%%", "%H", name, "%l", short, "%S", "/var/lib", "%E", "/etc", "%t", "/run",
 		"%m", executor.Unknown, "%h", executor.Unknown, "%u", executor.Unknown, "%I", executor.Unknown,
-		"%d", executor.Unknown)
-	command.rest, l.Dir = ofHost.Replace(command.rest), ofHost.Replace(l.Dir)
-	for key, value := range l.Env {
-		l.Env[key] = ofHost.Replace(value)
+		"%d", executor.Unknown).Replace(text)
+}
+
+// readReloaded returns the unit and its files as systemd will have them after a daemon-reload.
+func (x *systemd) readReloaded(ctx context.Context) (u loaded, d defined, err error) {
+	if u, err = x.showReloaded(ctx); err == nil {
+		d, err = x.read(ctx, u)
 	}
-	if !executor.IsShell(command.program) {
-		if script := x.Interpreter(ctx, command.member()); script != "" {
-			return l, executor.Opaque(fmt.Errorf("it starts the member through the script %s: "+
-				"start the etcd binary directly, with its settings in the unit", command.member()))
-		}
-		l.Args = command.args(x.unit, l.Env)
-		visible := command.serve || strings.HasPrefix(strings.TrimSpace(command.rest), "-") // not in a variable
-		if visible && command.to == 0 && !command.renamed {
-			l.Call = executor.Call{Program: command.program, Serve: command.serve}
-		}
-		return l, nil
-	}
-	command.to = 0 // all of the shell's own arguments
-	return executor.ReadCommand(append([]string{command.program}, command.args(x.unit, l.Env)...), l, x.ScriptFiles(ctx))
+	return u, d, err
 }
 
 // showReloaded is show, with the settings taken from the unit's files if these have changed.
@@ -93,15 +85,10 @@ func (x *systemd) showReloaded(ctx context.Context) (loaded, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := x.Run(ctx, "systemctl", "show", "--no-pager", "-p", definitionProperties, "--", x.unit)
-	if err != nil {
-		return nil, fmt.Errorf("query systemd for %s: %w", x.unit, err)
-	}
-	maps.Copy(u, ParseShow(out))
 	if u["NeedDaemonReload"] != "yes" {
 		return u, nil
 	}
-	out, err = x.Script(ctx, `d=$1; shift; for f in "$d"/*.conf "$@"; do [ ! -f "$f" ] || echo "$f"; done`,
+	out, err := x.Script(ctx, `d=$1; shift; for f in "$d"/*.conf "$@"; do [ ! -f "$f" ] || echo "$f"; done`,
 		append([]string{path.Dir(x.file(swapName))}, strings.Fields(u["DropInPaths"])...)...)
 	if err != nil {
 		return nil, fmt.Errorf("list the drop-ins of %s: %w", x.unit, err)
@@ -116,7 +103,7 @@ func (x *systemd) showReloaded(ctx context.Context) (loaded, error) {
 		if err != nil {
 			return nil, err
 		}
-		texts = append(texts, string(text))
+		texts = append(texts, x.resolved(ctx, string(text)))
 	}
 	maps.Copy(u, settingsIn(texts, x.unit))
 	return u, nil

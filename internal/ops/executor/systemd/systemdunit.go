@@ -20,7 +20,7 @@ func unitValues(text, section, key string) []string {
 	var values []string
 	var joined strings.Builder
 	in := ""
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff") + "\n\n") { // the last line may be continued
 		line = strings.TrimRight(line, "\r\n")
 		if t := strings.TrimLeft(line, " \t"); strings.HasPrefix(t, "#") || strings.HasPrefix(t, ";") {
 			continue
@@ -154,9 +154,10 @@ func unitQuote(word string) string {
 // execLine is one command of a unit, taken apart so far that its program can be
 // changed and every other byte kept: specifiers and variables stay as they were written.
 type execLine struct {
-	flags   string // systemd's, without @
-	program string // what is run, as read
-	rest    string // what follows it, verbatim
+	flags    string // systemd's, without @
+	launcher string // the words before the program, such as nice -n 5, verbatim
+	program  string // what is run, as read
+	rest     string // what follows it, verbatim
 	// A program within the words of a shell, as in `sh -c "exec /usr/bin/etcd …"`: its
 	// place in rest. to is 0 if there is none.
 	from, to int
@@ -167,9 +168,6 @@ type execLine struct {
 // innerProgram finds a member's program in a shell's words, with the word serve if it
 // has one.
 var innerProgram = lazy.Regexp(`(^|[\s"'=;&(])(/[\w.+@/-]*/(?:etcd|theseus)[\w.+-]*)(\s+serve\b)?`)
-
-// engines run a container, which has an executor of its own.
-var engines = []string{"docker", "podman", "rkt", "nerdctl", "ctr", "runc", "systemd-nspawn"}
 
 // parseExec reads the value of an ExecStart.
 func parseExec(raw string) (execLine, error) {
@@ -190,22 +188,28 @@ func parseExec(raw string) (execLine, error) {
 	if err != nil {
 		return e, fmt.Errorf("read ExecStart=%s: %w", hostshell.Clip(raw), err)
 	}
+	if at := executor.ProgramAt(append([]string{e.program}, args...)); at > 0 && !e.renamed {
+		for range at {
+			e.launcher = command[:len(command)-len(e.rest)]
+			e.program, e.rest, _ = unitWord(e.rest)
+		}
+		args = args[at:]
+	}
 	name := path.Base(e.program)
 	switch {
 	case e.program == "" || strings.ContainsAny(name, "$"):
 		return e, fmt.Errorf("read ExecStart=%s: no program is named: specify its path", hostshell.Clip(raw))
 	case slices.Contains(args, ";"):
 		return e, fmt.Errorf("read ExecStart=%s: it has several commands: keep only the one that starts the member", hostshell.Clip(raw))
-	case slices.Contains(engines, name):
+	case slices.Contains(executor.Engines, name):
 		return e, fmt.Errorf("the unit runs %s, so the member is in a container: if the unit creates it, change the image "+
 			"in the unit, one member at a time; otherwise set host.kind to docker, and set host.container", name)
-	case slices.Contains(executor.Wrappers, name):
+	case executor.IsWrapper(name):
 		found := innerProgram().FindAllStringSubmatchIndex(e.rest, -1)
-		if len(found) != 1 || len(innerProgram().FindAllString(args[len(args)-1], -1)) != 1 {
-			return e, fmt.Errorf("the unit runs the member through %s, and its program is named %d times in ExecStart=%s: start the program directly", name, len(found), hostshell.Clip(raw))
+		if len(found) == 1 && len(innerProgram().FindAllString(args[len(args)-1], -1)) == 1 {
+			e.from, e.to = found[0][4], max(found[0][5], found[0][7])
 		}
-		e.from, e.to = found[0][4], max(found[0][5], found[0][7])
-	case args != nil && args[0] == executor.ServeWord:
+	case len(args) > 0 && args[0] == executor.ServeWord:
 		_, e.rest, _ = unitWord(e.rest)
 		e.serve = true
 	}
@@ -225,13 +229,13 @@ var plainPath = lazy.Regexp(`^/[\w.+@/-]+$`)
 
 // with returns the command with another program. One that wants words of its own
 // before a member's arguments is called by the name etcd instead, which takes them as
-// they are; where a shell calls it, the words stand after its path.
+// they are; where a shell or a launcher calls it, the words stand after its path.
 func (e execLine) with(program string, words []string) (string, error) {
 	if e.to != 0 {
 		if !plainPath().MatchString(program) {
 			return "", fmt.Errorf("program %q: the unit calls it through a shell: use a path without special characters", program)
 		}
-		command := e.flags + unitQuote(e.program) + " " + e.rest[:e.from] + strings.Join(append([]string{program}, words...), " ") + e.rest[e.to:]
+		command := e.flags + e.launcher + unitQuote(e.program) + " " + e.rest[:e.from] + strings.Join(append([]string{program}, words...), " ") + e.rest[e.to:]
 		// Quotes of a shell within quotes of systemd: what comes out is read once more.
 		again, err := parseExec(command)
 		if err != nil || again.member() != program || !slices.Equal(again.args("", nil), e.args("", nil)) {
@@ -239,8 +243,14 @@ func (e execLine) with(program string, words []string) (string, error) {
 		}
 		return command, nil
 	}
-	command := e.flags + unitQuote(program)
-	if len(words) > 0 {
+	command := e.flags + e.launcher + unitQuote(program)
+	switch {
+	case executor.IsWrapper(e.program):
+		return "", fmt.Errorf("the unit runs the member through %s, and does not name its program exactly once: "+
+			"start the program directly in ExecStart", e.program)
+	case e.launcher != "":
+		command = strings.Join(append([]string{command}, words...), " ")
+	case len(words) > 0:
 		command = "@" + command + " etcd"
 	}
 	if e.rest != "" {
@@ -262,15 +272,30 @@ func (e execLine) args(unit string, env map[string]string) []string {
 			rest = rest[at[1]:]
 		}
 	}
-	words, err := unitWords(rest)
-	if err != nil {
-		return nil
+	return executor.MemberArgs(e.expand(rest, unit, env))
+}
+
+// argv returns the whole command line, like args.
+func (e execLine) argv(unit string, env map[string]string) []string {
+	argv := append(e.expand(e.launcher, unit, env), e.program)
+	if e.serve {
+		argv = append(argv, executor.ServeWord)
 	}
-	var args []string
-	for _, w := range words {
-		w = specifiers(w, unit)
+	return append(argv, e.expand(e.rest, unit, env)...)
+}
+
+// literal reports whether the prefix ":" turns off the expansion of variables.
+func (e execLine) literal() bool { return strings.Contains(e.flags, ":") }
+
+// expand returns the words of a part of the command.
+func (e execLine) expand(text, unit string, env map[string]string) (args []string) {
+	for _, w := range looseWords(text) {
+		if w = specifiers(w, unit); e.literal() {
+			args = append(args, w)
+			continue
+		}
 		if name, ok := strings.CutPrefix(w, "$"); ok && wholeVariable().MatchString(name) {
-			args = append(args, strings.Fields(env[name])...)
+			args = append(args, looseWords(env[name])...)
 			continue
 		}
 		args = append(args, variable().ReplaceAllStringFunc(w, func(v string) string {
@@ -280,7 +305,15 @@ func (e execLine) args(unit string, env map[string]string) []string {
 			return env[v[2:len(v)-1]]
 		}))
 	}
-	return executor.MemberArgs(args)
+	return args
+}
+
+// looseWords is unitWords, but splits text with invalid quotes at white space.
+func looseWords(text string) []string {
+	if words, err := unitWords(text); err == nil {
+		return words
+	}
+	return strings.Fields(text)
 }
 
 var (

@@ -73,6 +73,8 @@ func TestExecLineWith(t *testing.T) {
 		{"/opt/theseus serve --name a", "/opt/new", serve, theseus, "@/opt/new etcd --name a"},
 		{"-!/usr/bin/etcd $OPTS ${A} '%i' \"b  c\"", theseus, serve, "/usr/bin/etcd", "@-!/opt/theseus etcd $OPTS ${A} '%i' \"b  c\""},
 		{`"/opt/a b/etcd" x`, "/opt/c d/100%/etcd", nil, "/opt/a b/etcd", `"/opt/c d/100%%/etcd" x`},
+		{"/bin/nice -n 5 /bin/etcd -name a", theseus, serve, "/bin/etcd", "/bin/nice -n 5 /opt/theseus serve -name a"},
+		{`-env "A=b c" /opt/theseus serve`, "/bin/etcd", nil, theseus, `-env "A=b c" /bin/etcd`},
 		{centos, "/opt/etcd-3.6", nil, "/usr/bin/etcd", strings.Replace(centos, "/usr/bin/etcd", "/opt/etcd-3.6", 1)},
 		{centos, theseus, serve, "/usr/bin/etcd", strings.Replace(centos, "/usr/bin/etcd", "/opt/theseus serve", 1)},
 		{`/bin/sh -c "exec /opt/theseus serve --name a"`, "/usr/bin/etcd", nil, theseus, `/bin/sh -c "exec /usr/bin/etcd --name a"`},
@@ -88,7 +90,11 @@ func TestExecLineWith(t *testing.T) {
 		}
 	}
 	for _, raw := range []string{"", "/usr/bin/docker run etcd", "/bin/sh -c /opt/start.sh", "$PROGRAM x", "/usr/bin/etcd ; /bin/true", `/usr/bin/etcd "x`, `/bin/sh -c "/usr/bin/etcd || /opt/etcd"`} {
-		if _, err := parseExec(raw); err == nil || strings.Contains(err.Error(), "\n") {
+		e, err := parseExec(raw)
+		if err == nil {
+			_, err = e.with(theseus, serve)
+		}
+		if err == nil || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s: %v, want an error of one line", raw, err)
 		}
 	}
@@ -160,7 +166,7 @@ func FuzzExecStart(f *testing.F) {
 		before := e.args("etcd.service", nil)
 		for _, words := range [][]string{{executor.ServeWord}, nil} {
 			next, err := e.with("/opt/other/etcd", words)
-			if err != nil && e.to != 0 {
+			if err != nil && executor.IsWrapper(e.program) {
 				return // a shell's words that cannot be edited safely are refused
 			}
 			if err != nil {

@@ -19,24 +19,30 @@ const (
 // unitTexts are the files that define a unit. Its methods are pure.
 type unitTexts struct {
 	unit     string
-	files    []unitFile // the unit file, and then the drop-ins in systemd's order
-	envFiles []unitFile // in the order in which systemd reads them
+	files    []unitFile        // the unit file, and then the drop-ins in systemd's order
+	envFiles []unitFile        // in the order in which systemd reads them
+	places   map[string]string // by flag: the file in which the last edit has changed it
 }
 
-func (t *unitTexts) texts() (all []string) {
-	for _, f := range t.files {
-		all = append(all, f.text)
+func (t *unitTexts) byPath() map[string][]byte {
+	texts := map[string][]byte{}
+	for _, f := range slices.Concat(t.files, t.envFiles) {
+		texts[f.path] = []byte(f.text)
 	}
-	return all
+	return texts
 }
 
-// environment returns the unit's variables as NAME=value. Of two with one name, the later counts.
-func (t *unitTexts) environment() []string {
-	lines, _ := unitWords(settingsIn(t.texts(), t.unit)["Environment"]) // what cannot be read is not edited
+// environment returns the unit's variables. resolve puts in the specifiers of the host.
+func (t *unitTexts) environment(resolve func(string) string) map[string]string {
+	var texts []string
+	for _, f := range t.files {
+		texts = append(texts, resolve(f.text))
+	}
+	lines := looseWords(settingsIn(texts, t.unit)["Environment"])
 	for _, f := range t.envFiles {
 		lines = append(lines, environmentFile(f.text)...)
 	}
-	return lines
+	return setting.Environment(lines)
 }
 
 // owns reports whether a file is the operator's, and defines only this unit.
@@ -59,7 +65,8 @@ func (t *unitTexts) command() (int, string) {
 func (t *unitTexts) takesFlags() bool {
 	i, raw := t.command()
 	command, err := parseExec(raw)
-	return err == nil && command.to == 0 && t.owns(t.files[i])
+	bare := command.rest == "" && !command.serve // it may be a script that does not pass on flags
+	return err == nil && !bare && !executor.IsWrapper(command.program) && t.owns(t.files[i])
 }
 
 // put adds or replaces a drop-in.
@@ -81,10 +88,23 @@ func (t *unitTexts) addLines(lines string) string {
 	return file
 }
 
-// edited returns the texts after the edits, and notes in places where each was made.
-func (t *unitTexts) edited(edits setting.Edits, places map[string]string) (*unitTexts, error) {
-	t = &unitTexts{t.unit, slices.Clone(t.files), slices.Clone(t.envFiles)}
-	if flags := edits.From(setting.FromFlag); len(flags) > 0 {
+// edited returns the texts after the edits. It changes the source of a flag that only repeats its
+// variable, as in --name=${ETCD_NAME}.
+func (t *unitTexts) edited(edits setting.Edits) (*unitTexts, error) {
+	places := map[string]string{}
+	t = &unitTexts{t.unit, slices.Clone(t.files), slices.Clone(t.envFiles), places}
+	_, command := t.command()
+	env, words := t.environment(strings.Clone), looseWords(command)
+	for i, e := range edits {
+		name := setting.VariableOf(e.Flag)
+		if !e.Unset && strings.Contains(command, "${"+name+"}") && env[name] == e.Before.Value {
+			edits[i].Source = setting.FromVariable
+		}
+	}
+	elsewhere := func(e setting.Edit) bool {
+		return e.Source != setting.FromFlag && len(setting.Edits{e}.Splices(words)) == 0
+	}
+	if flags := slices.DeleteFunc(slices.Clone(edits), elsewhere); len(flags) > 0 {
 		file, err := t.editCommand(flags)
 		if err != nil {
 			return nil, err
@@ -93,7 +113,7 @@ func (t *unitTexts) edited(edits setting.Edits, places map[string]string) (*unit
 			places[e.Flag] = file
 		}
 	}
-	for _, e := range edits.From(setting.FromVariable) {
+	for _, e := range edits.Outside(words) {
 		if file := t.editVariable(e); file != "" {
 			places[e.Flag] = file
 		}
@@ -103,7 +123,8 @@ func (t *unitTexts) edited(edits setting.Edits, places map[string]string) (*unit
 
 func (t *unitTexts) editCommand(edits setting.Edits) (file string, err error) {
 	i, raw := t.command()
-	if command, err := parseExec(raw); err != nil || command.to != 0 {
+	command, err := parseExec(raw)
+	if err != nil || executor.IsWrapper(command.program) {
 		return "", executor.Uneditable("its flags are inside a shell command in %s", t.files[i].path)
 	}
 	if !t.owns(t.files[i]) {
@@ -118,11 +139,17 @@ func (t *unitTexts) editCommand(edits setting.Edits) (file string, err error) {
 	if len(all) > 0 {
 		words = wordsIn(f.text, all[len(all)-1][2], all[len(all)-1][3])
 	}
+	for i := range words {
+		words[i].Computed = words[i].Computed && (!command.literal() || hasSpecifier(words[i].Value))
+	}
 	if len(words) == 0 {
 		return "", executor.Uneditable("the ExecStart in %s cannot be taken apart", f.path)
 	}
 	f.text, err = executor.SpliceWords(f.text, words, edits, func(word string) string {
-		return unitQuote(strings.ReplaceAll(word, "$", "$$"))
+		if !command.literal() {
+			word = strings.ReplaceAll(word, "$", "$$")
+		}
+		return unitQuote(word)
 	})
 	return f.path, err
 }
@@ -130,7 +157,7 @@ func (t *unitTexts) editCommand(edits setting.Edits) (file string, err error) {
 // editVariable changes the assignment that counts, or removes all. It returns the last file that it edits.
 func (t *unitTexts) editVariable(e setting.Edit) (file string) {
 	for i, f := range slices.Backward(t.envFiles) {
-		if text, found := executor.EditAssignments(f.text, "", e); found {
+		if text, found := executor.EditAssignments(f.text, executor.EnvironmentFile, e); found {
 			if t.envFiles[i].text, file = text, f.path; !e.Unset {
 				return file
 			}
@@ -155,8 +182,15 @@ func (t *unitTexts) editVariable(e setting.Edit) (file string) {
 	return t.addLines("Environment=" + unitQuote(setting.VariableOf(e.Flag)+"="+e.Value) + "\n")
 }
 
-// environmentEntry matches an Environment that has a value, with the lines that continue it.
-var environmentEntry = lazy.Regexp(`(?m)^[ \t]*Environment[ \t]*=[ \t]*((?:.*\\\n(?:[ \t]*[#;].*\n)*)*.*\S)[ \t\r]*\n?`)
+// Patterns for a line break within a value, with the comments after it, and for all that follows a key.
+const (
+	continuation = `\\(?:\r?\n|\z)(?:[ \t]*[#;].*\n?)*`
+	entryValue   = `[ \t]*=[ \t]*((?:.*` + continuation + `)*[^\r\n]*)`
+)
+
+var environmentEntry = lazy.Regexp(`(?m)^[ \t]*Environment` + entryValue + `\r?\n?`)
+
+func hasSpecifier(word string) bool { return strings.Contains(strings.ReplaceAll(word, "%%", ""), "%") }
 
 // editEnvironmentLines changes or removes a variable in the Environment lines of a unit file.
 func editEnvironmentLines(text string, e setting.Edit) (_ string, found bool) {
@@ -164,7 +198,7 @@ func editEnvironmentLines(text string, e setting.Edit) (_ string, found bool) {
 	for _, at := range slices.Backward(environmentEntry().FindAllStringSubmatchIndex(text, -1)) {
 		words := wordsIn(text, at[2], at[3])
 		i := slices.IndexFunc(words, func(w executor.Word) bool { return strings.HasPrefix(w.Value, prefix) })
-		if i < 0 || strings.Contains(strings.ReplaceAll(words[i].Value, "%%", ""), "%") {
+		if i < 0 || hasSpecifier(words[i].Value) {
 			continue
 		}
 		from, to, written := words[i].From, words[i].To, ""
@@ -186,8 +220,9 @@ func editEnvironmentLines(text string, e setting.Edit) (_ string, found bool) {
 }
 
 var (
-	wordGap     = lazy.Regexp(`^(?:[ \t]|\\\n(?:[ \t]*[#;].*\n)*)*`)
-	writtenWord = lazy.Regexp(`^(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|\\.|[^\s"'\\])+`)
+	lineBreak   = lazy.Regexp(`\\\r?\n`)
+	wordGap     = lazy.Regexp(`^(?:[ \t]|` + continuation + `)*`)
+	writtenWord = lazy.Regexp(`(?s)^(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|\\[^\r\n]|[^\s"'\\])+`)
 )
 
 // wordsIn returns the words of text[from:to], which may span lines, or nil if it cannot.
@@ -197,7 +232,7 @@ func wordsIn(text string, from, to int) (words []executor.Word) {
 			return words
 		}
 		written := writtenWord().FindString(text[from:to])
-		value, _, err := unitWord(written)
+		value, _, err := unitWord(lineBreak().ReplaceAllString(written, " "))
 		if written == "" || err != nil {
 			return nil
 		}

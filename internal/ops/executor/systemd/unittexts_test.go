@@ -1,6 +1,7 @@
 package systemd
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"testing"
@@ -52,9 +53,9 @@ func TestEditUnitTexts(t *testing.T) {
 		{"new in an environment file", packaged, "", "ETCD_NAME=a", variable("cors", "$x"), "env",
 			"ETCD_NAME=a\nETCD_CORS=\"\\$x\"\n"},
 	} {
-		old := &unitTexts{"etcd.service", []unitFile{{c.file, "[Service]\n" + c.unit}}, []unitFile{{"env", c.env}}}
-		places := map[string]string{}
-		edited, err := old.edited(setting.Edits{c.edit}, places)
+		old := &unitTexts{"etcd.service", []unitFile{{c.file, "[Service]\n" + c.unit}}, []unitFile{{"env", c.env}}, nil}
+		edited, err := old.edited(setting.Edits{c.edit})
+		places := cmp.Or(edited, old).places
 		if (err != nil) != (c.place == "") || places[c.edit.Flag] != c.place {
 			t.Errorf("%s: %v, in %v", c.name, err, places)
 		}
@@ -74,10 +75,10 @@ func TestEditUnitTexts(t *testing.T) {
 func FuzzEditUnitTexts(f *testing.F) {
 	f.Add("[Service]\nEnvironment=A=1 \\\n ETCD_CORS=a\nExecStart=/usr/bin/etcd \\\n# c\n --cors a\n", "b", true)
 	f.Fuzz(func(_ *testing.T, text, value string, unset bool) {
-		old := &unitTexts{"u", []unitFile{{"/etc/systemd/system/u", text}}, []unitFile{{"env", text}}}
+		old := &unitTexts{"u", []unitFile{{"/etc/systemd/system/u", text}}, []unitFile{{"env", text}}, nil}
 		for _, source := range []setting.Source{setting.FromFlag, setting.FromVariable} {
 			edit := setting.Edit{Change: setting.Change{Flag: "cors", Value: value, Unset: unset, Source: source}}
-			_, _ = old.edited(setting.Edits{edit}, map[string]string{}) // it must not panic
+			_, _ = old.edited(setting.Edits{edit}) // it must not panic
 		}
 	})
 }

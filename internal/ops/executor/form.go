@@ -1,0 +1,55 @@
+package executor
+
+import (
+	"fmt"
+
+	"theseus/internal/setting"
+)
+
+// Form is one way to write a member's settings, such as a unit or a manifest. T holds the text.
+type Form[T any] struct {
+	Edit func(old T, edits setting.Edits) (T, error) // does not change old
+	Read func(T) (setting.Member, error)
+}
+
+// ConfigFile is the form of etcd's configuration file.
+var ConfigFile = Form[[]byte]{
+	Edit: func(old []byte, edits setting.Edits) ([]byte, error) { return edits.File(old) },
+	Read: func(text []byte) (setting.Member, error) { return setting.Member{}.WithFile(text) },
+}
+
+// Rewrite returns old with e's edits. It refuses them unless they read back as they were set, leave the
+// other settings alone, and can be reversed.
+func (f Form[T]) Rewrite(e *Edit, place string, old T) (T, error) {
+	before, err := f.Read(old)
+	if err != nil {
+		return old, Uneditable("%s: %v", place, err)
+	}
+	edited, after, err := f.checkedEdit(old, before, e.Edits)
+	if err != nil {
+		return old, Uneditable("%s: %v", place, err)
+	}
+	if elsewhere := before.Edits(e.Edits.Reverse()); len(elsewhere) > 0 {
+		return old, Uneditable("its --%s is not set in %s", elsewhere[0].Flag, place)
+	}
+	if _, _, err := f.checkedEdit(edited, after, after.Edits(e.Edits.Reverse())); err != nil {
+		return old, Uneditable("%s: the edit could not be reversed: %v", place, err)
+	}
+	return edited, nil
+}
+
+func (f Form[T]) checkedEdit(old T, before setting.Member, edits setting.Edits) (T, setting.Member, error) {
+	edited, err := f.Edit(old, edits)
+	if err != nil {
+		return old, before, err
+	}
+	after, err := f.Read(edited)
+	if flag := edits.Mismatch(before, after); err == nil && flag != "" {
+		err = fmt.Errorf("an edit would not give --%s the right value, because a variable, a script or "+
+			"another file decides it", flag)
+	}
+	return edited, after, err
+}
+
+// Settings returns the flags and variables of a launch, as [Form.Read] does.
+func Settings(l Launch, err error) (setting.Member, error) { return setting.Read(l.Args, l.Env), err }

@@ -1,0 +1,80 @@
+package vfs
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// Beside returns the file system for what is stored with a user's file. What root creates below that
+// file's directory gets the file's owner, who could not use it otherwise.
+func Beside(file string) FS {
+	info, err := os.Stat(file)
+	dir, absErr := filepath.Abs(filepath.Dir(file))
+	if err != nil || absErr != nil || os.Geteuid() != 0 || !info.Mode().IsRegular() {
+		return OS
+	}
+	if uid, gid := ownerOf(info); uid > 0 {
+		return ownedFS{dir: dir, uid: uid, gid: gid}
+	}
+	return OS
+}
+
+// ownedFS changes owners where it can: some file systems have none.
+type ownedFS struct {
+	osFS
+	dir      string
+	uid, gid int
+}
+
+// isNew reports whether name is below the directory, and does not exist.
+func (o ownedFS) isNew(name string) bool {
+	name, _ = filepath.Abs(name)
+	inside, _ := filepath.Rel(o.dir, name)
+	_, err := os.Lstat(name)
+	return errors.Is(err, os.ErrNotExist) && filepath.IsLocal(inside)
+}
+
+func (o ownedFS) OpenFile(name string, flag int, perm os.FileMode) (File, error) {
+	if flag&os.O_CREATE != 0 && o.isNew(name) {
+		if f, err := os.OpenFile(name, flag|os.O_EXCL, perm); err == nil {
+			_ = f.Chown(o.uid, o.gid)
+			return osFile{f}, nil
+		}
+	}
+	return OS.OpenFile(name, flag, perm)
+}
+
+func (o ownedFS) MkdirAll(name string, perm os.FileMode) error {
+	if o.isNew(name) && o.MkdirAll(filepath.Dir(filepath.Clean(name)), perm) == nil && os.Mkdir(name, perm) == nil {
+		_ = os.Lchown(name, o.uid, o.gid)
+	}
+	return OS.MkdirAll(name, perm)
+}
+
+// inherit gives f the owner of the file that it will replace, as far as this user may. If perm is that
+// file's mode, the umask does not narrow it.
+func inherit(f File, replaced string, perm os.FileMode) {
+	file, ok := OSFile(f)
+	if !ok {
+		return
+	}
+	info, err := os.Stat(replaced)
+	if err != nil {
+		return
+	}
+	if uid, gid := ownerOf(info); file.Chown(uid, gid) != nil {
+		_ = file.Chown(-1, gid)
+	}
+	if info.Mode().Perm() == perm {
+		_ = file.Chmod(perm)
+	}
+}
+
+func ownerOf(info os.FileInfo) (uid, gid int) {
+	if st, ok := info.Sys().(*syscall.Stat_t); ok {
+		return int(st.Uid), int(st.Gid)
+	}
+	return -1, -1
+}
