@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"theseus/internal/cli/busy"
 	"theseus/internal/wait"
 )
 
@@ -19,6 +20,7 @@ func promptPassword(user string) (string, error) {
 		return "", missing
 	}
 	defer restore()
+	defer busy.Pause()()
 	fmt.Fprintf(os.Stderr, "Password of %s: ", user)
 	defer fmt.Fprintln(os.Stderr)
 	line, err := bufio.NewReader(os.Stdin).ReadString('\n') // a terminal limits the line's length

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"theseus/internal/cli/busy"
 	"theseus/internal/cli/command"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/inventory"
@@ -50,6 +51,7 @@ func (c *Call) Terminal() (format string, ask func(question string) bool) {
 }
 
 func (c *Call) ask(question string) bool {
+	defer busy.Pause()()
 	_, _ = fmt.Fprintf(c.Stdout, "%s [yes/no] ", question)
 	line, err := bufio.NewReader(os.Stdin).ReadString('\n')
 	return err == nil && strings.TrimSpace(line) == "yes"

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"theseus/internal/cli/runcli"
 	"theseus/internal/ops/cluster/create"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
@@ -57,5 +58,5 @@ Run 'theseus cluster COMMAND --help' for details.`,
 		cmd.AddCommand(tls)
 	}
 	cmd.AddCommand(frame.Abandon(commands...))
-	return cmd
+	return runcli.Wrap(cmd)
 }

@@ -51,6 +51,9 @@ type Screen struct {
 	notes map[string]bool
 }
 
+// file is an [os.File], or a wrapper of one.
+type file interface{ Fd() uintptr }
+
 // event is one line of -o json.
 type event struct {
 	Time    time.Time   `json:"time"`
@@ -67,7 +70,7 @@ func New(w io.Writer, format string) *Screen {
 		w = io.Discard
 	}
 	s := &Screen{w: w, format: format, width: 120, notes: map[string]bool{}}
-	if f, ok := w.(*os.File); ok {
+	if f, ok := w.(file); ok {
 		size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
 		if err == nil && size.Col > 20 {
 			s.width = int(size.Col)
@@ -78,7 +81,7 @@ func New(w io.Writer, format string) *Screen {
 
 // IsTerminal says whether a table can be painted on w.
 func IsTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
+	f, ok := w.(file)
 	if !ok {
 		return false
 	}

@@ -140,7 +140,7 @@ type boundedWriter struct {
 
 func (w *boundedWriter) Write(b []byte) (n int, err error) {
 	if int64(len(b)) > w.left {
-		err = errors.New("the host sent more than the file's size: check that its login scripts print nothing")
+		err = errors.New("the host sent more than the file's size")
 	} else {
 		n, err = w.to.Write(b)
 	}
@@ -186,7 +186,7 @@ func (d *directory) list(ctx context.Context, op operation) (listing, error) {
 func parseListing(out string) (l listing, err error) {
 	fields := strings.Split(out, "\x00")
 	if len(fields)%3 != 1 || fields[len(fields)-1] != "" || len(fields) > 3*maxFiles {
-		return l, fmt.Errorf("the host's answer is not a list of at most %d files: check that its login scripts print nothing", maxFiles)
+		return l, fmt.Errorf("the host's answer is not a list of at most %d files", maxFiles)
 	}
 	for w := range slices.Chunk(fields[:len(fields)-1], 3) {
 		if w[0] == "fence" {
@@ -198,7 +198,7 @@ func parseListing(out string) (l listing, err error) {
 		f.size, err = strconv.ParseInt(size, 10, 64)
 		plain := filepath.IsLocal(f.name) && f.name != "." && !strings.Contains(f.name, "/")
 		if err != nil || f.size < 0 || f.size > maxFileBytes || !plain || f.dir != snapDir && f.dir != walDir {
-			return listing{}, fmt.Errorf("the host lists %q, which is not a member's file: check that its login scripts print nothing", hostshell.Clip(strings.Join(w, " ")))
+			return listing{}, fmt.Errorf("the host lists %q, which is not a member's file", hostshell.Clip(strings.Join(w, " ")))
 		}
 		l.files, l.bytes = append(l.files, f), l.bytes+f.size
 	}

@@ -141,7 +141,7 @@ func (d *directory) usage(ctx context.Context) (Usage, error) {
 func parseUsage(out string) (Usage, error) {
 	fields := strings.SplitN(out, "\x00", 7)
 	if len(fields) != 7 {
-		return Usage{}, errors.New("the host sent no usage: check that its login scripts print nothing")
+		return Usage{}, errors.New("the host sent no usage")
 	}
 	l, err := parseListing(fields[6])
 	machine, missing, _ := strings.Cut(fields[0], "\n")

@@ -315,14 +315,13 @@ func tryUnixSocket(t *testing.T) {
 	l, err := net.Listen("unix", s.file("socket"))
 	must(t, err)
 	defer func() { _ = l.Close() }()
-	client, err := DialSSH(t.Context(), Login{SSH: s.Target, SSHKey: s.file("id")})
-	must(t, err)
+	client := New(Login{SSH: s.Target, SSHKey: s.file("id")})
 	defer func() { _ = client.Close() }()
-	_, err = client.DialContext(t.Context(), "unix", s.file("missing"))
+	_, err = client.DialUnix(t.Context(), s.file("missing"))
 	if _, refused := errors.AsType[*ssh.OpenChannelError](err); !refused {
 		t.Errorf("a missing socket: %v", err)
 	}
-	near, err := client.DialContext(t.Context(), "unix", s.file("socket"))
+	near, err := client.DialUnix(t.Context(), s.file("socket"))
 	must(t, err)
 	far, err := l.Accept()
 	must(t, err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,106 +14,131 @@ import (
 	"theseus/internal/shellquote"
 )
 
-// closeTimeout is how long a canceled command is waited for. sshd ends a session only when its command exits.
-const closeTimeout = time.Second
+// loginLine is all that the login shell is given, and means the same to sh, csh and fish. The commands
+// follow on standard input, one per line. The tag keeps data from being run after a login script has
+// consumed the line before it.
+const loginLine = `sh -c 'while read -r run_tag run_line && [ "$run_tag" = run-v1 ]; do eval "$run_line"; done'`
 
-// connection is shared by the commands that run on one host at the same time. After a failure it is
-// retired: it gets no new commands, and is closed when its last one ends.
-type connection struct {
-	client   *ssh.Client
-	commands int // guarded by Shell.mu
+// linePrefix is the tag, and defines a newline for the arguments that contain one.
+const linePrefix = `run-v1 : "${run_nl:=$(printf '\n.')}"; `
+
+const (
+	// closeTimeout is how long a canceled command is waited for. sshd ends a session only when its command exits.
+	closeTimeout = time.Second
+	// probeAfter is the idle time after which a session must respond before it is given a command. The
+	// host may have restarted, and a command that was sent cannot be repeated.
+	probeAfter = time.Second
+	// stallTimeout is how long a new session may take to begin its reply before its input is closed. That
+	// releases a login script that reads the input or buffers the output.
+	stallTimeout = 5 * time.Second
+)
+
+var (
+	errNotSent    = errors.New("open an ssh session") // so the command has not run
+	errLoginShell = errors.New("the login shell did not run the command")
+)
+
+// session is a shell on a host that runs one command at a time, in one round trip each.
+type session struct {
+	*ssh.Session // nil until it is opened
+	conn         *connection
+	in           io.WriteCloser
+	out          io.Reader
+	said         Limited   // the login shell's standard error; may be read after Wait
+	used         time.Time // when its last command ended
+	spent        bool      // its input is closed
 }
 
-func (s *Shell) runThere(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) {
-	c, session, err := s.session(ctx)
-	if err != nil {
-		return 0, err
+func (s *session) open() (err error) {
+	if s.Session, err = s.conn.client.NewSession(); err != nil {
+		return err
 	}
-	defer s.release(c)
-	defer func() { _ = session.Close() }()
-	stdout, stderr := &detachable{to: out}, &detachable{to: said}
-	defer stdout.detach()
-	defer stderr.detach()
-	session.Stdin, session.Stdout, session.Stderr = stdin, stdout, stderr
-	ended := make(chan error, 1)
-	go func() { ended <- session.Run(shellquote.Join(argv...)) }()
-	select {
-	case err = <-ended:
-	case <-ctx.Done():
-		_ = session.Close()
-		select {
-		case <-ended: //nolint:errcheck // the cause of ctx is the error
-		case <-time.After(closeTimeout):
-			s.retire(c) // it may hang
-		}
-		return 0, context.Cause(ctx)
-	}
-	if exit, ok := errors.AsType[*ssh.ExitError](err); ok {
-		if exit.Signal() != "" {
-			return 0, fmt.Errorf("it was terminated by SIG%s", exit.Signal())
-		}
-		return exit.ExitStatus(), nil
-	}
-	if err != nil {
-		s.retire(c)
-		return 0, fmt.Errorf("the connection closed before the command finished: %w", err)
-	}
-	return 0, nil
+	s.Stderr, s.said.Left = &s.said, MaxSaid
+	s.in, _ = s.StdinPipe() // both fail only after Start
+	s.out, _ = s.StdoutPipe()
+	return s.Start(loginLine)
 }
 
-// session opens a session, on a new connection if there is none or the current one refuses.
-// Nothing has run yet when this fails. Otherwise the caller must release the connection.
-func (s *Shell) session(ctx context.Context) (*connection, *ssh.Session, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if c := s.current; c != nil {
-		if session, err := c.client.NewSession(); err == nil {
-			c.commands++
-			return c, session, nil
-		}
-		if s.current = nil; c.commands == 0 {
-			_ = c.client.Close()
+// run runs argv, and fills r. The session is closed if it cannot take another command.
+func (s *session) run(ctx context.Context, argv []string, stdin io.Reader, r *reply) (err error) {
+	if s.Session == nil {
+		if err := s.open(); err != nil {
+			return fmt.Errorf("%w: %w", errNotSent, err)
 		}
 	}
-	client, err := DialSSH(ctx, s.login)
-	if err != nil {
-		return nil, nil, err
+	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
+	defer func() {
+		if s.spent = !stop() || s.spent || err != nil; s.spent {
+			_ = s.Close()
+		}
+	}()
+	if !s.used.IsZero() && time.Since(s.used) > probeAfter {
+		if err := s.exchange("", nil, newReply(io.Discard)); err != nil {
+			return fmt.Errorf("%w: %w", errNotSent, err)
+		}
 	}
-	session, err := client.NewSession()
-	if err != nil {
-		_ = client.Close()
-		return nil, nil, fmt.Errorf("open an ssh session: %w", err)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
-	s.current = &connection{client: client, commands: 1}
-	return s.current, session, nil
+	return s.exchange(strings.ReplaceAll(shellquote.Join(argv...), "\n", `'"${run_nl%.}"'`), stdin, r)
 }
 
-// retire makes the next command use another connection than c, which the caller has yet to release.
-func (s *Shell) retire(c *connection) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.current == c {
-		s.current = nil
+// exchange sends a command and reads its reply. One with input is the session's last.
+func (s *session) exchange(command string, stdin io.Reader, r *reply) error {
+	line := r.wrap(command + " </dev/null")
+	if stdin != nil {
+		line = r.wrap(command) + "; exit"
 	}
+	// For a new session, receive finds out why it has ended.
+	if _, err := io.WriteString(s.in, linePrefix+line+"\n"); err != nil && !s.used.IsZero() {
+		return fmt.Errorf("%w: %w", errNotSent, err)
+	}
+	switch {
+	case stdin != nil:
+		s.spent = true
+		go func() { // ends with stdin or with the session
+			_, _ = io.Copy(s.in, stdin) // the command must detect input that ends early
+			_ = s.in.Close()
+		}()
+	case s.conn.stalls.Load():
+		s.spent = true
+		_ = s.in.Close()
+	case s.used.IsZero():
+		stall := time.AfterFunc(stallTimeout, func() {
+			s.conn.stalls.Store(true)
+			_ = s.in.Close()
+		})
+		err := s.receive(r, func() bool { return r.marks > 0 })
+		if s.spent = !stall.Stop(); err != nil {
+			return err
+		}
+	}
+	err := s.receive(r, r.complete)
+	s.used = time.Now()
+	return err
 }
 
-func (s *Shell) release(c *connection) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if c.commands--; c.commands == 0 && s.current != c {
-		_ = c.client.Close()
-	}
-}
-
-// Close ends the current connection. A retired one ends with its last command.
-func (s *Shell) Close() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.current != nil {
-		_ = s.current.client.Close()
-		s.current = nil
+func (s *session) receive(r *reply, enough func() bool) error {
+	for buffer := make([]byte, 64<<10); !enough(); {
+		n, err := s.out.Read(buffer)
+		if err != nil {
+			return s.endedEarly(r)
+		}
+		if _, err := r.Write(buffer[:n]); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+func (s *session) endedEarly(r *reply) error {
+	err := s.Wait()
+	_, exited := errors.AsType[*ssh.ExitError](err)
+	if r.marks > 0 || (err != nil && !exited) {
+		return errors.New("the connection closed before the command finished")
+	}
+	return fmt.Errorf("%w, and printed %q: it must be able to start sh, and its login scripts must not read input",
+		errLoginShell, gist(r.noise.String()+s.said.String()))
 }
 
 // detachable keeps a session that outlives its call from writing to the caller's output.

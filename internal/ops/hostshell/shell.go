@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 )
@@ -28,12 +27,9 @@ const MaxSaid = 64 << 10
 // ssh on another. Both go through the same commands, so that what is tried here holds
 // there too.
 type Shell struct {
-	login  Login
+	link   *link
 	Prefix []string                                                                                    // stands before every command: sudo
 	Local  func(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) // runHere, but in tests
-
-	mu      sync.Mutex
-	current *connection // nil until the first command
 }
 
 // Login says how to reach a host. The zero value is this machine.
@@ -45,7 +41,7 @@ type Login struct {
 
 // New returns a shell that connects at its first command.
 func New(login Login) *Shell {
-	s := &Shell{login: login, Local: RunHere}
+	s := &Shell{link: linkTo(login), Local: RunHere}
 	if login.Sudo {
 		s.Prefix = []string{"sudo", "-n", "--"}
 	}
@@ -100,11 +96,27 @@ func (s *Shell) Stream(ctx context.Context, stdin io.Reader, out io.Writer, argv
 
 // execute returns a command's exit code and standard error.
 func (s *Shell) execute(ctx context.Context, argv []string, stdin io.Reader, out io.Writer) (int, string, error) {
-	run, said := s.Local, &Limited{Left: MaxSaid}
-	if s.login.SSH != "" {
-		run = s.runThere
+	if len(s.Prefix) == 0 {
+		return s.direct(ctx, argv, stdin, out)
 	}
-	code, err := run(ctx, slices.Concat(s.Prefix, argv), stdin, out, said)
+	r := newReply(out)
+	code, said, err := s.direct(ctx, slices.Concat(s.Prefix, []string{"sh", "-c", r.wrap(`"$@"`), "sh"}, argv), stdin, r)
+	switch {
+	case err != nil:
+		return 0, "", err
+	case !r.complete(): // not an ExitError, because the command has given no answer
+		return 0, "", fmt.Errorf("%s exited with status %d: %s", s.Prefix[0], code, gist(r.noise.String()+said))
+	}
+	return r.result()
+}
+
+// direct is execute without the prefix.
+func (s *Shell) direct(ctx context.Context, argv []string, stdin io.Reader, out io.Writer) (int, string, error) {
+	if s.link.login.SSH != "" {
+		return s.link.run(ctx, argv, stdin, out)
+	}
+	said := &Limited{Left: MaxSaid}
+	code, err := s.Local(ctx, argv, stdin, out, said)
 	return code, said.String(), err
 }
 
@@ -125,10 +137,10 @@ func (s *Shell) SetPrefix(argv []string) { s.Prefix = argv }
 
 // Where names the host in an error.
 func (s *Shell) Where() string {
-	if s.login.SSH == "" {
+	if s.link.login.SSH == "" {
 		return ""
 	}
-	return " on " + s.login.SSH
+	return " on " + s.link.login.SSH
 }
 
 // drainTimeout bounds the copying of output after a command has exited. It may go to a disk that stalls.

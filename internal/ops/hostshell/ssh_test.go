@@ -172,9 +172,9 @@ func tryAgain(t *testing.T) {
 		if out, err := s.Run(t.Context(), "echo", "here"); err != nil || out != "here\n" {
 			t.Fatalf("%q, %v", out, err)
 		}
-		s.mu.Lock()
-		_ = s.current.client.Conn.Close()
-		s.mu.Unlock()
+		s.link.mu.Lock()
+		_ = s.link.current.client.Conn.Close()
+		s.link.mu.Unlock()
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/cli/busy"
 	"theseus/internal/textfile"
 	"theseus/upgrade/review"
 )
@@ -41,6 +42,7 @@ func (in *reviewInput) add(name string) error {
 	var err error
 	if name == "-" {
 		name = "stdin"
+		defer busy.Pause()()
 		data, err = textfile.ReadAll(os.Stdin, "standard input", textfile.Document)
 	} else {
 		data, err = textfile.ReadRaw(name, textfile.Document)

@@ -28,7 +28,7 @@ Run 'theseus upgrade COMMAND --help' for details.`,
 	}
 	cmd.AddCommand(initCommand(), reviewCommand(), checkCommand(), planCommand(), rehearseCommand(),
 		applyCommand(), finishCommand(), rollbackCommand(), statusCommand(), migrateCommand())
-	return cmd
+	return runcli.Wrap(cmd)
 }
 
 // Main runs one verb of the tool. Exit codes: 0 good, 1 failed, 2 usage, 3 findings that block.

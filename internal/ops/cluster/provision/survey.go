@@ -105,7 +105,7 @@ func (s Survey) capable(m Member) runner.Answer {
 }
 
 // parseSurvey reads the output of host.sh, which has run between two times. arch is that of the
-// program, or "" if there is none. Lines that a login script may have printed are skipped.
+// program, or "" if there is none.
 func parseSurvey(text, arch string, from, to time.Time) (s Survey, err error) {
 	complete := false
 	for line := range strings.Lines(text) {

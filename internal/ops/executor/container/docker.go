@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -19,7 +18,6 @@ import (
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
-	"golang.org/x/crypto/ssh"
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
@@ -37,9 +35,6 @@ type docker struct {
 	containers
 
 	engine *client.Client // makes its connection at the first call, and again when that is broken
-
-	mu     sync.Mutex  // guards what follows
-	remote *ssh.Client // nil on this machine, and until the engine is needed
 }
 
 func NewDocker(spec executor.Spec) (executor.Executor, error) { return dockerWith(spec) }
@@ -56,7 +51,7 @@ func dockerWith(spec executor.Spec, more ...client.Opt) (x *docker, err error) {
 	case spec.SSH != "":
 		socket = cmp.Or(socket, engineSocket)
 		opts = []client.Opt{client.WithHost("unix://" + socket), client.WithDialContext(func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return x.tunnel(ctx, socket)
+			return x.host.DialUnix(ctx, socket)
 		})}
 	case strings.Contains(socket, "://"):
 		opts = append(opts, client.WithHost(socket))
@@ -67,28 +62,6 @@ func dockerWith(spec executor.Spec, more ...client.Opt) (x *docker, err error) {
 		return nil, fmt.Errorf("create the container engine client: %w: check host.socket and DOCKER_HOST", err)
 	}
 	return x, nil
-}
-
-// tunnel connects to a socket on the other host, over the ssh connection that there is
-// or, when that has broken, a new one.
-func (x *docker) tunnel(ctx context.Context, socket string) (net.Conn, error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.remote != nil {
-		conn, err := x.remote.DialContext(ctx, "unix", socket)
-		var refused *ssh.OpenChannelError
-		if err == nil || errors.As(err, &refused) || ctx.Err() != nil {
-			return conn, err
-		}
-		_ = x.remote.Close()
-		x.remote = nil
-	}
-	remote, err := hostshell.DialSSH(ctx, hostshell.Login{SSH: x.spec.SSH, SSHKey: x.spec.SSHKey})
-	if err != nil {
-		return nil, err
-	}
-	x.remote = remote
-	return remote.DialContext(ctx, "unix", socket)
 }
 
 // inspect returns the container of a name, and false if there is none.
@@ -155,16 +128,7 @@ func (x *docker) logs(ctx context.Context, c container.InspectResponse, lines in
 }
 
 // Close ends the connections to the engine and the host.
-func (x *docker) Close() error {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	err := errors.Join(x.host.Close(), x.engine.Close())
-	if x.remote != nil {
-		err = errors.Join(err, x.remote.Close())
-	}
-	x.remote = nil
-	return err
-}
+func (x *docker) Close() error { return errors.Join(x.engine.Close(), x.host.Close()) }
 
 // restartLabel holds, on the note, the restart policy as name:count.
 const restartLabel = "theseus.upgrade.restart"

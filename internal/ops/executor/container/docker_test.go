@@ -348,7 +348,7 @@ func TestDockerOverSSH(t *testing.T) {
 	x := open(t, executor.Spec{Kind: "docker", Container: name, SSH: sshd.Target, SSHKey: filepath.Join(sshd.Dir, "id"), Socket: strings.TrimPrefix(e.API.DaemonHost(), "unix://")}).(*docker)
 	for _, p := range []executor.Program{{Image: b}, {Image: a}} {
 		must(t, x.Start(t.Context()))
-		must(t, x.remote.Close())
+		must(t, x.host.Close())
 		_, err := x.Stage(t.Context(), p)
 		must(t, err)
 		must(t, x.Stop(t.Context()))

@@ -169,6 +169,10 @@ func (x *process) find() (proc, error) {
 	if err != nil {
 		return proc{}, fmt.Errorf("read the pid file: %w: run as the user who started the upgrade", err)
 	}
+	if strings.Trim(string(raw), "\x00 \n") == "" {
+		// A power failure leaves this of a file that was not synced.
+		return proc{}, x.stray(x.firstNote())
+	}
 	pid, err := strconv.Atoi(strings.TrimSpace(string(raw)))
 	if err != nil || pid <= 0 {
 		return proc{}, fmt.Errorf("read the pid file %s: %q is not a pid: write the member's pid to it, or remove it if the member is stopped", x.spec.PIDFile, hostshell.Clip(strings.TrimSpace(string(raw))))
