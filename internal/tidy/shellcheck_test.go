@@ -24,12 +24,16 @@ func TestHostScripts(t *testing.T) {
 	if _, err := exec.LookPath("shellcheck"); err != nil && os.Getenv("CI") == "" {
 		t.Skip(err)
 	}
+	// Intended here: sourcing a host's file, parsing ls and words, `a && b || fail`, and a script in single quotes.
 	cmd := exec.Command("shellcheck", "--shell=dash", "--severity=info", "--format=gcc",
-		"--exclude=SC2015") // `a && b || fail` is meant to fail if either does
+		"--exclude=SC1090,SC2012,SC2013,SC2015,SC2016")
 	cmd.Dir = t.TempDir()
 	for name, text := range hostScripts(t) {
 		if plainSync.MatchString(text) {
 			t.Errorf("%s: use flush instead of sync", name)
+		}
+		if strings.Contains(text, ` . "$`) {
+			text = "# shellcheck disable=SC2154 # the sourced file sets variables\n" + text
 		}
 		name = strings.ReplaceAll(name, "/", "_")
 		if err := os.WriteFile(filepath.Join(cmd.Dir, name), []byte(text), 0o600); err != nil {

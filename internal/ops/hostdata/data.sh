@@ -53,6 +53,27 @@ stopped() {
 	done
 }
 
+# Succeeds only if it is certain that no process has locked the database, or that none has locked the WAL.
+# A member that starts waits for the lock that this takes for a moment.
+idle() {
+	db=$data/member/snap/db logs=${wal:-$data/member/wal}
+	has flock && [ -f "$db" ] && [ -r "$db" ] || return 1
+	set -- "$db".tmp* # a defragmentation closes the database before it renames this
+	if [ ! -e "$1" ] && flock -s -n 8 8<"$db"; then return 0; fi
+	set -- "$logs"/*.wal
+	[ -f "$1" ] && [ ! -L "$1" ] || return 1
+	# A lock on the directory shows whether /proc/locks covers its file system, and as which device.
+	locks=$(flock -s -n "$logs/." cat /proc/locks) || return 1
+	inode=$(stat -L -c %i "$logs") && inodes=$(stat -c %i "$@") || return 1
+	devices=$(echo "$locks" | sed -n "s/.*FLOCK.*READ.* \([0-9a-f:]*\):$inode .*/\1/p")
+	for device in $devices; do
+		for inode in $inodes; do case $locks in *" $device:$inode "*) return 1 ;; esac; done
+	done
+	# The locks of another PID namespace may be hidden, and then that of the database is too.
+	case $locks in *":$(stat -L -c %i "$db") "*) ;; *) flock -s -n 8 8<"$db" || return 1 ;; esac
+	[ -n "$devices" ]
+}
+
 # Fails unless the files are those that the caller has examined.
 unchanged() {
 	sum=$(list | sha256sum)
@@ -97,7 +118,7 @@ flush_tree() {
 
 make_dir() {
 	[ ! -d "$1" ] || return 0
-	(umask 022 && mkdir -p "${1%/*}/")
+	make_dirs "${1%/*}/"
 	mkdir -p "$1"
 	flush "${1%/*}/"
 }
@@ -271,7 +292,9 @@ list-stopped)
 	;;
 usage)
 	read -r machine 2>/dev/null </proc/sys/kernel/random/boot_id || machine=$(uname -n)
-	printf '%s\n%s\0' "$machine" "${missing_tools-}"
+	use=unknown
+	if idle 2>/dev/null && idle 2>/dev/null; then use=idle; fi # twice, because locks come and go during a read
+	printf '%s\n%s\n%s\0' "$machine" "${missing_tools-}" "$use"
 	locate "$data"
 	locate "${wal:-$data/member/wal}"
 	for f in "$data/.theseus-birth.json" "$@"; do

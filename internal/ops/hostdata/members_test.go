@@ -64,6 +64,15 @@ func roundTrip(t *testing.T, spec host.Spec, url string) {
 	}
 	must(t, x.Start(ctx))
 	exchange(t, url, "copied")
+	wantIdle(t, d, false)
+	if spec.Kind == "process" {
+		for _, dir := range []string{d.Settings().DataDir + "/member/snap", d.Settings().WALDir} {
+			must(t, os.Rename(dir, dir+".live"))
+			must(t, exec.Command("cp", "-a", dir+".live", dir).Run())
+			wantIdle(t, d, true)
+			must(t, errors.Join(os.RemoveAll(dir), os.Rename(dir+".live", dir)))
+		}
+	}
 	local := filepath.Join(t.TempDir(), "copy")
 	for _, err := range []error{d.Fetch(ctx, local), d.MoveAside(ctx, "one", examine(t, d)),
 		d.Activate(ctx, "one", examine(t, d))} {
@@ -72,6 +81,7 @@ func roundTrip(t *testing.T, spec host.Spec, url string) {
 		}
 	}
 	must(t, x.Stop(ctx))
+	wantIdle(t, d, true)
 	must(t, d.Fetch(ctx, local))
 	must(t, d.MoveAside(ctx, "one", examine(t, d)))
 	must(t, x.Start(ctx))
@@ -89,6 +99,13 @@ func roundTrip(t *testing.T, spec host.Spec, url string) {
 	must(t, d.Activate(ctx, "three", examine(t, d)))
 	if got := exchange(t, url, "last"); got != "copied" {
 		t.Fatalf("after Activate the member has %q", got)
+	}
+}
+
+func wantIdle(t *testing.T, d Dir, want bool) {
+	t.Helper()
+	if u, err := d.Usage(t.Context()); err != nil || u.Idle != want {
+		t.Errorf("Idle is %v, want %v: %v", u.Idle, want, err)
 	}
 }
 

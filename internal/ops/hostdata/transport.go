@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	moveTools    = "awk cat cmp cp cut flock grep ln ls mkdir mv rm sed sha256sum stat sync"
+	moveTools    = "awk cat cmp cp cut dirname flock grep ln ls mkdir mv rm sed sha256sum stat sync"
 	replaceTools = moveTools + " chmod chown dd head id rmdir tar"
 )
 

@@ -34,6 +34,8 @@ type Usage struct {
 	Fingerprint Fingerprint
 	// Reached is the highest revision in its birth records, which outlast its data; 0 if there is none.
 	Reached int64
+	// Idle is true if it is certain that no process has locked the database, or that none has locked the WAL.
+	Idle bool
 	// Missing are the tools that the host lacks. The other fields are valid all the same.
 	Missing hostshell.MissingTools
 
@@ -136,17 +138,19 @@ func (d *directory) usage(ctx context.Context) (Usage, error) {
 	return parseUsage(out)
 }
 
-// parseUsage reads NUL-terminated fields: the machine and a line with its missing tools, two for each
-// directory, the revisions in the birth records, and then a listing.
+// parseUsage reads NUL-terminated fields: the machine (with lines for Missing and Idle, except in a pod),
+// two for each directory, the revisions in the birth records, and then a listing.
 func parseUsage(out string) (Usage, error) {
 	fields := strings.SplitN(out, "\x00", 7)
 	if len(fields) != 7 {
 		return Usage{}, errors.New("the host sent no usage")
 	}
 	l, err := parseListing(fields[6])
-	machine, missing, _ := strings.Cut(fields[0], "\n")
+	machine, rest, _ := strings.Cut(fields[0], "\n")
+	missing, use, _ := strings.Cut(rest, "\n")
 	u := Usage{
-		Exists: len(l.files) > 0, Fenced: l.fenced, Bytes: l.bytes, Fingerprint: l.sum, Missing: strings.Fields(missing),
+		Exists: len(l.files) > 0, Fenced: l.fenced, Bytes: l.bytes, Fingerprint: l.sum,
+		Missing: strings.Fields(missing), Idle: use == "idle",
 		Place: parsePlace(machine, fields[1], fields[2]), WAL: parsePlace(machine, fields[3], fields[4]),
 	}
 	for word := range strings.FieldsSeq(fields[5]) {

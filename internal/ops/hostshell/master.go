@@ -30,7 +30,7 @@ const (
 // closes, as it does even if this process is killed, the watchdog removes the directory $1 and ends
 // the process group: ssh, a wrapper around it, and its proxy.
 const masterScript = `exec 3<&0 </dev/null
-(read -r line <&3; rmdir -- "$1"; kill 0) >/dev/null 2>&1 &
+(read -r _ <&3; rmdir -- "$1"; kill 0) >/dev/null 2>&1 &
 shift
 exec "$@" 3<&-`
 

@@ -16,6 +16,10 @@ has() {
 
 need() { for host_tool; do has "$host_tool" || exit 127; done; }
 
+make_dirs() {
+	[ -d "$1" ] || { make_dirs "$(dirname -- "$1")" && (umask 022 && mkdir -p -- "$1") && flush "$1/.."; }
+}
+
 # Without -d, the sync of uutils flushes every disk and hides write errors. That is the last resort, for
 # a sync without the option, a directory that may not be read, or a file system without fdatasync.
 flush() {

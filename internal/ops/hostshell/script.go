@@ -48,6 +48,7 @@ const codeNotFound = 127
 //	has PROGRAM      succeeds if the program is installed
 //	need TOOL...     ends the script now if one is missing, instead of halfway
 //	flush PATH...    syncs files and directories, and fails after a write error
+//	make_dirs DIR    creates a directory and its parents, durably
 func (s *Shell) Script(ctx context.Context, script string, args ...string) (string, error) {
 	return collect(func(out io.Writer) error { return s.StreamScript(ctx, nil, out, script, args...) })
 }
@@ -60,7 +61,8 @@ func (s *Shell) StreamScript(ctx context.Context, in io.Reader, out io.Writer, s
 		names, after, _ := strings.Cut(rest, "\n")
 		said = before + after
 		if err == nil && code == codeNotFound {
-			err = MissingTools(strings.Fields(names)).Among(strings.ReplaceAll(script, "flush ", "sync "))
+			used := strings.NewReplacer("flush ", "sync ", "make_dirs ", "dirname mkdir sync ").Replace(script)
+			err = MissingTools(strings.Fields(names)).Among(used)
 		}
 	}
 	return s.outcome("sh", code, said, err)

@@ -98,3 +98,13 @@ func TestWriteFileKeepsOwnerAndMode(t *testing.T) {
 		}
 	}
 }
+
+func TestToolsAreDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/operate/hosts.md")
+	must(t, err)
+	for tool := range strings.FieldsSeq(Tools) {
+		if !strings.Contains(string(page), "`"+tool+"`") {
+			t.Errorf("hosts.md does not list %s", tool)
+		}
+	}
+}

@@ -9,15 +9,8 @@ trap 'rm -f -- "$new"' EXIT
 
 fail() { echo "$1" >&2; exit 1; }
 
-make_dir() {
-	[ ! -d "$1" ] || return 0
-	make_dir "$(dirname -- "$1")"
-	mkdir -p -- "$1"
-	flush "$1/.."
-}
-
 in_place=false
-make_dir "$dir"
+make_dirs "$dir"
 rm -f -- "$new"
 if [ -e "$1" ]; then
 	# cp -p also copies an ACL, but does not fail if it cannot keep the owner.

@@ -3,6 +3,8 @@
 export LC_ALL=C
 unsupported() { exit 47; }
 
+byte_order() { if has od; then printf '\001\000' | od -An -tx2 | head -n 1; else echo; fi; }
+
 # locate PID CONTAINER: prints whether the member shares this shell's network namespace.
 locate() {
 	[ -r "/proc/$1/net/tcp" ] || unsupported
@@ -17,7 +19,7 @@ locate() {
 # sockets PID PORTS: prints the byte order, and the sockets with one of the ports (hex, joined by |).
 sockets() {
 	[ -r "/proc/$1/net/tcp" ] || unsupported
-	echo "$(printf '\001\000' | od -An -tx2 2>/dev/null | head -n 1)"
+	byte_order
 	cat "/proc/$1/net/tcp" "/proc/$1/net/tcp6" 2>/dev/null | grep -E ":($2) " | grep -E ' (01|0A) ' | head -n 10000
 }
 
@@ -26,7 +28,7 @@ sockets() {
 # Open sockets come first, so that a flood of closed ones does not push them past the limit.
 connections() {
 	[ -r "/proc/$1/net/tcp" ] || unsupported
-	echo "$(printf '\001\000' | od -An -tx2 2>/dev/null | head -n 1)"
+	byte_order
 	files=$(ls -l "/proc/$1/fd" 2>/dev/null)
 	rows=$(cat "/proc/$1/net/tcp" "/proc/$1/net/tcp6" 2>/dev/null | grep -E ":($2) ")
 	open=':[0-9A-F]{4} (01|03|0A) '
@@ -65,7 +67,7 @@ request='GET /version HTTP/1.0\r\n\r\n'
 # connect opens a TCP connection. If that fails, it prints the result and exits.
 connect() {
 	if has bash && [ -n "$limit" ]; then
-		said=$($enter $limit 3 bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$host" "$port" 2>&1)
+		said=$($enter timeout 3 bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$host" "$port" 2>&1)
 		case $? in 0) return ;; 124 | 143) echo "result timeout no response within 3s" ;; *) echo "result unreachable ${said##*: }" ;; esac
 	elif has curl; then
 		took=$($enter curl -q -g -s --noproxy '*' --connect-timeout 3 -m 4 -o /dev/null -w '%{time_connect}' "http://$address/version")
@@ -76,7 +78,7 @@ connect() {
 		*) unsupported ;;
 		esac
 	elif has nc; then
-		printf "$request" | $enter nc -w 3 "$host" "$port" >/dev/null 2>&1 && return
+		printf %b "$request" | $enter nc -w 3 "$host" "$port" >/dev/null 2>&1 && return
 		echo "result unreachable nc cannot connect"
 	else
 		unsupported
@@ -89,7 +91,7 @@ handshake() {
 	set -- -ign_eof -showcerts -connect "$address" -servername "$name"
 	# With the certificate's own file as CA file, openssl also sends the intermediates in it.
 	if [ -r "$cert" ] && [ -r "$key" ]; then set -- "$@" -cert "$cert" -key "$key" -pass pass: -CAfile "$cert"; else cert=; fi
-	said=$(printf "$request" | $enter $limit 10 openssl s_client "$@" 2>/dev/null)
+	said=$(printf %b "$request" | $enter timeout 10 openssl s_client "$@" 2>/dev/null)
 	code=$?
 	echo "$said" | sed -n '/^-----BEGIN CERTIFICATE-/,/^-----END CERTIFICATE-/p'
 	case $code:${cert:+certificate}:$said in
@@ -103,7 +105,7 @@ handshake() {
 # dial PID SCHEME HOST PORT ADDRESS NAME CERT KEY: connects, from the network namespace of PID if that
 # is not empty. The scheme tcp sends nothing.
 dial() {
-	enter= scheme=$2 host=$3 port=$4 address=$5 name=$6 cert=$7 key=$8 limit=
+	enter='' scheme=$2 host=$3 port=$4 address=$5 name=$6 cert=$7 key=$8 limit=
 	if [ -n "$1" ]; then
 		enter="nsenter -t $1 -n"
 		$enter true 2>/dev/null || unsupported

@@ -29,7 +29,7 @@ import (
 // networkWith is this machine as a remote host that has the basic utilities and these tools.
 func networkWith(t *testing.T, tools ...string) *hostNetwork {
 	dir := t.TempDir()
-	for _, tool := range slices.Concat(strings.Fields("sh sed cat grep head od tr cut stat date true ls"), tools) {
+	for _, tool := range slices.Concat(strings.Fields("sh sed cat grep head od tr cut stat date true"), tools) {
 		path, err := exec.LookPath(tool)
 		if err != nil {
 			cluster.Missing(t, "%v", err)

@@ -38,10 +38,11 @@ case $op in
 install | install-secret)
 	mode=644
 	[ "$op" = install ] || mode=600
-	(umask 022 && mkdir -p -- "$dir")
+	make_dirs "$dir"
 	receive "$new"
 	if [ -e "$file" ] && [ "$(cat -- "$new")" = "$(cat -- "$file")" ]; then
 		give "$file"
+		flush "$file" "$dir"
 		exit 0
 	fi
 	[ "$op" = install ] || [ ! -e "$file" ] || exit 50

@@ -53,21 +53,22 @@ survey() {
 
 # Creating a link is atomic, so of two runs only one gets the host.
 take() {
-	mkdir -p -- "${claim_file%/*}"
+	make_dirs "${claim_file%/*}"
 	[ -L "$claim_file" ] || ln -sn -- "$claim" "$claim_file" || true
 	[ "$(claimed)" = "$claim" ] || exit 50
 	flush "${claim_file%/*}"
-	mkdir -p -- "$home"
+	make_dirs "$home"
 	chmod 700 "$home"
 	[ "$kind" != process ] || return 0
 	id theseus >/dev/null 2>&1 ||
 		useradd --system --home-dir /var/lib/theseus --no-create-home --shell /usr/sbin/nologin --user-group theseus
 	chown theseus: "$home"
+	flush "$home"
 }
 
 # The argument is the checksum of standard input.
 receive() {
-	mkdir -p -- "${binary%/*}"
+	make_dirs "${binary%/*}"
 	cat >"$binary.new"
 	[ "$(sha256sum <"$binary.new")" = "$1" ] || { rm -f -- "$binary.new"; fail "the upload is incomplete"; }
 	chmod 755 "$binary.new"
@@ -121,6 +122,7 @@ enable)
 	"$binary" --version >/dev/null
 	systemctl daemon-reload
 	systemctl enable --quiet -- "$service"
+	for link in /etc/systemd/system/*/"$service.service"; do [ ! -L "$link" ] || flush "${link%/*}"; done
 	;;
 define-container) define_container "$@" ;;
 remove) remove "$@" ;;

@@ -81,7 +81,7 @@ func (x *docker) inspectPodman(ctx context.Context, id string) (p podmanContaine
 	dial := x.engine.Dialer()
 	if x.spec.SSH != "" {
 		dial = func(ctx context.Context) (net.Conn, error) {
-			return x.tunnel(ctx, strings.TrimPrefix(x.engine.DaemonHost(), "unix://"))
+			return x.host.DialUnix(ctx, strings.TrimPrefix(x.engine.DaemonHost(), "unix://"))
 		}
 	}
 	transport := &http.Transport{

@@ -236,6 +236,16 @@ func TestProcessPIDs(t *testing.T) {
 			t.Fatalf("took another process for the member: %+v", st)
 		}
 	})
+	t.Run("emptied by a power failure", func(t *testing.T) {
+		x, _ := newScript(t)
+		for _, left := range []string{"", "\x00\x00\x00"} {
+			for _, file := range []string{x.spec.PIDFile, x.spec.PIDFile + ".start"} {
+				must(t, os.WriteFile(file, []byte(left), 0o600))
+			}
+			must(t, x.Start(t.Context()))
+			must(t, x.Stop(t.Context()))
+		}
+	})
 	t.Run("words", func(t *testing.T) {
 		x, _ := newScript(t)
 		must(t, os.WriteFile(x.spec.PIDFile, []byte("none\n"), 0o600))
