@@ -155,6 +155,18 @@ func TrialCommand(argv []string, args ...string) []string {
 	return slices.Concat(argv[:i+1], []string{"-c", shellquote.Join(append([]string{program}, args...)...)})
 }
 
+// ImageVersion returns the version of the member that command starts in the image of p. run runs a command
+// in that image, and returns its output even if it fails.
+func ImageVersion(p Program, command []string, run func([]string) (string, error), advice string) (string, error) {
+	argv := VersionCommand(command)
+	out, err := run(argv)
+	if err != nil {
+		return "", cmp.Or(NoShell(command, p.Image, out+err.Error()),
+			fmt.Errorf("get the version of %s with %s: %w: %s", p, shellquote.Join(argv...), err, advice))
+	}
+	return Printed(p, out)
+}
+
 // NoShell returns the refusal of an image if message, from a failed versionCommand of argv, says
 // that the image lacks the shell. Otherwise it returns nil.
 func NoShell(argv []string, image, message string) error {

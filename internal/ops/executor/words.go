@@ -1,7 +1,7 @@
 package executor
 
 import (
-	"path"
+	"cmp"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
@@ -11,31 +11,23 @@ import (
 
 var Comments = lazy.Regexp(`(?m)^[ \t]*#.*$`)
 
-// StartedBy returns which word of a command is the member's program, or -1. The names of
-// users and directories may look like one, but the program stands before flags or at the end.
+// StartedBy returns which word of a command is the member's program, or -1.
 func StartedBy(words []*syntax.Word, chain bool) int {
 	if len(words) == 0 || !chain && Constant(words[0]) != "exec" {
 		return -1
 	}
-	for _, sure := range []func(name string, flag bool) bool{ // the surest sign first
-		func(name string, flag bool) bool { return path.IsAbs(name) && !flag },
-		func(_ string, flag bool) bool { return !flag },
-		func(name string, _ bool) bool { return path.IsAbs(name) },
-	} {
-		for i, w := range words {
-			name, flag := Constant(w), i > 0 && strings.HasPrefix(Constant(words[i-1]), "-")
-			if !MemberName().MatchString(path.Base(name)) || !sure(name, flag) {
-				continue
-			}
-			if i+1 == len(words) {
-				return i
-			}
-			if next := Constant(words[i+1]); next == "" || next[0] == '-' || next == ServeWord {
-				return i
-			}
-		}
+	var argv []string
+	for _, w := range words {
+		argv = append(argv, cmp.Or(Constant(w), Unknown))
 	}
-	return -1
+	at := ProgramAt(argv)
+	if !isMember(argv[at]) {
+		at += memberAt(argv[at:])
+	}
+	if !isMember(argv[at]) {
+		return -1
+	}
+	return at
 }
 
 // MemberName matches the file names of members' programs, and none of etcd's tools.

@@ -3,11 +3,11 @@ package container
 import (
 	"context"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/client"
 
 	"theseus/internal/ops/executor"
@@ -40,14 +40,13 @@ type containerEngine interface {
 	inspect(ctx context.Context, name string) (client.ContainerInspectResult, bool, error)
 	// named returns the containers whose names begin with prefix.
 	named(ctx context.Context, prefix string) ([]container.InspectResponse, error)
-	// imageID returns what a container of the image ref has as its Image, and "" if there is no such image.
-	imageID(ctx context.Context, ref string) (string, error)
+	// image returns an image; its ID is empty if there is none.
+	image(ctx context.Context, ref string) (image.InspectResponse, error)
 	tag(ctx context.Context, id, name string) error
-	// prepare returns what the image of p says of its version, and what to make from it. It
-	// refuses what a container made again would lack.
-	prepare(ctx context.Context, live client.ContainerInspectResult, p executor.Program) (string, *remake, error)
-	// defaults returns what an image gives to its containers, and false if there is no such image.
-	defaults(ctx context.Context, ref string) (imageDefaults, bool, error)
+	// changed lists the paths in c's writable layer that may matter. It refuses what only this engine would lose.
+	changed(ctx context.Context, c container.InspectResponse) ([]string, error)
+	// version sets r.argv, and returns the version of its program.
+	version(ctx context.Context, r *remake) (string, error)
 	// output runs argv in the image of r, without mounts or network. It returns the output even if argv fails.
 	output(ctx context.Context, r *remake, argv []string) (string, error)
 	// clearTrial removes the trial container of a run that was killed.
@@ -147,7 +146,7 @@ func (x *containers) needs(ctx context.Context, c container.InspectResponse, nex
 // imageName returns the image as the operator named it, or its ID when that name has
 // come to mean another image.
 func (x *containers) imageName(ctx context.Context, c container.InspectResponse) string {
-	if id, err := x.on.imageID(ctx, c.Config.Image); err != nil || id != c.Image {
+	if id, err := x.imageID(ctx, c.Config.Image); err != nil || id != c.Image {
 		return c.Image
 	}
 	return c.Config.Image
@@ -180,7 +179,7 @@ func (x *containers) Runs(ctx context.Context, p executor.Program) bool {
 	if err != nil || !got.Container.State.Running {
 		return true
 	}
-	id, err := x.on.imageID(ctx, p.Image)
+	id, err := x.imageID(ctx, p.Image)
 	return err != nil || id == "" || id == got.Container.Image
 }
 
@@ -291,7 +290,7 @@ func (x *containers) runs(ctx context.Context, c container.InspectResponse, p ex
 	if c.Image == p.Image {
 		return true, nil
 	}
-	id, err := x.on.imageID(ctx, p.Image)
+	id, err := x.imageID(ctx, p.Image)
 	if id == "" {
 		return err == nil && c.Config.Image == p.Image, err
 	}
@@ -396,14 +395,11 @@ func (x *containers) Certificates(ctx context.Context, file string) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	if !path.IsAbs(file) {
-		file = path.Join("/", got.Container.Config.WorkingDir, file)
-	}
-	m, ok := mountOf(got.Container, file)
-	if !ok || m.Source == "" {
+	at := onHost(got.Container, file)
+	if at == "" {
 		return nil, fmt.Errorf("read the certificates in %s: the file is not mounted from the host into container %s", file, x.spec.Container)
 	}
-	return x.host.ReadCertificates(ctx, m.Source+strings.TrimPrefix(file, strings.TrimSuffix(m.Destination, "/")))
+	return x.host.ReadCertificates(ctx, at)
 }
 
 func newOfKind(spec executor.Spec) (executor.Executor, error) {

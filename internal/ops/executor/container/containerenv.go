@@ -31,7 +31,11 @@ func (r *remake) env(from, to imageDefaults) []string {
 	if !shipped.Is(to.Env) {
 		old = containerEnv(r.old)
 	}
-	env := without(old, slices.DeleteFunc(slices.Clone(from.Env), isSetting))
+	return withoutDefaults(without(old, slices.DeleteFunc(slices.Clone(from.Env), isSetting)), to)
+}
+
+// withoutDefaults adds an empty variable for each setting that only the image has.
+func withoutDefaults(env []string, to imageDefaults) []string {
 	have := setting.Environment(env)
 	for _, kv := range to.Env {
 		name, _, _ := strings.Cut(kv, "=")

@@ -21,7 +21,6 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/shellquote"
 )
 
 const (
@@ -133,43 +132,11 @@ func (x *docker) Close() error { return errors.Join(x.engine.Close(), x.host.Clo
 // restartLabel holds, on the note, the restart policy as name:count.
 const restartLabel = "theseus.upgrade.restart"
 
-// prepare returns what the image of p says of its version, and what to make from it.
-func (x *docker) prepare(ctx context.Context, live client.ContainerInspectResult, p executor.Program) (string, *remake, error) {
-	img, err := x.image(ctx, p)
-	if err != nil {
-		return "", nil, err
-	}
-	c := live.Container
-	if err := x.checkReplaceable(ctx, c); err != nil {
-		return "", nil, err
-	}
-	if err := x.checkPodman(ctx, c); err != nil {
-		return "", nil, err
-	}
-	changed, err := x.changed(ctx, c)
-	if err != nil {
-		return "", nil, err
-	}
-	if err := safe(c, containerDir(c), changed); err != nil {
-		return "", nil, err
-	}
-	from, err := x.engine.ImageInspect(ctx, c.Image)
-	if err != nil {
-		return "", nil, fmt.Errorf("inspect the image of %s: %w: load the image again with docker load", x.spec.Container, err)
-	}
-	r := &remake{name: x.spec.Container, old: c, raw: live.Raw, from: from.InspectResponse, to: img, ref: p.Image}
-	version, err := x.version(ctx, r)
-	if err != nil {
-		return "", nil, err
-	}
-	if !shellLine(c) {
-		r.words = executor.Words(version)
-	}
-	return version, r, nil
-}
-
 // changed lists the paths in c's writable layer.
 func (x *docker) changed(ctx context.Context, c container.InspectResponse) (paths []string, err error) {
+	if err := x.checkPodman(ctx, c); err != nil {
+		return nil, err
+	}
 	diff, err := x.engine.ContainerDiff(ctx, c.ID, client.ContainerDiffOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("list the files changed in container %s: %w: check that the engine is running", x.spec.Container, err)
@@ -178,35 +145,6 @@ func (x *docker) changed(ctx context.Context, c container.InspectResponse) (path
 		paths = append(paths, f.Path)
 	}
 	return paths, nil
-}
-
-// image finds p's image.
-func (x *docker) image(ctx context.Context, p executor.Program) (image.InspectResponse, error) {
-	if err := executor.OnlyImage(p, executor.KindDocker); err != nil {
-		return image.InspectResponse{}, err
-	}
-	img, err := x.engine.ImageInspect(ctx, p.Image)
-	switch {
-	case errdefs.IsNotFound(err):
-		return image.InspectResponse{}, &executor.StartError{
-			Cause: executor.ProgramMissing, Why: "image " + p.Image + " is not in the engine",
-			Next: "run docker pull " + shellquote.Word(p.Image) + " or docker load on that host",
-		}
-	case err != nil:
-		return image.InspectResponse{}, fmt.Errorf("inspect image %s: %w: check that the engine is running and that this user has access to it", p, err)
-	}
-	return img.InspectResponse, nil
-}
-
-func (x *docker) defaults(ctx context.Context, ref string) (imageDefaults, bool, error) {
-	img, err := x.engine.ImageInspect(ctx, ref)
-	if errdefs.IsNotFound(err) {
-		return imageDefaults{}, false, nil
-	}
-	if err != nil {
-		return imageDefaults{}, false, fmt.Errorf("inspect image %s: %w: check that the engine is running", ref, err)
-	}
-	return imageConfig(img.InspectResponse), true, nil
 }
 
 // replace makes the next container complete under a name of its own before the member's
@@ -305,15 +243,12 @@ func (x *docker) named(ctx context.Context, prefix string) ([]container.InspectR
 	return out, nil
 }
 
-func (x *docker) imageID(ctx context.Context, ref string) (string, error) {
+func (x *docker) image(ctx context.Context, ref string) (image.InspectResponse, error) {
 	img, err := x.engine.ImageInspect(ctx, ref)
-	if errdefs.IsNotFound(err) {
-		return "", nil
+	if err != nil && !errdefs.IsNotFound(err) {
+		return image.InspectResponse{}, fmt.Errorf("inspect image %s: %w: check that the engine is running", ref, err)
 	}
-	if err != nil {
-		return "", fmt.Errorf("inspect image %s: %w: check that the engine is running", ref, err)
-	}
-	return img.ID, nil
+	return img.InspectResponse, nil
 }
 
 func (x *docker) tag(ctx context.Context, id, name string) error {

@@ -3,7 +3,6 @@ package container
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/shellquote"
 )
 
 // Stage makes sure that the container can be re-created from p without losing anything, that p
@@ -101,30 +99,9 @@ func (x *docker) version(ctx context.Context, r *remake) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	p := executor.Program{Image: r.ref}
-	command := slices.Concat(without(opts.Config.Entrypoint, []string{""}), opts.Config.Cmd)
-	if len(command) == 0 {
-		return "", fmt.Errorf("neither image %s nor container %s specifies a command: build the image with an ENTRYPOINT", p, r.name)
-	}
-	argv := executor.VersionCommand(command)
-	r.argv = command
-	out, err := x.output(ctx, r, argv)
-	if _, exited := errors.AsType[exitStatus](err); exited {
-		return "", fmt.Errorf("get the version of %s: %s %w (%s): check that it is built for this architecture",
-			p, shellquote.Join(argv...), err, hostshell.Clip(strings.Join(strings.Fields(out), " ")))
-	}
-	if err != nil {
-		return "", cmp.Or(executor.NoShell(command, r.ref, err.Error()),
-			fmt.Errorf("get the version of %s with %s: %w: container %s needs that program in the image",
-				p, shellquote.Join(argv...), err, r.name))
-	}
-	return executor.Printed(p, out)
+	r.argv = slices.Concat(without(opts.Config.Entrypoint, []string{""}), opts.Config.Cmd)
+	return x.askVersion(ctx, r)
 }
-
-// exitStatus is the error for a trial that has run and failed.
-type exitStatus int
-
-func (s exitStatus) Error() string { return fmt.Sprintf("exited with status %d", int(s)) }
 
 func (x *docker) output(ctx context.Context, r *remake, argv []string) (out string, err error) {
 	const maxLines = 1000 // more than etcd's usage text has
@@ -146,7 +123,7 @@ func (x *docker) output(ctx context.Context, r *remake, argv []string) (out stri
 		lines, err := x.logs(ctx, got.Container, maxLines)
 		out = strings.Join(lines, "\n")
 		if status := got.Container.State.ExitCode; status != 0 {
-			return exitStatus(status)
+			return fmt.Errorf("exited with status %d (%s)", status, hostshell.Clip(strings.Join(lines, " ")))
 		}
 		return err
 	})

@@ -83,20 +83,11 @@ func withEdits(c container.InspectResponse, edits setting.Edits) (container.Insp
 // checkCopy refuses a container of which a copy would lack something.
 func (x *docker) checkCopy(ctx context.Context, live client.ContainerInspectResult) error {
 	c := live.Container
-	if err := x.checkReplaceable(ctx, c); err != nil {
-		return err
-	}
-	if err := x.checkPodman(ctx, c); err != nil {
-		return err
-	}
-	if err := (&remake{name: x.spec.Container, raw: live.Raw}).unknown(); err != nil {
-		return err
-	}
-	changed, err := x.changed(ctx, c)
+	changed, err := x.checkRemake(ctx, c)
 	if err != nil {
 		return err
 	}
-	if err := safe(c, containerDir(c), changed); err != nil {
+	if err := (&remake{name: x.spec.Container, raw: live.Raw}).unknown(); err != nil {
 		return err
 	}
 	if file := ownFile(c, changed); file != "" {
@@ -138,13 +129,7 @@ func (x *docker) reconfigure(ctx context.Context, conf *container.Config) error 
 	if err != nil {
 		return err
 	}
-	have := setting.Environment(conf.Env)
-	for _, line := range img.Env { // the image would set a removed variable again
-		name, _, _ := strings.Cut(line, "=")
-		if _, ok := have[name]; !ok && isSetting(line) {
-			conf.Env = append(conf.Env, name+"=")
-		}
-	}
+	conf.Env = withoutDefaults(conf.Env, img) // the image would set a removed variable again
 	c.Config = conf
 	labels := map[string]string{}
 	maps.Copy(labels, showCompose(conf.Labels))

@@ -34,7 +34,7 @@ func Extract(ctx context.Context, of executor.Spec, ref, dir string) (file strin
 	}
 	x := e.(*docker)
 	defer func() { _ = x.Close() }()
-	img, err := x.image(ctx, executor.Program{Image: ref})
+	img, err := x.requireImage(ctx, ref)
 	if err != nil {
 		return "", err
 	}

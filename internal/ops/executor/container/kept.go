@@ -44,7 +44,7 @@ func (x *containers) reusable(ctx context.Context, p executor.Program) (containe
 	}
 	var images []imageDefaults
 	for _, id := range []string{k.Image, live.Container.Image} {
-		img, ok, err := x.on.defaults(ctx, id)
+		img, ok, err := x.defaults(ctx, id)
 		if err != nil {
 			return k, false, err
 		}
@@ -75,7 +75,7 @@ func (x *containers) keep(ctx context.Context, c container.InspectResponse) erro
 // present returns p under a name that the engine knows. A kept container still holds an image whose
 // name was removed.
 func (x *containers) present(ctx context.Context, p executor.Program) (executor.Program, error) {
-	if id, err := x.on.imageID(ctx, p.Image); id != "" || err != nil {
+	if id, err := x.imageID(ctx, p.Image); id != "" || err != nil {
 		return p, err
 	}
 	k, ok, err := x.keptOf(ctx, p)
@@ -94,7 +94,7 @@ func (x *containers) remake(ctx context.Context, p executor.Program) (string, *r
 	if p, err = x.present(ctx, p); err != nil {
 		return "", nil, err
 	}
-	return x.on.prepare(ctx, live, p)
+	return x.prepare(ctx, live, p)
 }
 
 var anonymousName = lazy.Regexp(`^[0-9a-f]{64}$`)
@@ -160,7 +160,7 @@ func (x *containers) Keep(ctx context.Context, _ executor.State, _ string) (exec
 
 // Unchanged compares the images' IDs.
 func (x *containers) Unchanged(ctx context.Context, p, kept executor.Program) (bool, error) {
-	id, err := x.on.imageID(ctx, p.Image)
+	id, err := x.imageID(ctx, p.Image)
 	return id == kept.Image, err
 }
 

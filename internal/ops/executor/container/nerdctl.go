@@ -16,7 +16,6 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/shellquote"
 )
 
 // nerdctl runs a member as a container of containerd, by the commands nerdctl and, for what
@@ -36,7 +35,7 @@ const (
 )
 
 func NewNerdctl(spec executor.Spec) (executor.Executor, error) {
-	spec.Namespace = cmp.Or(spec.Namespace, "default")
+	spec.Kind, spec.Namespace = string(executor.KindNerdctl), cmp.Or(spec.Namespace, "default")
 	x := &nerdctl{containers: containers{spec: spec, host: executor.NewHost(spec), next: spec.Container + "-theseus-was"}, versions: map[string]string{}}
 	x.on = x
 	return x, nil
@@ -184,19 +183,9 @@ func (x *nerdctl) image(ctx context.Context, ref string) (img image.InspectRespo
 	return img, nil
 }
 
-func (x *nerdctl) imageID(ctx context.Context, ref string) (string, error) {
-	img, err := x.image(ctx, ref)
-	return img.ID, err
-}
-
 func (x *nerdctl) tag(ctx context.Context, id, name string) error {
 	_, err := x.run(ctx, "tag", id, name)
 	return err
-}
-
-func (x *nerdctl) defaults(ctx context.Context, ref string) (imageDefaults, bool, error) {
-	img, err := x.image(ctx, ref)
-	return imageConfig(img), img.ID != "", err
 }
 
 // Stage also makes the container again, under another name, compares the two, and removes it.
@@ -221,85 +210,31 @@ func (x *nerdctl) Stage(ctx context.Context, p executor.Program) (string, error)
 	if err := x.create(ctx, r, x.trial(), nil); err != nil { // its ports are taken, by the member
 		return "", err
 	}
-	return version, x.clear(ctx, x.trial())
+	return version, x.clearTrial(ctx)
 }
 
-func (x *nerdctl) prepare(ctx context.Context, live client.ContainerInspectResult, p executor.Program) (string, *remake, error) {
-	if err := executor.OnlyImage(p, executor.KindNerdctl); err != nil {
-		return "", nil, err
+func (x *nerdctl) changed(ctx context.Context, c container.InspectResponse) ([]string, error) {
+	if containerDir(c) != "" { // the place of its data is known
+		return nil, nil
 	}
-	c := live.Container
-	if err := x.checkReplaceable(ctx, c); err != nil {
-		return "", nil, err
-	}
-	r := &remake{name: x.spec.Container, old: c, raw: live.Raw, ref: p.Image}
-	var err error
-	if r.to, err = x.image(ctx, p.Image); err != nil {
-		return "", nil, err
-	}
-	if r.to.ID == "" {
-		return "", nil, &executor.StartError{
-			Cause: executor.ProgramMissing,
-			Why:   "image " + p.Image + " is not in containerd's namespace " + x.spec.Namespace,
-			Next: "run " + shellquote.Join("nerdctl", "-n", x.spec.Namespace, "pull", p.Image) +
-				" or nerdctl load on that host",
-		}
-	}
-	if r.from, err = x.image(ctx, c.Image); err != nil {
-		return "", nil, err
-	}
-	if r.from.ID == "" {
-		return "", nil, fmt.Errorf("the image of %s, %s, no longer has a name, so its settings cannot be read: run nerdctl -n %s pull NAME@%s on that host",
-			x.spec.Container, c.Image, shellquote.Word(x.spec.Namespace), c.Image)
-	}
-	var changed []string
-	if containerDir(c) == "" { // else its place is known
-		out, err := x.run(ctx, "diff", c.ID)
-		if err != nil {
-			return "", nil, fmt.Errorf("list the files changed in container %s: %w: check that containerd is running", x.spec.Container, err)
-		}
-		changed = strings.Fields(out)
-	}
-	if err := safe(c, containerDir(c), changed); err != nil {
-		return "", nil, err
-	}
-	version, err := x.version(ctx, r)
+	out, err := x.run(ctx, "diff", c.ID)
 	if err != nil {
-		return "", nil, err
+		return nil, fmt.Errorf("list the files changed in container %s: %w: check that containerd is running", x.spec.Container, err)
 	}
-	if !shellLine(c) {
-		r.words = executor.Words(version)
-	}
-	return version, r, nil
+	return strings.Fields(out), nil
 }
 
-// version runs the program that r would run with --version, in a container without mounts or network.
-func (x *nerdctl) version(ctx context.Context, r *remake) (string, error) {
-	command := r.nerdctlCommand()
-	r.argv = command
-	if v := x.versions[r.to.ID]; v != "" {
-		return v, nil
+func (x *nerdctl) version(ctx context.Context, r *remake) (_ string, err error) {
+	if r.argv = r.nerdctlCommand(); x.versions[r.to.ID] == "" {
+		x.versions[r.to.ID], err = x.askVersion(ctx, r)
 	}
-	if len(command) == 0 {
-		return "", fmt.Errorf("neither image %s nor container %s specifies a command: build the image with an ENTRYPOINT", r.ref, r.name)
-	}
-	argv := executor.VersionCommand(command)
-	out, err := x.output(ctx, r, argv)
-	if err != nil {
-		return "", cmp.Or(executor.NoShell(command, r.ref, out),
-			fmt.Errorf("get the version of %s with %s: %w: container %s needs that program in the image, built for this architecture", r.ref, shellquote.Join(argv...), err, r.name))
-	}
-	version, err := executor.Printed(executor.Program{Image: r.ref}, out)
-	if err == nil {
-		x.versions[r.to.ID] = version
-	}
-	return version, err
+	return x.versions[r.to.ID], err
 }
 
 func (x *nerdctl) output(ctx context.Context, r *remake, argv []string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*executor.VersionTimeout)
 	defer cancel()
-	if err := x.clear(ctx, x.trial()); err != nil {
+	if err := x.clearTrial(ctx); err != nil {
 		return "", err
 	}
 	run := []string{"run", "--rm", "--pull", "never", "--network", "none", "--name", x.trial(), "--label", ofLabel + "=" + r.name, "--entrypoint", argv[0], r.ref}
@@ -307,15 +242,13 @@ func (x *nerdctl) output(ctx context.Context, r *remake, argv []string) (string,
 	if err != nil {
 		gone, cancel := context.WithTimeout(context.WithoutCancel(ctx), executor.VersionTimeout)
 		defer cancel()
-		_ = x.clear(gone, x.trial())
+		_ = x.clearTrial(gone)
 	}
 	return out, err
 }
 
-func (x *nerdctl) clearTrial(ctx context.Context) error { return x.clear(ctx, x.trial()) }
-
-// clear removes a container that a killed run has left.
-func (x *nerdctl) clear(ctx context.Context, name string) error {
+func (x *nerdctl) clearTrial(ctx context.Context) error {
+	name := x.trial()
 	left, ok, err := x.inspect(ctx, name)
 	if err != nil || !ok {
 		return err

@@ -76,19 +76,13 @@ func (x *containers) asItIs(ctx context.Context, c container.InspectResponse) (e
 	candidate := x.candidateOf(r)
 	candidate.Running = c.State.Running && !c.State.Restarting
 	// containerd can start a container whose image was removed, but no new one for a trial.
-	if _, ok, err := x.on.defaults(ctx, c.Image); !ok || err != nil {
+	if _, ok, err := x.defaults(ctx, c.Image); !ok || err != nil {
 		return candidate, err
 	}
 	if args := containerArgs(c); !shellLine(c) && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		return candidate, nil // a script of the image starts the member
 	}
-	candidate.Version = func(ctx context.Context) (string, error) {
-		out, err := x.on.output(ctx, r, executor.VersionCommand(r.argv))
-		if err != nil {
-			return "", fmt.Errorf("get the version of %s: %w", r.ref, err)
-		}
-		return executor.Printed(candidate.Program, out)
-	}
+	candidate.Version = func(ctx context.Context) (string, error) { return x.askVersion(ctx, r) }
 	return candidate, nil
 }
 

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,11 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"sigs.k8s.io/yaml"
-
 	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
-	"theseus/internal/textfile"
 )
 
 var _ executor.ControlPlane = (*staticPod)(nil)
@@ -20,6 +18,7 @@ var _ executor.ControlPlane = (*staticPod)(nil)
 // beside returns the executor of another manifest in the kubelet's directory. It shares x's connection.
 func (x *staticPod) beside(file string) *staticPod {
 	other := *x
+	other.component = true
 	other.manifest = path.Join(path.Dir(x.manifest), path.Base(file))
 	other.side = path.Join(path.Dir(x.side), path.Base(file))
 	return &other
@@ -43,7 +42,7 @@ func (x *staticPod) ControlPods(ctx context.Context) ([]executor.ControlPod, err
 		if listed || !slices.Contains(known, component) {
 			continue
 		}
-		f, o, err := other.lookAtComponent(ctx)
+		f, o, err := other.look(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -58,7 +57,7 @@ func (x *staticPod) ControlPods(ctx context.Context) ([]executor.ControlPod, err
 // CheckPod implements [executor.ControlPlane].
 func (x *staticPod) CheckPod(ctx context.Context, manifest string) error {
 	other := x.beside(manifest)
-	f, o, err := other.lookAtComponent(ctx)
+	f, o, err := other.look(ctx)
 	if err != nil {
 		return err
 	}
@@ -74,102 +73,40 @@ func (x *staticPod) CheckPod(ctx context.Context, manifest string) error {
 	if err := x.Writable(ctx, path.Dir(x.manifest), path.Dir(x.side)); err != nil || o.running() == nil {
 		return err
 	}
-	_, c, _ := other.decode(f) // without a readable policy, the default applies
-	_, err = x.pull(ctx, f.image, c.ImagePullPolicy)
+	_, err = x.pull(ctx, f.image, f.member.ImagePullPolicy)
 	return err
 }
 
 // StopPod implements [executor.ControlPlane].
 func (x *staticPod) StopPod(ctx context.Context, manifest string) error {
 	other := x.beside(manifest)
-	f, err := other.readComponent(ctx)
-	if err != nil {
-		return err
-	}
-	if f.in {
-		if err := x.checkKubelet(ctx); err != nil {
-			return err
-		}
-		if err := x.move(ctx, other.manifest, other.side); err != nil {
-			return err
-		}
-	}
 	other.patience = blockedPatience
-	return other.awaitStop(ctx, f)
+	return other.Stop(ctx)
 }
 
 // StartPod implements [executor.ControlPlane].
 func (x *staticPod) StartPod(ctx context.Context, manifest string) error {
 	other := x.beside(manifest)
-	f, before, err := other.lookAtComponent(ctx)
-	if err != nil {
-		return err
-	}
-	if !f.in {
-		x.removeExited(ctx, before)
-		if err := x.move(ctx, other.side, other.manifest); err != nil {
-			return err
-		}
-	}
-	if err := other.Finish(ctx); err != nil {
-		return err
-	}
-	return other.awaitProgram(ctx, f, before)
-}
-
-func (x *staticPod) lookAtComponent(ctx context.Context) (f manifestFile, o observed, err error) {
-	if f, err = x.readComponent(ctx); err == nil {
-		o, err = x.observe(ctx, f)
-	}
-	return f, o, err
-}
-
-// readComponent is [staticPod.read] for a pod that runs no member.
-func (x *staticPod) readComponent(ctx context.Context) (f manifestFile, err error) {
-	const script = `if [ -e "$1" ]; then echo "$1"; elif [ -e "$2" ]; then echo "$2"; fi`
-	out, err := x.Script(ctx, script, x.manifest, x.side)
-	if err != nil {
-		return f, fmt.Errorf("find %s: %w", x.manifest, err)
-	}
-	file := strings.TrimSuffix(out, "\n")
-	if file == "" {
-		return f, executor.ErrNoManifest
-	}
-	f.in = file == x.manifest
-	if f.text, err = x.ReadFile(ctx, file); err != nil {
-		return f, err
-	}
-	if f.podManifest, err = parseComponent(f.text); err != nil {
-		return f, fmt.Errorf("read %s%s: %w", file, x.Where(), err)
-	}
-	f.neighbors, err = x.neighbors(ctx)
-	return f, err
+	return cmp.Or(other.Start(ctx), other.Finish(ctx))
 }
 
 // parseComponent reads a pod and its main container: the one with the pod's name, or else the first.
 func parseComponent(text []byte) (*podManifest, error) {
-	var pod struct {
-		Metadata struct{ Name, Namespace string }
-		Spec     kubePodSpec
-	}
-	if err := yaml.Unmarshal(text, &pod); err != nil {
-		return nil, textfile.YAMLError(text, err)
+	pod, err := parsePod(text)
+	if err != nil {
+		return nil, err
 	}
 	containers := pod.Spec.Containers
 	if len(containers) == 0 {
 		return nil, errors.New("it has no container: correct it, or move it out of that directory")
 	}
 	named := slices.IndexFunc(containers, func(c kubeContainer) bool { return c.Name == pod.Metadata.Name })
-	c := containers[max(named, 0)]
-	return &podManifest{
-		pod: pod.Metadata.Name, namespace: pod.Metadata.Namespace,
-		container: c.Name, image: c.Image, command: c.Command, args: c.Args,
-	}, nil
+	return pod.manifest(containers[max(named, 0)]), nil
 }
 
 // etcdServers returns the URLs of an API server's storage. The flags may be inside a shell's command line.
 func etcdServers(m *podManifest) (urls []string) {
-	words := strings.Fields(strings.Join(slices.Concat(m.command, m.args), " "))
+	words := strings.Fields(strings.Join(slices.Concat(m.member.Command, m.member.Args), " "))
 	isSeparator := func(r rune) bool { return strings.ContainsRune(`,;"'`, r) }
 	for _, arg := range setting.Split(slices.DeleteFunc(words, func(word string) bool { return word == "--" })) {
 		if arg.Name != "etcd-servers" && arg.Name != "etcd-servers-overrides" {

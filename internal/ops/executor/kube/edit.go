@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"sigs.k8s.io/yaml"
-
 	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
 	"theseus/internal/shellquote"
@@ -60,30 +58,24 @@ func (x *staticPod) checkEdit(ctx context.Context, f manifestFile, e *executor.E
 // manifestForm is the manifest of a pod whose files read reads.
 func manifestForm(read func(file string) ([]byte, error)) executor.Form[[]byte] {
 	return executor.Form[[]byte]{Edit: withSettings, Read: func(text []byte) (setting.Member, error) {
-		_, c, err := memberIn(text)
+		m, err := parseManifest(text)
 		if err != nil {
 			return setting.Member{}, err
 		}
-		return executor.Settings(c.launch(kubeMeta{}, "", read))
+		return executor.Settings(m.member.launch(kubeMeta{}, "", read))
 	}}
-}
-
-// memberIn returns the member's container in a manifest, and the path to it.
-func memberIn(text []byte) (at yamledit.Path, c kubeContainer, err error) {
-	var pod kubePod
-	if err = yaml.Unmarshal(text, &pod); err == nil {
-		c, err = pod.Spec.member()
-	}
-	i := slices.IndexFunc(pod.Spec.Containers, func(other kubeContainer) bool { return other.Name == c.Name })
-	return yamledit.Path{"spec", "containers", strconv.Itoa(i)}, c, err
 }
 
 // withSettings returns the manifest with the edits of flags and variables, and every other byte as it was.
 func withSettings(text []byte, edits setting.Edits) ([]byte, error) {
-	at, c, err := memberIn(text)
+	m, err := parseManifest(text)
+	if err != nil {
+		return nil, err
+	}
+	at, c := yamledit.Path{"spec", "containers", strconv.Itoa(m.index())}, m.member
 	command := slices.Concat(c.Command, c.Args)
-	if err != nil || executor.ShellAt(command) >= 0 {
-		return nil, cmp.Or(err, fmt.Errorf("container %s starts the member through a shell", c.Name))
+	if executor.ShellAt(command) >= 0 {
+		return nil, fmt.Errorf("container %s starts the member through a shell", c.Name)
 	}
 	edits = slices.Clone(edits)
 	for i, e := range edits {

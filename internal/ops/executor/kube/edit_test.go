@@ -86,7 +86,7 @@ func TestManifestTakesAnyValue(t *testing.T) {
 		"command: [nice, -n, '1', etcd]\n    args: [--initial-cluster-token, 't']",
 		"env:\n    - name: ETCD_INITIAL_CLUSTER_TOKEN\n      value: t\n",
 	} {
-		text := "kind: Pod\nspec:\n  containers:\n  - name: etcd\n    " + container
+		text := podHead + "  - name: etcd\n    image: etcd\n    " + container
 		hosttest.CheckForm(t, manifestForm(nil), []byte(text), bytes.Clone, nil)
 	}
 }

@@ -45,6 +45,7 @@ func (m kubeMeta) owner() kubeOwner {
 }
 
 type kubePod struct {
+	Kind     string
 	Metadata kubeMeta
 	Spec     kubePodSpec
 	Status   struct {
@@ -61,6 +62,7 @@ type kubePodSpec struct {
 	Containers                    []kubeContainer
 	Volumes                       []struct {
 		Name                string
+		HostPath            struct{ Path string }
 		EmptyDir, Ephemeral *struct{}
 	}
 	ImagePullSecrets, SecurityContext any
@@ -72,16 +74,20 @@ type kubeContainer struct {
 	Command, Args                []string
 	Env                          []struct {
 		Name, Value string
-		ValueFrom   struct {
-			FieldRef                      struct{ FieldPath string }
-			ConfigMapKeyRef, SecretKeyRef *struct{}
-		}
+		ValueFrom   valueSource
 	}
 	EnvFrom                                                []struct{}
-	VolumeMounts                                           []struct{ Name, MountPath, SubPath, SubPathExpr string }
+	VolumeMounts                                           []volumeMount
 	SecurityContext                                        any
 	Lifecycle, StartupProbe, ReadinessProbe, LivenessProbe json.RawMessage
 }
+
+type valueSource struct {
+	FieldRef                                        struct{ FieldPath string }
+	ConfigMapKeyRef, SecretKeyRef, ResourceFieldRef *struct{}
+}
+
+type volumeMount struct{ Name, MountPath, SubPath, SubPathExpr string }
 
 type kubeContainerStatus struct {
 	Name, ContainerID string
@@ -206,17 +212,18 @@ func (c kubeContainer) flags(env map[string]string) []string {
 	return executor.MemberArgs(all[len(executor.ProgramWords(all)):])
 }
 
-// volumeOf returns the volume that a path is on, "" if it is on none.
-func (c kubeContainer) volumeOf(file string) (volume string) {
-	best := ""
+// mountOf returns the mount that a path is on, or the zero value.
+func (c kubeContainer) mountOf(file string) (best volumeMount) {
 	for _, m := range c.VolumeMounts {
-		at := strings.TrimSuffix(m.MountPath, "/")
-		if (file == at || strings.HasPrefix(file, at+"/")) && len(at) >= len(best) {
-			best, volume = at, m.Name
+		inside := file != "" && strings.HasPrefix(file+"/", strings.TrimSuffix(m.MountPath, "/")+"/")
+		if inside && len(m.MountPath) >= len(best.MountPath) {
+			best = m
 		}
 	}
-	return volume
+	return best
 }
+
+func (c kubeContainer) volumeOf(file string) string { return c.mountOf(file).Name }
 
 // losesData reports whether the member's data directory or WAL ends with its pod. A configuration
 // file leaves that unknown.

@@ -2,11 +2,11 @@ package kube
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -14,115 +14,75 @@ import (
 
 	shipped "theseus/internal/cli/image"
 	"theseus/internal/ops/executor"
-	"theseus/internal/textfile"
 )
 
 // podManifest is what is read of a static pod's manifest.
 type podManifest struct {
 	pod       string // metadata.name
 	namespace string
-	container string
+	spec      kubePodSpec
+	member    kubeContainer
 	image     string
-	setsUser  bool   // it has a runAsUser
-	user      *int64 // that runAsUser
-	workDir   string // empty if the image decides
-	command   []string
-	args      []string
 	env       map[string]string // without the variables that have a valueFrom
-	mounts    []podMount
-	at        *yaml.Node // the image's scalar
+	at        *yaml.Node        // the image's scalar
 }
-
-// podMount is a folder of the host in the container.
-type podMount struct{ host, container string }
 
 // errManifest is a manifest that is none.
 var errManifest = errors.New("it is not a manifest of a single pod that runs a member")
 
-// podDocument is the part of a manifest's YAML that is decoded.
-type podDocument struct {
-	Kind     string
-	Metadata struct{ Name, Namespace string }
-	Spec     struct {
-		Security   securityDocument `yaml:"securityContext"`
-		Containers []containerDocument
-		Volumes    []struct {
-			Name     string
-			HostPath struct{ Path string } `yaml:"hostPath"`
-		}
-	}
-}
-
-type containerDocument struct {
-	Security      securityDocument `yaml:"securityContext"`
-	Name, Image   string
-	WorkingDir    string `yaml:"workingDir"`
-	Command, Args []string
-	Env           []struct {
-		Name, Value string
-		ValueFrom   *struct{} `yaml:"valueFrom"`
-	}
-	VolumeMounts []struct {
-		Name      string
-		MountPath string `yaml:"mountPath"`
-		SubPath   string `yaml:"subPath"`
-	} `yaml:"volumeMounts"`
-}
-
-type securityDocument struct {
-	User *int64 `yaml:"runAsUser"`
-}
-
 // parseManifest reads a pod with a member: the container that is called etcd, or the
 // only one there is.
 func parseManifest(text []byte) (*podManifest, error) {
-	var pod podDocument
 	var tree yaml.Node
-	decoder := yaml.NewDecoder(bytes.NewReader(text))
-	if err := decoder.Decode(&tree); err != nil {
+	if err := yaml.Unmarshal(text, &tree); err != nil {
 		return nil, fmt.Errorf("%w: %w", errManifest, err)
 	}
-	if err := textfile.KnownFields(&tree, &pod); err != nil {
-		return nil, fmt.Errorf("%w: %w", errManifest, textfile.YAMLError(text, err))
+	pod, err := parsePod(text)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errManifest, err)
 	}
-	at := 0
-	if len(pod.Spec.Containers) != 1 {
-		names := make([]string, len(pod.Spec.Containers))
-		for i, c := range pod.Spec.Containers {
-			names[i] = c.Name
-		}
-		at = slices.Index(names, "etcd")
-	}
-	if pod.Kind != "Pod" || pod.Metadata.Name == "" || at < 0 || len(pod.Spec.Containers) == 0 {
+	c, err := pod.Spec.member()
+	if err != nil || pod.Kind != "Pod" || pod.Metadata.Name == "" {
 		return nil, errManifest
 	}
-	c := pod.Spec.Containers[at]
-	m := &podManifest{pod: pod.Metadata.Name, namespace: pod.Metadata.Namespace, container: c.Name, image: c.Image, workDir: c.WorkingDir, command: c.Command, args: c.Args, env: map[string]string{}}
-	m.setsUser = c.Security.User != nil || pod.Spec.Security.User != nil
-	m.user = cmp.Or(c.Security.User, pod.Spec.Security.User)
+	m := pod.manifest(c)
 	for _, e := range c.Env {
-		if e.ValueFrom != nil {
+		if m.env[e.Name] = filled(e.Value, m.env); e.ValueFrom != (valueSource{}) {
 			delete(m.env, e.Name)
-			continue
-		}
-		m.env[e.Name] = filled(e.Value, m.env)
-	}
-	hostPaths := map[string]string{}
-	for _, v := range pod.Spec.Volumes {
-		hostPaths[v.Name] = v.HostPath.Path
-	}
-	for _, v := range c.VolumeMounts {
-		if hostPath := hostPaths[v.Name]; hostPath != "" {
-			m.mounts = append(m.mounts, podMount{path.Join(hostPath, v.SubPath), v.MountPath})
 		}
 	}
-	if containers := child(child(tree.Content[0], "spec"), "containers"); containers != nil && containers.Kind == yaml.SequenceNode {
-		m.at = child(containers.Content[at], "image")
+	containers := child(child(tree.Content[0], "spec"), "containers")
+	if containers != nil && containers.Kind == yaml.SequenceNode && m.index() < len(containers.Content) {
+		m.at = child(containers.Content[m.index()], "image")
 	}
 	if m.at == nil || m.at.Kind != yaml.ScalarNode || m.at.Anchor != "" || m.image == "" {
 		return nil, fmt.Errorf("the image of container %s is not a plain YAML value: write the image name literally", c.Name)
 	}
 	return m, nil
+}
+
+// manifest returns the manifest of a pod whose main container is c.
+func (p *kubePod) manifest(c kubeContainer) *podManifest {
+	return &podManifest{
+		pod: p.Metadata.Name, namespace: p.Metadata.Namespace, spec: p.Spec, member: c, image: c.Image,
+		env: map[string]string{},
+	}
+}
+
+// index returns the position of the member's container.
+func (m *podManifest) index() int {
+	return slices.IndexFunc(m.spec.Containers, func(c kubeContainer) bool { return c.Name == m.member.Name })
+}
+
+// user returns the runAsUser of the container or else of the pod, or "".
+func (m *podManifest) user() string {
+	for _, security := range []any{m.member.SecurityContext, m.spec.SecurityContext} {
+		fields, _ := security.(map[string]any)
+		if id, ok := fields["runAsUser"].(float64); ok {
+			return strconv.Itoa(int(id))
+		}
+	}
+	return ""
 }
 
 // child returns the value of key in a mapping.
@@ -157,12 +117,12 @@ func withImage(text []byte, image string) ([]byte, error) {
 	}
 	from := offset(text, m.at.Line, m.at.Column)
 	if from < 0 || !bytes.HasPrefix(text[from:], []byte(written)) {
-		return nil, fmt.Errorf("the image of container %s is not a plain YAML value: write the image name literally, on one line", m.container)
+		return nil, fmt.Errorf("the image of container %s is not a plain YAML value: write the image name literally, on one line", m.member.Name)
 	}
 	quote := written[:(len(written)-len(m.at.Value))/2]
 	out := slices.Concat(text[:from], []byte(quote+image+quote), text[from+len(written):])
 	again, err := parseManifest(out)
-	if err != nil || again.image != image || again.pod != m.pod || !slices.Equal(again.command, m.command) || !slices.Equal(again.args, m.args) {
+	if err != nil || again.image != image || again.pod != m.pod || !slices.Equal(again.memberArgs(), m.memberArgs()) {
 		return nil, fmt.Errorf("image %q cannot be written into the manifest: edit the manifest manually", image)
 	}
 	return out, nil
@@ -191,7 +151,7 @@ func offset(text []byte, line, column int) int {
 
 // memberArgs returns the arguments behind the member's program, and none where a shell makes them.
 func (m *podManifest) memberArgs() []string {
-	return kubeContainer{Command: m.command, Args: m.args}.flags(m.env)
+	return m.member.flags(m.env)
 }
 
 // startsWithProgram reports whether args begin with the member's program. A flag's value may end in its name too.
@@ -202,7 +162,7 @@ func startsWithProgram(args []string) bool {
 // resolve returns the host path of the first path, for each working directory that the
 // container may have, that lies on a mount.
 func (m *podManifest) resolve(in func(workDir string) string) string {
-	for _, dir := range workDirs(m.workDir) {
+	for _, dir := range workDirs(m.member.WorkingDir) {
 		if p := m.hostPath(in(dir)); p != "" {
 			return p
 		}
@@ -219,19 +179,15 @@ func workDirs(set string) []string {
 	return []string{"/", shipped.WorkDir}
 }
 
-// hostPath returns where dir of the container is on the host, "" if it is in no mount.
+// hostPath returns where dir of the container is on the host, "" if it is on no hostPath volume.
 func (m *podManifest) hostPath(dir string) string {
-	best := podMount{}
-	for _, v := range m.mounts {
-		inside := dir == v.container || strings.HasPrefix(dir, strings.TrimSuffix(v.container, "/")+"/")
-		if inside && len(v.container) > len(best.container) {
-			best = v
+	mount := m.member.mountOf(dir)
+	for _, v := range m.spec.Volumes {
+		if v.Name == mount.Name && v.HostPath.Path != "" {
+			return path.Join(v.HostPath.Path, mount.SubPath, strings.TrimPrefix(dir, path.Clean(mount.MountPath)))
 		}
 	}
-	if best.host == "" {
-		return ""
-	}
-	return best.host + strings.TrimPrefix(dir, strings.TrimSuffix(best.container, "/"))
+	return ""
 }
 
 // ManifestRuns reports whether text is the manifest of a pod that starts a member with args.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path"
-	"strconv"
 
 	"theseus/internal/ops/executor"
 )
@@ -27,15 +26,7 @@ func (c kubeContainer) launch(pod kubeMeta, ip string, read func(file string) ([
 
 // Definition reads the manifest, in the kubelet's directory or where Stop has put it.
 func (x *staticPod) Definition(ctx context.Context) (executor.Definition, error) {
-	f, err := x.read(ctx)
-	if err != nil {
-		return executor.Definition{}, err
-	}
-	o, err := x.observe(ctx, f)
-	if err != nil {
-		return executor.Definition{}, err
-	}
-	_, c, err := x.decode(f)
+	f, o, err := x.look(ctx)
 	if err != nil {
 		return executor.Definition{}, err
 	}
@@ -54,14 +45,13 @@ func (x *staticPod) Definition(ctx context.Context) (executor.Definition, error)
 		return x.ReadFile(ctx, at)
 	}
 	// The kubelet adds the node's name to that of the pod.
-	l, err := c.launch(kubeMeta{Name: executor.Unknown, Namespace: f.namespace}, "", d.Reader(ctx))
+	l, err := f.member.launch(kubeMeta{Name: executor.Unknown, Namespace: f.namespace}, "", d.Reader(ctx))
 	if err != nil {
 		return d, fmt.Errorf("read %s: %w", x.manifest, err)
 	}
-	d.Args, d.Env, f.workDir = l.Args, l.Env, l.Dir
-	if f.user != nil {
-		d.Owner = strconv.FormatInt(*f.user, 10)
-	} else if image, err := x.findImage(ctx, f.image); err == nil {
+	d.Args, d.Env, f.member.WorkingDir = l.Args, l.Env, l.Dir
+	if d.Owner = f.user(); d.Owner == "" {
+		image, _ := x.findImage(ctx, f.image) // without it, the owner is not known
 		d.Owner = image.Status.UID.Value.String()
 	}
 	return d, nil

@@ -30,6 +30,7 @@ type staticPod struct {
 	crictl         []string
 	try            []string      // empty means ctr
 	patience       time.Duration // how long the kubelet may take to react
+	component      bool          // the pod is one of the control plane, and runs no member
 }
 
 func NewStaticPod(spec executor.Spec) (executor.Executor, error) {
@@ -66,18 +67,33 @@ func (x *staticPod) read(ctx context.Context) (manifestFile, error) {
 		f.in = false
 		text, err = x.Host.ReadFile(ctx, x.side)
 	}
+	if errors.Is(err, os.ErrNotExist) && x.component {
+		return f, executor.ErrNoManifest
+	}
 	if errors.Is(err, os.ErrNotExist) {
 		return f, fmt.Errorf("find the manifest: neither %s nor %s exists%s: correct host.manifest", x.manifest, x.side, x.Host.Where())
 	}
 	if err != nil {
 		return f, err
 	}
-	if f.podManifest, err = parseManifest(text); err != nil {
+	parse := parseManifest
+	if x.component {
+		parse = parseComponent
+	}
+	if f.podManifest, err = parse(text); err != nil {
 		return f, fmt.Errorf("read %s%s: %w", x.manifest, x.Host.Where(), err)
 	}
 	f.text = text
 	f.neighbors, err = x.neighbors(ctx)
 	return f, err
+}
+
+// look reads the manifest, and asks the runtime for its pod.
+func (x *staticPod) look(ctx context.Context) (f manifestFile, o observed, err error) {
+	if f, err = x.read(ctx); err == nil {
+		o, err = x.observe(ctx, f)
+	}
+	return f, o, err
 }
 
 // criContainer and criSandbox are what crictl says of a container and of a pod.
@@ -138,14 +154,14 @@ func (x *staticPod) observe(ctx context.Context, m manifestFile) (observed, erro
 	}
 	var o observed
 	var ps struct{ Containers []criContainer }
-	if err := x.ask(ctx, &ps, "ps", "-a", "--label", "io.kubernetes.container.name="+m.container, "-o", "json"); err != nil {
+	if err := x.ask(ctx, &ps, "ps", "-a", "--label", "io.kubernetes.container.name="+m.member.Name, "-o", "json"); err != nil {
 		return o, err
 	}
 	if err := x.ask(ctx, &pods, "pods", "-o", "json"); err != nil {
 		return o, err
 	}
 	for _, c := range ps.Containers {
-		if mine(c.Labels) && c.Labels["io.kubernetes.container.name"] == m.container {
+		if mine(c.Labels) && c.Labels["io.kubernetes.container.name"] == m.member.Name {
 			o.containers = append(o.containers, c)
 		}
 	}
@@ -189,11 +205,7 @@ func (x *staticPod) image(ctx context.Context, c *criContainer, name string) (im
 
 // Inspect reads the manifest and asks the runtime.
 func (x *staticPod) Inspect(ctx context.Context) (executor.State, error) {
-	f, err := x.read(ctx)
-	if err != nil {
-		return executor.State{}, err
-	}
-	o, err := x.observe(ctx, f)
+	f, o, err := x.look(ctx)
 	if err != nil {
 		return executor.State{}, err
 	}
@@ -226,11 +238,7 @@ func (x *staticPod) Inspect(ctx context.Context) (executor.State, error) {
 
 // Runs compares the images' ids, or their names if the runtime does not have p.
 func (x *staticPod) Runs(ctx context.Context, p executor.Program) bool {
-	f, err := x.read(ctx)
-	if err != nil {
-		return true
-	}
-	o, err := x.observe(ctx, f)
+	f, o, err := x.look(ctx)
 	if err != nil || o.running() == nil {
 		return true
 	}
@@ -262,7 +270,7 @@ func (x *staticPod) Stop(ctx context.Context) error {
 		return err
 	}
 	if f.in {
-		if err := x.stoppable(f); err != nil {
+		if err := x.stoppable(f); err != nil && !x.component {
 			return err
 		}
 		if err := x.checkKubelet(ctx); err != nil { // it would stop the member whenever it came back
@@ -305,11 +313,7 @@ func (x *staticPod) Swap(ctx context.Context, p executor.Program) error {
 // Start moves the manifest in, and waits until the kubelet runs a container of it: one
 // that is there already with another image is of a manifest that was there before.
 func (x *staticPod) Start(ctx context.Context) error {
-	f, err := x.read(ctx)
-	if err != nil {
-		return err
-	}
-	before, err := x.observe(ctx, f)
+	f, before, err := x.look(ctx)
 	if err != nil {
 		return err
 	}
@@ -336,12 +340,8 @@ func (x *staticPod) logs(ctx context.Context, id string, lines int) ([]string, e
 
 // Logs asks the runtime for the newest container's output.
 func (x *staticPod) Logs(ctx context.Context, lines int) ([]string, error) {
-	f, err := x.read(ctx)
-	if err != nil || lines <= 0 {
-		return nil, err
-	}
-	o, err := x.observe(ctx, f)
-	if err != nil || len(o.containers) == 0 {
+	_, o, err := x.look(ctx)
+	if err != nil || lines <= 0 || len(o.containers) == 0 {
 		return nil, err
 	}
 	return x.logs(ctx, o.containers[0].ID, lines)

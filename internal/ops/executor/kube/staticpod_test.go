@@ -140,7 +140,7 @@ func (k *kubelet) start() {
 	}
 	defer func() { _ = log.Close() }()
 	cmd := exec.Command(program, m.memberArgs()...)
-	cmd.Args[0] = m.command[0]
+	cmd.Args[0] = m.member.Command[0]
 	cmd.Stdout, cmd.Stderr = log, log
 	if cmd.Start() != nil {
 		return
@@ -158,7 +158,7 @@ func (k *kubelet) start() {
 func imageFile(image string) string { return strings.NewReplacer("/", "_", ":", "_").Replace(image) }
 
 func labels(m *podManifest) map[string]string {
-	return map[string]string{"io.kubernetes.pod.name": m.pod + "-node1", "io.kubernetes.pod.namespace": m.namespace, "io.kubernetes.container.name": m.container}
+	return map[string]string{"io.kubernetes.pod.name": m.pod + "-node1", "io.kubernetes.pod.namespace": m.namespace, "io.kubernetes.container.name": m.member.Name}
 }
 
 // end ends the container by SIGTERM and never otherwise.

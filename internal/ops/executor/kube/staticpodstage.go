@@ -15,7 +15,6 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/shellquote"
 	"theseus/internal/textfile"
 )
 
@@ -71,15 +70,15 @@ func (x *staticPod) Stage(ctx context.Context, p executor.Program) (string, erro
 			return "", err
 		}
 	}
-	spec, c, err := x.movable(ctx, f, p)
-	if err != nil {
+	c := f.member
+	if err := x.movable(ctx, f, p); err != nil {
 		return "", err
 	}
 	image, err := x.pull(ctx, p.Image, c.ImagePullPolicy)
 	if err != nil {
 		return "", err
 	}
-	if old, _ := x.findImage(ctx, f.image); old.Status.ID != "" && !f.setsUser && old.user() != image.user() {
+	if old, _ := x.findImage(ctx, f.image); old.Status.ID != "" && f.user() == "" && old.user() != image.user() {
 		return "", fmt.Errorf("%s runs as user %s and %s as user %s, so one could not use the other's data files: set securityContext.runAsUser in the manifest to the owner of the data directory",
 			f.image, old.user(), p, image.user())
 	}
@@ -87,13 +86,9 @@ func (x *staticPod) Stage(ctx context.Context, p executor.Program) (string, erro
 	if err != nil {
 		return "", err
 	}
-	argv := executor.VersionCommand(command)
-	out, err := x.tryImage(ctx, p.Image, image, argv)
+	version, err := x.imageVersion(ctx, p, image, command)
 	if err != nil {
-		if refusal := executor.NoShell(command, p.Image, out); refusal != nil {
-			return "", refusal
-		}
-		return "", fmt.Errorf("get the version of %s with %s: %w: check that the image contains that program, and that ctr or host.tryImage works on that host", p, shellquote.Join(argv...), err)
+		return "", err
 	}
 	st := executor.State{Args: f.memberArgs(), Env: f.env}
 	x.Host.Configured(ctx, &st, f.hostPath)
@@ -102,10 +97,19 @@ func (x *staticPod) Stage(ctx context.Context, p executor.Program) (string, erro
 			return "", cmp.Or(context.Cause(ctx), n.Refusal(p.Image))
 		}
 	}
-	if executor.ShellAt(command) < 0 && c.losesData(spec) {
+	if executor.ShellAt(command) < 0 && c.losesData(f.spec) {
 		return "", errDataInPod
 	}
-	return executor.Printed(p, out)
+	return version, nil
+}
+
+// imageVersion returns the version of the program that command starts in p's image.
+func (x *staticPod) imageVersion(
+	ctx context.Context, p executor.Program, image criImage, command []string,
+) (string, error) {
+	return executor.ImageVersion(p, command, func(argv []string) (string, error) {
+		return x.tryImage(ctx, p.Image, image, argv)
+	}, "check that the image contains that program, and that ctr or host.tryImage works on that host")
 }
 
 var errDataInPod = errors.New("the member's data directory or WAL is not on a hostPath volume, so stopping the pod would delete it: back the cluster up, and re-create the member with such a volume")
@@ -126,37 +130,31 @@ func (x *staticPod) checkNotRewritten(f manifestFile) error {
 
 // stoppable refuses a pod whose data would end with it. A restart has no Stage to find that out.
 func (x *staticPod) stoppable(f manifestFile) error {
-	spec, c, err := x.decode(f)
-	if err == nil && executor.ShellAt(slices.Concat(c.Command, c.Args)) < 0 && c.losesData(spec) {
+	if c := f.member; executor.ShellAt(slices.Concat(c.Command, c.Args)) < 0 && c.losesData(f.spec) {
 		return errDataInPod
 	}
-	return err
+	return nil
 }
 
-// movable refuses a manifest that cannot be edited or moved, and returns its pod and container.
-func (x *staticPod) movable(ctx context.Context, f manifestFile, p executor.Program) (spec kubePodSpec, c kubeContainer, err error) {
+// movable refuses a manifest that cannot be edited or moved.
+func (x *staticPod) movable(ctx context.Context, f manifestFile, p executor.Program) error {
 	if _, err := withImage(f.text, p.Image); err != nil {
-		return spec, c, err
+		return err
 	}
 	for _, n := range f.neighbors {
 		if n.pod == f.pod && n.namespace == f.namespace {
-			return spec, c, fmt.Errorf("%s defines pod %s too, and the kubelet would run it in place of %s: move it out of that directory", n.file, f.pod, path.Base(x.manifest))
+			return fmt.Errorf("%s defines pod %s too, and the kubelet would run it in place of %s: move it out of that directory", n.file, f.pod, path.Base(x.manifest))
 		}
 	}
-	if err := x.Host.Writable(ctx, path.Dir(x.manifest), path.Dir(x.side)); err != nil {
-		return spec, c, err
-	}
-	return x.decode(f)
+	return x.Writable(ctx, path.Dir(x.manifest), path.Dir(x.side))
 }
 
-// decode returns the manifest's pod and the member's container.
-func (x *staticPod) decode(f manifestFile) (spec kubePodSpec, c kubeContainer, err error) {
-	var pod kubePod
-	if err := yaml.Unmarshal(f.text, &pod); err != nil {
-		return spec, c, fmt.Errorf("read %s: %w: %w", x.manifest, errManifest, textfile.YAMLError(f.text, err))
+// parsePod decodes a manifest as the kubelet does.
+func parsePod(text []byte) (pod kubePod, err error) {
+	if err := yaml.Unmarshal(text, &pod); err != nil {
+		return pod, textfile.YAMLError(text, err)
 	}
-	c, err = pod.Spec.member()
-	return pod.Spec, c, err
+	return pod, nil
 }
 
 // pull makes sure that the runtime has the image, and that it can be pulled if the kubelet will

@@ -36,7 +36,7 @@ func (x *staticPod) DefinedVersion(ctx context.Context) (string, error) {
 
 // Candidate implements [executor.Trier].
 func (x *staticPod) Candidate(ctx context.Context, p executor.Program) (c executor.Candidate, err error) {
-	f, err := x.read(ctx)
+	f, o, err := x.look(ctx) // so that a runtime that is down is not taken for one without the image
 	if err != nil {
 		return c, err
 	}
@@ -44,22 +44,16 @@ func (x *staticPod) Candidate(ctx context.Context, p executor.Program) (c execut
 	if err := executor.OnlyImage(p, executor.KindStaticPod); err != nil {
 		return c, err
 	}
-	o, err := x.observe(ctx, f) // so that a runtime that is down is not taken for one without the image
-	if err != nil {
-		return c, err
-	}
-	_, member, err := x.decode(f)
 	if p.Image != f.image {
-		_, member, err = x.movable(ctx, f, p)
+		if err := x.movable(ctx, f, p); err != nil {
+			return c, err
+		}
 	}
+	image, err := x.pull(ctx, p.Image, f.member.ImagePullPolicy)
 	if err != nil {
 		return c, err
 	}
-	image, err := x.pull(ctx, p.Image, member.ImagePullPolicy)
-	if err != nil {
-		return c, err
-	}
-	command, err := podCommand(member, image, p)
+	command, err := podCommand(f.member, image, p)
 	if err != nil {
 		return c, err
 	}
@@ -67,14 +61,7 @@ func (x *staticPod) Candidate(ctx context.Context, p executor.Program) (c execut
 	c.Try = func(ctx context.Context, args []string) (string, error) {
 		return x.tryImage(ctx, p.Image, image, executor.TrialCommand(command, args...))
 	}
-	c.Version = func(ctx context.Context) (string, error) {
-		out, err := c.Try(ctx, []string{"--version"})
-		if err != nil {
-			return "", cmp.Or(executor.NoShell(command, p.Image, out),
-				fmt.Errorf("get the version of %s: %w: check that ctr or host.tryImage works on that host", p, err))
-		}
-		return executor.Printed(p, out)
-	}
+	c.Version = func(ctx context.Context) (string, error) { return x.imageVersion(ctx, p, image, command) }
 	return c, nil
 }
 
@@ -106,8 +93,7 @@ func (x *staticPod) awaitProgram(ctx context.Context, f manifestFile, before obs
 		return err
 	}
 	if before.running() == nil {
-		_, member, _ := x.decode(f) // without a readable policy, the default applies
-		if _, err := x.pull(ctx, f.image, member.ImagePullPolicy); err != nil {
+		if _, err := x.pull(ctx, f.image, f.member.ImagePullPolicy); err != nil {
 			return fmt.Errorf("start pod %s: %w", f.pod, err)
 		}
 	}

@@ -35,7 +35,7 @@ func pollRuntime(ctx context.Context, done func() (bool, error)) error {
 // would end the member whenever it starts again, with nobody watching.
 func (x *staticPod) awaitStop(ctx context.Context, f manifestFile) error {
 	limit := x.patience + defaultGrace
-	if spec, _, err := x.decode(f); err == nil && spec.TerminationGracePeriodSeconds != nil {
+	if spec := f.spec; spec.TerminationGracePeriodSeconds != nil {
 		limit = x.patience + time.Duration(*spec.TerminationGracePeriodSeconds)*time.Second
 	}
 	asked, putBack := time.Now(), f.in

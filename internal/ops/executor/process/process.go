@@ -101,7 +101,7 @@ func (x *process) Inspect(ctx context.Context) (executor.State, error) {
 	if st.DataDir = executor.DataDir(st.Args, l.Env, l.Dir); st.DataDir != "" {
 		st.Free, _, _ = executor.Free(st.DataDir)
 	}
-	executor.NewHost(executor.Spec{}).Configured(ctx, &st, executor.From(l.Dir))
+	local().Configured(ctx, &st, executor.From(l.Dir))
 	return st, nil
 }
 
@@ -110,7 +110,7 @@ func (x *process) Stage(ctx context.Context, p executor.Program) (string, error)
 	if err := executor.OnlyBinary(p, executor.KindProcess); err != nil {
 		return "", err
 	}
-	version, err := executor.NewHost(executor.Spec{}).TellVersion(ctx, p)
+	version, err := local().TellVersion(ctx, p)
 	if err != nil {
 		return "", err
 	}
@@ -124,7 +124,7 @@ func (x *process) CheckSwap(ctx context.Context, _ string, _ []string) error {
 	if err := x.unedited(); err != nil {
 		return err
 	}
-	here := executor.NewHost(executor.Spec{})
+	here := local()
 	n, err := x.note()
 	if err != nil {
 		return err
@@ -146,7 +146,7 @@ func (x *process) CheckSwap(ctx context.Context, _ string, _ []string) error {
 // Runs compares the files.
 func (x *process) Runs(ctx context.Context, p executor.Program) bool {
 	now, err := x.find()
-	return err != nil || now.pid == 0 || executor.NewHost(executor.Spec{}).ProcessRuns(ctx, strconv.Itoa(now.pid), p.Binary)
+	return err != nil || now.pid == 0 || local().ProcessRuns(ctx, strconv.Itoa(now.pid), p.Binary)
 }
 
 // Stop sends SIGTERM once a call and waits until the process has ended.
@@ -198,7 +198,7 @@ func (x *process) Swap(ctx context.Context, p executor.Program) error {
 		n.definition = back
 		return x.writeNote(n)
 	}
-	version, err := executor.NewHost(executor.Spec{}).TellVersion(ctx, p)
+	version, err := local().TellVersion(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -298,5 +298,5 @@ func (x *process) Certificates(ctx context.Context, file string) ([]byte, error)
 	if !filepath.IsAbs(file) {
 		file = filepath.Join(x.spec.Dir, file)
 	}
-	return executor.NewHost(executor.Spec{}).ReadCertificates(ctx, file)
+	return local().ReadCertificates(ctx, file)
 }

@@ -44,7 +44,7 @@ func (x *systemd) PlanEdit(ctx context.Context, changes []setting.Change) (*exec
 
 // readTexts reads all files that define the unit.
 func (x *systemd) readTexts(ctx context.Context) (*unitTexts, error) {
-	u, d, err := x.readReloaded(ctx)
+	u, d, err := x.load(ctx, x.showReloaded)
 	if err != nil {
 		return nil, err
 	}

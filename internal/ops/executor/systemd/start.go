@@ -22,7 +22,7 @@ func (x *systemd) DefinedVersion(ctx context.Context) (string, error) {
 
 // Candidate implements [executor.Trier].
 func (x *systemd) Candidate(ctx context.Context, p executor.Program) (c executor.Candidate, err error) {
-	u, d, err := x.readReloaded(ctx)
+	u, d, err := x.load(ctx, x.showReloaded)
 	if err != nil {
 		return c, err
 	}

@@ -160,13 +160,19 @@ func (x *systemd) read(ctx context.Context, u loaded) (defined, error) {
 	return d, err
 }
 
-// Inspect asks systemd, and /proc for what really runs.
-func (x *systemd) Inspect(ctx context.Context) (executor.State, error) {
-	u, err := x.show(ctx)
+// load returns the unit as show has it, and its files.
+func (x *systemd) load(ctx context.Context, show func(context.Context) (loaded, error)) (loaded, defined, error) {
+	u, err := show(ctx)
 	if err != nil {
-		return executor.State{}, err
+		return nil, defined{}, err
 	}
 	d, err := x.read(ctx, u)
+	return u, d, err
+}
+
+// Inspect asks systemd, and /proc for what really runs.
+func (x *systemd) Inspect(ctx context.Context) (executor.State, error) {
+	u, d, err := x.load(ctx, x.show)
 	if err != nil {
 		return executor.State{}, err
 	}
@@ -320,11 +326,7 @@ func (x *systemd) Swap(ctx context.Context, p executor.Program) error {
 	if err := executor.OnlyBinary(p, executor.KindSystemd); err != nil {
 		return err
 	}
-	u, err := x.show(ctx)
-	if err != nil {
-		return err
-	}
-	d, err := x.read(ctx, u)
+	u, d, err := x.load(ctx, x.show)
 	if err != nil {
 		return err
 	}
@@ -466,7 +468,7 @@ func (x *systemd) Finish(ctx context.Context) error {
 	return x.RemoveFile(ctx, x.file(keptName))
 }
 
-// Certificates reads a file of the unit's host.
+// Certificates reads a file of the member's host.
 func (x *systemd) Certificates(ctx context.Context, file string) ([]byte, error) {
 	return x.ReadCertificates(ctx, file)
 }

@@ -15,7 +15,7 @@ import (
 
 // Definition reads the unit as systemd will have it after a daemon-reload, which Start does.
 func (x *systemd) Definition(ctx context.Context) (executor.Definition, error) {
-	u, d, err := x.readReloaded(ctx)
+	u, d, err := x.load(ctx, x.showReloaded)
 	if err != nil {
 		return executor.Definition{}, err
 	}
@@ -69,14 +69,6 @@ func (x *systemd) resolved(ctx context.Context, text string) string {
 	return strings.NewReplacer("%%", "%%", "%H", name, "%l", short, "%S", "/var/lib", "%E", "/etc", "%t", "/run",
 		"%m", executor.Unknown, "%h", executor.Unknown, "%u", executor.Unknown, "%I", executor.Unknown,
 		"%d", executor.Unknown).Replace(text)
-}
-
-// readReloaded returns the unit and its files as systemd will have them after a daemon-reload.
-func (x *systemd) readReloaded(ctx context.Context) (u loaded, d defined, err error) {
-	if u, err = x.showReloaded(ctx); err == nil {
-		d, err = x.read(ctx, u)
-	}
-	return u, d, err
 }
 
 // showReloaded is show, with the settings taken from the unit's files if these have changed.

@@ -1,0 +1,89 @@
+package container
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/image"
+	"github.com/moby/moby/client"
+
+	"theseus/internal/ops/executor"
+	"theseus/internal/shellquote"
+)
+
+// prepare returns the version of p's image, and how to make the member's container again from it.
+func (x *containers) prepare(
+	ctx context.Context, live client.ContainerInspectResult, p executor.Program,
+) (version string, r *remake, err error) {
+	if err := executor.OnlyImage(p, executor.Kind(x.spec.Kind)); err != nil {
+		return "", nil, err
+	}
+	c := live.Container
+	r = &remake{name: x.spec.Container, old: c, raw: live.Raw, ref: p.Image}
+	if r.to, err = x.requireImage(ctx, p.Image); err != nil {
+		return "", nil, err
+	}
+	if _, err := x.checkRemake(ctx, c); err != nil {
+		return "", nil, err
+	}
+	if r.from, err = x.on.image(ctx, c.Image); err != nil || r.from.ID == "" {
+		return "", nil, cmp.Or(err, fmt.Errorf("the image of %s, %s, no longer has a name, so its settings cannot "+
+			"be read: %s", r.name, c.Image, x.pullAdvice("NAME@"+c.Image)))
+	}
+	if version, err = x.on.version(ctx, r); !shellLine(c) {
+		r.words = executor.Words(version)
+	}
+	return version, r, err
+}
+
+// requireImage returns an image that the engine must have.
+func (x *containers) requireImage(ctx context.Context, ref string) (image.InspectResponse, error) {
+	img, err := x.on.image(ctx, ref)
+	if err == nil && img.ID == "" {
+		why := "image " + ref + " is not in the engine"
+		err = &executor.StartError{Cause: executor.ProgramMissing, Why: why, Next: x.pullAdvice(ref)}
+	}
+	return img, err
+}
+
+func (x *containers) pullAdvice(ref string) string {
+	tool := x.spec.Kind
+	if x.spec.Namespace != "" {
+		tool += " -n " + shellquote.Word(x.spec.Namespace)
+	}
+	return fmt.Sprintf("run %s pull %s or %s load on that host", tool, shellquote.Word(ref), x.spec.Kind)
+}
+
+// checkRemake refuses a container that cannot be made again, and returns the paths in its writable layer.
+func (x *containers) checkRemake(ctx context.Context, c container.InspectResponse) ([]string, error) {
+	if err := x.checkReplaceable(ctx, c); err != nil {
+		return nil, err
+	}
+	changed, err := x.on.changed(ctx, c)
+	return changed, cmp.Or(err, safe(c, containerDir(c), changed))
+}
+
+// askVersion runs the program of r.argv with --version.
+func (x *containers) askVersion(ctx context.Context, r *remake) (string, error) {
+	if len(r.argv) == 0 {
+		return "", fmt.Errorf("neither image %s nor container %s specifies a command: "+
+			"build the image with an ENTRYPOINT", r.ref, r.name)
+	}
+	run := func(argv []string) (string, error) { return x.on.output(ctx, r, argv) }
+	advice := "container " + r.name + " needs that program in the image, built for this architecture"
+	return executor.ImageVersion(executor.Program{Image: r.ref}, r.argv, run, advice)
+}
+
+// imageID returns what a container of the image ref has as its Image, and "" if there is no such image.
+func (x *containers) imageID(ctx context.Context, ref string) (string, error) {
+	img, err := x.on.image(ctx, ref)
+	return img.ID, err
+}
+
+// defaults returns what an image gives to its containers, and false if there is no such image.
+func (x *containers) defaults(ctx context.Context, ref string) (imageDefaults, bool, error) {
+	img, err := x.on.image(ctx, ref)
+	return imageConfig(img), img.ID != "", err
+}
