@@ -49,8 +49,6 @@ func launcherOf(program string) (l launcher, ok bool) {
 		l = launcher{options{ignored: "-T -P -D"}, []effect{ignored}}
 	case "timeout":
 		l = launcher{options{ignored: "-k -s --kill-after --signal"}, []effect{ignored}}
-	case "flock":
-		l = launcher{options{ignored: "-w -E --wait --timeout"}, []effect{ignored}}
 	case "exec":
 		l.options = options{setsName: "-a", clearsEnv: "-c"}
 	case "env":
@@ -93,7 +91,10 @@ func skipLaunchers(argv []string, see func(effect, string)) []string {
 		if !ok {
 			break
 		}
-		isEnv := path.Base(argv[0]) == "env"
+		name := path.Base(argv[0])
+		if name == "sudo" && !slices.Contains(argv, "-E") && !slices.Contains(argv, "--preserve-env") {
+			see(clearsEnv, "")
+		}
 		argv = l.options.skip(argv[1:], see)
 		for _, e := range l.operands[:min(len(l.operands), len(argv))] {
 			see(e, argv[0])
@@ -102,7 +103,7 @@ func skipLaunchers(argv []string, see func(effect, string)) []string {
 		for ; len(argv) > 0 && assignment().MatchString(argv[0]); argv = argv[1:] {
 			see(setsVariable, argv[0])
 		}
-		if isEnv && len(argv) > 0 && argv[0] == Unknown { // as in env $(cat FILE) etcd
+		if name == "env" && len(argv) > 0 && argv[0] == Unknown { // as in env $(cat FILE) etcd
 			see(hidesSettings, "")
 		}
 	}

@@ -130,14 +130,11 @@ func (x *process) CheckSwap(ctx context.Context, _ string, _ []string) error {
 		return err
 	}
 	launcher := executor.IsWrapper(n.Program)
-	if l, err := x.next(ctx, n); err == nil && !slices.Equal(l.Args, executor.MemberArgs(x.spec.Command[1:])) {
-		launcher = true
-	}
 	if p, err := x.find(); err == nil && p.pid != 0 && here.Interpreter(ctx, n.Program) != "" { // a script that has executed the member with flags of its own
 		running, err := here.Process(ctx, strconv.Itoa(p.pid))
 		launcher = err == nil && !executor.IsShell(running.Exe) && executor.LooksLikeMember(running.Args) && !slices.Equal(running.MemberArgs(), executor.MemberArgs(x.spec.Command[1:]))
 	}
-	if launcher {
+	if launcher || x.wraps(ctx, n) {
 		return fmt.Errorf("host.command starts the member through %s, which a swap would replace: list the etcd binary and its flags there", n.Program)
 	}
 	return nil

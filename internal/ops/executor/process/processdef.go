@@ -3,6 +3,7 @@ package process
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,6 +24,10 @@ func (x *process) Definition(ctx context.Context) (executor.Definition, error) {
 		return executor.Definition{}, err
 	}
 	l, err := x.next(ctx, n)
+	if l.Forked && len(x.spec.Command) == 1 {
+		err = executor.Opaque(fmt.Errorf("a stop would end %s, and not the member: start the program with exec",
+			n.Program))
+	}
 	if err != nil {
 		return executor.Definition{}, fmt.Errorf("read host.command: %w", err)
 	}
@@ -49,7 +54,20 @@ func (x *process) launched() executor.Launch {
 
 // next returns how Start would start the member.
 func (x *process) next(ctx context.Context, n note) (executor.Launch, error) {
-	return executor.ReadCommand(x.argv(n), x.base(), local().ScriptFiles(ctx))
+	files := local().ScriptFiles(ctx)
+	if len(n.Kept) > 0 { // what a program that was swapped in adds is gone after the swap back
+		files.Find = nil
+	}
+	return executor.ReadCommand(x.argv(n), x.base(), files)
+}
+
+// wraps reports whether the program starts another one with settings of its own.
+func (x *process) wraps(ctx context.Context, n note) bool {
+	l, err := x.next(ctx, n)
+	args := executor.MemberArgs(x.spec.Command[1:])
+	given, _ := x.base().Through(x.launcher, local().ScriptFiles(ctx))
+	sameVariables := maps.Equal(setting.Read(nil, l.Env).Values(), setting.Read(nil, given.Env).Values())
+	return err == nil && l.Call.Program != n.Program && (!sameVariables || !slices.Equal(l.Args, args))
 }
 
 // edited reports whether p is the member although its arguments differ from host.command, because

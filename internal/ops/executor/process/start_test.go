@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -117,4 +118,13 @@ func TestProgramBehindALauncher(t *testing.T) {
 	must(t, os.WriteFile(wrapper, []byte("#!/bin/sh\nexec "+dir+"/gone/etcd --name=a\n"), 0o755))
 	spec.Command = []string{wrapper}
 	hosttest.Refused(t, executor.CheckStart(ctx, open(t, spec), executor.Program{}), executor.ProgramMissing, "gone")
+
+	must(t, os.WriteFile(wrapper, []byte("#!/bin/sh\nETCD_NAME=a "+other+"\n"), 0o755))
+	spec.PIDFile += "2"
+	if _, err := newProcess(spec).Definition(ctx); !errors.Is(err, executor.ErrOpaque) {
+		t.Errorf("a wrapper without exec: %v", err)
+	}
+	if _, err := open(t, spec).Stage(ctx, st.Program); !strings.Contains(hosttest.ErrorText(err), "would replace") {
+		t.Errorf("a swap that loses the wrapper's variable: %v", err)
+	}
 }
