@@ -372,7 +372,7 @@ func TestProcessStage(t *testing.T) {
 	must(t, os.WriteFile(script, []byte("#!/bin/sh\nexec "+program+" --name=m\n"), 0o700))
 	for want, spec := range map[string]executor.Spec{
 		"through " + script:  {Command: []string{script}},
-		"which a swap would": {Command: []string{"/usr/bin/env", program}},
+		"which a swap would": {Command: []string{"/bin/sh", script}},
 		"is not a directory": {Command: []string{program}, Dir: filepath.Join(dir, "gone")},
 	} {
 		spec.Kind, spec.PIDFile = "process", filepath.Join(t.TempDir(), "pid")

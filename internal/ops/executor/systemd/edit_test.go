@@ -54,7 +54,7 @@ func TestSystemdTakesAnyValue(t *testing.T) {
 	const files = `for f in /etc/kv.env $(find /etc/systemd/system/kv* -type f); do stat -c '%u %a' $f; cksum $f; done`
 	changes := []setting.Change{
 		{Flag: "initial-cluster-token", Value: hosttest.AwkwardValue},
-		{Flag: "discovery-srv-name", Value: hosttest.AwkwardValue},
+		{Flag: "peer-cert-allowed-cn", Value: hosttest.AwkwardValue},
 	}
 	for i, unit := range savedUnits() {
 		if i%5 != 1 && os.Getenv("THESEUS_FULL") != "1" {
