@@ -53,7 +53,7 @@ type finder struct {
 func Find(ctx context.Context, login Spec) ([]Found, error) {
 	f := finder{Host: executor.NewHost(executor.Spec(login)), login: Spec{SSH: login.SSH, SSHKey: login.SSHKey}}
 	defer func() { _ = f.Close() }()
-	out, err := f.Script(ctx, `id -u && cat /proc/sys/kernel/random/boot_id`)
+	out, err := f.Script(ctx, `need head readlink sed tr; id -u && cat /proc/sys/kernel/random/boot_id`)
 	if err != nil {
 		return nil, fmt.Errorf("find members: %w", err)
 	}

@@ -13,7 +13,9 @@ import (
 
 // Writable makes sure that files can be created in each directory, or that it can be created.
 func (s *Host) Writable(ctx context.Context, dirs ...string) error {
-	out, err := s.Script(ctx, `for d; do while [ ! -e "$d" ]; do d=$(dirname -- "$d"); done; [ -w "$d" ] || { echo "$d"; break; }; done`, dirs...)
+	const script = `need cat chmod cp dirname mkdir mv rm stat sync wc # as WriteFile does
+for d; do while [ ! -e "$d" ]; do d=$(dirname -- "$d"); done; [ -w "$d" ] || { echo "$d"; break; }; done`
+	out, err := s.Script(ctx, script, dirs...)
 	if dir := strings.TrimSpace(out); dir != "" {
 		return fmt.Errorf("%s%s is not writable: run as root or set host.sudo, and check that its file system is not read-only", dir, s.Where())
 	}

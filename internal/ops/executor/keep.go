@@ -41,7 +41,7 @@ func (s *Host) keptDir() string {
 	return path.Join(own, "program.theseus-kept")
 }
 
-const keepScript = `umask 022; mkdir -p -- "${2%/*}" && cat -- "$1" >"$2.new" && chmod 755 "$2.new" &&
+const keepScript = `umask 022; make_dirs "${2%/*}" && cat -- "$1" >"$2.new" && chmod 755 "$2.new" &&
 	flush "$2.new" && mv -f -- "$2.new" "$2" && flush "${2%/*}" && exit
 	rm -f -- "$2.new"; exit 1`
 

@@ -16,30 +16,38 @@ import (
 type Process struct {
 	PID, Exe, Dir, Log string
 	Parent, ParentName string
-	Cgroup             string
+	Cgroup, Stat       string
 	OpenRC             string   // the service of OpenRC that started it
 	Args               []string // the program's name first
 	Env                map[string]string
 }
 
-// lookScript prints what seen holds. Another user's process shows its command line alone.
+// lookScript prints the fields of a Process. Another user's process shows little but its command line. The
+// variables come before the arguments, and end with a lone "=".
 const lookScript = `d=/proc/$1; e=$(readlink "$d/exe"); p=$(sed -n 's/^PPid:[^0-9]*//p' "$d/status")
-a=$(tr '\0' '\n' <"$d/cmdline" | head -n 1); [ "$a" -ef "$d/exe" ] && case $a in /*) e=$a;; esac
-printf '%s\0' "$e" "$(readlink "$d/cwd")" "$(readlink "$d/fd/1")" "$p" "$(cat "/proc/$p/comm" 2>/dev/null)" "$(cat "$d/cgroup")" && cat "$d/cmdline"`
+a=$(tr '\0' '\n' <"$d/cmdline" | head -n 1); [ -n "$a" ] || exit 1
+[ "$a" -ef "$d/exe" ] && case $a in /*) e=$a;; esac
+printf '%s\0' "$e" "$(readlink "$d/cwd")" "$(readlink "$d/fd/1")" "$p" "$(cat "/proc/$p/comm" 2>/dev/null)" \
+	"$(cat "$d/cgroup")" "$(cat "$d/stat")"
+cat "$d/environ" 2>/dev/null; printf '\0=\0'; cat "$d/cmdline"`
 
-// Process returns what /proc tells of a process that runs a program.
+// Process returns what /proc tells of a process that runs a program. If there is none, the error is a
+// [hostshell.ExitError].
 func (s *Host) Process(ctx context.Context, pid string) (Process, error) {
 	out, err := s.Script(ctx, lookScript, pid)
-	w := strings.Split(strings.TrimSuffix(out, "\x00"), "\x00")
+	fields, args, _ := strings.Cut(out, "\x00=\x00")
+	w := strings.Split(fields, "\x00")
 	if err == nil && len(w) < 7 {
 		err = fmt.Errorf("pid %s has no executable", pid)
 	}
 	if err != nil {
 		return Process{}, err
 	}
-	p := Process{PID: pid, Exe: strings.TrimSuffix(w[0], " (deleted)"), Dir: w[1], Log: w[2], Parent: w[3], ParentName: w[4], Cgroup: w[5], Args: w[6:]}
-	raw, _ := s.ReadFile(ctx, "/proc/"+pid+"/environ") // refused for another user's process
-	p.Env = setting.Environment(strings.Split(string(raw), "\x00"))
+	p := Process{
+		PID: pid, Exe: strings.TrimSuffix(w[0], " (deleted)"), Dir: w[1], Log: w[2], Parent: w[3], ParentName: w[4],
+		Cgroup: w[5], Stat: w[6], Env: setting.Environment(w[7:]),
+		Args: strings.Split(strings.TrimSuffix(args, "\x00"), "\x00"),
+	}
 	p.OpenRC = p.Env["RC_SVCNAME"]
 	maps.DeleteFunc(p.Env, func(name, _ string) bool {
 		return !strings.HasPrefix(name, "ETCD_") && !slices.Contains([]string{"GOGC", "GOMEMLIMIT", "GOMAXPROCS", "GODEBUG"}, name)

@@ -69,7 +69,8 @@ id) case $2 in /*) id "$2" ;; *) echo "$2" ;; esac ;;
 owner) owner "$(readlink -f "$2")" || true ;;
 installed) installed "${2%%=*}" ;;
 program) files "${2%%=*}" | program ;;
-keep) f=$(file "$2") && case $f in "$kept"/*) ;; *) mkdir -p "$kept" && cp -p -- "$f" "$kept" ;; esac ;;
+keep) f=$(file "$2") && case $f in "$kept"/*) ;;
+	*) make_dirs "$kept" && cp -p -- "$f" "$kept" && f=$kept/${f##*/} ;; esac && flush "$f" "$kept" ;;
 unpack) f=$(file "$2") && mkdir "$kept/unpacked" && unpack "$f" "$kept/unpacked" >&2 && find "$kept/unpacked" -type f | program ;;
 needs) f=$(file "$2") && needs "$f" >&2 ;;
 trial) f=$(file "$2") && d=$(mktemp -d) && trap 'rm -rf "$d"' EXIT && unpack "$f" "$d" &&

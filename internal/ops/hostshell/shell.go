@@ -2,7 +2,9 @@ package hostshell
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/rand"
 	_ "embed" // for write.sh
 	"errors"
 	"fmt"
@@ -57,6 +59,14 @@ type ExitError struct {
 
 func (e *ExitError) Error() string {
 	return fmt.Sprintf("%s exited with status %d: %s", e.command, e.Code, Clip(e.Said))
+}
+
+// Unanswered returns err unless it is an [ExitError]. It serves callers that take a failed command for a no.
+func Unanswered(err error) error {
+	if _, ran := errors.AsType[*ExitError](err); ran {
+		return nil
+	}
+	return err
 }
 
 // ErrDenied matches an [ExitError] whose command reported a lack of permission.
@@ -173,18 +183,30 @@ const CodeMissing = 44
 
 // ReadFile returns a file's content; errors.Is knows os.ErrNotExist.
 func (s *Shell) ReadFile(ctx context.Context, file string) ([]byte, error) {
-	out, err := s.Script(ctx, `[ -e "$1" ] || exit `+strconv.Itoa(CodeMissing)+`; exec cat -- "$1"`, file)
-	var exit *ExitError
-	if errors.As(err, &exit) && exit.Code == CodeMissing {
-		return nil, fmt.Errorf("read %s%s: %w", file, s.Where(), os.ErrNotExist)
+	found, err := s.ReadFiles(ctx, file)
+	if text, ok := found[file]; ok {
+		return []byte(text), nil
+	}
+	return nil, cmp.Or(err, fmt.Errorf("read %s%s: %w", file, s.Where(), os.ErrNotExist))
+}
+
+// ReadFiles returns the contents of those files that exist, by name, in one round trip.
+func (s *Shell) ReadFiles(ctx context.Context, files ...string) (map[string]string, error) {
+	const script = `mark=$1; shift; for f; do [ ! -e "$f" ] || { printf '\0%s' "$mark$f" ""; cat -- "$f"; } || exit; done`
+	mark := rand.Text()
+	out, err := s.Script(ctx, script, append([]string{mark}, files...)...)
+	if len(out) >= MaxOutput {
+		err = fmt.Errorf("larger than %d bytes", MaxOutput)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", file, err)
+		return nil, fmt.Errorf("read %s: %w", strings.Join(files, ", "), err)
 	}
-	if len(out) >= MaxOutput {
-		return nil, fmt.Errorf("read %s: larger than %d bytes", file, MaxOutput)
+	found := map[string]string{}
+	for _, part := range strings.Split(out, "\x00"+mark)[1:] {
+		name, text, _ := strings.Cut(part, "\x00")
+		found[name] = text
 	}
-	return []byte(out), nil
+	return found, nil
 }
 
 //go:embed write.sh

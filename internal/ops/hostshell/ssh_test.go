@@ -65,6 +65,10 @@ func tryShell(t *testing.T, s *Shell) {
 			t.Fatalf("read %d bytes: %v, want %d", len(got), err, len(content))
 		}
 	}
+	found, err := s.ReadFiles(ctx, "/dev/null", file+".missing", file)
+	if err != nil || len(found) != 2 || found[file] != string(big) {
+		t.Fatalf("read %d of 2 files: %v", len(found), err)
+	}
 	must(t, os.Chmod(file, 0o640))
 	must(t, s.WriteFile(ctx, file, []byte("y")))
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o640 {

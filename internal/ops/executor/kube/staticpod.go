@@ -350,7 +350,7 @@ func (x *staticPod) Logs(ctx context.Context, lines int) ([]string, error) {
 // Finish removes the earlier manifests that releases up to 0.3.0 saved, and a copy that an interrupted
 // move has left. A manifest that is out stays, because it is the only one.
 func (x *staticPod) Finish(ctx context.Context) error {
-	const script = `rm -f -- "$2.kept.json" && { ! cmp -s -- "$1" "$2" || rm -f -- "$2"; } &&
+	const script = `rm -f -- "$2.kept.json" && { ! has cmp || ! cmp -s -- "$1" "$2" || rm -f -- "$2"; } &&
 		{ rmdir -- "${2%/*}" 2>/dev/null || true; }`
 	if _, err := x.Script(ctx, script, x.manifest, x.side); err != nil {
 		return fmt.Errorf("remove the saved copies of %s: %w", x.manifest, err)

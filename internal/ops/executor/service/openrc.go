@@ -179,11 +179,11 @@ func (o openrc) check(ctx context.Context, program string, words []string) error
 
 // graceful refuses a service whose stop is more than SIGTERM.
 func (o openrc) graceful(ctx context.Context) error {
-	out, _ := o.Script(ctx, `cat "$1" "/etc/conf.d/$2" 2>/dev/null | grep -v '^[[:space:]]*#' | grep -E 'KILL|kill -9'`, o.own(), o.name)
+	out, err := o.Script(ctx, `cat "$1" "/etc/conf.d/$2" 2>/dev/null | grep -v '^[[:space:]]*#' | grep -E 'KILL|kill -9'`, o.own(), o.name)
 	if out = strings.TrimSpace(out); out != "" {
 		return fmt.Errorf("%s configures the member to be killed (%s): remove that setting, and restart the service when the cluster can tolerate it", o.own(), hostshell.Clip(out))
 	}
-	return nil
+	return hostshell.Unanswered(err)
 }
 
 // stop does not wait for what OpenRC says: its patience is 5 s, and a member may need more.

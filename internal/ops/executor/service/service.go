@@ -61,17 +61,13 @@ func (x *service) Inspect(ctx context.Context) (executor.State, error) {
 		return st, nil
 	}
 	p, err := x.Process(ctx, pid)
-	if err != nil { // it ended just now
-		return st, ctx.Err()
-	}
-	stat, err := x.ReadFile(ctx, "/proc/"+pid+"/stat")
-	_, begun, _, ok := executor.ParseStat(string(stat))
-	if err != nil || !ok {
-		return st, ctx.Err()
+	_, begun, _, ok := executor.ParseStat(p.Stat)
+	if !ok { // it ended just now, unless the host gave no answer
+		return st, hostshell.Unanswered(err)
 	}
 	st.Running, st.ID = true, pid+"@"+strconv.FormatUint(begun, 10)
 	st.PID, _ = strconv.Atoi(pid)
-	if !x.executes(ctx, pid, now) {
+	if p.Exe != now && !x.executes(ctx, pid, now) {
 		st.Program.Binary = p.Exe
 	}
 	st.Args, st.Env = p.MemberArgs(), p.Env

@@ -38,16 +38,13 @@ func (x *service) program(ctx context.Context) (string, error) {
 }
 
 func (d serviceDir) launch(ctx context.Context) (executor.Launch, error) {
-	text, err := d.ReadFile(ctx, d.file("run"))
-	if err != nil {
-		return executor.Launch{}, err
-	}
 	// The supervisor's link to the directory is resolved, as it is for the script.
-	dir, err := d.Script(ctx, `cd "$1" && pwd -P`, d.dir)
+	out, err := d.Script(ctx, `cd "$1" && pwd -P && cat run`, d.dir)
 	if err != nil {
 		return executor.Launch{}, err
 	}
-	return executor.ReadScript(string(text), executor.Launch{Dir: strings.TrimSuffix(dir, "\n")}, d.ScriptFiles(ctx))
+	dir, text, _ := strings.Cut(out, "\n")
+	return executor.ReadScript(text, executor.Launch{Dir: dir}, d.ScriptFiles(ctx))
 }
 
 // launchOpenRC prints how a script starts its command, and then the member's variables.

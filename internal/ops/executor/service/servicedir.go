@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -98,10 +99,11 @@ func (d serviceDir) check(ctx context.Context, program string, words []string) e
 
 // graceful refuses a service whose stop is more than SIGTERM.
 func (d serviceDir) graceful(ctx context.Context) error {
-	if out, _ := d.Script(ctx, d.killers, d.dir); strings.TrimSpace(out) != "" {
+	out, err := d.Script(ctx, d.killers, d.dir)
+	if strings.TrimSpace(out) != "" {
 		return fmt.Errorf("its service directory configures the member to be killed (%s): remove that setting, then run the command again", hostshell.Clip(strings.TrimSpace(out)))
 	}
-	return nil
+	return hostshell.Unanswered(err)
 }
 
 func (d serviceDir) stop(ctx context.Context) error {
@@ -120,15 +122,12 @@ func (d serviceDir) start(ctx context.Context) error {
 // scripts returns the run script that counts and the operator's own, which are one as
 // long as nothing was swapped.
 func (d serviceDir) scripts(ctx context.Context) (now, own string, err error) {
-	raw, err := d.ReadFile(ctx, d.file("run"))
-	if err != nil {
-		return "", "", err
+	found, err := d.ReadFiles(ctx, d.file("run"), d.file(keptRun))
+	now, ok := found[d.file("run")]
+	if err == nil && !ok {
+		err = fmt.Errorf("read %s%s: %w", d.file("run"), d.Where(), os.ErrNotExist)
 	}
-	kept, err := d.ReadFile(ctx, d.file(keptRun))
-	if errors.Is(err, os.ErrNotExist) {
-		return string(raw), string(raw), nil
-	}
-	return string(raw), string(kept), err
+	return now, cmp.Or(found[d.file(keptRun)], now), err
 }
 
 func (d serviceDir) defined(ctx context.Context) (now, own string, err error) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostshell"
 	"theseus/test/cluster"
 	"theseus/test/hosttest"
 )
@@ -65,6 +66,7 @@ func TestServiceDirs(t *testing.T) {
 			x := open(t, executor.Spec{Kind: by.kind, Service: service})
 			hosttest.WaitFor(t, "the member to run", func() bool { st, err := x.Inspect(t.Context()); return err == nil && st.Running })
 			t.Cleanup(func() { must(t, x.Stop(context.Background())) })
+			withoutTools(t, x)
 			moveService(t, x, dir, client, etcd, ours)
 			if now, err := os.ReadFile(filepath.Join(service, "run")); err != nil || string(now) != run {
 				t.Fatalf("the operator's script is now (%v)\n%s", err, now)
@@ -98,6 +100,21 @@ func TestServiceDirs(t *testing.T) {
 			must(t, x.Swap(t.Context(), etcd))
 			hosttest.StartFails(t, x, "not defined: -audit-log")
 		})
+	}
+}
+
+// withoutTools checks that a missing tool reads neither as a stopped member nor as a graceful stop.
+func withoutTools(t *testing.T, x executor.Executor) {
+	bin, host := t.TempDir(), x.(*service).Host
+	_, err := host.Script(t.Context(), `for p in sh cat sv s6-svstat; do ln -s "$(command -v $p)" "$1"; done`, bin)
+	must(t, err)
+	host.SetPrefix([]string{"env", "PATH=" + bin})
+	defer host.SetPrefix(nil)
+	_, err = x.Inspect(t.Context())
+	for _, err := range []error{err, x.Stop(t.Context())} {
+		if _, ok := errors.AsType[hostshell.MissingTools](err); !ok {
+			t.Errorf("without tools: %v", err)
+		}
 	}
 }
 

@@ -65,7 +65,10 @@ func (x *systemd) awaitProgram(ctx context.Context) error {
 		last = u
 		pid := u.pid()
 		if pid != "" {
-			exe, _ := x.process(ctx, pid, "")
+			exe, _, err := x.process(ctx, pid, "")
+			if err != nil {
+				return false, err
+			}
 			if exe == "" || slices.Contains([]string{"systemd", "systemd-executor"}, path.Base(exe)) {
 				return false, nil // between fork and exec
 			}

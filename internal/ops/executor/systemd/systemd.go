@@ -2,9 +2,7 @@ package systemd
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"path"
 	"strconv"
 	"strings"
@@ -115,15 +113,20 @@ func (x *systemd) read(ctx context.Context, u loaded) (defined, error) {
 			names = append(names, f)
 		}
 	}
-	out, err := x.Host.Script(ctx, `for f; do cat -- "$f" && printf '\0' || exit 1; done`, names...)
+	found, err := x.ReadFiles(ctx, append(names, x.file(swapName), x.file(lateSwapName))...)
 	if err != nil {
-		return d, fmt.Errorf("read the files of %s: %w: run systemctl daemon-reload if one was removed", x.unit, err)
+		return d, err
 	}
-	files := strings.Split(strings.TrimSuffix(out, "\x00"), "\x00")
-	d.fragment = unitFile{names[0], files[0]}
-	for i := 1; i < min(len(files), len(names)); i++ {
-		d.dropIns = append(d.dropIns, unitFile{names[i], files[i]})
+	var files []string
+	for _, name := range names {
+		text, ok := found[name]
+		if !ok {
+			return d, fmt.Errorf("read the files of %s: %s is missing: run systemctl daemon-reload if one was removed",
+				x.unit, name)
+		}
+		files, d.dropIns = append(files, text), append(d.dropIns, unitFile{name, text})
 	}
+	d.fragment, d.dropIns = d.dropIns[0], d.dropIns[1:]
 	raw, err := execStart(files)
 	if err != nil {
 		return d, fmt.Errorf("read %s: %w", x.unit, err)
@@ -141,11 +144,8 @@ func (x *systemd) read(ctx context.Context, u loaded) (defined, error) {
 	}
 	d.current = d.own
 	for _, name := range []string{swapName, lateSwapName} {
-		switch text, err := x.Host.ReadFile(ctx, x.file(name)); {
-		case err == nil:
-			d.drop, d.dropName = string(text), name
-		case !errors.Is(err, os.ErrNotExist):
-			return d, err
+		if text, ok := found[x.file(name)]; ok {
+			d.drop, d.dropName = text, name
 		}
 	}
 	if d.drop == "" || d.overruled() {
@@ -191,7 +191,11 @@ func (x *systemd) Inspect(ctx context.Context) (executor.State, error) {
 		st.Running, st.ID = true, u["InvocationID"]+"/"+pid
 		st.Detail += ", pid " + pid
 		st.PID, _ = strconv.Atoi(pid)
-		if exe, args := x.process(ctx, pid, st.Program.Binary); exe != "" && !executor.IsWrapper(exe) {
+		exe, args, err := x.process(ctx, pid, st.Program.Binary)
+		if err != nil {
+			return st, err
+		}
+		if exe != "" && !executor.IsWrapper(exe) {
 			st.Program.Binary = exe
 			st.Args = executor.MemberArgs(args)
 		}
@@ -220,13 +224,13 @@ func (x *systemd) environment(ctx context.Context, u loaded) ([]string, error) {
 }
 
 // process returns what pid executes and its arguments; name if it is that very file.
-func (x *systemd) process(ctx context.Context, pid, name string) (exe string, args []string) {
+func (x *systemd) process(ctx context.Context, pid, name string) (exe string, args []string, err error) {
 	out, err := x.Host.Script(ctx, `e=$(readlink "/proc/$1/exe") || exit 1; [ "/proc/$1/exe" -ef "$2" ] && e=$2; printf '%s\0' "$e"; cat "/proc/$1/cmdline"`, pid, name)
 	words := strings.Split(strings.TrimSuffix(out, "\x00"), "\x00")
 	if err != nil || len(words) < 2 {
-		return "", nil
+		return "", nil, hostshell.Unanswered(err)
 	}
-	return strings.TrimSuffix(words[0], " (deleted)"), words[2:]
+	return strings.TrimSuffix(words[0], " (deleted)"), words[2:], nil
 }
 
 // Runs compares the files.
