@@ -149,3 +149,15 @@ func FuzzReply(f *testing.F) {
 		}
 	})
 }
+
+// TestIdleSessionIsProbed has a session that turns out to be dead only when it is used.
+func TestIdleSessionIsProbed(t *testing.T) {
+	s := shellOf(t, startWithLogin(t, `read -r line; printf '%s\n' "$line" | sh -c "$1"; read -r line`))
+	for range 2 {
+		_, err := s.Run(t.Context(), "true")
+		must(t, err)
+		for _, idle := range s.link.current.idle {
+			idle.used = idle.used.Add(-probeAfter)
+		}
+	}
+}
