@@ -11,7 +11,7 @@ cp "$2" "$work/theseus"
 cp "$3" "$work/etcd"
 cd "$work"
 # shellcheck disable=SC2046 # several process IDs
-trap 'kill -9 $(cat "$work"/*.pid) 2>/dev/null || true; rm -rf "$work"' EXIT
+trap 'kill -9 $(cat "$work"/*.pid 2>/dev/null) 2>/dev/null || true; rm -rf "$work"' EXIT
 
 retry() {
 	for _ in $(seq 300); do

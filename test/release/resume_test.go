@@ -57,6 +57,9 @@ func (h handover) resume(state, line string) {
 		return
 	}
 	h.run(h.current, line+" --yes")
+	if line == "upgrade apply" {
+		h.run(h.current, "upgrade finish --yes")
+	}
 	begin, after := lines(before)[0], read(h.t, state, "journal.jsonl")
 	if !strings.HasPrefix(after, begin) || !strings.Contains(after, `"kind":"end"`) {
 		h.t.Fatalf("%s did not finish the release's journal:\n%s", line, after)
