@@ -116,6 +116,7 @@ func Check(f Facts) []Remark {
 	r.whole(f)
 	r.clients(f, c, route)
 	r.v2(f, route)
+	r.stored(f, c, route)
 	r.store(f, c, route)
 	r.versions(f, c)
 	r.applyRules(f, route)

@@ -129,6 +129,8 @@ var catalog = [preflightEnd]Hazard{
 	V2Traffic:         {"V2-TRAFFIC", Info, "v2 clients are active", "none needed: health checks test the v2 API between steps"},
 	V2Open:            {"V2-OPEN", Warn, "v3 authentication is on, but anyone can use the v2 API", "set --enable-v2=false, or enable v2 authentication and revoke /* from the guest role"},
 	V2Bytes:           {"V2-BYTES", Warn, "v2 names or values have bytes that are not UTF-8: etcd replaces them in its snapshots, so a restart can rename or merge such keys, and a backup from etcd cannot keep them", "rewrite these keys as UTF-8 before the upgrade"},
+	V2Full:            {"V2-FULL", Warn, "the v2 store is near or above the size at which Theseus refuses to let it grow", "delete v2 keys, or raise --quota-backend-bytes if it is below 384 MiB"},
+	StoredURL:         {"STORED-URL", Block, "the member list has a peer URL that the target cannot parse", "correct it with theseus ctl member update ID --peer-urls URL; before a move to a newer etcd, every member must then write a Raft snapshot (see --snapshot-count), or etcd crashes on the old URL in its log"},
 	LowerNever:        {"LOWER-NEVER", Block, "the cluster version cannot be downgraded to the target's version", "upgrade to Theseus first"},
 	LeaderStays:       {"LEADER-STAYS", Warn, "the leader does not support leadership transfer on request", "none needed: stopping it causes an election"},
 	WayBackEnds:       {"WAY-BACK-ENDS", Warn, "the plan has a point of no return", "rehearse first, and check the cluster before you confirm that step"},

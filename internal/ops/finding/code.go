@@ -133,6 +133,8 @@ const (
 	V2Traffic
 	V2Open
 	V2Bytes
+	V2Full
+	StoredURL
 	LowerNever
 	LeaderStays
 	WayBackEnds

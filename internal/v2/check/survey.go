@@ -13,6 +13,7 @@ import (
 	"time"
 
 	v2client "theseus/internal/v2/client"
+	v2store "theseus/internal/v2/store"
 	v2tree "theseus/internal/v2/tree"
 	"theseus/internal/wait"
 )
@@ -36,6 +37,7 @@ type Use struct {
 	Requests int64   // writes and failed reads since it started; a survey causes neither
 	Rate     float64 // requests per second during the survey
 	Open     bool    // a client without credentials can read the root directory
+	Bytes    int64   // of the keys that could be read, as Theseus counts them
 	Garbled  int     // entries in which etcd replaces bytes that are not UTF-8
 	Denied   bool    // the login may not read the keys
 	Err      error   // why the keys could not be read
@@ -86,6 +88,9 @@ func inspect(ctx context.Context, m v2tree.Source) (u Use) {
 	default:
 		u.Keys, u.Complete, u.Auth = len(t.Entries), t.Complete, t.HasAuth()
 		u.Garbled = len(t.Garbled())
+		for _, e := range t.Entries {
+			u.Bytes += v2store.KeyBytes(e.Key, e.Value)
+		}
 	}
 	// Theseus returns its store even when the API is off.
 	reply, err := m.Do(ctx, v2client.Request{Method: http.MethodGet, Path: "/v2/stats/store"})

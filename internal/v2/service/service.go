@@ -36,8 +36,6 @@ const (
 	v2Tick = 100 * time.Millisecond
 	// v2Quiet is how long the v2 store must stay empty before its entries are cut from the log.
 	v2Quiet = time.Second
-	// maxV2Bytes keeps the store and its history within the 512 MiB that etcd takes in a snapshot.
-	maxV2Bytes = 384 << 20
 )
 
 // Member is what a Service needs of the running member.
@@ -206,10 +204,7 @@ func (v *Service) machine() *machine.Machine { return v.o.State.Now().Machine }
 
 // limitBytes is the size beyond which the store takes no more data.
 func (v *Service) limitBytes() int64 {
-	if quota := v.o.QuotaBytes; quota > 0 {
-		return min(quota, maxV2Bytes)
-	}
-	return maxV2Bytes
+	return v2store.LimitBytes(v.o.QuotaBytes)
 }
 
 // Received records a Raft message for /v2/stats.

@@ -68,6 +68,18 @@ func sizeOf(p, value string) int64 {
 	return int64(overhead + 2*quotedLen(p) + quotedLen(value))
 }
 
+// KeyBytes returns how much a client's key counts against [LimitBytes].
+func KeyBytes(key, value string) int64 { return sizeOf(KeysDir+key, value) }
+
+// LimitBytes returns the size to which a store may grow under a backend quota, which may be unset.
+func LimitBytes(quota int64) int64 {
+	const largest = 384 << 20 // keeps the store and its history within the 512 MiB that etcd takes in a snapshot
+	if quota > 0 {
+		return min(quota, largest)
+	}
+	return largest
+}
+
 // names returns the children's names in order.
 func (n *node) names() []string {
 	names := slices.AppendSeq(make([]string, 0, len(n.children)), maps.Keys(n.children))
