@@ -13,7 +13,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/glance"
-	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
 )
 
@@ -171,7 +170,7 @@ func denied(ctx context.Context, client *clientv3.Client, prefix string, exact b
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	key, o := watched(prefix, exact)
-	return diagnose.Denied(ctx, client, clientv3.OpGet(key, o...))
+	return remote.DeniedRead(ctx, client, clientv3.OpGet(key, o...))
 }
 
 // follow queues the changes of a key, or of all that begin so, and returns why it ended.

@@ -9,7 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
-	"theseus/internal/ops/diagnose"
+	"theseus/internal/ops/remote"
 	"theseus/printer"
 )
 
@@ -61,7 +61,7 @@ func (a syncCommands) observe(ctx context.Context, c *clientv3.Client, name stri
 	}
 	short, cancel := a.timeout()
 	defer cancel()
-	if err := diagnose.Denied(short, c, clientv3.OpGet(name+"/", clientv3.WithPrefix())); err != nil {
+	if err := remote.DeniedRead(short, c, clientv3.OpGet(name+"/", clientv3.WithPrefix())); err != nil {
 		return fmt.Errorf("elect: observer lost: %w", err)
 	}
 	return errors.New("elect: observer lost")

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/client/v3/mirror"
 
 	"theseus/internal/ops/diagnose"
+	"theseus/internal/ops/remote"
 )
 
 // mirrorReport is how often make-mirror says how many changes it has carried over.
@@ -129,7 +130,7 @@ func (m *mirroring) run(ctx context.Context, src *clientv3.Client, rev int64) er
 	}
 	short, cancel := context.WithTimeout(ctx, diagnose.Limit)
 	defer cancel()
-	if err := diagnose.Denied(short, src, clientv3.OpGet(m.prefix, clientv3.WithPrefix())); err != nil {
+	if err := remote.DeniedRead(short, src, clientv3.OpGet(m.prefix, clientv3.WithPrefix())); err != nil {
 		return fmt.Errorf("the watch on the source cluster was closed: %w", err)
 	}
 	return errors.New("the watch on the source cluster was closed")

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/ops/diagnose"
+	"theseus/internal/ops/remote"
 	"theseus/printer"
 )
 
@@ -151,7 +151,7 @@ func (w *watcher) follow(o opened, command []string) error {
 	}
 	ctx, cancel := w.timeout()
 	defer cancel()
-	if err := diagnose.Denied(ctx, w.c, o.read); err != nil {
+	if err := remote.DeniedRead(ctx, w.c, o.read); err != nil {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.errorf("watch was canceled (%v)\n", err)

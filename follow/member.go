@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
+	"theseus/internal/ops/remote"
 	"theseus/segment"
 )
 
@@ -146,13 +147,13 @@ func (l *link) follow(ctx context.Context, own *sync.WaitGroup) error {
 // newest asks for the revision that a quorum has. A member that is cut off cannot answer,
 // which a progress notification of its own would hide.
 func (l *link) newest(ctx context.Context, b beat) {
-	late, cancel := context.WithTimeoutCause(ctx, l.o.Answer, fmt.Errorf("no response within %s", l.o.Answer))
+	late, cancel := remote.WithLimit(ctx, l.o.Answer)
 	defer cancel()
 	r, err := l.cli.Get(late, string(everything), clientv3.WithCountOnly())
 	if err == nil {
 		b.newest = r.Header.Revision
-	} else if b.err = err; late.Err() != nil {
-		b.err = context.Cause(late)
+	} else {
+		b.err = remote.Explain(late, err)
 	}
 	select {
 	case l.beats <- b:

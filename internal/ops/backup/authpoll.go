@@ -14,6 +14,7 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/authstate"
+	"theseus/internal/ops/remote"
 	v2client "theseus/internal/v2/client"
 	"theseus/internal/wait"
 	"theseus/segment"
@@ -80,7 +81,7 @@ func (w *authWatcher) authStatus(ctx context.Context, cli *clientv3.Client, endp
 	if w.o.V2.HTTP == nil {
 		return authstate.Version{}, errNoAuthStatus
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, askTimeout, fmt.Errorf("no response within %s", askTimeout))
+	ctx, cancel := remote.WithLimit(ctx, askTimeout)
 	defer cancel()
 	if !strings.Contains(endpoint, "://") {
 		endpoint = "http://" + endpoint
@@ -96,7 +97,7 @@ func (w *authWatcher) authStatus(ctx context.Context, cli *clientv3.Client, endp
 	}
 	st, err := cli.AuthStatus(ctx)
 	if err != nil {
-		return authstate.Version{}, caused(ctx, err)
+		return authstate.Version{}, remote.Explain(ctx, err)
 	}
 	return authstate.Version{Revision: st.AuthRevision, Enabled: st.Enabled}, nil
 }
@@ -123,11 +124,11 @@ func download(ctx context.Context, cli *clientv3.Client, size int64) (_ *authsta
 	if err = errors.Join(err, b.Close()); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, askTimeout, fmt.Errorf("no response within %s", askTimeout))
+	ctx, cancel := remote.WithLimit(ctx, askTimeout)
 	defer cancel()
 	r, err := cli.Get(ctx, "\x00", clientv3.WithCountOnly())
 	if err != nil {
-		return nil, caused(ctx, err)
+		return nil, remote.Explain(ctx, err)
 	}
 	return &authstate.Sample{ClusterID: ID(r.Header.ClusterId), KeyRevision: r.Header.Revision, State: *state}, nil
 }

@@ -16,6 +16,7 @@ import (
 
 	"theseus/internal/authstate"
 	"theseus/internal/etcderr"
+	"theseus/internal/ops/remote"
 	"theseus/internal/wait"
 	"theseus/segment"
 )
@@ -139,13 +140,13 @@ func (w *authWatcher) stream(ctx context.Context, endpoint string) (served bool,
 	s, err := cli.ActiveConnection().NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, authstate.WatchMethod,
 		grpc.MaxCallRecvMsgSize(authstate.MaxBytes+1<<10))
 	if err != nil {
-		return false, caused(ctx, err)
+		return false, remote.Explain(ctx, err)
 	}
 	_ = s.SendMsg(&emptypb.Empty{}) // RecvMsg reports a failure, with its reason
 	for {
 		var msg wrapperspb.BytesValue
 		if err := s.RecvMsg(&msg); err != nil {
-			return served, caused(ctx, err)
+			return served, remote.Explain(ctx, err)
 		}
 		silence.Reset(authSilence + time.Duration(len(msg.Value)>>20)*time.Second)
 		if len(msg.Value) == 0 {

@@ -10,6 +10,7 @@ import (
 
 	"theseus/api"
 	"theseus/internal/ops/keypage"
+	"theseus/internal/ops/remote"
 	"theseus/mvcc"
 )
 
@@ -72,11 +73,11 @@ func (t *taking) sameKeys(ctx context.Context, s *scratch, endpoint string) erro
 // keysOf asks one member, and again while it has not come to the revision.
 func (t *taking) keysOf(ctx context.Context, cli *clientv3.Client, from, end []byte, limit int) (has [][]byte, err error) {
 	err = t.level(ctx, func() error {
-		ctx, cancel := context.WithTimeoutCause(ctx, pageTimeout, fmt.Errorf("no keys received within %s", pageTimeout))
+		ctx, cancel := remote.WithLimit(ctx, pageTimeout)
 		defer cancel()
 		r, err := cli.Get(ctx, string(from), clientv3.WithRange(string(end)), clientv3.WithRev(t.m.Revision), clientv3.WithLimit(int64(limit)), clientv3.WithSerializable())
 		if err != nil {
-			return caused(ctx, err)
+			return remote.Explain(ctx, err)
 		}
 		has = make([][]byte, len(r.Kvs))
 		for i, kv := range r.Kvs {

@@ -7,6 +7,7 @@ import (
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/backupowner"
 	"theseus/internal/ops/backupsource"
+	"theseus/internal/ops/remote"
 )
 
 // ErrOtherCluster means that the name in the archive belongs to another cluster.
@@ -30,7 +31,7 @@ func identities(all ...Manifest) (clusters []backupowner.Cluster) {
 func (t *taking) admit(ctx context.Context) error {
 	listed, err := List(ctx, t.o.Archive)
 	if ctx.Err() != nil { // otherwise, a damaged manifest must not stop new backups
-		return caused(ctx, err)
+		return remote.Explain(ctx, err)
 	}
 	var all []Manifest
 	for _, m := range listed {

@@ -23,6 +23,7 @@ import (
 	"theseus/internal/etcderr"
 	"theseus/internal/ops/backupsource"
 	"theseus/internal/ops/progress"
+	"theseus/internal/ops/remote"
 	"theseus/internal/pace"
 	"theseus/internal/storehash"
 	"theseus/internal/vfs"
@@ -237,18 +238,19 @@ func (t *taking) leave() {
 
 // ask learns what the manifest says beside the image.
 func (t *taking) ask(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, askTimeout, fmt.Errorf("no response within %s: check that the member is running", askTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, askTimeout,
+		fmt.Errorf("%w within %s: check that the member is running", remote.ErrSilent, askTimeout))
 	defer cancel()
 	st, err := t.o.Source.Status(ctx, t.o.Endpoint)
 	if err == nil && st.Header == nil {
 		err = errors.New("the response has no header: check that the endpoint is an etcd server")
 	}
 	if err != nil {
-		return caused(ctx, err)
+		return remote.Explain(ctx, err)
 	}
 	list, err := t.o.Source.MemberList(ctx, clientv3.WithSerializable())
 	if err != nil {
-		return caused(ctx, err)
+		return remote.Explain(ctx, err)
 	}
 	t.total = st.DbSize
 	t.m = Manifest{Cluster: t.o.Cluster, ClusterID: ID(st.Header.ClusterId), Term: st.RaftTerm, Tool: t.o.Tool, Log: t.o.Log,
@@ -268,14 +270,6 @@ func (t *taking) confirm(ctx context.Context) (err error) {
 	t.floor, err = backupsource.Confirm(ctx, t.o.Source)
 	if errors.Is(err, backupsource.ErrCannotRead) || (t.o.AllowStale && errors.Is(err, ErrNoQuorum)) {
 		t.m.Stale, err = true, nil
-	}
-	return err
-}
-
-// caused prefers the reason why a context ended to the client's words for that.
-func caused(ctx context.Context, err error) error {
-	if err != nil && ctx.Err() != nil {
-		return context.Cause(ctx)
 	}
 	return err
 }
@@ -321,7 +315,7 @@ func (t *taking) stream(ctx context.Context, to io.Writer) error {
 	defer stall.Stop()
 	snapshot, err := t.o.Source.Snapshot(ctx)
 	if err != nil {
-		return backupsource.Fault{Err: caused(ctx, err)}
+		return backupsource.Fault{Err: remote.Explain(ctx, err)}
 	}
 	defer snapshot.Close() //nolint:errcheck // only read
 	r := io.Reader(snapshot)
@@ -344,7 +338,7 @@ func (t *taking) stream(ctx context.Context, to io.Writer) error {
 			break
 		}
 		if err != nil {
-			return backupsource.Fault{Err: caused(ctx, err)}
+			return backupsource.Fault{Err: remote.Explain(ctx, err)}
 		}
 	}
 	t.m.Taken = time.Now().UTC().Truncate(time.Second)

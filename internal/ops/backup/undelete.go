@@ -9,6 +9,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"theseus/internal/ops/remote"
 )
 
 // UndeleteOptions say which keys a running cluster gets back.
@@ -109,7 +111,8 @@ func Undelete(ctx context.Context, o UndeleteOptions) (n Undeleted, err error) {
 
 // bring writes one batch, if nobody has changed its keys since they were looked at.
 func (n *Undeleted) bring(ctx context.Context, o *UndeleteOptions, batch []*Entry) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, pageTimeout, fmt.Errorf("no response within %s: check that the cluster is running", pageTimeout))
+	ctx, cancel := context.WithTimeoutCause(ctx, pageTimeout,
+		fmt.Errorf("%w within %s: check that the cluster is running", remote.ErrSilent, pageTimeout))
 	defer cancel()
 	for len(batch) > 0 {
 		now, err := live(ctx, o.Client, batch)
@@ -139,7 +142,7 @@ func (n *Undeleted) bring(ctx context.Context, o *UndeleteOptions, batch []*Entr
 		if !done {
 			r, err := o.Client.Txn(ctx).If(still...).Then(puts...).Commit()
 			if err != nil {
-				return fmt.Errorf("restore keys (%d done): %w; run the command again", n.Put, caused(ctx, err))
+				return fmt.Errorf("restore keys (%d done): %w; run the command again", n.Put, remote.Explain(ctx, err))
 			}
 			done = r.Succeeded
 		}
@@ -159,7 +162,7 @@ func live(ctx context.Context, cli *clientv3.Client, batch []*Entry) ([]*mvccpb.
 	}
 	r, err := cli.Txn(ctx).Then(gets...).Commit()
 	if err != nil {
-		return nil, fmt.Errorf("read the cluster's current keys: %w", caused(ctx, err))
+		return nil, fmt.Errorf("read the cluster's current keys: %w", remote.Explain(ctx, err))
 	}
 	now := make([]*mvccpb.KeyValue, len(batch))
 	for i, a := range r.Responses {

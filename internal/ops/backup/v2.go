@@ -185,7 +185,7 @@ func (t *taking) readV2(ctx context.Context) []v2Copy {
 			c.from.Endpoint = "http://" + endpoint
 		}
 		wg.Go(func() {
-			if c.err = t.alive(ctx, endpoint); c.err == nil {
+			if _, c.err = t.status(ctx, endpoint); c.err == nil {
 				c.tree, c.err = c.from.Read(ctx)
 			}
 		})

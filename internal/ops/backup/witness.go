@@ -10,13 +10,14 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/internal/facts"
+	"theseus/internal/ops/remote"
 	"theseus/internal/pace"
 	"theseus/internal/storehash"
+	"theseus/internal/wait"
 )
 
 // testimony gets the hashes of all live members at the revision of the image, which is in the
@@ -92,11 +93,7 @@ func (t *taking) level(ctx context.Context, question func() error) error {
 		if err := question(); !later(err) {
 			return err
 		}
-		again := time.NewTimer(askAgain)
-		select {
-		case <-again.C:
-		case <-late.Done():
-			again.Stop()
+		if !(wait.System{}).Sleep(late, askAgain, nil) {
 			return context.Cause(late)
 		}
 	}
@@ -104,18 +101,12 @@ func (t *taking) level(ctx context.Context, question func() error) error {
 
 func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
 
-// alive asks a small question first: one that hangs is not waited for as long as a hash
-// may take.
-func (t *taking) alive(ctx context.Context, endpoint string) error {
-	_, err := t.status(ctx, endpoint)
-	return err
-}
-
+// status has a short limit, so that a member that hangs is not waited for as long as a hash may take.
 func (t *taking) status(ctx context.Context, endpoint string) (facts.Member, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, liveTimeout, fmt.Errorf("no response within %s", liveTimeout))
+	ctx, cancel := remote.WithLimit(ctx, liveTimeout)
 	defer cancel()
 	member, err := t.member(endpoint).Status(ctx)
-	return member, caused(ctx, err)
+	return member, remote.Explain(ctx, err)
 }
 
 // member reaches a member through the source's client, which can stream snapshots of the source only.

@@ -11,6 +11,7 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/hexid"
+	"theseus/internal/ops/remote"
 	"theseus/internal/vfs"
 	"theseus/internal/wait"
 	"theseus/segment"
@@ -176,9 +177,9 @@ func (w *writer) write(ctx context.Context) error {
 // try gives the archive a limited time: one that never answers is to be heard of.
 func (w *writer) try(ctx context.Context, name string, file []byte) error {
 	limit := createTimeout + time.Duration(len(file)>>20)*time.Second
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no response within %s", limit))
+	ctx, cancel := remote.WithLimit(ctx, limit)
 	defer cancel()
-	return caused(ctx, create(ctx, w.store, name, file))
+	return remote.Explain(ctx, create(ctx, w.store, name, file))
 }
 
 func (w *writer) put(ctx context.Context, name string, file []byte) error {

@@ -14,6 +14,8 @@ type Handshake struct {
 	// Chain is the server's certificate, followed by those of its CAs that verification found.
 	// It is empty if the server presented none.
 	Chain []*x509.Certificate
+	// Presented is what the server sent, if the handshake got past its verification.
+	Presented []*x509.Certificate
 	// Client is the certificate that was sent because the server asked for one, or nil.
 	Client *x509.Certificate
 }
@@ -34,7 +36,10 @@ func Certificates(ctx context.Context, endpoint string, conf *tls.Config) (out H
 	defer done()
 	h, conf := &handshake{conf: t.tls}, t.tls.Clone()
 	conf.ServerName, conf.NextProtos, conf.GetClientCertificate = cmp.Or(conf.ServerName, t.name), []string{"h2", "http/1.1"}, h.certificate
-	conf.VerifyConnection = func(s tls.ConnectionState) error { out.Chain = longestLived(s); return nil }
+	conf.VerifyConnection = func(s tls.ConnectionState) error {
+		out.Chain, out.Presented = longestLived(s), s.PeerCertificates
+		return nil
+	}
 	conn := tls.Client(raw, conf)
 	err = conn.Handshake()
 	var unverified *tls.CertificateVerificationError

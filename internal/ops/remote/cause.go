@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -32,6 +33,16 @@ const (
 
 // Denied reports whether a member refused a call because of its login.
 func Denied(err error) bool { return CauseOf(err).Denied() }
+
+// DeniedRead returns the cluster's error if the client lacks the login or the permission for read,
+// and nil otherwise. etcd's client drops the reason when a member cancels a watch; this finds it.
+func DeniedRead(ctx context.Context, kv clientv3.KV, read clientv3.Op) error {
+	// Permissions are checked for both branches, but this one is never run.
+	if _, err := kv.Txn(ctx).Else(read).Commit(); Denied(err) {
+		return err
+	}
+	return nil
+}
 
 // CauseOf classifies the error of a call to a member. It returns zero for a nil error.
 func CauseOf(err error) facts.Cause {

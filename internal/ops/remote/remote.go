@@ -18,9 +18,19 @@ var ErrSilent = errors.New("no response")
 
 // Bounded runs one question with its own time limit.
 func Bounded(ctx context.Context, limit time.Duration, f func(ctx context.Context) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w within %s", ErrSilent, limit))
+	ctx, cancel := WithLimit(ctx, limit)
 	defer cancel()
-	err := f(ctx)
+	return Explain(ctx, f(ctx))
+}
+
+// WithLimit returns a context that ends with [ErrSilent] after the limit.
+func WithLimit(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("%w within %s", ErrSilent, limit))
+}
+
+// Explain returns the best account of a call's error: the cause of a failed connection, or else the
+// reason why ctx has ended, or else err.
+func Explain(ctx context.Context, err error) error {
 	switch cause := context.Cause(ctx); {
 	case err == nil, cause == nil:
 		return err

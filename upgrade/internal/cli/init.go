@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -269,7 +270,7 @@ func (s *survey) list(ctx context.Context) error {
 		}
 		s.asked = e
 		s.members = make([]surveyed, len(got))
-		health.Each(len(got), func(i int) { s.members[i] = s.meet(ctx, got[i]) })
+		health.Each(len(got), func(i int) { s.members[i] = s.meet(ctx, web, got[i]) })
 		return nil
 	}
 	if err := errors.Join(errs...); errors.Is(err, errLoginNeedsQuorum) || remote.CauseOf(err).Unknown() {
@@ -334,7 +335,7 @@ func (s *survey) listAlone(ctx context.Context, endpoint string, cause error) (m
 
 // meet finds the URL by which a member itself answers from here: one that it advertises, the
 // one that was asked, or its own port at the address of its peer URL.
-func (s *survey) meet(ctx context.Context, m *pb.Member) surveyed {
+func (s *survey) meet(ctx context.Context, web *http.Client, m *pb.Member) surveyed {
 	m.PeerURLs, m.ClientURLs = memberurl.All(m.PeerURLs), memberurl.All(m.ClientURLs)
 	urls := append(slices.Clone(m.ClientURLs), s.asked)
 	for _, c := range m.ClientURLs {
@@ -348,17 +349,13 @@ func (s *survey) meet(ctx context.Context, m *pb.Member) surveyed {
 	}
 	urls = append(urls, s.reach.Endpoints...) // forwarded ports, say, which only the operator knows
 	for _, u := range urls {
-		err := gather.Reach(ctx, u)
-		if err == nil {
-			err = remote.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
-				id, err := s.idAt(ctx, u)
-				if err == nil && id != m.ID {
-					err = errors.New("a different member responded")
-				}
-				return err
-			})
+		if remote.Connect(ctx, web, u).Definite() {
+			continue
 		}
-		if err == nil {
+		short, cancel := remote.WithLimit(ctx, health.AskTimeout)
+		id, err := s.idAt(short, u)
+		cancel()
+		if err == nil && id == m.ID {
 			return surveyed{Member: m, endpoint: u, answers: true}
 		}
 	}

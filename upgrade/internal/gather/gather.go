@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/url"
 	"sync"
 	"time"
 
 	"theseus/glance"
-	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
@@ -125,22 +123,6 @@ func (g *gatherer) open() error {
 	if err := cmp.Or(rejected...); err != nil {
 		g.facts.LoginErr = err.Error()
 	}
-	return nil
-}
-
-// Reach says why an endpoint cannot be connected to. The client would go on trying.
-func Reach(ctx context.Context, endpoint string) error {
-	u, err := url.Parse(endpoint)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, health.AskTimeout)
-	defer cancel()
-	c, err := diagnose.Connect(ctx, "tcp", u.Host)
-	if err != nil {
-		return err
-	}
-	_ = c.Close()
 	return nil
 }
 

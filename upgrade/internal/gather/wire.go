@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -142,43 +141,27 @@ func (g *gatherer) certificates(ctx context.Context, m *plan.Member) {
 	for i := range g.facts.Members { // a dead member's peer URL is known to the others
 		for _, p := range g.facts.Members[i].Sees {
 			if p.ID == m.ID && m.ID != 0 || m.ID == 0 && p.Name == m.Name {
-				for _, u := range p.Peers {
-					if t := expiry(ctx, u); !t.IsZero() && (m.PeerCert.IsZero() || t.Before(m.PeerCert)) {
-						m.PeerCert = t
-					}
-				}
+				m.PeerCert = expiry(ctx, p.Peers...)
 				return
 			}
 		}
 	}
 }
 
-// expiry is the end of the certificate that a server shows; zero when it shows none.
-func expiry(ctx context.Context, raw string) (end time.Time) {
-	u, err := url.Parse(raw)
-	if err != nil || u.Scheme != "https" {
-		return end
-	}
-	// Nothing is sent over this connection: whom it belongs to is judged elsewhere, and
-	// a certificate that has ended must be seen, too.
-	conf := &tls.Config{ServerName: u.Hostname(), InsecureSkipVerify: true, MinVersion: tls.VersionTLS12,
-		VerifyConnection: func(s tls.ConnectionState) error {
-			for _, c := range s.PeerCertificates {
-				if end.IsZero() || c.NotAfter.Before(end) {
-					end = c.NotAfter
-				}
-			}
-			return nil
-		}}
-	_ = remote.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
-		raw, err := diagnose.Connect(ctx, "tcp", u.Host)
-		if err != nil {
-			return err
+// expiry returns the earliest end of the certificates that the servers at some URLs present, or zero.
+func expiry(ctx context.Context, urls ...string) (end time.Time) {
+	// No request is sent, and a certificate that has expired must be seen too.
+	unverified := &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12}
+	for _, u := range urls {
+		if !strings.HasPrefix(u, "https://") {
+			continue
 		}
-		c := tls.Client(raw, conf)
-		defer func() { _ = c.Close() }()
-		return c.HandshakeContext(ctx)
-	})
+		for _, c := range diagnose.Certificates(ctx, u, unverified).Presented {
+			if end.IsZero() || c.NotAfter.Before(end) {
+				end = c.NotAfter
+			}
+		}
+	}
 	return end
 }
 
