@@ -117,7 +117,7 @@ var rooms = []room{
 	{name: "offline", imports: []string{"printer", "machine", "mvcc", "lease", "auth", "member", "backend", "wal", "snap", "version", "api", "internal", tools}},
 	{name: "archive", imports: []string{"internal"}},
 	{name: "segment", imports: []string{"api", "internal"}, pure: true},
-	{name: "follow", imports: []string{"segment", "internal", "internal/ops/remote"}, spawns: true},
+	{name: "follow", imports: []string{"segment", "internal", tools}, spawns: true},
 	{name: "internal/authstate", imports: []string{"auth", "backend", "api", "internal"}, pure: true},
 	{name: "internal/ops/backup", imports: []string{"archive", "segment", "follow", "lease", "offline", "machine", "mvcc", "backend", "wal", "snap", "version", "api", "internal", tools}, spawns: true},
 	{name: "internal/ops/keypage", imports: []string{"mvcc"}, pure: true},

@@ -182,7 +182,9 @@ func Get(ctx context.Context, c *http.Client, target string) (body []byte, r *ht
 	}
 	r, err = c.Do(req)
 	if lookup := unresolved.Load(); err != nil && lookup != nil {
-		err = diagnose.DialFailure(lookup)
+		failure := diagnose.DialFailure(lookup)
+		failure.Endpoint = req.URL.Host
+		return nil, nil, failure
 	}
 	if err != nil {
 		return nil, nil, err

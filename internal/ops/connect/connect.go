@@ -73,20 +73,27 @@ func (o Options) Client(endpoints ...string) (*clientv3.Client, error) {
 	return o.open(cfg)
 }
 
-// CheckedClient is like Client, but fails at once, with the causes, if every endpoint refuses
-// the connection.
+// CheckedClient is Check followed by Client.
 func (o Options) CheckedClient(ctx context.Context, endpoints ...string) (*clientv3.Client, error) {
-	cfg, err := o.config(endpoints)
+	cfg, err := o.checked(ctx, endpoints)
 	if err != nil {
 		return nil, err
 	}
-	if o.Network != nil { // it has no sockets to probe
-		return o.open(cfg)
-	}
-	if err := diagnose.Check(diagnose.Through(ctx, DialOf(o.Forwarder)), cfg.Endpoints, cfg.TLS); err != nil {
-		return nil, err
-	}
 	return o.open(cfg)
+}
+
+// Check fails at once, with the causes, if every endpoint refuses the connection.
+func (o Options) Check(ctx context.Context, endpoints ...string) error {
+	_, err := o.checked(ctx, endpoints)
+	return err
+}
+
+func (o Options) checked(ctx context.Context, endpoints []string) (clientv3.Config, error) {
+	cfg, err := o.config(endpoints)
+	if err != nil || o.Network != nil { // the simulator has no sockets to probe
+		return cfg, err
+	}
+	return cfg, diagnose.Check(diagnose.Through(ctx, DialOf(o.Forwarder)), cfg.Endpoints, cfg.TLS)
 }
 
 // Password returns the password of the login. For a password file that has two readings, it asks

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"net/http/httptrace"
 	"sync"
@@ -65,6 +66,8 @@ func askEndpoint(ctx context.Context, inv *inventory.Inventory, endpoint string)
 		found = rejected
 	case pageErr != nil:
 		err = pageErr
+	case cause == facts.Unreachable: // only gRPC fails, as it does behind a proxy
+		err = cmp.Or(inv.Connection().Check(ctx, endpoint), err)
 	}
 	return response{Service: found, Problem: remote.OneLine(err)}
 }
