@@ -68,10 +68,7 @@ func scan(path string, want func(key []byte) bool, f func(rev int64, deleted boo
 		}
 		return true
 	})
-	if err == nil {
-		err = bad
-	}
-	return err
+	return cmp.Or(err, bad)
 }
 
 // through passes on the changes of wanted keys that lead to a point, those in the full
@@ -92,10 +89,7 @@ func (p *past) through(ctx context.Context, to Point, want func(key []byte) bool
 			bad = f(rev, deleted, kv, nil)
 		}
 	})
-	if err == nil {
-		err = bad
-	}
-	if err != nil {
+	if err := cmp.Or(err, bad); err != nil {
 		return Reached{}, err
 	}
 	at, err := p.changes(ctx, l, m.Revision, to, func(c *segment.Change) error {

@@ -64,11 +64,7 @@ func (s *Etcd2) Status(ctx context.Context, endpoint string) (*clientv3.StatusRe
 // MemberList implements backup.Source.
 func (s *Etcd2) MemberList(ctx context.Context, _ ...clientv3.OpOption) (*clientv3.MemberListResponse, error) {
 	st, err := s.client(s.Client.Endpoint).Status(ctx)
-	list := &clientv3.MemberListResponse{}
-	for _, m := range st.Members {
-		list.Members = append(list.Members, &pb.Member{ID: uint64(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
-	}
-	return list, err
+	return &clientv3.MemberListResponse{Members: st.V3Members()}, err
 }
 
 // HashKV implements backup.Source. There are no v3 keys to hash.

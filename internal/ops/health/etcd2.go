@@ -7,8 +7,6 @@ import (
 	"net/url"
 	"slices"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"theseus/internal/facts"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/inventory"
@@ -87,9 +85,8 @@ func AskEtcd2(ctx context.Context, inv *inventory.Inventory, m *facts.Member) {
 		return
 	}
 	m.ID, m.ClusterID, m.Leader, m.Term, m.Index = s.ID, s.ClusterID, s.Leader, s.Term, s.Index
-	for _, p := range s.Members {
-		entry := &pb.Member{ID: uint64(p.ID), Name: p.Name, PeerURLs: p.PeerURLs, ClientURLs: p.ClientURLs}
-		m.Sees = append(m.Sees, ask.Peer(entry))
+	for _, p := range s.V3Members() {
+		m.Sees = append(m.Sees, ask.Peer(p))
 	}
 	slices.SortFunc(m.Sees, func(a, b facts.Peer) int { return cmp.Compare(a.ID, b.ID) })
 	err = remote.Bounded(ctx, LookTimeout, func(ctx context.Context) error {

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"strconv"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"theseus/internal/hexid"
 )
 
@@ -81,4 +83,12 @@ func (c Client) Status(ctx context.Context) (Status, error) {
 	s.Term, _ = strconv.ParseUint(reply.Header.Get("X-Raft-Term"), 10, 64)
 	s.Index, _ = strconv.ParseUint(reply.Header.Get("X-Raft-Index"), 10, 64)
 	return s, err
+}
+
+// V3Members returns the members as the gRPC API lists them.
+func (s Status) V3Members() (all []*pb.Member) {
+	for _, m := range s.Members {
+		all = append(all, &pb.Member{ID: uint64(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
+	}
+	return all
 }

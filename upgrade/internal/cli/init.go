@@ -283,7 +283,7 @@ func (s *survey) list(ctx context.Context) error {
 func (s *survey) listAt(ctx context.Context, e string) (got []*pb.Member, err error) {
 	err = remote.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
 		if status, ok, err := s.etcd2Status(ctx, e); ok {
-			got = v3Members(status)
+			got = status.V3Members()
 			return err
 		}
 		c, err := s.reach.Client(s.reach.As, e)

@@ -3,8 +3,6 @@ package cli
 import (
 	"context"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"theseus/internal/ops/health"
 	v2client "theseus/internal/v2/client"
 )
@@ -18,11 +16,4 @@ func (s *survey) etcd2Status(ctx context.Context, endpoint string) (status v2cli
 	}
 	status, err = c.Status(ctx)
 	return status, true, err
-}
-
-func v3Members(status v2client.Status) (all []*pb.Member) {
-	for _, m := range status.Members {
-		all = append(all, &pb.Member{ID: uint64(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs})
-	}
-	return all
 }
