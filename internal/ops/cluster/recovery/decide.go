@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/cli/plural"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/rebuild"
@@ -81,7 +82,8 @@ func (s *site) blank() bool { return !s.Exists || (s.Data != nil && s.Data.LastT
 func (s *site) unaccounted() bool { return s.Unreachable == "" && !s.Running && s.responds() }
 
 func (s *site) definedAs(m member.Member) bool {
-	return s.Unreachable == "" && slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(s.PeerURLs, u) })
+	defined := func(stored string) bool { return slices.Contains(s.PeerURLs, memberurl.Canonical(stored)) }
+	return s.Unreachable == "" && slices.ContainsFunc(m.PeerURLs, defined)
 }
 
 // describe is the member's line in a plan. clusterID is that of the cluster in question, or 0.

@@ -46,6 +46,12 @@ func stopped(indexes ...uint64) (sites []site) {
 	return sites
 }
 
+func TestDefinedAsStoredSpelling(t *testing.T) {
+	if !stopped(0)[0].definedAs(member.Member{PeerURLs: []string{"http://[m1]:2380"}}) {
+		t.Error("the stored URL does not match the same address in the member's definition")
+	}
+}
+
 func wantRefusal(t *testing.T, err error, text string) {
 	t.Helper()
 	r := new(frame.Refusal)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/runner"
 	"theseus/member"
@@ -148,7 +149,7 @@ type former struct {
 // the inventory's endpoints.
 func formers(sites []site, old []member.Member, endpoints []string) (all []former) {
 	for _, m := range old {
-		for _, url := range m.ClientURLs {
+		for _, url := range memberurl.All(m.ClientURLs) {
 			if !accountedFor(sites, m) && !slices.Contains(endpoints, url) {
 				all = append(all, former{Name: oldName(m), ID: m.ID, Endpoint: url})
 			}
