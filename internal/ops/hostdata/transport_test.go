@@ -85,6 +85,7 @@ func TestVolumeReportsTheUsageOfTheScript(t *testing.T) {
 		must(t, err)
 		got, err := onVolume(t, dir, flag).Usage(t.Context())
 		must(t, err)
+		want.Idle = false // a pod cannot tell
 		diff := cmp.Diff(want, got, cmpopts.IgnoreTypes(Fingerprint("")), cmpopts.IgnoreFields(Place{}, "Free"))
 		if diff != "" || got.Free < want.Free/2 || got.Free > want.Free*2 {
 			t.Errorf("%s: %d and %d bytes are free (-script +volume):\n%s", flag, want.Free, got.Free, diff)

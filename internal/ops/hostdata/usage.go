@@ -35,6 +35,7 @@ type Usage struct {
 	// Reached is the highest revision in its birth records, which outlast its data; 0 if there is none.
 	Reached int64
 	// Idle is true if it is certain that no process has locked the database, or that none has locked the WAL.
+	// It is always false in a pod, and on a host without flock.
 	Idle bool
 	// Missing are the tools that the host lacks. The other fields are valid all the same.
 	Missing hostshell.MissingTools
