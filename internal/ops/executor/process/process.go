@@ -55,7 +55,7 @@ func New(spec executor.Spec) (executor.Executor, error) {
 
 func newProcess(spec executor.Spec) *process {
 	at := executor.ProgramAt(spec.Command)
-	x := &process{Keeper: local(), spec: spec, launcher: spec.Command[:at]}
+	x := &process{Keeper: executor.NewHost(spec), spec: spec, launcher: spec.Command[:at]}
 	x.spec.Command = spec.Command[at:]
 	return x
 }

@@ -87,6 +87,9 @@ func TestKeepReplacedBinary(t *testing.T) {
 		return kept
 	}
 	earlier := keep("earlier", true)
+	if !strings.HasPrefix(earlier.Binary, dir) {
+		t.Errorf("the copy %s is not beside the pid file, so other members would share its directory", earlier)
+	}
 	install("3.5")
 	kept := keep("later", false)
 	must(t, keeper.DiscardKept(ctx, file, kept))
