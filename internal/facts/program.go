@@ -38,3 +38,42 @@ func ReadVersion(text string) (v version.Version, product string, theseus bool) 
 	}
 	return v, product, theseus
 }
+
+// Release is the version of a program. The zero value means that it is not known.
+type Release struct {
+	Version version.Version `json:"version,omitzero"` // of etcd, or the one that a Theseus implements
+	Theseus bool            `json:"theseus,omitempty"`
+	Product string          `json:"product,omitempty"` // a Theseus's own version
+}
+
+// ParseRelease reads what a program printed when asked for its version.
+func ParseRelease(text string) (r Release) {
+	r.Version, r.Product, r.Theseus = ReadVersion(text)
+	return r
+}
+
+// ReleaseOf returns the release that a member reports.
+func ReleaseOf(v Member) Release {
+	return Release{Version: v.Server, Theseus: v.Theseus != "", Product: v.Theseus}
+}
+
+// Is reports whether r is the release want. A Theseus without a Product stands for any Theseus.
+func (r Release) Is(want Release) bool {
+	if want.Theseus {
+		return r.Theseus && (want.Product == "" || r.Product == want.Product)
+	}
+	return !r.Theseus && r.Version == want.Version
+}
+
+// EtcdBefore reports whether r is known to be an etcd older than v.
+func (r Release) EtcdBefore(v version.Version) bool {
+	return !r.Theseus && !r.Version.IsZero() && r.Version.Less(v)
+}
+
+// String names the release for people.
+func (r Release) String() string {
+	if r.Theseus {
+		return strings.TrimSpace("Theseus " + r.Product)
+	}
+	return "etcd " + r.Version.String()
+}

@@ -55,6 +55,8 @@ var rooms = []room{
 	{name: "internal/v2/stats", pure: true},
 	{name: "internal/ops/executor", imports: []string{"config", "version", "internal", tools}, spawns: true},
 	{name: "internal/ops/ask", imports: []string{"version", "internal", tools}},
+	{name: "internal/ops/survey", imports: []string{"version", "internal", tools}},
+	{name: "internal/ops/safety", imports: []string{"version", "internal", tools}, pure: true},
 	{name: "internal/ops/pin", imports: []string{"version"}},
 	{name: "internal/cli/pod/decide", imports: []string{"version", "internal/setting", "internal/ops/quorum"}, pure: true},
 	{name: "internal/cli/pod", spawns: true, imports: []string{
@@ -136,7 +138,7 @@ var rooms = []room{
 	{name: "glance", imports: []string{"version", "internal", tools}, spawns: true},
 	{name: "internal/ops/inventory", imports: []string{"archive", "internal", tools}},
 	{name: "internal/ops/journal", imports: []string{"internal", tools}},
-	{name: "internal/ops/runner", imports: []string{"internal/ops/journal"}},
+	{name: "internal/ops/runner", imports: []string{"internal/ops/journal", "internal/ops/remote"}},
 	{name: "internal/storehash", imports: []string{"version", "api", "internal"}, spawns: true},
 	{name: "internal/ops/health", imports: []string{"version", "api", "internal", tools}, spawns: true},
 	{name: "internal/ops/peercheck", imports: []string{"version", "internal", tools}, spawns: true},

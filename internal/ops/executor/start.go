@@ -42,7 +42,7 @@ type StartChecker interface {
 // CanStart answers whether x's member would start with p: the program is on the host, and accepts
 // the member's current flags, variables, configuration file and certificates. The zero Program stands
 // for the one that is defined, as in a restart.
-func CanStart(ctx context.Context, x Executor, p Program) runner.Answer {
+func CanStart(ctx context.Context, x Executor, p Program) error {
 	err := CheckStart(ctx, x, p)
 	if refused, ok := errors.AsType[*StartError](err); ok {
 		return runner.No(refused.Why, refused.Next)
@@ -50,7 +50,7 @@ func CanStart(ctx context.Context, x Executor, p Program) runner.Answer {
 	if err != nil {
 		return runner.Unknown(err.Error(), "correct that, then run the command again")
 	}
-	return runner.Yes()
+	return nil
 }
 
 // CheckStart calls x's [StartChecker]. An executor that is none is asked to stage the program.

@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/host"
+	"theseus/internal/ops/runner"
 	"theseus/internal/vfs"
 	"theseus/test/short"
 )
@@ -131,7 +132,7 @@ func TestRoomToRestart(t *testing.T) {
 		{state: executor.State{DataDir: "/data"}, want: "is full, or df fails"},
 		{},
 	} {
-		err := RoomToRestart("m1", c.state, c.usage).Err("it has room")
+		err := runner.Verdict("it has room", RoomToRestart("m1", c.state, c.usage))
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: %v", c, err)
 		}

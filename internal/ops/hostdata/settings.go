@@ -68,6 +68,16 @@ func readMember(ctx context.Context, x executor.Executor) (member, error) {
 	if err != nil {
 		return member{}, err
 	}
+	return memberOf(ctx, d)
+}
+
+// SettingsOf is [ReadSettings] for a definition that has been read.
+func SettingsOf(ctx context.Context, d executor.Definition) (Settings, error) {
+	m, err := memberOf(ctx, d)
+	return m.Settings, err
+}
+
+func memberOf(ctx context.Context, d executor.Definition) (member, error) {
 	v, err := effective(ctx, d)
 	m := member{}
 	if err == nil {

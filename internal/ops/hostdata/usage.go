@@ -101,13 +101,13 @@ func (u Usage) Room(bytes int64) error {
 // RoomToRestart answers whether a member's disks have the space for its next start. u is zero if its
 // data cannot be read, and then only st counts. A host that does not see the data directory at all, as
 // in a StatefulSet, passes.
-func RoomToRestart(name string, st executor.State, u Usage) runner.Answer {
+func RoomToRestart(name string, st executor.State, u Usage) error {
 	const next = "free some space"
 	if !u.HasWAL {
 		if st.DataDir != "" && st.Free < startBytes {
 			return runner.No("the disk of "+name+" is full, or df fails there, so it might not start again", next)
 		}
-		return runner.Yes()
+		return nil
 	}
 	places := []Place{u.Place}
 	if u.WAL.FileSystem != u.FileSystem {
@@ -122,7 +122,7 @@ func RoomToRestart(name string, st executor.State, u Usage) runner.Answer {
 			return runner.No(fmt.Sprintf("the %s has %s free, so it might not start again", dir, bytesize.Text(p.Free)), next)
 		}
 	}
-	return runner.Yes()
+	return nil
 }
 
 // Usage implements [Dir].

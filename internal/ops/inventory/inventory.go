@@ -369,3 +369,11 @@ func CloseHosts(hosts map[string]executor.Executor) {
 		_ = h.Close() // the member is left as it is
 	}
 }
+
+// Names returns the names of the members, in the order of the inventory.
+func Names(inv *Inventory) (names []string) {
+	for _, m := range inv.Members {
+		names = append(names, m.Name)
+	}
+	return names
+}

@@ -9,7 +9,6 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
-	"theseus/version"
 )
 
 // Checker asks about the members of one inventory. Its methods take fresh views of the members.
@@ -22,18 +21,7 @@ type Checker struct {
 }
 
 // Release is the program that a member runs.
-type Release struct {
-	Version version.Version // of etcd; ignored for Theseus
-	Theseus bool
-}
-
-// ReleaseOf returns the release in a view. It is zero if the member did not respond.
-func ReleaseOf(v facts.Member) Release { return Release{Version: v.Server, Theseus: v.Theseus != ""} }
-
-// before reports whether r is known to be an etcd older than v.
-func (r Release) before(v version.Version) bool {
-	return !r.Theseus && !r.Version.IsZero() && r.Version.Less(v)
-}
+type Release = facts.Release
 
 // Start is a member that will start from its current definition.
 type Start struct {
@@ -46,16 +34,16 @@ type Start struct {
 
 // Remain answers whether, without the member named stopped, a quorum of voters accept each other.
 // If too few voters are up for that, the answer is yes: package quorum decides that case.
-func (c Checker) Remain(ctx context.Context, views []facts.Member, stopped string) runner.Answer {
+func (c Checker) Remain(ctx context.Context, views []facts.Member, stopped string) error {
 	return c.remain(ctx, views, stopped, false)
 }
 
 // RemainAfterRemoval is Remain for a member that leaves the cluster, which may lower the quorum.
-func (c Checker) RemainAfterRemoval(ctx context.Context, views []facts.Member, removed string) runner.Answer {
+func (c Checker) RemainAfterRemoval(ctx context.Context, views []facts.Member, removed string) error {
 	return c.remain(ctx, views, removed, true)
 }
 
-func (c Checker) remain(ctx context.Context, views []facts.Member, name string, removed bool) runner.Answer {
+func (c Checker) remain(ctx context.Context, views []facts.Member, name string, removed bool) error {
 	list := memberList(views)
 	if len(list) == 0 {
 		return runner.Unknown("no member returned the member list",
@@ -73,7 +61,7 @@ func (c Checker) remain(ctx context.Context, views []facts.Member, name string, 
 	})
 	need := quorum.Size(voters)
 	if len(others) < need || need < 2 {
-		return runner.Yes()
+		return nil
 	}
 	return c.gather(ctx, others, allPairs(others)).quorum(others, need).answer()
 }
@@ -81,7 +69,7 @@ func (c Checker) remain(ctx context.Context, views []facts.Member, name string, 
 // Accept answers whether the starting members, and each of them and the voters that are up, will
 // accept each other. Leave a member that is being replaced out of views. Without views, the
 // starting members form a cluster of their own.
-func (c Checker) Accept(ctx context.Context, views []facts.Member, starts ...Start) runner.Answer {
+func (c Checker) Accept(ctx context.Context, views []facts.Member, starts ...Start) error {
 	members := roster(views, starts)
 	pairs := slices.DeleteFunc(allPairs(members), func(p pair) bool { return !p.a.starts && !p.b.starts })
 	e := c.gather(ctx, members, pairs)
@@ -144,7 +132,7 @@ func roster(views []facts.Member, starts []Start) []*member {
 
 func newMember(v facts.Member, entry facts.Peer) *member {
 	up := v.Err == "" && v.Leader != 0 && v.ID == entry.ID
-	return &member{name: v.Name, id: entry.ID, endpoint: v.Endpoint, urls: entry.Peers, up: up, now: ReleaseOf(v)}
+	return &member{name: v.Name, id: entry.ID, endpoint: v.Endpoint, urls: entry.Peers, up: up, now: facts.ReleaseOf(v)}
 }
 
 // memberList returns the list of the member with the highest term among those that have a leader,

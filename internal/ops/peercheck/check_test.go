@@ -169,8 +169,8 @@ func (s *scene) checker() Checker {
 }
 
 // text is "yes", or "no: " or "unknown: " and the reason.
-func text(t *testing.T, a runner.Answer) string {
-	err := runner.Verify(t.Context(), []runner.Precondition{{Check: func(context.Context) runner.Answer { return a }}})
+func text(t *testing.T, a error) string {
+	err := runner.Verify(t.Context(), []runner.Precondition{{Check: func(context.Context) error { return a }}})
 	unmet, ok := errors.AsType[*runner.Unmet](err)
 	switch {
 	case !ok:
@@ -193,7 +193,7 @@ type situation struct {
 	want   string // the beginning of the answer
 }
 
-func try(t *testing.T, scheme string, ask func(*scene) runner.Answer, all []situation) {
+func try(t *testing.T, scheme string, ask func(*scene) error, all []situation) {
 	for _, c := range all {
 		t.Run(c.name, func(t *testing.T) {
 			s := newScene(t, 3, scheme)
@@ -205,7 +205,7 @@ func try(t *testing.T, scheme string, ask func(*scene) runner.Answer, all []situ
 	}
 }
 
-func upgradeFirst(s *scene) runner.Answer {
+func upgradeFirst(s *scene) error {
 	return s.checker().Accept(s.t.Context(), s.views, Start{Name: "m1", Release: Release{Theseus: true}})
 }
 
@@ -319,7 +319,7 @@ func TestAccept_rollback(t *testing.T) {
 
 // TestAccept_turningTLSOn replaces m1 with a member at an https URL.
 func TestAccept_turningTLSOn(t *testing.T) {
-	replace := func(s *scene) runner.Answer {
+	replace := func(s *scene) error {
 		s.secure(0)
 		s.hosts[0].set("--listen-peer-urls=https://192.0.2.1:2380")
 		return s.checker().Accept(s.t.Context(), s.views[1:], Start{Name: "m1", PeerURLs: []string{"https://192.0.2.1:2380"}})
@@ -333,7 +333,7 @@ func TestAccept_turningTLSOn(t *testing.T) {
 }
 
 func TestAccept_newCluster(t *testing.T) {
-	form := func(s *scene) runner.Answer {
+	form := func(s *scene) error {
 		var starts []Start
 		for _, p := range s.views[0].Sees {
 			starts = append(starts, Start{Name: p.Name, PeerURLs: p.Peers})

@@ -36,10 +36,10 @@ func (v verdict) orWorse(w verdict) verdict {
 	return v
 }
 
-func (v verdict) answer() runner.Answer {
+func (v verdict) answer() error {
 	switch {
 	case v.state <= assumed:
-		return runner.Yes()
+		return nil
 	case v.state == fails:
 		return runner.No(v.why, v.next)
 	}

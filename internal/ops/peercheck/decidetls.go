@@ -62,7 +62,7 @@ func (c connection) clientCertificate() verdict {
 	case !to.restarted && (c.link.Result == Accepted || (c.reported() && !from.restarted)):
 		return verdict{}
 	case to.settings == nil:
-		gainsCheck := to.now.before(version.V3_2) && !to.release().before(version.V3_2)
+		gainsCheck := to.now.EtcdBefore(version.V3_2) && !to.release().EtcdBefore(version.V3_2)
 		return c.unreadable(to, nil).orWorse(c.newCheck(gainsCheck))
 	case !to.settings.demandsCertificate(to.release()):
 		return verdict{}
@@ -170,7 +170,7 @@ func (c connection) verify(certs []*x509.Certificate, verifier end, usage x509.E
 	sha1 := func(cert *x509.Certificate) bool {
 		return cert.SignatureAlgorithm == x509.SHA1WithRSA || cert.SignatureAlgorithm == x509.ECDSAWithSHA1
 	}
-	if sha1(certs[0]) && verifier.release().before(version.V3_6) { // it may accept what this program cannot verify
+	if sha1(certs[0]) && verifier.release().EtcdBefore(version.V3_6) { // it may accept what this program cannot verify
 		return nil
 	}
 	o := x509.VerifyOptions{
@@ -204,7 +204,7 @@ func (s *peerSettings) allows(cert *x509.Certificate) error {
 // host name, as programs built with Go before 1.15 do.
 func namedByCN(cert *x509.Certificate, u *url.URL, r Release) bool {
 	byCN := &x509.Certificate{DNSNames: []string{cert.Subject.CommonName}}
-	return r.before(version.V3_5) && len(cert.DNSNames) == 0 && byCN.VerifyHostname(u.Hostname()) == nil
+	return r.EtcdBefore(version.V3_5) && len(cert.DNSNames) == 0 && byCN.VerifyHostname(u.Hostname()) == nil
 }
 
 // namesAddress reports whether a certificate passes the source check for one of the addresses

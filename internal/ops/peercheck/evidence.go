@@ -150,12 +150,12 @@ func readPeerSettings(v setting.Member, env map[string]string) *peerSettings {
 
 // demandsCertificate reports whether release r refuses a peer without a valid certificate.
 func (s *peerSettings) demandsCertificate(r Release) bool {
-	return !s.auto && (s.certAuth || (s.ca != "" && !r.before(version.V3_4)))
+	return !s.auto && (s.certAuth || (s.ca != "" && !r.EtcdBefore(version.V3_4)))
 }
 
 // checksSource reports whether release r compares a peer's address with the peer's certificate.
 func (s *peerSettings) checksSource(r Release) bool {
-	return s.demandsCertificate(r) && !s.skipSAN && !r.before(version.V3_2)
+	return s.demandsCertificate(r) && !s.skipSAN && !r.EtcdBefore(version.V3_2)
 }
 
 // parseURLs leaves out what is not an http or https URL.

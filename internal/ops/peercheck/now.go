@@ -6,12 +6,11 @@ import (
 	"slices"
 
 	"theseus/internal/facts"
-	"theseus/internal/ops/runner"
 )
 
 // Current is what new connections between the running members show.
 type Current struct {
-	Answer runner.Answer
+	Answer error
 	// Assumed says what had to be taken on trust, if the answer is yes.
 	Assumed string
 	// Presented is the certificate that each member has shown to a peer, by name.

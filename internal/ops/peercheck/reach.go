@@ -14,7 +14,7 @@ import (
 // It also returns the addresses from which the members have connected, by name.
 func (c Checker) Reach(
 	ctx context.Context, views []facts.Member, targets map[string][]string,
-) (runner.Answer, map[string][]netip.Addr) {
+) (error, map[string][]netip.Addr) {
 	list := memberList(views)
 	var members []*member
 	for _, v := range views {

@@ -10,12 +10,11 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"theseus/internal/ops/runner"
 	"theseus/test/cluster"
 )
 
 func TestReach(t *testing.T) {
-	reachFirst := func(s *scene) runner.Answer {
+	reachFirst := func(s *scene) error {
 		a, _ := s.checker().Reach(t.Context(), s.views, map[string][]string{"m1": {"https://192.0.2.1:2380"}})
 		return a
 	}

@@ -1,9 +1,13 @@
 package runner
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
+
+	"theseus/internal/ops/remote"
 )
 
 // checkTimeout bounds the check of one precondition. Without it, a host that hangs would hold up a
@@ -13,47 +17,67 @@ const checkTimeout = 5 * time.Minute
 // Precondition is something that must be true at the moment when a step acts.
 //
 // It is checked each time the step begins, so it must also hold for a step that was partly or wholly
-// done before a crash. Check changes nothing.
+// done before a crash. Check changes nothing, and its result is read by [Verdict].
 type Precondition struct {
 	What  string // completes "could not verify that ...", such as "no quorum of the old cluster serves"
-	Check func(ctx context.Context) Answer
+	Check func(ctx context.Context) error
 }
 
-// Answer is yes, no or unknown. The zero value is unknown.
-type Answer struct {
-	truth truth
-	why   string
-	next  string
+// TryAgain is the next step after a check that failed for a reason that its error names.
+const TryAgain = "correct that, then run the command again"
+
+// No is the error of a condition that is false. why says what was found, and next what the operator can do.
+func No(why, next string) error { return &Unmet{Why: why, Next: next} }
+
+// Unknown is the error of a condition that could not be checked.
+func Unknown(why, next string) error { return &Unmet{Unknown: true, Why: why, Next: next} }
+
+// Refuse is [No] with a formatted reason.
+func Refuse(next, format string, args ...any) *Unmet {
+	return &Unmet{Why: fmt.Sprintf(format, args...), Next: next}
 }
 
-type truth int
-
-const (
-	unknown truth = iota
-	no
-	yes
-)
-
-// Yes is the answer for a precondition that was verified.
-func Yes() Answer { return Answer{truth: yes} }
-
-// No is the answer for a precondition that is false. why says what was found, and next what the
-// operator can do.
-func No(why, next string) Answer { return Answer{truth: no, why: why, next: next} }
-
-// Unknown is the answer for a precondition that could not be checked. why says what could not be
-// learned, and next what the operator can do.
-func Unknown(why, next string) Answer { return Answer{truth: unknown, why: why, next: next} }
-
-// Err returns nil for yes, and otherwise an [*Unmet] for the precondition what.
-func (a Answer) Err(what string) error {
-	if a.truth == yes {
+// Verdict turns the result of checking the condition what into nil or an [*Unmet]. An error of any
+// other type means that the condition is unknown.
+func Verdict(what string, err error) error {
+	if err == nil {
 		return nil
 	}
-	return &Unmet{What: what, Unknown: a.truth == unknown, Why: a.why, Next: a.next}
+	unmet, ok := errors.AsType[*Unmet](err)
+	if !ok {
+		return &Unmet{What: what, Unknown: true, Why: remote.OneLine(err), Next: TryAgain}
+	}
+	named := *unmet
+	named.What = cmp.Or(unmet.What, what)
+	return &named
 }
 
-// Unmet is the error of a step that did not run, because a precondition is false or unknown.
+// Observer is told of each verdict on a precondition or a rule. The simulator counts them.
+type Observer func(what string, verdict error)
+
+type observerKey struct{}
+
+// WithObserver returns a context in which verdicts are reported to o.
+func WithObserver(ctx context.Context, o Observer) context.Context {
+	return context.WithValue(ctx, observerKey{}, o)
+}
+
+// ObserverOf returns the observer of ctx, which may be nil.
+func ObserverOf(ctx context.Context) Observer {
+	o, _ := ctx.Value(observerKey{}).(Observer)
+	return o
+}
+
+// Verdict is the function of that name, and reports its result to o.
+func (o Observer) Verdict(what string, err error) error {
+	err = Verdict(what, err)
+	if o != nil {
+		o(what, err)
+	}
+	return err
+}
+
+// Unmet is the error of a plan or a step that is refused, because a condition is false or unknown.
 type Unmet struct {
 	What    string // of the precondition
 	Unknown bool
@@ -63,7 +87,7 @@ type Unmet struct {
 
 func (e *Unmet) Error() string {
 	switch {
-	case !e.Unknown:
+	case !e.Unknown, e.What == "":
 		return e.Why
 	case e.Why == "":
 		return "could not verify that " + e.What
@@ -85,7 +109,7 @@ func verify(ctx context.Context, all []Precondition, show Display) error {
 		if ctx.Err() != nil { // members that were not asked would look stopped
 			return context.Cause(ctx)
 		}
-		if err := answer.Err(p.What); err != nil {
+		if err := ObserverOf(ctx).Verdict(p.What, answer); err != nil {
 			return err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // requireOf gives the step of that ID one precondition.
-func requireOf(id string, check func(context.Context) Answer) func(Step) []Precondition {
+func requireOf(id string, check func(context.Context) error) func(Step) []Precondition {
 	return func(s Step) []Precondition {
 		if s.ID != id {
 			return nil
@@ -20,17 +20,17 @@ func requireOf(id string, check func(context.Context) Answer) func(Step) []Preco
 }
 
 func TestPrecondition_onlyYesPermits(t *testing.T) {
-	for want, answer := range map[string]Answer{
-		"m2 is down":                             No("m2 is down", "start m2"),
-		"could not verify that a quorum remains": {},
-		"could not verify that a quorum remains: m2 does not respond": Unknown("m2 does not respond", "open its port"),
+	for want, answer := range map[string]*Unmet{
+		"m2 is down":                             {Why: "m2 is down", Next: "start m2"},
+		"could not verify that a quorum remains": {Unknown: true, Why: "", Next: ""},
+		"could not verify that a quorum remains: m2 does not respond": {Unknown: true, Why: "m2 does not respond", Next: "open its port"},
 	} {
 		var ran []string
 		r := open(t, vfstest.NewCrash(1), &ran)
-		r.Requires = requireOf("stop", func(context.Context) Answer { return answer })
+		r.Requires = requireOf("stop", func(context.Context) error { return answer })
 		err := r.Walk(t.Context(), restart)
 		unmet, ok := errors.AsType[*Unmet](err)
-		if !ok || err.Error() != want || unmet.Next != answer.next {
+		if !ok || err.Error() != want || unmet.Next != answer.Next {
 			t.Errorf("got %#v, want %q", err, want)
 		}
 		if strings.Join(ran, " ") != "add" || r.Journal.Progress.Intent["stop"] {
@@ -43,7 +43,7 @@ func TestPrecondition_checkedAgainOnResume(t *testing.T) {
 	var ran []string
 	disk := vfstest.NewCrash(1)
 	r := open(t, disk, &ran)
-	r.Requires = requireOf("stop", func(context.Context) Answer { return Yes() })
+	r.Requires = requireOf("stop", func(context.Context) error { return nil })
 	r.Do = func(_ context.Context, s Step) (string, error) {
 		if s.ID == "stop" {
 			return "", errKilled
@@ -54,7 +54,7 @@ func TestPrecondition_checkedAgainOnResume(t *testing.T) {
 		t.Fatal(err)
 	}
 	r = open(t, disk.Crash(), &ran)
-	r.Requires = requireOf("stop", func(context.Context) Answer { return No("m2 is down", "") })
+	r.Requires = requireOf("stop", func(context.Context) error { return No("m2 is down", "") })
 	if _, ok := errors.AsType[*Unmet](r.Walk(t.Context(), restart)); !ok || len(ran) > 0 {
 		t.Errorf("the resumed run did not refuse, and ran %v", ran)
 	}
@@ -64,9 +64,9 @@ func TestPrecondition_interruptedCheckPermitsNothing(t *testing.T) {
 	var ran []string
 	ctx, cancel := context.WithCancel(t.Context())
 	r := open(t, vfstest.NewCrash(1), &ran)
-	r.Requires = requireOf("stop", func(context.Context) Answer {
+	r.Requires = requireOf("stop", func(context.Context) error {
 		cancel()
-		return Yes()
+		return nil
 	})
 	if err := r.Walk(ctx, restart); !errors.Is(err, context.Canceled) || strings.Join(ran, " ") != "add" {
 		t.Errorf("ran %v: %v", ran, err)

@@ -13,6 +13,7 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"theseus/internal/ops/journal"
@@ -42,6 +43,8 @@ type Step struct {
 	Risk   Risk
 	// Destructive steps run only if Runner.Requires returns at least one precondition.
 	Destructive bool
+	// Settles means that the step ends the work on its member, and is done only if Runner.Verify agrees.
+	Settles bool
 }
 
 // Display shows the progress of a walk.
@@ -71,6 +74,9 @@ type Runner[P, S any] struct {
 	// Requires returns the preconditions of a step. If one is not met, the step does not begin, and
 	// Walk returns a [*Failed] that wraps an [*Unmet].
 	Requires func(S) []Precondition
+	// Verify observes the cluster, and compares it with what the plan promises after a step that settles
+	// a member. At the end of [Runner.Complete], after is nil.
+	Verify func(ctx context.Context, after *S) error
 	// Evidence returns log lines that explain why a step failed.
 	Evidence func(S) []string
 	// ErrorText words a failure for the journal. The default is the error's own text.
@@ -168,6 +174,9 @@ func (r *Runner[P, S]) execute(ctx context.Context, s S, n, of int) error {
 	r.display().Begin(step, n, of)
 	begin := time.Now()
 	result, err := r.Do(ctx, s)
+	if err == nil && step.Settles {
+		err = r.verifyResult(ctx, &s)
+	}
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -215,3 +224,22 @@ func (noDisplay) Begin(Step, int, int)            {}
 func (noDisplay) End(Step, string, time.Duration) {}
 func (noDisplay) Failed(Step, error)              {}
 func (noDisplay) Clear()                          {}
+
+// Mismatch is the error of steps that have run without a verified result. It is a failure, not a refusal.
+type Mismatch struct{ Unmet }
+
+// Complete is [Runner.Walk], and then verifies the plan's result. If that fails, it returns a [*Mismatch].
+func (r *Runner[P, S]) Complete(ctx context.Context, steps []S) error {
+	if err := r.Walk(ctx, steps); err != nil {
+		return err
+	}
+	defer r.display().Checking("the result is as planned")()
+	return r.verifyResult(context.WithoutCancel(ctx), nil)
+}
+
+func (r *Runner[P, S]) verifyResult(ctx context.Context, after *S) error {
+	if unmet, ok := errors.AsType[*Unmet](Verdict("the result is as planned", r.Verify(ctx, after))); ok {
+		return &Mismatch{*unmet}
+	}
+	return nil
+}

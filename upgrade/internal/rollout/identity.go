@@ -24,7 +24,7 @@ func (g guard) sameMember(name string) runner.Precondition { return g.ownData(na
 func (g guard) sameMemberWithRoom(name string) runner.Precondition { return g.ownData(name, true) }
 
 func (g guard) ownData(name string, needsRoom bool) runner.Precondition {
-	check := func(ctx context.Context) runner.Answer {
+	check := func(ctx context.Context) error {
 		st, err := g.inspect(ctx, name)
 		if err != nil {
 			return runner.Unknown(remote.OneLine(err), "make its host reachable")
@@ -54,7 +54,7 @@ func (g guard) ownData(name string, needsRoom bool) runner.Precondition {
 		if needsRoom {
 			return hostdata.RoomToRestart(name, st, usage)
 		}
-		return runner.Yes()
+		return nil
 	}
 	return runner.Precondition{What: name + " will start on its own data", Check: check}
 }

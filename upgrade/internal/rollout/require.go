@@ -55,7 +55,7 @@ func (g guard) requires(s plan.Step) []runner.Precondition {
 // inspected returns the precondition that reads the state of a swap's member into st. On the way
 // forward, the member must have one of the swap's two programs.
 func (g guard) inspected(swap plan.Step, st *host.State) runner.Precondition {
-	check := func(ctx context.Context) runner.Answer {
+	check := func(ctx context.Context) error {
 		var err error
 		if *st, err = g.inspect(ctx, swap.Member); err != nil {
 			return runner.Unknown(remote.OneLine(err), "make its host reachable")
@@ -63,7 +63,7 @@ func (g guard) inspected(swap plan.Step, st *host.State) runner.Precondition {
 		before := program(swap.Before)
 		known := g.programs.replaces(swap, st.Program) || st.Program == program(swap.Target)
 		if known || g.p.Back != nil || before == (host.Program{}) {
-			return runner.Yes()
+			return nil
 		}
 		return runner.No(fmt.Sprintf("%s runs %s, but the plan expects %s", swap.Member, st.Program, before),
 			fmt.Sprintf("put %s back, or roll back and create a new plan", before))
@@ -83,14 +83,14 @@ func (g guard) stopRequires(s plan.Step) []runner.Precondition {
 	for _, p := range []runner.Precondition{
 		g.startable(swap),
 		g.sameMemberWithRoom(name),
-		{What: name + " can open its data", Check: func(ctx context.Context) runner.Answer { return g.fits(ctx, swap) }},
-		{What: "the cluster can do without " + name, Check: func(ctx context.Context) runner.Answer {
+		{What: name + " can open its data", Check: func(ctx context.Context) error { return g.fits(ctx, swap) }},
+		{What: "the cluster can do without " + name, Check: func(ctx context.Context) error {
 			return g.spare(ctx, swap)
 		}},
 	} {
-		all = append(all, runner.Precondition{What: p.What, Check: func(ctx context.Context) runner.Answer {
+		all = append(all, runner.Precondition{What: p.What, Check: func(ctx context.Context) error {
 			if !st.Running {
-				return runner.Yes()
+				return nil
 			}
 			return p.Check(ctx)
 		}})
@@ -102,10 +102,10 @@ func (g guard) stopRequires(s plan.Step) []runner.Precondition {
 // the stop. Now that the member is down, trying it is faster than asking again.
 func (g guard) swapRequires(s plan.Step) []runner.Precondition {
 	var st host.State
-	stopped := func(context.Context) runner.Answer {
+	stopped := func(context.Context) error {
 		switch {
 		case !st.Running || st.Program == program(s.Target):
-			return runner.Yes()
+			return nil
 		case !hasStep(groupIn(g.walking(), s.ID), plan.Stop):
 			return runner.No(s.Member+" was down when the plan was made, and is running now",
 				g.command("rollback")+" ends this run, so that apply creates a new plan; or stop "+s.Member+" yourself")
@@ -118,11 +118,11 @@ func (g guard) swapRequires(s plan.Step) []runner.Precondition {
 // lowerRequires returns the preconditions of a downgrade, which is of no use unless the programs
 // that follow it can start.
 func (g guard) lowerRequires(s plan.Step) []runner.Precondition {
-	led := func(ctx context.Context) runner.Answer {
+	led := func(ctx context.Context) error {
 		if _, ok := glance.Leader(g.check.Observe(ctx)); !ok {
 			return runner.Unknown("no member answers as the leader", "start or repair the members")
 		}
-		return runner.Yes()
+		return nil
 	}
 	steps := g.walking()
 	later := steps[slices.IndexFunc(steps, func(t plan.Step) bool { return t.ID == s.ID }):]
@@ -142,7 +142,7 @@ func (g guard) allStartable(steps []plan.Step) (all []runner.Precondition) {
 // startable is the precondition that a swap's program is on the host and accepts the member's settings.
 func (g guard) startable(swap plan.Step) runner.Precondition {
 	p, x := program(swap.Target), g.o.Hosts[swap.Member]
-	check := func(ctx context.Context) runner.Answer {
+	check := func(ctx context.Context) error {
 		if x == nil {
 			return runner.Unknown("it has no host in the inventory", "add one")
 		}
@@ -157,13 +157,13 @@ func (g guard) startable(swap plan.Step) runner.Precondition {
 		if err := g.programs.wrongProgram(ctx, swap.Member, swap.Target); err != nil {
 			return runner.No(swap.Member+": "+err.Error(), fmt.Sprintf("install %s as %s", swap.Target, p))
 		}
-		return runner.Yes()
+		return nil
 	}
 	return runner.Precondition{What: fmt.Sprintf("%s can start with %s", swap.Member, p), Check: check}
 }
 
 // fits answers whether a swap's program accepts the member's data as it is now.
-func (g guard) fits(ctx context.Context, swap plan.Step) runner.Answer {
+func (g guard) fits(ctx context.Context, swap plan.Step) error {
 	views := g.check.Observe(ctx)
 	if forked(views, health.Named(views, swap.Member)) {
 		return runner.No(swap.Member+" has split from the cluster, as after a start with --force-new-cluster",
@@ -179,17 +179,17 @@ func (g guard) fits(ctx context.Context, swap plan.Step) runner.Answer {
 
 // spare answers whether the cluster can do without a swap's member. On the way back it can also if
 // the member is part of no quorum, since the old program may be what restores one.
-func (g guard) spare(ctx context.Context, swap plan.Step) runner.Answer {
+func (g guard) spare(ctx context.Context, swap plan.Step) error {
 	answer := g.othersStand(ctx, swap)
-	if answer != runner.Yes() && g.p.Back != nil && g.outOfQuorum(ctx, swap.Member) {
-		return runner.Yes()
+	if answer != nil && g.p.Back != nil && g.outOfQuorum(ctx, swap.Member) {
+		return nil
 	}
 	return answer
 }
 
 // othersStand answers whether the other voters are a quorum that can connect anew, and whether
 // they and the member will accept each other once it runs the swap's program.
-func (g guard) othersStand(ctx context.Context, swap plan.Step) runner.Answer {
+func (g guard) othersStand(ctx context.Context, swap plan.Step) error {
 	name, views := swap.Member, g.checker().Observe(ctx)
 	g.revisions[name] = max(g.revisions[name], health.Named(views, name).Revision)
 	switch verdict := quorum.MayStop(views, name); {
@@ -203,7 +203,7 @@ func (g guard) othersStand(ctx context.Context, swap plan.Step) runner.Answer {
 		return runner.No("not stopped: the cluster would be unavailable, which was not confirmed", "confirm it")
 	}
 	peers := peercheck.Checker{Inventory: g.o.Inventory, Hosts: g.o.Hosts, Undo: g.p.Back != nil}
-	if answer := peers.Remain(ctx, views, name); answer != runner.Yes() {
+	if answer := peers.Remain(ctx, views, name); answer != nil {
 		return answer
 	}
 	release := peercheck.Release{Version: swap.Target.Version, Theseus: swap.Target.Theseus}
@@ -212,7 +212,7 @@ func (g guard) othersStand(ctx context.Context, swap plan.Step) runner.Answer {
 
 // allUpgraded answers whether the cluster version can rise. While one member does not report its
 // version, or runs etcd, removing the pin would only give up its protection.
-func (g guard) allUpgraded(ctx context.Context) runner.Answer {
+func (g guard) allUpgraded(ctx context.Context) error {
 	const stays = "the cluster version stays pinned: "
 	for _, v := range g.check.Observe(ctx) {
 		if bad := glance.Trouble(v); bad != "" {
@@ -223,10 +223,10 @@ func (g guard) allUpgraded(ctx context.Context) runner.Answer {
 				"upgrade it by hand, or roll back and create a new plan")
 		}
 	}
-	return runner.Yes()
+	return nil
 }
 
-func (g guard) sameData(ctx context.Context) runner.Answer {
+func (g guard) sameData(ctx context.Context) error {
 	_, err := g.check.VerifyData(ctx, g.check.Observe(ctx), func(string) bool { return false })
 	switch {
 	case errors.Is(err, health.ErrUncompared):
@@ -234,20 +234,20 @@ func (g guard) sameData(ctx context.Context) runner.Answer {
 	case err != nil:
 		return runner.No(err.Error(), "")
 	}
-	return runner.Yes()
+	return nil
 }
 
 // etcdRemains answers whether a rollback can remove the pin without letting the cluster version rise.
-func (g guard) etcdRemains(ctx context.Context) runner.Answer {
+func (g guard) etcdRemains(ctx context.Context) error {
 	if slices.ContainsFunc(g.check.Observe(ctx), func(v view) bool { return v.Err == "" && v.Theseus == "" }) {
-		return runner.Yes()
+		return nil
 	}
 	return runner.Unknown("no member answers as etcd", "start or repair the members")
 }
 
-func (g guard) noneStranded(ctx context.Context) runner.Answer {
+func (g guard) noneStranded(ctx context.Context) error {
 	if s, ok := g.stranded(ctx, g.steps); ok {
 		return runner.No(s.Member+" is stopped", "start it")
 	}
-	return runner.Yes()
+	return nil
 }

@@ -89,9 +89,9 @@ func checkV2(ctx context.Context, r *run, views []view) (string, error) {
 
 // fitsV2 answers whether a swap's program can open the member's v2 data. The plan's findings do not
 // cover a rollback, or keys that were written after the plan was made.
-func fitsV2(ctx context.Context, r *run, swap plan.Step) runner.Answer {
+func fitsV2(ctx context.Context, r *run, swap plan.Step) error {
 	if r.o.wire != nil || !swap.Target.DropsV2() {
-		return runner.Yes()
+		return nil
 	}
 	members, err := r.o.Inventory.V2Members(func(name string) bool { return name == swap.Member })
 	if err != nil {
@@ -104,7 +104,7 @@ func fitsV2(ctx context.Context, r *run, swap plan.Step) runner.Answer {
 		return runner.No(fmt.Sprintf("%s has v2 data, which %s cannot keep", swap.Member, swap.Target),
 			"move it to v3 and remove it with theseus upgrade migrate-v2, or use etcd 3.5 or older")
 	}
-	return runner.Yes() // a member that is down, or has no v2 API, shows no data
+	return nil // a member that is down, or has no v2 API, shows no data
 }
 
 // startV2Load starts the background v2 client of a run. It returns nil if v2 is not in use.

@@ -92,19 +92,19 @@ func (s *setup) checkHosts(ctx context.Context, env *frame.Env) (warnings []stri
 		if len(found.Lacks) > 0 {
 			warnings = append(warnings, fmt.Sprintf("%s could not be restored or replaced: %v", m.Name, found.Lacks))
 		}
-		return answer.Err(m.Where() + " is free for " + m.Name)
+		return runner.Verdict(m.Where()+" is free for "+m.Name, answer)
 	})
 	slices.Sort(warnings)
 	return warnings, err
 }
 
-func unknown(err error) runner.Answer {
+func unknown(err error) error {
 	return runner.Unknown(remote.OneLine(err), "correct that, then run the command again")
 }
 
 // precondition holds if check returns nil. It is unknown unless the error is a refusal.
 func precondition(what string, check func(context.Context) error) runner.Precondition {
-	return runner.Precondition{What: what, Check: func(ctx context.Context) runner.Answer {
+	return runner.Precondition{What: what, Check: func(ctx context.Context) error {
 		err := check(ctx)
 		if unmet, ok := errors.AsType[*runner.Unmet](err); ok {
 			return runner.No(unmet.Error(), unmet.Next)
@@ -115,7 +115,7 @@ func precondition(what string, check func(context.Context) error) runner.Precond
 		if err != nil {
 			return unknown(err)
 		}
-		return runner.Yes()
+		return nil
 	}}
 }
 
@@ -163,7 +163,7 @@ func startable(ctx context.Context, env *frame.Env, m provision.Member) error {
 				Next: "change its definition back, then run the command again",
 			}
 		}
-		return executor.CanStart(ctx, x, executor.Program{}).Err(m.Name + " can start")
+		return runner.Verdict(m.Name+" can start", executor.CanStart(ctx, x, executor.Program{}))
 	})
 }
 

@@ -214,7 +214,7 @@ func (s setup) verify(ctx context.Context, run *frame.Run) (string, error) {
 
 // withPortAdvice adds the usual cause to the error of a wait.
 func (s setup) withPortAdvice(err error) error {
-	if !errors.Is(err, power.ErrTimedOut) {
+	if !errors.Is(err, health.ErrTimedOut) {
 		return err
 	}
 	port := s.Members[0].Port

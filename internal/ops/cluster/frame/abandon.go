@@ -12,6 +12,8 @@ import (
 
 	"theseus/internal/cli/help"
 	"theseus/internal/ops/clusterlock"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
 )
 
 // Abandon returns the command that gives up the unfinished run of one of commands.
@@ -57,6 +59,7 @@ func (c *call) abandon(commands []Command) error {
 		return err
 	}
 	p.Summary = append([]string{"Unfinished: " + c.env.again(*p)}, p.summaryAfter(c.journal.Progress.Done)...)
+	p.Result = safety.Result{}
 	p.Warnings = abandonWarnings(steps, cannot)
 	if leftover := commandOf(commands, p).Leftover; leftover != nil && leftover(run) != "" {
 		p.Warnings = append(p.Warnings, leftover(run))
@@ -64,7 +67,7 @@ func (c *call) abandon(commands []Command) error {
 	if err := c.show(*p, c.journal.Progress.Done); err != nil || c.dryRun {
 		return err
 	}
-	if refusal, ok := asRefusal(c.confirm(c.env.Command("abandon"))); ok {
+	if refusal, ok := errors.AsType[*Refusal](c.confirm(c.env.Command("abandon"))); ok {
 		return c.refuse(refusal)
 	}
 	return c.giveUp(run, steps)
@@ -120,6 +123,10 @@ func (c *call) giveUp(run *Run, steps []Step) error {
 	if len(steps) > 0 {
 		_, failures = run.undo(ctx, steps)
 	}
+	unmet, _ := errors.AsType[*Refusal](run.verifyUndo(ctx, steps))
+	if unmet != nil {
+		failures = append(failures, printable(unmet.Error()))
+	}
 	for _, line := range failures { // first, because nothing can repeat them once the run has ended
 		c.print("warning: " + line + "\n")
 	}
@@ -128,6 +135,9 @@ func (c *call) giveUp(run *Run, steps []Step) error {
 		return err
 	}
 	c.event(event{Event: "end", Text: endAbandoned, After: failures})
+	if unmet != nil && !unmet.Unknown {
+		return c.stop(&runner.Stop{What: unmet.Why, State: "the run is abandoned, but not wholly undone", Next: unmet.Next})
+	}
 	c.print("abandoned\n")
 	return nil
 }

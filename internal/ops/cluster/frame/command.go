@@ -1,6 +1,7 @@
 package frame
 
 import (
+	"errors"
 	"io"
 	"strings"
 
@@ -71,7 +72,7 @@ func (c *call) withJournal(cmd Command, run func() error) error {
 	defer c.close()
 	c.newLock(cmd)
 	err := run()
-	if refusal, ok := asRefusal(err); ok {
+	if refusal, ok := errors.AsType[*Refusal](err); ok {
 		return c.refuse(refusal)
 	}
 	return err

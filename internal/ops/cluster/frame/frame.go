@@ -24,8 +24,10 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
+	"theseus/internal/ops/peercheck"
 	"theseus/internal/ops/runner"
-	"theseus/internal/shellquote"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // Command is a subcommand.
@@ -59,10 +61,7 @@ type Job interface {
 }
 
 // Refusal is an error from Plan or Do that means that continuing would be unsafe.
-type Refusal struct{ Why, Next string }
-
-// Error returns the reason.
-func (r *Refusal) Error() string { return r.Why }
+type Refusal = runner.Unmet
 
 // Env is the cluster as the inventory describes it.
 type Env struct {
@@ -73,6 +72,10 @@ type Env struct {
 	// Earlier is the unfinished run that a new plan would replace. It is set only during Job.Plan. The
 	// new run inherits the members that it stopped and the data that it uploaded.
 	Earlier *Run
+	// Last is the result of the latest run from this state directory, if that succeeded. It is set for Job.Plan.
+	Last safety.Result
+
+	running bool // the steps of a run have begun
 
 	mu    sync.Mutex // guards hosts
 	hosts map[string]executor.Executor
@@ -103,13 +106,33 @@ func (e *Env) Host(name string) (executor.Executor, error) {
 	return x, nil
 }
 
-// Command returns a command line of `theseus cluster` with this inventory, for messages.
-func (e *Env) Command(words ...string) string { return CommandLine(e.File, words...) }
+// Hosts reads the members' hosts.
+func (e *Env) Hosts() survey.Hosts { return survey.Hosts{Inventory: e.Inventory, Open: e.Host} }
 
-// CommandLine returns a command line of `theseus cluster`, quoted for a shell.
-func CommandLine(file string, words ...string) string {
-	return "theseus cluster " + shellquote.Join(slices.Concat(words, []string{"-f", file})...)
+// Judge applies the rules to an observation of the cluster.
+func (e *Env) Judge(ctx context.Context, c survey.Cluster) safety.Judge {
+	return safety.Judge{Cluster: c, File: e.File, Unfinished: e.running, Observer: runner.ObserverOf(ctx)}
 }
+
+// Look observes the members on new connections.
+func (e *Env) Look(ctx context.Context) (safety.Judge, error) {
+	c, err := survey.Look(ctx, e.Inventory)
+	return e.Judge(ctx, c), err
+}
+
+// Peers checks the connections between the members.
+func (e *Env) Peers() peercheck.Checker {
+	c := peercheck.Checker{Inventory: e.Inventory, Hosts: map[string]executor.Executor{}}
+	for _, m := range e.Inventory.Members {
+		if x, err := e.Host(m.Name); err == nil {
+			c.Hosts[m.Name] = x
+		}
+	}
+	return c
+}
+
+// Command returns a command line of `theseus cluster` with this inventory, for messages.
+func (e *Env) Command(words ...string) string { return safety.CommandLine(e.File, words...) }
 
 // recordValue is the kind of the journal records that Run.Save writes.
 const recordValue journal.Kind = "value"
@@ -122,8 +145,9 @@ type Run struct {
 	Stamp  string          // when the run began, such as 20261226T101500.000Z; the same after a resume
 	Screen *display.Screen // for health checks
 
-	runner *runner.Runner[Plan, Step]
-	step   string // the ID of the running step
+	runner  *runner.Runner[Plan, Step]
+	step    string                   // the ID of the running step
+	amended map[string]facts.Release // by member
 }
 
 // Save records a value as JSON. It is durable when Save returns.

@@ -46,11 +46,11 @@ func (j *swapJob) Requires(_ *Run, s Step) []runner.Precondition {
 	if s.Kind != "swap" || j.unguarded {
 		return nil
 	}
-	return []runner.Precondition{{What: "the data is unused", Check: func(context.Context) runner.Answer {
+	return []runner.Precondition{{What: "the data is unused", Check: func(context.Context) error {
 		if j.unmet {
 			return runner.Unknown("no response", "check the host")
 		}
-		return runner.Yes()
+		return nil
 	}}}
 }
 

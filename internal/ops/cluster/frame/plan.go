@@ -7,6 +7,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"unicode"
+
+	"theseus/internal/ops/safety"
 )
 
 // planFormat is the version of plan.json (docs/format/journal.md).
@@ -25,10 +27,40 @@ type Plan struct {
 	Steps    []Step          `json:"steps"`
 	After    []string        `json:"after,omitempty"` // what the operator should do after success
 	Data     json.RawMessage `json:"data,omitempty"`  // the command's own facts
+	// Result is verified before the run counts as done. The plans of releases up to 0.4.0 have none.
+	Result  safety.Result `json:"result,omitzero"`
+	Accepts Risks         `json:"accepts,omitzero"`
 	// Observed counts the first lines of Summary, which describe the cluster before the first step.
 	Observed int `json:"observed,omitempty"`
 	// Restarts are the facts of the steps that a members.Restarter has added.
 	Restarts json.RawMessage `json:"restarts,omitempty"`
+}
+
+// Risks are what the operator accepts with a plan. Each has a warning.
+type Risks struct {
+	Outage       bool     `json:"outage,omitempty"`
+	VersionRises bool     `json:"versionRises,omitempty"`
+	AuthOff      bool     `json:"authOff,omitempty"`
+	LeftOut      []string `json:"leftOut,omitempty"` // members that the run skips
+	Loss         *Loss    `json:"loss,omitempty"`
+}
+
+// Loss says that a plan replaces the cluster's data, and gives up the writes after a revision.
+type Loss struct {
+	After   int64 `json:"after"`
+	Reached int64 `json:"reached,omitempty"` // the highest revision that was seen of the old cluster
+}
+
+// AcceptOutage warns that the cluster will be unavailable.
+func (p *Plan) AcceptOutage(warning string) {
+	p.Accepts.Outage = true
+	p.Warnings = append(p.Warnings, warning)
+}
+
+// LeaveOut warns that the run skips a member.
+func (p *Plan) LeaveOut(name, warning string) {
+	p.Accepts.LeftOut = append(p.Accepts.LeftOut, name)
+	p.Warnings = append(p.Warnings, warning)
 }
 
 // Kind is what a step does. Each command declares its own kinds.
@@ -44,6 +76,8 @@ type Step struct {
 	Critical bool `json:"critical,omitempty"`
 	// Recheck repeats the step on resume, unless the next step without Recheck is done.
 	Recheck bool `json:"recheck,omitempty"`
+	// Settles means that the member is then as the plan's result says. In an undo, it means that the member runs again.
+	Settles bool `json:"settles,omitempty"`
 }
 
 // Add appends steps and gives each an ID, such as "3-m2-stop".
@@ -89,6 +123,9 @@ func (p *Plan) Text(done map[string]bool) string {
 		_, _ = fmt.Fprintf(rows, "%3d\t%s\t%s\n", i+1, printable(s.title()), printable(why))
 	}
 	_ = rows.Flush() // to memory
+	if result := p.Result.String(); result != "" && len(p.Steps) > 0 {
+		b.WriteString("\nresult: " + printable(result) + "\n")
+	}
 	if len(p.Warnings) > 0 {
 		b.WriteString("\n")
 	}

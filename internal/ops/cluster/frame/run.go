@@ -153,6 +153,7 @@ func (c *call) withProgress(ctx context.Context, makeRoom func()) context.Contex
 // start makes a plan and runs it. warning says what becomes of an unfinished run.
 func (c *call) start(name string, job Job, request []string, warning string) error {
 	var p Plan
+	c.env.Last = c.lastResult(job)
 	err := c.look(func(ctx context.Context) (err error) {
 		p, err = job.Plan(ctx, c.env)
 		return c.blameHolder(ctx, err, c.env.again(Plan{Command: name, Request: request}))
@@ -191,7 +192,9 @@ func (c *call) start(name string, job Job, request []string, warning string) err
 func (c *call) resume(job Job, p Plan) error {
 	run := c.newRun(job, p)
 	var outdated string
+	var amendments []string
 	err := c.look(func(ctx context.Context) (err error) {
+		amendments = run.amend(ctx)
 		outdated, err = job.Outdated(ctx, run)
 		return err
 	})
@@ -203,6 +206,7 @@ func (c *call) resume(job Job, p Plan) error {
 		return c.start(p.Command, job, p.Request, "this replaces the plan of the unfinished run: "+outdated)
 	}
 	shown, done := p, c.journal.Progress.Done
+	shown.Warnings = slices.Concat(p.Warnings, amendments)
 	shown.Summary = append([]string{"Resuming an unfinished run."}, p.summaryAfter(done)...)
 	if err := c.show(shown, done); err != nil || c.dryRun {
 		return err
@@ -271,7 +275,7 @@ func (c *call) newRun(job Job, p Plan) *Run {
 	run := &Run{Env: c.env, Plan: p, Dir: c.dir(), Screen: display.New(c.Stdout, format)}
 	run.Stamp = c.journal.Records[0].Time.UTC().Format(stampLayout)
 	run.runner = &runner.Runner[Plan, Step]{
-		Journal: c.journal, Display: run.Screen, Ask: ask, Yes: c.yes, Evidence: c.lastLines,
+		Journal: c.journal, Display: run.Screen, Ask: ask, Yes: c.yes, Evidence: c.lastLines, Verify: run.verifyPlan,
 		Describe: func(s Step) runner.Step {
 			d := p.describe(s)
 			d.Destructive = job.Destructive(s.Kind)
@@ -301,7 +305,8 @@ func (c *call) walk(job Job, run *Run) error {
 	}
 	c.print("\n")
 	began := time.Now()
-	err := run.runner.Walk(c.withProgress(ctx, run.Screen.Clear), p.Steps)
+	c.env.running = true
+	err := run.runner.Complete(c.withProgress(ctx, run.Screen.Clear), p.Steps)
 	run.Screen.Clear()
 	if err == nil {
 		err = c.end(endDone)
@@ -310,6 +315,9 @@ func (c *call) walk(job Job, run *Run) error {
 		return c.stop(c.retreat(ctx, job, run, err))
 	}
 	c.event(event{Event: "end", Text: endDone, After: p.After})
+	if result, _ := run.Result(); result.String() != "" && len(run.amended) == 0 {
+		c.print("\nverified: " + printable(result.String()))
+	}
 	c.print("\ndone in " + display.Short(time.Since(began)) + "\n")
 	for _, line := range p.After {
 		c.print("next: " + printable(line) + "\n")
@@ -322,7 +330,7 @@ const stampLayout = "20060102T150405.000Z"
 
 // describe tells the runner how a step may be interrupted.
 func (p *Plan) describe(s Step) runner.Step {
-	d := runner.Step{ID: s.ID, Title: printable(s.title()), Why: s.Why, Member: s.Member}
+	d := runner.Step{ID: s.ID, Title: printable(s.title()), Why: s.Why, Member: s.Member, Settles: s.Settles}
 	if next := slices.Index(p.Steps, s) + 1; s.Critical {
 		d.Risk = runner.Critical
 	} else if next < len(p.Steps) && p.Steps[next].Critical {
@@ -359,19 +367,14 @@ func (c *call) explain(p Plan, err error) *runner.Stop {
 	} else if errors.Is(err, context.Canceled) {
 		stop.What = "interrupted"
 	}
-	if refusal, ok := asRefusal(err); ok {
+	if refusal, ok := errors.AsType[*Refusal](err); ok {
 		stop.Block, stop.Seen, stop.Next = true, nil, cmp.Or(refusal.Next, ways)
 		stop.State = "the run is unfinished: " + ways
 	}
-	return stop
-}
-
-// asRefusal recognizes a [*Refusal], and a precondition that was not met.
-func asRefusal(err error) (*Refusal, bool) {
-	if unmet, ok := errors.AsType[*runner.Unmet](err); ok {
-		return &Refusal{Why: unmet.Error(), Next: unmet.Next}, true
+	if mismatch, ok := errors.AsType[*runner.Mismatch](err); ok {
+		stop.State, stop.Next = "the result is not as planned, and the run is unfinished", mismatch.Next+"; then "+ways
 	}
-	return errors.AsType[*Refusal](err)
+	return stop
 }
 
 // refuse reports a refusal that came before any step.
@@ -380,7 +383,7 @@ func (c *call) refuse(r *Refusal) error {
 	if c.env.Earlier != nil {
 		state += "; an earlier run is unfinished, and " + c.env.Command("abandon") + " gives it up"
 	}
-	return c.stop(&runner.Stop{Block: true, What: r.Why, State: state, Next: r.Next})
+	return c.stop(&runner.Stop{Block: true, What: r.Error(), State: state, Next: r.Next})
 }
 
 // stop reports why the command ends early, and returns its exit code as an error.

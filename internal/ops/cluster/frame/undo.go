@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"theseus/internal/ops/health"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 )
 
 // undoSteps asks the job how to undo a run. The IDs are new each time, so that a step that succeeded
@@ -29,6 +29,7 @@ func (r *Run) undo(ctx context.Context, steps []Step) (did, failures []string) {
 	r.runner.BestEffort = true
 	defer r.Screen.Clear()
 	for _, s := range steps {
+		s.Settles = false // members may need each other, so verifyUndo checks them together
 		if err := r.runner.Walk(ctx, []Step{s}); err != nil {
 			failures = append(failures, printable(fmt.Sprintf("could not %s: %v", s.title(), err)))
 		} else {
@@ -42,7 +43,8 @@ func (r *Run) undo(ctx context.Context, steps []Step) (did, failures []string) {
 func (c *call) retreat(ctx context.Context, job Job, run *Run, cause error) *runner.Stop {
 	stop := c.explain(run.Plan, cause)
 	failed := errors.As(cause, new(*runner.Failed[Step]))
-	if !failed && ctx.Err() == nil {
+	completed := errors.As(cause, new(*runner.Mismatch))
+	if !failed && (completed || ctx.Err() == nil) {
 		return stop
 	}
 	after := Failed
@@ -62,6 +64,11 @@ func (c *call) retreat(ctx context.Context, job Job, run *Run, cause error) *run
 		return stop
 	}
 	did, failures := run.undo(ctx, steps)
+	if len(failures) == 0 {
+		if err := run.verifyUndo(ctx, steps); err != nil {
+			failures = []string{"but " + printable(err.Error())}
+		}
+	}
 	stop.Undid = strings.Join(append(did, failures...), "; ")
 	if len(failures) > 0 || c.end(endAbandoned) != nil {
 		stop.State, stop.Next = c.unfinishedState(ctx), c.unfinishedNext(run.Plan)
@@ -78,23 +85,17 @@ func (c *call) retreat(ctx context.Context, job Job, run *Run, cause error) *run
 
 // unfinishedState names the members that are down after an undo that could not be completed.
 func (c *call) unfinishedState(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
-	defer cancel()
-	members := c.env.Inventory.Members
-	states := make([]string, len(members))
-	health.Each(len(members), func(i int) {
-		name := members[i].Name
-		x, err := c.env.Host(name)
-		if err != nil {
-			return // the run cannot have stopped it
+	state := "the run is unfinished"
+	for _, h := range c.env.Hosts().All(ctx, survey.Process) {
+		switch {
+		case h.Kind == "": // the run cannot have stopped it
+		case h.StateErr != nil:
+			state += "; " + h.Name + " may be down"
+		case !h.Running:
+			state += "; " + h.Name + " is down"
 		}
-		if state, err := x.Inspect(ctx); err != nil {
-			states[i] = "; " + name + " may be down"
-		} else if !state.Running {
-			states[i] = "; " + name + " is down"
-		}
-	})
-	return printable("the run is unfinished" + strings.Join(states, ""))
+	}
+	return printable(state)
 }
 
 // unfinishedNext is the advice after an undo that could not be completed. That of the refusal would

@@ -8,6 +8,7 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/safety"
 )
 
 // CheckRoomAhead refuses a member that is not defined yet if the cluster's standbys and its --max-learners
@@ -27,5 +28,5 @@ func CheckRoomAhead(ctx context.Context, env *frame.Env, name string, standby bo
 	}
 	d := definition{Name: name, Standby: standby}
 	d.Settings = hostdata.Settings{MaxLearners: r.learnersNeeded(d, false)}
-	return cmp.Or(r.mayJoin(), j.checkLearnerRoom(ctx, r, d, false))
+	return cmp.Or(r.May(safety.Join), j.checkLearnerRoom(ctx, r, d, false))
 }

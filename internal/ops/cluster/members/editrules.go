@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"theseus/internal/cli/bytesize"
-	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/safety"
 	"theseus/internal/parse"
 	"theseus/internal/setting"
 )
@@ -23,7 +23,7 @@ const (
 
 // mayChange refuses the flags that decide which member this is, and which data it has.
 func mayChange(file string, changes []setting.Change) error {
-	command := func(words ...string) string { return frame.CommandLine(file, words...) }
+	command := func(words ...string) string { return safety.CommandLine(file, words...) }
 	for _, c := range changes {
 		var why, next string
 		switch c.Flag {

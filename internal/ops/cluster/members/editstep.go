@@ -11,6 +11,7 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/safety"
 	"theseus/internal/setting"
 )
 
@@ -112,7 +113,7 @@ func (s *editStep) mayRevert(ctx context.Context) error {
 	if d.HostErr != nil || !d.Running {
 		return d.HostErr
 	}
-	if err := (roster{File: s.env.File, Unfinished: true}).restartable(d); err != nil {
+	if err := (roster{s.env.Judge(ctx, s.probe.Cluster(ctx))}).restartable(d); err != nil {
 		return err
 	}
 	return s.mayStopAgain(ctx, d)
@@ -124,9 +125,9 @@ func (s *editStep) mayStopAgain(ctx context.Context, d definition) error {
 	if err != nil && s.dispensable(ctx, d) {
 		return nil
 	}
-	m, ok := r.definedBy(d)
-	if err == nil && ok && (r.withoutMember(m).Spare() || (s.announcesOutage() && r.mayRestart(m) == nil)) {
-		return s.remain(ctx, r, m, s.peers().Remain)
+	m, ok := r.DefinedBy(d)
+	if err == nil && ok && (r.Without(m).Spare() || (s.announcesOutage() && r.MayLose(safety.Interrupt, m) == nil)) {
+		return s.remain(ctx, r, m, s.env.Peers().Remain)
 	}
 	if s.exitsSoon(ctx, d) {
 		return nil
@@ -210,7 +211,7 @@ func revertSteps(r record, name string) []frame.Step {
 	}
 	return []frame.Step{
 		{Kind: kindRevert, Member: name, Why: why},
-		{Kind: kindStartAgain, Member: name, Why: "this run has stopped it"},
+		{Kind: kindStartAgain, Member: name, Why: "this run has stopped it", Settles: true},
 	}
 }
 

@@ -5,10 +5,11 @@ import (
 	"errors"
 
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/quorum"
-	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
 )
 
 // guard checks the preconditions of a step. It changes nothing.
@@ -67,32 +68,19 @@ func (j *job) Destructive(k frame.Kind) bool { return len(preconditions[k]) > 0 
 // Requires implements frame.Guard.
 func (j *job) Requires(run *frame.Run, at frame.Step) (all []runner.Precondition) {
 	for _, c := range preconditions[at.Kind] {
-		all = append(all, runner.Precondition{What: c.what, Check: func(ctx context.Context) runner.Answer {
+		all = append(all, runner.Precondition{What: c.what, Check: func(ctx context.Context) error {
 			s, err := j.step(run, at)
 			if err == nil {
 				err = c.check(guard{s}, ctx)
 			}
-			return answer(err)
+			return err
 		}})
 	}
 	return all
 }
 
-func answer(err error) runner.Answer {
-	if err == nil {
-		return runner.Yes()
-	}
-	if refusal, ok := errors.AsType[*frame.Refusal](err); ok {
-		return runner.No(refusal.Why, refusal.Next)
-	}
-	if unmet, ok := errors.AsType[*runner.Unmet](err); ok {
-		return runner.No(unmet.Error(), unmet.Next)
-	}
-	return runner.Unknown(remote.OneLine(err), "correct that, then run the command again")
-}
-
 // require turns an answer other than yes into an error.
-func require(ctx context.Context, what string, check func(context.Context) runner.Answer) error {
+func require(ctx context.Context, what string, check func(context.Context) error) error {
 	return runner.Verify(ctx, []runner.Precondition{{What: what, Check: check}})
 }
 
@@ -132,11 +120,11 @@ func (s guard) canRestart(ctx context.Context) error {
 		return r.restartable(d)
 	}
 	return s.retry(ctx, func(r roster) error {
-		if err := r.includes(s.name); err != nil {
+		if err := r.MayOn(safety.Include, d); err != nil {
 			return err
 		}
 		if err := r.restartable(d); err != nil {
-			return final(err)
+			return health.Final(err)
 		}
 		return s.acceptedAgain(ctx, r, d)
 	})
@@ -145,12 +133,12 @@ func (s guard) canRestart(ctx context.Context) error {
 // canJoin checks that the definition can become the plan's new member.
 func (s guard) canJoin(ctx context.Context) error {
 	d := s.examine(ctx, s.subject())
-	if err := s.fits(d); err != nil {
+	if err := s.fits(ctx, d); err != nil {
 		return err
 	}
 	return s.retry(ctx, func(r roster) error {
 		if err := r.installable(d); err != nil {
-			return final(err)
+			return health.Final(err)
 		}
 		if err := s.checkLearnerRoom(ctx, r, d, s.Old != 0); err != nil {
 			return err
@@ -166,8 +154,8 @@ func (s guard) othersMeet(ctx context.Context) error {
 	}
 	if s.kind == kindRemove {
 		return s.retry(ctx, func(r roster) error {
-			old, _ := r.byID(uint64(s.Old))
-			return s.remain(ctx, r, old, s.peers().RemainAfterRemoval)
+			old, _ := r.ByID(uint64(s.Old))
+			return s.remain(ctx, r, old, s.env.Peers().RemainAfterRemoval)
 		})
 	}
 	d := s.readSettings(ctx, s.name)
@@ -175,8 +163,8 @@ func (s guard) othersMeet(ctx context.Context) error {
 		return d.HostErr
 	}
 	return s.retry(ctx, func(r roster) error {
-		m, _ := r.definedBy(d)
-		return s.remain(ctx, r, m, s.peers().Remain)
+		m, _ := r.DefinedBy(d)
+		return s.remain(ctx, r, m, s.env.Peers().Remain)
 	})
 }
 
@@ -186,12 +174,12 @@ func (s guard) canStop(ctx context.Context) error {
 
 // whileUp retries f for the member of the cluster that d runs, if there is one.
 func (s *step) whileUp(ctx context.Context, d definition, f func(roster, member) error) error {
-	if err := s.fits(d); err != nil || !d.Running || s.blind() {
+	if err := s.fits(ctx, d); err != nil || !d.Running || s.blind() {
 		return err
 	}
 	return s.retry(ctx, func(r roster) error {
-		if m, ok := r.definedBy(d); ok {
-			r.SameData = s.restarts() && r.hasLastSoundCopy() && s.sameData(ctx, r)
+		if m, ok := r.DefinedBy(d); ok {
+			r.SameData = s.restarts() && r.HasLastSoundCopy() && s.sameData(ctx, r)
 			return f(r, m)
 		}
 		return nil
@@ -201,10 +189,10 @@ func (s *step) whileUp(ctx context.Context, d definition, f func(roster, member)
 // mayStop refuses to stop a running member that the cluster needs.
 func (s *step) mayStop(r roster, m member) error {
 	if s.restarts() {
-		if r.withoutMember(m).Outcome == quorum.Outage && !s.announcesOutage() {
-			return s.replan("the cluster now has " + countVoters(len(r.voters())))
+		if r.Without(m).Outcome == quorum.Outage && !s.announcesOutage() {
+			return s.replan("the cluster now has " + countVoters(len(r.Voters())))
 		}
-		return r.mayRestart(m)
+		return r.MayLose(safety.Interrupt, m)
 	}
 	if m.ID != uint64(s.Old) {
 		return s.rejoined(m)
@@ -212,39 +200,39 @@ func (s *step) mayStop(r roster, m member) error {
 	if err := s.mayLeave(r, m); err != nil {
 		return err
 	}
-	if v := r.withoutMember(m); !v.Spare() {
+	if v := r.Without(m); !v.Spare() {
 		if len(v.Reasons) == 0 {
-			return s.replan("the quorum now needs " + m.label())
+			return s.replan("the quorum now needs " + m.Label())
 		}
-		return refuse(r.repair(), "the quorum needs %s: %s", m.label(), v.Why())
+		return refuse(r.Repair(), "the quorum needs %s: %s", m.Label(), v.Why())
 	}
 	return nil
 }
 
 // mayRemove refuses to remove the plan's old member or its orphan.
 func (s *step) mayRemove(r roster, id uint64) error {
-	m, ok := r.byID(id)
+	m, ok := r.ByID(id)
 	switch {
 	case !ok && id == uint64(s.Old) && s.joins() && !s.begun(kindAddLearner) && s.changed(r) != "":
 		// A member that has restarted with force-new-cluster lists neither the old member nor the others.
-		return final(refuse(s.abandon()+", because the plan is out of date",
+		return health.Final(refuse(s.abandon()+", because the plan is out of date",
 			"member %x is no longer listed, and %s", id, s.changed(r)))
 	case !ok && len(r.Members) == 1 && len(s.Voters) > 1:
-		return final(refuse(s.abandon()+", because the plan is out of date",
-			"%s lists only itself, as after a start with force-new-cluster", r.Leader.label()))
+		return health.Final(refuse(s.abandon()+", because the plan is out of date",
+			"%s lists only itself, as after a start with force-new-cluster", r.Leader.Label()))
 	case !ok:
 		return nil
 	case id == uint64(s.Old):
 		return s.mayLeave(r, m)
-	case !m.leftover(s.subject()):
+	case !m.Leftover(s.subject()):
 		return s.rejoined(m)
 	}
-	return r.mayRemove(m)
+	return r.MayLose(safety.Remove, m)
 }
 
 // mayLeave refuses to let the old member go if the plan no longer fits, or its rest could not follow.
 func (s *step) mayLeave(r roster, old member) error {
-	if err := r.mayRemove(old); err != nil {
+	if err := r.MayLose(safety.Remove, old); err != nil {
 		return err
 	}
 	id, joined, err := s.newID()
@@ -252,9 +240,9 @@ func (s *step) mayLeave(r roster, old member) error {
 		return err
 	}
 	if joined {
-		if m, ok := r.byID(id); !ok || m.Learner || !m.healthy() {
+		if m, ok := r.ByID(id); !ok || m.Learner || !m.Healthy() {
 			return refuse("start it, then run the command again",
-				"the successor of %s, member %x, is not a healthy voter", old.label(), id)
+				"the successor of %s, member %x, is not a healthy voter", old.Label(), id)
 		}
 		return nil
 	}
@@ -264,18 +252,15 @@ func (s *step) mayLeave(r roster, old member) error {
 	if !s.joins() {
 		return nil
 	}
-	if err := r.mayBeSource(); err != nil {
-		return err
-	}
-	return r.mayJoin(old.ID, uint64(s.Orphan))
+	return r.May(safety.Copy|safety.Join, old.ID, uint64(s.Orphan))
 }
 
 func (s guard) mayMoveAside(r roster) error {
-	if m, ok := r.byURL(s.PeerURLs); ok && m.ID != uint64(s.Old) {
+	if m, ok := r.ByURL(s.PeerURLs); ok && m.ID != uint64(s.Old) {
 		return s.rejoined(m)
 	}
-	if m, ok := r.byID(uint64(s.Old)); ok {
-		return refuse(s.abandon()+", then run the command again", "%s is still a member", m.label())
+	if m, ok := r.ByID(uint64(s.Old)); ok {
+		return refuse(s.abandon()+", then run the command again", "%s is still a member", m.Label())
 	}
 	return nil
 }
@@ -283,15 +268,15 @@ func (s guard) mayMoveAside(r roster) error {
 // dataUnused checks that the data that the step moves aside is nobody else's.
 func (s guard) dataUnused(ctx context.Context) error {
 	d := s.examine(ctx, s.name)
-	if err := errors.Join(s.fits(d), d.DataErr); err != nil {
+	if err := errors.Join(s.fits(ctx, d), d.DataErr); err != nil {
 		return err
 	}
-	return s.retry(ctx, func(r roster) error { return final(r.exclusive(d)) })
+	return s.retry(ctx, func(r roster) error { return health.Final(r.MayOn(safety.MoveAside, d)) })
 }
 
 // canInstall checks that the learner has not run, unless this run has installed it already.
 func (s guard) canInstall(ctx context.Context) error {
-	return s.withData(ctx, s.name, func(dir hostdata.Dir) error {
+	return s.hosts().WithData(ctx, s.name, func(dir hostdata.Dir) error {
 		progress, err := dir.Progress(ctx, s.label())
 		if err == nil && !progress.Activated {
 			_, err = s.unstartedID(ctx)
@@ -318,23 +303,11 @@ func (s *step) mayPromote(r roster) (member, error) {
 		return m, err
 	}
 	if s.env.Inventory.IsStandby(s.subject()) {
-		return m, final(refuse(s.abandon()+" to keep it a standby; or delete "+standbyKey+" from its entry",
+		return m, health.Final(refuse(s.abandon()+" to keep it a standby; or delete "+standbyKey+" from its entry",
 			"this run would promote %s, which is now marked as a standby", s.subject()))
 	}
-	if err := r.mayJoin(m.ID); err != nil {
+	if err := r.May(safety.Join, m.ID); err != nil {
 		return m, err
 	}
 	return m, r.listedByAll(s, m.ID)
-}
-
-// finalError is a refusal that waiting cannot change.
-type finalError struct{ error }
-
-func (e finalError) Unwrap() error { return e.error }
-
-func final(err error) error {
-	if err == nil {
-		return nil
-	}
-	return finalError{err}
 }

@@ -1,29 +1,28 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"time"
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
-	"theseus/internal/ops/peercheck"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 	"theseus/version"
 )
-
-// electionWait is how long planning waits for the members that respond to agree on a leader.
-const electionWait = 10 * time.Second
 
 // job is what the four commands share: the connections, and the steps.
 type job struct {
 	env   *frame.Env
-	probe *probe
+	probe *survey.Probe
 	// pending are the restarts, by member, whose changes the checks take into account.
 	pending map[string]MemberRestart
 
@@ -36,165 +35,64 @@ type job struct {
 func (j *job) connect(env *frame.Env) (err error) {
 	if j.probe == nil {
 		j.env = env
-		j.probe, err = newProbe(env.Inventory)
+		j.probe, err = survey.NewProbe(env.Inventory)
 	}
 	return err
 }
 
-// host returns a member's executor. Only a command that installs data starts pods to reach it.
-func (j *job) host(name string) (executor.Executor, error) {
-	x, err := j.env.Host(name)
+// hosts reads the members' hosts. Only a command that installs data starts pods to reach it.
+func (j *job) hosts() survey.Hosts {
+	hosts := j.env.Hosts()
+	hosts.CheckStart = j.canStart
 	if j.installs {
-		x = executor.ForRepair(x, executor.OneMember)
+		return hosts.ForRepair(executor.OneMember)
 	}
-	return x, err
+	return hosts
 }
 
-// patiently bounds a short operation on a member's data or program.
-func (j *job) patiently(ctx context.Context, name string) (context.Context, context.CancelFunc) {
-	x, _ := j.host(name) // the operation reports the error
-	return context.WithTimeout(ctx, executor.Patience(x, health.HostTimeout))
+// mayOn applies the rules that need no member list to a definition.
+func (j *job) mayOn(ctx context.Context, action safety.Action, d definition) error {
+	return j.env.Judge(ctx, survey.Cluster{}).MayOn(safety.Define|action, d)
 }
 
 // Close ends the connections to the members.
 func (j *job) Close() error {
 	if j.probe != nil {
-		j.probe.close()
+		j.probe.Close()
 	}
 	return nil
 }
 
 // settledRoster returns the roster, after waiting out an election.
 func (j *job) settledRoster(ctx context.Context) (roster, error) {
-	for began, first := time.Now(), true; ; first = false {
-		listed, found := j.probe.survey(ctx)
-		r, err := newRoster(j.env.File, listed, found)
-		leaderless := errors.As(err, new(noLeaderError))
-		electing := (err == nil || leaderless) && slices.ContainsFunc(listed, func(v facts.Member) bool {
-			// A login needs a leader, so during an election it fails with a server's error or times out.
-			loginFails := v.Cause == facts.NoLeader || v.Cause == facts.ServerError || v.Cause == facts.LoginRequired
-			return loginFails || (v.Err == "" && (leaderless || v.Leader != r.Leader.ID))
-		})
-		if again := first && leaderless || electing && time.Since(began) < electionWait; !again {
-			return r, err
-		}
-		if err := health.Pause(ctx, health.PollEvery); err != nil {
-			return r, err
-		}
-	}
+	r, err := newRoster(j.env.Judge(ctx, j.probe.Settled(ctx)))
+	return r, cmp.Or(context.Cause(ctx), err)
 }
 
 // define reads a member's definition and the state of its data directory from its host.
 func (j *job) define(ctx context.Context, name string) definition {
-	d := j.readSettings(ctx, name)
-	if d.HostErr == nil {
-		ctx, cancel := j.patiently(ctx, name)
-		defer cancel()
-		d.DataErr = j.withData(ctx, name, func(dir hostdata.Dir) (err error) {
-			d.Usage, err = dir.Usage(ctx)
-			return err
-		})
-	}
-	return d
+	return j.hosts().One(ctx, survey.Data, name)
 }
 
 // readSettings is define without the data directory.
 func (j *job) readSettings(ctx context.Context, name string) definition {
-	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
-	defer cancel()
-	entry, _ := j.env.Inventory.Member(name)
-	d := definition{Name: name, Endpoint: entry.Endpoint, Standby: entry.Standby}
-	x, err := j.host(name)
-	if err != nil {
-		d.HostErr = err
-		return d
-	}
-	state, err := x.Inspect(ctx)
-	if err == nil {
-		d.Running, d.State = state.Running, state
-		d.Settings, err = hostdata.ReadSettings(ctx, x)
-	}
-	d.HostErr = err
-	return d
+	return j.hosts().One(ctx, survey.Definition, name)
 }
 
 // examine is define, and also finds out who else uses the data, and whether and which release would start.
 func (j *job) examine(ctx context.Context, name string) definition {
-	d := j.define(ctx, name)
-	if d.HostErr != nil {
-		return d
-	}
-	d.Release, d.StartErr = j.release(ctx, name), j.canStart(ctx, name)
-	if d.DataErr != nil {
-		return d
-	}
-	if !d.Running && d.Usage.Exists {
-		d.Locked, d.DataErr = j.locked(ctx, name)
-	}
-	entry, _ := j.env.Inventory.Member(name)
-	for _, other := range j.env.Inventory.Members {
-		// A member on this host under another address is found by its locks, if it runs.
-		sameHost := other.Name != name && other.Host.SSH == entry.Host.SSH && other.Host.Pod == entry.Host.Pod
-		if sameHost && d.Usage.Shares(j.define(ctx, other.Name).Usage) {
-			d.Sharers = append(d.Sharers, other.Name)
-		}
-	}
-	return d
-}
-
-// release returns what a member's next start would run, or zero.
-func (j *job) release(ctx context.Context, name string) (r peercheck.Release) {
-	ctx, cancel := j.patiently(ctx, name)
-	defer cancel()
-	if x, err := j.host(name); err == nil {
-		text, _ := executor.DefinedVersion(ctx, x) // canStart reports a program that does not run
-		r.Version, _, r.Theseus = facts.ReadVersion(text)
-	}
-	return r
-}
-
-// locked reports whether another process has the database or the WAL of a stopped member open.
-func (j *job) locked(ctx context.Context, name string) (bool, error) {
-	ctx, cancel := j.patiently(ctx, name)
-	defer cancel()
-	unused := func() error { return j.withData(ctx, name, func(dir hostdata.Dir) error { return dir.Unused(ctx) }) }
-	err := unused()
-	if errors.Is(err, hostdata.ErrRunning) { // it may be the member itself, in a crash loop
-		if j.readSettings(ctx, name).Running {
-			return false, nil
-		}
-		err = unused()
-	}
-	if errors.Is(err, hostdata.ErrRunning) {
-		return !j.readSettings(ctx, name).Running, nil
-	}
-	return false, err
+	return j.hosts().One(ctx, survey.Program, name)
 }
 
 // sameData reports whether all voters are known to have the same hash.
 func (j *job) sameData(ctx context.Context, r roster) bool {
-	views := slices.DeleteFunc(viewsOf(r.voters()), func(v facts.Member) bool { return v.Err != "" })
+	views := slices.DeleteFunc(survey.ViewsOf(r.Voters()), func(v facts.Member) bool { return v.Err != "" })
 	c := &health.Checker{Probe: j.probe, Limits: j.env.Limits, Compared: health.Compared{}}
 	for _, v := range views {
 		c.Names = append(c.Names, v.Name)
 	}
 	_, err := c.SameData(ctx, views, func(string) bool { return false })
 	return err == nil && len(c.Compared) == len(views)
-}
-
-// withData calls f with a member's data directory.
-func (j *job) withData(ctx context.Context, name string, f func(hostdata.Dir) error) error {
-	x, err := j.host(name)
-	if err != nil {
-		return err
-	}
-	entry, _ := j.env.Inventory.Member(name)
-	dir, err := hostdata.Open(ctx, entry.Host, x)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = dir.Close() }() // only a connection
-	return f(dir)
 }
 
 // changeJob is replace, add or remove.
@@ -234,7 +132,7 @@ func (j *changeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	// Members that were started empty stay at version 3.0 while one is missing, which a replacement refuses.
 	replaces := j.replaces && (err == nil || r.Version.Less(version.V3_4))
 	removes := err == nil && slices.ContainsFunc(p.Steps, func(s frame.Step) bool { return s.Kind == kindMoveAside })
-	if old, ok := r.voterNamed(j.name); ok && (replaces || removes) {
+	if old, ok := r.VoterNamed(j.name); ok && (replaces || removes) {
 		warning, err := j.checkSource(ctx, r, old, d)
 		if err != nil {
 			return p, err
@@ -249,6 +147,7 @@ func (j *changeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	if err := j.precheck(ctx, r, d, p); err != nil {
 		return p, err
 	}
+	p.Result.Auth, _ = survey.ReadAuth(ctx, env.Inventory, r.Cluster)                           // what is not known is not promised
 	if upgrading, _ := journal.Unfinished(env.Inventory.FS(), env.Inventory.State); upgrading { // upgrade reports its own damaged journal
 		p.Warnings = append(p.Warnings, "an upgrade is unfinished, and its plan and its rollback know only the members and hosts that it began with")
 	}
@@ -269,8 +168,8 @@ func (j *changeJob) precheck(ctx context.Context, r roster, d definition, p fram
 	if err := p.ReadData(&c); err != nil {
 		return err
 	}
-	old, _ := r.byID(uint64(c.Old))
-	return j.remain(ctx, r, old, j.peers().RemainAfterRemoval)
+	old, _ := r.ByID(uint64(c.Old))
+	return j.remain(ctx, r, old, j.env.Peers().RemainAfterRemoval)
 }
 
 // restartJob is restart.
@@ -301,25 +200,29 @@ func (j *restartJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		}
 	}
 	r, err := j.settledRoster(ctx)
-	if none := (noLeaderError{}); errors.As(err, &none) {
-		if err = nil; !j.withoutQuorum {
-			return p, refuse(j.withoutLeader(), "%s", none.Why)
-		}
+	if r.Leaderless() && !j.withoutQuorum {
+		return p, refuse(j.withoutLeader(), "%v", err)
 	}
-	if err != nil {
+	if err != nil && !r.Leaderless() {
 		return p, err
 	}
 	defs, leftOut := j.definitions(ctx, r)
 	if j.withoutQuorum {
 		p, err = planBlindRestart(r, defs)
 	} else {
-		r.SameData = r.hasLastSoundCopy() && j.sameData(ctx, r)
+		r.SameData = r.HasLastSoundCopy() && j.sameData(ctx, r)
 		p, err = planRestart(r, defs)
 	}
 	if err != nil {
 		return p, err
 	}
-	p.Warnings = append(p.Warnings, leftOut...)
+	for _, name := range slices.Sorted(maps.Keys(leftOut)) {
+		p.LeaveOut(name, leftOut[name])
+	}
+	for _, d := range defs {
+		p.Result.Expect(safety.Expected{Name: d.Name, State: safety.Serving, Release: d.Release})
+	}
+	p.Result.Auth, _ = survey.ReadAuth(ctx, env.Inventory, r.Cluster) // what is not known is not promised
 	return p, j.precheck(ctx, r, defs, p)
 }
 
@@ -336,12 +239,14 @@ func (j *restartJob) withoutLeader() string {
 }
 
 // definitions reads the members to restart, and returns a warning for each that is left out.
-func (j *restartJob) definitions(ctx context.Context, r roster) (defs []definition, leftOut []string) {
-	for _, m := range j.env.Inventory.Members {
-		if slices.Contains(j.names, m.Name) || (len(j.names) == 0 && !slices.Contains(r.Outside, m.Name)) {
-			defs = append(defs, j.examine(ctx, m.Name))
+func (j *restartJob) definitions(ctx context.Context, r roster) (defs []definition, leftOut map[string]string) {
+	names := slices.DeleteFunc(inventory.Names(j.env.Inventory), func(name string) bool {
+		if len(j.names) > 0 {
+			return !slices.Contains(j.names, name)
 		}
-	}
+		return slices.Contains(r.Outside, name)
+	})
+	defs = j.hosts().Some(ctx, survey.Program, names)
 	if len(j.names) > 0 {
 		return defs, nil
 	}
@@ -352,7 +257,7 @@ func (j *restartJob) definitions(ctx context.Context, r roster) (defs []definiti
 // and after the last. A learner that was not named is checked when the voters have been restarted.
 func (j *restartJob) precheck(ctx context.Context, r roster, defs []definition, p frame.Plan) error {
 	defs = slices.DeleteFunc(slices.Clone(defs), func(d definition) bool {
-		m, _ := r.definedBy(d)
+		m, _ := r.DefinedBy(d)
 		return m.Learner && len(j.names) == 0
 	})
 	first := slices.IndexFunc(defs, func(d definition) bool { return d.Name == p.Steps[0].Member })
@@ -365,6 +270,6 @@ func (j *restartJob) precheck(ctx context.Context, r roster, defs []definition, 
 	if err := j.acceptedAgain(ctx, r, defs[first]); err != nil {
 		return err
 	}
-	m, _ := r.definedBy(defs[first])
-	return j.remain(ctx, r, m, j.peers().Remain)
+	m, _ := r.DefinedBy(defs[first])
+	return j.remain(ctx, r, m, j.env.Peers().Remain)
 }

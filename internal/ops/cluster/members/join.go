@@ -10,8 +10,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/hexid"
+	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // keyNewID is the journal value that holds the ID of the learner that this run has added.
@@ -23,7 +26,7 @@ func (s *step) learner(r roster) (member, error) {
 	if err != nil {
 		return member{}, err
 	}
-	m, ok := r.byID(id)
+	m, ok := r.ByID(id)
 	if !ok {
 		return m, refuse(s.startOver(), "somebody has removed the new member %x", id)
 	}
@@ -65,10 +68,10 @@ func (s *step) upload(ctx context.Context, dir hostdata.Dir, id uint64) error {
 
 // prepare tries the upload before the first step that cannot be undone.
 func (s *step) prepare(ctx context.Context) (string, error) {
-	if err := s.fits(s.readSettings(ctx, s.name)); err != nil {
+	if err := s.fits(ctx, s.readSettings(ctx, s.name)); err != nil {
 		return "", err
 	}
-	return "its data directory is writable", s.withData(ctx, s.name, func(dir hostdata.Dir) error {
+	return "its data directory is writable", s.hosts().WithData(ctx, s.name, func(dir hostdata.Dir) error {
 		return errors.Join(s.upload(ctx, dir, 0), dir.Discard(ctx, s.label()))
 	})
 }
@@ -76,14 +79,14 @@ func (s *step) prepare(ctx context.Context) (string, error) {
 func (s *step) addLearner(ctx context.Context) (string, error) {
 	var id uint64
 	err := s.retry(ctx, func(r roster) error {
-		if m, ok := r.byURL(s.PeerURLs); ok {
-			if !m.Learner || m.Name != "" || !sameURLs(m.Peers, s.PeerURLs) {
+		if m, ok := r.ByURL(s.PeerURLs); ok {
+			if !m.Learner || m.Name != "" || !survey.SameURLs(m.Peers, s.PeerURLs) {
 				return refuse(s.startOver(), "another member, %x, now has the peer URL %s", m.ID, urlList(m.Peers))
 			}
 			id = m.ID // an earlier request succeeded, but its response was lost
 			return nil
 		}
-		if err := r.mayJoin(); err != nil {
+		if err := r.May(safety.Join); err != nil {
 			return err
 		}
 		return s.atLeader(ctx, r, func(ctx context.Context, c *clientv3.Client) error {
@@ -102,7 +105,7 @@ func (s *step) addLearner(ctx context.Context) (string, error) {
 }
 
 func (s *step) install(ctx context.Context) (text string, err error) {
-	err = s.withData(ctx, s.name, func(dir hostdata.Dir) error {
+	err = s.hosts().WithData(ctx, s.name, func(dir hostdata.Dir) error {
 		progress, err := dir.Progress(ctx, s.label())
 		if err != nil {
 			return err
@@ -136,9 +139,9 @@ func (s *step) install(ctx context.Context) (text string, err error) {
 // checkInstalled refuses to start the new member on other data than install has put in place, as after a
 // change of its data directory.
 func (s guard) checkInstalled(ctx context.Context) error {
-	ctx, cancel := s.patiently(ctx, s.name)
+	ctx, cancel := s.hosts().Patiently(ctx, s.name)
 	defer cancel()
-	return s.withData(ctx, s.name, func(dir hostdata.Dir) error {
+	return s.hosts().WithData(ctx, s.name, func(dir hostdata.Dir) error {
 		progress, err := dir.Progress(ctx, s.label())
 		if err == nil && !progress.Activated {
 			return refuse("correct its data directory; or "+s.startOver(),
@@ -166,12 +169,12 @@ func (s *step) unstartedID(ctx context.Context) (id uint64, err error) {
 func (s *step) promote(ctx context.Context) (string, error) {
 	var m member
 	var voters []member
-	errPromoted := final(errors.New("it is a voter already"))
+	errPromoted := health.Final(errors.New("it is a voter already"))
 	rule := func(r roster) (err error) {
 		if m, err = s.mayPromote(r); err == nil && !m.Learner {
 			return errPromoted
 		}
-		voters = r.voters(uint64(s.Old))
+		voters = r.Voters(uint64(s.Old))
 		return err
 	}
 	id, _, err := s.newID()
@@ -205,7 +208,7 @@ func (s *step) promote(ctx context.Context) (string, error) {
 // how much the learner has received, and would promote one that has died since.
 func (s *step) requestPromotion(ctx context.Context, r roster, id uint64) error {
 	if err := s.alive(ctx, map[string]bool{}); err != nil {
-		return final(err)
+		return health.Final(err)
 	}
 	return s.withLearner(ctx, r, id, r.Leader.View.Index, func(*clientv3.Client) error {
 		return s.atLeader(ctx, r, func(ctx context.Context, c *clientv3.Client) error {

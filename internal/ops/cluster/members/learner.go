@@ -39,7 +39,8 @@ func (s *step) learnerClient(ctx context.Context, r roster) (*clientv3.Client, e
 		}
 	}
 	options.Login = connect.Login{Token: token}
-	return options.Client(s.probe.target(s.name).endpoint)
+	entry, _ := s.env.Inventory.Member(s.name)
+	return options.Client(entry.Endpoint)
 }
 
 // learnerLags returns nil if the step's member is the given learner, follows the leader, and has
@@ -67,7 +68,7 @@ func (s *step) learnerLags(ctx context.Context, c *clientv3.Client, id, index ui
 // withLearner calls f with a client of the step's member, if that is the learner and has applied
 // the log up to index.
 func (s *step) withLearner(ctx context.Context, r roster, id, index uint64, f func(*clientv3.Client) error) error {
-	if failure := s.probe.target(s.name).unreachable(ctx); failure != nil {
+	if failure := s.probe.Unreachable(ctx, s.name); failure != nil {
 		return fmt.Errorf("%s is not serving yet: %s", s.name, failure.Cause)
 	}
 	client, err := s.learnerClient(ctx, r)
@@ -140,14 +141,14 @@ func (s *step) compareWith(ctx context.Context, c *comparison, learner *clientv3
 	}
 	defer func() { _ = voter.Close() }()
 	return c.run(ctx, pb.NewKVClient(learner.ActiveConnection()), pb.NewKVClient(voter.ActiveConnection()), rev, func() {
-		s.run.Waiting("comparing the keys of %s with those of %s: %d are equal", s.name, m.label(), c.keys)
+		s.run.Waiting("comparing the keys of %s with those of %s: %d are equal", s.name, m.Label(), c.keys)
 	})
 }
 
 // reference returns the voter to compare a learner with. It spares the leader if it can.
 func (r roster) reference(except uint64) member {
-	for _, m := range r.voters(except, r.Leader.ID) {
-		if m.healthy() && !r.corrupt(m) {
+	for _, m := range r.Voters(except, r.Leader.ID) {
+		if m.Healthy() && !r.Corrupt(m) {
 			return m
 		}
 	}

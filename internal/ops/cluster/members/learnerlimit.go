@@ -33,7 +33,7 @@ func (r roster) mayLimitLearners(name string, before, after int) error {
 		return refuse("make the change while the cluster has a quorum",
 			"cannot lower the --max-learners of %s: without a quorum, the number of learners is unknown", name)
 	}
-	learners, standbys := len(r.Members)-len(r.voters()), len(r.standbys(""))
+	learners, standbys := len(r.Members)-len(r.Voters()), len(r.Standbys(""))
 	next := "set it to at least " + strconv.Itoa(max(learners, standbys+1)) + ", or first remove a learner"
 	switch {
 	case after < learners:
@@ -46,7 +46,7 @@ func (r roster) mayLimitLearners(name string, before, after int) error {
 }
 
 // hasLimit refuses a member that is not restarted, unless it has the given limit now and at its next start.
-func (d definition) hasLimit(limit int) error {
+func hasLimit(d definition, limit int) error {
 	if d.HostErr != nil {
 		return refuse("make its host reachable, or remove the member",
 			"all members need the same --max-learners, and that of %s is unknown: %v", d.Name, d.HostErr)
@@ -67,15 +67,15 @@ func (d definition) hasLimit(limit int) error {
 // checkSameLimit refuses a change of the limit after which some member would have another.
 func (j *job) checkSameLimit(ctx context.Context, c setting.Change, restarted []string) error {
 	r, _ := j.settledRoster(ctx) // without a quorum, the inventory has to do
-	if m, ok := r.find(func(m member) bool { return !m.Listed }); ok {
-		return refuse("add it to the inventory, or remove it with "+r.command("remove", m.View.Name),
-			"all members need the same --max-learners, but %s is not in the inventory", m.label())
+	if m, ok := r.Find(func(m member) bool { return !m.Listed }); ok {
+		return refuse("add it to the inventory, or remove it with "+r.Command("remove", m.View.Name),
+			"all members need the same --max-learners, but %s is not in the inventory", m.Label())
 	}
 	for _, m := range j.env.Inventory.Members {
 		if slices.Contains(restarted, m.Name) || slices.Contains(r.Outside, m.Name) {
 			continue
 		}
-		if err := j.readSettings(ctx, m.Name).hasLimit(learnerLimit(c.Value)); err != nil {
+		if err := hasLimit(j.readSettings(ctx, m.Name), learnerLimit(c.Value)); err != nil {
 			return err
 		}
 	}

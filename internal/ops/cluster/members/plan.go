@@ -11,9 +11,8 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
-	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
-	"theseus/internal/ops/peercheck"
+	"theseus/internal/ops/safety"
 	"theseus/version"
 )
 
@@ -33,22 +32,6 @@ const (
 	kindVerify     frame.Kind = "verify"
 )
 
-// definition is how a member is set up on its host.
-type definition struct {
-	Name, Endpoint string // from the inventory
-	Standby        bool   // likewise
-	HostErr        error  // why the host could not be read; the fields below are then unknown
-	Running        bool
-	State          executor.State
-	Settings       hostdata.Settings
-	DataErr        error // why the data directory could not be read
-	Usage          hostdata.Usage
-	Locked         bool              // a process other than this definition's has the database or the WAL open
-	Sharers        []string          // the other entries of the inventory that have its data or WAL directory
-	StartErr       error             // why its program would not start with this definition
-	Release        peercheck.Release // of its program; zero if that is not known
-}
-
 // change is the data of a plan that adds or removes members.
 type change struct {
 	Cluster  hexid.ID `json:"clusterID"`
@@ -64,48 +47,47 @@ type change struct {
 // planned stores the facts of a plan in p.
 func (r roster) planned(p *frame.Plan, d definition, old, orphan member) error {
 	r.describeStandbys(p, d.Name)
+	p.Result = safety.Keep(r.Cluster)
+	p.Result.Removed, p.Result.Voters = hexid.ID(old.ID), len(r.Voters(old.ID, orphan.ID))
+	for _, s := range p.Steps {
+		switch {
+		case s.Member != d.Name:
+		case s.Kind == kindStop:
+			p.Result.Expect(safety.Expected{Name: d.Name, State: safety.Stopped})
+		case s.Kind == kindStart:
+			p.Result.Expect(safety.Expected{Name: d.Name, State: safety.Serving, Release: d.Release})
+		case s.Kind == kindPromote:
+			p.Result.Voters++
+		}
+	}
 	return p.SetData(change{
 		Cluster: hexid.ID(r.ID), Old: hexid.ID(old.ID), Orphan: hexid.ID(orphan.ID),
 		PeerURLs: d.Settings.PeerURLs, Voters: r.voterIDs(old.ID, orphan.ID), Standby: d.Standby,
 	})
 }
 
-// leftover reports whether m is what an unfinished attempt to add the named member leaves behind.
-func (m member) leftover(name string) bool { return m.Name == "" || (m.Learner && m.Name == name) }
-
-// runs reports whether the definition is that of m.
-func (d definition) runs(m member) bool {
-	if d.HostErr != nil || m.ID == 0 || d.Settings.Name != d.Name {
-		return false
-	}
-	return sameURLs(d.Settings.PeerURLs, m.Peers) || d.Running && m.View.Err == "" && m.View.Endpoint == d.Endpoint && slices.Contains(d.Settings.ClientURLs, d.Endpoint)
-}
-
 // joinable refuses a definition that cannot become a new member of the cluster. old is the member
 // that it replaces, if any. It returns the leftover of an earlier attempt that has its peer URLs.
 func (r roster) joinable(d definition, old member) (orphan member, err error) {
-	if err := d.startable(); err != nil {
+	if err := r.MayOn(safety.Define, d); err != nil {
 		return orphan, err
 	}
-	if m, ok := r.byURL(d.Settings.PeerURLs); ok && m.ID != old.ID {
-		if !m.leftover(d.Name) {
-			return orphan, refuse("give "+d.Name+" its own --initial-advertise-peer-urls", "the peer URL %s of %s belongs to member %s", urlList(d.Settings.PeerURLs), d.Name, m.label())
+	if m, ok := r.ByURL(d.Settings.PeerURLs); ok && m.ID != old.ID {
+		if !m.Leftover(d.Name) {
+			return orphan, refuse("give "+d.Name+" its own --initial-advertise-peer-urls", "the peer URL %s of %s belongs to member %s", urlList(d.Settings.PeerURLs), d.Name, m.Label())
 		}
-		if err := r.mayRemove(m); err != nil {
+		if err := r.MayLose(safety.Remove, m); err != nil {
 			return orphan, err
 		}
 		orphan = m
 	}
-	if d.Running && !d.runs(old) && !d.runs(orphan) {
+	if d.Running && !d.Defines(old) && !d.Defines(orphan) {
 		return orphan, refuse("check that the host entry is right, then stop that process", "%s is running with the peer URL %s, which is not in this cluster", d.Name, urlList(d.Settings.PeerURLs))
 	}
 	if err := r.installable(d); err != nil {
 		return orphan, err
 	}
-	if err := r.mayBeSource(); err != nil {
-		return orphan, err
-	}
-	return orphan, r.mayJoin(old.ID, orphan.ID)
+	return orphan, r.May(safety.Copy|safety.Join, old.ID, orphan.ID)
 }
 
 // planAdd plans to add the member that d defines.
@@ -113,9 +95,9 @@ func planAdd(r roster, d definition) (p frame.Plan, err error) {
 	if d.Standby {
 		return planAddStandby(r, d)
 	}
-	if m, ok := r.voterNamed(d.Name); ok {
-		if !m.Listed || !m.healthy() {
-			return p, refuse("to replace or move it, run "+r.command("replace", d.Name), "%s is already a member, with the ID %x", d.Name, m.ID)
+	if m, ok := r.VoterNamed(d.Name); ok {
+		if !m.Listed || !m.Healthy() {
+			return p, refuse("to replace or move it, run "+r.Command("replace", d.Name), "%s is already a member, with the ID %x", d.Name, m.ID)
 		}
 		return frame.Plan{Summary: []string{d.Name + " is already a healthy voter: nothing to do."}}, nil
 	}
@@ -123,9 +105,9 @@ func planAdd(r roster, d definition) (p frame.Plan, err error) {
 	if err != nil {
 		return p, err
 	}
-	n := len(r.voters(orphan.ID))
+	n := len(r.Voters(orphan.ID))
 	p.Summary = []string{fmt.Sprintf("Add %s at %s to cluster %x, which grows from %d to %d voters.", d.Name, urlList(d.Settings.PeerURLs), r.ID, n, n+1)}
-	p.Warnings = slices.Concat(r.warnings(d.Name), r.joinWarnings(d), sizeWarning(n+1))
+	p.Warnings = slices.Concat(r.Warnings(d.Name), r.joinWarnings(d), sizeWarning(n+1))
 	if d.Usage.Exists {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("%s already holds data in %s, which will be moved aside", d.Name, d.Settings.DataDir))
 	}
@@ -142,8 +124,8 @@ func planAdd(r roster, d definition) (p frame.Plan, err error) {
 
 // noVoter refuses a name that no voter has. One that the inventory lacks too is most likely misspelled.
 func (r roster) noVoter(name string) error {
-	next := "add it with " + r.command("add", name)
-	_, known := r.find(func(m member) bool { return m.Name == name || m.View.Name == name })
+	next := "add it with " + r.Command("add", name)
+	_, known := r.Find(func(m member) bool { return m.Name == name || m.View.Name == name })
 	if !known && !slices.Contains(r.Outside, name) {
 		var names []string
 		for _, m := range r.Members {
@@ -160,26 +142,26 @@ func planReplace(r roster, d definition) (p frame.Plan, err error) {
 	if d.Standby {
 		return planReplaceStandby(r, d)
 	}
-	old, ok := r.voterNamed(d.Name)
-	if _, _, err := r.byName(d.Name); err != nil && len(r.voters()) == len(r.Members) {
+	old, ok := r.VoterNamed(d.Name)
+	if _, _, err := r.byName(d.Name); err != nil && len(r.Voters()) == len(r.Members) {
 		return p, err
 	}
-	if learner, found := r.find(func(m member) bool { return m.Name == d.Name }); found && !ok {
-		if err := r.mayJoin(learner.ID); err != nil {
+	if learner, found := r.Find(func(m member) bool { return m.Name == d.Name }); found && !ok {
+		if err := r.May(safety.Join, learner.ID); err != nil {
 			return p, err
 		}
 	}
 	if !ok {
 		return p, r.noVoter(d.Name)
 	}
-	here := d.runs(old)
+	here := d.Defines(old)
 	if here && !d.Running && old.View.Err == "" {
 		return p, refuse("correct its host entry in the inventory", "%s responds at %s, but its host reports that it is not running", d.Name, old.View.Endpoint)
 	}
 	// A healthy member elsewhere keeps its vote until its successor has one.
-	overlap := !here && old.healthy() && !r.corrupt(old) && !slices.ContainsFunc(old.Peers, func(u string) bool { return slices.Contains(d.Settings.PeerURLs, u) })
+	overlap := !here && old.Healthy() && !r.Corrupt(old) && !slices.ContainsFunc(old.Peers, func(u string) bool { return slices.Contains(d.Settings.PeerURLs, u) })
 	if !overlap {
-		if err := r.mayRemove(old); err != nil {
+		if err := r.MayLose(safety.Remove, old); err != nil {
 			return p, err
 		}
 	}
@@ -188,8 +170,8 @@ func planReplace(r roster, d definition) (p frame.Plan, err error) {
 		return p, err
 	}
 	p.Summary = []string{fmt.Sprintf("Replace %s (%x, %s) in cluster %x with a new member at %s.", d.Name, old.ID, standing(old), r.ID, urlList(d.Settings.PeerURLs))}
-	p.Warnings = slices.Concat(r.warnings(d.Name), r.joinWarnings(d))
-	if !overlap && len(r.voters(old.ID)) == 1 {
+	p.Warnings = slices.Concat(r.Warnings(d.Name), r.joinWarnings(d))
+	if !overlap && len(r.Voters(old.ID)) == 1 {
 		p.Warnings = append(p.Warnings, "only one member holds the current data until "+d.Name+" has caught up")
 	}
 	pin := r.planPin(&p, d.Release.Version, old.ID, orphan.ID)
@@ -221,7 +203,7 @@ func planReplace(r roster, d definition) (p frame.Plan, err error) {
 func planRemove(r roster, d definition) (p frame.Plan, err error) {
 	old, ok, err := r.byName(d.Name)
 	if !ok { // a member has no name until it has started
-		old, ok = r.find(func(m member) bool { return m.Name == "" && d.runs(m) })
+		old, ok = r.Find(func(m member) bool { return m.Name == "" && d.Defines(m) })
 	}
 	switch {
 	case err != nil:
@@ -231,15 +213,15 @@ func planRemove(r roster, d definition) (p frame.Plan, err error) {
 	case !ok:
 		return p, refuse("theseus ctl member list shows the names and IDs", "the cluster has no member with the name or ID %s", d.Name)
 	}
-	if err := r.mayRemove(old); err != nil {
+	if err := r.MayLose(safety.Remove, old); err != nil {
 		return p, err
 	}
-	n := len(r.voters(old.ID))
+	n := len(r.Voters(old.ID))
 	p.Summary = []string{fmt.Sprintf("Remove %s (%x, %s) from cluster %x, which leaves %s.", d.Name, old.ID, standing(old), r.ID, countVoters(n))}
-	p.Warnings = slices.Concat(r.warnings(d.Name), sizeWarning(n))
+	p.Warnings = slices.Concat(r.Warnings(d.Name), sizeWarning(n))
 	p.Add(frame.Step{Kind: kindCheck, Why: "the healthy voters are a quorum without it"})
 	pin := r.planPin(&p, version.Version{}, old.ID)
-	if d.runs(old) {
+	if d.Defines(old) {
 		r.leave(&p, old, d, pin)
 	} else {
 		r.leave(&p, old, definition{}, pin)
@@ -247,12 +229,10 @@ func planRemove(r roster, d definition) (p frame.Plan, err error) {
 	switch {
 	case d.HostErr != nil:
 		p.Warnings = append(p.Warnings, fmt.Sprintf("its process and its data are left alone: %v", d.HostErr))
-	case !d.runs(old):
+	case !d.Defines(old):
 		p.Warnings = append(p.Warnings, "its process and its data are left alone: its host entry defines "+d.Settings.Name+" at "+urlList(d.Settings.PeerURLs))
-	case d.DataErr != nil:
-		p.Warnings = append(p.Warnings, fmt.Sprintf("its data is left in place: %v", d.DataErr))
-	case r.exclusive(d) != nil:
-		p.Warnings = append(p.Warnings, fmt.Sprintf("its data is left in place: %v", r.exclusive(d)))
+	case r.MayOn(safety.MoveAside, d) != nil:
+		p.Warnings = append(p.Warnings, fmt.Sprintf("its data is left in place: %v", r.MayOn(safety.MoveAside, d)))
 	default:
 		p.Add(frame.Step{Kind: kindMoveAside, Member: d.Name, Why: "keep its data in a subdirectory of " + d.Settings.DataDir})
 		if r.mayFound(d) {
@@ -272,7 +252,7 @@ func (r roster) leave(p *frame.Plan, old member, d definition, pin []frame.Step)
 	if old.View.Err == "" && !old.Learner {
 		p.Add(handOverStep())
 	}
-	if !r.corrupt(old) { // otherwise the pin lifts its alarm for a moment, so it should be stopped
+	if !r.Corrupt(old) { // otherwise the pin lifts its alarm for a moment, so it should be stopped
 		p.Add(pin...)
 		pin = nil
 	}
@@ -280,7 +260,7 @@ func (r roster) leave(p *frame.Plan, old member, d definition, pin []frame.Step)
 	switch {
 	case d.Name == "":
 		p.Add(rest...)
-	case r.withoutMember(old).Spare() && r.stuckIfStopped(d) == "":
+	case r.Without(old).Spare() && r.stuckIfStopped(d) == "":
 		for i := range rest {
 			rest[i].Critical = true
 		}
@@ -328,14 +308,14 @@ func removeStep(old member) frame.Step {
 }
 
 func verifyStep(name string) frame.Step {
-	return frame.Step{Kind: kindVerify, Member: name, Why: "wait until it is healthy, and compare hashes"}
+	return frame.Step{Kind: kindVerify, Member: name, Why: "wait until it is healthy, and compare hashes", Settles: true}
 }
 
 func standing(m member) string {
 	switch {
 	case m.Name == "":
 		return "never started"
-	case m.healthy():
+	case m.Healthy():
 		return "healthy"
 	case m.View.Cause == facts.ForwardBroken:
 		return "state unknown, because its port forward failed"
@@ -370,8 +350,8 @@ func (r roster) joinWarnings(d definition) (all []string) {
 	if r.mayFound(d) {
 		all = append(all, fmt.Sprintf("set --initial-cluster-state=existing for %s: otherwise, if it runs etcd and loses its data, it can start an empty cluster", d.Name))
 	}
-	if m, ok := r.find(func(m member) bool { return m.Name != d.Name && loopback(m.Peers) != loopback(d.Settings.PeerURLs) }); ok {
-		all = append(all, fmt.Sprintf("only one of the peer URLs %s (%s) and %s (%s) is a loopback address, so they may not reach each other", urlList(d.Settings.PeerURLs), d.Name, urlList(m.Peers), m.label()))
+	if m, ok := r.Find(func(m member) bool { return m.Name != d.Name && loopback(m.Peers) != loopback(d.Settings.PeerURLs) }); ok {
+		all = append(all, fmt.Sprintf("only one of the peer URLs %s (%s) and %s (%s) is a loopback address, so they may not reach each other", urlList(d.Settings.PeerURLs), d.Name, urlList(m.Peers), m.Label()))
 	}
 	return all
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,6 +16,8 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/quorum"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 	"theseus/version"
 )
 
@@ -121,19 +124,19 @@ func applyWord(word string, peer *facts.Peer, v *facts.Member, d *definition) {
 
 func (s scene) plan(command string, names []string) (frame.Plan, error) {
 	defs := slices.DeleteFunc(slices.Clone(s.defs), func(d definition) bool { return len(names) > 0 && !slices.Contains(names, d.Name) })
-	r, err := newRoster("c.yaml", s.listed, s.found)
+	r, err := newRoster(safety.Judge{File: "c.yaml", Cluster: survey.Match(s.listed, s.found)})
 	switch {
 	case command == "restart-without-quorum":
 		return planBlindRestart(r, defs)
 	case err != nil:
 		return frame.Plan{}, err
 	case command == "restart":
-		var leftOut []string
+		var leftOut map[string]string
 		if len(names) == 0 {
 			defs, leftOut = r.restartSet(defs)
 		}
 		p, err := planRestart(r, defs)
-		p.Warnings = append(p.Warnings, leftOut...)
+		p.Warnings = append(p.Warnings, slices.Sorted(maps.Values(leftOut))...)
 		return p, err
 	}
 	defs = append(defs, definition{Name: names[0], HostErr: errors.New(names[0] + " is not in the inventory")})
@@ -149,7 +152,7 @@ func TestPlans(t *testing.T) {
 		}
 		p, err := parseScene(d.Input).plan(d.Cmd, names)
 		if refusal := (*frame.Refusal)(nil); errors.As(err, &refusal) {
-			return "refused: " + refusal.Why + "\nnext: " + refusal.Next
+			return "refused: " + refusal.Error() + "\nnext: " + refusal.Next
 		} else if err != nil {
 			t.Fatal(err)
 		}
@@ -215,8 +218,8 @@ func TestAdviceWorks(t *testing.T) {
 	var grow func(lines, states []string)
 	grow = func(lines, states []string) {
 		s := parseScene(strings.Join(lines, "\n"))
-		r, err := newRoster("c.yaml", s.listed, s.found)
-		if err == nil && countHealthy(r.voters()) >= quorum.Size(len(r.voters())) {
+		r, err := newRoster(safety.Judge{File: "c.yaml", Cluster: survey.Match(s.listed, s.found)})
+		if err == nil && countHealthy(r.Voters()) >= quorum.Size(len(r.Voters())) {
 			followed += s.followAdvice(t, lines)
 		}
 		if len(lines) == 5 {

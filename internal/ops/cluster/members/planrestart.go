@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // kindPause gives a restarted member time to rejoin when its health cannot be required.
@@ -14,13 +16,14 @@ const kindPause frame.Kind = "pause"
 
 // restartSet returns the members that a restart of all includes, and a warning for each
 // learner that it leaves out because it would not come back.
-func (r roster) restartSet(defs []definition) (kept []definition, warnings []string) {
+func (r roster) restartSet(defs []definition) (kept []definition, warnings map[string]string) {
+	warnings = map[string]string{}
 	for _, d := range defs {
-		m, _ := r.definedBy(d)
+		m, _ := r.DefinedBy(d)
 		if err := r.restartable(d); m.Learner && err != nil {
-			warnings = append(warnings, fmt.Sprintf("the learner %s is left out: %v", d.Name, err))
+			warnings[d.Name] = fmt.Sprintf("the learner %s is left out: %v", d.Name, err)
 		} else if m.Learner && !d.Running {
-			warnings = append(warnings, "the learner "+d.Name+" is left out, because it is not running")
+			warnings[d.Name] = "the learner " + d.Name + " is left out, because it is not running"
 		} else {
 			kept = append(kept, d)
 		}
@@ -33,9 +36,9 @@ func (r roster) restartSet(defs []definition) (kept []definition, warnings []str
 func planRestart(r roster, defs []definition) (p frame.Plan, err error) {
 	var order []member
 	for _, d := range defs {
-		m, ok := r.find(func(m member) bool { return m.Listed && m.View.Name == d.Name })
+		m, ok := r.Entry(d.Name)
 		if !ok {
-			return p, refuse("correct its endpoint in the inventory, or add it with "+r.command("add", d.Name), "no member of the cluster matches the entry of %s", d.Name)
+			return p, refuse("correct its endpoint in the inventory, or add it with "+r.Command("add", d.Name), "no member of the cluster matches the entry of %s", d.Name)
 		}
 		if err := r.restartable(d); err != nil {
 			return p, err
@@ -43,12 +46,12 @@ func planRestart(r roster, defs []definition) (p frame.Plan, err error) {
 		if !d.Running && m.View.Err == "" {
 			return p, refuse("correct its host entry in the inventory", "%s responds at %s, but its host reports that it is not running", d.Name, d.Endpoint)
 		}
-		if !d.runs(m) && d.Running {
-			return p, refuse("correct its host entry; to change its address, run "+r.command("replace", d.Name),
+		if !d.Defines(m) && d.Running {
+			return p, refuse("correct its host entry; to change its address, run "+r.Command("replace", d.Name),
 				"the cluster knows %s at %s, but its host entry defines a member at %s", d.Name, urlList(m.Peers), urlList(d.Settings.PeerURLs))
 		}
-		if !sameURLs(d.Settings.PeerURLs, m.Peers) {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("a restart does not change the peer URL of %s from %s to %s; %s does", d.Name, urlList(m.Peers), urlList(d.Settings.PeerURLs), r.command("replace", d.Name)))
+		if !survey.SameURLs(d.Settings.PeerURLs, m.Peers) {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("a restart does not change the peer URL of %s from %s to %s; %s does", d.Name, urlList(m.Peers), urlList(d.Settings.PeerURLs), r.Command("replace", d.Name)))
 		}
 		if d.DataErr != nil {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("the data of %s was not checked: %v", d.Name, d.DataErr))
@@ -66,14 +69,14 @@ func planRestart(r roster, defs []definition) (p frame.Plan, err error) {
 		p.Add(frame.Step{Kind: kindStop, Member: name, Why: "check the quorum, hand over leadership if it leads, and stop it"}, restartStep(name), verifyStep(name))
 	}
 	p.Summary = []string{fmt.Sprintf("Restart %s of cluster %x, one at a time.", strings.Join(names, ", "), r.ID)}
-	p.Warnings = append(p.Warnings, r.warnings("")...)
-	if n := len(r.voters()); n <= 2 {
-		p.Warnings = append(p.Warnings, outageWarning(n))
+	p.Warnings = append(p.Warnings, r.Warnings("")...)
+	if n := len(r.Voters()); n <= 2 {
+		p.AcceptOutage(outageWarning(n))
 	}
 	return p, r.planned(&p, definition{}, member{}, member{})
 }
 
-// outageWarning is looked for in stored plans, so its text must not change.
+// outageWarning is looked for in the plans of releases up to 0.4.0, so its text must not change.
 func outageWarning(voters int) string {
 	return "with " + countVoters(voters) + ", the cluster is unavailable while a voter restarts"
 }
@@ -82,7 +85,7 @@ func (r roster) restartRank(m member) int {
 	switch {
 	case m.Learner:
 		return 3
-	case !m.healthy():
+	case !m.Healthy():
 		return 0
 	case m.ID != r.Leader.ID:
 		return 1
@@ -94,7 +97,7 @@ func (r roster) restartRank(m member) int {
 func (r roster) mayRestartAll(order []member) error {
 	r.Members = slices.Clone(r.Members)
 	for _, m := range order {
-		if err := r.mayRestart(m); err != nil {
+		if err := r.MayLose(safety.Interrupt, m); err != nil {
 			return err
 		}
 		i := slices.IndexFunc(r.Members, func(other member) bool { return other.ID == m.ID })
@@ -126,7 +129,8 @@ func planBlindRestart(r roster, defs []definition) (p frame.Plan, err error) {
 		p.Add(verifyStep(name))
 	}
 	p.Summary = []string{fmt.Sprintf("Restart %s, one at a time, and check their health at the end.", strings.Join(names, ", "))}
-	p.Warnings = []string{"the quorum is not checked, so the cluster may be unavailable until the last member is back"}
+	p.AcceptOutage("the quorum is not checked, so the cluster may be unavailable until the last member is back")
+	p.Result = safety.Keep(r.Cluster)
 	return p, p.SetData(change{})
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/health"
 )
 
 // record answers questions about a run from its plan and its journal. It asks no member and no host.
@@ -64,7 +65,7 @@ func (s record) doneFor(kind frame.Kind, name string) bool {
 
 // announcesOutage reports whether the operator has agreed that the cluster is unavailable for a while.
 func (s record) announcesOutage() bool {
-	return slices.Contains(s.run.Plan.Warnings, outageWarning(1)) ||
+	return s.run.Plan.Accepts.Outage || slices.Contains(s.run.Plan.Warnings, outageWarning(1)) ||
 		slices.Contains(s.run.Plan.Warnings, outageWarning(2))
 }
 
@@ -83,21 +84,21 @@ func (s record) changed(r roster) string {
 		return "the voters have changed"
 	}
 	// A plan hands over leadership if the old member is a voter that responds.
-	if old, ok := r.byID(uint64(s.Old)); ok && old.healthy() && !old.Learner && !s.has(kindHandOver) {
-		return old.label() + " is now a healthy voter"
+	if old, ok := r.ByID(uint64(s.Old)); ok && old.Healthy() && !old.Learner && !s.has(kindHandOver) {
+		return old.Label() + " is now a healthy voter"
 	}
 	return ""
 }
 
 // rejoined refuses to touch a member that has joined since the plan was made.
 func (s record) rejoined(m member) error {
-	return final(refuse(s.abandon()+", because the plan is out of date",
-		"%s is now member %x, which joined after this run began", m.label(), m.ID))
+	return health.Final(refuse(s.abandon()+", because the plan is out of date",
+		"%s is now member %x, which joined after this run began", m.Label(), m.ID))
 }
 
 // replan refuses a step because a fact of its plan has changed.
 func (s record) replan(why string) error {
-	return final(refuse("run the command again for a new plan", "the plan is out of date: %s", why))
+	return health.Final(refuse("run the command again for a new plan", "the plan is out of date: %s", why))
 }
 
 func (s record) abandon() string { return "run " + s.run.Command("abandon") }

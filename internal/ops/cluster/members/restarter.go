@@ -108,6 +108,13 @@ func (x *Restarter) check(
 		}
 		ordered = append(ordered, r)
 	}
+	earlier := p.Result.Members
+	p.Result = checked.Result
+	for _, e := range earlier {
+		p.Result.Expect(e)
+	}
+	p.Accepts.Outage = p.Accepts.Outage || checked.Accepts.Outage
+	p.Accepts.LeftOut = append(p.Accepts.LeftOut, checked.Accepts.LeftOut...)
 	for _, warning := range checked.Warnings {
 		if !slices.Contains(p.Warnings, warning) {
 			p.Warnings = append(p.Warnings, warning)
@@ -141,6 +148,7 @@ func (x *Restarter) Add(p *frame.Plan, restarts ...MemberRestart) error {
 		end := verifyStep(r.Name)
 		if x.WithoutQuorum {
 			stop.Why = "stop it without checking the quorum"
+			end.Settles = false
 			end.Kind, end.Why = kindPause, "give it time to rejoin, and check that it keeps running"
 		}
 		planned := plannedRestart{MemberRestart: r, Stop: add(stop)}
@@ -151,6 +159,12 @@ func (x *Restarter) Add(p *frame.Plan, restarts ...MemberRestart) error {
 		}
 		planned.Start = add(restartStep(r.Name))
 		planned.End = add(end)
+		expected := p.Result.Member(r.Name)
+		for _, c := range r.Changes {
+			replaced := func(earlier setting.Change) bool { return earlier.Flag == c.Flag }
+			expected.Settings = append(slices.DeleteFunc(expected.Settings, replaced), c)
+		}
+		p.Result.Expect(expected)
 		all.Restarts = append(all.Restarts, planned)
 	}
 	for _, r := range restarts {
@@ -175,12 +189,12 @@ func (x *Restarter) Destructive(k frame.Kind) bool { return k == kindStop || k =
 // Requires implements [frame.Guard].
 func (x *Restarter) Requires(run *frame.Run, at frame.Step) (all []runner.Precondition) {
 	add := func(what string, check func(*editStep, context.Context) error) {
-		all = append(all, runner.Precondition{What: what, Check: func(ctx context.Context) runner.Answer {
+		all = append(all, runner.Precondition{What: what, Check: func(ctx context.Context) error {
 			s, err := x.step(run, at)
 			if err == nil {
 				err = check(s, ctx)
 			}
-			return answer(err)
+			return err
 		}})
 	}
 	switch at.Kind {
@@ -270,8 +284,8 @@ func (x *Restarter) Outdated(ctx context.Context, run *frame.Run) (string, error
 	if _, ok := all.inFlight(run); ok || err != nil {
 		return "", err
 	}
-	if r, err := s.settledRoster(ctx); err == nil && r.ID == uint64(s.Cluster) && len(r.voters()) <= 2 {
-		return "the cluster now has " + countVoters(len(r.voters())), nil
+	if r, err := s.settledRoster(ctx); err == nil && r.ID == uint64(s.Cluster) && len(r.Voters()) <= 2 {
+		return "the cluster now has " + countVoters(len(r.Voters())), nil
 	}
 	return "", nil
 }

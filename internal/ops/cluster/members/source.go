@@ -11,6 +11,7 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/recovery"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/safety"
 )
 
 // smallDatabase is the size in bytes up to which the data of a member that is replaced is always read.
@@ -29,7 +30,7 @@ var errNoHost = errors.New("the inventory reaches the data of no other voter")
 func (j *job) checkSource(ctx context.Context, r roster, old member, d definition) (warning string, err error) {
 	defer func() { j.sourceChecked = err == nil }()
 	follows := old.View.Err == "" && old.View.Leader == r.Leader.ID
-	if follows || !d.Usage.HasWAL || d.Usage.Fenced || r.corrupt(old) {
+	if follows || !d.Usage.HasWAL || d.Usage.Fenced || r.Corrupt(old) {
 		return "", nil
 	}
 	if !worthReading(d.Usage.Bytes-d.Usage.WALBytes, r.Leader.View.DBSize) {
@@ -72,7 +73,7 @@ func worthReading(own, live int64) bool { return own <= smallDatabase || live < 
 // sampleVoter reads the data of a voter other than old, and spares the leader if it can.
 func (j *job) sampleVoter(ctx context.Context, r roster, old member) (recovery.Sample, error) {
 	failure := errNoHost
-	for _, m := range slices.Repeat(append(r.voters(old.ID, r.Leader.ID), r.Leader), sampleRounds) {
+	for _, m := range slices.Repeat(append(r.Voters(old.ID, r.Leader.ID), r.Leader), sampleRounds) {
 		d := j.define(ctx, m.View.Name)
 		if d.HostErr != nil || d.DataErr != nil || !d.Usage.HasWAL {
 			continue
@@ -124,11 +125,11 @@ func uncompared(name, why string) string {
 
 func (r roster) refuseSource(old member, own recovery.Sample, why string) error {
 	var others []string
-	for _, m := range r.voters(old.ID) {
-		others = append(others, m.label())
+	for _, m := range r.Voters(old.ID) {
+		others = append(others, m.Label())
 	}
 	next := fmt.Sprintf("if the data of %s is the right one, stop %s and run %s; if the live data is, %s", old.Name,
-		strings.Join(others, ", "), frame.CommandLine(r.File, "recover", "--from", old.Name), r.giveUp(old))
+		strings.Join(others, ", "), safety.CommandLine(r.File, "recover", "--from", old.Name), r.giveUp(old))
 	return refuse(next, "%s may hold the only copy of the data (revision %d, %d keys), "+
 		"and the others may have been started empty: %s", old.Name, own.Revision, own.Keys, why)
 }
@@ -146,13 +147,13 @@ func (r roster) refuseUnknown(old member, err error) error {
 // giveUp says how to remove or replace a member without a comparison of its data. A removal by ID leaves
 // the data where it is.
 func (r roster) giveUp(old member) string {
-	return "run " + r.command("remove", hexid.Text(old.ID)) + ", and to bring it back, " +
-		frame.CommandLine(r.File, "add", old.Name)
+	return "run " + r.Command("remove", hexid.Text(old.ID)) + ", and to bring it back, " +
+		safety.CommandLine(r.File, "add", old.Name)
 }
 
 // recheckSource is checkSource for a run that another process has planned.
 func (s *step) recheckSource(ctx context.Context, r roster) error {
-	old, ok := r.byID(uint64(s.Old))
+	old, ok := r.ByID(uint64(s.Old))
 	if !ok || old.Learner || !s.dropsData() {
 		return nil
 	}

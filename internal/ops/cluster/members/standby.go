@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
@@ -18,23 +17,9 @@ import (
 // standbyKey is how messages quote the inventory's mark.
 const standbyKey = "'standby: true'"
 
-// markStandbys finds the learners that the inventory marks. It goes by name, so that one that is being
-// moved counts too.
-func (r roster) markStandbys(listed []facts.Member) {
-	for i, m := range r.Members {
-		marked := slices.ContainsFunc(listed, func(v facts.Member) bool { return v.Standby && v.Name == m.Name })
-		r.Members[i].Standby = m.Learner && marked
-	}
-}
-
-// standbys returns the standbys, except the one with the given name.
-func (r roster) standbys(except string) []member {
-	return slices.DeleteFunc(slices.Clone(r.Members), func(m member) bool { return !m.Standby || m.Name == except })
-}
-
 // describeStandbys adds the lag of each standby to a plan, or warns that it is unknown.
 func (r roster) describeStandbys(p *frame.Plan, subject string) {
-	for _, m := range r.standbys(subject) {
+	for _, m := range r.Standbys(subject) {
 		if m.View.Err != "" {
 			p.Warnings = append(p.Warnings, "the standby "+m.Name+" does not respond, so its copy may be out of date")
 			continue
@@ -46,14 +31,14 @@ func (r roster) describeStandbys(p *frame.Plan, subject string) {
 
 // planAddStandby plans to add the standby that d defines.
 func planAddStandby(r roster, d definition) (frame.Plan, error) {
-	m, ok := r.find(func(m member) bool { return m.Name == d.Name })
+	m, ok := r.Find(func(m member) bool { return m.Name == d.Name })
 	switch {
 	case ok && !m.Learner:
 		return frame.Plan{}, r.refuseVoter(m)
 	case ok && m.Listed && m.View.Err == "" && m.View.Leader != 0:
 		return frame.Plan{Summary: []string{d.Name + " is already a standby: nothing to do."}}, nil
 	case ok:
-		return frame.Plan{}, refuse("to replace or move it, run "+r.command("replace", d.Name),
+		return frame.Plan{}, refuse("to replace or move it, run "+r.Command("replace", d.Name),
 			"%s is already a standby, with the ID %x", d.Name, m.ID)
 	}
 	return r.planStandby(d, member{})
@@ -66,7 +51,7 @@ func planReplaceStandby(r roster, d definition) (frame.Plan, error) {
 	case err != nil:
 		return frame.Plan{}, err
 	case !ok || old.Name == "":
-		return frame.Plan{}, refuse("add it with "+r.command("add", d.Name), "the cluster has no standby named %s", d.Name)
+		return frame.Plan{}, refuse("add it with "+r.Command("add", d.Name), "the cluster has no standby named %s", d.Name)
 	case !old.Learner:
 		return frame.Plan{}, r.refuseVoter(old)
 	}
@@ -80,7 +65,7 @@ func (r roster) refuseVoter(m member) error {
 }
 
 // staysStandby refuses a standby that could promote itself.
-func (d definition) staysStandby() error {
+func staysStandby(d definition) error {
 	if !d.Standby || !d.Settings.ReplacesItself {
 		return nil
 	}
@@ -90,7 +75,7 @@ func (d definition) staysStandby() error {
 
 // planStandby plans the join of a standby. old is the standby that it replaces, if any.
 func (r roster) planStandby(d definition, old member) (p frame.Plan, err error) {
-	if err := d.staysStandby(); err != nil {
+	if err := staysStandby(d); err != nil {
 		return p, err
 	}
 	orphan, err := r.joinable(d, old)
@@ -99,7 +84,7 @@ func (r roster) planStandby(d definition, old member) (p frame.Plan, err error) 
 	}
 	urls := urlList(d.Settings.PeerURLs)
 	p.Summary = []string{fmt.Sprintf("Add %s at %s to cluster %x as a standby, which does not vote.", d.Name, urls, r.ID)}
-	p.Warnings = slices.Concat(r.warnings(d.Name), r.joinWarnings(d))
+	p.Warnings = slices.Concat(r.Warnings(d.Name), r.joinWarnings(d))
 	if d.Usage.Exists {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the data in %s on %s will be moved aside", d.Settings.DataDir, d.Name))
 	}
@@ -117,7 +102,7 @@ func (r roster) planStandby(d definition, old member) (p frame.Plan, err error) 
 	if pin != nil {
 		p.Add(unpinStep())
 	}
-	if old.ID != 0 && !d.runs(old) {
+	if old.ID != 0 && !d.Defines(old) {
 		p.After = []string{fmt.Sprintf("if %s still exists at %s, stop and disable it", d.Name, urlList(old.Peers))}
 	}
 	return p, r.planned(&p, d, old, orphan)
@@ -126,21 +111,11 @@ func (r roster) planStandby(d definition, old member) (p frame.Plan, err error) 
 // learnersNeeded is the --max-learners that the join of d takes. A new standby must also leave room for
 // the learner of a later replacement.
 func (r roster) learnersNeeded(d definition, replaces bool) int {
-	n := len(r.standbys(d.Name)) + 1
+	n := len(r.Standbys(d.Name)) + 1
 	if d.Standby && !replaces {
 		n++
 	}
 	return n
-}
-
-// maxLearners is the lower of the limits with which the member runs and would restart.
-func (d definition) maxLearners() int {
-	n := d.Settings.MaxLearners
-	if d.Running && len(d.State.Args) > 0 {
-		running, _ := strconv.Atoi(d.State.Settings().Value("max-learners")) // 0 if it is not set
-		n = min(n, running)
-	}
-	return max(n, 1)
 }
 
 // roomForLearners refuses a join unless the new member and the others allow enough learners. Each member
@@ -148,13 +123,13 @@ func (d definition) maxLearners() int {
 func (r roster) roomForLearners(need int, joiner definition, others []definition) error {
 	next := fmt.Sprintf("set --max-learners=%d for every member, and restart those that run", need)
 	if joiner.Settings.MaxLearners >= need { // restart cannot edit a member that has not joined
-		next = "run " + r.command("restart", fmt.Sprintf("--set=%s=%d", flagLearners, joiner.Settings.MaxLearners))
+		next = "run " + r.Command("restart", fmt.Sprintf("--set=%s=%d", flagLearners, joiner.Settings.MaxLearners))
 	}
 	if r.Version.Less(version.V3_6) {
 		next = "upgrade the cluster, or end its version pin"
 	}
-	if all := r.standbys(joiner.Name); len(all) > 0 {
-		next += "; or first run " + r.command("remove", all[0].Name)
+	if all := r.Standbys(joiner.Name); len(all) > 0 {
+		next += "; or first run " + r.Command("remove", all[0].Name)
 	}
 	const why = "%d learners are needed, one for each standby and one for a voter that joins, but "
 	if r.Version.Less(version.V3_6) {
@@ -166,8 +141,8 @@ func (r roster) roomForLearners(need int, joiner definition, others []definition
 			return refuse("correct that, then run the command again", why+"the limit of %s is unknown: %v",
 				need, d.Name, d.HostErr)
 		}
-		if d.maxLearners() < need {
-			return refuse(next, why+"%s allows %d", need, d.Name, d.maxLearners())
+		if d.MaxLearners() < need {
+			return refuse(next, why+"%s allows %d", need, d.Name, d.MaxLearners())
 		}
 	}
 	return nil
@@ -195,15 +170,15 @@ func (j *job) checkLearnerRoom(ctx context.Context, r roster, d definition, repl
 // listedByAll refuses to go on with a learner that a voter has rejected, because it runs with a lower
 // limit than its host shows. A promotion would leave the voters with different quorums.
 func (r roster) listedByAll(s *step, id uint64) error {
-	if !s.Standby && len(r.standbys("")) == 0 {
+	if !s.Standby && len(r.Standbys("")) == 0 {
 		return nil
 	}
-	for _, m := range r.voters() {
+	for _, m := range r.Voters() {
 		lists := slices.ContainsFunc(m.View.Sees, func(p facts.Peer) bool { return p.ID == id })
-		if m.healthy() && len(m.View.Sees) > 0 && !lists {
+		if m.Healthy() && len(m.View.Sees) > 0 && !lists {
 			return refuse(s.abandon()+", then "+s.env.Command("remove", s.learnerName(id))+
 				"; give all members the same --max-learners, and restart them",
-				"%s does not list the new member %x", m.label(), id)
+				"%s does not list the new member %x", m.Label(), id)
 		}
 	}
 	return nil

@@ -7,6 +7,8 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 	"theseus/version"
 )
 
@@ -39,7 +41,7 @@ func TestRoomForLearners(t *testing.T) {
 
 func TestLearnersNeeded(t *testing.T) {
 	s := parseScene("m1\nm2\nm3\ns1 learner standby\ns2 learner standby dead")
-	r, err := newRoster("c.yaml", s.listed, s.found)
+	r, err := newRoster(safety.Judge{File: "c.yaml", Cluster: survey.Match(s.listed, s.found)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,12 +13,12 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
-	"theseus/internal/ops/display"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/remote"
-	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 const (
@@ -77,12 +77,12 @@ func (j *job) step(run *frame.Run, at frame.Step) (*step, error) {
 
 // roster returns the current roster, if it is that of the plan's cluster.
 func (s *step) roster(ctx context.Context) (roster, error) {
-	listed, found := s.probe.survey(ctx)
+	c := s.probe.Cluster(ctx)
 	if ctx.Err() != nil { // members that were not asked would look dead
 		return roster{}, context.Cause(ctx)
 	}
-	s.run.Screen.Table(slices.Concat(listed, found))
-	r, err := roster{File: s.env.File, Unfinished: true}.with(listed, found)
+	s.run.Screen.Table(c.All())
+	r, err := newRoster(s.env.Judge(ctx, c))
 	if err == nil && !s.blind() && r.ID != uint64(s.Cluster) {
 		err = refuse("correct the endpoints in the inventory", "the endpoints now belong to cluster %x, and the plan is for cluster %s", r.ID, s.Cluster)
 	}
@@ -93,26 +93,18 @@ func (s *step) roster(ctx context.Context) (roster, error) {
 // other error is retried for longer: etcd rejects membership changes until its connections have
 // been up for five seconds, and a request whose response was lost shows in the next roster.
 func (s *step) retry(ctx context.Context, try func(roster) error) error {
-	for began := time.Now(); ; {
+	began := time.Now()
+	return health.Poll(ctx, min(health.SettleLimit, s.env.Limits.Catchup), s.run.Screen, func() error {
 		r, err := s.roster(ctx)
 		if err == nil {
 			err = try(r)
 		}
-		if err != nil && ctx.Err() != nil {
-			return context.Cause(ctx)
+		refused := errors.As(err, new(*frame.Refusal)) && time.Since(began) > safetyWait
+		if refused || remote.Denied(err) {
+			return health.Final(err)
 		}
-		limit := health.SettleLimit
-		if errors.As(err, new(*frame.Refusal)) || errors.As(err, new(*runner.Unmet)) {
-			limit = safetyWait
-		}
-		if err == nil || remote.Denied(err) || errors.As(err, new(finalError)) || time.Since(began) > min(limit, s.env.Limits.Catchup) {
-			return err
-		}
-		s.run.Waiting("%s", remote.OneLine(err))
-		if err := health.Pause(ctx, health.PollEvery); err != nil {
-			return err
-		}
-	}
+		return err
+	})
 }
 
 // atLeader sends one request to the leader.
@@ -127,32 +119,32 @@ func (s *step) atLeader(ctx context.Context, r roster, request func(context.Cont
 
 // checker checks the given members, and can stop and start the step's member.
 func (s *step) checker(views []facts.Member) (*health.Checker, error) {
-	c := &health.Checker{Probe: s.probe, Limits: s.env.Limits, Display: s.run.Screen, Compared: s.probe.compared}
+	c := &health.Checker{Probe: s.probe, Limits: s.env.Limits, Display: s.run.Screen, Compared: s.probe.Compared}
 	for _, v := range views {
-		if s.probe.target(v.Name) != nil {
+		if s.probe.Knows(v.Name) {
 			c.Names = append(c.Names, v.Name)
 		}
 	}
 	if s.name == "" {
 		return c, nil
 	}
-	x, err := s.host(s.name)
+	x, err := s.hosts().Open(s.name)
 	c.Hosts = map[string]executor.Executor{s.name: x}
 	return c, err
 }
 
 // fits refuses a definition that no longer fits the plan.
-func (s *step) fits(d definition) error {
+func (s *step) fits(ctx context.Context, d definition) error {
 	switch {
 	case d.HostErr != nil:
 		return d.HostErr
 	case s.restarts():
-		return d.startable()
-	case !sameURLs(d.Settings.PeerURLs, s.PeerURLs):
+		return s.mayOn(ctx, safety.Define, d)
+	case !survey.SameURLs(d.Settings.PeerURLs, s.PeerURLs):
 		return refuse("change it back; or "+s.abandon()+" and plan a new run", "the peer URL of %s has changed from %s to %s",
 			d.Name, urlList(s.PeerURLs), urlList(d.Settings.PeerURLs))
 	case s.joins():
-		return d.startable()
+		return s.mayOn(ctx, safety.Define, d)
 	}
 	return nil
 }
@@ -162,7 +154,7 @@ func (s *step) check(ctx context.Context) (string, error) {
 	var denied error
 	var last roster
 	err := s.retry(ctx, func(r roster) error {
-		last, rest = r, r.voters(uint64(s.Old), uint64(s.Orphan))
+		last, rest = r, r.Voters(uint64(s.Old), uint64(s.Orphan))
 		// Listing users needs the same role as changing members.
 		if denied = s.atLeader(ctx, r, func(ctx context.Context, c *clientv3.Client) error {
 			_, err := c.UserList(ctx)
@@ -170,15 +162,15 @@ func (s *step) check(ctx context.Context) (string, error) {
 		}); remote.Denied(denied) {
 			return denied
 		}
-		if old, ok := r.byID(uint64(s.Old)); ok && !s.joins() {
-			return r.mayRemove(old)
+		if old, ok := r.ByID(uint64(s.Old)); ok && !s.joins() {
+			return r.MayLose(safety.Remove, old)
 		} else if !s.joins() {
 			return nil
 		}
-		return r.mayJoin(uint64(s.Old), uint64(s.Orphan))
+		return r.May(safety.Join, uint64(s.Old), uint64(s.Orphan))
 	})
 	if remote.Denied(denied) {
-		return "", refuse(loginAdvice, "the login may not change members: %s", remote.OneLine(denied))
+		return "", refuse(safety.LoginAdvice, "the login may not change members: %s", remote.OneLine(denied))
 	}
 	text := fmt.Sprintf("%d of %d other voters healthy", countHealthy(rest), len(rest))
 	if err == nil {
@@ -193,11 +185,11 @@ func (s *step) check(ctx context.Context) (string, error) {
 
 // compareVoters compares the hashes of the voters that a new member could copy its data from.
 func (s *step) compareVoters(ctx context.Context, voters []member) (string, error) {
-	c, err := s.checker(viewsOf(voters))
+	c, err := s.checker(survey.ViewsOf(voters))
 	if err != nil {
 		return "", err
 	}
-	text, err := c.VerifyData(ctx, viewsOf(voters), func(string) bool { return false })
+	text, err := c.VerifyData(ctx, survey.ViewsOf(voters), func(string) bool { return false })
 	if errors.Is(err, health.ErrUncompared) {
 		return "", refuse("correct that, then run the command again", "%v", err)
 	}
@@ -226,10 +218,10 @@ func (s *step) handOver(ctx context.Context) (text string, err error) {
 
 // unseat transfers leadership away from a member, if it leads and is not the only voter.
 func (s *step) unseat(ctx context.Context, r roster, id uint64) (string, error) {
-	if r.Leader.ID != id || len(r.voters()) == 1 {
-		return r.Leader.label() + " is the leader", nil
+	if r.Leader.ID != id || len(r.Voters()) == 1 {
+		return r.Leader.Label() + " is the leader", nil
 	}
-	c, err := s.checker(viewsOf(r.voters()))
+	c, err := s.checker(survey.ViewsOf(r.Voters()))
 	if err != nil {
 		return "", err
 	}
@@ -249,16 +241,21 @@ func (s *step) stop(ctx context.Context) (string, error) {
 		return "", err
 	}
 	asked := false // etcd before 3.1 cannot hand over
+	var last survey.Cluster
 	err := s.whileUp(ctx, d, func(r roster, m member) error {
-		if err := s.mayStop(r, m); err != nil || asked || r.Leader.ID != m.ID || len(r.voters()) == 1 {
+		last = r.Cluster
+		if err := s.mayStop(r, m); err != nil || asked || r.Leader.ID != m.ID || len(r.Voters()) == 1 {
 			return err
 		}
 		if _, err := s.unseat(ctx, r, m.ID); err != nil {
 			return err
 		}
 		asked = true
-		return fmt.Errorf("%s has handed over", m.label())
+		return fmt.Errorf("%s has handed over", m.Label())
 	})
+	if err == nil {
+		err = s.run.Keep(last)
+	}
 	if err != nil {
 		return "", err
 	}
@@ -288,13 +285,13 @@ func (s *step) remove(ctx context.Context, id uint64) (string, error) {
 		if err := s.mayRemove(r, id); err != nil {
 			return err
 		}
-		m, ok := r.byID(id)
+		m, ok := r.ByID(id)
 		if !ok {
 			return s.disarm(ctx, r, id)
 		}
 		if r.Leader.ID == id {
 			_, err := s.unseat(ctx, r, id)
-			return errors.Join(err, fmt.Errorf("%s was still the leader", m.label()))
+			return errors.Join(err, fmt.Errorf("%s was still the leader", m.Label()))
 		}
 		if err := s.atLeader(ctx, r, func(ctx context.Context, c *clientv3.Client) error {
 			_, err := c.MemberRemove(ctx, id)
@@ -332,7 +329,7 @@ func (s *step) moveAside(ctx context.Context) (text string, err error) {
 	if _, err := s.halt(ctx); err != nil {
 		return "", err
 	}
-	err = s.withData(ctx, s.name, func(dir hostdata.Dir) error {
+	err = s.hosts().WithData(ctx, s.name, func(dir hostdata.Dir) error {
 		text = "data kept in " + dir.AsidePath(s.label())
 		stopped, err := dir.Usage(ctx)
 		if err != nil {
@@ -346,22 +343,17 @@ func (s *step) moveAside(ctx context.Context) (text string, err error) {
 // start starts the step's member, if its definition still fits.
 func (s *step) start(ctx context.Context) (string, error) {
 	d := s.define(ctx, s.name)
-	if err := s.fits(d); err != nil {
+	if err := s.fits(ctx, d); err != nil {
 		return "", err
 	}
-	switch {
-	case d.DataErr != nil && (s.joins() || !d.dataHidden()):
-		return "", d.DataErr
-	case d.DataErr == nil && !d.Usage.HasWAL:
-		// The member would follow its --initial-* flags, and could start a cluster of its own.
-		next := "correct its data directory or mount its volume; if the data is lost, "
-		if s.joins() {
-			next += s.startOver()
-		} else {
-			next += s.abandon() + ", then " + s.env.Command("replace", s.name)
-		}
-		return "", refuse(next, "%s has no data in %s", s.name, d.Settings.DataDir)
-	case s.joins() && !d.Running:
+	if s.joins() && d.DataErr == nil && !d.Usage.HasWAL {
+		return "", refuse("correct its data directory or mount its volume; if the data is lost, "+s.startOver(),
+			"%s has no data in %s", s.name, d.Settings.DataDir)
+	}
+	if err := s.mayOn(ctx, safety.Launch, d); err != nil {
+		return "", err
+	}
+	if s.joins() && !d.Running {
 		if err := (guard{s}).checkInstalled(ctx); err != nil {
 			return "", err
 		}
@@ -373,7 +365,8 @@ func (s *step) start(ctx context.Context) (string, error) {
 // serving. It then restarts the member, so that a corrected definition takes effect.
 func (s *step) launch(ctx context.Context, d definition) (string, error) {
 	if d.Running && !s.servesSoon(ctx) && s.dispensable(ctx, d) {
-		if err := s.canStart(ctx, s.name); err != nil {
+		r, _ := s.roster(ctx) // without a quorum, the rules that need the member list do not apply
+		if err := r.restartable(s.examine(ctx, s.name)); err != nil {
 			return "", err
 		}
 		if _, err := s.halt(ctx); err != nil {
@@ -404,8 +397,7 @@ func (s *step) servesSoon(ctx context.Context) bool {
 
 // serves reports whether the step's member is healthy, or a learner that rejects the health check.
 func (s *step) serves(ctx context.Context) bool {
-	v := s.probe.Look(ctx, s.name)
-	return facts.Fine(v) || v.Cause == facts.NotForLearner || (v.Learner && v.Leader != 0)
+	return survey.Serves(s.probe.Look(ctx, s.name))
 }
 
 // dispensable reports whether a member that does not serve can be stopped again.
@@ -416,8 +408,8 @@ func (s *step) dispensable(ctx context.Context, d definition) bool {
 		inNoQuorum := v.Err == "" && v.Leader == 0
 		return s.blind() || (s.restarts() && (inNoQuorum || len(s.env.Inventory.Members) <= 2))
 	}
-	m, ok := r.definedBy(d)
-	return ok && r.withoutMember(m).Spare()
+	m, ok := r.DefinedBy(d)
+	return ok && r.Without(m).Spare()
 }
 
 func (s *step) pause(ctx context.Context) (string, error) {
@@ -438,7 +430,7 @@ const maxStarts = 3
 
 // alive fails if the step's member has exited, once or repeatedly. starts collects the starts seen.
 func (s *step) alive(ctx context.Context, starts map[string]bool) error {
-	x, err := s.host(s.name)
+	x, err := s.hosts().Open(s.name)
 	if err != nil {
 		return err
 	}
@@ -498,38 +490,35 @@ func (s *step) verify(ctx context.Context) (string, error) {
 		if !s.blind() && v.ClusterID != uint64(s.Cluster) || id != 0 && v.ID != id {
 			return fmt.Errorf("the endpoint of %s reaches member %x of cluster %x: correct it in the inventory", s.name, v.ID, v.ClusterID)
 		}
-		return notSplitFrom(v, views)
+		judge := s.env.Judge(ctx, survey.Cluster{Views: views})
+		if _, apart := judge.SplitFrom(v); apart {
+			return judge.May(safety.Observe)
+		}
+		return nil
 	})
 	if errors.Is(err, health.ErrDiffer) && s.restarts() { // a restart does not repair a corrupt member
 		r, _ := s.roster(ctx) // without one, the error stands
-		if m, ok := r.find(r.corrupt); ok {
-			return "", refuse(s.abandon()+", then "+r.renew(m), "%s is still corrupt: %v", m.label(), err)
+		if m, ok := r.Find(r.Corrupt); ok {
+			return "", refuse(s.abandon()+", then "+r.Renew(m), "%s is still corrupt: %v", m.Label(), err)
 		}
 	}
 	return text, err
 }
 
 // awaitQuorum waits until a member serves, and returns all views and that member's list of members.
-func (s *step) awaitQuorum(ctx context.Context) ([]facts.Member, []facts.Peer, error) {
+func (s *step) awaitQuorum(ctx context.Context) (views []facts.Member, peers []facts.Peer, err error) {
 	starts := map[string]bool{}
-	for began := time.Now(); ; {
-		listed, found := s.probe.survey(ctx)
-		for _, v := range listed {
+	err = health.Wait(ctx, s.env.Limits.Catchup, s.run.Screen, func() error {
+		c := s.probe.Cluster(ctx)
+		for _, v := range c.Views {
 			if facts.Fine(v) && len(v.Sees) > 0 {
-				return slices.Concat(listed, found), v.Sees, nil
+				views, peers = c.All(), v.Sees
+				return nil
 			}
 		}
-		if err := cmp.Or(context.Cause(ctx), s.alive(ctx, starts)); err != nil {
-			return nil, nil, err
-		}
-		if over := time.Since(began); over > s.env.Limits.Catchup {
-			return nil, nil, fmt.Errorf("timed out after %s: %s", display.Short(over), troubles(listed))
-		}
-		s.run.Waiting("%s", troubles(listed))
-		if err := health.Pause(ctx, health.PollEvery); err != nil {
-			return nil, nil, err
-		}
-	}
+		return cmp.Or(health.Final(s.alive(ctx, starts)), errors.New(survey.Troubles(c.Views)))
+	})
+	return views, peers, err
 }
 
 func (s *step) verifyLearner(ctx context.Context, id uint64) (string, error) {

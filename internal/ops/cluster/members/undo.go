@@ -9,6 +9,8 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // The kinds of steps that only undo a run.
@@ -30,14 +32,14 @@ func (j *job) Outdated(ctx context.Context, run *frame.Run) (string, error) {
 		return "", err
 	}
 	r, err := j.settledRoster(ctx)
-	if _, ok := r.byID(uint64(s.Old)); err != nil || r.ID != uint64(s.Cluster) || (s.Old != 0 && !ok) {
+	if _, ok := r.ByID(uint64(s.Old)); err != nil || r.ID != uint64(s.Cluster) || (s.Old != 0 && !ok) {
 		return "", nil //nolint:nilerr // the next step waits for the cluster, or refuses
 	}
-	if s.restarts() && len(r.voters()) <= 2 && !s.announcesOutage() {
-		return "the cluster now has " + countVoters(len(r.voters())), nil
+	if s.restarts() && len(r.Voters()) <= 2 && !s.announcesOutage() {
+		return "the cluster now has " + countVoters(len(r.Voters())), nil
 	}
 	if s.joins() {
-		if d := j.readSettings(ctx, s.subject()); d.HostErr == nil && !sameURLs(d.Settings.PeerURLs, s.PeerURLs) {
+		if d := j.readSettings(ctx, s.subject()); d.HostErr == nil && !survey.SameURLs(d.Settings.PeerURLs, s.PeerURLs) {
 			return "the peer URL of " + d.Name + " is now " + urlList(d.Settings.PeerURLs), nil
 		}
 	}
@@ -53,7 +55,7 @@ func (j *job) Outdated(ctx context.Context, run *frame.Run) (string, error) {
 }
 
 func (r roster) voterIDs(except ...uint64) (ids []hexid.ID) {
-	for _, m := range r.voters(except...) {
+	for _, m := range r.Voters(except...) {
 		ids = append(ids, hexid.ID(m.ID))
 	}
 	slices.Sort(ids)
@@ -71,7 +73,7 @@ func (j *job) Undo(ctx context.Context, run *frame.Run, after frame.Ending) (ste
 	for _, name := range s.stopped(ctx) {
 		startFailed := after != frame.Abandoned && s.begunFor(kindStart, name)
 		if (s.restarts() && !startFailed) || (stays && !s.begun(kindAddLearner)) {
-			steps = append(steps, frame.Step{Kind: kindStartAgain, Member: name, Why: "this run has stopped it"})
+			steps = append(steps, frame.Step{Kind: kindStartAgain, Member: name, Why: "this run has stopped it", Settles: true})
 		}
 	}
 	if after != frame.Abandoned && len(steps) == 0 {
@@ -110,7 +112,7 @@ func (s *step) oldStays(ctx context.Context) bool {
 		return true
 	}
 	r, err := s.settledRoster(ctx)
-	_, listed := r.byID(uint64(s.Old))
+	_, listed := r.ByID(uint64(s.Old))
 	// A member that has restarted with force-new-cluster lists neither the old member nor the others.
 	return listed || err != nil || (s.joins() && s.changed(r) != "")
 }
@@ -122,9 +124,9 @@ func (s *step) undoJoin(ctx context.Context) []frame.Step {
 		return nil
 	}
 	var progress hostdata.Progress
-	ctx, cancel := s.patiently(ctx, name)
+	ctx, cancel := s.hosts().Patiently(ctx, name)
 	defer cancel()
-	_ = s.withData(ctx, name, func(dir hostdata.Dir) (err error) { // the step reports a host that is gone
+	_ = s.hosts().WithData(ctx, name, func(dir hostdata.Dir) (err error) { // the step reports a host that is gone
 		progress, err = dir.Progress(ctx, s.label())
 		return err
 	})
@@ -165,11 +167,11 @@ func (s *step) recordRunning(running bool) error {
 // a member that does not answer may be serving behind a blocked port.
 func (s *step) startAgain(ctx context.Context) (string, error) {
 	d := s.define(ctx, s.name)
-	if err := d.startable(); err != nil {
-		return "", err
+	if d.DataErr != nil { // it ran on this data a moment ago, so only a definite finding keeps it down
+		d.DataErr = hostdata.ErrUnreachable
 	}
-	if d.DataErr == nil && !d.Usage.HasWAL {
-		return "", fmt.Errorf("%s has no data in %s: correct its data directory and start it", s.name, d.Settings.DataDir)
+	if err := s.mayOn(ctx, safety.Launch, d); err != nil {
+		return "", err
 	}
 	if d.Running {
 		s.servesSoon(ctx) // gives a member that is on its way down the time to exit
@@ -186,7 +188,7 @@ func (s *step) startAgain(ctx context.Context) (string, error) {
 
 // podOf returns the executor of the run's member, if that stays stopped until it is released.
 func podOf(s *step) (executor.Repair, bool) {
-	x, _ := s.host(s.subject()) // the run cannot have stopped a member without one
+	x, _ := s.hosts().Open(s.subject()) // the run cannot have stopped a member without one
 	pod, ok := x.(executor.Repair)
 	return pod, ok
 }
@@ -201,7 +203,7 @@ func releasePod(s *step, ctx context.Context) (string, error) {
 }
 
 func (s *step) discard(ctx context.Context) (string, error) {
-	return "no upload is left", s.withData(ctx, s.name, func(dir hostdata.Dir) error {
+	return "no upload is left", s.hosts().WithData(ctx, s.name, func(dir hostdata.Dir) error {
 		return dir.Discard(ctx, s.label())
 	})
 }

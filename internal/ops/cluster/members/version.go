@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -14,6 +13,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/health"
 	"theseus/internal/ops/pin"
 	"theseus/version"
 )
@@ -32,72 +32,16 @@ const keyPinTTL = "pinTTL"
 // keyAlarmLifted is the journal value that exists once this run may have lifted the old member's alarm.
 const keyAlarmLifted = "alarmLifted"
 
-// firstPinningTheseus is the first release that honors the pin.
-var firstPinningTheseus = version.V(0, 2, 0)
-
-// rise is what happens to the cluster version when members leave.
-type rise struct {
-	To       version.Version // zero if it stays
-	Pinnable bool            // every member that could lead honors the pin
-}
-
-// keepsVersion reports whether m is known to keep the cluster version from rising.
-func (r roster) keepsVersion(m member) bool {
-	return !m.View.Server.IsZero() && !r.Version.Less(m.View.Server.Trunc())
-}
-
-// riseWithout says what the cluster version would do without the given members. A member whose
-// version is unknown may be what keeps it down now, and is not relied on to do so later.
-func (r roster) riseWithout(gone ...uint64) rise {
-	after, needed := rise{Pinnable: true}, false
-	for _, m := range r.Members {
-		v := m.View
-		switch {
-		case slices.Contains(gone, m.ID):
-			// A new cluster is at version 3.0 until all its members have run.
-			founding := len(m.Clients) == 0 && r.Version.SameMinor(version.Min)
-			needed = needed || r.keepsVersion(m) || (v.Server.IsZero() && !founding)
-		case r.keepsVersion(m):
-			return rise{}
-		case !v.Server.IsZero():
-			if after.To.IsZero() || v.Server.Less(after.To) {
-				after.To = v.Server.Trunc()
-			}
-			release, err := version.Parse(v.Theseus)
-			honors := v.Theseus != "" && (err != nil || release.AtLeast(firstPinningTheseus))
-			after.Pinnable = after.Pinnable && (honors || m.Learner)
-		}
-	}
-	if !needed || after.To.IsZero() || r.Version.IsZero() || r.Version.V2Only() {
-		return rise{}
-	}
-	return after
-}
-
-// mayRun refuses a program that the cluster would turn away, now or once the given members have left.
-func (r roster) mayRun(d definition, gone ...uint64) error {
-	program := d.Release.Version
-	if !program.IsZero() && program.Less(r.Version.Trunc()) {
-		return refuse("install a newer program for "+d.Name, "%s is defined to run version %s, "+
-			"which cannot start at cluster version %s", d.Name, program, r.Version.MinorString())
-	}
-	if after := r.riseWithout(gone...); !after.Pinnable && program.Less(after.To) {
-		return refuse("install version "+after.To.MinorString()+" or later for "+d.Name,
-			"without %s the cluster version would rise to %s, because not all other members honor the "+
-				"version pin, and its program could then not join", d.Name, after.To.MinorString())
-	}
-	return nil
-}
-
 // planPin returns the step that pins the cluster version, if it would rise without the given members,
 // and adds the warnings to p. successor is the version of the member that joins, if one does.
 func (r roster) planPin(p *frame.Plan, successor version.Version, gone ...uint64) []frame.Step {
-	after := r.riseWithout(gone...)
+	after := r.RiseWithout(gone...)
 	now, to := r.Version.MinorString(), after.To.MinorString()
 	switch {
 	case after.To.IsZero():
 		return nil
 	case !after.Pinnable:
+		p.Accepts.VersionRises = true
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the cluster version will rise from %s to %s, "+
 			"because not all other members honor the version pin", now, to))
 		return nil
@@ -129,7 +73,7 @@ func (s *step) readPin(ctx context.Context, r roster) (lease *pb.LeaseTimeToLive
 }
 
 func (s *step) needsPin(r roster) bool {
-	return r.riseWithout(uint64(s.Old), uint64(s.Orphan)).Pinnable
+	return r.RiseWithout(uint64(s.Old), uint64(s.Orphan)).Pinnable
 }
 
 // pinMissing reports whether the version needs a pin that no step of the plan is going to set.
@@ -159,7 +103,7 @@ func (s guard) versionStays(ctx context.Context) error {
 		}
 		left := version.ReadHold(time.Now(), lease.GrantedTTL, lease.TTL).Left
 		if s.joins() && left > 0 && left < s.env.Limits.Catchup {
-			return final(refuse("wait until it has ended, then run the command again",
+			return health.Final(refuse("wait until it has ended, then run the command again",
 				"the version pin ends in %s, and the cluster version could then rise before %s has joined",
 				left, s.subject()))
 		}
@@ -188,18 +132,18 @@ func (s *step) grantPin(ctx context.Context, r roster) error {
 			continue
 		}
 		next := "clear the alarm first (docs/operate/troubleshooting.md)"
-		if m, ok := r.byID(a.Member); ok && r.corrupt(m) {
-			next = r.renew(m)
+		if m, ok := r.ByID(a.Member); ok && r.Corrupt(m) {
+			next = r.Renew(m)
 		}
-		return final(refuse(next, "the cluster version would rise, and cannot be pinned during a %s alarm", a.Name))
+		return health.Final(refuse(next, "the cluster version would rise, and cannot be pinned during a %s alarm", a.Name))
 	}
 	ttl := version.HoldTTL(time.Now(), 0)
 	if err := s.run.Save(keyPinTTL, ttl); err != nil {
-		return final(err)
+		return health.Final(err)
 	}
 	if len(r.Leader.View.Alarms) > 0 {
 		if err := s.run.Save(keyAlarmLifted, true); err != nil {
-			return final(err)
+			return health.Final(err)
 		}
 		if err := s.setAlarm(ctx, r, pb.AlarmRequest_DEACTIVATE, own); err != nil {
 			return err
@@ -213,7 +157,7 @@ func (s *step) grantPin(ctx context.Context, r roster) error {
 
 // restoreAlarm raises the alarm that grantPin has lifted, also after a kill.
 func (s *step) restoreAlarm(ctx context.Context, r roster) error {
-	if _, ok := r.byID(uint64(s.Old)); !ok || !s.lifted() {
+	if _, ok := r.ByID(uint64(s.Old)); !ok || !s.lifted() {
 		return nil
 	}
 	alarm := facts.Alarm{Member: uint64(s.Old), Name: pb.AlarmType_CORRUPT.String()}
@@ -236,7 +180,7 @@ func (s *step) unpin(ctx context.Context) (text string, err error) {
 			return err
 		}
 		// A member that was there before the run keeps the version as it did then, whatever it runs.
-		_, kept := r.find(func(m member) bool { return r.keepsVersion(m) || m.ID == uint64(s.Old) })
+		_, kept := r.Find(func(m member) bool { return r.KeepsVersion(m) || m.ID == uint64(s.Old) })
 		alarm := len(r.Leader.View.Alarms) > 0 || (s.lifted() && !s.done(kindRemove)) // it takes a lease to end a pin
 		if lease.GrantedTTL != ttl || !kept || alarm {
 			text = "the cluster version stays pinned at " + r.Version.MinorString() + ", until theseus ctl hold end"

@@ -3,6 +3,8 @@ package power
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,19 +14,22 @@ import (
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // membersOf returns one member for each letter: up, down, Up or Down and unable to start, or ? for a host
 // that does not respond.
-func membersOf(states string) (all []member) {
+func membersOf(states string) (all []survey.Host) {
 	for i, state := range states {
-		m := member{Name: fmt.Sprint("m", i+1), Running: state == 'u' || state == 'U', Start: runner.Yes()}
+		m := survey.Host{Name: fmt.Sprint("m", i+1), Running: state == 'u' || state == 'U'}
+		m.Settings.Name, m.Usage.HasWAL, m.Usage.Free, m.Usage.FreeKnown = m.Name, true, 1<<30, true
 		if state == 'U' || state == 'D' {
-			m.Start = runner.No(m.Name+" is broken", "fix it")
+			m.StartErr = runner.No(m.Name+" is broken", "fix it")
 		}
 		if state == '?' {
-			m.Err = errors.New("no route")
-			m.Start = unknown(m.Err)
+			m.StateErr = errors.New("no route")
+			m.HostErr = m.StateErr
 		}
 		all = append(all, m)
 	}
@@ -46,11 +51,21 @@ var env = &frame.Env{Inventory: &inventory.Inventory{}}
 
 // servedBy returns the view of a leader whose member list has the given names.
 func servedBy(leader string, names ...string) []facts.Member {
-	v := facts.Member{Name: leader, ID: 1, Leader: 1, Healthy: true}
+	v := facts.Member{Name: leader, ID: idOf(leader), Leader: idOf(leader), Healthy: true}
 	for _, name := range names {
-		v.Sees = append(v.Sees, facts.Peer{Name: name})
+		v.Sees = append(v.Sees, facts.Peer{ID: idOf(name), Name: name})
 	}
 	return []facts.Member{v}
+}
+
+func idOf(name string) uint64 { return uint64(crc32.ChecksumIEEE([]byte(name))) }
+
+// judgeOf completes views with members that do not respond.
+func judgeOf(states string, views []facts.Member) safety.Judge {
+	for _, h := range membersOf(states)[len(views):] {
+		views = append(slices.Clip(views), facts.Member{Name: h.Name, Err: "no response"})
+	}
+	return safety.Judge{Cluster: survey.Match(views, nil)}
 }
 
 func TestStopRefusesADividedCluster(t *testing.T) {
@@ -66,7 +81,7 @@ func TestStopRefusesADividedCluster(t *testing.T) {
 		{"uD", servedBy("m1", "m1"), false, "m2 m1"}, // listed, but not added yet
 		{"uud", servedBy("m1", "m1", "m2"), false, "m2 m3 m1"},
 	} {
-		if got := outcome(planStop(env, membersOf(c.states), c.views, c.force)); got != c.want {
+		if got := outcome(planStop(env, judgeOf(c.states, c.views), membersOf(c.states), c.force)); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.states, got, c.want)
 		}
 	}
@@ -83,9 +98,9 @@ func TestPlanStop(t *testing.T) {
 		{"ddd", false, ""},
 		{"uUu", false, "m2 is broken"},
 		{"uU?", true, "m2 m1"},
-		{"dd?", false, "could not verify that m3 can start: no route"},
+		{"dd?", false, "could not verify that the definition can be read: m3: no route"},
 	} {
-		if got := outcome(planStop(env, membersOf(c.states), servedBy("m1"), c.force)); got != c.want {
+		if got := outcome(planStop(env, judgeOf(c.states, servedBy("m1")), membersOf(c.states), c.force)); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}
@@ -112,7 +127,7 @@ func TestPlanStart(t *testing.T) {
 		{"uuD", serves, "m3 is broken"},
 		{"udd", serves, "m1 serves without m2, m3, which could form a second cluster"},
 	} {
-		if got := outcome(planStart(env, membersOf(c.states), c.views)); got != c.want {
+		if got := outcome(planStart(env, judgeOf(c.states, c.views), membersOf(c.states))); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.states, got, c.want)
 		}
 	}
@@ -130,12 +145,10 @@ func TestStartRefusesAnInventoryFromBeforeTLS(t *testing.T) {
 		{executor.KindSystemd, secure, plain, "m3"},
 	} {
 		all, views := membersOf("uud"), servedBy("m1", "m1", "m2", "m3")
-		all[2].settings = hostdata.Settings{PeerURLs: []string{c.defined}, ListenPeerURLs: []string{c.defined}}
+		all[2].Settings = hostdata.Settings{PeerURLs: []string{c.defined}, ListenPeerURLs: []string{c.defined}}
 		views[0].Sees[2].Peers = []string{c.dialed}
-		entry := inventory.Member{Name: "m3"}
-		entry.Host.Kind = string(c.kind)
-		old := &frame.Env{Inventory: &inventory.Inventory{Members: []inventory.Member{entry}}}
-		if got := outcome(planStart(old, all, views)); got != c.want {
+		all[2].Kind = c.kind
+		if got := outcome(planStart(env, judgeOf("uud", views), all)); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

@@ -13,9 +13,11 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
-	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // Start is `theseus cluster start`.
@@ -35,29 +37,35 @@ func (startJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) {
 	if err := refuseStatefulSet(env); err != nil {
 		return frame.Plan{}, err
 	}
-	all, views, err := survey(ctx, env)
+	judge, all, err := examine(ctx, env)
 	if err != nil {
 		return frame.Plan{}, err
 	}
-	return planStart(env, all, views)
+	return planStart(env, judge, all)
 }
 
-func planStart(env *frame.Env, all []member, views []facts.Member) (p frame.Plan, err error) {
+func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.Plan, err error) {
+	p.Result = safety.Keep(judge.Cluster).For()
+	if judge.ID == 0 && env.Last.AllStopped() {
+		p.Result.Revision = env.Last.Revision
+	}
 	var names []string
 	var first *frame.Refusal
-	for _, m := range all {
-		switch why := leftOut(env, m, views); {
-		case m.Running:
-		case why == nil:
-			names = append(names, m.Name)
-		default:
-			p.Warnings = append(p.Warnings, fmt.Sprintf("%s is left out: %s: %s", m.Name, why.Why, why.Next))
-			first = cmp.Or(first, why)
+	for _, h := range all {
+		if h.Running {
+			continue
 		}
+		if why := refusal(judge.MayOn(safety.PowerOn, h)); why != nil {
+			p.LeaveOut(h.Name, fmt.Sprintf("%s is left out: %v: %s", h.Name, why, why.Next))
+			first = cmp.Or(first, why)
+			continue
+		}
+		names = append(names, h.Name)
+		p.Result.Expect(safety.Expected{Name: h.Name, State: safety.Serving, Release: h.Release})
 	}
-	v, serves := serving(views)
+	v, serves := judge.Serving()
 	switch {
-	case first != nil && (len(names) == 0 || len(names)+len(running(all)) <= len(all)/2):
+	case first != nil && (len(names) == 0 || len(all)-len(p.Accepts.LeftOut) < quorum.Size(len(all))):
 		return p, first
 	case len(names) == 0:
 		return frame.Plan{Summary: []string{"Every member is running: nothing to do."}}, nil
@@ -76,20 +84,9 @@ func planStart(env *frame.Env, all []member, views []facts.Member) (p frame.Plan
 	return p, nil
 }
 
-// leftOut returns why a stopped member is not to be started, or nil.
-func leftOut(env *frame.Env, m member, views []facts.Member) *frame.Refusal {
-	if r := outside(env, views, m.Name); r != nil && m.Err == nil {
-		return r
-	}
-	if unmet := m.startErr(); unmet != nil {
-		return &frame.Refusal{Why: unmet.Error(), Next: unmet.Next}
-	}
-	return lacksTLS(env, views, m)
-}
-
 // Outdated implements frame.Guard. Without a member that has stopped since, there may be no quorum.
 func (startJob) Outdated(ctx context.Context, run *frame.Run) (string, error) {
-	all, views, err := survey(ctx, run.Env)
+	judge, all, err := examine(ctx, run.Env)
 	if err != nil {
 		return "", err
 	}
@@ -98,10 +95,10 @@ func (startJob) Outdated(ctx context.Context, run *frame.Run) (string, error) {
 			continue
 		}
 		planned := slices.ContainsFunc(run.Plan.Steps, func(s frame.Step) bool { return s.Member == m.Name })
-		if !planned && leftOut(run.Env, m, views) == nil {
+		if !planned && judge.MayOn(safety.PowerOn, m) == nil {
 			return m.Name + " can be started too", nil
 		}
-		if why := outside(run.Env, views, m.Name); planned && why != nil {
+		if why := refusal(judge.MayOn(safety.Include, m)); planned && why != nil {
 			return why.Why, nil
 		}
 	}
@@ -116,7 +113,7 @@ func (startJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
 	if s.Kind != kindStart {
 		return nil
 	}
-	return []runner.Precondition{canStart(run.Env, s.Member, func(m member) bool { return !m.Running })}
+	return []runner.Precondition{canStart(run.Env, s.Member)}
 }
 
 // Undo implements frame.Guard. Members that have started stay up.
@@ -133,9 +130,8 @@ func verify(ctx context.Context, run *frame.Run) (string, error) {
 		}
 	}
 	text, err := AwaitHealthy(ctx, run, names, run.Limits.Catchup)
-	if errors.Is(err, ErrTimedOut) {
-		all, views, _ := survey(ctx, run.Env) // without views, the timeout is reported
-		err = cmp.Or(refuseStuck(ctx, run.Env, all, views), err)
+	if errors.Is(err, health.ErrTimedOut) {
+		err = cmp.Or(refuseStuck(ctx, run.Env), err)
 	}
 	if exited, ok := errors.AsType[*exitedError](err); ok {
 		err = fmt.Errorf("%w; if it cannot be made to start, run %s, then %s",
@@ -144,8 +140,23 @@ func verify(ctx context.Context, run *frame.Run) (string, error) {
 	return text, err
 }
 
-// ErrTimedOut is the error of a wait that has reached its limit.
-var ErrTimedOut = errors.New("timed out")
+// refuseStuck returns an error if a member runs that no further wait can make part of the cluster.
+func refuseStuck(ctx context.Context, env *frame.Env) error {
+	judge, all, _ := examine(ctx, env) // without the members' responses, the timeout is reported
+	errs := []error{judge.May(safety.Observe)}
+	for _, h := range all {
+		if !h.Running {
+			continue
+		}
+		used, defined := h.State.Settings().Value("data-dir"), h.Flags.Value("data-dir")
+		if used != "" && defined != "" && used != defined {
+			return runner.Refuse("stop it, then run the command again",
+				"%s runs with the data directory %s, but is now defined with %s", h.Name, used, defined)
+		}
+		errs = append(errs, judge.MayOn(safety.Include, h))
+	}
+	return cmp.Or(errs...)
+}
 
 // AwaitHealthy waits until the named members follow one leader.
 func AwaitHealthy(ctx context.Context, run *frame.Run, names []string, limit time.Duration) (string, error) {
@@ -156,26 +167,18 @@ func AwaitHealthy(ctx context.Context, run *frame.Run, names []string, limit tim
 func Await(
 	ctx context.Context, run *frame.Run, names []string, limit time.Duration, pending func([]facts.Member) string,
 ) error {
-	for began := time.Now(); ; {
-		views, err := look(ctx, run.Env, names)
-		if err != nil {
-			return err
-		}
-		waits := pending(views)
-		if waits == "" {
-			return nil
-		}
-		if err := Alive(ctx, run, names); err != nil {
-			return err
-		}
-		if over := time.Since(began); over > limit {
-			return cmp.Or(refuseSplit(run.Env, views), fmt.Errorf("%w after %s: %s", ErrTimedOut, display.Short(over), waits))
-		}
-		run.Waiting("%s", waits)
-		if err := health.Pause(ctx, health.PollEvery); err != nil {
-			return err
-		}
+	probe, err := survey.NewProbe(run.Inventory)
+	if err != nil {
+		return err
 	}
+	defer probe.Close()
+	checker := health.Checker{Probe: probe, Names: names}
+	return health.Wait(ctx, limit, run.Screen, func() error {
+		if waits := pending(checker.Observe(ctx)); waits != "" {
+			return cmp.Or(health.Final(Alive(ctx, run, names)), errors.New(waits))
+		}
+		return nil
+	})
 }
 
 // Unsettled says what keeps the members from being one healthy cluster, or returns "".
@@ -206,15 +209,9 @@ func (e *exitedError) Error() string {
 
 // Alive fails if the host of a named member reports that it is not running.
 func Alive(ctx context.Context, run *frame.Run, names []string) error {
-	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
-	defer cancel()
-	for _, name := range names {
-		x, err := run.Host(name)
-		if err != nil {
-			return err
-		}
-		if state, err := x.Inspect(ctx); err == nil && !state.Running {
-			return &exitedError{name, state.Detail}
+	for _, h := range run.Hosts().Some(ctx, survey.Process, names) {
+		if h.StateErr == nil && !h.Running {
+			return &exitedError{h.Name, h.State.Detail}
 		}
 	}
 	return nil

@@ -11,8 +11,11 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // Stop is `theseus cluster stop`.
@@ -34,8 +37,9 @@ type stopJob struct {
 	job
 	force bool
 
-	stopping  bool     // this process has begun to stop members
-	restarted []string // by the undo of this process
+	judge     safety.Judge // as of the first stop of this process
+	stopping  bool         // this process has begun to stop members
+	restarted []string     // by the undo of this process
 }
 
 // Request implements frame.Job.
@@ -52,49 +56,60 @@ func (j *stopJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) 
 	if err := refuseStatefulSet(env); err != nil {
 		return frame.Plan{}, err
 	}
-	all, views, err := survey(ctx, env)
+	judge, all, err := examine(ctx, env)
 	if err != nil && !j.force {
 		return frame.Plan{}, err
 	}
-	return planStop(env, all, views, j.force)
+	return planStop(env, judge, all, j.force)
 }
 
-func planStop(env *frame.Env, all []member, views []facts.Member, force bool) (p frame.Plan, err error) {
+func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool) (p frame.Plan, err error) {
 	anyway := "; to stop the cluster anyway, run " + env.Command("stop", "--force")
-	if r := divided(env, all, views); r != nil && force {
-		p.Warnings = append(p.Warnings, r.Why+", so starting them all may bring up two clusters")
+	if r := refusal(judge.Check(safety.ShutDown, safety.Subject{Hosts: all})); r != nil && force {
+		p.Warnings = append(p.Warnings, r.Why)
 	} else if r != nil {
-		return p, &frame.Refusal{Why: r.Why, Next: r.Next + anyway}
+		return p, runner.No(r.Why, r.Next+anyway)
 	}
-	leader, _ := facts.Leader(views)
+	leader, _ := facts.Leader(judge.Views)
 	var steps, last []frame.Step
-	for _, m := range all {
-		switch unmet := m.startErr(); {
-		case unmet == nil || (m.Err == nil && !m.Running):
+	for _, h := range all {
+		switch unmet := refusal(mayStop(judge, h)); {
+		case unmet == nil:
 		case !force:
-			return p, &frame.Refusal{Why: unmet.Error(), Next: unmet.Next + anyway}
-		case m.Err != nil:
-			p.Warnings = append(p.Warnings, m.Name+" is left as it is: "+remote.OneLine(m.Err))
+			unmet.Next += anyway
+			return p, unmet
+		case h.StateErr != nil:
+			p.LeaveOut(h.Name, h.Name+" is left as it is: "+remote.OneLine(h.StateErr))
+			continue
 		default:
-			p.Warnings = append(p.Warnings, m.Name+" may not start again: "+unmet.Error())
+			p.Warnings = append(p.Warnings, h.Name+" may not start again: "+unmet.Error())
 		}
-		switch step := (frame.Step{Kind: kindStop, Member: m.Name, Why: "stop it with SIGTERM"}); {
-		case m.Err != nil:
-		case m.Name == leader.Name:
+		// A member that is down gets a step too, because its supervisor may be about to start it.
+		if step := (frame.Step{Kind: kindStop, Member: h.Name, Why: "stop it with SIGTERM"}); h.Name == leader.Name {
 			last = append(last, step)
-		default: // also a member that is down, because its supervisor may be about to start it
+		} else {
 			steps = append(steps, step)
 		}
+		p.Result.Expect(safety.Expected{Name: h.Name, State: safety.Stopped})
 	}
-	if !slices.ContainsFunc(all, func(m member) bool { return m.Running || m.Restarting }) {
+	p.Result.Revision = judge.Revision() // for the next start
+	if !slices.ContainsFunc(all, survey.Host.Active) {
 		p.Summary = []string{"No member is running: nothing to do."}
 		return p, nil
 	}
 	p.Summary = []string{fmt.Sprintf("Stop the members of cluster %s. Their data stays.", env.Inventory.Cluster)}
-	p.Warnings = append(p.Warnings, "the cluster is unavailable until it is started again")
+	p.AcceptOutage("the cluster is unavailable until it is started again")
 	p.After = []string{env.Command("start") + " starts it again"}
 	p.Add(append(steps, last...)...)
 	return p, nil
+}
+
+// mayStop refuses to stop a member that would not come back. One that is down has nothing to lose.
+func mayStop(judge safety.Judge, h survey.Host) error {
+	if h.StateErr == nil && !h.Running {
+		return nil
+	}
+	return judge.MayOn(safety.PowerOff, h)
 }
 
 // keyRan, with a member's name, is the journal value that says that the run found it running.
@@ -113,11 +128,14 @@ func (j *stopJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string,
 		return text, err
 	case kindStop:
 		j.stopping = true
-		m := inspect(ctx, run.Env, s.Member)
-		if m.Err != nil {
-			return "", m.Err
+		if err := run.Keep(j.judge.Cluster); err != nil {
+			return "", err
 		}
-		if m.Running || m.Restarting {
+		m := run.Hosts().One(ctx, survey.Definition, s.Member)
+		if m.StateErr != nil {
+			return "", m.StateErr
+		}
+		if m.Active() {
 			if err := run.Save(keyRan+s.Member, true); err != nil {
 				return "", err
 			}
@@ -136,7 +154,7 @@ func watch(ctx context.Context, run *frame.Run, names []string) (string, error) 
 		return "no member was started", nil
 	}
 	text, err := AwaitHealthy(ctx, run, names, watchLimit)
-	if errors.Is(err, ErrTimedOut) {
+	if errors.Is(err, health.ErrTimedOut) {
 		return "not healthy yet: " + err.Error(), nil
 	}
 	return text, err
@@ -150,34 +168,30 @@ func (*stopJob) Destructive(k frame.Kind) bool { return k == kindStop }
 
 // Requires implements frame.Guard.
 func (j *stopJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
-	if s.Kind == kindVerify {
-		return nil
+	switch s.Kind {
+	case kindStart:
+		return []runner.Precondition{canStart(run.Env, s.Member)}
+	case kindStop:
+		check := func(ctx context.Context) error { return j.checkStop(ctx, run.Env, s.Member) }
+		return []runner.Precondition{{What: s.Member + " can start", Check: check}}
 	}
-	var all []runner.Precondition
-	if s.Kind == kindStop && !j.force && !j.stopping {
-		all = append(all, undivided(run.Env))
-	}
-	return append(all, canStart(run.Env, s.Member, func(m member) bool {
-		if s.Kind == kindStart {
-			return !m.Running
-		}
-		return m.Running && !j.force
-	}))
+	return nil
 }
 
-// undivided is the precondition of a process's first stop. Later ones do without it, because members
-// that have lost their quorum are slow to respond.
-func undivided(env *frame.Env) runner.Precondition {
-	return runner.Precondition{What: "the members are one cluster", Check: func(ctx context.Context) runner.Answer {
-		all, views, err := survey(ctx, env)
-		if err != nil {
-			return unknown(err)
-		}
-		if r := divided(env, all, views); r != nil {
-			return runner.No(r.Why, r.Next)
-		}
-		return runner.Yes()
-	}}
+// checkStop asks the members only before the first stop, because they are slow to respond without a quorum.
+func (j *stopJob) checkStop(ctx context.Context, env *frame.Env, name string) error {
+	if j.force {
+		return env.Hosts().One(ctx, survey.Process, name).StateErr
+	}
+	if j.stopping {
+		return mayStop(j.judge, env.Hosts().One(ctx, survey.Program, name))
+	}
+	judge, all, err := examine(ctx, env)
+	if err == nil {
+		j.judge = judge
+		_, err = planStop(env, judge, all, false)
+	}
+	return err
 }
 
 // Undo implements frame.Guard. It starts the members that the run has stopped.
@@ -188,7 +202,7 @@ func (*stopJob) Undo(_ context.Context, run *frame.Run, _ frame.Ending) (steps [
 			return nil, err
 		}
 		if ran {
-			steps = append(steps, frame.Step{Kind: kindStart, Member: s.Member, Why: "start it again"})
+			steps = append(steps, frame.Step{Kind: kindStart, Member: s.Member, Why: "start it again", Settles: true})
 		}
 	}
 	if len(steps) > 0 {

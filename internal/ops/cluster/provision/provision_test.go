@@ -10,6 +10,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/pki"
+	"theseus/internal/ops/runner"
 )
 
 func TestCheck(t *testing.T) {
@@ -36,7 +37,7 @@ func TestCheck(t *testing.T) {
 	} {
 		s, err := parseSurvey("uid 0\narch    62\nfree 9999999\nclock 1000\n"+report, "62", now, now)
 		if err == nil {
-			err = s.Check(m).Err("it is free")
+			err = runner.Verdict("it is free", s.Check(m))
 		}
 		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%q: got %v, want %q", report, err, want)

@@ -49,8 +49,8 @@ type Survey struct {
 func (s Survey) Owned(m Member) bool { return s.Claim == m.Claim }
 
 // Check answers whether m may be set up on the host, or has been.
-func (s Survey) Check(m Member) runner.Answer {
-	if answer := s.capable(m); answer.Err("") != nil || s.Owned(m) {
+func (s Survey) Check(m Member) error {
+	if answer := s.capable(m); answer != nil || s.Owned(m) {
 		return answer
 	}
 	at, away := m.Where(), "use another host or cluster name; or, if nothing there is needed, "
@@ -74,11 +74,11 @@ func (s Survey) Check(m Member) runner.Answer {
 		return runner.No(fmt.Sprintf("%s has only %s free for %s", at, bytesize.Text(s.Free), m.Home),
 			"free at least "+bytesize.Text(minFreeBytes))
 	}
-	return runner.Yes()
+	return nil
 }
 
 // capable answers whether the host can run a member at all.
-func (s Survey) capable(m Member) runner.Answer {
+func (s Survey) capable(m Member) error {
 	at := m.Where()
 	switch {
 	case s.Unprivileged && !m.local():
@@ -101,7 +101,7 @@ func (s Survey) capable(m Member) runner.Answer {
 		return runner.No(fmt.Sprintf("the clock of %s differs from this machine's by %s", at, s.Skew.Abs()),
 			"synchronize the clocks")
 	}
-	return runner.Yes()
+	return nil
 }
 
 // parseSurvey reads the output of host.sh, which has run between two times. arch is that of the

@@ -34,7 +34,7 @@ func canStart(ctx context.Context, env *frame.Env, name string) error {
 	if err != nil {
 		return err
 	}
-	check := func(ctx context.Context) runner.Answer { return executor.CanStart(ctx, x, executor.Program{}) }
+	check := func(ctx context.Context) error { return executor.CanStart(ctx, x, executor.Program{}) }
 	err = runner.Verify(ctx, []runner.Precondition{{What: name + " can start", Check: check}})
 	if unmet, ok := errors.AsType[*runner.Unmet](err); ok && !unmet.Unknown {
 		unmet.Why = name + " would not start: " + unmet.Why
@@ -53,7 +53,7 @@ func checkPeers(ctx context.Context, env *frame.Env, sites []site) (err error) {
 		release := peercheck.Release{Version: s.Version, Theseus: s.Theseus}
 		starts = append(starts, peercheck.Start{Name: s.Name, PeerURLs: s.PeerURLs, Release: release})
 	}
-	check := func(ctx context.Context) runner.Answer { return peers.Accept(ctx, nil, starts...) }
+	check := func(ctx context.Context) error { return peers.Accept(ctx, nil, starts...) }
 	return runner.Verify(ctx, []runner.Precondition{{What: "the members will accept each other", Check: check}})
 }
 

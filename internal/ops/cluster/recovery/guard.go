@@ -3,14 +3,12 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
-	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/member"
 )
@@ -69,19 +67,7 @@ func (*options) Destructive(k frame.Kind) bool {
 
 // require makes a precondition of a check. An error that is not a refusal means that the answer is unknown.
 func require(what string, check func(context.Context) error) runner.Precondition {
-	return runner.Precondition{What: what, Check: func(ctx context.Context) runner.Answer {
-		err := check(ctx)
-		if r, ok := errors.AsType[*frame.Refusal](err); ok {
-			return runner.No(r.Why, r.Next)
-		}
-		if unmet, ok := errors.AsType[*runner.Unmet](err); ok {
-			return runner.No(unmet.Error(), unmet.Next) // its text says what is unknown
-		}
-		if err != nil {
-			return runner.Unknown(remote.OneLine(err), correctThat)
-		}
-		return runner.Yes()
-	}}
+	return runner.Precondition{What: what, Check: check}
 }
 
 // unreadable is the only precondition of a step whose plan cannot be read.

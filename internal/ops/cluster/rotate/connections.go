@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/peercheck"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
 )
 
 // How long new connections may fail before that is reported.
@@ -207,7 +208,7 @@ func (j *job) tryPeers(ctx context.Context, all sites, views []facts.Member) (as
 		}
 	}
 	now := checker.Now(ctx, views, all.names()...)
-	if err := now.Answer.Err("the members accept each other"); err != nil {
+	if err := runner.Verdict("the members accept each other", now.Answer); err != nil {
 		return "", peersError(err.Error()) // its advice is about restarts
 	}
 	for _, s := range all {

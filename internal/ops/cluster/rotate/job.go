@@ -134,7 +134,7 @@ func (j *job) addRestarts(p *frame.Plan, order []members.MemberRestart, names []
 func (j *job) replaceable(name string, choose func(site) []file) runner.Precondition {
 	return runner.Precondition{
 		What: "the files " + where(name) + " can be replaced",
-		Check: func(ctx context.Context) runner.Answer {
+		Check: func(ctx context.Context) error {
 			all, err := j.survey(ctx, name)
 			if err == nil {
 				err = j.writable(ctx, choose(all[0]))
@@ -142,7 +142,7 @@ func (j *job) replaceable(name string, choose func(site) []file) runner.Precondi
 			if err != nil {
 				return runner.Unknown(err.Error(), "")
 			}
-			return runner.Yes()
+			return nil
 		},
 	}
 }

@@ -44,7 +44,7 @@ func (j *rotateJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition
 	again := j.env.Command(slices.Concat([]string{"tls", "rotate-ca"}, run.Plan.Request)...)
 	replan := j.env.Command("abandon") + ", then " + again
 	if err != nil {
-		unknown := func(context.Context) runner.Answer { return runner.Unknown(err.Error(), replan) }
+		unknown := func(context.Context) error { return runner.Unknown(err.Error(), replan) }
 		return []runner.Precondition{{What: "the rotation has begun", Check: unknown}}
 	}
 	all := []runner.Precondition{j.replaceable(s.Member, j.change(s.Kind, r).choose)}
@@ -60,7 +60,7 @@ func (j *rotateJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition
 
 // everywhere is a precondition about this machine and every member that the inventory has now.
 func (j *rotateJob) everywhere(what, next string, holds func(site) error) runner.Precondition {
-	return runner.Precondition{What: what, Check: func(ctx context.Context) runner.Answer {
+	return runner.Precondition{What: what, Check: func(ctx context.Context) error {
 		all, err := j.survey(ctx, append([]string{here}, j.memberNames()...)...)
 		if err != nil {
 			return runner.Unknown(err.Error(), "")
@@ -70,7 +70,7 @@ func (j *rotateJob) everywhere(what, next string, holds func(site) error) runner
 				return runner.No(err.Error(), next)
 			}
 		}
-		return runner.Yes()
+		return nil
 	}}
 }
 

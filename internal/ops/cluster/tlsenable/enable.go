@@ -17,6 +17,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
 )
 
 // enableJob is `tls enable`.
@@ -159,7 +160,7 @@ func meshSources(ctx context.Context, env *frame.Env, r roster) (map[string][]ne
 		targets[m.Name] = m.listensAt()
 	}
 	answer, sources := peers(env).Reach(ctx, r.views(), targets)
-	return sources, answer.Err("the members reach each other")
+	return sources, runner.Verdict("the members reach each other", answer)
 }
 
 // precheck refuses a plan for what its steps would find on the hosts and on this machine.

@@ -150,17 +150,5 @@ func peers(env *frame.Env) peercheck.Checker {
 
 // condition is the precondition that check returns nil. A refusal means no, and another error unknown.
 func condition(what string, check func(context.Context) error) runner.Precondition {
-	return runner.Precondition{What: what, Check: func(ctx context.Context) runner.Answer {
-		err := check(ctx)
-		if err == nil {
-			return runner.Yes()
-		}
-		if refusal, ok := errors.AsType[*frame.Refusal](err); ok {
-			return runner.No(refusal.Why, refusal.Next)
-		}
-		if unmet, ok := errors.AsType[*runner.Unmet](err); ok {
-			return runner.No(unmet.Error(), unmet.Next)
-		}
-		return runner.Unknown(remote.OneLine(err), "correct that, then run the command again")
-	}}
+	return runner.Precondition{What: what, Check: check}
 }

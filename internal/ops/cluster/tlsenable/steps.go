@@ -11,6 +11,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
 )
 
 // The kinds of steps, besides those of a restart.
@@ -188,7 +189,7 @@ func (s step) reachedNow(ctx context.Context, at urls) error {
 		return err
 	}
 	answer, _ := peers(s.run.Env).Reach(ctx, r.views(), map[string][]string{s.Name: at})
-	return answer.Err("the others reach " + s.Name + " at " + at.String())
+	return runner.Verdict("the others reach "+s.Name+" at "+at.String(), answer)
 }
 
 // tidyURL leaves only the peer URLs at which the member listens. It does not fail, because both URLs do

@@ -1,0 +1,86 @@
+package safety
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"theseus/internal/hexid"
+	"theseus/internal/ops/quorum"
+	"theseus/internal/ops/survey"
+	"theseus/internal/shellquote"
+	"theseus/version"
+)
+
+// CommandLine returns a command line of `theseus cluster`, quoted for a shell.
+func CommandLine(file string, words ...string) string {
+	return "theseus cluster " + shellquote.Join(slices.Concat(words, []string{"-f", file})...)
+}
+
+// Command returns what the operator must type to run another cluster command.
+func (j Judge) Command(words ...string) string {
+	line := CommandLine(j.File, words...)
+	if j.Unfinished {
+		return CommandLine(j.File, "abandon") + ", then " + line
+	}
+	return line
+}
+
+// Repair says what to do about the voters that are unhealthy or corrupt, other than the given ones if
+// possible. It names only commands that these rules accept, so that no two refusals point at each other.
+func (j Judge) Repair(except ...uint64) string {
+	for _, m := range slices.Concat(j.Voters(except...), j.Voters()) {
+		if (m.Healthy() && !j.Corrupt(m)) || !quorum.MayRemove(j.MemberViews(), m.View.Name).Allowed() {
+			continue
+		}
+		if m.View.Err != "" {
+			return "start " + m.Label() + ", or open its client port if it runs; otherwise " + j.drop(m)
+		}
+		return j.Renew(m)
+	}
+	return "start the members that are down"
+}
+
+// Renew says how to give m a fresh copy of the data.
+func (j Judge) Renew(m survey.Member) string {
+	_, blocked := j.obstacle(m.ID)
+	switch {
+	case len(j.Voters(m.ID)) == 0:
+		return "take a backup while it still runs, and restore that (docs/operate/recovery.md)"
+	case !quorum.MayRemove(j.MemberViews(), m.View.Name).Allowed():
+		return "start the members that are down, and then replace it"
+	case blocked || (m.Learner && !m.Standby) || !m.Listed || j.Version.Less(version.V3_4):
+		return j.drop(m)
+	}
+	return "run " + j.Command("replace", m.View.Name)
+}
+
+func (j Judge) drop(m survey.Member) string {
+	return "run " + j.Command("remove", m.View.Name) + ", and add it again afterwards"
+}
+
+// Warnings lists where the inventory and the cluster differ, apart from the subject of the
+// command, and the active alarms.
+func (j Judge) Warnings(subject string) (all []string) {
+	for _, name := range j.Outside {
+		if name != subject {
+			all = append(all, fmt.Sprintf("%s is in the inventory but not in the cluster: add it with %s, or delete its entry", name, j.Command("add", name)))
+		}
+	}
+	for _, m := range j.Members {
+		if m.View.Standby && !m.Learner {
+			all = append(all, m.Name+" is a voter: delete 'standby: true' from its entry")
+		}
+		if !m.Listed && m.Name != subject && m.View.Name != subject && m.Name != "" {
+			all = append(all, fmt.Sprintf("member %s has no inventory entry that reaches it at %s: add one, or remove the member with %s", m.Label(), strings.Join(m.Clients, ","), j.Command("remove", m.View.Name)))
+		}
+	}
+	for _, a := range j.Leader.View.Alarms {
+		owner := hexid.Text(a.Member)
+		if m, ok := j.ByID(a.Member); ok {
+			owner = m.Label()
+		}
+		all = append(all, fmt.Sprintf("alarm %s is active for member %s", a.Name, owner))
+	}
+	return all
+}

@@ -1,0 +1,174 @@
+package safety
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"theseus/internal/facts"
+	"theseus/internal/hexid"
+	"theseus/internal/ops/quorum"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
+)
+
+// oneCluster refuses endpoints that reach different clusters, or one member twice.
+func (j Judge) oneCluster(Subject) error {
+	views := slices.DeleteFunc(slices.Clone(j.Views), func(v facts.Member) bool { return v.Err != "" })
+	for i, v := range views {
+		for _, w := range views[:i] {
+			if v.ClusterID != w.ClusterID {
+				return runner.Refuse("correct the endpoint in the inventory; if a member has started an empty cluster by mistake, stop it first",
+					"the endpoint of %s belongs to cluster %x, and that of %s to cluster %x", w.Name, w.ClusterID, v.Name, v.ClusterID)
+			}
+			if v.ID == w.ID {
+				return runner.Refuse("give each member its own client URL in the inventory", "the endpoints of %s and %s reach the same member, %x", w.Name, v.Name, v.ID)
+			}
+		}
+	}
+	return nil
+}
+
+// LoginAdvice is the next step when the cluster rejects the inventory's login.
+const LoginAdvice = "set auth.user and auth.passwordFile in the inventory to a user with the root role"
+
+// Leaderless reports whether the lack of a visible leader is all that is wrong with the members' responses.
+func (j Judge) Leaderless() bool {
+	denied := slices.ContainsFunc(j.Views, func(v facts.Member) bool { return v.Cause.Denied() })
+	return j.Leader.ID == 0 && !denied && j.oneCluster(Subject{}) == nil
+}
+
+// hasLeader suggests recovery only if the members look dead.
+func (j Judge) hasLeader(Subject) error {
+	if j.Leader.ID != 0 {
+		return nil
+	}
+	next := "start the members that are down; if their data is lost for good, run " + j.Command("recover")
+	for _, v := range j.Views {
+		switch {
+		case v.Cause.Denied():
+			return runner.Refuse(LoginAdvice, "%s rejects the login: %s", v.Name, v.Err)
+		case v.Cause.Certificate():
+			next = "check tls in the inventory; if the members' certificates are at fault, replace them and run " +
+				j.Command("restart", "--without-quorum")
+		}
+	}
+	return runner.Refuse(next, "no quorum is visible: %s",
+		cmp.Or(survey.Troubles(j.Views), "the leader does not respond at its client URL"))
+}
+
+func (j Judge) notSplit(Subject) error {
+	for _, v := range j.All() {
+		if other, ok := j.SplitFrom(v); ok && facts.Fine(v) {
+			return runner.Refuse("stop the member that was started with --force-new-cluster, and replace it",
+				"%s and %s have the same cluster ID, but different leaders and members", v.Name, other.Name)
+		}
+	}
+	return nil
+}
+
+// SplitFrom finds a healthy member that is in another cluster than v, or in another history of the same one.
+func (j Judge) SplitFrom(v facts.Member) (facts.Member, bool) {
+	for _, other := range j.All() {
+		if facts.Fine(other) && quorum.Split(other, v) {
+			return other, true
+		}
+	}
+	return facts.Member{}, false
+}
+
+func (j Judge) namesMatch(Subject) error {
+	for _, m := range j.Members {
+		if m.Listed && m.Name != "" && m.Name != m.View.Name {
+			return runner.Refuse("use the member's own name and client URL in the inventory",
+				"the endpoint of %s reaches the member named %s", m.View.Name, m.Name)
+		}
+	}
+	return nil
+}
+
+func (j Judge) inventoryComplete(Subject) error {
+	if all := j.Unlisted(); len(all) > 0 {
+		return runner.Refuse("use the current inventory, add an entry for it, or run "+j.Command("remove", hexid.Text(all[0].ID)),
+			"the member %s (%x) is not in the inventory, and would be left out", all[0].Name, all[0].ID)
+	}
+	return nil
+}
+
+// Unlisted returns the members that have run and that no entry of the inventory stands for. Without a leader,
+// it goes by the list of any member.
+func (j Judge) Unlisted() []facts.Peer {
+	list := j.Leader.View.Sees
+	for _, v := range j.Views {
+		if len(list) == 0 {
+			list = v.Sees
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(list), func(p facts.Peer) bool { return p.Name == "" || j.hasEntry(p) })
+}
+
+func (j Judge) hasEntry(p facts.Peer) bool {
+	return slices.ContainsFunc(j.Views, func(v facts.Member) bool { return standsFor(v, p) })
+}
+
+// standsFor matches a view with an entry of a member list: by ID if it has one, and otherwise by name or endpoint.
+func standsFor(v facts.Member, p facts.Peer) bool {
+	if v.ID != 0 {
+		return v.ID == p.ID
+	}
+	return v.Name == p.Name || slices.Contains(p.Clients, v.Endpoint)
+}
+
+// lacks reports whether v serves a cluster that certainly does not include the member on h.
+func (j Judge) lacks(v facts.Member, h survey.Host) bool {
+	own := j.View(h.Name)
+	mayBe := func(p facts.Peer) bool {
+		switch {
+		case standsFor(own, p):
+			return true
+		case own.ID != 0:
+			return false
+		case h.Settings.Name == "": // the inventory's name for a member need not be the cluster's
+			return !j.hasEntry(p)
+		}
+		return p.Name == h.Settings.Name || p.Name == "" // a member has no name until its first start
+	}
+	return facts.Fine(v) && v.Name != h.Name && len(v.Sees) > 0 && !slices.ContainsFunc(v.Sees, mayBe)
+}
+
+// listed refuses if a cluster serves, and no member that serves lists the subject.
+func (j Judge) listed(s Subject) error {
+	v, serves := j.Serving()
+	lists := func(w facts.Member) bool { return facts.Fine(w) && !j.lacks(w, s.Host) }
+	if !serves || slices.ContainsFunc(j.Views, lists) {
+		return nil
+	}
+	return j.refuseOutsiders(v, s.Name)
+}
+
+// noRival refuses if a member serves without half of the inventory or more, and some of those run or could start.
+// Once all are stopped nothing shows that, and a start could bring up two clusters.
+func (j Judge) noRival(s Subject) error {
+	for _, v := range j.Views {
+		var names []string
+		viable := false
+		for _, h := range s.Hosts {
+			if j.lacks(v, h) {
+				names = append(names, h.Name)
+				viable = viable || h.Running || h.Usage.HasWAL
+			}
+		}
+		if viable && 2*len(names) >= len(s.Hosts) {
+			return j.refuseOutsiders(v, names...)
+		}
+	}
+	return nil
+}
+
+func (j Judge) refuseOutsiders(v facts.Member, names ...string) error {
+	next := fmt.Sprintf("if %s was started with --force-new-cluster by mistake, stop it and replace it "+
+		"(docs/operate/recovery.md); otherwise run %s, or delete that entry from the inventory",
+		v.Name, j.Command("add", names[0]))
+	return runner.Refuse(next, "%s serves a cluster that does not include %s", v.Name, strings.Join(names, ", "))
+}

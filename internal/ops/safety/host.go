@@ -1,0 +1,168 @@
+package safety
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"theseus/internal/facts"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
+)
+
+// walReserveBytes is what a new member needs besides its database: two preallocated WAL segments.
+const walReserveBytes = 128_000_000
+
+// unknown is the error of a rule whose fact could not be read.
+func unknown(s Subject, err error, next string) error {
+	return runner.Unknown(s.Name+": "+remote.OneLine(err), next)
+}
+
+func (Judge) readable(s Subject) error {
+	if s.HostErr == nil {
+		return nil
+	}
+	next := "define the member on its host, and describe it under host in the inventory"
+	if s.StateErr != nil {
+		next = "make its host reachable; or " + next
+	}
+	return unknown(s, s.HostErr, next)
+}
+
+func (Judge) ownName(s Subject) error {
+	if s.Settings.Name == s.Name {
+		return nil
+	}
+	return runner.Refuse("correct its host entry in the inventory, or its --name",
+		"the host entry of %s defines a member named %s", s.Name, s.Settings.Name)
+}
+
+func (Judge) notForced(s Subject) error {
+	if !s.Settings.ForceNewCluster {
+		return nil
+	}
+	return runner.Refuse("remove the setting from its unit, container or manifest",
+		"%s is defined with force-new-cluster, which would split it from the cluster at its next start", s.Name)
+}
+
+func (Judge) dataVisible(s Subject) error {
+	switch {
+	case s.DataErr == nil:
+		return nil
+	case errors.Is(s.DataErr, hostshell.ErrDenied):
+		return unknown(s, s.DataErr, "log in as root, or set sudo in its host entry")
+	}
+	return unknown(s, s.DataErr, "fix that, or change the member by hand (docs/operate/membership.md)")
+}
+
+// hasData refuses a member that would follow its --initial-* flags, and could start a cluster of its own. Data that
+// is hidden by design passes, and the plan warns of it.
+func (j Judge) hasData(s Subject) error {
+	switch {
+	case s.DataHidden():
+		return nil
+	case s.DataErr != nil:
+		return unknown(s, s.DataErr, runner.TryAgain)
+	case s.Usage.HasWAL:
+		return nil
+	}
+	next := "start the other members, and run " + j.Command("replace", s.Name)
+	if m, ok := j.DefinedBy(s.Host); ok {
+		next = j.Renew(m)
+	}
+	return runner.Refuse("correct its data directory or mount its volume; if the data is lost, "+next,
+		"%s has no data in %s", s.Name, s.Settings.DataDir)
+}
+
+func (j Judge) exclusive(s Subject) error {
+	next := "give " + s.Name + " a data directory and a WAL directory of its own, or correct its host entry"
+	if s.Locked {
+		return runner.Refuse(next, "%s is not running, but another process uses its data in %s", s.Name, places(s))
+	}
+	for _, other := range s.Sharers {
+		if !slices.Contains(j.Outside, other) {
+			return runner.Refuse(next, "%s keeps its data in %s, which %s uses too", s.Name, places(s), other)
+		}
+	}
+	return nil
+}
+
+func places(s Subject) string {
+	if s.Settings.WALDir == "" {
+		return s.Settings.DataDir
+	}
+	return s.Settings.DataDir + " and " + s.Settings.WALDir
+}
+
+// sameData refuses to move a running member to a copy of its data, which lacks whatever it has acknowledged since.
+// A member that runs without the cluster's data has nothing to lose.
+func (j Judge) sameData(s Subject) error {
+	v := j.View(s.Name)
+	_, apart := j.SplitFrom(v)
+	blocked := v.Cause == facts.Blocked || v.HealthCause == facts.Blocked
+	if !s.Running || !s.Usage.Idle || apart || blocked {
+		return nil
+	}
+	next := "point its definition at the data that it uses; to move data, stop the member, copy the data, " +
+		"and then run " + j.Command("start")
+	if v.Err != "" && path.Clean(s.State.DataDir) == s.Settings.DataDir {
+		if m, ok := j.Entry(s.Name); ok && j.Without(m).Spare() {
+			return nil // most likely it has not opened its data yet, and a quorum has every write
+		}
+		next = "wait until it has started; or " + next
+	}
+	return runner.Refuse(next, "%s is defined with the data in %s, which the running member does not use, "+
+		"so its latest writes would be lost", s.Name, places(s))
+}
+
+func (j Judge) roomForCopy(s Subject) error {
+	err := s.Usage.Room(j.Leader.View.DBSize + walReserveBytes)
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, hostdata.ErrFreeUnknown):
+		return unknown(s, err, "make df work on its host")
+	}
+	return runner.Refuse("free some space", "%s cannot take the cluster's data: %v", s.Name, err)
+}
+
+func (Judge) programStarts(s Subject) error {
+	if refused, ok := errors.AsType[*executor.StartError](s.StartErr); ok {
+		return runner.Refuse(refused.Next, "%s would not start: %s", s.Name, refused.Why)
+	}
+	if s.StartErr == nil || errors.As(s.StartErr, new(*runner.Unmet)) {
+		return s.StartErr
+	}
+	return unknown(s, s.StartErr, runner.TryAgain)
+}
+
+// roomToStart refuses to stop a member whose disk is full. One that is down loses nothing by a start.
+func (Judge) roomToStart(s Subject) error {
+	if !s.Running {
+		return nil
+	}
+	return hostdata.RoomToRestart(s.Name, s.State, s.Usage)
+}
+
+// hasPeerTLS refuses a process that an inventory from before `tls enable` defines. It could not join, and would
+// serve its data on a plain port.
+func (j Judge) hasPeerTLS(s Subject) error {
+	secure := func(u string) bool { return strings.HasPrefix(u, "https://") }
+	if s.Kind != executor.KindProcess || slices.ContainsFunc(s.Settings.ListenPeerURLs, secure) {
+		return nil
+	}
+	v, _ := j.Serving()
+	for _, defined := range s.Settings.PeerURLs {
+		dialed := strings.Replace(defined, "http://", "https://", 1)
+		listed := func(p facts.Peer) bool { return p.Name == s.Name && slices.Equal(p.Peers, []string{dialed}) }
+		if !secure(defined) && slices.ContainsFunc(v.Sees, listed) {
+			return runner.Refuse("use the inventory that theseus cluster tls enable has updated",
+				"the others dial %s at %s, but this inventory defines it without TLS", s.Name, dialed)
+		}
+	}
+	return nil
+}

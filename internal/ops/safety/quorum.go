@@ -1,0 +1,116 @@
+package safety
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"theseus/internal/ops/quorum"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
+	"theseus/version"
+)
+
+// mayRemove refuses a removal after which the healthy voters would not be a quorum.
+func (j Judge) mayRemove(s Subject) error {
+	m := s.Member
+	switch v := quorum.MayRemove(j.MemberViews(), m.View.Name); {
+	case v.Allowed():
+		return nil
+	case v.Outcome != quorum.Lost:
+		return j.refuseVerdict(m, v)
+	case v.Voters == 0:
+		return runner.Refuse("add another member first: "+j.Command("add", "NAME"), "%s is the only voter", m.Label())
+	default:
+		return runner.Refuse(j.Repair(m.ID), "without %s, %s", m.Label(), shortfall(v))
+	}
+}
+
+// Without says what stopping m would do to the cluster.
+func (j Judge) Without(m survey.Member) quorum.Verdict {
+	return quorum.MayStop(j.MemberViews(), m.View.Name)
+}
+
+// mayInterrupt refuses to stop a member that the cluster needs. The last voter without a CORRUPT alarm
+// may restart if the others have the same data, because they can then send it nothing wrong.
+func (j Judge) mayInterrupt(s Subject) error {
+	m := s.Member
+	switch v := j.Without(m); {
+	case v.Allowed(), v.Outcome == quorum.LastSoundCopy && j.SameData:
+		return nil
+	case v.Outcome != quorum.Lost:
+		return j.refuseVerdict(m, v)
+	default:
+		return runner.Refuse(j.Repair(m.ID)+"; if only certificates have expired, add --without-quorum",
+			"while %s is stopped, %s", m.Label(), shortfall(v))
+	}
+}
+
+// HasLastSoundCopy reports whether all healthy voters but one have a CORRUPT alarm.
+func (j Judge) HasLastSoundCopy() bool {
+	_, ok := j.Find(func(m survey.Member) bool { return j.Without(m).Outcome == quorum.LastSoundCopy })
+	return ok
+}
+
+// shortfall says how a quorum would be missed.
+func shortfall(v quorum.Verdict) string {
+	return fmt.Sprintf("%d of %d voters would be healthy, and a quorum needs %d: %s",
+		len(v.Healthy), v.Voters, quorum.Size(v.Voters), v.Why())
+}
+
+// refuseVerdict words the refusals that are not about the number of voters.
+func (j Judge) refuseVerdict(m survey.Member, v quorum.Verdict) error {
+	v.Member = m.Label()
+	if v.Outcome == quorum.LastSoundCopy {
+		return runner.Refuse(j.Repair(m.ID), "%s", v)
+	}
+	return runner.Refuse("check the endpoints in the inventory, and try again", "%s", v)
+}
+
+// mayJoin refuses unless the cluster would accept a learner once the given members are gone.
+// etcd adds no member while a voter is disconnected, so a replacement would stop halfway.
+func (j Judge) mayJoin(s Subject) error {
+	if j.Version.IsZero() {
+		return runner.Refuse("try again in a few seconds", "the cluster has not decided its version yet")
+	}
+	if j.Version.Less(version.V3_4) {
+		return runner.Refuse("upgrade the cluster first, or add the member by hand (docs/operate/membership.md)",
+			"the cluster version is %s, and learners need 3.4", j.Version.MinorString())
+	}
+	m, ok := j.obstacle(s.Gone...)
+	switch {
+	case !ok:
+		return nil
+	case m.Learner:
+		return runner.Refuse("remove it first: "+j.Command("remove", m.View.Name),
+			"%s at %s is a learner, and members join one at a time", m.Label(), strings.Join(m.Peers, ","))
+	case !m.Healthy():
+		return runner.Refuse(j.Repair(s.Gone...),
+			"a member can join only while all other voters are healthy, but %s", survey.Troubles(survey.ViewsOf([]survey.Member{m})))
+	}
+	return runner.Refuse(j.Repair(s.Gone...), "%s has a CORRUPT alarm, and a new member could copy its data", m.Label())
+}
+
+// obstacle finds a member, other than the given ones, that keeps a new member from joining. A standby
+// does not, if --max-learners leaves room.
+func (j Judge) obstacle(gone ...uint64) (survey.Member, bool) {
+	stays := func(m survey.Member) bool { return !slices.Contains(gone, m.ID) && !m.Standby }
+	if m, ok := j.Find(func(m survey.Member) bool { return stays(m) && (m.Learner || !m.Healthy()) }); ok {
+		return m, true
+	}
+	return j.Find(func(m survey.Member) bool { return stays(m) && j.Corrupt(m) })
+}
+
+// mayBeSource refuses to copy the leader's data if a member has committed more than the leader. That
+// cannot happen in one history, so the leader and its followers have started again without their data.
+func (j Judge) mayBeSource(Subject) error {
+	m, ok := j.Find(func(m survey.Member) bool {
+		return m.View.Err == "" && m.View.Leader != j.Leader.ID && m.View.Index > j.Leader.View.Index
+	})
+	if !ok {
+		return nil
+	}
+	return runner.Refuse("if the others have lost their data, stop them and run "+j.Command("recover", "--from", m.View.Name),
+		"%s has committed %d entries and the leader only %d, so %[1]s may hold the only copy of the data",
+		m.Label(), m.View.Index, j.Leader.View.Index)
+}

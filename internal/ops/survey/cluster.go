@@ -1,0 +1,215 @@
+package survey
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"theseus/internal/facts"
+	"theseus/internal/hexid"
+	"theseus/internal/ops/health"
+	"theseus/internal/ops/quorum"
+	"theseus/version"
+)
+
+// Member is one entry of the cluster's member list.
+type Member struct {
+	facts.Peer
+	// View is what the member reports. View.Name is its name in the inventory, or its ID in
+	// hexadecimal if the inventory lacks it.
+	View    facts.Member
+	Listed  bool // the inventory has it
+	Standby bool // it is a learner, and the inventory says that it stays one
+}
+
+// Healthy reports whether the member passes its health check and has a leader.
+func (m Member) Healthy() bool { return facts.Fine(m.View) }
+
+// Label names the member in messages.
+func (m Member) Label() string {
+	if m.Listed || m.Name == "" {
+		return m.View.Name
+	}
+	return m.Name + " (" + m.View.Name + ")"
+}
+
+// Leftover reports whether m is what an unfinished attempt to add the named member leaves behind.
+func (m Member) Leftover(name string) bool { return m.Name == "" || (m.Learner && m.Name == name) }
+
+// Cluster is what the members report, with the leader's member list matched against the inventory.
+type Cluster struct {
+	Views []facts.Member // one for each entry of the inventory
+	Found []facts.Member // of the members that the inventory lacks, at their advertised client URLs
+
+	// The rest is zero if no working leader responds.
+	ID      uint64
+	Version version.Version
+	Leader  Member
+	Members []Member
+	Outside []string // inventory entries that are not members
+}
+
+// Match builds a Cluster from the members' responses.
+func Match(views, found []facts.Member) Cluster {
+	c := Cluster{Views: views, Found: found}
+	var leader facts.Member
+	for _, v := range c.All() {
+		if facts.Fine(v) && v.Leader == v.ID && len(v.Sees) > 0 && v.Term >= leader.Term {
+			leader = v
+		}
+	}
+	if leader.ID == 0 {
+		return c
+	}
+	c.ID, c.Version = leader.ClusterID, leader.Cluster
+	for _, p := range leader.Sees {
+		m := Member{Peer: p, View: facts.Member{Name: hexid.Text(p.ID), Err: "it is not in the inventory"}}
+		if i := slices.IndexFunc(found, func(v facts.Member) bool { return v.ID == p.ID }); i >= 0 {
+			m.View = found[i]
+		}
+		m.Standby = p.Learner && c.View(p.Name).Standby // by name, so that one that is being moved counts too
+		c.Members = append(c.Members, m)
+	}
+	for _, v := range views {
+		c.place(v)
+	}
+	slices.SortStableFunc(c.Members, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
+	c.Leader, _ = c.ByID(leader.ID)
+	return c
+}
+
+// place assigns an inventory entry to its member: by ID if it responds, and otherwise by name.
+func (c *Cluster) place(v facts.Member) {
+	i := slices.IndexFunc(c.Members, func(m Member) bool { return v.Err == "" && m.ID == v.ID })
+	if i < 0 {
+		// A member that is being moved still responds at its old address, and stays unlisted.
+		i = slices.IndexFunc(c.Members, func(m Member) bool { return m.Name == v.Name && m.View.Err != "" })
+		if v.Err == "" {
+			v = facts.Member{Name: v.Name, Endpoint: v.Endpoint, Err: fmt.Sprintf("its endpoint reaches the removed member %x", v.ID)}
+		}
+	}
+	if i < 0 {
+		if !slices.ContainsFunc(c.Members, func(m Member) bool { return m.Name == v.Name }) {
+			c.Outside = append(c.Outside, v.Name)
+		}
+		return
+	}
+	c.Members[i].View, c.Members[i].Listed = v, true
+}
+
+// All returns the views of all endpoints that were asked.
+func (c Cluster) All() []facts.Member { return slices.Concat(c.Views, c.Found) }
+
+// View returns the view of an entry of the inventory.
+func (c Cluster) View(name string) facts.Member { return health.Named(c.Views, name) }
+
+// Entry returns the member that an entry of the inventory stands for.
+func (c Cluster) Entry(name string) (Member, bool) {
+	return c.Find(func(m Member) bool { return m.Listed && m.View.Name == name })
+}
+
+// Serving returns the view of a healthy member, if there is one.
+func (c Cluster) Serving() (facts.Member, bool) {
+	if i := slices.IndexFunc(c.Views, facts.Fine); i >= 0 {
+		return c.Views[i], true
+	}
+	return facts.Member{}, false
+}
+
+// Revision returns a revision that the cluster has certainly reached, or 0. It is the lowest that a voter reports,
+// because a corrupt one may be ahead of the truth. Unhealthy voters count only if none is healthy.
+func (c Cluster) Revision() (lowest int64) {
+	_, serves := c.Serving()
+	for _, v := range c.Views {
+		if v.Revision > 0 && !v.Learner && facts.Fine(v) == serves {
+			lowest = min(cmp.Or(lowest, v.Revision), v.Revision)
+		}
+	}
+	return lowest
+}
+
+// Serves reports whether a member is healthy, or a learner that follows a leader and rejects the health check.
+func Serves(v facts.Member) bool {
+	return facts.Fine(v) || v.Cause == facts.NotForLearner || (v.Learner && v.Leader != 0)
+}
+
+// Find returns the first member that matches.
+func (c Cluster) Find(match func(Member) bool) (Member, bool) {
+	if i := slices.IndexFunc(c.Members, match); i >= 0 {
+		return c.Members[i], true
+	}
+	return Member{}, false
+}
+
+// ByID finds the member with an ID.
+func (c Cluster) ByID(id uint64) (Member, bool) {
+	return c.Find(func(m Member) bool { return m.ID == id })
+}
+
+// VoterNamed finds a voter by its name in the cluster.
+func (c Cluster) VoterNamed(name string) (Member, bool) {
+	return c.Find(func(m Member) bool { return m.Name == name && !m.Learner })
+}
+
+// ByURL finds the member that has one of these peer URLs.
+func (c Cluster) ByURL(urls []string) (Member, bool) {
+	return c.Find(func(m Member) bool {
+		return slices.ContainsFunc(m.Peers, func(u string) bool { return slices.Contains(urls, u) })
+	})
+}
+
+// DefinedBy finds the member that h defines. If the URLs match none, it goes by the inventory's
+// name, so that a changed address cannot bypass a quorum check.
+func (c Cluster) DefinedBy(h Host) (Member, bool) {
+	if m, ok := c.Find(h.Defines); ok {
+		return m, true
+	}
+	return c.Entry(h.Name)
+}
+
+// Voters returns the voting members, except those with the given IDs.
+func (c Cluster) Voters(except ...uint64) []Member {
+	return slices.DeleteFunc(slices.Clone(c.Members), func(m Member) bool { return m.Learner || slices.Contains(except, m.ID) })
+}
+
+// Standbys returns the standbys, except the one with the given name.
+func (c Cluster) Standbys(except string) []Member {
+	return slices.DeleteFunc(slices.Clone(c.Members), func(m Member) bool { return !m.Standby || m.Name == except })
+}
+
+// MemberViews returns one view for each member. Each has its member's ID, even without an answer.
+func (c Cluster) MemberViews() []facts.Member {
+	views := ViewsOf(c.Members)
+	for i, m := range c.Members {
+		views[i].ID = m.ID
+	}
+	return views
+}
+
+// Corrupt reports whether m has a CORRUPT alarm.
+func (c Cluster) Corrupt(m Member) bool { return quorum.Corrupt(c.MemberViews(), m.ID) }
+
+// ViewsOf returns the members' views.
+func ViewsOf(all []Member) (views []facts.Member) {
+	for _, m := range all {
+		views = append(views, m.View)
+	}
+	return views
+}
+
+// Troubles says what is wrong with each member that is not healthy.
+func Troubles(views []facts.Member) string {
+	var all []string
+	for _, v := range views {
+		if text := facts.Trouble(v); text != "" {
+			all = append(all, text)
+		}
+	}
+	return strings.Join(all, "; ")
+}
+
+// SameURLs reports whether two lists have the same URLs, in any order.
+func SameURLs(a, b []string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}
