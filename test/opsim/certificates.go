@@ -78,7 +78,7 @@ func (c *certified) install(h *Host) {
 	if h.Server != nil {
 		h.Server.Args, h.Server.filesAtStart = h.Args, h.TLSFiles
 	}
-	c.first[h.Name] = h.peerCertificate()
+	c.first[h.Name], h.firstTLSFiles = h.peerCertificate(), h.TLSFiles
 }
 
 // updateApp gives the application the files that are in the store now.

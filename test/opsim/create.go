@@ -79,7 +79,7 @@ func (w *World) checkCreated(last *Process, size int) {
 		w.Failf(WrongResult, "%s has succeeded, but the password file is not root's login", last)
 	case strings.Contains(w.transcript.String(), password):
 		w.Failf(WrongResult, "a command line or an output has the password")
-	case fileWith(last.Operator.disk, root+"upgrade-test/", password) != "":
+	case fileWith(last.Operator.disk, stateDir+"/", password) != "":
 		w.Failf(WrongResult, "the state directory has the password")
 	}
 }

@@ -6,7 +6,11 @@ import (
 	"syscall"
 
 	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/hostshell"
 )
+
+// missingTools is what a host with LacksTool lacks.
+var missingTools = hostshell.MissingTools{"tar"}
 
 // dataDir is a member's data directory as a process sees it. Each operation is atomic; package hostdata
 // has its own tests of interrupted ones.
@@ -59,6 +63,9 @@ func (d *dataDir) Usage(ctx context.Context) (u hostdata.Usage, err error) {
 		if other := d.h.SharesWAL; other != nil {
 			u.Exists, u.HasWAL, u.WAL.ID = true, true, other.Flag("data-dir")
 		}
+		if d.h.LacksTool {
+			u.Missing = missingTools
+		}
 		if d.h.SeparateWAL > 0 {
 			u.WAL.FileSystem, u.WALBytes = "wal", d.h.SeparateWAL
 		}
@@ -92,6 +99,8 @@ func (d *dataDir) fetch(ctx context.Context, local string, live bool) error {
 		switch {
 		case o.Copies[local] != nil:
 			return nil
+		case d.h.LacksTool:
+			return missingTools
 		case !live && d.h.Active():
 			return hostdata.ErrRunning
 		case d.data() == nil:
@@ -130,6 +139,8 @@ func (d *dataDir) Stage(ctx context.Context, label, local string) error {
 		switch {
 		case p.Activated:
 			return nil
+		case d.h.LacksTool:
+			return missingTools
 		case data == nil:
 			return d.p.unmodelled("an upload of " + local + ", which is not among the operator's copies")
 		case d.h.Free == 0:

@@ -46,7 +46,6 @@ func TestBadDefinitions(t *testing.T) {
 	if !strict {
 		t.Skip()
 	}
-	addHost := func(s *sequence) { s.add() }
 	loseOthers := func(s *sequence) { lose(s.w.Host("m1"), s.w.Host("m3")) }
 	for _, c := range []commandCase{
 		// flag  force  empty  stale  absent older  scheme no tar unlisted
@@ -86,6 +85,8 @@ func TestBadDefinitions(t *testing.T) {
 		})
 	}
 }
+
+func addHost(s *sequence) { s.add() }
 
 func forgetPassword(s *sequence) { s.w.losePassword() }
 

@@ -128,6 +128,8 @@ func (p *Process) recorded(line []byte) {
 	case journal.Begin:
 		p.planned, p.ending = true, ""
 		p.downAtPlan = without(p.w.Hosts, func(h *Host) bool { return h.upSince(p.startedAt) })
+	case journal.Resume:
+		p.readPlan()
 	case journal.Intent:
 		p.intents = append(p.intents, r.Step)
 	case journal.Done:

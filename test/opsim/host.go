@@ -68,7 +68,8 @@ type Host struct {
 	// Rejects, if set, tells whether this host's member rejects a new connection while it runs a program.
 	Rejects func(Program) bool
 	// TLSFiles are certificates and keys by path. The map is never changed; PutTLSFile replaces it.
-	TLSFiles map[string]TLSFile
+	TLSFiles      map[string]TLSFile
+	firstTLSFiles map[string]TLSFile // before any command
 
 	Program    Program  // of the definition
 	Args       []string // each in the form --name=value; replace the slice to change it

@@ -197,9 +197,7 @@ func (w *World) soundDamage() uint32 {
 
 // checkVersion fails if the cluster version has risen without a warning in a plan.
 func checkVersion(w *World, before, after version.Version) {
-	warned := slices.ContainsFunc(w.operators[0].History, func(p *Process) bool {
-		return strings.Contains(p.Output(), "warning: the cluster version will rise")
-	})
+	warned := slices.ContainsFunc(w.operators[0].History, func(p *Process) bool { return p.accepts.VersionRises })
 	if before.Less(after) && !warned {
 		w.Failf(WrongResult, "the cluster version has risen from %s to %s", before, after)
 	}

@@ -12,8 +12,10 @@ import (
 
 	"theseus/internal/cli/command"
 	"theseus/internal/ops/cluster"
+	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/rebuild"
+	"theseus/internal/ops/runner"
 	"theseus/upgrade"
 )
 
@@ -42,6 +44,7 @@ type Process struct {
 	interrupt   context.CancelFunc
 	interrupts  context.Context
 
+	accepts    frame.Risks // of the plan that it carries out or gives up
 	startedAt  time.Time
 	hindered   map[*Host]bool // the hosts that had a fault while it ran
 	planned    bool           // it has begun a new run
@@ -87,7 +90,7 @@ func (p *Process) Write(text []byte) (int, error) {
 func (o *Operator) start(args []string) *Process {
 	w := o.w
 	p := &Process{Operator: o, Args: args, w: w, stepBegan: time.Now(), undisturbed: w.faults.healthy()}
-	p.interrupts, p.interrupt = context.WithCancel(context.Background())
+	p.interrupts, p.interrupt = context.WithCancel(runner.WithObserver(context.Background(), p.observe))
 	if leader := w.Leader(); leader != nil {
 		p.servedAtStart = leader.Data.Last.Revision
 	}
@@ -98,6 +101,9 @@ func (o *Operator) start(args []string) *Process {
 	p.startedAt, p.hindered = time.Now(), map[*Host]bool{}
 	w.noteHindrances()
 	o.writeInventory()
+	if args[1] == "abandon" {
+		p.readPlan()
+	}
 	w.Logf("%s$ theseus %s", o.Name, strings.Join(args, " "))
 	w.After(commandLimit, func() {
 		if !p.ended {

@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-
-	"theseus/internal/ops/rebuild"
 )
 
 const withArchive = "backup: {archive: \"dir:" + root + "archive\"}\n"
@@ -282,28 +279,6 @@ func (d *disaster) bringBack() {
 	}
 }
 
-// The lines of a plan that announce a loss.
-var (
-	recoverLoses = regexp.MustCompile(`warning: writes after revision (\d+),`)
-	restoreLoses = regexp.MustCompile(`warning: every change after revision (\d+) is undone(?:; .* revision (\d+))?`)
-)
-
-func number(text string) int64 {
-	n, _ := strconv.ParseInt(text, 10, 64) // a missing one is 0
-	return n
-}
-
-// knew reports whether a plan that names revision known was made for the generation that has revision.
-func knew(known, revision int64) bool {
-	return revision/rebuild.RevisionGap <= known/rebuild.RevisionGap
-}
-
-// announcedRestore reports whether p has shown a plan to restore the cluster that q serves.
-func announcedRestore(p *Process, q Quorum) bool {
-	m := restoreLoses.FindStringSubmatch(p.Output())
-	return m != nil && warnedOfOutage(p, q) && knew(max(number(m[1]), number(m[2])), q.Servers[0].Data.Last.Revision)
-}
-
 // mayLose reports whether a run that has changed something announced the loss of e.
 func (d *disaster) mayLose(e *Entry) bool {
 	ignoredArchive := func(p *Process) bool {
@@ -313,29 +288,5 @@ func (d *disaster) mayLose(e *Entry) bool {
 	if d.anyProcess(ignoredArchive) {
 		return false
 	}
-	return d.anyProcess(func(p *Process) bool { return p.Acted && (restoreMayLose(p, e) || recoverMayLose(p, e)) })
-}
-
-func restoreMayLose(p *Process, e *Entry) bool {
-	m := restoreLoses.FindStringSubmatch(p.Output())
-	if m == nil {
-		return false
-	}
-	point, reached := number(m[1]), number(m[2])
-	if strings.Contains(p.Output(), "The cluster is serving") && p.servedAtStart > max(point, reached) {
-		return false // the plan has described another cluster
-	}
-	return e.Revision > point && knew(max(point, reached), e.Revision)
-}
-
-// recoverMayLose allows the loss of writes that only the lost members have, or that --from gives up.
-func recoverMayLose(p *Process, e *Entry) bool {
-	m := recoverLoses.FindStringSubmatch(p.Output())
-	switch {
-	case m == nil:
-		return false
-	case slices.Contains(p.Args, "--from"):
-		return knew(number(m[1]), e.Revision)
-	}
-	return e.Revision > number(m[1]) && knew(number(m[1]), e.Revision)
+	return d.anyProcess(func(p *Process) bool { return p.Acted && p.givesUp(e) })
 }

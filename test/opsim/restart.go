@@ -1,7 +1,5 @@
 package opsim
 
-import "strings"
-
 // restart restarts all members of a cluster, or one. The cluster may have a learner, or a fault.
 func restart(w *World) Script {
 	w.RandomCluster()
@@ -28,14 +26,4 @@ func (w *World) SometimesBroken() {
 		onHosts := without(CommonFaults, func(f Fault) bool { return f.OnHost == nil })
 		w.Inject(Point{Kind: BetweenRuns}, Pick(w, onHosts...), Pick(w, w.Hosts...))
 	}
-}
-
-// warnedOfOutage reports whether the plan has warned that the cluster will be unavailable.
-func warnedOfOutage(p *Process, _ Quorum) bool {
-	for line := range strings.Lines(p.Output()) {
-		if strings.HasPrefix(line, "warning: ") && strings.Contains(line, "unavailable") {
-			return true
-		}
-	}
-	return false
 }

@@ -54,7 +54,9 @@ func run(t *testing.T, s Scenario, seed uint64) Result {
 		panic(fmt.Sprintf("scenario %s, seed %d is frozen", s.Name, seed))
 	})
 	defer watchdog.Stop()
-	return Run(t, s, seed)
+	r := Run(t, s, seed)
+	cover(r)
+	return r
 }
 
 func selected(t *testing.T) []Scenario {

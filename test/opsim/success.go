@@ -71,7 +71,7 @@ func (p *Process) checkSuccess() {
 	if leader == nil || !p.Acted {
 		return
 	}
-	if before != nil && before.Auth && !leader.State().Auth && !p.turnsAuthOff() {
+	if before != nil && before.Auth && !leader.State().Auth && !p.accepts.AuthOff {
 		w.Failf(FalseSuccess, "%s has turned authentication off", p)
 	}
 	w.checkWrites()

@@ -23,6 +23,8 @@ type World struct {
 	Inventory string
 	Archive   *Data  // the newest backup, or nil
 	Snapshot  *Entry // the state in the operators' snapshot file, or nil
+	// Verdicts are the answers that rules and preconditions have given.
+	Verdicts map[Verdict]bool
 
 	seed      uint64
 	script    Script
@@ -59,7 +61,7 @@ type World struct {
 
 func newWorld(seed uint64) *World {
 	return &World{
-		seed: seed, began: time.Now(), rand: rand.New(rand.NewPCG(seed, 0)),
+		seed: seed, began: time.Now(), rand: rand.New(rand.NewPCG(seed, 0)), Verdicts: map[Verdict]bool{},
 		changed: make(chan struct{}), written: make(chan struct{}), connections: map[[2]*Server]bool{},
 	}
 }
