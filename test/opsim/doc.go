@@ -6,10 +6,13 @@
 //   - a command never starts a second quorum beside one that it could have seen;
 //   - a command never takes a working quorum away, except in a stop that its plan announces;
 //   - every run ends done, or with every member up that was up, and so does following its advice;
-//   - no Kubernetes control plane runs across a restore, or is left stopped.
+//   - no Kubernetes control plane runs across a restore, or is left stopped;
+//   - a command succeeds once the faults are repaired (progress.go);
+//   - exit 0 agrees with the model (success.go).
 //
 // A command could have seen whatever was so when its current step began. It is not blamed for a
-// fault that was injected since then.
+// fault that was injected since then. Other excuses come from typed fields of its plan (plan.go) or from
+// the model (excuse.go), and never from its output.
 //
 // # Determinism
 //
@@ -19,7 +22,8 @@
 //
 // # Adding a command
 //
-// Write a [Scenario] in a file of its own and list it in scenarios.go; restart.go is an example. To
+// Write a [Scenario] in a file of its own and list it in scenarios.go; restart.go is an example. Add the
+// command to the promises in success.go, the tasks in sequence.go and the table of TestBadDefinitions. To
 // model an optional interface, add its methods to [Executor] or [Process], built on Executor.read,
 // Executor.act or Process.do. The functions that those call, scenarios and faults all run with the
 // model locked, and must not block.
