@@ -283,6 +283,7 @@ func (j *recoverJob) explain(p *frame.Plan, inv *inventory.Inventory, c choice, 
 		p.Summary = append(p.Summary, "No acknowledged write is lost: every quorum includes a member whose log was read.")
 		return
 	}
+	p.Accepts.Loss = &frame.Loss{After: source.Revision}
 	if d.Salvaged {
 		warn("writes after revision %d, if there were any, are lost", source.Revision)
 	} else {

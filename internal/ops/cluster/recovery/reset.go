@@ -135,7 +135,7 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 // explainReset says what changes besides the password. source is nil if the data could not be read.
 func explainReset(p *frame.Plan, inv *inventory.Inventory, sites []site, source *site) {
 	warn := func(text string) { p.Warnings = append(p.Warnings, text) }
-	warn("the cluster is unavailable from the stop until the start")
+	p.AcceptOutage("the cluster is unavailable from the stop until the start")
 	if source == nil {
 		p.Summary = describeAll(sites, 0)
 		warn("the data kept changing while it was read, so it is checked only after the stop")

@@ -208,13 +208,14 @@ func explainRestore(p *frame.Plan, d restorePlan, from origin) {
 		"The revision jumps by a billion and the history is compacted, so that watchers start again.")
 	p.Summary = append(p.Summary, from.Notes...)
 	warn := func(format string, args ...any) { p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...)) }
+	p.Accepts.Loss = &frame.Loss{After: d.Revision, Reached: d.Old.Revision}
 	if d.Old.Revision > d.Revision {
 		warn("every change after revision %d is undone; the cluster has reached revision %d", d.Revision, d.Old.Revision)
 	} else {
 		warn("every change after revision %d is undone", d.Revision)
 	}
 	if d.Serving {
-		warn("the cluster is unavailable from the stop until the start")
+		p.AcceptOutage("the cluster is unavailable from the stop until the start")
 	}
 	if why := from.foreign(d.Old); why != "" {
 		warn("%s", why)
