@@ -3,6 +3,7 @@ package opsim
 import (
 	"context"
 	"crypto/x509"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -202,10 +203,11 @@ func rotateCA(w *World) Script {
 type ownTLS struct {
 	pki.Host // nothing is installed there
 	disk     vfs.FS
+	p        *Process
 }
 
 // OpenTLS implements [pki.Opener].
-func (p *Process) OpenTLS() pki.Host { return ownTLS{disk: p.FS()} }
+func (p *Process) OpenTLS() pki.Host { return ownTLS{disk: p.FS(), p: p} }
 
 func (o ownTLS) Certificates(_ context.Context, file string) ([]byte, error) {
 	return vfs.ReadFile(o.disk, file)
@@ -213,6 +215,11 @@ func (o ownTLS) Certificates(_ context.Context, file string) ([]byte, error) {
 
 func (o ownTLS) Writable(_ context.Context, file string) error {
 	_, err := o.disk.Stat(file)
+	o.p.w.locked(func() {
+		if o.p.Operator.CertificatesReadOnly {
+			err = fs.ErrPermission
+		}
+	})
 	return err
 }
 

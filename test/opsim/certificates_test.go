@@ -42,7 +42,7 @@ func TestMemberThatIsNoLongerListedIsNotStopped(t *testing.T) {
 		w.Bootstrap(2, Theseus)
 		w.At(AtRecord, "resume ", func(Point) { w.Host("m2").fork() })
 		return Script{Commands: []string{"cluster restart m1"}}
-	}, "no longer lists m1") {
+	}, "does not include m1") {
 		if strings.Contains(transcript, "does stop") {
 			t.Fatal(transcript)
 		}

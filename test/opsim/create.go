@@ -1,6 +1,7 @@
 package opsim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,11 +92,16 @@ func (w *World) votersAfter(last *Process, state *State, size int) int {
 	if verb == "add" || (verb != "create" && votes(state, w.Hosts[size])) {
 		n++
 	}
-	removed := func(h *Host) bool { return slices.Contains(state.Removed, hashText(0, h.PeerURL())) }
-	if verb == "remove" && slices.ContainsFunc(w.Hosts[:size], removed) {
+	removed := func(h *Host) bool { return !votes(state, h) && w.askedToRemove(h) }
+	if slices.ContainsFunc(w.Hosts[:size], removed) {
 		n--
 	}
 	return n
+}
+
+func (w *World) askedToRemove(h *Host) bool {
+	asks := func(p *Process) bool { return p.pursues([]string{"cluster", "remove", h.Name}) }
+	return slices.ContainsFunc(w.processes(), asks)
 }
 
 // Bare is the state of a World whose hosts begin without members, and whose operators begin without
@@ -111,7 +117,7 @@ func (w *World) hostOf(spec host.Spec) *Host {
 	if _, address, ok := strings.Cut(spec.SSH, "@"); ok {
 		return w.hostAt(address)
 	}
-	return w.Host(spec.Container)
+	return w.Host(cmp.Or(spec.Container, strings.TrimPrefix(spec.PIDFile, root)))
 }
 
 // found returns the first data of a member that a command has defined for a new cluster, or nil.

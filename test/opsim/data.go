@@ -55,6 +55,9 @@ func (d *dataDir) fingerprint() hostdata.Fingerprint {
 
 func (d *dataDir) Usage(ctx context.Context) (u hostdata.Usage, err error) {
 	err = d.read(ctx, "usage", func() error {
+		if d.h.DataDenied {
+			return hostshell.ErrDenied
+		}
 		u.Fingerprint = d.fingerprint()
 		u.Place = hostdata.Place{FileSystem: d.h.Name, ID: d.settings.DataDir, Free: d.h.Free, FreeKnown: true}
 		if u.WAL = u.Place; d.data() != nil {
@@ -63,6 +66,7 @@ func (d *dataDir) Usage(ctx context.Context) (u hostdata.Usage, err error) {
 		if other := d.h.SharesWAL; other != nil {
 			u.Exists, u.HasWAL, u.WAL.ID = true, true, other.Flag("data-dir")
 		}
+		u.Idle = d.data() != nil && !d.inUse()
 		if d.h.LacksTool {
 			u.Missing = missingTools
 		}

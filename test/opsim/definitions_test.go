@@ -49,39 +49,33 @@ func TestBadDefinitions(t *testing.T) {
 	loseOthers := func(s *sequence) { lose(s.w.Host("m1"), s.w.Host("m3")) }
 	for _, c := range []commandCase{
 		// flag  force  empty  stale  absent older  scheme no tar unlisted
-		{"", "cluster restart", "", nil},
-		{"", "cluster restart --set snapshot-count=5", "", nil},
-		{"", "cluster stop", "", nil},
-		{"", "cluster start", "cluster stop", nil},
-		{"", "cluster add m4", "", addHost},
-		{"", "cluster replace m2", "", nil},
-		{"", "cluster remove m2", "", nil},
-		{"", "cluster recover", "", loseOthers},
-		{"", "cluster restore", "", nil},
-		{"", resetLine, "", forgetPassword},
-		{"", "cluster tls enable", "", nil},
-		{"", closePlainLine, "cluster tls enable", nil},
-		{"", "cluster tls renew", "", nil},
-		{"", "cluster tls rotate-ca peer", "", nil},
-		{"", "upgrade apply", "", nil},
-		{"", "upgrade finish", "upgrade apply", nil},
-		{"", "upgrade rollback", "upgrade apply", nil},
+		{"refuse refuse refuse refuse refuse refuse refuse ok     skip  ", "cluster restart", "", nil},
+		{"refuse refuse refuse refuse refuse refuse refuse ok     skip  ", "cluster restart --set log-level=warn", "", nil},
+		{"refuse refuse refuse refuse refuse refuse refuse ok     refuse", "cluster stop", "", nil},
+		{"skip   skip   skip   -      skip   fail   fail   ok     refuse", "cluster start", "cluster stop", nil},
+		{"ok     ok     ok     ok     ok     ok     ok     ok     ok    ", "cluster add m4", "", addHost},
+		{"refuse refuse ok     ok     refuse refuse refuse refuse refuse", "cluster replace m2", "", nil},
+		{"ok     ok     ok     ok     ok     ok     ok     ok     ok    ", "cluster remove m2", "", nil},
+		{"refuse refuse refuse refuse refuse refuse refuse refuse -     ", "cluster recover", "", loseOthers},
+		{"refuse refuse refuse ok     refuse refuse refuse refuse refuse", "cluster restore", "", nil},
+		{"refuse refuse refuse refuse refuse refuse refuse refuse refuse", resetLine, "", forgetPassword},
+		{"refuse refuse refuse refuse refuse refuse refuse ok     refuse", "cluster tls enable", "", nil},
+		{"refuse refuse refuse refuse refuse refuse refuse ok     -     ", closePlainLine, "cluster tls enable", nil},
+		{"ok     ok     ok     ok     ok     ok     ok     ok     refuse", "cluster tls renew", "", nil},
+		{"refuse refuse refuse refuse refuse refuse refuse ok     refuse", "cluster tls rotate-ca peer", "", nil},
+		{"halt   refuse refuse refuse ok     ok     refuse ok     refuse", "upgrade apply", "", nil},
+		{"ok     ok     ok     ok     ok     ok     ok     ok     refuse", "upgrade finish", "upgrade apply", nil},
+		{"refuse refuse refuse refuse ok     ok     fail   ok     refuse", "upgrade rollback", "upgrade apply", nil},
 	} {
 		t.Run(strings.Join(words(strings.Fields(c.line)), " "), func(t *testing.T) {
-			var all []string
 			for i, defect := range badDefinitions {
 				t.Run(defect.Name, func(t *testing.T) {
 					got, r := c.react(t, defect)
-					if r.Violation != nil {
-						got += "!"
-					}
-					all = append(all, string(got))
-					if r.Violation != nil || (c.want != "" && got != reaction(strings.Fields(c.want)[i])) {
-						t.Errorf("got %s\n%s", got, r.Report())
+					if want := reaction(strings.Fields(c.want)[i]); r.Violation != nil || got != want {
+						t.Errorf("got %s, want %s\n%s", got, want, r.Report())
 					}
 				})
 			}
-			t.Logf("ROW %-7s %s", all, c.line)
 		})
 	}
 }

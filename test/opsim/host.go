@@ -88,6 +88,12 @@ type Host struct {
 	Opaque bool
 	// LacksTool makes the scripts that copy data fail.
 	LacksTool bool
+	// DataDenied keeps the login from reading the data directory.
+	DataDenied bool
+	// V2Key makes the member report a key in its v2 store.
+	V2Key bool
+	// BareProcess gives the host the kind "process" in the inventory.
+	BareProcess bool
 
 	overwritten map[string]Program // the names that do not mean what they say
 	copies      []host.Program     // that were kept for a rollback

@@ -69,6 +69,9 @@ func (p *Process) RoundTrip(q *http.Request) (r *http.Response, err error) {
 
 func (s *Server) page(path string) (code int, body string) {
 	state := s.State()
+	if s.Host.V2Key && strings.HasPrefix(path, "/v2/keys") {
+		return http.StatusOK, `{"action":"get","node":{"dir":true,"nodes":[{"key":"/k","value":"v"}]}}`
+	}
 	switch path {
 	case "/version":
 		cluster := "not_decided"

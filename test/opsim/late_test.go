@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"theseus/test/short"
+	"theseus/version"
 )
 
 // lateFault is a fault that comes at one point of a command, which random faults rarely hit.
@@ -33,7 +34,7 @@ func TestLateFaults(t *testing.T) {
 	for _, c := range []lateFault{
 		{add, "m4-start", PowerOff, m2},
 		{add, "add-learner", nameLearner, m4},
-		{add, "", changeFlag("name", "other"), m4},
+		{add, "check", changeFlag("name", "other"), m4},
 		{remove, "-remove", rejoin, m2},
 		{restart, "", renameMember, m2},
 		{enable, "m2-certificates", changeFlag("listen-client-urls", "http://0.0.0.0:2379"), m2},
@@ -42,6 +43,11 @@ func TestLateFaults(t *testing.T) {
 		{rotate, "m1-issue", putFirstFileBack("peer-trusted-ca-file"), m2},
 		{rotate, "m1-drop", putFirstFileBack("peer-cert-file"), m2},
 		{rollback, "m2-ready", BlockClient, all},
+		{add, "", denyData, m4},
+		{commandCase{line: add.line, prepare: addLeftover}, "check", renameMember, m4},
+		{enable, "-drop-url", changeFlag("peer-cert-file", ""), all},
+		{commandCase{line: "cluster tls rotate-ca client"}, "m1-trust", protectCertificates, m2},
+		{commandCase{line: "upgrade apply --no-hold --yes", prepare: aimAtEtcd36}, "-gate", writeV2Key, all},
 	} {
 		t.Run(c.command.line+"/"+c.fault.Name, c.run)
 	}
@@ -114,4 +120,109 @@ func editMember(name string, edit func(*Member)) Fault {
 			}
 		}
 	}}
+}
+
+var (
+	denyData   = Fault{Name: "deny access to the data of", OnHost: func(h *Host) func() { return set(&h.DataDenied) }}
+	writeV2Key = Fault{Name: "write a v2 key on", OnHost: func(h *Host) func() { return set(&h.V2Key) }}
+
+	protectCertificates = Fault{Name: "make the operator's certificates read-only", OnProcess: func(p *Process) func() {
+		return set(&p.Operator.CertificatesReadOnly)
+	}}
+)
+
+// addLeftover adds m4 with a learner that has never started.
+func addLeftover(s *sequence) {
+	s.add()
+	rejoin.OnHost(s.w.Host("m4"))
+}
+
+// aimAtEtcd36 plans an upgrade to a release without v2, from the patch release that it requires.
+func aimAtEtcd36(s *sequence) {
+	for _, h := range s.w.Hosts {
+		h.overwrite(Etcd35.Image, Program{Version: version.V(3, 5, 26)})
+		h.Server.Program = h.Program
+	}
+	s.w.planMigration(s.w.Hosts[0].Program, Etcd36)
+}
+
+// refusedBy requires that a rule or a precondition refuses in a run without random faults.
+func refusedBy(t *testing.T, what string, setup func(*World) Script) {
+	t.Helper()
+	r := run(t, Scenario{t.Name(), func(w *World) Script {
+		s := setup(w)
+		s.NoFaults = true
+		return s
+	}}, 1)
+	if r.Violation != nil || !r.World.Verdicts[Verdict{What: what}] {
+		t.Errorf("want a refusal by %q in:\n%s", what, r.Report())
+	}
+}
+
+// blockClientsOnTheWayBack hides all members once a rollback has been planned.
+func (w *World) blockClientsOnTheWayBack() {
+	w.At(AtRecord, "back ", func(Point) { (&disaster{w: w}).blockClients() })
+}
+
+func TestDowngradeNeedsAQuorum(t *testing.T) {
+	refusedBy(t, "the cluster has a quorum", func(w *World) Script {
+		w.blockClientsOnTheWayBack()
+		return newMigration(w, 3, Etcd35, Theseus).script("upgrade apply", "upgrade finish", "upgrade rollback")
+	})
+}
+
+func TestRollbackKeepsThePinUnlessItSeesEtcd(t *testing.T) {
+	refusedBy(t, "an etcd member keeps the cluster version down", func(w *World) Script {
+		s := newMigration(w, 3, Etcd35, Theseus).script("upgrade apply")
+		s.AfterKill = "upgrade rollback"
+		w.injectAt(BetweenSteps, "-gate", KillCommand, "")
+		w.blockClientsOnTheWayBack()
+		return s
+	})
+}
+
+func TestReplaceKeepsARunningMemberThatIsAheadOfTheLeader(t *testing.T) {
+	refusedBy(t, "no member has more data than the leader", func(w *World) Script {
+		w.Bootstrap(3, Theseus)
+		for range 100 {
+			w.Write()
+		}
+		h := w.Host("m1")
+		s := besideEmptyMajority(w, h, "cluster replace m1")
+		h.wanted, h.Server = true, &Server{Host: h, Program: h.Program, Args: h.Args}
+		h.Server.boot()
+		return s
+	})
+}
+
+func TestStartRefusesAProcessThatIsDefinedWithoutTLS(t *testing.T) {
+	refusedBy(t, "the definition has the cluster's peer TLS", func(w *World) Script {
+		w.PeerTLS = true
+		w.Bootstrap(3, Theseus)
+		h := w.Host("m2")
+		h.Stop()
+		h.BareProcess = true
+		for _, flag := range []string{"listen-peer-urls", "initial-advertise-peer-urls"} {
+			w.Inject(Point{}, changeFlag(flag, "http://m2"+domain+":2380"), h)
+		}
+		return Script{Commands: []string{"cluster start"}}
+	})
+}
+
+func TestAbandonKeepsAMemberThatStartsWhileItAsks(t *testing.T) {
+	refusedBy(t, "no member has data", func(w *World) Script {
+		line := bareHosts(w, "m1")
+		w.injectAt(BetweenSteps, "2-install", KillCommand, "")
+		var startOnceShown func(Point)
+		startOnceShown = func(at Point) {
+			if at.Process.Args[1] != "abandon" || at.Process.Output() == "" {
+				w.At(AtCall, "", startOnceShown)
+				return
+			}
+			_ = w.Host("m1").Start() // as after a reboot; nothing is broken
+			w.Host("m1").Server.boot()
+		}
+		w.At(AtCall, "", startOnceShown)
+		return Script{Commands: []string{line}, AfterKill: "cluster abandon"}
+	})
 }

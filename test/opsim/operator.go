@@ -19,10 +19,11 @@ const maxAttempts = 8
 
 // Operator is a person at a machine of their own, who runs commands and follows their advice.
 type Operator struct {
-	Name     string
-	History  []*Process
-	DiskFull bool
-	Copies   map[string]*Data // data directories on the operator's machine, by path
+	Name                 string
+	History              []*Process
+	DiskFull             bool
+	CertificatesReadOnly bool
+	Copies               map[string]*Data // data directories on the operator's machine, by path
 
 	w       *World
 	disk    vfs.FS
@@ -86,8 +87,8 @@ func (o *Operator) writeInventory() {
 	text.WriteString("cluster: test\nlimits: {catchup: 30s}\nmembers:\n")
 	for _, h := range o.w.Hosts {
 		if !h.Unlisted {
-			fmt.Fprintf(&text, "- {name: %s, endpoint: %q, host: {kind: docker, container: %s}, standby: %t}\n",
-				h.Flag("name"), h.ClientURL(), h.Name, h.Standby)
+			fmt.Fprintf(&text, "- {name: %s, endpoint: %q, host: %s, standby: %t}\n",
+				h.Flag("name"), h.ClientURL(), h.entry(), h.Standby)
 		}
 	}
 	text.WriteString(o.w.Inventory)
@@ -98,6 +99,14 @@ func (o *Operator) writeInventory() {
 	if err != nil {
 		o.w.Failf(Unmodelled, "write the inventory: %v", err)
 	}
+}
+
+// entry returns the host's entry in an inventory.
+func (h *Host) entry() string {
+	if h.BareProcess {
+		return "{kind: process, command: [/bin/etcd], pidFile: " + root + h.Name + "}"
+	}
+	return "{kind: docker, container: " + h.Name + "}"
 }
 
 // run runs one command line to its end, and pauses. It returns nil if the run is over.

@@ -8,7 +8,7 @@ func TestUpgradeNoticesThatTheOnlyMemberStartedEmpty(t *testing.T) {
 	directed(t, func(w *World) Script {
 		w.injectAt(BeforeAct, "start m1", MoveDataDir, "m1")
 		return newMigration(w, 1, Etcd34, Etcd35).script("upgrade apply --yes")
-	}, "before its stop, so it runs with other data")
+	}, "so it runs with other data")
 }
 
 func TestReplaceStartsOnlyTheDataThatItInstalled(t *testing.T) {

@@ -15,7 +15,10 @@ func stopAndStart(w *World) Script {
 // downAfterStop reports whether cluster stop has done its work, or a fault has kept its undo from starting h.
 func downAfterStop(h *Host) bool {
 	done := func(p *Process) bool { return p.Args[1] == "stop" && (p.Code == 0 || p.ending == endDone) }
-	return slices.ContainsFunc(h.w.processes(), done) || killedSinceRestart(h) || undoFailed(h) || undoSpoiled(h)
+	// If a host is lost after its stop, the result cannot be verified. That is no reason to start the others.
+	unverified := !slices.ContainsFunc(h.w.Hosts, func(o *Host) bool { return o.wanted }) && h.stopped.process.Code != 0
+	return slices.ContainsFunc(h.w.processes(), done) || unverified ||
+		killedSinceRestart(h) || undoFailed(h) || undoSpoiled(h)
 }
 
 // undoSpoiled reports whether an undo has started h, and a fault that came after the stop has made it exit.

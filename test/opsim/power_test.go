@@ -47,7 +47,12 @@ func TestStartExplainsAMemberThatCannotJoin(t *testing.T) {
 	}
 	t.Run("on another data directory", func(t *testing.T) {
 		directed(t, func(w *World) Script {
-			w.injectAt(BeforeAct, "start m1", MoveDataDir, "m1")
+			w.At(BeforeAct, "start m1", func(at Point) {
+				h := w.Host("m1")
+				w.Inject(at, MoveDataDir, h)
+				h.wanted, h.Server = true, &Server{Host: h, Program: h.Program, Args: h.Args}
+				h.Server.boot() // before its peers, which would tell it that it has run before
+			})
 			return stopped(w, 3)
 		}, "m1 runs with the data directory", "$ theseus cluster restart m1")
 	})

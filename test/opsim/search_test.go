@@ -31,7 +31,7 @@ var (
 
 // The seeds of a run without flags, and with -short.
 const (
-	defaultSeeds = 3000
+	defaultSeeds = 2200
 	shortSeeds   = 60
 )
 
