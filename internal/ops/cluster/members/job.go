@@ -219,6 +219,9 @@ func (j *restartJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	for _, name := range slices.Sorted(maps.Keys(leftOut)) {
 		p.LeaveOut(name, leftOut[name])
 	}
+	for _, m := range r.Unlisted() { // the plan has warned of them
+		p.Accepts.LeftOut = append(p.Accepts.LeftOut, m.Name)
+	}
 	for _, d := range defs {
 		p.Result.Expect(safety.Expected{Name: d.Name, State: safety.Serving, Release: d.Release})
 	}

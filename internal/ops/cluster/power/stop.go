@@ -85,7 +85,7 @@ func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool)
 			p.Warnings = append(p.Warnings, h.Name+" may not start again: "+unmet.Error())
 		}
 		// A member that is down gets a step too, because its supervisor may be about to start it.
-		if step := (frame.Step{Kind: kindStop, Member: h.Name, Why: "stop it with SIGTERM"}); h.Name == leader.Name {
+		if step := (frame.Step{Kind: kindStop, Member: h.Name, Why: "stop it with SIGTERM", Recheck: true}); h.Name == leader.Name {
 			last = append(last, step)
 		} else {
 			steps = append(steps, step)
