@@ -3,6 +3,7 @@ package rehearsal
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -69,6 +70,9 @@ func endLoad(ctx context.Context, w *load.Writers) (LoadResult, error) {
 // during names for each failure the step that the journal had open at that moment, and
 // marks those that a real etcd is the cause of, by a step that was open meanwhile.
 func (r *LoadResult) during(recs []journal.Record[plan.Step], steps map[string]plan.Step) {
+	recs = slices.DeleteFunc(slices.Clone(recs), func(rec journal.Record[plan.Step]) bool {
+		return rec.Step == "" // it may be written in the middle of a step
+	})
 	for i := range r.Failures {
 		f := &r.Failures[i]
 		ours := map[string]bool{} // members that serve as Theseus by then

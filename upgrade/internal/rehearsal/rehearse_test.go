@@ -201,7 +201,9 @@ func TestLoadDuring(t *testing.T) {
 		{Kind: plan.Start, Member: "a"}, {Kind: plan.Ready, Member: "a", Target: new}, {Kind: plan.Stop, Member: "a"}} {
 		s.ID = fmt.Sprint(i)
 		steps[s.ID] = s
-		recs = append(recs, journal.Record[plan.Step]{Kind: journal.Intent, Step: s.ID, Time: at(10 * i)}, journal.Record[plan.Step]{Kind: journal.Done, Step: s.ID, Time: at(10*i + 9)})
+		recs = append(recs, journal.Record[plan.Step]{Kind: journal.Intent, Step: s.ID, Time: at(10 * i)},
+			journal.Record[plan.Step]{Kind: "reached", Time: at(10 * i)},
+			journal.Record[plan.Step]{Kind: journal.Done, Step: s.ID, Time: at(10*i + 9)})
 	}
 	for _, k := range []struct {
 		began, ended int
