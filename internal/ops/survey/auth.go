@@ -5,8 +5,10 @@ import (
 	"errors"
 	"slices"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/etcderr"
 	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
@@ -29,29 +31,44 @@ func ReadAuth(ctx context.Context, inv *inventory.Inventory, c Cluster) (Auth, e
 	if i < 0 || c.Version.V2Only() {
 		return "", errors.New("no voter serves the v3 API")
 	}
-	client, err := inv.ClientAs("", "", []string{c.Views[i].Endpoint})
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = client.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, health.AskTimeout)
 	defer cancel()
-	_, err = client.Get(ctx, "health", clientv3.WithSerializable(), clientv3.WithCountOnly())
-	enabled := false
-	if err == nil && inv.TLS.Cert != "" { // the certificate may be a login
-		if c.Version.Less(version.V3_5) {
-			return "", errors.New("the cluster version has no request for it")
-		}
-		var status *clientv3.AuthStatusResponse
-		if status, err = client.AuthStatus(ctx); err == nil {
-			enabled = status.Enabled
-		}
-	}
-	switch {
-	case enabled, remote.Denied(err):
-		return AuthOn, nil
+	v := c.Views[i]
+	switch err := AskAuth(ctx, inv, &v); {
 	case err != nil:
 		return "", err
+	case v.AuthOn():
+		return AuthOn, nil
 	}
 	return AuthOff, nil
+}
+
+// AskAuth reads a key without a login: a member with auth on refuses that. The RPC made
+// for the question is a log entry, on which members before 3.4.31 end.
+func AskAuth(ctx context.Context, inv *inventory.Inventory, m *facts.Member) error {
+	c, err := inv.ClientAs("", "", []string{m.Endpoint})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	err = ReadProbeKey(ctx, c)
+	if m.Auth = remote.Denied(err); m.Auth {
+		return nil
+	}
+	if err != nil || inv.TLS.Cert == "" || m.Server.Less(version.V3_2) {
+		return err
+	}
+	// The certificate may have logged the client in. A login as nobody fails either way, and says how.
+	_, err = c.Authenticate(ctx, "", "")
+	m.AuthByCertificate = etcderr.Is(err, rpctypes.ErrAuthFailed)
+	if m.AuthByCertificate || etcderr.Is(err, rpctypes.ErrAuthNotEnabled) {
+		return nil
+	}
+	return err
+}
+
+// ReadProbeKey reads a key that need not exist, to find out whether a client may read at all.
+func ReadProbeKey(ctx context.Context, c *clientv3.Client) error {
+	_, err := c.Get(ctx, "theseus-upgrade-auth", clientv3.WithSerializable(), clientv3.WithKeysOnly())
+	return err
 }

@@ -13,16 +13,15 @@ import (
 	"strings"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/glance"
-	"theseus/internal/etcderr"
 	"theseus/internal/facts"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/survey"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
@@ -73,28 +72,8 @@ func (a asker) leases(ctx context.Context, m *plan.Member) error {
 	return nil
 }
 
-// authed reads a key without a login: a member with auth on refuses that. The RPC made
-// for the question is a log entry, on which members before 3.4.31 end.
 func (a asker) authed(ctx context.Context, m *plan.Member) error {
-	c, err := a.inv.ClientAs("", "", []string{m.Endpoint})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
-	err = readProbeKey(ctx, c)
-	if m.Auth = remote.Denied(err); m.Auth {
-		return nil
-	}
-	if err != nil || a.inv.TLS.Cert == "" || m.Server.Less(version.V3_2) {
-		return err
-	}
-	// The certificate may have logged the client in. A login as nobody fails either way, and says how.
-	_, err = c.Authenticate(ctx, "", "")
-	m.AuthByCertificate = etcderr.Is(err, rpctypes.ErrAuthFailed)
-	if m.AuthByCertificate || etcderr.Is(err, rpctypes.ErrAuthNotEnabled) {
-		return nil
-	}
-	return err
+	return survey.AskAuth(ctx, a.inv, m)
 }
 
 // metrics takes what Status of older members does not tell.
@@ -202,16 +181,8 @@ func apiserver(ctx context.Context, base string) (string, error) {
 	return strings.TrimPrefix(v.GitVersion, "v"), nil
 }
 
-// authProbeKey is read to find out whether a client may read at all. It need not exist.
-const authProbeKey = "theseus-upgrade-auth"
-
 // Refused reports whether the cluster refuses this client a read, because authentication is
 // enabled and the client is anonymous or lacks the root role.
 func Refused(ctx context.Context, c *clientv3.Client) bool {
-	return remote.Denied(readProbeKey(ctx, c))
-}
-
-func readProbeKey(ctx context.Context, c *clientv3.Client) error {
-	_, err := c.Get(ctx, authProbeKey, clientv3.WithSerializable(), clientv3.WithKeysOnly())
-	return err
+	return remote.Denied(survey.ReadProbeKey(ctx, c))
 }
