@@ -28,6 +28,14 @@ type Facts struct {
 	LoginErr string `json:"loginErr,omitempty"` // why the cluster rejected the inventory's credentials
 
 	PeerProblems []PeerProblem `json:"peerProblems,omitempty"` // of new connections, now or on the way to the target
+	Unsafe       []Unsafe      `json:"unsafe,omitempty"`
+}
+
+// Unsafe is a reason why a healthy member might not come back with its data after a restart.
+type Unsafe struct {
+	Member string `json:"member"`
+	Why    string `json:"why"`
+	Next   string `json:"next"`
 }
 
 // Learner is the name of a member that a rehearsal has in the cluster for a while.

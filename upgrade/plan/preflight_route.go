@@ -90,6 +90,17 @@ func (r *remarks) rebuilt(m Member, target Target) {
 	}
 }
 
+// unsafe reports why a member must not be restarted. That blocks if the plan restarts it.
+func (r *remarks) unsafe(f Facts, m Member, route []leg) {
+	severity := review.Warn
+	if slices.ContainsFunc(route, func(l leg) bool { return !l.there(m) }) {
+		severity = review.Block
+	}
+	if i := slices.IndexFunc(f.Unsafe, func(u Unsafe) bool { return u.Member == m.Name }); i >= 0 {
+		r.addAs(finding.RestartUnsafe, severity, m.Name, f.Unsafe[i].Why, f.Unsafe[i].Next)
+	}
+}
+
 // staged asks whether the programs that a member is to run are at its host.
 func (r *remarks) staged(m Member, route []leg) {
 	for _, l := range route {

@@ -110,6 +110,7 @@ var catalog = [preflightEnd]Hazard{
 	HostLost:          {"HOST-LOST", Block, "the host of a member that must be upgraded is unreachable", "make the host reachable, or give the member a new host in the inventory and run theseus cluster replace NAME"},
 	HostSilent:        {"HOST-SILENT", Warn, "a member's host could not be inspected", "make the host reachable, so that its disk space and flags can be checked"},
 	HostWrong:         {"HOST-WRONG", Block, "the host entry in the inventory does not match this member", "correct the member's host entry in the inventory"},
+	RestartUnsafe:     {"RESTART-UNSAFE", Block, "a member might not restart on its data", "correct its definition"},
 	StageFailed:       {"STAGE-FAILED", Block, "the target does not run on a member's host", "install an executable that is built for that host"},
 	StageDiffers:      {"STAGE-DIFFERS", Block, "the target on a host has an unexpected version", "install the same binary at the same path on every host"},
 	Rebuilt:           {"REBUILT", Info, "a member runs a different build of the target version", "none needed: the plan replaces it with the target build"},

@@ -114,6 +114,7 @@ const (
 	HostLost
 	HostSilent
 	HostWrong
+	RestartUnsafe
 	StageFailed
 	StageDiffers
 	Rebuilt

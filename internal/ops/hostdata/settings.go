@@ -139,7 +139,8 @@ func effective(ctx context.Context, d executor.Definition) (setting.Member, erro
 	v := setting.Read(d.Args, d.Env)
 	for _, arg := range setting.Split(d.Args) {
 		if strings.Contains(cmp.Or(arg.Name, arg.Value), executor.Unknown) {
-			return v, errors.New("a script computes some of its flags: write them into the member's definition")
+			return v, executor.Opaque(
+				errors.New("a script computes some of its flags: write them into the member's definition"))
 		}
 	}
 	file := v.ConfigFile()
@@ -160,7 +161,8 @@ func effective(ctx context.Context, d executor.Definition) (setting.Member, erro
 func settingsOf(v setting.Member) (s Settings, err error) {
 	get := func(flag, otherwise string) string {
 		if strings.Contains(v.Value(flag), executor.Unknown) {
-			err = fmt.Errorf("--%s is computed when the member starts: write its value into the member's definition", flag)
+			err = executor.Opaque(
+				fmt.Errorf("--%s is computed when the member starts: write its value into the member's definition", flag))
 		}
 		return cmp.Or(v.Value(flag), otherwise)
 	}

@@ -172,3 +172,10 @@ func (j Judge) refuseOutsiders(v facts.Member, names ...string) error {
 		v.Name, j.Command("add", names[0]))
 	return runner.Refuse(next, "%s serves a cluster that does not include %s", v.Name, strings.Join(names, ", "))
 }
+
+// Removed reports whether the leader certainly does not list a member that does not respond. A leader that has
+// left others behind, as with --force-new-cluster, proves nothing.
+func (j Judge) Removed(name string) bool {
+	leftBehind := func(v facts.Member) bool { return v.Err == "" && j.lacks(j.Leader.View, survey.Host{Name: v.Name}) }
+	return j.lacks(j.Leader.View, survey.Host{Name: name}) && !slices.ContainsFunc(j.Views, leftBehind)
+}

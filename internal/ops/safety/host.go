@@ -67,7 +67,7 @@ func (j Judge) hasData(s Subject) error {
 		return nil
 	case s.DataErr != nil:
 		return unknown(s, s.DataErr, runner.TryAgain)
-	case s.Usage.HasWAL:
+	case s.Usage.HasWAL, s.WasBroken && joinsOthers(s.Settings):
 		return nil
 	}
 	next := "start the other members, and run " + j.Command("replace", s.Name)
@@ -165,4 +165,11 @@ func (j Judge) hasPeerTLS(s Subject) error {
 		}
 	}
 	return nil
+}
+
+// joinsOthers reports whether a member without data needs other members to form a cluster.
+func joinsOthers(s hostdata.Settings) bool {
+	other := func(peer string) bool { return !strings.HasPrefix(peer, s.Name+"=") }
+	return s.InitialClusterState == hostdata.StateExisting ||
+		slices.ContainsFunc(strings.Split(s.InitialCluster, ","), other)
 }

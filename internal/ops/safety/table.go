@@ -108,6 +108,8 @@ type Subject struct {
 	Member survey.Member
 	Gone   []uint64 // the members that leave first
 	Hosts  []survey.Host
+	// WasBroken lets a member that was unhealthy anyway start without data, unless it would found a cluster.
+	WasBroken bool
 }
 
 // Judge applies the rules to one observation of a cluster. With a zero Cluster, it judges hosts alone.

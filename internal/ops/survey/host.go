@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -68,6 +69,18 @@ func (h Host) DataHidden() bool {
 	return errors.Is(h.DataErr, hostdata.ErrUnreachable) || errors.Is(h.DataErr, hostshell.ErrDenied)
 }
 
+// AsVisible returns h with what its supervisor reports in the place of a definition that is hidden by design, as
+// behind a script that computes flags. Its data then counts as hidden. Any other failure stays unknown.
+func (h Host) AsVisible() Host {
+	is := func(cause error) bool { return errors.Is(h.HostErr, cause) }
+	if h.StateErr == nil && (is(executor.ErrOpaque) || is(executor.ErrUnreachable) || is(errors.ErrUnsupported)) {
+		h.HostErr, h.DataErr = nil, hostdata.ErrUnreachable
+		force := cmp.Or(h.Flags.Value("force-new-cluster"), h.State.Settings().Value("force-new-cluster"))
+		h.Settings.ForceNewCluster, _ = strconv.ParseBool(force) // unset is false
+	}
+	return h
+}
+
 // Defines reports whether the definition is that of m.
 func (h Host) Defines(m Member) bool {
 	if h.HostErr != nil || m.ID == 0 || h.Settings.Name != h.Name {
@@ -93,6 +106,18 @@ type Hosts struct {
 	Open func(name string) (executor.Executor, error)
 	// CheckStart, if set, replaces the trial of the defined program, as for settings that are yet to be written.
 	CheckStart func(ctx context.Context, name string) error
+	// Swapping skips the trial of the defined program, which an upgrade is about to replace.
+	Swapping bool
+}
+
+// Opened returns the Hosts of executors that are open already.
+func Opened(inv *inventory.Inventory, all map[string]executor.Executor) Hosts {
+	return Hosts{Inventory: inv, Open: func(name string) (executor.Executor, error) {
+		if all[name] == nil {
+			return nil, fmt.Errorf("member %q has no host in the inventory", name)
+		}
+		return all[name], nil
+	}}
 }
 
 // ForRepair returns Hosts that also reach the data of a StatefulSet, for which they start pods.
@@ -255,6 +280,10 @@ func (s Hosts) readData(ctx context.Context, h *Host) error {
 }
 
 func (s Hosts) readProgram(ctx context.Context, h *Host) {
+	if s.Swapping {
+		h.StartErr = nil
+		return
+	}
 	h.Release, h.ReleaseErr = s.Release(ctx, h.Name)
 	ctx, cancel := context.WithTimeout(ctx, programTimeout)
 	defer cancel()

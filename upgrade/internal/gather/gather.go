@@ -65,12 +65,8 @@ func WithoutHashes(ctx context.Context, inv *inventory.Inventory, hosts map[stri
 	var wg sync.WaitGroup
 	wg.Go(func() { g.facts.Kube = g.kubernetes(ctx) })
 	wg.Go(func() { g.facts.Backup = archive(ctx, inv) })
-	g.each(func(i int, m *plan.Member) {
-		g.certificates(ctx, m)
-		if x := hosts[m.Name]; x != nil {
-			g.host(ctx, m, x)
-		}
-	})
+	g.each(func(_ int, m *plan.Member) { g.certificates(ctx, m) })
+	g.hosts(ctx, hosts)
 	wg.Wait()
 	g.rates(ctx)
 	g.targets(ctx)

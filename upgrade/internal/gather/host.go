@@ -2,9 +2,11 @@ package gather
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,22 +18,40 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
 
-// host asks the member's host what runs there, and puts the target in place.
-func (g *gatherer) host(ctx context.Context, m *plan.Member, x host.Executor) {
-	var st host.State
-	err := remote.Bounded(ctx, health.HostTimeout, func(ctx context.Context) (err error) {
-		st, err = x.Inspect(ctx)
-		return err
+// hosts reads the members' hosts, and asks the rules whether the members that run would come back.
+func (g *gatherer) hosts(ctx context.Context, all map[string]host.Executor) {
+	s := survey.Opened(g.inv, all)
+	s.Swapping = true // the target is staged below, and the plan judges its version and the flags
+	read := s.All(ctx, survey.Program)
+	j := safety.Judge{Cluster: survey.Match(slices.Clone(g.facts.Members), nil), File: "INVENTORY"}
+	for _, h := range read {
+		unmet, ok := errors.AsType[*runner.Unmet](j.MayOn(safety.Restart, h.AsVisible()))
+		if ok && h.Running && facts.Fine(j.View(h.Name)) {
+			g.facts.Unsafe = append(g.facts.Unsafe, plan.Unsafe{Member: h.Name, Why: unmet.Error(), Next: unmet.Next})
+		}
+	}
+	g.each(func(i int, m *plan.Member) {
+		if x := all[m.Name]; x != nil {
+			g.host(ctx, m, read[i], x)
+		}
 	})
-	if err != nil {
-		m.HostErr = remote.OneLine(err)
+}
+
+// host notes what runs on the member's host, and puts the target in place.
+func (g *gatherer) host(ctx context.Context, m *plan.Member, h survey.Host, x host.Executor) {
+	if h.StateErr != nil {
+		m.HostErr = remote.OneLine(h.StateErr)
 		return
 	}
+	st := h.State
 	m.Running, m.Binary, m.Image, m.Package = st.Running, st.Program.Binary, st.Program.Image, st.Program.Package
 	m.Args, m.Env, m.File, m.Free = st.Args, st.Env, st.File, st.Free
 	if m.Unmeasured = st.DataDir == ""; !m.Unmeasured && st.Free == 0 {
@@ -68,10 +88,8 @@ var snapName = lazy.Regexp(`^[0-9a-f]{16}-([0-9a-f]{16})\.snap$`)
 // snapshot is the index of the newest snapshot in a data directory of this machine:
 // -1 says that there is none, 0 that the directory could not be read.
 func (g *gatherer) snapshot(name, dir string) int64 {
-	for _, m := range g.inv.Members {
-		if m.Name == name && m.Host.SSH != "" {
-			return 0 // it is a path of another machine
-		}
+	if m, _ := g.inv.Member(name); m.Host.SSH != "" {
+		return 0 // it is a path of another machine
 	}
 	files, err := os.ReadDir(filepath.Join(dir, "member", "snap"))
 	if err != nil || dir == "" {

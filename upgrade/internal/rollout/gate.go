@@ -106,24 +106,6 @@ func standbys(ctx context.Context, r *run) (names []string) {
 	return names
 }
 
-// running returns the release that a member reports.
-func running(v view) plan.Target {
-	return plan.Target{Version: v.Server, Theseus: v.Theseus != "", Product: v.Theseus}
-}
-
-// matches reports whether a release is the wanted one, as far as the plan knows that.
-func matches(is plan.Target, want *plan.Target) bool {
-	switch {
-	case want == nil || want.Version.IsZero():
-		return true
-	case is.Theseus != want.Theseus || !is.Version.SameMinor(want.Version):
-		return false
-	case want.Theseus:
-		return want.Product == "" || is.Product == want.Product
-	}
-	return want.Version.Patch == 0 || is.Version.Patch == want.Version.Patch
-}
-
 func program(t *plan.Target) host.Program {
 	if t == nil {
 		return host.Program{}

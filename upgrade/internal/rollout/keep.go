@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
@@ -154,10 +155,10 @@ func (r *programs) try(ctx context.Context, name string, want plan.Target) (stri
 		p.Binary = "" // that file is the installed version's
 	}
 	r.show.Waiting("checking that %s runs on the host of %s", p, name)
-	var is plan.Target
+	var is facts.Release
 	err := remote.Bounded(ctx, health.StageTimeout, func(ctx context.Context) error {
 		text, err := r.o.Hosts[name].Stage(ctx, p)
-		is.Version, is.Product, is.Theseus = plan.ReadVersion(text)
+		is = facts.ParseRelease(text)
 		return err
 	})
 	if err != nil {

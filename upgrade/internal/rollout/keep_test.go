@@ -96,7 +96,7 @@ func TestKeep_undoUsesTheCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := updatedInPlace(t, true)
 		_, err := Run(t.Context(), x.keeping())
-		mustStop(t, err, "m2 runs its previous version again")
+		_ = mustStop(t, err, "m2 runs its previous version again")
 		x.mustRun(t, "/theseus", "/kept", "/theseus")
 	})
 }
@@ -107,10 +107,10 @@ func TestKeep_impossible(t *testing.T) {
 		o := x.options()
 		o.Yes = false
 		_, err := Run(t.Context(), o)
-		mustStop(t, err, "cannot be rolled back")
+		_ = mustStop(t, err, "cannot be rolled back")
 		x.mustApply(t)
 		_, err = Rollback(t.Context(), x.options(), "")
-		mustStop(t, err, "/theseus is Theseus 2, but the plan expects Theseus 1", "Nothing was rolled back")
+		_ = mustStop(t, err, "/theseus is Theseus 2, but the plan expects Theseus 1", "Nothing was rolled back")
 		for _, m := range x.f.members {
 			if m.starts != 1 {
 				t.Errorf("%s was started %d times", m.name, m.starts)
@@ -125,13 +125,13 @@ func TestResume_targetChanged(t *testing.T) {
 		x := &fakeRun{f: f, disk: vfstest.NewCrash(1), plan: f.planOf(t, true, "/theseus2")}
 		ctx, cancel := context.WithCancel(t.Context())
 		_, err := Run(ctx, x.on(journal.Done, "m2-ready", cancel))
-		mustStop(t, err, "interrupted")
+		_ = mustStop(t, err, "interrupted")
 
 		f.replace("/theseus2", "/theseus")
 		o := x.options()
 		o.Inventory.Target.Binary = "/other"
 		_, err = Run(t.Context(), o)
-		mustStop(t, err, "/theseus2 is Theseus 1, but the plan expects Theseus 2")
+		_ = mustStop(t, err, "/theseus2 is Theseus 1, but the plan expects Theseus 2")
 		if !strings.Contains(x.out.String(), "target is now /other") || f.member("m3").starts != 0 {
 			t.Errorf("no warning, or m3 was restarted:\n%s", x.out.String())
 		}

@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -10,7 +9,7 @@ import (
 	"theseus/glance"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/quorum"
-	"theseus/internal/ops/remote"
+	"theseus/internal/ops/survey"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 )
@@ -86,16 +85,9 @@ func (r *run) quorumLost(ctx context.Context, views []view) bool {
 }
 
 // inspect asks a member's host.
-func (r *run) inspect(ctx context.Context, name string) (st host.State, err error) {
-	x := r.o.Hosts[name]
-	if x == nil {
-		return st, fmt.Errorf("member %q has no host in the inventory", name)
-	}
-	err = remote.Bounded(ctx, health.HostTimeout, func(ctx context.Context) (err error) {
-		st, err = x.Inspect(ctx)
-		return err
-	})
-	return st, err
+func (r *run) inspect(ctx context.Context, name string) (host.State, error) {
+	h := guard{r}.hosts().One(ctx, survey.Process, name)
+	return h.State, h.StateErr
 }
 
 // isDown reports whether a member's host says that it does not run.

@@ -58,7 +58,7 @@ func TestStopRefusedAfterGate(t *testing.T) {
 				v.Sees = append(v.Sees, plan.Peer{ID: 4})
 			}
 		},
-		"m3 (3) was not asked": func(v *view) { // its endpoint reaches m1
+		"reach the same member": func(v *view) { // its endpoint reaches m1
 			if v.ID == 3 {
 				v.ID = 1
 			}

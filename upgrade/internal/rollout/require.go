@@ -7,18 +7,37 @@ import (
 	"slices"
 
 	"theseus/glance"
+	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/peercheck"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
+	"theseus/version"
 )
 
 // guard has the preconditions of a run's steps. It changes nothing.
 type guard struct{ *run }
+
+// rules returns a judge that has not observed the members.
+func (g guard) rules(ctx context.Context) safety.Judge {
+	return safety.Judge{File: g.o.File, Observer: runner.ObserverOf(ctx)}
+}
+
+// judge observes the members.
+func (g guard) judge(ctx context.Context) safety.Judge {
+	j := g.rules(ctx)
+	j.Cluster = survey.Match(g.checker().Observe(ctx), nil)
+	j.Version = health.ClusterVersion(j.Views) // also without a leader
+	return j
+}
+
+func (g guard) hosts() survey.Hosts { return survey.Opened(g.o.Inventory, g.o.Hosts) }
 
 // destructive reports whether a step stops or redefines a member, changes the cluster version, or
 // deletes something.
@@ -81,9 +100,8 @@ func (g guard) stopRequires(s plan.Step) []runner.Precondition {
 	var st host.State
 	all := []runner.Precondition{g.inspected(swap, &st)}
 	for _, p := range []runner.Precondition{
-		g.startable(swap),
-		g.sameMemberWithRoom(name),
-		{What: name + " can open its data", Check: func(ctx context.Context) error { return g.fits(ctx, swap) }},
+		g.startable(swap, false),
+		{What: name + " can open its v2 data", Check: func(ctx context.Context) error { return fitsV2(ctx, g.run, swap) }},
 		{What: "the cluster can do without " + name, Check: func(ctx context.Context) error {
 			return g.spare(ctx, swap)
 		}},
@@ -133,48 +151,65 @@ func (g guard) lowerRequires(s plan.Step) []runner.Precondition {
 func (g guard) allStartable(steps []plan.Step) (all []runner.Precondition) {
 	for _, s := range steps {
 		if s.Kind == plan.Swap && !g.p.Done[s.ID] && !g.removed[s.Member] && hasStep(groupIn(steps, s.ID), plan.Start) {
-			all = append(all, g.startable(s))
+			all = append(all, g.startable(s, true))
 		}
 	}
 	return all
 }
 
-// startable is the precondition that a swap's program is on the host and accepts the member's settings.
-func (g guard) startable(swap plan.Step) runner.Precondition {
-	p, x := program(swap.Target), g.o.Hosts[swap.Member]
+// startable is the precondition that a member comes back with a swap's program. If that is asked ahead of its
+// turn, the cluster version may still change.
+func (g guard) startable(swap plan.Step, ahead bool) runner.Precondition {
+	name, p, hosts := swap.Member, program(swap.Target), g.hosts()
+	hosts.Swapping = true
 	check := func(ctx context.Context) error {
-		if x == nil {
-			return runner.Unknown("it has no host in the inventory", "add one")
+		h := hosts.One(ctx, survey.Program, name)
+		if h.StateErr == nil {
+			h.Release.Version, h.StartErr = swap.Target.Version, g.tryStart(ctx, name, swap.Target)
 		}
-		g.show.Waiting("checking that %s can start with %s", swap.Member, p)
-		err := executor.CheckStart(ctx, x, p)
-		if no, ok := errors.AsType[*executor.StartError](err); ok {
-			return runner.No(fmt.Sprintf("%s would not start with %s: %s", swap.Member, p, no.Why), no.Next)
+		j, action := g.judge(ctx), safety.Restart
+		if ahead {
+			j.Version = version.Version{}
 		}
-		if err != nil {
-			return runner.Unknown(remote.OneLine(err), "")
+		if !g.undoing() { // an undo is what stops a member that has come up in another cluster
+			action |= safety.Observe
 		}
-		if err := g.programs.wrongProgram(ctx, swap.Member, swap.Target); err != nil {
-			return runner.No(swap.Member+": "+err.Error(), fmt.Sprintf("install %s as %s", swap.Target, p))
+		if g.p.Back != nil && !facts.Fine(j.View(name)) && h.State.DataDir == h.Settings.DataDir {
+			h.Usage.Idle = false // the new program may never open the data
 		}
-		return nil
+		return j.Check(action, g.subject(h))
 	}
-	return runner.Precondition{What: fmt.Sprintf("%s can start with %s", swap.Member, p), Check: check}
+	return runner.Precondition{What: fmt.Sprintf("%s can start with %s", name, p), Check: check}
 }
 
-// fits answers whether a swap's program accepts the member's data as it is now.
-func (g guard) fits(ctx context.Context, swap plan.Step) error {
-	views := g.check.Observe(ctx)
-	if forked(views, health.Named(views, swap.Member)) {
-		return runner.No(swap.Member+" has split from the cluster, as after a start with --force-new-cluster",
-			"stop it, and replace it")
+// tryStart asks a member's host whether a program is of the planned version, and accepts the member's settings.
+func (g guard) tryStart(ctx context.Context, name string, t *plan.Target) error {
+	err := executor.CheckStart(ctx, g.o.Hosts[name], program(t))
+	if no, ok := errors.AsType[*executor.StartError](err); ok {
+		return runner.Refuse(no.Next, "%s would not start with %s: %s", name, program(t), no.Why)
 	}
-	target, cluster := swap.Target, health.ClusterVersion(views)
-	if !target.Version.IsZero() && target.Version.Trunc().Less(cluster) {
-		return runner.No(fmt.Sprintf("%s cannot start at cluster version %s", target, cluster.MinorString()),
-			"the cluster version must be downgraded first, which a new rollback or a new plan does")
+	if err != nil {
+		return err
 	}
-	return fitsV2(ctx, g.run, swap)
+	if err := g.programs.wrongProgram(ctx, name, t); err != nil {
+		return runner.Refuse(fmt.Sprintf("install %s as %s", t, program(t)), "%s: %v", name, err)
+	}
+	return nil
+}
+
+// sameMember is the precondition that a member's definition starts that member, and no new cluster.
+func (g guard) sameMember(name string) runner.Precondition {
+	return runner.Precondition{What: name + " will start on its own data", Check: func(ctx context.Context) error {
+		return g.rules(ctx).Check(safety.Launch, g.subject(g.hosts().One(ctx, survey.Data, name)))
+	}}
+}
+
+// subject prepares a host for the rules, and says so if its set-up hides the data from them.
+func (g guard) subject(h survey.Host) safety.Subject {
+	if h = h.AsVisible(); h.DataHidden() {
+		g.show.Note("the data directory of %s is not checked: it %s", h.Name, executor.ErrUnreachable)
+	}
+	return safety.Subject{Host: h, WasBroken: g.p.Broken[h.Name]}
 }
 
 // spare answers whether the cluster can do without a swap's member. On the way back it can also if
@@ -191,7 +226,6 @@ func (g guard) spare(ctx context.Context, swap plan.Step) error {
 // they and the member will accept each other once it runs the swap's program.
 func (g guard) othersStand(ctx context.Context, swap plan.Step) error {
 	name, views := swap.Member, g.checker().Observe(ctx)
-	g.revisions[name] = max(g.revisions[name], health.Named(views, name).Revision)
 	switch verdict := quorum.MayStop(views, name); {
 	case !verdict.Allowed():
 		next := "start or repair the other members"
@@ -214,7 +248,8 @@ func (g guard) othersStand(ctx context.Context, swap plan.Step) error {
 // version, or runs etcd, removing the pin would only give up its protection.
 func (g guard) allUpgraded(ctx context.Context) error {
 	const stays = "the cluster version stays pinned: "
-	for _, v := range g.check.Observe(ctx) {
+	j := g.judge(ctx)
+	for _, v := range j.Views {
 		if bad := glance.Trouble(v); bad != "" {
 			return runner.No(stays+bad, "start or repair it")
 		}
@@ -223,7 +258,7 @@ func (g guard) allUpgraded(ctx context.Context) error {
 				"upgrade it by hand, or roll back and create a new plan")
 		}
 	}
-	return nil
+	return j.May(safety.ChangeAll)
 }
 
 func (g guard) sameData(ctx context.Context) error {

@@ -86,11 +86,11 @@ func (r rollback) back(ctx context.Context) error {
 		// Earlier releases did not record which member was asked for.
 		unnamed := b.Text == "" && r.member == "" && r.moved(r.steps)
 		if unnamed || b.Text == r.member && (r.member != "" || hasStep(b.Steps, plan.Finish)) {
-			return r.endBack()
+			return r.endBack(ctx)
 		}
 	}
 	if _, still := r.lastSwap(r.member); moved && !still {
-		return r.endBack()
+		return r.endBack(ctx)
 	}
 	if err := r.beginBack(ctx); err != nil {
 		return err
@@ -98,7 +98,7 @@ func (r rollback) back(ctx context.Context) error {
 	if err := r.walkBack(ctx); err != nil {
 		return err
 	}
-	return r.endBack()
+	return r.endBack(ctx)
 }
 
 // rescue brings back a member that apply has left stopped, before anything can refuse the rollback.
@@ -151,6 +151,7 @@ func (r rollback) beginBack(ctx context.Context) error {
 // walkBack walks the rollback in the journal to its end.
 func (r rollback) walkBack(ctx context.Context) error {
 	b := r.p.Back
+	r.promise.announce()
 	err := r.walk(ctx, b.Steps)
 	if err == nil {
 		adviseAPIServers(r.show, b.Steps)
@@ -169,11 +170,14 @@ func (r rollback) walkBack(ctx context.Context) error {
 }
 
 // endBack ends a rollback whose steps are done.
-func (r rollback) endBack() error {
-	if _, led := glance.Leader(r.check.Observe(context.Background())); r.noQuorum && !led {
+func (r rollback) endBack(ctx context.Context) error {
+	if _, led := glance.Leader(r.check.Observe(context.WithoutCancel(ctx))); r.noQuorum && !led {
 		return &runner.Stop{What: "the previous version runs again, but the cluster has no quorum",
 			State: r.check.State(),
 			Next:  "start or repair the other members; " + r.command("rollback") + " rolls back what remains"}
+	}
+	if err := r.promise.complete(ctx); err != nil {
+		return err
 	}
 	if r.member == "" && !r.moved(r.steps) {
 		return r.stopped(r.j.Append(record{Kind: journal.End, Text: rolledBack}))

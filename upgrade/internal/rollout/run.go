@@ -88,7 +88,7 @@ type run struct {
 	redone      map[string]bool       // members that were found on their old program, and upgraded again
 	idle        map[string]*stopwatch // how long a member has been out of the quorum, since the last start
 	programs    *programs
-	revisions   map[string]int64 // what members had reached when this process was about to stop them
+	promise     *promise
 }
 
 // openRun opens the journal and everything that a walk needs.
@@ -104,7 +104,8 @@ func openRun(o RunOptions) (*run, error) {
 		o.Limits = l
 	}
 	r := &run{o: o, limits: o.Limits, w: o.wire, began: time.Now(),
-		redone: map[string]bool{}, idle: map[string]*stopwatch{}, revisions: map[string]int64{}}
+		redone: map[string]bool{}, idle: map[string]*stopwatch{}}
+	r.promise = &promise{run: r}
 	r.programs = &programs{run: r, tried: map[trial]bool{}}
 	for _, m := range o.Inventory.Members {
 		if o.Hosts[m.Name] == nil {
@@ -131,7 +132,7 @@ func openRun(o RunOptions) (*run, error) {
 	r.check = &health.Checker{Probe: r.w, Names: r.names, Hosts: o.Hosts, Limits: o.Limits, Display: r.show, Compared: health.Compared{}}
 	maps.Copy(r.check.Compared, o.Compared)
 	r.runner = &runner.Runner[plan.Plan, plan.Step]{Journal: j, Display: r.show, Describe: r.describe, Do: r.do,
-		Before: r.before, Hold: r.keepLock, Requires: guard{r}.requires,
+		Before: r.before, Hold: r.keepLock, Requires: guard{r}.requires, Verify: r.promise.verify,
 		Evidence: r.evidence, ErrorText: remote.OneLine, Ask: o.Ask, Yes: o.Yes}
 	return r, nil
 }
@@ -174,8 +175,10 @@ func (r *run) perform(ctx context.Context, walk func(context.Context) error) (Su
 	r.startCanary()
 	r.show.Extra = r.canary.now
 	stopPainter := r.painter(ctx)
-	err := r.findRemoved(ctx)
+	j := guard{r}.judge(ctx)
+	err := changes{r}.findRemoved(j)
 	if err == nil {
+		r.promise.begin(ctx, j.Cluster)
 		err = walk(ctx)
 	}
 	stopPainter()
@@ -269,16 +272,19 @@ func (r *run) forward(ctx context.Context) error {
 		return u.deferToRollback(ctx)
 	}
 	r.recheck(ctx, r.steps)
-	err := r.walk(ctx, r.steps)
+	r.promise.announce()
+	err := errRedo
 	for errors.Is(err, errRedo) { // at most once for each member
 		err = r.walk(ctx, r.steps)
 	}
-	switch {
-	case errors.Is(err, errHeld):
-		return nil
-	case err != nil:
+	if err != nil && !errors.Is(err, errHeld) {
 		return u.retreat(ctx, err)
-	case r.p.Ended == Ended:
+	}
+	if err := r.promise.complete(ctx); err != nil {
+		r.redo([]string{stepOf(r.steps, plan.Finish).ID}) // the next run looks for members to upgrade again before it
+		return err
+	}
+	if r.held != nil || r.p.Ended == Ended {
 		return nil
 	}
 	return r.stopped(r.j.Append(record{Kind: journal.End, Text: Ended}))
@@ -307,6 +313,7 @@ func (r *run) step(id string) plan.Step {
 func (r *run) describe(s plan.Step) runner.Step {
 	d := runner.Step{ID: s.ID, Title: title(s), Why: s.Why, Member: s.Member, Doing: doing[s.Kind]}
 	d.Destructive = destructive(s.Kind) && !r.removed[s.Member]
+	d.Settles = s.Kind == plan.Ready && !r.removed[s.Member]
 	if critical(s.Kind) {
 		d.Risk = runner.Critical
 	} else if TakesDown(s.Kind) {
@@ -364,7 +371,7 @@ func (r *run) before(ctx context.Context, steps []plan.Step, i int) error {
 	if critical(s.Kind) || r.undoing() || (s.Kind == plan.Stop && r.isDown(context.WithoutCancel(ctx), s.Member)) {
 		return nil
 	}
-	if r.p.Back == nil && (s.Kind == plan.Gate || s.Kind == plan.Release || s.Kind == plan.AwaitVersion) {
+	if r.p.Back == nil && slices.Contains([]plan.Kind{plan.Gate, plan.Release, plan.AwaitVersion, plan.Finish}, s.Kind) {
 		if err := (changes{r}).redoReverted(ctx, s); err != nil {
 			return err
 		}

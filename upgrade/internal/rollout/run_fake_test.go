@@ -41,6 +41,7 @@ type fakeMember struct {
 	hidden  bool
 	stuck   bool // does not end on SIGTERM
 	applied uint64
+	lost    int64 // revisions that its data lacks
 
 	loaded       *behaviour // what runs, if its file has been replaced since the start
 	rejects      string     // a program that does not know one of its flags
@@ -213,7 +214,7 @@ func (f *fakeCluster) Look(_ context.Context, name string) view {
 	if b.theseus {
 		v.Theseus = cmp.Or(b.product, "1")
 	}
-	v.Index, v.Applied, v.Revision, v.Alarms = f.index, m.applied, 40, f.alarms
+	v.Index, v.Applied, v.Revision, v.Alarms = f.index, m.applied, 40-m.lost, f.alarms
 	for _, o := range f.members {
 		v.Sees = append(v.Sees, plan.Peer{ID: o.id, Name: o.name, Learner: o.learner, Peers: []string{"http://" + o.name + ":2380"}, Clients: []string{"fake://" + o.name}})
 	}

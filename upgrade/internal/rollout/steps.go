@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"theseus/glance"
+	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
@@ -316,6 +317,7 @@ func (r *run) checker() *health.Checker {
 // checked once more at the last moment.
 func (r *run) stopMember(ctx context.Context, s plan.Step) (string, error) {
 	return r.check.StopIf(ctx, s.Member, func() error {
+		r.promise.advance(ctx)
 		err := r.checker().MayStop(ctx, r.transfer(s))
 		if err != nil && r.p.Back != nil && r.outOfQuorum(ctx, s.Member) {
 			return nil
@@ -339,8 +341,8 @@ func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
 	serving, election := false, r.electionWatch(ctx, s.Member)
 	text, views, err := r.checker().ReadyViews(ctx, s.Member, func(views []view) error {
 		v := health.Named(views, s.Member)
-		if !matches(running(v), s.Target) && v.Err == "" && !v.Server.IsZero() {
-			return fmt.Errorf("%s runs the wrong version: it is %s, expected %s", s.Member, running(v), s.Target)
+		if !matches(facts.ReleaseOf(v), s.Target) && v.Err == "" && !v.Server.IsZero() {
+			return fmt.Errorf("%s runs the wrong version: it is %s, expected %s", s.Member, facts.ReleaseOf(v), s.Target)
 		}
 		if !serving && glance.Trouble(v) == "" {
 			serving = true
@@ -357,9 +359,6 @@ func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
 	})
 	if r.noQuorum = errors.Is(err, errNoQuorum); r.noQuorum {
 		return "running, but the cluster has no quorum", nil
-	}
-	if err == nil {
-		err = guard{r}.checkKeptData(ctx, health.Named(views, s.Member))
 	}
 	if err != nil {
 		return "", err

@@ -37,6 +37,8 @@ func (u *undoer) report(failed *stepFailed, ways string) *runner.Stop {
 	fix := ""
 	if unmet, ok := errors.AsType[*runner.Unmet](failed.Err); ok {
 		fix = unmet.Next
+	} else if mismatch, ok := errors.AsType[*runner.Mismatch](failed.Err); ok {
+		fix = mismatch.Next
 	}
 	return &runner.Stop{Step: failed.Step.ID, What: remote.OneLine(failed.Err), Seen: failed.Seen,
 		State: u.check.State(), Next: cmp.Or(fix, "fix the cause") + "; " + ways}

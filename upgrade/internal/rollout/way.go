@@ -96,7 +96,7 @@ func (r rollback) wayBack(ctx context.Context, views []view, member string) way 
 		if cluster.Less(v.Cluster.Trunc()) {
 			cluster = v.Cluster.Trunc()
 		}
-		if now[v.Name] = running(v); v.Err != "" {
+		if now[v.Name] = (plan.Target{Version: v.Server, Theseus: v.Theseus != ""}); v.Err != "" {
 			now[v.Name] = r.last(v.Name)
 		}
 	}

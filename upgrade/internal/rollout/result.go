@@ -1,0 +1,138 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+
+	"theseus/internal/facts"
+	"theseus/internal/ops/journal"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
+	"theseus/internal/ops/verify"
+	"theseus/upgrade/plan"
+	"theseus/version"
+)
+
+// recordReached is the kind of record that holds the cluster's ID and revision before a stop.
+const recordReached journal.Kind = "reached"
+
+// promise is what a command must preserve. It is observed anew by each command, because the operator may
+// change the cluster while the version is pinned.
+type promise struct {
+	*run
+	keeps safety.Result
+}
+
+// begin observes the cluster. If an earlier command has left a member halfway, its revision still counts.
+func (r *promise) begin(ctx context.Context, c survey.Cluster) {
+	r.keeps = safety.Keep(c)
+	if r.o.wire == nil {
+		r.keeps.Auth, _ = survey.ReadAuth(ctx, r.o.Inventory, c) // what is unknown is not promised
+	}
+	var earlier safety.Result
+	for _, rec := range r.j.Records {
+		if rec.Kind == recordReached {
+			_ = json.Unmarshal([]byte(rec.Text), &earlier) // the record has a checksum
+		}
+	}
+	halfway := r.undoing() || len(r.midway(r.walking())) > 0
+	if restored := c.ID != 0 && r.keeps.Cluster != earlier.Cluster; halfway && !restored {
+		r.keeps.Revision = max(r.keeps.Revision, earlier.Revision)
+	}
+}
+
+// advance adds the writes that the cluster has before a stop.
+func (r *promise) advance(ctx context.Context) {
+	now := safety.Keep(guard{r.run}.judge(ctx).Cluster)
+	if now.Cluster == 0 || r.undoing() {
+		return
+	}
+	r.keeps.Cluster, r.keeps.Voters = cmp.Or(r.keeps.Cluster, now.Cluster), now.Voters
+	r.keeps.Revision = max(r.keeps.Revision, now.Revision)
+	text, _ := json.Marshal(r.keeps.For())                          // it has only numbers
+	_ = r.j.Append(record{Kind: recordReached, Text: string(text)}) // the step's own record reports the error
+}
+
+// result returns the state in which this command must leave the cluster.
+func (r *promise) result() safety.Result {
+	want, steps := r.keeps, r.steps
+	if r.rollingBack { // earlier attempts and undos have taken members back too
+		steps = nil
+		for _, rec := range r.j.Records {
+			steps = append(steps, rec.Steps...)
+		}
+	}
+	for _, s := range steps {
+		if s.Kind != plan.Ready || r.removed[s.Member] || (r.member != "" && r.member != s.Member) {
+			continue
+		}
+		e := safety.Expected{Name: s.Member, State: safety.Serving, Release: releaseOf(s.Target)}
+		if r.o.Finish { // a newer Theseus may have been installed under the pin
+			e.Release.Product = ""
+		}
+		if e.Release.EtcdBefore(version.V3_1) { // it does not enforce authentication after a restart
+			want.Auth = ""
+		}
+		want.Expect(e)
+	}
+	return want
+}
+
+// announce shows the result, and where it falls short of what the command's name suggests.
+func (r *promise) announce() {
+	want := r.result()
+	r.show.Note("expected result: %s", want)
+	if r.keeps.Auth == survey.AuthOn && want.Auth == "" {
+		r.show.Note("warning: a restarted etcd 3.0 does not enforce authentication until you enable it again")
+	}
+	for _, name := range r.names {
+		if r.rollingBack && r.member == "" && r.programs.firstSwap(name).ID == "" {
+			r.show.Note("warning: %s keeps its program, because this upgrade did not change it", name)
+		}
+	}
+}
+
+// verify implements runner.Runner.Verify.
+func (r *promise) verify(ctx context.Context, after *plan.Step) error {
+	g := guard{r.run}
+	if after == nil {
+		v := verify.Verifier{Hosts: g.hosts(), Judge: g.rules(ctx), Limits: r.limits, Screen: r.show}
+		v.Look = func(ctx context.Context) survey.Cluster { return g.judge(ctx).Cluster }
+		return v.Verify(ctx, r.result())
+	}
+	// Waiting would let new writes hide lost ones, but the first status may be from before the log was applied.
+	want := r.keeps.For(safety.Expected{Name: after.Member, State: safety.Running, Release: releaseOf(after.Target)})
+	if g.judge(ctx).Reached(want, safety.Outcome{}) == nil {
+		return nil
+	}
+	return g.judge(ctx).Reached(want, safety.Outcome{})
+}
+
+// complete verifies the result of a command whose steps are done.
+func (r *promise) complete(ctx context.Context) error {
+	err := r.runner.Complete(ctx, nil)
+	if m, ok := errors.AsType[*runner.Mismatch](err); ok {
+		return &runner.Stop{What: "the result is not as planned: " + m.Error(), State: r.check.State(),
+			Next: m.Next + "; " + r.continues()}
+	}
+	return err
+}
+
+// releaseOf returns the release of a program, or zero if the plan does not know it.
+func releaseOf(t *plan.Target) facts.Release {
+	if t == nil || t.Version.IsZero() || (!t.Theseus && t.Version.Patch == 0) { // that may stand for any patch
+		return facts.Release{}
+	}
+	return facts.Release{Version: t.Version, Theseus: t.Theseus, Product: t.Product}
+}
+
+// matches reports whether a release is the wanted one, as far as the plan knows that.
+func matches(is facts.Release, want *plan.Target) bool {
+	if exact := releaseOf(want); exact != (facts.Release{}) {
+		return is.Is(exact)
+	}
+	return want == nil || want.Version.IsZero() || (!is.Theseus && is.Version.SameMinor(want.Version))
+}
