@@ -281,3 +281,15 @@ func (w *Client) Close() {
 	}
 	w.HTTP.CloseIdleConnections()
 }
+
+// WithClient calls f with a new client of the given endpoints, or of all voters, and gives it a time limit.
+func WithClient(ctx context.Context, inv *inventory.Inventory, limit time.Duration,
+	f func(context.Context, *clientv3.Client) error, endpoints ...string,
+) error {
+	c, err := inv.Client(endpoints...)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	return remote.Bounded(ctx, limit, func(ctx context.Context) error { return f(ctx, c) })
+}

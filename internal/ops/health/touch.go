@@ -34,12 +34,9 @@ func (w *Client) Touch(ctx context.Context, without string) error {
 	if t, ok := inventory.WorldFor(w.inv).(Toucher); ok {
 		return remote.Bounded(ctx, TouchTimeout, func(ctx context.Context) error { return t.Touch(ctx, eps) })
 	}
-	c, err := w.inv.Client(eps...)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
-	return remote.Bounded(ctx, TouchTimeout, func(ctx context.Context) error { return Touch(ctx, c, CanaryPrefix(w.inv.Cluster)+"gate") })
+	return WithClient(ctx, w.inv, TouchTimeout, func(ctx context.Context, c *clientv3.Client) error {
+		return Touch(ctx, c, CanaryPrefix(w.inv.Cluster)+"gate")
+	}, eps...)
 }
 
 // Touch writes, reads and watches one key under a lease, and then revokes the lease.

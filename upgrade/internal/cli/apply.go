@@ -173,9 +173,8 @@ func (v *verb) apply(a applyFlags) error {
 
 // storedPlan returns the plan of the run in the state directory. It has no steps if it cannot be read.
 func (v *verb) storedPlan() plan.Plan {
-	recs, _ := journal.Read[plan.Step](v.inv.FS(), v.inv.State) // the run reports the errors
-	p, _ := journal.ReadPlan[plan.Plan](v.inv.FS(), v.inv.State, recs)
-	return p
+	run, _ := rollout.Load(v.inv.FS(), v.inv.State) // the run reports the error
+	return run.Plan
 }
 
 // decide checks the cluster and makes the plan, or holds the given one against it. A
@@ -189,13 +188,7 @@ func (v *verb) decide(ctx context.Context, o rollout.RunOptions, planFile string
 	if hold.of(&f); planFile != "" {
 		f.Hold = slices.ContainsFunc(o.Plan.Steps, func(s plan.Step) bool { return s.Kind == plan.Hold })
 	}
-	p, remarks := plan.Make(f)
-	p = rollout.WithFinish(p)
-	for _, m := range plan.Check(f) {
-		if !slices.ContainsFunc(remarks, func(o plan.Remark) bool { return o.Code == m.Code && o.Member == m.Member }) {
-			remarks = append(remarks, m)
-		}
-	}
+	p, remarks := rollout.Evaluate(f)
 	w := v.Stdout
 	if v.Format == "json" {
 		w = v.Stderr

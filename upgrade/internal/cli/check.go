@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/cli/command"
@@ -77,7 +78,9 @@ func (v *verb) canary(ctx context.Context, f plan.Facts) []plan.Remark {
 	}
 	var err error
 	if !health.ClusterVersion(f.Members).V2Only() {
-		err = v.touchV3(ctx, eps)
+		err = health.WithClient(ctx, v.inv, health.AskTimeout, func(ctx context.Context, c *clientv3.Client) error {
+			return health.Touch(ctx, c, health.CanaryPrefix(v.inv.Cluster)+"check")
+		}, eps...)
 	}
 	if err == nil {
 		err = rollout.TouchServingV2(ctx, v.inv, f)
@@ -87,17 +90,6 @@ func (v *verb) canary(ctx context.Context, f plan.Facts) []plan.Remark {
 	}
 	h := finding.Canary.Hazard()
 	return []plan.Remark{{Code: h.Code, Severity: h.Severity, Why: "the canary request failed: " + remote.OneLine(err), Mend: h.Mend}}
-}
-
-func (v *verb) touchV3(ctx context.Context, endpoints []string) error {
-	c, err := v.inv.Client(endpoints...)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
-	return remote.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
-		return health.Touch(ctx, c, health.CanaryPrefix(v.inv.Cluster)+"check")
-	})
 }
 
 // showMembers prints the members side by side: a row for each thing asked, a column for

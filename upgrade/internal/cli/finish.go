@@ -7,9 +7,7 @@ import (
 
 	"theseus/internal/cli/help"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/ops/journal"
 	"theseus/upgrade/internal/rollout"
-	"theseus/upgrade/plan"
 )
 
 func finishCommand() *cobra.Command {
@@ -31,24 +29,20 @@ first. If that will be impossible, finish asks for confirmation.`,
 }
 
 func (v *verb) finish(c consent) error {
-	recs, err := journal.Read[plan.Step](v.inv.FS(), v.inv.State)
+	run, err := rollout.Load(v.inv.FS(), v.inv.State)
 	if err != nil {
 		return err
 	}
-	switch now := journal.Replay(recs); {
+	switch now := run.Progress; {
 	case now.Ended == rollout.Ended:
 		_, err := fmt.Fprintf(v.Stdout, "%s: the upgrade is already complete and has no version pin\n", v.inv.Cluster)
 		return err
-	case len(recs) == 0 || now.Ended != "":
+	case len(run.Records) == 0 || now.Ended != "":
 		return fmt.Errorf("no upgrade in %s is waiting for 'finish': to remove a version pin that was set manually, run 'theseus ctl hold end'", v.inv.State)
 	case now.Back != nil && now.Back.Cause == "":
 		return fmt.Errorf("a rollback is unfinished: %s resumes it", rollout.Command(v.file, "rollback"))
 	}
-	p, err := journal.ReadPlan[plan.Plan](v.inv.FS(), v.inv.State, recs)
-	if err != nil {
-		return err
-	}
-	if _, ok := rollout.ToRelease(journal.Replay(recs), p.Steps); !ok {
+	if _, ok := rollout.ToRelease(run.Progress, run.Plan.Steps); !ok {
 		return fmt.Errorf("not all members are upgraded yet: %s continues, %s shows what remains", rollout.Command(v.file, "apply"), rollout.Command(v.file, "status"))
 	}
 	ctx, done := v.interruptible()

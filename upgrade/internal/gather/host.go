@@ -1,6 +1,7 @@
 package gather
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -121,29 +122,33 @@ func (g *gatherer) target(ctx context.Context, p inventory.Program) plan.Target 
 	if p.Host() == (host.Program{}) {
 		return t
 	}
-	text := ""
+	var is facts.Release
 	for _, m := range g.facts.Members {
 		for _, name := range []string{p.Binary, p.Image, p.Package} {
-			if s, ok := m.Staged[name]; ok && text == "" && !facts.ParseResult(s).Failed {
-				text = s
+			if staged := facts.ParseResult(m.Staged[name]); !staged.Failed {
+				is = cmp.Or(is, facts.ParseRelease(staged.Text))
 			}
 		}
 	}
-	if text == "" && p.Binary != "" {
-		_ = remote.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
-			out, err := exec.CommandContext(ctx, p.Binary, "--version").Output()
-			text = string(out)
-			return err
-		})
+	if is.Version.IsZero() && p.Binary != "" {
+		is, _ = LocalRelease(ctx, p.Binary) // an unknown version is a finding
 	}
-	t.Version, t.Product, t.Theseus = plan.ReadVersion(text)
+	t.Version, t.Product, t.Theseus = is.Version, is.Product, is.Theseus
 	if v, err := version.Parse(p.Version); err == nil {
 		t.Version = v
 	}
-	if text == "" && strings.Contains(p.Image, "theseus") { // nobody could ask the image
+	if is.Version.IsZero() && strings.Contains(p.Image, "theseus") { // nobody could ask the image
 		t.Theseus = true
 	}
 	return t
+}
+
+// LocalRelease asks a program of this machine for its version.
+func LocalRelease(ctx context.Context, path string) (facts.Release, error) {
+	ctx, cancel := context.WithTimeout(ctx, health.AskTimeout)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, path, "--version").Output()
+	return facts.ParseRelease(string(out)), err
 }
 
 // bucketTimeout bounds the search for credentials and one listing.

@@ -12,10 +12,12 @@ import (
 // peerProblems checks new connections between the members, now and as each moves to the target.
 func (g *gatherer) peerProblems(ctx context.Context, hosts map[string]host.Executor) []facts.PeerProblem {
 	target := g.facts.Target
+	next := facts.Release{Version: target.Version, Theseus: target.Theseus, Product: target.Product}
 	var starts []peercheck.Start
 	for _, m := range g.facts.Members {
 		// A host that does not respond is a finding of its own.
-		if !target.Version.IsZero() && m.HostErr == "" && !runsTarget(m, target) {
+		moves := m.Rebuilt || !facts.ReleaseOf(m).Is(next)
+		if !target.Version.IsZero() && m.HostErr == "" && moves {
 			release := peercheck.Release{Version: target.Version, Theseus: target.Theseus}
 			starts = append(starts, peercheck.Start{Name: m.Name, Release: release})
 		}
@@ -24,11 +26,4 @@ func (g *gatherer) peerProblems(ctx context.Context, hosts map[string]host.Execu
 		return nil
 	}
 	return peercheck.Checker{Inventory: g.inv, Hosts: hosts}.Rolling(ctx, g.facts.Members, starts...)
-}
-
-func runsTarget(m plan.Member, t plan.Target) bool {
-	if t.Theseus {
-		return m.Theseus != "" && !m.Rebuilt && (t.Product == "" || m.Theseus == t.Product)
-	}
-	return m.Theseus == "" && m.Server == t.Version
 }

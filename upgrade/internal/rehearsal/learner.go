@@ -1,7 +1,6 @@
 package rehearsal
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/ops/remote"
 	"theseus/internal/vfs"
 	"theseus/upgrade/internal/learnerfile"
 	"theseus/upgrade/internal/rollout"
@@ -34,26 +32,17 @@ func DropLearner(ctx context.Context, inv *inventory.Inventory) (string, error) 
 	if err != nil || note.Text == "" {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, learnerGone)
-	defer cancel()
-	for {
-		gone := false
-		err = remote.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
-			c, err := inv.Client()
-			if err != nil {
-				return err
-			}
-			defer func() { _ = c.Close() }()
-			gone, err = removeLearner(ctx, c, note.Text)
-			return err
-		})
-		// One that is not there may be about to come, if the tool was killed while it asked.
-		if err == nil && (gone || time.Since(note.Time) > learnerAdded) {
-			break
+	remove := func(ctx context.Context, c *clientv3.Client) error {
+		gone, err := removeLearner(ctx, c, note.Text)
+		if err == nil && !gone && time.Since(note.Time) <= learnerAdded {
+			return errors.New("a killed rehearsal's request to add it may be under way")
 		}
-		if health.Pause(ctx, health.PollEvery) != nil {
-			return note.Text, fmt.Errorf("the rehearsal's learner at %s is still in the cluster: %w; it does not vote, and %s removes it", note.Text, cmp.Or(err, ctx.Err()), rollout.Command("", "rehearse", "--remove-learner"))
-		}
+		return err
+	}
+	err = health.Poll(ctx, learnerGone, nil, func() error { return health.WithClient(ctx, inv, health.AskTimeout, remove) })
+	if err != nil {
+		return note.Text, fmt.Errorf("the rehearsal's learner at %s is still in the cluster: %w; it does not vote, "+
+			"and %s removes it", note.Text, err, rollout.Command("", "rehearse", "--remove-learner"))
 	}
 	if err := os.Remove(filepath.Join(inv.State, learnerfile.Name)); err != nil {
 		return note.Text, fmt.Errorf("the learner was removed, but its record could not be deleted: %w", err)

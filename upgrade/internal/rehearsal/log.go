@@ -25,6 +25,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/survey"
 	"theseus/internal/setting"
 	"theseus/internal/textfile"
 	"theseus/internal/vfs"
@@ -257,17 +258,12 @@ func outward(ctx context.Context, f plan.Facts) (ip net.IP, err error) {
 
 // visit is all that happens between the learner's addition and its removal.
 func (l *learner) visit(ctx context.Context) error {
-	c, err := l.r.o.Inventory.Client()
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
-	err = l.wait(ctx, func() (bool, string, error) {
-		err := l.join(ctx, c)
+	err := l.wait(ctx, func() error {
+		err := health.WithClient(ctx, l.r.o.Inventory, health.MoveTimeout, l.join)
 		if errors.Is(rpctypes.Error(err), rpctypes.ErrUnhealthy) { // as a member says that was started just now
-			return false, remote.OneLine(err), nil
+			return err
 		}
-		return true, "", err
+		return health.Final(err)
 	})
 	if err != nil {
 		return fmt.Errorf("add a learner: %w", err)
@@ -290,12 +286,12 @@ func (l *learner) visit(ctx context.Context) error {
 
 // run starts the learner, and ends it when it is level.
 func (l *learner) run(ctx context.Context, x host.Executor) error {
-	at, err := l.committed(ctx)
-	if err != nil {
-		return err
+	c, err := survey.Look(ctx, l.r.o.Inventory)
+	if err != nil || c.Leader.ID == 0 {
+		return cmp.Or(err, errors.New("the cluster has no leader"))
 	}
 	if err = remote.Bounded(ctx, health.HostTimeout, x.Start); err == nil {
-		err = l.level(ctx, x, at+1)
+		err = l.level(ctx, x, c.Leader.View.Index+1)
 	}
 	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), scratchStop)
 	defer cancel()
@@ -305,45 +301,27 @@ func (l *learner) run(ctx context.Context, x host.Executor) error {
 	return err
 }
 
-// committed is the last index that a member of the cluster tells.
-func (l *learner) committed(ctx context.Context) (last uint64, err error) {
-	w, err := health.Dial(l.r.o.Inventory)
-	if err != nil {
-		return 0, err
-	}
-	defer w.Close()
-	for _, m := range l.r.facts.Members {
-		last = max(last, w.Look(ctx, m.Name).Index)
-	}
-	if last == 0 {
-		return 0, errors.New("no member reported its Raft index")
-	}
-	return last, nil
-}
-
 // join adds the learner, once it is noted.
 func (l *learner) join(ctx context.Context, c *clientv3.Client) error {
 	if err := learnerfile.Write(vfs.OS, l.r.o.Inventory.State, l.peer); err != nil {
 		return err
 	}
-	return remote.Bounded(ctx, health.MoveTimeout, func(ctx context.Context) error {
-		added, err := c.MemberAddAsLearner(ctx, []string{l.peer})
-		if err != nil {
-			return err
+	added, err := c.MemberAddAsLearner(ctx, []string{l.peer})
+	if err != nil {
+		return err
+	}
+	var all []string
+	for _, m := range added.Members {
+		name := fmt.Sprintf("%x", m.ID) // names may be the same, and are not looked at
+		if m.ID == added.Member.ID {
+			name = plan.Learner
 		}
-		var all []string
-		for _, m := range added.Members {
-			name := fmt.Sprintf("%x", m.ID) // names may be the same, and are not looked at
-			if m.ID == added.Member.ID {
-				name = plan.Learner
-			}
-			for _, u := range m.PeerURLs {
-				all = append(all, name+"="+u)
-			}
+		for _, u := range m.PeerURLs {
+			all = append(all, name+"="+u)
 		}
-		l.joined = strings.Join(all, ",")
-		return nil
-	})
+	}
+	l.joined = strings.Join(all, ",")
+	return nil
 }
 
 // spec is how the learner is run. Clients have no way to it: what it advertises is where nobody
@@ -362,52 +340,39 @@ func (l *learner) spec() host.Spec {
 // known waits until all members have the learner in their list: one that starts before is
 // refused by who has not, and ends.
 func (l *learner) known(ctx context.Context) error {
-	w, err := health.Dial(l.r.o.Inventory)
-	if err != nil {
-		return err
-	}
-	defer w.Close()
-	return l.wait(ctx, func() (bool, string, error) {
-		for _, m := range l.r.facts.Members {
-			v := w.Look(ctx, m.Name)
+	return l.wait(ctx, func() error {
+		c, err := survey.Look(ctx, l.r.o.Inventory)
+		for _, v := range c.Views {
 			if !slices.ContainsFunc(v.Sees, func(p plan.Peer) bool { return slices.Contains(p.Peers, l.peer) }) {
-				return false, m.Name + " does not list the learner yet " + v.Err, nil
+				return fmt.Errorf("%s does not list the learner yet %s", v.Name, v.Err)
 			}
 		}
-		return true, "", nil
+		return err
 	})
 }
 
 // level waits until the learner has applied so many entries.
 func (l *learner) level(ctx context.Context, x host.Executor, want uint64) error {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	return l.wait(ctx, func() (bool, string, error) {
+	return l.wait(ctx, func() error {
 		if st, err := x.Inspect(ctx); err == nil && !st.Running {
-			return false, "", fmt.Errorf("the learner exited: %s", st.Detail)
+			return health.Final(fmt.Errorf("the learner exited: %s", st.Detail))
 		}
 		m := plan.Member{Endpoint: l.metrics}
 		if err := remote.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error { return gather.Metrics(ctx, client, &m) }); err != nil {
-			return false, "it does not respond yet: " + remote.OneLine(err), nil
+			return fmt.Errorf("the learner does not respond yet: %w", err)
 		}
-		return m.Applied >= want, fmt.Sprintf("it has %d of %d entries: check that the members can reach this machine at %s", m.Applied, want, l.peer), nil
+		if m.Applied >= want {
+			return nil
+		}
+		return fmt.Errorf("the learner has %d of %d entries: check that the members can reach this machine at %s",
+			m.Applied, want, l.peer)
 	})
 }
 
-// wait asks until done says so, or the time that a member may take to catch up is over.
-func (l *learner) wait(ctx context.Context, done func() (ok bool, waits string, err error)) error {
-	limit := l.r.facts.Limits.Catchup
-	for began := time.Now(); ; {
-		ok, waits, err := done()
-		if ok || err != nil {
-			return err
-		}
-		if time.Since(began) > limit {
-			return fmt.Errorf("the learner is not ready after %s: %s", limit, waits)
-		}
-		if err := health.Pause(ctx, health.PollEvery); err != nil {
-			return err
-		}
-	}
+// wait gives try the time that a member may take to catch up.
+func (l *learner) wait(ctx context.Context, try func() error) error {
+	return health.Wait(ctx, l.r.facts.Limits.Catchup, nil, try)
 }
 
 // addresses returns what stands in the copies for peer URLs of the real cluster: the copies'

@@ -10,9 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"theseus/backup"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
@@ -25,7 +22,6 @@ import (
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
 	"theseus/upgrade/review"
-	"theseus/version"
 )
 
 // Options say what is rehearsed. The zero value of all but Inventory works.
@@ -195,13 +191,12 @@ func (r *rehearsal) same(ctx context.Context) error {
 	if r.o.To == "" {
 		return nil
 	}
-	text, err := tellVersion(ctx, r.o.To)
+	is, err := gather.LocalRelease(ctx, r.o.To)
 	if err != nil {
 		return fmt.Errorf("--to-binary: %w", err)
 	}
-	is, _, ours := plan.ReadVersion(text)
-	if t := r.facts.Target; !is.SameMinor(t.Version) || ours != t.Theseus {
-		return fmt.Errorf("--to-binary: %s is %s, but the target is %s: use the same version", r.o.To, firstLine(text), t)
+	if t := r.facts.Target; !is.Version.SameMinor(t.Version) || is.Theseus != t.Theseus {
+		return fmt.Errorf("--to-binary: %s is %s, but the target is %s: use the same version", r.o.To, is, t)
 	}
 	return nil
 }
@@ -237,13 +232,7 @@ func (r *rehearsal) backup(ctx context.Context) (backup.Manifest, error) {
 // perform brings the copy up, walks the plan under load, and looks at what became of
 // the data. An error is an interruption, or a fault of the rehearsal itself.
 func (r *rehearsal) perform(ctx context.Context) error {
-	var want version.Version
-	for _, m := range r.facts.Members {
-		if want.Less(m.Cluster) {
-			want = m.Cluster
-		}
-	}
-	unlike, err := r.s.start(ctx, want)
+	unlike, err := r.s.start(ctx, health.ClusterVersion(r.facts.Members))
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -253,7 +242,7 @@ func (r *rehearsal) perform(ctx context.Context) error {
 		if r.o.WithLog {
 			step, means = "log", "the members' current version cannot start from their own Raft log: do not restart any member until you know why"
 		}
-		r.predict(step, remote.OneLine(err), r.s.logs(cmp.Or(name, r.s.members[0].Name)), means)
+		r.predict(step, remote.OneLine(err), r.s.checker(nil).LastLines(cmp.Or(name, r.s.members[0].Name)), means)
 		return nil
 	}
 	if unlike != "" {
@@ -452,40 +441,21 @@ func (r *rehearsal) judgeData(ctx context.Context) {
 		return
 	}
 	defer w.Close()
-	var top int64
-	for _, m := range r.s.members {
-		top = max(top, w.Look(ctx, m.Name).Revision)
+	check := r.s.checker(w)
+	same, err := check.VerifyData(ctx, check.Observe(ctx), func(string) bool { return false })
+	switch {
+	case errors.Is(err, health.ErrDiffer):
+		r.predict("hashes", remote.OneLine(err), nil, "members would have different data: do not upgrade")
+	case err != nil:
+		r.predict("hashes", remote.OneLine(err), nil, "the members' data could not be verified")
+	default:
+		r.say("data        %s", same)
 	}
-	var first plan.Hash
-	for i, m := range r.s.members {
-		h, err := hashSoon(ctx, w, m.Name, top)
-		if i == 0 {
-			first = h
-		}
-		if status.Code(err) == codes.Unimplemented {
-			r.say("%s returned no hash: its version does not support HashKV", m.Name)
-			continue
-		}
-		if err != nil {
-			r.predict("hashes", m.Name+" returned no hash: "+remote.OneLine(err), nil, "the member's data could not be verified")
-		} else if max(h.Compacted, 0) == max(first.Compacted, 0) && h.Hash != first.Hash {
-			r.predict("hashes", fmt.Sprintf("at revision %d, %s has hash %d and %s has %d", top, r.s.members[0].Name, first.Hash, m.Name, h.Hash), nil, "members would have different data: do not upgrade")
-		}
+	for _, m := range r.s.members {
 		// What was compacted since the backup cannot be compared any more.
-		h, err = w.Hash(ctx, m.Name, r.m.Revision)
+		h, err := w.Hash(ctx, m.Name, r.m.Revision)
 		if err == nil && max(h.Compacted, 0) == max(r.m.Compacted, 0) && h.Hash != r.m.HashKV {
 			r.predict("hashes", fmt.Sprintf("%s has hash %d at the backup's revision %d, but the real cluster has %d", m.Name, h.Hash, r.m.Revision, r.m.HashKV), nil, "the upgrade would change data: do not upgrade")
 		}
-	}
-}
-
-// hashSoon asks again while a member has not come as far.
-func hashSoon(ctx context.Context, w *health.Client, name string, rev int64) (plan.Hash, error) {
-	for end := time.Now().Add(loadSettle); ; {
-		h, err := w.Hash(ctx, name, rev)
-		if err == nil || status.Code(err) == codes.Unimplemented || time.Now().After(end) || ctx.Err() != nil {
-			return h, err
-		}
-		_ = health.Pause(ctx, health.PollEvery) // ctx is looked at above
 	}
 }

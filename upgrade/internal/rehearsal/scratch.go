@@ -7,25 +7,25 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sys/unix"
 	"sigs.k8s.io/yaml"
 
 	"theseus/backup"
-	"theseus/glance"
 	"theseus/internal/cli/bytesize"
-	"theseus/internal/ops/display"
+	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/survey"
 	"theseus/upgrade/host"
+	"theseus/upgrade/internal/gather"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
@@ -94,14 +94,15 @@ func programs(ctx context.Context, inv *inventory.Inventory, f plan.Facts, from 
 		if path == "" {
 			return nil, fmt.Errorf("the binary of %s is not on this machine: pass an etcd %s binary with --from-binary", m.Name, want)
 		}
-		text, err := tellVersion(ctx, path)
+		is, err := gather.LocalRelease(ctx, path)
 		if err != nil {
 			return nil, fmt.Errorf("the binary of %s: %w: pass an etcd %s binary with --from-binary", m.Name, err, want)
 		}
-		is, product, ours := plan.ReadVersion(text)
-		updated := from == "" && m.Err == "" && (product != m.Theseus || (!ours && is != m.Server))
-		if updated || !ours && !is.SameMinor(want) || m.Err == "" && ours != (m.Theseus != "") {
-			return nil, fmt.Errorf("%s is %s, but %s runs %s: pass the same version with --from-binary", path, firstLine(text), m.Name, m.Runs())
+		ours := is.Theseus
+		updated := from == "" && !is.Is(facts.ReleaseOf(m)) // the file has been replaced since the member's start
+		differs := m.Err == "" && (updated || ours != (m.Theseus != ""))
+		if differs || (!ours && !is.Version.SameMinor(want)) {
+			return nil, fmt.Errorf("%s is %s, but %s runs %s: pass the same version with --from-binary", path, is, m.Name, m.Runs())
 		}
 		c := Member{Name: m.Name, Program: path, files: s.files(m.Name)}
 		if s != nil {
@@ -133,21 +134,6 @@ func mostCommon(f plan.Facts) (best version.Version) {
 		}
 	}
 	return best
-}
-
-// tellVersion asks a program of this machine for its version.
-func tellVersion(ctx context.Context, path string) (text string, err error) {
-	err = remote.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
-		out, err := exec.CommandContext(ctx, path, "--version").Output()
-		text = string(out)
-		return err
-	})
-	return text, err
-}
-
-func firstLine(text string) string {
-	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
-	return line
 }
 
 // makeScratch has every member's directory filled and writes the inventory of the copy.
@@ -333,33 +319,36 @@ func (s *scratch) start(ctx context.Context, want version.Version) (unlike strin
 		return "", err
 	}
 	defer w.Close()
-	began := time.Now()
-	for {
-		bad, at := "", ""
-		for _, m := range s.members {
-			v := w.Look(ctx, m.Name)
-			if text := glance.Trouble(v); text != "" {
-				bad = text
-			} else if !v.Cluster.SameMinor(want) {
-				at = v.Cluster.MinorString()
+	check := s.checker(w)
+	err = health.Wait(ctx, scratchServe+s.loading, nil, func() error {
+		if name, said := s.ended(ctx); name != "" {
+			return health.Final(fmt.Errorf("the copy of %s exited: %s", name, said))
+		}
+		if bad := survey.Troubles(check.Observe(ctx)); bad != "" {
+			return fmt.Errorf("the restored copy is still unhealthy: %s", bad)
+		}
+		return nil
+	})
+	if err != nil {
+		return "", err
+	}
+	err = health.Poll(ctx, scratchVersion, nil, func() error {
+		for _, v := range check.Observe(ctx) {
+			if !v.Cluster.SameMinor(want) {
+				return fmt.Errorf("the copy has cluster version %s", v.Cluster.MinorString())
 			}
 		}
-		waited := time.Since(began)
-		switch {
-		case ctx.Err() != nil:
-			return "", context.Cause(ctx)
-		case bad == "" && at == "":
-			return "", s.alone(ctx)
-		case bad == "" && waited > scratchVersion+s.loading:
-			return fmt.Sprintf("the copy has cluster version %s, the real cluster has %s", at, want.MinorString()), s.alone(ctx)
-		case bad != "" && waited > scratchServe+s.loading:
-			return "", fmt.Errorf("the restored copy is still unhealthy after %s: %s", display.Short(waited), bad)
-		}
-		if name, said := s.ended(ctx); name != "" {
-			return "", fmt.Errorf("the copy of %s exited: %s", name, said)
-		}
-		_ = health.Pause(ctx, health.PollEvery) // ctx is looked at above
+		return nil
+	})
+	if err != nil {
+		unlike = fmt.Sprintf("%v, the real cluster has %s", err, want.MinorString())
 	}
+	return unlike, s.alone(ctx)
+}
+
+func (s *scratch) checker(probe health.Probe) *health.Checker {
+	limits := plan.Limits{Catchup: loadSettle}
+	return &health.Checker{Probe: probe, Names: inventory.Names(s.inv), Hosts: s.hosts, Limits: limits}
 }
 
 // alone removes the learner that brought the log, which the log knows of.
@@ -367,12 +356,7 @@ func (s *scratch) alone(ctx context.Context) error {
 	if health.AtEtcd2(ctx, s.inv) {
 		return nil
 	}
-	c, err := s.inv.Client()
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
-	return remote.Bounded(ctx, health.MoveTimeout, func(ctx context.Context) error {
+	return health.WithClient(ctx, s.inv, health.MoveTimeout, func(ctx context.Context, c *clientv3.Client) error {
 		r, err := c.MemberList(ctx)
 		if err != nil {
 			return err
@@ -396,21 +380,6 @@ func (s *scratch) ended(ctx context.Context) (name, said string) {
 		}
 	}
 	return "", ""
-}
-
-// logs are a copy's last lines.
-func (s *scratch) logs(name string) []string {
-	x := s.hosts[name]
-	if x == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), health.LookTimeout)
-	defer cancel()
-	lines, err := x.Logs(ctx, 5)
-	if err != nil {
-		return nil
-	}
-	return lines
 }
 
 // close ends what runs, and removes everything unless it is to be kept.
@@ -442,13 +411,8 @@ func (s *scratch) kill(x host.Executor) error {
 	if err != nil || !st.Running {
 		return err
 	}
-	text, _, _ := strings.Cut(st.ID, "@")
-	pid, err := strconv.Atoi(text)
-	if err != nil || pid <= 1 {
+	if st.PID <= 1 {
 		return fmt.Errorf("stop a temporary member: %s is still running: stop it manually", st.Detail)
 	}
-	if err := unix.Kill(pid, unix.SIGKILL); err != nil {
-		return fmt.Errorf("stop a temporary member: kill %d: %w", pid, err)
-	}
-	return nil
+	return os.NewSyscallError("kill a temporary member", unix.Kill(st.PID, unix.SIGKILL))
 }

@@ -72,8 +72,8 @@ func (r *run) excused(ctx context.Context, s plan.Step) func(string) bool {
 	if r.p.Back != nil || ending || r.isDown(ctx, s.Member) {
 		excused[s.Member] = true
 	}
+	views := r.check.Observe(ctx)
 	if r.p.Back != nil {
-		views := r.check.Observe(ctx)
 		unwell := func(name string) bool { return glance.Trouble(health.Named(views, name)) != "" }
 		for _, t := range r.p.Back.Steps {
 			if t.Kind == plan.Swap && !r.p.Done[t.ID] && unwell(t.Member) && unwell(s.Member) {
@@ -86,24 +86,12 @@ func (r *run) excused(ctx context.Context, s plan.Step) func(string) bool {
 			}
 		}
 	}
-	for _, name := range standbys(ctx, r) {
-		excused[name] = excused[name] || name != s.Member
-	}
-	return func(name string) bool { return excused[name] }
-}
-
-// standbys returns the standbys. The voters do not wait for them, because the link to their site may be slow.
-func standbys(ctx context.Context, r *run) (names []string) {
-	if inv := r.o.Inventory; len(inv.Voters()) == len(inv.Members) {
-		return nil
-	}
-	views := r.check.Observe(ctx)
-	for _, v := range views {
-		if facts.IsStandby(v, views) {
-			names = append(names, v.Name)
+	for _, v := range views { // the voters do not wait for a standby, because the link to its site may be slow
+		if facts.IsStandby(v, views) && v.Name != s.Member {
+			excused[v.Name] = true
 		}
 	}
-	return names
+	return func(name string) bool { return excused[name] }
 }
 
 func program(t *plan.Target) host.Program {

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/journal"
 	"theseus/internal/ops/pin"
 	"theseus/internal/ops/remote"
 	"theseus/upgrade/internal/gather"
@@ -78,12 +77,7 @@ func renewHold(ctx context.Context, c *clientv3.Client) (*version.Hold, error) {
 
 // with runs f with a client of all members.
 func (w *liveWire) with(ctx context.Context, f func(context.Context, *clientv3.Client) error) error {
-	c, err := w.inv.Client()
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
-	return remote.Bounded(ctx, health.MoveTimeout, func(ctx context.Context) error { return f(ctx, c) })
+	return health.WithClient(ctx, w.inv, health.MoveTimeout, f)
 }
 
 func (w *liveWire) hold(ctx context.Context, d time.Duration) error {
@@ -204,17 +198,9 @@ func AfterHold(file string) string {
 // Overtaken tells whether the run waits for its 'finish' and the inventory has come to name
 // another Theseus than its members run: that one is tried under the same hold.
 func Overtaken(ctx context.Context, o RunOptions) (bool, error) {
-	recs, err := journal.Read[plan.Step](o.Inventory.FS(), o.Dir)
-	if err != nil {
+	run, err := Load(o.Inventory.FS(), o.Dir)
+	if end, waits := ToRelease(run.Progress, run.Plan.Steps); err != nil || !waits || run.Progress.Done[end.ID] {
 		return false, err
-	}
-	p, err := journal.ReadPlan[plan.Plan](o.Inventory.FS(), o.Dir, recs)
-	if err != nil {
-		return false, err
-	}
-	now := journal.Replay(recs)
-	if end, waits := ToRelease(now, p.Steps); !waits || now.Done[end.ID] {
-		return false, nil
 	}
 	f, err := gather.WithoutHashes(ctx, o.Inventory, o.Hosts)
 	return f.Target.Theseus && slices.ContainsFunc(f.Members, func(m plan.Member) bool {

@@ -263,13 +263,10 @@ func (g guard) allUpgraded(ctx context.Context) error {
 
 func (g guard) sameData(ctx context.Context) error {
 	_, err := g.check.VerifyData(ctx, g.check.Observe(ctx), func(string) bool { return false })
-	switch {
-	case errors.Is(err, health.ErrUncompared):
-		return runner.Unknown(err.Error(), "")
-	case err != nil:
+	if errors.Is(err, health.ErrDiffer) {
 		return runner.No(err.Error(), "")
 	}
-	return nil
+	return err
 }
 
 // etcdRemains answers whether a rollback can remove the pin without letting the cluster version rise.

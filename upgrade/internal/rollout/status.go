@@ -15,8 +15,8 @@ import (
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 	"theseus/internal/vfs"
-	"theseus/upgrade/host"
 	"theseus/upgrade/internal/learnerfile"
 	"theseus/upgrade/plan"
 )
@@ -57,7 +57,7 @@ func Inspect(inv *inventory.Inventory, file string) (Report, error) {
 	views := make([]view, len(inv.Members))
 	health.Each(len(views), func(i int) { views[i] = w.Look(context.Background(), inv.Members[i].Name) })
 	if hosts, err := inv.Hosts(); err == nil { // without them the wire tells enough
-		hostSays(views, hosts)
+		hostSays(views, survey.Opened(inv, hosts))
 		inventory.CloseHosts(hosts)
 	}
 	s, p, err := readStatus(inv.FS(), inv.State, file)
@@ -85,36 +85,24 @@ func Inspect(inv *inventory.Inventory, file string) (Report, error) {
 }
 
 // hostSays puts what the host says of a member that does not answer.
-func hostSays(views []view, hosts map[string]host.Executor) {
+func hostSays(views []view, hosts survey.Hosts) {
 	health.Each(len(views), func(i int) {
-		v := &views[i]
-		if v.Err == "" || hosts[v.Name] == nil {
+		if views[i].Err == "" {
 			return
 		}
-		_ = remote.Bounded(context.Background(), health.HostTimeout, func(ctx context.Context) error {
-			st, err := hosts[v.Name].Inspect(ctx)
-			if err == nil && !st.Running {
-				v.Err = "not running; it is configured to start " + st.Program.String()
-			}
-			return err
-		})
+		if h := hosts.One(context.Background(), survey.Process, views[i].Name); h.StateErr == nil && !h.Running {
+			views[i].Err = "not running; it is configured to start " + h.State.Program.String()
+		}
 	})
 }
 
-// readStatus reads a run without disturbing it.
+// readStatus derives the status of a run from its files.
 func readStatus(fs vfs.FS, dir, file string) (s Status, p plan.Plan, err error) {
-	recs, err := journal.Read[plan.Step](fs, dir)
-	if err != nil {
-		return s, p, err
+	run, err := Load(fs, dir)
+	if err != nil || len(run.Records) == 0 {
+		return Status{State: "none", Next: Command(file, "apply")}, p, err
 	}
-	if len(recs) == 0 {
-		return Status{State: "none", Next: Command(file, "apply")}, p, nil
-	}
-	if p, err = journal.ReadPlan[plan.Plan](fs, dir, recs); err != nil {
-		return s, p, err
-	}
-	now := journal.Replay(recs)
-	steps := p.Steps
+	p, now, steps := run.Plan, run.Progress, run.Plan.Steps
 	s.State, s.Next = "unfinished", Command(file, "apply")+" continues, "+Command(file, "rollback")+" rolls back"
 	switch {
 	case now.Ended != "":
@@ -190,4 +178,20 @@ func (s Report) Show(w io.Writer) error {
 		return err
 	}
 	return ShowSummary(w, *s.Summary)
+}
+
+// Stored is the run in a state directory. Without one, it has no records.
+type Stored struct {
+	Plan     plan.Plan
+	Records  []record
+	Progress *progress
+}
+
+// Load reads a run without disturbing it.
+func Load(fs vfs.FS, dir string) (s Stored, err error) {
+	s.Records, err = journal.Read[plan.Step](fs, dir)
+	if s.Progress = journal.Replay(s.Records); err == nil && len(s.Records) > 0 {
+		s.Plan, err = journal.ReadPlan[plan.Plan](fs, dir, s.Records)
+	}
+	return s, err
 }

@@ -15,7 +15,6 @@ import (
 	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 	"theseus/internal/setting"
 	"theseus/upgrade/host"
@@ -91,8 +90,8 @@ func (r *run) pauseClients(ctx context.Context, leader view) (resume func()) {
 	}
 	st, err := r.o.Hosts[leader.Name].Inspect(ctx)
 	if err == nil {
-		i := slices.IndexFunc(r.o.Inventory.Members, func(m inventory.Member) bool { return m.Name == leader.Name })
-		resume, err = host.Pause(ctx, r.o.Inventory.Members[i].Host, st.PID, listens(st, leader.Endpoint), r.w.Port(ctx, leader.Name))
+		entry, _ := r.o.Inventory.Member(leader.Name)
+		resume, err = host.Pause(ctx, entry.Host, st.PID, listens(st, leader.Endpoint), r.w.Port(ctx, leader.Name))
 	}
 	if err != nil {
 		r.show.Note("could not pause the clients of %s for the leadership transfer: %s", leader.Name, remote.OneLine(err))
@@ -236,16 +235,13 @@ func (r *run) lower(ctx context.Context, s plan.Step) (string, error) {
 
 // enable asks for the downgrade unless it runs already.
 func (r *run) enable(ctx context.Context, views []view, text string, want version.Version) error {
-	var other, cluster version.Version
+	other, cluster := version.Version{}, health.ClusterVersion(views)
 	for _, v := range views {
 		if v.Lowering.SameMinor(want) {
 			return nil
 		}
 		if other.Less(v.Lowering) {
 			other = v.Lowering
-		}
-		if cluster.Less(v.Cluster) {
-			cluster = v.Cluster
 		}
 	}
 	if !canLower(views, cluster.Trunc(), want) {

@@ -90,18 +90,12 @@ func highestBefore(swap plan.Step) version.Version {
 // and the cluster version lowered before a program that would refuse it.
 func (r rollback) wayBack(ctx context.Context, views []view, member string) way {
 	w := way{undoes: map[string][]string{}}
-	var cluster version.Version
+	cluster := cmp.Or(health.ClusterVersion(views), r.recordedVersion())
 	now := map[string]plan.Target{} // what each member runs at that point of the way
 	for _, v := range views {
-		if cluster.Less(v.Cluster.Trunc()) {
-			cluster = v.Cluster.Trunc()
-		}
 		if now[v.Name] = (plan.Target{Version: v.Server, Theseus: v.Theseus != ""}); v.Err != "" {
 			now[v.Name] = r.last(v.Name)
 		}
-	}
-	if cluster.IsZero() {
-		cluster = r.recordedVersion()
 	}
 	id := fmt.Sprintf("r%d", len(r.j.Records))
 	for _, i := range r.backOrder(views) {

@@ -8,7 +8,6 @@ import (
 
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/ops/remote"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
@@ -60,12 +59,7 @@ func (w *liveWire) unlower(ctx context.Context) error {
 }
 
 func (w *liveWire) downgrade(ctx context.Context, action clientv3.DowngradeAction, to string) error {
-	c, err := w.inv.Client()
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
-	return remote.Bounded(ctx, health.MoveTimeout, func(ctx context.Context) error {
+	return w.with(ctx, func(ctx context.Context, c *clientv3.Client) error {
 		_, err := c.Downgrade(ctx, action, to)
 		return err
 	})
