@@ -43,16 +43,13 @@ type commandCase struct {
 // and the command succeeds once the definition is corrected.
 func TestBadDefinitions(t *testing.T) {
 	short.SkipSlow(t)
-	if !strict {
-		t.Skip()
-	}
 	loseOthers := func(s *sequence) { lose(s.w.Host("m1"), s.w.Host("m3")) }
 	for _, c := range []commandCase{
 		// flag  force  empty  stale  absent older  scheme no tar unlisted
 		{"refuse refuse refuse refuse refuse refuse refuse ok     skip  ", "cluster restart", "", nil},
 		{"refuse refuse refuse refuse refuse refuse refuse ok     skip  ", "cluster restart --set log-level=warn", "", nil},
 		{"refuse refuse refuse refuse refuse refuse refuse ok     refuse", "cluster stop", "", nil},
-		{"skip   skip   skip   -      skip   fail   fail   ok     refuse", "cluster start", "cluster stop", nil},
+		{"skip   skip   skip   -      skip   fail   fail   ok     ok    ", "cluster start", "cluster stop", nil},
 		{"ok     ok     ok     ok     ok     ok     ok     ok     ok    ", "cluster add m4", "", addHost},
 		{"refuse refuse ok     ok     refuse refuse refuse refuse refuse", "cluster replace m2", "", nil},
 		{"ok     ok     ok     ok     ok     ok     ok     ok     ok    ", "cluster remove m2", "", nil},

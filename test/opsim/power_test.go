@@ -54,7 +54,7 @@ func TestStartExplainsAMemberThatCannotJoin(t *testing.T) {
 				h.Server.boot() // before its peers, which would tell it that it has run before
 			})
 			return stopped(w, 3)
-		}, "m1 runs with the data directory", "stop it, then run the command again")
+		}, "m1 runs with --data-dir", "stop it, then run the command again")
 	})
 	t.Run("as a cluster of its own", func(t *testing.T) {
 		directed(t, func(w *World) Script {

@@ -23,4 +23,5 @@ var Scenarios = []Scenario{
 	{"create", createCluster},
 	{"stop-start", stopAndStart},
 	{"kubernetes", controlPlane},
+	{"sequence", runSequence},
 }

@@ -36,7 +36,7 @@ type promise func(p *Process, h *Host) string
 var promises = map[string][]promise{
 	"cluster restart":        {runs, restarted, hasSettings},
 	"cluster stop":           {isDown},
-	"cluster start":          {runs},
+	"cluster start":          {runsIfListed},
 	"cluster add":            {runs, isListed},
 	"cluster replace":        {runs, isListed, hasNewID},
 	"cluster remove":         {isNotListed},
@@ -96,6 +96,10 @@ func unless(ok bool, format string, args ...any) string {
 }
 
 func runs(_ *Process, h *Host) string { return unless(h.Server != nil, "is down") }
+
+// runsIfListed excuses a member that the inventory lacks. A stopped cluster cannot name it to the plan, so the
+// command only warns of it afterwards.
+func runsIfListed(p *Process, h *Host) string { return unless(h.Unlisted, "%s", runs(p, h)) }
 
 func isDown(_ *Process, h *Host) string { return unless(!h.Active(), "is not stopped") }
 

@@ -49,6 +49,8 @@ func (j Judge) hasLeader(Subject) error {
 		switch {
 		case v.Cause.Denied():
 			return runner.Refuse(LoginAdvice, "%s rejects the login: %s", v.Name, v.Err)
+		case v.Cause.Unknown():
+			next = cmp.Or(v.Advice, runner.TryAgain)
 		case v.Cause.Certificate():
 			next = "check tls in the inventory; if the members' certificates are at fault, replace them and run " +
 				j.Command("restart", "--without-quorum")
@@ -156,7 +158,8 @@ func (j Judge) noRival(s Subject) error {
 		for _, h := range s.Hosts {
 			if j.lacks(v, h) {
 				names = append(names, h.Name)
-				viable = viable || h.Running || h.Usage.HasWAL
+				canStart := h.Usage.HasWAL && h.StartErr == nil
+				viable = viable || h.Running || canStart
 			}
 		}
 		if viable && 2*len(names) >= len(s.Hosts) {

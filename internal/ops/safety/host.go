@@ -104,12 +104,15 @@ func (j Judge) sameData(s Subject) error {
 	v := j.View(s.Name)
 	_, apart := j.SplitFrom(v)
 	blocked := v.Cause == facts.Blocked || v.HealthCause == facts.Blocked
-	if !s.Running || !s.Usage.Idle || apart || blocked {
+	elsewhere := s.State.DataDir != "" && path.Clean(s.State.DataDir) != s.Settings.DataDir
+	byPath := slices.Contains(s.Usage.Missing, "flock") // the host cannot tell who holds the files
+	unused := s.Usage.Idle || (byPath && elsewhere)
+	if !s.Running || !unused || apart || blocked {
 		return nil
 	}
-	next := "point its definition at the data that it uses; to move data, stop the member, copy the data, " +
-		"and then run " + j.Command("start")
-	if v.Err != "" && path.Clean(s.State.DataDir) == s.Settings.DataDir {
+	next := "point its definition at the data that it uses; to move data, first stop the member, " +
+		"and only then copy the data and change the definition"
+	if v.Err != "" && !elsewhere {
 		if m, ok := j.Entry(s.Name); ok && j.Without(m).Spare() {
 			return nil // most likely it has not opened its data yet, and a quorum has every write
 		}
@@ -117,6 +120,17 @@ func (j Judge) sameData(s Subject) error {
 	}
 	return runner.Refuse(next, "%s is defined with the data in %s, which the running member does not use, "+
 		"so its latest writes would be lost", s.Name, places(s))
+}
+
+func (Judge) hasTools(s Subject) error {
+	err := s.Usage.CanMoveAside()
+	if s.action&Install != 0 {
+		err = s.Usage.CanReplace()
+	}
+	if err != nil {
+		return runner.Refuse("install what is missing", "cannot move the data of %s: %v", s.Name, err)
+	}
+	return nil
 }
 
 func (j Judge) roomForCopy(s Subject) error {

@@ -87,6 +87,7 @@ var table = []struct {
 	{"the member has its data", Launch | comesBack, Judge.hasData},
 	{"no other member uses the data", starts | MoveAside, Judge.exclusive},
 	{"the member will start on the data that it uses now", stops, Judge.sameData},
+	{"the host has the tools to move data", Install | MoveAside, Judge.hasTools},
 	{"the disk can take the cluster's data", Install, Judge.roomForCopy},
 	{"the program accepts the definition", starts, Judge.programStarts},
 	{"the cluster accepts the program's version", starts, Judge.versionFits},
@@ -108,6 +109,8 @@ type Subject struct {
 	Member survey.Member
 	Gone   []uint64 // the members that leave first
 	Hosts  []survey.Host
+
+	action Action
 	// WasBroken lets a member that was unhealthy anyway start without data, unless it would found a cluster.
 	WasBroken bool
 }
@@ -126,6 +129,7 @@ type Judge struct {
 
 // Check returns nil if every rule of the action holds, and otherwise a [*runner.Unmet] whose What is the rule.
 func (j Judge) Check(action Action, s Subject) error {
+	s.action = action
 	for _, row := range table {
 		if row.actions&action == 0 {
 			continue

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/cli/command"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
 	"theseus/internal/vfs"
 )
 
@@ -103,7 +104,7 @@ func TestRun(t *testing.T) {
 }
 
 func TestCommandLine(t *testing.T) {
-	if got, want := CommandLine("my file", "remove", "it's;"), `theseus cluster remove 'it'\''s;' -f 'my file'`; got != want {
+	if got, want := safety.CommandLine("my file", "remove", "it's;"), `theseus cluster remove 'it'\''s;' -f 'my file'`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

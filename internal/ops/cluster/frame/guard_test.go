@@ -13,10 +13,12 @@ import (
 
 	"theseus/internal/cli/command"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
 )
 
 // swapJob stops a member, swaps its data and starts it. Its fields say what goes wrong.
 type swapJob struct {
+	result    safety.Result
 	unmet     bool   // the swap's precondition is unknown
 	unguarded bool   // the swap declares none
 	failAt    Kind   // this step fails
@@ -35,6 +37,7 @@ func (j *swapJob) Outdated(context.Context, *Run) (string, error) { return j.out
 
 func (j *swapJob) Plan(_ context.Context, env *Env) (p Plan, err error) {
 	j.inherited = env.Earlier != nil && env.Earlier.Done(env.Earlier.Plan.Steps[0])
+	p.Result = j.result
 	if j.idle {
 		return p, nil
 	}
@@ -80,7 +83,7 @@ type operator struct {
 
 func newOperator(t *testing.T, members string) operator {
 	file := filepath.Join(t.TempDir(), "c.yaml")
-	if err := os.WriteFile(file, []byte("{cluster: c, members: ["+members+"]}"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("{cluster: c, limits: {catchup: 1ms}, members: ["+members+"]}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return operator{t, file}
@@ -170,4 +173,14 @@ func TestSecondOperator(t *testing.T) {
 	a.expect("change --yes", &swapJob{}, 3, "", "locked by")
 	b.expect("abandon --yes", &swapJob{}, 0, "discard start", "abandoned")
 	a.expect("change --yes", &swapJob{}, 0, "stop swap start", "done in")
+}
+
+func TestOnlyAVerifiedResultSucceeds(t *testing.T) {
+	expecting := func(state safety.State) *swapJob {
+		return &swapJob{result: safety.Result{Members: []safety.Expected{{Name: "m1", State: state}}}}
+	}
+	o := newOperator(t, onThisHost(t))
+	o.expect("change --yes", expecting(safety.Stopped), 0, "stop swap start", "verified: m1 stopped")
+	o.expect("change --yes", expecting(safety.Running), 1, "stop swap start", "m1 is not running")
+	o.expect("change --yes", &swapJob{}, 1, "", "the result is not as planned")
 }

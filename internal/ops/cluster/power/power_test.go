@@ -153,3 +153,16 @@ func TestStartRefusesAnInventoryFromBeforeTLS(t *testing.T) {
 		}
 	}
 }
+
+func TestStartExpectsTheRevisionOfTheStop(t *testing.T) {
+	views := servedBy("m1", "m1")
+	views[0].Revision = 7
+	stop, err := planStop(env, judgeOf("u", views), membersOf("u"), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stopped := &frame.Env{Inventory: env.Inventory, Last: stop.Result}
+	if start, err := planStart(stopped, judgeOf("d", nil), membersOf("d")); err != nil || start.Result.Revision != 7 {
+		t.Errorf("got %+v and %v, want revision 7", start.Result, err)
+	}
+}

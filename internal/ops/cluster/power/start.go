@@ -47,12 +47,15 @@ func (startJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) {
 func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.Plan, err error) {
 	p.Result = safety.Keep(judge.Cluster).For()
 	if judge.ID == 0 && env.Last.AllStopped() {
-		p.Result.Revision = env.Last.Revision
+		p.Result = env.Last.For()
 	}
 	var names []string
 	var first *frame.Refusal
 	for _, h := range all {
 		if h.Running {
+			if v := judge.View(h.Name); !survey.Serves(v) {
+				p.Warnings = append(p.Warnings, facts.Trouble(v))
+			}
 			continue
 		}
 		if why := refusal(judge.MayOn(safety.PowerOn, h)); why != nil {
@@ -63,12 +66,13 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 		names = append(names, h.Name)
 		p.Result.Expect(safety.Expected{Name: h.Name, State: safety.Serving, Release: h.Release})
 	}
+	p.Warnings = append(p.Warnings, unlisted(judge)...)
 	v, serves := judge.Serving()
 	switch {
 	case first != nil && (len(names) == 0 || len(all)-len(p.Accepts.LeftOut) < quorum.Size(len(all))):
 		return p, first
 	case len(names) == 0:
-		return frame.Plan{Summary: []string{"Every member is running: nothing to do."}}, nil
+		return frame.Plan{Summary: []string{"Every member is running: nothing to do."}, Warnings: p.Warnings}, nil
 	case serves && len(names) > 1 && 2*len(names) >= len(all):
 		// After a recovery they may still have the data of the old cluster, and be a quorum of it.
 		return p, &frame.Refusal{
@@ -133,11 +137,37 @@ func verify(ctx context.Context, run *frame.Run) (string, error) {
 	if errors.Is(err, health.ErrTimedOut) {
 		err = cmp.Or(refuseStuck(ctx, run.Env), err)
 	}
+	if err == nil {
+		err = reportChanges(ctx, run)
+	}
 	if exited, ok := errors.AsType[*exitedError](err); ok {
 		err = fmt.Errorf("%w; if it cannot be made to start, run %s, then %s",
 			err, run.Command("abandon"), run.Command("replace", exited.name))
 	}
 	return text, err
+}
+
+// reportChanges warns of what a cluster that was stopped could not tell the plan. If all members agree on a new
+// cluster ID, they were restored by hand, and the revision of the stop does not apply.
+func reportChanges(ctx context.Context, run *frame.Run) error {
+	judge, err := run.Look(ctx)
+	for _, warning := range unlisted(judge) {
+		run.Note("warning: %s", warning)
+	}
+	stopped := uint64(run.Plan.Result.Cluster)
+	replaced := stopped != 0 && judge.ID != 0 && judge.ID != stopped
+	if !replaced || judge.May(safety.Observe) != nil {
+		return err
+	}
+	run.Note("warning: the members have the data of cluster %x, not of %x, which was stopped", judge.ID, stopped)
+	return run.Refine(func(r *safety.Result) { *r = safety.Keep(judge.Cluster).For(r.Members...) })
+}
+
+func unlisted(judge safety.Judge) (warnings []string) {
+	for _, m := range judge.Unlisted() {
+		warnings = append(warnings, "the member "+m.Name+" is not in the inventory, so this command does not start it")
+	}
+	return warnings
 }
 
 // refuseStuck returns an error if a member runs that no further wait can make part of the cluster.
@@ -148,10 +178,12 @@ func refuseStuck(ctx context.Context, env *frame.Env) error {
 		if !h.Running {
 			continue
 		}
-		used, defined := h.State.Settings().Value("data-dir"), h.Flags.Value("data-dir")
-		if used != "" && defined != "" && used != defined {
-			return runner.Refuse("stop it, then run the command again",
-				"%s runs with the data directory %s, but is now defined with %s", h.Name, used, defined)
+		for _, flag := range []string{"data-dir", "listen-peer-urls"} {
+			used, defined := h.State.Settings().Value(flag), h.Flags.Value(flag)
+			if used != "" && defined != "" && used != defined {
+				return runner.Refuse("stop it, then run the command again",
+					"%s runs with --%s=%s, but is now defined with %s", h.Name, flag, used, defined)
+			}
 		}
 		errs = append(errs, judge.MayOn(safety.Include, h))
 	}

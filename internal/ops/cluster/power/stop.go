@@ -12,6 +12,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/peercheck"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
@@ -60,23 +61,45 @@ func (j *stopJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) 
 	if err != nil && !j.force {
 		return frame.Plan{}, err
 	}
-	return planStop(env, judge, all, j.force)
+	p, err := planStop(env, judge, all, j.force)
+	if err != nil || j.force {
+		return p, err
+	}
+	var starts []peercheck.Start
+	for _, h := range all {
+		if v := judge.View(h.Name); h.Running && facts.Fine(v) {
+			starts = append(starts, peercheck.Start{Name: h.Name, Release: h.Release})
+		} else if h.Running && v.Err != "" {
+			p.Warnings = append(p.Warnings, h.Name+" could not be asked for its version and its members: "+v.Err)
+		}
+	}
+	peers := refusal(runner.Verdict("the members will accept each other", env.Peers().Accept(ctx, judge.Views, starts...)))
+	if peers != nil && !peers.Unknown {
+		return p, runner.No(peers.Why, peers.Next+anyway(env))
+	} else if peers != nil {
+		p.Warnings = append(p.Warnings, peers.Error())
+	}
+	return p, nil
+}
+
+func anyway(env *frame.Env) string {
+	return "; to stop the cluster anyway, run " + env.Command("stop", "--force")
 }
 
 func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool) (p frame.Plan, err error) {
-	anyway := "; to stop the cluster anyway, run " + env.Command("stop", "--force")
 	if r := refusal(judge.Check(safety.ShutDown, safety.Subject{Hosts: all})); r != nil && force {
 		p.Warnings = append(p.Warnings, r.Why)
 	} else if r != nil {
-		return p, runner.No(r.Why, r.Next+anyway)
+		return p, runner.No(r.Why, r.Next+anyway(env))
 	}
 	leader, _ := facts.Leader(judge.Views)
+	p.Result = safety.Keep(judge.Cluster).For() // for the next start
 	var steps, last []frame.Step
 	for _, h := range all {
 		switch unmet := refusal(mayStop(judge, h)); {
 		case unmet == nil:
 		case !force:
-			unmet.Next += anyway
+			unmet.Next += anyway(env)
 			return p, unmet
 		case h.StateErr != nil:
 			p.LeaveOut(h.Name, h.Name+" is left as it is: "+remote.OneLine(h.StateErr))
@@ -92,7 +115,6 @@ func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool)
 		}
 		p.Result.Expect(safety.Expected{Name: h.Name, State: safety.Stopped})
 	}
-	p.Result.Revision = judge.Revision() // for the next start
 	if !slices.ContainsFunc(all, survey.Host.Active) {
 		p.Summary = []string{"No member is running: nothing to do."}
 		return p, nil
