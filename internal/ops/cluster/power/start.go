@@ -180,10 +180,14 @@ func refuseStuck(ctx context.Context, env *frame.Env) error {
 		}
 		for _, flag := range []string{"data-dir", "listen-peer-urls"} {
 			used, defined := h.State.Settings().Value(flag), h.Flags.Value(flag)
-			if used != "" && defined != "" && used != defined {
-				return runner.Refuse("stop it, then run the command again",
-					"%s runs with --%s=%s, but is now defined with %s", h.Name, flag, used, defined)
+			if used == "" || defined == "" || used == defined {
+				continue
 			}
+			next := "run " + judge.Command("restart", h.Name)
+			if judge.MayOn(safety.Restart, h) != nil {
+				next = "stop it, then run the command again"
+			}
+			return runner.Refuse(next, "%s runs with --%s=%s, but is now defined with %s", h.Name, flag, used, defined)
 		}
 		errs = append(errs, judge.MayOn(safety.Include, h))
 	}
