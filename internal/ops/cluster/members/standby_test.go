@@ -32,7 +32,8 @@ func TestRoomForLearners(t *testing.T) {
 		{"lower after a restart", version.V3_6, limit("s1", 2), limit("m1", 1, "--max-learners=2"), "m1 allows 1"},
 		{"unknown", version.V3_6, limit("s1", 2), definition{Name: "m1", HostErr: errors.New("ssh")}, "m1 is unknown"},
 	} {
-		err := roster{Version: c.cluster}.roomForLearners(2, c.joiner, []definition{c.other})
+		r := roster{safety.Judge{Cluster: survey.Cluster{Version: c.cluster}}}
+		err := r.roomForLearners(2, c.joiner, []definition{c.other})
 		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: got %v, want %q", c.name, err, c.want)
 		}
