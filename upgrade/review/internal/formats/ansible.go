@@ -142,10 +142,7 @@ func (t *tasks) play(p input.Node) {
 
 func (t *tasks) role(item input.Node) {
 	defer t.limit(item)()
-	name := item.Text()
-	if name == "" {
-		name = item.First("role", "name").Text()
-	}
+	name := cmp.Or(item.Text(), item.First("role", "name").Text())
 	t.include(name+"/tasks/main.yml", item.StartLine())
 	t.last = true
 	t.include(name+"/handlers/main.yml", 0)
@@ -206,10 +203,7 @@ func (t *tasks) task(item input.Node) {
 	}
 	each := []string{""}
 	if words := items.Words(); len(words) > 0 && items.Shape() == yaml.SequenceNode {
-		each = nil
-		for _, w := range words {
-			each = append(each, w.Text)
-		}
+		each = input.Strings(words)
 	}
 	for _, x := range each {
 		if argv := given.At("argv"); len(argv.List()) > 0 { // its words pass through no shell
@@ -241,10 +235,9 @@ func (t *tasks) params(n input.Node, item string) params {
 	out := params{}
 	set := func(name string, w input.Word) { out[name] = input.Word{Text: t.itemized(w.Text, item), Line: w.Line} }
 	for k, v := range n.Pairs() {
-		var all []string
-		line := v.StartLine()
-		for _, w := range v.Words() {
-			all, line = append(all, w.Text), v.Words()[0].Line
+		all, line := input.Strings(v.Words()), v.StartLine()
+		if len(all) > 0 {
+			line = v.Words()[0].Line
 		}
 		for name, value := range v.Pairs() {
 			all = append(all, name.Value+"="+value.Text())
@@ -288,13 +281,7 @@ func (p params) first(names ...string) input.Word {
 
 // do puts the words of a command into the order.
 func (t *tasks) do(c shell.Command, line int, words ...string) {
-	if c.Words = nil; line > 0 {
-		c.Line = line
-	}
-	for _, w := range words {
-		c.Words = append(c.Words, input.Word{Text: w, Line: c.Line})
-	}
-	t.AddWords(c, c.Words, 0)
+	t.AddWords(c, input.Words(cmp.Or(line, c.Line), words...), 0)
 }
 
 // idle are modules that change no member.
@@ -353,7 +340,7 @@ func (t *tasks) module(c shell.Command, name string, p params) {
 		name, _, _ := strings.Cut(strings.TrimSpace(p.first("file", "").Text), " ")
 		t.include(name, c.Line)
 	case "include_role", "import_role":
-		t.include(p["name"].Text+"/tasks/"+map[bool]string{true: "main.yml", false: p["tasks_from"].Text}[p["tasks_from"].Text == ""], c.Line)
+		t.include(p["name"].Text+"/tasks/"+cmp.Or(p["tasks_from"].Text, "main.yml"), c.Line)
 	default:
 		all := ""
 		for _, w := range p {

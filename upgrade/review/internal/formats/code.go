@@ -255,11 +255,7 @@ func (p *program) removals() {
 }
 
 func (p *program) does(line int, words ...string) {
-	ws := make([]input.Word, len(words))
-	for i, w := range words {
-		ws[i] = input.Word{Text: w, Line: line}
-	}
-	p.AddWords(shell.Command{Line: line, Around: p.Around}, ws, 0)
+	p.AddWords(shell.Command{Around: p.Around}, input.Words(line, words...), 0)
 }
 
 // resourceEnd is after how many tokens a resource's state is not looked for any more.
@@ -332,7 +328,7 @@ const apart = 15
 func (p *program) settings() {
 	l, last := &launch.Launch{Partial: true}, 0
 	done := func() {
-		if slices.ContainsFunc(l.Settings, func(st launch.Setting) bool { return launch.ServerFlags().MatchString("--" + st.Name) }) {
+		if l.HasServerSettings() {
 			rules.Launch(p.Pass, l)
 		}
 		l = &launch.Launch{Partial: true}

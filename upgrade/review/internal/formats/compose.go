@@ -1,6 +1,8 @@
 package formats
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -59,11 +61,7 @@ func readCompose(s *input.Pass, top input.Node) {
 		}
 	}
 	interpolate(s, top.Node, env)
-	services := top.At("services")
-	if services.Node == nil {
-		services = top
-	}
-	for key, c := range services.Pairs() {
+	for key, c := range cmp.Or(top.At("services"), top).Pairs() {
 		if c.Shape() == yaml.MappingNode {
 			readService(s, key.Line, c, top.At("volumes"))
 		}
@@ -101,21 +99,9 @@ func readService(s *input.Pass, line int, c, named input.Node) {
 	}
 	vars := map[string]string{}
 	for _, f := range envFiles(c.At("env_file")) {
-		for _, a := range launch.ReadEnvFile(s, l, f, launch.StripComments) {
-			vars[a.Name] = a.Value
-		}
+		maps.Copy(vars, launch.ReadEnvFile(s, l, f, launch.StripComments))
 	}
-	set := func(name, value string, line int) {
-		vars[name] = value
-		l.AddEnv(name, value, line)
-	}
-	for _, e := range c.At("environment").List() {
-		k, v, _ := strings.Cut(e.Text(), "=")
-		set(k, v, e.StartLine())
-	}
-	for key, value := range c.At("environment").Pairs() {
-		set(key.Value, value.Text(), key.Line)
-	}
+	maps.Copy(vars, addEnvironment(l, c.At("environment")))
 	started := readContainer(s, l, ws, vars)
 	if update := c.At("deploy", "update_config"); started != nil && update.Node != nil {
 		if o := update.At("order"); o.Text() == "start-first" {
@@ -157,14 +143,23 @@ func envFiles(n input.Node) []input.Word {
 // setsEtcdVariables reports whether an environment has a variable that only an etcd server reads.
 func setsEtcdVariables(env input.Node) bool {
 	l := &launch.Launch{}
+	addEnvironment(l, env)
+	return l.HasServerSettings()
+}
+
+// addEnvironment adds the variables of a mapping or of a list of NAME=VALUE, and returns them.
+func addEnvironment(l *launch.Launch, env input.Node) map[string]string {
+	vars := map[string]string{}
 	for _, e := range env.List() {
 		name, value, _ := strings.Cut(e.Text(), "=")
-		l.AddEnv(name, value, 0)
+		vars[name] = value
+		l.AddEnv(name, value, e.StartLine())
 	}
 	for name, value := range env.Pairs() {
-		l.AddEnv(name.Value, value.Text(), 0)
+		vars[name.Value] = value.Text()
+		l.AddEnv(name.Value, value.Text(), name.Line)
 	}
-	return l.HasServerSettings()
+	return vars
 }
 
 // commandWords are those of a command that is a list, or one line for a shell to split.

@@ -25,10 +25,7 @@ func readContainer(s *input.Pass, l *launch.Launch, ws []input.Word, vars map[st
 	if !shell.ConcernsEtcd(l.Image, ws) && !l.HasServerSettings() {
 		return nil
 	}
-	r := shell.NewScript(s, l, vars)
-	r.Service = true
-	r.AddWords(shell.Command{Words: ws, Line: ws[0].Line, Around: l}, ws, 0)
-	did := rules.Commands(r)
+	did := readStart(s, l, ws, vars)
 	if len(did.Launches) == 0 {
 		if l.HasServerSettings() {
 			rules.PartialLaunch(s, l)

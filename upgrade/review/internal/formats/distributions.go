@@ -78,9 +78,8 @@ func (s distro) operator(top input.Node) {
 	spec := top.At("spec")
 	l := &launch.Launch{Line: spec.StartLine()}
 	setImageTag(s.Pass, l, spec.At("version"))
-	for _, options := range []input.Node{spec.First("options", "etcdOptions"), spec.At("etcd", "extraArgs")} {
-		addSettings(l, options, launch.ByFlag)
-	}
+	addSettings(l, spec.First("options", "etcdOptions"), launch.ByFlag)
+	addSettings(l, spec.At("etcd", "extraArgs"), launch.ByFlag)
 	if n := spec.First("size", "replicas"); n.Text() == "2" || n.Text() == "4" || n.Text() == "6" {
 		s.Add(finding.EvenMembers, n.StartLine(), n.Text()+" members is an even number", "")
 	}

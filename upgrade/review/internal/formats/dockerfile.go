@@ -5,7 +5,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"theseus/internal/ops/finding"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/rules"
@@ -56,7 +55,9 @@ func readDockerfile(s *input.Pass) {
 	if len(start.entry) == 0 && len(command) > 0 {
 		command = shell.WithEntrypoint(l, command)
 	}
-	readEntrypoint(s, l, command, vars)
+	if len(readStart(s, l, command, vars).Launches) == 0 {
+		rules.PartialLaunch(s, l)
+	}
 }
 
 // dockerEnv reads ENV NAME=VALUE..., and ENV NAME VALUE.
@@ -64,12 +65,7 @@ func dockerEnv(s *input.Pass, l *launch.Launch, rest string, line int, vars map[
 	if name, value, _ := strings.Cut(rest, " "); !strings.Contains(name, "=") {
 		rest = name + "='" + strings.TrimSpace(value) + "'"
 	}
-	sh, err := shell.Parse(s, "env "+rest, line-1, vars)
-	if err != nil || len(sh.Commands) == 0 {
-		s.Add(finding.NotUnderstood, line, "ENV could not be parsed", "")
-		return
-	}
-	for _, w := range sh.Commands[0].Words[1:] {
+	for _, w := range splitArguments(s, "ENV", rest, line, vars) {
 		k, v, _ := strings.Cut(w.Text, "=")
 		vars[k] = v
 		l.AddEnv(k, v, line)
@@ -77,24 +73,10 @@ func dockerEnv(s *input.Pass, l *launch.Launch, rest string, line int, vars map[
 }
 
 // execForm reads a command as a list in JSON or as a text for the shell.
-func execForm(s *input.Pass, text string, line int) (out []input.Word) {
+func execForm(s *input.Pass, text string, line int) []input.Word {
 	var list []string
 	if strings.HasPrefix(text, "[") && yaml.Unmarshal([]byte(text), &list) == nil {
-		for _, w := range list {
-			out = append(out, input.Word{Text: w, Line: line})
-		}
-		return out
+		return input.Words(line, list...)
 	}
-	return []input.Word{{Text: "sh", Line: line}, {Text: "-c", Line: line}, {Text: text, Line: line}}
-}
-
-// readEntrypoint reads what an image runs when nobody says otherwise.
-func readEntrypoint(s *input.Pass, l *launch.Launch, ws []input.Word, vars map[string]string) {
-	r := shell.NewScript(s, l, vars)
-	if r.Service = true; len(ws) > 0 {
-		r.AddWords(shell.Command{Words: ws, Line: ws[0].Line, Around: l}, ws, 0)
-	}
-	if len(rules.Commands(r).Launches) == 0 {
-		rules.PartialLaunch(s, l)
-	}
+	return input.Words(line, "sh", "-c", text)
 }

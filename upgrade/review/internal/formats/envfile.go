@@ -4,11 +4,9 @@ import (
 	"strings"
 
 	"theseus/internal/lazy"
-	"theseus/internal/ops/finding"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/rules"
-	"theseus/upgrade/review/internal/shell"
 )
 
 // flagLists matches the variables that an init script or a unit passes to etcd as flags.
@@ -22,10 +20,8 @@ func readEnvFile(s *input.Pass) {
 		launch.WarnOfComment(s, a)
 		if !flagLists().MatchString(a.Name) || !strings.HasPrefix(a.Value, "-") || !strings.Contains(s.Path+s.Text, "ETCD_") && !input.NamesServer(s.Path) {
 			l.AddEnv(a.Name, a.Value, a.Line)
-		} else if sh, err := shell.Parse(s, "etcd "+a.Value, a.Line-1, nil); err == nil && len(sh.Commands) > 0 {
-			l.AddArgs(s, sh.Commands[0].Words[1:])
 		} else {
-			s.Add(finding.NotUnderstood, a.Line, "the flags in "+a.Name+" could not be parsed", "")
+			l.AddArgs(s, splitArguments(s, "the flags in "+a.Name, a.Value, a.Line, nil))
 		}
 	}
 	if len(l.Settings) > 0 {

@@ -14,7 +14,6 @@ import (
 	"theseus/internal/ops/finding"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
-	"theseus/upgrade/review/internal/rules"
 	"theseus/upgrade/review/internal/shell"
 )
 
@@ -53,10 +52,10 @@ func (s terraform) blocks(body *hclsyntax.Body, depth int) {
 		case "content", "contents", "data":
 			s.made(name, a.Expr)
 		case "inline":
-			s.commands(a.Expr)
+			readTexts(s.Pass, s.texts(body, key)...)
 		case "command":
 			if body.Attributes["image"] == nil {
-				s.commands(a.Expr)
+				readTexts(s.Pass, s.texts(body, key)...)
 			}
 		}
 	}
@@ -150,28 +149,10 @@ func (s terraform) made(name string, x hclsyntax.Expression) {
 
 // named looks for a file by the last parts of its path, which begins with the module's own.
 func (s terraform) named(w input.Word) {
-	name := strings.TrimLeft(strings.Map(func(r rune) rune {
-		if input.IsHole(r) {
-			return -1
-		}
-		return r
-	}, w.Text), "/")
+	name := strings.TrimLeft(strings.Join(strings.FieldsFunc(w.Text, input.IsHole), ""), "/")
 	if len(s.Find(name)) == 0 && input.NamesServer(name) {
 		s.Add(finding.NotUnderstood, w.Line, name+" was not found, so it was not analyzed", "add that file to the review")
 	}
-}
-
-// commands are those that run on a machine, in a text or a list.
-func (s terraform) commands(x hclsyntax.Expression) {
-	r := shell.NewScript(s.Pass, &launch.Launch{Script: true}, nil)
-	if list, ok := x.(*hclsyntax.TupleConsExpr); ok {
-		for _, e := range list.Exprs {
-			r.AddText(s.textOf(e))
-		}
-	} else {
-		r.AddText(s.textOf(x))
-	}
-	rules.Commands(r)
 }
 
 // texts are those of a list.

@@ -63,9 +63,7 @@ func (s distro) helm(top input.Node) {
 	}
 	l := &launch.Launch{Line: v.StartLine()}
 	if image := v.At("image"); image.Shape() == yaml.MappingNode {
-		if tag := image.At("tag"); tag.Text() != "" {
-			setImageTag(s.Pass, l, tag)
-		}
+		setImageTag(s.Pass, l, image.At("tag"))
 	} else {
 		l.Image, l.ImageLine = image.Text(), image.StartLine()
 	}

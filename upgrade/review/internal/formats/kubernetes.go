@@ -10,7 +10,6 @@ import (
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/rules"
-	"theseus/upgrade/review/internal/shell"
 )
 
 func readWorkload(s *input.Pass, spec input.Node) {
@@ -93,17 +92,10 @@ func readHook(s *input.Pass, h input.Node, around *launch.Launch) {
 		return
 	}
 	if ws := h.At("exec", "command").Words(); len(ws) > 0 {
-		readHookCommand(s, ws, around)
+		readStart(s, around, ws, nil)
 	} else {
 		s.Add(finding.NotUnderstood, h.StartLine(), "this hook has no command that could be analyzed", "")
 	}
-}
-
-func readHookCommand(s *input.Pass, ws []input.Word, around *launch.Launch) {
-	r := shell.NewScript(s, around, nil)
-	r.Service = true
-	r.AddWords(shell.Command{Words: ws, Line: ws[0].Line, Around: around}, ws, 0)
-	rules.Commands(r)
 }
 
 func readProbes(s *input.Pass, c input.Node, l *launch.Launch) {

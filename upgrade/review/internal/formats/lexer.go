@@ -51,11 +51,8 @@ func (l *lexer) run() []token {
 			l.add('n', "", line)
 			l.skip(1)
 		case c == '#' && blank, strings.HasPrefix(rest, "//") && blank:
-			end := strings.IndexByte(rest, '\n')
-			if end < 0 {
-				end = len(rest)
-			}
-			l.skip(end)
+			comment, _, _ := strings.Cut(rest, "\n")
+			l.skip(len(comment))
 		case l.here(rest):
 		case c == '"' || c == '\'' || c == '`' && l.Escape != '`':
 			l.quoted(rest, c)
@@ -112,16 +109,13 @@ func (l *lexer) here(rest string) bool {
 		return false
 	}
 	for at := m[1]; at < len(rest); {
-		line, _, more := strings.Cut(rest[at:], "\n")
+		line, _, _ := strings.Cut(rest[at:], "\n")
 		if strings.TrimLeft(strings.TrimSpace(line), "|- ") == mark {
 			l.add('s', rest[m[1]:at], l.line+1)
 			behind := &lexer{Language: l.Language, text: strings.TrimSpace(rest[m[3]:m[1]]), line: l.line, missing: map[string]bool{mark: true}}
 			l.out = append(l.out, behind.run()...)
 			l.skip(at + len(line))
 			return true
-		}
-		if !more {
-			break
 		}
 		at += len(line) + 1
 	}

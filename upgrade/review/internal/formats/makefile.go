@@ -5,8 +5,6 @@ import (
 
 	"theseus/internal/lazy"
 	"theseus/upgrade/review/internal/input"
-	"theseus/upgrade/review/internal/launch"
-	"theseus/upgrade/review/internal/rules"
 	"theseus/upgrade/review/internal/shell"
 )
 
@@ -41,8 +39,6 @@ func readMakefile(s *input.Pass) {
 			return s.Hole(m)
 		})
 	}
-	r := shell.NewScript(s, &launch.Launch{Script: true}, nil)
 	text = makeMarks().ReplaceAllString(text, "")
-	r.AddText(input.Word{Text: strings.ReplaceAll(text, "\x00", "$"), Line: s.Before + 1})
-	rules.Commands(r)
+	readTexts(s, input.Word{Text: strings.ReplaceAll(text, "\x00", "$"), Line: s.Before + 1})
 }

@@ -1,6 +1,7 @@
 package formats
 
 import (
+	"cmp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -50,10 +51,7 @@ func readSalt(s *input.Pass, top input.Node) {
 			p := params{"name": {Text: id.Value, Line: id.Line}}
 			for _, one := range arguments.List() {
 				for name, w := range t.params(one, "") {
-					if other := parameters[name]; other != "" {
-						name = other
-					}
-					p[name] = w
+					p[cmp.Or(parameters[name], name)] = w
 				}
 			}
 			module := modules[function.Value]

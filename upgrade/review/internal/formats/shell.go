@@ -2,6 +2,7 @@ package formats
 
 import (
 	"theseus/internal/lazy"
+	"theseus/internal/ops/finding"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/rules"
@@ -29,4 +30,31 @@ func readShell(s *input.Pass) {
 	} else {
 		rules.Procedure(r)
 	}
+}
+
+// readStart reviews a command that a supervisor runs, with no shell in between.
+func readStart(s *input.Pass, l *launch.Launch, ws []input.Word, vars map[string]string) rules.Outcome {
+	r := shell.NewScript(s, l, vars)
+	r.Service = true
+	r.AddWords(shell.Command{Around: l}, ws, 0)
+	return rules.Commands(r)
+}
+
+// readTexts reviews shell texts that run in order, as a part of a procedure.
+func readTexts(s *input.Pass, texts ...input.Word) {
+	r := shell.NewScript(s, &launch.Launch{Script: true}, nil)
+	for _, text := range texts {
+		r.AddText(text)
+	}
+	rules.Commands(r)
+}
+
+// splitArguments splits a text as a shell splits the arguments of a command. what names it in a finding.
+func splitArguments(s *input.Pass, what, text string, line int, vars map[string]string) []input.Word {
+	sh, err := shell.Parse(s, "env "+text, line-1, vars)
+	if err != nil || len(sh.Commands) == 0 {
+		s.Add(finding.NotUnderstood, line, what+" could not be parsed", "")
+		return nil
+	}
+	return sh.Commands[0].Words[1:]
 }

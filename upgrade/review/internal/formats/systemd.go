@@ -1,7 +1,9 @@
 package formats
 
 import (
+	"maps"
 	"path"
+	"slices"
 	"strings"
 
 	"theseus/internal/ops/finding"
@@ -90,14 +92,12 @@ func readUnit(s *input.Pass) {
 		case "WorkingDirectory", "directory":
 			l.Home = d.value
 		case "EnvironmentFile":
-			for _, a := range launch.ReadEnvFile(s, l, input.Word{Text: d.value, Line: d.line}, launch.KeepComments) {
-				vars[a.Name] = a.Value
-			}
+			maps.Copy(vars, launch.ReadEnvFile(s, l, input.Word{Text: d.value, Line: d.line}, launch.KeepComments))
 		case "Environment":
 			readEnvironment(s, l, d, vars)
 		case "ExecStart", "ExecCondition", "ExecStartPre", "ExecStop", "ExecStopPost", "ExecReload", "ExecStartPost":
 			if d.value == "" { // a drop-in that begins anew
-				execs = without(execs, d.key)
+				execs = slices.DeleteFunc(execs, func(e directive) bool { return e.key == d.key })
 				continue
 			}
 			execs = append(execs, d)
@@ -106,8 +106,10 @@ func readUnit(s *input.Pass) {
 		case "environment":
 			d.value = strings.ReplaceAll(d.value, ",", " ")
 			readEnvironment(s, l, d, vars)
-		case "Image", "Volume":
-			readQuadlet(l, d)
+		case "Image": // of a quadlet, as are "Volume" and "Exec"
+			l.Image, l.ImageLine, l.Container, l.Line = d.value, d.line, true, d.line
+		case "Volume":
+			l.Mounts = append(l.Mounts, launch.Volume(d.value, d.line))
 		case "Exec":
 			arguments = quadletWords(s, d)
 		}
@@ -116,23 +118,9 @@ func readUnit(s *input.Pass) {
 	readExecs(s, l, execs, vars)
 }
 
-func without(ds []directive, key string) (out []directive) {
-	for _, d := range ds {
-		if d.key != key {
-			out = append(out, d)
-		}
-	}
-	return out
-}
-
 // readEnvironment reads Environment=, whose words may be quoted and hold blanks then.
 func readEnvironment(s *input.Pass, l *launch.Launch, d directive, vars map[string]string) {
-	sh, err := shell.Parse(s, "env "+asShellText(d.value, literalInEnvironment), d.line-1, nil)
-	if err != nil || len(sh.Commands) == 0 {
-		s.Add(finding.NotUnderstood, d.line, d.key+" could not be parsed", "")
-		return
-	}
-	for _, w := range sh.Commands[0].Words[1:] {
+	for _, w := range splitArguments(s, d.key, asShellText(d.value, literalInEnvironment), d.line, nil) {
 		k, v, _ := strings.Cut(w.Text, "=")
 		vars[k] = specifiers(s, v)
 		l.AddEnv(k, vars[k], w.Line)
@@ -175,16 +163,6 @@ func readExecs(s *input.Pass, l *launch.Launch, execs []directive, vars map[stri
 	}
 	if len(rules.Commands(r).Launches) == 0 && len(l.Settings) > 0 && (l.Partial || l.Image != "") { // a drop-in, or a quadlet
 		rules.Launch(s, l)
-	}
-}
-
-// readQuadlet reads the keys by which Podman's units describe a container.
-func readQuadlet(l *launch.Launch, d directive) {
-	switch d.key {
-	case "Image":
-		l.Image, l.ImageLine, l.Container, l.Line = d.value, d.line, true, d.line
-	case "Volume":
-		l.Mounts = append(l.Mounts, launch.Volume(d.value, d.line))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -53,7 +54,7 @@ func forms() []reader {
 			return len(top.At("nodes").List()) > 0 && top.At("services", "etcd").Node != nil
 		}, in(distro.rke)},
 		{func(top input.Node) bool { return top.Has("services") && !top.Has("kind") || composeOld(top) }, readCompose},
-		{func(top input.Node) bool { return top.Shape() == yaml.SequenceNode && playbook(top) }, readPlaybook},
+		{playbook, readPlaybook},
 		{states, readSalt},
 		{holds("write_files", "runcmd", "bootcmd", "coreos", "cloud_final_modules"), readCloudInit},
 		{func(top input.Node) bool {
@@ -62,15 +63,15 @@ func forms() []reader {
 		{func(top input.Node) bool {
 			return top.Has("machine") && top.Has("cluster") || top.At("cluster", "etcd").Node != nil
 		}, in(distro.talos)},
-		{func(top input.Node) bool { return etcdConfig(top) }, func(s *input.Pass, top input.Node) {
+		{etcdConfig, func(s *input.Pass, top input.Node) {
 			l := &launch.Launch{Line: top.StartLine()}
 			l.AddConfigFile(s, top)
 			rules.Launch(s, l)
 		}},
 		{holds("jobs", "runs", "stages", "before_script"), in(distro.pipeline)},
-		{func(top input.Node) bool { return k3sConfig(top) }, in(distro.k3s)},
-		{func(top input.Node) bool { return helmValues(top) }, in(distro.helm)},
-		{func(top input.Node) bool { return variables(top) }, in(distro.variables)},
+		{k3sConfig, in(distro.k3s)},
+		{helmValues, in(distro.helm)},
+		{variables, in(distro.variables)},
 	}
 }
 
@@ -112,11 +113,9 @@ var errorLine = lazy.Regexp(`line (\d+)`)
 func lineOf(err error) int {
 	n := 0
 	if m := errorLine().FindStringSubmatch(err.Error()); m != nil {
-		for _, c := range m[1] {
-			n = min(n*10+int(c-'0'), input.MaxLines)
-		}
+		n, _ = strconv.Atoi(m[1]) // the largest int if it is out of range
 	}
-	return max(n, 1)
+	return min(max(n, 1), input.MaxLines)
 }
 
 // readDocument reviews one document of a YAML file, or one item of a list in it.

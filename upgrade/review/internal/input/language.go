@@ -1,6 +1,7 @@
 package input
 
 import (
+	"cmp"
 	"path"
 	"strings"
 )
@@ -31,10 +32,7 @@ var languages = map[string]Language{
 // LanguageOf is the language of a file by its name or its first line.
 func LanguageOf(name, text string) Language {
 	name = path.Base(PlainName(name))
-	if l, ok := languages[name]; ok {
-		return l
-	}
-	if l, ok := languages[path.Ext(name)]; ok {
+	if l := cmp.Or(languages[name], languages[path.Ext(name)]); l.Name != "" {
 		return l
 	}
 	head, _, _ := strings.Cut(text, "\n")

@@ -247,9 +247,7 @@ func (f *filler) mark(m string) {
 			b.now = no
 		}
 	case ends:
-		if len(f.stack) > 0 {
-			f.stack = f.stack[:len(f.stack)-1]
-		}
+		f.stack = f.stack[:max(len(f.stack)-1, 0)]
 	case statement, strings.Contains(inner, ":="):
 	case f.dead():
 	default:

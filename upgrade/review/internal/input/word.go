@@ -1,8 +1,6 @@
 package input
 
-import (
-	"strings"
-)
+import "strings"
 
 // The open places of a text are runes of a private area, one for each, so that every format
 // is read on around them; what is shown has the text's own words again.
@@ -57,14 +55,24 @@ const MaxCommandLines = 80
 // Indent counts the leading spaces and tabs.
 func Indent(line string) int { return len(line) - len(strings.TrimLeft(line, " \t")) }
 
-// Texts joins the words with spaces.
-func Texts(ws []Word) string {
-	all := make([]string, len(ws))
-	for i, w := range ws {
-		all[i] = w.Text
+// Words returns the texts as words on one line.
+func Words(line int, texts ...string) (ws []Word) {
+	for _, text := range texts {
+		ws = append(ws, Word{Text: text, Line: line})
 	}
-	return strings.Join(all, " ")
+	return ws
 }
+
+// Strings returns the text of each word.
+func Strings(ws []Word) (all []string) {
+	for _, w := range ws {
+		all = append(all, w.Text)
+	}
+	return all
+}
+
+// Texts joins the words with spaces.
+func Texts(ws []Word) string { return strings.Join(Strings(ws), " ") }
 
 // NamesServer reports whether a text contains the name of etcd or of Theseus.
 func NamesServer(text string) bool {

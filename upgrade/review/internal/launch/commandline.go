@@ -12,10 +12,7 @@ import (
 
 // AddArgs reads etcd's flags into settings.
 func (l *Launch) AddArgs(s *input.Pass, words []input.Word) {
-	texts := make([]string, len(words))
-	for i, w := range words {
-		texts[i] = w.Text
-	}
+	texts := input.Strings(words)
 	ignored := setting.IgnoredValues(texts)
 	for _, arg := range setting.Split(texts) {
 		if _, isIgnored := slices.BinarySearch(ignored, arg.Start); isIgnored && l.Theseus {

@@ -66,11 +66,7 @@ func fileValue(flag string, v input.Node) string {
 	if on, ok := textfile.Bool(v.Text()); ok && Flags()[flag].Kind == "bool" {
 		return strconv.FormatBool(on)
 	}
-	var all []string
-	for _, w := range v.Words() {
-		all = append(all, w.Text)
-	}
-	return strings.Join(all, ",")
+	return strings.Join(input.Strings(v.Words()), ",")
 }
 
 // refusedKey says the same of one key of the configuration file.

@@ -35,28 +35,29 @@ const (
 	KeepComments
 )
 
-// ReadEnvFile joins an environment file, which goes after what is there, and returns its lines.
-func ReadEnvFile(s *input.Pass, l *Launch, file input.Word, comments Comments) (all []Assignment) {
+// ReadEnvFile joins an environment file, which goes after what is there, and returns its variables.
+func ReadEnvFile(s *input.Pass, l *Launch, file input.Word, comments Comments) map[string]string {
+	var all []Assignment
 	name, line := strings.TrimPrefix(file.Text, "-"), file.Line // it may be missing
 	files := s.Find(name)
 	for _, p := range files {
 		p.Done = true
 		all = append(all, Assignments(s, p)...)
 	}
-	for i := range all {
-		if comments == KeepComments {
-			WarnOfComment(s, all[i])
-			all[i].Value += all[i].Comment
-		}
-	}
+	vars := map[string]string{}
 	for _, a := range all {
+		if comments == KeepComments {
+			WarnOfComment(s, a)
+			a.Value += a.Comment
+		}
+		vars[a.Name] = a.Value
 		l.AddEnv(a.Name, a.Value, a.Line)
 	}
 	if len(files) == 0 {
 		l.Partial = true
 		s.Add(finding.NotUnderstood, line, name+" was not found, so its settings were not analyzed", "add that file to the review")
 	}
-	return all
+	return vars
 }
 
 // Assignment is one line of an environment file, or one variable of a unit.

@@ -16,11 +16,7 @@ import (
 func CommandLine(args []string, env map[string]string, file string, o input.Options) []finding.Finding {
 	d := input.NewSession(o)
 	s, l := &input.Pass{Session: d, Document: d.Open("", nil)}, &launch.Launch{}
-	words := make([]input.Word, len(args))
-	for i, a := range args {
-		words[i] = input.Word{Text: a}
-	}
-	l.AddArgs(s, words)
+	l.AddArgs(s, input.Words(0, args...))
 	for _, k := range slices.Sorted(maps.Keys(env)) {
 		l.AddEnv(k, env[k], 0)
 	}

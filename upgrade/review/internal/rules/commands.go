@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strings"
@@ -340,10 +341,7 @@ func (r *checker) docker(c *shell.Command, ws []input.Word) {
 var oldCommands = strings.Fields("mk mkdir set setdir update updatedir ls rmdir exec-watch import")
 
 func (r *checker) etcdctl(c *shell.Command, ws []input.Word) {
-	text := " "
-	for _, w := range ws {
-		text += w.Text + " "
-	}
+	text := " " + input.Texts(ws) + " "
 	has := func(t string) bool { return strings.Contains(text, " "+t+" ") || strings.Contains(text, " "+t+"=") }
 	v2 := finding.Warn
 	if r.ToTheseus() && strings.Contains(c.Raw, "ETCDCTL_API=2") { // Theseus serves the v2 API
@@ -359,9 +357,7 @@ func (r *checker) etcdctl(c *shell.Command, ws []input.Word) {
 	case has("cluster-health"):
 		r.AddAs(finding.EtcdctlV2, v2, c.Line, "cluster-health is a v2 command: etcdctl 3.4 and 3.5 need ETCDCTL_API=2 for it, and 3.6 removed it", "use etcdctl endpoint health --cluster")
 	case has("snapshot") && has("save"):
-		if r.backup == 0 {
-			r.backup = c.Order
-		}
+		r.backup = cmp.Or(r.backup, c.Order)
 		if i := slices.IndexFunc(ws, func(w input.Word) bool { return strings.HasPrefix(path.Clean(w.Text), "/var/lib/etcd/") }); i >= 0 {
 			r.Add(finding.BackupInside, ws[i].Line, "", "")
 		}
@@ -403,9 +399,7 @@ func (r *checker) kubernetes(c *shell.Command) {
 	case c.Has("delete") && etcd && strings.Contains(c.Raw, "pvc"), c.Has("delete") && etcd && strings.Contains(c.Raw, "persistentvolumeclaim"):
 		r.wipe(c, "this deletes a member's PersistentVolumeClaim and its data")
 	case c.Has("save") && c.Has("etcd-snapshot"):
-		if r.backup == 0 {
-			r.backup = c.Order
-		}
+		r.backup = cmp.Or(r.backup, c.Order)
 	case c.Has("upgrade") && (etcd || c.Name() == "kubeadm") && c.Has("apply", "node", "upgrade") && !c.Has("plan"),
 		c.Has("delete", "scale", "patch", "replace", "uninstall", "restart", "edit", "set") && etcd:
 		r.change(c.Order)

@@ -134,12 +134,8 @@ func (s judge) versions(l *launch.Launch, v version.Version) {
 	if l.Script && !from.IsZero() {
 		s.jump(l.ImageLine, from, v)
 	}
-	runs := v
-	if l.Script || !from.IsZero() {
-		runs = from
-	}
 	if !l.Script {
-		s.floor(l.ImageLine, runs)
+		s.floor(l.ImageLine, cmp.Or(from, v))
 	}
 }
 
@@ -196,15 +192,13 @@ func (s judge) twice(l *launch.Launch) {
 
 var movedName = lazy.Regexp(`(?i)(^|[-_./])(new|old|bak|backup|copy)([-_./]|\d*$)`)
 
-// homes are where images keep the data when nobody says otherwise.
-var homes = []struct{ image, dir string }{{"bitnami", "/bitnami/etcd/data"}, {"bitnamilegacy", "/bitnami/etcd/data"}}
+// bitnamiDataDir is the default of the images of bitnami and bitnamilegacy.
+const bitnamiDataDir = "/bitnami/etcd/data"
 
 func (s judge) dataDir(l *launch.Launch) {
 	d, ok := l.Get("data-dir")
-	for _, h := range homes {
-		if !ok && strings.Contains(l.Image, h.image) {
-			d, ok = launch.Setting{Name: "data-dir", Value: h.dir, Line: cmp.Or(l.ImageLine, l.Line)}, true
-		}
+	if !ok && strings.Contains(l.Image, "bitnami") {
+		d, ok = launch.Setting{Name: "data-dir", Value: bitnamiDataDir, Line: cmp.Or(l.ImageLine, l.Line)}, true
 	}
 	if !ok {
 		s.dataDefault(l)
@@ -316,8 +310,8 @@ func (s judge) identity(l *launch.Launch) {
 		s.Add(finding.ClusterLiteral, ic.Line, "", "")
 	}
 	s.even(ic)
-	if ic.Known() {
-		s.list(ic, name, peer, named && name.Known(), hasPeer && peer.Known())
+	if ic.Known() && named && name.Known() {
+		s.list(ic, name, peer, hasPeer && peer.Known())
 	}
 }
 
@@ -344,15 +338,12 @@ func (s judge) even(ic launch.Setting) {
 }
 
 // list checks initial-cluster against the member's own name and address.
-func (s judge) list(ic, name, peer launch.Setting, named, addressed bool) {
+func (s judge) list(ic, name, peer launch.Setting, addressed bool) {
 	mine := []string{}
 	for _, part := range strings.Split(ic.Value, ",") {
 		if n, u, _ := strings.Cut(strings.TrimSpace(part), "="); n == name.Value {
 			mine = append(mine, strings.TrimSuffix(u, "/"))
 		}
-	}
-	if !named {
-		return
 	}
 	if len(mine) == 0 {
 		s.Add(finding.NameUnlisted, ic.Line, "initial-cluster does not list "+name.Value, "")

@@ -236,11 +236,8 @@ func (r *checker) tail() {
 		return
 	}
 	if (r.backup == 0 || r.backup > r.changed) && !r.Has(finding.BackupV2, finding.BackupCP) {
-		sev := finding.Severity("")
-		if !r.grave || r.HasGap(r.Before+1) || r.changesAreConditional() { // not grave: a restart on the same data and program
-			sev = finding.Warn
-		}
-		r.AddAs(finding.BackupNone, sev, 0, "", "")
+		// A change that is not grave is a restart on the same data and program.
+		r.AddOrWarn(!r.grave || r.HasGap(r.Before+1) || r.changesAreConditional(), finding.BackupNone, 0, "", "")
 	}
 	if r.health < r.lastChange {
 		r.Add(finding.HealthNone, 0, "", "")

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"slices"
 
 	"theseus/internal/cli/image"
@@ -21,9 +22,7 @@ func (r *checker) operatorCommand(c *shell.Command) {
 	case args[0].Text == "top" || args[0].Text == "explain":
 		r.health, r.gated = c.Order, r.gated || c.Cond || c.Strict
 	case args[0].Text == "backup" && c.Has("take"):
-		if r.backup == 0 {
-			r.backup = c.Order
-		}
+		r.backup = cmp.Or(r.backup, c.Order)
 	case (args[0].Text == "backup" || args[0].Text == "cluster") && c.Has("restore", "recover"):
 		if !r.Options.NewCluster && !c.Has("--dry-run", "--file") {
 			r.Add(finding.DataRestored, c.Line, "", "")

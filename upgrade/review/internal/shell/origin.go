@@ -22,11 +22,8 @@ func (sh *Parsed) written(n syntax.Node) string {
 // origins returns the texts that produce a command's input and arguments: the pipeline before it,
 // and the last assignment or loop that set each of its variables.
 func (sh *Parsed) origins(call *syntax.CallExpr, stack []syntax.Node) (all []string) {
-	for i := len(stack) - 1; i > 0; i-- {
-		if pipe, ok := stack[i-1].(*syntax.BinaryCmd); ok && pipe.Op == syntax.Pipe && stack[i] == pipe.Y {
-			all = append(all, sh.written(pipe.X))
-			break
-		}
+	if from := pipeSource(stack); from != nil {
+		all = append(all, sh.written(from))
 	}
 	for _, arg := range call.Args {
 		parts := arg.Parts

@@ -2,6 +2,7 @@ package shell
 
 import (
 	"errors"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -40,9 +41,7 @@ func Parse(s *input.Pass, text string, before int, vars map[string]string) (*Par
 	}
 	sh := &Parsed{Pass: s, before: before, Vars: map[string]string{}, assigned: map[string]int{}, printer: syntax.NewPrinter(), functions: map[string]bool{}, loops: map[syntax.Node]*Loop{}}
 	sh.text, sh.setBy = text, map[string]string{}
-	for k, v := range vars {
-		sh.Vars[k] = v
-	}
+	maps.Copy(sh.Vars, vars)
 	sh.declarations(f)
 	var stack []syntax.Node
 	syntax.Walk(f, func(n syntax.Node) bool {
@@ -176,9 +175,7 @@ func (sh *Parsed) call(n *syntax.CallExpr, stack []syntax.Node) {
 		w := sh.eval(a)
 		if strings.ContainsAny(w.Text, " \t\n") && len(a.Parts) == 1 {
 			if _, bare := a.Parts[0].(*syntax.ParamExp); bare { // an unquoted variable is split
-				for _, t := range strings.Fields(w.Text) {
-					c.Words = append(c.Words, input.Word{Text: t, Line: w.Line})
-				}
+				c.Words = append(c.Words, input.Words(w.Line, strings.Fields(w.Text)...)...)
 				continue
 			}
 		}
@@ -277,21 +274,24 @@ func (sh *Parsed) given(p *syntax.Stmt) (d HereDoc) {
 
 // piped is what the command before a pipe is given, and hands on.
 func (sh *Parsed) piped(stack []syntax.Node) HereDoc {
-	for i := len(stack) - 1; i > 0; i-- {
-		b, ok := stack[i-1].(*syntax.BinaryCmd)
-		if !ok || b.Op != syntax.Pipe || stack[i] != b.Y {
-			continue
+	for from := pipeSource(stack); from != nil; {
+		next, ok := from.Cmd.(*syntax.BinaryCmd)
+		if d := sh.given(from); d.Text != "" || !ok || next.Op != syntax.Pipe {
+			return d
 		}
-		from := b.X
-		for {
-			next, ok := from.Cmd.(*syntax.BinaryCmd)
-			if d := sh.given(from); d.Text != "" || !ok || next.Op != syntax.Pipe {
-				return d
-			}
-			from = next.X
-		}
+		from = next.X
 	}
 	return HereDoc{}
+}
+
+// pipeSource returns the left side of the innermost pipe that feeds the top of the stack, or nil.
+func pipeSource(stack []syntax.Node) *syntax.Stmt {
+	for i := len(stack) - 1; i > 0; i-- {
+		if pipe, ok := stack[i-1].(*syntax.BinaryCmd); ok && pipe.Op == syntax.Pipe && stack[i] == pipe.Y {
+			return pipe.X
+		}
+	}
+	return nil
 }
 
 // unescaped is what a backslash does in a here-document. One at the end of a line stays, so that

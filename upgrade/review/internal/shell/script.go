@@ -1,7 +1,9 @@
 package shell
 
 import (
+	"cmp"
 	"errors"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -37,28 +39,26 @@ func NewScript(s *input.Pass, around *launch.Launch, vars map[string]string) *Sc
 
 // AddText takes in a text of the shell.
 func (r *Script) AddText(text input.Word) *Parsed {
-	sh, err := Parse(r.Pass, text.Text, text.Line-1, r.vars)
-	r.broken(text, err)
+	sh := r.parse(text)
 	r.AddParsed(sh, nil, 0)
 	return sh
 }
 
-// broken says where a text of the shell cannot be read on.
-func (r *Script) broken(text input.Word, err error) {
-	var mistake syntax.ParseError
-	if errors.As(err, &mistake) {
+// parse reads a shell text, and reports where a syntax error ends the analysis.
+func (r *Script) parse(text input.Word) *Parsed {
+	sh, err := Parse(r.Pass, text.Text, text.Line-1, r.vars)
+	if mistake, ok := errors.AsType[syntax.ParseError](err); ok {
 		line := text.Line + max(int(mistake.Pos.Line()), 1) - 1
 		r.Add(finding.NotUnderstood, line, "shell syntax error; the script was analyzed only up to this line: "+mistake.Text, "")
 		r.Skipped(line, text.Line+1+strings.Count(text.Text, "\n"))
 	}
+	return sh
 }
 
 // AddParsed takes in the commands of a text, in their order, as what the command
 // around it runs.
 func (r *Script) AddParsed(sh *Parsed, around *Command, depth int) {
-	for name := range sh.functions {
-		r.Functions[name] = true
-	}
+	maps.Copy(r.Functions, sh.functions)
 	writes := sh.writes
 	noted := func(before int) {
 		for len(writes) > 0 && writes[0].before <= before {
@@ -88,9 +88,7 @@ func (c *Command) inherit(around *Command) {
 	c.Strict = c.Strict || around.Strict
 	c.Around = around.Around
 	c.Origins = slices.Concat(c.Origins, around.Origins)
-	if around.In != "" {
-		c.In = around.In
-	}
+	c.In = cmp.Or(around.In, c.In)
 	if len(c.Docs) > 0 {
 		return
 	}
@@ -117,9 +115,6 @@ func (r *Script) take(c Command, depth int) {
 	name := c.Name()
 	w, isWrapper := wrapped[name]
 	rest, in, isExec := execOf(name, c.Words[1:])
-	if r.Functions[name] {
-		isWrapper = false
-	}
 	switch {
 	case depth >= MaxNesting:
 		r.Add(finding.NotUnderstood, c.Line, "commands are nested too deeply; the innermost were not analyzed", "")
@@ -136,7 +131,7 @@ func (r *Script) take(c Command, depth int) {
 		}
 	case slices.Contains(far, name) && c.Has("ssh", "exec", "shell", "run"):
 		r.takeFar(c, depth)
-	case isWrapper:
+	case isWrapper && !r.Functions[name]:
 		r.takeWrapped(c, w, depth)
 	case r.takeFile(c, depth):
 	default:
@@ -237,11 +232,7 @@ func (r *Script) AddWords(c Command, ws []input.Word, depth int) {
 		return
 	}
 	c.Words, c.Line = ws, ws[0].Line
-	texts := make([]string, len(ws))
-	for i, w := range ws {
-		texts[i] = w.Text
-	}
-	c.Raw = r.Plain(strings.Join(texts, " "))
+	c.Raw = r.Plain(input.Texts(ws))
 	r.take(c, depth+1)
 }
 
@@ -251,8 +242,7 @@ func (r *Script) AddNestedText(c Command, text input.Word, depth int) {
 		r.Add(finding.NotUnderstood, text.Line, "commands are nested too deeply; this one was not analyzed", "")
 		return
 	}
-	sh, err := Parse(r.Pass, text.Text, text.Line-1, r.vars)
-	r.broken(text, err)
+	sh := r.parse(text)
 	if !text.Known() && len(sh.Commands) == 1 && len(sh.Commands[0].Words) == 1 && !sh.Commands[0].Words[0].Known() {
 		r.notRead(c)
 		return
