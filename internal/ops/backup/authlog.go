@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"theseus/internal/authstate"
+	"theseus/internal/cli/plural"
 	"theseus/segment"
 )
 
@@ -26,7 +27,8 @@ type AuthChange struct {
 // String is one line for people.
 func (c *AuthChange) String() string {
 	if len(c.Changes) == 0 {
-		return fmt.Sprintf("users or roles changed: now %s and %s; %s", counted(int64(c.Users), "user"), counted(int64(c.Roles), "role"), switchText(c.Enabled))
+		return fmt.Sprintf("users or roles changed: now %s and %s; %s",
+			plural.Count(c.Users, "user"), plural.Count(c.Roles, "role"), switchText(c.Enabled))
 	}
 	var parts []string
 	for _, one := range c.Changes[:min(len(c.Changes), maxChangesShown)] {

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/backend"
 	"theseus/internal/authstate"
+	"theseus/internal/ops/backupsource"
 	"theseus/internal/ops/remote"
 	v2client "theseus/internal/v2/client"
 	"theseus/internal/wait"
@@ -83,10 +83,8 @@ func (w *authWatcher) authStatus(ctx context.Context, cli *clientv3.Client, endp
 	}
 	ctx, cancel := remote.WithLimit(ctx, askTimeout)
 	defer cancel()
-	if !strings.Contains(endpoint, "://") {
-		endpoint = "http://" + endpoint
-	}
-	reply, err := v2client.Client{Endpoint: endpoint, HTTP: w.o.V2.HTTP}.Do(ctx, v2client.Request{Method: http.MethodGet, Path: "/version"})
+	member := v2client.Client{Endpoint: backupsource.URL(endpoint), HTTP: w.o.V2.HTTP}
+	reply, err := member.Do(ctx, v2client.Request{Method: http.MethodGet, Path: "/version"})
 	if err != nil {
 		return authstate.Version{}, fmt.Errorf("read the cluster version: %w", err)
 	}

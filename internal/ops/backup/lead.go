@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"theseus/internal/cli/plural"
 	"theseus/segment"
 )
 
@@ -24,9 +25,10 @@ func (l Led) String() string {
 	case l.At == nil:
 		return "no later changes are archived"
 	case l.To != "":
-		return fmt.Sprintf("replaying %s gives the same hash as %s", counted(l.At.Changes, "change"), l.To)
+		return fmt.Sprintf("replaying %s gives the same hash as %s", plural.Count(l.At.Changes, "change"), l.To)
 	}
-	return fmt.Sprintf("followed by %s without a gap, up to revision %d", counted(l.At.Changes, "change"), l.At.Revision)
+	return fmt.Sprintf("followed by %s without a gap, up to revision %d",
+		plural.Count(l.At.Changes, "change"), l.At.Revision)
 }
 
 // VerifyWithChanges verifies one full backup, the newest if id is empty, and the changes after

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"theseus/internal/cli/bytesize"
+	"theseus/internal/cli/plural"
 	"theseus/internal/crc32c"
 	"theseus/internal/hexid"
 	"theseus/internal/lazy"
@@ -207,21 +208,14 @@ func (m *Manifest) summary() string {
 	}
 	var proof []string
 	if n := m.Proven() - byKeys; n > 0 {
-		proof = append(proof, fmt.Sprintf("hash %d matches %s", m.HashKV, counted(int64(n), "live member")))
+		proof = append(proof, fmt.Sprintf("hash %d matches %s", m.HashKV, plural.Count(n, "live member")))
 	}
 	if byKeys > 0 {
-		proof = append(proof, fmt.Sprintf("all keys match %s (no hash available)", counted(int64(byKeys), "live member")))
+		proof = append(proof, fmt.Sprintf("all keys match %s (no hash available)", plural.Count(byKeys, "live member")))
 	}
 	if len(proof) == 0 { // of a release that took such a backup
 		proof = []string{"restored as a test, but not compared with any member"}
 	}
-	return fmt.Sprintf("%s: revision %d, %s, %s, %s", m.ID, m.Revision, counted(m.Keys, "key"), bytesize.Text(m.Size), strings.Join(proof, ", ")) + m.v2Text()
-}
-
-// counted is a number of things for people.
-func counted(n int64, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return fmt.Sprintf("%d %s", n, what)
+	return fmt.Sprintf("%s: revision %d, %s, %s, %s", m.ID, m.Revision, plural.Count(m.Keys, "key"),
+		bytesize.Text(m.Size), strings.Join(proof, ", ")) + m.v2Text()
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"theseus/archive"
+	"theseus/internal/cli/plural"
 	"theseus/internal/hexid"
 	"theseus/segment"
 )
@@ -62,11 +63,7 @@ func openPast(ctx context.Context, url, cluster string) (*past, error) {
 	if cluster, err = oneCluster(names, cluster); err != nil {
 		return nil, err
 	}
-	for _, m := range all {
-		if m.Cluster == cluster {
-			p.backups = append(p.backups, m)
-		}
-	}
+	p.backups = slices.DeleteFunc(slices.Clone(all), func(m Manifest) bool { return m.Cluster != cluster })
 	if len(p.backups) == 0 {
 		return nil, errors.Join(noneOf(cluster, url, all), damaged)
 	}
@@ -212,7 +209,7 @@ func (r Reached) String() string {
 	if !r.Seen.IsZero() {
 		seen = "seen " + Point{Time: r.Seen}.String()
 	}
-	return fmt.Sprintf("revision %d, %s, %s after the full backup", r.Revision, seen, counted(r.Changes, "change"))
+	return fmt.Sprintf("revision %d, %s, %s after the full backup", r.Revision, seen, plural.Count(r.Changes, "change"))
 }
 
 // Missed is a time in which nobody looked, and changes that happened in it, or perhaps

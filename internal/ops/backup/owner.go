@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"theseus/internal/memberurl"
@@ -33,12 +34,7 @@ func (t *taking) admit(ctx context.Context) error {
 	if ctx.Err() != nil { // otherwise, a damaged manifest must not stop new backups
 		return remote.Explain(ctx, err)
 	}
-	var all []Manifest
-	for _, m := range listed {
-		if m.Cluster == t.o.Cluster {
-			all = append(all, m)
-		}
-	}
+	all := slices.DeleteFunc(listed, func(m Manifest) bool { return m.Cluster != t.o.Cluster })
 	sameData := func() (bool, error) {
 		live, ok := t.o.Source.(backupsource.Reader)
 		if !ok {

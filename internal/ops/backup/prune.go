@@ -79,22 +79,20 @@ func (f *Fate) Gone() bool { return len(f.Kept) == 0 && f.Locked == "" }
 // one after now, which a clock has written that was wrong for a while.
 func (k Keep) judge(now time.Time, backups []Manifest, logs []*Log) []Fate {
 	fates := make([]Fate, len(backups), len(backups)+len(logs))
-	var latest time.Time
+	var newest time.Time
 	for i := range backups {
 		m := &backups[i]
 		fates[i] = Fate{Name: m.ID, Until: m.Taken, Size: m.Size, Stale: m.Stale}
 		if m.V2 != nil {
 			fates[i].Size += m.V2.Size
 		}
-		latest = m.Taken
+		newest = m.Taken
 	}
 	for _, l := range logs {
-		if l.Tail.Until.After(latest) {
-			latest = l.Tail.Until
-		}
+		newest = latest(l.Tail.Until, newest)
 	}
-	if latest.After(now) {
-		latest = now
+	if newest.After(now) {
+		newest = now
 	}
 	k.periods(fates)
 	why := func(i int, reason string) { fates[i].Kept = append(fates[i].Kept, reason) }
@@ -107,7 +105,7 @@ func (k Keep) judge(now time.Time, backups []Manifest, logs []*Log) []Fate {
 			break
 		}
 	}
-	since := latest.Add(-k.Changes)
+	since := newest.Add(-k.Changes)
 	needed := map[*Log]bool{}
 	for _, end := range logs {
 		if end.next != nil || end.Tail.Until.Before(since) {

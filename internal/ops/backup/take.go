@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -130,10 +131,7 @@ type taking struct {
 // Take makes one backup, proves it, and returns its manifest. A file that could not be
 // proven is kept beside the backups and named in the error.
 func Take(ctx context.Context, o Options) (Manifest, error) {
-	t := &taking{o: o, fs: o.FS}
-	if t.fs == nil {
-		t.fs = vfs.OS
-	}
+	t := &taking{o: o, fs: cmp.Or(o.FS, vfs.OS)}
 	if len(t.o.Witnesses) == 0 {
 		t.o.Witnesses = []string{o.Endpoint}
 	}
@@ -295,10 +293,7 @@ func (t *taking) receive(ctx context.Context) (path string, err error) {
 	if err == nil {
 		err = f.Sync()
 	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err == nil {
+	if err = cmp.Or(err, f.Close()); err == nil {
 		err = t.fs.SyncDir(t.dir)
 	}
 	return path, err
@@ -387,9 +382,7 @@ func (t *taking) prove(ctx context.Context, path string) (err error) {
 	}
 	t.m.Auth = &auth.Version
 	t.m.Versions.Cluster = s.versions.Cluster
-	if t.m.Versions.Storage == "" {
-		t.m.Versions.Storage = s.versions.Storage
-	}
+	t.m.Versions.Storage = cmp.Or(t.m.Versions.Storage, s.versions.Storage)
 	if t.m.HashKV, err = s.hash(t.m.Compacted); err != nil {
 		return err
 	}

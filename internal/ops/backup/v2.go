@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -16,6 +15,8 @@ import (
 	"time"
 
 	"theseus/archive"
+	"theseus/internal/cli/plural"
+	"theseus/internal/ops/backupsource"
 	v2client "theseus/internal/v2/client"
 	v2tree "theseus/internal/v2/tree"
 	"theseus/internal/vfs"
@@ -63,9 +64,10 @@ func (m *Manifest) v2Text() string {
 	case v == nil:
 		return ""
 	case v.Complete:
-		return fmt.Sprintf("; %s, equal on %s", counted(v.Keys, "v2 key"), counted(int64(len(v.Matches)), "live member"))
+		return fmt.Sprintf("; %s, equal on %s", plural.Count(v.Keys, "v2 key"), plural.Count(len(v.Matches), "live member"))
 	default:
-		return fmt.Sprintf("; %s, equal on %s (%s)", counted(v.Keys, "v2 key"), counted(int64(len(v.Matches)), "live member"), v.omits())
+		return fmt.Sprintf("; %s, equal on %s (%s)",
+			plural.Count(v.Keys, "v2 key"), plural.Count(len(v.Matches), "live member"), v.omits())
 	}
 }
 
@@ -76,7 +78,7 @@ func (v *V2Store) omits() string {
 		text += "; it has no v2 users or roles, so v2 authentication is OFF after a restore"
 	}
 	if v.Garbled > 0 {
-		text += "; etcd replaced the bytes that are not UTF-8 in " + counted(int64(v.Garbled), "v2 key")
+		text += "; etcd replaced the bytes that are not UTF-8 in " + plural.Count(v.Garbled, "v2 key")
 	}
 	return text
 }
@@ -129,12 +131,11 @@ func (t *taking) takeV2(ctx context.Context) ([]byte, error) {
 
 // servedByDefault reports whether the cluster is at a version that has the v2 API on by default.
 func servedByDefault(ctx context.Context, c v2client.Client) bool {
-	reply, err := c.Do(ctx, v2client.Request{Method: http.MethodGet, Path: "/version"})
-	var versions struct{ Etcdcluster, Etcdserver string }
-	if err != nil || json.Unmarshal(reply.Body, &versions) != nil {
+	versions, err := c.Versions(ctx)
+	if err != nil {
 		return false
 	}
-	return slices.ContainsFunc([]string{versions.Etcdcluster, versions.Etcdserver}, func(text string) bool {
+	return slices.ContainsFunc([]string{versions.Cluster, versions.Server}, func(text string) bool {
 		v, err := version.Parse(text)
 		return err == nil && v.Less(version.V3_4)
 	})
@@ -180,10 +181,9 @@ func (t *taking) readV2(ctx context.Context) []v2Copy {
 	var wg sync.WaitGroup
 	for i, endpoint := range endpoints {
 		c, o := &copies[i], t.o.V2
-		c.from = v2tree.Source{Name: endpoint, Hidden: o.Hidden, Client: v2client.Client{Endpoint: endpoint, HTTP: o.HTTP, User: o.User, Password: o.Password, OrGuest: true}}
-		if !strings.Contains(endpoint, "://") {
-			c.from.Endpoint = "http://" + endpoint
-		}
+		client := v2client.Client{HTTP: o.HTTP, User: o.User, Password: o.Password, OrGuest: true}
+		c.from = v2tree.Source{Name: endpoint, Hidden: o.Hidden, Client: client}
+		c.from.Endpoint = backupsource.URL(endpoint)
 		wg.Go(func() {
 			if _, c.err = t.status(ctx, endpoint); c.err == nil {
 				c.tree, c.err = c.from.Read(ctx)
@@ -264,14 +264,16 @@ func V2Notes(r Reached, dataDirs, file bool) (notes []string) {
 		return nil
 	}
 	if dataDirs {
-		notes = append(notes, fmt.Sprintf("%s, as of the full backup at %s: later v2 changes are not archived", counted(v.Keys, "v2 key"), Point{Time: v.Taken}),
+		notes = append(notes, fmt.Sprintf("%s, as of the full backup at %s: later v2 changes are not archived",
+			plural.Count(v.Keys, "v2 key"), Point{Time: v.Taken}),
 			"start the members with their previous --enable-v2 setting; etcd 3.6 and later need a restore with --no-v2")
 		if !v.Complete {
 			notes = append(notes, v.omits())
 		}
 	}
 	if file {
-		notes = append(notes, fmt.Sprintf("a snapshot file cannot hold the backup's %s: restore with --data-dir to get them", counted(v.Keys, "v2 key")))
+		notes = append(notes, fmt.Sprintf(
+			"a snapshot file cannot hold the backup's %s: restore with --data-dir to get them", plural.Count(v.Keys, "v2 key")))
 	}
 	return notes
 }

@@ -156,17 +156,9 @@ func (t *taking) hashOfFile(ctx context.Context, image string) (facts.Hash, erro
 // scratch store is then compacted as far, member by member in that order. Of those that
 // tell no hash, the keys are read.
 func (t *taking) judge(ctx context.Context, s *scratch) error {
-	order := make([]int, 0, len(t.m.Witnesses))
-	for i, w := range t.m.Witnesses {
-		if w.Err == "" {
-			order = append(order, i)
-		}
-	}
-	slices.SortStableFunc(order, func(a, b int) int {
-		return cmp.Compare(t.m.Witnesses[a].Compacted, t.m.Witnesses[b].Compacted)
-	})
-	for _, i := range order {
-		w := t.m.Witnesses[i]
+	hashed := slices.DeleteFunc(slices.Clone(t.m.Witnesses), func(w Witness) bool { return w.Err != "" })
+	slices.SortStableFunc(hashed, func(a, b Witness) int { return cmp.Compare(a.Compacted, b.Compacted) })
+	for _, w := range hashed {
 		h, err := s.hash(w.Compacted)
 		if err != nil {
 			return err

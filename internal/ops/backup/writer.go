@@ -177,9 +177,7 @@ func (w *writer) write(ctx context.Context) error {
 // try gives the archive a limited time: one that never answers is to be heard of.
 func (w *writer) try(ctx context.Context, name string, file []byte) error {
 	limit := createTimeout + time.Duration(len(file)>>20)*time.Second
-	ctx, cancel := remote.WithLimit(ctx, limit)
-	defer cancel()
-	return remote.Explain(ctx, create(ctx, w.store, name, file))
+	return remote.Bounded(ctx, limit, func(ctx context.Context) error { return create(ctx, w.store, name, file) })
 }
 
 func (w *writer) put(ctx context.Context, name string, file []byte) error {

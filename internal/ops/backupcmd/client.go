@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/ops/backupsource"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/health"
@@ -40,10 +40,7 @@ func (c *call) sourceAt(ctx context.Context, endpoint string) (*clientv3.Client,
 	if err != nil {
 		return nil, err
 	}
-	member := v2client.Client{Endpoint: endpoint, HTTP: h}
-	if !strings.Contains(endpoint, "://") {
-		member.Endpoint = "http://" + endpoint
-	}
+	member := v2client.Client{Endpoint: backupsource.URL(endpoint), HTTP: h}
 	if !health.ClusterVersionAt(ctx, member).V2Only() {
 		return c.client(ctx, endpoint)
 	}

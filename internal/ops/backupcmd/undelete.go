@@ -10,6 +10,7 @@ import (
 	"io"
 
 	"theseus/internal/cli/bytesize"
+	"theseus/internal/cli/keytext"
 	"theseus/internal/ops/backup"
 )
 
@@ -53,7 +54,7 @@ func (c *call) lastExisted(ctx context.Context, key []byte) (backup.Point, error
 		return cmp.Or(c.at, backup.Point{Revision: at.Revision}), err
 	case c.at != backup.Point{}:
 		return c.at, fmt.Errorf("%s did not exist at revision %d: leave out the time or revision to restore its last value",
-			backup.KeyText(key), at.Revision)
+			keytext.Key(key), at.Revision)
 	case e == nil: // it may have been deleted before the newest full backup
 		err = backup.Events(ctx, c.archive, c.cluster, key, backup.Point{}, backup.Point{}, func(ev backup.Event) error {
 			if ev.Entry != nil && ev.Entry.Deleted && bytes.Equal(ev.Entry.Key, key) {
@@ -64,7 +65,7 @@ func (c *call) lastExisted(ctx context.Context, key []byte) (backup.Point, error
 	}
 	if e == nil || err != nil {
 		return c.at, errors.Join(fmt.Errorf("found no deletion of %s in the archive: give a time when it existed with --at",
-			backup.KeyText(key)), err)
+			keytext.Key(key)), err)
 	}
 	return backup.Point{Revision: e.Revision - 1}, nil
 }
@@ -80,7 +81,7 @@ func showDryRun(to io.Writer, n *backup.Undeleted) error {
 			detail = "has a different value; --overwrite replaces it"
 		case backup.UndeleteCreate, backup.UndeleteOverwrite:
 		}
-		_, _ = fmt.Fprintf(w, "%-9s  %s  (%s)\n", k.Action, backup.KeyText(k.Key), detail)
+		_, _ = fmt.Fprintf(w, "%-9s  %s  (%s)\n", k.Action, keytext.Key(k.Key), detail)
 	}
 	_, _ = fmt.Fprintf(w, "--dry-run: nothing was written; would restore %d keys as of revision %d; %d already have that value, and %d have a different value and would be skipped\n",
 		n.Put, n.At.Revision, n.Same, n.Other)

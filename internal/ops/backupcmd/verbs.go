@@ -232,9 +232,9 @@ func eventText(e backup.Event) string {
 	case kv == nil:
 		return "GAP: " + e.Gap
 	case kv.Deleted:
-		return line(kv.Revision, kv.Seen, kv.Late, "delete  "+backup.KeyText(kv.Key))
+		return line(kv.Revision, kv.Seen, kv.Late, "delete  "+keytext.Key(kv.Key))
 	default:
-		return line(kv.Revision, kv.Seen, kv.Late, "put     "+backup.KeyText(kv.Key)+" "+keytext.Value(kv.Value))
+		return line(kv.Revision, kv.Seen, kv.Late, "put     "+keytext.Key(kv.Key)+" "+keytext.Value(kv.Value))
 	}
 }
 
@@ -260,10 +260,10 @@ func (c *call) diff(ctx context.Context) error {
 	}
 	for _, d := range all {
 		if d.Old != nil && !d.Old.Deleted {
-			_, _ = fmt.Fprintf(c.stdout, "-%s %s\n", backup.KeyText(d.Key), keytext.Value(d.Old.Value))
+			_, _ = fmt.Fprintf(c.stdout, "-%s %s\n", keytext.Key(d.Key), keytext.Value(d.Old.Value))
 		}
 		if d.New != nil && !d.New.Deleted {
-			_, _ = fmt.Fprintf(c.stdout, "+%s %s\n", backup.KeyText(d.Key), keytext.Value(d.New.Value))
+			_, _ = fmt.Fprintf(c.stdout, "+%s %s\n", keytext.Key(d.Key), keytext.Value(d.New.Value))
 		}
 	}
 	return nil

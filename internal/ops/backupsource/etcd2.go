@@ -33,12 +33,17 @@ func (s *Etcd2) ClusterVersion(ctx context.Context) string {
 	return s.versions.Cluster
 }
 
-func (s *Etcd2) client(endpoint string) v2client.Client {
+// URL returns an endpoint with a scheme, which is http by default.
+func URL(endpoint string) string {
 	if !strings.Contains(endpoint, "://") {
-		endpoint = "http://" + endpoint
+		return "http://" + endpoint
 	}
+	return endpoint
+}
+
+func (s *Etcd2) client(endpoint string) v2client.Client {
 	c := s.Client
-	c.Endpoint = endpoint
+	c.Endpoint = URL(endpoint)
 	return c
 }
 

@@ -5,6 +5,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -214,10 +215,7 @@ func (o Options) password(cfg clientv3.Config) (string, error) {
 	if len(all) == 1 {
 		return all[0], nil
 	}
-	shared := o.Logins
-	if shared == nil {
-		shared = new(Logins)
-	}
+	shared := cmp.Or(o.Logins, new(Logins))
 	if known := shared.reading.Load(); known != nil && slices.Contains(all, *known) {
 		return *known, nil
 	}

@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -107,9 +108,7 @@ type session struct {
 }
 
 func newSession(shared *Logins, user, password string) *session {
-	if shared == nil {
-		shared = new(Logins)
-	}
+	shared = cmp.Or(shared, new(Logins))
 	return &session{shared: shared, user: user, password: password, turn: make(chan struct{}, 1)}
 }
 
@@ -167,10 +166,7 @@ func (s *session) cached() (string, error) {
 	if s.token != "" && time.Since(s.issued) < tokenFresh {
 		return s.token, nil
 	}
-	if err := s.shared.password.blocked(); err != nil {
-		return "", err
-	}
-	return "", s.tokens.blocked()
+	return "", cmp.Or(s.shared.password.blocked(), s.tokens.blocked())
 }
 
 // requestFailed discards the token if it was the reason for the failure.

@@ -39,54 +39,45 @@ func Peer(ctx context.Context, peerURL string) (p PeerPort) {
 	}
 	defer done()
 	p.Local = isLocal(conn)
-	asked := false
+	h := &handshake{conf: new(tls.Config)} // it has no certificate to send
 	if t.tls != nil {
 		conn = tls.Client(conn, &tls.Config{
 			ServerName: t.name, MinVersion: tls.VersionTLS12, InsecureSkipVerify: true,
-			VerifyConnection: func(s tls.ConnectionState) error { p.Certificate = s.PeerCertificates[0]; return nil },
-			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-				asked = true
-				return &tls.Certificate{}, nil
-			},
+			VerifyConnection:     func(s tls.ConnectionState) error { p.Certificate = s.PeerCertificates[0]; return nil },
+			GetClientCertificate: h.certificate,
 		})
 	}
 	r, err := head(conn, &url.URL{Host: t.address, Path: "/members"})
 	switch {
-	case err != nil && asked:
+	case err != nil && h.asked:
 		p.WantsCertificate = true
 	case err != nil && timedOut(err):
 		p.Cause = "the server accepts the connection but does not respond"
 	case err != nil:
 		p.Cause = "the server is not a peer port (" + printable(err.Error()) + ")"
-	case r.status != http.StatusOK && r.status < http.StatusInternalServerError: // a member that is starting returns 503
-		p.Cause = "the server is not a peer port (/members: " + http.StatusText(r.status) + ")"
+	case r.StatusCode != http.StatusOK && r.StatusCode < http.StatusInternalServerError: // 503: it is starting
+		p.Cause = "the server is not a peer port (/members: " + http.StatusText(r.StatusCode) + ")"
 	default:
-		p.ClusterID = printable(r.clusterID)
+		p.ClusterID = printable(r.Header.Get("X-Etcd-Cluster-ID"))
 	}
 	return p
-}
-
-// response is what Peer uses of an HTTP response.
-type response struct {
-	status    int
-	clusterID string
 }
 
 // maxHead bounds the status line and headers of a response, in bytes.
 const maxHead = 64 << 10
 
 // head sends one GET request on conn and reads the response up to its body.
-func head(conn net.Conn, u *url.URL) (response, error) {
+func head(conn net.Conn, u *url.URL) (*http.Response, error) {
 	req := &http.Request{Method: http.MethodGet, URL: u, Close: true}
 	if err := req.Write(conn); err != nil {
-		return response{}, err
+		return nil, err
 	}
 	r, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxHead)), req)
 	if err != nil {
-		return response{}, err
+		return nil, err
 	}
 	_ = r.Body.Close() // reads the rest, within maxHead
-	return response{r.StatusCode, r.Header.Get("X-Etcd-Cluster-ID")}, nil
+	return r, nil
 }
 
 func isLocal(conn net.Conn) bool {

@@ -354,9 +354,7 @@ func (inv *Inventory) Hosts() (map[string]executor.Executor, error) {
 			hosts[m.Name] = host.WithPackages(hosts[m.Name], m.Host, packages)
 		} else if err != nil {
 			delete(hosts, m.Name)
-			for _, h := range hosts {
-				_ = h.Close()
-			}
+			CloseHosts(hosts)
 			return nil, fmt.Errorf("members[%d].host (%s): %w", i, m.Name, err)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"theseus/api"
 	"theseus/mvcc"
 )
 
@@ -53,14 +52,15 @@ func (h History) Compare(other History) Kinship {
 	if older.Commit > newer.Commit {
 		older, newer = newer, older
 	}
-	if older.Revision > newer.Revision {
+	a, b := overlap(older, newer)
+	agree, conflict := older.MatchKeys(newer)
+	switch {
+	case older.Revision > newer.Revision, !slices.Equal(a, b), conflict > 0:
 		return Diverged
+	case len(a) > 0, agree > 0, len(older.Keys) == 0: // without keys, the older one has nothing to lose
+		return Shared
 	}
-	entries, keys := compareEntries(older, newer), compareKeys(older, newer)
-	if found := max(entries, keys); found != Unknown || len(older.Keys) > 0 {
-		return found
-	}
-	return Shared // the older one has nothing to lose
+	return Unknown
 }
 
 // CompareLogs looks at the entries that both histories have. common reports an equal one that a second
@@ -82,27 +82,6 @@ func overlap(older, newer History) (a, b []EntrySum) {
 	a, b = older.Entries, newer.Entries[:uint64(len(newer.Entries))-ahead]
 	n := min(len(a), len(b))
 	return a[len(a)-n:], b[len(b)-n:]
-}
-
-func compareEntries(older, newer History) Kinship {
-	a, b := overlap(older, newer)
-	if len(a) == 0 {
-		return Unknown
-	}
-	if !slices.Equal(a, b) {
-		return Diverged
-	}
-	return Shared
-}
-
-func compareKeys(older, newer History) Kinship {
-	switch agree, conflict := older.MatchKeys(newer); {
-	case conflict > 0:
-		return Diverged
-	case agree > 0:
-		return Shared
-	}
-	return Unknown
 }
 
 // MatchKeys counts the keys of a newer history that agree with h, and those that contradict it. A key
@@ -130,18 +109,13 @@ func sampleHistory(kv *mvcc.Store, commit uint64, committed []EntrySum) (History
 	h := History{Commit: commit, Entries: committed}
 	h.Revision, _ = kv.Revision()
 	h.Horizon = h.Revision
-	err := eachRecord(kv, func(record []byte) error {
-		var k mvccpb.KeyValue
-		if err := api.DecodeKV(record, &k); err != nil {
-			return err
-		}
+	err := eachKey(kv, func(k *mvccpb.KeyValue) {
 		name := fnv.New64a()
 		name.Write(k.Key)
 		h.Keys = append(h.Keys, KeySum{Name: name.Sum64(), Created: k.CreateRevision, Modified: k.ModRevision})
 		if len(h.Keys) == 2*historyKeys {
 			h.keepOldest()
 		}
-		return nil
 	})
 	h.keepOldest()
 	return h, err

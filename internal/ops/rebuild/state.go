@@ -54,16 +54,19 @@ type Database struct {
 // FromSnapshot takes over a snapshot file, whose checksum the caller has verified. v2 is the v2 store
 // that belongs to it, or nil.
 func FromSnapshot(file string, v2 []byte) (*Database, error) {
-	info, err := os.Stat(file)
-	if err != nil {
+	if err := DropChecksum(file); err != nil {
 		return nil, err
 	}
-	if info.Size()%512 == sha256.Size { // a database consists of whole pages
-		if err := os.Truncate(file, info.Size()-sha256.Size); err != nil {
-			return nil, err
-		}
-	}
 	return workFile{path: file}.takeOver(v2)
+}
+
+// DropChecksum cuts the checksum off a snapshot file, if it has one. A database consists of whole pages.
+func DropChecksum(path string) error {
+	info, err := os.Stat(path)
+	if err != nil || info.Size()%512 != sha256.Size {
+		return err
+	}
+	return os.Truncate(path, info.Size()-sha256.Size)
 }
 
 // FromExport is [FromSnapshot] for a new database file that this process has just checked and closed.
@@ -150,25 +153,24 @@ func describe(path string, m *machine.Machine) *Database {
 // pageKeys is how many keys are read at a time.
 const pageKeys = 256
 
-// eachRecord calls f with every current key, encoded as a KeyValue without its value.
-func eachRecord(kv *mvcc.Store, f func(record []byte) error) error {
+// eachKey calls f with every current key, without its value.
+func eachKey(kv *mvcc.Store, f func(*mvccpb.KeyValue)) error {
 	for from := []byte{0}; ; {
 		page, err := kv.Range(mvcc.RangeOptions{Key: from, End: []byte{0}, Limit: pageKeys, KeysOnly: true})
 		if err != nil {
 			return fmt.Errorf("read the keys: %w", err)
 		}
 		for _, record := range page.KVs {
-			if err := f(record); err != nil {
+			var k mvccpb.KeyValue
+			if err := api.DecodeKV(record, &k); err != nil {
 				return fmt.Errorf("read the keys: %w", err)
 			}
+			f(&k)
+			from = k.Key
 		}
 		if !page.More {
 			return nil
 		}
-		var last mvccpb.KeyValue
-		if err := api.DecodeKV(page.KVs[len(page.KVs)-1], &last); err != nil {
-			return fmt.Errorf("read the keys: %w", err)
-		}
-		from = append(slices.Clone(last.Key), 0)
+		from = append(slices.Clone(from), 0)
 	}
 }

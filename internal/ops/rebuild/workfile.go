@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"sync"
@@ -55,8 +56,6 @@ func together(first, second func() error) error {
 	running.Go(func() { firstErr = catchDamage(first) })
 	defer running.Wait()
 	err := catchDamage(second)
-	if running.Wait(); firstErr != nil {
-		return firstErr
-	}
-	return err
+	running.Wait()
+	return cmp.Or(firstErr, err)
 }

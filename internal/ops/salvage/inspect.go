@@ -2,16 +2,15 @@ package salvage
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"theseus/api"
 	"theseus/backend"
+	"theseus/internal/ops/rebuild"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/version"
@@ -31,7 +30,7 @@ type facts struct {
 
 // inspect checks the structure and the records of a copied database, and describes it.
 func inspect(path string, k kind, copied Copied, onRead func(int64)) (f facts, err error) {
-	if err := dropChecksum(path); err != nil {
+	if err := rebuild.DropChecksum(path); err != nil {
 		return f, err
 	}
 	b, err := backend.Open(backend.Options{Path: path, ReadOnly: true, Streaming: true, OnRead: onRead})
@@ -61,15 +60,6 @@ func inspect(path string, k kind, copied Copied, onRead func(int64)) (f facts, e
 		return f, errors.New("it holds nothing")
 	}
 	return f, nil
-}
-
-// dropChecksum cuts the checksum off a snapshot. A database consists of whole pages.
-func dropChecksum(path string) error {
-	info, err := os.Stat(path)
-	if err != nil || info.Size()%512 != sha256.Size {
-		return err
-	}
-	return os.Truncate(path, info.Size()-sha256.Size)
 }
 
 func meta(b *backend.Backend, key string) []byte { return b.Get(machine.BucketMeta, []byte(key)) }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/cli/keytext"
 	"theseus/internal/cli/plural"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
@@ -241,7 +242,7 @@ func (j *recoverJob) compareArchive(ctx context.Context, env *frame.Env, p *fram
 	if lost, err := tools(env).ChangesAfter(ctx, url, cluster, source.Revision); err == nil && len(lost.Keys) > 0 {
 		var keys []string
 		for _, key := range lost.Keys {
-			keys = append(keys, backup.KeyText(key))
+			keys = append(keys, keytext.Key(key))
 		}
 		text += fmt.Sprintf("; revisions %d to %d have %s and %s, of keys such as %s", lost.From, lost.Last,
 			plural.Count(lost.Puts, "put"), plural.Count(lost.Deletes, "delete"), strings.Join(keys, ", "))
