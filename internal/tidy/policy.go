@@ -138,7 +138,7 @@ var rooms = []room{
 	{name: "glance", imports: []string{"version", "internal", tools}, spawns: true},
 	{name: "internal/ops/inventory", imports: []string{"archive", "internal", tools}},
 	{name: "internal/ops/journal", imports: []string{"internal", tools}},
-	{name: "internal/ops/runner", imports: []string{"internal/ops/remote", "internal/ops/journal", "internal/ops/remote"}},
+	{name: "internal/ops/runner", imports: []string{ops, "internal/ops/journal"}},
 	{name: "internal/storehash", imports: []string{"version", "api", "internal"}, spawns: true},
 	{name: "internal/ops/health", imports: []string{"version", "api", "internal", tools}, spawns: true},
 	{name: "internal/ops/peercheck", imports: []string{"version", "internal", tools}, spawns: true},
