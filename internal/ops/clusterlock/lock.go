@@ -15,9 +15,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
+	"theseus/internal/ops/health"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
@@ -221,7 +221,8 @@ func (l *Lock) Release(ctx context.Context) {
 	l.identify()
 	ctx = context.WithoutCancel(ctx)
 	places := slices.DeleteFunc(l.places(), func(p *place) bool { return p == l.cluster && l.acquired && !p.held })
-	each(places, func(p *place) {
+	health.Each(len(places), func(i int) {
+		p := places[i]
 		if p.held {
 			p.err = nil // no member is down now, so it gets the full time
 		} else {
@@ -283,13 +284,5 @@ func (p *place) swap(ctx context.Context, old, next string) {
 }
 
 func read(ctx context.Context, places []*place) {
-	each(places, func(p *place) { p.swap(ctx, "", "") })
-}
-
-func each(places []*place, f func(*place)) {
-	var wg sync.WaitGroup
-	for _, p := range places {
-		wg.Go(func() { f(p) })
-	}
-	wg.Wait()
+	health.Each(len(places), func(i int) { places[i].swap(ctx, "", "") })
 }

@@ -1,7 +1,9 @@
 package health
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -80,40 +82,36 @@ func (c *Checker) State() string {
 // shown; when the limit for catching up has passed, late words the error.
 func (c *Checker) Await(ctx context.Context, look func(views []View) (waits string, err error), late func(after, waits string) error) error {
 	begin := time.Now()
-	for {
+	var failure error
+	err := Poll(ctx, c.Limits.Catchup, c.Display, func() error {
 		waits, err := look(c.Observe(ctx))
-		if err != nil || waits == "" {
-			return err
+		if failure = err; err != nil || waits == "" {
+			return nil
 		}
-		if ctx.Err() != nil { // members that were not asked would look dead
-			return context.Cause(ctx)
-		}
-		c.screen().Waiting("%s", waits)
-		if over := time.Since(begin); over > c.Limits.Catchup {
-			return late(display.Short(over), waits)
-		}
-		if err := Pause(ctx, PollEvery); err != nil {
-			return err
-		}
+		return errors.New(waits)
+	})
+	if err != nil && ctx.Err() == nil {
+		return late(display.Short(time.Since(begin)), err.Error())
 	}
+	return cmp.Or(failure, err)
 }
 
 // Settle waits until judge has nothing more to wait for.
-func (c *Checker) Settle(ctx context.Context, excuse func(string) bool) ([]View, error) {
+func (c *Checker) Settle(ctx context.Context, excuse func(string) bool) (views []View, err error) {
 	var target uint64
 	begin, moved := time.Now(), time.Now()
 	last := ""
-	for {
-		views := c.Observe(ctx)
+	err = Wait(ctx, c.Limits.Catchup, c.Display, func() error {
+		views = c.Observe(ctx)
 		if l, ok := facts.Leader(views); ok && target == 0 {
 			target = l.Index
 		}
 		g := judge(views, excuse, target)
 		if len(g.never) > 0 {
-			return nil, fmt.Errorf("%s", strings.Join(g.never, "; "))
+			return Final(errors.New(strings.Join(g.never, "; ")))
 		}
 		if len(g.wait) == 0 && target > 0 {
-			return views, nil
+			return nil
 		}
 		if target == 0 {
 			g.wait = append(g.wait, "there is no leader")
@@ -122,18 +120,12 @@ func (c *Checker) Settle(ctx context.Context, excuse func(string) bool) ([]View,
 		if said != last {
 			last, moved = said, time.Now()
 		}
-		c.screen().Waiting("%s", said)
-		limit := min(SettleLimit, c.Limits.Catchup)
-		if g.lag {
-			limit = c.Limits.Catchup
+		if !g.lag && time.Since(moved) > SettleLimit {
+			return Final(fmt.Errorf("%w after %s: %s", ErrTimedOut, display.Short(time.Since(begin)), said))
 		}
-		if over := time.Since(begin); over > c.Limits.Catchup || !g.lag && time.Since(moved) > limit {
-			return nil, fmt.Errorf("timed out after %s: %s", display.Short(over), said)
-		}
-		if err := Pause(ctx, PollEvery); err != nil {
-			return nil, err
-		}
-	}
+		return errors.New(said)
+	})
+	return views, err
 }
 
 // Each runs f for all numbers below n at the same time.

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,11 +59,17 @@ type Client struct {
 	pastEtcd2 atomic.Bool
 	streaming sync.Mutex // held while a snapshot is read
 
-	mu  sync.Mutex                  // guards what follows
-	cli map[string]*clientv3.Client // by member's name, made when first needed
-	// connecting has a lock for each member, held during its login. It is a channel, because
-	// testing/synctest does not advance time while a goroutine waits for a mutex.
-	connecting map[string]chan struct{}
+	mu      sync.Mutex // guards members
+	members map[string]*connection
+}
+
+// connection is the client of one member, which is made when it is first needed.
+type connection struct {
+	endpoint string
+	client   atomic.Pointer[clientv3.Client]
+	// login is a lock. It is a channel, because testing/synctest does not advance time while a goroutine waits
+	// for a mutex.
+	login chan struct{}
 }
 
 // Dial returns a client of the members of inv.
@@ -71,42 +78,54 @@ func Dial(inv *inventory.Inventory) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{inv: inv, HTTP: h, connecting: map[string]chan struct{}{}, cli: map[string]*clientv3.Client{}}, nil
+	w := &Client{inv: inv, HTTP: h, members: map[string]*connection{}}
+	for _, m := range inv.Members {
+		w.Add(m.Name, m.Endpoint)
+	}
+	return w, nil
+}
+
+// Add makes a member known, unless its name is.
+func (w *Client) Add(name, endpoint string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.members[name] = cmp.Or(w.members[name], &connection{endpoint: endpoint, login: make(chan struct{}, 1)})
+}
+
+// Endpoint returns the client URL of a member, or "" for an unknown name.
+func (w *Client) Endpoint(name string) string { return w.connection(name).endpoint }
+
+func (w *Client) connection(name string) *connection {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return cmp.Or(w.members[name], &connection{})
 }
 
 // client returns the client of one member. With a login it can be made only while the
 // member answers, so that it may fail now and work later.
-func (w *Client) client(name string) (*clientv3.Client, string, error) {
-	m, ok := w.inv.Member(name)
-	if !ok {
-		return nil, "", fmt.Errorf("member %s is not in the inventory", name)
+func (w *Client) client(name string) (c *clientv3.Client, err error) {
+	m := w.connection(name)
+	if m.endpoint == "" {
+		return nil, fmt.Errorf("member %s is not in the inventory", name)
 	}
-	defer w.lockMember(name)()
-	w.mu.Lock()
-	c := w.cli[name]
-	w.mu.Unlock()
-	if c != nil {
-		return c, m.Endpoint, nil
+	m.login <- struct{}{}
+	defer func() { <-m.login }()
+	if c = m.client.Load(); c == nil {
+		c, err = w.inv.Client(m.endpoint)
+		m.client.Store(c)
 	}
-	c, err := w.inv.Client(m.Endpoint)
-	if err == nil {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.cli[name] = c
-	}
-	return c, m.Endpoint, err
+	return c, err
 }
 
-// lockMember waits until no other call connects to the member.
-func (w *Client) lockMember(name string) (unlock func()) {
-	w.mu.Lock()
-	if w.connecting[name] == nil {
-		w.connecting[name] = make(chan struct{}, 1)
+// ask sends one request to a member.
+func (w *Client) ask(ctx context.Context, name string, limit time.Duration,
+	request func(context.Context, *clientv3.Client) error,
+) error {
+	c, err := w.client(name)
+	if err != nil {
+		return err
 	}
-	lock := w.connecting[name]
-	w.mu.Unlock()
-	lock <- struct{}{}
-	return func() { <-lock }
+	return remote.Bounded(ctx, limit, func(ctx context.Context) error { return request(ctx, c) })
 }
 
 // Look implements [Probe].
@@ -143,14 +162,12 @@ const anonymousTimeout = time.Second
 
 // look asks a member with the inventory's login.
 func (w *Client) look(ctx context.Context, name string) View {
-	v := View{Name: name}
-	if m, ok := w.inv.Member(name); ok && w.AtEtcd2(ctx) {
-		v.Endpoint = m.Endpoint
+	v := View{Name: name, Endpoint: w.Endpoint(name)}
+	if v.Endpoint != "" && w.AtEtcd2(ctx) {
 		AskEtcd2(ctx, w.inv, &v)
 		return v
 	}
-	c, endpoint, err := w.client(name)
-	v.Endpoint = endpoint
+	c, err := w.client(name)
 	if err != nil {
 		remote.SetErr(&v, err)
 		return v
@@ -159,7 +176,7 @@ func (w *Client) look(ctx context.Context, name string) View {
 	a := ask.Asker{Client: c, HTTP: w.HTTP}
 	a.About(ctx, LookTimeout, &v, a.Versions, a.Health, a.Alarms, a.Sees)
 	if (v.Err == "" || w.inv.IsStandby(name)) && !v.Healthy && w.inv.Auth.User != "" {
-		w.forget(name) // the client may hold on to a login that ended while the member was away
+		w.connection(name).close() // the client may hold on to a login that ended while the member was away
 	}
 	return v
 }
@@ -186,37 +203,30 @@ func (w *Client) Digest(ctx context.Context, name string) (d *storehash.Digest, 
 // withMember calls ask, and once more with a new login if the member has forgotten the old one.
 func (w *Client) withMember(name string, ask func(storehash.Member) error) error {
 	for again := false; ; again = true {
-		c, endpoint, err := w.client(name)
+		c, err := w.client(name)
 		if err != nil {
 			return err
 		}
-		err = ask(storehash.Member{Client: c, Endpoint: endpoint, HTTP: w.HTTP, Turn: &w.streaming})
+		err = ask(storehash.Member{Client: c, Endpoint: w.Endpoint(name), HTTP: w.HTTP, Turn: &w.streaming})
 		// What etcd 3.4 says here after a restart, its client does not know for a login that
 		// has ended.
 		if err == nil || again || !etcderr.Is(err, rpctypes.ErrInvalidAuthToken) {
 			return err
 		}
-		w.forget(name)
+		w.connection(name).close()
 	}
 }
 
-// forget has the next question to a member asked with a new login.
-func (w *Client) forget(name string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if c := w.cli[name]; c != nil {
+// close makes the next request log in again.
+func (m *connection) close() {
+	if c := m.client.Swap(nil); c != nil {
 		_ = c.Close()
-		delete(w.cli, name)
 	}
 }
 
 // Count implements [Probe].
 func (w *Client) Count(ctx context.Context, name string, rev int64) (n int64, err error) {
-	c, _, err := w.client(name)
-	if err != nil {
-		return 0, err
-	}
-	err = remote.Bounded(ctx, HashTimeout, func(ctx context.Context) error {
+	err = w.ask(ctx, name, HashTimeout, func(ctx context.Context, c *clientv3.Client) error {
 		r, err := c.Get(ctx, "\x00", clientv3.WithFromKey(), clientv3.WithRev(rev), clientv3.WithCountOnly(), clientv3.WithSerializable())
 		if err == nil {
 			n = r.Count
@@ -228,12 +238,8 @@ func (w *Client) Count(ctx context.Context, name string, rev int64) (n int64, er
 
 // AnnounceMove implements [Probe].
 func (w *Client) AnnounceMove(ctx context.Context, follower string, to uint64) {
-	c, _, err := w.client(follower)
-	if err != nil {
-		return
-	}
 	// Answered with "not leader" by those who know it and by those who do not.
-	_ = remote.Bounded(ctx, MoveTimeout, func(ctx context.Context) error {
+	_ = w.ask(ctx, follower, MoveTimeout, func(ctx context.Context, c *clientv3.Client) error {
 		_, err := c.MoveLeader(metadata.AppendToOutgoingContext(ctx, api.TransferAhead, "1"), to)
 		return err
 	})
@@ -241,12 +247,8 @@ func (w *Client) AnnounceMove(ctx context.Context, follower string, to uint64) {
 
 // Port returns the local port of the connection to a member, or 0.
 func (w *Client) Port(ctx context.Context, name string) uint16 {
-	c, _, err := w.client(name)
-	if err != nil {
-		return 0
-	}
 	var p peer.Peer
-	_ = remote.Bounded(ctx, MoveTimeout, func(ctx context.Context) error { // the answer does not matter
+	_ = w.ask(ctx, name, MoveTimeout, func(ctx context.Context, c *clientv3.Client) error { // the answer does not matter
 		_, err := pb.NewKVClient(c.ActiveConnection()).Range(ctx, &pb.RangeRequest{Key: []byte("port"), Serializable: true, CountOnly: true}, grpc.Peer(&p))
 		return err
 	})
@@ -258,11 +260,7 @@ func (w *Client) Port(ctx context.Context, name string) uint16 {
 
 // MoveLeader implements [Probe].
 func (w *Client) MoveLeader(ctx context.Context, leader string, to uint64) error {
-	c, _, err := w.client(leader)
-	if err != nil {
-		return err
-	}
-	err = remote.Bounded(ctx, MoveTimeout, func(ctx context.Context) error {
+	err := w.ask(ctx, leader, MoveTimeout, func(ctx context.Context, c *clientv3.Client) error {
 		_, err := c.MoveLeader(ctx, to)
 		return err
 	})
@@ -276,8 +274,8 @@ func (w *Client) MoveLeader(ctx context.Context, leader string, to uint64) error
 func (w *Client) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, c := range w.cli {
-		_ = c.Close()
+	for _, m := range w.members {
+		m.close()
 	}
 	w.HTTP.CloseIdleConnections()
 }

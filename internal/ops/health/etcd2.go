@@ -68,12 +68,12 @@ func (w *Client) AtEtcd2(ctx context.Context) bool {
 
 // AskEtcd2 fills in what a member says of itself through the v2 API.
 func AskEtcd2(ctx context.Context, inv *inventory.Inventory, m *facts.Member) {
-	members, err := inv.V2Members(func(name string) bool { return name == m.Name })
-	if err != nil || len(members) == 0 {
-		remote.SetErr(m, cmp.Or(err, v2client.ErrNotServed))
+	c, err := inv.V2Client()
+	if err != nil {
+		remote.SetErr(m, err)
 		return
 	}
-	c := members[0].Client
+	c.Endpoint = m.Endpoint
 	var s v2client.Status
 	if err := remote.Bounded(ctx, AskTimeout, func(ctx context.Context) (err error) {
 		if err = (ask.Asker{HTTP: c.HTTP}).Versions(ctx, m); err == nil {

@@ -9,19 +9,36 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/remote"
 )
 
-// Stop stops a member gracefully, if it is running. It does not check the quorum.
+// Stop stops a member gracefully, and keeps its supervisor from starting it again. It does not check the quorum.
 func (c *Checker) Stop(ctx context.Context, name string) (string, error) {
-	return c.StopIf(ctx, name, func() error { return nil })
+	text, err := c.StopIf(ctx, name, func() error { return nil })
+	if err != nil {
+		return "", err
+	}
+	// A member in a crash loop may have been between two starts.
+	return text, remote.Bounded(context.WithoutCancel(ctx), c.Limits.Stop, c.Hosts[name].Stop)
 }
 
-// StopIf is like Stop, but calls allow at the last moment and returns its error.
-func (c *Checker) StopIf(ctx context.Context, name string, allow func() error) (string, error) {
-	x := c.Hosts[name]
+func inspect(ctx context.Context, x executor.Executor, name string) (executor.State, error) {
+	if x == nil {
+		return executor.State{}, fmt.Errorf("%s has no usable host entry in the inventory", name)
+	}
 	st, err := x.Inspect(ctx)
 	if err != nil {
-		return "", fmt.Errorf("inspect %s: %w", name, err)
+		err = fmt.Errorf("inspect %s: %w", name, err)
+	}
+	return st, err
+}
+
+// StopIf stops a member if it is running. It calls allow at the last moment and returns its error.
+func (c *Checker) StopIf(ctx context.Context, name string, allow func() error) (string, error) {
+	x := c.Hosts[name]
+	st, err := inspect(ctx, x, name)
+	if err != nil {
+		return "", err
 	}
 	if !st.Running {
 		return "was not running", nil
@@ -49,13 +66,13 @@ func (c *Checker) StopIf(ctx context.Context, name string, allow func() error) (
 // unfinished stop took it away. If waiting would be useless, the error is an [*executor.StartError].
 func (c *Checker) Start(ctx context.Context, name string) (string, error) {
 	x := c.Hosts[name]
-	st, err := x.Inspect(ctx)
+	st, err := inspect(ctx, x, name)
 	if err != nil {
-		return "", fmt.Errorf("inspect %s: %w", name, err)
+		return "", err
 	}
 	c.screen().Waiting("starting %s", name)
 	if err := within(ctx, StageTimeout, x.Start); err != nil {
-		return "", c.withCause(ctx, name, err)
+		return "", withCause(ctx, x, err)
 	}
 	if st.Running {
 		return "already running", nil
@@ -64,13 +81,13 @@ func (c *Checker) Start(ctx context.Context, name string) (string, error) {
 }
 
 // withCause adds to the error of a member that has exited why it cannot start, if its host can tell.
-func (c *Checker) withCause(ctx context.Context, name string, err error) error {
+func withCause(ctx context.Context, x executor.Executor, err error) error {
 	exited, ok := errors.AsType[*executor.StartError](err)
 	if !ok || exited.Cause != executor.Exited {
 		return err
 	}
 	checked := within(ctx, HostTimeout, func(ctx context.Context) error {
-		return executor.CheckStart(ctx, c.Hosts[name], executor.Program{})
+		return executor.CheckStart(ctx, x, executor.Program{})
 	})
 	if cause, ok := errors.AsType[*executor.StartError](checked); ok {
 		return &executor.StartError{Cause: cause.Cause, Why: exited.Why + ": " + cause.Why, Next: cause.Next}
@@ -91,9 +108,9 @@ func (c *Checker) ReadyViews(
 	delete(c.Compared, name) // it was restarted
 	err = c.Await(ctx, func(views []View) (string, error) {
 		last = views
-		waits, err := c.stays(ctx, name, ids)
-		if err != nil {
-			return "", c.withCause(ctx, name, err)
+		st, err := Alive(ctx, c.Hosts[name], name, ids)
+		if errors.As(err, new(*executor.StartError)) { // a host that does not respond says nothing about the member
+			return "", err
 		}
 		if l, ok := facts.Leader(views); ok && target == 0 {
 			target = l.Index
@@ -109,8 +126,8 @@ func (c *Checker) ReadyViews(
 			return "there is no leader", nil
 		case facts.Level(v) < target:
 			return fmt.Sprintf("%s is catching up: applied %d of %d entries", name, facts.Level(v), target), nil
-		case waits != "":
-			return waits, nil
+		case st.Waits != "":
+			return st.Waits, nil
 		}
 		same, err = c.SameData(ctx, views, func(name string) bool { return facts.Trouble(Named(views, name)) != "" })
 		return "", err
@@ -121,33 +138,26 @@ func (c *Checker) ReadyViews(
 	return fmt.Sprintf("%s, caught up, %s", facts.Program(v), same), last, nil
 }
 
-// stays tells that a member that was started has ended, once or again and again, or what its
-// supervisor waits for. starts are those seen.
-func (c *Checker) stays(ctx context.Context, name string, starts map[string]bool) (waits string, err error) {
-	st, err := c.Hosts[name].Inspect(ctx)
-	if err == nil && !st.Running {
-		return "", exited("%s exited right after it started (%s)", name, st.Detail)
+// Alive returns the state of a member that was started, and an [*executor.StartError] if it has exited, once or
+// repeatedly. starts collects the starts that were seen.
+func Alive(ctx context.Context, x executor.Executor, name string, starts map[string]bool) (executor.State, error) {
+	st, err := inspect(ctx, x, name)
+	if err != nil {
+		return st, err
 	}
-	if err == nil {
-		starts[st.ID] = true
+	if starts[st.ID] = true; st.Running && len(starts) <= crashLimit {
+		return st, nil
 	}
-	if len(starts) > crashLimit {
-		return "", exited("%s is in a crash loop (%d starts seen)", name, len(starts))
+	why := fmt.Sprintf("%s exited after it started (%s)", name, st.Detail)
+	if st.Running {
+		why = fmt.Sprintf("%s is in a crash loop (%d starts seen)", name, len(starts))
 	}
-	return st.Waits, nil
-}
-
-func exited(format string, args ...any) error {
-	return &executor.StartError{Cause: executor.Exited, Why: fmt.Sprintf(format, args...), Next: "see its log"}
+	return st, withCause(ctx, x, &executor.StartError{Cause: executor.Exited, Why: why, Next: "see its log"})
 }
 
 // IsDown says that a member does not run, as its host has it.
 func (c *Checker) IsDown(ctx context.Context, name string) bool {
-	x := c.Hosts[name]
-	if x == nil {
-		return false
-	}
-	st, err := x.Inspect(ctx)
+	st, err := inspect(ctx, c.Hosts[name], name)
 	return err == nil && !st.Running
 }
 

@@ -107,10 +107,19 @@ type directory struct {
 
 // Open finds the data of the member that x runs. It changes nothing.
 func Open(ctx context.Context, spec host.Spec, x executor.Executor) (Dir, error) {
+	return open(ctx, spec, x, func() (member, error) { return readMember(ctx, x) })
+}
+
+// OpenDefined is [Open] for a definition that has just been read.
+func OpenDefined(ctx context.Context, spec host.Spec, x executor.Executor, d executor.Definition) (Dir, error) {
+	return open(ctx, spec, x, func() (member, error) { return memberOf(ctx, d) })
+}
+
+func open(ctx context.Context, spec host.Spec, x executor.Executor, read func() (member, error)) (Dir, error) {
 	if opener, ok := x.(Opener); ok {
 		return opener.OpenData(ctx)
 	}
-	m, err := readMember(ctx, x)
+	m, err := read()
 	if err != nil {
 		return nil, err
 	}

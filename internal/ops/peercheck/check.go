@@ -6,9 +6,11 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 )
 
 // Checker asks about the members of one inventory. Its methods take fresh views of the members.
@@ -44,20 +46,20 @@ func (c Checker) RemainAfterRemoval(ctx context.Context, views []facts.Member, r
 }
 
 func (c Checker) remain(ctx context.Context, views []facts.Member, name string, removed bool) error {
-	list := memberList(views)
+	list := survey.MemberList(views)
 	if len(list) == 0 {
 		return runner.Unknown("no member returned the member list",
 			"check the endpoints in the inventory, and try again")
 	}
-	leaving, _ := entryOf(list, views, name)
+	leaving := newMember(views, name)
 	voters := 0
 	for _, p := range list {
-		if !p.Learner && (!removed || p.ID != leaving.ID) {
+		if !p.Learner && (!removed || p.ID != leaving.id) {
 			voters++
 		}
 	}
 	others := slices.DeleteFunc(roster(views, nil), func(m *member) bool {
-		return m.name == name || m.id == leaving.ID
+		return m.name == name || m.id == leaving.id
 	})
 	need := quorum.Size(voters)
 	if len(others) < need || need < 2 {
@@ -103,13 +105,11 @@ func (c Checker) Rolling(ctx context.Context, views []facts.Member, starts ...St
 
 // roster returns the starting members, and then the other voters that are up.
 func roster(views []facts.Member, starts []Start) []*member {
-	list := memberList(views)
 	var members []*member
 	for _, s := range starts {
-		m := &member{name: s.Name}
-		entry, _ := entryOf(list, views, s.Name)
-		if i := slices.IndexFunc(views, func(v facts.Member) bool { return v.Name == s.Name }); i >= 0 {
-			m = newMember(views[i], entry)
+		m := &member{name: s.Name} // a new member may have the name of one that it replaces
+		if slices.ContainsFunc(views, func(v facts.Member) bool { return v.Name == s.Name }) {
+			m = newMember(views, s.Name)
 		}
 		m.starts, m.next, m.edited = true, m.now, s.Definition
 		if s.Release != (Release{}) {
@@ -121,49 +121,23 @@ func roster(views []facts.Member, starts []Start) []*member {
 		members = append(members, m)
 	}
 	for _, v := range views {
-		entry, listed := entryOf(list, views, v.Name)
 		taken := slices.ContainsFunc(members, func(m *member) bool { return m.name == v.Name || m.id == v.ID })
-		if m := newMember(v, entry); listed && m.up && !entry.Learner && !taken {
+		if m := newMember(views, v.Name); m.up && !m.learner && !taken {
 			members = append(members, m)
 		}
 	}
 	return members
 }
 
-func newMember(v facts.Member, entry facts.Peer) *member {
-	up := v.Err == "" && v.Leader != 0 && v.ID == entry.ID
-	return &member{name: v.Name, id: entry.ID, endpoint: v.Endpoint, urls: entry.Peers, up: up, now: facts.ReleaseOf(v)}
-}
-
-// memberList returns the list of the member with the highest term among those that have a leader,
-// or else that of any member.
-func memberList(views []facts.Member) []facts.Peer {
-	var best facts.Member
-	for _, v := range views {
-		newer := v.Leader != 0 && (best.Leader == 0 || v.Term > best.Term)
-		if v.Err == "" && len(v.Sees) > 0 && (best.Sees == nil || newer) {
-			best = v
-		}
+// newMember returns what the views say about a member, which need not be among them.
+func newMember(views []facts.Member, name string) *member {
+	v, list := health.Named(views, name), survey.MemberList(views)
+	m := &member{name: name, endpoint: v.Endpoint, now: facts.ReleaseOf(v)}
+	if i := slices.IndexFunc(list, func(p facts.Peer) bool { return survey.StandsFor(v, p) }); i >= 0 {
+		m.id, m.urls, m.learner = list[i].ID, list[i].Peers, list[i].Learner
+		m.up = v.Err == "" && v.Leader != 0 && v.ID == m.id
 	}
-	return best.Sees
-}
-
-// entryOf finds the entry of the member that has the given name in views.
-func entryOf(list []facts.Peer, views []facts.Member, name string) (facts.Peer, bool) {
-	var v facts.Member
-	if i := slices.IndexFunc(views, func(v facts.Member) bool { return v.Name == name }); i >= 0 {
-		v = views[i]
-	}
-	i := slices.IndexFunc(list, func(p facts.Peer) bool {
-		if v.ID != 0 {
-			return p.ID == v.ID
-		}
-		return p.Name == name || slices.Contains(p.Clients, v.Endpoint)
-	})
-	if i < 0 {
-		return facts.Peer{}, false
-	}
-	return list[i], true
+	return m
 }
 
 type pair struct{ a, b *member }

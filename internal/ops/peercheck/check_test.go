@@ -17,6 +17,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/test/cluster"
 	"theseus/version"
@@ -250,7 +251,7 @@ func TestAccept_certificates(t *testing.T) {
 			old := cluster.NewAuthority(s.t)
 			old.Issue("m2", "m2", 2, "192.0.2.2")
 			pem, _ := os.ReadFile(old.Path("m2.pem"))
-			s.hosts[1].presented = parseCertificates(pem)
+			s.hosts[1].presented = pki.ParseCertificates(pem)
 		}, "no: m1 would, as Theseus, reject the certificate of m2"},
 		{"a peer still has an old CA", func(s *scene) { s.hosts[0].result["192.0.2.2"] = Rejected }, "no: m2 closes"},
 		{"its own old CA goes away", func(s *scene) { s.hosts[1].result["192.0.2.1"] = Rejected }, "yes"},

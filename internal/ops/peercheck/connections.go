@@ -1,11 +1,14 @@
 package peercheck
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"theseus/internal/ops/survey"
 )
 
 // maxConnections is the number of rows at which host.sh cuts a table off.
@@ -31,17 +34,14 @@ var errNoTable = errors.New("its connection table cannot be read from its host")
 func (c Checker) Connections(ctx context.Context, name string, ports []uint16) ([]Connection, error) {
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
-	s := &site{member: &member{name: name}, x: c.Hosts[name]}
-	if s.x == nil {
+	if c.Hosts[name] == nil {
 		return nil, errNoTable
 	}
-	var err error
-	if s.state, err = s.x.Inspect(ctx); err != nil {
-		return nil, err
+	h := survey.Opened(c.Inventory, c.Hosts).One(ctx, survey.Process, name)
+	if !h.Running {
+		return nil, cmp.Or(h.StateErr, errors.New("it is not running"))
 	}
-	if s.container = s.state.Program.Image != ""; !s.state.Running {
-		return nil, errors.New("it is not running")
-	}
+	s := &site{member: &member{name: name, container: h.State.Program.Image != ""}, x: c.Hosts[name], host: h}
 	network, err := c.networkOf(ctx, s)
 	if err != nil {
 		return nil, err

@@ -29,6 +29,7 @@ type member struct {
 	endpoint  string
 	urls      []string // at which the others dial it
 	up        bool     // it runs at these URLs, and has a leader
+	learner   bool
 	starts    bool
 	now, next Release
 	edited    *executor.Definition // that it will start from; nil means the current one

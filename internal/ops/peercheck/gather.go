@@ -4,22 +4,23 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
+	"maps"
 	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/survey"
 	"theseus/internal/setting"
 )
 
@@ -38,11 +39,9 @@ var errNoCertificate = errors.New("the file contains no certificate")
 // site is a member's host while evidence is gathered.
 type site struct {
 	*member
-	x          executor.Executor // nil if the inventory has no host for it
-	state      executor.State
-	definition executor.Definition // zero if it cannot be read
-	configFile string              // as the member names it
-	network    Network             // nil if there is none
+	x       executor.Executor // nil if the inventory has no host for it
+	host    survey.Host
+	network Network // nil if there is none
 }
 
 // gather collects the evidence about both directions of the pairs.
@@ -52,17 +51,15 @@ func (c Checker) gather(ctx context.Context, members []*member, pairs []pair) ev
 		return e
 	}
 	sites := make([]*site, len(members))
-	each(members, func(i int, m *member) {
-		sites[i] = &site{member: m, x: c.Hosts[m.name]}
-		sites[i].hostErr = remote.Bounded(ctx, hostTimeout, sites[i].read)
-	})
+	health.Each(len(members), func(i int) { sites[i] = c.read(ctx, members[i]) })
 	var ports []uint16
 	withTLS := false
 	for _, m := range members {
 		ports = append(ports, m.ports()...)
 		withTLS = withTLS || slices.ContainsFunc(parseURLs(m.urls), secure)
 	}
-	each(sites, func(_ int, s *site) {
+	health.Each(len(sites), func(i int) {
+		s := sites[i]
 		if s.x == nil || s.hostErr != nil {
 			return
 		}
@@ -71,60 +68,43 @@ func (c Checker) gather(ctx context.Context, members []*member, pairs []pair) ev
 		})
 	})
 	found := make([]map[route]link, len(sites))
-	each(sites, func(i int, from *site) { found[i] = c.probeFrom(ctx, from, sites, pairs) })
+	health.Each(len(sites), func(i int) { found[i] = c.probeFrom(ctx, sites[i], sites, pairs) })
 	for i, s := range sites {
 		if shell, ok := s.network.(*hostNetwork); ok {
 			_ = shell.Close() // only a connection ends
 		}
-		for r, l := range found[i] {
-			e.links[r] = l
-		}
+		maps.Copy(e.links, found[i])
 	}
 	return e
 }
 
-func each[T any](all []T, f func(int, T)) {
-	var wg sync.WaitGroup
-	for i, one := range all {
-		wg.Go(func() { f(i, one) })
-	}
-	wg.Wait()
-}
-
-// read reads the member's state and definition. It fails only if the host does not respond.
-func (s *site) read(ctx context.Context) error {
+// read surveys the member's process and its peer settings. It sets hostErr only if the host does not respond.
+func (c Checker) read(ctx context.Context, m *member) *site {
+	s := &site{member: m, x: c.Hosts[m.name]}
 	if s.x == nil {
-		return nil
+		return s
 	}
-	state, err := s.x.Inspect(ctx)
-	s.state, s.container = state, state.Program.Image != ""
-	s.running = readPeerSettings(state.Settings(), state.Env)
-	definer, ok := s.x.(executor.Definer)
-	if !ok {
-		s.settings = s.running
-		return err
+	ctx, cancel := remote.WithLimit(ctx, hostTimeout)
+	defer cancel()
+	h := survey.Opened(c.Inventory, c.Hosts).One(ctx, survey.Flags, m.name)
+	if m.edited != nil && h.DefinitionErr == nil {
+		h.Definition = *m.edited
+		h.Flags, h.DefinitionErr = executor.ReadSettings(ctx, h.Definition)
 	}
-	d, definitionErr := definer.Definition(ctx)
-	if definitionErr != nil {
-		return cmp.Or(err, s.stillResponds(ctx))
-	}
-	if s.edited != nil {
-		d = *s.edited
-	}
-	s.definition = d
-	v := setting.Read(d.Args, d.Env)
-	if s.configFile = v.ConfigFile(); s.configFile != "" {
-		text, err := d.ReadFile(ctx, s.configFile)
-		if err != nil {
-			return s.stillResponds(ctx)
-		}
-		v, _ = v.WithFile(text) // the settings of a file that is not valid are not known
-	}
+	s.host, m.container = h, h.State.Program.Image != ""
+	m.running = readPeerSettings(h.State.Settings(), h.State.Env)
 	computed := func(a setting.Arg) bool { return strings.Contains(cmp.Or(a.Name, a.Value), executor.Unknown) }
-	if !slices.ContainsFunc(setting.Split(d.Args), computed) {
-		s.settings = readPeerSettings(v, d.Env)
+	switch _, defines := s.x.(executor.Definer); {
+	case h.StateErr != nil:
+		m.hostErr = remote.Explain(ctx, h.StateErr)
+	case !defines:
+		m.settings = m.running
+	case h.DefinitionErr != nil:
+		m.hostErr = s.stillResponds(ctx)
+	case !slices.ContainsFunc(setting.Split(h.Definition.Args), computed):
+		m.settings = readPeerSettings(h.Flags, h.Definition.Env)
 	}
-	return nil
+	return s
 }
 
 // stillResponds tells a host that has failed from a set-up in which something cannot be read.
@@ -150,7 +130,7 @@ func (c Checker) observe(ctx context.Context, s *site, ports []uint16, withTLS b
 		return ifSupported(err)
 	}
 	if withTLS && s.settings != nil && !slices.ContainsFunc(parseURLs(s.urls), secure) {
-		s.withoutTLS, err = s.network.StartedWithoutTLS(ctx, s.hostPath(ctx, s.configFile))
+		s.withoutTLS, err = s.network.StartedWithoutTLS(ctx, s.hostPath(ctx, s.host.Flags.ConfigFile()))
 		s.withoutTLS = s.withoutTLS && (s.settings.auto || s.settings.cert+s.settings.ca != "")
 	}
 	return ifSupported(err)
@@ -169,11 +149,11 @@ func (c Checker) networkOf(ctx context.Context, s *site) (Network, error) {
 		return n, nil
 	}
 	entry, _ := c.Inventory.Member(s.name)
-	located := s.state.PID != 0 || (!s.state.Running && !s.container && s.definition.HostPath != nil)
+	located := s.host.State.PID != 0 || (!s.host.State.Running && !s.container && s.host.Definition.HostPath != nil)
 	if entry.Host.Kind == "" || !located || inventory.WorldFor(c.Inventory) != nil {
 		return nil, nil
 	}
-	n, err := openNetwork(ctx, executor.Spec(entry.Host), s.state.PID, s.container)
+	n, err := openNetwork(ctx, executor.Spec(entry.Host), s.host.State.PID, s.container)
 	if err != nil {
 		return nil, ifSupported(err)
 	}
@@ -188,7 +168,7 @@ func (s *site) readCertificates(ctx context.Context) {
 	if s.trusted = s.chain(ctx, s.settings.ca); s.settings.ca != "" {
 		return
 	}
-	for _, file := range slices.Concat(strings.Fields(s.definition.Env["SSL_CERT_FILE"]), systemCAs) {
+	for _, file := range slices.Concat(strings.Fields(s.host.Definition.Env["SSL_CERT_FILE"]), systemCAs) {
 		if s.trusted = s.chain(ctx, file); s.trusted.err == nil {
 			return
 		}
@@ -207,26 +187,15 @@ func (s *site) chain(ctx context.Context, file string) chain {
 	if err != nil {
 		return chain{err: err}
 	}
-	return chain{certs: parseCertificates(text)}
-}
-
-// parseCertificates skips what it cannot parse, as a member does with its CA file.
-func parseCertificates(text []byte) []*x509.Certificate {
-	var certs []*x509.Certificate
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
-			certs = append(certs, cert)
-		}
-	}
-	return certs
+	return chain{certs: pki.ParseCertificates(text)}
 }
 
 // hostPath returns "" if the file is not on the host.
 func (s *site) hostPath(ctx context.Context, file string) string {
-	if file == "" || s.definition.HostPath == nil {
+	if file == "" || s.host.Definition.HostPath == nil {
 		return ""
 	}
-	at, err := s.definition.HostPath(ctx, file)
+	at, err := s.host.Definition.HostPath(ctx, file)
 	if err != nil {
 		return ""
 	}

@@ -5,7 +5,6 @@ import (
 	_ "embed"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -14,6 +13,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/pki"
 )
 
 //go:embed host.sh
@@ -88,7 +88,7 @@ var results = map[string]Result{
 
 // parseOutcome reads the lines "source ADDRESS" and "result WORD DETAIL", and certificates.
 func parseOutcome(out string) (Outcome, error) {
-	o := Outcome{Served: parseCertificates([]byte(out))}
+	o := Outcome{Served: pki.ParseCertificates([]byte(out))}
 	for line := range strings.Lines(out) {
 		switch words := strings.Fields(line); {
 		case len(words) == 2 && words[0] == "source":
@@ -104,38 +104,17 @@ func parseOutcome(out string) (Outcome, error) {
 }
 
 // Sockets implements Network.
-func (n *hostNetwork) Sockets(ctx context.Context, ports []uint16) ([]Socket, error) {
-	var inHex []string
-	for _, port := range ports {
-		inHex = append(inHex, fmt.Sprintf("%04X", port))
-	}
-	out, err := n.ask(ctx, "sockets", n.pid, strings.Join(inHex, "|"))
-	if err != nil {
+func (n *hostNetwork) Sockets(ctx context.Context, ports []uint16) (open []Socket, err error) {
+	all, err := n.Connections(ctx, ports)
+	if len(all) == 0 { // a table that was cut off begins with the open sockets
 		return nil, err
 	}
-	return parseSockets(out), nil
-}
-
-// parseSockets reads lines of /proc/net/tcp and tcp6, after a line that shows the host's byte order.
-func parseSockets(out string) []Socket {
-	const established, listening = "01", "0A"
-	order, table, _ := strings.Cut(out, "\n")
-	littleEndian := strings.TrimSpace(order) != "0100"
-	var sockets []Socket
-	for line := range strings.Lines(table) {
-		fields := strings.Fields(line)
-		if len(fields) < 4 {
-			continue
-		}
-		s := Socket{Local: parseSocketAddress(fields[1], littleEndian)}
-		if fields[3] == established {
-			s.Remote = parseSocketAddress(fields[2], littleEndian)
-		}
-		if s.Local.IsValid() && (s.Remote.IsValid() || fields[3] == listening) {
-			sockets = append(sockets, s)
+	for _, c := range all {
+		if !c.Closed {
+			open = append(open, c.Socket)
 		}
 	}
-	return sockets
+	return open, nil
 }
 
 // parseSocketAddress reads an address that the kernel prints as 32-bit words in its own byte order.

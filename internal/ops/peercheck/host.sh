@@ -16,15 +16,9 @@ locate() {
 	if [ "/proc/$1/net/tcp" -ef /proc/self/net/tcp ]; then echo shared; else echo separate; fi
 }
 
-# sockets PID PORTS: prints the byte order, and the sockets with one of the ports (hex, joined by |).
-sockets() {
-	[ -r "/proc/$1/net/tcp" ] || unsupported
-	byte_order
-	cat "/proc/$1/net/tcp" "/proc/$1/net/tcp6" 2>/dev/null | grep -E ":($2) " | grep -E ' (01|0A) ' | head -n 10000
-}
-
 # connections PID PORTS: prints the byte order, and the addresses and the state of each socket with one of
-# the ports. It adds "own" to those that the member has opened to such a port, as etcd's gateway does.
+# the ports (hex, joined by |).
+# It adds "own" to those that the member has opened to such a port, as etcd's gateway does.
 # Open sockets come first, so that a flood of closed ones does not push them past the limit.
 connections() {
 	[ -r "/proc/$1/net/tcp" ] || unsupported

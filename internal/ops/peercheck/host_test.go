@@ -122,7 +122,7 @@ func TestSockets(t *testing.T) {
 	}
 	defer func() { _ = conn.Close() }()
 	at, from := netip.MustParseAddrPort(listener.Addr().String()), netip.MustParseAddrPort(conn.LocalAddr().String())
-	got, err := networkWith(t).Sockets(t.Context(), []uint16{at.Port()})
+	got, err := networkWith(t, "ls").Sockets(t.Context(), []uint16{at.Port()})
 	for _, want := range []Socket{{Local: at}, {from, at}} {
 		if !slices.Contains(got, want) {
 			t.Errorf("%v lacks %v: %v", got, want, err)
@@ -130,14 +130,14 @@ func TestSockets(t *testing.T) {
 	}
 }
 
-func TestParseSockets_byteOrder(t *testing.T) {
-	want := []Socket{{netip.MustParseAddrPort("10.0.0.1:2380"), netip.MustParseAddrPort("10.0.0.2:1")}}
+func TestParseConnections_byteOrder(t *testing.T) {
+	want := Socket{netip.MustParseAddrPort("10.0.0.1:2380"), netip.MustParseAddrPort("10.0.0.2:1")}
 	for _, out := range []string{
-		" 0001\n 0: 0100000A:094C 0200000A:0001 01 0\n",
-		" 0100\n 0: 0A000001:094C 0A000002:0001 01 0\n",
-		" 0001\n 0: 0000000000000000FFFF00000100000A:094C 0000000000000000FFFF00000200000A:0001 01 0\n",
+		" 0001\n0100000A:094C 0200000A:0001 01\n",
+		" 0100\n0A000001:094C 0A000002:0001 01\n",
+		" 0001\n0000000000000000FFFF00000100000A:094C 0000000000000000FFFF00000200000A:0001 01\n",
 	} {
-		if got := parseSockets(out); !slices.Equal(got, want) {
+		if got, _ := parseConnections(out); !slices.Equal(got, []Connection{{Socket: want}}) {
 			t.Errorf("%q: %v", out, got)
 		}
 	}
@@ -172,15 +172,10 @@ func TestStartedWithoutTLS_configurationFile(t *testing.T) {
 }
 
 func FuzzHostOutput(f *testing.F) {
-	f.Add(" 0001\n 0: 0100000A:094C 0200000A:0001 01 0\n")
+	f.Add(" 0001\n0100000A:094C 0200000A:0001 01\n")
 	f.Add("source 10.0.0.1\nresult rejected no\n")
 	f.Add("theseus_network_peer_url_unreachable{To=\"ff\"} 1\n")
 	f.Fuzz(func(t *testing.T, out string) {
-		for _, s := range parseSockets(out) {
-			if !s.Local.IsValid() {
-				t.Errorf("socket without an address: %v", s)
-			}
-		}
 		if o, err := parseOutcome(out); (err == nil) == (o.Result == NotTried) {
 			t.Errorf("result %d with error %v", o.Result, err)
 		}

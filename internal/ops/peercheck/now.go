@@ -20,11 +20,9 @@ type Current struct {
 // Now answers whether each named member and every other member that is up, learners included, accept
 // each other in both directions as they run now.
 func (c Checker) Now(ctx context.Context, views []facts.Member, names ...string) Current {
-	list := memberList(views)
 	var members []*member
 	for _, v := range views {
-		entry, listed := entryOf(list, views, v.Name)
-		if m := newMember(v, entry); listed && m.up {
+		if m := newMember(views, v.Name); m.up {
 			members = append(members, m)
 		}
 	}

@@ -15,11 +15,9 @@ import (
 func (c Checker) Reach(
 	ctx context.Context, views []facts.Member, targets map[string][]string,
 ) (error, map[string][]netip.Addr) {
-	list := memberList(views)
 	var members []*member
 	for _, v := range views {
-		entry, _ := entryOf(list, views, v.Name)
-		m := newMember(v, entry)
+		m := newMember(views, v.Name)
 		if !m.up {
 			return runner.Unknown(v.Name+" does not respond, or has no leader", "start it, and try again"), nil
 		}

@@ -1,12 +1,14 @@
 package safety
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"theseus/internal/hexid"
 	"theseus/internal/ops/quorum"
+	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
 	"theseus/internal/shellquote"
 	"theseus/version"
@@ -32,6 +34,9 @@ func (j Judge) Repair(except ...uint64) string {
 	for _, m := range slices.Concat(j.Voters(except...), j.Voters()) {
 		if (m.Healthy() && !j.Corrupt(m)) || !quorum.MayRemove(j.MemberViews(), m.View.Name).Allowed() {
 			continue
+		}
+		if m.View.Cause.Unknown() {
+			return cmp.Or(m.View.Advice, runner.TryAgain)
 		}
 		if m.View.Err != "" {
 			return "start " + m.Label() + ", or open its client port if it runs; otherwise " + j.drop(m)

@@ -49,12 +49,13 @@ func (j Judge) hasLeader(Subject) error {
 		switch {
 		case v.Cause.Denied():
 			return runner.Refuse(LoginAdvice, "%s rejects the login: %s", v.Name, v.Err)
-		case v.Cause.Unknown():
-			next = cmp.Or(v.Advice, runner.TryAgain)
 		case v.Cause.Certificate():
 			next = "check tls in the inventory; if the members' certificates are at fault, replace them and run " +
 				j.Command("restart", "--without-quorum")
 		}
+	}
+	if v, ok := j.Unseen(); ok {
+		next = cmp.Or(v.Advice, runner.TryAgain)
 	}
 	return runner.Refuse(next, "no quorum is visible: %s",
 		cmp.Or(survey.Troubles(j.Views), "the leader does not respond at its client URL"))
@@ -101,25 +102,12 @@ func (j Judge) inventoryComplete(Subject) error {
 // Unlisted returns the members that have run and that no entry of the inventory stands for. Without a leader,
 // it goes by the list of any member.
 func (j Judge) Unlisted() []facts.Peer {
-	list := j.Leader.View.Sees
-	for _, v := range j.Views {
-		if len(list) == 0 {
-			list = v.Sees
-		}
-	}
+	list := survey.MemberList(j.All())
 	return slices.DeleteFunc(slices.Clone(list), func(p facts.Peer) bool { return p.Name == "" || j.hasEntry(p) })
 }
 
 func (j Judge) hasEntry(p facts.Peer) bool {
-	return slices.ContainsFunc(j.Views, func(v facts.Member) bool { return standsFor(v, p) })
-}
-
-// standsFor matches a view with an entry of a member list: by ID if it has one, and otherwise by name or endpoint.
-func standsFor(v facts.Member, p facts.Peer) bool {
-	if v.ID != 0 {
-		return v.ID == p.ID
-	}
-	return v.Name == p.Name || slices.Contains(p.Clients, v.Endpoint)
+	return slices.ContainsFunc(j.Views, func(v facts.Member) bool { return survey.StandsFor(v, p) })
 }
 
 // lacks reports whether v serves a cluster that certainly does not include the member on h.
@@ -127,7 +115,7 @@ func (j Judge) lacks(v facts.Member, h survey.Host) bool {
 	own := j.View(h.Name)
 	mayBe := func(p facts.Peer) bool {
 		switch {
-		case standsFor(own, p):
+		case survey.StandsFor(own, p):
 			return true
 		case own.ID != 0:
 			return false

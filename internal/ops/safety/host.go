@@ -63,7 +63,7 @@ func (Judge) dataVisible(s Subject) error {
 // is hidden by design passes, and the plan warns of it.
 func (j Judge) hasData(s Subject) error {
 	switch {
-	case s.DataHidden():
+	case s.DataHidden(), s.JustRan && s.DataErr != nil:
 		return nil
 	case s.DataErr != nil:
 		return unknown(s, s.DataErr, runner.TryAgain)

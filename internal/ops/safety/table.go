@@ -113,6 +113,8 @@ type Subject struct {
 	action Action
 	// WasBroken lets a member that was unhealthy anyway start without data, unless it would found a cluster.
 	WasBroken bool
+	// JustRan lets a member that the run has stopped start again although its data could not be examined.
+	JustRan bool
 }
 
 // Judge applies the rules to one observation of a cluster. With a zero Cluster, it judges hosts alone.

@@ -117,6 +117,14 @@ func (c Cluster) Serving() (facts.Member, bool) {
 	return facts.Member{}, false
 }
 
+// Unseen returns the view of a member that could not be asked from here, and may be serving other clients.
+func (c Cluster) Unseen() (facts.Member, bool) {
+	if i := slices.IndexFunc(c.Views, func(v facts.Member) bool { return v.Cause.Unknown() }); i >= 0 {
+		return c.Views[i], true
+	}
+	return facts.Member{}, false
+}
+
 // Revision returns a revision that the cluster has certainly reached, or 0. It is the lowest that a voter reports,
 // because a corrupt one may be ahead of the truth. Unhealthy voters count only if none is healthy.
 func (c Cluster) Revision() (lowest int64) {
@@ -189,6 +197,27 @@ func (c Cluster) MemberViews() []facts.Member {
 
 // Corrupt reports whether m has a CORRUPT alarm.
 func (c Cluster) Corrupt(m Member) bool { return quorum.Corrupt(c.MemberViews(), m.ID) }
+
+// StandsFor matches a view with an entry of a member list: by ID if it has one, and otherwise by name or endpoint.
+func StandsFor(v facts.Member, p facts.Peer) bool {
+	if v.ID != 0 {
+		return v.ID == p.ID
+	}
+	return v.Name == p.Name || slices.Contains(p.Clients, v.Endpoint)
+}
+
+// MemberList returns the list of the latest leader, or else of a member that follows it, or else of any member.
+func MemberList(views []facts.Member) []facts.Peer {
+	var best facts.Member
+	for _, v := range views {
+		leads := v.Term == best.Term && v.Leader == v.ID
+		newer := v.Leader != 0 && (best.Leader == 0 || v.Term > best.Term || leads)
+		if v.Err == "" && len(v.Sees) > 0 && (best.Sees == nil || newer) {
+			best = v
+		}
+	}
+	return best.Sees
+}
 
 // ViewsOf returns the members' views.
 func ViewsOf(all []Member) (views []facts.Member) {

@@ -24,7 +24,8 @@ type Depth int
 // The depths.
 const (
 	Process    Depth = iota // what runs now
-	Definition              // the settings of the next start
+	Flags                   // the flags of the next start
+	Definition              // its settings, with the places of its data
 	Data                    // the data directory
 	Program                 // the program of the next start, and whether it accepts the settings
 )
@@ -235,12 +236,12 @@ func (s Hosts) read(ctx context.Context, depth Depth, name string) (h Host) {
 		}
 		return err
 	}
-	h.DefinitionErr = next(Definition, func() error { return h.readDefinition(short, x) })
+	h.DefinitionErr = next(Flags, func() error { return h.readDefinition(short, x) })
 	h.HostErr = next(Definition, func() (err error) {
 		h.Settings, err = hostdata.SettingsOf(short, h.Definition)
 		return err
 	})
-	h.DataErr = next(Data, func() error { return s.readData(ctx, &h) })
+	h.DataErr = next(Data, func() error { return s.readData(ctx, x, &h) })
 	return h
 }
 
@@ -255,28 +256,32 @@ func (h *Host) readDefinition(ctx context.Context, x executor.Executor) (err err
 	return err
 }
 
-func (s Hosts) readData(ctx context.Context, h *Host) error {
+func (s Hosts) readData(ctx context.Context, x executor.Executor, h *Host) error {
 	ctx, cancel := s.Patiently(ctx, h.Name)
 	defer cancel()
-	return s.WithData(ctx, h.Name, func(dir hostdata.Dir) (err error) {
+	entry, _ := s.Inventory.Member(h.Name)
+	dir, err := hostdata.OpenDefined(ctx, entry.Host, x, h.Definition)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }() // only a connection
+	h.Usage, err = dir.Usage(ctx)
+	if err == nil && h.Running && h.Usage.Idle { // it may have been replacing its database
 		h.Usage, err = dir.Usage(ctx)
-		if err == nil && h.Running && h.Usage.Idle { // it may have been replacing its database
-			h.Usage, err = dir.Usage(ctx)
-		}
-		if err != nil || h.Running || !h.Usage.Exists {
+	}
+	if err != nil || h.Running || !h.Usage.Exists {
+		return err
+	}
+	for range 2 { // the holder may be the member itself, in a crash loop
+		if err := dir.Unused(ctx); !errors.Is(err, hostdata.ErrRunning) {
 			return err
 		}
-		for range 2 { // the holder may be the member itself, in a crash loop
-			if err := dir.Unused(ctx); !errors.Is(err, hostdata.ErrRunning) {
-				return err
-			}
-			if s.read(ctx, Process, h.Name).Running {
-				return nil
-			}
+		if s.read(ctx, Process, h.Name).Running {
+			return nil
 		}
-		h.Locked = true
-		return nil
-	})
+	}
+	h.Locked = true
+	return nil
 }
 
 func (s Hosts) readProgram(ctx context.Context, h *Host) {

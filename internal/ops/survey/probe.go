@@ -13,121 +13,53 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/remote"
-	"theseus/internal/storehash"
 )
 
-// Probe queries members by name. Unlike health.Client, it also reaches members that the inventory
-// lacks, and it does not let a dead member delay the others.
+// Probe is a client that also finds the members that the inventory lacks, and does not wait for a dead member.
 type Probe struct {
-	inv      *inventory.Inventory
+	*health.Client
 	Compared health.Compared // by the steps of this run
 
-	mu      sync.Mutex // guards targets
-	targets map[string]*target
-}
-
-// target is one endpoint. Only one goroutine at a time looks at it.
-type target struct {
-	*health.Client
-	endpoint  string
-	responded bool // to the last look
+	inv       *inventory.Inventory
+	responded sync.Map // has the names of the members that responded to the last look
 }
 
 // NewProbe returns a probe of the members of inv. It connects to each on first use.
 func NewProbe(inv *inventory.Inventory) (*Probe, error) {
-	p := &Probe{inv: inv, Compared: health.Compared{}, targets: map[string]*target{}}
-	for _, m := range inv.Members {
-		if err := p.add(m.Name, m.Endpoint); err != nil {
-			return nil, err
-		}
+	client, err := health.Dial(inv)
+	if err != nil {
+		return nil, err
 	}
-	return p, nil
-}
-
-func (p *Probe) add(name, endpoint string) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.targets[name] != nil {
-		return nil
-	}
-	one := *p.inv
-	if !p.inv.IsStandby(name) { // the login of a standby goes to the voters
-		m, _ := p.inv.Member(name) // its entry may have a port forward
-		m.Name, m.Endpoint = name, endpoint
-		one.Members = []inventory.Member{m}
-	}
-	client, err := health.Dial(&one)
-	if err == nil {
-		p.targets[name] = &target{Client: client, endpoint: endpoint}
-	}
-	return err
-}
-
-func (p *Probe) target(name string) *target {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.targets[name]
-}
-
-// Close ends all connections.
-func (p *Probe) Close() {
-	for _, t := range p.targets {
-		t.Close()
-	}
+	return &Probe{Client: client, Compared: health.Compared{}, inv: inv}, nil
 }
 
 // Look implements health.Probe. An alarm makes every member report itself unhealthy, but it
 // affects neither the quorum nor membership changes, so such a member counts as healthy.
 func (p *Probe) Look(ctx context.Context, name string) facts.Member {
-	t := p.target(name)
-	if !t.responded {
+	if _, responded := p.responded.LoadAndDelete(name); !responded {
 		if f := p.Unreachable(ctx, name); f != nil {
 			return facts.Member{
-				Name: name, Endpoint: t.endpoint, Standby: p.inv.IsStandby(name),
-				Err: f.Cause, Cause: f.Kind, ExpiredAt: f.ExpiredAt,
+				Name: name, Endpoint: p.Endpoint(name), Standby: p.inv.IsStandby(name),
+				Err: f.Cause, Cause: f.Kind, Advice: f.Next, ExpiredAt: f.ExpiredAt,
 			}
 		}
 	}
-	v := t.Look(ctx, name)
-	t.responded = v.Err == ""
+	v := p.Client.Look(ctx, name)
+	if v.Err == "" {
+		p.responded.Store(name, true)
+	}
 	return quorum.ExcuseAlarm(v)
 }
 
 // Unreachable returns a definite reason why no connection can be made, such as an expired
 // certificate, or nil. The gRPC client would only time out.
 func (p *Probe) Unreachable(ctx context.Context, name string) *diagnose.Failure {
-	t := p.target(name)
 	ctx, cancel := context.WithTimeout(ctx, health.LookTimeout)
 	defer cancel()
-	if f := remote.Connect(ctx, t.HTTP, t.endpoint); f != nil && !f.Silent && !f.NoGRPC {
+	if f := remote.Connect(ctx, p.HTTP, p.Endpoint(name)); f.Definite() {
 		return f
 	}
 	return nil
-}
-
-// Hash implements health.Probe.
-func (p *Probe) Hash(ctx context.Context, name string, rev int64) (facts.Hash, error) {
-	return p.target(name).Hash(ctx, name, rev)
-}
-
-// Digest implements health.Probe.
-func (p *Probe) Digest(ctx context.Context, name string) (*storehash.Digest, error) {
-	return p.target(name).Digest(ctx, name)
-}
-
-// Count implements health.Probe.
-func (p *Probe) Count(ctx context.Context, name string, rev int64) (int64, error) {
-	return p.target(name).Count(ctx, name, rev)
-}
-
-// MoveLeader implements health.Probe.
-func (p *Probe) MoveLeader(ctx context.Context, leader string, to uint64) error {
-	return p.target(leader).MoveLeader(ctx, leader, to)
-}
-
-// AnnounceMove implements health.Probe.
-func (p *Probe) AnnounceMove(ctx context.Context, follower string, to uint64) {
-	p.target(follower).AnnounceMove(ctx, follower, to)
 }
 
 func (p *Probe) lookAll(ctx context.Context, names []string) []facts.Member {
@@ -147,7 +79,8 @@ func (p *Probe) Cluster(ctx context.Context) Cluster {
 			known := slices.Contains(others, name) || slices.ContainsFunc(listed, func(w facts.Member) bool {
 				return w.ID == peer.ID || slices.Contains(peer.Clients, w.Endpoint)
 			})
-			if facts.Fine(v) && !known && len(peer.Clients) > 0 && p.add(name, peer.Clients[0]) == nil {
+			if facts.Fine(v) && !known && len(peer.Clients) > 0 {
+				p.Add(name, peer.Clients[0])
 				others = append(others, name)
 			}
 		}
@@ -160,7 +93,7 @@ func (p *Probe) Cluster(ctx context.Context) Cluster {
 }
 
 // Knows reports whether the probe has an endpoint for the view with this name.
-func (p *Probe) Knows(name string) bool { return p.target(name) != nil }
+func (p *Probe) Knows(name string) bool { return p.Endpoint(name) != "" }
 
 // electionWait is how long Settled waits for the members that respond to agree on a leader.
 const electionWait = 10 * time.Second

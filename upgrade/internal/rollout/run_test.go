@@ -366,7 +366,7 @@ func TestRun_faults(t *testing.T) {
 		seen     string // in what is said
 		undid    bool
 	}{
-		{name: "crash at start", to: "/crashes", step: "-ready", seen: "exited right after it started", undid: true},
+		{name: "crash at start", to: "/crashes", step: "-ready", seen: "exited after it started", undid: true},
 		{name: "never healthy", to: "/sick", step: "-ready", seen: "m2 sees no leader", undid: true},
 		{name: "no client is sent there", to: "/unready", step: "-ready", seen: "pod m2 is not Ready", undid: true},
 		{name: "wrong program", to: "/lies", step: "-ready", seen: "runs the wrong version", undid: true},

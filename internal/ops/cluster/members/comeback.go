@@ -37,7 +37,7 @@ func (r roster) stuckIfStopped(d definition) string {
 
 // canStart checks that a member's program is there and accepts its definition, with any pending changes.
 func (j *job) canStart(ctx context.Context, name string) error {
-	if r := j.pending[name]; len(r.Changes) > 0 {
+	if r := j.restartOf(name); len(r.Changes) > 0 {
 		return j.checkEdit(ctx, r)
 	}
 	x, err := j.hosts().Open(name)
@@ -48,18 +48,15 @@ func (j *job) canStart(ctx context.Context, name string) error {
 }
 
 // acceptedAgain checks that the members would accept each other once the working ones among defs have
-// been restarted.
+// been restarted. They must have been examined, which works out their edits.
 func (j *job) acceptedAgain(ctx context.Context, r roster, defs ...definition) error {
 	var starts []peercheck.Start
 	for _, d := range defs {
 		if m, ok := r.DefinedBy(d); ok && (m.Healthy() || (m.Learner && d.Running)) {
-			start := peercheck.Start{Name: d.Name, Release: d.Release, PeerURLs: j.pending[d.Name].PeerURLs}
-			if changes := j.pending[d.Name].Changes; len(changes) > 0 {
-				e, err := j.planEdit(ctx, d.Name, changes)
-				if err != nil {
-					return err
-				}
-				start.Definition = &e.Result
+			restart := j.restartOf(d.Name)
+			start := peercheck.Start{Name: d.Name, Release: d.Release, PeerURLs: restart.PeerURLs}
+			if restart.edit != nil {
+				start.Definition = &restart.edit.Result
 			}
 			starts = append(starts, start)
 		}

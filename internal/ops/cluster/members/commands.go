@@ -84,5 +84,7 @@ func newRestartJob(flags *pflag.FlagSet) frame.Job {
 	j := &restartJob{}
 	flags.BoolVar(&j.withoutQuorum, "without-quorum", false, "restart even though no quorum is visible, "+
 		"as when certificates have expired; health is checked only after the last member")
-	return withSettings(flags, j)
+	flags.StringArrayVar(&j.set, "set", nil, "give each member the setting `FLAG=VALUE` (repeatable)")
+	flags.StringArrayVar(&j.unset, "unset", nil, "remove the setting `FLAG` from each member (repeatable)")
+	return j
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // servesApart reports whether the step's member is in another cluster than a healthy one of the others.
-func (s guard) servesApart(ctx context.Context) bool {
+func (s *step) servesApart(ctx context.Context) bool {
 	judge := s.env.Judge(ctx, s.probe.Cluster(ctx))
 	_, apart := judge.SplitFrom(judge.View(s.name))
 	return apart

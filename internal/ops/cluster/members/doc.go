@@ -1,8 +1,7 @@
 // Package members implements `theseus cluster replace`, `add`, `remove` and `restart`.
 //
-// The planners (plan.go, planrestart.go) and their rules (safety.go, comeback.go, version.go) are pure
-// functions of a roster, which is the leader's member list matched with the inventory, and of a
-// member's definition on its host. Each destructive step declares the same rules as its preconditions
+// The planners (plan.go, planrestart.go) are pure functions of a survey of the cluster and of the members' hosts.
+// They apply the rules of package safety. Each destructive step declares the same rules as its preconditions
 // (guard.go), and applies the quorum rules once more before each attempt. A run that is refused, fails
 // or is abandoned starts the members that it has stopped and not removed (undo.go).
 //

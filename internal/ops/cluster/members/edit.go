@@ -50,13 +50,13 @@ func (j *job) uneditable(name string, err error) error {
 	return refuse(next, "cannot change the settings of %s: %s", name, not.Why)
 }
 
-// checkEdit refuses changes that cannot be written, or with which the member would not come back.
-func (j *job) checkEdit(ctx context.Context, r MemberRestart) error {
+// checkEdit refuses changes that cannot be written, or with which the member would not come back. It sets r.edit.
+func (j *job) checkEdit(ctx context.Context, r *MemberRestart) error {
 	if err := mayChange(j.env.File, r.Changes); err != nil {
 		return err
 	}
 	e, err := j.planEdit(ctx, r.Name, r.Changes)
-	if err == nil {
+	if r.edit = e; err == nil {
 		err = j.uneditable(r.Name, e.Check(ctx))
 	}
 	switch start, ok := errors.AsType[*executor.StartError](err); {
@@ -71,7 +71,7 @@ func (j *job) checkEdit(ctx context.Context, r MemberRestart) error {
 	if err != nil || len(e.Edits) == 0 || r.reversing {
 		return err
 	}
-	if err := j.checkShared(ctx, r, e); err != nil || r.ahead {
+	if err := j.checkShared(ctx, *r, e); err != nil || r.ahead {
 		return err
 	}
 	return j.checkEffects(ctx, r.Name, e)
@@ -85,7 +85,7 @@ func (x *Restarter) CheckAhead(ctx context.Context, name string, rounds ...[]set
 		if r.Changes = append(r.Changes, changes...); len(changes) == 0 {
 			continue
 		}
-		if err := x.job.checkEdit(ctx, r); err != nil {
+		if err := x.job.checkEdit(ctx, &r); err != nil {
 			return err
 		}
 	}
@@ -150,22 +150,10 @@ func (j *job) applyEdit(ctx context.Context, name string, e *executor.Edit, chan
 	return err
 }
 
-// showEdits says what a restart would edit now, or returns "" if it has no changes.
-func (j *job) showEdits(ctx context.Context, r MemberRestart) (string, error) {
-	if len(r.Changes) == 0 {
-		return "", nil
-	}
-	e, err := j.planEdit(ctx, r.Name, r.Changes)
-	if err != nil {
-		return "", err
-	}
-	return describeEdit(e), nil
-}
-
 // describe says what the edit step of a restart does.
 func (r MemberRestart) describe() string {
-	if r.shown != "" {
-		return r.shown
+	if r.edit != nil {
+		return describeEdit(r.edit)
 	}
 	var parts []string
 	for _, c := range r.Changes {

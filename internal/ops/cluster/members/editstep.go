@@ -2,16 +2,15 @@ package members
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 	"theseus/internal/setting"
 )
 
@@ -21,25 +20,18 @@ const keyBefore = "before:"
 // keyPatches is like keyBefore, for the patches that restore its files. Release 0.4.0 stored none.
 const keyPatches = "patches:"
 
-// editStep is a step of a [Restarter].
-type editStep struct {
-	*step
-	restart  plannedRestart
-	repeated bool // the plan has restarted this member before
-}
-
 // mayEdit applies the preconditions of a stop if the member is running without the changes, as it
 // does after a reboot or an undo.
-func (s *editStep) mayEdit(ctx context.Context) error {
-	if d := s.readSettings(ctx, s.name); d.HostErr != nil || !d.Running {
-		return d.HostErr
+func (s guard) mayEdit(ctx context.Context) error {
+	if running, err := s.running(ctx, s.name); !running {
+		return err
 	}
 	e, err := s.planEdit(ctx, s.name, s.restart.Changes)
 	if err != nil || len(e.Edits) == 0 {
 		return err
 	}
-	for _, c := range preconditions[kindStop] {
-		if err := c.check(guard{s.step}, ctx); err != nil {
+	for _, c := range stopConditions {
+		if err := c.check(s, ctx); err != nil {
 			return err
 		}
 	}
@@ -47,12 +39,14 @@ func (s *editStep) mayEdit(ctx context.Context) error {
 }
 
 // edit makes the changes. The values that they replace are in the journal first.
-func (s *editStep) edit(ctx context.Context) (string, error) {
+func (s *step) edit(ctx context.Context) (string, error) {
 	e, err := s.planEdit(ctx, s.name, s.restart.Changes)
 	if err != nil || len(e.Edits) == 0 {
 		return "its definition has these settings", err
 	}
-	if s.readSettings(ctx, s.name).Running {
+	if running, err := s.running(ctx, s.name); err != nil {
+		return "", err
+	} else if running {
 		if _, err := s.stop(ctx); err != nil {
 			return "", err
 		}
@@ -79,14 +73,14 @@ func (s *editStep) edit(ctx context.Context) (string, error) {
 	return describeEdit(e), s.applyEdit(ctx, s.name, e, s.restart.Changes)
 }
 
-func (s *editStep) before() (changes []setting.Change, err error) {
+func (s *step) before() (changes []setting.Change, err error) {
 	_, err = s.run.Load(keyBefore+s.restart.Edit, &changes)
 	return changes, err
 }
 
 // reversal plans the edit that puts back what this run has replaced. A setting that somebody else has
 // changed since is left alone, like all the rest of the definition.
-func (s *editStep) reversal(ctx context.Context) (*executor.Edit, []setting.Change, error) {
+func (s *step) reversal(ctx context.Context) (*executor.Edit, []setting.Change, error) {
 	before, err := s.before()
 	if err != nil {
 		return nil, nil, err
@@ -103,12 +97,12 @@ func (s *editStep) reversal(ctx context.Context) (*executor.Edit, []setting.Chan
 }
 
 // mayRevert refuses to stop a member that the cluster may need, or that could not start again.
-func (s *editStep) mayRevert(ctx context.Context) error {
+func (s guard) mayRevert(ctx context.Context) error {
 	e, changes, err := s.reversal(ctx)
 	if err != nil || len(e.Edits) == 0 {
 		return err
 	}
-	s.pending[s.name] = MemberRestart{Name: s.name, Changes: changes, reversing: true}
+	s.expect(MemberRestart{Name: s.name, Changes: changes, reversing: true})
 	d := s.examine(ctx, s.name)
 	if d.HostErr != nil || !d.Running {
 		return d.HostErr
@@ -120,7 +114,7 @@ func (s *editStep) mayRevert(ctx context.Context) error {
 }
 
 // mayStopAgain refuses to stop a running member unless the others serve without it, or it is in no quorum.
-func (s *editStep) mayStopAgain(ctx context.Context, d definition) error {
+func (s *step) mayStopAgain(ctx context.Context, d definition) error {
 	r, err := s.roster(ctx)
 	if err != nil && s.dispensable(ctx, d) {
 		return nil
@@ -129,27 +123,17 @@ func (s *editStep) mayStopAgain(ctx context.Context, d definition) error {
 	if err == nil && ok && (r.Without(m).Spare() || (s.announcesOutage() && r.MayLose(safety.Interrupt, m) == nil)) {
 		return s.remain(ctx, r, m, s.env.Peers().Remain)
 	}
-	if s.exitsSoon(ctx, d) {
-		return nil
-	}
-	return refuse("start the members that are down", "%s is running, and the quorum may need it", s.name)
-}
-
-// exitsSoon reports whether the start that d has seen ends within rejoinPause, as in a crash loop.
-func (s *editStep) exitsSoon(ctx context.Context, d definition) bool {
-	for began := time.Now(); time.Since(began) < rejoinPause; {
-		if now := s.readSettings(ctx, s.name); now.HostErr == nil && (!now.Running || now.State.ID != d.State.ID) {
-			return true
+	return health.Poll(ctx, rejoinPause, nil, func() error { // in a crash loop, the start that d has seen ends soon
+		now := s.hosts().One(ctx, survey.Process, s.name)
+		if now.StateErr == nil && (!now.Running || now.State.ID != d.State.ID) {
+			return nil
 		}
-		if health.Pause(ctx, health.PollEvery) != nil {
-			break
-		}
-	}
-	return false
+		return refuse("start the members that are down", "%s is running, and the quorum may need it", s.name)
+	})
 }
 
 // revert stops the member and reverses its edit.
-func (s *editStep) revert(ctx context.Context) (string, error) {
+func (s *step) revert(ctx context.Context) (string, error) {
 	if kept := keptChanges(s.run); kept != "" {
 		s.run.Note("%s", kept)
 	}
@@ -181,38 +165,13 @@ func (s *editStep) revert(ctx context.Context) (string, error) {
 	return describeEdit(e), s.applyEdit(ctx, s.name, e, changes)
 }
 
-// undo returns the steps that bring the member back, if it needs any.
-func (s *editStep) undo(ctx context.Context, after frame.Ending) ([]frame.Step, error) {
-	wasRunning := true // unless that was recorded, the stop has not acted
-	_, loadErr := s.run.Load(keyWasRunning+s.name, &wasRunning)
-	before, err := s.before()
-	if err := errors.Join(err, loadErr); err != nil {
-		return nil, err
-	}
-	wasRunning = wasRunning || s.repeated
-	stopped, started := s.run.Done(frame.Step{ID: s.restart.Stop}), s.run.Begun(frame.Step{ID: s.restart.Start})
-	steps := revertSteps(s.record, s.name)
-	switch edited := len(before) > 0; {
-	case edited && s.servesSoon(ctx) && !(guard{s.step}).servesApart(ctx):
-		return nil, nil
-	case edited: // even if it was down, since its supervisor may have been about to start it
-		return steps, nil
-	case !wasRunning, started && after != frame.Abandoned, stopped && s.readSettings(ctx, s.name).Running:
-		return nil, nil
-	}
-	return steps[1:], nil
-}
-
 // revertSteps repeats the plan's warning of an outage, because abandon shows only what the undo does.
 func revertSteps(r record, name string) []frame.Step {
 	why := "give the changed settings their earlier values"
 	if r.announcesOutage() || r.blind() {
 		why += "; the cluster may be unavailable while it restarts"
 	}
-	return []frame.Step{
-		{Kind: kindRevert, Member: name, Why: why},
-		{Kind: kindStartAgain, Member: name, Why: "this run has stopped it", Settles: true},
-	}
+	return []frame.Step{{Kind: kindRevert, Member: name, Why: why}, startAgainStep(name)}
 }
 
 // keptChanges names the members that a run has changed for good, or returns "".

@@ -6,7 +6,6 @@ import (
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
@@ -43,10 +42,14 @@ var (
 	})
 )
 
-// preconditions lists what each destructive kind of step requires. The quorum comes last, because it
+var stopConditions = []condition{canReturn, versionStays, othersMeet, canStop}
+
+// preconditions lists what each kind of step requires. The quorum comes last, because it
 // changes fastest.
 var preconditions = map[frame.Kind][]condition{
-	kindStop:       {canReturn, versionStays, othersMeet, canStop},
+	kindStop:       stopConditions,
+	kindEdit:       {{"the member is stopped", guard.mayEdit}},
+	kindRevert:     {{canStop.what, guard.mayRevert}},
 	kindRemove:     {canReturn, versionStays, othersMeet, canRemoveOld},
 	kindDropOrphan: {versionStays, canRemoveOrphan},
 	kindAddLearner: {canJoin},
@@ -63,7 +66,7 @@ func byRoster(what string, rule func(guard, roster) error) condition {
 }
 
 // Destructive implements frame.Guard.
-func (j *job) Destructive(k frame.Kind) bool { return len(preconditions[k]) > 0 }
+func (j *job) Destructive(k frame.Kind) bool { return len(preconditions[k]) > 0 && k != kindEdit }
 
 // Requires implements frame.Guard.
 func (j *job) Requires(run *frame.Run, at frame.Step) (all []runner.Precondition) {
@@ -149,21 +152,13 @@ func (s guard) canJoin(ctx context.Context) error {
 
 // othersMeet checks that a quorum of the other voters does not depend on old connections.
 func (s guard) othersMeet(ctx context.Context) error {
-	if s.blind() {
-		return nil
-	}
 	if s.kind == kindRemove {
 		return s.retry(ctx, func(r roster) error {
 			old, _ := r.ByID(uint64(s.Old))
 			return s.remain(ctx, r, old, s.env.Peers().RemainAfterRemoval)
 		})
 	}
-	d := s.readSettings(ctx, s.name)
-	if d.HostErr != nil || !d.Running {
-		return d.HostErr
-	}
-	return s.retry(ctx, func(r roster) error {
-		m, _ := r.DefinedBy(d)
+	return s.whileUp(ctx, s.readSettings(ctx, s.name), func(r roster, m member) error {
 		return s.remain(ctx, r, m, s.env.Peers().Remain)
 	})
 }
@@ -187,7 +182,7 @@ func (s *step) whileUp(ctx context.Context, d definition, f func(roster, member)
 }
 
 // mayStop refuses to stop a running member that the cluster needs.
-func (s *step) mayStop(r roster, m member) error {
+func (s record) mayStop(r roster, m member) error {
 	if s.restarts() {
 		if r.Without(m).Outcome == quorum.Outage && !s.announcesOutage() {
 			return s.replan("the cluster now has " + countVoters(len(r.Voters())))
@@ -210,7 +205,7 @@ func (s *step) mayStop(r roster, m member) error {
 }
 
 // mayRemove refuses to remove the plan's old member or its orphan.
-func (s *step) mayRemove(r roster, id uint64) error {
+func (s record) mayRemove(r roster, id uint64) error {
 	m, ok := r.ByID(id)
 	switch {
 	case !ok && id == uint64(s.Old) && s.joins() && !s.begun(kindAddLearner) && s.changed(r) != "":
@@ -231,7 +226,7 @@ func (s *step) mayRemove(r roster, id uint64) error {
 }
 
 // mayLeave refuses to let the old member go if the plan no longer fits, or its rest could not follow.
-func (s *step) mayLeave(r roster, old member) error {
+func (s record) mayLeave(r roster, old member) error {
 	if err := r.MayLose(safety.Remove, old); err != nil {
 		return err
 	}
@@ -276,13 +271,11 @@ func (s guard) dataUnused(ctx context.Context) error {
 
 // canInstall checks that the learner has not run, unless this run has installed it already.
 func (s guard) canInstall(ctx context.Context) error {
-	return s.hosts().WithData(ctx, s.name, func(dir hostdata.Dir) error {
-		progress, err := dir.Progress(ctx, s.label())
-		if err == nil && !progress.Activated {
-			_, err = s.unstartedID(ctx)
-		}
-		return err
-	})
+	installed, err := s.installed(ctx)
+	if err == nil && !installed {
+		_, err = s.unstartedID(ctx)
+	}
+	return err
 }
 
 // mayStartLearner refuses a learner that a voter has rejected. Its start would write an entry about
@@ -292,22 +285,22 @@ func (s guard) mayStartLearner(r roster) error {
 	if err != nil {
 		return err
 	}
-	return r.listedByAll(s.step, m.ID)
+	return s.listedByAll(r, m.ID)
 }
 
 // mayPromote returns the member that this run has added, and refuses to promote it while the cluster
 // is not healthy. Its data is compared in the step, because that can take longer than a precondition may.
-func (s *step) mayPromote(r roster) (member, error) {
+func (s record) mayPromote(r roster) (member, error) {
 	m, err := s.learner(r)
 	if err != nil || !m.Learner {
 		return m, err
 	}
-	if s.env.Inventory.IsStandby(s.subject()) {
+	if s.run.Inventory.IsStandby(s.subject()) {
 		return m, health.Final(refuse(s.abandon()+" to keep it a standby; or delete "+standbyKey+" from its entry",
 			"this run would promote %s, which is now marked as a standby", s.subject()))
 	}
 	if err := r.May(safety.Join, m.ID); err != nil {
 		return m, err
 	}
-	return m, r.listedByAll(s, m.ID)
+	return m, s.listedByAll(r, m.ID)
 }

@@ -4,15 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
@@ -24,7 +21,7 @@ type job struct {
 	env   *frame.Env
 	probe *survey.Probe
 	// pending are the restarts, by member, whose changes the checks take into account.
-	pending map[string]MemberRestart
+	pending map[string]*MemberRestart
 
 	installs bool // the command gives a member new data
 
@@ -79,6 +76,12 @@ func (j *job) readSettings(ctx context.Context, name string) definition {
 	return j.hosts().One(ctx, survey.Definition, name)
 }
 
+// running reports whether a member's host shows that it runs.
+func (j *job) running(ctx context.Context, name string) (bool, error) {
+	h := j.hosts().One(ctx, survey.Process, name)
+	return h.Running, h.StateErr
+}
+
 // examine is define, and also finds out who else uses the data, and whether and which release would start.
 func (j *job) examine(ctx context.Context, name string) definition {
 	return j.hosts().One(ctx, survey.Program, name)
@@ -131,7 +134,7 @@ func (j *changeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	p, err = j.planner(r, d)
 	// Members that were started empty stay at version 3.0 while one is missing, which a replacement refuses.
 	replaces := j.replaces && (err == nil || r.Version.Less(version.V3_4))
-	removes := err == nil && slices.ContainsFunc(p.Steps, func(s frame.Step) bool { return s.Kind == kindMoveAside })
+	removes := err == nil && slices.ContainsFunc(p.Steps, ofKind(kindMoveAside))
 	if old, ok := r.VoterNamed(j.name); ok && (replaces || removes) {
 		warning, err := j.checkSource(ctx, r, old, d)
 		if err != nil {
@@ -156,7 +159,7 @@ func (j *changeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 
 // precheck refuses a plan for what its steps would learn from the hosts.
 func (j *changeJob) precheck(ctx context.Context, r roster, d definition, p frame.Plan) error {
-	if slices.ContainsFunc(p.Steps, func(s frame.Step) bool { return s.Kind == kindAddLearner }) {
+	if slices.ContainsFunc(p.Steps, ofKind(kindAddLearner)) {
 		if err := j.checkLearnerRoom(ctx, r, d, j.replaces); err != nil {
 			return err
 		}
@@ -170,109 +173,4 @@ func (j *changeJob) precheck(ctx context.Context, r roster, d definition, p fram
 	}
 	old, _ := r.ByID(uint64(c.Old))
 	return j.remain(ctx, r, old, j.env.Peers().RemainAfterRemoval)
-}
-
-// restartJob is restart.
-type restartJob struct {
-	job
-	names         []string
-	withoutQuorum bool
-	flags         []string // its --set and --unset
-}
-
-// Request implements frame.Job.
-func (j *restartJob) Request(args []string) ([]string, error) {
-	j.names = slices.Compact(slices.Sorted(slices.Values(args)))
-	if j.withoutQuorum {
-		return append(slices.Clone(j.names), "--without-quorum"), nil
-	}
-	return j.names, nil
-}
-
-// Plan implements frame.Job.
-func (j *restartJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
-	if err := j.connect(env); err != nil {
-		return p, err
-	}
-	for _, name := range j.names {
-		if _, ok := env.Inventory.Member(name); !ok {
-			return p, refuse("use the names in "+env.File, "%s is not in the inventory", name)
-		}
-	}
-	r, err := j.settledRoster(ctx)
-	if r.Leaderless() && !j.withoutQuorum {
-		return p, refuse(j.withoutLeader(), "%v", err)
-	}
-	if err != nil && !r.Leaderless() {
-		return p, err
-	}
-	defs, leftOut := j.definitions(ctx, r)
-	if j.withoutQuorum {
-		p, err = planBlindRestart(r, defs)
-	} else {
-		r.SameData = r.HasLastSoundCopy() && j.sameData(ctx, r)
-		p, err = planRestart(r, defs)
-	}
-	if err != nil {
-		return p, err
-	}
-	for _, name := range slices.Sorted(maps.Keys(leftOut)) {
-		p.LeaveOut(name, leftOut[name])
-	}
-	for _, m := range r.Unlisted() { // the plan has warned of them
-		p.Accepts.LeftOut = append(p.Accepts.LeftOut, m.Name)
-	}
-	for _, d := range defs {
-		p.Result.Expect(safety.Expected{Name: d.Name, State: safety.Serving, Release: d.Release})
-	}
-	p.Result.Auth, _ = survey.ReadAuth(ctx, env.Inventory, r.Cluster) // what is not known is not promised
-	return p, j.precheck(ctx, r, defs, p)
-}
-
-// withoutLeader is the advice when no quorum is visible.
-func (j *restartJob) withoutLeader() string {
-	again := slices.Concat([]string{"restart"}, j.names, j.flags)
-	start := j.env.Command("start")
-	if len(j.flags) > 0 {
-		start += ", then " + j.env.Command(again...)
-	}
-	return fmt.Sprintf("if the members are stopped, run %s; if their certificates have expired, run %s; "+
-		"if their data is lost, run %s",
-		start, j.env.Command(append(again, "--without-quorum")...), j.env.Command("recover"))
-}
-
-// definitions reads the members to restart, and returns a warning for each that is left out.
-func (j *restartJob) definitions(ctx context.Context, r roster) (defs []definition, leftOut map[string]string) {
-	names := slices.DeleteFunc(inventory.Names(j.env.Inventory), func(name string) bool {
-		if len(j.names) > 0 {
-			return !slices.Contains(j.names, name)
-		}
-		return slices.Contains(r.Outside, name)
-	})
-	defs = j.hosts().Some(ctx, survey.Program, names)
-	if len(j.names) > 0 {
-		return defs, nil
-	}
-	return r.restartSet(defs)
-}
-
-// precheck refuses a plan for what its steps would learn from the hosts: now, for the first restart,
-// and after the last. A learner that was not named is checked when the voters have been restarted.
-func (j *restartJob) precheck(ctx context.Context, r roster, defs []definition, p frame.Plan) error {
-	defs = slices.DeleteFunc(slices.Clone(defs), func(d definition) bool {
-		m, _ := r.DefinedBy(d)
-		return m.Learner && len(j.names) == 0
-	})
-	first := slices.IndexFunc(defs, func(d definition) bool { return d.Name == p.Steps[0].Member })
-	if j.withoutQuorum || first < 0 {
-		return nil
-	}
-	if err := j.acceptedAgain(ctx, r, defs...); err != nil {
-		return err
-	}
-	if err := j.acceptedAgain(ctx, r, defs[first]); err != nil {
-		return err
-	}
-	m, _ := r.DefinedBy(defs[first])
-	return j.remain(ctx, r, m, j.env.Peers().Remain)
 }

@@ -21,7 +21,7 @@ import (
 const keyNewID = "newID"
 
 // learner returns the member that this run has added.
-func (s *step) learner(r roster) (member, error) {
+func (s record) learner(r roster) (member, error) {
 	id, _, err := s.newID()
 	if err != nil {
 		return member{}, err
@@ -34,12 +34,12 @@ func (s *step) learner(r roster) (member, error) {
 }
 
 // startOver says how to begin the join again.
-func (s *step) startOver() string {
+func (s record) startOver() string {
 	verb := "add"
 	if s.Old != 0 && !s.done(kindRemove) {
 		verb = "replace"
 	}
-	return s.abandon() + ", then " + s.env.Command(verb, s.subject())
+	return s.abandon() + ", then " + s.run.Command(verb, s.subject())
 }
 
 // identityWriter is a simulated world, which has its own [WriteIdentity].
@@ -136,19 +136,16 @@ func (s *step) install(ctx context.Context) (text string, err error) {
 	return text, err
 }
 
-// checkInstalled refuses to start the new member on other data than install has put in place, as after a
-// change of its data directory.
-func (s guard) checkInstalled(ctx context.Context) error {
-	ctx, cancel := s.hosts().Patiently(ctx, s.name)
+// installed reports whether the new member's data directory has the data that this run has put in place.
+func (s *step) installed(ctx context.Context) (bool, error) {
+	ctx, cancel := s.hosts().Patiently(ctx, s.subject())
 	defer cancel()
-	return s.hosts().WithData(ctx, s.name, func(dir hostdata.Dir) error {
-		progress, err := dir.Progress(ctx, s.label())
-		if err == nil && !progress.Activated {
-			return refuse("correct its data directory; or "+s.startOver(),
-				"%s lacks the data that this run has installed for %s", dir.Settings().DataDir, s.name)
-		}
+	var progress hostdata.Progress
+	err := s.hosts().WithData(ctx, s.subject(), func(dir hostdata.Dir) (err error) {
+		progress, err = dir.Progress(ctx, s.label())
 		return err
 	})
+	return progress.Activated, err
 }
 
 // unstartedID returns the learner's ID, unless it has run already. An ID must never return with
@@ -220,9 +217,9 @@ func (s *step) requestPromotion(ctx context.Context, r roster, id uint64) error 
 
 // learnerName returns the argument by which `cluster remove` finds the learner. During a move, the old
 // member has the same name.
-func (s *step) learnerName(id uint64) string {
+func (s record) learnerName(id uint64) string {
 	if s.Old != 0 && !s.done(kindRemove) {
 		return hexid.Text(id)
 	}
-	return s.name
+	return s.subject()
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/cli/plural"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
@@ -325,12 +326,7 @@ func standing(m member) string {
 	return "unhealthy"
 }
 
-func countVoters(n int) string {
-	if n == 1 {
-		return "1 voter"
-	}
-	return fmt.Sprintf("%d voters", n)
-}
+func countVoters(n int) string { return plural.Count(n, "voter") }
 
 func sizeWarning(voters int) []string {
 	if voters%2 == 1 {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -61,6 +60,9 @@ func parseScene(text string) (s scene) {
 		}
 		if is("dead") || is("new") || is("moved") {
 			v = facts.Member{Name: name, Endpoint: d.Endpoint, Err: "connection refused", Standby: v.Standby}
+		}
+		if is("unresolved") {
+			v = facts.Member{Name: name, Err: "no such host", Cause: facts.LookupFailed, Advice: "check the name"}
 		}
 		if !is("unlisted") {
 			s.listed, s.defs = append(s.listed, v), append(s.defs, d)
@@ -125,19 +127,20 @@ func applyWord(word string, peer *facts.Peer, v *facts.Member, d *definition) {
 func (s scene) plan(command string, names []string) (frame.Plan, error) {
 	defs := slices.DeleteFunc(slices.Clone(s.defs), func(d definition) bool { return len(names) > 0 && !slices.Contains(names, d.Name) })
 	r, err := newRoster(safety.Judge{File: "c.yaml", Cluster: survey.Match(s.listed, s.found)})
-	switch {
-	case command == "restart-without-quorum":
-		return planBlindRestart(r, defs)
-	case err != nil:
-		return frame.Plan{}, err
-	case command == "restart":
-		var leftOut map[string]string
-		if len(names) == 0 {
-			defs, leftOut = r.restartSet(defs)
+	if strings.HasPrefix(command, "restart") {
+		q := restartRequest{names: names, withoutQuorum: command == "restart-without-quorum"}
+		if err := q.tolerate(r, err); err != nil {
+			return frame.Plan{}, err
 		}
-		p, err := planRestart(r, defs)
-		p.Warnings = append(p.Warnings, slices.Sorted(maps.Values(leftOut))...)
-		return p, err
+		p, order, err := q.plan(r, defs)
+		var restarts []MemberRestart
+		for _, d := range order {
+			restarts = append(restarts, MemberRestart{Name: d.Name})
+		}
+		return p, cmp.Or(err, addRestarts(&p, q.withoutQuorum, restarts))
+	}
+	if err != nil {
+		return frame.Plan{}, err
 	}
 	defs = append(defs, definition{Name: names[0], HostErr: errors.New(names[0] + " is not in the inventory")})
 	return map[string]func(roster, definition) (frame.Plan, error){"add": planAdd, "replace": planReplace, "remove": planRemove}[command](r, defs[0])

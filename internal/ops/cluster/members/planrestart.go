@@ -14,40 +14,81 @@ import (
 // kindPause gives a restarted member time to rejoin when its health cannot be required.
 const kindPause frame.Kind = "pause"
 
-// restartSet returns the members that a restart of all includes, and a warning for each
-// learner that it leaves out because it would not come back.
-func (r roster) restartSet(defs []definition) (kept []definition, warnings map[string]string) {
-	warnings = map[string]string{}
-	for _, d := range defs {
-		m, _ := r.DefinedBy(d)
-		if err := r.restartable(d); m.Learner && err != nil {
-			warnings[d.Name] = fmt.Sprintf("the learner %s is left out: %v", d.Name, err)
-		} else if m.Learner && !d.Running {
-			warnings[d.Name] = "the learner " + d.Name + " is left out, because it is not running"
-		} else {
-			kept = append(kept, d)
-		}
+// tolerate returns what the refusal of a roster, which may be nil, means for a restart.
+func (q restartRequest) tolerate(r roster, err error) error {
+	_, unseen := r.Unseen()
+	switch {
+	case r.Leaderless() && q.withoutQuorum:
+		return nil
+	case !r.Leaderless(), unseen:
+		return err
 	}
-	return kept, warnings
+	command := func(words ...string) string { return safety.CommandLine(r.File, words...) }
+	again := slices.Concat([]string{"restart"}, q.names, q.flags)
+	start := command("start")
+	if len(q.flags) > 0 {
+		start += ", then " + command(again...)
+	}
+	next := fmt.Sprintf("if the members are stopped, run %s; if their certificates have expired, run %s; "+
+		"if their data is lost, run %s", start, command(append(again, "--without-quorum")...), command("recover"))
+	return refuse(next, "%v", err)
 }
 
-// planRestart plans a rolling restart of the members that defs define: unhealthy voters first, then
-// the followers and the leader. Learners come last, so that none can hold up a voter.
-func planRestart(r roster, defs []definition) (p frame.Plan, err error) {
-	var order []member
+// members returns the entries of the inventory that q is about.
+func (q restartRequest) members(r roster) (names []string) {
+	for _, v := range r.Views {
+		if slices.Contains(q.names, v.Name) || (len(q.names) == 0 && !slices.Contains(r.Outside, v.Name)) {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}
+
+// plan returns a plan without steps, and the members in the order of their restarts. A learner that was not named
+// is left out if it would not come back.
+func (q restartRequest) plan(r roster, defs []definition) (p frame.Plan, order []definition, err error) {
 	for _, d := range defs {
-		m, ok := r.Entry(d.Name)
-		if !ok {
-			return p, refuse("correct its endpoint in the inventory, or add it with "+r.Command("add", d.Name), "no member of the cluster matches the entry of %s", d.Name)
+		m, _ := r.DefinedBy(d)
+		_, listed := r.Entry(d.Name)
+		optional := m.Learner && len(q.names) == 0
+		switch err := r.restartable(d); {
+		case optional && err != nil:
+			p.LeaveOut(d.Name, fmt.Sprintf("the learner %s is left out: %v", d.Name, err))
+		case optional && !d.Running:
+			p.LeaveOut(d.Name, "the learner "+d.Name+" is left out, because it is not running")
+		case !listed && !q.withoutQuorum:
+			return p, nil, refuse("correct its endpoint in the inventory, or add it with "+r.Command("add", d.Name),
+				"no member of the cluster matches the entry of %s", d.Name)
+		case err != nil:
+			return p, nil, err
+		default:
+			order = append(order, d)
 		}
-		if err := r.restartable(d); err != nil {
-			return p, err
-		}
+	}
+	if q.withoutQuorum {
+		err = planBlindRestart(&p, r, order)
+	} else {
+		err = planRestart(&p, r, order)
+	}
+	for _, m := range r.Unlisted() { // the plan has warned of them
+		p.Accepts.LeftOut = append(p.Accepts.LeftOut, m.Name)
+	}
+	for _, d := range order {
+		p.Result.Expect(safety.Expected{Name: d.Name, State: safety.Serving, Release: d.Release})
+	}
+	return p, order, err
+}
+
+// planRestart sorts defs for a rolling restart: unhealthy voters first, then the followers and the leader.
+// Learners come last, so that none can hold up a voter.
+func planRestart(p *frame.Plan, r roster, defs []definition) error {
+	for _, d := range defs {
+		m, _ := r.Entry(d.Name)
 		if !d.Running && m.View.Err == "" {
-			return p, refuse("correct its host entry in the inventory", "%s responds at %s, but its host reports that it is not running", d.Name, d.Endpoint)
+			return refuse("correct its host entry in the inventory", "%s responds at %s, but its host reports that it is not running", d.Name, d.Endpoint)
 		}
 		if !d.Defines(m) && d.Running {
-			return p, refuse("correct its host entry; to change its address, run "+r.Command("replace", d.Name),
+			return refuse("correct its host entry; to change its address, run "+r.Command("replace", d.Name),
 				"the cluster knows %s at %s, but its host entry defines a member at %s", d.Name, urlList(m.Peers), urlList(d.Settings.PeerURLs))
 		}
 		if !survey.SameURLs(d.Settings.PeerURLs, m.Peers) {
@@ -56,24 +97,17 @@ func planRestart(r roster, defs []definition) (p frame.Plan, err error) {
 		if d.DataErr != nil {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("the data of %s was not checked: %v", d.Name, d.DataErr))
 		}
-		order = append(order, m)
 	}
-	slices.SortStableFunc(order, func(a, b member) int { return cmp.Compare(r.restartRank(a), r.restartRank(b)) })
-	if err := r.mayRestartAll(order); err != nil {
-		return p, err
+	slices.SortStableFunc(defs, func(a, b definition) int { return cmp.Compare(r.restartRank(a), r.restartRank(b)) })
+	if err := r.mayRestartAll(defs); err != nil {
+		return err
 	}
-	var names []string
-	for _, m := range order {
-		name := m.View.Name
-		names = append(names, name)
-		p.Add(frame.Step{Kind: kindStop, Member: name, Why: "check the quorum, hand over leadership if it leads, and stop it"}, restartStep(name), verifyStep(name))
-	}
-	p.Summary = []string{fmt.Sprintf("Restart %s of cluster %x, one at a time.", strings.Join(names, ", "), r.ID)}
+	p.Summary = []string{fmt.Sprintf("Restart %s of cluster %x, one at a time.", nameList(defs), r.ID)}
 	p.Warnings = append(p.Warnings, r.Warnings("")...)
 	if n := len(r.Voters()); n <= 2 {
 		p.AcceptOutage(outageWarning(n))
 	}
-	return p, r.planned(&p, definition{}, member{}, member{})
+	return r.planned(p, definition{}, member{}, member{})
 }
 
 // outageWarning is looked for in the plans of releases up to 0.4.0, so its text must not change.
@@ -81,8 +115,8 @@ func outageWarning(voters int) string {
 	return "with " + countVoters(voters) + ", the cluster is unavailable while a voter restarts"
 }
 
-func (r roster) restartRank(m member) int {
-	switch {
+func (r roster) restartRank(d definition) int {
+	switch m, _ := r.Entry(d.Name); {
 	case m.Learner:
 		return 3
 	case !m.Healthy():
@@ -94,9 +128,10 @@ func (r roster) restartRank(m member) int {
 }
 
 // mayRestartAll checks each restart in turn, assuming that the earlier ones made their members healthy.
-func (r roster) mayRestartAll(order []member) error {
+func (r roster) mayRestartAll(order []definition) error {
 	r.Members = slices.Clone(r.Members)
-	for _, m := range order {
+	for _, d := range order {
+		m, _ := r.Entry(d.Name)
 		if err := r.MayLose(safety.Interrupt, m); err != nil {
 			return err
 		}
@@ -107,33 +142,21 @@ func (r roster) mayRestartAll(order []member) error {
 	return nil
 }
 
-// planBlindRestart plans a restart that does not depend on a visible quorum. The roster has no
-// members if none is visible.
-func planBlindRestart(r roster, defs []definition) (p frame.Plan, err error) {
-	leader := r.Leader.View.Name
-	var names []string
-	for _, d := range defs {
-		if err := r.restartable(d); err != nil {
-			return p, err
-		}
-		names = append(names, d.Name)
+// planBlindRestart is planRestart without the need for a visible quorum. The roster has no members if there is none.
+func planBlindRestart(p *frame.Plan, r roster, defs []definition) error {
+	if i := slices.IndexFunc(defs, func(d definition) bool { return d.Name == r.Leader.View.Name }); i >= 0 {
+		copy(defs[i:], slices.Concat(defs[i+1:], defs[i:i+1])) // the leader goes last
 	}
-	if i := slices.Index(names, leader); i >= 0 {
-		names = append(slices.Delete(names, i, i+1), leader)
-	}
-	for _, name := range names {
-		p.Add(frame.Step{Kind: kindStop, Member: name, Why: "stop it without checking the quorum"}, restartStep(name),
-			frame.Step{Kind: kindPause, Member: name, Why: fmt.Sprintf("wait up to %s for it to rejoin, and check that it keeps running", rejoinPause)})
-	}
-	for _, name := range names {
-		p.Add(verifyStep(name))
-	}
-	p.Summary = []string{fmt.Sprintf("Restart %s, one at a time, and check their health at the end.", strings.Join(names, ", "))}
+	p.Summary = []string{fmt.Sprintf("Restart %s, one at a time, and check their health at the end.", nameList(defs))}
 	p.AcceptOutage("the quorum is not checked, so the cluster may be unavailable until the last member is back")
 	p.Result = safety.Keep(r.Cluster)
-	return p, p.SetData(change{})
+	return p.SetData(change{})
 }
 
-func restartStep(name string) frame.Step {
-	return frame.Step{Kind: kindStart, Member: name, Why: "start it with its current definition", Critical: true, Recheck: true}
+func nameList(defs []definition) string {
+	var names []string
+	for _, d := range defs {
+		names = append(names, d.Name)
+	}
+	return strings.Join(names, ", ")
 }

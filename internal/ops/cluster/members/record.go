@@ -12,7 +12,7 @@ import (
 // record answers questions about a run from its plan and its journal. It asks no member and no host.
 type record struct {
 	run *frame.Run
-	change
+	restartPlan
 }
 
 // subject returns the name of the member that is replaced, added or removed.
@@ -55,12 +55,28 @@ func (s record) begun(kind frame.Kind) bool { return s.some(kind, s.run.Begun) }
 
 func (s record) done(kind frame.Kind) bool { return s.some(kind, s.run.Done) }
 
-func (s record) begunFor(kind frame.Kind, name string) bool {
-	return s.some(kind, func(t frame.Step) bool { return t.Member == name && s.run.Begun(t) })
+func ofKind(k frame.Kind) func(frame.Step) bool {
+	return func(t frame.Step) bool { return t.Kind == k }
 }
 
-func (s record) doneFor(kind frame.Kind, name string) bool {
-	return s.some(kind, func(t frame.Step) bool { return t.Member == name && s.run.Done(t) })
+// editing returns the restart with an edit that has begun and not ended, if there is one.
+func (s record) editing() (plannedRestart, bool) {
+	for _, r := range s.Restarts {
+		if r.Edit != "" && s.run.Begun(frame.Step{ID: r.Stop}) && !s.run.Done(frame.Step{ID: r.End}) {
+			return r, true
+		}
+	}
+	return plannedRestart{}, false
+}
+
+// after returns the first step of a kind that follows t for the same member, or a zero step.
+func (s record) after(t frame.Step, kind frame.Kind) frame.Step {
+	for _, later := range s.run.Plan.Steps[slices.Index(s.run.Plan.Steps, t)+1:] {
+		if later.Kind == kind && later.Member == t.Member {
+			return later
+		}
+	}
+	return frame.Step{}
 }
 
 // announcesOutage reports whether the operator has agreed that the cluster is unavailable for a while.
@@ -71,9 +87,7 @@ func (s record) announcesOutage() bool {
 
 // stopsBeforeRemoval reports whether the plan is yet to stop its old member, and then remove it.
 func (s record) stopsBeforeRemoval() bool {
-	at := func(k frame.Kind) int {
-		return slices.IndexFunc(s.run.Plan.Steps, func(t frame.Step) bool { return t.Kind == k })
-	}
+	at := func(k frame.Kind) int { return slices.IndexFunc(s.run.Plan.Steps, ofKind(k)) }
 	inPlace := !s.joins() || at(kindRemove) < at(kindAddLearner)
 	return inPlace && at(kindStop) >= 0 && at(kindStop) < at(kindRemove) && !s.done(kindStop)
 }

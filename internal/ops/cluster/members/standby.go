@@ -2,7 +2,6 @@ package members
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -169,14 +168,14 @@ func (j *job) checkLearnerRoom(ctx context.Context, r roster, d definition, repl
 
 // listedByAll refuses to go on with a learner that a voter has rejected, because it runs with a lower
 // limit than its host shows. A promotion would leave the voters with different quorums.
-func (r roster) listedByAll(s *step, id uint64) error {
+func (s record) listedByAll(r roster, id uint64) error {
 	if !s.Standby && len(r.Standbys("")) == 0 {
 		return nil
 	}
 	for _, m := range r.Voters() {
 		lists := slices.ContainsFunc(m.View.Sees, func(p facts.Peer) bool { return p.ID == id })
 		if m.Healthy() && len(m.View.Sees) > 0 && !lists {
-			return refuse(s.abandon()+", then "+s.env.Command("remove", s.learnerName(id))+
+			return refuse(s.abandon()+", then "+s.run.Command("remove", s.learnerName(id))+
 				"; give all members the same --max-learners, and restart them",
 				"%s does not list the new member %x", m.Label(), id)
 		}
@@ -186,15 +185,10 @@ func (r roster) listedByAll(s *step, id uint64) error {
 
 // verifyStandby waits until the standby that this run has added has the voters' data.
 func verifyStandby(ctx context.Context, s *step, id uint64) (string, error) {
-	text, err := s.awaitLearner(ctx, id, func(r roster) error {
+	return s.verifyLearner(ctx, "standby", id, func(r roster) error {
 		if _, err := s.learner(r); err != nil {
 			return err
 		}
-		return r.listedByAll(s, id)
+		return s.listedByAll(r, id)
 	})
-	if errors.As(err, new(differenceError)) {
-		return "", refuse(s.abandon()+", then "+s.env.Command("remove", s.name),
-			"the standby %s does not have the voters' data: %v", s.name, err)
-	}
-	return text, err
 }

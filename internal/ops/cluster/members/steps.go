@@ -32,8 +32,9 @@ const (
 type step struct {
 	*job
 	record
-	kind frame.Kind
-	name string // of the step's member, if it has one
+	kind    frame.Kind
+	name    string         // of the step's member, if it has one
+	restart plannedRestart // to which the step belongs; for one that undoes, the member's latest
 }
 
 var actions = map[frame.Kind]func(*step, context.Context) (string, error){
@@ -48,6 +49,8 @@ var actions = map[frame.Kind]func(*step, context.Context) (string, error){
 	kindInstall:    (*step).install,
 	kindStart:      (*step).start,
 	kindPromote:    (*step).promote,
+	kindEdit:       (*step).edit,
+	kindRevert:     (*step).revert,
 	kindPause:      (*step).pause,
 	kindPin:        (*step).pin,
 	kindUnpin:      (*step).unpin,
@@ -65,14 +68,25 @@ func (j *job) Do(ctx context.Context, run *frame.Run, at frame.Step) (string, er
 	}
 	act := actions[at.Kind]
 	if act == nil {
-		return "", fmt.Errorf("unknown step kind %q: the plan was created by a newer version of theseus", at.Kind)
+		return "", unknownKind(at.Kind)
 	}
 	return act(s, ctx)
 }
 
+func unknownKind(k frame.Kind) error {
+	return fmt.Errorf("unknown step kind %q: the plan was created by a newer version of theseus", k)
+}
+
 func (j *job) step(run *frame.Run, at frame.Step) (*step, error) {
-	s := &step{job: j, record: record{run: run}, kind: at.Kind, name: at.Member}
-	return s, errors.Join(j.connect(run.Env), run.Plan.ReadData(&s.change))
+	all, err := readRestarts(&run.Plan)
+	s := &step{job: j, record: record{run, all}, kind: at.Kind, name: at.Member}
+	for _, r := range all.Restarts {
+		if r.Name == at.Member && (r.Stop == at.ID || run.Begun(frame.Step{ID: r.Stop})) {
+			s.restart = r
+		}
+	}
+	j.expect(s.restart.MemberRestart)
+	return s, errors.Join(err, j.connect(run.Env))
 }
 
 // roster returns the current roster, if it is that of the plan's cluster.
@@ -109,28 +123,21 @@ func (s *step) retry(ctx context.Context, try func(roster) error) error {
 
 // atLeader sends one request to the leader.
 func (s *step) atLeader(ctx context.Context, r roster, request func(context.Context, *clientv3.Client) error) error {
-	client, err := s.env.Inventory.Client(r.Leader.View.Endpoint)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = client.Close() }()
-	return remote.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error { return request(ctx, client) })
+	return health.WithClient(ctx, s.env.Inventory, health.AskTimeout, request, r.Leader.View.Endpoint)
 }
 
 // checker checks the given members, and can stop and start the step's member.
-func (s *step) checker(views []facts.Member) (*health.Checker, error) {
+func (s *step) checker(views []facts.Member) *health.Checker {
 	c := &health.Checker{Probe: s.probe, Limits: s.env.Limits, Display: s.run.Screen, Compared: s.probe.Compared}
 	for _, v := range views {
 		if s.probe.Knows(v.Name) {
 			c.Names = append(c.Names, v.Name)
 		}
 	}
-	if s.name == "" {
-		return c, nil
+	if x, err := s.hosts().Open(s.name); err == nil { // the checker reports a host that it lacks
+		c.Hosts = map[string]executor.Executor{s.name: x}
 	}
-	x, err := s.hosts().Open(s.name)
-	c.Hosts = map[string]executor.Executor{s.name: x}
-	return c, err
+	return c
 }
 
 // fits refuses a definition that no longer fits the plan.
@@ -185,10 +192,7 @@ func (s *step) check(ctx context.Context) (string, error) {
 
 // compareVoters compares the hashes of the voters that a new member could copy its data from.
 func (s *step) compareVoters(ctx context.Context, voters []member) (string, error) {
-	c, err := s.checker(survey.ViewsOf(voters))
-	if err != nil {
-		return "", err
-	}
+	c := s.checker(survey.ViewsOf(voters))
 	text, err := c.VerifyData(ctx, survey.ViewsOf(voters), func(string) bool { return false })
 	if errors.Is(err, health.ErrUncompared) {
 		return "", refuse("correct that, then run the command again", "%v", err)
@@ -221,10 +225,7 @@ func (s *step) unseat(ctx context.Context, r roster, id uint64) (string, error) 
 	if r.Leader.ID != id || len(r.Voters()) == 1 {
 		return r.Leader.Label() + " is the leader", nil
 	}
-	c, err := s.checker(survey.ViewsOf(r.Voters()))
-	if err != nil {
-		return "", err
-	}
+	c := s.checker(survey.ViewsOf(r.Voters()))
 	return c.MoveLeader(ctx, health.Transfer{From: r.Leader.View.Name})
 }
 
@@ -264,16 +265,7 @@ func (s *step) stop(ctx context.Context) (string, error) {
 
 // halt stops the step's member without a check, and keeps its supervisor from starting it again.
 func (s *step) halt(ctx context.Context) (string, error) {
-	c, err := s.checker(nil)
-	if err != nil {
-		return "", err
-	}
-	text, err := c.Stop(ctx, s.name)
-	if err != nil {
-		return "", err
-	}
-	// A member in a crash loop may have been between two starts.
-	return text, remote.Bounded(context.WithoutCancel(ctx), s.env.Limits.Stop, c.Hosts[s.name].Stop)
+	return s.checker(nil).Stop(ctx, s.name)
 }
 
 // remove removes a member and clears its alarms, which would otherwise outlive it.
@@ -354,8 +346,9 @@ func (s *step) start(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if s.joins() && !d.Running {
-		if err := (guard{s}).checkInstalled(ctx); err != nil {
-			return "", err
+		if installed, err := s.installed(ctx); !installed { // as after a change of its data directory
+			return "", cmp.Or[error](err, refuse("correct its data directory; or "+s.startOver(),
+				"%s lacks the data that this run has installed for %s", d.Settings.DataDir, s.name))
 		}
 	}
 	return s.launch(ctx, d)
@@ -373,26 +366,18 @@ func (s *step) launch(ctx context.Context, d definition) (string, error) {
 			return "", err
 		}
 	}
-	c, err := s.checker(nil)
-	if err != nil {
-		return "", err
-	}
-	return c.Start(ctx, s.name)
+	return s.checker(nil).Start(ctx, s.name)
 }
 
 // servesSoon waits up to rejoinPause for the step's member to serve.
 func (s *step) servesSoon(ctx context.Context) bool {
 	starts := map[string]bool{}
-	for began := time.Now(); time.Since(began) < rejoinPause; {
+	return health.Poll(ctx, rejoinPause, s.run.Screen, func() error {
 		if s.serves(ctx) {
-			return true
+			return nil
 		}
-		s.run.Waiting("%s is not serving yet", s.name)
-		if s.alive(ctx, starts) != nil || health.Pause(ctx, health.PollEvery) != nil {
-			break
-		}
-	}
-	return false
+		return cmp.Or(health.Final(s.alive(ctx, starts)), fmt.Errorf("%s is not serving yet", s.name))
+	}) == nil
 }
 
 // serves reports whether the step's member is healthy, or a learner that rejects the health check.
@@ -419,33 +404,19 @@ func (s *step) pause(ctx context.Context) (string, error) {
 	if err := s.alive(ctx, map[string]bool{}); err != nil {
 		return "", err
 	}
-	if s.begunFor(kindStop, s.name) && !s.doneFor(kindStop, s.name) {
+	if s.some(kindStop, func(t frame.Step) bool { return t.Member == s.name && s.run.Begun(t) && !s.run.Done(t) }) {
 		s.run.Note("%s was asked to stop and may still exit: if it does, run %s", s.name, s.env.Command("restart", s.name))
 	}
 	return "running, but not healthy yet", ctx.Err()
 }
 
-// maxStarts is how many starts by its supervisor make a member's crash loop.
-const maxStarts = 3
-
 // alive fails if the step's member has exited, once or repeatedly. starts collects the starts seen.
 func (s *step) alive(ctx context.Context, starts map[string]bool) error {
 	x, err := s.hosts().Open(s.name)
-	if err != nil {
-		return err
+	if err == nil {
+		_, err = health.Alive(ctx, x, s.name, starts)
 	}
-	state, err := x.Inspect(ctx)
-	if err != nil {
-		return fmt.Errorf("inspect %s: %w", s.name, err)
-	}
-	if starts[state.ID] = true; !state.Running || len(starts) > maxStarts {
-		exited := fmt.Errorf("%s exited after it started (%s)", s.name, state.Detail)
-		if cause, ok := errors.AsType[*executor.StartError](executor.CheckStart(ctx, x, executor.Program{})); ok {
-			return fmt.Errorf("%w: %w", exited, cause)
-		}
-		return exited
-	}
-	return nil
+	return err
 }
 
 func (s *step) verify(ctx context.Context) (string, error) {
@@ -454,9 +425,9 @@ func (s *step) verify(ctx context.Context) (string, error) {
 		return "", err
 	}
 	// Its host may have rebooted since an earlier step of an interrupted run started it.
-	if d := s.readSettings(ctx, s.name); d.HostErr != nil {
-		return "", d.HostErr
-	} else if !d.Running && (s.joins() || s.blind()) {
+	if running, err := s.running(ctx, s.name); err != nil {
+		return "", err
+	} else if !running && (s.joins() || s.blind()) {
 		if _, err := s.start(ctx); err != nil {
 			return "", err
 		}
@@ -472,16 +443,13 @@ func (s *step) verify(ctx context.Context) (string, error) {
 		return func(p facts.Peer) bool { return p.Learner && p.ID != id && (p.ID == v.ID || p.Name == v.Name) }
 	}
 	if i := slices.IndexFunc(peers, isLearner(facts.Member{Name: s.name})); i >= 0 && s.restarts() {
-		return s.verifyLearner(ctx, peers[i].ID)
+		return s.verifyLearner(ctx, "learner", peers[i].ID, func(roster) error { return nil })
 	}
-	c, err := s.checker(slices.DeleteFunc(views, func(v facts.Member) bool {
+	c := s.checker(slices.DeleteFunc(views, func(v facts.Member) bool {
 		// A member that is being moved may be moved because its data differs.
 		moved := v.ID == uint64(s.Old) && v.ID != 0 && v.Leader != v.ID
 		return v.Name != s.name && (moved || slices.ContainsFunc(peers, isLearner(v)))
 	}))
-	if err != nil {
-		return "", err
-	}
 	text, _, err := c.ReadyViews(ctx, s.name, func(views []facts.Member) error {
 		v := health.Named(views, s.name)
 		if v.Err != "" || v.Server.IsZero() {
@@ -521,11 +489,11 @@ func (s *step) awaitQuorum(ctx context.Context) (views []facts.Member, peers []f
 	return views, peers, err
 }
 
-func (s *step) verifyLearner(ctx context.Context, id uint64) (string, error) {
-	text, err := s.awaitLearner(ctx, id, func(roster) error { return nil })
+func (s *step) verifyLearner(ctx context.Context, role string, id uint64, rule func(roster) error) (string, error) {
+	text, err := s.awaitLearner(ctx, id, rule)
 	if errors.As(err, new(differenceError)) {
 		return "", refuse(s.abandon()+", then "+s.env.Command("remove", s.name),
-			"the learner %s does not have the voters' data: %v", s.name, err)
+			"the %s %s does not have the voters' data: %v", role, s.name, err)
 	}
 	return text, err
 }

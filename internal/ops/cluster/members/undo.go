@@ -28,7 +28,8 @@ const keyWasRunning = "wasRunning:"
 // plan, so that it is finished or undone.
 func (j *job) Outdated(ctx context.Context, run *frame.Run) (string, error) {
 	s, err := j.step(run, frame.Step{})
-	if err != nil || s.blind() || s.begun(kindAddLearner) || len(s.stopped(ctx)) > 0 {
+	_, editing := s.editing()
+	if err != nil || editing || s.blind() || s.begun(kindAddLearner) || len(s.stopped(ctx)) > 0 {
 		return "", err
 	}
 	r, err := j.settledRoster(ctx)
@@ -62,18 +63,30 @@ func (r roster) voterIDs(except ...uint64) (ids []hexid.ID) {
 	return ids
 }
 
-// Undo implements frame.Guard. It starts the members that the run has stopped and not removed. Unless
-// there is one, a refused or failed run is left as it is, to be resumed.
+// Undo implements frame.Guard. It starts the members that the run has stopped and not removed, with their
+// earlier settings. Unless there is one, a refused or failed run is left as it is, to be resumed.
 func (j *job) Undo(ctx context.Context, run *frame.Run, after frame.Ending) (steps []frame.Step, err error) {
 	s, err := j.step(run, frame.Step{})
 	if err != nil {
 		return nil, err
 	}
+	if r, ok := s.editing(); ok {
+		s.name, s.restart = r.Name, r
+		switch before, err := s.before(); {
+		case err != nil:
+			return nil, err
+		case len(before) == 0: // it has not been edited
+		case s.servesSoon(ctx) && !s.servesApart(ctx):
+			return nil, nil
+		default: // even if it was down, since its supervisor may have been about to start it
+			return revertSteps(s.record, s.name), nil
+		}
+	}
 	stays := s.oldStays(ctx)
-	for _, name := range s.stopped(ctx) {
-		startFailed := after != frame.Abandoned && s.begunFor(kindStart, name)
+	for _, stop := range s.stopped(ctx) {
+		startFailed := after != frame.Abandoned && run.Begun(s.after(stop, kindStart))
 		if (s.restarts() && !startFailed) || (stays && !s.begun(kindAddLearner)) {
-			steps = append(steps, frame.Step{Kind: kindStartAgain, Member: name, Why: "this run has stopped it", Settles: true})
+			steps = append(steps, startAgainStep(stop.Member))
 		}
 	}
 	if after != frame.Abandoned && len(steps) == 0 {
@@ -91,6 +104,10 @@ func (j *job) Undo(ctx context.Context, run *frame.Run, after frame.Ending) (ste
 		steps = append(steps, unpinStep())
 	}
 	return steps, nil
+}
+
+func startAgainStep(name string) frame.Step {
+	return frame.Step{Kind: kindStartAgain, Member: name, Why: "this run has stopped it", Settles: true}
 }
 
 // halfReplaced says how to bring back a member that a run has removed and not yet replaced.
@@ -123,15 +140,8 @@ func (s *step) undoJoin(ctx context.Context) []frame.Step {
 	if !s.begun(kindInstall) && (s.done(kindPrepare) || !s.begun(kindPrepare)) {
 		return nil
 	}
-	var progress hostdata.Progress
-	ctx, cancel := s.hosts().Patiently(ctx, name)
-	defer cancel()
-	_ = s.hosts().WithData(ctx, name, func(dir hostdata.Dir) (err error) { // the step reports a host that is gone
-		progress, err = dir.Progress(ctx, s.label())
-		return err
-	})
-	switch {
-	case !progress.Activated && !s.done(kindInstall):
+	switch installed, _ := s.installed(ctx); { // the step reports a host that is gone
+	case !installed && !s.done(kindInstall):
 		return []frame.Step{{Kind: kindDiscard, Member: name, Why: "remove what was uploaded"}}
 	case s.readSettings(ctx, name).Running:
 		return nil
@@ -139,20 +149,26 @@ func (s *step) undoJoin(ctx context.Context) []frame.Step {
 	return []frame.Step{{Kind: kindStart, Member: name, Why: "it has been installed as a new member"}}
 }
 
-// stopped returns the members that this run has stopped, and that are not known to run again.
-func (s *step) stopped(ctx context.Context) (names []string) {
+// stopped returns the steps that have stopped a member which is not known to run again.
+func (s *step) stopped(ctx context.Context) (stops []frame.Step) {
+	restarted := map[string]bool{}
 	for _, t := range s.run.Plan.Steps {
-		if t.Kind != kindStop || !s.run.Begun(t) || s.doneFor(kindVerify, t.Member) {
+		if t.Kind != kindStop || !s.run.Begun(t) {
+			continue
+		}
+		if s.run.Done(s.after(t, kindVerify)) {
+			restarted[t.Member] = true
 			continue
 		}
 		wasRunning := true // earlier releases did not record it
 		_, _ = s.run.Load(keyWasRunning+t.Member, &wasRunning)
-		// A member whose stop has not ended may be on its way down.
-		if wasRunning && (!s.run.Done(t) || !s.readSettings(ctx, t.Member).Running) {
-			names = append(names, t.Member)
+		running, _ := s.running(ctx, t.Member)
+		back := running && s.run.Done(t) // a member whose stop has not ended may be on its way down
+		if (wasRunning || restarted[t.Member]) && !back {
+			stops = append(stops, t)
 		}
 	}
-	return names
+	return stops
 }
 
 // recordRunning notes, before the first attempt to stop a member, whether it runs.
@@ -167,20 +183,14 @@ func (s *step) recordRunning(running bool) error {
 // a member that does not answer may be serving behind a blocked port.
 func (s *step) startAgain(ctx context.Context) (string, error) {
 	d := s.define(ctx, s.name)
-	if d.DataErr != nil { // it ran on this data a moment ago, so only a definite finding keeps it down
-		d.DataErr = hostdata.ErrUnreachable
-	}
-	if err := s.mayOn(ctx, safety.Launch, d); err != nil {
+	judge := s.env.Judge(ctx, survey.Cluster{})
+	if err := judge.Check(safety.Define|safety.Launch, safety.Subject{Host: d, JustRan: true}); err != nil {
 		return "", err
 	}
 	if d.Running {
 		s.servesSoon(ctx) // gives a member that is on its way down the time to exit
 	}
-	c, err := s.checker(nil)
-	if err != nil {
-		return "", err
-	}
-	if _, err := c.Start(ctx, s.name); err != nil {
+	if _, err := s.checker(nil).Start(ctx, s.name); err != nil {
 		return "", err
 	}
 	return s.pause(ctx)

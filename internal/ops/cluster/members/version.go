@@ -72,7 +72,7 @@ func (s *step) readPin(ctx context.Context, r roster) (lease *pb.LeaseTimeToLive
 	return lease, nil
 }
 
-func (s *step) needsPin(r roster) bool {
+func (s record) needsPin(r roster) bool {
 	return r.RiseWithout(uint64(s.Old), uint64(s.Orphan)).Pinnable
 }
 

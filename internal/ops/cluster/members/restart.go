@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/spf13/pflag"
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/cluster/frame"
@@ -22,40 +19,6 @@ const (
 	maxChanges    = 64
 	maxValueBytes = 4096
 )
-
-// restartCommand is the command line of restart. Request chooses its job.
-type restartCommand struct {
-	frame.Job
-	plain      *restartJob
-	set, unset []string
-}
-
-func withSettings(flags *pflag.FlagSet, plain *restartJob) frame.Job {
-	c := &restartCommand{Job: plain, plain: plain}
-	flags.StringArrayVar(&c.set, "set", nil, "give each member the setting `FLAG=VALUE` (repeatable)")
-	flags.StringArrayVar(&c.unset, "unset", nil, "remove the setting `FLAG` from each member (repeatable)")
-	return c
-}
-
-// Request implements frame.Job.
-func (c *restartCommand) Request(args []string) ([]string, error) {
-	changes, err := parseChanges(c.set, c.unset)
-	if err != nil {
-		return nil, err
-	}
-	if len(changes) > 0 {
-		c.Job = &settingsJob{plain: c.plain, changes: changes}
-	}
-	return c.Job.Request(args)
-}
-
-// Close ends the connections to the members.
-func (c *restartCommand) Close() error {
-	if closer, ok := c.Job.(io.Closer); ok {
-		return closer.Close()
-	}
-	return nil
-}
 
 var flagName = lazy.Regexp(`^[a-z][a-z0-9-]{0,99}$`)
 
@@ -90,25 +53,29 @@ func parseChanges(set, unset []string) (changes []setting.Change, err error) {
 	return changes, nil
 }
 
-// settingsJob is restart with --set or --unset.
-type settingsJob struct {
-	Restarter
-	plain   *restartJob // has the other arguments
-	changes []setting.Change
+// restartJob is restart.
+type restartJob struct {
+	job
+	restartRequest
+	set, unset []string
+	changes    []setting.Change
 }
 
 // Request implements frame.Job.
-func (j *settingsJob) Request(args []string) ([]string, error) {
-	words, err := j.plain.Request(args)
-	j.WithoutQuorum, j.flags = j.plain.withoutQuorum, nil
+func (j *restartJob) Request(args []string) (words []string, err error) {
+	j.names, j.flags = slices.Compact(slices.Sorted(slices.Values(args))), nil
+	j.changes, err = parseChanges(j.set, j.unset)
 	for _, c := range j.changes {
 		j.flags = append(j.flags, c.String())
 	}
-	return slices.Concat(words, j.flags), err
+	if j.withoutQuorum {
+		words = []string{"--without-quorum"}
+	}
+	return slices.Concat(j.names, words, j.flags), err
 }
 
 // Plan implements frame.Job.
-func (j *settingsJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
+func (j *restartJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	if err := mayChange(env.File, j.changes); err != nil {
 		return p, err
 	}
@@ -120,7 +87,10 @@ func (j *settingsJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, e
 	for _, m := range env.Inventory.Members {
 		restarts = append(restarts, MemberRestart{Name: m.Name, Changes: j.changes})
 	}
-	if restarts, err = j.check(ctx, env, &p, j.plain.names, restarts); err != nil {
+	if p, restarts, err = j.checkRestarts(ctx, env, j.restartRequest, restarts); err != nil {
+		return p, err
+	}
+	if err := addRestarts(&p, j.withoutQuorum, restarts); err != nil || len(j.changes) == 0 {
 		return p, err
 	}
 	if len(restarts) > 1 && j.changesFlag("advertise-client-urls") {
@@ -132,7 +102,7 @@ func (j *settingsJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, e
 		names = append(names, r.Name)
 	}
 	if i := slices.IndexFunc(j.changes, limitsLearners); i >= 0 {
-		if err := j.job.checkSameLimit(ctx, j.changes[i], names); err != nil {
+		if err := j.checkSameLimit(ctx, j.changes[i], names); err != nil {
 			return p, err
 		}
 	}
@@ -144,9 +114,9 @@ func (j *settingsJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, e
 		p.Warnings = append(p.Warnings, "with --unsafe-no-fsync, a power failure loses acknowledged writes")
 	}
 	p.After = []string{"if Ansible, kubeadm, Compose or the like writes the definitions, make the change there too"}
-	return p, j.Add(&p, restarts...)
+	return p, nil
 }
 
-func (j *settingsJob) changesFlag(flag string) bool {
+func (j *restartJob) changesFlag(flag string) bool {
 	return slices.ContainsFunc(j.changes, func(c setting.Change) bool { return c.Flag == flag })
 }
