@@ -32,7 +32,7 @@ func TestForcedClusterIsNamedAsTheCause(t *testing.T) {
 				certifiedAs(w, c.voters, Theseus, func(*certified) {})
 				w.At(BetweenSteps, c.after, func(Point) { w.Host("m2").fork() })
 				return Script{Commands: []string{c.command}, Announced: warnedOfOutage}
-			}, "m2 was started with --force-new-cluster")
+			}, "was started with --force-new-cluster")
 		})
 	}
 }
@@ -98,4 +98,28 @@ func TestRotationNamesTheFirewallBetweenHealthyMembers(t *testing.T) {
 		certifiedAs(w, 3, Theseus, func(*certified) { w.Host("m3").NewPeersBlocked = true })
 		return Script{Commands: []string{"cluster tls rotate-ca peer"}}
 	}, "correct the firewall or the peer settings")
+}
+
+func TestRenewalWithAnOldInventory(t *testing.T) {
+	for _, c := range []struct{ command, killedAfter, want string }{
+		{"cluster tls renew", "", "is not in the inventory, and would be left out"},
+		{"cluster tls renew m1", "", "verified: m1 serving on Theseus"},
+		{"cluster tls renew", "m1-issue", "the unfinished run includes m2"},
+	} {
+		t.Run(c.want, func(t *testing.T) {
+			directed(t, func(w *World) Script {
+				certifiedAs(w, 3, Theseus, func(*certified) {
+					if c.killedAfter == "" {
+						w.Inject(Point{Kind: BetweenRuns}, OldInventory, w.Host("m2"))
+						return
+					}
+					w.At(BetweenSteps, c.killedAfter, func(at Point) {
+						w.Inject(at, OldInventory, w.Host("m2"))
+						w.Inject(at, KillCommand, nil)
+					})
+				})
+				return Script{Commands: []string{c.command}}
+			}, c.want)
+		})
+	}
 }

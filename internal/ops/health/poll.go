@@ -33,6 +33,20 @@ func Poll(ctx context.Context, limit time.Duration, screen *display.Screen, try 
 	}
 }
 
+// Retry is [Poll] for a try that is slow or costly. It tries at least twice, and its pauses grow.
+func Retry(ctx context.Context, limit time.Duration, screen *display.Screen, try func() error) error {
+	began := time.Now()
+	if err := try(); err == nil || IsFinal(err) {
+		return err
+	}
+	return Poll(ctx, limit-time.Since(began), screen, func() error {
+		if err := Pause(ctx, time.Since(began)/4); err != nil {
+			return err
+		}
+		return try()
+	})
+}
+
 // Wait is [Poll], but says so if the limit has passed, with an error that wraps [ErrTimedOut].
 func Wait(ctx context.Context, limit time.Duration, screen *display.Screen, try func() error) error {
 	began := time.Now()

@@ -10,6 +10,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
 	"theseus/internal/textfile"
+	"theseus/internal/vfs"
 	"theseus/internal/yamledit"
 )
 
@@ -29,6 +30,26 @@ func EditCommand(file, name string, edits setting.Edits) (f executor.FileEdit, e
 		return f, fmt.Errorf("inventory %s: %w", file, err)
 	}
 	return f, nil
+}
+
+// Rewrite prepares an edit of the inventory's file, and returns the function that writes it. The file keeps its
+// mode and its owner, and a symbolic link stays one.
+func Rewrite(inv *Inventory, file string, edit func([]byte) ([]byte, error)) (write func() error, err error) {
+	if target, err := filepath.EvalSymlinks(file); err == nil && inv.world == nil {
+		file = target
+	}
+	info, err := inv.FS().Stat(file)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s is not a regular file", file)
+	}
+	text, err := vfs.ReadFile(inv.FS(), file)
+	if err == nil {
+		text, err = edit(text)
+	}
+	return func() error { return vfs.WriteFileAtomic(inv.FS(), file, text, info.Mode().Perm()) }, err
 }
 
 func withEdits(text []byte, name string, edits setting.Edits) ([]byte, error) {

@@ -96,14 +96,19 @@ func (s Store) CA(side Side) (*CA, error) {
 
 // SetCA makes ca the CA of a side. An earlier one is kept aside. If it is interrupted, call it again.
 func (s Store) SetCA(side Side, ca *CA) error {
+	return s.WriteCA(s.CAFile(side), s.CAKeyFile(side), ca)
+}
+
+// WriteCA writes the key of a CA, and then its bundle.
+func (s Store) WriteCA(certFile, keyFile string, ca *CA) error {
 	key, err := EncodeKey(ca.Key)
 	if err != nil {
 		return err
 	}
-	if err := s.Write(s.CAKeyFile(side), key); err != nil {
+	if err := s.Write(keyFile, key); err != nil {
 		return err
 	}
-	return s.Write(s.CAFile(side), EncodeCertificates(ca.Bundle...))
+	return s.Write(certFile, EncodeCertificates(ca.Bundle...))
 }
 
 // Member returns the files of a member. hosts are the DNS names and IP addresses at which it is

@@ -99,6 +99,24 @@ func (j Judge) inventoryComplete(Subject) error {
 	return nil
 }
 
+// allUp refuses unless the entries of the inventory are exactly the members, and each follows a leader.
+func (j Judge) allUp(s Subject) error {
+	for _, v := range j.Views {
+		if v.Cause.Denied() {
+			return runner.Refuse(LoginAdvice, "%s rejects the login: %s", v.Name, v.Err)
+		}
+		if v.Err != "" || v.Leader == 0 || slices.Contains(j.Outside, v.Name) {
+			return runner.Refuse("start it or correct its endpoint; if it is no longer a member, delete its entry",
+				"all members must be up, but %s", cmp.Or(facts.Trouble(v), v.Name+" was removed"))
+		}
+	}
+	if m, ok := j.Find(func(m survey.Member) bool { return !m.Listed || m.View.Err != "" }); ok {
+		return runner.Refuse("start it and list it in the inventory, or remove it from the cluster",
+			"no endpoint of the inventory reaches the member %s", m.Label())
+	}
+	return j.hasLeader(s)
+}
+
 // Unlisted returns the members that have run and that no entry of the inventory stands for. Without a leader,
 // it goes by the list of any member.
 func (j Judge) Unlisted() []facts.Peer {

@@ -19,6 +19,8 @@ const (
 	Lead
 	// ChangeAll changes every member, so that one that is left out would be cut off.
 	ChangeAll
+	// NeedAll tries connections between all members, learners included.
+	NeedAll
 	// Join adds a learner, once the members in Subject.Gone have left.
 	Join
 	// Copy gives up a member's data for the leader's.
@@ -45,6 +47,8 @@ const (
 	PowerOn
 	// Install gives a member new data, and starts it.
 	Install
+	// Bootstrap starts a member of a new cluster, which may have no data yet.
+	Bootstrap
 	// MoveAside takes a member's data away.
 	MoveAside
 )
@@ -52,7 +56,7 @@ const (
 const (
 	stops     = Restart | PowerOff
 	comesBack = stops | PowerOn
-	starts    = comesBack | Install
+	starts    = comesBack | Install | Bootstrap
 )
 
 // Rule says what must be true. It completes "could not verify that ...".
@@ -70,6 +74,7 @@ var table = []struct {
 	{"the cluster has not split", Observe | Lead | ChangeAll, Judge.notSplit},
 	{"the inventory has the members' names", Lead, Judge.namesMatch},
 	{"the inventory has every member", ChangeAll | ShutDown, Judge.inventoryComplete},
+	{"every member is up", NeedAll, Judge.allUp},
 	{"the cluster lists the member", Include | PowerOn, Judge.listed},
 	{"no second cluster could start", ShutDown, Judge.noRival},
 

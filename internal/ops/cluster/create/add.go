@@ -20,11 +20,11 @@ import (
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
-	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
-	"theseus/internal/vfs"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 	"theseus/internal/yamledit"
 )
 
@@ -79,10 +79,8 @@ func (j *hostJob) Request(args []string) (words []string, err error) {
 func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	if entry, listed := env.Inventory.Member(j.name); listed {
 		if address, _ := addressOf(entry); address != j.address && !(isLoopback(address) && isLoopback(j.address)) {
-			return p, &frame.Refusal{
-				Why:  fmt.Sprintf("%s already lists %s, at %s", env.File, j.name, address),
-				Next: "give the new member another name",
-			}
+			return p, runner.Refuse("give the new member another name",
+				"%s already lists %s, at %s", env.File, j.name, address)
 		}
 		return p, nil
 	}
@@ -101,7 +99,7 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 	if err := s.checkCertificates(env.Inventory); err != nil {
 		return p, err
 	}
-	if _, _, err := s.listed(env); err != nil {
+	if _, err := s.addEntry(env); err != nil {
 		return p, err
 	}
 	if p.Warnings, err = s.checkHosts(ctx, env); err != nil {
@@ -126,19 +124,12 @@ func readModel(ctx context.Context, env *frame.Env) (inventory.Member, executor.
 		if !local && m.Host.Unit != service && m.Host.Container != service {
 			continue
 		}
-		var state executor.State
-		err := remote.Bounded(ctx, health.HostTimeout, func(ctx context.Context) error {
-			x, err := env.Host(m.Name)
-			if err == nil {
-				state, err = x.Inspect(ctx)
-			}
-			return err
-		})
-		if settings := state.Settings(); err == nil && settings.ConfigFile() == "" && len(settings.Values()) > 0 {
-			return m, state, nil
+		h := env.Hosts().One(ctx, survey.Process, m.Name)
+		if flags := h.State.Settings(); h.StateErr == nil && flags.ConfigFile() == "" && len(flags.Values()) > 0 {
+			return m, h.State, nil
 		}
-		if err != nil {
-			refusal.Why = fmt.Sprintf("cannot read the settings of %s: %s", m.Name, remote.OneLine(err))
+		if h.StateErr != nil {
+			refusal.Why = fmt.Sprintf("cannot read the settings of %s: %s", m.Name, remote.OneLine(h.StateErr))
 			refusal.Next = "correct that, then run the command again"
 		}
 	}
@@ -248,52 +239,40 @@ func (s setup) checkCertificates(inv *inventory.Inventory) error {
 		err = errors.New(s.Certs + " has no directory members")
 	}
 	if err != nil {
-		return &frame.Refusal{
-			Why:  fmt.Sprintf("no certificates for %s: %v", s.Members[0].Name, err),
-			Next: "set pki in the inventory, or supply the member's certificates with --certs",
-		}
+		return runner.Refuse("set pki in the inventory, or supply the member's certificates with --certs",
+			"no certificates for %s: %v", s.Members[0].Name, err)
 	}
 	return nil
 }
 
-// listed returns the real path of the inventory, and its text with the new entry.
-func (s setup) listed(env *frame.Env) (file string, text []byte, err error) {
-	world := inventory.WorldFor(env.Inventory)
-	if file = env.File; world == nil {
-		if file, err = filepath.EvalSymlinks(file); err != nil {
-			return "", nil, err
+// addEntry prepares the inventory with the new entry, and returns the function that writes it.
+func (s setup) addEntry(env *frame.Env) (write func() error, err error) {
+	world, m := inventory.WorldFor(env.Inventory), s.Members[0]
+	return inventory.Rewrite(env.Inventory, env.File, func(text []byte) ([]byte, error) {
+		now, err := inventory.Parse(world, env.File, text)
+		if err != nil {
+			return nil, err
 		}
-	}
-	if text, err = vfs.ReadFile(env.Inventory.FS(), file); err != nil {
-		return "", nil, err
-	}
-	now, err := inventory.Parse(world, env.File, text)
-	if err != nil {
-		return "", nil, err
-	}
-	if entry, ok := now.Member(s.Members[0].Name); ok && entry.Endpoint == s.Members[0].ClientURL() {
-		return file, text, nil
-	}
-	if text, err = yamledit.Set(text, yamledit.Path{"members", yamledit.Append}, yamledit.Literal(s.Text)); err == nil {
-		_, err = inventory.Parse(world, env.File, text)
-	}
-	if err != nil {
-		return "", nil, fmt.Errorf("add %s to the inventory: %w", s.Members[0].Name, err)
-	}
-	return file, text, nil
+		if entry, ok := now.Member(m.Name); ok && entry.Endpoint == m.ClientURL() {
+			return text, nil
+		}
+		text, err = yamledit.Set(text, yamledit.Path{"members", yamledit.Append}, yamledit.Literal(s.Text))
+		if err == nil {
+			_, err = inventory.Parse(world, env.File, text)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("add %s to the inventory: %w", m.Name, err)
+		}
+		return text, nil
+	})
 }
 
 func (s setup) list(_ context.Context, run *frame.Run) (string, error) {
-	file, text, err := s.listed(run.Env)
+	write, err := s.addEntry(run.Env)
 	if err != nil {
 		return "", err
 	}
-	disk := run.Inventory.FS()
-	info, err := disk.Stat(file)
-	if err != nil {
-		return "", err
-	}
-	return "added", vfs.WriteFileAtomic(disk, file, text, info.Mode().Perm())
+	return "added", write()
 }
 
 // Undo implements frame.Guard. A member that the inventory lists stays, ready to be added.

@@ -1,6 +1,7 @@
 package create
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/survey"
 	"theseus/internal/vfs"
 )
 
@@ -62,7 +64,7 @@ func (s setup) isCluster(peers []facts.Peer) bool {
 
 // enableAuth can be repeated at any point. It ends by logging in with the password.
 func enableAuth(ctx context.Context, inv *inventory.Inventory, endpoint, password string) error {
-	return withClient(ctx, inv, []string{endpoint}, func(ctx context.Context, c *clientv3.Client) error {
+	return health.WithClient(ctx, inv, authTimeout, func(ctx context.Context, c *clientv3.Client) error {
 		if _, err := c.UserAdd(ctx, rootUser, password); err != nil && !errors.Is(err, rpctypes.ErrUserAlreadyExist) {
 			return fmt.Errorf("add the user root: %w", err)
 		}
@@ -79,35 +81,18 @@ func enableAuth(ctx context.Context, inv *inventory.Inventory, endpoint, passwor
 			return fmt.Errorf("log in as root: %w", err)
 		}
 		return nil
-	})
+	}, endpoint)
 }
 
 // secured returns nil if the cluster serves, with authentication enabled.
 func secured(ctx context.Context, inv *inventory.Inventory) error {
-	enabled := false
-	err := withClient(ctx, inv, nil, func(ctx context.Context, c *clientv3.Client) error {
-		status, err := c.AuthStatus(ctx)
-		enabled = err == nil && status.Enabled
-		return err
-	})
-	switch {
-	case err != nil:
-		return fmt.Errorf("its cluster does not serve: %s", remote.OneLine(err))
-	case !enabled:
+	c, err := survey.Look(ctx, inv)
+	if _, serves := c.Serving(); !serves {
+		return cmp.Or(err, errors.New("its cluster does not serve: "+survey.Troubles(c.Views)))
+	}
+	auth, err := survey.ReadAuth(ctx, inv, c)
+	if auth == survey.AuthOff {
 		return errors.New("its cluster has authentication disabled")
 	}
-	return nil
-}
-
-func withClient(
-	ctx context.Context, inv *inventory.Inventory, endpoints []string, f func(context.Context, *clientv3.Client) error,
-) error {
-	return remote.Bounded(ctx, authTimeout, func(ctx context.Context) error {
-		c, err := inv.Connection().CheckedClient(ctx, endpoints...)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = c.Close() }()
-		return f(ctx, c)
-	})
+	return err
 }

@@ -1,6 +1,7 @@
 package create
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
+	"theseus/internal/ops/runner"
 	"theseus/internal/vfs"
 )
 
@@ -52,10 +54,8 @@ func (s supplied) check(members []provision.Member, withClient bool) error {
 			errs = append(errs, err)
 		}
 	}
-	for _, err := range errs {
-		if err != nil {
-			return &frame.Refusal{Why: "--certs: " + err.Error(), Next: "docs/operate/deploy.md lists the files"}
-		}
+	if err := cmp.Or(errs...); err != nil {
+		return runner.Refuse("docs/operate/deploy.md lists the files", "--certs: %v", err)
 	}
 	return nil
 }
@@ -87,10 +87,8 @@ func (s supplied) identity(side pki.Side, base, address string, usages ...x509.E
 	caText, caErr := pki.ReadFile(s.disk, s.store().CAFile(side))
 	certText, certErr := pki.ReadFile(s.disk, base+".crt")
 	keyText, keyErr := pki.ReadFile(s.disk, base+".key")
-	for _, err := range []error{caErr, certErr, keyErr} {
-		if err != nil {
-			return pki.Identity{}, err
-		}
+	if err := cmp.Or(caErr, certErr, keyErr); err != nil {
+		return pki.Identity{}, err
 	}
 	key, err := pki.ParseKey(keyText)
 	if err != nil {
@@ -124,16 +122,12 @@ func verifyOptions(roots, intermediates []*x509.Certificate, address string, usa
 	}
 }
 
-func storeOf(inv *inventory.Inventory) pki.Store {
-	return pki.Store{FS: inv.FS(), Dir: inv.PKI, Cluster: inv.Cluster}
-}
-
 // makeAuthorities gives a new cluster its CAs and root's certificate, unless that is supplied.
-func makeAuthorities(inv *inventory.Inventory, certs supplied) error {
-	if inv.PKI == "" {
+func makeAuthorities(env *frame.Env, certs supplied) error {
+	if env.Inventory.PKI == "" {
 		return nil
 	}
-	store := storeOf(inv)
+	store := env.Store()
 	for _, side := range sides {
 		var err error
 		if certs.dir == "" {
@@ -152,14 +146,14 @@ func makeAuthorities(inv *inventory.Inventory, certs supplied) error {
 }
 
 // certificates returns the files of a member: the supplied ones, or ones from the cluster's CAs.
-func (s setup) certificates(inv *inventory.Inventory, m provision.Member) (pki.Member, error) {
-	if certs := (supplied{inv.FS(), s.Certs}); certs.hasLeaves() {
+func (s setup) certificates(env *frame.Env, m provision.Member) (pki.Member, error) {
+	if certs := (supplied{env.Inventory.FS(), s.Certs}); certs.hasLeaves() {
 		return certs.member(m)
 	}
-	if err := canIssue(inv); err != nil {
+	if err := canIssue(env.Inventory); err != nil {
 		return pki.Member{}, err
 	}
-	return storeOf(inv).Member(m.Name, append([]string{m.Address}, s.Addresses[m.Name]...))
+	return env.Store().Member(m.Name, append([]string{m.Address}, s.Addresses[m.Name]...))
 }
 
 // canIssue checks that the CAs exist. The store would otherwise make new ones, which no member trusts.

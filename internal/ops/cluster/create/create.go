@@ -22,6 +22,9 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 	"theseus/internal/shellquote"
 	"theseus/internal/vfs"
 )
@@ -234,6 +237,10 @@ func (j *createJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 		frame.Step{Kind: kindSecure, Why: "add the user root, and enable authentication"},
 		frame.Step{Kind: kindVerify, Why: "wait until every member is healthy"},
 	)
+	p.Result = safety.Result{Voters: len(s.Members), Auth: survey.AuthOn}
+	for _, m := range s.Members {
+		p.Result.Expect(safety.Expected{Name: m.Name, State: safety.Serving})
+	}
 	file, err := filepath.Abs(env.File)
 	if err != nil {
 		return p, err
@@ -252,10 +259,8 @@ func (j *createJob) planExisting(ctx context.Context, env *frame.Env) (frame.Pla
 		return frame.Plan{}, &frame.Refusal{Why: env.File + " exists, and lists other members", Next: other}
 	}
 	if err := secured(ctx, inv); err != nil {
-		return frame.Plan{}, &frame.Refusal{
-			Why:  fmt.Sprintf("%s exists, but %v", env.File, err),
-			Next: "if the cluster is stopped, run " + env.Command("start") + "; " + other,
-		}
+		return frame.Plan{}, runner.Refuse("if the cluster is stopped, run "+env.Command("start")+"; "+other,
+			"%s exists, but %v", env.File, err)
 	}
 	return frame.Plan{Summary: []string{"Cluster " + j.name + " exists and serves: nothing to do."}}, nil
 }

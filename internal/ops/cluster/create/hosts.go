@@ -1,6 +1,7 @@
 package create
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,11 +13,12 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/host"
-	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // setup is the data of a plan. It has no secret.
@@ -38,12 +40,7 @@ func (s setup) names() (names []string) {
 func onEach(members []provision.Member, f func(provision.Member) error) error {
 	errs := make([]error, len(members))
 	health.Each(len(members), func(i int) { errs[i] = f(members[i]) })
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(errs...)
 }
 
 func withMachine(env *frame.Env, m provision.Member, f func(provision.Machine) error) error {
@@ -52,13 +49,16 @@ func withMachine(env *frame.Env, m provision.Member, f func(provision.Machine) e
 	return f(machine)
 }
 
-// withExecutor calls f with the executor of a member that the inventory need not list.
-func withExecutor(env *frame.Env, m provision.Member, f func(executor.Executor) error) error {
-	spec := host.Spec(m.Spec())
+// entryOf returns the entry of a member that the inventory need not list.
+func entryOf(env *frame.Env, m provision.Member) inventory.Member {
 	if entry, listed := env.Inventory.Member(m.Name); listed && entry.Endpoint == m.ClientURL() {
-		spec = entry.Host
+		return entry
 	}
-	x, err := env.Inventory.Host(spec)
+	return inventory.Member{Name: m.Name, Endpoint: m.ClientURL(), Host: host.Spec(m.Spec())}
+}
+
+func withExecutor(env *frame.Env, m provision.Member, f func(executor.Executor) error) error {
+	x, err := env.Inventory.Host(entryOf(env, m).Host)
 	if err != nil {
 		return err
 	}
@@ -66,7 +66,7 @@ func withExecutor(env *frame.Env, m provision.Member, f func(executor.Executor) 
 	return f(x)
 }
 
-func survey(ctx context.Context, env *frame.Env, m provision.Member) (s provision.Survey, err error) {
+func inspect(ctx context.Context, env *frame.Env, m provision.Member) (s provision.Survey, err error) {
 	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
 	defer cancel()
 	err = withMachine(env, m, func(machine provision.Machine) (err error) {
@@ -81,10 +81,10 @@ func (s *setup) checkHosts(ctx context.Context, env *frame.Env) (warnings []stri
 	var mu sync.Mutex // guards s.Addresses and warnings
 	s.Addresses = map[string][]string{}
 	err = onEach(s.Members, func(m provision.Member) error {
-		found, err := survey(ctx, env, m)
+		found, err := inspect(ctx, env, m)
 		answer := found.Check(m)
 		if err != nil {
-			answer = unknown(err)
+			answer = runner.Unknown(remote.OneLine(err), "correct that, then run the command again")
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -98,33 +98,12 @@ func (s *setup) checkHosts(ctx context.Context, env *frame.Env) (warnings []stri
 	return warnings, err
 }
 
-func unknown(err error) error {
-	return runner.Unknown(remote.OneLine(err), "correct that, then run the command again")
-}
-
-// precondition holds if check returns nil. It is unknown unless the error is a refusal.
-func precondition(what string, check func(context.Context) error) runner.Precondition {
-	return runner.Precondition{What: what, Check: func(ctx context.Context) error {
-		err := check(ctx)
-		if unmet, ok := errors.AsType[*runner.Unmet](err); ok {
-			return runner.No(unmet.Error(), unmet.Next)
-		}
-		if refusal, ok := errors.AsType[*frame.Refusal](err); ok {
-			return runner.No(refusal.Why, refusal.Next)
-		}
-		if err != nil {
-			return unknown(err)
-		}
-		return nil
-	}}
-}
-
 // install sets up all members on their hosts.
 func (s setup) install(ctx context.Context, run *frame.Run) (string, error) {
 	certs := map[string]pki.Member{}
 	for _, m := range s.Members {
 		var err error
-		if certs[m.Name], err = s.certificates(run.Inventory, m); err != nil {
+		if certs[m.Name], err = s.certificates(run.Env, m); err != nil {
 			return "", fmt.Errorf("get the certificates of %s: %w", m.Name, err)
 		}
 	}
@@ -133,10 +112,8 @@ func (s setup) install(ctx context.Context, run *frame.Run) (string, error) {
 	return "installed", onEach(s.Members, func(m provision.Member) error {
 		err := withMachine(run.Env, m, func(machine provision.Machine) error { return machine.Install(ctx, certs[m.Name]) })
 		if errors.Is(err, provision.ErrClaimed) {
-			return &frame.Refusal{
-				Why:  fmt.Sprintf("%s cannot take %s: %v", m.Where(), m.Name, err),
-				Next: "check that no host is listed under two addresses, and that nobody else is creating this cluster",
-			}
+			return runner.Refuse("check that no host is listed under two addresses, and that nobody else is creating this cluster",
+				"%s cannot take %s: %v", m.Where(), m.Name, err)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", m.Name, err)
@@ -147,37 +124,31 @@ func (s setup) install(ctx context.Context, run *frame.Run) (string, error) {
 
 // startable refuses to start a member whose definition no longer is that of the new cluster.
 func startable(ctx context.Context, env *frame.Env, m provision.Member) error {
-	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
-	defer cancel()
+	inv := *env.Inventory
+	inv.Members = []inventory.Member{entryOf(env, m)}
 	return withExecutor(env, m, func(x executor.Executor) error {
-		if state, err := x.Inspect(ctx); err != nil || state.Running {
-			return err
+		h := survey.Opened(&inv, map[string]executor.Executor{m.Name: x}).One(ctx, survey.Program, m.Name)
+		if h.Running {
+			return nil
 		}
-		settings, err := hostdata.ReadSettings(ctx, x)
-		if err != nil {
-			return err
+		if h.HostErr == nil && h.Settings.DataDir != m.DataDir() {
+			return runner.Refuse("change its definition back, then run the command again",
+				"%s has been given another data directory", m.Name)
 		}
-		if settings.ForceNewCluster || settings.DataDir != m.DataDir() {
-			return &frame.Refusal{
-				Why:  m.Name + " has been given force-new-cluster or another data directory",
-				Next: "change its definition back, then run the command again",
-			}
-		}
-		return runner.Verdict(m.Name+" can start", executor.CanStart(ctx, x, executor.Program{}))
+		return env.Judge(ctx, survey.Cluster{}).MayOn(safety.Bootstrap, h)
 	})
 }
 
-// hasStarted reports whether any member has data, by the hosts that this run has claimed.
-func (s setup) hasStarted(ctx context.Context, env *frame.Env) (bool, error) {
-	err := onEach(s.Members, func(m provision.Member) error {
-		found, err := survey(ctx, env, m)
+// checkEmpty returns errHasData if a member has data on a host that the run has claimed.
+func (s setup) checkEmpty(ctx context.Context, run *frame.Run) error {
+	if !reached(run, kindInstall) {
+		return nil
+	}
+	return onEach(s.Members, func(m provision.Member) error {
+		found, err := inspect(ctx, run.Env, m)
 		if err == nil && found.Owned(m) && found.Started {
 			return errHasData
 		}
 		return err
 	})
-	if errors.Is(err, errHasData) {
-		return true, nil
-	}
-	return false, err
 }

@@ -17,6 +17,8 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 	"theseus/internal/vfs"
 )
 
@@ -81,13 +83,13 @@ func (job) Outdated(context.Context, *frame.Run) (string, error) { return "", ni
 // Requires implements frame.Guard.
 func (job) Requires(run *frame.Run, at frame.Step) []runner.Precondition {
 	require := func(what string, check func(context.Context, setup) error) []runner.Precondition {
-		return []runner.Precondition{precondition(what, func(ctx context.Context) error {
+		return []runner.Precondition{{What: what, Check: func(ctx context.Context) error {
 			s, err := setupOf(run)
 			if err != nil {
 				return err
 			}
 			return check(ctx, s)
-		})}
+		}}}
 	}
 	switch at.Kind {
 	case kindInstall:
@@ -100,16 +102,7 @@ func (job) Requires(run *frame.Run, at frame.Step) []runner.Precondition {
 			return onEach(s.Members, func(m provision.Member) error { return startable(ctx, run.Env, m) })
 		})
 	case kindUninstall, kindDiscard:
-		return require("no member has data", func(ctx context.Context, s setup) error {
-			if !reached(run, kindInstall) {
-				return nil
-			}
-			started, err := s.hasStarted(ctx, run.Env)
-			if started {
-				return &frame.Refusal{Why: "a member has data", Next: "run the command again"}
-			}
-			return err
-		})
+		return require("no member has data", func(ctx context.Context, s setup) error { return s.checkEmpty(ctx, run) })
 	}
 	return nil
 }
@@ -128,12 +121,10 @@ func (*createJob) Undo(ctx context.Context, run *frame.Run, after frame.Ending) 
 	if err != nil {
 		return nil, err
 	}
-	if reached(run, kindInstall) {
-		if started, err := s.hasStarted(ctx, run.Env); started {
-			return keepStarted(run)
-		} else if err != nil {
-			return nil, err
-		}
+	if err := s.checkEmpty(ctx, run); errors.Is(err, errHasData) {
+		return keepStarted(run)
+	} else if err != nil {
+		return nil, err
 	}
 	why := "remove the members, which have no data, and then the inventory, the certificates and the login"
 	return []frame.Step{{Kind: kindDiscard, Why: why}}, nil
@@ -167,7 +158,7 @@ func (s setup) prepare(_ context.Context, run *frame.Run) (string, error) {
 		return "", &frame.Refusal{Why: run.File + " lists other members than the plan", Next: "move it away"}
 	}
 	run.Inventory.Members = written.Members
-	if err := makeAuthorities(run.Inventory, supplied{disk, s.Certs}); err != nil {
+	if err := makeAuthorities(run.Env, supplied{disk, s.Certs}); err != nil {
 		return "", err
 	}
 	return "written", writeNew(disk, passwordFile(run.Env), rand.Text()+"\n")
@@ -184,6 +175,16 @@ func writeNew(disk vfs.FS, file, text string) error {
 }
 
 func (s setup) start(ctx context.Context, run *frame.Run) (string, error) {
+	for _, h := range run.Hosts().Some(ctx, survey.Process, s.names()) {
+		if h.Running {
+			continue
+		}
+		e := safety.Expected{Name: h.Name, State: safety.Serving}
+		e.Release, _ = run.Hosts().Release(ctx, h.Name) // it was not installed when the plan was made
+		if err := run.Refine(func(r *safety.Result) { r.Expect(e) }); err != nil {
+			return "", err
+		}
+	}
 	return "started", onEach(s.Members, func(m provision.Member) error {
 		x, err := run.Host(m.Name)
 		if err == nil {

@@ -9,12 +9,13 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
 )
 
 // keyStopping is the journal value that says that an undo has begun to stop the members.
 const keyStopping = "stopping"
 
-var errHasData = errors.New("a member has data")
+var errHasData = runner.No("a member has data", "run the command again")
 
 // uninstall stops and removes the members that this run has set up. A member can get its first data until
 // it has stopped, so none is removed before all have stopped without any.
@@ -39,10 +40,10 @@ func (s setup) uninstall(ctx context.Context, run *frame.Run) error {
 // stopEmpty stops the members that have no data. It fails unless none has any afterwards.
 func (s setup) stopEmpty(ctx context.Context, env *frame.Env) error {
 	return onEach(s.Members, func(m provision.Member) error {
-		found, err := survey(ctx, env, m)
+		found, err := inspect(ctx, env, m)
 		if err == nil && defined(m, found) && !found.Started {
 			if err = withExecutor(env, m, func(x executor.Executor) error { return x.Stop(ctx) }); err == nil {
-				found, err = survey(ctx, env, m)
+				found, err = inspect(ctx, env, m)
 			}
 		}
 		if err == nil && found.Owned(m) && found.Started {
@@ -60,7 +61,7 @@ func defined(m provision.Member, found provision.Survey) bool {
 // startAgain starts the members that have data, which an uninstall may have stopped.
 func (s setup) startAgain(ctx context.Context, run *frame.Run) (string, error) {
 	return "started", onEach(s.Members, func(m provision.Member) error {
-		found, err := survey(ctx, run.Env, m)
+		found, err := inspect(ctx, run.Env, m)
 		if err != nil || !defined(m, found) || !found.Started {
 			return err
 		}

@@ -40,6 +40,23 @@ const (
 	Abandoned
 )
 
+// Replan refuses to go on, because a fact of the plan has changed.
+func (r *Run) Replan(format string, args ...any) *Refusal {
+	return runner.Refuse("run "+r.Command("abandon")+", then "+r.again(r.Plan), format, args...)
+}
+
+// CheckListed refuses to resume with an inventory that lacks a member of the plan.
+func (r *Run) CheckListed() error {
+	for _, s := range r.Plan.Steps {
+		if _, ok := r.Inventory.Member(s.Member); !ok && s.Member != "" {
+			refusal := r.Replan("the unfinished run includes %s, which is not in the inventory", s.Member)
+			refusal.Next = "use the inventory that has it; if it was removed, " + refusal.Next
+			return refusal
+		}
+	}
+	return nil
+}
+
 // Done reports whether a step has succeeded, in this process or an earlier one.
 func (r *Run) Done(s Step) bool { return r.has(journal.Done, s) }
 

@@ -1,6 +1,7 @@
 package rotate
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"fmt"
@@ -11,18 +12,18 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
-	"theseus/internal/ops/executor"
+	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/peercheck"
-	"theseus/internal/ops/remote"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // How long new connections may fail before that is reported.
 const (
 	tryPatience   = 5 * time.Second // outlasts an election
 	checkPatience = time.Minute     // members that were cut off have to find each other
-	retryEvery    = 500 * time.Millisecond
 )
 
 // connections says which new connections to try: from this machine to the named members, and between
@@ -30,14 +31,18 @@ const (
 type connections struct {
 	names       []string
 	clientsOnly bool // none between members
-	// everyone demands that the named members all run, and that the cluster has no others. Otherwise
-	// those that are stopped are left out.
-	everyone bool
+	// action adds its rules. Unless it includes [safety.NeedAll], the members that are stopped are left out.
+	action safety.Action
+}
+
+// everyone returns the connections of the whole cluster.
+func (j *job) everyone() connections {
+	return connections{names: inventory.Names(j.env.Inventory), action: safety.ChangeAll | safety.NeedAll}
 }
 
 // check is the step that verifies new connections.
 func (j *job) check(ctx context.Context, run *frame.Run, c connections) (string, error) {
-	assumed, err := j.await(ctx, min(checkPatience, run.Limits.Catchup), run.Waiting, c)
+	assumed, err := j.await(ctx, min(checkPatience, run.Limits.Catchup), run.Screen, c)
 	if assumed != "" {
 		return "new connections work, as far as they can be tried: " + assumed, err
 	}
@@ -46,100 +51,53 @@ func (j *job) check(ctx context.Context, run *frame.Run, c connections) (string,
 
 // await tries new connections until they work. It returns what had to be taken on trust.
 func (j *job) await(
-	ctx context.Context, patience time.Duration, waiting func(string, ...any), c connections,
+	ctx context.Context, patience time.Duration, screen *display.Screen, c connections,
 ) (assumed string, err error) {
-	for began, first := time.Now(), true; ; first = false {
-		if assumed, err = j.try(ctx, c); err == nil || (!first && time.Since(began) > patience) {
-			return assumed, err
-		}
-		waiting("%v", err)
-		if err := health.Pause(ctx, max(retryEvery, time.Since(began)/4)); err != nil {
-			return "", err
-		}
-	}
+	err = health.Retry(ctx, patience, screen, func() error {
+		assumed, err = j.try(ctx, c)
+		return err
+	})
+	return assumed, err
 }
-
-func silently(string, ...any) {}
 
 func (j *job) try(ctx context.Context, c connections) (assumed string, err error) {
 	all, err := j.survey(ctx, c.names...)
 	if err != nil {
 		return "", err
 	}
-	all = slices.DeleteFunc(all, func(s site) bool { return !s.running && !c.everyone })
-	client, err := health.Dial(j.env.Inventory) // new connections, with the files as they are now
+	all = slices.DeleteFunc(all, func(s site) bool { return !s.running && c.action&safety.NeedAll == 0 })
+	judge, err := j.env.Look(ctx) // with the files as they are now
 	if err != nil {
 		return "", err
 	}
-	defer client.Close()
-	names := j.memberNames()
-	views := make([]facts.Member, len(names))
-	health.Each(len(names), func(i int) { views[i] = look(ctx, client, j.endpoint(names[i]), names[i]) })
-	if err := j.undivided(all, views); err != nil {
+	// No certificate can repair a split or an incomplete inventory, so those are reported first.
+	err = judge.May(safety.Observe | c.action&safety.ChangeAll)
+	for _, s := range all {
+		err = cmp.Or(err, judge.MayOn(safety.Include, survey.Host{Name: s.name}), s.serves(judge.View(s.name)))
+	}
+	if err := cmp.Or(err, judge.May(c.action)); err != nil || c.clientsOnly {
 		return "", err
 	}
+	client, err := j.env.Inventory.HTTP()
+	if err != nil {
+		return "", err
+	}
+	defer client.CloseIdleConnections()
+	now := j.env.Peers().Now(ctx, judge.Views, all.names()...)
+	if err := runner.Verdict("the members accept each other", now.Answer); err != nil {
+		return "", peersError(err.Error()) // its advice is about restarts
+	}
 	for _, s := range all {
-		if err := serves(s, health.Named(views, s.name), views, c.everyone); err != nil {
-			return "", err
-		}
-		if c.clientsOnly {
-			continue
-		}
-		if err := s.presents(presentedAt(ctx, client.HTTP, j.endpoint(s.name)), "clients"); err != nil {
+		toClients := presentedAt(ctx, client, judge.View(s.name).Endpoint)
+		if err := cmp.Or(s.presents(toClients, "clients"), s.presents(now.Presented[s.name], "peers")); err != nil {
 			return "", err
 		}
 	}
-	if c.clientsOnly {
-		return "", nil
-	}
-	return j.tryPeers(ctx, all, views)
-}
-
-func (j *job) endpoint(name string) string {
-	m, _ := j.env.Inventory.Member(name)
-	return m.Endpoint
-}
-
-// look names the cause of a connection that fails, for which the gRPC client would only time out.
-func look(ctx context.Context, client *health.Client, endpoint, name string) facts.Member {
-	short, cancel := context.WithTimeout(ctx, health.LookTimeout)
-	defer cancel()
-	if f := remote.Connect(short, client.HTTP, endpoint); f != nil && !f.Silent && !f.NoGRPC {
-		return facts.Member{Name: name, Endpoint: endpoint, Err: f.Cause, Cause: f.Kind}
-	}
-	return client.Look(ctx, name)
-}
-
-// undivided refuses if a leader does not list another member that runs. No certificate can mend that.
-func (j *job) undivided(tried sites, views []facts.Member) error {
-	for _, leader := range views {
-		if leader.Err != "" || leader.Leader != leader.ID || len(leader.Sees) == 0 {
-			continue
-		}
-		for _, name := range tried.names() {
-			v := health.Named(views, name)
-			isV := func(p facts.Peer) bool { return p.ID == v.ID || (v.Err != "" && p.Name == name) }
-			if slices.ContainsFunc(leader.Sees, isV) || (v.Err == "" && v.ClusterID != leader.ClusterID) {
-				continue
-			}
-			// A member without a response may have another name in the cluster than in the inventory.
-			unexplained := slices.ContainsFunc(leader.Sees, func(p facts.Peer) bool {
-				return !slices.ContainsFunc(views, func(w facts.Member) bool { return w.ID == p.ID || w.Name == p.Name })
-			})
-			if v.Err != "" && unexplained {
-				continue
-			}
-			return refuse("if a run is unfinished, give it up with "+j.env.Command("abandon")+
-				"; then stop the members whose data you do not want, and add or replace them (docs/operate/membership.md)",
-				"the leader %s does not list %s: it was removed, or %[1]s was started with --force-new-cluster",
-				leader.Name, name)
-		}
-	}
-	return nil
+	return now.Assumed, nil
 }
 
 // serves fails unless a member has responded and has a leader.
-func serves(s site, v facts.Member, views []facts.Member, everyone bool) error {
+func (s site) serves(v facts.Member) error {
 	switch {
 	case !s.running:
 		return fmt.Errorf("%s is not running", s.name)
@@ -149,18 +107,6 @@ func serves(s site, v facts.Member, views []facts.Member, everyone bool) error {
 		return fmt.Errorf("%s has no leader", s.name)
 	case !slices.ContainsFunc(v.Sees, func(p facts.Peer) bool { return p.ID == v.ID }) && !v.Learner:
 		return fmt.Errorf("%s did not return a member list that includes it", s.name)
-	}
-	for _, other := range views {
-		if other.Err == "" && other.ClusterID != v.ClusterID {
-			return fmt.Errorf("%s and %s are in different clusters", s.name, other.Name)
-		}
-	}
-	allRespond := !slices.ContainsFunc(views, func(other facts.Member) bool { return other.Err != "" })
-	for _, p := range v.Sees {
-		listed := slices.ContainsFunc(views, func(other facts.Member) bool { return other.ID == p.ID })
-		if everyone && allRespond && !listed {
-			return fmt.Errorf("the member %x %s is not in the inventory, and would be cut off", p.ID, p.Name)
-		}
 	}
 	return nil
 }
@@ -199,22 +145,3 @@ func (s site) presents(cert *x509.Certificate, whom string) error {
 type peersError string
 
 func (e peersError) Error() string { return string(e) }
-
-func (j *job) tryPeers(ctx context.Context, all sites, views []facts.Member) (assumed string, err error) {
-	checker := peercheck.Checker{Inventory: j.env.Inventory, Hosts: map[string]executor.Executor{}}
-	for _, name := range j.memberNames() {
-		if x, err := j.env.Host(name); err == nil {
-			checker.Hosts[name] = x
-		}
-	}
-	now := checker.Now(ctx, views, all.names()...)
-	if err := runner.Verdict("the members accept each other", now.Answer); err != nil {
-		return "", peersError(err.Error()) // its advice is about restarts
-	}
-	for _, s := range all {
-		if err := s.presents(now.Presented[s.name], "peers"); err != nil {
-			return "", err
-		}
-	}
-	return now.Assumed, nil
-}

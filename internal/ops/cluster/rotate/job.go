@@ -6,20 +6,23 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // The steps of both commands. A step without a member is about the operator's machine.
@@ -30,14 +33,11 @@ const (
 
 // job is what the two commands share.
 type job struct {
+	members.Restarter
 	clientCerts []string
 	validFor    time.Duration
 
-	env       *frame.Env
-	restarter members.Restarter
-
-	mu    sync.Mutex // guards hosts
-	hosts map[string]pki.Host
+	env *frame.Env
 }
 
 func (j *job) addFlags(flags *pflag.FlagSet) {
@@ -68,45 +68,41 @@ func fileWords(flag string, files ...string) (words []string) {
 	return words
 }
 
-// Close ends the connections.
-func (j *job) Close() error {
-	for _, h := range j.hosts {
-		_ = h.Close() // only a connection
-	}
-	return j.restarter.Close()
-}
-
-func (j *job) store() pki.Store {
-	inv := j.env.Inventory
-	beside := filepath.Join(filepath.Dir(absolute(j.env.File)), pki.DefaultDir(inv.Cluster))
-	return pki.Store{FS: inv.FS(), Dir: cmp.Or(inv.PKI, beside), Cluster: inv.Cluster}
-}
-
-func (j *job) memberNames() (names []string) {
-	for _, m := range j.env.Inventory.Members {
-		names = append(names, m.Name)
-	}
-	return names
-}
-
 // Outdated implements frame.Guard. The steps of this package work from the current files.
 func (j *job) Outdated(ctx context.Context, run *frame.Run) (string, error) {
-	if !j.restarts(run.Plan) {
-		return "", nil
+	if err := run.CheckListed(); err != nil || run.Plan.Restarts == nil {
+		return "", err
 	}
-	return j.restarter.Outdated(ctx, run)
+	return j.Restarter.Outdated(ctx, run)
 }
 
-// Undo implements frame.Guard. The files are in a working state after every step, and stay.
-func (j *job) Undo(ctx context.Context, run *frame.Run, after frame.Ending) ([]frame.Step, error) {
-	if !j.restarts(run.Plan) {
-		return nil, nil
-	}
-	return j.restarter.Undo(ctx, run, after)
+// Destructive implements frame.Guard. The files work after every step, so only a restart is ever undone.
+func (j *job) Destructive(k frame.Kind) bool {
+	return k == kindTrust || k == kindIssue || k == kindDrop || j.Restarter.Destructive(k)
 }
 
-func (j *job) restarts(p frame.Plan) bool {
-	return slices.ContainsFunc(p.Steps, func(s frame.Step) bool { return j.restarter.Owns(s.Kind) })
+// promise completes the result of p: the cluster stays as it is, and the members that run serve. Without a step
+// that checks connections, they only have to keep running.
+func (j *job) promise(ctx context.Context, p *frame.Plan, c survey.Cluster, all sites) {
+	result := safety.Keep(c).For()
+	checked := slices.ContainsFunc(p.Steps, func(s frame.Step) bool { return s.Kind == kindCheck })
+	if checked {
+		result = safety.Keep(c)
+		result.Auth, _ = survey.ReadAuth(ctx, j.env.Inventory, c) // what is not known is not promised
+	}
+	for _, s := range all {
+		v, e := c.View(s.name), p.Result.Member(s.name)
+		e.Release = cmp.Or(e.Release, facts.ReleaseOf(v)) // a restart has promised the defined one
+		if sick := v.Leader != 0 && !survey.Serves(v); sick || !checked {
+			e.State = safety.Running
+		}
+		if s.running {
+			result.Expect(e)
+		}
+	}
+	if p.Result = result; !checked && c.Leader.ID == 0 {
+		p.Warnings = append(p.Warnings, "no leader responds, so a member that the inventory lacks would go unnoticed")
+	}
 }
 
 // restartOrder checks that the named members can be restarted, and returns them in a safe order.
@@ -118,7 +114,7 @@ func (j *job) restartOrder(ctx context.Context, p *frame.Plan, names []string) (
 	if len(all) == 0 {
 		return nil, nil
 	}
-	return j.restarter.Check(ctx, j.env, p, all...)
+	return j.Restarter.Check(ctx, j.env, p, all...)
 }
 
 // addRestarts adds the restarts of those members in order that are named.
@@ -127,7 +123,7 @@ func (j *job) addRestarts(p *frame.Plan, order []members.MemberRestart, names []
 	if order = slices.DeleteFunc(slices.Clone(order), unnamed); len(order) == 0 {
 		return nil
 	}
-	return j.restarter.Add(p, order...)
+	return j.Restarter.Add(p, order...)
 }
 
 // replaceable is the precondition of a step that replaces the files that choose returns.
@@ -135,14 +131,11 @@ func (j *job) replaceable(name string, choose func(site) []file) runner.Precondi
 	return runner.Precondition{
 		What: "the files " + where(name) + " can be replaced",
 		Check: func(ctx context.Context) error {
-			all, err := j.survey(ctx, name)
-			if err == nil {
-				err = j.writable(ctx, choose(all[0]))
-			}
+			s, err := j.read(ctx, name)
 			if err != nil {
-				return runner.Unknown(err.Error(), "")
+				return err
 			}
-			return nil
+			return j.writable(ctx, choose(s))
 		},
 	}
 }
@@ -151,16 +144,20 @@ func (j *job) writable(ctx context.Context, files []file) error {
 	for _, f := range files {
 		err := j.onHost(ctx, f.owner, func(ctx context.Context, h pki.Host) error { return h.Writable(ctx, f.path) })
 		if err != nil {
-			return fmt.Errorf("the files %s: %w", where(f.owner), err)
+			return runner.Refuse(correctThat, "the files %s: %v", where(f.owner), err)
 		}
 	}
 	return nil
 }
 
+// onHost calls do with the files of a site, and a bounded context.
 func (j *job) onHost(ctx context.Context, name string, do func(context.Context, pki.Host) error) error {
-	h, err := j.host(name)
-	if err != nil {
-		return err
+	if name != here {
+		return j.env.WithTLSFiles(ctx, name, do)
+	}
+	h := pki.Open(executor.Spec{}, nil) // it has no connection to close
+	if world, ok := inventory.WorldFor(j.env.Inventory).(pki.Opener); ok {
+		h = world.OpenTLS()
 	}
 	return remote.Bounded(ctx, health.HostTimeout, func(ctx context.Context) error { return do(ctx, h) })
 }
@@ -173,16 +170,16 @@ type rewrite struct {
 
 // apply makes the change on a site, and describes it.
 func (j *job) apply(ctx context.Context, name string, r rewrite) (string, error) {
-	all, err := j.survey(ctx, name)
+	s, err := j.read(ctx, name)
 	if err != nil {
 		return "", err
 	}
-	return j.applyTo(ctx, name, r.choose(all[0]), r)
+	return j.applyTo(ctx, name, r.choose(s), r)
 }
 
 func (j *job) applyTo(ctx context.Context, name string, files []file, r rewrite) (string, error) {
 	if name == here {
-		defer func() { _ = j.restarter.Close() }() // its connections have the old CAs
+		defer func() { _ = j.Restarter.Close() }() // its connections have the old CAs
 	}
 	var done []string
 	for _, f := range files {
@@ -209,11 +206,11 @@ func (j *job) replace(ctx context.Context, name, path string, certs []byte) erro
 // earlier certificates back. The established connections keep the member in the cluster meanwhile.
 // The certificates of this machine are tried at the members named in all.
 func (j *job) applyAndTry(ctx context.Context, run *frame.Run, name string, r rewrite, all []string) (string, error) {
-	found, err := j.survey(ctx, name)
+	s, err := j.read(ctx, name)
 	if err != nil {
 		return "", err
 	}
-	files := r.choose(found[0])
+	files := r.choose(s)
 	earlier, err := remember(run, name, files)
 	if err != nil {
 		return "", err
@@ -226,7 +223,7 @@ func (j *job) applyAndTry(ctx context.Context, run *frame.Run, name string, r re
 	if name == here {
 		tried = all
 	}
-	_, failure := j.await(ctx, tryPatience, run.Waiting, connections{names: tried, clientsOnly: name == here})
+	_, failure := j.await(ctx, tryPatience, run.Screen, connections{names: tried, clientsOnly: name == here})
 	if failure == nil || ctx.Err() != nil {
 		return result, failure
 	}
@@ -237,7 +234,7 @@ func (j *job) applyAndTry(ctx context.Context, run *frame.Run, name string, r re
 	}
 	why := fmt.Sprintf("%v; the earlier certificates %s are back in place", failure, where(name))
 	if refusal, ok := errors.AsType[*frame.Refusal](failure); ok {
-		return "", refuse(refusal.Next, "%s", why)
+		return "", runner.Refuse(refusal.Next, "%s", why)
 	}
 	return "", errors.New(why)
 }
@@ -271,11 +268,10 @@ func (j *job) validity(old *x509.Certificate) time.Duration {
 	return cmp.Or(j.validFor, max(pki.Validity, old.NotAfter.Sub(old.NotBefore).Truncate(24*time.Hour)))
 }
 
-const enableFirst = "to turn TLS on, see theseus cluster tls enable --help"
-
-func refuse(next, format string, args ...any) error {
-	return &frame.Refusal{Why: fmt.Sprintf(format, args...), Next: next}
-}
+const (
+	enableFirst = "to turn TLS on, see theseus cluster tls enable --help"
+	correctThat = "correct that, then run the command again"
+)
 
 func paths(files []file) string {
 	var all []string

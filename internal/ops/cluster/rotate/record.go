@@ -86,19 +86,6 @@ func (r record) save(store pki.Store, side pki.Side) error {
 	return vfs.WriteFileAtomic(store.FS, recordFile(store, side), text, 0o600)
 }
 
-// saveNextCA stores the CA of a rotation that has no record yet.
-func saveNextCA(store pki.Store, side pki.Side, ca *pki.CA) error {
-	key, err := pki.EncodeKey(ca.Key)
-	if err != nil {
-		return err
-	}
-	next := nextCAFiles(store, side)
-	if err := store.Write(next[1], key); err != nil {
-		return err
-	}
-	return store.Write(next[0], pki.EncodeCertificates(ca.Cert))
-}
-
 // removeRotation ends a rotation whose CA has become the store's own.
 func removeRotation(store pki.Store, side pki.Side) error {
 	next := nextCAFiles(store, side)

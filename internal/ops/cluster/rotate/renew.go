@@ -14,9 +14,11 @@ import (
 	"time"
 
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
 )
 
 // renewJob is `tls renew`.
@@ -79,6 +81,10 @@ func (j *renewJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	if err != nil {
 		return p, err
 	}
+	judge, _ := env.Look(ctx) // a renewal needs no member to respond
+	if refusal, ok := errors.AsType[*frame.Refusal](judge.May(j.action())); ok {
+		return p, runner.No(refusal.Why, refusal.Next+"; to renew only some members, name them")
+	}
 	r, err := j.choose(&p, all)
 	if err != nil {
 		return p, err
@@ -90,7 +96,7 @@ func (j *renewJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 			continue
 		}
 		if err := j.writable(ctx, files); err != nil {
-			return p, refuse("correct that, then run the command again", "%v", err)
+			return p, err
 		}
 		p.Add(frame.Step{Kind: kindIssue, Member: s.name, Why: "renew " + paths(files)})
 		if s.running && j.mustRestart(ctx, s, files) {
@@ -105,32 +111,41 @@ func (j *renewJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	if own := r.due(all[0]); len(own) > 0 {
 		p.After = append(p.After, "if applications use copies of "+paths(own)+", give them the new ones")
 	}
+	j.promise(ctx, &p, judge.Cluster, all)
 	return p, p.SetData(r)
+}
+
+// action is what the renewal does to the cluster. One of named members leaves the others out on purpose.
+func (j *renewJob) action() safety.Action {
+	if len(j.names) > 0 {
+		return 0
+	}
+	return safety.ChangeAll
 }
 
 // surveyNamed reads the operator's machine, and then the members to renew.
 func (j *renewJob) surveyNamed(ctx context.Context) (sites, error) {
 	names := j.names
 	if len(names) == 0 {
-		names = j.memberNames()
+		names = inventory.Names(j.env.Inventory)
 	}
 	for _, name := range names {
 		if _, ok := j.env.Inventory.Member(name); !ok {
-			return nil, refuse("use the names in "+j.env.File, "%s is not in the inventory", name)
+			return nil, runner.Refuse("use the names in "+j.env.File, "%s is not in the inventory", name)
 		}
 	}
 	all, err := j.survey(ctx, append([]string{here}, names...)...)
 	if err == nil {
 		return all, nil
 	}
-	next := "correct that, then run the command again"
+	next := correctThat
 	if failed, ok := errors.AsType[*unreadable](err); ok && failed.name != here && len(names) > 1 {
 		others := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == failed.name })
 		flags, _ := j.flagWords() // Request has checked them
 		words := slices.Concat([]string{"tls", "renew"}, others, flags)
 		next += "; to renew the others now, run " + j.env.Command(words...)
 	}
-	return nil, refuse(next, "%v", err)
+	return nil, runner.Refuse(next, "%v", err)
 }
 
 // choose finds the CA of each certificate, and describes the renewal in p.
@@ -152,12 +167,12 @@ func (j *renewJob) choose(p *frame.Plan, all sites) (r renewal, err error) {
 				f, old.Issuer.CommonName))
 			continue
 		case ca == nil:
-			return r, refuse("pass that key with --ca-key FILE, or leave that side out with --only; "+
+			return r, runner.Refuse("pass that key with --ca-key FILE, or leave that side out with --only; "+
 				"if the key is lost, run "+j.env.Command("tls", "rotate-ca", string(f.side)),
 				"%s was issued by the CA %q, whose key is neither given nor in %s",
-				f, old.Issuer.CommonName, j.store().Dir)
+				f, old.Issuer.CommonName, j.env.Store().Dir)
 		case expired(ca.Cert):
-			return r, refuse("run "+j.env.Command("tls", "rotate-ca", string(f.side)),
+			return r, runner.Refuse("run "+j.env.Command("tls", "rotate-ca", string(f.side)),
 				"the CA of %s expired on %s", f, day(ca.Cert.NotAfter))
 		}
 		until := time.Now().Add(j.validity(old))
@@ -173,7 +188,7 @@ func (j *renewJob) choose(p *frame.Plan, all sites) (r renewal, err error) {
 		r.add(old, ca)
 	}
 	if len(lines) == 0 {
-		return r, refuse(enableFirst, "there is no certificate file to renew")
+		return r, runner.Refuse(enableFirst, "there is no certificate file to renew")
 	}
 	lines = slices.Compact(lines) // a file may serve both sides
 	p.Summary = append([]string{"Renew these certificates, with the same CAs, keys and names:"}, lines...)
@@ -217,7 +232,7 @@ func issuerOf(f file, cas []*pki.CA) *pki.CA {
 // authorities returns the CAs whose keys are at hand. Their certificates are among known, in the store,
 // or beside the key in its file.
 func (j *renewJob) authorities(known []*x509.Certificate) (cas []*pki.CA, err error) {
-	store := j.store()
+	store := j.env.Store()
 	for _, name := range j.caKeys {
 		key, beside, err := readKey(store, name)
 		if err != nil {
@@ -280,11 +295,11 @@ func (j *renewJob) planChecks(ctx context.Context, p *frame.Plan, r *renewal, al
 	if r.WithoutQuorum = time.Now().After(r.TriedUntil); r.WithoutQuorum {
 		r.Tried = nil
 		p.Warnings = append(p.Warnings, "certificates have expired, so connections are verified only at the end")
-	} else if _, err := j.await(ctx, tryPatience, silently, connections{names: r.Members}); err != nil {
+	} else if _, err := j.await(ctx, tryPatience, nil, connections{names: r.Members}); err != nil {
 		r.Tried = nil
 		p.Warnings = append(p.Warnings, fmt.Sprintf("connections are verified only at the end, because %v", err))
 	}
-	j.restarter.WithoutQuorum = r.WithoutQuorum
+	j.Restarter.WithoutQuorum = r.WithoutQuorum
 	order, err := j.restartOrder(ctx, p, restarts)
 	if err == nil {
 		err = j.addRestarts(p, order, restarts)
@@ -297,25 +312,31 @@ func (j *renewJob) planChecks(ctx context.Context, p *frame.Plan, r *renewal, al
 func (j *renewJob) load(run *frame.Run) (r renewal, err error) {
 	j.env = run.Env
 	err = run.Plan.ReadData(&r)
-	j.restarter.WithoutQuorum = r.WithoutQuorum
+	j.Restarter.WithoutQuorum = r.WithoutQuorum
 	return r, err
 }
 
-// Destructive implements frame.Guard.
-func (j *renewJob) Destructive(k frame.Kind) bool {
-	return k == kindIssue || (j.restarter.Owns(k) && j.restarter.Destructive(k))
+// Outdated implements frame.Guard. Expired certificates may have hidden from the plan that its inventory was old.
+func (j *renewJob) Outdated(ctx context.Context, run *frame.Run) (string, error) {
+	r, err := j.load(run)
+	if err != nil {
+		return "", err
+	}
+	for _, m := range run.Inventory.Members {
+		if len(j.names) == 0 && !slices.Contains(r.Members, m.Name) {
+			return "", run.Replan("the unfinished run would leave out %s, which its inventory lacked", m.Name)
+		}
+	}
+	return j.job.Outdated(ctx, run)
 }
 
 // Requires implements frame.Guard.
 func (j *renewJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
 	r, _ := j.load(run) // Do reports a plan that cannot be read
-	switch {
-	case j.restarter.Owns(s.Kind):
-		return j.restarter.Requires(run, s)
-	case s.Kind == kindIssue:
+	if s.Kind == kindIssue {
 		return []runner.Precondition{j.replaceable(s.Member, r.due)}
 	}
-	return nil
+	return j.Restarter.Requires(run, s)
 }
 
 // Do implements frame.Job.
@@ -324,12 +345,10 @@ func (j *renewJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string
 	switch {
 	case err != nil:
 		return "", err
-	case j.restarter.Owns(s.Kind):
-		return j.restarter.Do(ctx, run, s)
 	case s.Kind == kindCheck:
-		return j.check(ctx, run, connections{names: r.Members})
+		return j.check(ctx, run, connections{names: r.Members, action: j.action()})
 	case s.Kind != kindIssue:
-		return "", fmt.Errorf("this version has no step %q", s.Kind)
+		return j.Restarter.Do(ctx, run, s)
 	}
 	cas, err := j.authorities(pki.ParseCertificates(r.Issuers))
 	if err != nil {
@@ -338,7 +357,7 @@ func (j *renewJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string
 	change := rewrite{choose: r.due, next: func(f file) ([]*x509.Certificate, error) {
 		ca := issuerOf(f, cas)
 		if ca == nil {
-			return nil, fmt.Errorf("the key of the CA of %s is no longer in %s", f, j.store().Dir)
+			return nil, fmt.Errorf("the key of the CA of %s is no longer in %s", f, j.env.Store().Dir)
 		}
 		cert, err := j.reissue(ca, f.leaf())
 		return append([]*x509.Certificate{cert}, f.certs[1:]...), err

@@ -11,7 +11,10 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/connect"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
 )
 
 // The steps of a rotation, besides issue and check.
@@ -65,9 +68,13 @@ func (j *rotateJob) Request(args []string) ([]string, error) {
 // Plan implements frame.Job.
 func (j *rotateJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	j.env = env
-	all, err := j.survey(ctx, append([]string{here}, j.memberNames()...)...)
+	all, err := j.survey(ctx, append([]string{here}, inventory.Names(j.env.Inventory)...)...)
 	if err != nil {
-		return p, refuse("correct that first; a member that is left out would be cut off", "%v", err)
+		return p, runner.Refuse("correct that first; a member that is left out would be cut off", "%v", err)
+	}
+	judge, _ := env.Look(ctx) // no member responds once the CA has expired
+	if err := judge.May(safety.ChangeAll); err != nil {
+		return p, err
 	}
 	r, err := j.rotation(all)
 	if err != nil {
@@ -87,6 +94,7 @@ func (j *rotateJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	} else if err := b.addPhases(ctx); err != nil {
 		return p, err
 	}
+	j.promise(ctx, &p, judge.Cluster, all)
 	return p, p.SetData(b.data)
 }
 
@@ -96,12 +104,12 @@ func (j *rotateJob) rotation(all sites) (rotation, error) {
 	if err != nil {
 		return rotation{}, err
 	}
-	r, found, err := loadRotation(j.store(), j.side)
+	r, found, err := loadRotation(j.env.Store(), j.side)
 	switch {
 	case err != nil:
 		return r, err
 	case found && supplied != nil && !supplied.Cert.Equal(r.ca.Cert):
-		return r, refuse("finish it with "+j.command()+", or give it up by moving away "+recordFile(j.store(), j.side),
+		return r, runner.Refuse("finish it with "+j.command()+", or give it up by moving away "+recordFile(j.env.Store(), j.side),
 			"a rotation to another CA, %q, is in progress", r.ca.Cert.Subject.CommonName)
 	case !found:
 		if r, err = j.newRotation(all, supplied); err != nil {
@@ -109,7 +117,7 @@ func (j *rotateJob) rotation(all sites) (rotation, error) {
 		}
 	}
 	if j.clientsReady && len(r.Loaded) == 0 && supplied == nil && !j.lapsed(r, all) {
-		return r, refuse("to begin one, run "+j.command(),
+		return r, runner.Refuse("to begin one, run "+j.command(),
 			"no rotation of the client CA is waiting for the clients, so they cannot have the new CA")
 	}
 	return r, nil
@@ -134,9 +142,9 @@ func (j *rotateJob) suppliedCA() (ca *pki.CA, err error) {
 	if j.caCert == "" {
 		return ca, nil
 	}
-	ca, err = pki.LoadCA(j.store().FS, absolute(j.caCert), absolute(j.caKey))
+	ca, err = pki.LoadCA(j.env.Store().FS, absolute(j.caCert), absolute(j.caKey))
 	if err == nil && expired(ca.Cert) {
-		return nil, refuse("use a CA that is valid", "%s expired on %s", j.caCert, day(ca.Cert.NotAfter))
+		return nil, runner.Refuse("use a CA that is valid", "%s expired on %s", j.caCert, day(ca.Cert.NotAfter))
 	}
 	return ca, err
 }
@@ -145,19 +153,19 @@ func (j *rotateJob) newRotation(all sites, supplied *pki.CA) (rotation, error) {
 	r := rotation{record: record{Format: recordFormat, Sides: []pki.Side{j.side}}, ca: supplied}
 	if shared(all) {
 		if j.side == pki.Peer {
-			return r, refuse("run "+j.env.Command("tls", "rotate-ca", "client"),
+			return r, runner.Refuse("run "+j.env.Command("tls", "rotate-ca", "client"),
 				"peers and clients share a CA or its file, so it can only be replaced for both")
 		}
 		r.Sides = bothSides
 	}
 	for _, s := range all.members() {
 		if len(s.pick(presented, j.side)) == 0 {
-			return r, refuse(enableFirst, "the definition of %s names no %s certificate", s.name, j.side)
+			return r, runner.Refuse(enableFirst, "the definition of %s names no %s certificate", s.name, j.side)
 		}
 	}
 	issuers := issuersOf(all, r.Sides...)
 	if len(issuers) == 0 {
-		return r, refuse("renew them with the CA that issued them",
+		return r, runner.Refuse("renew them with the CA that issued them",
 			"the members' certificates are from a CA that is in none of the cluster's CA files")
 	}
 	if r.old = issuers; !r.expired() { // a valid CA among them would hide that no connection works
@@ -173,7 +181,7 @@ func (j *rotateJob) newRotation(all sites, supplied *pki.CA) (rotation, error) {
 // idleCAs returns the store's own CAs that members still trust, although they present nothing from them.
 // An unfinished rotation from another machine leaves that behind. The new CA takes their place in the store.
 func (j *rotateJob) idleCAs(r rotation, all sites) (cas []*x509.Certificate) {
-	store, others := j.store(), r.otherCAs(all)
+	store, others := j.env.Store(), r.otherCAs(all)
 	for _, side := range r.Sides {
 		ca, err := pki.LoadCA(store.FS, store.CAFile(side), store.CAKeyFile(side))
 		if err != nil { // the plan warns of each CA that stays
@@ -221,28 +229,28 @@ func (j *rotateJob) rotatable(ctx context.Context, r rotation, all sites) error 
 	inv := j.env.Inventory
 	verifies := slices.ContainsFunc(inv.Endpoints(), connect.Secure) && !inv.TLS.SkipVerify
 	if j.side == pki.Client && verifies && inv.TLS.CACert == "" {
-		return refuse("set tls.cacert in the inventory", "this machine has no CA file to add the new CA to")
+		return runner.Refuse("set tls.cacert in the inventory", "this machine has no CA file to add the new CA to")
 	}
 	for _, s := range all {
 		cas, leaves := s.pick(trusted, r.Sides...), s.pick(presented, r.Sides...)
 		usesSystemCAs := len(s.pick(presented, pki.Peer)) > 0 && len(s.pick(trusted, pki.Peer)) == 0
 		if usesSystemCAs && slices.Contains(r.Sides, pki.Peer) {
-			return refuse("set it with "+j.env.Command("restart", "--set", "peer-trusted-ca-file=FILE"),
+			return runner.Refuse("set it with "+j.env.Command("restart", "--set", "peer-trusted-ca-file=FILE"),
 				"%s has no --peer-trusted-ca-file to add the new CA to", s.name)
 		}
 		for _, f := range cas {
 			if slices.ContainsFunc(leaves, func(leaf file) bool { return leaf.path == f.path }) {
-				return refuse("give the CAs a file of their own", "%s holds both a certificate and the trusted CAs", f)
+				return runner.Refuse("give the CAs a file of their own", "%s holds both a certificate and the trusted CAs", f)
 			}
 		}
 		if err := j.writable(ctx, slices.Concat(cas, leaves)); err != nil {
-			return refuse("correct that, then run the command again", "%v", err)
+			return err
 		}
 	}
 	if j.lapsed(r, all) {
 		return nil
 	}
-	_, err := j.await(ctx, tryPatience, silently, connections{names: j.memberNames(), everyone: true})
+	_, err := j.await(ctx, tryPatience, nil, j.everyone())
 	if err == nil || errors.As(err, new(*frame.Refusal)) {
 		return err
 	}
@@ -255,7 +263,7 @@ func (j *rotateJob) rotatable(ctx context.Context, r rotation, all sites) error 
 		next = "first renew the expired certificates: " + j.env.Command("tls", "renew") +
 			"; if the CA's key is lost, see docs/operate/tls.md"
 	}
-	return refuse(next, "%v", err)
+	return runner.Refuse(next, "%v", err)
 }
 
 // builder makes the steps of a rotation that remain.
@@ -285,7 +293,7 @@ func (b *builder) describe() {
 	if others := b.r.otherCAs(b.all); len(others) > 0 {
 		b.p.Warnings = append(b.p.Warnings, staysTrusted(others))
 	}
-	store := b.store()
+	store := b.env.Store()
 	switch {
 	case !b.finishes():
 		b.p.Summary = append(b.p.Summary, "This run only adds the new CA. No client is affected.")
@@ -322,7 +330,7 @@ func (b *builder) addEach(kind frame.Kind, all sites, choose func(site) []file, 
 }
 
 func (b *builder) addBegin() {
-	b.p.Add(frame.Step{Kind: kindBegin, Why: "keep the new CA in " + b.store().Dir})
+	b.p.Add(frame.Step{Kind: kindBegin, Why: "keep the new CA in " + b.env.Store().Dir})
 	b.addEach(kindTrust, b.all, b.r.untrusting, "add the new CA to")
 }
 
@@ -337,7 +345,7 @@ func (b *builder) addCheck() {
 }
 
 func (b *builder) addFinish() {
-	b.p.Add(frame.Step{Kind: kindFinish, Why: "drop the old CA from " + b.store().Dir})
+	b.p.Add(frame.Step{Kind: kindFinish, Why: "drop the old CA from " + b.env.Store().Dir})
 }
 
 // addFilesOnly is for an expired CA. The other side's may have expired too, so no check could pass.

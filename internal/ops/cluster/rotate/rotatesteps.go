@@ -9,23 +9,19 @@ import (
 	"slices"
 
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 )
-
-// Destructive implements frame.Guard.
-func (j *rotateJob) Destructive(k frame.Kind) bool {
-	return k == kindTrust || k == kindIssue || k == kindDrop || (j.restarter.Owns(k) && j.restarter.Destructive(k))
-}
 
 // load returns the plan's data, and the rotation as the store has it now.
 func (j *rotateJob) load(run *frame.Run) (d rotationData, r rotation, err error) {
 	if err := run.Plan.ReadData(&d); err != nil {
 		return d, r, err
 	}
-	r, found, err := loadRotation(j.store(), j.side)
+	r, found, err := loadRotation(j.env.Store(), j.side)
 	if err == nil && !found {
-		err = fmt.Errorf("read the rotation in %s: %w", recordFile(j.store(), j.side), errNoRecord)
+		err = fmt.Errorf("read the rotation in %s: %w", recordFile(j.env.Store(), j.side), errNoRecord)
 	}
 	return d, r, err
 }
@@ -34,40 +30,38 @@ var errNoRecord = errors.New("the file does not exist")
 
 // Requires implements frame.Guard.
 func (j *rotateJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
-	if j.env = run.Env; j.restarter.Owns(s.Kind) {
-		return j.restarter.Requires(run, s)
+	if j.env = run.Env; j.Restarter.Owns(s.Kind) {
+		return j.Restarter.Requires(run, s)
 	}
 	if !j.Destructive(s.Kind) {
 		return nil
 	}
 	d, r, err := j.load(run)
-	again := j.env.Command(slices.Concat([]string{"tls", "rotate-ca"}, run.Plan.Request)...)
-	replan := j.env.Command("abandon") + ", then " + again
 	if err != nil {
-		unknown := func(context.Context) error { return runner.Unknown(err.Error(), replan) }
-		return []runner.Precondition{{What: "the rotation has begun", Check: unknown}}
+		lost := func(context.Context) error { return run.Replan("%v", err) }
+		return []runner.Precondition{{What: "the rotation has begun", Check: lost}}
 	}
 	all := []runner.Precondition{j.replaceable(s.Member, j.change(s.Kind, r).choose)}
 	switch {
 	case d.Expired:
 	case s.Kind == kindIssue:
-		all = append(all, j.everywhere("everyone trusts the new CA", replan, r.trustsNew))
+		all = append(all, j.everywhere(run, "everyone trusts the new CA", r.trustsNew))
 	case s.Kind == kindDrop:
-		all = append(all, j.everywhere("everyone presents a certificate from the new CA", replan, r.presentsNew))
+		all = append(all, j.everywhere(run, "everyone presents a certificate from the new CA", r.presentsNew))
 	}
 	return all
 }
 
 // everywhere is a precondition about this machine and every member that the inventory has now.
-func (j *rotateJob) everywhere(what, next string, holds func(site) error) runner.Precondition {
+func (j *rotateJob) everywhere(run *frame.Run, what string, holds func(site) error) runner.Precondition {
 	return runner.Precondition{What: what, Check: func(ctx context.Context) error {
-		all, err := j.survey(ctx, append([]string{here}, j.memberNames()...)...)
+		all, err := j.survey(ctx, append([]string{here}, inventory.Names(j.env.Inventory)...)...)
 		if err != nil {
 			return runner.Unknown(err.Error(), "")
 		}
 		for _, s := range all {
 			if err := holds(s); err != nil {
-				return runner.No(err.Error(), next)
+				return run.Replan("%v", err)
 			}
 		}
 		return nil
@@ -107,18 +101,18 @@ func (j *rotateJob) change(kind frame.Kind, r rotation) rewrite {
 
 // Do implements frame.Job.
 func (j *rotateJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error) {
-	if j.env = run.Env; j.restarter.Owns(s.Kind) {
-		return j.restarter.Do(ctx, run, s)
+	if j.env = run.Env; j.Restarter.Owns(s.Kind) {
+		return j.Restarter.Do(ctx, run, s)
 	}
 	if s.Kind == kindCheck {
-		return j.check(ctx, run, connections{names: j.memberNames(), everyone: true})
+		return j.check(ctx, run, j.everyone())
 	}
 	d, r, err := j.load(run)
 	switch missing := errors.Is(err, errNoRecord); {
 	case missing && s.Kind == kindBegin:
 		r, err = j.makeCA()
 	case missing && s.Kind == kindFinish:
-		return "already done", removeRotation(j.store(), j.side)
+		return "already done", removeRotation(j.env.Store(), j.side)
 	}
 	if err != nil {
 		return "", err
@@ -129,14 +123,14 @@ func (j *rotateJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (strin
 		return j.begin(r)
 	case kindTrusted:
 		r.Loaded = d.Members
-		return "", r.save(j.store(), j.side)
+		return "", r.save(j.env.Store(), j.side)
 	case kindSign:
 		return "", j.updateStore(r, r.withNew, true)
 	case kindFinish:
 		if err := j.updateStore(r, r.withoutOld, true); err != nil {
 			return "", err
 		}
-		return "", removeRotation(j.store(), j.side)
+		return "", removeRotation(j.env.Store(), j.side)
 	case kindIssue, kindTrust, kindDrop:
 		if s.Kind == kindIssue && !d.Expired && !slices.Contains(d.Restarted, s.Member) {
 			return j.applyAndTry(ctx, run, s.Member, j.change(s.Kind, r), d.Members)
@@ -157,16 +151,17 @@ func (j *rotateJob) makeCA() (r rotation, err error) {
 		if err != nil {
 			return r, err
 		}
-		if r.ca, err = pki.NewCA(j.store().CAName(j.side), key); err != nil {
+		if r.ca, err = pki.NewCA(j.env.Store().CAName(j.side), key); err != nil {
 			return r, err
 		}
 	}
-	return r, saveNextCA(j.store(), j.side, r.ca)
+	next := nextCAFiles(j.env.Store(), j.side)
+	return r, j.env.Store().WriteCA(next[0], next[1], r.ca)
 }
 
 // begin saves the record, and makes members that are added from now on trust both CAs.
 func (j *rotateJob) begin(r rotation) (string, error) {
-	if err := r.save(j.store(), j.side); err != nil {
+	if err := r.save(j.env.Store(), j.side); err != nil {
 		return "", err
 	}
 	result := fmt.Sprintf("%q, valid until %s", r.ca.Cert.Subject.CommonName, day(r.ca.Cert.NotAfter))
@@ -175,7 +170,7 @@ func (j *rotateJob) begin(r rotation) (string, error) {
 
 // updateStore changes the CAs that the store lists, and perhaps makes the new one sign.
 func (j *rotateJob) updateStore(r rotation, change func([]*x509.Certificate) []*x509.Certificate, signs bool) error {
-	store := j.store()
+	store := j.env.Store()
 	for _, side := range r.Sides {
 		text, err := pki.ReadFile(store.FS, store.CAFile(side))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -194,5 +189,5 @@ func (j *rotateJob) updateStore(r rotation, change func([]*x509.Certificate) []*
 			return err
 		}
 	}
-	return j.restarter.Close() // the inventory may name these files
+	return j.Restarter.Close() // the inventory may name these files
 }

@@ -12,12 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
-	"theseus/internal/ops/remote"
+	"theseus/internal/ops/survey"
 	"theseus/internal/setting"
 	"theseus/version"
 )
@@ -112,31 +110,6 @@ func (all sites) names() (names []string) {
 	return names
 }
 
-// host returns the files of a site. The job closes it.
-func (j *job) host(name string) (pki.Host, error) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if h := j.hosts[name]; h != nil {
-		return h, nil
-	}
-	if j.hosts == nil {
-		j.hosts = map[string]pki.Host{}
-	}
-	if world, ok := inventory.WorldFor(j.env.Inventory).(pki.Opener); ok && name == here {
-		return world.OpenTLS(), nil
-	}
-	var x executor.Executor
-	if name != here {
-		var err error
-		if x, err = j.env.Host(name); err != nil {
-			return nil, err
-		}
-	}
-	entry, _ := j.env.Inventory.Member(name)
-	j.hosts[name] = pki.Open(executor.Spec(entry.Host), x)
-	return j.hosts[name], nil
-}
-
 // unreadable is the error for a site whose files are not known.
 type unreadable struct {
 	name string
@@ -147,32 +120,34 @@ func (e *unreadable) Error() string {
 	return fmt.Sprintf("could not read the certificates %s: %v", where(e.name), e.err)
 }
 
-// survey reads the named sites. Its error is an [*unreadable].
+// survey reads the named sites at the same time.
 func (j *job) survey(ctx context.Context, names ...string) (sites, error) {
 	all, errs := make(sites, len(names)), make([]error, len(names))
-	health.Each(len(names), func(i int) {
-		all[i].name = names[i]
-		read := func(ctx context.Context) error { return j.read(ctx, &all[i]) }
-		if err := remote.Bounded(ctx, health.HostTimeout, read); err != nil {
-			errs[i] = &unreadable{names[i], err}
-		}
-	})
+	health.Each(len(names), func(i int) { all[i], errs[i] = j.read(ctx, names[i]) })
 	return all, cmp.Or(errs...)
 }
 
-func (j *job) read(ctx context.Context, s *site) error {
-	h, err := j.host(s.name)
+// read reads one site. Its error is an [*unreadable].
+func (j *job) read(ctx context.Context, name string) (site, error) {
+	s := site{name: name}
+	err := j.onHost(ctx, name, func(ctx context.Context, h pki.Host) (err error) {
+		if name == here {
+			err = j.findOwnFiles(&s)
+		} else {
+			err = s.findMemberFiles(ctx, j.env.Hosts().One(ctx, survey.Definition, name))
+		}
+		if err != nil {
+			return err
+		}
+		return s.readCertificates(ctx, h)
+	})
 	if err != nil {
-		return err
+		return s, &unreadable{name, err}
 	}
-	if s.name == here {
-		err = j.findOwnFiles(s)
-	} else {
-		err = j.findMemberFiles(ctx, s)
-	}
-	if err != nil {
-		return err
-	}
+	return s, nil
+}
+
+func (s site) readCertificates(ctx context.Context, h pki.Host) error {
 	for i := range s.files {
 		f := &s.files[i]
 		if first := slices.IndexFunc(s.files, func(other file) bool { return other.path == f.path }); first < i {
@@ -200,7 +175,7 @@ func (s *site) add(f file) {
 // findOwnFiles lists the operator's files: those of the inventory, of --client-cert, and in the store.
 func (j *job) findOwnFiles(s *site) error {
 	own := j.env.Inventory.TLS
-	stored, err := j.store().ClientCertificates()
+	stored, err := j.env.Store().ClientCertificates()
 	if err != nil {
 		return err
 	}
@@ -225,44 +200,30 @@ func absolute(name string) string {
 }
 
 // findMemberFiles lists the files that a member's definition names.
-func (j *job) findMemberFiles(ctx context.Context, s *site) error {
-	x, err := j.env.Host(s.name)
-	if err != nil {
-		return err
-	}
-	definer, ok := x.(executor.Definer)
-	if !ok {
+func (s *site) findMemberFiles(ctx context.Context, h survey.Host) (err error) {
+	if h.Kind == executor.KindStatefulSet {
 		return errors.New("its files are not on a host; for a StatefulSet, replace them in its Secret")
 	}
-	state, err := x.Inspect(ctx)
-	if err != nil {
-		return err
+	if h.DefinitionErr != nil {
+		return h.DefinitionErr
 	}
-	d, err := definer.Definition(ctx)
-	if err != nil {
-		return err
-	}
-	settings, err := executor.ReadSettings(ctx, d)
-	if err != nil {
-		return err
-	}
-	s.running = state.Running
+	s.running = h.Running
 	for _, flag := range tlsFlags {
-		name := settings.Value(flag.name)
-		if err := sameFile(flag.name, name, state); err != nil {
+		name := h.Flags.Value(flag.name)
+		if err := sameFile(flag.name, name, h.State); err != nil {
 			return err
 		}
 		if name == "" {
 			continue
 		}
 		f := file{side: flag.side, role: flag.role}
-		if f.path, err = d.HostPath(ctx, name); err != nil {
+		if f.path, err = h.Definition.HostPath(ctx, name); err != nil {
 			return err
 		}
 		if strings.Contains(name+f.path, executor.Unknown) {
 			return fmt.Errorf("a script computes its --%s: write the path into its definition", flag.name)
 		}
-		dir, err := d.HostPath(ctx, path.Dir(name))
+		dir, err := h.Definition.HostPath(ctx, path.Dir(name))
 		f.mounted = err != nil || path.Join(dir, path.Base(name)) != path.Clean(f.path)
 		s.add(f)
 	}
@@ -286,16 +247,10 @@ func (j *job) mustRestart(ctx context.Context, s site, files []file) bool {
 	if s.name == here || len(files) == 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
-	defer cancel()
-	var text string
-	if x, err := j.env.Host(s.name); err == nil {
-		text, _ = executor.DefinedVersion(ctx, x)
-	}
-	release, _, theseus := facts.ReadVersion(text)
+	release, _ := j.env.Hosts().Release(ctx, s.name)
 	// Before 3.3.4, etcd keeps its first certificate for callers that dial an IP address.
-	keepsCertificate := !release.IsZero() && release.Less(version.V(3, 3, 4))
+	keepsCertificate := release.EtcdBefore(version.V(3, 3, 4))
 	return slices.ContainsFunc(files, func(f file) bool {
-		return f.mounted || (!theseus && (f.role == trusted || keepsCertificate))
+		return f.mounted || (!release.Theseus && (f.role == trusted || keepsCertificate))
 	})
 }

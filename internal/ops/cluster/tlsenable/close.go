@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/health"
@@ -45,14 +44,14 @@ func (j *closeJob) Request(args []string) ([]string, error) {
 func (j *closeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	for _, m := range env.Inventory.Members {
 		if !isSecure(m.Endpoint) {
-			return p, refuse("run "+env.Command("tls", "enable"), "the inventory reaches %s at a plain port", m.Name)
+			return p, runner.Refuse("run "+env.Command("tls", "enable"), "the inventory reaches %s at a plain port", m.Name)
 		}
 	}
-	r, err := j.examine(ctx, env)
+	_, r, err := examine(ctx, env)
 	if err != nil {
 		return p, err
 	}
-	var open roster
+	var open []member
 	var restarts []members.MemberRestart
 	values := map[string]expected{}
 	for _, m := range r {
@@ -78,13 +77,13 @@ func (j *closeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	} else if j.ignoreClients {
 		p.Warnings = append(p.Warnings, uses)
 	} else {
-		return p, refuse(moveClients+"; to close the port anyway, add --ignore-clients", "%s", uses)
+		return p, runner.Refuse(moveClients+"; to close the port anyway, add --ignore-clients", "%s", uses)
 	}
-	order, err := j.restarter.Check(ctx, env, &p, restarts...)
+	order, err := j.Restarter.Check(ctx, env, &p, restarts...)
 	if err != nil {
 		return p, err
 	}
-	return p, errors.Join(j.restarter.Add(&p, order...), p.SetData(values))
+	return p, errors.Join(j.Restarter.Add(&p, order...), p.SetData(values))
 }
 
 const moveClients = "move all clients and health probes to the TLS port, and try again after a minute"
@@ -96,7 +95,7 @@ func (m member) closePlain() ([]setting.Change, error) {
 	}
 	listen, advertise := m.urls(listenClients), m.urls(advertiseClients).withoutPlain()
 	if len(listen.plain()) > 0 && len(listen.secure()) == 0 {
-		return nil, refuse("give it one, or leave the plain port open for the proxy before it",
+		return nil, runner.Refuse("give it one, or leave the plain port open for the proxy before it",
 			"%s has no TLS client port of its own", m.Name)
 	}
 	if len(listen.plain()) == 0 {
@@ -120,8 +119,8 @@ func (m member) staysPlain() (warnings []string) {
 
 // plainUses watches the plain ports of members. It says who uses them and what could not be learned,
 // or returns "".
-func plainUses(ctx context.Context, env *frame.Env, open roster, watch time.Duration) (string, error) {
-	checker, found := peers(env), clients{}
+func plainUses(ctx context.Context, env *frame.Env, open []member, watch time.Duration) (string, error) {
+	checker, found := env.Peers(), clients{}
 	unknown := make([]string, len(open))
 	for began := time.Now(); ; {
 		for i, m := range open {
@@ -150,49 +149,29 @@ func plainUses(ctx context.Context, env *frame.Env, open roster, watch time.Dura
 // mayClose checks that a member is defined as it was, and has no plain client now.
 func (j *closeJob) mayClose(ctx context.Context, run *frame.Run, name string) error {
 	var values map[string]expected
-	m := member{Member: facts.Member{Name: name}}
-	running, err := m.read(ctx, run.Env)
+	m, err := defined(ctx, run.Env, name)
 	if err := errors.Join(err, run.Plan.ReadData(&values)); err != nil {
 		return err
 	}
 	if flag := values[name].edited(m); flag != "" {
-		return replan(run.Env, "--%s of %s has been edited since the plan was made", flag, name)
+		return run.Replan("--%s of %s has been edited since the plan was made", flag, name)
 	}
-	if j.ignoreClients || !running || len(m.urls(listenClients).plain()) == 0 {
+	if j.ignoreClients || !m.Running || len(m.urls(listenClients).plain()) == 0 {
 		return nil
 	}
-	uses, err := plainUses(ctx, run.Env, roster{m}, 0)
+	uses, err := plainUses(ctx, run.Env, []member{m}, 0)
 	if err == nil && uses != "" {
-		err = refuse(moveClients+"; to close the port anyway, abandon this run and add --ignore-clients", "%s", uses)
+		err = runner.Refuse(moveClients+"; to close the port anyway, abandon this run and add --ignore-clients", "%s", uses)
 	}
 	return err
 }
 
 // Requires implements frame.Guard. The clients are looked for last, because they change fastest.
 func (j *closeJob) Requires(run *frame.Run, at frame.Step) []runner.Precondition {
-	all := j.restarter.Requires(run, at)
+	all := j.Restarter.Requires(run, at)
 	if at.Kind == kindStop {
-		all = append(all, condition("its plain port has no clients", func(ctx context.Context) error {
-			return j.mayClose(ctx, run, at.Member)
-		}))
+		check := func(ctx context.Context) error { return j.mayClose(ctx, run, at.Member) }
+		all = append(all, runner.Precondition{What: "its plain port has no clients", Check: check})
 	}
 	return all
-}
-
-// Do implements frame.Job.
-func (j *closeJob) Do(ctx context.Context, run *frame.Run, at frame.Step) (string, error) {
-	return j.restarter.Do(ctx, run, at)
-}
-
-// Destructive implements frame.Guard.
-func (j *closeJob) Destructive(k frame.Kind) bool { return j.restarter.Destructive(k) }
-
-// Outdated implements frame.Guard.
-func (j *closeJob) Outdated(ctx context.Context, run *frame.Run) (string, error) {
-	return j.restarter.Outdated(ctx, run)
-}
-
-// Undo implements frame.Guard.
-func (j *closeJob) Undo(ctx context.Context, run *frame.Run, after frame.Ending) ([]frame.Step, error) {
-	return j.restarter.Undo(ctx, run, after)
 }

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"theseus/internal/facts"
 	"theseus/internal/lazy"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
@@ -18,6 +19,8 @@ import (
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // enableJob is `tls enable`.
@@ -66,24 +69,21 @@ func (j *enableJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	j.cluster = env.Inventory.Cluster
 	for name := range j.ports {
 		if _, ok := env.Inventory.Member(name); !ok && name != "" {
-			return p, refuse("use the names in "+env.File, "--client-port names a member that is not in the inventory")
+			return p, runner.Refuse("use the names in "+env.File, "--client-port names a member that is not in the inventory")
 		}
 	}
-	r, err := j.examine(ctx, env)
+	cluster, r, err := examine(ctx, env)
 	if err != nil {
 		return p, err
 	}
 	if !slices.ContainsFunc(r, func(m member) bool { return !m.secure() }) {
 		return frame.Plan{Summary: []string{"The members already use TLS for their peers and their endpoints."}}, nil
 	}
-	if _, err := convert(r, j.options, nil); err != nil { // its refusals explain more than a failed connection
-		return p, err
-	}
-	sources, err := meshSources(ctx, env, r)
+	all, err := convert(r, cluster.Views, j.options)
 	if err != nil {
 		return p, err
 	}
-	all, err := convert(r, j.options, sources)
+	sources, err := meshSources(ctx, env, cluster, r)
 	if err != nil {
 		return p, err
 	}
@@ -91,16 +91,21 @@ func (j *enableJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 		return p, err
 	}
 	var restarts []members.MemberRestart
-	for _, c := range all {
+	for i, c := range all {
+		all[i].Hosts = r[i].certificateHosts(j.extraHosts, sources[c.Name])
 		restarts = append(restarts, members.MemberRestart{Name: c.Name})
 	}
-	order, err := j.restarter.Check(ctx, env, &p, restarts...)
+	order, err := j.Restarter.Check(ctx, env, &p, restarts...)
 	if err != nil {
 		return p, err
 	}
 	for _, c := range all {
-		if err := j.restarter.CheckAhead(ctx, c.Name, c.first, c.second); err != nil {
+		if err := j.Restarter.CheckAhead(ctx, c.Name, c.first, c.second); err != nil {
 			return p, err
+		}
+		if len(c.first)+len(c.second) == 0 { // it is not restarted, and keeps the program that it runs
+			runs := facts.ReleaseOf(cluster.View(c.Name))
+			p.Result.Expect(safety.Expected{Name: c.Name, State: safety.Serving, Release: runs})
 		}
 	}
 	place := func(c conversion) int {
@@ -134,7 +139,7 @@ func (j *enableJob) addSteps(p *frame.Plan, all []conversion) (err error) {
 	}
 	for _, c := range all {
 		if len(c.first) > 0 {
-			err = errors.Join(err, j.restarter.Add(p, members.MemberRestart{Name: c.Name, Changes: c.first}))
+			err = errors.Join(err, j.Restarter.Add(p, members.MemberRestart{Name: c.Name, Changes: c.first}))
 		}
 		p.Add(step(kindCheckPort, c, "connect to "+c.Endpoint+" with the client certificate"))
 	}
@@ -142,7 +147,7 @@ func (j *enableJob) addSteps(p *frame.Plan, all []conversion) (err error) {
 		if len(c.second) > 0 {
 			p.Add(step(kindAddURL, c, "let the others dial it at "+c.Secure.String()+" too"))
 			restart := members.MemberRestart{Name: c.Name, Changes: c.second, PeerURLs: c.Secure}
-			err = errors.Join(err, j.restarter.Add(p, restart))
+			err = errors.Join(err, j.Restarter.Add(p, restart))
 		}
 		if len(c.second)+len(c.Plain) > 0 {
 			p.Add(step(kindDropURL, c, "check that every other member reaches it over TLS, and drop its plain URL"))
@@ -154,30 +159,26 @@ func (j *enableJob) addSteps(p *frame.Plan, all []conversion) (err error) {
 
 // meshSources checks that new connections between all members can be tried, and work. It returns the
 // addresses from which they come.
-func meshSources(ctx context.Context, env *frame.Env, r roster) (map[string][]netip.Addr, error) {
+func meshSources(ctx context.Context, env *frame.Env, c survey.Cluster, r []member) (map[string][]netip.Addr, error) {
 	targets := map[string][]string{}
 	for _, m := range r {
 		targets[m.Name] = m.listensAt()
 	}
-	answer, sources := peers(env).Reach(ctx, r.views(), targets)
+	answer, sources := env.Peers().Reach(ctx, c.Views, targets)
 	return sources, runner.Verdict("the members reach each other", answer)
 }
 
 // precheck refuses a plan for what its steps would find on the hosts and on this machine.
-func precheck(ctx context.Context, env *frame.Env, r roster, all []conversion) (warnings []string, err error) {
-	store, err := storeOf(env)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := editInventory(env, store, all); err != nil {
-		return nil, refuse("use a plain YAML file in UTF-8, without anchors", "cannot edit the inventory: %v", err)
+func precheck(ctx context.Context, env *frame.Env, r []member, all []conversion) (warnings []string, err error) {
+	if _, err := editInventory(env, all); err != nil {
+		return nil, runner.Refuse("use a plain YAML file in UTF-8, without anchors", "cannot edit the inventory: %v", err)
 	}
 	if err := distinctEndpoints(all); err != nil {
 		return nil, err
 	}
-	for _, c := range all {
-		m := r.named(c.Name)
-		if err := checkFiles(ctx, env, store, m, c); err != nil {
+	for i, c := range all {
+		m := r[i]
+		if err := checkFiles(ctx, env, m, c); err != nil {
 			return nil, err
 		}
 		if len(c.newURLs) == 0 {
@@ -191,57 +192,55 @@ func precheck(ctx context.Context, env *frame.Env, r roster, all []conversion) (
 }
 
 // checkFiles refuses a directory that the member cannot see, and one with the files of another CA.
-func checkFiles(ctx context.Context, env *frame.Env, store pki.Store, m member, c conversion) error {
-	return withFiles(ctx, env, c, func(ctx context.Context, h pki.Host, at pki.Paths, _ string) error {
+func checkFiles(ctx context.Context, env *frame.Env, m member, c conversion) error {
+	store := env.Store()
+	return withFiles(ctx, env, m, c.Dir, func(ctx context.Context, h pki.Host, at pki.Paths) error {
 		theirs, err := h.Certificates(ctx, at.PeerCA)
 		if err != nil && m.hasCertificates(c.Dir) {
-			return refuse("correct that, then run the command again", "cannot read the CA of %s: %v", c.Name, err)
+			return runner.Refuse("correct that, then run the command again", "cannot read the CA of %s: %v", c.Name, err)
 		}
 		ours, _ := pki.ReadFile(store.FS, store.CAFile(pki.Peer)) // without one, any CA is another
 		installed, known := pki.ParseCertificates(theirs), pki.ParseCertificates(ours)
 		if len(installed) > 0 && (len(known) == 0 || !slices.ContainsFunc(installed, known[0].Equal)) {
-			return refuse("copy the directory of that CA to "+store.Dir+"; if no member uses the files, move them away",
+			return runner.Refuse("copy the directory of that CA to "+store.Dir+"; if no member uses the files, move them away",
 				"%s has %s from a CA that is not in %s", c.Name, at.PeerCA, store.Dir)
 		}
 		return nil
 	})
 }
 
-// withFiles calls f with the places of a member's TLS files on its host, and their owner.
+// withFiles calls f with the places of a member's TLS files on its host. dir is as the member names it.
 func withFiles(
-	ctx context.Context, env *frame.Env, c conversion, f func(context.Context, pki.Host, pki.Paths, string) error,
+	ctx context.Context, env *frame.Env, m member, dir string, f func(context.Context, pki.Host, pki.Paths) error,
 ) error {
-	return withDefinition(ctx, env, c.Name, func(ctx context.Context, x executor.Executor, d executor.Definition) error {
-		dir, err := d.HostPath(ctx, c.Dir)
+	return env.WithTLSFiles(ctx, m.Name, func(ctx context.Context, h pki.Host) error {
+		dir, err := m.Definition.HostPath(ctx, dir)
 		if errors.Is(err, executor.ErrUnreachable) {
-			return refuse("mount a directory of the host into its container, and name it with --cert-dir",
-				"%s would not see its certificates: %v", c.Name, err)
+			return runner.Refuse("mount a directory of the host into its container, and name it with --cert-dir",
+				"%s would not see its certificates: %v", m.Name, err)
 		}
 		if err != nil {
 			return err
 		}
-		if strings.Contains(d.Owner, executor.Unknown) {
-			return refuse("name its user in its definition",
-				"a script computes the user of %s, who must own its keys", c.Name)
+		if strings.Contains(m.Definition.Owner, executor.Unknown) {
+			return runner.Refuse("name its user in its definition",
+				"a script computes the user of %s, who must own its keys", m.Name)
 		}
-		entry, _ := env.Inventory.Member(c.Name)
-		h := pki.Open(executor.Spec(entry.Host), x)
-		defer func() { _ = h.Close() }() // only a connection
-		return f(ctx, h, pki.PathsIn(dir), d.Owner)
+		return f(ctx, h, pki.PathsIn(dir))
 	})
 }
 
 // checkNewPort refuses a client port that is taken, or that a firewall drops.
 func checkNewPort(ctx context.Context, env *frame.Env, m member, c conversion, warnings *[]string) error {
-	table, err := peers(env).Connections(ctx, c.Name, c.newURLs.ports())
+	table, err := env.Peers().Connections(ctx, c.Name, c.newURLs.ports())
 	if err != nil {
 		*warnings = append(*warnings, fmt.Sprintf("the new port of %s may be taken: %v", c.Name, err))
 	}
 	if at, taken := c.newURLs.taken(table); taken {
-		return refuse(otherPort(c.Name), "%s is in use on the host of %s", at, c.Name)
+		return runner.Refuse(otherPort(c.Name), "%s is in use on the host of %s", at, c.Name)
 	}
 	host, port := hostAndPort(c.Endpoint)
-	if m.container {
+	if m.inContainer() {
 		*warnings = append(*warnings,
 			fmt.Sprintf("if the container of %s publishes its ports, publish %d first", c.Name, port))
 	}
@@ -251,7 +250,7 @@ func checkNewPort(ctx context.Context, env *frame.Env, m member, c conversion, w
 	}
 	f := remote.Connect(ctx, client, "http"+strings.TrimPrefix(c.Endpoint, "https"))
 	if f != nil && f.Silent && remote.Connect(ctx, client, m.Endpoint) == nil {
-		return refuse("open the port in the firewall, or "+otherPort(c.Name),
+		return runner.Refuse("open the port in the firewall, or "+otherPort(c.Name),
 			"port %d of %s does not respond to this machine, although its plain port does", port, host)
 	}
 	return nil

@@ -5,26 +5,25 @@ import (
 	"errors"
 	"slices"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/runner"
 )
 
 // Destructive implements frame.Guard.
 func (j *enableJob) Destructive(k frame.Kind) bool {
-	return k == kindAddURL || k == kindDropURL || j.restarter.Destructive(k)
+	return k == kindAddURL || k == kindDropURL || j.Restarter.Destructive(k)
 }
 
 // Requires implements frame.Guard.
 func (j *enableJob) Requires(run *frame.Run, at frame.Step) (all []runner.Precondition) {
 	require := func(what string, check func(step, context.Context) error) {
-		all = append(all, condition(what, func(ctx context.Context) error {
-			s, err := j.step(run, at.Member)
+		all = append(all, runner.Precondition{What: what, Check: func(ctx context.Context) error {
+			s, err := newStep(run, at.Member)
 			if err != nil {
 				return err
 			}
 			return check(s, ctx)
-		}))
+		}})
 	}
 	switch at.Kind {
 	case kindAddURL:
@@ -37,7 +36,7 @@ func (j *enableJob) Requires(run *frame.Run, at frame.Step) (all []runner.Precon
 			require("all members have its TLS peer URL", step.announced)
 		}
 	}
-	return append(all, j.restarter.Requires(run, at)...)
+	return append(all, j.Restarter.Requires(run, at)...)
 }
 
 func stepOf(run *frame.Run, kind frame.Kind, name string) (frame.Step, bool) {
@@ -48,35 +47,23 @@ func stepOf(run *frame.Run, kind frame.Kind, name string) (frame.Step, bool) {
 	return run.Plan.Steps[i], true
 }
 
-// replan refuses a step because a fact of its plan has changed.
-func replan(env *frame.Env, format string, args ...any) error {
-	return refuse("run "+env.Command("abandon")+", and then this command again for a new plan", format, args...)
-}
-
-// defined reads the step's member from its host alone.
-func (s step) defined(ctx context.Context) (m member, running bool, err error) {
-	m.Member = facts.Member{Name: s.Name}
-	running, err = m.read(ctx, s.run.Env)
-	return m, running, err
-}
-
 func (s step) unedited(ctx context.Context) error {
-	m, _, err := s.defined(ctx)
+	m, err := defined(ctx, s.run.Env, s.Name)
 	if flag := s.Expected.edited(m); err == nil && flag != "" {
-		return replan(s.run.Env, "--%s of %s has been edited since the plan was made", flag, s.Name)
+		return s.run.Replan("--%s of %s has been edited since the plan was made", flag, s.Name)
 	}
 	return err
 }
 
 // allDialTLS checks that every member is up, and is defined with its certificates.
 func (s step) allDialTLS(ctx context.Context) error {
-	r, err := s.examine(ctx, s.run.Env)
+	_, all, err := examine(ctx, s.run.Env)
 	if err != nil {
 		return err
 	}
 	for _, c := range s.all {
-		if !r.named(c.Name).hasCertificates(c.Dir) {
-			return replan(s.run.Env, "the definition of %s no longer has its TLS settings", c.Name)
+		if !slices.ContainsFunc(all, func(m member) bool { return m.Name == c.Name && m.hasCertificates(c.Dir) }) {
+			return s.run.Replan("the definition of %s no longer has its TLS settings", c.Name)
 		}
 	}
 	return nil
@@ -85,12 +72,12 @@ func (s step) allDialTLS(ctx context.Context) error {
 // announced checks that the others will find a running member once it listens only for TLS.
 func (s step) announced(ctx context.Context) error {
 	return persist(ctx, func() error {
-		if _, running, err := s.defined(ctx); err != nil || !running {
+		if m, err := defined(ctx, s.run.Env, s.Name); err != nil || !m.Running {
 			return err
 		}
-		r, err := s.current(ctx)
-		if err == nil && !r.agreeOn(r.named(s.Name), s.Plain.with(s.Secure...)) {
-			err = replan(s.run.Env, "the peer URLs of %s are now %s", s.Name, r.named(s.Name).stored())
+		c, err := s.current(ctx)
+		if m, _ := c.Entry(s.Name); err == nil && !agreeOn(c, s.ID, s.Plain.with(s.Secure...)) {
+			err = s.run.Replan("the peer URLs of %s are now %s", s.Name, urls(m.Peers))
 		}
 		return err
 	})
@@ -98,25 +85,20 @@ func (s step) announced(ctx context.Context) error {
 
 // servesTLS checks that the member needs its plain peer URL neither now nor after a restart.
 func (s step) servesTLS(ctx context.Context) error {
-	m, _, err := s.defined(ctx)
+	m, err := defined(ctx, s.run.Env, s.Name)
 	if err != nil {
 		return err
 	}
 	if len(m.urls(listenPeers).plain()) > 0 {
-		return replan(s.run.Env, "%s is defined to listen at %s again", s.Name, m.urls(listenPeers))
+		return s.run.Replan("%s is defined to listen at %s again", s.Name, m.urls(listenPeers))
 	}
 	return s.reached(ctx, s.Secure)
-}
-
-// Outdated implements frame.Guard.
-func (j *enableJob) Outdated(ctx context.Context, run *frame.Run) (string, error) {
-	return j.restarter.Outdated(ctx, run)
 }
 
 // Undo implements frame.Guard. It reverses the restart in progress if that has not worked, and leaves
 // that member with the peer URLs at which it listens.
 func (j *enableJob) Undo(ctx context.Context, run *frame.Run, after frame.Ending) ([]frame.Step, error) {
-	steps, err := j.restarter.Undo(ctx, run, after)
+	steps, err := j.Restarter.Undo(ctx, run, after)
 	if err != nil {
 		return nil, err
 	}
@@ -125,12 +107,12 @@ func (j *enableJob) Undo(ctx context.Context, run *frame.Run, after frame.Ending
 		if drop.Kind != kindDropURL || run.Done(drop) || !adds || !run.Begun(add) {
 			continue
 		}
-		s, err := j.step(run, drop.Member)
+		s, err := newStep(run, drop.Member)
 		if err != nil {
 			return nil, err
 		}
 		if restarted := run.Done(run.Plan.Steps[i-1]); restarted && !run.Begun(drop) && s.cutOff(ctx) {
-			if steps, err = j.restarter.Revert(run, s.Name); err != nil {
+			if steps, err = j.Restarter.Revert(run, s.Name); err != nil {
 				return nil, err
 			}
 		}
@@ -145,11 +127,11 @@ func (j *enableJob) Undo(ctx context.Context, run *frame.Run, after frame.Ending
 // cutOff reports whether a member that was restarted for TLS is known not to be reached over it. So is
 // one that an interrupted undo has stopped or edited.
 func (s step) cutOff(ctx context.Context) bool {
-	m, running, err := s.defined(ctx)
-	if err != nil || !running || len(m.urls(listenPeers).plain()) > 0 {
+	m, err := defined(ctx, s.run.Env, s.Name)
+	if err != nil || !m.Running || len(m.urls(listenPeers).plain()) > 0 {
 		return err == nil
 	}
-	if _, err := s.settled(ctx, s.run.Env); err != nil {
+	if _, err := settled(ctx, s.run.Env); err != nil {
 		return false
 	}
 	unmet, ok := errors.AsType[*runner.Unmet](s.reachedNow(ctx, s.Secure))

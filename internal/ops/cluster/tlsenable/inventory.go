@@ -1,7 +1,6 @@
 package tlsenable
 
 import (
-	"fmt"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -10,23 +9,12 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/textfile"
-	"theseus/internal/vfs"
 	"theseus/internal/yamledit"
 )
 
 // certificateUser is the user of the client certificate. With none, it only opens connections, and
 // gives no rights when authentication is enabled.
 const certificateUser = ""
-
-// storeOf returns the store that the inventory names, or the default one beside it.
-func storeOf(env *frame.Env) (pki.Store, error) {
-	inv := env.Inventory
-	s, err := pki.Store{FS: inv.FS(), Dir: inv.PKI, Cluster: inv.Cluster}, error(nil)
-	if s.Dir == "" {
-		s.Dir, err = filepath.Abs(filepath.Join(filepath.Dir(env.File), pki.DefaultDir(inv.Cluster)))
-	}
-	return s, err
-}
 
 // withTLS returns the text of an inventory in dir that reaches the members over TLS.
 func withTLS(text []byte, dir string, store pki.Store, all []conversion) ([]byte, error) {
@@ -59,25 +47,23 @@ func withTLS(text []byte, dir string, store pki.Store, all []conversion) ([]byte
 }
 
 // editInventory prepares the new text of the inventory file, and returns the function that writes it.
-func editInventory(env *frame.Env, store pki.Store, all []conversion) (write func() error, err error) {
-	disk, file := env.Inventory.FS(), env.File
-	dir, err := filepath.Abs(filepath.Dir(file))
+func editInventory(env *frame.Env, all []conversion) (write func() error, err error) {
+	dir, err := filepath.Abs(filepath.Dir(env.File))
 	if err != nil {
 		return nil, err
 	}
-	if target, err := filepath.EvalSymlinks(file); err == nil { // a link stays a link
-		file = target
+	edit := func(text []byte) ([]byte, error) { return withTLS(text, dir, env.Store(), all) }
+	return inventory.Rewrite(env.Inventory, env.File, edit)
+}
+
+// overTLS returns a copy of the inventory that reaches the members as the edited file does.
+func overTLS(env *frame.Env, all []conversion) *inventory.Inventory {
+	inv, files := *env.Inventory, env.Store().ClientFiles(certificateUser)
+	inv.TLS, inv.Members = inventory.TLS{CACert: files.CACert, Cert: files.Cert, Key: files.Key}, nil
+	for _, c := range all {
+		m, _ := env.Inventory.Member(c.Name)
+		m.Name, m.Endpoint, m.Standby = c.Name, c.Endpoint, c.Learner // a learner needs a voter's token
+		inv.Members = append(inv.Members, m)
 	}
-	info, err := disk.Stat(file)
-	if err != nil {
-		return nil, err
-	}
-	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s is not a regular file", file)
-	}
-	text, err := vfs.ReadFile(disk, file)
-	if err == nil {
-		text, err = withTLS(text, dir, store, all)
-	}
-	return func() error { return vfs.WriteFileAtomic(disk, file, text, info.Mode().Perm()) }, err
+	return &inv
 }

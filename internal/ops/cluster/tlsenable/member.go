@@ -2,15 +2,15 @@ package tlsenable
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
-	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 	"theseus/internal/setting"
 )
 
@@ -29,19 +29,17 @@ var defaultURLs = map[string]string{
 	listenClients: "http://localhost:2379", advertiseClients: "http://localhost:2379",
 }
 
-// member is a member that is up, with its entry in the member list.
+// member is a member's definition, with its entry in the member list if that was read.
 type member struct {
-	facts.Member
-	entry facts.Peer
-
-	// The rest is from its host, and is read only by the steps that need it.
-	settings  setting.Member // of its definition
-	container bool
+	survey.Host
+	entry survey.Member
 }
+
+func (m member) inContainer() bool { return m.State.Program.Image != "" }
 
 // urls returns the value of a flag, or its default.
 func (m member) urls(flag string) urls {
-	return splitURLs(cmp.Or(m.settings.Value(flag), defaultURLs[flag]))
+	return splitURLs(cmp.Or(m.Flags.Value(flag), defaultURLs[flag]))
 }
 
 // stored returns the URLs at which the others dial m.
@@ -58,9 +56,9 @@ func (m member) listensAt() urls {
 // explicit refuses a definition that does not show the values of flags.
 func (m member) explicit(flags ...string) error {
 	for _, flag := range flags {
-		value := m.settings.Value(flag)
-		if strings.Contains(value, executor.Unknown) || (value == "" && m.container) { // an entrypoint may set it
-			return refuse("write its value into the member's definition",
+		value := m.Flags.Value(flag)
+		if strings.Contains(value, executor.Unknown) || (value == "" && m.inContainer()) { // an entrypoint may set it
+			return runner.Refuse("write its value into the member's definition",
 				"the definition of %s does not show its --%s", m.Name, flag)
 		}
 	}
@@ -69,14 +67,14 @@ func (m member) explicit(flags ...string) error {
 
 // set returns the change that gives a flag a value, or none if it has that value.
 func (m member) set(flag, value string) []setting.Change {
-	if m.settings.Value(flag) == value {
+	if m.Flags.Value(flag) == value {
 		return nil
 	}
 	return []setting.Change{{Flag: flag, Value: value}}
 }
 
 func (m member) setURLs(flag string, to urls) []setting.Change {
-	if to.equal(m.urls(flag)) {
+	if survey.SameURLs(to, m.urls(flag)) {
 		return nil
 	}
 	return m.set(flag, to.String())
@@ -89,7 +87,7 @@ type expected map[string][2]string
 func expect(m member, changes []setting.Change) expected {
 	e := expected{}
 	for _, c := range changes {
-		e[c.Flag] = [2]string{m.settings.Value(c.Flag), c.Value}
+		e[c.Flag] = [2]string{m.Flags.Value(c.Flag), c.Value}
 	}
 	return e
 }
@@ -97,72 +95,15 @@ func expect(m member, changes []setting.Change) expected {
 // edited returns a flag of m that has neither value, or "".
 func (e expected) edited(m member) string {
 	for _, flag := range slices.Sorted(maps.Keys(e)) {
-		if now := m.settings.Value(flag); now != e[flag][0] && now != e[flag][1] {
+		if now := m.Flags.Value(flag); now != e[flag][0] && now != e[flag][1] {
 			return flag
 		}
 	}
 	return ""
 }
 
-func refuse(next, format string, args ...any) *frame.Refusal {
-	return &frame.Refusal{Why: fmt.Sprintf(format, args...), Next: next}
-}
-
-// roster is all the members of a cluster, in the order of the inventory.
-type roster []member
-
-// newRoster refuses unless the inventory lists exactly the cluster's members, and all of them are up.
-func newRoster(views []facts.Member) (r roster, err error) {
-	var leader facts.Member
-	for _, v := range views {
-		switch {
-		case v.Cause.Denied():
-			return nil, refuse("set auth.user and auth.passwordFile in the inventory to a user with the root role",
-				"%s rejects the login: %s", v.Name, v.Err)
-		case v.Err != "" || v.Leader == 0:
-			return nil, refuse("start it or correct its endpoint; if it is no longer a member, delete its entry",
-				"all members must be up, but %s is not: %s", v.Name, cmp.Or(v.Err, "it has no leader"))
-		case v.Leader == v.ID && v.Term >= leader.Term:
-			leader = v
-		}
-	}
-	if len(leader.Sees) == 0 {
-		return nil, refuse("list every member in the inventory, and try again", "no member of the inventory leads")
-	}
-	for _, v := range views {
-		i := slices.IndexFunc(leader.Sees, func(p facts.Peer) bool { return p.ID == v.ID && p.Name == v.Name })
-		if i < 0 || v.ClusterID != leader.ClusterID {
-			return nil, refuse("use each member's own name and client URL in the inventory",
-				"the endpoint of %s does not reach a member of that name in the cluster of %s", v.Name, leader.Name)
-		}
-		r = append(r, member{Member: v, entry: leader.Sees[i]})
-	}
-	for _, p := range leader.Sees {
-		if !slices.ContainsFunc(r, func(m member) bool { return m.ID == p.ID }) {
-			return nil, refuse("add it to the inventory, or remove it from the cluster",
-				"member %s is not in the inventory", cmp.Or(p.Name, hexid.Text(p.ID)))
-		}
-	}
-	return r, nil
-}
-
-// named returns the zero member if there is none of that name.
-func (r roster) named(name string) member {
-	if i := slices.IndexFunc(r, func(m member) bool { return m.Name == name }); i >= 0 {
-		return r[i]
-	}
-	return member{}
-}
-
-func (r roster) views() (views []facts.Member) {
-	for _, m := range r {
-		views = append(views, m.Member)
-	}
-	return views
-}
-
-// agreeOn reports whether every member that tells its member list has these peer URLs for m.
-func (r roster) agreeOn(m member, stored urls) bool {
-	differs := func(p facts.Peer) bool { return p.ID == m.ID && !stored.equal(p.Peers) }
-	return !slices.ContainsFunc(r, func(other member) bool { return slices.ContainsFunc(other.Sees, differs) })
+// agreeOn reports whether every member that returns a member list has these peer URLs for the member id.
+func agreeOn(c survey.Cluster, id hexid.ID, stored urls) bool {
+	differs := func(p facts.Peer) bool { return p.ID == uint64(id) && !survey.SameURLs(stored, p.Peers) }
+	return !slices.ContainsFunc(c.Views, func(v facts.Member) bool { return slices.ContainsFunc(v.Sees, differs) })
 }

@@ -9,9 +9,12 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/pki"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 	"theseus/internal/setting"
 	"theseus/version"
 )
@@ -51,13 +54,13 @@ func (m member) secure() bool {
 	return isSecure(m.Endpoint) && len(m.stored().plain())+len(m.urls(listenPeers).plain()) == 0
 }
 
-// convert plans the conversion of every member. sources are the addresses from which each dials.
-func convert(r roster, o options, sources map[string][]netip.Addr) (all []conversion, err error) {
+// convert plans the conversion of every member, but for the hosts in its certificates.
+func convert(r []member, views []facts.Member, o options) (all []conversion, err error) {
 	for _, m := range r {
-		if err := cmp.Or(m.convertible(), r.mayUpdate(m)); err != nil {
+		if err := cmp.Or(m.convertible(), mayUpdate(views, m.entry)); err != nil {
 			return nil, err
 		}
-		c := conversion{Name: m.Name, ID: hexid.ID(m.ID), Learner: m.entry.Learner, Dir: m.certDir(o)}
+		c := conversion{Name: m.Name, ID: hexid.ID(m.entry.ID), Learner: m.entry.Learner, Dir: m.certDir(o)}
 		c.Plain, c.Secure = m.stored().plain(), m.stored().secured()
 		if err := cmp.Or(c.addCertificates(m), c.addClientPort(m, o)); err != nil {
 			return nil, err
@@ -68,7 +71,6 @@ func convert(r roster, o options, sources map[string][]netip.Addr) (all []conver
 				m.setURLs(advertisePeers, m.urls(advertisePeers).secured()),
 				m.securedInitialCluster())
 		}
-		c.Hosts = m.certificateHosts(o.extraHosts, sources[m.Name])
 		c.Expected = expect(m, slices.Concat(c.first, c.second))
 		all = append(all, c)
 	}
@@ -78,27 +80,27 @@ func convert(r roster, o options, sources map[string][]netip.Addr) (all []conver
 // convertible refuses a member that the two rounds do not fit.
 func (m member) convertible() error {
 	const byHand = "set up TLS by hand (docs/operate/security.md)"
-	if m.Theseus == "" && m.Server.Less(version.V3_4) {
-		return refuse("upgrade the cluster first", "%s runs etcd %s, and this command needs 3.4", m.Name, m.Server)
+	if v := m.entry.View; v.Theseus == "" && v.Server.Less(version.V3_4) {
+		return runner.Refuse("upgrade the cluster first", "%s runs etcd %s, and this command needs 3.4", m.Name, v.Server)
 	}
 	if err := m.explicit(listenPeers, advertisePeers, listenClients, advertiseClients); err != nil {
 		return err
 	}
 	for _, u := range slices.Concat(m.stored(), m.urls(listenPeers)) {
 		if _, port := hostAndPort(u); port == 0 {
-			return refuse(byHand, "the peer URL %s of %s is not an http or https URL with a port", u, m.Name)
+			return runner.Refuse(byHand, "the peer URL %s of %s is not an http or https URL with a port", u, m.Name)
 		}
 	}
 	if len(m.urls(listenPeers).plain()) > 0 && len(m.stored().plain()) == 0 {
-		return refuse("correct its --"+listenPeers, "the others dial %s at %s, but it is defined to listen at %s",
+		return runner.Refuse("correct its --"+listenPeers, "the others dial %s at %s, but it is defined to listen at %s",
 			m.Name, m.stored(), m.urls(listenPeers))
 	}
 	for _, flag := range []string{
 		listenHTTP, "auto-tls", "peer-auto-tls", "ca-file", "peer-ca-file", "client-cert-file",
 		"peer-client-cert-file", "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "client-cert-allowed-hostname",
 	} {
-		if value := m.settings.Value(flag); value != "" && value != "false" {
-			return refuse("remove that setting, or "+byHand, "%s is defined with --%s", m.Name, flag)
+		if value := m.Flags.Value(flag); value != "" && value != "false" {
+			return runner.Refuse("remove that setting, or "+byHand, "%s is defined with --%s", m.Name, flag)
 		}
 	}
 	return nil
@@ -109,14 +111,14 @@ func (m member) convertible() error {
 var keepsLearners = []version.Version{version.V(3, 5, 35), version.V(3, 6, 16), version.V(3, 7, 3)}
 
 // mayUpdate refuses to change the peer URLs of m if a member would misapply that.
-func (r roster) mayUpdate(m member) error {
-	if !m.entry.Learner || len(m.stored().plain()) == 0 {
+func mayUpdate(views []facts.Member, m survey.Member) error {
+	if !m.Learner || len(urls(m.Peers).plain()) == 0 {
 		return nil
 	}
-	for _, other := range r {
+	for _, other := range views {
 		fixed := func(v version.Version) bool { return other.Server.Trunc() == v.Trunc() && other.Server.AtLeast(v) }
 		if other.Theseus == "" && !slices.ContainsFunc(keepsLearners, fixed) {
-			return refuse("promote or remove the learner first, or upgrade etcd to its latest patch release",
+			return runner.Refuse("promote or remove the learner first, or upgrade etcd to its latest patch release",
 				"%s is a learner, and etcd %s on %s may list it as a voter once its peer URL changes",
 				m.Name, other.Server, other.Name)
 		}
@@ -126,7 +128,7 @@ func (r roster) mayUpdate(m member) error {
 
 // certDir returns the directory of the member's files. One that an earlier run has chosen stays.
 func (m member) certDir(o options) string {
-	if file := m.settings.Value("peer-cert-file"); path.IsAbs(file) {
+	if file := m.Flags.Value("peer-cert-file"); path.IsAbs(file) {
 		return path.Dir(file)
 	}
 	if o.certDir != "" {
@@ -142,13 +144,13 @@ func tlsFlags(dir string) []pki.Flag {
 
 // hasCertificates reports whether the definition of m has all the TLS settings for files in dir.
 func (m member) hasCertificates(dir string) bool {
-	return !slices.ContainsFunc(tlsFlags(dir), func(f pki.Flag) bool { return m.settings.Value(f.Name) != f.Value })
+	return !slices.ContainsFunc(tlsFlags(dir), func(f pki.Flag) bool { return m.Flags.Value(f.Name) != f.Value })
 }
 
 func (c *conversion) addCertificates(m member) error {
 	for _, f := range tlsFlags(c.Dir) {
-		if now := m.settings.Value(f.Name); now != "" && now != f.Value && now != "false" {
-			return refuse("remove its TLS settings if they are unused, or finish by hand (docs/operate/security.md)",
+		if now := m.Flags.Value(f.Name); now != "" && now != f.Value && now != "false" {
+			return runner.Refuse("remove its TLS settings if they are unused, or finish by hand (docs/operate/security.md)",
 				"%s already has TLS settings that this command has not made: --%s=%s", m.Name, f.Name, now)
 		}
 		c.first = append(c.first, m.set(f.Name, f.Value)...)
@@ -168,7 +170,7 @@ func (c *conversion) addClientPort(m member, o options) error {
 		for _, u := range plain {
 			host, port := hostAndPort(u)
 			if chosen == 0 && (port == 0 || port > math.MaxUint16-portOffset) {
-				err = refuse("choose one with --client-port", "there is no default TLS port for %s of %s", u, m.Name)
+				err = runner.Refuse("choose one with --client-port", "there is no default TLS port for %s of %s", u, m.Name)
 			}
 			secure = secure.with(secureURL(host, cmp.Or(chosen, port+portOffset)))
 		}
@@ -189,7 +191,7 @@ func (c *conversion) addClientPort(m member, o options) error {
 // securedInitialCluster keeps --initial-cluster in step with the advertised URLs. A member with data
 // ignores it, but one that has lost its data asks the peers that it names.
 func (m member) securedInitialCluster() []setting.Change {
-	value := m.settings.Value(initialCluster)
+	value := m.Flags.Value(initialCluster)
 	if value == "" || strings.Contains(value, executor.Unknown) {
 		return nil
 	}
@@ -217,7 +219,7 @@ func (m member) certificateHosts(extra []string, sources []netip.Addr) []string 
 func distinctEndpoints(all []conversion) error {
 	for i, c := range all {
 		if j := slices.IndexFunc(all[:i], func(other conversion) bool { return other.Endpoint == c.Endpoint }); j >= 0 {
-			return refuse(otherPort(c.Name), "%s and %s would both serve %s", all[j].Name, c.Name, c.Endpoint)
+			return runner.Refuse(otherPort(c.Name), "%s and %s would both serve %s", all[j].Name, c.Name, c.Endpoint)
 		}
 	}
 	return nil

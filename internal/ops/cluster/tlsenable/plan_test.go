@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/peercheck"
 	"theseus/internal/ops/pki"
+	"theseus/internal/ops/survey"
 	"theseus/internal/setting"
 	"theseus/version"
 )
@@ -26,9 +27,11 @@ func plainMember(flags ...string) member {
 		"--initial-cluster=m1=http://m1.example:2380,m2=http://m2.example:2380",
 	}, flags)
 	return member{
-		Member:   facts.Member{Name: "m1", ID: 1, Endpoint: "http://10.0.0.1:2379", Server: version.V(3, 5, 21)},
-		entry:    facts.Peer{ID: 1, Name: "m1", Peers: []string{"http://m1.example:2380"}},
-		settings: setting.Read(args, nil),
+		Host: survey.Host{Name: "m1", Endpoint: "http://10.0.0.1:2379", Flags: setting.Read(args, nil)},
+		entry: survey.Member{
+			Peer: facts.Peer{ID: 1, Name: "m1", Peers: []string{"http://m1.example:2380"}},
+			View: facts.Member{Name: "m1", ID: 1, Server: version.V(3, 5, 21)},
+		},
 	}
 }
 
@@ -41,7 +44,7 @@ func asFlags(changes []setting.Change) (flags []string) {
 
 func convertOne(t *testing.T, m member, o options) conversion {
 	t.Helper()
-	all, err := convert(roster{m}, o, map[string][]netip.Addr{"m1": {netip.MustParseAddr("10.9.0.1")}})
+	all, err := convert([]member{m}, nil, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +59,7 @@ func same[T any](t *testing.T, what string, got, want T) {
 }
 
 func TestConvert(t *testing.T) {
-	c := convertOne(t, plainMember(), options{cluster: "prod", extraHosts: []string{"lb.example"}})
+	c := convertOne(t, plainMember(), options{cluster: "prod"})
 	const dir = "/etc/theseus/pki/prod/m1/"
 	same(t, "first round", asFlags(c.first), []string{
 		"--peer-cert-file=" + dir + "peer.crt", "--peer-key-file=" + dir + "peer.key",
@@ -71,7 +74,8 @@ func TestConvert(t *testing.T) {
 		"--listen-peer-urls=https://0.0.0.0:2380", "--initial-advertise-peer-urls=https://m1.example:2380",
 		"--initial-cluster=m1=https://m1.example:2380,m2=https://m2.example:2380",
 	})
-	same(t, "hosts", c.Hosts, []string{"10.0.0.1", "10.9.0.1", "127.0.0.1", "lb.example", "m1.example"})
+	hosts := plainMember().certificateHosts([]string{"lb.example"}, []netip.Addr{netip.MustParseAddr("10.9.0.1")})
+	same(t, "hosts", hosts, []string{"10.0.0.1", "10.9.0.1", "127.0.0.1", "lb.example", "m1.example"})
 	same(t, "endpoint", c.Endpoint, "https://10.0.0.1:2479")
 }
 
@@ -109,26 +113,12 @@ func TestConvert_refuses(t *testing.T) {
 		"not an http or https URL":  plainMember("--listen-peer-urls=unix://m1:2380"),
 		"does not show its":         plainMember("--advertise-client-urls=http://" + executor.Unknown + ":2379"),
 		"no default TLS port":       plainMember("--listen-client-urls=http://10.0.0.1:65500"),
-		"needs 3.4":                 with(func(m *member) { m.Server = version.V(3, 3, 27) }),
+		"needs 3.4":                 with(func(m *member) { m.entry.View.Server = version.V(3, 3, 27) }),
 		"may list it as a voter":    with(func(m *member) { m.entry.Learner = true }),
 		"but it is defined to":      with(func(m *member) { m.entry.Peers = m.stored().secured() }),
 	} {
-		if _, err := convert(roster{m}, options{}, nil); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
-		}
-	}
-}
-
-func TestNewRoster_needsEveryMember(t *testing.T) {
-	list := []facts.Peer{{ID: 1, Name: "m1"}, {ID: 2, Name: "m2"}}
-	leader := facts.Member{Name: "m1", ID: 1, Leader: 1, Term: 2, Sees: list}
-	for want, views := range map[string][]facts.Member{
-		"<nil>":                         {leader, {Name: "m2", ID: 2, Leader: 1}},
-		"m2 is not in the inventory":    {leader},
-		"but m2 is not: refused":        {leader, {Name: "m2", Err: "refused"}},
-		"m2 does not reach a member of": {leader, {Name: "m2", ID: 2, Leader: 2, ClusterID: 9}},
-	} {
-		if _, err := newRoster(views); !strings.Contains(fmt.Sprint(err), want) {
+		_, err := convert([]member{m}, []facts.Member{m.entry.View}, options{})
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

@@ -1,17 +1,20 @@
 package tlsenable
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 )
 
 // The kinds of steps, besides those of a restart.
@@ -29,14 +32,13 @@ const kindStop frame.Kind = "stop"
 
 // step is one step being checked or done.
 type step struct {
-	*job
 	run *frame.Run
 	all []conversion
 	conversion
 }
 
-func (j *job) step(run *frame.Run, name string) (step, error) {
-	s := step{job: j, run: run}
+func newStep(run *frame.Run, name string) (step, error) {
+	s := step{run: run}
 	err := run.Plan.ReadData(&s.all)
 	if i := slices.IndexFunc(s.all, func(c conversion) bool { return c.Name == name }); i >= 0 {
 		s.conversion = s.all[i]
@@ -57,9 +59,9 @@ var actions = map[frame.Kind]func(step, context.Context) (string, error){
 func (j *enableJob) Do(ctx context.Context, run *frame.Run, at frame.Step) (string, error) {
 	act := actions[at.Kind]
 	if act == nil {
-		return j.restarter.Do(ctx, run, at)
+		return j.Restarter.Do(ctx, run, at)
 	}
-	s, err := j.step(run, at.Member)
+	s, err := newStep(run, at.Member)
 	if err != nil {
 		return "", err
 	}
@@ -67,10 +69,11 @@ func (j *enableJob) Do(ctx context.Context, run *frame.Run, at frame.Step) (stri
 }
 
 func (s step) install(ctx context.Context) (string, error) {
-	store, err := storeOf(s.run.Env)
+	m, err := defined(ctx, s.run.Env, s.Name)
 	if err != nil {
 		return "", err
 	}
+	store := s.run.Store()
 	issued, err := store.Member(s.Name, s.Hosts)
 	if err != nil {
 		return "", err
@@ -78,58 +81,40 @@ func (s step) install(ctx context.Context) (string, error) {
 	if _, err := store.Client(certificateUser); err != nil {
 		return "", err
 	}
-	return "installed", withFiles(ctx, s.run.Env, s.conversion,
-		func(ctx context.Context, h pki.Host, at pki.Paths, owner string) error {
-			return h.Install(ctx, owner, issued.Files(at))
-		})
+	return "installed", withFiles(ctx, s.run.Env, m, s.Dir, func(ctx context.Context, h pki.Host, at pki.Paths) error {
+		return h.Install(ctx, m.Definition.Owner, issued.Files(at))
+	})
 }
 
 // checkPort checks that the member's TLS endpoint will work in the inventory. A port that does not
 // harms nobody, so the member stays as it is.
 func (s step) checkPort(ctx context.Context) (string, error) {
-	store, err := storeOf(s.run.Env)
+	probe, err := survey.NewProbe(overTLS(s.run.Env, s.all))
 	if err != nil {
 		return "", err
 	}
-	inv, files := *s.run.Inventory, store.ClientFiles(certificateUser)
-	inv.Members = []inventory.Member{{Name: s.Name, Endpoint: s.Endpoint, Standby: s.Learner}}
-	for _, voter := range s.all { // they have their ports by now, and a learner needs a token from one
-		if s.Learner && !voter.Learner {
-			inv.Members = append(inv.Members, inventory.Member{Name: voter.Name, Endpoint: voter.Endpoint})
-		}
-	}
-	inv.TLS = inventory.TLS{CACert: files.CACert, Cert: files.Cert, Key: files.Key}
-	client, err := health.Dial(&inv)
-	if err != nil {
-		return "", err
-	}
-	defer client.Close()
+	defer probe.Close()
 	const next = "check that it runs, open the port in the firewall or publish it, and run the command again"
 	return "accepts the client certificate", persist(ctx, func() error {
-		v := client.Look(ctx, s.Name)
+		v := probe.Look(ctx, s.Name)
 		if v.Err != "" {
-			remote.Diagnose(ctx, client.HTTP, &v)
-			return refuse(next, "%s cannot be reached at %s: %s", s.Name, s.Endpoint, v.Err)
+			return runner.Refuse(next, "%s cannot be reached at %s: %s", s.Name, s.Endpoint, v.Err)
 		}
 		if v.ID != uint64(s.ID) {
-			return refuse(next, "%s reaches member %x instead of %s", s.Endpoint, v.ID, s.Name)
+			return runner.Refuse(next, "%s reaches member %x instead of %s", s.Endpoint, v.ID, s.Name)
 		}
 		return nil
 	})
 }
 
-// current returns the roster, if it still has the plan's members.
-func (s step) current(ctx context.Context) (roster, error) {
-	r, err := s.survey(ctx, s.run.Env)
-	if err == nil && !s.sameMembers(r) {
-		err = replan(s.run.Env, "the members have changed")
+// current observes the cluster, which must still have the plan's members.
+func (s step) current(ctx context.Context) (survey.Cluster, error) {
+	c, err := look(ctx, s.run.Env)
+	replaced := func(m conversion) bool { return c.View(m.Name).ID != uint64(m.ID) }
+	if err == nil && (len(c.Views) != len(s.all) || slices.ContainsFunc(s.all, replaced)) {
+		err = s.run.Replan("the members have changed")
 	}
-	return r, err
-}
-
-func (s step) sameMembers(r roster) bool {
-	replaced := func(c conversion) bool { return r.named(c.Name).ID != uint64(c.ID) }
-	return len(r) == len(s.all) && !slices.ContainsFunc(s.all, replaced)
+	return c, err
 }
 
 func (s step) addURL(ctx context.Context) (string, error) {
@@ -141,41 +126,36 @@ func (s step) dropURL(ctx context.Context) (string, error) { return s.store(ctx,
 // store makes these the member's peer URLs, and waits until the other members have them.
 func (s step) store(ctx context.Context, to urls) (string, error) {
 	return "its peer URLs are " + to.String(), persist(ctx, func() error {
-		r, err := s.current(ctx)
+		c, err := s.current(ctx)
 		if err != nil {
 			return err
 		}
-		if m := r.named(s.Name); !to.equal(m.stored()) {
-			if err := s.update(ctx, r, m, to); err != nil {
+		if m, _ := c.Entry(s.Name); !survey.SameURLs(to, m.Peers) {
+			if err := s.update(ctx, c, m, to); err != nil {
 				return err
 			}
-			if r, err = s.current(ctx); err != nil {
+			if c, err = s.current(ctx); err != nil {
 				return err
 			}
 		}
-		if !r.agreeOn(r.named(s.Name), to) {
+		if !agreeOn(c, s.ID, to) {
 			return fmt.Errorf("not all members have the new peer URLs of %s yet", s.Name)
 		}
 		return nil
 	})
 }
 
-func (s step) update(ctx context.Context, r roster, m member, to urls) error {
-	if err := r.mayUpdate(m); err != nil {
+func (s step) update(ctx context.Context, c survey.Cluster, m survey.Member, to urls) error {
+	if err := mayUpdate(c.Views, m); err != nil {
 		return err
 	}
-	leader := r[slices.IndexFunc(r, func(m member) bool { return m.Leader == m.ID })]
-	client, err := s.run.Inventory.Client(leader.Endpoint)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = client.Close() }()
-	return remote.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error {
+	update := func(ctx context.Context, client *clientv3.Client) error {
 		if _, err := client.MemberUpdate(ctx, m.ID, to); err != nil {
 			return fmt.Errorf("update the peer URLs of %s: %w", m.Name, err)
 		}
 		return nil
-	})
+	}
+	return health.WithClient(ctx, s.run.Inventory, health.AskTimeout, update, c.Leader.View.Endpoint)
 }
 
 // reached waits until all other members get new connections to the member at these URLs.
@@ -184,22 +164,21 @@ func (s step) reached(ctx context.Context, at urls) error {
 }
 
 func (s step) reachedNow(ctx context.Context, at urls) error {
-	r, err := s.current(ctx)
+	c, err := s.current(ctx)
 	if err != nil {
 		return err
 	}
-	answer, _ := peers(s.run.Env).Reach(ctx, r.views(), map[string][]string{s.Name: at})
+	answer, _ := s.run.Peers().Reach(ctx, c.Views, map[string][]string{s.Name: at})
 	return runner.Verdict("the others reach "+s.Name+" at "+at.String(), answer)
 }
 
 // tidyURL leaves only the peer URLs at which the member listens. It does not fail, because both URLs do
 // no harm and the next run removes one.
 func (s step) tidyURL(ctx context.Context) (string, error) {
-	r, err := s.settled(ctx, s.run.Env)
-	m := r.named(s.Name)
-	if err == nil {
-		_, err = m.read(ctx, s.run.Env)
-	}
+	c, err := settled(ctx, s.run.Env)
+	m, hostErr := defined(ctx, s.run.Env, s.Name)
+	m.entry, _ = c.Entry(s.Name)
+	err = cmp.Or(err, hostErr)
 	if err == nil && len(m.listensAt()) > 0 {
 		err = s.reached(ctx, m.listensAt())
 	}
@@ -221,16 +200,13 @@ func (s step) writeInventory(ctx context.Context) (string, error) {
 		}
 		endpoints = append(endpoints, s.Endpoint)
 	}
-	store, err := storeOf(s.run.Env)
-	if err != nil {
-		return "", err
-	}
-	write, err := editInventory(s.run.Env, store, s.all)
+	write, err := editInventory(s.run.Env, s.all)
 	if err == nil {
 		err = write()
 	}
 	if err != nil {
 		return "", fmt.Errorf("edit the inventory: %w", err)
 	}
-	return "endpoints " + strings.Join(endpoints, ",") + ", CAs in " + store.Dir, nil
+	s.run.Inventory = overTLS(s.run.Env, s.all) // the result is verified at the new endpoints
+	return "endpoints " + strings.Join(endpoints, ",") + ", CAs in " + s.run.Store().Dir, nil
 }

@@ -28,10 +28,6 @@ func (all urls) plain() urls        { return all.only(isPlain) }
 func (all urls) secure() urls       { return all.only(isSecure) }
 func (all urls) withoutPlain() urls { return all.only(func(u string) bool { return !isPlain(u) }) }
 
-func (all urls) equal(other []string) bool {
-	return slices.Equal(slices.Sorted(slices.Values(all)), slices.Sorted(slices.Values(other)))
-}
-
 // with appends the URLs that are not in the list yet.
 func (all urls) with(more ...string) urls {
 	all = slices.Clone(all)
