@@ -112,7 +112,8 @@ func (s setup) install(ctx context.Context, run *frame.Run) (string, error) {
 	return "installed", onEach(s.Members, func(m provision.Member) error {
 		err := withMachine(run.Env, m, func(machine provision.Machine) error { return machine.Install(ctx, certs[m.Name]) })
 		if errors.Is(err, provision.ErrClaimed) {
-			return runner.Refuse("check that no host is listed under two addresses, and that nobody else is creating this cluster",
+			return runner.Refuse(
+				"check that no host is listed under two addresses, and that nobody else is creating this cluster",
 				"%s cannot take %s: %v", m.Where(), m.Name, err)
 		}
 		if err != nil {
