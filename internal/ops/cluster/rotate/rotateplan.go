@@ -109,7 +109,8 @@ func (j *rotateJob) rotation(all sites) (rotation, error) {
 	case err != nil:
 		return r, err
 	case found && supplied != nil && !supplied.Cert.Equal(r.ca.Cert):
-		return r, runner.Refuse("finish it with "+j.command()+", or give it up by moving away "+recordFile(j.env.Store(), j.side),
+		return r, runner.Refuse(
+			"finish it with "+j.command()+", or give it up by moving away "+recordFile(j.env.Store(), j.side),
 			"a rotation to another CA, %q, is in progress", r.ca.Cert.Subject.CommonName)
 	case !found:
 		if r, err = j.newRotation(all, supplied); err != nil {
@@ -240,7 +241,8 @@ func (j *rotateJob) rotatable(ctx context.Context, r rotation, all sites) error 
 		}
 		for _, f := range cas {
 			if slices.ContainsFunc(leaves, func(leaf file) bool { return leaf.path == f.path }) {
-				return runner.Refuse("give the CAs a file of their own", "%s holds both a certificate and the trusted CAs", f)
+				return runner.Refuse("give the CAs a file of their own",
+					"%s holds both a certificate and the trusted CAs", f)
 			}
 		}
 		if err := j.writable(ctx, slices.Concat(cas, leaves)); err != nil {

@@ -44,7 +44,8 @@ func (j *closeJob) Request(args []string) ([]string, error) {
 func (j *closeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	for _, m := range env.Inventory.Members {
 		if !isSecure(m.Endpoint) {
-			return p, runner.Refuse("run "+env.Command("tls", "enable"), "the inventory reaches %s at a plain port", m.Name)
+			return p, runner.Refuse("run "+env.Command("tls", "enable"),
+				"the inventory reaches %s at a plain port", m.Name)
 		}
 	}
 	_, r, err := examine(ctx, env)
@@ -161,7 +162,8 @@ func (j *closeJob) mayClose(ctx context.Context, run *frame.Run, name string) er
 	}
 	uses, err := plainUses(ctx, run.Env, []member{m}, 0)
 	if err == nil && uses != "" {
-		err = runner.Refuse(moveClients+"; to close the port anyway, abandon this run and add --ignore-clients", "%s", uses)
+		err = runner.Refuse(moveClients+"; to close the port anyway, abandon this run and add --ignore-clients",
+			"%s", uses)
 	}
 	return err
 }

@@ -69,7 +69,8 @@ func (j *enableJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	j.cluster = env.Inventory.Cluster
 	for name := range j.ports {
 		if _, ok := env.Inventory.Member(name); !ok && name != "" {
-			return p, runner.Refuse("use the names in "+env.File, "--client-port names a member that is not in the inventory")
+			return p, runner.Refuse("use the names in "+env.File,
+				"--client-port names a member that is not in the inventory")
 		}
 	}
 	cluster, r, err := examine(ctx, env)
@@ -171,7 +172,8 @@ func meshSources(ctx context.Context, env *frame.Env, c survey.Cluster, r []memb
 // precheck refuses a plan for what its steps would find on the hosts and on this machine.
 func precheck(ctx context.Context, env *frame.Env, r []member, all []conversion) (warnings []string, err error) {
 	if _, err := editInventory(env, all); err != nil {
-		return nil, runner.Refuse("use a plain YAML file in UTF-8, without anchors", "cannot edit the inventory: %v", err)
+		return nil, runner.Refuse("use a plain YAML file in UTF-8, without anchors",
+			"cannot edit the inventory: %v", err)
 	}
 	if err := distinctEndpoints(all); err != nil {
 		return nil, err
@@ -197,12 +199,14 @@ func checkFiles(ctx context.Context, env *frame.Env, m member, c conversion) err
 	return withFiles(ctx, env, m, c.Dir, func(ctx context.Context, h pki.Host, at pki.Paths) error {
 		theirs, err := h.Certificates(ctx, at.PeerCA)
 		if err != nil && m.hasCertificates(c.Dir) {
-			return runner.Refuse("correct that, then run the command again", "cannot read the CA of %s: %v", c.Name, err)
+			return runner.Refuse("correct that, then run the command again",
+				"cannot read the CA of %s: %v", c.Name, err)
 		}
 		ours, _ := pki.ReadFile(store.FS, store.CAFile(pki.Peer)) // without one, any CA is another
 		installed, known := pki.ParseCertificates(theirs), pki.ParseCertificates(ours)
 		if len(installed) > 0 && (len(known) == 0 || !slices.ContainsFunc(installed, known[0].Equal)) {
-			return runner.Refuse("copy the directory of that CA to "+store.Dir+"; if no member uses the files, move them away",
+			return runner.Refuse(
+				"copy the directory of that CA to "+store.Dir+"; if no member uses the files, move them away",
 				"%s has %s from a CA that is not in %s", c.Name, at.PeerCA, store.Dir)
 		}
 		return nil

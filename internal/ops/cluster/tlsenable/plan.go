@@ -81,7 +81,8 @@ func convert(r []member, views []facts.Member, o options) (all []conversion, err
 func (m member) convertible() error {
 	const byHand = "set up TLS by hand (docs/operate/security.md)"
 	if v := m.entry.View; v.Theseus == "" && v.Server.Less(version.V3_4) {
-		return runner.Refuse("upgrade the cluster first", "%s runs etcd %s, and this command needs 3.4", m.Name, v.Server)
+		return runner.Refuse("upgrade the cluster first",
+			"%s runs etcd %s, and this command needs 3.4", m.Name, v.Server)
 	}
 	if err := m.explicit(listenPeers, advertisePeers, listenClients, advertiseClients); err != nil {
 		return err
@@ -92,7 +93,8 @@ func (m member) convertible() error {
 		}
 	}
 	if len(m.urls(listenPeers).plain()) > 0 && len(m.stored().plain()) == 0 {
-		return runner.Refuse("correct its --"+listenPeers, "the others dial %s at %s, but it is defined to listen at %s",
+		return runner.Refuse("correct its --"+listenPeers,
+			"the others dial %s at %s, but it is defined to listen at %s",
 			m.Name, m.stored(), m.urls(listenPeers))
 	}
 	for _, flag := range []string{
@@ -150,7 +152,8 @@ func (m member) hasCertificates(dir string) bool {
 func (c *conversion) addCertificates(m member) error {
 	for _, f := range tlsFlags(c.Dir) {
 		if now := m.Flags.Value(f.Name); now != "" && now != f.Value && now != "false" {
-			return runner.Refuse("remove its TLS settings if they are unused, or finish by hand (docs/operate/security.md)",
+			return runner.Refuse(
+				"remove its TLS settings if they are unused, or finish by hand (docs/operate/security.md)",
 				"%s already has TLS settings that this command has not made: --%s=%s", m.Name, f.Name, now)
 		}
 		c.first = append(c.first, m.set(f.Name, f.Value)...)
@@ -170,7 +173,8 @@ func (c *conversion) addClientPort(m member, o options) error {
 		for _, u := range plain {
 			host, port := hostAndPort(u)
 			if chosen == 0 && (port == 0 || port > math.MaxUint16-portOffset) {
-				err = runner.Refuse("choose one with --client-port", "there is no default TLS port for %s of %s", u, m.Name)
+				err = runner.Refuse("choose one with --client-port",
+					"there is no default TLS port for %s of %s", u, m.Name)
 			}
 			secure = secure.with(secureURL(host, cmp.Or(chosen, port+portOffset)))
 		}
