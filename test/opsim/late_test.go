@@ -37,7 +37,7 @@ func TestLateFaults(t *testing.T) {
 		{add, "check", changeFlag("name", "other"), m4},
 		{remove, "-remove", rejoin, m2},
 		{restart, "", renameMember, m2},
-		{enable, "m2-certificates", changeFlag("listen-client-urls", "http://0.0.0.0:2379"), m2},
+		{enable, "m2-certificates", changeFlag("listen-client-urls", "http://m2"+domain+":2379,unix:///m2"), m2},
 		{enable, "m2-add-url", dropSecureURL, m2},
 		{closePlain, "-verify", AddClient, all},
 		{rotate, "m1-issue", putFirstFileBack("peer-trusted-ca-file"), m2},
@@ -77,7 +77,11 @@ func changeFlag(name, value string) Fault {
 	return Fault{Name: "change --" + name + " of", OnHost: func(h *Host) func() {
 		old := h.Flag(name)
 		h.SetFlag(name, value)
-		return func() { h.SetFlag(name, old) }
+		return func() {
+			if h.Flag(name) == value { // otherwise a new plan has built on the edit
+				h.SetFlag(name, old)
+			}
+		}
 	}}
 }
 
