@@ -10,7 +10,6 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
@@ -48,12 +47,7 @@ func (job) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error)
 	case kindStart:
 		return c.Start(ctx, s.Member)
 	case kindStop:
-		text, err := c.Stop(ctx, s.Member)
-		if err != nil {
-			return "", err
-		}
-		// A member in a crash loop may have been between two starts.
-		return text, remote.Bounded(context.WithoutCancel(ctx), run.Limits.Stop, x.Stop)
+		return c.Stop(ctx, s.Member)
 	}
 	return "", fmt.Errorf("unknown step kind %q: the plan was created by a newer version of theseus", s.Kind)
 }
