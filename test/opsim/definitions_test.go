@@ -54,7 +54,7 @@ func TestBadDefinitions(t *testing.T) {
 		{"refuse refuse ok     ok     refuse refuse refuse refuse refuse", "cluster replace m2", "", nil},
 		{"ok     ok     ok     ok     ok     ok     ok     ok     ok    ", "cluster remove m2", "", nil},
 		{"refuse refuse refuse refuse refuse refuse refuse refuse -     ", "cluster recover", "", loseOthers},
-		{"refuse refuse refuse ok     refuse refuse refuse refuse refuse", "cluster restore", "", nil},
+		{"refuse refuse refuse refuse refuse refuse refuse refuse refuse", "cluster restore", "", nil},
 		{"refuse refuse refuse refuse refuse refuse refuse refuse refuse", resetLine, "", forgetPassword},
 		{"refuse refuse refuse refuse refuse refuse refuse ok     refuse", "cluster tls enable", "", nil},
 		{"refuse refuse refuse refuse refuse refuse refuse ok     -     ", closePlainLine, "cluster tls enable", nil},

@@ -88,6 +88,7 @@ func (e *Entry) opensLineage() bool { return e.Prev == nil || e.Prev.State.Linea
 func (p *Process) database(e *Entry) *rebuild.Database {
 	db := &rebuild.Database{Bytes: dbBytes, History: rebuild.History{Commit: e.Index, Revision: e.Revision}}
 	db.State = rebuild.State{Revision: e.Revision, Keys: 1, Version: e.State.Version, Removed: e.State.Removed}
+	db.AuthEnabled = e.State.Auth
 	for _, m := range e.State.Members {
 		db.Members = append(db.Members, member.Member{
 			ID: m.ID, Name: m.Name, PeerURLs: []string{m.PeerURL}, ClientURLs: strings.Fields(m.ClientURL),
@@ -163,6 +164,7 @@ func (p *Process) archive(ctx context.Context, to backup.Point, f func(*Entry)) 
 func (p *Process) Locate(ctx context.Context, _, _ string, to backup.Point) (found backup.Located, err error) {
 	err = p.archive(ctx, to, func(e *Entry) {
 		found.Revision = e.Revision
+		found.Auth = &backup.AuthState{AuthVersion: backup.AuthVersion{Enabled: e.State.Auth}}
 		found.Backup = backup.Manifest{
 			ID: "full", ClusterID: backup.ID(p.w.Archive.ClusterID), Term: e.Term, Size: dbBytes,
 		}

@@ -32,6 +32,7 @@ type State struct {
 	Keys     int64
 	// AuthRevision counts the changes to users and roles.
 	AuthRevision uint64
+	AuthEnabled  bool
 	Version      version.Version // the cluster version; zero if none was decided
 	Members      []member.Member
 	Removed      []uint64
@@ -133,7 +134,7 @@ func describe(path string, m *machine.Machine) *Database {
 		Members: members.Members(), Removed: members.RemovedIDs(), HasV2: members.V2().HasUserContent(),
 	}}
 	db.Revision, _ = m.KV().Revision()
-	db.AuthRevision = m.Auth().Revision()
+	db.AuthRevision, db.AuthEnabled = m.Auth().Revision(), m.Auth().Enabled()
 	db.Version, _ = members.Version()
 	for _, alarm := range m.Alarms() {
 		if alarm.Alarm == pb.AlarmType_CORRUPT {

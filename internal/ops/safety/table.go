@@ -37,6 +37,8 @@ const (
 	Include
 	// Define relies on the definition of Subject.Host. It needs [survey.Definition].
 	Define
+	// Boot starts a member that may have no data. It needs [survey.Definition].
+	Boot
 	// Launch starts a member on the data that it has. It needs [survey.Data].
 	Launch
 	// Restart stops a member that must come back. It and those below need [survey.Program].
@@ -49,6 +51,8 @@ const (
 	Install
 	// Bootstrap starts a member of a new cluster, which may have no data yet.
 	Bootstrap
+	// Rebuild stops a member with all others, and starts it on new data or, in an undo, on its old data.
+	Rebuild
 	// MoveAside takes a member's data away.
 	MoveAside
 )
@@ -56,7 +60,7 @@ const (
 const (
 	stops     = Restart | PowerOff
 	comesBack = stops | PowerOn
-	starts    = comesBack | Install | Bootstrap
+	starts    = comesBack | Install | Bootstrap | Rebuild
 )
 
 // Rule says what must be true. It completes "could not verify that ...".
@@ -85,13 +89,13 @@ var table = []struct {
 	{"the cluster accepts a learner", Join, Judge.mayJoin},
 
 	// host.go
-	{"the definition can be read", Define | Launch | starts, Judge.readable},
+	{"the definition can be read", Define | Boot | Launch | starts, Judge.readable},
 	{"the definition has the member's name", Define | Install, Judge.ownName},
-	{"the member will not force a new cluster", Define | Launch | starts, Judge.notForced},
-	{"the data directory can be examined", PowerOff | PowerOn | Install | MoveAside, Judge.dataVisible},
+	{"the member will not force a new cluster", Define | Boot | Launch | starts, Judge.notForced},
+	{"the data directory can be examined", PowerOff | PowerOn | Install | MoveAside | Rebuild, Judge.dataVisible},
 	{"the member has its data", Launch | comesBack, Judge.hasData},
 	{"no other member uses the data", starts | MoveAside, Judge.exclusive},
-	{"the member will start on the data that it uses now", stops, Judge.sameData},
+	{"the member will start on the data that it uses now", stops | Rebuild, Judge.sameData},
 	{"the host has the tools to move data", Install | MoveAside, Judge.hasTools},
 	{"the disk can take the cluster's data", Install, Judge.roomForCopy},
 	{"the program accepts the definition", starts, Judge.programStarts},

@@ -25,6 +25,14 @@ const (
 	AuthOff Auth = "off"
 )
 
+// AuthOf returns the value for a setting that is known.
+func AuthOf(enabled bool) Auth {
+	if enabled {
+		return AuthOn
+	}
+	return AuthOff
+}
+
 // ReadAuth asks a healthy voter whether authentication is enabled, without a login.
 func ReadAuth(ctx context.Context, inv *inventory.Inventory, c Cluster) (Auth, error) {
 	i := slices.IndexFunc(c.Views, func(v facts.Member) bool { return facts.Fine(v) && !v.Learner })
@@ -34,13 +42,10 @@ func ReadAuth(ctx context.Context, inv *inventory.Inventory, c Cluster) (Auth, e
 	ctx, cancel := context.WithTimeout(ctx, health.AskTimeout)
 	defer cancel()
 	v := c.Views[i]
-	switch err := AskAuth(ctx, inv, &v); {
-	case err != nil:
+	if err := AskAuth(ctx, inv, &v); err != nil {
 		return "", err
-	case v.AuthOn():
-		return AuthOn, nil
 	}
-	return AuthOff, nil
+	return AuthOf(v.AuthOn()), nil
 }
 
 // AskAuth reads a key without a login: a member with auth on refuses that. The RPC made

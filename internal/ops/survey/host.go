@@ -159,7 +159,7 @@ func (s Hosts) Some(ctx context.Context, depth Depth, names []string) []Host {
 	})
 	for i, h := range all {
 		for _, other := range all {
-			if s.neighbors(h.Name, other.Name) && h.Usage.Shares(other.Usage) {
+			if h.Name != other.Name && h.Usage.Shares(other.Usage) {
 				all[i].Sharers = append(all[i].Sharers, other.Name)
 			}
 		}

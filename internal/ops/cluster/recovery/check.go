@@ -8,10 +8,14 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/rebuild"
+	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
 	"theseus/internal/shellquote"
 	"theseus/member"
 	"theseus/version"
@@ -22,37 +26,27 @@ const spareBytes = 160 << 20
 
 // checkSites refuses hosts and definitions on which a new cluster cannot be started safely. gone are
 // the members that the operator has declared stopped for good.
-func checkSites(sites []site, gone []string) error {
+func checkSites(judge safety.Judge, sites []site, gone []string) error {
 	owners := map[string]string{}
-	for i, s := range sites {
-		if j := slices.IndexFunc(sites[:i], func(other site) bool { return s.Shares(other.Usage) }); j >= 0 {
-			return &frame.Refusal{
-				Why:  sites[j].Name + " and " + s.Name + " share a data or WAL directory",
-				Next: "give each its own --data-dir and --wal-dir",
-			}
-		}
+	for _, s := range sites {
 		switch {
-		case s.Unreachable != "" && s.responds():
-			return &frame.Refusal{Why: s.Name + " responds to clients, but cannot be stopped: " + s.Unreachable, Next: "repair the access to its host, or stop it there"}
+		case s.StateErr != nil && s.Responds():
+			return &frame.Refusal{Why: s.Name + " responds to clients, but cannot be stopped: " + remote.OneLine(s.StateErr), Next: "repair the access to its host, or stop it there"}
 		case s.unaccounted():
 			return s.refuseUnaccounted()
-		case s.Unreachable != "" && !slices.Contains(gone, s.Name):
+		case s.StateErr != nil && !slices.Contains(gone, s.Name):
 			return &frame.Refusal{
-				Why: "cannot make sure that " + s.Name + " is stopped: " + s.Unreachable,
+				Why: "cannot make sure that " + s.Name + " is stopped: " + remote.OneLine(s.StateErr),
 				Next: "if its host is down for good, add --gone " + shellquote.Word(s.Name) +
 					"; the new cluster leaves it out, unless the inventory gives it a new host",
 			}
-		case s.Unreachable != "":
+		case s.StateErr != nil:
 			continue
-		case s.ForceNewCluster:
-			return &frame.Refusal{Why: s.Name + " is defined with force-new-cluster, which would split the new cluster", Next: "remove that setting from its definition"}
-		case s.InUse != "":
-			return &frame.Refusal{Why: s.Name + " is stopped, but its files are in use: " + s.InUse, Next: correctThat}
 		}
-		if err := s.checkSameDirectory(); err != nil {
+		if err := s.checkHost(judge); err != nil {
 			return err
 		}
-		for _, u := range s.PeerURLs {
+		for _, u := range s.Settings.PeerURLs {
 			if other, taken := owners[u]; taken {
 				return &frame.Refusal{Why: other + " and " + s.Name + " both have the peer URL " + u, Next: "give each its own --initial-advertise-peer-urls"}
 			}
@@ -65,6 +59,18 @@ func checkSites(sites []site, gone []string) error {
 	return nil
 }
 
+// checkHost applies the rules for a member that is rebuilt.
+func (s site) checkHost(judge safety.Judge) error {
+	judge.Views = []facts.Member{{Name: s.Name, Cause: s.Cause, Err: s.Problem}}
+	if s.Restarted { // a member in a crash loop has no data open
+		s.Usage.Idle = false
+	}
+	if err := cmp.Or(judge.MayOn(safety.Rebuild, s.Host), s.checkSameDirectory()); err != nil {
+		return err
+	}
+	return runner.Verdict("the program of "+s.Name+" can open the data", s.ReleaseErr)
+}
+
 func (s site) refuseUnaccounted() error {
 	return &frame.Refusal{
 		Why:  s.Name + " responds to clients, but its host shows it as stopped",
@@ -74,18 +80,21 @@ func (s site) refuseUnaccounted() error {
 
 // runsElsewhere reports whether a member's process has another data directory than its definition.
 func (s site) runsElsewhere() bool {
-	return s.Running && s.RunsIn != "" && path.Clean(s.RunsIn) != s.DataDir
+	return s.Running && s.State.DataDir != "" && path.Clean(s.State.DataDir) != s.Settings.DataDir
+}
+
+// runsOtherData reports whether a member is known to run without the data that this run has installed.
+func (s site) runsOtherData() bool {
+	return s.DataErr == nil && s.Running && (!s.Activated || s.runsElsewhere())
 }
 
 // checkSameDirectory refuses a member whose definition has lost track of the data that it runs with.
 func (s site) checkSameDirectory() error {
-	if s.Exists || !s.runsElsewhere() {
+	if s.Usage.Exists || !s.runsElsewhere() {
 		return nil
 	}
-	return &frame.Refusal{
-		Why:  fmt.Sprintf("%s runs with the data in %s, but is defined with the empty %s", s.Name, s.RunsIn, s.DataDir),
-		Next: "correct --data-dir in its definition, or stop it",
-	}
+	return runner.Refuse("correct --data-dir in its definition, or stop it",
+		"%s runs with the data in %s, but is defined with the empty %s", s.Name, s.State.DataDir, s.Settings.DataDir)
 }
 
 // byHand is the next step for releases that cannot be rebuilt.
@@ -120,6 +129,9 @@ func oldName(m member.Member) string { return cmp.Or(m.Name, hexid.Text(m.ID)) }
 // accountedFor reports whether a reachable host has the peer URL or the data of an old member.
 func accountedFor(sites []site, m member.Member) bool {
 	return slices.ContainsFunc(sites, func(s site) bool {
+		if s.Torn && s.Settings.Name == m.Name { // its data is checked after the stop
+			return true
+		}
 		return s.definedAs(m) || (s.Data != nil && s.Data.MemberID == m.ID)
 	})
 }
@@ -137,24 +149,22 @@ func checkFit(sites []site, p payload) error {
 		return &frame.Refusal{Why: "the data has cluster version " + p.Version.MinorString() + "; this command needs 3.4 or later", Next: byHand}
 	}
 	for _, s := range reachable(sites) {
-		switch err := s.Room(p.Bytes + spareBytes); {
-		case s.CanReplace() != nil:
-			return fmt.Errorf("cannot replace the data of %s: %w", s.Name, s.CanReplace())
-		case s.below(rebuild.Oldest):
+		switch err := s.Usage.Room(p.Bytes + spareBytes); {
+		case s.Usage.CanReplace() != nil:
+			return fmt.Errorf("cannot replace the data of %s: %w", s.Name, s.Usage.CanReplace())
+		case s.Release.Version.Less(rebuild.Oldest):
+			return runner.Refuse(byHand,
+				"%s runs etcd %s; this command needs etcd 3.4 or later, or Theseus",
+				s.Name, s.Release.Version)
+		case s.Release.Version.Less(p.Version.Trunc()):
 			return &frame.Refusal{
-				Why: fmt.Sprintf("%s runs etcd %s; this command needs etcd 3.4 or later, or Theseus",
-					s.Name, s.Version),
-				Next: byHand,
-			}
-		case s.below(p.Version.Trunc()):
-			return &frame.Refusal{
-				Why:  fmt.Sprintf("%s runs etcd %s, which cannot open data of cluster version %s", s.Name, s.Version, p.Version.MinorString()),
+				Why:  fmt.Sprintf("%s runs etcd %s, which cannot open data of cluster version %s", s.Name, s.Release.Version, p.Version.MinorString()),
 				Next: "change its definition to Theseus, or to etcd " + p.Version.MinorString(),
 			}
 		case p.HasV2 && s.rejectsV2():
-			return &frame.Refusal{Why: fmt.Sprintf("%s runs etcd %s, which does not start with v2 data", s.Name, s.Version), Next: "change its definition to Theseus"}
+			return &frame.Refusal{Why: fmt.Sprintf("%s runs etcd %s, which does not start with v2 data", s.Name, s.Release.Version), Next: "change its definition to Theseus"}
 		case errors.Is(err, hostdata.ErrFreeUnknown):
-			return unknown(s.Name+" has room for the new data", err.Error(), correctThat)
+			return unknown(s.Name+" has room for the new data", err.Error(), runner.TryAgain)
 		case err != nil:
 			return &frame.Refusal{Why: s.Name + ": " + err.Error(), Next: "free some space on that file system"}
 		}
@@ -162,24 +172,22 @@ func checkFit(sites []site, p payload) error {
 	return nil
 }
 
-func (d definition) below(v version.Version) bool { return !d.Version.IsZero() && d.Version.Less(v) }
-
-func (d definition) rejectsV2() bool { return !d.Theseus && d.Version.AtLeast(version.V3_6) }
+func (s site) rejectsV2() bool { return !s.Release.Theseus && s.Release.Version.AtLeast(version.V3_6) }
 
 // hashesDiffer reports whether the release removes a tombstone at the compacted revision, and so may
 // hash equal data differently (docs/format/db.md).
-func (d definition) hashesDiffer() bool {
-	return !d.Theseus && (d.below(version.V(3, 4, 34)) || d.Version.SameMinor(version.V3_5) && d.Version.Less(version.V(3, 5, 16)))
+func hashesDiffer(r facts.Release) bool {
+	return r.EtcdBefore(version.V(3, 4, 34)) || r.Version.SameMinor(version.V3_5) && r.EtcdBefore(version.V(3, 5, 16))
 }
 
 func reachable(sites []site) []site {
-	return slices.DeleteFunc(slices.Clone(sites), func(s site) bool { return s.Unreachable != "" })
+	return slices.DeleteFunc(slices.Clone(sites), func(s site) bool { return s.StateErr != nil })
 }
 
 func fingerprints(sites []site) map[string]hostdata.Fingerprint {
 	all := map[string]hostdata.Fingerprint{}
 	for _, s := range sites {
-		all[s.Name] = s.Fingerprint
+		all[s.Name] = s.Usage.Fingerprint
 	}
 	return all
 }

@@ -12,12 +12,12 @@ import (
 
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/cluster/frame"
-	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/progress"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
 	"theseus/internal/shellquote"
 	"theseus/version"
 )
@@ -39,12 +39,12 @@ func readData(ctx context.Context, env *frame.Env, sites []site, work string, wa
 	releases := map[string]version.Version{}
 	for _, s := range reachable(sites) {
 		if wanted(s) {
-			total += s.Bytes
+			total += s.Usage.Bytes
 		}
-		if s.Theseus {
-			releases[s.MemberName] = version.Version{}
-		} else if !s.Version.IsZero() {
-			releases[s.MemberName] = s.Version
+		if s.Release.Theseus {
+			releases[s.Settings.Name] = version.Version{}
+		} else if !s.Release.Version.IsZero() {
+			releases[s.Settings.Name] = s.Release.Version
 		}
 	}
 	if total > 0 {
@@ -54,12 +54,12 @@ func readData(ctx context.Context, env *frame.Env, sites []site, work string, wa
 	}
 	return each(names(sites), func(i int, name string) error {
 		s := &sites[i]
-		if !s.Exists || !wanted(*s) {
+		if !s.Usage.Exists || !wanted(*s) {
 			return nil
 		}
-		options := rebuild.ReplayOptions{Releases: releases, MaxLearners: s.MaxLearners}
-		options.OnRead = progress.Begin(ctx, "reading the data of "+name, rebuild.ReplayPasses*(s.Bytes-s.WALBytes)).Add
-		return withDir(ctx, env, name, func(_ executor.Executor, dir hostdata.Dir) error {
+		options := rebuild.ReplayOptions{Releases: releases, MaxLearners: s.Settings.MaxLearners}
+		options.OnRead = progress.Begin(ctx, "reading the data of "+name, rebuild.ReplayPasses*(s.Usage.Bytes-s.Usage.WALBytes)).Add
+		return hosts(env).WithData(ctx, name, func(dir hostdata.Dir) error {
 			return s.readCopy(ctx, env, dir, copyDir(work, i), options)
 		})
 	})
@@ -86,7 +86,7 @@ func (e fetchError) Unwrap() error { return e.cause }
 func (s *site) readCopy(
 	ctx context.Context, env *frame.Env, dir hostdata.Dir, local string, o rebuild.ReplayOptions,
 ) error {
-	fetch, before := dir.Fetch, s.Fingerprint
+	fetch, before := dir.Fetch, s.Usage.Fingerprint
 	if s.Running {
 		fetch = dir.FetchLive
 	}
@@ -153,11 +153,9 @@ func checkRoom(env *frame.Env, work string, bytes int64) error {
 		return err
 	}
 	if need := bytes + spareBytes; free < need {
-		return &frame.Refusal{
-			Why: fmt.Sprintf("%s has %s free, and the working copies need %s",
-				filepath.Dir(work), bytesize.Text(free), bytesize.Text(need)),
-			Next: "free some space, or set 'state' in the inventory to a directory on a larger disk",
-		}
+		return runner.Refuse("free some space, or set 'state' in the inventory to a directory on a larger disk",
+			"%s has %s free, and the working copies need %s",
+			filepath.Dir(work), bytesize.Text(free), bytesize.Text(need))
 	}
 	return nil
 }

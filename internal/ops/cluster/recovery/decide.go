@@ -13,24 +13,16 @@ import (
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/salvage"
+	"theseus/internal/ops/survey"
 	"theseus/member"
-	"theseus/version"
 )
 
 // site is what is known of one member of the inventory.
 type site struct {
-	Name        string
-	response           // of its endpoint
-	Unreachable string // why its host cannot be asked; then the rest is not known
-
-	definition
-	Running   bool
-	StartID   string
-	RunsIn    string // the data directory of its process; empty if unknown
-	Restarted bool   // its process did not last through the survey
-	InUse     string // what has its files open, although it does not run
-	hostdata.Usage
-	hostdata.Progress // of this run
+	survey.Host
+	survey.Response        // of its endpoint
+	Restarted         bool // its process did not last through the survey
+	hostdata.Progress      // of this run
 
 	// Data that exists and was read sets one of these.
 	Data  *data
@@ -38,17 +30,6 @@ type site struct {
 	Torn  bool   // it kept changing, and no copy could be read
 
 	Salvage *salvage.Options // set once its data is known to be damaged, and is needed all the same
-}
-
-// definition is what a member's next start would use.
-type definition struct {
-	MemberName      string // --name
-	PeerURLs        []string
-	DataDir         string
-	Version         version.Version // of etcd, or the one that Theseus implements; zero if unknown
-	Theseus         bool
-	ForceNewCluster bool
-	MaxLearners     int
 }
 
 // data is a member's data after its whole log was applied.
@@ -62,7 +43,7 @@ type data struct {
 // suspect says why readable data should not be trusted, or returns "".
 func (s *site) suspect() string {
 	switch {
-	case s.Fenced:
+	case s.Usage.Fenced:
 		return "it is fenced"
 	case slices.Contains(s.Data.Corrupt, s.Data.MemberID):
 		return "a CORRUPT alarm names it"
@@ -76,19 +57,19 @@ func (s *site) suspect() string {
 
 // blank reports whether a member whose data was read has none, or only the entries of term 1, which
 // bootstrap a cluster.
-func (s *site) blank() bool { return !s.Exists || (s.Data != nil && s.Data.LastTerm <= 1) }
+func (s *site) blank() bool { return !s.Usage.Exists || (s.Data != nil && s.Data.LastTerm <= 1) }
 
 // unaccounted reports whether a server responds for a member that its host shows as stopped.
-func (s *site) unaccounted() bool { return s.Unreachable == "" && !s.Running && s.responds() }
+func (s *site) unaccounted() bool { return s.StateErr == nil && !s.Running && s.Responds() }
 
 func (s *site) definedAs(m member.Member) bool {
-	defined := func(stored string) bool { return slices.Contains(s.PeerURLs, memberurl.Canonical(stored)) }
-	return s.Unreachable == "" && slices.ContainsFunc(m.PeerURLs, defined)
+	defined := func(stored string) bool { return slices.Contains(s.Settings.PeerURLs, memberurl.Canonical(stored)) }
+	return s.StateErr == nil && slices.ContainsFunc(m.PeerURLs, defined)
 }
 
 // describe is the member's line in a plan. clusterID is that of the cluster in question, or 0.
 func (s *site) describe(clusterID uint64) string {
-	if s.Unreachable != "" {
+	if s.StateErr != nil {
 		return s.Name + ": unreachable, left out"
 	}
 	state := s.Name + ": stopped, "
@@ -98,7 +79,7 @@ func (s *site) describe(clusterID uint64) string {
 	switch {
 	case s.Fault != "":
 		return state + "unusable data (" + s.Fault + ")"
-	case s.Data == nil && s.Exists:
+	case s.Data == nil && s.Usage.Exists:
 		return state + "data not read"
 	case s.Data == nil:
 		return state + "no data"
@@ -268,7 +249,7 @@ func whichCluster(sites []site, archive *archived) (uint64, error) {
 		}
 		rank := unrelated
 		for _, m := range d.Members {
-			if m.ID == d.MemberID && m.Name == sites[i].MemberName {
+			if m.ID == d.MemberID && m.Name == sites[i].Settings.Name {
 				rank = max(rank, sameName)
 			}
 			if slices.ContainsFunc(sites, func(s site) bool { return s.definedAs(m) }) {
@@ -325,10 +306,10 @@ func refusal(why string, sites []site, clusterID uint64, next string) *frame.Ref
 // ignores --initial-advertise-peer-urls, so its definition may be out of date without anyone noticing.
 func moves(sites []site, old []member.Member) (lines []string) {
 	for _, s := range reachable(sites) {
-		i := slices.IndexFunc(old, func(m member.Member) bool { return m.Name == s.MemberName })
+		i := slices.IndexFunc(old, func(m member.Member) bool { return m.Name == s.Settings.Name })
 		if i >= 0 && !slices.ContainsFunc(old, s.definedAs) {
 			lines = append(lines, fmt.Sprintf("the peer URL of %s changes from %s to %s, its --initial-advertise-peer-urls",
-				s.Name, strings.Join(old[i].PeerURLs, ","), strings.Join(s.PeerURLs, ",")))
+				s.Name, strings.Join(old[i].PeerURLs, ","), strings.Join(s.Settings.PeerURLs, ",")))
 		}
 	}
 	return lines
@@ -343,6 +324,18 @@ type past struct {
 	Revision  int64    `json:"revision"`
 }
 
+// pastOf returns what the members' data shows of the cluster of source.
+func pastOf(sites []site, source *data) past {
+	old := past{ClusterID: source.ClusterID}
+	old.addData(sites)
+	return old
+}
+
+// successor describes the cluster that follows p.
+func (p past) successor(pinTTL int64) rebuild.Target {
+	return rebuild.Target{ClusterID: p.ClusterID, Retired: p.IDs, Term: p.Term, Index: p.Index, PinTTL: pinTTL}
+}
+
 func (p *past) addIDs(ids ...uint64) {
 	p.IDs = append(p.IDs, ids...)
 	slices.Sort(p.IDs)
@@ -353,7 +346,7 @@ func (p *past) addIDs(ids ...uint64) {
 // that ran at these addresses.
 func (p *past) addData(sites []site) {
 	for _, s := range sites {
-		p.Revision = max(p.Revision, s.Reached)
+		p.Revision = max(p.Revision, s.Usage.Reached)
 		d := s.Data
 		if d == nil {
 			continue

@@ -12,6 +12,8 @@ import (
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 	"theseus/member"
 	"theseus/version"
 )
@@ -31,9 +33,10 @@ func roster(size int) (all []member.Member) {
 // no data if that is 0.
 func stopped(indexes ...uint64) (sites []site) {
 	for i, index := range indexes {
-		s := site{Name: fmt.Sprint("m", i+1)}
+		s := site{Host: survey.Host{Name: fmt.Sprint("m", i+1)}}
 		s.Usage = hostdata.Usage{Exists: index > 0, Place: hostdata.Place{ID: s.Name, Free: 1 << 30, FreeKnown: true}}
-		s.definition = definition{MemberName: s.Name, PeerURLs: peerURL(i + 1), Version: version.V3_7, Theseus: true}
+		s.Settings = hostdata.Settings{Name: s.Name, PeerURLs: peerURL(i + 1)}
+		s.Release = facts.Release{Version: version.V3_7, Theseus: true}
 		if index > 0 {
 			s.Data = &data{
 				Log:   rebuild.Log{ClusterID: 7, MemberID: uint64(i + 1), Term: 2, LastTerm: 2, LastIndex: index},
@@ -91,8 +94,10 @@ func TestChoose(t *testing.T) {
 		{name: "campaigns do not count", sites: stopped(10, 12, 0, 0, 0), change: func(s []site) { s[0].Data.Term = 99 }, want: "m2"},
 		{name: "one of two has everything", sites: stopped(10, 0), want: "m1 complete"},
 		{name: "a quorum is intact", sites: stopped(10, 12, 0), want: "m2 complete startable"},
-		{name: "a quorum at new addresses", sites: stopped(10, 12, 11), change: func(s []site) { s[0].PeerURLs, s[1].PeerURLs, s[2].PeerURLs = peerURL(4), peerURL(5), peerURL(6) }, want: "m2 complete"},
-		{name: "fenced", sites: stopped(10, 12, 0), change: func(s []site) { s[1].Fenced = true }, want: "m1"},
+		{name: "a quorum at new addresses", sites: stopped(10, 12, 11), change: func(s []site) {
+			s[0].Settings.PeerURLs, s[1].Settings.PeerURLs, s[2].Settings.PeerURLs = peerURL(4), peerURL(5), peerURL(6)
+		}, want: "m2 complete"},
+		{name: "fenced", sites: stopped(10, 12, 0), change: func(s []site) { s[1].Usage.Fenced = true }, want: "m1"},
 		{name: "alarmed", sites: stopped(10, 12, 0), change: func(s []site) { s[0].Data.Corrupt, s[1].Data.Corrupt = []uint64{2}, []uint64{2} }, want: "m1"},
 		{name: "a learner is a source and no voter", sites: stopped(10, 0, 0, 12), change: func(s []site) { s[3].Data.Members[3].IsLearner = true }, want: "m4"},
 		{name: "an old generation is no voter", sites: stopped(10, 12, 0), change: func(s []site) { s[0].Data.MemberID = 99 }, want: "m2"},
@@ -114,8 +119,8 @@ func TestChoose(t *testing.T) {
 		{name: "half swapped", sites: stopped(99, 10, 0), change: func(s []site) { s[0].Data.Unused, s[0].Data.Removed = true, []uint64{2} }, refusal: "has never run"},
 		{name: "an uncommitted removal", sites: stopped(10, 0), change: func(s []site) { s[0].Data.Reconfiguring = true }, want: "m1"},
 		{name: "no data", sites: stopped(0, 0, 0), refusal: "restore"},
-		{name: "only suspect data", sites: stopped(10, 0), change: func(s []site) { s[0].Fenced = true }, refusal: "fenced"},
-		{name: "suspect data on request", sites: stopped(10, 0), change: func(s []site) { s[0].Fenced = true }, from: "m1", want: "m1"},
+		{name: "only suspect data", sites: stopped(10, 0), change: func(s []site) { s[0].Usage.Fenced = true }, refusal: "fenced"},
+		{name: "suspect data on request", sites: stopped(10, 0), change: func(s []site) { s[0].Usage.Fenced = true }, from: "m1", want: "m1"},
 		{name: "older data on request", sites: stopped(10, 12, 0), from: "m1", want: "m1 startable newer"},
 		{name: "an overruled quorum proves nothing", sites: stopped(12, 10, 10), from: "m1", want: "m1 startable"},
 		{name: "the only member is salvaged", sites: stopped(10), change: func(s []site) { salvageAll(s, false) }, want: "m1"},
@@ -169,12 +174,12 @@ func TestNeedsNoRecovery(t *testing.T) {
 
 func TestMembersThatServeAlone(t *testing.T) {
 	sites := stopped(10, 10, 10)
-	sites[0].Running, sites[0].response = true, response{Service: serving, ClusterID: 1}
-	sites[2].Service = leaderless
+	sites[0].Running, sites[0].Response = true, survey.Response{Service: survey.Serving, ClusterID: 1}
+	sites[2].Service = survey.Leaderless
 	wantRefusal(t, checkNoneServes(sites, command), "if the data at m1 is not yours")
 	sites[1].Running = true // behind a blocked port
 	wantRefusal(t, checkNoneServes(sites, command), "the cluster has a quorum")
-	sites[1].response = response{Service: serving, ClusterID: 2}
+	sites[1].Response = survey.Response{Service: survey.Serving, ClusterID: 2}
 	wantRefusal(t, checkNoneServes(sites, command), "if the data at m1, m2 is not yours")
 	sites[1].ClusterID = 1
 	wantRefusal(t, checkNoneServes(sites, command), "the cluster has a quorum")
@@ -182,7 +187,7 @@ func TestMembersThatServeAlone(t *testing.T) {
 
 func TestChecks(t *testing.T) {
 	etcd := func(minor int) func(*site) {
-		return func(s *site) { s.Version, s.Theseus = version.V(3, minor, 40), false }
+		return func(s *site) { s.Release.Version, s.Release.Theseus = version.V(3, minor, 40), false }
 	}
 	for _, c := range []struct {
 		change  func(m3 *site)
@@ -190,23 +195,28 @@ func TestChecks(t *testing.T) {
 		refusal string
 	}{
 		{change: func(*site) {}},
-		{change: func(s *site) { s.Running, s.Service = true, serving }, refusal: "replace NAME"},
-		{change: func(s *site) { s.Unreachable = "no route" }, refusal: "--gone m3"},
-		{change: func(s *site) { s.Unreachable = "no route" }, gone: []string{"m3"}},
-		{change: func(s *site) { s.Unreachable, s.Service = "no route", rejected }, gone: []string{"m3"},
+		{change: func(s *site) { s.Running, s.Service = true, survey.Serving }, refusal: "replace NAME"},
+		{change: func(s *site) { s.StateErr = errors.New("no route") }, refusal: "--gone m3"},
+		{change: func(s *site) { s.StateErr = errors.New("no route") }, gone: []string{"m3"}},
+		{change: func(s *site) { s.StateErr, s.Service = errors.New("no route"), survey.Rejected }, gone: []string{"m3"},
 			refusal: "cannot be stopped"},
-		{change: func(s *site) { s.Service = leaderless }, refusal: "shows it as stopped"},
-		{change: func(s *site) { s.PeerURLs = peerURL(4) }, refusal: "--gone m3;"},
-		{change: func(s *site) { s.PeerURLs = peerURL(4) }, gone: []string{"m3"}},
+		{change: func(s *site) { s.Service = survey.Leaderless }, refusal: "shows it as stopped"},
+		{change: func(s *site) { s.Settings.PeerURLs = peerURL(4) }, refusal: "--gone m3;"},
+		{change: func(s *site) { s.Settings.PeerURLs = peerURL(4) }, gone: []string{"m3"}},
 		{change: func(*site) {}, gone: []string{"m9"}, refusal: "names no member"},
-		{change: func(s *site) { s.PeerURLs = peerURL(1) }, refusal: "both have the peer URL"},
-		{change: func(s *site) { s.ForceNewCluster = true }, refusal: "force-new-cluster"},
-		{change: func(s *site) { s.Free = 100 << 20 }, refusal: "free some space"},
-		{change: func(s *site) { s.Free = 0 }, refusal: "free some space"},
-		{change: func(s *site) { s.FreeKnown = false }, refusal: "could not verify that m3 has room"},
-		{change: func(s *site) { s.WAL.ID = "m1" }, refusal: "share a data or WAL directory"},
-		{change: func(s *site) { s.InUse = "a process has it open" }, refusal: "its files are in use"},
-		{change: func(s *site) { s.Running, s.RunsIn = true, "/other" }, refusal: "correct --data-dir"},
+		{change: func(s *site) { s.Settings.PeerURLs = peerURL(1) }, refusal: "both have the peer URL"},
+		{change: func(s *site) { s.Settings.ForceNewCluster = true }, refusal: "force-new-cluster"},
+		{change: func(s *site) { s.Usage.Free = 100 << 20 }, refusal: "free some space"},
+		{change: func(s *site) { s.Usage.Free = 0 }, refusal: "free some space"},
+		{change: func(s *site) { s.Usage.FreeKnown = false }, refusal: "could not verify that m3 has room"},
+		{change: func(s *site) { s.Sharers = []string{"m1"} }, refusal: "which m1 uses too"},
+		{change: func(s *site) { s.Locked = true }, refusal: "another process uses its data"},
+		{change: func(s *site) { s.Running, s.Usage.Idle = true, true }, refusal: "the running member does not use"},
+		{change: func(s *site) { s.Running, s.Usage.Idle, s.Restarted = true, true, true }},
+		{change: func(s *site) { s.Running, s.Usage.Idle, s.Cause = true, true, facts.Blocked }},
+		{change: func(s *site) { s.Settings.Name = "other" }},
+		{change: func(s *site) { s.ReleaseErr = errors.New("no version") }, refusal: "can open the data"},
+		{change: func(s *site) { s.Running, s.State.DataDir = true, "/other" }, refusal: "correct --data-dir"},
 		{change: etcd(3), refusal: "needs etcd 3.4"},
 		{change: etcd(4), refusal: "cannot open data of cluster version 3.5"},
 		{change: etcd(5)},
@@ -214,7 +224,7 @@ func TestChecks(t *testing.T) {
 	} {
 		sites := stopped(10, 0, 0)
 		c.change(&sites[2])
-		wantRefusal(t, errors.Join(checkNoneServes(sites, command), checkSites(sites, c.gone),
+		wantRefusal(t, errors.Join(checkNoneServes(sites, command), checkSites(safety.Judge{}, sites, c.gone),
 			checkOldMembers(sites, roster(3), c.gone),
 			checkFit(sites, payload{Version: version.V3_5, HasV2: true})), c.refusal)
 	}
@@ -261,18 +271,18 @@ func TestHashesMatch(t *testing.T) {
 
 func TestQuorumMustBeKnownToBeLost(t *testing.T) {
 	for name, c := range map[string]struct {
-		running []service // the first members; the others are stopped
+		running []survey.Service // the first members; the others are stopped
 		change  func(s []site)
 		refusal string
 	}{
-		"no leader":         {running: []service{leaderless, leaderless}},
-		"one waits":         {running: []service{silent}},
-		"one is slow":       {running: []service{undecided, leaderless}},
-		"a quorum is slow":  {running: []service{undecided, silent}, refusal: "a quorum is running (m1, m2)"},
-		"a firewall":        {running: []service{noConnection}, refusal: "cannot be asked"},
-		"a bad certificate": {running: []service{rejected}, refusal: "cannot be asked"},
-		"a crash loop":      {running: []service{noConnection}, change: func(s []site) { s[0].Restarted = true }},
-		"a copy that's torn": {running: []service{silent},
+		"no leader":         {running: []survey.Service{survey.Leaderless, survey.Leaderless}},
+		"one waits":         {running: []survey.Service{survey.Silent}},
+		"one is slow":       {running: []survey.Service{survey.Undecided, survey.Leaderless}},
+		"a quorum is slow":  {running: []survey.Service{survey.Undecided, survey.Silent}, refusal: "a quorum is running (m1, m2)"},
+		"a firewall":        {running: []survey.Service{survey.NoConnection}, refusal: "cannot be asked"},
+		"a bad certificate": {running: []survey.Service{survey.Rejected}, refusal: "cannot be asked"},
+		"a crash loop":      {running: []survey.Service{survey.NoConnection}, change: func(s []site) { s[0].Restarted = true }},
+		"a copy that's torn": {running: []survey.Service{survey.Silent},
 			change: func(s []site) { s[0].Data, s[0].Torn = nil, true }, refusal: "kept changing"},
 	} {
 		t.Run(name, func(t *testing.T) {

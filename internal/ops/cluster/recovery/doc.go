@@ -14,5 +14,6 @@
 //
 // A run that may lose writes also stops and starts the Kubernetes control plane (kubernetes.go).
 //
-// decide.go, check.go and quorum.go hold the decisions, which do no I/O.
+// decide.go, check.go and quorum.go hold the decisions, which do no I/O. The rules for each host are those
+// of package safety.
 package recovery

@@ -18,7 +18,8 @@ type options struct {
 	gone                       []string
 	archive, cluster, identity string
 
-	examined bool // this process has stopped the members or checked all their hosts since
+	open     func(*frame.Run) (swap, error) // reads the command's plan
+	examined bool                           // this process has stopped the members or checked all their hosts since
 }
 
 func (o *options) registerGone(fs *pflag.FlagSet) {
@@ -73,12 +74,4 @@ func (o *options) command(env *frame.Env) commandLine {
 		}
 		return env.Command(words...)
 	}
-}
-
-func memberNames(inv *inventory.Inventory) []string {
-	var all []string
-	for _, m := range inv.Members {
-		all = append(all, m.Name)
-	}
-	return all
 }

@@ -3,13 +3,16 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/peercheck"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 	"theseus/member"
 )
 
@@ -37,32 +40,20 @@ func (sc *scope) complete(ctx context.Context, env *frame.Env, sites []site, old
 	if err := checkFormers(ctx, env, sc.Formers); err != nil {
 		return err
 	}
-	return checkCanStart(ctx, env, sites)
+	return checkPeers(ctx, env, reachable(sites))
 }
 
-// rules are what the two commands decide differently, once the members have been stopped.
-type rules interface {
-	// checkDown refuses if one of the sites serves.
-	checkDown(sites []site) error
-	// fingerprints returns those of the members' files as the run has examined them.
-	fingerprints() (map[string]hostdata.Fingerprint, error)
-	// checkSame refuses a member's data, which has another fingerprint now, if it holds more than it did.
-	checkSame(s site) error
-	// checkSource refuses if the upload is no longer the best that can be had.
-	checkSource(ctx context.Context) error
-}
-
-// swap is a run of either command.
-type swap struct {
-	*frame.Run
-	scope
-	rules    rules
-	examined *bool // see [options]
-}
-
-// Destructive implements [frame.Guard].
-func (*options) Destructive(k frame.Kind) bool {
-	return slices.Contains([]frame.Kind{stepStopKubernetes, stepStop, stepActivate, stepStart, stepRevert}, k)
+// checkPeers refuses members that would reject each other's connections.
+func checkPeers(ctx context.Context, env *frame.Env, sites []site) error {
+	peers := env.Peers()
+	gone := func(name string, _ executor.Executor) bool { return !slices.Contains(names(sites), name) }
+	maps.DeleteFunc(peers.Hosts, gone)
+	var starts []peercheck.Start
+	for _, s := range sites {
+		starts = append(starts, peercheck.Start{Name: s.Name, PeerURLs: s.Settings.PeerURLs, Release: s.Release})
+	}
+	check := func(ctx context.Context) error { return peers.Accept(ctx, nil, starts...) }
+	return runner.Verify(ctx, []runner.Precondition{require("the members will accept each other", check)})
 }
 
 // require makes a precondition of a check. An error that is not a refusal means that the answer is unknown.
@@ -70,17 +61,13 @@ func require(what string, check func(context.Context) error) runner.Precondition
 	return runner.Precondition{What: what, Check: check}
 }
 
-// unreadable is the only precondition of a step whose plan cannot be read.
-func unreadable(err error) []runner.Precondition {
-	return []runner.Precondition{require("the plan is intact", func(context.Context) error { return err })}
-}
-
-// requires returns the preconditions of a step. stop is that of stopping the members.
-func (w swap) requires(s frame.Step, stop runner.Precondition) []runner.Precondition {
+// requires returns the preconditions of a step.
+func (w swap) requires(s frame.Step) []runner.Precondition {
 	forward := []runner.Precondition{require("the run can go on", w.checkNotUndone)}
 	switch s.Kind {
 	case stepStopKubernetes, stepStop:
-		return append(forward, require("the control plane is the one that the plan shows", w.checkKubernetes), stop)
+		return append(forward,
+			require("the control plane is the one that the plan shows", w.checkKubernetes), w.rules.mayStop())
 	case stepActivate:
 		const what = "the old cluster is down, and its data is what this run has examined"
 		return append(forward, require(what, w.checkSwap))
@@ -95,9 +82,9 @@ func (w swap) requires(s frame.Step, stop runner.Precondition) []runner.Precondi
 	return nil
 }
 
-// resurvey is survey for a plan, whose members must all be reachable still.
+// resurvey is observe for a plan, whose members must all be reachable still.
 func (w swap) resurvey(ctx context.Context) ([]site, error) {
-	sites, err := survey(ctx, w.Env, w.Members)
+	sites, err := observe(ctx, w.Env, w.Members)
 	if err != nil {
 		return sites, err
 	}
@@ -106,8 +93,8 @@ func (w swap) resurvey(ctx context.Context) ([]site, error) {
 		if i < 0 {
 			return sites, w.changed(name + " is no longer in the inventory")
 		}
-		if why := sites[i].Unreachable; why != "" {
-			return sites, unknown(name+" is stopped", why, correctThat)
+		if err := sites[i].StateErr; err != nil {
+			return sites, runner.Verdict(name+" is stopped", err)
 		}
 	}
 	return sites, nil
@@ -130,7 +117,7 @@ func (w swap) planned(sites []site) []site {
 // checkLeftOut refuses if a member that the plan leaves out shows a sign of life.
 func (w swap) checkLeftOut(ctx context.Context, sites []site) error {
 	for _, s := range sites {
-		if !slices.Contains(w.Members, s.Name) && (s.responds() || s.Running) {
+		if !slices.Contains(w.Members, s.Name) && (s.Responds() || s.Running) {
 			return w.changed(s.Name + " is running, and the plan leaves it out")
 		}
 	}
@@ -139,12 +126,19 @@ func (w swap) checkLeftOut(ctx context.Context, sites []site) error {
 
 func checkFormers(ctx context.Context, env *frame.Env, all []former) error {
 	errs := make([]error, len(all))
-	health.Each(len(all), func(i int) { errs[i] = all[i].checkGone(askEndpoint(ctx, env.Inventory, all[i].Endpoint)) })
+	health.Each(len(all), func(i int) { errs[i] = all[i].checkGone(survey.AskEndpoint(ctx, env.Inventory, all[i].Endpoint)) })
 	return cmp.Or(errs...)
 }
 
-// recheck repeats the plan's checks of the hosts, and returns the sites of its members with their programs.
-func (w swap) recheck(ctx context.Context, sites []site) ([]site, error) {
+// recheck repeats the plan's checks of the hosts, and returns the sites of its members. If down is set, none may serve.
+func (w swap) recheck(ctx context.Context, down bool) ([]site, error) {
+	sites, err := w.resurvey(ctx)
+	if down {
+		err = cmp.Or(w.rules.checkDown(sites), err)
+	}
+	if err != nil {
+		return nil, err
+	}
 	if err := w.checkLeftOut(ctx, sites); err != nil {
 		return nil, err
 	}
@@ -157,57 +151,39 @@ func (w swap) recheck(ctx context.Context, sites []site) ([]site, error) {
 	return sites, checkHosts(ctx, w.Env, sites, nil)
 }
 
-// checkHosts refuses members that cannot be asked, stopped or given new data. It reads their programs.
+// checkHosts refuses members that cannot be asked, stopped or given new data.
 func checkHosts(ctx context.Context, env *frame.Env, sites []site, gone []string) error {
-	if err := cmp.Or(checkSites(sites, gone), checkHeard(sites)); err != nil {
-		return err
-	}
-	return readPrograms(ctx, env, sites)
-}
-
-// readProgress fills in how far this run has got on the hosts of the reachable sites.
-func (w swap) readProgress(ctx context.Context, sites []site) error {
-	return each(names(sites), func(i int, name string) error {
-		if sites[i].Unreachable != "" || !slices.Contains(w.Members, name) {
-			return nil
-		}
-		return withDir(ctx, w.Env, name, func(_ executor.Executor, dir hostdata.Dir) (err error) {
-			sites[i].Progress, err = dir.Progress(ctx, label(w.Run))
-			return err
-		})
-	})
+	return cmp.Or(checkSites(env.Judge(ctx, survey.Cluster{}), sites, gone), checkHeard(sites))
 }
 
 // checkSwap is the precondition of giving a member its new data.
 func (w swap) checkSwap(ctx context.Context) error {
 	if *w.examined {
 		// The cluster is down meanwhile, so the files are left to the condition of the swap itself.
-		sites := glimpse(ctx, w.Env, w.Members)
-		if !slices.ContainsFunc(w.planned(sites), func(s site) bool { return s.Running || s.responds() }) {
+		sites := glimpse(ctx, w.Env, survey.Process, w.Members)
+		if !slices.ContainsFunc(w.planned(sites), func(s site) bool { return s.Running || s.Responds() }) {
 			return w.checkOldIsDown(ctx, sites)
 		}
 	}
 	sites, err := w.resurvey(ctx)
-	if err == nil {
-		err = w.readProgress(ctx, sites)
-	}
 	if err != nil {
+		return err
+	}
+	health.Each(len(sites), func(i int) { w.readProgress(ctx, &sites[i]) })
+	if err := readErrors(w.planned(sites)); err != nil {
 		return err
 	}
 	if err := w.checkOldIsDown(ctx, sites); err != nil {
 		return err
 	}
-	if err := checkSites(w.planned(sites), nil); err != nil {
+	if err := checkSites(w.Judge(ctx, survey.Cluster{}), w.planned(sites), nil); err != nil {
 		return err
 	}
 	old := slices.DeleteFunc(w.planned(sites), func(s site) bool { return s.Activated })
 	if err := w.checkOldData(ctx, old); err != nil {
 		return err
 	}
-	if err := readPrograms(ctx, w.Env, old); err != nil {
-		return err
-	}
-	err = w.checkTake(ctx, old)
+	err = w.checkTake(old)
 	*w.examined = err == nil
 	return err
 }
@@ -218,7 +194,7 @@ func (w swap) checkOldIsDown(ctx context.Context, sites []site) error {
 	if err := cmp.Or(w.rules.checkDown(old), checkHeard(old), w.checkLeftOut(ctx, sites)); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(sites, site.serves) { // the new cluster does, so it is too late for another source
+	if slices.ContainsFunc(sites, site.Serves) { // the new cluster does, so it is too late for another source
 		return nil
 	}
 	return w.rules.checkSource(ctx)
@@ -230,7 +206,7 @@ func (w swap) checkOldData(ctx context.Context, old []site) error {
 	if err != nil {
 		return err
 	}
-	touched := func(s site) bool { return s.Running || (!s.Begun && s.Fingerprint != known[s.Name]) }
+	touched := func(s site) bool { return s.Running || (!s.Begun && s.Usage.Fingerprint != known[s.Name]) }
 	if !slices.ContainsFunc(old, touched) {
 		return nil
 	}
@@ -250,8 +226,24 @@ func (w swap) checkOldData(ctx context.Context, old []site) error {
 	return nil
 }
 
-// checkAsCopied refuses a member's data if it is no longer what [copiedFrom] has recorded.
-func (w swap) checkAsCopied(s site) error {
+// checkDown refuses a cluster that has come back, because the plan does not cover its new writes.
+func (w swap) checkDown(sites []site) error {
+	if i := slices.IndexFunc(sites, site.Serves); i >= 0 {
+		return w.changed(sites[i].Name + " serves again, and may have accepted writes that this run has not seen")
+	}
+	return nil
+}
+
+// checkSource allows the upload: only a recovery can come to have a better source.
+func (swap) checkSource(context.Context) error { return nil }
+
+func (w swap) fingerprints() (map[string]hostdata.Fingerprint, error) {
+	b, err := loadBuilt(w.Run)
+	return b.Fingerprints, err
+}
+
+// checkSame refuses a member's data if it is no longer what [copiedFrom] has recorded.
+func (w swap) checkSame(s site) error {
 	b, err := loadBuilt(w.Run)
 	if err != nil {
 		return err
@@ -270,8 +262,8 @@ func (w swap) checkAsCopied(s site) error {
 	return nil
 }
 
-// checkTake refuses unless the members have their uploads, have room to run, and would start from them.
-func (w swap) checkTake(ctx context.Context, sites []site) error {
+// checkTake refuses unless the members have their uploads, have room to run, and can open them.
+func (w swap) checkTake(sites []site) error {
 	b, err := loadBuilt(w.Run)
 	if err != nil {
 		return err
@@ -281,20 +273,20 @@ func (w swap) checkTake(ctx context.Context, sites []site) error {
 			return w.changed("the data directory of " + s.Name + " lacks the upload of this run")
 		}
 		if s.Begun {
-			s.HasWAL = false // its copy may be there already
+			s.Usage.HasWAL = false // its copy may be there already
 		}
 		if err := checkFit([]site{s}, payload{Version: b.Version, HasV2: b.HasV2}); err != nil {
 			return err
 		}
 	}
-	return checkEachStarts(ctx, w.Env, sites)
+	return nil
 }
 
 // checkStart is the precondition of starting the new cluster. A host that fails must not keep the
 // others down, so each member's own conditions are left to [swap.start].
 func (w swap) checkStart(ctx context.Context) error {
-	sites := glimpse(ctx, w.Env, w.Members)
-	if slices.ContainsFunc(w.planned(sites), site.serves) {
+	sites := glimpse(ctx, w.Env, survey.Process, w.Members)
+	if slices.ContainsFunc(w.planned(sites), site.Serves) {
 		return nil
 	}
 	left := slices.DeleteFunc(sites, func(s site) bool { return slices.Contains(w.Members, s.Name) })

@@ -11,8 +11,8 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/hostdata"
-	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 )
 
 // kubernetes is what a plan does with the control plane whose static pods are beside the members.
@@ -68,15 +68,13 @@ func findNodes(ctx context.Context, env *frame.Env, members []string) ([]node, e
 		if len(pods) == 0 {
 			return err
 		}
-		x, _ := env.Host(name) // controlPlaneOf has used it
-		m, _ := env.Inventory.Member(name)
-		settings, err := hostdata.ReadSettings(ctx, x)
-		urls := slices.Concat(settings.ClientURLs, settings.ListenClientURLs, []string{m.Endpoint})
+		h := env.Hosts().One(ctx, survey.Definition, name)
+		urls := slices.Concat(h.Settings.ClientURLs, h.Settings.ListenClientURLs, []string{h.Endpoint})
 		nodes[i] = node{Member: name, Pods: pods, ClientURLs: urls}
-		return err
+		return h.HostErr
 	})
 	if err != nil {
-		return nil, unknown("all API servers beside the members are known", remote.OneLine(err), correctThat)
+		return nil, runner.Verdict("all API servers beside the members are known", err)
 	}
 	return slices.DeleteFunc(nodes, func(n node) bool { return n.Member == "" }), nil
 }
@@ -165,10 +163,7 @@ func checkPods(ctx context.Context, env *frame.Env, pods []controlPod) error {
 	err := eachPod(ctx, env, pods, func(ctx context.Context, plane executor.ControlPlane, p controlPod) error {
 		return plane.CheckPod(ctx, p.Manifest)
 	})
-	if err != nil {
-		return unknown("the control plane can be stopped and started", remote.OneLine(err), correctThat)
-	}
-	return nil
+	return runner.Verdict("the control plane can be stopped and started", err)
 }
 
 // addStop adds the step that comes before the stop of the members.
@@ -189,7 +184,7 @@ func (k kubernetes) addStart(p *frame.Plan) {
 // advise returns the advice about the control plane on the hosts that are gone.
 func (k kubernetes) advise(sites []site) (lines []string) {
 	for _, s := range sites {
-		if k.Stops && len(k.Pods) > 0 && s.Unreachable != "" {
+		if k.Stops && len(k.Pods) > 0 && s.StateErr != nil {
 			lines = append(lines, fmt.Sprintf("the API server, controller manager and scheduler on %s were not "+
 				"stopped: reboot that node before it returns to the network", s.Name))
 		}

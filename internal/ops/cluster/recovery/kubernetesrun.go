@@ -91,16 +91,16 @@ func (w swap) startKubernetes(ctx context.Context) (string, error) {
 	hasNone := func(name string) bool { return len(w.Kubernetes.on(name)) == 0 }
 	members := slices.DeleteFunc(slices.Clone(w.Members), hasNone)
 	unfit := make([]error, len(members))
-	health.Each(len(members), func(i int) {
-		s, err := w.look(ctx, members[i])
-		if err == nil && s.Running && (!s.Activated || s.runsElsewhere()) {
+	for i, s := range w.lookAt(ctx, members) {
+		err := s.DataErr
+		if s.runsOtherData() {
 			err = errOtherData
 		}
 		if err != nil {
 			unfit[i] = fmt.Errorf("%s: %w; its control plane may still be stopped, "+
 				"with the manifests in theseus-upgrade beside the kubelet's directory", members[i], err)
 		}
-	})
+	}
 	pods := slices.DeleteFunc(slices.Clone(w.Kubernetes.Pods), func(p controlPod) bool {
 		return unfit[slices.Index(members, p.Member)] != nil
 	})

@@ -22,11 +22,12 @@ type archiveEnd struct {
 }
 
 // findNewer warns of every other name under which the archive has newer data than from, and notes how far the
-// old cluster got: of a dead one, only the archive may know that.
-func (o *options) findNewer(ctx context.Context, env *frame.Env, from *origin, old *past) {
+// old cluster got: of a dead one, only the archive may know that. It returns the highest such revision
+// under the old cluster's ID.
+func (o *options) findNewer(ctx context.Context, env *frame.Env, from *origin, old *past) (reached int64) {
 	url, _ := o.location(env.Inventory)
 	if url == "" {
-		return
+		return 0
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, archiveTimeout, errSlowArchive)
 	defer cancel()
@@ -36,7 +37,7 @@ func (o *options) findNewer(ctx context.Context, env *frame.Env, from *origin, o
 		from.warn("the archive may have newer data, because not all of it was read: %s", why)
 	}
 	if catalog == nil {
-		return
+		return 0
 	}
 	if catalog.Sealed {
 		from.warn("the archive may have newer data, because some changes cannot be decrypted without their --identity")
@@ -46,6 +47,9 @@ func (o *options) findNewer(ctx context.Context, env *frame.Env, from *origin, o
 			continue
 		}
 		old.Revision = max(old.Revision, end.Revision)
+		if end.ClusterID == old.ClusterID {
+			reached = max(reached, end.Revision)
+		}
 		if end.Name == from.Name { // the operator has asked for an earlier state, or the archive has just grown
 			continue
 		}
@@ -55,6 +59,7 @@ func (o *options) findNewer(ctx context.Context, env *frame.Env, from *origin, o
 			end.Name, end.Revision, backup.Point{Time: end.Time.Truncate(time.Second)}, backup.StaleText(end.Stale),
 			other.command(env)("restore"))
 	}
+	return reached
 }
 
 // compareOtherNames warns if the archive has newer data than source under another name than the cluster's,

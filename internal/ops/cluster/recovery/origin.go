@@ -15,6 +15,8 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 	"theseus/member"
 	"theseus/version"
 )
@@ -27,6 +29,7 @@ type origin struct {
 	archived // a snapshot does not record its ClusterID, so that is the one of a cluster founded by Members
 	payload
 	Term    uint64
+	Auth    survey.Auth
 	Members []member.Member
 	Point   backup.Point // of the archive
 	Until   time.Time    // when the archive last saw the cluster in this history; zero for a snapshot
@@ -107,6 +110,7 @@ func archiveOrigin(asked backup.Point, found backup.Located) origin {
 	}
 	o.Title = fmt.Sprintf("full backup %s and %s", full.ID, plural.Count(found.Changes, "later change"))
 	if found.Auth != nil {
+		o.Auth = survey.AuthOf(found.Auth.Enabled)
 		o.AuthRevision, o.Notes = found.Auth.Revision, []string{"It includes the " + found.Auth.String() + "."}
 	}
 	if full.Stale {
@@ -136,6 +140,7 @@ func fixed(asked backup.Point, found backup.Located) backup.Point {
 func snapshotOrigin(file string, s rebuild.Snapshot) origin {
 	o := origin{Members: s.Members, SHA256: s.SHA256, payload: payload{Version: s.Version, Bytes: s.Bytes}}
 	o.ClusterID, o.Revision, o.AuthRevision = member.ClusterID(member.IDs(s.Members)), s.Revision, s.AuthRevision
+	o.Auth = survey.AuthOf(s.AuthEnabled)
 	o.Title = plural.Count(s.Keys, "key") + " from " + file
 	o.Notes = []string{"It includes the users, roles and leases of that time. A snapshot has no v2 keys."}
 	if !s.Checksummed {
@@ -160,10 +165,8 @@ func readSnapshot(ctx context.Context, env *frame.Env, file, work string) (rebui
 	case err == nil || ctx.Err() != nil:
 		return s, err
 	case errors.Is(err, compressed.ErrTooLarge) && limit < maxSnapshotBytes:
-		return s, &frame.Refusal{
-			Why:  fmt.Sprintf("%s has no room for a copy of %s: %v", filepath.Dir(work), file, err),
-			Next: "free some space, or set 'state' in the inventory to a directory on a larger disk",
-		}
+		return s, runner.Refuse("free some space, or set 'state' in the inventory to a directory on a larger disk",
+			"%s has no room for a copy of %s: %v", filepath.Dir(work), file, err)
 	}
 	return s, &frame.Refusal{
 		Why:  "cannot use " + file + ": " + remote.OneLine(err),

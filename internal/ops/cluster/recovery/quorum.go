@@ -9,14 +9,12 @@ import (
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 	"theseus/member"
 )
 
 // noQuorum is the precondition that unknown facts about the old members leave open.
 const noQuorum = "the cluster has no quorum"
-
-// correctThat is the advice after a host or a file could not be read.
-const correctThat = "correct that, then run the command again"
 
 // unknown is the refusal for a fact that could not be learned.
 func unknown(what, why, next string) error {
@@ -25,7 +23,7 @@ func unknown(what, why, next string) error {
 
 // checkNoneServes refuses a recovery while a member serves.
 func checkNoneServes(sites []site, command commandLine) error {
-	i := slices.IndexFunc(sites, site.serves)
+	i := slices.IndexFunc(sites, site.Serves)
 	if i < 0 {
 		return nil
 	}
@@ -48,8 +46,8 @@ func servesAlone(sites []site, command commandLine) error {
 	var alone []string
 	clusters := map[uint64]bool{}
 	for _, s := range sites {
-		if !s.serves() {
-			if s.Service != leaderless && (s.Running || s.Unreachable != "") {
+		if !s.Serves() {
+			if s.Service != survey.Leaderless && (s.Running || s.StateErr != nil) {
 				return nil // it may form a real quorum with one that serves
 			}
 			continue
@@ -59,7 +57,7 @@ func servesAlone(sites []site, command commandLine) error {
 		}
 		alone, clusters[s.ClusterID] = append(alone, s.Name), true
 	}
-	i := slices.IndexFunc(sites, func(s site) bool { return s.Service == leaderless })
+	i := slices.IndexFunc(sites, func(s site) bool { return s.Service == survey.Leaderless })
 	if i < 0 {
 		return nil
 	}
@@ -72,22 +70,10 @@ func servesAlone(sites []site, command commandLine) error {
 	}
 }
 
-// checkStillDown refuses to resume a restore over a cluster that has come back, because its new writes
-// were not part of the plan that the operator confirmed.
-func checkStillDown(sites []site, again string) error {
-	if i := slices.IndexFunc(sites, site.serves); i >= 0 {
-		return &frame.Refusal{
-			Why:  sites[i].Name + " serves again, and may have accepted writes since this run began",
-			Next: "if you still want to restore, run " + again,
-		}
-	}
-	return nil
-}
-
 // checkHeard refuses while a member runs that cannot be asked whether it serves.
 func checkHeard(sites []site) error {
 	for _, s := range sites {
-		if s.Running && !s.Restarted && (s.Service == noConnection || s.Service == rejected) {
+		if s.Running && !s.Restarted && (s.Service == survey.NoConnection || s.Service == survey.Rejected) {
 			return unknown(s.Name+" is not serving clients", "it runs, but cannot be asked: "+s.Problem,
 				"check its endpoint, the firewall and the certificates with 'theseus top'")
 		}
@@ -97,7 +83,7 @@ func checkHeard(sites []site) error {
 
 // doubtful reports whether a member runs, and has not said whether it belongs to a quorum.
 func (s site) doubtful() bool {
-	return s.Running && s.Exists && s.Service != leaderless && s.Service != serving
+	return s.Running && s.Usage.Exists && s.Service != survey.Leaderless && s.Service != survey.Serving
 }
 
 // checkTooFew refuses unless the doubtful members are too few for a quorum. Their data must have been read.
@@ -159,12 +145,10 @@ func formers(sites []site, old []member.Member, endpoints []string) (all []forme
 }
 
 // checkGone refuses if a former member serves. Its address may belong to another server by now.
-func (f former) checkGone(r response) error {
-	if !r.serves() || cmp.Or(r.MemberID, f.ID) != f.ID {
+func (f former) checkGone(r survey.Response) error {
+	if !r.Serves() || cmp.Or(r.MemberID, f.ID) != f.ID {
 		return nil
 	}
-	return &frame.Refusal{
-		Why:  fmt.Sprintf("the old cluster has a quorum: %s was declared gone, but serves at %s", f.Name, f.Endpoint),
-		Next: "put its host back into the inventory, or stop it there",
-	}
+	return runner.Refuse("put its host back into the inventory, or stop it there",
+		"the old cluster has a quorum: %s was declared gone, but serves at %s", f.Name, f.Endpoint)
 }

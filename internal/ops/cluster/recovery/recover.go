@@ -42,6 +42,7 @@ beside the members is then stopped first, and started afterwards.`,
 theseus cluster recover -f prod.yaml --gone m3`,
 	New: func(fs *pflag.FlagSet) frame.Job {
 		j := &recoverJob{}
+		j.open = j.newRun
 		j.register(fs)
 		fs.StringVar(&j.from, "from", "", "use the data of the member `NAME`, even if it is suspect or damaged, "+
 			"another member or the archive is newer, or a quorum has intact data")
@@ -128,9 +129,7 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	if err := d.complete(ctx, env, sites, source.Members); err != nil {
 		return p, err
 	}
-	old := past{ClusterID: source.ClusterID}
-	old.addData(sites)
-	d.Payload, d.Reached, d.End = source.payload(), source.point(), old.Index
+	d.Payload, d.Reached, d.End = source.payload(), source.point(), pastOf(sites, source).Index
 	d.Salvaged = c.Source.isSalvaged()
 	p.Summary, p.Observed = describeAll(sites, source.ClusterID), len(sites)
 	d.Source, d.Log, d.Complete = c.Source.Name, source.Log, c.Complete && !d.Archive.newerThan(source.point())
@@ -141,6 +140,10 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		d.Seen = j.compareOtherNames(ctx, env, &p, source)
 	}
 	p.Warnings = append(p.Warnings, moves(sites, source.Members)...)
+	p.Result = source.result()
+	if !d.Complete && hadAuth(env.Inventory, sites, found) {
+		warnOfAuth(&p, "")
+	}
 	if !d.Complete {
 		explainSalvage(&p, sites, c.Source, command)
 	}
@@ -151,15 +154,13 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	d.Kubernetes.addStop(&p)
 	p.Add(frame.Step{Kind: stepStop, Recheck: true, Why: "stop all members, unless the quorum is back"})
 	p.Add(frame.Step{Kind: stepRebuild, Why: "compare the final logs, build all data directories from the newest, and upload them"})
-	d.addFinalSteps(&p)
-	p.After = append(d.Kubernetes.advise(sites), afterwards(env, "recover", sites)...)
-	d.explainStandbys(&p, env)
+	d.finish(&p, env, "recover", sites)
 	return p, p.SetData(d)
 }
 
 // findSurvivors makes sure that the cluster has no quorum, and reads the members' data.
 func (j *recoverJob) findSurvivors(ctx context.Context, env *frame.Env, newest locator) ([]site, error) {
-	sites, err := survey(ctx, env, nil)
+	sites, err := observe(ctx, env, inventory.Names(env.Inventory))
 	if err := cmp.Or(checkNoneServes(sites, j.command(env)), err); err != nil {
 		return nil, err
 	}
@@ -309,9 +310,8 @@ func namesOf(sites []*site) []string {
 }
 
 func (j *recoverJob) target(sites []site, source *data, d recoverPlan) rebuild.Target {
-	old := past{ClusterID: source.ClusterID}
-	old.addData(sites)
-	t := rebuild.Target{ClusterID: old.ClusterID, Retired: old.IDs, Term: old.Term, Index: old.Index, PinTTL: source.PinTTL}
+	old := pastOf(sites, source)
+	t := old.successor(source.PinTTL)
 	if d.Archive.newerThan(source.point()) {
 		old.Revision = max(old.Revision, d.Archive.Revision)
 	}

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
-	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 )
@@ -21,59 +19,18 @@ type recoverRun struct {
 	plan recoverPlan
 }
 
-func (j *recoverJob) open(run *frame.Run) (*recoverRun, error) {
+func (j *recoverJob) newRun(run *frame.Run) (swap, error) {
 	r := &recoverRun{job: j}
 	err := run.Plan.ReadData(&r.plan)
 	r.swap = swap{Run: run, scope: r.plan.scope, rules: r, examined: &j.examined}
-	return r, err
+	return r.swap, err
 }
 
-// Requires implements [frame.Guard].
-func (j *recoverJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
-	r, err := j.open(run)
-	if err != nil {
-		return unreadable(err)
-	}
-	return r.requires(s, require(noQuorum, r.checkStop))
-}
-
-// Outdated implements [frame.Guard]. Changes are left to the preconditions, whose refusal brings the
-// members back up and ends the run.
-func (j *recoverJob) Outdated(context.Context, *frame.Run) (string, error) { return "", nil }
-
-// Undo implements [frame.Guard].
-func (j *recoverJob) Undo(ctx context.Context, run *frame.Run, after frame.Ending) ([]frame.Step, error) {
-	r, err := j.open(run)
-	if err != nil {
-		return nil, err
-	}
-	return r.undo(ctx, after)
-}
-
-// Do implements [frame.Job].
-func (j *recoverJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error) {
-	r, err := j.open(run)
-	if err != nil {
-		return "", err
-	}
-	if s.Kind == stepRebuild {
-		return r.rebuild(ctx)
-	}
-	return r.do(ctx, s)
-}
-
-// surveyDown makes sure that no member serves, and returns the sites of the plan's members.
-func (r *recoverRun) surveyDown(ctx context.Context) ([]site, error) {
-	sites, err := r.resurvey(ctx)
-	if err := cmp.Or(r.checkDown(sites), err); err != nil {
-		return nil, err
-	}
-	return r.recheck(ctx, sites)
-}
+func (r *recoverRun) mayStop() runner.Precondition { return require(noQuorum, r.checkStop) }
 
 // checkStop is the precondition of stopping the members.
 func (r *recoverRun) checkStop(ctx context.Context) error {
-	sites, err := r.surveyDown(ctx)
+	sites, err := r.recheck(ctx, true)
 	if err != nil {
 		return err
 	}
@@ -86,7 +43,7 @@ func (r *recoverRun) checkStop(ctx context.Context) error {
 	if err := cmp.Or(checkFit(sites, r.plan.Payload), r.checkSource(ctx)); err != nil {
 		return err
 	}
-	return checkCanStart(ctx, r.Env, sites)
+	return checkPeers(ctx, r.Env, sites)
 }
 
 // checkNoCommit refuses if the data that was read shows that there has been a quorum since the plan.
@@ -103,20 +60,8 @@ func (r *recoverRun) checkNoCommit(sites []site) error {
 	return nil
 }
 
-// rebuild decides again, on the logs of the stopped members, and uploads the new directories.
 func (r *recoverRun) rebuild(ctx context.Context) (result string, err error) {
-	sites, err := r.surveyDown(ctx)
-	if err := cmp.Or(err, tools(r.Env).RemoveStaleWork(r.Inventory.State)); err != nil {
-		return "", err
-	}
-	if i := slices.IndexFunc(sites, func(s site) bool { return s.Running }); i >= 0 {
-		return "", fmt.Errorf("%s runs again: stop whatever restarts it", sites[i].Name)
-	}
-	err = withWork(r.Env, func(work string) error {
-		r.Waiting("copying and reading the members' data")
-		if err := readData(ctx, r.Env, sites, work, everyone); err != nil {
-			return err
-		}
+	err = r.withFinalLogs(ctx, func(sites []site, work string) error {
 		if r.plan.Salvaged {
 			newest := func() (backup.Located, error) { return r.job.locate(ctx, r.Env) }
 			if err := r.job.salvage(ctx, r.Env, sites, work, newest); err != nil {
@@ -127,10 +72,10 @@ func (r *recoverRun) rebuild(ctx context.Context) (result string, err error) {
 		if err != nil {
 			return err
 		}
-		if err := checkFormers(ctx, r.Env, formers(sites, from.Data.Members, r.Inventory.Endpoints())); err != nil {
+		source := from.Data
+		if err := checkFormers(ctx, r.Env, formers(sites, source.Members, r.Inventory.Endpoints())); err != nil {
 			return err
 		}
-		source := from.Data
 		got, err := r.upload(ctx, sites, source.DB, r.job.target(sites, source, r.plan), work, copiedFrom(sites))
 		result = fmt.Sprintf("%s from %s at revision %d; the new cluster starts at revision %d",
 			plural.Count(got.Keys, "key"), from.Name, source.Revision, got.Revision)
@@ -165,13 +110,6 @@ func (r *recoverRun) chooseAgain(sites []site) (*site, error) {
 func (r *recoverRun) checkDown(sites []site) error {
 	return checkNoneServes(sites, r.job.command(r.Env))
 }
-
-func (r *recoverRun) fingerprints() (map[string]hostdata.Fingerprint, error) {
-	b, err := loadBuilt(r.Run)
-	return b.Fingerprints, err
-}
-
-func (r *recoverRun) checkSame(s site) error { return r.checkAsCopied(s) }
 
 // checkSource refuses if the archive has got changes that the plan did not show and the source lacks.
 func (r *recoverRun) checkSource(ctx context.Context) error {

@@ -31,6 +31,7 @@ acknowledged write is kept, the members are started again unchanged.`,
 	Example: `theseus cluster reset-password -f prod.yaml --new-password-file root.password`,
 	New: func(fs *pflag.FlagSet) frame.Job {
 		j := &resetJob{}
+		j.open = j.newRun
 		j.registerGone(fs)
 		fs.StringVar(&j.file, "new-password-file", "", "read root's new password from `FILE`, which may be a pipe")
 		return j
@@ -83,7 +84,7 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	if err != nil {
 		return p, err
 	}
-	sites, err := survey(ctx, env, nil)
+	sites, err := observe(ctx, env, inventory.Names(env.Inventory))
 	if err != nil {
 		return p, err
 	}
@@ -104,7 +105,7 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	if err != nil {
 		return p, err
 	}
-	if accepted && slices.ContainsFunc(sites, site.serves) {
+	if accepted && slices.ContainsFunc(sites, site.Serves) {
 		p.Summary = []string{"Nothing to do: root has this password already, or authentication is not enabled."}
 		return p, nil
 	}
@@ -112,8 +113,11 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	var old []member.Member
 	if source != nil {
 		d.Log, d.Payload, old = source.Data.Log, source.Data.payload(), source.Data.Members
+		p.Result = source.Data.result()
+	} else if old = servedMembers(ctx, env.Inventory, sites); old != nil {
+		err = checkOldMembers(sites, old, j.gone)
 	}
-	if err := checkFit(sites, d.Payload); err != nil {
+	if err := cmp.Or(err, checkFit(sites, d.Payload)); err != nil {
 		return p, err
 	}
 	if err := d.complete(ctx, env, sites, old); err != nil {
@@ -125,10 +129,8 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	}
 	p.Add(frame.Step{Kind: stepStop, Recheck: true, Why: "stop all members"})
 	p.Add(frame.Step{Kind: stepRebuild, Why: "compare the final logs, set the password in the newest data, and upload it"})
-	d.addFinalSteps(&p)
-	p.After = append([]string{"give the new password to the inventory, 'theseus backup run' and root's other clients"},
-		afterwards(env, resetName, sites)...)
-	d.explainStandbys(&p, env)
+	p.After = []string{"give the new password to the inventory, 'theseus backup run' and root's other clients"}
+	d.finish(&p, env, resetName, sites)
 	return p, p.SetData(d)
 }
 
@@ -169,7 +171,7 @@ func chooseLossless(sites []site, gone []string, command commandLine) (*site, er
 	}
 	source := c.Source.Data
 	for _, s := range reachable(sites) {
-		listed := func(m member.Member) bool { return m.Name == s.MemberName || accountedFor([]site{s}, m) }
+		listed := func(m member.Member) bool { return m.Name == s.Settings.Name || accountedFor([]site{s}, m) }
 		if s.Data != nil && !s.blank() && s.Data.ClusterID != source.ClusterID {
 			return nil, refusal("the members have data of different clusters", sites, source.ClusterID, next)
 		}

@@ -12,7 +12,7 @@ func TestChooseLossless(t *testing.T) {
 		"one is damaged": {func(s []site) []site { s[1].Data, s[1].Fault = nil, "bad"; return s }, "m3", ""},
 		"two are empty":  {func([]site) []site { return stopped(5, 0, 0) }, "", "do not prove"},
 		"all are empty":  {func([]site) []site { return stopped(0, 0, 0) }, "", "first run `recover`"},
-		"two are fenced": {func(s []site) []site { s[0].Fenced, s[1].Fenced = true, true; return s }, "", "do not prove"},
+		"two are fenced": {func(s []site) []site { s[0].Usage.Fenced, s[1].Usage.Fenced = true, true; return s }, "", "do not prove"},
 		"two are torn":   {func(s []site) []site { tear(&s[0]); tear(&s[1]); return s }, "", ""},
 		"one is missing": {func(s []site) []site { return s[:2] }, "", "--gone m3"},
 		"one too many":   {func(s []site) []site { return append(s, stopped(0, 0, 0, 0)[3]) }, "", "m4 is not a member"},

@@ -12,11 +12,15 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
-	"theseus/internal/ops/rebuild"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 	"theseus/member"
 )
 
@@ -38,6 +42,7 @@ theseus cluster restore -f prod.yaml --identity backup.key
 theseus cluster restore -f prod.yaml --snapshot nightly.db.gz`,
 	New: func(fs *pflag.FlagSet) frame.Job {
 		j := &restoreJob{}
+		j.open = j.newRun
 		j.register(fs)
 		fs.StringVar(&j.at, "at", "", "the state at this `TIME`, such as 03:19:14 or '10m ago' (default: the latest)")
 		fs.StringVar(&j.revision, "revision", "", "the state at revision `N`")
@@ -68,6 +73,9 @@ type restorePlan struct {
 	PinTTL   *int64       `json:"pinTTL,omitempty"` // of the old cluster's version pin, 0 for none; nil if unknown
 	DropV2   bool         `json:"dropV2,omitempty"`
 	Serving  bool         `json:"serving,omitempty"` // the old cluster had a quorum
+	// Reached and Auth describe the old cluster, if they are known. Old.Revision also counts other clusters.
+	Reached int64       `json:"reached,omitempty"`
+	Auth    survey.Auth `json:"auth,omitempty"`
 	// Stopped has the fingerprints of the members that were not running.
 	Stopped map[string]hostdata.Fingerprint `json:"stopped,omitempty"`
 }
@@ -109,7 +117,7 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	if err != nil {
 		return p, err
 	}
-	sites, err := survey(ctx, env, nil)
+	sites, err := observe(ctx, env, inventory.Names(env.Inventory))
 	if err != nil {
 		return p, err
 	}
@@ -117,9 +125,9 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		return p, err
 	}
 	d := restorePlan{Point: from.Point, Revision: from.Revision, Bytes: from.Bytes, SHA256: from.SHA256}
-	d.Members, d.Serving = names(reachable(sites)), slices.ContainsFunc(sites, site.serves)
+	d.Members, d.Serving = names(reachable(sites)), slices.ContainsFunc(sites, site.Serves)
 	d.Stopped = fingerprints(slices.DeleteFunc(reachable(sites), func(s site) bool { return s.Running }))
-	d.DropV2 = from.HasV2 && slices.ContainsFunc(reachable(sites), func(s site) bool { return s.rejectsV2() })
+	d.DropV2 = from.HasV2 && slices.ContainsFunc(reachable(sites), site.rejectsV2)
 	if err := checkFit(sites, payload{Version: from.Version, Bytes: d.Bytes}); err != nil {
 		return p, err
 	}
@@ -133,7 +141,9 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	if err := d.complete(ctx, env, sites, old); err != nil {
 		return p, err
 	}
-	j.findNewer(ctx, env, &from, &d.Old)
+	onHosts := d.Old.Revision
+	inArchive := j.findNewer(ctx, env, &from, &d.Old)
+	d.Reached = cmp.Or(d.Reached, max(onHosts, inArchive))
 	p.Warnings = append(p.Warnings, moves(sites, old)...)
 	explainRestore(&p, d, from)
 	if err := d.planKubernetes(ctx, env, &p, true); err != nil {
@@ -143,9 +153,7 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	p.Add(frame.Step{Kind: stepRebuild, Recheck: true, Why: why})
 	d.Kubernetes.addStop(&p)
 	p.Add(frame.Step{Kind: stepStop, Why: "stop all members"})
-	d.addFinalSteps(&p)
-	p.After = append(d.Kubernetes.advise(sites), afterwards(env, "restore", sites)...)
-	d.explainStandbys(&p, env)
+	d.finish(&p, env, "restore", sites)
 	return p, p.SetData(d)
 }
 
@@ -154,19 +162,20 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 func (j *restoreJob) findOld(
 	ctx context.Context, env *frame.Env, sites []site, from origin, d *restorePlan, p *frame.Plan,
 ) ([]member.Member, error) {
-	d.Old = past{ClusterID: from.ClusterID, Term: from.Term, Revision: d.Revision}
+	d.Old = past{ClusterID: from.ClusterID, Term: from.Term}
 	views := askMembers(ctx, env.Inventory, sites)
 	if err := checkOneCluster(views); err != nil {
 		return nil, err
 	}
 	members := d.addViews(views)
+	d.Reached, d.Auth = d.Old.Revision, authNow(sites, views)
 	unasked := func(s site) bool { // a running member of the serving cluster has nothing that it lacks
 		return !s.Running || !slices.ContainsFunc(members, s.definedAs)
 	}
 	if err := examine(ctx, env, sites, unasked); err != nil { // the restore needs none of it
-		mayServe := func(s site) bool { return s.Running && s.Exists && unasked(s) && s.Data == nil }
+		mayServe := func(s site) bool { return s.Running && s.Usage.Exists && unasked(s) && s.Data == nil }
 		if slices.ContainsFunc(sites, mayServe) {
-			return nil, unknown("the restore undoes only what its plan shows", remote.OneLine(err), correctThat)
+			return nil, runner.Verdict("the restore undoes only what its plan shows", err)
 		}
 		p.Warnings = append(p.Warnings, "not all of the members' data was read: "+remote.OneLine(err))
 	}
@@ -174,7 +183,7 @@ func (j *restoreJob) findOld(
 		return nil, err
 	}
 	if members != nil {
-		p.Summary = append(p.Summary, fmt.Sprintf("The cluster is serving, at revision %d.", d.Old.Revision))
+		p.Summary = append(p.Summary, fmt.Sprintf("The cluster is serving, at revision %d.", d.Reached))
 		others := slices.DeleteFunc(slices.Clone(sites), func(s site) bool { return !unasked(s) })
 		p.Summary = append(p.Summary, describeAll(others, d.Old.ClusterID)...)
 		d.Old.addData(sites)
@@ -183,6 +192,9 @@ func (j *restoreJob) findOld(
 	if c, _ := choose(sites, "", &archived{ClusterID: d.Old.ClusterID}, j.command(env)); c.Source != nil {
 		newest := c.Source.Data
 		members, d.Old.ClusterID, d.PinTTL = newest.Members, newest.ClusterID, &newest.PinTTL
+		if newest.AuthEnabled || c.Complete { // otherwise a lost write may have enabled it
+			d.Auth = cmp.Or(d.Auth, survey.AuthOf(newest.AuthEnabled))
+		}
 		laterUsers := newest.Revision == d.Revision && from.AuthRevision > 0 && newest.AuthRevision > from.AuthRevision
 		if j.point == (backup.Point{}) && !d.Serving && (newest.Revision > d.Revision || laterUsers) {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("%s has newer data than the %s; `%s` would keep it",
@@ -208,9 +220,11 @@ func explainRestore(p *frame.Plan, d restorePlan, from origin) {
 		"The revision jumps by a billion and the history is compacted, so that watchers start again.")
 	p.Summary = append(p.Summary, from.Notes...)
 	warn := func(format string, args ...any) { p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...)) }
-	p.Accepts.Loss = &frame.Loss{After: d.Revision, Reached: d.Old.Revision}
-	if d.Old.Revision > d.Revision {
-		warn("every change after revision %d is undone; the cluster has reached revision %d", d.Revision, d.Old.Revision)
+	p.Accepts.Loss = &frame.Loss{After: d.Revision, Reached: d.Reached}
+	p.Result = safety.Result{Cluster: hexid.ID(d.Old.ClusterID), Revision: d.Revision, Auth: from.Auth}
+	warnOfAuth(p, d.Auth)
+	if d.Reached > d.Revision {
+		warn("every change after revision %d is undone; the cluster has reached revision %d", d.Revision, d.Reached)
 	} else {
 		warn("every change after revision %d is undone", d.Revision)
 	}
@@ -218,30 +232,10 @@ func explainRestore(p *frame.Plan, d restorePlan, from origin) {
 		p.AcceptOutage("the cluster is unavailable from the stop until the start")
 	}
 	if why := from.foreign(d.Old); why != "" {
-		warn("%s", why)
+		warn("%s; all their data is replaced", why)
 	}
 	if d.DropV2 {
 		warn("the backup's v2 data is left out, because etcd 3.6 and later do not start with it")
 	}
 	p.Warnings = append(p.Warnings, from.Warnings...)
-}
-
-// confirmLogin asks before a restore locks the operator out.
-func confirmLogin(run *frame.Run, db *rebuild.Database) error {
-	login := run.Inventory.Connection().Login
-	if login.User == "" && run.Inventory.TLS.Cert != "" {
-		return nil // the certificate may name a user
-	}
-	passwords, err := login.Passwords()
-	if err != nil {
-		return err
-	}
-	for _, password := range passwords {
-		if ok, err := tools(run.Env).Accepts(db, login.User, password); ok || err != nil {
-			return err
-		}
-	}
-	const problem = "the restored state does not accept the inventory's login as root: you will need a password of that time"
-	run.Note(problem)
-	return run.Confirm("Restore it, although the inventory's login will not work?")
 }

@@ -9,10 +9,11 @@ import (
 
 	"theseus/internal/cli/plural"
 	"theseus/internal/ops/cluster/frame"
-	"theseus/internal/ops/executor"
+	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 )
 
 // stoppedKey is the journal key of the members' fingerprints after the stop.
@@ -25,73 +26,51 @@ type restoreRun struct {
 	plan restorePlan
 }
 
-func (j *restoreJob) open(run *frame.Run) (*restoreRun, error) {
+func (j *restoreJob) newRun(run *frame.Run) (swap, error) {
 	r := &restoreRun{job: j}
 	err := run.Plan.ReadData(&r.plan)
 	r.swap = swap{Run: run, scope: r.plan.scope, rules: r, examined: &j.examined}
-	return r, err
+	return r.swap, err
 }
 
-// Requires implements [frame.Guard].
-func (j *restoreJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
-	r, err := j.open(run)
-	if err != nil {
-		return unreadable(err)
-	}
-	return r.requires(s, require("the cluster is the one that the plan shows", r.checkStop))
+func (r *restoreRun) mayStop() runner.Precondition {
+	return require("the cluster is the one that the plan shows", r.checkStop)
 }
 
 // Outdated implements [frame.Guard]. The plan of a serving cluster is outdated once that has taken more writes.
 func (j *restoreJob) Outdated(ctx context.Context, run *frame.Run) (string, error) {
-	r, err := j.open(run)
-	if err != nil || !r.plan.Serving || r.begun(stepStop, "") {
+	var d restorePlan
+	if err := run.Plan.ReadData(&d); err != nil || !d.Serving || (swap{Run: run}).begun(stepStop, "") {
 		return "", err
 	}
-	for _, v := range askMembers(ctx, r.Inventory, glimpse(ctx, r.Env, r.Members)) {
-		if slices.Contains(r.plan.Old.IDs, v.ID) && v.Revision > r.plan.Old.Revision {
-			return fmt.Sprintf("the cluster has gone on from revision %d to %d", r.plan.Old.Revision, v.Revision), nil
+	shown := cmp.Or(d.Reached, d.Old.Revision)
+	for _, v := range askMembers(ctx, run.Inventory, glimpse(ctx, run.Env, survey.Process, d.Members)) {
+		if slices.Contains(d.Old.IDs, v.ID) && v.Revision > shown {
+			return fmt.Sprintf("the cluster has gone on from revision %d to %d", shown, v.Revision), nil
 		}
 	}
 	return "", nil
 }
 
-// Undo implements [frame.Guard].
-func (j *restoreJob) Undo(ctx context.Context, run *frame.Run, after frame.Ending) ([]frame.Step, error) {
-	r, err := j.open(run)
-	if err != nil {
-		return nil, err
+// do also records the fingerprints of the members once they are stopped.
+func (r *restoreRun) do(ctx context.Context, s frame.Step) (string, error) {
+	result, err := r.swap.do(ctx, s)
+	if s.Kind != stepStop || err != nil {
+		return result, err
 	}
-	return r.undo(ctx, after)
-}
-
-// Do implements [frame.Job].
-func (j *restoreJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error) {
-	r, err := j.open(run)
-	if err != nil {
+	sites := r.lookAt(context.WithoutCancel(ctx), r.Members)
+	if err := readErrors(sites); err != nil {
 		return "", err
 	}
-	if s.Kind == stepRebuild {
-		return r.rebuild(ctx)
-	}
-	result, err := r.do(ctx, s)
-	if s.Kind == stepStop && err == nil {
-		err = r.noteFiles(context.WithoutCancel(ctx))
-	}
-	return result, err
+	return result, r.Save(stoppedKey, fingerprints(sites))
 }
 
 // surveySame makes sure that the cluster is still the plan's. It returns the sites of the plan's members,
 // and what those that serve report.
 func (r *restoreRun) surveySame(ctx context.Context) ([]site, []view, error) {
 	d := r.plan
-	sites, err := r.resurvey(ctx)
-	if !d.Serving {
-		err = cmp.Or(r.checkDown(sites), err)
-	}
+	sites, err := r.recheck(ctx, !d.Serving)
 	if err != nil {
-		return nil, nil, err
-	}
-	if sites, err = r.recheck(ctx, sites); err != nil {
 		return nil, nil, err
 	}
 	views := askMembers(ctx, r.Inventory, sites)
@@ -100,10 +79,13 @@ func (r *restoreRun) surveySame(ctx context.Context) ([]site, []view, error) {
 			return nil, nil, r.changed(v.Name + " serves as a member that the plan does not know")
 		}
 	}
+	if d.Auth == survey.AuthOff && authNow(sites, views) == survey.AuthOn {
+		return nil, nil, r.changed("authentication has been enabled since the plan was made")
+	}
 	unsure := func(s site) bool {
 		asked := slices.ContainsFunc(views, func(v view) bool { return v.Name == s.Name })
-		touched := s.Running || s.Fingerprint != d.Stopped[s.Name]
-		return !asked && (s.serves() || (touched && len(views) == 0))
+		touched := s.Running || s.Usage.Fingerprint != d.Stopped[s.Name]
+		return !asked && (s.Serves() || (touched && len(views) == 0))
 	}
 	if err := examine(ctx, r.Env, sites, unsure); err != nil {
 		return nil, nil, err
@@ -137,35 +119,15 @@ func (r *restoreRun) checkShown(s site, mayGrow bool) error {
 // checkStop is the precondition of stopping the members.
 func (r *restoreRun) checkStop(ctx context.Context) error {
 	sites, _, err := r.surveySame(ctx)
-	if err == nil {
-		err = r.readProgress(ctx, sites)
-	}
 	if err != nil {
 		return err
 	}
-	if err := r.checkTake(ctx, sites); err != nil {
+	health.Each(len(sites), func(i int) { r.readProgress(ctx, &sites[i]) })
+	if err := cmp.Or(readErrors(sites), r.checkTake(sites)); err != nil {
 		return err
 	}
 	return checkPeers(ctx, r.Env, sites)
 }
-
-// noteFiles records the fingerprints of the stopped members.
-func (r *restoreRun) noteFiles(ctx context.Context) error {
-	sites := make([]site, len(r.Members))
-	err := each(r.Members, func(i int, name string) error {
-		sites[i].Name = name
-		return withDir(ctx, r.Env, name, func(_ executor.Executor, dir hostdata.Dir) (err error) {
-			sites[i].Usage, err = dir.Usage(ctx)
-			return err
-		})
-	})
-	if err != nil {
-		return err
-	}
-	return r.Save(stoppedKey, fingerprints(sites))
-}
-
-func (r *restoreRun) checkDown(sites []site) error { return checkStillDown(sites, r.again()) }
 
 func (r *restoreRun) fingerprints() (all map[string]hostdata.Fingerprint, err error) {
 	_, err = r.Load(stoppedKey, &all)
@@ -181,9 +143,6 @@ func (r *restoreRun) checkSame(s site) error {
 	return cmp.Or(err, r.checkShown(s, r.plan.Serving && known == nil))
 }
 
-// checkSource allows any archive or file, because the upload has the state that the plan shows.
-func (r *restoreRun) checkSource(context.Context) error { return nil }
-
 func (r *restoreRun) rebuild(ctx context.Context) (result string, err error) {
 	sites, views, err := r.surveySame(ctx)
 	if err := cmp.Or(err, tools(r.Env).RemoveStaleWork(r.Inventory.State)); err != nil {
@@ -197,15 +156,12 @@ func (r *restoreRun) rebuild(ctx context.Context) (result string, err error) {
 		if err != nil {
 			return err
 		}
-		if err := confirmLogin(r.Run, db); err != nil {
+		if err := r.confirmLogin(db); err != nil {
 			return err
 		}
-		t := rebuild.Target{
-			ClusterID: d.Old.ClusterID, Retired: d.Old.IDs, Term: d.Old.Term, Index: d.Old.Index,
-			BumpTo: max(d.Old.Revision, db.Revision) + rebuild.RevisionGap,
-			// The pin belongs to an upgrade of today's cluster, not to the data.
-			PinTTL: *cmp.Or(d.PinTTL, &db.PinTTL),
-		}
+		// The pin belongs to an upgrade of today's cluster, not to the data.
+		t := d.Old.successor(*cmp.Or(d.PinTTL, &db.PinTTL))
+		t.BumpTo = max(d.Old.Revision, db.Revision) + rebuild.RevisionGap
 		got, err := r.upload(ctx, sites, db, t, work, built{})
 		result = fmt.Sprintf("%s of revision %d; the new cluster starts at revision %d",
 			plural.Count(got.Keys, "key"), db.Revision, got.Revision)
@@ -252,4 +208,28 @@ func (r *restoreRun) fromArchive(ctx context.Context, work string) (*rebuild.Dat
 			db.Revision, d.Revision))
 	}
 	return db, nil
+}
+
+// confirmLogin asks before a restore locks the operator out, or disables authentication without notice.
+func (r *restoreRun) confirmLogin(db *rebuild.Database) error {
+	if !db.AuthEnabled && r.plan.Auth != survey.AuthOff && !r.Plan.Accepts.AuthOff {
+		r.Note("authentication is disabled in the restored state")
+		return r.Confirm("Restore it, although every client will have full access?")
+	}
+	login := r.Inventory.Connection().Login
+	if login.User == "" && r.Inventory.TLS.Cert != "" {
+		return nil // the certificate may name a user
+	}
+	passwords, err := login.Passwords()
+	if err != nil {
+		return err
+	}
+	for _, password := range passwords {
+		if ok, err := tools(r.Env).Accepts(db, login.User, password); ok || err != nil {
+			return err
+		}
+	}
+	const problem = "the restored state does not accept the inventory's login as root: you will need a password of that time"
+	r.Note(problem)
+	return r.Confirm("Restore it, although the inventory's login will not work?")
 }

@@ -45,7 +45,7 @@ func (j *recoverJob) salvage(ctx context.Context, env *frame.Env, sites []site, 
 	for i := range sites {
 		if s := &sites[i]; slices.Contains(damaged, s.Name) {
 			// The plan refuses a database without checksums, unless --from names its member.
-			s.Fault, s.Salvage = "", &salvage.Options{Name: s.MemberName, Sources: sources, TrustDB: true}
+			s.Fault, s.Salvage = "", &salvage.Options{Name: s.Settings.Name, Sources: sources, TrustDB: true}
 			if err := env.Inventory.FS().RemoveAll(copyDir(work, i)); err != nil {
 				return err
 			}

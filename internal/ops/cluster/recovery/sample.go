@@ -6,11 +6,11 @@ import (
 	"path/filepath"
 
 	"theseus/internal/ops/cluster/frame"
-	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/survey"
 )
 
 // Sample describes a member's data.
@@ -26,12 +26,12 @@ type Sample struct {
 func ReadSample(ctx context.Context, env *frame.Env, name string, running bool, usage hostdata.Usage) (Sample, error) {
 	ctx, cancel := context.WithTimeout(ctx, health.StageTimeout)
 	defer cancel()
-	s := site{Name: name, Running: running, Usage: usage}
+	s := site{Host: survey.Host{Name: name, Running: running, Usage: usage}}
 	err := withWork(env, func(work string) error {
 		if err := checkRoom(env, work, usage.Bytes); err != nil {
 			return err
 		}
-		return withDir(ctx, env, name, func(_ executor.Executor, dir hostdata.Dir) error {
+		return hosts(env).WithData(ctx, name, func(dir hostdata.Dir) error {
 			options := rebuild.ReplayOptions{MaxLearners: dir.Settings().MaxLearners}
 			return s.readCopy(ctx, env, dir, filepath.Join(work, "0"), options)
 		})

@@ -1,15 +1,10 @@
 package recovery
 
 import (
-	"context"
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"theseus/internal/ops/cluster/frame"
-	"theseus/internal/ops/display"
-	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/member"
 )
@@ -49,44 +44,4 @@ func (sc scope) explainStandbys(p *frame.Plan, env *frame.Env) {
 	p.After = slices.Insert(p.After, 0,
 		"delete 'standby: true' from the entries of "+names+" in "+env.File+", and point the clients at them",
 		"keep the members of the main site stopped: together they would serve the old cluster")
-}
-
-// verifyAll checks the voters, and then waits until each standby follows them.
-func (w swap) verifyAll(ctx context.Context) (string, error) {
-	result, err := verify(ctx, w.Run, w.voting(w.Members))
-	if err != nil || len(w.Standbys) == 0 {
-		return result, err
-	}
-	b, err := loadBuilt(w.Run)
-	if err != nil {
-		return "", err
-	}
-	client, err := health.Dial(w.Inventory)
-	if err != nil {
-		return "", err
-	}
-	defer client.Close()
-	for _, name := range w.Standbys {
-		if err := w.awaitStandby(ctx, client, name, b.Revision); err != nil {
-			return "", err
-		}
-	}
-	return result + "; the standbys follow them", nil
-}
-
-func (w swap) awaitStandby(ctx context.Context, client *health.Client, name string, revision int64) error {
-	for begin := time.Now(); ; {
-		v := client.Look(ctx, name)
-		if v.Err == "" && v.Learner && v.Leader != 0 && v.Revision >= revision {
-			return nil
-		}
-		if waited := time.Since(begin); waited > w.Limits.Catchup {
-			return fmt.Errorf("the voters serve, but the standby %s does not follow them after %s: "+
-				"see its log, or abandon this run and replace it", name, display.Short(waited))
-		}
-		w.Waiting("the standby %s does not follow the leader yet", name)
-		if err := health.Pause(ctx, health.PollEvery); err != nil {
-			return err
-		}
-	}
 }

@@ -15,6 +15,8 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // The steps of an undo.
@@ -23,6 +25,7 @@ const (
 	stepRestart frame.Kind = "restart"
 	stepDiscard frame.Kind = "discard"
 	stepRelease frame.Kind = "release"
+	stepCheck   frame.Kind = "check"
 )
 
 // The journal keys of an undo.
@@ -67,12 +70,8 @@ func (w swap) noteWhoIsUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	sites := make([]site, len(w.Members))
-	err = each(w.Members, func(i int, name string) (err error) {
-		sites[i], err = w.look(ctx, name)
-		return err
-	})
-	if err != nil {
+	sites := w.lookAt(ctx, w.Members)
+	if err := readErrors(sites); err != nil {
 		return err
 	}
 	for _, s := range sites {
@@ -80,7 +79,7 @@ func (w swap) noteWhoIsUp(ctx context.Context) error {
 			return err
 		}
 		if s.Running {
-			up[s.Name] = s.HasWAL
+			up[s.Name] = s.Usage.HasWAL
 		}
 	}
 	return w.Save(wasUpKey, up)
@@ -112,12 +111,11 @@ func (w swap) checkNotReverted(ctx context.Context) error {
 	if *w.examined {
 		return nil
 	}
-	sites, errs := make([]site, len(w.Members)), make([]error, len(w.Members))
-	health.Each(len(sites), func(i int) { sites[i], errs[i] = w.look(ctx, w.Members[i]) })
+	sites := w.lookAt(ctx, w.Members)
 	reverted, oldData := 0, false
-	for i, s := range sites {
-		if errs[i] == nil && !s.Begun {
-			reverted, oldData = reverted+1, oldData || s.HasWAL
+	for _, s := range sites {
+		if s.DataErr == nil && !s.Begun {
+			reverted, oldData = reverted+1, oldData || s.Usage.HasWAL
 		}
 	}
 	if oldData && reverted > len(sites)/2 {
@@ -147,7 +145,7 @@ func (w swap) undoMembers(ctx context.Context, after frame.Ending) ([]frame.Step
 		}
 		// The new cluster stays, and the members that have its data may join it.
 		why := "keep the new cluster, and start its members (" + remote.OneLine(err) + ")"
-		return []frame.Step{{Kind: stepStart, Why: why}}, nil
+		return withChecks([]frame.Step{{Kind: stepStart, Why: why}}, w.swapped()), nil
 	}
 	for _, name := range w.swapped() {
 		steps = append(steps, frame.Step{Kind: stepRevert, Member: name, Why: "put its old data back"})
@@ -159,7 +157,16 @@ func (w swap) undoMembers(ctx context.Context, after frame.Ending) ([]frame.Step
 	if w.begun(stepStop, "") && len(w.pods()) > 0 {
 		steps = append(steps, frame.Step{Kind: stepRelease, Why: "hand the pods back to their StatefulSet"})
 	}
-	return steps, nil
+	maps.DeleteFunc(up, func(_ string, hadWAL bool) bool { return !hadWAL }) // such a member may well exit
+	return withChecks(steps, slices.Sorted(maps.Keys(up))), nil
+}
+
+// withChecks adds the steps that verify the members that an undo starts.
+func withChecks(steps []frame.Step, members []string) []frame.Step {
+	for _, name := range members {
+		steps = append(steps, frame.Step{Kind: stepCheck, Member: name, Why: "make sure that it runs", Settles: true})
+	}
+	return steps
 }
 
 var errUsed = errors.New("the new cluster has run")
@@ -195,12 +202,12 @@ func installedKey(name string) string { return "installed-" + name }
 
 // disposable examines what is in the place of a member's old data, and returns errUsed if it must be kept.
 func (w swap) disposable(ctx context.Context, name string) (site, error) {
-	s, err := w.look(ctx, name)
-	if err != nil || !s.MovedAside {
-		return s, err
+	s := w.look(ctx, name)
+	if s.DataErr != nil || !s.MovedAside {
+		return s, s.DataErr
 	}
 	var installed hostdata.Fingerprint
-	if _, err := w.Load(installedKey(name), &installed); err != nil || s.Fingerprint == installed {
+	if _, err := w.Load(installedKey(name), &installed); err != nil || s.Usage.Fingerprint == installed {
 		return s, err
 	}
 	one := []site{s}
@@ -214,23 +221,6 @@ func (w swap) disposable(ctx context.Context, name string) (site, error) {
 		return s, fmt.Errorf("the new data of %s cannot be read: %s", name, s.Fault)
 	}
 	return s, fmt.Errorf("%w on %s", errUsed, name)
-}
-
-// look asks the host of one member about its data and this run's progress.
-func (w swap) look(ctx context.Context, name string) (site, error) {
-	s := site{Name: name}
-	state, err := inspect(ctx, w.Env, name, health.HostTimeout)
-	if err != nil {
-		return s, err
-	}
-	s.Running, s.RunsIn = state.Running, state.DataDir
-	err = withDir(ctx, w.Env, name, func(_ executor.Executor, dir hostdata.Dir) (err error) {
-		if s.Progress, err = dir.Progress(ctx, label(w.Run)); err != nil {
-			return err
-		}
-		return s.read(ctx, dir)
-	})
-	return s, err
 }
 
 // undoStep runs one of the steps of [swap.undoMembers].
@@ -255,27 +245,27 @@ func (w swap) undoStep(ctx context.Context, s frame.Step) (string, error) {
 }
 
 func (w swap) revert(ctx context.Context, name string) error {
-	s, err := w.look(ctx, name)
-	if err != nil || !s.Begun {
-		return err
+	if s := w.look(ctx, name); s.DataErr != nil || !s.Begun {
+		return s.DataErr
 	}
-	return withDir(ctx, w.Env, name, func(x executor.Executor, dir hostdata.Dir) error {
-		if err := stop(ctx, w.Run, x); err != nil {
+	return hosts(w.Env).WithData(ctx, name, func(dir hostdata.Dir) error {
+		if err := w.stop(ctx, name); err != nil {
 			return err
 		}
-		if s, err = w.disposable(ctx, name); err != nil {
+		s, err := w.disposable(ctx, name)
+		if err != nil {
 			return err
 		}
-		return dir.Revert(ctx, label(w.Run), s.Fingerprint)
+		return dir.Revert(ctx, label(w.Run), s.Usage.Fingerprint)
 	})
 }
 
 // discard removes uploads, except where a swap has begun and still needs one.
 func (w swap) discard(ctx context.Context, labels []string) error {
 	return each(w.Members, func(_ int, name string) error {
-		ctx, cancel := context.WithTimeout(ctx, dataTimeout(w.Env, name))
+		ctx, cancel := hosts(w.Env).Patiently(ctx, name)
 		defer cancel()
-		return withDir(ctx, w.Env, name, func(_ executor.Executor, dir hostdata.Dir) error {
+		return hosts(w.Env).WithData(ctx, name, func(dir hostdata.Dir) error {
 			for _, label := range labels {
 				progress, err := dir.Progress(ctx, label)
 				if err == nil && !progress.Begun {
@@ -297,19 +287,22 @@ func (w swap) restart(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if !w.Undoable { // any member with data may have been up
-		for _, name := range w.Members {
-			if s, err := w.look(ctx, name); err != nil || s.HasWAL {
-				up[name] = true
+		for _, s := range w.lookAt(ctx, w.Members) {
+			if s.DataErr != nil || s.Usage.HasWAL {
+				up[s.Name] = true
 			}
 		}
 	}
 	members := slices.Sorted(maps.Keys(up))
+	check := func(ctx context.Context, s site) error { return w.checkAsBefore(ctx, s, up[s.Name]) }
 	return strings.Join(members, ", ") + " started", each(members, func(_ int, name string) error {
-		err := w.startIf(ctx, name, func(dir hostdata.Dir) error { return w.checkAsBefore(ctx, dir, up[name]) })
-		if err != nil || !up[name] {
+		if err := w.startIf(ctx, name, check); err != nil || !up[name] {
 			return err
 		}
-		return w.keepsRunning(ctx, name)
+		if err := health.Pause(ctx, openTime); err != nil {
+			return err
+		}
+		return w.checkRuns(ctx, name)
 	})
 }
 
@@ -317,7 +310,7 @@ func (w swap) restart(ctx context.Context) (string, error) {
 func (w swap) pods() map[string]executor.Repair {
 	all := map[string]executor.Repair{}
 	for _, name := range w.Members {
-		x, _ := hostOf(w.Env, name) // the run cannot have stopped a member without one
+		x, _ := hosts(w.Env).Open(name) // the run cannot have stopped a member without one
 		if pod, ok := x.(executor.Repair); ok {
 			all[name] = pod
 		}
@@ -334,13 +327,12 @@ func (w swap) release(ctx context.Context) error {
 	}
 	pods := w.pods()
 	return each(slices.Sorted(maps.Keys(pods)), func(_ int, name string) error {
-		ctx, cancel := context.WithTimeout(ctx, dataTimeout(w.Env, name))
+		ctx, cancel := hosts(w.Env).Patiently(ctx, name)
 		defer cancel()
 		state, err := pods[name].Inspect(ctx)
 		if err == nil && !state.Running {
-			err = withDir(ctx, w.Env, name, func(_ executor.Executor, dir hostdata.Dir) error {
-				return w.checkAsBefore(ctx, dir, up[name])
-			})
+			s := w.look(ctx, name)
+			err = cmp.Or(s.DataErr, w.checkAsBefore(ctx, s, up[name]))
 		}
 		if err != nil {
 			return err
@@ -350,36 +342,26 @@ func (w swap) release(ctx context.Context) error {
 }
 
 // checkAsBefore refuses to start a member that lacks the data or the settings that it had.
-func (w swap) checkAsBefore(ctx context.Context, dir hostdata.Dir, hadWAL bool) error {
-	progress, err := dir.Progress(ctx, label(w.Run))
-	if err != nil {
-		return err
+func (w swap) checkAsBefore(ctx context.Context, s site, hadWAL bool) error {
+	if s.Begun {
+		return fmt.Errorf("its old data is still in %s/.theseus-aside-%s", s.Settings.DataDir, label(w.Run))
 	}
-	usage, err := dir.Usage(ctx)
-	switch settings := dir.Settings(); {
-	case progress.Begun:
-		return fmt.Errorf("its old data is still in %s", dir.AsidePath(label(w.Run)))
-	case err == nil && hadWAL && !usage.HasWAL:
-		return fmt.Errorf("it would start empty, because %s has no data", settings.DataDir)
-	case settings.ForceNewCluster:
-		return errors.New("it is defined with force-new-cluster now")
+	action := safety.Boot
+	if hadWAL {
+		action = safety.Launch
 	}
-	return err
+	return w.Judge(ctx, survey.Cluster{}).MayOn(action, s.Host)
 }
 
 // openTime is how long an undo watches a member that it has started. One that refuses its data has exited
 // by then.
 const openTime = time.Second
 
-// keepsRunning fails if a member exits soon after its start. It cannot wait for the member to serve,
-// because the old cluster may have no quorum.
-func (w swap) keepsRunning(ctx context.Context, name string) error {
-	if err := health.Pause(ctx, openTime); err != nil {
-		return err
+// checkRuns does not wait for the member to serve, because the old cluster may have no quorum.
+func (w swap) checkRuns(ctx context.Context, name string) error {
+	h := hosts(w.Env).One(ctx, survey.Process, name)
+	if h.StateErr == nil && !h.Running {
+		return fmt.Errorf("it is not running (%s)", h.State.Detail)
 	}
-	state, err := inspect(ctx, w.Env, name, health.HostTimeout)
-	if err == nil && !state.Running {
-		return fmt.Errorf("it exited after it started (%s)", state.Detail)
-	}
-	return err
+	return h.StateErr
 }

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/survey"
 	"theseus/member"
 	"theseus/version"
 )
@@ -17,14 +19,15 @@ import (
 // view is what a serving member reports of its cluster.
 type view struct {
 	health.View
-	PinTTL *int64 // nil if unknown
+	PinTTL         *int64 // nil if unknown
+	Authentication survey.Auth
 }
 
 // askMembers asks every member that serves. It leaves out those that do not tell, as after a failed login.
 func askMembers(ctx context.Context, inv *inventory.Inventory, sites []site) []view {
 	views := make([]view, len(sites))
 	health.Each(len(sites), func(i int) {
-		if sites[i].serves() {
+		if sites[i].Serves() {
 			views[i] = askMember(ctx, inv, sites[i].Name)
 		}
 	})
@@ -47,7 +50,49 @@ func askMember(ctx context.Context, inv *inventory.Inventory, name string) (v vi
 		}
 		return err
 	})
+	ctx, cancel := context.WithTimeout(ctx, health.AskTimeout)
+	defer cancel()
+	if !v.Server.IsZero() && survey.AskAuth(ctx, inv, &v.View) == nil {
+		v.Authentication = survey.AuthOf(v.AuthOn())
+	}
 	return v
+}
+
+// authNow returns the setting of the members that serve.
+func authNow(sites []site, views []view) (auth survey.Auth) {
+	if slices.ContainsFunc(sites, func(s site) bool { return s.Cause.Denied() }) {
+		return survey.AuthOn
+	}
+	for _, v := range views {
+		auth = cmp.Or(auth, v.Authentication)
+	}
+	return auth
+}
+
+// servedMembers returns the member list of a cluster that serves, without a login, or nil.
+func servedMembers(ctx context.Context, inv *inventory.Inventory, sites []site) []member.Member {
+	var v view
+	for _, s := range sites {
+		if s.Serves() && s.Data != nil {
+			return s.Data.Members
+		}
+		if s.Serves() {
+			v.Endpoint = s.Endpoint
+		}
+	}
+	if v.Endpoint == "" {
+		return nil
+	}
+	client, err := inv.ClientAs("", "", []string{v.Endpoint})
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = client.Close() }()
+	ctx, cancel := context.WithTimeout(ctx, health.AskTimeout)
+	defer cancel()
+	asker := ask.Asker{Client: client}
+	_ = asker.Sees(ctx, &v.View) // some releases require a login
+	return v.members()
 }
 
 // checkOneCluster refuses members that serve different clusters.
@@ -83,7 +128,7 @@ func checkNoRival(sites []site, views []view) error {
 func checkKnown(sites []site, views []view) error {
 	for _, s := range sites {
 		listed := slices.ContainsFunc(views, func(v view) bool { return slices.ContainsFunc(v.members(), s.definedAs) })
-		if (s.serves() || s.Torn) && s.Data == nil && !listed {
+		if (s.Serves() || s.Torn) && s.Data == nil && !listed {
 			return unknown("the restore undoes only what its plan shows",
 				s.Name+" does not report its revision, and no copy of its data could be read while it runs",
 				"correct the login in the inventory; or stop the members, and run the command again")

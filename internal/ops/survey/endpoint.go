@@ -1,4 +1,4 @@
-package recovery
+package survey
 
 import (
 	"cmp"
@@ -20,64 +20,68 @@ import (
 // probeTimeout is how long an endpoint may take to respond.
 const probeTimeout = 2 * time.Second
 
-// service is what a client finds at an endpoint.
-type service int
+// Service is what a client finds at an endpoint.
+type Service int
 
+// The kinds of service.
 const (
-	noConnection service = iota // nothing listens, or a firewall is in the way
-	rejected                    // the TLS handshake fails
-	silent                      // it accepts connections; so does an etcd that waits for its first leader
-	undecided                   // it responds, but the read times out or fails
-	leaderless                  // it says that it has no leader, or may not join its cluster
-	serving                     // it completes a linearizable read
+	NoConnection Service = iota // nothing listens, or a firewall is in the way
+	Rejected                    // the TLS handshake fails
+	Silent                      // it accepts connections; so does an etcd that waits for its first leader
+	Undecided                   // it responds, but the read times out or fails
+	Leaderless                  // it says that it has no leader, or may not join its cluster
+	Serving                     // it completes a linearizable read
 )
 
-// response is the outcome of [ask].
-type response struct {
-	Service service
-	Problem string // unless it serves
+// Response is the outcome of [AskEndpoint].
+type Response struct {
+	Service Service
+	Cause   facts.Cause // of the failed read
+	Problem string      // unless it serves
 	// ClusterID and MemberID are 0 unless it serves without a login.
 	ClusterID, MemberID uint64
 }
 
-func (r response) serves() bool { return r.Service == serving }
+// Serves reports whether the endpoint belongs to a quorum.
+func (r Response) Serves() bool { return r.Service == Serving }
 
-// responds reports whether some server is certainly there. A proxy or a container engine accepts
+// Responds reports whether some server is certainly there. A proxy or a container engine accepts
 // connections for one that is not.
-func (r response) responds() bool { return r.Service != noConnection && r.Service != silent }
+func (r Response) Responds() bool { return r.Service != NoConnection && r.Service != Silent }
 
-// askEndpoint finds out whether an endpoint belongs to a quorum. It needs no login, because a member refuses a
+// AskEndpoint finds out whether an endpoint belongs to a quorum. It needs no login, because a member refuses a
 // read only after a quorum has confirmed it.
-func askEndpoint(ctx context.Context, inv *inventory.Inventory, endpoint string) response {
-	var found service
+func AskEndpoint(ctx context.Context, inv *inventory.Inventory, endpoint string) Response {
+	var found Service
 	var pageErr error
 	var asking sync.WaitGroup
 	asking.Go(func() { found, pageErr = askVersion(ctx, inv, endpoint) })
-	header, err := read(ctx, inv, endpoint)
+	header, err := ReadQuorum(ctx, inv, endpoint)
 	asking.Wait()
-	switch cause := remote.CauseOf(err); {
+	cause := remote.CauseOf(err)
+	switch {
 	case err == nil, cause.Denied():
-		return response{Service: serving, ClusterID: header.GetClusterId(), MemberID: header.GetMemberId()}
+		return Response{Service: Serving, Cause: cause, ClusterID: header.GetClusterId(), MemberID: header.GetMemberId()}
 	case cause == facts.NoLeader, cause == facts.Blocked:
-		found = leaderless
+		found = Leaderless
 	case cause == facts.ServerError, cause == facts.AlarmActive, cause == facts.NotForLearner:
-		found = undecided
+		found = Undecided
 	case failsHandshake(cause):
-		found = rejected
+		found = Rejected
 	case pageErr != nil:
 		err = pageErr
 	case cause == facts.Unreachable: // only gRPC fails, as it does behind a proxy
 		err = cmp.Or(inv.Connection().Check(ctx, endpoint), err)
 	}
-	return response{Service: found, Problem: remote.OneLine(err)}
+	return Response{Service: found, Cause: cause, Problem: remote.OneLine(err)}
 }
 
 func failsHandshake(cause facts.Cause) bool {
 	return cause == facts.BadCertificate || cause == facts.TLSMismatch
 }
 
-// read makes one linearizable read. etcd's own client would retry it until it times out.
-func read(ctx context.Context, inv *inventory.Inventory, endpoint string) (header *pb.ResponseHeader, err error) {
+// ReadQuorum makes one linearizable read. etcd's own client would retry it until it times out.
+func ReadQuorum(ctx context.Context, inv *inventory.Inventory, endpoint string) (header *pb.ResponseHeader, err error) {
 	client, err := inv.ClientAs("", "", []string{endpoint})
 	if err != nil {
 		return nil, err
@@ -93,10 +97,10 @@ func read(ctx context.Context, inv *inventory.Inventory, endpoint string) (heade
 }
 
 // askVersion reports how far a request for /version gets.
-func askVersion(ctx context.Context, inv *inventory.Inventory, endpoint string) (service, error) {
+func askVersion(ctx context.Context, inv *inventory.Inventory, endpoint string) (Service, error) {
 	client, err := inv.HTTP()
 	if err != nil {
-		return rejected, err
+		return Rejected, err
 	}
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) {
@@ -108,11 +112,11 @@ func askVersion(ctx context.Context, inv *inventory.Inventory, endpoint string) 
 	})
 	switch {
 	case err == nil:
-		return undecided, nil
+		return Undecided, nil
 	case failsHandshake(remote.CauseOf(err)):
-		return rejected, err
+		return Rejected, err
 	case connected.Load() && remote.CauseOf(err) != facts.ForwardBroken:
-		return silent, err
+		return Silent, err
 	}
-	return noConnection, err
+	return NoConnection, err
 }

@@ -1,0 +1,172 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"theseus/internal/facts"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/health"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/remote"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
+)
+
+var (
+	errOtherData = errors.New(
+		"it runs with other data than this run has installed: correct its --data-dir, and restart it")
+	errLoginDenied = errors.New("the cluster does not accept the inventory's login as root")
+)
+
+// verify waits until the voters serve the new data as one cluster, and the standbys follow them.
+func (w swap) verify(ctx context.Context) (string, error) {
+	b, err := loadBuilt(w.Run)
+	if err := cmp.Or(err, RemoveStaleCopies(w.Env)); err != nil {
+		return "", err
+	}
+	client, err := health.Dial(w.Inventory)
+	if err != nil {
+		return "", err
+	}
+	defer client.Close()
+	checker := &health.Checker{Probe: client, Names: w.voting(w.Members), Limits: w.Limits}
+	var result string
+	if err = w.awaitVoters(ctx); err == nil {
+		result, err = w.compareHashes(ctx, checker, b)
+	}
+	if !errors.Is(err, errOtherData) {
+		err = cmp.Or(checkUnforked(checker.Observe(ctx)), err)
+	}
+	if err == nil && len(w.Standbys) > 0 {
+		result, err = result+"; the standbys follow them", w.awaitStandbys(ctx, client, b.Revision)
+	}
+	if err != nil {
+		return result, err
+	}
+	return result, w.Refine(func(r *safety.Result) {
+		*r = w.Plan.Result // an earlier attempt may have had no login
+		r.Revision, r.Auth = b.Revision, b.Auth
+	})
+}
+
+// withoutLogin reduces a result to what the hosts can confirm.
+func (w swap) withoutLogin(r *safety.Result) {
+	*r = safety.Result{}
+	for _, name := range w.Members {
+		r.Expect(safety.Expected{Name: name, State: safety.Running})
+	}
+}
+
+// awaitVoters waits until each voter completes a linearizable read.
+func (w swap) awaitVoters(ctx context.Context) error {
+	voters := w.voting(w.Members)
+	for _, name := range voters {
+		err := health.Wait(ctx, w.Limits.Catchup, w.Screen, func() error { return w.checkServes(ctx, name) })
+		if errors.Is(err, health.ErrTimedOut) { // a member with other data may be what it lacks for a quorum
+			if i := slices.IndexFunc(w.lookAt(ctx, voters), site.runsOtherData); i >= 0 {
+				return fmt.Errorf("%s: %w", voters[i], errOtherData)
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w swap) checkServes(ctx context.Context, name string) error {
+	m, _ := w.Inventory.Member(name)
+	_, err := survey.ReadQuorum(ctx, w.Inventory, m.Endpoint)
+	if err == nil || remote.Denied(err) {
+		return nil
+	}
+	if h := hosts(w.Env).One(ctx, survey.Process, name); h.StateErr == nil && !h.Running {
+		x, _ := w.Host(name) // the survey has used it
+		checker := health.Checker{Hosts: map[string]executor.Executor{name: x}}
+		log := strings.Join(checker.LastLines(name), " ")
+		return health.Final(fmt.Errorf("%s: it exited (%s); its log ends: %s", name, h.State.Detail, log))
+	}
+	return fmt.Errorf("%s does not serve: %w", name, err)
+}
+
+func (w swap) awaitStandbys(ctx context.Context, client *health.Client, revision int64) error {
+	err := health.Wait(ctx, w.Limits.Catchup, w.Screen, func() error {
+		for _, name := range w.Standbys {
+			if v := client.Look(ctx, name); v.Err != "" || !v.Learner || v.Leader == 0 || v.Revision < revision {
+				return fmt.Errorf("the voters serve, but the standby %s does not follow them", name)
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, health.ErrTimedOut) {
+		return fmt.Errorf("%w: see its log, or abandon this run and replace it", err)
+	}
+	return err
+}
+
+func (w swap) compareHashes(ctx context.Context, checker *health.Checker, b built) (string, error) {
+	members := checker.Names
+	hashes := make([]facts.Hash, len(members))
+	err := each(members, func(i int, name string) (err error) {
+		if hashes[i], err = checker.Probe.Hash(ctx, name, b.Revision); errors.Is(err, rpctypes.ErrCompacted) {
+			return nil // the zero hash is comparable with nothing
+		}
+		if errors.Is(err, rpctypes.ErrFutureRev) {
+			return errOtherData
+		}
+		return err
+	})
+	healthy := fmt.Sprintf("%d members serve", len(members))
+	theirs := "their hashes equal"
+	if len(members) == 1 {
+		healthy, theirs = "1 member serves", "its hash equals"
+	}
+	if login := new(inventory.LoginError); errors.As(err, &login) || remote.Denied(err) {
+		return healthy, errLoginDenied
+	} else if err != nil {
+		return "", fmt.Errorf("get the hash: %w", err)
+	}
+	if equal, err := b.matches(members, hashes); err != nil || equal {
+		return fmt.Sprintf("%s; %s the source's at revision %d", healthy, theirs, b.Revision), err
+	}
+	w.Note("the members' hashes cannot be compared with the source's, because of a compaction")
+	same, err := checker.SameData(ctx, checker.Observe(ctx), func(string) bool { return false })
+	return healthy + "; " + same, err
+}
+
+// checkUnforked fails for a voter that lists only itself. It serves and has the right hash, but the
+// others cannot count on it.
+func checkUnforked(voters []health.View) error {
+	for _, v := range voters {
+		if len(voters) > 1 && v.Err == "" && len(v.Sees) == 1 {
+			return fmt.Errorf("%s runs as a cluster of its own, as after a start with force-new-cluster: "+
+				"abandon this run, stop that member, and replace it or recover from the others", v.Name)
+		}
+	}
+	return nil
+}
+
+// matches reports whether all hashes equal the source's. It returns false if one is not comparable,
+// and an error if one differs.
+func (b built) matches(members []string, hashes []facts.Hash) (bool, error) {
+	all := true
+	for i, h := range hashes {
+		switch {
+		case h.Revision != b.Revision || h.Compacted != b.Compacted:
+			all = false
+		case h.Hash == b.Hash:
+		case slices.Contains(b.OldHashes, members[i]):
+			all = false
+		default:
+			return false, fmt.Errorf("%s has hash %d at revision %d, and the source has %d: abandon this run, and replace that member", members[i], h.Hash, b.Revision, b.Hash)
+		}
+	}
+	return all, nil
+}
