@@ -55,7 +55,7 @@ var rooms = []room{
 	{name: "internal/v2/stats", pure: true},
 	{name: "internal/ops/executor", imports: []string{"config", "version", "internal", tools}, spawns: true},
 	{name: "internal/ops/ask", imports: []string{"version", "internal", tools}},
-	{name: "internal/ops/survey", imports: []string{"version", "internal", tools}},
+	{name: "internal/ops/survey", imports: []string{"version", "internal", tools}, spawns: true},
 	{name: "internal/ops/safety", imports: []string{"version", "internal", tools}, pure: true},
 	{name: "internal/ops/pin", imports: []string{"version"}},
 	{name: "internal/cli/pod/decide", imports: []string{"version", "internal/setting", "internal/ops/quorum"}, pure: true},

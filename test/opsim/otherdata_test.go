@@ -1,6 +1,9 @@
 package opsim
 
-import "testing"
+import (
+	"regexp"
+	"testing"
+)
 
 // In these tests, a member comes up with other data than the command expects.
 
@@ -61,4 +64,20 @@ func TestRemoveDoesNotBelieveAForkedMembersList(t *testing.T) {
 		w.forkAt(BetweenSteps, "check", "m3")
 		return Script{Commands: []string{"cluster remove m1"}}
 	}, "m3 lists only itself")
+}
+
+func TestRestorePlanDescribesTheClusterThatItReplaces(t *testing.T) {
+	directed(t, func(w *World) Script {
+		s := servingRestore(w)
+		for w.Archive.Last.Revision < 1000 { // the backup is ahead of the cluster
+			w.Archive.Last = w.Archive.Last.Next(w.Archive.Term, nil).revise()
+		}
+		w.EnableAuth()
+		s.Check = func(p *Process) {
+			if !regexp.MustCompile(`is serving, at revision \d\d?\.`).MatchString(p.Output()) {
+				w.Failf(WrongResult, "the plan does not give the cluster's revision")
+			}
+		}
+		return s
+	}, "authentication is turned OFF", "verified: m1, m2, m3 serving")
 }

@@ -124,7 +124,7 @@ func (j Judge) sameData(s Subject) error {
 
 func (Judge) hasTools(s Subject) error {
 	err := s.Usage.CanMoveAside()
-	if s.action&Install != 0 {
+	if s.action&(Install|Rebuild) != 0 {
 		err = s.Usage.CanReplace()
 	}
 	if err != nil {

@@ -96,7 +96,7 @@ var table = []struct {
 	{"the member has its data", Launch | comesBack, Judge.hasData},
 	{"no other member uses the data", starts | MoveAside, Judge.exclusive},
 	{"the member will start on the data that it uses now", stops | Rebuild, Judge.sameData},
-	{"the host has the tools to move data", Install | MoveAside, Judge.hasTools},
+	{"the host has the tools to move data", Install | MoveAside | Rebuild, Judge.hasTools},
 	{"the disk can take the cluster's data", Install, Judge.roomForCopy},
 	{"the program accepts the definition", starts, Judge.programStarts},
 	{"the cluster accepts the program's version", starts, Judge.versionFits},

@@ -150,8 +150,6 @@ func checkFit(sites []site, p payload) error {
 	}
 	for _, s := range reachable(sites) {
 		switch err := s.Usage.Room(p.Bytes + spareBytes); {
-		case s.Usage.CanReplace() != nil:
-			return fmt.Errorf("cannot replace the data of %s: %w", s.Name, s.Usage.CanReplace())
 		case s.Release.Version.Less(rebuild.Oldest):
 			return runner.Refuse(byHand,
 				"%s runs etcd %s; this command needs etcd 3.4 or later, or Theseus",

@@ -217,6 +217,7 @@ func TestChecks(t *testing.T) {
 		{change: func(s *site) { s.Settings.Name = "other" }},
 		{change: func(s *site) { s.ReleaseErr = errors.New("no version") }, refusal: "can open the data"},
 		{change: func(s *site) { s.Running, s.State.DataDir = true, "/other" }, refusal: "correct --data-dir"},
+		{change: func(s *site) { s.Usage.Missing = []string{"tar"} }, refusal: "tar"},
 		{change: etcd(3), refusal: "needs etcd 3.4"},
 		{change: etcd(4), refusal: "cannot open data of cluster version 3.5"},
 		{change: etcd(5)},

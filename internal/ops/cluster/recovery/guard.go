@@ -110,8 +110,8 @@ func (w swap) again() string {
 }
 
 // planned returns the sites of the plan's members.
-func (w swap) planned(sites []site) []site {
-	return slices.DeleteFunc(slices.Clone(sites), func(s site) bool { return !slices.Contains(w.Members, s.Name) })
+func (sc scope) planned(sites []site) []site {
+	return slices.DeleteFunc(slices.Clone(sites), func(s site) bool { return !slices.Contains(sc.Members, s.Name) })
 }
 
 // checkLeftOut refuses if a member that the plan leaves out shows a sign of life.

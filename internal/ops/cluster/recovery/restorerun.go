@@ -145,7 +145,7 @@ func (r *restoreRun) checkSame(s site) error {
 
 func (r *restoreRun) rebuild(ctx context.Context) (result string, err error) {
 	sites, views, err := r.surveySame(ctx)
-	if err := cmp.Or(err, tools(r.Env).RemoveStaleWork(r.Inventory.State)); err != nil {
+	if err := cmp.Or(err, RemoveStaleCopies(r.Env)); err != nil {
 		return "", err
 	}
 	d := r.plan

@@ -57,9 +57,9 @@ func (w swap) verify(ctx context.Context) (string, error) {
 }
 
 // withoutLogin reduces a result to what the hosts can confirm.
-func (w swap) withoutLogin(r *safety.Result) {
+func (sc scope) withoutLogin(r *safety.Result) {
 	*r = safety.Result{}
-	for _, name := range w.Members {
+	for _, name := range sc.Members {
 		r.Expect(safety.Expected{Name: name, State: safety.Running})
 	}
 }

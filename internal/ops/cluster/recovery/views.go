@@ -52,7 +52,7 @@ func askMember(ctx context.Context, inv *inventory.Inventory, name string) (v vi
 	})
 	ctx, cancel := context.WithTimeout(ctx, health.AskTimeout)
 	defer cancel()
-	if !v.Server.IsZero() && survey.AskAuth(ctx, inv, &v.View) == nil {
+	if v.Err == "" && survey.AskAuth(ctx, inv, &v.View) == nil {
 		v.Authentication = survey.AuthOf(v.AuthOn())
 	}
 	return v
