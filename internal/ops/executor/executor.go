@@ -50,7 +50,7 @@ type Executor interface {
 	// Whatever would make Stop, Swap or Start fail should fail here, while the member runs.
 	Stage(ctx context.Context, p Program) (version string, err error)
 	// Runs tells whether what the member runs now is p to the last byte, wherever it lies.
-	// Where that cannot be told, or nothing runs, it is taken to be.
+	// If nothing runs, or only a wrapper can be seen, it is taken to be. After an error it is not.
 	Runs(ctx context.Context, p Program) bool
 	// Stop ends the member by SIGTERM, keeps it from being started again by its
 	// supervisor, and returns when it has ended.

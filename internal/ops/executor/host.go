@@ -67,11 +67,11 @@ func (s *Host) TellVersion(ctx context.Context, p Program) (string, error) {
 }
 
 // ProcessRuns tells whether a process runs a file to the last byte, also one that has been
-// replaced since. A shell that runs the member is not looked behind.
+// replaced since. A shell that runs the member is not looked behind. It is false after an error.
 func (s *Host) ProcessRuns(ctx context.Context, pid, file string) bool {
 	out, err := s.Script(ctx, `readlink "$1" || exit 1; `+sameScript, "/proc/"+pid+"/exe", file)
 	exe, same := strings.CutSuffix(strings.TrimSpace(out), "\nsame")
-	return err != nil || same || IsWrapper(exe)
+	return err == nil && (same || IsWrapper(exe))
 }
 
 // ScriptFiles reads the files that a start script on the host refers to.

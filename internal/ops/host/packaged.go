@@ -161,10 +161,10 @@ func (x *packaged) Runs(ctx context.Context, p executor.Program) bool {
 	}
 	st, err := x.Inspect(ctx)
 	if err != nil || !st.Running || st.Program != p {
-		return err != nil || !st.Running
+		return err == nil && !st.Running
 	}
 	program, err := x.ask(ctx, "program", p.Package)
-	return err != nil || x.Executor.Runs(ctx, executor.Program{Binary: program})
+	return err == nil && x.Executor.Runs(ctx, executor.Program{Binary: program})
 }
 
 // Swap installs the package, if it is not, while the member is stopped. What the package's own

@@ -177,10 +177,10 @@ func shellLine(c container.InspectResponse) bool {
 func (x *containers) Runs(ctx context.Context, p executor.Program) bool {
 	got, err := x.live(ctx)
 	if err != nil || !got.Container.State.Running {
-		return true
+		return err == nil
 	}
 	id, err := x.imageID(ctx, p.Image)
-	return err != nil || id == "" || id == got.Container.Image
+	return err == nil && (id == "" || id == got.Container.Image)
 }
 
 // Stop takes the restart policy away, sends SIGTERM, and waits. The engine's own stop is

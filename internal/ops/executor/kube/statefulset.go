@@ -218,7 +218,7 @@ func (s kubeContainerStatus) why() string {
 // Runs compares the images' names: a tag that has moved is not noticed.
 func (x *statefulSet) Runs(ctx context.Context, p executor.Program) bool {
 	st, err := x.Inspect(ctx)
-	return err != nil || !st.Running || executor.FullImage(st.Program.Image) == executor.FullImage(p.Image)
+	return err == nil && (!st.Running || executor.FullImage(st.Program.Image) == executor.FullImage(p.Image))
 }
 
 var errUnobserved = errors.New(

@@ -240,13 +240,13 @@ func (x *staticPod) Inspect(ctx context.Context) (executor.State, error) {
 func (x *staticPod) Runs(ctx context.Context, p executor.Program) bool {
 	f, o, err := x.look(ctx)
 	if err != nil || o.running() == nil {
-		return true
+		return err == nil
 	}
 	image, _, err := x.image(ctx, o.running(), p.Image)
 	if named, _ := x.findImage(ctx, p.Image); image == "" && named.Status.ID == "" {
-		return executor.FullImage(f.image) == executor.FullImage(p.Image)
+		return err == nil && executor.FullImage(f.image) == executor.FullImage(p.Image)
 	}
-	return err != nil || image == p.Image
+	return err == nil && image == p.Image
 }
 
 // moveScript leaves $1 at $3 as a whole before it takes it away; $2 is the name for as

@@ -10,8 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
 )
@@ -91,6 +89,9 @@ func (x *process) Inspect(ctx context.Context) (executor.State, error) {
 		st.Running, st.ID, st.PID = true, p.id(), p.pid
 		st.Program.Binary = p.program(n.Program)
 		st.Detail = fmt.Sprintf("pid %d", p.pid)
+		if members, _ := p.wrapped(); len(members) == 1 {
+			p = members[0]
+		}
 		if args := p.args(); len(args) > 0 && executor.LooksLikeMember(args) {
 			args = args[executor.ProgramAt(args):]
 			st.Args = executor.Process{Args: args}.MemberArgs() // it may have been started from another host.command
@@ -143,29 +144,7 @@ func (x *process) CheckSwap(ctx context.Context, _ string, _ []string) error {
 // Runs compares the files.
 func (x *process) Runs(ctx context.Context, p executor.Program) bool {
 	now, err := x.find()
-	return err != nil || now.pid == 0 || local().ProcessRuns(ctx, strconv.Itoa(now.pid), p.Binary)
-}
-
-// Stop sends SIGTERM once a call and waits until the process has ended.
-func (x *process) Stop(ctx context.Context) error {
-	p, err := x.find()
-	if err != nil || p.pid == 0 {
-		return err
-	}
-	// The handle is opened before the process is looked at again: from then on it is
-	// this very process that the signal goes to, or none.
-	handle, err := os.FindProcess(p.pid)
-	if err != nil || !p.alive() {
-		return nil
-	}
-	defer func() { _ = handle.Release() }()
-	if err := handle.Signal(unix.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) && !errors.Is(err, unix.ESRCH) {
-		return fmt.Errorf("send SIGTERM to pid %d: %w: run as the member's user or as root", p.pid, err)
-	}
-	if err := executor.Until(ctx, func() (bool, error) { return !p.alive(), nil }); err != nil {
-		return fmt.Errorf("stop pid %d: %w: it was sent SIGTERM and will not be killed: check %s, then run the command again", p.pid, executor.ErrStillRunning, x.spec.Log)
-	}
-	return nil
+	return err == nil && (now.pid == 0 || local().ProcessRuns(ctx, strconv.Itoa(now.pid), p.Binary))
 }
 
 // Swap writes the note. It asks p for its version, because a Theseus under its own

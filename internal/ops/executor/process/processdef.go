@@ -24,10 +24,6 @@ func (x *process) Definition(ctx context.Context) (executor.Definition, error) {
 		return executor.Definition{}, err
 	}
 	l, err := x.next(ctx, n)
-	if l.Forked && len(x.spec.Command) == 1 {
-		err = executor.Opaque(fmt.Errorf("a stop would end %s, and not the member: start the program with exec",
-			n.Program))
-	}
 	if err != nil {
 		return executor.Definition{}, fmt.Errorf("read host.command: %w", err)
 	}

@@ -281,25 +281,32 @@ func (x *process) stray(n note) error {
 	if len(executor.MemberArgs(x.spec.Command[1:])) == 0 {
 		return nil // nothing to tell one member from another by
 	}
-	entries, err := os.ReadDir("/proc")
-	if err != nil {
-		return fmt.Errorf("list processes: %w: check that /proc is mounted", err)
-	}
-	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil {
-			continue
-		}
-		p, ok := lookUp(pid)
-		if !ok || !x.ours(p) {
+	all, err := processes()
+	for _, p := range all {
+		if !x.ours(p) {
 			continue
 		}
 		name := filepath.Base(p.program(n.Program))
-		if cwd, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid)); cwd == x.spec.Dir {
-			return fmt.Errorf("start %s: pid %d (%s) is already running with the same arguments, but is not recorded in %s: write its pid to that file", n.Program, pid, name, x.spec.PIDFile)
+		if cwd, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", p.pid)); cwd == x.spec.Dir {
+			return fmt.Errorf("start %s: pid %d (%s) is already running with the same arguments, but is not recorded in %s: write its pid to that file", n.Program, p.pid, name, x.spec.PIDFile)
 		}
 	}
-	return nil
+	return err
+}
+
+// processes returns all that run on this machine.
+func processes() (all []proc, err error) {
+	entries, err := os.ReadDir("/proc")
+	if err != nil {
+		return nil, fmt.Errorf("list processes: %w: check that /proc is mounted", err)
+	}
+	for _, e := range entries {
+		pid, _ := strconv.Atoi(e.Name()) // no process has pid 0
+		if p, ok := lookUp(pid); ok {
+			all = append(all, p)
+		}
+	}
+	return all, nil
 }
 
 // launchScript writes which process it is, and then becomes the member: there is no

@@ -2,7 +2,6 @@ package process
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -124,7 +123,7 @@ func TestProgramBehindALauncher(t *testing.T) {
 
 	must(t, os.WriteFile(wrapper, []byte("#!/bin/sh\nETCD_NAME=a "+other+"\n"), 0o755))
 	spec.PIDFile += "2"
-	if _, err := newProcess(spec).Definition(ctx); !errors.Is(err, executor.ErrOpaque) {
+	if d, err := newProcess(spec).Definition(ctx); err != nil || d.Env["ETCD_NAME"] != "a" {
 		t.Errorf("a wrapper without exec: %v", err)
 	}
 	if _, err := open(t, spec).Stage(ctx, st.Program); !strings.Contains(hosttest.ErrorText(err), "would replace") {

@@ -117,7 +117,7 @@ func (x *service) CheckSwap(ctx context.Context, program string, words []string)
 // Runs compares the files.
 func (x *service) Runs(ctx context.Context, p executor.Program) bool {
 	pid, _, _, err := x.by.look(ctx)
-	return err != nil || pid == "" || x.Host.ProcessRuns(ctx, pid, p.Binary)
+	return err == nil && (pid == "" || x.Host.ProcessRuns(ctx, pid, p.Binary))
 }
 
 // Stop asks the supervisor, and waits for the process itself: some supervisors call a

@@ -236,7 +236,7 @@ func (x *systemd) process(ctx context.Context, pid, name string) (exe string, ar
 // Runs compares the files.
 func (x *systemd) Runs(ctx context.Context, p executor.Program) bool {
 	u, err := x.show(ctx)
-	return err != nil || u.pid() == "" || x.Host.ProcessRuns(ctx, u.pid(), p.Binary)
+	return err == nil && (u.pid() == "" || x.Host.ProcessRuns(ctx, u.pid(), p.Binary))
 }
 
 // Stop asks systemd to stop the unit, and waits. systemd kills what has not ended after
