@@ -12,6 +12,9 @@ import (
 
 const byteOrderMark = "\ufeff"
 
+// Offset returns where a node begins in the text that it was parsed from.
+func Offset(text []byte, n *yaml.Node) int { return document{text: string(text)}.offset(n) }
+
 // offset returns where a node begins. The parser counts columns in characters.
 func (d document) offset(n *yaml.Node) int {
 	at := len(d.text) - len(strings.TrimPrefix(d.text, byteOrderMark))

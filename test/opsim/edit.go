@@ -10,7 +10,7 @@ import (
 	"theseus/upgrade/host"
 )
 
-// PlanEdit implements [executor.Editor].
+// PlanEdit implements [executor.Full].
 func (x *Executor) PlanEdit(ctx context.Context, changes []setting.Change) (*executor.Edit, error) {
 	d, err := x.Definition(ctx)
 	if err != nil {

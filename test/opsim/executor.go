@@ -70,7 +70,7 @@ func (x *Executor) Inspect(ctx context.Context) (st host.State, err error) {
 	return st, err
 }
 
-// Definition implements [executor.Definer].
+// Definition implements [executor.Full].
 func (x *Executor) Definition(ctx context.Context) (d executor.Definition, err error) {
 	err = x.read(ctx, "definition", func() error {
 		d = executor.Definition{
@@ -83,7 +83,7 @@ func (x *Executor) Definition(ctx context.Context) (d executor.Definition, err e
 	return d, err
 }
 
-// CheckStart implements [executor.StartChecker].
+// CheckStart implements [executor.Full].
 func (x *Executor) CheckStart(ctx context.Context, p host.Program) error {
 	return x.read(ctx, "check-start", func() error {
 		if p == (host.Program{}) {
@@ -109,7 +109,7 @@ func (x *Executor) Stage(ctx context.Context, p host.Program) (text string, err 
 	return text, err
 }
 
-// DefinedVersion implements [executor.Versioner].
+// DefinedVersion implements [executor.Full].
 func (x *Executor) DefinedVersion(ctx context.Context) (text string, err error) {
 	err = x.read(ctx, "version", func() error {
 		if !x.h.Images[x.h.Program.Image] {

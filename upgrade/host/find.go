@@ -71,30 +71,20 @@ func Find(ctx context.Context, login Spec) ([]Found, error) {
 	}
 	var all []Found
 	for name := range strings.FieldsSeq(out) {
-		if p, ok := f.look(ctx, path.Base(path.Dir(name))); ok {
+		if p, err := f.Process(ctx, path.Base(path.Dir(name))); err == nil && executor.LooksLikeMember(p.Args) {
 			all = append(all, f.judge(ctx, p))
 		}
 	}
 	return all, ctx.Err()
 }
 
-// look returns a process if it is a member.
-func (f finder) look(ctx context.Context, pid string) (executor.Process, bool) {
-	p, err := f.Process(ctx, pid)
-	return p, err == nil && executor.LooksLikeMember(p.Args)
-}
-
 // judge tells how a member is run.
 func (f finder) judge(ctx context.Context, p executor.Process) Found {
 	m := Found{Args: p.MemberArgs(), Env: p.Env, Boot: f.boot}
 	m.PID, _ = strconv.Atoi(p.PID)
-	if stat, err := f.ReadFile(ctx, "/proc/"+p.PID+"/stat"); err == nil {
-		_, m.Started, _, _ = executor.ParseStat(string(stat))
-	}
+	_, m.Started, _, _ = executor.ParseStat(p.Stat)
 	if name := setting.Read(m.Args, m.Env).ConfigFile(); name != "" {
-		if !path.IsAbs(name) {
-			name = path.Join("/", p.Dir, name)
-		}
+		name = executor.From(p.Dir)(name)
 		text, err := f.ReadFile(ctx, "/proc/"+p.PID+"/root"+name) // as the member sees it, also in a container
 		if m.File = string(text); err != nil {
 			m.Note = "its configuration file could not be read"
@@ -215,10 +205,7 @@ func (f finder) pod(ctx context.Context, args []string) (Spec, string) {
 		return Spec{}, err.Error()
 	}
 	for file := range slices.Chunk(strings.Split(out, "\x00"), 2) {
-		if len(file) < 2 {
-			break
-		}
-		if kube.ManifestRuns([]byte(file[1]), args) {
+		if len(file) == 2 && kube.ManifestRuns([]byte(file[1]), args) {
 			spec := f.login
 			spec.Kind, spec.Manifest = string(KindStaticPod), file[0]
 			return spec, ""

@@ -13,7 +13,7 @@ import (
 )
 
 // Candidate is a program that a member may be started with, and the means to try it. Each executor
-// implements [StartChecker] by filling one in.
+// implements [Full.CheckStart] by filling one in.
 type Candidate struct {
 	Program Program
 	// Version returns what the program prints for --version. It is nil if the program is behind a
@@ -35,7 +35,7 @@ type Candidate struct {
 	Ready, Swappable func(ctx context.Context) error
 }
 
-// Check is [StartChecker.CheckStart] for a member with the definition d.
+// Check is [Full.CheckStart] for a member with the definition d.
 func (c Candidate) Check(ctx context.Context, d Definition) error {
 	if c.Ready != nil {
 		if err := c.Ready(ctx); err != nil {
@@ -131,7 +131,7 @@ func (c Candidate) tryFlags(ctx context.Context, words []string, flags []trialFl
 }
 
 type inspector interface {
-	Definer
+	Definition(ctx context.Context) (Definition, error)
 	Inspect(ctx context.Context) (State, error)
 }
 
@@ -189,7 +189,7 @@ func (s *Host) Binary(ctx context.Context, x inspector, p Program, defined strin
 }
 
 // behind returns the program that x's wrapper would start, or else the one that runs.
-func (s *Host) behind(ctx context.Context, x Definer, st State) Program {
+func (s *Host) behind(ctx context.Context, x inspector, st State) Program {
 	d, err := x.Definition(ctx)
 	if name := d.Call.Program; err == nil && path.IsAbs(name) && !computed(name) && !s.launches(ctx, name) {
 		return Program{Binary: name}
@@ -218,7 +218,7 @@ func (c Candidate) Printed(ctx context.Context) (string, error) {
 	return c.Version(ctx)
 }
 
-// Trier is an executor that can try programs, which is all that the functions below and [Host.Draft] need.
+// Trier is an executor that can try programs, which is all that [Trials] and [Host.Draft] need.
 type Trier interface {
 	inspector
 	Stop(ctx context.Context) error
@@ -226,21 +226,24 @@ type Trier interface {
 	Candidate(ctx context.Context, p Program) (Candidate, error)
 }
 
-// TryStart implements CheckStart.
-func TryStart(ctx context.Context, x Trier, p Program) error {
-	c, err := x.Candidate(ctx, p)
+// Trials implements CheckStart and DefinedVersion for the executor that embeds it.
+type Trials struct{ Of Trier }
+
+// CheckStart tries p with the settings of the next start.
+func (t Trials) CheckStart(ctx context.Context, p Program) error {
+	c, err := t.Of.Candidate(ctx, p)
 	if err != nil {
 		return err
 	}
-	if err := c.CheckReadable(ctx, x); err != nil || c.Swappable == nil {
+	if err := c.CheckReadable(ctx, t.Of); err != nil || c.Swappable == nil {
 		return err
 	}
 	return c.Swappable(ctx)
 }
 
-// VersionOf implements DefinedVersion.
-func VersionOf(ctx context.Context, x Trier) (string, error) {
-	c, err := x.Candidate(ctx, Program{})
+// DefinedVersion asks the program that Start would run.
+func (t Trials) DefinedVersion(ctx context.Context) (string, error) {
+	c, err := t.Of.Candidate(ctx, Program{})
 	if err != nil {
 		return "", err
 	}

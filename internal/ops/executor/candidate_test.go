@@ -176,6 +176,6 @@ func TestSettling(t *testing.T) {
 }
 
 // stoppedMember has no wrapper, so only its state is asked for.
-type stoppedMember struct{ Definer }
+type stoppedMember struct{ Full }
 
 func (stoppedMember) Inspect(context.Context) (State, error) { return State{}, nil }

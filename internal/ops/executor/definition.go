@@ -23,12 +23,6 @@ type Definition struct {
 	ReadFile func(ctx context.Context, name string) ([]byte, error)
 }
 
-// Definer is an executor that can read its member's definition, whether or not the member runs
-// or has ever run. Reading it changes nothing.
-type Definer interface {
-	Definition(ctx context.Context) (Definition, error)
-}
-
 // Reader returns ReadFile for [ReadEntrypoint].
 func (d Definition) Reader(ctx context.Context) func(name string) ([]byte, error) {
 	return func(name string) ([]byte, error) { return d.ReadFile(ctx, name) }

@@ -13,14 +13,6 @@ import (
 	"theseus/internal/setting"
 )
 
-// Editor is an executor that can change its member's settings.
-type Editor interface {
-	// PlanEdit works out how to make the changes in the member's current definition, and changes
-	// nothing. The member may be running. If the definition cannot be edited safely, the error is a
-	// [*NotEditable].
-	PlanEdit(ctx context.Context, changes []setting.Change) (*Edit, error)
-}
-
 // NotEditable is the error for a definition that only the operator can change.
 type NotEditable struct {
 	Why  string
@@ -46,7 +38,7 @@ type Edit struct {
 	// the edit of the inventory to Files.
 	InInventory bool
 
-	// Check is [StartChecker.CheckStart] for Result. It also makes sure that the edit can be written.
+	// Check is [Full.CheckStart] for Result. It also makes sure that the edit can be written.
 	Check func(ctx context.Context) error
 	// Apply makes the edit. The member must have been stopped.
 	Apply func(ctx context.Context) error

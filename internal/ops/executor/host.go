@@ -23,27 +23,24 @@ func NewHost(spec Spec) *Host {
 	return &Host{hostshell.New(hostshell.Login{SSH: spec.SSH, SSHKey: spec.SSHKey, Sudo: spec.Sudo}), spec}
 }
 
-// Configured adds to st what the member's configuration file says, if it reads one: the text,
-// and where the data is. at tells where a path that the member names is on the host, "" if it
-// is not there. A file that cannot be read leaves st as it is.
+// Configured adds to st the text and the data directory of the member's configuration file, if it has one
+// that can be read, and the free space. at tells where a path that the member names is on the host, "" if
+// it is not there.
 func (s *Host) Configured(ctx context.Context, st *State, at func(string) string) {
-	name := setting.Read(st.Args, st.Env).ConfigFile()
-	if name == "" || at(name) == "" {
-		return
+	if name := setting.Read(st.Args, st.Env).ConfigFile(); name != "" && at(name) != "" {
+		text, err := s.ReadFile(ctx, at(name))
+		if err != nil {
+			return
+		}
+		if decoded, err := textfile.Decode(text); err == nil {
+			text = decoded
+		}
+		st.File = string(text)
+		if data := st.Settings().DataDir(); data != "" {
+			st.DataDir = at(data)
+		}
 	}
-	text, err := s.ReadFile(ctx, at(name))
-	if err != nil {
-		return
-	}
-	if decoded, err := textfile.Decode(text); err == nil {
-		text = decoded
-	}
-	st.File = string(text)
-	data := st.Settings().DataDir()
-	if data == "" {
-		return
-	}
-	if st.DataDir = at(data); st.DataDir != "" {
+	if st.DataDir != "" && st.Free == 0 {
 		st.Free = s.FreeBytes(ctx, st.DataDir)
 	}
 }
@@ -99,9 +96,9 @@ func (s *Host) LookPath(ctx context.Context, name string, l Launch) string {
 	return cmp.Or(strings.TrimSpace(out), name)
 }
 
-// ReadCertificates returns those of a file on the host. What else is in it, such as a private
+// Certificates returns those of a file on the host. What else is in it, such as a private
 // key, never leaves it.
-func (s *Host) ReadCertificates(ctx context.Context, file string) ([]byte, error) {
+func (s *Host) Certificates(ctx context.Context, file string) ([]byte, error) {
 	if !path.IsAbs(file) {
 		return nil, fmt.Errorf("read the certificates in %s: the member's working directory is unknown: use an absolute path", file)
 	}

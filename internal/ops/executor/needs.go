@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"mvdan.cc/sh/v3/syntax"
-
 	"theseus/internal/shellquote"
 )
 
@@ -136,22 +134,16 @@ func TrialCommand(argv []string, args ...string) []string {
 	}
 	program := "etcd"
 	for _, script := range argv[i+1:] {
-		file, err := syntax.NewParser().Parse(strings.NewReader(script), "")
-		if err != nil {
-			continue
-		}
-		syntax.Walk(file, func(n syntax.Node) bool {
-			if call, ok := n.(*syntax.CallExpr); ok && len(call.Args) > 0 {
-				name := Constant(call.Args[0])
-				if name == "exec" && len(call.Args) > 1 {
-					name = Constant(call.Args[1])
-				}
-				if MemberName().MatchString(path.Base(name)) && path.Ext(name) != ".sh" {
-					program = name
-				}
+		commands, _ := Calls(script) // not every argument is a script
+		for _, call := range commands {
+			name := Constant(call.Args[0])
+			if name == "exec" && len(call.Args) > 1 {
+				name = Constant(call.Args[1])
 			}
-			return true
-		})
+			if MemberName().MatchString(path.Base(name)) && path.Ext(name) != ".sh" {
+				program = name
+			}
+		}
 	}
 	return slices.Concat(argv[:i+1], []string{"-c", shellquote.Join(append([]string{program}, args...)...)})
 }

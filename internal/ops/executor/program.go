@@ -27,15 +27,12 @@ func Printed(p Program, out string) (string, error) {
 			lines = append(lines, l)
 		}
 	}
-	for _, l := range lines {
-		if strings.HasPrefix(strings.ToLower(l), "etcd version:") {
-			return strings.Join(lines, "\n"), nil
-		}
+	text := strings.Join(lines, "\n")
+	if strings.Contains("\n"+strings.ToLower(text), "\netcd version:") {
+		return text, nil
 	}
-	if len(lines) == 0 {
-		lines = []string{"nothing"}
-	}
-	return "", fmt.Errorf("get the version of %s: it printed %q and no \"etcd Version:\": specify an etcd or Theseus binary or image", p, hostshell.Clip(lines[0]))
+	return "", fmt.Errorf("get the version of %s: it printed %q and no \"etcd Version:\": "+
+		"specify an etcd or Theseus binary or image", p, hostshell.Clip(append(lines, "nothing")[0]))
 }
 
 // NamesProgram reports whether argv passes the name of etcd to the Theseus image's entrypoint,

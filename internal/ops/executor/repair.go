@@ -26,8 +26,7 @@ type Repairer interface {
 
 // Repair is the executor of a member whose data is being replaced.
 type Repair interface {
-	Executor
-	Definer
+	Full
 	// CallVolume runs an operation of package volume on the member's files.
 	CallVolume(ctx context.Context, r volume.Request, in io.Reader, out io.Writer) error
 	// Release undoes Stop without starting the member: its supervisor decides again whether it runs.

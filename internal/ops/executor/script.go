@@ -88,13 +88,7 @@ func (v scriptVars) Set(name string, to expand.Variable) error {
 	return nil
 }
 
-func (v scriptVars) Each(yield func(string, expand.Variable) bool) {
-	for name, value := range v {
-		if !yield(name, value) {
-			return
-		}
-	}
-}
+func (v scriptVars) Each(yield func(string, expand.Variable) bool) { maps.All(v)(yield) }
 
 // scriptReader follows a script. Its methods take sure, which is false for a statement that may
 // not be run.

@@ -34,28 +34,31 @@ func StartedBy(words []*syntax.Word, chain bool) int {
 var MemberName = lazy.Regexp(`^(etcd|theseus)([-_.\d][\w.+-]*)?$`)
 
 // Constant is a word's text if no part of it is computed, else "".
-func Constant(w *syntax.Word) string {
-	var b strings.Builder
-	var add func(parts []syntax.WordPart) bool
-	add = func(parts []syntax.WordPart) bool {
-		for _, p := range parts {
-			switch p := p.(type) {
-			case *syntax.Lit:
-				b.WriteString(p.Value)
-			case *syntax.SglQuoted:
-				b.WriteString(p.Value)
-			case *syntax.DblQuoted:
-				if !add(p.Parts) {
-					return false
-				}
-			default:
-				return false
-			}
+func Constant(w *syntax.Word) (text string) {
+	for node := range syntax.Preorder(w) {
+		switch n := node.(type) {
+		case *syntax.Word, *syntax.DblQuoted:
+		case *syntax.Lit:
+			text += n.Value
+		case *syntax.SglQuoted:
+			text += n.Value
+		default:
+			return ""
 		}
-		return true
 	}
-	if !add(w.Parts) {
-		return ""
+	return text
+}
+
+// Calls returns the simple commands of a shell script, at any depth.
+func Calls(script string) (all []*syntax.CallExpr, err error) {
+	file, err := syntax.NewParser().Parse(strings.NewReader(script), "")
+	if err != nil {
+		return nil, err
 	}
-	return b.String()
+	for node := range syntax.Preorder(file) {
+		if call, ok := node.(*syntax.CallExpr); ok && len(call.Args) > 0 {
+			all = append(all, call)
+		}
+	}
+	return all, nil
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"theseus/internal/ops/executor"
 	"theseus/test/hosttest"
 )
 
@@ -38,6 +39,9 @@ func TestNew(t *testing.T) {
 			t.Errorf("%+v: %q, want %q", c.spec, got, c.want)
 		}
 		if err == nil {
+			if _, ok := x.(executor.Full); !ok {
+				t.Errorf("%T lacks a method of executor.Full", x)
+			}
 			must(t, x.Close())
 		}
 	}

@@ -13,8 +13,9 @@ import (
 // The executor in it does everything else. A package is named by its file on that host or as
 // NAME=VERSION, and known by the latter.
 type packaged struct {
-	executor.Executor
-	*executor.Host
+	executor.Full
+	executor.Keeper
+	host    *executor.Host
 	targets []string // as the inventory names them
 }
 
@@ -24,7 +25,8 @@ func WithPackages(x executor.Executor, spec Spec, targets []string) executor.Exe
 	if len(targets) == 0 || spec.registered().images {
 		return x
 	}
-	return &packaged{x, executor.NewHost(executor.Spec(spec)), targets}
+	host := executor.NewHost(executor.Spec(spec))
+	return &packaged{executor.Adapt(x), host, host, targets}
 }
 
 // packageScript asks apt or dnf: $1 is what, $2 of which package or file, and $3 where packages
@@ -80,7 +82,7 @@ esac`
 
 // ask runs packageScript.
 func (x *packaged) ask(ctx context.Context, what, of string) (string, error) {
-	out, err := x.Script(ctx, packageScript, what, of)
+	out, err := x.host.Script(ctx, packageScript, what, of)
 	return strings.TrimSpace(out), err
 }
 
@@ -97,7 +99,7 @@ func ExtractPackage(ctx context.Context, name, dir string) (string, error) {
 
 // Inspect names the package beside the program, and alone if it is one of the targets.
 func (x *packaged) Inspect(ctx context.Context) (executor.State, error) {
-	st, err := x.Executor.Inspect(ctx)
+	st, err := x.Full.Inspect(ctx)
 	if err != nil {
 		return st, err
 	}
@@ -120,7 +122,7 @@ func (x *packaged) Inspect(ctx context.Context) (executor.State, error) {
 // replace the package that the member runs, that one must be there to go back to.
 func (x *packaged) Stage(ctx context.Context, p executor.Program) (string, error) {
 	if p.Package == "" || p.Binary != "" {
-		return x.Executor.Stage(ctx, executor.Program{Binary: p.Binary, Image: p.Image})
+		return x.Full.Stage(ctx, executor.Program{Binary: p.Binary, Image: p.Image})
 	}
 	out, err := x.try(ctx, p, []string{"--version"})
 	if err != nil {
@@ -139,7 +141,7 @@ func (x *packaged) Stage(ctx context.Context, p executor.Program) (string, error
 			err = fmt.Errorf("%s would be replaced, but its package is no longer available: put the package file in /var/lib/theseus-upgrade, so that a rollback is possible", old)
 		}
 	}
-	if inner, ok := x.Executor.(swapChecker); ok && err == nil {
+	if inner, ok := x.Full.(executor.SwapChecker); ok && err == nil {
 		err = inner.CheckSwap(ctx, "/usr/bin/theseus", executor.Words(out)) // any plain path gives the same result
 	}
 	if err != nil {
@@ -157,21 +159,21 @@ func nameOf(id string) string {
 // Runs compares the packages, and the file that is installed with the one that runs.
 func (x *packaged) Runs(ctx context.Context, p executor.Program) bool {
 	if p.Package == "" {
-		return x.Executor.Runs(ctx, p)
+		return x.Full.Runs(ctx, p)
 	}
 	st, err := x.Inspect(ctx)
 	if err != nil || !st.Running || st.Program != p {
 		return err == nil && !st.Running
 	}
 	program, err := x.ask(ctx, "program", p.Package)
-	return err == nil && x.Executor.Runs(ctx, executor.Program{Binary: program})
+	return err == nil && x.Full.Runs(ctx, executor.Program{Binary: program})
 }
 
 // Swap installs the package, if it is not, while the member is stopped. What the package's own
 // scripts start is stopped again.
 func (x *packaged) Swap(ctx context.Context, p executor.Program) error {
 	if p.Package == "" {
-		return x.Executor.Swap(ctx, p)
+		return x.Full.Swap(ctx, p)
 	}
 	st, err := x.Inspect(ctx)
 	if err != nil || st.Program == p {
@@ -188,7 +190,7 @@ func (x *packaged) Swap(ctx context.Context, p executor.Program) error {
 		if _, err := x.ask(ctx, "install", p.Package); err != nil {
 			return fmt.Errorf("install %s: %w", p.Package, err)
 		}
-		if err := x.Executor.Stop(ctx); err != nil {
+		if err := x.Full.Stop(ctx); err != nil {
 			return err
 		}
 	}
@@ -196,18 +198,18 @@ func (x *packaged) Swap(ctx context.Context, p executor.Program) error {
 	if err != nil {
 		return err
 	}
-	return x.Executor.Swap(ctx, executor.Program{Binary: program})
+	return x.Full.Swap(ctx, executor.Program{Binary: program})
 }
 
 // try unpacks p's package into a temporary directory, and runs its program with args.
 func (x *packaged) try(ctx context.Context, p executor.Program, args []string) (string, error) {
-	return x.Script(ctx, packageScript, append([]string{"trial", p.Package, ""}, args...)...)
+	return x.host.Script(ctx, packageScript, append([]string{"trial", p.Package, ""}, args...)...)
 }
 
 // CheckStart tries the program in a package, unless that package is installed.
 func (x *packaged) CheckStart(ctx context.Context, p executor.Program) error {
 	if p.Package == "" {
-		return executor.CheckStart(ctx, x.Executor, p)
+		return x.Full.CheckStart(ctx, p)
 	}
 	id, err := x.ask(ctx, "id", p.Package)
 	if err != nil {
@@ -218,13 +220,13 @@ func (x *packaged) CheckStart(ctx context.Context, p executor.Program) error {
 		if err != nil {
 			return err
 		}
-		return executor.CheckStart(ctx, x.Executor, executor.Program{Binary: program})
+		return x.Full.CheckStart(ctx, executor.Program{Binary: program})
 	}
 	d, err := executor.Readable(ctx, x)
-	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+	if err != nil {
 		return err
 	}
-	c := executor.Candidate{Program: executor.Program{Package: p.Package}, Host: x.Host}
+	c := executor.Candidate{Program: executor.Program{Package: p.Package}, Host: x.host}
 	c.Try = func(ctx context.Context, args []string) (string, error) { return x.try(ctx, p, args) }
 	c.Version = func(ctx context.Context) (string, error) {
 		out, err := x.try(ctx, p, []string{"--version"})
@@ -234,11 +236,6 @@ func (x *packaged) CheckStart(ctx context.Context, p executor.Program) error {
 		return executor.Printed(p, out)
 	}
 	return c.Check(ctx, d)
-}
-
-// DefinedVersion is that of the executor inside.
-func (x *packaged) DefinedVersion(ctx context.Context) (string, error) {
-	return executor.DefinedVersion(ctx, x.Executor)
 }
 
 // programOf returns the member's program in the installed package id, which is p's.
@@ -254,19 +251,4 @@ func (x *packaged) programOf(ctx context.Context, p executor.Program, id string)
 }
 
 // Close ends both connections.
-func (x *packaged) Close() error { return errors.Join(x.Executor.Close(), x.Host.Close()) }
-
-// Definition is that of the executor inside.
-func (x *packaged) Definition(ctx context.Context) (executor.Definition, error) {
-	inner, ok := x.Executor.(executor.Definer)
-	if !ok {
-		return executor.Definition{}, errors.ErrUnsupported
-	}
-	return inner.Definition(ctx)
-}
-
-// swapChecker is an executor that can tell, while its member runs, whether Stop, Swap and Start
-// would work for a program. The program need not be installed yet.
-type swapChecker interface {
-	CheckSwap(ctx context.Context, program string, words []string) error
-}
+func (x *packaged) Close() error { return errors.Join(x.Full.Close(), x.host.Close()) }

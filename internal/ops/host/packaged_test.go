@@ -41,7 +41,7 @@ func TestPackages(t *testing.T) {
 	inner := open(t, spec)
 	x := WithPackages(inner, spec, []string{next}).(*packaged)
 	inner.(interface{ SetPrefix([]string) }).SetPrefix(machine)
-	x.SetPrefix(machine)
+	x.host.SetPrefix(machine)
 	ctx, before, target := t.Context(), executor.Program{Binary: "/opt/kv/bin/etcd", Package: "kv=1"}, executor.Program{Package: next}
 	must(t, x.Start(ctx))
 	if st := hosttest.Inspect(t, x); st.Program != before || !st.Running {

@@ -12,6 +12,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/volume"
 	"theseus/internal/vfs"
 	"theseus/test/short"
 )
@@ -86,21 +87,21 @@ func TestRevert(t *testing.T) {
 func TestRevertKilledAnywhere(t *testing.T) {
 	short.SkipSlow(t)
 	l, archive := layouts["separate WAL"], newArchive(t)
-	for _, step := range []operation{opActivate, opRevert} {
+	for _, step := range []volume.Op{volume.Activate, volume.Revert} {
 		t.Run(string(step), func(t *testing.T) {
 			t.Parallel()
 			for n, killed := 1, true; killed; n++ {
 				ctx, dir := t.Context(), l.before.write(t, t.TempDir())
 				d := neverStarted(t, host.Spec{}, dir, l.flags...)
-				run := func(op operation) error {
+				run := func(op volume.Op) error {
 					_, err := d.runIf(ctx, op, "L", examine(t, d), bytes.NewReader(archive.Bytes()))
 					return err
 				}
 				d.script = killedAt(step, n)
-				must(t, run(opStage))
-				killed = run(opActivate) != nil || run(opRevert) != nil
+				must(t, run(volume.Stage))
+				killed = run(volume.Activate) != nil || run(volume.Revert) != nil
 				d.script = noSync + dataScript
-				must(t, run(opRevert))
+				must(t, run(volume.Revert))
 				wantTree(t, dir, l.before)
 			}
 		})
@@ -110,7 +111,7 @@ func TestRevertKilledAnywhere(t *testing.T) {
 const noSync = "sync() { :; }\n" // it changes nothing that a process can see
 
 // killedAt returns a script that kills itself before the nth change of an operation.
-func killedAt(op operation, n int) string {
+func killedAt(op volume.Op, n int) string {
 	return noSync + fmt.Sprintf(`changes=0
 change() { [ "$op" != %s ] || [ $((changes += 1)) != %d ] || kill -9 $$; command "$@"; }
 for c in mv rm ln mkdir tar; do eval "$c() { change $c \"\$@\"; }"; done

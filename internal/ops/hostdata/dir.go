@@ -33,21 +33,6 @@ var (
 //go:embed data.sh
 var dataScript string
 
-// operation is the first argument of data.sh.
-type operation = volume.Op
-
-const (
-	opList        = volume.List
-	opListStopped = volume.ListStopped
-	opUsage       = volume.Usage
-	opRevert      = volume.Revert
-	opProgress    = volume.Progress
-	opStage       = volume.Stage
-	opMoveAside   = volume.MoveAside
-	opActivate    = volume.Activate
-	opDiscard     = volume.Discard
-)
-
 var validLabel = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
 // Dir is a member's data on its host. The data directory need not exist.
@@ -147,7 +132,7 @@ type Progress struct{ Staged, Begun, MovedAside, Activated bool }
 
 // Progress implements [Dir].
 func (d *directory) Progress(ctx context.Context, label string) (Progress, error) {
-	out, err := d.run(ctx, opProgress, label, nil)
+	out, err := d.run(ctx, volume.Progress, label, nil)
 	if err != nil {
 		return Progress{}, d.failed("read", err)
 	}
@@ -165,7 +150,7 @@ func (d *directory) MoveAside(ctx context.Context, label string, examined Finger
 		return err
 	}
 	if err = d.stopped(ctx); err == nil {
-		_, err = d.runIf(ctx, opMoveAside, label, examined, nil)
+		_, err = d.runIf(ctx, volume.MoveAside, label, examined, nil)
 	}
 	return d.failed("move aside", err)
 }
@@ -180,7 +165,7 @@ func (d *directory) Activate(ctx context.Context, label string, examined Fingerp
 		err = d.stopped(ctx)
 	}
 	if err == nil {
-		_, err = d.runIf(ctx, opActivate, label, examined, nil)
+		_, err = d.runIf(ctx, volume.Activate, label, examined, nil)
 	}
 	return d.failed("replace", err)
 }
@@ -195,26 +180,26 @@ func (d *directory) Revert(ctx context.Context, label string, examined Fingerpri
 		err = d.stopped(ctx)
 	}
 	if err == nil {
-		_, err = d.runIf(ctx, opRevert, label, examined, nil)
+		_, err = d.runIf(ctx, volume.Revert, label, examined, nil)
 	}
 	return d.failed("put back", err)
 }
 
 // Discard implements [Dir].
 func (d *directory) Discard(ctx context.Context, label string) error {
-	_, err := d.run(ctx, opDiscard, label, nil)
+	_, err := d.run(ctx, volume.Discard, label, nil)
 	return d.failed("remove the upload from", err)
 }
 
 // Unused implements [Dir].
 func (d *directory) Unused(ctx context.Context) error {
-	_, err := d.list(ctx, opListStopped)
+	_, err := d.list(ctx, volume.ListStopped)
 	return d.failed("read", err)
 }
 
 // stopped refuses a member that runs or is between two restarts.
 func (d *directory) stopped(ctx context.Context) error {
-	def, err := definition(ctx, d.executor)
+	def, err := executor.Adapt(d.executor).Definition(ctx)
 	if err == nil && def.Active {
 		return fmt.Errorf("%w: stop it first", ErrRunning)
 	}
@@ -222,13 +207,13 @@ func (d *directory) stopped(ctx context.Context) error {
 }
 
 // run runs one operation of data.sh and returns its output.
-func (d *directory) run(ctx context.Context, op operation, label string, stdin io.Reader) (string, error) {
+func (d *directory) run(ctx context.Context, op volume.Op, label string, stdin io.Reader) (string, error) {
 	return d.runIf(ctx, op, label, "", stdin)
 }
 
 // runIf is run for the operations that are conditional.
 func (d *directory) runIf(
-	ctx context.Context, op operation, label string, examined Fingerprint, stdin io.Reader,
+	ctx context.Context, op volume.Op, label string, examined Fingerprint, stdin io.Reader,
 ) (string, error) {
 	if !validLabel().MatchString(label) {
 		return "", fmt.Errorf("label %q: use up to 64 letters, digits, dots, hyphens and underscores, starting with a letter or digit", label)

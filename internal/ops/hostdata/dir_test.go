@@ -17,6 +17,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/host"
+	"theseus/internal/ops/volume"
 	"theseus/test/cluster"
 	"theseus/test/short"
 	"theseus/test/sshd"
@@ -75,7 +76,7 @@ func openDir(t *testing.T, spec host.Spec, x executor.Executor) *directory {
 
 func examine(t *testing.T, d *directory) Fingerprint {
 	t.Helper()
-	l, err := d.list(t.Context(), opList)
+	l, err := d.list(t.Context(), volume.List)
 	must(t, err)
 	return l.sum
 }
@@ -183,15 +184,15 @@ func TestKilledAnywhere(t *testing.T) {
 	archive := newArchive(t)
 	for name, l := range layouts {
 		t.Run(name, func(t *testing.T) {
-			for _, step := range []operation{opStage, opActivate} {
+			for _, step := range []volume.Op{volume.Stage, volume.Activate} {
 				for n, killed := 1, true; killed; n++ {
 					ctx, dir := t.Context(), l.before.write(t, t.TempDir())
 					d := neverStarted(t, host.Spec{}, dir, l.flags...)
 					examined := examine(t, d)
 					steps := func() error {
-						_, err := d.run(ctx, opStage, "L", bytes.NewReader(archive.Bytes()))
+						_, err := d.run(ctx, volume.Stage, "L", bytes.NewReader(archive.Bytes()))
 						if err == nil {
-							_, err = d.runIf(ctx, opActivate, "L", examined, nil)
+							_, err = d.runIf(ctx, volume.Activate, "L", examined, nil)
 						}
 						return err
 					}
@@ -285,7 +286,7 @@ func TestRefusals(t *testing.T) {
 
 	upload := newArchive(t).Bytes()
 	for _, size := range []int{0, 1, 4, len(upload) - 3*512} { // the last one ends between two files
-		_, err := d.run(ctx, opStage, "L", bytes.NewReader(upload[:size]))
+		_, err := d.run(ctx, volume.Stage, "L", bytes.NewReader(upload[:size]))
 		if err == nil || !strings.Contains(err.Error(), "ended early") {
 			t.Errorf("an upload that ends after %d bytes: %v", size, err)
 		}

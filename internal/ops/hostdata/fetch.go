@@ -42,12 +42,12 @@ func (d *directory) fetch(ctx context.Context, local string, live bool) error {
 	if _, err := os.Lstat(local); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	op := opList
+	op := volume.List
 	if !live {
 		if err := d.stopped(ctx); err != nil {
 			return err
 		}
-		op = opListStopped
+		op = volume.ListStopped
 	}
 	before, err := d.list(ctx, op)
 	if err != nil {
@@ -174,7 +174,7 @@ type listing struct {
 	sum    Fingerprint
 }
 
-func (d *directory) list(ctx context.Context, op operation) (listing, error) {
+func (d *directory) list(ctx context.Context, op volume.Op) (listing, error) {
 	out, err := d.run(ctx, op, noLabel, nil)
 	if err != nil {
 		return listing{}, err

@@ -55,16 +55,8 @@ type member struct {
 	unreachable  error    // why DataDir is empty
 }
 
-func definition(ctx context.Context, x executor.Executor) (executor.Definition, error) {
-	d, ok := x.(executor.Definer)
-	if !ok {
-		return executor.Definition{}, fmt.Errorf("read the member's definition with a %T: %w", x, errors.ErrUnsupported)
-	}
-	return d.Definition(ctx)
-}
-
 func readMember(ctx context.Context, x executor.Executor) (member, error) {
-	d, err := definition(ctx, x)
+	d, err := executor.Adapt(x).Definition(ctx)
 	if err != nil {
 		return member{}, err
 	}

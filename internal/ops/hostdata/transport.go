@@ -16,8 +16,9 @@ const (
 )
 
 // needs has the tools of the operations that must not stop halfway. The others fail when they reach a missing one.
-var needs = map[operation]string{
-	opStage: replaceTools, opMoveAside: moveTools, opActivate: moveTools + " chmod chown", opRevert: moveTools + " rmdir",
+var needs = map[volume.Op]string{
+	volume.Stage: replaceTools, volume.MoveAside: moveTools, volume.Activate: moveTools + " chmod chown",
+	volume.Revert: moveTools + " rmdir",
 }
 
 // call runs one operation: by data.sh on the member's host, or by package volume in a pod.

@@ -23,8 +23,7 @@ import (
 
 // served is a member whose files are reached through package volume.
 type served struct {
-	executor.Executor
-	executor.Definer
+	executor.Full
 	volume.Client
 }
 
@@ -44,7 +43,7 @@ func onVolume(t *testing.T, dir string, flags ...string) *directory {
 	t.Cleanup(func() { must(t, <-ended) })
 	d := neverStarted(t, host.Spec{}, dir, flags...)
 	dial := func(context.Context) (net.Conn, error) { return net.Dial("tcp", l.Addr().String()) }
-	d.executor = &served{d.executor, d.executor.(executor.Definer), volume.Client{Dial: dial, Token: "token"}}
+	d.executor = &served{executor.Adapt(d.executor), volume.Client{Dial: dial, Token: "token"}}
 	d.script = "exit 99"
 	return d
 }
@@ -99,7 +98,7 @@ func TestVolumeRefusals(t *testing.T) {
 	d := onVolume(t, dir, "--data-dir=d")
 	upload := newArchive(t).Bytes()
 	for _, size := range []int{0, 1, 4, len(upload) - 3*512} {
-		_, err := d.run(ctx, opStage, "L", bytes.NewReader(upload[:size]))
+		_, err := d.run(ctx, volume.Stage, "L", bytes.NewReader(upload[:size]))
 		if err == nil || !strings.Contains(err.Error(), "ended early") {
 			t.Errorf("an upload that ends after %d bytes: %v", size, err)
 		}

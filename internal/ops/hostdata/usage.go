@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/volume"
 )
 
 // segmentBytes is the size of a WAL segment, which a member preallocates.
@@ -132,7 +132,7 @@ func (d *directory) Usage(ctx context.Context) (Usage, error) {
 }
 
 func (d *directory) usage(ctx context.Context) (Usage, error) {
-	out, err := d.run(ctx, opUsage, noLabel, nil)
+	out, err := d.run(ctx, volume.Usage, noLabel, nil)
 	if err != nil {
 		return Usage{}, err
 	}
@@ -172,12 +172,6 @@ func parseUsage(out string) (Usage, error) {
 func parsePlace(machine, id, df string) Place {
 	device, _, _ := strings.Cut(id, " ")
 	p := Place{FileSystem: machine + " " + device, ID: machine + " " + id}
-	_, row, _ := strings.Cut(df, "\n")
-	words := strings.Fields(row) // the name of the file system may have spaces
-	if i := slices.IndexFunc(words, func(w string) bool { return strings.HasSuffix(w, "%") }); i > 0 {
-		if kib, err := strconv.ParseInt(words[i-1], 10, 52); err == nil {
-			p.Free, p.FreeKnown = max(kib, 0)<<10, true // the part that is reserved for root can make it negative
-		}
-	}
+	p.Free, p.FreeKnown = hostshell.ParseFree(df)
 	return p
 }

@@ -144,20 +144,17 @@ func (s *session) endedEarly(r *reply) error {
 // detachable keeps a session that outlives its call from writing to the caller's output.
 type detachable struct {
 	mu sync.Mutex
-	to io.Writer // nil discards
+	to io.Writer
 }
 
 func (d *detachable) Write(p []byte) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.to == nil {
-		return len(p), nil
-	}
 	return d.to.Write(p)
 }
 
 func (d *detachable) detach() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.to = nil
+	d.to = io.Discard
 }

@@ -239,18 +239,19 @@ func (s *Shell) Exists(ctx context.Context, file string) (bool, error) {
 // FreeBytes returns what is free for a member on the file system of dir, or of the
 // nearest directory above it that exists; 0 if that cannot be told.
 func (s *Shell) FreeBytes(ctx context.Context, dir string) int64 {
-	out, err := s.Script(ctx, `d=$1; while [ ! -e "$d" ] && [ "$d" != / ]; do d=$(dirname -- "$d"); done; df -Pk -- "$d"`, dir)
-	lines := LastLines(out, 1)
-	if err != nil || len(lines) == 0 {
-		return 0
+	out, _ := s.Script(ctx, `d=$1; while [ ! -e "$d" ] && [ "$d" != / ]; do d=$(dirname -- "$d"); done; df -Pk -- "$d"`, dir)
+	free, _ := ParseFree(out)
+	return free
+}
+
+// ParseFree returns the free bytes in the output of df -Pk, and whether it has them.
+func ParseFree(df string) (int64, bool) {
+	_, row, _ := strings.Cut(df, "\n")
+	words := strings.Fields(row) // the name of the file system may have spaces
+	if i := slices.IndexFunc(words, func(w string) bool { return strings.HasSuffix(w, "%") }); i > 0 {
+		if kib, err := strconv.ParseInt(words[i-1], 10, 52); err == nil {
+			return max(kib, 0) << 10, true // the part that is reserved for root can make it negative
+		}
 	}
-	fields := strings.Fields(lines[0])
-	if len(fields) < 6 {
-		return 0
-	}
-	kib, err := strconv.ParseInt(fields[3], 10, 64)
-	if err != nil {
-		return 0
-	}
-	return kib << 10
+	return 0, false
 }

@@ -94,7 +94,7 @@ func (c Checker) read(ctx context.Context, m *member) *site {
 	s.host, m.container = h, h.State.Program.Image != ""
 	m.running = readPeerSettings(h.State.Settings(), h.State.Env)
 	computed := func(a setting.Arg) bool { return strings.Contains(cmp.Or(a.Name, a.Value), executor.Unknown) }
-	switch _, defines := s.x.(executor.Definer); {
+	switch _, defines := s.x.(executor.Full); {
 	case h.StateErr != nil:
 		m.hostErr = remote.Explain(ctx, h.StateErr)
 	case !defines:

@@ -78,7 +78,7 @@ func (h shellHost) Install(ctx context.Context, owner string, files []File) erro
 }
 
 func (h shellHost) Certificates(ctx context.Context, file string) ([]byte, error) {
-	return h.host.ReadCertificates(ctx, file)
+	return h.host.Certificates(ctx, file)
 }
 
 func (h shellHost) Writable(ctx context.Context, file string) error {

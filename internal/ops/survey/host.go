@@ -246,11 +246,7 @@ func (s Hosts) read(ctx context.Context, depth Depth, name string) (h Host) {
 }
 
 func (h *Host) readDefinition(ctx context.Context, x executor.Executor) (err error) {
-	definer, ok := x.(executor.Definer)
-	if !ok {
-		return executor.ErrOpaque
-	}
-	if h.Definition, err = definer.Definition(ctx); err == nil {
+	if h.Definition, err = executor.Adapt(x).Definition(ctx); err == nil {
 		h.Flags, err = executor.ReadSettings(ctx, h.Definition)
 	}
 	return err

@@ -19,14 +19,9 @@ func (j *job) planEdit(ctx context.Context, name string, changes []setting.Chang
 	if err != nil {
 		return nil, err
 	}
-	editor, ok := x.(executor.Editor)
-	if !ok {
-		entry, _ := j.env.Inventory.Member(name)
-		return nil, j.uneditable(name, executor.Uneditable("a host of kind %s does not support that", entry.Host.Kind))
-	}
 	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
 	defer cancel()
-	e, err := editor.PlanEdit(ctx, changes)
+	e, err := executor.Adapt(x).PlanEdit(ctx, changes)
 	if err == nil && e.InInventory {
 		f, err := inventory.EditCommand(j.env.File, name, e.Edits)
 		if err != nil {

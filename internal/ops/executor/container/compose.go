@@ -42,7 +42,7 @@ func hideCompose(labels map[string]string) map[string]string {
 }
 
 func showCompose(labels map[string]string) map[string]string {
-	out := maps.Clone(labels)
+	out := maps.Collect(maps.All(labels))
 	for key, value := range labels {
 		if name, ok := strings.CutPrefix(key, hiddenPrefix); ok {
 			out[name] = value

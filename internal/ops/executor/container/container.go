@@ -27,6 +27,7 @@ import (
 //	                         which Stop takes away and Start gives back
 //	NAME-theseus-version     a trial of the new image during Stage
 type containers struct {
+	executor.Trials
 	spec executor.Spec
 	host *executor.Host
 	on   containerEngine
@@ -38,8 +39,8 @@ type containers struct {
 type containerEngine interface {
 	// inspect returns the container of a name, and false if there is none.
 	inspect(ctx context.Context, name string) (client.ContainerInspectResult, bool, error)
-	// named returns the containers whose names begin with prefix.
-	named(ctx context.Context, prefix string) ([]container.InspectResponse, error)
+	// named returns the IDs of the containers whose names begin with prefix.
+	named(ctx context.Context, prefix string) ([]string, error)
 	// image returns an image; its ID is empty if there is none.
 	image(ctx context.Context, ref string) (image.InspectResponse, error)
 	tag(ctx context.Context, id, name string) error
@@ -49,8 +50,10 @@ type containerEngine interface {
 	version(ctx context.Context, r *remake) (string, error)
 	// output runs argv in the image of r, without mounts or network. It returns the output even if argv fails.
 	output(ctx context.Context, r *remake, argv []string) (string, error)
-	// clearTrial removes the trial container of a run that was killed.
-	clearTrial(ctx context.Context) error
+	// discard removes a container that this tool made for a trial, even if it runs.
+	discard(ctx context.Context, id string) error
+	// tryCreate makes sure that the image of r has what the container needs, and that the engine accepts it.
+	tryCreate(ctx context.Context, r *remake) error
 	// replace puts a container of p in the place of c, which has ended, and keeps c.
 	replace(ctx context.Context, c container.InspectResponse, p executor.Program) error
 	launch(ctx context.Context, c container.InspectResponse) error
@@ -104,9 +107,7 @@ func (x *containers) Inspect(ctx context.Context) (executor.State, error) {
 	}
 	at := func(p string) string { return onHost(c, p) }
 	if dir := containerDir(c); dir != "" {
-		if st.DataDir = at(dir); st.DataDir != "" {
-			st.Free = x.host.FreeBytes(ctx, st.DataDir)
-		}
+		st.DataDir = at(dir)
 	}
 	x.host.Configured(ctx, &st, at)
 	return st, nil
@@ -255,7 +256,7 @@ func (x *containers) Start(ctx context.Context) error {
 // Logs returns what the engine has kept of the container's output.
 func (x *containers) Logs(ctx context.Context, lines int) ([]string, error) {
 	got, err := x.live(ctx)
-	if err != nil {
+	if err != nil || lines <= 0 {
 		return nil, err
 	}
 	return x.on.logs(ctx, got.Container, lines)
@@ -338,10 +339,18 @@ func (x *containers) dropNext(ctx context.Context) error {
 
 // kept returns the containers that were the member's before.
 func (x *containers) kept(ctx context.Context) ([]container.InspectResponse, error) {
-	all, err := x.on.named(ctx, x.spec.Container+"-theseus-kept-")
-	return slices.DeleteFunc(all, func(c container.InspectResponse) bool {
-		return strings.TrimPrefix(c.Name, "/") != x.keptName(c)
-	}), err
+	ids, err := x.on.named(ctx, x.spec.Container+"-theseus-kept-")
+	var all []container.InspectResponse
+	for _, id := range ids {
+		got, ok, err := x.on.inspect(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if c := got.Container; ok && strings.TrimPrefix(c.Name, "/") == x.keptName(c) {
+			all = append(all, c)
+		}
+	}
+	return all, err
 }
 
 // Finish removes the kept containers, and the note when its policy is in force. Volumes
@@ -366,14 +375,7 @@ func (x *containers) Finish(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := x.on.clearTrial(ctx); err != nil {
-		return err
-	}
-	note, ok, err := x.on.inspect(ctx, x.noteName())
-	if err != nil || !ok {
-		return err
-	}
-	return x.on.remove(ctx, note.Container)
+	return x.clearTrial(ctx)
 }
 
 // NameByID asks the engine of spec for a container's name, which is empty if the engine does not tell it.
@@ -399,7 +401,7 @@ func (x *containers) Certificates(ctx context.Context, file string) ([]byte, err
 	if at == "" {
 		return nil, fmt.Errorf("read the certificates in %s: the file is not mounted from the host into container %s", file, x.spec.Container)
 	}
-	return x.host.ReadCertificates(ctx, at)
+	return x.host.Certificates(ctx, at)
 }
 
 func newOfKind(spec executor.Spec) (executor.Executor, error) {

@@ -140,24 +140,36 @@ func (x *docker) source(ctx context.Context, c container.InspectResponse, m cont
 }
 
 // readFile asks the engine, which also has the files of the image.
-func (x *docker) readFile(ctx context.Context, c container.InspectResponse, file string) ([]byte, error) {
-	got, err := x.engine.CopyFromContainer(ctx, c.ID, client.CopyFromContainerOptions{SourcePath: file})
-	if err == nil && got.Stat.LinkTarget != "" {
-		_ = got.Content.Close()
-		got, err = x.engine.CopyFromContainer(ctx, c.ID, client.CopyFromContainerOptions{SourcePath: got.Stat.LinkTarget})
-	}
+func (x *docker) readFile(ctx context.Context, c container.InspectResponse, file string) (text []byte, err error) {
+	err = x.withFile(ctx, c.ID, file, hostshell.MaxOutput, func(r io.Reader) (err error) {
+		text, err = io.ReadAll(r)
+		return err
+	})
 	if errdefs.IsNotFound(err) {
 		err = os.ErrNotExist
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s in container %s: %w", file, x.spec.Container, err)
 	}
+	return text, nil
+}
+
+// withFile gives read a file of at most limit bytes in a container. The engine resolves symbolic links.
+func (x *docker) withFile(ctx context.Context, id, file string, limit int64, read func(io.Reader) error) error {
+	got, err := x.engine.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: file})
+	if err == nil && got.Stat.LinkTarget != "" {
+		_ = got.Content.Close()
+		got, err = x.engine.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: got.Stat.LinkTarget})
+	}
+	if err != nil {
+		return err
+	}
 	defer func() { _ = got.Content.Close() }()
 	r := tar.NewReader(got.Content)
-	if h, err := r.Next(); err != nil || h.Typeflag != tar.TypeReg || h.Size > hostshell.MaxOutput {
-		return nil, fmt.Errorf("read %s in container %s: not a file of at most %d bytes", file, x.spec.Container, hostshell.MaxOutput)
+	if h, err := r.Next(); err != nil || h.Typeflag != tar.TypeReg || h.Size > limit {
+		return fmt.Errorf("not a file of at most %d bytes", limit)
 	}
-	return io.ReadAll(r)
+	return read(r)
 }
 
 func (x *nerdctl) source(_ context.Context, _ container.InspectResponse, m container.MountPoint) (string, error) {

@@ -43,7 +43,7 @@ func dockerWith(spec executor.Spec, more ...client.Opt) (x *docker, err error) {
 	spec.Container = strings.TrimPrefix(spec.Container, "/")
 	spec.Kind = string(executor.KindDocker)
 	x = &docker{containers: containers{spec: spec, host: executor.NewHost(spec), next: spec.Container + "-theseus-next"}}
-	x.on = x
+	x.on, x.Of = x, x
 	opts := []client.Opt{client.FromEnv}
 	socket := strings.TrimPrefix(spec.Socket, "unix://")
 	switch {
@@ -106,9 +106,6 @@ func (x *docker) end(ctx context.Context, c container.InspectResponse) error {
 }
 
 func (x *docker) logs(ctx context.Context, c container.InspectResponse, lines int) ([]string, error) {
-	if lines <= 0 {
-		return nil, nil
-	}
 	r, err := x.engine.ContainerLogs(ctx, c.ID, client.ContainerLogsOptions{ShowStdout: true, ShowStderr: true, Tail: strconv.Itoa(lines)})
 	if err != nil {
 		return nil, fmt.Errorf("read the log of %s: %w: the log driver may not support reading: check the driver's destination", strings.TrimPrefix(c.Name, "/"), err)
@@ -221,26 +218,17 @@ func (x *docker) create(ctx context.Context, name string, opts client.ContainerC
 	return nil
 }
 
-// named asks for each, since a list tells less.
-func (x *docker) named(ctx context.Context, prefix string) ([]container.InspectResponse, error) {
+func (x *docker) named(ctx context.Context, prefix string) (ids []string, err error) {
 	all, err := x.engine.ContainerList(ctx, client.ContainerListOptions{All: true})
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w: check that the engine is running", err)
 	}
-	var out []container.InspectResponse
 	for _, c := range all.Items {
-		if !slices.ContainsFunc(c.Names, func(n string) bool { return strings.HasPrefix(n, "/"+prefix) }) {
-			continue
-		}
-		got, ok, err := x.inspect(ctx, c.ID)
-		if err != nil {
-			return nil, err
-		}
-		if ok {
-			out = append(out, got.Container)
+		if slices.ContainsFunc(c.Names, func(n string) bool { return strings.HasPrefix(n, "/"+prefix) }) {
+			ids = append(ids, c.ID)
 		}
 	}
-	return out, nil
+	return ids, nil
 }
 
 func (x *docker) image(ctx context.Context, ref string) (image.InspectResponse, error) {
@@ -337,7 +325,7 @@ func (x *docker) restore(ctx context.Context, c container.InspectResponse) error
 func (x *docker) setPolicy(ctx context.Context, c container.InspectResponse, policy container.RestartPolicy) error {
 	err := executor.Until(ctx, func() (bool, error) {
 		_, err := x.engine.ContainerUpdate(ctx, c.ID, client.ContainerUpdateOptions{RestartPolicy: &policy})
-		if errors.Is(engineCause(err), errJustExited) {
+		if justExited(err) {
 			return false, nil
 		}
 		return err == nil, err
@@ -348,12 +336,8 @@ func (x *docker) setPolicy(ctx context.Context, c container.InspectResponse, pol
 	return nil
 }
 
-var errJustExited = errors.New("the container has exited, and the engine has not noticed yet")
-
-// engineCause classifies an error of Docker's API, which gives this cause no status code of its own.
-func engineCause(err error) error {
-	if err != nil && strings.Contains(err.Error(), "container not running") {
-		return fmt.Errorf("%w: %w", errJustExited, err)
-	}
-	return err
+// justExited reports whether the container has exited, and the engine has not noticed yet. Docker's API gives
+// this cause no status code of its own.
+func justExited(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "container not running")
 }

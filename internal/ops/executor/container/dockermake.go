@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -51,9 +52,6 @@ func (r *remake) options() (client.ContainerCreateOptions, map[string]*network.E
 	conf.Env = r.env(from, to)
 	conf.Labels = showCompose(conf.Labels)
 	maps.DeleteFunc(conf.Labels, func(k, v string) bool { had, ok := from.Labels[k]; return ok && had == v && !isComposeLabel(k) })
-	if conf.Labels == nil {
-		conf.Labels = map[string]string{}
-	}
 	conf.Labels[ofLabel] = r.name
 	conf.ExposedPorts = maps.Clone(conf.ExposedPorts)
 	maps.DeleteFunc(conf.ExposedPorts, func(p network.Port, _ struct{}) bool {
@@ -169,16 +167,9 @@ func (r *remake) unknown() error {
 
 func jsonFields(t reflect.Type) map[string]bool {
 	names := map[string]bool{}
-	for f := range t.Fields() {
+	for _, f := range reflect.VisibleFields(t) {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		switch {
-		case f.Anonymous && name == "":
-			maps.Copy(names, jsonFields(f.Type))
-		case name == "":
-			names[f.Name] = true
-		default:
-			names[name] = true
-		}
+		names[cmp.Or(name, f.Name)] = name != "" || !f.Anonymous
 	}
 	return names
 }

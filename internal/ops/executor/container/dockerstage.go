@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
@@ -14,42 +15,33 @@ import (
 	"theseus/internal/ops/hostshell"
 )
 
-// Stage makes sure that the container can be re-created from p without losing anything, that p
-// has what the container needs, and that the engine accepts the new container. It never pulls.
-func (x *docker) Stage(ctx context.Context, p executor.Program) (string, error) {
-	live, err := x.live(ctx)
-	if err != nil {
-		return "", err
-	}
-	version, r, err := x.prepare(ctx, live, p)
-	if err != nil {
-		return "", err
-	}
+// tryCreate creates the container under the name of the trial, and removes it.
+func (x *docker) tryCreate(ctx context.Context, r *remake) error {
 	opts, more, err := r.options()
 	if err != nil {
-		return "", err
+		return err
 	}
-	all, err := x.needs(ctx, live.Container, opts.Config)
+	all, err := x.needs(ctx, r.old, opts.Config)
 	if err != nil {
-		return "", err
+		return err
 	}
 	for _, n := range all {
 		err := x.try(ctx, r, opts.Config, n.Trial(), func(_ string, notStarted error) error {
 			if notStarted != nil && n.MissingBy(notStarted.Error()) {
-				return n.Refusal(p.Image)
+				return n.Refusal(r.ref)
 			}
 			return nil
 		})
 		if err != nil {
-			return "", err
+			return err
 		}
 	}
 	if err := x.clearTrial(ctx); err != nil {
-		return "", err
+		return err
 	}
-	defer x.dropTrial(ctx)
+	defer func() { _ = x.discard(ctx, x.trial()) }()
 	opts.Config.Labels = hideCompose(opts.Config.Labels)
-	return version, x.create(ctx, x.trial(), opts, more)
+	return x.create(ctx, x.trial(), opts, more)
 }
 
 // try starts argv in r's new image, as the member's user and without mounts or network. It calls
@@ -67,30 +59,21 @@ func (x *docker) try(ctx context.Context, r *remake, like *container.Config, arg
 	if err != nil {
 		return fmt.Errorf("create a container of %s: %w: check that it is built for this architecture", r.ref, err)
 	}
-	defer x.dropTrial(ctx)
+	defer func() { _ = x.discard(ctx, x.trial()) }()
 	_, err = x.engine.ContainerStart(ctx, made.ID, client.ContainerStartOptions{})
 	return then(made.ID, err)
 }
 
-// clearTrial removes the trial container of a run that was killed.
-func (x *docker) clearTrial(ctx context.Context) error {
-	left, ok, err := x.inspect(ctx, x.trial())
-	if err != nil || !ok {
-		return err
-	}
-	if left.Container.Config.Labels[ofLabel] == "" {
-		return fmt.Errorf("container %s already exists and was not created by this tool: rename or remove it", x.trial())
-	}
-	x.dropTrial(ctx)
-	return nil
-}
-
-// dropTrial removes the trial container, with the empty volumes that its image declares. The
+// discard removes a trial container, with the empty volumes that its image declares. The
 // engine keeps volumes that are mounted by name or that another container uses.
-func (x *docker) dropTrial(ctx context.Context) {
+func (x *docker) discard(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), executor.VersionTimeout)
 	defer cancel()
-	_, _ = x.engine.ContainerRemove(ctx, x.trial(), client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
+	_, err := x.engine.ContainerRemove(ctx, id, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
+	if errdefs.IsNotFound(err) || errdefs.IsConflict(err) { // another removal came first
+		return nil
+	}
+	return err
 }
 
 // version runs the program that r would run with --version.

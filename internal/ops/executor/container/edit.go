@@ -3,7 +3,6 @@ package container
 import (
 	"context"
 	"errors"
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -131,8 +130,6 @@ func (x *docker) reconfigure(ctx context.Context, conf *container.Config) error 
 	}
 	conf.Env = withoutDefaults(conf.Env, img) // the image would set a removed variable again
 	c.Config = conf
-	labels := map[string]string{}
-	maps.Copy(labels, showCompose(conf.Labels))
-	_, err = x.relabel(ctx, c, labels)
+	_, err = x.relabel(ctx, c, showCompose(conf.Labels))
 	return err
 }

@@ -1,7 +1,6 @@
 package container
 
 import (
-	"archive/tar"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +18,7 @@ import (
 	"theseus/internal/ops/executor"
 )
 
-const maxLinks = 8 // that are followed to a program in an image
+const maxProgramBytes = 4 << 30
 
 // Extract copies the program that an image starts into dir, under its own name, and returns
 // its path. The image must be on this machine, in Docker's engine or, for members that nerdctl
@@ -28,47 +27,47 @@ func Extract(ctx context.Context, of executor.Spec, ref, dir string) (file strin
 	if executor.Kind(of.Kind) == executor.KindNerdctl {
 		return extractNerdctl(ctx, of, ref, dir)
 	}
-	e, err := NewDocker(executor.Spec{Kind: string(executor.KindDocker)})
+	x, err := dockerWith(executor.Spec{})
 	if err != nil {
 		return "", err
 	}
-	x := e.(*docker)
 	defer func() { _ = x.Close() }()
 	img, err := x.requireImage(ctx, ref)
 	if err != nil {
 		return "", err
 	}
-	program, places := programPlaces(img)
+	program := programOf(img)
 	made, err := x.engine.ContainerCreate(ctx, client.ContainerCreateOptions{Config: &container.Config{Image: img.ID, Entrypoint: []string{program}}, HostConfig: &container.HostConfig{NetworkMode: "none"}})
 	if err != nil {
 		return "", fmt.Errorf("open image %s: %w", ref, err)
 	}
-	defer func() {
-		gone, cancel := context.WithTimeout(context.WithoutCancel(ctx), executor.VersionTimeout)
-		defer cancel()
-		_, rerr := x.engine.ContainerRemove(gone, made.ID, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
-		err = errors.Join(err, rerr)
-	}()
+	defer func() { err = errors.Join(err, x.discard(ctx, made.ID)) }()
+	return copyProgram(ref, program, dir, func(from, to string) error {
+		return x.withFile(ctx, made.ID, from, maxProgramBytes, func(r io.Reader) error { return writeProgram(to, r) })
+	})
+}
+
+// programOf returns the program that an image starts.
+func programOf(img image.InspectResponse) string {
+	c := imageConfig(img)
+	if words := executor.ProgramWords(slices.Concat(c.Entrypoint, c.Cmd)); len(words) > 0 {
+		return words[len(words)-1]
+	}
+	return "etcd"
+}
+
+// copyProgram copies a program into dir, from the first of the usual places where the image ref has it.
+func copyProgram(ref, program, dir string, copyOut func(from, to string) error) (file string, err error) {
 	file = filepath.Join(dir, path.Base(program))
-	for _, p := range places {
-		if err = x.copyOut(ctx, made.ID, p, file); err == nil {
+	for _, place := range []string{"/usr/local/bin", "/usr/bin", "/bin", "/"} {
+		if err = copyOut(executor.From(place)(program), file); err == nil {
 			return file, nil
+		}
+		if path.IsAbs(program) {
+			break
 		}
 	}
 	return "", fmt.Errorf("extract %s from image %s: %w", program, ref, err)
-}
-
-// programPlaces returns the program that an image starts, and where in the image it may be.
-func programPlaces(img image.InspectResponse) (program string, places []string) {
-	c := imageConfig(img)
-	program = "etcd"
-	if words := executor.ProgramWords(slices.Concat(c.Entrypoint, c.Cmd)); len(words) > 0 {
-		program = words[len(words)-1]
-	}
-	if path.IsAbs(program) {
-		return program, []string{program}
-	}
-	return program, []string{"/usr/local/bin/" + program, "/usr/bin/" + program, "/bin/" + program, "/" + program}
 }
 
 func extractNerdctl(ctx context.Context, of executor.Spec, ref, dir string) (file string, err error) {
@@ -85,7 +84,7 @@ func extractNerdctl(ctx context.Context, of executor.Spec, ref, dir string) (fil
 	if err != nil {
 		return "", err
 	}
-	program, places := programPlaces(img)
+	program := programOf(img)
 	id, err := x.run(ctx, "create", "--pull", "never", "--network", "none", "--label", ofLabel+"="+ref, "--entrypoint", program, ref)
 	if err != nil {
 		return "", fmt.Errorf("open image %s: %w", ref, err)
@@ -97,39 +96,10 @@ func extractNerdctl(ctx context.Context, of executor.Spec, ref, dir string) (fil
 		_, rerr := x.run(gone, "rm", "--volumes", id)
 		err = errors.Join(err, rerr)
 	}()
-	file = filepath.Join(dir, path.Base(program))
-	for _, p := range places {
-		if _, err = x.run(ctx, "cp", "--follow-link", id+":"+p, file); err == nil {
-			return file, nil
-		}
-	}
-	return "", fmt.Errorf("extract %s from image %s: %w", program, ref, err)
-}
-
-// copyOut writes a file of a container that does not run, behind its links, as a program.
-func (x *docker) copyOut(ctx context.Context, id, from, to string) error {
-	for range maxLinks {
-		got, err := x.engine.CopyFromContainer(ctx, id, client.CopyFromContainerOptions{SourcePath: from})
-		if err != nil {
-			return err
-		}
-		r := tar.NewReader(got.Content)
-		h, err := r.Next()
-		if err == nil && h.Typeflag == tar.TypeReg {
-			err = writeProgram(to, r)
-		}
-		_ = got.Content.Close()
-		if err != nil || h.Typeflag == tar.TypeReg {
-			return err
-		}
-		if h.Typeflag != tar.TypeSymlink {
-			return fmt.Errorf("%s is not a file", from)
-		}
-		if from = path.Join(path.Dir(from), h.Linkname); strings.HasPrefix(h.Linkname, "/") {
-			from = h.Linkname
-		}
-	}
-	return fmt.Errorf("%s: more than %d symbolic links", from, maxLinks)
+	return copyProgram(ref, program, dir, func(from, to string) error {
+		_, err := x.run(ctx, "cp", "--follow-link", id+":"+from, to)
+		return err
+	})
 }
 
 func writeProgram(name string, r io.Reader) error {

@@ -87,14 +87,11 @@ func (x *containers) present(ctx context.Context, p executor.Program) (executor.
 
 // remake finds out how to make the member's container again from p. It also returns p's version.
 func (x *containers) remake(ctx context.Context, p executor.Program) (string, *remake, error) {
-	live, err := x.live(ctx)
+	p, err := x.present(ctx, p)
 	if err != nil {
 		return "", nil, err
 	}
-	if p, err = x.present(ctx, p); err != nil {
-		return "", nil, err
-	}
-	return x.prepare(ctx, live, p)
+	return x.prepare(ctx, p)
 }
 
 var anonymousName = lazy.Regexp(`^[0-9a-f]{64}$`)

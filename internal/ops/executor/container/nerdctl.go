@@ -37,7 +37,7 @@ const (
 func NewNerdctl(spec executor.Spec) (executor.Executor, error) {
 	spec.Kind, spec.Namespace = string(executor.KindNerdctl), cmp.Or(spec.Namespace, "default")
 	x := &nerdctl{containers: containers{spec: spec, host: executor.NewHost(spec), next: spec.Container + "-theseus-was"}, versions: map[string]string{}}
-	x.on = x
+	x.on, x.Of = x, x
 	return x, nil
 }
 
@@ -62,71 +62,43 @@ func (x *nerdctl) label(ctx context.Context, c container.InspectResponse, labels
 	return nil
 }
 
-// inspect takes a name or an ID.
-func (x *nerdctl) inspect(ctx context.Context, name string) (client.ContainerInspectResult, bool, error) {
-	all, err := x.look(ctx, name)
-	if errors.Is(err, errNoContainer) {
-		return client.ContainerInspectResult{}, false, nil
-	}
-	if err != nil {
-		return client.ContainerInspectResult{}, false, err
-	}
-	for _, c := range all { // nerdctl also takes the start of an ID
-		if strings.TrimPrefix(c.Container.Name, "/") == name || c.Container.ID == name {
-			return c, true, nil
-		}
-	}
-	return client.ContainerInspectResult{}, false, nil
-}
-
-// look returns containers in Docker's words, and as nerdctl told them.
-func (x *nerdctl) look(ctx context.Context, names ...string) ([]client.ContainerInspectResult, error) {
-	out, err := x.run(ctx, append([]string{"inspect", "--type", "container", "--mode", "native"}, names...)...)
-	var raw []json.RawMessage
+// inspect takes a name or an ID. It returns the container in Docker's words, and as nerdctl told it.
+func (x *nerdctl) inspect(ctx context.Context, name string) (none client.ContainerInspectResult, _ bool, _ error) {
+	out, err := x.run(ctx, "inspect", "--type", "container", "--mode", "native", name)
+	var all []json.RawMessage
 	if err == nil {
-		err = json.Unmarshal([]byte(out), &raw)
+		err = json.Unmarshal([]byte(out), &all)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("inspect container %s: %w: check that this user can run nerdctl on that host",
-			names[0], nerdctlCause(err))
+	if err != nil && !noContainer(err) {
+		return none, false, fmt.Errorf("inspect container %s: %w: check that this user can run nerdctl on that host",
+			name, err)
 	}
-	var all []client.ContainerInspectResult
-	for _, r := range raw {
-		n, err := parseNative(r)
+	for _, raw := range all { // nerdctl also takes the start of an ID
+		n, err := parseNative(raw)
 		if err != nil {
-			return nil, err
+			return none, false, err
 		}
-		c := n.docker()
-		if c.Image == "" { // an older nerdctl has not noted it
-			if c.Image, err = x.imageOf(ctx, n); err != nil {
-				return nil, err
+		if c := n.docker(); c.Name == "/"+name || c.ID == name {
+			if c.Image == "" { // an older nerdctl has not noted it
+				c.Image, err = x.imageOf(ctx, n)
 			}
+			return client.ContainerInspectResult{Container: c, Raw: raw}, err == nil, err
 		}
-		all = append(all, client.ContainerInspectResult{Container: c, Raw: r})
 	}
-	return all, nil
+	return none, false, nil
 }
 
-func (x *nerdctl) named(ctx context.Context, prefix string) ([]container.InspectResponse, error) {
+func (x *nerdctl) named(ctx context.Context, prefix string) (ids []string, err error) {
 	out, err := x.run(ctx, "ps", "--all", "--no-trunc", "--format", "{{.ID}} {{.Names}}")
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w: check that containerd is running", err)
 	}
-	var found []container.InspectResponse
 	for line := range strings.Lines(out) {
-		id, name, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if !strings.HasPrefix(name, prefix) {
-			continue
-		}
-		got, ok, err := x.inspect(ctx, id)
-		if err != nil {
-			return nil, err
-		}
-		if ok {
-			found = append(found, got.Container)
+		if id, name, _ := strings.Cut(strings.TrimSpace(line), " "); strings.HasPrefix(name, prefix) {
+			ids = append(ids, id)
 		}
 	}
-	return found, nil
+	return ids, nil
 }
 
 // nativeImage is what nerdctl tells of an image.
@@ -188,29 +160,21 @@ func (x *nerdctl) tag(ctx context.Context, id, name string) error {
 	return err
 }
 
-// Stage also makes the container again, under another name, compares the two, and removes it.
-func (x *nerdctl) Stage(ctx context.Context, p executor.Program) (string, error) {
-	live, err := x.live(ctx)
+// tryCreate makes the container again, under another name, compares the two, and removes it.
+func (x *nerdctl) tryCreate(ctx context.Context, r *remake) error {
+	all, err := x.needs(ctx, r.old, r.old.Config)
 	if err != nil {
-		return "", err
-	}
-	version, r, err := x.prepare(ctx, live, p)
-	if err != nil {
-		return "", err
-	}
-	all, err := x.needs(ctx, live.Container, live.Container.Config)
-	if err != nil {
-		return "", err
+		return err
 	}
 	for _, n := range all {
 		if out, err := x.output(ctx, r, n.Trial()); err != nil && n.MissingBy(out) {
-			return "", n.Refusal(p.Image)
+			return n.Refusal(r.ref)
 		}
 	}
 	if err := x.create(ctx, r, x.trial(), nil); err != nil { // its ports are taken, by the member
-		return "", err
+		return err
 	}
-	return version, x.clearTrial(ctx)
+	return x.clearTrial(ctx)
 }
 
 func (x *nerdctl) changed(ctx context.Context, c container.InspectResponse) ([]string, error) {
@@ -247,16 +211,8 @@ func (x *nerdctl) output(ctx context.Context, r *remake, argv []string) (string,
 	return out, err
 }
 
-func (x *nerdctl) clearTrial(ctx context.Context) error {
-	name := x.trial()
-	left, ok, err := x.inspect(ctx, name)
-	if err != nil || !ok {
-		return err
-	}
-	if left.Container.Config.Labels[ofLabel] == "" {
-		return fmt.Errorf("container %s already exists and was not created by this tool: rename or remove it", name)
-	}
-	_, err = x.run(ctx, "rm", "--force", left.Container.ID)
+func (x *nerdctl) discard(ctx context.Context, id string) error {
+	_, err := x.run(ctx, "rm", "--force", id)
 	return err
 }
 
@@ -349,11 +305,8 @@ func (x *nerdctl) end(ctx context.Context, c container.InspectResponse) error {
 	var again time.Time
 	err := executor.Until(ctx, func() (bool, error) {
 		got, ok, err := x.inspect(ctx, c.ID)
-		if err != nil || !ok {
-			return !ok, err
-		}
-		if !got.Container.State.Running {
-			return true, nil
+		if err != nil || !ok || !got.Container.State.Running {
+			return true, err
 		}
 		if time.Now().After(again) {
 			// It may have ended meanwhile: the next look tells.
@@ -405,9 +358,6 @@ func (x *nerdctl) restore(ctx context.Context, c container.InspectResponse) erro
 }
 
 func (x *nerdctl) logs(ctx context.Context, c container.InspectResponse, lines int) ([]string, error) {
-	if lines <= 0 {
-		return nil, nil
-	}
 	out, err := x.host.Script(ctx, `exec "$@" 2>&1`, x.argv("nerdctl", "logs", "--tail", fmt.Sprint(lines), c.ID)...)
 	if err != nil {
 		return nil, fmt.Errorf("read the log of %s: %w: the log driver may not support reading: check the driver's destination", strings.TrimPrefix(c.Name, "/"), err)
@@ -418,13 +368,8 @@ func (x *nerdctl) logs(ctx context.Context, c container.InspectResponse, lines i
 // Close ends the connection to the host.
 func (x *nerdctl) Close() error { return x.host.Close() }
 
-var errNoContainer = errors.New("the container does not exist")
-
-// nerdctlCause classifies a failure of "nerdctl inspect", which exits with status 1 for every cause.
-func nerdctlCause(err error) error {
+// noContainer classifies a failure of "nerdctl inspect", which exits with status 1 for every cause.
+func noContainer(err error) bool {
 	exit, ok := errors.AsType[*hostshell.ExitError](err)
-	if ok && (strings.Contains(exit.Said, "no such object") || strings.Contains(exit.Said, "no such container")) {
-		return fmt.Errorf("%w: %w", errNoContainer, err)
-	}
-	return err
+	return ok && (strings.Contains(exit.Said, "no such object") || strings.Contains(exit.Said, "no such container"))
 }

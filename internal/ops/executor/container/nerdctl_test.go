@@ -67,7 +67,7 @@ func nerdctlMember(t *testing.T, x executor.Executor) {
 	if !was.Running || was.Args[0] != "--name=s1" || filepath.Base(was.DataDir) != "data" || was.Env["MINE"] != "1" {
 		t.Fatalf("State: %+v", was)
 	}
-	d, err := x.(executor.Definer).Definition(t.Context())
+	d, err := x.(executor.Full).Definition(t.Context())
 	must(t, err)
 	if at, err := d.HostPath(t.Context(), executor.DataDir(d.Args, d.Env, "")); err != nil || at != was.DataDir || !d.Active {
 		t.Fatalf("Definition: %+v, %q, %v", d, at, err)

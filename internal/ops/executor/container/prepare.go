@@ -7,17 +7,37 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/image"
-	"github.com/moby/moby/client"
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/shellquote"
 )
 
+// Stage makes sure that the container can be re-created from p without losing anything, that p
+// has what the container needs, and that the engine accepts the new container. It never pulls.
+func (x *containers) Stage(ctx context.Context, p executor.Program) (string, error) {
+	version, r, err := x.prepare(ctx, p)
+	if err != nil {
+		return "", err
+	}
+	return version, x.on.tryCreate(ctx, r)
+}
+
+// clearTrial removes the trial container of a run that was killed.
+func (x *containers) clearTrial(ctx context.Context) error {
+	left, ok, err := x.on.inspect(ctx, x.trial())
+	if err != nil || !ok {
+		return err
+	}
+	if left.Container.Config.Labels[ofLabel] == "" {
+		return fmt.Errorf("container %s already exists and was not created by this tool: rename or remove it", x.trial())
+	}
+	return x.on.discard(ctx, left.Container.ID)
+}
+
 // prepare returns the version of p's image, and how to make the member's container again from it.
-func (x *containers) prepare(
-	ctx context.Context, live client.ContainerInspectResult, p executor.Program,
-) (version string, r *remake, err error) {
-	if err := executor.OnlyImage(p, executor.Kind(x.spec.Kind)); err != nil {
+func (x *containers) prepare(ctx context.Context, p executor.Program) (version string, r *remake, err error) {
+	live, err := x.live(ctx)
+	if err := cmp.Or(err, executor.OnlyImage(p, executor.Kind(x.spec.Kind))); err != nil {
 		return "", nil, err
 	}
 	c := live.Container

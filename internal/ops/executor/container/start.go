@@ -31,11 +31,6 @@ func (x *containers) CheckStart(ctx context.Context, p executor.Program) error {
 	return c.Check(ctx, d)
 }
 
-// DefinedVersion asks the container's image.
-func (x *containers) DefinedVersion(ctx context.Context) (string, error) {
-	return executor.VersionOf(ctx, x)
-}
-
 // Candidate implements [executor.Trier].
 func (x *containers) Candidate(ctx context.Context, p executor.Program) (executor.Candidate, error) {
 	live, err := x.live(ctx)

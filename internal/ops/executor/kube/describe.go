@@ -72,13 +72,7 @@ func (p *Proxies) Describe(ctx context.Context, s Set) (Description, error) {
 
 func describe(s Set, object []byte) (Description, error) {
 	var set kubeSet
-	var more struct {
-		Spec struct {
-			ServiceName string
-			Template    struct{ Spec sourceSpec }
-		}
-	}
-	if err := cmp.Or(json.Unmarshal(object, &set), json.Unmarshal(object, &more)); err != nil {
+	if err := json.Unmarshal(object, &set); err != nil {
 		return Description{}, err
 	}
 	c, err := set.Spec.Template.Spec.member()
@@ -98,12 +92,12 @@ func describe(s Set, object []byte) (Description, error) {
 		if member := settings.Value("name"); !strings.Contains(member, "$") {
 			pod.Member = member
 		}
-		domain := cmp.Or(more.Spec.ServiceName, s.Name) + "." + s.Namespace + ".svc.cluster.local"
+		domain := cmp.Or(set.Spec.ServiceName, s.Name) + "." + s.Namespace + ".svc.cluster.local"
 		pod.Endpoint, pod.Guessed = clientURL(settings, name, domain)
 		d.Pods = append(d.Pods, pod)
 		if i == 0 {
 			d.Unknown = unknown
-			d.findSources(more.Spec.Template.Spec.of(c.Name), settings)
+			d.findSources(sourceContainer{c, set.Spec.Template.Spec.Volumes}, settings)
 		}
 	}
 	return d, nil

@@ -24,11 +24,7 @@ func byDigest(names ...string) (executor.Program, error) {
 
 // Keep returns the digest of the newest container's image.
 func (x *staticPod) Keep(ctx context.Context, _ executor.State, _ string) (executor.Program, error) {
-	f, err := x.read(ctx)
-	if err != nil {
-		return executor.Program{}, err
-	}
-	o, err := x.observe(ctx, f)
+	_, o, err := x.look(ctx)
 	if err != nil || len(o.containers) == 0 {
 		return executor.Program{}, cmp.Or(err, errors.New("it has no container"))
 	}

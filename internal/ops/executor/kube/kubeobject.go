@@ -56,16 +56,20 @@ type kubePod struct {
 }
 
 type kubePodSpec struct {
-	SchedulerName                 string
-	NodeName, ServiceAccountName  string
-	TerminationGracePeriodSeconds *int64
-	Containers                    []kubeContainer
-	Volumes                       []struct {
-		Name                string
-		HostPath            struct{ Path string }
-		EmptyDir, Ephemeral *struct{}
-	}
+	SchedulerName                     string
+	NodeName, ServiceAccountName      string
+	TerminationGracePeriodSeconds     *int64
+	Containers                        []kubeContainer
+	Volumes                           []kubeVolume
 	ImagePullSecrets, SecurityContext any
+}
+
+type kubeVolume struct {
+	Name                string
+	HostPath            struct{ Path string }
+	EmptyDir, Ephemeral *struct{}
+	projection
+	Projected struct{ Sources []projection }
 }
 
 type kubeContainer struct {
@@ -84,7 +88,7 @@ type kubeContainer struct {
 
 type valueSource struct {
 	FieldRef                                        struct{ FieldPath string }
-	ConfigMapKeyRef, SecretKeyRef, ResourceFieldRef *struct{}
+	ConfigMapKeyRef, SecretKeyRef, ResourceFieldRef *struct{ Name, Key string }
 }
 
 type volumeMount struct{ Name, MountPath, SubPath, SubPathExpr string }
@@ -106,6 +110,7 @@ type kubeSet struct {
 	Metadata kubeMeta
 	Spec     struct {
 		Replicas            int
+		ServiceName         string
 		PodManagementPolicy string
 		Ordinals            struct{ Start int }
 		UpdateStrategy      struct{ Type string }

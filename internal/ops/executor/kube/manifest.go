@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 
 	shipped "theseus/internal/cli/image"
 	"theseus/internal/ops/executor"
+	"theseus/internal/yamledit"
 )
 
 // podManifest is what is read of a static pod's manifest.
@@ -115,8 +115,8 @@ func withImage(text []byte, image string) ([]byte, error) {
 	case yaml.SingleQuotedStyle:
 		written = "'" + written + "'"
 	}
-	from := offset(text, m.at.Line, m.at.Column)
-	if from < 0 || !bytes.HasPrefix(text[from:], []byte(written)) {
+	from := yamledit.Offset(text, m.at)
+	if !bytes.HasPrefix(text[from:], []byte(written)) {
 		return nil, fmt.Errorf("the image of container %s is not a plain YAML value: write the image name literally, on one line", m.member.Name)
 	}
 	quote := written[:(len(written)-len(m.at.Value))/2]
@@ -126,27 +126,6 @@ func withImage(text []byte, image string) ([]byte, error) {
 		return nil, fmt.Errorf("image %q cannot be written into the manifest: edit the manifest manually", image)
 	}
 	return out, nil
-}
-
-// offset returns where line and column, both from 1, are in text. The parser counts
-// columns in characters.
-func offset(text []byte, line, column int) int {
-	at := 0
-	for ; line > 1; line-- {
-		next := bytes.IndexByte(text[at:], '\n')
-		if next < 0 {
-			return -1
-		}
-		at += next + 1
-	}
-	for ; column > 1; column-- {
-		if at >= len(text) {
-			return -1
-		}
-		_, size := utf8.DecodeRune(text[at:])
-		at += size
-	}
-	return at
 }
 
 // memberArgs returns the arguments behind the member's program, and none where a shell makes them.

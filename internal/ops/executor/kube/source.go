@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"path"
-	"slices"
 	"strings"
 
 	"theseus/internal/ops/executor"
@@ -60,27 +59,10 @@ func (p *Proxies) Read(ctx context.Context, set Set, s Source) ([]byte, error) {
 	return nil, fmt.Errorf("%s is missing or empty", s)
 }
 
-// sourceSpec is the part of a pod's spec that names Secrets and ConfigMaps.
-type sourceSpec struct {
-	Containers []sourceContainer
-	Volumes    []sourceVolume
-}
-
+// sourceContainer is a container with the volumes of its pod.
 type sourceContainer struct {
-	Name string
-	Env  []struct {
-		Name, Value string
-		ValueFrom   struct{ SecretKeyRef, ConfigMapKeyRef *struct{ Name, Key string } }
-	}
-	VolumeMounts []struct{ Name, MountPath, SubPath, SubPathExpr string }
-
-	volumes []sourceVolume
-}
-
-type sourceVolume struct {
-	Name string
-	projection
-	Projected struct{ Sources []projection }
+	kubeContainer
+	volumes []kubeVolume
 }
 
 type projection struct{ Secret, ConfigMap *projectedObject }
@@ -88,13 +70,6 @@ type projection struct{ Secret, ConfigMap *projectedObject }
 type projectedObject struct {
 	Name, SecretName string
 	Items            []struct{ Key, Path string }
-}
-
-// of returns a container of the pod, which must exist.
-func (s sourceSpec) of(name string) sourceContainer {
-	c := s.Containers[slices.IndexFunc(s.Containers, func(c sourceContainer) bool { return c.Name == name })]
-	c.volumes = s.Volumes
-	return c
 }
 
 func (d *Description) findSources(c sourceContainer, settings setting.Member) {
@@ -152,7 +127,7 @@ func (c sourceContainer) file(name string) *Source {
 }
 
 // sources returns the keys that may be behind a file of the volume.
-func (v sourceVolume) sources(file string) []*Source {
+func (v kubeVolume) sources(file string) []*Source {
 	var possible []*Source
 	for _, p := range append(v.Projected.Sources, v.projection) {
 		kind, o := "Secret", p.Secret

@@ -81,9 +81,7 @@ func MayBePod(name string) (pod string, ok bool) {
 	return w[0], (len(w) == 2 || len(w) == 3) && podOfSet().MatchString(w[0])
 }
 
-func (x *statefulSet) setPath() string {
-	return "/apis/apps/v1/namespaces/" + url.PathEscape(x.namespace) + "/statefulsets/" + x.set
-}
+func (x *statefulSet) setPath() string { return setURL(x.namespace, x.set) }
 
 func (x *statefulSet) podsPath() string {
 	return "/api/v1/namespaces/" + url.PathEscape(x.namespace) + "/pods"

@@ -14,9 +14,8 @@ type blueprint struct {
 	pod string
 	raw struct {
 		Spec struct {
-			ServiceName string
-			Selector    struct{ MatchLabels map[string]string }
-			Template    struct {
+			Selector struct{ MatchLabels map[string]string }
+			Template struct {
 				Metadata kubeMeta
 				Spec     map[string]any
 			}
@@ -94,7 +93,7 @@ func (b blueprint) memberPod(placeholder bool) map[string]any {
 			volumes = append(volumes, v)
 		}
 	}
-	spec["volumes"], spec["hostname"], spec["subdomain"] = volumes, b.pod, b.raw.Spec.ServiceName
+	spec["volumes"], spec["hostname"], spec["subdomain"] = volumes, b.pod, b.Spec.ServiceName
 	finalizers := slices.Clone(template.Metadata.Finalizers)
 	if placeholder {
 		spec["schedulerName"], finalizers = noScheduler, append(finalizers, stopHold)

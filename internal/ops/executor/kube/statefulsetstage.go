@@ -76,16 +76,16 @@ func (x *statefulSet) try(ctx context.Context, t trialOf) (string, error) {
 
 // output runs the pod of a trial. It returns the program's output even if the program fails.
 func (x *statefulSet) output(ctx context.Context, t trialOf) (string, error) {
-	pod := tryPod(x.pod, t)
-	if err := x.once(ctx, pod); err != nil {
+	name := x.pod + trialSuffix
+	if err := x.once(ctx, name, t); err != nil {
 		return "", err
 	}
 	defer func() {
 		gone, cancel := context.WithTimeout(context.WithoutCancel(ctx), executor.VersionTimeout)
 		defer cancel()
-		_ = x.remove(gone, pod.Metadata.Name)
+		_ = x.remove(gone, name)
 	}()
-	return x.tried(ctx, pod.Metadata.Name, t)
+	return x.tried(ctx, name, t)
 }
 
 // trialOf says what to try: an image in place of the member's, on its node.
@@ -99,18 +99,6 @@ type trialOf struct {
 
 func needContainer(i int) string { return fmt.Sprintf("need-%d", i) }
 
-// trial is a pod that runs an image once.
-type trial struct {
-	APIVersion string         `json:"apiVersion"`
-	Kind       string         `json:"kind"`
-	Metadata   trialMeta      `json:"metadata"`
-	Spec       map[string]any `json:"spec"`
-}
-
-type trialMeta struct {
-	Name string `json:"name"`
-}
-
 const (
 	tryVersion  = "version" // the container that runs the member's program
 	trialSuffix = "-theseus-version"
@@ -119,17 +107,12 @@ const (
 // tryPod makes a pod that has the image tell its version, and try each of the
 // member's needs: a pod whose probe lacks its shell never gets Ready. It has no
 // labels, so that no Service or budget takes it for a member, and next to no resources.
-func tryPod(name string, t trialOf) trial {
+func tryPod(name string, t trialOf) map[string]any {
 	of, c, node, image := t.template, t.member, t.node, t.image
 	container := func(name string, command ...string) map[string]any {
 		few := map[string]string{"cpu": "50m", "memory": "128Mi"}
 		m := map[string]any{"name": name, "image": image, "command": command, "resources": map[string]any{"requests": few, "limits": few}}
-		if c.SecurityContext != nil {
-			m["securityContext"] = c.SecurityContext
-		}
-		if c.ImagePullPolicy != "" {
-			m["imagePullPolicy"] = c.ImagePullPolicy
-		}
+		m["securityContext"], m["imagePullPolicy"] = c.SecurityContext, c.ImagePullPolicy
 		return m
 	}
 	var args []string
@@ -147,25 +130,17 @@ func tryPod(name string, t trialOf) trial {
 	}
 	spec := map[string]any{"containers": all, "restartPolicy": "Never", "automountServiceAccountToken": false, "enableServiceLinks": false,
 		"terminationGracePeriodSeconds": 1, "tolerations": []any{map[string]any{"operator": "Exists"}}}
-	for key, v := range map[string]any{"imagePullSecrets": of.ImagePullSecrets, "securityContext": of.SecurityContext} {
-		if v != nil {
-			spec[key] = v
-		}
-	}
-	for key, v := range map[string]string{"serviceAccountName": of.ServiceAccountName, "nodeName": node} {
-		if v != "" {
-			spec[key] = v
-		}
-	}
-	return trial{"v1", "Pod", trialMeta{name + trialSuffix}, spec}
+	spec["imagePullSecrets"], spec["securityContext"] = of.ImagePullSecrets, of.SecurityContext
+	spec["serviceAccountName"], spec["nodeName"] = of.ServiceAccountName, node
+	return map[string]any{"apiVersion": "v1", "kind": "Pod", "metadata": map[string]any{"name": name}, "spec": spec}
 }
 
 // once makes the pod, in the place of one that a run which was killed has left.
-func (x *statefulSet) once(ctx context.Context, try trial) error {
+func (x *statefulSet) once(ctx context.Context, name string, t trialOf) error {
 	err := executor.UntilEvery(ctx, kubeEvery, func() (bool, error) {
-		err := x.ask(ctx, http.MethodPost, x.podsPath(), try, nil)
+		err := x.ask(ctx, http.MethodPost, x.podsPath(), tryPod(name, t), nil)
 		if kubeSaid(err, http.StatusConflict) {
-			return false, x.remove(ctx, try.Metadata.Name)
+			return false, x.remove(ctx, name)
 		}
 		return err == nil, err
 	})

@@ -26,6 +26,7 @@ import (
 // comes in under such a name and is renamed: it never sees half of one.
 type staticPod struct {
 	*executor.Host
+	executor.Trials
 	manifest, side string // the manifest in its place, and where it stands while it is out
 	crictl         []string
 	try            []string      // empty means ctr
@@ -40,7 +41,7 @@ func NewStaticPod(spec executor.Spec) (executor.Executor, error) {
 		return nil, fmt.Errorf("host.manifest: %q: use the absolute path of the manifest, such as /etc/kubernetes/manifests/etcd.yaml", spec.Manifest)
 	}
 	x := &staticPod{Host: executor.NewHost(spec), manifest: m, side: path.Join(path.Dir(folder), "theseus-upgrade", path.Base(m)), crictl: spec.Crictl, try: spec.TryImage}
-	x.patience = kubeletPatience
+	x.Of, x.patience = x, kubeletPatience
 	if len(x.crictl) == 0 {
 		x.crictl = []string{"crictl"}
 	}
@@ -226,9 +227,8 @@ func (x *staticPod) Inspect(ctx context.Context) (executor.State, error) {
 		}
 	}
 	data := f.resolve(func(dir string) string { return executor.DataDir(st.Args, st.Env, dir) })
-	if data != "" && !unresolved().MatchString(data) {
+	if !unresolved().MatchString(data) {
 		st.DataDir = data
-		st.Free = x.Host.FreeBytes(ctx, st.DataDir)
 	}
 	x.Host.Configured(ctx, &st, func(p string) string {
 		return f.resolve(func(dir string) string { return executor.From(dir)(p) })
@@ -368,5 +368,5 @@ func (x *staticPod) Certificates(ctx context.Context, file string) ([]byte, erro
 	if at == "" {
 		return nil, fmt.Errorf("read the certificates in %s: the file is not mounted from the host into the pod", file)
 	}
-	return x.Host.ReadCertificates(ctx, at)
+	return x.Host.Certificates(ctx, at)
 }

@@ -382,7 +382,7 @@ func movePod(t *testing.T, x executor.Executor, client, text, manifest string) {
 	if st := hosttest.Inspect(t, x); st.Running || st.Program != etcd {
 		t.Fatalf("inspect of a stopped member: %+v", st)
 	}
-	d, err := x.(executor.Definer).Definition(t.Context())
+	d, err := x.(executor.Full).Definition(t.Context())
 	must(t, err)
 	if at, err := d.HostPath(t.Context(), data+"/member"); err != nil || at != data+"/member" || d.Active || d.Args[0] != "--name=one" {
 		t.Fatalf("definition of a stopped member: %+v, %q, %v", d, at, err)

@@ -26,12 +26,7 @@ func (x *staticPod) CheckStart(ctx context.Context, p executor.Program) error {
 	if err := x.checkKubelet(ctx); err != nil {
 		return err
 	}
-	return executor.TryStart(ctx, x, p)
-}
-
-// DefinedVersion asks the manifest's image.
-func (x *staticPod) DefinedVersion(ctx context.Context) (string, error) {
-	return executor.VersionOf(ctx, x)
+	return x.Trials.CheckStart(ctx, p)
 }
 
 // Candidate implements [executor.Trier].

@@ -26,6 +26,7 @@ import (
 //	                child until it has become the member
 type process struct {
 	executor.Keeper
+	executor.Trials
 	spec     executor.Spec // its Command is without the launcher
 	launcher []string      // the words before the program, such as nice -n 5
 }
@@ -54,7 +55,7 @@ func New(spec executor.Spec) (executor.Executor, error) {
 func newProcess(spec executor.Spec) *process {
 	at := executor.ProgramAt(spec.Command)
 	x := &process{Keeper: executor.NewHost(spec), spec: spec, launcher: spec.Command[:at]}
-	x.spec.Command = spec.Command[at:]
+	x.Of, x.spec.Command = x, spec.Command[at:]
 	return x
 }
 
@@ -63,13 +64,17 @@ func local() *executor.Host {
 	return executor.NewHost(executor.Spec{Kind: string(executor.KindProcess)})
 }
 
+// look returns the note, and the process if it runs.
+func (x *process) look() (n note, p proc, err error) {
+	if n, err = x.note(); err == nil {
+		p, err = x.find()
+	}
+	return n, p, err
+}
+
 // Inspect looks into the pid file, the notes and /proc.
 func (x *process) Inspect(ctx context.Context) (executor.State, error) {
-	n, err := x.note()
-	if err != nil {
-		return executor.State{}, err
-	}
-	p, err := x.find()
+	n, p, err := x.look()
 	if err != nil {
 		return executor.State{}, err
 	}
@@ -108,30 +113,23 @@ func (x *process) Inspect(ctx context.Context) (executor.State, error) {
 
 // Stage makes sure that the state files and the log can be written, and returns p's version.
 func (x *process) Stage(ctx context.Context, p executor.Program) (string, error) {
-	if err := executor.OnlyBinary(p, executor.KindProcess); err != nil {
-		return "", err
-	}
-	version, err := local().TellVersion(ctx, p)
-	if err != nil {
-		return "", err
-	}
-	return version, x.CheckSwap(ctx, p.Binary, nil)
+	return local().StageBinary(ctx, x, p)
 }
 
 func (x *process) CheckSwap(ctx context.Context, _ string, _ []string) error {
 	if err := x.ready(ctx); err != nil {
 		return err
 	}
-	if err := x.unedited(); err != nil {
-		return err
-	}
 	here := local()
-	n, err := x.note()
+	n, p, err := x.look()
+	if err == nil && p.pid != 0 {
+		err = x.unedited(p)
+	}
 	if err != nil {
 		return err
 	}
 	launcher := executor.IsWrapper(n.Program)
-	if p, err := x.find(); err == nil && p.pid != 0 && here.Interpreter(ctx, n.Program) != "" { // a script that has executed the member with flags of its own
+	if p.pid != 0 && here.Interpreter(ctx, n.Program) != "" { // a script that has executed the member with flags of its own
 		running, err := here.Process(ctx, strconv.Itoa(p.pid))
 		launcher = err == nil && !executor.IsShell(running.Exe) && executor.LooksLikeMember(running.Args) && !slices.Equal(running.MemberArgs(), executor.MemberArgs(x.spec.Command[1:]))
 	}
@@ -190,11 +188,7 @@ func (x *process) Start(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = lock.Close() }()
-	n, err := x.note()
-	if err != nil {
-		return err
-	}
-	p, err := x.find()
+	n, p, err := x.look()
 	if err == nil && p.pid == 0 {
 		if err = errors.Join(x.stray(n), x.dropStaleNote(n)); err == nil {
 			err = x.launch(n, lock)
@@ -271,8 +265,5 @@ func (x *process) lastWords() string {
 
 // Certificates reads a file of this machine.
 func (x *process) Certificates(ctx context.Context, file string) ([]byte, error) {
-	if !filepath.IsAbs(file) {
-		file = filepath.Join(x.spec.Dir, file)
-	}
-	return local().ReadCertificates(ctx, file)
+	return local().Certificates(ctx, executor.From(x.spec.Dir)(file))
 }

@@ -15,11 +15,7 @@ import (
 
 // Definition is the inventory's command line, in this tool's environment.
 func (x *process) Definition(ctx context.Context) (executor.Definition, error) {
-	p, err := x.find()
-	if err != nil {
-		return executor.Definition{}, err
-	}
-	n, err := x.note()
+	n, p, err := x.look()
 	if err != nil {
 		return executor.Definition{}, err
 	}
@@ -92,11 +88,7 @@ func (x *process) edited(p proc) bool {
 
 // unedited refuses a member that something else has started with other arguments than those of
 // host.command: an upgrade must change nothing but the program.
-func (x *process) unedited() error {
-	p, err := x.find()
-	if err != nil || p.pid == 0 {
-		return err
-	}
+func (x *process) unedited(p proc) error {
 	if mine, err := x.record(); err != nil || mine == p || x.ours(p) {
 		return err
 	}

@@ -9,16 +9,6 @@ import (
 	"theseus/internal/ops/executor"
 )
 
-// CheckStart tries the program with host.command's flags.
-func (x *process) CheckStart(ctx context.Context, p executor.Program) error {
-	return executor.TryStart(ctx, x, p)
-}
-
-// DefinedVersion asks the program that Start would run.
-func (x *process) DefinedVersion(ctx context.Context) (string, error) {
-	return executor.VersionOf(ctx, x)
-}
-
 // Candidate implements [executor.Trier].
 func (x *process) Candidate(ctx context.Context, p executor.Program) (executor.Candidate, error) {
 	n, err := x.note()

@@ -6,8 +6,6 @@ import (
 	"os"
 	"strings"
 
-	"mvdan.cc/sh/v3/syntax"
-
 	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
 	"theseus/internal/shellquote"
@@ -83,25 +81,17 @@ func withSettings(script string, edits setting.Edits) (string, error) {
 
 // commandWords returns the command that starts the member in a shell script, or nil.
 func commandWords(script string) (words []executor.Word) {
-	file, err := syntax.NewParser().Parse(strings.NewReader(script), "")
-	at, notFound := programIn(script)
-	if first, _, _ := strings.Cut(script, "\n"); err != nil || notFound != nil || strings.Contains(first, "execline") {
+	at, err := programIn(script)
+	if first, _, _ := strings.Cut(script, "\n"); err != nil || strings.Contains(first, "execline") {
 		return nil
 	}
-	syntax.Walk(file, func(n syntax.Node) bool {
-		call, ok := n.(*syntax.CallExpr)
-		if !ok || int(call.Pos().Offset()) > at.from || int(call.End().Offset()) < at.to {
-			return true
+	for _, w := range at.call.Args {
+		from, to := int(w.Pos().Offset()), int(w.End().Offset())
+		word := executor.Word{Value: executor.Constant(w), From: from, To: to}
+		if word.Computed = word.Value == ""; word.Computed {
+			word.Value = strings.Trim(script[from:to], `"`)
 		}
-		for _, w := range call.Args {
-			from, to := int(w.Pos().Offset()), int(w.End().Offset())
-			word := executor.Word{Value: executor.Constant(w), From: from, To: to}
-			if word.Computed = word.Value == ""; word.Computed {
-				word.Value = strings.Trim(script[from:to], `"`)
-			}
-			words = append(words, word)
-		}
-		return false
-	})
+		words = append(words, word)
+	}
 	return words
 }

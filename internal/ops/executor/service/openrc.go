@@ -29,7 +29,7 @@ func NewOpenRC(spec executor.Spec) (executor.Executor, error) {
 		return nil, fmt.Errorf("host.service: %q: use the name of one service, such as etcd", spec.Service)
 	}
 	s := executor.NewHost(spec)
-	return &service{s, openrc{s, spec.Service}}, nil
+	return newService(s, openrc{s, spec.Service}), nil
 }
 
 var serviceName = lazy.Regexp(`^\w[\w.+-]*$`)

@@ -17,7 +17,14 @@ import (
 // starts it; what really runs is read from /proc, as for a process.
 type service struct {
 	*executor.Host
+	executor.Trials
 	by supervisor
+}
+
+func newService(host *executor.Host, by supervisor) executor.Full {
+	x := &service{Host: host, by: by}
+	x.Of = x
+	return x
 }
 
 // supervisor is what runit, s6 and OpenRC do each in its own way.
@@ -71,9 +78,7 @@ func (x *service) Inspect(ctx context.Context) (executor.State, error) {
 		st.Program.Binary = p.Exe
 	}
 	st.Args, st.Env = p.MemberArgs(), p.Env
-	if st.DataDir = executor.DataDir(st.Args, st.Env, p.Dir); st.DataDir != "" {
-		st.Free = x.FreeBytes(ctx, st.DataDir)
-	}
+	st.DataDir = executor.DataDir(st.Args, st.Env, p.Dir)
 	x.Configured(ctx, &st, executor.From(p.Dir))
 	return st, nil
 }
@@ -86,14 +91,8 @@ func (x *service) executes(ctx context.Context, pid, program string) bool {
 
 // Stage makes sure that the service can be stopped, changed and started with p, and returns p's version.
 func (x *service) Stage(ctx context.Context, p executor.Program) (string, error) {
-	if err := executor.OnlyBinary(p, executor.Kind(x.Spec.Kind)); err != nil {
-		return "", err
-	}
-	version, err := x.TellVersion(ctx, p)
+	version, err := x.StageBinary(ctx, x, p)
 	if err != nil {
-		return "", err
-	}
-	if err := x.CheckSwap(ctx, p.Binary, executor.Words(version)); err != nil {
 		return "", err
 	}
 	pid, _, _, err := x.by.look(ctx)
@@ -239,8 +238,3 @@ func (x *service) Logs(ctx context.Context, lines int) ([]string, error) {
 
 // Finish forgets what was there before.
 func (x *service) Finish(ctx context.Context) error { return x.by.finish(ctx) }
-
-// Certificates reads them as the supervised process would.
-func (x *service) Certificates(ctx context.Context, file string) ([]byte, error) {
-	return x.Host.ReadCertificates(ctx, file)
-}

@@ -37,7 +37,7 @@ func newServiceDir(spec executor.Spec, d serviceDir) (executor.Executor, error) 
 		return nil, fmt.Errorf("host.service: %q: use the service's directory, such as /etc/service/etcd", spec.Service)
 	}
 	d.Host, d.dir, d.name = executor.NewHost(spec), path.Clean(spec.Service), path.Base(spec.Service)
-	return &service{d.Host, d}, nil
+	return newService(d.Host, d), nil
 }
 
 func NewRunit(spec executor.Spec) (executor.Executor, error) {
@@ -119,23 +119,12 @@ func (d serviceDir) start(ctx context.Context) error {
 	return err
 }
 
-// scripts returns the run script that counts and the operator's own, which are one as
-// long as nothing was swapped.
-func (d serviceDir) scripts(ctx context.Context) (now, own string, err error) {
-	found, err := d.ReadFiles(ctx, d.file("run"), d.file(keptRun))
-	now, ok := found[d.file("run")]
-	if err == nil && !ok {
-		err = fmt.Errorf("read %s%s: %w", d.file("run"), d.Where(), os.ErrNotExist)
-	}
-	return now, cmp.Or(found[d.file(keptRun)], now), err
-}
-
 func (d serviceDir) defined(ctx context.Context) (now, own string, err error) {
-	a, b, err := d.scripts(ctx)
+	a, b, err := d.places(ctx)
 	if err != nil {
 		return "", "", err
 	}
-	if now, err = d.program(ctx, a); err != nil || a == b {
+	if now, err = d.program(ctx, a); err != nil || a.script == b.script {
 		return now, now, err
 	}
 	own, err = d.program(ctx, b)
@@ -143,11 +132,7 @@ func (d serviceDir) defined(ctx context.Context) (now, own string, err error) {
 }
 
 // program returns the path of the program that a script becomes.
-func (d serviceDir) program(ctx context.Context, script string) (string, error) {
-	at, err := programIn(script)
-	if err != nil {
-		return "", fmt.Errorf("read %s: %w", d.file("run"), err)
-	}
+func (d serviceDir) program(ctx context.Context, at place) (string, error) {
 	if path.IsAbs(at.name) {
 		return at.name, nil
 	}
@@ -200,14 +185,15 @@ func (d serviceDir) restore(ctx context.Context) error {
 	return d.finish(ctx)
 }
 
-// places returns where the current script and the original name their programs.
+// places returns where the current script and the original name their programs. The two are one until a swap.
 func (d serviceDir) places(ctx context.Context) (now, own place, err error) {
-	a, b, err := d.scripts(ctx)
-	if err != nil {
-		return now, own, err
+	found, err := d.ReadFiles(ctx, d.file("run"), d.file(keptRun))
+	script, ok := found[d.file("run")]
+	if !ok {
+		return now, own, cmp.Or(err, fmt.Errorf("read %s%s: %w", d.file("run"), d.Where(), os.ErrNotExist))
 	}
-	if now, err = programIn(a); err == nil {
-		own, err = programIn(b)
+	if now, err = programIn(script); err == nil {
+		own, err = programIn(cmp.Or(found[d.file(keptRun)], script))
 	}
 	if err != nil {
 		return now, own, fmt.Errorf("read %s: %w", d.file("run"), err)
@@ -231,6 +217,7 @@ type place struct {
 	script   string
 	from, to int // of its name, and of serve behind it
 	name     string
+	call     *syntax.CallExpr
 }
 
 // with returns the script with another text in that place.
@@ -252,25 +239,20 @@ func programIn(script string) (place, error) {
 			text = "exec " + rest
 		}
 	}
-	file, err := syntax.NewParser().Parse(strings.NewReader(text), "")
+	calls, err := executor.Calls(text)
 	if err != nil {
 		return place{}, fmt.Errorf("not a shell or execline script: %w", err)
 	}
 	var found []place
-	syntax.Walk(file, func(n syntax.Node) bool {
-		c, ok := n.(*syntax.CallExpr)
-		if !ok {
-			return true
-		}
+	for _, c := range calls {
 		if i := executor.StartedBy(c.Args, chain); i >= 0 {
 			last := c.Args[i]
 			if i+1 < len(c.Args) && executor.Constant(c.Args[i+1]) == executor.ServeWord {
 				last = c.Args[i+1]
 			}
-			found = append(found, place{script, int(c.Args[i].Pos().Offset()), int(last.End().Offset()), executor.Constant(c.Args[i])})
+			found = append(found, place{script, int(c.Args[i].Pos().Offset()), int(last.End().Offset()), executor.Constant(c.Args[i]), c})
 		}
-		return true
-	})
+	}
 	if len(found) != 1 {
 		return place{}, errNoProgram
 	}

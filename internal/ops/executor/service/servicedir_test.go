@@ -136,7 +136,7 @@ func moveService(t *testing.T, x executor.Executor, dir, client string, etcd, ou
 		if st := hosttest.Inspect(t, x); st.Running || st.Program != before.Program {
 			t.Fatalf("after Stop: %+v, before %+v", st, before)
 		}
-		d, err := x.(executor.Definer).Definition(ctx)
+		d, err := x.(executor.Full).Definition(ctx)
 		must(t, err)
 		if at, err := d.HostPath(ctx, "m.etcd"); err != nil || at != before.DataDir || d.Active || !slices.Equal(d.Args, before.Args) || d.Env["ETCD_NAME"] != "m" {
 			t.Fatalf("Definition: %+v, %q, %v, but it ran as %+v", d, at, err, before)

@@ -7,16 +7,6 @@ import (
 	"theseus/internal/ops/executor"
 )
 
-// CheckStart tries the program with the flags of the service's script.
-func (x *service) CheckStart(ctx context.Context, p executor.Program) error {
-	return executor.TryStart(ctx, x, p)
-}
-
-// DefinedVersion asks the program that Start would run.
-func (x *service) DefinedVersion(ctx context.Context) (string, error) {
-	return executor.VersionOf(ctx, x)
-}
-
 // Candidate implements [executor.Trier].
 func (x *service) Candidate(ctx context.Context, p executor.Program) (executor.Candidate, error) {
 	now, err := x.program(ctx)

@@ -10,16 +10,6 @@ import (
 	"theseus/internal/shellquote"
 )
 
-// CheckStart tries the program with the flags that the unit will have after a daemon-reload.
-func (x *systemd) CheckStart(ctx context.Context, p executor.Program) error {
-	return executor.TryStart(ctx, x, p)
-}
-
-// DefinedVersion asks the program that Start would run.
-func (x *systemd) DefinedVersion(ctx context.Context) (string, error) {
-	return executor.VersionOf(ctx, x)
-}
-
 // Candidate implements [executor.Trier].
 func (x *systemd) Candidate(ctx context.Context, p executor.Program) (c executor.Candidate, err error) {
 	u, d, err := x.load(ctx, x.showReloaded)

@@ -38,6 +38,7 @@ const shownProperties = "Id,LoadState,ActiveState,SubState,Result,MainPID,Invoca
 // one drop-in in /etc/systemd/system/UNIT.d.
 type systemd struct {
 	*executor.Host
+	executor.Trials
 	unit string
 }
 
@@ -49,7 +50,9 @@ func New(spec executor.Spec) (executor.Executor, error) {
 	if strings.HasPrefix(unit, "-") || strings.ContainsAny(unit, "/ \t*?[") {
 		return nil, fmt.Errorf("host.unit: %q: use the name of one service", spec.Unit)
 	}
-	return &systemd{Host: executor.NewHost(spec), unit: unit}, nil
+	x := &systemd{Host: executor.NewHost(spec), unit: unit}
+	x.Of = x
+	return x, nil
 }
 
 func (x *systemd) file(name string) string {
@@ -205,9 +208,7 @@ func (x *systemd) Inspect(ctx context.Context) (executor.State, error) {
 	if u["NeedDaemonReload"] == "yes" {
 		st.Detail += ", its files changed after systemd loaded them"
 	}
-	if st.DataDir = executor.DataDir(st.Args, st.Env, l.Dir); st.DataDir != "" {
-		st.Free = x.Host.FreeBytes(ctx, st.DataDir)
-	}
+	st.DataDir = executor.DataDir(st.Args, st.Env, l.Dir)
 	x.Host.Configured(ctx, &st, executor.From(l.Dir))
 	return st, nil
 }
@@ -470,9 +471,4 @@ func (x *systemd) Finish(ctx context.Context) error {
 		}
 	}
 	return x.RemoveFile(ctx, x.file(keptName))
-}
-
-// Certificates reads a file of the member's host.
-func (x *systemd) Certificates(ctx context.Context, file string) ([]byte, error) {
-	return x.ReadCertificates(ctx, file)
 }

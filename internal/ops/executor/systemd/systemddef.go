@@ -74,11 +74,8 @@ func (x *systemd) resolved(ctx context.Context, text string) string {
 // showReloaded is show, with the settings taken from the unit's files if these have changed.
 func (x *systemd) showReloaded(ctx context.Context) (loaded, error) {
 	u, err := x.show(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if u["NeedDaemonReload"] != "yes" {
-		return u, nil
+	if err != nil || u["NeedDaemonReload"] != "yes" {
+		return u, err
 	}
 	out, err := x.Script(ctx, `d=$1; shift; for f in "$d"/*.conf "$@"; do [ ! -f "$f" ] || echo "$f"; done`,
 		append([]string{path.Dir(x.file(swapName))}, strings.Fields(u["DropInPaths"])...)...)
@@ -104,12 +101,8 @@ func (x *systemd) showReloaded(ctx context.Context) (loaded, error) {
 // settingsIn returns the settings of a unit's files that a definition needs, as systemctl show has them.
 func settingsIn(files []string, unit string) loaded {
 	values := func(key string) (all []string) {
-		for _, text := range files {
-			for _, v := range unitValues(text, "Service", key) {
-				if all = append(all, specifiers(v, unit)); v == "" {
-					all = nil
-				}
-			}
+		for _, v := range serviceValues(files, key) {
+			all = append(all, specifiers(v, unit))
 		}
 		return all
 	}

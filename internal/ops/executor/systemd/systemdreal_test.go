@@ -308,7 +308,7 @@ func wrappedUnit(t *testing.T, m *machine, spec executor.Spec) {
 		t.Fatalf("inspect of a stopped member: %+v", st)
 	}
 	m.exec(t, "sed -i 's/--data-dir/--snapshot-count=77 &/' /etc/systemd/system/wrapped.service")
-	if d, err := x.(executor.Definer).Definition(t.Context()); err != nil || d.Active || !slices.Contains(d.Args, "--snapshot-count=77") {
+	if d, err := x.(executor.Full).Definition(t.Context()); err != nil || d.Active || !slices.Contains(d.Args, "--snapshot-count=77") {
 		t.Fatalf("definition after an edit: %+v, %v", d, err)
 	}
 	hosttest.Do(t, "start after an edit", x.Start)

@@ -38,14 +38,8 @@ func swapFile(dropIns []unitFile) (string, error) {
 
 // Stage makes sure that the unit can be stopped, changed and started with p, and returns p's version.
 func (x *systemd) Stage(ctx context.Context, p executor.Program) (string, error) {
-	if err := executor.OnlyBinary(p, executor.KindSystemd); err != nil {
-		return "", err
-	}
-	version, err := x.TellVersion(ctx, p)
+	version, err := x.StageBinary(ctx, x, p)
 	if err != nil {
-		return "", err
-	}
-	if err := x.CheckSwap(ctx, p.Binary, executor.Words(version)); err != nil {
 		return "", err
 	}
 	return version, x.checkSandbox(ctx, p)

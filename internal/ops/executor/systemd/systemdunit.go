@@ -42,19 +42,22 @@ func unitValues(text, section, key string) []string {
 	return values
 }
 
+// serviceValues returns the values of a key of [Service] that no later empty one takes back.
+func serviceValues(files []string, key string) (all []string) {
+	for _, text := range files {
+		for _, v := range unitValues(text, "Service", key) {
+			if all = append(all, v); v == "" {
+				all = nil
+			}
+		}
+	}
+	return all
+}
+
 // execStart returns the one command that the files start, the unit file first and its
 // drop-ins in systemd's order, exactly as it is written there.
 func execStart(files []string) (string, error) {
-	var commands []string
-	for _, f := range files {
-		for _, v := range unitValues(f, "Service", "ExecStart") {
-			if v == "" {
-				commands = nil
-				continue
-			}
-			commands = append(commands, v)
-		}
-	}
+	commands := serviceValues(files, "ExecStart")
 	if len(commands) != 1 {
 		return "", fmt.Errorf("the unit has %d ExecStart commands: keep only the one that starts the member", len(commands))
 	}
@@ -73,12 +76,12 @@ func unitWord(s string) (word, rest string, err error) {
 	for i := 0; i < len(s); i++ {
 		switch c := s[i]; {
 		case c == '\\':
-			text, n, err := unescape(s[i+1:])
+			text, after, err := unescape(s[i:])
 			if err != nil {
 				return "", "", err
 			}
 			b.WriteString(text)
-			i += n
+			i = len(s) - len(after) - 1
 		case quote != 0 && c == quote:
 			quote = 0
 		case quote == 0 && (c == '\'' || c == '"'):
@@ -95,38 +98,20 @@ func unitWord(s string) (word, rest string, err error) {
 	return b.String(), "", nil
 }
 
-// unescape reads what follows a backslash and returns how long it is.
-func unescape(s string) (text string, n int, err error) {
-	if s == "" {
-		return "", 0, errQuote
+// unescape reads the escape that s begins with, and returns the text after it. Apart from \s and the
+// quotes, systemd's escapes are Go's.
+func unescape(s string) (text, rest string, err error) {
+	if len(s) > 1 && strings.Contains(`s"'`, s[1:2]) {
+		return strings.Replace(s[1:2], "s", " ", 1), s[2:], nil
 	}
-	if i := strings.IndexByte(`abfnrtv\"'s`, s[0]); i >= 0 {
-		return "\a\b\f\n\r\t\v\\\"' "[i : i+1], 1, nil
-	}
-	base, from, width, bits := 16, 1, 0, 8
-	switch s[0] {
-	case 'x':
-		width = 2
-	case 'u':
-		width, bits = 4, 32
-	case 'U':
-		width, bits = 8, 32
-	case '0', '1', '2', '3':
-		base, from, width = 8, 0, 3
+	switch r, multibyte, rest, err := strconv.UnquoteChar(s, 0); {
+	case err != nil || r == 0:
+		return "", "", errQuote
+	case multibyte:
+		return string(r), rest, nil
 	default:
-		return "", 0, errQuote
+		return string([]byte{byte(r)}), rest, nil
 	}
-	if len(s) < from+width {
-		return "", 0, errQuote
-	}
-	v, err := strconv.ParseUint(s[from:from+width], base, bits)
-	if err != nil || v == 0 {
-		return "", 0, errQuote
-	}
-	if bits == 8 {
-		return string([]byte{byte(v)}), from + width, nil
-	}
-	return string(rune(v)), from + width, nil
 }
 
 // unitWords splits s into its words.
@@ -175,19 +160,14 @@ func parseExec(raw string) (execLine, error) {
 	command := strings.TrimLeft(raw, "@-:+!|")
 	flags := raw[:len(raw)-len(command)]
 	e.flags = strings.ReplaceAll(flags, "@", "")
-	var err error
-	if e.program, e.rest, err = unitWord(command); err != nil {
+	if _, err := unitWords(command); err != nil {
 		return e, fmt.Errorf("read ExecStart=%s: %w", hostshell.Clip(raw), err)
 	}
+	e.program, e.rest, _ = unitWord(command)
 	if e.renamed = strings.Contains(flags, "@"); e.renamed {
-		if _, e.rest, err = unitWord(e.rest); err != nil {
-			return e, fmt.Errorf("read ExecStart=%s: %w", hostshell.Clip(raw), err)
-		}
+		_, e.rest, _ = unitWord(e.rest)
 	}
-	args, err := unitWords(e.rest)
-	if err != nil {
-		return e, fmt.Errorf("read ExecStart=%s: %w", hostshell.Clip(raw), err)
-	}
+	args := looseWords(e.rest)
 	if at := executor.ProgramAt(append([]string{e.program}, args...)); at > 0 && !e.renamed {
 		for range at {
 			e.launcher = command[:len(command)-len(e.rest)]
@@ -323,12 +303,9 @@ var (
 
 // specifiers puts in what can be told from the unit's name; others stay as they are.
 func specifiers(s, unit string) string {
-	prefix := strings.TrimSuffix(unit, ".service")
-	instance := ""
-	if p, i, ok := strings.Cut(prefix, "@"); ok {
-		prefix, instance = p, i
-	}
-	return strings.NewReplacer("%%", "%", "%i", instance, "%p", prefix, "%n", unit, "%N", strings.TrimSuffix(unit, ".service")).Replace(s)
+	name := strings.TrimSuffix(unit, ".service")
+	prefix, instance, _ := strings.Cut(name, "@")
+	return strings.NewReplacer("%%", "%", "%i", instance, "%p", prefix, "%n", unit, "%N", name).Replace(s)
 }
 
 // dropIn is the whole of what the swap writes.
@@ -357,10 +334,7 @@ func ParseShow(out string) map[string]string {
 
 // shownPath returns the path of the first command in a shown ExecStart.
 func shownPath(value string) string {
-	_, after, ok := strings.Cut(value, "{ path=")
-	if !ok {
-		return ""
-	}
+	_, after, _ := strings.Cut(value, "{ path=")
 	p, _, _ := strings.Cut(after, " ;")
 	return p
 }
