@@ -165,7 +165,11 @@ func (x *packaged) Runs(ctx context.Context, p executor.Program) bool {
 	if err != nil || !st.Running || st.Program != p {
 		return err == nil && !st.Running
 	}
-	program, err := x.ask(ctx, "program", p.Package)
+	id, err := x.ask(ctx, "id", p.Package)
+	if err != nil {
+		return false
+	}
+	program, err := x.programOf(ctx, p, id)
 	return err == nil && x.Full.Runs(ctx, executor.Program{Binary: program})
 }
 
