@@ -134,7 +134,7 @@ func (j *job) read(ctx context.Context, name string) (site, error) {
 		if name == here {
 			err = j.findOwnFiles(&s)
 		} else {
-			err = s.findMemberFiles(ctx, j.env.Hosts().One(ctx, survey.Definition, name))
+			err = s.findMemberFiles(ctx, j.env.Hosts().One(ctx, survey.Flags, name))
 		}
 		if err != nil {
 			return err

@@ -73,7 +73,7 @@ func examine(ctx context.Context, env *frame.Env) (c survey.Cluster, all []membe
 	if c, err = settled(ctx, env); err != nil {
 		return c, nil, err
 	}
-	for _, h := range env.Hosts().All(ctx, survey.Definition) {
+	for _, h := range env.Hosts().All(ctx, survey.Flags) {
 		entry, _ := c.Entry(h.Name)
 		all, err = append(all, member{h, entry}), cmp.Or(err, unreadable(h))
 	}
@@ -82,7 +82,7 @@ func examine(ctx context.Context, env *frame.Env) (c survey.Cluster, all []membe
 
 // defined reads a member from its host alone.
 func defined(ctx context.Context, env *frame.Env, name string) (member, error) {
-	h := env.Hosts().One(ctx, survey.Definition, name)
+	h := env.Hosts().One(ctx, survey.Flags, name)
 	return member{Host: h}, unreadable(h)
 }
 
