@@ -24,10 +24,6 @@ var subjectName = regexp.MustCompile(`\b[ms]\d\b|^(new|learner)\b|\b\w+:\S+`)
 // wordName matches the members whose names are also words.
 var wordName = regexp.MustCompile(`\b(without|on|of) (new|learner)\b`)
 
-// backstop is the one precondition that no known schedule makes false: an upgrade and a rollback both
-// start every member that they have stopped before they reach the step that asks it.
-const backstop = "no member waits to be started"
-
 func cover(r Result) {
 	general := map[Verdict]bool{}
 	for v := range r.World.Verdicts {
@@ -62,7 +58,7 @@ func TestEveryRulePermitsAndRefuses(t *testing.T) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		permits, refuses, report := coverage.runs[Verdict{name, true}], coverage.runs[Verdict{name, false}], t.Logf
-		if permits == 0 || (refuses == 0 && name != backstop) {
+		if permits == 0 || refuses == 0 {
 			report = t.Errorf
 		}
 		report("permitted in %4d runs, refused in %4d: %s", permits, refuses, name)

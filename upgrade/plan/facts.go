@@ -36,6 +36,8 @@ type Unsafe struct {
 	Member string `json:"member"`
 	Why    string `json:"why"`
 	Next   string `json:"next"`
+	// Program, if set, is the only binary, image or package to which the reason applies.
+	Program string `json:"program,omitempty"`
 }
 
 // Learner is the name of a member that a rehearsal has in the cluster for a while.

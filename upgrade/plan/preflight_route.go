@@ -92,12 +92,15 @@ func (r *remarks) rebuilt(m Member, target Target) {
 
 // unsafe reports why a member must not be restarted. That blocks if the plan restarts it.
 func (r *remarks) unsafe(f Facts, m Member, route []leg) {
-	severity := review.Warn
-	if slices.ContainsFunc(route, func(l leg) bool { return !l.there(m) }) {
-		severity = review.Block
-	}
-	if i := slices.IndexFunc(f.Unsafe, func(u Unsafe) bool { return u.Member == m.Name }); i >= 0 {
-		r.addAs(finding.RestartUnsafe, severity, m.Name, f.Unsafe[i].Why, f.Unsafe[i].Next)
+	for _, u := range f.Unsafe {
+		meets := func(l leg) bool { return !l.there(m) && (u.Program == "" || u.Program == l.target.of(m).program()) }
+		switch {
+		case u.Member != m.Name:
+		case slices.ContainsFunc(route, meets):
+			r.addAs(finding.RestartUnsafe, review.Block, m.Name, u.Why, u.Next)
+		case u.Program == "":
+			r.addAs(finding.RestartUnsafe, review.Warn, m.Name, u.Why, u.Next)
+		}
 	}
 }
 

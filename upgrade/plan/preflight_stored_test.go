@@ -35,3 +35,16 @@ func TestStoredState(t *testing.T) {
 		}
 	}
 }
+
+func TestRejectedDefinitionBlocksOnlyOnTheRoute(t *testing.T) {
+	f, err := situation("target theseus-0.5.0\ns1 etcd-3.4.23 leader")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for program, want := range map[string]bool{f.Target.program(): true, "/an/unused/hop": false} {
+		f.Unsafe = []Unsafe{{Member: "s1", Why: "unknown flag", Program: program}}
+		if found := Check(f); Blocked(found) != want {
+			t.Errorf("%s:\n%s", program, remarkText(found))
+		}
+	}
+}

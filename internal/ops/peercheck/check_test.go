@@ -227,6 +227,10 @@ func TestAccept_plain(t *testing.T) {
 		{"blocked to a learner", func(s *scene) { s.hosts[0].result["192.0.2.3"], s.views[0].Sees[2].Learner = TimedOut, true }, "yes"},
 		{"members report", func(s *scene) { s.eachHost(opaque); s.reports(2) }, "no: m1 reports"},
 		{"other scheme", func(s *scene) { s.hosts[0].set("--listen-peer-urls=https://0.0.0.0:2380") }, "no: the others dial m1"},
+		{"other scheme, undo", func(s *scene) {
+			s.hosts[0].set("--listen-peer-urls=https://0.0.0.0:2380")
+			s.undo = true
+		}, "no: the others dial m1"},
 		{"other port", func(s *scene) { s.hosts[0].set("--listen-peer-urls=http://192.0.2.1:2390") }, "no: the others dial m1"},
 		{"loopback", func(s *scene) { s.hosts[0].set("--listen-peer-urls=http://localhost:2380") }, "no: the others dial m1"},
 		{"all addresses", func(s *scene) { s.hosts[0].set("--listen-peer-urls=http://0.0.0.0:2380") }, "yes"},

@@ -23,6 +23,8 @@ const (
 type verdict struct {
 	state     state
 	why, next string
+	// misdefined means that a member that is up would stop listening where the others dial it. No undo needs that.
+	misdefined bool
 }
 
 func verdictf(s state, next, format string, args ...any) verdict {
@@ -90,7 +92,7 @@ func (e evidence) pair(a, b end) verdict {
 		better, worse = worse, better
 	}
 	switch {
-	case e.undo:
+	case e.undo && !worse.misdefined:
 		return better
 	case better.state == works && worse.state == unasked:
 		worse.state = assumed
@@ -130,8 +132,8 @@ type connection struct {
 }
 
 func (c connection) judge() verdict {
-	listener, direct := c.listener()
-	v := listener
+	v, direct := c.listener()
+	v.misdefined = v.state == fails && c.to.up
 	if direct && secure(c.url) {
 		v = v.orWorse(c.serverCertificate()).orWorse(c.clientCertificate())
 	}

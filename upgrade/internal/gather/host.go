@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/lazy"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
@@ -30,7 +32,7 @@ import (
 // hosts reads the members' hosts, and asks the rules whether the members that run would come back.
 func (g *gatherer) hosts(ctx context.Context, all map[string]host.Executor) {
 	s := survey.Opened(g.inv, all)
-	s.Swapping = true // the target is staged below, and the plan judges its version and the flags
+	s.Swapping = true // the target is staged and tried below
 	read := s.All(ctx, survey.Program)
 	j := safety.Judge{Cluster: survey.Match(slices.Clone(g.facts.Members), nil), File: "INVENTORY"}
 	for _, h := range read {
@@ -39,18 +41,21 @@ func (g *gatherer) hosts(ctx context.Context, all map[string]host.Executor) {
 			g.facts.Unsafe = append(g.facts.Unsafe, plan.Unsafe{Member: h.Name, Why: unmet.Error(), Next: unmet.Next})
 		}
 	}
+	refusals := make([][]plan.Unsafe, len(read))
 	g.each(func(i int, m *plan.Member) {
 		if x := all[m.Name]; x != nil {
-			g.host(ctx, m, read[i], x)
+			refusals[i] = g.host(ctx, m, read[i], x)
 		}
 	})
+	g.facts.Unsafe = append(g.facts.Unsafe, slices.Concat(refusals...)...)
 }
 
-// host notes what runs on the member's host, and puts the target in place.
-func (g *gatherer) host(ctx context.Context, m *plan.Member, h survey.Host, x host.Executor) {
+// host notes what runs on the member's host, and puts the target and the hops in place. It returns those that
+// reject the definition of a running member. A trial without a result is repeated before the member's stop.
+func (g *gatherer) host(ctx context.Context, m *plan.Member, h survey.Host, x host.Executor) (refusals []plan.Unsafe) {
 	if h.StateErr != nil {
 		m.HostErr = remote.OneLine(h.StateErr)
-		return
+		return nil
 	}
 	st := h.State
 	m.Running, m.Binary, m.Image, m.Package = st.Running, st.Program.Binary, st.Program.Image, st.Program.Package
@@ -61,27 +66,31 @@ func (g *gatherer) host(ctx context.Context, m *plan.Member, h survey.Host, x ho
 	}
 	m.Snapshot = g.snapshot(m.Name, st.DataDir)
 	m.Staged = map[string]string{}
-	for _, p := range append([]inventory.Program{g.inv.Target}, g.inv.Hops...) {
-		if p = p.For(st.Program); p.Host() == (host.Program{}) {
+	for _, named := range append([]inventory.Program{g.inv.Target}, g.inv.Hops...) {
+		p := named.For(st.Program).Host()
+		if p == (host.Program{}) {
 			continue
 		}
-		text := ""
-		err := remote.Bounded(ctx, health.StageTimeout, func(ctx context.Context) (err error) {
-			text, err = x.Stage(ctx, p.Host())
-			return err
-		})
+		ctx, cancel := remote.WithLimit(ctx, health.StageTimeout)
+		text, err := x.Stage(ctx, p)
 		if err != nil {
-			text = facts.Result{Text: remote.OneLine(err), Failed: true}.String()
+			text = facts.Result{Text: remote.OneLine(remote.Explain(ctx, err)), Failed: true}.String()
+		} else if h.Running {
+			if no, ok := errors.AsType[*executor.StartError](executor.CheckStart(ctx, x, p)); ok {
+				why := fmt.Sprintf("would not start with %s: %s", p, no.Why)
+				refusals = append(refusals, plan.Unsafe{Member: m.Name, Why: why, Next: no.Next, Program: p.String()})
+			}
 		}
-		m.Staged[p.Host().String()] = strings.TrimSpace(text)
+		cancel()
+		m.Staged[p.String()] = strings.TrimSpace(text)
 	}
 	target := g.inv.Target.For(st.Program).Host()
 	if _, product, ours := plan.ReadVersion(m.Staged[target.String()]); ours && product == m.Theseus {
-		_ = remote.Bounded(ctx, health.HostTimeout, func(ctx context.Context) error {
-			m.Rebuilt = !x.Runs(ctx, target)
-			return nil
-		})
+		ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
+		defer cancel()
+		m.Rebuilt = !x.Runs(ctx, target)
 	}
+	return refusals
 }
 
 var snapName = lazy.Regexp(`^[0-9a-f]{16}-([0-9a-f]{16})\.snap$`)

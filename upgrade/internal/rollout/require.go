@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
@@ -39,10 +38,9 @@ func (g guard) judge(ctx context.Context) safety.Judge {
 
 func (g guard) hosts() survey.Hosts { return survey.Opened(g.o.Inventory, g.o.Hosts) }
 
-// destructive reports whether a step stops or redefines a member, changes the cluster version, or
-// deletes something.
+// destructive reports whether a step stops or redefines a member, or changes the cluster version.
 func destructive(k plan.Kind) bool {
-	return k == plan.Stop || k == plan.Swap || k == plan.Lower || k == plan.Release || k == plan.Finish
+	return k == plan.Stop || k == plan.Swap || k == plan.Lower || k == plan.Release
 }
 
 // requires returns what must be true immediately before a step, forward or back.
@@ -65,8 +63,6 @@ func (g guard) requires(s plan.Step) []runner.Precondition {
 			{What: "all members run Theseus and are healthy", Check: g.allUpgraded},
 			{What: "all members have the same data", Check: g.sameData},
 		}
-	case s.Kind == plan.Finish:
-		return []runner.Precondition{{What: "no member waits to be started", Check: g.noneStranded}}
 	}
 	return nil
 }
@@ -137,7 +133,7 @@ func (g guard) swapRequires(s plan.Step) []runner.Precondition {
 // that follow it can start.
 func (g guard) lowerRequires(s plan.Step) []runner.Precondition {
 	led := func(ctx context.Context) error {
-		if _, ok := glance.Leader(g.check.Observe(ctx)); !ok {
+		if _, ok := facts.Leader(g.check.Observe(ctx)); !ok {
 			return runner.Unknown("no member answers as the leader", "start or repair the members")
 		}
 		return nil
@@ -147,14 +143,35 @@ func (g guard) lowerRequires(s plan.Step) []runner.Precondition {
 	return append(g.allStartable(later), runner.Precondition{What: "the cluster has a quorum", Check: led})
 }
 
-// allStartable returns startable for each swap among steps that is to come and is followed by a start.
+// allStartable returns the preconditions that each swap among steps that is to come and is followed by a start
+// brings its member back, and that the healthy ones will accept each other in the end.
 func (g guard) allStartable(steps []plan.Step) (all []runner.Precondition) {
+	last := map[string]plan.Step{}
 	for _, s := range steps {
 		if s.Kind == plan.Swap && !g.p.Done[s.ID] && !g.removed[s.Member] && hasStep(groupIn(steps, s.ID), plan.Start) {
-			all = append(all, g.startable(s, true))
+			all, last[s.Member] = append(all, g.startable(s, true)), s
 		}
 	}
-	return all
+	accept := func(ctx context.Context) error {
+		var starts []peercheck.Start
+		views := g.check.Observe(ctx)
+		for _, v := range views {
+			if swap, ok := last[v.Name]; ok && facts.Fine(v) {
+				starts = append(starts, startOf(swap))
+			}
+		}
+		return g.peers().Accept(ctx, views, starts...)
+	}
+	return append(all, runner.Precondition{What: "the members will accept each other afterwards", Check: accept})
+}
+
+func (g guard) peers() peercheck.Checker {
+	return peercheck.Checker{Inventory: g.o.Inventory, Hosts: g.o.Hosts, Undo: g.rollingBack || g.p.Back != nil}
+}
+
+func startOf(swap plan.Step) peercheck.Start {
+	release := facts.Release{Version: swap.Target.Version, Theseus: swap.Target.Theseus}
+	return peercheck.Start{Name: swap.Member, Release: release}
 }
 
 // startable is the precondition that a member comes back with a swap's program. If that is asked ahead of its
@@ -236,12 +253,10 @@ func (g guard) othersStand(ctx context.Context, swap plan.Step) error {
 	case g.unannounced(verdict) && !g.o.Yes && !g.p.Yes[outageID]:
 		return runner.No("not stopped: the cluster would be unavailable, which was not confirmed", "confirm it")
 	}
-	peers := peercheck.Checker{Inventory: g.o.Inventory, Hosts: g.o.Hosts, Undo: g.p.Back != nil}
-	if answer := peers.Remain(ctx, views, name); answer != nil {
+	if answer := g.peers().Remain(ctx, views, name); answer != nil {
 		return answer
 	}
-	release := peercheck.Release{Version: swap.Target.Version, Theseus: swap.Target.Theseus}
-	return peers.Accept(ctx, views, peercheck.Start{Name: name, Release: release})
+	return g.peers().Accept(ctx, views, startOf(swap))
 }
 
 // allUpgraded answers whether the cluster version can rise. While one member does not report its
@@ -250,7 +265,7 @@ func (g guard) allUpgraded(ctx context.Context) error {
 	const stays = "the cluster version stays pinned: "
 	j := g.judge(ctx)
 	for _, v := range j.Views {
-		if bad := glance.Trouble(v); bad != "" {
+		if bad := facts.Trouble(v); bad != "" {
 			return runner.No(stays+bad, "start or repair it")
 		}
 		if v.Theseus == "" && v.Server.Trunc().Less(lastVersion(g.steps)) {
@@ -275,11 +290,4 @@ func (g guard) etcdRemains(ctx context.Context) error {
 		return nil
 	}
 	return runner.Unknown("no member answers as etcd", "start or repair the members")
-}
-
-func (g guard) noneStranded(ctx context.Context) error {
-	if s, ok := g.stranded(ctx, g.steps); ok {
-		return runner.No(s.Member+" is stopped", "start it")
-	}
-	return nil
 }

@@ -389,6 +389,9 @@ func (r *run) before(ctx context.Context, steps []plan.Step, i int) error {
 			return err
 		}
 	}
+	if s.Kind == plan.Finish { // a run that has taken the lock over may need the saved definitions
+		return r.keepLock(ctx)
+	}
 	return r.confirmPoint(steps, i)
 }
 
