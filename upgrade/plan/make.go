@@ -24,7 +24,6 @@ func Make(f Facts) (Plan, []Remark) {
 	route := r.route(f, c)
 	r.margin(f, c, route)
 	r.membership(f, c)
-	r.leaders(f, c)
 	if Blocked(r.all) {
 		return p, r.sorted(f)
 	}
@@ -52,15 +51,14 @@ func (r *remarks) unheld(f Facts, c cluster, last leg) {
 
 // String names the target for people.
 func (t Target) String() string {
-	switch {
-	case t.Theseus && t.Product != "":
-		return "Theseus " + t.Product
-	case t.Theseus:
-		return "Theseus"
-	case t.Version.IsZero():
+	if !t.Theseus && t.Version.IsZero() {
 		return "nothing"
 	}
-	return "etcd " + t.Version.String()
+	return t.release().String()
+}
+
+func (t Target) release() facts.Release {
+	return facts.Release{Version: t.Version, Theseus: t.Theseus, Product: t.Product}
 }
 
 // of is the target as one member can run it.

@@ -8,14 +8,14 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/quorum"
+	"theseus/internal/ops/safety"
 	"theseus/version"
 )
 
 // cluster is what the members' accounts come to.
 type cluster struct {
-	peers   []Peer          // the membership that most members see
+	safety.Majority
 	version version.Version // the cluster's, by the highest account
-	leader  uint64          // by most accounts; 0: none
 	theseus bool            // every member that answers is Theseus
 	above   bool            // a real etcd of a higher minor than the cluster version runs
 	lowest  version.Version // minor of real etcd; zero: none runs
@@ -25,16 +25,12 @@ type cluster struct {
 const lagLimit = quorum.MaxLag
 
 // answering are the members that told what they know.
-func (f Facts) answering() []Member {
-	return slices.DeleteFunc(slices.Clone(f.Members), func(m Member) bool { return m.Err != "" })
-}
+func (f Facts) answering() []Member { return safety.Answering(f.Members) }
 
 // see sums the accounts up.
 func see(f Facts) cluster {
 	members := f.answering()
-	c := cluster{theseus: len(members) > 0}
-	views, leaders := map[string]int{}, map[uint64]int{}
-	best := 0
+	c := cluster{Majority: safety.MajorityOf(members), theseus: len(members) > 0}
 	for _, m := range members {
 		if c.version.Less(m.Cluster) {
 			c.version = m.Cluster
@@ -45,13 +41,6 @@ func see(f Facts) cluster {
 				c.lowest = m.Server.Trunc()
 			}
 		}
-		if leaders[m.Leader]++; m.Leader != 0 && leaders[m.Leader] > leaders[c.leader] {
-			c.leader = m.Leader
-		}
-		key := fmt.Sprint(m.Sees)
-		if views[key]++; views[key] > best && len(m.Sees) > 0 {
-			best, c.peers = views[key], m.Sees
-		}
 	}
 	for _, m := range members {
 		c.above = c.above || m.Theseus == "" && c.version.Trunc().Less(m.Server.Trunc())
@@ -60,30 +49,14 @@ func see(f Facts) cluster {
 }
 
 // voters are those peers that count for a quorum, started or not.
-func (c cluster) voters() (all []Peer) {
-	for _, p := range c.peers {
-		if !p.Learner {
-			all = append(all, p)
-		}
-	}
-	return all
-}
+func (c cluster) voters() []Peer { return safety.Voting(c.List) }
 
 func (c cluster) quorum() int { return quorum.Size(len(c.voters())) }
 
 // voter tells whether a member votes. One that does not answer is found by its name.
 func (c cluster) voter(m Member) bool {
-	p, ok := c.peer(m)
+	p, ok := c.Entry(m)
 	return !ok && !m.Learner || ok && !p.Learner
-}
-
-func (c cluster) peer(m Member) (Peer, bool) {
-	for _, p := range c.peers {
-		if m.ID != 0 && p.ID == m.ID || m.ID == 0 && p.Name == m.Name {
-			return p, true
-		}
-	}
-	return Peer{}, false
 }
 
 // level says that a member counts for the quorum of the others: it answers, is well,
@@ -138,7 +111,7 @@ type maker struct {
 }
 
 func (m *maker) run(route []leg) {
-	m.leader, m.raised, m.way = m.f.nameOf(m.c.leader), m.c.version.Trunc(), NothingDone
+	m.leader, m.raised, m.way = safety.NameOf(m.f.Members, m.c.Leader), m.c.version.Trunc(), NothingDone
 	m.up, m.at, m.touched = map[string]bool{}, map[string]Target{}, map[string]bool{}
 	for _, x := range m.f.Members {
 		m.up[x.Name] = m.f.level(x)
@@ -148,7 +121,7 @@ func (m *maker) run(route []leg) {
 		return
 	}
 	m.stage(route)
-	if !m.f.Scratch && m.c.leader != 0 {
+	if !m.f.Scratch && m.c.Leader != 0 {
 		m.add(Step{Kind: Backup, Why: "take a backup from an up-to-date member and verify it with a test restore"})
 	}
 	for _, l := range route {
@@ -339,8 +312,8 @@ func (m *maker) stopWhy(x Member, up bool) string {
 // expected returns what the members will report at this point of the plan.
 func (m *maker) expected() (views []Member) {
 	for _, x := range m.f.Members {
-		p, _ := m.c.peer(x)
-		views = append(views, Member{Name: x.Name, ID: p.ID, Healthy: m.up[x.Name], Leader: m.c.leader, Sees: m.c.peers})
+		p, _ := m.c.Entry(x)
+		views = append(views, Member{Name: x.Name, ID: p.ID, Healthy: m.up[x.Name], Leader: m.c.Leader, Sees: m.c.List})
 	}
 	return views
 }

@@ -80,7 +80,7 @@ func safe(f Facts, p Plan) error {
 	voters, leader := 0, ""
 	for _, m := range f.Members {
 		well[m.Name] = m.Err == "" && m.Healthy && f.Lag(m) <= lagLimit && m.Leader != 0
-		for _, q := range see(f).peers {
+		for _, q := range see(f).List {
 			if q.Name == m.Name && !q.Learner {
 				voter[m.Name] = true
 				voters++

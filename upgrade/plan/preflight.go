@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"theseus/internal/ops/finding"
+	"theseus/internal/ops/safety"
 	"theseus/upgrade/review"
 )
 
@@ -52,6 +53,13 @@ func (r *remarks) addAs(code finding.Code, sev review.Severity, member, why, men
 	r.note(Remark{Code: h.Code, Severity: cmp.Or(sev, h.Severity), Member: member, Why: cmp.Or(why, h.Title), Mend: cmp.Or(mend, h.Mend)})
 }
 
+// report notes the findings of package safety.
+func (r *remarks) report(all []safety.Finding) {
+	for _, f := range all {
+		r.addAs(f.Code, f.Severity, f.Member, f.Why, f.Next)
+	}
+}
+
 // note adds a remark unless it is there already.
 func (r *remarks) note(x Remark) {
 	if !slices.Contains(r.all, x) {
@@ -93,7 +101,6 @@ func Check(f Facts) []Remark {
 		r.knowable(f, c)
 		r.margin(f, c, nil)
 		r.membership(f, c)
-		r.leaders(f, c)
 	} else {
 		var p Plan
 		p, r.all = Make(f)

@@ -10,6 +10,7 @@ import (
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
+	"theseus/internal/ops/safety"
 	"theseus/internal/parse"
 	"theseus/internal/setting"
 	"theseus/upgrade/review"
@@ -42,7 +43,7 @@ func (r *remarks) member(f Facts, c cluster, m Member) {
 	if m.Err != "" && r.unasked(f, m) {
 		return
 	}
-	if _, known := c.peer(m); m.Err != "" && !known && len(c.peers) > 0 {
+	if _, known := c.Entry(m); m.Err != "" && !known && len(c.List) > 0 {
 		r.add(finding.NotAMember, m.Name, "does not respond, and the cluster has no member of that name", "")
 		return
 	}
@@ -61,7 +62,7 @@ func (r *remarks) member(f Facts, c cluster, m Member) {
 		r.add(finding.Lags, m.Name, fmt.Sprintf("is %d entries behind", lag), "")
 	}
 	for _, a := range m.Alarms {
-		r.add(finding.Alarm, f.nameOf(a.Member), fmt.Sprintf("the %s alarm is active", a.Name), "")
+		r.add(finding.Alarm, safety.NameOf(f.Members, a.Member), fmt.Sprintf("the %s alarm is active", a.Name), "")
 	}
 	if off := m.ClockOffset.Abs(); off >= clockLimit {
 		r.add(finding.Clock, m.Name, fmt.Sprintf("its clock differs from this machine's by %s", m.ClockOffset), "")
@@ -83,14 +84,14 @@ func (r *remarks) member(f Facts, c cluster, m Member) {
 
 // right asks whether host and endpoint are the same member, with the cluster's name.
 func (r *remarks) right(c cluster, m Member) {
-	if p, ok := c.peer(m); ok && p.Name != "" && p.Name != m.Name {
+	p, _ := c.Entry(m)
+	if p.Name != "" && p.Name != m.Name {
 		r.add(finding.NameDiffers, m.Name, "its name in the cluster is "+p.Name, "")
 	}
 	if m.HostErr == "" && !m.Running && programOf(m) != "" {
 		r.add(finding.HostWrong, m.Name, "responds at "+m.Endpoint+", but its host reports that it is not running", "")
 	}
-	p, ok := c.peer(m)
-	if name := running(m, "name"); ok && name != "" && p.Name != "" && name != p.Name {
+	if name := running(m, "name"); name != "" && p.Name != "" && name != p.Name {
 		r.add(finding.HostWrong, m.Name, fmt.Sprintf("its host runs a member named %s, but the member at %s is named %s", name, m.Endpoint, p.Name), "")
 	}
 }
@@ -98,15 +99,6 @@ func (r *remarks) right(c cluster, m Member) {
 // running is the value of one setting that a member runs with.
 func running(m Member, flag string) string {
 	return setting.ReadAll(m.Args, m.Env, m.File).Value(flag)
-}
-
-func (f Facts) nameOf(id uint64) string {
-	for _, m := range f.Members {
-		if m.ID == id && id != 0 {
-			return m.Name
-		}
-	}
-	return ""
 }
 
 func (r *remarks) certificate(f Facts, m Member, port string, end time.Time) {
@@ -163,28 +155,9 @@ func Size(n int64) string { return bytesize.Text(n) }
 
 // membership compares what the members say of each other.
 func (r *remarks) membership(f Facts, c cluster) {
-	ids := map[uint64]string{}
-	cluster := uint64(0)
-	for _, m := range f.answering() {
-		if m.ID == 0 {
-			continue
-		}
-		if other, twice := ids[m.ID]; twice {
-			r.add(finding.SameMember, m.Name, "its endpoint reaches the same member as the endpoint of "+other, "")
-		}
-		ids[m.ID] = m.Name
-		if cluster = cmp.Or(cluster, m.ClusterID); m.ClusterID != cluster {
-			r.add(finding.ClusterDiffers, m.Name, fmt.Sprintf("belongs to cluster %x, but the others belong to %x", m.ClusterID, cluster), "")
-			continue
-		}
-		if _, ok := c.peer(m); !ok && len(c.peers) > 0 {
-			r.add(finding.Zombie, m.Name, "is running, but is missing from the member list of most members", "")
-		} else if len(m.Sees) > 0 && len(c.peers) > 0 && !alike(m.Sees, c.peers) {
-			r.add(finding.MembershipDiffers, m.Name, "its member list is "+names(m.Sees)+"; most members have "+names(c.peers), "")
-		}
-	}
+	r.report(c.Disagreements(f.Members))
 	n := len(c.voters())
-	if learners := len(c.peers) - n; learners > 1 && !f.keepsStandbys(learners) {
+	if learners := len(c.List) - n; learners > 1 && !f.keepsStandbys(learners) {
 		r.add(finding.Learners, "", fmt.Sprintf("%d members are learners", learners), "")
 	}
 	if n > 2 && n%2 == 0 {
@@ -201,35 +174,6 @@ func (f Facts) keepsStandbys(learners int) bool {
 	}
 	target := f.Target.Version
 	return learners == 0 && (target.IsZero() || target.AtLeast(version.V3_6))
-}
-
-// alike compares memberships but for the client URLs, which an unstarted one has not.
-func alike(a, b []Peer) bool {
-	return slices.EqualFunc(a, b, func(x, y Peer) bool {
-		return x.ID == y.ID && x.Learner == y.Learner && slices.Equal(x.Peers, y.Peers)
-	})
-}
-
-func names(ps []Peer) string {
-	var all []string
-	for _, p := range ps {
-		n := cmp.Or(p.Name, fmt.Sprintf("%x", p.ID))
-		if p.Learner {
-			n += " (learner)"
-		}
-		all = append(all, n)
-	}
-	slices.Sort(all)
-	return strings.Join(all, ", ")
-}
-
-// leaders asks whether all see one leader.
-func (r *remarks) leaders(f Facts, c cluster) {
-	for _, m := range f.answering() {
-		if m.Leader != 0 && m.Leader != c.leader {
-			r.add(finding.LeaderSplit, m.Name, fmt.Sprintf("reports leader %s, but the others report %s", cmp.Or(f.nameOf(m.Leader), fmt.Sprintf("%x", m.Leader)), cmp.Or(f.nameOf(c.leader), fmt.Sprintf("%x", c.leader))), "")
-		}
-	}
 }
 
 // whole asks what concerns the cluster and not one member: load, quotas, the archive.

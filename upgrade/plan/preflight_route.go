@@ -8,6 +8,8 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 	"theseus/upgrade/review"
 	"theseus/version"
 )
@@ -16,11 +18,11 @@ import (
 func (r *remarks) knowable(f Facts, c cluster) {
 	if c.version.IsZero() {
 		r.add(finding.VersionUnknown, "", "", "")
-	} else if len(c.peers) == 0 {
+	} else if len(c.List) == 0 {
 		r.add(finding.MembershipUnknown, "", "", "")
 	}
-	for _, p := range c.peers {
-		listed := slices.ContainsFunc(f.Members, func(m Member) bool { q, ok := c.peer(m); return ok && q.ID == p.ID })
+	judge := safety.Judge{Cluster: survey.Cluster{Views: f.Members}}
+	for _, p := range c.List {
 		switch {
 		case p.Learner && (p.Name == Learner || f.Learner != "" && slices.Contains(p.Peers, f.Learner)):
 			r.add(finding.LearnerLeft, "", fmt.Sprintf("learner %x at %s belongs to a rehearsal that is still running or was killed", p.ID, strings.Join(p.Peers, ",")), "")
@@ -28,7 +30,7 @@ func (r *remarks) knowable(f Facts, c cluster) {
 			r.addAs(finding.Unstarted, review.Warn, "", fmt.Sprintf("learner %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")), "")
 		case p.Name == "":
 			r.add(finding.Unstarted, "", fmt.Sprintf("member %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")), "")
-		case !listed:
+		case !judge.HasEntry(p):
 			r.add(finding.NotListed, "", fmt.Sprintf("member %s (%x) is in the cluster but not in the inventory", p.Name, p.ID), "")
 		}
 	}
@@ -77,7 +79,7 @@ func (r *remarks) movable(c cluster, l leg, m Member) {
 		r.add(finding.TwoVoters, "", "", "")
 	case n == 1:
 		r.add(finding.OneVoter, "", "", "")
-	case m.ID != 0 && m.ID == c.leader && m.Theseus == "" && m.Server.Less(version.V3_3):
+	case m.ID != 0 && m.ID == c.Leader && m.Theseus == "" && m.Server.Less(version.V3_3):
 		r.add(finding.LeaderStays, m.Name, fmt.Sprintf("etcd %s has no API for leadership transfer", m.Server.MinorString()), "")
 	}
 }
@@ -152,6 +154,15 @@ func (r *remarks) commandLine(m Member, route []leg) {
 		}
 		from, ours = l.target.Version, l.target.Theseus
 	}
+}
+
+// stored reports what the cluster has stored and a program on the route would refuse.
+func (r *remarks) stored(f Facts, c cluster, route []leg) {
+	var releases []facts.Release
+	for _, l := range route {
+		releases = append(releases, l.target.release())
+	}
+	r.report(safety.Stored(f.Members, c.List, releases))
 }
 
 // store looks for what real etcd on the way would end on.

@@ -15,16 +15,10 @@ import (
 
 // oneCluster refuses endpoints that reach different clusters, or one member twice.
 func (j Judge) oneCluster(Subject) error {
-	views := slices.DeleteFunc(slices.Clone(j.Views), func(v facts.Member) bool { return v.Err != "" })
+	views := Answering(j.Views)
 	for i, v := range views {
-		for _, w := range views[:i] {
-			if v.ClusterID != w.ClusterID {
-				return runner.Refuse("correct the endpoint in the inventory; if a member has started an empty cluster by mistake, stop it first",
-					"the endpoint of %s belongs to cluster %x, and that of %s to cluster %x", w.Name, w.ClusterID, v.Name, v.ClusterID)
-			}
-			if v.ID == w.ID {
-				return runner.Refuse("give each member its own client URL in the inventory", "the endpoints of %s and %s reach the same member, %x", w.Name, v.Name, v.ID)
-			}
+		if f, wrong := wrongEndpoint(v, views[:i]); wrong {
+			return runner.No(f.Why, f.Next)
 		}
 	}
 	return nil
@@ -121,10 +115,11 @@ func (j Judge) allUp(s Subject) error {
 // it goes by the list of any member.
 func (j Judge) Unlisted() []facts.Peer {
 	list := survey.MemberList(j.All())
-	return slices.DeleteFunc(slices.Clone(list), func(p facts.Peer) bool { return p.Name == "" || j.hasEntry(p) })
+	return slices.DeleteFunc(slices.Clone(list), func(p facts.Peer) bool { return p.Name == "" || j.HasEntry(p) })
 }
 
-func (j Judge) hasEntry(p facts.Peer) bool {
+// HasEntry reports whether an entry of the inventory stands for a member.
+func (j Judge) HasEntry(p facts.Peer) bool {
 	return slices.ContainsFunc(j.Views, func(v facts.Member) bool { return survey.StandsFor(v, p) })
 }
 
@@ -138,7 +133,7 @@ func (j Judge) lacks(v facts.Member, h survey.Host) bool {
 		case own.ID != 0:
 			return false
 		case h.Settings.Name == "": // the inventory's name for a member need not be the cluster's
-			return !j.hasEntry(p)
+			return !j.HasEntry(p)
 		}
 		return p.Name == h.Settings.Name || p.Name == "" // a member has no name until its first start
 	}

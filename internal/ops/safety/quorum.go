@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/facts"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
@@ -113,4 +114,43 @@ func (j Judge) mayBeSource(Subject) error {
 	return runner.Refuse("if the others have lost their data, stop them and run "+j.Command("recover", "--from", m.View.Name),
 		"%s has committed %d entries and the leader only %d, so %[1]s may hold the only copy of the data",
 		m.Label(), m.View.Index, j.Leader.View.Index)
+}
+
+// LacksLeader reports whether a member says that it has no leader. One that does not answer may have one.
+func LacksLeader(v facts.Member) bool { return v.Err == "" && v.Leader == 0 }
+
+// NoQuorum reports whether the cluster is known to have no quorum: by every member list, so many
+// voters lack a leader or are down that the rest are too few. down are those whose host says so.
+func NoQuorum(views []facts.Member, down map[string]bool) (known bool) {
+	excluded := func(p facts.Peer) bool {
+		return slices.ContainsFunc(views, func(v facts.Member) bool {
+			return (LacksLeader(v) && v.ID == p.ID) || (v.Err != "" && v.Name == p.Name && down[v.Name])
+		})
+	}
+	for _, source := range Answering(views) {
+		need, possible := quorum.Size(len(Voting(source.Sees))), slices.DeleteFunc(Voting(source.Sees), excluded)
+		if facts.Fine(source) || len(possible) >= need {
+			return false
+		}
+		known = known || len(source.Sees) > 0
+	}
+	return known
+}
+
+// CannotElect reports whether enough voters for a quorum are up, and still have no leader. A single
+// voter does not count: it has no leader while it replays its log.
+func CannotElect(views []facts.Member) bool {
+	up, voters := 0, 0
+	for _, v := range views {
+		if LacksLeader(v) && !v.Learner {
+			up++
+		}
+		voters = max(voters, len(Voting(v.Sees)))
+	}
+	return voters > 1 && up >= quorum.Size(voters)
+}
+
+// Voting returns the entries of a member list that count for a quorum, started or not.
+func Voting(list []facts.Peer) []facts.Peer {
+	return slices.DeleteFunc(slices.Clone(list), func(p facts.Peer) bool { return p.Learner })
 }

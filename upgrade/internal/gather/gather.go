@@ -12,6 +12,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/safety"
 	"theseus/upgrade/host"
 	"theseus/upgrade/internal/learnerfile"
 	"theseus/upgrade/plan"
@@ -65,7 +66,8 @@ func WithoutHashes(ctx context.Context, inv *inventory.Inventory, hosts map[stri
 	var wg sync.WaitGroup
 	wg.Go(func() { g.facts.Kube = g.kubernetes(ctx) })
 	wg.Go(func() { g.facts.Backup = archive(ctx, inv) })
-	g.each(func(_ int, m *plan.Member) { g.certificates(ctx, m) })
+	most := safety.MajorityOf(g.facts.Members)
+	g.each(func(_ int, m *plan.Member) { g.certificates(ctx, m, most) })
 	g.hosts(ctx, hosts)
 	wg.Wait()
 	g.rates(ctx)

@@ -21,6 +21,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
 	"theseus/upgrade/plan"
 	"theseus/version"
@@ -111,20 +112,13 @@ func Metrics(ctx context.Context, client *http.Client, m *plan.Member) error {
 }
 
 // certificates looks at what the member shows on its client and its peer port.
-func (g *gatherer) certificates(ctx context.Context, m *plan.Member) {
+func (g *gatherer) certificates(ctx context.Context, m *plan.Member, most safety.Majority) {
 	if inventory.WorldFor(g.inv) != nil { // its members have no ports
 		return
 	}
 	ctx = remote.Like(ctx, g.http)
-	m.ClientCert = expiry(ctx, m.Endpoint)
-	for i := range g.facts.Members { // a dead member's peer URL is known to the others
-		for _, p := range g.facts.Members[i].Sees {
-			if p.ID == m.ID && m.ID != 0 || m.ID == 0 && p.Name == m.Name {
-				m.PeerCert = expiry(ctx, p.Peers...)
-				return
-			}
-		}
-	}
+	entry, _ := most.Entry(*m) // a dead member's peer URL is known to the others
+	m.ClientCert, m.PeerCert = expiry(ctx, m.Endpoint), expiry(ctx, entry.Peers...)
 }
 
 // expiry returns the earliest end of the certificates that the servers at some URLs present, or zero.

@@ -19,12 +19,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sys/unix"
 
-	"theseus/glance"
 	"theseus/internal/ops/clusterlock"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
 	"theseus/internal/setting"
 	"theseus/internal/textfile"
@@ -35,7 +35,6 @@ import (
 	"theseus/upgrade/internal/learnerfile"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
-	"theseus/version"
 )
 
 // learnerFlags are the settings of a member that its learner has too: what shapes the log, and
@@ -45,23 +44,17 @@ const learnerFlags = "snapshot-count heartbeat-interval election-timeout cipher-
 
 // mayLearn says why no learner may join the cluster now.
 func mayLearn(f plan.Facts) error {
-	for _, m := range f.Members {
-		if bad := glance.Trouble(m); bad != "" {
-			return fmt.Errorf("cannot add a learner while a member is unhealthy: %s: fix that first, or rehearse without --with-log", bad)
-		}
-		if m.Cluster.Less(version.V3_4) {
-			return fmt.Errorf("learners need etcd 3.4 or later, and the cluster is at %s: rehearse without --with-log", m.Cluster.MinorString())
-		}
-		if len(peerURLs(f, m)) == 0 {
-			return fmt.Errorf("%s is not in the cluster's member list", m.Name)
-		}
-		for _, p := range m.Sees {
-			if p.Learner {
-				return fmt.Errorf("the cluster already has a learner, %s, and etcd allows only one: promote or remove it, or rehearse without --with-log", cmp.Or(p.Name, strings.Join(p.Peers, ",")))
-			}
-		}
+	j := safety.Judge{Cluster: survey.Match(f.Members, nil)}
+	err := j.May(safety.Join)
+	switch bad := survey.Troubles(f.Members); {
+	case bad != "":
+		err = errors.New(bad)
+	case len(j.Standbys("")) > 0:
+		err = errors.New("the cluster already has one, as a standby")
+	case err == nil:
+		return nil
 	}
-	return nil
+	return fmt.Errorf("cannot add a learner: %w: fix that first, or rehearse without --with-log", err)
 }
 
 // learn fills the copies' directories with the cluster's own log: a learner joins, catches up

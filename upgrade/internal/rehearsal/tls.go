@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/safety"
 	"theseus/internal/setting"
 	"theseus/internal/textfile"
 	"theseus/upgrade/host"
@@ -109,14 +110,8 @@ func speaksTLS(urls ...string) bool {
 
 // peerURLs are those at which the others know a member.
 func peerURLs(f plan.Facts, m plan.Member) []string {
-	for _, of := range f.Members {
-		for _, p := range of.Sees {
-			if p.ID == m.ID && m.ID != 0 || m.ID == 0 && p.Name == m.Name {
-				return p.Peers
-			}
-		}
-	}
-	return nil
+	entry, _ := safety.MajorityOf(f.Members).Entry(m)
+	return entry.Peers
 }
 
 // strange says why a member of today's etcd, or Theseus, would not talk to this one by its

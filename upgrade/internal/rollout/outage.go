@@ -2,16 +2,16 @@ package rollout
 
 import (
 	"context"
-	"slices"
+	"fmt"
+	"math"
 	"strconv"
 	"time"
 
 	"theseus/glance"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/quorum"
+	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
 	"theseus/upgrade/host"
-	"theseus/upgrade/plan"
 )
 
 // A cluster has no quorum only after it has had time for an election: electionRounds of its election
@@ -21,58 +21,7 @@ const (
 	electionRounds = 5
 )
 
-// leaderless reports whether a member says that it has no leader. One that does not answer may have one.
-func leaderless(v view) bool { return v.Err == "" && v.Leader == 0 }
-
-// noQuorum reports whether the cluster is known to have no quorum: by every member list, so many
-// voters are leaderless or down that the rest are too few. down are those whose host says so.
-func noQuorum(views []view, down map[string]bool) bool {
-	known := false
-	for _, source := range views {
-		if glance.Trouble(source) == "" {
-			return false
-		}
-		if source.Err != "" || len(source.Sees) == 0 {
-			continue
-		}
-		voters, possible := 0, 0
-		for _, p := range source.Sees {
-			if p.Learner {
-				continue
-			}
-			if voters++; !excluded(views, down, p) {
-				possible++
-			}
-		}
-		if possible >= quorum.Size(voters) {
-			return false
-		}
-		known = true
-	}
-	return known
-}
-
-// excluded reports whether a voter is known to be part of no quorum.
-func excluded(views []view, down map[string]bool, p plan.Peer) bool {
-	return slices.ContainsFunc(views, func(v view) bool {
-		return (leaderless(v) && v.ID == p.ID) || (v.Err != "" && v.Name == p.Name && down[v.Name])
-	})
-}
-
-// cannotElect reports whether enough voters for a quorum are up, and still have no leader. A single
-// voter does not count: it has no leader while it replays its log.
-func cannotElect(views []view) bool {
-	up, voters := 0, 0
-	for _, v := range views {
-		if leaderless(v) && !v.Learner {
-			up++
-		}
-		voters = max(voters, len(slices.DeleteFunc(slices.Clone(v.Sees), func(p plan.Peer) bool { return p.Learner })))
-	}
-	return voters > 1 && up >= quorum.Size(voters)
-}
-
-// quorumLost is noQuorum, after asking the hosts of the members that do not answer.
+// quorumLost is safety.NoQuorum, after asking the hosts of the members that do not answer.
 func (r *run) quorumLost(ctx context.Context, views []view) bool {
 	if _, led := glance.Leader(views); led {
 		return false
@@ -81,7 +30,7 @@ func (r *run) quorumLost(ctx context.Context, views []view) bool {
 	for _, v := range views {
 		down[v.Name] = v.Err != "" && r.isDown(ctx, v.Name)
 	}
-	return noQuorum(views, down)
+	return safety.NoQuorum(views, down)
 }
 
 // inspect asks a member's host.
@@ -126,15 +75,14 @@ func (r *run) outOfQuorum(ctx context.Context, name string) bool {
 	if r.idle[name] == nil {
 		r.idle[name] = r.electionWatch(ctx, name)
 	}
-	for {
+	lasted := false
+	_ = health.Poll(ctx, math.MaxInt64, r.show, func() error { // the stopwatch sets the limit
 		views := r.check.Observe(ctx)
-		out := leaderless(health.Named(views, name)) || r.quorumLost(ctx, views)
-		if lasted := r.idle[name].lasted(out); lasted || !out {
-			return lasted
+		out := safety.LacksLeader(health.Named(views, name)) || r.quorumLost(ctx, views)
+		if lasted = r.idle[name].lasted(out); lasted || !out {
+			return nil
 		}
-		r.show.Waiting("%s is not part of a quorum: waiting for an election", name)
-		if health.Pause(ctx, health.PollEvery) != nil {
-			return false
-		}
-	}
+		return fmt.Errorf("%s is not part of a quorum: waiting for an election", name)
+	})
+	return lasted
 }

@@ -16,6 +16,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/safety"
 	"theseus/internal/setting"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
@@ -347,7 +348,7 @@ func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
 		switch {
 		case r.p.Back != nil && election.lasted(r.quorumLost(ctx, views)):
 			return errNoQuorum
-		case r.p.Back == nil && election.lasted(cannotElect(views)):
+		case r.p.Back == nil && election.lasted(safety.CannotElect(views)):
 			return fmt.Errorf("the members have elected no leader for %s: they may reject each other's connections",
 				election.limit)
 		}
