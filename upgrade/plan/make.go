@@ -78,16 +78,16 @@ func (t Target) program() string { return cmp.Or(t.Image, t.Binary, t.Package) }
 // programOf is what the member's host says that it runs, "" if that was not asked.
 func programOf(m Member) string { return cmp.Or(m.Image, m.Binary, m.Package) }
 
-// from names all that runs now, the lowest first.
-func (f Facts) from() string {
-	var names []string
+// from names all that runs now.
+func (f Facts) from() string { return cmp.Or(strings.Join(f.runs(), " and "), "unknown (no response)") }
+
+// runs returns the sorted names of the releases that run now.
+func (f Facts) runs() (names []string) {
 	for _, m := range f.answering() {
-		if !slices.Contains(names, m.Runs()) {
-			names = append(names, m.Runs())
-		}
+		names = append(names, m.Runs())
 	}
 	slices.Sort(names)
-	return cmp.Or(strings.Join(names, " and "), "unknown (no response)")
+	return slices.Compact(names)
 }
 
 // leg is one pass over the members: to one program, and then to one cluster version.

@@ -265,16 +265,12 @@ func (r *remarks) kubernetes(f Facts, route []leg) {
 
 // versions says that an upgrade is half done, and what is still to settle.
 func (r *remarks) versions(f Facts, c cluster) {
-	var runs []string
 	for _, m := range f.answering() {
-		if !slices.Contains(runs, m.Runs()) {
-			runs = append(runs, m.Runs())
-		}
 		if !m.Cluster.IsZero() && m.Cluster.Trunc() != c.version.Trunc() {
 			r.add(finding.VersionWaits, m.Name, fmt.Sprintf("reports cluster version %s, but others report %s", m.Cluster.MinorString(), c.version.MinorString()), "")
 		}
 	}
-	if slices.Sort(runs); len(runs) > 1 {
+	if runs := f.runs(); len(runs) > 1 {
 		r.add(finding.VersionMixed, "", strings.Join(runs, ", ")+" are running together; the cluster version is "+cmp.Or(c.version, version.Min).MinorString(), "")
 	}
 }

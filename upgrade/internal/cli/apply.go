@@ -65,7 +65,12 @@ does not support the pin: its cluster version rises when the last member is upgr
 		"its leadership transfer, so that it drops no requests (needs root and nftables on its host)")
 	flags.StringVar(&a.planFile, "plan", "", "run the plan that 'plan -o json' saved in `FILE` instead of creating one")
 	a.consent.add(flags)
-	return withInventory(cmd, liveFormatUsage, func(v *verb) error { return v.apply(a) })
+	return withInventory(cmd, liveFormatUsage, func(v *verb) error {
+		if err := a.hold.check(); err != nil {
+			return err
+		}
+		return v.withRun(a.consent, func(ctx context.Context, o rollout.RunOptions) error { return v.apply(ctx, o, a) })
+	})
 }
 
 func rollbackCommand() *cobra.Command {
@@ -85,19 +90,29 @@ and prints the restore commands. You can kill it and run it again to resume.`,
 	member := cmd.Flags().String("member", "", "roll back only the member `NAME`; 'apply' upgrades it again")
 	var c consent
 	c.add(cmd.Flags())
-	return withInventory(cmd, liveFormatUsage, func(v *verb) error { return v.rollback(*member, c) })
+	return withInventory(cmd, liveFormatUsage, func(v *verb) error {
+		return v.withRun(c, func(ctx context.Context, o rollout.RunOptions) error {
+			return v.result(rollout.Rollback(ctx, o, *member))
+		})
+	})
 }
 
-// options are those of a run on real hosts, which the caller closes.
-func (v *verb) options(c consent) (rollout.RunOptions, error) {
+// withRun calls do with the context and the options of a command that stops and starts members.
+func (v *verb) withRun(c consent, do func(context.Context, rollout.RunOptions) error) error {
+	ctx, done := v.Interruptible("stopping once the current member is back up")
+	defer done()
 	if err := rollout.ClusterIdle(v.inv.FS(), v.inv.State); err != nil {
-		return rollout.RunOptions{}, err
+		return err
 	}
 	hosts, err := v.inv.Hosts()
+	if err != nil {
+		return err
+	}
+	defer inventory.CloseHosts(hosts)
 	o := rollout.RunOptions{Inventory: v.inv, Hosts: hosts, Dir: v.inv.State, File: v.file, Out: v.Stdout,
 		Yes: c.yes, TakeOver: c.takeOver, Backup: rollout.BackupOf(v.inv)}
 	o.Format, o.Ask = v.Terminal()
-	return o, err
+	return do(ctx, o)
 }
 
 // result shows how a run ended.
@@ -120,17 +135,7 @@ func (v *verb) result(s rollout.Summary, err error) error {
 	return v.Stopped(stop)
 }
 
-func (v *verb) apply(a applyFlags) error {
-	if err := a.hold.check(); err != nil {
-		return err
-	}
-	ctx, done := v.interruptible()
-	defer done()
-	o, err := v.options(a.consent)
-	if err != nil {
-		return err
-	}
-	defer inventory.CloseHosts(o.Hosts)
+func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) error {
 	o.PauseClients, o.Compared = a.pauseClients, health.Compared{}
 	going, err := journal.Unfinished(v.inv.FS(), v.inv.State)
 	if err != nil {
@@ -217,9 +222,6 @@ func (v *verb) decide(ctx context.Context, o rollout.RunOptions, planFile string
 		_, err := fmt.Fprintf(w, "%s already runs %s: nothing to do\n", v.inv.Cluster, p.To)
 		return p, err
 	}
-	if v.inv.Backup.Archive == "" {
-		return p, command.Exit{Code: command.CodeBlocked, Text: "no backup archive is configured; nothing was changed. Add to the inventory: backup: {archive: \"dir:/var/backups/etcd\"}"}
-	}
 	if err := rollout.ShowPlan(w, p, remarks); err != nil {
 		return p, err
 	}
@@ -248,16 +250,4 @@ func loadPlan(path string) (p plan.Plan, err error) {
 		return p, fmt.Errorf("plan %s has format %d; this version supports only format 1", path, p.Format)
 	}
 	return p, nil
-}
-
-func (v *verb) rollback(member string, c consent) error {
-	ctx, done := v.interruptible()
-	defer done()
-	o, err := v.options(c)
-	if err != nil {
-		return err
-	}
-	defer inventory.CloseHosts(o.Hosts)
-	s, err := rollout.Rollback(ctx, o, member)
-	return v.result(s, err)
 }

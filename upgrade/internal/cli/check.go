@@ -16,11 +16,13 @@ import (
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/cli/command"
 	"theseus/internal/cli/help"
+	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
+	"theseus/version"
 )
 
 func checkCommand() *cobra.Command {
@@ -105,10 +107,7 @@ func showMembers(w io.Writer, f plan.Facts) error {
 				cell = row.cell(f, m)
 				seen = seen || cell != ""
 			}
-			if cell == "" {
-				cell = "-"
-			}
-			cells = append(cells, cell)
+			cells = append(cells, cmp.Or(cell, "-"))
 		}
 		if seen {
 			_, _ = fmt.Fprintln(t, strings.Join(cells, "\t"))
@@ -131,9 +130,9 @@ var columns = []struct {
 	{"member", true, func(_ plan.Facts, m plan.Member) string { return m.Name }},
 	{"reachable", true, func(_ plan.Facts, m plan.Member) string { return yes(m.Err == "") }},
 	{"version", false, func(_ plan.Facts, m plan.Member) string { return m.Runs() }},
-	{"cluster version", false, func(_ plan.Facts, m plan.Member) string { return minorOf(m.Cluster.IsZero(), m.Cluster.MinorString()) }},
-	{"storage version", false, func(_ plan.Facts, m plan.Member) string { return minorOf(m.Storage.IsZero(), m.Storage.MinorString()) }},
-	{"role", false, func(_ plan.Facts, m plan.Member) string { return role(m) }},
+	{"cluster version", false, func(_ plan.Facts, m plan.Member) string { return known(m.Cluster, version.Version.MinorString) }},
+	{"storage version", false, func(_ plan.Facts, m plan.Member) string { return known(m.Storage, version.Version.MinorString) }},
+	{"role", false, func(_ plan.Facts, m plan.Member) string { return facts.Rows([]plan.Member{m})[0].RoleText() }},
 	{"healthy", false, func(_ plan.Facts, m plan.Member) string { return yes(m.Healthy) }},
 	{"term", false, func(_ plan.Facts, m plan.Member) string { return fmt.Sprint(m.Term) }},
 	{"committed", false, func(_ plan.Facts, m plan.Member) string { return fmt.Sprint(m.Index) }},
@@ -154,8 +153,8 @@ var columns = []struct {
 		return strings.Join(names, ",")
 	}},
 	{"database", false, func(_ plan.Facts, m plan.Member) string { return bytesize.Text(m.DBSize) }},
-	{"quota", false, func(_ plan.Facts, m plan.Member) string { return sizeOf(m.Quota) }},
-	{"disk free", true, func(_ plan.Facts, m plan.Member) string { return sizeOf(m.Free) }},
+	{"quota", false, func(_ plan.Facts, m plan.Member) string { return known(m.Quota, bytesize.Text) }},
+	{"disk free", true, func(_ plan.Facts, m plan.Member) string { return known(m.Free, bytesize.Text) }},
 	{"leases", false, func(_ plan.Facts, m plan.Member) string {
 		if m.Leases < 0 {
 			return "?"
@@ -178,30 +177,12 @@ func yes(b bool) string {
 	return "no"
 }
 
-func role(m plan.Member) string {
-	switch {
-	case m.ID == m.Leader && m.ID != 0:
-		return "leader"
-	case m.Learner && m.Standby:
-		return "standby"
-	case m.Learner:
-		return "learner"
-	}
-	return "follower"
-}
-
-func minorOf(unknown bool, text string) string {
-	if unknown {
+// known returns the text of a value, or "" if that is zero.
+func known[T comparable](value T, text func(T) string) string {
+	if value == *new(T) {
 		return ""
 	}
-	return text
-}
-
-func sizeOf(n int64) string {
-	if n == 0 {
-		return ""
-	}
-	return bytesize.Text(n)
+	return text(value)
 }
 
 func dateOf(t time.Time) string {

@@ -1,12 +1,12 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"theseus/internal/cli/help"
-	"theseus/internal/ops/inventory"
 	"theseus/upgrade/internal/rollout"
 )
 
@@ -45,14 +45,8 @@ func (v *verb) finish(c consent) error {
 	if _, ok := rollout.ToRelease(run.Progress, run.Plan.Steps); !ok {
 		return fmt.Errorf("not all members are upgraded yet: %s continues, %s shows what remains", rollout.Command(v.file, "apply"), rollout.Command(v.file, "status"))
 	}
-	ctx, done := v.interruptible()
-	defer done()
-	o, err := v.options(c)
-	if err != nil {
-		return err
-	}
-	defer inventory.CloseHosts(o.Hosts)
-	o.Finish = true
-	s, err := rollout.Run(ctx, o)
-	return v.result(s, err)
+	return v.withRun(c, func(ctx context.Context, o rollout.RunOptions) error {
+		o.Finish = true
+		return v.result(rollout.Run(ctx, o))
+	})
 }

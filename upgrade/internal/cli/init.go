@@ -196,13 +196,7 @@ func (s *survey) withLogin(ask func() error) error {
 // look asks this machine, the cluster and then the other hosts.
 func (s *survey) look(ctx context.Context, logins []string, key string, say func(format string, args ...any)) error {
 	say("inspecting this machine and querying %s ...", strings.Join(s.reach.Endpoints, ", "))
-	var here []host.Found
-	if err := remote.Bounded(ctx, health.HostTimeout, func(ctx context.Context) (err error) {
-		here, err = host.Find(ctx, host.Spec{})
-		return err
-	}); err != nil {
-		s.missed = append(s.missed, "this machine: "+remote.OneLine(err))
-	}
+	here := s.find(ctx, "", "")
 	s.borrow(here)
 	if err := s.withLogin(func() error { return s.list(ctx) }); err != nil {
 		return err
@@ -211,6 +205,12 @@ func (s *survey) look(ctx context.Context, logins []string, key string, say func
 	if len(hosts) > 0 {
 		say("inspecting %s ...", strings.Join(hosts, ", "))
 	}
+	s.match(append(here, s.find(ctx, key, hosts...)...))
+	return ctx.Err()
+}
+
+// find returns the members' processes on the hosts with these SSH logins. An empty login is this machine.
+func (s *survey) find(ctx context.Context, key string, hosts ...string) []host.Found {
 	all := make([][]host.Found, len(hosts))
 	errs := make([]error, len(hosts))
 	health.Each(len(hosts), func(i int) {
@@ -221,11 +221,10 @@ func (s *survey) look(ctx context.Context, logins []string, key string, say func
 	})
 	for i, err := range errs {
 		if err != nil {
-			s.missed = append(s.missed, hosts[i]+": "+remote.OneLine(err))
+			s.missed = append(s.missed, cmp.Or(hosts[i], "this machine")+": "+remote.OneLine(err))
 		}
 	}
-	s.match(append(here, slices.Concat(all...)...))
-	return ctx.Err()
+	return slices.Concat(all...)
 }
 
 // borrow takes the files of a member on this machine for those of the client, when https is

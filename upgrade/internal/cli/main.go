@@ -68,11 +68,6 @@ func withInventory(cmd *cobra.Command, formats string, run func(*verb) error) *c
 	return cmd
 }
 
-// interruptible is the context of a command that stops and starts members.
-func (v *verb) interruptible() (context.Context, func()) {
-	return v.Interruptible("stopping once the current member is back up")
-}
-
 // untilStopped is a context that ends when the operator says so.
 func untilStopped() (context.Context, context.CancelFunc) {
 	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

@@ -1,8 +1,10 @@
 package gather
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -20,9 +22,10 @@ const hashRetries = 2
 // AddHashes gives every member that answers its hash at one revision that all of them have.
 func AddHashes(ctx context.Context, inv *inventory.Inventory, members []plan.Member) error {
 	var asked []*plan.Member
+	var views []plan.Member
 	for i, m := range members {
 		if m.Err == "" && m.Revision > 0 {
-			asked = append(asked, &members[i])
+			asked, views = append(asked, &members[i]), append(views, m)
 		}
 	}
 	if len(asked) == 0 {
@@ -33,10 +36,6 @@ func AddHashes(ctx context.Context, inv *inventory.Inventory, members []plan.Mem
 		return err
 	}
 	defer client.Close()
-	views := make([]plan.Member, len(asked))
-	for i, m := range asked {
-		views[i] = *m
-	}
 	answers := storehash.Collect(ctx, client, views, commonRevision(views), storehash.InTurn)
 	for try := 0; try < hashRetries && storehash.Overtaken(answers); try++ {
 		health.Each(len(views), func(i int) {
@@ -61,9 +60,5 @@ func AddHashes(ctx context.Context, inv *inventory.Inventory, members []plan.Mem
 }
 
 func commonRevision(members []plan.Member) int64 {
-	rev := members[0].Revision
-	for _, m := range members {
-		rev = min(rev, m.Revision)
-	}
-	return rev
+	return slices.MinFunc(members, func(a, b plan.Member) int { return cmp.Compare(a.Revision, b.Revision) }).Revision
 }

@@ -1,7 +1,6 @@
 package gather
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -41,13 +40,15 @@ func (a asker) member(ctx context.Context, m *plan.Member) {
 	try := func(ask question) error {
 		return remote.Bounded(ctx, health.AskTimeout, func(ctx context.Context) error { return ask(ctx, m) })
 	}
+	auth := func(ctx context.Context, m *plan.Member) error { return survey.AskAuth(ctx, a.inv, m) }
+	metrics := func(ctx context.Context, m *plan.Member) error { return Metrics(ctx, a.HTTP, m) }
 	versionErr := try(a.Versions)
 	_ = try(a.Health) // a failure leaves the member unhealthy
 	noteUnknown(m, facts.FactVersion, versionErr)
-	noteUnknown(m, facts.FactAuth, try(a.authed))
+	noteUnknown(m, facts.FactAuth, try(auth))
 	noteUnknown(m, facts.FactAlarms, try(a.Alarms))
 	noteUnknown(m, facts.FactMemberList, try(a.Sees))
-	_, _ = try(a.leases), try(a.metrics) // they only add detail
+	_, _ = try(a.leases), try(metrics) // they only add detail
 	err := remote.Bounded(ctx, health.HashTimeout, func(ctx context.Context) error { return a.lapsedAuth(ctx, m) })
 	noteUnknown(m, facts.FactAuth, err)
 }
@@ -73,22 +74,14 @@ func (a asker) leases(ctx context.Context, m *plan.Member) error {
 	return nil
 }
 
-func (a asker) authed(ctx context.Context, m *plan.Member) error {
-	return survey.AskAuth(ctx, a.inv, m)
-}
-
-// metrics takes what Status of older members does not tell.
-func (a asker) metrics(ctx context.Context, m *plan.Member) error { return Metrics(ctx, a.HTTP, m) }
-
 // Metrics adds the counters and sizes on a member's metrics page to m.
 func Metrics(ctx context.Context, client *http.Client, m *plan.Member) error {
 	body, r, err := glance.Get(ctx, client, m.Endpoint+"/metrics")
 	if err != nil || r.StatusCode != http.StatusOK {
 		return err
 	}
-	lines := bufio.NewScanner(strings.NewReader(string(body)))
-	for lines.Scan() {
-		name, text, _ := strings.Cut(lines.Text(), " ")
+	for line := range strings.SplitSeq(string(body), "\n") {
+		name, text, _ := strings.Cut(line, " ")
 		v, err := strconv.ParseFloat(text, 64)
 		if err != nil {
 			continue

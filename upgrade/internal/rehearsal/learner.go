@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -32,8 +33,9 @@ func DropLearner(ctx context.Context, inv *inventory.Inventory) (string, error) 
 	if err != nil || note.Text == "" {
 		return "", err
 	}
+	noted := func(m *pb.Member) bool { return slices.Equal(m.PeerURLs, []string{note.Text}) }
 	remove := func(ctx context.Context, c *clientv3.Client) error {
-		gone, err := removeLearner(ctx, c, note.Text)
+		gone, err := removeLearner(ctx, c, noted)
 		if err == nil && !gone && time.Since(note.Time) <= learnerAdded {
 			return errors.New("a killed rehearsal's request to add it may be under way")
 		}
@@ -50,25 +52,22 @@ func DropLearner(ctx context.Context, inv *inventory.Inventory) (string, error) 
 	return note.Text, vfs.OS.SyncDir(inv.State)
 }
 
-// removeLearner removes the learner with this peer URL, and tells whether there was one. It
-// never removes a voter.
-func removeLearner(ctx context.Context, c *clientv3.Client, peer string) (bool, error) {
+// removeLearner removes the learner that matches, and tells whether there was one. It never removes a voter.
+func removeLearner(ctx context.Context, c *clientv3.Client, matches func(*pb.Member) bool) (bool, error) {
 	r, err := c.MemberList(ctx)
 	if err != nil {
 		return false, err
 	}
-	for _, m := range r.Members {
-		if !slices.Equal(m.PeerURLs, []string{peer}) {
-			continue
-		}
-		if !m.IsLearner {
-			return false, fmt.Errorf("member %x at %s has been promoted to a voter and will not be removed", m.ID, peer)
-		}
-		_, err := c.MemberRemove(ctx, m.ID)
-		if err = rpctypes.Error(err); errors.Is(err, rpctypes.ErrMemberNotFound) {
-			err = nil
-		}
-		return true, err
+	i := slices.IndexFunc(r.Members, matches)
+	if i < 0 {
+		return false, nil
 	}
-	return false, nil
+	if m := r.Members[i]; !m.IsLearner {
+		return false, fmt.Errorf("member %x has been promoted to a voter and will not be removed", m.ID)
+	}
+	_, err = c.MemberRemove(ctx, r.Members[i].ID)
+	if err = rpctypes.Error(err); errors.Is(err, rpctypes.ErrMemberNotFound) {
+		err = nil
+	}
+	return true, err
 }

@@ -114,10 +114,5 @@ func Dropped(k plan.Kind, text string) bool {
 		plan.MoveLeader: {"proposal dropped", "leader changed", "timed out", "deadline exceeded"},
 	}
 	marks[plan.Swap], marks[plan.Start] = marks[plan.Stop], marks[plan.Stop] // a connection to it may be found broken late
-	for _, part := range marks[k] {
-		if strings.Contains(text, part) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(marks[k], func(part string) bool { return strings.Contains(text, part) })
 }

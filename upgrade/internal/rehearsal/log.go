@@ -3,10 +3,9 @@ package rehearsal
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/url"
@@ -88,11 +87,9 @@ func (r *rehearsal) learn(ctx context.Context, s *scratch) (err error) {
 	if _, gone := DropLearner(context.WithoutCancel(ctx), inv); gone != nil || err != nil {
 		return errors.Join(err, gone)
 	}
-	var id [8]byte
-	_, _ = rand.Read(id[:]) // never fails
-	peers := l.addresses()
+	id, peers := rand.Uint64(), l.addresses()
 	for i, c := range s.members {
-		log, err := offline.Twin(l.dir, s.dataDir(c), offline.TwinOptions{Member: r.facts.Members[i].ID, Cluster: binary.BigEndian.Uint64(id[:]), Peer: peers})
+		log, err := offline.Twin(l.dir, s.dataDir(c), offline.TwinOptions{Member: r.facts.Members[i].ID, Cluster: id, Peer: peers})
 		if err != nil {
 			return fmt.Errorf("create the data directory for the copy of %s: %w", c.Name, err)
 		}
@@ -195,12 +192,8 @@ func (r *rehearsal) papersOf(i int, secure bool) (map[string]string, error) {
 	if !secure || set["peer-auto-tls"] == "true" {
 		return set, nil
 	}
-	for flag, file := range map[string]string{"peer-cert-file": r.o.Peer.Cert, "peer-key-file": r.o.Peer.Key, "peer-trusted-ca-file": r.o.Peer.CACert} {
-		if r.o.Peer.Cert != "" {
-			set[flag] = file
-		}
-	}
-	if r.o.Peer.Cert != "" {
+	if given := r.o.Peer; given.Cert != "" {
+		set["peer-cert-file"], set["peer-key-file"], set["peer-trusted-ca-file"] = given.Cert, given.Key, given.CACert
 		return set, nil
 	}
 	for j, m := range members {
@@ -286,12 +279,7 @@ func (l *learner) run(ctx context.Context, x host.Executor) error {
 	if err = remote.Bounded(ctx, health.HostTimeout, x.Start); err == nil {
 		err = l.level(ctx, x, c.Leader.View.Index+1)
 	}
-	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), scratchStop)
-	defer cancel()
-	if x.Stop(ending) != nil {
-		err = errors.Join(err, l.s.kill(x))
-	}
-	return err
+	return errors.Join(err, stopCopy(x))
 }
 
 // join adds the learner, once it is noted.
@@ -373,9 +361,7 @@ func (l *learner) wait(ctx context.Context, try func() error) error {
 func (l *learner) addresses() func(string) string {
 	at := map[string]string{}
 	for i, m := range l.r.facts.Members {
-		for _, u := range peerURLs(l.r.facts, m)[:1] {
-			at[u] = l.s.members[i].peer()
-		}
+		at[peerURLs(l.r.facts, m)[0]] = l.s.members[i].peer()
 	}
 	return func(u string) string {
 		if at[u] == "" {

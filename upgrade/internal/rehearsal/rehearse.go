@@ -116,11 +116,7 @@ func Rehearse(ctx context.Context, o Options) (_ Rehearsal, err error) {
 	if err := r.open(ctx, images); err != nil {
 		return r.res, err
 	}
-	defer func() {
-		if cerr := r.s.close(o.Keep); err == nil {
-			err = cerr
-		}
-	}()
+	defer func() { err = cmp.Or(err, r.s.close(o.Keep)) }()
 	if o.Keep {
 		r.res.Kept = r.s.dir
 	}
@@ -220,11 +216,8 @@ func (r *rehearsal) unlike(format string, args ...any) {
 // backup takes one, or looks at the one that was named.
 func (r *rehearsal) backup(ctx context.Context) (backup.Manifest, error) {
 	archive := r.o.Inventory.ArchiveURL()
-	if r.o.Backup == "" {
+	if r.o.Backup == "" || archive == "" { // TakeBackup says how to add an archive
 		return rollout.TakeBackup(ctx, r.o.Inventory, nil)
-	}
-	if archive == "" {
-		return backup.Manifest{}, errors.New("the inventory has no backup archive: add backup: {archive: \"dir:/var/backups/etcd\"}")
 	}
 	return backup.Verify(ctx, archive, r.o.Backup)
 }
@@ -312,18 +305,13 @@ func (r *rehearsal) walk(ctx context.Context) bool {
 // backAndForth takes the member that was moved first back and moves it again, if there
 // is a rollback path other than the backup at the step where apply stops.
 func (r *rehearsal) backAndForth(ctx context.Context, p plan.Plan, o rollout.RunOptions) bool {
-	name := ""
-	for _, s := range p.Steps {
-		if s.Kind == plan.Swap && name == "" {
-			name = s.Member
-		}
-	}
+	first := slices.IndexFunc(p.Steps, func(s plan.Step) bool { return s.Kind == plan.Swap })
 	last := len(p.Steps) - 1
 	if r.res.Run.Held != nil {
 		last = slices.IndexFunc(p.Steps, func(s plan.Step) bool { return s.Kind == plan.Release }) - 1
 	}
 	switch end := p.Steps[last].WayBack; {
-	case name == "":
+	case first < 0:
 		r.res.Back = "the plan replaces no member"
 		return true
 	case end != plan.SwapBack && end != plan.LowerFirst:
@@ -331,6 +319,7 @@ func (r *rehearsal) backAndForth(ctx context.Context, p plan.Plan, o rollout.Run
 		r.say("%s", r.res.Back)
 		return true
 	}
+	name := p.Steps[first].Member
 	r.say("\nrolling %s back, then upgrading it again", name)
 	_, err := rollout.Rollback(ctx, o, name)
 	if !r.went(ctx, p, err) {

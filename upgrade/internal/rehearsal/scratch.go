@@ -1,6 +1,7 @@
 package rehearsal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sys/unix"
 	"sigs.k8s.io/yaml"
@@ -80,16 +82,10 @@ func programs(ctx context.Context, inv *inventory.Inventory, f plan.Facts, from 
 	common := mostCommon(f)
 	var all []Member
 	for i, m := range f.Members {
-		want := m.Server
-		if want.IsZero() {
-			want = common
-		}
-		path := from
-		if h := inv.Members[i].Host; path == "" && h.SSH == "" && m.Image == "" {
-			path = m.Binary
-		}
-		if path == "" {
-			path = images.program(m)
+		want := cmp.Or(m.Server, common)
+		path := cmp.Or(from, images.program(m))
+		if inv.Members[i].Host.SSH == "" && m.Image == "" {
+			path = cmp.Or(from, m.Binary, path)
 		}
 		if path == "" {
 			return nil, fmt.Errorf("the binary of %s is not on this machine: pass an etcd %s binary with --from-binary", m.Name, want)
@@ -357,18 +353,8 @@ func (s *scratch) alone(ctx context.Context) error {
 		return nil
 	}
 	return health.WithClient(ctx, s.inv, health.MoveTimeout, func(ctx context.Context, c *clientv3.Client) error {
-		r, err := c.MemberList(ctx)
-		if err != nil {
-			return err
-		}
-		for _, m := range r.Members {
-			if m.IsLearner {
-				if _, err := c.MemberRemove(ctx, m.ID); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
+		_, err := removeLearner(ctx, c, (*pb.Member).GetIsLearner)
+		return err
 	})
 }
 
@@ -385,28 +371,21 @@ func (s *scratch) ended(ctx context.Context) (name, said string) {
 // close ends what runs, and removes everything unless it is to be kept.
 func (s *scratch) close(keep bool) error {
 	defer s.guard.dismiss()
-	ctx, cancel := context.WithTimeout(context.Background(), scratchStop)
-	defer cancel()
+	defer inventory.CloseHosts(s.hosts)
 	errs := make([]error, len(s.members))
-	health.Each(len(s.members), func(i int) {
-		x := s.hosts[s.members[i].Name]
-		if x == nil {
-			return
-		}
-		if err := x.Stop(ctx); err != nil {
-			errs[i] = s.kill(x)
-		}
-		_ = x.Close()
-	})
+	health.Each(len(s.members), func(i int) { errs[i] = stopCopy(s.hosts[s.members[i].Name]) })
 	if keep {
 		return errors.Join(errs...)
 	}
 	return errors.Join(append(errs, os.RemoveAll(s.dir))...)
 }
 
-// kill ends a copy that did not end by itself: its process is our own, by the pid that
-// its executor found.
-func (s *scratch) kill(x host.Executor) error {
+// stopCopy stops a copy or a learner, and kills one that does not end in time: its process is our own, by the
+// pid that its executor found.
+func stopCopy(x host.Executor) error {
+	if remote.Bounded(context.Background(), scratchStop, x.Stop) == nil {
+		return nil
+	}
 	st, err := x.Inspect(context.Background())
 	if err != nil || !st.Running {
 		return err

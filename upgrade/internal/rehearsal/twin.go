@@ -15,6 +15,8 @@ import (
 	"fmt"
 	"net"
 	"slices"
+
+	"theseus/internal/ops/pki"
 )
 
 // twins makes certificates that are like others in all that a program may refuse: names,
@@ -120,8 +122,7 @@ func (t *twins) keyOf(c *x509.Certificate) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	der, err := x509.MarshalPKCS8PrivateKey(key)
-	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
+	return pki.EncodeKey(key)
 }
 
 var subjectAltName = asn1.ObjectIdentifier{2, 5, 29, 17}

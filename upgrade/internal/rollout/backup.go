@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/backup"
+	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/upgrade/internal/gather"
@@ -20,12 +21,7 @@ import (
 // level with the furthest, a voter, and rather a follower, since the image is read from
 // the disk that the leader needs for everybody's writes.
 func backupSources(f plan.Facts) []plan.Member {
-	var all []plan.Member
-	for _, m := range f.Members {
-		if m.Err == "" && m.Healthy && m.Leader != 0 && !m.Learner {
-			all = append(all, m)
-		}
-	}
+	all := slices.DeleteFunc(slices.Clone(f.Members), func(m plan.Member) bool { return !facts.Fine(m) || m.Learner })
 	leads := func(m plan.Member) int {
 		if m.ID == m.Leader {
 			return 1

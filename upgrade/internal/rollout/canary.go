@@ -1,9 +1,9 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -47,9 +47,7 @@ func (f *Felt) add(o Felt) {
 	f.Events, f.Missed, f.LeasesLost = f.Events+o.Events, f.Missed+o.Missed, f.LeasesLost+o.LeasesLost
 	f.LongestGap, f.Slowest = max(f.LongestGap, o.LongestGap), max(f.Slowest, o.Slowest)
 	f.V2Writes, f.V2Failed, f.V2LongestGap = f.V2Writes+o.V2Writes, f.V2Failed+o.V2Failed, max(f.V2LongestGap, o.V2LongestGap)
-	if f.FirstError == "" {
-		f.FirstError = o.FirstError
-	}
+	f.FirstError = cmp.Or(f.FirstError, o.FirstError)
 }
 
 // canary is a light load for as long as a run takes. A nil canary measures nothing.
@@ -131,9 +129,15 @@ func (c *canary) first(ctx context.Context, cli *clientv3.Client, key string) (i
 // canaryFlight bounds the calls that are on their way; above it a beat is left out.
 const canaryFlight = 100
 
-// took notes how long one request took. The caller holds the lock.
-func (c *canary) took(begin time.Time) {
-	c.felt.Slowest = max(c.felt.Slowest, c.beat(time.Since(begin)).Slowest)
+// count notes a request that has just ended. The caller holds the lock.
+func (c *canary) count(what string, begin time.Time, err error) {
+	second := c.beat(time.Since(begin))
+	c.felt.Slowest = max(c.felt.Slowest, second.Slowest)
+	if err != nil {
+		c.felt.Failed++
+		second.Failed++
+		c.felt.FirstError = cmp.Or(c.felt.FirstError, what+": "+remote.OneLine(err))
+	}
 }
 
 func (c *canary) write(ctx context.Context, cli *clientv3.Client, key string, lease clientv3.LeaseID) {
@@ -145,9 +149,8 @@ func (c *canary) write(ctx context.Context, cli *clientv3.Client, key string, le
 		put, err := cli.Put(ctx, key, fmt.Sprint(n), clientv3.WithLease(lease))
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.took(begin)
+		c.count("write", begin, err)
 		if c.felt.Writes++; err != nil {
-			c.failed("write", err)
 			return
 		}
 		gap := time.Since(c.last)
@@ -157,24 +160,14 @@ func (c *canary) write(ctx context.Context, cli *clientv3.Client, key string, le
 	})
 }
 
-func (c *canary) failed(what string, err error) {
-	c.felt.Failed++
-	c.past[len(c.past)-1].Failed++ // took has noted the request
-	if c.felt.FirstError == "" {
-		c.felt.FirstError = what + ": " + remote.OneLine(err)
-	}
-}
-
 func (c *canary) read(ctx context.Context, cli *clientv3.Client, key string) {
 	load.Beat(ctx, canaryEvery, CanaryTimeout, canaryFlight, func(ctx context.Context, _ int) {
 		begin := time.Now()
 		_, err := cli.Get(ctx, key)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.took(begin)
-		if c.felt.Reads++; err != nil {
-			c.failed("read", err)
-		}
+		c.count("read", begin, err)
+		c.felt.Reads++
 	})
 }
 
@@ -194,19 +187,16 @@ func (c *canary) watch(ctx context.Context, cli *clientv3.Client, key string, fr
 
 // keep keeps the lease alive.
 func (c *canary) keep(ctx context.Context, cli *clientv3.Client, lease clientv3.LeaseID) {
-	for ctx.Err() == nil {
-		alive, err := cli.KeepAlive(ctx, lease)
-		if err != nil {
-			return
-		}
-		for range alive {
-		}
-		if ctx.Err() == nil {
-			c.mu.Lock()
-			c.felt.LeasesLost++
-			c.mu.Unlock()
-			return
-		}
+	alive, err := cli.KeepAlive(ctx, lease)
+	if err != nil {
+		return
+	}
+	for range alive {
+	}
+	if ctx.Err() == nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.felt.LeasesLost++
 	}
 }
 
@@ -237,7 +227,7 @@ func (c *canary) now() string {
 		return "clients: not measured: " + remote.OneLine(c.err)
 	}
 	f := c.felt
-	return fmt.Sprintf("clients: %d requests, %d failed, longest gap %s", f.Writes+f.Reads, f.Failed, time.Duration(f.LongestGap*float64(time.Second)).Round(time.Millisecond))
+	return fmt.Sprintf("clients: %d requests, %d failed, longest gap %s", f.Writes+f.Reads, f.Failed, Seconds(f.LongestGap))
 }
 
 // end stops the load, removes its keys and waits.
@@ -265,7 +255,7 @@ func (c *canary) result() Felt {
 		f.FirstError = "v2 write: " + remote.OneLine(v2.FirstError)
 	}
 	if c.err != nil && f.FirstError == "" {
-		f.FirstError = strings.TrimSpace("not measured: " + remote.OneLine(c.err))
+		f.FirstError = "not measured: " + remote.OneLine(c.err)
 	}
 	return f
 }

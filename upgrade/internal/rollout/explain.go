@@ -2,6 +2,7 @@ package rollout
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,25 +34,14 @@ var expected = []struct{ text, means string }{
 	{"server stopped", "a request reached a stopping member; clients with several endpoints fail over"},
 }
 
-// explainer reads the members' logs and explains what looks bad there, once each.
-type explainer struct {
-	last map[string]string // last line seen of each member
-	next time.Time
-}
-
-func newExplainer() *explainer { return &explainer{last: map[string]string{}} }
-
 // explainEvery is the time between two reads of the logs.
 const explainEvery = 2 * time.Second
 
 // explainLines are read of a log at a time.
 const explainLines = 60
 
-func (e *explainer) look(ctx context.Context, r *run) {
-	if time.Now().Before(e.next) {
-		return
-	}
-	e.next = time.Now().Add(explainEvery)
+// explainLogs explains the new lines that look bad in the members' logs. last has each member's last line seen.
+func explainLogs(ctx context.Context, r *run, last map[string]string) {
 	for _, name := range r.names {
 		lctx, cancel := context.WithTimeout(ctx, health.LookTimeout)
 		lines, err := r.o.Hosts[name].Logs(lctx, explainLines)
@@ -59,8 +49,8 @@ func (e *explainer) look(ctx context.Context, r *run) {
 		if err != nil || len(lines) == 0 {
 			continue
 		}
-		first, seen := e.last[name], e.last[name] == ""
-		e.last[name] = lines[len(lines)-1]
+		first, seen := last[name], last[name] == ""
+		last[name] = lines[len(lines)-1]
 		if seen {
 			continue // what was written before the run is not ours to explain
 		}
@@ -82,13 +72,9 @@ func since(lines []string, mark string) []string {
 
 // explain returns the expected texts in the lines with what they mean.
 func explain(lines []string) (out [][2]string) {
-	seen := map[string]bool{}
-	for _, l := range lines {
-		for _, x := range expected {
-			if !seen[x.text] && strings.Contains(l, x.text) {
-				seen[x.text] = true
-				out = append(out, [2]string{x.text, x.means})
-			}
+	for _, x := range expected {
+		if slices.ContainsFunc(lines, func(l string) bool { return strings.Contains(l, x.text) }) {
+			out = append(out, [2]string{x.text, x.means})
 		}
 	}
 	return out

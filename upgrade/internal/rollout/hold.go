@@ -165,7 +165,7 @@ var errHeld = errors.New("the cluster version is pinned")
 // soaks tells whether the walk ends before s: the hold stands, and nobody has asked for
 // its end. What cannot be asked stands.
 func (r *run) soaks(ctx context.Context, s plan.Step) bool {
-	if s.Kind != plan.Release || r.o.Finish || r.p.Back != nil || !slices.ContainsFunc(r.steps, func(t plan.Step) bool { return t.Kind == plan.Hold }) {
+	if s.Kind != plan.Release || r.o.Finish || r.p.Back != nil || !hasStep(r.steps, plan.Hold) {
 		return false
 	}
 	views := r.check.Observe(ctx)

@@ -36,19 +36,16 @@ type LiveStep struct {
 // Follow reads where the run of an inventory stands. It asks no member and changes nothing,
 // and a run that goes on is not disturbed. file is how commands in the answer name the
 // inventory.
-func Follow(inv *inventory.Inventory, file string) (l Live, err error) {
-	var p plan.Plan
-	if l.Status, p, err = readStatus(vfs.OS, inv.State, file); err != nil {
+func Follow(inv *inventory.Inventory, file string) (Live, error) {
+	status, run, err := readStatus(vfs.OS, inv.State, file)
+	l := Live{Status: status, Cluster: inv.Cluster, From: run.Plan.From, To: run.Plan.To}
+	if err != nil || len(run.Records) == 0 {
 		return l, err
 	}
-	l.Cluster, l.From, l.To = inv.Cluster, p.From, p.To
-	recs, err := journal.Read[plan.Step](vfs.OS, inv.State)
-	if err != nil || len(recs) == 0 {
-		return l, err
-	}
-	l.Steps, l.Seq, l.Clients, l.Said = follow(recs, p.Steps, time.Now()), len(recs), readPulse(vfs.OS, inv.State).Clients, readSaid(inv.State)
+	l.Steps, l.Seq = follow(run.Records, run.Plan.Steps, time.Now()), len(run.Records)
+	l.Clients, l.Said = readJSON[Pulse](vfs.OS, inv.State, pulseName).Clients, readSaid(inv.State)
 	if !l.Busy {
-		l.Offers = offers(journal.Replay(recs), p.Steps)
+		l.Offers = offers(run.Progress, run.Plan.Steps)
 	}
 	return l, nil
 }

@@ -52,13 +52,13 @@ func tell(r *run) {
 	}
 }
 
-// readPulse reads what was told last; nothing where a crash has torn it.
-func readPulse(fs vfs.FS, dir string) (p Pulse) {
-	text, err := vfs.ReadFile(fs, filepath.Join(dir, pulseName))
-	if err != nil || json.Unmarshal(text, &p) != nil {
-		return Pulse{}
+// readJSON reads a file that only informs. It returns the zero value if the file is missing or torn.
+func readJSON[T Pulse | Summary | *Summary](fs vfs.FS, dir, name string) (v T) {
+	text, err := vfs.ReadFile(fs, filepath.Join(dir, name))
+	if err != nil || json.Unmarshal(text, &v) != nil {
+		return *new(T)
 	}
-	return p
+	return v
 }
 
 // beat counts a request that has ended just now. The caller holds the lock.

@@ -155,9 +155,7 @@ func (r *run) unannounced(verdict quorum.Verdict) bool {
 // unpinned says what follows if the plan relies on a version pin that someone has removed.
 func (r changes) unpinned(ctx context.Context, stop plan.Step) string {
 	pin, release := stepOf(r.steps, plan.Hold), stepOf(r.steps, plan.Release)
-	released := slices.ContainsFunc(r.j.Records, func(rec record) bool {
-		return rec.Kind == journal.Intent && rec.Step == release.ID
-	})
+	released := attempted(r.j.Records, release)
 	if r.p.Back != nil || !r.p.Done[pin.ID] || pin.For != "" || released || firstAfterPin(r.steps, stop) {
 		return ""
 	}
@@ -236,4 +234,9 @@ func (r *run) cancelStops(ctx context.Context, steps []plan.Step) {
 			r.show.Note("%s was asked to stop, and may stay down if it ends: %s", s.Member, remote.OneLine(err))
 		}
 	}
+}
+
+// attempted reports whether a step was ever begun. It may have had its effect even if it has failed.
+func attempted(recs []record, s plan.Step) bool {
+	return slices.ContainsFunc(recs, func(rec record) bool { return rec.Kind == journal.Intent && rec.Step == s.ID })
 }

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -131,7 +132,7 @@ func openRun(o RunOptions) (*run, error) {
 	r.show = display.New(o.Out, o.Format)
 	r.check = &health.Checker{Probe: r.w, Names: r.names, Hosts: o.Hosts, Limits: o.Limits, Display: r.show, Compared: health.Compared{}}
 	maps.Copy(r.check.Compared, o.Compared)
-	r.runner = &runner.Runner[plan.Plan, plan.Step]{Journal: j, Display: r.show, Describe: r.describe, Do: r.do,
+	r.runner = &runner.Runner[plan.Plan, plan.Step]{Journal: j, Display: r.show, Describe: r.describe, Do: r.act,
 		Before: r.before, Hold: r.keepLock, Requires: guard{r}.requires, Verify: r.promise.verify,
 		Evidence: r.evidence, ErrorText: remote.OneLine, Ask: o.Ask, Yes: o.Yes}
 	return r, nil
@@ -235,20 +236,15 @@ func SameSteps(a, b plan.Plan) bool {
 	})
 }
 
-// verb is what takes the run up again where it stops.
-func (o *RunOptions) verb() string {
-	if o.Finish {
-		return "finish"
-	}
-	return "apply"
-}
-
 // words are those of this command.
 func (r *run) words() []string {
-	if r.rollingBack {
+	switch {
+	case r.rollingBack:
 		return rollbackWords(r.member)
+	case r.o.Finish:
+		return []string{"finish"}
 	}
-	return []string{r.o.verb()}
+	return []string{"apply"}
 }
 
 // command is what the operator types next.
@@ -311,7 +307,8 @@ func (r *run) step(id string) plan.Step {
 // describe tells the runner how to show a step, whether it may be interrupted, and whether it needs
 // preconditions.
 func (r *run) describe(s plan.Step) runner.Step {
-	d := runner.Step{ID: s.ID, Title: title(s), Why: s.Why, Member: s.Member, Doing: doing[s.Kind]}
+	title := strings.TrimSpace(string(s.Kind) + " " + cmp.Or(s.Member, s.Version))
+	d := runner.Step{ID: s.ID, Title: title, Why: s.Why, Member: s.Member, Doing: doing[s.Kind]}
 	d.Destructive = destructive(s.Kind) && !r.removed[s.Member]
 	d.Settles = s.Kind == plan.Ready && !r.removed[s.Member]
 	if critical(s.Kind) {
@@ -320,17 +317,6 @@ func (r *run) describe(s plan.Step) runner.Step {
 		d.Risk = runner.Disruptive
 	}
 	return d
-}
-
-// title is a step for people.
-func title(s plan.Step) string {
-	parts := []string{string(s.Kind)}
-	for _, p := range []string{s.Member, s.Version} {
-		if p != "" {
-			parts = append(parts, p)
-		}
-	}
-	return strings.Join(parts, " ")
 }
 
 // doing is what happens to the member of a step.
@@ -409,15 +395,6 @@ func (r *run) confirmPoint(steps []plan.Step, i int) error {
 	return nil
 }
 
-// do is act with the login failure that may be behind its error.
-func (r *run) do(ctx context.Context, s plan.Step) (string, error) {
-	text, err := r.act(ctx, s)
-	if err != nil {
-		return "", r.o.Inventory.ExplainLogin(err)
-	}
-	return text, nil
-}
-
 // evidence is what the member logged before its step failed.
 func (r *run) evidence(s plan.Step) []string {
 	if !TakesDown(s.Kind) {
@@ -443,24 +420,22 @@ func (o *RunOptions) real() bool { return o.wire == nil && inventory.WorldFor(o.
 // painter keeps the table true while an executor works, and explains what the members
 // log. The returned function ends it and waits.
 func (r *run) painter(ctx context.Context) func() {
+	if !r.o.real() { // nobody watches
+		return func() {}
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
-	if r.o.real() { // otherwise nobody watches
-		tell(r)
+	every := func(interval time.Duration, do func()) {
 		wg.Go(func() {
-			for range wait.Every(ctx, time.Second, nil) {
-				tell(r)
-			}
-			tell(r)
-		})
-		wg.Go(func() {
-			e := newExplainer()
-			look := func() { r.check.Observe(ctx); e.look(ctx, r) }
-			look()
-			for range wait.Every(ctx, paintEvery, nil) {
-				look()
+			do()
+			for range wait.Every(ctx, interval, nil) {
+				do()
 			}
 		})
 	}
-	return func() { cancel(); wg.Wait() }
+	last := map[string]string{}
+	every(time.Second, func() { tell(r) })
+	every(paintEvery, func() { r.check.Observe(ctx) })
+	every(explainEvery, func() { explainLogs(ctx, r, last) })
+	return func() { cancel(); wg.Wait(); tell(r) }
 }

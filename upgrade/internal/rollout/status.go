@@ -2,10 +2,8 @@ package rollout
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
-	"path/filepath"
 	"strings"
 
 	"theseus/glance"
@@ -54,13 +52,13 @@ func Inspect(inv *inventory.Inventory, file string) (Report, error) {
 		return Report{}, err
 	}
 	defer w.Close()
-	views := make([]view, len(inv.Members))
-	health.Each(len(views), func(i int) { views[i] = w.Look(context.Background(), inv.Members[i].Name) })
+	check := health.Checker{Probe: w, Names: inventory.Names(inv)}
+	views := check.Observe(context.Background())
 	if hosts, err := inv.Hosts(); err == nil { // without them the wire tells enough
 		hostSays(views, survey.Opened(inv, hosts))
 		inventory.CloseHosts(hosts)
 	}
-	s, p, err := readStatus(inv.FS(), inv.State, file)
+	s, run, err := readStatus(inv.FS(), inv.State, file)
 	if err != nil {
 		return Report{}, err
 	}
@@ -79,9 +77,9 @@ func Inspect(inv *inventory.Inventory, file string) (Report, error) {
 		}
 	}
 	if s.State == Ended || s.Felt != "" {
-		s.Back = Ways[wayNow(p.Steps, views)]
+		s.Back = Ways[wayNow(run.Plan.Steps, views)]
 	}
-	return Report{s, p, views}, nil
+	return Report{s, run.Plan, views}, nil
 }
 
 // hostSays puts what the host says of a member that does not answer.
@@ -97,12 +95,12 @@ func hostSays(views []view, hosts survey.Hosts) {
 }
 
 // readStatus derives the status of a run from its files.
-func readStatus(fs vfs.FS, dir, file string) (s Status, p plan.Plan, err error) {
-	run, err := Load(fs, dir)
+func readStatus(fs vfs.FS, dir, file string) (s Status, run Stored, err error) {
+	run, err = Load(fs, dir)
 	if err != nil || len(run.Records) == 0 {
-		return Status{State: "none", Next: Command(file, "apply")}, p, err
+		return Status{State: "none", Next: Command(file, "apply")}, run, err
 	}
-	p, now, steps := run.Plan, run.Progress, run.Plan.Steps
+	now, steps := run.Progress, run.Plan.Steps
 	s.State, s.Next = "unfinished", Command(file, "apply")+" continues, "+Command(file, "rollback")+" rolls back"
 	switch {
 	case now.Ended != "":
@@ -129,18 +127,13 @@ func readStatus(fs vfs.FS, dir, file string) (s Status, p plan.Plan, err error) 
 	}
 	s.Of = len(steps)
 	if journal.Locked(fs, dir) && ClusterIdle(fs, dir) == nil {
-		s.State, s.Next, s.Busy, s.Waits = s.State+", and being worked on now", "", true, readPulse(fs, dir).Waits
+		s.State, s.Next, s.Busy, s.Waits = s.State+", and being worked on now", "", true, readJSON[Pulse](fs, dir, pulseName).Waits
 	}
 	if now.Failed != nil {
 		s.Failed = now.Failed.Step + ": " + now.Failed.Text
 	}
-	if text, err := vfs.ReadFile(fs, filepath.Join(dir, journal.SummaryName)); err == nil {
-		sum := new(Summary)
-		if json.Unmarshal(text, sum) == nil {
-			s.Summary = sum
-		}
-	}
-	return s, p, nil
+	s.Summary = readJSON[*Summary](fs, dir, journal.SummaryName)
+	return s, run, nil
 }
 
 // stateText translates Status.State or Summary.Result for text output. The values

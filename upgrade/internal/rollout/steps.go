@@ -12,12 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"theseus/glance"
 	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/safety"
-	"theseus/internal/setting"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 	"theseus/version"
@@ -38,17 +36,20 @@ func (r *run) act(ctx context.Context, s plan.Step) (string, error) {
 	}
 	if s.Kind == plan.Stop {
 		if err := repin(ctx, r, s); err != nil {
-			return "", err
+			return "", r.o.Inventory.ExplainLogin(err)
 		}
 	}
 	text, err := do(r, ctx, s)
 	if err == nil && s.Kind == plan.Ready {
 		err = repin(ctx, r, s)
 	}
-	if u := (&undoer{run: r}); err == nil && s.Kind == plan.Swap && u.owesStart(groupIn(r.walking(), s.ID)) {
+	if err != nil {
+		return "", r.o.Inventory.ExplainLogin(err)
+	}
+	if u := (&undoer{run: r}); s.Kind == plan.Swap && u.owesStart(groupIn(r.walking(), s.ID)) {
 		u.startAsDefined(ctx, s.Member) // it was broken before the run, so a failure is only noted
 	}
-	return text, err
+	return text, nil
 }
 
 // acts is what each kind of step does. It returns what is to be told of it.
@@ -104,7 +105,7 @@ func (r *run) pauseClients(ctx context.Context, leader view) (resume func()) {
 
 // listens are the addresses of a member's client port, where it runs.
 func listens(st host.State, endpoint string) (at []netip.AddrPort) {
-	for u := range strings.SplitSeq(cmp.Or(setting.ReadAll(st.Args, st.Env, st.File).Value("listen-client-urls"), endpoint), ",") {
+	for u := range strings.SplitSeq(cmp.Or(st.Settings().Value("listen-client-urls"), endpoint), ",") {
 		parsed, err := url.Parse(u)
 		if err != nil {
 			continue
@@ -125,12 +126,8 @@ func listens(st host.State, endpoint string) (at []netip.AddrPort) {
 // settled says whether the member is through already, so that it need not give the
 // leadership away again.
 func (r *run) settled(name string) bool {
-	for _, s := range r.walking() {
-		if s.Kind == plan.Ready && s.Member == name && r.p.Done[s.ID] {
-			return true
-		}
-	}
-	return false
+	through := func(s plan.Step) bool { return s.Kind == plan.Ready && s.Member == name && r.p.Done[s.ID] }
+	return slices.ContainsFunc(r.walking(), through)
 }
 
 func (r *run) swap(ctx context.Context, s plan.Step) (string, error) {
@@ -148,90 +145,80 @@ func (r *run) swap(ctx context.Context, s plan.Step) (string, error) {
 	return st.Program.String() + " → " + program(s.Target).String(), nil
 }
 
-// atVersion says which members are not at a cluster version yet; storage too, where they
-// tell it.
-func (r *run) atVersion(ctx context.Context, views []view, want version.Version, lowering bool) (missing []string) {
-	for _, v := range views {
-		switch {
-		case v.Err != "" && (r.p.Broken[v.Name] || r.check.IsDown(ctx, v.Name)): // it learns it when it is back
-		case v.Err != "":
-			missing = append(missing, glance.Trouble(v))
-		case !v.Cluster.SameMinor(want):
-			missing = append(missing, fmt.Sprintf("%s is at cluster version %s", v.Name, v.Cluster.MinorString()))
-		case lowering && want.Less(v.Storage.Trunc()), !lowering && !v.Storage.IsZero() && v.Storage.Trunc().Less(want):
-			missing = append(missing, fmt.Sprintf("%s is at storage version %s", v.Name, v.Storage.MinorString()))
-		}
+// reachVersion waits until all members have the cluster version of a step, and its storage version where they report
+// one. Until then it calls push, whose error is waited out unless it is final.
+func (r *run) reachVersion(ctx context.Context, s plan.Step, push func([]view, version.Version) error) error {
+	want, err := version.Parse(s.Version + ".0")
+	if err != nil {
+		return fmt.Errorf("invalid version %q in the plan: %w", s.Version, err)
 	}
-	return missing
+	return health.Wait(ctx, r.limits.Catchup, r.show, func() error {
+		var missing []string
+		views := r.check.Observe(ctx)
+		for _, v := range views {
+			switch storage := cmp.Or(v.Storage.Trunc(), want); {
+			case v.Err != "" && (r.p.Broken[v.Name] || r.isDown(ctx, v.Name)): // it learns it when it is back
+			case v.Err != "":
+				missing = append(missing, facts.Trouble(v))
+			case !v.Cluster.SameMinor(want):
+				missing = append(missing, fmt.Sprintf("%s is at cluster version %s", v.Name, v.Cluster.MinorString()))
+			case s.Kind == plan.Lower && want.Less(storage), s.Kind != plan.Lower && storage.Less(want):
+				missing = append(missing, fmt.Sprintf("%s is at storage version %s", v.Name, storage.MinorString()))
+			}
+		}
+		if len(missing) == 0 {
+			return nil
+		}
+		waits := fmt.Errorf("waiting for cluster version %s: %s", s.Version, strings.Join(missing, ", "))
+		return cmp.Or(push(views, want), waits)
+	})
 }
 
 // awaitVersion waits until the cluster version is there. A downgrade that is enabled to
 // an earlier version, from a way back that was begun once, would keep it down for ever
 // and is cancelled.
 func (r *run) awaitVersion(ctx context.Context, s plan.Step) (string, error) {
-	want, err := version.Parse(s.Version + ".0")
-	if err != nil {
-		return "", fmt.Errorf("invalid version %q in the plan: %w", s.Version, err)
-	}
-	head, cancelled, first := "cluster version "+s.Version, false, true
-	err = r.check.Await(ctx, func(views []view) (string, error) {
-		missing := r.atVersion(ctx, views, want, false)
-		if len(missing) == 0 {
-			return "", nil
-		}
+	cancelled, first := false, true
+	err := r.reachVersion(ctx, s, func(views []view, want version.Version) error {
 		if first { // one that was begun by hand; those of plans are over by now
 			if h, err := heldNow(ctx, r.w, views); err == nil && h != nil {
-				return "", fmt.Errorf("%s cannot be reached: %s; 'theseus ctl hold end' removes the pin", head, h)
+				return health.Final(fmt.Errorf(
+					"cluster version %s cannot be reached: %s; 'theseus ctl hold end' removes the pin", s.Version, h))
 			}
 			first = false
 		}
-		for _, v := range views {
-			low := v.Lowering
-			if cancelled || low.IsZero() || !low.Less(want) {
-				continue
-			}
-			// The leader refuses as long as it takes a member for the older program.
-			if err := r.w.unlower(ctx); err != nil {
-				missing = append(missing, fmt.Sprintf("a downgrade to %s is enabled and cannot be canceled yet (%s)", low.MinorString(), remote.OneLine(err)))
-				break
-			}
-			cancelled = true
-			r.show.Note("canceled the downgrade to %s, which kept the cluster version from rising", low.MinorString())
+		i := slices.IndexFunc(views, func(v view) bool { return !v.Lowering.IsZero() && v.Lowering.Less(want) })
+		if cancelled || i < 0 {
+			return nil
 		}
-		return head + ": " + strings.Join(missing, ", "), nil
-	}, func(after, waits string) error {
-		return fmt.Errorf("%s was not reached after %s%s", head, after, strings.TrimPrefix(waits, head))
+		low := views[i].Lowering.MinorString()
+		if err := r.w.unlower(ctx); err != nil { // the leader refuses while it takes a member for the older program
+			return fmt.Errorf("a downgrade to %s is enabled and cannot be canceled yet (%s)", low, remote.OneLine(err))
+		}
+		cancelled = true
+		r.show.Note("canceled the downgrade to %s, which kept the cluster version from rising", low)
+		return nil
 	})
 	return "all members are at cluster version " + s.Version, err
 }
 
 // lower lowers the cluster version online. When the limit passes it is taken back.
 func (r *run) lower(ctx context.Context, s plan.Step) (string, error) {
-	want, err := version.Parse(s.Version + ".0")
-	if err != nil {
-		return "", fmt.Errorf("invalid version %q in the plan: %w", s.Version, err)
-	}
-	head, asked := "cluster version "+s.Version+": ", false
-	err = r.check.Await(ctx, func(views []view) (string, error) {
-		missing := r.atVersion(ctx, views, want, true)
-		if len(missing) == 0 {
-			return "", nil
+	asked := false
+	err := r.reachVersion(ctx, s, func(views []view, want version.Version) error {
+		if asked {
+			return nil
 		}
-		if !asked {
-			if err := r.enable(ctx, views, s.Version, want); err != nil {
-				return "", err
-			}
-			asked = true
-		}
-		return head + strings.Join(missing, ", "), nil
-	}, func(after, waits string) error {
-		text := "the downgrade was canceled"
-		if err := r.w.unlower(ctx); err != nil {
-			text = "the downgrade could not be canceled: " + remote.OneLine(err)
-		}
-		return fmt.Errorf("the cluster version did not drop to %s within %s (%s); %s", s.Version, after, strings.TrimPrefix(waits, head), text)
+		asked = true
+		return health.Final(r.enable(ctx, views, s.Version, want))
 	})
-	return "cluster and storage versions are at " + s.Version, err
+	if !errors.Is(err, health.ErrTimedOut) {
+		return "cluster and storage versions are at " + s.Version, err
+	}
+	if failed := r.w.unlower(ctx); failed != nil {
+		return "", fmt.Errorf("%w; the downgrade could not be canceled: %s", err, remote.OneLine(failed))
+	}
+	return "", fmt.Errorf("%w; the downgrade was canceled", err)
 }
 
 // enable asks for the downgrade unless it runs already.
@@ -341,7 +328,7 @@ func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
 		if !matches(facts.ReleaseOf(v), s.Target) && v.Err == "" && !v.Server.IsZero() {
 			return fmt.Errorf("%s runs the wrong version: it is %s, expected %s", s.Member, facts.ReleaseOf(v), s.Target)
 		}
-		if !serving && glance.Trouble(v) == "" {
+		if !serving && facts.Trouble(v) == "" {
 			serving = true
 			_ = r.j.Append(record{Kind: recordServing, Step: s.ID}) // only the summary reads it
 		}
@@ -361,8 +348,5 @@ func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
 		return "", err
 	}
 	v2, err := checkV2(ctx, r, views)
-	if err != nil {
-		return "", err
-	}
-	return text + v2, nil
+	return text + v2, err
 }

@@ -54,10 +54,7 @@ const resultHeld = "held"
 func (r *run) finish(err error) Summary {
 	views := r.check.Observe(context.Background())
 	r.canary.end()
-	var old Summary
-	if text, err := vfs.ReadFile(r.o.FS, r.j.Path(journal.SummaryName)); err == nil {
-		_ = json.Unmarshal(text, &old)
-	}
+	old := readJSON[Summary](r.o.FS, r.o.Dir, journal.SummaryName)
 	s := Summary{Cluster: r.o.Plan.Cluster, From: r.o.Plan.From, To: r.o.Plan.To, Result: "stopped", Parts: old.Parts + 1,
 		Began: r.j.Records[0].Time, Ended: time.Now().UTC().Truncate(time.Millisecond),
 		Wall: old.Wall + time.Since(r.began).Round(time.Millisecond).Seconds(), Clients: old.Clients}

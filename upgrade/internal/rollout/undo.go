@@ -49,7 +49,7 @@ func (u *undoer) retries() string {
 	if u.rollingBack {
 		return u.command(rollbackWords(u.member)...) + " retries"
 	}
-	return u.command(u.o.verb()) + " retries, " + u.command("rollback") + " rolls back"
+	return u.command(u.words()...) + " retries, " + u.command("rollback") + " rolls back"
 }
 
 // retreat ends a walk along the plan that returned err. A member that the walk has left down or

@@ -261,13 +261,9 @@ func (w *way) release(id string, steps []plan.Step, now map[string]plan.Target, 
 	for _, t := range now {
 		over = over || t.Theseus
 	}
-	for _, s := range steps {
-		// A request that failed may have set the pin all the same.
-		tried := func(rec record) bool { return rec.Kind == journal.Intent && rec.Step == s.ID }
-		if s.Kind == plan.Hold && !over && slices.ContainsFunc(recs, tried) {
-			w.add(id+"-%d", plan.Step{Kind: plan.Release, Why: "remove the version pin: no Theseus member remains", WayBack: plan.NothingDone})
-			w.undo(s.ID)
-		}
+	if pin := stepOf(steps, plan.Hold); !over && attempted(recs, pin) {
+		w.add(id+"-%d", plan.Step{Kind: plan.Release, Why: "remove the version pin: no Theseus member remains", WayBack: plan.NothingDone})
+		w.undo(pin.ID)
 	}
 }
 
