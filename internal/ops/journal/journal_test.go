@@ -14,10 +14,23 @@ import (
 
 	"theseus/internal/vfs"
 	"theseus/internal/vfs/vfstest"
-	"theseus/upgrade/plan"
 )
 
-type record = Record[plan.Step]
+// upgradeStep has the fields of an upgrade's step that the golden journal uses.
+type upgradeStep struct {
+	ID      string `json:"id"`
+	Kind    string `json:"kind"`
+	Member  string `json:"member,omitempty"`
+	Why     string `json:"why"`
+	WayBack string `json:"wayBack"`
+}
+
+type upgradePlan struct {
+	Cluster string
+	Steps   []upgradeStep
+}
+
+type record = Record[upgradeStep]
 
 var rewriteJournal = flag.Bool("rewrite-journal", false, "write the golden journal again")
 
@@ -29,7 +42,7 @@ func goldenRecords() []record {
 		{Kind: Intent, Step: "01-s1-stage"}, {Kind: Done, Step: "01-s1-stage", Text: "3.7.3"},
 		{Kind: Intent, Step: "02-s1-ready"}, {Kind: Failed, Step: "02-s1-ready", Text: "s1 ended right after its start"},
 		{Kind: Back, Cause: "02-s1-ready", Text: "s1 ended right after its start", Undoes: map[string][]string{"u5-1-s1-ready": {"02-s1-ready"}},
-			Steps: []plan.Step{{ID: "u5-1-s1-ready", Kind: plan.Ready, Member: "s1", Why: "it serves again as before", WayBack: plan.SwapBack}}},
+			Steps: []upgradeStep{{ID: "u5-1-s1-ready", Kind: "ready", Member: "s1", Why: "it serves again as before", WayBack: "swap-back"}}},
 		{Kind: Backed}, {Kind: Resume, Text: "apply"}, {Kind: Yes, Step: "03-lower"}, {Kind: End, Text: "done"},
 	}
 	for i := range recs {
@@ -67,7 +80,7 @@ func TestJournal_golden(t *testing.T) {
 	if diff := cmp.Diff(string(want), string(text)); diff != "" {
 		t.Error(diff)
 	}
-	recs, good, err := decodeJournal[plan.Step](want)
+	recs, good, err := decodeJournal[upgradeStep](want)
 	if err != nil || good != len(want) {
 		t.Fatalf("%d of %d bytes: %v", good, len(want), err)
 	}
@@ -82,7 +95,7 @@ func TestJournal_torn(t *testing.T) {
 	text := encodeAll(t, goldenRecords())
 	for cut := range len(text) {
 		torn := append(bytes.Clone(text[:cut]), make([]byte, cut%3)...)
-		recs, good, err := decodeJournal[plan.Step](torn)
+		recs, good, err := decodeJournal[upgradeStep](torn)
 		if err != nil {
 			t.Fatalf("cut at %d: %v", cut, err)
 		}
@@ -99,7 +112,7 @@ func TestJournal_damaged(t *testing.T) {
 	for at := range text {
 		bad := bytes.Clone(text)
 		bad[at] ^= 0x20
-		recs, _, err := decodeJournal[plan.Step](bad)
+		recs, _, err := decodeJournal[upgradeStep](bad)
 		if at < last && err == nil {
 			t.Fatalf("byte %d: %d records are read from a damaged journal", at, len(recs))
 		}
@@ -111,14 +124,14 @@ func TestJournal_damaged(t *testing.T) {
 
 func TestJournal_lockAndPlan(t *testing.T) {
 	fs := vfstest.NewCrash(1)
-	j, err := Open[plan.Plan, plan.Step](fs, "/a/b/state", "")
+	j, err := Open[upgradePlan, upgradeStep](fs, "/a/b/state", "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open[plan.Plan, plan.Step](fs, "/a/b/state", ""); !errors.Is(err, ErrBusy) {
+	if _, err := Open[upgradePlan, upgradeStep](fs, "/a/b/state", ""); !errors.Is(err, ErrBusy) {
 		t.Fatalf("a second run got in: %v", err)
 	}
-	p := plan.Plan{Format: 1, Cluster: "c", Steps: []plan.Step{{ID: "01-gate", Kind: plan.Gate}}}
+	p := upgradePlan{Cluster: "c", Steps: []upgradeStep{{ID: "01-gate", Kind: "gate"}}}
 	if err := j.Begin(p, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +142,7 @@ func TestJournal_lockAndPlan(t *testing.T) {
 		t.Fatal(err)
 	}
 	fs = fs.Crash() // the power fails: every record that was appended is there
-	if j, err = Open[plan.Plan, plan.Step](fs, "/a/b/state", ""); err != nil {
+	if j, err = Open[upgradePlan, upgradeStep](fs, "/a/b/state", ""); err != nil {
 		t.Fatal(err)
 	}
 	if len(j.Records) != 2 || j.Records[1].Step != "01-gate" {
@@ -143,7 +156,7 @@ func TestJournal_lockAndPlan(t *testing.T) {
 	if err := vfs.WriteFileAtomic(fs, "/a/b/state/plan.json", []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if j, err = Open[plan.Plan, plan.Step](fs, "/a/b/state", ""); err != nil {
+	if j, err = Open[upgradePlan, upgradeStep](fs, "/a/b/state", ""); err != nil {
 		t.Fatal(err)
 	}
 	defer j.Close()
@@ -177,7 +190,7 @@ func TestJournal_subdirectory(t *testing.T) {
 func FuzzDecodeJournal(f *testing.F) {
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		recs, good, err := decodeJournal[plan.Step](data)
+		recs, good, err := decodeJournal[upgradeStep](data)
 		if err != nil {
 			return
 		}
@@ -185,7 +198,7 @@ func FuzzDecodeJournal(f *testing.F) {
 			t.Fatalf("%d good bytes of %d", good, len(data))
 		}
 		_ = Replay(recs) // must not panic, whatever the records say
-		again, n, err := decodeJournal[plan.Step](data[:good])
+		again, n, err := decodeJournal[upgradeStep](data[:good])
 		if err != nil || n != good || len(again) != len(recs) {
 			t.Fatalf("the good part reads as %d records of %d bytes: %v", len(again), n, err)
 		}
