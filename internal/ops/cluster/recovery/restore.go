@@ -223,9 +223,13 @@ func explainRestore(p *frame.Plan, d restorePlan, from origin) {
 	p.Accepts.Loss = &frame.Loss{After: d.Revision, Reached: d.Reached}
 	p.Result = safety.Result{Cluster: hexid.ID(d.Old.ClusterID), Revision: d.Revision, Auth: from.Auth}
 	warnOfAuth(p, d.Auth)
-	if d.Reached > d.Revision {
+	switch {
+	case d.Reached > d.Revision:
 		warn("every change after revision %d is undone; the cluster has reached revision %d", d.Revision, d.Reached)
-	} else {
+	case d.Serving && d.Reached > 0 && d.Reached < d.Revision: // the backup is not of its past
+		p.Accepts.Loss.After = 0
+		warn("the backup is ahead of the cluster, so any of the cluster's writes may be lost")
+	default:
 		warn("every change after revision %d is undone", d.Revision)
 	}
 	if d.Serving {
