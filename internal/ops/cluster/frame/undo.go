@@ -43,7 +43,9 @@ func (r *Run) undo(ctx context.Context, steps []Step) (did, failures []string) {
 func (c *call) retreat(ctx context.Context, job Job, run *Run, cause error) *runner.Stop {
 	stop := c.explain(run.Plan, cause)
 	failed := errors.As(cause, new(*runner.Failed[Step]))
+	// A run whose steps have all succeeded is not undone, unless it would leave the cluster partly stopped.
 	completed := errors.As(cause, new(*runner.Mismatch))
+	failed = failed || (completed && run.Plan.Result.AllStopped())
 	if !failed && (completed || ctx.Err() == nil) {
 		return stop
 	}
