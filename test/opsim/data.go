@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"syscall"
 
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/hostshell"
 )
@@ -21,7 +22,11 @@ type dataDir struct {
 
 // OpenData implements [hostdata.Opener].
 func (x *Executor) OpenData(ctx context.Context) (hostdata.Dir, error) {
-	settings, err := hostdata.ReadSettings(ctx, x)
+	definition, err := executor.Adapt(x).Definition(ctx)
+	if err != nil {
+		return nil, err
+	}
+	settings, err := hostdata.SettingsOf(ctx, definition)
 	if err != nil {
 		return nil, err
 	}

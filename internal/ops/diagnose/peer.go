@@ -47,7 +47,7 @@ func Peer(ctx context.Context, peerURL string) (p PeerPort) {
 			GetClientCertificate: h.certificate,
 		})
 	}
-	r, err := head(conn, &url.URL{Host: t.address, Path: "/members"})
+	r, err := Head(conn, &url.URL{Host: t.address, Path: "/members"})
 	switch {
 	case err != nil && h.asked:
 		p.WantsCertificate = true
@@ -66,8 +66,8 @@ func Peer(ctx context.Context, peerURL string) (p PeerPort) {
 // maxHead bounds the status line and headers of a response, in bytes.
 const maxHead = 64 << 10
 
-// head sends one GET request on conn and reads the response up to its body.
-func head(conn net.Conn, u *url.URL) (*http.Response, error) {
+// Head sends a GET request on conn, and returns the response with its body closed.
+func Head(conn net.Conn, u *url.URL) (*http.Response, error) {
 	req := &http.Request{Method: http.MethodGet, URL: u, Close: true}
 	if err := req.Write(conn); err != nil {
 		return nil, err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
@@ -25,12 +24,7 @@ for d; do while [ ! -e "$d" ]; do d=$(dirname -- "$d"); done; [ -w "$d" ] || { e
 // NotLauncher refuses a definition whose program only launches the member. A swap would replace the
 // launcher, and lose the flags and variables that it adds.
 func (s *Host) NotLauncher(ctx context.Context, program string) error {
-	launcher := s.Interpreter(ctx, program) != ""
-	if !launcher && !MemberName().MatchString(path.Base(program)) {
-		_, err := s.TellVersion(ctx, Program{Binary: program})
-		launcher = err != nil
-	}
-	if launcher && ctx.Err() == nil {
+	if s.launches(ctx, program) && ctx.Err() == nil {
 		return fmt.Errorf("the member is started through %s, whose flags and variables a swap would lose: start the etcd binary directly, with its settings in the service definition", program)
 	}
 	return context.Cause(ctx)

@@ -122,11 +122,8 @@ func (s *Host) Interpreter(ctx context.Context, file string) string {
 	return ""
 }
 
-// VersionCommand returns a command that prints the version of the member that argv starts, and
+// TrialCommand returns a command that gives args to the program of the member that argv starts, and
 // starts it in the same way. Of a shell's script it runs only the member's program.
-func VersionCommand(argv []string) []string { return TrialCommand(argv, "--version") }
-
-// TrialCommand is like [VersionCommand], with other arguments for the member's program.
 func TrialCommand(argv []string, args ...string) []string {
 	i := ShellAt(argv)
 	if i < 0 {
@@ -151,7 +148,7 @@ func TrialCommand(argv []string, args ...string) []string {
 // ImageVersion returns the version of the member that command starts in the image of p. run runs a command
 // in that image, and returns its output even if it fails.
 func ImageVersion(p Program, command []string, run func([]string) (string, error), advice string) (string, error) {
-	argv := VersionCommand(command)
+	argv := TrialCommand(command, "--version")
 	out, err := run(argv)
 	if err != nil {
 		return "", cmp.Or(NoShell(command, p.Image, out+err.Error()),

@@ -22,7 +22,7 @@ func TestVersionCommand(t *testing.T) {
 		"tini|--|bash|-e|-c|mkdir /var/lib/etcd; etcdctl version\nexec /opt/etcd-3.5/etcd": "tini|--|bash|-c|/opt/etcd-3.5/etcd --version",
 		"sh|/scripts/etcd-start.sh": "sh|-c|etcd --version",
 	} {
-		if got := strings.Join(executor.VersionCommand(strings.Split(argv, "|")), "|"); got != want {
+		if got := strings.Join(executor.TrialCommand(strings.Split(argv, "|"), "--version"), "|"); got != want {
 			t.Errorf("%s: %s, want %s", argv, got, want)
 		}
 	}

@@ -1,11 +1,6 @@
 package executor
 
-import (
-	"context"
-	"errors"
-
-	"theseus/internal/ops/runner"
-)
+import "context"
 
 // StartCause says why a member cannot start.
 type StartCause int
@@ -28,20 +23,6 @@ type StartError struct {
 }
 
 func (e *StartError) Error() string { return e.Why + ": " + e.Next }
-
-// CanStart answers whether x's member would start with p: the program is on the host, and accepts
-// the member's current flags, variables, configuration file and certificates. The zero Program stands
-// for the one that is defined, as in a restart.
-func CanStart(ctx context.Context, x Executor, p Program) error {
-	err := CheckStart(ctx, x, p)
-	if refused, ok := errors.AsType[*StartError](err); ok {
-		return runner.No(refused.Why, refused.Next)
-	}
-	if err != nil {
-		return runner.Unknown(err.Error(), "correct that, then run the command again")
-	}
-	return nil
-}
 
 // CheckStart is [Full.CheckStart] for any executor.
 func CheckStart(ctx context.Context, x Executor, p Program) error { return Adapt(x).CheckStart(ctx, p) }

@@ -226,10 +226,6 @@ func (x *packaged) CheckStart(ctx context.Context, p executor.Program) error {
 		}
 		return x.Full.CheckStart(ctx, executor.Program{Binary: program})
 	}
-	d, err := executor.Readable(ctx, x)
-	if err != nil {
-		return err
-	}
 	c := executor.Candidate{Program: executor.Program{Package: p.Package}, Host: x.host}
 	c.Try = func(ctx context.Context, args []string) (string, error) { return x.try(ctx, p, args) }
 	c.Version = func(ctx context.Context) (string, error) {
@@ -239,7 +235,7 @@ func (x *packaged) CheckStart(ctx context.Context, p executor.Program) error {
 		}
 		return executor.Printed(p, out)
 	}
-	return c.Check(ctx, d)
+	return c.CheckReadable(ctx, x)
 }
 
 // programOf returns the member's program in the installed package id, which is p's.

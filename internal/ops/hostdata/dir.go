@@ -92,19 +92,22 @@ type directory struct {
 
 // Open finds the data of the member that x runs. It changes nothing.
 func Open(ctx context.Context, spec host.Spec, x executor.Executor) (Dir, error) {
-	return open(ctx, spec, x, func() (member, error) { return readMember(ctx, x) })
+	if opener, ok := x.(Opener); ok {
+		return opener.OpenData(ctx)
+	}
+	d, err := executor.Adapt(x).Definition(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return OpenDefined(ctx, spec, x, d)
 }
 
 // OpenDefined is [Open] for a definition that has just been read.
 func OpenDefined(ctx context.Context, spec host.Spec, x executor.Executor, d executor.Definition) (Dir, error) {
-	return open(ctx, spec, x, func() (member, error) { return memberOf(ctx, d) })
-}
-
-func open(ctx context.Context, spec host.Spec, x executor.Executor, read func() (member, error)) (Dir, error) {
 	if opener, ok := x.(Opener); ok {
 		return opener.OpenData(ctx)
 	}
-	m, err := read()
+	m, err := memberOf(ctx, d)
 	if err != nil {
 		return nil, err
 	}

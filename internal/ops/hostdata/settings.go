@@ -41,12 +41,6 @@ type Settings struct {
 	ReplacesItself      bool // --on-data-loss is replace
 }
 
-// ReadSettings reads the settings from the member's definition. The member need not run, or ever have run.
-func ReadSettings(ctx context.Context, x executor.Executor) (Settings, error) {
-	m, err := readMember(ctx, x)
-	return m.Settings, err
-}
-
 // member is a member's settings, and where its files are on the host.
 type member struct {
 	Settings
@@ -55,15 +49,7 @@ type member struct {
 	unreachable  error    // why DataDir is empty
 }
 
-func readMember(ctx context.Context, x executor.Executor) (member, error) {
-	d, err := executor.Adapt(x).Definition(ctx)
-	if err != nil {
-		return member{}, err
-	}
-	return memberOf(ctx, d)
-}
-
-// SettingsOf is [ReadSettings] for a definition that has been read.
+// SettingsOf reads the settings from a member's definition. The member need not run, or ever have run.
 func SettingsOf(ctx context.Context, d executor.Definition) (Settings, error) {
 	m, err := memberOf(ctx, d)
 	return m.Settings, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/host"
 	"theseus/internal/setting"
 )
@@ -41,7 +42,11 @@ func TestReadSettings(t *testing.T) {
 	} {
 		spec := host.Spec{Kind: "process", Dir: dir, PIDFile: filepath.Join(dir, "pid"), Command: strings.Fields("etcd " + c.args), Env: strings.Fields(c.env)}
 		x := host.WithPackages(newExecutor(t, spec), spec, []string{"theseus=1"})
-		got, err := ReadSettings(t.Context(), x)
+		d, err := executor.Adapt(x).Definition(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := SettingsOf(t.Context(), d)
 		if c.err != "" {
 			if err == nil || !strings.Contains(err.Error(), c.err) {
 				t.Errorf("%s: %v, want %q", c.args, err, c.err)

@@ -1,23 +1,23 @@
 package peercheck
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"errors"
-	"io"
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"os"
 	"slices"
 	"time"
+
+	"theseus/internal/ops/diagnose"
 )
 
 const (
 	connectTimeout  = 3 * time.Second // a member waits less
 	responseTimeout = 10 * time.Second
-	maxResponse     = 64 << 10
 )
 
 var errNoResponse = errors.New("the member accepted the connection, but did not respond")
@@ -75,15 +75,10 @@ func probeConfig(name string, cert *tls.Certificate, o *Outcome) *tls.Config {
 
 // askVersion returns nil if the peer port responds to a request.
 func askVersion(conn net.Conn, host string) error {
-	request := "GET /version HTTP/1.1\r\nHost: " + host + "\r\nConnection: close\r\n\r\n"
-	if _, err := io.WriteString(conn, request); err != nil {
-		return err
-	}
-	r, err := http.ReadResponse(bufio.NewReader(io.LimitReader(conn, maxResponse)), nil)
+	r, err := diagnose.Head(conn, &url.URL{Host: host, Path: "/version"})
 	if err != nil {
 		return err
 	}
-	_ = r.Body.Close()
 	if r.StatusCode == http.StatusBadRequest { // the response of a TLS port to plain HTTP
 		return errors.New("the port expects TLS")
 	}

@@ -62,7 +62,7 @@ const (
 // codeOtherKey is an exit code of files.sh.
 const codeOtherKey = 50
 
-type shellHost struct{ host *executor.Host }
+type shellHost struct{ *executor.Host }
 
 func (h shellHost) Install(ctx context.Context, owner string, files []File) error {
 	for _, f := range files {
@@ -77,10 +77,6 @@ func (h shellHost) Install(ctx context.Context, owner string, files []File) erro
 	return nil
 }
 
-func (h shellHost) Certificates(ctx context.Context, file string) ([]byte, error) {
-	return h.host.Certificates(ctx, file)
-}
-
 func (h shellHost) Writable(ctx context.Context, file string) error {
 	return h.run(ctx, opWritable, file, nil, "")
 }
@@ -89,13 +85,11 @@ func (h shellHost) Replace(ctx context.Context, file string, certs []byte) error
 	return h.run(ctx, opReplace, file, certs, "")
 }
 
-func (h shellHost) Close() error { return h.host.Close() }
-
 func (h shellHost) run(ctx context.Context, op operation, file string, data []byte, owner string) error {
 	if !path.IsAbs(file) {
-		return fmt.Errorf("write %s%s: use an absolute path", file, h.host.Where())
+		return fmt.Errorf("write %s%s: use an absolute path", file, h.Where())
 	}
-	err := h.host.StreamScript(ctx, bytes.NewReader(data), io.Discard,
+	err := h.StreamScript(ctx, bytes.NewReader(data), io.Discard,
 		script, string(op), file, strconv.Itoa(len(data)), owner)
 	exit, exited := errors.AsType[*hostshell.ExitError](err)
 	switch {
@@ -103,7 +97,7 @@ func (h shellHost) run(ctx context.Context, op operation, file string, data []by
 		return nil
 	case exited && exit.Code == codeOtherKey:
 		return fmt.Errorf("write %s%s: %w: if no member uses it, move %s away",
-			file, h.host.Where(), ErrOtherKey, path.Dir(file))
+			file, h.Where(), ErrOtherKey, path.Dir(file))
 	case errors.Is(err, hostshell.ErrDenied):
 		return fmt.Errorf("write %s: %w: log in as root, or set sudo in the member's host entry", file, err)
 	}

@@ -25,11 +25,7 @@ func (d dir) change(f func() error, dirs ...string) error {
 
 func syncAll(names ...string) error {
 	for _, name := range names {
-		f, err := os.Open(name)
-		if err != nil {
-			return err
-		}
-		if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		if err := vfs.OS.SyncDir(name); err != nil {
 			return err
 		}
 	}

@@ -72,24 +72,19 @@ func (x *containers) keep(ctx context.Context, c container.InspectResponse) erro
 	return x.on.rename(ctx, c, x.keptName(c))
 }
 
-// present returns p under a name that the engine knows. A kept container still holds an image whose
-// name was removed.
-func (x *containers) present(ctx context.Context, p executor.Program) (executor.Program, error) {
-	if id, err := x.imageID(ctx, p.Image); id != "" || err != nil {
-		return p, err
-	}
-	k, ok, err := x.keptOf(ctx, p)
-	if ok {
-		p.Image = k.Image
-	}
-	return p, err
-}
-
-// remake finds out how to make the member's container again from p. It also returns p's version.
+// remake prepares a new container for p. If p's name is gone from the engine, it uses the image of
+// the container that was kept for p. It also returns p's version.
 func (x *containers) remake(ctx context.Context, p executor.Program) (string, *remake, error) {
-	p, err := x.present(ctx, p)
+	id, err := x.imageID(ctx, p.Image)
 	if err != nil {
 		return "", nil, err
+	}
+	if id == "" {
+		k, _, err := x.keptOf(ctx, p)
+		if err != nil {
+			return "", nil, err
+		}
+		p.Image = cmp.Or(k.Image, p.Image)
 	}
 	return x.prepare(ctx, p)
 }

@@ -108,15 +108,11 @@ func (c sourceContainer) password() (source *Source) {
 
 // file returns the source of a file in the container.
 func (c sourceContainer) file(name string) *Source {
-	var at, volume, inVolume string
-	for _, m := range c.VolumeMounts {
-		mount := path.Clean(m.MountPath)
-		if rest, ok := strings.CutPrefix(path.Clean(name)+"/", mount+"/"); ok && len(mount) > len(at) {
-			at, volume, inVolume = mount, m.Name, strings.Trim(path.Join(m.SubPath+m.SubPathExpr, rest), "/")
-		}
-	}
+	m := c.mountOf(path.Clean(name))
+	rest := strings.TrimPrefix(path.Clean(name), path.Clean(m.MountPath))
+	inVolume := strings.Trim(path.Join(m.SubPath+m.SubPathExpr, rest), "/")
 	for _, v := range c.volumes {
-		if v.Name != volume || strings.Contains(inVolume, "$") {
+		if v.Name != m.Name || strings.Contains(inVolume, "$") {
 			continue
 		}
 		if found := v.sources(inVolume); len(found) == 1 {

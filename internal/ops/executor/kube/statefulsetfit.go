@@ -23,7 +23,9 @@ const ownCluster = "back it up (theseus backup) and restore it into a StatefulSe
 
 var setKeepers = []setKeeper{
 	{"etcd-druid", func(s kubeSet, _ kubeContainer) bool {
-		return ownedBy(s, "druid.gardener.cloud") || s.Metadata.Annotations["gardener.cloud/owner-type"] == "etcd" || s.Metadata.Labels["app.kubernetes.io/managed-by"] == "etcd-druid"
+		return strings.HasPrefix(s.Metadata.owner().APIVersion, "druid.gardener.cloud/") ||
+			s.Metadata.Annotations["gardener.cloud/owner-type"] == "etcd" ||
+			s.Metadata.Labels["app.kubernetes.io/managed-by"] == "etcd-druid"
 	}, "change the version in its Etcd resource; to move to Theseus, " + ownCluster + ", because its pods start etcd through a wrapper", false},
 	{"etcd-operator", func(s kubeSet, _ kubeContainer) bool {
 		return strings.HasPrefix(s.Metadata.owner().Kind, "EtcdCluster")
@@ -46,10 +48,6 @@ var setKeepers = []setKeeper{
 // The Theseus image starts such a container as Bitnami's does.
 func (c kubeContainer) startsAsChart() bool {
 	return len(c.Command)+len(c.Args) == 0 && decide.InChart(c.environment(kubeMeta{}, "", executor.Unknown))
-}
-
-func ownedBy(s kubeSet, group string) bool {
-	return strings.HasPrefix(s.Metadata.owner().APIVersion, group+"/")
 }
 
 // movable refuses a StatefulSet whose member would not come back as it was, or whose

@@ -77,8 +77,15 @@ func (x *statefulSet) try(ctx context.Context, t trialOf) (string, error) {
 // output runs the pod of a trial. It returns the program's output even if the program fails.
 func (x *statefulSet) output(ctx context.Context, t trialOf) (string, error) {
 	name := x.pod + trialSuffix
-	if err := x.once(ctx, name, t); err != nil {
-		return "", err
+	err := executor.UntilEvery(ctx, kubeEvery, func() (bool, error) {
+		err := x.ask(ctx, http.MethodPost, x.podsPath(), tryPod(name, t), nil)
+		if kubeSaid(err, http.StatusConflict) { // an interrupted run has left its pod
+			return false, x.remove(ctx, name)
+		}
+		return err == nil, err
+	})
+	if err != nil {
+		return "", fmt.Errorf("create a pod to test the image: %w", err)
 	}
 	defer func() {
 		gone, cancel := context.WithTimeout(context.WithoutCancel(ctx), executor.VersionTimeout)
@@ -133,21 +140,6 @@ func tryPod(name string, t trialOf) map[string]any {
 	spec["imagePullSecrets"], spec["securityContext"] = of.ImagePullSecrets, of.SecurityContext
 	spec["serviceAccountName"], spec["nodeName"] = of.ServiceAccountName, node
 	return map[string]any{"apiVersion": "v1", "kind": "Pod", "metadata": map[string]any{"name": name}, "spec": spec}
-}
-
-// once makes the pod, in the place of one that a run which was killed has left.
-func (x *statefulSet) once(ctx context.Context, name string, t trialOf) error {
-	err := executor.UntilEvery(ctx, kubeEvery, func() (bool, error) {
-		err := x.ask(ctx, http.MethodPost, x.podsPath(), tryPod(name, t), nil)
-		if kubeSaid(err, http.StatusConflict) {
-			return false, x.remove(ctx, name)
-		}
-		return err == nil, err
-	})
-	if err != nil {
-		return fmt.Errorf("create a pod to test the image: %w", err)
-	}
-	return nil
 }
 
 func (x *statefulSet) remove(ctx context.Context, name string) error {

@@ -113,8 +113,9 @@ func (x setRepair) awaitHelper(ctx context.Context, name, image string, client v
 		}
 		s := p.status(helperContainer)
 		if why := s.failure(); why != "" {
+			why, _, _ = strings.Cut(strings.TrimSpace(why), "\n")
 			return false, fmt.Errorf("image %s cannot run `theseus %s`: "+
-				"set host.helperImage to the image of Theseus 0.4 or later (%s)", image, volume.Command, firstLine(why))
+				"set host.helperImage to the image of Theseus 0.4 or later (%s)", image, volume.Command, why)
 		}
 		if waits = cmp.Or(p.unscheduled(), p.Status.Message, s.why()); s.State.Running != nil {
 			err := client.Call(ctx, volume.Request{Op: volume.Ping}, nil, io.Discard)
@@ -134,11 +135,6 @@ func (x setRepair) awaitHelper(ctx context.Context, name, image string, client v
 		return fmt.Errorf("pod %s, which mounts it: %s", name, waits)
 	}
 	return err
-}
-
-func firstLine(text string) string {
-	line, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
-	return line
 }
 
 // ensureClaims creates the pod's claims that are missing, as the controller does before it creates the pod.

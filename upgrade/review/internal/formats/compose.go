@@ -152,6 +152,9 @@ func addEnvironment(l *launch.Launch, env input.Node) map[string]string {
 	vars := map[string]string{}
 	for _, e := range env.List() {
 		name, value, _ := strings.Cut(e.Text(), "=")
+		if e.Shape() == yaml.MappingNode {
+			name, value = e.At("name").Text(), e.At("value").Text()
+		}
 		vars[name] = value
 		l.AddEnv(name, value, e.StartLine())
 	}

@@ -51,10 +51,16 @@ func readTexts(s *input.Pass, texts ...input.Word) {
 
 // splitArguments splits a text as a shell splits the arguments of a command. what names it in a finding.
 func splitArguments(s *input.Pass, what, text string, line int, vars map[string]string) []input.Word {
-	sh, err := shell.Parse(s, "env "+text, line-1, vars)
+	words := firstCommand(s, what, "env "+text, line, vars)
+	return words[min(1, len(words)):]
+}
+
+// firstCommand returns the words of the first command in text, or reports that it could not be parsed.
+func firstCommand(s *input.Pass, what, text string, line int, vars map[string]string) []input.Word {
+	sh, err := shell.Parse(s, text, line-1, vars)
 	if err != nil || len(sh.Commands) == 0 {
 		s.Add(finding.NotUnderstood, line, what+" could not be parsed", "")
 		return nil
 	}
-	return sh.Commands[0].Words[1:]
+	return sh.Commands[0].Words
 }

@@ -111,7 +111,7 @@ func readUnit(s *input.Pass) {
 		case "Volume":
 			l.Mounts = append(l.Mounts, launch.Volume(d.value, d.line))
 		case "Exec":
-			arguments = quadletWords(s, d)
+			arguments = firstCommand(s, d.key, asShellText(d.value, literalInCommand), d.line, nil)
 		}
 	}
 	addContainerArguments(s, l, arguments)
@@ -164,15 +164,6 @@ func readExecs(s *input.Pass, l *launch.Launch, execs []directive, vars map[stri
 	if len(rules.Commands(r).Launches) == 0 && len(l.Settings) > 0 && (l.Partial || l.Image != "") { // a drop-in, or a quadlet
 		rules.Launch(s, l)
 	}
-}
-
-func quadletWords(s *input.Pass, d directive) []input.Word {
-	sh, err := shell.Parse(s, asShellText(d.value, literalInCommand), d.line-1, nil)
-	if err != nil || len(sh.Commands) == 0 {
-		s.Add(finding.NotUnderstood, d.line, d.key+" could not be parsed", "")
-		return nil
-	}
-	return sh.Commands[0].Words
 }
 
 // addContainerArguments adds the flags among the words of a quadlet's Exec.

@@ -1,8 +1,6 @@
 package formats
 
 import (
-	"strings"
-
 	"go.yaml.in/yaml/v3"
 
 	"theseus/internal/ops/finding"
@@ -82,16 +80,7 @@ func (t *tree) container(n input.Node) bool {
 		}
 	}
 	for _, key := range []string{"environment", "env"} {
-		for _, e := range n.At(key).List() {
-			name, value, _ := strings.Cut(e.Text(), "=")
-			if e.Shape() == yaml.MappingNode {
-				name, value = e.At("name").Text(), e.At("value").Text()
-			}
-			l.AddEnv(name, value, e.StartLine())
-		}
-		for k, v := range n.At(key).Pairs() {
-			l.AddEnv(k.Value, v.Text(), k.Line)
-		}
+		addEnvironment(l, n.At(key))
 	}
 	return readContainer(t.Pass, l, ws, nil) != nil
 }
