@@ -44,6 +44,7 @@ var rooms = []room{
 	{name: "internal/shellquote", pure: true},
 	{name: "internal/stall", pure: true},
 	{name: "internal/ops/finding", pure: true},
+	{name: "internal/ops/lists", pure: true},
 	{name: "internal/ops/quorum", imports: []string{"internal/facts"}, pure: true},
 	{name: "internal/failover", pure: true},
 	{name: "internal/placement", pure: true},

@@ -17,6 +17,7 @@ import (
 	"theseus/api"
 	"theseus/archive"
 	"theseus/backend"
+	"theseus/internal/ops/lists"
 	"theseus/segment"
 )
 
@@ -209,10 +210,7 @@ func Events(ctx context.Context, url, cluster string, prefix []byte, since, unti
 	if err != nil && !errors.Is(err, errDamaged) {
 		return err
 	}
-	var names []string
-	for _, l := range all {
-		names = append(names, l.Head.Cluster)
-	}
+	names := lists.Map(all, func(l *Log) string { return l.Head.Cluster })
 	if cluster, err = oneCluster(names, cluster); err != nil {
 		return err
 	}

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
-	"unicode"
 
+	"theseus/internal/ops/display"
 	"theseus/internal/ops/remote"
 	"theseus/internal/vfs"
 )
@@ -60,13 +60,7 @@ func token(fs vfs.FS, state string) string {
 
 // field makes a text safe to show, and keeps its end if it is too long.
 func field(s string) string {
-	s = strings.ToValidUTF8(s[max(0, len(s)-maxFieldBytes):], "")
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, s)
+	return display.Plain(strings.ToValidUTF8(s[max(0, len(s)-maxFieldBytes):], ""))
 }
 
 func (h Holder) encode() string {

@@ -12,6 +12,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 )
 
@@ -67,33 +68,8 @@ func (c *Checker) Observe(ctx context.Context) []View {
 func (c *Checker) State() string {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*LookTimeout)
 	defer cancel()
-	var parts []string
-	for _, v := range c.Observe(ctx) {
-		text := v.Name + " " + facts.Program(v)
-		if bad := facts.Trouble(v); bad != "" {
-			text = bad
-		}
-		parts = append(parts, text)
-	}
-	return strings.Join(parts, ", ")
-}
-
-// Await looks at all members until look waits for nothing more. What it waits for is
-// shown; when the limit for catching up has passed, late words the error.
-func (c *Checker) Await(ctx context.Context, look func(views []View) (waits string, err error), late func(after, waits string) error) error {
-	begin := time.Now()
-	var failure error
-	err := Poll(ctx, c.Limits.Catchup, c.Display, func() error {
-		waits, err := look(c.Observe(ctx))
-		if failure = err; err != nil || waits == "" {
-			return nil
-		}
-		return errors.New(waits)
-	})
-	if err != nil && ctx.Err() == nil {
-		return late(display.Short(time.Since(begin)), err.Error())
-	}
-	return cmp.Or(failure, err)
+	state := func(v View) string { return cmp.Or(facts.Trouble(v), v.Name+" "+facts.Program(v)) }
+	return strings.Join(lists.Map(c.Observe(ctx), state), ", ")
 }
 
 // Settle waits until judge has nothing more to wait for.
@@ -147,4 +123,11 @@ func Pause(ctx context.Context, d time.Duration) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// Collect calls f for all elements at once, and returns the results in their order.
+func Collect[T, R any](all []T, f func(T) R) []R {
+	results := make([]R, len(all))
+	Each(len(all), func(i int) { results[i] = f(all[i]) })
+	return results
 }

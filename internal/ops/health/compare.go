@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/internal/etcderr"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/storehash"
 )
@@ -106,14 +107,6 @@ func withSkipped(same string, asked, skipped []View) string {
 		return text
 	}
 	return same + " (" + nameList(asked) + "), " + text
-}
-
-func nameList(views []View) string {
-	var names []string
-	for _, v := range views {
-		names = append(names, v.Name)
-	}
-	return strings.Join(names, ", ")
 }
 
 // compare collects and compares the hashes of members.
@@ -211,3 +204,8 @@ func (c *Checker) compareCounts(ctx context.Context, views []View, answers []sto
 func refusedAsLearner(err error) bool {
 	return etcderr.Is(err, rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner))
 }
+
+// Names returns the names of the members.
+func Names(views []View) []string { return lists.Map(views, func(v View) string { return v.Name }) }
+
+func nameList(views []View) string { return strings.Join(Names(views), ", ") }

@@ -108,12 +108,7 @@ func (c *Checker) announce(ctx context.Context, views []View, leader View, to ui
 
 // follow says whether all members that answer have this leader.
 func follow(views []View, id uint64, without string) bool {
-	for _, v := range views {
-		if v.Err == "" && v.Name != without && v.Leader != id {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(views, func(v View) bool { return v.Err == "" && v.Name != without && v.Leader != id })
 }
 
 // heir is the voter that is to lead. One with a CORRUPT alarm is the last choice, because a leader

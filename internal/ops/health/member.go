@@ -106,32 +106,33 @@ func (c *Checker) ReadyViews(
 	same := ""
 	ids := map[string]bool{}
 	delete(c.Compared, name) // it was restarted
-	err = c.Await(ctx, func(views []View) (string, error) {
+	err = Wait(ctx, c.Limits.Catchup, c.Display, func() error {
+		views := c.Observe(ctx)
 		last = views
 		st, err := Alive(ctx, c.Hosts[name], name, ids)
 		if errors.As(err, new(*executor.StartError)) { // a host that does not respond says nothing about the member
-			return "", err
+			return Final(err)
 		}
 		if l, ok := facts.Leader(views); ok && target == 0 {
 			target = l.Index
 		}
 		v = Named(views, name)
 		if err := accept(views); err != nil {
-			return "", err
+			return Final(err)
 		}
 		switch bad := facts.Trouble(v); {
 		case bad != "":
-			return bad, nil
+			return errors.New(bad)
 		case target == 0:
-			return "there is no leader", nil
+			return errors.New("there is no leader")
 		case facts.Level(v) < target:
-			return fmt.Sprintf("%s is catching up: applied %d of %d entries", name, facts.Level(v), target), nil
+			return fmt.Errorf("%s is catching up: applied %d of %d entries", name, facts.Level(v), target)
 		case st.Waits != "":
-			return st.Waits, nil
+			return errors.New(st.Waits)
 		}
 		same, err = c.SameData(ctx, views, func(name string) bool { return facts.Trouble(Named(views, name)) != "" })
-		return "", err
-	}, func(after, waits string) error { return fmt.Errorf("timed out after %s: %s", after, waits) })
+		return Final(err)
+	})
 	if err != nil {
 		return "", nil, err
 	}
@@ -155,24 +156,17 @@ func Alive(ctx context.Context, x executor.Executor, name string, starts map[str
 	return st, withCause(ctx, x, &executor.StartError{Cause: executor.Exited, Why: why, Next: "see its log"})
 }
 
-// IsDown says that a member does not run, as its host has it.
-func (c *Checker) IsDown(ctx context.Context, name string) bool {
-	st, err := inspect(ctx, c.Hosts[name], name)
-	return err == nil && !st.Running
-}
-
 // LastLines are what the member wrote before its step failed.
-func (c *Checker) LastLines(name string) []string {
-	x := c.Hosts[name]
+func (c *Checker) LastLines(name string) []string { return Tail(c.Hosts[name], 5, LookTimeout) }
+
+// Tail returns the last n lines of a member's log, with long ones cut short. x may be nil.
+func Tail(x executor.Executor, n int, limit time.Duration) []string {
 	if x == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), LookTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	lines, err := x.Logs(ctx, 5)
-	if err != nil {
-		return nil
-	}
+	lines, _ := x.Logs(ctx, n) // the failure that they explain matters more
 	for i, l := range lines {
 		if len(l) > 500 {
 			lines[i] = l[:500] + " ..."

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/url"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/kube"
 	"theseus/internal/ops/host"
+	"theseus/internal/ops/lists"
 	"theseus/internal/parse"
 	"theseus/internal/textfile"
 )
@@ -101,7 +101,16 @@ func load(w World, path string, validate func(*Inventory) error) (*Inventory, er
 	if err != nil {
 		return nil, fmt.Errorf("read the inventory: %w: pass it with -f FILE, or create one with 'theseus upgrade init'", err)
 	}
-	inv := &Inventory{logins: new(connect.Logins), proxies: new(kube.Proxies), world: w, file: path}
+	return decode(&Inventory{world: w, file: path}, path, data, validate)
+}
+
+// Parse is [LoadIn] for a text that has yet to be written to path.
+func Parse(w World, path string, text []byte) (*Inventory, error) {
+	return decode(&Inventory{world: w}, path, text, (*Inventory).Validate)
+}
+
+func decode(inv *Inventory, path string, data []byte, validate func(*Inventory) error) (*Inventory, error) {
+	inv.logins, inv.proxies = new(connect.Logins), new(kube.Proxies)
 	if err := textfile.YAML(data, inv); err != nil {
 		return nil, fmt.Errorf("inventory %s: %w (see docs/reference/inventory.md)", path, err)
 	}
@@ -318,20 +327,12 @@ func (inv *Inventory) ParseLimits() (facts.Limits, error) {
 
 // Member returns the member with this name.
 func (inv *Inventory) Member(name string) (Member, bool) {
-	i := slices.IndexFunc(inv.Members, func(m Member) bool { return m.Name == name })
-	if i < 0 {
-		return Member{}, false
-	}
-	return inv.Members[i], true
+	return lists.Find(inv.Members, func(m Member) bool { return m.Name == name })
 }
 
 // Endpoints are those of all members.
 func (inv *Inventory) Endpoints() []string {
-	var all []string
-	for _, m := range inv.Members {
-		all = append(all, m.Endpoint)
-	}
-	return all
+	return lists.Map(inv.Members, func(m Member) string { return m.Endpoint })
 }
 
 // Hosts makes the executor of every member, by name. The caller closes each.
@@ -369,9 +370,6 @@ func CloseHosts(hosts map[string]executor.Executor) {
 }
 
 // Names returns the names of the members, in the order of the inventory.
-func Names(inv *Inventory) (names []string) {
-	for _, m := range inv.Members {
-		names = append(names, m.Name)
-	}
-	return names
+func Names(inv *Inventory) []string {
+	return lists.Map(inv.Members, func(m Member) string { return m.Name })
 }

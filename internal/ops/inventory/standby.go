@@ -1,6 +1,10 @@
 package inventory
 
-import "slices"
+import (
+	"slices"
+
+	"theseus/internal/ops/lists"
+)
 
 // IsStandby reports whether the entry of a member marks it as a standby.
 func (inv *Inventory) IsStandby(name string) bool {
@@ -20,8 +24,6 @@ func (inv *Inventory) Voters() []Member {
 
 // splitEndpoints returns the endpoints of [Inventory.Voters], and those of the other members.
 func (inv *Inventory) splitEndpoints() (voters, standbys []string) {
-	for _, m := range inv.Voters() {
-		voters = append(voters, m.Endpoint)
-	}
+	voters = lists.Map(inv.Voters(), func(m Member) string { return m.Endpoint })
 	return voters, slices.DeleteFunc(inv.Endpoints(), func(e string) bool { return slices.Contains(voters, e) })
 }

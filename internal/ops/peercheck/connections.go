@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/survey"
 )
 
@@ -62,10 +63,7 @@ func (c Checker) Connections(ctx context.Context, name string, ports []uint16) (
 
 // Connections implements ConnectionLister.
 func (n *hostNetwork) Connections(ctx context.Context, ports []uint16) ([]Connection, error) {
-	var inHex []string
-	for _, port := range ports {
-		inHex = append(inHex, fmt.Sprintf("%04X", port))
-	}
+	inHex := lists.Map(ports, func(port uint16) string { return fmt.Sprintf("%04X", port) })
 	out, err := n.ask(ctx, "connections", n.pid, strings.Join(inHex, "|"))
 	if err != nil {
 		return nil, err

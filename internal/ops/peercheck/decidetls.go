@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"crypto/x509"
 	"fmt"
+	"net"
 	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 
+	"theseus/internal/ops/lists"
 	"theseus/version"
 )
 
@@ -110,10 +112,7 @@ func (c connection) source() verdict {
 			"the address from which %s connects to %s could not be matched with its certificate",
 			from.name, to.name).orWorse(c.newCheck(c.startsCheckingSource()))
 	}
-	names := slices.Clone(cert.DNSNames)
-	for _, ip := range cert.IPAddresses {
-		names = append(names, ip.String())
-	}
+	names := slices.Concat(cert.DNSNames, lists.Map(cert.IPAddresses, net.IP.String))
 	return verdictf(fails,
 		fmt.Sprintf("add %s to the certificate of %s, or %s", c.link.sources[0], from.name, skipSource),
 		"%s %s %s, which connects from %s, because its certificate names only %s",

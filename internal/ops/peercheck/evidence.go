@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 	"theseus/internal/setting"
 	"theseus/version"
 )
@@ -196,11 +197,7 @@ func (m *member) ports() []uint16 {
 	if m.settings != nil {
 		urls = append(urls, m.settings.listen...)
 	}
-	var ports []uint16
-	for _, u := range urls {
-		ports = append(ports, portOf(u))
-	}
-	return ports
+	return lists.Map(urls, portOf)
 }
 
 // observedSources returns the addresses from which to sees connections that may be those of from.

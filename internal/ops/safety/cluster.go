@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
@@ -67,12 +68,7 @@ func (j Judge) notSplit(Subject) error {
 
 // SplitFrom finds a healthy member that is in another cluster than v, or in another history of the same one.
 func (j Judge) SplitFrom(v facts.Member) (facts.Member, bool) {
-	for _, other := range j.All() {
-		if facts.Fine(other) && quorum.Split(other, v) {
-			return other, true
-		}
-	}
-	return facts.Member{}, false
+	return lists.Find(j.All(), func(other facts.Member) bool { return facts.Fine(other) && quorum.Split(other, v) })
 }
 
 func (j Judge) namesMatch(Subject) error {

@@ -7,19 +7,15 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/rebuild"
 	"theseus/member"
 )
 
 // Self returns the salvaged member, as its cluster lists it.
 func (r *Result) Self() (member.Member, bool) {
-	i := slices.IndexFunc(r.Members, func(m member.Member) bool { return m.ID == r.Log.MemberID })
-	if i < 0 {
-		return member.Member{}, false
-	}
-	return r.Members[i], true
+	return lists.Find(r.Members, func(m member.Member) bool { return m.ID == r.Log.MemberID })
 }
 
 // BuildAlone writes the data of a cluster whose only member has the name and the peer URLs of self, and

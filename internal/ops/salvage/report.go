@@ -7,6 +7,7 @@ import (
 
 	"theseus/internal/cli/keytext"
 	"theseus/internal/cli/plural"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/rebuild"
 	"theseus/wal"
 )
@@ -28,11 +29,8 @@ func (r Report) Lines() []string {
 	return slices.Concat(labeled("damaged: ", r.Damage), labeled("lost: ", r.Lost), labeled("uncertain: ", r.Uncertain))
 }
 
-func labeled(label string, texts []string) (lines []string) {
-	for _, text := range texts {
-		lines = append(lines, label+text)
-	}
-	return lines
+func labeled(label string, texts []string) []string {
+	return lists.Map(texts, func(text string) string { return label + text })
 }
 
 func (r *run) report(s *state) (Report, error) {

@@ -9,6 +9,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/version"
 )
@@ -111,18 +112,12 @@ func (c Cluster) Entry(name string) (Member, bool) {
 
 // Serving returns the view of a healthy member, if there is one.
 func (c Cluster) Serving() (facts.Member, bool) {
-	if i := slices.IndexFunc(c.Views, facts.Fine); i >= 0 {
-		return c.Views[i], true
-	}
-	return facts.Member{}, false
+	return lists.Find(c.Views, facts.Fine)
 }
 
 // Unseen returns the view of a member that could not be asked from here, and may be serving other clients.
 func (c Cluster) Unseen() (facts.Member, bool) {
-	if i := slices.IndexFunc(c.Views, func(v facts.Member) bool { return v.Cause.Unknown() }); i >= 0 {
-		return c.Views[i], true
-	}
-	return facts.Member{}, false
+	return lists.Find(c.Views, func(v facts.Member) bool { return v.Cause.Unknown() })
 }
 
 // Revision returns a revision that the cluster has certainly reached, or 0. It is the lowest that a voter reports,
@@ -144,10 +139,7 @@ func Serves(v facts.Member) bool {
 
 // Find returns the first member that matches.
 func (c Cluster) Find(match func(Member) bool) (Member, bool) {
-	if i := slices.IndexFunc(c.Members, match); i >= 0 {
-		return c.Members[i], true
-	}
-	return Member{}, false
+	return lists.Find(c.Members, match)
 }
 
 // ByID finds the member with an ID.
@@ -220,22 +212,14 @@ func MemberList(views []facts.Member) []facts.Peer {
 }
 
 // ViewsOf returns the members' views.
-func ViewsOf(all []Member) (views []facts.Member) {
-	for _, m := range all {
-		views = append(views, m.View)
-	}
-	return views
+func ViewsOf(all []Member) []facts.Member {
+	return lists.Map(all, func(m Member) facts.Member { return m.View })
 }
 
 // Troubles says what is wrong with each member that is not healthy.
 func Troubles(views []facts.Member) string {
-	var all []string
-	for _, v := range views {
-		if text := facts.Trouble(v); text != "" {
-			all = append(all, text)
-		}
-	}
-	return strings.Join(all, "; ")
+	all := lists.Map(views, facts.Trouble)
+	return strings.Join(slices.DeleteFunc(all, func(text string) bool { return text == "" }), "; ")
 }
 
 // SameURLs reports whether two lists have the same URLs, in any order.

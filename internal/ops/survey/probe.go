@@ -63,9 +63,7 @@ func (p *Probe) Unreachable(ctx context.Context, name string) *diagnose.Failure 
 }
 
 func (p *Probe) lookAll(ctx context.Context, names []string) []facts.Member {
-	views := make([]facts.Member, len(names))
-	health.Each(len(names), func(i int) { views[i] = p.Look(ctx, names[i]) })
-	return views
+	return health.Collect(names, func(name string) facts.Member { return p.Look(ctx, name) })
 }
 
 // Cluster looks at the inventory's members, and then at the other members that they know of, at

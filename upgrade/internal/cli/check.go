@@ -19,6 +19,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
@@ -146,10 +147,7 @@ var columns = []struct {
 	}},
 	{"member list size", false, func(_ plan.Facts, m plan.Member) string { return fmt.Sprint(len(m.Sees)) }},
 	{"alarms", false, func(_ plan.Facts, m plan.Member) string {
-		var names []string
-		for _, a := range m.Alarms {
-			names = append(names, a.Name)
-		}
+		names := lists.Map(m.Alarms, func(a facts.Alarm) string { return a.Name })
 		return strings.Join(names, ",")
 	}},
 	{"database", false, func(_ plan.Facts, m plan.Member) string { return bytesize.Text(m.DBSize) }},

@@ -268,8 +268,7 @@ func (s *survey) list(ctx context.Context) error {
 			continue
 		}
 		s.asked = e
-		s.members = make([]surveyed, len(got))
-		health.Each(len(got), func(i int) { s.members[i] = s.meet(ctx, web, got[i]) })
+		s.members = health.Collect(got, func(m *pb.Member) surveyed { return s.meet(ctx, web, m) })
 		return nil
 	}
 	if err := errors.Join(errs...); errors.Is(err, errLoginNeedsQuorum) || remote.CauseOf(err).Unknown() {

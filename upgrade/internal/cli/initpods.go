@@ -22,6 +22,7 @@ import (
 	"theseus/internal/ops/executor/kube"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/upgrade/host"
 )
@@ -172,20 +173,15 @@ func (s *survey) connectPods(ctx context.Context, all []kube.Pod) ([]askedPod, e
 	if err != nil {
 		return nil, err
 	}
-	pods := make([]askedPod, len(all))
-	health.Each(len(all), func(i int) {
-		p := all[i]
+	pods := health.Collect(all, func(p kube.Pod) askedPod {
 		if p.Guessed {
 			if f := remote.Connect(ctx, web, p.Endpoint); f != nil && f.Kind == facts.TLSMismatch {
 				p.Endpoint = strings.Replace(p.Endpoint, "http:", "https:", 1)
 			}
 		}
-		pods[i] = askedPod{Pod: p, why: glance.Unconnectable(ctx, web, p.Endpoint)}
+		return askedPod{Pod: p, why: glance.Unconnectable(ctx, web, p.Endpoint)}
 	})
-	s.reach.Endpoints = nil
-	for _, p := range pods {
-		s.reach.Endpoints = append(s.reach.Endpoints, p.Endpoint)
-	}
+	s.reach.Endpoints = lists.Map(pods, func(p askedPod) string { return p.Endpoint })
 	return pods, nil
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"theseus/internal/cli/command"
 	"theseus/internal/cli/help"
+	"theseus/internal/cli/plural"
 	"theseus/internal/cli/runcli"
 	"theseus/internal/parse"
 	"theseus/upgrade/review"
@@ -161,17 +162,15 @@ func showText(w io.Writer, r review.Report) error {
 		}
 		_, _ = fmt.Fprintf(w, "    why: %s\n    fix: %s\n\n", f.Why, f.Mend)
 	}
-	read, s := "all", "s"
+	read := "all"
 	if r.Unread > 0 {
 		read = fmt.Sprintf("%d of %d", r.Lines-r.Unread, r.Lines)
 	}
 	if r.Skipped > 0 {
 		read = fmt.Sprintf("%d skipped, %d of %d other", r.Skipped, r.Lines-r.Unread, r.Lines-r.Skipped)
 	}
-	if r.Files == 1 {
-		s = ""
-	}
-	_, err := fmt.Fprintf(w, "%d file%s, %s lines read: %d block, %d warn, %d info\n", r.Files, s, read, n[review.Block], n[review.Warn], n[review.Info])
+	_, err := fmt.Fprintf(w, "%s, %s lines read: %d block, %d warn, %d info\n",
+		plural.Count(r.Files, "file"), read, n[review.Block], n[review.Warn], n[review.Info])
 	return err
 }
 

@@ -20,6 +20,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
@@ -119,9 +120,7 @@ func (g *gatherer) snapshot(name, dir string) int64 {
 // targets fills in the versions of the target and the hops.
 func (g *gatherer) targets(ctx context.Context) {
 	g.facts.Target = g.target(ctx, g.inv.Target)
-	for _, h := range g.inv.Hops {
-		g.facts.Hops = append(g.facts.Hops, g.target(ctx, h))
-	}
+	g.facts.Hops = lists.Map(g.inv.Hops, func(p inventory.Program) plan.Target { return g.target(ctx, p) })
 }
 
 // target learns a program's version from the members' hosts, or from the program

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/vfs"
@@ -407,9 +408,7 @@ func (r *rehearsal) judgeFailures(res LoadResult) {
 	for i, f := range res.Failures {
 		if f.felt {
 			text := f.Step + ": " + f.Text + " (etcd drops in-flight requests when it stops or transfers leadership)"
-			if !slices.Contains(r.res.Felt, text) {
-				r.res.Felt = append(r.res.Felt, text)
-			}
+			r.res.Felt = lists.AppendNew(r.res.Felt, text)
 		} else if first < 0 {
 			first = i
 		}

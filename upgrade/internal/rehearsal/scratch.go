@@ -372,8 +372,7 @@ func (s *scratch) ended(ctx context.Context) (name, said string) {
 func (s *scratch) close(keep bool) error {
 	defer s.guard.dismiss()
 	defer inventory.CloseHosts(s.hosts)
-	errs := make([]error, len(s.members))
-	health.Each(len(s.members), func(i int) { errs[i] = stopCopy(s.hosts[s.members[i].Name]) })
+	errs := health.Collect(s.members, func(m Member) error { return stopCopy(s.hosts[m.Name]) })
 	if keep {
 		return errors.Join(errs...)
 	}

@@ -3,6 +3,7 @@ package rollout
 import (
 	"slices"
 
+	"theseus/internal/ops/lists"
 	"theseus/upgrade/plan"
 )
 
@@ -40,17 +41,11 @@ func groupIn(steps []plan.Step, id string) []plan.Step {
 
 // stepOf returns the first step of a kind, or the zero step.
 func stepOf(steps []plan.Step, kind plan.Kind) plan.Step {
-	if i := slices.IndexFunc(steps, func(s plan.Step) bool { return s.Kind == kind }); i >= 0 {
-		return steps[i]
-	}
-	return plan.Step{}
+	return lists.First(steps, func(s plan.Step) bool { return s.Kind == kind })
 }
 
 func hasStep(steps []plan.Step, kind plan.Kind) bool { return stepOf(steps, kind).Kind == kind }
 
-func ids(steps []plan.Step) (all []string) {
-	for _, s := range steps {
-		all = append(all, s.ID)
-	}
-	return all
+func ids(steps []plan.Step) []string {
+	return lists.Map(steps, func(s plan.Step) string { return s.ID })
 }

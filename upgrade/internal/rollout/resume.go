@@ -10,6 +10,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
@@ -214,12 +215,8 @@ func (r *run) midway(steps []plan.Step) (stops []plan.Step) {
 
 // stranded returns the stop of a member that this run has stopped and that is still down.
 func (r *run) stranded(ctx context.Context, steps []plan.Step) (plan.Step, bool) {
-	for _, s := range r.midway(steps) {
-		if r.isDown(context.WithoutCancel(ctx), s.Member) {
-			return s, true
-		}
-	}
-	return plan.Step{}, false
+	down := func(s plan.Step) bool { return r.isDown(context.WithoutCancel(ctx), s.Member) }
+	return lists.Find(r.midway(steps), down)
 }
 
 // cancelStops hands members whose stop did not complete back to their supervisors, which a stop tells

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"theseus/glance"
+	"theseus/internal/facts"
 	"theseus/internal/ops/clusterlock"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
@@ -201,12 +201,7 @@ func (r *run) prepare(ctx context.Context) error {
 		if len(r.o.Plan.Steps) == 0 {
 			return errors.New("the plan has no steps: nothing to do")
 		}
-		var broken []string
-		for _, v := range r.check.Observe(ctx) {
-			if glance.Trouble(v) != "" {
-				broken = append(broken, v.Name)
-			}
-		}
+		broken := health.Names(slices.DeleteFunc(r.check.Observe(ctx), facts.Fine))
 		r.o.Plan = WithFinish(r.o.Plan)
 		if err := r.j.Begin(r.o.Plan, broken); err != nil {
 			return fmt.Errorf("nothing was changed: %w", err)

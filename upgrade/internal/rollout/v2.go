@@ -9,6 +9,7 @@ import (
 	"theseus/glance"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	v2check "theseus/internal/v2/check"
@@ -113,9 +114,6 @@ func startV2Load(inv *inventory.Inventory, steps []plan.Step) *v2check.Load {
 	if err != nil || len(members) == 0 { // the first health check reports the error
 		return nil
 	}
-	var clients []v2client.Client
-	for _, m := range members {
-		clients = append(clients, m.Client)
-	}
+	clients := lists.Map(members, func(m v2tree.Source) v2client.Client { return m.Client })
 	return v2check.StartLoad(clients)
 }

@@ -130,7 +130,7 @@ func readModel(ctx context.Context, env *frame.Env) (inventory.Member, executor.
 		}
 		if h.StateErr != nil {
 			refusal.Why = fmt.Sprintf("cannot read the settings of %s: %s", m.Name, remote.OneLine(h.StateErr))
-			refusal.Next = "correct that, then run the command again"
+			refusal.Next = runner.TryAgain
 		}
 	}
 	return inventory.Member{}, executor.State{}, refusal
@@ -278,7 +278,7 @@ func (s setup) list(_ context.Context, run *frame.Run) (string, error) {
 // Undo implements frame.Guard. A member that the inventory lists stays, ready to be added.
 func (j *hostJob) Undo(_ context.Context, run *frame.Run, after frame.Ending) ([]frame.Step, error) {
 	_, listed := run.Inventory.Member(j.name)
-	if after != frame.Abandoned || listed || !reached(run, kindInstall) {
+	if after != frame.Abandoned || listed || !run.Reached(kindInstall) {
 		return nil, nil
 	}
 	return []frame.Step{{Kind: kindUninstall, Why: "remove " + j.name + " from its host"}}, nil

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
@@ -29,18 +30,13 @@ type setup struct {
 	Text      string              `json:"text"`                // of the inventory, or of the new entry
 }
 
-func (s setup) names() (names []string) {
-	for _, m := range s.Members {
-		names = append(names, m.Name)
-	}
-	return names
+func (s setup) names() []string {
+	return lists.Map(s.Members, func(m provision.Member) string { return m.Name })
 }
 
 // onEach calls f for all members at the same time, and returns the first error in their order.
 func onEach(members []provision.Member, f func(provision.Member) error) error {
-	errs := make([]error, len(members))
-	health.Each(len(members), func(i int) { errs[i] = f(members[i]) })
-	return cmp.Or(errs...)
+	return cmp.Or(health.Collect(members, f)...)
 }
 
 func withMachine(env *frame.Env, m provision.Member, f func(provision.Machine) error) error {
@@ -84,7 +80,7 @@ func (s *setup) checkHosts(ctx context.Context, env *frame.Env) (warnings []stri
 		found, err := inspect(ctx, env, m)
 		answer := found.Check(m)
 		if err != nil {
-			answer = runner.Unknown(remote.OneLine(err), "correct that, then run the command again")
+			answer = runner.Unknown(remote.OneLine(err), runner.TryAgain)
 		}
 		mu.Lock()
 		defer mu.Unlock()
@@ -142,7 +138,7 @@ func startable(ctx context.Context, env *frame.Env, m provision.Member) error {
 
 // checkEmpty returns errHasData if a member has data on a host that the run has claimed.
 func (s setup) checkEmpty(ctx context.Context, run *frame.Run) error {
-	if !reached(run, kindInstall) {
+	if !run.Reached(kindInstall) {
 		return nil
 	}
 	return onEach(s.Members, func(m provision.Member) error {

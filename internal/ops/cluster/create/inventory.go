@@ -9,6 +9,7 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 )
 
@@ -30,10 +31,7 @@ func ownFiles(env *frame.Env) []string {
 func inventoryText(cluster string, members []provision.Member, certs supplied) string {
 	var b strings.Builder
 	line := func(format string, args ...string) {
-		quoted := make([]any, len(args))
-		for i, arg := range args {
-			quoted[i] = quote(arg)
-		}
+		quoted := lists.Map(args, func(arg string) any { return quote(arg) })
 		fmt.Fprintf(&b, format+"\n", quoted...)
 	}
 	line("# Written by theseus cluster create. See docs/reference/inventory.md.")
@@ -73,10 +71,7 @@ func entryText(m provision.Member, standby bool, separator string) string {
 		host = append(host, "sudo: true")
 	}
 	if m.Kind == executor.KindProcess {
-		var words []string
-		for _, word := range spec.Command {
-			words = append(words, quote(word))
-		}
+		words := lists.Map(spec.Command, quote)
 		host = []string{strings.Join(append(host, "command: ["+strings.Join(words, separator)+"]"), separator)}
 	}
 	text := fmt.Sprintf("{name: %s, endpoint: %s, ", quote(m.Name), quote(m.ClientURL()))

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/lazy"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 )
 
 const (
@@ -83,10 +84,8 @@ func (o *hostOptions) login(address string) provision.Login {
 
 // given returns the first of the named flags that the command line has, or "".
 func (o *hostOptions) given(names ...string) string {
-	for _, name := range names {
-		if o.flags.Changed(name) {
-			return "--" + name
-		}
+	if name, ok := lists.Find(names, o.flags.Changed); ok {
+		return "--" + name
 	}
 	return ""
 }

@@ -67,7 +67,7 @@ func (job) Do(ctx context.Context, run *frame.Run, at frame.Step) (string, error
 	}
 	act := actions[at.Kind]
 	if act == nil {
-		return "", fmt.Errorf("unknown step kind %q: the plan was created by a newer version of theseus", at.Kind)
+		return "", frame.UnknownKind(at.Kind)
 	}
 	return act(s, ctx, run)
 }
@@ -107,14 +107,9 @@ func (job) Requires(run *frame.Run, at frame.Step) []runner.Precondition {
 	return nil
 }
 
-// reached reports whether the step of a kind has begun.
-func reached(run *frame.Run, kind frame.Kind) bool {
-	return slices.ContainsFunc(run.Plan.Steps, func(s frame.Step) bool { return s.Kind == kind && run.Begun(s) })
-}
-
 // Undo implements frame.Guard. A run that has only stopped stays unfinished, so that it can resume.
 func (*createJob) Undo(ctx context.Context, run *frame.Run, after frame.Ending) ([]frame.Step, error) {
-	if after != frame.Abandoned || !reached(run, kindPrepare) {
+	if after != frame.Abandoned || !run.Reached(kindPrepare) {
 		return nil, nil
 	}
 	s, err := setupOf(run)
@@ -132,7 +127,7 @@ func (*createJob) Undo(ctx context.Context, run *frame.Run, after frame.Ending) 
 
 // leftover warns of a cluster that may be running without authentication.
 func leftover(run *frame.Run) string {
-	if !reached(run, kindStart) || reached(run, kindVerify) {
+	if !run.Reached(kindStart) || run.Reached(kindVerify) {
 		return ""
 	}
 	return "members that have data keep running, perhaps without authentication: see docs/operate/security.md"
@@ -225,7 +220,7 @@ func (s setup) withPortAdvice(err error) error {
 
 // discard removes everything that the run has made. The inventory goes last, because abandon needs it.
 func (s setup) discard(ctx context.Context, run *frame.Run) (string, error) {
-	if reached(run, kindInstall) {
+	if run.Reached(kindInstall) {
 		if err := s.uninstall(ctx, run); err != nil {
 			return "", err
 		}

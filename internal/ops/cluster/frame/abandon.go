@@ -12,6 +12,8 @@ import (
 
 	"theseus/internal/cli/help"
 	"theseus/internal/ops/clusterlock"
+	"theseus/internal/ops/display"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 )
@@ -125,7 +127,7 @@ func (c *call) giveUp(run *Run, steps []Step) error {
 	}
 	unmet, _ := errors.AsType[*Refusal](run.verifyUndo(ctx, steps))
 	if unmet != nil {
-		failures = append(failures, printable(unmet.Error()))
+		failures = append(failures, display.Plain(unmet.Error()))
 	}
 	for _, line := range failures { // first, because nothing can repeat them once the run has ended
 		c.print("warning: " + line + "\n")
@@ -144,12 +146,7 @@ func (c *call) giveUp(run *Run, steps []Step) error {
 
 // commandOf returns the command that made a plan, or the zero Command.
 func commandOf(commands []Command, p *Plan) Command {
-	for _, cmd := range commands {
-		if p != nil && cmd.Name == p.Command {
-			return cmd
-		}
-	}
-	return Command{}
+	return lists.First(commands, func(cmd Command) bool { return p != nil && cmd.Name == p.Command })
 }
 
 // jobOf recreates the job that made a plan.

@@ -2,6 +2,7 @@ package frame
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"theseus/internal/ops/journal"
@@ -67,4 +68,14 @@ func (r *Run) has(kind journal.Kind, s Step) bool {
 	return slices.ContainsFunc(r.runner.Journal.Records, func(rec journal.Record[Step]) bool {
 		return rec.Kind == kind && rec.Step == s.ID
 	})
+}
+
+// Reached reports whether a step of this kind has begun.
+func (r *Run) Reached(kind Kind) bool {
+	return slices.ContainsFunc(r.Plan.Steps, func(s Step) bool { return s.Kind == kind && r.Begun(s) })
+}
+
+// UnknownKind returns the error for a step that a job does not know.
+func UnknownKind(k Kind) error {
+	return fmt.Errorf("unknown step kind %q: the plan was created by a newer version of theseus", k)
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
-	"unicode"
 
+	"theseus/internal/ops/display"
 	"theseus/internal/ops/safety"
 )
 
@@ -109,7 +109,7 @@ func (p *Plan) ReadData(v any) error {
 func (p *Plan) Text(done map[string]bool) string {
 	var b strings.Builder
 	for _, line := range p.Summary {
-		b.WriteString(printable(line) + "\n")
+		b.WriteString(display.Plain(line) + "\n")
 	}
 	if len(p.Steps) > 0 {
 		b.WriteString("\n")
@@ -120,17 +120,17 @@ func (p *Plan) Text(done map[string]bool) string {
 		if done[s.ID] {
 			why = "(done) " + why
 		}
-		_, _ = fmt.Fprintf(rows, "%3d\t%s\t%s\n", i+1, printable(s.title()), printable(why))
+		_, _ = fmt.Fprintf(rows, "%3d\t%s\t%s\n", i+1, display.Plain(s.title()), display.Plain(why))
 	}
 	_ = rows.Flush() // to memory
 	if result := p.Result.String(); result != "" && len(p.Steps) > 0 {
-		b.WriteString("\nresult: " + printable(result) + "\n")
+		b.WriteString("\nresult: " + display.Plain(result) + "\n")
 	}
 	if len(p.Warnings) > 0 {
 		b.WriteString("\n")
 	}
 	for _, line := range p.Warnings {
-		b.WriteString("warning: " + printable(line) + "\n")
+		b.WriteString("warning: " + display.Plain(line) + "\n")
 	}
 	return b.String()
 }
@@ -156,14 +156,4 @@ func (p *Plan) stale(done map[string]bool) (ids []string) {
 		}
 	}
 	return ids
-}
-
-// printable replaces control characters, which member names and log lines may contain.
-func printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, s)
 }

@@ -18,8 +18,10 @@ import (
 	"theseus/internal/cli/runcli"
 	"theseus/internal/ops/clusterlock"
 	"theseus/internal/ops/display"
+	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/progress"
 	"theseus/internal/ops/runner"
 )
@@ -32,9 +34,8 @@ const (
 
 // How much of a member's log is shown after a failed step.
 const (
-	logLines     = 8
-	logLineBytes = 500
-	logTimeout   = 5 * time.Second
+	logLines   = 8
+	logTimeout = 5 * time.Second
 )
 
 // call is one invocation with its flags and inventory.
@@ -146,7 +147,7 @@ func (c *call) withProgress(ctx context.Context, makeRoom func()) context.Contex
 	}
 	return progress.With(ctx, func(line string) {
 		makeRoom()
-		_, _ = fmt.Fprintln(c.Stderr, "      "+printable(line))
+		_, _ = fmt.Fprintln(c.Stderr, "      "+display.Plain(line))
 	})
 }
 
@@ -289,7 +290,7 @@ func (c *call) newRun(job Job, p Plan) *Run {
 			if err != nil {
 				err = c.env.Inventory.ExplainLogin(err)
 			}
-			return printable(result), err
+			return display.Plain(result), err
 		},
 	}
 	return run
@@ -316,11 +317,11 @@ func (c *call) walk(job Job, run *Run) error {
 	}
 	c.event(event{Event: "end", Text: endDone, After: p.After})
 	if result, _ := run.Result(); result.String() != "" && len(run.amended) == 0 {
-		c.print("\nverified: " + printable(result.String()))
+		c.print("\nverified: " + display.Plain(result.String()))
 	}
 	c.print("\ndone in " + display.Short(time.Since(began)) + "\n")
 	for _, line := range p.After {
-		c.print("next: " + printable(line) + "\n")
+		c.print("next: " + display.Plain(line) + "\n")
 	}
 	return nil
 }
@@ -330,7 +331,7 @@ const stampLayout = "20060102T150405.000Z"
 
 // describe tells the runner how a step may be interrupted.
 func (p *Plan) describe(s Step) runner.Step {
-	d := runner.Step{ID: s.ID, Title: printable(s.title()), Why: s.Why, Member: s.Member, Settles: s.Settles}
+	d := runner.Step{ID: s.ID, Title: display.Plain(s.title()), Why: s.Why, Member: s.Member, Settles: s.Settles}
 	if next := slices.Index(p.Steps, s) + 1; s.Critical {
 		d.Risk = runner.Critical
 	} else if next < len(p.Steps) && p.Steps[next].Critical {
@@ -341,20 +342,8 @@ func (p *Plan) describe(s Step) runner.Step {
 
 // lastLines returns the end of the log of a failed step's member, if its host is reachable.
 func (c *call) lastLines(s Step) []string {
-	x, err := c.env.Host(s.Member)
-	if err != nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), logTimeout)
-	defer cancel()
-	lines, _ := x.Logs(ctx, logLines) // the step's own error matters more
-	for i, line := range lines {
-		if len(line) > logLineBytes {
-			line = line[:logLineBytes] + " ..."
-		}
-		lines[i] = printable(line)
-	}
-	return lines
+	x, _ := c.env.Host(s.Member) // without a host, there is no log
+	return lists.Map(health.Tail(x, logLines, logTimeout), display.Plain)
 }
 
 // explain describes why a run stopped, and how to continue.
@@ -388,7 +377,7 @@ func (c *call) refuse(r *Refusal) error {
 
 // stop reports why the command ends early, and returns its exit code as an error.
 func (c *call) stop(s *runner.Stop) error {
-	s.What, s.Next = printable(s.What), printable(s.Next)
+	s.What, s.Next = display.Plain(s.What), display.Plain(s.Next)
 	c.event(event{Event: "stopped", Stop: s})
 	return c.Stopped(s)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"theseus/internal/ops/display"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
 )
@@ -31,9 +32,9 @@ func (r *Run) undo(ctx context.Context, steps []Step) (did, failures []string) {
 	for _, s := range steps {
 		s.Settles = false // members may need each other, so verifyUndo checks them together
 		if err := r.runner.Walk(ctx, []Step{s}); err != nil {
-			failures = append(failures, printable(fmt.Sprintf("could not %s: %v", s.title(), err)))
+			failures = append(failures, display.Plain(fmt.Sprintf("could not %s: %v", s.title(), err)))
 		} else {
-			did = append(did, printable(s.title()))
+			did = append(did, display.Plain(s.title()))
 		}
 	}
 	return did, failures
@@ -59,7 +60,7 @@ func (c *call) retreat(ctx context.Context, job Job, run *Run, cause error) *run
 		err = c.hold(ctx, c.env.again(run.Plan))
 	}
 	if err != nil {
-		stop.Undid = printable("nothing: " + err.Error())
+		stop.Undid = display.Plain("nothing: " + err.Error())
 		stop.State, stop.Next = c.unfinishedState(ctx), c.unfinishedNext(run.Plan)
 	}
 	if err != nil || len(steps) == 0 {
@@ -68,7 +69,7 @@ func (c *call) retreat(ctx context.Context, job Job, run *Run, cause error) *run
 	did, failures := run.undo(ctx, steps)
 	if len(failures) == 0 {
 		if err := run.verifyUndo(ctx, steps); err != nil {
-			failures = []string{"but " + printable(err.Error())}
+			failures = []string{"but " + display.Plain(err.Error())}
 		}
 	}
 	stop.Undid = strings.Join(append(did, failures...), "; ")
@@ -97,7 +98,7 @@ func (c *call) unfinishedState(ctx context.Context) string {
 			state += "; " + h.Name + " is down"
 		}
 	}
-	return printable(state)
+	return display.Plain(state)
 }
 
 // unfinishedNext is the advice after an undo that could not be completed. That of the refusal would

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/setting"
 )
 
@@ -38,10 +40,7 @@ func (j *job) uneditable(name string, err error) error {
 	if !ok {
 		return err
 	}
-	next := not.Next
-	if next == "" {
-		next = "edit its definition by hand, then run " + j.env.Command("restart", name)
-	}
+	next := cmp.Or(not.Next, "edit its definition by hand, then run "+j.env.Command("restart", name))
 	return refuse(next, "cannot change the settings of %s: %s", name, not.Why)
 }
 
@@ -150,10 +149,7 @@ func (r MemberRestart) describe() string {
 	if r.edit != nil {
 		return describeEdit(r.edit)
 	}
-	var parts []string
-	for _, c := range r.Changes {
-		parts = append(parts, describeChange("--"+c.Flag, c))
-	}
+	parts := lists.Map(r.Changes, func(c setting.Change) string { return describeChange("--"+c.Flag, c) })
 	return strings.Join(parts, "; ")
 }
 

@@ -90,10 +90,7 @@ func (j *job) examine(ctx context.Context, name string) definition {
 // sameData reports whether all voters are known to have the same hash.
 func (j *job) sameData(ctx context.Context, r roster) bool {
 	views := slices.DeleteFunc(survey.ViewsOf(r.Voters()), func(v facts.Member) bool { return v.Err != "" })
-	c := &health.Checker{Probe: j.probe, Limits: j.env.Limits, Compared: health.Compared{}}
-	for _, v := range views {
-		c.Names = append(c.Names, v.Name)
-	}
+	c := &health.Checker{Probe: j.probe, Limits: j.env.Limits, Names: health.Names(views), Compared: health.Compared{}}
 	_, err := c.SameData(ctx, views, func(string) bool { return false })
 	return err == nil && len(c.Compared) == len(views)
 }

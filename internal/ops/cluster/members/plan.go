@@ -13,6 +13,7 @@ import (
 	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/safety"
 	"theseus/version"
 )
@@ -128,10 +129,7 @@ func (r roster) noVoter(name string) error {
 	next := "add it with " + r.Command("add", name)
 	_, known := r.Find(func(m member) bool { return m.Name == name || m.View.Name == name })
 	if !known && !slices.Contains(r.Outside, name) {
-		var names []string
-		for _, m := range r.Members {
-			names = append(names, cmp.Or(m.Name, m.View.Name))
-		}
+		names := lists.Map(r.Members, func(m member) string { return cmp.Or(m.Name, m.View.Name) })
 		next = "name one of its members: " + strings.Join(names, ", ") +
 			"; for a new member, see theseus cluster add --help"
 	}

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
@@ -222,7 +223,7 @@ func TestAdviceWorks(t *testing.T) {
 	grow = func(lines, states []string) {
 		s := parseScene(strings.Join(lines, "\n"))
 		r, err := newRoster(safety.Judge{File: "c.yaml", Cluster: survey.Match(s.listed, s.found)})
-		if err == nil && countHealthy(r.Voters()) >= quorum.Size(len(r.Voters())) {
+		if err == nil && len(lists.Filter(r.Voters(), member.Healthy)) >= quorum.Size(len(r.Voters())) {
 			followed += s.followAdvice(t, lines)
 		}
 		if len(lines) == 5 {

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/health"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
 )
@@ -35,13 +37,10 @@ func (q restartRequest) tolerate(r roster, err error) error {
 }
 
 // members returns the entries of the inventory that q is about.
-func (q restartRequest) members(r roster) (names []string) {
-	for _, v := range r.Views {
-		if slices.Contains(q.names, v.Name) || (len(q.names) == 0 && !slices.Contains(r.Outside, v.Name)) {
-			names = append(names, v.Name)
-		}
-	}
-	return names
+func (q restartRequest) members(r roster) []string {
+	return lists.Filter(health.Names(r.Views), func(name string) bool {
+		return slices.Contains(q.names, name) || (len(q.names) == 0 && !slices.Contains(r.Outside, name))
+	})
 }
 
 // plan returns a plan without steps, and the members in the order of their restarts. A learner that was not named
@@ -154,9 +153,6 @@ func planBlindRestart(p *frame.Plan, r roster, defs []definition) error {
 }
 
 func nameList(defs []definition) string {
-	var names []string
-	for _, d := range defs {
-		names = append(names, d.Name)
-	}
+	names := lists.Map(defs, func(d definition) string { return d.Name })
 	return strings.Join(names, ", ")
 }

@@ -7,6 +7,7 @@ import (
 	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/lists"
 )
 
 // record answers questions about a run from its plan and its journal. It asks no member and no host.
@@ -51,7 +52,7 @@ func (s record) some(kind frame.Kind, f func(frame.Step) bool) bool {
 
 func (s record) has(kind frame.Kind) bool { return s.some(kind, func(frame.Step) bool { return true }) }
 
-func (s record) begun(kind frame.Kind) bool { return s.some(kind, s.run.Begun) }
+func (s record) begun(kind frame.Kind) bool { return s.run.Reached(kind) }
 
 func (s record) done(kind frame.Kind) bool { return s.some(kind, s.run.Done) }
 
@@ -61,22 +62,15 @@ func ofKind(k frame.Kind) func(frame.Step) bool {
 
 // editing returns the restart with an edit that has begun and not ended, if there is one.
 func (s record) editing() (plannedRestart, bool) {
-	for _, r := range s.Restarts {
-		if r.Edit != "" && s.run.Begun(frame.Step{ID: r.Stop}) && !s.run.Done(frame.Step{ID: r.End}) {
-			return r, true
-		}
-	}
-	return plannedRestart{}, false
+	return lists.Find(s.Restarts, func(r plannedRestart) bool {
+		return r.Edit != "" && s.run.Begun(frame.Step{ID: r.Stop}) && !s.run.Done(frame.Step{ID: r.End})
+	})
 }
 
 // after returns the first step of a kind that follows t for the same member, or a zero step.
 func (s record) after(t frame.Step, kind frame.Kind) frame.Step {
-	for _, later := range s.run.Plan.Steps[slices.Index(s.run.Plan.Steps, t)+1:] {
-		if later.Kind == kind && later.Member == t.Member {
-			return later
-		}
-	}
-	return frame.Step{}
+	rest := s.run.Plan.Steps[slices.Index(s.run.Plan.Steps, t)+1:]
+	return lists.First(rest, func(later frame.Step) bool { return later.Kind == kind && later.Member == t.Member })
 }
 
 // announcesOutage reports whether the operator has agreed that the cluster is unavailable for a while.

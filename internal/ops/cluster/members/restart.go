@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/lists"
 	"theseus/internal/setting"
 )
 
@@ -63,11 +64,9 @@ type restartJob struct {
 
 // Request implements frame.Job.
 func (j *restartJob) Request(args []string) (words []string, err error) {
-	j.names, j.flags = slices.Compact(slices.Sorted(slices.Values(args))), nil
+	j.names = slices.Compact(slices.Sorted(slices.Values(args)))
 	j.changes, err = parseChanges(j.set, j.unset)
-	for _, c := range j.changes {
-		j.flags = append(j.flags, c.String())
-	}
+	j.flags = lists.Map(j.changes, setting.Change.String)
 	if j.withoutQuorum {
 		words = []string{"--without-quorum"}
 	}
@@ -97,10 +96,7 @@ func (j *restartJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		return p, refuse("name one member at a time, each with its own URLs",
 			"all members would advertise the same client URLs")
 	}
-	var names []string
-	for _, r := range restarts {
-		names = append(names, r.Name)
-	}
+	names := lists.Map(restarts, func(r MemberRestart) string { return r.Name })
 	if i := slices.IndexFunc(j.changes, limitsLearners); i >= 0 {
 		if err := j.checkSameLimit(ctx, j.changes[i], names); err != nil {
 			return p, err

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/survey"
 )
 
@@ -39,9 +40,7 @@ func (j *job) checkRestarts(
 	if p, defs, err = q.plan(r, defs); err != nil {
 		return p, nil, err
 	}
-	for _, d := range defs {
-		ordered = append(ordered, *j.restartOf(d.Name))
-	}
+	ordered = lists.Map(defs, func(d definition) MemberRestart { return *j.restartOf(d.Name) })
 	p.Result.Auth, _ = survey.ReadAuth(ctx, env.Inventory, r.Cluster) // what is not known is not promised
 	return p, ordered, j.checkPeers(ctx, q, r, defs)
 }

@@ -9,6 +9,7 @@ import (
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 	"theseus/internal/setting"
 )
@@ -75,9 +76,7 @@ func (x *Restarter) Check(
 	ctx context.Context, env *frame.Env, p *frame.Plan, restarts ...MemberRestart,
 ) ([]MemberRestart, error) {
 	q := restartRequest{withoutQuorum: x.WithoutQuorum}
-	for _, r := range restarts {
-		q.names = append(q.names, r.Name)
-	}
+	q.names = lists.Map(restarts, func(r MemberRestart) string { return r.Name })
 	checked, ordered, err := x.job.checkRestarts(ctx, env, q, restarts)
 	if err != nil {
 		return nil, err
@@ -89,11 +88,7 @@ func (x *Restarter) Check(
 	}
 	p.Accepts.Outage = p.Accepts.Outage || checked.Accepts.Outage
 	p.Accepts.LeftOut = append(p.Accepts.LeftOut, checked.Accepts.LeftOut...)
-	for _, warning := range checked.Warnings {
-		if !slices.Contains(p.Warnings, warning) {
-			p.Warnings = append(p.Warnings, warning)
-		}
-	}
+	p.Warnings = lists.AppendNew(p.Warnings, checked.Warnings...)
 	p.Restarts = checked.Data
 	return ordered, nil
 }
@@ -172,7 +167,7 @@ func (x *Restarter) Requires(run *frame.Run, at frame.Step) []runner.Preconditio
 // Do implements [frame.Job].
 func (x *Restarter) Do(ctx context.Context, run *frame.Run, at frame.Step) (string, error) {
 	if !x.Owns(at.Kind) {
-		return "", unknownKind(at.Kind)
+		return "", frame.UnknownKind(at.Kind)
 	}
 	return x.job.Do(ctx, run, at)
 }

@@ -38,13 +38,4 @@ func (r roster) byName(name string) (m member, ok bool, err error) {
 	return m, ok, nil
 }
 
-func countHealthy(all []member) (n int) {
-	for _, m := range all {
-		if m.Healthy() {
-			n++
-		}
-	}
-	return n
-}
-
 func urlList(urls []string) string { return strings.Join(urls, ",") }

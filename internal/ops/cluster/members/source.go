@@ -10,7 +10,9 @@ import (
 	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/recovery"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 )
 
@@ -124,10 +126,7 @@ func uncompared(name, why string) string {
 }
 
 func (r roster) refuseSource(old member, own recovery.Sample, why string) error {
-	var others []string
-	for _, m := range r.Voters(old.ID) {
-		others = append(others, m.Label())
-	}
+	others := lists.Map(r.Voters(old.ID), member.Label)
 	next := fmt.Sprintf("if the data of %s is the right one, stop %s and run %s; if the live data is, %s", old.Name,
 		strings.Join(others, ", "), safety.CommandLine(r.File, "recover", "--from", old.Name), r.giveUp(old))
 	return refuse(next, "%s may hold the only copy of the data (revision %d, %d keys), "+
@@ -135,7 +134,7 @@ func (r roster) refuseSource(old member, own recovery.Sample, why string) error 
 }
 
 func (r roster) refuseUnknown(old member, err error) error {
-	next := "correct that, then run the command again"
+	next := runner.TryAgain
 	why := remote.OneLine(err)
 	if refusal, ok := errors.AsType[*frame.Refusal](err); ok {
 		next, why = refusal.Next, refusal.Why

@@ -7,6 +7,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/runner"
 	"theseus/version"
 )
 
@@ -137,7 +138,7 @@ func (r roster) roomForLearners(need int, joiner definition, others []definition
 	joiner.Running = false // only its next start matters
 	for _, d := range append([]definition{joiner}, others...) {
 		if d.HostErr != nil {
-			return refuse("correct that, then run the command again", why+"the limit of %s is unknown: %v",
+			return refuse(runner.TryAgain, why+"the limit of %s is unknown: %v",
 				need, d.Name, d.HostErr)
 		}
 		if d.MaxLearners() < need {

@@ -16,7 +16,9 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
 )
@@ -68,13 +70,9 @@ func (j *job) Do(ctx context.Context, run *frame.Run, at frame.Step) (string, er
 	}
 	act := actions[at.Kind]
 	if act == nil {
-		return "", unknownKind(at.Kind)
+		return "", frame.UnknownKind(at.Kind)
 	}
 	return act(s, ctx)
-}
-
-func unknownKind(k frame.Kind) error {
-	return fmt.Errorf("unknown step kind %q: the plan was created by a newer version of theseus", k)
 }
 
 func (j *job) step(run *frame.Run, at frame.Step) (*step, error) {
@@ -129,11 +127,7 @@ func (s *step) atLeader(ctx context.Context, r roster, request func(context.Cont
 // checker checks the given members, and can stop and start the step's member.
 func (s *step) checker(views []facts.Member) *health.Checker {
 	c := &health.Checker{Probe: s.probe, Limits: s.env.Limits, Display: s.run.Screen, Compared: s.probe.Compared}
-	for _, v := range views {
-		if s.probe.Knows(v.Name) {
-			c.Names = append(c.Names, v.Name)
-		}
-	}
+	c.Names = lists.Filter(health.Names(views), s.probe.Knows)
 	if x, err := s.hosts().Open(s.name); err == nil { // the checker reports a host that it lacks
 		c.Hosts = map[string]executor.Executor{s.name: x}
 	}
@@ -179,7 +173,7 @@ func (s *step) check(ctx context.Context) (string, error) {
 	if remote.Denied(denied) {
 		return "", refuse(safety.LoginAdvice, "the login may not change members: %s", remote.OneLine(denied))
 	}
-	text := fmt.Sprintf("%d of %d other voters healthy", countHealthy(rest), len(rest))
+	text := fmt.Sprintf("%d of %d other voters healthy", len(lists.Filter(rest, member.Healthy)), len(rest))
 	if err == nil {
 		err = s.recheckSource(ctx, last)
 	}
@@ -195,7 +189,7 @@ func (s *step) compareVoters(ctx context.Context, voters []member) (string, erro
 	c := s.checker(survey.ViewsOf(voters))
 	text, err := c.VerifyData(ctx, survey.ViewsOf(voters), func(string) bool { return false })
 	if errors.Is(err, health.ErrUncompared) {
-		return "", refuse("correct that, then run the command again", "%v", err)
+		return "", refuse(runner.TryAgain, "%v", err)
 	}
 	s.votersCompared = err == nil
 	return text, err

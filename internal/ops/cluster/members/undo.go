@@ -9,6 +9,7 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
 )
@@ -55,10 +56,8 @@ func (j *job) Outdated(ctx context.Context, run *frame.Run) (string, error) {
 	return s.changed(r), nil
 }
 
-func (r roster) voterIDs(except ...uint64) (ids []hexid.ID) {
-	for _, m := range r.Voters(except...) {
-		ids = append(ids, hexid.ID(m.ID))
-	}
+func (r roster) voterIDs(except ...uint64) []hexid.ID {
+	ids := lists.Map(r.Voters(except...), func(m member) hexid.ID { return hexid.ID(m.ID) })
 	slices.Sort(ids)
 	return ids
 }

@@ -4,7 +4,6 @@ package power
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"theseus/internal/ops/cluster/frame"
@@ -49,7 +48,7 @@ func (job) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error)
 	case kindStop:
 		return c.Stop(ctx, s.Member)
 	}
-	return "", fmt.Errorf("unknown step kind %q: the plan was created by a newer version of theseus", s.Kind)
+	return "", frame.UnknownKind(s.Kind)
 }
 
 // refuseStatefulSet refuses members that Kubernetes would start again.

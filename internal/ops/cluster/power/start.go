@@ -219,21 +219,15 @@ func Await(
 
 // Unsettled says what keeps the members from being one healthy cluster, or returns "".
 func Unsettled(views []facts.Member) string {
-	var troubles []string
-	var voters []facts.Member
-	for _, v := range views {
-		if learner := v.Cause == facts.NotForLearner || (v.Learner && v.Leader != 0); learner {
-			continue
-		}
-		if voters = append(voters, v); !facts.Fine(v) {
-			troubles = append(troubles, facts.Trouble(v))
-		}
-	}
+	voters := slices.DeleteFunc(slices.Clone(views), func(v facts.Member) bool {
+		return v.Cause == facts.NotForLearner || (v.Learner && v.Leader != 0)
+	})
+	troubles := survey.Troubles(voters)
 	differs := func(v facts.Member) bool { return v.ClusterID != voters[0].ClusterID || v.Leader != voters[0].Leader }
-	if len(troubles) == 0 && slices.ContainsFunc(voters, differs) {
+	if troubles == "" && slices.ContainsFunc(voters, differs) {
 		return "the members have different leaders"
 	}
-	return strings.Join(troubles, "; ")
+	return troubles
 }
 
 // exitedError is the error of a member that has exited since its start.

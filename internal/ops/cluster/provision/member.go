@@ -13,6 +13,7 @@ import (
 	"strconv"
 
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 )
 
@@ -115,11 +116,7 @@ func (m Member) OwnSettings() []pki.Flag {
 
 // Args returns the settings as flags.
 func (m Member) Args() []string {
-	args := make([]string, len(m.Settings))
-	for i, s := range m.Settings {
-		args[i] = "--" + s.Name + "=" + s.Value
-	}
-	return args
+	return lists.Map(m.Settings, func(s pki.Flag) string { return "--" + s.Name + "=" + s.Value })
 }
 
 // Spec returns its host entry for the inventory.

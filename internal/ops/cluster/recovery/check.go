@@ -12,6 +12,7 @@ import (
 	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
@@ -102,13 +103,10 @@ const byHand = "use 'theseus backup restore', or start one survivor once with --
 
 // checkOldMembers refuses to go on while an old member may run where the inventory does not reach.
 func checkOldMembers(sites []site, old []member.Member, gone []string) error {
-	known := map[string]bool{}
-	for _, s := range sites {
-		known[s.Name] = true
-	}
+	known := names(sites)
 	for _, m := range old {
 		name := oldName(m)
-		known[name] = true
+		known = append(known, name)
 		if !accountedFor(sites, m) && !slices.Contains(gone, name) {
 			return &frame.Refusal{
 				Why:  fmt.Sprintf("cannot make sure that the old member %q is stopped: no host in the inventory has its data or its peer URL %q", name, strings.Join(m.PeerURLs, ",")),
@@ -117,7 +115,7 @@ func checkOldMembers(sites []site, old []member.Member, gone []string) error {
 		}
 	}
 	for _, name := range gone {
-		if !known[name] {
+		if !slices.Contains(known, name) {
 			return &frame.Refusal{Why: fmt.Sprintf("--gone %q names no member of the inventory or of the old cluster", name), Next: "correct the name"}
 		}
 	}
@@ -191,9 +189,5 @@ func fingerprints(sites []site) map[string]hostdata.Fingerprint {
 }
 
 func names(sites []site) []string {
-	var all []string
-	for _, s := range sites {
-		all = append(all, s.Name)
-	}
-	return all
+	return lists.Map(sites, func(s site) string { return s.Name })
 }

@@ -11,6 +11,7 @@ import (
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/salvage"
 	"theseus/internal/ops/survey"
@@ -95,11 +96,7 @@ func (s *site) describe(clusterID uint64) string {
 }
 
 func describeAll(sites []site, clusterID uint64) []string {
-	var lines []string
-	for i := range sites {
-		lines = append(lines, sites[i].describe(clusterID))
-	}
-	return lines
+	return lists.Map(sites, func(s site) string { return s.describe(clusterID) })
 }
 
 // archived is the newest point of the archive.

@@ -125,9 +125,8 @@ func (w swap) checkLeftOut(ctx context.Context, sites []site) error {
 }
 
 func checkFormers(ctx context.Context, env *frame.Env, all []former) error {
-	errs := make([]error, len(all))
-	health.Each(len(all), func(i int) { errs[i] = all[i].checkGone(survey.AskEndpoint(ctx, env.Inventory, all[i].Endpoint)) })
-	return cmp.Or(errs...)
+	check := func(f former) error { return f.checkGone(survey.AskEndpoint(ctx, env.Inventory, f.Endpoint)) }
+	return cmp.Or(health.Collect(all, check)...)
 }
 
 // recheck repeats the plan's checks of the hosts, and returns the sites of its members. If down is set, none may serve.

@@ -9,6 +9,7 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 )
 
@@ -26,11 +27,7 @@ func eachPod(
 ) error {
 	ctx, cancel := context.WithTimeout(ctx, health.StageTimeout)
 	defer cancel()
-	titles := make([]string, len(pods))
-	for i, p := range pods {
-		titles[i] = p.String()
-	}
-	return each(titles, func(i int, _ string) error {
+	return each(lists.Map(pods, controlPod.String), func(i int, _ string) error {
 		plane, err := controlPlaneOf(env, pods[i].Member)
 		if err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
 	"theseus/member"
@@ -94,12 +95,8 @@ func checkTooFew(sites []site) error {
 			continue // damaged data cannot start a member, and checkWhole refuses a torn copy
 		}
 		voters := member.Voters(s.Data.Members)
-		var running []string
-		for _, other := range doubtful {
-			if slices.ContainsFunc(voters, other.mayBe) {
-				running = append(running, other.Name)
-			}
-		}
+		mayVote := func(other site) bool { return slices.ContainsFunc(voters, other.mayBe) }
+		running := names(lists.Filter(doubtful, mayVote))
 		if len(running) > len(voters)/2 {
 			why := fmt.Sprintf("a quorum is running (%s), and %s does not say whether it has a leader: %s",
 				strings.Join(running, ", "), s.Name, s.Problem)

@@ -18,6 +18,7 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
 )
@@ -241,10 +242,7 @@ func (j *recoverJob) compareArchive(ctx context.Context, env *frame.Env, p *fram
 	defer cancel()
 	url, cluster := j.location(env.Inventory)
 	if lost, err := tools(env).ChangesAfter(ctx, url, cluster, source.Revision); err == nil && len(lost.Keys) > 0 {
-		var keys []string
-		for _, key := range lost.Keys {
-			keys = append(keys, keytext.Key(key))
-		}
+		keys := lists.Map(lost.Keys, keytext.Key)
 		text += fmt.Sprintf("; revisions %d to %d have %s and %s, of keys such as %s", lost.From, lost.Last,
 			plural.Count(lost.Puts, "put"), plural.Count(lost.Deletes, "delete"), strings.Join(keys, ", "))
 	}
@@ -302,11 +300,7 @@ func (j *recoverJob) explain(p *frame.Plan, inv *inventory.Inventory, c choice, 
 }
 
 func namesOf(sites []*site) []string {
-	var all []string
-	for _, s := range sites {
-		all = append(all, s.Name)
-	}
-	return all
+	return lists.Map(sites, func(s *site) string { return s.Name })
 }
 
 func (j *recoverJob) target(sites []site, source *data, d recoverPlan) rebuild.Target {

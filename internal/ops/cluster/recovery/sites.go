@@ -100,9 +100,7 @@ func (w swap) look(ctx context.Context, name string) site {
 }
 
 func (w swap) lookAt(ctx context.Context, members []string) []site {
-	sites := make([]site, len(members))
-	health.Each(len(sites), func(i int) { sites[i] = w.look(ctx, members[i]) })
-	return sites
+	return health.Collect(members, func(name string) site { return w.look(ctx, name) })
 }
 
 func (w swap) readProgress(ctx context.Context, s *site) {

@@ -155,9 +155,7 @@ func (d *restorePlan) addViews(views []view) (members []member.Member) {
 		old.ClusterID = v.ClusterID
 		old.Term, old.Index = max(old.Term, v.Term), max(old.Index, v.Index)
 		old.Revision = max(old.Revision, v.Revision)
-		if v.PinTTL != nil {
-			d.PinTTL = v.PinTTL
-		}
+		d.PinTTL = cmp.Or(v.PinTTL, d.PinTTL)
 		for _, m := range v.members() {
 			if !slices.Contains(member.IDs(members), m.ID) {
 				members = append(members, m)

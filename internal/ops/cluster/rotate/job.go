@@ -18,6 +18,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
@@ -144,7 +145,7 @@ func (j *job) writable(ctx context.Context, files []file) error {
 	for _, f := range files {
 		err := j.onHost(ctx, f.owner, func(ctx context.Context, h pki.Host) error { return h.Writable(ctx, f.path) })
 		if err != nil {
-			return runner.Refuse(correctThat, "the files %s: %v", where(f.owner), err)
+			return runner.Refuse(runner.TryAgain, "the files %s: %v", where(f.owner), err)
 		}
 	}
 	return nil
@@ -268,19 +269,11 @@ func (j *job) validity(old *x509.Certificate) time.Duration {
 	return cmp.Or(j.validFor, max(pki.Validity, old.NotAfter.Sub(old.NotBefore).Truncate(24*time.Hour)))
 }
 
-const (
-	enableFirst = "to turn TLS on, see theseus cluster tls enable --help"
-	correctThat = "correct that, then run the command again"
-)
+const enableFirst = "to turn TLS on, see theseus cluster tls enable --help"
 
 func paths(files []file) string {
-	var all []string
-	for _, f := range files {
-		if !slices.Contains(all, f.path) {
-			all = append(all, f.path)
-		}
-	}
-	return strings.Join(all, ", ")
+	all := lists.Map(files, func(f file) string { return f.path })
+	return strings.Join(lists.AppendNew(nil, all...), ", ")
 }
 
 func day(t time.Time) string { return t.UTC().Format(time.DateOnly) }

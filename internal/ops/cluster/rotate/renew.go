@@ -15,6 +15,7 @@ import (
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
@@ -138,7 +139,7 @@ func (j *renewJob) surveyNamed(ctx context.Context) (sites, error) {
 	if err == nil {
 		return all, nil
 	}
-	next := correctThat
+	next := runner.TryAgain
 	if failed, ok := errors.AsType[*unreadable](err); ok && failed.name != here && len(names) > 1 {
 		others := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == failed.name })
 		flags, _ := j.flagWords() // Request has checked them
@@ -180,9 +181,7 @@ func (j *renewJob) choose(p *frame.Plan, all sites) (r renewal, err error) {
 			until = ca.Cert.NotAfter
 			warning := fmt.Sprintf("the CA %q expires on %s, and its certificates with it",
 				ca.Cert.Subject.CommonName, day(until))
-			if !slices.Contains(p.Warnings, warning) {
-				p.Warnings = append(p.Warnings, warning)
-			}
+			p.Warnings = lists.AppendNew(p.Warnings, warning)
 		}
 		lines = append(lines, fmt.Sprintf("  %s: extend from %s to %s", f, day(old.NotAfter), day(until)))
 		r.add(old, ca)
@@ -223,10 +222,7 @@ func certificatesIn(all sites) (certs []*x509.Certificate) {
 }
 
 func issuerOf(f file, cas []*pki.CA) *pki.CA {
-	if i := slices.IndexFunc(cas, func(ca *pki.CA) bool { return ca.Signed(f.leaf()) }); i >= 0 {
-		return cas[i]
-	}
-	return nil
+	return lists.First(cas, func(ca *pki.CA) bool { return ca.Signed(f.leaf()) })
 }
 
 // authorities returns the CAs whose keys are at hand. Their certificates are among known, in the store,

@@ -14,6 +14,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/survey"
 	"theseus/internal/setting"
@@ -103,11 +104,8 @@ func (all sites) members() sites {
 	return slices.DeleteFunc(slices.Clone(all), func(s site) bool { return s.name == here })
 }
 
-func (all sites) names() (names []string) {
-	for _, s := range all {
-		names = append(names, s.name)
-	}
-	return names
+func (all sites) names() []string {
+	return lists.Map(all, func(s site) string { return s.name })
 }
 
 // unreadable is the error for a site whose files are not known.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/cli/plural"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/peercheck"
 )
 
@@ -77,12 +79,9 @@ func (found clients) String() string {
 	uses := map[netip.Addr][]string{}
 	byMember := func(a, b client) int { return strings.Compare(a.member, b.member) }
 	for _, c := range slices.SortedFunc(maps.Keys(found), byMember) {
-		use := fmt.Sprintf("%d connections to %s", found[c], c.member)
-		switch found[c] {
-		case 0:
+		use := plural.Count(found[c], "connection") + " to " + c.member
+		if found[c] == 0 {
 			use = c.member + " within the last minute"
-		case 1:
-			use = "1 connection to " + c.member
 		}
 		uses[c.address] = append(uses[c.address], use)
 	}
@@ -98,10 +97,6 @@ func (found clients) String() string {
 
 // taken returns a socket that keeps a member from listening at these URLs.
 func (all urls) taken(table []peercheck.Connection) (netip.AddrPort, bool) {
-	for _, c := range table {
-		if !c.Closed && all.bound(c.Local) {
-			return c.Local, true
-		}
-	}
-	return netip.AddrPort{}, false
+	c, found := lists.Find(table, func(c peercheck.Connection) bool { return !c.Closed && all.bound(c.Local) })
+	return c.Local, found
 }

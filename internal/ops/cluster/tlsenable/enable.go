@@ -199,7 +199,7 @@ func checkFiles(ctx context.Context, env *frame.Env, m member, c conversion) err
 	return withFiles(ctx, env, m, c.Dir, func(ctx context.Context, h pki.Host, at pki.Paths) error {
 		theirs, err := h.Certificates(ctx, at.PeerCA)
 		if err != nil && m.hasCertificates(c.Dir) {
-			return runner.Refuse("correct that, then run the command again",
+			return runner.Refuse(runner.TryAgain,
 				"cannot read the CA of %s: %v", c.Name, err)
 		}
 		ours, _ := pki.ReadFile(store.FS, store.CAFile(pki.Peer)) // without one, any CA is another

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 )
 
@@ -40,11 +41,7 @@ func (j *enableJob) Requires(run *frame.Run, at frame.Step) (all []runner.Precon
 }
 
 func stepOf(run *frame.Run, kind frame.Kind, name string) (frame.Step, bool) {
-	i := slices.IndexFunc(run.Plan.Steps, func(s frame.Step) bool { return s.Kind == kind && s.Member == name })
-	if i < 0 {
-		return frame.Step{}, false
-	}
-	return run.Plan.Steps[i], true
+	return lists.Find(run.Plan.Steps, func(s frame.Step) bool { return s.Kind == kind && s.Member == name })
 }
 
 func (s step) unedited(ctx context.Context) error {

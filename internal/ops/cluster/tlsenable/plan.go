@@ -12,6 +12,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
@@ -213,9 +214,7 @@ func (m member) certificateHosts(extra []string, sources []netip.Addr) []string 
 			hosts = append(hosts, host)
 		}
 	}
-	for _, addr := range sources {
-		hosts = append(hosts, addr.String())
-	}
+	hosts = append(hosts, lists.Map(sources, netip.Addr.String)...)
 	return slices.Compact(slices.Sorted(slices.Values(hosts)))
 }
 

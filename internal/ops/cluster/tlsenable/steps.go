@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
@@ -40,9 +41,7 @@ type step struct {
 func newStep(run *frame.Run, name string) (step, error) {
 	s := step{run: run}
 	err := run.Plan.ReadData(&s.all)
-	if i := slices.IndexFunc(s.all, func(c conversion) bool { return c.Name == name }); i >= 0 {
-		s.conversion = s.all[i]
-	}
+	s.conversion = lists.First(s.all, func(c conversion) bool { return c.Name == name })
 	return s, err
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"theseus/internal/ops/lists"
 )
 
 // urls is a list of URLs, as a flag or the member list has it.
@@ -20,23 +22,15 @@ func isSecure(u string) bool { return strings.HasPrefix(u, "https://") }
 
 func (all urls) String() string { return strings.Join(all, ",") }
 
-func (all urls) only(keep func(string) bool) urls {
-	return slices.DeleteFunc(slices.Clone(all), func(u string) bool { return !keep(u) })
+func (all urls) plain() urls  { return lists.Filter(all, isPlain) }
+func (all urls) secure() urls { return lists.Filter(all, isSecure) }
+func (all urls) withoutPlain() urls {
+	return lists.Filter(all, func(u string) bool { return !isPlain(u) })
 }
-
-func (all urls) plain() urls        { return all.only(isPlain) }
-func (all urls) secure() urls       { return all.only(isSecure) }
-func (all urls) withoutPlain() urls { return all.only(func(u string) bool { return !isPlain(u) }) }
 
 // with appends the URLs that are not in the list yet.
 func (all urls) with(more ...string) urls {
-	all = slices.Clone(all)
-	for _, u := range more {
-		if !slices.Contains(all, u) {
-			all = append(all, u)
-		}
-	}
-	return all
+	return lists.AppendNew(slices.Clone(all), more...)
 }
 
 // secured changes the scheme of each plain URL, and keeps its port.
