@@ -36,6 +36,8 @@ func TestLateFaults(t *testing.T) {
 		{add, "add-learner", nameLearner, m4},
 		{add, "check", changeFlag("name", "other"), m4},
 		{remove, "-remove", rejoin, m2},
+		{remove, "-remove", denyData, m2},
+		{commandCase{line: "cluster restart m2 --set log-level=warn"}, "m2-stop", PowerOff, m2},
 		{restart, "", renameMember, m2},
 		{enable, "m2-certificates", changeFlag("listen-client-urls", "http://m2"+domain+":2379,unix:///m2"), m2},
 		{enable, "m2-add-url", dropSecureURL, m2},
@@ -228,5 +230,25 @@ func TestAbandonKeepsAMemberThatStartsWhileItAsks(t *testing.T) {
 		}
 		w.At(AtCall, "", startOnceShown)
 		return Script{Commands: []string{line}, AfterKill: "cluster abandon"}
+	})
+}
+
+func TestAbandonRevertsNoDataThatItCannotExamine(t *testing.T) {
+	refusedBy(t, "the new cluster has no write", func(w *World) Script {
+		s := newSequence(w, 3, Etcd35).script()
+		s.Commands, s.Next, s.AfterKill = []string{"cluster restore"}, nil, "cluster abandon"
+		w.injectAt(BetweenSteps, "m3-activate", KillCommand, "")
+		var denyOnceShown func(Point)
+		denyOnceShown = func(at Point) {
+			if at.Process.Args[1] != "abandon" || at.Process.Output() == "" {
+				w.At(AtCall, "", denyOnceShown)
+				return
+			}
+			for _, h := range w.Hosts {
+				w.Inject(at, denyData, h)
+			}
+		}
+		w.At(AtCall, "", denyOnceShown)
+		return s
 	})
 }

@@ -107,17 +107,13 @@ func (j Judge) sameData(s Subject) error {
 	elsewhere := s.State.DataDir != "" && path.Clean(s.State.DataDir) != s.Settings.DataDir
 	byPath := slices.Contains(s.Usage.Missing, "flock") // the host cannot tell who holds the files
 	unused := s.Usage.Idle || (byPath && elsewhere)
-	if !s.Running || !unused || apart || blocked {
+	silent := v.Err != "" && !v.Cause.Certificate() && !v.Cause.Denied()
+	starting := silent && !elsewhere // it has not opened its data yet, as in a crash loop
+	if !s.Running || !unused || apart || blocked || starting {
 		return nil
 	}
 	next := "point its definition at the data that it uses; to move data, first stop the member, " +
 		"and only then copy the data and change the definition"
-	if v.Err != "" && !elsewhere {
-		if m, ok := j.Entry(s.Name); ok && j.Without(m).Spare() {
-			return nil // most likely it has not opened its data yet, and a quorum has every write
-		}
-		next = "wait until it has started; or " + next
-	}
 	return runner.Refuse(next, "%s is defined with the data in %s, which the running member does not use, "+
 		"so its latest writes would be lost", s.Name, places(s))
 }

@@ -75,6 +75,11 @@ func TestRestartAndPowerOffAgree(t *testing.T) {
 				s.silence(0)
 				s.host.Settings.DataDir, s.host.Usage.Idle = "/copy", true
 			}, copied},
+			{"a crash loop without a quorum", func(s *scene) {
+				s.silence(0)
+				s.silence(1)
+				s.host.Usage.Idle = true
+			}, ""},
 			{"blocked on an empty directory", func(s *scene) {
 				s.views[0].HealthCause, s.host.Usage.Idle = facts.Blocked, true
 			}, ""},

@@ -3,6 +3,7 @@ package verify
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"theseus/internal/facts"
@@ -41,6 +42,9 @@ func (v Verifier) Verify(ctx context.Context, want safety.Result) error {
 			names = append(names, e.Name)
 		}
 	}
+	down := func(h survey.Host) bool {
+		return h.StateErr == nil && !h.Running && want.Member(h.Name).State != safety.Stopped
+	}
 	return health.Poll(ctx, min(patience, v.Limits.Catchup), v.Screen, func() error {
 		found := safety.Outcome{Hosts: v.Hosts.Some(ctx, survey.Definition, names)}
 		if !want.AllStopped() {
@@ -49,6 +53,10 @@ func (v Verifier) Verify(ctx context.Context, want safety.Result) error {
 		if want.Auth != "" {
 			found.Auth, found.AuthErr = survey.ReadAuth(ctx, v.Hosts.Inventory, v.Judge.Cluster)
 		}
-		return v.Judge.Reached(want, found)
+		err := v.Judge.Reached(want, found)
+		if slices.ContainsFunc(found.Hosts, down) { // a later look might catch a crash loop while it runs
+			return health.Final(err)
+		}
+		return err
 	})
 }
