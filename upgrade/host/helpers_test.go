@@ -1,20 +1,10 @@
 package host
 
-import (
-	"testing"
-)
+import "testing"
 
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func open(t *testing.T, spec Spec) Executor {
-	t.Helper()
-	x, err := New(spec)
-	must(t, err)
-	t.Cleanup(func() { must(t, x.Close()) })
-	return x
 }

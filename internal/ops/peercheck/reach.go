@@ -14,12 +14,12 @@ import (
 // It also returns the addresses from which the members have connected, by name.
 func (c Checker) Reach(
 	ctx context.Context, views []facts.Member, targets map[string][]string,
-) (error, map[string][]netip.Addr) {
+) (map[string][]netip.Addr, error) {
 	var members []*member
 	for _, v := range views {
 		m := newMember(views, v.Name)
 		if !m.up {
-			return runner.Unknown(v.Name+" does not respond, or has no leader", "start it, and try again"), nil
+			return nil, runner.Unknown(v.Name+" does not respond, or has no leader", "start it, and try again")
 		}
 		if urls, ok := targets[m.name]; ok {
 			m.urls = urls
@@ -41,7 +41,7 @@ func (c Checker) Reach(
 		worst.state = unknown
 		worst.next = "let the host entries log in as root or use sudo, and install bash and openssl on the hosts"
 	}
-	return worst.answer(), e.sources()
+	return e.sources(), worst.answer()
 }
 
 // sources returns the addresses from which each member has connected, in order.

@@ -15,7 +15,7 @@ import (
 
 func TestReach(t *testing.T) {
 	reachFirst := func(s *scene) error {
-		a, _ := s.checker().Reach(t.Context(), s.views, map[string][]string{"m1": {"https://192.0.2.1:2380"}})
+		_, a := s.checker().Reach(t.Context(), s.views, map[string][]string{"m1": {"https://192.0.2.1:2380"}})
 		return a
 	}
 	secured := func(change func(*scene)) func(*scene) {

@@ -165,7 +165,7 @@ func meshSources(ctx context.Context, env *frame.Env, c survey.Cluster, r []memb
 	for _, m := range r {
 		targets[m.Name] = m.listensAt()
 	}
-	answer, sources := env.Peers().Reach(ctx, c.Views, targets)
+	sources, answer := env.Peers().Reach(ctx, c.Views, targets)
 	return sources, runner.Verdict("the members reach each other", answer)
 }
 

@@ -167,7 +167,7 @@ func (s step) reachedNow(ctx context.Context, at urls) error {
 	if err != nil {
 		return err
 	}
-	answer, _ := s.run.Peers().Reach(ctx, c.Views, map[string][]string{s.Name: at})
+	_, answer := s.run.Peers().Reach(ctx, c.Views, map[string][]string{s.Name: at})
 	return runner.Verdict("the others reach "+s.Name+" at "+at.String(), answer)
 }
 
