@@ -11,6 +11,9 @@ import (
 	"strings"
 )
 
+// KeptSuffix ends the name of a directory with kept programs.
+const KeptSuffix = ".theseus-kept"
+
 // Keeper is an executor that can preserve its member's program for a rollback, so that it survives when
 // its file is replaced or its tag is moved. What it keeps outlasts Finish.
 type Keeper interface {
@@ -36,9 +39,9 @@ func (s *Host) keptDir() string {
 	case !path.IsAbs(own), slices.ContainsFunc([]string{"/run/", "/var/run/", "/dev/", "/etc/"}, within):
 		return "/var/lib/theseus-upgrade/kept-" + strings.NewReplacer("/", "_", "@", "_").Replace(own)
 	case s.Spec.PIDFile != "":
-		return own + ".theseus-kept"
+		return own + KeptSuffix
 	}
-	return path.Join(own, "program.theseus-kept")
+	return path.Join(own, "program"+KeptSuffix)
 }
 
 const keepScript = `umask 022; make_dirs "${2%/*}" && cat -- "$1" >"$2.new" && chmod 755 "$2.new" &&

@@ -153,6 +153,9 @@ func (j *hostJob) member(inv *inventory.Inventory, model inventory.Member, state
 		if flag := j.given("ssh", "ssh-key", "sudo"); flag != "" {
 			return m, fmt.Errorf("%s does not apply to a local cluster", flag)
 		}
+		if j.binary == "" && strings.Contains(m.Source.File, executor.KeptSuffix) {
+			return m, fmt.Errorf("%s runs a copy of its program that a later upgrade removes: pass --binary", model.Name)
+		}
 		m.Login, m.Address, m.Home = provision.Login{}, loopback, filepath.Join(filepath.Dir(model.Host.Dir), m.Name)
 		for _, other := range inv.Members {
 			_, port := addressOf(other)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/lists"
@@ -74,6 +75,9 @@ func (q restartRequest) plan(r roster, defs []definition) (p frame.Plan, order [
 	}
 	for _, d := range order {
 		p.Result.Expect(safety.Expected{Name: d.Name, State: safety.Serving, Release: d.Release})
+		if v := r.View(d.Name); facts.Fine(v) && !d.Release.Version.IsZero() && !facts.ReleaseOf(v).Is(d.Release) {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("%s runs %s, and will restart on %s", d.Name, v.Runs(), d.Release))
+		}
 	}
 	return p, order, err
 }
