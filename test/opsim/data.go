@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"syscall"
+	"time"
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
@@ -70,6 +71,9 @@ func (d *dataDir) Usage(ctx context.Context) (u hostdata.Usage, err error) {
 		}
 		if other := d.h.SharesWAL; other != nil {
 			u.Exists, u.HasWAL, u.WAL.ID = true, true, other.Flag("data-dir")
+		}
+		if data := d.data(); data != nil && data.Last != nil { // it rises with each start and each entry
+			u.Written = time.Unix(int64(data.opened)<<20+int64(data.Last.Index), 0)
 		}
 		u.Idle = d.data() != nil && !d.inUse()
 		if d.h.LacksTool {

@@ -79,3 +79,17 @@ func TestStartSaysHowToReplaceAMemberThatExits(t *testing.T) {
 		return Script{Commands: []string{"cluster start"}}
 	}, "m2 exited after it started", "then theseus cluster replace m2")
 }
+
+func TestStartRefusesACopyFromBeforeTheStop(t *testing.T) {
+	refusedBy(t, "the data is no older than at the stop", func(w *World) Script {
+		var older Data
+		start := commandCase{line: "cluster start", after: "cluster stop"}
+		s := start.scenario(t.Name(), func(w *World) {
+			w.Host("m2").Dirs["/older"] = &older
+			w.Inject(Point{Kind: BetweenRuns}, changeFlag("data-dir", "/older"), w.Host("m2"))
+		}).Setup(w)
+		older = *w.Host("m2").Data()
+		w.Write()
+		return s
+	})
+}

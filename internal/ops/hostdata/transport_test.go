@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -82,6 +83,10 @@ func TestVolumeReportsTheUsageOfTheScript(t *testing.T) {
 	for _, flag := range []string{"--data-dir=d", "--data-dir=not/there"} {
 		want, err := neverStarted(t, host.Spec{}, dir, flag).Usage(t.Context())
 		must(t, err)
+		if want.Written.IsZero() == want.HasWAL {
+			t.Errorf("the WAL was written at %v", want.Written)
+		}
+		want.Written = time.Time{} // a pod does not report it
 		got, err := onVolume(t, dir, flag).Usage(t.Context())
 		must(t, err)
 		want.Idle = false // a pod cannot tell

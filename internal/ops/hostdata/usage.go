@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/executor"
@@ -21,6 +22,9 @@ const segmentBytes = 64_000_000
 // stop frees the WAL segment that the member has prepared.
 const startBytes = 1 << 20
 
+// statTime is the layout of stat's %y.
+const statTime = "2006-01-02 15:04:05.999999999 -0700"
+
 // Fingerprint stands for the names, sizes and modification times of a member's files.
 type Fingerprint string
 
@@ -32,6 +36,8 @@ type Usage struct {
 	Bytes       int64 // of the files that Fetch copies
 	WALBytes    int64 // the part of Bytes that is in the WAL
 	Fingerprint Fingerprint
+	// Written is when the WAL was last modified, by the host's clock. It is zero if that is unknown, as in a pod.
+	Written time.Time
 	// Reached is the highest revision in its birth records, which outlast its data; 0 if there is none.
 	Reached int64
 	// Idle is true if it is certain that no process has locked the database, or that none has locked the WAL.
@@ -163,6 +169,9 @@ func parseUsage(out string) (Usage, error) {
 	for _, f := range l.files {
 		if f.dir == walDir {
 			u.HasWAL, u.WALBytes = true, u.WALBytes+f.size
+			if at, err := time.Parse(statTime, f.modified); err == nil && at.After(u.Written) {
+				u.Written = at.UTC()
+			}
 		}
 	}
 	return u, err

@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
@@ -116,6 +117,22 @@ func (j Judge) sameData(s Subject) error {
 		"and only then copy the data and change the definition"
 	return runner.Refuse(next, "%s is defined with the data in %s, which the running member does not use, "+
 		"so its latest writes would be lost", s.Name, places(s))
+}
+
+// notOlder refuses a copy from before the member's stop. Once it serves, new writes would hide what it lacks.
+func (j Judge) notOlder(s Subject) error {
+	found, stopped := s.Usage.Written, s.Written
+	precision := time.Second // some tools and file systems round the time of a copy down
+	for precision > 1 && !found.Equal(found.Truncate(precision)) {
+		precision /= 10
+	}
+	if s.Running || found.IsZero() || !found.Before(stopped.Truncate(precision)) {
+		return nil
+	}
+	next := "point its definition at the data that it was stopped with, or copy that again; " +
+		"to give up the later writes, run " + j.Command("start", "--force")
+	return runner.Refuse(next, "the data of %s in %s is an older copy: it was last written %s before the member's last write",
+		s.Name, places(s), stopped.Sub(found).Round(time.Millisecond))
 }
 
 func (Judge) hasTools(s Subject) error {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
@@ -29,6 +30,8 @@ type Expected struct {
 	State    State            `json:"state"`
 	Release  facts.Release    `json:"release,omitzero"`
 	Settings []setting.Change `json:"settings,omitempty"`
+	// Written is when a stopped member last wrote to its WAL, for the next start.
+	Written time.Time `json:"written,omitzero"`
 	// Amended is accepted instead of Release. The operator has confirmed it when resuming the run.
 	Amended facts.Release `json:"-"`
 }

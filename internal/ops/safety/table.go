@@ -4,6 +4,8 @@
 package safety
 
 import (
+	"time"
+
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
 )
@@ -41,6 +43,8 @@ const (
 	Boot
 	// Launch starts a member on the data that it has. It needs [survey.Data].
 	Launch
+	// Continue expects the data that the member had at Subject.Written. It needs [survey.Data].
+	Continue
 	// Restart stops a member that must come back. It and those below need [survey.Program].
 	Restart
 	// PowerOff is Restart while no other member stays up.
@@ -96,6 +100,7 @@ var table = []struct {
 	{"the member has its data", Launch | comesBack, Judge.hasData},
 	{"no other member uses the data", starts | MoveAside, Judge.exclusive},
 	{"the member will start on the data that it uses now", stops | Rebuild, Judge.sameData},
+	{"the data is no older than at the stop", Continue, Judge.notOlder},
 	{"the host has the tools to move data", Install | MoveAside | Rebuild, Judge.hasTools},
 	{"the disk can take the cluster's data", Install, Judge.roomForCopy},
 	{"the program accepts the definition", starts, Judge.programStarts},
@@ -118,6 +123,8 @@ type Subject struct {
 	Member survey.Member
 	Gone   []uint64 // the members that leave first
 	Hosts  []survey.Host
+	// Written is when the member last wrote to its WAL before it was stopped; zero if that is not known.
+	Written time.Time
 
 	action Action
 	// WasBroken lets a member that was unhealthy anyway start without data, unless it would found a cluster.

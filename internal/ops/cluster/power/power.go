@@ -22,12 +22,15 @@ const (
 )
 
 // job is what both commands share.
-type job struct{}
+type job struct{ force bool }
 
 // Request implements frame.Job.
-func (job) Request(args []string) ([]string, error) {
+func (j job) Request(args []string) ([]string, error) {
 	if len(args) > 0 {
 		return nil, errors.New("this command takes no member names; for one member, use 'theseus cluster restart NAME'")
+	}
+	if j.force {
+		return []string{"--force"}, nil
 	}
 	return nil, nil
 }

@@ -27,13 +27,17 @@ var Start = frame.Command{
 	Long: `Starts the stopped members, and waits until they are healthy. It leaves out, with a
 warning, a member that cannot start, has no data, or is defined with force-new-cluster.`,
 	Example: "theseus cluster start -f local/cluster.yaml",
-	New:     func(*pflag.FlagSet) frame.Job { return startJob{} },
+	New: func(flags *pflag.FlagSet) frame.Job {
+		j := &startJob{}
+		flags.BoolVar(&j.force, "force", false, "also start members whose data is older than at the last stop")
+		return j
+	},
 }
 
 type startJob struct{ job }
 
 // Plan implements frame.Job.
-func (startJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) {
+func (j startJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) {
 	if err := refuseStatefulSet(env); err != nil {
 		return frame.Plan{}, err
 	}
@@ -41,7 +45,19 @@ func (startJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) {
 	if err != nil {
 		return frame.Plan{}, err
 	}
-	return planStart(env, judge, all)
+	p, err := planStart(env, judge, all)
+	for _, h := range all {
+		older := judge.Check(safety.Continue, safety.Subject{Host: h, Written: env.Last.Member(h.Name).Written})
+		if older != nil && !j.force {
+			return p, older
+		} else if older != nil {
+			p.Warnings = append(p.Warnings, older.Error())
+		}
+	}
+	if j.force {
+		p.Result.Revision = judge.Revision()
+	}
+	return p, err
 }
 
 func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.Plan, err error) {
@@ -141,7 +157,7 @@ func verify(ctx context.Context, run *frame.Run) (string, error) {
 		err = reportChanges(ctx, run)
 	}
 	if exited, ok := errors.AsType[*exitedError](err); ok {
-		err = fmt.Errorf("%w; if it cannot be made to start, run %s, then %s",
+		err = fmt.Errorf("%w; check its data directory; if it cannot be made to start, run %s, then %s",
 			err, run.Command("abandon"), run.Command("replace", exited.name))
 	}
 	return text, err

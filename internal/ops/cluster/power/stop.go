@@ -36,20 +36,10 @@ back. A member whose unit is enabled also starts when its host boots.`,
 
 type stopJob struct {
 	job
-	force bool
 
 	judge     safety.Judge // as of the first stop of this process
 	stopping  bool         // this process has begun to stop members
 	restarted []string     // by the undo of this process
-}
-
-// Request implements frame.Job.
-func (j *stopJob) Request(args []string) ([]string, error) {
-	request, err := j.job.Request(args)
-	if j.force {
-		request = append(request, "--force")
-	}
-	return request, err
 }
 
 // Plan implements frame.Job.
@@ -163,7 +153,14 @@ func (j *stopJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string,
 			}
 		}
 	}
-	return j.job.Do(ctx, run, s)
+	text, err := j.job.Do(ctx, run, s)
+	if err != nil {
+		return "", err
+	}
+	written := run.Hosts().One(context.WithoutCancel(ctx), survey.Data, s.Member).Usage.Written
+	return text, run.Refine(func(r *safety.Result) {
+		r.Expect(safety.Expected{Name: s.Member, State: safety.Stopped, Written: written})
+	})
 }
 
 // watchLimit is how long an undo waits for the members that it has started.
