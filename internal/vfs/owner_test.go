@@ -5,11 +5,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"theseus/test/cluster"
 )
 
 func TestRootLeavesFilesToTheirOwner(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("only root can change an owner")
+		cluster.Missing(t, "only root can change an owner")
 	}
 	dir, outside := t.TempDir(), filepath.Join(t.TempDir(), "f")
 	file, key := filepath.Join(dir, "inventory"), filepath.Join(dir, "a/b/key")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/safety"
+	"theseus/test/cluster"
 	"theseus/test/short"
 )
 
@@ -43,7 +44,7 @@ func TestEveryRulePermitsAndRefuses(t *testing.T) {
 	short.SkipSlow(t)
 	flag.Visit(func(f *flag.Flag) {
 		if slices.Contains([]string{"test.run", "scenario", "seed", "seeds", "first", "time"}, f.Name) {
-			t.Skipf("it needs all tests and the default seeds, and -%s was given", f.Name)
+			cluster.Missing(t, "it needs all tests and the default seeds, and -%s was given", f.Name)
 		}
 	})
 	t.Parallel() // waits for the other tests

@@ -78,7 +78,7 @@ func TestWriteFileSyncs(t *testing.T) {
 
 func TestWriteFileKeepsOwnerAndMode(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("needs root")
+		cluster.Missing(t, "needs root")
 	}
 	dir, root := t.TempDir(), New(Login{})
 	must(t, errors.Join(os.Chmod(dir, 0o777), os.Chmod(filepath.Dir(dir), 0o755)))
