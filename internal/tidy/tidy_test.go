@@ -92,7 +92,7 @@ func TestImports(t *testing.T) {
 	for _, s := range all {
 		r := roomOf(s.folder)
 		if r == nil {
-			t.Errorf("%s: package %q has no rule; add it to internal/tidy/policy.go and docs/ARCHITECTURE.md", s.path, s.folder)
+			t.Errorf("%s: package %q has no rule; add it to internal/tidy/policy.go and docs/internals/packages.md", s.path, s.folder)
 			continue
 		}
 		if s.test {
