@@ -1,148 +1,144 @@
 package finding
 
-import "slices"
+// The codes of a review of files, in the order of the documentation.
+var (
+	DataRemoved      = review.add("DATA-REMOVED", Block, "a member's data or WAL directory is removed, emptied or moved", "keep the directory; to rebuild a member, run theseus cluster replace NAME")
+	DataRestored     = review.add("DATA-RESTORED", Warn, "a snapshot is restored: later writes are lost, and the members form a new cluster", "if a member's data survives, run theseus cluster recover; to restore from a backup archive, run theseus cluster restore; otherwise stop all members, restore each from the same file, and add --bump-revision and --mark-compacted if clients use watches, as Kubernetes does")
+	DataUnmounted    = review.add("DATA-UNMOUNTED", Block, "the data directory is not on a mounted volume", "mount the host's data directory at --data-dir")
+	DataMoved        = review.add("DATA-MOVED", Block, "the data directory's host path looks new, temporary or changed", "mount the directory that the running member uses")
+	DataDefault      = review.add("DATA-DEFAULT", Block, "no data directory is set", "set --data-dir to the directory that the running member uses")
+	StateNew         = review.add("STATE-NEW", Warn, "initial-cluster-state is new for an existing member", "set --initial-cluster-state=existing")
+	StateDefault     = review.add("STATE-DEFAULT", Info, "initial-cluster-state is not set and defaults to new", "set --initial-cluster-state=existing")
+	RestartWipes     = review.add("RESTART-WIPES", Block, "a start command that deletes data or bootstraps a new cluster is restarted automatically", "remove the deletion first, then use Restart=on-failure with a start limit")
+	ForceNew         = review.add("FORCE-NEW", Block, "force-new-cluster turns this member into a one-member cluster", "remove the setting; after a lost quorum, run theseus cluster recover")
+	NameConstant     = review.add("NAME-CONSTANT", Warn, "every host gets the same member name", "derive the name from the host")
+	NameUnlisted     = review.add("NAME-UNLISTED", Warn, "the member's name is not in initial-cluster, which matters if its data is lost", "use the name that the cluster knows")
+	PeerURLChanged   = review.add("PEER-URL-CHANGED", Warn, "the advertised peer URL differs from initial-cluster, which matters if the member's data is lost", "use the same URL in both places")
+	ClusterLiteral   = review.add("CLUSTER-LITERAL", Warn, "initial-cluster is hard-coded while the host address is computed", "use the computed member list")
+	EvenMembers      = review.add("EVEN-MEMBERS", Warn, "the cluster has an even number of members", "use an odd number: the extra member raises the quorum without tolerating more failures")
+	TokenDefault     = review.add("TOKEN-DEFAULT", Info, "a multi-member cluster uses the default cluster token", "keep the token that the running cluster uses")
+	URLPort          = review.add("URL-PORT", Block, "a client URL uses the peer port, or a peer URL uses the client port", "use 2379 for clients and 2380 for peers")
+	URLLoopback      = review.add("URL-LOOPBACK", Warn, "an advertised URL is reachable only from this host", "advertise an address that clients and peers can reach")
+	TLSMissing       = review.add("TLS-MISSING", Block, "an https listener has no certificate", "set the certificate and key for that listener")
+	TLSIgnored       = review.add("TLS-IGNORED", Warn, "TLS flags have no effect on http URLs", "use https URLs, or remove the TLS flags")
+	TLSDropped       = review.add("TLS-DROPPED", Warn, "a URL uses plain http although the same file uses TLS elsewhere", "use https for this listener too, or confirm that http is intended")
+	FlagRemoved      = review.add("FLAG-REMOVED", Block, "a flag was removed in the target version or an intermediate one", "use the flag's replacement")
+	FlagUnknown      = review.add("FLAG-UNKNOWN", Block, "no etcd from 3.1 to 3.7 has this flag", "correct the spelling")
+	FlagTooNew       = review.add("FLAG-TOO-NEW", Warn, "a flag does not exist yet in a version on the upgrade path", "add the flag after the last member is upgraded")
+	FlagDeprecated   = review.add("FLAG-DEPRECATED", Info, "a flag is accepted but has no effect, or will be removed soon", "remove the flag")
+	FlagType         = review.add("FLAG-TYPE", Block, "a value has a type that the target cannot parse", "use the type that the target expects")
+	FlagRefused      = review.add("FLAG-REFUSED", Block, "Theseus does not start with this setting", "change or remove the setting that the finding names")
+	FlagTwice        = review.add("FLAG-TWICE", Block, "a setting is given both as a flag and as an environment variable", "remove one of the two")
+	DefaultChanged   = review.add("DEFAULT-CHANGED", Info, "a default value changes during the upgrade", "set the value explicitly if you need the old behavior")
+	EffectChanged    = review.add("EFFECT-CHANGED", Block, "the target starts with a setting, but treats it differently than the running program does", "remove the setting, or rewrite it so that both read it alike")
+	ConfigShadows    = review.add("CONFIG-SHADOWS", Warn, "flags are ignored when config-file is set", "move all settings into the file")
+	VersionJump      = review.add("VERSION-JUMP", Block, "the target cannot be reached from the running version in one step", "upgrade one minor version at a time, or upgrade to Theseus, which accepts 2.3 to 3.7")
+	VersionUnchecked = review.add("VERSION-UNCHECKED", Warn, "a version is installed without a check of the running version", "check the running version first (pass --from-version)")
+	PatchFloor       = review.add("PATCH-FLOOR", Warn, "the patch release is too old to upgrade from", "upgrade to the latest patch release of this minor version first")
+	ImageFloating    = review.add("IMAGE-FLOATING", Warn, "an image has no fixed version", "use an exact version or, better, a digest")
+	KillBroad        = review.add("KILL-BROAD", Block, "killing by name stops every matching process", "transfer leadership, then stop the unit or container by its own name")
+	KillHard         = review.add("KILL-HARD", Warn, "the member is killed instead of stopped gracefully", "stop it with SIGTERM, so that it transfers leadership")
+	ContainerForced  = review.add("CONTAINER-FORCED", Block, "the container is force-removed while the member runs", "transfer leadership, run docker stop, then rename and keep the old container")
+	ContainerRemoved = review.add("CONTAINER-REMOVED", Warn, "removing the container deletes its files outside volumes, and the rollback path", "use docker rename, and remove the container after the upgrade")
+	StopUnguarded    = review.add("STOP-UNGUARDED", Warn, "a member is stopped without a prior backup or health check", "run etcdctl endpoint health --cluster and etcdctl snapshot save first")
+	Background       = review.add("BACKGROUND", Warn, "etcd runs as a background job of a shell: nothing restarts it, and its log goes to the terminal", "run it under systemd or a container engine")
+	BackupV2         = review.add("BACKUP-V2", Block, "a v2 backup does not contain keys written through the v3 API", "use etcdctl snapshot save (API 3)")
+	BackupCP         = review.add("BACKUP-CP", Block, "a copy of a live data directory is not a consistent backup", "use etcdctl snapshot save")
+	BackupInside     = review.add("BACKUP-INSIDE", Warn, "the backup is stored in the member's own data directory", "save it to another disk or, better, another host")
+	BackupNone       = review.add("BACKUP-NONE", Block, "no backup is taken before the first change", "run etcdctl snapshot save, and verify that the snapshot restores")
+	HealthNone       = review.add("HEALTH-NONE", Warn, "no health check follows the change", "wait for etcdctl endpoint health --cluster to pass before changing the next member")
+	GateNone         = review.add("GATE-NONE", Warn, "nothing waits for the member to become healthy before the next one is changed", "poll until every member is healthy, and abort on a timeout")
+	LoopNoGate       = review.add("LOOP-NO-GATE", Block, "a loop changes all members without a health check between them", "wait inside the loop until the member is healthy; for a rolling restart, run theseus cluster restart")
+	EtcdctlV2        = review.add("ETCDCTL-V2", Warn, "a v2 etcdctl command or flag, which 3.6 removed", "use the v3 command")
+	EtcdctlMoved     = review.add("ETCDCTL-MOVED", Warn, "an etcdctl command has moved to etcdutl", "use etcdutl")
+	KeysDeleted      = review.add("KEYS-DELETED", Warn, "keys are deleted by prefix or range", "save a snapshot first, and check the range with get --keys-only")
+	MemberRemoved    = review.add("MEMBER-REMOVED", Warn, "a member is removed, which leaves fewer members to form a quorum", "run theseus cluster replace NAME or theseus cluster remove NAME, which protect the quorum")
+	DefragAll        = review.add("DEFRAG-ALL", Warn, "one command defragments all members, and each is unavailable while it does", "defragment one member at a time, the leader last")
+	QuotaLow         = review.add("QUOTA-LOW", Warn, "the quota may be below the current database size", "check the database size first: the NOSPACE alarm blocks writes")
+	QuotaHigh        = review.add("QUOTA-HIGH", Info, "the quota is above etcd's recommended maximum, so a new member takes long to copy the data", "set 8589934592 (8 GiB), and compact often enough to stay below it")
+	ProbeUnserved    = review.add("PROBE-UNSERVED", Block, "a probe uses a port or scheme that no listener serves", "set --listen-metrics-urls to the probe's port")
+	Parallel         = review.add("PARALLEL", Block, "members are replaced in parallel", "replace one member at a time")
+	KubeVersionJump  = review.add("KUBE-VERSION-JUMP", Block, "a kubeadm upgrade or a kubelet package skips a minor version of Kubernetes", "upgrade one minor version at a time: the control plane first, then the kubelets")
+	KubeCordoned     = review.add("KUBE-CORDONED", Warn, "a node is drained or cordoned and never uncordoned, so no pod is scheduled on it again", "run kubectl uncordon when the node is ready")
+	KubeEtcdImage    = review.add("KUBE-ETCD-IMAGE", Block, "kubeadm puts its own etcd image back in place of Theseus", "pass --etcd-upgrade=false, or --patches with a patch that sets the image")
+	Template         = review.add("TEMPLATE", Info, "a template has unresolved placeholders", "supply their values with --values FILE")
+	RemoteCode       = review.add("REMOTE-CODE", Warn, "external code is run and was not analyzed", "add the fetched or sourced code to the review")
+	NotUnderstood    = review.add("NOT-UNDERSTOOD", Warn, "this could not be analyzed, so it may contain other hazards", "check it manually, or simplify it")
+)
 
-// Review returns the entries of all review codes.
-func Review() []Hazard { return slices.Clone(catalog[:reviewEnd]) }
-
-// Preflight returns the entries of all preflight codes.
-func Preflight() []Hazard { return slices.Clone(catalog[reviewEnd:]) }
-
-var catalog = [preflightEnd]Hazard{
-	DataRemoved:      {"DATA-REMOVED", Block, "a member's data or WAL directory is removed, emptied or moved", "keep the directory; to rebuild a member, run theseus cluster replace NAME"},
-	DataRestored:     {"DATA-RESTORED", Warn, "a snapshot is restored: later writes are lost, and the members form a new cluster", "if a member's data survives, run theseus cluster recover; to restore from a backup archive, run theseus cluster restore; otherwise stop all members, restore each from the same file, and add --bump-revision and --mark-compacted if clients use watches, as Kubernetes does"},
-	DataUnmounted:    {"DATA-UNMOUNTED", Block, "the data directory is not on a mounted volume", "mount the host's data directory at --data-dir"},
-	DataMoved:        {"DATA-MOVED", Block, "the data directory's host path looks new, temporary or changed", "mount the directory that the running member uses"},
-	DataDefault:      {"DATA-DEFAULT", Block, "no data directory is set", "set --data-dir to the directory that the running member uses"},
-	StateNew:         {"STATE-NEW", Warn, "initial-cluster-state is new for an existing member", "set --initial-cluster-state=existing"},
-	StateDefault:     {"STATE-DEFAULT", Info, "initial-cluster-state is not set and defaults to new", "set --initial-cluster-state=existing"},
-	RestartWipes:     {"RESTART-WIPES", Block, "a start command that deletes data or bootstraps a new cluster is restarted automatically", "remove the deletion first, then use Restart=on-failure with a start limit"},
-	ForceNew:         {"FORCE-NEW", Block, "force-new-cluster turns this member into a one-member cluster", "remove the setting; after a lost quorum, run theseus cluster recover"},
-	NameConstant:     {"NAME-CONSTANT", Warn, "every host gets the same member name", "derive the name from the host"},
-	NameUnlisted:     {"NAME-UNLISTED", Warn, "the member's name is not in initial-cluster, which matters if its data is lost", "use the name that the cluster knows"},
-	PeerURLChanged:   {"PEER-URL-CHANGED", Warn, "the advertised peer URL differs from initial-cluster, which matters if the member's data is lost", "use the same URL in both places"},
-	ClusterLiteral:   {"CLUSTER-LITERAL", Warn, "initial-cluster is hard-coded while the host address is computed", "use the computed member list"},
-	EvenMembers:      {"EVEN-MEMBERS", Warn, "the cluster has an even number of members", "use an odd number: the extra member raises the quorum without tolerating more failures"},
-	TokenDefault:     {"TOKEN-DEFAULT", Info, "a multi-member cluster uses the default cluster token", "keep the token that the running cluster uses"},
-	URLPort:          {"URL-PORT", Block, "a client URL uses the peer port, or a peer URL uses the client port", "use 2379 for clients and 2380 for peers"},
-	URLLoopback:      {"URL-LOOPBACK", Warn, "an advertised URL is reachable only from this host", "advertise an address that clients and peers can reach"},
-	TLSMissing:       {"TLS-MISSING", Block, "an https listener has no certificate", "set the certificate and key for that listener"},
-	TLSIgnored:       {"TLS-IGNORED", Warn, "TLS flags have no effect on http URLs", "use https URLs, or remove the TLS flags"},
-	TLSDropped:       {"TLS-DROPPED", Warn, "a URL uses plain http although the same file uses TLS elsewhere", "use https for this listener too, or confirm that http is intended"},
-	FlagRemoved:      {"FLAG-REMOVED", Block, "a flag was removed in the target version or an intermediate one", "use the flag's replacement"},
-	FlagUnknown:      {"FLAG-UNKNOWN", Block, "no etcd from 3.1 to 3.7 has this flag", "correct the spelling"},
-	FlagTooNew:       {"FLAG-TOO-NEW", Warn, "a flag does not exist yet in a version on the upgrade path", "add the flag after the last member is upgraded"},
-	FlagDeprecated:   {"FLAG-DEPRECATED", Info, "a flag is accepted but has no effect, or will be removed soon", "remove the flag"},
-	FlagType:         {"FLAG-TYPE", Block, "a value has a type that the target cannot parse", "use the type that the target expects"},
-	FlagRefused:      {"FLAG-REFUSED", Block, "Theseus does not start with this setting", "change or remove the setting that the finding names"},
-	FlagTwice:        {"FLAG-TWICE", Block, "a setting is given both as a flag and as an environment variable", "remove one of the two"},
-	DefaultChanged:   {"DEFAULT-CHANGED", Info, "a default value changes during the upgrade", "set the value explicitly if you need the old behavior"},
-	EffectChanged:    {"EFFECT-CHANGED", Block, "the target starts with a setting, but treats it differently than the running program does", "remove the setting, or rewrite it so that both read it alike"},
-	ConfigShadows:    {"CONFIG-SHADOWS", Warn, "flags are ignored when config-file is set", "move all settings into the file"},
-	VersionJump:      {"VERSION-JUMP", Block, "the target cannot be reached from the running version in one step", "upgrade one minor version at a time, or upgrade to Theseus, which accepts 2.3 to 3.7"},
-	VersionUnchecked: {"VERSION-UNCHECKED", Warn, "a version is installed without a check of the running version", "check the running version first (pass --from-version)"},
-	PatchFloor:       {"PATCH-FLOOR", Warn, "the patch release is too old to upgrade from", "upgrade to the latest patch release of this minor version first"},
-	ImageFloating:    {"IMAGE-FLOATING", Warn, "an image has no fixed version", "use an exact version or, better, a digest"},
-	KillBroad:        {"KILL-BROAD", Block, "killing by name stops every matching process", "transfer leadership, then stop the unit or container by its own name"},
-	KillHard:         {"KILL-HARD", Warn, "the member is killed instead of stopped gracefully", "stop it with SIGTERM, so that it transfers leadership"},
-	ContainerForced:  {"CONTAINER-FORCED", Block, "the container is force-removed while the member runs", "transfer leadership, run docker stop, then rename and keep the old container"},
-	ContainerRemoved: {"CONTAINER-REMOVED", Warn, "removing the container deletes its files outside volumes, and the rollback path", "use docker rename, and remove the container after the upgrade"},
-	StopUnguarded:    {"STOP-UNGUARDED", Warn, "a member is stopped without a prior backup or health check", "run etcdctl endpoint health --cluster and etcdctl snapshot save first"},
-	Background:       {"BACKGROUND", Warn, "etcd runs as a background job of a shell: nothing restarts it, and its log goes to the terminal", "run it under systemd or a container engine"},
-	BackupV2:         {"BACKUP-V2", Block, "a v2 backup does not contain keys written through the v3 API", "use etcdctl snapshot save (API 3)"},
-	BackupCP:         {"BACKUP-CP", Block, "a copy of a live data directory is not a consistent backup", "use etcdctl snapshot save"},
-	BackupInside:     {"BACKUP-INSIDE", Warn, "the backup is stored in the member's own data directory", "save it to another disk or, better, another host"},
-	BackupNone:       {"BACKUP-NONE", Block, "no backup is taken before the first change", "run etcdctl snapshot save, and verify that the snapshot restores"},
-	HealthNone:       {"HEALTH-NONE", Warn, "no health check follows the change", "wait for etcdctl endpoint health --cluster to pass before changing the next member"},
-	GateNone:         {"GATE-NONE", Warn, "nothing waits for the member to become healthy before the next one is changed", "poll until every member is healthy, and abort on a timeout"},
-	LoopNoGate:       {"LOOP-NO-GATE", Block, "a loop changes all members without a health check between them", "wait inside the loop until the member is healthy; for a rolling restart, run theseus cluster restart"},
-	EtcdctlV2:        {"ETCDCTL-V2", Warn, "a v2 etcdctl command or flag, which 3.6 removed", "use the v3 command"},
-	EtcdctlMoved:     {"ETCDCTL-MOVED", Warn, "an etcdctl command has moved to etcdutl", "use etcdutl"},
-	KeysDeleted:      {"KEYS-DELETED", Warn, "keys are deleted by prefix or range", "save a snapshot first, and check the range with get --keys-only"},
-	MemberRemoved:    {"MEMBER-REMOVED", Warn, "a member is removed, which leaves fewer members to form a quorum", "run theseus cluster replace NAME or theseus cluster remove NAME, which protect the quorum"},
-	DefragAll:        {"DEFRAG-ALL", Warn, "one command defragments all members, and each is unavailable while it does", "defragment one member at a time, the leader last"},
-	QuotaLow:         {"QUOTA-LOW", Warn, "the quota may be below the current database size", "check the database size first: the NOSPACE alarm blocks writes"},
-	QuotaHigh:        {"QUOTA-HIGH", Info, "the quota is above etcd's recommended maximum, so a new member takes long to copy the data", "set 8589934592 (8 GiB), and compact often enough to stay below it"},
-	ProbeUnserved:    {"PROBE-UNSERVED", Block, "a probe uses a port or scheme that no listener serves", "set --listen-metrics-urls to the probe's port"},
-	Parallel:         {"PARALLEL", Block, "members are replaced in parallel", "replace one member at a time"},
-	KubeVersionJump:  {"KUBE-VERSION-JUMP", Block, "a kubeadm upgrade or a kubelet package skips a minor version of Kubernetes", "upgrade one minor version at a time: the control plane first, then the kubelets"},
-	KubeCordoned:     {"KUBE-CORDONED", Warn, "a node is drained or cordoned and never uncordoned, so no pod is scheduled on it again", "run kubectl uncordon when the node is ready"},
-	KubeEtcdImage:    {"KUBE-ETCD-IMAGE", Block, "kubeadm puts its own etcd image back in place of Theseus", "pass --etcd-upgrade=false, or --patches with a patch that sets the image"},
-	Template:         {"TEMPLATE", Info, "a template has unresolved placeholders", "supply their values with --values FILE"},
-	RemoteCode:       {"REMOTE-CODE", Warn, "external code is run and was not analyzed", "add the fetched or sourced code to the review"},
-	NotUnderstood:    {"NOT-UNDERSTOOD", Warn, "this could not be analyzed, so it may contain other hazards", "check it manually, or simplify it"},
-
-	NoAnswer:          {"NO-ANSWER", Warn, "a member does not respond", "check its log; the plan restarts this member first, on its existing data"},
-	NoQuorum:          {"NO-QUORUM", Block, "too few voters are healthy to form a quorum", "start the stopped members on their existing data; if they are lost for good, run theseus cluster recover"},
-	NoLeader:          {"NO-LEADER", Block, "there is no leader", "wait for an election; if none succeeds, check the network between the members"},
-	LeaderSplit:       {"LEADER-SPLIT", Block, "members report different leaders", "retry in a moment; if it persists, check the network between the members"},
-	Unhealthy:         {"UNHEALTHY", Warn, "a member reports that it is unhealthy", "check its log; the plan restarts this member first"},
-	Lags:              {"LAGS", Warn, "a member is far behind the others", "wait until it catches up; if it does not, check its disk and network"},
-	Alarm:             {"ALARM", Block, "an alarm is active", "NOSPACE: compact, defragment, then run etcdctl alarm disarm; CORRUPT: find the member whose hash differs, and run theseus cluster replace NAME"},
-	HashDiffers:       {"HASH-DIFFERS", Block, "members have different data at the same revision", "run theseus cluster replace NAME for the member that differs from the majority"},
-	HashUnknown:       {"HASH-UNKNOWN", Info, "the data of some members could not be compared", "remove the cause that the finding names, and check again; for etcd before 3.3, compare the key counts manually"},
-	FactUnknown:       {"FACT-UNKNOWN", Block, "a fact that a check needs could not be read", "check again; if it persists, read the member's log"},
-	PeersReject:       {"PEERS-REJECT", Block, "members do not accept each other on new connections, now or with the target", "correct the firewall rule, certificate or setting that the finding names"},
-	PeersUnknown:      {"PEERS-UNKNOWN", Block, "new connections between members could not be checked", "remove the cause that the finding names, and check again"},
-	ClusterDiffers:    {"CLUSTER-DIFFERS", Block, "the inventory lists members of different clusters", "correct the endpoint in the inventory, or the configuration of that member"},
-	SameMember:        {"SAME-MEMBER", Block, "two endpoints reach the same member", "use each member's own client URL, not a load balancer"},
-	MembershipDiffers: {"MEMBERSHIP-DIFFERS", Block, "members disagree about the member list", "wait for the lagging member; if its member list stays different, run theseus cluster replace NAME"},
-	MembershipUnknown: {"MEMBERSHIP-UNKNOWN", Block, "no member returned the member list", "wait for a leader; if none is elected, check the members' logs"},
-	Zombie:            {"ZOMBIE", Block, "a removed member is still running", "stop it and remove it from the inventory"},
-	NotListed:         {"NOT-LISTED", Block, "a cluster member is missing from the inventory", "add it to members in the inventory, or remove it from the cluster if it is permanently gone"},
-	NotAMember:        {"NOT-A-MEMBER", Block, "the inventory lists a member that is not in the cluster", "delete its entry from the inventory, or add it with theseus cluster add"},
-	Unstarted:         {"UNSTARTED", Block, "a member was added but never started", "start it or remove it: an unstarted voter raises the quorum size but cannot vote"},
-	LearnerLeft:       {"LEARNER-LEFT", Block, "a rehearsal's learner is in the cluster", "wait for the rehearsal to end; if it was killed, run theseus upgrade rehearse --remove-learner on the same machine"},
-	NameDiffers:       {"NAME-DIFFERS", Warn, "a member has different names in the inventory and in the cluster", "use the cluster's member names, so that the logs and the plan match"},
-	Learners:          {"LEARNERS", Warn, "the cluster has more than one learner", "promote or remove them first: etcd before 3.6 allows only one"},
-	EvenVoters:        {"EVEN-VOTERS", Warn, "the cluster has an even number of voters", "add or remove one voter (theseus cluster add or remove): an even number adds no fault tolerance"},
-	TwoVoters:         {"TWO-VOTERS", Block, "the cluster has two voters, so stopping either one loses quorum", "add a third voter first (theseus cluster add)"},
-	OneVoter:          {"ONE-VOTER", Warn, "the cluster has one voter and is unavailable while it restarts", "add two more members first (theseus cluster add), or accept the downtime"},
-	QuotaNear:         {"QUOTA-NEAR", Warn, "the database is near its quota", "compact and defragment first, or raise --quota-backend-bytes"},
-	QuotaDiffers:      {"QUOTA-DIFFERS", Warn, "members have different quotas", "set the same --quota-backend-bytes on every member: reaching the lowest quota stops all writes"},
-	DiskLow:           {"DISK-LOW", Warn, "a member's data disk is low on space", "free some space: an upgrade writes a snapshot and a new WAL segment"},
-	CertSoon:          {"CERT-SOON", Warn, "a certificate expires soon", "renew it first: open connections survive expiry, but a restarted member cannot reconnect"},
-	Clock:             {"CLOCK", Warn, "a member's clock is skewed", "enable time synchronization on its host"},
-	AuthNoLogin:       {"AUTH-NO-LOGIN", Block, "authentication is enabled, but the inventory has no credentials", "add a user with the root role to the inventory: auth: {user: root, passwordFile: FILE}"},
-	AuthLapsed:        {"AUTH-LAPSED", Block, "authentication is enabled, but etcd 3.0 has not enforced it since it restarted, and any later release would", "run etcdctl auth enable to enforce it again, or etcdctl auth disable"},
-	AuthFailed:        {"AUTH-FAILED", Block, "the cluster rejects the inventory's credentials", "correct auth.user or the password in auth.passwordFile"},
-	ClientsRefused:    {"CLIENTS-REFUSED", Warn, "the target refuses requests that the running etcd serves", "give the clients that do this a login with the needed permission or role"},
-	HostLost:          {"HOST-LOST", Block, "the host of a member that must be upgraded is unreachable", "make the host reachable, or give the member a new host in the inventory and run theseus cluster replace NAME"},
-	HostSilent:        {"HOST-SILENT", Warn, "a member's host could not be inspected", "make the host reachable, so that its disk space and flags can be checked"},
-	HostWrong:         {"HOST-WRONG", Block, "the host entry in the inventory does not match this member", "correct the member's host entry in the inventory"},
-	RestartUnsafe:     {"RESTART-UNSAFE", Block, "a member might not restart on its data", "correct its definition"},
-	StageFailed:       {"STAGE-FAILED", Block, "the target does not run on a member's host", "install an executable that is built for that host"},
-	StageDiffers:      {"STAGE-DIFFERS", Block, "the target on a host has an unexpected version", "install the same binary at the same path on every host"},
-	Rebuilt:           {"REBUILT", Info, "a member runs a different build of the target version", "none needed: the plan replaces it with the target build"},
-	TargetUnknown:     {"TARGET-UNKNOWN", Block, "the target's version is unknown", "set the target's binary or image, and set target.version if the version cannot be detected"},
-	VersionUnknown:    {"VERSION-UNKNOWN", Block, "no member reported the cluster version", "make at least one member reachable at its endpoint"},
-	VersionMixed:      {"VERSION-MIXED", Info, "members run different versions: an upgrade is partly done", "none needed: the plan continues from this state"},
-	ApplyDiffers:      {"APPLY-DIFFERS", Warn, "etcd members can apply the same log entry differently", "avoid the listed requests while different etcd releases run together, and keep that time short"},
-	ApplyUnknown:      {"APPLY-UNKNOWN", Warn, "an etcd release is newer than this Theseus knows", "use a newer Theseus; if there is none, rehearse the upgrade and keep the time beside that release short"},
-	VersionWaits:      {"VERSION-WAITS", Warn, "members report different cluster versions", "retry in a few seconds"},
-	Lowering:          {"LOWERING", Block, "a downgrade to a different version is in progress", "cancel it (etcdctl downgrade cancel), or make that version the target"},
-	HopMissing:        {"HOP-MISSING", Block, "an intermediate version has no binary or image", "add its binary or image to hops"},
-	HopYoung:          {"HOP-YOUNG", Warn, "the Raft log may contain entries that the next etcd version cannot read", "make every member take a snapshot first (--snapshot-count 1000 and some writes), or upgrade to Theseus, which can read them"},
-	V2Keys:            {"V2-KEYS", Block, "the v2 store contains keys", "make Theseus the target, or move the keys to v3 and remove them with theseus upgrade migrate-v2"},
-	V2CutOff:          {"V2-CUT-OFF", Block, "the target would not serve a member's v2 clients", "set ETCD_ENABLE_V2=true in the member's environment (enable-v2: true in a configuration file) and restart it, or retire the v2 clients and run theseus upgrade migrate-v2"},
-	V2Unreadable:      {"V2-UNREADABLE", Block, "a member's v2 keys cannot be read", "if v2 authentication is on, set v2.auth.user and v2.auth.passwordFile to its root user"},
-	V2Backup:          {"V2-BACKUP", Warn, "a backup from etcd lacks hidden v2 keys and v2 users, because etcd does not return them; the upgrade itself keeps them", "list the hidden keys and directories that you use in v2.hidden, and keep the v2 passwords elsewhere"},
-	V2Traffic:         {"V2-TRAFFIC", Info, "v2 clients are active", "none needed: health checks test the v2 API between steps"},
-	V2Open:            {"V2-OPEN", Warn, "v3 authentication is on, but anyone can use the v2 API", "set --enable-v2=false, or enable v2 authentication and revoke /* from the guest role"},
-	V2Bytes:           {"V2-BYTES", Warn, "v2 names or values have bytes that are not UTF-8: etcd replaces them in its snapshots, so a restart can rename or merge such keys, and a backup from etcd cannot keep them", "rewrite these keys as UTF-8 before the upgrade"},
-	V2Full:            {"V2-FULL", Warn, "the v2 store is near or above the size at which Theseus refuses to let it grow", "delete v2 keys, or raise --quota-backend-bytes if it is below 384 MiB"},
-	StoredURL:         {"STORED-URL", Block, "the member list has a peer URL that the target cannot parse", "correct it with theseus ctl member update ID --peer-urls URL; before a move to a newer etcd, every member must then write a Raft snapshot (see --snapshot-count), or etcd crashes on the old URL in its log"},
-	LowerNever:        {"LOWER-NEVER", Block, "the cluster version cannot be downgraded to the target's version", "upgrade to Theseus first"},
-	LeaderStays:       {"LEADER-STAYS", Warn, "the leader does not support leadership transfer on request", "none needed: stopping it causes an election"},
-	WayBackEnds:       {"WAY-BACK-ENDS", Warn, "the plan has a point of no return", "rehearse first, and check the cluster before you confirm that step"},
-	HoldNone:          {"HOLD-NONE", Info, "the cluster version will not be pinned", "none needed: pass --no-hold to confirm that this is intended"},
-	ArchiveNone:       {"ARCHIVE-NONE", Block, "no backup archive is configured", "set backup.archive, for example dir:/var/backups/etcd, on a disk that the members do not use"},
-	ArchiveFails:      {"ARCHIVE-FAILS", Block, "the backup archive is unusable", "make the directory writable by the user who runs this command, or correct the bucket's name and credentials"},
-	ArchiveSpace:      {"ARCHIVE-SPACE", Block, "the backup archive has too little free space", "free some space or use another directory: the backup and its verification need twice the database size"},
-	Kubernetes:        {"KUBERNETES", Warn, "the kube-apiserver was released with a different etcd version", "read both release notes, and test with one kube-apiserver first"},
-	KubernetesRestart: {"KUBERNETES-RESTART", Warn, "kube-apiservers must be restarted after a move to etcd below 3.4.31 or 3.5.13", "restart them one at a time, as soon as the members run that version"},
-	Load:              {"LOAD", Info, "the cluster is serving traffic", "none needed: upgrading at a quiet time reduces client impact"},
-	Slow:              {"SLOW", Warn, "a member has seen slow disk or network operations since it started", "check its disk first: catching up after the restart will be slow too"},
-	Canary:            {"CANARY", Block, "a test write, read, watch or lease failed", "fix the reported error: other clients are likely to see it too"},
-	There:             {"THERE", Info, "the cluster already runs the target", "none needed"},
-}
+// The codes of the preflight check of a running cluster, in the order of the documentation.
+var (
+	NoAnswer          = preflight.add("NO-ANSWER", Warn, "a member does not respond", "check its log; the plan restarts this member first, on its existing data")
+	NoQuorum          = preflight.add("NO-QUORUM", Block, "too few voters are healthy to form a quorum", "start the stopped members on their existing data; if they are lost for good, run theseus cluster recover")
+	NoLeader          = preflight.add("NO-LEADER", Block, "there is no leader", "wait for an election; if none succeeds, check the network between the members")
+	LeaderSplit       = preflight.add("LEADER-SPLIT", Block, "members report different leaders", "retry in a moment; if it persists, check the network between the members")
+	Unhealthy         = preflight.add("UNHEALTHY", Warn, "a member reports that it is unhealthy", "check its log; the plan restarts this member first")
+	Lags              = preflight.add("LAGS", Warn, "a member is far behind the others", "wait until it catches up; if it does not, check its disk and network")
+	Alarm             = preflight.add("ALARM", Block, "an alarm is active", "NOSPACE: compact, defragment, then run etcdctl alarm disarm; CORRUPT: find the member whose hash differs, and run theseus cluster replace NAME")
+	HashDiffers       = preflight.add("HASH-DIFFERS", Block, "members have different data at the same revision", "run theseus cluster replace NAME for the member that differs from the majority")
+	HashUnknown       = preflight.add("HASH-UNKNOWN", Info, "the data of some members could not be compared", "remove the cause that the finding names, and check again; for etcd before 3.3, compare the key counts manually")
+	FactUnknown       = preflight.add("FACT-UNKNOWN", Block, "a fact that a check needs could not be read", "check again; if it persists, read the member's log")
+	PeersReject       = preflight.add("PEERS-REJECT", Block, "members do not accept each other on new connections, now or with the target", "correct the firewall rule, certificate or setting that the finding names")
+	PeersUnknown      = preflight.add("PEERS-UNKNOWN", Block, "new connections between members could not be checked", "remove the cause that the finding names, and check again")
+	ClusterDiffers    = preflight.add("CLUSTER-DIFFERS", Block, "the inventory lists members of different clusters", "correct the endpoint in the inventory, or the configuration of that member")
+	SameMember        = preflight.add("SAME-MEMBER", Block, "two endpoints reach the same member", "use each member's own client URL, not a load balancer")
+	MembershipDiffers = preflight.add("MEMBERSHIP-DIFFERS", Block, "members disagree about the member list", "wait for the lagging member; if its member list stays different, run theseus cluster replace NAME")
+	MembershipUnknown = preflight.add("MEMBERSHIP-UNKNOWN", Block, "no member returned the member list", "wait for a leader; if none is elected, check the members' logs")
+	Zombie            = preflight.add("ZOMBIE", Block, "a removed member is still running", "stop it and remove it from the inventory")
+	NotListed         = preflight.add("NOT-LISTED", Block, "a cluster member is missing from the inventory", "add it to members in the inventory, or remove it from the cluster if it is permanently gone")
+	NotAMember        = preflight.add("NOT-A-MEMBER", Block, "the inventory lists a member that is not in the cluster", "delete its entry from the inventory, or add it with theseus cluster add")
+	Unstarted         = preflight.add("UNSTARTED", Block, "a member was added but never started", "start it or remove it: an unstarted voter raises the quorum size but cannot vote")
+	LearnerLeft       = preflight.add("LEARNER-LEFT", Block, "a rehearsal's learner is in the cluster", "wait for the rehearsal to end; if it was killed, run theseus upgrade rehearse --remove-learner on the same machine")
+	NameDiffers       = preflight.add("NAME-DIFFERS", Warn, "a member has different names in the inventory and in the cluster", "use the cluster's member names, so that the logs and the plan match")
+	Learners          = preflight.add("LEARNERS", Warn, "the cluster has more than one learner", "promote or remove them first: etcd before 3.6 allows only one")
+	EvenVoters        = preflight.add("EVEN-VOTERS", Warn, "the cluster has an even number of voters", "add or remove one voter (theseus cluster add or remove): an even number adds no fault tolerance")
+	TwoVoters         = preflight.add("TWO-VOTERS", Block, "the cluster has two voters, so stopping either one loses quorum", "add a third voter first (theseus cluster add)")
+	OneVoter          = preflight.add("ONE-VOTER", Warn, "the cluster has one voter and is unavailable while it restarts", "add two more members first (theseus cluster add), or accept the downtime")
+	QuotaNear         = preflight.add("QUOTA-NEAR", Warn, "the database is near its quota", "compact and defragment first, or raise --quota-backend-bytes")
+	QuotaDiffers      = preflight.add("QUOTA-DIFFERS", Warn, "members have different quotas", "set the same --quota-backend-bytes on every member: reaching the lowest quota stops all writes")
+	DiskLow           = preflight.add("DISK-LOW", Warn, "a member's data disk is low on space", "free some space: an upgrade writes a snapshot and a new WAL segment")
+	CertSoon          = preflight.add("CERT-SOON", Warn, "a certificate expires soon", "renew it first: open connections survive expiry, but a restarted member cannot reconnect")
+	Clock             = preflight.add("CLOCK", Warn, "a member's clock is skewed", "enable time synchronization on its host")
+	AuthNoLogin       = preflight.add("AUTH-NO-LOGIN", Block, "authentication is enabled, but the inventory has no credentials", "add a user with the root role to the inventory: auth: {user: root, passwordFile: FILE}")
+	AuthLapsed        = preflight.add("AUTH-LAPSED", Block, "authentication is enabled, but etcd 3.0 has not enforced it since it restarted, and any later release would", "run etcdctl auth enable to enforce it again, or etcdctl auth disable")
+	AuthFailed        = preflight.add("AUTH-FAILED", Block, "the cluster rejects the inventory's credentials", "correct auth.user or the password in auth.passwordFile")
+	ClientsRefused    = preflight.add("CLIENTS-REFUSED", Warn, "the target refuses requests that the running etcd serves", "give the clients that do this a login with the needed permission or role")
+	HostLost          = preflight.add("HOST-LOST", Block, "the host of a member that must be upgraded is unreachable", "make the host reachable, or give the member a new host in the inventory and run theseus cluster replace NAME")
+	HostSilent        = preflight.add("HOST-SILENT", Warn, "a member's host could not be inspected", "make the host reachable, so that its disk space and flags can be checked")
+	HostWrong         = preflight.add("HOST-WRONG", Block, "the host entry in the inventory does not match this member", "correct the member's host entry in the inventory")
+	RestartUnsafe     = preflight.add("RESTART-UNSAFE", Block, "a member might not restart on its data", "correct its definition")
+	StageFailed       = preflight.add("STAGE-FAILED", Block, "the target does not run on a member's host", "install an executable that is built for that host")
+	StageDiffers      = preflight.add("STAGE-DIFFERS", Block, "the target on a host has an unexpected version", "install the same binary at the same path on every host")
+	Rebuilt           = preflight.add("REBUILT", Info, "a member runs a different build of the target version", "none needed: the plan replaces it with the target build")
+	TargetUnknown     = preflight.add("TARGET-UNKNOWN", Block, "the target's version is unknown", "set the target's binary or image, and set target.version if the version cannot be detected")
+	VersionUnknown    = preflight.add("VERSION-UNKNOWN", Block, "no member reported the cluster version", "make at least one member reachable at its endpoint")
+	VersionMixed      = preflight.add("VERSION-MIXED", Info, "members run different versions: an upgrade is partly done", "none needed: the plan continues from this state")
+	ApplyDiffers      = preflight.add("APPLY-DIFFERS", Warn, "etcd members can apply the same log entry differently", "avoid the listed requests while different etcd releases run together, and keep that time short")
+	ApplyUnknown      = preflight.add("APPLY-UNKNOWN", Warn, "an etcd release is newer than this Theseus knows", "use a newer Theseus; if there is none, rehearse the upgrade and keep the time beside that release short")
+	VersionWaits      = preflight.add("VERSION-WAITS", Warn, "members report different cluster versions", "retry in a few seconds")
+	Lowering          = preflight.add("LOWERING", Block, "a downgrade to a different version is in progress", "cancel it (etcdctl downgrade cancel), or make that version the target")
+	HopMissing        = preflight.add("HOP-MISSING", Block, "an intermediate version has no binary or image", "add its binary or image to hops")
+	HopYoung          = preflight.add("HOP-YOUNG", Warn, "the Raft log may contain entries that the next etcd version cannot read", "make every member take a snapshot first (--snapshot-count 1000 and some writes), or upgrade to Theseus, which can read them")
+	V2Keys            = preflight.add("V2-KEYS", Block, "the v2 store contains keys", "make Theseus the target, or move the keys to v3 and remove them with theseus upgrade migrate-v2")
+	V2CutOff          = preflight.add("V2-CUT-OFF", Block, "the target would not serve a member's v2 clients", "set ETCD_ENABLE_V2=true in the member's environment (enable-v2: true in a configuration file) and restart it, or retire the v2 clients and run theseus upgrade migrate-v2")
+	V2Unreadable      = preflight.add("V2-UNREADABLE", Block, "a member's v2 keys cannot be read", "if v2 authentication is on, set v2.auth.user and v2.auth.passwordFile to its root user")
+	V2Backup          = preflight.add("V2-BACKUP", Warn, "a backup from etcd lacks hidden v2 keys and v2 users, because etcd does not return them; the upgrade itself keeps them", "list the hidden keys and directories that you use in v2.hidden, and keep the v2 passwords elsewhere")
+	V2Traffic         = preflight.add("V2-TRAFFIC", Info, "v2 clients are active", "none needed: health checks test the v2 API between steps")
+	V2Open            = preflight.add("V2-OPEN", Warn, "v3 authentication is on, but anyone can use the v2 API", "set --enable-v2=false, or enable v2 authentication and revoke /* from the guest role")
+	V2Bytes           = preflight.add("V2-BYTES", Warn, "v2 names or values have bytes that are not UTF-8: etcd replaces them in its snapshots, so a restart can rename or merge such keys, and a backup from etcd cannot keep them", "rewrite these keys as UTF-8 before the upgrade")
+	V2Full            = preflight.add("V2-FULL", Warn, "the v2 store is near or above the size at which Theseus refuses to let it grow", "delete v2 keys, or raise --quota-backend-bytes if it is below 384 MiB")
+	StoredURL         = preflight.add("STORED-URL", Block, "the member list has a peer URL that the target cannot parse", "correct it with theseus ctl member update ID --peer-urls URL; before a move to a newer etcd, every member must then write a Raft snapshot (see --snapshot-count), or etcd crashes on the old URL in its log")
+	LowerNever        = preflight.add("LOWER-NEVER", Block, "the cluster version cannot be downgraded to the target's version", "upgrade to Theseus first")
+	LeaderStays       = preflight.add("LEADER-STAYS", Warn, "the leader does not support leadership transfer on request", "none needed: stopping it causes an election")
+	WayBackEnds       = preflight.add("WAY-BACK-ENDS", Warn, "the plan has a point of no return", "rehearse first, and check the cluster before you confirm that step")
+	HoldNone          = preflight.add("HOLD-NONE", Info, "the cluster version will not be pinned", "none needed: pass --no-hold to confirm that this is intended")
+	ArchiveNone       = preflight.add("ARCHIVE-NONE", Block, "no backup archive is configured", "set backup.archive, for example dir:/var/backups/etcd, on a disk that the members do not use")
+	ArchiveFails      = preflight.add("ARCHIVE-FAILS", Block, "the backup archive is unusable", "make the directory writable by the user who runs this command, or correct the bucket's name and credentials")
+	ArchiveSpace      = preflight.add("ARCHIVE-SPACE", Block, "the backup archive has too little free space", "free some space or use another directory: the backup and its verification need twice the database size")
+	Kubernetes        = preflight.add("KUBERNETES", Warn, "the kube-apiserver was released with a different etcd version", "read both release notes, and test with one kube-apiserver first")
+	KubernetesRestart = preflight.add("KUBERNETES-RESTART", Warn, "kube-apiservers must be restarted after a move to etcd below 3.4.31 or 3.5.13", "restart them one at a time, as soon as the members run that version")
+	Load              = preflight.add("LOAD", Info, "the cluster is serving traffic", "none needed: upgrading at a quiet time reduces client impact")
+	Slow              = preflight.add("SLOW", Warn, "a member has seen slow disk or network operations since it started", "check its disk first: catching up after the restart will be slow too")
+	Canary            = preflight.add("CANARY", Block, "a test write, read, watch or lease failed", "fix the reported error: other clients are likely to see it too")
+	There             = preflight.add("THERE", Info, "the cluster already runs the target", "none needed")
+)

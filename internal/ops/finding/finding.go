@@ -1,8 +1,7 @@
 // Package finding defines what "theseus upgrade review" and the preflight check report: the
 // codes, and for each its severity, title and fix.
 //
-// To add a code, declare its constant in code.go and its entry in catalog.go. The names of
-// released codes are stable; their texts may change.
+// To add a code, declare it in catalog.go. The names of released codes are stable; their texts may change.
 package finding
 
 // Severity says what a finding means for the upgrade.
