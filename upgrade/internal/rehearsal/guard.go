@@ -11,6 +11,7 @@ import (
 // guard ends the copy and removes its files when the tool is killed: a process in a session
 // of its own that reads a pipe of which only the tool has the other end.
 type guard struct {
+	dir  string
 	pipe *os.File
 	cmd  *exec.Cmd
 }
@@ -49,12 +50,16 @@ func watch(dir string, keep bool) (*guard, error) {
 		_ = w.Close()
 		return nil, fmt.Errorf("start the cleanup process: %w", err)
 	}
-	return &guard{w, cmd}, nil
+	return &guard{dir, w, cmd}, nil
 }
 
-// dismiss ends the guard: the tool has cleaned up.
-func (g *guard) dismiss() {
+// dismiss removes the directory unless it is to be kept, and ends the guard.
+func (g *guard) dismiss(keep bool) (err error) {
+	if !keep {
+		err = os.RemoveAll(g.dir)
+	}
 	_, _ = g.pipe.WriteString("done\n")
 	_ = g.pipe.Close()
 	_ = g.cmd.Wait()
+	return err
 }

@@ -12,7 +12,6 @@ import (
 
 	"theseus/backup"
 	"theseus/test/short"
-	"theseus/upgrade/plan"
 )
 
 // TestGuard lets the tool's end of the pipe close, as the kernel does for one that was
@@ -59,8 +58,9 @@ func TestGuard(t *testing.T) {
 // TestNoRoom: a copy for which there is no room is refused, and nothing of it is left.
 func TestNoRoom(t *testing.T) {
 	dir := t.TempDir()
-	_, err := makeScratch(Options{Dir: dir}, backup.Manifest{Size: 1 << 60}, make([]Member, 1), nil, plan.Limits{}, nil)
-	if err == nil || !strings.Contains(err.Error(), "set TMPDIR") || len(scratches(t, dir)) > 0 {
-		t.Errorf("%v, left behind: %v", err, scratches(t, dir))
+	r := &rehearsal{dir: dir, m: backup.Manifest{Size: 1 << 60}}
+	_, err := r.makeScratch(make([]Member, 1), nil, nil)
+	if left, _ := os.ReadDir(dir); err == nil || !strings.Contains(err.Error(), "set TMPDIR") || len(left) > 0 {
+		t.Errorf("%v, left behind: %v", err, left)
 	}
 }

@@ -3,27 +3,20 @@ package rehearsal
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
-	"path/filepath"
 
 	"theseus/internal/ops/remote"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 )
 
-// unpacked are the programs of images and packages, which a copy runs as processes.
-type unpacked struct {
-	dir   string
-	guard *guard            // removes them if the tool is killed
-	at    map[string]string // by the name of the image or package
-}
+// unpacked are the programs of images and packages, which a copy runs as processes, by those names.
+type unpacked map[string]string
 
 // unpack takes the programs out of the images and packages that the members run and are to run,
 // as far as the engine of this machine has the ones, and it or its package manager the others.
-// The caller closes what it returns, also with an error.
-func (r *rehearsal) unpack(ctx context.Context) (u unpacked, err error) {
-	u.at = map[string]string{}
+func (r *rehearsal) unpack(ctx context.Context) (unpacked, error) {
+	u := unpacked{}
 	var all []host.Program
 	runs := map[string]host.Spec{} // by image, a member that runs it or is to
 	t := r.facts.Target
@@ -40,20 +33,12 @@ func (r *rehearsal) unpack(ctx context.Context) (u unpacked, err error) {
 			all = append(all, host.Program{Package: m.Package})
 		}
 	}
-	for i, p := range all {
-		if p.String() == "" || u.at[p.String()] != "" {
+	for _, p := range all {
+		if p.String() == "" || u[p.String()] != "" {
 			continue
 		}
-		if u.dir == "" {
-			if u.dir, err = os.MkdirTemp(r.o.Dir, scratchPrefix+"programs-"); err != nil {
-				return u, fmt.Errorf("create a directory for extracted binaries: %w", err)
-			}
-			if u.guard, err = watch(u.dir, r.o.Keep); err != nil {
-				return u, err
-			}
-		}
-		dir := filepath.Join(u.dir, fmt.Sprint(i))
-		if err = os.Mkdir(dir, 0o700); err != nil {
+		dir, err := os.MkdirTemp(r.dir, "program-")
+		if err != nil {
 			return u, err
 		}
 		var file string
@@ -70,24 +55,13 @@ func (r *rehearsal) unpack(ctx context.Context) (u unpacked, err error) {
 			r.say("not found   %s: %s", p, remote.OneLine(err))
 			continue
 		}
-		u.at[p.String()] = file
+		u[p.String()] = file
 	}
 	if r.o.To == "" {
-		r.o.To = cmp.Or(u.at[t.Image], u.at[t.Package])
+		r.o.To = cmp.Or(u[t.Image], u[t.Package])
 	}
 	return u, nil
 }
 
-// close removes the programs, unless what was started with them is kept.
-func (u unpacked) close(keep bool) (err error) {
-	if u.dir != "" && !keep {
-		err = os.RemoveAll(u.dir)
-	}
-	if u.guard != nil {
-		u.guard.dismiss()
-	}
-	return err
-}
-
 // program is that of a member's image or package, "" if it is not here.
-func (u unpacked) program(m plan.Member) string { return cmp.Or(u.at[m.Image], u.at[m.Package]) }
+func (u unpacked) program(m plan.Member) string { return cmp.Or(u[m.Image], u[m.Package]) }

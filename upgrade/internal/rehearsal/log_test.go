@@ -24,7 +24,7 @@ func TestRehearseWithLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &rehearsal{o: Options{Inventory: inv, Dir: tmp, WithLog: true, Out: t.Output()}}
+	r := &rehearsal{dir: t.TempDir(), o: Options{Inventory: inv, Dir: tmp, WithLog: true, Out: t.Output()}}
 	if r.facts, err = gather.All(t.Context(), inv, true); err != nil {
 		t.Fatal(err)
 	}
@@ -39,11 +39,11 @@ func TestRehearseWithLog(t *testing.T) {
 		t.Errorf("while another operator has the lock: %v", err)
 	}
 	turn.Release(t.Context())
-	if err := errors.Join(mayLearn(r.facts), r.open(t.Context(), unpacked{})); err != nil {
+	if err := errors.Join(mayLearn(r.facts), r.open(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	defer func() {
-		if err := r.s.close(false); err != nil || len(scratches(t, tmp)) > 0 {
+		if err := r.s.close(); err != nil || len(scratches(t, tmp)) > 0 {
 			t.Errorf("%v, left behind: %v", err, scratches(t, tmp))
 		}
 	}()

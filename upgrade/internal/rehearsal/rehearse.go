@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -76,6 +77,7 @@ type rehearsal struct {
 	res   Rehearsal
 	facts plan.Facts
 	steps []plan.Step // of the copy's plan
+	dir   string      // for all of its files
 	s     *scratch
 	m     backup.Manifest
 }
@@ -109,15 +111,18 @@ func Rehearse(ctx context.Context, o Options) (_ Rehearsal, err error) {
 			return r.res, err
 		}
 	}
-	images, err := r.unpack(ctx)
-	defer func() { err = errors.Join(err, images.close(o.Keep)) }()
+	if r.dir, err = os.MkdirTemp(o.Dir, scratchPrefix); err != nil {
+		return r.res, fmt.Errorf("create a directory for the temporary cluster: %w", err)
+	}
+	guard, err := watch(r.dir, o.Keep)
 	if err != nil {
+		return r.res, errors.Join(err, os.Remove(r.dir))
+	}
+	defer func() { err = cmp.Or(err, guard.dismiss(r.res.Kept != "")) }()
+	if err := r.open(ctx); err != nil {
 		return r.res, err
 	}
-	if err := r.open(ctx, images); err != nil {
-		return r.res, err
-	}
-	defer func() { err = cmp.Or(err, r.s.close(o.Keep)) }()
+	defer func() { err = cmp.Or(err, r.s.close()) }()
 	if o.Keep {
 		r.res.Kept = r.s.dir
 	}
@@ -137,7 +142,11 @@ func (r *rehearsal) say(format string, args ...any) {
 }
 
 // open takes the backup and makes the copy.
-func (r *rehearsal) open(ctx context.Context, images unpacked) error {
+func (r *rehearsal) open(ctx context.Context) error {
+	images, err := r.unpack(ctx)
+	if err != nil {
+		return err
+	}
 	tls, err := seal(ctx, r.o.Inventory, r.facts)
 	if err != nil {
 		r.unlike("the copy runs without TLS: %s", remote.OneLine(err))
@@ -158,7 +167,7 @@ func (r *rehearsal) open(ctx context.Context, images unpacked) error {
 	if r.o.WithLog {
 		fill = func(s *scratch) error { return r.learn(ctx, s) }
 	}
-	if r.s, err = makeScratch(r.o, r.m, members, tls, r.facts.Limits, fill); err != nil {
+	if r.s, err = r.makeScratch(members, tls, fill); err != nil {
 		return err
 	}
 	for i, m := range r.s.members {

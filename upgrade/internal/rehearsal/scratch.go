@@ -72,7 +72,6 @@ type scratch struct {
 	members []Member
 	inv     *inventory.Inventory
 	hosts   map[string]host.Executor
-	guard   *guard        // ends all of it if the tool is killed
 	loading time.Duration // added to the limits of a start: see loadTime
 }
 
@@ -133,25 +132,10 @@ func mostCommon(f plan.Facts) (best version.Version) {
 }
 
 // makeScratch has every member's directory filled and writes the inventory of the copy.
-// Nothing runs yet. On error nothing is left.
-func makeScratch(o Options, m backup.Manifest, members []Member, t *sealed, limits plan.Limits, fill func(*scratch) error) (s *scratch, err error) {
-	dir, err := os.MkdirTemp(o.Dir, scratchPrefix)
-	if err != nil {
-		return nil, fmt.Errorf("create a directory for the temporary cluster: %w", err)
-	}
-	s = &scratch{dir: dir, members: members, hosts: map[string]host.Executor{}, loading: loadTime(m.Size, len(members))}
-	guard, err := watch(dir, o.Keep)
-	if err != nil {
-		return nil, errors.Join(err, os.Remove(dir))
-	}
-	s.guard = guard
-	defer func() {
-		if err != nil {
-			_ = os.RemoveAll(dir)
-			guard.dismiss()
-		}
-	}()
-	if err := roomFor(dir, int64(len(members))*2*(m.Size+scratchLog)); err != nil {
+// Nothing runs yet.
+func (r *rehearsal) makeScratch(members []Member, t *sealed, fill func(*scratch) error) (*scratch, error) {
+	s := &scratch{dir: r.dir, members: members, loading: loadTime(r.m.Size, len(members))}
+	if err := roomFor(s.dir, int64(len(members))*2*(r.m.Size+scratchLog)); err != nil {
 		return nil, err
 	}
 	hosts, err := loopbacks(len(members))
@@ -164,11 +148,11 @@ func makeScratch(o Options, m backup.Manifest, members []Member, t *sealed, limi
 		parts = append(parts, members[i].Name+"="+members[i].peer())
 	}
 	s.cluster = strings.Join(parts, ",")
-	certificates, err := t.write(dir, members)
+	certificates, err := t.write(s.dir, members)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.inventory(o, certificates, limits); err != nil {
+	if err := s.inventory(r.o, certificates, r.facts.Limits); err != nil {
 		return nil, err
 	}
 	return s, fill(s)
@@ -368,15 +352,11 @@ func (s *scratch) ended(ctx context.Context) (name, said string) {
 	return "", ""
 }
 
-// close ends what runs, and removes everything unless it is to be kept.
-func (s *scratch) close(keep bool) error {
-	defer s.guard.dismiss()
+// close ends what runs.
+func (s *scratch) close() error {
 	defer inventory.CloseHosts(s.hosts)
 	errs := health.Collect(s.members, func(m Member) error { return stopCopy(s.hosts[m.Name]) })
-	if keep {
-		return errors.Join(errs...)
-	}
-	return errors.Join(append(errs, os.RemoveAll(s.dir))...)
+	return errors.Join(errs...)
 }
 
 // stopCopy stops a copy or a learner, and kills one that does not end in time: its process is our own, by the

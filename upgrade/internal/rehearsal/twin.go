@@ -29,23 +29,10 @@ type twins struct {
 }
 
 // parse reads the certificates of a file, and knows them from then on.
-func (t *twins) parse(text []byte) (all []*x509.Certificate, err error) {
-	for {
-		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
-			break
-		}
-		if block.Type != "CERTIFICATE" {
-			continue
-		}
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, c)
-	}
+func (t *twins) parse(text []byte) ([]*x509.Certificate, error) {
+	all := pki.ParseCertificates(text)
 	if len(all) == 0 {
-		return nil, errors.New("it contains no PEM certificate")
+		return nil, errors.New("it contains no valid PEM certificate")
 	}
 	t.known = append(t.known, all...)
 	return all, nil
