@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"theseus/internal/ops/finding"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/safety"
 	"theseus/upgrade/review"
 )
@@ -32,11 +33,7 @@ type Hazard review.Hazard
 var Preflight = hazards(finding.Preflight())
 
 func hazards(entries []finding.Hazard) []Hazard {
-	all := make([]Hazard, len(entries))
-	for i, h := range entries {
-		all[i] = Hazard(h)
-	}
-	return all
+	return lists.Map(entries, func(h finding.Hazard) Hazard { return Hazard(h) })
 }
 
 // remarks gathers what is found.
@@ -61,21 +58,11 @@ func (r *remarks) report(all []safety.Finding) {
 }
 
 // note adds a remark unless it is there already.
-func (r *remarks) note(x Remark) {
-	if !slices.Contains(r.all, x) {
-		r.all = append(r.all, x)
-	}
-}
+func (r *remarks) note(x Remark) { r.all = lists.AppendNew(r.all, x) }
 
 // PreflightLookup finds a code in the table of remarks, or in that of hazards.
 func PreflightLookup(code string) (Hazard, bool) {
-	for _, h := range Preflight {
-		if h.Code == code {
-			return h, true
-		}
-	}
-	h, ok := review.Lookup(code)
-	return Hazard(h), ok
+	return lists.Find(slices.Concat(Preflight, hazards(review.Hazards)), func(h Hazard) bool { return h.Code == code })
 }
 
 // sorted puts what blocks first, then by member as the inventory has them.

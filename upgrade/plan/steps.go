@@ -1,6 +1,9 @@
 package plan
 
-import "theseus/version"
+import (
+	"theseus/internal/ops/lists"
+	"theseus/version"
+)
 
 // Plan is an ordered list of steps. It holds all that a run needs, so that a person can
 // read it, check it in, and run just it.
@@ -15,12 +18,7 @@ type Plan struct {
 // PointOfNoReturn returns the step after which the only rollback path is to restore the
 // backup. A plan has at most one.
 func (p Plan) PointOfNoReturn() (Step, bool) {
-	for _, s := range p.Steps {
-		if s.Point {
-			return s, true
-		}
-	}
-	return Step{}, false
+	return lists.Find(p.Steps, func(s Step) bool { return s.Point })
 }
 
 // Step is one thing that is done, journalled as intent and result. Doing it twice is

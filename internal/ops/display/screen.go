@@ -3,6 +3,7 @@
 package display
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -19,6 +20,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/wait"
 )
 
 const (
@@ -183,22 +185,17 @@ func (s *Screen) Waiting(format string, args ...any) {
 // long time, so the screen keeps showing it, or what the check has since passed to Waiting.
 func (s *Screen) Checking(what string) (done func()) {
 	s.Waiting("checking that %s", what)
-	stop := make(chan struct{})
+	ctx, stop := context.WithCancel(context.Background())
 	var ticking sync.WaitGroup
 	ticking.Go(func() {
-		for {
-			select {
-			case <-stop:
-				return
-			case <-time.After(checkTick):
-			}
+		for range wait.Every(ctx, checkTick, nil) {
 			s.mu.Lock()
 			s.sayWait()
 			s.mu.Unlock()
 		}
 	})
 	return func() {
-		close(stop)
+		stop()
 		ticking.Wait()
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
+	"theseus/internal/wait"
 )
 
 // Bounds of what is asked, and how often. A wait ends with what is measured; these only say
@@ -115,14 +116,8 @@ func Each(n int, f func(i int)) {
 
 // Pause waits so long, or until ctx ends.
 func Pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	wait.Pause(ctx, d)
+	return context.Cause(ctx)
 }
 
 // Collect calls f for all elements at once, and returns the results in their order.

@@ -12,6 +12,7 @@ import (
 	"theseus/internal/ops/executor/process"
 	"theseus/internal/ops/executor/service"
 	"theseus/internal/ops/executor/systemd"
+	"theseus/internal/ops/lists"
 )
 
 // Spec says how one member is run, as the inventory has it under "host". Its fields are the keys
@@ -71,10 +72,7 @@ const Kinds = "process, systemd, openrc, runit, s6, docker, nerdctl, staticpod o
 
 // registered returns the row of the spec's kind, or the zero value if there is none.
 func (s *Spec) registered() registration {
-	if i := slices.IndexFunc(registry, func(r registration) bool { return r.kind == executor.Kind(s.Kind) }); i >= 0 {
-		return registry[i]
-	}
-	return registration{}
+	return lists.First(registry, func(r registration) bool { return r.kind == executor.Kind(s.Kind) })
 }
 
 func (r registration) takes(k key) bool {
