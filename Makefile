@@ -38,7 +38,7 @@ export CGO_ENABLED = 0
 MAKEFLAGS += --no-print-directory
 
 .PHONY: $(SUITES) help build runner run demo fmt lint vet staticcheck quick unit unit-server unit-tools peers test nightly suites prove-server prove-commands interop-full \
-	etcd-quick systemd docs bench bench-quick bench-graphs bench-large bench-slow-disks bench-upgrade \
+	etcd-quick systemd docs bench bench-quick bench-graphs bench-large bench-slow-disks bench-network bench-upgrade \
 	bench-recovery bench-apiserver dist clean
 
 build: ## build the binary, build/theseus
@@ -204,6 +204,9 @@ bench-recovery: build ## time and memory of backup take, backup restore, cluster
 
 bench-slow-disks: build peers ## count failed requests on slow disks beside etcd 3.7; needs strace (ONLY='^1 member' selects cells)
 	./build/theseus bench --peers build/peers --rounds 1 --against 3.7 --slow-disks --only '$(value ONLY)'
+
+bench-network: build peers ## count failed requests under network faults beside etcd 3.7; needs root, iproute2 and nftables (ONLY=DNS selects cells)
+	./build/theseus bench --peers build/peers --rounds 1 --against 3.7 --network --parallel 7 --only '$(value ONLY)'
 
 dist: ## build packages, images, man pages, a bill of materials and checksums in build/dist (ARCH=amd64 selects one architecture)
 	rm -rf build/dist

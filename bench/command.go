@@ -33,7 +33,8 @@ medians and ratios. Each row starts its own cluster and loads its own data, so i
 same result when it runs alone. The benchmark stops by itself.`,
 		Example: help.Indent(`theseus bench --rounds 1 --against 3.7 --only watch
 theseus bench --rounds 1 --scale 0.1 --only restart
-theseus bench --rounds 1 --against 3.7 --slow-disks --only '^1 member.*once'`),
+theseus bench --rounds 1 --against 3.7 --slow-disks --only '^1 member.*once'
+theseus bench --rounds 1 --against 3.7 --network --only 'large packets'`),
 		Args: cobra.ArbitraryArgs, // earlier releases ignore them
 		Annotations: map[string]string{
 			help.ExitCodes: "0 success   1 failure   2 usage error",
@@ -64,6 +65,7 @@ type options struct {
 	graphs  string
 
 	slowDisks bool
+	network   bool
 	allFiles  bool
 	parallel  int
 }
@@ -87,8 +89,10 @@ func (o *options) define(cmd *cobra.Command) {
 		"multiply the number of keys, leases and connections by `SHARE`, in rows that state one")
 	set.BoolVar(&o.slowDisks, "slow-disks", false, "count failed requests in a matrix of slow disks, "+
 		"summed over the rounds, and fail if more fail than with etcd; --only selects cells; needs strace")
+	set.BoolVar(&o.network, "network", false, "like --slow-disks, for a matrix of network faults; "+
+		"runs in network namespaces of its own; needs root, ip, tc and nft")
 	set.BoolVar(&o.allFiles, "all-files", false, "with --slow-disks: delay the syncs of all files, not only of the WAL")
-	set.IntVar(&o.parallel, "parallel", 5, "with --slow-disks: run `N` cells at once")
+	set.IntVar(&o.parallel, "parallel", 5, "with --slow-disks or --network: run `N` cells at once")
 	cmd.PreRunE = func(*cobra.Command, []string) error { return o.complete(*against, *only) }
 }
 
@@ -102,6 +106,9 @@ func (o *options) complete(against, only string) (err error) {
 	}
 	if o.slowDisks && (o.quick || o.large || o.graphs != "") {
 		return errors.New("--slow-disks cannot be combined with --quick, --large or --graphs")
+	}
+	if o.network && (o.slowDisks || o.quick || o.large || o.graphs != "") {
+		return errors.New("--network cannot be combined with --slow-disks, --quick, --large or --graphs")
 	}
 	if o.allFiles && !o.slowDisks {
 		return errors.New("--all-files needs --slow-disks")

@@ -5,5 +5,5 @@
 // h2load (Debian package nghttp2-client) posts gRPC frames and is cheap enough that the server
 // is the bottleneck. A small HTTP/2 client does the same for mutual TLS and for watches.
 // The etcd Go client runs the other workloads.
-// All traffic stays on loopback, and every measurement has a time limit.
+// All traffic stays on loopback or in private network namespaces, and every measurement has a time limit.
 package bench

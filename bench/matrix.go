@@ -12,55 +12,13 @@ import (
 	"time"
 )
 
-// This file selects, schedules and evaluates the cells of the slow-disk matrix. slowdisk.go measures one.
+// This file selects, schedules and evaluates the cells of a matrix. slowdisk.go and network.go define them.
 
-// slowMembers says whose disk is slow.
-type slowMembers string
-
-const (
-	slowLeader   slowMembers = "leader"
-	slowFollower slowMembers = "follower"
-	slowAll      slowMembers = "all"
-)
-
-// scenario is one cell of the matrix.
-type scenario struct {
-	members int
-	oneDown bool // a follower is killed first
-	slow    slowMembers
-	sync    time.Duration
-	steady  bool // every sync is slow; otherwise the disk freezes once
-}
-
-func (s scenario) String() string {
-	size, pattern := "1 member", "once"
-	if s.oneDown {
-		size = fmt.Sprintf("%d of %d members", s.members-1, s.members)
-	} else if s.members > 1 {
-		size = fmt.Sprintf("%d members", s.members)
-	}
-	if s.steady {
-		pattern = "steady"
-	}
-	return fmt.Sprintf("%s, %s slow, %g s %s", size, s.slow, s.sync.Seconds(), pattern)
-}
-
-func scenarios() (all []scenario) {
-	clusters := []scenario{{members: 1, slow: slowLeader}}
-	for _, oneDown := range []bool{false, true} {
-		for _, slow := range []slowMembers{slowLeader, slowFollower, slowAll} {
-			clusters = append(clusters, scenario{members: 3, oneDown: oneDown, slow: slow})
-		}
-	}
-	for _, s := range clusters {
-		for _, ms := range []time.Duration{300, 1200, 2200, 4000} {
-			for _, steady := range []bool{false, true} {
-				s.sync, s.steady = ms*time.Millisecond, steady
-				all = append(all, s)
-			}
-		}
-	}
-	return all
+// scenario is one cell of a matrix.
+type scenario interface {
+	fmt.Stringer
+	// play runs the scenario on a new cluster of the target.
+	play(ctx context.Context, t Target) ([]reply, error)
 }
 
 // tally counts the requests of one cell to one target, over all rounds.
@@ -128,19 +86,19 @@ func (c comparison) verdict() verdict {
 }
 
 // matrix measures the selected cells and prints them. It fails if one is worse than etcd, or unknown.
-func (r *run) matrix(ctx context.Context, stdout io.Writer) error {
+func (r *run) matrix(ctx context.Context, stdout io.Writer, scenarios []scenario) error {
 	targets, err := r.targets()
 	if err != nil {
 		return err
 	}
 	var cells []comparison
-	for _, s := range scenarios() {
+	for _, s := range scenarios {
 		if r.o.only.MatchString(s.String()) {
 			cells = append(cells, comparison{s, make([]tally, len(targets))})
 		}
 	}
 	if len(cells) == 0 {
-		return fmt.Errorf("no cell name matches %q; the names look like %q", r.o.only, scenarios()[0])
+		return fmt.Errorf("no cell name matches %q; the names look like %q", r.o.only, scenarios[0])
 	}
 	r.noise.look()
 	r.measureCells(ctx, cells, targets)
@@ -166,7 +124,7 @@ func (r *run) measureCells(ctx context.Context, cells []comparison, targets []Ta
 		running.Go(func() {
 			defer func() { <-slots }()
 			for range r.o.rounds {
-				c.measure(ctx, targets, r.o.allFiles)
+				c.measure(ctx, targets)
 			}
 			printing.Lock()
 			defer printing.Unlock()
@@ -177,11 +135,11 @@ func (r *run) measureCells(ctx context.Context, cells []comparison, targets []Ta
 }
 
 // measure adds one round. The targets run at the same time, so that other load meets them alike.
-func (c comparison) measure(ctx context.Context, targets []Target, allFiles bool) {
+func (c comparison) measure(ctx context.Context, targets []Target) {
 	var running sync.WaitGroup
 	for i, target := range targets {
 		running.Go(func() {
-			replies, err := c.play(ctx, target, allFiles)
+			replies, err := c.play(ctx, target)
 			c.tallies[i].err = cmp.Or(c.tallies[i].err, err)
 			for _, r := range replies {
 				c.tallies[i].add(r)

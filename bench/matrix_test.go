@@ -10,7 +10,7 @@ import (
 
 func TestScenarios(t *testing.T) {
 	names := map[string]bool{}
-	for _, s := range scenarios() {
+	for _, s := range diskScenarios(false) {
 		names[s.String()] = true
 	}
 	if len(names) != 56 {
@@ -51,7 +51,7 @@ func TestMatrixVerdict(t *testing.T) {
 		"etcd did not run":     {[]tally{failing(0), broken}, notMeasured},
 		"no etcd":              {[]tally{failing(9)}, notCompared},
 	} {
-		cell := comparison{scenarios()[0], c.tallies}
+		cell := comparison{diskScenarios(false)[0], c.tallies}
 		if got := cell.verdict(); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
@@ -64,7 +64,7 @@ func TestMatrixVerdict(t *testing.T) {
 
 func TestPrintMatrix(t *testing.T) {
 	var b bytes.Buffer
-	cells := []comparison{{scenarios()[0], []tally{failing(5), failing(0)}}}
+	cells := []comparison{{diskScenarios(false)[0], []tally{failing(5), failing(0)}}}
 	_ = printMatrix(&b, cells, []Target{{Name: ours}, {Name: "etcd 3.7"}})
 	got := strings.Join(strings.Fields(b.String()), " ")
 	for _, want := range []string{

@@ -2,56 +2,69 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
-
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 const (
-	clientPatience = 10 * time.Second       // more than the server's request timeout of 7 s
-	requestEvery   = 125 * time.Millisecond // of one client, which takes the kinds in turn
-	steadyLength   = 15 * time.Second       // how long requests are sent to a steadily slow disk
-	afterFreeze    = 3 * time.Second        // how long they are sent after a single freeze
-	settleTime     = 2 * time.Second        // of requests before the fault, which are not counted
-	cellLeaseTTL   = 10                     // seconds
+	steadyLength = 15 * time.Second // how long requests are sent to a steadily slow disk
+	afterFreeze  = 3 * time.Second  // how long they are sent after a single freeze
 )
 
-// requestKind is what a client of the slow-disk matrix sends.
-type requestKind int
+// slowMembers says whose disk is slow.
+type slowMembers string
 
 const (
-	putRequest requestKind = iota
-	readRequest
-	renewRequest
-	requestKinds
+	slowLeader   slowMembers = "leader"
+	slowFollower slowMembers = "follower"
+	slowAll      slowMembers = "all"
 )
 
-func (k requestKind) String() string { return [...]string{"put", "read", "keep-alive"}[k] }
+// diskScenario is one cell of the slow-disk matrix.
+type diskScenario struct {
+	members int
+	oneDown bool // a follower is killed first
+	slow    slowMembers
+	sync    time.Duration
+	steady  bool // every sync is slow; otherwise the disk freezes once
 
-// reply is how one request ended.
-type reply struct {
-	kind   requestKind
-	member string
-	took   time.Duration
-	err    error
+	allFiles bool // not only the WAL is slow
 }
 
-// memberClient is a client that knows one member, and holds one lease.
-type memberClient struct {
-	*member
-	cli   *clientv3.Client
-	lease clientv3.LeaseID
-	role  string // of the member when the fault began
+func (s diskScenario) String() string {
+	size, pattern := "1 member", "once"
+	if s.oneDown {
+		size = fmt.Sprintf("%d of %d members", s.members-1, s.members)
+	} else if s.members > 1 {
+		size = fmt.Sprintf("%d members", s.members)
+	}
+	if s.steady {
+		pattern = "steady"
+	}
+	return fmt.Sprintf("%s, %s slow, %g s %s", size, s.slow, s.sync.Seconds(), pattern)
 }
 
-// play runs the scenario on a new cluster of the target.
-func (s scenario) play(ctx context.Context, t Target, allFiles bool) ([]reply, error) {
+func diskScenarios(allFiles bool) (all []scenario) {
+	clusters := []diskScenario{{members: 1, slow: slowLeader}}
+	for _, oneDown := range []bool{false, true} {
+		for _, slow := range []slowMembers{slowLeader, slowFollower, slowAll} {
+			clusters = append(clusters, diskScenario{members: 3, oneDown: oneDown, slow: slow})
+		}
+	}
+	for _, s := range clusters {
+		for _, ms := range []time.Duration{300, 1200, 2200, 4000} {
+			for _, steady := range []bool{false, true} {
+				s.sync, s.steady, s.allFiles = ms*time.Millisecond, steady, allFiles
+				all = append(all, s)
+			}
+		}
+	}
+	return all
+}
+
+func (s diskScenario) play(ctx context.Context, t Target) ([]reply, error) {
 	c, err := newCluster(t, s.members)
 	if err != nil {
 		return nil, err
@@ -69,11 +82,17 @@ func (s scenario) play(ctx context.Context, t Target, allFiles bool) ([]reply, e
 		return nil, err
 	}
 	defer closeAll()
-	clients, err := s.prepare(ctx, c, clis)
-	if err != nil {
+	clients := c.memberClients(clis, []byte(value256))
+	if err := leaderFirst(ctx, clients); err != nil {
 		return nil, err
 	}
-	end, err := s.slowDown(clients, allFiles)
+	if clients, err = prepareClients(ctx, clients, s.oneDown); err != nil {
+		return nil, err
+	}
+	if err := settle(ctx, clients); err != nil {
+		return nil, err
+	}
+	end, err := s.slowDown(clients)
 	defer end()
 	if err != nil {
 		return nil, err
@@ -86,59 +105,9 @@ func (s scenario) play(ctx context.Context, t Target, allFiles bool) ([]reply, e
 	return sendFor(ctx, clients, s.sync+afterFreeze), nil
 }
 
-// prepare grants the leases, kills a follower if the scenario has one down, and lets the cluster
-// settle under load. It returns the clients of the running members, the leader's first.
-func (s scenario) prepare(ctx context.Context, c *cluster, clis []*clientv3.Client) ([]memberClient, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	var clients []memberClient
-	for i, cli := range clis {
-		granted, err := cli.Grant(ctx, cellLeaseTTL)
-		if err != nil {
-			return nil, fmt.Errorf("grant a lease: %w", err)
-		}
-		clients = append(clients, memberClient{member: c.members[i], cli: cli, lease: granted.ID})
-	}
-	if s.oneDown {
-		if err := leaderFirst(ctx, clients); err != nil {
-			return nil, err
-		}
-		last := len(clients) - 1
-		if err := clients[last].cmd.Process.Kill(); err != nil {
-			return nil, err
-		}
-		clients = clients[:last]
-	}
-	for _, r := range sendFor(ctx, clients, settleTime) {
-		if r.err != nil {
-			return nil, fmt.Errorf("a %s failed before the fault (is the machine busy?): %w", r.kind, r.err)
-		}
-	}
-	return clients, leaderFirst(ctx, clients)
-}
-
-// leaderFirst moves the leader's client to the front, and names the roles.
-func leaderFirst(ctx context.Context, clients []memberClient) error {
-	var clis []*clientv3.Client
-	for _, c := range clients {
-		clis = append(clis, c.cli)
-	}
-	leads, _, err := leader(ctx, clis)
-	if err != nil {
-		return err
-	}
-	at := slices.Index(clis, leads)
-	clients[0], clients[at] = clients[at], clients[0]
-	clients[0].role = "the first leader"
-	for i := 1; i < len(clients); i++ {
-		clients[i].role = fmt.Sprintf("follower %d", i)
-	}
-	return nil
-}
-
 // slowDown delays the syncs of the scenario's members: those of the WAL, or all. The caller must call
 // end even after an error, and may call it again.
-func (s scenario) slowDown(clients []memberClient, allFiles bool) (end func(), err error) {
+func (s diskScenario) slowDown(clients []memberClient) (end func(), err error) {
 	switch s.slow {
 	case slowLeader:
 		clients = clients[:1]
@@ -154,7 +123,7 @@ func (s scenario) slowDown(clients []memberClient, allFiles bool) (end func(), e
 	})
 	for _, c := range clients {
 		var files []string
-		if !allFiles {
+		if !s.allFiles {
 			if files, _ = filepath.Glob(filepath.Join(c.dir, "member", "wal", "*.wal")); len(files) == 0 {
 				return end, fmt.Errorf("%s has no WAL file", c.dir)
 			}
@@ -166,57 +135,4 @@ func (s scenario) slowDown(clients []memberClient, allFiles bool) (end func(), e
 		ends = append(ends, endOne)
 	}
 	return end, nil
-}
-
-// sendFor has each client send on a fixed schedule, whatever became of its earlier requests, so that
-// every target gets the same requests. It returns when all have ended.
-func sendFor(ctx context.Context, clients []memberClient, length time.Duration) []reply {
-	beats := int(length / requestEvery)
-	replies := make([]reply, beats*len(clients))
-	var sending sync.WaitGroup
-	begin := time.Now()
-	for n := 0; n < beats && ctx.Err() == nil; n++ {
-		time.Sleep(time.Until(begin.Add(time.Duration(n) * requestEvery)))
-		for i, c := range clients {
-			sending.Go(func() {
-				kind, sent := requestKind(n)%requestKinds, time.Now()
-				err := c.send(ctx, kind)
-				replies[n*len(clients)+i] = reply{kind: kind, member: c.role, took: time.Since(sent), err: err}
-			})
-		}
-	}
-	sending.Wait()
-	return replies
-}
-
-var errLeaseLost = errors.New("the lease has expired")
-
-// send uses the generated stubs, because the client library would hide failures by retrying.
-func (c memberClient) send(ctx context.Context, kind requestKind) error {
-	ctx, cancel := context.WithTimeout(ctx, clientPatience)
-	defer cancel()
-	conn, key := c.cli.ActiveConnection(), []byte(c.name)
-	switch kind {
-	case putRequest:
-		_, err := pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: key, Value: []byte(value256)})
-		return err
-	case readRequest:
-		_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: key})
-		return err
-	default:
-		return renewOnce(ctx, pb.NewLeaseClient(conn), c.lease)
-	}
-}
-
-func renewOnce(ctx context.Context, leases pb.LeaseClient, id clientv3.LeaseID) error {
-	stream, err := leases.LeaseKeepAlive(ctx)
-	if err != nil {
-		return err
-	}
-	_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: int64(id)}) // if this fails, Recv returns the cause
-	resp, err := stream.Recv()
-	if err == nil && resp.TTL <= 0 {
-		return errLeaseLost
-	}
-	return err
 }

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -21,6 +22,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 )
 
 // Target is one server program under measurement.
@@ -42,10 +44,15 @@ type member struct {
 	tls    *tls.Config // for its clients; nil without TLS
 
 	pollEvery time.Duration // of waitHealthy, if the start is not measured
+
+	ns       *namespace // where it and its clients run; nil for the benchmark's own
+	peerName string     // the host name that it advertises to its peers, if not its address
 }
 
 func (m *member) clientURL() string { return m.scheme() + m.host + ":2379" }
 func (m *member) peerURL() string   { return m.scheme() + m.host + ":2380" }
+
+func (m *member) advertisedPeerURL() string { return m.scheme() + cmp.Or(m.peerName, m.host) + ":2380" }
 
 func (m *member) scheme() string {
 	if m.tls != nil {
@@ -99,12 +106,8 @@ func newCluster(t Target, n int) (*cluster, error) {
 // start runs every member and returns when all are healthy.
 func (c *cluster) start() error {
 	begin := time.Now()
-	var initial []string
 	for _, m := range c.members {
-		initial = append(initial, m.name+"="+m.peerURL())
-	}
-	for _, m := range c.members {
-		if err := m.start(strings.Join(initial, ",")); err != nil {
+		if err := m.start(c.initial()); err != nil {
 			return err
 		}
 	}
@@ -117,11 +120,21 @@ func (c *cluster) start() error {
 	return nil
 }
 
+// initial is the value of --initial-cluster.
+func (c *cluster) initial() string {
+	var initial []string
+	for _, m := range c.members {
+		initial = append(initial, m.name+"="+m.advertisedPeerURL())
+	}
+	return strings.Join(initial, ",")
+}
+
 func (m *member) start(initial string) error {
 	args := slices.Concat(m.target.Args, m.flags)
 	args = append(args, "--name", m.name, "--data-dir", m.dir, "--log-level", "error", "--quota-backend-bytes", "68719476736", "--max-txn-ops", "1000",
 		"--listen-client-urls", m.clientURL(), "--advertise-client-urls", m.clientURL(),
-		"--listen-peer-urls", m.peerURL(), "--initial-advertise-peer-urls", m.peerURL(), "--initial-cluster", initial)
+		"--listen-peer-urls", m.peerURL(), "--initial-advertise-peer-urls", m.advertisedPeerURL(),
+		"--initial-cluster", initial)
 	log, err := os.OpenFile(m.dir+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -130,12 +143,29 @@ func (m *member) start(initial string) error {
 	m.cmd = exec.Command(m.target.Path, args...)
 	m.cmd.Stdout, m.cmd.Stderr = log, log
 	m.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if m.ns != nil {
+		m.cmd.Env = append(os.Environ(), "NO_PROXY=*") // no proxy can be reached from there
+		return m.ns.do(m.cmd.Start)
+	}
 	return m.cmd.Start()
+}
+
+// crash kills the member and waits for it, so that it can start again.
+func (m *member) crash() error {
+	if err := m.cmd.Process.Kill(); err != nil {
+		return err
+	}
+	_ = m.cmd.Wait() // reports the signal
+	return m.log.Close()
 }
 
 // waitHealthy polls every millisecond by default, because some rows measure the server's start.
 func (m *member) waitHealthy() error {
-	cli := http.Client{Timeout: time.Second, Transport: &http.Transport{TLSClientConfig: m.tls}}
+	transport := &http.Transport{TLSClientConfig: m.tls}
+	if m.ns != nil {
+		transport.DialContext = m.ns.dial
+	}
+	cli := http.Client{Timeout: time.Second, Transport: transport}
 	defer cli.CloseIdleConnections()
 	for begin := time.Now(); time.Since(begin) < 2*time.Minute; {
 		resp, err := cli.Get(m.clientURL() + "/health")
@@ -241,6 +271,16 @@ func (c *cluster) weighed(s sample) sample {
 	return s
 }
 
+// dialOptions connect a client from inside the member's namespace, if it has one. Requests wait for
+// the connection, because a network fault may restart the member.
+func (m *member) dialOptions() []grpc.DialOption {
+	if m.ns == nil {
+		return nil
+	}
+	dial := func(ctx context.Context, address string) (net.Conn, error) { return m.ns.dial(ctx, "tcp", address) }
+	return []grpc.DialOption{grpc.WithContextDialer(dial), grpc.WithDefaultCallOptions(grpc.WaitForReady(true))}
+}
+
 // clients opens n connections spread over the members.
 func (c *cluster) clients(n int) ([]*clientv3.Client, func(), error) {
 	var all []*clientv3.Client
@@ -252,7 +292,7 @@ func (c *cluster) clients(n int) ([]*clientv3.Client, func(), error) {
 	for i := range n {
 		cli, err := clientv3.New(clientv3.Config{
 			Endpoints: []string{c.members[i%len(c.members)].clientURL()}, DialTimeout: 5 * time.Second, Logger: zap.NewNop(),
-			TLS: c.members[0].tls,
+			TLS: c.members[0].tls, DialOptions: c.members[i%len(c.members)].dialOptions(),
 		})
 		if err != nil {
 			closeAll()
