@@ -49,7 +49,7 @@ func TestBadDefinitions(t *testing.T) {
 		{"refuse refuse refuse refuse refuse refuse refuse ok     skip  ", "cluster restart", "", nil},
 		{"refuse refuse refuse refuse refuse refuse refuse ok     skip  ", "cluster restart --set log-level=warn", "", nil},
 		{"refuse refuse refuse refuse refuse refuse refuse ok     refuse", "cluster stop", "", nil},
-		{"skip   skip   skip   -      skip   fail   fail   ok     ok    ", "cluster start", "cluster stop", nil},
+		{"skip   skip   skip   -      skip   skip   fail   ok     ok    ", "cluster start", "cluster stop", nil},
 		{"ok     ok     ok     ok     ok     ok     ok     ok     ok    ", "cluster add m4", "", addHost},
 		{"refuse refuse ok     ok     refuse refuse refuse refuse refuse", "cluster replace m2", "", nil},
 		{"ok     ok     ok     ok     ok     ok     ok     ok     ok    ", "cluster remove m2", "", nil},

@@ -191,7 +191,7 @@ func TestUndoReportsAMemberThatExits(t *testing.T) {
 		w.injectAt(BetweenSteps, "-stop", MoveDataDir, "m1") // the run is refused, and undone
 		w.injectAt(BeforeAct, "start m3", MoveDataDir, "m3")
 		return s
-	}, "m3: it is not running")
+	}, "m3 exited after it started", "m1 is not running")
 }
 
 func TestAbandonSparesAMemberWhoseDefinitionHasMoved(t *testing.T) {

@@ -66,6 +66,17 @@ func (j Judge) notSplit(Subject) error {
 	return nil
 }
 
+// noneAlone refuses a voter that lists only itself. Unlike notSplit, it does not need the others to have a leader.
+func (j Judge) noneAlone(Subject) error {
+	for _, v := range Answering(j.Views) {
+		if len(j.Views) > 1 && len(v.Sees) == 1 {
+			return runner.Refuse("abandon this run, stop that member, and replace it or recover from the others",
+				"%s runs as a cluster of its own, as after a start with force-new-cluster", v.Name)
+		}
+	}
+	return nil
+}
+
 // SplitFrom finds a healthy member that is in another cluster than v, or in another history of the same one.
 func (j Judge) SplitFrom(v facts.Member) (facts.Member, bool) {
 	return lists.Find(j.All(), func(other facts.Member) bool { return facts.Fine(other) && quorum.Split(other, v) })

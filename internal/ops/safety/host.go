@@ -2,6 +2,7 @@ package safety
 
 import (
 	"errors"
+	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -109,9 +110,13 @@ func (j Judge) sameData(s Subject) error {
 	byPath := slices.Contains(s.Usage.Missing, "flock") // the host cannot tell who holds the files
 	unused := s.Usage.Idle || (byPath && elsewhere)
 	silent := v.Err != "" && !v.Cause.Certificate() && !v.Cause.Denied()
-	starting := silent && !elsewhere // it has not opened its data yet, as in a crash loop
+	starting := v.Cause == facts.Unreachable && !elsewhere // it has opened neither port nor data, as in a crash loop
 	if !s.Running || !unused || apart || blocked || starting {
 		return nil
+	}
+	if silent && !elsewhere { // a link or a mount may have been changed under a member that serves others
+		return runner.Unknown(fmt.Sprintf("%s runs without the data in %s, and cannot be asked: %s",
+			s.Name, places(s), v.Err), "open its client port; if it hangs, check its data directory and stop it")
 	}
 	next := "point its definition at the data that it uses; to move data, first stop the member, " +
 		"and only then copy the data and change the definition"

@@ -12,6 +12,7 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
 	"theseus/internal/setting"
+	"theseus/version"
 )
 
 // Result is the state that a plan promises. It is stored in the plan, and a zero field promises nothing.
@@ -22,6 +23,8 @@ type Result struct {
 	Revision int64       `json:"revision,omitempty"` // every healthy voter among Members has reached it
 	Auth     survey.Auth `json:"auth,omitempty"`
 	Members  []Expected  `json:"members,omitempty"` // those that the plan acts on
+	// Version is the cluster version at a stop, for the next start.
+	Version version.Version `json:"clusterVersion,omitzero"`
 }
 
 // Expected is the state that a plan promises for one member.

@@ -78,8 +78,13 @@ func TestRestartAndPowerOffAgree(t *testing.T) {
 			{"a crash loop without a quorum", func(s *scene) {
 				s.silence(0)
 				s.silence(1)
-				s.host.Usage.Idle = true
+				s.views[0].Cause, s.host.Usage.Idle = facts.Unreachable, true
 			}, ""},
+			{"a copy at the same path, behind a blocked port", func(s *scene) {
+				s.silence(0)
+				s.views[0].Cause, s.host.Usage.Idle = facts.NoResponse, true
+			}, "could not verify that the member will start on the data"},
+			{"its own data, behind a blocked port", func(s *scene) { s.silence(0) }, ""},
 			{"blocked on an empty directory", func(s *scene) {
 				s.views[0].HealthCause, s.host.Usage.Idle = facts.Blocked, true
 			}, ""},

@@ -29,6 +29,8 @@ const (
 	Copy
 	// ShutDown stops all of Subject.Hosts.
 	ShutDown
+	// Reunite accepts the members that were observed as the voters of a rebuilt cluster.
+	Reunite
 
 	// Interrupt takes Subject.Member out of the quorum until it has restarted.
 	Interrupt
@@ -85,6 +87,7 @@ var table = []struct {
 	{"every member is up", NeedAll, Judge.allUp},
 	{"the cluster lists the member", Include | PowerOn, Judge.listed},
 	{"no second cluster could start", ShutDown, Judge.noRival},
+	{"no voter has left the others", Reunite, Judge.noneAlone},
 
 	// quorum.go
 	{"a quorum remains while the member is stopped", Interrupt, Judge.mayInterrupt},

@@ -276,7 +276,8 @@ func (c *call) newRun(job Job, p Plan) *Run {
 	run := &Run{Env: c.env, Plan: p, Dir: c.dir(), Screen: display.New(c.Stdout, format)}
 	run.Stamp = c.journal.Records[0].Time.UTC().Format(stampLayout)
 	run.runner = &runner.Runner[Plan, Step]{
-		Journal: c.journal, Display: run.Screen, Ask: ask, Yes: c.yes, Evidence: c.lastLines, Verify: run.verifyPlan,
+		Journal: c.journal, Display: run.Screen, Ask: ask, Yes: c.yes, Verify: run.verifyPlan,
+		Evidence: func(s Step) []string { return c.env.LastLines(s.Member) },
 		Describe: func(s Step) runner.Step {
 			d := p.describe(s)
 			d.Destructive = job.Destructive(s.Kind)
@@ -340,9 +341,9 @@ func (p *Plan) describe(s Step) runner.Step {
 	return d
 }
 
-// lastLines returns the end of the log of a failed step's member, if its host is reachable.
-func (c *call) lastLines(s Step) []string {
-	x, _ := c.env.Host(s.Member) // without a host, there is no log
+// LastLines returns the end of a member's log, if its host is reachable.
+func (e *Env) LastLines(name string) []string {
+	x, _ := e.Host(name) // without a host, there is no log
 	return lists.Map(health.Tail(x, logLines, logTimeout), display.Plain)
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
@@ -16,6 +17,7 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/version"
 )
 
 // membersOf returns one member for each letter: up, down, Up or Down and unable to start, or ? for a host
@@ -164,5 +166,33 @@ func TestStartExpectsTheRevisionOfTheStop(t *testing.T) {
 	stopped := &frame.Env{Inventory: env.Inventory, Last: stop.Result}
 	if start, err := planStart(stopped, judgeOf("d", nil), membersOf("d")); err != nil || start.Result.Revision != 7 {
 		t.Errorf("got %+v and %v, want revision 7", start.Result, err)
+	}
+}
+
+func TestStartKnowsTheClusterVersionOfTheStop(t *testing.T) {
+	views, stoppedAt := servedBy("m1", "m1"), time.Unix(1000, 0)
+	views[0].Cluster = version.V3_6
+	stop, err := planStop(env, judgeOf("u", views), membersOf("u"), false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stop.Result.Members[0].Written = stoppedAt
+	stopped := &frame.Env{Inventory: env.Inventory, Last: stop.Result}
+	for later, want := range map[time.Duration]string{
+		0:         "m1 is defined to run version 3.5.0, which cannot start at cluster version 3.6",
+		time.Hour: "m1", // it may have been downgraded since
+	} {
+		all := membersOf("d")
+		all[0].Release.Version, all[0].Usage.Written = version.V3_5, stoppedAt.Add(later)
+		if got := outcome(planStart(stopped, judgeOf("d", nil), all)); got != want {
+			t.Errorf("written %s after the stop: got %q, want %q", later, got, want)
+		}
+	}
+}
+
+func TestStopWarnsOfAMemberThatCannotBeAsked(t *testing.T) {
+	p, err := planStop(env, judgeOf("ud", nil), membersOf("ud"), false)
+	if outcome(p, err) != "m1 m2" || !strings.HasPrefix(p.Warnings[0], "m1 could not be asked") {
+		t.Errorf("got %q with the warnings %q", outcome(p, err), p.Warnings)
 	}
 }

@@ -65,6 +65,12 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 	if judge.ID == 0 && env.Last.AllStopped() {
 		p.Result = env.Last.For()
 	}
+	untouched := func(h survey.Host) bool {
+		return !h.Usage.Written.IsZero() && h.Usage.Written.Equal(env.Last.Member(h.Name).Written)
+	}
+	if judge.ID == 0 && slices.ContainsFunc(all, untouched) { // a downgrade or a restore writes to every log
+		judge.Version = env.Last.Version
+	}
 	var names []string
 	var first *frame.Refusal
 	for _, h := range all {

@@ -59,8 +59,6 @@ func (j *stopJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) 
 	for _, h := range all {
 		if v := judge.View(h.Name); h.Running && facts.Fine(v) {
 			starts = append(starts, peercheck.Start{Name: h.Name, Release: h.Release})
-		} else if h.Running && v.Err != "" {
-			p.Warnings = append(p.Warnings, h.Name+" could not be asked for its version and its members: "+v.Err)
 		}
 	}
 	peers := refusal(runner.Verdict("the members will accept each other", env.Peers().Accept(ctx, judge.Views, starts...)))
@@ -84,6 +82,7 @@ func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool)
 	}
 	leader, _ := facts.Leader(judge.Views)
 	p.Result = safety.Keep(judge.Cluster).For() // for the next start
+	p.Result.Version = judge.Version
 	var steps, last []frame.Step
 	for _, h := range all {
 		switch unmet := refusal(mayStop(judge, h)); {
@@ -96,6 +95,10 @@ func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool)
 			continue
 		default:
 			p.Warnings = append(p.Warnings, h.Name+" may not start again: "+unmet.Error())
+		}
+		// This is no refusal: the hosts verify a stop, and expired certificates or a lost quorum are reasons for one.
+		if v := judge.View(h.Name); h.Running && v.Err != "" && !force {
+			p.Warnings = append(p.Warnings, h.Name+" could not be asked for its version and its members: "+v.Err)
 		}
 		// A member that is down gets a step too, because its supervisor may be about to start it.
 		if step := (frame.Step{Kind: kindStop, Member: h.Name, Why: "stop it with SIGTERM", Recheck: true}); h.Name == leader.Name {

@@ -12,11 +12,13 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
@@ -164,8 +166,11 @@ func (j *restoreJob) findOld(
 ) ([]member.Member, error) {
 	d.Old = past{ClusterID: from.ClusterID, Term: from.Term}
 	views := askMembers(ctx, env.Inventory, sites)
-	if err := checkOneCluster(views); err != nil {
-		return nil, err
+	// Only the cluster IDs are judged: a restore also repairs a split, and two members with one ID.
+	clusters := lists.Map(views, func(v view) facts.Member { return facts.Member{ClusterID: v.ClusterID} })
+	if env.Judge(ctx, survey.Cluster{Views: clusters}).May(safety.Observe) != nil {
+		return nil, runner.Refuse(stopTheEmpty, "the members serve different clusters: %s",
+			strings.Join(lists.Map(views, view.describe), ", "))
 	}
 	members := d.addViews(views)
 	d.Reached, d.Auth = d.Old.Revision, authNow(sites, views)

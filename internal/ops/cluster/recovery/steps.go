@@ -89,7 +89,9 @@ func (w swap) do(ctx context.Context, s frame.Step) (string, error) {
 		}
 		return result, err
 	case stepCheck:
-		return "it runs", w.checkRuns(ctx, s.Member)
+		want := safety.Result{Members: []safety.Expected{{Name: s.Member, State: safety.Running}}}
+		found := safety.Outcome{Hosts: hosts(w.Env).Some(ctx, survey.Process, []string{s.Member})}
+		return "it runs", w.Judge(ctx, survey.Cluster{}).Reached(want, found)
 	case stepRevert, stepRestart, stepDiscard, stepRelease:
 		return w.undoStep(ctx, s)
 	}
@@ -252,11 +254,18 @@ func (w swap) start(ctx context.Context) (string, error) {
 	})
 }
 
-// checkInstalled fails for a member that would not use its new data, or would split the cluster. A refusal
-// would undo the start of the others.
-func (w swap) checkInstalled(ctx context.Context, s site) error {
-	if r, ok := errors.AsType[*frame.Refusal](w.Judge(ctx, survey.Cluster{}).MayOn(safety.Boot, s.Host)); ok {
+// asFailure turns a refusal into a failure. A refusal would undo the start of the new cluster.
+func asFailure(err error) error {
+	if r, ok := errors.AsType[*frame.Refusal](err); ok {
 		return fmt.Errorf("%s: %s", r.Why, r.Next)
+	}
+	return err
+}
+
+// checkInstalled fails for a member that would not use its new data, or would split the cluster.
+func (w swap) checkInstalled(ctx context.Context, s site) error {
+	if err := w.Judge(ctx, survey.Cluster{}).MayOn(safety.Boot, s.Host); err != nil {
+		return asFailure(err)
 	}
 	if !s.Activated || !s.Usage.HasWAL {
 		return fmt.Errorf("%s lacks the data that this run has installed: correct its directories, or mount its volume",

@@ -359,9 +359,9 @@ const openTime = time.Second
 
 // checkRuns does not wait for the member to serve, because the old cluster may have no quorum.
 func (w swap) checkRuns(ctx context.Context, name string) error {
-	h := hosts(w.Env).One(ctx, survey.Process, name)
-	if h.StateErr == nil && !h.Running {
-		return fmt.Errorf("it is not running (%s)", h.State.Detail)
-	}
-	return h.StateErr
+	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
+	defer cancel()
+	x, _ := hosts(w.Env).Open(name) // Alive reports a host that it lacks
+	_, err := health.Alive(ctx, x, name, map[string]bool{})
+	return err
 }

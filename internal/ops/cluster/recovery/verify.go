@@ -42,7 +42,8 @@ func (w swap) verify(ctx context.Context) (string, error) {
 		result, err = w.compareHashes(ctx, checker, b)
 	}
 	if !errors.Is(err, errOtherData) {
-		err = cmp.Or(checkUnforked(checker.Observe(ctx)), err)
+		judge := w.Judge(ctx, survey.Cluster{Views: checker.Observe(ctx)})
+		err = cmp.Or(asFailure(judge.May(safety.Reunite)), err)
 	}
 	if err == nil && len(w.Standbys) > 0 {
 		result, err = result+"; the standbys follow them", w.awaitStandbys(ctx, client, b.Revision)
@@ -87,11 +88,8 @@ func (w swap) checkServes(ctx context.Context, name string) error {
 	if err == nil || remote.Denied(err) {
 		return nil
 	}
-	if h := hosts(w.Env).One(ctx, survey.Process, name); h.StateErr == nil && !h.Running {
-		x, _ := w.Host(name) // the survey has used it
-		checker := health.Checker{Hosts: map[string]executor.Executor{name: x}}
-		log := strings.Join(checker.LastLines(name), " ")
-		return health.Final(fmt.Errorf("%s: it exited (%s); its log ends: %s", name, h.State.Detail, log))
+	if exited, ok := errors.AsType[*executor.StartError](w.checkRuns(ctx, name)); ok {
+		return health.Final(fmt.Errorf("%s; its log ends: %s", exited.Why, strings.Join(w.LastLines(name), " ")))
 	}
 	return fmt.Errorf("%s does not serve: %w", name, err)
 }
@@ -139,18 +137,6 @@ func (w swap) compareHashes(ctx context.Context, checker *health.Checker, b buil
 	w.Note("the members' hashes cannot be compared with the source's, because of a compaction")
 	same, err := checker.SameData(ctx, checker.Observe(ctx), func(string) bool { return false })
 	return healthy + "; " + same, err
-}
-
-// checkUnforked fails for a voter that lists only itself. It serves and has the right hash, but the
-// others cannot count on it.
-func checkUnforked(voters []health.View) error {
-	for _, v := range voters {
-		if len(voters) > 1 && v.Err == "" && len(v.Sees) == 1 {
-			return fmt.Errorf("%s runs as a cluster of its own, as after a start with force-new-cluster: "+
-				"abandon this run, stop that member, and replace it or recover from the others", v.Name)
-		}
-	}
-	return nil
 }
 
 // matches reports whether all hashes equal the source's. It returns false if one is not comparable,

@@ -95,19 +95,6 @@ func servedMembers(ctx context.Context, inv *inventory.Inventory, sites []site) 
 	return v.members()
 }
 
-// checkOneCluster refuses members that serve different clusters.
-func checkOneCluster(views []view) error {
-	for _, v := range views {
-		if first := views[0]; v.ClusterID != first.ClusterID {
-			return &frame.Refusal{
-				Why:  "the members serve different clusters: " + first.describe() + ", and " + v.describe(),
-				Next: stopTheEmpty,
-			}
-		}
-	}
-	return nil
-}
-
 const stopTheEmpty = "stop the members that were started empty; the other cluster may need no restore"
 
 // checkNoRival refuses a running member of another cluster than the one that serves. It may only be
