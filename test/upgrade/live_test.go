@@ -212,7 +212,15 @@ func (l *live) run(args ...string) (int, string) {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), 4*time.Minute)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, l.bin, append([]string{"upgrade"}, args...)...).CombinedOutput()
+	cmd := exec.CommandContext(ctx, l.bin, append([]string{"upgrade"}, args...)...)
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // it prints its goroutines
+	cmd.WaitDelay = time.Minute
+	out, err := cmd.CombinedOutput()
+	if progress, _, quit := strings.Cut(string(out), "SIGQUIT: quit"); quit {
+		// The runner's summary has only the first line of a failure.
+		l.t.Errorf("%s hangs after %q", args[0], progress[max(0, len(progress)-400):])
+		return -1, string(out)
+	}
 	if err == nil {
 		return 0, string(out)
 	}
