@@ -137,6 +137,11 @@ func (v *verb) result(s rollout.Summary, err error) error {
 
 func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) error {
 	o.PauseClients, o.Compared = a.pauseClients, health.Compared{}
+	for _, name := range []string{"hold", "no-hold", "plan"} {
+		if f := a.hold.flags.Lookup(name); f.Changed {
+			o.Flags = append(o.Flags, "--"+name+"="+f.Value.String())
+		}
+	}
 	going, err := journal.Unfinished(v.inv.FS(), v.inv.State)
 	if err != nil {
 		return err
@@ -200,7 +205,7 @@ func (v *verb) decide(ctx context.Context, o rollout.RunOptions, planFile string
 	}
 	if plan.Blocked(remarks) {
 		if held, ok := v.lockHolder(ctx); ok && !o.TakeOver { // a cluster that is being changed looks broken
-			return p, v.Stopped(rollout.Locked(held, rollout.Command(v.file, "apply")))
+			return p, v.Stopped(rollout.Locked(held, rollout.Command(v.file, append([]string{"apply"}, o.Flags...)...)))
 		}
 		if err := rollout.ShowRemarks(w, remarks); err != nil {
 			return p, err

@@ -25,7 +25,7 @@ func (r *run) acquire(ctx context.Context) error {
 	}
 	lock.Close()
 	if held, ok := errors.AsType[*clusterlock.Held](err); ok {
-		return Locked(held, r.command(r.words()...))
+		return Locked(held, r.command(append(r.words(), r.o.Flags...)...))
 	}
 	return fmt.Errorf("lock the cluster: %w; nothing was changed", err)
 }

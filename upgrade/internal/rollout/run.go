@@ -47,8 +47,9 @@ type RunOptions struct {
 	NoCanary  bool
 	Compared  health.Compared // members whose data was just found equal; nil: none
 
-	PauseClients bool // of a real leader, while it hands over
-	TakeOver     bool // the cluster's lock, from a run with another state directory
+	PauseClients bool     // of a real leader, while it hands over
+	TakeOver     bool     // the cluster's lock, from a run with another state directory
+	Flags        []string // those that select the plan, for the advice to repeat a command that was locked out
 
 	wire wire              // tests; nil: the cluster itself
 	hook func(what string) // tests: every point where the program can be killed
