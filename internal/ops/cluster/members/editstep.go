@@ -116,6 +116,9 @@ func (s guard) mayRevert(ctx context.Context) error {
 // mayStopAgain refuses to stop a running member unless the others serve without it, or it is in no quorum.
 func (s *step) mayStopAgain(ctx context.Context, d definition) error {
 	r, err := s.roster(ctx)
+	if _, apart := r.SplitFrom(r.View(s.name)); apart && err != nil { // it would come back as a second cluster
+		return err
+	}
 	if err != nil && s.dispensable(ctx, d) {
 		return nil
 	}
