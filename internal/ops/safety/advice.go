@@ -41,6 +41,9 @@ func (j Judge) Repair(except ...uint64) string {
 		if m.View.Err != "" {
 			return "start " + m.Label() + ", or open its client port if it runs; otherwise " + j.drop(m)
 		}
+		if LacksLeader(m.View) && !j.Corrupt(m) {
+			return "check the peer port and the certificates of " + m.Label() + "; if they work, " + j.Renew(m)
+		}
 		return j.Renew(m)
 	}
 	return "start the members that are down"

@@ -58,10 +58,17 @@ func (j Judge) hasLeader(Subject) error {
 
 func (j Judge) notSplit(Subject) error {
 	for _, v := range j.All() {
-		if other, ok := j.SplitFrom(v); ok && facts.Fine(v) {
-			return runner.Refuse("stop the member that was started with --force-new-cluster, and replace it",
-				"%s and %s have the same cluster ID, but different leaders and members", v.Name, other.Name)
+		other, apart := j.SplitFrom(v)
+		if !apart || !facts.Fine(v) {
+			continue
 		}
+		next := "stop the member that was started with --force-new-cluster, and replace it; " +
+			"after a recovery or a restore, stop the members that it has left out"
+		if back := lists.Filter(j.Lost, func(name string) bool { return facts.Fine(j.View(name)) }); len(back) > 0 {
+			next = "stop " + strings.Join(back, ", ") + "; the old cluster is back, and writes to it will be lost"
+		}
+		return runner.Refuse(next, "%s and %s have the same cluster ID, but different leaders and members",
+			v.Name, other.Name)
 	}
 	return nil
 }

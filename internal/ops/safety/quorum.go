@@ -42,7 +42,7 @@ func (j Judge) mayInterrupt(s Subject) error {
 	case v.Outcome != quorum.Lost:
 		return j.refuseVerdict(m, v)
 	default:
-		return runner.Refuse(j.Repair(m.ID)+"; if only certificates have expired, add --without-quorum",
+		return runner.Refuse(j.Repair(m.ID)+"; if only certificates have expired, use restart --without-quorum",
 			"while %s is stopped, %s", m.Label(), shortfall(v))
 	}
 }

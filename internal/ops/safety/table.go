@@ -145,6 +145,8 @@ type Judge struct {
 	// SameData is true if the voters were compared and have the same hash. Only a restart under a
 	// CORRUPT alarm asks.
 	SameData bool
+	// Lost are the members without which the run has rebuilt the cluster.
+	Lost     []string
 	Observer runner.Observer
 }
 

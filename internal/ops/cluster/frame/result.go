@@ -100,6 +100,9 @@ func (r *Run) verifyUndo(ctx context.Context, steps []Step) error {
 
 func (r *Run) verify(ctx context.Context, want safety.Result) error {
 	v := verify.Verifier{Hosts: r.Hosts(), Judge: r.Judge(ctx, survey.Cluster{}), Limits: r.Limits, Screen: r.Screen}
+	if r.Plan.Accepts.Loss != nil {
+		v.Judge.Lost = r.Plan.Accepts.LeftOut
+	}
 	return v.Verify(ctx, want)
 }
 
