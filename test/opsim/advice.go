@@ -42,11 +42,15 @@ type pursuit struct {
 
 // advance decides what to run after p, the first of the queue. It reports whether it has repaired the
 // world, as an operator does when the advice is not a command, or when the commands lead nowhere.
+// Advice that was followed by hand counts as a repair.
 func (t *pursuit) advance(w *World, p *Process) (repaired bool) {
 	// A process may be killed between its last record and its exit.
 	if (p.Code == 0 || p.ending == endDone) && p.pursues(t.goal) {
 		t.reached = true
 	}
+	before := w.disturbedAt
+	p.correctDirectories()
+	p.fetchCA()
 	if p.Code == 0 {
 		t.queue = t.queue[1:]
 		return len(t.queue) == 0 && t.conclude(w, p)
@@ -95,6 +99,8 @@ func (t *pursuit) advance(w *World, p *Process) (repaired bool) {
 		t.seen, t.attempts = nil, 0
 		return true
 	case !p.undisturbed: // the other operator has repaired what stopped it
+	case w.disturbedAt.After(before) && t.attempts <= maxAttempts: // the advice was followed by hand
+		return true
 	case lines != nil:
 		w.Failf(BadAdvice, "with everything repaired, the advice leads in a circle: %s", next)
 	case p.Code != command.CodeBlocked && (repeated || !p.journaled):

@@ -222,7 +222,7 @@ func (d *dataDir) Activate(ctx context.Context, label string, examined hostdata.
 			return err
 		}
 		d.move(d.stagePath(label), d.settings.DataDir)
-		p.Activated = true
+		p.Activated, d.h.installed = true, d.settings.DataDir
 		return nil
 	})
 }

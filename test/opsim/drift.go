@@ -37,7 +37,8 @@ func staleCopy(h *Host) func() {
 	h.w.Write()
 	h.SetFlag("data-dir", moved)
 	return func() {
-		if h.Dirs[moved] == &data && data.stale { // otherwise it is the member's directory by now
+		opening := h.Server != nil && flagIn(h.Server.Args, "data-dir") == moved
+		if h.Dirs[moved] == &data && data.stale && !opening { // otherwise it is the member's directory by now
 			h.SetFlag("data-dir", dir)
 		}
 	}

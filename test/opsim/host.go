@@ -120,6 +120,7 @@ type Host struct {
 	faults     int  // that are not repaired yet
 	misstarted bool // a fault has made its member start on other data than the cluster's
 	lastExit   string
+	installed  string                       // the directory into which a command has last put new data
 	unnamed    bool                         // its peer certificate lacks the address from which it connects
 	lock       string                       // the slot of the cluster's lock, which a reboot frees
 	progress   map[string]hostdata.Progress // by the path to which data is moved aside

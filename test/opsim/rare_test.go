@@ -95,3 +95,23 @@ func TestUndoOfAnEditDoesNotTakeAClusterOfOneForAMemberThatIsBack(t *testing.T) 
 		return Script{Commands: []string{"cluster restart m2 --set cipher-suites=none"}}
 	}, "revert m2")
 }
+
+func TestUndoOfAnEditDoesNotRestartAForkedMemberOfTwo(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(1, Theseus)
+		w.AddLearner("learner", Theseus)
+		w.forkAt(BetweenSteps, "learner-start", "learner")
+		return Script{Commands: []string{"cluster restart learner --set snapshot-count=5000"}}
+	}, "could not revert learner: m1 and learner have the same cluster ID")
+}
+
+func TestMemberThatStartsOnAStaleCopyKeepsIt(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.At(BetweenRuns, "", func(at Point) {
+			w.Host("m1").Supervised = false
+			w.Inject(at, StaleCopy, w.Host("m1"))
+			w.injectAt(BetweenRuns, "", KillMember, "m1")
+		})
+		return newMigration(w, 3, Etcd36, Theseus).script("upgrade apply --yes", "upgrade rollback")
+	}, "which the running member does not use", ": rolled back")
+}

@@ -1,7 +1,6 @@
 package opsim
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -178,30 +177,21 @@ func (d *disaster) script(line string) Script {
 	}
 }
 
-// follow starts or restarts the members that the output names, and reads the first advised command.
+// follow starts, stops or restarts the members that the output names, and reads the first advised command.
 func (d *disaster) follow(p *Process, advice string, _ [][]string) [][]string {
 	if strings.Contains(p.Output(), "force-new-cluster: abandon this run") {
 		return [][]string{complete([]string{"cluster", "abandon"})}
 	}
 	for _, h := range d.w.Hosts {
-		runsOther := regexp.MustCompile(h.Name + `: .*it runs with other data`).MatchString(p.Output())
-		lacksData := regexp.MustCompile(h.Name + `: \S+ lacks the data that this run`).MatchString(p.Output())
-		if (runsOther || lacksData) && d.w.faults.healthy() {
-			h.SetFlag("data-dir", cmp.Or(installedIn(p.Operator, h), h.Flag("data-dir")))
-		}
-		if runsOther {
+		if regexp.MustCompile(h.Name + `: .*it runs with other data`).MatchString(p.Output()) {
+			h.pointAtInstalled()
 			h.Kill()
 			_ = h.Start() // a fault may prevent it
 			d.w.Disturb(h)
 			d.w.settle()
 		}
 	}
-	if names, ok := strings.CutPrefix(advice, "start "); ok && !strings.HasPrefix(names, "over") {
-		names, _, _ = strings.Cut(names, ";")
-		for name := range strings.SplitSeq(names, ", ") {
-			_ = d.w.Host(name).Start() // a fault may prevent it
-			d.w.Disturb(d.w.Host(name))
-		}
+	if d.w.startOrStop(advice) {
 		return nil
 	}
 	lines := commandsIn(strings.Replace(strings.ReplaceAll(advice, "`", ""), ", or ", "; or ", 1))
@@ -209,17 +199,6 @@ func (d *disaster) follow(p *Process, advice string, _ [][]string) [][]string {
 		return [][]string{complete([]string{"cluster", "abandon"})} // the refusal is for good
 	}
 	return lines
-}
-
-// installedIn returns the data directory that an operator's commands last reported for h's new data, or "".
-func installedIn(o *Operator, h *Host) string {
-	activated := regexp.MustCompile(`\] activate ` + h.Name + ` .* its old files are in (\S+)/\.theseus-aside`)
-	for _, p := range slices.Backward(o.History) {
-		if m := activated.FindStringSubmatch(p.Output()); m != nil {
-			return m[1]
-		}
-	}
-	return ""
 }
 
 // mayStayDown reports whether a member was down when a run was planned or began to stop it, a fault has

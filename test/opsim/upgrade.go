@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"theseus/internal/ops/lists"
 	"theseus/version"
 )
 
@@ -172,7 +173,8 @@ func (m migration) follow(p *Process, advice string, lines [][]string) [][]strin
 		return lines
 	}
 	if strings.Contains(advice, "so that apply creates a new plan") {
-		return [][]string{complete([]string{"upgrade", "rollback"}), complete([]string{"upgrade", "apply"})}
+		typed := lists.First(p.Operator.History, func(p *Process) bool { return p.Args[1] == "apply" })
+		return [][]string{complete([]string{"upgrade", "rollback"}), typed.Args}
 	}
 	at := upgradeCommand.FindStringSubmatchIndex(advice)
 	if at == nil || (at[0] > 0 && !m.w.faults.healthy()) {
