@@ -134,7 +134,7 @@ var rooms = []room{
 	{name: "upgrade/review/internal/rules", imports: []string{"upgrade/review/internal/input", "upgrade/review/internal/launch", "upgrade/review/internal/shell", "config", "version", "internal", tools}, pure: true},
 	{name: "upgrade/review/internal/formats", imports: []string{"upgrade/review/internal/input", "upgrade/review/internal/launch", "upgrade/review/internal/shell", "upgrade/review/internal/rules", "internal", tools}, pure: true},
 	{name: "upgrade/review", imports: []string{"upgrade/review/internal/input", "upgrade/review/internal/launch", "upgrade/review/internal/rules", "upgrade/review/internal/formats", "internal", tools}, pure: true},
-	{name: "upgrade/plan", imports: []string{"internal/ops/safety", "internal/ops/survey", "internal/facts", "internal/ops/quorum", "internal/cli/bytesize", "upgrade/review", "version", "internal/ops/finding", "internal/rules", "internal/parse", "internal/setting"}, pure: true},
+	{name: "upgrade/plan", imports: []string{"internal/ops/lists", "internal/ops/safety", "internal/ops/survey", "internal/facts", "internal/ops/quorum", "internal/cli/bytesize", "upgrade/review", "version", "internal/ops/finding", "internal/rules", "internal/parse", "internal/setting"}, pure: true},
 	{name: "upgrade/host", imports: []string{"internal", tools}, spawns: true},
 	{name: "glance", imports: []string{"version", "internal", tools}, spawns: true},
 	{name: "internal/ops/inventory", imports: []string{"archive", "internal", tools}},
