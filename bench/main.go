@@ -36,13 +36,13 @@ type run struct {
 // execute runs the benchmark and prints its table as Markdown.
 func (r *run) execute(ctx context.Context, stdout io.Writer) error {
 	if r.o.slowDisks {
-		return r.matrix(ctx, stdout, diskScenarios(r.o.allFiles))
+		return r.matrix(ctx, stdout, diskScenarios(r.o.allFiles), 0)
 	}
 	if r.o.network {
 		if err := checkNetworkSupport(); err != nil {
 			return err
 		}
-		return r.matrix(ctx, stdout, networkScenarios())
+		return r.matrix(ctx, stdout, networkScenarios(), networkExtraRounds)
 	}
 	if err := r.measureAll(ctx); err != nil {
 		return err

@@ -64,6 +64,8 @@ const (
 	notCompared verdict = "" // no etcd was asked for
 )
 
+func (v verdict) bad() bool { return v == worse || v == notMeasured }
+
 // comparison is a cell with one tally for each target. The first is Theseus's.
 type comparison struct {
 	scenario
@@ -86,7 +88,7 @@ func (c comparison) verdict() verdict {
 }
 
 // matrix measures the selected cells and prints them. It fails if one is worse than etcd, or unknown.
-func (r *run) matrix(ctx context.Context, stdout io.Writer, scenarios []scenario) error {
+func (r *run) matrix(ctx context.Context, stdout io.Writer, scenarios []scenario, extraRounds int) error {
 	targets, err := r.targets()
 	if err != nil {
 		return err
@@ -101,7 +103,7 @@ func (r *run) matrix(ctx context.Context, stdout io.Writer, scenarios []scenario
 		return fmt.Errorf("no cell name matches %q; the names look like %q", r.o.only, scenarios[0])
 	}
 	r.noise.look()
-	r.measureCells(ctx, cells, targets)
+	r.measureCells(ctx, cells, targets, extraRounds)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -112,7 +114,7 @@ func (r *run) matrix(ctx context.Context, stdout io.Writer, scenarios []scenario
 }
 
 // measureCells runs several cells at once, since they mostly sleep.
-func (r *run) measureCells(ctx context.Context, cells []comparison, targets []Target) {
+func (r *run) measureCells(ctx context.Context, cells []comparison, targets []Target, extraRounds int) {
 	var running sync.WaitGroup
 	var printing sync.Mutex
 	slots := make(chan struct{}, r.o.parallel)
@@ -123,9 +125,7 @@ func (r *run) measureCells(ctx context.Context, cells []comparison, targets []Ta
 		}
 		running.Go(func() {
 			defer func() { <-slots }()
-			for range r.o.rounds {
-				c.measure(ctx, targets)
-			}
+			c.measure(ctx, targets, r.o.rounds, extraRounds)
 			printing.Lock()
 			defer printing.Unlock()
 			_, _ = fmt.Fprintf(r.stderr, "%s: done %s\n", c.scenario, c.verdict())
@@ -134,19 +134,40 @@ func (r *run) measureCells(ctx context.Context, cells []comparison, targets []Ta
 	running.Wait()
 }
 
-// measure adds one round. The targets run at the same time, so that other load meets them alike.
-func (c comparison) measure(ctx context.Context, targets []Target) {
+// measure runs the rounds, and then up to extra more for as long as the verdict is bad.
+func (c comparison) measure(ctx context.Context, targets []Target, rounds, extra int) {
+	for range rounds {
+		c.addRound(ctx, targets)
+	}
+	for ; extra > 0 && c.verdict().bad() && ctx.Err() == nil; extra-- {
+		for i := range c.tallies {
+			c.tallies[i].err = nil
+		}
+		c.addRound(ctx, targets)
+	}
+}
+
+// addRound runs the targets at the same time, so that other load meets them alike. If one of them
+// cannot be measured, the round counts for none.
+func (c comparison) addRound(ctx context.Context, targets []Target) {
+	replies, errs := make([][]reply, len(targets)), make([]error, len(targets))
 	var running sync.WaitGroup
 	for i, target := range targets {
 		running.Go(func() {
-			replies, err := c.play(ctx, target)
-			c.tallies[i].err = cmp.Or(c.tallies[i].err, err)
-			for _, r := range replies {
-				c.tallies[i].add(r)
-			}
+			replies[i], errs[i] = c.play(ctx, target)
+			errs[i] = cmp.Or(errs[i], checkSchedule(replies[i]))
+			c.tallies[i].err = cmp.Or(c.tallies[i].err, errs[i])
 		})
 	}
 	running.Wait()
+	if cmp.Or(errs...) != nil {
+		return
+	}
+	for i := range targets {
+		for _, r := range replies[i] {
+			c.tallies[i].add(r)
+		}
+	}
 }
 
 // printMatrix writes a Markdown table, and then the causes of each bad cell. It fails if there is one.
@@ -165,7 +186,7 @@ func printMatrix(w io.Writer, cells []comparison, targets []Target) error {
 			_, _ = fmt.Fprintf(tw, "\t| %s\t| %s", t.failedText(), cell("%.2f", t.slowest.Seconds()))
 		}
 		_, _ = fmt.Fprintf(tw, "\t| %s\t|\n", c.verdict())
-		if v := c.verdict(); v == worse || v == notMeasured {
+		if c.verdict().bad() {
 			bad = append(bad, c)
 		}
 	}

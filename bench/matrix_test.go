@@ -2,7 +2,9 @@ package bench
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -58,6 +60,39 @@ func TestMatrixVerdict(t *testing.T) {
 		err := printMatrix(new(bytes.Buffer), []comparison{cell}, make([]Target, len(c.tallies)))
 		if fails := c.want == worse || c.want == notMeasured; fails != (err != nil) {
 			t.Errorf("%s: the run ends with %v", name, err)
+		}
+	}
+}
+
+// scripted is a scenario in which each round's requests to Theseus end alike, and those to etcd succeed.
+type scripted struct{ rounds []reply }
+
+func (*scripted) String() string { return "scripted" }
+
+func (s *scripted) play(_ context.Context, t Target) ([]reply, error) {
+	var r reply
+	if t.Name == ours {
+		r, s.rounds = s.rounds[0], s.rounds[1:]
+	}
+	return slices.Repeat([]reply{r}, 10), nil
+}
+
+func TestExtraRounds(t *testing.T) {
+	good, failed, stalled := reply{}, reply{err: errLeaseLost}, reply{late: 2 * time.Second}
+	for name, c := range map[string]struct {
+		rounds []reply
+		want   verdict
+		sent   int
+	}{
+		"a good cell runs once":      {[]reply{good}, noWorse, 10},
+		"failures are not forgotten": {[]reply{failed, good, good}, worse, 30},
+		"a stalled round is dropped": {[]reply{stalled, good}, noWorse, 10},
+		"every round stalls":         {[]reply{stalled, stalled, stalled}, notMeasured, 0},
+	} {
+		cell := comparison{&scripted{c.rounds}, make([]tally, 2)}
+		cell.measure(t.Context(), []Target{{Name: ours}, {Name: "etcd 3.7"}}, 1, 2)
+		if cell.verdict() != c.want || cell.tallies[0].sent != c.sent || cell.tallies[1].sent != c.sent {
+			t.Errorf("%s: got %q from %+v, want %q from %d requests", name, cell.verdict(), cell.tallies, c.want, c.sent)
 		}
 	}
 }

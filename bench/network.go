@@ -11,6 +11,10 @@ const (
 	networkFaultLength = 15 * time.Second
 	afterHealing       = 5 * time.Second // how long requests are sent after the fault
 	networkValueBytes  = 4000            // a put fills several packets
+
+	// networkExtraRounds are for a cell that looks bad. Which packet is lost, or who wins an election, can
+	// change a single round by more than the noise allowance.
+	networkExtraRounds = 2
 )
 
 // preference says which member has the highest leader priority. etcd has no priorities, but goes

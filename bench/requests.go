@@ -38,6 +38,7 @@ func (k requestKind) String() string { return [...]string{"put", "read", "keep-a
 type reply struct {
 	kind   requestKind
 	member string
+	late   time.Duration // how long after its scheduled time it was sent
 	took   time.Duration
 	err    error
 }
@@ -80,7 +81,11 @@ func prepareClients(ctx context.Context, clients []memberClient, oneDown bool) (
 
 // settle checks that the cluster serves the load before the fault, and puts the leader's client first.
 func settle(ctx context.Context, clients []memberClient) error {
-	for _, r := range sendFor(ctx, clients, settleTime) {
+	replies := sendFor(ctx, clients, settleTime)
+	if err := checkSchedule(replies); err != nil {
+		return err
+	}
+	for _, r := range replies {
 		if r.err != nil {
 			return fmt.Errorf("a %s failed before the fault (is the machine busy?): %w", r.kind, r.err)
 		}
@@ -117,17 +122,28 @@ func sendFor(ctx context.Context, clients []memberClient, length time.Duration) 
 	var sending sync.WaitGroup
 	begin := time.Now()
 	for n := 0; n < beats && ctx.Err() == nil; n++ {
-		time.Sleep(time.Until(begin.Add(time.Duration(n) * requestEvery)))
+		due := begin.Add(time.Duration(n) * requestEvery)
+		time.Sleep(time.Until(due))
 		for i, c := range clients {
 			sending.Go(func() {
 				kind, sent := requestKind(n)%requestKinds, time.Now()
 				err := c.send(ctx, kind)
-				replies[n*len(clients)+i] = reply{kind: kind, member: c.role, took: time.Since(sent), err: err}
+				replies[n*len(clients)+i] = reply{kind: kind, member: c.role, late: sent.Sub(due), took: time.Since(sent), err: err}
 			})
 		}
 	}
 	sending.Wait()
 	return replies
+}
+
+// checkSchedule fails if the benchmark itself stood still for long enough to cause an election.
+func checkSchedule(replies []reply) error {
+	for _, r := range replies {
+		if r.late > time.Second {
+			return fmt.Errorf("the machine is too busy: a request was sent %.1f s late", r.late.Seconds())
+		}
+	}
+	return nil
 }
 
 var errLeaseLost = errors.New("the lease has expired")
