@@ -202,7 +202,9 @@ func Open(o Options) (*Machine, error) {
 	}
 	m.storage.Store(&storage)
 	if err := version.CheckStorage(storage, o.ServerVersion); err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: the data is in the format of etcd %s; start the program that wrote it, "+
+			"and lower the version first with `theseus ctl downgrade enable %s`",
+			err, storage.MinorString(), o.ServerVersion.MinorString())
 	}
 	if err := m.v2.load(m.b); err != nil {
 		return nil, err

@@ -292,6 +292,7 @@ func TestOpenRefuses(t *testing.T) {
 		r.open()
 	}
 	refuse(func(o *Options) { o.ServerVersion = version.V(3, 6, 16) }, `version "3.7.0" is not supported`)
+	refuse(func(o *Options) { o.ServerVersion = version.V3_6 }, "`theseus ctl downgrade enable 3.6`")
 	refuse(func(o *Options) { o.V2Index = 99 }, "the database is as of index 4, but the newest snapshot is of index 99")
 	refuse(func(o *Options) { o.V2, o.V2Index = []byte("{"), 4 }, "v2 store")
 	must(r.m.MigrateStorage(version.V3_5))
