@@ -29,7 +29,7 @@ INTEGRATION := $(addprefix ./test/,interop operator upgrade clusterops recovery 
 
 # The suites of `make nightly`. test/nightly checks that together they run every test.
 FULL   := full-unit full-interop full-faults full-clusterops full-operator full-opsim full-recovery full-upgrade full-packages full-release
-SUITES := check integration browser $(FULL) soak interop-newest etcd-suite k8s-suite k8s-apiserver k8s-cluster ecosystem \
+SUITES := check integration browser $(FULL) soak interop-newest etcd-suite robustness k8s-suite k8s-apiserver k8s-cluster ecosystem \
 	archives nerdctl dist-check prove fuzz mutants
 
 export GO
@@ -84,7 +84,7 @@ unit-tools: runner ## run the tests of the other packages, without the race dete
 
 check: build vet staticcheck lint unit ## build, run the static checks and the package tests
 
-peers: ## build real etcd 2.3 to 3.7 and nine other patch releases (RELEASES="3.5 3.5.9" for some)
+peers: ## build real etcd 2.3 to 3.7, nine other patch releases and 3.8's alpha (RELEASES="3.5 3.5.9" for some)
 	./test/interop/peers/build.sh $(RELEASES)
 
 # The etcd releases build on one core, beside the static checks.
@@ -130,6 +130,10 @@ interop-newest: build runner ## run the differential test against the newest etc
 
 etcd-suite: peers build ## run etcd's own tests against Theseus and etcd, and compare (ONLY=common/TestKV selects tests)
 	$(GO) run ./test/suite $(if $(ONLY),-run '$(ONLY)')
+
+robustness: RELEASES = 3.6
+robustness: peers build ## run etcd's robustness scenarios against Theseus; needs an idle machine (ONLY=Regression selects some)
+	$(GO) run ./test/suite -robustness -j 1 -run '$(value ONLY)'
 
 etcd-quick:
 	$(GO) run ./test/suite -quick

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,7 +25,7 @@ type bench struct {
 	dir   string
 	whose string // "ours", or the real release that runs in its place
 
-	packages []string // of the module: common, e2e
+	packages []string // of the module: common and e2e, or robustness
 	caged    bool     // each test is shut off from all others
 }
 
@@ -43,6 +44,13 @@ func build(root, peer string, packages []string) (*bench, error) {
 		return nil, err
 	}
 	args := []string{"test", "-c", "-tags", "e2e", "-vet", "off", "-ldflags", "-s -w", "-o", b.dir + "/"}
+	if slices.Contains(packages, robustness) {
+		modfile, err := b.adaptRobustness(src, tests)
+		if err != nil {
+			return nil, err
+		}
+		args = append(args, "-modfile", modfile)
+	}
 	for _, name := range packages {
 		args = append(args, module+"/"+name)
 	}
@@ -83,7 +91,7 @@ func (b *bench) bin() string { return filepath.Join(b.dir, "bin", b.whose) }
 // binaries puts ours, or the real ones, under the names that the tests start. The last
 // release, for clusters of two releases and for the way back, is always a real one.
 func (b *bench) binaries(root, peer string) error {
-	peers := filepath.Join(root, "build", "peers")
+	peers := cmp.Or(os.Getenv("THESEUS_PEERS"), filepath.Join(root, "build", "peers"))
 	if err := os.MkdirAll(b.bin(), 0o755); err != nil {
 		return err
 	}
@@ -117,6 +125,9 @@ func link(from, name string) error {
 
 // tests are the names of all tests, as package/Name.
 func (b *bench) tests() ([]string, error) {
+	if slices.Contains(b.packages, robustness) {
+		return b.scenarios()
+	}
 	var names []string
 	for _, pkg := range b.packages {
 		cmd := exec.Command(filepath.Join(b.dir, pkg+".test"), "-test.list", ".")
@@ -138,6 +149,10 @@ func (b *bench) tests() ([]string, error) {
 func (b *bench) runOne(name string, limit time.Duration) result {
 	r := result{name: name}
 	pkg, test, _ := strings.Cut(name, "/")
+	args := []string{filepath.Join(b.dir, pkg+".test")}
+	if pkg == robustness {
+		args, test = append(args, "-scenario", test), "TestScenario"
+	}
 	dir, err := os.MkdirTemp(filepath.Join(b.dir, "tests"), test+".")
 	if err != nil {
 		r.outcome, r.cause = failed, err.Error()
@@ -147,13 +162,14 @@ func (b *bench) runOne(name string, limit time.Duration) result {
 	// The test's own limit prints where it hangs; ours, a little later, ends it for sure.
 	ctx, cancel := context.WithTimeout(context.Background(), limit+20*time.Second)
 	defer cancel()
-	args := []string{filepath.Join(b.dir, pkg+".test"),
-		"-test.v", "-test.run", "^" + test + "$", "-test.timeout", limit.String(), "-bin-dir", b.bin()}
+	args = append(args, "-test.v", "-test.run", "^"+test+"$", "-test.timeout", limit.String(), "-bin-dir", b.bin())
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	if b.caged {
 		cmd = caged(ctx, args...)
 	}
 	cmd.Dir = dir
+	reports := filepath.Join(b.dir, "log", b.whose, name) // of a robustness scenario that fails
+	cmd.Env = append(os.Environ(), "RESULTS_DIR="+reports)
 	cmd.WaitDelay = 5 * time.Second
 	start := time.Now()
 	out, err := cmd.CombinedOutput()
@@ -168,7 +184,7 @@ func (b *bench) runOne(name string, limit time.Duration) result {
 	default:
 		r.outcome, r.cause = failed, cause(string(out), err)
 	}
-	log := filepath.Join(b.dir, "log", b.whose, pkg, test+".log")
+	log := reports + ".log"
 	if err := errors.Join(os.MkdirAll(filepath.Dir(log), 0o755), os.WriteFile(log, out, 0o644)); err != nil {
 		r.outcome, r.cause = failed, err.Error()
 	}
@@ -180,6 +196,7 @@ func (b *bench) runOne(name string, limit time.Duration) result {
 var reasons = []*regexp.Regexp{
 	regexp.MustCompile(`(?m)^\s+Error:\s+(.*(?:\n\s+\t {12}\t.*){0,3})`),
 	regexp.MustCompile(`(?m)^.*(Test failed: .*|panic: .*)`),
+	regexp.MustCompile(`(?m)^    ((?:main_test|theseus_test|traffic)\.go:\d+: .*)`), // robustness
 	regexp.MustCompile(`(?m)^    (\w+\.go:\d+: .*)\n--- FAIL`),
 }
 

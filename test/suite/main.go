@@ -6,6 +6,7 @@
 //	go run ./test/suite                     # all tests; about 40 minutes on two cores
 //	go run ./test/suite -run common/        # those whose name matches
 //	go run ./test/suite -quick              # the selection that CI runs
+//	go run ./test/suite -robustness -j 1    # the robustness scenarios instead
 //	go run ./test/suite -peer 3.7           # against real etcd instead
 //	go run ./test/suite -peer 3.7 -record   # and update real.txt
 //
@@ -36,6 +37,7 @@ func main() {
 	var o options
 	flag.StringVar(&o.run, "run", "", "only the tests whose package/Name matches this regular expression")
 	flag.BoolVar(&o.quick, "quick", false, "only the selection that CI runs")
+	flag.BoolVar(&o.robustness, "robustness", false, "run the robustness scenarios instead of the other tests")
 	flag.StringVar(&o.peer, "peer", "", "run this real release (3.7) from build/peers in the place of ours")
 	flag.BoolVar(&o.record, "record", false, "with -peer: write what became of the tests to "+recordFile)
 	flag.IntVar(&o.workers, "j", 2, "tests that run at the same time")
@@ -50,6 +52,7 @@ func main() {
 type options struct {
 	run, peer     string
 	quick, record bool
+	robustness    bool
 	workers       int
 	limit         time.Duration
 }
@@ -70,6 +73,9 @@ func run(o options) error {
 			return err
 		}
 	}
+	if o.robustness {
+		packages = []string{robustness}
+	}
 	b, err := build(cluster.Root(), o.peer, packages)
 	if err != nil {
 		return err
@@ -89,6 +95,9 @@ func run(o options) error {
 		o.workers = 1
 	}
 	results := b.runAll(tests, o.workers, o.limit)
+	if o.robustness {
+		return b.judgeScenarios(results)
+	}
 	defer reportSkips(results)
 	if o.record {
 		real, err := recorded()
