@@ -3,7 +3,6 @@
 package memory
 
 import (
-	"bytes"
 	"math"
 	"os"
 	"path"
@@ -56,6 +55,10 @@ func Share(budget int64) Shares {
 	}
 }
 
+// HTTPStreams is how many JSON streams may be open: one for each 64 KiB of the budget, from 2,048
+// to 65,536.
+func (s Shares) HTTPStreams() int { return max(int(s.Answers>>13), 2048) }
+
 // Default is a third of what the process may have: of the machine's memory, or of what its
 // control groups allow. root is where the system's files are, most often "/".
 func Default(root string) int64 {
@@ -67,33 +70,7 @@ func Default(root string) int64 {
 			}
 		}
 	}
-	for _, file := range groupFiles(root) {
-		b, err := os.ReadFile(path.Join(root, file))
-		if err != nil {
-			continue
-		}
-		if n, err := strconv.ParseInt(string(bytes.TrimSpace(b)), 10, 64); err == nil && n > 0 { // or "max"
-			limit = min(limit, n)
-		}
-	}
-	return limit / 3
-}
-
-// groupFiles are those that may have a limit: of the process's group and of all above it.
-func groupFiles(root string) []string {
-	files := []string{"sys/fs/cgroup/memory/memory.limit_in_bytes"} // of version 1, in a container
-	groups, _ := os.ReadFile(path.Join(root, "proc/self/cgroup"))
-	for line := range strings.Lines(string(groups)) {
-		if group, ok := strings.CutPrefix(strings.TrimSpace(line), "0::"); ok {
-			for ; ; group = path.Dir(group) {
-				files = append(files, path.Join("sys/fs/cgroup", group, "memory.max"))
-				if group == "/" || group == "." {
-					break
-				}
-			}
-		}
-	}
-	return files
+	return min(limit, cgroupLimit(root)) / 3
 }
 
 // roomFor is how much the heap may grow, in percent of what is in use, before the collector
