@@ -20,8 +20,9 @@ const DefaultTokenTTL = 300 * time.Second
 type Tokens struct {
 	ttl time.Duration
 
-	mu    sync.Mutex // guards known
+	mu    sync.Mutex // guards known and inUse
 	known map[tokenKey]*tokenState
+	inUse map[tokenKey]int // open calls by token, which need not be known yet
 }
 
 type tokenKey struct {
@@ -40,7 +41,7 @@ func NewTokens(ttl time.Duration) *Tokens {
 	if ttl == 0 {
 		ttl = DefaultTokenTTL
 	}
-	return &Tokens{ttl: ttl, known: map[tokenKey]*tokenState{}}
+	return &Tokens{ttl: ttl, known: map[tokenKey]*tokenState{}, inUse: map[tokenKey]int{}}
 }
 
 // Assign records a token of a user.
@@ -58,13 +59,38 @@ func (t *Tokens) Lookup(token string, now time.Time) (user string, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s, ok := t.known[key]
-	if !ok || index > s.index || !now.Before(s.ends) {
+	if !ok || index > s.index || t.expired(key, s, now) {
 		return "", false
 	}
 	if ends.After(s.ends) { // callers pass the time of a request's arrival, not always in order
 		s.ends = ends
 	}
 	return s.user, true
+}
+
+// Use keeps a token from expiring until done is called, which counts as its last use. It does not
+// revive an expired token, nor protect one from Drop and DropAll. The token may be assigned later.
+func (t *Tokens) Use(token string, now time.Time) (done func(now time.Time)) {
+	key, _ := splitToken(token)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if s, ok := t.known[key]; ok && t.expired(key, s, now) {
+		delete(t.known, key)
+	}
+	t.inUse[key]++
+	return func(now time.Time) {
+		t.Lookup(token, now)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if t.inUse[key]--; t.inUse[key] == 0 {
+			delete(t.inUse, key)
+		}
+	}
+}
+
+// expired needs t.mu.
+func (t *Tokens) expired(key tokenKey, s *tokenState, now time.Time) bool {
+	return !now.Before(s.ends) && t.inUse[key] == 0
 }
 
 // Drop forgets the tokens of one user.
@@ -86,12 +112,12 @@ func (t *Tokens) DropAll() {
 }
 
 // Expire forgets the tokens whose time is over. Call it now and then, so that the
-// table is bounded by the logins of one TTL.
+// table is bounded by the logins of one TTL and the open calls.
 func (t *Tokens) Expire(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for token, s := range t.known {
-		if !now.Before(s.ends) {
+		if t.expired(token, s, now) {
 			delete(t.known, token)
 		}
 	}

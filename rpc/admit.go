@@ -85,6 +85,17 @@ func identified(ctx context.Context, c *h2.Call) context.Context {
 	return admission.WithOrigin(access.WithCredentials(ctx, callCredentials(c, conn)), clientOf(c, conn))
 }
 
+// useToken keeps the simple token of a call from expiring until done is called. A client cannot
+// replace the token of an open stream, or of a call that waits for a lock.
+func (f *Front) useToken(c *h2.Call) (done func()) {
+	token := callCredentials(c, admission.OriginOf(c.ConnContext())).Token
+	if token == "" {
+		return func() {}
+	}
+	release := f.srv.Tokens.Use(token, time.Now())
+	return func() { release(time.Now()) }
+}
+
 // unary stands in front of every blocking unary method.
 func (f *Front) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	began := time.Now()
@@ -93,6 +104,7 @@ func (f *Front) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, 
 	if err := f.admit(unaryRequest, forLearner, first(md, mdVersion), first(md, mdLeader)); err != nil {
 		return nil, err
 	}
+	defer f.useToken(h2.CallOf(ctx))()
 	in, _ := req.(proto.Message)
 	o := f.srv.Admit(identified(ctx, h2.CallOf(ctx)), in, func(ctx context.Context) server.Outcome {
 		resp, err := handler(ctx, req)
@@ -125,6 +137,7 @@ func (f *Front) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInf
 	}
 	f.streams.add(s, leader == "true")
 	defer f.streams.remove(s)
+	defer f.useToken(s.Call())()
 	serve := func(ctx context.Context) server.Outcome {
 		return server.Outcome{Err: handler(srv, identifiedStream{s, ctx})}
 	}
