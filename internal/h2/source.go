@@ -1,8 +1,6 @@
 package h2
 
 import (
-	"bytes"
-	"encoding/binary"
 	"io"
 	"math"
 
@@ -37,7 +35,8 @@ func (call *Call) ReplyFrom(r io.ReadCloser, size int) {
 		call.Reply(msg, err)
 		return
 	}
-	c, prefix := call.c, binary.BigEndian.AppendUint32([]byte{0}, uint32(size))
+	c := call.c
+	data, length := call.framed(r, size)
 	call.count(codes.OK, size)
 	defer call.ctx.end()
 	c.mu.Lock()
@@ -47,8 +46,8 @@ func (call *Call) ReplyFrom(r io.ReadCloser, size int) {
 		return
 	}
 	call.sendHead(headBlock)
-	call.source = &source{io.MultiReader(bytes.NewReader(prefix), r), r}
-	call.addQueued(len(prefix) + size)
+	call.source = &source{data, r}
+	call.addQueued(length)
 	call.finish(tailOKBlock)
 	c.lookForStalls()
 	call.enterRing()

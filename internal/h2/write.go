@@ -78,6 +78,10 @@ func (call *Call) sendHead(block []byte) {
 // sendMessage sends or queues one gRPC message. If it is ours it does not change
 // afterwards and is written from where it lies; otherwise it is copied.
 func (call *Call) sendMessage(compressed byte, msg []byte, ours bool) {
+	if len(msg) > wholeBytes && call.inPieces() {
+		call.sendPieces(msg, ours)
+		return
+	}
 	prefix := [5]byte{compressed, byte(len(msg) >> 24), byte(len(msg) >> 16), byte(len(msg) >> 8), byte(len(msg))}
 	call.c.sendData(call, prefix[:], msg, ours)
 }
@@ -329,12 +333,18 @@ func (c *conn) write() {
 		rest := c.unsent
 		c.unsent = nil
 		o := c.take()
+		aligned := c.webs > 0 && c.raw == nil // without raw, o.b is all there is
 		c.mu.Unlock()
 		bufs = bufs[:0]
 		if len(rest) > 0 {
 			bufs = append(bufs, rest)
 		}
-		err := c.writeAll(o.buffers(bufs))
+		var err error
+		if aligned {
+			err = c.writeAll(inRecords(bufs, o.b))
+		} else {
+			err = c.writeAll(o.buffers(bufs))
+		}
 		c.mu.Lock()
 		if err != nil {
 			c.breakLocked()
