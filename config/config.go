@@ -41,7 +41,7 @@ type Config struct {
 	MaxTxnOps            uint          `flag:"max-txn-ops" default:"128" help:"Maximum number of operations in a transaction."`
 	MaxRequestBytes      uint          `flag:"max-request-bytes" default:"1572864" help:"Maximum size of a client request, in bytes."`
 	MaxStreams           uint32        `flag:"max-concurrent-streams" default:"4294967295" help:"Maximum number of concurrent streams on one client connection."`
-	KeepAliveMinTime     time.Duration `flag:"grpc-keepalive-min-time" default:"5s" help:"Minimum interval that a client must leave between keepalive pings."`
+	KeepAliveMinTime     time.Duration `flag:"grpc-keepalive-min-time" default:"5s" help:"Minimum interval that a client must leave between keepalive pings. It is enforced only if the flag is given; otherwise only a flood of pings ends a connection."`
 	KeepAliveInterval    time.Duration `flag:"grpc-keepalive-interval" default:"2h" help:"Interval at which the server pings an idle client connection. 0 disables pings."`
 	KeepAliveTimeout     time.Duration `flag:"grpc-keepalive-timeout" default:"20s" help:"Time to wait for a ping response before closing the connection. 0 means 20s."`
 	ReusePort            bool          `flag:"socket-reuse-port" help:"Set SO_REUSEPORT on listening sockets."`

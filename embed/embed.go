@@ -1,11 +1,13 @@
 package embed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,8 +24,11 @@ import (
 	"theseus/gate"
 	"theseus/httpapi"
 	"theseus/internal/audit"
+	"theseus/internal/fdlimit"
+	"theseus/internal/jsonstream"
 	"theseus/internal/managed"
 	"theseus/internal/memory"
+	"theseus/internal/meter"
 	"theseus/opening"
 	"theseus/peer"
 	"theseus/rpc"
@@ -95,11 +100,15 @@ func StartManaged(cfg *config.Config, hooks managed.Hooks) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	ls, err := bind(cfg, sec, lg)
+	registry := prometheus.NewRegistry()
+	ls, err := bind(cfg, sec, fdlimit.New(meter.Set{R: registry}), lg)
 	if err != nil {
 		return nil, err
 	}
-	m := &Member{cfg: cfg, lg: lg, ls: ls, ready: make(chan struct{}), done: make(chan struct{}), shown: make(chan struct{})}
+	m := &Member{
+		cfg: cfg, lg: lg, ls: ls, registry: registry,
+		ready: make(chan struct{}), done: make(chan struct{}), shown: make(chan struct{}),
+	}
 	if m.tracing, err = newTracing(cfg, lg); err == nil {
 		err = m.start(sec, hooks)
 	}
@@ -113,7 +122,6 @@ func StartManaged(cfg *config.Config, hooks managed.Hooks) (*Member, error) {
 }
 
 func (m *Member) start(sec security, hooks managed.Hooks) error {
-	m.registry = prometheus.NewRegistry()
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	so, o, err := m.options(sec)
 	if err != nil {
@@ -229,6 +237,7 @@ func (m *Member) handlerOptions(of httpapi.Member) httpapi.Options {
 	return httpapi.Options{
 		Member: of, Gatherer: m.registry, Registerer: m.registry, Pprof: m.cfg.EnablePprof || m.cfg.LogLevel == "debug",
 		CORS: m.cfg.CORS, HostWhitelist: m.cfg.HostWhitelist, Product: Version, MaxRequestBytes: int(m.cfg.MaxRequestBytes),
+		MemoryBudget: Budget(m.cfg),
 	}
 }
 
@@ -262,7 +271,7 @@ func (m *Member) frontOptions(srv *server.Server) rpc.Options {
 	}
 	return rpc.Options{
 		Server: srv, HTTP: &m.web, MaxConcurrentStreams: streams, Budget: memory.Share(Budget(m.cfg)),
-		KeepaliveMinTime: m.cfg.KeepAliveMinTime, KeepaliveInterval: interval, KeepaliveTimeout: m.cfg.KeepAliveTimeout,
+		KeepaliveMinTime: m.cfg.PingLimit(), KeepaliveInterval: interval, KeepaliveTimeout: m.cfg.KeepAliveTimeout,
 		ClientCertAuth: m.cfg.ClientTLS.ClientCertAuth || m.cfg.ClientTLS.TrustedCA != "",
 		WarnUnary:      m.cfg.WarnUnary, Extensive: m.cfg.Metrics == "extensive", Tracer: m.tracer(),
 		StopOnDefrag: gates["StopGRPCServiceOnDefrag"], Logger: m.lg, Registerer: m.registry,
@@ -270,11 +279,11 @@ func (m *Member) frontOptions(srv *server.Server) rpc.Options {
 }
 
 // selfWindow is the window of a call between the gateway and the front, in bytes.
-const selfWindow = 256 << 10
+const selfWindow = 128 << 10
 
 // dialSelf connects the gateway to the front through memory.
 func (m *Member) dialSelf() (*grpc.ClientConn, error) {
-	return grpc.NewClient("passthrough:///self", append(rpc.ForwardOrigin(),
+	return grpc.NewClient("passthrough:///self", append(slices.Concat(jsonstream.DialOptions(), rpc.ForwardOrigin()),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1<<31-1), grpc.MaxCallSendMsgSize(1<<31-1)),
 		grpc.WithStaticStreamWindowSize(selfWindow), // what a JSON client that does not read holds here
@@ -305,6 +314,9 @@ func (m *Member) show(web, metrics http.Handler, grpc frontConn) {
 
 func (m *Member) serveClients() {
 	web := &http.Server{Handler: &m.web, ErrorLog: zap.NewStdLog(zap.NewNop()), ReadHeaderTimeout: sniffTimeout}
+	// net/http speaks HTTP/2 at --listen-client-http-urls, by default with only 250 streams.
+	streams := uint32(memory.Share(Budget(m.cfg)).HTTPStreams())
+	web.HTTP2 = &http.HTTP2Config{MaxConcurrentStreams: int(min(streams, cmp.Or(m.cfg.MaxStreams, streams)))}
 	for _, l := range m.ls.clients {
 		s := newSplitter(l, m.serveGRPC)
 		m.splits = append(m.splits, s)

@@ -141,7 +141,7 @@ func (m *Member) newHold(at *gate.Gate, o server.Options) (*hold, error) {
 	h.web, h.metrics = h.handler(web, &m.web), httpapi.NewMetrics(handlers)
 	h.front = rpc.NewHeldFrontWith(rpc.HeldOptions{
 		Brief: h.brief, Reason: h.reason, Await: h.lobby.await, HTTP: &m.web,
-		MaxRequestBytes: int(m.cfg.MaxRequestBytes), KeepaliveMinTime: m.cfg.KeepAliveMinTime,
+		MaxRequestBytes: int(m.cfg.MaxRequestBytes), KeepaliveMinTime: m.cfg.PingLimit(),
 	})
 	return h, nil
 }

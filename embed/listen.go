@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -11,8 +12,10 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
 
 	"theseus/config"
+	"theseus/internal/fdlimit"
 	"theseus/peer"
 )
 
@@ -32,7 +35,7 @@ type listeners struct {
 }
 
 // bind takes every port the configuration names, or none.
-func bind(c *config.Config, sec security, lg *zap.Logger) (*listeners, error) {
+func bind(c *config.Config, sec security, files *fdlimit.Guard, lg *zap.Logger) (*listeners, error) {
 	var ls listeners
 	lg.Info("configuring peer listeners", zap.Strings("listen-peer-urls", texts(c.ListenPeerURLs)))
 	lg.Info("configuring client listeners", zap.Strings("listen-client-urls", texts(c.ListenClientURLs)))
@@ -41,11 +44,12 @@ func bind(c *config.Config, sec security, lg *zap.Logger) (*listeners, error) {
 		urls []url.URL
 		to   *[]listener
 		side *side
+		port fdlimit.Port
 	}{
-		{"listen-peer-urls", c.ListenPeerURLs, &ls.peers, sec.peer},
-		{"listen-client-urls", c.ListenClientURLs, &ls.clients, sec.client},
-		{"listen-client-http-urls", c.ListenClientHTTPURLs, &ls.http, sec.client},
-		{"listen-metrics-urls", c.ListenMetricsURLs, &ls.metrics, sec.client},
+		{"listen-peer-urls", c.ListenPeerURLs, &ls.peers, sec.peer, fdlimit.Peer},
+		{"listen-client-urls", c.ListenClientURLs, &ls.clients, sec.client, fdlimit.Client},
+		{"listen-client-http-urls", c.ListenClientHTTPURLs, &ls.http, sec.client, fdlimit.Client},
+		{"listen-metrics-urls", c.ListenMetricsURLs, &ls.metrics, sec.client, fdlimit.Metrics},
 	} {
 		for i, u := range kind.urls {
 			at := func(x url.URL) bool {
@@ -58,7 +62,7 @@ func bind(c *config.Config, sec security, lg *zap.Logger) (*listeners, error) {
 			if j := slices.IndexFunc(kind.urls, at); j >= 0 {
 				urls = append(urls, kind.urls[j])
 			}
-			all, err := bindOne(c, urls, kind.side, kind.to == &ls.peers, lg)
+			all, err := bindOne(c, urls, kind.side, kind.port, files, lg)
 			if err != nil {
 				ls.close()
 				return nil, explainBind(kind.flag, err)
@@ -73,22 +77,19 @@ func bind(c *config.Config, sec security, lg *zap.Logger) (*listeners, error) {
 func addressOf(u url.URL) string { return u.Host + u.Path }
 
 // bindOne takes one address for a URL, or for two of which one is plain and one secure.
-func bindOne(c *config.Config, urls []url.URL, s *side, forPeers bool, lg *zap.Logger) ([]listener, error) {
+func bindOne(c *config.Config, urls []url.URL, s *side, kind fdlimit.Port, files *fdlimit.Guard,
+	lg *zap.Logger,
+) ([]listener, error) {
 	encrypted := slices.ContainsFunc(urls, secure)
 	if encrypted && s.server == nil {
 		return nil, fmt.Errorf("%s needs a certificate", urls[0].String())
 	}
-	scheme := "http" // TLS is put on top
-	if isSocket(urls[0]) {
-		scheme = "unix"
-	}
-	bound, err := transport.NewListenerWithOpts(addressOf(urls[0]), scheme, transport.WithSkipTLSInfoCheck(true),
-		transport.WithSocketOpts(&transport.SocketOpts{ReusePort: c.ReusePort, ReuseAddress: c.ReuseAddress}))
+	bound, err := listen(urls[0], c.ReusePort)
 	if err != nil {
 		return nil, err
 	}
-	bound = &patient{Listener: bound, log: lg}
-	if forPeers {
+	bound = files.Listener(&patient{Listener: bound, log: lg}, kind, lg)
+	if kind == fdlimit.Peer {
 		bound = peer.Sockets(bound)
 	}
 	if !encrypted {
@@ -104,6 +105,28 @@ func bindOne(c *config.Config, urls []url.URL, s *side, forPeers bool, lg *zap.L
 		all = append(all, listener{of, u})
 	}
 	return all, nil
+}
+
+// tcpKeepAlive is how long a connection is idle before the kernel probes it, as in etcd.
+const tcpKeepAlive = 30 * time.Second
+
+// listen binds the address of u, without TLS. etcd's TCP listener would hide the descriptors of its
+// connections if a socket option is set. Go always sets SO_REUSEADDR.
+func listen(u url.URL, reusePort bool) (net.Listener, error) {
+	if isSocket(u) {
+		return transport.NewUnixListener(addressOf(u))
+	}
+	lc := net.ListenConfig{KeepAlive: tcpKeepAlive}
+	if reusePort {
+		lc.Control = func(_, _ string, raw syscall.RawConn) error {
+			var optionErr error
+			err := raw.Control(func(fd uintptr) {
+				optionErr = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)
+			})
+			return errors.Join(err, optionErr)
+		}
+	}
+	return lc.Listen(context.Background(), "tcp", addressOf(u))
 }
 
 // explainBind adds what to do next to the errors that operators meet.

@@ -90,6 +90,7 @@ func serverConfig(info transport.TLSInfo) (*tls.Config, error) {
 		return nil, err
 	}
 	cfg.SessionTicketsDisabled = true
+	cfg.DynamicRecordSizingDisabled = true // package h2 aligns JSON responses with full records
 	pair, err := newFresh(info.Logger, "the certificate", parsePair, info.CertFile, info.KeyFile)
 	if err != nil {
 		return nil, err

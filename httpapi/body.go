@@ -20,8 +20,8 @@ const (
 	jsonSlack  = jsonFactor * 512 << 10
 )
 
-// readingBytes is how much of all requests may be in memory at a time, or two of the largest.
-// Beyond, one that is large itself is refused.
+// readingBytes is how much of all requests may be in memory at a time with any budget, or two of
+// the largest. Beyond, one that is large itself is refused.
 const readingBytes = 128 << 20
 
 var (
@@ -75,7 +75,7 @@ func (b *body) hold(n int) bool {
 	if b.held == 0 {
 		b.since = time.Now()
 	}
-	if b.s.reading.Add(int64(n)) > max(readingBytes, 2*int64(b.largest)) && b.held+n > largeWrite {
+	if b.s.reading.Add(int64(n)) > max(b.s.maxReading(), 2*int64(b.largest)) && b.held+n > largeWrite {
 		b.s.reading.Add(-int64(n))
 		b.full = true
 		return false
@@ -123,7 +123,11 @@ func (m bounded) NewDecoder(r io.Reader) runtime.Decoder {
 	return runtime.DecoderFunc(func(v any) error {
 		b.next()
 		defer b.wait()
-		return d.Decode(v)
+		err := d.Decode(v)
+		if open, ok := b.ReadCloser.(*duplexBody); ok && err != nil {
+			open.discard() // the gateway reads no further
+		}
+		return err
 	})
 }
 

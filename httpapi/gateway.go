@@ -15,6 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"theseus/internal/jsonstream"
 )
 
 // gateway serves the gRPC API as JSON, in the mapping that etcd's clients of it
@@ -23,6 +25,7 @@ import (
 func gateway(conn *grpc.ClientConn, largest int, s *shares) (http.Handler, error) {
 	mux := runtime.NewServeMux(
 		runtime.WithErrorHandler(refused),
+		runtime.WithForwardResponseRewriter(jsonstream.Rewrite),
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{Marshaler: bounded{olderErrors{&runtime.JSONPb{
 			MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
 			UnmarshalOptions: protojson.UnmarshalOptions{DiscardUnknown: true},
@@ -41,10 +44,11 @@ func gateway(conn *grpc.ClientConn, largest int, s *shares) (http.Handler, error
 			return nil, err
 		}
 	}
-	return s.guard(detachWrites(mux), largest, func(w http.ResponseWriter, r *http.Request, err error) {
+	calls := detachWrites(jsonstream.Handler(mux, s.maxWriting()/4))
+	return duplex(s.guard(calls, largest, func(w http.ResponseWriter, r *http.Request, err error) {
 		_, write := runtime.MarshalerForRequest(mux, r)
 		runtime.HTTPError(r.Context(), mux, write, w, r, err)
-	}), nil
+	})), nil
 }
 
 // recipes are the lock and election services, for which the api module brings no

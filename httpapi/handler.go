@@ -35,7 +35,10 @@ type Options struct {
 	Gateway *grpc.ClientConn
 	// MaxRequestBytes is the size of the largest request that the gRPC API takes.
 	MaxRequestBytes int
-	Pprof           bool
+	// MemoryBudget is the member's, in bytes. The bounds on open streams, and on the requests and
+	// responses in memory, follow from it. 0 means 1 GiB.
+	MemoryBudget int64
+	Pprof        bool
 	// V2 serves the v2 API: all of it if it is a server.V2API, and otherwise only reads. nil
 	// serves none. Name is this member's.
 	V2   V2
@@ -65,7 +68,7 @@ func New(o Options) (http.Handler, error) {
 		mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	}
-	limits := new(shares)
+	limits := &shares{budget: o.MemoryBudget}
 	if o.Gateway != nil {
 		largest := jsonFactor*o.MaxRequestBytes + jsonSlack
 		gw, err := gateway(o.Gateway, largest, limits)

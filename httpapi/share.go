@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"container/list"
 	"net/http"
 	"slices"
@@ -10,17 +11,16 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"theseus/internal/memory"
 )
 
 // Limits of the JSON gateway. It speaks for many clients over one connection in memory,
 // on which the front's limits for a client do not hold, so it has its own, for each.
 const (
-	// hostStreams bounds the calls of one remote host that stay open as long as it likes,
-	// and allStreams those of all. Beyond: 429. Other calls are not counted.
-	hostStreams = 1_000
-	allStreams  = 2_000
 	// largeWrite is from how many bytes the writing of an answer is counted, and
-	// writingBytes how many may be under way. Beyond, the oldest write that has taken
+	// writingBytes the most that any budget lets be under way.
+	// Beyond, the oldest write that has taken
 	// longer than writePatience is given up; where there is none, the new one is.
 	largeWrite    = 64 << 10
 	writingBytes  = 256 << 20
@@ -46,6 +46,8 @@ var (
 
 // shares keeps the JSON clients from each other. Its clock is an argument.
 type shares struct {
+	budget int64 // Options.MemoryBudget
+
 	mu      sync.Mutex
 	streams map[string]int // open long calls by remote host
 	open    int            // their sum
@@ -61,11 +63,19 @@ type write struct {
 	stop  func() // makes it fail
 }
 
-// enter counts a long call of a host, or tells that it has too many.
+func (s *shares) memory() memory.Shares { return memory.Share(cmp.Or(s.budget, 1<<30)) }
+
+// maxReading bounds the bytes of all requests in memory, and maxWriting those of all large writes.
+func (s *shares) maxReading() int64 { return min(readingBytes, 2*s.memory().Answers) }
+
+func (s *shares) maxWriting() int64 { return min(writingBytes, 4*s.memory().Answers) }
+
+// enter counts a long call of a host, or tells that it has too many. One host may have three
+// quarters of all, because it may be a load balancer. Beyond: 429. Other calls are not counted.
 func (s *shares) enter(host string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open >= allStreams || s.streams[host] >= hostStreams {
+	if limit := s.memory().HTTPStreams(); s.open >= limit || s.streams[host] >= limit*3/4 {
 		return false
 	}
 	if s.streams == nil {
@@ -90,7 +100,7 @@ func (s *shares) leave(host string) {
 func (s *shares) begin(n int, now time.Time, stop func()) (*list.Element, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	over := s.writing + n - writingBytes
+	over := s.writing + n - int(s.maxWriting())
 	for e := s.writes.Front(); e != nil && over > 0; e = e.Next() {
 		w := e.Value.(*write)
 		if now.Sub(w.since) < writePatience {
@@ -144,6 +154,15 @@ type sharedWriter struct {
 
 // Unwrap shows http.ResponseController the writer that can flush.
 func (w *sharedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// FlushError is for http.ResponseController. It lifts the deadline of the last write, with which
+// net/http would reset a quiet HTTP/2 stream.
+func (w *sharedWriter) FlushError() error {
+	rc := http.NewResponseController(w.ResponseWriter)
+	err := rc.Flush()
+	_ = rc.SetWriteDeadline(time.Time{}) // the front has no deadlines
+	return err
+}
 
 // WriteHeader implements http.ResponseWriter.
 func (w *sharedWriter) WriteHeader(code int) {

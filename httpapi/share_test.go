@@ -13,6 +13,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+// The limits on long calls with the default budget.
+const allStreams, hostStreams = 16384, 12288
+
 // One host's open calls do not use up the others', and all together are bounded.
 func TestSharesOfHosts(t *testing.T) {
 	var s shares

@@ -12,8 +12,7 @@ import (
 	"github.com/coder/websocket"
 )
 
-// sockets lets a JSON client speak while it listens: over HTTP/1.1 a call is answered only
-// once its whole request is there, over a WebSocket each message is a request or an answer.
+// sockets serves the gateway over WebSockets, where each message is a request or an answer.
 // A browser sends its token as etcd takes it: by the protocols "Bearer" and the token, or
 // by a cookie. The largest request is of so many bytes.
 func sockets(next http.Handler, origins []string, largest int) http.Handler {
@@ -26,7 +25,6 @@ func sockets(next http.Handler, origins []string, largest int) http.Handler {
 		if err != nil {
 			return // Accept has answered
 		}
-		defer func() { _ = conn.CloseNow() }()
 		conn.SetReadLimit(int64(largest))
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
@@ -38,11 +36,17 @@ func sockets(next http.Handler, origins []string, largest int) http.Handler {
 			receive(ctx, conn, messages, slices.Contains(talks, r.URL.Path))
 		}()
 		cut := time.AfterFunc(time.Hour, func() { _ = conn.CloseNow() })
-		cut.Stop() // until a write begins
-		next.ServeHTTP(&socketWriter{conn, http.Header{}, cut}, socketRequest(ctx, r, body))
-		_ = conn.Close(websocket.StatusNormalClosure, "")
-		_ = body.Close()
-		<-ended
+		cut.Stop()     // until a write begins
+		defer func() { // also when the handler aborts
+			_ = conn.CloseNow()
+			_ = body.Close()
+			<-ended
+		}()
+		out := &socketWriter{conn: conn, header: http.Header{}, cut: cut}
+		next.ServeHTTP(out, socketRequest(ctx, r, body))
+		if out.FlushError() == nil {
+			_ = conn.Close(websocket.StatusNormalClosure, "")
+		}
 	})
 }
 
@@ -93,6 +97,9 @@ type socketWriter struct {
 	conn   *websocket.Conn
 	header http.Header
 	cut    *time.Timer
+
+	first []byte         // the first part of an object, which may be the only one
+	parts io.WriteCloser // of an object that is being sent in fragments
 }
 
 // Header implements http.ResponseWriter; a socket has no place for it.
@@ -101,21 +108,47 @@ func (w *socketWriter) Header() http.Header { return w.header }
 // WriteHeader implements http.ResponseWriter: an error's code is in its message, too.
 func (w *socketWriter) WriteHeader(int) {}
 
-// FlushError is what http.ResponseController asks for: nothing is held back.
-func (w *socketWriter) FlushError() error { return nil }
-
-// SetWriteDeadline is what http.ResponseController asks for.
-func (w *socketWriter) SetWriteDeadline(t time.Time) error {
-	w.cut.Reset(time.Until(t))
+// FlushError is what http.ResponseController asks for: it ends the message.
+func (w *socketWriter) FlushError() error {
+	defer w.cut.Stop()
+	first, parts := w.first, w.parts
+	w.first, w.parts = nil, nil
+	switch {
+	case parts != nil:
+		return parts.Close()
+	case len(first) > 0:
+		return w.conn.Write(context.Background(), websocket.MessageText, first)
+	}
 	return nil
 }
 
-// Write implements http.ResponseWriter.
-func (w *socketWriter) Write(b []byte) (int, error) {
-	defer w.cut.Stop()
-	message := bytes.TrimSpace(b)
-	if len(message) == 0 {
-		return len(b), nil // the end of a line
+// SetWriteDeadline is what http.ResponseController asks for. Any goroutine may call it.
+func (w *socketWriter) SetWriteDeadline(t time.Time) error {
+	if t.IsZero() {
+		w.cut.Stop()
+	} else {
+		w.cut.Reset(time.Until(t))
 	}
-	return len(b), w.conn.Write(context.Background(), websocket.MessageText, message)
+	return nil
+}
+
+// Write implements http.ResponseWriter. An object that comes in one write leaves in one frame.
+func (w *socketWriter) Write(b []byte) (n int, err error) {
+	part := bytes.TrimSuffix(b, []byte("\n"))
+	switch {
+	case len(part) == 0:
+		return len(b), nil
+	case w.first == nil && w.parts == nil:
+		w.first = bytes.Clone(part)
+		return len(b), nil
+	case w.parts == nil:
+		if w.parts, err = w.conn.Writer(context.Background(), websocket.MessageText); err != nil {
+			return 0, err
+		}
+		part, w.first = append(w.first, part...), nil
+	}
+	if _, err := w.parts.Write(part); err != nil {
+		return 0, err
+	}
+	return len(b), nil
 }

@@ -6,6 +6,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"theseus/internal/fdlimit"
+	"theseus/internal/meter"
 )
 
 // metrics are etcd's of its gRPC proxy. All but one can fall, their names notwithstanding.
@@ -13,6 +16,7 @@ type metrics struct {
 	registry                     *prometheus.Registry
 	events                       prometheus.Counter
 	watchers, hits, keys, misses prometheus.Gauge
+	files                        *fdlimit.Guard
 }
 
 func newMetrics() *metrics {
@@ -30,6 +34,7 @@ func newMetrics() *metrics {
 	}
 	m.registry.MustRegister(m.events, m.watchers, m.hits, m.keys, m.misses,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	m.files = fdlimit.New(meter.Set{R: m.registry})
 	return m
 }
 

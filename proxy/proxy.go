@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/internal/drain"
+	"theseus/internal/fdlimit"
 	"theseus/internal/h2"
 	"theseus/internal/ops/diagnose"
 )
@@ -180,6 +181,7 @@ func (p *Proxy) passedOn(desc grpc.ServiceDesc, own []string) *grpc.ServiceDesc 
 // Serve answers gRPC and HTTP on the connections of l, with TLS where they have it, until
 // Close.
 func (p *Proxy) Serve(l net.Listener) error {
+	l = p.metrics.files.Listener(l, fdlimit.Client, p.o.Log)
 	s := &http.Server{Handler: p.orHTTP2(p.handler()), ErrorLog: zap.NewStdLog(zap.NewNop()), ReadHeaderTimeout: 10 * time.Second}
 	s.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){
 		"h2": func(_ *http.Server, c *tls.Conn, _ http.Handler) { p.h2.ServeConn(c) },
@@ -193,6 +195,7 @@ func (p *Proxy) Serve(l net.Listener) error {
 
 // ServePages answers what is asked at --metrics-addr, until Close.
 func (p *Proxy) ServePages(l net.Listener) error {
+	l = p.metrics.files.Listener(l, fdlimit.Metrics, p.o.Log)
 	mux := http.NewServeMux()
 	p.pages(mux)
 	s := &http.Server{Handler: mux, ErrorLog: zap.NewStdLog(zap.NewNop()), ReadHeaderTimeout: 10 * time.Second}

@@ -80,7 +80,8 @@ func (s *settings) define(f *pflag.FlagSet) {
 	f.DurationVar(&s.c.DialKeepAliveTime, "dial-keepalive-time", 0, "keepalive time for client(grpc-proxy) connections (default 0, disable).")
 	f.DurationVar(&s.c.DialKeepAliveTimeout, "dial-keepalive-timeout", 20*time.Second, "keepalive timeout for client(grpc-proxy) connections (default 20s).")
 	f.BoolVar(&s.c.PermitWithoutStream, "permit-without-stream", false, "Enable client(grpc-proxy) to send keepalive pings even with no active RPCs.")
-	f.DurationVar(&s.o.MinPing, "grpc-keepalive-min-time", 5*time.Second, "Minimum interval duration that a client should wait before pinging proxy.")
+	f.DurationVar(&s.o.MinPing, "grpc-keepalive-min-time", 0,
+		"Minimum interval duration that a client should wait before pinging proxy. 0 refuses only a flood.")
 	f.DurationVar(&s.o.Ping, "grpc-keepalive-interval", 2*time.Hour, "Frequency duration of server-to-client ping to check if a connection is alive (0 to disable).")
 	f.DurationVar(&s.o.PingTimeout, "grpc-keepalive-timeout", 20*time.Second, "Additional duration of wait before closing a non-responsive connection (0 to disable).")
 	f.Uint32Var(&s.o.MaxStreams, "max-concurrent-streams", math.MaxUint32, "Maximum concurrent streams that each client can open at a time.")

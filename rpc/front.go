@@ -36,7 +36,7 @@ type Options struct {
 	MaxConcurrentStreams uint32
 	// Budget is shown beside what is used of it; its Answers bound what is under way to clients.
 	Budget memory.Shares
-	// KeepaliveMinTime is the shortest interval between a client's pings (5 s).
+	// KeepaliveMinTime is the shortest interval between a client's pings (0: no limit).
 	// KeepaliveInterval and KeepaliveTimeout are ours to silent clients (2 h, 20 s); a
 	// negative interval means that they are left alone.
 	KeepaliveMinTime, KeepaliveInterval, KeepaliveTimeout time.Duration
@@ -115,6 +115,7 @@ func (f *Front) transport() h2.Options {
 		KeepaliveTime:        f.o.KeepaliveInterval,
 		KeepaliveTimeout:     f.o.KeepaliveTimeout,
 		HTTP:                 f.o.HTTP,
+		MaxHTTPRequests:      f.o.Budget.HTTPStreams(),
 		Marshal:              marshal,
 		Unmarshal:            unmarshal,
 		UnaryInterceptor:     f.unary,

@@ -26,7 +26,7 @@ type HeldOptions struct {
 	Await func(ctx context.Context) *Front
 	// HTTP answers HTTP/2 requests that are not gRPC.
 	HTTP http.Handler
-	// MaxRequestBytes and KeepaliveMinTime are those of the member. 0: the defaults of gRPC.
+	// MaxRequestBytes and KeepaliveMinTime are those of the member. 0: 4 MiB, and no limit.
 	MaxRequestBytes  int
 	KeepaliveMinTime time.Duration
 }

@@ -17,6 +17,9 @@ import (
 // This file attacks a front as one connection without a login can, and counts what is
 // left: handlers, streams, bytes. None of it looks at a clock.
 
+// maxWebs is Options.MaxHTTPRequests in the tests of that limit.
+const maxWebs = 100
+
 // web is a request that is not gRPC.
 func web(changes ...string) []string {
 	return request(append([]string{":method", "GET", ":path", "/metrics", "-content-type", "-te"}, changes...)...)
@@ -79,7 +82,7 @@ func TestWebHandlersAreBounded(t *testing.T) {
 			t.Parallel()
 			begun, goOn := make(chan struct{}, maxWebs), make(chan struct{})
 			h := &handlers{do: func(http.ResponseWriter, *http.Request) { begun <- struct{}{}; <-goOn }}
-			s := New(Options{HTTP: h})
+			s := New(Options{HTTP: h, MaxHTTPRequests: maxWebs})
 			p, c, ended := serveOne(t, s)
 			release := sync.OnceFunc(func() { close(goOn) })
 			t.Cleanup(release)
@@ -136,7 +139,7 @@ func TestWebHandlersAreBounded(t *testing.T) {
 func TestWebHandlersOfAllConnections(t *testing.T) {
 	goOn := make(chan struct{})
 	s := New(Options{HTTP: &handlers{do: func(http.ResponseWriter, *http.Request) { <-goOn }}})
-	s.webs.Store(maxWebsTotal)
+	s.webs.Store(2 * defaultHTTPRequests)
 	p := raw(t, s)
 	p.headers(1, true, web()...)
 	p.headers(3, true, web()...)

@@ -357,7 +357,7 @@ func (c *conn) resetStream(id uint32, code http2.ErrCode) error {
 // countReset counts a stream that the peer has reset, or made us reset: both leave a
 // handler behind and open the way for the next stream.
 func (c *conn) countReset(orphans int) error {
-	if !c.trusted && (orphans > maxOrphans || !c.flood.reset()) {
+	if !c.trusted && (orphans > maxOrphans || !c.flood.resets.take(time.Now(), resetBurst, resetsPerSecond)) {
 		return calmError("too_many_resets")
 	}
 	return nil

@@ -44,13 +44,12 @@ func (l *closed) find(id uint32) (known, byPeer bool) {
 
 // flood is what the reader remembers to tell floods from use.
 type flood struct {
-	idle      int    // useless frames, weighted
-	sentThen  uint64 // conn.sent when idle was last set to 0
-	strikes   int    // pings too early
-	lastPing  time.Time
-	pingSent  uint64 // conn.sent at the last ping
-	tokens    float64
-	tokenTime time.Time
+	idle          int    // useless frames, weighted
+	sentThen      uint64 // conn.sent when idle was last set to 0
+	strikes       int    // pings too early
+	lastPing      time.Time
+	pingSent      uint64 // conn.sent at the last ping
+	pings, resets bucket
 }
 
 // useless counts a frame that neither opened a stream nor carried data.
@@ -71,17 +70,17 @@ func (c *conn) uselessLocked(weight int) error {
 	return nil
 }
 
-// reset takes one token of the rate at which streams may be reset.
-func (f *flood) reset() bool {
-	now := time.Now()
-	if f.tokenTime.IsZero() {
-		f.tokens = resetBurst
-	} else {
-		f.tokens = min(resetBurst, f.tokens+now.Sub(f.tokenTime).Seconds()*resetsPerSecond)
-	}
-	f.tokenTime = now
-	f.tokens--
-	return f.tokens > 0
+// bucket is a token bucket. Its zero value is full.
+type bucket struct {
+	taken float64
+	at    time.Time
+}
+
+// take takes a token, and reports whether there was one.
+func (b *bucket) take(now time.Time, burst, perSecond float64) bool {
+	b.taken = max(0, b.taken-now.Sub(b.at).Seconds()*perSecond) + 1
+	b.at = now
+	return b.taken < burst
 }
 
 // goAwayPing marks the ping that follows the first GOAWAY of a shutdown.
@@ -92,7 +91,7 @@ func (c *conn) onPing(f *http2.PingFrame) error {
 		if f.Data == goAwayPing {
 			c.lastWord()
 		}
-		return c.useless(1)
+		return c.flood.countPing(time.Now())
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,9 +154,8 @@ func (call *Call) beginData(n int) {
 	}
 }
 
-// strike enforces the keepalive rule as grpc-go does: a ping is free after we have
-// sent something; otherwise it must come MinPing after the last one, and two hours
-// after it while no call is open.
+// strike checks a ping. As in grpc-go, one is free after we have sent something.
+// Otherwise it must come MinPing after the last one, and not be part of a flood.
 func (c *conn) strike(now time.Time) error {
 	f := &c.flood
 	since := now.Sub(f.lastPing)
@@ -167,15 +165,21 @@ func (c *conn) strike(now time.Time) error {
 		f.pingSent, f.strikes = c.sent, 0
 		return c.uselessLocked(1)
 	}
-	least := c.srv.o.MinPing
-	if len(c.streams) == 0 && !c.srv.o.PingWithoutStream {
-		least = pingIdle
-	}
-	if !first && since < least {
+	if !first && since < c.srv.o.MinPing {
 		f.strikes++
 	}
 	if f.strikes > maxPingStrikes {
-		return calmError("too_many_pings")
+		return errPings
+	}
+	return f.countPing(now)
+}
+
+const errPings = calmError("too_many_pings")
+
+// countPing ends a flood of pings or of their acknowledgements.
+func (f *flood) countPing(now time.Time) error {
+	if !f.pings.take(now, pingBurst, pingsPerSecond) {
+		return errPings
 	}
 	return nil
 }

@@ -331,9 +331,11 @@ func TestFrames(t *testing.T) {
 		"short ping":         {func(p *peerConn) { p.fr.WriteRawFrame(http2.FramePing, 0, 0, []byte{1}) }, "GOAWAY FRAME_SIZE_ERROR "},
 		"short settings":     {func(p *peerConn) { p.fr.WriteRawFrame(http2.FrameSettings, 0, 0, []byte{1}) }, "GOAWAY FRAME_SIZE_ERROR "},
 		"too many pings": {func(p *peerConn) {
-			for range 5 {
-				p.fr.WritePing(false, [8]byte{})
+			var flood bytes.Buffer
+			for range 20 * pingBurst {
+				_ = http2.NewFramer(&flood, nil).WritePing(false, [8]byte{})
 			}
+			_, _ = p.nc.Write(flood.Bytes())
 		}, "GOAWAY ENHANCE_YOUR_CALM too_many_pings"},
 		"settings flood": {func(p *peerConn) {
 			for range 300 {
@@ -569,7 +571,7 @@ func TestPing(t *testing.T) {
 
 // Pings while a call is open may come every MinPing; each answer forgives.
 func TestPingsForgiven(t *testing.T) {
-	p := raw(t, echoServer(Options{}))
+	p := raw(t, echoServer(Options{MinPing: time.Hour}))
 	for i := range 20 {
 		id := uint32(1 + 2*i)
 		p.headers(id, false, request()...)

@@ -33,6 +33,8 @@ type body struct {
 	left int64 // bytes that are to come by content-length; -1: not said
 	// until is when the request must be complete, or its answer begun.
 	until time.Time
+	// duplex lifts that limit. The connection's lock guards it.
+	duplex bool
 }
 
 // errBodyLate is what a handler reads that waits too long for its request.
@@ -71,7 +73,7 @@ func (b *body) end(err error) {
 func (b *body) late() {
 	c := b.call.c
 	c.mu.Lock()
-	talking := b.call.headSent
+	talking := b.call.headSent || b.duplex
 	c.mu.Unlock()
 	if !talking {
 		b.end(errBodyLate)
@@ -137,7 +139,8 @@ func (c *conn) openHTTP(h *head) error {
 func (c *conn) takeWeb() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.webs >= maxWebs || c.webs > 0 && c.srv.webs.Load() >= maxWebsTotal {
+	limit := c.srv.o.MaxHTTPRequests
+	if c.webs >= limit || (c.webs > 0 && c.srv.webs.Load() >= 2*int64(limit)) {
 		return false
 	}
 	c.webs++
@@ -215,7 +218,9 @@ func (w *webWriter) run(r *http.Request) {
 
 // finish ends the response, also after a panic.
 func (w *webWriter) finish() {
-	if v := recover(); v != nil && v != http.ErrAbortHandler {
+	if v := recover(); v == http.ErrAbortHandler {
+		w.abort()
+	} else if v != nil {
 		w.call.c.srv.o.Logger.Error("handler panicked", zap.Any("panic", v), zap.ByteString("stack", debug.Stack()))
 		if w.code == 0 {
 			w.WriteHeader(http.StatusInternalServerError)
@@ -231,6 +236,30 @@ func (w *webWriter) finish() {
 	}
 	c.mu.Unlock()
 	call.ctx.end()
+	call.body.end(http.ErrBodyReadAfterClose) // for a goroutine of the handler that still reads
+}
+
+// abort resets the stream, so that the client sees that the response is incomplete.
+func (w *webWriter) abort() {
+	call, c := w.call, w.call.c
+	defer call.cancel(context.Canceled)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !call.reset && !c.broken {
+		_ = c.control.WriteRSTStream(call.id, http2.ErrCodeInternal) // into memory
+		c.closed.add(call.id, false)
+		c.dropLocked(call)
+		c.kick()
+	}
+}
+
+// EnableFullDuplex is for http.ResponseController. The handler may then wait for its request
+// as long as a gRPC stream may.
+func (w *webWriter) EnableFullDuplex() error {
+	w.call.c.mu.Lock()
+	defer w.call.c.mu.Unlock()
+	w.call.body.duplex = true
+	return nil
 }
 
 // Header implements http.ResponseWriter.

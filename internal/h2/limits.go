@@ -68,9 +68,10 @@ const (
 
 	// maxPingStrikes is how many pings too early are forgiven (grpc-go).
 	maxPingStrikes = 2
-	// pingIdle is the shortest interval between pings without open calls
-	// (grpc-go).
-	pingIdle = 2 * time.Hour
+	// pingBurst and pingsPerSecond bound the pings that follow no response, whatever
+	// Options.MinPing says. Beyond: ENHANCE_YOUR_CALM.
+	pingBurst      = 500
+	pingsPerSecond = 100
 
 	// A probePing is answered when probeBytes of DATA have been sent, a quarter of the
 	// least window, or after probeTime.
@@ -91,12 +92,8 @@ const (
 	// maxOrphans bounds handlers that still run for streams that were reset.
 	maxOrphans = 20_000
 
-	// maxWebs bounds the handlers of requests that are not gRPC on one connection, and
-	// maxWebsTotal those of all connections that have one already. They count until
-	// they have returned, whatever has become of their stream. A stream beyond is
-	// refused.
-	maxWebs      = 100
-	maxWebsTotal = 1_000
+	// defaultHTTPRequests is the default of Options.MaxHTTPRequests.
+	defaultHTTPRequests = 2_000
 	// maxWebHeaderBytes bounds the header list of such a request, which its handler
 	// holds. Beyond: 431.
 	maxWebHeaderBytes = 64 << 10

@@ -33,11 +33,9 @@ type Options struct {
 	// for clients may be twice as much. 0: 512 MiB.
 	AnswerBytes int64
 
-	// MinPing is the shortest interval between a client's pings while calls are
-	// open; more often ends in GOAWAY too_many_pings. 0: 5 s.
+	// MinPing is the shortest interval between a client's pings; more often ends in
+	// GOAWAY too_many_pings. 0: only a flood does.
 	MinPing time.Duration
-	// PingWithoutStream allows pings at MinPing although no call is open.
-	PingWithoutStream bool
 	// KeepaliveTime and KeepaliveTimeout: a silent connection is pinged after
 	// the first, and closed when nothing came for the second. 0: 2 h, 20 s. A
 	// negative KeepaliveTime: never.
@@ -66,6 +64,10 @@ type Options struct {
 	// HTTP answers the requests that are not gRPC (by their content type). nil:
 	// they get status 415, as from grpc-go.
 	HTTP http.Handler
+	// MaxHTTPRequests bounds the handlers of such requests on one connection, and twice as
+	// many those of all connections that have one already. They count until they have
+	// returned, even after a reset. A stream beyond is refused. 0: 2,000.
+	MaxHTTPRequests int
 
 	// Recovered is told of a panic in a handler, which ends in Internal for its
 	// caller. nil: it is logged.
@@ -80,7 +82,7 @@ func (o *Options) fill() {
 	o.Logger = cmp.Or(o.Logger, zap.NewNop())
 	o.MaxMessageBytes = cmp.Or(o.MaxMessageBytes, defaultMaxMessageBytes)
 	o.AnswerBytes = cmp.Or(o.AnswerBytes, defaultAnswerBytes)
-	o.MinPing = cmp.Or(o.MinPing, 5*time.Second)
+	o.MaxHTTPRequests = cmp.Or(o.MaxHTTPRequests, defaultHTTPRequests)
 	if o.KeepaliveTime = cmp.Or(o.KeepaliveTime, 2*time.Hour); o.KeepaliveTime < 0 {
 		o.KeepaliveTime = math.MaxInt64
 	}
