@@ -2,8 +2,11 @@ package interop
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +14,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/coder/websocket"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/test/cluster"
 )
@@ -25,12 +32,11 @@ func startProxy(t *testing.T, name string, c *cluster.Cluster) string {
 	if config == nil {
 		t.Fatalf("docs/operate/clients.md has no configuration for %s", name)
 	}
-	address := cluster.FreeHost(t) + ":2379"
-	text := regexp.MustCompile(`listen 2379|bind :2379`).ReplaceAllStringFunc(string(config[1]), func(s string) string {
-		word, _, _ := strings.Cut(s, " ")
-		return word + " " + address
-	})
-	for i, m := range c.Members {
+	host := cluster.FreeHost(t)
+	address := host + ":2379"
+	text := strings.NewReplacer("listen ", "listen "+host+":", "bind :", "bind "+host+":").Replace(string(config[1]))
+	for i := range 3 {
+		m := c.Members[i%len(c.Members)]
 		text = strings.ReplaceAll(text, fmt.Sprintf("10.0.0.%d:2379", i+1), strings.TrimPrefix(m.ClientURL(), "http://"))
 	}
 	file := filepath.Join(t.TempDir(), "config")
@@ -66,4 +72,47 @@ func runUntilEnd(t *testing.T, args []string) {
 			t.Logf("%s said:\n%s", args[0], out.String())
 		}
 	})
+}
+
+// TestBalancersPassEveryProtocol watches over HTTP/1.1 and a WebSocket, and writes over gRPC.
+func TestBalancersPassEveryProtocol(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{})
+	for name, jsonPort := range map[string]string{"haproxy": ":2379", "nginx": ":2378"} {
+		t.Run(name, func(t *testing.T) {
+			if _, err := os.Stat("/usr/sbin/" + name); err != nil {
+				cluster.Missing(t, "%s is not installed", name)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			endpoint := startProxy(t, name, c)
+			watch := strings.Replace(endpoint, ":2379", jsonPort, 1) + "/v3/watch"
+			const create = `{"create_request":{"key":"YQ=="}}`
+
+			req, err := http.NewRequestWithContext(ctx, http.MethodPost, watch, strings.NewReader(create))
+			must(t, err)
+			res, err := new(http.Transport).RoundTrip(req)
+			must(t, err)
+			defer res.Body.Close()
+			direct := &websocket.DialOptions{HTTPClient: &http.Client{Transport: &http.Transport{}}}
+			socket, _, err := websocket.Dial(ctx, watch, direct)
+			must(t, err)
+			defer func() { _ = socket.CloseNow() }()
+			must(t, socket.Write(ctx, websocket.MessageText, []byte(create)))
+			client, err := clientv3.NewFromURL(endpoint)
+			must(t, err)
+			defer client.Close()
+
+			for _, stream := range []io.Reader{res.Body, websocket.NetConn(ctx, socket, websocket.MessageText)} {
+				var message json.RawMessage
+				in := json.NewDecoder(stream)
+				must(t, in.Decode(&message))
+				_, err = client.Put(ctx, "a", "b")
+				must(t, err)
+				if err := in.Decode(&message); err != nil || !strings.Contains(string(message), `"events"`) {
+					t.Errorf("got %s, %v; want an event", message, err)
+				}
+			}
+		})
+	}
 }
