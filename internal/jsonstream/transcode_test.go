@@ -83,7 +83,8 @@ func TestEveryResponseEqualsProtojson(t *testing.T) {
 			t.Fatal(err)
 		}
 		checkJSON(t, text.Bytes(), m)
-		if len(wire) > 0 && transcode(io.Discard, bytes.NewReader(wire[:r.IntN(len(wire))]), len(wire), d, "", "") == nil {
+		part := bytes.NewReader(wire[:r.IntN(max(len(wire), 1))])
+		if len(wire) > 0 && transcode(io.Discard, part, len(wire), d, "", "") == nil {
 			t.Errorf("a truncated %s was accepted", d.Name())
 		}
 	}
