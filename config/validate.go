@@ -14,6 +14,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
+	"theseus/internal/memberurl"
 	human "theseus/internal/parse"
 	"theseus/internal/placement"
 )
@@ -57,7 +58,7 @@ func (c *Config) checkAddresses() error {
 		}
 	}
 	for _, u := range c.ListenClientHTTPURLs {
-		if slices.ContainsFunc(c.ListenClientURLs, func(x url.URL) bool { return x.Host+x.Path == u.Host+u.Path }) {
+		if slices.ContainsFunc(c.ListenClientURLs, func(x url.URL) bool { return memberurl.SamePort(x, u) }) {
 			return fmt.Errorf("cannot bind both --listen-client-urls and --listen-client-http-urls on the same url %s", u.String())
 		}
 	}
@@ -104,7 +105,7 @@ func (c *Config) checkCluster() error {
 
 // Founders returns the peer URLs of the initial cluster by member name. It returns
 // an error if the list is malformed, repeats a URL, or does not list this member
-// with exactly its AdvertisePeerURLs.
+// with its AdvertisePeerURLs, in any spelling. It looks up no names.
 //
 // The list matters only on a first start. As in etcd, a member that has data starts
 // even if the list is out of date.
@@ -123,23 +124,17 @@ func (c *Config) checkFounders(cluster map[string][]string) error {
 	}
 	advertised := strings.Split(JoinURLs(c.AdvertisePeerURLs), ",")
 	for _, u := range mine {
-		if !slices.Contains(advertised, u) {
+		if !memberurl.Contains(advertised, u) {
 			return fmt.Errorf("--initial-cluster has %s but missing from --initial-advertise-peer-urls=%s: use the same URLs in both flags", u, strings.Join(advertised, ","))
 		}
 	}
 	for _, u := range advertised {
-		if !slices.Contains(mine, u) {
+		if !memberurl.Contains(mine, u) {
 			return fmt.Errorf("--initial-advertise-peer-urls has %s but missing from --initial-cluster=%s: use the same URLs in both flags", u, c.ResolvedInitialCluster())
 		}
 	}
-	seen := map[string]bool{}
-	for _, all := range cluster {
-		for _, u := range all {
-			if seen[u] {
-				return fmt.Errorf("initial cluster %s has duplicate url", c.ResolvedInitialCluster())
-			}
-			seen[u] = true
-		}
+	if memberurl.Duplicated(cluster) {
+		return fmt.Errorf("initial cluster %s has duplicate url", c.ResolvedInitialCluster())
 	}
 	return nil
 }

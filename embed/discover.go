@@ -13,6 +13,7 @@ import (
 
 	"theseus/config"
 	"theseus/discovery"
+	"theseus/internal/memberurl"
 	"theseus/opening"
 )
 
@@ -26,8 +27,16 @@ func (m *Member) discover(s *opening.Self) error {
 			s.InitialCluster = founders
 			return nil
 		}
-		if unready := s.Normalize(); unready != nil || !s.Begun() {
-			return cmp.Or(unready, err)
+		if unready := s.Normalize(); unready != nil {
+			return unready
+		}
+		if !s.Begun() {
+			// As in etcd, one flag may have a host name, and the other its address.
+			if memberurl.Duplicated(founders) || !opening.SameURLs(context.Background(), founders[s.Name], s.PeerURLs) {
+				return err
+			}
+			s.InitialCluster = founders
+			return nil
 		}
 		m.lg.Warn("ignoring an invalid --initial-cluster because this member already has data; correct it before starting with an empty data directory", zap.Error(err))
 		return nil

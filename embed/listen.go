@@ -16,6 +16,7 @@ import (
 
 	"theseus/config"
 	"theseus/internal/fdlimit"
+	"theseus/internal/memberurl"
 	"theseus/peer"
 )
 
@@ -53,7 +54,7 @@ func bind(c *config.Config, sec security, files *fdlimit.Guard, lg *zap.Logger) 
 	} {
 		for i, u := range kind.urls {
 			at := func(x url.URL) bool {
-				return addressOf(x) == addressOf(u) && isSocket(x) == isSocket(u) && secure(x) != secure(u)
+				return memberurl.SamePort(x, u) && isSocket(x) == isSocket(u) && secure(x) != secure(u)
 			}
 			if slices.ContainsFunc(kind.urls[:i], at) {
 				continue // bound with the other one

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"theseus/internal/facts"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
 )
@@ -90,7 +91,7 @@ func (e *Eye) login(ctx context.Context) error {
 		return nil
 	}
 	safe := slices.DeleteFunc(slices.Clone(e.who), func(u string) bool {
-		discovered := !slices.Contains(e.reach.Endpoints, u)
+		discovered := !memberurl.Contains(e.reach.Endpoints, u)
 		return discovered && (isPeerURL(e.peers, u) || e.reach.Downgrades(u) || e.ask[u] == nil || !e.ask[u].checked)
 	})
 	if len(safe) == 0 {
@@ -143,7 +144,8 @@ func (e *Eye) look(ctx context.Context) Cluster {
 	c := s.judge(began)
 	for i := range c.Members {
 		m := &c.Members[i]
-		if at := slices.IndexFunc(s.views, func(v facts.Member) bool { return v.Endpoint == m.Endpoint && v.Healthy }); at >= 0 {
+		serves := func(v facts.Member) bool { return memberurl.Equal(v.Endpoint, m.Endpoint) && v.Healthy }
+		if at := slices.IndexFunc(s.views, serves); at >= 0 {
 			m.Answered = took[at]
 		}
 	}
@@ -179,7 +181,7 @@ func (e *Eye) discover(ctx context.Context, s *scene) []time.Duration {
 	s.peers = membership(s.views)
 	s.members = settle(s.peers, s.views)
 	for i := range s.members {
-		s.members[i].Standby = slices.Contains(e.reach.Standbys, s.members[i].Endpoint)
+		s.members[i].Standby = memberurl.Contains(e.reach.Standbys, s.members[i].Endpoint)
 	}
 	if e.clusterID = s.clusterID; s.peers != nil {
 		e.peers = s.peers
@@ -211,7 +213,7 @@ func (e *Eye) all(ctx context.Context, endpoints []string, peers []facts.Peer) (
 	for i, endpoint := range endpoints {
 		v := &views[i]
 		v.Endpoint = endpoint
-		if isPeerURL(peers, endpoint) || isPeerURL(e.peers, endpoint) && !slices.Contains(e.reach.Endpoints, endpoint) && peers == nil {
+		if isPeerURL(peers, endpoint) || isPeerURL(e.peers, endpoint) && !memberurl.Contains(e.reach.Endpoints, endpoint) && peers == nil {
 			*v = onPeerPort(endpoint)
 			continue
 		}
@@ -243,7 +245,8 @@ func (e *Eye) link(endpoint string) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.ask[endpoint] = &link{Asker: Asker{Client: c, HTTP: e.http}, given: slices.Contains(e.reach.Endpoints, endpoint)}
+	given := memberurl.Contains(e.reach.Endpoints, endpoint)
+	e.ask[endpoint] = &link{Asker: Asker{Client: c, HTTP: e.http}, given: given}
 	return e.ask[endpoint], nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/remote"
 	"theseus/internal/shellquote"
 )
@@ -231,7 +232,7 @@ func membership(views []facts.Member) []facts.Peer {
 // isOf says whether a view is that of a peer: by its id or, when it did not answer, by
 // where it was asked.
 func isOf(v *facts.Member, p *facts.Peer) bool {
-	return v.ID == p.ID || v.ID == 0 && slices.Contains(p.Clients, v.Endpoint)
+	return v.ID == p.ID || v.ID == 0 && memberurl.Contains(p.Clients, v.Endpoint)
 }
 
 // unseen are the peers that have answered at no URL yet.
@@ -281,7 +282,7 @@ func settle(peers []facts.Peer, views []facts.Member) (out []facts.Member) {
 		out = append(out, line)
 	}
 	for _, v := range views {
-		known := slices.ContainsFunc(out, func(m facts.Member) bool { return m.ID != 0 && m.ID == v.ID || m.Endpoint == v.Endpoint })
+		known := slices.ContainsFunc(out, func(m facts.Member) bool { return m.ID != 0 && m.ID == v.ID || memberurl.Equal(m.Endpoint, v.Endpoint) })
 		if !known && (v.Err == "" || len(peers) == 0) {
 			v.Name = cmp.Or(v.Name, v.Endpoint)
 			out = append(out, v)

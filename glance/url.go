@@ -10,6 +10,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/remote"
 )
 
@@ -55,17 +56,21 @@ func probeable(address string) bool {
 
 // isPeerURL reports whether a URL has the host and port of a member's peer URL.
 func isPeerURL(peers []facts.Peer, address string) bool {
-	hostPort := func(s string) string { _, rest, _ := strings.Cut(s, "://"); return rest }
+	hostPort := func(s string) string { _, rest, _ := strings.Cut(s, "://"); return memberurl.Key(rest) }
 	return slices.ContainsFunc(peers, func(p facts.Peer) bool {
 		return slices.ContainsFunc(p.Peers, func(u string) bool { return hostPort(u) == hostPort(address) })
 	})
+}
+
+func viewAt(address string) func(facts.Member) bool {
+	return func(v facts.Member) bool { return memberurl.Equal(v.Endpoint, address) }
 }
 
 // unasked returns the client URLs of peers that can be probed and have no view yet.
 func unasked(peers []facts.Peer, views []facts.Member) (out []string) {
 	for _, p := range peers {
 		for _, u := range p.Clients {
-			asked := slices.Contains(out, u) || slices.ContainsFunc(views, func(v facts.Member) bool { return v.Endpoint == u })
+			asked := memberurl.Contains(out, u) || slices.ContainsFunc(views, viewAt(u))
 			if !asked && probeable(u) && len(views)+len(out) < maxURLs {
 				out = append(out, u)
 			}
@@ -95,7 +100,7 @@ func (s *scene) urls(c *Cluster) {
 		}
 	}
 	for _, given := range s.given {
-		if !slices.ContainsFunc(s.peers, func(p facts.Peer) bool { return slices.Contains(p.Clients, given) }) {
+		if !slices.ContainsFunc(s.peers, func(p facts.Peer) bool { return memberurl.Contains(p.Clients, given) }) {
 			add(s.givenURL(given))
 		}
 	}
@@ -128,7 +133,7 @@ func (s *scene) presented(u URL) *x509.Certificate {
 // view returns what a client URL answered, or nil if it was not asked.
 func (s *scene) view(address string) *facts.Member {
 	for _, views := range [][]facts.Member{s.views, s.spares} {
-		if at := slices.IndexFunc(views, func(v facts.Member) bool { return v.Endpoint == address }); at >= 0 {
+		if at := slices.IndexFunc(views, viewAt(address)); at >= 0 {
 			return &views[at]
 		}
 	}
@@ -166,7 +171,7 @@ func (s *scene) givenURL(address string) (URL, *Problem) {
 	}
 	why, next := fault(v)
 	u.State, u.Why = Faulty, why
-	if slices.ContainsFunc(s.members, func(m facts.Member) bool { return m.Endpoint == address }) {
+	if slices.ContainsFunc(s.members, viewAt(address)) {
 		return u, nil // it has a row of its own
 	}
 	return u, &Problem{Text: "endpoint " + address + " does not work", Why: why, Next: next, Warning: v.Cause != facts.OtherCluster}
@@ -182,7 +187,8 @@ func (s *scene) clientURL(m *facts.Member, address string) (URL, *Problem) {
 	switch {
 	case v.Err == "" && v.ID != m.ID:
 		u.State, u.Why = Unreachable, "from here it leads to "+cmp.Or(s.name(v.ID), hexid.Text(v.ID))
-		if slices.ContainsFunc(s.peers, func(p facts.Peer) bool { return p.ID == v.ID && slices.Contains(p.Clients, address) }) {
+		advertises := func(p facts.Peer) bool { return p.ID == v.ID && memberurl.Contains(p.Clients, address) }
+		if slices.ContainsFunc(s.peers, advertises) {
 			u.State = Working // both advertise it, as they do behind a load balancer
 		}
 		return u, nil
@@ -194,11 +200,11 @@ func (s *scene) clientURL(m *facts.Member, address string) (URL, *Problem) {
 		u.State, u.Why = Faulty, why
 		return u, nil // the member's state, or the certificate, is the problem
 	default:
-		if u.State, u.Why = Unreachable, why; !slices.Contains(s.given, address) {
+		if u.State, u.Why = Unreachable, why; !memberurl.Contains(s.given, address) {
 			return u, nil
 		}
 	}
-	if m.Endpoint == address {
+	if memberurl.Equal(m.Endpoint, address) {
 		return u, nil
 	}
 	return u, &Problem{Text: "client URL " + address + " does not work", Why: why, Next: next, Warning: true}

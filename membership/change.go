@@ -17,6 +17,7 @@ import (
 
 	"theseus/api"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/meter"
 	"theseus/internal/wait"
 	"theseus/member"
@@ -149,7 +150,22 @@ func (s *Changes) mayAdd(m member.Member, cc raftpb.ConfChange) error {
 	if m.IsLearner && len(members.Members())-len(voters) >= s.maxLearners() {
 		return api.ErrTooManyLearners
 	}
-	return members.Validate(cc, s.maxLearners())
+	return s.validateURLs(m, cc)
+}
+
+// validateURLs is Validate for a change that gives m its peer URLs. It also refuses another spelling of an
+// address that is taken. The apply must not, because etcd members compare the text.
+func (s *Changes) validateURLs(m member.Member, cc raftpb.ConfChange) error {
+	members := s.m.Members()
+	if err := members.Validate(cc, s.maxLearners()); err != nil {
+		return err
+	}
+	for _, other := range member.Except(members.Members(), m.ID) {
+		if memberurl.Overlap(m.PeerURLs, other.PeerURLs) {
+			return api.ErrPeerURLExist
+		}
+	}
+	return nil
 }
 
 // neededToAdd is how many of the voters must be connected for one more member: a quorum of
@@ -298,7 +314,7 @@ func (s *Changes) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (
 	}
 	m := member.Member{ID: r.ID, PeerURLs: urls}
 	cc := raftpb.ConfChange{Type: raftpb.ConfChangeUpdateNode, NodeID: m.ID, Context: member.Context(m, false)}
-	if err := s.m.Members().Validate(cc, s.maxLearners()); err != nil {
+	if err := s.validateURLs(m, cc); err != nil {
 		return nil, err
 	}
 	if err := s.m.Configure(ctx, cc); err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
+	"theseus/internal/memberurl"
 	"theseus/member"
 )
 
@@ -83,14 +84,8 @@ func parseCluster(s string) (map[string][]string, error) {
 
 // distinct refuses a cluster in which one URL stands for two members.
 func distinct(urls map[string][]string) error {
-	seen := make(map[string]bool)
-	for _, list := range urls {
-		for _, u := range list {
-			if seen[u] {
-				return fmt.Errorf("initial cluster %s has duplicate url", clusterText(urls))
-			}
-			seen[u] = true
-		}
+	if memberurl.Duplicated(urls) {
+		return fmt.Errorf("initial cluster %s has duplicate url", clusterText(urls))
 	}
 	return nil
 }
@@ -115,7 +110,7 @@ func prefixed(name string, urls []string) []string {
 // matches checks that a member advertises what the cluster expects of it: the same
 // URLs, or other spellings of the same addresses.
 func matches(name string, cluster, own []string) error {
-	if slices.Equal(cluster, own) {
+	if memberurl.SameSet(cluster, own) {
 		return nil
 	}
 	why := fmt.Sprintf("len(%q) != len(%q)", own, cluster)
@@ -127,13 +122,13 @@ func matches(name string, cluster, own []string) error {
 		why = differing(a, b)
 	}
 	for _, u := range cluster {
-		if !slices.Contains(own, u) {
+		if !memberurl.Contains(own, u) {
 			return fmt.Errorf("--initial-cluster has %s=%s but missing from --initial-advertise-peer-urls=%s (%s)",
 				name, u, strings.Join(own, ","), why)
 		}
 	}
 	for _, u := range own {
-		if !slices.Contains(cluster, u) {
+		if !memberurl.Contains(cluster, u) {
 			return fmt.Errorf("--initial-advertise-peer-urls has %s but missing from --initial-cluster=%s",
 				u, strings.Join(prefixed(name, own), ","))
 		}

@@ -80,15 +80,12 @@ func (c Cluster) Others() []member.Member { return member.Except(c.Members, c.Se
 func (a *Asker) Founding(ctx context.Context) (Cluster, error) {
 	var c Cluster
 	var ids []uint64
-	owner := map[string]string{}
+	if memberurl.Duplicated(a.InitialCluster) {
+		return c, fmt.Errorf("initial cluster %s has duplicate url: "+
+			"give every member distinct URLs in --initial-cluster", a.clusterText())
+	}
 	for _, name := range slices.Sorted(maps.Keys(a.InitialCluster)) {
 		m := member.Member{Name: name, PeerURLs: slices.Sorted(slices.Values(a.InitialCluster[name]))}
-		for _, u := range m.PeerURLs {
-			if _, taken := owner[u]; taken {
-				return c, fmt.Errorf("initial cluster %s has duplicate url: give every member distinct URLs in --initial-cluster", a.clusterText())
-			}
-			owner[u] = name
-		}
 		m.ID = member.MemberID(m.PeerURLs, a.InitialClusterToken, 0)
 		if name == a.Name {
 			c.Self = m.ID
@@ -109,7 +106,7 @@ func (a *Asker) checkAdvertised(ctx context.Context, initial []string) error {
 		return nil
 	}
 	for _, u := range initial {
-		if !slices.Contains(a.PeerURLs, u) {
+		if !memberurl.Contains(a.PeerURLs, u) {
 			return fmt.Errorf("--initial-cluster has %s but missing from --initial-advertise-peer-urls=%s", a.Name+"="+u, strings.Join(a.PeerURLs, ","))
 		}
 	}
@@ -133,12 +130,12 @@ func SameURLs(ctx context.Context, a, b []string) bool {
 		return false
 	}
 	a, b = memberurl.All(a), memberurl.All(b)
-	if slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b))) {
+	if memberurl.SameSet(a, b) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	return slices.Equal(resolved(ctx, a), resolved(ctx, b))
+	return memberurl.SameSet(resolved(ctx, a), resolved(ctx, b))
 }
 
 func resolved(ctx context.Context, urls []string) []string {
@@ -155,7 +152,6 @@ func resolved(ctx context.Context, urls []string) []string {
 			out[i] = u.String()
 		}
 	}
-	slices.Sort(out)
 	return out
 }
 

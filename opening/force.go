@@ -95,7 +95,7 @@ func (o *Opener) checkForce(ctx context.Context, x *Opened) error {
 func runsElsewhere(self uint64, seen map[string]sighting) bool {
 	for url, s := range seen {
 		i := indexOf(s.members, self)
-		if i >= 0 && slices.Contains(memberurl.All(s.members[i].PeerURLs), memberurl.Canonical(url)) {
+		if i >= 0 && memberurl.Contains(s.members[i].PeerURLs, url) {
 			return true
 		}
 	}
@@ -134,12 +134,12 @@ func livingQuorum(self uint64, own []member.Member, seen map[string]sighting) []
 // survey probes the peer URLs in the log and in the flags, then those that the responses add.
 func (o *Opener) survey(ctx context.Context, x *Opened) map[string]sighting {
 	seen := map[string]sighting{}
-	for _, u := range o.PeerURLs {
-		seen[u] = sighting{} // this process
-	}
 	probeAll := func(urls []string) {
 		slices.Sort(urls)
-		urls = slices.DeleteFunc(slices.Compact(urls), func(u string) bool { _, done := seen[u]; return done })
+		urls = slices.DeleteFunc(slices.Compact(urls), func(u string) bool {
+			_, done := seen[u]
+			return done || memberurl.Contains(o.PeerURLs, u) // the latter is this process
+		})
 		found := make([]sighting, len(urls))
 		var wg sync.WaitGroup
 		for i, u := range urls {

@@ -2,7 +2,7 @@
 //
 // The list keeps each URL as it was written, and older etcd releases accepted spellings that net/url
 // now refuses, such as http://[10.0.0.1]:2380. The stored text must stay the same on all members, so
-// code that dials or compares such a URL uses its canonical form.
+// code that dials such a URL uses its canonical form, and code that compares addresses uses [Key].
 package memberurl
 
 import (

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"theseus/internal/cli/command"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/inventory"
 )
@@ -202,8 +203,8 @@ func namesOthers(a, b []string) bool {
 	})
 }
 
-// sameEndpoint compares two endpoints as text. HOST:PORT matches either scheme.
+// sameEndpoint compares two endpoints by value. HOST:PORT matches either scheme.
 func sameEndpoint(a, b string) bool {
-	a, b = strings.TrimRight(strings.TrimSpace(a), "/"), strings.TrimRight(strings.TrimSpace(b), "/")
+	a, b = memberurl.Key(a), memberurl.Key(b)
 	return a == b || strings.HasSuffix(a, "://"+b) || strings.HasSuffix(b, "://"+a)
 }

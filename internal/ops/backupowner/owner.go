@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 )
 
 // ErrOtherCluster means that the name in the archive belongs to another cluster.
@@ -36,7 +37,7 @@ func Admit(
 	if owner.ID == live.ID {
 		return owner.Continues, nil
 	}
-	inPlace := slices.ContainsFunc(live.PeerURLs, func(u string) bool { return slices.Contains(owner.PeerURLs, u) })
+	inPlace := memberurl.Overlap(live.PeerURLs, owner.PeerURLs)
 	if inPlace {
 		if same, err := sameData(); same && err == nil {
 			return owner.ID, nil

@@ -3,17 +3,17 @@ package connect
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/etcderr"
+	"theseus/internal/memberurl"
 )
 
 // standbyRefused reports whether a login has failed because its only endpoint is a standby.
 func (o Options) standbyRefused(cfg clientv3.Config, err error) bool {
-	standby := len(cfg.Endpoints) == 1 && slices.Contains(o.Standbys, cfg.Endpoints[0])
+	standby := len(cfg.Endpoints) == 1 && memberurl.Contains(o.Standbys, cfg.Endpoints[0])
 	return standby && etcderr.Is(err, rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner))
 }
 

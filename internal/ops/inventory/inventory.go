@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/lazy"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/kube"
@@ -219,7 +220,7 @@ func (inv *Inventory) validateCluster() error {
 		if err := validateMember(i, m, names, endpoints); err != nil {
 			return err
 		}
-		names[m.Name], endpoints[m.Endpoint] = true, m.Name
+		names[m.Name], endpoints[memberurl.Key(m.Endpoint)] = true, m.Name
 	}
 	if (inv.TLS.Cert == "") != (inv.TLS.Key == "") {
 		return errors.New("tls: set both cert and key, or neither")
@@ -267,7 +268,7 @@ func validateMember(i int, m Member, names map[string]bool, endpoints map[string
 	if names[m.Name] {
 		return fmt.Errorf("%s.name: %q is listed twice: list each member once", at, m.Name)
 	}
-	if other, taken := endpoints[m.Endpoint]; taken {
+	if other, taken := endpoints[memberurl.Key(m.Endpoint)]; taken {
 		return fmt.Errorf("%s.endpoint: %q is also the endpoint of %s: each member needs its own", at, m.Endpoint, other)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"theseus/internal/facts"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
@@ -115,7 +116,7 @@ func roster(views []facts.Member, starts []Start) []*member {
 		if s.Release != (Release{}) {
 			m.next = s.Release
 		}
-		if len(s.PeerURLs) > 0 && !slices.Equal(s.PeerURLs, m.urls) {
+		if len(s.PeerURLs) > 0 && !memberurl.SameSet(s.PeerURLs, m.urls) {
 			m.urls, m.up = s.PeerURLs, false
 		}
 		members = append(members, m)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"theseus/internal/facts"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/runner"
 )
 
@@ -185,7 +186,8 @@ func (c connection) listener() (v verdict, direct bool) {
 	}
 	sameScheme := func(l *url.URL) bool { return l.Scheme == c.url.Scheme }
 	atURL := slices.DeleteFunc(slices.Clone(s.listen), func(l *url.URL) bool { return !covers(l, c.url) })
-	advertisesOther := slices.ContainsFunc(s.advertise, func(a *url.URL) bool { return a.Host == c.url.Host }) &&
+	sameHost := func(a *url.URL) bool { return memberurl.Equal(a.Host, c.url.Host) }
+	advertisesOther := slices.ContainsFunc(s.advertise, sameHost) &&
 		!slices.ContainsFunc(s.advertise, sameScheme)
 	switch {
 	case slices.ContainsFunc(atURL, sameScheme):

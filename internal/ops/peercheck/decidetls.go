@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/lists"
 	"theseus/version"
 )
@@ -217,7 +218,7 @@ func namesAddress(cert *x509.Certificate, addrs []netip.Addr) bool {
 // suggests that no NAT changes its source address either.
 func (m *member) dialedDirectly() bool {
 	return !m.container && slices.ContainsFunc(parseURLs(m.urls), func(u *url.URL) bool {
-		return slices.ContainsFunc(m.settings.listen, func(l *url.URL) bool { return l.Host == u.Host })
+		return slices.ContainsFunc(m.settings.listen, func(l *url.URL) bool { return memberurl.Equal(l.Host, u.Host) })
 	})
 }
 

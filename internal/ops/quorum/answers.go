@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"theseus/internal/facts"
+	"theseus/internal/memberurl"
 )
 
 // MaxLag is how many log entries a member may be behind and still count as caught up.
@@ -77,7 +78,7 @@ func Split(v, w facts.Member) bool {
 func (a answers) of(p facts.Peer) (facts.Member, bool) {
 	for _, matches := range []func(facts.Member) bool{
 		func(v facts.Member) bool { return v.ID == p.ID },
-		func(v facts.Member) bool { return v.ID == 0 && slices.Contains(p.Clients, v.Endpoint) },
+		func(v facts.Member) bool { return v.ID == 0 && memberurl.Contains(p.Clients, v.Endpoint) },
 		func(v facts.Member) bool { return v.ID == 0 && v.Name == p.Name },
 	} {
 		if i := slices.IndexFunc(a, matches); i >= 0 {

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/connect"
 )
 
@@ -62,7 +63,7 @@ func (r *Reach) Complete() error {
 // Downgrades reports whether a discovered endpoint lacks the TLS that a given one has. A
 // password or token must not be sent to it.
 func (r *Reach) Downgrades(endpoint string) bool {
-	return !connect.Secure(endpoint) && !slices.Contains(r.Endpoints, endpoint) &&
+	return !connect.Secure(endpoint) && !memberurl.Contains(r.Endpoints, endpoint) &&
 		slices.ContainsFunc(r.Endpoints, connect.Secure)
 }
 

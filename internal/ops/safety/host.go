@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"theseus/internal/facts"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/hostshell"
@@ -190,7 +191,7 @@ func (j Judge) hasPeerTLS(s Subject) error {
 	v, _ := j.Serving()
 	for _, defined := range s.Settings.PeerURLs {
 		dialed := strings.Replace(defined, "http://", "https://", 1)
-		listed := func(p facts.Peer) bool { return p.Name == s.Name && slices.Equal(p.Peers, []string{dialed}) }
+		listed := func(p facts.Peer) bool { return p.Name == s.Name && memberurl.SameSet(p.Peers, []string{dialed}) }
 		if !secure(defined) && slices.ContainsFunc(v.Sees, listed) {
 			return runner.Refuse("use the inventory that theseus cluster tls enable has updated",
 				"the others dial %s at %s, but this inventory defines it without TLS", s.Name, dialed)

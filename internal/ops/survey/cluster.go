@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
@@ -155,7 +156,7 @@ func (c Cluster) VoterNamed(name string) (Member, bool) {
 // ByURL finds the member that has one of these peer URLs.
 func (c Cluster) ByURL(urls []string) (Member, bool) {
 	return c.Find(func(m Member) bool {
-		return slices.ContainsFunc(m.Peers, func(u string) bool { return slices.Contains(urls, u) })
+		return memberurl.Overlap(m.Peers, urls)
 	})
 }
 
@@ -195,7 +196,7 @@ func StandsFor(v facts.Member, p facts.Peer) bool {
 	if v.ID != 0 {
 		return v.ID == p.ID
 	}
-	return v.Name == p.Name || slices.Contains(p.Clients, v.Endpoint)
+	return v.Name == p.Name || memberurl.Contains(p.Clients, v.Endpoint)
 }
 
 // MemberList returns the list of the latest leader, or else of a member that follows it, or else of any member.
@@ -220,9 +221,4 @@ func ViewsOf(all []Member) []facts.Member {
 func Troubles(views []facts.Member) string {
 	all := lists.Map(views, facts.Trouble)
 	return strings.Join(slices.DeleteFunc(all, func(text string) bool { return text == "" }), "; ")
-}
-
-// SameURLs reports whether two lists have the same URLs, in any order.
-func SameURLs(a, b []string) bool {
-	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }

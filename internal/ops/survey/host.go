@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"theseus/internal/facts"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
@@ -87,7 +88,7 @@ func (h Host) Defines(m Member) bool {
 	if h.HostErr != nil || m.ID == 0 || h.Settings.Name != h.Name {
 		return false
 	}
-	return SameURLs(h.Settings.PeerURLs, m.Peers) || h.Running && m.View.Err == "" && m.View.Endpoint == h.Endpoint && slices.Contains(h.Settings.ClientURLs, h.Endpoint)
+	return memberurl.SameSet(h.Settings.PeerURLs, m.Peers) || h.Running && m.View.Err == "" && m.View.Endpoint == h.Endpoint && memberurl.Contains(h.Settings.ClientURLs, h.Endpoint)
 }
 
 // MaxLearners is the lower of the limits with which the member runs and would restart.

@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
@@ -75,7 +76,7 @@ func (p *Probe) Cluster(ctx context.Context) Cluster {
 		for _, peer := range v.Sees {
 			name := hexid.Text(peer.ID)
 			known := slices.Contains(others, name) || slices.ContainsFunc(listed, func(w facts.Member) bool {
-				return w.ID == peer.ID || slices.Contains(peer.Clients, w.Endpoint)
+				return w.ID == peer.ID || memberurl.Contains(peer.Clients, w.Endpoint)
 			})
 			if facts.Fine(v) && !known && len(peer.Clients) > 0 {
 				p.Add(name, peer.Clients[0])

@@ -479,7 +479,7 @@ func likeness(m *pb.Member, set map[string]string) (n int) {
 				if err1 != nil || err2 != nil {
 					continue
 				}
-				if a.Host == b.Host && a.Hostname() != "localhost" {
+				if memberurl.Equal(a.Host, b.Host) && a.Hostname() != "localhost" {
 					return 2
 				}
 				if a.Port() == b.Port() {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/cluster/provision"
@@ -78,7 +79,8 @@ func (j *hostJob) Request(args []string) (words []string, err error) {
 // Plan implements frame.Job.
 func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	if entry, listed := env.Inventory.Member(j.name); listed {
-		if address, _ := addressOf(entry); address != j.address && !(isLoopback(address) && isLoopback(j.address)) {
+		address, _ := addressOf(entry)
+		if !memberurl.Equal(address, j.address) && !(isLoopback(address) && isLoopback(j.address)) {
 			return p, runner.Refuse("give the new member another name",
 				"%s already lists %s, at %s", env.File, j.name, address)
 		}
@@ -256,7 +258,7 @@ func (s setup) addEntry(env *frame.Env) (write func() error, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if entry, ok := now.Member(m.Name); ok && entry.Endpoint == m.ClientURL() {
+		if entry, ok := now.Member(m.Name); ok && memberurl.Equal(entry.Endpoint, m.ClientURL()) {
 			return text, nil
 		}
 		text, err = yamledit.Set(text, yamledit.Path{"members", yamledit.Append}, yamledit.Literal(s.Text))

@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/facts"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/power"
 	"theseus/internal/ops/health"
@@ -55,7 +56,7 @@ func (s setup) secure(ctx context.Context, run *frame.Run) (string, error) {
 // isCluster reports whether a member list is that of the new cluster.
 func (s setup) isCluster(peers []facts.Peer) bool {
 	for _, m := range s.Members {
-		if !slices.ContainsFunc(peers, func(p facts.Peer) bool { return slices.Contains(p.Peers, m.PeerURL()) }) {
+		if !slices.ContainsFunc(peers, func(p facts.Peer) bool { return memberurl.Contains(p.Peers, m.PeerURL()) }) {
 			return false
 		}
 	}

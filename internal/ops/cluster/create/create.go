@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -253,7 +254,7 @@ func (j *createJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 func (j *createJob) planExisting(ctx context.Context, env *frame.Env) (frame.Plan, error) {
 	inv, other := env.Inventory, "for a new cluster, use another NAME or -f"
 	same := slices.EqualFunc(inv.Members, j.draft.Members, func(have inventory.Member, want provision.Member) bool {
-		return have.Name == want.Name && have.Endpoint == want.ClientURL()
+		return have.Name == want.Name && memberurl.Equal(have.Endpoint, want.ClientURL())
 	})
 	if !same || inv.Cluster != j.name {
 		return frame.Plan{}, &frame.Refusal{Why: env.File + " exists, and lists other members", Next: other}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -47,7 +48,7 @@ func withMachine(env *frame.Env, m provision.Member, f func(provision.Machine) e
 
 // entryOf returns the entry of a member that the inventory need not list.
 func entryOf(env *frame.Env, m provision.Member) inventory.Member {
-	if entry, listed := env.Inventory.Member(m.Name); listed && entry.Endpoint == m.ClientURL() {
+	if entry, listed := env.Inventory.Member(m.Name); listed && memberurl.Equal(entry.Endpoint, m.ClientURL()) {
 		return entry
 	}
 	return inventory.Member{Name: m.Name, Endpoint: m.ClientURL(), Host: host.Spec(m.Spec())}

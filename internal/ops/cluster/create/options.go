@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"theseus/internal/lazy"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
@@ -137,7 +138,7 @@ func parseHosts(list string) (all []place, err error) {
 			return nil, fmt.Errorf("--hosts %w", err)
 		}
 		for _, other := range all {
-			if other.name == p.name || other.address == p.address {
+			if other.name == p.name || memberurl.Equal(other.address, p.address) {
 				return nil, fmt.Errorf("--hosts %q: each member needs its own name and its own host", word)
 			}
 			if isLoopback(other.address) != isLoopback(p.address) {

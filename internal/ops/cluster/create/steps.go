@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/power"
 	"theseus/internal/ops/cluster/provision"
@@ -148,7 +149,7 @@ func (s setup) prepare(_ context.Context, run *frame.Run) (string, error) {
 		return "", err
 	}
 	if !slices.EqualFunc(written.Members, s.Members, func(have inventory.Member, want provision.Member) bool {
-		return have.Endpoint == want.ClientURL()
+		return memberurl.Equal(have.Endpoint, want.ClientURL())
 	}) {
 		return "", &frame.Refusal{Why: run.File + " lists other members than the plan", Next: "move it away"}
 	}

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"theseus/internal/facts"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/peercheck"
 	"theseus/internal/ops/safety"
-	"theseus/internal/ops/survey"
 )
 
 // installable refuses a definition that cannot be given the identity of a new member.
@@ -17,7 +17,7 @@ func (r roster) installable(d definition) error {
 	var gone []uint64
 	for _, m := range r.Members {
 		outlasts := m.Healthy() && !m.Listed && !m.Learner // a member that moves leaves after the join
-		if (m.Name == d.Name && !outlasts) || survey.SameURLs(m.Peers, d.Settings.PeerURLs) {
+		if (m.Name == d.Name && !outlasts) || memberurl.SameSet(m.Peers, d.Settings.PeerURLs) {
 			gone = append(gone, m.ID)
 		}
 	}

@@ -10,11 +10,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/safety"
-	"theseus/internal/ops/survey"
 )
 
 // keyNewID is the journal value that holds the ID of the learner that this run has added.
@@ -80,7 +80,7 @@ func (s *step) addLearner(ctx context.Context) (string, error) {
 	var id uint64
 	err := s.retry(ctx, func(r roster) error {
 		if m, ok := r.ByURL(s.PeerURLs); ok {
-			if !m.Learner || m.Name != "" || !survey.SameURLs(m.Peers, s.PeerURLs) {
+			if !m.Learner || m.Name != "" || !memberurl.SameSet(m.Peers, s.PeerURLs) {
 				return refuse(s.startOver(), "another member, %x, now has the peer URL %s", m.ID, urlList(m.Peers))
 			}
 			id = m.ID // an earlier request succeeded, but its response was lost

@@ -11,6 +11,7 @@ import (
 	"theseus/internal/cli/plural"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/lists"
@@ -158,7 +159,7 @@ func planReplace(r roster, d definition) (p frame.Plan, err error) {
 		return p, refuse("correct its host entry in the inventory", "%s responds at %s, but its host reports that it is not running", d.Name, old.View.Endpoint)
 	}
 	// A healthy member elsewhere keeps its vote until its successor has one.
-	overlap := !here && old.Healthy() && !r.Corrupt(old) && !slices.ContainsFunc(old.Peers, func(u string) bool { return slices.Contains(d.Settings.PeerURLs, u) })
+	overlap := !here && old.Healthy() && !r.Corrupt(old) && !memberurl.Overlap(old.Peers, d.Settings.PeerURLs)
 	if !overlap {
 		if err := r.MayLose(safety.Remove, old); err != nil {
 			return p, err

@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	"theseus/internal/facts"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/safety"
-	"theseus/internal/ops/survey"
 )
 
 // kindPause gives a restarted member time to rejoin when its health cannot be required.
@@ -94,7 +94,7 @@ func planRestart(p *frame.Plan, r roster, defs []definition) error {
 			return refuse("correct its host entry; to change its address, run "+r.Command("replace", d.Name),
 				"the cluster knows %s at %s, but its host entry defines a member at %s", d.Name, urlList(m.Peers), urlList(d.Settings.PeerURLs))
 		}
-		if !survey.SameURLs(d.Settings.PeerURLs, m.Peers) {
+		if !memberurl.SameSet(d.Settings.PeerURLs, m.Peers) {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("a restart does not change the peer URL of %s from %s to %s; %s does", d.Name, urlList(m.Peers), urlList(d.Settings.PeerURLs), r.Command("replace", d.Name)))
 		}
 		if d.DataErr != nil {

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/facts"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
@@ -141,7 +142,7 @@ func (s *step) fits(ctx context.Context, d definition) error {
 		return d.HostErr
 	case s.restarts():
 		return s.mayOn(ctx, safety.Define, d)
-	case !survey.SameURLs(d.Settings.PeerURLs, s.PeerURLs):
+	case !memberurl.SameSet(d.Settings.PeerURLs, s.PeerURLs):
 		return refuse("change it back; or "+s.abandon()+" and plan a new run", "the peer URL of %s has changed from %s to %s",
 			d.Name, urlList(s.PeerURLs), urlList(d.Settings.PeerURLs))
 	case s.joins():

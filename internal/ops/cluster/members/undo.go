@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
@@ -41,7 +42,8 @@ func (j *job) Outdated(ctx context.Context, run *frame.Run) (string, error) {
 		return "the cluster now has " + countVoters(len(r.Voters())), nil
 	}
 	if s.joins() {
-		if d := j.readSettings(ctx, s.subject()); d.HostErr == nil && !survey.SameURLs(d.Settings.PeerURLs, s.PeerURLs) {
+		d := j.readSettings(ctx, s.subject())
+		if d.HostErr == nil && !memberurl.SameSet(d.Settings.PeerURLs, s.PeerURLs) {
 			return "the peer URL of " + d.Name + " is now " + urlList(d.Settings.PeerURLs), nil
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/lists"
@@ -48,10 +49,10 @@ func checkSites(judge safety.Judge, sites []site, gone []string) error {
 			return err
 		}
 		for _, u := range s.Settings.PeerURLs {
-			if other, taken := owners[u]; taken {
+			if other, taken := owners[memberurl.Key(u)]; taken {
 				return &frame.Refusal{Why: other + " and " + s.Name + " both have the peer URL " + u, Next: "give each its own --initial-advertise-peer-urls"}
 			}
-			owners[u] = s.Name
+			owners[memberurl.Key(u)] = s.Name
 		}
 	}
 	if len(owners) == 0 {

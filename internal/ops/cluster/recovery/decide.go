@@ -64,8 +64,7 @@ func (s *site) blank() bool { return !s.Usage.Exists || (s.Data != nil && s.Data
 func (s *site) unaccounted() bool { return s.StateErr == nil && !s.Running && s.Responds() }
 
 func (s *site) definedAs(m member.Member) bool {
-	defined := func(stored string) bool { return slices.Contains(s.Settings.PeerURLs, memberurl.Canonical(stored)) }
-	return s.StateErr == nil && slices.ContainsFunc(m.PeerURLs, defined)
+	return s.StateErr == nil && memberurl.Overlap(m.PeerURLs, s.Settings.PeerURLs)
 }
 
 // describe is the member's line in a plan. clusterID is that of the cluster in question, or 0.

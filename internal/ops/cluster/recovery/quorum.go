@@ -133,7 +133,7 @@ type former struct {
 func formers(sites []site, old []member.Member, endpoints []string) (all []former) {
 	for _, m := range old {
 		for _, url := range memberurl.All(m.ClientURLs) {
-			if !accountedFor(sites, m) && !slices.Contains(endpoints, url) {
+			if !accountedFor(sites, m) && !memberurl.Contains(endpoints, url) {
 				all = append(all, former{Name: oldName(m), ID: m.ID, Endpoint: url})
 			}
 		}

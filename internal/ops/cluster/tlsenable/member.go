@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
@@ -74,7 +75,7 @@ func (m member) set(flag, value string) []setting.Change {
 }
 
 func (m member) setURLs(flag string, to urls) []setting.Change {
-	if survey.SameURLs(to, m.urls(flag)) {
+	if memberurl.SameSet(to, m.urls(flag)) {
 		return nil
 	}
 	return m.set(flag, to.String())
@@ -104,6 +105,6 @@ func (e expected) edited(m member) string {
 
 // agreeOn reports whether every member that returns a member list has these peer URLs for the member id.
 func agreeOn(c survey.Cluster, id hexid.ID, stored urls) bool {
-	differs := func(p facts.Peer) bool { return p.ID == uint64(id) && !survey.SameURLs(stored, p.Peers) }
+	differs := func(p facts.Peer) bool { return p.ID == uint64(id) && !memberurl.SameSet(stored, p.Peers) }
 	return !slices.ContainsFunc(c.Views, func(v facts.Member) bool { return slices.ContainsFunc(v.Sees, differs) })
 }

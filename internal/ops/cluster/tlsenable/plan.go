@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
@@ -221,7 +222,8 @@ func (m member) certificateHosts(extra []string, sources []netip.Addr) []string 
 // distinctEndpoints refuses one port for members that share an address.
 func distinctEndpoints(all []conversion) error {
 	for i, c := range all {
-		if j := slices.IndexFunc(all[:i], func(other conversion) bool { return other.Endpoint == c.Endpoint }); j >= 0 {
+		shares := func(other conversion) bool { return memberurl.Equal(other.Endpoint, c.Endpoint) }
+		if j := slices.IndexFunc(all[:i], shares); j >= 0 {
 			return runner.Refuse(otherPort(c.Name), "%s and %s would both serve %s", all[j].Name, c.Name, c.Endpoint)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/lists"
@@ -129,7 +130,7 @@ func (s step) store(ctx context.Context, to urls) (string, error) {
 		if err != nil {
 			return err
 		}
-		if m, _ := c.Entry(s.Name); !survey.SameURLs(to, m.Peers) {
+		if m, _ := c.Entry(s.Name); !memberurl.SameSet(to, m.Peers) {
 			if err := s.update(ctx, c, m, to); err != nil {
 				return err
 			}

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"strings"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/finding"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
@@ -46,6 +47,7 @@ func (s judge) urls(l *launch.Launch) {
 }
 
 func local(host string, any bool) bool {
+	host = memberurl.Key(host)
 	return host == "localhost" || strings.HasPrefix(host, "127.") || host == "::1" || any && host == "0.0.0.0"
 }
 
