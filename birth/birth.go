@@ -7,6 +7,7 @@
 package birth
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -80,6 +81,8 @@ type Word struct {
 	Applied         uint64          // of one of ours that runs
 	Offset          time.Duration   // of its clock to ours
 	Timed           bool            // that is known
+	// Failure is the error of asking a silent member, and Remedy what to do about it. Both may be empty.
+	Failure, Remedy string
 }
 
 // Founds decides for a member that says that its cluster is new: all others must be as
@@ -119,16 +122,29 @@ func Founds(cluster, self uint64, recalls bool, words []Word) *Held {
 	if len(waiting) == 0 || recalls && running > 0 || running > (len(words)+1)/2 {
 		return nil
 	}
+	failures, remedies := unreached(words)
 	held := &Held{
-		Reason:  "waiting for " + strings.Join(waiting, " and ") + ": a new cluster is bootstrapped only after every member in --initial-cluster confirms that it has no data, because a member that is down could hold the data of an existing cluster",
-		Next:    "start the others; or, to bootstrap without a member, remove it from --initial-cluster on all members and `member add` it later",
+		Reason:  "waiting for " + strings.Join(waiting, " and ") + ": a new cluster is bootstrapped only after every member in --initial-cluster confirms that it has no data, because a member that is down could hold the data of an existing cluster" + failures,
+		Next:    remedies + "; or, to bootstrap without a member, remove it from --initial-cluster on all members and `member add` it later",
 		Waiting: waiting,
 		Agreed:  agree > (len(words)+1)/2,
 	}
 	if held.Agreed {
-		held.Next = "start the others; a quorum is up and has never had data, so it bootstraps the cluster after --birth-wait, and the others join when they start"
+		held.Next = remedies + "; a quorum is up and has never had data, so it bootstraps the cluster after --birth-wait, and the others join when they start"
 	}
 	return held
+}
+
+// unreached returns why members are silent, as the end of a reason, and what to do about it.
+func unreached(words []Word) (failures, remedies string) {
+	var steps []string
+	for _, w := range words {
+		if w.Silent && w.Failure != "" {
+			failures += "; cannot reach " + w.Of.Name + " (" + w.Failure + ")"
+			steps = append(steps, w.Remedy)
+		}
+	}
+	return failures, cmp.Or(strings.Join(steps, "; "), "start the others")
 }
 
 // forgotten holds a member if too many say that they are new. A founding puts an entry for each

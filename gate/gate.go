@@ -32,6 +32,10 @@ const (
 // askTimeout bounds one question to one address.
 const askTimeout = time.Second
 
+// afterDial is how much longer than a dial the first questions to one address may take. A dial that fails
+// must do so first, because only its error tells a lookup from a firewall.
+const afterDial = 300 * time.Millisecond
+
 // Options says who stands at the gate, and what is done about it.
 type Options struct {
 	opening.Self
@@ -65,6 +69,7 @@ type Gate struct {
 	recalls func() bool // whether a birth record could be written that outlives the data, tried once
 
 	peerStarted chan struct{}
+	logged      map[string]time.Time // when logFailures last gave each remedy
 
 	mu   sync.Mutex
 	self peer.Birth // what others are told
@@ -78,7 +83,9 @@ func New(o Options) (*Gate, error) {
 		return nil, err
 	}
 	recalls := sync.OnceValue(func() bool { return outlives(o.BirthRecord, a.DataDir) && writable(a.FS, o.BirthRecord) })
-	return &Gate{Asker: a, o: o, recalls: recalls, peerStarted: make(chan struct{}, 1)}, nil
+	return &Gate{
+		Asker: a, o: o, recalls: recalls, peerStarted: make(chan struct{}, 1), logged: map[string]time.Time{},
+	}, nil
 }
 
 // Close drops the connections to other members.
@@ -219,14 +226,7 @@ func (g *Gate) ask(ctx context.Context, others []member.Member) []birth.Word {
 	var wg sync.WaitGroup
 	for i, m := range others {
 		wg.Go(func() {
-			short, cancel := context.WithTimeout(ctx, askTimeout)
-			defer cancel()
-			w := birth.Word{Of: m, Silent: true}
-			for _, u := range m.PeerURLs {
-				if w.Silent = !g.askOne(short, u, &w); !w.Silent {
-					break
-				}
-			}
+			w := g.askMember(ctx, m)
 			for _, m := range w.Members {
 				if opening.SameURLs(ctx, m.PeerURLs, g.PeerURLs) {
 					w.Here = append(w.Here, m.ID)
@@ -236,14 +236,37 @@ func (g *Gate) ask(ctx context.Context, others []member.Member) []birth.Word {
 		})
 	}
 	wg.Wait()
+	if ctx.Err() == nil {
+		g.logFailures(words)
+	}
 	return words
 }
 
-// askOne puts all questions to one address; it is false if one that counts is not answered.
-func (g *Gate) askOne(ctx context.Context, url string, w *birth.Word) bool {
+// askMember tries a member's addresses in turn. If none responds, the result has all their errors.
+func (g *Gate) askMember(ctx context.Context, m member.Member) birth.Word {
+	w := birth.Word{Of: m}
+	var causes, remedies []string
+	for _, u := range m.PeerURLs {
+		err := g.askOne(ctx, u, &w)
+		if err == nil {
+			return w
+		}
+		causes = append(causes, causeOf(err))
+		remedies = append(remedies, remedyFor(m.Name, err))
+	}
+	w.Silent = true
+	w.Failure = strings.Join(causes, ", and ")
+	w.Remedy = strings.Join(slices.Compact(remedies), "; ")
+	return w
+}
+
+// askOne puts all questions to one address; it fails if one that counts is not answered.
+func (g *Gate) askOne(ctx context.Context, url string, w *birth.Word) error {
+	ctx, cancel := context.WithTimeout(ctx, g.DialTimeout()+afterDial)
+	defer cancel()
 	b, known, err := g.Client.GetBirth(ctx, url)
 	if err != nil {
-		return false
+		return err
 	}
 	if offset, err := g.Client.ClockOffset(ctx, url); err == nil {
 		w.Offset, w.Timed = offset, true
@@ -252,11 +275,11 @@ func (g *Gate) askOne(ctx context.Context, url string, w *birth.Word) bool {
 		w.Ours, w.New, w.Lost = true, b.State == peer.BirthVirgin, b.State == peer.BirthLost
 		w.For, w.Reason, w.Applied, w.Recalls, w.Opening = b.ClusterID, b.Reason, b.Applied, b.Recalls, b.Opening
 		if b.State != peer.BirthBorn {
-			return true
+			return nil
 		}
 	}
 	w.Members, w.Cluster, err = g.GetMembers(ctx, url)
-	return err == nil
+	return err
 }
 
 // checkClocks wants a new member's clock to be near those of the others.
