@@ -6,6 +6,8 @@
 // renewals to the leader. It also hides the lease of the version pin from clients' lists, and
 // refuses to revoke it by accident.
 //
+// Time in which the leader cannot take renewals does not count against a lease.
+//
 // Call [New], and run [Lessor.Run] in a goroutine. The apply loop reports grants, revocations,
 // checkpoints and new terms, and Raft reports leader changes. Those calls are safe from any
 // goroutine and do not block.

@@ -1,6 +1,7 @@
 package lessor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -64,6 +65,7 @@ type Lessor struct {
 
 	mu     sync.Mutex // guards tenure, and the order of what comes of it
 	tenure *tenure.Tenure
+	clock  leaseClock // the time that tenure is given
 	// inheriting is the term in which there may be leases without a clock yet; 0 none.
 	inheriting uint64
 	wake       chan struct{} // Run has something to do before its time
@@ -75,8 +77,10 @@ type Lessor struct {
 
 // New serves leases for a member.
 func New(m Member, o Options) *Lessor {
+	o.Log = cmp.Or(o.Log, zap.NewNop())
 	return &Lessor{
 		m: m, o: o, tenure: tenure.New(o.Tenure), wake: make(chan struct{}, 1),
+		clock:   newLeaseClock(o.Tenure.Extension, time.Now()),
 		granted: o.Metrics.Counter("etcd_debugging_lease_granted_total", "The total number of granted leases."),
 		revoked: o.Metrics.Counter("etcd_debugging_lease_revoked_total", "The total number of revoked leases."),
 		renewed: o.Metrics.Counter("etcd_debugging_lease_renewed_total", "The number of renewed leases seen by the leader."),
@@ -172,12 +176,16 @@ func (s *Lessor) under(step func(t *tenure.Tenure, now time.Time)) {
 	var a tenure.Actions
 	var round *confirmation
 	s.mu.Lock()
-	now := time.Now()
-	step(s.tenure, now)
+	step(s.tenure, s.clock.now(time.Now()))
 	s.tenure.Take(&a)
+	if a.Term == 0 {
+		s.confirming = nil
+		s.clock.deposed()
+	}
 	if a.Confirm != 0 {
-		round = &confirmation{s: s, term: a.Term, round: a.Confirm, began: now}
+		round = &confirmation{s: s, term: a.Term, round: a.Confirm}
 		s.confirming = round
+		s.clock.asking()
 	}
 	s.proposeActions(&a)
 	s.mu.Unlock()
@@ -244,25 +252,28 @@ func ofNoInterest(err error) bool {
 type confirmation struct {
 	s           *Lessor
 	term, round uint64
-	began       time.Time
 }
-
-// stuckAfter is the age from which a round of renewals suspends expiry. A leader whose disk has stalled
-// still commits through its followers, but answers no renewal, and later renewals on the same stream
-// wait for that answer. It would revoke leases that their clients are trying to keep alive.
-const stuckAfter = 2 * tenure.TickEvery
 
 // Ready implements replica.Read.
 func (c *confirmation) Ready(err error) {
 	if err == api.ErrLeaderChanged {
 		err = tenure.ErrNotPrimary
 	}
+	var stood time.Duration
 	c.s.under(func(t *tenure.Tenure, now time.Time) {
-		if c.s.confirming == c {
-			c.s.confirming = nil
+		if c.s.confirming != c {
+			return // its term has ended
+		}
+		c.s.confirming = nil
+		if err == nil {
+			stood = c.s.clock.confirmed()
 		}
 		t.Confirmed(c.term, c.round, err, now)
 	})
+	if stood > 0 {
+		c.s.o.Log.Warn("extended all leases by the time in which the leader could not renew them",
+			zap.Duration("extension", stood))
+	}
 }
 
 // A promise is where an answer of the tenure goes; it has room for it.
@@ -343,8 +354,8 @@ func (s *Lessor) Run(ctx context.Context) {
 	for range wait.Every(ctx, tenure.TickEvery, s.wake) {
 		var inheriting uint64
 		s.under(func(t *tenure.Tenure, now time.Time) {
-			if s.confirming != nil && now.Sub(s.confirming.began) > stuckAfter {
-				return
+			if s.confirming == nil && s.clock.wantsProbe(t.DueBy(now.Add(probeAhead))) {
+				t.Ask(make(promise, 1))
 			}
 			t.Tick(now, s.m.Allowed(version.LeaseCheckpoint))
 			if inheriting = s.inheriting; t.Overdue() {

@@ -167,6 +167,11 @@ func (t *Tenure) Inherit(l Lease, now time.Time) {
 	t.leases.timed.push(c, c.wake(at))
 }
 
+// DueBy reports whether a lease may expire by the given time.
+func (t *Tenure) DueBy(at time.Time) bool {
+	return len(t.leases.timed.slots) > 0 && t.leases.timed.slots[0].due <= t.at(at)
+}
+
 // Overdue tells that Tick has more leases to look at, or to give up and room for them: a crowd need not wait
 // for TickEvery.
 func (t *Tenure) Overdue() bool {
