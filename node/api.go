@@ -108,7 +108,10 @@ type Options struct {
 	// the segments. It tells how much of those may be kept for them now; who needs more, or the
 	// log from its beginning, is sent a snapshot.
 	CatchUpBytes func() int64
-	Keep         Keep
+	// SnapshotBytes, if not nil, returns about the size of a snapshot. A follower then gets one if that is
+	// smaller than the entries that it lacks. It is called on the raft goroutine and must not block.
+	SnapshotBytes func() int64
+	Keep          Keep
 
 	Applier   Applier
 	Transport Transport

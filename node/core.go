@@ -59,6 +59,7 @@ type Core struct {
 
 	lead, term uint64 // as last told by Work
 	faults     detectors
+	catchUps   *catchUps
 }
 
 type proposal struct {
@@ -103,11 +104,12 @@ func NewCore(o Options) (c *Core, log *Log, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	storage := newCatchUps(&o, log)
 	rn, err := raft.NewRawNode(&raft.Config{
 		ID:                        o.ID,
 		ElectionTick:              o.ElectionTicks,
 		HeartbeatTick:             1,
-		Storage:                   log,
+		Storage:                   storage,
 		Applied:                   applied,
 		AsyncStorageWrites:        true,
 		MaxSizePerMsg:             maxMessageBytes,
@@ -125,6 +127,7 @@ func NewCore(o Options) (c *Core, log *Log, err error) {
 	}
 	c = &Core{id: o.ID, rn: rn, log: log, conf: log.conf, hold: max(1, uint64(holdFor/o.Tick)), wanted: o.Wanted, fullBytes: 2*o.LogBytes + maxInflightBytes}
 	c.faults = newDetectors(&o)
+	c.catchUps = storage
 	if o.Snapshot != nil {
 		c.changed = o.Snapshot.Metadata.Index
 	}
@@ -367,6 +370,7 @@ func (c *Core) follow(ents []raftpb.Entry) {
 	if len(ents) == 0 {
 		return
 	}
+	c.catchUps.measure(ents)
 	c.last = ents[len(ents)-1].Index
 	// What was there is replaced. Which change was the last before it is not known, but
 	// none is later.
@@ -467,6 +471,12 @@ func (c *Core) Step(m raftpb.Message) error {
 		if b := c.rn.BasicStatus(); b.Commit > b.Applied+maxUnapplied || b.Commit > b.Applied && c.log.Bytes() > c.fullBytes {
 			return nil // as if lost on the way
 		}
+	case raftpb.MsgHeartbeatResp:
+		c.chooseCatchUp(&m)
+	case raftpb.MsgAppResp:
+		if c.catchUps.superseded(&m) {
+			return nil // as if lost on the way
+		}
 	case raftpb.MsgTransferLeader:
 		if c.rn.BasicStatus().RaftState != raft.StateLeader {
 			return nil // raft panics when it forwards one that was forwarded
@@ -504,6 +514,7 @@ func (c *Core) ReportSnapshot(id uint64, ok bool) {
 	st := raft.SnapshotFinish
 	if !ok {
 		st = raft.SnapshotFailure
+		c.catchUps.snapshotFailed(id)
 	}
 	c.rn.ReportSnapshot(id, st)
 }

@@ -184,9 +184,9 @@ func (s *Store) update(action Action, n *node, r *api.LegacyRequest, refresh boo
 	}
 	n.exact = n.exactAfter(r, refresh)
 	if !refresh {
-		s.bytes -= n.size()
+		s.bytes.Add(-n.size())
 		n.value = r.Val
-		s.bytes += n.size()
+		s.bytes.Add(n.size())
 	}
 	if n.expires != 0 {
 		s.expiring.Delete(n)

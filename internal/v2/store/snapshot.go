@@ -151,9 +151,9 @@ func (s *Store) Snapshot(cluster []Node) []byte {
 			delete(root.children, ClusterDir[1:])
 		}
 	}
-	size := s.bytes
+	size := s.bytes.Load()
 	if s.Used() {
-		size += s.history.bytes + 256*HistoryEvents + s.bytes/8 // enough, so that a large buffer is not copied
+		size += s.history.bytes + 256*HistoryEvents + size/8 // enough, so that a large buffer is not copied
 	}
 	b := root.appendSaved(append(make([]byte, 0, size), `{"Root":`...))
 	b = append(strconv.AppendUint(append(b, `,"CurrentIndex":`...), s.index, 10), `,"CurrentVersion":2`...)

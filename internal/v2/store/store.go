@@ -36,7 +36,7 @@ type Store struct {
 	mu       sync.RWMutex // guards all fields but the atomic ones
 	root     *node
 	index    uint64
-	bytes    int64                // sum of the nodes' sizes
+	bytes    atomic.Int64         // sum of the nodes' sizes
 	expiring *btree.BTreeG[*node] // the nodes with a TTL, earliest first
 	history  history
 	hub      *Hub // nil if there is none
@@ -104,11 +104,9 @@ func (s *Store) Index() uint64 {
 	return s.index
 }
 
-// Bytes returns the approximate size of the tree, without the history.
+// Bytes returns the approximate size of the tree, without the history. It does not wait for a write.
 func (s *Store) Bytes() int64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.bytes
+	return s.bytes.Load()
 }
 
 // Touch counts n changes of the membership, which the caller keeps elsewhere.
@@ -242,7 +240,7 @@ func (s *Store) Admit(r *api.LegacyRequest, limitBytes int64) error {
 	default:
 		grows += int64(strings.Count(rest, "/")) * sizeOf(p, "") // the missing directories
 	}
-	if grows > 0 && s.bytes+grows > limitBytes {
+	if grows > 0 && s.bytes.Load()+grows > limitBytes {
 		return ErrFull
 	}
 	return nil
@@ -290,7 +288,7 @@ func (s *Store) refuse(code Code, cause string) *Error {
 // link puts a node without children into its directory.
 func (s *Store) link(dir, n *node) {
 	dir.children[path.Base(n.path)] = n
-	s.bytes += n.size()
+	s.bytes.Add(n.size())
 	if n.expires != 0 {
 		s.expiring.Set(n)
 	}
@@ -307,7 +305,7 @@ func (s *Store) forget(n *node, gone func(string)) {
 	for _, child := range n.children {
 		s.forget(child, gone)
 	}
-	s.bytes -= n.size()
+	s.bytes.Add(-n.size())
 	if n.expires != 0 {
 		s.expiring.Delete(n)
 	}

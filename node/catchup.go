@@ -1,0 +1,149 @@
+package node
+
+import (
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"theseus/internal/catchup"
+)
+
+const (
+	// snapshotSurcharge is how many bytes a snapshot must save. Its receiver reloads the database and loses
+	// its simple tokens, and its watchers may miss compacted revisions.
+	snapshotSurcharge = 4 << 20
+	// entryOverhead is about what an entry takes on the wire besides its data.
+	entryOverhead = 16
+)
+
+// catchUps is the part of a Core that chooses between the log and a snapshot, by package catchup.
+//
+// raft sends a snapshot only if its storage lacks entries. So catchUps is that storage, and hides the log
+// while raft looks at one follower. The entries remain for other followers, and in case the snapshot fails.
+type catchUps struct {
+	*Log
+	offer *raftpb.SnapshotMetadata // not nil while the log is hidden
+
+	snapshotBytes func() int64
+	surcharge     int64
+	electionTicks uint64
+	sizes         catchup.Sizes
+	leaderTerm    uint64 // that followers belongs to
+	followers     map[uint64]*laggard
+}
+
+type laggard struct {
+	catchup.Follower
+	nextLook uint64 // tick
+	pending  uint64 // index of a chosen snapshot that is not acknowledged yet; 0 for none
+}
+
+var catchUpStates = map[tracker.StateType]catchup.State{
+	tracker.StateProbe:     catchup.Probing,
+	tracker.StateReplicate: catchup.Replicating,
+	tracker.StateSnapshot:  catchup.Snapshotting,
+}
+
+func newCatchUps(o *Options, log *Log) *catchUps {
+	return &catchUps{
+		Log: log, snapshotBytes: o.SnapshotBytes, surcharge: snapshotSurcharge, electionTicks: uint64(o.ElectionTicks),
+		sizes: catchup.Sizes{StepBytes: snapshotSurcharge / 16},
+	}
+}
+
+// Term implements raft.Storage.
+func (u *catchUps) Term(index uint64) (uint64, error) {
+	if u.offer != nil {
+		return 0, raft.ErrCompacted
+	}
+	return u.Log.Term(index)
+}
+
+// Snapshot implements raft.Storage.
+func (u *catchUps) Snapshot() (raftpb.Snapshot, error) {
+	if u.offer != nil {
+		return raftpb.Snapshot{Metadata: *u.offer}, nil
+	}
+	return u.Log.Snapshot()
+}
+
+func (u *catchUps) measure(ents []raftpb.Entry) {
+	for i := range ents {
+		u.sizes.Add(ents[i].Index, int64(len(ents[i].Data))+entryOverhead)
+	}
+}
+
+func (u *catchUps) snapshotFailed(id uint64) {
+	if f := u.followers[id]; f != nil {
+		f.pending = 0
+		f.Failed()
+	}
+}
+
+// superseded reports whether m acknowledges only entries that a chosen snapshot replaces. raft would resume
+// the log from there, beside the snapshot. Those entries are committed, so nothing waits for m.
+func (u *catchUps) superseded(m *raftpb.Message) bool {
+	f := u.followers[m.From]
+	if f == nil || m.Term != u.leaderTerm {
+		return false
+	}
+	if m.Reject || m.Index >= f.pending {
+		f.pending = 0
+	}
+	return f.pending != 0
+}
+
+// chooseCatchUp may begin a snapshot for the sender of a heartbeat response. It looks once in a tick.
+func (c *Core) chooseCatchUp(m *raftpb.Message) {
+	u := c.catchUps
+	if u.snapshotBytes == nil || !c.leads(m.Term) {
+		return
+	}
+	if u.leaderTerm != m.Term {
+		u.leaderTerm, u.followers = m.Term, map[uint64]*laggard{}
+	}
+	f := u.followers[m.From]
+	if f != nil && c.tick < f.nextLook {
+		return
+	}
+	progress, isMember := c.progressOf(m.From)
+	if !isMember {
+		return
+	}
+	if f == nil {
+		f = &laggard{}
+		u.followers[m.From] = f
+	}
+	f.nextLook = c.tick + 1
+	applied := c.rn.BasicStatus().Applied
+	s := catchup.Sample{
+		Tick: c.tick, ElectionTicks: u.electionTicks, State: catchUpStates[progress.State],
+		LogBytes: u.sizes.Between(progress.Next, applied), SnapshotBytes: u.surcharge,
+	}
+	if s.LogBytes > s.SnapshotBytes {
+		s.SnapshotBytes += u.snapshotBytes()
+	}
+	if f.WantsSnapshot(s) {
+		f.pending = c.beginSnapshot(m, applied)
+	}
+}
+
+// beginSnapshot makes raft respond to a heartbeat response with a snapshot. It returns that snapshot's
+// index, or 0 if raft sent none. Feeder.Stream fills in the state, as of this index or a later one.
+func (c *Core) beginSnapshot(m *raftpb.Message, applied uint64) uint64 {
+	c.catchUps.offer = &raftpb.SnapshotMetadata{Index: applied}
+	// Without a context, the message concerns no other member, and cannot fail.
+	_ = c.rn.Step(raftpb.Message{Type: raftpb.MsgHeartbeatResp, From: m.From, To: c.id, Term: m.Term})
+	c.catchUps.offer = nil
+	progress, _ := c.progressOf(m.From)
+	return progress.PendingSnapshot
+}
+
+func (c *Core) progressOf(member uint64) (progress tracker.Progress, ok bool) {
+	c.rn.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+		if id == member {
+			progress, ok = p, true
+		}
+	})
+	return progress, ok
+}
