@@ -23,19 +23,26 @@ import (
 
 // Client makes the requests of Service at other members. Its methods may be called
 // from any goroutine; each takes one peer url, and ends with ctx.
-type Client struct{ http http.Client }
+type Client struct {
+	http      http.Client
+	transport *Transport // nil until Use
+}
 
 // NewClient returns a client that shows and demands tlsConfig on https urls.
 // dialTimeout 0 is the default of Options, and from its DialFrom.
 func NewClient(tlsConfig func() *tls.Config, dialTimeout time.Duration, from string) *Client {
 	o := Options{TLS: tlsConfig, DialTimeout: dialTimeout, DialFrom: from}
 	o.setDefaults()
-	return &Client{http.Client{
+	return &Client{http: http.Client{
 		Transport: o.roundTripper(0, 0),
 		// A redirect would lead a token, or a lease, to who knows whom.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 }
+
+// Use sends calls to the members of t over connections that t keeps open, so that they need no lookup and
+// no new connection. No call may be in progress.
+func (c *Client) Use(t *Transport) { c.transport = t }
 
 // Close drops idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
@@ -52,26 +59,56 @@ func (a *answer) failure(what string) error {
 	return fmt.Errorf("%s: status %d: %s", what, a.status, strings.TrimSpace(string(a.body[:min(len(a.body), 1<<10)])))
 }
 
-// send makes a request; headers are names and values, of which empty ones are left out.
-func (c *Client) send(ctx context.Context, method, url, path string, body []byte, headers ...string) (*http.Response, error) {
-	req, err := newRequest(ctx, method, url, path, bytes.NewReader(body))
+// call is a request that can be sent to any URL of a member.
+type call struct {
+	method, path string
+	body         []byte
+	headers      []string // names and values, of which empty ones are left out
+}
+
+func (x call) request(ctx context.Context, url string) (*http.Request, error) {
+	req, err := newRequest(ctx, x.method, url, x.path, bytes.NewReader(x.body))
 	if err != nil {
 		return nil, err
 	}
-	for i := 0; i+1 < len(headers); i += 2 {
-		if headers[i+1] != "" {
-			req.Header.Set(headers[i], headers[i+1])
+	for i := 0; i+1 < len(x.headers); i += 2 {
+		if x.headers[i+1] != "" {
+			req.Header.Set(x.headers[i], x.headers[i+1])
 		}
+	}
+	return req, nil
+}
+
+// send makes a request outside the member's pool.
+func (c *Client) send(ctx context.Context, method, url, path string, body []byte, headers ...string) (*http.Response, error) {
+	if p := c.peerAt(url); p != nil {
+		ctx = p.routed(ctx, url)
+	}
+	req, err := call{method, path, body, headers}.request(ctx, url)
+	if err != nil {
+		return nil, err
 	}
 	return c.http.Do(req)
 }
 
-// do is send for what has a short answer.
+// do makes a request that has a short answer, through the member's pool if that has a connection.
 func (c *Client) do(ctx context.Context, method, url, path string, body []byte, headers ...string) (*answer, error) {
+	// A hash can take minutes, and would keep a connection from renewals.
+	if p := c.peerAt(url); p != nil && p.calls.Load() != nil && path != "/members/hashkv" {
+		a, err := p.calls.Load().do(ctx, call{method, path, body, headers})
+		repeatable := method == http.MethodGet || errors.Is(err, errNoConnection)
+		if err == nil || !repeatable {
+			return a, err
+		}
+	}
 	resp, err := c.send(ctx, method, url, path, body, headers...)
 	if err != nil {
 		return nil, err
 	}
+	return readAnswer(resp, url, path)
+}
+
+func readAnswer(resp *http.Response, url, path string) (*answer, error) {
 	defer resp.Body.Close()
 	b, err := readBody(resp.Body, maxResponseBody)
 	if err != nil {

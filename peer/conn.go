@@ -152,6 +152,8 @@ func (d dialer) transport() *http.Transport {
 func (d dialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if d.socket {
 		network, addr = "unix", socketOf(addr)
+	} else if known, ok := ctx.Value(addressKey{}).(string); ok {
+		addr = known
 	}
 	c, err := d.DialContext(ctx, network, addr)
 	if err != nil || d.read+d.write == 0 {

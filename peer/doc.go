@@ -6,6 +6,8 @@
 // none. If that fails too, it drops the message and reports the peer as unreachable, and raft
 // retries. No method that raft's goroutine calls waits for the network.
 //
+// It also keeps a few connections to every peer open for the calls of a Client (see [Client.Use]).
+//
 // When all four streams with a peer have closed and dialing fails, Options.OnGone reports it.
 //
 // Call New, then AddPeer for every other member, then Send at any time, then Close. Report later

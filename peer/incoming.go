@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -60,13 +61,18 @@ func (p *peer) readLoop(s *stream) {
 
 // readStream dials and reads one stream. It always returns an error.
 func (p *peer) readStream(s *stream, url string) (opened bool, err error) {
-	body, err := p.dial(s, url)
+	at := route{url: url}
+	body, err := p.dial(at.record(p.ctx), s, url)
 	if err != nil {
 		return false, fmt.Errorf("dial %s of %s: %w", s.name, url, err)
 	}
 	defer body.Close()
 	p.streamOpened(true)
 	defer p.streamClosed()
+	if s == &messageStream && at.address != "" {
+		calls := p.openPool(at)
+		defer calls.detached.Store(true)
+	}
 	p.status.activate()
 	p.metrics.unreachable.Set(0)
 	p.lg.Info("established TCP streaming connection with remote peer", zap.String("stream-reader-type", s.name))
@@ -113,11 +119,11 @@ func dropEmptySnapshot(m *raftpb.Message) {
 }
 
 // dial opens a stream.
-func (p *peer) dial(s *stream, url string) (io.ReadCloser, error) {
+func (p *peer) dial(ctx context.Context, s *stream, url string) (io.ReadCloser, error) {
 	if url == "" {
 		return nil, errors.New("no url")
 	}
-	req, err := p.request(p.ctx, http.MethodGet, url, s.path+hexid.Text(p.t.o.ID), nil)
+	req, err := p.request(ctx, http.MethodGet, url, s.path+hexid.Text(p.t.o.ID), nil)
 	if err != nil {
 		return nil, err
 	}

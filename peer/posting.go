@@ -65,7 +65,7 @@ func (p *peer) post(m *raftpb.Message, url string) error {
 }
 
 func (p *peer) postBody(ctx context.Context, by *http.Transport, url, path, contentType string, body io.Reader) error {
-	req, err := p.request(ctx, http.MethodPost, url, path, body)
+	req, err := p.request(p.routed(ctx, url), http.MethodPost, url, path, body)
 	if err != nil {
 		return err
 	}

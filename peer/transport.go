@@ -257,6 +257,7 @@ type peer struct {
 	release release
 
 	presence presence
+	calls    atomic.Pointer[pool] // nil until a message stream has been open
 
 	ctx    context.Context
 	cancel context.CancelFunc

@@ -67,6 +67,12 @@ func (u *urls) failed(s string) {
 	}
 }
 
+func (u *urls) has(url string) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return memberurl.Contains(u.list, url)
+}
+
 // within reports whether all urls are in a list.
 func (u *urls) within(list []string) bool {
 	u.mu.Lock()

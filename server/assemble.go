@@ -137,6 +137,7 @@ func (s *Server) wire(x *opening.Opened) error {
 		ServerVersion: s.version.String, ClusterVersion: s.clusterVersion, Handler: raftPeer{s}, Logger: s.log, Registerer: s.o.Registerer,
 		OnGone: func(id uint64) { s.node.ReportGone(id) }, OnRemoved: s.removedBy,
 	})
+	s.client.Use(s.transport)
 	s.hub = watch.NewHubs(x.Machine.KV(), watch.Options{
 		ClusterID: s.clusterID, MemberID: s.id, Term: s.lead.Term, FragmentBytes: int(s.o.MaxRequestBytes) + 512<<10,
 		ProgressInterval: s.o.WatchProgressInterval, BacklogBytes: s.o.WatchBytes, Registerer: s.o.Registerer,
@@ -212,8 +213,8 @@ func (s *Server) nodeOptions(x *opening.Opened, from uint64) node.Options {
 	return node.Options{
 		ID: s.id, WAL: s.wal, Contents: x.Contents, Snap: s.snaps, Snapshot: x.Snapshot, ConfState: x.ConfState, Peers: x.Peers,
 		Applied: from, ElectionTicks: s.o.ElectionTicks, Tick: s.o.Tick, PreVote: !s.o.NoPreVote,
-		LeaderPriority: s.o.LeaderPriority,
-		SnapshotCount:  s.o.SnapshotCount, CatchUpEntries: s.o.CatchUpEntries, LogBytes: s.o.LogBytes, CatchUpBytes: catchUp,
+		LeaderPriority: s.o.LeaderPriority, SnapshotBytes: s.snapshotBytes,
+		SnapshotCount: s.o.SnapshotCount, CatchUpEntries: s.o.CatchUpEntries, LogBytes: s.o.LogBytes, CatchUpBytes: catchUp,
 		Keep:    node.Keep{Snapshots: int(s.o.MaxSnapshots), Segments: int(s.o.MaxWALs)},
 		Applier: &applier{s: s, step: replica.Step{Reads: s.reads}}, Transport: s.v2.Transport(s.transport),
 		OnLeader: s.leaderIs, OnReadState: s.readStates, OnDropped: s.dropped, Wanted: s.wanted,
@@ -228,6 +229,12 @@ func (s *Server) nodeOptions(x *opening.Opened, from uint64) node.Options {
 		},
 		Health: health, Fatal: s.end, Logger: s.log,
 	}
+}
+
+// snapshotBytes is about the size of a snapshot: the file with its free pages, and the v2 store.
+func (s *core) snapshotBytes() int64 {
+	st := s.state.Now()
+	return st.Backend.Size() + st.Backend.Pending() + st.Machine.Members().V2().Store().Bytes()
 }
 
 // loadPin gives the version monitor the pin of a database that was just opened.
