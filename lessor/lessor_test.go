@@ -44,6 +44,10 @@ func TestNoExpiryWhileRenewalsAreStuck(t *testing.T) {
 		}
 		round.Ready(nil)
 		time.Sleep(2 * tenure.TickEvery)
+		if len(m.proposals) > 0 {
+			t.Fatalf("proposed %v before the client could renew", <-m.proposals)
+		}
+		time.Sleep(minGrace)
 		if n := len(m.proposals); n != 1 {
 			t.Errorf("%d revocations after the stall, want that of the overdue lease", n)
 		}
