@@ -93,9 +93,8 @@ func (u *catchUps) superseded(m *raftpb.Message) bool {
 	return f.pending != 0
 }
 
-// chooseCatchUp may begin a snapshot for the sender of a heartbeat response. It looks once in a tick.
-func (c *Core) chooseCatchUp(m *raftpb.Message) {
-	u := c.catchUps
+// choose may begin a snapshot for the sender of a heartbeat response. It looks once in a tick.
+func (u *catchUps) choose(c *Core, m *raftpb.Message) {
 	if u.snapshotBytes == nil || !c.leads(m.Term) {
 		return
 	}
@@ -106,7 +105,7 @@ func (c *Core) chooseCatchUp(m *raftpb.Message) {
 	if f != nil && c.tick < f.nextLook {
 		return
 	}
-	progress, isMember := c.progressOf(m.From)
+	progress, isMember := progressOf(c.rn, m.From)
 	if !isMember {
 		return
 	}
@@ -124,23 +123,23 @@ func (c *Core) chooseCatchUp(m *raftpb.Message) {
 		s.SnapshotBytes += u.snapshotBytes()
 	}
 	if f.WantsSnapshot(s) {
-		f.pending = c.beginSnapshot(m, applied)
+		f.pending = u.beginSnapshot(c.rn, m, applied)
 	}
 }
 
 // beginSnapshot makes raft respond to a heartbeat response with a snapshot. It returns that snapshot's
 // index, or 0 if raft sent none. Feeder.Stream fills in the state, as of this index or a later one.
-func (c *Core) beginSnapshot(m *raftpb.Message, applied uint64) uint64 {
-	c.catchUps.offer = &raftpb.SnapshotMetadata{Index: applied}
+func (u *catchUps) beginSnapshot(rn *raft.RawNode, m *raftpb.Message, applied uint64) uint64 {
+	u.offer = &raftpb.SnapshotMetadata{Index: applied}
 	// Without a context, the message concerns no other member, and cannot fail.
-	_ = c.rn.Step(raftpb.Message{Type: raftpb.MsgHeartbeatResp, From: m.From, To: c.id, Term: m.Term})
-	c.catchUps.offer = nil
-	progress, _ := c.progressOf(m.From)
+	_ = rn.Step(raftpb.Message{Type: raftpb.MsgHeartbeatResp, From: m.From, To: m.To, Term: m.Term})
+	u.offer = nil
+	progress, _ := progressOf(rn, m.From)
 	return progress.PendingSnapshot
 }
 
-func (c *Core) progressOf(member uint64) (progress tracker.Progress, ok bool) {
-	c.rn.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
+func progressOf(rn *raft.RawNode, member uint64) (progress tracker.Progress, ok bool) {
+	rn.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		if id == member {
 			progress, ok = p, true
 		}

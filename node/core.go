@@ -472,7 +472,7 @@ func (c *Core) Step(m raftpb.Message) error {
 			return nil // as if lost on the way
 		}
 	case raftpb.MsgHeartbeatResp:
-		c.chooseCatchUp(&m)
+		c.catchUps.choose(c, &m)
 	case raftpb.MsgAppResp:
 		if c.catchUps.superseded(&m) {
 			return nil // as if lost on the way
