@@ -38,6 +38,7 @@ func createCluster(w *World) Script {
 	line := "cluster create test --hosts=" + strings.Join(addresses[:size], ",") + " --ssh=root@ --docker"
 	script := Script{Commands: []string{line}, Rival: line, Instead: []string{"cluster abandon"}, Faults: createFaults}
 	script.Check = func(last *Process) { w.checkCreated(last, size) }
+	script.MayRefuse = w.createdByRival
 	script.Follow = func(p *Process, _ string, lines [][]string) [][]string {
 		if strings.Contains(p.Output(), "has changed nothing: run it again") {
 			return [][]string{complete(strings.Fields(line))}
@@ -58,6 +59,12 @@ func createCluster(w *World) Script {
 		}
 	}
 	return script
+}
+
+// createdByRival reports whether the goal is to create a cluster on hosts where the other operator has founded one.
+func (w *World) createdByRival(goal []string) bool {
+	started := func(p *Process) bool { return p.Operator != w.operators[0] && p.began("start") }
+	return goal[1] == "create" && len(w.Bare.founded) > 0 && slices.ContainsFunc(w.processes(), started)
 }
 
 // checkCreated checks that at most one cluster was founded, and that a success leaves it whole and secure.

@@ -47,3 +47,17 @@ func TestNoStandbyIsSetUpWithoutRoom(t *testing.T) {
 		}
 	}
 }
+
+func TestCreateRefusesTheHostsOfAFasterOperator(t *testing.T) {
+	r := run(t, Scenario{t.Name(), func(w *World) Script {
+		line := bareHosts(w, "m1")
+		w.At(AtCall, "", func(at Point) {
+			w.Inject(at, CtrlC, nil)
+			w.Inject(at, Rival, nil)
+		})
+		return Script{Commands: []string{line}, Rival: line, NoFaults: true, MayRefuse: w.createdByRival}
+	}}, 1)
+	if r.Violation != nil || !strings.Contains(r.World.operators[0].Last().Output(), "has the data of a member") {
+		t.Fatal(r.Report())
+	}
+}
