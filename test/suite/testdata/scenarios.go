@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/tests/v3/framework/e2e"
 	"go.etcd.io/etcd/tests/v3/robustness/failpoint"
 	"go.etcd.io/etcd/tests/v3/robustness/scenarios"
+	"go.etcd.io/etcd/tests/v3/robustness/traffic"
 	"go.uber.org/zap/zaptest"
 )
 
@@ -53,6 +54,11 @@ func namedScenarios(t *testing.T) (all []scenarios.TestScenario) {
 		for _, mix := range mixes {
 			s.Cluster.Version, s.Cluster.InitialLeaderIndex = mix.version, rand.N(s.Cluster.ClusterSize)
 			for _, fault := range slices.Concat(commonFaults, mix.faults) {
+				// The blackhole leaves the member's own connections open, and a Theseus leader soon makes do
+				// with those. Only high traffic puts the member far enough behind before that.
+				if fault == failpoint.BlackholeUntilSnapshot && s.Profile.KeyValue != &traffic.KeyValueHigh {
+					continue
+				}
 				all = append(all, named(withFault(s, fault), s.Name, mix.name))
 			}
 		}
