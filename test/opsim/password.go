@@ -72,10 +72,10 @@ func fileWith(disk vfs.FS, dir, text string) string {
 	return ""
 }
 
-// ReadPassword implements [recovery.Workspace].
-func (p *Process) ReadPassword(string) (string, error) { return newPassword, nil }
+// Passwords implements [recovery.Tools].
+func (p *Process) Passwords(string) ([]string, error) { return []string{newPassword}, nil }
 
-// SetRootPassword implements [recovery.Builder].
+// SetRootPassword implements [recovery.Tools].
 func (p *Process) SetRootPassword(db *rebuild.Database, password string) error {
 	return p.local("passwd", "", func() error {
 		e := p.databases[db]

@@ -137,8 +137,8 @@ func (h *Host) dial(u *url.URL) peercheck.Outcome {
 	return o
 }
 
-// Sockets implements [peercheck.Network].
-func (x *Executor) Sockets(ctx context.Context, _ []uint16) (sockets []peercheck.Socket, err error) {
+// peerSockets returns the listener and the connections at the peer port.
+func (x *Executor) peerSockets(ctx context.Context) (sockets []peercheck.Socket, err error) {
 	const ephemeralPort = 40000
 	at := netip.AddrPortFrom
 	err = x.read(ctx, "sockets", func() error {

@@ -15,7 +15,16 @@ import (
 	"theseus/member"
 )
 
-var _ recovery.Tools = (*Process)(nil)
+// RecoveryTools replaces the files and the archive that package recovery works with.
+func (p *Process) RecoveryTools() recovery.Tools {
+	return recovery.Tools{
+		WithWork: p.WithWork, RemoveStaleWork: p.RemoveStaleWork, FreeBytes: p.FreeBytes, Passwords: p.Passwords,
+		Replay: p.Replay, Salvage: p.Salvage, Build: p.Build, NewMemberID: p.NewMemberID, ReadSnapshot: p.ReadSnapshot,
+		Accepts: p.Accepts, SetRootPassword: p.SetRootPassword,
+		Locate: p.Locate, End: p.End, ChangesAfter: p.ChangesAfter, Catalog: p.Catalog,
+		CanOpen: p.CanOpen, Export: p.Export,
+	}
+}
 
 // termGap is how far the terms of a rebuilt cluster are ahead.
 const termGap = 1_000_000
@@ -25,7 +34,7 @@ func (p *Process) local(method, target string, f func() error) error {
 	return p.do(context.Background(), call{method: method, target: target}, f)
 }
 
-// WithWork implements [recovery.Workspace].
+// WithWork implements [recovery.Tools].
 func (p *Process) WithWork(state string, use func(work string) error) error {
 	var work string
 	err := p.local("mkdir", state, func() error {
@@ -41,10 +50,10 @@ func (p *Process) WithWork(state string, use func(work string) error) error {
 	return use(work)
 }
 
-// RemoveStaleWork implements [recovery.Workspace].
+// RemoveStaleWork implements [recovery.Tools].
 func (p *Process) RemoveStaleWork(string) error { return nil }
 
-// FreeBytes implements [recovery.Workspace].
+// FreeBytes implements [recovery.Tools].
 func (p *Process) FreeBytes(string) (free int64, err error) {
 	err = p.local("df", "", func() error {
 		if !p.Operator.DiskFull {
@@ -55,7 +64,7 @@ func (p *Process) FreeBytes(string) (free int64, err error) {
 	return free, err
 }
 
-// Replay implements [recovery.Builder]. The copy of a member that has a leader is often torn.
+// Replay implements [recovery.Tools]. The copy of a member that has a leader is often torn.
 func (p *Process) Replay(
 	ctx context.Context, dir string, _ rebuild.ReplayOptions,
 ) (log rebuild.Log, db *rebuild.Database, err error) {
@@ -106,7 +115,7 @@ func (p *Process) database(e *Entry) *rebuild.Database {
 	return db
 }
 
-// Build implements [recovery.Builder].
+// Build implements [recovery.Tools].
 func (p *Process) Build(db *rebuild.Database, t rebuild.Target, out string) (r rebuild.Result, err error) {
 	err = p.local("build", out, func() error {
 		if p.Operator.DiskFull {
@@ -130,13 +139,13 @@ func (p *Process) Build(db *rebuild.Database, t rebuild.Target, out string) (r r
 	return r, err
 }
 
-// Accepts implements [recovery.Builder].
+// Accepts implements [recovery.Tools].
 func (p *Process) Accepts(db *rebuild.Database, _, password string) (ok bool, _ error) {
 	p.w.locked(func() { ok = slices.Contains([]string{"", password}, p.databases[db].State.Password) })
 	return ok, nil
 }
 
-// NewMemberID implements [recovery.Builder].
+// NewMemberID implements [recovery.Tools].
 func (p *Process) NewMemberID() (id uint64) {
 	_ = p.local("random", "", func() error { // a killed process needs none
 		id = p.w.rand.Uint64()
@@ -160,7 +169,7 @@ func (p *Process) archive(ctx context.Context, to backup.Point, f func(*Entry)) 
 	})
 }
 
-// Locate implements [recovery.Archive].
+// Locate implements [recovery.Tools].
 func (p *Process) Locate(ctx context.Context, _, _ string, to backup.Point) (found backup.Located, err error) {
 	err = p.archive(ctx, to, func(e *Entry) {
 		found.Revision = e.Revision
@@ -177,20 +186,20 @@ func (p *Process) Locate(ctx context.Context, _, _ string, to backup.Point) (fou
 	return found, err
 }
 
-// End implements [recovery.Archive].
+// End implements [recovery.Tools].
 func (p *Process) End(ctx context.Context, url, cluster string) (backup.Located, error) {
 	return p.Locate(ctx, url, cluster, backup.Point{})
 }
 
-// ChangesAfter implements [recovery.Archive]. The modelled archive has only full backups.
+// ChangesAfter implements [recovery.Tools]. The modelled archive has only full backups.
 func (p *Process) ChangesAfter(context.Context, string, string, int64) (backup.Summary, error) {
 	return backup.Summary{}, nil
 }
 
-// CanOpen implements [recovery.Archive].
+// CanOpen implements [recovery.Tools].
 func (p *Process) CanOpen(context.Context, string, backup.Manifest) error { return nil }
 
-// Export implements [recovery.Archive].
+// Export implements [recovery.Tools].
 func (p *Process) Export(
 	ctx context.Context, _, _ string, to backup.Point, _ string, _ bool,
 ) (db *rebuild.Database, err error) {

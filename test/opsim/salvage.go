@@ -38,8 +38,8 @@ func salvageCluster(w *World) Script {
 	return script
 }
 
-// Salvage implements [recovery.Builder].
-func (p *Process) Salvage(ctx context.Context, o salvage.Options) (r *salvage.Result, err error) {
+// Salvage implements [recovery.Tools].
+func (p *Process) Salvage(ctx context.Context, o salvage.Options, _ string) (r *salvage.Result, err error) {
 	err = p.do(ctx, call{method: "salvage", target: o.DataDir}, func() error {
 		d := p.Operator.Copies[o.DataDir]
 		delete(p.Operator.Copies, o.DataDir)

@@ -37,7 +37,7 @@ func lose(hosts ...*Host) {
 	}
 }
 
-// ReadSnapshot implements [recovery.Builder].
+// ReadSnapshot implements [recovery.Tools].
 func (p *Process) ReadSnapshot(ctx context.Context, from, _ string, _ int64) (s rebuild.Snapshot, err error) {
 	err = p.do(ctx, call{method: "read", target: from}, func() error {
 		e := p.w.Snapshot
@@ -50,7 +50,7 @@ func (p *Process) ReadSnapshot(ctx context.Context, from, _ string, _ int64) (s 
 	return s, err
 }
 
-// Catalog implements [recovery.Archive].
+// Catalog implements [recovery.Tools].
 func (p *Process) Catalog(ctx context.Context, url string) (*backup.Catalog, error) {
 	found, err := p.Locate(ctx, url, "", backup.Point{})
 	if err != nil {

@@ -87,8 +87,15 @@ func (s *Server) updateMember(q *pb.MemberUpdateRequest) error {
 	return s.propose(func(state *State) { state.setMember(m) })
 }
 
-// Connections implements [peercheck.ConnectionLister].
+// Connections implements [peercheck.Network].
 func (x *Executor) Connections(ctx context.Context, ports []uint16) (all []peercheck.Connection, err error) {
+	if slices.Contains(ports, peerPort) {
+		sockets, err := x.peerSockets(ctx)
+		for _, s := range sockets {
+			all = append(all, peercheck.Connection{Socket: s})
+		}
+		return all, err
+	}
 	add := func(port uint16, remote netip.AddrPort) {
 		if slices.Contains(ports, port) {
 			local := netip.AddrPortFrom(x.h.address(), port)

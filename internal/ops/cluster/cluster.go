@@ -54,9 +54,6 @@ Run 'theseus cluster COMMAND --help' for details.`,
 			cmd.AddCommand(c.Cobra())
 		}
 	}
-	if tls.HasSubCommands() {
-		cmd.AddCommand(tls)
-	}
-	cmd.AddCommand(frame.Abandon(commands...))
+	cmd.AddCommand(tls, frame.Abandon(commands...))
 	return runcli.Wrap(cmd)
 }

@@ -35,10 +35,11 @@ type Shell struct {
 }
 
 // Login says how to reach a host. The zero value is this machine.
+// It is stored in the plans of cluster create.
 type Login struct {
-	SSH    string // [user@]host[:port]
-	SSHKey string // private key file; empty means the agent and the default keys
-	Sudo   bool   // every command goes through `sudo -n`
+	SSH    string `json:"ssh,omitempty"`    // [user@]host[:port]
+	SSHKey string `json:"sshKey,omitempty"` // private key file; empty means the agent and the default keys
+	Sudo   bool   `json:"sudo,omitempty"`   // every command goes through `sudo -n`
 }
 
 // New returns a shell that connects at its first command.

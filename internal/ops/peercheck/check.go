@@ -9,8 +9,10 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
 )
 
@@ -23,14 +25,11 @@ type Checker struct {
 	Undo bool
 }
 
-// Release is the program that a member runs.
-type Release = facts.Release
-
 // Start is a member that will start from its current definition.
 type Start struct {
 	Name     string
-	PeerURLs []string // at which the others will dial it; empty means the stored ones
-	Release  Release  // zero means the one that it runs now
+	PeerURLs []string      // at which the others will dial it; empty means the stored ones
+	Release  facts.Release // zero means the one that it runs now
 	// Definition is the one that it will have by then; nil means the current one.
 	Definition *executor.Definition
 }
@@ -53,16 +52,11 @@ func (c Checker) remain(ctx context.Context, views []facts.Member, name string, 
 			"check the endpoints in the inventory, and try again")
 	}
 	leaving := newMember(views, name)
-	voters := 0
-	for _, p := range list {
-		if !p.Learner && (!removed || p.ID != leaving.id) {
-			voters++
-		}
-	}
+	voters := lists.Filter(safety.Voting(list), func(p facts.Peer) bool { return !removed || p.ID != leaving.id })
 	others := slices.DeleteFunc(roster(views, nil), func(m *member) bool {
 		return m.name == name || m.id == leaving.id
 	})
-	need := quorum.Size(voters)
+	need := quorum.Size(len(voters))
 	if len(others) < need || need < 2 {
 		return nil
 	}
@@ -113,7 +107,7 @@ func roster(views []facts.Member, starts []Start) []*member {
 			m = newMember(views, s.Name)
 		}
 		m.starts, m.next, m.edited = true, m.now, s.Definition
-		if s.Release != (Release{}) {
+		if s.Release != (facts.Release{}) {
 			m.next = s.Release
 		}
 		if len(s.PeerURLs) > 0 && !memberurl.SameSet(s.PeerURLs, m.urls) {

@@ -17,6 +17,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/test/cluster"
@@ -72,7 +73,7 @@ func (h *fakeHost) Dial(_ context.Context, call Call) (Outcome, error) {
 	return o, nil
 }
 
-func (h *fakeHost) Sockets(context.Context, []uint16) ([]Socket, error) {
+func (h *fakeHost) Connections(context.Context, []uint16) ([]Connection, error) {
 	if h.noProbes {
 		return nil, errors.ErrUnsupported
 	}
@@ -83,7 +84,7 @@ func (h *fakeHost) Sockets(context.Context, []uint16) ([]Socket, error) {
 			sockets = append(sockets, Socket{at(h.ip, 40000), at(other.ip, 2380)}, Socket{at(h.ip, 2380), at(other.seenAs, 40000)})
 		}
 	}
-	return sockets, nil
+	return lists.Map(sockets, func(s Socket) Connection { return Connection{Socket: s} }), nil
 }
 
 func (h *fakeHost) Resolves(context.Context, []string, []netip.Addr) (bool, error) {
@@ -207,7 +208,7 @@ func try(t *testing.T, scheme string, ask func(*scene) error, all []situation) {
 }
 
 func upgradeFirst(s *scene) error {
-	return s.checker().Accept(s.t.Context(), s.views, Start{Name: "m1", Release: Release{Theseus: true}})
+	return s.checker().Accept(s.t.Context(), s.views, Start{Name: "m1", Release: facts.Release{Theseus: true}})
 }
 
 func TestAccept_plain(t *testing.T) {
@@ -316,7 +317,7 @@ func TestAccept_rollback(t *testing.T) {
 	for _, h := range s.hosts {
 		h.result = map[string]Result{"192.0.2.1": Rejected, "192.0.2.2": Rejected, "192.0.2.3": Rejected}
 	}
-	back := Start{Name: "m1", Release: Release{Version: version.V3_1}}
+	back := Start{Name: "m1", Release: facts.Release{Version: version.V3_1}}
 	if got := text(t, s.checker().Accept(t.Context(), s.views, back)); got != "yes" {
 		t.Error(got)
 	}

@@ -22,12 +22,6 @@ type Connection struct {
 	Own    bool // the member's process has opened it
 }
 
-// ConnectionLister is a [Network] that can list more than established connections.
-type ConnectionLister interface {
-	// Connections returns the listeners and connections that have one of the ports at either end.
-	Connections(ctx context.Context, ports []uint16) ([]Connection, error)
-}
-
 var errNoTable = errors.New("its connection table cannot be read from its host")
 
 // Connections returns the rows with one of the ports in the TCP table that a running member sees.
@@ -50,18 +44,17 @@ func (c Checker) Connections(ctx context.Context, name string, ports []uint16) (
 	if shell, ok := network.(*hostNetwork); ok {
 		defer func() { _ = shell.Close() }() // only a connection ends
 	}
-	lister, ok := network.(ConnectionLister)
-	if !ok {
+	if network == nil {
 		return nil, errNoTable
 	}
-	all, err := lister.Connections(ctx, ports)
+	all, err := network.Connections(ctx, ports)
 	if errors.Is(err, errors.ErrUnsupported) {
 		return nil, errNoTable
 	}
 	return all, err
 }
 
-// Connections implements ConnectionLister.
+// Connections implements Network.
 func (n *hostNetwork) Connections(ctx context.Context, ports []uint16) ([]Connection, error) {
 	inHex := lists.Map(ports, func(port uint16) string { return fmt.Sprintf("%04X", port) })
 	out, err := n.ask(ctx, "connections", n.pid, strings.Join(inHex, "|"))

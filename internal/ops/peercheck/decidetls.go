@@ -10,8 +10,10 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/facts"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/lists"
+	"theseus/internal/ops/pki"
 	"theseus/version"
 )
 
@@ -173,18 +175,7 @@ func (c connection) verify(certs []*x509.Certificate, verifier end, usage x509.E
 	if sha1(certs[0]) && verifier.release().EtcdBefore(version.V3_6) { // it may accept what this program cannot verify
 		return nil
 	}
-	o := x509.VerifyOptions{
-		Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(),
-		CurrentTime: c.at, KeyUsages: []x509.ExtKeyUsage{usage},
-	}
-	for _, ca := range verifier.trusted.certs {
-		o.Roots.AddCert(ca)
-	}
-	for _, intermediate := range certs[1:] {
-		o.Intermediates.AddCert(intermediate)
-	}
-	_, err := certs[0].Verify(o)
-	return err
+	return pki.Verify(certs, verifier.trusted.certs, "", usage, c.at)
 }
 
 // allows applies --peer-cert-allowed-cn and --peer-cert-allowed-hostname.
@@ -202,7 +193,7 @@ func (s *peerSettings) allows(cert *x509.Certificate) error {
 
 // namedByCN reports whether r may take the common name of a certificate without DNS names for its
 // host name, as programs built with Go before 1.15 do.
-func namedByCN(cert *x509.Certificate, u *url.URL, r Release) bool {
+func namedByCN(cert *x509.Certificate, u *url.URL, r facts.Release) bool {
 	byCN := &x509.Certificate{DNSNames: []string{cert.Subject.CommonName}}
 	return r.EtcdBefore(version.V3_5) && len(cert.DNSNames) == 0 && byCN.VerifyHostname(u.Hostname()) == nil
 }

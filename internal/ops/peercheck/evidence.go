@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/facts"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
@@ -32,7 +33,7 @@ type member struct {
 	up        bool     // it runs at these URLs, and has a leader
 	learner   bool
 	starts    bool
-	now, next Release
+	now, next facts.Release
 	edited    *executor.Definition // that it will start from; nil means the current one
 
 	hostErr   error         // its host was asked and did not respond
@@ -60,7 +61,7 @@ type end struct {
 	restarted bool
 }
 
-func (e end) release() Release {
+func (e end) release() facts.Release {
 	if e.restarted {
 		return e.next
 	}
@@ -151,12 +152,12 @@ func readPeerSettings(v setting.Member, env map[string]string) *peerSettings {
 }
 
 // demandsCertificate reports whether release r refuses a peer without a valid certificate.
-func (s *peerSettings) demandsCertificate(r Release) bool {
+func (s *peerSettings) demandsCertificate(r facts.Release) bool {
 	return !s.auto && (s.certAuth || (s.ca != "" && !r.EtcdBefore(version.V3_4)))
 }
 
 // checksSource reports whether release r compares a peer's address with the peer's certificate.
-func (s *peerSettings) checksSource(r Release) bool {
+func (s *peerSettings) checksSource(r facts.Release) bool {
 	return s.demandsCertificate(r) && !s.skipSAN && !r.EtcdBefore(version.V3_2)
 }
 

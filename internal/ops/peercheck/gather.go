@@ -13,11 +13,13 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/facts"
 	"theseus/internal/lazy"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/survey"
@@ -126,9 +128,12 @@ func (c Checker) observe(ctx context.Context, s *site, ports []uint16, withTLS b
 	if s.network, err = c.networkOf(ctx, s); s.network == nil || !s.up {
 		return err
 	}
-	if s.sockets, err = s.network.Sockets(ctx, ports); err != nil {
-		return ifSupported(err)
+	table, tableErr := s.network.Connections(ctx, ports)
+	if len(table) == 0 && tableErr != nil {
+		return ifSupported(tableErr)
 	}
+	open := lists.Filter(table, func(c Connection) bool { return !c.Closed })
+	s.sockets = lists.Map(open, func(c Connection) Socket { return c.Socket })
 	if withTLS && s.settings != nil && !slices.ContainsFunc(parseURLs(s.urls), secure) {
 		s.withoutTLS, err = s.network.StartedWithoutTLS(ctx, s.hostPath(ctx, s.host.Flags.ConfigFile()))
 		s.withoutTLS = s.withoutTLS && (s.settings.auto || s.settings.cert+s.settings.ca != "")
@@ -241,7 +246,7 @@ func (s *site) dial(ctx context.Context, to *site, u *url.URL) (Outcome, error) 
 
 // findSources adds to l the addresses from which s connects to a member that may check them.
 func (s *site) findSources(ctx context.Context, to *site, u *url.URL, l *link) {
-	if !secure(u) || len(s.calling.certs) == 0 || to.settings == nil || !to.settings.checksSource(Release{}) {
+	if !secure(u) || len(s.calling.certs) == 0 || to.settings == nil || !to.settings.checksSource(facts.Release{}) {
 		return
 	}
 	l.sources = observedSources(s.member, to.member, u)

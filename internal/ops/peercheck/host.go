@@ -13,6 +13,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 )
 
@@ -103,20 +104,6 @@ func parseOutcome(out string) (Outcome, error) {
 	return o, nil
 }
 
-// Sockets implements Network.
-func (n *hostNetwork) Sockets(ctx context.Context, ports []uint16) (open []Socket, err error) {
-	all, err := n.Connections(ctx, ports)
-	if len(all) == 0 { // a table that was cut off begins with the open sockets
-		return nil, err
-	}
-	for _, c := range all {
-		if !c.Closed {
-			open = append(open, c.Socket)
-		}
-	}
-	return open, nil
-}
-
 // parseSocketAddress reads an address that the kernel prints as 32-bit words in its own byte order.
 func parseSocketAddress(text string, littleEndian bool) netip.AddrPort {
 	host, portText, _ := strings.Cut(text, ":")
@@ -136,10 +123,7 @@ func parseSocketAddress(text string, littleEndian bool) netip.AddrPort {
 
 // Resolves implements Network.
 func (n *hostNetwork) Resolves(ctx context.Context, names []string, addrs []netip.Addr) (bool, error) {
-	args := []string{"resolve"}
-	for _, addr := range addrs {
-		args = append(args, addr.String())
-	}
+	args := append([]string{"resolve"}, lists.Map(addrs, netip.Addr.String)...)
 	for _, name := range names {
 		if !strings.HasPrefix(name, "*") && !strings.HasPrefix(name, "-") {
 			args = append(args, name)

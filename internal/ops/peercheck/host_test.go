@@ -122,9 +122,9 @@ func TestSockets(t *testing.T) {
 	}
 	defer func() { _ = conn.Close() }()
 	at, from := netip.MustParseAddrPort(listener.Addr().String()), netip.MustParseAddrPort(conn.LocalAddr().String())
-	got, err := networkWith(t, "ls").Sockets(t.Context(), []uint16{at.Port()})
+	got, err := networkWith(t, "ls").Connections(t.Context(), []uint16{at.Port()})
 	for _, want := range []Socket{{Local: at}, {from, at}} {
-		if !slices.Contains(got, want) {
+		if !slices.ContainsFunc(got, func(c Connection) bool { return c.Socket == want && !c.Closed }) {
 			t.Errorf("%v lacks %v: %v", got, want, err)
 		}
 	}

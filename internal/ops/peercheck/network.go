@@ -12,8 +12,9 @@ import (
 type Network interface {
 	// Dial opens a new connection to a peer URL. An error means that the attempt shows nothing.
 	Dial(ctx context.Context, call Call) (Outcome, error)
-	// Sockets returns the listeners and established connections that have one of the ports at either end.
-	Sockets(ctx context.Context, ports []uint16) ([]Socket, error)
+	// Connections returns the listeners and connections that have one of the ports at either end. For a table that
+	// is too long, it returns the open sockets first, and an error.
+	Connections(ctx context.Context, ports []uint16) ([]Connection, error)
 	// Resolves reports whether one of a certificate's DNS names leads to one of the addresses, or back.
 	Resolves(ctx context.Context, names []string, addrs []netip.Addr) (bool, error)
 	// StartedWithoutTLS reports whether the running member may lack the peer TLS settings of its

@@ -41,20 +41,10 @@ func NewCA(name string, key crypto.Signer) (*CA, error) {
 	return &CA{Cert: cert, Key: key, Bundle: []*x509.Certificate{cert}}, err
 }
 
-// ParseCA reads an RSA, ECDSA or Ed25519 CA from PEM text. certs may be a bundle: the key selects
-// the certificate, and the one that expires last if it fits several.
-func ParseCA(certs, key []byte) (*CA, error) {
-	signer, err := ParseKey(key)
-	if err != nil {
-		return nil, err
-	}
-	return CAOf(ParseCertificates(certs), signer)
-}
-
 // ErrOtherCA is the error for a key that belongs to none of the given CA certificates.
 var ErrOtherCA = errors.New("the key does not belong to a CA certificate in the file")
 
-// CAOf returns the CA in bundle that key belongs to.
+// CAOf returns the CA in bundle that key belongs to, and the one that expires last if it fits several.
 func CAOf(bundle []*x509.Certificate, key crypto.Signer) (*CA, error) {
 	ca := &CA{Key: key, Bundle: bundle}
 	for _, cert := range bundle {

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 )
 
 // NewKey returns a P-256 key, which every release of etcd accepts.
@@ -75,4 +76,20 @@ func EncodeKey(key crypto.Signer) ([]byte, error) {
 		return nil, fmt.Errorf("encode a private key: %w", err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
+}
+
+// Verify checks the first certificate of a chain against roots, for a usage and, unless it is "", a host.
+func Verify(chain, roots []*x509.Certificate, host string, usage x509.ExtKeyUsage, at time.Time) error {
+	o := x509.VerifyOptions{
+		Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(),
+		DNSName: host, CurrentTime: at, KeyUsages: []x509.ExtKeyUsage{usage},
+	}
+	for _, ca := range roots {
+		o.Roots.AddCert(ca)
+	}
+	for _, intermediate := range chain[1:] {
+		o.Intermediates.AddCert(intermediate)
+	}
+	_, err := chain[0].Verify(o)
+	return err
 }

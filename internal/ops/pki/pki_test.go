@@ -102,12 +102,12 @@ func TestParseCAFindsAnRSAKeyInABundle(t *testing.T) {
 	key := must(rsa.GenerateKey(rand.Reader, 1024))
 	text := pem.EncodeToMemory(&pem.Block{Type: "RSA PRIVATE KEY", Bytes: x509.MarshalPKCS1PrivateKey(key)})
 	own, other := must(NewCA("etcd-ca", key)), must(NewCA("etcd-ca", must(NewKey())))
-	ca := must(ParseCA(EncodeCertificates(other.Cert, own.Cert), text))
+	ca := must(parseCA(EncodeCertificates(other.Cert, own.Cert), text))
 	cert := must(ca.Issue(clientTemplate("c", "u"), other.Key.Public(), 2*CAValidity))
 	if !own.Signed(cert) || other.Signed(cert) || !cert.NotAfter.Equal(own.Cert.NotAfter) {
 		t.Errorf("the certificate has the wrong issuer, or outlives it: %v", cert.NotAfter)
 	}
-	if _, err := ParseCA(EncodeCertificates(other.Cert), text); !errors.Is(err, ErrOtherCA) {
+	if _, err := parseCA(EncodeCertificates(other.Cert), text); !errors.Is(err, ErrOtherCA) {
 		t.Errorf("the key of another CA: %v", err)
 	}
 	ca.Cert.NotAfter = time.Unix(0, 0)
@@ -162,8 +162,16 @@ func FuzzParseCA(f *testing.F) {
 	ca := must(NewCA("ca", must(NewKey())))
 	f.Add(EncodeCertificates(ca.Cert), must(EncodeKey(ca.Key)))
 	f.Fuzz(func(t *testing.T, certs, key []byte) {
-		if ca, err := ParseCA(certs, key); err == nil && !Matches(ca.Cert, ca.Key) {
+		if ca, err := parseCA(certs, key); err == nil && !Matches(ca.Cert, ca.Key) {
 			t.Error("the key is not that of the certificate")
 		}
 	})
+}
+
+func parseCA(certs, key []byte) (*CA, error) {
+	signer, err := ParseKey(key)
+	if err != nil {
+		return nil, err
+	}
+	return CAOf(ParseCertificates(certs), signer)
 }

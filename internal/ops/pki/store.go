@@ -67,11 +67,11 @@ func LoadCA(disk vfs.FS, certFile, keyFile string) (*CA, error) {
 	if err != nil {
 		return nil, err
 	}
-	key, err := ReadFile(disk, keyFile)
+	key, _, err := ReadKey(disk, keyFile)
 	if err != nil {
 		return nil, err
 	}
-	ca, err := ParseCA(certs, key)
+	ca, err := CAOf(ParseCertificates(certs), key)
 	if err != nil {
 		return nil, fmt.Errorf("load the CA %s with the key %s: %w", certFile, keyFile, err)
 	}
@@ -208,22 +208,15 @@ func (ca *CA) fits(cert, template *x509.Certificate) bool {
 
 // key reads a key, or creates it. A key is written before its certificate, and never replaced here.
 func (s Store) key(file string) (crypto.Signer, error) {
-	text, err := ReadFile(s.FS, file)
-	if err == nil {
-		key, err := ParseKey(text)
-		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", file, err)
-		}
-		return key, nil
-	}
-	if !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+	if key, _, err := ReadKey(s.FS, file); !errors.Is(err, fs.ErrNotExist) {
+		return key, err
 	}
 	key, err := NewKey()
 	if err != nil {
 		return nil, err
 	}
-	if text, err = EncodeKey(key); err != nil {
+	text, err := EncodeKey(key)
+	if err != nil {
 		return nil, err
 	}
 	return key, s.Write(file, text)
@@ -256,6 +249,19 @@ func ReadFile(disk vfs.FS, file string) ([]byte, error) {
 		err = fmt.Errorf("%s is larger than %d bytes: it is not a certificate or a key", file, maxFileBytes)
 	}
 	return text, err
+}
+
+// ReadKey returns the private key in a PEM file, and any certificates beside it.
+func ReadKey(disk vfs.FS, file string) (crypto.Signer, []*x509.Certificate, error) {
+	text, err := ReadFile(disk, file)
+	if err != nil {
+		return nil, nil, err
+	}
+	key, err := ParseKey(text)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", file, err)
+	}
+	return key, ParseCertificates(text), nil
 }
 
 // WriteFile atomically writes a file that only its owner can read. Other content is first copied to

@@ -9,6 +9,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/finding"
+	"theseus/internal/ops/lists"
 )
 
 // Finding is a rule that does not hold, for a command that lists them all.
@@ -41,12 +42,9 @@ func MajorityOf(views []facts.Member) (most Majority) {
 
 // Entry finds a member in the list: by its ID, or by its name if it does not respond.
 func (most Majority) Entry(v facts.Member) (facts.Peer, bool) {
-	for _, p := range most.List {
-		if (v.ID != 0 && p.ID == v.ID) || (v.ID == 0 && p.Name == v.Name) {
-			return p, true
-		}
-	}
-	return facts.Peer{}, false
+	return lists.Find(most.List, func(p facts.Peer) bool {
+		return (v.ID != 0 && p.ID == v.ID) || (v.ID == 0 && p.Name == v.Name)
+	})
 }
 
 // Disagreements lists the members that differ from the majority. It covers all that [Observe] refuses.
@@ -97,10 +95,7 @@ func Answering(views []facts.Member) []facts.Member {
 
 // NameOf returns the name of the first view with an ID, or "".
 func NameOf(views []facts.Member, id uint64) string {
-	if i := slices.IndexFunc(views, func(v facts.Member) bool { return v.ID == id }); i >= 0 && id != 0 {
-		return views[i].Name
-	}
-	return ""
+	return lists.First(views, func(v facts.Member) bool { return v.ID == id && id != 0 }).Name
 }
 
 // alike compares memberships but for the client URLs, which an unstarted one has not.

@@ -18,7 +18,7 @@ func (g *gatherer) peerProblems(ctx context.Context, hosts map[string]host.Execu
 		// A host that does not respond is a finding of its own.
 		moves := m.Rebuilt || !facts.ReleaseOf(m).Is(next)
 		if !target.Version.IsZero() && m.HostErr == "" && moves {
-			release := peercheck.Release{Version: target.Version, Theseus: target.Theseus}
+			release := facts.Release{Version: target.Version, Theseus: target.Theseus}
 			starts = append(starts, peercheck.Start{Name: m.Name, Release: release})
 		}
 	}

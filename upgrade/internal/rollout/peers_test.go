@@ -21,7 +21,7 @@ func (x *fakeHost) Dial(_ context.Context, call peercheck.Call) (peercheck.Outco
 	return peercheck.Outcome{Result: peercheck.Accepted}, nil
 }
 
-func (x *fakeHost) Sockets(context.Context, []uint16) ([]peercheck.Socket, error) {
+func (x *fakeHost) Connections(context.Context, []uint16) ([]peercheck.Connection, error) {
 	return nil, errors.ErrUnsupported
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
@@ -14,8 +15,6 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/vfs"
 )
-
-var sides = []pki.Side{pki.Peer, pki.Client}
 
 // supplied is the directory of --certs, which has the layout of a [pki.Store] and is only read. It has
 // either the CAs with their keys, or the CAs' certificates and everything that they have issued.
@@ -49,10 +48,7 @@ func (s supplied) check(members []provision.Member, withClient bool) error {
 			errs = append(errs, err)
 		}
 	case s.dir != "":
-		for _, side := range sides {
-			_, err := s.ca(side)
-			errs = append(errs, err)
-		}
+		errs = append(errs, s.checkCAs())
 	}
 	if err := cmp.Or(errs...); err != nil {
 		return runner.Refuse("docs/operate/deploy.md lists the files", "--certs: %v", err)
@@ -60,12 +56,18 @@ func (s supplied) check(members []provision.Member, withClient bool) error {
 	return nil
 }
 
+func (s supplied) checkCAs() error {
+	_, peerErr := s.ca(pki.Peer)
+	_, clientErr := s.ca(pki.Client)
+	return cmp.Or(peerErr, clientErr)
+}
+
 func (s supplied) ca(side pki.Side) (*pki.CA, error) {
 	ca, err := pki.LoadCA(s.disk, s.store().CAFile(side), s.store().CAKeyFile(side))
 	if err != nil {
 		return nil, err
 	}
-	if _, err := ca.Cert.Verify(verifyOptions(ca.Bundle, nil, "", x509.ExtKeyUsageAny)); err != nil {
+	if err := pki.Verify([]*x509.Certificate{ca.Cert}, ca.Bundle, "", x509.ExtKeyUsageAny, time.Now()); err != nil {
 		return nil, fmt.Errorf("%s: %w", s.store().CAFile(side), err)
 	}
 	return ca, nil
@@ -86,40 +88,22 @@ func (s supplied) identity(side pki.Side, base, address string, usages ...x509.E
 	base = filepath.Join(s.dir, base)
 	caText, caErr := pki.ReadFile(s.disk, s.store().CAFile(side))
 	certText, certErr := pki.ReadFile(s.disk, base+".crt")
-	keyText, keyErr := pki.ReadFile(s.disk, base+".key")
+	key, _, keyErr := pki.ReadKey(s.disk, base+".key")
 	if err := cmp.Or(caErr, certErr, keyErr); err != nil {
 		return pki.Identity{}, err
-	}
-	key, err := pki.ParseKey(keyText)
-	if err != nil {
-		return pki.Identity{}, fmt.Errorf("%s.key: %w", base, err)
 	}
 	roots, chain := pki.ParseCertificates(caText), pki.ParseCertificates(certText)
 	if len(chain) == 0 || !pki.Matches(chain[0], key) {
 		return pki.Identity{}, fmt.Errorf("%s.crt does not begin with the certificate of %[1]s.key", base)
 	}
 	for _, usage := range usages {
-		if _, err := chain[0].Verify(verifyOptions(roots, chain[1:], address, usage)); err != nil {
+		if err := pki.Verify(chain, roots, address, usage, time.Now()); err != nil {
 			return pki.Identity{}, fmt.Errorf("%s.crt: %w", base, err)
 		}
 	}
 	// Encoded again, so that a key in the file of a certificate does not reach a host.
-	id := pki.Identity{CA: pki.EncodeCertificates(roots...), Cert: pki.EncodeCertificates(chain...)}
-	id.Key, err = pki.EncodeKey(key)
-	return id, err
-}
-
-func verifyOptions(roots, intermediates []*x509.Certificate, address string, usage x509.ExtKeyUsage) x509.VerifyOptions {
-	pool := func(certs []*x509.Certificate) *x509.CertPool {
-		p := x509.NewCertPool()
-		for _, cert := range certs {
-			p.AddCert(cert)
-		}
-		return p
-	}
-	return x509.VerifyOptions{
-		Roots: pool(roots), Intermediates: pool(intermediates), DNSName: address, KeyUsages: []x509.ExtKeyUsage{usage},
-	}
+	text, err := pki.EncodeKey(key)
+	return pki.Identity{CA: pki.EncodeCertificates(roots...), Cert: pki.EncodeCertificates(chain...), Key: text}, err
 }
 
 // makeAuthorities gives a new cluster its CAs and root's certificate, unless that is supplied.
@@ -128,7 +112,7 @@ func makeAuthorities(env *frame.Env, certs supplied) error {
 		return nil
 	}
 	store := env.Store()
-	for _, side := range sides {
+	for _, side := range []pki.Side{pki.Peer, pki.Client} {
 		var err error
 		if certs.dir == "" {
 			_, err = store.CA(side)
@@ -161,10 +145,5 @@ func canIssue(inv *inventory.Inventory) error {
 	if inv.PKI == "" {
 		return errors.New("the inventory names no directory with the cluster's CAs")
 	}
-	for _, side := range sides {
-		if _, err := (supplied{inv.FS(), inv.PKI}).ca(side); err != nil {
-			return err
-		}
-	}
-	return nil
+	return supplied{inv.FS(), inv.PKI}.checkCAs()
 }

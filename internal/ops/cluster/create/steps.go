@@ -47,9 +47,7 @@ var actions = map[frame.Kind]func(setup, context.Context, *frame.Run) (string, e
 	kindList:       setup.list,
 	kindDiscard:    setup.discard,
 	kindStartAgain: setup.startAgain,
-	kindUninstall: func(s setup, ctx context.Context, run *frame.Run) (string, error) {
-		return "removed", s.uninstall(ctx, run)
-	},
+	kindUninstall:  setup.uninstall,
 }
 
 // job runs the steps of both commands.
@@ -83,27 +81,25 @@ func (job) Outdated(context.Context, *frame.Run) (string, error) { return "", ni
 
 // Requires implements frame.Guard.
 func (job) Requires(run *frame.Run, at frame.Step) []runner.Precondition {
-	require := func(what string, check func(context.Context, setup) error) []runner.Precondition {
+	require := func(what string, check func(setup, context.Context, *frame.Run) error) []runner.Precondition {
 		return []runner.Precondition{{What: what, Check: func(ctx context.Context) error {
 			s, err := setupOf(run)
 			if err != nil {
 				return err
 			}
-			return check(ctx, s)
+			return check(s, ctx, run)
 		}}}
 	}
 	switch at.Kind {
 	case kindInstall:
-		return require("the hosts are free", func(ctx context.Context, s setup) error {
-			_, err := (&setup{Members: s.Members}).checkHosts(ctx, run.Env)
+		return require("the hosts are free", func(s setup, ctx context.Context, run *frame.Run) error {
+			_, err := s.checkHosts(ctx, run.Env)
 			return err
 		})
 	case kindStart:
-		return require("the members can start", func(ctx context.Context, s setup) error {
-			return onEach(s.Members, func(m provision.Member) error { return startable(ctx, run.Env, m) })
-		})
+		return require("the members can start", setup.checkStart)
 	case kindUninstall, kindDiscard:
-		return require("no member has data", func(ctx context.Context, s setup) error { return s.checkEmpty(ctx, run) })
+		return require("no member has data", setup.checkEmpty)
 	}
 	return nil
 }
@@ -118,7 +114,11 @@ func (*createJob) Undo(ctx context.Context, run *frame.Run, after frame.Ending) 
 		return nil, err
 	}
 	if err := s.checkEmpty(ctx, run); errors.Is(err, errHasData) {
-		return keepStarted(run)
+		if !run.Saved(keyStopping) {
+			return nil, nil
+		}
+		// An earlier undo was interrupted.
+		return []frame.Step{{Kind: kindStartAgain, Why: "start the members that have data"}}, nil
 	} else if err != nil {
 		return nil, err
 	}
@@ -170,6 +170,10 @@ func writeNew(disk vfs.FS, file, text string) error {
 	return nil
 }
 
+func (s setup) checkStart(ctx context.Context, run *frame.Run) error {
+	return onEach(s.Members, func(m provision.Member) error { return startable(ctx, run.Env, m) })
+}
+
 func (s setup) start(ctx context.Context, run *frame.Run) (string, error) {
 	for _, h := range run.Hosts().Some(ctx, survey.Process, s.names()) {
 		if h.Running {
@@ -197,7 +201,7 @@ func (s setup) start(ctx context.Context, run *frame.Run) (string, error) {
 func (s setup) verify(ctx context.Context, run *frame.Run) (string, error) {
 	// A host may have rebooted since an interrupted run started its member.
 	if power.Alive(ctx, run, s.names()) != nil {
-		err := onEach(s.Members, func(m provision.Member) error { return startable(ctx, run.Env, m) })
+		err := s.checkStart(ctx, run)
 		if err == nil {
 			_, err = s.start(ctx, run)
 		}
@@ -222,7 +226,7 @@ func (s setup) withPortAdvice(err error) error {
 // discard removes everything that the run has made. The inventory goes last, because abandon needs it.
 func (s setup) discard(ctx context.Context, run *frame.Run) (string, error) {
 	if run.Reached(kindInstall) {
-		if err := s.uninstall(ctx, run); err != nil {
+		if _, err := s.uninstall(ctx, run); err != nil {
 			return "", err
 		}
 	}

@@ -19,20 +19,18 @@ var errHasData = runner.No("a member has data", "run the command again")
 
 // uninstall stops and removes the members that this run has set up. A member can get its first data until
 // it has stopped, so none is removed before all have stopped without any.
-func (s setup) uninstall(ctx context.Context, run *frame.Run) error {
+func (s setup) uninstall(ctx context.Context, run *frame.Run) (string, error) {
 	_ = run.Save(keyStopping, true) // an undo also runs on a full disk
 	err := remote.Bounded(ctx, run.Limits.Stop+2*health.HostTimeout, func(ctx context.Context) error {
 		return s.stopEmpty(ctx, run.Env)
 	})
 	if err != nil {
-		if _, again := s.startAgain(ctx, run); again != nil {
-			return errors.Join(err, again)
-		}
-		return err
+		_, again := s.startAgain(ctx, run)
+		return "", errors.Join(err, again)
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*health.HostTimeout)
 	defer cancel()
-	return onEach(s.Members, func(m provision.Member) error {
+	return "removed", onEach(s.Members, func(m provision.Member) error {
 		return withMachine(run.Env, m, func(machine provision.Machine) error { return machine.Remove(ctx) })
 	})
 }
@@ -72,14 +70,4 @@ func (s setup) startAgain(ctx context.Context, run *frame.Run) (string, error) {
 			return remote.Bounded(ctx, health.StageTimeout, x.Start)
 		})
 	})
-}
-
-// keepStarted is the undo of a run whose members have data. It has a step only if an earlier undo was
-// interrupted.
-func keepStarted(run *frame.Run) ([]frame.Step, error) {
-	stopping, err := run.Load(keyStopping, new(bool))
-	if !stopping || err != nil {
-		return nil, err
-	}
-	return []frame.Step{{Kind: kindStartAgain, Why: "start the members that have data"}}, nil
 }

@@ -11,6 +11,7 @@ package frame
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -182,8 +183,18 @@ func (r *Run) Note(format string, args ...any) {
 // Confirm asks the operator a question in the middle of a step. It returns a *Refusal unless the
 // operator agrees, agreed before a resume, or passed --yes.
 func (r *Run) Confirm(question string) error {
-	return declined(r.runner.Confirm(r.step, question), r.again(r.Plan))
+	err := r.runner.Confirm(r.step, question)
+	if errors.As(err, new(*runner.Declined)) {
+		return runner.No(err.Error(), r.Again()+" --yes")
+	}
+	return err
 }
+
+// Again returns the command line of the run.
+func (r *Run) Again() string { return r.again(r.Plan) }
+
+// Label names the run's uploads, and the data that it moves aside.
+func (r *Run) Label() string { return r.Plan.Command + "-" + r.Stamp }
 
 // again returns the command line that resumes a plan.
 func (e *Env) again(p Plan) string {

@@ -46,18 +46,6 @@ func (r *Run) Replan(format string, args ...any) *Refusal {
 	return runner.Refuse("run "+r.Command("abandon")+", then "+r.again(r.Plan), format, args...)
 }
 
-// CheckListed refuses to resume with an inventory that lacks a member of the plan.
-func (r *Run) CheckListed() error {
-	for _, s := range r.Plan.Steps {
-		if _, ok := r.Inventory.Member(s.Member); !ok && s.Member != "" {
-			refusal := r.Replan("the unfinished run includes %s, which is not in the inventory", s.Member)
-			refusal.Next = "use the inventory that has it; if it was removed, " + refusal.Next
-			return refusal
-		}
-	}
-	return nil
-}
-
 // Done reports whether a step has succeeded, in this process or an earlier one.
 func (r *Run) Done(s Step) bool { return r.has(journal.Done, s) }
 
@@ -69,6 +57,9 @@ func (r *Run) has(kind journal.Kind, s Step) bool {
 		return rec.Kind == kind && rec.Step == s.ID
 	})
 }
+
+// Saved reports whether a value was saved under key in this run.
+func (r *Run) Saved(key string) bool { return r.has(recordValue, Step{ID: key}) }
 
 // Reached reports whether a step of this kind has begun.
 func (r *Run) Reached(kind Kind) bool {

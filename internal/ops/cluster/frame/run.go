@@ -262,14 +262,6 @@ func (c *call) confirm(again string) error {
 	return &Refusal{Why: "not confirmed", Next: again + " --yes"}
 }
 
-// declined turns a question that the operator did not agree to into a *Refusal.
-func declined(err error, again string) error {
-	if no := (*runner.Declined)(nil); errors.As(err, &no) {
-		return &Refusal{Why: "not confirmed: " + no.Question, Next: again + " --yes"}
-	}
-	return err
-}
-
 // newRun returns the run of the journal's plan.
 func (c *call) newRun(job Job, p Plan) *Run {
 	format, ask := c.Terminal()

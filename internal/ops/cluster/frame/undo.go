@@ -57,11 +57,11 @@ func (c *call) retreat(ctx context.Context, job Job, run *Run, cause error) *run
 	ctx = context.WithoutCancel(ctx)
 	steps, err := undoSteps(ctx, job, run, after)
 	if err == nil && len(steps) > 0 {
-		err = c.hold(ctx, c.env.again(run.Plan))
+		err = c.hold(ctx, run.Again())
 	}
 	if err != nil {
 		stop.Undid = display.Plain("nothing: " + err.Error())
-		stop.State, stop.Next = c.unfinishedState(ctx), c.unfinishedNext(run.Plan)
+		stop.State, stop.Next = run.partlyUndone(ctx)
 	}
 	if err != nil || len(steps) == 0 {
 		return stop
@@ -74,22 +74,24 @@ func (c *call) retreat(ctx context.Context, job Job, run *Run, cause error) *run
 	}
 	stop.Undid = strings.Join(append(did, failures...), "; ")
 	if len(failures) > 0 || c.end(endAbandoned) != nil {
-		stop.State, stop.Next = c.unfinishedState(ctx), c.unfinishedNext(run.Plan)
+		stop.State, stop.Next = run.partlyUndone(ctx)
 		return stop
 	}
 	stop.State = "the run was undone and has ended"
 	if !failed {
-		stop.Next = "run " + c.env.again(run.Plan)
+		stop.Next = "run " + run.Again()
 	} else if !stop.Block {
-		stop.Next = "fix the cause, then run " + c.env.again(run.Plan)
+		stop.Next = "fix the cause, then run " + run.Again()
 	}
 	return stop
 }
 
-// unfinishedState names the members that are down after an undo that could not be completed.
-func (c *call) unfinishedState(ctx context.Context) string {
-	state := "the run is unfinished"
-	for _, h := range c.env.Hosts().All(ctx, survey.Process) {
+// partlyUndone names the members that are down after an undo that could not be completed. Its advice replaces that
+// of a refusal, which would lead to a command that the unfinished run blocks.
+func (r *Run) partlyUndone(ctx context.Context) (state, next string) {
+	state = "the run is unfinished"
+	next = "once the cause is removed, " + r.Again() + " resumes; " + r.Command("abandon") + " gives up"
+	for _, h := range r.Hosts().All(ctx, survey.Process) {
 		switch {
 		case h.Kind == "": // the run cannot have stopped it
 		case h.StateErr != nil:
@@ -98,11 +100,5 @@ func (c *call) unfinishedState(ctx context.Context) string {
 			state += "; " + h.Name + " is down"
 		}
 	}
-	return display.Plain(state)
-}
-
-// unfinishedNext is the advice after an undo that could not be completed. That of the refusal would
-// lead to a command that the unfinished run blocks.
-func (c *call) unfinishedNext(p Plan) string {
-	return "once the cause is removed, " + c.env.again(p) + " resumes; " + c.env.Command("abandon") + " gives up"
+	return display.Plain(state), next
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"theseus/internal/etcderr"
 	"theseus/internal/ops/health"
@@ -119,14 +120,9 @@ func samePage(got, want []*mvccpb.KeyValue, revision int64) error {
 			return differs("lacks the", want[i])
 		case i == len(want) || !bytes.Equal(got[i].Key, want[i].Key):
 			return differs("has the additional", got[i])
-		case !sameRecord(got[i], want[i]):
+		case !proto.Equal(got[i], want[i]):
 			return differs("has another version of the", got[i])
 		}
 	}
 	return nil
-}
-
-func sameRecord(a, b *mvccpb.KeyValue) bool {
-	sameHistory := a.CreateRevision == b.CreateRevision && a.ModRevision == b.ModRevision && a.Version == b.Version
-	return sameHistory && a.Lease == b.Lease && bytes.Equal(a.Value, b.Value)
 }

@@ -93,8 +93,8 @@ func (s guard) canReturn(ctx context.Context) error {
 	if s.restarts() {
 		return s.canRestart(ctx)
 	}
-	if _, joined, err := s.newID(); err != nil || joined {
-		return err
+	if s.newID != 0 {
+		return nil
 	}
 	if s.joins() {
 		if err := s.canJoin(ctx); err != nil {
@@ -208,7 +208,7 @@ func (s record) mayStop(r roster, m member) error {
 func (s record) mayRemove(r roster, id uint64) error {
 	m, ok := r.ByID(id)
 	switch {
-	case !ok && id == uint64(s.Old) && s.joins() && !s.begun(kindAddLearner) && s.changed(r) != "":
+	case !ok && id == uint64(s.Old) && s.joins() && !s.run.Reached(kindAddLearner) && s.changed(r) != "":
 		// A member that has restarted with force-new-cluster lists neither the old member nor the others.
 		return health.Final(refuse(s.abandon()+", because the plan is out of date",
 			"member %x is no longer listed, and %s", id, s.changed(r)))
@@ -230,11 +230,7 @@ func (s record) mayLeave(r roster, old member) error {
 	if err := r.MayLose(safety.Remove, old); err != nil {
 		return err
 	}
-	id, joined, err := s.newID()
-	if err != nil {
-		return err
-	}
-	if joined {
+	if id := s.newID; id != 0 {
 		if m, ok := r.ByID(id); !ok || m.Learner || !m.Healthy() {
 			return refuse("start it, then run the command again",
 				"the successor of %s, member %x, is not a healthy voter", old.Label(), id)
@@ -273,7 +269,7 @@ func (s guard) dataUnused(ctx context.Context) error {
 func (s guard) canInstall(ctx context.Context) error {
 	installed, err := s.installed(ctx)
 	if err == nil && !installed {
-		_, err = s.unstartedID(ctx)
+		err = s.checkUnstarted(ctx)
 	}
 	return err
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
@@ -89,7 +88,7 @@ func (j *job) examine(ctx context.Context, name string) definition {
 
 // sameData reports whether all voters are known to have the same hash.
 func (j *job) sameData(ctx context.Context, r roster) bool {
-	views := slices.DeleteFunc(survey.ViewsOf(r.Voters()), func(v facts.Member) bool { return v.Err != "" })
+	views := safety.Answering(survey.ViewsOf(r.Voters()))
 	c := &health.Checker{Probe: j.probe, Limits: j.env.Limits, Names: health.Names(views), Compared: health.Compared{}}
 	_, err := c.SameData(ctx, views, func(string) bool { return false })
 	return err == nil && len(c.Compared) == len(views)
@@ -164,10 +163,6 @@ func (j *changeJob) precheck(ctx context.Context, r roster, d definition, p fram
 			return err
 		}
 	}
-	var c change
-	if err := p.ReadData(&c); err != nil {
-		return err
-	}
-	old, _ := r.ByID(uint64(c.Old))
+	old, _ := r.ByID(uint64(p.Result.Removed))
 	return j.remain(ctx, r, old, j.env.Peers().RemainAfterRemoval)
 }

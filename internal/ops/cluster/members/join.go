@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -22,13 +21,9 @@ const keyNewID = "newID"
 
 // learner returns the member that this run has added.
 func (s record) learner(r roster) (member, error) {
-	id, _, err := s.newID()
-	if err != nil {
-		return member{}, err
-	}
-	m, ok := r.ByID(id)
+	m, ok := r.ByID(s.newID)
 	if !ok {
-		return m, refuse(s.startOver(), "somebody has removed the new member %x", id)
+		return m, refuse(s.startOver(), "somebody has removed the new member %x", s.newID)
 	}
 	return m, nil
 }
@@ -50,20 +45,18 @@ type identityWriter interface {
 // upload stages a data directory with the given member ID on the host.
 func (s *step) upload(ctx context.Context, dir hostdata.Dir, id uint64) error {
 	local := filepath.Join(s.run.Dir, "identity")
+	write := WriteIdentity
 	if w, ok := inventory.WorldFor(s.env.Inventory).(identityWriter); ok {
-		if err := w.WriteIdentity(local, uint64(s.Cluster), id); err != nil {
-			return err
-		}
-		return dir.Stage(ctx, s.label(), local)
+		write = w.WriteIdentity
 	}
-	if err := os.RemoveAll(local); err != nil { // left by a killed run
+	if err := s.env.Inventory.FS().RemoveAll(local); err != nil { // left by a killed run
 		return err
 	}
-	defer func() { _ = os.RemoveAll(local) }()
-	if err := WriteIdentity(local, uint64(s.Cluster), id); err != nil {
+	defer func() { _ = s.env.Inventory.FS().RemoveAll(local) }()
+	if err := write(local, uint64(s.Cluster), id); err != nil {
 		return fmt.Errorf("write the new member's identity: %w", err)
 	}
-	return dir.Stage(ctx, s.label(), local)
+	return dir.Stage(ctx, s.run.Label(), local)
 }
 
 // prepare tries the upload before the first step that cannot be undone.
@@ -72,7 +65,7 @@ func (s *step) prepare(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return "its data directory is writable", s.hosts().WithData(ctx, s.name, func(dir hostdata.Dir) error {
-		return errors.Join(s.upload(ctx, dir, 0), dir.Discard(ctx, s.label()))
+		return errors.Join(s.upload(ctx, dir, 0), dir.Discard(ctx, s.run.Label()))
 	})
 }
 
@@ -106,22 +99,21 @@ func (s *step) addLearner(ctx context.Context) (string, error) {
 
 func (s *step) install(ctx context.Context) (text string, err error) {
 	err = s.hosts().WithData(ctx, s.name, func(dir hostdata.Dir) error {
-		progress, err := dir.Progress(ctx, s.label())
+		progress, err := dir.Progress(ctx, s.run.Label())
 		if err != nil {
 			return err
 		}
 		usage, err := dir.Usage(ctx)
 		if text = "installed"; usage.Exists || progress.MovedAside {
-			text = "installed; old data kept in " + dir.AsidePath(s.label())
+			text = "installed; old data kept in " + dir.AsidePath(s.run.Label())
 		}
 		if err != nil || progress.Activated {
 			return err
 		}
-		id, err := s.unstartedID(ctx)
-		if err != nil {
+		if err := s.checkUnstarted(ctx); err != nil {
 			return err
 		}
-		if err := s.upload(ctx, dir, id); err != nil {
+		if err := s.upload(ctx, dir, s.newID); err != nil {
 			return err
 		}
 		if _, err := s.halt(ctx); err != nil {
@@ -131,7 +123,7 @@ func (s *step) install(ctx context.Context) (text string, err error) {
 		if err != nil {
 			return err
 		}
-		return dir.Activate(ctx, s.label(), stopped.Fingerprint)
+		return dir.Activate(ctx, s.run.Label(), stopped.Fingerprint)
 	})
 	return text, err
 }
@@ -142,24 +134,22 @@ func (s *step) installed(ctx context.Context) (bool, error) {
 	defer cancel()
 	var progress hostdata.Progress
 	err := s.hosts().WithData(ctx, s.subject(), func(dir hostdata.Dir) (err error) {
-		progress, err = dir.Progress(ctx, s.label())
+		progress, err = dir.Progress(ctx, s.run.Label())
 		return err
 	})
 	return progress.Activated, err
 }
 
-// unstartedID returns the learner's ID, unless it has run already. An ID must never return with
-// less data than it has acknowledged.
-func (s *step) unstartedID(ctx context.Context) (id uint64, err error) {
-	err = s.retry(ctx, func(r roster) error {
+// checkUnstarted refuses a learner that has run already. An ID must never return with less data than it
+// has acknowledged.
+func (s *step) checkUnstarted(ctx context.Context) error {
+	return s.retry(ctx, func(r roster) error {
 		m, err := s.learner(r)
 		if err == nil && (m.Name != "" || !m.Learner) {
 			return refuse(s.startOver(), "somebody else has started the new member %x", m.ID)
 		}
-		id = m.ID
 		return err
 	})
-	return id, err
 }
 
 // promote makes the learner a voter once it has caught up and has the voters' data.
@@ -174,10 +164,7 @@ func (s *step) promote(ctx context.Context) (string, error) {
 		voters = r.Voters(uint64(s.Old))
 		return err
 	}
-	id, _, err := s.newID()
-	if err != nil {
-		return "", err
-	}
+	id := s.newID
 	text, err := s.awaitLearner(ctx, id, rule)
 	if err == nil {
 		_, err = s.compareVoters(ctx, voters)

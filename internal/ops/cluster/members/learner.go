@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 )
 
@@ -113,7 +114,7 @@ func (s *step) awaitLearner(ctx context.Context, id uint64, rule func(roster) er
 		before, caughtUp := c.keys, false
 		err := s.withLearner(ctx, r, id, index, func(learner *clientv3.Client) error {
 			caughtUp = true
-			return s.compareWith(ctx, &c, learner, r.reference(uint64(s.Old)), revision)
+			return s.compareWith(ctx, &c, learner, r, revision)
 		})
 		switch {
 		case err == nil:
@@ -134,7 +135,10 @@ func (s *step) awaitLearner(ctx context.Context, id uint64, rule func(roster) er
 	}
 }
 
-func (s *step) compareWith(ctx context.Context, c *comparison, learner *clientv3.Client, m member, rev int64) error {
+// compareWith compares the learner with a voter, and spares the leader if it can.
+func (s *step) compareWith(ctx context.Context, c *comparison, learner *clientv3.Client, r roster, rev int64) error {
+	sound := func(m member) bool { return m.Healthy() && !r.Corrupt(m) }
+	m := append(lists.Filter(r.Voters(uint64(s.Old), r.Leader.ID), sound), r.Leader)[0]
 	voter, err := s.env.Inventory.Client(m.View.Endpoint)
 	if err != nil {
 		return err
@@ -143,14 +147,4 @@ func (s *step) compareWith(ctx context.Context, c *comparison, learner *clientv3
 	return c.run(ctx, pb.NewKVClient(learner.ActiveConnection()), pb.NewKVClient(voter.ActiveConnection()), rev, func() {
 		s.run.Waiting("comparing the keys of %s with those of %s: %d are equal", s.name, m.Label(), c.keys)
 	})
-}
-
-// reference returns the voter to compare a learner with. It spares the leader if it can.
-func (r roster) reference(except uint64) member {
-	for _, m := range r.Voters(except, r.Leader.ID) {
-		if m.Healthy() && !r.Corrupt(m) {
-			return m
-		}
-	}
-	return r.Leader
 }

@@ -114,14 +114,7 @@ func planAdd(r roster, d definition) (p frame.Plan, err error) {
 	if d.Usage.Exists {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("%s already holds data in %s, which will be moved aside", d.Name, d.Settings.DataDir))
 	}
-	pin := r.planPin(&p, d.Release.Version, orphan.ID)
-	beginJoin(&p, d, orphan, pin)
-	p.Add(stopStep(d.Name))
-	finishJoin(&p, d)
-	p.Add(verifyStep(d.Name))
-	if pin != nil {
-		p.Add(unpinStep())
-	}
+	r.join(&p, d, member{}, orphan, false)
 	return p, r.planned(&p, d, member{}, orphan)
 }
 
@@ -174,25 +167,7 @@ func planReplace(r roster, d definition) (p frame.Plan, err error) {
 	if !overlap && len(r.Voters(old.ID)) == 1 {
 		p.Warnings = append(p.Warnings, "only one member holds the current data until "+d.Name+" has caught up")
 	}
-	pin := r.planPin(&p, d.Release.Version, old.ID, orphan.ID)
-	early, late := pin, []frame.Step(nil)
-	if !overlap && orphan.ID == 0 {
-		early, late = nil, pin
-	}
-	beginJoin(&p, d, orphan, early)
-	if overlap {
-		// The new member copies the leader's data, and the check has not compared the old member's.
-		p.Add(handOverStep(), stopStep(d.Name))
-		finishJoin(&p, d)
-		p.Add(verifyStep(d.Name), removeStep(old))
-	} else {
-		r.leave(&p, old, d, late)
-		finishJoin(&p, d)
-		p.Add(verifyStep(d.Name))
-	}
-	if pin != nil {
-		p.Add(unpinStep())
-	}
+	r.join(&p, d, old, orphan, overlap)
 	if !here {
 		p.After = append(p.After, fmt.Sprintf("if %s still exists at %s, stop and disable it; its data was left there, and it cannot rejoin", d.Name, urlList(old.Peers)))
 	}
@@ -271,21 +246,27 @@ func (r roster) leave(p *frame.Plan, old member, d definition, pin []frame.Step)
 	}
 }
 
-func beginJoin(p *frame.Plan, d definition, orphan member, pin []frame.Step) {
+// join adds the steps that make d a member, in the place of old if there is one. With overlap, old leaves last.
+func (r roster) join(p *frame.Plan, d definition, old, orphan member, overlap bool) {
 	p.Add(frame.Step{Kind: kindCheck, Why: "the other voters are healthy and have the same data"},
 		frame.Step{Kind: kindPrepare, Member: d.Name, Why: "test that " + d.Settings.DataDir + " can be written"})
-	p.Add(pin...)
-	if orphan.ID != 0 {
-		p.Add(frame.Step{Kind: kindDropOrphan, Why: fmt.Sprintf("remove %x, which an earlier attempt left at this address", orphan.ID)})
+	pin := r.planPin(p, d.Release.Version, old.ID, orphan.ID)
+	if orphan.ID != 0 || overlap || d.Standby { // otherwise leave places it
+		p.Add(pin...)
+		pin = nil
 	}
-}
-
-func finishJoin(p *frame.Plan, d definition) {
-	joinAsLearner(p, d)
-	p.Add(frame.Step{Kind: kindPromote, Member: d.Name, Why: "make it a voter once it has caught up and has the same keys"})
-}
-
-func joinAsLearner(p *frame.Plan, d definition) {
+	if orphan.ID != 0 {
+		why := fmt.Sprintf("remove %x, which an earlier attempt left at this address", orphan.ID)
+		p.Add(frame.Step{Kind: kindDropOrphan, Why: why})
+	}
+	switch {
+	case overlap: // the new member copies the leader's data, and the check has not compared the old member's
+		p.Add(handOverStep(), stopStep(d.Name))
+	case old.ID == 0:
+		p.Add(stopStep(d.Name))
+	default:
+		r.leave(p, old, d, pin)
+	}
 	// Once a removal has made the stop of the old member final, Ctrl-C waits until the new one runs.
 	down := slices.ContainsFunc(p.Steps, func(s frame.Step) bool { return s.Kind == kindRemove && s.Critical })
 	p.Add(frame.Step{Kind: kindAddLearner, Why: "add a learner at " + urlList(d.Settings.PeerURLs), Critical: down},
@@ -293,6 +274,18 @@ func joinAsLearner(p *frame.Plan, d definition) {
 			Critical: down},
 		frame.Step{Kind: kindStart, Member: d.Name, Why: "start it with its definition unchanged",
 			Critical: true, Recheck: true})
+	if d.Standby {
+		p.Add(frame.Step{Kind: kindVerify, Member: d.Name, Why: "wait until it has caught up, and compare its keys"})
+	} else {
+		const why = "make it a voter once it has caught up and has the same keys"
+		p.Add(frame.Step{Kind: kindPromote, Member: d.Name, Why: why}, verifyStep(d.Name))
+	}
+	if overlap {
+		p.Add(removeStep(old))
+	}
+	if slices.ContainsFunc(p.Steps, ofKind(kindPin)) {
+		p.Add(unpinStep())
+	}
 }
 
 func handOverStep() frame.Step {

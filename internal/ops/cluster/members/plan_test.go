@@ -138,7 +138,11 @@ func (s scene) plan(command string, names []string) (frame.Plan, error) {
 		for _, d := range order {
 			restarts = append(restarts, MemberRestart{Name: d.Name})
 		}
-		return p, cmp.Or(err, addRestarts(&p, q.withoutQuorum, restarts))
+		if err == nil {
+			x := Restarter{WithoutQuorum: q.withoutQuorum}
+			x.Add(&p, restarts...)
+		}
+		return p, err
 	}
 	if err != nil {
 		return frame.Plan{}, err

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/lists"
@@ -14,6 +13,7 @@ import (
 type record struct {
 	run *frame.Run
 	restartPlan
+	newID uint64 // of the learner that an earlier step has added, or 0
 }
 
 // subject returns the name of the member that is replaced, added or removed.
@@ -31,28 +31,12 @@ func (s record) restarts() bool { return s.Old == 0 && !s.joins() }
 // blind reports whether the plan is a restart with --without-quorum.
 func (s record) blind() bool { return s.Cluster == 0 }
 
-// label names the place to which this run moves data.
-func (s record) label() string { return s.run.Plan.Command + "-" + s.run.Stamp }
-
-func (s record) newID() (id uint64, found bool, err error) {
-	var saved hexid.ID
-	found, err = s.run.Load(keyNewID, &saved)
-	return uint64(saved), found, err
-}
-
-func (s record) lifted() bool {
-	found, _ := s.run.Load(keyAlarmLifted, new(bool)) // only its presence matters
-	return found
-}
-
 // some reports whether the plan has a step of a kind for which f is true.
 func (s record) some(kind frame.Kind, f func(frame.Step) bool) bool {
 	return slices.ContainsFunc(s.run.Plan.Steps, func(t frame.Step) bool { return t.Kind == kind && f(t) })
 }
 
 func (s record) has(kind frame.Kind) bool { return s.some(kind, func(frame.Step) bool { return true }) }
-
-func (s record) begun(kind frame.Kind) bool { return s.run.Reached(kind) }
 
 func (s record) done(kind frame.Kind) bool { return s.some(kind, s.run.Done) }
 

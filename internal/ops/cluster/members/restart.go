@@ -89,8 +89,10 @@ func (j *restartJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	if p, restarts, err = j.checkRestarts(ctx, env, j.restartRequest, restarts); err != nil {
 		return p, err
 	}
-	if err := addRestarts(&p, j.withoutQuorum, restarts); err != nil || len(j.changes) == 0 {
-		return p, err
+	x := Restarter{WithoutQuorum: j.withoutQuorum}
+	x.Add(&p, restarts...)
+	if len(j.changes) == 0 {
+		return p, nil
 	}
 	if len(restarts) > 1 && j.changesFlag("advertise-client-urls") {
 		return p, refuse("name one member at a time, each with its own URLs",

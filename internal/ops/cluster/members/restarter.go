@@ -3,14 +3,13 @@ package members
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 
+	"theseus/internal/must"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
-	"theseus/internal/ops/runner"
 	"theseus/internal/setting"
 )
 
@@ -35,13 +34,13 @@ type MemberRestart struct {
 // Restarter restarts members, possibly with other settings, as steps in the plan of any command. The
 // steps have the preconditions of `cluster restart`, applied to the edited definitions.
 //
-// A job calls Check and Add while it plans, and passes on the calls for each kind of step that the
+// A job calls Check and Add while it plans, and passes on the calls of [frame.Job] for each kind of step that the
 // Restarter owns. The zero value is ready for use.
 type Restarter struct {
 	// WithoutQuorum plans restarts that do not depend on a visible quorum.
 	WithoutQuorum bool
 
-	job job
+	job
 }
 
 // restartPlan is what a Restarter stores in [frame.Plan.Restarts].
@@ -71,7 +70,7 @@ func readRestarts(p *frame.Plan) (all restartPlan, err error) {
 
 // Check refuses restarts that would not be safe if they began now, and returns them in a safe order:
 // unhealthy voters, followers, the leader, learners. Without restarts, it returns one for each member.
-// It adds the cluster's ID and warnings to p, and no steps. It must come before the first Add.
+// It sets the result of p and adds warnings, but no steps. It must come before the first Add.
 func (x *Restarter) Check(
 	ctx context.Context, env *frame.Env, p *frame.Plan, restarts ...MemberRestart,
 ) ([]MemberRestart, error) {
@@ -81,11 +80,7 @@ func (x *Restarter) Check(
 	if err != nil {
 		return nil, err
 	}
-	earlier := p.Result.Members
 	p.Result = checked.Result
-	for _, e := range earlier {
-		p.Result.Expect(e)
-	}
 	p.Accepts.Outage = p.Accepts.Outage || checked.Accepts.Outage
 	p.Accepts.LeftOut = append(p.Accepts.LeftOut, checked.Accepts.LeftOut...)
 	p.Warnings = lists.AppendNew(p.Warnings, checked.Warnings...)
@@ -95,18 +90,12 @@ func (x *Restarter) Check(
 
 // Add appends the steps of the restarts to a plan that Check has seen. A member may be restarted
 // several times in one plan.
-func (x *Restarter) Add(p *frame.Plan, restarts ...MemberRestart) error {
-	if p.Restarts == nil {
-		return errors.New("restarts were planned without a check; this is a bug in Theseus")
+func (x *Restarter) Add(p *frame.Plan, restarts ...MemberRestart) {
+	if len(restarts) == 0 {
+		return
 	}
-	return addRestarts(p, x.WithoutQuorum, restarts)
-}
-
-func addRestarts(p *frame.Plan, withoutQuorum bool, restarts []MemberRestart) error {
 	all, err := readRestarts(p)
-	if err != nil {
-		return err
-	}
+	must.True(err == nil, "restarts were planned without a check: %v", err)
 	add := func(s frame.Step) string {
 		p.Add(s)
 		return p.Steps[len(p.Steps)-1].ID
@@ -115,7 +104,7 @@ func addRestarts(p *frame.Plan, withoutQuorum bool, restarts []MemberRestart) er
 		stop := frame.Step{Kind: kindStop, Member: r.Name}
 		stop.Why = "check the quorum, hand over leadership if it leads, and stop it"
 		end := verifyStep(r.Name)
-		if withoutQuorum {
+		if x.WithoutQuorum {
 			stop.Why = "stop it without checking the quorum"
 			end.Settles = false
 			end.Kind, end.Why = kindPause, "give it time to rejoin, and check that it keeps running"
@@ -138,12 +127,11 @@ func addRestarts(p *frame.Plan, withoutQuorum bool, restarts []MemberRestart) er
 		all.Restarts = append(all.Restarts, planned)
 	}
 	for _, r := range restarts {
-		if withoutQuorum {
+		if x.WithoutQuorum {
 			p.Add(verifyStep(r.Name))
 		}
 	}
-	p.Restarts, err = json.Marshal(all)
-	return err
+	p.Restarts, _ = json.Marshal(all) // it has only strings, numbers and booleans
 }
 
 // Owns reports whether steps of a kind are the Restarter's.
@@ -151,25 +139,6 @@ func (x *Restarter) Owns(k frame.Kind) bool {
 	return slices.Contains([]frame.Kind{
 		kindStop, kindEdit, kindStart, kindVerify, kindPause, kindRevert, kindStartAgain,
 	}, k)
-}
-
-// Destructive implements [frame.Guard].
-func (x *Restarter) Destructive(k frame.Kind) bool { return x.Owns(k) && x.job.Destructive(k) }
-
-// Requires implements [frame.Guard].
-func (x *Restarter) Requires(run *frame.Run, at frame.Step) []runner.Precondition {
-	if !x.Owns(at.Kind) {
-		return nil
-	}
-	return x.job.Requires(run, at)
-}
-
-// Do implements [frame.Job].
-func (x *Restarter) Do(ctx context.Context, run *frame.Run, at frame.Step) (string, error) {
-	if !x.Owns(at.Kind) {
-		return "", frame.UnknownKind(at.Kind)
-	}
-	return x.job.Do(ctx, run, at)
 }
 
 // Undo implements [frame.Guard] for the restart that is under way. A member that does not serve gets
@@ -185,11 +154,18 @@ func (x *Restarter) Undo(ctx context.Context, run *frame.Run, after frame.Ending
 // stop it only if the cluster can do without it, or the plan announces an outage.
 func (x *Restarter) Revert(run *frame.Run, name string) ([]frame.Step, error) {
 	all, err := readRestarts(&run.Plan)
-	return revertSteps(record{run, all}, name), err
+	return revertSteps(record{run: run, restartPlan: all}, name), err
 }
 
-// Outdated implements [frame.Guard].
+// Outdated implements [frame.Guard]. It refuses to resume with an inventory that lacks a member of the plan.
 func (x *Restarter) Outdated(ctx context.Context, run *frame.Run) (string, error) {
+	for _, s := range run.Plan.Steps {
+		if _, ok := run.Inventory.Member(s.Member); !ok && s.Member != "" {
+			refusal := run.Replan("the unfinished run includes %s, which is not in the inventory", s.Member)
+			refusal.Next = "use the inventory that has it; if it was removed, " + refusal.Next
+			return "", refusal
+		}
+	}
 	if run.Plan.Restarts == nil {
 		return "", nil
 	}

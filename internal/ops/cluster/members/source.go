@@ -38,7 +38,7 @@ func (j *job) checkSource(ctx context.Context, r roster, old member, d definitio
 	if !worthReading(d.Usage.Bytes-d.Usage.WALBytes, r.Leader.View.DBSize) {
 		return uncompared(d.Name, "it is large, and so is theirs"), nil
 	}
-	own, err := recovery.ReadSample(ctx, j.env, d.Name, d.Running, d.Usage)
+	own, err := recovery.ReadSample(ctx, j.env, d)
 	switch {
 	case err != nil:
 		return "", r.refuseUnknown(old, err)
@@ -80,7 +80,8 @@ func (j *job) sampleVoter(ctx context.Context, r roster, old member) (recovery.S
 		if d.HostErr != nil || d.DataErr != nil || !d.Usage.HasWAL {
 			continue
 		}
-		s, err := recovery.ReadSample(ctx, j.env, d.Name, true, d.Usage)
+		d.Running = true
+		s, err := recovery.ReadSample(ctx, j.env, d)
 		switch {
 		case err != nil:
 			return s, err

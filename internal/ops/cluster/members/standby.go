@@ -88,20 +88,11 @@ func (r roster) planStandby(d definition, old member) (p frame.Plan, err error) 
 	if d.Usage.Exists {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the data in %s on %s will be moved aside", d.Settings.DataDir, d.Name))
 	}
-	pin := r.planPin(&p, d.Release.Version, old.ID, orphan.ID)
-	beginJoin(&p, d, orphan, pin)
-	if old.ID == 0 {
-		p.Add(stopStep(d.Name))
-	} else {
+	if old.ID != 0 {
 		p.Summary[0] = fmt.Sprintf("Replace the standby %s (%x) in cluster %x with a new one at %s.",
 			d.Name, old.ID, r.ID, urls)
-		r.leave(&p, old, d, nil)
 	}
-	joinAsLearner(&p, d)
-	p.Add(frame.Step{Kind: kindVerify, Member: d.Name, Why: "wait until it has caught up, and compare its keys"})
-	if pin != nil {
-		p.Add(unpinStep())
-	}
+	r.join(&p, d, old, orphan, false)
 	if old.ID != 0 && !d.Defines(old) {
 		p.After = []string{fmt.Sprintf("if %s still exists at %s, stop and disable it", d.Name, urlList(old.Peers))}
 	}
@@ -182,14 +173,4 @@ func (s record) listedByAll(r roster, id uint64) error {
 		}
 	}
 	return nil
-}
-
-// verifyStandby waits until the standby that this run has added has the voters' data.
-func verifyStandby(ctx context.Context, s *step, id uint64) (string, error) {
-	return s.verifyLearner(ctx, "standby", id, func(r roster) error {
-		if _, err := s.learner(r); err != nil {
-			return err
-		}
-		return s.listedByAll(r, id)
-	})
 }

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/facts"
+	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
@@ -78,14 +79,15 @@ func (j *job) Do(ctx context.Context, run *frame.Run, at frame.Step) (string, er
 
 func (j *job) step(run *frame.Run, at frame.Step) (*step, error) {
 	all, err := readRestarts(&run.Plan)
-	s := &step{job: j, record: record{run, all}, kind: at.Kind, name: at.Member}
+	s := &step{job: j, record: record{run: run, restartPlan: all}, kind: at.Kind, name: at.Member}
 	for _, r := range all.Restarts {
 		if r.Name == at.Member && (r.Stop == at.ID || run.Begun(frame.Step{ID: r.Stop})) {
 			s.restart = r
 		}
 	}
 	j.expect(s.restart.MemberRestart)
-	return s, errors.Join(err, j.connect(run.Env))
+	_, idErr := run.Load(keyNewID, (*hexid.ID)(&s.newID))
+	return s, errors.Join(err, idErr, j.connect(run.Env))
 }
 
 // roster returns the current roster, if it is that of the plan's cluster.
@@ -200,7 +202,7 @@ func (s *step) compareVoters(ctx context.Context, voters []member) (string, erro
 // is replaced or removed goes. They are no precondition, because they can take longer than one may.
 func (s *step) compareBeforeLeaving(ctx context.Context) error {
 	compared := s.votersCompared || (s.sourceChecked && !s.joins())
-	if compared || !s.dropsData() || s.done(kindRemove) || s.begun(kindAddLearner) {
+	if compared || !s.dropsData() || s.done(kindRemove) || s.run.Reached(kindAddLearner) {
 		return nil
 	}
 	_, err := s.check(ctx)
@@ -233,8 +235,10 @@ func (s *step) stop(ctx context.Context) (string, error) {
 	if d.HostErr != nil {
 		return "", d.HostErr
 	}
-	if err := s.recordRunning(d.Running); err != nil {
-		return "", err
+	if key := keyWasRunning + s.name; !s.run.Saved(key) {
+		if err := s.run.Save(key, d.Running); err != nil {
+			return "", err
+		}
 	}
 	asked := false // etcd before 3.1 cannot hand over
 	var last survey.Cluster
@@ -317,12 +321,12 @@ func (s *step) moveAside(ctx context.Context) (text string, err error) {
 		return "", err
 	}
 	err = s.hosts().WithData(ctx, s.name, func(dir hostdata.Dir) error {
-		text = "data kept in " + dir.AsidePath(s.label())
+		text = "data kept in " + dir.AsidePath(s.run.Label())
 		stopped, err := dir.Usage(ctx)
 		if err != nil {
 			return err
 		}
-		return dir.MoveAside(ctx, s.label(), stopped.Fingerprint)
+		return dir.MoveAside(ctx, s.run.Label(), stopped.Fingerprint)
 	})
 	return text, err
 }
@@ -384,8 +388,7 @@ func (s *step) serves(ctx context.Context) bool {
 func (s *step) dispensable(ctx context.Context, d definition) bool {
 	r, err := s.roster(ctx)
 	if err != nil {
-		v := s.probe.Look(ctx, s.name)
-		inNoQuorum := v.Err == "" && v.Leader == 0
+		inNoQuorum := safety.LacksLeader(s.probe.Look(ctx, s.name))
 		return s.blind() || (s.restarts() && (inNoQuorum || len(s.env.Inventory.Members) <= 2))
 	}
 	m, ok := r.DefinedBy(d)
@@ -407,18 +410,13 @@ func (s *step) pause(ctx context.Context) (string, error) {
 
 // alive fails if the step's member has exited, once or repeatedly. starts collects the starts seen.
 func (s *step) alive(ctx context.Context, starts map[string]bool) error {
-	x, err := s.hosts().Open(s.name)
-	if err == nil {
-		_, err = health.Alive(ctx, x, s.name, starts)
-	}
+	x, _ := s.hosts().Open(s.name) // Alive reports a host that it lacks
+	_, err := health.Alive(ctx, x, s.name, starts)
 	return err
 }
 
 func (s *step) verify(ctx context.Context) (string, error) {
-	id, _, err := s.newID()
-	if err != nil {
-		return "", err
-	}
+	id := s.newID
 	// Its host may have rebooted since an earlier step of an interrupted run started it.
 	if running, err := s.running(ctx, s.name); err != nil {
 		return "", err
@@ -428,7 +426,7 @@ func (s *step) verify(ctx context.Context) (string, error) {
 		}
 	}
 	if s.Standby {
-		return verifyStandby(ctx, s, id)
+		return s.verifyLearner(ctx, "standby", id, guard{s}.mayStartLearner)
 	}
 	views, peers, err := s.awaitQuorum(ctx)
 	if err != nil {

@@ -31,7 +31,7 @@ const keyWasRunning = "wasRunning:"
 func (j *job) Outdated(ctx context.Context, run *frame.Run) (string, error) {
 	s, err := j.step(run, frame.Step{})
 	_, editing := s.editing()
-	if err != nil || editing || s.blind() || s.begun(kindAddLearner) || len(s.stopped(ctx)) > 0 {
+	if err != nil || editing || s.blind() || s.run.Reached(kindAddLearner) || len(s.stopped(ctx)) > 0 {
 		return "", err
 	}
 	r, err := j.settledRoster(ctx)
@@ -86,14 +86,14 @@ func (j *job) Undo(ctx context.Context, run *frame.Run, after frame.Ending) (ste
 	stays := s.oldStays(ctx)
 	for _, stop := range s.stopped(ctx) {
 		startFailed := after != frame.Abandoned && run.Begun(s.after(stop, kindStart))
-		if (s.restarts() && !startFailed) || (stays && !s.begun(kindAddLearner)) {
+		if (s.restarts() && !startFailed) || (stays && !s.run.Reached(kindAddLearner)) {
 			steps = append(steps, startAgainStep(stop.Member))
 		}
 	}
 	if after != frame.Abandoned && len(steps) == 0 {
 		return nil, nil
 	}
-	if len(steps) == 0 && stays && s.begun(kindStop) && !s.begun(kindAddLearner) {
+	if len(steps) == 0 && stays && s.run.Reached(kindStop) && !s.run.Reached(kindAddLearner) {
 		if _, isPod := podOf(s); isPod {
 			steps = append(steps, frame.Step{Kind: kindRelease, Member: s.subject(), Why: "hand it back to its StatefulSet"})
 		}
@@ -101,7 +101,7 @@ func (j *job) Undo(ctx context.Context, run *frame.Run, after frame.Ending) (ste
 	if s.joins() {
 		steps = append(steps, s.undoJoin(ctx)...)
 	}
-	if s.begun(kindPin) && (stays || s.joins()) {
+	if s.run.Reached(kindPin) && (stays || s.joins()) {
 		steps = append(steps, unpinStep())
 	}
 	return steps, nil
@@ -126,7 +126,7 @@ func (s *step) oldStays(ctx context.Context) bool {
 	if s.Old == 0 || s.done(kindRemove) {
 		return false
 	}
-	if !s.begun(kindRemove) {
+	if !s.run.Reached(kindRemove) {
 		return true
 	}
 	r, err := s.settledRoster(ctx)
@@ -138,7 +138,7 @@ func (s *step) oldStays(ctx context.Context) bool {
 // undoJoin starts a new member that has been installed, or else removes its upload.
 func (s *step) undoJoin(ctx context.Context) []frame.Step {
 	name := s.subject()
-	if !s.begun(kindInstall) && (s.done(kindPrepare) || !s.begun(kindPrepare)) {
+	if !s.run.Reached(kindInstall) && (s.done(kindPrepare) || !s.run.Reached(kindPrepare)) {
 		return nil
 	}
 	switch installed, _ := s.installed(ctx); { // the step reports a host that is gone
@@ -170,14 +170,6 @@ func (s *step) stopped(ctx context.Context) (stops []frame.Step) {
 		}
 	}
 	return stops
-}
-
-// recordRunning notes, before the first attempt to stop a member, whether it runs.
-func (s *step) recordRunning(running bool) error {
-	if found, err := s.run.Load(keyWasRunning+s.name, new(bool)); found || err != nil {
-		return err
-	}
-	return s.run.Save(keyWasRunning+s.name, running)
 }
 
 // startAgain starts a member that the run has stopped, with the data that it had. It never stops one:
@@ -215,6 +207,6 @@ func releasePod(s *step, ctx context.Context) (string, error) {
 
 func (s *step) discard(ctx context.Context) (string, error) {
 	return "no upload is left", s.hosts().WithData(ctx, s.name, func(dir hostdata.Dir) error {
-		return dir.Discard(ctx, s.label())
+		return dir.Discard(ctx, s.run.Label())
 	})
 }

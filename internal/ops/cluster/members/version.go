@@ -57,11 +57,10 @@ func unpinStep() frame.Step {
 }
 
 // readPin returns the lease that is the version pin, or nil.
-func (s *step) readPin(ctx context.Context, r roster) (lease *pb.LeaseTimeToLiveResponse, err error) {
+func (s *step) readPin(ctx context.Context, r roster) (lease *clientv3.LeaseTimeToLiveResponse, err error) {
 	err = s.atLeader(ctx, r, func(ctx context.Context, c *clientv3.Client) (err error) {
-		request := &pb.LeaseTimeToLiveRequest{ID: version.HoldLease}
-		lease, err = clientv3.RetryLeaseClient(c).LeaseTimeToLive(ctx, request)
-		return rpctypes.Error(err)
+		lease, err = c.TimeToLive(ctx, version.HoldLease)
+		return err
 	})
 	switch {
 	case errors.Is(err, rpctypes.ErrLeaseNotFound), err == nil && lease.TTL < 0:
@@ -157,7 +156,7 @@ func (s *step) grantPin(ctx context.Context, r roster) error {
 
 // restoreAlarm raises the alarm that grantPin has lifted, also after a kill.
 func (s *step) restoreAlarm(ctx context.Context, r roster) error {
-	if _, ok := r.ByID(uint64(s.Old)); !ok || !s.lifted() {
+	if _, ok := r.ByID(uint64(s.Old)); !ok || !s.run.Saved(keyAlarmLifted) {
 		return nil
 	}
 	alarm := facts.Alarm{Member: uint64(s.Old), Name: pb.AlarmType_CORRUPT.String()}
@@ -181,7 +180,8 @@ func (s *step) unpin(ctx context.Context) (text string, err error) {
 		}
 		// A member that was there before the run keeps the version as it did then, whatever it runs.
 		_, kept := r.Find(func(m member) bool { return r.KeepsVersion(m) || m.ID == uint64(s.Old) })
-		alarm := len(r.Leader.View.Alarms) > 0 || (s.lifted() && !s.done(kindRemove)) // it takes a lease to end a pin
+		lifted := s.run.Saved(keyAlarmLifted) && !s.done(kindRemove)
+		alarm := len(r.Leader.View.Alarms) > 0 || lifted // it takes a lease to end a pin
 		if lease.GrantedTTL != ttl || !kept || alarm {
 			text = "the cluster version stays pinned at " + r.Version.MinorString() + ", until theseus ctl hold end"
 			return nil

@@ -97,10 +97,8 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 		return frame.Plan{Summary: []string{"Every member is running: nothing to do."}, Warnings: p.Warnings}, nil
 	case serves && len(names) > 1 && 2*len(names) >= len(all):
 		// After a recovery they may still have the data of the old cluster, and be a quorum of it.
-		return p, &frame.Refusal{
-			Why:  fmt.Sprintf("%s serves without %s, which could form a second cluster", v.Name, strings.Join(names, ", ")),
-			Next: "run " + env.Command("restart", names[0]) + ", or replace them if the cluster was recovered",
-		}
+		return p, runner.Refuse("run "+env.Command("restart", names[0])+", or replace them if the cluster was recovered",
+			"%s serves without %s, which could form a second cluster", v.Name, strings.Join(names, ", "))
 	}
 	p.Summary = []string{fmt.Sprintf("Start %s of cluster %s.", strings.Join(names, ", "), env.Inventory.Cluster)}
 	for _, name := range names {

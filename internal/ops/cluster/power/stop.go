@@ -219,11 +219,7 @@ func (j *stopJob) checkStop(ctx context.Context, env *frame.Env, name string) er
 // Undo implements frame.Guard. It starts the members that the run has stopped.
 func (*stopJob) Undo(_ context.Context, run *frame.Run, _ frame.Ending) (steps []frame.Step, err error) {
 	for _, s := range run.Plan.Steps {
-		ran, err := run.Load(keyRan+s.Member, new(bool))
-		if err != nil {
-			return nil, err
-		}
-		if ran {
+		if run.Saved(keyRan + s.Member) {
 			steps = append(steps, frame.Step{Kind: kindStart, Member: s.Member, Why: "start it again", Settles: true})
 		}
 	}

@@ -40,10 +40,8 @@ func Open(w inventory.World, m Member) Machine {
 	if model, ok := w.(World); ok {
 		return model.Machine(m)
 	}
-	return &machine{Shell: m.Login.shell(), m: m}
+	return &machine{Shell: hostshell.New(m.Login), m: m}
 }
-
-func (l Login) shell() *hostshell.Shell { return hostshell.New(hostshell.Login(l)) }
 
 //go:embed host.sh
 var script string
@@ -106,7 +104,7 @@ func (h *machine) Survey(ctx context.Context) (Survey, error) {
 		return s, err
 	}
 	// The executor reaches the engine's socket without sudo.
-	plain := Login{SSH: h.m.Login.SSH, SSHKey: h.m.Login.SSHKey}.shell()
+	plain := hostshell.New(Login{SSH: h.m.Login.SSH, SSHKey: h.m.Login.SSHKey})
 	defer func() { _ = plain.Close() }()
 	_, err = plain.Run(ctx, "docker", "version")
 	if _, s.EngineDenied = errors.AsType[*hostshell.ExitError](err); s.EngineDenied {
@@ -120,7 +118,7 @@ func (h *machine) sourceArch(ctx context.Context) (string, error) {
 	if h.m.Source.File == "" {
 		return "", nil
 	}
-	source := h.m.Source.Login.shell()
+	source := hostshell.New(h.m.Source.Login)
 	defer func() { _ = source.Close() }()
 	out, err := source.Script(ctx, `exec od -An -j18 -N2 -tu2 "$1"`, h.m.Source.File)
 	if err != nil {
@@ -154,7 +152,7 @@ func (h *machine) Install(ctx context.Context, certs pki.Member) error {
 }
 
 func (h *machine) upload(ctx context.Context) error {
-	source := h.m.Source.Login.shell()
+	source := hostshell.New(h.m.Source.Login)
 	defer func() { _ = source.Close() }()
 	want, err := source.Script(ctx, `exec sha256sum <"$1"`, h.m.Source.File)
 	if err != nil {

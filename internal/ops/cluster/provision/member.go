@@ -13,6 +13,7 @@ import (
 	"strconv"
 
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 )
@@ -41,11 +42,7 @@ type Member struct {
 }
 
 // Login reaches a host. The zero value is this machine.
-type Login struct {
-	SSH    string `json:"ssh,omitempty"`
-	SSHKey string `json:"sshKey,omitempty"`
-	Sudo   bool   `json:"sudo,omitempty"`
-}
+type Login = hostshell.Login
 
 // Source is a binary on this machine or on another member's host.
 type Source struct {

@@ -109,10 +109,11 @@ func checkOldMembers(sites []site, old []member.Member, gone []string) error {
 		name := oldName(m)
 		known = append(known, name)
 		if !accountedFor(sites, m) && !slices.Contains(gone, name) {
-			return &frame.Refusal{
-				Why:  fmt.Sprintf("cannot make sure that the old member %q is stopped: no host in the inventory has its data or its peer URL %q", name, strings.Join(m.PeerURLs, ",")),
-				Next: fmt.Sprintf("if it is down for good, add --gone %s; otherwise add it to the inventory", shellquote.Word(name)),
-			}
+			return runner.Refuse(
+				"if it is down for good, add --gone "+shellquote.Word(name)+"; otherwise add it to the inventory",
+				"cannot make sure that the old member %q is stopped: "+
+					"no host in the inventory has its data or its peer URL %q",
+				name, strings.Join(m.PeerURLs, ","))
 		}
 	}
 	for _, name := range gone {
@@ -154,10 +155,9 @@ func checkFit(sites []site, p payload) error {
 				"%s runs etcd %s; this command needs etcd 3.4 or later, or Theseus",
 				s.Name, s.Release.Version)
 		case s.Release.Version.Less(p.Version.Trunc()):
-			return &frame.Refusal{
-				Why:  fmt.Sprintf("%s runs etcd %s, which cannot open data of cluster version %s", s.Name, s.Release.Version, p.Version.MinorString()),
-				Next: "change its definition to Theseus, or to etcd " + p.Version.MinorString(),
-			}
+			return runner.Refuse("change its definition to Theseus, or to etcd "+p.Version.MinorString(),
+				"%s runs etcd %s, which cannot open data of cluster version %s",
+				s.Name, s.Release.Version, p.Version.MinorString())
 		case p.HasV2 && s.rejectsV2():
 			return &frame.Refusal{Why: fmt.Sprintf("%s runs etcd %s, which does not start with v2 data", s.Name, s.Release.Version), Next: "change its definition to Theseus"}
 		case errors.Is(err, hostdata.ErrFreeUnknown):

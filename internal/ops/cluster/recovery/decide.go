@@ -278,12 +278,8 @@ func (c choice) needsNoRecovery(command commandLine) *frame.Refusal {
 	if c.Startable == nil {
 		return nil
 	}
-	var all, stopped []string
-	for _, s := range c.Startable {
-		if all = append(all, s.Name); !s.Running {
-			stopped = append(stopped, s.Name)
-		}
-	}
+	all := namesOf(c.Startable)
+	stopped := namesOf(lists.Filter(c.Startable, func(s *site) bool { return !s.Running }))
 	r := &frame.Refusal{Why: "a quorum has intact data (" + strings.Join(all, ", ") + "), so the cluster needs no recovery"}
 	if len(stopped) > 0 {
 		r.Next = "start " + strings.Join(stopped, ", ")

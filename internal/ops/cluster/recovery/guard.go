@@ -9,7 +9,6 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/peercheck"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
@@ -67,7 +66,7 @@ func (w swap) requires(s frame.Step) []runner.Precondition {
 	switch s.Kind {
 	case stepStopKubernetes, stepStop:
 		return append(forward,
-			require("the control plane is the one that the plan shows", w.checkKubernetes), w.rules.mayStop())
+			require("the control plane is the one that the plan shows", w.checkKubernetes), w.mayStop)
 	case stepActivate:
 		const what = "the old cluster is down, and its data is what this run has examined"
 		return append(forward, require(what, w.checkSwap))
@@ -102,11 +101,7 @@ func (w swap) resurvey(ctx context.Context) ([]site, error) {
 
 // changed is the refusal for a plan whose facts no longer hold.
 func (w swap) changed(why string) error {
-	return &frame.Refusal{Why: why, Next: "run " + w.again() + " for a new plan"}
-}
-
-func (w swap) again() string {
-	return w.Command(append([]string{w.Plan.Command}, w.Plan.Request...)...)
+	return &frame.Refusal{Why: why, Next: "run " + w.Again() + " for a new plan"}
 }
 
 // planned returns the sites of the plan's members.
@@ -201,11 +196,7 @@ func (w swap) checkOldIsDown(ctx context.Context, sites []site) error {
 
 // checkOldData refuses unless the members that are still to be swapped hold what the run has examined.
 func (w swap) checkOldData(ctx context.Context, old []site) error {
-	known, err := w.rules.fingerprints()
-	if err != nil {
-		return err
-	}
-	touched := func(s site) bool { return s.Running || (!s.Begun && s.Usage.Fingerprint != known[s.Name]) }
+	touched := func(s site) bool { return s.Running || (!s.Begun && s.Usage.Fingerprint != w.known[s.Name]) }
 	if !slices.ContainsFunc(old, touched) {
 		return nil
 	}
@@ -236,18 +227,9 @@ func (w swap) checkDown(sites []site) error {
 // checkSource allows the upload: only a recovery can come to have a better source.
 func (swap) checkSource(context.Context) error { return nil }
 
-func (w swap) fingerprints() (map[string]hostdata.Fingerprint, error) {
-	b, err := loadBuilt(w.Run)
-	return b.Fingerprints, err
-}
-
 // checkSame refuses a member's data if it is no longer what [copiedFrom] has recorded.
 func (w swap) checkSame(s site) error {
-	b, err := loadBuilt(w.Run)
-	if err != nil {
-		return err
-	}
-	was, had := b.Logs[s.Name]
+	was, had := w.built.Logs[s.Name]
 	switch d := s.Data; {
 	case d == nil && had:
 		return w.changed("the data of " + s.Name + " has become unusable since this run copied it: " + s.Fault)
@@ -263,10 +245,6 @@ func (w swap) checkSame(s site) error {
 
 // checkTake refuses unless the members have their uploads, have room to run, and can open them.
 func (w swap) checkTake(sites []site) error {
-	b, err := loadBuilt(w.Run)
-	if err != nil {
-		return err
-	}
 	for _, s := range sites {
 		if !s.Staged {
 			return w.changed("the data directory of " + s.Name + " lacks the upload of this run")
@@ -274,7 +252,7 @@ func (w swap) checkTake(sites []site) error {
 		if s.Begun {
 			s.Usage.HasWAL = false // its copy may be there already
 		}
-		if err := checkFit([]site{s}, payload{Version: b.Version, HasV2: b.HasV2}); err != nil {
+		if err := checkFit([]site{s}, payload{Version: w.built.Version, HasV2: w.built.HasV2}); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,9 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"theseus/internal/ops/cluster/frame"
@@ -11,16 +13,12 @@ import (
 
 // rules are what the commands do differently. [swap] has what most of them share.
 type rules interface {
-	// mayStop is the precondition of stopping the members.
-	mayStop() runner.Precondition
 	// do runs a step.
 	do(ctx context.Context, s frame.Step) (string, error)
 	// rebuild builds and uploads the new directories.
 	rebuild(ctx context.Context) (string, error)
 	// checkDown refuses if one of the sites serves.
 	checkDown(sites []site) error
-	// fingerprints returns those of the members' files as the run has examined them.
-	fingerprints() (map[string]hostdata.Fingerprint, error)
 	// checkSame refuses a member's data, which has another fingerprint now, if it holds more than it did.
 	checkSame(s site) error
 	// checkSource refuses if the upload is no longer the best that can be had.
@@ -32,7 +30,25 @@ type swap struct {
 	*frame.Run
 	scope
 	rules    rules
-	examined *bool // see [options]
+	mayStop  runner.Precondition // of stopping the members
+	examined *bool               // see [options]
+
+	// What earlier steps have saved.
+	built built // zero before the upload
+	wasUp wasUp
+	known map[string]hostdata.Fingerprint // of the members' files, as the run has examined them
+}
+
+// load reads a run as its journal has it now.
+func (w *swap) load(run *frame.Run) error {
+	err := run.Plan.ReadData(&w.scope)
+	w.Run, w.wasUp = run, wasUp{}
+	maps.Copy(w.wasUp, w.Inherited.WasUp)
+	_, upErr := run.Load(wasUpKey, &w.wasUp)
+	_, builtErr := run.Load(builtKey, &w.built)
+	w.known = w.built.Fingerprints
+	_, stoppedErr := run.Load(stoppedKey, &w.known) // a restore builds before the stop
+	return cmp.Or(err, upErr, builtErr, stoppedErr)
 }
 
 // Destructive implements [frame.Guard].

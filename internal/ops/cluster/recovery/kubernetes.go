@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"context"
-	"fmt"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -171,25 +170,6 @@ func (k kubernetes) addStop(p *frame.Plan) {
 	if k.Stops && len(k.Pods) > 0 {
 		p.Add(frame.Step{Kind: stepStopKubernetes, Recheck: true, Why: "stop " + describePods(k.Pods)})
 	}
-}
-
-// addStart adds the step that follows the start of the members. Ctrl-C must not come between the two.
-func (k kubernetes) addStart(p *frame.Plan) {
-	if len(k.Pods) > 0 {
-		why := "start " + describePods(k.Pods)
-		p.Add(frame.Step{Kind: stepStartKubernetes, Critical: true, Recheck: true, Why: why})
-	}
-}
-
-// advise returns the advice about the control plane on the hosts that are gone.
-func (k kubernetes) advise(sites []site) (lines []string) {
-	for _, s := range sites {
-		if k.Stops && len(k.Pods) > 0 && s.StateErr != nil {
-			lines = append(lines, fmt.Sprintf("the API server, controller manager and scheduler on %s were not "+
-				"stopped: reboot that node before it returns to the network", s.Name))
-		}
-	}
-	return lines
 }
 
 // describePods lists the components, and the members on whose hosts they are.

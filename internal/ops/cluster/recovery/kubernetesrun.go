@@ -87,27 +87,21 @@ func (w swap) stopPods(ctx context.Context, pods []controlPod) error {
 func (w swap) startKubernetes(ctx context.Context) (string, error) {
 	hasNone := func(name string) bool { return len(w.Kubernetes.on(name)) == 0 }
 	members := slices.DeleteFunc(slices.Clone(w.Members), hasNone)
-	unfit := make([]error, len(members))
-	for i, s := range w.lookAt(ctx, members) {
+	var unfit []error
+	pods := slices.Clone(w.Kubernetes.Pods)
+	for _, s := range w.lookAt(ctx, members) {
 		err := s.DataErr
 		if s.runsOtherData() {
 			err = errOtherData
 		}
 		if err != nil {
-			unfit[i] = fmt.Errorf("%s: %w; its control plane may still be stopped, "+
-				"with the manifests in theseus-upgrade beside the kubelet's directory", members[i], err)
+			unfit = append(unfit, fmt.Errorf("%s: %w; its control plane may still be stopped, "+
+				"with the manifests in theseus-upgrade beside the kubelet's directory", s.Name, err))
+			pods = slices.DeleteFunc(pods, func(p controlPod) bool { return p.Member == s.Name })
 		}
 	}
-	pods := slices.DeleteFunc(slices.Clone(w.Kubernetes.Pods), func(p controlPod) bool {
-		return unfit[slices.Index(members, p.Member)] != nil
-	})
 	result, err := w.startPods(ctx, pods, func(p controlPod) bool { return p.Broken })
 	return result, errors.Join(append(unfit, err)...)
-}
-
-// restartKubernetes puts all manifests back. The pods need not stay up, because the old cluster may have no quorum.
-func (w swap) restartKubernetes(ctx context.Context) (string, error) {
-	return w.startPods(ctx, w.Kubernetes.Pods, func(controlPod) bool { return true })
 }
 
 // startPods fails unless the manifests are back, and the pods run that are not excused.
@@ -138,7 +132,7 @@ func (w swap) startPods(ctx context.Context, pods []controlPod, excused func(con
 // hasStoppedKubernetes reports whether this run, or one before it, may have stopped a pod.
 func (w swap) hasStoppedKubernetes() bool {
 	inherited := slices.ContainsFunc(w.Kubernetes.Pods, func(p controlPod) bool { return p.Parked })
-	return inherited || w.begun(stepStopKubernetes, "")
+	return inherited || w.Reached(stepStopKubernetes)
 }
 
 // undo returns the steps that put back the members, and then the control plane.

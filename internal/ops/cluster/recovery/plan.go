@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -20,35 +19,33 @@ func (sc scope) finish(p *frame.Plan, env *frame.Env, command string, sites []si
 		p.Add(frame.Step{Kind: stepActivate, Member: name, Critical: true, Why: "move its old data aside, and put the new data in place"})
 	}
 	p.Add(frame.Step{Kind: stepStart, Critical: true, Recheck: true, Why: "start all members"})
-	sc.Kubernetes.addStart(p)
+	pods := sc.Kubernetes.Pods
+	if len(pods) > 0 { // Ctrl-C must not come between the two starts
+		p.Add(frame.Step{Kind: stepStartKubernetes, Critical: true, Recheck: true, Why: "start " + describePods(pods)})
+	}
 	const why = "wait until all members serve, and compare their hashes with the source"
 	p.Add(frame.Step{Kind: stepVerify, Recheck: true, Why: why})
 	p.Result.Voters = len(sc.voting(sc.Members))
+	var aside []string
 	for _, s := range sites {
-		if s.StateErr != nil {
-			p.LeaveOut(s.Name, "the new cluster does not include "+s.Name)
-		} else {
-			p.Result.Expect(safety.Expected{Name: s.Name, State: safety.Serving, Release: s.Release})
-		}
-	}
-	p.After = slices.Concat(p.After, sc.Kubernetes.advise(sites), afterwards(env, command, sites))
-	sc.explainStandbys(p, env)
-}
-
-// afterwards is the advice after a successful run of a command.
-func afterwards(env *frame.Env, command string, sites []site) []string {
-	var lines, aside []string
-	for _, s := range sites {
-		if s.StateErr != nil {
-			lines = append(lines, fmt.Sprintf("give %s a host, and add it with `%s`", s.Name, env.Command("add", s.Name)))
-		} else if s.Usage.Exists {
+		if s.Usage.Exists {
 			aside = append(aside, path.Join(s.Settings.DataDir, ".theseus-aside-"+command+"-*")+" on "+s.Name)
 		}
+		if s.StateErr == nil {
+			p.Result.Expect(safety.Expected{Name: s.Name, State: safety.Serving, Release: s.Release})
+			continue
+		}
+		p.LeaveOut(s.Name, "the new cluster does not include "+s.Name)
+		if sc.Kubernetes.Stops && len(pods) > 0 {
+			p.After = append(p.After, "the API server, controller manager and scheduler on "+s.Name+" were not "+
+				"stopped: reboot that node before it returns to the network")
+		}
+		p.After = append(p.After, "give "+s.Name+" a host, and add it with `"+env.Command("add", s.Name)+"`")
 	}
-	if len(aside) == 0 {
-		return lines
+	if len(aside) > 0 {
+		p.After = append(p.After, "once you no longer need the old data, remove "+strings.Join(aside, ", "))
 	}
-	return append(lines, "once you no longer need the old data, remove "+strings.Join(aside, ", "))
+	sc.explainStandbys(p, env)
 }
 
 // result is what a plan promises of a cluster that is built from d.

@@ -9,7 +9,6 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/remote"
-	"theseus/internal/ops/runner"
 )
 
 // recoverRun carries out a recoverPlan.
@@ -21,12 +20,10 @@ type recoverRun struct {
 
 func (j *recoverJob) newRun(run *frame.Run) (swap, error) {
 	r := &recoverRun{job: j}
-	err := run.Plan.ReadData(&r.plan)
-	r.swap = swap{Run: run, scope: r.plan.scope, rules: r, examined: &j.examined}
+	r.swap = swap{rules: r, examined: &j.examined, mayStop: require(noQuorum, r.checkStop)}
+	err := cmp.Or(r.load(run), run.Plan.ReadData(&r.plan))
 	return r.swap, err
 }
-
-func (r *recoverRun) mayStop() runner.Precondition { return require(noQuorum, r.checkStop) }
 
 // checkStop is the precondition of stopping the members.
 func (r *recoverRun) checkStop(ctx context.Context) error {
@@ -120,7 +117,7 @@ func (r *recoverRun) checkSource(ctx context.Context) error {
 	now, err := endOf(r.job.locate(ctx, r.Env))
 	if err != nil && d.Archive != nil {
 		return unknown("the archive has nothing that "+d.Source+" lacks", remote.OneLine(err),
-			"run "+r.again()+" for a new plan")
+			"run "+r.Again()+" for a new plan")
 	}
 	reached := d.Reached
 	reached.ClusterID = d.Log.ClusterID
@@ -133,6 +130,5 @@ func (r *recoverRun) checkSource(ctx context.Context) error {
 
 // isOwn reports whether the archive ends in the history of the new cluster.
 func (r *recoverRun) isOwn(a *archived) bool {
-	b, err := loadBuilt(r.Run)
-	return err == nil && !r.job.keepRevisions && a.Revision >= b.Revision
+	return r.Saved(builtKey) && !r.job.keepRevisions && a.Revision >= r.built.Revision
 }

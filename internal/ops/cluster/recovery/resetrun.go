@@ -10,7 +10,6 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/rebuild"
-	"theseus/internal/ops/runner"
 )
 
 // resetRun carries out a resetPlan.
@@ -22,13 +21,9 @@ type resetRun struct {
 
 func (j *resetJob) newRun(run *frame.Run) (swap, error) {
 	r := &resetRun{job: j}
-	err := run.Plan.ReadData(&r.plan)
-	r.swap = swap{Run: run, scope: r.plan.scope, rules: r, examined: &j.examined}
+	r.swap = swap{rules: r, examined: &j.examined, mayStop: require("the members can be rebuilt", r.checkStop)}
+	err := cmp.Or(r.load(run), run.Plan.ReadData(&r.plan))
 	return r.swap, err
-}
-
-func (r *resetRun) mayStop() runner.Precondition {
-	return require("the members can be rebuilt", r.checkStop)
 }
 
 // checkStop is the precondition of stopping the members.

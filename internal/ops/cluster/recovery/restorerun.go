@@ -10,9 +10,7 @@ import (
 	"theseus/internal/cli/plural"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/rebuild"
-	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
 )
 
@@ -28,19 +26,16 @@ type restoreRun struct {
 
 func (j *restoreJob) newRun(run *frame.Run) (swap, error) {
 	r := &restoreRun{job: j}
-	err := run.Plan.ReadData(&r.plan)
-	r.swap = swap{Run: run, scope: r.plan.scope, rules: r, examined: &j.examined}
+	const same = "the cluster is the one that the plan shows"
+	r.swap = swap{rules: r, examined: &j.examined, mayStop: require(same, r.checkStop)}
+	err := cmp.Or(r.load(run), run.Plan.ReadData(&r.plan))
 	return r.swap, err
-}
-
-func (r *restoreRun) mayStop() runner.Precondition {
-	return require("the cluster is the one that the plan shows", r.checkStop)
 }
 
 // Outdated implements [frame.Guard]. The plan of a serving cluster is outdated once that has taken more writes.
 func (j *restoreJob) Outdated(ctx context.Context, run *frame.Run) (string, error) {
 	var d restorePlan
-	if err := run.Plan.ReadData(&d); err != nil || !d.Serving || (swap{Run: run}).begun(stepStop, "") {
+	if err := run.Plan.ReadData(&d); err != nil || !d.Serving || run.Reached(stepStop) {
 		return "", err
 	}
 	shown := cmp.Or(d.Reached, d.Old.Revision)
@@ -129,18 +124,12 @@ func (r *restoreRun) checkStop(ctx context.Context) error {
 	return checkPeers(ctx, r.Env, sites)
 }
 
-func (r *restoreRun) fingerprints() (all map[string]hostdata.Fingerprint, err error) {
-	_, err = r.Load(stoppedKey, &all)
-	return all, err
-}
-
 func (r *restoreRun) checkSame(s site) error {
 	if s.Data == nil {
 		return nil
 	}
-	known, err := r.fingerprints()
 	// Without fingerprints, as in a journal of 0.3.0, later writes cannot be told from those before the stop.
-	return cmp.Or(err, r.checkShown(s, r.plan.Serving && known == nil))
+	return r.checkShown(s, r.plan.Serving && r.known == nil)
 }
 
 func (r *restoreRun) rebuild(ctx context.Context) (result string, err error) {

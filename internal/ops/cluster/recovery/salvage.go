@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"theseus/internal/ops/cluster/frame"
@@ -79,7 +80,7 @@ func (j *recoverJob) fullBackup(ctx context.Context, env *frame.Env, newest loca
 func (s *site) salvageCopy(ctx context.Context, env *frame.Env, local string, replay rebuild.ReplayOptions) error {
 	o := *s.Salvage
 	o.DataDir, o.Replay = local, replay
-	r, err := tools(env).Salvage(ctx, o)
+	r, err := tools(env).Salvage(ctx, o, filepath.Join(local, "salvage"))
 	if refusal, ok := errors.AsType[*salvage.Refusal](err); ok {
 		s.Fault = refusal.Why
 		if len(refusal.Damage) > 0 {

@@ -3,11 +3,9 @@ package recovery
 import (
 	"context"
 	"errors"
-	"path/filepath"
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
-	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/survey"
@@ -22,20 +20,13 @@ type Sample struct {
 }
 
 // ReadSample copies a member's data to the state directory, describes it, and removes the copy. The
-// member gets no request, but its host reads all its files. usage is what the host has just reported.
-func ReadSample(ctx context.Context, env *frame.Env, name string, running bool, usage hostdata.Usage) (Sample, error) {
+// member gets no request, but its host reads all its files. h is what the host has just reported.
+func ReadSample(ctx context.Context, env *frame.Env, h survey.Host) (Sample, error) {
 	ctx, cancel := context.WithTimeout(ctx, health.StageTimeout)
 	defer cancel()
-	s := site{Host: survey.Host{Name: name, Running: running, Usage: usage}}
-	err := withWork(env, func(work string) error {
-		if err := checkRoom(env, work, usage.Bytes); err != nil {
-			return err
-		}
-		return hosts(env).WithData(ctx, name, func(dir hostdata.Dir) error {
-			options := rebuild.ReplayOptions{MaxLearners: dir.Settings().MaxLearners}
-			return s.readCopy(ctx, env, dir, filepath.Join(work, "0"), options)
-		})
-	})
+	one := []site{{Host: survey.Host{Name: h.Name, Running: h.Running, Settings: h.Settings, Usage: h.Usage}}}
+	err := examine(ctx, env, one, everyone)
+	s := one[0]
 	failed, uncopied := errors.AsType[fetchError](err)
 	switch {
 	case ctx.Err() != nil:

@@ -108,7 +108,7 @@ func (w swap) readProgress(ctx context.Context, s *site) {
 		return
 	}
 	s.DataErr = hosts(w.Env).WithData(ctx, s.Name, func(dir hostdata.Dir) (err error) {
-		s.Progress, err = dir.Progress(ctx, label(w.Run))
+		s.Progress, err = dir.Progress(ctx, w.Label())
 		return err
 	})
 }

@@ -80,7 +80,8 @@ func (w swap) do(ctx context.Context, s frame.Step) (string, error) {
 	case stepStartKubernetes:
 		return w.startKubernetes(ctx)
 	case stepRestartKubernetes:
-		return w.restartKubernetes(ctx)
+		// The pods need not stay up, because the old cluster may have no quorum.
+		return w.startPods(ctx, w.Kubernetes.Pods, func(controlPod) bool { return true })
 	case stepVerify:
 		result, err := w.verify(ctx)
 		if errors.Is(err, errLoginDenied) {
@@ -95,18 +96,7 @@ func (w swap) do(ctx context.Context, s frame.Step) (string, error) {
 	case stepRevert, stepRestart, stepDiscard, stepRelease:
 		return w.undoStep(ctx, s)
 	}
-	return "", fmt.Errorf("unknown step %q: resume with the release that began this run", s.Kind)
-}
-
-// label names the upload and the old data on the hosts.
-func label(run *frame.Run) string { return run.Plan.Command + "-" + run.Stamp }
-
-func loadBuilt(run *frame.Run) (b built, err error) {
-	found, err := run.Load(builtKey, &b)
-	if err == nil && !found {
-		err = errors.New("the journal has no record of the rebuilt data")
-	}
-	return b, err
+	return "", frame.UnknownKind(s.Kind)
 }
 
 // withFinalLogs reads the data of the stopped members, so that use can decide again. The copies are in work.
@@ -132,7 +122,6 @@ func (w swap) withFinalLogs(ctx context.Context, use func(sites []site, work str
 func (w swap) upload(
 	ctx context.Context, sites []site, db *rebuild.Database, t rebuild.Target, work string, b built,
 ) (rebuild.Result, error) {
-	run := w.Run
 	if len(w.Inherited.Labels) > 0 {
 		if err := w.discard(ctx, w.Inherited.Labels); err != nil {
 			return b.Result, err
@@ -149,22 +138,22 @@ func (w swap) upload(
 		}
 	}
 	out := filepath.Join(work, "new")
-	run.Waiting("building the new data")
+	w.Waiting("building the new data")
 	db.OnRead = progress.Begin(ctx, "building the new data", rebuild.BuildPasses*db.Bytes).Add
 	var err error
 	if b.Result, err = tools(w.Env).Build(db, t, out); err != nil {
 		return b.Result, err
 	}
-	run.Waiting("uploading the new data")
+	w.Waiting("uploading the new data")
 	err = each(names(sites), func(i int, name string) error {
-		return hosts(run.Env).WithData(ctx, name, func(dir hostdata.Dir) error {
-			return dir.Stage(ctx, label(run), rebuild.Dir(out, t.Members[i].ID))
+		return hosts(w.Env).WithData(ctx, name, func(dir hostdata.Dir) error {
+			return dir.Stage(ctx, w.Label(), rebuild.Dir(out, t.Members[i].ID))
 		})
 	})
 	if err != nil {
 		return b.Result, err
 	}
-	return b.Result, run.Save(builtKey, b)
+	return b.Result, w.Save(builtKey, b)
 }
 
 func (w swap) stopAll(ctx context.Context) (string, error) {
@@ -191,47 +180,38 @@ func (w swap) stop(ctx context.Context, name string) error {
 // activate gives a member its new data, if its old files are still those that the run has examined. If
 // they are not, as after a restart without a quorum, it examines them again.
 func (w swap) activate(ctx context.Context, name string) (result string, err error) {
-	known, err := w.rules.fingerprints()
-	if err != nil {
-		return "", err
-	}
 	if err := w.stopPods(ctx, w.Kubernetes.on(name)); err != nil { // they may have been started since a kill
 		return "", err
 	}
 	err = hosts(w.Env).WithData(ctx, name, func(dir hostdata.Dir) error {
-		result = "its old files are in " + dir.AsidePath(label(w.Run))
-		state, err := dir.Progress(ctx, label(w.Run))
+		result = "its old files are in " + dir.AsidePath(w.Label())
+		state, err := dir.Progress(ctx, w.Label())
 		if err != nil || state.Activated {
 			return err
 		}
 		if err := w.stop(ctx, name); err != nil {
 			return err
 		}
-		if err = dir.Activate(ctx, label(w.Run), known[name]); errors.Is(err, hostdata.ErrChanged) {
+		if err = dir.Activate(ctx, w.Label(), w.known[name]); errors.Is(err, hostdata.ErrChanged) {
 			var now hostdata.Fingerprint
 			if now, err = w.reexamine(ctx, name); err == nil {
-				err = dir.Activate(ctx, label(w.Run), now)
+				err = dir.Activate(ctx, w.Label(), now)
 			}
 		}
 		if err != nil {
 			return err
 		}
-		return w.noteInstalled(ctx, name, dir)
+		usage, err := dir.Usage(ctx)
+		if err != nil {
+			return err
+		}
+		return w.Save(installedKey(name), usage.Fingerprint) // spares an undo the copy of data that has not run
 	})
 	if errors.Is(err, hostdata.ErrChanged) || errors.Is(err, hostdata.ErrRunning) ||
 		errors.Is(err, hostdata.ErrNotStaged) {
 		err = w.changed(name + ": " + err.Error())
 	}
 	return result, err
-}
-
-// noteInstalled spares an undo the copy of the new data, unless the member has started meanwhile.
-func (w swap) noteInstalled(ctx context.Context, name string, dir hostdata.Dir) error {
-	usage, err := dir.Usage(ctx)
-	if err != nil {
-		return err
-	}
-	return w.Save(installedKey(name), usage.Fingerprint)
 }
 
 // reexamine returns the fingerprint of a stopped member's files, if they hold nothing new.

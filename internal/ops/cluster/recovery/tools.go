@@ -18,66 +18,58 @@ import (
 	"theseus/internal/vfs"
 )
 
-// Workspace holds the working copies, in the state directory.
-type Workspace interface {
-	// WithWork gives use a private directory, and removes it afterwards: the copies hold the cluster's secrets.
-	WithWork(state string, use func(work string) error) error
-	// RemoveStaleWork removes the copies that killed runs have left. The caller holds the journal's lock.
-	RemoveStaleWork(state string) error
-	// FreeBytes returns the free space in a directory.
-	FreeBytes(work string) (int64, error)
-	// ReadPassword returns the password in one of the operator's files.
-	ReadPassword(file string) (string, error)
-}
-
-// Builder is the packages rebuild and salvage.
-type Builder interface {
-	Replay(ctx context.Context, dir string, o rebuild.ReplayOptions) (rebuild.Log, *rebuild.Database, error)
-	// Salvage keeps its working copies in o.DataDir, which is a copy itself.
-	Salvage(ctx context.Context, o salvage.Options) (*salvage.Result, error)
-	Build(db *rebuild.Database, t rebuild.Target, out string) (rebuild.Result, error)
-	Accepts(db *rebuild.Database, user, password string) (bool, error)
-	NewMemberID() uint64
-	ReadSnapshot(ctx context.Context, from, to string, limitBytes int64) (rebuild.Snapshot, error)
-	SetRootPassword(db *rebuild.Database, password string) error
-}
-
-// Archive reads the backups of a cluster.
-type Archive interface {
-	Locate(ctx context.Context, url, cluster string, to backup.Point) (backup.Located, error)
-	End(ctx context.Context, url, cluster string) (backup.Located, error)
-	ChangesAfter(ctx context.Context, url, cluster string, revision int64) (backup.Summary, error)
-	Catalog(ctx context.Context, url string) (*backup.Catalog, error)
-	// CanOpen makes sure that a full backup can be read. Its manifest needs no key.
-	CanOpen(ctx context.Context, url string, full backup.Manifest) error
-	// Export writes the state at a point to file.
-	Export(ctx context.Context, url, cluster string, to backup.Point, file string, v2 bool) (*rebuild.Database, error)
-}
-
 // Tools are what the commands use on the operator's machine. The simulator's [inventory.World] has its own.
-type Tools interface {
-	Workspace
-	Builder
-	Archive
+type Tools struct {
+	// WithWork gives use a private directory, and removes it afterwards: the copies hold the cluster's secrets.
+	WithWork func(state string, use func(work string) error) error
+	// RemoveStaleWork removes the copies that killed runs have left. The caller holds the journal's lock.
+	RemoveStaleWork func(state string) error
+	// FreeBytes returns the free space in a directory.
+	FreeBytes func(work string) (int64, error)
+	// Passwords returns the readings of one of the operator's password files, the most likely first.
+	Passwords func(file string) ([]string, error)
+
+	Replay  func(ctx context.Context, dir string, o rebuild.ReplayOptions) (rebuild.Log, *rebuild.Database, error)
+	Salvage func(ctx context.Context, o salvage.Options, work string) (*salvage.Result, error)
+	Build   func(db *rebuild.Database, t rebuild.Target, out string) (rebuild.Result, error)
+
+	Accepts         func(db *rebuild.Database, user, password string) (bool, error)
+	NewMemberID     func() uint64
+	ReadSnapshot    func(ctx context.Context, from, to string, limitBytes int64) (rebuild.Snapshot, error)
+	SetRootPassword func(db *rebuild.Database, password string) error
+
+	Locate       func(ctx context.Context, url, cluster string, to backup.Point) (backup.Located, error)
+	End          func(ctx context.Context, url, cluster string) (backup.Located, error)
+	ChangesAfter func(ctx context.Context, url, cluster string, revision int64) (backup.Summary, error)
+	Catalog      func(ctx context.Context, url string) (*backup.Catalog, error)
+	// CanOpen makes sure that a full backup can be read. Its manifest needs no key.
+	CanOpen func(ctx context.Context, url string, full backup.Manifest) error
+	// Export writes the state at a point to file.
+	Export func(ctx context.Context, url, name string, to backup.Point, file string, v2 bool) (*rebuild.Database, error)
 }
 
 func tools(env *frame.Env) Tools {
-	if simulated, ok := inventory.WorldFor(env.Inventory).(Tools); ok {
-		return simulated
+	if simulated, ok := inventory.WorldFor(env.Inventory).(interface{ RecoveryTools() Tools }); ok {
+		return simulated.RecoveryTools()
 	}
-	return realTools{}
+	return Tools{
+		WithWork: withWorkIn, RemoveStaleWork: removeStaleWork, FreeBytes: vfs.Free, Passwords: textfile.Passwords,
+		Replay: rebuild.Replay, Salvage: salvage.Run, Build: rebuild.Build,
+		NewMemberID: rand.Uint64, ReadSnapshot: rebuild.ReadSnapshot,
+		Accepts: (*rebuild.Database).Accepts, SetRootPassword: (*rebuild.Database).SetRootPassword,
+		Locate: backup.Locate, End: backup.End, ChangesAfter: backup.ChangesAfter, Catalog: backup.ReadCatalog,
+		CanOpen: canOpen, Export: export,
+	}
 }
 
 func withWork(env *frame.Env, use func(work string) error) error {
 	return tools(env).WithWork(env.Inventory.State, use)
 }
 
-type realTools struct{}
-
 // workPattern names the directories of working copies.
 const workPattern = "work-*"
 
-func (realTools) WithWork(state string, use func(work string) error) (err error) {
+func withWorkIn(state string, use func(work string) error) (err error) {
 	parent := filepath.Join(state, journal.ClusterDir)
 	for _, dir := range []string{state, parent} {
 		if _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) {
@@ -91,15 +83,11 @@ func (realTools) WithWork(state string, use func(work string) error) (err error)
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if failed := os.RemoveAll(work); failed != nil {
-			err = errors.Join(err, failed)
-		}
-	}()
+	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
 	return use(work)
 }
 
-func (realTools) RemoveStaleWork(state string) error {
+func removeStaleWork(state string) error {
 	parent := filepath.Join(state, journal.ClusterDir)
 	entries, err := os.ReadDir(parent)
 	for _, e := range entries {
@@ -110,61 +98,7 @@ func (realTools) RemoveStaleWork(state string) error {
 	return err
 }
 
-func (realTools) FreeBytes(work string) (int64, error) { return vfs.Free(work) }
-
-func (realTools) ReadPassword(file string) (string, error) {
-	readings, err := textfile.Passwords(file)
-	if err != nil {
-		return "", err
-	}
-	return readings[0], nil
-}
-
-func (realTools) Replay(
-	ctx context.Context, dir string, o rebuild.ReplayOptions,
-) (rebuild.Log, *rebuild.Database, error) {
-	return rebuild.Replay(ctx, dir, o)
-}
-
-func (realTools) Salvage(ctx context.Context, o salvage.Options) (*salvage.Result, error) {
-	return salvage.Run(ctx, o, filepath.Join(o.DataDir, "salvage"))
-}
-
-func (realTools) Build(db *rebuild.Database, t rebuild.Target, out string) (rebuild.Result, error) {
-	return rebuild.Build(db, t, out)
-}
-
-func (realTools) Accepts(db *rebuild.Database, user, password string) (bool, error) {
-	return db.Accepts(user, password)
-}
-
-func (realTools) NewMemberID() uint64 { return rand.Uint64() }
-
-func (realTools) ReadSnapshot(ctx context.Context, from, to string, limitBytes int64) (rebuild.Snapshot, error) {
-	return rebuild.ReadSnapshot(ctx, from, to, limitBytes)
-}
-
-func (realTools) SetRootPassword(db *rebuild.Database, password string) error {
-	return db.SetRootPassword(password)
-}
-
-func (realTools) Catalog(ctx context.Context, url string) (*backup.Catalog, error) {
-	return backup.ReadCatalog(ctx, url)
-}
-
-func (realTools) Locate(ctx context.Context, url, cluster string, to backup.Point) (backup.Located, error) {
-	return backup.Locate(ctx, url, cluster, to)
-}
-
-func (realTools) End(ctx context.Context, url, cluster string) (backup.Located, error) {
-	return backup.End(ctx, url, cluster)
-}
-
-func (realTools) ChangesAfter(ctx context.Context, url, cluster string, revision int64) (backup.Summary, error) {
-	return backup.ChangesAfter(ctx, url, cluster, revision)
-}
-
-func (realTools) CanOpen(ctx context.Context, url string, full backup.Manifest) error {
+func canOpen(ctx context.Context, url string, full backup.Manifest) error {
 	store, err := archive.Open(url)
 	if err != nil {
 		return err
@@ -176,10 +110,8 @@ func (realTools) CanOpen(ctx context.Context, url string, full backup.Manifest) 
 	return file.Close()
 }
 
-func (realTools) Export(
-	ctx context.Context, url, cluster string, to backup.Point, file string, v2 bool,
-) (*rebuild.Database, error) {
-	_, store, err := backup.Export(ctx, url, cluster, to, file)
+func export(ctx context.Context, url, name string, to backup.Point, file string, v2 bool) (*rebuild.Database, error) {
+	_, store, err := backup.Export(ctx, url, name, to, file)
 	if err != nil {
 		return nil, err
 	}

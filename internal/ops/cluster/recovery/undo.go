@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
@@ -49,27 +50,13 @@ func inherit(env *frame.Env) (leftovers, error) {
 	if earlier == nil || !slices.Contains([]string{"recover", "restore", resetName}, earlier.Plan.Command) {
 		return leftovers{}, nil
 	}
-	w := swap{Run: earlier}
-	if err := earlier.Plan.ReadData(&w.scope); err != nil {
-		return leftovers{}, err
-	}
-	up, err := w.wasUp()
-	return leftovers{WasUp: up, Labels: append(w.Inherited.Labels, label(earlier))}, err
-}
-
-func (w swap) wasUp() (wasUp, error) {
-	up := wasUp{}
-	maps.Copy(up, w.Inherited.WasUp)
-	_, err := w.Load(wasUpKey, &up)
-	return up, err
+	var w swap
+	err := w.load(earlier)
+	return leftovers{WasUp: w.wasUp, Labels: append(w.Inherited.Labels, earlier.Label())}, err
 }
 
 // noteWhoIsUp records the members that run, before they are stopped.
 func (w swap) noteWhoIsUp(ctx context.Context) error {
-	up, err := w.wasUp()
-	if err != nil {
-		return err
-	}
 	sites := w.lookAt(ctx, w.Members)
 	if err := readErrors(sites); err != nil {
 		return err
@@ -79,30 +66,22 @@ func (w swap) noteWhoIsUp(ctx context.Context) error {
 			return err
 		}
 		if s.Running {
-			up[s.Name] = s.Usage.HasWAL
+			w.wasUp[s.Name] = s.Usage.HasWAL
 		}
 	}
-	return w.Save(wasUpKey, up)
-}
-
-// begun reports whether the plan's step of a kind has begun, for one member or for any.
-func (w swap) begun(kind frame.Kind, member string) bool {
-	return slices.ContainsFunc(w.Plan.Steps, func(s frame.Step) bool {
-		return s.Kind == kind && (member == "" || s.Member == member) && w.Begun(s)
-	})
+	return w.Save(wasUpKey, w.wasUp)
 }
 
 // checkNotUndone keeps a run from going forward after a part of it was undone. Its refusal completes the undo.
 func (w swap) checkNotUndone(context.Context) error {
-	var undoing bool
-	if _, err := w.Load(undoingKey, &undoing); err != nil || !undoing {
-		return err
+	if !w.Saved(undoingKey) {
+		return nil
 	}
 	return w.partlyUndone()
 }
 
 func (w swap) partlyUndone() error {
-	return &frame.Refusal{Why: "this run was partly undone", Next: "start over: " + w.again()}
+	return &frame.Refusal{Why: "this run was partly undone", Next: "start over: " + w.Again()}
 }
 
 // checkNotReverted asks the hosts of a resumed run about an undo that the journal lacks, as after a full
@@ -126,17 +105,14 @@ func (w swap) checkNotReverted(ctx context.Context) error {
 
 // swapped returns the members whose swap has begun.
 func (w swap) swapped() []string {
-	return slices.DeleteFunc(slices.Clone(w.Members), func(name string) bool { return !w.begun(stepActivate, name) })
+	begun := lists.Filter(w.Plan.Steps, func(s frame.Step) bool { return s.Kind == stepActivate && w.Begun(s) })
+	return lists.Map(begun, func(s frame.Step) string { return s.Member })
 }
 
 // undoMembers returns the steps that put the members back. That is possible until the new cluster has had a leader.
 func (w swap) undoMembers(ctx context.Context, after frame.Ending) ([]frame.Step, error) {
-	if after == frame.Failed && w.begun(stepStart, "") {
+	if after == frame.Failed && w.Reached(stepStart) {
 		return nil, nil // the members that could start are up, and a resumed run starts the others
-	}
-	up, err := w.wasUp()
-	if err != nil {
-		return nil, err
 	}
 	var steps []frame.Step
 	if err := w.checkNeverRan(ctx); err != nil {
@@ -151,14 +127,14 @@ func (w swap) undoMembers(ctx context.Context, after frame.Ending) ([]frame.Step
 		steps = append(steps, frame.Step{Kind: stepRevert, Member: name, Why: "put its old data back"})
 	}
 	steps = append(steps, frame.Step{Kind: stepDiscard, Why: "remove the uploads"})
-	if len(up) > 0 || (!w.Undoable && w.begun(stepStop, "")) {
+	if len(w.wasUp) > 0 || (!w.Undoable && w.Reached(stepStop)) {
 		steps = append(steps, frame.Step{Kind: stepRestart, Why: "start the members that this run has stopped"})
 	}
-	if w.begun(stepStop, "") && len(w.pods()) > 0 {
+	if w.Reached(stepStop) && len(w.pods()) > 0 {
 		steps = append(steps, frame.Step{Kind: stepRelease, Why: "hand the pods back to their StatefulSet"})
 	}
-	maps.DeleteFunc(up, func(_ string, hadWAL bool) bool { return !hadWAL }) // such a member may well exit
-	return withChecks(steps, slices.Sorted(maps.Keys(up))), nil
+	maps.DeleteFunc(w.wasUp, func(_ string, hadWAL bool) bool { return !hadWAL }) // such a member may well exit
+	return withChecks(steps, slices.Sorted(maps.Keys(w.wasUp))), nil
 }
 
 // withChecks adds the steps that verify the members that an undo starts.
@@ -230,7 +206,7 @@ func (w swap) undoStep(ctx context.Context, s frame.Step) (string, error) {
 	switch s.Kind {
 	case stepRevert:
 		if err := w.revert(ctx, s.Member); err != nil {
-			return "", fmt.Errorf("%w; its old data may be in DATA-DIR/.theseus-aside-%s", err, label(w.Run))
+			return "", fmt.Errorf("%w; its old data may be in DATA-DIR/.theseus-aside-%s", err, w.Label())
 		}
 		return "it has its old data", nil
 	case stepRestart:
@@ -238,7 +214,7 @@ func (w swap) undoStep(ctx context.Context, s frame.Step) (string, error) {
 	case stepRelease:
 		return "no pod is kept stopped", w.release(ctx)
 	}
-	if err := w.discard(ctx, append(w.Inherited.Labels, label(w.Run))); err != nil {
+	if err := w.discard(ctx, append(w.Inherited.Labels, w.Label())); err != nil {
 		return "some are left in DATA-DIR/.theseus-stage-*: " + remote.OneLine(err), nil
 	}
 	return "no upload is left", nil
@@ -256,7 +232,7 @@ func (w swap) revert(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		return dir.Revert(ctx, label(w.Run), s.Usage.Fingerprint)
+		return dir.Revert(ctx, w.Label(), s.Usage.Fingerprint)
 	})
 }
 
@@ -282,21 +258,17 @@ func (w swap) discard(ctx context.Context, labels []string) error {
 
 // restart starts the members that were up, if they have the data and the settings that they had.
 func (w swap) restart(ctx context.Context) (string, error) {
-	up, err := w.wasUp()
-	if err != nil {
-		return "", err
-	}
 	if !w.Undoable { // any member with data may have been up
 		for _, s := range w.lookAt(ctx, w.Members) {
 			if s.DataErr != nil || s.Usage.HasWAL {
-				up[s.Name] = true
+				w.wasUp[s.Name] = true
 			}
 		}
 	}
-	members := slices.Sorted(maps.Keys(up))
-	check := func(ctx context.Context, s site) error { return w.checkAsBefore(ctx, s, up[s.Name]) }
+	members := slices.Sorted(maps.Keys(w.wasUp))
+	check := func(ctx context.Context, s site) error { return w.checkAsBefore(ctx, s, w.wasUp[s.Name]) }
 	return strings.Join(members, ", ") + " started", each(members, func(_ int, name string) error {
-		if err := w.startIf(ctx, name, check); err != nil || !up[name] {
+		if err := w.startIf(ctx, name, check); err != nil || !w.wasUp[name] {
 			return err
 		}
 		if err := health.Pause(ctx, openTime); err != nil {
@@ -321,10 +293,6 @@ func (w swap) pods() map[string]executor.Repair {
 // release lets the StatefulSet decide again about its pods, also those that were not running. One that
 // lacks its old data stays stopped.
 func (w swap) release(ctx context.Context) error {
-	up, err := w.wasUp()
-	if err != nil {
-		return err
-	}
 	pods := w.pods()
 	return each(slices.Sorted(maps.Keys(pods)), func(_ int, name string) error {
 		ctx, cancel := hosts(w.Env).Patiently(ctx, name)
@@ -332,7 +300,7 @@ func (w swap) release(ctx context.Context) error {
 		state, err := pods[name].Inspect(ctx)
 		if err == nil && !state.Running {
 			s := w.look(ctx, name)
-			err = cmp.Or(s.DataErr, w.checkAsBefore(ctx, s, up[name]))
+			err = cmp.Or(s.DataErr, w.checkAsBefore(ctx, s, w.wasUp[name]))
 		}
 		if err != nil {
 			return err
@@ -344,7 +312,7 @@ func (w swap) release(ctx context.Context) error {
 // checkAsBefore refuses to start a member that lacks the data or the settings that it had.
 func (w swap) checkAsBefore(ctx context.Context, s site, hadWAL bool) error {
 	if s.Begun {
-		return fmt.Errorf("its old data is still in %s/.theseus-aside-%s", s.Settings.DataDir, label(w.Run))
+		return fmt.Errorf("its old data is still in %s/.theseus-aside-%s", s.Settings.DataDir, w.Label())
 	}
 	action := safety.Boot
 	if hadWAL {

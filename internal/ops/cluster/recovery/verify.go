@@ -27,8 +27,8 @@ var (
 
 // verify waits until the voters serve the new data as one cluster, and the standbys follow them.
 func (w swap) verify(ctx context.Context) (string, error) {
-	b, err := loadBuilt(w.Run)
-	if err := cmp.Or(err, RemoveStaleCopies(w.Env)); err != nil {
+	b := w.built
+	if err := RemoveStaleCopies(w.Env); err != nil {
 		return "", err
 	}
 	client, err := health.Dial(w.Inventory)

@@ -11,6 +11,7 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/survey"
 	"theseus/member"
 	"theseus/version"
@@ -25,12 +26,7 @@ type view struct {
 
 // askMembers asks every member that serves. It leaves out those that do not tell, as after a failed login.
 func askMembers(ctx context.Context, inv *inventory.Inventory, sites []site) []view {
-	views := make([]view, len(sites))
-	health.Each(len(sites), func(i int) {
-		if sites[i].Serves() {
-			views[i] = askMember(ctx, inv, sites[i].Name)
-		}
-	})
+	views := health.Collect(lists.Filter(sites, site.Serves), func(s site) view { return askMember(ctx, inv, s.Name) })
 	return slices.DeleteFunc(views, func(v view) bool { return len(v.Sees) == 0 })
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"theseus/internal/facts"
+	"theseus/internal/ops/ask"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
@@ -115,16 +116,8 @@ func (s site) serves(v facts.Member) error {
 func presentedAt(ctx context.Context, client *http.Client, endpoint string) *x509.Certificate {
 	ctx, cancel := context.WithTimeout(ctx, health.AskTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(endpoint, "/")+"/version", nil)
-	if err != nil {
-		return nil
-	}
-	response, err := client.Do(request)
-	if err != nil {
-		return nil
-	}
-	_ = response.Body.Close()
-	if response.TLS == nil || len(response.TLS.PeerCertificates) == 0 {
+	_, response, _ := ask.Get(ctx, client, strings.TrimSuffix(endpoint, "/")+"/version") // only the handshake matters
+	if response == nil || response.TLS == nil || len(response.TLS.PeerCertificates) == 0 {
 		return nil
 	}
 	return response.TLS.PeerCertificates[0]

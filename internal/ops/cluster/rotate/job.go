@@ -69,14 +69,6 @@ func fileWords(flag string, files ...string) (words []string) {
 	return words
 }
 
-// Outdated implements frame.Guard. The steps of this package work from the current files.
-func (j *job) Outdated(ctx context.Context, run *frame.Run) (string, error) {
-	if err := run.CheckListed(); err != nil || run.Plan.Restarts == nil {
-		return "", err
-	}
-	return j.Restarter.Outdated(ctx, run)
-}
-
 // Destructive implements frame.Guard. The files work after every step, so only a restart is ever undone.
 func (j *job) Destructive(k frame.Kind) bool {
 	return k == kindTrust || k == kindIssue || k == kindDrop || j.Restarter.Destructive(k)
@@ -108,23 +100,11 @@ func (j *job) promise(ctx context.Context, p *frame.Plan, c survey.Cluster, all 
 
 // restartOrder checks that the named members can be restarted, and returns them in a safe order.
 func (j *job) restartOrder(ctx context.Context, p *frame.Plan, names []string) ([]members.MemberRestart, error) {
-	var all []members.MemberRestart
-	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		all = append(all, members.MemberRestart{Name: name})
-	}
+	all := lists.Map(names, func(name string) members.MemberRestart { return members.MemberRestart{Name: name} })
 	if len(all) == 0 {
 		return nil, nil
 	}
 	return j.Restarter.Check(ctx, j.env, p, all...)
-}
-
-// addRestarts adds the restarts of those members in order that are named.
-func (j *job) addRestarts(p *frame.Plan, order []members.MemberRestart, names []string) error {
-	unnamed := func(r members.MemberRestart) bool { return !slices.Contains(names, r.Name) }
-	if order = slices.DeleteFunc(slices.Clone(order), unnamed); len(order) == 0 {
-		return nil
-	}
-	return j.Restarter.Add(p, order...)
 }
 
 // replaceable is the precondition of a step that replaces the files that choose returns.
@@ -169,15 +149,6 @@ type rewrite struct {
 	next   func(file) ([]*x509.Certificate, error)
 }
 
-// apply makes the change on a site, and describes it.
-func (j *job) apply(ctx context.Context, name string, r rewrite) (string, error) {
-	s, err := j.read(ctx, name)
-	if err != nil {
-		return "", err
-	}
-	return j.applyTo(ctx, name, r.choose(s), r)
-}
-
 func (j *job) applyTo(ctx context.Context, name string, files []file, r rewrite) (string, error) {
 	if name == here {
 		defer func() { _ = j.Restarter.Close() }() // its connections have the old CAs
@@ -203,15 +174,20 @@ func (j *job) replace(ctx context.Context, name, path string, certs []byte) erro
 	return j.onHost(ctx, name, func(ctx context.Context, h pki.Host) error { return h.Replace(ctx, path, certs) })
 }
 
-// applyAndTry is apply for certificates. If new connections to or from the member then fail, it puts the
-// earlier certificates back. The established connections keep the member in the cluster meanwhile.
+// apply makes a change on a site, and describes it. With try, it puts the earlier certificates back if new connections
+// to or from the member then fail. The established connections keep the member in the cluster meanwhile.
 // The certificates of this machine are tried at the members named in all.
-func (j *job) applyAndTry(ctx context.Context, run *frame.Run, name string, r rewrite, all []string) (string, error) {
+func (j *job) apply(
+	ctx context.Context, run *frame.Run, name string, r rewrite, try bool, all []string,
+) (string, error) {
 	s, err := j.read(ctx, name)
 	if err != nil {
 		return "", err
 	}
 	files := r.choose(s)
+	if !try {
+		return j.applyTo(ctx, name, files, r)
+	}
 	earlier, err := remember(run, name, files)
 	if err != nil {
 		return "", err

@@ -58,11 +58,11 @@ func parseRecord(text []byte) (r record, err error) {
 	return r, nil
 }
 
-// loadRotation returns the rotation that is in progress, if there is one.
-func loadRotation(store pki.Store, side pki.Side) (r rotation, found bool, err error) {
+// loadRotation returns the rotation that is in progress, or errNoRecord.
+func loadRotation(store pki.Store, side pki.Side) (r rotation, err error) {
 	text, err := pki.ReadFile(store.FS, recordFile(store, side))
 	if errors.Is(err, fs.ErrNotExist) {
-		return r, false, nil
+		return r, fmt.Errorf("read the rotation in %s: %w", recordFile(store, side), errNoRecord)
 	}
 	if err == nil {
 		r.record, err = parseRecord(text)
@@ -72,10 +72,10 @@ func loadRotation(store pki.Store, side pki.Side) (r rotation, found bool, err e
 		r.ca, err = pki.LoadCA(store.FS, next[0], next[1])
 	}
 	if err != nil {
-		return r, true, fmt.Errorf("read the rotation in %s: %w; moving that file away starts a new one",
+		return r, fmt.Errorf("read the rotation in %s: %w; moving that file away starts a new one",
 			recordFile(store, side), err)
 	}
-	return r, true, nil
+	return r, nil
 }
 
 func (r record) save(store pki.Store, side pki.Side) error {
@@ -108,16 +108,9 @@ func (r rotation) expired() bool {
 }
 
 // otherCAs returns the CAs that members trust besides the old ones and the new one.
-func (r rotation) otherCAs(all sites) (cas []*x509.Certificate) {
-	for _, f := range all.members().pick(trusted, r.Sides...) {
-		for _, ca := range f.certs {
-			isNew := r.ca != nil && ca.Equal(r.ca.Cert)
-			if !isNew && !r.isOld(ca) && !slices.ContainsFunc(cas, ca.Equal) {
-				cas = append(cas, ca)
-			}
-		}
-	}
-	return cas
+func (r rotation) otherCAs(all sites) []*x509.Certificate {
+	rotated := func(ca *x509.Certificate) bool { return r.isOld(ca) || (r.ca != nil && ca.Equal(r.ca.Cert)) }
+	return slices.DeleteFunc(certificatesIn(all.members().pick(trusted, r.Sides...)), rotated)
 }
 
 // untrusting returns the CA files of a site that lack the new CA.

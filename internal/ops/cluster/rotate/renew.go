@@ -2,7 +2,6 @@ package rotate
 
 import (
 	"context"
-	"crypto"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
@@ -151,7 +150,8 @@ func (j *renewJob) surveyNamed(ctx context.Context) (sites, error) {
 
 // choose finds the CA of each certificate, and describes the renewal in p.
 func (j *renewJob) choose(p *frame.Plan, all sites) (r renewal, err error) {
-	cas, err := j.authorities(certificatesIn(all))
+	files := slices.Concat(all.pick(trusted, bothSides...), all.pick(presented, bothSides...))
+	cas, err := j.authorities(certificatesIn(files))
 	if err != nil {
 		return r, err
 	}
@@ -212,15 +212,6 @@ func (j *renewJob) optional(f file) bool {
 	return f.owner == here && !asked && !needed
 }
 
-func certificatesIn(all sites) (certs []*x509.Certificate) {
-	for _, s := range all {
-		for _, f := range s.files {
-			certs = append(certs, f.certs...)
-		}
-	}
-	return certs
-}
-
 func issuerOf(f file, cas []*pki.CA) *pki.CA {
 	return lists.First(cas, func(ca *pki.CA) bool { return ca.Signed(f.leaf()) })
 }
@@ -230,9 +221,9 @@ func issuerOf(f file, cas []*pki.CA) *pki.CA {
 func (j *renewJob) authorities(known []*x509.Certificate) (cas []*pki.CA, err error) {
 	store := j.env.Store()
 	for _, name := range j.caKeys {
-		key, beside, err := readKey(store, name)
+		key, beside, err := pki.ReadKey(store.FS, absolute(name))
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("read --ca-key: %w", err)
 		}
 		ca, err := pki.CAOf(slices.Concat(known, beside), key)
 		if err == nil { // choose reports a certificate that no key fits
@@ -250,18 +241,6 @@ func (j *renewJob) authorities(known []*x509.Certificate) (cas []*pki.CA, err er
 		}
 	}
 	return cas, nil
-}
-
-func readKey(store pki.Store, name string) (crypto.Signer, []*x509.Certificate, error) {
-	text, err := pki.ReadFile(store.FS, absolute(name))
-	if err != nil {
-		return nil, nil, fmt.Errorf("read --ca-key: %w", err)
-	}
-	key, err := pki.ParseKey(text)
-	if err != nil {
-		return nil, nil, fmt.Errorf("read --ca-key %s: %w", name, err)
-	}
-	return key, pki.ParseCertificates(text), nil
 }
 
 // planChecks adds the restarts and the final check, as far as the state of the cluster allows them.
@@ -297,9 +276,7 @@ func (j *renewJob) planChecks(ctx context.Context, p *frame.Plan, r *renewal, al
 	}
 	j.Restarter.WithoutQuorum = r.WithoutQuorum
 	order, err := j.restartOrder(ctx, p, restarts)
-	if err == nil {
-		err = j.addRestarts(p, order, restarts)
-	}
+	j.Restarter.Add(p, order...)
 	p.Add(frame.Step{Kind: kindCheck, Why: "verify new connections in every direction"})
 	return err
 }
@@ -308,7 +285,6 @@ func (j *renewJob) planChecks(ctx context.Context, p *frame.Plan, r *renewal, al
 func (j *renewJob) load(run *frame.Run) (r renewal, err error) {
 	j.env = run.Env
 	err = run.Plan.ReadData(&r)
-	j.Restarter.WithoutQuorum = r.WithoutQuorum
 	return r, err
 }
 
@@ -358,8 +334,6 @@ func (j *renewJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string
 		cert, err := j.reissue(ca, f.leaf())
 		return append([]*x509.Certificate{cert}, f.certs[1:]...), err
 	}}
-	if slices.Contains(r.Tried, s.Member) && time.Until(r.TriedUntil) > checkPatience {
-		return j.applyAndTry(ctx, run, s.Member, change, r.Members)
-	}
-	return j.apply(ctx, s.Member, change)
+	try := slices.Contains(r.Tried, s.Member) && time.Until(r.TriedUntil) > checkPatience
+	return j.apply(ctx, run, s.Member, change, try, r.Members)
 }

@@ -12,6 +12,7 @@ import (
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
@@ -90,8 +91,12 @@ func (j *rotateJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	b.data = rotationData{Record: r.record, Members: all.members().names(), Expired: j.lapsed(r, all)}
 	b.describe()
 	if b.data.Expired {
-		b.addFilesOnly()
-	} else if err := b.addPhases(ctx); err != nil {
+		b.addPhases(false, nil, nil)
+		p.Warnings = append(p.Warnings, "the old CA or its certificates have expired, "+
+			"so this run only replaces the files, and verifies no connection")
+		p.After = slices.Insert(p.After, 0, "once nothing is expired, Theseus members recover by themselves; "+
+			"restart etcd members with "+env.Command("restart", "--without-quorum"))
+	} else if err := b.addWithRestarts(ctx); err != nil {
 		return p, err
 	}
 	j.promise(ctx, &p, judge.Cluster, all)
@@ -104,20 +109,18 @@ func (j *rotateJob) rotation(all sites) (rotation, error) {
 	if err != nil {
 		return rotation{}, err
 	}
-	r, found, err := loadRotation(j.env.Store(), j.side)
+	r, err := loadRotation(j.env.Store(), j.side)
+	if errors.Is(err, errNoRecord) {
+		r, err = j.newRotation(all, supplied)
+	}
 	switch {
 	case err != nil:
 		return r, err
-	case found && supplied != nil && !supplied.Cert.Equal(r.ca.Cert):
+	case supplied != nil && !supplied.Cert.Equal(r.ca.Cert):
 		return r, runner.Refuse(
 			"finish it with "+j.command()+", or give it up by moving away "+recordFile(j.env.Store(), j.side),
 			"a rotation to another CA, %q, is in progress", r.ca.Cert.Subject.CommonName)
-	case !found:
-		if r, err = j.newRotation(all, supplied); err != nil {
-			return r, err
-		}
-	}
-	if j.clientsReady && len(r.Loaded) == 0 && supplied == nil && !j.lapsed(r, all) {
+	case j.clientsReady && len(r.Loaded) == 0 && supplied == nil && !j.lapsed(r, all):
 		return r, runner.Refuse("to begin one, run "+j.command(),
 			"no rotation of the client CA is waiting for the clients, so they cannot have the new CA")
 	}
@@ -196,17 +199,10 @@ func (j *rotateJob) idleCAs(r rotation, all sites) (cas []*x509.Certificate) {
 }
 
 // issuersOf returns the trusted CAs that have issued the certificates of some sides.
-func issuersOf(all sites, sides ...pki.Side) (cas []*x509.Certificate) {
-	leaves := all.pick(presented, sides...)
-	for _, f := range all.pick(trusted, bothSides...) {
-		for _, ca := range f.certs {
-			issued := func(leaf file) bool { return leaf.issuedBy(ca) }
-			if !slices.ContainsFunc(cas, ca.Equal) && slices.ContainsFunc(leaves, issued) {
-				cas = append(cas, ca)
-			}
-		}
-	}
-	return cas
+func issuersOf(all sites, sides ...pki.Side) []*x509.Certificate {
+	return lists.Filter(certificatesIn(all.pick(trusted, bothSides...)), func(ca *x509.Certificate) bool {
+		return slices.ContainsFunc(all.pick(presented, sides...), func(f file) bool { return f.issuedBy(ca) })
+	})
 }
 
 // shared reports whether replacing the CA of one side would affect the other.
@@ -271,10 +267,11 @@ func (j *rotateJob) rotatable(ctx context.Context, r rotation, all sites) error 
 // builder makes the steps of a rotation that remain.
 type builder struct {
 	*rotateJob
-	p    *frame.Plan
-	r    rotation
-	all  sites // this machine, then the members
-	data rotationData
+	p     *frame.Plan
+	r     rotation
+	all   sites // this machine, then the members
+	data  rotationData
+	order []members.MemberRestart // of all members that are restarted
 }
 
 func (b *builder) finishes() bool { return b.side == pki.Peer || b.clientsReady || b.data.Expired }
@@ -331,42 +328,8 @@ func (b *builder) addEach(kind frame.Kind, all sites, choose func(site) []file, 
 	}
 }
 
-func (b *builder) addBegin() {
-	b.p.Add(frame.Step{Kind: kindBegin, Why: "keep the new CA in " + b.env.Store().Dir})
-	b.addEach(kindTrust, b.all, b.r.untrusting, "add the new CA to")
-}
-
-// addSwitch replaces the store's key last, so that every certificate can be renewed if the run stops.
-func (b *builder) addSwitch() {
-	b.addEach(kindIssue, b.all.members(), b.r.unswitched, "reissue")
-	b.p.Add(frame.Step{Kind: kindSign, Why: "sign future certificates with the new CA"})
-}
-
-func (b *builder) addCheck() {
-	b.p.Add(frame.Step{Kind: kindCheck, Why: "verify new connections in every direction", Recheck: true})
-}
-
-func (b *builder) addFinish() {
-	b.p.Add(frame.Step{Kind: kindFinish, Why: "drop the old CA from " + b.env.Store().Dir})
-}
-
-// addFilesOnly is for an expired CA. The other side's may have expired too, so no check could pass.
-func (b *builder) addFilesOnly() {
-	b.addBegin()
-	b.addEach(kindIssue, b.all[:1], b.r.unswitched, "reissue")
-	b.addSwitch()
-	b.addEach(kindDrop, b.all, b.r.undropped, "remove the old CA from")
-	b.addFinish()
-	b.p.Warnings = append(b.p.Warnings,
-		"the old CA or its certificates have expired, so this run only replaces the files, and verifies no connection")
-	b.p.After = append([]string{
-		"once nothing is expired, Theseus members recover by themselves; restart etcd members with " +
-			b.env.Command("restart", "--without-quorum"),
-	}, b.p.After...)
-}
-
-// addPhases adds the phases, with the restarts and checks between them.
-func (b *builder) addPhases(ctx context.Context) error {
+// addWithRestarts finds the members that each phase must restart, and adds the phases that remain.
+func (b *builder) addWithRestarts(ctx context.Context) error {
 	var loading, forTrust, forDrop []string
 	for _, s := range b.all.members() {
 		keepsCAs := b.mustRestart(ctx, s, s.pick(trusted, b.r.Sides...))
@@ -387,38 +350,44 @@ func (b *builder) addPhases(ctx context.Context) error {
 		b.p.Summary = append([]string{b.p.Summary[0], "The members trust the new CA. What remains:"}, b.p.After...)
 		return nil
 	}
-	order, err := b.restartOrder(ctx, b.p, slices.Concat(forTrust, b.data.Restarted, forDrop))
+	var err error
+	b.order, err = b.restartOrder(ctx, b.p, slices.Concat(forTrust, b.data.Restarted, forDrop))
 	if err != nil {
 		return err
 	}
 	isLoading := func(name string) bool { return slices.Contains(loading, name) }
 	b.data.Record.Loaded = slices.DeleteFunc(slices.Clone(b.r.Loaded), isLoading)
-	b.addBegin()
-	if len(loading) > 0 {
-		if err := b.addRestarts(b.p, order, forTrust); err != nil {
-			return err
-		}
-		b.addCheck()
+	b.addPhases(len(loading) > 0, forTrust, forDrop)
+	return nil
+}
+
+// addPhases adds the phases. loads says that some member has yet to load the new CA.
+func (b *builder) addPhases(loads bool, forTrust, forDrop []string) {
+	b.p.Add(frame.Step{Kind: kindBegin, Why: "keep the new CA in " + b.env.Store().Dir})
+	b.addEach(kindTrust, b.all, b.r.untrusting, "add the new CA to")
+	if loads {
+		b.endPhase(forTrust)
 		b.p.Add(frame.Step{Kind: kindTrusted, Why: "note that every member trusts the new CA"})
 	}
 	b.addEach(kindIssue, b.all[:1], b.r.unswitched, "reissue")
 	if !b.finishes() {
-		return nil
+		return
 	}
-	return b.addLastPhases(order, forDrop)
+	b.addEach(kindIssue, b.all.members(), b.r.unswitched, "reissue")
+	// The store's key is replaced last, so that every certificate can be renewed if the run stops.
+	b.p.Add(frame.Step{Kind: kindSign, Why: "sign future certificates with the new CA"})
+	b.endPhase(b.data.Restarted)
+	b.addEach(kindDrop, b.all, b.r.undropped, "remove the old CA from")
+	b.endPhase(forDrop)
+	b.p.Add(frame.Step{Kind: kindFinish, Why: "drop the old CA from " + b.env.Store().Dir})
 }
 
-func (b *builder) addLastPhases(order []members.MemberRestart, forDrop []string) error {
-	b.addSwitch()
-	if err := b.addRestarts(b.p, order, b.data.Restarted); err != nil {
-		return err
+// endPhase adds the restarts of the named members, and a check.
+func (b *builder) endPhase(restart []string) {
+	if b.data.Expired { // the other side's CA may have expired too, so no check could pass
+		return
 	}
-	b.addCheck()
-	b.addEach(kindDrop, b.all, b.r.undropped, "remove the old CA from")
-	if err := b.addRestarts(b.p, order, forDrop); err != nil {
-		return err
-	}
-	b.addCheck()
-	b.addFinish()
-	return nil
+	named := func(r members.MemberRestart) bool { return slices.Contains(restart, r.Name) }
+	b.Restarter.Add(b.p, lists.Filter(b.order, named)...)
+	b.p.Add(frame.Step{Kind: kindCheck, Why: "verify new connections in every direction", Recheck: true})
 }

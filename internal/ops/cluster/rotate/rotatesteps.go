@@ -19,10 +19,7 @@ func (j *rotateJob) load(run *frame.Run) (d rotationData, r rotation, err error)
 	if err := run.Plan.ReadData(&d); err != nil {
 		return d, r, err
 	}
-	r, found, err := loadRotation(j.env.Store(), j.side)
-	if err == nil && !found {
-		err = fmt.Errorf("read the rotation in %s: %w", recordFile(j.env.Store(), j.side), errNoRecord)
-	}
+	r, err = loadRotation(j.env.Store(), j.side)
 	return d, r, err
 }
 
@@ -132,12 +129,10 @@ func (j *rotateJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (strin
 		}
 		return "", removeRotation(j.env.Store(), j.side)
 	case kindIssue, kindTrust, kindDrop:
-		if s.Kind == kindIssue && !d.Expired && !slices.Contains(d.Restarted, s.Member) {
-			return j.applyAndTry(ctx, run, s.Member, j.change(s.Kind, r), d.Members)
-		}
-		return j.apply(ctx, s.Member, j.change(s.Kind, r))
+		try := s.Kind == kindIssue && !d.Expired && !slices.Contains(d.Restarted, s.Member)
+		return j.apply(ctx, run, s.Member, j.change(s.Kind, r), try, d.Members)
 	}
-	return "", fmt.Errorf("this version has no step %q", s.Kind)
+	return "", frame.UnknownKind(s.Kind)
 }
 
 // makeCA stores the new CA. Nobody trusts it before the record is saved, so a repeated step may make

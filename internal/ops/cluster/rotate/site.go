@@ -100,6 +100,18 @@ func (s site) pick(r role, sides ...pki.Side) []file {
 	return slices.DeleteFunc(slices.Clone(s.files), other)
 }
 
+// certificatesIn returns each certificate in the files once.
+func certificatesIn(files []file) (certs []*x509.Certificate) {
+	for _, f := range files {
+		for _, cert := range f.certs {
+			if !slices.ContainsFunc(certs, cert.Equal) {
+				certs = append(certs, cert)
+			}
+		}
+	}
+	return certs
+}
+
 func (all sites) members() sites {
 	return slices.DeleteFunc(slices.Clone(all), func(s site) bool { return s.name == here })
 }
@@ -177,15 +189,13 @@ func (j *job) findOwnFiles(s *site) error {
 	if err != nil {
 		return err
 	}
-	for i, name := range slices.Concat([]string{own.CACert, own.Cert}, j.clientCerts, stored) {
-		if name == "" {
-			continue
+	if own.CACert != "" {
+		s.add(file{path: absolute(own.CACert), side: pki.Client, role: trusted})
+	}
+	for _, name := range slices.Concat([]string{own.Cert}, j.clientCerts, stored) {
+		if name != "" {
+			s.add(file{path: absolute(name), side: pki.Client, role: presented})
 		}
-		f := file{path: absolute(name), side: pki.Client}
-		if i == 0 {
-			f.role = trusted
-		}
-		s.add(f)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ const watchEvery = time.Second
 
 // closeJob is `tls close-plain`.
 type closeJob struct {
-	job
+	members.Restarter
 	watch         time.Duration
 	ignoreClients bool
 }
@@ -84,7 +84,8 @@ func (j *closeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	if err != nil {
 		return p, err
 	}
-	return p, errors.Join(j.Restarter.Add(&p, order...), p.SetData(values))
+	j.Restarter.Add(&p, order...)
+	return p, p.SetData(values)
 }
 
 const moveClients = "move all clients and health probes to the TLS port, and try again after a minute"

@@ -25,7 +25,7 @@ import (
 
 // enableJob is `tls enable`.
 type enableJob struct {
-	job
+	members.Restarter
 	options
 	portFlags []string
 }
@@ -114,7 +114,8 @@ func (j *enableJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	}
 	slices.SortStableFunc(all, func(a, b conversion) int { return cmp.Compare(place(a), place(b)) })
 	describe(&p, env, all)
-	return p, errors.Join(j.addSteps(&p, all), p.SetData(all))
+	j.addSteps(&p, all)
+	return p, p.SetData(all)
 }
 
 func describe(p *frame.Plan, env *frame.Env, all []conversion) {
@@ -131,7 +132,7 @@ func describe(p *frame.Plan, env *frame.Env, all []conversion) {
 
 // addSteps adds the two rounds. The certificates are installed even if an earlier run has done that,
 // because they may need other names now.
-func (j *enableJob) addSteps(p *frame.Plan, all []conversion) (err error) {
+func (j *enableJob) addSteps(p *frame.Plan, all []conversion) {
 	step := func(kind frame.Kind, c conversion, why string) frame.Step {
 		return frame.Step{Kind: kind, Member: c.Name, Why: why}
 	}
@@ -140,22 +141,20 @@ func (j *enableJob) addSteps(p *frame.Plan, all []conversion) (err error) {
 	}
 	for _, c := range all {
 		if len(c.first) > 0 {
-			err = errors.Join(err, j.Restarter.Add(p, members.MemberRestart{Name: c.Name, Changes: c.first}))
+			j.Restarter.Add(p, members.MemberRestart{Name: c.Name, Changes: c.first})
 		}
 		p.Add(step(kindCheckPort, c, "connect to "+c.Endpoint+" with the client certificate"))
 	}
 	for _, c := range all {
 		if len(c.second) > 0 {
 			p.Add(step(kindAddURL, c, "let the others dial it at "+c.Secure.String()+" too"))
-			restart := members.MemberRestart{Name: c.Name, Changes: c.second, PeerURLs: c.Secure}
-			err = errors.Join(err, j.Restarter.Add(p, restart))
+			j.Restarter.Add(p, members.MemberRestart{Name: c.Name, Changes: c.second, PeerURLs: c.Secure})
 		}
 		if len(c.second)+len(c.Plain) > 0 {
 			p.Add(step(kindDropURL, c, "check that every other member reaches it over TLS, and drop its plain URL"))
 		}
 	}
 	p.Add(frame.Step{Kind: kindInventory, Why: "write the TLS endpoints and the client certificate into the inventory"})
-	return err
 }
 
 // meshSources checks that new connections between all members can be tried, and work. It returns the

@@ -8,7 +8,6 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
-	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
@@ -18,17 +17,6 @@ import (
 
 // patience is how long a check waits for an election to end, or for a member that has just started.
 const patience = 15 * time.Second
-
-// job is what the two commands share.
-type job struct{ members.Restarter }
-
-// Outdated implements frame.Guard.
-func (j *job) Outdated(ctx context.Context, run *frame.Run) (string, error) {
-	if err := run.CheckListed(); err != nil {
-		return "", err
-	}
-	return j.Restarter.Outdated(ctx, run)
-}
 
 // persist repeats try until it succeeds or patience is over, and returns its last error.
 func persist(ctx context.Context, try func() error) error {

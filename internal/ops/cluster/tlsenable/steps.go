@@ -179,12 +179,11 @@ func (s step) tidyURL(ctx context.Context) (string, error) {
 	m, hostErr := defined(ctx, s.run.Env, s.Name)
 	m.entry, _ = c.Entry(s.Name)
 	err = cmp.Or(err, hostErr)
-	if err == nil && len(m.listensAt()) > 0 {
-		err = s.reached(ctx, m.listensAt())
-	}
 	text := "nothing to remove"
 	if err == nil && len(m.listensAt()) > 0 {
-		text, err = s.store(ctx, m.listensAt())
+		if err = s.reached(ctx, m.listensAt()); err == nil {
+			text, err = s.store(ctx, m.listensAt())
+		}
 	}
 	if err != nil {
 		return "it keeps both peer URLs: " + remote.OneLine(err), nil
@@ -193,12 +192,10 @@ func (s step) tidyURL(ctx context.Context) (string, error) {
 }
 
 func (s step) writeInventory(ctx context.Context) (string, error) {
-	var endpoints []string
 	for _, s.conversion = range s.all {
 		if _, err := s.checkPort(ctx); err != nil {
 			return "", err
 		}
-		endpoints = append(endpoints, s.Endpoint)
 	}
 	write, err := editInventory(s.run.Env, s.all)
 	if err == nil {
@@ -208,5 +205,6 @@ func (s step) writeInventory(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("edit the inventory: %w", err)
 	}
 	s.run.Inventory = overTLS(s.run.Env, s.all) // the result is verified at the new endpoints
+	endpoints := lists.Map(s.all, func(c conversion) string { return c.Endpoint })
 	return "endpoints " + strings.Join(endpoints, ",") + ", CAs in " + s.run.Store().Dir, nil
 }
