@@ -1,11 +1,14 @@
 package review
 
 import (
+	"maps"
 	"slices"
+	"sync"
 
 	"theseus/internal/ops/finding"
+	"theseus/internal/ops/lists"
+	"theseus/internal/setting"
 	"theseus/upgrade/review/internal/input"
-	"theseus/upgrade/review/internal/launch"
 )
 
 // Severity says what a finding means for the upgrade.
@@ -30,12 +33,7 @@ var Hazards = finding.Review()
 
 // Lookup finds a row of the table.
 func Lookup(code string) (Hazard, bool) {
-	for _, h := range Hazards {
-		if h.Code == code {
-			return h, true
-		}
-	}
-	return Hazard{}, false
+	return lists.Find(Hazards, func(h Hazard) bool { return h.Code == code })
 }
 
 // Blocks says whether any finding blocks the upgrade.
@@ -58,7 +56,7 @@ type Options = input.Options
 
 // Flag is the history of one flag of etcd 3.1 to 3.7: its Name and Kind, the first and last minor
 // version that has it (Since and Until; Until is 0 if 3.7 has it), and what to use Instead.
-type Flag = launch.Flag
+type Flag = setting.Flag
 
 // Flags returns the flag history by name.
-var Flags = launch.Flags
+var Flags = sync.OnceValue(func() map[string]Flag { return maps.Clone(setting.History()) })

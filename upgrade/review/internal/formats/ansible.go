@@ -2,6 +2,7 @@ package formats
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -342,10 +343,7 @@ func (t *tasks) module(c shell.Command, name string, p params) {
 	case "include_role", "import_role":
 		t.include(p["name"].Text+"/tasks/"+cmp.Or(p["tasks_from"].Text, "main.yml"), c.Line)
 	default:
-		all := ""
-		for _, w := range p {
-			all += w.Text
-		}
+		all := input.Texts(slices.Collect(maps.Values(p)))
 		if !slices.Contains(idle, name) && input.NamesServer(strings.ToLower(t.Plain(all)+name)) {
 			t.Add(finding.NotUnderstood, c.Line, "the module "+name+" is unknown, so it was not analyzed", "")
 		}

@@ -6,8 +6,8 @@ import (
 	"theseus/upgrade/review/internal/input"
 )
 
-// pipeline reads the commands of a CI's file, each job as a script of its own.
-func (s distro) pipeline(top input.Node) {
+// readPipeline reads the commands of a CI's file, each job as a script of its own.
+func readPipeline(s *input.Pass, top input.Node) {
 	for _, job := range cmp.Or(top.At("jobs"), top).Pairs() {
 		var texts []input.Word
 		for _, key := range []string{"before_script", "script", "after_script"} {
@@ -16,6 +16,6 @@ func (s distro) pipeline(top input.Node) {
 		for _, step := range job.At("steps").List() {
 			texts = append(texts, step.At("run").Words()...)
 		}
-		readTexts(s.Pass, texts...)
+		readTexts(s, texts...)
 	}
 }

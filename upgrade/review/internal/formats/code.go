@@ -7,6 +7,7 @@ import (
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
+	"theseus/internal/setting"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/rules"
@@ -115,8 +116,7 @@ var forPeople = lazy.Regexp(`(?i)^(puts|printf?|println|log\w*|echo|write-\w+|in
 // quotes reads what stands in quotes: commands, scripts, and what becomes a file.
 func (p *program) quotes() {
 	before := ""
-	for i := 0; i < len(p.tokens); i++ {
-		t := p.tokens[i]
+	for i, t := range p.tokens {
 		if t.kind == 'w' {
 			before = t.text
 		}
@@ -311,10 +311,10 @@ func flagOf(name string) string {
 		name = strings.ToLower(upper)
 	}
 	name = strings.TrimPrefix(strings.ReplaceAll(name, "_", "-"), "etcd-")
-	if launch.Flags()[name].Name == "" {
+	if setting.History()[name].Name == "" {
 		name = strings.ToLower(camel().ReplaceAllString(name, "-$0"))
 	}
-	return launch.Flags()[name].Name
+	return setting.History()[name].Name
 }
 
 // common are flags whose names everybody has, and apart is how many lines lie between settings

@@ -2,7 +2,6 @@ package formats
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -97,12 +96,11 @@ func readService(s *input.Pass, line int, c, named input.Node) {
 	if k := c.At("stop_signal"); strings.Contains(k.Text(), "KILL") {
 		s.Add(finding.KillHard, k.StartLine(), "", "")
 	}
-	vars := map[string]string{}
 	for _, f := range envFiles(c.At("env_file")) {
-		maps.Copy(vars, launch.ReadEnvFile(s, l, f, launch.StripComments))
+		launch.ReadEnvFile(s, l, f, launch.StripComments)
 	}
-	maps.Copy(vars, addEnvironment(l, c.At("environment")))
-	started := readContainer(s, l, ws, vars)
+	addEnvironment(l, c.At("environment"))
+	started := readContainer(s, l, ws, l.Vars)
 	if update := c.At("deploy", "update_config"); started != nil && update.Node != nil {
 		if o := update.At("order"); o.Text() == "start-first" {
 			s.Add(finding.Parallel, o.StartLine(), "the new container starts before the old one stops, so two members use one data directory", "set order: stop-first")
@@ -147,22 +145,18 @@ func setsEtcdVariables(env input.Node) bool {
 	return l.HasServerSettings()
 }
 
-// addEnvironment adds the variables of a mapping or of a list of NAME=VALUE, and returns them.
-func addEnvironment(l *launch.Launch, env input.Node) map[string]string {
-	vars := map[string]string{}
+// addEnvironment adds the variables of a mapping or of a list of NAME=VALUE.
+func addEnvironment(l *launch.Launch, env input.Node) {
 	for _, e := range env.List() {
 		name, value, _ := strings.Cut(e.Text(), "=")
 		if e.Shape() == yaml.MappingNode {
 			name, value = e.At("name").Text(), e.At("value").Text()
 		}
-		vars[name] = value
 		l.AddEnv(name, value, e.StartLine())
 	}
 	for name, value := range env.Pairs() {
-		vars[name.Value] = value.Text()
 		l.AddEnv(name.Value, value.Text(), name.Line)
 	}
-	return vars
 }
 
 // commandWords are those of a command that is a list, or one line for a shell to split.

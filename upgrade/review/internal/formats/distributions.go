@@ -16,14 +16,6 @@ import (
 // What installs Kubernetes, or etcd by itself, has settings of etcd in files of its own. The
 // rest of them it makes up: what is not there is not missing.
 
-// distro reads the files of what installs etcd.
-type distro struct{ *input.Pass }
-
-// in is one of its readers as the table of documents has them.
-func in(read func(distro, input.Node)) func(*input.Pass, input.Node) {
-	return func(s *input.Pass, top input.Node) { read(distro{s}, top) }
-}
-
 // addSettings reads settings that are written as a mapping, as names and values, or as words.
 func addSettings(l *launch.Launch, n input.Node, from launch.Origin) {
 	for k, v := range n.Pairs() {
@@ -48,60 +40,60 @@ func setImageTag(s *input.Pass, l *launch.Launch, tag input.Node) {
 	}
 }
 
-// kubeadm reads what its ClusterConfiguration says of etcd.
-func (s distro) kubeadm(top input.Node) {
+// readKubeadm reads what its ClusterConfiguration says of etcd.
+func readKubeadm(s *input.Pass, top input.Node) {
 	etcd := top.At("etcd", "local")
 	l := &launch.Launch{Line: etcd.StartLine()}
-	setImageTag(s.Pass, l, etcd.At("imageTag"))
+	setImageTag(s, l, etcd.At("imageTag"))
 	addSettings(l, etcd.At("extraArgs"), launch.ByFlag)
 	if dir := etcd.At("dataDir"); dir.Text() != "" {
-		rules.HostDir(s.Pass, l, dir.Text(), dir.StartLine())
+		rules.HostDir(s, l, dir.Text(), dir.StartLine())
 	}
 	for _, e := range etcd.At("extraEnvs").List() {
 		l.AddEnv(e.At("name").Text(), e.At("value").Text(), e.StartLine())
 	}
-	rules.PartialLaunch(s.Pass, l)
+	rules.PartialLaunch(s, l)
 }
 
-// kops reads the clusters of etcd in its Cluster.
-func (s distro) kops(top input.Node) {
+// readKops reads the clusters of etcd in its Cluster.
+func readKops(s *input.Pass, top input.Node) {
 	for _, c := range top.At("spec", "etcdClusters").List() {
 		l := &launch.Launch{Line: c.StartLine()}
-		setImageTag(s.Pass, l, c.At("version"))
-		s.members(len(c.At("etcdMembers").List()), c.StartLine())
-		rules.PartialLaunch(s.Pass, l)
+		setImageTag(s, l, c.At("version"))
+		reportEven(s, len(c.At("etcdMembers").List()), c.StartLine())
+		rules.PartialLaunch(s, l)
 	}
 }
 
-// operator reads the clusters that operators make.
-func (s distro) operator(top input.Node) {
+// readOperator reads the clusters that operators make.
+func readOperator(s *input.Pass, top input.Node) {
 	spec := top.At("spec")
 	l := &launch.Launch{Line: spec.StartLine()}
-	setImageTag(s.Pass, l, spec.At("version"))
+	setImageTag(s, l, spec.At("version"))
 	addSettings(l, spec.First("options", "etcdOptions"), launch.ByFlag)
 	addSettings(l, spec.At("etcd", "extraArgs"), launch.ByFlag)
 	if n := spec.First("size", "replicas"); n.Text() == "2" || n.Text() == "4" || n.Text() == "6" {
 		s.Add(finding.EvenMembers, n.StartLine(), n.Text()+" members is an even number", "")
 	}
-	rules.PartialLaunch(s.Pass, l)
+	rules.PartialLaunch(s, l)
 }
 
-// k0s reads its ClusterConfig.
-func (s distro) k0s(top input.Node) {
+// readK0s reads its ClusterConfig.
+func readK0s(s *input.Pass, top input.Node) {
 	l := &launch.Launch{Line: top.At("spec", "storage", "etcd").StartLine()}
 	addSettings(l, top.At("spec", "storage", "etcd", "extraArgs"), launch.ByFlag)
-	rules.PartialLaunch(s.Pass, l)
+	rules.PartialLaunch(s, l)
 }
 
-// members says when a number of them is even.
-func (s distro) members(n, line int) {
+// reportEven says when a number of them is even.
+func reportEven(s *input.Pass, n, line int) {
 	if n > 0 && n%2 == 0 {
 		s.Add(finding.EvenMembers, line, fmt.Sprintf("%d members is an even number", n), "")
 	}
 }
 
-// rke reads the first Rancher Kubernetes Engine's cluster.yml.
-func (s distro) rke(top input.Node) {
+// readRKE reads the first Rancher Kubernetes Engine's cluster.yml.
+func readRKE(s *input.Pass, top input.Node) {
 	etcd, voters := top.At("services", "etcd"), 0
 	for _, n := range top.At("nodes").List() {
 		for _, role := range n.At("role").Words() {
@@ -110,7 +102,7 @@ func (s distro) rke(top input.Node) {
 			}
 		}
 	}
-	s.members(voters, top.At("nodes").StartLine())
+	reportEven(s, voters, top.At("nodes").StartLine())
 	l := &launch.Launch{Line: etcd.StartLine(), Image: etcd.At("image").Text(), ImageLine: etcd.At("image").StartLine()}
 	if image := top.At("system_images", "etcd"); l.Image == "" {
 		l.Image, l.ImageLine = image.Text(), image.StartLine()
@@ -119,15 +111,15 @@ func (s distro) rke(top input.Node) {
 	if b := etcd.At("backup_config", "enabled"); b.Text() == "false" {
 		s.AddAs(finding.BackupNone, finding.Warn, b.StartLine(), "scheduled snapshots are disabled", "set enabled: true, or save a snapshot before each change")
 	}
-	rules.PartialLaunch(s.Pass, l)
+	rules.PartialLaunch(s, l)
 }
 
-// talos reads the part about etcd of a machine's configuration.
-func (s distro) talos(top input.Node) {
+// readTalos reads the part about etcd of a machine's configuration.
+func readTalos(s *input.Pass, top input.Node) {
 	etcd := top.At("cluster", "etcd")
 	l := &launch.Launch{Line: etcd.StartLine(), Image: etcd.At("image").Text(), ImageLine: etcd.At("image").StartLine()}
 	addSettings(l, etcd.At("extraArgs"), launch.ByFlag)
-	rules.PartialLaunch(s.Pass, l)
+	rules.PartialLaunch(s, l)
 }
 
 var k3sKeys = lazy.Regexp(`^(etcd-.*|cluster-init|cluster-reset.*|datastore-.*|write-kubeconfig.*|tls-san\+?|kubelet-arg\+?|kube-.*-arg\+?|flannel-.*|node-(ip|name|label|taint)\+?|cluster-cidr|service-cidr|cni|server)$`)
@@ -141,8 +133,8 @@ func k3sConfig(top input.Node) bool {
 	return false
 }
 
-// k3s reads the configuration of K3s and RKE2.
-func (s distro) k3s(top input.Node) {
+// readK3s reads the configuration of K3s and RKE2.
+func readK3s(s *input.Pass, top input.Node) {
 	l := &launch.Launch{Line: top.StartLine()}
 	addSettings(l, top.At("etcd-arg"), launch.ByFlag)
 	addSettings(l, top.At("etcd-arg+"), launch.ByFlag)
@@ -152,5 +144,5 @@ func (s distro) k3s(top input.Node) {
 	if b := top.At("etcd-disable-snapshots"); b.Text() == "true" {
 		s.AddAs(finding.BackupNone, finding.Warn, b.StartLine(), "scheduled snapshots are disabled", "remove this setting, or save a snapshot before each change")
 	}
-	rules.PartialLaunch(s.Pass, l)
+	rules.PartialLaunch(s, l)
 }

@@ -11,14 +11,11 @@ import (
 	"theseus/upgrade/review/internal/shell"
 )
 
-// image is what starts a container: the words of its entry point and its command.
-type image struct{ entry, cmd []input.Word }
-
 // readDockerfile reads how an image starts, and with which variables. What runs while it is built
 // touches no member. Flags and volumes come with the container.
 func readDockerfile(s *input.Pass) {
-	l, start := &launch.Launch{Line: s.Before + 1, Partial: true}, image{}
-	vars := map[string]string{}
+	l := &launch.Launch{Line: s.Before + 1, Partial: true, Vars: map[string]string{}}
+	var entry, cmd []input.Word
 	lines := strings.Split(s.Text, "\n")
 	for i := 0; i < len(lines); i++ {
 		at, text := s.Before+i+1, strings.TrimSpace(lines[i])
@@ -30,44 +27,43 @@ func readDockerfile(s *input.Pass) {
 		rest = strings.TrimSpace(rest)
 		switch strings.ToUpper(verb) {
 		case "FROM": // what came before was another stage
-			l.Settings, start = nil, image{}
+			l.Settings, entry, cmd = nil, nil, nil
 			if name, _, _ := strings.Cut(strings.TrimPrefix(rest, "--platform=$BUILDPLATFORM "), " "); launch.IsEtcdImage(name) {
 				l.Image, l.ImageLine = name, at
 			}
 		case "ARG":
 			if k, v, ok := strings.Cut(rest, "="); ok {
-				vars[k] = strings.Trim(v, `"'`)
+				l.Vars[k] = strings.Trim(v, `"'`)
 			}
 		case "ENV":
-			dockerEnv(s, l, rest, at, vars)
+			dockerEnv(s, l, rest, at)
 		case "WORKDIR":
 			l.Home = rest
 		case "ENTRYPOINT":
-			start = image{entry: execForm(s, rest, at)}
+			entry, cmd = execForm(s, rest, at), nil
 		case "CMD":
-			start.cmd = execForm(s, rest, at)
+			cmd = execForm(s, rest, at)
 		}
 	}
-	for name, v := range vars {
+	for name, v := range l.Vars {
 		l.Image = strings.NewReplacer("${"+name+"}", v, "$"+name, v).Replace(l.Image)
 	}
-	command := append(start.entry, start.cmd...)
-	if len(start.entry) == 0 && len(command) > 0 {
+	command := append(entry, cmd...)
+	if len(entry) == 0 && len(command) > 0 {
 		command = shell.WithEntrypoint(l, command)
 	}
-	if len(readStart(s, l, command, vars).Launches) == 0 {
+	if len(readStart(s, l, command, l.Vars).Launches) == 0 {
 		rules.PartialLaunch(s, l)
 	}
 }
 
 // dockerEnv reads ENV NAME=VALUE..., and ENV NAME VALUE.
-func dockerEnv(s *input.Pass, l *launch.Launch, rest string, line int, vars map[string]string) {
+func dockerEnv(s *input.Pass, l *launch.Launch, rest string, line int) {
 	if name, value, _ := strings.Cut(rest, " "); !strings.Contains(name, "=") {
 		rest = name + "='" + strings.TrimSpace(value) + "'"
 	}
-	for _, w := range splitArguments(s, "ENV", rest, line, vars) {
+	for _, w := range splitArguments(s, "ENV", rest, line, l.Vars) {
 		k, v, _ := strings.Cut(w.Text, "=")
-		vars[k] = v
 		l.AddEnv(k, v, line)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/zclconf/go-cty/cty"
 
 	"theseus/internal/ops/finding"
+	"theseus/internal/ops/lists"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/shell"
@@ -51,10 +52,8 @@ func (s terraform) blocks(body *hclsyntax.Body, depth int) {
 			s.made(userData, a.Expr)
 		case "content", "contents", "data":
 			s.made(name, a.Expr)
-		case "inline":
-			readTexts(s.Pass, s.texts(body, key)...)
-		case "command":
-			if body.Attributes["image"] == nil {
+		case "inline", "command":
+			if key == "inline" || body.Attributes["image"] == nil {
 				readTexts(s.Pass, s.texts(body, key)...)
 			}
 		}
@@ -156,27 +155,23 @@ func (s terraform) named(w input.Word) {
 }
 
 // texts are those of a list.
-func (s terraform) texts(body *hclsyntax.Body, name string) (out []input.Word) {
-	if a := body.Attributes[name]; a != nil {
-		if l, ok := a.Expr.(*hclsyntax.TupleConsExpr); ok {
-			for _, e := range l.Exprs {
-				out = append(out, s.textOf(e))
-			}
-		} else {
-			out = append(out, s.textOf(a.Expr))
-		}
+func (s terraform) texts(body *hclsyntax.Body, name string) []input.Word {
+	a := body.Attributes[name]
+	if a == nil {
+		return nil
 	}
-	return out
+	if l, ok := a.Expr.(*hclsyntax.TupleConsExpr); ok {
+		return lists.Map(l.Exprs, s.textOf)
+	}
+	return []input.Word{s.textOf(a.Expr)}
 }
 
 // container reads a resource of Docker's provider.
 func (s terraform) container(body *hclsyntax.Body) {
 	image := s.textOf(body.Attributes["image"].Expr)
 	l := &launch.Launch{Line: image.Line, Image: image.Text, ImageLine: image.Line, Container: true}
-	vars := map[string]string{}
 	for _, e := range s.texts(body, "env") {
 		k, v, _ := strings.Cut(e.Text, "=")
-		vars[k] = v
 		l.AddEnv(k, v, e.Line)
 	}
 	for _, b := range body.Blocks {
@@ -184,7 +179,7 @@ func (s terraform) container(body *hclsyntax.Body) {
 			l.Mounts = append(l.Mounts, launch.Mount{Host: s.value(b.Body, "host_path", "volume_name", "source"), Inside: s.value(b.Body, "container_path", "target"), Line: s.Before + b.Body.SrcRange.Start.Line})
 		}
 	}
-	readContainer(s.Pass, l, append(s.texts(body, "entrypoint"), s.texts(body, "command")...), vars)
+	readContainer(s.Pass, l, append(s.texts(body, "entrypoint"), s.texts(body, "command")...), l.Vars)
 }
 
 // task reads one task of a Nomad job.
@@ -192,7 +187,6 @@ func (s terraform) task(body *hclsyntax.Body) {
 	l := &launch.Launch{Line: s.Before + body.SrcRange.Start.Line, Home: "/"}
 	driver := s.value(body, "driver")
 	l.Container = driver == "docker" || driver == "podman"
-	vars := map[string]string{}
 	var ws []input.Word
 	for _, b := range body.Blocks {
 		switch b.Type {
@@ -215,7 +209,6 @@ func (s terraform) task(body *hclsyntax.Body) {
 		case "env":
 			for _, a := range attributes(b.Body) {
 				w := s.textOf(a.Expr)
-				vars[a.Name] = w.Text
 				l.AddEnv(a.Name, w.Text, w.Line)
 			}
 		case "template":
@@ -225,5 +218,5 @@ func (s terraform) task(body *hclsyntax.Body) {
 			l.Partial = l.Partial || s.value(b.Body, "env") == "true"
 		}
 	}
-	readContainer(s.Pass, l, ws, vars)
+	readContainer(s.Pass, l, ws, l.Vars)
 }

@@ -7,6 +7,7 @@ import (
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
+	"theseus/internal/setting"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/rules"
@@ -49,8 +50,8 @@ func surelyHelm(top input.Node) bool {
 // camel are the values whose names are etcd's flags, in the way of charts.
 var camel = lazy.Regexp(`[A-Z]`)
 
-// helm reads the values of charts, foremost of Bitnami's.
-func (s distro) helm(top input.Node) {
+// readHelm reads the values of charts, foremost of Bitnami's.
+func readHelm(s *input.Pass, top input.Node) {
 	v := top
 	if sub := top.At("etcd"); !top.Has("initialClusterState") && sub.Shape() == yaml.MappingNode {
 		v = sub
@@ -63,12 +64,12 @@ func (s distro) helm(top input.Node) {
 	}
 	l := &launch.Launch{Line: v.StartLine()}
 	if image := v.At("image"); image.Shape() == yaml.MappingNode {
-		setImageTag(s.Pass, l, image.At("tag"))
+		setImageTag(s, l, image.At("tag"))
 	} else {
 		l.Image, l.ImageLine = image.Text(), image.StartLine()
 	}
 	for k, value := range v.Pairs() {
-		if name := strings.ToLower(camel().ReplaceAllString(k.Value, "-$0")); launch.Flags()[name].Name != "" && value.Text() != "" && name != "name" && name != "metrics" {
+		if name := strings.ToLower(camel().ReplaceAllString(k.Value, "-$0")); setting.History()[name].Name != "" && value.Text() != "" && name != "name" && name != "metrics" {
 			l.Add(launch.Setting{Name: name, Value: value.Text(), Line: k.Line, From: launch.ByEnv})
 		}
 	}
@@ -88,5 +89,5 @@ func (s distro) helm(top input.Node) {
 	if c := v.At("configuration"); c.Text() != "" {
 		s.PutNode("etcd.conf.yaml", c)
 	}
-	rules.PartialLaunch(s.Pass, l)
+	rules.PartialLaunch(s, l)
 }

@@ -2,11 +2,11 @@ package formats
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
+	"theseus/internal/ops/lists"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/rules"
@@ -16,22 +16,13 @@ func readWorkload(s *input.Pass, spec input.Node) {
 	if p := spec.At("podManagementPolicy"); p.Text() == "Parallel" {
 		s.AddAs(finding.Parallel, finding.Warn, p.StartLine(), "members are started and removed in parallel; a template change still replaces them one at a time", "use podManagementPolicy: OrderedReady, or change only the template")
 	}
-	var claims []string
-	for _, c := range spec.At("volumeClaimTemplates").List() {
-		claims = append(claims, c.At("metadata", "name").Text())
-	}
-	readPod(s, spec.At("template", "spec"), claims)
+	name := func(claim input.Node) string { return claim.At("metadata", "name").Text() }
+	readPod(s, spec.At("template", "spec"), lists.Map(spec.At("volumeClaimTemplates").List(), name))
 }
 
 func readPod(s *input.Pass, spec input.Node, claims []string) {
 	volumes := map[string]launch.Mount{}
-	for _, c := range claims {
-		volumes[c] = launch.Mount{}
-	}
 	for _, v := range spec.At("volumes").List() {
-		if slices.Contains(claims, v.At("name").Text()) { // charts have both, for a choice
-			continue
-		}
 		m := launch.Mount{Host: v.At("hostPath", "path").Text()}
 		for _, key := range v.Content {
 			if key.Value == "emptyDir" || key.Value == "ephemeral" {
@@ -39,6 +30,9 @@ func readPod(s *input.Pass, spec input.Node, claims []string) {
 			}
 		}
 		volumes[v.At("name").Text()] = m
+	}
+	for _, c := range claims { // a claim replaces a volume of its name: charts have both, for a choice
+		volumes[c] = launch.Mount{}
 	}
 	for _, c := range append(spec.At("initContainers").List(), spec.At("containers").List()...) {
 		l := &launch.Launch{Line: c.StartLine(), Image: c.At("image").Text(), ImageLine: c.At("image").StartLine(), Container: true, Home: c.At("workingDir").Text()}
@@ -48,17 +42,19 @@ func readPod(s *input.Pass, spec input.Node, claims []string) {
 				l.Mounts = append(l.Mounts, v)
 			}
 		}
-		vars := map[string]string{}
 		for _, e := range c.At("env").List() {
 			name, value := e.At("name").Text(), e.At("value").Text()
 			if !e.Has("value") {
 				value = s.Hole("$(" + name + ")")
 			}
-			vars[name] = expand(s, value, vars)
-			l.AddEnv(name, vars[name], e.StartLine())
+			l.AddEnv(name, expand(s, value, l.Vars), e.StartLine())
 		}
 		l.Partial = len(c.At("envFrom").List()) > 0
-		if started := readContainer(s, l, expanded(s, append(c.At("command").Words(), c.At("args").Words()...), vars), vars); started != nil {
+		ws := append(c.At("command").Words(), c.At("args").Words()...)
+		for i := range ws {
+			ws[i].Text = expand(s, ws[i].Text, l.Vars)
+		}
+		if started := readContainer(s, l, ws, l.Vars); started != nil {
 			readProbes(s, c, started)
 		}
 		for _, hook := range []string{"preStop", "postStart"} {
@@ -77,13 +73,6 @@ func expand(s *input.Pass, text string, vars map[string]string) string {
 		}
 		return s.Hole(m)
 	})
-}
-
-func expanded(s *input.Pass, ws []input.Word, vars map[string]string) []input.Word {
-	for i := range ws {
-		ws[i].Text = expand(s, ws[i].Text, vars)
-	}
-	return ws
 }
 
 // readHook reviews a command that the kubelet runs in the container.

@@ -95,24 +95,19 @@ func (l *lexer) here(rest string) bool {
 		}
 		return false
 	}
-	m := hereMark().FindStringSubmatchIndex(rest[:min(len(rest), 1000)])
+	m := hereMark().FindStringSubmatch(rest[:min(len(rest), 1000)])
 	if m == nil || len(l.missing) > mostMissing {
 		return false
 	}
-	mark := ""
-	for _, i := range []int{4, 6} {
-		if m[i] >= 0 {
-			mark = rest[m[i]:m[i+1]]
-		}
-	}
+	head, mark := m[0], m[2]+m[3]
 	if l.missing[mark] {
 		return false
 	}
-	for at := m[1]; at < len(rest); {
+	for at := len(head); at < len(rest); {
 		line, _, _ := strings.Cut(rest[at:], "\n")
 		if strings.TrimLeft(strings.TrimSpace(line), "|- ") == mark {
-			l.add('s', rest[m[1]:at], l.line+1)
-			behind := &lexer{Language: l.Language, text: strings.TrimSpace(rest[m[3]:m[1]]), line: l.line, missing: map[string]bool{mark: true}}
+			l.add('s', rest[len(head):at], l.line+1)
+			behind := &lexer{Language: l.Language, text: strings.TrimSpace(head[len(m[1]):]), line: l.line, missing: map[string]bool{mark: true}}
 			l.out = append(l.out, behind.run()...)
 			l.skip(at + len(line))
 			return true

@@ -42,8 +42,8 @@ func isMetadata(file string, top input.Node) bool {
 // to the roles that it depends on.
 func readMetadata(s *input.Pass, top input.Node) {
 	for _, role := range top.At("dependencies").List() {
-		distro{s}.variables(role)
-		distro{s}.variables(role.At("vars"))
+		readVariables(s, role)
+		readVariables(s, role.At("vars"))
 	}
 }
 

@@ -1,7 +1,6 @@
 package formats
 
 import (
-	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -65,8 +64,7 @@ func readUnit(s *input.Pass) {
 			all = append(all, directives(s, p)...)
 		}
 	}
-	l := &launch.Launch{Partial: !whole}
-	vars := map[string]string{}
+	l := &launch.Launch{Partial: !whole, Vars: map[string]string{}}
 	var execs []directive
 	var arguments []input.Word // of a quadlet's container
 	for _, d := range all {
@@ -92,9 +90,9 @@ func readUnit(s *input.Pass) {
 		case "WorkingDirectory", "directory":
 			l.Home = d.value
 		case "EnvironmentFile":
-			maps.Copy(vars, launch.ReadEnvFile(s, l, input.Word{Text: d.value, Line: d.line}, launch.KeepComments))
+			launch.ReadEnvFile(s, l, input.Word{Text: d.value, Line: d.line}, launch.KeepComments)
 		case "Environment":
-			readEnvironment(s, l, d, vars)
+			readEnvironment(s, l, d)
 		case "ExecStart", "ExecCondition", "ExecStartPre", "ExecStop", "ExecStopPost", "ExecReload", "ExecStartPost":
 			if d.value == "" { // a drop-in that begins anew
 				execs = slices.DeleteFunc(execs, func(e directive) bool { return e.key == d.key })
@@ -105,7 +103,7 @@ func readUnit(s *input.Pass) {
 			execs = append(execs, d)
 		case "environment":
 			d.value = strings.ReplaceAll(d.value, ",", " ")
-			readEnvironment(s, l, d, vars)
+			readEnvironment(s, l, d)
 		case "Image": // of a quadlet, as are "Volume" and "Exec"
 			l.Image, l.ImageLine, l.Container, l.Line = d.value, d.line, true, d.line
 		case "Volume":
@@ -115,15 +113,14 @@ func readUnit(s *input.Pass) {
 		}
 	}
 	addContainerArguments(s, l, arguments)
-	readExecs(s, l, execs, vars)
+	readExecs(s, l, execs)
 }
 
 // readEnvironment reads Environment=, whose words may be quoted and hold blanks then.
-func readEnvironment(s *input.Pass, l *launch.Launch, d directive, vars map[string]string) {
+func readEnvironment(s *input.Pass, l *launch.Launch, d directive) {
 	for _, w := range splitArguments(s, d.key, asShellText(d.value, literalInEnvironment), d.line, nil) {
 		k, v, _ := strings.Cut(w.Text, "=")
-		vars[k] = specifiers(s, v)
-		l.AddEnv(k, vars[k], w.Line)
+		l.AddEnv(k, specifiers(s, v), w.Line)
 	}
 }
 
@@ -138,8 +135,8 @@ func specifiers(s *input.Pass, v string) string {
 }
 
 // readExecs reads the commands of a unit with the shell's rules, which are near enough.
-func readExecs(s *input.Pass, l *launch.Launch, execs []directive, vars map[string]string) {
-	r := shell.NewScript(s, l, vars)
+func readExecs(s *input.Pass, l *launch.Launch, execs []directive) {
+	r := shell.NewScript(s, l, l.Vars)
 	r.Service = true
 	for _, d := range execs {
 		text := strings.TrimLeft(d.value, "-+!@:")
@@ -151,7 +148,7 @@ func readExecs(s *input.Pass, l *launch.Launch, execs []directive, vars map[stri
 		if d.key != "command" { // supervisord does have trailing comments
 			text = asShellText(text, literalInCommand)
 		}
-		sh, err := shell.Parse(s, specifiers(s, strings.ReplaceAll(text, "$$", "$")), d.line-1, vars)
+		sh, err := shell.Parse(s, specifiers(s, strings.ReplaceAll(text, "$$", "$")), d.line-1, l.Vars)
 		if len(sh.Commands) == 0 {
 			s.Add(finding.NotUnderstood, d.line, d.key+" could not be parsed", "")
 			continue

@@ -79,8 +79,7 @@ func (t *tree) container(n input.Node) bool {
 			}
 		}
 	}
-	for _, key := range []string{"environment", "env"} {
-		addEnvironment(l, n.At(key))
-	}
+	addEnvironment(l, n.At("environment"))
+	addEnvironment(l, n.At("env"))
 	return readContainer(t.Pass, l, ws, nil) != nil
 }

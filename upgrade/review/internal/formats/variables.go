@@ -35,16 +35,16 @@ func etcdVariables(top input.Node) iter.Seq2[input.Word, input.Node] {
 	}
 }
 
-// variables reads those of them that are named as flags of etcd are.
-func (s distro) variables(top input.Node) {
+// readVariables reads those of them that are named as flags of etcd are.
+func readVariables(s *input.Pass, top input.Node) {
 	l := &launch.Launch{Line: top.StartLine()}
 	for k, v := range etcdVariables(top) {
 		switch name := flagOf(k.Text); {
 		case k.Text == "version":
-			setImageTag(s.Pass, l, v)
+			setImageTag(s, l, v)
 		case v.Text() != "" && name != "" && name != "metrics":
 			l.Add(launch.Setting{Name: name, Value: v.Text(), Line: k.Line, From: launch.BySetting})
 		}
 	}
-	rules.PartialLaunch(s.Pass, l)
+	rules.PartialLaunch(s, l)
 }

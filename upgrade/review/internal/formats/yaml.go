@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
+	"theseus/internal/setting"
 	"theseus/internal/textfile"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
@@ -37,10 +38,10 @@ func forms() []reader {
 	return []reader{
 		{kindIs("Pod"), func(s *input.Pass, top input.Node) { readPod(s, top.At("spec"), nil) }},
 		{kindIs("ConfigMap", "Secret"), readConfigMap},
-		{kindIs("ClusterConfiguration"), in(distro.kubeadm)},
-		{func(top input.Node) bool { return top.At("spec", "etcdClusters").Node != nil }, in(distro.kops)},
-		{kindIs("EtcdCluster", "Etcd"), in(distro.operator)},
-		{func(top input.Node) bool { return top.At("spec", "storage", "etcd").Node != nil }, in(distro.k0s)},
+		{kindIs("ClusterConfiguration"), readKubeadm},
+		{func(top input.Node) bool { return top.At("spec", "etcdClusters").Node != nil }, readKops},
+		{kindIs("EtcdCluster", "Etcd"), readOperator},
+		{func(top input.Node) bool { return top.At("spec", "storage", "etcd").Node != nil }, readK0s},
 		{kindIs("MachineConfig"), func(s *input.Pass, top input.Node) { readIgnition(s, top.At("spec", "config")) }},
 		{func(top input.Node) bool {
 			return top.At("spec", "jobTemplate", "spec", "template", "spec").Node != nil
@@ -49,10 +50,10 @@ func forms() []reader {
 		}},
 		{func(top input.Node) bool { return top.At("spec", "template", "spec").Node != nil }, func(s *input.Pass, top input.Node) { readWorkload(s, top.At("spec")) }},
 		{kindIs(quiet...), func(*input.Pass, input.Node) {}},
-		{surelyHelm, in(distro.helm)},
+		{surelyHelm, readHelm},
 		{func(top input.Node) bool {
 			return len(top.At("nodes").List()) > 0 && top.At("services", "etcd").Node != nil
-		}, in(distro.rke)},
+		}, readRKE},
 		{func(top input.Node) bool { return top.Has("services") && !top.Has("kind") || composeOld(top) }, readCompose},
 		{playbook, readPlaybook},
 		{states, readSalt},
@@ -62,16 +63,16 @@ func forms() []reader {
 		}, readIgnition},
 		{func(top input.Node) bool {
 			return top.Has("machine") && top.Has("cluster") || top.At("cluster", "etcd").Node != nil
-		}, in(distro.talos)},
+		}, readTalos},
 		{etcdConfig, func(s *input.Pass, top input.Node) {
 			l := &launch.Launch{Line: top.StartLine()}
 			l.AddConfigFile(s, top)
 			rules.Launch(s, l)
 		}},
-		{holds("jobs", "runs", "stages", "before_script"), in(distro.pipeline)},
-		{k3sConfig, in(distro.k3s)},
-		{helmValues, in(distro.helm)},
-		{variables, in(distro.variables)},
+		{holds("jobs", "runs", "stages", "before_script"), readPipeline},
+		{k3sConfig, readK3s},
+		{helmValues, readHelm},
+		{variables, readVariables},
 	}
 }
 
@@ -144,7 +145,7 @@ func etcdConfig(top input.Node) bool {
 	known, all := 0, 0
 	for i := 0; top.Shape() == yaml.MappingNode && i+1 < len(top.Content); i += 2 {
 		key := top.Content[i].Value
-		if all++; launch.Flags()[key].Name != "" {
+		if all++; setting.History()[key].Name != "" {
 			known++
 		}
 		if input.EtcdKeys().MatchString(key+":") && key != "data-dir" {

@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
+	"theseus/internal/ops/lists"
 	"theseus/internal/textfile"
 	"theseus/version"
 )
@@ -82,12 +83,8 @@ func (d *Session) Open(name string, data []byte) *Document {
 	name = strings.ToValidUTF8(name, "?")
 	text, whole := Decode(data)
 	lines := strings.Split(text, "\n")
-	p := Page{Name: name, Before: len(d.Lines)}
-	for _, l := range lines {
-		if strings.TrimSpace(l) != "" {
-			p.Lines++
-		}
-	}
+	filled := lists.Filter(lines, func(l string) bool { return strings.TrimSpace(l) != "" })
+	p := Page{Name: name, Before: len(d.Lines), Lines: len(filled)}
 	d.Pages = append(d.Pages, p)
 	d.Lines = append(d.Lines, lines...)
 	if !whole {

@@ -13,6 +13,7 @@ import (
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
+	"theseus/internal/ops/lists"
 	"theseus/internal/textfile"
 )
 
@@ -333,11 +334,7 @@ func (d *Session) lookup(name string) (string, bool) {
 	case map[string]any:
 		return "", false
 	case []any:
-		var all []string
-		for _, x := range v {
-			all = append(all, fmt.Sprint(x))
-		}
-		return strings.Join(all, ","), true
+		return strings.Join(lists.Map(v, func(x any) string { return fmt.Sprint(x) }), ","), true
 	}
 	return fmt.Sprint(v), true
 }
@@ -419,11 +416,7 @@ func (d *Session) is(cond string) live {
 		decides live
 	}{{" or ", yes}, {" and ", no}} {
 		if parts := strings.Split(cond, both.word); len(parts) > 1 {
-			all := []live{}
-			for _, p := range parts {
-				all = append(all, d.is(p))
-			}
-			switch {
+			switch all := lists.Map(parts, d.is); {
 			case slices.Contains(all, both.decides):
 				return both.decides
 			case slices.Contains(all, maybe):

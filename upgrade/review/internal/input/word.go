@@ -1,6 +1,10 @@
 package input
 
-import "strings"
+import (
+	"strings"
+
+	"theseus/internal/ops/lists"
+)
 
 // The open places of a text are runes of a private area, one for each, so that every format
 // is read on around them; what is shown has the text's own words again.
@@ -56,20 +60,12 @@ const MaxCommandLines = 80
 func Indent(line string) int { return len(line) - len(strings.TrimLeft(line, " \t")) }
 
 // Words returns the texts as words on one line.
-func Words(line int, texts ...string) (ws []Word) {
-	for _, text := range texts {
-		ws = append(ws, Word{Text: text, Line: line})
-	}
-	return ws
+func Words(line int, texts ...string) []Word {
+	return lists.Map(texts, func(text string) Word { return Word{Text: text, Line: line} })
 }
 
 // Strings returns the text of each word.
-func Strings(ws []Word) (all []string) {
-	for _, w := range ws {
-		all = append(all, w.Text)
-	}
-	return all
-}
+func Strings(ws []Word) []string { return lists.Map(ws, func(w Word) string { return w.Text }) }
 
 // Texts joins the words with spaces.
 func Texts(ws []Word) string { return strings.Join(Strings(ws), " ") }

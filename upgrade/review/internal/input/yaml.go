@@ -7,6 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"theseus/internal/ops/lists"
 	"theseus/internal/textfile"
 )
 
@@ -115,22 +116,17 @@ func (n Node) IsBlock() bool {
 // List returns the items of a sequence, with aliases resolved.
 func (n Node) List() (out []Node) {
 	if n.Node != nil && n.Kind == yaml.SequenceNode {
-		for _, c := range n.Content {
-			out = append(out, Node{c}.Resolve())
-		}
+		out = lists.Map(n.Content, func(c *yaml.Node) Node { return Node{c}.Resolve() })
 	}
 	return out
 }
 
 // Words are the scalars of a list, or the one there is.
-func (n Node) Words() (out []Word) {
+func (n Node) Words() []Word {
 	if n.Text() != "" {
 		return []Word{n.Word()}
 	}
-	for _, w := range n.List() {
-		out = append(out, w.Word())
-	}
-	return out
+	return lists.Map(n.List(), Node.Word)
 }
 
 // EndLine is the last line of a tree.

@@ -32,7 +32,9 @@ func (l *Launch) AddConfigFile(s *input.Pass, top input.Node) {
 		}
 		key, refused := strings.ToLower(k.Value), ""
 		if s.ToTheseus() && (filekey.IsSection(key) || isKnown(filekey.Flag(key))) {
-			refused = refusedKey(key, v)
+			alone := []*yaml.Node{{Kind: yaml.ScalarNode, Value: key}, v.Node}
+			_, err := parseFile(&yaml.Node{Kind: yaml.MappingNode, Content: alone})
+			refused = Reason(err)
 		}
 		st := Setting{Name: filekey.Flag(key), Key: key, Value: fileValue(key, v), Line: k.Line, From: ByFile, Refused: refused}
 		st.Name = cmp.Or(st.Name, key)
@@ -63,16 +65,10 @@ func (l *Launch) AddConfigFile(s *input.Pass, top input.Node) {
 
 // fileValue is a value of the configuration file as its flag would have it.
 func fileValue(flag string, v input.Node) string {
-	if on, ok := textfile.Bool(v.Text()); ok && Flags()[flag].Kind == "bool" {
+	if on, ok := textfile.Bool(v.Text()); ok && setting.History()[flag].Kind == "bool" {
 		return strconv.FormatBool(on)
 	}
 	return strings.Join(input.Strings(v.Words()), ",")
-}
-
-// refusedKey says the same of one key of the configuration file.
-func refusedKey(key string, v input.Node) string {
-	_, err := parseFile(&yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{{Kind: yaml.ScalarNode, Value: key}, v.Node}})
-	return Reason(err)
 }
 
 // parseFile has config read a tree as its file. One with open places or aliases says nothing.

@@ -14,8 +14,12 @@ import (
 var notFlags = strings.Fields("ver image image-tag image-url user home root-password on-k8s cluster-domain init-snapshot-filename init-snapshots-dir " +
 	"start-from-snapshot disaster-recovery snapshots-dir snapshot-history-limit trusted-ca-file-base opts args extra-args daemon-args initial-cluster-members cluster member-name ssl-dir release")
 
-// AddEnv adds a variable of the environment if it is one of etcd's.
+// AddEnv adds a variable of the environment, and its setting if it is one of etcd's.
 func (l *Launch) AddEnv(name, value string, line int) {
+	if l.Vars == nil {
+		l.Vars = map[string]string{}
+	}
+	l.Vars[name] = value
 	flag, ok := setting.FlagOf(name)
 	if ok && flag == "image-tag" { // of the wrapper that Container Linux had
 		l.Image, l.ImageLine = "etcd:"+value, line
@@ -35,8 +39,8 @@ const (
 	KeepComments
 )
 
-// ReadEnvFile joins an environment file, which goes after what is there, and returns its variables.
-func ReadEnvFile(s *input.Pass, l *Launch, file input.Word, comments Comments) map[string]string {
+// ReadEnvFile joins an environment file, which goes after what is there.
+func ReadEnvFile(s *input.Pass, l *Launch, file input.Word, comments Comments) {
 	var all []Assignment
 	name, line := strings.TrimPrefix(file.Text, "-"), file.Line // it may be missing
 	files := s.Find(name)
@@ -44,20 +48,17 @@ func ReadEnvFile(s *input.Pass, l *Launch, file input.Word, comments Comments) m
 		p.Done = true
 		all = append(all, Assignments(s, p)...)
 	}
-	vars := map[string]string{}
 	for _, a := range all {
 		if comments == KeepComments {
 			WarnOfComment(s, a)
 			a.Value += a.Comment
 		}
-		vars[a.Name] = a.Value
 		l.AddEnv(a.Name, a.Value, a.Line)
 	}
 	if len(files) == 0 {
 		l.Partial = true
 		s.Add(finding.NotUnderstood, line, name+" was not found, so its settings were not analyzed", "add that file to the review")
 	}
-	return vars
 }
 
 // Assignment is one line of an environment file, or one variable of a unit.

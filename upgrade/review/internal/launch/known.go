@@ -38,7 +38,8 @@ var Etcd2Flags = map[string]string{
 
 // isKnown reports whether any release has a setting of this name.
 func isKnown(name string) bool {
-	return Flags()[name].Name != "" || IsTheseusFlag(name) || Etcd2Flags[name] != "" || name == filekey.ClientAllowedCN
+	return setting.History()[name].Name != "" || IsTheseusFlag(name) || Etcd2Flags[name] != "" ||
+		name == filekey.ClientAllowedCN
 }
 
 // IsServerVariable reports whether any release reads a variable.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"theseus/internal/lazy"
+	"theseus/internal/ops/lists"
 	"theseus/internal/setting"
 	"theseus/upgrade/review/internal/input"
 	"theseus/version"
@@ -49,6 +50,7 @@ type Launch struct {
 	Line       int
 	Order      int // where it stands in its script
 	Settings   []Setting
+	Vars       map[string]string // every variable that AddEnv was given; a Copy begins without any
 	Image      string
 	ImageLine  int
 	Release    version.Version // of the etcd that it starts; zero if that is not known
@@ -68,10 +70,7 @@ type Launch struct {
 
 // Get returns the first setting with a flag's name.
 func (l *Launch) Get(name string) (Setting, bool) {
-	if i := slices.IndexFunc(l.Settings, func(st Setting) bool { return st.Name == name }); i >= 0 {
-		return l.Settings[i], true
-	}
-	return Setting{}, false
+	return lists.Find(l.Settings, func(st Setting) bool { return st.Name == name })
 }
 
 // IsSet reports whether a setting is given and is not false.
@@ -80,6 +79,7 @@ func (l *Launch) IsSet(name string) bool { st, ok := l.Get(name); return ok && !
 // Copy is a start under the same conditions, with settings of its own.
 func (l *Launch) Copy() *Launch {
 	c := *l
+	c.Vars = nil
 	c.Settings, c.Mounts = slices.Clone(l.Settings), slices.Clone(l.Mounts)
 	return &c
 }

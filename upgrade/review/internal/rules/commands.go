@@ -29,7 +29,7 @@ func (r *checker) command(c *shell.Command) {
 	case "kill", "pkill", "killall":
 		r.killed(c)
 	case "docker", "podman", "nerdctl", "docker-compose", "ctr", "crictl":
-		r.docker(c, c.Words[1:])
+		r.docker(c)
 	case "systemctl", "service", "rc-service", "supervisorctl", "monit", "initctl", "snap":
 		if etcd && c.Has("stop", "restart", "kill", "try-restart", "reload-or-restart", "condrestart") {
 			r.stopped(c)
@@ -288,11 +288,8 @@ func (r *checker) copied(c *shell.Command) {
 		return
 	}
 	if c.Name() == "tar" {
-		for i, w := range c.Words[1:] {
-			unpacks := i == 0 && strings.Contains(w.Text, "x") || w.Text == "--extract" || w.Text == "-x"
-			if unpacks {
-				return
-			}
+		if c.Has("--extract", "-x") || (len(c.Words) > 1 && strings.Contains(c.Words[1].Text, "x")) {
+			return
 		}
 	} else if len(ws) > 1 {
 		to := ws[len(ws)-1]
@@ -312,14 +309,14 @@ func (r *checker) copied(c *shell.Command) {
 	}
 }
 
-func (r *checker) docker(c *shell.Command, ws []input.Word) {
+func (r *checker) docker(c *shell.Command) {
 	etcd := input.NamesServer(c.Raw)
-	has := func(t ...string) bool { return c.Has(t...) }
+	has := c.Has
 	switch {
 	case has("volume") && has("rm", "prune") && (etcd || has("prune")), has("down") && has("-v", "--volumes"), has("system") && has("prune") && has("--volumes"):
 		r.wipe(c, "this removes a volume, which may contain the data directory")
 	case has("rm") && etcd && !has("image", "network", "volume", "images", "i") && !r.Service:
-		if slices.ContainsFunc(ws, func(w input.Word) bool { return w.Text == "-f" || w.Text == "--force" || w.Text == "-fv" }) && !r.down {
+		if has("-f", "--force", "-fv") && !r.down {
 			r.Add(finding.ContainerForced, c.Line, "", "")
 		} else {
 			r.Add(finding.ContainerRemoved, c.Line, "", "")

@@ -9,6 +9,7 @@ import (
 	"theseus/internal/filekey"
 	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
+	"theseus/internal/setting"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/version"
 )
@@ -40,7 +41,7 @@ var keySince = map[string]int{
 
 // ignores reports whether the program certainly ignores a variable or a key.
 func (p side) ignores(st launch.Setting) bool {
-	f, isEtcds := launch.Flags()[st.Name]
+	f, isEtcds := setting.History()[st.Name]
 	if p.theseus || st.From != launch.ByFile && st.From != launch.ByEnv {
 		return false
 	}
@@ -61,7 +62,7 @@ var withoutEffect = strings.Fields("raft-read-timeout raft-write-timeout backend
 func (s judge) effects(l *launch.Launch, from version.Version) {
 	before, after := side{s.Options.FromTheseus, from}, side{s.ToTheseus(), s.Options.To}
 	for _, st := range l.Settings {
-		switch f := launch.Flags()[st.Name]; {
+		switch f := setting.History()[st.Name]; {
 		case s.Options.NewCluster || f.Kind == "group" || st.Name == "config-file" || isDefault(st) || l.Overridden(st):
 		case after.theseus && slices.Contains(withoutEffect, st.Name):
 			if !before.theseus && !before.ignores(st) {
@@ -105,7 +106,7 @@ func (s judge) effect(l *launch.Launch, st launch.Setting, why string) {
 		return strings.HasSuffix(u.Name, "-urls") && (strings.Contains(u.Value, "s://") || !u.Known())
 	})
 	switch {
-	case launch.Flags()[st.Name].Name == "" && st.Name != filekey.ClientAllowedCN: // it was written for Theseus
+	case setting.History()[st.Name].Name == "" && st.Name != filekey.ClientAllowedCN: // it was written for Theseus
 		sev = finding.Info
 	case s.isOpen(st): // it may be empty
 	case decidesAccess().MatchString(st.Name) && (tls || l.Partial || strings.HasPrefix(st.Name, "discovery")):
@@ -116,7 +117,7 @@ func (s judge) effect(l *launch.Launch, st launch.Setting, why string) {
 
 func isDefault(st launch.Setting) bool {
 	preset := launch.Defaults()[st.Name]
-	return st.Value == preset || launch.IsFalse(st.Value) && preset != "true" && launch.Flags()[st.Name].Kind == "bool"
+	return st.Value == preset || launch.IsFalse(st.Value) && preset != "true" && setting.History()[st.Name].Kind == "bool"
 }
 
 // trustedCA reports a CA file without client-cert-auth. etcd 3.3 and older then ask for no certificate.
@@ -164,7 +165,7 @@ func (s judge) refusedByRelease(l *launch.Launch, st launch.Setting) bool {
 		return false
 	}
 	name, minor := "etcd "+l.Release.MinorString(), max(1, l.Release.Minor)
-	switch f, ok := launch.Flags()[st.Name]; {
+	switch f, ok := setting.History()[st.Name]; {
 	case !ok && launch.IsTheseusFlag(st.Name):
 		s.Add(finding.FlagUnknown, st.Line, "only Theseus has --"+st.Name+": "+name+", which is started here, exits with code 2", "remove the flag until the member runs Theseus")
 	case ok && f.Until > 0 && minor > f.Until:

@@ -8,6 +8,7 @@ import (
 	"theseus/internal/filekey"
 	"theseus/internal/ops/finding"
 	"theseus/internal/parse"
+	"theseus/internal/setting"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/version"
 )
@@ -45,7 +46,7 @@ func (s judge) hops(l *launch.Launch, from version.Version) {
 		}
 		refused := s.refusal(st)
 		taken := s.ToTheseus() && refused == ""
-		f, ok := launch.Flags()[st.Name]
+		f, ok := setting.History()[st.Name]
 		if !ok {
 			switch own := s.ToTheseus() && launch.IsTheseusFlag(st.Name); {
 			case own && refused != "":
@@ -115,7 +116,7 @@ func (s judge) unlisted(l *launch.Launch) {
 
 func (s judge) unknownFlag(st launch.Setting) {
 	mend, sev := "", finding.Info // a variable may be for a script
-	if name := parse.Nearest(st.Name, maps.Keys(launch.Flags())); name != "" {
+	if name := parse.Nearest(st.Name, maps.Keys(setting.History())); name != "" {
 		mend, sev = "use "+name, finding.Warn
 	}
 	switch st.From {
@@ -129,7 +130,7 @@ func (s judge) unknownFlag(st launch.Setting) {
 }
 
 // flagFix says what to do about a flag that was removed.
-func flagFix(f launch.Flag) string {
+func flagFix(f setting.Flag) string {
 	if rest, ok := strings.CutPrefix(f.Instead, "nothing: "); ok {
 		return "remove it: " + rest
 	}
@@ -137,7 +138,7 @@ func flagFix(f launch.Flag) string {
 }
 
 // removedFlag is one that an etcd of the target's version has no more. Theseus knows it still.
-func (s judge) removedFlag(st launch.Setting, f launch.Flag, taken bool) {
+func (s judge) removedFlag(st launch.Setting, f setting.Flag, taken bool) {
 	gone := hop(f.Until + 1)
 	what, then := map[launch.Origin]string{launch.ByFlag: "--" + st.Name, launch.ByEnv: "the variable for --" + st.Name, launch.ByFile: st.Name, launch.BySetting: "the setting " + st.Name}[st.From], ""
 	switch {

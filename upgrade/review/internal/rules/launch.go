@@ -96,16 +96,9 @@ func (s judge) place(l *launch.Launch) {
 
 // names says that a flag stands on a line, and not one that begins like it.
 func names(line, flag string) bool {
-	for rest := line; ; {
-		_, after, ok := strings.Cut(rest, "-"+flag)
-		if !ok {
-			return false
-		}
-		if after == "" || strings.IndexByte("= \t\n\"',\\", after[0]) >= 0 {
-			return true
-		}
-		rest = after
-	}
+	return slices.ContainsFunc(strings.Split(line+"\n", "-"+flag)[1:], func(after string) bool {
+		return strings.IndexAny(after, "= \t\n\"',\\") == 0
+	})
 }
 
 // unfilled tells of values that envsubst or a person has still to put in. What a shell or
@@ -115,9 +108,8 @@ func (s judge) unfilled(l *launch.Launch) {
 	for _, st := range l.Settings {
 		if input.Known(st.Value) && !st.Known() && st.Line > 0 {
 			s.UnreadLines[st.Line] = true
-			if n++; first == 0 {
-				first = st.Line
-			}
+			first = cmp.Or(first, st.Line)
+			n++
 		}
 	}
 	if n > 0 {

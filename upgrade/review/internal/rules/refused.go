@@ -6,6 +6,7 @@ import (
 
 	"theseus/config"
 	"theseus/internal/ops/finding"
+	"theseus/internal/setting"
 	"theseus/upgrade/review/internal/launch"
 )
 
@@ -14,16 +15,16 @@ import (
 // refusal says why Theseus does not start with a setting; empty if it does, or if the
 // target is an etcd.
 func (s judge) refusal(st launch.Setting) string {
-	switch {
+	switch f := setting.History()[st.Name]; {
 	case !s.ToTheseus() || st.Name == "config-file" || st.Name == "version" || strings.ContainsAny(st.Name, "= "):
 		return ""
 	case st.From == launch.ByFile && (st.Refused != "" || st.Name != "feature-gates"):
 		return st.Refused
-	case st.From == launch.ByEnv && launch.Flags()[st.Name].Name == "" && !launch.IsTheseusFlag(st.Name):
+	case st.From == launch.ByEnv && f.Name == "" && !launch.IsTheseusFlag(st.Name):
 		return "" // it may be for a script
 	case st.Known():
 		return s.ask(st.Name, st.Value)
-	case launch.Flags()[st.Name].Until == 0 || launch.Flags()[st.Name].Kind != "string" || s.ask(st.Name, "off") == "":
+	case f.Until == 0 || f.Kind != "string" || s.ask(st.Name, "off") == "":
 		return "" // it depends on what it will hold
 	}
 	return s.ask(st.Name, "x")
@@ -48,13 +49,10 @@ func (s judge) ask(name, value string) string {
 // said are hazards that say in their own words what config would refuse a start for.
 var said = []finding.Code{finding.FlagRefused, finding.FlagType, finding.FlagUnknown, finding.FlagTwice, finding.TLSMissing}
 
-func (s judge) toldAlready() bool {
-	return slices.ContainsFunc(s.Found, func(f finding.Finding) bool { return f.Severity == finding.Block && finding.OneOf(f.Code, said...) })
-}
-
 // refusedWhole asks for all settings of a start together, if every one of them is known.
 func (s judge) refusedWhole(l *launch.Launch) {
-	if !s.ToTheseus() || l.Partial || s.toldAlready() {
+	told := func(f finding.Finding) bool { return f.Severity == finding.Block && finding.OneOf(f.Code, said...) }
+	if !s.ToTheseus() || l.Partial || slices.ContainsFunc(s.Found, told) {
 		return
 	}
 	c, err := l.Parse()

@@ -6,6 +6,7 @@ import (
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
+	"theseus/internal/ops/lists"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/shell"
@@ -62,11 +63,7 @@ func (r *checker) memoryMounts() (dirs []string) {
 		if c.Name() != "mount" || !c.Has("tmpfs", "ramfs", "--types=tmpfs") {
 			continue
 		}
-		for _, w := range c.Arguments() {
-			if path.IsAbs(w.Text) {
-				dirs = append(dirs, w.Text)
-			}
-		}
+		dirs = append(dirs, lists.Filter(input.Strings(c.Arguments()), path.IsAbs)...)
 	}
 	return dirs
 }

@@ -8,6 +8,7 @@ import (
 	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
 	"theseus/internal/parse"
+	"theseus/internal/setting"
 	"theseus/upgrade/review/internal/launch"
 )
 
@@ -21,7 +22,7 @@ func wrongType(st launch.Setting) string {
 	if _, ignored := filekey.Ignored(st.Key); ignored || !st.Known() || st.Value == "" && st.From == launch.ByEnv {
 		return ""
 	}
-	switch kind := launch.Flags()[st.Name].Kind; {
+	switch kind := setting.History()[st.Name].Kind; {
 	case kind == "bool":
 		if _, err := strconv.ParseBool(st.Value); err != nil {
 			return "a boolean"

@@ -101,7 +101,7 @@ func salvage(text string) *syntax.File {
 
 // declarations counts the assignments of each variable: only one that is given once is constant.
 func (sh *Parsed) declarations(f *syntax.File) {
-	syntax.Walk(f, func(n syntax.Node) bool {
+	for n := range syntax.Preorder(f) {
 		switch n := n.(type) {
 		case *syntax.Assign:
 			if n.Name != nil && !n.Naked {
@@ -114,13 +114,8 @@ func (sh *Parsed) declarations(f *syntax.File) {
 		case *syntax.WordIter:
 			sh.assigned[n.Name.Value] += 2
 		}
-		return true
-	})
-	for name, n := range sh.assigned {
-		if n > 1 {
-			delete(sh.Vars, name)
-		}
 	}
+	maps.DeleteFunc(sh.Vars, func(name, _ string) bool { return sh.assigned[name] > 1 })
 }
 
 func (sh *Parsed) line(n syntax.Node) int { return sh.before + int(n.Pos().Line()) }
