@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -140,14 +141,20 @@ func image(ctx context.Context, archive, id string) (m Manifest, path string, do
 	}
 	done = func() { _ = os.RemoveAll(dir) }
 	path = filepath.Join(dir, m.File)
-	if err = fetch(ctx, s, m.File, path, progress.Begin(ctx, "fetching the full backup", m.Size)); err != nil {
+	stage := progress.Begin(ctx, "fetching the full backup", m.Size)
+	if err = Fetch(ctx, archive, m.File, path, math.MaxInt64, stage); err != nil {
 		done()
 		return m, "", nil, fmt.Errorf("fetch %s: %w", m.File, err)
 	}
 	return m, path, done, nil
 }
 
-func fetch(ctx context.Context, s archive.Store, name, to string, on io.Writer) error {
+// Fetch copies at most limit bytes of an archive's object to a new file, and also writes them to on.
+func Fetch(ctx context.Context, url, name, to string, limit int64, on io.Writer) error {
+	s, err := openArchive(url)
+	if err != nil {
+		return err
+	}
 	r, err := s.Read(ctx, name)
 	if err != nil {
 		return err
@@ -157,7 +164,7 @@ func fetch(ctx context.Context, s archive.Store, name, to string, on io.Writer) 
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(io.MultiWriter(pace.Writer(f), on), r)
+	_, err = io.Copy(io.MultiWriter(pace.Writer(f), on), io.LimitReader(r, limit))
 	return errors.Join(err, f.Close())
 }
 

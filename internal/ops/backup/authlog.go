@@ -7,6 +7,7 @@ import (
 
 	"theseus/internal/authstate"
 	"theseus/internal/cli/plural"
+	"theseus/internal/ops/lists"
 	"theseus/segment"
 )
 
@@ -30,10 +31,7 @@ func (c *AuthChange) String() string {
 		return fmt.Sprintf("users or roles changed: now %s and %s; %s",
 			plural.Count(c.Users, "user"), plural.Count(c.Roles, "role"), switchText(c.Enabled))
 	}
-	var parts []string
-	for _, one := range c.Changes[:min(len(c.Changes), maxChangesShown)] {
-		parts = append(parts, one.String())
-	}
+	parts := lists.Map(c.Changes[:min(len(c.Changes), maxChangesShown)], authstate.Change.String)
 	if more := len(c.Changes) - len(parts); more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more", more))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"theseus/internal/meter"
+	"theseus/internal/ops/lists"
 	"theseus/internal/wait"
 	"theseus/segment"
 )
@@ -146,13 +147,10 @@ func (r *runner) prove(ctx context.Context, last string) (newest string, err err
 // returns how many are bad.
 func VerifyAll(ctx context.Context, archive, cluster string, tell func(m *Manifest, err error)) (bad int, err error) {
 	backups, err := List(ctx, archive)
-	done := map[string]bool{}
-	for _, one := range backups {
-		if done[one.Cluster] || cluster != "" && cluster != one.Cluster {
-			continue
-		}
-		done[one.Cluster] = true
-		p, err := openPast(ctx, archive, one.Cluster)
+	names := lists.AppendNew(nil, lists.Map(backups, func(m Manifest) string { return m.Cluster })...)
+	names = lists.Filter(names, func(name string) bool { return cluster == "" || cluster == name })
+	for _, name := range names {
+		p, err := openPast(ctx, archive, name)
 		if err != nil {
 			return bad, err
 		}
@@ -164,7 +162,7 @@ func VerifyAll(ctx context.Context, archive, cluster string, tell func(m *Manife
 			tell(&p.backups[i], err)
 		}
 	}
-	if len(done) == 0 {
+	if len(names) == 0 {
 		err = errors.Join(noneOf(cluster, archive, backups), err)
 	}
 	return bad, errors.Join(err, context.Cause(ctx))

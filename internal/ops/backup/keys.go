@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/api"
 	"theseus/internal/ops/keypage"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/mvcc"
 )
@@ -79,10 +81,7 @@ func (t *taking) keysOf(ctx context.Context, cli *clientv3.Client, from, end []b
 		if err != nil {
 			return remote.Explain(ctx, err)
 		}
-		has = make([][]byte, len(r.Kvs))
-		for i, kv := range r.Kvs {
-			has[i] = api.AppendKV(nil, kv)
-		}
+		has = lists.Map(r.Kvs, func(kv *mvccpb.KeyValue) []byte { return api.AppendKV(nil, kv) })
 		return nil
 	})
 	return has, err

@@ -49,34 +49,31 @@ func logs(ctx context.Context, s archive.Store) (all []*Log, err error) {
 	if err != nil {
 		return nil, err
 	}
-	type result struct {
-		l   *Log
-		err error
-	}
-	found, turn := make([]result, len(top)), make(chan struct{}, readers)
+	found, errs := make([]*Log, len(top)), make([]error, len(top))
+	turn := make(chan struct{}, readers)
 	var own sync.WaitGroup
 	for i, o := range top {
 		if name, ok := strings.CutSuffix(o.Name, logSuffix+"/"); ok {
 			own.Go(func() {
 				turn <- struct{}{}
-				found[i].l, found[i].err = survey(ctx, s, name)
+				found[i], errs[i] = survey(ctx, s, name)
 				<-turn
 			})
 		}
 	}
 	own.Wait()
 	var bad []error
-	for _, r := range found {
+	for i, err := range errs {
 		switch {
-		case errors.Is(r.err, fs.ErrNotExist): // somebody has removed the log meanwhile
+		case errors.Is(err, fs.ErrNotExist): // somebody has removed the log meanwhile
 			continue
-		case r.err != nil && !errors.Is(r.err, errDamaged):
-			return nil, r.err
-		case r.err != nil:
-			bad = append(bad, r.err)
+		case err != nil && !errors.Is(err, errDamaged):
+			return nil, err
+		case err != nil:
+			bad = append(bad, err)
 		}
-		if r.l != nil {
-			all = append(all, r.l)
+		if found[i] != nil {
+			all = append(all, found[i])
 		}
 	}
 	for _, l := range all {
@@ -104,10 +101,9 @@ func look(ctx context.Context, s archive.Store, name string) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, end := &Log{Name: name}, int64(0)
+	l := &Log{Name: name}
 	for _, p := range all {
 		l.Size += p.size
-		end = max(end, p.to)
 	}
 	back := slices.Clone(all)
 	slices.SortFunc(back, func(a, b piece) int { return cmp.Or(cmp.Compare(b.to, a.to), cmp.Compare(b.from, a.from)) })
@@ -122,7 +118,7 @@ func look(ctx context.Context, s archive.Store, name string) (*Log, error) {
 			return nil, err
 		}
 		last := got[len(got)-1]
-		l.Tail, l.sum, l.cut = last.Header, last.Sum, last.Number < end
+		l.Tail, l.sum, l.cut = last.Header, last.Sum, last.Number < back[0].to
 		l.Head, err = firstHeader(ctx, s, all)
 		return l, errors.Join(bad, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/crc32c"
 	"theseus/internal/hexid"
 	"theseus/internal/lazy"
+	"theseus/internal/ops/lists"
 )
 
 // Format is the version of the manifest that this package writes.
@@ -90,13 +91,7 @@ type Witness struct {
 
 // Proven says how many live members had the same hash, or the same keys.
 func (m *Manifest) Proven() int {
-	n := 0
-	for _, w := range m.Witnesses {
-		if w.Err == "" {
-			n++
-		}
-	}
-	return n
+	return len(lists.Filter(m.Witnesses, func(w Witness) bool { return w.Err == "" }))
 }
 
 // envelope is the file: the checksum is the CRC-32C of the manifest's JSON without
@@ -200,12 +195,7 @@ func (m *Manifest) summary() string {
 	if v2Only(m.Versions.Cluster) {
 		return m.ID + ": no v3 data at cluster version 2.3" + m.v2Text()
 	}
-	byKeys := 0
-	for _, w := range m.Witnesses {
-		if w.ByKeys {
-			byKeys++
-		}
-	}
+	byKeys := len(lists.Filter(m.Witnesses, func(w Witness) bool { return w.ByKeys }))
 	var proof []string
 	if n := m.Proven() - byKeys; n > 0 {
 		proof = append(proof, fmt.Sprintf("hash %d matches %s", m.HashKV, plural.Count(n, "live member")))

@@ -12,6 +12,7 @@ import (
 	"theseus/archive"
 	"theseus/internal/cli/plural"
 	"theseus/internal/hexid"
+	"theseus/internal/ops/lists"
 	"theseus/segment"
 )
 
@@ -56,10 +57,7 @@ func openPast(ctx context.Context, url, cluster string) (*past, error) {
 	}
 	p := &past{url: url, store: s}
 	all, damaged := List(ctx, url)
-	var names []string
-	for _, m := range all {
-		names = append(names, m.Cluster)
-	}
+	names := lists.Map(all, func(m Manifest) string { return m.Cluster })
 	if cluster, err = oneCluster(names, cluster); err != nil {
 		return nil, err
 	}

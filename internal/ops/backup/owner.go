@@ -8,6 +8,7 @@ import (
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/backupowner"
 	"theseus/internal/ops/backupsource"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 )
 
@@ -17,15 +18,12 @@ var ErrOtherCluster = backupowner.ErrOtherCluster
 // ErrNoQuorum means that the source may be behind the cluster, and that AllowStale is not set.
 var ErrNoQuorum = backupsource.ErrNoQuorum
 
-func identities(all ...Manifest) (clusters []backupowner.Cluster) {
-	for i := range all {
-		c := backupowner.Cluster{ID: all[i].ClusterID, Continues: all[i].Continues}
-		for _, m := range all[i].Members {
-			c.PeerURLs = append(c.PeerURLs, memberurl.All(m.PeerURLs)...)
-		}
-		clusters = append(clusters, c)
+func identity(m Manifest) backupowner.Cluster {
+	c := backupowner.Cluster{ID: m.ClusterID, Continues: m.Continues}
+	for _, member := range m.Members {
+		c.PeerURLs = append(c.PeerURLs, memberurl.All(member.PeerURLs)...)
 	}
-	return clusters
+	return c
 }
 
 // admit refuses a cluster whose name in the archive belongs to another one.
@@ -46,12 +44,16 @@ func (t *taking) admit(ctx context.Context) error {
 		}
 		defer done()
 		var sample backupowner.Sample
-		if err := scan(path, func([]byte) bool { return true }, sample.Add); err != nil {
+		add := func(rev int64, deleted bool, kv []byte) error {
+			sample.Add(rev, deleted, kv)
+			return nil
+		}
+		if err := scan(path, func([]byte) bool { return true }, add); err != nil {
 			return false, err
 		}
 		return sample.In(ctx, live)
 	}
-	t.m.Continues, err = backupowner.Admit(identities(all...), identities(t.m)[0], t.o.ReplaceCluster, sameData)
+	t.m.Continues, err = backupowner.Admit(lists.Map(all, identity), identity(t.m), t.o.ReplaceCluster, sameData)
 	if n := len(all); err == nil && n > 0 && all[n-1].ClusterID != t.m.ClusterID {
 		// Backups of one second are ordered by revision, which says nothing across clusters.
 		time.Sleep(min(time.Second, time.Until(all[n-1].Taken.Add(time.Second))))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"theseus/archive"
+	"theseus/internal/ops/lists"
 	"theseus/internal/wait"
 	"theseus/segment"
 )
@@ -130,17 +131,12 @@ func (p *packer) replace(ctx context.Context, log string, group []*segment.Segme
 
 // remove removes all but the last of some segments, if what they are packed in can be read.
 func (p *packer) remove(ctx context.Context, in piece, small []piece) {
-	var names []string
-	for _, s := range small {
-		if s.to < in.to {
-			names = append(names, s.name)
-		}
-	}
-	if len(names) == 0 {
+	small = lists.Filter(small, func(s piece) bool { return s.to < in.to })
+	if len(small) == 0 {
 		return
 	}
 	if _, p.left = in.load(ctx, p.store); p.left == nil {
-		p.left = removeAll(ctx, p.store, names)
+		p.left = removeAll(ctx, p.store, lists.Map(small, func(s piece) string { return s.name }))
 	}
 }
 

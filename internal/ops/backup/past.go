@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -18,6 +17,7 @@ import (
 	"theseus/archive"
 	"theseus/backend"
 	"theseus/internal/ops/lists"
+	"theseus/internal/ops/rebuild"
 	"theseus/segment"
 )
 
@@ -48,28 +48,19 @@ func entry(raw []byte, revision int64, deleted bool, c *segment.Change) (*Entry,
 	return e, nil
 }
 
-// revisionBytes is the length of a record's key; that of a deletion has one more.
-const revisionBytes = 17
-
 // scan passes on each record of an image that is wanted, in order.
-func scan(path string, want func(key []byte) bool, f func(rev int64, deleted bool, kv []byte)) (err error) {
+func scan(path string, want func(key []byte) bool, f func(rev int64, deleted bool, kv []byte) error) error {
 	b, err := backend.Open(backend.Options{Path: path, ReadOnly: true, Streaming: true})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = b.Close() }()
-	var bad error
-	err = b.Scan("key", nil, nil, func(k, v []byte) bool {
-		if len(k) < revisionBytes {
-			bad = fmt.Errorf("record key %x is not a revision", k)
-			return false
+	return rebuild.EachRecord(b.Scan, func(rev int64, deleted bool, kv []byte) error {
+		if key := keyOf(kv); len(key) == 0 || !want(key) { // a revision bump leaves a record without a key
+			return nil
 		}
-		if key := keyOf(v); len(key) > 0 && want(key) { // a revision bump leaves a record without a key
-			f(int64(binary.BigEndian.Uint64(k)), len(k) > revisionBytes, v)
-		}
-		return true
+		return f(rev, deleted, kv)
 	})
-	return cmp.Or(err, bad)
 }
 
 // through passes on the changes of wanted keys that lead to a point, those in the full
@@ -84,13 +75,8 @@ func (p *past) through(ctx context.Context, to Point, want func(key []byte) bool
 		return Reached{}, err
 	}
 	defer done()
-	var bad error
-	err = scan(path, want, func(rev int64, deleted bool, kv []byte) {
-		if bad == nil {
-			bad = f(rev, deleted, kv, nil)
-		}
-	})
-	if err := cmp.Or(err, bad); err != nil {
+	err = scan(path, want, func(rev int64, deleted bool, kv []byte) error { return f(rev, deleted, kv, nil) })
+	if err != nil {
 		return Reached{}, err
 	}
 	at, err := p.changes(ctx, l, m.Revision, to, func(c *segment.Change) error {
@@ -165,11 +151,11 @@ func Diff(ctx context.Context, archive, cluster string, prefix []byte, from, to 
 			differ[key] = sum
 		}
 	}
+	if len(differ) == 0 {
+		return nil, at, nil
+	}
 	var states [2]map[string]*Entry
 	for i, point := range points {
-		if len(differ) == 0 {
-			break
-		}
 		states[i], _, err = p.state(ctx, point, func(k []byte) bool { _, ok := differ[string(k)]; return ok })
 		if err != nil {
 			return nil, at, err
@@ -195,9 +181,9 @@ func History(ctx context.Context, url, cluster string, prefix []byte, since, unt
 
 // Event is one line of the history. Exactly one field is set.
 type Event struct {
-	Entry *Entry
-	Auth  *AuthChange
-	Gap   string // the reason
+	Entry *Entry      `json:"-"` // is encoded by itself
+	Auth  *AuthChange `json:"auth,omitempty"`
+	Gap   string      `json:"gap,omitempty"` // the reason
 }
 
 // Events is History with the changes of users and roles, which it reports if prefix is empty.
@@ -245,19 +231,15 @@ func begins(h *segment.Header, p Point) bool {
 
 func historyOf(ctx context.Context, s archive.Store, l *Log, prefix []byte, since, until Point, f func(Event) error) error {
 	for got, err := range l.read(ctx, s, func(h *segment.Header) bool { return ends(h, since) }) {
-		if errors.Is(err, errDamaged) {
-			if err := f(Event{Gap: err.Error()}); err != nil {
-				return err
-			}
-			continue
+		switch {
+		case errors.Is(err, errDamaged):
+			err = f(Event{Gap: err.Error()})
+		case err != nil || until.endsBefore(&got.Header):
+			return err
+		default:
+			err = segmentEvents(got, prefix, since, until, f)
 		}
 		if err != nil {
-			return err
-		}
-		if until.endsBefore(&got.Header) {
-			return nil
-		}
-		if err := segmentEvents(got, prefix, since, until, f); err != nil {
 			return err
 		}
 	}

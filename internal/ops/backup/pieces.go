@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"theseus/archive"
+	"theseus/internal/ops/lists"
 	"theseus/segment"
 )
 
@@ -82,13 +83,8 @@ func way(all []piece, next, last int64) []piece {
 
 // parts tells whether all that is packed in a piece is there as itself, too.
 func (p *piece) parts(all []piece) bool {
-	next := p.from
-	for _, one := range all {
-		if one.from == next && one.from == one.to {
-			next++
-		}
-	}
-	return next > p.to
+	inside := func(one piece) bool { return one.from == one.to && p.from <= one.from && one.to <= p.to }
+	return int64(len(lists.Filter(all, inside))) == p.to-p.from+1
 }
 
 // load returns the segments of a piece.

@@ -27,7 +27,6 @@ type scratch struct {
 	b                   *backend.Backend
 	kv                  *mvcc.Store
 	revision, compacted int64
-	versions            Versions   // what the image says: cluster and storage
 	hashed              *mvcc.Hash // at compacted; nil: not computed yet
 }
 
@@ -69,8 +68,6 @@ func openScratch(ctx context.Context, dir, image string, size int64, v2 []byte, 
 		return nil, fmt.Errorf("open the restored store: %w", err)
 	}
 	s.revision, s.compacted = s.kv.Revision()
-	s.versions.Cluster = string(s.b.Get("cluster", []byte("clusterVersion")))
-	s.versions.Storage = string(s.b.Get("meta", []byte("storageVersion")))
 	return s, nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"theseus/archive"
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/backupowner"
+	"theseus/internal/ops/lists"
 	"theseus/internal/parse"
 )
 
@@ -188,7 +189,7 @@ func Prune(ctx context.Context, archive, cluster string, k Keep, dry bool) ([]Fa
 	}
 	var all []Fate
 	for name, backups := range named { // of logs without any full backup nothing is known
-		lines := backupowner.Lines(identities(backups...))
+		lines := backupowner.Lines(lists.Map(backups, identity))
 		for _, line := range slices.Compact(slices.Sorted(maps.Values(lines))) {
 			other := func(l *Log) bool { return l.Head.Cluster != name || lines[l.Head.ClusterID] != line }
 			all = append(all, k.judge(time.Now(),
@@ -215,10 +216,7 @@ func (f *Fate) remove(ctx context.Context, s archive.Store) error {
 		if err != nil || len(all) == 0 {
 			return err
 		}
-		names = names[:0]
-		for _, p := range all {
-			names = append(names, p.name)
-		}
+		names = lists.Map(all, func(p piece) string { return p.name })
 	}
 	err := s.Remove(ctx, names[0])
 	if err == nil && !strings.HasSuffix(f.Name, logSuffix) {

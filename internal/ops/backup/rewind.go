@@ -61,11 +61,7 @@ func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
 	if err != nil {
 		return at, err
 	}
-	return p.rewind(progress.With(ctx, o.Progress), m, o)
-}
-
-// rewind is Rewind from the full backup m.
-func (p *past) rewind(ctx context.Context, m *Manifest, o RewindOptions) (at Reached, err error) {
+	ctx = progress.With(ctx, o.Progress)
 	var v2 []byte
 	if !o.NoV2 && len(o.Members) > 0 {
 		if v2, err = ReadV2(ctx, p.url, m); err != nil {

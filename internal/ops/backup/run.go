@@ -280,20 +280,16 @@ func (r *runner) take(ctx context.Context, m segment.Moment) error {
 
 // fulls takes full backups when they are due, each of the next member.
 func (r *runner) fulls(ctx context.Context) {
-	for n := 0; ctx.Err() == nil; n++ {
+	for n := 0; ctx.Err() == nil; {
 		r.mu.Lock()
-		due := r.due
+		log, left := r.log, time.Until(r.due)
 		r.mu.Unlock()
-		if !(wait.System{}).Sleep(ctx, time.Until(due), r.hurry) {
-			return
-		}
-		r.mu.Lock()
-		log, early := r.log, time.Until(r.due) > 0
-		r.mu.Unlock()
-		if early {
+		if left > 0 {
+			wait.System{}.Sleep(ctx, left, r.hurry)
 			continue
 		}
 		m, err := r.full(ctx, n, log)
+		n++
 		if ctx.Err() != nil {
 			return
 		}

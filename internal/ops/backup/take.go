@@ -144,7 +144,9 @@ func Take(ctx context.Context, o Options) (Manifest, error) {
 	if err := t.place(ctx); err != nil {
 		return Manifest{}, err
 	}
-	defer t.leave()
+	if t.far != nil {
+		defer func() { _ = t.fs.Remove(t.dir) }() // it stays if there is something to look at
+	}
 	t.useEtcd2(ctx)
 	if err := t.ask(ctx); err != nil {
 		return Manifest{}, backupsource.Fault{Err: fmt.Errorf("query %s: %w", o.Endpoint, err)}
@@ -225,13 +227,6 @@ func (t *taking) place(ctx context.Context) (err error) {
 	}
 	t.dir, err = os.MkdirTemp("", "theseus-backup-")
 	return err
-}
-
-// leave removes the place on the way to an archive, unless there is something to look at.
-func (t *taking) leave() {
-	if t.far != nil {
-		_ = t.fs.Remove(t.dir)
-	}
 }
 
 // ask learns what the manifest says beside the image.
@@ -317,13 +312,12 @@ func (t *taking) stream(ctx context.Context, to io.Writer) error {
 	if paced {
 		r = pace.Reader(ctx, r)
 	}
-	sum, stage := backupsource.NewChecksum(), progress.Begin(ctx, "receiving the snapshot", t.total)
+	sum := backupsource.NewChecksum()
+	to = io.MultiWriter(sum, progress.Begin(ctx, "receiving the snapshot", t.total), to)
 	buf := make([]byte, chunkBytes)
 	for {
 		n, err := r.Read(buf)
 		stall.Reset(stallTimeout)
-		sum.Add(buf[:n])
-		stage.Add(int64(n))
 		if _, werr := to.Write(buf[:n]); werr != nil {
 			return werr
 		}
@@ -337,7 +331,7 @@ func (t *taking) stream(ctx context.Context, to io.Writer) error {
 		}
 	}
 	t.m.Taken = time.Now().UTC().Truncate(time.Second)
-	whole, matches := sum.End()
+	whole, _, matches := sum.End()
 	t.m.SHA256 = hex.EncodeToString(whole)
 	if t.m.Size%512 != sha256.Size || !matches {
 		return backupsource.Fault{Err: fmt.Errorf("the %d bytes received do not end with a matching checksum: "+
@@ -381,8 +375,8 @@ func (t *taking) prove(ctx context.Context, path string) (err error) {
 		return err
 	}
 	t.m.Auth = &auth.Version
-	t.m.Versions.Cluster = s.versions.Cluster
-	t.m.Versions.Storage = cmp.Or(t.m.Versions.Storage, s.versions.Storage)
+	t.m.Versions.Cluster = string(s.b.Get("cluster", []byte("clusterVersion")))
+	t.m.Versions.Storage = cmp.Or(t.m.Versions.Storage, string(s.b.Get("meta", []byte("storageVersion"))))
 	if t.m.HashKV, err = s.hash(t.m.Compacted); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 )
 
@@ -156,10 +157,7 @@ func (n *Undeleted) bring(ctx context.Context, o *UndeleteOptions, batch []*Entr
 
 // live reads what the cluster has of the keys; nil: nothing.
 func live(ctx context.Context, cli *clientv3.Client, batch []*Entry) ([]*mvccpb.KeyValue, error) {
-	var gets []clientv3.Op
-	for _, e := range batch {
-		gets = append(gets, clientv3.OpGet(string(e.Key)))
-	}
+	gets := lists.Map(batch, func(e *Entry) clientv3.Op { return clientv3.OpGet(string(e.Key)) })
 	r, err := cli.Txn(ctx).Then(gets...).Commit()
 	if err != nil {
 		return nil, fmt.Errorf("read the cluster's current keys: %w", remote.Explain(ctx, err))

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/internal/facts"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/pace"
 	"theseus/internal/storehash"
@@ -171,10 +172,6 @@ func (t *taking) judge(ctx context.Context, s *scratch) error {
 	if err := t.readKeys(ctx, s); err != nil || t.m.Proven() > 0 {
 		return err
 	}
-	var said []error
-	for _, w := range t.m.Witnesses {
-		said = append(said, fmt.Errorf("%s: %s", w.Endpoint, w.Err))
-	}
-	text := strings.ReplaceAll(errors.Join(said...).Error(), "\n", "; ")
+	text := strings.Join(lists.Map(t.m.Witnesses, func(w Witness) string { return w.Endpoint + ": " + w.Err }), "; ")
 	return fmt.Errorf("backup verification failed: no live member reported its state at revision %d (%s): try again", t.m.Revision, text)
 }

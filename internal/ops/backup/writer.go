@@ -174,16 +174,11 @@ func (w *writer) write(ctx context.Context) error {
 	return nil
 }
 
-// try gives the archive a limited time: one that never answers is to be heard of.
-func (w *writer) try(ctx context.Context, name string, file []byte) error {
-	limit := createTimeout + time.Duration(len(file)>>20)*time.Second
-	return remote.Bounded(ctx, limit, func(ctx context.Context) error { return create(ctx, w.store, name, file) })
-}
-
 func (w *writer) put(ctx context.Context, name string, file []byte) error {
+	limit := createTimeout + time.Duration(len(file)>>20)*time.Second // an archive that never responds is reported too
 	pause, since := firstPause, time.Now()
 	for {
-		err := w.try(ctx, name, file)
+		err := remote.Bounded(ctx, limit, func(ctx context.Context) error { return create(ctx, w.store, name, file) })
 		switch {
 		case errors.Is(err, fs.ErrExist):
 			return fmt.Errorf("%s already exists: another theseus backup run is writing to this archive; stop one of them", name)

@@ -12,6 +12,7 @@ import (
 
 	"theseus/internal/cli/keytext"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/progress"
 )
 
@@ -87,9 +88,7 @@ func (f *restoreFlags) made() ([]backup.RestoreOptions, error) {
 		if !ok || name == "" {
 			return nil, fmt.Errorf("--initial-cluster %q: use NAME=URL,NAME=URL", f.members)
 		}
-		if urls[name] == nil {
-			names = append(names, name)
-		}
+		names = lists.AppendNew(names, name)
 		urls[name] = append(urls[name], url)
 	}
 	dir := func(name string) string { return filepath.Join(f.dataDir, name) }
@@ -209,13 +208,10 @@ func (c *call) log(ctx context.Context) error {
 }
 
 func encodeEvent(w io.Writer, e backup.Event) error {
-	switch {
-	case e.Entry != nil:
+	if e.Entry != nil {
 		return encodeLine(w, e.Entry)
-	case e.Auth != nil:
-		return encodeLine(w, map[string]*backup.AuthChange{"auth": e.Auth})
 	}
-	return encodeLine(w, map[string]string{"gap": e.Gap})
+	return encodeLine(w, e)
 }
 
 func eventText(e backup.Event) string {

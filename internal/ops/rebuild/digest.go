@@ -2,6 +2,7 @@ package rebuild
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"hash/maphash"
 
@@ -11,8 +12,25 @@ import (
 	"theseus/backend"
 )
 
-// tombstoneKeyBytes is the length of the record key of a deletion (docs/format/db.md).
-const tombstoneKeyBytes = 18
+// revisionBytes is the length of a put's record key. That of a deletion is one longer (docs/format/db.md).
+const revisionBytes = 17
+
+// Scan is that method of a backend, or of a view.
+type Scan func(bucket backend.Bucket, from, to []byte, f func(key, value []byte) bool) error
+
+// EachRecord calls f with the encoded KeyValues of a database in the order of their revisions, until it fails.
+func EachRecord(scan Scan, f func(revision int64, deleted bool, record []byte) error) error {
+	var bad error
+	err := scan(bucketKey, nil, nil, func(key, record []byte) bool {
+		if len(key) < revisionBytes {
+			bad = fmt.Errorf("the record key %x is not a revision", key)
+		} else {
+			bad = f(int64(binary.BigEndian.Uint64(key)), len(key) > revisionBytes, record)
+		}
+		return bad == nil
+	})
+	return cmp.Or(bad, err)
+}
 
 // digestSeeds make digests comparable within one process.
 var digestSeeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
@@ -29,20 +47,19 @@ type digest struct {
 func digestKeys(v *backend.View) (d digest, err error) {
 	current := map[[2]uint64]uint64{} // the hash of the newest record, by the hash of its key
 	var kv mvccpb.KeyValue
-	var bad error
-	err = v.Scan(bucketKey, nil, nil, func(revision, record []byte) bool {
-		if bad = api.DecodeKV(record, &kv); bad != nil {
-			return false
+	err = EachRecord(v.Scan, func(_ int64, deleted bool, record []byte) error {
+		if err := api.DecodeKV(record, &kv); err != nil {
+			return err
 		}
 		name := [2]uint64{maphash.Bytes(digestSeeds[0], kv.Key), maphash.Bytes(digestSeeds[1], kv.Key)}
-		if len(revision) == tombstoneKeyBytes {
+		if deleted {
 			delete(current, name)
 		} else if len(kv.Key) > 0 { // a revision bump leaves a record without a key
 			current[name] = maphash.Bytes(digestSeeds[0], record)
 		}
-		return true
+		return nil
 	})
-	if err := cmp.Or(bad, err); err != nil {
+	if err != nil {
 		return d, fmt.Errorf("read the keys: %w", err)
 	}
 	for _, sum := range current {

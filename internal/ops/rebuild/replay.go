@@ -117,14 +117,19 @@ func replayFrom(
 	log.Reconfiguring = slices.ContainsFunc(contents.Entries, func(e raftpb.Entry) bool {
 		return e.Index > log.Commit && e.Type != raftpb.EntryNormal
 	})
-	db, err = replayLog(ctx, m, path, log, contents)
+	commit := max(log.LastIndex-uint64(len(contents.Entries)), min(log.Commit, log.LastIndex))
+	db, err = replayLog(ctx, m, path, contents.Each, commit, machine.Position{Index: log.LastIndex, Term: log.LastTerm})
 	return log, db, err
 }
 
+// eachEntry calls f with consecutive entries of a log, until it fails.
+type eachEntry func(f func(raftpb.Entry) error) error
+
 // replayLog applies the entries that m lacks, and samples its history at the commit index. It holds one
 // batch of entries in memory at a time.
-func replayLog(ctx context.Context, m *machine.Machine, path string, log Log, entries *wal.Outline) (*Database, error) {
-	commit := max(log.LastIndex-uint64(len(entries.Entries)), min(log.Commit, log.LastIndex))
+func replayLog(
+	ctx context.Context, m *machine.Machine, path string, each eachEntry, commit uint64, last machine.Position,
+) (*Database, error) {
 	var history History
 	var committed []EntrySum
 	var batch []raftpb.Entry
@@ -149,11 +154,11 @@ func replayLog(ctx context.Context, m *machine.Machine, path string, log Log, en
 		}
 		return err
 	}
-	if err := entries.Each(next); err != nil {
+	if err := each(next); err != nil {
 		return nil, err
 	}
 	// Only a new entry makes the machine write the replayed membership to the database.
-	if err := next(raftpb.Entry{Term: log.LastTerm, Index: log.LastIndex + 1}); err != nil {
+	if err := next(raftpb.Entry{Term: last.Term, Index: last.Index + 1}); err != nil {
 		return nil, err
 	}
 	if err := flush(); err != nil {

@@ -3,7 +3,6 @@ package rebuild
 import (
 	"cmp"
 	"context"
-	"hash/crc32"
 	"iter"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -28,11 +27,12 @@ type Tail struct {
 func Resume(ctx context.Context, path string, t Tail, o ReplayOptions) (db *Database, err error) {
 	err = workFile{path: path, onRead: o.OnRead}.with(func(b *backend.Backend) error {
 		if index := t.From.Metadata.Index; !t.Detached && index > machine.StoredIndex(b) {
-			m, err := openDetached(b, nil, o)
+			m, err := openWithRules(machineOptions(b, nil), o)
 			if err != nil {
 				return err
 			}
-			if _, err := applyUpTo(ctx, m, t.Entries, index); err != nil {
+			next := func(e raftpb.Entry) error { return cmp.Or(context.Cause(ctx), apply(m, []raftpb.Entry{e})) }
+			if err := t.between(m.ReplayFrom(), index)(next); err != nil {
 				return err
 			}
 		}
@@ -49,7 +49,7 @@ func (t Tail) finish(ctx context.Context, b *backend.Backend, path string, o Rep
 	var m *machine.Machine
 	var err error
 	if t.Detached {
-		m, err = openDetached(b, t.From.Data, o)
+		m, err = openWithRules(machineOptions(b, t.From.Data), o)
 	} else {
 		m, err = openForReplay(b, t.From, o)
 	}
@@ -57,53 +57,24 @@ func (t Tail) finish(ctx context.Context, b *backend.Backend, path string, o Rep
 		return nil, err
 	}
 	v2, hasV2 := m.SnapshotData(), m.Members().V2().HasUserContent()
-	sums, err := applyUpTo(ctx, m, t.Entries, t.Last.Index)
-	if err != nil {
-		return nil, err
-	}
-	history, err := sampleHistory(m.KV(), t.Last.Index, sums)
-	if err != nil {
-		return nil, err
-	}
-	// Only a new entry makes the machine write the replayed membership to the database.
-	if err := apply(m, []raftpb.Entry{{Term: t.Last.Term, Index: t.Last.Index + 1}}); err != nil {
-		return nil, err
-	}
-	db := describe(path, m)
-	if db.History = history; t.Detached {
+	db, err := replayLog(ctx, m, path, t.between(0, t.Last.Index), t.Last.Index, t.Last)
+	if err == nil && t.Detached {
 		db.v2, db.HasV2 = v2, hasV2
 	}
-	return db, nil
+	return db, err
 }
 
-// openDetached opens a machine for new entries that takes its membership from the database.
-func openDetached(b *backend.Backend, v2 []byte, o ReplayOptions) (*machine.Machine, error) {
-	return openWithRules(machineOptions(b, v2), o)
-}
-
-// applyUpTo applies the entries that m lacks, up to last. It returns the sums of all that it has read.
-func applyUpTo(
-	ctx context.Context, m *machine.Machine, entries iter.Seq2[raftpb.Entry, error], last uint64,
-) (sums []EntrySum, err error) {
-	var batch []raftpb.Entry
-	var bytes int
-	for e, err := range entries {
-		if err != nil {
-			return nil, err
-		}
-		if e.Index > last {
-			break
-		}
-		sums = append(sums, EntrySum{Term: e.Term, Sum: crc32.ChecksumIEEE(e.Data)})
-		if e.Index > m.ReplayFrom() {
-			batch, bytes = append(batch, e), bytes+len(e.Data)
-		}
-		if len(batch) == batchEntries || bytes >= batchBytes {
-			if err := cmp.Or(context.Cause(ctx), apply(m, batch)); err != nil {
-				return nil, err
+// between returns the entries after one index and up to another.
+func (t Tail) between(after, last uint64) eachEntry {
+	return func(f func(raftpb.Entry) error) error {
+		for e, err := range t.Entries {
+			if err == nil && after < e.Index && e.Index <= last {
+				err = f(e)
 			}
-			batch, bytes = nil, 0
+			if err != nil || e.Index > last {
+				return err
+			}
 		}
+		return nil
 	}
-	return sums, apply(m, batch)
 }

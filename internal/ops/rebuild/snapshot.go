@@ -1,7 +1,6 @@
 package rebuild
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,6 +12,7 @@ import (
 	"theseus/backend"
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/compressed"
+	"theseus/internal/ops/backupsource"
 	"theseus/internal/ops/progress"
 	"theseus/internal/vfs"
 )
@@ -46,12 +46,18 @@ func CopySnapshot(ctx context.Context, from, to string, limitBytes int64) (s Sna
 	if err != nil {
 		return s, err
 	}
-	size, err := expand(ctx, file, from, limitBytes)
-	if err == nil {
-		s.SHA256, s.Checksummed, err = checkSum(file, size)
-	}
+	sum := backupsource.NewChecksum()
+	size, err := expand(ctx, io.MultiWriter(file, sum), from, limitBytes)
 	if err := errors.Join(err, file.Close()); err != nil {
 		return s, err
+	}
+	whole, stored, matches := sum.End()
+	s.SHA256 = hex.EncodeToString(whole)
+	if size%512 == sha256.Size { // a database consists of whole pages
+		if !matches {
+			return Snapshot{}, errors.New("it is damaged: its checksum does not match")
+		}
+		s.SHA256, s.Checksummed = hex.EncodeToString(stored), true
 	}
 	return s, backend.CopyChecksums(vfs.OS, from, to)
 }
@@ -73,9 +79,8 @@ func expand(ctx context.Context, w io.Writer, from string, limitBytes int64) (in
 	defer file.Close() //nolint:errcheck // only read
 	head := make([]byte, compressed.MagicBytes)
 	n, _ := file.ReadAt(head, 0) // Expand meets the same error
-	source := countingReader{file, progress.Begin(ctx, "reading the snapshot", info.Size())}
-	size, err := compressed.Detect(head[:n]).Expand(
-		cancelableWriter{ctx.Err, w}, io.NewSectionReader(source, 0, info.Size()), limitBytes)
+	source := countingReader{ctx.Err, file, progress.Begin(ctx, "reading the snapshot", info.Size())}
+	size, err := compressed.Detect(head[:n]).Expand(w, io.NewSectionReader(source, 0, info.Size()), limitBytes)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
 		return size, fmt.Errorf("it is cut short: %w", err)
 	}
@@ -85,46 +90,17 @@ func expand(ctx context.Context, w io.Writer, from string, limitBytes int64) (in
 	return size, err
 }
 
-// checkSum hashes the database in file, and compares the result with the checksum after it, if there is one.
-func checkSum(file io.ReaderAt, size int64) (sum string, checksummed bool, err error) {
-	if checksummed = size%512 == sha256.Size; checksummed { // a database consists of whole pages
-		size -= sha256.Size
-	}
-	h := sha256.New()
-	if _, err := io.Copy(h, io.NewSectionReader(file, 0, size)); err != nil {
-		return "", false, err
-	}
-	if checksummed {
-		stored := make([]byte, sha256.Size)
-		if _, err := file.ReadAt(stored, size); err != nil {
-			return "", false, err
-		}
-		if !bytes.Equal(stored, h.Sum(nil)) {
-			return "", false, errors.New("it is damaged: its checksum does not match")
-		}
-	}
-	return hex.EncodeToString(h.Sum(nil)), checksummed, nil
-}
-
 type countingReader struct {
-	r     io.ReaderAt
-	stage *progress.Stage
+	canceled func() error
+	r        io.ReaderAt
+	stage    *progress.Stage
 }
 
 func (c countingReader) ReadAt(p []byte, offset int64) (int, error) {
-	n, err := c.r.ReadAt(p, offset)
-	c.stage.Add(int64(n))
-	return n, err
-}
-
-type cancelableWriter struct {
-	canceled func() error
-	w        io.Writer
-}
-
-func (c cancelableWriter) Write(p []byte) (int, error) {
 	if err := c.canceled(); err != nil {
 		return 0, err
 	}
-	return c.w.Write(p)
+	n, err := c.r.ReadAt(p, offset)
+	c.stage.Add(int64(n))
+	return n, err
 }

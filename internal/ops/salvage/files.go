@@ -30,7 +30,7 @@ type files struct {
 	owner     wal.Metadata      // zero if unknown
 	snapshots []raftpb.Snapshot // the readable ones, newest first
 	received  []string          // the names of databases from a leader, newest first
-	record    *birth.Record     // nil if there is none
+	record    birth.Record      // zero if there is none
 	damage    []string
 	// members and removed are those of the newest snapshot, if no later entry changes them.
 	members []member.Member
@@ -39,14 +39,6 @@ type files struct {
 
 func (f *files) notef(format string, args ...any) {
 	f.damage = append(f.damage, fmt.Sprintf(format, args...))
-}
-
-// seenRevision is the revision in the birth record, or 0.
-func (f *files) seenRevision() int64 {
-	if f.record == nil {
-		return 0
-	}
-	return f.record.Revision
 }
 
 // snapDir is relative to the data directory.
@@ -92,11 +84,13 @@ func (f *files) readMembership() {
 // readBirthRecord looks in the default places. The record is only evidence, so errors are ignored.
 func (r *run) readBirthRecord() {
 	for _, path := range []string{filepath.Clean(r.DataDir) + ".birth", filepath.Join(r.DataDir, ".theseus-birth.json")} {
-		if text, err := readSmall(path); err == nil && r.record == nil {
-			r.record, _ = birth.DecodeRecord(path, text)
+		text, _ := readSmall(path)
+		if record, _ := birth.DecodeRecord(path, text); record != nil {
+			r.record = *record
+			break
 		}
 	}
-	if r.record != nil && r.owner == (wal.Metadata{}) {
+	if r.owner == (wal.Metadata{}) {
 		r.owner = wal.Metadata{NodeID: uint64(r.record.MemberID), ClusterID: uint64(r.record.ClusterID)}
 	}
 }

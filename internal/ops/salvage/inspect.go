@@ -1,7 +1,6 @@
 package salvage
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -72,33 +71,25 @@ func number(b *backend.Backend, key string) uint64 {
 	return 0
 }
 
-// revisionBytes is the length of a put's record key. That of a deletion is one longer (docs/format/db.md).
-const revisionBytes = 17
-
 // readRecords finds pages that are valid but outdated, as a disk leaves them that has dropped a write:
 // since the last compaction, no revision may be missing.
 func (f *facts) readRecords(b *backend.Backend) error {
 	compacted := int64(max(number(b, "scheduledCompactRev"), number(b, "finishedCompactRev")))
 	f.revision = max(compacted, 1)
 	var kv mvccpb.KeyValue
-	var bad error
-	err := b.Scan("key", nil, nil, func(key, record []byte) bool {
-		if len(key) < revisionBytes {
-			bad = fmt.Errorf("the record key %x is not a revision", key)
-			return false
-		}
-		revision, put := int64(binary.BigEndian.Uint64(key)), len(key) == revisionBytes && len(record) > 0
-		switch bad = api.DecodeKV(record, &kv); {
-		case bad != nil:
+	return rebuild.EachRecord(b.Scan, func(revision int64, deleted bool, record []byte) error {
+		put := !deleted && len(record) > 0
+		switch err := api.DecodeKV(record, &kv); {
+		case err != nil:
+			return err
 		case revision > f.revision+1:
-			bad = fmt.Errorf("revisions %d to %d are missing", f.revision+1, revision-1)
+			return fmt.Errorf("revisions %d to %d are missing", f.revision+1, revision-1)
 		case put && kv.ModRevision != revision:
-			bad = fmt.Errorf("the record of revision %d says that it is of revision %d", revision, kv.ModRevision)
+			return fmt.Errorf("the record of revision %d says that it is of revision %d", revision, kv.ModRevision)
 		case put:
 			f.newestPuts = append(f.newestPuts[max(len(f.newestPuts)-samplePuts+1, 0):], putSum(kv.Key, kv.Value))
 		}
 		f.revision = max(f.revision, revision)
-		return bad == nil
+		return nil
 	})
-	return cmp.Or(bad, err)
 }

@@ -59,7 +59,7 @@ func span[N int64 | uint64](from, to N, one, many string) string {
 func (r *run) losses(s *state) ([]string, error) {
 	lost := []string{}
 	reached := r.revision
-	if r.record != nil && uint64(r.record.MemberID) == r.owner.NodeID {
+	if uint64(r.record.MemberID) == r.owner.NodeID {
 		reached = max(reached, r.record.Revision)
 	}
 	rebuilt := r.rebuiltSince(s)

@@ -223,8 +223,14 @@ func (r *run) build(ctx context.Context, s *state) (err error) {
 	if s.facts, err = inspect(path, s.kind, copied, replay.OnRead); err != nil {
 		return err
 	}
-	if err := r.admit(s); err != nil {
+	if !s.checksummed && r.IgnoreDB {
+		return errors.New("it has no checksums, and is ignored as requested")
+	}
+	if err := r.checkOwner(s); err != nil {
 		return err
+	}
+	if s.kind == ownDB {
+		r.own = &s.facts
 	}
 	if s.plan, err = r.planFor(s); err != nil {
 		return err
@@ -241,20 +247,6 @@ func (r *run) build(ctx context.Context, s *state) (err error) {
 		return fmt.Errorf("it gives revision %d, and the database has %d", s.db.Revision, own.revision)
 	}
 	r.revision = max(r.revision, s.db.Revision)
-	return nil
-}
-
-// admit refuses a database that must not be used.
-func (r *run) admit(s *state) error {
-	if !s.checksummed && r.IgnoreDB {
-		return errors.New("it has no checksums, and is ignored as requested")
-	}
-	if err := r.checkOwner(s); err != nil {
-		return err
-	}
-	if s.kind == ownDB {
-		r.own = &s.facts
-	}
 	return nil
 }
 
@@ -351,7 +343,7 @@ func (r *run) result(s *state) (*Result, error) {
 	}
 	return &Result{
 		Report: report, Log: r.describeLog(s), DB: s.db, Members: members,
-		Ceiling: Ceiling{Index: last, Revision: max(s.db.Revision+unapplied, r.revision, r.seenRevision())},
+		Ceiling: Ceiling{Index: last, Revision: max(s.db.Revision+unapplied, r.revision, r.record.Revision)},
 	}, nil
 }
 

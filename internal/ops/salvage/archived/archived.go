@@ -8,10 +8,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 
-	"theseus/archive"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/salvage"
 )
@@ -41,11 +38,11 @@ func Sources(ctx context.Context, location, cluster, identity string) ([]salvage
 // Full is a full backup as the member sent it, which a log can continue.
 func Full(url string, m backup.Manifest) salvage.Source {
 	fetch := func(ctx context.Context, to string) (salvage.Copied, error) {
-		sum, err := download(ctx, url, m, to)
-		if err != nil {
+		sum := sha256.New()
+		if err := backup.Fetch(ctx, url, m.File, to, m.Size+1, sum); err != nil {
 			return salvage.Copied{}, unavailable(err)
 		}
-		if sum != m.SHA256 {
+		if hex.EncodeToString(sum.Sum(nil)) != m.SHA256 {
 			return salvage.Copied{}, errors.New("its checksum does not match")
 		}
 		v2, err := backup.ReadV2(ctx, url, &m)
@@ -60,25 +57,6 @@ func marked(name string, stale bool) string {
 		return name + " (POSSIBLY STALE: taken without a quorum)"
 	}
 	return name
-}
-
-func download(ctx context.Context, url string, m backup.Manifest, to string) (sum string, err error) {
-	store, err := archive.Open(url)
-	if err != nil {
-		return "", err
-	}
-	from, err := store.Read(ctx, m.File)
-	if err != nil {
-		return "", err
-	}
-	defer from.Close() //nolint:errcheck // only read
-	file, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return "", err
-	}
-	hash := sha256.New()
-	_, err = io.Copy(io.MultiWriter(file, hash), io.LimitReader(from, m.Size+1))
-	return hex.EncodeToString(hash.Sum(nil)), errors.Join(err, file.Close())
 }
 
 func unavailable(err error) error {
