@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 
+	shipped "theseus/internal/cli/image"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/setting"
 	"theseus/internal/shellquote"
@@ -25,6 +27,8 @@ type Candidate struct {
 	// Running reports that the member runs this program now. A host that cannot try programs is then
 	// no reason to refuse.
 	Running bool
+	// DropsEmpty reports that a swap drops empty variables, with which an earlier one hid an image's defaults.
+	DropsEmpty bool
 	// Unchanged reports that no swap will come before the start, so nothing adds or removes ServeWord.
 	Unchanged bool
 	Host      *Host  // where the member's files are; nil if they cannot be reached
@@ -58,10 +62,13 @@ func (c Candidate) Check(ctx context.Context, d Definition) error {
 }
 
 // CheckReadable is Check with as much of x's definition as is [Readable].
-func (c Candidate) CheckReadable(ctx context.Context, x inspector) error {
+func (c Candidate) CheckReadable(ctx context.Context, x Full) error {
 	d, err := Readable(ctx, x)
 	if err != nil {
 		return err
+	}
+	if c.DropsEmpty {
+		maps.DeleteFunc(d.Env, func(_, value string) bool { return value == "" })
 	}
 	return c.Check(ctx, d)
 }
@@ -82,7 +89,8 @@ func (c Candidate) checkSettings(ctx context.Context, s start, call Call) error 
 		return err
 	}
 	if c.Program.Image != "" && len(Words(printed)) > 0 {
-		s = s.withImageDefaults()
+		environ := append(s.variables(), shipped.Marker) // "theseus serve" has further defaults in its image
+		s.env = setting.Environment(append(environ, shipped.Defaults(s.args, environ)...))
 	}
 	if err := s.validate(r); err != nil {
 		why := fmt.Sprintf("%s does not accept the member's settings: %v", c.Program, err)
@@ -130,14 +138,9 @@ func (c Candidate) tryFlags(ctx context.Context, words []string, flags []trialFl
 	return nil
 }
 
-type inspector interface {
-	Definition(ctx context.Context) (Definition, error)
-	Inspect(ctx context.Context) (State, error)
-}
-
 // Readable returns as much of the definition of x's member as can be read without running a script.
 // Of a definition that is [ErrOpaque], that is the flags and variables that Inspect sees.
-func Readable(ctx context.Context, x inspector) (Definition, error) {
+func Readable(ctx context.Context, x Full) (Definition, error) {
 	d, err := x.Definition(ctx)
 	if !errors.Is(err, ErrOpaque) && !errors.Is(err, ErrUnreachable) {
 		return d, err
@@ -157,7 +160,7 @@ func Readable(ctx context.Context, x inspector) (Definition, error) {
 
 // Binary returns the candidate for a member that runs a file of the host. defined is the program that
 // its definition names. The zero p stands for defined.
-func (s *Host) Binary(ctx context.Context, x inspector, p Program, defined string) (Candidate, error) {
+func (s *Host) Binary(ctx context.Context, x Full, p Program, defined string) (Candidate, error) {
 	st, err := x.Inspect(ctx)
 	if err != nil {
 		return Candidate{}, err
@@ -189,7 +192,7 @@ func (s *Host) Binary(ctx context.Context, x inspector, p Program, defined strin
 }
 
 // behind returns the program that x's wrapper would start, or else the one that runs.
-func (s *Host) behind(ctx context.Context, x inspector, st State) Program {
+func (s *Host) behind(ctx context.Context, x Full, st State) Program {
 	d, err := x.Definition(ctx)
 	if name := d.Call.Program; err == nil && path.IsAbs(name) && !computed(name) && !s.launches(ctx, name) {
 		return Program{Binary: name}
@@ -209,19 +212,9 @@ func (s *Host) launches(ctx context.Context, program string) bool {
 	return err != nil
 }
 
-// Printed returns the candidate's version as it prints it.
-func (c Candidate) Printed(ctx context.Context) (string, error) {
-	if c.Version == nil {
-		return "", Opaque(fmt.Errorf("get the version of the member's program: it is started through %s: "+
-			"start the etcd binary directly", c.Program))
-	}
-	return c.Version(ctx)
-}
-
 // Trier is an executor that can try programs, which is all that [Trials] and [Host.Draft] need.
 type Trier interface {
-	inspector
-	Stop(ctx context.Context) error
+	Full
 	// Candidate returns the means to try p. The zero Program stands for the one that is defined.
 	Candidate(ctx context.Context, p Program) (Candidate, error)
 }
@@ -235,6 +228,7 @@ func (t Trials) CheckStart(ctx context.Context, p Program) error {
 	if err != nil {
 		return err
 	}
+	c.DropsEmpty = c.DropsEmpty && p != (Program{}) // without a swap they stay
 	if err := c.CheckReadable(ctx, t.Of); err != nil || c.Swappable == nil {
 		return err
 	}
@@ -247,19 +241,18 @@ func (t Trials) DefinedVersion(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return c.Printed(ctx)
+	if c.Version == nil {
+		return "", Opaque(fmt.Errorf("get the version of the member's program: it is started through %s: "+
+			"start the etcd binary directly", c.Program))
+	}
+	return c.Version(ctx)
 }
 
 // executable makes sure that p is a file that can be executed.
 func (s *Host) executable(ctx context.Context, p Program) error {
 	const notFile, notExecutable = 45, 46
 	_, err := s.Script(ctx, `[ -e "$1" ] || exit 44; [ -f "$1" ] || exit 45; [ -x "$1" ] || exit 46`, p.Binary)
-	exit, ok := errors.AsType[*hostshell.ExitError](err)
-	if !ok {
-		return err
-	}
-	name := "program " + p.Binary
-	switch exit.Code {
+	switch name := "program " + p.Binary; hostshell.ExitCode(err) {
 	case hostshell.CodeMissing:
 		return &StartError{ProgramMissing, name + " does not exist" + s.Where(), "copy it to the host first"}
 	case notFile:

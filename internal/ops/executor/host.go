@@ -3,7 +3,6 @@ package executor
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"path"
 	"strings"
@@ -53,7 +52,7 @@ func (s *Host) TellVersion(ctx context.Context, p Program) (string, error) {
 		return "", err
 	}
 	out, err := s.Script(ctx, `exec "$1" --version 2>&1`, p.Binary)
-	if _, ok := errors.AsType[*hostshell.ExitError](err); ok {
+	if hostshell.ExitCode(err) != 0 {
 		why := fmt.Sprintf("get the version of %s: %v", p, err)
 		return "", &StartError{ProgramMissing, why, "check that it is built for that host's architecture"}
 	}

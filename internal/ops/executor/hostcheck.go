@@ -2,7 +2,6 @@ package executor
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -62,7 +61,7 @@ func (s *Host) deniedTo(ctx context.Context, pid, name string, want permission) 
 		return "", "", nil
 	}
 	out, err := s.Script(ctx, accessScript, pid, name)
-	if exit, ok := errors.AsType[*hostshell.ExitError](err); ok && exit.Code == hostshell.CodeMissing {
+	if hostshell.ExitCode(err) == hostshell.CodeMissing {
 		return "", "", nil // the process has just ended
 	}
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"theseus/internal/ops/lists"
 )
 
 // KeptSuffix ends the name of a directory with kept programs.
@@ -94,10 +96,7 @@ func (s *Host) DiscardKept(ctx context.Context, except ...Program) error {
 	const script = `d=$1; shift; for f in "$d"/*/*; do
 		for used; do [ ! "$f" -ef "$used" ] || continue 2; done; rm -f -- "$f" || exit 1
 	done; rmdir -- "$d"/* "$d" 2>/dev/null; true`
-	args := []string{s.keptDir()}
-	for _, p := range except {
-		args = append(args, p.Binary)
-	}
-	_, err := s.Script(ctx, script, args...)
+	used := lists.Map(except, func(p Program) string { return p.Binary })
+	_, err := s.Script(ctx, script, append([]string{s.keptDir()}, used...)...)
 	return err
 }

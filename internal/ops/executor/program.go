@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
 )
 
 // Words returns what must stand between a program and the arguments of etcd, as told
@@ -21,12 +23,8 @@ func Words(version string) []string {
 // Printed returns what a program printed as its version in one line, or an error if
 // it printed none: a program that runs and says nothing is no member.
 func Printed(p Program, out string) (string, error) {
-	var lines []string
-	for l := range strings.Lines(out) {
-		if l = strings.TrimSpace(l); l != "" {
-			lines = append(lines, l)
-		}
-	}
+	lines := lists.Map(strings.Split(out, "\n"), strings.TrimSpace)
+	lines = slices.DeleteFunc(lines, func(l string) bool { return l == "" })
 	text := strings.Join(lines, "\n")
 	if strings.Contains("\n"+strings.ToLower(text), "\netcd version:") {
 		return text, nil

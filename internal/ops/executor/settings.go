@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"theseus/config"
-	shipped "theseus/internal/cli/image"
 	"theseus/internal/filekey"
 	"theseus/internal/lazy"
 	"theseus/internal/ops/hostshell"
@@ -59,13 +58,6 @@ func (s start) variables() (environ []string) {
 		}
 	}
 	return environ
-}
-
-// withImageDefaults adds the variables that "theseus serve" assumes in the Theseus image.
-func (s start) withImageDefaults() start {
-	environ := append(s.variables(), shipped.Marker)
-	s.env = setting.Environment(append(environ, shipped.Defaults(s.args, environ)...))
-	return s
 }
 
 // computedPart matches [Unknown], and a reference that only the kubelet can resolve.

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"theseus/internal/ops/lists"
 	"theseus/internal/setting"
 )
 
@@ -18,13 +19,10 @@ type Word struct {
 // SpliceWords returns text with the edits made in the flags of a command. words begins with the program.
 // A new flag gets a line of its own if the command has several lines.
 func SpliceWords(text string, words []Word, edits setting.Edits, quote func(string) string) (string, error) {
-	values, end, separator := make([]string, len(words)), words[len(words)-1].To, " "
-	for i, w := range words {
-		values[i] = w.Value
-		if i == 0 {
-			continue
-		}
-		if gap := text[words[i-1].To:w.From]; strings.Contains(gap, "\n") && !hasComment(gap) {
+	values := lists.Map(words, func(w Word) string { return w.Value })
+	end, separator := words[len(words)-1].To, " "
+	for i, next := range words[1:] {
+		if gap := text[words[i].To:next.From]; strings.Contains(gap, "\n") && !hasComment(gap) {
 			separator = gap
 		}
 	}

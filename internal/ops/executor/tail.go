@@ -6,9 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/vfs"
 )
 
 // maxTail is how far back into a log file Logs looks.
@@ -38,14 +37,10 @@ func Tail(file string, lines int) ([]string, error) {
 // directory above it that exists, which is named.
 func Free(dir string) (free int64, at string, err error) {
 	for {
-		var fs unix.Statfs_t
-		err := unix.Statfs(dir, &fs)
-		if err == nil {
-			return int64(fs.Bavail) * fs.Bsize, dir, nil //nolint:unconvert // the types differ between systems
-		}
+		free, err := vfs.Free(dir)
 		up := filepath.Dir(dir)
-		if !errors.Is(err, unix.ENOENT) || up == dir {
-			return 0, dir, err
+		if !errors.Is(err, os.ErrNotExist) || up == dir {
+			return free, dir, errors.Unwrap(err) // callers name the directory themselves
 		}
 		dir = up
 	}

@@ -106,10 +106,10 @@ func (c Candidate) readTLSFile(ctx context.Context, d Definition, s setting.Sett
 	}
 	f := tlsFile{flag: s.Name, path: at}
 	out, err := c.Host.Script(ctx, tlsFileScript, at)
-	switch exit, ok := errors.AsType[*hostshell.ExitError](err); {
-	case ok && exit.Code == hostshell.CodeMissing:
+	switch code := hostshell.ExitCode(err); {
+	case code == hostshell.CodeMissing:
 		return f, f.unusable(c.Host, "does not exist")
-	case ok && exit.Code == codeUnreadable: // a login for Docker alone need not be able to read keys
+	case code == codeUnreadable: // a login for Docker alone need not be able to read keys
 		return tlsFile{}, nil
 	case err != nil:
 		return f, fmt.Errorf("read %s: %w", at, err)

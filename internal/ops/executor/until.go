@@ -23,13 +23,17 @@ func Until(ctx context.Context, done func() (bool, error)) error {
 }
 
 func UntilEvery(ctx context.Context, every time.Duration, done func() (bool, error)) error {
-	if ok, err := done(); ok || err != nil {
-		return err
-	}
-	for range wait.Every(ctx, every, nil) {
+	return Poll(ctx, every, every, done)
+}
+
+// Poll is [Until] with a pause that doubles from first up to last.
+func Poll(ctx context.Context, first, last time.Duration, done func() (bool, error)) error {
+	for pause := first; ; pause = min(2*pause, last) {
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
+		if !(wait.System{}).Sleep(ctx, pause, nil) {
+			return fmt.Errorf("%w: %w", ErrNotYet, context.Cause(ctx))
+		}
 	}
-	return fmt.Errorf("%w: %w", ErrNotYet, context.Cause(ctx))
 }

@@ -7,6 +7,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"theseus/internal/lazy"
+	"theseus/internal/ops/lists"
 )
 
 var Comments = lazy.Regexp(`(?m)^[ \t]*#.*$`)
@@ -16,10 +17,7 @@ func StartedBy(words []*syntax.Word, chain bool) int {
 	if len(words) == 0 || !chain && Constant(words[0]) != "exec" {
 		return -1
 	}
-	var argv []string
-	for _, w := range words {
-		argv = append(argv, cmp.Or(Constant(w), Unknown))
-	}
+	argv := lists.Map(words, func(w *syntax.Word) string { return cmp.Or(Constant(w), Unknown) })
 	at := ProgramAt(argv)
 	if !isMember(argv[at]) {
 		at += memberAt(argv[at:])

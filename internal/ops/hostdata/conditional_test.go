@@ -94,7 +94,7 @@ func TestRevertKilledAnywhere(t *testing.T) {
 				ctx, dir := t.Context(), l.before.write(t, t.TempDir())
 				d := neverStarted(t, host.Spec{}, dir, l.flags...)
 				run := func(op volume.Op) error {
-					_, err := d.runIf(ctx, op, "L", examine(t, d), bytes.NewReader(archive.Bytes()))
+					_, err := d.run(ctx, op, "L", examine(t, d), bytes.NewReader(archive.Bytes()))
 					return err
 				}
 				d.script = killedAt(step, n)

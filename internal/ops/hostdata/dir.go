@@ -135,7 +135,7 @@ type Progress struct{ Staged, Begun, MovedAside, Activated bool }
 
 // Progress implements [Dir].
 func (d *directory) Progress(ctx context.Context, label string) (Progress, error) {
-	out, err := d.run(ctx, volume.Progress, label, nil)
+	out, err := d.run(ctx, volume.Progress, label, "", nil)
 	if err != nil {
 		return Progress{}, d.failed("read", err)
 	}
@@ -148,49 +148,37 @@ func (d *directory) Progress(ctx context.Context, label string) (Progress, error
 
 // MoveAside implements [Dir].
 func (d *directory) MoveAside(ctx context.Context, label string, examined Fingerprint) error {
-	p, err := d.Progress(ctx, label)
-	if err != nil || p.MovedAside {
-		return err
-	}
-	if err = d.stopped(ctx); err == nil {
-		_, err = d.runIf(ctx, volume.MoveAside, label, examined, nil)
-	}
-	return d.failed("move aside", err)
+	return d.change(ctx, volume.MoveAside, "move aside", label, examined)
 }
 
 // Activate implements [Dir].
 func (d *directory) Activate(ctx context.Context, label string, examined Fingerprint) error {
-	p, err := d.Progress(ctx, label)
-	if err != nil {
-		return err
-	}
-	if !p.Activated {
-		err = d.stopped(ctx)
-	}
-	if err == nil {
-		_, err = d.runIf(ctx, volume.Activate, label, examined, nil)
-	}
-	return d.failed("replace", err)
+	return d.change(ctx, volume.Activate, "replace", label, examined)
 }
 
 // Revert implements [Dir].
 func (d *directory) Revert(ctx context.Context, label string, examined Fingerprint) error {
+	return d.change(ctx, volume.Revert, "put back", label, examined)
+}
+
+// change runs a conditional operation. The member must be stopped, unless only an upload is left to remove.
+func (d *directory) change(ctx context.Context, op volume.Op, verb, label string, examined Fingerprint) error {
 	p, err := d.Progress(ctx, label)
-	if err != nil {
+	if err != nil || (op == volume.MoveAside && p.MovedAside) {
 		return err
 	}
-	if p.Begun {
+	if onlyUpload := (op == volume.Activate && p.Activated) || (op == volume.Revert && !p.Begun); !onlyUpload {
 		err = d.stopped(ctx)
 	}
 	if err == nil {
-		_, err = d.runIf(ctx, volume.Revert, label, examined, nil)
+		_, err = d.run(ctx, op, label, examined, nil)
 	}
-	return d.failed("put back", err)
+	return d.failed(verb, err)
 }
 
 // Discard implements [Dir].
 func (d *directory) Discard(ctx context.Context, label string) error {
-	_, err := d.run(ctx, volume.Discard, label, nil)
+	_, err := d.run(ctx, volume.Discard, label, "", nil)
 	return d.failed("remove the upload from", err)
 }
 
@@ -209,13 +197,8 @@ func (d *directory) stopped(ctx context.Context) error {
 	return err
 }
 
-// run runs one operation of data.sh and returns its output.
-func (d *directory) run(ctx context.Context, op volume.Op, label string, stdin io.Reader) (string, error) {
-	return d.runIf(ctx, op, label, "", stdin)
-}
-
-// runIf is run for the operations that are conditional.
-func (d *directory) runIf(
+// run runs one operation of data.sh and returns its output. examined is for those that are conditional.
+func (d *directory) run(
 	ctx context.Context, op volume.Op, label string, examined Fingerprint, stdin io.Reader,
 ) (string, error) {
 	if !validLabel().MatchString(label) {

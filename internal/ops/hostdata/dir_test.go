@@ -190,9 +190,9 @@ func TestKilledAnywhere(t *testing.T) {
 					d := neverStarted(t, host.Spec{}, dir, l.flags...)
 					examined := examine(t, d)
 					steps := func() error {
-						_, err := d.run(ctx, volume.Stage, "L", bytes.NewReader(archive.Bytes()))
+						_, err := d.run(ctx, volume.Stage, "L", "", bytes.NewReader(archive.Bytes()))
 						if err == nil {
-							_, err = d.runIf(ctx, volume.Activate, "L", examined, nil)
+							_, err = d.run(ctx, volume.Activate, "L", examined, nil)
 						}
 						return err
 					}
@@ -286,7 +286,7 @@ func TestRefusals(t *testing.T) {
 
 	upload := newArchive(t).Bytes()
 	for _, size := range []int{0, 1, 4, len(upload) - 3*512} { // the last one ends between two files
-		_, err := d.run(ctx, volume.Stage, "L", bytes.NewReader(upload[:size]))
+		_, err := d.run(ctx, volume.Stage, "L", "", bytes.NewReader(upload[:size]))
 		if err == nil || !strings.Contains(err.Error(), "ended early") {
 			t.Errorf("an upload that ends after %d bytes: %v", size, err)
 		}

@@ -93,7 +93,7 @@ func (d *directory) copyFiles(ctx context.Context, l listing, to string, live bo
 		}
 		local := filepath.Join(member, string(f.dir), f.name)
 		missing, err := d.copyFile(ctx, from, local, f.size, stage)
-		if exit, ok := errors.AsType[*hostshell.ExitError](err); ok && live && exit.Code == hostshell.CodeMissing {
+		if live && hostshell.ExitCode(err) == hostshell.CodeMissing {
 			err = os.Remove(local)
 		}
 		if err != nil {
@@ -175,7 +175,7 @@ type listing struct {
 }
 
 func (d *directory) list(ctx context.Context, op volume.Op) (listing, error) {
-	out, err := d.run(ctx, op, noLabel, nil)
+	out, err := d.run(ctx, op, noLabel, "", nil)
 	if err != nil {
 		return listing{}, err
 	}

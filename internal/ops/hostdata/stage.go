@@ -32,7 +32,7 @@ func (d *directory) stage(ctx context.Context, label, local string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := d.run(ctx, volume.Discard, label, nil); err != nil {
+	if _, err := d.run(ctx, volume.Discard, label, "", nil); err != nil {
 		return err
 	}
 	data, err := d.usage(ctx)
@@ -45,7 +45,7 @@ func (d *directory) stage(ctx context.Context, label, local string) error {
 	}
 	stage := progress.Begin(ctx, "uploading the new data of "+d.member.Name, size)
 	return withUpload(local, entries, func(upload io.Reader) error {
-		_, err := d.run(ctx, volume.Stage, label, bulkReader{io.TeeReader(upload, stage)})
+		_, err := d.run(ctx, volume.Stage, label, "", bulkReader{io.TeeReader(upload, stage)})
 		return err
 	})
 }

@@ -103,7 +103,7 @@ func TestVolumeRefusals(t *testing.T) {
 	d := onVolume(t, dir, "--data-dir=d")
 	upload := newArchive(t).Bytes()
 	for _, size := range []int{0, 1, 4, len(upload) - 3*512} {
-		_, err := d.run(ctx, volume.Stage, "L", bytes.NewReader(upload[:size]))
+		_, err := d.run(ctx, volume.Stage, "L", "", bytes.NewReader(upload[:size]))
 		if err == nil || !strings.Contains(err.Error(), "ended early") {
 			t.Errorf("an upload that ends after %d bytes: %v", size, err)
 		}

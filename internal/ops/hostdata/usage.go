@@ -67,12 +67,8 @@ func (u Usage) CanReplace() error { return u.Missing.Among(replaceTools) }
 
 // Shares reports whether two members have a data or WAL directory in common.
 func (u Usage) Shares(other Usage) bool {
-	for _, id := range []string{u.ID, u.WAL.ID} {
-		if id != "" && (id == other.ID || id == other.WAL.ID) {
-			return true
-		}
-	}
-	return false
+	shared := func(id string) bool { return id != "" && (id == other.ID || id == other.WAL.ID) }
+	return shared(u.ID) || shared(u.WAL.ID)
 }
 
 // ErrFreeUnknown is the error of Room for a file system whose free space could not be read.
@@ -138,7 +134,7 @@ func (d *directory) Usage(ctx context.Context) (Usage, error) {
 }
 
 func (d *directory) usage(ctx context.Context) (Usage, error) {
-	out, err := d.run(ctx, volume.Usage, noLabel, nil)
+	out, err := d.run(ctx, volume.Usage, noLabel, "", nil)
 	if err != nil {
 		return Usage{}, err
 	}

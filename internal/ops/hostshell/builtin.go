@@ -14,6 +14,7 @@ import (
 
 	"theseus/internal/shellquote"
 	"theseus/internal/textfile"
+	"theseus/internal/wait"
 )
 
 // dialBuiltin logs in from a machine without OpenSSH, such as the Theseus image. It connects
@@ -133,28 +134,16 @@ func certified(signers []ssh.Signer, files []string) (all []ssh.Signer) {
 // keepAlive closes a connection whose other side no longer answers, so that nothing
 // waits for it for as long as TCP would.
 func keepAlive(client *ssh.Client) {
-	gone := make(chan struct{})
+	ctx, gone := context.WithCancel(context.Background())
 	go func() {
 		_ = client.Wait()
-		close(gone)
+		gone()
 	}()
-	answered := make(chan struct{}, sshMisses+1)
-	tick := time.NewTicker(sshKeepalive)
-	defer tick.Stop()
-	for missed := 0; missed < sshMisses; {
-		select {
-		case <-gone:
-			return
-		case <-answered:
-			missed = 0
-		case <-tick.C:
-			missed++
-			go func() {
-				if _, _, err := client.SendRequest("keepalive@openssh.com", true, nil); err == nil {
-					answered <- struct{}{}
-				}
-			}()
+	silence := time.AfterFunc(sshMisses*sshKeepalive, func() { _ = client.Close() })
+	defer silence.Stop()
+	for range wait.Every(ctx, sshKeepalive, nil) {
+		if _, _, err := client.SendRequest("keepalive@openssh.com", true, nil); err == nil {
+			silence.Reset(sshMisses * sshKeepalive)
 		}
 	}
-	_ = client.Close()
 }

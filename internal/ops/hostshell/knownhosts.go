@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"theseus/internal/ops/lists"
 	"theseus/internal/textfile"
 )
 
@@ -49,10 +50,7 @@ const (
 // readKnownHosts reads the files that exist.
 func readKnownHosts(name, port string, files []string) (*knownHosts, error) {
 	k := &knownHosts{name: strings.ToLower(name), port: port}
-	for _, file := range files {
-		if !fileExists(file) {
-			continue
-		}
+	for _, file := range lists.Filter(files, fileExists) {
 		text, err := textfile.Read(file, textfile.Document)
 		if err != nil {
 			return nil, fmt.Errorf("read known_hosts: %w", err)
@@ -143,15 +141,13 @@ var hostKeyAlgorithms = []string{
 func (k *knownHosts) algorithms() []string {
 	var first []string
 	for _, lines := range [][]knownKey{k.exact, k.portless} {
-		for _, a := range hostKeyAlgorithms {
-			if !slices.Contains(first, a) && slices.ContainsFunc(lines, func(known knownKey) bool {
+		first = lists.AppendNew(first, lists.Filter(hostKeyAlgorithms, func(a string) bool {
+			return slices.ContainsFunc(lines, func(known knownKey) bool {
 				return known.marker == authority && strings.Contains(a, "-cert-") || known.marker == plainKey && known.key.Type() == keyType(a)
-			}) {
-				first = append(first, a)
-			}
-		}
+			})
+		})...)
 	}
-	return append(first, slices.DeleteFunc(slices.Clone(hostKeyAlgorithms), func(a string) bool { return slices.Contains(first, a) })...)
+	return lists.AppendNew(first, hostKeyAlgorithms...)
 }
 
 // check returns nil if the host's key or certificate is trusted.

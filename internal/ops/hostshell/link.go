@@ -107,7 +107,7 @@ func (s *Shell) DialUnix(ctx context.Context, socket string) (net.Conn, error) {
 	}
 }
 
-// tunnel keeps its SSH connection open.
+// tunnel keeps what it goes through open until it is closed: an SSH connection, or a master.
 type tunnel struct {
 	net.Conn
 	release func()

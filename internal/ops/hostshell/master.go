@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"theseus/internal/ops/lists"
 	"theseus/internal/wait"
 )
 
@@ -129,7 +130,7 @@ func (m *master) connect(ctx context.Context) (*ssh.Client, error) {
 	}
 	_ = os.Remove(m.socket) // nobody else may use this login
 	unblock := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	c, channels, requests, err := ssh.NewControlClientConn(masterConn{conn, m})
+	c, channels, requests, err := ssh.NewControlClientConn(&tunnel{conn, m.stop})
 	if !unblock() || err != nil {
 		_ = conn.Close()
 		return nil, errors.Join(err, ctx.Err())
@@ -143,17 +144,6 @@ func (m *master) stop() {
 	<-m.ended
 }
 
-// masterConn is the only connection to a master, and stops it when it is closed.
-type masterConn struct {
-	net.Conn
-	master *master
-}
-
-func (c masterConn) Close() error {
-	defer c.master.stop()
-	return c.Conn.Close()
-}
-
 // gist returns the end of what ssh wrote to its standard error, on one line. Of the long warning
 // about a changed key it keeps the line that names the known one.
 func gist(said string) string {
@@ -161,9 +151,6 @@ func gist(said string) string {
 		line, _, _ := strings.Cut(rest, "\n")
 		return Clip("Offending " + strings.TrimSpace(line))
 	}
-	lines := LastLines(said, 3)
-	for i, line := range lines {
-		lines[i] = Clip(strings.Join(strings.Fields(line), " "))
-	}
-	return strings.Join(lines, " ")
+	shorten := func(line string) string { return Clip(strings.Join(strings.Fields(line), " ")) }
+	return strings.Join(lists.Map(LastLines(said, 3), shorten), " ")
 }

@@ -62,6 +62,14 @@ func (e *ExitError) Error() string {
 	return fmt.Sprintf("%s exited with status %d: %s", e.command, e.Code, Clip(e.Said))
 }
 
+// ExitCode returns the code of an [ExitError], and 0 for any other error.
+func ExitCode(err error) int {
+	if exit, ok := errors.AsType[*ExitError](err); ok {
+		return exit.Code
+	}
+	return 0
+}
+
 // Unanswered returns err unless it is an [ExitError]. It serves callers that take a failed command for a no.
 func Unanswered(err error) error {
 	if _, ran := errors.AsType[*ExitError](err); ran {

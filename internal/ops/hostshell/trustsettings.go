@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"theseus/internal/ops/lists"
 	"theseus/internal/textfile"
 )
 
@@ -38,11 +39,7 @@ func refuseTrustSettings(host string, files ...string) error {
 				return fmt.Errorf("%s sets %s, which only OpenSSH can apply: install its ssh, or remove the setting",
 					queue[i], setting)
 			}
-			for _, file := range includedFiles(filepath.Dir(first), includes) {
-				if !slices.Contains(queue, file) {
-					queue = append(queue, file)
-				}
-			}
+			queue = lists.AppendNew(queue, includedFiles(filepath.Dir(first), includes)...)
 		}
 	}
 	return nil

@@ -191,9 +191,6 @@ func (x *containers) Stop(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := stoppable(c); err != nil {
-		return err
-	}
 	if err := x.checkUnitAllowsStop(ctx, c); err != nil {
 		return err
 	}
@@ -307,10 +304,7 @@ func (x *containers) keptName(c container.InspectResponse) string {
 // container.
 func (x *containers) settle(ctx context.Context) (container.InspectResponse, error) {
 	got, err := x.live(ctx)
-	if err != nil {
-		return got.Container, err
-	}
-	if strings.TrimPrefix(got.Container.Name, "/") == x.next {
+	if err == nil && strings.TrimPrefix(got.Container.Name, "/") == x.next {
 		if err := x.on.rename(ctx, got.Container, x.spec.Container); err != nil {
 			return got.Container, err
 		}
@@ -403,6 +397,9 @@ func (x *containers) Certificates(ctx context.Context, file string) ([]byte, err
 	}
 	return x.host.Certificates(ctx, at)
 }
+
+// Close ends the connection to the host.
+func (x *containers) Close() error { return x.host.Close() }
 
 func newOfKind(spec executor.Spec) (executor.Executor, error) {
 	if executor.Kind(spec.Kind) == executor.KindNerdctl {

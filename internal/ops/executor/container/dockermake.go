@@ -19,6 +19,7 @@ import (
 	shipped "theseus/internal/cli/image"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
 	"theseus/internal/shellquote"
 )
 
@@ -58,12 +59,7 @@ func (r *remake) options() (client.ContainerCreateOptions, map[string]*network.E
 		_, ok := from.ExposedPorts[p.String()]
 		return ok
 	})
-	if reflect.DeepEqual(conf.Healthcheck, from.Healthcheck) {
-		conf.Healthcheck = nil
-	}
-	if conf.StopSignal == from.StopSignal {
-		conf.StopSignal = ""
-	}
+	dropInherited(conf, from)
 	// The files belong to the old user, and a relative data directory hangs on the old
 	// working directory: neither is the new image's to choose.
 	if conf.User == "" && to.User != "" {
@@ -88,8 +84,8 @@ func creation(c container.InspectResponse) (client.ContainerCreateOptions, map[s
 		conf.Hostname = ""
 	}
 	hostConf.RestartPolicy = container.RestartPolicy{Name: container.RestartPolicyDisabled}
-	hostConf.Links = links(hostConf.Links)
-	hostConf.Ulimits = ulimits(hostConf.Ulimits)
+	hostConf.Links = lists.Map(hostConf.Links, link)
+	hostConf.Ulimits = lists.Map(hostConf.Ulimits, ulimit)
 	conf.Volumes = maps.Clone(conf.Volumes)
 	hostConf.Mounts = slices.Clone(hostConf.Mounts)
 	for _, m := range anonymous(c) {
@@ -148,30 +144,25 @@ func (r *remake) unknown() error {
 	if err := json.Unmarshal(r.raw, &raw); err != nil {
 		return fmt.Errorf("decode container %s: %w: check that the socket serves the Docker API", r.name, err)
 	}
-	for _, part := range []struct {
-		name string
-		raw  map[string]json.RawMessage
-		of   reflect.Type
-	}{{"Config", raw.Config, reflect.TypeFor[container.Config]()}, {"HostConfig", raw.HostConfig, reflect.TypeFor[container.HostConfig]()}} {
-		known := jsonFields(part.of)
-		for _, key := range slices.Sorted(maps.Keys(part.raw)) {
-			switch v := string(part.raw[key]); {
-			case known[key] || slices.Contains([]string{"null", "0", "false", `""`, "[]", "{}", "-1"}, v):
-			default:
-				return fmt.Errorf("container %s has %s.%s=%s, which this tool cannot carry over: re-create the container manually without it", r.name, part.name, key, hostshell.Clip(v))
-			}
+	return cmp.Or(unknownIn[container.Config](r.name, raw.Config),
+		unknownIn[container.HostConfig](r.name, raw.HostConfig))
+}
+
+// unknownIn refuses a container that sets a key of raw for which T has no field.
+func unknownIn[T container.Config | container.HostConfig](name string, raw map[string]json.RawMessage) error {
+	part, known := reflect.TypeFor[T](), map[string]bool{}
+	for _, f := range reflect.VisibleFields(part) {
+		tag, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		known[cmp.Or(tag, f.Name)] = tag != "" || !f.Anonymous
+	}
+	unset := []string{"null", "0", "false", `""`, "[]", "{}", "-1"}
+	for _, key := range slices.Sorted(maps.Keys(raw)) {
+		if v := string(raw[key]); !known[key] && !slices.Contains(unset, v) {
+			return fmt.Errorf("container %s has %s.%s=%s, which this tool cannot carry over: "+
+				"re-create the container manually without it", name, part.Name(), key, hostshell.Clip(v))
 		}
 	}
 	return nil
-}
-
-func jsonFields(t reflect.Type) map[string]bool {
-	names := map[string]bool{}
-	for _, f := range reflect.VisibleFields(t) {
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		names[cmp.Or(name, f.Name)] = name != "" || !f.Anonymous
-	}
-	return names
 }
 
 // imageDefaults is what an image gives to a container that does not say otherwise.
@@ -191,6 +182,16 @@ func imageConfig(img image.InspectResponse) imageDefaults {
 	return imageDefaults{c.Env, c.Entrypoint, c.Cmd, c.Labels, c.ExposedPorts, c.Volumes, c.Healthcheck, c.StopSignal, c.User, c.WorkingDir}
 }
 
+// dropInherited removes the health check and the stop signal if conf has them from the image.
+func dropInherited(conf *container.Config, from imageDefaults) {
+	if reflect.DeepEqual(conf.Healthcheck, from.Healthcheck) {
+		conf.Healthcheck = nil
+	}
+	if conf.StopSignal == from.StopSignal {
+		conf.StopSignal = ""
+	}
+}
+
 func without(all, drop []string) []string {
 	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return slices.Contains(drop, s) })
 }
@@ -203,24 +204,17 @@ func defaultHostname(c container.InspectResponse) bool {
 	return c.Config.Hostname == short(c.ID) || c.HostConfig.NetworkMode.IsContainer() || c.HostConfig.UTSMode.IsHost()
 }
 
-// links turns what inspect says, "/other:/member/alias", into what create takes.
-func links(have []string) []string {
-	var out []string
-	for _, l := range have {
-		target, alias, _ := strings.Cut(l, ":")
-		out = append(out, strings.TrimPrefix(target, "/")+":"+path.Base(alias))
-	}
-	return out
+// link turns what inspect says, "/other:/member/alias", into what create takes.
+func link(shown string) string {
+	target, alias, _ := strings.Cut(shown, ":")
+	return strings.TrimPrefix(target, "/") + ":" + path.Base(alias)
 }
 
-// ulimits names limits as create takes them: podman tells RLIMIT_NOFILE of nofile.
-func ulimits(have []*container.Ulimit) (out []*container.Ulimit) {
-	for _, u := range have {
-		named := *u
-		named.Name = strings.ToLower(strings.TrimPrefix(u.Name, "RLIMIT_"))
-		out = append(out, &named)
-	}
-	return out
+// ulimit names a limit as create takes it: podman tells RLIMIT_NOFILE of nofile.
+func ulimit(shown *container.Ulimit) *container.Ulimit {
+	named := *shown
+	named.Name = strings.ToLower(strings.TrimPrefix(shown.Name, "RLIMIT_"))
+	return &named
 }
 
 // anonymous returns the volumes that no option of the container names: the engine made
@@ -235,13 +229,9 @@ func anonymous(c container.InspectResponse) []container.MountPoint {
 	for _, m := range c.HostConfig.Mounts {
 		named[m.Target] = m.Source != ""
 	}
-	var out []container.MountPoint
-	for _, m := range c.Mounts {
-		if m.Type == mount.TypeVolume && !named[m.Destination] && len(c.HostConfig.VolumesFrom) == 0 {
-			out = append(out, m)
-		}
-	}
-	return out
+	return lists.Filter(c.Mounts, func(m container.MountPoint) bool {
+		return m.Type == mount.TypeVolume && !named[m.Destination] && len(c.HostConfig.VolumesFrom) == 0
+	})
 }
 
 // endpoints returns the networks of c as they were asked for, without what the engine
@@ -258,9 +248,7 @@ func endpoints(c container.InspectResponse) (*network.NetworkingConfig, map[stri
 	var in *network.NetworkingConfig
 	more := map[string]*network.EndpointSettings{}
 	for name, e := range c.NetworkSettings.Networks {
-		if e == nil {
-			e = &network.EndpointSettings{}
-		}
+		e = cmp.Or(e, &network.EndpointSettings{})
 		kept := &network.EndpointSettings{
 			IPAMConfig: e.IPAMConfig.Copy(), Links: slices.Clone(e.Links), DriverOpts: maps.Clone(e.DriverOpts),
 			Aliases: without(e.Aliases, []string{short(c.ID), c.ID}), GwPriority: e.GwPriority,

@@ -10,6 +10,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/network"
+
+	"theseus/internal/ops/lists"
 )
 
 func ipam(t *testing.T, subnet string) *network.IPAM {
@@ -177,7 +179,7 @@ func TestMadeAgain(t *testing.T) {
 // TestPodmanSays: podman tells limits by other names than it takes, and a container that a
 // unit makes anew is not moved behind its back.
 func TestPodmanSays(t *testing.T) {
-	got := ulimits([]*container.Ulimit{{Name: "RLIMIT_NOFILE", Soft: 1, Hard: 2}, {Name: "nproc"}})
+	got := lists.Map([]*container.Ulimit{{Name: "RLIMIT_NOFILE", Soft: 1, Hard: 2}, {Name: "nproc"}}, ulimit)
 	if len(got) != 2 || *got[0] != (container.Ulimit{Name: "nofile", Soft: 1, Hard: 2}) || got[1].Name != "nproc" {
 		t.Errorf("%v", got)
 	}

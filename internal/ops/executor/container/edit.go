@@ -124,11 +124,11 @@ func (x *docker) reconfigure(ctx context.Context, conf *container.Config) error 
 		return err
 	}
 	c := live.Container
-	img, _, err := x.defaults(ctx, c.Image)
+	img, err := x.image(ctx, c.Image)
 	if err != nil {
 		return err
 	}
-	conf.Env = withoutDefaults(conf.Env, img) // the image would set a removed variable again
+	conf.Env = withoutDefaults(conf.Env, imageConfig(img)) // the image would set a removed variable again
 	c.Config = conf
 	_, err = x.relabel(ctx, c, showCompose(conf.Labels))
 	return err

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -21,15 +20,12 @@ import (
 // keptOf returns the kept container that ran p, if there is one.
 func (x *containers) keptOf(ctx context.Context, p executor.Program) (container.InspectResponse, bool, error) {
 	kept, err := x.kept(ctx)
-	if err != nil {
-		return container.InspectResponse{}, false, err
-	}
 	for _, k := range kept {
 		if is, err := x.runs(ctx, k, p); is || err != nil {
 			return k, is, err
 		}
 	}
-	return container.InspectResponse{}, false, nil
+	return container.InspectResponse{}, false, err
 }
 
 // reusable returns the kept container that ran p, unless the member's settings have changed since.
@@ -44,12 +40,12 @@ func (x *containers) reusable(ctx context.Context, p executor.Program) (containe
 	}
 	var images []imageDefaults
 	for _, id := range []string{k.Image, live.Container.Image} {
-		img, ok, err := x.defaults(ctx, id)
+		img, err := x.on.image(ctx, id)
 		if err != nil {
 			return k, false, err
 		}
-		if ok {
-			images = append(images, img)
+		if img.ID != "" {
+			images = append(images, imageConfig(img))
 		}
 	}
 	then, err := ownSettings(k, images)
@@ -111,12 +107,7 @@ func ownSettings(c container.InspectResponse, images []imageDefaults) (map[strin
 			slices.ContainsFunc(images, func(i imageDefaults) bool { return i.Labels[key] == value })
 	})
 	for _, i := range images {
-		if reflect.DeepEqual(conf.Healthcheck, i.Healthcheck) {
-			conf.Healthcheck = nil
-		}
-		if conf.StopSignal == i.StopSignal {
-			conf.StopSignal = ""
-		}
+		dropInherited(conf, i)
 	}
 	conf.Image, conf.Entrypoint, conf.Cmd, conf.Volumes, conf.ExposedPorts = "", nil, containerArgs(c), nil, nil
 	conf.User, conf.WorkingDir = cmp.Or(conf.User, "0:0"), cmp.Or(conf.WorkingDir, "/")

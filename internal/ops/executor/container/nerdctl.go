@@ -16,6 +16,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
 )
 
 // nerdctl runs a member as a container of containerd, by the commands nerdctl and, for what
@@ -116,10 +117,8 @@ type nativeImage struct {
 func (x *nerdctl) imageOf(ctx context.Context, n native) (string, error) {
 	all, err := x.images(ctx, cmp.Or(n.Labels[imageLabel], n.Image))
 	for _, i := range all {
-		for _, s := range i.Snapshots {
-			if s.Name == n.SnapshotInfo.Parent {
-				return i.Image.Target.Digest, nil
-			}
+		if slices.Contains(i.Snapshots, struct{ Name string }{n.SnapshotInfo.Parent}) {
+			return i.Image.Target.Digest, nil
 		}
 	}
 	return n.SnapshotInfo.Parent, err
@@ -139,19 +138,16 @@ func (x *nerdctl) images(ctx context.Context, ref string) (all []nativeImage, er
 // image returns an image in Docker's words; its ID is empty if there is none.
 func (x *nerdctl) image(ctx context.Context, ref string) (img image.InspectResponse, err error) {
 	all, err := x.images(ctx, ref)
-	if err != nil {
+	i, found := lists.Find(all, func(i nativeImage) bool {
+		return i.Image.Name == executor.FullImage(ref) || i.Image.Target.Digest == ref
+	})
+	if !found {
 		return img, err
 	}
-	for _, i := range all {
-		if i.Image.Name != executor.FullImage(ref) && i.Image.Target.Digest != ref {
-			continue
-		}
-		if err := json.Unmarshal(i.ImageConfig, &img); err != nil {
-			return img, fmt.Errorf("decode image %s: %w", ref, err)
-		}
-		img.ID = i.Image.Target.Digest
-		return img, nil
+	if err := json.Unmarshal(i.ImageConfig, &img); err != nil {
+		return img, fmt.Errorf("decode image %s: %w", ref, err)
 	}
+	img.ID = i.Image.Target.Digest
 	return img, nil
 }
 
@@ -364,9 +360,6 @@ func (x *nerdctl) logs(ctx context.Context, c container.InspectResponse, lines i
 	}
 	return hostshell.LastLines(out, lines), nil
 }
-
-// Close ends the connection to the host.
-func (x *nerdctl) Close() error { return x.host.Close() }
 
 // noContainer classifies a failure of "nerdctl inspect", which exits with status 1 for every cause.
 func noContainer(err error) bool {

@@ -8,9 +8,11 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
 
 	"theseus/internal/lazy"
@@ -34,13 +36,10 @@ var privateLabel = lazy.Regexp(`:([\w=-]+,)*Z(,|$)|relabel=private`)
 
 // lost returns a setting that a container re-created through the Docker API would lack, or "".
 func (p podmanContainer) lost() string {
-	secret, private := len(p.Config.Secrets) > 0, false
+	secret, private := len(p.Config.Secrets) > 0, slices.Contains(p.Mounts, struct{ Mode string }{"Z"})
 	for _, word := range p.Config.CreateCommand { // it alone shows secrets that are variables, and :Z after a start
 		secret = secret || word == "--secret" || strings.HasPrefix(word, "--secret=")
 		private = private || privateLabel().MatchString(word)
-	}
-	for _, m := range p.Mounts {
-		private = private || m.Mode == "Z"
 	}
 	switch ids := p.HostConfig.IDMappings; {
 	case secret:
@@ -59,11 +58,8 @@ func (x *docker) checkPodman(ctx context.Context, c container.InspectResponse) e
 	if err != nil {
 		return fmt.Errorf("get the engine's version: %w: check that the engine is running", err)
 	}
-	isPodman := false
-	for _, part := range engine.Components {
-		isPodman = isPodman || strings.HasPrefix(part.Name, "Podman")
-	}
-	if !isPodman {
+	ofPodman := func(part system.ComponentVersion) bool { return strings.HasPrefix(part.Name, "Podman") }
+	if !slices.ContainsFunc(engine.Components, ofPodman) {
 		return nil
 	}
 	p, err := x.inspectPodman(ctx, c.ID)

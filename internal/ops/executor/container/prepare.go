@@ -78,7 +78,10 @@ func (x *containers) pullAdvice(ref string) string {
 
 // checkRemake refuses a container that cannot be made again, and returns the paths in its writable layer.
 func (x *containers) checkRemake(ctx context.Context, c container.InspectResponse) ([]string, error) {
-	if err := x.checkReplaceable(ctx, c); err != nil {
+	if err := x.checkUnmanaged(ctx, c); err != nil {
+		return nil, err
+	}
+	if err := CheckUnit(ctx, x.host, x.spec.Container); err != nil {
 		return nil, err
 	}
 	changed, err := x.on.changed(ctx, c)
@@ -100,10 +103,4 @@ func (x *containers) askVersion(ctx context.Context, r *remake) (string, error) 
 func (x *containers) imageID(ctx context.Context, ref string) (string, error) {
 	img, err := x.on.image(ctx, ref)
 	return img.ID, err
-}
-
-// defaults returns what an image gives to its containers, and false if there is no such image.
-func (x *containers) defaults(ctx context.Context, ref string) (imageDefaults, bool, error) {
-	img, err := x.on.image(ctx, ref)
-	return imageConfig(img), img.ID != "", err
 }

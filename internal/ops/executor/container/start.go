@@ -3,7 +3,6 @@ package container
 import (
 	"context"
 	"fmt"
-	"maps"
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
@@ -15,23 +14,7 @@ import (
 	"theseus/internal/wait"
 )
 
-// CheckStart tries the image with the container's flags, in containers without mounts or network.
-func (x *containers) CheckStart(ctx context.Context, p executor.Program) error {
-	c, err := x.Candidate(ctx, p)
-	if err != nil {
-		return err
-	}
-	d, err := executor.Readable(ctx, x)
-	if err != nil {
-		return err
-	}
-	if p != (executor.Program{}) { // a swap has emptied these to hide an image's defaults, and drops them again
-		maps.DeleteFunc(d.Env, func(_, value string) bool { return value == "" })
-	}
-	return c.Check(ctx, d)
-}
-
-// Candidate implements [executor.Trier].
+// Candidate implements [executor.Trier]. The image is tried in containers without mounts or network.
 func (x *containers) Candidate(ctx context.Context, p executor.Program) (executor.Candidate, error) {
 	live, err := x.live(ctx)
 	if err != nil {
@@ -71,7 +54,7 @@ func (x *containers) asItIs(ctx context.Context, c container.InspectResponse) (e
 	candidate := x.candidateOf(r)
 	candidate.Running = c.State.Running && !c.State.Restarting
 	// containerd can start a container whose image was removed, but no new one for a trial.
-	if _, ok, err := x.defaults(ctx, c.Image); !ok || err != nil {
+	if id, err := x.imageID(ctx, c.Image); id == "" || err != nil {
 		return candidate, err
 	}
 	if args := containerArgs(c); !shellLine(c) && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
@@ -83,7 +66,7 @@ func (x *containers) asItIs(ctx context.Context, c container.InspectResponse) (e
 
 func (x *containers) candidateOf(r *remake) executor.Candidate {
 	return executor.Candidate{
-		Program: executor.Program{Image: r.ref}, Host: x.host,
+		Program: executor.Program{Image: r.ref}, Host: x.host, DropsEmpty: true,
 		Try: func(ctx context.Context, args []string) (string, error) {
 			return x.on.output(ctx, r, executor.TrialCommand(r.argv, args...))
 		},

@@ -20,12 +20,12 @@ const (
 	composeUnit = "podman-compose@"
 )
 
-// checkComposeUnit refuses a container of podman-compose while its project's unit is active. That unit
-// stops the whole project when its containers have exited.
-func (x *containers) checkComposeUnit(ctx context.Context, c container.InspectResponse) error {
+// checkUnmanaged refuses a container that is not [stoppable], and one of podman-compose while its project's
+// unit is active. That unit stops the whole project when its containers have exited.
+func (x *containers) checkUnmanaged(ctx context.Context, c container.InspectResponse) error {
 	unit := c.Config.Labels[podmanUnit]
-	if !strings.HasPrefix(unit, composeUnit) {
-		return nil
+	if err := stoppable(c); err != nil || !strings.HasPrefix(unit, composeUnit) {
+		return err
 	}
 	const active = `for scope in --system --user; do systemctl $scope is-active -- "$1" 2>/dev/null; done; true`
 	out, err := x.host.Script(ctx, active, unit)
@@ -41,7 +41,7 @@ func (x *containers) checkComposeUnit(ctx context.Context, c container.InspectRe
 
 // checkUnitAllowsStop refuses a container that a systemd unit would restart or remove once it stops.
 func (x *containers) checkUnitAllowsStop(ctx context.Context, c container.InspectResponse) error {
-	if err := x.checkComposeUnit(ctx, c); err != nil {
+	if err := x.checkUnmanaged(ctx, c); err != nil {
 		return err
 	}
 	unit := systemd.FindContainerUnit(ctx, x.host, x.spec.Container)
@@ -50,17 +50,6 @@ func (x *containers) checkUnitAllowsStop(ctx context.Context, c container.Inspec
 	}
 	return fmt.Errorf("container %s is run by %s, which would restart or remove it: use `systemctl stop %[3]s` or "+
 		"`systemctl restart %[3]s` on its host, one member at a time", x.spec.Container, unit.Name, shellquote.Word(unit.Name))
-}
-
-// checkReplaceable refuses a container that must not be stopped and re-created.
-func (x *containers) checkReplaceable(ctx context.Context, c container.InspectResponse) error {
-	if err := stoppable(c); err != nil {
-		return err
-	}
-	if err := x.checkComposeUnit(ctx, c); err != nil {
-		return err
-	}
-	return CheckUnit(ctx, x.host, x.spec.Container)
 }
 
 // CheckUnit refuses a container whose image cannot be changed, because a systemd unit on its host

@@ -61,11 +61,9 @@ func (x *staticPod) CheckPod(ctx context.Context, manifest string) error {
 	if err != nil {
 		return err
 	}
-	for _, n := range f.neighbors {
-		if n.pod == f.pod && n.namespace == f.namespace {
-			return fmt.Errorf("%s and %s both define pod %s: move the unused one out of that directory",
-				other.manifest, n.file, f.pod)
-		}
+	if n, found := f.rival(); found {
+		return fmt.Errorf("%s and %s both define pod %s: move the unused one out of that directory",
+			other.manifest, n.file, f.pod)
 	}
 	if err := x.checkKubelet(ctx); err != nil {
 		return err

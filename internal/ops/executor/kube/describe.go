@@ -97,7 +97,7 @@ func describe(s Set, object []byte) (Description, error) {
 		d.Pods = append(d.Pods, pod)
 		if i == 0 {
 			d.Unknown = unknown
-			d.findSources(sourceContainer{c, set.Spec.Template.Spec.Volumes}, settings)
+			d.findSources(set.Spec.Template.Spec, c, settings)
 		}
 	}
 	return d, nil

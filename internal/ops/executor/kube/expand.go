@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"theseus/internal/lazy"
+	"theseus/internal/ops/lists"
 )
 
 var reference = lazy.Regexp(`\$\$|\$\([^)]*\)`)
@@ -28,10 +29,7 @@ var unresolved = lazy.Regexp(`\$\([^)]*\)`)
 // mayExpandTo reports whether text, a result of filled, can be actual once the kubelet has
 // resolved the references that remain in it.
 func mayExpandTo(text, actual string) bool {
-	parts := unresolved().Split(text, -1)
-	for i, part := range parts {
-		parts[i] = regexp.QuoteMeta(part)
-	}
+	parts := lists.Map(unresolved().Split(text, -1), regexp.QuoteMeta)
 	matched, err := regexp.MatchString(`(?s)^`+strings.Join(parts, ".*")+`$`, actual)
 	return text == actual || (err == nil && matched)
 }

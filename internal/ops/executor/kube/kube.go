@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -40,10 +41,10 @@ type kubeError struct {
 
 func (e *kubeError) Error() string { return e.text }
 
-// kubeSaid tells whether err is an answer with that code.
-func kubeSaid(err error, code int) bool {
-	var e *kubeError
-	return errors.As(err, &e) && e.code == code
+// kubeSaid tells whether err is an answer with one of the codes.
+func kubeSaid(err error, codes ...int) bool {
+	e, ok := errors.AsType[*kubeError](err)
+	return ok && slices.Contains(codes, e.code)
 }
 
 // call sends in, if it is not nil, and reads the answer into out: JSON, or text for a *string.

@@ -13,6 +13,7 @@ import (
 
 	shipped "theseus/internal/cli/image"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 	"theseus/internal/setting"
 )
 
@@ -36,12 +37,7 @@ type kubeOwner struct {
 
 // owner is who keeps the object as it is; none for one that was made by hand.
 func (m kubeMeta) owner() kubeOwner {
-	for _, o := range m.OwnerReferences {
-		if o.Controller {
-			return o
-		}
-	}
-	return kubeOwner{}
+	return lists.First(m.OwnerReferences, func(o kubeOwner) bool { return o.Controller })
 }
 
 type kubePod struct {
@@ -80,11 +76,15 @@ type kubeContainer struct {
 		Name, Value string
 		ValueFrom   valueSource
 	}
-	EnvFrom                                                []struct{}
-	VolumeMounts                                           []volumeMount
-	SecurityContext                                        any
-	Lifecycle, StartupProbe, ReadinessProbe, LivenessProbe json.RawMessage
+	EnvFrom                                     []struct{}
+	VolumeMounts                                []volumeMount
+	SecurityContext                             any
+	Lifecycle                                   json.RawMessage
+	StartupProbe, ReadinessProbe, LivenessProbe action
 }
+
+// action is what a probe or a hook does.
+type action struct{ Exec struct{ Command []string } }
 
 type valueSource struct {
 	FieldRef                                        struct{ FieldPath string }
@@ -137,14 +137,14 @@ func (s kubePodSpec) member() (kubeContainer, error) {
 	return s.Containers[i], nil
 }
 
+// volume returns the volume of that name, or the zero value.
+func (s kubePodSpec) volume(name string) kubeVolume {
+	return lists.First(s.Volumes, func(v kubeVolume) bool { return v.Name == name })
+}
+
 // status returns what the kubelet says of a container; the zero value before it does.
 func (p *kubePod) status(container string) kubeContainerStatus {
-	for _, s := range p.Status.ContainerStatuses {
-		if s.Name == container {
-			return s
-		}
-	}
-	return kubeContainerStatus{}
+	return lists.First(p.Status.ContainerStatuses, func(s kubeContainerStatus) bool { return s.Name == container })
 }
 
 func (p *kubePod) leaving() bool { return p.Metadata.DeletionTimestamp != "" }
@@ -202,10 +202,7 @@ func (c kubeContainer) argv(env map[string]string) []string {
 	if len(c.Command) == 0 && executor.ShellAt(all) < 0 && !startsWithProgram(all[executor.ProgramAt(all):]) {
 		all = append([]string{"etcd"}, all...) // stands for the image's entrypoint
 	}
-	for i := range all {
-		all[i] = filled(all[i], env)
-	}
-	return all
+	return lists.Map(all, func(word string) string { return filled(word, env) })
 }
 
 // flags returns the member's arguments, and none where a shell makes them.
@@ -243,21 +240,11 @@ func (c kubeContainer) losesData(pod kubePodSpec) bool {
 		return false
 	}
 	lost := func(dirs ...string) bool {
-		volume := ""
-		for _, dir := range dirs {
-			volume = cmp.Or(volume, c.volumeOf(dir))
-		}
-		for _, v := range pod.Volumes {
-			if v.Name == volume && (v.EmptyDir != nil || v.Ephemeral != nil) {
-				return true
-			}
-		}
-		return volume == ""
+		volume := cmp.Or(lists.Map(dirs, c.volumeOf)...)
+		v := pod.volume(volume)
+		return volume == "" || v.EmptyDir != nil || v.Ephemeral != nil
 	}
-	var dirs []string
-	for _, workDir := range workDirs(c.WorkingDir) {
-		dirs = append(dirs, executor.DataDir(args, env, workDir))
-	}
+	dirs := lists.Map(workDirs(c.WorkingDir), func(dir string) string { return executor.DataDir(args, env, dir) })
 	if settings.Value("data-dir") == "" && (len(c.Command) == 0 || path.Base(c.Command[0]) == "theseus") {
 		dirs = append(dirs, shipped.DataDir)
 	}
@@ -269,16 +256,9 @@ func (c kubeContainer) losesData(pod kubePodSpec) bool {
 // reads a mounted script, and may be nil.
 func (c kubeContainer) needs(st executor.State, interpreter func(file string) string) []executor.Need {
 	s := executor.Needs{Mounted: func(file string) bool { return c.volumeOf(file) != "" }, Interpreter: interpreter}
-	type action struct{ Exec struct{ Command []string } }
-	for _, probe := range []struct {
-		name string
-		raw  json.RawMessage
-	}{{"startupProbe", c.StartupProbe}, {"readinessProbe", c.ReadinessProbe}, {"livenessProbe", c.LivenessProbe}} {
-		var a action
-		if json.Unmarshal(probe.raw, &a) == nil {
-			s.Command(a.Exec.Command, "the member's "+probe.name, executor.InsteadOfProbe)
-		}
-	}
+	s.Command(c.StartupProbe.Exec.Command, "the member's startupProbe", executor.InsteadOfProbe)
+	s.Command(c.ReadinessProbe.Exec.Command, "the member's readinessProbe", executor.InsteadOfProbe)
+	s.Command(c.LivenessProbe.Exec.Command, "the member's livenessProbe", executor.InsteadOfProbe)
 	var hooks struct{ PostStart, PreStop action }
 	if json.Unmarshal(c.Lifecycle, &hooks) == nil {
 		s.Command(hooks.PostStart.Exec.Command, "the member's postStart hook", executor.InsteadOfHook)
@@ -343,12 +323,12 @@ func parts(set map[string]any, container string) (notes, spec, member map[string
 }
 
 // fingerprint is that of a template, whatever image the member has.
-func fingerprint(spec, member map[string]any) (string, error) {
+func fingerprint(spec, member map[string]any) string {
 	image := member["image"]
 	member["image"] = ""
-	raw, err := json.Marshal(spec["template"])
+	raw, _ := json.Marshal(spec["template"]) // it was decoded from JSON
 	member["image"] = image
-	return fmt.Sprintf("%x", sha256.Sum256(raw)), err
+	return fmt.Sprintf("%x", sha256.Sum256(raw))
 }
 
 // setImage puts an image into the template, and keeps Kubernetes from replacing pods by
@@ -359,11 +339,7 @@ func setImage(set map[string]any, container, image string) error {
 		return err
 	}
 	if notes[keptNote] == nil {
-		print, err := fingerprint(spec, member)
-		if err != nil {
-			return err
-		}
-		raw, err := json.Marshal(keptSet{noteVersion, spec["updateStrategy"], print})
+		raw, err := json.Marshal(keptSet{noteVersion, spec["updateStrategy"], fingerprint(spec, member)})
 		if err != nil {
 			return err
 		}
@@ -437,12 +413,8 @@ func same(set map[string]any, container string) error {
 	if k == nil {
 		return err
 	}
-	print, err := fingerprint(spec, member)
-	if err != nil {
-		return err
-	}
 	strategy, _ := spec["updateStrategy"].(map[string]any)
-	if print != k.Template || strategy["type"] != "OnDelete" {
+	if fingerprint(spec, member) != k.Template || strategy["type"] != "OnDelete" {
 		return errors.New("its template or updateStrategy changed after the first member was upgraded: revert the change (see kubectl rollout history), and make it after the upgrade")
 	}
 	return nil

@@ -2,6 +2,7 @@ package kube
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"path"
@@ -13,6 +14,7 @@ import (
 
 	shipped "theseus/internal/cli/image"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 	"theseus/internal/yamledit"
 )
 
@@ -141,12 +143,7 @@ func startsWithProgram(args []string) bool {
 // resolve returns the host path of the first path, for each working directory that the
 // container may have, that lies on a mount.
 func (m *podManifest) resolve(in func(workDir string) string) string {
-	for _, dir := range workDirs(m.member.WorkingDir) {
-		if p := m.hostPath(in(dir)); p != "" {
-			return p
-		}
-	}
-	return ""
+	return cmp.Or(lists.Map(workDirs(m.member.WorkingDir), func(dir string) string { return m.hostPath(in(dir)) })...)
 }
 
 // workDirs returns the possible working directories of a pod's container. Unless the pod sets
@@ -161,10 +158,8 @@ func workDirs(set string) []string {
 // hostPath returns where dir of the container is on the host, "" if it is on no hostPath volume.
 func (m *podManifest) hostPath(dir string) string {
 	mount := m.member.mountOf(dir)
-	for _, v := range m.spec.Volumes {
-		if v.Name == mount.Name && v.HostPath.Path != "" {
-			return path.Join(v.HostPath.Path, mount.SubPath, strings.TrimPrefix(dir, path.Clean(mount.MountPath)))
-		}
+	if v := m.spec.volume(mount.Name); v.HostPath.Path != "" {
+		return path.Join(v.HostPath.Path, mount.SubPath, strings.TrimPrefix(dir, path.Clean(mount.MountPath)))
 	}
 	return ""
 }

@@ -59,12 +59,6 @@ func (p *Proxies) Read(ctx context.Context, set Set, s Source) ([]byte, error) {
 	return nil, fmt.Errorf("%s is missing or empty", s)
 }
 
-// sourceContainer is a container with the volumes of its pod.
-type sourceContainer struct {
-	kubeContainer
-	volumes []kubeVolume
-}
-
 type projection struct{ Secret, ConfigMap *projectedObject }
 
 type projectedObject struct {
@@ -72,26 +66,26 @@ type projectedObject struct {
 	Items            []struct{ Key, Path string }
 }
 
-func (d *Description) findSources(c sourceContainer, settings setting.Member) {
-	d.Password = c.password()
+func (d *Description) findSources(pod kubePodSpec, c kubeContainer, settings setting.Member) {
+	d.Password = pod.password(c)
 	cert, ca := settings.Value("cert-file"), settings.Value("trusted-ca-file")
 	if cert == "" {
 		return
 	}
 	if ca != "" { // etcd then demands a client certificate, whatever --client-cert-auth says
-		d.CA = c.file(ca)
-		d.Cert = c.file(cmp.Or(settings.Value("client-cert-file"), cert))
-		d.Key = c.file(cmp.Or(settings.Value("client-key-file"), settings.Value("key-file")))
-	} else if d.CA = c.file(cert); d.CA.kind != "" {
+		d.CA = pod.file(c, ca)
+		d.Cert = pod.file(c, cmp.Or(settings.Value("client-cert-file"), cert))
+		d.Key = pod.file(c, cmp.Or(settings.Value("client-key-file"), settings.Value("key-file")))
+	} else if d.CA = pod.file(c, cert); d.CA.kind != "" {
 		d.CA = keyOf(d.CA.kind, d.CA.name, "ca.crt", d.CA.keys[0]) // cert-manager puts the issuer there
 	}
 }
 
-func (c sourceContainer) password() (source *Source) {
+func (pod kubePodSpec) password(c kubeContainer) (source *Source) {
 	for _, e := range c.Env {
 		switch from := e.ValueFrom; {
 		case (e.Name == passwordFileVariable || e.Name == ownPasswordFileVariable) && e.Value != "":
-			return c.file(e.Value)
+			return pod.file(c, e.Value)
 		case e.Name != passwordVariable:
 		case from.SecretKeyRef != nil:
 			source = keyOf("Secret", from.SecretKeyRef.Name, from.SecretKeyRef.Key)
@@ -107,17 +101,12 @@ func (c sourceContainer) password() (source *Source) {
 }
 
 // file returns the source of a file in the container.
-func (c sourceContainer) file(name string) *Source {
+func (pod kubePodSpec) file(c kubeContainer, name string) *Source {
 	m := c.mountOf(path.Clean(name))
 	rest := strings.TrimPrefix(path.Clean(name), path.Clean(m.MountPath))
 	inVolume := strings.Trim(path.Join(m.SubPath+m.SubPathExpr, rest), "/")
-	for _, v := range c.volumes {
-		if v.Name != m.Name || strings.Contains(inVolume, "$") {
-			continue
-		}
-		if found := v.sources(inVolume); len(found) == 1 {
-			return found[0]
-		}
+	if found := pod.volume(m.Name).sources(inVolume); len(found) == 1 && !strings.Contains(inVolume, "$") {
+		return found[0]
 	}
 	return &Source{place: "the pod's file " + name + ", which the template ties to no single Secret or ConfigMap"}
 }

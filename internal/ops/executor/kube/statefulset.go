@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,7 @@ import (
 // finalizer away, and the pod comes back by its template, on the volumes it had.
 type statefulSet struct {
 	*kube
+	executor.Trials
 	namespace, pod, set string
 	paused              bool
 
@@ -57,7 +59,7 @@ func newStatefulSet(spec executor.Spec) (*statefulSet, error) {
 		return nil, fmt.Errorf("host.pod: %q: use the name of the member's pod, such as etcd-0", spec.Pod)
 	}
 	x := &statefulSet{kube: &kube{kubectl: spec.Kubectl}, namespace: spec.Namespace, pod: spec.Pod, set: m[1], paused: spec.Paused}
-	x.helperImage = spec.HelperImage
+	x.Of, x.helperImage = x, spec.HelperImage
 	if len(x.kubectl) == 0 {
 		x.kubectl = []string{"kubectl"}
 	}
@@ -93,9 +95,7 @@ func (x *statefulSet) podPath(name string) string { return x.podsPath() + "/" + 
 func (x *statefulSet) ask(ctx context.Context, method, path string, in, out any) error {
 	err := x.call(ctx, method, path, in, out)
 	if kubeSaid(err, http.StatusForbidden) {
-		if all := x.mayNot(ctx); all != nil {
-			return all
-		}
+		return cmp.Or(x.mayNot(ctx), err)
 	}
 	return err
 }
@@ -120,7 +120,7 @@ func (x *statefulSet) change(ctx context.Context, path string, f func(object map
 
 // mayNot names the rights that this user lacks.
 func (x *statefulSet) mayNot(ctx context.Context, also ...right) error {
-	var none []right
+	var none []string
 	for _, r := range slices.Concat(rights, also) {
 		ask := map[string]any{"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": map[string]any{
 			"resourceAttributes": map[string]any{"namespace": x.namespace, "verb": r.verb, "group": r.group, "resource": r.resource, "subresource": r.sub}}}
@@ -129,11 +129,13 @@ func (x *statefulSet) mayNot(ctx context.Context, also ...right) error {
 			return err
 		}
 		if !got.Status.Allowed {
-			none = append(none, r)
+			none = append(none, r.String())
 		}
 	}
 	if len(none) > 0 {
-		return lacking(x.namespace, none)
+		slices.Sort(none)
+		return fmt.Errorf("you are not allowed to %s in namespace %s: "+
+			"bind the Role in docs/operate/statefulsets.md to your user", strings.Join(none, ", "), x.namespace)
 	}
 	return nil
 }
@@ -270,21 +272,16 @@ func (x *statefulSet) Stop(ctx context.Context) error {
 
 // hold deletes the pod and keeps its name taken. It goes on from wherever it was left.
 func (x *statefulSet) hold(ctx context.Context) error {
-	return x.holdWith(ctx, stopping{absent: func() error { return nil }, budgeted: func(*kubePod) bool { return true }})
+	return x.holdWith(ctx, func() error { return nil }, func(*kubePod) bool { return true })
 }
 
-// stopping is what an upgrade and a repair do differently when they stop a pod.
-type stopping struct {
-	absent   func() error        // is called while there is no pod
-	budgeted func(*kubePod) bool // reports whether a disruption budget may forbid the stop
-}
-
-func (x *statefulSet) holdWith(ctx context.Context, how stopping) error {
+// holdWith calls absent while there is no pod. budgeted reports whether a disruption budget may forbid the stop.
+func (x *statefulSet) holdWith(ctx context.Context, absent func() error, budgeted func(*kubePod) bool) error {
 	asked, waits := false, "no pod with that name has been created"
 	err := executor.UntilEvery(ctx, kubeEvery, func() (bool, error) {
 		p, err := x.getPod(ctx, x.pod)
 		if err == nil && p == nil {
-			err = how.absent()
+			err = absent()
 		}
 		if err != nil || p == nil {
 			return false, err
@@ -298,7 +295,7 @@ func (x *statefulSet) holdWith(ctx context.Context, how stopping) error {
 				return false, err
 			}
 		}
-		why, err := x.evict(ctx, p, how.budgeted(p))
+		why, err := x.evict(ctx, p, budgeted(p))
 		if err == nil {
 			asked, waits = why == "", why
 		}
@@ -340,10 +337,8 @@ func (x *statefulSet) evict(ctx context.Context, p *kubePod, budgeted bool) (ref
 }
 
 func ignore(err error, codes ...int) error {
-	for _, c := range codes {
-		if kubeSaid(err, c) {
-			return nil
-		}
+	if kubeSaid(err, codes...) {
+		return nil
 	}
 	return err
 }

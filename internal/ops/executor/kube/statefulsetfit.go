@@ -3,7 +3,7 @@ package kube
 import (
 	"errors"
 	"fmt"
-	"slices"
+	"path"
 	"strings"
 
 	"theseus/internal/cli/pod/decide"
@@ -86,27 +86,11 @@ func movable(s kubeSet, paused bool) error {
 // right is what a caller of the API server must be allowed to do.
 type right struct{ verb, group, resource, sub string }
 
-func (r right) String() string {
-	name := r.resource
-	if r.sub != "" {
-		name += "/" + r.sub
-	}
-	return r.verb + " " + name
-}
+func (r right) String() string { return r.verb + " " + path.Join(r.resource, r.sub) }
 
 // rights are all that the executor needs, in the StatefulSet's namespace.
 var rights = []right{
 	{"get", "apps", "statefulsets", ""}, {"update", "apps", "statefulsets", ""},
 	{"get", "", "pods", ""}, {"create", "", "pods", ""}, {"update", "", "pods", ""}, {"delete", "", "pods", ""},
 	{"create", "", "pods", "eviction"}, {"get", "", "pods", "log"},
-}
-
-// lacking words what the operator must be given.
-func lacking(namespace string, all []right) error {
-	words := make([]string, len(all))
-	for i, r := range all {
-		words[i] = r.String()
-	}
-	slices.Sort(words)
-	return fmt.Errorf("you are not allowed to %s in namespace %s: bind the Role in docs/operate/statefulsets.md to your user", strings.Join(words, ", "), namespace)
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"theseus/internal/ops/lists"
 )
 
 // blueprint is a StatefulSet, with what it takes to make the objects of one pod as its controller does.
@@ -82,10 +84,7 @@ const noScheduler = "theseus-stopped"
 func (b blueprint) memberPod(placeholder bool) map[string]any {
 	template := b.raw.Spec.Template
 	spec := maps.Clone(template.Spec)
-	var volumes []any
-	for _, t := range b.raw.Spec.VolumeClaimTemplates {
-		volumes = append(volumes, b.claimVolume(t))
-	}
+	volumes := lists.Map(b.raw.Spec.VolumeClaimTemplates, b.claimVolume)
 	others, _ := spec["volumes"].([]any)
 	for _, v := range others {
 		fields, _ := v.(map[string]any)

@@ -21,11 +21,16 @@ import (
 // itself if the controller waits for one with a lower number. The template is never changed.
 type setRepair struct {
 	*statefulSet
+	executor.Trials
 	extent executor.Extent
 }
 
 // ForRepair implements [executor.Repairer].
-func (x *statefulSet) ForRepair(e executor.Extent) executor.Repair { return setRepair{x, e} }
+func (x *statefulSet) ForRepair(e executor.Extent) executor.Repair {
+	r := setRepair{statefulSet: x, extent: e}
+	r.Of = &r
+	return r
+}
 
 // blueprint reads the StatefulSet once its controller has seen the last change.
 func (x setRepair) blueprint(ctx context.Context) (b blueprint, err error) {
@@ -137,25 +142,14 @@ func (x setRepair) heldBack(ctx context.Context, s kubeSet) (bool, error) {
 	return false, err
 }
 
-// CheckStart tries the image with the template's flags. The other pods need not be Ready.
-func (x setRepair) CheckStart(ctx context.Context, p executor.Program) error {
-	if _, err := x.repairable(ctx); err != nil {
+// Candidate tries the image with the template's flags. The other pods need not be Ready.
+func (x setRepair) Candidate(ctx context.Context, p executor.Program) (executor.Candidate, error) {
+	c, err := x.statefulSet.Candidate(ctx, p)
+	c.Ready = func(ctx context.Context) error {
+		_, err := x.repairable(ctx)
 		return err
 	}
-	_, c, err := x.candidate(ctx, p)
-	if err != nil {
-		return err
-	}
-	return x.trials.remember(c).CheckReadable(ctx, x)
-}
-
-// DefinedVersion asks the template's image.
-func (x setRepair) DefinedVersion(ctx context.Context) (string, error) {
-	_, c, err := x.candidate(ctx, executor.Program{})
-	if err != nil {
-		return "", err
-	}
-	return x.trials.remember(c).Printed(ctx)
+	return x.trials.remember(c), err
 }
 
 // trialLife is how long a trial that has passed counts for the same image and arguments. A repair checks
@@ -198,10 +192,8 @@ func (x setRepair) Stop(ctx context.Context) error {
 	if _, err := x.repairable(ctx); err != nil {
 		return err
 	}
-	return x.holdWith(ctx, stopping{
-		absent:   func() error { return x.create(ctx, true) },
-		budgeted: func(p *kubePod) bool { return x.extent == executor.OneMember && p.unready() == "" },
-	})
+	budgeted := func(p *kubePod) bool { return x.extent == executor.OneMember && p.unready() == "" }
+	return x.holdWith(ctx, func() error { return x.create(ctx, true) }, budgeted)
 }
 
 // create makes the member's pod, unless the controller is first.

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/cli/pod/decide"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
 )
 
 // Stage asks whether the member could be moved and by this user, and runs the image once
@@ -28,9 +29,7 @@ func (x *statefulSet) Stage(ctx context.Context, p executor.Program) (string, er
 	if err != nil {
 		return "", err
 	}
-	if pod == nil {
-		pod = &kubePod{}
-	}
+	pod = cmp.Or(pod, &kubePod{})
 	running := c
 	if own, err := pod.Spec.member(); err == nil { // it also has the volumes that webhooks add
 		running = own
@@ -66,8 +65,7 @@ func (x *statefulSet) stageEntrypoint(ctx context.Context, t trialOf) (string, e
 
 // try runs the pod of a trial, and returns the image's version.
 func (x *statefulSet) try(ctx context.Context, t trialOf) (string, error) {
-	t.args = []string{"--version"}
-	out, err := x.output(ctx, t)
+	out, err := x.output(ctx, t, []string{"--version"})
 	if err != nil {
 		return "", err
 	}
@@ -75,7 +73,8 @@ func (x *statefulSet) try(ctx context.Context, t trialOf) (string, error) {
 }
 
 // output runs the pod of a trial. It returns the program's output even if the program fails.
-func (x *statefulSet) output(ctx context.Context, t trialOf) (string, error) {
+func (x *statefulSet) output(ctx context.Context, t trialOf, args []string) (string, error) {
+	t.args = args
 	name := x.pod + trialSuffix
 	err := executor.UntilEvery(ctx, kubeEvery, func() (bool, error) {
 		err := x.ask(ctx, http.MethodPost, x.podsPath(), tryPod(name, t), nil)
@@ -122,10 +121,8 @@ func tryPod(name string, t trialOf) map[string]any {
 		m["securityContext"], m["imagePullPolicy"] = c.SecurityContext, c.ImagePullPolicy
 		return m
 	}
-	var args []string
-	for _, arg := range t.args {
-		args = append(args, strings.ReplaceAll(arg, "$", "$$")) // the kubelet would expand it again
-	}
+	// The kubelet would expand the arguments again.
+	args := lists.Map(t.args, strings.NewReplacer("$", "$$").Replace)
 	version := container(tryVersion, executor.TrialCommand(slices.Concat(c.Command, c.Args), args...)...)
 	if len(c.Command) == 0 {
 		delete(version, "command")

@@ -14,32 +14,12 @@ import (
 	"theseus/internal/shellquote"
 )
 
-// CheckStart makes sure that the controller would re-create the pod, and tries the image with the
+// Candidate makes sure that the controller would re-create the pod, and tries the image with the
 // template's flags in a pod on the member's node. Files in Secrets and ConfigMaps are not read.
-func (x *statefulSet) CheckStart(ctx context.Context, p executor.Program) error {
-	s, c, err := x.candidate(ctx, p)
-	if err != nil {
-		return err
-	}
-	if err := x.checkOrder(ctx, s); err != nil {
-		return err
-	}
-	return c.CheckReadable(ctx, x)
-}
-
-// DefinedVersion asks the template's image.
-func (x *statefulSet) DefinedVersion(ctx context.Context) (string, error) {
-	_, c, err := x.candidate(ctx, executor.Program{})
-	if err != nil {
-		return "", err
-	}
-	return c.Printed(ctx)
-}
-
-func (x *statefulSet) candidate(ctx context.Context, p executor.Program) (kubeSet, executor.Candidate, error) {
+func (x *statefulSet) Candidate(ctx context.Context, p executor.Program) (executor.Candidate, error) {
 	s, member, pod, err := x.look(ctx)
 	if err != nil {
-		return s, executor.Candidate{}, err
+		return executor.Candidate{}, err
 	}
 	c := executor.Candidate{Program: cmp.Or(p, executor.Program{Image: member.Image})}
 	t := trialOf{template: s.Spec.Template.Spec, member: member, image: c.Program.Image}
@@ -57,12 +37,9 @@ func (x *statefulSet) candidate(ctx context.Context, p executor.Program) (kubeSe
 		c.Running = err == nil && own.Image == t.image && pod.status(own.Name).State.Running != nil
 	}
 	c.Version = func(ctx context.Context) (string, error) { return x.try(ctx, t) }
-	c.Try = func(ctx context.Context, args []string) (string, error) {
-		with := t
-		with.args = args
-		return x.output(ctx, with)
-	}
-	return s, c, executor.OnlyImage(c.Program, executor.KindStatefulSet)
+	c.Try = func(ctx context.Context, args []string) (string, error) { return x.output(ctx, t, args) }
+	c.Ready = func(ctx context.Context) error { return x.checkOrder(ctx, s) }
+	return c, executor.OnlyImage(c.Program, executor.KindStatefulSet)
 }
 
 // checkOrder refuses while the controller would not re-create the pod. Under the default policy,

@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
 	"theseus/internal/shellquote"
 )
 
@@ -97,33 +99,25 @@ func (x *staticPod) look(ctx context.Context) (f manifestFile, o observed, err e
 	return f, o, err
 }
 
-// criContainer and criSandbox are what crictl says of a container and of a pod.
-type criContainer struct {
-	ID        string            `json:"id"`
-	State     string            `json:"state"`
-	ImageRef  string            `json:"imageRef"`  // the image's id or digest
-	CreatedAt string            `json:"createdAt"` // nanoseconds
-	Labels    map[string]string `json:"labels"`
-}
-
-type criSandbox struct {
+// criObject is what crictl says of a container or of a pod.
+type criObject struct {
 	ID          string            `json:"id"`
 	State       string            `json:"state"`
+	ImageRef    string            `json:"imageRef"`  // of a container: the image's id or digest
+	CreatedAt   string            `json:"createdAt"` // nanoseconds
 	Labels      map[string]string `json:"labels"`
 	Annotations map[string]string `json:"annotations"`
 }
 
 // observed is what the runtime has of the pod.
 type observed struct {
-	containers []criContainer // newest first
-	ready      bool           // the kubelet still keeps the pod
+	containers []criObject // newest first
+	ready      bool        // the kubelet still keeps the pod
 }
 
-func (o observed) running() *criContainer {
-	for i := range o.containers {
-		if o.containers[i].State == "CONTAINER_RUNNING" {
-			return &o.containers[i]
-		}
+func (o observed) running() *criObject {
+	if c, found := lists.Find(o.containers, func(c criObject) bool { return c.State == "CONTAINER_RUNNING" }); found {
+		return &c
 	}
 	return nil
 }
@@ -144,29 +138,27 @@ func (x *staticPod) ask(ctx context.Context, v any, args ...string) error {
 // name to that of a static pod, so only the start of the name is known. Pods such as etcd-events
 // or etcd-backup start the same way: they are from another manifest, or from the API server.
 func (x *staticPod) observe(ctx context.Context, m manifestFile) (observed, error) {
-	var pods struct{ Items []criSandbox }
+	var pods struct{ Items []criObject }
 	mine := func(labels map[string]string) bool {
 		name, space := labels["io.kubernetes.pod.name"], labels["io.kubernetes.pod.namespace"]
 		return (name == m.pod || strings.HasPrefix(name, m.pod+"-")) && (m.namespace == "" || space == m.namespace) &&
 			!slices.ContainsFunc(m.neighbors, func(n neighbor) bool { return len(n.pod) > len(m.pod) && strings.HasPrefix(name, n.pod+"-") }) &&
-			!slices.ContainsFunc(pods.Items, func(p criSandbox) bool {
+			!slices.ContainsFunc(pods.Items, func(p criObject) bool {
 				return p.Labels["io.kubernetes.pod.name"] == name && p.Annotations["kubernetes.io/config.source"] == "api"
 			})
 	}
 	var o observed
-	var ps struct{ Containers []criContainer }
+	var ps struct{ Containers []criObject }
 	if err := x.ask(ctx, &ps, "ps", "-a", "--label", "io.kubernetes.container.name="+m.member.Name, "-o", "json"); err != nil {
 		return o, err
 	}
 	if err := x.ask(ctx, &pods, "pods", "-o", "json"); err != nil {
 		return o, err
 	}
-	for _, c := range ps.Containers {
-		if mine(c.Labels) && c.Labels["io.kubernetes.container.name"] == m.member.Name {
-			o.containers = append(o.containers, c)
-		}
-	}
-	slices.SortStableFunc(o.containers, func(a, b criContainer) int {
+	o.containers = lists.Filter(ps.Containers, func(c criObject) bool {
+		return mine(c.Labels) && c.Labels["io.kubernetes.container.name"] == m.member.Name
+	})
+	slices.SortStableFunc(o.containers, func(a, b criObject) int {
 		at, _ := strconv.ParseInt(a.CreatedAt, 10, 64)
 		bt, _ := strconv.ParseInt(b.CreatedAt, 10, 64)
 		return int(min(1, max(-1, bt-at)))
@@ -180,7 +172,7 @@ func (x *staticPod) observe(ctx context.Context, m manifestFile) (observed, erro
 // image returns the container's process and its image: name if that is the same image, else the
 // runtime's name for it, and "" if it has none. The runtime reports only the first name of an image
 // that has several, so the ids decide.
-func (x *staticPod) image(ctx context.Context, c *criContainer, name string) (image string, pid int, err error) {
+func (x *staticPod) image(ctx context.Context, c *criObject, name string) (image string, pid int, err error) {
 	var got struct {
 		Status struct {
 			Image             struct{ Image string }
@@ -222,9 +214,7 @@ func (x *staticPod) Inspect(ctx context.Context) (executor.State, error) {
 			return executor.State{}, err
 		}
 		st.PID = pid
-		if image != "" {
-			st.Program.Image = image
-		}
+		st.Program.Image = cmp.Or(image, f.image)
 	}
 	data := f.resolve(func(dir string) string { return executor.DataDir(st.Args, st.Env, dir) })
 	if !unresolved().MatchString(data) {

@@ -40,7 +40,7 @@ type kubelet struct {
 	cmd     *exec.Cmd
 	ended   chan struct{}
 	starts  int
-	records []criContainer
+	records []criObject
 	madeBy  map[string]string // container ID to the text of its manifest
 	stopped atomic.Bool       // the kubelet does nothing, and its container goes on
 }
@@ -71,7 +71,7 @@ func (k *kubelet) run(ctx context.Context) {
 			k.text = text
 			k.write()
 		}
-		backsOff := slices.ContainsFunc(k.records, func(c criContainer) bool { return k.madeBy[c.ID] == k.text })
+		backsOff := slices.ContainsFunc(k.records, func(c criObject) bool { return k.madeBy[c.ID] == k.text })
 		if k.text != "" && k.cmd == nil && !backsOff {
 			k.start()
 		}
@@ -93,7 +93,7 @@ func (k *kubelet) run(ctx context.Context) {
 // forgetRemoved drops the containers that crictl rm has removed.
 func (k *kubelet) forgetRemoved() {
 	before := len(k.records)
-	k.records = slices.DeleteFunc(k.records, func(c criContainer) bool {
+	k.records = slices.DeleteFunc(k.records, func(c criObject) bool {
 		_, err := os.Stat(filepath.Join(k.state, "logs", c.ID))
 		return c.State == endedState && err != nil
 	})
@@ -148,7 +148,7 @@ func (k *kubelet) start() {
 	ended := make(chan struct{})
 	go func() { _ = cmd.Wait(); close(ended) }()
 	k.cmd, k.ended, k.madeBy[id] = cmd, ended, k.text
-	k.records = append(k.records, criContainer{ID: id, State: runningState, CreatedAt: strconv.FormatInt(time.Now().UnixNano(), 10), Labels: labels(m)})
+	k.records = append(k.records, criObject{ID: id, State: runningState, CreatedAt: strconv.FormatInt(time.Now().UnixNano(), 10), Labels: labels(m)})
 	// Like containerd, it reports the first of an image's names, which is not the manifest's.
 	_ = os.WriteFile(filepath.Join(k.state, "inspect", id), []byte(`{"status":{"image":{"image":"first/name:1"},"imageRef":"sha256:`+imageFile(m.image)+`"}}`), 0o600)
 	k.write()
@@ -174,11 +174,11 @@ func (k *kubelet) end() {
 
 // write writes what the fake crictl prints.
 func (k *kubelet) write() {
-	pods := []criSandbox{}
+	pods := []criObject{}
 	// The pod is there until the kubelet has seen that its manifest is not, and until then
 	// a container that crashes is started again.
 	if m, err := parseManifest([]byte(k.text)); err == nil {
-		pods = append(pods, criSandbox{ID: "pod", State: "SANDBOX_READY", Labels: labels(m)})
+		pods = append(pods, criObject{ID: "pod", State: "SANDBOX_READY", Labels: labels(m)})
 	}
 	for name, v := range map[string]any{"containers.json": map[string]any{"containers": k.records}, "pods.json": map[string]any{"items": pods}} {
 		raw, err := json.Marshal(v)

@@ -15,6 +15,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
 	"theseus/internal/textfile"
 )
 
@@ -141,10 +142,8 @@ func (x *staticPod) movable(ctx context.Context, f manifestFile, p executor.Prog
 	if _, err := withImage(f.text, p.Image); err != nil {
 		return err
 	}
-	for _, n := range f.neighbors {
-		if n.pod == f.pod && n.namespace == f.namespace {
-			return fmt.Errorf("%s defines pod %s too, and the kubelet would run it in place of %s: move it out of that directory", n.file, f.pod, path.Base(x.manifest))
-		}
+	if n, found := f.rival(); found {
+		return fmt.Errorf("%s defines pod %s too, and the kubelet would run it in place of %s: move it out of that directory", n.file, f.pod, path.Base(x.manifest))
 	}
 	return x.Writable(ctx, path.Dir(x.manifest), path.Dir(x.side))
 }
@@ -212,10 +211,7 @@ func podCommand(c kubeContainer, image criImage, p executor.Program) ([]string, 
 
 // tryImage runs argv in an image, and returns its output even if it fails.
 func (x *staticPod) tryImage(ctx context.Context, name string, image criImage, argv []string) (string, error) {
-	var try []string
-	for _, word := range x.try {
-		try = append(try, strings.ReplaceAll(word, "{image}", name))
-	}
+	try := lists.Map(x.try, func(word string) string { return strings.ReplaceAll(word, "{image}", name) })
 	if len(try) == 0 { // ctr takes no short names, and a killed run may have left its container
 		try = []string{"ctr", "-n", "k8s.io", "run", "--rm", cmp.Or(image.Status.ID, executor.FullImage(name)), "theseus-upgrade-" + rand.Text()}
 	}
@@ -226,6 +222,11 @@ func (x *staticPod) tryImage(ctx context.Context, name string, image criImage, a
 
 // neighbor is another manifest in the kubelet's directory.
 type neighbor struct{ file, pod, namespace string }
+
+// rival returns another manifest of the same pod.
+func (f manifestFile) rival() (neighbor, bool) {
+	return lists.Find(f.neighbors, func(n neighbor) bool { return n.pod == f.pod && n.namespace == f.namespace })
+}
 
 // neighbors returns the other pods that the kubelet runs from files. It reads every file whose name
 // does not start with a dot, whatever its extension.

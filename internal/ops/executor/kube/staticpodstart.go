@@ -94,7 +94,7 @@ func (x *staticPod) awaitProgram(ctx context.Context, f manifestFile, before obs
 	}
 	var start executor.Settling
 	asked := time.Now()
-	return pollRuntime(ctx, func() (bool, error) {
+	return executor.Poll(ctx, firstPause, lastPause, func() (bool, error) {
 		o, err := x.observe(ctx, f)
 		if err != nil {
 			return false, err
@@ -102,7 +102,7 @@ func (x *staticPod) awaitProgram(ctx context.Context, f manifestFile, before obs
 		for _, c := range o.containers {
 			// A container that had exited before counts while the kubelet waits to restart it.
 			looping := f.in && o.ready && o.running() == nil && time.Since(asked) > x.patience
-			isNew := !slices.ContainsFunc(before.containers, func(old criContainer) bool { return old.ID == c.ID })
+			isNew := !slices.ContainsFunc(before.containers, func(old criObject) bool { return old.ID == c.ID })
 			if c.State == "CONTAINER_EXITED" && (isNew || looping) {
 				return false, x.exited(ctx, f, c)
 			}
@@ -135,7 +135,7 @@ func (x *staticPod) notStarted(ctx context.Context, f manifestFile, o observed) 
 	return nil
 }
 
-func (x *staticPod) exited(ctx context.Context, f manifestFile, c criContainer) error {
+func (x *staticPod) exited(ctx context.Context, f manifestFile, c criObject) error {
 	last := executor.LastWords(x.logs(ctx, c.ID, executor.CauseLines))
 	return &executor.StartError{
 		Cause: executor.Exited,

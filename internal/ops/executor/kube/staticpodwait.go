@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/wait"
 )
 
 const (
@@ -18,18 +17,6 @@ const (
 	defaultGrace = 30 * time.Second // of a pod without terminationGracePeriodSeconds
 )
 
-// pollRuntime calls done until it returns true or an error, or ctx ends.
-func pollRuntime(ctx context.Context, done func() (bool, error)) error {
-	for pause := firstPause; ; pause = min(2*pause, lastPause) {
-		if ok, err := done(); ok || err != nil {
-			return err
-		}
-		if !(wait.System{}).Sleep(ctx, pause, nil) {
-			return fmt.Errorf("%w: %w", executor.ErrNotYet, context.Cause(ctx))
-		}
-	}
-}
-
 // awaitStop waits until the kubelet has ended the pod, whose manifest is out. f is the manifest as Stop
 // found it. If the pod does not end, the manifest is put back: otherwise a kubelet that is stopped now
 // would end the member whenever it starts again, with nobody watching.
@@ -39,7 +26,7 @@ func (x *staticPod) awaitStop(ctx context.Context, f manifestFile) error {
 		limit = x.patience + time.Duration(*spec.TerminationGracePeriodSeconds)*time.Second
 	}
 	asked, putBack := time.Now(), f.in
-	err := pollRuntime(ctx, func() (bool, error) {
+	err := executor.Poll(ctx, firstPause, lastPause, func() (bool, error) {
 		o, err := x.observe(ctx, f)
 		if err != nil {
 			return false, err

@@ -110,15 +110,10 @@ func (p proc) alive() bool {
 // program returns name if that is what p executes, and else the path of what it does.
 func (p proc) program(name string) string {
 	link := fmt.Sprintf("/proc/%d/exe", p.pid)
-	a, err := os.Stat(link)
-	if err != nil {
-		return name
-	}
-	if b, err := os.Stat(name); err == nil && os.SameFile(a, b) {
-		return name
-	}
+	running, _ := os.Stat(link) // nil after an error
+	named, _ := os.Stat(name)
 	exe, err := os.Readlink(link)
-	if err != nil {
+	if err != nil || running == nil || os.SameFile(running, named) {
 		return name
 	}
 	if args := p.args(); len(args) > 1 && (slices.Contains(args[:2], name) || executor.ProgramAt(args) > 0) {

@@ -98,9 +98,8 @@ printf '%s\0' "$(command -v "$command")" "${output_log:-$error_log}"`
 func (o openrc) read(ctx context.Context, file string) (program, log string, err error) {
 	out, err := o.Script(ctx, settings, o.name, file)
 	got := strings.Split(out, "\x00")
-	var exit *hostshell.ExitError
 	switch {
-	case errors.As(err, &exit) && exit.Code == hostshell.CodeMissing:
+	case hostshell.ExitCode(err) == hostshell.CodeMissing:
 		return "", "", fmt.Errorf("find %s%s: no such service: correct host.service", file, o.Where())
 	case err == nil && (len(got) < 2 || !path.IsAbs(got[0])):
 		err = errors.New("it does not set command to an existing program: make OpenRC start the member with command=")
@@ -147,11 +146,7 @@ func (o openrc) look(ctx context.Context) (pid string, wanted bool, said string,
 // ask returns the member's pid, and the code and words of OpenRC.
 func (o openrc) ask(ctx context.Context) (pid string, code int, said string, err error) {
 	out, err := o.Script(ctx, lookOpenRC, o.name)
-	var exit *hostshell.ExitError
-	if errors.As(err, &exit) && exit.Code >= rcStopped {
-		code, err = exit.Code, nil
-	}
-	if err != nil {
+	if code = hostshell.ExitCode(err); err != nil && code < rcStopped {
 		return "", 1, "", fmt.Errorf("query OpenRC for %s: %w", o, err)
 	}
 	pid, said, _ = strings.Cut(out, "\n")
@@ -237,11 +232,7 @@ func (o openrc) put(ctx context.Context, program string, words []string) error {
 }
 
 // restore removes our script, unless the operator has edited it.
-func (o openrc) restore(ctx context.Context) error {
-	own, _, err := o.read(ctx, o.own())
-	if err != nil {
-		return err
-	}
+func (o openrc) restore(ctx context.Context, own string) error {
 	text, err := o.edited(ctx, own, nil)
 	if err != nil {
 		return err

@@ -44,7 +44,7 @@ type supervisor interface {
 	// put makes program what start starts, with words before the member's arguments.
 	put(ctx context.Context, program string, words []string) error
 	// restore makes the operator's own program the one that start starts, and keeps later edits.
-	restore(ctx context.Context) error
+	restore(ctx context.Context, own string) error
 	// finish forgets what was there before; what start starts stays.
 	finish(ctx context.Context) error
 	// log returns the file that the member's words go to, "" if that is not known.
@@ -160,7 +160,7 @@ func (x *service) Swap(ctx context.Context, p executor.Program) error {
 		return err
 	}
 	if p.Binary == own {
-		return x.by.restore(ctx)
+		return x.by.restore(ctx, own)
 	}
 	version, err := x.TellVersion(ctx, p)
 	if err != nil {
@@ -182,7 +182,7 @@ func (x *service) Start(ctx context.Context) error {
 		if err == nil {
 			err = x.by.start(ctx)
 		}
-		if _, refused := errors.AsType[*hostshell.ExitError](err); refused {
+		if hostshell.ExitCode(err) != 0 {
 			return x.failed(ctx, executor.SupervisorFailed, err.Error())
 		}
 		if err != nil {

@@ -168,7 +168,7 @@ func (d serviceDir) put(ctx context.Context, program string, words []string) err
 	return d.WriteFile(ctx, d.file("run"), []byte(text))
 }
 
-func (d serviceDir) restore(ctx context.Context) error {
+func (d serviceDir) restore(ctx context.Context, _ string) error {
 	now, own, err := d.places(ctx)
 	if err != nil {
 		return err
@@ -205,11 +205,8 @@ func (d serviceDir) finish(ctx context.Context) error { return d.RemoveFile(ctx,
 
 // log is what the logger has open under the name current, as both supervisors' loggers do.
 func (d serviceDir) log(ctx context.Context) string {
-	out, err := d.Script(ctx, `p=$(`+d.logger+`) && for f in /proc/"$p"/fd/*; do readlink "$f"; done | grep '/current$'`, d.dir)
-	if err != nil {
-		return ""
-	}
-	return strings.TrimSpace(out)
+	out, _ := d.Script(ctx, `p=$(`+d.logger+`) && for f in /proc/"$p"/fd/*; do readlink "$f"; done | grep '/current$'`, d.dir)
+	return strings.TrimSpace(out) // empty after an error
 }
 
 // place is where a script names the program that it becomes.

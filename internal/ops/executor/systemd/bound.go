@@ -2,11 +2,11 @@ package systemd
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
+
+	"theseus/internal/ops/lists"
 )
 
 // boundName lists the active units that systemd stops along with the member, and does not start with it
@@ -35,9 +35,7 @@ func (x *systemd) noteBound(ctx context.Context, u loaded) error {
 		if other.stopped() {
 			continue
 		}
-		if !slices.Contains(active, queue[i]) {
-			active = append(active, queue[i])
-		}
+		active = lists.AppendNew(active, queue[i])
 		for name := range strings.FieldsSeq(other["BoundBy"] + " " + other["RequiredBy"] + " " + other["ConsistsOf"]) {
 			if name != x.unit && !slices.Contains(queue, name) {
 				queue = append(queue, name)
@@ -51,11 +49,8 @@ func (x *systemd) noteBound(ctx context.Context, u loaded) error {
 }
 
 func (x *systemd) readBound(ctx context.Context) ([]string, error) {
-	text, err := x.ReadFile(ctx, x.file(boundName))
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
-	return strings.Fields(string(text)), err
+	found, err := x.ReadFiles(ctx, x.file(boundName))
+	return strings.Fields(found[x.file(boundName)]), err
 }
 
 // startBound starts the units that noteBound has recorded.

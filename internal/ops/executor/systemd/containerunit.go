@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 	"theseus/internal/setting"
 )
 
@@ -45,10 +46,8 @@ func FindContainerUnit(ctx context.Context, h *executor.Host, container string) 
 	}
 	scripts := map[string]string{}
 	out, _ = h.Script(ctx, engineScripts, programs...) // without the scripts, the units' own commands remain
-	for pair := range slices.Chunk(strings.Split(out, "\x00"), 2) {
-		if len(pair) == 2 {
-			scripts[pair[0]] = pair[1]
-		}
+	for parts := strings.Split(out, "\x00"); len(parts) > 1; parts = parts[2:] {
+		scripts[parts[0]] = parts[1]
 	}
 	var found ContainerUnit
 	for i, u := range units {
@@ -98,20 +97,14 @@ func runsContainer(script string) bool {
 // subcommand returns the first of args that is an engine's subcommand of interest, or one whose own
 // arguments look like that, as in "volume rm".
 func subcommand(args []string) string {
-	for _, arg := range args {
-		switch arg {
-		case "rm", "run", "create", "start", "exec", "volume", "network", "image", "compose":
-			return arg
-		}
-	}
-	return ""
+	known := strings.Fields("rm run create start exec volume network image compose")
+	return lists.First(args, func(arg string) bool { return slices.Contains(known, arg) })
 }
 
 // names reports whether the first --name in args, which is the engine's, is container.
 func names(args []string, container string) bool {
-	flags := setting.Split(args)
-	i := slices.IndexFunc(flags, func(a setting.Arg) bool { return a.Name == "name" })
-	return i >= 0 && flags[i].Value == container
+	flag, found := lists.Find(setting.Split(args), func(a setting.Arg) bool { return a.Name == "name" })
+	return found && flag.Value == container
 }
 
 // engineCommands returns the arguments of each call of an engine in text, which holds commands as

@@ -3,9 +3,7 @@ package systemd
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -124,15 +122,12 @@ func (x *systemd) keptDropIn(ctx context.Context, p executor.Program, d defined)
 	if d.drop == "" || d.overruled() || !d.redundant() {
 		return "", nil
 	}
-	raw, err := x.ReadFile(ctx, x.file(keptName))
-	if errors.Is(err, os.ErrNotExist) {
-		return "", nil
-	}
-	if err != nil {
+	found, err := x.ReadFiles(ctx, x.file(keptName))
+	if len(found) == 0 {
 		return "", err
 	}
 	var kept struct{ DropIns map[string]string }
-	if err := json.Unmarshal(raw, &kept); err != nil {
+	if err := json.Unmarshal([]byte(found[x.file(keptName)]), &kept); err != nil {
 		return "", fmt.Errorf("read %s%s: %w: remove the file, then run the command again",
 			x.file(keptName), x.Where(), err)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"theseus/internal/lazy"
 )
 
 // readEnvironmentFiles returns the files that EnvironmentFile= names, which may be a wildcard. A missing
@@ -36,7 +38,7 @@ func environmentFile(text string) []string {
 	var env []string
 	for text = strings.TrimLeft(text, blanks+lineEnds); text != ""; text = strings.TrimLeft(text, blanks+lineEnds) {
 		if text[0] == '#' || text[0] == ';' {
-			_, text = unquotedValue(text) // before systemd 254, a backslash continues a comment too
+			text = text[len(unquotedPart().FindString(text)):] // before systemd 254, a backslash continues a comment too
 			continue
 		}
 		end := strings.IndexAny(text, "="+lineEnds)
@@ -55,58 +57,23 @@ func environmentFile(text string) []string {
 	return env
 }
 
+var (
+	// quotedPart captures the text in single or in double quotes. The last quote of a file may be missing.
+	quotedPart   = lazy.Regexp(`(?s)^[ \t]*(?:'([^']*)'?|"((?:[^"\\]|\\.?)*)"?)`)
+	quotedEscape = lazy.Regexp(`\\(?:\n|(["\\$\x60]))`)
+	// unquotedPart matches the rest of a line, without trailing blanks that are not escaped.
+	unquotedPart   = lazy.Regexp(`(?s)^(?:[ \t]*(?:\\.?|[^ \t\r\n\\]))*`)
+	unquotedEscape = lazy.Regexp(`\\(?:[\r\n]|(.?))`)
+)
+
 // environmentValue cuts a value off text. It is any number of quoted parts, which may span lines,
 // and then an unquoted part, in which quotes are ordinary characters.
 func environmentValue(text string) (value, rest string) {
 	var b strings.Builder
-	for {
-		var part string
-		switch text = strings.TrimLeft(text, blanks); {
-		case strings.HasPrefix(text, "'"):
-			part, text, _ = strings.Cut(text[1:], "'")
-		case strings.HasPrefix(text, `"`):
-			part, text = doubleQuotedValue(text[1:])
-		default:
-			part, text = unquotedValue(text)
-			return b.String() + part, text
-		}
-		b.WriteString(part)
+	for m := quotedPart().FindStringSubmatch(text); m != nil; m = quotedPart().FindStringSubmatch(text) {
+		b.WriteString(m[1] + quotedEscape().ReplaceAllString(m[2], "$1"))
+		text = text[len(m[0]):]
 	}
-}
-
-func doubleQuotedValue(text string) (value, rest string) {
-	var b strings.Builder
-	for i := 0; i < len(text); i++ {
-		switch c := text[i]; {
-		case c == '"':
-			return b.String(), text[i+1:]
-		case c == '\\' && strings.HasPrefix(text[i+1:], "\n"):
-			i++
-		case c == '\\' && i+1 < len(text) && strings.IndexByte("\"\\`$", text[i+1]) >= 0:
-			i++
-			b.WriteByte(text[i])
-		default:
-			b.WriteByte(c)
-		}
-	}
-	return b.String(), ""
-}
-
-// unquotedValue reads to the end of the line, and drops trailing blanks that are not escaped.
-func unquotedValue(text string) (value, rest string) {
-	var b strings.Builder
-	i, keep := 0, 0
-	for ; i < len(text) && strings.IndexByte(lineEnds, text[i]) < 0; i++ {
-		escaped := text[i] == '\\'
-		if escaped {
-			i++
-		}
-		if i < len(text) && strings.IndexByte(lineEnds, text[i]) < 0 {
-			b.WriteByte(text[i])
-		}
-		if escaped || strings.IndexByte(blanks, text[i]) < 0 {
-			keep = b.Len()
-		}
-	}
-	return b.String()[:keep], text[min(i, len(text)):]
+	last := unquotedPart().FindString(text)
+	return b.String() + unquotedEscape().ReplaceAllString(strings.TrimLeft(last, blanks), "$1"), text[len(last):]
 }

@@ -43,10 +43,7 @@ type systemd struct {
 }
 
 func New(spec executor.Spec) (executor.Executor, error) {
-	unit := spec.Unit
-	if !strings.HasSuffix(unit, ".service") {
-		unit += ".service"
-	}
+	unit := strings.TrimSuffix(spec.Unit, ".service") + ".service"
 	if strings.HasPrefix(unit, "-") || strings.ContainsAny(unit, "/ \t*?[") {
 		return nil, fmt.Errorf("host.unit: %q: use the name of one service", spec.Unit)
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 	"theseus/internal/setting"
 )
 
@@ -100,11 +101,8 @@ func (x *systemd) showReloaded(ctx context.Context) (loaded, error) {
 
 // settingsIn returns the settings of a unit's files that a definition needs, as systemctl show has them.
 func settingsIn(files []string, unit string) loaded {
-	values := func(key string) (all []string) {
-		for _, v := range serviceValues(files, key) {
-			all = append(all, specifiers(v, unit))
-		}
-		return all
+	values := func(key string) []string {
+		return lists.Map(serviceValues(files, key), func(v string) string { return specifiers(v, unit) })
 	}
 	u := loaded{"Environment": strings.Join(values("Environment"), " "), "StateDirectory": strings.Join(values("StateDirectory"), " "), "EnvironmentFiles": ""}
 	for _, file := range values("EnvironmentFile") {

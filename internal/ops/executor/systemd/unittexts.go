@@ -7,6 +7,7 @@ import (
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 	"theseus/internal/setting"
 )
 
@@ -34,10 +35,7 @@ func (t *unitTexts) byPath() map[string][]byte {
 
 // environment returns the unit's variables. resolve puts in the specifiers of the host.
 func (t *unitTexts) environment(resolve func(string) string) map[string]string {
-	var texts []string
-	for _, f := range t.files {
-		texts = append(texts, resolve(f.text))
-	}
+	texts := lists.Map(t.files, func(f unitFile) string { return resolve(f.text) })
 	lines := looseWords(settingsIn(texts, t.unit)["Environment"])
 	for _, f := range t.envFiles {
 		lines = append(lines, environmentFile(f.text)...)
@@ -80,9 +78,8 @@ func (t *unitTexts) put(file, text string) {
 // addLines appends lines to the drop-in for settings, and returns its path.
 func (t *unitTexts) addLines(lines string) string {
 	file, text := "/etc/systemd/system/"+t.unit+".d/"+settingsName, settingsHeader
-	i := slices.IndexFunc(t.files, func(f unitFile) bool { return f.path == file })
-	if i >= 0 && t.files[i].text != "" {
-		text = strings.TrimSuffix(t.files[i].text, "\n") + "\n"
+	if old := t.byPath()[file]; len(old) > 0 {
+		text = strings.TrimSuffix(string(old), "\n") + "\n"
 	}
 	t.put(file, text+lines)
 	return file
