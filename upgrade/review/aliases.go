@@ -9,6 +9,7 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/setting"
 	"theseus/upgrade/review/internal/input"
+	"theseus/upgrade/review/internal/launch"
 )
 
 // Severity says what a finding means for the upgrade.
@@ -56,7 +57,7 @@ type Options = input.Options
 
 // Flag is the history of one flag of etcd 3.1 to 3.7: its Name and Kind, the first and last minor
 // version that has it (Since and Until; Until is 0 if 3.7 has it), and what to use Instead.
-type Flag = setting.Flag
+type Flag = launch.Flag
 
 // Flags returns the flag history by name.
-var Flags = sync.OnceValue(func() map[string]Flag { return maps.Clone(setting.History()) })
+var Flags = sync.OnceValue(func() map[string]launch.Flag { return maps.Clone(setting.History()) })
