@@ -115,3 +115,29 @@ func TestMemberThatStartsOnAStaleCopyKeepsIt(t *testing.T) {
 		return newMigration(w, 3, Etcd36, Theseus).script("upgrade apply --yes", "upgrade rollback")
 	}, "which the running member does not use", ": rolled back")
 }
+
+func TestUndoSparesAnUnhealthyMemberWhoseDefinitionHasMoved(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Etcd36)
+		w.crown(w.Host("m2").Server)
+		w.Inject(Point{Kind: BetweenRuns}, BlockClient, w.Host("m1"))
+		w.injectAt(BetweenSteps, "m1-start", MoveDataDir, "m1")
+		return w.planMigration(Etcd36, Theseus).script("upgrade apply")
+	}, "m1 has no data in")
+}
+
+func TestRollbackDoesNotExpectTheProgramOfAnEarlierUndo(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Etcd35)
+		w.AddLearner("learner", Etcd35)
+		w.At(AfterAct, "swap learner", func(at Point) {
+			repair := w.Inject(at, MoveDataDir, w.Host("learner"))
+			w.At(BetweenRuns, "", func(Point) { repair() })
+		})
+		s := w.planMigration(Etcd35, Theseus).script("upgrade apply")
+		s.Follow = func(*Process, string, [][]string) [][]string {
+			return [][]string{complete([]string{"upgrade", "rollback"})}
+		}
+		return s
+	}, "learner listens: theseus", ": rolled back")
+}

@@ -70,7 +70,7 @@ func (j Judge) hasData(s Subject) error {
 		return nil
 	case s.DataErr != nil:
 		return unknown(s, s.DataErr, runner.TryAgain)
-	case s.Usage.HasWAL, s.WasBroken && joinsOthers(s.Settings):
+	case s.Usage.HasWAL, s.WasBroken && joinsOthers(s.Settings) && !runsElsewhere(s):
 		return nil
 	}
 	next := "start the other members, and run " + j.Command("replace", s.Name)
@@ -107,7 +107,7 @@ func (j Judge) sameData(s Subject) error {
 	v := j.View(s.Name)
 	_, apart := j.SplitFrom(v)
 	blocked := v.Cause == facts.Blocked || v.HealthCause == facts.Blocked
-	elsewhere := s.State.DataDir != "" && path.Clean(s.State.DataDir) != s.Settings.DataDir
+	elsewhere := runsElsewhere(s)
 	byPath := slices.Contains(s.Usage.Missing, "flock") // the host cannot tell who holds the files
 	unused := s.Usage.Idle || (byPath && elsewhere)
 	silent := v.Err != "" && !v.Cause.Certificate() && !v.Cause.Denied()
@@ -123,6 +123,11 @@ func (j Judge) sameData(s Subject) error {
 		"and only then copy the data and change the definition"
 	return runner.Refuse(next, "%s is defined with the data in %s, which the running member does not use, "+
 		"so its latest writes would be lost", s.Name, places(s))
+}
+
+// runsElsewhere reports whether the member runs with another data directory than its definition names.
+func runsElsewhere(s Subject) bool {
+	return s.Running && s.State.DataDir != "" && path.Clean(s.State.DataDir) != s.Settings.DataDir
 }
 
 // notOlder refuses a copy from before the member's stop. Once it serves, new writes would hide what it lacks.

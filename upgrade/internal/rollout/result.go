@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/journal"
@@ -66,6 +67,9 @@ func (r *promise) result() safety.Result {
 		}
 	}
 	for _, s := range steps {
+		if s.Kind == plan.Swap && r.rollingBack { // it replaces the program that an earlier step has waited for
+			want.Members = slices.DeleteFunc(want.Members, func(e safety.Expected) bool { return e.Name == s.Member })
+		}
 		if s.Kind != plan.Ready || r.removed[s.Member] || (r.member != "" && r.member != s.Member) {
 			continue
 		}
