@@ -210,7 +210,7 @@ func withPeerTLS(w *World, line string) Script {
 		h.SetFlag("listen-peer-urls", url)
 		h.SetFlag("initial-advertise-peer-urls", url)
 	}
-	if w.Leader().State().Voters() == 1 { // it has no peer to lose
+	if w.Leader().State().Voters() == 1 && !strings.HasSuffix(line, " learner") { // no other voter has to accept it
 		onlyVoter := func(goal []string) bool { return goal[1] == "replace" }
 		return Script{Commands: []string{line + " --dry-run"}, NoFaults: true, MayRefuse: onlyVoter}
 	}

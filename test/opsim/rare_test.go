@@ -141,3 +141,11 @@ func TestRollbackDoesNotExpectTheProgramOfAnEarlierUndo(t *testing.T) {
 		return s
 	}, "learner listens: theseus", ": rolled back")
 }
+
+func TestLearnerOfTheOnlyVoterIsNotRestartedWithAnotherScheme(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(1, Etcd35)
+		w.AddLearner("learner", Etcd35)
+		return withPeerTLS(w, "cluster restart learner")
+	}, "restart learner -f", "but its definition listens at https")
+}
