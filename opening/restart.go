@@ -178,6 +178,10 @@ func (o *Opener) openLog(x *Opened) (err error) {
 		last = contents.Entries[n-1].Index
 	}
 	if index > last {
+		if o.ForceNewCluster { // etcd's message, for those who look for it in the log
+			o.Logger.Error("adjusted commit index is ahead of the last WAL entry",
+				zap.Uint64("adjusted-commit-index", index), zap.Uint64("last-wal-entry-index", last))
+		}
 		return fmt.Errorf("write-ahead log %s ends at index %d, before index %d of the database %s: entries are missing; put the newest segments back, or replace this member with %s"+orSalvage,
 			o.WALDir, last, index, o.DBPath(), birth.ReplaceCommand(o.Name))
 	}
