@@ -134,6 +134,8 @@ var (
 	ErrCorrupt                    = fail(codes.DataLoss, "etcdserver: corrupt cluster")
 	// ErrDiskStalled is ours: it is why a member with a stalled disk is not ready.
 	ErrDiskStalled = fail(codes.Unavailable, "etcdserver: member's disk is stalled")
+	// ErrNoReplication is ours: it is why a member is not ready while heartbeats pass but entries do not.
+	ErrNoReplication = fail(codes.Unavailable, "etcdserver: replication is stalled")
 	// ErrFenced is ours: etcd serves wrong data, or stops the whole cluster.
 	ErrFenced           = fail(codes.Unavailable, "etcdserver: member is fenced: its data differs from the quorum's")
 	ErrCanceled         = fail(codes.Canceled, "etcdserver: request canceled")

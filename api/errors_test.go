@@ -33,6 +33,8 @@ var table = map[string]error{
 	"ErrNoPasswordUser": ErrNoPasswordUser, "ErrNoLeader": ErrNoLeader, "ErrNotLeader": ErrNotLeader, "ErrLeaderChanged": ErrLeaderChanged,
 	"ErrNotCapable": ErrNotCapable, "ErrStopped": ErrStopped, "ErrTimeout": ErrTimeout, "ErrTimeoutDueToLeaderFail": ErrTimeoutDueToLeaderFail,
 	"ErrTimeoutDueToConnectionLost": ErrTimeoutDueToConnectionLost, "ErrTimeoutWaitAppliedIndex": ErrTimeoutWaitAppliedIndex,
+	"ErrNoReplication": ErrNoReplication,
+
 	"ErrUnhealthy": ErrUnhealthy, "ErrCorrupt": ErrCorrupt, "ErrFenced": ErrFenced, "ErrDiskStalled": ErrDiskStalled, "ErrAnswerTooLarge": ErrAnswerTooLarge, "ErrCanceled": ErrCanceled, "ErrDeadlineExceeded": ErrDeadlineExceeded,
 	"ErrWrongDowngradeVersionFormat": ErrWrongDowngradeVersionFormat, "ErrInvalidDowngradeTargetVersion": ErrInvalidDowngradeTargetVersion,
 	"ErrClusterVersionUnavailable": ErrClusterVersionUnavailable, "ErrDowngradeInProcess": ErrDowngradeInProcess,
@@ -63,6 +65,7 @@ func TestErrorTableIsWhole(t *testing.T) {
 func TestErrorsAgainstClient(t *testing.T) {
 	onWire := map[error]codes.Code{ErrMemberNotEnoughStarted: codes.Unknown, ErrTooManyRequests: codes.Unknown}
 	foreign := map[error]bool{ErrFenced: true, ErrDiskStalled: true, ErrAnswerTooLarge: true, ErrNoPasswordUser: true, ErrUnknownMethod: true}
+	foreign[ErrNoReplication] = true
 	// The library declares these without listing them among what it translates.
 	unlisted := map[error]error{
 		ErrDeadlineExceeded: rpctypes.ErrGRPCDeadlineExceeded, ErrWatchCanceled: rpctypes.ErrGRPCWatchCanceled,

@@ -104,6 +104,7 @@ func (s *scene) judge(taken time.Time) Cluster {
 	s.urls(&c)
 	s.certificates(&c)
 	s.compaction(&c)
+	s.replication(&c)
 	// An expired certificate is the cause of the URL failures that come with it.
 	slices.SortStableFunc(c.Problems, func(a, b Problem) int { return cmp.Compare(a.rank(), b.rank()) })
 	if s.archive != nil {
@@ -127,6 +128,8 @@ func (m *Member) account(f *facts.Member) {
 	case f.HealthCause == facts.DiskStalled:
 		m.Why = reason
 		m.State, m.Next = "disk stalled", "on its host, check dmesg and iostat -x 1 5; the member recovers by itself when the disk does"
+	case f.HealthCause == facts.NoReplication:
+		m.State, m.Why, m.Next = "replication stalled", reason, checkMTU
 	case hasNoLeader(f):
 		m.State, m.Next = "sees no leader", "start the members that are down: electing a leader needs a quorum"
 	case f.Cause.Denied(): // since etcd 3.5

@@ -30,6 +30,7 @@ const (
 	CertificateProblem ProblemKind = "certificate"
 	BackupProblem      ProblemKind = "backup"
 	CompactionProblem  ProblemKind = "compaction"
+	ReplicationProblem ProblemKind = "replication"
 )
 
 // The values of Problem.Who that are not members.

@@ -139,6 +139,7 @@ type report struct {
 	unreachable  map[uint64]bool // the peers whose URL failed its last probe; only Theseus reports them
 	certificates []Certificate
 	history      history
+	gaveWay      bool // it has lately lost the leadership because it could not replicate
 }
 
 // reports reads the metrics of the members that respond. One without metrics has an empty report.
@@ -182,7 +183,7 @@ const lastCertificateTime = 253402300799
 // another member's, as it can be behind a load balancer.
 func parseReport(page []byte, m *facts.Member) report {
 	var wanted bytes.Buffer
-	names := append([]string{idMetric, activeMetric, unreachableMetric, expiryMetric}, historyMetrics...)
+	names := append([]string{idMetric, activeMetric, unreachableMetric, expiryMetric, gaveWayMetric}, historyMetrics...)
 	for line := range bytes.Lines(page) {
 		if end := bytes.IndexAny(line, "{ "); end > 0 && slices.Contains(names, string(line[:end])) {
 			wanted.Write(line)
@@ -195,6 +196,9 @@ func parseReport(page []byte, m *facts.Member) report {
 	}
 	r := report{knowsLinks: m.Theseus != "" || m.Server.AtLeast(version.V3_4), history: parseHistory(families),
 		active: memberSet(families[activeMetric], "Remote"), unreachable: memberSet(families[unreachableMetric], "To")}
+	for _, series := range families[gaveWayMetric].GetMetric() {
+		r.gaveWay = series.GetUntyped().GetValue() > 0
+	}
 	for _, series := range families[expiryMetric].GetMetric() {
 		use, ok := certificateUses[[2]string{label(series, "port"), label(series, "use")}]
 		if end := series.GetUntyped().GetValue(); ok && end > 0 && end <= lastCertificateTime && len(r.certificates) < len(certificateUses) {

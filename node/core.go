@@ -126,7 +126,7 @@ func NewCore(o Options) (c *Core, log *Log, err error) {
 		return nil, nil, fmt.Errorf("start raft: %w", err)
 	}
 	c = &Core{id: o.ID, rn: rn, log: log, conf: log.conf, hold: max(1, uint64(holdFor/o.Tick)), wanted: o.Wanted, fullBytes: 2*o.LogBytes + maxInflightBytes}
-	c.faults = newDetectors(&o)
+	c.faults = newDetectors(&o, &c.conf)
 	c.catchUps = storage
 	if o.Snapshot != nil {
 		c.changed = o.Snapshot.Metadata.Index
@@ -319,10 +319,13 @@ func (c *Core) Hold(ticks int) {
 	c.quiet, c.quietLead = c.tick+uint64(ticks), c.rn.BasicStatus().Lead
 }
 
-// quietNow reports whether a follower keeps its proposals: its leader is handing over, or has fallen silent.
+// quietNow reports whether a member keeps its proposals: the leader is handing over, or has fallen silent.
 func (c *Core) quietNow(b raft.BasicStatus) bool {
+	if b.RaftState == raft.StateLeader {
+		return c.faults.flow.leader.Silent()
+	}
 	held := c.tick < c.quiet && b.Lead == c.quietLead
-	return b.RaftState != raft.StateLeader && (held || c.faults.watch.Doubts(b.Lead, c.faults.now))
+	return held || c.faults.watch.Doubts(b.Lead, c.faults.now)
 }
 
 func (c *Core) proposeSome(leader bool) (n int, ok bool) {
@@ -468,7 +471,7 @@ func (c *Core) Step(m raftpb.Message) error {
 		return nil
 	case raftpb.MsgApp:
 		// Entries stay in memory until they are applied, and may come faster than that.
-		if b := c.rn.BasicStatus(); b.Commit > b.Applied+maxUnapplied || b.Commit > b.Applied && c.log.Bytes() > c.fullBytes {
+		if c.backlogged() {
 			return nil // as if lost on the way
 		}
 	case raftpb.MsgHeartbeatResp:
@@ -487,6 +490,12 @@ func (c *Core) Step(m raftpb.Message) error {
 		return nil // as if it had been lost on the way
 	}
 	return err
+}
+
+// backlogged reports whether a follower must apply entries before it takes more.
+func (c *Core) backlogged() bool {
+	b := c.rn.BasicStatus()
+	return b.Commit > b.Applied+maxUnapplied || (b.Commit > b.Applied && c.log.Bytes() > c.fullBytes)
 }
 
 // forwarded queues what a follower has forwarded, beside this leader's own.
@@ -517,6 +526,7 @@ func (c *Core) ReportSnapshot(id uint64, ok bool) {
 		c.catchUps.snapshotFailed(id)
 	}
 	c.rn.ReportSnapshot(id, st)
+	c.faults.flow.leader.SnapshotEnded(id, ok)
 }
 
 // ApplyConfChange brings a committed change of configuration into force. One with
@@ -564,6 +574,7 @@ func (c *Core) sort(ms []raftpb.Message, w *Work) {
 			if c.follow(m.Entries); len(m.Entries) > 0 {
 				c.faults.placement.Writing(c.last, c.faults.now)
 			}
+			c.faults.padResponses(m.Responses)
 			m.Responses = append(m.Responses, votes...)
 			votes = nil
 			w.Append = append(w.Append, m)
@@ -582,7 +593,7 @@ func (c *Core) sort(ms []raftpb.Message, w *Work) {
 			m.Entries = []raftpb.Entry{{Data: asked(m.Entries[0].Data)}}
 			w.Send = append(w.Send, m)
 		case m.Type == raftpb.MsgHeartbeat || m.Type == raftpb.MsgHeartbeatResp:
-			c.annotate(&m)
+			c.faults.annotate(&m)
 			w.Send = append(w.Send, m)
 		case soon && m.Type == raftpb.MsgApp && len(m.Entries) == 0:
 			// It brings no more than the commit index, which the entries that wait here

@@ -1,22 +1,17 @@
 package node
 
 import (
-	"slices"
-
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-
-	"theseus/internal/stall"
 )
-
-// askReach in a heartbeat's RejectHint asks the follower how many other followers it reaches. The response
-// has the number in Index, and the follower's fitness in RejectHint. Raft and etcd ignore these fields there.
-const askReach = 1
 
 // tickRaft advances the election timers, unless slow disks explain what they would take for a failure.
 // In etcd, a write stops them too, because it blocks the Raft loop.
 func (c *Core) tickRaft() {
 	f := &c.faults
+	if f.flow.leader.Silent() {
+		return // raft would step down, for lack of responses
+	}
 	waits := f.monitor.LogIsSlow()
 	switch c.rn.BasicStatus().RaftState {
 	case raft.StateLeader:
@@ -76,46 +71,14 @@ func (c *Core) trackVote(m *raftpb.Message) bool {
 	return true
 }
 
-// survey probes the other followers, if the leader's heartbeat asks for it. A probe is a pre-vote request for
-// the current term: every member responds to it once its pending writes are done, and none changes its state.
-func (c *Core) survey(m *raftpb.Message) {
-	f := &c.faults
-	asked := m.Type == raftpb.MsgHeartbeat && m.RejectHint == askReach
-	if !asked || !f.preVote || !f.survey.Begin(f.now) {
-		return
-	}
-	for _, id := range c.conf.Voters {
-		if id != c.id && id != m.From {
-			f.outbox = append(f.outbox, raftpb.Message{Type: raftpb.MsgPreVote, From: c.id, To: id, Term: m.Term})
-		}
-	}
-}
-
 // trackPreVote takes a response to a pre-vote request or a probe, and reports whether raft should get it.
 func (c *Core) trackPreVote(m *raftpb.Message) bool {
 	f, b := &c.faults, c.rn.BasicStatus()
 	if b.RaftState != raft.StateFollower || b.Lead == raft.None {
 		return m.Reject || !f.watch.Yields(f.now)
 	}
-	if m.From != c.id && m.From != b.Lead && slices.Contains(c.conf.Voters, m.From) {
-		f.survey.Answered(m.From)
+	if m.From != c.id && f.isMember(m.From) {
+		f.survey.Answered(m.From, f.now)
 	}
 	return false
-}
-
-// annotate adds to an outgoing heartbeat or heartbeat response what the detectors exchange.
-func (c *Core) annotate(m *raftpb.Message) {
-	m.LogTerm = c.faults.placement.Report().Encode()
-	switch f := &c.faults; {
-	case m.Type == raftpb.MsgHeartbeatResp:
-		m.RejectHint, m.Index = uint64(f.monitor.Fitness()), uint64(f.survey.Reached(f.now))
-	case f.pace.AsksReach(), f.placement.AsksReach():
-		m.RejectHint = askReach
-	}
-}
-
-// trackFollower takes a heartbeat response for the leader.
-func (c *Core) trackFollower(m *raftpb.Message) {
-	reach := min(m.Index, uint64(len(c.conf.Voters)))
-	c.faults.pace.Responded(m.From, stall.Fitness(m.RejectHint), int(reach), c.faults.now)
 }

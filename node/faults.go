@@ -9,17 +9,21 @@ import (
 
 	"theseus/internal/failover"
 	"theseus/internal/placement"
+	"theseus/internal/replication"
 	"theseus/internal/stall"
 )
 
 // detectors are the part of a Core that reacts to stalled storage and to a failed leader. The decisions
 // are those of packages stall and failover; this file connects them to raft.
 type detectors struct {
-	now     time.Duration // as of the last Advance
+	id      uint64
+	conf    *raftpb.ConfState // the Core's
+	now     time.Duration     // as of the last Advance
 	preVote bool
 	monitor stall.Monitor
 	pace    stall.Pace // zero unless this member leads
 	watch   failover.Watch
+	flow    flow
 
 	placement                placement.Policy
 	stoodBack, electionTicks int // see standsBack
@@ -27,6 +31,7 @@ type detectors struct {
 	candidacy failover.Candidacy
 	requests  []raftpb.Message // for votes, of the newest candidacy
 	survey    failover.Survey
+	probers   []uint64         // whose probes are answered in the next Work
 	outbox    []raftpb.Message // repeated requests and probes, for the next Work
 
 	// early are the pre-vote requests that came while this member still had a leader, one for each
@@ -48,12 +53,13 @@ type Change struct {
 	Ended, Final bool
 }
 
-func newDetectors(o *Options) detectors {
+func newDetectors(o *Options, conf *raftpb.ConfState) detectors {
 	timeout := time.Duration(o.ElectionTicks) * o.Tick
 	return detectors{
-		preVote: o.PreVote, monitor: stall.NewMonitor(o.Tick, timeout),
+		id: o.ID, conf: conf, preVote: o.PreVote, monitor: stall.NewMonitor(o.Tick, timeout),
 		watch: failover.New(o.ID, o.Tick, timeout), candidacy: failover.NewCandidacy(o.Tick, timeout),
 		placement: placement.New(o.ID, o.priority(), timeout), electionTicks: o.ElectionTicks,
+		flow: flow{leader: replication.NewLeader(o.Tick, timeout), follower: replication.NewFollower(o.Tick, timeout)},
 	}
 }
 
@@ -100,6 +106,7 @@ func (c *Core) PeerGone(id uint64) {
 	c.faults.watch.Gone(id)
 	c.faults.pace.Gone(id)
 	c.faults.placement.Gone(id)
+	c.faults.flow.leader.Gone(id)
 }
 
 // track shows a valid message to the fault detectors, and reports whether raft should get it.
@@ -109,25 +116,25 @@ func (c *Core) track(m *raftpb.Message) bool {
 	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
 		if m.Term >= c.term {
 			f.watch.Heard(m.From, m.Term, f.now)
-			c.survey(m)
 		}
 		if m.Term >= c.term && m.Type == raftpb.MsgHeartbeat {
-			f.placement.Led(m.From, placement.Decode(m.LogTerm).Priority, f.now)
+			f.trackLeader(m)
 		}
 		// The leader probes with an empty append after each heartbeat. The responses would pile up behind a stalled write.
 		return m.Type != raftpb.MsgApp || len(m.Entries) > 0 || f.monitor.Fitness() != stall.Stalled
 	case raftpb.MsgAppResp:
 		if c.lead == c.id && m.Term == c.term && !m.Reject {
 			f.pace.Acknowledged(m.From, m.Index, f.now)
+			f.flow.leader.Acknowledged(m.From, m.Index)
 		}
 	case raftpb.MsgHeartbeatResp:
 		if c.lead == c.id && m.Term == c.term {
-			c.trackFollower(m)
-			c.trackPriority(m)
+			f.trackFollower(m)
 		}
 	case raftpb.MsgStorageAppendResp:
 		f.placement.Written(m.Index, f.now)
 	case raftpb.MsgPreVote:
+		f.trackProbe(m, c.lead == c.id)
 		return c.supports(m)
 	case raftpb.MsgPreVoteResp:
 		return c.trackPreVote(m)
@@ -192,6 +199,7 @@ func (c *Core) noteChange(b raft.BasicStatus) {
 	f.change = &Change{Ended: c.lead != raft.None, Final: f.watch.Failed(c.lead, f.now)}
 	if c.lead == c.id {
 		f.change.Final, f.handedOver = !f.handing, f.handing
+		f.endLeadership(c.term, b.Term)
 	}
 	for i := range c.waiting {
 		if c.waiting[i].mine {
@@ -205,18 +213,22 @@ func (c *Core) endRound(b raft.BasicStatus, w *Work) {
 	f := &c.faults
 	c.noteChange(b)
 	f.handing = b.LeadTransferee != raft.None
-	w.Send, f.outbox = append(w.Send, f.outbox...), f.outbox[:0]
+	f.probers = f.probers[:0]
 	if b.Lead != raft.None {
 		f.candidacy.Settled()
 	}
 	if w.Change, f.change = f.change, nil; w.Change != nil {
 		f.placement.Changed()
+		f.flow.leader.Reset()
 		if f.pace = (stall.Pace{}); b.RaftState == raft.StateLeader {
 			f.pace.SetVoters(c.id, c.conf.Voters)
+			f.flow.leader.SetVoters(c.id, c.conf.Voters)
 		}
 	}
 	if b.RaftState == raft.StateLeader {
 		f.pace.Appended(c.last, f.now)
 		f.pace.Transferring(&f.monitor, b.LeadTransferee, f.now)
+		f.trackSent(w)
 	}
+	w.Send, f.outbox = append(w.Send, f.outbox...), f.outbox[:0]
 }

@@ -1,16 +1,12 @@
 package node
 
 import (
-	"slices"
-
 	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/internal/placement"
 )
 
-// This file connects package placement to raft. Heartbeats and their responses carry the sender's
-// report in LogTerm, which raft and etcd ignore there.
+// This file connects package placement to raft.
 
 // busyUnapplied is the number of unapplied entries above which a member is not given the leadership.
 const busyUnapplied = 1 << 12
@@ -26,7 +22,7 @@ func (o *Options) priority() placement.Priority {
 // it begins a handover and returns that member.
 func (c *Core) Place() (to uint64) {
 	f, b := &c.faults, c.rn.BasicStatus()
-	f.placement.SetBusy(f.monitor.Troubled() || b.Commit > b.Applied+busyUnapplied)
+	f.placement.SetBusy(f.monitor.Troubled() || b.Commit > b.Applied+busyUnapplied, f.now)
 	if b.RaftState != raft.StateLeader || b.Term != c.term || b.LeadTransferee != raft.None {
 		return raft.None
 	}
@@ -43,16 +39,10 @@ func (c *Core) Place() (to uint64) {
 	return to
 }
 
-// trackPriority takes the report in a heartbeat response for the leader.
-func (c *Core) trackPriority(m *raftpb.Message) {
-	if f, r := &c.faults, placement.Decode(m.LogTerm); slices.Contains(c.conf.Voters, m.From) {
-		f.placement.Responded(m.From, r)
-		f.pace.Rank(m.From, int(r.Priority)-int(placement.Default))
-	}
-}
-
 // leadsLast reports whether this member should lead only if no other can.
-func (f *detectors) leadsLast() bool { return f.placement.Report().Priority == placement.Last }
+func (f *detectors) leadsLast() bool {
+	return f.placement.Report().Priority == placement.Last || f.gaveWayLately()
+}
 
 // standsBack counts a tick, and reports whether raft's election timer should miss it. A member that
 // leads last gives the others one election timeout to elect a leader.

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/internal/hexid"
+	"theseus/internal/replication"
 	"theseus/internal/stall"
 )
 
@@ -23,6 +24,12 @@ type Health struct {
 	OnHandover func(stall.Cause)
 	// OnChange is called after each Options.OnLeader, and before any entry of a new term is applied.
 	OnChange func(Change)
+	// EntryBytes counts the bytes on the connection that carries a member's entries; 0 if there is none.
+	EntryBytes func(from uint64) uint64
+	// OnReplication is called when entries stop passing although heartbeats do, and when that ends.
+	OnReplication func(replication.Fault)
+	// OnGiveWay is called when this member begins to give up its leadership because it cannot replicate.
+	OnGiveWay func()
 }
 
 // watchdog is what a Node needs to run the fault handling of its Core. All but log belongs to the raft goroutine.
@@ -30,6 +37,7 @@ type watchdog struct {
 	log       stall.Meter
 	began     time.Time // the zero of the Core's clock
 	condition stall.Condition
+	fault     replication.Fault
 	alarm     *time.Timer // starts a round between two ticks
 }
 
@@ -48,9 +56,44 @@ func (n *Node) examine() {
 	if n.watchdog.condition = cond; to != raft.None {
 		n.handingOver(to, why)
 	}
+	n.checkReplication()
+	n.place()
+}
+
+// checkReplication shows the core whether entries arrive.
+func (n *Node) checkReplication() {
+	h := &n.o.Health
+	var received uint64
+	if h.EntryBytes != nil {
+		received = h.EntryBytes(n.core.lead)
+	}
+	fault, givesWay := n.core.CheckReplication(received)
+	if fault != n.watchdog.fault && h.OnReplication != nil {
+		h.OnReplication(fault)
+	}
+	n.watchdog.fault = fault
+	if !givesWay {
+		return
+	}
+	n.o.Logger.Warn("giving up leadership because this member's entries do not reach a quorum")
+	if h.OnGiveWay != nil {
+		h.OnGiveWay()
+	}
+}
+
+// place moves the leadership to a member with a higher priority, or logs why it stays.
+func (n *Node) place() {
 	if to := n.core.Place(); to != raft.None {
 		n.o.Logger.Info("handing over leadership to a member with a higher priority",
 			hexid.Field("transferee-member-id", to))
+	}
+	if r, ok := n.core.faults.placement.Refused(); ok {
+		unreached := make([]string, len(r.Unreached))
+		for i, id := range r.Unreached {
+			unreached[i] = hexid.Text(id)
+		}
+		n.o.Logger.Warn("not handing over to a member with a higher priority", zap.String("reason", string(r.Obstacle)),
+			hexid.Field("preferred-member-id", r.Preferred), zap.Strings("unreached-member-ids", unreached))
 	}
 }
 

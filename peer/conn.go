@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"theseus/internal/drain"
@@ -19,6 +20,7 @@ import (
 type timedConn struct {
 	net.Conn
 	read, write time.Duration // 0 for none
+	received    atomic.Uint64 // bytes
 
 	mu    sync.Mutex // orders setting deadlines
 	until time.Time  // a read deadline set from outside, zero for none
@@ -30,7 +32,9 @@ func (c *timedConn) Read(b []byte) (int, error) {
 			return 0, err
 		}
 	}
-	return c.Conn.Read(b)
+	n, err := c.Conn.Read(b)
+	c.received.Add(uint64(n))
+	return n, err
 }
 
 // readDeadline sets the deadline of one read. An earlier one from outside stays: the

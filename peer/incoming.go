@@ -61,8 +61,10 @@ func (p *peer) readLoop(s *stream) {
 
 // readStream dials and reads one stream. It always returns an error.
 func (p *peer) readStream(s *stream, url string) (opened bool, err error) {
+	ctx, ended := p.streamContext(s)
+	defer ended()
 	at := route{url: url}
-	body, err := p.dial(at.record(p.ctx), s, url)
+	body, err := p.dial(at.record(ctx), s, url)
 	if err != nil {
 		return false, fmt.Errorf("dial %s of %s: %w", s.name, url, err)
 	}

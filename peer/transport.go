@@ -257,7 +257,8 @@ type peer struct {
 	release release
 
 	presence presence
-	calls    atomic.Pointer[pool] // nil until a message stream has been open
+	calls    atomic.Pointer[pool]      // nil until a message stream has been open
+	entries  atomic.Pointer[entryConn] // nil without a stream
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -309,10 +310,10 @@ func (p *peer) send(m *raftpb.Message) {
 		return
 	}
 	attached, queued := false, false
-	if m.Type == raftpb.MsgApp {
+	if m.Type == raftpb.MsgApp || isPadded(m) {
 		attached, queued = p.app.put(m)
 	}
-	if !attached && m.Type != raftpb.MsgSnap {
+	if !attached && m.Type != raftpb.MsgSnap && !isPadded(m) {
 		attached, queued = p.msg.put(m)
 	}
 	if !attached {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"time"
@@ -203,11 +204,11 @@ func (a upkeepMember) Go(fn func(ctx context.Context)) { _ = a.spawn(fn) }
 // Probe reads with the rights of root.
 func (a upkeepMember) Probe(ctx context.Context, serializable bool) error {
 	if !serializable { // a stall fails readiness, but not liveness: a restart would not help
-		if err := a.disk.StallError(); err != nil {
+		if err := cmp.Or(a.disk.StallError(), a.links.Err()); err != nil {
 			return err
 		}
 		if err := a.LinearizableReadNotify(ctx); err != nil {
-			return err
+			return a.links.Explain(err)
 		}
 	}
 	_, err := a.read(ctx, &pb.RangeRequest{Key: []byte("a"), Limit: 1, KeysOnly: true}, false)
@@ -225,7 +226,7 @@ func (a upkeepMember) Describe(r *pb.StatusResponse) {
 	if why := a.FencedFor(); why != "" {
 		r.Errors = append(r.Errors, why)
 	}
-	if err := a.disk.StallError(); err != nil {
+	if err := cmp.Or(a.disk.StallError(), a.links.Err()); err != nil {
 		r.Errors = append(r.Errors, err.Error())
 	}
 }

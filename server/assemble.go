@@ -209,7 +209,8 @@ func (s *Server) nodeOptions(x *opening.Opened, from uint64) node.Options {
 		catchUp = nil // who lowers either from etcd's default asks for a short log
 	}
 	health := s.disk.Health(s.state, s.fence.Err, meter.Set{R: s.o.Registerer})
-	health.OnChange = s.leaderChanging
+	health.OnChange, health.EntryBytes = s.leaderChanging, s.transport.EntryBytes
+	s.links.Connect(&health, s.log, meter.Set{R: s.o.Registerer})
 	return node.Options{
 		ID: s.id, WAL: s.wal, Contents: x.Contents, Snap: s.snaps, Snapshot: x.Snapshot, ConfState: x.ConfState, Peers: x.Peers,
 		Applied: from, ElectionTicks: s.o.ElectionTicks, Tick: s.o.Tick, PreVote: !s.o.NoPreVote,

@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/internal/diskhealth"
+	"theseus/internal/linkhealth"
 	"theseus/internal/peerversion"
 	"theseus/internal/servermetrics"
 	"theseus/internal/wait"
@@ -48,6 +49,7 @@ type core struct {
 	lead      *tenure.Leadership
 	fence     *repair.Fence
 	disk      *diskhealth.Monitor
+	links     linkhealth.Monitor
 
 	tasks    wait.Tasks // every goroutine of the server but raft's
 	raftEnd  context.CancelFunc

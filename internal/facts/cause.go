@@ -37,6 +37,7 @@ const (
 	Blocked       Cause = "blocked" // from starting
 	Fenced        Cause = "fenced"  // its data differs from the quorum's
 	DiskStalled   Cause = "disk-stalled"
+	NoReplication Cause = "no-replication" // heartbeats pass, but entries do not
 	NoLeader      Cause = "no-leader"
 	AlarmActive   Cause = "alarm" // on any member of the cluster
 	NotForLearner Cause = "not-for-learner"

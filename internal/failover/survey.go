@@ -1,18 +1,23 @@
 package failover
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
 
-// surveyEvery is the time between two rounds of probes.
-const surveyEvery = 500 * time.Millisecond
+const (
+	// surveyEvery is the time between two rounds of probes.
+	surveyEvery = 500 * time.Millisecond
+	// answerLasts is how long a response counts.
+	answerLasts = 2 * surveyEvery
+)
 
-// Survey counts the voters that a follower reaches, for a leader that would hand over to it. The zero
+// Survey finds the members that a follower reaches, for a leader that would hand over to it. The zero
 // value has reached none.
 type Survey struct {
 	until    time.Duration // the end of the current round
-	answered []uint64
+	answered map[uint64]time.Duration
 }
 
 // Begin reports whether a new round of probes is due, and if so starts it.
@@ -20,21 +25,26 @@ func (s *Survey) Begin(now time.Duration) bool {
 	if now < s.until {
 		return false
 	}
-	s.until, s.answered = now+surveyEvery, s.answered[:0]
+	s.until = now + surveyEvery
 	return true
 }
 
-// Answered records a voter's response to a probe.
-func (s *Survey) Answered(id uint64) {
-	if !slices.Contains(s.answered, id) {
-		s.answered = append(s.answered, id)
+// Answered records a member's response to a probe.
+func (s *Survey) Answered(id uint64, now time.Duration) {
+	if now >= s.until+answerLasts {
+		return // it belongs to a campaign, whose messages are small
 	}
+	if s.answered == nil {
+		s.answered = map[uint64]time.Duration{}
+	}
+	s.answered[id] = now
 }
 
-// Reached is the number of voters that have responded during the current round.
-func (s *Survey) Reached(now time.Duration) int {
-	if now >= s.until {
-		return 0
+// Reached returns the members that have responded lately, in ascending order.
+func (s *Survey) Reached(now time.Duration) []uint64 {
+	if len(s.answered) == 0 {
+		return nil
 	}
-	return len(s.answered)
+	maps.DeleteFunc(s.answered, func(_ uint64, at time.Duration) bool { return now-at > answerLasts })
+	return slices.Sorted(maps.Keys(s.answered))
 }

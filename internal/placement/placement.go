@@ -7,6 +7,8 @@
 // bad disk or a crash loop from moving the leadership back and forth, and it gives an operator who has
 // moved the leadership away the time to stop the member.
 //
+// The voter must also reach every member that the leader serves, learners included, with large messages.
+//
 // If all priorities are equal, it never moves the leadership.
 package placement
 
@@ -22,7 +24,8 @@ const (
 	holdUnits       = 60   // after a loss of the leadership, unless the member has been stopped since
 	maxWaitUnits    = 1800 // for either wait
 	forgetUnits     = 3600 // after which earlier losses no longer count
-	askUnits        = 2    // for which a leader waits to hear that a voter reaches a quorum
+	askUnits        = 2    // for which a leader waits to hear that a voter reaches the others
+	maxExtraSettles = 2    // that are added to the wait after repeated refusals
 	maxDoublings    = 16
 )
 
@@ -37,12 +40,18 @@ type Policy struct {
 	leader         uint64 // the last one that was heard from
 	leaderPriority Priority
 	losses         map[uint64]loss
+	failures       loss   // of this member, since it started
 	transferee     uint64 // of a handover whose outcome is not known yet
 
 	// These describe the current term, on its leader.
-	reports map[uint64]Report
-	fitFrom map[uint64]time.Duration
-	asks    bool
+	reports  map[uint64]Report
+	fitFrom  map[uint64]time.Duration
+	served   map[uint64]served
+	refusals map[uint64]int
+	withheld map[uint64]time.Duration // since when
+	refused  []Refusal
+	logged   int // how many of them Refused has returned
+	asks     bool
 }
 
 // loss records how often a member has lost the leadership, or failed to take it.
@@ -57,6 +66,7 @@ func New(self uint64, priority Priority, electionTimeout time.Duration) Policy {
 	return Policy{
 		self: self, priority: priority, unit: max(electionTimeout, time.Second),
 		losses: map[uint64]loss{}, reports: map[uint64]Report{}, fitFrom: map[uint64]time.Duration{},
+		served: map[uint64]served{}, refusals: map[uint64]int{}, withheld: map[uint64]time.Duration{},
 	}
 }
 
@@ -95,12 +105,26 @@ func (p *Policy) setStopped(id uint64, stopped bool) {
 func (p *Policy) Gone(id uint64) {
 	p.setStopped(id, true)
 	delete(p.fitFrom, id)
+	delete(p.served, id)
+}
+
+// Failed records that this member has lost the leadership through a fault. It then reports itself busy for a
+// while, because the others may have restarted, or may have taken a partition for the end of its process.
+func (p *Policy) Failed(now time.Duration) {
+	if now-p.failures.at > forgetUnits*p.unit {
+		p.failures.count = 0
+	}
+	p.failures = loss{count: p.failures.count + 1, at: now}
 }
 
 // Changed records a change of the leader or the term.
 func (p *Policy) Changed() {
 	clear(p.reports)
 	clear(p.fitFrom)
+	clear(p.served)
+	clear(p.refusals)
+	clear(p.withheld)
+	p.refused, p.logged = nil, 0
 	p.asks = false
 }
 
@@ -124,20 +148,26 @@ type Follower struct {
 func (p *Policy) Next(followers []Follower, now time.Duration) (to uint64) {
 	p.Led(p.self, p.priority, now)
 	p.asks = false
-	quorum, best := (len(followers)+1)/2+1, p.priority
+	quorum, best, awaited := (len(followers)+1)/2+1, p.priority, Last
 	for _, f := range followers {
 		overdue, due := p.due(f, now)
+		if !due {
+			continue
+		}
+		priority, unreached := p.reports[f.ID].Priority, p.unreached(f, followers, now)
 		switch {
-		case !due:
-		case 2+f.Reach >= quorum: // its own vote, the leader's, and those that it reaches
-			if priority := p.reports[f.ID].Priority; priority > best {
+		case len(unreached) == 0 && 2+f.Reach >= quorum: // its own vote, the leader's, and those that it reaches
+			if priority > best {
 				to, best = f.ID, priority
 			}
 		case overdue < askUnits*p.unit:
-			p.asks = true
+			p.asks, awaited = true, max(awaited, priority)
 		default:
-			p.fitFrom[f.ID] = now
+			p.refuse(f.ID, unreached, now)
 		}
+	}
+	if awaited > best {
+		to = 0 // a better voter may only be slower to respond
 	}
 	p.transferee = to
 	return to
@@ -146,8 +176,12 @@ func (p *Policy) Next(followers []Follower, now time.Duration) (to uint64) {
 // due reports whether a follower outranks the leader and has waited long enough, and by how much.
 func (p *Policy) due(f Follower, now time.Duration) (overdue time.Duration, due bool) {
 	r, reported := p.reports[f.ID]
-	slower := r.SlowWrite > 2*p.writes.slow()
-	if !reported || r.Priority <= p.priority || !f.Fit || r.Busy || slower {
+	if !reported || r.Priority <= p.priority {
+		delete(p.fitFrom, f.ID)
+		return 0, false
+	}
+	if o := p.obstacle(f, r); o != "" {
+		p.withhold(f.ID, o, now)
 		delete(p.fitFrom, f.ID)
 		return 0, false
 	}
@@ -165,6 +199,9 @@ func (p *Policy) due(f Follower, now time.Duration) (overdue time.Duration, due 
 		at = p.fitFrom[f.ID] + p.doubled(settle, l)
 	default:
 		at = max(at, l.at+p.doubled(holdUnits, l))
+		if now < l.at+p.doubled(holdUnits, l) {
+			p.withhold(f.ID, held, now)
+		}
 	}
 	return now - at, now >= at
 }

@@ -17,7 +17,7 @@ const (
 // Report is what a member says about itself in heartbeats and their responses.
 type Report struct {
 	Priority Priority
-	// Busy says that the member has trouble with its storage, or many entries to apply.
+	// Busy says that the member has trouble with its storage or many entries to apply, or has failed as leader.
 	Busy bool
 	// SlowWrite is how long its log writes take, in whole milliseconds; 0 if they are not slow.
 	SlowWrite time.Duration
@@ -83,7 +83,11 @@ func (p *Policy) Written(index uint64, now time.Duration) {
 }
 
 // SetBusy records whether the member has trouble with its storage, or many entries to apply.
-func (p *Policy) SetBusy(busy bool) { p.busy = busy }
+func (p *Policy) SetBusy(busy bool, now time.Duration) {
+	// The leader's own wait for good health follows, and completes the hold.
+	failed := p.failures.count > 0 && now < p.failures.at+p.doubled(holdUnits, p.failures)-settleUnits*p.unit
+	p.busy = busy || failed
+}
 
 // Report returns what this member says about itself.
 func (p *Policy) Report() Report {

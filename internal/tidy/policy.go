@@ -49,6 +49,7 @@ var rooms = []room{
 	{name: "internal/failover", pure: true},
 	{name: "internal/placement", pure: true},
 	{name: "internal/catchup", pure: true},
+	{name: "internal/replication", imports: []string{"internal/stall"}, pure: true},
 	{name: "internal/fair", pure: true},
 	{name: "internal/admission", imports: []string{"api", "internal"}},
 	{name: "internal/v2/store", imports: []string{"api"}, pure: true},
@@ -104,6 +105,7 @@ var rooms = []room{
 	{name: "internal/forward", imports: []string{"membership", "tenure", "state", "api", "internal"}, spawns: true},
 	{name: "internal/standing", imports: []string{"birth", "opening", "member", "state", "internal"}, spawns: true},
 	{name: "internal/diskhealth", imports: []string{"node", "state", "api", "internal"}},
+	{name: "internal/linkhealth", imports: []string{"node", "api", "internal"}},
 	{name: "internal/servermetrics", imports: []string{
 		"opening", "replica", "state", "member", "mvcc", "version", "api", "internal",
 	}},

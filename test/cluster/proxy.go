@@ -15,11 +15,12 @@ import (
 // links knows which members are cut off from each other. Proxies ask it before
 // they pass a byte, and are told when it changes.
 type links struct {
-	mu    sync.Mutex
-	down  map[[2]uint64]bool
-	conns map[*pipe]bool
-	owner map[string]uint64 // member id by the proxy's listening address
-	late  map[uint64]time.Duration
+	mu     sync.Mutex
+	down   map[[2]uint64]bool
+	conns  map[*pipe]bool
+	owner  map[string]uint64 // member id by the proxy's listening address
+	late   map[uint64]time.Duration
+	narrow uint64 // the member whose links lose large messages; 0 for none
 }
 
 func newLinks() *links {
@@ -49,6 +50,34 @@ func (l *links) heal() {
 	defer l.mu.Unlock()
 	clear(l.down)
 	clear(l.late)
+	l.narrow = 0
+	for p := range l.conns {
+		if p.stuck {
+			p.close()
+		}
+	}
+}
+
+// LoseLarge acts like a wrong MTU at a member, until Heal: a connection with it stays open, but passes
+// nothing from its first large message on. The cluster must be Proxied.
+func (c *Cluster) LoseLarge(i int) {
+	id := c.Members[i].ID()
+	c.links.own(c.Members[i].host+":2382", id)
+	c.links.mu.Lock()
+	defer c.links.mu.Unlock()
+	c.links.narrow = id
+}
+
+// largeBytes is the size of a read from which LoseLarge applies.
+const largeBytes = 4000
+
+// loses reports whether n bytes that were read from a connection are lost.
+func (l *links) loses(p *pipe, n int) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	narrow := l.narrow != 0 && (l.narrow == p.from || l.narrow == l.owner[p.to])
+	p.stuck = p.stuck || (narrow && n >= largeBytes)
+	return p.stuck
 }
 
 func (l *links) delay(id uint64, by time.Duration) {
@@ -101,6 +130,8 @@ type pipe struct {
 	from uint64 // member id; 0 when the request does not say
 	to   string // the proxy's listening address
 	a, b net.Conn
+	// stuck says that it has lost a large message. The mutex of links guards it.
+	stuck bool
 }
 
 func (p *pipe) close() {
@@ -184,6 +215,9 @@ type lateReader struct {
 
 func (r lateReader) Read(b []byte) (int, error) {
 	n, err := r.Reader.Read(b)
+	if r.links.loses(r.pipe, n) {
+		return 0, err
+	}
 	pause(r.links.wait(r.pipe))
 	return n, err
 }

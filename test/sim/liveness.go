@@ -167,7 +167,8 @@ func (w *world) checkLiveness(turn int) {
 		return
 	}
 	if h := w.members[w.order[turn%len(w.order)]]; h.Serves() && !h.paused {
-		h.Write("root", api.FieldPut, &pb.PutRequest{Key: keyName(0), Value: []byte("probe")}, func(o member.Outcome) {
+		put := &pb.PutRequest{Key: keyName(0), Value: w.plan.probeValue()}
+		h.Write("root", api.FieldPut, put, func(o member.Outcome) {
 			if o.Err == nil {
 				w.excused = w.now
 			}
@@ -205,7 +206,8 @@ subsets:
 				continue
 			}
 			h := w.members[id]
-			if !h.Up || h.paused || !h.weak.works(w.now) || slices.ContainsFunc(ids, func(x uint64) bool { return !w.linked(x, id) }) {
+			apart := slices.ContainsFunc(ids, func(x uint64) bool { return !w.carriesAll(x, id) })
+			if !h.Up || h.paused || !h.weak.works(w.now) || apart {
 				continue subsets
 			}
 			ids = append(ids, id)

@@ -31,6 +31,7 @@ type scene struct {
 	lead      *host // before the fault
 	term      uint64
 	followers []*host
+	value     []byte // of the puts of load
 }
 
 // eachScene plays a script with three and five members, and several seeds.
@@ -40,17 +41,17 @@ func eachScene(t *testing.T, name string, script func(s *scene)) {
 
 // scenes plays a script once for each of the cluster sizes, each time with another seed.
 func scenes(t *testing.T, name string, sizes []int, script func(s *scene)) {
-	prioritizedScenes(t, name, sizes, nil, script)
+	plannedScenes(t, name, sizes, plan{}, script)
 }
 
-// prioritizedScenes is scenes with leader priorities for the first members.
-func prioritizedScenes(t *testing.T, name string, sizes, priorities []int, script func(s *scene)) {
+// plannedScenes is scenes with the leader priorities and the pre-vote setting of a plan.
+func plannedScenes(t *testing.T, name string, sizes []int, with plan, script func(s *scene)) {
 	t.Run(name, func(t *testing.T) {
 		defer func(r io.Reader) { crand.Reader = r }(crand.Reader)
 		for seed := uint64(1); seed <= uint64(len(sizes)) && !t.Failed(); seed++ {
 			crand.Reader = seeded{rand.New(rand.NewPCG(seed, 2))}
 			p := &plan{Seed: seed, Members: sizes[seed-1], slow: time.Millisecond, shots: 4000, segment: 64 << 10}
-			p.priorities = priorities
+			p.priorities, p.noPreVote = with.priorities, with.noPreVote
 			s := &scene{world: newWorld(p, rand.New(rand.NewPCG(seed, 1))), t: t}
 			s.net.arrival = map[[2]uint64]time.Duration{}
 			for _, id := range s.order {
@@ -101,7 +102,8 @@ func (s *scene) load(length time.Duration, to ...*host) (x impact) {
 	for i := 0; s.now < end && s.verdict == nil; i++ {
 		sent := s.now
 		x.open++
-		to[i%len(to)].Write("root", api.FieldPut, &pb.PutRequest{Key: keyName(i % keyCount)}, func(o member.Outcome) {
+		put := &pb.PutRequest{Key: keyName(i % keyCount), Value: s.value}
+		to[i%len(to)].Write("root", api.FieldPut, put, func(o member.Outcome) {
 			x.open--
 			if x.slowest = max(x.slowest, s.now-sent); o.Err != nil {
 				x.failed++
@@ -253,7 +255,7 @@ func TestLeaderFaults(t *testing.T) {
 			for _, h := range s.followers {
 				s.net.cut[link(s.lead.ID, h.ID)] = true
 			}
-			s.load(3500*time.Millisecond, s.followers...)
+			s.load(1700*time.Millisecond, s.followers...)
 			s.unharmed(s.load(3*time.Second, s.followers...))
 			s.elections(1)
 		})

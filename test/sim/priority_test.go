@@ -11,7 +11,7 @@ func TestPrioritySeeds(t *testing.T) { seeds(t, priorityKind, 4, "handovers: pri
 // preferring plays a script with three and five members. Member 1 has the highest priority and leads, and
 // member 2 has priority 0.
 func preferring(t *testing.T, name string, script func(s *scene, first *host)) {
-	prioritizedScenes(t, name, []int{3, 5}, []int{5, 0}, func(s *scene) {
+	plannedScenes(t, name, []int{3, 5}, plan{priorities: []int{5, 0}}, func(s *scene) {
 		s.runUntil(s.now + 3*time.Second)
 		s.ledBy(1)
 		s.term = s.leader().Status().Term
@@ -60,18 +60,14 @@ func TestLeaderPriority(t *testing.T) {
 		s.unharmed(s.load(6*time.Second, s.members[3]))
 		s.ledBy(1)
 	})
-	preferring(t, "it needs a quorum of its own", func(s *scene, first *host) {
+	preferring(t, "it must reach more than the leader", func(s *scene, first *host) {
 		first.Transfer(3)
 		s.runUntil(s.now + time.Second)
 		for _, id := range s.order[1:] {
 			s.net.cut[[2]uint64{1, id}], s.net.cut[[2]uint64{id, 1}] = id != 3, id != 3
 		}
 		s.runUntil(s.now + 80*time.Second)
-		if len(s.order) == 3 { // it has one with the leader
-			s.ledBy(1)
-		} else {
-			s.newTerms(1)
-		}
+		s.newTerms(1)
 	})
 	preferring(t, "the last leads if only it has the whole log", func(s *scene, first *host) {
 		if len(s.order) > 3 {

@@ -50,6 +50,8 @@ type plan struct {
 	live    bool          // liveness is checked
 
 	priorities []int // of the first members, as leaders
+	network    bool  // see networkKind
+	noPreVote  bool
 }
 
 // Options of a run, beside its seed.
@@ -68,7 +70,9 @@ type Options struct {
 // the product's own database, and long ones, in which leases are long enough to be
 // checkpointed and learners come and go. A search runs each seed once
 // as each of them.
-var Kinds = []string{"all", leaseKind, rotKind, longKind, versionKind, birthKind, coldKind, v2Kind, liveKind, priorityKind}
+var Kinds = []string{
+	"all", leaseKind, rotKind, longKind, versionKind, birthKind, coldKind, v2Kind, liveKind, priorityKind, networkKind,
+}
 
 const (
 	leaseKind = "leases"
@@ -93,6 +97,9 @@ func newPlan(seed uint64, o Options, rng *rand.Rand) *plan {
 		p.Length = time.Minute
 	}
 	p.Members = []int{3, 3, 3, 5, 5, 7}[rng.IntN(6)]
+	if p.network = o.Kind == networkKind; p.network {
+		o.Kind = []string{liveKind, priorityKind}[seed%2]
+	}
 	if o.Kind == priorityKind {
 		o.Kind = liveKind
 		p.spreadPriorities()
@@ -159,6 +166,9 @@ func (p *plan) addOutages(o Options, rng *rand.Rand) {
 		p.Length, p.pause, p.think = 2*p.Length, 12*time.Second, 4*thinkTime
 		more = append(more, outages[0], slowQuorum) // the first twice as often as the others
 		more = append(more, slices.DeleteFunc(slices.Clone(harms), func(h harm) bool { return !slices.Contains(liveHarms, h.name) })...)
+	}
+	if p.network {
+		more = append(more, slices.Repeat([]harm{wrongMTU, wrongMTU, slowLinks}, 5)...) // half of all harms
 	}
 	p.harms = append(p.harms, slices.DeleteFunc(more, func(h harm) bool { return slices.Contains(o.Off, h.name) })...)
 }
@@ -237,6 +247,7 @@ func newWorld(p *plan, rng *rand.Rand) *world {
 		rng: rng, members: map[uint64]*host{}, met: map[string]int{},
 		net: network{cut: map[[2]uint64]bool{}, loss: p.loss, twice: p.twice, slow: p.slow}, plan: p,
 	}
+	w.net.links = map[[2]uint64]*link{}
 	w.judge = newJudge(w)
 	var founders []pmember.Member
 	for i := range p.Members {
@@ -282,6 +293,7 @@ func (w *world) addHost(id uint64, founders []pmember.Member) *host {
 			Stall: func() time.Duration { return max(0, h.weak.databaseUntil-w.now) },
 		},
 	}
+	h.NoPreVote = w.plan.noPreVote
 	if w.plan.dir != "" {
 		h.Dir = filepath.Join(w.plan.dir, fmt.Sprint(id))
 	}

@@ -86,6 +86,9 @@ func TestSlowDisks(t *testing.T) {
 					if s.allServed(s.serve(12 * time.Second)); bare || who != "the leader" {
 						s.elections(0)
 					}
+					if s.met["replication faults noticed"] > 0 {
+						s.t.Error("a slow disk was taken for a faulty link")
+					}
 				})
 			}
 			for _, each := range []time.Duration{1200 * time.Millisecond, 2200 * time.Millisecond} {

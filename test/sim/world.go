@@ -228,6 +228,7 @@ type network struct {
 	slow  time.Duration // most that a message takes
 	// arrival, if it is not nil, keeps each link in order, as TCP does. It has the time of the last message.
 	arrival map[[2]uint64]time.Duration
+	links   map[[2]uint64]*link
 }
 
 // way is how long a message takes; false: it is lost.
@@ -252,8 +253,12 @@ func (w *world) Send(from *member.Member, ms []raftpb.Message) {
 			w.met["messages repeated"]++
 		}
 		for range times {
-			if d, ok := w.way(from.ID, m.To); ok {
-				w.after(d, func() { w.deliver(m) })
+			d, ok := w.way(from.ID, m.To)
+			if !ok {
+				continue
+			}
+			if queued, ok := w.transmit(from.ID, &m); ok {
+				w.after(d+queued, func() { w.deliver(m) })
 			}
 		}
 	}
@@ -288,7 +293,11 @@ func (w *world) SendSnapshot(from *member.Member, m raftpb.Message, db []byte) {
 		})
 	}
 	d, ok := w.way(from.ID, m.To)
-	if !ok || src.differs || src.Fenced() { // a fence gives nobody its data
+	l := w.link(from.ID, m.To)
+	if w.now < l.slowUntil {
+		d += l.takes(len(db))
+	}
+	if !ok || w.now < l.lossyUntil || src.differs || src.Fenced() { // a fence gives nobody its data
 		sent(false)
 		return
 	}

@@ -122,6 +122,9 @@ func ParseReason(reason string) (cause facts.Cause, detail string) {
 	if _, detail, ok := strings.Cut(reason, stalledText); ok {
 		return facts.DiskStalled, detail
 	}
+	if _, detail, ok := strings.Cut(reason, "replication is stalled: "); ok {
+		return facts.NoReplication, detail
+	}
 	switch {
 	case reason == "":
 		return "", ""

@@ -155,6 +155,7 @@ func TestParseReason(t *testing.T) {
 		{"FENCED: its data differs", facts.Fenced, "its data differs"},
 		{"etcdserver: not ready: it has no data; replace it", facts.Blocked, "it has no data; replace it"},
 		{"RANGE ERROR:etcdserver: member's disk is stalled: a WAL sync", facts.DiskStalled, "a WAL sync"},
+		{"RANGE ERROR:etcdserver: replication is stalled: this leader", facts.NoReplication, "this leader"},
 	} {
 		if c.detail == "" {
 			c.detail = c.reason

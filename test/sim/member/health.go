@@ -6,6 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/api"
+	"theseus/internal/replication"
 	"theseus/internal/stall"
 	"theseus/machine"
 	"theseus/node"
@@ -16,6 +17,7 @@ import (
 type health struct {
 	log, apply, flush stall.Meter
 	condition         stall.Condition
+	fault             replication.Fault
 	synced            raftpb.HardState // the term and vote of the last log write
 	wakeAt            time.Duration    // of the round that is scheduled between two ticks
 
@@ -26,6 +28,9 @@ type health struct {
 
 // Stalled is why the member considers its storage stalled.
 func (m *Member) Stalled() stall.Cause { return m.health.condition.Stalled }
+
+// Replication is what the member finds wrong with replication.
+func (m *Member) Replication() replication.Fault { return m.health.fault }
 
 // PeerGone reports that all connections with a peer have closed, and that a new one has failed.
 func (m *Member) PeerGone(id uint64) {
@@ -64,6 +69,15 @@ func (m *Member) examine() {
 	if h.condition = cond; to != 0 {
 		m.W.Count("handovers: " + string(why))
 		m.W.Note("%d hands over to %d: "+string(why), m.ID, to)
+	}
+	fault, givesWay := m.core.CheckReplication(m.W.EntryBytes(m.lead, m))
+	if fault != h.fault && fault != replication.None {
+		m.W.Count("replication faults noticed")
+		m.W.Note("%d notices replication fault %d", m.ID, uint64(fault))
+	}
+	if h.fault = fault; givesWay {
+		m.W.Count("handovers: replication")
+		m.W.Note("%d gives way: it cannot replicate", m.ID)
 	}
 	if to := m.core.Place(); to != 0 {
 		m.W.Count("handovers: priority")

@@ -52,6 +52,8 @@ type World interface {
 	// SnapshotSent.
 	Send(from *Member, ms []raftpb.Message)
 	SendSnapshot(from *Member, m raftpb.Message, db []byte)
+	// EntryBytes counts the bytes that have arrived on the connection for a member's entries.
+	EntryBytes(from uint64, to *Member) uint64
 	// Peer calls fn with a member at the other end of the network, after the way
 	// there, or never.
 	Peer(from *Member, to uint64, fn func(*Member))
@@ -83,6 +85,8 @@ type Options struct {
 	PersistCheckpoints bool
 	// LeaderPriority is node's.
 	LeaderPriority *int
+	// NoPreVote turns the pre-vote phase off.
+	NoPreVote bool
 	// Cold has a few entries fill what may be pending, and the index checkpointed every few dozen.
 	Cold bool
 	// Version is the etcd that the member is as good as; zero leaves all that has to do with

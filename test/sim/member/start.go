@@ -56,7 +56,8 @@ func (m *Member) open() error {
 		}
 	}
 	o := node.Options{
-		ID: m.ID, PreVote: true, Keep: node.Keep{Snapshots: 2, Segments: 2}, ElectionTicks: ElectionTicks, Tick: Tick,
+		ID: m.ID, PreVote: !m.NoPreVote,
+		Keep: node.Keep{Snapshots: 2, Segments: 2}, ElectionTicks: ElectionTicks, Tick: Tick,
 		SnapshotCount: m.SnapshotCount, CatchUpEntries: m.CatchUpEntries, Applier: (*applier)(m),
 		LeaderPriority: m.LeaderPriority,
 		Wanted:         func(e *raftpb.Entry) bool { return m.requests.mine(machine.Decode(e).ID) },
