@@ -25,7 +25,7 @@ type callee struct {
 	web              *httptest.Server
 	client           *Client
 	url              string
-	noDNS, noConns   atomic.Bool
+	noConns          atomic.Bool
 	pings            atomic.Int64
 	arrived, proceed chan struct{}
 }
@@ -40,16 +40,11 @@ func (c *callee) Accept() (net.Conn, error) {
 	}
 }
 
+var calleeName = cluster.Names{A: map[string][4]byte{"b.test.": {127, 0, 0, 1}}}
+
 func newCallee(t *testing.T, scheme string) *callee {
 	c := &callee{arrived: make(chan struct{}, 100), proceed: make(chan struct{})}
-	cluster.Names{A: map[string][4]byte{"b.test.": {127, 0, 0, 1}}}.Resolve(t)
-	askDNS := net.DefaultResolver.Dial
-	net.DefaultResolver.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-		if c.noDNS.Load() {
-			return nil, errors.New("DNS is down")
-		}
-		return askDNS(ctx, network, address)
-	}
+	calleeName.Resolve(t)
 	ca := cluster.NewAuthority(t)
 	ca.Issue("b", "b", 2, "b.test")
 	config, b, mux := ca.Client("b"), listen(t, 2, nil), http.NewServeMux()
@@ -109,7 +104,7 @@ func TestCallsAndSnapshotsNeedNoLookup(t *testing.T) {
 	for _, scheme := range []string{"http", "https"} {
 		t.Run(scheme, func(t *testing.T) {
 			c := newCallee(t, scheme)
-			c.noDNS.Store(true)
+			cluster.Names{}.Resolve(t) // no name resolves any more
 			c.burst(t, 2*poolMin, poolMin+1)
 			m := raftpb.Message{Type: raftpb.MsgSnap, From: 1, To: 2, Snapshot: &raftpb.Snapshot{}}
 			m.Snapshot.Metadata.Index = 9
@@ -138,7 +133,7 @@ func TestCallsNeedNoNewConnection(t *testing.T) {
 
 func TestAddressIsForgottenWithItsStream(t *testing.T) {
 	c := newCallee(t, "http")
-	c.noDNS.Store(true)
+	cluster.Names{}.Resolve(t) // no name resolves any more
 	old := c.pool()
 	stream := &c.self.peer(1).msg
 	waitFor(t, "a stream", stream.attached)
@@ -151,6 +146,6 @@ func TestAddressIsForgottenWithItsStream(t *testing.T) {
 		_, err := c.client.GetVersion(t.Context(), c.url)
 		return errors.As(err, new(*net.DNSError))
 	})
-	c.noDNS.Store(false)
+	calleeName.Resolve(t)
 	waitFor(t, "a new pool", func() bool { return c.pool() != old && len(c.pool().idle) == poolMin })
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"net"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/net/dns/dnsmessage"
@@ -37,14 +38,28 @@ func (n Names) Serve(t testing.TB, addr string) string {
 	return c.LocalAddr().String()
 }
 
+// nameServer holds the address that replaces the system's DNS servers, or nil. The default resolver is set up
+// before any test starts, because a dial that outlives its test still reads it.
+var nameServer = redirectable(net.DefaultResolver)
+
+func redirectable(r *net.Resolver) *atomic.Pointer[string] {
+	var server atomic.Pointer[string]
+	r.PreferGo = true
+	r.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if own := server.Load(); own != nil {
+			network, addr = "udp", *own
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	return &server
+}
+
 // Resolve lets this process ask here for all names until the test ends.
 func (n Names) Resolve(t testing.TB) {
 	t.Helper()
-	addr, before := n.Serve(t, "127.0.0.1:0"), net.DefaultResolver
-	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return (&net.Dialer{}).DialContext(ctx, "udp", addr)
-	}}
-	t.Cleanup(func() { net.DefaultResolver = before })
+	addr := n.Serve(t, "127.0.0.1:0")
+	before := nameServer.Swap(&addr)
+	t.Cleanup(func() { nameServer.Store(before) })
 }
 
 func (n Names) answer(question []byte) ([]byte, error) {
