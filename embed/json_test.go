@@ -55,6 +55,7 @@ func putLarge(t *testing.T, m *Member, keys, size int) {
 	}
 }
 
+//nolint:staticcheck // http.ClientConn cannot send a ping
 func dialH2(t *testing.T, address string) *http2.ClientConn {
 	c, err := tls.Dial("tcp", address, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
 	succeed(t, err)

@@ -218,7 +218,8 @@ func (w *webWriter) run(r *http.Request) {
 
 // finish ends the response, also after a panic.
 func (w *webWriter) finish() {
-	if v := recover(); v == http.ErrAbortHandler {
+	v := recover()
+	if err, ok := v.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 		w.abort()
 	} else if v != nil {
 		w.call.c.srv.o.Logger.Error("handler panicked", zap.Any("panic", v), zap.ByteString("stack", debug.Stack()))
