@@ -190,6 +190,7 @@ docs: ## regenerate the flag, command, metric and finding-code references in doc
 # bench runs every workload and takes hours; BENCH= leaves out the large ones.
 # bench-quick runs ten workloads in two minutes. bench-graphs writes build/graphs.
 # bench-large runs 20 GB of data (GB=30 changes that) with a 4 GB memory budget.
+bench bench-quick bench-graphs bench-large: RELEASES = 3.7 3.5
 bench: BENCH = --only .
 bench-quick: BENCH = --quick --rounds 1 --length 1s --scale 0.1 --against 3.5
 bench-graphs: BENCH = --graphs build/graphs
@@ -206,6 +207,7 @@ bench-upgrade: build peers ## upgrade and roll back three etcd 3.5 members with 
 bench-recovery: build ## time and memory of backup take, backup restore, cluster recover and cluster restore (GB=4, VALUE=1100)
 	THESEUS_GB=$(GB) THESEUS_VALUE_BYTES=$(VALUE) THESEUS_BINARY=$(CURDIR)/build/theseus $(GO) test -vet off -timeout 2h -run '^$$' -bench LargeRecovery -benchtime 1x ./test/recovery
 
+bench-slow-disks bench-network: RELEASES = 3.7
 bench-slow-disks: build peers ## count failed requests on slow disks beside etcd 3.7; needs strace (ONLY='^1 member' selects cells)
 	./build/theseus bench --peers build/peers --rounds 1 --against 3.7 --slow-disks --only '$(value ONLY)'
 
