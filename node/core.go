@@ -319,13 +319,14 @@ func (c *Core) Hold(ticks int) {
 	c.quiet, c.quietLead = c.tick+uint64(ticks), c.rn.BasicStatus().Lead
 }
 
-// quietNow reports whether a member keeps its proposals: the leader is handing over, or has fallen silent.
+// quietNow reports whether a member keeps its proposals: the leader is handing over or has fallen silent, or
+// its entries do not arrive.
 func (c *Core) quietNow(b raft.BasicStatus) bool {
 	if b.RaftState == raft.StateLeader {
 		return c.faults.flow.leader.Silent()
 	}
 	held := c.tick < c.quiet && b.Lead == c.quietLead
-	return held || c.faults.watch.Doubts(b.Lead, c.faults.now)
+	return held || c.faults.watch.Doubts(b.Lead, c.faults.now) || c.faults.flow.follower.HoldsWrites(c.last)
 }
 
 func (c *Core) proposeSome(leader bool) (n int, ok bool) {

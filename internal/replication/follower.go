@@ -52,6 +52,7 @@ type Follower struct {
 	behind  bool          // as of the last heartbeat
 	silence time.Duration // since the last heartbeat
 	starved time.Duration
+	cutOff  bool // it was starved or heard no leader, and has not seen the link work since
 }
 
 // Sample is the state of a follower at one tick.
@@ -70,23 +71,36 @@ func NewFollower(tick, electionTimeout time.Duration) Follower {
 }
 
 // Heard records a heartbeat. behind says that the leader has sent entries that are not acknowledged.
-func (f *Follower) Heard(behind bool) { f.behind, f.silence = behind, 0 }
+func (f *Follower) Heard(behind bool) {
+	f.behind, f.silence = behind, 0
+	f.cutOff = f.cutOff && behind
+}
 
 // Tick takes the sample of one tick.
 func (f *Follower) Tick(s Sample) {
 	f.active = max(0, f.active-1)
 	receiving := f.last.Received != 0 && s.Received > f.last.Received+keepAliveBytes
-	if receiving || s.Busy || s.LastIndex != f.last.LastIndex {
+	writing := s.Busy || s.LastIndex != f.last.LastIndex
+	if receiving || writing {
 		f.active = activeTicks
 	}
 	f.last = s
+	silent := f.silence >= starvedUnits*f.unit
 	switch {
-	case f.active > 0 || !f.behind || f.silence >= starvedUnits*f.unit:
+	case f.active > 0 || !f.behind || silent:
 		f.starved = 0
 	case f.silence == 0 && f.Intake() == Idle:
 		f.starved += f.tick
 	}
+	f.cutOff = !writing && (f.cutOff || silent || f.Starved())
 	f.silence += f.tick
+}
+
+// HoldsWrites reports whether the member, whose log ends at lastIndex, should keep its clients' writes for
+// now. It could not answer them before entries arrive again, and one that the link loses cannot be repeated.
+// A heartbeat alone is no proof of the link: it is small, and the other direction has its own connection.
+func (f *Follower) HoldsWrites(lastIndex uint64) bool {
+	return f.cutOff && lastIndex == f.last.LastIndex
 }
 
 // Intake returns what the member reports to its leader.

@@ -146,3 +146,29 @@ func TestFollower(t *testing.T) {
 		}
 	}
 }
+
+func TestFollowerHoldsWritesUntilTheLinkWorks(t *testing.T) {
+	for _, heartbeats := range []bool{true, false} {
+		f, idle := NewFollower(tick, time.Second), Sample{Received: 1}
+		for n := range 30 {
+			if n < 15 && f.HoldsWrites(0) {
+				t.Fatalf("heartbeats %t: holds writes after %d ticks", heartbeats, n)
+			}
+			if heartbeats {
+				f.Heard(true)
+			}
+			f.Tick(idle)
+		}
+		f.Heard(true)
+		f.Tick(Sample{Received: 1000})
+		if !f.HoldsWrites(0) {
+			t.Errorf("heartbeats %t: forwards writes although no whole entry has arrived", heartbeats)
+		}
+		current, appended := f, f
+		current.Heard(false)
+		appended.Tick(Sample{LastIndex: 1})
+		if f.HoldsWrites(1) || current.HoldsWrites(0) || appended.HoldsWrites(1) {
+			t.Errorf("heartbeats %t: holds writes although the link works", heartbeats)
+		}
+	}
+}

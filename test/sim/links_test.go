@@ -127,6 +127,14 @@ func TestLeaderKeepsLeading(t *testing.T) {
 		s.unharmed(s.load(3*time.Second, s.lead, s.followers[1]))
 		s.faultIs(s.lead, replication.None)
 		s.faultIs(s.followers[0], replication.Starved)
+		acknowledged := false
+		put := &pb.PutRequest{Key: keyName(0), Value: largeValue}
+		s.followers[0].Write("root", api.FieldPut, put, func(o member.Outcome) { acknowledged = o.Err == nil })
+		s.runUntil(s.now + time.Second)
+		clear(s.net.links)
+		if s.runUntil(s.now + 3*time.Second); !acknowledged {
+			t.Error("a write at the starved follower did not outlast the fault")
+		}
 		s.elections(0)
 	})
 	scenes(t, "an entry takes five seconds to arrive", both, func(s *scene) {
