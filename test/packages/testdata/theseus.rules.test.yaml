@@ -1,4 +1,4 @@
-# Unit tests of the certificate and standby alerts, for `promtool test rules`. The clock starts at 0.
+# Unit tests of the certificate, standby and network alerts, for `promtool test rules`. The clock starts at 0.
 rule_files: [../../../packaging/prometheus/theseus.rules.yaml]
 tests:
   - name: certificates with 30 days, 10 days and one day left, an expired one, and one that is replaced
@@ -34,3 +34,20 @@ tests:
         exp_samples:
           - {labels: '{alertname="theseusStandbyBehind",instance="stuck"}', value: 1}
           - {labels: '{alertname="theseusDiskStalled",instance="voter"}', value: 1}
+  - name: a follower without entries, a leader that gave way between two scrapes, and a member without descriptors
+    interval: 1m
+    input_series:
+      - {series: 'theseus_server_replication_stalled{instance="follower"}', values: 0x5 1x5}
+      - {series: 'theseus_server_replication_stalled{instance="leader"}', values: 0x10}
+      - {series: 'theseus_server_replication_stalled{instance="fine"}', values: 1 0x10}
+      - {series: 'theseus_server_replication_handovers_total{instance="leader"}', values: 0x5 1x5}
+      - {series: 'theseus_server_replication_handovers_total{instance="fine"}', values: 2x10}
+      - {series: 'theseus_network_connections_refused_total{instance="full"}', values: 0+5x10}
+      - {series: 'theseus_network_connections_refused_total{instance="fine"}', values: 7x10}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="theseusReplicationStalled",instance="follower"}', value: 1}
+          - {labels: '{alertname="theseusReplicationStalled",instance="leader"}', value: 1}
+          - {labels: '{alertname="theseusConnectionsRefused",instance="full"}', value: 1}

@@ -50,6 +50,20 @@ groups:
           summary: A leader gave up its leadership because of slow or stalled storage.
           description: "{{ $labels.instance }} began a handover with the cause {{ $labels.cause }}."
           runbook: "Run theseus explain to compare the members' disks. docs/operate/faults.md explains the causes."
+      - alert: theseusReplicationStalled
+        expr: max_over_time(theseus_server_replication_stalled[5m]) == 1 or increase(theseus_server_replication_handovers_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Heartbeats passed between members, but log entries did not.
+          description: "{{ $labels.instance }} could not send or receive entries. Its link may lose large packets."
+          runbook: "Run theseus top, and check the MTU between this member and the others."
+      - alert: theseusConnectionsRefused
+        expr: increase(theseus_network_connections_refused_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A member is near its open-file limit.
+          description: "{{ $labels.instance }} refused connections to its {{ $labels.port }} port."
+          runbook: "Look for a client that leaks connections, or raise LimitNOFILE."
       - alert: theseusCorruptionFound
         expr: increase(theseus_server_corruption_found_total[15m]) > 0
         labels: {severity: critical}
