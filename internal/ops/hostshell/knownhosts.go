@@ -184,8 +184,7 @@ func (k *knownHosts) check(key ssh.PublicKey) error {
 	return errUnknownHost
 }
 
-// checkCertificate matches the principals as patterns, and refuses a certificate without any,
-// which package ssh would accept for every host.
+// checkCertificate matches the principals as patterns, and refuses a certificate without any.
 func (k *knownHosts) checkCertificate(cert *ssh.Certificate) error {
 	if cert.CertType != ssh.HostCert {
 		return errors.New("it is a user certificate")

@@ -29,8 +29,11 @@ func certify(t *testing.T, ca, file string, cert ssh.Certificate) {
 	must(t, err)
 	key, err := readKey(file)
 	must(t, err)
-	cert.Key = key.PublicKey()
-	must(t, cert.SignCert(rand.Reader, authority))
+	// SignCert refuses a certificate without principals, which ssh-keygen issues.
+	cert.Key, cert.SignatureKey, cert.Nonce = key.PublicKey(), authority.PublicKey(), []byte(rand.Text())
+	unsigned := cert.Marshal() // ends with the four-byte length of the empty signature
+	cert.Signature, err = authority.Sign(rand.Reader, unsigned[:len(unsigned)-4])
+	must(t, err)
 	writeTest(t, file+"-cert.pub", publicLine(&cert)+"\n")
 }
 
