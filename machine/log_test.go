@@ -216,14 +216,18 @@ func logAgainstEtcd(t *testing.T, minor string, seed int64) {
 	m.Start()
 	m.WaitHealthy()
 	m.Stop()
-	log, _ := readDirectory(t, m.Dir)
+	// The database says how far to replay. The WAL's commit index can be behind it, because etcd does not sync that.
+	log, err := wal.Read(filepath.Join(m.Dir, "member", "wal"), wal.Snapshot{}, wal.Options{FS: vfs.OS})
+	if err != nil {
+		t.Fatal(err)
+	}
 	r := &rig{t: t, path: before, o: Options{SelfID: m.ID(), StripRanges: func() bool { return g.minor < 7 }}}
 	r.conf = raftpb.ConfState{Voters: []uint64{m.ID()}}
 	r.open()
 	t.Cleanup(r.close)
 	outcomes := map[string]int{}
 	end := appliedIndex(t, m.Dir) // a member that is stopped may leave the last one
-	for _, e := range log {
+	for _, e := range log.Entries {
 		if e.Index > r.m.ReplayFrom() && e.Index <= end {
 			res := r.apply(false, e)[0]
 			if res.Fatal != nil {
