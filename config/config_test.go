@@ -56,7 +56,7 @@ func TestRefusals(t *testing.T) {
 		{args: "--discovery-srv example.com --initial-cluster default=http://127.0.0.1:2380", want: "multiple discovery or bootstrap flags are set"},
 		{args: "--discovery-token x", want: "both --discovery-token and --discovery-endpoints must be set"},
 		{args: "--enable-distributed-tracing --distributed-tracing-sampling-rate=1000001", want: "tracing sampling rate must be less than 1000000"},
-		{args: "--initial-cluster default=http://localhost:2380,b=http://localhost:2380", want: "has duplicate url"},
+		{args: "--initial-cluster default=http://localhost:2380,b=http://localhost:2380", want: "has duplicate url: give every member"},
 		{args: "--listen-client-urls https://127.0.0.1:1 --advertise-client-urls https://127.0.0.1:1", want: "TLS key/cert (--cert-file, --key-file) must be provided for client url https://127.0.0.1:1 with HTTPS scheme"},
 		{env: "ETCD_QUOTA_BACKEND_BYTES=abc", want: `invalid value "abc" for ETCD_QUOTA_BACKEND_BYTES: parse error`},
 		{args: "--name a", env: "ETCD_NAME=b", want: "conflicting environment variable is shadowed by corresponding command-line flag"},

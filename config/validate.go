@@ -134,7 +134,8 @@ func (c *Config) checkFounders(cluster map[string][]string) error {
 		}
 	}
 	if memberurl.Duplicated(cluster) {
-		return fmt.Errorf("initial cluster %s has duplicate url", c.ResolvedInitialCluster())
+		return fmt.Errorf("initial cluster %s has duplicate url: give every member distinct URLs in --initial-cluster",
+			c.ResolvedInitialCluster())
 	}
 	return nil
 }
