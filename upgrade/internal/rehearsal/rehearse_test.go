@@ -96,6 +96,10 @@ func TestRehearse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, err = Rehearse(t.Context(), Options{Inventory: inv, Dir: tmp, To: cluster.Etcd(t, "3.5").Path})
+	if left := scratches(t, tmp); err == nil || len(left) > 0 {
+		t.Fatalf("with the wrong target: %v, left behind: %v", err, left)
+	}
 	var out bytes.Buffer
 	r, err := Rehearse(t.Context(), Options{Inventory: inv, Dir: tmp, Out: &out})
 	if err != nil {
