@@ -90,7 +90,7 @@ func open(text string) (Store, error) {
 			return openAzure(at)
 		}
 	}
-	return nil, fmt.Errorf("archive %q: use %s", text, Forms)
+	return nil, fmt.Errorf("archive %q: use %s", withoutQuery(text), Forms)
 }
 
 // Forms says how users write an archive.

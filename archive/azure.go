@@ -29,6 +29,9 @@ type container struct {
 
 // openAzure reads azblob://CONTAINER/PREFIX?endpoint=URL&encryption-scope=NAME.
 func openAzure(at *url.URL) (Store, error) {
+	if q := at.Query(); q.Has("sig") || strings.Contains(q.Get("endpoint"), "?") {
+		return nil, errors.New("the archive's URL appears in messages, so it must not hold a SAS: set AZURE_STORAGE_SAS_TOKEN")
+	}
 	q, err := options(at, "endpoint", "encryption-scope")
 	if err != nil {
 		return nil, err
@@ -227,6 +230,8 @@ func (c *container) why(ctx context.Context, err error) error {
 		return fmt.Errorf("container %s does not exist: create it first", c.name)
 	case e.code == "BlobArchived", e.code == "BlobBeingRehydrated":
 		return fmt.Errorf("%w: the blob is in the archive tier: rehydrate it with az storage blob set-tier, and wait until that is done", err)
+	case e.code == "AuthenticationFailed":
+		return fmt.Errorf("%w: check the account key or renew the SAS, and check this machine's clock", err)
 	case e.status == http.StatusNotFound:
 		return fs.ErrNotExist
 	case e.status == http.StatusForbidden, e.status == http.StatusUnauthorized:

@@ -49,8 +49,8 @@ func azureLogin(endpoint string) (base string, _ service, err error) {
 		}
 	}
 	account := set["AccountName"]
-	base = strings.TrimSuffix(cmp.Or(endpoint, set["BlobEndpoint"]), "/")
-	if base == "" {
+	base, sas, _ := strings.Cut(cmp.Or(endpoint, set["BlobEndpoint"]), "?") // the portal's service URL includes the SAS
+	if base = strings.TrimSuffix(base, "/"); base == "" {
 		if account == "" {
 			return "", nil, errors.New("no storage account given: set AZURE_STORAGE_ACCOUNT or AZURE_STORAGE_CONNECTION_STRING")
 		}
@@ -63,7 +63,7 @@ func azureLogin(endpoint string) (base string, _ service, err error) {
 	if err != nil {
 		return "", nil, err
 	}
-	who := &azureCaller{next: way, account: account, sas: strings.TrimPrefix(set["SharedAccessSignature"], "?")}
+	who := &azureCaller{next: way, account: account, sas: cmp.Or(strings.TrimPrefix(set["SharedAccessSignature"], "?"), sas)}
 	c := &http.Client{Transport: who}
 	switch key := set["AccountKey"]; {
 	case key != "" && account == "":

@@ -10,7 +10,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
+
+	"theseus/internal/lazy"
 )
 
 const maxAnswer = 16 << 20 // bytes, but for the content of objects
@@ -89,6 +92,9 @@ func (s service) once(ctx context.Context, method, to string, header http.Header
 	c := *shared
 	c.CheckRedirect = redirectReads
 	a, err := c.Do(r)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		failed.URL = withoutQuery(failed.URL)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -97,6 +103,15 @@ func (s service) once(ctx context.Context, method, to string, header http.Header
 	}
 	return nil, refusal(a)
 }
+
+// withoutQuery returns a URL for a message. A query can be a credential: a SAS, or the session of an upload.
+func withoutQuery(address string) string {
+	address, _, _ = strings.Cut(address, "?")
+	return address
+}
+
+// quoted matches where Azure's details repeat the request's signature.
+var quoted = lazy.Regexp(` ?'[^']*'`)
 
 // redirectReads follows only redirects of a GET within one origin. Go turns a redirected write
 // into a GET, whose success would pass for the write's; and every request carries credentials.
@@ -118,8 +133,8 @@ func refusal(a *http.Response) error {
 			Errors  [1]struct{ Reason string }
 		}
 	}
-	var azure struct{ Message string }
+	var azure struct{ Message, AuthenticationErrorDetail string }
 	_, _ = json.Unmarshal(text, &google), xml.Unmarshal(text, &azure) // else the status has to do
-	why, _, _ := strings.Cut(azure.Message, "\n")
+	why, _, _ := strings.Cut(cmp.Or(quoted().ReplaceAllString(azure.AuthenticationErrorDetail, ""), azure.Message), "\n")
 	return &answerError{a.StatusCode, cmp.Or(a.Header.Get("X-Ms-Error-Code"), google.Error.Errors[0].Reason), cmp.Or(google.Error.Message, why, http.StatusText(a.StatusCode))}
 }
