@@ -49,6 +49,8 @@ func Detect(head []byte) Format {
 		return Gzip
 	case bytes.HasPrefix(head, []byte("\x28\xb5\x2f\xfd")):
 		return Zstd
+	case len(head) >= MagicBytes && head[0]>>4 == 5 && string(head[1:MagicBytes]) == "\x2a\x4d\x18": // a skippable frame
+		return Zstd
 	case bytes.HasPrefix(head, []byte("PK\x03\x04")):
 		return Zip
 	}

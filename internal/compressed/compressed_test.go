@@ -50,6 +50,14 @@ func expand(file []byte, limit int) ([]byte, error) {
 	return out.Bytes(), err
 }
 
+// pzstd begins its files with a skippable frame.
+func TestZstdAfterASkippableFrame(t *testing.T) {
+	file := append([]byte("\x50\x2a\x4d\x18\x04\x00\x00\x00size"), samples(t)[Zstd]...)
+	if got, err := expand(file, len(content)); err != nil || !bytes.Equal(got, content) {
+		t.Errorf("%d bytes, %v", len(got), err)
+	}
+}
+
 func TestExpand(t *testing.T) {
 	for format, file := range samples(t) {
 		if got, err := expand(file, len(content)); Detect(file) != format || err != nil || !bytes.Equal(got, content) {
