@@ -48,6 +48,7 @@ type Builder struct {
 // NewBuilder begins a segment. Of the header it takes all but Last, Until, Changes and
 // Bytes, which come from what is added; Tail is that of the revision before First.
 func NewBuilder(h Header) *Builder {
+	h.From = h.From.Round(0) // a segment stores wall time, so the monotonic clock must not order it
 	h.Last, h.Until, h.Changes, h.Bytes = h.First-1, h.From, 0, 0
 	return &Builder{h: h}
 }
@@ -58,7 +59,7 @@ func (b *Builder) Header() Header { return b.h }
 // Add adds what was seen. It refuses, with ErrHole, what does not go on at the next
 // revision, and takes nothing of it then. A clock that went back is taken to stand still.
 func (b *Builder) Add(m Moment) error {
-	if m.Time.Before(b.h.Until) {
+	if m.Time = m.Time.Round(0); m.Time.Before(b.h.Until) {
 		m.Time = b.h.Until
 	}
 	if len(m.Events) == 0 {

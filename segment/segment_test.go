@@ -173,3 +173,14 @@ func FuzzEach(f *testing.F) {
 		}
 	})
 }
+
+// A monotonic reading would hide from the builder that the wall clock has stepped back.
+func TestBuilderKeepsOnlyWallTime(t *testing.T) {
+	b := segment.NewBuilder(segment.Header{First: 1, From: time.Now()})
+	if err := b.Add(segment.Moment{Time: time.Now()}); err != nil {
+		t.Fatal(err)
+	}
+	if times := fmt.Sprint(b.Header().From, b.Header().Until); strings.Contains(times, " m=") {
+		t.Errorf("monotonic readings in %s", times)
+	}
+}
