@@ -48,10 +48,15 @@ func ReadPEM(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return DecodePEM(data), nil
+}
+
+// DecodePEM is [ReadPEM] for content that has been read.
+func DecodePEM(data []byte) []byte {
 	if text, err := Decode(data); err == nil && bytes.Contains(text, []byte("-----BEGIN ")) {
-		return text, nil
+		return text
 	}
-	return data, nil
+	return data
 }
 
 // CertPool reads a bundle of CA certificates.

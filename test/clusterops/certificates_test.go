@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -252,6 +251,9 @@ func TestRotateClientCA(t *testing.T) {
 		oldApp, load := c.CA.Client("app"), c.reconnectingLoad()
 		c.Expect(3, "share a CA", "tls", "rotate-ca", "peer", "--yes")
 		c.Expect(3, "cannot have the new CA", "tls", "rotate-ca", "client", "--clients-ready", "--yes")
+		foreign, err := pki.Store{FS: vfs.OS, Dir: t.TempDir()}.Client("root")
+		c.must(err)
+		c.Expect(3, "not from a CA that the members trust", "tls", "rotate-ca", "client", "--client-cert", foreign.Cert, "--yes")
 		c.Expect(0, "--clients-ready", "tls", "rotate-ca", "client", "--yes")
 		load.noteRestarts()
 		c.Expect(0, "What remains", "tls", "rotate-ca", "client", "--yes")
@@ -311,15 +313,15 @@ func TestRotateAfterExpiryWithoutTheOldKey(t *testing.T) {
 	c.Healthy("m1", "m2", "m3")
 }
 
-// The new CA may not sign for the members' addresses.
+// The new CA may sign only for clients.
 func TestRotationPutsARejectedCertificateBack(t *testing.T) {
 	Full(t)
 	c := New(t, Options{TLS: true})
 	key, err := pki.NewKey()
 	c.must(err)
-	ca, err := pki.NewCA("for other names", key)
+	ca, err := pki.NewCA("for clients", key)
 	c.must(err)
-	ca.Cert.PermittedIPRanges = []*net.IPNet{{IP: net.IPv4(192, 0, 2, 0).To4(), Mask: net.CIDRMask(24, 32)}}
+	ca.Cert.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	der, err := x509.CreateCertificate(nil, ca.Cert, ca.Cert, key.Public(), key)
 	c.must(err)
 	text, err := pki.EncodeKey(key)

@@ -3,6 +3,7 @@ package pki
 import (
 	"crypto"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"errors"
@@ -48,7 +49,7 @@ var ErrOtherCA = errors.New("the key does not belong to a CA certificate in the 
 func CAOf(bundle []*x509.Certificate, key crypto.Signer) (*CA, error) {
 	ca := &CA{Key: key, Bundle: bundle}
 	for _, cert := range bundle {
-		if cert.IsCA && Matches(cert, key) && (ca.Cert == nil || cert.NotAfter.After(ca.Cert.NotAfter)) {
+		if canSign(cert) && Matches(cert, key) && (ca.Cert == nil || cert.NotAfter.After(ca.Cert.NotAfter)) {
 			ca.Cert = cert
 		}
 	}
@@ -69,7 +70,8 @@ func SignedBy(cert, issuer *x509.Certificate) bool {
 }
 
 // Issue signs a certificate for public, with the subject, names and extended key usages of like, which
-// may be a template or an earlier certificate. It expires after validity, or with the CA.
+// may be a template or an earlier certificate. It expires after validity, or with the CA. Issue fails if
+// the result does not verify against the CA, as for a name that the CA must not sign.
 func (ca *CA) Issue(
 	like *x509.Certificate, public crypto.PublicKey, validity time.Duration,
 ) (*x509.Certificate, error) {
@@ -78,8 +80,15 @@ func (ca *CA) Issue(
 		return nil, fmt.Errorf("the CA %q expired on %s: replace it with 'theseus cluster tls rotate-ca'",
 			ca.Cert.Subject.CommonName, ca.Cert.NotAfter.UTC().Format(time.DateOnly))
 	}
+	der, err := x509.MarshalPKIXPublicKey(public)
+	if err != nil {
+		return nil, fmt.Errorf("encode a public key: %w", err)
+	}
+	keyID := sha256.Sum256(der)
 	template := &x509.Certificate{
 		Subject: like.Subject, RawSubject: like.RawSubject,
+		// Without both, OpenSSL takes a certificate with the subject of its CA for self-signed.
+		SubjectKeyId: keyID[:20], AuthorityKeyId: ca.Cert.SubjectKeyId,
 		DNSNames: like.DNSNames, IPAddresses: like.IPAddresses, URIs: like.URIs, EmailAddresses: like.EmailAddresses,
 		KeyUsage:    like.KeyUsage&^(x509.KeyUsageCertSign|x509.KeyUsageCRLSign) | x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: like.ExtKeyUsage, UnknownExtKeyUsage: like.UnknownExtKeyUsage, BasicConstraintsValid: true,
@@ -88,7 +97,16 @@ func (ca *CA) Issue(
 	if template.NotAfter.After(ca.Cert.NotAfter) {
 		template.NotAfter = ca.Cert.NotAfter
 	}
-	return sign(template, ca.Cert, public, ca.Key)
+	cert, err := sign(template, ca.Cert, public, ca.Key)
+	if err != nil {
+		return nil, err
+	}
+	// At its expiry, because this machine's clock may be behind that of a new CA.
+	err = Verify([]*x509.Certificate{cert}, []*x509.Certificate{ca.Cert}, "", x509.ExtKeyUsageAny, cert.NotAfter)
+	if err != nil {
+		return nil, fmt.Errorf("a certificate from the CA %q would not be valid: %w", ca.Cert.Subject.CommonName, err)
+	}
+	return cert, nil
 }
 
 func sign(template, issuer *x509.Certificate, public crypto.PublicKey, key crypto.Signer) (*x509.Certificate, error) {
@@ -115,7 +133,7 @@ func memberTemplate(subject pkix.Name, hosts []string) *x509.Certificate {
 	t := &x509.Certificate{
 		Subject: subject, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
-	for _, host := range slices.Concat(hosts, []string{"localhost", "127.0.0.1", "::1"}) {
+	for _, host := range hosts {
 		address, _, _ := strings.Cut(strings.Trim(host, "[]"), "%")
 		switch ip := net.ParseIP(address); {
 		case ip == nil && host != "" && !slices.Contains(t.DNSNames, host):

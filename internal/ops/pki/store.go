@@ -15,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	"theseus/internal/textfile"
 	"theseus/internal/vfs"
 )
 
@@ -57,8 +58,9 @@ func (s Store) CAFile(side Side) string { return filepath.Join(s.Dir, string(sid
 func (s Store) CAKeyFile(side Side) string { return filepath.Join(s.Dir, string(side)+"-ca.key") }
 
 // CAName returns the name of a CA that is made now. The time tells it from its predecessor.
+// RFC 5280 allows 64 characters.
 func (s Store) CAName(side Side) string {
-	return fmt.Sprintf("%s %s CA %s", s.Cluster, side, time.Now().UTC().Format("20060102T150405Z"))
+	return fmt.Sprintf("%.37s %s CA %s", s.Cluster, side, time.Now().UTC().Format("20060102T150405Z"))
 }
 
 // LoadCA reads a CA from PEM files, and changes nothing.
@@ -113,14 +115,23 @@ func (s Store) WriteCA(certFile, keyFile string, ca *CA) error {
 
 // Member returns the files of a member. hosts are the DNS names and IP addresses at which it is
 // dialed, and the addresses from which it dials: peers compare those with its certificate. Loopback
-// is added. A certificate that lacks a host is issued again, for the same key.
-func (s Store) Member(name string, hosts []string) (m Member, err error) {
+// and optional are added, as far as the CA may sign for them. A certificate that lacks a host is
+// issued again, for the same key.
+func (s Store) Member(name string, hosts []string, optional ...string) (m Member, err error) {
+	names := func(ca *CA) []string {
+		extra := slices.Concat(optional, []string{"localhost", "127.0.0.1", "::1"})
+		return slices.Concat(hosts, slices.DeleteFunc(extra, ca.forbids))
+	}
 	dir := filepath.Join(s.Dir, "members", fileName(name))
-	m.Peer, err = s.identity(Peer, filepath.Join(dir, "peer"), peerTemplate(s.Cluster, name, hosts))
+	m.Peer, err = s.identity(Peer, filepath.Join(dir, "peer"), func(ca *CA) *x509.Certificate {
+		return peerTemplate(s.Cluster, name, names(ca))
+	})
 	if err != nil {
 		return m, err
 	}
-	m.Server, err = s.identity(Client, filepath.Join(dir, "server"), serverTemplate(s.Cluster, name, hosts))
+	m.Server, err = s.identity(Client, filepath.Join(dir, "server"), func(ca *CA) *x509.Certificate {
+		return serverTemplate(s.Cluster, name, names(ca))
+	})
 	return m, err
 }
 
@@ -136,7 +147,7 @@ func (s Store) ClientFiles(user string) ClientFiles {
 // Client issues a certificate that logs in as user. With an empty user it only opens the connection,
 // which is what etcd's JSON gateway demands once authentication is enabled.
 func (s Store) Client(user string) (ClientFiles, error) {
-	_, err := s.identity(Client, s.clientBase(user), clientTemplate(s.Cluster, user))
+	_, err := s.identity(Client, s.clientBase(user), func(*CA) *x509.Certificate { return clientTemplate(s.Cluster, user) })
 	return s.ClientFiles(user), err
 }
 
@@ -170,7 +181,7 @@ func fileName(name string) string {
 }
 
 // identity returns the files base.crt and base.key, which it issues unless they fit the template.
-func (s Store) identity(side Side, base string, template *x509.Certificate) (Identity, error) {
+func (s Store) identity(side Side, base string, templateFor func(*CA) *x509.Certificate) (Identity, error) {
 	ca, err := s.CA(side)
 	if err != nil {
 		return Identity{}, err
@@ -179,7 +190,7 @@ func (s Store) identity(side Side, base string, template *x509.Certificate) (Ide
 	if err != nil {
 		return Identity{}, err
 	}
-	id := Identity{CA: EncodeCertificates(ca.Bundle...)}
+	id, template := Identity{CA: EncodeCertificates(ca.Bundle...)}, templateFor(ca)
 	if id.Key, err = EncodeKey(key); err != nil {
 		return Identity{}, err
 	}
@@ -193,7 +204,7 @@ func (s Store) identity(side Side, base string, template *x509.Certificate) (Ide
 	if err != nil {
 		return Identity{}, err
 	}
-	id.Cert = EncodeCertificates(cert)
+	id.Cert = EncodeCertificates(ca.Chain(cert)...)
 	return id, s.Write(base+".crt", id.Cert)
 }
 
@@ -237,7 +248,7 @@ func (s Store) Write(file string, text []byte) error {
 	return WriteFile(s.FS, file, text)
 }
 
-// ReadFile reads a PEM file of bounded size.
+// ReadFile reads a PEM file of bounded size, in any text encoding.
 func ReadFile(disk vfs.FS, file string) ([]byte, error) {
 	f, err := disk.OpenFile(file, os.O_RDONLY, 0)
 	if err != nil {
@@ -248,7 +259,7 @@ func ReadFile(disk vfs.FS, file string) ([]byte, error) {
 	if err == nil && len(text) > maxFileBytes {
 		err = fmt.Errorf("%s is larger than %d bytes: it is not a certificate or a key", file, maxFileBytes)
 	}
-	return text, err
+	return textfile.DecodePEM(text), err
 }
 
 // ReadKey returns the private key in a PEM file, and any certificates beside it.

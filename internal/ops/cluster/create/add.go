@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"maps"
 	"net/url"
@@ -236,12 +235,12 @@ func addressOf(m inventory.Member) (address string, port int) {
 // checkCertificates refuses to add a member for which there are no certificates.
 func (s setup) checkCertificates(inv *inventory.Inventory) error {
 	certs := supplied{inv.FS(), s.Certs}
-	if certs.hasLeaves() {
+	if certs.hasLeaves(s.Members) {
 		return certs.check(s.Members, false)
 	}
 	err := canIssue(inv)
 	if s.Certs != "" {
-		err = errors.New(s.Certs + " has no directory members")
+		err = certs.checkLeaves(s.Members)
 	}
 	if err != nil {
 		return runner.Refuse("set pki in the inventory, or supply the member's certificates with --certs",

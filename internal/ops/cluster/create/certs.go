@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"theseus/internal/ops/cluster/frame"
@@ -25,30 +26,48 @@ type supplied struct {
 
 func (s supplied) store() pki.Store { return pki.Store{Dir: s.dir} }
 
-// hasLeaves reports whether the members' own certificates are supplied.
-func (s supplied) hasLeaves() bool {
+// hasLeaves reports whether the members' own certificates are supplied. Those of an earlier cluster
+// do not count if they do not fit the members, and the CAs can issue others.
+func (s supplied) hasLeaves(members []provision.Member) bool {
 	if s.dir == "" {
 		return false
 	}
 	_, err := s.disk.Stat(filepath.Join(s.dir, "members"))
-	return err == nil
+	return err == nil && (s.checkCAs() != nil || s.checkLeaves(members) == nil)
+}
+
+func (s supplied) checkLeaves(members []provision.Member) error {
+	for _, m := range members {
+		if _, err := s.member(m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// clientsPassForPeers reports whether the peer port would accept a certificate from a client CA.
+func (s supplied) clientsPassForPeers() bool {
+	read := func(side pki.Side) []*x509.Certificate {
+		text, _ := pki.ReadFile(s.disk, s.store().CAFile(side)) // check reports an error
+		return pki.ParseCertificates(text)
+	}
+	return s.dir != "" && slices.ContainsFunc(read(pki.Client), func(ca *x509.Certificate) bool {
+		return pki.Descends([]*x509.Certificate{ca}, read(pki.Peer))
+	})
 }
 
 // check refuses files that the members, or the operator's client, could not use.
 func (s supplied) check(members []provision.Member, withClient bool) error {
 	var errs []error
 	switch {
-	case s.hasLeaves():
-		for _, m := range members {
-			_, err := s.member(m)
-			errs = append(errs, err)
-		}
+	case s.hasLeaves(members):
+		errs = append(errs, s.checkLeaves(members))
 		if withClient {
 			_, err := s.identity(pki.Client, filepath.Join("clients", rootUser), "", x509.ExtKeyUsageClientAuth)
 			errs = append(errs, err)
 		}
 	case s.dir != "":
-		errs = append(errs, s.checkCAs())
+		errs = append(errs, s.checkCAs(members...))
 	}
 	if err := cmp.Or(errs...); err != nil {
 		return runner.Refuse("docs/operate/deploy.md lists the files", "--certs: %v", err)
@@ -56,10 +75,20 @@ func (s supplied) check(members []provision.Member, withClient bool) error {
 	return nil
 }
 
-func (s supplied) checkCAs() error {
-	_, peerErr := s.ca(pki.Peer)
-	_, clientErr := s.ca(pki.Client)
-	return cmp.Or(peerErr, clientErr)
+// checkCAs checks that both CAs have their keys, and may sign for the members.
+func (s supplied) checkCAs(members ...provision.Member) error {
+	for _, side := range []pki.Side{pki.Peer, pki.Client} {
+		ca, err := s.ca(side)
+		if err != nil {
+			return err
+		}
+		for _, m := range members {
+			if err := ca.CanIssue(m.Address, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth); err != nil {
+				return fmt.Errorf("%s: %w", s.store().CAFile(side), err)
+			}
+		}
+	}
+	return nil
 }
 
 func (s supplied) ca(side pki.Side) (*pki.CA, error) {
@@ -131,13 +160,13 @@ func makeAuthorities(env *frame.Env, certs supplied) error {
 
 // certificates returns the files of a member: the supplied ones, or ones from the cluster's CAs.
 func (s setup) certificates(env *frame.Env, m provision.Member) (pki.Member, error) {
-	if certs := (supplied{env.Inventory.FS(), s.Certs}); certs.hasLeaves() {
+	if certs := (supplied{env.Inventory.FS(), s.Certs}); certs.hasLeaves(s.Members) {
 		return certs.member(m)
 	}
 	if err := canIssue(env.Inventory); err != nil {
 		return pki.Member{}, err
 	}
-	return env.Store().Member(m.Name, append([]string{m.Address}, s.Addresses[m.Name]...))
+	return env.Store().Member(m.Name, []string{m.Address}, s.Addresses[m.Name]...)
 }
 
 // canIssue checks that the CAs exist. The store would otherwise make new ones, which no member trusts.

@@ -220,11 +220,16 @@ func (j *createJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 		}
 	}
 	s := j.draft
-	if err := (supplied{env.Inventory.FS(), s.Certs}).check(s.Members, true); err != nil {
+	certs := supplied{env.Inventory.FS(), s.Certs}
+	if err := certs.check(s.Members, true); err != nil {
 		return p, err
 	}
 	if p.Warnings, err = s.checkHosts(ctx, env); err != nil {
 		return p, err
+	}
+	if certs.clientsPassForPeers() {
+		p.Warnings = append(p.Warnings, "peers and clients have the same CA, so an application can act as a member at "+
+			"the peer port: use separate CAs, or set peer-cert-allowed-cn with 'theseus cluster restart --set'")
 	}
 	p.Summary = append([]string{fmt.Sprintf("Create cluster %s, with mutual TLS and authentication:", j.name)},
 		describe(s.Members)...)

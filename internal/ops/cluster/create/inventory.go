@@ -41,14 +41,14 @@ func inventoryText(cluster string, members []provision.Member, certs supplied) s
 		b.WriteString("  - " + entryText(m, false, ",\n      ") + "\n")
 	}
 	store := pki.Store{Dir: pki.DefaultDir(cluster)}
-	if certs.hasLeaves() {
+	if certs.hasLeaves(members) {
 		store.Dir = certs.dir
 	} else {
 		line("pki: %s", store.Dir)
 	}
 	files := store.ClientFiles(rootUser)
 	line("tls: {cacert: %s, cert: %s, key: %s}", files.CACert, files.Cert, files.Key)
-	if certs.hasLeaves() { // its common name need not be root
+	if certs.hasLeaves(members) { // its common name need not be root
 		line("auth: {user: root, passwordFile: %s}", passwordName(cluster))
 	}
 	line("backup: {archive: %s}", "dir:backups-"+cluster)

@@ -60,6 +60,11 @@ func (j *job) request() ([]string, error) {
 	return words, nil
 }
 
+// handedIn reports whether --client-cert names the file.
+func (j *job) handedIn(f file) bool {
+	return f.owner == here && slices.Contains(lists.Map(j.clientCerts, absolute), f.path)
+}
+
 func fileWords(flag string, files ...string) (words []string) {
 	for _, name := range files {
 		if name != "" {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/vfs"
 )
@@ -123,6 +124,8 @@ func (r rotation) unswitched(s site) []file {
 	done := func(f file) bool { return r.ca != nil && r.ca.Signed(f.leaf()) }
 	return slices.DeleteFunc(s.pick(presented, r.Sides...), done)
 }
+
+func (all sites) unswitched(r rotation) []file { return slices.Concat(lists.Map(all, r.unswitched)...) }
 
 // undropped returns the CA files of a site that have an old CA.
 func (r rotation) undropped(s site) []file {

@@ -207,9 +207,8 @@ func (r *renewal) add(old *x509.Certificate, ca *pki.CA) {
 
 // optional reports whether the command can do its job without renewing a file.
 func (j *renewJob) optional(f file) bool {
-	asked := slices.ContainsFunc(j.clientCerts, func(name string) bool { return absolute(name) == f.path })
 	needed := expired(f.leaf()) && f.path == absolute(j.env.Inventory.TLS.Cert)
-	return f.owner == here && !asked && !needed
+	return f.owner == here && !j.handedIn(f) && !needed
 }
 
 func issuerOf(f file, cas []*pki.CA) *pki.CA {

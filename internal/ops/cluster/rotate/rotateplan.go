@@ -84,6 +84,9 @@ func (j *rotateJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	if len(r.old) == 0 {
 		return frame.Plan{Summary: []string{"The members' certificates are already from " + j.caCert + "."}}, nil
 	}
+	if err := j.mayReissue(r, all); err != nil {
+		return p, err
+	}
 	if err := j.rotatable(ctx, r, all); err != nil {
 		return p, err
 	}
@@ -130,10 +133,7 @@ func (j *rotateJob) rotation(all sites) (rotation, error) {
 // lapsed reports whether the old CAs have expired, or all the members' certificates from them. In the
 // second case a renewal would bring the clients back unchanged, so the operator has to insist.
 func (j *rotateJob) lapsed(r rotation, all sites) bool {
-	var old []file
-	for _, s := range all.members() {
-		old = append(old, r.unswitched(s)...)
-	}
+	old := all.members().unswitched(r)
 	allExpired := len(old) > 0 && !slices.ContainsFunc(old, func(f file) bool { return !expired(f.leaf()) })
 	return r.expired() || (allExpired && (j.side == pki.Peer || j.clientsReady))
 }
@@ -176,7 +176,11 @@ func (j *rotateJob) newRotation(all sites, supplied *pki.CA) (rotation, error) {
 		r.old = append(r.old, j.idleCAs(r, all)...)
 	}
 	if supplied != nil {
-		r.old = slices.DeleteFunc(r.old, supplied.Cert.Equal)
+		kept := []*x509.Certificate{supplied.Cert}
+		if len(all.members().unswitched(r)) == 0 { // its own root is then no reason for a rotation
+			kept = pki.Lineage(supplied.Cert, slices.Concat(r.old, supplied.Bundle))
+		}
+		r.old = slices.DeleteFunc(r.old, func(ca *x509.Certificate) bool { return slices.ContainsFunc(kept, ca.Equal) })
 	}
 	r.Old = pki.EncodeCertificates(r.old...)
 	return r, nil
@@ -219,6 +223,23 @@ func shared(all sites) bool {
 	return slices.ContainsFunc(issuersOf(all, pki.Peer), func(ca *x509.Certificate) bool {
 		return slices.ContainsFunc(ofClients, ca.Equal)
 	})
+}
+
+// mayReissue refuses to turn a foreign certificate into a login, and a new CA that must not sign the names in use.
+func (j *rotateJob) mayReissue(r rotation, all sites) error {
+	accepted := slices.Concat(r.old, certificatesIn(all.members().pick(trusted, pki.Client)))
+	for _, f := range all.unswitched(r) {
+		if j.handedIn(f) && !pki.Descends(f.certs, accepted) {
+			return runner.Refuse("leave that file out", "%s is not from a CA that the members trust", f)
+		}
+		if r.ca == nil {
+			continue
+		}
+		if _, err := j.reissue(r.ca, f.leaf()); err != nil {
+			return runner.Refuse("use a CA that may sign its names", "%s cannot be reissued: %v", f, err)
+		}
+	}
+	return nil
 }
 
 // rotatable refuses a set-up in which somebody could not be made to trust the new CA.

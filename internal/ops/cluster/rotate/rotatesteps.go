@@ -39,6 +39,15 @@ func (j *rotateJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition
 		return []runner.Precondition{{What: "the rotation has begun", Check: lost}}
 	}
 	all := []runner.Precondition{j.replaceable(s.Member, j.change(s.Kind, r).choose)}
+	if s.Kind == kindIssue && s.Member == here && len(j.clientCerts) > 0 { // the files may have changed since the plan
+		all = append(all, runner.Precondition{What: "the certificates may be reissued", Check: func(ctx context.Context) error {
+			now, err := j.survey(ctx, append([]string{here}, d.Members...)...)
+			if err != nil {
+				return runner.Unknown(err.Error(), "")
+			}
+			return j.mayReissue(r, now)
+		}})
+	}
 	switch {
 	case d.Expired:
 	case s.Kind == kindIssue:
@@ -92,7 +101,7 @@ func (j *rotateJob) change(kind frame.Kind, r rotation) rewrite {
 	}
 	return rewrite{r.unswitched, func(f file) ([]*x509.Certificate, error) {
 		cert, err := j.reissue(r.ca, f.leaf())
-		return []*x509.Certificate{cert}, err
+		return r.ca.Chain(cert), err
 	}}
 }
 
