@@ -149,3 +149,21 @@ func TestLearnerOfTheOnlyVoterIsNotRestartedWithAnotherScheme(t *testing.T) {
 		return withPeerTLS(w, "cluster restart learner")
 	}, "restart learner -f", "but its definition listens at https")
 }
+
+func TestUndoRevertsAMemberInACrashLoopBehindABlockedPort(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Etcd35)
+		h := w.Host("m1")
+		h.Supervised = true
+		var restartAtOnce func(Point)
+		restartAtOnce = func(Point) {
+			h.supervise()
+			w.At(AtCall, "", restartAtOnce)
+		}
+		w.At(AfterAct, "start m1", func(at Point) {
+			w.Inject(at, BlockClient, h)
+			restartAtOnce(at)
+		})
+		return Script{Commands: []string{"cluster restart m1 --set listen-metrics-urls=taken"}, Follow: givingUp}
+	}, "ok    [1/1] revert m1")
+}

@@ -108,7 +108,7 @@ func (s guard) mayRevert(ctx context.Context) error {
 		return d.HostErr
 	}
 	if err := (roster{s.env.Judge(ctx, s.probe.Cluster(ctx))}).restartable(d); err != nil {
-		return err
+		return s.unlessCrashing(ctx, d, err)
 	}
 	return s.mayStopAgain(ctx, d)
 }
@@ -126,12 +126,18 @@ func (s *step) mayStopAgain(ctx context.Context, d definition) error {
 	if err == nil && ok && (r.Without(m).Spare() || (s.announcesOutage() && r.MayLose(safety.Interrupt, m) == nil)) {
 		return s.remain(ctx, r, m, s.env.Peers().Remain)
 	}
-	return health.Poll(ctx, rejoinPause, nil, func() error { // in a crash loop, the start that d has seen ends soon
+	needed := refuse("start the members that are down", "%s is running, and the quorum may need it", s.name)
+	return s.unlessCrashing(ctx, d, needed)
+}
+
+// unlessCrashing returns an objection to stopping the member, unless the start that d has seen soon ends by itself.
+func (s *step) unlessCrashing(ctx context.Context, d definition, objection error) error {
+	return health.Poll(ctx, rejoinPause, nil, func() error {
 		now := s.hosts().One(ctx, survey.Process, s.name)
 		if now.StateErr == nil && (!now.Running || now.State.ID != d.State.ID) {
 			return nil
 		}
-		return refuse("start the members that are down", "%s is running, and the quorum may need it", s.name)
+		return objection
 	})
 }
 
