@@ -35,6 +35,7 @@ var networkFaults = []networkFault{
 		name: "follower loses large packets", needsThree: true,
 		begin: filters("iif FOLLOWER "+dropLarge, "oif FOLLOWER "+dropLarge),
 	},
+	{name: "all links lose large packets", needsThree: true, begin: filters(dropLarge)},
 	{name: "DNS fails", before: failLookups, begin: filters()},
 	{name: "follower catches up at 10 Mbit/s", before: leaveFollowerBehind, begin: returnOnSlowLink},
 	{name: "leader has 1 Mbit/s", begin: slowLeaderLink},

@@ -15,8 +15,8 @@ func TestNetworkScenarios(t *testing.T) {
 	for _, s := range networkScenarios() {
 		names[s.String()] = true
 	}
-	if len(names) != 75 {
-		t.Errorf("%d distinct cells, want 75", len(names))
+	if len(names) != 78 {
+		t.Errorf("%d distinct cells, want 78", len(names))
 	}
 	for name, want := range map[string]bool{
 		"3 members, follower preferred, no link between followers": true,

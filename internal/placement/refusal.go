@@ -12,7 +12,7 @@ const reportUnits = 10
 type Obstacle string
 
 const (
-	unfit       Obstacle = "it does not respond or lags, or storage is in trouble"
+	unfit       Obstacle = "it does not respond, lags (as behind a wrong MTU), or storage is in trouble"
 	busy        Obstacle = "it is busy, or has lately failed as leader"
 	slower      Obstacle = "its last WAL writes were slower than the leader's"
 	held        Obstacle = "it has lately lost the leadership"

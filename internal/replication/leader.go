@@ -16,6 +16,10 @@ const (
 	silenceUnits = 3
 	// recentUnits is how long a follower that has stopped responding is assumed to be running.
 	recentUnits = 10
+	// lastResortUnits is how long a leader waits before it gives way to members whose links are no better.
+	// Their election drops the entries that cannot pass, so that smaller ones commit again. From quietUnits
+	// on, they send no probes, whose loss would stall the next leader's connections.
+	quietUnits, lastResortUnits = 3, 5
 	// retryUnits is the wait after the first attempt to give way. It doubles up to maxDoublings times.
 	retryUnits   = 2
 	maxDoublings = 3
@@ -151,7 +155,8 @@ func (l *Leader) Tick(s State) Step {
 		l.retry = min(l.retry, retryUnits*l.unit)
 	}
 	l.commit = s.Commit
-	l.asks = l.blocked(s, l.unit/2) // so that the answers are there in time
+	quiet := l.waited >= quietUnits*l.unit && l.waited < (lastResortUnits+silenceUnits)*l.unit && l.othersRun()
+	l.asks = !quiet && l.blocked(s, l.unit/2) // so that the answers are there in time
 	if !l.blocked(s, 0) {
 		return Step{}
 	}
@@ -233,7 +238,7 @@ func (l *Leader) giveWay(s State) (step Step) {
 	switch {
 	case to != 0 && (l.attempts == 0 || !elect):
 		step.TransferTo = to
-	case elect:
+	case elect, l.waited >= lastResortUnits*l.unit && l.othersRun():
 		step.GoSilent, l.silence = true, silenceUnits*l.unit
 	default:
 		return step
@@ -253,6 +258,17 @@ func (l *Leader) transferee(s State) uint64 {
 		}
 	}
 	return 0
+}
+
+// othersRun reports whether a quorum of followers respond and can write.
+func (l *Leader) othersRun() bool {
+	running := 0
+	for i := range l.voters {
+		if v := &l.voters[i]; l.responds(v) && v.Fitness != stall.Stalled {
+			running++
+		}
+	}
+	return running >= l.quorum()
 }
 
 // othersCanElect reports whether there is a quorum without the leader. etcd cannot say whom it reaches, so

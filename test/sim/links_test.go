@@ -90,6 +90,17 @@ func TestLeaderThatCannotReplicate(t *testing.T) {
 		s.expect(x.failed+x.open == 0, "no failure", x)
 		s.ledBy(s.followers[0].ID)
 	})
+	scenes(t, "all links lose them, and only one entry is large", both, func(s *scene) {
+		for _, h := range s.all() {
+			s.narrow(h, s.all()...)
+		}
+		s.value = largeValue
+		s.load(10*time.Millisecond, s.lead)
+		s.value = nil
+		s.runUntil(s.now + 8*time.Second)
+		s.unharmed(s.load(time.Second, s.leader()))
+		s.elections(1)
+	})
 	plannedScenes(t, "pre-vote is off", both, plan{noPreVote: true}, func(s *scene) {
 		s.narrow(s.lead, s.followers...)
 		s.resumes(4*time.Second, s.followers...)
@@ -98,29 +109,20 @@ func TestLeaderThatCannotReplicate(t *testing.T) {
 
 func TestLeaderKeepsLeading(t *testing.T) {
 	both := []int{3, 5}
-	for name, harm := range map[string]func(s *scene){
-		"the others have no quorum": (*scene).leaveBareQuorum,
-		"all links lose large messages": func(s *scene) {
-			for _, h := range s.followers {
-				s.narrow(h, s.all()...)
-			}
-		},
-	} {
-		scenes(t, name, both, func(s *scene) {
-			harm(s)
-			s.narrow(s.lead, s.followers...)
-			s.value = largeValue
-			s.load(10*time.Millisecond, s.lead)
-			if x := s.serve(5 * time.Second); x.failedReads > 0 {
-				t.Errorf("expected all reads to succeed; got %+v", x)
-			}
-			s.faultIs(s.lead, replication.Stuck)
-			clear(s.net.links)
-			s.allServed(s.serve(time.Second))
-			s.faultIs(s.lead, replication.None)
-			s.elections(0)
-		})
-	}
+	scenes(t, "the others have no quorum", both, func(s *scene) {
+		s.leaveBareQuorum()
+		s.narrow(s.lead, s.followers...)
+		s.value = largeValue
+		s.load(10*time.Millisecond, s.lead)
+		if x := s.serve(5 * time.Second); x.failedReads > 0 {
+			t.Errorf("expected all reads to succeed; got %+v", x)
+		}
+		s.faultIs(s.lead, replication.Stuck)
+		clear(s.net.links)
+		s.allServed(s.serve(time.Second))
+		s.faultIs(s.lead, replication.None)
+		s.elections(0)
+	})
 	scenes(t, "a follower has the wrong MTU", both, func(s *scene) {
 		s.narrowBoth(s.followers[0], s.all()...)
 		s.value = largeValue
