@@ -218,6 +218,28 @@ func TestStoppedMemberComesBack(t *testing.T) {
 	c.refuses("no-such-flag", "replace", "m2")
 }
 
+// The copy has new file times, so only the revision shows that it is old.
+func TestStartStopsAMemberThatServesAnOlderCopy(t *testing.T) {
+	t.Parallel()
+	c := New(t, Options{Size: 1})
+	m, early := c.Member("m1"), t.TempDir()
+	m.Stop()
+	c.must(os.CopyFS(early, os.DirFS(m.DataDir)))
+	m.Start()
+	c.Healthy("m1")
+	c.putKeys(m, "late", 3)
+	c.MustRun("stop", "--yes")
+	c.must(os.Rename(m.DataDir, m.DataDir+".right"))
+	c.must(os.CopyFS(m.DataDir, os.DirFS(early)))
+	c.Expect(1, "the members are stopped again", "start", "--yes")
+	if m.Running() {
+		t.Fatal("m1 still serves the copy")
+	}
+	c.must(os.RemoveAll(m.DataDir))
+	c.must(os.Rename(m.DataDir+".right", m.DataDir))
+	c.Expect(0, "verified", "start", "--yes")
+}
+
 // TestPlanOutOfDate resumes the removal of a dead member that has come back.
 func TestPlanOutOfDate(t *testing.T) {
 	Full(t)

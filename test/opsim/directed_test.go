@@ -270,3 +270,16 @@ func TestUndoStartsAMemberThatCameUpBeforeItsStop(t *testing.T) {
 		return s
 	}, "does stop m1", "m1 was started on its previous version")
 }
+
+func TestRebuildNoticesAFirewallThatRefusesNewPeers(t *testing.T) {
+	for blocked, want := range map[int]string{1: "verified:", 3: "cannot open a new connection"} {
+		directed(t, func(w *World) Script {
+			s := newSequence(w, 3, Etcd35).script()
+			s.Commands, s.Next, s.Follow = []string{"cluster restore"}, nil, givingUp
+			for _, h := range w.Hosts[:blocked] {
+				h.refusesProbes = true
+			}
+			return s
+		}, want)
+	}
+}

@@ -60,6 +60,8 @@ type Host struct {
 	ClientBlocked, PeerBlocked, SSHBlocked bool
 	// NewPeersBlocked drops new connections to the peer port, and keeps the existing ones.
 	NewPeersBlocked bool
+	// refusesProbes is a firewall that resets new peer connections. Only the commands' probes meet it.
+	refusesProbes bool
 	// These three need World.URLsVary. Behind NAT, peers reject the member's certificate when it dials.
 	NewPortBlocked, BehindNAT, PlainClient bool
 	// PeersReject makes other members reject new connections from and to this one, as for an expired

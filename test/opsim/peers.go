@@ -124,7 +124,7 @@ func (h *Host) dial(u *url.URL) peercheck.Outcome {
 	switch {
 	case to == nil || to.Down || to.PeerBlocked || to.NewPeersBlocked || h.PeerBlocked:
 		o.Result, o.Detail = peercheck.TimedOut, "i/o timeout"
-	case to.Server == nil || to.Server.Data == nil:
+	case to.Server == nil || to.Server.Data == nil || to.refusesProbes:
 		o.Result, o.Detail = peercheck.Unreachable, "connection refused"
 	case !to.Accepts(to.Server.Program) || h.PeersReject || !to.Server.admitsProbe(h, u):
 		o.Result, o.Detail = peercheck.Rejected, "connection reset"

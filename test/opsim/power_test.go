@@ -93,3 +93,28 @@ func TestStartRefusesACopyFromBeforeTheStop(t *testing.T) {
 		return s
 	})
 }
+
+// afterStopOnCopies runs a command once all members are stopped and defined with earlier copies of their data.
+func afterStopOnCopies(line string) func(*World) Script {
+	return func(w *World) Script {
+		copies := map[*Host]*Data{}
+		s := commandCase{line: line, after: "cluster stop"}.scenario(line, func(w *World) {
+			for _, h := range w.Hosts {
+				h.Dirs["/older-"+h.Name] = copies[h]
+				w.Inject(Point{Kind: BetweenRuns}, changeFlag("data-dir", "/older-"+h.Name), h)
+			}
+		}).Setup(w)
+		for _, h := range w.Hosts {
+			copies[h] = new(*h.Data())
+		}
+		w.Write()
+		s.Follow = givingUp
+		return s
+	}
+}
+
+func TestNoCommandTrustsACopyFromBeforeTheStop(t *testing.T) {
+	for _, line := range []string{resetLine, "cluster recover", "cluster restart --without-quorum"} {
+		directed(t, afterStopOnCopies(line), "is an older copy", "exit 3")
+	}
+}

@@ -29,6 +29,7 @@ type Checker struct {
 type Start struct {
 	Name     string
 	PeerURLs []string      // at which the others will dial it; empty means the stored ones
+	Listens  bool          // at PeerURLs now, although no view shows that
 	Release  facts.Release // zero means the one that it runs now
 	// Definition is the one that it will have by then; nil means the current one.
 	Definition *executor.Definition
@@ -111,7 +112,7 @@ func roster(views []facts.Member, starts []Start) []*member {
 			m.next = s.Release
 		}
 		if len(s.PeerURLs) > 0 && !memberurl.SameSet(s.PeerURLs, m.urls) {
-			m.urls, m.up = s.PeerURLs, false
+			m.urls, m.up = s.PeerURLs, s.Listens
 		}
 		members = append(members, m)
 	}

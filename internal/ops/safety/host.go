@@ -132,7 +132,7 @@ func runsElsewhere(s Subject) bool {
 
 // notOlder refuses a copy from before the member's stop. Once it serves, new writes would hide what it lacks.
 func (j Judge) notOlder(s Subject) error {
-	found, stopped := s.Usage.Written, s.Written
+	found, stopped := s.Usage.Written, j.Last.Member(s.Name).Written
 	precision := time.Second // some tools and file systems round the time of a copy down
 	for precision > 1 && !found.Equal(found.Truncate(precision)) {
 		precision /= 10

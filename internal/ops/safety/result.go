@@ -140,6 +140,13 @@ func (j Judge) Reached(r Result, o Outcome) error {
 	return j.Observer.Verdict("the plan's result was reached", cmp.Or(errs...))
 }
 
+// Behind reports whether the leader of r's cluster lacks r's revision. That is final if the leader was already
+// serving before this observation; otherwise it may have been applying its log.
+func (j Judge) Behind(r Result) bool {
+	l := j.Leader.View
+	return facts.Fine(l) && l.ClusterID == uint64(r.Cluster) && l.Revision < r.Revision && !l.Cluster.V2Only()
+}
+
 func hostReached(e Expected, s Subject) error {
 	switch {
 	case s.StateErr != nil:

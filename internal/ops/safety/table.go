@@ -4,8 +4,6 @@
 package safety
 
 import (
-	"time"
-
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
 )
@@ -45,7 +43,7 @@ const (
 	Boot
 	// Launch starts a member on the data that it has. It needs [survey.Data].
 	Launch
-	// Continue expects the data that the member had at Subject.Written. It needs [survey.Data].
+	// Continue expects the data that the member had when Judge.Last stopped it. It needs [survey.Data].
 	Continue
 	// Restart stops a member that must come back. It and those below need [survey.Program].
 	Restart
@@ -103,7 +101,7 @@ var table = []struct {
 	{"the member has its data", Launch | comesBack, Judge.hasData},
 	{"no other member uses the data", starts | MoveAside, Judge.exclusive},
 	{"the member will start on the data that it uses now", stops | Rebuild, Judge.sameData},
-	{"the data is no older than at the stop", Continue, Judge.notOlder},
+	{"the data is no older than at the stop", Continue | Restart, Judge.notOlder},
 	{"the host has the tools to move data", Install | MoveAside | Rebuild, Judge.hasTools},
 	{"the disk can take the cluster's data", Install, Judge.roomForCopy},
 	{"the program accepts the definition", starts, Judge.programStarts},
@@ -126,8 +124,6 @@ type Subject struct {
 	Member survey.Member
 	Gone   []uint64 // the members that leave first
 	Hosts  []survey.Host
-	// Written is when the member last wrote to its WAL before it was stopped; zero if that is not known.
-	Written time.Time
 
 	action Action
 	// WasBroken lets a member that was unhealthy anyway start without data, unless it would found a cluster.
@@ -145,6 +141,8 @@ type Judge struct {
 	// SameData is true if the voters were compared and have the same hash. Only a restart under a
 	// CORRUPT alarm asks.
 	SameData bool
+	// Last is the result of the previous run from the same state directory, if that has succeeded.
+	Last Result
 	// Lost are the members without which the run has rebuilt the cluster.
 	Lost     []string
 	Observer runner.Observer

@@ -47,6 +47,7 @@ func (v Verifier) Verify(ctx context.Context, want safety.Result) error {
 	}
 	return health.Poll(ctx, min(patience, v.Limits.Catchup), v.Screen, func() error {
 		found := safety.Outcome{Hosts: v.Hosts.Some(ctx, survey.Definition, names)}
+		wasBehind := v.Judge.Behind(want)
 		if !want.AllStopped() {
 			v.Judge.Cluster = v.Look(ctx)
 		}
@@ -54,7 +55,8 @@ func (v Verifier) Verify(ctx context.Context, want safety.Result) error {
 			found.Auth, found.AuthErr = survey.ReadAuth(ctx, v.Hosts.Inventory, v.Judge.Cluster)
 		}
 		err := v.Judge.Reached(want, found)
-		if slices.ContainsFunc(found.Hosts, down) { // a later look might catch a crash loop while it runs
+		// A later look might catch a crash loop while it runs, or count new writes for the missing ones.
+		if slices.ContainsFunc(found.Hosts, down) || (wasBehind && v.Judge.Behind(want)) {
 			return health.Final(err)
 		}
 		return err

@@ -112,7 +112,7 @@ func (e *Env) Hosts() survey.Hosts { return survey.Hosts{Inventory: e.Inventory,
 
 // Judge applies the rules to an observation of the cluster.
 func (e *Env) Judge(ctx context.Context, c survey.Cluster) safety.Judge {
-	return safety.Judge{Cluster: c, File: e.File, Unfinished: e.running, Observer: runner.ObserverOf(ctx)}
+	return safety.Judge{Cluster: c, File: e.File, Unfinished: e.running, Last: e.Last, Observer: runner.ObserverOf(ctx)}
 }
 
 // Look observes the members on new connections.

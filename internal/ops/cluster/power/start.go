@@ -47,7 +47,7 @@ func (j startJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) 
 	}
 	p, err := planStart(env, judge, all)
 	for _, h := range all {
-		older := judge.Check(safety.Continue, safety.Subject{Host: h, Written: env.Last.Member(h.Name).Written})
+		older := judge.MayOn(safety.Continue, h)
 		if older != nil && !j.force {
 			return p, older
 		} else if older != nil {
@@ -158,7 +158,7 @@ func verify(ctx context.Context, run *frame.Run) (string, error) {
 		err = cmp.Or(refuseStuck(ctx, run.Env), err)
 	}
 	if err == nil {
-		err = reportChanges(ctx, run)
+		err = compareWithStop(ctx, run, names)
 	}
 	if exited, ok := errors.AsType[*exitedError](err); ok {
 		err = fmt.Errorf("%w; check its data directory; if it cannot be made to start, run %s, then %s",
@@ -167,12 +167,15 @@ func verify(ctx context.Context, run *frame.Run) (string, error) {
 	return text, err
 }
 
-// reportChanges warns of what a cluster that was stopped could not tell the plan. If all members agree on a new
+// compareWithStop warns of what a cluster that was stopped could not tell the plan. If all members agree on a new
 // cluster ID, they were restored by hand, and the revision of the stop does not apply.
-func reportChanges(ctx context.Context, run *frame.Run) error {
+func compareWithStop(ctx context.Context, run *frame.Run, started []string) error {
 	judge, err := run.Look(ctx)
 	for _, warning := range unlisted(judge) {
 		run.Note("warning: %s", warning)
+	}
+	if judge.Behind(run.Plan.Result) {
+		return stopAgain(ctx, run, started, judge.Leader.View.Revision)
 	}
 	stopped := uint64(run.Plan.Result.Cluster)
 	replaced := stopped != 0 && judge.ID != 0 && judge.ID != stopped
@@ -181,6 +184,22 @@ func reportChanges(ctx context.Context, run *frame.Run) error {
 	}
 	run.Note("warning: the members have the data of cluster %x, not of %x, which was stopped", judge.ID, stopped)
 	return run.Refine(func(r *safety.Result) { *r = safety.Keep(judge.Cluster).For(r.Members...) })
+}
+
+// stopAgain stops members that serve an older copy of the data, because new writes would hide what it lacks.
+func stopAgain(ctx context.Context, run *frame.Run, names []string, revision int64) error {
+	why := fmt.Sprintf("the cluster is at revision %d, but had reached %d, so its data is an older copy",
+		revision, run.Plan.Result.Revision)
+	var errs []error
+	for _, name := range names {
+		_, err := job{}.Do(context.WithoutCancel(ctx), run, frame.Step{Kind: kindStop, Member: name})
+		errs = append(errs, err)
+	}
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("%s; stop the members before clients write to them, because this command could not: %w", why, err)
+	}
+	return fmt.Errorf("%s; the members are stopped again: correct their data directories, "+
+		"or abandon the run to give up the later writes", why)
 }
 
 func unlisted(judge safety.Judge) (warnings []string) {

@@ -23,6 +23,7 @@ type site struct {
 	survey.Host
 	survey.Response        // of its endpoint
 	Restarted         bool // its process did not last through the survey
+	Older             bool // its data is from before the last cluster stop
 	hostdata.Progress      // of this run
 
 	// Data that exists and was read sets one of these.
@@ -46,6 +47,8 @@ func (s *site) suspect() string {
 	switch {
 	case s.Usage.Fenced:
 		return "it is fenced"
+	case s.Older:
+		return "it is an older copy than the member was stopped with: correct its --data-dir"
 	case slices.Contains(s.Data.Corrupt, s.Data.MemberID):
 		return "a CORRUPT alarm names it"
 	case s.isSalvaged() && s.Data.Salvaged.Unverified:

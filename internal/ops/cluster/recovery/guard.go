@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
@@ -51,7 +52,19 @@ func checkPeers(ctx context.Context, env *frame.Env, sites []site) error {
 	for _, s := range sites {
 		starts = append(starts, peercheck.Start{Name: s.Name, PeerURLs: s.Settings.PeerURLs, Release: s.Release})
 	}
-	check := func(ctx context.Context) error { return peers.Accept(ctx, nil, starts...) }
+	check := func(ctx context.Context) error {
+		if err := peers.Accept(ctx, nil, starts...); err != nil || !slices.ContainsFunc(sites, site.Serves) {
+			return err
+		}
+		// A member that serves listens, so a refused connection shows a firewall. Raft needs only one direction.
+		old := servedMembers(ctx, env.Inventory, sites)
+		for i, s := range sites {
+			unmoved := func(m member.Member) bool { return memberurl.SameSet(m.PeerURLs, s.Settings.PeerURLs) }
+			starts[i].Listens = s.Serves() && slices.ContainsFunc(old, unmoved)
+		}
+		peers.Undo = true
+		return peers.Accept(ctx, nil, starts...)
+	}
 	return runner.Verify(ctx, []runner.Precondition{require("the members will accept each other", check)})
 }
 

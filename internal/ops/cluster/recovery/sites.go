@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
 )
 
@@ -85,7 +86,7 @@ func glimpse(ctx context.Context, env *frame.Env, depth survey.Depth, planned []
 	}
 	for _, h := range hosts(env).Some(ctx, depth, planned) {
 		if i := slices.Index(all, h.Name); i >= 0 {
-			sites[i].Host = h
+			sites[i].Host, sites[i].Older = h, env.Judge(ctx, survey.Cluster{}).MayOn(safety.Continue, h) != nil
 		}
 	}
 	asking.Wait()
