@@ -144,6 +144,9 @@ func (s *Server) wire(x *opening.Opened) error {
 	})
 	from := x.Machine.ReplayFrom()
 	s.state.Applied.Advance(from)
+	if x.Contents != nil {
+		s.versions.Reopened(x.Contents.Entries, from)
+	}
 	var err error
 	if s.node, err = node.New(s.nodeOptions(x, from)); err != nil {
 		return fmt.Errorf("open log %s with database %s: %w; %s", s.o.WALDir, s.o.DBPath(), err, opening.NotTogether)

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
+	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
@@ -165,6 +166,20 @@ func (s *Monitor) Legacy(index uint64) {
 	if cv, _ := s.m.Members().Version(); cv.AtLeast(version.V3_6) {
 		s.p.CutLog(index)
 		s.p.ForceSnapshot()
+	}
+}
+
+// Reopened is given the log after the last snapshot at a start, and the index after which it is applied again.
+// A v2 request up to there means that a crash has prevented the snapshot that was to cover it.
+func (s *Monitor) Reopened(log []raftpb.Entry, replayFrom uint64) {
+	uncovered := func(e raftpb.Entry) bool {
+		kind, err := api.Classify(e.Data)
+		v2 := err == nil && (kind == api.LegacyBare || kind == api.LegacyWrapped)
+		return v2 && e.Type == raftpb.EntryNormal && e.Index <= replayFrom
+	}
+	if cv, _ := s.m.Members().Version(); cv.AtLeast(version.V3_6) && slices.ContainsFunc(log, uncovered) {
+		s.cut.Store(true)
+		wait.Signal(s.storage)
 	}
 }
 

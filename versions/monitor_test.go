@@ -104,3 +104,21 @@ func TestVersionOfTheMembersThereAre(t *testing.T) {
 		}
 	}
 }
+
+func TestRestartAsksForTheSnapshotThatACrashPrevented(t *testing.T) {
+	log := []raftpb.Entry{{Index: 6}, {Index: 7, Data: []byte("\x08\x01\x12\x03PUT")}}
+	for _, c := range []struct {
+		cluster    version.Version
+		replayFrom uint64
+		want       bool
+	}{{version.V3_7, 7, true}, {version.V3_7, 6, false}, {version.V3_5, 7, false}} {
+		w := newWorld(t)
+		w.b.Begin()
+		w.members.SetVersion(c.cluster)
+		w.b.End()
+		s := NewMonitor(NewGate(w, Options{Log: zap.NewNop()}), w, MonitorOptions{})
+		if s.Reopened(log, c.replayFrom); s.cut.Load() != c.want {
+			t.Errorf("at version %s, replaying after %d: want a snapshot: %t", c.cluster, c.replayFrom, c.want)
+		}
+	}
+}

@@ -261,7 +261,9 @@ func (m *Member) wire(o node.Options) (err error) {
 	m.step = replica.Step{Reads: m.reads}
 	m.tenure, m.clock = tenure.New(tenure.Options{Extension: ElectionTicks * Tick, Checkpoints: true}), m.Now()
 	m.streams, m.defrag = nil, nil
-	m.speak()
+	if m.speak(); m.speech != nil && o.Contents != nil {
+		m.speech.monitor.Reopened(o.Contents.Entries, o.Applied)
+	}
 	return nil
 }
 
