@@ -63,6 +63,9 @@ func (c *Core) trackVote(m *raftpb.Message) bool {
 	switch {
 	case m.From == c.id:
 		candidacy.Synced(m.Term)
+	case m.Reject && m.From > c.id:
+		// Of two rivals, only the one with the higher ID gives up. If both did, the same slow voter's pre-votes
+		// would make both candidates at the same moment, in term after term.
 	case m.Reject:
 		candidacy.Rejected(m.Term)
 	default:

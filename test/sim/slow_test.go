@@ -143,6 +143,21 @@ func TestElectionOnSlowDisks(t *testing.T) {
 	}
 }
 
+// TestFastRivalsAmongSlowVoters: members with fast disks get a slow voter's pre-votes at the same moment.
+func TestFastRivalsAmongSlowVoters(t *testing.T) {
+	scenes(t, "half of the survivors are slow", slices.Repeat([]int{5, 7}, 6), func(s *scene) {
+		for i := 0; i < len(s.followers); i += 2 {
+			s.followers[i].weak.slow = 2200 * time.Millisecond
+		}
+		s.load(100*time.Millisecond, s.lead)
+		s.lead.lost = true
+		s.kill(s.lead)
+		if x := s.serve(24 * time.Second); x.firstPut == 0 {
+			s.t.Errorf("expected a put to succeed; got %+v", x)
+		}
+	})
+}
+
 // TestSlowCandidate: the first in line asks for votes during its own sync, so that the others do not split
 // the vote, but does not count them before that sync has ended.
 func TestSlowCandidate(t *testing.T) {
