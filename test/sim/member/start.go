@@ -274,7 +274,9 @@ func (m *Member) saveDB(index uint64, db []byte) error {
 
 // sendSnapshot sends the state to a peer, one at a time to each.
 func (m *Member) sendSnapshot(msg raftpb.Message) {
-	if m.shots[msg.To] || len(m.shots) >= 4 {
+	// Before the version is decided, a database has the keys of 3.5. etcd 3.4 ignores them, but its stand-in would not.
+	_, decided := m.mach.Members().Version()
+	if m.shots[msg.To] || len(m.shots) >= 4 || (m.speech != nil && !decided) {
 		m.core.ReportSnapshot(msg.To, false)
 		return
 	}
