@@ -3,6 +3,7 @@ package peer
 import (
 	"errors"
 	"net"
+	"os"
 	"strconv"
 	"sync"
 	"time"
@@ -125,7 +126,9 @@ func (o *outgoing) close() {
 // serve writes to conn until it fails, is replaced, or the peer ends.
 func (o *outgoing) serve(conn net.Conn) {
 	w := &chunkWriter{enc: o.encoder(), peer: o.p}
-	w.socket, w.through = socketBelow(conn)
+	if w.socket, w.through = socketBelow(conn); w.socket != nil {
+		w.socket.requireAcknowledgements()
+	}
 	if !o.attach(conn, w) {
 		conn.Close()
 		return
@@ -165,8 +168,7 @@ func (o *outgoing) watch(conn net.Conn) {
 	var b [1]byte
 	for {
 		n, err := conn.Read(b[:])
-		var ne net.Error
-		if errors.As(err, &ne) && ne.Timeout() {
+		if errors.Is(err, os.ErrDeadlineExceeded) {
 			continue // of the listener, which is for those who wait for something
 		}
 		if n > 0 {
