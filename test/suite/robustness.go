@@ -28,26 +28,44 @@ func (b *bench) adaptRobustness(src, original string) (modfile string, err error
 	if err := errors.Join(os.CopyFS(dir, os.DirFS(src)), os.CopyFS(copied, os.DirFS(original))); err != nil {
 		return "", err
 	}
+	reader := filepath.Join(copied, robustness, "report", "wal.go")
 	_, err = goTool(dir, "mod", "edit", "-replace", module+"="+copied)
 	return filepath.Join(dir, "go.mod"), errors.Join(err,
 		os.WriteFile(filepath.Join(copied, robustness, "theseus_test.go"), scenariosSource, 0o644),
-		skipOwnEntries(filepath.Join(copied, robustness, "report", "wal.go")),
+		// The WAL reader panics on any kind of entry that etcd does not write by default, and Theseus records the
+		// members' releases in Range entries.
+		insertAfter(reader, "raftReq.DowngradeInfoSet != nil", ", raftReq.Range != nil"),
+		// It means to skip v2 requests, but knows them by an error text that its protobuf library does not use.
+		insertAfter(reader, `wrong wireType")`, ` || bytes.Contains(ent.Data, []byte("PUT\x1a"))`),
+		insertAfter(filepath.Join(copied, "framework", "e2e", "etcd_process.go"), "<-ep.proxy.Ready():", logProxyErrors),
 	)
 }
 
-// skipOwnEntries extends a case in which etcd's WAL reader skips an entry. The reader panics on any kind
-// that etcd does not write by default, and Theseus records the members' releases in Range entries.
-func skipOwnEntries(file string) error {
-	const skipped = "raftReq.DowngradeInfoSet != nil"
+// logProxyErrors reads the errors of the proxy in front of a peer port. Once 16 are unread, as after attempts to
+// reach a killed member, the proxy blocks at the next one and accepts no further connection.
+const logProxyErrors = `
+go func(p proxy.Server) {
+	for {
+		select {
+		case err := <-p.Error():
+			fmt.Println("proxy of", ep.cfg.Name, "failed:", err)
+		case <-p.Done():
+			return
+		}
+	}
+}(ep.proxy)`
+
+// insertAfter adds text to a source file, after the first occurrence of anchor.
+func insertAfter(file, anchor, text string) error {
 	source, err := os.ReadFile(file)
 	if err != nil {
 		return err
 	}
-	before, after, found := strings.Cut(string(source), skipped)
+	before, after, found := strings.Cut(string(source), anchor)
 	if !found {
-		return fmt.Errorf("adapt %s: it no longer has %q", file, skipped)
+		return fmt.Errorf("adapt %s: it no longer has %q", file, anchor)
 	}
-	return os.WriteFile(file, []byte(before+skipped+", raftReq.Range != nil"+after), 0o644)
+	return os.WriteFile(file, []byte(before+anchor+text+after), 0o644)
 }
 
 // scenarios are the names of all robustness scenarios, as robustness/Name.
