@@ -114,13 +114,15 @@ func TestColdSeeds(t *testing.T) {
 		"snapshots installed", "defragmentations", "repairs")
 }
 
-// seeds runs the first ones as a kind, which must have met all that is named.
+// seeds runs the first ones as a kind, which must have met all that is named. Any change of timing moves a
+// rare event to other seeds, so it goes on to ten times as many while one is missing.
 func seeds(t *testing.T, kind string, n uint64, rare ...string) {
 	if testing.Short() {
 		t.Skip("it takes long")
 	}
 	met := map[string]int{}
-	for seed := *first; seed < *first+n; seed++ {
+	missing := func(name string) bool { return met[name] == 0 }
+	for seed := *first; seed < *first+n || (seed < *first+10*n && slices.ContainsFunc(rare, missing)); seed++ {
 		r := Run(seed, Options{Kind: kind})
 		for name, n := range r.Met {
 			met[name] += n
