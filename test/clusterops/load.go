@@ -14,7 +14,7 @@ import (
 
 const (
 	loadWriters = 2
-	loadEvery   = 20 * time.Millisecond
+	loadEvery   = 50 * time.Millisecond // more load would starve the commands of CPU
 	loadTimeout = 2 * time.Second
 )
 

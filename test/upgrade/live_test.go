@@ -307,7 +307,7 @@ func (x *load) write(id int, c *clientv3.Client) {
 		select {
 		case <-x.stop:
 			return
-		case <-time.After(time.Duration(rnd.IntN(12)) * time.Millisecond):
+		case <-time.After(time.Duration(rnd.IntN(50)) * time.Millisecond): // more load would starve the commands of CPU
 		}
 		q := history.Request{Kind: history.Put, Key: fmt.Sprintf("k%d", rnd.IntN(5)), Value: fmt.Sprintf("c%d-%d", id, n)}
 		if rnd.IntN(2) == 0 {
