@@ -174,7 +174,8 @@ func compareWithStop(ctx context.Context, run *frame.Run, started []string) erro
 	for _, warning := range unlisted(judge) {
 		run.Note("warning: %s", warning)
 	}
-	if judge.Behind(run.Plan.Result) {
+	// Only the started members were seen to serve before this look. Another leader may still be applying its log.
+	if judge.Behind(run.Plan.Result) && slices.Contains(started, judge.Leader.View.Name) {
 		return stopAgain(ctx, run, started, judge.Leader.View.Revision)
 	}
 	stopped := uint64(run.Plan.Result.Cluster)
