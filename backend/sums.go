@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/internal/memory"
+	"theseus/internal/platform"
 	"theseus/internal/vfs"
 )
 
@@ -140,11 +141,9 @@ func readInOrder(fd int, size int64) {
 	}
 	const step = residentRegions * regionBytes // what is mapped counts as the process's memory
 	for at := int64(0); at < size; at += step {
-		data, err := syscall.Mmap(fd, at, int(min(step, size-at)), syscall.PROT_READ, syscall.MAP_SHARED|syscall.MAP_POPULATE)
-		if err != nil {
+		if platform.Prefetch(fd, at, int(min(step, size-at))) != nil {
 			return // without any of this, the walk is only slower
 		}
-		_ = syscall.Munmap(data)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"theseus/internal/cli/command"
 	"theseus/internal/cli/help"
+	"theseus/internal/platform"
 )
 
 // Main runs the benchmark and prints its table as Markdown; it returns the exit
@@ -43,6 +44,9 @@ theseus bench --rounds 1 --against 3.7 --network --only 'large packets'`),
 	r := &run{results: map[string]map[string][]sample{}}
 	r.o.define(cmd)
 	cmd.RunE = command.UntilSignal(func(ctx context.Context, args []string) error {
+		if !platform.Linux {
+			return fmt.Errorf("the benchmark reads /proc, and %w: run it on a Linux machine", platform.ErrNotLinux)
+		}
 		if len(args) > 0 {
 			cmd.PrintErrf("%s: ignoring %q: this command takes only flags\n", cmd.CommandPath(), args)
 		}

@@ -16,6 +16,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/platform"
 	"theseus/load"
 )
 
@@ -51,7 +52,7 @@ func delaySyncs(delay time.Duration, files ...string) fault {
 		for _, file := range files {
 			cmd.Args = append(cmd.Args, "-P", file)
 		}
-		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+		cmd.SysProcAttr = platform.SignalOnParentExit(syscall.SIGKILL)
 		if err := cmd.Start(); err != nil {
 			return nil, fmt.Errorf("%w: apt-get install strace", err)
 		}

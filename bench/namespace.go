@@ -8,7 +8,8 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
-	"syscall"
+
+	"theseus/internal/platform"
 )
 
 // namespace is a private network and mount namespace. It has no name: one thread of this process holds
@@ -22,12 +23,9 @@ type namespace struct {
 func newNamespace() (*namespace, error) {
 	ns := &namespace{calls: make(chan func()), closed: make(chan struct{})}
 	go ns.serve()
-	err := ns.do(func() error {
-		ns.thread = syscall.Gettid()
-		if err := syscall.Unshare(syscall.CLONE_NEWNET | syscall.CLONE_NEWNS); err != nil {
-			return err
-		}
-		return syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, "") // mounts must not reach the host
+	err := ns.do(func() (err error) {
+		ns.thread, err = platform.IsolateThread()
+		return err
 	})
 	if err != nil {
 		ns.close()
@@ -85,7 +83,7 @@ func (ns *namespace) run(commands ...string) error {
 
 // replaceFile shows another file at path, in the namespace only.
 func (ns *namespace) replaceFile(path, with string) error {
-	if err := ns.do(func() error { return syscall.Mount(with, path, "", syscall.MS_BIND, "") }); err != nil {
+	if err := ns.do(func() error { return platform.BindMount(with, path) }); err != nil {
 		return fmt.Errorf("mount %s on %s: %w", with, path, err)
 	}
 	return nil

@@ -23,6 +23,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+
+	"theseus/internal/platform"
 )
 
 // Target is one server program under measurement.
@@ -142,7 +144,7 @@ func (m *member) start(initial string) error {
 	m.log = log
 	m.cmd = exec.Command(m.target.Path, args...)
 	m.cmd.Stdout, m.cmd.Stderr = log, log
-	m.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	m.cmd.SysProcAttr = platform.SignalOnParentExit(syscall.SIGKILL)
 	if m.ns != nil {
 		m.cmd.Env = append(os.Environ(), "NO_PROXY=*") // no proxy can be reached from there
 		return m.ns.do(m.cmd.Start)

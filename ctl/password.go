@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/internal/cli/connflag"
+	"theseus/internal/platform"
 )
 
 // askPassword prompts on stdout and reads a line from stdin, without echo where
@@ -57,6 +58,6 @@ func terminal(w io.Writer) bool {
 	if !ok {
 		return false
 	}
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	_, err := unix.IoctlGetTermios(int(f.Fd()), platform.GetTermios)
 	return err == nil
 }

@@ -1,16 +1,16 @@
 package ctl
 
 import (
-	"bytes"
 	"context"
+	"maps"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
 	"syscall"
 	"time"
+
+	"theseus/internal/platform"
 )
 
 // stopGrace is how long a command has between SIGTERM and SIGKILL. It is short because
@@ -22,7 +22,7 @@ const stopGrace = 2 * time.Second
 func supervise(ctx context.Context, c *exec.Cmd, signals <-chan os.Signal) error {
 	// If we are killed, nobody renews the lock. The kernel sends this signal when the thread
 	// that started the child ends.
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
+	c.SysProcAttr = platform.SignalOnParentExit(syscall.SIGTERM)
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := c.Start(); err != nil {
@@ -65,19 +65,12 @@ func stopTree(pid int) {
 // family returns those of pids that still run, followed by their descendants.
 func family(pids []int) (all []int) {
 	children := map[int][]int{}
-	stats, _ := filepath.Glob("/proc/[0-9]*/stat") // the pattern is valid
-	if len(stats) == 0 {
-		return pids // there is no /proc
+	parents := platform.Parents()
+	if len(parents) == 0 {
+		return pids
 	}
-	for _, path := range stats {
-		stat, _ := os.ReadFile(path) // empty if the process has ended
-		// "pid (name) state parent ...", where the name may contain anything.
-		fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
-		if len(fields) < 2 || string(fields[0]) == "Z" {
-			continue
-		}
-		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-		parent, _ := strconv.Atoi(string(fields[1]))
+	for _, pid := range slices.Sorted(maps.Keys(parents)) {
+		parent := parents[pid]
 		if slices.Contains(pids, pid) {
 			all = append(all, pid)
 		} else {

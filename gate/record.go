@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/birth"
+	"theseus/internal/platform"
 	"theseus/internal/vfs"
 	"theseus/internal/wait"
 	"theseus/opening"
@@ -75,11 +76,10 @@ func RecordPlace(dir string) (path string, inside bool) {
 // its container or the machine's run.
 func passing(dir string) bool {
 	var own, parent unix.Stat_t
-	var fs unix.Statfs_t
-	if unix.Stat(dir, &own) != nil || unix.Stat(filepath.Dir(dir), &parent) != nil || unix.Statfs(filepath.Dir(dir), &fs) != nil {
+	if unix.Stat(dir, &own) != nil || unix.Stat(filepath.Dir(dir), &parent) != nil {
 		return false
 	}
-	return own.Dev != parent.Dev && (fs.Type == unix.OVERLAYFS_SUPER_MAGIC || fs.Type == unix.TMPFS_MAGIC)
+	return own.Dev != parent.Dev && platform.Ephemeral(filepath.Dir(dir))
 }
 
 // outlives tells whether a record lies outside of the data directory: one that is lost with

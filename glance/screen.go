@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"theseus/internal/platform"
 )
 
 // terminal says whether a table can be painted on f.
 func terminal(f *os.File) bool {
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	_, err := unix.IoctlGetTermios(int(f.Fd()), platform.GetTermios)
 	return err == nil && os.Getenv("TERM") != "dumb"
 }
 
@@ -78,15 +80,15 @@ func (s screen) paint(c Cluster) error {
 // hush has keys come one by one and unseen. Ctrl-C stays a signal.
 func (s screen) hush() (restore func()) {
 	fd := int(s.in.Fd())
-	old, err := unix.IoctlGetTermios(fd, unix.TCGETS)
+	old, err := unix.IoctlGetTermios(fd, platform.GetTermios)
 	if err != nil {
 		return func() {}
 	}
 	quiet := *old
 	quiet.Lflag &^= unix.ECHO | unix.ICANON
 	quiet.Cc[unix.VMIN], quiet.Cc[unix.VTIME] = 1, 0
-	_ = unix.IoctlSetTermios(fd, unix.TCSETS, &quiet)
-	return func() { _ = unix.IoctlSetTermios(fd, unix.TCSETS, old) }
+	_ = unix.IoctlSetTermios(fd, platform.SetTermios, &quiet)
+	return func() { _ = unix.IoctlSetTermios(fd, platform.SetTermios, old) }
 }
 
 func (s screen) read(ctx context.Context, keys chan<- byte) {

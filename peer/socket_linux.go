@@ -1,3 +1,5 @@
+//go:build !portable
+
 package peer
 
 import "golang.org/x/sys/unix"

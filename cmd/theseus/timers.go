@@ -1,10 +1,9 @@
 package main
 
 import (
-	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"theseus/internal/platform"
 )
 
 // slackenTimers lets the kernel end this process's sleeps a little late. While threads wait for the
@@ -13,7 +12,5 @@ import (
 // chosen (TimerSlackNSec= of systemd) stays, and so does that of a build with cgo.
 func slackenTimers() {
 	const usual, slack = 50 * time.Microsecond, 500 * time.Microsecond
-	if now, _ := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); time.Duration(now) == usual {
-		_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(slack), 0)
-	}
+	platform.ReplaceTimerSlack(usual, slack)
 }

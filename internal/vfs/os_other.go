@@ -1,4 +1,4 @@
-//go:build unix && !linux
+//go:build unix && (!linux || portable)
 
 package vfs
 
@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Datasync implements File.
+// Datasync implements File. On macOS, fsync leaves the data in the drive's cache, so this must go through
+// os.File.Sync, which uses F_FULLFSYNC there.
 func (f osFile) Datasync() error { return f.Sync() }
 
 // Preallocate implements File.

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"theseus/internal/platform"
 )
 
 // The indicator appears after this much silence, and is then updated as often.
@@ -114,11 +116,11 @@ func erase() {
 }
 
 func isTerminal(f *os.File) bool {
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	_, err := unix.IoctlGetTermios(int(f.Fd()), platform.GetTermios)
 	return err == nil
 }
 
 func inBackground(f *os.File) bool {
-	group, err := unix.IoctlGetUint32(int(f.Fd()), unix.TIOCGPGRP)
-	return err == nil && int(group) != unix.Getpgrp()
+	group, err := unix.IoctlGetInt(int(f.Fd()), unix.TIOCGPGRP)
+	return err == nil && group != unix.Getpgrp()
 }

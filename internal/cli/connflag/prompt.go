@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/internal/cli/busy"
+	"theseus/internal/platform"
 	"theseus/internal/wait"
 )
 
@@ -34,15 +35,15 @@ func promptPassword(user string) (string, error) {
 // It reports false, and does nothing, if f is not a terminal.
 func HideInput(f *os.File) (restore func(), ok bool) {
 	fd := int(f.Fd())
-	old, err := unix.IoctlGetTermios(fd, unix.TCGETS)
+	old, err := unix.IoctlGetTermios(fd, platform.GetTermios)
 	if err != nil {
 		return func() {}, false
 	}
 	quiet := *old
 	quiet.Lflag &^= unix.ECHO
-	show := func() { _ = unix.IoctlSetTermios(fd, unix.TCSETS, old) }
+	show := func() { _ = unix.IoctlSetTermios(fd, platform.SetTermios, old) }
 	done := wait.UndoAtSignal(show) // first: a signal may come as soon as the echo is off
-	_ = unix.IoctlSetTermios(fd, unix.TCSETS, &quiet)
+	_ = unix.IoctlSetTermios(fd, platform.SetTermios, &quiet)
 	return func() {
 		show()
 		done()

@@ -20,6 +20,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/platform"
 	"theseus/internal/wait"
 )
 
@@ -88,7 +89,7 @@ func IsTerminal(w io.Writer) bool {
 	if !ok {
 		return false
 	}
-	_, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	_, err := unix.IoctlGetTermios(int(f.Fd()), platform.GetTermios)
 	return err == nil && os.Getenv("TERM") != "dumb"
 }
 

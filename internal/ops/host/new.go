@@ -12,7 +12,9 @@ import (
 	"theseus/internal/ops/executor/process"
 	"theseus/internal/ops/executor/service"
 	"theseus/internal/ops/executor/systemd"
+	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/lists"
+	"theseus/internal/platform"
 )
 
 // Spec says how one member is run, as the inventory has it under "host". Its fields are the keys
@@ -84,6 +86,10 @@ func (r registration) takes(k key) bool {
 func New(spec Spec) (executor.Executor, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err
+	}
+	isLocal := spec.SSH == "" && executor.Kind(spec.Kind) != executor.KindStatefulSet
+	if isLocal && !platform.Linux {
+		return nil, hostshell.ErrLocalHost
 	}
 	return spec.registered().open(executor.Spec(spec))
 }

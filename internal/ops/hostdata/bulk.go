@@ -4,7 +4,7 @@ import (
 	"io"
 	"syscall"
 
-	"golang.org/x/sys/unix"
+	"theseus/internal/platform"
 )
 
 // The sizes of a read and of a pipe during a transfer. With the defaults of 32 and 64 KiB, most of the time goes
@@ -37,6 +37,6 @@ func copyBulk(w io.Writer, r io.Reader) (int64, error) {
 // enlarge ignores errors, which cost only time.
 func enlarge(pipe syscall.Conn) {
 	if raw, err := pipe.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { _, _ = unix.FcntlInt(fd, unix.F_SETPIPE_SZ, pipeBytes) })
+		_ = raw.Control(func(fd uintptr) { platform.ResizePipe(fd, pipeBytes) })
 	}
 }

@@ -4,14 +4,13 @@ import (
 	"bytes"
 	"encoding/pem"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"strings"
 
 	"golang.org/x/crypto/ssh"
-	"golang.org/x/sys/unix"
 
+	"theseus/internal/platform"
 	"theseus/internal/textfile"
 )
 
@@ -75,7 +74,7 @@ func (k *identities) addConfigured(file string) {
 func (k *identities) add(path, name string) {
 	if copied := copyKey(path); copied != nil {
 		k.copies = append(k.copies, copied)
-		name = fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), copied.Fd()) // ssh closes what it inherits
+		name = copied.Name() // ssh closes what it inherits
 	}
 	k.args = append(k.args, pathOption("IdentityFile", name)...)
 	if fileExists(path + certificateSuffix) {
@@ -105,11 +104,10 @@ func copyKey(path string) *os.File {
 	if block, err = ssh.MarshalPrivateKey(key, ""); err != nil {
 		return nil
 	}
-	fd, err := unix.MemfdCreate("ssh-key", unix.MFD_CLOEXEC)
+	copied, err := platform.MemoryFile("ssh-key")
 	if err != nil {
 		return nil
 	}
-	copied := os.NewFile(uintptr(fd), path)
 	if errors.Join(copied.Chmod(0o600), pem.Encode(copied, block)) != nil {
 		_ = copied.Close()
 		return nil

@@ -137,7 +137,15 @@ func TestInstall(t *testing.T) {
 }
 
 func TestReplaceKeepsKeyModeLinkAndOldFile(t *testing.T) {
-	s, dir, h := newStore(t), t.TempDir(), Open(executor.Spec{}, nil)
+	t.Run("scripts", func(t *testing.T) { tryReplace(t, Open(executor.Spec{}, nil)) })
+	t.Run("without Linux", func(t *testing.T) { tryReplace(t, localFiles{}) })
+}
+
+func tryReplace(t *testing.T, h Host) {
+	s, dir := newStore(t), t.TempDir()
+	if h.Writable(t.Context(), dir) == nil || h.Writable(t.Context(), dir+"/missing") == nil {
+		t.Error("a directory or a missing file counts as replaceable")
+	}
 	old, renewed := must(s.Member("m1", nil)).Peer, must(s.Member("m1", []string{"b"})).Peer
 	file, link := filepath.Join(dir, "both.pem"), filepath.Join(dir, "link")
 	check(t, os.WriteFile(file, slices.Concat(old.Key, old.Cert), 0o440))

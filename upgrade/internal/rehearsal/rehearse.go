@@ -18,6 +18,7 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/platform"
 	"theseus/internal/vfs"
 	"theseus/offline"
 	"theseus/upgrade/internal/gather"
@@ -89,6 +90,10 @@ type rehearsal struct {
 // predictions. Whatever was made is gone when it returns, unless it was to be kept.
 func Rehearse(ctx context.Context, o Options) (_ Rehearsal, err error) {
 	r := &rehearsal{o: o, res: Rehearsal{Cluster: o.Inventory.Cluster, Predictions: []Prediction{}, Remarks: []plan.Remark{}}}
+	if !platform.Linux {
+		return r.res, fmt.Errorf("a rehearsal runs the members' programs here, and %w: run it on a Linux machine",
+			platform.ErrNotLinux)
+	}
 	if r.o.Out == nil {
 		r.o.Out = io.Discard
 	}

@@ -15,7 +15,6 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
-	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
@@ -141,7 +140,7 @@ func (j *job) onHost(ctx context.Context, name string, do func(context.Context, 
 	if name != here {
 		return j.env.WithTLSFiles(ctx, name, do)
 	}
-	h := pki.Open(executor.Spec{}, nil) // it has no connection to close
+	h := pki.Local()
 	if world, ok := inventory.WorldFor(j.env.Inventory).(pki.Opener); ok {
 		h = world.OpenTLS()
 	}

@@ -18,6 +18,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/platform"
 	"theseus/internal/vfs"
 )
 
@@ -220,11 +221,11 @@ func (x *process) pidFileAge() time.Duration {
 
 // age returns for how long p has run, or something very long if that cannot be told.
 func (p proc) age() time.Duration {
-	var now unix.Sysinfo_t
-	if err := unix.Sysinfo(&now); err != nil {
+	uptime, err := platform.Uptime()
+	if err != nil {
 		return math.MaxInt64 / 2
 	}
-	return time.Duration(now.Uptime)*time.Second - time.Duration(p.start)*(time.Second/ticks)
+	return uptime - time.Duration(p.start)*(time.Second/ticks)
 }
 
 // ticks is the unit of /proc's start times, 1/100 s for every program on Linux.
