@@ -28,9 +28,9 @@ var (
 	ErrDiffers = backup.ErrDiffers
 	// ErrNoRoom means that the archive's disk has too little free space.
 	ErrNoRoom = backup.ErrNoRoom
-	// ErrNoQuorum means that the source may be behind the cluster. See Options.AllowStale.
+	// ErrNoQuorum means that the source may be behind the cluster. See Options.RequireQuorum.
 	ErrNoQuorum = backup.ErrNoQuorum
-	// ErrOtherCluster means that the name in the archive belongs to another cluster. See Options.ReplaceCluster.
+	// ErrOtherCluster means that the name in the archive belongs to another cluster. See Options.RequireOwner.
 	ErrOtherCluster = backup.ErrOtherCluster
 )
 
@@ -40,6 +40,10 @@ type (
 	Options = backup.Options
 	// RunOptions configure Run.
 	RunOptions = backup.RunOptions
+	// Access is the result of RunOptions.Reload.
+	Access = backup.Access
+	// Health says whether a Run is archiving.
+	Health = backup.Health
 	// V2Options say how to reach the members' v2 API.
 	V2Options = backup.V2Options
 	// Care configures the pruning, verification, packing and metrics of Run.

@@ -29,7 +29,16 @@ type Options struct {
 	Tell      func(endpoint string, revision int64, why error) // a member is followed from a revision on, or was lost; may be nil
 	Answer    time.Duration                                    // how long a member may take for an answer; default 5 s
 	Beat      time.Duration                                    // between two questions whether there is something newer; default 1 s
+
+	// Next, if set, replaces Endpoints. It returns the member to try, and makes any pause between
+	// attempts itself. Its error ends Run.
+	Next func(ctx context.Context) (endpoint string, err error)
+	// ClusterID, unless 0, is the only cluster whose members are followed.
+	ClusterID uint64
 }
+
+// ErrOtherCluster is what Options.Tell gets for a member that is not of Options.ClusterID.
+var ErrOtherCluster = errors.New("the member belongs to another cluster")
 
 // Place is where to go on: behind the last revision that is known.
 type Place struct {
@@ -65,8 +74,15 @@ func Run(ctx context.Context, o Options, from Place, to func(segment.Moment) err
 		o.Tell = func(string, int64, error) {}
 	}
 	f := &follower{o: o, at: from, to: to}
-	for i := 0; ; i = (i + 1) % len(o.Endpoints) {
-		err := f.member(ctx, o.Endpoints[i])
+	if o.Next == nil {
+		o.Next = inTurn(o.Endpoints, o.Beat)
+	}
+	for {
+		endpoint, err := o.Next(ctx)
+		if err != nil {
+			return err
+		}
+		err = f.member(ctx, endpoint)
 		gap, final := new(GapError), new(refusal)
 		switch {
 		case ctx.Err() != nil:
@@ -76,10 +92,19 @@ func Run(ctx context.Context, o Options, from Place, to func(segment.Moment) err
 		case errors.As(err, &final):
 			return final.error
 		}
-		o.Tell(o.Endpoints[i], f.at.Revision, err)
-		if i == len(o.Endpoints)-1 {
-			wait.Pause(ctx, o.Beat)
+		o.Tell(endpoint, f.at.Revision, err)
+	}
+}
+
+// inTurn is the default Options.Next, which pauses after each round.
+func inTurn(endpoints []string, pause time.Duration) func(context.Context) (string, error) {
+	i := -1
+	return func(ctx context.Context) (string, error) {
+		if i++; i == len(endpoints) {
+			i = 0
+			wait.Pause(ctx, pause)
 		}
+		return endpoints[i], context.Cause(ctx)
 	}
 }
 

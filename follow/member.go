@@ -59,6 +59,9 @@ func (f *follower) member(ctx context.Context, endpoint string) error {
 	own.Go(func() { cancel(l.receive(ctx)) })
 	select {
 	case r := <-l.told:
+		if id := r.Header.GetClusterId(); id != 0 && f.o.ClusterID != 0 && id != f.o.ClusterID { // a proxy may send none
+			return ErrOtherCluster
+		}
 		if err := refused(r, f.at.Revision); err != nil {
 			return err
 		}

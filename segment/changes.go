@@ -251,3 +251,6 @@ func (c *Change) event(b []byte) error {
 	}
 	return nil
 }
+
+// Endpoints sets the members' client URLs.
+func (b *Builder) Endpoints(urls []string) { b.h.Endpoints = urls }

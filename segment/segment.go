@@ -51,6 +51,8 @@ type Header struct {
 	Leases map[hexid.ID]int64 `json:"leases,omitempty"`
 	// Auth marks the last AuthRecord, in whichever segment that is; nil: there is none.
 	Auth *AuthMark `json:"auth,omitempty"`
+	// Endpoints are the client URLs that the members advertised, for a writer that restarts.
+	Endpoints []string `json:"endpoints,omitempty"`
 	// Segments is how many Pack has put here; 0: it is one itself.
 	Segments int64 `json:"segments,omitempty"`
 }

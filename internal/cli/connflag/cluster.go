@@ -74,6 +74,26 @@ func (f *Flags) Resolve() (c Cluster, err error) {
 	return c, nil
 }
 
+// Reload returns a result of Resolve with its inventory read again, and without the delay that follows a
+// rejected login. It never prompts.
+func (f *Flags) Reload(old Cluster) (Cluster, error) {
+	if old.Inventory == nil {
+		old.Logins = new(connect.Logins)
+		return old, nil
+	}
+	c, err := f.InventoryCluster()
+	if err != nil {
+		return c, err
+	}
+	if now, was := c.Inventory.Cluster, old.Inventory.Cluster; now != was {
+		return c, fmt.Errorf("%s now describes cluster %s instead of %s: restart to use it", c.File, now, was)
+	}
+	if slices.ContainsFunc([]string{User, Password, PasswordFile}, f.set.Changed) {
+		c.Login = old.Login
+	}
+	return c, f.applyTLS(&c.Options, noVariables)
+}
+
 // InventoryCluster is [Select] for these flags. It applies no TLS or login flag.
 func (f *Flags) InventoryCluster() (Cluster, error) {
 	return Select(f.Lookup(Inventory), f.endpoints())

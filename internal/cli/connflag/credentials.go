@@ -29,6 +29,17 @@ func passwordVariables(name string) string {
 // applyCredentials changes the TLS files and the login of o to those of the flags, or else of
 // the variables.
 func (f *Flags) applyCredentials(o *connect.Options, getenv func(string) string) (err error) {
+	if err := f.applyTLS(o, getenv); err != nil {
+		return err
+	}
+	if f.Anonymous {
+		o.Login, getenv = connect.Login{}, noVariables
+	}
+	o.Login, err = f.login(o.Login, getenv)
+	return err
+}
+
+func (f *Flags) applyTLS(o *connect.Options, getenv func(string) string) error {
 	value := func(name, otherwise string) string {
 		if text, ok := f.given(name); ok {
 			return text
@@ -45,11 +56,7 @@ func (f *Flags) applyCredentials(o *connect.Options, getenv func(string) string)
 	if (t.CertFile == "") != (t.KeyFile == "") {
 		return errors.New("--cert and --key must be used together")
 	}
-	if f.Anonymous {
-		o.Login, getenv = connect.Login{}, noVariables
-	}
-	o.Login, err = f.login(o.Login, getenv)
-	return err
+	return nil
 }
 
 // secret is a password, or the file that holds it.

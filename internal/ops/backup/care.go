@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"theseus/internal/meter"
+	"theseus/internal/ops/backuphealth"
 	"theseus/internal/ops/lists"
 	"theseus/internal/wait"
 	"theseus/segment"
@@ -57,7 +58,7 @@ func (g *gauges) reached(h *segment.Header) { g.changes.Set(float64(h.Until.Unix
 // resumed reports what an earlier process left in the archive. last is its log, or nil.
 func (g *gauges) resumed(cluster string, backups []Manifest, last *Log) {
 	for i := range backups { // the oldest first
-		if backups[i].Cluster == cluster && !backups[i].Stale {
+		if backups[i].Cluster == cluster && !backups[i].Stale && !backups[i].Separate {
 			g.full.Set(float64(backups[i].Taken.Unix()))
 		}
 	}
@@ -106,9 +107,11 @@ func (r *runner) proofs(ctx context.Context) {
 		r.g.failed.Set(meter.Truth(err != nil))
 		if err != nil {
 			next = min(every, soonProof)
+			r.o.Health.Set(backuphealth.Verifying, "verification failed: "+oneLine(err))
 			r.o.Tell("VERIFICATION FAILED: " + oneLine(err))
 			continue
 		}
+		r.o.Health.Set(backuphealth.Verifying, "")
 		next, newest = every, id
 		r.g.proof.SetToCurrentTime()
 	}
@@ -154,12 +157,12 @@ func VerifyAll(ctx context.Context, archive, cluster string, tell func(m *Manife
 		if err != nil {
 			return bad, err
 		}
-		for i := len(p.backups) - 1; i >= 0 && ctx.Err() == nil; i-- {
-			_, err := p.prove(ctx, &p.backups[i])
+		for i := len(p.all) - 1; i >= 0 && ctx.Err() == nil; i-- {
+			_, err := p.prove(ctx, &p.all[i])
 			if err != nil {
 				bad++
 			}
-			tell(&p.backups[i], err)
+			tell(&p.all[i], err)
 		}
 	}
 	if len(names) == 0 {

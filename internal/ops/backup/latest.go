@@ -64,7 +64,7 @@ func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
 	if len(all) == 0 {
 		return f, fmt.Errorf("%w for cluster %s in %s: use a name that theseus backup list shows", ErrNoBackup, cluster, archive.Place(url))
 	}
-	m, err := load(ctx, s, all[len(all)-1].id)
+	m, err := lastConfirmed(ctx, s, all)
 	if err != nil {
 		return f, err
 	}
@@ -83,6 +83,20 @@ func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
 		}
 	}
 	return f, nil
+}
+
+// lastConfirmed returns the owner's newest backup that a quorum confirmed, or else the best there is.
+func lastConfirmed(ctx context.Context, s archive.Store, all []dated) (best Manifest, _ error) {
+	for _, d := range slices.Backward(all) {
+		m, err := load(ctx, s, d.id)
+		if err != nil || (!m.Stale && !m.Separate) {
+			return m, err
+		}
+		if best.ID == "" || (best.Separate && !m.Separate) {
+			best = m
+		}
+	}
+	return best, nil
 }
 
 // logEnd returns the time up to which a log has all changes, or zero if it is empty.

@@ -38,6 +38,7 @@ func VerifyWithChanges(ctx context.Context, url, id string) (m Manifest, led Led
 	if len(all) == 0 {
 		return m, led, errors.Join(NoBackupError(url), err)
 	}
+	all = owned(all)
 	if m, err = Load(ctx, url, cmp.Or(id, all[len(all)-1].ID)); err != nil {
 		return m, led, err
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"iter"
 	"slices"
@@ -153,8 +154,17 @@ func create(ctx context.Context, s archive.Store, name string, file []byte) erro
 	if !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if there, rerr := archive.ReadAll(ctx, s, name, int64(len(file))); rerr == nil && bytes.Equal(there, file) {
-		return nil
+	var there []byte
+	r, unread := s.Read(ctx, name)
+	if unread == nil {
+		there, unread = io.ReadAll(io.LimitReader(r, int64(len(file))+1))
+		_ = r.Close()
 	}
-	return err
+	switch {
+	case unread == nil && bytes.Equal(there, file):
+		return nil
+	case unread == nil, errors.Is(unread, archive.ErrSealed), errors.Is(unread, errDamaged):
+		return err
+	}
+	return unread // a busy store is no sign of a second writer
 }

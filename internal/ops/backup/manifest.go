@@ -51,6 +51,7 @@ type Manifest struct {
 	Tool      string    `json:"tool"`    // the Theseus that took it
 
 	Stale     bool `json:"stale,omitempty"`     // no quorum confirmed it, so it may lack acknowledged writes
+	Separate  bool `json:"separate,omitempty"`  // the name Cluster belonged to another cluster
 	Continues ID   `json:"continues,omitempty"` // the cluster's ID before its last restore or recovery
 
 	// Log names the log in which the changes after Revision begin; empty: nobody kept them.
@@ -181,7 +182,13 @@ func (m *Manifest) validate() error {
 }
 
 // String is one line for people.
-func (m *Manifest) String() string { return m.summary() + StaleText(m.Stale) }
+func (m *Manifest) String() string {
+	text := m.summary() + StaleText(m.Stale)
+	if m.Separate {
+		text += "; SEPARATE HISTORY: the name belongs to another cluster"
+	}
+	return text
+}
 
 // StaleText is what follows the description of a backup that is possibly stale; otherwise "".
 func StaleText(stale bool) string {

@@ -43,6 +43,7 @@ type past struct {
 	url     string
 	store   archive.Store
 	backups []Manifest // the oldest first
+	all     []Manifest // backups, and those of separate histories
 	logs    []*Log
 
 	backupOnly bool // restore a full backup as it is, without later changes of users and roles
@@ -61,8 +62,8 @@ func openPast(ctx context.Context, url, cluster string) (*past, error) {
 	if cluster, err = oneCluster(names, cluster); err != nil {
 		return nil, err
 	}
-	p.backups = slices.DeleteFunc(slices.Clone(all), func(m Manifest) bool { return m.Cluster != cluster })
-	if len(p.backups) == 0 {
+	p.all = slices.DeleteFunc(slices.Clone(all), func(m Manifest) bool { return m.Cluster != cluster })
+	if p.backups = owned(p.all); len(p.backups) == 0 {
 		return nil, errors.Join(noneOf(cluster, url, all), damaged)
 	}
 	if p.logs, err = logs(ctx, s); err != nil && !errors.Is(err, errDamaged) {
@@ -120,8 +121,8 @@ func (p *past) newest() (best *Manifest, log *Log) {
 		if l != nil {
 			end = l.end().Tail.Until
 		}
-		if m.Stale && best != nil && best.ClusterID == m.ClusterID && m.Revision <= last {
-			continue // taken later, but of an older state
+		if m.Stale && best != nil && (best.ClusterID != m.ClusterID || m.Revision <= last) {
+			continue // taken later, but not known to be of a newer state
 		}
 		if !end.Before(until) {
 			if best, log, until, last = m, l, end, m.Revision; l != nil {
@@ -157,11 +158,11 @@ func (p *past) base(at Point) (*Manifest, *Log, error) {
 // backup's own state, unless the options give one.
 func (p *past) start(o *RewindOptions) (*Manifest, error) {
 	if o.Backup != "" {
-		i := slices.IndexFunc(p.backups, func(m Manifest) bool { return m.ID == o.Backup })
+		i := slices.IndexFunc(p.all, func(m Manifest) bool { return m.ID == o.Backup })
 		if i < 0 {
 			return nil, fmt.Errorf("the archive has no backup %q of this cluster: list the backups with theseus backup list", o.Backup)
 		}
-		if p.backups = p.backups[i : i+1]; o.To == (Point{}) {
+		if p.backups = p.all[i : i+1]; o.To == (Point{}) {
 			o.To.Revision, p.backupOnly = p.backups[0].Revision, true
 		}
 	}
@@ -198,7 +199,9 @@ type Reached struct {
 	V2Err    string     `json:",omitempty"` // of Rewind: why the full backup has none
 	Auth     *AuthState `json:",omitempty"` // of Rewind: the users and roles; nil: the archive does not say
 	Stale    bool       `json:",omitempty"` // the full backup was taken without a quorum
-	leases   map[hexid.ID]int64
+	// NewerSeparate is set by a Rewind to the latest state: the ID of a later backup of another cluster.
+	NewerSeparate string `json:",omitempty"`
+	leases        map[hexid.ID]int64
 }
 
 // String says which state it is.

@@ -32,20 +32,24 @@ func TestTakeIsCurrent(t *testing.T) {
 	others := []int{(behind + 1) % 3, (behind + 2) % 3}
 	c.Isolate(behind)
 	fill(t, c.Client(others...))
-	archive := " --archive " + t.TempDir() + " --cluster prod"
+	dir := t.TempDir()
+	archive := " --archive " + dir + " --cluster prod"
 	alone := "take" + archive + " --endpoints " + c.Endpoints(behind)[0]
 
 	expect(t, alone+","+strings.Join(c.Endpoints(others...), ","), 0, "40 keys")
 	t.Run("without a quorum", func(t *testing.T) {
 		t.Run("refused", func(t *testing.T) {
 			t.Parallel()
-			expect(t, alone, 1, "--allow-stale")
+			expect(t, alone+" --require-quorum", 1, "leave out --require-quorum")
 		})
-		t.Run("on request", func(t *testing.T) {
+		t.Run("by default", func(t *testing.T) {
 			t.Parallel()
-			expect(t, alone+" --allow-stale", 0, "POSSIBLY STALE")
+			expect(t, alone, 0, "POSSIBLY STALE")
 		})
 	})
+	if f, err := backup.Latest(t.Context(), "dir:"+dir, "prod"); err != nil || f.Stale {
+		t.Errorf("the last backup is %+v, %v", f, err)
+	}
 	expect(t, "list"+archive, 0, "POSSIBLY STALE")
 	expect(t, "diff rev:1 now"+archive, 0, "POSSIBLY STALE")
 	expect(t, "prune --keep daily=1"+archive, 0, "removed: 0 of 2")
@@ -77,7 +81,6 @@ func TestOneClusterPerName(t *testing.T) {
 	}
 
 	expect(t, "take"+of(first), 0, "40 keys")
-	expect(t, "take"+of(second), 1, "--replace-cluster")
 	err := backup.Run(t.Context(), backup.RunOptions{
 		Archive: "dir:" + dir, Cluster: "prod", Endpoints: second.Endpoints(), Connect: connect, Tell: func(string) {},
 	})
@@ -91,10 +94,26 @@ func TestOneClusterPerName(t *testing.T) {
 	expect(t, "prune --keep daily=30"+archive, 0, "removed: 1 of 2")
 	expect(t, "undelete --all --revision 1000000063"+of(first), 0, "restored 0 keys as of revision 1000000063; 40 already")
 
+	drill := cluster.Prepare(t, o)
+	restoreTo(drill)
+	if _, err := drill.Client().Put(t.Context(), "last", "drill"); err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "take"+of(drill), 0, "SEPARATE HISTORY")
+	expect(t, "get last"+archive, 0, "one\n")
+	out := expect(t, "restore --file "+t.TempDir()+"/db"+archive, 0, "use --id ")
+	_, id, _ := strings.Cut(out, "use --id ")
+	expect(t, "restore --file "+t.TempDir()+"/db --id "+strings.Fields(id)[0]+archive, 0, "revision 2000000064")
+	if f, err := backup.Latest(t.Context(), "dir:"+dir, "prod"); err != nil || strings.HasPrefix(id, f.Backup) {
+		t.Errorf("the last backup is %+v, %v", f, err)
+	}
+
+	first.Members[0].Kill()
+	expect(t, "take --allow-stale"+of(second), 0, "--replace-cluster")
 	moved := cluster.Prepare(t, o)
 	restoreTo(moved)
-	expect(t, "take"+of(moved), 0, "40 keys")
-	expect(t, "take --replace-cluster"+of(second), 0, "1 key")
-	expect(t, "take"+of(second), 0, "1 key")
-	expect(t, "prune --keep daily=30"+archive, 0, "removed: 1 of 4")
+	expect(t, "take"+of(moved), 0, "1 live member\n")
+	expect(t, "take --replace-cluster"+of(second), 0, "1 live member\n")
+	expect(t, "get event"+archive, 0, "1\n")
+	expect(t, "prune --keep daily=30"+archive, 0, "removed: 1 of 5")
 }

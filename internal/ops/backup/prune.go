@@ -87,7 +87,9 @@ func (k Keep) judge(now time.Time, backups []Manifest, logs []*Log) []Fate {
 		if m.V2 != nil {
 			fates[i].Size += m.V2.Size
 		}
-		newest = m.Taken
+		if !m.Stale {
+			newest = m.Taken
+		}
 	}
 	for _, l := range logs {
 		newest = latest(l.Tail.Until, newest)

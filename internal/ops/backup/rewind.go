@@ -215,6 +215,9 @@ func (p *past) replay(ctx context.Context, m *Manifest, o RewindOptions, b *back
 	if err != nil {
 		return at, err
 	}
+	if last := p.all[len(p.all)-1]; last.Separate && last.ID != m.ID && o.To == (Point{}) {
+		at.NewerSeparate = last.ID
+	}
 	if at.Stale = m.Stale; !o.NoV2 {
 		at.V2, at.V2Err = m.V2, m.V2Err
 	}

@@ -9,13 +9,14 @@ import (
 	"sync"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/codes"
 
 	"theseus/archive"
 	"theseus/follow"
 	"theseus/internal/hexid"
+	"theseus/internal/ops/backupauth"
+	"theseus/internal/ops/backuphealth"
+	"theseus/internal/ops/backuproute"
 	"theseus/internal/wait"
 	"theseus/segment"
 )
@@ -32,7 +33,23 @@ type RunOptions struct {
 	Care      Care
 	V2        V2Options    // for the v2 data of full backups; v2 changes between them are not archived
 	Tell      func(string) // one line for each thing that happens; from any goroutine
+
+	// Anonymous is Connect without a login, and must not wait for the connection. If it is set, Run falls
+	// back on the addresses in the member list when no endpoint works.
+	Anonymous Connect
+	// Reload, if set, is called every second. It returns new settings, or nil if they have not changed.
+	Reload func() (*Access, error)
+	// Health, if set, is kept up to date.
+	Health *Health
 }
+
+// Access is how Run reaches a cluster.
+type Access = backuproute.Access
+
+// Health says whether a Run is archiving.
+type Health = backuphealth.Health
+
+const noFullYet = "no full backup leads to the archived changes yet"
 
 const (
 	retryFull = time.Minute // before a full backup that failed is taken again, at the most
@@ -47,17 +64,18 @@ type runner struct {
 	store archive.Store
 	w     writer
 	g     gauges
-	auth  authWatcher
+	auth  backupauth.Watcher
+	route backuproute.Route
 
 	proving sync.Mutex // nothing is removed while it is read
 
-	mu     sync.Mutex
-	log    string    // the writer's, for the next full backup
-	due    time.Time // of the next full backup
-	rotate bool      // one was taken: the writer goes on in a new log
-	hurry  chan struct{}
-
-	said map[string]time.Time // what was told last, by the follower's goroutine
+	mu      sync.Mutex
+	log     string    // the writer's, for the next full backup
+	cluster ID        // of that log
+	due     time.Time // of the next full backup
+	rotate  bool      // one was taken: the writer goes on in a new log
+	hurry   chan struct{}
+	said    map[string]time.Time // what was told last
 
 	side *clientv3.Client // for small questions; the writer's
 	asks int
@@ -71,6 +89,10 @@ func Run(ctx context.Context, o RunOptions) error {
 	if !plainName().MatchString(o.Cluster) || len(o.Cluster) > maxClusterName {
 		return fmt.Errorf("invalid cluster name %q: use letters, digits, dots and dashes", o.Cluster)
 	}
+	if len(o.Endpoints) == 0 {
+		return errors.New("no endpoints given")
+	}
+	o.Health = cmp.Or(o.Health, new(Health))
 	store, err := openArchive(o.Archive)
 	if err == nil {
 		err = store.Ready(ctx)
@@ -80,18 +102,23 @@ func Run(ctx context.Context, o RunOptions) error {
 	}
 	r := &runner{o: o, store: store, hurry: make(chan struct{}, 1), said: map[string]time.Time{}}
 	r.g = newGauges(o.Care, o.Cluster)
-	r.w = writer{store: store, written: r.g.reached, lag: o.Lag - beat(o.Lag), tell: o.Tell, ttl: r.timesToLive, auth: r.auth.take}
-	r.auth.o = &r.o
-	place, err := r.resume(ctx)
-	if err != nil {
-		return err
+	r.w = writer{store: store, written: r.g.reached, lag: o.Lag - beat(o.Lag), tell: o.Tell, ttl: r.timesToLive, auth: r.auth.Take}
+	r.w.health = o.Health
+	r.auth = backupauth.Watcher{
+		Route: &r.route, Health: o.Health, Lag: o.Lag, Pause: beat(o.Lag), Tell: o.Tell, Download: download,
 	}
+	r.route.Update(Access{Endpoints: o.Endpoints, Connect: o.Connect, Anonymous: o.Anonymous, V2: o.V2})
 	ctx, cancel := context.WithCancel(ctx)
 	var fulls sync.WaitGroup
 	defer r.closeSide()
 	defer fulls.Wait()
 	defer cancel()
-	defer r.auth.stop(0)
+	defer r.auth.Stop(0)
+	fulls.Go(func() { r.routes(ctx) })
+	place, err := r.resume(ctx)
+	if err != nil {
+		return err
+	}
 	fulls.Go(func() { r.fulls(ctx) })
 	fulls.Go(func() { r.proofs(ctx) })
 	fulls.Go(func() { r.packs(ctx) })
@@ -101,44 +128,6 @@ func Run(ctx context.Context, o RunOptions) error {
 // beat is how often the writer hears something, be it that nothing has happened: what is
 // old enough at a beat is written, so that lag is kept.
 func beat(lag time.Duration) time.Duration { return min(lag/2, time.Second) }
-
-// now asks one member after the other for the cluster's id and newest revision.
-func (r *runner) now(ctx context.Context) (id hexid.ID, revision int64, err error) {
-	for round := 0; ; round++ {
-		for _, endpoint := range r.o.Endpoints {
-			if id, revision, err = r.ask(ctx, endpoint); err == nil || errors.Is(err, ErrOtherCluster) {
-				return id, revision, err
-			}
-			if refused := new(rpctypes.EtcdError); errors.As(err, refused) && (refused.Code() == codes.InvalidArgument || refused.Code() == codes.PermissionDenied) {
-				return 0, 0, fmt.Errorf("query %s: %w: set --user and --password-file to a user with the root role", endpoint, err)
-			}
-			if ctx.Err() != nil {
-				return 0, 0, context.Cause(ctx)
-			}
-			if round == 0 {
-				r.o.Tell(fmt.Sprintf("%s is not responding: %s", endpoint, oneLine(err)))
-			}
-		}
-		wait.Pause(ctx, firstPause)
-	}
-}
-
-// ask returns the cluster's ID and newest revision, unless its name in the archive belongs to another.
-func (r *runner) ask(ctx context.Context, endpoint string) (id hexid.ID, revision int64, err error) {
-	cli, err := r.o.Connect(endpoint)
-	if err != nil {
-		return 0, 0, err
-	}
-	defer func() { _ = cli.Close() }()
-	t := &taking{o: Options{Archive: r.o.Archive, Cluster: r.o.Cluster, Source: cli, Endpoint: endpoint}}
-	if err := t.confirm(ctx); err != nil {
-		return 0, 0, err
-	}
-	if err := t.ask(ctx); err != nil {
-		return 0, 0, err
-	}
-	return t.m.ClusterID, t.floor, t.admit(ctx)
-}
 
 // resume finds where the archive ends, or begins a log.
 func (r *runner) resume(ctx context.Context) (follow.Place, error) {
@@ -159,30 +148,35 @@ func (r *runner) resume(ctx context.Context) (follow.Place, error) {
 		r.o.Tell(oneLine(err))
 	}
 	r.g.resumed(r.o.Cluster, backups, last) // now, because the cluster may be down for long
-	id, revision, err := r.now(ctx)
+	if last != nil {
+		r.route.Expect(last.Tail.ClusterID, last.Tail.Endpoints)
+	}
+	now, err := r.find(ctx)
 	if err != nil {
 		return follow.Place{}, err
 	}
 	switch {
 	case last == nil:
-		return r.begin(ctx, id, revision, "")
-	case last.Tail.ClusterID != id:
+		return r.begin(ctx, now, "")
+	case last.Tail.ClusterID != now.cluster:
 		r.g.gaps.Inc()
-		return r.begin(ctx, id, revision, fmt.Sprintf("the cluster ID has changed: it is %s and was %s", id, last.Tail.ClusterID))
+		return r.begin(ctx, now, newIDText(now.cluster, last.Tail.ClusterID))
 	}
 	r.w.resume(last)
-	r.auth.confirmed = last.Tail.Until
+	r.auth.Confirmed = last.Tail.Until
 	if last.cut { // a name cannot be used again
 		if err := r.w.begin(ctx, r.w.b.Header()); err != nil {
 			return follow.Place{}, err
 		}
 	}
 	r.o.Tell(fmt.Sprintf("resuming after revision %d, seen %s", last.Tail.Last, last.Tail.Until.Format(time.RFC3339)))
-	r.log, r.due = r.w.log, time.Now()
+	r.log, r.cluster, r.due = r.w.log, now.cluster, time.Now()
+	r.o.Health.Set(backuphealth.TakingFull, noFullYet)
 	for _, m := range backups {
 		if l := logOf(all, &m); l != nil && l.end() == last {
+			r.o.Health.Set(backuphealth.TakingFull, "")
 			r.due = m.Taken.Add(r.o.FullEvery)
-			r.auth.full.Store(&m)
+			r.auth.Full.Store(m.authBase())
 		}
 	}
 	return follow.Place{Revision: last.Tail.Last, Digest: last.Tail.Tail}, nil
@@ -190,33 +184,29 @@ func (r *runner) resume(ctx context.Context) (follow.Place, error) {
 
 // begin begins a log at a revision, with the reason why it does not go on from another,
 // and has a full backup taken.
-func (r *runner) begin(ctx context.Context, id hexid.ID, revision int64, gap string) (follow.Place, error) {
-	if err := r.w.begin(ctx, segment.Header{Cluster: r.o.Cluster, ClusterID: id, First: revision + 1, From: time.Now(), Gap: gap}); err != nil {
+func (r *runner) begin(ctx context.Context, at head, gap string) (follow.Place, error) {
+	h := segment.Header{Cluster: r.o.Cluster, ClusterID: at.cluster, First: at.revision + 1, From: time.Now(), Gap: gap}
+	h.Endpoints = r.route.Members()
+	r.route.Expect(at.cluster, h.Endpoints)
+	if err := r.w.begin(ctx, h); err != nil {
 		return follow.Place{}, err
 	}
 	r.mu.Lock()
-	r.log, r.due, r.rotate = r.w.log, time.Now(), false
-	r.auth.full.Store(nil)
-	r.auth.confirmed = time.Now()
+	r.log, r.cluster, r.due, r.rotate = r.w.log, at.cluster, time.Now(), false
+	r.o.Health.Set(backuphealth.TakingFull, noFullYet)
+	r.auth.Full.Store(nil)
+	r.auth.Confirmed = time.Now()
 	r.mu.Unlock()
 	wait.Signal(r.hurry)
-	return follow.Place{Revision: revision}, nil
+	return follow.Place{Revision: at.revision}, nil
 }
 
 // follow archives changes, and begins anew behind each gap.
 func (r *runner) follow(ctx context.Context, place follow.Place) error {
 	for {
-		var followed string
-		err := follow.Run(ctx, follow.Options{Endpoints: r.o.Endpoints, Connect: r.o.Connect, Beat: beat(r.o.Lag), Tell: func(endpoint string, revision int64, why error) {
-			if why == nil {
-				followed = endpoint
-				r.o.Tell(fmt.Sprintf("following %s from revision %d", endpoint, revision+1))
-				return
-			}
-			r.once(fmt.Sprintf("lost %s, trying another member: %s%s", endpoint, oneLine(why), loginHint(why)))
-			_ = r.flush(ctx) // fails with ctx only, or again
-		}}, place, func(m segment.Moment) error {
-			r.auth.start(ctx, r.w.b.Header(), followed) // a moment shows that the cluster has the archive's history
+		s := &search{runner: r}
+		err := follow.Run(ctx, s.options(ctx), place, func(m segment.Moment) error {
+			r.auth.Start(ctx, r.w.b.Header(), s.followed) // a moment shows that the cluster has the archive's history
 			return r.take(ctx, m)
 		})
 		gap := new(follow.GapError)
@@ -231,14 +221,18 @@ func (r *runner) follow(ctx context.Context, place follow.Place) error {
 		if err := r.flush(ctx); err != nil {
 			return err
 		}
-		id, revision, err := r.now(ctx)
-		if err != nil {
-			return err
+		r.o.Health.Set(backuphealth.TakingFull, noFullYet)
+		if s.successor == nil {
+			now, err := r.find(ctx)
+			if err != nil {
+				return err
+			}
+			s.successor = &now
 		}
 		why := fmt.Sprintf("changes are missing after revision %d: %s", gap.After, gap.Why)
 		r.o.Tell(fmt.Sprintf("GAP: %s; they cannot be recovered; taking a full backup now", why))
 		r.g.gaps.Inc()
-		if place, err = r.begin(ctx, id, revision, why); err != nil {
+		if place, err = r.begin(ctx, *s.successor, why); err != nil {
 			return err
 		}
 	}
@@ -246,11 +240,13 @@ func (r *runner) follow(ctx context.Context, place follow.Place) error {
 
 // flush writes everything that is known, after the follower has lost its member.
 func (r *runner) flush(ctx context.Context) error {
-	return errors.Join(r.w.addAuth(r.auth.stop(r.w.b.Header().Last)), r.w.flush(ctx))
+	return errors.Join(r.w.addAuth(r.auth.Stop(r.w.b.Header().Last)), r.w.flush(ctx))
 }
 
 // once tells what is the same every second, as while all members are away, once in a while.
 func (r *runner) once(line string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if time.Since(r.said[line]) < sayAgain {
 		return
 	}
@@ -275,30 +271,42 @@ func (r *runner) take(ctx context.Context, m segment.Moment) error {
 		r.log = r.w.log
 		r.mu.Unlock()
 	}
-	return r.w.add(ctx, m)
+	r.w.setEndpoints(r.route.Members())
+	if err := r.w.add(ctx, m); err != nil {
+		return err
+	}
+	r.o.Health.Advance()
+	return nil
 }
 
 // fulls takes full backups when they are due, each of the next member.
 func (r *runner) fulls(ctx context.Context) {
-	for n := 0; ctx.Err() == nil; {
+	for n, pause := 0, firstPause; ctx.Err() == nil; {
 		r.mu.Lock()
-		log, left := r.log, time.Until(r.due)
+		log, cluster, left := r.log, r.cluster, time.Until(r.due)
 		r.mu.Unlock()
 		if left > 0 {
 			wait.System{}.Sleep(ctx, left, r.hurry)
 			continue
 		}
-		m, err := r.full(ctx, n, log)
+		m, err := r.full(ctx, n, log, cluster)
 		n++
 		if ctx.Err() != nil {
 			return
 		}
 		r.mu.Lock()
-		if err != nil {
-			r.due = time.Now().Add(min(r.o.FullEvery, retryFull))
-		} else if r.log == log { // else there was a gap meanwhile, and the next one is due already
+		switch {
+		case r.log != log && r.auth.Full.Load() == nil: // after a gap, the next one is due
+			pause = firstPause
+		case err != nil:
+			pause = min(4*pause, retryFull)
+			r.due = time.Now().Add(min(r.o.FullEvery, pause))
+			r.o.Health.Set(backuphealth.TakingFull, "full backup failed: "+oneLine(err))
+		default:
+			pause = firstPause
+			r.o.Health.Set(backuphealth.TakingFull, "")
 			r.due, r.rotate = time.Now().Add(r.o.FullEvery), true
-			r.auth.full.Store(&m)
+			r.auth.Full.Store(m.authBase())
 		}
 		r.mu.Unlock()
 		if err != nil {
@@ -311,12 +319,15 @@ func (r *runner) fulls(ctx context.Context) {
 }
 
 // full takes a backup from a current member. Among equals it prefers endpoint number n.
-func (r *runner) full(ctx context.Context, n int, log string) (Manifest, error) {
-	n %= len(r.o.Endpoints)
+func (r *runner) full(ctx context.Context, n int, log string, cluster ID) (Manifest, error) {
+	a := r.route.Current()
+	n %= len(a.Endpoints)
 	o := Options{Archive: r.o.Archive, Cluster: r.o.Cluster,
-		Witnesses: slices.Concat(r.o.Endpoints[n:], r.o.Endpoints[:n]),
-		Connect:   r.o.Connect, Tool: r.o.Tool, Log: log, V2: r.o.V2}
-	return TakeFromBest(ctx, o, func(_ context.Context, e string) (*clientv3.Client, error) { return r.o.Connect(e) })
+		Witnesses: slices.Concat(a.Endpoints[n:], a.Endpoints[:n]),
+		Connect:   a.Connect, Tool: r.o.Tool, Log: log, logCluster: cluster, V2: a.V2,
+		RequireQuorum: true, RequireOwner: true}
+	o.ReplaceCluster = r.auth.Full.Load() == nil // the cluster was admitted when its log began
+	return TakeFromBest(ctx, o, func(_ context.Context, e string) (*clientv3.Client, error) { return a.Connect(e) })
 }
 
 // timesToLive asks how long leases live, as far as that is quick. What is not known stays 0.
@@ -324,7 +335,8 @@ func (r *runner) timesToLive(ctx context.Context, leases map[hexid.ID]int64) {
 	ctx, cancel := context.WithTimeout(ctx, r.o.Lag)
 	defer cancel()
 	if r.side == nil {
-		cli, err := r.o.Connect(r.o.Endpoints[r.asks%len(r.o.Endpoints)])
+		a := r.route.Current()
+		cli, err := a.Connect(a.Endpoints[r.asks%len(a.Endpoints)])
 		if r.asks++; err != nil {
 			return
 		}

@@ -53,8 +53,12 @@ type Options struct {
 	Log       string         // of the archive, where somebody keeps the changes that follow
 	V2        V2Options      // for the v2 data
 
-	AllowStale     bool // without a quorum, take the backup anyway, and mark it as possibly stale
+	AllowStale     bool // has no effect: it is the default
+	RequireQuorum  bool // return ErrNoQuorum instead of marking the backup as possibly stale
+	RequireOwner   bool // return ErrOtherCluster instead of keeping the backup as a separate history
 	ReplaceCluster bool // take over the name Cluster if it belongs to another cluster
+
+	logCluster ID // the cluster of Log, if it is known
 }
 
 // Connect makes a client of one member alone; the caller closes it.
@@ -121,6 +125,7 @@ type taking struct {
 	m     Manifest
 	total int64  // bytes the source has, by its status
 	floor int64  // revision that the cluster had acknowledged when the backup began
+	lost  ID     // the cluster that the calling Run has followed and cannot follow further
 	v2    []byte // the v2 store; nil: none
 
 	turn       sync.Mutex // held while a large member is hashed
@@ -202,11 +207,11 @@ func TakeFromBest(ctx context.Context, o Options, dial Dial) (m Manifest, err er
 		}
 		defer func() { _ = cli.Close() }()
 		one := o
-		one.Source, one.Endpoint, one.AllowStale = cli, endpoint, stale
+		one.Source, one.Endpoint, one.RequireQuorum = cli, endpoint, !stale
 		m, err = Take(ctx, one)
 		return err
 	}
-	err = backupsource.Choice{Endpoints: o.Witnesses, AllowStale: o.AllowStale, Probe: probe, Take: take}.Run(ctx)
+	err = backupsource.Choice{Endpoints: o.Witnesses, AllowStale: !o.RequireQuorum, Probe: probe, Take: take}.Run(ctx)
 	return m, err
 }
 
@@ -261,7 +266,7 @@ func (t *taking) ask(ctx context.Context) error {
 // confirm establishes that the source has every acknowledged write, or marks the backup.
 func (t *taking) confirm(ctx context.Context) (err error) {
 	t.floor, err = backupsource.Confirm(ctx, t.o.Source)
-	if errors.Is(err, backupsource.ErrCannotRead) || (t.o.AllowStale && errors.Is(err, ErrNoQuorum)) {
+	if errors.Is(err, backupsource.ErrCannotRead) || (!t.o.RequireQuorum && errors.Is(err, ErrNoQuorum)) {
 		t.m.Stale, err = true, nil
 	}
 	return err

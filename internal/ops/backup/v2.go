@@ -7,7 +7,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -16,6 +15,7 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/cli/plural"
+	"theseus/internal/ops/backuproute"
 	"theseus/internal/ops/backupsource"
 	v2client "theseus/internal/v2/client"
 	v2tree "theseus/internal/v2/tree"
@@ -30,12 +30,8 @@ const v2Suffix = ".v2"
 // maxV2Bytes bounds a v2 store. Its JSON is longer than the response that it was made from.
 const maxV2Bytes = 2*v2client.MaxReplyBytes - 1
 
-// V2Options say how the members' v2 API is reached. The v3 snapshot has no v2 data.
-type V2Options struct {
-	HTTP           *http.Client // nil: the backup has no v2 data, and does not look for any
-	User, Password string       // needed if v2 authentication is on
-	Hidden         []string     // hidden keys and directories to look up in etcd, which does not list them
-}
+// V2Options say how the members' v2 API is reached.
+type V2Options = backuproute.V2Options
 
 // V2Store describes the v2 data of a backup, which is in the file ID.v2.
 type V2Store struct {

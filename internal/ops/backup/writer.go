@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
 	"theseus/archive"
 	"theseus/internal/hexid"
+	"theseus/internal/ops/backuphealth"
 	"theseus/internal/ops/remote"
 	"theseus/internal/vfs"
 	"theseus/internal/wait"
@@ -29,9 +31,10 @@ const (
 // writer puts changes into a log of the archive. It holds what belongs to one segment and
 // no more: its caller waits while the archive does not take it.
 type writer struct {
-	store archive.Store
-	lag   time.Duration // how old a change has to be when add writes it
-	tell  func(string)
+	store  archive.Store
+	lag    time.Duration // how old a change has to be when add writes it
+	tell   func(string)
+	health *Health // may be nil
 	// written hears of each segment that is in the archive; may be nil.
 	written func(*segment.Header)
 	ttl     func(ctx context.Context, leases map[hexid.ID]int64) // learns how long they live
@@ -72,7 +75,7 @@ func (w *writer) resume(l *Log) {
 // after begins the segment that follows another.
 func (w *writer) after(h *segment.Header, sum string) {
 	w.b = segment.NewBuilder(segment.Header{Cluster: h.Cluster, ClusterID: h.ClusterID, Number: h.Number + 1, Before: sum,
-		First: h.Last + 1, From: h.Until, Tail: h.Tail, Auth: h.Auth})
+		First: h.Last + 1, From: h.Until, Tail: h.Tail, Auth: h.Auth, Endpoints: h.Endpoints})
 	w.oldest, w.leases = time.Time{}, map[hexid.ID]int64{}
 }
 
@@ -139,6 +142,17 @@ func (w *writer) addAuth(records []segment.AuthRecord) error {
 	return nil
 }
 
+// setEndpoints records the members' addresses. New ones are due like changes of keys.
+func (w *writer) setEndpoints(urls []string) {
+	if len(urls) == 0 || slices.Equal(urls, w.b.Header().Endpoints) {
+		return
+	}
+	w.b.Endpoints(urls)
+	if w.oldest.IsZero() {
+		w.oldest = time.Now()
+	}
+}
+
 // flush writes what is known and not written: changes, or that there were none for a while.
 func (w *writer) flush(ctx context.Context) error {
 	if h := w.b.Header(); h.Bytes == 0 && !h.Until.After(h.From) {
@@ -177,6 +191,7 @@ func (w *writer) write(ctx context.Context) error {
 func (w *writer) put(ctx context.Context, name string, file []byte) error {
 	limit := createTimeout + time.Duration(len(file)>>20)*time.Second // an archive that never responds is reported too
 	pause, since := firstPause, time.Now()
+	defer w.health.Set(backuphealth.Writing, "")
 	for {
 		err := remote.Bounded(ctx, limit, func(ctx context.Context) error { return create(ctx, w.store, name, file) })
 		switch {
@@ -196,6 +211,7 @@ func (w *writer) put(ctx context.Context, name string, file []byte) error {
 			}
 			w.tell(fmt.Sprintf("cannot write to the archive; reading from the cluster is paused until a write succeeds: %v: %s", err, hint))
 		}
+		w.health.Set(backuphealth.Writing, "cannot write to the archive: "+oneLine(err))
 		wait.Pause(ctx, pause)
 		pause = min(2*pause, longPause)
 	}

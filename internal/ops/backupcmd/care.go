@@ -88,12 +88,13 @@ func showFates(to io.Writer, all []backup.Fate) {
 }
 
 // serveMetrics answers Prometheus at http://HOST:PORT/metrics, of one or more URLs as in
-// etcd's flag of that name, until stop is called.
-func serveMetrics(urls string) (r prometheus.Registerer, stop func(), err error) {
+// etcd's flag of that name, until stop is called. It also serves /health.
+func serveMetrics(urls string, health *backup.Health) (r prometheus.Registerer, stop func(), err error) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	mux.HandleFunc("/health", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, health.Err()) })
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: headerTimeout}
 	var all sync.WaitGroup
 	stop = func() {
@@ -114,4 +115,18 @@ func serveMetrics(urls string) (r prometheus.Registerer, stop func(), err error)
 		all.Go(func() { _ = server.Serve(l) }) // ends with stop
 	}
 	return registry, stop, nil
+}
+
+// writeHealth responds in the form of a member's /health.
+func writeHealth(w http.ResponseWriter, problem error) {
+	body := struct {
+		Health bool   `json:"health,string"`
+		Reason string `json:"reason"`
+	}{Health: problem == nil}
+	w.Header().Set("Content-Type", "application/json")
+	if problem != nil {
+		body.Reason = problem.Error()
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}
+	_ = encodeLine(w, body) // fails if the client has gone
 }

@@ -64,7 +64,8 @@ func (c *call) addV2(flags *pflag.FlagSet) {
 
 func (c *call) addTake(flags *pflag.FlagSet) {
 	flags.BoolVar(&c.allowStale, "allow-stale", false,
-		"without a quorum, take the backup anyway, and mark it as possibly stale")
+		"without a quorum, take the backup anyway, and mark it as possibly stale (the default)")
+	flags.BoolVar(&c.requireQuorum, "require-quorum", false, "without a quorum, fail and store nothing")
 	flags.BoolVar(&c.replaceCluster, "replace-cluster", false,
 		"take over the cluster's name in the archive from another cluster, whose backups stay")
 }
@@ -75,7 +76,7 @@ func (c *call) addRun(flags *pflag.FlagSet) {
 	flags.Func("keep", "prune with this `POLICY` after each full backup; see 'theseus backup prune --help'", c.setKeep)
 	flags.DurationVar(&c.care.VerifyEvery, "verify-every", 24*time.Hour,
 		"`DURATION` between verifications of the archive; 0 disables them")
-	flags.StringVar(&c.metricsURLs, "listen-metrics-urls", "", "serve Prometheus metrics at `http://HOST:PORT`/metrics")
+	flags.StringVar(&c.metricsURLs, "listen-metrics-urls", "", "serve /metrics and /health at `http://HOST:PORT`")
 }
 
 func (c *call) addPrune(flags *pflag.FlagSet) {

@@ -13,7 +13,7 @@ import (
 	"theseus/internal/ops/backup"
 )
 
-type takeFlags struct{ allowStale, replaceCluster bool }
+type takeFlags struct{ allowStale, requireQuorum, replaceCluster bool }
 
 func (c *call) take(ctx context.Context) error {
 	v2, err := c.v2Options()
@@ -23,7 +23,7 @@ func (c *call) take(ctx context.Context) error {
 	stage := backup.Stage("")
 	m, err := backup.TakeFromBest(c.withProgress(ctx), backup.Options{
 		Archive: c.archive, Cluster: c.cluster, Witnesses: c.conn.Endpoints,
-		AllowStale: c.allowStale, ReplaceCluster: c.replaceCluster,
+		RequireQuorum: c.requireQuorum, ReplaceCluster: c.replaceCluster,
 		Connect: c.connector(ctx), V2: v2, Tool: backup.Tool(),
 		Progress: func(p backup.Progress) {
 			if p.Stage != stage && p.Stage != backup.Kept && c.format == "text" {
@@ -32,11 +32,19 @@ func (c *call) take(ctx context.Context) error {
 			stage = p.Stage
 		},
 	}, c.sourceAt)
-	if errors.Is(err, backup.ErrNoQuorum) && !c.allowStale {
-		return fmt.Errorf("%w\nwithout a quorum, --allow-stale takes a backup that may lack writes", err)
+	if errors.Is(err, backup.ErrNoQuorum) && c.requireQuorum {
+		return fmt.Errorf("%w\nleave out --require-quorum to take a backup that may lack writes", err)
 	}
 	if err != nil {
 		return err
+	}
+	if m.Stale {
+		_, _ = fmt.Fprintln(c.stderr, "warning: no quorum confirmed this backup, so it may lack acknowledged writes")
+	}
+	if m.Separate {
+		_, _ = fmt.Fprintf(c.stderr, "warning: the name %s in the archive belongs to another cluster, so this backup "+
+			"is kept as a separate history, which only restore --id uses: choose another name with --cluster, or, "+
+			"if this cluster replaces that one, run take once with --replace-cluster\n", m.Cluster)
 	}
 	return c.show(&m)
 }
@@ -62,6 +70,9 @@ func (c *call) list(ctx context.Context) error {
 		m, on := &all[i].Manifest, "-"
 		if t := all[i].Through; t != nil {
 			on = fmt.Sprintf("%d, %s", t.Revision, t.Time.Format(time.RFC3339))
+		}
+		if m.Separate {
+			on += "  SEPARATE HISTORY"
 		}
 		if m.Stale {
 			on += "  POSSIBLY STALE"

@@ -53,6 +53,7 @@ type call struct {
 	archive, cluster    string
 	encryptTo, identity string
 	conn                connflag.Cluster
+	connFlags           *connflag.Flags
 	id, format          string
 	args                []string
 	stdout, stderr      io.Writer
@@ -82,6 +83,7 @@ func (v verb) command() *cobra.Command {
 	}
 	c := new(call)
 	conn := c.addFlags(cmd, v)
+	c.connFlags = conn
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		c.args, c.stdout, c.stderr = args, cmd.OutOrStdout(), cmd.ErrOrStderr()
 		if err := c.resolve(cmd, conn, v.connects); err != nil {
@@ -150,6 +152,8 @@ func (c *call) check(verb string) error {
 	switch {
 	case verb == "take" && c.cluster == "":
 		return errors.New("--cluster is required: give the cluster's name in the archive, or an inventory with -f")
+	case c.allowStale && c.requireQuorum:
+		return errors.New("--allow-stale and --require-quorum cannot be used together: leave one of them out")
 	case (c.v2User == "") != (c.v2PasswordFile == ""):
 		return errors.New("--v2-user and --v2-password-file must be used together")
 	case verb == "restore":

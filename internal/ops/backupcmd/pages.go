@@ -42,6 +42,10 @@ survives the loss of a member, and after a restart it resumes where the archive 
 were compacted before it could read them are recorded as a gap. Without --cluster or an inventory,
 the cluster's name in the archive is etcd.
 
+It follows a cluster that changes: it reads the inventory, the certificates and the password file
+again, and falls back on the addresses in the member list. With --listen-metrics-urls, /health
+fails and gives the reason when it cannot archive.
+
 Changes to users and roles are archived too: at once from Theseus, and within about 30 seconds from
 etcd 3.5 and later. With older etcd, only full backups have them.` + v2Help,
 		example: `theseus backup run -f inventory.yaml

@@ -28,22 +28,28 @@ type pastFlags struct {
 }
 
 func (c *call) run(ctx context.Context) error {
+	health := new(backup.Health)
 	if c.metricsURLs != "" {
-		r, stop, err := serveMetrics(c.metricsURLs)
+		r, stop, err := serveMetrics(c.metricsURLs, health)
 		if err != nil {
 			return err
 		}
 		defer stop()
 		c.care.Metrics = r
 	}
-	v2, err := c.v2Options()
+	reload := c.reloader(ctx)
+	a, err := c.access(ctx)
 	if err != nil {
 		return err
 	}
-	err = backup.Run(ctx, backup.RunOptions{Archive: c.archive, Cluster: cmp.Or(c.cluster, "etcd"), Endpoints: c.conn.Endpoints,
-		Connect: c.connector(ctx), V2: v2, FullEvery: c.fullEvery, Lag: c.lag, Care: c.care, Tool: backup.Tool(), Tell: func(line string) {
+	err = backup.Run(ctx, backup.RunOptions{
+		Archive: c.archive, Cluster: cmp.Or(c.cluster, "etcd"),
+		Endpoints: a.Endpoints, Connect: a.Connect, Anonymous: a.Anonymous, V2: a.V2, Reload: reload,
+		FullEvery: c.fullEvery, Lag: c.lag, Care: c.care, Health: health, Tool: backup.Tool(),
+		Tell: func(line string) {
 			_, _ = fmt.Fprintf(c.stdout, "%s %s\n", time.Now().Format("2006-01-02 15:04:05"), line)
-		}})
+		},
+	})
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return nil // as it was told to
 	}
@@ -148,6 +154,10 @@ func (c *call) restore(ctx context.Context) error {
 func (c *call) warn(at backup.Reached) {
 	if at.Stale {
 		_, _ = fmt.Fprintln(c.stderr, "POSSIBLY STALE: the full backup was taken without a quorum, and may lack writes")
+	}
+	if at.NewerSeparate != "" {
+		_, _ = fmt.Fprintf(c.stderr, "warning: the archive has a newer backup of another cluster under this name: "+
+			"to restore that one, use --id %s\n", at.NewerSeparate)
 	}
 	if m := at.Missed; m != nil {
 		_, _ = fmt.Fprintf(c.stderr, "from %s to %s the backup was not following the cluster, or only polling its users and roles: changes that it "+

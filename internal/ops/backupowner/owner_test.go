@@ -14,12 +14,12 @@ import (
 
 func TestAdmit(t *testing.T) {
 	here, there := []string{"http://a:2380", "http://b:2380"}, []string{"http://c:2380"}
-	history := []Cluster{{ID: 1, PeerURLs: there}, {ID: 2, Continues: 7, PeerURLs: here}}
+	history := []Cluster{{ID: 1, PeerURLs: there}, {ID: 2, Continues: 7, PeerURLs: here}, {ID: 9, Separate: true}}
 	sealed := errors.New("encrypted")
 	for name, c := range map[string]struct {
 		live                   Cluster
 		same, replace, refused bool
-		unreadable             error
+		unreadable, running    error
 		continues              hexid.ID
 	}{
 		"the owner":              {live: Cluster{ID: 2}, continues: 7},
@@ -29,10 +29,17 @@ func TestAdmit(t *testing.T) {
 		"restored elsewhere":     {live: Cluster{ID: 3, PeerURLs: there}, same: true},
 		"a stranger":             {live: Cluster{ID: 3, PeerURLs: there}, refused: true},
 		"not compared":           {live: Cluster{ID: 3, PeerURLs: there}, unreadable: sealed, refused: true},
-		"a former owner":         {live: history[0], same: true, refused: true},
+		"a former owner":         {live: history[0], same: true, running: ErrRecentOwner, refused: true},
+		"the original returns":   {live: history[0], same: true},
+		"a drill's copy":         {live: Cluster{ID: 3}, same: true, running: ErrRecentOwner, refused: true},
+		"that copy, left alone":  {live: Cluster{ID: 9}, same: true, refused: true},
+		"that copy, on request":  {live: Cluster{ID: 9}, replace: true},
 		"on request":             {live: Cluster{ID: 3, PeerURLs: there}, replace: true},
 	} {
-		continues, err := Admit(history, c.live, c.replace, func() (bool, error) { return c.same, c.unreadable })
+		continues, err := Admit(history, c.live, c.replace, Evidence{
+			SameData: func() (bool, error) { return c.same, c.unreadable },
+			Gone:     func(Cluster) error { return c.running },
+		})
 		if continues != c.continues || errors.Is(err, ErrOtherCluster) != c.refused {
 			t.Errorf("%s: continues %s, %v", name, continues, err)
 		}

@@ -30,6 +30,7 @@ type record struct {
 	order    uint32
 	key      []byte
 	revision int64
+	created  int64
 	value    [sha256.Size]byte
 }
 
@@ -43,7 +44,7 @@ func (s *Sample) Add(revision int64, deleted bool, raw []byte) {
 	if api.DecodeKV(raw, &kv) != nil {
 		return
 	}
-	r := record{order: crc32c.Checksum(kv.Key), key: kv.Key, revision: revision}
+	r := record{order: crc32c.Checksum(kv.Key), key: kv.Key, revision: revision, created: kv.CreateRevision}
 	i, found := slices.BinarySearchFunc(s.records, r, compare)
 	if found {
 		s.records = slices.Delete(s.records, i, i+1)
@@ -57,23 +58,33 @@ func (s *Sample) Add(revision int64, deleted bool, raw []byte) {
 }
 
 // In reports whether a live cluster descends from the backup. Only keys that have the same revision
-// in both count, and most of those must have the same value.
+// in both count, and most of those must have the same value. If all were modified since, most of
+// those that both have must have been created at the same revision.
 func (s *Sample) In(ctx context.Context, live backupsource.Reader) (bool, error) {
-	votes := 0
+	votes, voters, origins := 0, 0, 0
 	err := remote.Bounded(ctx, readTimeout, func(ctx context.Context) error {
 		for _, r := range s.records {
 			got, err := live.Get(ctx, string(r.key), clientv3.WithSerializable())
 			switch {
 			case err != nil:
 				return err
-			case len(got.Kvs) == 0 || got.Kvs[0].ModRevision != r.revision:
+			case len(got.Kvs) == 0:
+			case got.Kvs[0].ModRevision != r.revision && got.Kvs[0].CreateRevision == r.created:
+				origins++
+			case got.Kvs[0].ModRevision != r.revision:
+				origins--
 			case sha256.Sum256(got.Kvs[0].Value) == r.value:
 				votes++
+				voters++
 			default:
 				votes--
+				voters++
 			}
 		}
 		return nil
 	})
+	if voters == 0 {
+		votes = origins
+	}
 	return err == nil && votes > 0, err
 }

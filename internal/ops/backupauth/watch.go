@@ -1,4 +1,5 @@
-package backup
+// Package backupauth watches a cluster's users and roles for a continuous backup.
+package backupauth
 
 import (
 	"context"
@@ -10,12 +11,18 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"theseus/internal/authstate"
 	"theseus/internal/etcderr"
+	"theseus/internal/hexid"
+	"theseus/internal/ops/backuphealth"
+	"theseus/internal/ops/backuproute"
 	"theseus/internal/ops/remote"
 	"theseus/internal/wait"
 	"theseus/segment"
@@ -30,12 +37,29 @@ const (
 // authSilence is how long a member may send neither a state nor a heartbeat.
 const authSilence = 5 * authstate.Heartbeat
 
-// authWatcher collects the states of the users and roles for the writer. It runs only while the
+// askTimeout bounds one small request.
+const askTimeout = 10 * time.Second
+
+// Base is a full backup.
+type Base struct {
+	Auth     *authstate.Version           // nil: not recorded
+	Size     int64                        // bytes
+	Precedes func(*segment.AuthMark) bool // whether a state is newer than the backup's
+}
+
+// Watcher collects the states of the users and roles for the writer. It runs only while the
 // follower is connected, because only the follower can tell that the cluster still has the
-// archive's history. start, stop and take belong to the follower's goroutine.
-type authWatcher struct {
-	o    *RunOptions
-	full atomic.Pointer[Manifest] // the newest full backup that the log continues; nil: none yet
+// archive's history. Start, Stop and Take belong to the follower's goroutine.
+type Watcher struct {
+	Route  *backuproute.Route
+	Health *backuphealth.Health
+	Lag    time.Duration // of the backup
+	Pause  time.Duration // between two members
+	Tell   func(string)
+	// Download reads the users and roles from a new snapshot of about size bytes.
+	Download func(ctx context.Context, cli *clientv3.Client, size int64) (*authstate.Sample, error)
+
+	Full atomic.Pointer[Base] // the newest full backup that the log continues; nil: none yet
 
 	cancel  context.CancelFunc // nil: not running
 	running sync.WaitGroup
@@ -44,53 +68,56 @@ type authWatcher struct {
 	queue []segment.AuthRecord
 
 	// The rest belongs to the watcher's goroutine while that runs.
-	clusterID ID
+	clusterID hexid.ID
 	floor     int64             // a state from a lower key revision is from another history
 	last      *segment.AuthMark // archived or queued; nil: none
 	state     *authstate.State  // the last one seen; nil: none
-	confirmed time.Time         // when last was known to be current
+	Confirmed time.Time         // when last was known to be current
 	nextPoll  time.Time         // of an etcd member
 	said      string
 }
 
-// start begins watching after the segment h, unless the watcher is running.
-func (w *authWatcher) start(ctx context.Context, h segment.Header, endpoint string) {
+// Start begins watching after the segment h, unless the watcher is running.
+func (w *Watcher) Start(ctx context.Context, h segment.Header, endpoint string) {
 	if w.cancel != nil {
 		return
 	}
 	w.clusterID, w.floor, w.last = h.ClusterID, h.Last, h.Auth
 	ctx, w.cancel = context.WithCancel(ctx)
 	w.running.Go(func() {
-		for first := max(slices.Index(w.o.Endpoints, endpoint), 0); ctx.Err() == nil; {
-			served, err := w.round(ctx, slices.Concat(w.o.Endpoints[first:], w.o.Endpoints[:first]))
-			pause := beat(w.o.Lag)
+		for ctx.Err() == nil {
+			all := w.Route.Current().Endpoints
+			first := max(slices.Index(all, endpoint), 0)
+			served, err := w.round(ctx, slices.Concat(all[first:], all[:first]))
+			pause := w.Pause
 			if err != nil && ctx.Err() == nil {
-				w.say("changes to users and roles are not being archived: " + oneLine(err) + loginHint(err))
+				w.say("changes to users and roles are not being archived: " + remote.OneLine(err) + LoginHint(err))
+				w.Health.Set(backuphealth.WatchingAuth, w.said)
 				pause *= 10 // each attempt may cost a login
 			}
-			first = (slices.Index(w.o.Endpoints, served) + 1) % len(w.o.Endpoints) // the last one may hang
+			endpoint = all[(slices.Index(all, served)+1)%len(all)] // the last one may hang
 			wait.Pause(ctx, pause)
 		}
 	})
 }
 
-// stop ends the watcher and returns the states up to a key revision. It drops later ones, whose
+// Stop ends the watcher and returns the states up to a key revision. It drops later ones, whose
 // keys never arrived; the next start reads the state again.
-func (w *authWatcher) stop(keyRevision int64) []segment.AuthRecord {
+func (w *Watcher) Stop(keyRevision int64) []segment.AuthRecord {
 	if w.cancel != nil {
 		w.cancel()
 		w.running.Wait()
 		w.cancel = nil
 	}
-	ready := w.take(keyRevision)
+	ready := w.Take(keyRevision)
 	if len(w.queue) > 0 {
-		w.confirmed, w.queue = w.queue[0].Time, nil
+		w.Confirmed, w.queue = w.queue[0].Time, nil
 	}
 	return ready
 }
 
-// take removes the states up to a key revision from the queue.
-func (w *authWatcher) take(keyRevision int64) []segment.AuthRecord {
+// Take removes the states up to a key revision from the queue.
+func (w *Watcher) Take(keyRevision int64) []segment.AuthRecord {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n := 0
@@ -104,14 +131,14 @@ func (w *authWatcher) take(keyRevision int64) []segment.AuthRecord {
 
 // round streams from the first member that can, or else polls one that has no such stream. It
 // returns the member that served it for a while, or an error if none did.
-func (w *authWatcher) round(ctx context.Context, endpoints []string) (_ string, failed error) {
+func (w *Watcher) round(ctx context.Context, endpoints []string) (_ string, failed error) {
 	var plain []string
 	for _, endpoint := range endpoints {
 		served, err := w.stream(ctx, endpoint)
 		switch {
 		case served || ctx.Err() != nil:
 			return endpoint, nil
-		case old(err):
+		case status.Code(err) == codes.Unimplemented:
 			plain = append(plain, endpoint)
 		case failed == nil:
 			failed = fmt.Errorf("%s: %w", endpoint, err)
@@ -127,8 +154,8 @@ func (w *authWatcher) round(ctx context.Context, endpoints []string) (_ string, 
 }
 
 // stream receives states from a Theseus member until that fails. served is whether any arrived.
-func (w *authWatcher) stream(ctx context.Context, endpoint string) (served bool, err error) {
-	cli, err := w.o.Connect(endpoint)
+func (w *Watcher) stream(ctx context.Context, endpoint string) (served bool, err error) {
+	cli, err := w.Route.Connect(endpoint)
 	if err != nil {
 		return false, err
 	}
@@ -150,7 +177,7 @@ func (w *authWatcher) stream(ctx context.Context, endpoint string) (served bool,
 		}
 		silence.Reset(authSilence + time.Duration(len(msg.Value)>>20)*time.Second)
 		if len(msg.Value) == 0 {
-			w.confirmed = time.Now()
+			w.Confirmed = time.Now()
 			continue
 		}
 		sample, err := authstate.Decode(msg.Value)
@@ -165,14 +192,14 @@ func (w *authWatcher) stream(ctx context.Context, endpoint string) (served bool,
 }
 
 // add queues a state unless it is the last one. late means that it was not seen as it happened.
-func (w *authWatcher) add(s *authstate.Sample, mark segment.AuthMark, late bool) (err error) {
+func (w *Watcher) add(s *authstate.Sample, mark segment.AuthMark, late bool) (err error) {
 	if s.ClusterID != w.clusterID || s.KeyRevision < w.floor {
 		return fmt.Errorf("the member is at revision %d of cluster %s, but the archive is at revision %d of cluster %s", s.KeyRevision, s.ClusterID, w.floor, w.clusterID)
 	}
 	mark.Revision, mark.Enabled, mark.Sum = s.State.Revision, s.State.Enabled, s.State.Sum()
 	mark.KeyRevision, mark.Time = s.KeyRevision, time.Now()
 	if late && !mark.Baseline {
-		mark.Since = w.confirmed
+		mark.Since = w.Confirmed
 	}
 	if w.last == nil || w.last.Sum != mark.Sum {
 		if w.last != nil && w.state != nil && w.state.Sum() == w.last.Sum {
@@ -185,12 +212,12 @@ func (w *authWatcher) add(s *authstate.Sample, mark segment.AuthMark, late bool)
 		}
 		w.last = &mark
 	}
-	w.floor, w.state, w.confirmed = s.KeyRevision, &s.State, mark.Time
+	w.floor, w.state, w.Confirmed = s.KeyRevision, &s.State, mark.Time
 	w.recovered()
 	return nil
 }
 
-func (w *authWatcher) push(s *authstate.Sample, mark segment.AuthMark) error {
+func (w *Watcher) push(s *authstate.Sample, mark segment.AuthMark) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	size := 0
@@ -213,22 +240,23 @@ func (w *authWatcher) push(s *authstate.Sample, mark segment.AuthMark) error {
 }
 
 // say reports a problem, unless it is the one that was reported last.
-func (w *authWatcher) say(line string) {
+func (w *Watcher) say(line string) {
 	if line != w.said {
 		w.said = line
-		w.o.Tell(line)
+		w.Tell(line)
 	}
 }
 
-func (w *authWatcher) recovered() {
+func (w *Watcher) recovered() {
 	if w.said != "" {
 		w.said = ""
-		w.o.Tell("changes to users and roles are being archived")
+		w.Health.Set(backuphealth.WatchingAuth, "")
+		w.Tell("changes to users and roles are being archived")
 	}
 }
 
-// loginHint is the next step after a member has refused the caller.
-func loginHint(err error) string {
+// LoginHint is the next step after a member has refused the caller.
+func LoginHint(err error) string {
 	if etcderr.Is(err, rpctypes.ErrUserEmpty, rpctypes.ErrPermissionDenied) {
 		return ": authentication is enabled; restart with --user and --password-file of a user with the root role"
 	}
