@@ -88,6 +88,7 @@ func takeFrom(ctx context.Context, inv *inventory.Inventory, endpoint string, pr
 	return backup.Take(ctx, backup.Options{
 		Archive: inv.ArchiveURL(), Cluster: inv.Cluster, Source: c, Endpoint: endpoint,
 		Witnesses: inv.Connection().Endpoints, Tool: backup.Tool(), Progress: progress,
+		RequireQuorum: true, RequireOwner: true,
 		V2:      backup.V2Options{HTTP: v2.HTTP, User: v2.User, Password: v2.Password, Hidden: inv.V2.Hidden},
 		Connect: func(endpoint string) (*clientv3.Client, error) { return inv.Client(endpoint) },
 	})
