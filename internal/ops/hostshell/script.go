@@ -3,10 +3,13 @@ package hostshell
 import (
 	"context"
 	_ "embed" // for prelude.sh
+	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"unicode"
+
+	"theseus/internal/platform"
 )
 
 // Tools are the programs that scripts may use without testing for them. docs/operate/hosts.md lists them.
@@ -35,6 +38,10 @@ func (m MissingTools) Among(text string) error {
 	return m
 }
 
+// ErrLocalHost refuses to manage members on a machine without /proc and Linux's tools. Scripts would take a
+// running member for a stopped one there.
+var ErrLocalHost = fmt.Errorf("%w, so members on it cannot be managed: use Linux hosts over SSH", platform.ErrNotLinux)
+
 //go:embed prelude.sh
 var prelude string
 
@@ -55,6 +62,9 @@ func (s *Shell) Script(ctx context.Context, script string, args ...string) (stri
 
 // StreamScript is [Shell.Script] with the input and output of [Shell.Stream].
 func (s *Shell) StreamScript(ctx context.Context, in io.Reader, out io.Writer, script string, args ...string) error {
+	if !platform.Linux && s.link.login.SSH == "" {
+		return ErrLocalHost
+	}
 	argv := append([]string{"sh", "-c", "host_tools='" + Tools + "'\n" + prelude + script, "sh"}, args...)
 	code, said, err := s.execute(ctx, argv, in, out)
 	if before, rest, found := strings.Cut(said, "missing tools: "); found {

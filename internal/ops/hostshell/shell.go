@@ -17,8 +17,6 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"theseus/internal/platform"
 )
 
 // MaxOutput is how much of a command's output is kept.
@@ -164,17 +162,10 @@ func (s *Shell) Where() string {
 	return " on " + s.link.login.SSH
 }
 
-// ErrLocalHost refuses to manage members on a machine without /proc and Linux's tools. Scripts would take a
-// running member for a stopped one there.
-var ErrLocalHost = fmt.Errorf("%w, so members on it cannot be managed: use Linux hosts over SSH", platform.ErrNotLinux)
-
 // drainTimeout bounds the copying of output after a command has exited. It may go to a disk that stalls.
 const drainTimeout = time.Minute
 
 func RunHere(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) {
-	if !platform.Linux {
-		return 0, ErrLocalHost
-	}
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, out, said
 	cmd.Dir, cmd.WaitDelay = "/", drainTimeout
