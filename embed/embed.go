@@ -182,6 +182,9 @@ func (m *Member) enter() error {
 			return err
 		}
 	}
+	if o.Managed.Retention != nil {
+		o.CompactionRetention = cmp.Or(o.Managed.Retention(), o.CompactionRetention)
+	}
 	srv, err := server.New(o)
 	if err != nil {
 		return err

@@ -47,6 +47,10 @@ func New(o Options) (*Server, error) {
 	if err == nil {
 		err = s.wire(x)
 	}
+	if err == nil && o.Managed.Opened != nil {
+		self, _ := s.members().Member(s.id) // a new member has no entry yet
+		err = o.Managed.Opened(self.PeerURLs, len(s.members().Members()))
+	}
 	if err != nil {
 		s.abandon()
 		return nil, opening.ExplainFull(err)

@@ -20,6 +20,10 @@ type Hooks struct {
 	// Bootstrap runs after the startup check has allowed a new cluster, before the data directory is
 	// created. It may put restored data there. An error stops the member.
 	Bootstrap func() error
+	// Retention is called after Bootstrap. Unless it returns "", it replaces --auto-compaction-retention.
+	Retention func() string
+	// Opened sees the stored membership before the member takes part in Raft. An error stops the member.
+	Opened func(peerURLs []string, members int) error
 	// KeepVersion keeps this member from raising the cluster version while it returns true.
 	KeepVersion func() bool
 }
