@@ -39,7 +39,10 @@ func serveBitnami(args []string) int {
 func servePod(p *pod.Pod) int {
 	argv := slices.Clone(os.Args) // runMember masks passwords in them
 	var wasReady atomic.Bool
-	signals := stopSignals()
+	stopping, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
+	defer stop()
+	running, ended := context.WithCancel(context.Background())
+	signals := afterScaleDown(running, p, stopSignals())
 	err := runMember(p.Config, signals, p.Hooks(), func(m *embed.Member) {
 		select {
 		case <-m.Ready():
@@ -49,10 +52,11 @@ func servePod(p *pod.Pod) int {
 		wasReady.Store(true)
 		_, text, _ := m.Server().Versions()
 		cluster, _ := version.Parse(text) // zero while it is not decided
-		p.Tend(context.Background(), m.Log(), cluster)
+		p.Tend(context.Background(), m.Log(), m.Server().ID(), cluster)
 	})
+	ended()
 	switch {
-	case errors.Is(err, server.ErrRemoved) && len(signals) > 0: // it came while the member was closing
+	case errors.Is(err, server.ErrRemoved) && stopping.Err() != nil:
 	case errors.Is(err, server.ErrRemoved) && p.HadData && !wasReady.Load():
 		return refuse(rejoin(p, argv))
 	case errors.Is(err, server.ErrRemoved):
@@ -64,6 +68,19 @@ func servePod(p *pod.Pod) int {
 		return refuse(err)
 	}
 	return 0
+}
+
+// afterScaleDown passes on the first signal once the pod has done its part in a scale-down, or ctx has ended.
+func afterScaleDown(ctx context.Context, p *pod.Pod, signals <-chan os.Signal) <-chan os.Signal {
+	delayed := make(chan os.Signal, 1)
+	go func() {
+		s := <-signals
+		if err := p.BeforeStop(ctx, os.Stderr); err != nil && ctx.Err() == nil {
+			fmt.Fprintln(os.Stderr, "theseus:", err)
+		}
+		delayed <- s
+	}()
+	return delayed
 }
 
 // rejoin starts the program again without the data of a member that was removed before this start.

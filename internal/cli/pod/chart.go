@@ -66,13 +66,20 @@ func RunJob(ctx context.Context, name string, args, environ []string, out io.Wri
 }
 
 // Load reads the flags and the chart's variables for a member that is about to start. It returns the
-// errors of [config.Parse], too.
+// errors of [config.Parse], too. A process that runs as root continues as the owner of the data.
 func Load(flags, environ []string) (*Pod, error) {
 	p, err := load(flags, environ, decide.ConfigFile)
 	if err != nil {
 		return nil, err
 	}
-	return p, p.settings.CheckAuth()
+	if err := p.settings.CheckAuth(); err != nil {
+		return nil, err
+	}
+	if err := p.becomeOwner(environ); err != nil {
+		p.warn("this member runs as root, so Bitnami's image could not open its files: " + err.Error() +
+			"; set runAsUser and fsGroup before a rollback")
+	}
+	return p, nil
 }
 
 // load reads the settings from configFile if it exists.
@@ -100,11 +107,16 @@ func load(flags, environ []string, configFile string) (*Pod, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.Debug {
-		message := "BITNAMI_DEBUG has no effect, because this image runs no scripts; set ETCD_LOG_LEVEL=debug"
-		cfg.Warnings = append(cfg.Warnings, config.Warning{Message: message})
+	p := New(cfg, s)
+	p.bitnami = true
+	for _, message := range s.Warnings() {
+		p.warn(message)
 	}
-	return New(cfg, s), nil
+	return p, nil
+}
+
+func (p *Pod) warn(message string) {
+	p.Config.Warnings = append(p.Config.Warnings, config.Warning{Message: message})
 }
 
 // fromFile reads a configuration file, which replaces the variables as it does for etcd. Only the data

@@ -1,11 +1,13 @@
 package pod
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -20,6 +22,10 @@ import (
 const (
 	managedMarker = "THESEUS_POD=1"
 	passwordFile  = "THESEUS_ROOT_PASSWORD_FILE"
+	// serviceAccount is the directory of the credentials for the API server, if the pod has a Role.
+	serviceAccount = "THESEUS_SERVICE_ACCOUNT"
+	// defaultRetention comes from the ConfigMap. Only a cluster that was created with compaction has it.
+	defaultRetention = "THESEUS_DEFAULT_RETENTION"
 )
 
 // installTimeout allows for new volumes and image pulls. Helm usually gives up first.
@@ -38,7 +44,8 @@ func IsOwn(environ []string) bool { return slices.Contains(environ, managedMarke
 // Own returns the pod of the project's own chart that has these settings and variables.
 func Own(cfg *config.Config, environ []string) (*Pod, error) {
 	s := decide.Settings{CA: cfg.PeerTLS.TrustedCA}
-	if file := setting.Environment(environ)[passwordFile]; file != "" {
+	env := setting.Environment(environ)
+	if file := env[passwordFile]; file != "" {
 		text, err := readFile(file)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w: mount the file, or remove the variable", passwordFile, err)
@@ -47,7 +54,19 @@ func Own(cfg *config.Config, environ []string) (*Pod, error) {
 			return nil, fmt.Errorf("the root password in %s is empty: put one into its Secret", file)
 		}
 	}
-	return New(cfg, s), nil
+	p := New(cfg, s)
+	p.setsCompaction = env["ETCD_AUTO_COMPACTION_MODE"] != "" || env["ETCD_AUTO_COMPACTION_RETENTION"] != ""
+	if !p.setsCompaction {
+		cfg.CompactionRetention = cmp.Or(env[defaultRetention], cfg.CompactionRetention)
+	}
+	if account := env[serviceAccount]; account != "" {
+		p.api = &apiServer{
+			address: net.JoinHostPort(env["KUBERNETES_SERVICE_HOST"], env["KUBERNETES_SERVICE_PORT"]),
+			account: account, namespace: env["NAMESPACE"],
+			set: strings.TrimSuffix(cfg.Name, fmt.Sprint("-", decide.Ordinal(cfg.Name))),
+		}
+	}
+	return p, nil
 }
 
 // RunOwnJob runs the probe or hook of the project's own chart that args name.

@@ -3,6 +3,7 @@ package pod
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"theseus/config"
@@ -21,6 +22,22 @@ func TestOwn_password(t *testing.T) {
 		}
 		if p, err := Own(config.New(), environ); (err != nil) != (want == "") || (err == nil && p.settings.RootPassword != want) {
 			t.Errorf("%q: %v, want the password %q", text, err, want)
+		}
+	}
+}
+
+func TestOwn_retention(t *testing.T) {
+	const recorded = defaultRetention + "=1h "
+	for environ, want := range map[string]string{
+		"": "0", serviceAccount + "=/account": "0", recorded: "1h",
+		recorded + "ETCD_AUTO_COMPACTION_RETENTION=0": "0", recorded + "ETCD_AUTO_COMPACTION_MODE=revision": "0",
+	} {
+		p, err := Own(config.New(), strings.Fields(environ))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := p.Config.CompactionRetention + p.Hooks().Retention(); got != want {
+			t.Errorf("%s: %q, want %q", environ, got, want)
 		}
 	}
 }

@@ -5,11 +5,12 @@
 // and gets authentication if there is a root password. A cluster of an older version is pinned. The
 // package also provides the probe, hooks and jobs around such pods.
 //
-// All of that is driven by [decide.Settings]. Only chart.go and [decide.Source] know the paths and
-// variables of Bitnami's chart, and only helm.go knows those of the project's own.
+// All of that is driven by [decide.Settings]. chart.go, markers.go, owner.go and [decide.Source] are for
+// Bitnami's chart; helm.go, hookless.go and apiserver.go are for the project's own.
 //
 // To run a member, call [Load] or [Own], start it from [Pod.Config] with [Pod.Hooks], and call [Pod.Tend]
-// once it is ready. The data directory holds two entries of this package (docs/format/datadir.md).
+// once it is ready and [Pod.BeforeStop] before it stops.
+// The data directory holds two entries of this package (docs/format/datadir.md).
 package pod
 
 import (
@@ -25,11 +26,13 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
 
 	"theseus/config"
 	"theseus/internal/cli/pod/decide"
 	"theseus/internal/managed"
 	"theseus/internal/ops/connect"
+	"theseus/internal/ops/lists"
 	"theseus/internal/vfs"
 	"theseus/offline"
 	"theseus/wal"
@@ -51,6 +54,11 @@ type Pod struct {
 	settings   decide.Settings
 	logins     connect.Logins
 	pinDecided atomic.Bool
+
+	bitnami        bool        // the pod is one of Bitnami's chart
+	api            *apiServer  // nil unless the pod may call it
+	setsCompaction bool        // the user has chosen how to compact
+	bootstrapped   atomic.Bool // this process has created the cluster
 }
 
 // New adapts cfg to a member whose volume can be lost as a whole.
@@ -76,6 +84,8 @@ func (p *Pod) Hooks() managed.Hooks {
 	return managed.Hooks{
 		Dial:        func(endpoints []string) (*clientv3.Client, error) { return p.remote().Client(endpoints...) },
 		Bootstrap:   p.bootstrap,
+		Retention:   p.bootstrapRetention,
+		Opened:      p.checkPeerScheme,
 		KeepVersion: func() bool { return !p.pinDecided.Load() },
 	}
 }
@@ -83,6 +93,14 @@ func (p *Pod) Hooks() managed.Hooks {
 // bootstrap prepares the data directory of a member of a new cluster.
 func (p *Pod) bootstrap() error {
 	cfg := p.Config
+	saved, err := entryNames(p.settings.SnapshotDir)
+	if err != nil && p.settings.DisasterRecovery {
+		return fmt.Errorf("look for snapshots of an earlier cluster: %w: let this user read them", err)
+	}
+	if err := p.settings.CheckBootstrap(saved); err != nil {
+		return err
+	}
+	p.bootstrapped.Store(true)
 	if p.settings.RootPassword != "" {
 		if err := os.MkdirAll(cfg.ResolvedDataDir(), 0o700); err != nil {
 			return fmt.Errorf("create the data directory: %w: let this user write to the volume, as fsGroup does", err)
@@ -97,7 +115,7 @@ func (p *Pod) bootstrap() error {
 	if cfg.WALDir != "" {
 		return errors.New("a start from a snapshot does not support --wal-dir: remove that setting")
 	}
-	err := offline.Restore(p.settings.InitSnapshot, offline.RestoreOptions{
+	err = offline.Restore(p.settings.InitSnapshot, offline.RestoreOptions{
 		DataDir: cfg.ResolvedDataDir(), Name: cfg.Name, Cluster: cfg.ResolvedInitialCluster(),
 		PeerURLs: config.JoinURLs(cfg.AdvertisePeerURLs), Token: cfg.ClusterToken,
 	})
@@ -108,7 +126,7 @@ func (p *Pod) bootstrap() error {
 }
 
 // SetAside moves the data of a removed member out of the way, so that the next start joins as a new
-// member. It returns the new place. The copies from earlier removals stay.
+// member. It returns the new place. The copies from earlier removals stay until it has joined.
 func (p *Pod) SetAside() (string, error) {
 	if p.Config.WALDir != "" {
 		return "", errors.New("this member was removed from its cluster and has a separate --wal-dir: " +
@@ -121,12 +139,37 @@ func (p *Pod) SetAside() (string, error) {
 	return to, nil
 }
 
+// deleteOldCopies bounds what SetAside has kept. Call it only when the member is in its cluster again.
+func (p *Pod) deleteOldCopies(lg *zap.Logger) error {
+	names, err := entryNames(p.file(removedData))
+	if err != nil {
+		return err
+	}
+	for _, name := range decide.OldCopies(names) {
+		dir := filepath.Join(p.file(removedData), name)
+		if err := os.RemoveAll(dir); err != nil {
+			return err
+		}
+		lg.Info("deleted an old copy of a removed member's data", zap.String("path", dir))
+	}
+	return nil
+}
+
+// entryNames lists a directory, which need not exist.
+func entryNames(dir string) ([]string, error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	return lists.Map(entries, os.DirEntry.Name), err
+}
+
 // moveInto moves from into a new subdirectory of parent, whose name begins with the time.
 func moveInto(parent, from string) (string, error) {
 	if err := os.MkdirAll(parent, 0o700); err != nil {
 		return "", err
 	}
-	dir, err := os.MkdirTemp(parent, time.Now().UTC().Format("20060102T150405Z-"))
+	dir, err := os.MkdirTemp(parent, time.Now().UTC().Format(decide.CopyLayout)+"-")
 	if err != nil {
 		return "", err
 	}

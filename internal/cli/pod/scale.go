@@ -60,7 +60,8 @@ func (p *Pod) Prune(ctx context.Context, out io.Writer) error {
 var errNotLast = errors.New("a pod with a higher ordinal is still a member")
 
 // Leave removes this pod's member if the pod may be stopping for a scale-down. A pod cannot tell that
-// from a restart, so the last pod also leaves at a restart, and joins again afterwards.
+// from a restart, so the last pod also leaves at a restart, and joins again afterwards. While the cluster
+// version is pinned no pod leaves, because the previous image may start next, and could not join again.
 func (p *Pod) Leave(ctx context.Context, out io.Writer) error {
 	name := p.Config.Name
 	if p.settings.KeepMember || decide.Ordinal(name) <= 0 {
@@ -74,6 +75,15 @@ func (p *Pod) Leave(ctx context.Context, out io.Writer) error {
 	delete(pods, name)
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
+	cluster, err := p.clusterVersion(ctx)
+	if err != nil {
+		return fmt.Errorf("this member stays in the cluster: read the cluster version: %w", err)
+	}
+	if decide.Pins(cluster) {
+		_, err := fmt.Fprintln(out, "this member stays in the cluster while the version is pinned; "+
+			"before a scale-down, run `theseus ctl hold end` or `etcdctl member remove`")
+		return err
+	}
 	began := time.Now()
 	err = p.shrink(ctx, out, slices.Collect(maps.Values(pods)), func(members []decide.Member) ([]string, error) {
 		var keep []string

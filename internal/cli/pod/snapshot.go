@@ -31,6 +31,9 @@ const (
 // Snapshot saves and verifies a snapshot of a member that is up to date. Only then does it delete the
 // snapshots that exceed the limit.
 func (p *Pod) Snapshot(ctx context.Context, out io.Writer) error {
+	for _, message := range p.settings.Unsupported {
+		_, _ = fmt.Fprintln(out, "warning:", message)
+	}
 	endpoints, err := p.snapshotSources()
 	if err != nil {
 		return err
@@ -43,6 +46,10 @@ func (p *Pod) Snapshot(ctx context.Context, out io.Writer) error {
 		if err := p.fetch(ctx, endpoint, filepath.Join(dir, incoming)); err != nil {
 			failures = append(failures, fmt.Errorf("%s: %w", endpoint, err))
 			continue
+		}
+		if os.Geteuid() == 0 {
+			// After a rollback, Bitnami's image may restore it. A volume that refuses still gets its snapshot.
+			_ = os.Lchown(filepath.Join(dir, incoming), chartUser, -1)
 		}
 		name := decide.SnapshotName(time.Now())
 		if err := os.Rename(filepath.Join(dir, incoming), filepath.Join(dir, name)); err != nil {
@@ -63,8 +70,11 @@ func (p *Pod) snapshotSources() ([]string, error) {
 		return slices.Sorted(maps.Values(pods)), err
 	}
 	s := p.settings
-	if s.SetName == "" || s.Domain == "" {
+	if s.Domain == "" {
 		return []string{p.Config.AdvertiseClientURLs[0].String()}, nil
+	}
+	if s.SetName == "" { // chart 6 names only the headless Service, which has the addresses of all pods
+		return []string{p.clientURL(s.Domain)}, nil
 	}
 	var endpoints []string
 	for i := range snapshotPods {

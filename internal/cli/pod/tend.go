@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -24,9 +25,27 @@ const (
 	retryPause     = 500 * time.Millisecond
 )
 
-// Tend pins the cluster version and enables authentication where that is due. Call it when the member
-// is ready. It retries until both are done or ctx ends. cluster is the cluster version, or zero.
-func (p *Pod) Tend(ctx context.Context, lg *zap.Logger, cluster version.Version) {
+// Tend pins the cluster version, enables authentication, and updates what the volume and Kubernetes say of the
+// member id, where those are due. Call it when the member is ready. It retries until all are done or ctx ends.
+// cluster is the cluster version, or zero.
+func (p *Pod) Tend(ctx context.Context, lg *zap.Logger, id uint64, cluster version.Version) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	if p.bitnami && (decide.Pins(cluster) || exists(p.file(memberIDFile))) {
+		wg.Go(func() {
+			retry(ctx, lg, "cannot prepare the volume for a rollback yet", func(context.Context) error {
+				return p.updateMarkers(id)
+			})
+		})
+	}
+	if p.api != nil {
+		wg.Go(func() { retry(ctx, lg, "cannot record that the cluster exists yet", p.recordCluster) })
+	}
+	wg.Go(func() {
+		if err := p.deleteOldCopies(lg); err != nil {
+			lg.Warn("cannot delete the old copies of removed members' data", zap.Error(err))
+		}
+	})
 	if decide.Pins(cluster) {
 		retry(ctx, lg, "cannot pin the cluster version yet", func(ctx context.Context) error { return p.pin(ctx, lg) })
 	}
@@ -40,7 +59,9 @@ func (p *Pod) Tend(ctx context.Context, lg *zap.Logger, cluster version.Version)
 
 // retry calls try until it succeeds or ctx ends, and logs each new error once.
 func retry(ctx context.Context, lg *zap.Logger, message string, try func(context.Context) error) {
-	for said := ""; ctx.Err() == nil; wait.Pause(ctx, retryPause) {
+	began := time.Now()
+	pause := func() time.Duration { return min(max(retryPause, time.Since(began)/10), time.Minute) }
+	for said := ""; ctx.Err() == nil; wait.Pause(ctx, pause()) {
 		attempt, cancel := context.WithTimeout(ctx, requestTimeout)
 		err := try(attempt)
 		cancel()

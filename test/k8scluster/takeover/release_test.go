@@ -51,7 +51,7 @@ type release struct {
 	longest time.Duration
 }
 
-func install(t *testing.T, c *k8scluster.Cluster, tls bool) *release {
+func install(t *testing.T, c *k8scluster.Cluster, tls bool, flags ...string) *release {
 	r := &release{Cluster: c, t: t, namespace: c.Namespace(t), dir: t.TempDir(), oldImage: oldImage(t, c), newImage: c.Image(t)}
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(t, err)
@@ -64,7 +64,8 @@ func install(t *testing.T, c *k8scluster.Cluster, tls bool) *release {
 		r.kubectl("create", "secret", "generic", "store-tls",
 			"--from-file", r.ca.Path("ca.pem"), "--from-file", r.ca.Path("pod.pem"), "--from-file", r.ca.Path("pod.key"))
 	}
-	r.helm("install", "store", chart, "--set", fmt.Sprintf("image=%s,tls=%v", r.oldImage, tls))
+	values := fmt.Sprintf("image=%s,tls=%v", r.oldImage, tls)
+	r.helm(append([]string{"install", "store", chart, "--set", values}, flags...)...)
 	r.rolledOut(r.oldImage)
 
 	r.ask("", r.endpoints(), "authentication", func(ctx context.Context, c *clientv3.Client) error {
@@ -85,7 +86,7 @@ func oldImage(t *testing.T, c *k8scluster.Cluster) string {
 	}
 	const scripts, programs = "/opt/bitnami/scripts/etcd/", "/opt/bitnami/etcd/bin/"
 	return c.ImportFiles(t, "registry.example/takeover/etcd:3.5", map[string]string{
-		scripts + "entrypoint.sh": startup, scripts + "healthcheck.sh": startup,
+		scripts + "entrypoint.sh": startup, scripts + "healthcheck.sh": startup, scripts + "prestop.sh": startup,
 		programs + "etcd": cluster.Peer(t, "3.5", "etcd"), programs + "etcdctl": cluster.Peer(t, "3.5", "etcdctl"),
 	}, scripts+"entrypoint.sh")
 }

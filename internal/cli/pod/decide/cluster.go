@@ -94,6 +94,12 @@ func Ordinal(pod string) int {
 	return n
 }
 
+// ScaledAway reports whether name is a pod of the StatefulSet set that lies beyond its replicas.
+func ScaledAway(name, set string, replicas int) bool {
+	n := Ordinal(name)
+	return n >= replicas && name == set+"-"+strconv.Itoa(n)
+}
+
 // IsLast reports whether pod has the highest ordinal of all members. A scale-down ends pods from the
 // last one down, so any other pod that stops is only being restarted.
 func IsLast(members []Member, pod string) bool {
@@ -112,10 +118,32 @@ func SnapshotName(at time.Time) string { return at.UTC().Format(snapshotLayout) 
 // Expired returns the snapshots among files that exceed limit, the oldest ones. The snapshot that was
 // just taken always stays, whatever the clock said, and so does any file with another kind of name.
 func Expired(files []string, taken string, limit int) []string {
-	older := slices.DeleteFunc(slices.Sorted(slices.Values(files)), func(name string) bool {
+	older := slices.DeleteFunc(snapshots(files), func(name string) bool { return name == taken })
+	return older[:max(0, len(older)-(limit-1))]
+}
+
+// snapshots returns the snapshots among files, the oldest first.
+func snapshots(files []string) []string {
+	return slices.DeleteFunc(slices.Sorted(slices.Values(files)), func(name string) bool {
 		_, notOurs := time.Parse(snapshotLayout, name)
 		_, notTheirs := time.Parse(minuteLayout, name)
-		return name == taken || (notOurs != nil && notTheirs != nil)
+		return notOurs != nil && notTheirs != nil
 	})
-	return older[:max(0, len(older)-(limit-1))]
+}
+
+const (
+	// CopyLayout is the time in the name of a removed member's data. A dash and a number follow it.
+	CopyLayout = "20060102T150405Z"
+	keptCopies = 2
+)
+
+// OldCopies returns all but the newest copies of removed members among names. One that was renamed stays.
+func OldCopies(names []string) []string {
+	copies := slices.DeleteFunc(slices.Sorted(slices.Values(names)), func(name string) bool {
+		stamp, number, _ := strings.Cut(name, "-")
+		_, noTime := time.Parse(CopyLayout, stamp)
+		_, noNumber := strconv.ParseUint(number, 10, 64)
+		return noTime != nil || noNumber != nil
+	})
+	return copies[:max(0, len(copies)-keptCopies)]
 }

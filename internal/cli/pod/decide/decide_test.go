@@ -42,15 +42,35 @@ func TestRead(t *testing.T) {
 	}
 }
 
-func TestReadRefuses(t *testing.T) {
+func TestUnsupportedRefusesOnlyANewCluster(t *testing.T) {
 	for _, variable := range []string{
-		"ETCD_DISASTER_RECOVERY=yes", "ETCD_DISASTER_RECOVERY=on", "ETCD_ROOT_PASSWORD_FILE=/none", "ETCD_CFG_TYPO=1",
+		"ETCD_DISASTER_RECOVERY=yes", "ETCD_DISASTER_RECOVERY=on", "ETCD_CFG_TYPO=1",
 		"ETCD_START_FROM_SNAPSHOT=yes", "ETCD_SNAPSHOT_HISTORY_LIMIT=0", "ETCD_EXTRA_AUTH_FLAGS=--user root:s3cret",
 	} {
 		name, _, _ := strings.Cut(variable, "=")
-		_, err := read(nil, variable)
-		if err == nil || !strings.Contains(err.Error(), name) || strings.Contains(err.Error(), "s3cret") {
-			t.Errorf("%s: %v", variable, err)
+		s, err := read(nil, variable)
+		refusal := s.CheckBootstrap([]string{"db-2024-05-01_10-00"})
+		for _, text := range []string{fmt.Sprint(s.Warnings()), fmt.Sprint(refusal)} {
+			if err != nil || !strings.Contains(text, name) || strings.Contains(text, "s3cret") {
+				t.Errorf("%s: %s, %v", variable, text, err)
+			}
+		}
+	}
+	if err := (Settings{DisasterRecovery: true}).CheckBootstrap([]string{"lost+found"}); err != nil {
+		t.Errorf("a first installation: %v", err)
+	}
+	if _, err := read(nil, "ETCD_ROOT_PASSWORD_FILE=/none"); err == nil {
+		t.Error("a missing password is accepted")
+	}
+	if s, _ := read(nil, "ETCD_CFG_CLIENT_CERT_FILE=/cert"); !slices.Contains(s.Environ, "ETCD_CERT_FILE=/cert") {
+		t.Errorf("a TLS setting is ignored: %+v", s)
+	}
+}
+
+func TestScaledAway(t *testing.T) {
+	for name, want := range map[string]bool{"e-2": false, "e-3": true, "e-10": true, "e-standby-4": false, "": false} {
+		if ScaledAway(name, "e", 3) != want {
+			t.Errorf("%q: want %v", name, want)
 		}
 	}
 }

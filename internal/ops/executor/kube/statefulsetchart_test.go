@@ -36,7 +36,13 @@ func newChart(t *testing.T, edit func(member object)) *kubernetes {
 
 func TestStatefulSetOfBitnamisChart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newChart(t, func(object) {})
+		k := newChart(t, func(c object) {
+			c["env"] = append(c["env"].([]any), object{"name": "ETCD_DISASTER_RECOVERY", "value": "yes"})
+		})
+		err := k.member("etcd-0").ForRepair(executor.AllMembers).Stop(t.Context())
+		if !strings.Contains(hosttest.ErrorText(err), "-n prod set env statefulset/etcd ETCD_DISASTER_RECOVERY=no") {
+			t.Errorf("a stop of all members: %v", err)
+		}
 		for start, image := range []executor.Program{newImage, chartImage} {
 			for _, pod := range []string{"etcd-0", "etcd-1", "etcd-2"} {
 				x := k.member(pod)
@@ -49,9 +55,6 @@ func TestStatefulSetOfBitnamisChart(t *testing.T) {
 			k.want("RollingUpdate", want, want, want)
 		}
 		for want, edit := range map[string]func(object){
-			"ETCD_DISASTER_RECOVERY is not supported": func(c object) {
-				c["env"] = append(c["env"].([]any), object{"name": "ETCD_DISASTER_RECOVERY", "value": "yes"})
-			},
 			"removeMemberOnContainerTermination": func(c object) {
 				c["lifecycle"] = object{"preStop": object{"exec": object{"command": []any{decide.ScriptDir + "/prestop.sh"}}}}
 			},

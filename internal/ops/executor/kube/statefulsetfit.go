@@ -65,14 +65,9 @@ func movable(s kubeSet, paused bool) error {
 	if o := s.Metadata.owner(); o.Kind != "" {
 		return fmt.Errorf("it is managed by %s %s (%s), which would undo the change: change the image there", o.Kind, o.Name, o.APIVersion)
 	}
-	if c.startsAsChart() {
-		if err := decide.Unsupported(c.environment(kubeMeta{}, "", executor.Unknown)); err != nil {
-			return err
-		}
-		if strings.Contains(string(c.Lifecycle), "prestop.sh") {
-			return errors.New("its preStop hook removes a member from the cluster when it stops: " +
-				"set the chart's value removeMemberOnContainerTermination to false first")
-		}
+	if c.startsAsChart() && strings.Contains(string(c.Lifecycle), "prestop.sh") {
+		return errors.New("its preStop hook removes a member from the cluster when it stops: " +
+			"set the chart's value removeMemberOnContainerTermination to false first")
 	}
 	if hook := string(c.Lifecycle); strings.Contains(hook, "member remove") || strings.Contains(strings.ToLower(hook), "prestop.sh") {
 		return fmt.Errorf("its preStop hook removes a member from the cluster when it stops: %s without that hook", ownCluster)

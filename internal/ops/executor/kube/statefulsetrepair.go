@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"theseus/internal/cli/pod/decide"
 	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
 )
@@ -64,7 +65,12 @@ func (x setRepair) repairable(ctx context.Context) (blueprint, error) {
 
 func (b blueprint) checkRepair(e executor.Extent) error {
 	spec := b.raw.Spec
+	c, _ := b.Spec.Template.Spec.member() // movable reports the error
+	restoresItself := c.startsAsChart() && decide.RecoversFromSnapshot(c.environment(kubeMeta{}, "", executor.Unknown))
 	switch {
+	case restoresItself && e == executor.AllMembers:
+		return fmt.Errorf("Bitnami's image would replace the new data with its last snapshot: first run "+
+			"`kubectl -n %s set env statefulset/%s ETCD_DISASTER_RECOVERY=no`", b.Metadata.Namespace, b.Metadata.Name)
 	case b.position() < 0:
 		return errors.New("its number is below spec.ordinals.start: correct host.pod")
 	case b.scaledAway() && e == executor.OneMember:

@@ -2,6 +2,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path"
@@ -17,18 +18,31 @@ func main() {
 		err = start()
 	case name == "healthcheck.sh":
 		err = probe()
+	case name == "prestop.sh":
+		err = leave()
 	}
-	fmt.Fprintln(os.Stderr, err)
-	os.Exit(1)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
 }
 
 // start leaves a file that is not etcd's in the data directory, as Bitnami's image does.
 func start() error {
-	dir := os.Getenv("ETCD_DATA_DIR")
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if os.Geteuid() == 0 { // that image names user 1001, who needs a volume that is open to all
+		if err := errors.Join(os.Chmod(path.Dir(dataDir), 0o777), syscall.Setuid(1001)); err != nil {
+			return err
+		}
+	}
+	if tracksMember {
+		if err := followMarkers(); err != nil {
+			return err
+		}
+	}
+	if err := os.MkdirAll(dataDir, 0o700); err != nil {
 		return err
 	}
-	if err := os.WriteFile(path.Join(dir, "new_member_envs"), nil, 0o600); err != nil {
+	if err := os.WriteFile(path.Join(dataDir, "new_member_envs"), nil, 0o600); err != nil {
 		return err
 	}
 	return syscall.Exec(programs+"etcd", []string{"etcd"}, os.Environ())

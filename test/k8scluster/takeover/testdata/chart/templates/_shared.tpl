@@ -2,7 +2,9 @@
 {{- define "scheme" }}{{ if .Values.tls }}https{{ else }}http{{ end }}{{ end }}
 
 {{- define "pod" }}
+{{- if .Values.securityContexts }}
 securityContext: {fsGroup: 1001}
+{{- end }}
 automountServiceAccountToken: false
 volumes:
   - {name: token, secret: {secretName: store-token, defaultMode: 0440}}
@@ -14,6 +16,7 @@ volumes:
 
 {{- define "container" }}
 image: {{ .Values.image }}
+{{- if .Values.securityContexts }}
 securityContext:
   runAsUser: 1001
   runAsGroup: 1001
@@ -21,6 +24,7 @@ securityContext:
   readOnlyRootFilesystem: true
   allowPrivilegeEscalation: false
   capabilities: {drop: [ALL]}
+{{- end }}
 {{- end }}
 
 {{- define "mounts" }}

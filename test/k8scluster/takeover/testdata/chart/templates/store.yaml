@@ -33,6 +33,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /bitnami/etcd}
             {{- include "mounts" . | indent 12 }}
+          {{- if .Values.preStop }}
+          lifecycle: {preStop: {exec: {command: [/opt/bitnami/scripts/etcd/prestop.sh]}}}
+          {{- end }}
           readinessProbe: { {{ $probe }}, periodSeconds: 5, timeoutSeconds: 10, failureThreshold: 5}
           livenessProbe:
             {{ if .Values.tls }}{{ $probe }}{{ else }}httpGet: {path: /livez, port: 2379}{{ end }}
@@ -45,7 +48,8 @@ spec:
             - {name: MY_STS_NAME, value: store}
             - {name: ALLOW_NONE_AUTHENTICATION, value: "no"}
             - {name: ETCD_START_FROM_SNAPSHOT, value: "no"}
-            - {name: ETCD_DISASTER_RECOVERY, value: "no"}
+            - {name: ETCD_DISASTER_RECOVERY, value: {{ ternary "yes" "no" .Values.disasterRecovery | quote }}}
+            - {name: TRACKS_MEMBER, value: {{ quote .Values.tracksMember }}}
             - {name: ETCD_CLUSTER_DOMAIN, value: {{ $domain }}}
             - {name: ETCD_NAME, value: $(MY_POD_NAME)}
             - {name: ETCD_DATA_DIR, value: /bitnami/etcd/data}

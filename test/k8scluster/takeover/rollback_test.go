@@ -1,0 +1,34 @@
+package takeover
+
+import (
+	"testing"
+
+	"theseus/test/k8scluster"
+)
+
+func TestRollback(t *testing.T) {
+	c := k8scluster.Shared(t)
+	for name, values := range map[string]struct{ install, takeover string }{
+		"Milvus's image":       {install: "preStop=true"},
+		"chart 10":             {install: "preStop=true,tracksMember=true"},
+		"chart 10, hook off":   {install: "preStop=true,tracksMember=true", takeover: ",preStop=false"},
+		"no user, no fsGroup":  {install: "securityContexts=false"},
+		"disaster recovery on": {install: "disasterRecovery=true"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := install(t, c, false, "--set", values.install)
+			r.write()
+			r.helm("upgrade", "store", chart, "--reuse-values", "--set", "image="+r.newImage+values.takeover)
+			r.rolledOut(r.newImage)
+			r.ids = r.members() // the old image's hook may have removed each member
+			r.verify()
+			r.helm("rollback", "store")
+			r.rolledOut(r.oldImage)
+			r.verify()
+			data := c.VolumeDir(t, r.namespace, "data-store-2") + "/data"
+			if files := c.Nodes[0].Run(t, "find "+data+" ! -uid 1001"); files != "" {
+				t.Errorf("user 1001 does not own:\n%s", files)
+			}
+		})
+	}
+}
