@@ -7,7 +7,11 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: theseus
-  labels: {app: theseus}
+  labels:
+    app: theseus
+    app.kubernetes.io/component: member
+    app.kubernetes.io/instance: theseus
+    app.kubernetes.io/name: theseus
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: theseus}}
@@ -18,23 +22,37 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: theseus-state
-  labels: {app: theseus}
+  labels:
+    app: theseus
+    app.kubernetes.io/component: member
+    app.kubernetes.io/instance: theseus
+    app.kubernetes.io/name: theseus
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: theseus
-  labels: {app: theseus}
+  labels:
+    app: theseus
+    app.kubernetes.io/component: member
+    app.kubernetes.io/instance: theseus
+    app.kubernetes.io/name: theseus
 spec:
   selector: {app: theseus}
   ports:
-    - {name: client, port: 2379}
+    - name: client
+      port: 2379
+      targetPort: 2379
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: theseus-peer
-  labels: {app: theseus}
+  labels:
+    app: theseus
+    app.kubernetes.io/component: member
+    app.kubernetes.io/instance: theseus
+    app.kubernetes.io/name: theseus
 spec:
   clusterIP: None
   # Members must find each other before any of them is ready.
@@ -48,7 +66,11 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: theseus
-  labels: {app: theseus}
+  labels:
+    app: theseus
+    app.kubernetes.io/component: member
+    app.kubernetes.io/instance: theseus
+    app.kubernetes.io/name: theseus
 spec:
   serviceName: theseus-peer
   replicas: 3
@@ -57,12 +79,16 @@ spec:
   selector: {matchLabels: {app: theseus}}
   template:
     metadata:
-      labels: {app: theseus}
+      labels:
+        app: theseus
+        app.kubernetes.io/component: member
+        app.kubernetes.io/instance: theseus
+        app.kubernetes.io/name: theseus
     spec:
       terminationGracePeriodSeconds: 60
+      automountServiceAccountToken: false
       # Kubernetes would give a Service named etcd variables that read as settings.
       enableServiceLinks: false
-      automountServiceAccountToken: false
       securityContext:
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
@@ -107,6 +133,9 @@ spec:
             - {name: ETCD_LISTEN_METRICS_URLS, value: "http://0.0.0.0:2381"}
             - name: ETCD_INITIAL_CLUSTER_STATE
               valueFrom: {configMapKeyRef: {name: theseus-state, key: ETCD_INITIAL_CLUSTER_STATE, optional: true}}
+            - name: THESEUS_DEFAULT_RETENTION
+              valueFrom: {configMapKeyRef: {name: theseus-state, key: THESEUS_DEFAULT_RETENTION, optional: true}}
+            - {name: ETCD_QUOTA_BACKEND_BYTES, value: "4294967296"}
           ports:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}

@@ -4,11 +4,11 @@
 # "-theseus" unless it has that word already. It cannot change later.
 fullnameOverride: ""
 
-# 1, 3, 5 or 7. Change it with `helm upgrade`, not with `kubectl scale`.
+# 1, 3, 5 or 7. Change it here, not with `kubectl scale`.
 replicas: 3
 
 image:
-  repository: theseus
+  repository: theseus # if it names no registry, global.imageRegistry goes in front
   tag: "" # the chart's appVersion
   pullPolicy: IfNotPresent
 imagePullSecrets: []
@@ -23,7 +23,38 @@ resources:
   requests: {cpu: 100m, memory: 256Mi}
 
 # Further server flags, such as {quota-backend-bytes: 8GiB, auto-compaction-retention: 1h}.
+# By default a new cluster keeps an hour of history, and the quota is half of storage.size, from 2 to 8 GiB.
 settings: {}
+# For the members, in the syntax of a pod.
+extraEnvVars: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# The Service for clients.
+service:
+  type: "" # ClusterIP, the default, NodePort or LoadBalancer
+  port: 2379
+  nodePort: 0 # any
+  loadBalancerSourceRanges: []
+  labels: {}
+  annotations: {}
+
+networkPolicy:
+  # Lets only the members reach the peer port.
+  enabled: false
+  # Who else may reach the client and metrics ports, as the "from" of a rule. Empty allows everybody.
+  clients: []
+
+# The members' account. Without a name, one is created if the Role or the annotations need it.
+serviceAccount:
+  create: false
+  name: ""
+  annotations: {}
+
+rbac:
+  # A Role with which the members handle a scale-down and record that the cluster exists. With auto, they
+  # get it wherever the hooks do not run: under `helm template`, Kustomize and Argo CD. Or true, or false.
+  create: auto
 
 tls:
   # A Secret with tls.crt, tls.key and ca.crt turns TLS on for clients and peers. Set it at the
@@ -48,6 +79,8 @@ backup:
   # The bucket's credentials: a Secret with variables such as AWS_ACCESS_KEY_ID, or a service account.
   credentialsSecret: ""
   serviceAccountName: ""
+  # For Azure's workload identity: {azure.workload.identity/use: "true"}.
+  podLabels: {}
   # A Secret whose key "identity" is an age private key. The archive is then encrypted.
   encryptionSecret: ""
   fullEvery: 6h
@@ -64,9 +97,14 @@ prometheus:
 
 # Helm runs a job after an installation and before an upgrade or a rollback.
 hooks:
-  # Turn the second one off for a tool that also runs it before the installation, as Argo CD does.
+  # Without the second one, a scale-down needs rbac.create.
   beforeUpgrade: true
+  # By default, small requests and the members' limits.
+  resources: {}
 
+# Labels for all objects, and for all pods. The label "app" is the chart's own.
+commonLabels: {}
+podLabels: {}
 podAnnotations: {}
 # On OpenShift, set the three IDs to null.
 podSecurityContext:

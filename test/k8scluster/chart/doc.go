@@ -2,5 +2,7 @@
 // It runs the commands of docs/operate/helm.md as they are written, except for the image's name and a lower
 // request for CPU.
 //
-// With THESEUS_REWRITE=1, TestSample writes packaging/kubernetes/statefulset.yaml from the chart.
+// The render tests need only Helm. Where it is missing, they build it if the templates have changed since they
+// last passed. With THESEUS_REWRITE=1, they record that pass, and write packaging/kubernetes/statefulset.yaml
+// and the chart's settings.txt.
 package chart

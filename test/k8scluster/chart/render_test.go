@@ -12,7 +12,6 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"theseus/test/cluster"
-	"theseus/test/k8scluster"
 )
 
 const (
@@ -29,12 +28,9 @@ const (
 // template renders the chart without a cluster. After an error, it returns Helm's message.
 func template(t *testing.T, args ...string) (string, error) {
 	t.Helper()
-	programs := os.Getenv("THESEUS_KUBERNETES")
-	if programs == "" {
-		t.Skip("needs Helm: run `make k8s-cluster`")
-	}
-	cmd := exec.CommandContext(t.Context(), filepath.Join(programs, k8scluster.Version, "bin", "helm"),
+	cmd := exec.CommandContext(t.Context(), helm(t),
 		append([]string{"template", "theseus", chartPath, "--namespace=prod"}, args...)...)
+	cmd.Env = []string{"HOME=" + t.TempDir()} // no kubeconfig
 	var stderr strings.Builder
 	cmd.Dir, cmd.Stderr = cluster.Root(), &stderr
 	out, err := cmd.Output()
@@ -54,14 +50,30 @@ func render(t *testing.T, args ...string) string {
 }
 
 func TestSample(t *testing.T) {
-	objects := regexp.MustCompile(`(?m)^# Source: .*\n`).ReplaceAllString(render(t, "--no-hooks"), "")
-	want, file := sampleHead+strings.TrimPrefix(objects, "---\n"), filepath.Join(cluster.Root(), samplePath)
-	if os.Getenv("THESEUS_REWRITE") != "" {
+	objects := regexp.MustCompile(`(?m)^# Source: .*\n`).ReplaceAllString(render(t, "--set", "rbac.create=false"), "")
+	// The sample is not Helm's, and names its version only in the image.
+	objects = regexp.MustCompile(`(?m)^ *\S+/(managed-by|version|chart): .*\n`).ReplaceAllString(objects, "")
+	generated(t, samplePath, sampleHead+strings.TrimPrefix(objects, "---\n"))
+}
+
+func generated(t *testing.T, path, want string) {
+	t.Helper()
+	file := filepath.Join(cluster.Root(), path)
+	if rewrites {
 		must(t, os.WriteFile(file, []byte(want), 0o644))
 	}
 	if diff := cmp.Diff(read(t, file), want); diff != "" {
-		t.Errorf("%s differs from the chart; run this test with THESEUS_REWRITE=1:\n%s", samplePath, diff)
+		t.Errorf("%s is out of date; run this test with THESEUS_REWRITE=1:\n%s", path, diff)
 	}
+}
+
+// TestWithoutHelm renders the chart as Kustomize and Argo CD do.
+func TestWithoutHelm(t *testing.T) {
+	expect(t, render(t),
+		[]string{"kind: RoleBinding", "kind: ServiceAccount\n", "THESEUS_SERVICE_ACCOUNT", "Token: true", `"4294967296"`},
+		[]string{"helm.sh/hook", "STATE: existing", `RETENTION: "`})
+	expect(t, render(t, "--set", "serviceAccount.name=own,storage.size=1.5T,global.imageRegistry=a,image.repository=b.c/d"),
+		[]string{`serviceAccountName: "own"`, `"8589934592"`, "image: b.c/d:"}, []string{"kind: ServiceAccount\n"})
 }
 
 func TestBadValues(t *testing.T) {
@@ -82,6 +94,10 @@ func TestBadValues(t *testing.T) {
 		"settings.ETCD_LOG_LEVEL=warn":    "ETCD_LOG_LEVEL",
 		"settings.data-dir=/tmp":          "settings.data-dir",
 		"settings.force-new-cluster=true": "settings.force-new-cluster",
+		"settings.quota-backend-byte=1":   "settings.quota-backend-byte is not a server flag",
+		"extraEnvVars[0].name=ETCD_NAME":  "ETCD_NAME",
+		"podLabels.app=etcd":              "podLabels",
+		"service.type=Headless":           "type",
 		"fullnameOverride=1st":            "fullnameOverride",
 	} {
 		if out, err := template(t, "--set", set); err == nil || !strings.Contains(out, want) {
@@ -93,18 +109,26 @@ func TestBadValues(t *testing.T) {
 // TestOtherValues renders what the tests on the cluster do not install.
 func TestOtherValues(t *testing.T) {
 	out := render(t, "-f", "test/k8scluster/chart/testdata/values.yaml")
-	for _, want := range []string{
+	expect(t, out, []string{
 		`{name: ETCD_QUOTA_BACKEND_BYTES, value: "8589934592"}`, `{name: ETCD_LOG_LEVEL, value: "warn"}`,
 		`"--archive=s3://backups/prod?region=a&sse=AES256"`, `secretRef: {name: "aws"}`, `secretName: "age"`,
 		`storageClassName: "fast"`, "priorityClassName: high", "topologyKey: zone",
-	} {
-		if !strings.Contains(out, want) {
-			t.Errorf("the objects lack %s", want)
+		"image: registry.example/theseus:", `azure.workload.identity/use: "true"`, "owner: ops", "logs: kept",
+		"type: NodePort", "nodePort: 31379", "role: member", `{"name":"GOGC","value":"50"}`, "mountPath: /jwt",
+		"secretName: jwt", "kind: NetworkPolicy", "client: app",
+	}, []string{"kind: PersistentVolumeClaim", "runAsUser", "podAntiAffinity"})
+}
+
+func expect(t *testing.T, out string, want, absent []string) {
+	t.Helper()
+	for _, text := range want {
+		if !strings.Contains(out, text) {
+			t.Errorf("the output lacks %q:\n%.300s", text, out)
 		}
 	}
-	for _, unwanted := range []string{"kind: PersistentVolumeClaim", "runAsUser", "pre-upgrade", "podAntiAffinity"} {
-		if strings.Contains(out, unwanted) {
-			t.Errorf("the objects have %s", unwanted)
+	for _, text := range absent {
+		if strings.Contains(out, text) {
+			t.Errorf("the output has %q", text)
 		}
 	}
 }

@@ -1,3 +1,5 @@
+{{/* `helm upgrade --reuse-values` brings no new defaults, so each value that 0.4.0 lacks may be absent. */}}
+
 {{/* The limit leaves space for the suffixes that this chart and Kubernetes add. */}}
 {{- define "theseus.name" -}}
 {{- $name := .Values.fullnameOverride | default (ternary .Release.Name (print .Release.Name "-theseus") (contains "theseus" .Release.Name)) -}}
@@ -11,11 +13,34 @@
 {{- if .Values.tls.secret -}} https {{- else -}} http {{- end -}}
 {{- end -}}
 
+{{/* The labels of an object, given the context, its component and any maps of further labels. Selectors use only "app". */}}
+{{- define "theseus.labels" -}}
+{{- $root := first . -}}
+{{- $component := index . 1 -}}
+{{- $name := include "theseus.name" $root -}}
+{{- $labels := dict "app" (eq $component "member" | ternary $name (print $name "-" $component))
+  "app.kubernetes.io/name" "theseus"
+  "app.kubernetes.io/instance" $root.Release.Name
+  "app.kubernetes.io/component" $component
+  "app.kubernetes.io/version" $root.Chart.AppVersion
+  "app.kubernetes.io/managed-by" $root.Release.Service
+  "helm.sh/chart" (print "theseus-" $root.Chart.Version | replace "+" "_") -}}
+{{- range prepend (slice . 2) $root.Values.commonLabels -}}
+{{- $labels = mergeOverwrite $labels (omit (. | default dict) "app") -}}
+{{- end -}}
+{{- toYaml $labels -}}
+{{- end -}}
+
+{{/* The same for a pod, without the versions: a new chart alone restarts no member. */}}
+{{- define "theseus.podLabels" -}}
+{{- $labels := include "theseus.labels" (append . (first .).Values.podLabels) | fromYaml -}}
+{{- omit $labels "helm.sh/chart" "app.kubernetes.io/version" | toYaml -}}
+{{- end -}}
+
 {{/* What the specs of all pods share. */}}
 {{- define "theseus.pod" -}}
 # Kubernetes would give a Service named etcd variables that read as settings.
 enableServiceLinks: false
-automountServiceAccountToken: false
 {{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" }}
 {{- if $value }}
 {{ toYaml (dict $key $value) }}
@@ -26,7 +51,12 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 
 {{/* What all containers share. */}}
 {{- define "theseus.container" -}}
-image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- $repository := .Values.image.repository -}}
+{{- $hasRegistry := regexMatch "^([^/]*[.:][^/]*|localhost)/" $repository -}}
+{{- if and (.Values.global).imageRegistry (not $hasRegistry) -}}
+{{- $repository = print (trimSuffix "/" .Values.global.imageRegistry) "/" $repository -}}
+{{- end -}}
+image: {{ $repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
@@ -110,20 +140,42 @@ stored in the cluster, so their form must never change.
 {{- end }}
 {{- end -}}
 
-{{/* The variables for the value "settings". */}}
+{{/* The variables for the values "settings" and "extraEnvVars", and the default quota. */}}
 {{- define "theseus.settings" -}}
-{{- $taken := list "ETCD_CONFIG_FILE" "ETCD_INITIAL_CLUSTER_STATE" "ETCD_FORCE_NEW_CLUSTER" "ETCD_WAL_DIR" -}}
+{{- $taken := list "ETCD_CONFIG_FILE" "ETCD_INITIAL_CLUSTER_STATE" "ETCD_FORCE_NEW_CLUSTER" "ETCD_WAL_DIR"
+  "THESEUS_DEFAULT_RETENTION" "THESEUS_SERVICE_ACCOUNT" -}}
 {{- range include "theseus.env" . | fromYamlArray -}}
 {{- $taken = append $taken .name -}}
 {{- end -}}
+{{- $flags := .Files.Lines "settings.txt" -}}
 {{- range $flag, $value := .Values.settings }}
 {{- $variable := print "ETCD_" (upper (replace "-" "_" $flag)) }}
 {{- if has $variable $taken }}
 {{- fail (printf "settings.%s would conflict with how the chart runs its members: remove it" $flag) }}
 {{- end }}
+{{- if not (has $flag $flags) }}
+{{- fail (printf "settings.%s is not a server flag: see `theseus serve --help`; set a flag of a newer image in extraEnvVars" $flag) }}
+{{- end }}
+{{- $taken = append $taken $variable }}
 {{- /* toJson keeps a large number from being written with an exponent. */}}
 - {name: {{ $variable }}, value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}}
 {{- end }}
+{{- range .Values.extraEnvVars }}
+{{- if has .name $taken }}
+{{- fail (printf "extraEnvVars: %s would conflict with the chart or with another value: remove it" .name) }}
+{{- end }}
+{{- $taken = append $taken .name }}
+- {{ toJson . }}
+{{- end }}
+{{- if not (has "ETCD_QUOTA_BACKEND_BYTES" $taken) }}
+- {name: ETCD_QUOTA_BACKEND_BYTES, value: {{ include "theseus.quota" .Values.storage.size | quote }}}
+{{- end }}
+{{- end -}}
+
+{{/* Half of a volume of the given size, between the server's default of 2 GiB and the 8 GiB of `theseus cluster create`. */}}
+{{- define "theseus.quota" -}}
+{{- $units := dict "M" 1e6 "G" 1e9 "T" 1e12 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
+{{- mulf (regexFind "^[0-9.]+" .) (get $units (regexFind "[MGT]i?" .)) 0.5 | int64 | max 2147483648 | min 8589934592 -}}
 {{- end -}}
 
 {{/* The spec of a claim, given the values of its storage. */}}

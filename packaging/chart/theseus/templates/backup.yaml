@@ -9,7 +9,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}-backup
-  labels: {app: {{ $name }}-backup}
+  labels: {{- include "theseus.labels" (list $ "backup") | nindent 4 }}
 spec:
   replicas: 1
   # An archive takes one writer.
@@ -17,12 +17,13 @@ spec:
   selector: {matchLabels: {app: {{ $name }}-backup}}
   template:
     metadata:
-      labels: {app: {{ $name }}-backup}
+      labels: {{- include "theseus.podLabels" (list $ "backup" $backup.podLabels) | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
       terminationGracePeriodSeconds: 60
+      automountServiceAccountToken: false
       {{- include "theseus.pod" . | nindent 6 }}
       {{- with $backup.serviceAccountName }}
       serviceAccountName: {{ quote . }}
@@ -87,7 +88,7 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: {{ $name }}-backup
-  labels: {app: {{ $name }}-backup}
+  labels: {{- include "theseus.labels" (list $ "backup") | nindent 4 }}
   annotations: {helm.sh/resource-policy: keep}
 spec:
   {{- include "theseus.claim" $backup.storage | nindent 2 }}

@@ -1,15 +1,26 @@
+{{- /* Other tools would apply a hook at once, as an ordinary object. There the members do this work. */ -}}
+{{- if include "theseus.live" . -}}
 {{- $name := include "theseus.name" . -}}
-{{- $jobs := dict "wait" "post-install" -}}
+{{- $state := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-state") -}}
+{{- $recorded := hasKey ($state.data | default dict) "ETCD_INITIAL_CLUSTER_STATE" -}}
+{{- /* A subchart that is enabled later is installed by an upgrade. */ -}}
+{{- $jobs := dict "wait" ($recorded | ternary "post-install" "post-install,post-upgrade") -}}
 {{- if .Values.hooks.beforeUpgrade -}}
-{{- $_ := set $jobs "prepare" "pre-upgrade,pre-rollback" -}}
+{{- $isNew := not (or $recorded (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) -}}
+{{- $_ := set $jobs "prepare" ($isNew | ternary "pre-rollback" "pre-upgrade,pre-rollback") -}}
 {{- end -}}
-# This takes the place of the empty ConfigMap in members.yaml when the job "wait" has seen the cluster.
+{{- /* With the members' limits, the jobs pass a ResourceQuota that demands some. */ -}}
+{{- $resources := dict "requests" (dict "cpu" "10m" "memory" "32Mi") -}}
+{{- with (.Values.resources).limits -}}
+{{- $_ := set $resources "limits" (pick . "cpu" "memory") -}}
+{{- end -}}
+# This takes the place of the ConfigMap in members.yaml when the job "wait" has seen the cluster.
 # That one stays in the release, so that an upgrade keeps this data and an uninstallation deletes it.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}-state
-  labels: {app: {{ $name }}, app.kubernetes.io/managed-by: {{ .Release.Service }}}
+  labels: {{- include "theseus.labels" (list $ "member" (dict "app.kubernetes.io/managed-by" .Release.Service)) | nindent 4 }}
   annotations:
     helm.sh/hook: post-install,post-upgrade
     helm.sh/hook-weight: "1"
@@ -18,13 +29,16 @@ metadata:
     meta.helm.sh/release-namespace: {{ quote .Release.Namespace }}
 data:
   ETCD_INITIAL_CLUSTER_STATE: existing
+  {{- with include "theseus.retention" . }}
+  THESEUS_DEFAULT_RETENTION: {{ quote . }}
+  {{- end }}
 {{- range $job, $events := $jobs }}
 ---
 apiVersion: batch/v1
 kind: Job
 metadata:
   name: {{ $name }}-{{ $job }}
-  labels: {app: {{ $name }}-hook}
+  labels: {{- include "theseus.labels" (list $ "hook") | nindent 4 }}
   annotations:
     helm.sh/hook: {{ $events }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -36,24 +50,25 @@ spec:
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
-      labels: {app: {{ $name }}-hook}
+      labels: {{- include "theseus.podLabels" (list $ "hook") | nindent 8 }}
       {{- with $.Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
       restartPolicy: Never
+      automountServiceAccountToken: false
       {{- include "theseus.pod" $ | nindent 6 }}
       containers:
         - name: {{ $job }}
           {{- include "theseus.container" $ | nindent 10 }}
           command: [theseus, pod, {{ $job }}]
           env: {{- include "theseus.env" $ | nindent 12 }}
-          resources:
-            requests: {cpu: 10m, memory: 32Mi}
+          resources: {{- $.Values.hooks.resources | default $resources | toYaml | nindent 12 }}
           {{- with include "theseus.secretMounts" $ }}
           volumeMounts: {{- trim . | nindent 12 }}
           {{- end }}
       {{- with include "theseus.secrets" $ }}
       volumes: {{- trim . | nindent 8 }}
       {{- end }}
+{{- end }}
 {{- end }}

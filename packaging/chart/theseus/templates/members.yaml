@@ -1,25 +1,45 @@
 {{- $name := include "theseus.name" . -}}
+{{- $rbac := not (empty (include "theseus.rbac" .)) -}}
+{{- $service := .Values.service | default dict -}}
 {{- /* The members of a running cluster could not reach a pod that came back with other peer URLs. */ -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
 {{- if ne (contains "https://$(POD)." (toJson .spec.template.spec.containers)) (not (empty $.Values.tls.secret)) -}}
 {{- fail "tls.secret cannot be added to or removed from a running cluster: install a new release, and restore a backup into it" -}}
+{{- end -}}
+{{- $removesMembers := or $.Values.hooks.beforeUpgrade (and $rbac (contains "THESEUS_SERVICE_ACCOUNT" (toJson .spec.template))) -}}
+{{- if and (lt (int $.Values.replicas) (int .spec.replicas)) (not $removesMembers) -}}
+{{- fail "this scale-down would leave its members in the cluster, and could cost the quorum: set hooks.beforeUpgrade=true" -}}
 {{- end -}}
 {{- end -}}
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  labels: {{- include "theseus.labels" (list $ "member" $service.labels) | nindent 4 }}
+  {{- with $service.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  {{- with $service.type }}
+  type: {{ . }}
+  {{- end }}
+  {{- with $service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
   selector: {app: {{ $name }}}
   ports:
-    - {name: client, port: 2379}
+    - name: client
+      port: {{ $service.port | default 2379 }}
+      targetPort: 2379
+      {{- with $service.nodePort }}
+      nodePort: {{ . }}
+      {{- end }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-peer
-  labels: {app: {{ $name }}}
+  labels: {{- include "theseus.labels" (list $ "member") | nindent 4 }}
 spec:
   clusterIP: None
   # Members must find each other before any of them is ready.
@@ -33,7 +53,7 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  labels: {{- include "theseus.labels" (list $ "member") | nindent 4 }}
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: {{ $name }}}}
@@ -44,13 +64,17 @@ apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}-state
-  labels: {app: {{ $name }}}
+  labels: {{- include "theseus.labels" (list $ "member") | nindent 4 }}
+{{- with include "theseus.retention" . }}
+data:
+  THESEUS_DEFAULT_RETENTION: {{ quote . }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  labels: {app: {{ $name }}}
+  labels: {{- include "theseus.labels" (list $ "member") | nindent 4 }}
 spec:
   serviceName: {{ $name }}-peer
   replicas: {{ .Values.replicas }}
@@ -59,12 +83,16 @@ spec:
   selector: {matchLabels: {app: {{ $name }}}}
   template:
     metadata:
-      labels: {app: {{ $name }}}
+      labels: {{- include "theseus.podLabels" (list $ "member") | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
       terminationGracePeriodSeconds: 60
+      {{- with include "theseus.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
+      automountServiceAccountToken: {{ $rbac }}
       {{- include "theseus.pod" . | nindent 6 }}
       affinity:
         {{- with .Values.affinity }}
@@ -89,6 +117,11 @@ spec:
             {{- include "theseus.env" . | nindent 12 }}
             - name: ETCD_INITIAL_CLUSTER_STATE
               valueFrom: {configMapKeyRef: {name: {{ $name }}-state, key: ETCD_INITIAL_CLUSTER_STATE, optional: true}}
+            - name: THESEUS_DEFAULT_RETENTION
+              valueFrom: {configMapKeyRef: {name: {{ $name }}-state, key: THESEUS_DEFAULT_RETENTION, optional: true}}
+            {{- if $rbac }}
+            - {name: THESEUS_SERVICE_ACCOUNT, value: /var/run/secrets/kubernetes.io/serviceaccount}
+            {{- end }}
             {{- with include "theseus.settings" . }}{{ trim . | nindent 12 }}{{ end }}
           ports:
             - {name: client, containerPort: 2379}
@@ -120,8 +153,9 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/theseus}
             {{- with include "theseus.secretMounts" . }}{{ trim . | nindent 12 }}{{ end }}
-      {{- with include "theseus.secrets" . }}
-      volumes: {{- trim . | nindent 8 }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      {{- with concat (include "theseus.secrets" . | fromYamlArray) (.Values.extraVolumes | default list) }}
+      volumes: {{- toYaml . | nindent 8 }}
       {{- end }}
   volumeClaimTemplates:
     - metadata:

@@ -5,7 +5,7 @@
 {{- $_ := set $apps (print $name "-backup") "rules/backup.rules.yaml" -}}
 {{- end -}}
 {{- range $app, $file := $apps }}
-{{- $labels := merge (dict "app" $app) ($.Values.prometheus.labels | default dict) }}
+{{- $labels := include "theseus.labels" (list $ (eq $app $name | ternary "member" "backup") $.Values.prometheus.labels) | fromYaml }}
 {{- $job := print $.Release.Namespace "/" $app }}
 {{- /* Every metric gets this release's job, so that two releases do not alert for each other. */}}
 {{- $rules := $.Files.Get $file | fromYaml }}

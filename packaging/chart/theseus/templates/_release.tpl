@@ -1,0 +1,43 @@
+{{/*
+Whether Helm itself applies this output, and so runs hooks. Under `helm template`, Kustomize and Argo CD,
+every lookup is empty. In a cluster, even a list without items is not.
+*/}}
+{{- define "theseus.live" -}}
+{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace "" -}} true {{- end -}}
+{{- end -}}
+
+{{/* Whether the members do the work of the hooks, for which they need a Role. */}}
+{{- define "theseus.rbac" -}}
+{{- $create := (.Values.rbac).create -}}
+{{- if kindIs "bool" $create -}}
+{{- if $create -}} true {{- end -}}
+{{- else if not (include "theseus.live" .) -}} true {{- end -}}
+{{- end -}}
+
+{{/* The members' service account, or nothing for the namespace's default. */}}
+{{- define "theseus.serviceAccount" -}}
+{{- $values := .Values.serviceAccount | default dict -}}
+{{- if or $values.name $values.create $values.annotations (include "theseus.rbac" .) -}}
+{{- $values.name | default (include "theseus.name" .) -}}
+{{- end -}}
+{{- end -}}
+
+{{/*
+The history that the cluster keeps unless `settings` says otherwise. Only a cluster that is known to be new gets
+a limit, which then stays in the ConfigMap. Without lookups, the members that create the cluster record it.
+*/}}
+{{- define "theseus.retention" -}}
+{{- $name := include "theseus.name" . -}}
+{{- $state := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-state") -}}
+{{- if $state -}}
+{{- dig "data" "THESEUS_DEFAULT_RETENTION" "" $state -}}
+{{- else if include "theseus.live" . -}}
+{{- $retention := "1h" -}}
+{{- range until (int .Values.replicas) -}}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name .) -}}
+{{- $retention = "" -}}
+{{- end -}}
+{{- end -}}
+{{- $retention -}}
+{{- end -}}
+{{- end -}}
