@@ -26,7 +26,7 @@ type ControlPod struct {
 }
 
 // ErrNoManifest is the error for a pod whose manifest is neither in place nor parked.
-var ErrNoManifest = errors.New("its manifest has been taken away")
+var ErrNoManifest = errors.New("its manifest is missing")
 
 // ControlPlane is an executor whose member may share its kubelet with a Kubernetes control plane. A pod
 // is named by its [ControlPod.Manifest].

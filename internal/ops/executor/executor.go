@@ -32,6 +32,9 @@ type State struct {
 	Free    int64             `json:"free,omitempty"`    // bytes free on the file system of DataDir; 0 means not known
 	Detail  string            `json:"detail,omitempty"`  // one line for people: "pid 812", "exited 2, 3 s ago"
 	Waits   string            `json:"waits,omitempty"`   // why its supervisor sends it no clients yet, though it runs; empty: it does, or has no say
+
+	// StartCommand lets a member start that a run has left stopped, if its supervisor's usual command would not.
+	StartCommand string `json:"-"`
 }
 
 // Settings returns the member's effective settings.

@@ -152,3 +152,12 @@ func FuzzChannels(f *testing.F) {
 		}
 	})
 }
+
+func TestForwardBehindABastion(t *testing.T) {
+	f := forwarderTo(t, map[string]http.HandlerFunc{
+		podRoute: podIn("running"), forwardRoute: respond(http.StatusInternalServerError, "error dialing backend"),
+	})
+	if _, err := f.Dial(t.Context(), "tcp", forwardedAddress); err == nil || !strings.Contains(err.Error(), "proxy-url") {
+		t.Errorf("the error does not name the cause: %v", err)
+	}
+}

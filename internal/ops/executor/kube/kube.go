@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/shellquote"
@@ -143,13 +145,43 @@ func (k *kube) open(ctx context.Context) (*http.Client, error) {
 	if k.client != nil {
 		return k.client, nil
 	}
+	client, err := k.startProxy(ctx, "--append-server-path") // Rancher's URLs have a path
+	if err == nil || ctx.Err() != nil {
+		return client, err
+	}
+	// kubectl has that flag since 1.23. Without it, requests might reach another cluster behind the same gateway.
+	server, unknown := k.server(ctx)
+	if unknown != nil {
+		return nil, err
+	}
+	if strings.Trim(server.Path, "/") != "" {
+		return nil, fmt.Errorf("the API server's URL has a path, which needs kubectl 1.23 or later: %w", err)
+	}
+	return k.startProxy(ctx)
+}
+
+// server returns the URL of the API server in the kubeconfig.
+func (k *kube) server(ctx context.Context) (*url.URL, error) {
+	view := []string{"config", "view", "--minify", "-o", "jsonpath={.clusters[0].cluster.server}"}
+	cmd := exec.CommandContext(ctx, k.kubectl[0], slices.Concat(k.kubectl[1:], view)...)
+	cmd.WaitDelay = time.Second // kubectl may be a wrapper with children
+	out, err := cmd.Output()
+	if err != nil && os.Getenv("KUBERNETES_SERVICE_HOST") == "" { // in a pod, kubectl needs no kubeconfig
+		return nil, err
+	}
+	return url.Parse(strings.TrimSpace(string(out)))
+}
+
+// startProxy needs k.mu.
+func (k *kube) startProxy(ctx context.Context, flags ...string) (*http.Client, error) {
 	dir, err := os.MkdirTemp("", "theseus-kubectl-") // for this user alone
 	if err != nil {
 		return nil, fmt.Errorf("create a directory for the kubectl socket: %w", err)
 	}
 	socket := filepath.Join(dir, "socket")
 	said := &hostshell.Limited{Left: hostshell.MaxSaid}
-	cmd := exec.Command("/bin/sh", append(append([]string{"-c", proxyScript, dir}, k.kubectl...), "proxy", "--unix-socket="+socket)...)
+	proxy := slices.Concat(k.kubectl, []string{"proxy"}, flags, []string{"--unix-socket=" + socket})
+	cmd := exec.Command("/bin/sh", append([]string{"-c", proxyScript, dir}, proxy...)...)
 	cmd.Stderr, cmd.SysProcAttr = said, &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for the tool
 	in, err1 := cmd.StdinPipe()
 	out, err2 := cmd.StdoutPipe()

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -25,13 +26,27 @@ type object = map[string]any
 const kubectlFor = "HOST_TEST_KUBECTL"
 
 // standForKubectl does what `kubectl proxy --unix-socket=PATH` does, until /end is asked for.
+// With the argument 1.20, it lacks the flags of later releases.
 func standForKubectl(api string) {
+	server, err := url.Parse("http://" + api)
+	if err != nil {
+		panic(err)
+	}
+	switch appends := slices.Contains(os.Args, "--append-server-path"); {
+	case slices.Contains(os.Args, "view"):
+		fmt.Print(server)
+		os.Exit(0)
+	case appends && slices.Contains(os.Args, "1.20"):
+		os.Exit(1)
+	case !appends:
+		server.Path = ""
+	}
 	l, err := net.Listen("unix", strings.TrimPrefix(os.Args[len(os.Args)-1], "--unix-socket="))
 	if err != nil {
 		panic(err)
 	}
 	fmt.Println("Starting to serve on", l.Addr())
-	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: api})
+	forward := httputil.NewSingleHostReverseProxy(server)
 	panic(http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/end" {
 			forward.ServeHTTP(w, r)
@@ -239,6 +254,15 @@ func (k *kubernetes) serve(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusForbidden, resource+" is forbidden")
 	case resource == "statefulsets":
 		k.object(w, r, k.set, body, func(o object) { k.set = o })
+	case r.Method == http.MethodGet && name == "pods":
+		label, value, exact := strings.Cut(r.FormValue("labelSelector"), "=")
+		var items []object
+		for _, p := range k.pods {
+			if has := at(p, "metadata", "labels", label); has != nil && (!exact || has == value) {
+				items = append(items, p)
+			}
+		}
+		_ = json.NewEncoder(w).Encode(object{"items": items})
 	case r.Method == http.MethodPost && name == "pods":
 		name = at(body, "metadata", "name").(string)
 		if k.pods[name] != nil {

@@ -197,6 +197,11 @@ func (x *statefulSet) Inspect(ctx context.Context) (executor.State, error) {
 	if p.ended() {
 		st.Detail = "pod " + x.pod + " is blocked from being re-created"
 	}
+	if slices.Contains(p.Metadata.Finalizers, stopHold) {
+		const patch = `{"metadata":{"$deleteFromPrimitiveList/finalizers":["` + stopHold + `"]}}`
+		release := []string{"-n", x.namespace, "patch", "pod", x.pod, "-p", patch}
+		st.StartCommand = shellquote.Join(slices.Concat(x.kubectl, release)...)
+	}
 	if now.State.Running != nil {
 		st.Running, st.ID, st.Waits = true, now.ContainerID, p.unready()
 		st.Detail = "pod " + x.pod + " on " + p.Spec.NodeName

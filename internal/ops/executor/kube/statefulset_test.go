@@ -261,3 +261,25 @@ func TestKubectl(t *testing.T) {
 		t.Errorf("without kubectl: %v", err)
 	}
 }
+
+func TestKubectlKeepsTheServersPath(t *testing.T) {
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = w.Write([]byte("got " + r.URL.Path))
+	}))
+	defer api.Close()
+	self, err := os.Executable()
+	must(t, err)
+	for _, c := range []struct{ release, path, want string }{
+		{"1.34", "/k8s/clusters/c-1", "got /k8s/clusters/c-1/version"},
+		{"1.20", "/k8s/clusters/c-1", "needs kubectl 1.23"},
+		{"1.20", "/", "got /version"},
+	} {
+		k := &kube{kubectl: []string{"env", kubectlFor + "=" + api.Listener.Addr().String() + c.path, self, c.release}}
+		text := ""
+		err := k.call(t.Context(), http.MethodGet, "/version", nil, &text)
+		if !strings.Contains(text+hosttest.ErrorText(err), c.want) {
+			t.Errorf("%+v: %q, %v", c, text, err)
+		}
+		must(t, k.Close())
+	}
+}

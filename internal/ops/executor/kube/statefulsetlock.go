@@ -24,7 +24,8 @@ func (s LockSlot) Name() string { return "StatefulSet " + s.x.namespace + "/" + 
 
 var errNoChange = errors.New("nothing to write")
 
-// Swap stores next if the slot holds old, and returns what the slot holds afterwards.
+// Swap stores next if the slot holds old, and returns what the slot holds afterwards. Freeing the slot ends a
+// run, so that also removes its helpers, whichever process has started them.
 func (s LockSlot) Swap(ctx context.Context, old, next string) (held string, err error) {
 	err = s.x.change(ctx, s.x.setPath(), func(set map[string]any) error {
 		meta, _ := set["metadata"].(map[string]any)
@@ -46,6 +47,9 @@ func (s LockSlot) Swap(ctx context.Context, old, next string) (held string, err 
 	})
 	if errors.Is(err, errNoChange) {
 		return held, nil
+	}
+	if err == nil && next == "" {
+		_ = s.x.removeAllHelpers(ctx) // the role of an upgrade may not list pods, and an upgrade starts no helper
 	}
 	return held, err
 }

@@ -76,3 +76,28 @@ func TestLockSlot(t *testing.T) {
 		t.Errorf("after %d writes, the annotation is %v", k.writes, note)
 	}
 }
+
+func TestTheEndOfARunRemovesItsHelpers(t *testing.T) {
+	k := newKubernetes(t)
+	for name, of := range map[string]string{"left": "etcd-2", "foreign": "etcd-events-2"} {
+		k.pods[name] = object{"metadata": object{"name": name, "labels": object{helperLabel: of}}, "status": object{}}
+	}
+	for _, swap := range [][2]string{{"", "a"}, {"b", ""}, {"a", ""}} {
+		held, err := (LockSlot{k.member("etcd-0")}).Swap(t.Context(), swap[0], swap[1])
+		must(t, err)
+		if (k.pods["left"] == nil) != (held == "") || k.pods["foreign"] == nil {
+			t.Errorf("after %q, the helpers are %v and %v", swap, k.pods["left"], k.pods["foreign"])
+		}
+	}
+}
+
+func TestAHeldPodNamesItsRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newKubernetes(t).member("etcd-1").ForRepair(executor.AllMembers)
+		must(t, x.Stop(t.Context()))
+		got := hosttest.Inspect(t, x).StartCommand
+		if !strings.HasPrefix(got, "kubectl -n prod patch pod etcd-1 ") || !strings.Contains(got, stopHold) {
+			t.Errorf("the command is %q", got)
+		}
+	})
+}

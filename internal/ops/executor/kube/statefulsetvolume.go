@@ -30,6 +30,8 @@ const (
 type helper struct {
 	mu          sync.Mutex // guards all fields, and is held while the pod starts
 	name, token string     // empty while there is no pod
+
+	withoutSELinux string // a node on which pods are known to get no SELinux categories
 }
 
 // repairRights are what a repair needs besides [rights].
@@ -59,8 +61,12 @@ func (x setRepair) volumeClient(ctx context.Context) (volume.Client, error) {
 	if err := x.removeListed(ctx, func(p *kubePod) bool { return p.done() || p.Metadata.Name == earlier }); err != nil {
 		return volume.Client{}, err
 	}
-	h.name, h.token = x.pod+"-volume-"+strings.ToLower(rand.Text()[:5]), rand.Text()
+	h.name, h.token = x.newHelperName(), rand.Text()
 	return x.clientOf(h.name, h.token), x.startHelper(ctx, h.name, h.token)
+}
+
+func (x setRepair) newHelperName() string {
+	return x.pod + "-volume-" + strings.ToLower(rand.Text()[:5])
 }
 
 func (x setRepair) clientOf(name, token string) volume.Client {
@@ -95,6 +101,15 @@ func (x setRepair) startHelper(ctx context.Context, name, token string) error {
 		return errors.New("its claim is ReadWriteOncePod: for recover or restore, scale the StatefulSet to 0 first")
 	}
 	c.Image = cmp.Or(x.helperImage, c.Image)
+	if node != "" {
+		if err := x.checkSharing(ctx, b, c, member); err != nil {
+			return err
+		}
+	}
+	return x.runHelper(ctx, b, c, node, name, token)
+}
+
+func (x setRepair) runHelper(ctx context.Context, b blueprint, c kubeContainer, node, name, token string) error {
 	if err := x.ask(ctx, http.MethodPost, x.podsPath(), b.helperPod(name, node, volume.Digest(token), c), nil); err != nil {
 		return fmt.Errorf("create a pod that mounts it: %w", err)
 	}
@@ -220,10 +235,22 @@ func (x *statefulSet) removeHelpers(ctx context.Context) error {
 	return err
 }
 
-// removeListed lets each helper finish the operation that it is in.
+// removeAllHelpers deletes the helpers of all members, also those that a killed run has left.
+func (x *statefulSet) removeAllHelpers(ctx context.Context) error {
+	return x.removeSelected(ctx, helperLabel, func(p *kubePod) bool {
+		of := podOfSet().FindStringSubmatch(p.Metadata.Labels[helperLabel])
+		return of != nil && of[1] == x.set
+	})
+}
+
 func (x *statefulSet) removeListed(ctx context.Context, wanted func(*kubePod) bool) error {
+	return x.removeSelected(ctx, helperLabel+"="+x.pod, wanted)
+}
+
+// removeSelected lets each helper finish the operation that it is in.
+func (x *statefulSet) removeSelected(ctx context.Context, selector string, wanted func(*kubePod) bool) error {
 	var list struct{ Items []*kubePod }
-	query := url.Values{"labelSelector": {helperLabel + "=" + x.pod}}
+	query := url.Values{"labelSelector": {selector}}
 	err := x.ask(ctx, http.MethodGet, x.podsPath()+"?"+query.Encode(), nil, &list)
 	if kubeSaid(err, http.StatusForbidden) {
 		return cmp.Or(x.mayNot(ctx, repairRights...), err)

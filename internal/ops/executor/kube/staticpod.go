@@ -74,7 +74,8 @@ func (x *staticPod) read(ctx context.Context) (manifestFile, error) {
 		return f, executor.ErrNoManifest
 	}
 	if errors.Is(err, os.ErrNotExist) {
-		return f, fmt.Errorf("find the manifest: neither %s nor %s exists%s: correct host.manifest", x.manifest, x.side, x.Host.Where())
+		return f, fmt.Errorf("%w: neither %s nor %s exists%s: put it back, or correct host.manifest",
+			executor.ErrNoManifest, x.manifest, x.side, x.Host.Where())
 	}
 	if err != nil {
 		return f, err

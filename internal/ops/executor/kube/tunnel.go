@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -46,6 +47,11 @@ func (k *kube) tunnel(ctx context.Context, path string, owner *Proxies) (net.Con
 	socket, response, err := websocket.Dial(ctx, "ws://localhost"+path, options) //nolint:bodyclose // Dial closes it
 	if err != nil && response != nil && response.StatusCode >= http.StatusBadRequest {
 		_, err = k.answer(response)
+		fromKubectl := !strings.Contains(response.Header.Get("Content-Type"), "json")
+		if fromKubectl && response.StatusCode == http.StatusInternalServerError {
+			err = fmt.Errorf("%w; if it does, a port forward needs a direct route to the API server, "+
+				"without proxy-url or HTTPS_PROXY: see docs/operate/statefulsets.md", err)
+		}
 	}
 	if err != nil {
 		return nil, err
