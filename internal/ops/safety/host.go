@@ -30,7 +30,7 @@ func (Judge) readable(s Subject) error {
 		return nil
 	}
 	next := "define the member on its host, and describe it under host in the inventory"
-	if s.StateErr != nil {
+	if s.StateErr != nil && !errors.Is(s.StateErr, executor.ErrNoManifest) {
 		next = "make its host reachable; or " + next
 	}
 	return unknown(s, s.HostErr, next)

@@ -168,7 +168,7 @@ func TestSecondOperator(t *testing.T) {
 	// A run whose lock is taken over goes no further, and its abandon leaves the members alone.
 	a.expect("change --yes", &swapJob{during: func(Step) {
 		b.expect("change --yes --take-over", &swapJob{failAt: "swap"}, 1, "stop swap", "took the lock over")
-	}}, 3, "stop", "was taken over")
+	}}, 3, "stop", "gives this one up")
 	a.expect("abandon --yes", &swapJob{}, 0, "", "nothing was undone")
 	a.expect("change --yes", &swapJob{}, 3, "", "locked by")
 	b.expect("abandon --yes", &swapJob{}, 0, "discard start", "abandoned")

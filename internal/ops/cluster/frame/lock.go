@@ -28,6 +28,9 @@ func (c *call) newLock(cmd Command) {
 func (c *call) hold(ctx context.Context, again string) error {
 	err := c.lock.Hold(ctx)
 	c.release = err == nil
+	if held, ok := errors.AsType[*clusterlock.Held](err); ok && held.Lost {
+		c.superseded = true
+	}
 	return heldRefusal(err, again)
 }
 

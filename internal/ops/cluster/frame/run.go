@@ -53,6 +53,8 @@ type call struct {
 	lock     *clusterlock.Lock // nil with --dry-run
 	takeOver bool
 	release  bool // this state directory may have the lock
+
+	superseded bool // another run has taken the lock from this one
 }
 
 // open reads the inventory and, unless this is a dry run, locks its state directory.
@@ -370,6 +372,10 @@ func (c *call) refuse(r *Refusal) error {
 
 // stop reports why the command ends early, and returns its exit code as an error.
 func (c *call) stop(s *runner.Stop) error {
+	if c.superseded { // resuming a restore would overwrite the other run's result
+		s.State = "another run has taken over, so this plan is out of date"
+		s.Next = "let that run finish; afterwards, " + c.env.Command("abandon") + " gives this one up"
+	}
 	s.What, s.Next = display.Plain(s.What), display.Plain(s.Next)
 	c.event(event{Event: "stopped", Stop: s})
 	return c.Stopped(s)

@@ -126,6 +126,9 @@ func (s *step) awaitLearner(ctx context.Context, id uint64, rule func(roster) er
 		case c.keys > before:
 			began = time.Now()
 		case time.Since(began) > s.env.Limits.Catchup:
+			if _, isPod := podOf(s); isPod && !caughtUp { // the peer check cannot probe from a pod
+				err = fmt.Errorf("%w; check that no NetworkPolicy or firewall blocks the peer port between the pods", err)
+			}
 			return "", fmt.Errorf("timed out after %s: %s", display.Short(time.Since(began)), remote.OneLine(err))
 		}
 		s.run.Waiting("%s", remote.OneLine(err))

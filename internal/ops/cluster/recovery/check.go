@@ -12,6 +12,7 @@ import (
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/rebuild"
@@ -32,6 +33,11 @@ func checkSites(judge safety.Judge, sites []site, gone []string) error {
 	owners := map[string]string{}
 	for _, s := range sites {
 		switch {
+		case errors.Is(s.StateErr, executor.ErrNoManifest) && !slices.Contains(gone, s.Name):
+			return &frame.Refusal{
+				Why:  s.Name + ": " + remote.OneLine(s.StateErr),
+				Next: "move its manifest to one of those places; to leave it out, add --gone " + shellquote.Word(s.Name),
+			}
 		case s.StateErr != nil && s.Responds():
 			return &frame.Refusal{Why: s.Name + " responds to clients, but cannot be stopped: " + remote.OneLine(s.StateErr), Next: "repair the access to its host, or stop it there"}
 		case s.unaccounted():

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/rebuild"
@@ -72,6 +74,9 @@ func (s *site) definedAs(m member.Member) bool {
 
 // describe is the member's line in a plan. clusterID is that of the cluster in question, or 0.
 func (s *site) describe(clusterID uint64) string {
+	if errors.Is(s.StateErr, executor.ErrNoManifest) {
+		return s.Name + ": no manifest, left out"
+	}
 	if s.StateErr != nil {
 		return s.Name + ": unreachable, left out"
 	}
@@ -286,6 +291,11 @@ func (c choice) needsNoRecovery(command commandLine) *frame.Refusal {
 	r := &frame.Refusal{Why: "a quorum has intact data (" + strings.Join(all, ", ") + "), so the cluster needs no recovery"}
 	if len(stopped) > 0 {
 		r.Next = "start " + strings.Join(stopped, ", ")
+		for _, s := range c.Startable {
+			if s.State.StartCommand != "" {
+				r.Next += "; for " + s.Name + ", run `" + s.State.StartCommand + "`"
+			}
+		}
 	} else {
 		r.Next = "they run but do not serve: 'theseus top' checks their addresses and certificates"
 	}
