@@ -33,21 +33,22 @@ func TestMain(m *testing.M) {
 // helm returns the program. Building it takes minutes, so CI does that only after a change.
 func helm(t *testing.T) string {
 	t.Helper()
-	if programs := os.Getenv("THESEUS_KUBERNETES"); programs != "" {
-		return filepath.Join(programs, k8scluster.Version, "bin", "helm")
-	}
-	for _, name := range []string{builtHelm(), "helm"} {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
+	programs := os.Getenv("THESEUS_KUBERNETES")
+	if programs == "" {
+		for _, name := range []string{builtHelm(), "helm"} {
+			if path, err := exec.LookPath(name); err == nil {
+				return path
+			}
 		}
+		if !rewrites && read(t, passedFile) == digest() {
+			t.Skip("needs Helm, and has passed with these templates")
+		}
+		if out, err := buildHelm(); err != nil {
+			t.Fatalf("build Helm: %v\n%s", err, out)
+		}
+		return builtHelm()
 	}
-	if !rewrites && read(t, passedFile) == digest() {
-		t.Skip("needs Helm, and has passed with these templates")
-	}
-	if out, err := buildHelm(); err != nil {
-		t.Fatalf("build Helm: %v\n%s", err, out)
-	}
-	return builtHelm()
+	return filepath.Join(programs, k8scluster.Version, "bin", "helm")
 }
 
 func builtHelm() string { return filepath.Join(cluster.Root(), "build", "helm") }
