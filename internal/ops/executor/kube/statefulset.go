@@ -198,7 +198,7 @@ func (x *statefulSet) Inspect(ctx context.Context) (executor.State, error) {
 		st.Detail = "pod " + x.pod + " is blocked from being re-created"
 	}
 	if slices.Contains(p.Metadata.Finalizers, stopHold) {
-		const patch = `{"metadata":{"$deleteFromPrimitiveList/finalizers":["` + stopHold + `"]}}`
+		patch := fmt.Sprintf(`{"metadata":{%q:[%q]}}`, "$deleteFromPrimitiveList/finalizers", stopHold)
 		release := []string{"-n", x.namespace, "patch", "pod", x.pod, "-p", patch}
 		st.StartCommand = shellquote.Join(slices.Concat(x.kubectl, release)...)
 	}
