@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 )
 
@@ -64,11 +65,28 @@ func inherit(f File, replaced string, perm os.FileMode) {
 	if err != nil {
 		return
 	}
-	if uid, gid := ownerOf(info); file.Chown(uid, gid) != nil {
-		_ = file.Chown(-1, gid)
-	}
+	giveLike(file, info)
 	if info.Mode().Perm() == perm {
 		_ = file.Chmod(perm)
+	}
+}
+
+// giveLike calls chown only if that would change something, and may. The system call filter of a member's unit
+// kills a process that merely tries.
+func giveLike(file *os.File, like os.FileInfo) {
+	now, err := file.Stat()
+	if err != nil {
+		return
+	}
+	uid, gid := ownerOf(like)
+	haveUID, haveGID := ownerOf(now)
+	groups, _ := os.Getgroups() // without them, the group stays
+	switch {
+	case uid == haveUID && gid == haveGID:
+	case os.Geteuid() == 0:
+		_ = file.Chown(uid, gid)
+	case gid != haveGID && slices.Contains(groups, gid):
+		_ = file.Chown(-1, gid)
 	}
 }
 
