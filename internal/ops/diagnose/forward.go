@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -33,7 +34,10 @@ func Connect(ctx context.Context, network, address string) (net.Conn, error) {
 const ForwardText = "the port forward failed, so the member's state is unknown: "
 
 // ForwardError is a failure on the way to a member, which says nothing about the member.
-type ForwardError struct{ Err error }
+type ForwardError struct {
+	Err  error
+	Next string // the advice, unless the member is a pod
+}
 
 func (e *ForwardError) Error() string { return ForwardText + e.Err.Error() }
 
@@ -43,8 +47,6 @@ func forwardFailure(err error) *Failure {
 	if !ok {
 		return nil
 	}
-	return &Failure{
-		Kind: facts.ForwardBroken, Cause: printable(broken.Error()),
-		Next: "check that `kubectl port-forward` to its pod works, and that the member listens on the pod's localhost",
-	}
+	const forPod = "check that `kubectl port-forward` to its pod works, and that the member listens on the pod's localhost"
+	return &Failure{Kind: facts.ForwardBroken, Cause: printable(broken.Error()), Next: cmp.Or(broken.Next, forPod)}
 }

@@ -86,19 +86,24 @@ func (l *link) supervise(ctx context.Context, s *session, run func() error) (err
 
 // DialUnix connects to a socket on a host that is reached by SSH. It does not use sudo.
 func (s *Shell) DialUnix(ctx context.Context, socket string) (net.Conn, error) {
-	for l := s.link; ; {
+	return s.link.dial(ctx, "unix", socket)
+}
+
+func (l *link) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	for {
 		unused, fresh, err := l.acquire(ctx)
 		if err != nil {
 			return nil, err
 		}
 		c := unused.conn
 		l.keep(unused)
-		conn, err := c.client.DialContext(ctx, "unix", socket)
+		conn, err := c.client.DialContext(ctx, network, address)
 		if err == nil {
 			return &tunnel{conn, sync.OnceFunc(func() { l.release(c) })}, nil
 		}
 		_, refused := errors.AsType[*ssh.OpenChannelError](err)
-		if !refused {
+		// Requests to members give up all the time, and the keepalive finds a connection that hangs.
+		if gaveUp := network == "tcp" && ctx.Err() != nil; !refused && !gaveUp {
 			l.retire(c)
 		}
 		if l.release(c); refused || fresh {

@@ -6,8 +6,11 @@ import (
 	"net/url"
 	"slices"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"theseus/archive"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/hostshell"
 )
 
 // Encryption holds the age keys of the backup archive. The zero value means no encryption.
@@ -16,12 +19,38 @@ type Encryption struct {
 	Recipients []string `json:"recipients,omitempty"` // public keys; default: that of Identity
 }
 
+// BackupService says where and how `theseus backup run` runs as a service.
+type BackupService struct {
+	SSH         string `json:"ssh,omitempty"`
+	SSHKey      string `json:"sshKey,omitempty"`
+	Sudo        bool   `json:"sudo,omitempty"`
+	EnvFile     string `json:"envFile,omitempty"` // on the operator's machine, with the credentials of a bucket
+	Keep        string `json:"keep,omitempty"`
+	MetricsURLs string `json:"listenMetricsURLs,omitempty"`
+}
+
+// Login returns how its host is reached.
+func (s *BackupService) Login() hostshell.Login {
+	return hostshell.Login{SSH: s.SSH, SSHKey: s.SSHKey, Sudo: s.Sudo}
+}
+
 // Enabled reports whether new backups are encrypted.
 func (e Encryption) Enabled() bool { return e.Identity != "" || len(e.Recipients) > 0 }
 
 // ArchiveURL returns the URL of backup.archive with its keys, or "" if there is no archive.
 func (inv *Inventory) ArchiveURL() string {
 	return backup.Location(inv.Backup.Archive, inv.Encryption.Recipients, inv.Encryption.Identity)
+}
+
+// BackupOptions describes a full backup of the inventory's cluster that a command can rely on as its latest state.
+func BackupOptions(inv *Inventory) (backup.Options, error) {
+	v2, err := inv.V2Client()
+	return backup.Options{
+		Archive: inv.ArchiveURL(), Cluster: inv.Cluster, Witnesses: inv.Connection().Endpoints, Tool: backup.Tool(),
+		RequireQuorum: true, RequireOwner: true,
+		V2:      backup.V2Options{HTTP: v2.HTTP, User: v2.User, Password: v2.Password, Hidden: inv.V2.Hidden},
+		Connect: func(endpoint string) (*clientv3.Client, error) { return inv.Client(endpoint) },
+	}, err
 }
 
 // HasBucket reports whether backup.archive is in S3, Google Cloud Storage or Azure.

@@ -45,6 +45,8 @@ type Inventory struct {
 	State string `json:"state,omitempty"` // directory of plan, journal and summary; default: upgrade-<cluster> beside the inventory
 	PKI   string `json:"pki,omitempty"`   // directory of the cluster's CAs (package pki)
 
+	BackupService *BackupService `json:"backupService,omitempty"` // nil unless `cluster backup` has installed one
+
 	logins   *connect.Logins // shared by all clients of this inventory
 	proxies  *kube.Proxies   // shared by the port forwards of those clients
 	password string          // of Auth.User, if it was given without a file
@@ -58,7 +60,7 @@ type Member struct {
 	Endpoint string    `json:"endpoint"`
 	Host     host.Spec `json:"host"`
 	Standby  bool      `json:"standby,omitempty"` // it is meant to stay a learner
-	Forward  bool      `json:"forward,omitempty"` // connections to Endpoint go through the API server to Host.Pod
+	Forward  bool      `json:"forward,omitempty"` // connections to Endpoint go through Host.SSH, or the API server to Host.Pod
 }
 
 // TLS are the client's files.
@@ -158,6 +160,10 @@ func (inv *Inventory) Resolve(dir string) {
 	}
 	abs(&inv.Encryption.Identity)
 	abs(&inv.PKI)
+	if inv.BackupService != nil {
+		abs(&inv.BackupService.SSHKey)
+		abs(&inv.BackupService.EnvFile)
+	}
 	if rest, ok := strings.CutPrefix(inv.Backup.Archive, "dir:"); ok && rest != "" {
 		abs(&rest)
 		inv.Backup.Archive = "dir:" + rest

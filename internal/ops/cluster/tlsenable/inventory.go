@@ -25,12 +25,7 @@ func withTLS(text []byte, dir string, store pki.Store, all []conversion) ([]byte
 			text, err = yamledit.Set(text, at, yamledit.String(value))
 		}
 	}
-	relative := func(file string) string {
-		if inside, err := filepath.Rel(dir, file); err == nil && filepath.IsLocal(inside) {
-			return inside
-		}
-		return file
-	}
+	relative := func(file string) string { return inventory.Relative(dir, file) }
 	for i, m := range listed.Members {
 		if j := slices.IndexFunc(all, func(c conversion) bool { return c.Name == m.Name }); j >= 0 {
 			set(all[j].Endpoint, "members", strconv.Itoa(i), "endpoint")
