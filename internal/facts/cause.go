@@ -19,7 +19,7 @@ const (
 	PeerPort          Cause = "peer-port"      // the endpoint is not for clients
 	OtherCluster      Cause = "other-cluster"  // the endpoint belongs to another cluster
 	NotStarted        Cause = "not-started"    // the member was added and has never run
-	ForwardBroken     Cause = "forward-broken" // the way through Kubernetes failed; the member may be well
+	ForwardBroken     Cause = "forward-broken" // the way through Kubernetes or SSH failed; the member may be well
 	LookupFailed      Cause = "lookup-failed"  // DNS gave no answer; a name that does not exist is Unreachable
 	ProxyFailed       Cause = "proxy-failed"   // the proxy in HTTPS_PROXY did not pass the connection on
 )

@@ -3,6 +3,7 @@ package opsim
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"io/fs"
 	"slices"
 	"time"
@@ -225,4 +226,19 @@ func (o ownTLS) Writable(_ context.Context, file string) error {
 
 func (o ownTLS) Replace(_ context.Context, file string, certs []byte) error {
 	return pki.WriteFile(o.disk, file, certs)
+}
+
+func (o ownTLS) ReplacePair(_ context.Context, p pki.Pair) error {
+	return o.p.change(func() error { // the script outlasts a kill of the command
+		disk, kept := o.p.Operator.disk, p.KeyFile+".old-"+p.Label
+		first, err := vfs.ReadFile(disk, kept)
+		if err != nil {
+			first, err = vfs.ReadFile(disk, p.KeyFile)
+		}
+		if p.Key == nil {
+			p.Key = first
+		}
+		return errors.Join(err, pki.WriteFile(disk, kept, first),
+			pki.WriteFile(disk, p.KeyFile, p.Key), pki.WriteFile(disk, p.CertFile, p.Certs))
+	})
 }

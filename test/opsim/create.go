@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"syscall"
@@ -192,27 +193,47 @@ func (x machine) Install(ctx context.Context, certs pki.Member) error {
 	return write("define", func() error {
 		if !slices.Contains(bare.defined, h) {
 			h.Args, bare.defined = x.m.Args(), append(bare.defined, h)
+			if h.Images[x.m.Image] {
+				h.Program = h.program(host.Program{Image: x.m.Image})
+			}
 		}
 		return nil
 	})
 }
 
-func (x machine) Remove(ctx context.Context) error {
+func (x machine) Remove(ctx context.Context, fate provision.DataFate, label string) error {
 	return x.act(ctx, "undefine", func() error {
 		h, bare := x.h, x.h.w.Bare
 		switch {
 		case bare.claims[h] != x.m.Claim:
 			return nil
-		case h.Dirs[x.m.DataDir()] != nil:
+		case h.Dirs[x.m.DataDir()] != nil && fate == provision.ExpectNoData:
 			return errors.New("the member has data")
 		case h.Active():
 			h.w.Failf(WrongResult, "%s is removed while it runs", h.Name)
 		}
+		if d := h.Dirs[x.m.DataDir()]; d != nil && fate == provision.KeepData {
+			h.Dirs[path.Join(x.m.Home, label, "data")] = d
+		}
+		delete(h.Dirs, x.m.DataDir())
 		delete(bare.claims, h)
 		h.TLSFiles, bare.defined = nil, without(bare.defined, func(other *Host) bool { return other == h })
 		return nil
 	})
 }
+
+func (x machine) Knock(ctx context.Context, address string, _ int) (blocked string, err error) {
+	err = x.read(ctx, "knock "+address, func() error {
+		if to := x.h.w.hostAt(address); to.Down || to.PeerBlocked {
+			blocked = "no response"
+		}
+		return nil
+	})
+	return blocked, err
+}
+
+// Reach always succeeds, because the model has no forwards.
+func (machine) Reach(context.Context, bool) error { return nil }
 
 // serveAuth answers the requests that set up authentication.
 func (c *connection) serveAuth(s *Server, request, response any) error {
@@ -221,12 +242,22 @@ func (c *connection) serveAuth(s *Server, request, response any) error {
 	case *pb.AuthStatusRequest:
 		response.(*pb.AuthStatusResponse).Enabled = state.Auth
 		return nil
+	case *pb.AuthRoleListRequest:
+		return nil
+	case *pb.AuthUserGetRequest:
+		if state.passwordOf(q.Name) == "" {
+			return rpctypes.ErrGRPCUserNotFound
+		}
+		return nil
 	case *pb.AuthUserAddRequest:
-		if state.Password != "" {
+		if state.passwordOf(q.Name) != "" {
 			return rpctypes.ErrGRPCUserAlreadyExist
 		}
+		if q.Name != "root" {
+			return s.propose(func(state *State) { state.AppPassword = q.Password })
+		}
 		return s.propose(func(state *State) { state.Password = q.Password })
-	case *pb.AuthRoleAddRequest, *pb.AuthUserGrantRoleRequest:
+	case *pb.AuthRoleAddRequest, *pb.AuthRoleGrantPermissionRequest, *pb.AuthUserGrantRoleRequest:
 		return s.propose(nil)
 	case *pb.AuthEnableRequest:
 		if state.Password == "" {
@@ -235,4 +266,11 @@ func (c *connection) serveAuth(s *Server, request, response any) error {
 		return s.propose(func(state *State) { state.Auth = true })
 	}
 	return c.p.unmodelled(fmt.Sprintf("%T", request))
+}
+
+func (s *State) passwordOf(user string) string {
+	if user == "app" {
+		return s.AppPassword
+	}
+	return s.Password
 }

@@ -65,12 +65,12 @@ func (d *dataDir) Usage(ctx context.Context) (u hostdata.Usage, err error) {
 			return hostshell.ErrDenied
 		}
 		u.Fingerprint = d.fingerprint()
-		u.Place = hostdata.Place{FileSystem: d.h.Name, ID: d.settings.DataDir, Free: d.h.Free, FreeKnown: true}
+		u.Place = hostdata.Place{FileSystem: d.h.Name, ID: d.h.Name + d.settings.DataDir, Free: d.h.Free, FreeKnown: true}
 		if u.WAL = u.Place; d.data() != nil {
 			u.Exists, u.HasWAL, u.Bytes, u.WALBytes = true, true, 2*dbBytes, dbBytes
 		}
 		if other := d.h.SharesWAL; other != nil {
-			u.Exists, u.HasWAL, u.WAL.ID = true, true, other.Flag("data-dir")
+			u.Exists, u.HasWAL, u.WAL.ID = true, true, other.Name+other.Flag("data-dir")
 		}
 		if data := d.data(); data != nil && data.Last != nil { // it rises with each start and each entry
 			u.Written = time.Unix(int64(data.opened)<<20+int64(data.Last.Index), 0)

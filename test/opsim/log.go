@@ -39,6 +39,8 @@ type State struct {
 	Alarms    []Alarm
 	Leases    []Lease
 	Keys      map[string]Value // those of commands
+	// AppPassword is that of the only other user, or empty if there is none.
+	AppPassword string
 }
 
 // Member is an entry of the member list.

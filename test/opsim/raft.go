@@ -184,6 +184,7 @@ func (w *World) settle() {
 	w.noteQuorums()
 	w.noteHindrances()
 	w.readThroughPods()
+	w.runBackupService()
 	w.wake()
 }
 

@@ -24,4 +24,5 @@ var Scenarios = []Scenario{
 	{"stop-start", stopAndStart},
 	{"kubernetes", controlPlane},
 	{"sequence", runSequence},
+	{"life", liveWholeLife},
 }

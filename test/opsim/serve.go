@@ -49,7 +49,7 @@ func (c *connection) serve(s *Server, request, response any) error {
 func (c *connection) serveWithLeader(s *Server, request, response any) error {
 	switch q := request.(type) {
 	case *pb.AuthenticateRequest:
-		if password := s.State().Password; password != "" && password != q.Password {
+		if password := s.State().passwordOf(q.Name); password != "" && password != q.Password {
 			return rpctypes.ErrGRPCAuthFailed
 		}
 		response.(*pb.AuthenticateResponse).Token = "token"

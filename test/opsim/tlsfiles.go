@@ -3,6 +3,7 @@ package opsim
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"io/fs"
@@ -114,6 +115,27 @@ func (x hostTLS) Replace(ctx context.Context, file string, certs []byte) error {
 			x.h.PutTLSFile(file, certs)
 		}
 		return err
+	})
+}
+
+func (x hostTLS) ReplacePair(ctx context.Context, p pki.Pair) error {
+	return x.act(ctx, "replace "+p.CertFile, func() error {
+		h, kept := x.h, p.KeyFile+".old-"+p.Label
+		if h.Free == 0 {
+			return fmt.Errorf("write %s: %w", p.CertFile, syscall.ENOSPC)
+		}
+		if x.exists(kept) != nil {
+			h.PutTLSFile(kept, h.TLSFiles[p.KeyFile].Data)
+		}
+		if p.Key == nil {
+			p.Key = h.TLSFiles[kept].Data
+		}
+		if _, err := tls.X509KeyPair(p.Certs, p.Key); err != nil {
+			h.w.Failf(WrongResult, "%s of %s: %v", p.CertFile, h.Name, err)
+		}
+		h.PutTLSFile(p.KeyFile, p.Key)
+		h.PutTLSFile(p.CertFile, p.Certs)
+		return nil
 	})
 }
 

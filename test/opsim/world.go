@@ -28,6 +28,7 @@ type World struct {
 
 	seed      uint64
 	script    Script
+	service   backupService
 	migration migration // the upgrade that the inventory describes
 	began     time.Time
 	people    sync.WaitGroup // operators and their processes

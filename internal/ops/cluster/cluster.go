@@ -8,11 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"theseus/internal/cli/runcli"
+	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/create"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/cluster/power"
 	"theseus/internal/ops/cluster/recovery"
+	"theseus/internal/ops/cluster/retire"
 	"theseus/internal/ops/cluster/rotate"
 	"theseus/internal/ops/cluster/tlsenable"
 )
@@ -22,32 +24,37 @@ var commands = []frame.Command{
 	create.Create,
 	power.Stop,
 	power.Start,
-	members.Replace,
+	create.WithNewHost(members.Replace),
 	create.WithHost(members.Add),
 	members.Remove,
+	retire.Retire,
 	members.Restart,
 	recovery.Recover,
-	recovery.Restore,
+	create.WithHosts(recovery.Restore),
 	recovery.ResetPassword,
 	tlsenable.Enable,
 	tlsenable.ClosePlain,
+	rotate.Issue,
 	rotate.Renew,
 	rotate.RotateCA,
+	backupservice.Backup,
+	retire.Destroy,
 }
 
 // Command returns the command "theseus cluster".
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "create, change, stop, start, recover or restore a cluster",
+		Short: "create, change, stop, start, recover, restore or destroy a cluster",
 		Long: `'create' writes an inventory, as 'theseus upgrade init' does for an existing cluster, and
 the other commands read it. Each shows its plan, and asks before it acts. If it is
-interrupted, run it again to resume. Data is moved aside, never deleted.
+interrupted, run it again to resume. Data is moved aside; only 'destroy --delete-data' deletes it.
 
 Run 'theseus cluster COMMAND --help' for details.`,
 	}
-	tls := &cobra.Command{Use: "tls", Short: "turn on TLS, renew certificates or replace the CAs of a running cluster"}
+	tls := &cobra.Command{Use: "tls", Short: "turn on TLS, issue or renew certificates, or replace the CAs"}
 	for _, c := range commands {
+		c.Finally = backupservice.Update
 		if strings.HasPrefix(c.Name, "tls ") {
 			tls.AddCommand(c.Cobra())
 		} else {

@@ -51,3 +51,9 @@ func Patience(x Executor, usual time.Duration) time.Duration {
 	}
 	return usual
 }
+
+// Disabler is an executor whose stopped member would start again when its host boots.
+type Disabler interface {
+	// Disable prevents that, until the next Start.
+	Disable(ctx context.Context) error
+}

@@ -1,11 +1,12 @@
-# Usage: OPERATION FILE SIZE OWNER, with SIZE bytes on standard input. See host.go.
+# Usage: OPERATION FILE SIZE OWNER [KEY-FILE LABEL], with SIZE bytes on standard input. See host.go.
 set -eu
 export LC_ALL=C
 op=$1 file=$2 size=$3 owner=$4
 [ ! -L "$file" ] || file=$(readlink -f -- "$file")
 dir=$(dirname -- "$file")
 input="$dir/.theseus-$$.input" new="$dir/.theseus-$$.new"
-trap 'rm -f -- "$input" "$new"' EXIT
+new_key=
+trap 'rm -f -- "$input" "$new" "$new_key"' EXIT
 
 # A connection that ends early looks like the end of the input.
 receive() {
@@ -14,6 +15,7 @@ receive() {
 	[ "$(wc -c <"$1")" -eq "$size" ] || { echo "the upload is incomplete" >&2; exit 1; }
 }
 
+# The argument, if any, is a key file that $new_key replaces at the same time.
 activate() {
 	if [ -e "$file" ]; then
 		aside="$file.old-$(date -u +%Y%m%dT%H%M%SZ)"
@@ -22,6 +24,8 @@ activate() {
 		flush "$aside"
 	fi
 	flush "$new"
+	trap '' HUP PIPE
+	[ $# = 0 ] || mv -f -- "$new_key" "$1"
 	mv -f -- "$new" "$file"
 	flush "$dir"
 }
@@ -33,6 +37,21 @@ give() {
 
 # cp -p does not fail if it cannot keep the owner, and the member might then be unable to read the file.
 owner_of() { ls -lnd -- "$1" | { read -r _ _ user group _ && echo "$user:$group"; }; }
+
+keys_in() { sed -n '/-BEGIN .*PRIVATE KEY-/,/-END .*PRIVATE KEY-/p' "$1"; }
+
+# stage FILE COPY writes standard input to COPY, with the owner and the mode of FILE.
+stage() {
+	(umask 077 && cp -p -- "$1" "$2")
+	[ "$(owner_of "$2")" = "$(owner_of "$1")" ] || chown -- "$(owner_of "$1")" "$2"
+	if [ -w "$2" ]; then
+		cat >"$2"
+	else
+		chmod u+w "$2"
+		cat >"$2"
+		chmod u-w "$2"
+	fi
+}
 
 case $op in
 install | install-secret)
@@ -57,17 +76,30 @@ writable)
 	;;
 replace)
 	receive "$input"
-	(umask 077 && cp -p -- "$file" "$new")
-	[ "$(owner_of "$new")" = "$(owner_of "$file")" ] || chown -- "$(owner_of "$file")" "$new"
-	sed -n '/-BEGIN .*PRIVATE KEY-/,/-END .*PRIVATE KEY-/p' "$file" >>"$input"
+	keys_in "$file" >>"$input"
 	[ "$(cat -- "$input")" != "$(cat -- "$file")" ] || exit 0
-	if [ -w "$new" ]; then
-		cat -- "$input" >"$new"
-	else
-		chmod u+w "$new"
-		cat -- "$input" >"$new"
-		chmod u-w "$new"
-	fi
+	stage "$file" "$new" <"$input"
 	activate
+	;;
+replace-pair)
+	key=$(readlink -f -- "$5")
+	kept=$key.old-$6 new_key=${key%/*}/.theseus-$$.key
+	receive "$input"
+	if [ ! -e "$kept" ]; then
+		(umask 077 && cp -p -- "$key" "$new_key")
+		flush "$new_key"
+		mv -- "$new_key" "$kept"
+	fi
+	grep -q 'PRIVATE KEY-' "$input" || keys_in "$kept" >>"$input"
+	if [ "$key" -ef "$file" ]; then
+		stage "$file" "$new" <"$input"
+		activate
+		exit
+	fi
+	keys_in "$input" | stage "$key" "$new_key"
+	sed '/-BEGIN .*PRIVATE KEY-/,$d' "$input" | stage "$file" "$new"
+	flush "$new_key"
+	activate "$key"
+	flush "${key%/*}"
 	;;
 esac

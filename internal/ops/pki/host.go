@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strconv"
 
 	"theseus/internal/ops/executor"
@@ -31,8 +32,19 @@ type Host interface {
 	// Replace replaces the certificates in an existing file, or in the target of a symbolic link. The
 	// file keeps its owner, its mode, and a private key that is in it.
 	Replace(ctx context.Context, file string, certs []byte) error
+	// ReplacePair replaces a certificate together with its key. If it is interrupted between the two
+	// renames, the old certificate is left, and it must be repeated.
+	ReplacePair(ctx context.Context, p Pair) error
 	// Close ends the connection to the host.
 	Close() error
+}
+
+// Pair is the new content of a certificate's file and of its key's, which may be the same file.
+type Pair struct {
+	CertFile, KeyFile string
+	Certs             []byte
+	Key               []byte // nil puts back the key that was first replaced under Label
+	Label             string // that key is kept as KeyFile.old-LABEL
 }
 
 // Opener is an executor that reaches its member's TLS files itself, as that of the simulator does.
@@ -57,6 +69,7 @@ const (
 	opInstallSecret operation = "install-secret"
 	opWritable      operation = "writable"
 	opReplace       operation = "replace"
+	opReplacePair   operation = "replace-pair"
 )
 
 // codeOtherKey is an exit code of files.sh.
@@ -85,12 +98,16 @@ func (h shellHost) Replace(ctx context.Context, file string, certs []byte) error
 	return h.run(ctx, opReplace, file, certs, "")
 }
 
-func (h shellHost) run(ctx context.Context, op operation, file string, data []byte, owner string) error {
+func (h shellHost) ReplacePair(ctx context.Context, p Pair) error {
+	return h.run(ctx, opReplacePair, p.CertFile, slices.Concat(p.Certs, p.Key), "", p.KeyFile, p.Label)
+}
+
+func (h shellHost) run(ctx context.Context, op operation, file string, data []byte, args ...string) error {
 	if !path.IsAbs(file) {
 		return fmt.Errorf("write %s%s: use an absolute path", file, h.Where())
 	}
 	err := h.StreamScript(ctx, bytes.NewReader(data), io.Discard,
-		script, string(op), file, strconv.Itoa(len(data)), owner)
+		script, append([]string{string(op), file, strconv.Itoa(len(data))}, args...)...)
 	exit, exited := errors.AsType[*hostshell.ExitError](err)
 	switch {
 	case err == nil:

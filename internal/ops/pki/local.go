@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -56,11 +55,36 @@ func (localFiles) Replace(_ context.Context, file string, certs []byte) error {
 	if bytes.Equal(text, old) {
 		return nil
 	}
-	aside := file + ".old-" + time.Now().UTC().Format("20060102T150405.000000Z")
-	if err := vfs.WriteFileAtomic(vfs.Beside(file), aside, old, mode&0o700); err != nil {
+	if err := vfs.WriteFileAtomic(vfs.Beside(file), asideName(file), old, mode&0o700); err != nil {
 		return err
 	}
 	return vfs.WriteFileAtomic(vfs.OS, file, text, mode)
+}
+
+func (l localFiles) ReplacePair(ctx context.Context, p Pair) error {
+	file, mode, err := replaceable(p.KeyFile)
+	if err != nil {
+		return err
+	}
+	old, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	kept := file + ".old-" + p.Label
+	first, err := os.ReadFile(kept)
+	if errors.Is(err, os.ErrNotExist) {
+		first, err = old, vfs.WriteFileAtomic(vfs.Beside(file), kept, old, mode&0o700)
+	}
+	if err != nil {
+		return err
+	}
+	if p.Key == nil {
+		p.Key = privateKeyBlock.Find(first)
+	}
+	if err := vfs.WriteFileAtomic(vfs.OS, file, append(privateKeyBlock.ReplaceAll(old, nil), p.Key...), mode); err != nil {
+		return err
+	}
+	return l.Replace(ctx, p.CertFile, p.Certs)
 }
 
 // replaceable follows symbolic links, and fails unless this user can replace the file and keep its owner.

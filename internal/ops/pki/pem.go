@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -15,6 +16,17 @@ import (
 
 // NewKey returns a P-256 key, which every release of etcd accepts.
 func NewKey() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
+
+// NewKeyLike returns a key of the type and size of a certificate's, because cipher suites may depend on them.
+func NewKeyLike(cert *x509.Certificate) (crypto.Signer, error) {
+	switch old := cert.PublicKey.(type) {
+	case *rsa.PublicKey:
+		return rsa.GenerateKey(rand.Reader, max(old.N.BitLen(), 2048))
+	case *ecdsa.PublicKey:
+		return ecdsa.GenerateKey(old.Curve, rand.Reader)
+	}
+	return NewKey()
+}
 
 // Matches reports whether key is the private key of cert.
 func Matches(cert *x509.Certificate, key crypto.Signer) bool {

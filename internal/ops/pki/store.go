@@ -122,17 +122,53 @@ func (s Store) Member(name string, hosts []string, optional ...string) (m Member
 		extra := slices.Concat(optional, []string{"localhost", "127.0.0.1", "::1"})
 		return slices.Concat(hosts, slices.DeleteFunc(extra, ca.forbids))
 	}
-	dir := filepath.Join(s.Dir, "members", fileName(name))
-	m.Peer, err = s.identity(Peer, filepath.Join(dir, "peer"), func(ca *CA) *x509.Certificate {
-		return peerTemplate(s.Cluster, name, names(ca))
-	})
+	peerCA, err := s.CA(Peer)
 	if err != nil {
 		return m, err
 	}
-	m.Server, err = s.identity(Client, filepath.Join(dir, "server"), func(ca *CA) *x509.Certificate {
-		return serverTemplate(s.Cluster, name, names(ca))
-	})
+	serverCA, err := s.serverCA()
+	if err != nil {
+		return m, err
+	}
+	dir := s.memberDir(name)
+	if m.Peer, err = s.identity(peerCA, filepath.Join(dir, "peer"), peerTemplate(s.Cluster, name, names(peerCA))); err == nil {
+		m.Server, err = s.identity(serverCA, filepath.Join(dir, "server"), serverTemplate(s.Cluster, name, names(serverCA)))
+	}
 	return m, err
+}
+
+func (s Store) memberDir(name string) string { return filepath.Join(s.Dir, "members", fileName(name)) }
+
+// HasMember reports whether the store has keys for a member.
+func (s Store) HasMember(name string) bool {
+	_, err := s.FS.Stat(s.memberDir(name))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// RetireMember sets the files of a member aside, so that [Store.Member] makes new keys.
+func (s Store) RetireMember(name string) error {
+	if !s.HasMember(name) {
+		return nil
+	}
+	if err := s.FS.Rename(s.memberDir(name), asideName(s.memberDir(name))); err != nil {
+		return err
+	}
+	return s.FS.SyncDir(filepath.Dir(s.memberDir(name)))
+}
+
+// ServerKeyFile returns the path of the old client CA's key during a rotation. Clients' certificates then come from
+// the new CA, but members' still come from the old one, which is all that some clients trust.
+func (s Store) ServerKeyFile() string { return filepath.Join(s.Dir, "previous-client-ca.key") }
+
+func (s Store) serverCA() (*CA, error) {
+	if ca, err := LoadCA(s.FS, s.CAFile(Client), s.ServerKeyFile()); !errors.Is(err, fs.ErrNotExist) {
+		return ca, err
+	}
+	return s.CA(Client)
+}
+
+func asideName(file string) string {
+	return file + ".old-" + time.Now().UTC().Format("20060102T150405.000000Z")
 }
 
 // ClientFiles are the paths of a client's files in the store.
@@ -147,7 +183,19 @@ func (s Store) ClientFiles(user string) ClientFiles {
 // Client issues a certificate that logs in as user. With an empty user it only opens the connection,
 // which is what etcd's JSON gateway demands once authentication is enabled.
 func (s Store) Client(user string) (ClientFiles, error) {
-	_, err := s.identity(Client, s.clientBase(user), func(*CA) *x509.Certificate { return clientTemplate(s.Cluster, user) })
+	ca, err := s.CA(Client)
+	if err != nil {
+		return s.ClientFiles(user), err
+	}
+	return s.ClientFrom(ca, user)
+}
+
+// PasswordFile returns the path of a user's password, beside its certificate.
+func (s Store) PasswordFile(user string) string { return s.clientBase(user) + ".password" }
+
+// ClientFrom is [Store.Client] with a CA that need not be the store's.
+func (s Store) ClientFrom(ca *CA, user string) (ClientFiles, error) {
+	_, err := s.identity(ca, s.clientBase(user), clientTemplate(s.Cluster, user))
 	return s.ClientFiles(user), err
 }
 
@@ -181,16 +229,12 @@ func fileName(name string) string {
 }
 
 // identity returns the files base.crt and base.key, which it issues unless they fit the template.
-func (s Store) identity(side Side, base string, templateFor func(*CA) *x509.Certificate) (Identity, error) {
-	ca, err := s.CA(side)
-	if err != nil {
-		return Identity{}, err
-	}
+func (s Store) identity(ca *CA, base string, template *x509.Certificate) (Identity, error) {
 	key, err := s.key(base + ".key")
 	if err != nil {
 		return Identity{}, err
 	}
-	id, template := Identity{CA: EncodeCertificates(ca.Bundle...)}, templateFor(ca)
+	id := Identity{CA: EncodeCertificates(ca.Bundle...)}
 	if id.Key, err = EncodeKey(key); err != nil {
 		return Identity{}, err
 	}
@@ -283,8 +327,7 @@ func WriteFile(disk vfs.FS, file string, text []byte) error {
 	case err == nil && bytes.Equal(old, text):
 		return nil
 	case err == nil:
-		aside := file + ".old-" + time.Now().UTC().Format("20060102T150405.000000Z")
-		err = vfs.WriteFileAtomic(disk, aside, old, 0o600)
+		err = vfs.WriteFileAtomic(disk, asideName(file), old, 0o600)
 	case errors.Is(err, fs.ErrNotExist):
 		err = nil
 	}

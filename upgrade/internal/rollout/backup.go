@@ -72,7 +72,7 @@ func TakeBackup(ctx context.Context, inv *inventory.Inventory, progress func(bac
 
 // takeFrom takes it from one member.
 func takeFrom(ctx context.Context, inv *inventory.Inventory, endpoint string, progress func(backup.Progress)) (backup.Manifest, error) {
-	v2, err := inv.V2Client()
+	o, err := inventory.BackupOptions(inv)
 	if err != nil {
 		return backup.Manifest{}, err
 	}
@@ -85,13 +85,8 @@ func takeFrom(ctx context.Context, inv *inventory.Inventory, endpoint string, pr
 		return backup.Manifest{}, fmt.Errorf("connect to %s: %w", endpoint, err)
 	}
 	defer func() { _ = c.Close() }()
-	return backup.Take(ctx, backup.Options{
-		Archive: inv.ArchiveURL(), Cluster: inv.Cluster, Source: c, Endpoint: endpoint,
-		Witnesses: inv.Connection().Endpoints, Tool: backup.Tool(), Progress: progress,
-		RequireQuorum: true, RequireOwner: true,
-		V2:      backup.V2Options{HTTP: v2.HTTP, User: v2.User, Password: v2.Password, Hidden: inv.V2.Hidden},
-		Connect: func(endpoint string) (*clientv3.Client, error) { return inv.Client(endpoint) },
-	})
+	o.Source, o.Endpoint, o.Progress = c, endpoint, progress
+	return backup.Take(ctx, o)
 }
 
 // BackupTaker is an [inventory.World] that takes a run's backup.

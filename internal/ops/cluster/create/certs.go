@@ -3,7 +3,6 @@ package create
 import (
 	"cmp"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -11,7 +10,6 @@ import (
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
-	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/internal/vfs"
@@ -54,6 +52,27 @@ func (s supplied) clientsPassForPeers() bool {
 	return s.dir != "" && slices.ContainsFunc(read(pki.Client), func(ca *x509.Certificate) bool {
 		return pki.Descends([]*x509.Certificate{ca}, read(pki.Peer))
 	})
+}
+
+// allowedName is the setting that admits only peers whose certificates have a DNS name.
+const allowedName = "peer-cert-allowed-hostname"
+
+// peerMark is that name. It resolves nowhere, so no application has a reason to be given it.
+const peerMark = "member.theseus.invalid"
+
+// fencePeers returns the settings that keep applications off the peer port, if the CAs do not. That
+// works only if the members' certificates are issued here; otherwise it warns.
+func (s supplied) fencePeers(p *frame.Plan, issued bool) []pki.Flag {
+	if !s.clientsPassForPeers() {
+		return nil
+	}
+	ca, err := s.ca(pki.Peer)
+	if err == nil && issued && ca.CanIssue(peerMark, x509.ExtKeyUsageClientAuth) == nil {
+		return []pki.Flag{{Name: allowedName, Value: peerMark}}
+	}
+	p.Warnings = append(p.Warnings, "peers and clients have the same CA, so an application can act as a member at "+
+		"the peer port: use separate CAs, or set peer-cert-allowed-cn with 'theseus cluster restart --set'")
+	return nil
 }
 
 // check refuses files that the members, or the operator's client, could not use.
@@ -163,16 +182,20 @@ func (s setup) certificates(env *frame.Env, m provision.Member) (pki.Member, err
 	if certs := (supplied{env.Inventory.FS(), s.Certs}); certs.hasLeaves(s.Members) {
 		return certs.member(m)
 	}
-	if err := canIssue(env.Inventory); err != nil {
+	if err := canIssue(env); err != nil {
 		return pki.Member{}, err
 	}
-	return env.Store().Member(m.Name, []string{m.Address}, s.Addresses[m.Name]...)
+	optional := slices.Clone(s.Addresses[m.Name])
+	if _, login := provision.SplitLogin(m.Login.SSH); login != "" {
+		optional = append(optional, login)
+	}
+	if slices.Contains(m.Settings, pki.Flag{Name: allowedName, Value: peerMark}) {
+		optional = append(optional, peerMark)
+	}
+	return env.Store().Member(m.Name, []string{m.Address}, optional...)
 }
 
 // canIssue checks that the CAs exist. The store would otherwise make new ones, which no member trusts.
-func canIssue(inv *inventory.Inventory) error {
-	if inv.PKI == "" {
-		return errors.New("the inventory names no directory with the cluster's CAs")
-	}
-	return supplied{inv.FS(), inv.PKI}.checkCAs()
+func canIssue(env *frame.Env, members ...provision.Member) error {
+	return supplied{disk: env.Inventory.FS(), dir: env.Store().Dir}.checkCAs(members...)
 }

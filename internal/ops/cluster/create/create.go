@@ -1,5 +1,5 @@
-// Package create has the commands that set up new members: `theseus cluster create`, and the part of
-// `theseus cluster add --host` that comes before the join. Package provision does the work on the hosts.
+// Package create has the commands that set up new members: `theseus cluster create`, and the first plan of
+// `add --host`, `replace --host` and `restore --hosts`. Package provision does the work on the hosts.
 package create
 
 import (
@@ -17,11 +17,11 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
@@ -41,7 +41,10 @@ the members are processes on this machine. It refuses a host that has data.
 
 The inventory, the CAs and root's login are written to the directory NAME, which is "main",
 or "local" with --local. Peers and clients use mutual TLS with separate CAs. Members keep an
-hour of history and have a quota of 8 GiB.`,
+hour of history and have a quota of 8 GiB.
+
+If an ADDRESS is on no interface of its host, as a public one in a cloud, it serves only for
+SSH. The member then uses the host's own address, or INTERNAL.`,
 	Example: `theseus cluster create --local 3
 theseus cluster create prod --hosts 10.0.0.1,10.0.0.2,10.0.0.3 --ssh root@`,
 	Leftover: leftover,
@@ -58,9 +61,9 @@ var defaults = []pki.Flag{
 type createJob struct {
 	job
 	hostOptions
-	hosts, image, dataRoot string
-	local, port            int
-	docker                 bool
+	hosts, image string
+	local, port  int
+	docker       bool
 
 	name    string
 	places  []place
@@ -70,13 +73,12 @@ type createJob struct {
 
 func newCreateJob(flags *pflag.FlagSet) frame.Job {
 	j := &createJob{}
-	flags.StringVar(&j.hosts, "hosts", "", "the members' hosts, as `[MEMBER=]ADDRESS,...`")
+	flags.StringVar(&j.hosts, "hosts", "", "the members' hosts, as `[MEMBER=]ADDRESS[/INTERNAL],...`")
 	flags.IntVar(&j.local, "local", 0, "run `N` members as processes on this machine")
 	flags.BoolVar(&j.docker, "docker", false, "run the members in Docker, in an image built from the program")
 	flags.StringVar(&j.image, "image", "", "run the members in Docker, in an `IMAGE` that the hosts have")
 	flags.IntVar(&j.port, "port", provision.DefaultPort,
 		"client `PORT`; the next two are for peers and metrics, and each further local member adds 10")
-	flags.StringVar(&j.dataRoot, "data-root", "/var/lib", "keep the data in `DIR`/theseus-NAME on the hosts")
 	j.register(flags, "this one")
 	return j
 }
@@ -116,23 +118,19 @@ func (j *createJob) placeLocally() error {
 	}
 	j.places = nil
 	for i := range j.local {
-		j.places = append(j.places, place{"m" + strconv.Itoa(i+1), loopback})
+		j.places = append(j.places, place{name: "m" + strconv.Itoa(i+1), address: loopback})
 	}
 	return nil
 }
 
 func (j *createJob) placeOnHosts() (err error) {
-	switch j.dataRoot = path.Clean(j.dataRoot); {
-	case j.hosts == "":
+	if j.hosts == "" {
 		return errors.New("give --hosts A,B,C, or --local 3 for a cluster on this machine")
-	case j.image != "" && j.binary != "":
-		return errors.New("--image and --binary cannot be used together")
-	case strings.HasPrefix(j.image, "-"):
-		return fmt.Errorf("--image %q: use the name of an image", j.image)
-	case !plainPath().MatchString(j.dataRoot):
-		return fmt.Errorf("--data-root %q: use an absolute path of letters, digits, dots and dashes", j.dataRoot)
-	case !j.docker && j.image == "" && hiddenFromUnit(j.dataRoot):
-		return fmt.Errorf("--data-root %s is hidden from the member's unit: use a directory such as /srv", j.dataRoot)
+	}
+	j.dataRoot = path.Clean(j.dataRoot)
+	_, err = j.home(j.name, j.kind())
+	if err := cmp.Or(j.checkImage(j.image), err); err != nil {
+		return err
 	}
 	j.places, err = parseHosts(j.hosts)
 	return err
@@ -175,36 +173,57 @@ func (j *createJob) Inventory(w inventory.World, file string) (*inventory.Invent
 	return inv, file, err
 }
 
+func (j *createJob) kind() executor.Kind {
+	if j.docker || j.image != "" {
+		return executor.KindDocker
+	}
+	return executor.KindSystemd
+}
+
+// template describes what the members on the hosts of a new cluster share.
+func (o *hostOptions) template(cluster string, kind executor.Kind, image string) (m provision.Member, err error) {
+	m = provision.Member{Cluster: cluster, Kind: kind}
+	if kind == executor.KindDocker {
+		m.Image = cmp.Or(image, provision.OwnImage(cluster))
+	}
+	if m.Home, err = o.home(cluster, kind); err == nil && image == "" {
+		m.Source, err = provision.Program(o.binary)
+	}
+	return m, err
+}
+
 // members describes the members of a cluster whose inventory is in dir.
 func (j *createJob) members(dir string) (all []provision.Member, err error) {
-	base := provision.Member{Cluster: j.name, Kind: executor.KindSystemd, Image: j.image}
-	if j.image == "" {
-		if base.Source, err = j.program(); err != nil {
-			return nil, err
-		}
+	base, err := j.template(j.name, j.kind(), j.image)
+	if err != nil {
+		return nil, err
 	}
-	if j.docker || j.image != "" {
-		base.Kind, base.Image = executor.KindDocker, cmp.Or(j.image, provision.OwnImage(j.name))
-	}
-	token := rand.Text()
-	var initial []string
 	for i, p := range j.places {
 		m := base
-		m.Name, m.Address, m.Claim = p.name, p.address, token+"-"+p.name
+		m.Name, m.Address, m.Claim = p.name, p.memberAddress(), newClaim(p.name)
 		if j.local > 0 {
 			m.Kind, m.Port, m.Home = executor.KindProcess, j.port+i*localStride, filepath.Join(dir, "data-"+j.name, m.Name)
 		} else {
-			m.Login, m.Port, m.Home = j.login(p.address), j.port, path.Join(j.dataRoot, provision.ServiceName(j.name))
+			m.Login, m.Port = j.login(p.address), j.port
 		}
-		all, initial = append(all, m), append(initial, m.Name+"="+m.PeerURL())
+		all = append(all, m)
+	}
+	setFounding(all, nil)
+	return all, nil
+}
+
+func newClaim(name string) string { return rand.Text() + "-" + name }
+
+// setFounding gives members the settings with which they found one cluster.
+func setFounding(all []provision.Member, extra []pki.Flag) {
+	initial := lists.Map(all, func(m provision.Member) string { return m.Name + "=" + m.PeerURL() })
+	shared := []pki.Flag{
+		{Name: "initial-cluster", Value: strings.Join(initial, ",")},
+		{Name: "initial-cluster-token", Value: rand.Text()},
 	}
 	for i, m := range all {
-		all[i].Settings = slices.Concat(m.OwnSettings(), defaults, []pki.Flag{
-			{Name: "initial-cluster", Value: strings.Join(initial, ",")},
-			{Name: "initial-cluster-token", Value: token},
-		})
+		all[i].Settings = slices.Concat(m.OwnSettings(), defaults, extra, shared)
 	}
-	return all, nil
 }
 
 // Plan implements frame.Job.
@@ -221,16 +240,14 @@ func (j *createJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	}
 	s := j.draft
 	certs := supplied{env.Inventory.FS(), s.Certs}
+	if p.Warnings, err = s.examine(ctx, env, j.places); err != nil {
+		return p, err
+	}
 	if err := certs.check(s.Members, true); err != nil {
 		return p, err
 	}
-	if p.Warnings, err = s.checkHosts(ctx, env); err != nil {
-		return p, err
-	}
-	if certs.clientsPassForPeers() {
-		p.Warnings = append(p.Warnings, "peers and clients have the same CA, so an application can act as a member at "+
-			"the peer port: use separate CAs, or set peer-cert-allowed-cn with 'theseus cluster restart --set'")
-	}
+	setFounding(s.Members, certs.fencePeers(&p, !certs.hasLeaves(s.Members)))
+	s.Text = inventoryText(j.name, s.Members, certs)
 	p.Summary = append([]string{fmt.Sprintf("Create cluster %s, with mutual TLS and authentication:", j.name)},
 		describe(s.Members)...)
 	if n := len(s.Members); n%2 == 0 {
@@ -251,7 +268,14 @@ func (j *createJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	if err != nil {
 		return p, err
 	}
-	p.After = []string{"export THESEUS_INVENTORY=" + shellquote.Word(file), "theseus ctl put greeting hello"}
+	backup := "theseus cluster backup --host ADDRESS --archive BUCKET installs a service that does"
+	if j.local > 0 {
+		backup = "theseus backup run does"
+	}
+	p.After = []string{
+		"export THESEUS_INVENTORY=" + shellquote.Word(file), "theseus ctl put greeting hello",
+		"nothing backs this cluster up yet; " + backup,
+	}
 	return p, p.SetData(s)
 }
 
@@ -259,7 +283,8 @@ func (j *createJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 func (j *createJob) planExisting(ctx context.Context, env *frame.Env) (frame.Plan, error) {
 	inv, other := env.Inventory, "for a new cluster, use another NAME or -f"
 	same := slices.EqualFunc(inv.Members, j.draft.Members, func(have inventory.Member, want provision.Member) bool {
-		return have.Name == want.Name && memberurl.Equal(have.Endpoint, want.ClientURL())
+		_, port := provision.AddressOf(have)
+		return have.Name == want.Name && port == want.Port && place{address: want.Address}.holds(have)
 	})
 	if !same || inv.Cluster != j.name {
 		return frame.Plan{}, &frame.Refusal{Why: env.File + " exists, and lists other members", Next: other}
@@ -274,7 +299,11 @@ func (j *createJob) planExisting(ctx context.Context, env *frame.Env) (frame.Pla
 // describe returns a line for each member.
 func describe(members []provision.Member) (lines []string) {
 	for _, m := range members {
-		lines = append(lines, fmt.Sprintf("  %s  %s  %s, data in %s", m.Name, m.ClientURL(), m.Kind, m.Home))
+		line := fmt.Sprintf("  %s  %s  %s, data in %s", m.Name, m.ClientURL(), m.Kind, m.Home)
+		if m.Forward {
+			line += "; this machine reaches it through SSH to " + m.Login.SSH
+		}
+		lines = append(lines, line)
 	}
 	return lines
 }

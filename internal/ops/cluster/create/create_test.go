@@ -1,6 +1,7 @@
 package create
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -8,11 +9,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/pflag"
 
-	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
+	"theseus/internal/ops/pki"
 )
 
 func parse(words []string) (*createJob, []string, error) {
@@ -37,6 +39,7 @@ func TestBadRequests(t *testing.T) {
 		"--hosts m2=a,b":                  "its own name",
 		"--hosts a,,b":                    "DNS name or IP address",
 		"--hosts root@a":                  "the user goes in --ssh",
+		"--hosts 10.0.0.1/24":             "prefix length",
 		"--hosts 0.0.0.0":                 "DNS name or IP address",
 		"--hosts a,localhost":             "mixes loopback",
 		"--hosts a --ssh root":            "use USER@",
@@ -76,18 +79,23 @@ func TestInventory(t *testing.T) {
 	}
 }
 
+// newLike returns a member at an address that is set up like one at 10.0.0.1.
+func newLike(state executor.State, address string, standby bool) (provision.Member, error) {
+	j := newHostJob(pflag.NewFlagSet("add", pflag.ContinueOnError), false)
+	like := model{provision.Listed("c", inventory.Member{
+		Name: "m1", Endpoint: "https://10.0.0.1:3000", Host: host.Spec{Kind: "systemd", SSH: "ops@a:2222", Sudo: true},
+	}), state}
+	m, err := j.memberLike(&inventory.Inventory{Cluster: "c"}, like, place{name: "m4", address: address})
+	m.Settings = inherit(m, like, standby)
+	return m, err
+}
+
 func TestNewMemberIsLikeTheOthers(t *testing.T) {
-	flags := pflag.NewFlagSet("add", pflag.ContinueOnError)
-	j := WithHost(frame.Command{}).Prelude(flags).(*hostJob)
-	j.address, j.name = "d", "m4"
-	model := inventory.Member{
-		Name: "m1", Endpoint: "https://a:3000", Host: host.Spec{Kind: "systemd", SSH: "ops@a:2222", Sudo: true},
-	}
-	m, err := j.member(&inventory.Inventory{Cluster: "c"}, model, executor.State{
+	m, err := newLike(executor.State{
 		Program: executor.Program{Binary: "/opt/newer"},
 		Args:    []string{"--name=m1", "--data-dir=/srv/theseus-c/data", "--force-new-cluster", "--max-learners=2"},
 		Env:     map[string]string{"ETCD_DISCOVERY_PASSWORD": "secret", "ETCD_QUOTA_BACKEND_BYTES": "5"},
-	})
+	}, "d", false)
 	if err != nil || m.Login != (provision.Login{SSH: "ops@d:2222", Sudo: true}) || m.Source.File != "/opt/newer" {
 		t.Fatalf("%+v: %v", m, err)
 	}
@@ -103,26 +111,52 @@ func TestNewMemberIsLikeTheOthers(t *testing.T) {
 	}
 }
 
-func TestStandbyDoesNotReplaceItself(t *testing.T) {
+func TestInheritedSettings(t *testing.T) {
 	for _, c := range []struct {
-		standby, setting string
-		inherited        bool
+		address          string
+		standby          bool
+		flag, have, want string
 	}{
-		{"false", "--on-data-loss=replace", true},
-		{"true", "--on-data-loss=replace", false},
-		{"true", "--on-data-loss=exit", true},
+		{"d", false, "on-data-loss", "replace", "replace"},
+		{"d", true, "on-data-loss", "replace", ""},
+		{"d", true, "on-data-loss", "exit", "exit"},
+		{"10.0.0.4", false, "listen-metrics-urls", "http://0.0.0.0:2381", "http://0.0.0.0:2381"},
+		{"10.0.0.4", false, "listen-metrics-urls", "http://10.0.0.1:9,http://[::1]:9", "http://10.0.0.4:9,http://[::1]:9"},
+		{"d", false, "listen-client-urls", "https://10.0.0.1:3000,https://127.0.0.1:3000", "https://0.0.0.0:3000"},
 	} {
-		flags := pflag.NewFlagSet("add", pflag.ContinueOnError)
-		flags.Bool("standby", false, "")
-		j := WithHost(frame.Command{}).Prelude(flags).(*hostJob)
-		if err := flags.Parse([]string{"--host=d", "--standby=" + c.standby}); err != nil {
-			t.Fatal(err)
+		state := executor.State{Args: []string{"--data-dir=/srv/theseus-c/data", "--" + c.flag + "=" + c.have}}
+		m, err := newLike(state, c.address, c.standby)
+		if got := lists.First(m.Settings, func(f pki.Flag) bool { return f.Name == c.flag }); err != nil || got.Value != c.want {
+			t.Errorf("%+v: got %q, %v", c, got.Value, err)
 		}
-		model := inventory.Member{Name: "m1", Endpoint: "https://a:3000", Host: host.Spec{Kind: "systemd"}}
-		state := executor.State{Args: []string{"--data-dir=/srv/theseus-c/data", c.setting}}
-		m, err := j.member(&inventory.Inventory{Cluster: "c"}, model, state)
-		if err != nil || slices.Contains(m.Args(), c.setting) != c.inherited {
-			t.Errorf("%+v: got %q, %v", c, m.Args(), err)
+	}
+}
+
+func TestChooseAddress(t *testing.T) {
+	cloud := provision.Survey{Addresses: []string{"fd00::1", "10.0.0.1"}, Bound: []string{"127.0.0.1", "10.0.0.1", "10.9.0.1"}}
+	for text, want := range map[string]string{
+		"10.9.0.1":                "10.9.0.1 false",
+		"db.example":              "db.example false",
+		"203.0.113.1":             "10.0.0.1 false",
+		"203.0.113.1/10.9.0.1":    "10.9.0.1 false",
+		"203.0.113.1/203.0.113.1": "203.0.113.1 true",
+	} {
+		p, err := parsePlace("m1", text)
+		address, unbound := chooseAddress(p, cloud)
+		if got := fmt.Sprint(address, " ", unbound); err != nil || got != want {
+			t.Errorf("%s: got %s, want %s: %v", text, got, want, err)
+		}
+	}
+}
+
+func TestRestoredMembersKeepTheirNames(t *testing.T) {
+	inv := &inventory.Inventory{Members: []inventory.Member{
+		{Name: "one", Endpoint: "https://a:2379"}, {Name: "two", Endpoint: "https://b:2379"},
+	}}
+	for list, want := range map[string]string{"x,y,z": "one two m1", "b,x": "two one", "x,one=y": "two one"} {
+		places, err := namePlaces(list, inv)
+		if got := strings.Join(lists.Map(places, func(p place) string { return p.name }), " "); err != nil || got != want {
+			t.Errorf("%s: got %s, want %s: %v", list, got, want, err)
 		}
 	}
 }

@@ -28,7 +28,11 @@ type setup struct {
 	Members   []provision.Member  `json:"members"`
 	Addresses map[string][]string `json:"addresses,omitempty"` // from which each member's host may dial
 	Certs     string              `json:"certs,omitempty"`     // --certs
-	Text      string              `json:"text"`                // of the inventory, or of the new entry
+	Text      string              `json:"text"`                // of a new inventory; up to 0.4.0, also of a new entry
+	// Entries are the new lines of the inventory, by member.
+	Entries map[string]string `json:"entries,omitempty"`
+	// Lost are the members whose entries are given up because their hosts are.
+	Lost []string `json:"lost,omitempty"`
 }
 
 func (s setup) names() []string {
@@ -48,10 +52,15 @@ func withMachine(env *frame.Env, m provision.Member, f func(provision.Machine) e
 
 // entryOf returns the entry of a member that the inventory need not list.
 func entryOf(env *frame.Env, m provision.Member) inventory.Member {
-	if entry, listed := env.Inventory.Member(m.Name); listed && memberurl.Equal(entry.Endpoint, m.ClientURL()) {
+	if entry, _ := env.Inventory.Member(m.Name); describes(entry, m) {
 		return entry
 	}
 	return inventory.Member{Name: m.Name, Endpoint: m.ClientURL(), Host: host.Spec(m.Spec())}
+}
+
+// describes reports whether an entry of the inventory is that of m.
+func describes(entry inventory.Member, m provision.Member) bool {
+	return memberurl.Equal(entry.Endpoint, m.ClientURL())
 }
 
 func withExecutor(env *frame.Env, m provision.Member, f func(executor.Executor) error) error {

@@ -75,6 +75,9 @@ func entryText(m provision.Member, standby bool, separator string) string {
 		host = []string{strings.Join(append(host, "command: ["+strings.Join(words, separator)+"]"), separator)}
 	}
 	text := fmt.Sprintf("{name: %s, endpoint: %s, ", quote(m.Name), quote(m.ClientURL()))
+	if m.Forward {
+		text += "forward: true, "
+	}
 	if standby {
 		text += "standby: true, "
 	}

@@ -1,10 +1,11 @@
 package create
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
+	"path"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -13,7 +14,9 @@ import (
 
 	"theseus/internal/lazy"
 	"theseus/internal/memberurl"
+	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 )
@@ -28,20 +31,19 @@ const (
 
 var (
 	hostName = lazy.Regexp(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$`)
-	// sshLogin is USER@, with an optional port.
-	sshLogin = lazy.Regexp(`^([A-Za-z0-9_][\w.-]*@)?(:[1-9][0-9]{0,4})?$`)
 	// plainPath needs no quoting in a unit, or in a Docker mount.
 	plainPath = lazy.Regexp(`^(/[\w.-]+)+$`)
 )
 
-// hostOptions are the flags that create and add --host share.
+// hostOptions are the flags that the commands which set up hosts share.
 type hostOptions struct {
-	flags  *pflag.FlagSet
-	ssh    string
-	sshKey string
-	sudo   bool
-	binary string
-	certs  string
+	flags    *pflag.FlagSet
+	ssh      string
+	sshKey   string
+	sudo     bool
+	binary   string
+	certs    string
+	dataRoot string
 }
 
 func (o *hostOptions) register(flags *pflag.FlagSet, binaryDefault string) {
@@ -50,13 +52,14 @@ func (o *hostOptions) register(flags *pflag.FlagSet, binaryDefault string) {
 	flags.StringVar(&o.sshKey, "ssh-key", "", "SSH private key `FILE` (default: the agent and the default keys)")
 	flags.BoolVar(&o.sudo, "sudo", false, "run commands on the hosts through sudo -n")
 	flags.StringVar(&o.binary, "binary", "", "install the program in `FILE` (default: "+binaryDefault+")")
+	flags.StringVar(&o.dataRoot, "data-root", provision.DefaultDataRoot, "keep the data in `DIR`/theseus-NAME on the hosts")
 	flags.StringVar(&o.certs, "certs", "", "use the CAs or certificates in `DIR` (see docs/operate/deploy.md)")
 }
 
 // check validates the flags, and makes their paths absolute.
 func (o *hostOptions) check() error {
-	if !sshLogin().MatchString(o.ssh) {
-		return fmt.Errorf("--ssh %q: use USER@ or USER@:PORT, such as root@", o.ssh)
+	if err := provision.CheckLoginPattern(o.ssh); err != nil {
+		return err
 	}
 	for _, path := range []*string{&o.sshKey, &o.binary, &o.certs} {
 		if *path == "" {
@@ -71,16 +74,42 @@ func (o *hostOptions) check() error {
 	return nil
 }
 
+func (o *hostOptions) checkImage(image string) error {
+	switch {
+	case image != "" && o.binary != "":
+		return errors.New("--image and --binary cannot be used together")
+	case strings.HasPrefix(image, "-"):
+		return fmt.Errorf("--image %q: use the name of an image", image)
+	}
+	return nil
+}
+
+// home returns the directory that --data-root gives a member of a cluster.
+func (o *hostOptions) home(cluster string, kind executor.Kind) (string, error) {
+	switch root := path.Clean(o.dataRoot); {
+	case !plainPath().MatchString(root):
+		return "", fmt.Errorf("--data-root %q: use an absolute path of letters, digits, dots and dashes", root)
+	case kind == executor.KindSystemd && hiddenFromUnit(root):
+		return "", fmt.Errorf("--data-root %s is hidden from the member's unit: use a directory such as /srv", root)
+	}
+	return path.Join(o.dataRoot, provision.ServiceName(cluster)), nil
+}
+
+// loginLike returns the login at an address. What the flags leave open is as for another host.
+func (o hostOptions) loginLike(other provision.Login, address string) provision.Login {
+	if !o.flags.Changed("ssh") {
+		o.ssh, _ = provision.SplitLogin(other.SSH)
+		if !o.flags.Changed("sudo") {
+			o.sudo = other.Sudo
+		}
+	}
+	o.sshKey = cmp.Or(o.sshKey, other.SSHKey)
+	return o.login(address)
+}
+
 // login returns how to reach the host at an address.
 func (o *hostOptions) login(address string) provision.Login {
-	user, port, hasPort := strings.Cut(o.ssh, ":")
-	if hasPort {
-		port = ":" + port
-	}
-	if strings.Contains(address, ":") {
-		address = "[" + address + "]"
-	}
-	return provision.Login{SSH: user + address + port, SSHKey: o.sshKey, Sudo: o.sudo}
+	return provision.Login{SSH: provision.JoinLogin(o.ssh, address), SSHKey: o.sshKey, Sudo: o.sudo}
 }
 
 // given returns the first of the named flags that the command line has, or "".
@@ -91,57 +120,65 @@ func (o *hostOptions) given(names ...string) string {
 	return ""
 }
 
-// words returns the named flags that the command line has, in a form that can be parsed again.
-func (o *hostOptions) words(names ...string) (words []string) {
-	for _, name := range names {
-		switch f := o.flags.Lookup(name); {
-		case f == nil || !f.Changed:
-		case f.Value.Type() == "bool" && f.Value.String() == "true":
-			words = append(words, "--"+name)
-		default:
-			words = append(words, "--"+name+"="+f.Value.String())
-		}
-	}
-	return words
+func (o *hostOptions) words(names ...string) []string { return frame.Words(o.flags, names...) }
+
+// place is where a member is to run.
+type place struct {
+	name     string
+	address  string // for SSH
+	internal string // for peers and clients, if it was given
 }
 
-// program returns the binary to install.
-func (o *hostOptions) program() (provision.Source, error) {
-	if o.binary != "" {
-		return provision.Source{File: o.binary}, nil
+// parsePlace reads ADDRESS[/INTERNAL].
+func parsePlace(name, text string) (p place, err error) {
+	address, internal, both := strings.Cut(text, "/")
+	p.name = name
+	if p.address, err = parseAddress(address); err != nil || !both {
+		return p, err
 	}
-	file, err := os.Executable()
-	if err != nil {
-		return provision.Source{}, fmt.Errorf("find this program: %w: name it with --binary", err)
+	if _, err := strconv.Atoi(internal); err == nil {
+		return p, fmt.Errorf("%q: after the slash, give the member's own address instead of a prefix length", text)
 	}
-	return provision.Source{File: file}, nil
+	p.internal, err = parseAddress(internal)
+	return p, err
 }
 
-// place is a member's name and address.
-type place struct{ name, address string }
+// memberAddress returns the address at which peers and clients are to reach the member.
+func (p place) memberAddress() string { return cmp.Or(p.internal, p.address) }
 
-// parseHosts reads a list of [NAME=]ADDRESS.
+// holds reports whether an entry of the inventory is at this place.
+func (p place) holds(entry inventory.Member) bool {
+	listed, _ := provision.AddressOf(entry)
+	_, login := provision.SplitLogin(entry.Host.SSH)
+	if entry.Host.SSH == "" && isLoopback(listed) {
+		return isLoopback(p.address)
+	}
+	return memberurl.Equal(listed, p.memberAddress()) || (p.internal == "" && memberurl.Equal(login, p.address))
+}
+
+// parseHosts reads a list of [NAME=]ADDRESS[/INTERNAL].
 func parseHosts(list string) (all []place, err error) {
 	words := strings.Split(list, ",")
 	if len(words) > maxMembers {
 		return nil, fmt.Errorf("--hosts has %d hosts: use at most %d, usually 3 or 5", len(words), maxMembers)
 	}
 	for i, word := range words {
-		p := place{name: "m" + strconv.Itoa(i+1), address: strings.TrimSpace(word)}
-		if name, address, named := strings.Cut(p.address, "="); named {
-			p = place{name, address}
+		name, text, named := strings.Cut(strings.TrimSpace(word), "=")
+		if !named {
+			name, text = "m"+strconv.Itoa(i+1), name
 		}
-		if err := checkName("member", p.name); err != nil {
+		if err := checkName("member", name); err != nil {
 			return nil, err
 		}
-		if p.address, err = parseAddress(p.address); err != nil {
+		p, err := parsePlace(name, text)
+		if err != nil {
 			return nil, fmt.Errorf("--hosts %w", err)
 		}
 		for _, other := range all {
 			if other.name == p.name || memberurl.Equal(other.address, p.address) {
 				return nil, fmt.Errorf("--hosts %q: each member needs its own name and its own host", word)
 			}
-			if isLoopback(other.address) != isLoopback(p.address) {
+			if isLoopback(other.memberAddress()) != isLoopback(p.memberAddress()) {
 				return nil, errors.New("--hosts mixes loopback and other addresses, which cannot reach each other")
 			}
 		}

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/power"
 	"theseus/internal/ops/cluster/provision"
@@ -31,6 +30,7 @@ const (
 	kindSecure  frame.Kind = "secure"
 	kindVerify  frame.Kind = "verify"
 	kindList    frame.Kind = "list"
+	kindKeys    frame.Kind = "keys"
 
 	// These only undo a run.
 	kindUninstall  frame.Kind = "uninstall"
@@ -45,12 +45,13 @@ var actions = map[frame.Kind]func(setup, context.Context, *frame.Run) (string, e
 	kindSecure:     setup.secure,
 	kindVerify:     setup.verify,
 	kindList:       setup.list,
+	kindKeys:       setup.retireKeys,
 	kindDiscard:    setup.discard,
 	kindStartAgain: setup.startAgain,
 	kindUninstall:  setup.uninstall,
 }
 
-// job runs the steps of both commands.
+// job runs the steps of all plans of this package.
 type job struct{}
 
 func setupOf(run *frame.Run) (s setup, err error) {
@@ -148,9 +149,7 @@ func (s setup) prepare(_ context.Context, run *frame.Run) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if !slices.EqualFunc(written.Members, s.Members, func(have inventory.Member, want provision.Member) bool {
-		return memberurl.Equal(have.Endpoint, want.ClientURL())
-	}) {
+	if !slices.EqualFunc(written.Members, s.Members, describes) {
 		return "", &frame.Refusal{Why: run.File + " lists other members than the plan", Next: "move it away"}
 	}
 	run.Inventory.Members = written.Members

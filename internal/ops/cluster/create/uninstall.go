@@ -31,7 +31,9 @@ func (s setup) uninstall(ctx context.Context, run *frame.Run) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*health.HostTimeout)
 	defer cancel()
 	return "removed", onEach(s.Members, func(m provision.Member) error {
-		return withMachine(run.Env, m, func(machine provision.Machine) error { return machine.Remove(ctx) })
+		return withMachine(run.Env, m, func(machine provision.Machine) error {
+			return machine.Remove(ctx, provision.ExpectNoData, "")
+		})
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"theseus/internal/cli/command"
 	"theseus/internal/cli/connflag"
@@ -71,6 +72,7 @@ func (c *call) withJournal(cmd Command, run func() error) error {
 	}
 	defer c.close()
 	c.newLock(cmd)
+	c.finally = cmd.Finally
 	err := run()
 	if refusal, ok := errors.AsType[*Refusal](err); ok {
 		return c.refuse(refusal)
@@ -82,4 +84,18 @@ func closeJob(job Job) {
 	if closer, ok := job.(io.Closer); ok {
 		_ = closer.Close() // only connections
 	}
+}
+
+// Words returns those of the named flags that the command line has, in a form that can be parsed again.
+func Words(flags *pflag.FlagSet, names ...string) (words []string) {
+	for _, name := range names {
+		switch f := flags.Lookup(name); {
+		case f == nil || !f.Changed:
+		case f.Value.Type() == "bool" && f.Value.String() == "true":
+			words = append(words, "--"+name)
+		default:
+			words = append(words, "--"+name+"="+f.Value.String())
+		}
+	}
+	return words
 }

@@ -45,7 +45,10 @@ type Command struct {
 	// New registers the command's own flags. If the job is an io.Closer, the frame closes it.
 	New func(*pflag.FlagSet) Job
 	// Prelude, if set, registers the flags of a run that may come before the command's own.
-	Prelude func(*pflag.FlagSet) Prelude
+	Prelude func(*pflag.FlagSet, Job) Prelude
+	// Finally, if set, is called once a run has reached its result, and returns lines of advice. It is called
+	// again if the process is killed before the run has ended.
+	Finally func(context.Context, *Run) (after []string)
 }
 
 // Job is one invocation of a command.

@@ -49,7 +49,7 @@ func (p part) unchanged() string {
 // jobs registers the command's flags. The prelude may be nil.
 func (cmd Command) jobs(flags *pflag.FlagSet) (job Job, prelude Prelude) {
 	if job = cmd.New(flags); cmd.Prelude != nil {
-		prelude = cmd.Prelude(flags)
+		prelude = cmd.Prelude(flags, job)
 	}
 	return job, prelude
 }

@@ -47,8 +47,9 @@ type call struct {
 	env         *Env
 	dryRun, yes bool
 	part        part
-	stepsShown  bool                         // a plan with steps was shown
-	journal     *journal.Journal[Plan, Step] // read-only with --dry-run
+	finally     func(context.Context, *Run) []string // may be nil
+	stepsShown  bool                                 // a plan with steps was shown
+	journal     *journal.Journal[Plan, Step]         // read-only with --dry-run
 
 	lock     *clusterlock.Lock // nil with --dry-run
 	takeOver bool
@@ -303,6 +304,9 @@ func (c *call) walk(job Job, run *Run) error {
 	began := time.Now()
 	c.env.running = true
 	err := run.runner.Complete(c.withProgress(ctx, run.Screen.Clear), p.Steps)
+	if err == nil && c.finally != nil {
+		p.After = slices.Concat(p.After, c.finally(ctx, run))
+	}
 	run.Screen.Clear()
 	if err == nil {
 		err = c.end(endDone)

@@ -30,3 +30,26 @@ func CheckRoomAhead(ctx context.Context, env *frame.Env, name string, standby bo
 	d.Settings = hostdata.Settings{MaxLearners: r.learnersNeeded(d, false)}
 	return cmp.Or(r.May(safety.Join), j.checkLearnerRoom(ctx, r, d, false))
 }
+
+// CheckReplaceAhead refuses to set up the successor of a member that the cluster could not replace now.
+func CheckReplaceAhead(ctx context.Context, env *frame.Env, name string) error {
+	var j job
+	if err := j.connect(env); err != nil {
+		return err
+	}
+	defer func() { _ = j.Close() }() // only connections
+	r, err := j.settledRoster(ctx)
+	if err != nil {
+		return err
+	}
+	old, found, err := r.byName(name)
+	switch {
+	case err != nil:
+		return err
+	case !found:
+		return r.noVoter(name)
+	case len(r.Voters(old.ID)) == 0: // with its entry replaced, the inventory would no longer reach the cluster
+		return refuse("add a member with another name and --host, and then remove "+name, "%s is the only voter", name)
+	}
+	return r.May(safety.Join, old.ID)
+}

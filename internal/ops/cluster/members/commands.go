@@ -56,7 +56,8 @@ var Remove = frame.Command{
 	Long: `Hands over leadership if the member has it, stops and removes the member, and moves its
 data aside. The remaining voters must have a healthy quorum. If its host is unreachable, the
 member is only removed from the cluster. NAME may also be a member ID in hexadecimal.
-Afterwards, delete the member's entry from the inventory.`,
+A unit from 'theseus cluster create' is disabled. Afterwards, 'theseus cluster retire'
+deletes the member's entry from the inventory.`,
 	Example: "theseus cluster remove m4 -f prod.yaml",
 	New:     func(*pflag.FlagSet) frame.Job { return &changeJob{planner: planRemove} },
 }

@@ -74,8 +74,8 @@ func examine(ctx context.Context, env *frame.Env) (safety.Judge, []survey.Host, 
 	return judge, hosts, err
 }
 
-// canStart is the precondition of starting a member that does not run.
-func canStart(env *frame.Env, name string) runner.Precondition {
+// CanStart is the precondition of starting a member that does not run.
+func CanStart(env *frame.Env, name string) runner.Precondition {
 	return runner.Precondition{What: name + " can start", Check: func(ctx context.Context) error {
 		h := env.Hosts().One(ctx, survey.Program, name)
 		if h.Running {

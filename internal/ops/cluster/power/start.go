@@ -137,7 +137,7 @@ func (startJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
 	if s.Kind != kindStart {
 		return nil
 	}
-	return []runner.Precondition{canStart(run.Env, s.Member)}
+	return []runner.Precondition{CanStart(run.Env, s.Member)}
 }
 
 // Undo implements frame.Guard. Members that have started stay up.

@@ -192,7 +192,7 @@ func (*stopJob) Destructive(k frame.Kind) bool { return k == kindStop }
 func (j *stopJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
 	switch s.Kind {
 	case kindStart:
-		return []runner.Precondition{canStart(run.Env, s.Member)}
+		return []runner.Precondition{CanStart(run.Env, s.Member)}
 	case kindStop:
 		check := func(ctx context.Context) error { return j.checkStop(ctx, run.Env, s.Member) }
 		return []runner.Precondition{{What: s.Member + " can start", Check: check}}

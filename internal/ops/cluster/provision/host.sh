@@ -25,6 +25,7 @@ survey_supervisor() {
 		[ ! -d "$dir" ] || echo "other ${dir%/member}"
 	done
 	for address in $(hostname -I 2>/dev/null || true); do echo "address $address"; done
+	! has awk || awk '/\/32 host LOCAL/ { print "bound " last } { last = $2 }' /proc/net/fib_trie 2>/dev/null || true
 }
 
 # The arguments are the ports.
@@ -66,20 +67,16 @@ take() {
 	flush "$home"
 }
 
-# The argument is the checksum of standard input.
-receive() {
-	make_dirs "${binary%/*}"
-	cat >"$binary.new"
-	[ "$(sha256sum <"$binary.new")" = "$1" ] || { rm -f -- "$binary.new"; fail "the upload is incomplete"; }
-	chmod 755 "$binary.new"
-	flush "$binary.new"
-	mv -f -- "$binary.new" "$binary"
-	flush "${binary%/*}"
-}
-
-build_image() {
-	tar -C "${binary%/*}" -cf - theseus |
-		docker import --change 'ENTRYPOINT ["/theseus"]' --change 'CMD ["serve"]' - "$image" >/dev/null
+# The arguments are an address and a port. A refusal comes from the other host, so the way there is open.
+knock() {
+	has bash && has timeout || fail "it lacks bash or timeout"
+	code=0
+	said=$(timeout 4 bash -c 'exec 3<>"/dev/tcp/$0/$1"' "$1" "$2" 2>&1) || code=$?
+	case $code:$said in
+	0:* | *'Connection refused'*) ;;
+	124:* | 143:*) echo "no response within 4s" ;;
+	*) said=$(echo "$said" | head -n 1) && echo "${said##*: }" ;;
+	esac
 }
 
 # The arguments are the directory of the certificates, and the member's flags.
@@ -87,37 +84,81 @@ define_container() {
 	certs=$1
 	shift
 	! has_container || return 0
-	[ -z "$binary" ] || build_image
 	docker run --rm --network none "$image" --version | grep -q '^theseus' ||
 		fail "the entry point of $image is not a theseus that runs there; build it with CGO_ENABLED=0"
 	docker create --name "$service" --network host --restart unless-stopped --stop-timeout 60 \
 		--user "$(id -u theseus):$(id -g theseus)" --cap-drop ALL --security-opt no-new-privileges \
 		--log-driver json-file --log-opt max-size=100m --log-opt max-file=3 \
-		-v "$home:$home" -v "$certs:$certs:ro" --tmpfs /tmp "$image" serve "$@" >/dev/null
+		-v "$home:$home:z" -v "$certs:$certs:ro,z" --tmpfs /tmp "$image" serve "$@" >/dev/null
 }
 
-# The arguments are the files and the directory of the certificates. The claim goes last.
-remove() {
-	[ "$(claimed)" = "$claim" ] || return 0
-	for file in "$home"/data/member/wal/*.wal; do [ ! -e "$file" ] || fail "the member has data in $home"; done
+remove_definition() {
 	case $kind in
-	systemd) [ ! -e "/etc/systemd/system/$service.service" ] || systemctl disable --quiet -- "$service" ;;
+	systemd)
+		case $(systemctl is-active -- "$service" || true) in activ* | deactivating) fail "$service is running" ;; esac
+		[ ! -e "/etc/systemd/system/$service.service" ] || systemctl disable --quiet -- "$service"
+		for dir in "/etc/systemd/system/$service.service.d" "/run/systemd/system/$service.service.d"; do
+			rm -f -- "$dir"/*theseus-upgrade* "$dir/80-theseus-settings.conf" "$dir/theseus-removed"
+			rmdir -- "$dir" 2>/dev/null || true
+		done
+		rm -rf -- "/var/lib/theseus-upgrade/kept-$service"
+		;;
 	docker)
 		! has_container || docker rm "$service" >/dev/null
-		docker rm "$service-theseus-note" >/dev/null 2>&1 || true
-		[ -z "$binary" ] || docker rmi "$image" >/dev/null 2>&1 || true
+		for name in $(docker ps -a --format '{{.Names}}'); do
+			case $name in "$service"-theseus-note | "$service"-theseus-kept-*) docker rm "$name" >/dev/null ;; esac
+		done
+		for name in $(docker images --format '{{.Repository}}:{{.Tag}}'); do
+			case $name in
+			"theseus-installed:$cluster" | "theseus-installed:$cluster"-build-* | "localhost/theseus-kept:$service")
+				docker rmi "$name" >/dev/null 2>&1 || true
+				;;
+			esac
+		done
 		;;
 	esac
+}
+
+# A volume or a link in the place of the data directory cannot be moved, and stays.
+dispose_of_data() {
+	if [ "$fate" = delete ]; then
+		[ ! -d "$home/data" ] || find -H "$home/data" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf -- {} +
+		rm -f -- "$home/data.birth"
+		rmdir -- "$home/data" "$home" 2>/dev/null || true
+		return
+	fi
+	for file in "$home/data" "$home/data.birth"; do
+		[ -e "$file" ] && [ ! -L "$file" ] && [ "$(stat -c %d "$file")" = "$(stat -c %d "$home")" ] || continue
+		make_dirs "$home/$label"
+		mv -- "$file" "$home/$label/"
+		flush "$home/$label" "$home"
+	done
+}
+
+# The arguments are the fate of the data, its label, the cluster, and the member's files. The claim goes last.
+remove() {
+	fate=$1 label=$2 cluster=$3
+	shift 3
+	[ -n "$claim" ] && [ "$(claimed)" = "$claim" ] || return 0
+	for file in "$home"/data/member/wal/*.wal; do
+		[ ! -e "$file" ] || [ "$fate" != none ] || fail "the member has data in $home"
+	done
+	remove_definition
 	rm -rf -- "$@"
 	[ "$kind" != systemd ] || systemctl daemon-reload
+	[ "$fate" = none ] || dispose_of_data
+	if [ "$kind" != process ]; then
+		dir=/opt/theseus/$cluster
+		rm -f -- "$dir/theseus" "$dir"/theseus.new* "$dir"/build-*/theseus
+		rmdir -- "$dir"/build-* "$dir" "/etc/theseus/pki/$cluster" 2>/dev/null || true
+	fi
 	rm -f -- "$claim_file"
 }
 
 case $op in
 survey) survey "$@" ;;
 take) take ;;
-checksum) [ ! -f "$binary" ] || sha256sum <"$binary" ;;
-receive) receive "$1" ;;
+knock) knock "$@" ;;
 enable)
 	"$binary" --version >/dev/null
 	systemctl daemon-reload

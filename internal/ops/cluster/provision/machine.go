@@ -5,14 +5,14 @@ import (
 	_ "embed" // for host.sh
 	"errors"
 	"fmt"
-	"io"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
@@ -26,11 +26,25 @@ type Machine interface {
 	Survey(ctx context.Context) (Survey, error)
 	// Install claims the host, and installs the program, the certificates and the definition.
 	Install(ctx context.Context, certs pki.Member) error
-	// Remove undoes Install for a stopped member. It does nothing unless the claim is this member's, and
-	// fails if the member has data.
-	Remove(ctx context.Context) error
+	// Remove undoes Install for a stopped member. It does nothing unless the claim is this member's. label names
+	// the directory in its home that takes data which is kept.
+	Remove(ctx context.Context, fate DataFate, label string) error
+	// Knock connects from the host to a port at which nothing need listen. It says what blocks that, or returns "".
+	Knock(ctx context.Context, address string, port int) (blocked string, err error)
+	// Reach is like Knock, from this machine to the member's client port, directly or through SSH.
+	Reach(ctx context.Context, forward bool) error
 	Close() error
 }
+
+// DataFate says what [Machine.Remove] does with a member's data.
+type DataFate string
+
+// The fates.
+const (
+	ExpectNoData DataFate = "none" // fail if there is any
+	KeepData     DataFate = "keep" // move it aside, so that the host can take a new member
+	DeleteData   DataFate = "delete"
+)
 
 // World is an [inventory.World] that models the hosts.
 type World interface{ Machine(Member) Machine }
@@ -52,8 +66,7 @@ type operation string
 const (
 	opSurvey          operation = "survey"
 	opTake            operation = "take"
-	opChecksum        operation = "checksum"
-	opReceive         operation = "receive"
+	opKnock           operation = "knock"
 	opEnable          operation = "enable"
 	opDefineContainer operation = "define-container"
 	opRemove          operation = "remove"
@@ -86,9 +99,12 @@ func (h *machine) run(ctx context.Context, op operation, args ...string) (string
 }
 
 func (h *machine) Survey(ctx context.Context) (Survey, error) {
-	arch, err := h.sourceArch(ctx)
-	if err != nil {
-		return Survey{}, err
+	var arch string
+	if h.uploads() {
+		var err error
+		if arch, err = h.m.Source.arch(ctx); err != nil {
+			return Survey{}, err
+		}
 	}
 	var ports []string
 	for i := range Ports {
@@ -113,18 +129,29 @@ func (h *machine) Survey(ctx context.Context) (Survey, error) {
 	return s, err
 }
 
-// sourceArch returns the field e_machine of the program's ELF header.
-func (h *machine) sourceArch(ctx context.Context) (string, error) {
-	if h.m.Source.File == "" {
-		return "", nil
+func (h *machine) Knock(ctx context.Context, address string, port int) (blocked string, err error) {
+	out, err := h.run(ctx, opKnock, address, strconv.Itoa(port))
+	return strings.TrimSpace(out), err
+}
+
+// knockTimeout outlasts two lost packets.
+const knockTimeout = 4 * time.Second
+
+func (h *machine) Reach(ctx context.Context, forward bool) error {
+	address := h.m.hostPort(h.m.Address, 0)
+	var conn net.Conn
+	var err error
+	if forward {
+		conn, err = hostshell.ForwardVia(h.m.Login).Dial(ctx, address)
+	} else {
+		conn, err = (&net.Dialer{Timeout: knockTimeout}).DialContext(ctx, "tcp", address)
 	}
-	source := hostshell.New(h.m.Source.Login)
-	defer func() { _ = source.Close() }()
-	out, err := source.Script(ctx, `exec od -An -j18 -N2 -tu2 "$1"`, h.m.Source.File)
-	if err != nil {
-		return "", fmt.Errorf("read the program %s: %w", h.m.Source.File, err)
+	if err == nil {
+		_ = conn.Close() // only a trial
+	} else if !errors.Is(err, syscall.ECONNREFUSED) {
+		return err
 	}
-	return strings.TrimSpace(out), nil
+	return nil
 }
 
 func (h *machine) Install(ctx context.Context, certs pki.Member) error {
@@ -141,7 +168,7 @@ func (h *machine) Install(ctx context.Context, certs pki.Member) error {
 		return err
 	}
 	if h.uploads() {
-		if err := h.upload(ctx); err != nil {
+		if err := h.m.Source.Upload(ctx, h.Shell, BinaryPath(h.m.Cluster)); err != nil {
 			return fmt.Errorf("install the program: %w", err)
 		}
 	}
@@ -151,38 +178,14 @@ func (h *machine) Install(ctx context.Context, certs pki.Member) error {
 	return nil
 }
 
-func (h *machine) upload(ctx context.Context) error {
-	source := hostshell.New(h.m.Source.Login)
-	defer func() { _ = source.Close() }()
-	want, err := source.Script(ctx, `exec sha256sum <"$1"`, h.m.Source.File)
-	if err != nil {
-		return err
-	}
-	if have, err := h.run(ctx, opChecksum); err != nil || have == want {
-		return err
-	}
-	from, to := io.Pipe()
-	var readErr error
-	health.Each(2, func(side int) {
-		if side == 0 {
-			readErr = source.Stream(ctx, nil, to, "cat", "--", h.m.Source.File)
-			_ = to.Close() // after an error, the checksum differs
-		} else {
-			err = h.StreamScript(ctx, from, io.Discard, script, h.argv(opReceive, strings.TrimSpace(want))...)
-			_ = from.Close() // ends the other side, if the host has stopped listening
-		}
-	})
-	if err != nil && readErr != nil {
-		return fmt.Errorf("%w (%w)", err, readErr)
-	}
-	return err
-}
-
 // define keeps a definition that exists, because the operator may have edited it. That of a local
 // member is its entry in the inventory.
 func (h *machine) define(ctx context.Context) (err error) {
 	m := h.m
-	if m.Kind == executor.KindDocker {
+	if m.Kind == executor.KindDocker && h.uploads() {
+		err = BuildImage(ctx, h.Shell, BinaryPath(m.Cluster), m.Image)
+	}
+	if m.Kind == executor.KindDocker && err == nil {
 		_, err = h.run(ctx, opDefineContainer, append([]string{m.CertDir()}, m.Args()...)...)
 	}
 	if m.Kind != executor.KindSystemd {
@@ -200,15 +203,12 @@ func (h *machine) define(ctx context.Context) (err error) {
 	return err
 }
 
-func (h *machine) Remove(ctx context.Context) error {
+func (h *machine) Remove(ctx context.Context, fate DataFate, label string) error {
 	m := h.m
 	files := []string{m.CertDir()}
 	if m.Kind == executor.KindSystemd {
 		files = append(files, m.unitFile(), m.envFile())
 	}
-	if h.uploads() {
-		files = append(files, BinaryPath(m.Cluster), BinaryPath(m.Cluster)+".new")
-	}
-	_, err := h.run(ctx, opRemove, files...)
+	_, err := h.run(ctx, opRemove, append([]string{string(fate), label, m.Cluster}, files...)...)
 	return err
 }

@@ -3,23 +3,29 @@
 // [Machine.Survey] changes nothing, and [Survey.Check] decides whether the host may be used.
 // [Machine.Install] first claims the host with a marker that names the run and the member. Whatever is
 // found beside that marker later is the run's own, so every operation can be repeated after a crash.
-// Nothing here starts a member or deletes its data.
+// Nothing here starts a member, and only [DeleteData] deletes its data.
 package provision
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
+	"net/url"
 	"path"
 	"strconv"
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 )
 
 // User runs the members on hosts. A local member runs as the operator.
 const User = "theseus"
+
+// DefaultDataRoot holds the homes of members on hosts.
+const DefaultDataRoot = "/var/lib"
 
 // Ports is how many consecutive ports a member uses: for clients, peers and metrics.
 const Ports = 3
@@ -33,6 +39,9 @@ type Member struct {
 	Address string        `json:"address"` // at which clients and peers reach it
 	Port    int           `json:"port"`    // for clients
 	Home    string        `json:"home"`    // holds the data directory and the birth record
+
+	Unbound bool `json:"unbound,omitempty"` // Address is on no interface of the host
+	Forward bool `json:"forward,omitempty"` // the operator reaches Address through SSH
 
 	Source Source `json:"source,omitzero"` // of the program; zero if Image is on the host
 	Image  string `json:"image,omitempty"` // docker only
@@ -52,6 +61,30 @@ type Source struct {
 
 // ServiceName returns the name of a cluster's units, containers and directories on hosts.
 func ServiceName(cluster string) string { return "theseus-" + cluster }
+
+// Created reports whether an entry of a cluster's inventory has the form that [Member.Spec] gives it.
+func Created(cluster string, entry inventory.Member) bool {
+	h, service := entry.Host, ServiceName(cluster)
+	return h.Unit == service || h.Container == service || path.Base(path.Dir(h.Dir)) == "data-"+cluster
+}
+
+// AddressOf returns the host and the port of an entry's endpoint.
+func AddressOf(entry inventory.Member) (address string, port int) {
+	u, err := url.Parse(entry.Endpoint)
+	if err != nil { // the inventory has validated it
+		return "", 0
+	}
+	port, _ = strconv.Atoi(u.Port())
+	return u.Hostname(), port
+}
+
+// Listed describes a member as far as its entry does. On a host, Home is the default one.
+func Listed(cluster string, entry inventory.Member) Member {
+	m := Member{Cluster: cluster, Name: entry.Name, Kind: executor.Kind(entry.Host.Kind), Login: inventory.LoginOf(entry)}
+	m.Address, m.Port = AddressOf(entry)
+	m.Home = cmp.Or(entry.Host.Dir, path.Join(DefaultDataRoot, ServiceName(cluster)))
+	return m
+}
 
 // BinaryPath returns where a cluster's program is installed on hosts.
 func BinaryPath(cluster string) string { return path.Join("/opt/theseus", cluster, "theseus") }
@@ -92,12 +125,17 @@ func (m Member) Where() string {
 	return m.Address
 }
 
+// ListenAddress returns the address that the member binds.
+func (m Member) ListenAddress() string {
+	if _, err := netip.ParseAddr(m.Address); err != nil || m.Unbound {
+		return "0.0.0.0" // this includes IPv6
+	}
+	return m.Address
+}
+
 // OwnSettings returns the settings that differ between members.
 func (m Member) OwnSettings() []pki.Flag {
-	listen := "0.0.0.0" // a name cannot be bound, and this includes IPv6
-	if _, err := netip.ParseAddr(m.Address); err == nil {
-		listen = m.Address
-	}
+	listen := m.ListenAddress()
 	all := []pki.Flag{
 		{Name: "name", Value: m.Name},
 		{Name: "data-dir", Value: m.DataDir()},

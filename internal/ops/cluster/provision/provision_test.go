@@ -82,7 +82,7 @@ func TestClaimAndDataProtectAHost(t *testing.T) {
 	rival := m
 	rival.Claim = "2"
 	ctx, ours, theirs := t.Context(), Open(nil, m), Open(nil, rival)
-	if err := errors.Join(ours.Install(ctx, pki.Member{}), theirs.Remove(ctx)); err != nil {
+	if err := errors.Join(ours.Install(ctx, pki.Member{}), theirs.Remove(ctx, ExpectNoData, "")); err != nil {
 		t.Fatal(err)
 	}
 	if err := theirs.Install(ctx, pki.Member{}); !errors.Is(err, ErrClaimed) {
@@ -92,7 +92,7 @@ func TestClaimAndDataProtectAHost(t *testing.T) {
 	if err := errors.Join(os.MkdirAll(filepath.Dir(wal), 0o700), os.WriteFile(wal, []byte("x"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	if err := ours.Remove(ctx); err == nil {
+	if err := ours.Remove(ctx, ExpectNoData, ""); err == nil {
 		t.Error("a member with data was removed")
 	}
 	if s, err := ours.Survey(ctx); err != nil || !s.Owned(m) || !s.Started || len(s.Data) != 1 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 	"theseus/internal/shellquote"
 )
@@ -41,12 +43,19 @@ type Survey struct {
 	Free         int64         // bytes; 0 if unknown
 	Skew         time.Duration // of its clock against this machine's
 	Addresses    []string      // from which it may dial
+	Bound        []string      // every IPv4 address of its interfaces; empty if unknown
 
 	Lacks hostshell.MissingTools // which later commands need
 }
 
 // Owned reports whether the run of m has claimed the host.
 func (s Survey) Owned(m Member) bool { return s.Claim == m.Claim }
+
+// CannotBind reports whether an address is known to be on no interface, as a public one in a cloud is.
+func (s Survey) CannotBind(address string) bool {
+	ip, _ := netip.ParseAddr(address) // a name is not bound anyway
+	return ip.Is4() && !ip.IsLoopback() && len(s.Bound) > 0 && !slices.Contains(s.Bound, address)
+}
 
 // Check answers whether m may be set up on the host, or has been.
 func (s Survey) Check(m Member) error {
@@ -140,6 +149,8 @@ func parseSurvey(text, arch string, from, to time.Time) (s Survey, err error) {
 			if ip, err := netip.ParseAddr(value); err == nil && ip.IsGlobalUnicast() {
 				s.Addresses = append(s.Addresses, ip.String())
 			}
+		case "bound":
+			s.Bound = lists.AppendNew(s.Bound, value)
 		case "clock":
 			s.Skew, complete = skew(time.Unix(number, 0), from, to), true
 		}

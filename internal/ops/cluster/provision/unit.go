@@ -35,3 +35,6 @@ func (m Member) envText() string {
 	}
 	return b.String()
 }
+
+// Sandbox returns the lines of a member's unit that restrict the process, followed by the section [Install].
+func Sandbox() string { return unitTemplate[strings.Index(unitTemplate, "ProtectSystem="):] }

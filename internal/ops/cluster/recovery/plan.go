@@ -8,6 +8,7 @@ import (
 	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
@@ -40,7 +41,11 @@ func (sc scope) finish(p *frame.Plan, env *frame.Env, command string, sites []si
 			p.After = append(p.After, "the API server, controller manager and scheduler on "+s.Name+" were not "+
 				"stopped: reboot that node before it returns to the network")
 		}
-		p.After = append(p.After, "give "+s.Name+" a host, and add it with `"+env.Command("add", s.Name)+"`")
+		add := []string{"add", s.Name}
+		if entry, _ := env.Inventory.Member(s.Name); provision.Created(env.Inventory.Cluster, entry) {
+			add = append(add, "--host", "ADDRESS")
+		}
+		p.After = append(p.After, "give "+s.Name+" a host, and add it with `"+env.Command(add...)+"`")
 	}
 	if len(aside) > 0 {
 		p.After = append(p.After, "once you no longer need the old data, remove "+strings.Join(aside, ", "))

@@ -131,6 +131,9 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	p.Add(frame.Step{Kind: stepStop, Recheck: true, Why: "stop all members"})
 	p.Add(frame.Step{Kind: stepRebuild, Why: "compare the final logs, set the password in the newest data, and upload it"})
 	p.After = []string{"give the new password to the inventory, 'theseus backup run' and root's other clients"}
+	if env.Inventory.BackupService != nil && env.Inventory.Auth.User != "" {
+		p.After = append(p.After, "then pass it on to the backup service with "+env.Command("backup"))
+	}
 	d.finish(&p, env, resetName, sites)
 	return p, p.SetData(d)
 }

@@ -62,7 +62,25 @@ type restoreJob struct {
 	snapshot     string
 	point        backup.Point
 	note         string // about how --at was read
+	hostsLost    bool
 }
+
+// Restorer is the job of [Restore], as a plan that precedes it sees it.
+type Restorer interface {
+	// Source fails unless the state to restore can be read, and describes it.
+	Source(context.Context, *frame.Env) (string, error)
+	// HostsAreLost has the effect of --gone for the members of a dead cluster that the inventory does not list.
+	HostsAreLost()
+}
+
+// Source implements [Restorer].
+func (j *restoreJob) Source(ctx context.Context, env *frame.Env) (string, error) {
+	from, err := j.findOrigin(ctx, env)
+	return fmt.Sprintf("revision %d: %s", from.Revision, from.Title), err
+}
+
+// HostsAreLost implements [Restorer].
+func (j *restoreJob) HostsAreLost() { j.hostsLost = true }
 
 // restorePlan is the data of a plan.
 type restorePlan struct {
@@ -137,7 +155,11 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	if err != nil {
 		return p, err
 	}
-	if err := checkOldMembers(sites, old, j.gone); err != nil {
+	gone := j.gone
+	if j.hostsLost && !d.Serving {
+		gone = slices.Concat(gone, lists.Map(old, oldName))
+	}
+	if err := checkOldMembers(sites, old, gone); err != nil {
 		return p, err
 	}
 	if err := d.complete(ctx, env, sites, old); err != nil {

@@ -12,8 +12,8 @@ var Renew = frame.Command{
 	Args:  "[NAME...]",
 	Short: "renew certificates, also after they have expired",
 	Long: `Renews the peer and server certificates of the named members, or of all, and the client
-certificates on this machine. Each keeps its CA, key, names and path, so clients need no
-change. Members are not restarted, unless they cannot reload a file. The command needs the
+certificates on this machine. Each keeps its CA, names and path, and without --new-keys its
+key. Members are not restarted, unless they cannot reload a file. The command needs the
 hosts, but no quorum. It verifies new connections after each member.
 
 The CA keys come from the inventory's pki directory, or from --ca-key.`,
@@ -29,7 +29,8 @@ var RotateCA = frame.Command{
 	Short: "replace the peer CA or the client CA",
 	Long: `Makes the members trust a new CA, gives them certificates from it, and drops the old CA.
 It verifies new connections after each phase. Theseus members keep running; etcd members
-are restarted one at a time, twice. Members keep their keys. The old CA's key is not needed.
+are restarted one at a time, twice. The old CA's key is not needed. After a key has leaked,
+add --new-keys: only the end of its CA makes the old certificate useless.
 
 The client CA takes two runs. The first makes the members trust the new CA, and reissues the
 client certificates on this machine. Give every application both CAs and a new certificate,

@@ -1,7 +1,8 @@
-// Package rotate is `theseus cluster tls renew` and `theseus cluster tls rotate-ca`.
+// Package rotate is `theseus cluster tls issue`, `renew` and `rotate-ca`.
 //
-// Both issue a new certificate for the key that is already there. So one atomic rename replaces it,
-// no member can read a certificate with the wrong key, and no private key crosses the network.
+// By default, a new certificate is for the key that is already there. So one atomic rename replaces it,
+// no member can read a certificate with the wrong key, and no private key crosses the network. With
+// --new-keys there are two renames, and a step that is interrupted between them replaces both files again.
 //
 // A CA is replaced in three phases, each finished and verified on all members before the next:
 // everyone trusts both CAs, everyone presents a certificate from the new one, and the old one is

@@ -3,6 +3,7 @@ package rotate
 import (
 	"cmp"
 	"context"
+	"crypto"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ type job struct {
 	members.Restarter
 	clientCerts []string
 	validFor    time.Duration
+	newKeys     bool
 
 	env *frame.Env
 }
@@ -43,6 +45,7 @@ type job struct {
 func (j *job) addFlags(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&j.clientCerts, "client-cert", nil,
 		"also reissue the client certificate in `FILE` on this machine; repeatable")
+	flags.BoolVar(&j.newKeys, "new-keys", false, "also replace the keys of the members and of the clients on this machine")
 	flags.DurationVar(&j.validFor, "valid-for", 0,
 		"how long new certificates are valid (default: as long as the old ones, and at least a year)")
 }
@@ -55,6 +58,9 @@ func (j *job) request() ([]string, error) {
 	words := fileWords("client-cert", j.clientCerts...)
 	if j.validFor != 0 {
 		words = append(words, "--valid-for", j.validFor.String())
+	}
+	if j.newKeys {
+		words = append(words, "--new-keys")
 	}
 	return words, nil
 }
@@ -127,7 +133,12 @@ func (j *job) replaceable(name string, choose func(site) []file) runner.Precondi
 
 func (j *job) writable(ctx context.Context, files []file) error {
 	for _, f := range files {
-		err := j.onHost(ctx, f.owner, func(ctx context.Context, h pki.Host) error { return h.Writable(ctx, f.path) })
+		err := j.onHost(ctx, f.owner, func(ctx context.Context, h pki.Host) error {
+			if err := h.Writable(ctx, f.path); err != nil || f.key == "" {
+				return err
+			}
+			return h.Writable(ctx, f.key)
+		})
 		if err != nil {
 			return runner.Refuse(runner.TryAgain, "the files %s: %v", where(f.owner), err)
 		}
@@ -150,10 +161,11 @@ func (j *job) onHost(ctx context.Context, name string, do func(context.Context, 
 // rewrite is a change of some of a site's files.
 type rewrite struct {
 	choose func(site) []file // those that still need it
-	next   func(file) ([]*x509.Certificate, error)
+	// next returns the new content of a file. A certificate is to be for the given key.
+	next func(file, crypto.PublicKey) ([]*x509.Certificate, error)
 }
 
-func (j *job) applyTo(ctx context.Context, name string, files []file, r rewrite) (string, error) {
+func (j *job) applyTo(ctx context.Context, run *frame.Run, name string, files []file, r rewrite) (string, error) {
 	if name == here {
 		defer func() { _ = j.Restarter.Close() }() // its connections have the old CAs
 	}
@@ -162,20 +174,33 @@ func (j *job) applyTo(ctx context.Context, name string, files []file, r rewrite)
 		if slices.Contains(done, f.path) {
 			continue
 		}
-		certs, err := r.next(f)
-		if err == nil {
-			err = j.replace(ctx, name, f.path, pki.EncodeCertificates(certs...))
-		}
+		key, public, err := j.keyFor(f)
 		if err != nil {
 			return "", err
 		}
-		done = append(done, f.path)
+		certs, err := r.next(f, public)
+		if err != nil {
+			return "", err
+		}
+		next := pki.Pair{CertFile: f.path, KeyFile: f.key, Certs: pki.EncodeCertificates(certs...), Key: key}
+		if err := j.replace(ctx, run, name, next); err != nil {
+			return "", err
+		}
+		done = lists.AppendNew(done, f.path, cmp.Or(f.key, f.path))
 	}
 	return cmp.Or(strings.Join(done, ", "), "already done"), nil
 }
 
-func (j *job) replace(ctx context.Context, name, path string, certs []byte) error {
-	return j.onHost(ctx, name, func(ctx context.Context, h pki.Host) error { return h.Replace(ctx, path, certs) })
+// replace writes the certificates of p, and its key if it names a file for one.
+func (j *job) replace(ctx context.Context, run *frame.Run, name string, p pki.Pair) error {
+	if p.KeyFile == "" {
+		return j.onHost(ctx, name, func(ctx context.Context, h pki.Host) error { return h.Replace(ctx, p.CertFile, p.Certs) })
+	}
+	p.Label = run.Stamp
+	// Ctrl-C must not come between the two files.
+	return j.onHost(context.WithoutCancel(ctx), name, func(ctx context.Context, h pki.Host) error {
+		return h.ReplacePair(ctx, p)
+	})
 }
 
 // apply makes a change on a site, and describes it. With try, it puts the earlier certificates back if new connections
@@ -190,13 +215,13 @@ func (j *job) apply(
 	}
 	files := r.choose(s)
 	if !try {
-		return j.applyTo(ctx, name, files, r)
+		return j.applyTo(ctx, run, name, files, r)
 	}
 	earlier, err := remember(run, name, files)
 	if err != nil {
 		return "", err
 	}
-	result, err := j.applyTo(ctx, name, files, r)
+	result, err := j.applyTo(ctx, run, name, files, r)
 	if err != nil {
 		return "", err
 	}
@@ -209,7 +234,7 @@ func (j *job) apply(
 		return result, failure
 	}
 	for _, f := range earlier {
-		if err := j.replace(ctx, name, f.Path, f.Certificates); err != nil {
+		if err := j.replace(ctx, run, name, pki.Pair{CertFile: f.Path, KeyFile: f.KeyPath, Certs: f.Certificates}); err != nil {
 			return "", fmt.Errorf("%s; and the earlier certificates could not be put back: %w", failure.Error(), err)
 		}
 	}
@@ -224,6 +249,7 @@ func (j *job) apply(
 type earlierFile struct {
 	Path         string `json:"path"`
 	Certificates []byte `json:"certificates"`
+	KeyPath      string `json:"keyPath,omitempty"` // of a key that the step replaces
 }
 
 // remember returns the files as they were when the step first ran.
@@ -234,14 +260,14 @@ func remember(run *frame.Run, name string, files []file) ([]earlierFile, error) 
 		return earlier, err
 	}
 	for _, f := range files {
-		earlier = append(earlier, earlierFile{f.path, pki.EncodeCertificates(f.certs...)})
+		earlier = append(earlier, earlierFile{f.path, pki.EncodeCertificates(f.certs...), f.key})
 	}
 	return earlier, run.Save(key, earlier)
 }
 
-// reissue returns a certificate like old, for the same key.
-func (j *job) reissue(ca *pki.CA, old *x509.Certificate) (*x509.Certificate, error) {
-	return ca.Issue(old, old.PublicKey, j.validity(old))
+// reissue returns a certificate like old.
+func (j *job) reissue(ca *pki.CA, old *x509.Certificate, public crypto.PublicKey) (*x509.Certificate, error) {
+	return ca.Issue(old, public, j.validity(old))
 }
 
 // validity does not shorten the life of a certificate unasked, since nobody may be watching its expiry.

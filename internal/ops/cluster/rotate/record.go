@@ -26,6 +26,8 @@ type record struct {
 	// Loaded are the members whose running process is known to trust the new CA. Its files do not tell,
 	// because etcd reads them only when it starts.
 	Loaded []string `json:"loaded,omitempty"`
+	// NewKeys carries --new-keys on to the later runs.
+	NewKeys bool `json:"newKeys,omitempty"`
 }
 
 func recordFile(store pki.Store, side pki.Side) string {

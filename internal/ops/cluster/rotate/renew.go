@@ -2,6 +2,7 @@ package rotate
 
 import (
 	"context"
+	"crypto"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
@@ -87,6 +88,9 @@ func (j *renewJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	}
 	r, err := j.choose(&p, all)
 	if err != nil {
+		return p, err
+	}
+	if err := j.checkNewKeys(&p, all, slices.Concat(lists.Map(all, r.due)...)); err != nil {
 		return p, err
 	}
 	var restarts []string
@@ -191,6 +195,11 @@ func (j *renewJob) choose(p *frame.Plan, all sites) (r renewal, err error) {
 	}
 	lines = slices.Compact(lines) // a file may serve both sides
 	p.Summary = append([]string{"Renew these certificates, with the same CAs, keys and names:"}, lines...)
+	if j.newKeys {
+		p.Summary[0] = "Renew these certificates, with new keys and the same CAs and names:"
+		p.Warnings = append(p.Warnings, "the old certificates stay valid until they expire; if a key has leaked, "+
+			"replace its CA with 'theseus cluster tls rotate-ca --new-keys'")
+	}
 	r.Members = all.members().names()
 	return r, nil
 }
@@ -229,14 +238,16 @@ func (j *renewJob) authorities(known []*x509.Certificate) (cas []*pki.CA, err er
 			cas = append(cas, ca)
 		}
 	}
+	stored := [][2]string{{store.CAFile(pki.Client), store.ServerKeyFile()}}
 	for _, side := range bothSides {
-		for _, files := range [][2]string{{store.CAFile(side), store.CAKeyFile(side)}, nextCAFiles(store, side)} {
-			ca, err := pki.LoadCA(store.FS, files[0], files[1])
-			if err == nil {
-				cas = append(cas, ca)
-			} else if !errors.Is(err, fs.ErrNotExist) && len(j.caKeys) == 0 {
-				return nil, err
-			}
+		stored = append(stored, [2]string{store.CAFile(side), store.CAKeyFile(side)}, nextCAFiles(store, side))
+	}
+	for _, files := range stored {
+		ca, err := pki.LoadCA(store.FS, files[0], files[1])
+		if err == nil {
+			cas = append(cas, ca)
+		} else if !errors.Is(err, fs.ErrNotExist) && len(j.caKeys) == 0 {
+			return nil, err
 		}
 	}
 	return cas, nil
@@ -325,12 +336,12 @@ func (j *renewJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string
 	if err != nil {
 		return "", err
 	}
-	change := rewrite{choose: r.due, next: func(f file) ([]*x509.Certificate, error) {
+	change := rewrite{choose: r.due, next: func(f file, public crypto.PublicKey) ([]*x509.Certificate, error) {
 		ca := issuerOf(f, cas)
 		if ca == nil {
 			return nil, fmt.Errorf("the key of the CA of %s is no longer in %s", f, j.env.Store().Dir)
 		}
-		cert, err := j.reissue(ca, f.leaf())
+		cert, err := j.reissue(ca, f.leaf(), public)
 		return append([]*x509.Certificate{cert}, f.certs[1:]...), err
 	}}
 	try := slices.Contains(r.Tried, s.Member) && time.Until(r.TriedUntil) > checkPatience

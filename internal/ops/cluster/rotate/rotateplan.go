@@ -1,6 +1,7 @@
 package rotate
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -23,6 +24,7 @@ const (
 	kindBegin   frame.Kind = "begin"
 	kindTrust   frame.Kind = "trust"
 	kindTrusted frame.Kind = "record"
+	kindLogin   frame.Kind = "login"
 	kindSign    frame.Kind = "switch"
 	kindDrop    frame.Kind = "drop"
 	kindFinish  frame.Kind = "finish"
@@ -34,6 +36,8 @@ type rotateJob struct {
 	side          pki.Side
 	caCert, caKey string
 	clientsReady  bool
+
+	lockedOut bool // the members demand a client certificate, and this machine has none; set while planning
 }
 
 // rotationData is the data of its plan.
@@ -69,6 +73,8 @@ func (j *rotateJob) Request(args []string) ([]string, error) {
 // Plan implements frame.Job.
 func (j *rotateJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	j.env = env
+	begun, _ := loadRotation(env.Store(), j.side) // j.rotation reports the error
+	j.newKeys = j.newKeys || begun.NewKeys
 	all, err := j.survey(ctx, append([]string{here}, inventory.Names(j.env.Inventory)...)...)
 	if err != nil {
 		return p, runner.Refuse("correct that first; a member that is left out would be cut off", "%v", err)
@@ -84,9 +90,13 @@ func (j *rotateJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	if len(r.old) == 0 {
 		return frame.Plan{Summary: []string{"The members' certificates are already from " + j.caCert + "."}}, nil
 	}
-	if err := j.mayReissue(r, all); err != nil {
+	if j.lockedOut, err = j.needsLogin(judge, all); err != nil {
 		return p, err
 	}
+	if err := cmp.Or(j.mayReissue(r, all), j.mayAddNewKeys(r, all), j.checkNewKeys(&p, all, all.unswitched(r))); err != nil {
+		return p, err
+	}
+	r.NewKeys = j.newKeys
 	if err := j.rotatable(ctx, r, all); err != nil {
 		return p, err
 	}
@@ -235,7 +245,7 @@ func (j *rotateJob) mayReissue(r rotation, all sites) error {
 		if r.ca == nil {
 			continue
 		}
-		if _, err := j.reissue(r.ca, f.leaf()); err != nil {
+		if _, err := j.reissue(r.ca, f.leaf(), f.leaf().PublicKey); err != nil {
 			return runner.Refuse("use a CA that may sign its names", "%s cannot be reissued: %v", f, err)
 		}
 	}
@@ -266,7 +276,7 @@ func (j *rotateJob) rotatable(ctx context.Context, r rotation, all sites) error 
 			return err
 		}
 	}
-	if j.lapsed(r, all) {
+	if j.lapsed(r, all) || j.lockedOut {
 		return nil
 	}
 	_, err := j.await(ctx, tryPatience, nil, j.everyone())
@@ -310,6 +320,9 @@ func (b *builder) describe() {
 		what = "peer and client"
 	}
 	b.p.Summary = []string{fmt.Sprintf("Replace the %s CA %s with %s.", what, strings.Join(old, " and "), with)}
+	if b.newKeys {
+		b.p.Summary = append(b.p.Summary, "Every certificate that is reissued gets a new key.")
+	}
 	if others := b.r.otherCAs(b.all); len(others) > 0 {
 		b.p.Warnings = append(b.p.Warnings, staysTrusted(others))
 	}
@@ -319,7 +332,8 @@ func (b *builder) describe() {
 		b.p.Summary = append(b.p.Summary, "This run only adds the new CA. No client is affected.")
 		b.p.After = []string{
 			"make every application trust both CAs, which are in " + store.CAFile(pki.Client),
-			"give every application a new certificate; to reissue one, run " + b.command("--client-cert", "FILE"),
+			"give every application a new certificate, from " + b.env.Command("tls", "issue", "NAME") +
+				"; to reissue one for its old key, run " + b.command("--client-cert", "FILE"),
 			"then finish with " + b.command("--clients-ready"),
 		}
 		return
@@ -329,6 +343,9 @@ func (b *builder) describe() {
 	}
 	b.p.After = []string{"back up the new CA's key, " + store.CAKeyFile(b.side) +
 		"; a tool that signs with the old key, such as kubeadm, needs it too"}
+	if b.newKeys {
+		b.p.After = append(b.p.After, "end the connections that were opened with the old keys: "+b.env.Command("restart"))
+	}
 }
 
 // staysTrusted warns of the CAs that a rotation leaves alone. A system's bundle has too many to name.
@@ -367,11 +384,12 @@ func (b *builder) addWithRestarts(ctx context.Context) error {
 		}
 	}
 	own := b.all[0]
-	if !b.finishes() && len(loading)+len(b.r.untrusting(own))+len(b.r.unswitched(own)) == 0 {
+	if !b.finishes() && len(loading)+len(b.r.untrusting(own))+len(b.r.unswitched(own)) == 0 && !b.lockedOut {
 		b.p.Summary = append([]string{b.p.Summary[0], "The members trust the new CA. What remains:"}, b.p.After...)
 		return nil
 	}
 	var err error
+	b.Restarter.WithoutQuorum = b.lockedOut
 	b.order, err = b.restartOrder(ctx, b.p, slices.Concat(forTrust, b.data.Restarted, forDrop))
 	if err != nil {
 		return err
@@ -386,6 +404,9 @@ func (b *builder) addWithRestarts(ctx context.Context) error {
 func (b *builder) addPhases(loads bool, forTrust, forDrop []string) {
 	b.p.Add(frame.Step{Kind: kindBegin, Why: "keep the new CA in " + b.env.Store().Dir})
 	b.addEach(kindTrust, b.all, b.r.untrusting, "add the new CA to")
+	if b.lockedOut {
+		b.p.Add(frame.Step{Kind: kindLogin, Why: "issue a certificate for root, and name it in " + b.env.File})
+	}
 	if loads {
 		b.endPhase(forTrust)
 		b.p.Add(frame.Step{Kind: kindTrusted, Why: "note that every member trusts the new CA"})

@@ -2,6 +2,7 @@ package rotate
 
 import (
 	"context"
+	"crypto"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ func (j *rotateJob) load(run *frame.Run) (d rotationData, r rotation, err error)
 	if err := run.Plan.ReadData(&d); err != nil {
 		return d, r, err
 	}
+	j.newKeys = d.Record.NewKeys
 	r, err = loadRotation(j.env.Store(), j.side)
 	return d, r, err
 }
@@ -95,12 +97,16 @@ func (r rotation) presentsNew(s site) error {
 func (j *rotateJob) change(kind frame.Kind, r rotation) rewrite {
 	switch kind {
 	case kindTrust:
-		return rewrite{r.untrusting, func(f file) ([]*x509.Certificate, error) { return r.withNew(f.certs), nil }}
+		return rewrite{r.untrusting, func(f file, _ crypto.PublicKey) ([]*x509.Certificate, error) {
+			return r.withNew(f.certs), nil
+		}}
 	case kindDrop:
-		return rewrite{r.undropped, func(f file) ([]*x509.Certificate, error) { return r.withoutOld(f.certs), nil }}
+		return rewrite{r.undropped, func(f file, _ crypto.PublicKey) ([]*x509.Certificate, error) {
+			return r.withoutOld(f.certs), nil
+		}}
 	}
-	return rewrite{r.unswitched, func(f file) ([]*x509.Certificate, error) {
-		cert, err := j.reissue(r.ca, f.leaf())
+	return rewrite{r.unswitched, func(f file, public crypto.PublicKey) ([]*x509.Certificate, error) {
+		cert, err := j.reissue(r.ca, f.leaf(), public)
 		return r.ca.Chain(cert), err
 	}}
 }
@@ -129,7 +135,13 @@ func (j *rotateJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (strin
 		return j.begin(r)
 	case kindTrusted:
 		r.Loaded = d.Members
-		return "", r.save(j.env.Store(), j.side)
+		if err := r.save(j.env.Store(), j.side); err != nil || j.side == pki.Peer {
+			return "", err
+		}
+		return "", r.signClients(j.env.Store())
+	case kindLogin:
+		defer func() { _ = j.Restarter.Close() }() // its connections have no certificate
+		return adoptLogin(j.env, r.ca)
 	case kindSign:
 		return "", j.updateStore(r, r.withNew, true)
 	case kindFinish:
@@ -189,9 +201,33 @@ func (j *rotateJob) updateStore(r rotation, change func([]*x509.Certificate) []*
 		} else {
 			err = store.Write(store.CAFile(side), pki.EncodeCertificates(bundle...))
 		}
+		if err == nil && signs && side == pki.Client {
+			err = store.FS.RemoveAll(store.ServerKeyFile()) // a copy was set aside when it was replaced
+		}
 		if err != nil {
 			return err
 		}
 	}
 	return j.Restarter.Close() // the inventory may name these files
+}
+
+// signClients makes the new CA the store's client CA once the members trust it, so that a client certificate which is
+// made from those files outlasts the rotation. OpenSSL pairs the key with the first certificate.
+func (r rotation) signClients(store pki.Store) error {
+	text, err := pki.ReadFile(store.FS, store.CAFile(pki.Client))
+	if err != nil {
+		return err
+	}
+	others := slices.DeleteFunc(pki.ParseCertificates(text), r.ca.Cert.Equal)
+	old, err := pki.LoadCA(store.FS, store.CAFile(pki.Client), store.CAKeyFile(pki.Client))
+	if _, missing := store.FS.Stat(store.ServerKeyFile()); err == nil && missing != nil && r.isOld(old.Cert) {
+		key, err := pki.EncodeKey(old.Key)
+		if err != nil {
+			return err
+		}
+		if err := store.Write(store.ServerKeyFile(), key); err != nil {
+			return err
+		}
+	}
+	return store.SetCA(pki.Client, &pki.CA{Cert: r.ca.Cert, Key: r.ca.Key, Bundle: slices.Insert(others, 0, r.ca.Cert)})
 }

@@ -50,6 +50,7 @@ type file struct {
 	side  pki.Side
 	role  role
 	certs []*x509.Certificate
+	key   string // the path of its key; known only with --new-keys, and never for --client-cert
 	// mounted means that a container mounts this one file, and so sees a replacement only after a restart.
 	mounted bool
 }
@@ -144,7 +145,7 @@ func (j *job) read(ctx context.Context, name string) (site, error) {
 		if name == here {
 			err = j.findOwnFiles(&s)
 		} else {
-			err = s.findMemberFiles(ctx, j.env.Hosts().One(ctx, survey.Flags, name))
+			err = s.findMemberFiles(ctx, j.env.Hosts().One(ctx, survey.Flags, name), j.newKeys)
 		}
 		if err != nil {
 			return err
@@ -193,9 +194,16 @@ func (j *job) findOwnFiles(s *site) error {
 		s.add(file{path: absolute(own.CACert), side: pki.Client, role: trusted})
 	}
 	for _, name := range slices.Concat([]string{own.Cert}, j.clientCerts, stored) {
-		if name != "" {
-			s.add(file{path: absolute(name), side: pki.Client, role: presented})
+		if name == "" {
+			continue
 		}
+		f := file{path: absolute(name), side: pki.Client, role: presented}
+		if j.newKeys && name == own.Cert {
+			f.key = absolute(own.Key)
+		} else if j.newKeys && slices.Contains(stored, f.path) {
+			f.key = strings.TrimSuffix(f.path, ".crt") + ".key"
+		}
+		s.add(f)
 	}
 	return nil
 }
@@ -208,7 +216,7 @@ func absolute(name string) string {
 }
 
 // findMemberFiles lists the files that a member's definition names.
-func (s *site) findMemberFiles(ctx context.Context, h survey.Host) (err error) {
+func (s *site) findMemberFiles(ctx context.Context, h survey.Host, withKeys bool) (err error) {
 	if h.Kind == executor.KindStatefulSet {
 		return errors.New("its files are not on a host; for a StatefulSet, replace them in its Secret")
 	}
@@ -217,25 +225,39 @@ func (s *site) findMemberFiles(ctx context.Context, h survey.Host) (err error) {
 	}
 	s.running = h.Running
 	for _, flag := range tlsFlags {
-		name := h.Flags.Value(flag.name)
-		if err := sameFile(flag.name, name, h.State); err != nil {
+		f := file{side: flag.side, role: flag.role}
+		if f.path, f.mounted, err = locate(ctx, h, flag.name); err != nil {
 			return err
 		}
-		if name == "" {
+		if f.path == "" {
 			continue
 		}
-		f := file{side: flag.side, role: flag.role}
-		if f.path, err = h.Definition.HostPath(ctx, name); err != nil {
-			return err
+		if withKeys && f.role == presented {
+			key, mounted, err := locate(ctx, h, strings.Replace(flag.name, "cert-file", "key-file", 1))
+			if err != nil {
+				return err
+			}
+			f.key, f.mounted = key, f.mounted || mounted
 		}
-		if strings.Contains(name+f.path, executor.Unknown) {
-			return fmt.Errorf("a script computes its --%s: write the path into its definition", flag.name)
-		}
-		dir, err := h.Definition.HostPath(ctx, path.Dir(name))
-		f.mounted = err != nil || path.Join(dir, path.Base(name)) != path.Clean(f.path)
 		s.add(f)
 	}
 	return nil
+}
+
+// locate returns the path on the host of the file that a flag names, or "", and whether it is mounted by itself.
+func locate(ctx context.Context, h survey.Host, flag string) (onHost string, mounted bool, err error) {
+	name := h.Flags.Value(flag)
+	if err := sameFile(flag, name, h.State); err != nil || name == "" {
+		return "", false, err
+	}
+	if onHost, err = h.Definition.HostPath(ctx, name); err != nil {
+		return "", false, err
+	}
+	if strings.Contains(name+onHost, executor.Unknown) {
+		return "", false, fmt.Errorf("a script computes its --%s: write the path into its definition", flag)
+	}
+	dir, err := h.Definition.HostPath(ctx, path.Dir(name))
+	return onHost, err != nil || path.Join(dir, path.Base(name)) != path.Clean(onHost), nil
 }
 
 // sameFile fails if a member was started with a flag that its definition has since changed.

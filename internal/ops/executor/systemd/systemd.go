@@ -408,6 +408,9 @@ func (x *systemd) Start(ctx context.Context) error {
 		if err := x.refresh(ctx, u); err != nil {
 			return err
 		}
+		if err := x.enableAgain(ctx); err != nil {
+			return err
+		}
 		// Without this, a unit that was restarted too often would not be started again.
 		if _, err := x.Host.Run(ctx, "systemctl", "reset-failed", "--", x.unit); err != nil && ctx.Err() != nil {
 			return err

@@ -1,0 +1,6 @@
+// Package backupservice is `theseus cluster backup`, which runs `theseus backup run` as a systemd unit on a host.
+//
+// The service has its own copy of the inventory, without the hosts, and of the files that it names. [Update]
+// replaces those copies at the end of every cluster command, and the running service reads them again. That is
+// how it follows new addresses and CAs, which it could not learn from a cluster that it no longer reaches.
+package backupservice

@@ -1,0 +1,288 @@
+package rotate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/connect"
+	"theseus/internal/ops/health"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/pki"
+	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
+	"theseus/internal/shellquote"
+	"theseus/internal/vfs"
+)
+
+// Issue is `theseus cluster tls issue`.
+var Issue = frame.Command{
+	Name:  "tls issue",
+	Args:  "NAME",
+	Short: "give an application a certificate, a user and a role",
+	Long: `Issues a client certificate that logs in as the user NAME, and tries it. A new user gets a
+role of the same name that may read and write the keys under /NAME/, and a password for JSON
+clients. An existing user keeps its password and its roles; --prefix and --role add to them.
+During a rotation of the client CA, the certificate is from the new CA.
+
+If the inventory has no client certificate, that of root becomes the inventory's.`,
+	Example: `theseus cluster tls issue app -f prod/cluster.yaml
+theseus cluster tls issue patroni --prefix /service/ -f prod/cluster.yaml`,
+	New: func(flags *pflag.FlagSet) frame.Job {
+		j := &issueJob{flags: flags}
+		flags.StringVar(&j.prefix, "prefix", "", "let the role NAME read and write the keys with this `PREFIX`")
+		flags.StringVar(&j.role, "role", "", "grant the existing `ROLE`, such as root, instead of making one")
+		flags.StringVar(&j.caKey, "ca-key", "", "sign with the CA key in `FILE`, instead of that in the pki directory")
+		return j
+	},
+}
+
+const kindUser frame.Kind = "user"
+
+// maxUserBytes is the longest common name that RFC 5280 allows.
+const maxUserBytes = 64
+
+type issueJob struct {
+	flags                     *pflag.FlagSet
+	name, prefix, role, caKey string
+}
+
+// grant is the data of its plan.
+type grant struct {
+	NewUser bool   `json:"newUser,omitempty"`
+	Role    string `json:"role,omitempty"`
+	Prefix  string `json:"prefix,omitempty"` // for Role, which is created if necessary
+}
+
+// Request implements frame.Job.
+func (j *issueJob) Request(args []string) ([]string, error) {
+	switch {
+	case len(args) != 1 || !inventory.ValidName(args[0]) || len(args[0]) > maxUserBytes:
+		return nil, fmt.Errorf("give one user name of up to %d letters, digits, dots and dashes", maxUserBytes)
+	case j.flags.Changed("prefix") && j.prefix == "":
+		return nil, errors.New("--prefix is empty: for all keys, use --role root")
+	case j.prefix != "" && (j.role != "" || args[0] == rootUser):
+		return nil, errors.New("--prefix cannot be used with --role, or for root")
+	}
+	j.name = args[0]
+	return slices.Concat(args, frame.Words(j.flags, "prefix", "role"), fileWords("ca-key", j.caKey)), nil
+}
+
+// signer returns the CA whose certificates the members accept now and after any rotation that is in progress.
+func (j *issueJob) signer(env *frame.Env) (*pki.CA, error) {
+	store := env.Store()
+	if r, err := loadRotation(store, pki.Client); err == nil && len(r.Loaded) > 0 {
+		return r.ca, nil
+	} else if err != nil && !errors.Is(err, errNoRecord) {
+		return nil, err
+	}
+	certFile, keyFile := store.CAFile(pki.Client), store.CAKeyFile(pki.Client)
+	if j.caKey != "" {
+		certFile, keyFile = cmp.Or(env.Inventory.TLS.CACert, certFile), absolute(j.caKey)
+	}
+	ca, err := pki.LoadCA(store.FS, certFile, keyFile)
+	if err == nil {
+		err = ca.CanIssue("", x509.ExtKeyUsageClientAuth)
+	}
+	if err != nil {
+		return nil, runner.Refuse("pass the client CA's key with --ca-key FILE; if it is lost, run "+
+			env.Command("tls", "rotate-ca", "client"), "no certificate can be issued: %v", err)
+	}
+	return ca, nil
+}
+
+// Plan implements frame.Job.
+func (j *issueJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
+	if !slices.ContainsFunc(env.Inventory.Endpoints(), connect.Secure) {
+		return p, runner.No("the members' endpoints have no TLS", enableFirst)
+	}
+	ca, err := j.signer(env)
+	if err != nil {
+		return p, err
+	}
+	p.Summary = []string{fmt.Sprintf("Issue a certificate for the user %s from the CA %q.", j.name, ca.Cert.Subject.CommonName)}
+	if j.name == rootUser && env.Inventory.TLS.Cert == "" {
+		p.Add(frame.Step{Kind: kindLogin, Why: "issue it, and name it in " + env.File})
+		p.Warnings = []string{"the certificate is not tried, because the members' own may have expired"}
+		return p, p.SetData(grant{})
+	}
+	g, err := j.planGrant(ctx, env, &p)
+	if err != nil {
+		return p, err
+	}
+	p.Add(frame.Step{Kind: kindIssue, Why: "write the certificate and its key"})
+	if g.NewUser {
+		p.Add(frame.Step{Kind: kindUser, Why: "add the user, with a new password and its role"})
+	} else if g.Role != "" {
+		p.Add(frame.Step{Kind: kindUser, Why: "grant the role"})
+	}
+	p.Add(frame.Step{Kind: kindCheck, Why: "connect and log in with the certificate"})
+	store := env.Store()
+	own, anonymous := store.ClientFiles(j.name), store.ClientFiles("")
+	password := "its existing password"
+	if g.NewUser {
+		password = "the password in " + store.PasswordFile(j.name)
+	}
+	p.After = []string{
+		"connect with " + shellquote.Join("--endpoints", strings.Join(env.Inventory.Connection().Endpoints, ","),
+			"--cacert", cmp.Or(env.Inventory.TLS.CACert, own.CACert), "--cert", own.Cert, "--key", own.Key),
+		fmt.Sprintf("a JSON client, such as Patroni, instead presents %s with its .key, and logs in as %s with %s",
+			anonymous.Cert, j.name, password),
+	}
+	return p, p.SetData(g)
+}
+
+// planGrant decides what the user gets, and describes that in p.
+func (j *issueJob) planGrant(ctx context.Context, env *frame.Env, p *frame.Plan) (g grant, err error) {
+	judge, err := env.Look(ctx)
+	if err := cmp.Or(err, judge.May(safety.Lead)); err != nil {
+		return g, err
+	}
+	if auth, _ := survey.ReadAuth(ctx, env.Inventory, judge.Cluster); auth == survey.AuthOff {
+		p.Warnings = append(p.Warnings, "authentication is disabled, so the certificate gives access to all keys")
+	}
+	var roles []string
+	err = health.WithClient(ctx, env.Inventory, authTimeout, func(ctx context.Context, c *clientv3.Client) error {
+		user, err := c.UserGet(ctx, j.name)
+		if g.NewUser = errors.Is(err, rpctypes.ErrUserNotFound); err == nil {
+			p.Summary = append(p.Summary, "The user exists, with the roles: "+cmp.Or(strings.Join(user.Roles, ", "), "none")+".")
+		} else if !g.NewUser {
+			return err
+		}
+		all, err := c.RoleList(ctx)
+		if err == nil {
+			roles = all.Roles
+		}
+		return err
+	})
+	switch known := slices.Contains(roles, cmp.Or(j.role, j.name)); {
+	case remote.Denied(err):
+		return g, runner.Refuse(safety.LoginAdvice, "the login may not manage users: %s", remote.OneLine(err))
+	case err != nil:
+		return g, runner.Verdict("the user can be added", err)
+	case j.role != "" && j.role != rootUser && !known:
+		return g, runner.Refuse("use --prefix, or one of: "+strings.Join(roles, ", "), "there is no role %q", j.role)
+	case j.role != "", g.NewUser && j.prefix == "" && (known || j.name == rootUser):
+		g.Role = cmp.Or(j.role, j.name)
+		p.Summary = append(p.Summary, "It gets the existing role "+g.Role+".")
+	case g.NewUser || j.prefix != "":
+		g.Role, g.Prefix = j.name, cmp.Or(j.prefix, "/"+j.name+"/")
+		p.Summary = append(p.Summary, fmt.Sprintf("It gets the role %s, which may read and write the keys under %q.", g.Role, g.Prefix))
+	}
+	return g, nil
+}
+
+// authTimeout covers a few writes and a password hash.
+const authTimeout = 20 * time.Second
+
+// Do implements frame.Job.
+func (j *issueJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error) {
+	var g grant
+	ca, err := j.signer(run.Env)
+	if err := cmp.Or(err, run.Plan.ReadData(&g)); err != nil {
+		return "", err
+	}
+	switch s.Kind {
+	case kindLogin:
+		return adoptLogin(run.Env, ca)
+	case kindIssue:
+		files, err := run.Store().ClientFrom(ca, j.name)
+		if err == nil {
+			_, err = run.Store().ClientFrom(ca, "")
+		}
+		return files.Cert, err
+	case kindUser:
+		add := func(ctx context.Context, c *clientv3.Client) error { return j.addUser(ctx, c, run.Store(), g) }
+		return fmt.Sprintf("user %s has the role %s", j.name, g.Role), health.WithClient(ctx, run.Inventory, authTimeout, add)
+	case kindCheck:
+		return "it logs in", health.Retry(ctx, tryPatience, run.Screen, func() error { return j.try(ctx, run.Env, g) })
+	}
+	return "", frame.UnknownKind(s.Kind)
+}
+
+// password returns the stored password of the user, which it makes if there is none.
+func (j *issueJob) password(store pki.Store) (string, error) {
+	text, err := vfs.ReadFile(store.FS, store.PasswordFile(j.name))
+	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(bytes.TrimSpace(text)) == 0) {
+		text = []byte(rand.Text() + "\n")
+		err = store.Write(store.PasswordFile(j.name), text)
+	}
+	return strings.TrimSpace(string(text)), err
+}
+
+func (j *issueJob) addUser(ctx context.Context, c *clientv3.Client, store pki.Store, g grant) error {
+	if g.NewUser {
+		password, err := j.password(store)
+		if err != nil {
+			return err
+		}
+		if _, err := c.UserAdd(ctx, j.name, password); err != nil && !errors.Is(err, rpctypes.ErrUserAlreadyExist) {
+			return fmt.Errorf("add the user: %w", err)
+		}
+	}
+	if g.Prefix != "" {
+		if _, err := c.RoleAdd(ctx, g.Role); err != nil && !errors.Is(err, rpctypes.ErrRoleAlreadyExist) {
+			return fmt.Errorf("add the role: %w", err)
+		}
+		end, readWrite := clientv3.GetPrefixRangeEnd(g.Prefix), clientv3.PermissionType(clientv3.PermReadWrite)
+		if _, err := c.RoleGrantPermission(ctx, g.Role, g.Prefix, end, readWrite); err != nil {
+			return fmt.Errorf("grant the prefix: %w", err)
+		}
+	}
+	if _, err := c.UserGrantRole(ctx, j.name, g.Role); err != nil {
+		return fmt.Errorf("grant the role: %w", err)
+	}
+	return nil
+}
+
+// try connects as the application will. Every user may read its own record.
+func (j *issueJob) try(ctx context.Context, env *frame.Env, g grant) error {
+	inv, files := *env.Inventory, env.Store().ClientFiles(j.name)
+	inv.TLS.Cert, inv.TLS.Key = files.Cert, files.Key
+	inv.SetLogin(connect.Login{})
+	return health.WithClient(ctx, &inv, authTimeout, func(ctx context.Context, c *clientv3.Client) error {
+		if _, err := c.UserGet(ctx, j.name); err != nil {
+			return fmt.Errorf("log in with the certificate: %w: check the members' --trusted-ca-file and --client-cert-auth", err)
+		}
+		if !g.NewUser {
+			return nil
+		}
+		password, err := j.password(env.Store())
+		if err != nil {
+			return err
+		}
+		if _, err := c.Authenticate(ctx, j.name, password); err != nil && !errors.Is(err, rpctypes.ErrAuthNotEnabled) {
+			return fmt.Errorf("log in with the password: %w", err)
+		}
+		return nil
+	})
+}
+
+// Destructive implements frame.Guard. No step touches a member.
+func (*issueJob) Destructive(frame.Kind) bool { return false }
+
+// Requires implements frame.Guard.
+func (*issueJob) Requires(*frame.Run, frame.Step) []runner.Precondition { return nil }
+
+// Outdated implements frame.Guard.
+func (*issueJob) Outdated(context.Context, *frame.Run) (string, error) { return "", nil }
+
+// Undo implements frame.Guard. The user stays, because an application may have begun to use it.
+func (*issueJob) Undo(context.Context, *frame.Run, frame.Ending) ([]frame.Step, error) {
+	return nil, nil
+}
