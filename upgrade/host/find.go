@@ -90,7 +90,11 @@ func (f finder) judge(ctx context.Context, p executor.Process) Found {
 			m.Note = "its configuration file could not be read"
 		}
 	}
-	switch kind, name := keeper(p.Cgroup); kind {
+	kind, name := keeper(p.Cgroup)
+	if unit := unitInContainer().FindStringSubmatch(p.Cgroup); unit != nil && f.mainOf(ctx, unit[1], p) {
+		kind, name = bySystemd, unit[1]
+	}
+	switch kind {
 	case byKubelet:
 		m.Spec, m.Note = f.pod(ctx, m.Args)
 	case byDocker:
@@ -115,6 +119,9 @@ func (f finder) judge(ctx context.Context, p executor.Process) Found {
 }
 
 var containerID = lazy.Regexp(`[0-9a-f]{64}`)
+
+// unitInContainer matches the control group of a unit on a host that is itself a container.
+var unitInContainer = lazy.Regexp(`(?m)[0-9a-f]{64}.*/([^/\n]+\.service)$`)
 
 // What keeper returns for the managers that have an executor.
 const (

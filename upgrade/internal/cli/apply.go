@@ -28,6 +28,7 @@ type applyFlags struct {
 	consent
 	hold         holdFlags
 	planFile     string
+	binary       *string
 	pauseClients bool
 }
 
@@ -52,7 +53,7 @@ When the target is Theseus, the cluster version stays pinned at its old value, s
 member can be rolled back without a downgrade. 'finish' removes the pin. If you change
 the target to a newer Theseus before then, apply installs it under the same pin. etcd
 does not support the pin: its cluster version rises when the last member is upgraded.`,
-		Example: help.Indent("theseus upgrade apply -f prod.yaml"),
+		Example: help.Indent("theseus upgrade apply -f prod.yaml\ntheseus upgrade apply -f prod.yaml --binary ./theseus"),
 		Annotations: map[string]string{
 			help.ExitCodes: `0 done, or nothing to do   1 a step failed, or interrupted   2 usage error
 3 blocked by a finding, a missing confirmation or another run`,
@@ -61,6 +62,7 @@ does not support the pin: its cluster version rises when the last member is upgr
 	var a applyFlags
 	flags := cmd.Flags()
 	a.hold.add(flags)
+	a.binary = addBinaryFlag(flags)
 	flags.BoolVar(&a.pauseClients, "pause-clients", false, "delay the clients of an etcd leader by about 200 ms during "+
 		"its leadership transfer, so that it drops no requests (needs root and nftables on its host)")
 	flags.StringVar(&a.planFile, "plan", "", "run the plan that 'plan -o json' saved in `FILE` instead of creating one")
@@ -137,7 +139,7 @@ func (v *verb) result(s rollout.Summary, err error) error {
 
 func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) error {
 	o.PauseClients, o.Compared = a.pauseClients, health.Compared{}
-	for _, name := range []string{"hold", "no-hold", "plan"} {
+	for _, name := range []string{"hold", "no-hold", "plan", "binary"} {
 		if f := a.hold.flags.Lookup(name); f.Changed {
 			o.Flags = append(o.Flags, "--"+name+"="+f.Value.String())
 		}
@@ -145,6 +147,11 @@ func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) er
 	going, err := journal.Unfinished(v.inv.FS(), v.inv.State)
 	if err != nil {
 		return err
+	}
+	if err := v.useBinary(ctx, *a.binary); err != nil && !v.midway() {
+		return err
+	} else if err != nil { // a member may be down, and the stored plan names the copies that it needs
+		_, _ = fmt.Fprintf(v.Stderr, "warning: %v\n", err)
 	}
 	if going && a.planFile == "" {
 		if o.Anew, err = rollout.Overtaken(ctx, o); err != nil {
@@ -168,6 +175,11 @@ func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) er
 			return err
 		}
 	}
+	if !going && *a.binary != "" {
+		if err := v.recordTarget(); err != nil {
+			return err
+		}
+	}
 	s, err := rollout.Run(ctx, o)
 	if err := v.result(s, err); err != nil || v.Format == "json" {
 		return err
@@ -179,6 +191,13 @@ func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) er
 		_, err = fmt.Fprintf(v.Stdout, "\nnext:    monitor the cluster; %s\n", rollout.AfterHold(v.file))
 	}
 	return err
+}
+
+// midway reports whether a run has begun that has neither ended nor come to wait for finish.
+func (v *verb) midway() bool {
+	run, _ := rollout.Load(v.inv.FS(), v.inv.State) // the run reports the error
+	_, waits := rollout.ToRelease(run.Progress, run.Plan.Steps)
+	return len(run.Records) > 0 && run.Progress.Ended == "" && !waits
 }
 
 // storedPlan returns the plan of the run in the state directory. It has no steps if it cannot be read.

@@ -23,6 +23,7 @@ import (
 	"theseus/internal/cli/connflag"
 	"theseus/internal/cli/help"
 	"theseus/internal/memberurl"
+	"theseus/internal/ops/connect"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
@@ -53,6 +54,10 @@ missing, such as credentials for a cluster with authentication, is marked with a
 On a member's host, the client TLS files default to that member's files. If authentication
 is enabled, --user needs the root role.
 
+Without --endpoints, or if the members' certificates have expired, SSH is enough: give
+--ssh user@host for every host. init then lists the members that run there, and copies their
+client CA's certificate.
+
 With --statefulset, init reads the StatefulSet with kubectl instead, and the inventory
 reaches the members through port forwards. It names the Secrets that hold the root password
 and the TLS files, and reads them only with --copy-secrets.`,
@@ -72,7 +77,7 @@ ETCDCTL_CERT and ETCDCTL_KEY apply when neither the matching flag nor --stateful
 	flags.StringArrayVar(&f.logins, "ssh", nil, "SSH `LOGIN`: user@ logs in to every member's host; user@host[:port] "+
 		"logs in to one host and can be repeated. Without it, only this machine is inspected")
 	flags.StringVar(&f.sshKey, "ssh-key", "", "SSH private key `FILE` (default: the agent and the default key files)")
-	flags.StringVar(&f.cluster, "cluster", "", "cluster `NAME` (default: its --initial-cluster-token, or NAMESPACE-NAME)")
+	flags.StringVar(&f.cluster, "cluster", "", "cluster `NAME` (default: as it was created, its token, or NAMESPACE-NAME)")
 	f.set.add(flags)
 	f.conn = connflag.AddWithoutInventory(cmd)
 	f.conn.Anonymous = true // the inventory names only a user that the command line has
@@ -92,6 +97,9 @@ type survey struct {
 	alone   bool // no quorum confirmed the member list: it is the view of the endpoint alone
 	members []surveyed
 	missed  []string // hosts that could not be looked at, each with why
+
+	named bool      // the operator has given an endpoint
+	blind *hostView // set if no member responded, so that the hosts alone tell the members
 
 	// The rest is set only for a StatefulSet.
 	origin   string
@@ -124,6 +132,7 @@ func (f *initFlags) run(cmd *cobra.Command, _ []string) error {
 	}
 	s := survey{cluster: f.cluster, file: f.file, auth: inventory.Auth{User: c.Login.User}}
 	s.reach.Endpoints, s.reach.TLS = c.Endpoints, c.TLS
+	s.named = cmd.Flags().Changed(connflag.Endpoints) || !slices.Equal(c.Endpoints, []string{connect.DefaultEndpoint})
 	if !cmd.Flags().Changed(connflag.SkipVerify) { // a variable must not turn verification off in the inventory
 		s.reach.TLS.InsecureSkipVerify = false
 	}
@@ -199,7 +208,7 @@ func (s *survey) look(ctx context.Context, logins []string, key string, say func
 	here := s.find(ctx, "", "")
 	s.borrow(here)
 	if err := s.withLogin(func() error { return s.list(ctx) }); err != nil {
-		return err
+		return s.lookAtHosts(ctx, slices.Concat(here, s.find(ctx, key, s.hostsAlone(logins)...)), err)
 	}
 	hosts := s.hosts(logins)
 	if len(hosts) > 0 {
@@ -426,9 +435,7 @@ func (s *survey) match(found []host.Found) {
 			n := likeness(s.members[i].Member, set)
 			if n > best {
 				best, same, s.members[i].found = n, 0, &found[j]
-				if token := set["initial-cluster-token"]; s.cluster == "" && inventory.ValidName(token) {
-					s.cluster = token
-				}
+				s.cluster = cmp.Or(s.cluster, clusterOf(set))
 			} else if n == best {
 				same++
 			}

@@ -20,6 +20,7 @@ import (
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/executor/kube"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/pki"
 	"theseus/internal/shellquote"
 	"theseus/internal/textfile"
 	"theseus/upgrade/host"
@@ -47,6 +48,11 @@ func (s *survey) write(stdout io.Writer) error {
 			return err
 		}
 	}
+	if s.blind != nil && s.blind.ca != nil {
+		if err := s.store().Write(s.store().CAFile(pki.Client), s.blind.ca); err != nil {
+			return err
+		}
+	}
 	return create(s.file, text)
 }
 
@@ -70,6 +76,10 @@ func (s *survey) summarize(stdout io.Writer) error {
 	}
 	if left := strings.Count(s.text(), todo); left > 0 {
 		_, _ = fmt.Fprintf(stdout, "to do:   complete the %d lines marked %q\n", left, todo)
+	}
+	if s.blind != nil {
+		_, err := io.WriteString(stdout, s.blind.remarks(s))
+		return err
 	}
 	next := "upgrade check"
 	if s.alone {

@@ -35,7 +35,8 @@ upgrade check' follow the plan (on stderr with -o json).
 	}
 	var hold holdFlags
 	hold.add(cmd.Flags())
-	return withInventory(cmd, formatUsage, func(v *verb) error { return v.plan(&hold) })
+	binary := addBinaryFlag(cmd.Flags())
+	return withInventory(cmd, formatUsage, func(v *verb) error { return v.plan(&hold, *binary) })
 }
 
 // facts asks the cluster and, if its members have them, the hosts.
@@ -69,20 +70,23 @@ func (v *verb) gather(ctx context.Context, hosts map[string]host.Executor) (plan
 // aimed says when an inventory names nothing to move the members to: there is no plan then.
 func (v *verb) aimed() error {
 	if v.inv.Target == (inventory.Program{}) {
-		return fmt.Errorf("%s has no target: add one, such as target: {binary: /opt/theseus/theseus}; only 'theseus upgrade check' works without it", v.file)
+		return fmt.Errorf("%s has no target: add one, such as target: {binary: /opt/theseus/theseus}, or give plan and apply --binary FILE; only 'theseus upgrade check' works without it", v.file)
 	}
 	return nil
 }
 
-func (v *verb) plan(hold *holdFlags) error {
+func (v *verb) plan(hold *holdFlags, binary string) error {
 	if err := hold.check(); err != nil {
+		return err
+	}
+	ctx, stop := untilStopped()
+	defer stop()
+	if err := v.useBinary(ctx, binary); err != nil {
 		return err
 	}
 	if err := v.aimed(); err != nil {
 		return err
 	}
-	ctx, stop := untilStopped()
-	defer stop()
 	f, err := v.facts(ctx)
 	if err != nil {
 		return err
