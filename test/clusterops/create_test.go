@@ -19,7 +19,7 @@ import (
 // test passes its own slot, so that parallel tests do not choose the same.
 func freePorts(t *testing.T, slot int) string {
 	t.Helper()
-	const span, slots = 40, 5
+	const span, slots = 40, 8
 	free := func(first int) bool {
 		for port := first; port < first+span; port++ {
 			l, err := net.Listen("tcp", ":"+strconv.Itoa(port))

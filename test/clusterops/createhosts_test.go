@@ -72,4 +72,16 @@ func TestCreateInDocker(t *testing.T) {
 	if got := h[1].Run(policy); got != "unless-stopped" {
 		t.Errorf("the restart policy is %q", got)
 	}
+
+	c.MustRun("remove", "m2", "--yes")
+	c.MustRun("retire", "m2", "--yes")
+	if r := c.Theseus("upgrade", "apply", "--binary", anotherBuild(t)); r.Code != 0 {
+		t.Fatal(r.Stderr)
+	}
+	h[0].Run("docker inspect -f {{.Config.Image}} theseus-test | grep test-build-")
+	c.MustRun("add", "m2", "--host", h[1].Address, "--yes")
+	c.MustRun("destroy", "test", "--delete-data", "--yes")
+	if left := h[0].Run("docker ps -aq; docker images -q; find /opt/theseus* ! -type d"); left != "" {
+		t.Errorf("destroy has left %s", left)
+	}
 }

@@ -7,6 +7,7 @@ package hosts
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,6 +29,10 @@ const (
 
 // Admin is a user on every host who may use sudo and Docker.
 const Admin = "admin"
+
+// SharedPrograms is a mount for tests that install nothing under /usr. Programs start much faster from a volume
+// than from the layers of an image inside a container.
+const SharedPrograms = "theseus-test-hosts-bookworm-usr:/usr:ro"
 
 // Options describe the hosts.
 type Options struct {
@@ -161,6 +166,34 @@ func (h *Host) Run(line string) string {
 func (h *Host) Copy(file, to string) {
 	h.t.Helper()
 	hosttest.MustCommand(h.t, "docker", "cp", "-L", file, h.container+":"+to)
+}
+
+// Lose powers the host off for good.
+func (h *Host) Lose() {
+	h.t.Helper()
+	hosttest.MustCommand(h.t, "docker", "kill", h.container)
+}
+
+// Drop makes the host's firewall drop what arrives at a TCP port, until undo is called.
+func (h *Host) Drop(port int) (undo func()) {
+	h.t.Helper()
+	pid := hosttest.MustCommand(h.t, "docker", "inspect", "-f", "{{.State.Pid}}", h.container)
+	nft := func(rules string) { hosttest.MustCommand(h.t, "nsenter", "-t", pid, "-n", "nft", rules) }
+	nft(fmt.Sprintf("add table ip test; add chain ip test in { type filter hook input priority 0; }; "+
+		"add rule ip test in tcp dport %d drop", port))
+	return func() { nft("delete table ip test") }
+}
+
+// Alias returns an address that is on no interface of the host, and at which only SSH reaches it. It is an unused
+// one of the hosts' network.
+func (h *Host) Alias() string {
+	h.t.Helper()
+	ip := netip.MustParseAddr(h.Address).As4()
+	ip[3] += 100
+	alias, file := netip.AddrFrom4(ip).String(), filepath.Join(os.Getenv("HOME"), ".ssh", "config")
+	earlier, _ := os.ReadFile(file) // the first alias creates it
+	hosttest.WriteFile(h.t, file, fmt.Sprintf("%sHost %s\n  HostName %s\n", earlier, alias, h.Address))
+	return alias
 }
 
 // Reboot kills every process of the host, and boots it again.
