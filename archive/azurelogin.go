@@ -77,9 +77,14 @@ func azureLogin(endpoint string) (base string, _ service, err error) {
 		if err != nil {
 			return "", nil, err
 		}
-		c.Transport = &oauth2.Transport{Base: who, Source: oauth2.ReuseTokenSource(nil, azureIdentity{id})}
+		c.Transport = &oauth2.Transport{Base: who, Source: azureTokens(id)}
 	}
 	return base, func() (*http.Client, error) { return c, nil }, nil
+}
+
+// azureTokens renews a token five minutes early, so that neither a slow request nor a slow clock outlasts it.
+func azureTokens(id azcore.TokenCredential) oauth2.TokenSource {
+	return oauth2.ReuseTokenSourceWithExpiry(nil, azureIdentity{id}, 5*time.Minute)
 }
 
 // azureIdentity gets a token for who this pod, machine or user is.

@@ -10,10 +10,12 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
+	gce "cloud.google.com/go/compute/metadata"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/google"
 )
@@ -67,14 +69,35 @@ func googleLogin(base *http.Client) service {
 		defer mu.Unlock()
 		if client == nil {
 			ctx := context.WithValue(context.Background(), oauth2.HTTPClient, base)
-			who, err := google.FindDefaultCredentials(ctx, googleScope)
+			tokens, err := googleTokens(ctx, google.FindDefaultCredentials)
 			if err != nil {
 				return nil, fmt.Errorf("%w for Google Cloud: run gcloud auth application-default login, or set GOOGLE_APPLICATION_CREDENTIALS to a key file (%w)", errNobody, err)
 			}
-			client = oauth2.NewClient(ctx, who.TokenSource)
+			client = oauth2.NewClient(ctx, tokens)
 		}
 		return client, nil
 	}
+}
+
+// googleTokens calls find, which probes for the machine's identity only once in a process. If that fails,
+// and no file names another identity, it probes again.
+func googleTokens(
+	ctx context.Context, find func(context.Context, ...string) (*google.Credentials, error),
+) (oauth2.TokenSource, error) {
+	who, err := find(ctx, googleScope)
+	if err == nil {
+		return who.TokenSource, nil
+	}
+	_, noFile := os.Stat(filepath.Join(os.Getenv("HOME"), ".config/gcloud/application_default_credentials.json"))
+	if noFile == nil || os.Getenv("GOOGLE_APPLICATION_CREDENTIALS") != "" {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	if !gce.OnGCEWithContext(ctx) {
+		return nil, err
+	}
+	return google.ComputeTokenSource("", googleScope), nil
 }
 
 // googleObject is what Google tells of one, as far as it matters here.

@@ -116,6 +116,7 @@ func TestGoogleResumable(t *testing.T) {
 		{"308 without Range later", "bytes 2000-", 2, forget, ""},
 		{"308 without Range forever", "bytes 1000-", 100, forget, "no progress"},
 		{"503 after half a chunk", "bytes 1000-", 1, respond(http.StatusServiceUnavailable, 300), ""},
+		{"busy for long", "bytes 1000-", 12, respond(http.StatusServiceUnavailable, 0), ""},
 		{"503 after the last chunk", "bytes 2000-", 1, respond(http.StatusServiceUnavailable, 1000), ""},
 		{"session not found", "bytes 1000-", 1, respond(http.StatusNotFound, 0), ""},
 		{"session gone", "bytes 1000-", 1, respond(http.StatusGone, 0), ""},

@@ -89,6 +89,7 @@ func (g *googleBucket) upload(ctx context.Context, u upload) error {
 func (g *googleBucket) send(ctx context.Context, session string, u upload, buffer []byte) error {
 	status := http.Header{"Content-Range": {fmt.Sprintf("bytes */%d", u.size)}}
 	var at, furthest int64
+	var waited busyWait
 	for setbacks := 0; ; {
 		chunk, header := buffer[:min(u.size-at, partBytes)], status
 		if len(chunk) > 0 {
@@ -98,6 +99,8 @@ func (g *googleBucket) send(ctx context.Context, session string, u upload, buffe
 			return err
 		}
 		a, err := g.once(ctx, http.MethodPut, session, header, chunk)
+		refusal, _ := errors.AsType[*answerError](err)
+		excused := refusal != nil && busy(refusal.status) && waited.pause(ctx, 0)
 		if transient(err) { // an unknown part of the chunk was stored
 			backOff(ctx, setbacks)
 			a, err = g.do(ctx, http.MethodPut, session, status, nil)
@@ -117,9 +120,9 @@ func (g *googleBucket) send(ctx context.Context, session string, u upload, buffe
 			return err
 		}
 		if next > furthest {
-			furthest, setbacks = next, 0
-		} else if next <= at {
-			setbacks++
+			furthest, setbacks, waited = next, 0, busyWait{}
+		} else if next <= at && !excused {
+			setbacks, waited = setbacks+1, busyWait{}
 		}
 		if at = next; setbacks == maxTries {
 			return fmt.Errorf("the upload makes no progress: the service has stored %d of %d bytes", at, u.size)

@@ -91,6 +91,9 @@ func (s service) once(ctx context.Context, method, to string, header http.Header
 	}
 	c := *shared
 	c.CheckRedirect = redirectReads
+	if chunk := len(body) > 0 && header.Get("Content-Range") != ""; !chunk { // a part of a chunk may have been stored
+		c.Transport = whileBusy{cmp.Or(c.Transport, http.DefaultTransport)}
+	}
 	a, err := c.Do(r)
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		failed.URL = withoutQuery(failed.URL)

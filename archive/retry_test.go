@@ -50,8 +50,9 @@ func TestCloudClientsRetryAlike(t *testing.T) {
 	for _, c := range []struct {
 		status, failures, requests int
 	}{
-		{http.StatusServiceUnavailable, maxTries - 1, maxTries},
-		{http.StatusServiceUnavailable, maxTries, maxTries},
+		{http.StatusInternalServerError, maxTries - 1, maxTries},
+		{http.StatusInternalServerError, maxTries, maxTries},
+		{http.StatusServiceUnavailable, 20, 21},
 		{http.StatusTooManyRequests, 1, 2},
 		{http.StatusRequestTimeout, 1, 2},
 		{http.StatusForbidden, 1, 1},

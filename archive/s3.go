@@ -92,6 +92,7 @@ func openS3(at *url.URL) (Store, error) {
 	default:
 		return nil, fmt.Errorf("archive %s: endpoint-path %q: use keep, or leave it out", at, use)
 	}
+	way = whileBusy{way}
 	c, err := minio.New(endpoint.Host, &minio.Options{Secure: endpoint.Scheme == "https", Transport: way, MaxRetries: maxTries,
 		Region: cmp.Or(q.Get("region"), config.bucketRegion(where)), Creds: credentials.New(&awsLogin{}),
 		BucketLookup: lookup})
