@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
@@ -192,6 +193,9 @@ func (r *restoring) writeDB(path string) (v2 []byte, err error) {
 	defer func() { err = errors.Join(err, b.Close()) }()
 	cluster, _ := version.Parse(string(b.Get(member.BucketCluster, []byte("clusterVersion"))))
 	r.etcd2 = cluster.V2Only()
+	if stored := b.Get(bucketMeta, keyTerm); len(stored) == 8 {
+		r.flags.term = max(r.flags.term, binary.BigEndian.Uint64(stored))
+	}
 	if r.flags.change != nil {
 		if err := r.flags.change(b); err != nil {
 			return nil, err
@@ -318,7 +322,7 @@ func (r *restoring) writeWAL(at raftpb.SnapshotMetadata) (err error) {
 		}
 		entries = append(entries, raftpb.Entry{Type: raftpb.EntryConfChange, Term: restoreTerm, Index: uint64(i + 1), Data: data})
 	}
-	state := raftpb.HardState{Term: restoreTerm, Vote: r.plan.members[0].ID, Commit: at.Index}
+	state := raftpb.HardState{Term: startTerm(r.flags.term, time.Now()), Vote: r.plan.members[0].ID, Commit: at.Index}
 	if err := w.Save(state, entries); err != nil {
 		return err
 	}

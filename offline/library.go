@@ -20,6 +20,8 @@ type RestoreOptions struct {
 	// Bump raises the revision by so much and marks all before as compacted: clients that
 	// have seen later revisions than the snapshot's find out. 0: neither.
 	Bump uint64
+	// Term is a Raft term that the old cluster has reached. The member starts above it, and above the snapshot's.
+	Term uint64
 	// Move takes the file for the member, where the file system lets it, and looks at no
 	// checksum: it is for one that the caller has just made, without one.
 	Move bool
@@ -45,7 +47,8 @@ func Restore(file string, o RestoreOptions) error {
 	}
 	t := &tool{name: "theseus offline", stdin: nil, stdout: io.Discard, stderr: io.Discard, fs: vfs.OS, noSync: o.NoSync}
 	return t.restore(file, restoreFlags{dataDir: o.DataDir, name: o.Name, cluster: o.Cluster, token: o.Token, peer: o.PeerURLs,
-		bump: o.Bump, markCompacted: o.Bump > 0, move: o.Move, skipHash: o.Move, change: o.Change, v2: o.V2, onRead: o.OnRead})
+		bump: o.Bump, markCompacted: o.Bump > 0, move: o.Move, skipHash: o.Move, change: o.Change, v2: o.V2, onRead: o.OnRead,
+		term: o.Term})
 }
 
 // CheckSnapshot compares a snapshot file with the checksum at its end.

@@ -26,6 +26,7 @@ type restoreFlags struct {
 	v2                         []byte
 	onRead                     func(bytes int64)
 	bump                       uint64
+	term                       uint64 // the highest that the old cluster is known to have reached
 	mapBytes                   uint64 // accepted and logged: what is needed is known
 }
 

@@ -225,10 +225,20 @@ func Restore(ctx context.Context, archive, id string, o RestoreOptions) error {
 	if o.V2, err = ReadV2(ctx, archive, &m); err != nil {
 		return err
 	}
+	all, _ := List(ctx, archive) // a damaged manifest must not stop the restore of another backup
+	o.Term = max(o.Term, m.Term, highestTerm(all))
 	if err := offline.Restore(path, o); err != nil {
 		return fmt.Errorf("restore %s: %w", id, err)
 	}
 	return nil
+}
+
+// highestTerm returns the Raft term that a restore must exceed, whichever of the backups it starts from.
+func highestTerm(all []Manifest) (term uint64) {
+	for i := range all {
+		term = max(term, all[i].Term)
+	}
+	return term
 }
 
 func sumOf(path string) (sum string, size int64, err error) {

@@ -14,6 +14,7 @@ type Located struct {
 	Reached
 	Backup Manifest  // the full backup that the restore starts from
 	Until  time.Time // the archive has every change after Backup up to this time
+	Term   uint64    // the highest Raft term of any backup under this name
 }
 
 // Locate resolves a point without writing anything. It reads the changes that lead there, so it
@@ -27,7 +28,7 @@ func Locate(ctx context.Context, url, cluster string, to Point) (Located, error)
 	if err != nil {
 		return Located{}, err
 	}
-	found := Located{Backup: *m, Until: m.Taken}
+	found := Located{Backup: *m, Until: m.Taken, Term: highestTerm(p.all)}
 	if l != nil {
 		found.Until = latest(m.Taken, l.end().Tail.Until)
 	}
@@ -47,7 +48,7 @@ func End(ctx context.Context, url, cluster string) (Located, error) {
 		return Located{}, err
 	}
 	m, l := p.newest()
-	found := Located{Backup: *m, Until: m.Taken}
+	found := Located{Backup: *m, Until: m.Taken, Term: highestTerm(p.all)}
 	found.Revision, found.V2, found.V2Err, found.Stale = m.Revision, m.V2, m.V2Err, m.Stale
 	if m.Auth != nil {
 		found.Auth = &AuthState{AuthVersion: *m.Auth}

@@ -78,6 +78,10 @@ func TestOneClusterPerName(t *testing.T) {
 			" --data-dir "+m.Dir+archive, 0, m.Dir+"\n")
 		m.Start()
 		c.WaitHealthy()
+		end, err := backup.End(t.Context(), "dir:"+dir, "prod")
+		if st, _ := m.Status(t.Context()); err != nil || end.Term < 2 || st.GetRaftTerm() <= end.Term {
+			t.Errorf("term %d follows term %d: %v", st.GetRaftTerm(), end.Term, err)
+		}
 	}
 
 	expect(t, "take"+of(first), 0, "40 keys")

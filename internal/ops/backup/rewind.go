@@ -98,6 +98,7 @@ func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
 		if ctx.Err() != nil {
 			return at, context.Cause(ctx)
 		}
+		one.Term = max(one.Term, highestTerm(p.all))
 		if one.Move, one.V2 = move, v2; move { // and changed when it is opened there: it is looked at for damage once
 			one.Change = func(b *backend.Backend) (err error) {
 				at, err = p.replay(ctx, m, o, b)
