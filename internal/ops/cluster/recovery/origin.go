@@ -101,7 +101,7 @@ func (j *restoreJob) findOrigin(ctx context.Context, env *frame.Env) (o origin, 
 
 func archiveOrigin(asked backup.Point, found backup.Located) origin {
 	full := found.Backup
-	o := origin{Term: full.Term, Point: fixed(asked, found), Until: found.Until}
+	o := origin{Term: max(full.Term, found.Term), Point: fixed(asked, found), Until: found.Until}
 	o.ClusterID, o.Revision = uint64(full.ClusterID), found.Revision
 	o.Bytes, o.HasV2 = full.Size, full.V2 != nil
 	o.Version, _ = version.Parse(full.Versions.Cluster) // if it is unknown, the rebuild step checks
