@@ -18,11 +18,14 @@ type Backup struct {
 	Age     time.Duration `json:"age,omitempty"`    // of the later of the two, in ns
 	Err     string        `json:"err,omitempty"`    // why none is known
 	Stale   bool          `json:"stale,omitempty"`  // the full backup was taken without a quorum
+	None    bool          `json:"none,omitempty"`   // the archive was read, and has no backup
 }
 
 // Text is the age of the backup at a time, for display.
 func (b Backup) Text(now time.Time) string {
 	switch {
+	case b.None:
+		return "none in the archive"
 	case b.Err != "":
 		return "unknown"
 	case b.Changes.After(b.Full):
@@ -55,13 +58,29 @@ func (e *Eye) readArchive(ctx context.Context) *archiveState {
 	}
 	a := &archiveState{Archive: e.reach.Archive, read: time.Now()}
 	a.err = remote.Bounded(ctx, archiveLimit, func(ctx context.Context) (err error) {
-		a.latest, err = backup.Latest(ctx, a.URL, a.Cluster)
+		a.latest, err = latestBackup(ctx, a.Archive)
 		return err
 	})
 	if ctx.Err() == nil {
 		e.archive = a
 	}
 	return a
+}
+
+// latestBackup returns when ctx ends, although a cloud's library may go on looking for credentials
+// until its own time limit.
+func latestBackup(ctx context.Context, a Archive) (backup.Freshness, error) {
+	done := make(chan archiveState, 1)
+	go func() {
+		latest, err := backup.Latest(ctx, a.URL, a.Cluster)
+		done <- archiveState{latest: latest, err: err}
+	}()
+	select {
+	case got := <-done:
+		return got.latest, got.err
+	case <-ctx.Done():
+		return backup.Freshness{}, context.Cause(ctx)
+	}
 }
 
 // judge sets c.Backup, and adds a problem if the backups are missing or old.
@@ -74,21 +93,25 @@ func (a *archiveState) judge(c *Cluster, clusterID uint64) {
 	} else {
 		b.Err = remote.OneLine(a.err)
 	}
-	switch {
-	case errors.Is(a.err, backup.ErrNoBackup):
+	b.None = errors.Is(a.err, backup.ErrNoBackup)
+	switch behind := c.Taken.Sub(b.Changes); {
+	case b.None && a.Advisory:
+		return
+	case b.None:
 		p.Text, p.Why = "the archive has no backup", b.Err
 	case a.err != nil:
 		p.Text, p.Why, p.Next = "the archive cannot be read", b.Err, "check --archive, --cluster and the credentials for the archive"
 	case clusterID != 0 && a.latest.ClusterID != 0 && uint64(a.latest.ClusterID) != clusterID:
 		p.Text, p.Why = "the last backup is of another cluster", "its cluster ID differs: --archive or --cluster is wrong, or the cluster was rebuilt since"
-	case b.Age > cmp.Or(a.MaxAge, day):
+	case !a.Advisory && b.Age > cmp.Or(a.MaxAge, day):
 		p.Text = "the last backup is " + span(b.Age) + " old"
 	case a.latest.Stale && !b.Changes.After(b.Full):
 		p.Text, p.Why, p.Warning = "the last backup is possibly stale", "it was taken without a quorum", true
-	case b.Changes.After(b.Full) && b.Age > changesBehind:
-		p.Text, p.Next, p.Warning = "no changes were archived for "+span(b.Age), "check that theseus backup run is running, and read its log", true
+	case !b.Changes.IsZero() && behind > changesBehind:
+		p.Text, p.Next, p.Warning = "no changes were archived for "+span(behind), "check that theseus backup run is running, and read its log", true
 	default:
 		return
 	}
+	p.Warning = p.Warning || a.Advisory
 	c.Problems = append(c.Problems, p)
 }

@@ -143,11 +143,17 @@ func (c Certificate) problem(now time.Time) Problem {
 func renewal(who string, use CertificateUse) string {
 	switch {
 	case use == CACertificate || use == PeerCACertificate:
-		return "renew the CA certificate, put it in the CA files of the members and their clients, then run theseus cluster restart -f INVENTORY"
+		side := "client"
+		if use == PeerCACertificate {
+			side = "peer"
+		}
+		return "run theseus cluster tls rotate-ca " + side + " -f INVENTORY; or " +
+			"renew the CA certificate, put it in the CA files of the members and their clients, then run theseus cluster restart -f INVENTORY"
 	case who == thisClient:
-		return "renew the certificate that --cert names"
+		return "renew the certificate that --cert names; theseus cluster tls renew -f INVENTORY renews the inventory's"
 	}
-	return "replace the member's certificate and key files, which new connections use at once; if the file names change, run theseus cluster restart -f INVENTORY"
+	return "run theseus cluster tls renew -f INVENTORY, which also works after the expiry; or " +
+		"replace the member's certificate and key files, which new connections use at once; if the file names change, run theseus cluster restart -f INVENTORY"
 }
 
 // nameTLSFault says so if a member does not answer because of a certificate.

@@ -103,6 +103,7 @@ func (s *scene) judge(taken time.Time) Cluster {
 	s.advise(&c)
 	s.urls(&c)
 	s.certificates(&c)
+	s.sharedCA(&c)
 	s.compaction(&c)
 	s.replication(&c)
 	// An expired certificate is the cause of the URL failures that come with it.

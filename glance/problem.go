@@ -156,5 +156,8 @@ func (c *Cluster) conclude() {
 		c.Well, c.Verdict = false, c.Problems[serious].Title()
 	case len(c.Problems) > 0:
 		c.Verdict += "; " + count(len(c.Problems), "warning")
+		if i := slices.IndexFunc(c.Problems, func(p Problem) bool { return p.Kind == BackupProblem }); i >= 0 {
+			c.Verdict += " (" + c.Problems[i].Text + ")"
+		}
 	}
 }

@@ -126,6 +126,7 @@ func TestExpiredCertificateFailsItsURL(t *testing.T) {
 
 func TestBackupProblems(t *testing.T) {
 	now := time.Now()
+	advisory, old := Archive{Advisory: true}, now.Add(-3*day)
 	for _, tc := range []struct {
 		archive       archiveState
 		text, problem string
@@ -136,6 +137,11 @@ func TestBackupProblems(t *testing.T) {
 		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * day)}}, "3 days ago", "the last backup is 3 days old", false},
 		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * day), Changes: now.Add(-time.Minute)}}, "60 seconds ago (changes), 3 days ago (full)", "", false},
 		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * day), Changes: now.Add(-time.Hour)}}, "60 minutes ago (changes), 3 days ago (full)", "no changes were archived for 60 minutes", true},
+		{archiveState{Archive: advisory, err: backup.ErrNoBackup}, "none in the archive", "", false},
+		{archiveState{Archive: advisory, latest: backup.Freshness{Full: old}}, "3 days ago", "", false},
+		{archiveState{Archive: advisory, latest: backup.Freshness{Full: now, Changes: old}},
+			"0 seconds ago", "no changes were archived for 3 days", true},
+		{archiveState{Archive: advisory, err: errors.New("denied")}, "unknown", "the archive cannot be read", true},
 		{archiveState{err: errors.New("access denied")}, "unknown", "the archive cannot be read", false},
 	} {
 		c, p := Cluster{Taken: now}, Problem{}

@@ -92,7 +92,9 @@ func (e *Eye) survey(ctx context.Context, s *scene) survey {
 		out.handshakes = each(secure, func(u string) diagnose.Handshake { return diagnose.Certificates(probing, u, remote.TLSOf(e.http)) })
 	})
 	wg.Go(func() {
-		out.ports = each(peerURLs, func(u string) diagnose.PeerPort { return diagnose.Peer(probing, u) })
+		out.ports = each(peerURLs, func(u string) diagnose.PeerPort {
+			return diagnose.Peer(probing, u, remote.TLSOf(e.http))
+		})
 	})
 	wg.Go(func() { out.reports = e.reports(ctx, s.members) })
 	out.spares, _ = e.all(ctx, spare, s.peers)

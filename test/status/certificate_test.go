@@ -81,8 +81,8 @@ func (a *authority) clientFlags(m *cluster.Member, name string, left time.Durati
 	return []string{"--endpoints", m.ClientURL(), "--cacert", a.path("ca.pem"), "--cert", cert, "--key", key}
 }
 
-// TestCertificates replaces the certificates of a running cluster, whose peer ports want a
-// certificate that top does not send.
+// TestCertificates replaces the certificates of a running cluster, which has one CA for both sides.
+// Only m1 limits the names of its peers.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
 	servers(t, func(t *testing.T, b cluster.Binary) {
@@ -90,11 +90,15 @@ func TestCertificates(t *testing.T) {
 		c := cluster.Prepare(t, cluster.Options{Size: 3, Binary: b, Scheme: "https"})
 		for _, m := range c.Members {
 			m.Args = ca.serverFlags(m, year, year)
+			if m.Name == "m1" {
+				m.Args = append(m.Args, "--peer-cert-allowed-cn=m1-peer,m2-peer,m3-peer")
+			}
 			m.Start()
 		}
 		m1, m3 := c.Members[0], c.Members[2]
 		flags := ca.clientFlags(m1, "operator", 90*day+time.Hour)
-		says(t, top(flags...), 0, "healthy: 3 members, tolerates 1 failure ", "365 days", "730 days")
+		says(t, top(flags...), 0, "healthy: 3 members, tolerates 1 failure; 1 warning", "365 days", "730 days",
+			"a client certificate opens the peer port of m2 and m3")
 		got := look(t, 0, flags...)
 		wantURL(t, got, glance.PeerURL, m3.PeerURL(), glance.Working, "")
 		if first := got.Certificates[0]; first.Use != glance.ClientCertificate || first.Who != "this client" || first.Days != 90 {
@@ -110,12 +114,13 @@ func TestCertificates(t *testing.T) {
 		}
 		says(t, top(ca.clientFlags(m1, "old", expired)...), 3, "client certificate expired", "renew the certificate that --cert names")
 		ca.serverFlags(m3, 20*day+time.Hour, year)
-		says(t, top(flags...), 0, "; 1 warning", "m3: the server certificate expires in 20 days")
+		says(t, top(flags...), 0, "; 2 warnings", "m3: the server certificate expires in 20 days")
 		ca.serverFlags(m3, time.Hour, year)
 		says(t, top(flags...), 3, "m3: the server certificate expires in")
 		ca.serverFlags(m3, expired, year)
 		says(t, top(flags...), 3, "m3: server certificate expired   cluster version", "theseus cluster restart -f INVENTORY")
-		says(t, explain(flags...), 3, "state of m3: server certificate expired")
+		says(t, explain(flags...), 3, "state of m3: server certificate expired", "theseus cluster tls renew",
+			"opens the peer port")
 		console(t, flags...)("m3: server certificate expired", "Next certificate expiry")
 		ca.serverFlags(m3, year, expired)
 		says(t, top(flags...), 3, "m3: the peer certificate has expired")

@@ -8,6 +8,7 @@ import (
 	"html"
 	"io"
 	"net/http"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -146,7 +147,7 @@ func TestBackupAge(t *testing.T) {
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{})
 	flags := []string{"--endpoints", c.Members[0].ClientURL(), "--archive", t.TempDir()}
-	says(t, top(flags...), 3, "the archive has no backup", "last backup: unknown")
+	says(t, top(flags...), 3, "the archive has no backup", "last backup: none")
 	says(t, append([]string{"backup", "take", "--cluster", "prod"}, flags...), 0)
 	if b := look(t, 0, flags...).Backup; b == nil || b.ID == "" || b.Full.IsZero() || b.Age <= 0 {
 		t.Errorf("backup: %+v", b)
@@ -156,6 +157,16 @@ func TestBackupAge(t *testing.T) {
 	says(t, explain(old...), 3, "backup of the cluster: the last backup is", "last backup: ")
 	console(t, flags...)("Last backup", " ago", "healthy: 1 member")
 	other := cluster.New(t, cluster.Options{})
+	inventory := func(endpoint string) string {
+		file := t.TempDir() + "/cluster.yaml"
+		text := "cluster: prod\nbackup: {archive: 'dir:" + flags[3] + "'}\nmembers: [{name: m1, endpoint: '" + endpoint + "'}]"
+		must(t, os.WriteFile(file, []byte(text), 0o600))
+		return file
+	}
+	says(t, top("-f", inventory(flags[1])), 0, "last backup: ", " ago")
+	says(t, top("-f", inventory(flags[1]), "--max-backup-age", "1ms"), 3, "the last backup is")
+	says(t, top("-f", inventory(other.Endpoints()[0])), 0, "1 warning (the last backup is of another cluster)")
+	console(t, "-f", inventory(flags[1]))("Last backup", " ago")
 	says(t, top("--endpoints", other.Members[0].ClientURL(), flags[2], flags[3]), 3, "the last backup is of another cluster")
 	says(t, top("--endpoints", flags[1]+","+other.Members[0].ClientURL()), 3, "it belongs to another cluster")
 	says(t, top("--cluster", "prod"), 2, "need --archive")

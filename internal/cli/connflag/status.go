@@ -1,6 +1,8 @@
 package connflag
 
 import (
+	"cmp"
+
 	"github.com/spf13/cobra"
 
 	"theseus/internal/ops/backup"
@@ -19,25 +21,30 @@ func AddStatus(cmd *cobra.Command) *Status {
 	s := &Status{Flags: Add(cmd)}
 	s.Lookup(Endpoints).Usage = "client URLs as `URL,...`; other members are discovered (default http://127.0.0.1:2379)"
 	flags := cmd.Flags()
-	flags.StringVar(&s.archive.URL, "archive", "", "show the age of the last backup in the archive at `LOCATION`")
+	flags.StringVar(&s.archive.URL, "archive", "", "show the age of the last backup in the archive at `LOCATION` "+
+		"(default: backup.archive in the inventory)")
 	flags.StringVar(&s.archive.Cluster, "cluster", "", "the cluster's `NAME` in the archive, if that holds several")
 	flags.DurationVar(&s.archive.MaxAge, "max-backup-age", 0,
-		"report a problem if the last backup is older than `DURATION` (default 24h)")
+		"report a problem if the last backup is older than `DURATION` (default 24h with --archive)")
 	return s
 }
 
 // Reach is [Flags.Resolve] with the archive, in the form that package glance takes.
 func (s *Status) Reach() (reach.Reach, error) {
-	if err := s.archive.Validate(); err != nil {
-		return reach.Reach{}, err
-	}
 	c, err := s.Resolve()
 	if err != nil {
 		return reach.Reach{}, err
 	}
+	a := s.archive
+	if inv := c.Inventory; inv != nil && inv.Backup.Archive != "" && !s.cmd.Flags().Changed("archive") {
+		a.URL, a.Cluster, a.Advisory = inv.Backup.Archive, cmp.Or(a.Cluster, inv.Cluster), a.MaxAge == 0
+	}
+	if err := a.Validate(); err != nil {
+		return reach.Reach{}, err
+	}
 	r, err := reach.FromOptions(c.Options)
 	r.Endpoints = append(r.Endpoints, r.Standbys...) // without a quorum, nobody lists them
-	r.Archive = s.archive
-	r.Archive.URL = backup.Location(s.archive.URL, nil, "")
+	r.Archive = a
+	r.Archive.URL = backup.Location(a.URL, nil, "")
 	return r, err
 }

@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -13,7 +14,7 @@ import (
 	"syscall"
 )
 
-// PeerPort is what a peer URL showed to a caller without credentials.
+// PeerPort is what a peer URL showed to a caller that is not a member.
 type PeerPort struct {
 	Cause            string            // why no peer port answered; "" if one did
 	Refused          bool              // the host refused the TCP connection
@@ -21,12 +22,13 @@ type PeerPort struct {
 	WantsCertificate bool              // the port ended the connection after it asked for a certificate
 	ClusterID        string            // in hex; "" if the port did not report it
 	Certificate      *x509.Certificate // that the port presented, not verified
+	Accepted         *x509.Certificate // the client certificate, if the port served it
 }
 
-// Peer asks the peer port at an http or https URL for its cluster ID. It presents no
-// certificate, uses no proxy and follows no redirect. The caller does not know the peers' CA,
-// so the port's certificate is returned without being verified.
-func Peer(ctx context.Context, peerURL string) (p PeerPort) {
+// Peer asks the peer port at an http or https URL for its cluster ID. It presents the certificate of
+// client, which may be nil, only to a port that asks for its CA. It uses no proxy and follows no redirect.
+// The caller does not know the peers' CA, so the port's certificate is returned without being verified.
+func Peer(ctx context.Context, peerURL string, client *tls.Config) (p PeerPort) {
 	ctx, cancel := context.WithTimeout(ctx, Limit)
 	defer cancel()
 	t, f := parse(peerURL, nil)
@@ -39,12 +41,12 @@ func Peer(ctx context.Context, peerURL string) (p PeerPort) {
 	}
 	defer done()
 	p.Local = isLocal(conn)
-	h := &handshake{conf: new(tls.Config)} // it has no certificate to send
+	h := &handshake{conf: cmp.Or(client, new(tls.Config))}
 	if t.tls != nil {
 		conn = tls.Client(conn, &tls.Config{
 			ServerName: t.name, MinVersion: tls.VersionTLS12, InsecureSkipVerify: true,
 			VerifyConnection:     func(s tls.ConnectionState) error { p.Certificate = s.PeerCertificates[0]; return nil },
-			GetClientCertificate: h.certificate,
+			GetClientCertificate: h.ifTrusted,
 		})
 	}
 	r, err := Head(conn, &url.URL{Host: t.address, Path: "/members"})
@@ -59,8 +61,18 @@ func Peer(ctx context.Context, peerURL string) (p PeerPort) {
 		p.Cause = "the server is not a peer port (/members: " + http.StatusText(r.StatusCode) + ")"
 	default:
 		p.ClusterID = printable(r.Header.Get("X-Etcd-Cluster-ID"))
+		p.Accepted = h.sent
 	}
 	return p
+}
+
+// ifTrusted is certificate for a server that lists the certificate's CA. Another one gets none.
+func (h *handshake) ifTrusted(r *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+	c, err := h.certificate(r)
+	if err != nil || h.sent == nil || r.SupportsCertificate(c) != nil {
+		c, h.sent = new(tls.Certificate), nil
+	}
+	return c, nil
 }
 
 // maxHead bounds the status line and headers of a response, in bytes.

@@ -10,6 +10,9 @@ type Archive struct {
 	URL     string        // dir:PATH, s3://..., gs://... or azblob://...
 	Cluster string        // the cluster's name in the archive; "" if it holds one cluster
 	MaxAge  time.Duration // of the last backup; 0 means 24 hours
+	// Advisory is for an archive that nobody asked to check. Its findings are only warnings, and it
+	// need not have recent backups unless it has had a continuous one.
+	Advisory bool
 }
 
 // Validate reports settings that do not go together.
@@ -18,7 +21,7 @@ func (a Archive) Validate() error {
 	case a.MaxAge < 0:
 		return errors.New("--max-backup-age must be positive")
 	case a.URL == "" && a != Archive{}:
-		return errors.New("--cluster and --max-backup-age need --archive")
+		return errors.New("--cluster and --max-backup-age need --archive, or an inventory with backup.archive")
 	}
 	return nil
 }
