@@ -122,7 +122,10 @@ store, and compares that store's hash with every endpoint's hash at the same rev
 
 A snapshot that matches becomes a backup: ID.db and its manifest ID.json. One that does not match is
 kept as ID.db.unproven. Nothing in the archive is overwritten, and only prune and --keep remove
-backups.` + v2Help,
+backups.
+
+Without a quorum, it warns and marks the backup as possibly stale. If the name in the archive belongs
+to another cluster, it warns and keeps the backup as a separate history.` + v2Help,
 		example: `theseus backup take -f inventory.yaml
 theseus backup take --archive dir:/var/backups/etcd --cluster prod \
   --endpoints https://10.0.0.2:2379,https://10.0.0.1:2379,https://10.0.0.3:2379 --cacert ca.crt`,
