@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"theseus/internal/platform"
 	"theseus/internal/vfs"
 	"theseus/internal/vfs/vfstest"
 )
@@ -16,7 +17,7 @@ import (
 // TestWriteOnce appends as a log does, at any offset and from any address, also where direct writes are refused.
 func TestWriteOnce(t *testing.T) {
 	const directBytes, blockBytes = vfs.DirectBytes, vfs.BlockBytes
-	for _, refuses := range []bool{false, true} {
+	for _, refuses := range []bool{false, platform.Linux} { // only Linux tries direct writes
 		path, writes := filepath.Join(t.TempDir(), "log"), 0
 		f, err := vfstest.NewFault(vfs.OS, func(op vfstest.Op, _ string) error {
 			if writes++; refuses && op == vfstest.OpWrite && writes == 2 {

@@ -1,0 +1,3 @@
+// Package portable tests, on Linux, a binary with the fallbacks and refusals of the macOS build.
+// Run it with `make portable`.
+package portable
