@@ -9,6 +9,9 @@ APISERVERS  ?= v1.37.2 v1.34.4
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 LINT_VERSION := v2.15.0
 LINT        := $(CURDIR)/build/tools/$(LINT_VERSION)/golangci-lint
+ACTIONLINT  := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+HELM_VERSION := v3.19.5
+HELM        := $(CURDIR)/build/tools/$(HELM_VERSION)/helm
 # The nested modules that CI compiles anyway. The others have very large dependencies.
 LINT_MODULES := . packaging test/browser
 GO_FILES     = git ls-files -z --cached --others --exclude-standard '*.go'
@@ -39,7 +42,7 @@ MAKEFLAGS += --no-print-directory
 
 .PHONY: $(SUITES) help build runner run demo fmt lint vet staticcheck quick unit unit-server unit-tools peers test nightly suites prove-server prove-commands interop-full \
 	etcd-quick systemd docs bench bench-quick bench-graphs bench-large bench-slow-disks bench-network bench-upgrade \
-	bench-recovery bench-apiserver dist clean
+	bench-recovery bench-apiserver dist publish portable workflows clean
 
 build: ## build the binary, build/theseus
 	$(GO) build -o build/theseus ./cmd/theseus
@@ -214,13 +217,30 @@ bench-slow-disks: build peers ## count failed requests on slow disks beside etcd
 bench-network: build peers ## count failed requests under network faults beside etcd 3.7; needs root, iproute2 and nftables (ONLY=DNS selects cells)
 	./build/theseus bench --peers build/peers --rounds 1 --against 3.7 --network --parallel 7 --only '$(value ONLY)'
 
-dist: ## build packages, images, man pages, a bill of materials and checksums in build/dist (ARCH=amd64 selects one architecture)
+dist: ## build packages, images, man pages, a bill of materials and checksums in build/dist (ARCH="amd64 darwin/arm64" selects some)
 	rm -rf build/dist
 	./packaging/build.sh $(ARCH)
 
-dist-check: dist runner ## check that the packages build reproducibly, then install, start and remove them
+publish: FROM = build/dist
+publish: $(if $(REGISTRY),dist) ## push the image and the Helm chart to REGISTRY=HOST[:PORT][/PATH] (REPLACE=1 overwrites a published version)
+	$(if $(REGISTRY),,$(error name the registry: make publish REGISTRY=HOST[:PORT][/PATH]))
+	cd packaging && GOWORK=off $(GO) run ./publish $(if $(filter 1,$(REPLACE)),-replace) '$(abspath $(FROM))' '$(REGISTRY)'
+
+workflows: ## check the GitHub workflows with actionlint
+	$(GO) run $(ACTIONLINT)
+
+portable: build runner ## test on Linux the fallbacks that the macOS build uses; needs root, Docker and debootstrap
+	./test/interop/peers/build.sh 3.5
+	$(GO) build -tags portable -o build/portable/theseus ./cmd/theseus
+	THESEUS_BINARY=$(CURDIR)/build/portable/theseus $(GO_TEST) -tags portable -vet off -count 1 -timeout 20m \
+		./internal/platform ./internal/vfs/... ./test/smoke ./test/portable
+
+$(HELM):
+	GOBIN=$(@D) $(GO) install helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
+
+dist-check: dist runner workflows portable $(HELM) ## check that the packages build reproducibly, install them, and publish them to a registry on loopback
 	./packaging/twice.sh $(ARCH)
-	THESEUS_DIST=$(CURDIR)/build/dist $(GO_TEST) -count 1 -v -timeout 20m ./test/packages
+	HELM=$(HELM) THESEUS_DIST=$(CURDIR)/build/dist $(GO_TEST) -count 1 -v -timeout 20m ./test/packages
 
 help: ## list the targets
 	@sed -n 's/^\([a-z][a-z0-9 -]*\):.*## /\1: /p' Makefile

@@ -3,13 +3,17 @@
 # the Helm chart, the bill of materials and checksums. The build is reproducible for a given
 # commit and Go version; twice.sh checks that.
 #
-#	build.sh [amd64|arm64]...     (default: both)
+#	build.sh [amd64|arm64|darwin/amd64|darwin/arm64]...     (default: all; the first two are for Linux)
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 root=$(dirname "$here")
 out=$root/build/dist
-[ $# -gt 0 ] || set -- amd64 arm64
+[ $# -gt 0 ] || set -- amd64 arm64 darwin/amd64 darwin/arm64
+if [ "$(uname)" != Linux ]; then
+	echo "dist: this needs Linux and GNU tar; 'make build' builds the program for this machine" >&2
+	exit 1
+fi
 
 export CGO_ENABLED=0 GOFLAGS=-mod=readonly GOWORK=off GOOS= GOARCH= GOAMD64=v1 GOARM64=v8.0 GOEXPERIMENT=
 # Everything is dated by the commit: a clock in a package would make each build another.
@@ -22,9 +26,9 @@ tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 mkdir -p "$out" "$tmp/bin"
 
-# binary ARCH FILE
+# binary OS ARCH FILE
 binary() {
-	(cd "$root" && GOARCH=$1 go build -trimpath -buildvcs=false -ldflags='-s -w -buildid=' -o "$2" ./cmd/theseus)
+	(cd "$root" && GOOS=$1 GOARCH=$2 go build -trimpath -buildvcs=false -ldflags='-s -w -buildid=' -o "$3" ./cmd/theseus)
 }
 
 tool() { (cd "$here" && go build -o "$tmp/bin/$1" "$2"); }
@@ -52,28 +56,31 @@ echo "dist: the tools"
 tool nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm
 tool cyclonedx-gomod github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod
 tool image ./image
-binary "" "$tmp/bin/theseus"
+binary "" "" "$tmp/bin/theseus"
 VERSION=$("$tmp/bin/theseus" version | sed -n 's/^theseus Version: //p')
 # The image's second name reads as etcd's: kubeadm, Cluster API and etcd-operator take the tag for etcd's version.
 as_etcd=theseus/etcd:$("$tmp/bin/theseus" version | sed -n 's/^etcd Version: //p')-theseus.$VERSION
 stage "$tmp/stage"
 
-for ARCH; do
+for target; do
+	[[ $target == */* ]] || target=linux/$target
+	os=${target%/*} ARCH=${target#*/}
 	export ARCH VERSION STAGE=$tmp/stage
-	echo "dist: $VERSION for linux/$ARCH"
-	binary "$ARCH" "$STAGE/usr/bin/theseus"
+	echo "dist: $VERSION for $target"
+	binary "$os" "$ARCH" "$STAGE/usr/bin/theseus"
 	even "$STAGE"
-	name=theseus_${VERSION}_linux_$ARCH
+	name=theseus_${VERSION}_${os}_$ARCH
 	tar --sort=name --owner=0 --group=0 --numeric-owner -C "$STAGE/usr" --transform "flags=r;s,^\.,$name," -cf - . | gzip -9n >"$out/$name.tar.gz"
+	"$tmp/bin/cyclonedx-gomod" bin -json -noserial -output "$out/$name.cdx.json" "$STAGE/usr/bin/theseus" 2>/dev/null
+	sed -i -E "s/(\"timestamp\": )\"[^\"]*\"/\1\"$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)\"/" "$out/$name.cdx.json"
+	# The tool lists the hashes of its own binary, which depend on where it was built.
+	sed -i '/^    "tools": \[/,/^    \]/{/^        "hashes": \[/,/^        \],/d}' "$out/$name.cdx.json"
+	[ "$os" = linux ] || continue
 	for kind in deb rpm; do
 		(cd "$here" && "$tmp/bin/nfpm" package --config nfpm.yaml --packager "$kind" --target "$out/$name.$kind" >/dev/null)
 	done
 	"$tmp/bin/image" -out "$out/$name.image.tar" -tag "theseus:$VERSION,$as_etcd" \
 		-version "$VERSION" -arch "$ARCH" -time "$SOURCE_DATE_EPOCH" "$STAGE/usr/bin/theseus"
-	"$tmp/bin/cyclonedx-gomod" bin -json -noserial -output "$out/$name.cdx.json" "$STAGE/usr/bin/theseus" 2>/dev/null
-	sed -i -E "s/(\"timestamp\": )\"[^\"]*\"/\1\"$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)\"/" "$out/$name.cdx.json"
-	# The tool lists the hashes of its own binary, which depend on where it was built.
-	sed -i '/^    "tools": \[/,/^    \]/{/^        "hashes": \[/,/^        \],/d}' "$out/$name.cdx.json"
 done
 
 # Helm's format is a plain archive.

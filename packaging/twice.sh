@@ -3,7 +3,7 @@
 # elsewhere, for another user's umask and time zone and with empty caches of Go, and compares
 # every file. It takes some minutes.
 #
-#	twice.sh [amd64|arm64]...     (as build.sh was called)
+#	twice.sh [TARGET]...     (as build.sh was called)
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)

@@ -19,13 +19,18 @@ const emulator = "qemu-aarch64-static"
 // made is the path of a package, by the end of its name.
 func made(t *testing.T, end string) string {
 	t.Helper()
+	return madeFor(t, "linux", end)
+}
+
+func madeFor(t *testing.T, system, end string) string {
+	t.Helper()
 	dir := os.Getenv("THESEUS_DIST")
 	if dir == "" {
 		t.Skip("there are no packages to test: run `make dist-check`")
 	}
-	all, err := filepath.Glob(filepath.Join(dir, "theseus_*_linux_"+end))
+	all, err := filepath.Glob(filepath.Join(dir, "theseus_*_"+system+"_"+end))
 	if err != nil || len(all) != 1 {
-		cluster.Missing(t, "%s has no package *_%s (%v)", dir, end, all)
+		cluster.Missing(t, "%s has no package *_%s_%s (%v)", dir, system, end, all)
 	}
 	return all[0]
 }
