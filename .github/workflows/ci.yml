@@ -7,6 +7,7 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
+  workflow_call: # by release.yml
 
 permissions:
   contents: read
@@ -21,8 +22,9 @@ jobs:
       - uses: actions/checkout@v4
       - id: list
         run: |
-          case $GITHUB_EVENT_NAME in
-          push | pull_request) commands='[".ci/run"]' ;;
+          case $GITHUB_EVENT_NAME/$GITHUB_REF_TYPE in
+          push/tag) commands='[".ci/run", ".ci/run nightly SUITES=dist-check"]' ;;
+          push/* | pull_request/*) commands='[".ci/run"]' ;;
           *) commands=$(make suites | jq -Rc 'split(" ") | map(".ci/run nightly SUITES=" + .)') ;;
           esac
           echo "commands=$commands" >>"$GITHUB_OUTPUT"
