@@ -87,6 +87,9 @@ func TestInitAfterExpiry(t *testing.T) {
 	if r := c.Theseus("upgrade", "init", "--cluster=test", "--endpoints", old.Inventory().Endpoints()[0]); r.Code != 0 {
 		t.Fatal(r.Stderr)
 	}
+	if cert := c.Inventory().TLS.Cert; cert != "" {
+		t.Errorf("the inventory names %s, with which no member has responded", cert)
+	}
 	c.MustRun("tls", "rotate-ca", "client", "--new-keys", "--clients-ready", "--yes")
 	c.MustRun("tls", "rotate-ca", "peer", "--new-keys", "--yes")
 	expectCtl(t, c, "kept", "get", "k")

@@ -26,6 +26,7 @@ import (
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/textfile"
 	"theseus/upgrade/host"
@@ -206,8 +207,10 @@ func (s *survey) withLogin(ask func() error) error {
 func (s *survey) look(ctx context.Context, logins []string, key string, say func(format string, args ...any)) error {
 	say("inspecting this machine and querying %s ...", strings.Join(s.reach.Endpoints, ", "))
 	here := s.find(ctx, "", "")
-	s.borrow(here)
+	given := s.reach.TLS
+	s.borrow(append(lists.Filter(here, s.servesEndpoint), here...))
 	if err := s.withLogin(func() error { return s.list(ctx) }); err != nil {
+		s.reach.TLS = given // the borrowed files have expired, or are another cluster's
 		return s.lookAtHosts(ctx, slices.Concat(here, s.find(ctx, key, s.hostsAlone(logins)...)), err)
 	}
 	hosts := s.hosts(logins)

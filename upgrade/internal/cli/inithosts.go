@@ -110,8 +110,7 @@ func (s *survey) oneCluster(found []host.Found) ([]host.Found, error) {
 		if !s.named {
 			return s.cluster != "" && clusterName(f) == s.cluster
 		}
-		set := settingsOf(f)
-		return memberurl.Overlap(strings.Split(set["advertise-client-urls"]+","+set["listen-client-urls"], ","), s.reach.Endpoints)
+		return s.servesEndpoint(f)
 	})
 	switch names := lists.AppendNew(nil, lists.Map(found, clusterName)...); {
 	case ok:
@@ -122,6 +121,11 @@ func (s *survey) oneCluster(found []host.Found) ([]host.Found, error) {
 		return nil, fmt.Errorf("the hosts have members of the clusters %q: choose one with --cluster", names)
 	}
 	return found, nil
+}
+
+func (s *survey) servesEndpoint(f host.Found) bool {
+	set := settingsOf(f)
+	return memberurl.Overlap(strings.Split(set["advertise-client-urls"]+","+set["listen-client-urls"], ","), s.reach.Endpoints)
 }
 
 // certificatesOf returns the certificates in the file that a flag of a running member names, or nil.
