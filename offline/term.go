@@ -1,13 +1,13 @@
 package offline
 
-import "time"
+import (
+	"time"
 
-const (
-	// termMargin covers the elections after the last known term, where the clock does not.
-	termMargin = 1000
-	// termEpoch is the start of 2026, in Unix time.
-	termEpoch = 1_767_225_600
+	"theseus/internal/ops/rebuild"
 )
+
+// termMargin covers the elections after the last known term, where the clock does not.
+const termMargin = 1000
 
 // startTerm returns the Raft term of a restored member. A restore with the old flags gives the old cluster
 // ID, and clients such as Patroni reject a member of that cluster whose term is below one they have seen.
@@ -16,5 +16,5 @@ const (
 // restore of the same snapshot, so the term also grows with the clock, faster than elections raise it.
 // Members need not agree on it, because it is in no log entry.
 func startTerm(known uint64, now time.Time) uint64 {
-	return max(known+termMargin, uint64(max(now.Unix()-termEpoch, 0)))
+	return max(known+termMargin, rebuild.ClockTerm(now))
 }

@@ -154,6 +154,10 @@ func TestRestoreEncryptedArchiveAfterLosingAllDisks(t *testing.T) {
 	c.MustRun("restore", "--yes", "--identity", "key", "--revision", strconv.FormatInt(revision, 10))
 	c.Healthy(all...)
 	want(t, c.Client(), "key", "value")
+	// An earlier restore of this backup would have left no trace, so only the clock can put this one above it.
+	if got, err := c.Client().Get(t.Context(), "key"); err != nil || got.Header.RaftTerm < rebuild.ClockTerm(time.Now()) {
+		t.Errorf("the term does not follow the clock: %v, %v", got, err)
+	}
 }
 
 func TestInterruptedRestoreKeepsLaterWrites(t *testing.T) {

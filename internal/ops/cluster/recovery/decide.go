@@ -327,6 +327,8 @@ type past struct {
 	Term      uint64   `json:"term"`
 	Index     uint64   `json:"index"`
 	Revision  int64    `json:"revision"`
+	// UnseenTerms may have followed Term, if only a backup tells of that.
+	UnseenTerms uint64 `json:"unseenTerms,omitempty"`
 }
 
 // pastOf returns what the members' data shows of the cluster of source.
@@ -338,7 +340,7 @@ func pastOf(sites []site, source *data) past {
 
 // successor describes the cluster that follows p.
 func (p past) successor(pinTTL int64) rebuild.Target {
-	return rebuild.Target{ClusterID: p.ClusterID, Retired: p.IDs, Term: p.Term, Index: p.Index, PinTTL: pinTTL}
+	return rebuild.Target{ClusterID: p.ClusterID, Retired: p.IDs, Term: p.Term + p.UnseenTerms, Index: p.Index, PinTTL: pinTTL}
 }
 
 func (p *past) addIDs(ids ...uint64) {
