@@ -275,6 +275,10 @@ func TestCloudHostsAndLostAccess(t *testing.T) {
 
 	lost := r
 	r = reader{Blank(t), places}
+	partial := r.Theseus("upgrade", "init", "-o", "-", "--ssh", "root@"+public[0], "--ssh", "root@"+public[3]).Stdout
+	if strings.Count(partial, "no member runs there") != 1 {
+		t.Error("init does not name the host without a member")
+	}
 	r.follow("lost-access", "theseus upgrade init -o cluster.yaml --ssh root@10.0.0.1 --ssh root@10.0.0.2 --ssh root@10.0.0.3")
 	r.follow("lost-access", "theseus cluster tls rotate-ca client --new-keys")
 	r.follow("lost-access", "theseus cluster tls rotate-ca peer --new-keys")
@@ -287,7 +291,11 @@ func TestCloudHostsAndLostAccess(t *testing.T) {
 	}
 	lost.Expect(3, "another member or cluster", "destroy", "prod", "--no-backup", "--yes")
 
+	r.KillAfter("m3-prepare", "replace", "m3", "--host", public[3])
+	r.Expect(0, "the inventory has its new host", "abandon", "--yes")
+	r.Expect(3, "which the inventory does not list", "destroy", "prod", "--no-backup", "--yes")
+	r.Expect(0, "only corrects its entry", "replace", "m3", "--host", public[2], "--yes")
 	h[2].Lose()
-	r.MustRun("replace", "m3", "--host", public[3], "--yes")
+	r.Expect(0, "left from an earlier attempt", "replace", "m3", "--host", public[3], "--yes")
 	app.verify()
 }

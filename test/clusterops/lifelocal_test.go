@@ -69,6 +69,17 @@ func TestOneCAKeepsApplicationsOffThePeerPort(t *testing.T) {
 	}
 }
 
+func TestAddRefusesAnOutdatedCA(t *testing.T) {
+	t.Parallel()
+	c := Blank(t)
+	c.MustRun("create", "test", "--local=1", "--port", freePorts(t, 4), "--yes")
+	dir, copied := c.Inventory().PKI, t.TempDir()
+	hosttest.MustCommand(t, "cp", "-aT", dir, copied)
+	c.MustRun("tls", "rotate-ca", "peer", "--yes")
+	hosttest.MustCommand(t, "cp", "-aT", copied, dir)
+	c.Expect(3, "m1 does not trust the CA", "add", "m2", "--host", "127.0.0.1", "--dry-run")
+}
+
 // TestInitAfterExpiry follows docs/operate/lost-access.md with nothing but the member's process.
 func TestInitAfterExpiry(t *testing.T) {
 	t.Parallel()
@@ -83,7 +94,8 @@ func TestInitAfterExpiry(t *testing.T) {
 		old.must(err)
 		old.must(os.WriteFile(file, pki.EncodeCertificates(cert), 0o600))
 	}
-	c := &Cluster{t: t, Dir: t.TempDir(), File: "cluster.yaml"}
+	c := &Cluster{t: t, Dir: t.TempDir()}
+	c.File = filepath.Join(c.Dir, "cluster.yaml")
 	if r := c.Theseus("upgrade", "init", "--cluster=test", "--endpoints", old.Inventory().Endpoints()[0]); r.Code != 0 {
 		t.Fatal(r.Stderr)
 	}

@@ -211,7 +211,10 @@ func (s *survey) look(ctx context.Context, logins []string, key string, say func
 	s.borrow(append(lists.Filter(here, s.servesEndpoint), here...))
 	if err := s.withLogin(func() error { return s.list(ctx) }); err != nil {
 		s.reach.TLS = given // the borrowed files have expired, or are another cluster's
-		return s.lookAtHosts(ctx, slices.Concat(here, s.find(ctx, key, s.hostsAlone(logins)...)), err)
+		hosts := s.hostsAlone(logins)
+		there := s.find(ctx, key, hosts...)
+		s.noteIdle(hosts, there)
+		return s.lookAtHosts(ctx, slices.Concat(here, there), err)
 	}
 	hosts := s.hosts(logins)
 	if len(hosts) > 0 {

@@ -63,6 +63,16 @@ func (s *survey) hostsAlone(logins []string) []string {
 	return asked.hosts(logins)
 }
 
+// noteIdle names the hosts that were inspected in vain. Without a member list, nothing else shows a stopped member.
+func (s *survey) noteIdle(logins []string, found []host.Found) {
+	for _, login := range logins {
+		failed := slices.ContainsFunc(s.missed, func(why string) bool { return strings.HasPrefix(why, login+": ") })
+		if !failed && !slices.ContainsFunc(found, func(f host.Found) bool { return f.Spec.SSH == login }) {
+			s.missed = append(s.missed, login+": no member runs there; if one should, start it and run init again")
+		}
+	}
+}
+
 // lookAtHosts takes the members from their processes, after the endpoints have failed with cause. If the operator has
 // named an endpoint, a wrong flag is the likelier cause, so that is reported unless the certificates have expired.
 func (s *survey) lookAtHosts(ctx context.Context, found []host.Found, cause error) error {

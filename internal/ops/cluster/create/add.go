@@ -3,16 +3,20 @@ package create
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"fmt"
 	"slices"
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/cluster/provision"
+	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // WithHost returns `theseus cluster add` with the flag --host.
@@ -93,11 +97,22 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 		return p, &frame.Refusal{Why: err.Error(), Next: "correct the flags, which --help explains"}
 	}
 	s := setup{Members: []provision.Member{m}, Certs: j.certs}
+	earlier := j.earlierSetup(ctx, env, m)
+	s.Members[0].Claim = cmp.Or(earlier.Claim, m.Claim)
 	if p.Warnings, err = s.examine(ctx, env, []place{j.place}, like.Member); err != nil {
 		return p, err
 	}
 	s.Members[0].Settings = inherit(s.Members[0], like, standby)
 	s.Entries = map[string]string{name: entryText(s.Members[0], standby, ", ")}
+	if earlier.Started {
+		return s.planRelist(env)
+	}
+	if err := j.checkPeerCA(ctx, env, like); err != nil {
+		return p, err
+	}
+	if earlier.Defined != "" {
+		p.Warnings = append(p.Warnings, earlier.Defined+" is left from an earlier attempt, and keeps its settings")
+	}
 	second := "A second plan then adds it to the cluster, and is confirmed separately."
 	if j.replaces {
 		second = "A second plan then puts it in the place of the old " + name + ", and is confirmed separately."
@@ -105,6 +120,53 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 	p.Summary = slices.Concat([]string{fmt.Sprintf("Set up %s like %s, without starting it:", name, like.Name)},
 		describe(s.Members), []string{second})
 	return p, s.planPrelude(env, &p)
+}
+
+// earlierSetup returns what the host has, if an unfinished move has left it without an entry: it is either the new
+// host, without data, or the old one, where the cluster still has the member.
+func (j *hostJob) earlierSetup(ctx context.Context, env *frame.Env, m provision.Member) provision.Survey {
+	if !j.replaces {
+		return provision.Survey{}
+	}
+	found, err := inspect(ctx, env, m)
+	if err != nil || found.ClaimedFor() != m.Name { // the check of the host reports both
+		return provision.Survey{}
+	}
+	m.Address, _ = chooseAddress(j.place, found)
+	judge, _ := env.Look(ctx) // without a response, no member is found
+	_, stays := judge.Find(func(s survey.Member) bool { return s.Name == m.Name && memberurl.Contains(s.Peers, m.PeerURL()) })
+	if len(found.Data) > 0 && (!stays || !found.Started) {
+		return provision.Survey{}
+	}
+	return found
+}
+
+// planRelist points an entry back at the host that the member has never left.
+func (s setup) planRelist(env *frame.Env) (p frame.Plan, err error) {
+	m := s.Members[0]
+	p.Summary = []string{
+		fmt.Sprintf("%s is still at %s, so this only corrects its entry.", m.Name, m.Address),
+		"A second plan then offers to rebuild it there. Decline that to leave it as it is.",
+	}
+	p.Add(frame.Step{Kind: kindList, Why: "update the members in " + env.File})
+	return p, p.SetData(s)
+}
+
+// checkPeerCA refuses a copy of the CAs from before a rotation. What it cannot read is left to the second plan, which
+// tries the connections.
+func (j *hostJob) checkPeerCA(ctx context.Context, env *frame.Env, like model) error {
+	var trusted []*x509.Certificate
+	_ = env.WithTLSFiles(ctx, like.Name, func(ctx context.Context, h pki.Host) error {
+		text, err := h.Certificates(ctx, like.state.Settings().Values()["peer-trusted-ca-file"])
+		trusted = pki.ParseCertificates(text)
+		return err
+	})
+	ca, err := env.Store().CA(pki.Peer)
+	if j.certs == "" && err == nil && len(trusted) > 0 && !pki.Descends(pki.Lineage(ca.Cert, ca.Bundle), trusted) {
+		return runner.Refuse("use the pki directory with which the CA was last rotated",
+			"%s does not trust the CA in %s", like.Name, env.Store().CAFile(pki.Peer))
+	}
+	return nil
 }
 
 // checkCluster refuses what the second plan would refuse, before a host or the inventory is changed.

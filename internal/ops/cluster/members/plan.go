@@ -45,6 +45,15 @@ type change struct {
 	Voters []hexid.ID `json:"voterIDs,omitempty"`
 	// Standby says that the member that joins stays a learner.
 	Standby bool `json:"standby,omitempty"`
+	// MovesFrom are the peer URLs of the old member, if the inventory's entry is no longer its own.
+	MovesFrom []string `json:"movesFrom,omitempty"`
+}
+
+func movesFrom(old member, d definition) []string {
+	if d.Defines(old) {
+		return nil
+	}
+	return old.Peers
 }
 
 // planned stores the facts of a plan in p.
@@ -64,7 +73,7 @@ func (r roster) planned(p *frame.Plan, d definition, old, orphan member) error {
 		}
 	}
 	return p.SetData(change{
-		Cluster: hexid.ID(r.ID), Old: hexid.ID(old.ID), Orphan: hexid.ID(orphan.ID),
+		Cluster: hexid.ID(r.ID), Old: hexid.ID(old.ID), Orphan: hexid.ID(orphan.ID), MovesFrom: movesFrom(old, d),
 		PeerURLs: d.Settings.PeerURLs, Voters: r.voterIDs(old.ID, orphan.ID), Standby: d.Standby,
 	})
 }

@@ -114,6 +114,11 @@ func startAgainStep(name string) frame.Step {
 // halfReplaced says how to bring back a member that a run has removed and not yet replaced.
 func halfReplaced(run *frame.Run) string {
 	r := record{run: run}
+	var c change
+	if run.Plan.ReadData(&c) == nil && len(c.MovesFrom) > 0 && !r.done(kindRemove) && !r.done(kindPromote) {
+		return r.subject() + " stays at " + urlList(c.MovesFrom) + ", but the inventory has its new host: change the entry " +
+			"back, which replace --host with the old address does in a created cluster"
+	}
 	if !r.done(kindRemove) || r.done(kindPromote) || r.done(kindVerify) {
 		return ""
 	}

@@ -51,6 +51,12 @@ type Survey struct {
 // Owned reports whether the run of m has claimed the host.
 func (s Survey) Owned(m Member) bool { return s.Claim == m.Claim }
 
+// ClaimedFor returns the name of the member for which the host was set up, or "".
+func (s Survey) ClaimedFor() string {
+	_, name, _ := strings.Cut(s.Claim, "-")
+	return name
+}
+
 // CannotBind reports whether an address is known to be on no interface, as a public one in a cloud is.
 func (s Survey) CannotBind(address string) bool {
 	ip, _ := netip.ParseAddr(address) // a name is not bound anyway

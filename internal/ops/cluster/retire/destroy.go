@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/pflag"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/facts"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/frame"
@@ -128,10 +130,23 @@ func (j *destroyJob) findAll(ctx context.Context, env *frame.Env, p *frame.Plan)
 	return lists.Filter(all, func(m installed) bool { return m.Claim != "" }), nil
 }
 
+// checkComplete refuses an inventory that would leave a member running. A name is no proof, because a member keeps
+// it on a new host.
+func checkComplete(judge safety.Judge) error {
+	for _, p := range survey.MemberList(judge.All()) {
+		reaches := func(v facts.Member) bool { return v.ID == p.ID || memberurl.Contains(p.Clients, v.Endpoint) }
+		if len(p.Clients) > 0 && judge.HasEntry(p) && !slices.ContainsFunc(judge.Views, reaches) {
+			return runner.Refuse("use the current inventory, or correct its entry",
+				"the member %s is at %s, which the inventory does not list", p.Name, p.Clients[0])
+		}
+	}
+	return judge.May(safety.ChangeAll)
+}
+
 func (j *destroyJob) planBackup(ctx context.Context, env *frame.Env, p *frame.Plan) error {
 	const skip = "; to destroy it without a last backup, add --no-backup"
 	judge, err := env.Look(ctx)
-	if err := judge.May(safety.ChangeAll); err != nil {
+	if err := checkComplete(judge); err != nil {
 		return err
 	}
 	switch _, serves := judge.Serving(); {
@@ -239,8 +254,8 @@ func (j *destroyJob) checkSame(ctx context.Context, run *frame.Run, name string)
 	}
 	if name != "" {
 		all = lists.Filter(all, func(m installed) bool { return m.Name == name })
-	} else if judge, _ := run.Look(ctx); judge.May(safety.ChangeAll) != nil { // a stopped cluster does not respond
-		return judge.May(safety.ChangeAll)
+	} else if judge, _ := run.Look(ctx); checkComplete(judge) != nil { // a stopped cluster does not respond
+		return checkComplete(judge)
 	}
 	return cmp.Or(health.Collect(all, func(planned installed) error {
 		entry, _ := run.Inventory.Member(planned.Name)

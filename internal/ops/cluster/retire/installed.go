@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"theseus/internal/ops/cluster/frame"
@@ -69,12 +68,12 @@ func find(ctx context.Context, env *frame.Env, entry inventory.Member) (m instal
 	}); err != nil {
 		return m, err
 	}
-	switch _, owner, _ := strings.Cut(found.Claim, "-"); {
+	switch {
 	case found.Claim == "" && found.Defined != "":
 		return m, foreign
 	case found.Claim == "":
 		return m, nil
-	case owner != m.Name || trustsOtherCAs(ctx, env, m.Member):
+	case found.ClaimedFor() != m.Name || trustsOtherCAs(ctx, env, m.Member):
 		return m, runner.Refuse(byHand, "the host of %s has since been set up for another member or cluster", m.Name)
 	}
 	m.Claim, m.Defined = found.Claim, found.Defined != "" || m.Kind == executor.KindProcess

@@ -1,0 +1,25 @@
+package retire
+
+import (
+	"testing"
+
+	"theseus/internal/facts"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
+)
+
+func TestInventoryFromBeforeAMove(t *testing.T) {
+	list := []facts.Peer{
+		{ID: 1, Name: "m1", Clients: []string{"https://10.0.0.1:2379"}},
+		{ID: 2, Name: "m2", Clients: []string{"https://10.0.0.2:2379"}},
+	}
+	for endpoint, current := range map[string]bool{"https://10.0.0.2:2379": true, "https://10.0.0.9:2379": false} {
+		views := []facts.Member{
+			{Name: "m1", Endpoint: "https://m1.example:2379", ID: 1, ClusterID: 7, Sees: list},
+			{Name: "m2", Endpoint: endpoint, Err: "connection refused"},
+		}
+		if err := checkComplete(safety.Judge{Cluster: survey.Match(views, nil)}); (err == nil) != current {
+			t.Errorf("with m2 at %s: %v", endpoint, err)
+		}
+	}
+}
