@@ -3,6 +3,7 @@ package backend
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"sort"
 	"sync/atomic"
 	"syscall"
@@ -137,9 +138,23 @@ func (p *pages) span(id uint64) []byte {
 	return p.data[from:][:n:n]
 }
 
+// fetchBytes is the kernel's default read-ahead, beyond which it may cut one request short.
+const fetchBytes = 128 << 10
+
+// sumOfMapped is sumOf for a node in the map. It reads a large one ahead, which would otherwise come from the disk
+// one page at a time.
+func sumOfMapped(node []byte) uint32 {
+	if len(node) >= fetchBytes {
+		for piece := range slices.Chunk(node, fetchBytes) {
+			_ = unix.Madvise(piece, unix.MADV_WILLNEED) // advice only
+		}
+	}
+	return sumOf(node)
+}
+
 // check compares a node with its checksum.
 func (p *pages) check(id uint64) ([]byte, error) {
-	if b := p.span(id); b != nil && sumOf(b) == p.sums[id] {
+	if b := p.span(id); b != nil && sumOfMapped(b) == p.sums[id] {
 		return b, nil
 	}
 	return nil, p.damage(id)
@@ -241,7 +256,7 @@ func (b *pageBucket) getFast(key []byte) (value []byte, leaf node) {
 		}
 		n := nodeOf(raw)
 		if n.leaf {
-			if sumOf(raw) != b.sums[id] {
+			if sumOfMapped(raw) != b.sums[id] {
 				return nil, node{}
 			}
 			return n.get(key), n
