@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -15,6 +16,7 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/storehash"
+	"theseus/internal/wait"
 )
 
 // compareTries is how often a difference must be seen, at successive revisions, to be believed,
@@ -118,14 +120,33 @@ func (c *Checker) compare(ctx context.Context, views []View, order storehash.Ord
 	for _, v := range views {
 		rev = min(rev, v.Revision)
 	}
-	c.screen().Waiting("comparing the members' hashes")
+	what := "comparing the members' hashes"
 	if streamed := slices.DeleteFunc(slices.Clone(views), isCheap); len(streamed) > 0 {
-		c.screen().Waiting("comparing the members' hashes: reading a snapshot of %s", nameList(streamed))
+		what += ": reading a snapshot of " + nameList(streamed)
 	}
+	done := c.keepShowing(ctx, what)
 	answers := storehash.Collect(ctx, c.Probe, views, rev, order)
+	done()
 	result := c.evaluate(ctx, views, answers, rev)
 	result.overtaken = storehash.Overtaken(answers)
 	return result
+}
+
+// keepShowing repeats what a blocking call waits for until done is called. A log leaves out a wait that has just begun.
+func (c *Checker) keepShowing(ctx context.Context, what string) (done func()) {
+	const interval = 5 * time.Second
+	c.screen().Waiting("%s", what)
+	ctx, stop := context.WithCancel(ctx)
+	var ticking sync.WaitGroup
+	ticking.Go(func() {
+		for range wait.Every(ctx, interval, nil) {
+			c.screen().Waiting("%s", what)
+		}
+	})
+	return func() {
+		stop()
+		ticking.Wait()
+	}
 }
 
 // evaluate compares the members' answers. If some cannot be compared, because a member is too old

@@ -3,8 +3,10 @@ package health
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"theseus/internal/ops/display"
 	"theseus/internal/storehash"
 )
 
@@ -43,4 +45,17 @@ func TestChoose(t *testing.T) {
 			t.Errorf("%s: asks %q and skips %q, want to ask %q", members, got, nameList(skipped), want)
 		}
 	}
+}
+
+func TestALongWaitStaysInTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		c := Checker{Display: display.New(&log, "text")}
+		done := c.keepShowing(t.Context(), "hashing")
+		time.Sleep(time.Minute)
+		done()
+		if strings.Count(log.String(), "hashing") < 2 {
+			t.Errorf("the log has only %q", log.String())
+		}
+	})
 }
