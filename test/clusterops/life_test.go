@@ -241,7 +241,10 @@ func TestWholeLifeOnSystemd(t *testing.T) {
 		}
 	}
 	h[5].Run("ls /var/lib/theseus-prod/destroy-*/data/member/snap/db")
-	r.follow("recovery", "theseus cluster restore --hosts 10.0.1.1,10.0.1.2,10.0.1.3")
+	plans := r.follow("recovery", "theseus cluster restore --hosts 10.0.1.1,10.0.1.2,10.0.1.3")
+	if !strings.Contains(plans, "writes that no backup has") {
+		t.Error("the plan does not name the data that destroy has kept")
+	}
 	app.verify()
 }
 
@@ -275,7 +278,7 @@ func TestCloudHostsAndLostAccess(t *testing.T) {
 
 	lost := r
 	r = reader{Blank(t), places}
-	partial := r.Theseus("upgrade", "init", "-o", "-", "--ssh", "root@"+public[0], "--ssh", "root@"+public[3]).Stdout
+	partial := Blank(t).Theseus("upgrade", "init", "--ssh", "root@"+public[0], "--ssh", "root@"+public[3]).Stdout
 	if strings.Count(partial, "no member runs there") != 1 {
 		t.Error("init does not name the host without a member")
 	}
@@ -297,5 +300,6 @@ func TestCloudHostsAndLostAccess(t *testing.T) {
 	r.Expect(0, "only corrects its entry", "replace", "m3", "--host", public[2], "--yes")
 	h[2].Lose()
 	r.Expect(0, "left from an earlier attempt", "replace", "m3", "--host", public[3], "--yes")
+	r.Expect(3, "already serves", "restore", "--hosts", public[0]+","+public[1]+","+public[3], "--yes")
 	app.verify()
 }

@@ -98,6 +98,9 @@ func (s *setup) checkHosts(ctx context.Context, env *frame.Env) (warnings []stri
 		if len(found.Lacks) > 0 {
 			warnings = append(warnings, fmt.Sprintf("%s could not be restored or replaced: %v", m.Name, found.Lacks))
 		}
+		if found.Kept != "" {
+			warnings = append(warnings, fmt.Sprintf("%s on %s is not used, and may have writes that no backup has", found.Kept, m.Where()))
+		}
 		return runner.Verdict(m.Where()+" is free for "+m.Name, answer)
 	})
 	slices.Sort(warnings)

@@ -70,8 +70,14 @@ func (j *rehostJob) Request(second []string) ([]string, error) {
 func (j *rehostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	s := setup{Certs: j.certs, Entries: map[string]string{}}
 	var places []place
-	if places, s.Lost, err = j.compare(ctx, env); err != nil || len(places)+len(s.Lost) == 0 {
+	if places, s.Lost, err = j.compare(ctx, env); err != nil {
 		return p, err
+	}
+	if len(places)+len(s.Lost) == 0 {
+		return p, checkNotRestored(ctx, env)
+	}
+	if env.Inventory.BackupService == nil {
+		p.After = []string{"after the restore, see that something backs the cluster up; 'theseus cluster backup' installs a service"}
 	}
 	source, err := j.second.Source(ctx, env)
 	if err != nil {
@@ -91,6 +97,15 @@ func (j *rehostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	}
 	p.Summary = append(p.Summary, "A second plan, which is confirmed separately, then restores "+source+".")
 	return p, s.planPrelude(env, &p)
+}
+
+// checkNotRestored keeps a command line that is repeated after its success from undoing the writes since.
+func checkNotRestored(ctx context.Context, env *frame.Env) error {
+	judge, _ := env.Look(ctx) // the second plan refuses members that cannot be asked
+	if _, serves := judge.Serving(); serves {
+		return runner.No("the cluster already serves on these hosts", "to restore it again, leave out --hosts")
+	}
+	return nil
 }
 
 // compare returns the places that need a member, and the members of the inventory that do not stay where they are.

@@ -42,6 +42,7 @@ survey() {
 		[ -z "$found" ] || echo "data $file"
 	done
 	for file in "$home"/data/member/wal/*.wal; do [ ! -e "$file" ] || echo started; done
+	for dir in "$home"/destroy-*/data; do [ ! -d "$dir" ] || echo "kept $dir"; done
 	for port; do
 		listening="^ *[0-9]+: [0-9A-F]+:$(printf %04X "$port") [0-9A-F]+:0000 0A"
 		! cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | grep -Eq "$listening" || echo "busy $port"

@@ -33,6 +33,7 @@ type Survey struct {
 	Data      []string // its data directory and birth record, if they have files
 	Started   bool     // it has a write-ahead log
 	OtherData []string // the data of other members, in the usual places
+	Kept      string   // the newest data directory that destroy has set aside
 	BusyPorts []int
 
 	Unprivileged bool     // the login is not root
@@ -137,6 +138,8 @@ func parseSurvey(text, arch string, from, to time.Time) (s Survey, err error) {
 			s.Started = true
 		case "other":
 			s.OtherData = append(s.OtherData, value)
+		case "kept":
+			s.Kept = value
 		case "busy":
 			s.BusyPorts = append(s.BusyPorts, int(number))
 		case "uid":

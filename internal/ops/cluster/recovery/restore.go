@@ -77,7 +77,11 @@ type Restorer interface {
 // Source implements [Restorer].
 func (j *restoreJob) Source(ctx context.Context, env *frame.Env) (string, error) {
 	from, err := j.findOrigin(ctx, env)
-	return fmt.Sprintf("revision %d: %s", from.Revision, from.Title), err
+	text := fmt.Sprintf("revision %d: %s", from.Revision, from.Title)
+	if j.point == (backup.Point{}) && !from.Until.IsZero() {
+		text += ", up to " + from.Until.UTC().Format(time.RFC3339)
+	}
+	return text, err
 }
 
 // HostsAreLost implements [Restorer].
