@@ -48,6 +48,9 @@ func inventoryKeys(typ reflect.Type, prefix string) []string {
 	var keys []string
 	for f := range typ.Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if f.Type.Kind() == reflect.Pointer {
+			f.Type = f.Type.Elem()
+		}
 		switch {
 		case !f.IsExported() || name == "-":
 		case f.Type.Kind() == reflect.Struct:
