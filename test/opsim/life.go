@@ -52,6 +52,7 @@ func (l *life) script() Script {
 	s.Commands = []string{"cluster create test --ssh=root@ --docker --hosts=" + l.take(3)}
 	s.Next, s.Check = l.next, l.check
 	s.Faults = without(createFaults, func(f Fault) bool { return f.Name == Rival.Name || f.Name == AddBadFlag.Name })
+	s.MayRefuse = func(goal []string) bool { return goal[1] == "restore" && l.w.Leader() != nil } // a resumed run has done it
 	s.MayStayDown = func(h *Host) bool { return h.stopped.process.Args[1] == "destroy" || l.mayStayDown(h) }
 	return s
 }

@@ -134,7 +134,7 @@ const keyRan = "ran/"
 func (j *stopJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error) {
 	switch s.Kind {
 	case kindVerify:
-		return watch(ctx, run, j.restarted)
+		return Watch(ctx, run, j.restarted)
 	case kindStart:
 		text, err := j.job.Do(ctx, run, s)
 		if err == nil {
@@ -169,9 +169,9 @@ func (j *stopJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string,
 // watchLimit is how long an undo waits for the members that it has started.
 const watchLimit = 15 * time.Second
 
-// watch fails if one of the named members exits before they are healthy. They need not become healthy,
+// Watch fails if one of the named members exits before they are healthy. They need not become healthy,
 // because the cluster may have had no quorum before the stop.
-func watch(ctx context.Context, run *frame.Run, names []string) (string, error) {
+func Watch(ctx context.Context, run *frame.Run, names []string) (string, error) {
 	if len(names) == 0 {
 		return "no member was started", nil
 	}

@@ -55,6 +55,7 @@ type destroyJob struct {
 	name                 string
 	deleteData, noBackup bool
 	gone                 []string
+	restarted            []string // by the undo of this process
 }
 
 // Request implements frame.Job.
@@ -197,7 +198,13 @@ func (j *destroyJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (stri
 		if err != nil {
 			return "", err
 		}
-		return c.Start(ctx, m.Name)
+		result, err := c.Start(ctx, m.Name)
+		if err == nil {
+			j.restarted = append(j.restarted, m.Name)
+		}
+		return result, err
+	case kindVerify:
+		return power.Watch(ctx, run, j.restarted)
 	}
 	return "", frame.UnknownKind(s.Kind)
 }
@@ -281,6 +288,9 @@ func (*destroyJob) Undo(_ context.Context, run *frame.Run, _ frame.Ending) (step
 		if m.Running {
 			steps = append(steps, frame.Step{Kind: kindStart, Member: m.Name, Why: "start it again", Settles: true})
 		}
+	}
+	if len(steps) > 0 {
+		steps = append(steps, frame.Step{Kind: kindVerify, Why: "check that they stay up"})
 	}
 	return steps, err
 }

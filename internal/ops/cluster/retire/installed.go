@@ -29,7 +29,8 @@ const (
 	kindService   frame.Kind = "end-backup"
 	kindUninstall frame.Kind = "uninstall"
 	kindUnlist    frame.Kind = "unlist"
-	kindStart     frame.Kind = "start" // only undoes a run
+	kindStart     frame.Kind = "start"  // only undoes a run
+	kindVerify    frame.Kind = "verify" // likewise
 )
 
 // installed is a member as its host has it. Without a Claim, create has nothing there.
