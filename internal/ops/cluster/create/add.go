@@ -110,8 +110,8 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 	if err := j.checkPeerCA(ctx, env, like); err != nil {
 		return p, err
 	}
-	if earlier.Defined != "" {
-		p.Warnings = append(p.Warnings, earlier.Defined+" is left from an earlier attempt, and keeps its settings")
+	if earlier.Claim != "" {
+		p.Add(frame.Step{Kind: kindUninstall, Why: "remove the member without data that is left from an earlier attempt"})
 	}
 	second := "A second plan then adds it to the cluster, and is confirmed separately."
 	if j.replaces {
