@@ -33,6 +33,7 @@ func Command() *cobra.Command {
 medians and ratios. Each row starts its own cluster and loads its own data, so it gives the
 same result when it runs alone. The benchmark stops by itself.`,
 		Example: help.Indent(`theseus bench --rounds 1 --against 3.7 --only watch
+theseus bench --rounds 1 --control-plane --only ' 1000 writes' --length 15m --graphs graphs
 theseus bench --rounds 1 --scale 0.1 --only restart
 theseus bench --rounds 1 --against 3.7 --slow-disks --only '^1 member.*once'
 theseus bench --rounds 1 --against 3.7 --network --only 'large packets'`),
@@ -68,10 +69,11 @@ type options struct {
 	scale   float64
 	graphs  string
 
-	slowDisks bool
-	network   bool
-	allFiles  bool
-	parallel  int
+	controlPlane bool
+	slowDisks    bool
+	network      bool
+	allFiles     bool
+	parallel     int
 }
 
 // define adds the flags to cmd, and checks them before it runs.
@@ -91,13 +93,20 @@ func (o *options) define(cmd *cobra.Command) {
 		"measure put throughput by number of clients and memory by number of keys, and write SVG graphs to `DIR`")
 	set.Float64Var(&o.scale, "scale", 1,
 		"multiply the number of keys, leases and connections by `SHARE`, in rows that state one")
+	set.BoolVar(&o.controlPlane, "control-plane", false, "run the load of a large Kubernetes cluster at fixed rates, "+
+		"for a minute each unless --length is given; with --graphs, draw it over time")
 	set.BoolVar(&o.slowDisks, "slow-disks", false, "count failed requests in a matrix of slow disks, "+
 		"summed over the rounds, and fail if more fail than with etcd; --only selects cells; needs strace")
 	set.BoolVar(&o.network, "network", false, "like --slow-disks, for a matrix of network faults; "+
 		"runs in network namespaces of its own; needs root, ip, tc and nft")
 	set.BoolVar(&o.allFiles, "all-files", false, "with --slow-disks: delay the syncs of all files, not only of the WAL")
 	set.IntVar(&o.parallel, "parallel", 5, "with --slow-disks or --network: run `N` cells at once")
-	cmd.PreRunE = func(*cobra.Command, []string) error { return o.complete(*against, *only) }
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		if o.controlPlane && !set.Changed("length") {
+			o.length = time.Minute
+		}
+		return o.complete(*against, *only)
+	}
 }
 
 // complete checks the options, and sets those that need parsing or have a computed default.
@@ -113,6 +122,9 @@ func (o *options) complete(against, only string) (err error) {
 	}
 	if o.network && (o.slowDisks || o.quick || o.large || o.graphs != "") {
 		return errors.New("--network cannot be combined with --slow-disks, --quick, --large or --graphs")
+	}
+	if o.controlPlane && (o.slowDisks || o.network || o.quick || o.large || o.length < time.Second) {
+		return errors.New("--control-plane needs a --length of 1s or more, and none of --slow-disks, --network, --quick and --large")
 	}
 	if o.allFiles && !o.slowDisks {
 		return errors.New("--all-files needs --slow-disks")

@@ -55,6 +55,10 @@ func (r *run) draw(ctx context.Context) error {
 	if err := r.all(ctx, todo); err != nil {
 		return err
 	}
+	return r.writeGraphs(all)
+}
+
+func (r *run) writeGraphs(all []graph) error {
 	if err := os.MkdirAll(r.o.graphs, 0o755); err != nil {
 		return err
 	}
@@ -105,6 +109,9 @@ func (r *run) picture(g graph) string {
 		x[i] = left + (right-left)*float64(n)/last
 		if g.log {
 			x[i] = left + (right-left)*math.Log(float64(n))/math.Log(last)
+		}
+		if every := max(len(g.at)/6, 1); (i+1)%every != 0 {
+			continue
 		}
 		_, _ = fmt.Fprintf(&b, `<text x="%.1f" y="%d" text-anchor="middle">%s</text>`+"\n", x[i], bottom+20, short(float64(n)))
 	}

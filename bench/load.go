@@ -44,6 +44,19 @@ type sample struct {
 	loose              float64 // size of the file over what is in use
 	peak, anon, mapped float64 // MiB of the largest member, of rows that measure memory
 	each               float64 // KiB that a connection costs
+
+	sustained
+}
+
+// sustained are the figures of a run at a fixed rate.
+type sustained struct {
+	cores    float64       // that all members keep busy
+	watch    time.Duration // p99 from a write's due time until a watcher has it
+	list     time.Duration // the median list of all pods
+	control  time.Duration // see longestSync
+	file     float64       // MiB of the largest database
+	device   float64       // MiB a second that reach the disk
+	timeline *timeline
 }
 
 // closedLoop has workers that call without pause for the time given. Each

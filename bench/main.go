@@ -72,6 +72,9 @@ func (r *run) targets() ([]Target, error) {
 }
 
 func (r *run) measureAll(ctx context.Context) error {
+	if r.o.controlPlane {
+		return r.measureControlPlanes(ctx)
+	}
 	if r.o.graphs != "" {
 		return r.draw(ctx)
 	}
@@ -89,7 +92,7 @@ func (r *run) all(ctx context.Context, todo []row) error {
 	if err != nil {
 		return err
 	}
-	if _, err := exec.LookPath("h2load"); err != nil {
+	if _, err := exec.LookPath("h2load"); err != nil && !r.o.controlPlane {
 		return fmt.Errorf("h2load is not installed: apt-get install nghttp2-client")
 	}
 	for round := range r.o.rounds {

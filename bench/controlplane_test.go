@@ -1,0 +1,37 @@
+package bench
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"theseus/bench/internal/kubeload"
+)
+
+func TestHighestRate(t *testing.T) {
+	server := func(limit int) func(int) (sample, error) {
+		return func(rate int) (sample, error) {
+			s := sample{perSecond: float64(rate), p99: time.Millisecond}
+			if rate > limit*3/2 {
+				return s, kubeload.ErrBehind
+			}
+			if rate > limit {
+				s.p99 = p99Limit
+			}
+			return s, nil
+		}
+	}
+	for _, limit := range []int{700, 1000, 2545, 7029, 40_000} {
+		s, err := highestRate(server(limit))
+		if got := int(s.perSecond); err != nil || got > limit || got < limit*4/5 {
+			t.Errorf("a server that sustains %d writes/s is given %d: %v", limit, got, err)
+		}
+	}
+	if s, err := highestRate(server(0)); err == nil {
+		t.Errorf("a server that sustains nothing is given %v", s.perSecond)
+	}
+	lost := errors.New("an event was lost")
+	if _, err := highestRate(func(int) (sample, error) { return sample{}, lost }); !errors.Is(err, lost) {
+		t.Errorf("a failed trial gives %v", err)
+	}
+}
