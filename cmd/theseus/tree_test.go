@@ -125,6 +125,7 @@ func TestInventoryFlags(t *testing.T) {
 		"backup diff": "rev:1 rev:2", "backup prune": "--keep daily=1", "backup restore": "--at 1h --data-dir d",
 		"backup undelete": "--prefix p --at 1h", "ctl get": "k", "ctl member list": "",
 		"cluster reset-password": "--new-password-file p", "cluster tls rotate-ca": "peer",
+		"cluster tls issue": "app", "cluster retire": "m", "cluster destroy": "c",
 	}
 	for _, cmd := range verbs() {
 		arguments, listed := needs[strings.TrimPrefix(cmd.CommandPath(), "theseus ")]

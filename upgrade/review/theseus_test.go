@@ -124,7 +124,7 @@ func TestShippedFiles(t *testing.T) {
 				return a.Name != filepath.Join(filepath.Dir(by), filepath.Base(pattern)+".default")
 			})
 		}}
-		startsNoMember := filepath.Base(file.Name) == "theseus-backup.service"
+		startsNoMember := strings.HasSuffix(file.Name, "backup.service")
 		for _, mark := range serverMarks {
 			if startsNoMember || !mark.pattern.Match(file.Data) {
 				continue
