@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -18,6 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/proto"
 
+	"theseus/internal/lazy"
 	"theseus/load"
 )
 
@@ -112,10 +112,10 @@ func summarise(felt load.Felt, cpu time.Duration) (sample, error) {
 	}, nil
 }
 
-var h2loadRate = regexp.MustCompile(`finished in ([0-9.]+)(m?s), ([0-9.]+) req/s`)
-var h2loadDone = regexp.MustCompile(`requests: (\d+) total, \d+ started, (\d+) done, (\d+) succeeded`)
+var h2loadRate = lazy.Regexp(`finished in ([0-9.]+)(m?s), ([0-9.]+) req/s`)
+var h2loadDone = lazy.Regexp(`requests: (\d+) total, \d+ started, (\d+) done, (\d+) succeeded`)
 
-var h2loadData = regexp.MustCompile(`\((\d+)\) data`)
+var h2loadData = lazy.Regexp(`\((\d+)\) data`)
 
 // h2load posts one gRPC message over and over, from so many connections with so
 // many streams each, to the first member: so many times, or with 0 for the length of the run. Errors
@@ -142,11 +142,11 @@ func h2load(method string, m proto.Message, conns, streams, requests, answer int
 		if err != nil {
 			return sample{}, fmt.Errorf("h2load: %w: %s", err, tail(string(out), 300))
 		}
-		rate, done := h2loadRate.FindSubmatch(out), h2loadDone.FindSubmatch(out)
+		rate, done := h2loadRate().FindSubmatch(out), h2loadDone().FindSubmatch(out)
 		if rate == nil || done == nil || string(done[1]) != string(done[3]) {
 			return sample{}, fmt.Errorf("h2load: not all requests succeeded: %s", tail(string(out), 600))
 		}
-		data := h2loadData.FindSubmatch(out)
+		data := h2loadData().FindSubmatch(out)
 		if data == nil {
 			return sample{}, fmt.Errorf("h2load did not report the response size: %s", tail(string(out), 600))
 		}

@@ -3,13 +3,13 @@ package machine
 import (
 	"encoding/binary"
 	"fmt"
-	"regexp"
 	"strconv"
 	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/backend"
+	"theseus/internal/lazy"
 	v2store "theseus/internal/v2/store"
 	"theseus/member"
 	"theseus/version"
@@ -21,7 +21,7 @@ import (
 const V2Key = "theseusV2"
 
 // attributesPath is where a member of 3.5 or older publishes itself.
-var attributesPath = regexp.MustCompile(`^/0/members/([0-9a-f]{1,16})/attributes$`)
+var attributesPath = lazy.Regexp(`^/0/members/([0-9a-f]{1,16})/attributes$`)
 
 // V2Response is the Result.Resp of a v2 write. As a protobuf message it is empty.
 type V2Response struct {
@@ -44,8 +44,8 @@ func (m *Machine) legacy(c *call) error {
 		return nil
 	case set && r.Path == "/0/version":
 		return m.setVersion(c, r.Val)
-	case set && attributesPath.MatchString(r.Path):
-		hexID := attributesPath.FindStringSubmatch(r.Path)[1]
+	case set && attributesPath().MatchString(r.Path):
+		hexID := attributesPath().FindStringSubmatch(r.Path)[1]
 		id, _ := strconv.ParseUint(hexID, 16, 64) // the pattern allows nothing else
 		name, clientURLs, err := member.ParseAttributes(r.Val)
 		if err != nil {

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
 	"theseus/internal/platform"
 	"theseus/internal/vfs"
@@ -30,7 +30,7 @@ func Local() Host {
 // localFiles replaces certificates without the scripts, which need Linux. Only a member's host needs Install.
 type localFiles struct{ Host }
 
-var privateKeyBlock = regexp.MustCompile(`.*-BEGIN .*PRIVATE KEY-(?s:.*?)-END .*PRIVATE KEY-.*\n?`)
+var privateKeyBlock = lazy.Regexp(`.*-BEGIN .*PRIVATE KEY-(?s:.*?)-END .*PRIVATE KEY-.*\n?`)
 
 func (localFiles) Certificates(_ context.Context, file string) ([]byte, error) {
 	text, err := os.ReadFile(file)
@@ -51,7 +51,7 @@ func (localFiles) Replace(_ context.Context, file string, certs []byte) error {
 	if err != nil {
 		return err
 	}
-	text := slices.Concat(certs, slices.Concat(privateKeyBlock.FindAll(old, -1)...))
+	text := slices.Concat(certs, slices.Concat(privateKeyBlock().FindAll(old, -1)...))
 	if bytes.Equal(text, old) {
 		return nil
 	}
@@ -79,9 +79,9 @@ func (l localFiles) ReplacePair(ctx context.Context, p Pair) error {
 		return err
 	}
 	if p.Key == nil {
-		p.Key = privateKeyBlock.Find(first)
+		p.Key = privateKeyBlock().Find(first)
 	}
-	if err := vfs.WriteFileAtomic(vfs.OS, file, append(privateKeyBlock.ReplaceAll(old, nil), p.Key...), mode); err != nil {
+	if err := vfs.WriteFileAtomic(vfs.OS, file, append(privateKeyBlock().ReplaceAll(old, nil), p.Key...), mode); err != nil {
 		return err
 	}
 	return l.Replace(ctx, p.CertFile, p.Certs)
