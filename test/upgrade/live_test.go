@@ -54,6 +54,9 @@ func start(t *testing.T, from, to cluster.Binary, hops []cluster.Binary, args ..
 	}
 	l.target(to, hops...)
 	l.up()
+	if !from.Ours() {
+		l.awaitClusterVersion(fmt.Sprintf("3.%d", from.Minor()))
+	}
 	return l
 }
 
