@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -69,10 +70,13 @@ func TestOneCAKeepsApplicationsOffThePeerPort(t *testing.T) {
 	}
 }
 
-func TestAddRefusesAnOutdatedCA(t *testing.T) {
+func TestWrongFilesAreRefused(t *testing.T) {
 	t.Parallel()
 	c := Blank(t)
 	c.MustRun("create", "test", "--local=1", "--port", freePorts(t, 4), "--yes")
+	if r := c.Theseus("upgrade", "apply", "--binary", c.File); !strings.Contains(r.Stderr, "not a Linux program") {
+		t.Error("a text file was taken for a program")
+	}
 	dir, copied := c.Inventory().PKI, t.TempDir()
 	hosttest.MustCommand(t, "cp", "-aT", dir, copied)
 	c.MustRun("tls", "rotate-ca", "peer", "--yes")

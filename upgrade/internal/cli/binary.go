@@ -77,10 +77,8 @@ func (v *verb) installProgram(
 	ctx, cancel := context.WithTimeout(ctx, health.StageTimeout)
 	defer cancel()
 	return target, cmp.Or(health.Collect(slices.Collect(maps.Keys(needImage)), func(login hostshell.Login) error {
-		if !local {
-			if err := source.Fits(ctx, login); err != nil {
-				return err
-			}
+		if err := source.Fits(ctx, login); err != nil {
+			return err
 		}
 		host := hostshell.New(login)
 		defer func() { _ = host.Close() }() // only a connection
