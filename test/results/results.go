@@ -15,6 +15,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // FileVariable is the environment variable that names the file of results.
@@ -36,6 +37,7 @@ type Test struct {
 	Name    string // empty for a package that failed outside its tests
 	Outcome Outcome
 	Reason  string // why it was skipped, or the first messages of a failed test
+	Elapsed time.Duration
 }
 
 func (t Test) String() string { return strings.TrimSpace(t.Package + " " + t.Name) }
@@ -93,7 +95,7 @@ func Load(r io.Reader) ([]Test, error) {
 	return slices.Collect(maps.Values(merged)), nil
 }
 
-// Summary lists the failed tests, counts the outcomes, and groups the skipped tests by reason.
+// Summary lists the failed tests, counts the outcomes, groups the skipped tests by reason, and names the slowest.
 func Summary(tests []Test) string {
 	count := map[Outcome]int{}
 	var failures []string
@@ -105,7 +107,21 @@ func Summary(tests []Test) string {
 	}
 	slices.Sort(failures)
 	totals := fmt.Sprintf("%d passed, %d failed, %d skipped\n", count[Passed], count[Failed], count[Skipped])
-	return strings.Join(failures, "") + totals + SkipReasons(tests)
+	return strings.Join(failures, "") + totals + SkipReasons(tests) + slowest(tests)
+}
+
+// slowest lists the tests that took longest. A parent is left out if one of its subtests is listed.
+func slowest(tests []Test) (text string) {
+	const limit, most = 20 * time.Second, 15
+	slow := slices.DeleteFunc(slices.Clone(tests), func(t Test) bool { return t.Elapsed < limit })
+	slow = slices.DeleteFunc(slices.Clone(slow), func(parent Test) bool {
+		return slices.ContainsFunc(slow, func(t Test) bool { return strings.HasPrefix(t.String(), parent.String()+"/") })
+	})
+	slices.SortFunc(slow, func(a, b Test) int { return cmp.Compare(b.Elapsed, a.Elapsed) })
+	for _, t := range slow[:min(most, len(slow))] {
+		text += fmt.Sprintf("slow: %s (%s)\n", t, t.Elapsed.Round(time.Second))
+	}
+	return text
 }
 
 // SkipReasons has a line for each reason to skip, the most frequent first, with a count and an example.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"theseus/test/results"
 )
@@ -18,6 +19,7 @@ type event struct {
 	Package string
 	Test    string
 	Output  string
+	Elapsed float64 // seconds
 }
 
 // printer turns events back into the output of go test: a line for each package, and everything that
@@ -61,7 +63,7 @@ func (p *printer) handle(e event) string {
 		if e.Test == "" {
 			return p.endPackage(e.Package, outcome)
 		}
-		return p.endTest(e.Package, e.Test, outcome)
+		return p.endTest(e.Package, e.Test, outcome, time.Duration(e.Elapsed*float64(time.Second)))
 	}
 	if e.Action == "output" {
 		if p.held[e.Package] == nil {
@@ -75,10 +77,10 @@ func (p *printer) handle(e event) string {
 	return ""
 }
 
-func (p *printer) endTest(pkg, name string, outcome results.Outcome) string {
+func (p *printer) endTest(pkg, name string, outcome results.Outcome, elapsed time.Duration) string {
 	output := p.held[pkg][name]
 	delete(p.held[pkg], name)
-	test := results.Test{Package: pkg, Name: name, Outcome: outcome}
+	test := results.Test{Package: pkg, Name: name, Outcome: outcome, Elapsed: elapsed}
 	switch outcome {
 	case results.Skipped:
 		test.Reason = results.SkipReason(strings.Join(output, ""))
@@ -99,7 +101,7 @@ func (p *printer) endPackage(pkg string, outcome results.Outcome) string {
 	if outcome == results.Failed {
 		// After a panic, a timeout or an exit, the tests that were running have no event of their end.
 		for _, name := range slices.Sorted(maps.Keys(p.held[pkg])) {
-			text += p.endTest(pkg, name, results.Failed)
+			text += p.endTest(pkg, name, results.Failed, 0)
 		}
 		failedHere := func(t results.Test) bool { return t.Package == pkg && t.Outcome == results.Failed }
 		if !slices.ContainsFunc(p.tests, failedHere) {
