@@ -42,7 +42,7 @@ MAKEFLAGS += --no-print-directory
 
 .PHONY: $(SUITES) help build runner run demo fmt lint vet staticcheck quick unit unit-server unit-tools peers test nightly suites prove-server prove-commands interop-full \
 	etcd-quick systemd docs bench bench-quick bench-graphs bench-large bench-slow-disks bench-network bench-upgrade \
-	bench-recovery bench-apiserver dist publish portable workflows clean
+	bench-recovery bench-apiserver dist publish portable helm workflows clean
 
 build: ## build the binary, build/theseus
 	$(GO) build -o build/theseus ./cmd/theseus
@@ -92,10 +92,10 @@ peers: ## build real etcd 2.3 to 3.7, nine other patch releases and 3.8's alpha 
 
 # The etcd releases build on one core, beside the static checks.
 test: ## run what CI runs: vet, lint, the package tests, the short form of the tests under test/, and the browser tests
-	$(MAKE) -j 2 peers build vet lint RELEASES="3.7 3.5 3.4 3.6 3.3 3.2 3.1 3.0 2.3 3.5.9"
+	$(MAKE) -j 2 peers build vet lint helm RELEASES="3.7 3.5 3.4 3.6 3.3 3.2 3.1 3.0 2.3 3.5.9"
 	@$(STEPS) $(MAKE) unit-server unit-tools integration etcd-quick browser
 
-integration: runner ## run the short form of the tests under test/
+integration: runner helm ## run the short form of the tests under test/
 	$(GO_TEST) -vet off -count 1 -p 2 -timeout 40m $(INTEGRATION)
 
 nightly: ## run every suite, also after one fails; takes hours (SUITES="fuzz soak" selects some)
@@ -120,6 +120,7 @@ full-unit: PACKAGES = -p 1 $(UNIT)
 full-interop: PACKAGES = -parallel 2 ./test/interop
 full-recovery: PACKAGES = -parallel 4 ./test/recovery
 full-upgrade: PACKAGES = -parallel 1 ./test/upgrade
+full-packages: helm
 $(FULL): full-%: peers build runner
 	THESEUS_FULL=1 $(GO_TEST) -count 1 -timeout 2h $(or $(PACKAGES),./test/$*)
 
@@ -175,7 +176,7 @@ k8s-cluster: build runner dist ## test on real Kubernetes nodes, with kubeadm an
 	./test/k8scluster/build.sh build/kubernetes node v1.34.4
 	./test/k8scluster/build.sh build/kubernetes upgrade v1.35.4
 	THESEUS_KUBERNETES=$(CURDIR)/build/kubernetes THESEUS_DIST=$(CURDIR)/build/dist THESEUS_BINARY=$(CURDIR)/build/theseus \
-		$(GO_TEST) -vet off -count 1 -p 1 -timeout 2h -v $(if $(ONLY),-run '$(ONLY)') ./test/k8scluster/...
+		HELM=$(CURDIR)/build/kubernetes/v1.34.4/bin/helm $(GO_TEST) -vet off -count 1 -p 1 -timeout 2h -v $(if $(ONLY),-run '$(ONLY)') ./test/k8scluster/...
 
 bench-apiserver: build peers ## benchmark Theseus and etcd 3.7 under the first of APISERVERS, with 20,000 custom resources
 	./test/kubernetes/apiserver/build.sh build/kube-apiserver $(firstword $(APISERVERS))
@@ -235,12 +236,16 @@ portable: build runner ## test on Linux the fallbacks that the macOS build uses;
 	THESEUS_BINARY=$(CURDIR)/build/portable/theseus $(GO_TEST) -tags portable -vet off -count 1 -timeout 20m \
 		./internal/platform ./internal/vfs/... ./test/smoke ./test/portable
 
-$(HELM):
-	GOBIN=$(@D) $(GO) install helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
+helm: $(HELM) ## build Helm, for the tests of the chart
+	@ln -sf $(HELM) build/helm
 
-dist-check: dist runner workflows portable $(HELM) ## check that the packages build reproducibly, install them, and publish them to a registry on loopback
+# Without optimization, the build takes much less time.
+$(HELM):
+	GOBIN=$(@D) $(GO) install -gcflags='k8s.io/...=-N -l -dwarf=false' -ldflags='-s -w' helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
+
+dist-check: dist runner workflows portable helm ## check that the packages build reproducibly, install them, and publish them to a registry on loopback
 	./packaging/twice.sh $(ARCH)
-	HELM=$(HELM) THESEUS_DIST=$(CURDIR)/build/dist $(GO_TEST) -count 1 -v -timeout 20m ./test/packages
+	THESEUS_DIST=$(CURDIR)/build/dist $(GO_TEST) -count 1 -v -timeout 20m ./test/packages
 
 help: ## list the targets
 	@sed -n 's/^\([a-z][a-z0-9 -]*\):.*## /\1: /p' Makefile

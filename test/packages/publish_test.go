@@ -86,10 +86,7 @@ func usePublishedImage(t *testing.T, image string) {
 }
 
 func usePublishedChart(t *testing.T, chart, image string) {
-	helm, dir := os.Getenv("HELM"), t.TempDir()
-	if helm == "" {
-		t.Skip("needs Helm: run `make dist-check`")
-	}
+	helm, dir := cluster.Helm(t), t.TempDir()
 	t.Setenv("KUBECONFIG", os.DevNull)
 	run(t, helm, "pull", chart, "--version", embed.Version, "--plain-http", "--destination", dir)
 	rendered := run(t, helm, "template", "store", filepath.Join(dir, "theseus-"+embed.Version+".tgz"))

@@ -2,7 +2,6 @@
 // It runs the commands of docs/operate/helm.md as they are written, except for the image's name and a lower
 // request for CPU.
 //
-// The render tests need only Helm. Where it is missing, they build it if the templates have changed since they
-// last passed. With THESEUS_REWRITE=1, they record that pass, and write packaging/kubernetes/statefulset.yaml
+// The render tests need only `make helm`. With THESEUS_REWRITE=1, they write packaging/kubernetes/statefulset.yaml
 // and the chart's settings.txt.
 package chart

@@ -28,7 +28,7 @@ const (
 // template renders the chart without a cluster. After an error, it returns Helm's message.
 func template(t *testing.T, args ...string) (string, error) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), helm(t),
+	cmd := exec.CommandContext(t.Context(), cluster.Helm(t),
 		append([]string{"template", "theseus", chartPath, "--namespace=prod"}, args...)...)
 	cmd.Env = []string{"HOME=" + t.TempDir()} // no kubeconfig
 	var stderr strings.Builder
@@ -59,7 +59,7 @@ func TestSample(t *testing.T) {
 func generated(t *testing.T, path, want string) {
 	t.Helper()
 	file := filepath.Join(cluster.Root(), path)
-	if rewrites {
+	if os.Getenv("THESEUS_REWRITE") != "" {
 		must(t, os.WriteFile(file, []byte(want), 0o644))
 	}
 	if diff := cmp.Diff(read(t, file), want); diff != "" {
