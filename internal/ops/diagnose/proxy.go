@@ -57,6 +57,13 @@ func tunnel(ctx context.Context, proxy *url.URL, address string) (net.Conn, erro
 	if err != nil {
 		return nil, err
 	}
+	rest, err := RequestTunnel(conn, proxy, address)
+	return bufferedConn{conn, rest}, err
+}
+
+// RequestTunnel asks the HTTP proxy at the other end of conn for a tunnel to an address. The reader has the
+// beginning of what follows the proxy's response, which is enough for a probe.
+func RequestTunnel(conn net.Conn, proxy *url.URL, address string) (io.Reader, error) {
 	request := &http.Request{Method: http.MethodConnect, URL: &url.URL{Host: address}, Header: http.Header{}}
 	if password, _ := proxy.User.Password(); proxy.User != nil {
 		login := base64.StdEncoding.EncodeToString([]byte(proxy.User.Username() + ":" + password))
@@ -68,7 +75,7 @@ func tunnel(ctx context.Context, proxy *url.URL, address string) (net.Conn, erro
 	if err == nil && response.StatusCode != http.StatusOK {
 		err = errors.New(response.Status)
 	}
-	return bufferedConn{conn, rest}, err
+	return rest, err
 }
 
 // bufferedConn keeps what the server sent together with the proxy's response.

@@ -50,7 +50,8 @@ func (p *Proxies) of(spec executor.Spec) *kube {
 }
 
 // Forwarder connects to pods through the API server. Each connection is a port forward of its own, to
-// the pod that has the name at that moment, so a restart leaves nothing to repair. It opens no TCP port.
+// the pod that has the name at that moment, so a restart leaves nothing to repair. No local TCP port
+// leads to a pod.
 type Forwarder struct {
 	Pods    map[string]executor.Spec // by HOST:PORT, where PORT is also the port in the pod
 	Proxies *Proxies
@@ -79,12 +80,15 @@ func (f *Forwarder) Start() error {
 	return nil
 }
 
-// start is open with a time limit of its own.
+// start starts what a port forward needs, with a time limit of its own.
 func (k *kube) start() error {
 	silent := fmt.Errorf("`%s proxy` did not start within %v", shellquote.Join(k.kubectl...), proxyStartTimeout)
 	ctx, cancel := context.WithTimeoutCause(context.Background(), proxyStartTimeout, silent)
 	defer cancel()
-	_, err := k.open(ctx)
+	r, err := k.route(ctx)
+	if r != nil {
+		_, _ = r.kube.open(ctx) // a port forward reports the error, unless the direct route works
+	}
 	return err
 }
 

@@ -20,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"theseus/internal/lazy"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/shellquote"
 )
@@ -28,11 +29,14 @@ import (
 // socket that only this user can open: kubectl knows the operator's clusters and every way
 // to log in to them.
 type kube struct {
-	kubectl []string
+	kubectl   []string
+	overrides []string // further flags of the proxy
 
-	mu     sync.Mutex // guards client and end
+	mu     sync.Mutex // guards the rest
 	client *http.Client
 	end    func() // ends the proxy; nil while there is none
+	routed bool   // route has looked for a bastion
+	relay  *relay // nil without one
 }
 
 // kubeError is an answer that is none of 2xx.
@@ -162,15 +166,42 @@ func (k *kube) open(ctx context.Context) (*http.Client, error) {
 
 // server returns the URL of the API server in the kubeconfig.
 func (k *kube) server(ctx context.Context) (*url.URL, error) {
-	view := []string{"config", "view", "--minify", "-o", "jsonpath={.clusters[0].cluster.server}"}
-	cmd := exec.CommandContext(ctx, k.kubectl[0], slices.Concat(k.kubectl[1:], view)...)
-	cmd.WaitDelay = time.Second // kubectl may be a wrapper with children
-	out, err := cmd.Output()
+	out, err := k.view(ctx, "{.clusters[0].cluster.server}")
 	if err != nil && os.Getenv("KUBERNETES_SERVICE_HOST") == "" { // in a pod, kubectl needs no kubeconfig
 		return nil, err
 	}
 	return url.Parse(strings.TrimSpace(string(out)))
 }
+
+// view returns a part of the kubeconfig's current context.
+func (k *kube) view(ctx context.Context, jsonPath string, flags ...string) ([]byte, error) {
+	view := []string{"config", "view", "--minify", "-o", "jsonpath=" + jsonPath}
+	cmd := exec.CommandContext(ctx, k.kubectl[0], slices.Concat(k.kubectl[1:], view, flags)...)
+	cmd.WaitDelay = time.Second // kubectl may be a wrapper with children
+	return cmd.Output()
+}
+
+// route starts the proxy, and returns the relay for its port forwards, or nil if they need none.
+func (k *kube) route(ctx context.Context) (_ *relay, err error) {
+	if _, err := k.open(ctx); err != nil {
+		return nil, err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.routed || k.end == nil {
+		return k.relay, nil
+	}
+	if b := k.findBastion(ctx); b != nil {
+		k.relay, err = startRelay(k.kubectl, b)
+	} else {
+		err = context.Cause(ctx)
+	}
+	k.routed = err == nil
+	return k.relay, err
+}
+
+// invalidProxyURL matches kubectl's complaint, which goes on to quote the URL with its password.
+var invalidProxyURL = lazy.Regexp(`(?s)(invalid 'proxy-url').*`)
 
 // startProxy needs k.mu.
 func (k *kube) startProxy(ctx context.Context, flags ...string) (*http.Client, error) {
@@ -180,7 +211,7 @@ func (k *kube) startProxy(ctx context.Context, flags ...string) (*http.Client, e
 	}
 	socket := filepath.Join(dir, "socket")
 	said := &hostshell.Limited{Left: hostshell.MaxSaid}
-	proxy := slices.Concat(k.kubectl, []string{"proxy"}, flags, []string{"--unix-socket=" + socket})
+	proxy := slices.Concat(k.kubectl, []string{"proxy"}, k.overrides, flags, []string{"--unix-socket=" + socket})
 	cmd := exec.Command("/bin/sh", append([]string{"-c", proxyScript, dir}, proxy...)...)
 	cmd.Stderr, cmd.SysProcAttr = said, &syscall.SysProcAttr{Setpgid: true} // Ctrl-C is for the tool
 	in, err1 := cmd.StdinPipe()
@@ -203,8 +234,9 @@ func (k *kube) startProxy(ctx context.Context, flags ...string) (*http.Client, e
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
+		line = invalidProxyURL().ReplaceAllString(line+said.String(), "$1 in the kubeconfig")
 		return nil, fmt.Errorf("start `%s proxy`: %s: install kubectl (Debian package kubernetes-client), or set host.kubectl to the command to use instead",
-			shellquote.Join(k.kubectl...), hostshell.Clip(strings.Join(strings.Fields(line+said.String()), " ")))
+			shellquote.Join(k.kubectl...), hostshell.Clip(strings.Join(strings.Fields(line), " ")))
 	}
 	var d net.Dialer
 	k.end = end
@@ -233,5 +265,8 @@ func (k *kube) drop(failed *http.Client) {
 	if k.end != nil {
 		k.end()
 	}
-	k.client, k.end = nil, nil
+	if k.relay != nil {
+		k.relay.close()
+	}
+	k.client, k.end, k.relay, k.routed = nil, nil, nil, false
 }

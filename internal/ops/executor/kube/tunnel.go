@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/coder/websocket"
 
@@ -39,20 +41,7 @@ type tunnel struct {
 
 // tunnel opens the port forward at path. ctx bounds only the opening.
 func (k *kube) tunnel(ctx context.Context, path string, owner *Proxies) (net.Conn, error) {
-	client, err := k.open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	options := &websocket.DialOptions{HTTPClient: client, Subprotocols: []string{tunnelProtocol}}
-	socket, response, err := websocket.Dial(ctx, "ws://localhost"+path, options) //nolint:bodyclose // Dial closes it
-	if err != nil && response != nil && response.StatusCode >= http.StatusBadRequest {
-		_, err = k.answer(response)
-		fromKubectl := !strings.Contains(response.Header.Get("Content-Type"), "json")
-		if fromKubectl && response.StatusCode == http.StatusInternalServerError {
-			err = fmt.Errorf("%w; if it does, a port forward needs a direct route to the API server, "+
-				"without proxy-url or HTTPS_PROXY: see docs/operate/statefulsets.md", err)
-		}
-	}
+	socket, err := k.openSocket(ctx, path)
 	if err != nil {
 		return nil, err
 	}
@@ -68,6 +57,50 @@ func (k *kube) tunnel(ctx context.Context, path string, owner *Proxies) (net.Con
 		_ = socket.CloseNow()
 	})
 	return t, nil
+}
+
+// openSocket goes through the relay, if there is one. If that does not lead to the API server, it tries the
+// direct route: a gateway that routes by the Host header does not know the relay's address.
+func (k *kube) openSocket(ctx context.Context, path string) (*websocket.Conn, error) {
+	r, err := k.route(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var relayErr error
+	if r != nil {
+		socket, reached, err := r.kube.dialSocket(ctx, path)
+		if reached {
+			return socket, err
+		}
+		relayErr = r.explain(err)
+	}
+	socket, reached, err := k.dialSocket(ctx, path)
+	if reached {
+		return socket, err
+	}
+	return nil, cmp.Or(relayErr, err)
+}
+
+// dialSocket also reports whether the API server itself has responded.
+func (k *kube) dialSocket(ctx context.Context, path string) (_ *websocket.Conn, reached bool, _ error) {
+	client, err := k.open(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	options := &websocket.DialOptions{HTTPClient: client, Subprotocols: []string{tunnelProtocol}}
+	socket, response, err := websocket.Dial(ctx, "ws://localhost"+path, options) //nolint:bodyclose // Dial closes it
+	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT) {
+		k.drop(client) // kubectl has ended, and the next port forward starts another
+	}
+	if err == nil || response == nil || response.StatusCode < http.StatusBadRequest {
+		return socket, err == nil, err
+	}
+	_, err = k.answer(response)
+	isJSON := strings.Contains(response.Header.Get("Content-Type"), "json")
+	if !isJSON {
+		err = fmt.Errorf("%w; behind a proxy, see proxy-url in docs/operate/statefulsets.md", err)
+	}
+	return nil, isJSON && response.StatusCode != http.StatusNotFound, err // a gateway's 404 may be JSON too
 }
 
 // send copies from the pipe to the pod, until the pipe is closed. After a failure it discards, so that
