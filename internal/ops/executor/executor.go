@@ -35,6 +35,8 @@ type State struct {
 
 	// StartCommand lets a member start that a run has left stopped, if its supervisor's usual command would not.
 	StartCommand string `json:"-"`
+	// Stopping means that the member still runs, but its supervisor is known to be ending it.
+	Stopping bool `json:"-"`
 }
 
 // Settings returns the member's effective settings.

@@ -20,6 +20,8 @@ import (
 const (
 	// settleTime is enough for an election, and for a process that has just started to listen.
 	settleTime = 3 * time.Second
+	// maxSettles bounds those waits. Members in a crash loop may start during each.
+	maxSettles = 3
 	// goneTimeout is how long each check waits for a host that the operator has declared gone.
 	goneTimeout = 3 * time.Second
 )
@@ -40,13 +42,21 @@ func hosts(env *frame.Env) survey.Hosts { return env.Hosts().ForRepair(executor.
 
 // observe reads everything about the members but the contents of their data, and waits out a start or an election.
 func observe(ctx context.Context, env *frame.Env, planned []string) ([]site, error) {
-	before := glimpse(ctx, env, survey.Program, planned)
-	if settled(before) || health.Pause(ctx, settleTime) != nil {
-		return before, context.Cause(ctx)
-	}
 	sites := glimpse(ctx, env, survey.Program, planned)
-	for i, s := range before {
-		sites[i].Restarted = s.Running && sites[i].State.ID != s.State.ID
+	for range maxSettles {
+		if settled(sites) || health.Pause(ctx, settleTime) != nil {
+			break
+		}
+		before, justStarted := sites, false
+		sites = glimpse(ctx, env, survey.Program, planned)
+		for i, s := range before {
+			now := &sites[i]
+			now.Restarted = s.Running && now.State.ID != s.State.ID
+			justStarted = justStarted || (!s.Running && now.Running && now.Service == survey.NoConnection)
+		}
+		if !justStarted {
+			break
+		}
 	}
 	return sites, context.Cause(ctx)
 }

@@ -257,7 +257,7 @@ func (w swap) checkInstalled(ctx context.Context, s site) error {
 // startIf starts a member that is not running, if check allows it.
 func (w swap) startIf(ctx context.Context, name string, check func(context.Context, site) error) error {
 	s := w.look(ctx, name)
-	if s.Running {
+	if s.Running && !s.State.Stopping {
 		return nil
 	}
 	if err := cmp.Or(s.DataErr, check(ctx, s)); err != nil {

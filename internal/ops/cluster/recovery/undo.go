@@ -268,7 +268,11 @@ func (w swap) restart(ctx context.Context) (string, error) {
 	members := slices.Sorted(maps.Keys(w.wasUp))
 	check := func(ctx context.Context, s site) error { return w.checkAsBefore(ctx, s, w.wasUp[s.Name]) }
 	return strings.Join(members, ", ") + " started", each(members, func(_ int, name string) error {
-		if err := w.startIf(ctx, name, check); err != nil || !w.wasUp[name] {
+		err := w.startIf(ctx, name, check)
+		if e, ok := errors.AsType[*executor.StartError](err); ok && e.Cause == executor.Exited && !w.wasUp[name] {
+			return nil // it has no data, and is back in its crash loop
+		}
+		if err != nil || !w.wasUp[name] {
 			return err
 		}
 		if err := health.Pause(ctx, openTime); err != nil {

@@ -198,15 +198,26 @@ func (x *statefulSet) Inspect(ctx context.Context) (executor.State, error) {
 		st.Detail = "pod " + x.pod + " is blocked from being re-created"
 	}
 	if slices.Contains(p.Metadata.Finalizers, stopHold) {
-		patch := fmt.Sprintf(`{"metadata":{%q:[%q]}}`, "$deleteFromPrimitiveList/finalizers", stopHold)
-		release := []string{"-n", x.namespace, "patch", "pod", x.pod, "-p", patch}
-		st.StartCommand = shellquote.Join(slices.Concat(x.kubectl, release)...)
+		st.StartCommand = x.releaseCommand(p)
 	}
 	if now.State.Running != nil {
-		st.Running, st.ID, st.Waits = true, now.ContainerID, p.unready()
+		st.Running, st.Stopping, st.ID, st.Waits = true, p.leaving(), now.ContainerID, p.unready()
 		st.Detail = "pod " + x.pod + " on " + p.Spec.NodeName
 	}
 	return st, nil
+}
+
+// releaseCommand returns the command line that does what release does.
+func (x *statefulSet) releaseCommand(p *kubePod) string {
+	kubectl := func(args ...string) string {
+		return shellquote.Join(slices.Concat(x.kubectl, []string{"-n", x.namespace}, args)...)
+	}
+	patch := fmt.Sprintf(`{"metadata":{%q:[%q]}}`, "$deleteFromPrimitiveList/finalizers", stopHold)
+	line := kubectl("patch", "pod", x.pod, "-p", patch)
+	if p.Spec.SchedulerName == noScheduler && !p.leaving() {
+		line += " && " + kubectl("delete", "pod", x.pod)
+	}
+	return line
 }
 
 // why says in a few words what a container that does not run waits for.

@@ -130,10 +130,15 @@ func (x setRepair) Definition(ctx context.Context) (executor.Definition, error) 
 	return d, nil
 }
 
-// mayRun reports whether there is a pod, or the controller is about to create one.
+// mayRun reports whether there is a pod other than a placeholder, or the controller is about to create one.
 func (x setRepair) mayRun(ctx context.Context, b blueprint) (bool, error) {
-	if p, err := x.getPod(ctx, x.pod); err != nil || p != nil {
+	p, err := x.getPod(ctx, x.pod)
+	if err != nil {
 		return true, err
+	}
+	if p != nil {
+		placeholder := p.Spec.SchedulerName == noScheduler && slices.Contains(p.Metadata.Finalizers, stopHold)
+		return !placeholder, nil
 	}
 	waits, err := x.heldBack(ctx, b.kubeSet)
 	return !waits && !b.scaledAway(), err

@@ -77,7 +77,10 @@ func (x setRepair) clientOf(name, token string) volume.Client {
 	}}
 }
 
+// startHelper has a time limit of its own, because a call that moves data has none.
 func (x setRepair) startHelper(ctx context.Context, name, token string) error {
+	ctx, cancel := context.WithTimeout(ctx, executor.Patience(x, 0))
+	defer cancel()
 	b, err := x.repairable(ctx)
 	if err != nil {
 		return err
