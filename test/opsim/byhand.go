@@ -14,7 +14,7 @@ import (
 // This file follows the advice that is neither a command nor the repair of a fault.
 
 // namedMembers matches an advice that begins with the members to start or stop.
-var namedMembers = regexp.MustCompile(`^(start|stop) (\w+(?:, \w+)*);`)
+var namedMembers = regexp.MustCompile(`^(start|stop) ([\w-]+(?:, [\w-]+)*);`)
 
 // startOrStop starts or stops the members that an advice names, and reports whether there were any.
 func (w *World) startOrStop(advice string) bool {
@@ -24,7 +24,9 @@ func (w *World) startOrStop(advice string) bool {
 	}
 	for name := range strings.SplitSeq(m[2], ", ") {
 		h := w.Host(name)
-		if m[1] == "start" {
+		if w.set != nil {
+			w.set.startOrStop(h, advice)
+		} else if m[1] == "start" {
 			_ = h.Start() // a fault may prevent it
 		} else {
 			h.Stop()

@@ -21,6 +21,7 @@ const (
 	Unreported   Rule = "unreported failure"
 	Endless      Rule = "endless command"
 	WrongResult  Rule = "wrong result" // by a scenario's own check
+	Leftover     Rule = "leftover in Kubernetes"
 	Unmodelled   Rule = "not modelled"
 
 	RanAcrossRestore Rule = "control plane ran across a restore"

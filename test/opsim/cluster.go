@@ -11,10 +11,14 @@ import (
 // Bootstrap adds the hosts m1 to mN, each with one of the programs in turn, and makes them a healthy
 // cluster that has a leader and some data.
 func (w *World) Bootstrap(size int, programs ...Program) {
+	w.bootstrapNamed(size, func(i int) string { return fmt.Sprintf("m%d", i+1) }, programs...)
+}
+
+func (w *World) bootstrapNamed(size int, name func(i int) string, programs ...Program) {
 	var initial []string
 	var versions []version.Version
 	for i := range size {
-		h := w.AddHost(fmt.Sprintf("m%d", i+1), programs[i%len(programs)])
+		h := w.AddHost(name(i), programs[i%len(programs)])
 		initial, versions = append(initial, h.Name+"="+h.PeerURL()), append(versions, h.Program.Version.Trunc())
 	}
 	flag := strings.Join(initial, ",")

@@ -125,7 +125,7 @@ func (w *World) hostOf(spec host.Spec) *Host {
 	if _, address, ok := strings.Cut(spec.SSH, "@"); ok {
 		return w.hostAt(address)
 	}
-	return w.Host(cmp.Or(spec.Container, strings.TrimPrefix(spec.PIDFile, root)))
+	return w.Host(cmp.Or(spec.Container, spec.Pod, strings.TrimPrefix(spec.PIDFile, root)))
 }
 
 // found returns the first data of a member that a command has defined for a new cluster, or nil.

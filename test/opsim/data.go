@@ -23,7 +23,12 @@ type dataDir struct {
 
 // OpenData implements [hostdata.Opener].
 func (x *Executor) OpenData(ctx context.Context) (hostdata.Dir, error) {
-	definition, err := executor.Adapt(x).Definition(ctx)
+	return openData(ctx, x, x)
+}
+
+// openData returns the directory that the definition of member names, on the host of x.
+func openData(ctx context.Context, member executor.Full, x *Executor) (hostdata.Dir, error) {
+	definition, err := member.Definition(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -87,6 +92,14 @@ func (d *dataDir) Usage(ctx context.Context) (u hostdata.Usage, err error) {
 	return u, err
 }
 
+// active takes the word of a pod's executor, as package hostdata does.
+func (d *dataDir) active() bool {
+	if d.pod != nil {
+		return d.podActive || d.inUse()
+	}
+	return d.h.Active()
+}
+
 func (d *dataDir) inUse() bool {
 	return d.h.Server != nil && d.data() != nil && d.h.Server.Data == d.data()
 }
@@ -114,7 +127,7 @@ func (d *dataDir) fetch(ctx context.Context, local string, live bool) error {
 			return nil
 		case d.h.LacksTool:
 			return missingTools
-		case !live && d.h.Active():
+		case !live && d.active():
 			return hostdata.ErrRunning
 		case d.data() == nil:
 			return hostdata.ErrNoData
@@ -175,7 +188,7 @@ func (d *dataDir) Discard(ctx context.Context, label string) error {
 // unchanged is the condition of a swap.
 func (d *dataDir) unchanged(examined hostdata.Fingerprint) error {
 	switch {
-	case d.h.Active():
+	case d.active():
 		return hostdata.ErrRunning
 	case examined != d.fingerprint():
 		return hostdata.ErrChanged

@@ -7,6 +7,7 @@
 //   - a command never takes a working quorum away, except in a stop that its plan announces;
 //   - every run ends done, or with every member up that was up, and so does following its advice;
 //   - no Kubernetes control plane runs across a restore, or is left stopped;
+//   - a run that ends leaves no helper pod, finalizer or lock in a StatefulSet (statefulset.go);
 //   - a command succeeds once the faults are repaired (progress.go);
 //   - exit 0 agrees with the model (success.go).
 //

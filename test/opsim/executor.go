@@ -20,6 +20,9 @@ const sshTimeout = 10 * time.Second
 type Executor struct {
 	p *Process
 	h *Host
+
+	pod       executor.Repair // if set, calls reach the host through its helper pod
+	podActive bool            // by the definition that pod has last read
 }
 
 // Host implements [inventory.World].
@@ -27,6 +30,10 @@ func (p *Process) Host(spec host.Spec) (host.Executor, error) {
 	h := p.w.hostOf(spec)
 	if h == nil {
 		return nil, fmt.Errorf("no host is named %q", spec.Container)
+	}
+	if spec.Pod != "" {
+		x, _, err := p.openPod(spec)
+		return x, err
 	}
 	return &Executor{p: p, h: h}, nil
 }
@@ -44,9 +51,14 @@ func (x *Executor) act(ctx context.Context, method string, f func() error) error
 var errNoSSH = errors.New("connect to the host: i/o timeout")
 
 func (x *Executor) do(ctx context.Context, c call, f func() error) error {
+	if x.pod != nil {
+		if err := x.reachVolume(ctx, c); err != nil {
+			return err
+		}
+	}
 	c.target, c.timeout, c.patience = x.h.Name, errNoSSH, sshTimeout
 	return x.p.do(ctx, c, func() error {
-		if x.h.Down || x.h.SSHBlocked {
+		if x.h.cutOff() {
 			return errWait
 		}
 		return f()
@@ -145,17 +157,22 @@ func (x *Executor) Runs(ctx context.Context, p host.Program) bool {
 // Stop implements [host.Executor].
 func (x *Executor) Stop(ctx context.Context) error {
 	return x.act(ctx, "stop", func() error {
-		putBack := x.h.revived && x.p.Args[1] == "abandon"
-		if s := x.h.Server; s != nil && s.Data != nil && !putBack {
-			x.h.stopped = &blame{x.p, x.p.stepBegan}
-			x.h.cameUpLate = x.h.downAt.Before(x.p.stepBegan) && s.started == nil && s.listeningAt.After(x.p.stepBegan)
-			if s.leads() && !x.h.ClientBlocked && x.h.stopped.couldSee(x.h) && s.crownedAt.Before(x.p.stepBegan) {
-				x.h.hiddenFork = nil
-			}
-		}
+		x.p.noteStop(x.h)
 		x.h.Stop()
 		return nil
 	})
+}
+
+// noteStop makes p answer for the member that it is about to stop.
+func (p *Process) noteStop(h *Host) {
+	putBack := h.revived && p.Args[1] == "abandon"
+	if s := h.Server; s != nil && s.Data != nil && !putBack {
+		h.stopped = &blame{p, p.stepBegan}
+		h.cameUpLate = h.downAt.Before(p.stepBegan) && s.started == nil && s.listeningAt.After(p.stepBegan)
+		if s.leads() && !h.ClientBlocked && h.stopped.couldSee(h) && s.crownedAt.Before(p.stepBegan) {
+			h.hiddenFork = nil
+		}
+	}
 }
 
 // Swap implements [host.Executor].
@@ -181,15 +198,18 @@ func (x *Executor) Swap(ctx context.Context, p host.Program) error {
 
 // Start implements [host.Executor].
 func (x *Executor) Start(ctx context.Context) error {
-	return x.act(ctx, "start", func() error {
-		running := x.h.Server != nil
-		err := x.h.Start()
-		if err == nil && !running {
-			x.h.revived = x.h.revived || x.h.stopped == nil
-			x.h.Server.started = &blame{x.p, x.p.stepBegan}
-		}
-		return err
-	})
+	return x.act(ctx, "start", func() error { return x.h.startFor(&blame{x.p, x.p.stepBegan}) })
+}
+
+// startFor is Start for a step of a command, which may be nil.
+func (h *Host) startFor(step *blame) error {
+	running := h.Server != nil
+	err := h.Start()
+	if err == nil && !running && step != nil {
+		h.revived = h.revived || h.stopped == nil
+		h.Server.started = step
+	}
+	return err
 }
 
 // Logs implements [host.Executor].

@@ -80,6 +80,13 @@ var CommonFaults = []Fault{
 	AddBadFlag, AddOwnFlag, AddForce, MoveDataDir,
 }
 
+func (w *World) usualFaults() []Fault {
+	if w.set != nil {
+		return setFaults
+	}
+	return CommonFaults
+}
+
 func startRival(p *Process) func() {
 	p.w.startRival()
 	return nil

@@ -11,6 +11,10 @@ type lockSlot struct{ *Executor }
 
 // LockSlot implements [clusterlock.World].
 func (p *Process) LockSlot(spec host.Spec) clusterlock.Slot {
+	if spec.Pod != "" {
+		_, slot, _ := p.openPod(spec) // the model's pods have valid names
+		return slot
+	}
 	return lockSlot{&Executor{p: p, h: p.w.hostOf(spec)}}
 }
 

@@ -103,6 +103,9 @@ func (o *Operator) writeInventory() {
 
 // entry returns the host's entry in an inventory.
 func (h *Host) entry() string {
+	if h.w.set != nil {
+		return "{kind: statefulset, namespace: test, pod: " + h.Name + ", helperImage: '" + Theseus.Image + "'}"
+	}
 	if h.BareProcess {
 		return "{kind: process, command: [/bin/etcd], pidFile: " + root + h.Name + "}"
 	}
@@ -150,6 +153,7 @@ func (o *Operator) checkExit(p *Process) {
 			return ours && !o.DiskFull && !o.w.mayStayDown(h) && !keptDown(p, h)
 		})
 		p.checkPodsAtExit()
+		o.w.set.checkTidy(p)
 	}
 }
 

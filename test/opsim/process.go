@@ -73,7 +73,7 @@ func (p *Process) Write(text []byte) (int, error) {
 		if p.ended {
 			return
 		}
-		p.output.Write(text)
+		p.output.WriteString(withoutRandomNames(string(text)))
 		for line := range strings.Lines(p.output.String()[p.logged:]) {
 			if !strings.HasSuffix(line, "\n") {
 				break
@@ -151,6 +151,8 @@ type call struct {
 	target, method string
 	// acts marks a call that changes a host or the membership. Faults come just before and after it.
 	acts bool
+	// quick marks one of the many requests that make up a step in Kubernetes. Reads among them meet fewer faults.
+	quick bool
 	// timeout is returned after a wait of patience. If it is nil, only the context ends the wait.
 	timeout  error
 	patience time.Duration
@@ -210,7 +212,7 @@ func (p *Process) delay(ctx context.Context, c call) error {
 		return errKilled
 	}
 	longest := 3 * time.Millisecond
-	if quiet > 100*time.Millisecond {
+	if quiet > 100*time.Millisecond && !c.quick {
 		longest = min(quiet/4, 600*time.Millisecond)
 	}
 	h := hashText(hashText(hashText(p.w.seed^uint64(time.Now().UnixNano()), p.Operator.Name), c.target), c.method)
@@ -230,7 +232,7 @@ func (p *Process) reach(c call, f func() error) error {
 	name := c.method + " " + c.target
 	if c.acts {
 		w.pass(Point{Kind: BeforeAct, Name: name, Process: p})
-	} else {
+	} else if !c.quick || w.Chance(0.05) {
 		w.pass(Point{Kind: AtCall, Process: p})
 	}
 	if p.ended {

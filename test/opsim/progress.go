@@ -19,6 +19,7 @@ func (t *pursuit) conclude(w *World, p *Process) (repaired bool) {
 	}
 	w.repair()
 	changed := w.startLeftDown() || p.ending != "" // a run that was undone makes room for a new plan
+	changed = changed || w.set.crashLoopsDuring(p)
 	if (p.pursues(t.goal) && !changed) || t.returns == maxReturns {
 		w.Failf(NoProgress, "with everything repaired, %s does not succeed: %s", verb(t.goal), reason(p.Output()))
 		return false
@@ -33,7 +34,11 @@ func (w *World) startLeftDown() bool {
 	w.checkUp("after its advice was followed", func(*Host) bool { return true })
 	down := without(w.Hosts, func(h *Host) bool { return h.stopped == nil || h.Server != nil || !w.isMember(h) })
 	for _, h := range down {
-		h.startOrOwe()
+		if w.set != nil {
+			w.set.release(h)
+		} else {
+			h.startOrOwe()
+		}
 		w.Disturb(h)
 	}
 	return len(down) > 0

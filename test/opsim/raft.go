@@ -185,6 +185,7 @@ func (w *World) settle() {
 	w.noteHindrances()
 	w.readThroughPods()
 	w.runBackupService()
+	w.set.reconcile()
 	w.wake()
 }
 

@@ -23,7 +23,7 @@ func restart(w *World) Script {
 // SometimesBroken injects a fault before the first command, in one run of four.
 func (w *World) SometimesBroken() {
 	if w.Chance(0.25) {
-		onHosts := without(CommonFaults, func(f Fault) bool { return f.OnHost == nil })
+		onHosts := without(w.usualFaults(), func(f Fault) bool { return f.OnHost == nil })
 		w.Inject(Point{Kind: BetweenRuns}, Pick(w, onHosts...), Pick(w, w.Hosts...))
 	}
 }

@@ -25,4 +25,7 @@ var Scenarios = []Scenario{
 	{"kubernetes", controlPlane},
 	{"sequence", runSequence},
 	{"life", liveWholeLife},
+	{"statefulset-replace", replacePod},
+	{"statefulset-recover", recoverPods},
+	{"statefulset-restore", restorePods},
 }

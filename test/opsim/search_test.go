@@ -31,8 +31,10 @@ var (
 
 // The seeds of a run without flags, and with -short.
 const (
-	defaultSeeds = 2200
+	defaultSeeds = 2500
 	shortSeeds   = 60
+	// defaultSetSeeds is for each scenario of a StatefulSet, whose runs take several times as long.
+	defaultSetSeeds = 25
 )
 
 // frozenAfter is the real time after which a seed counts as frozen. Virtual time stands still while a
@@ -142,6 +144,9 @@ func TestSearch(t *testing.T) {
 						return
 					}
 					s, seed := nthRun(scenarios, n)
+					if *oneSeed+*seeds == 0 && strings.HasPrefix(s.Name, "statefulset") && seed > defaultSetSeeds {
+						continue
+					}
 					all.add(run(t, s, seed))
 				}
 			})

@@ -29,7 +29,8 @@ type World struct {
 	seed      uint64
 	script    Script
 	service   backupService
-	migration migration // the upgrade that the inventory describes
+	set       *statefulSet // nil unless the members are its pods
+	migration migration    // the upgrade that the inventory describes
 	began     time.Time
 	people    sync.WaitGroup // operators and their processes
 

@@ -24,7 +24,11 @@ func placeOf(inv *inventory.Inventory, m inventory.Member) *place {
 		return nil
 	}
 	if w, ok := inventory.WorldFor(inv).(World); ok {
-		return &place{Slot: w.LockSlot(spec), name: name}
+		slot := w.LockSlot(spec)
+		if shared, ok := slot.(kube.LockSlot); ok {
+			name = shared.Name()
+		}
+		return &place{Slot: slot, name: name}
 	}
 	if executor.Kind(spec.Kind) == executor.KindStatefulSet {
 		slot, err := kube.NewLockSlot(executor.Spec(spec))

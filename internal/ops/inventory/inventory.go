@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -371,8 +373,8 @@ func (inv *Inventory) Hosts() (map[string]executor.Executor, error) {
 
 // CloseHosts closes the executors that [Inventory.Hosts] returned.
 func CloseHosts(hosts map[string]executor.Executor) {
-	for _, h := range hosts {
-		_ = h.Close() // the member is left as it is
+	for _, name := range slices.Sorted(maps.Keys(hosts)) { // in one order, so that a simulated run replays
+		_ = hosts[name].Close() // the member is left as it is
 	}
 }
 

@@ -31,6 +31,7 @@ import (
 type kube struct {
 	kubectl   []string
 	overrides []string // further flags of the proxy
+	simulated Server   // nil outside the simulator
 
 	mu     sync.Mutex // guards the rest
 	client *http.Client
@@ -144,6 +145,9 @@ exec 3<&-; wait "$p"`
 
 // open starts the proxy, unless there is one, and returns the client to it.
 func (k *kube) open(ctx context.Context) (*http.Client, error) {
+	if k.simulated != nil {
+		return &http.Client{Transport: k.simulated}, nil
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.client != nil {

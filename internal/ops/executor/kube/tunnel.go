@@ -41,6 +41,9 @@ type tunnel struct {
 
 // tunnel opens the port forward at path. ctx bounds only the opening.
 func (k *kube) tunnel(ctx context.Context, path string, owner *Proxies) (net.Conn, error) {
+	if k.simulated != nil {
+		return k.simulated.Forward(ctx, path)
+	}
 	socket, err := k.openSocket(ctx, path)
 	if err != nil {
 		return nil, err
