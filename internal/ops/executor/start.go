@@ -31,3 +31,10 @@ func CheckStart(ctx context.Context, x Executor, p Program) error { return Adapt
 func DefinedVersion(ctx context.Context, x Executor) (string, error) {
 	return Adapt(x).DefinedVersion(ctx)
 }
+
+// Replacer is an executor that can shorten a member's downtime if it knows the next program at the stop.
+type Replacer interface {
+	// Replace is Stop for a caller that will Swap to p and Start. The supervisor may start p at any time afterwards.
+	// If the member does not end, its definition is restored.
+	Replace(ctx context.Context, p Program) error
+}

@@ -14,7 +14,7 @@ import (
 
 // Stop stops a member gracefully, and keeps its supervisor from starting it again. It does not check the quorum.
 func (c *Checker) Stop(ctx context.Context, name string) (string, error) {
-	text, err := c.StopIf(ctx, name, func() error { return nil })
+	text, err := c.StopIf(ctx, name, executor.Program{}, func() error { return nil })
 	if err != nil {
 		return "", err
 	}
@@ -34,7 +34,8 @@ func inspect(ctx context.Context, x executor.Executor, name string) (executor.St
 }
 
 // StopIf stops a member if it is running. It calls allow at the last moment and returns its error.
-func (c *Checker) StopIf(ctx context.Context, name string, allow func() error) (string, error) {
+// next is the program that the caller will start at once, or zero; see [executor.Replacer].
+func (c *Checker) StopIf(ctx context.Context, name string, next executor.Program, allow func() error) (string, error) {
 	x := c.Hosts[name]
 	st, err := inspect(ctx, x, name)
 	if err != nil {
@@ -49,7 +50,12 @@ func (c *Checker) StopIf(ctx context.Context, name string, allow func() error) (
 	ctx = context.WithoutCancel(ctx) // asked to end, it cannot be asked to go on
 	c.screen().Waiting("stopping %s (SIGTERM; etcd 3.5 and later take up to 8 s while watches are open)", name)
 	begin := time.Now()
-	err = within(ctx, c.Limits.Stop, x.Stop)
+	err = within(ctx, c.Limits.Stop, func(ctx context.Context) error {
+		if r, ok := x.(executor.Replacer); ok && next != (executor.Program{}) {
+			return r.Replace(ctx, next)
+		}
+		return x.Stop(ctx)
+	})
 	if err == nil {
 		return "stopped in " + display.Short(time.Since(begin)), nil
 	}

@@ -18,6 +18,7 @@ func TestControlPlane(t *testing.T) {
 		name string
 		run  func(*testing.T)
 	}{
+		{"control", o.kubeadmChangesEtcd},
 		{"migrate", o.migrate},
 		{"restart", o.restart},
 		{"kubeadm upgrade", o.kubeadmUpgrade},
@@ -38,35 +39,14 @@ func (o *operator) migrate(t *testing.T) {
 	o.writeInventory(t, theseus)
 
 	load := startLoad(t, o.Cluster)
-	o.run(t, "upgrade apply -f prod.yaml --yes")
+	o.roll(t, "upgrade apply -f prod.yaml --yes")
 	o.wantMembers(t, theseus)
-	o.useAllMembers(t)
-	o.run(t, "upgrade rollback -f prod.yaml --yes")
+	o.roll(t, "upgrade rollback -f prod.yaml --yes")
 	o.wantMembers(t, etcd)
-	o.run(t, "upgrade apply -f prod.yaml --yes")
+	o.roll(t, "upgrade apply -f prod.yaml --yes")
 	o.run(t, "upgrade finish -f prod.yaml --yes")
 	o.wantMembers(t, theseus)
 	load.verify(t)
-}
-
-// useAllMembers gives each API server the URLs of all members, until kubeadm writes its manifest again.
-func (o *operator) useAllMembers(t *testing.T) {
-	t.Helper()
-	var urls []string
-	for _, n := range o.Nodes {
-		urls = append(urls, "https://"+n.Address+":2379")
-	}
-	flag := "--etcd-servers=" + strings.Join(urls, ",")
-	for _, n := range o.Nodes {
-		o.awaitAPIServers(t)
-		n.Run(t, fmt.Sprintf(`cd /etc/kubernetes; sed 's|--etcd-servers=.*|%s|' manifests/kube-apiserver.yaml >edited
-			mv edited manifests/kube-apiserver.yaml`, flag))
-		o.Await(t, "the new API server of "+n.Name, func() error {
-			_, err := n.Try(t.Context(), "crictl inspect $(crictl ps -q --name '^kube-apiserver$') | grep -qF -e "+flag)
-			return err
-		})
-	}
-	o.awaitAPIServers(t)
 }
 
 func (o *operator) restart(t *testing.T) {
@@ -78,7 +58,7 @@ func (o *operator) restart(t *testing.T) {
 		return o.command(t.Context(), "cluster", "restart", "-f", "prod.yaml", "--dry-run").Run()
 	})
 
-	o.run(t, "cluster restart -f prod.yaml --yes")
+	o.roll(t, "cluster restart -f prod.yaml --yes")
 	for _, n := range o.Nodes {
 		if lines := n.Run(t, "grep 'restarting failed container=etcd' /var/log/kubelet.log || true"); lines != "" {
 			t.Errorf("the kubelet of %s took a restart for a crash:\n%s", n.Name, lines)

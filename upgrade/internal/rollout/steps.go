@@ -300,7 +300,11 @@ func (r *run) checker() *health.Checker {
 // stopMember ends the member. Its preconditions take time and a leader hands over first, so the quorum is
 // checked once more at the last moment.
 func (r *run) stopMember(ctx context.Context, s plan.Step) (string, error) {
-	return r.check.StopIf(ctx, s.Member, func() error {
+	var next *plan.Target
+	if group := groupIn(r.walking(), s.ID); hasStep(group, plan.Start) {
+		next = stepOf(group, plan.Swap).Target
+	}
+	return r.check.StopIf(ctx, s.Member, program(next), func() error {
 		r.promise.advance(ctx)
 		err := r.checker().MayStop(ctx, r.transfer(s))
 		if err != nil && r.p.Back != nil && r.outOfQuorum(ctx, s.Member) {

@@ -66,9 +66,14 @@ type manifestFile struct {
 func (x *staticPod) read(ctx context.Context) (manifestFile, error) {
 	f := manifestFile{in: true}
 	text, err := x.Host.ReadFile(ctx, x.manifest)
-	if errors.Is(err, os.ErrNotExist) {
+	placeholder := isPlaceholder(text)
+	if placeholder || errors.Is(err, os.ErrNotExist) {
 		f.in = false
 		text, err = x.Host.ReadFile(ctx, x.side)
+	}
+	if errors.Is(err, os.ErrNotExist) && placeholder {
+		return f, fmt.Errorf("%w: %s is only a placeholder, and %s does not exist%s: put the manifest in either place",
+			executor.ErrNoManifest, x.manifest, x.side, x.Host.Where())
 	}
 	if errors.Is(err, os.ErrNotExist) && x.component {
 		return f, executor.ErrNoManifest
@@ -165,7 +170,7 @@ func (x *staticPod) observe(ctx context.Context, m manifestFile) (observed, erro
 		return int(min(1, max(-1, bt-at)))
 	})
 	for _, p := range pods.Items {
-		o.ready = o.ready || (p.State == "SANDBOX_READY" && mine(p.Labels))
+		o.ready = o.ready || (p.State == "SANDBOX_READY" && mine(p.Labels) && p.Labels[osLabel] != placeholderOS)
 	}
 	return o, nil
 }
@@ -240,18 +245,6 @@ func (x *staticPod) Runs(ctx context.Context, p executor.Program) bool {
 	return err == nil && image == p.Image
 }
 
-// moveScript leaves $1 at $3 as a whole before it takes it away; $2 is the name for as
-// long as it is half of one, with a dot in front.
-const moveScript = `mkdir -p -- "$(dirname -- "$3")" && cp -p -- "$1" "$2" && flush "$2" && ` +
-	`mv -f -- "$2" "$3" && flush "$(dirname -- "$3")" && rm -f -- "$1" && flush "$(dirname -- "$1")"`
-
-func (x *staticPod) move(ctx context.Context, from, to string) error {
-	if _, err := x.Host.Script(ctx, moveScript, from, path.Join(path.Dir(to), "."+path.Base(to)+".theseus-upgrade"), to); err != nil {
-		return fmt.Errorf("move %s to %s: %w: run as root, or set host.sudo", from, to, err)
-	}
-	return nil
-}
-
 // Stop moves the manifest out, and waits until the kubelet has ended the pod: by
 // SIGTERM, and by SIGKILL after the pod's own terminationGracePeriodSeconds, over which
 // an executor has no say. If the pod does not end, the manifest is put back.
@@ -267,7 +260,7 @@ func (x *staticPod) Stop(ctx context.Context) error {
 		if err := x.checkKubelet(ctx); err != nil { // it would stop the member whenever it came back
 			return err
 		}
-		if err := x.move(ctx, x.manifest, x.side); err != nil {
+		if err := x.park(ctx, f); err != nil {
 			return err
 		}
 	}

@@ -48,6 +48,8 @@ type kubelet struct {
 const (
 	runningState = "CONTAINER_RUNNING"
 	endedState   = "CONTAINER_EXITED"
+
+	ignoredManifest = "kube-apiserver.yaml" // the stand-in runs only one pod
 )
 
 // run is the kubelet's loop.
@@ -110,7 +112,7 @@ func (k *kubelet) read() string {
 	}
 	var all strings.Builder
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), ".") || e.IsDir() {
+		if strings.HasPrefix(e.Name(), ".") || e.IsDir() || e.Name() == ignoredManifest {
 			continue
 		}
 		raw, err := os.ReadFile(filepath.Join(k.manifests, e.Name()))

@@ -221,7 +221,7 @@ func (x *staticPod) tryImage(ctx context.Context, name string, image criImage, a
 }
 
 // neighbor is another manifest in the kubelet's directory.
-type neighbor struct{ file, pod, namespace string }
+type neighbor struct{ file, pod, namespace, text string }
 
 // rival returns another manifest of the same pod.
 func (f manifestFile) rival() (neighbor, bool) {
@@ -241,7 +241,7 @@ func (x *staticPod) neighbors(ctx context.Context) (all []neighbor, err error) {
 			Metadata struct{ Name, Namespace string }
 		}
 		if yaml.Unmarshal([]byte(parts[1]), &pod) == nil && pod.Kind == "Pod" {
-			all = append(all, neighbor{parts[0], pod.Metadata.Name, pod.Metadata.Namespace})
+			all = append(all, neighbor{parts[0], pod.Metadata.Name, pod.Metadata.Namespace, parts[1]})
 		}
 	}
 	return all, nil

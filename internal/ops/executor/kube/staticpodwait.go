@@ -21,10 +21,6 @@ const (
 // found it. If the pod does not end, the manifest is put back: otherwise a kubelet that is stopped now
 // would end the member whenever it starts again, with nobody watching.
 func (x *staticPod) awaitStop(ctx context.Context, f manifestFile) error {
-	limit := x.patience + defaultGrace
-	if spec := f.spec; spec.TerminationGracePeriodSeconds != nil {
-		limit = x.patience + time.Duration(*spec.TerminationGracePeriodSeconds)*time.Second
-	}
 	asked, putBack := time.Now(), f.in
 	err := executor.Poll(ctx, firstPause, lastPause, func() (bool, error) {
 		o, err := x.observe(ctx, f)
@@ -32,11 +28,10 @@ func (x *staticPod) awaitStop(ctx context.Context, f manifestFile) error {
 			return false, err
 		}
 		putBack = f.in || o.running() != nil
-		ended := o.running() == nil && !o.ready
-		if !ended && time.Since(asked) > limit {
-			return false, fmt.Errorf("%w: the kubelet has not ended it within %v", executor.ErrStillRunning, limit)
+		if o.running() != nil || o.ready {
+			return false, x.overdue(f, asked)
 		}
-		return ended, nil
+		return true, nil
 	})
 	if err == nil {
 		return nil
@@ -54,6 +49,22 @@ func (x *staticPod) awaitStop(ctx context.Context, f manifestFile) error {
 			where = "its manifest is back in place"
 		}
 	}
+	return x.notStopped(f, err, where)
+}
+
+// overdue returns an error once the kubelet has had enough time to end the pod.
+func (x *staticPod) overdue(f manifestFile, asked time.Time) error {
+	limit := x.patience + defaultGrace
+	if grace := f.spec.TerminationGracePeriodSeconds; grace != nil {
+		limit = x.patience + time.Duration(*grace)*time.Second
+	}
+	if time.Since(asked) > limit {
+		return fmt.Errorf("%w: the kubelet has not ended it within %v", executor.ErrStillRunning, limit)
+	}
+	return nil
+}
+
+func (x *staticPod) notStopped(f manifestFile, err error, where string) error {
 	return fmt.Errorf("stop pod %s%s: %w: %s: check that the kubelet runs (journalctl -u kubelet), "+
 		"then run the command again", f.pod, x.Where(), err, where)
 }

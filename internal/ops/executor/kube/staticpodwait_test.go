@@ -14,7 +14,7 @@ import (
 	"theseus/test/short"
 )
 
-const idleImage = "registry.example/etcd:3.4"
+const idleImage, nextImage = "registry.example/etcd:3.4", "registry.example/etcd:3.5"
 
 // idlePod returns a running pod whose container only waits. It has no grace period.
 func idlePod(t *testing.T) (*kubelet, *staticPod) {
@@ -24,7 +24,7 @@ func idlePod(t *testing.T) (*kubelet, *staticPod) {
 	program := filepath.Join(dir, "idle")
 	must(t, os.WriteFile(program, []byte("#!/bin/sh\nexec sleep 600\n"), 0o755))
 	text := strings.NewReplacer("DATA", "/data", "spec:\n", "spec:\n  terminationGracePeriodSeconds: 0\n").Replace(podText)
-	k, x := startKubelet(t, dir, executor.Spec{}, text, map[string]string{idleImage: program})
+	k, x := startKubelet(t, dir, executor.Spec{}, text, map[string]string{idleImage: program, nextImage: program})
 	hosttest.WaitFor(t, "the first start", func() bool { return hosttest.Inspect(t, x).Running })
 	return k, x
 }
