@@ -25,7 +25,8 @@ type Answer struct {
 	Digest *Digest // nil unless a snapshot was read
 }
 
-// Order is how [Collect] schedules the members with large stores.
+// Order is how [Collect] reads the snapshots of large etcd members. Theseus paces its own hash, so all its members
+// are asked at once.
 type Order int
 
 const (
@@ -41,21 +42,18 @@ const (
 func Collect(ctx context.Context, ask Asker, members []facts.Member, rev int64, order Order) []Answer {
 	all := make([]Answer, len(members))
 	var concurrent sync.WaitGroup
-	schedule := func(m facts.Member, read func()) {
-		if order == InTurn && Large(m) {
-			read()
-		} else {
-			concurrent.Go(read)
-		}
-	}
 	for i, m := range members {
-		if Stalls(m) {
-			schedule(m, func() { all[i].Digest, all[i].Err = ask.Digest(ctx, m.Name) })
+		if !Stalls(m) {
+			continue
+		}
+		concurrent.Go(func() { all[i].Digest, all[i].Err = ask.Digest(ctx, m.Name) })
+		if order == InTurn {
+			concurrent.Wait()
 		}
 	}
 	for i, m := range members {
 		if !Stalls(m) {
-			schedule(m, func() { all[i].Hash, all[i].Err = ask.Hash(ctx, m.Name, rev) })
+			concurrent.Go(func() { all[i].Hash, all[i].Err = ask.Hash(ctx, m.Name, rev) })
 		}
 	}
 	concurrent.Wait()

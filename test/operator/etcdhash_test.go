@@ -187,7 +187,7 @@ func TestLargeEtcdIsNotAskedToHash_gates(t *testing.T) {
 		delete(checker.Compared, l.restart(cluster.Theseus(t), damaged).Name)
 		if !damaged {
 			expect("hashes equal (m1, m2), data of m3 compared earlier and not read again", 3) // without m1's
-			expect("data of m2, m3 compared earlier and not read again", 3)
+			expect("data of m1, m2, m3 compared earlier and not read again", 3)
 		} else if _, err := compare(); err == nil || !strings.Contains(err.Error(), "m1 has hash") {
 			t.Errorf("a swapped member with a wrong value: %v", err)
 		}

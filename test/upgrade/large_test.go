@@ -29,7 +29,7 @@ const (
 	gapTarget  = 300 * time.Millisecond
 )
 
-// BenchmarkLargeUpgrade checks, upgrades and rolls back three etcd 3.5 members with THESEUS_GB
+// BenchmarkLargeUpgrade checks, upgrades, restarts and rolls back three etcd 3.5 members with THESEUS_GB
 // gigabytes each (default 2), and fails if a target is missed. docs/benchmarks.md has the method.
 func BenchmarkLargeUpgrade(b *testing.B) {
 	gb, err := strconv.ParseFloat(cmp.Or(os.Getenv("THESEUS_GB"), "2"), 64)
@@ -59,7 +59,7 @@ func measureUpgrade(l *live, cold bool) (missed []string) {
 		return o
 	}
 	etcd := step("restart etcd", func() { restartAll(l) })
-	for _, verb := range []string{"check", "apply", "rollback"} {
+	for _, verb := range []string{"upgrade check", "upgrade apply", "cluster restart --yes", "upgrade rollback"} {
 		var out []byte
 		o := step(verb, func() { out = runUnbounded(l, verb) })
 		before := len(missed)
@@ -69,7 +69,7 @@ func measureUpgrade(l *live, cold bool) (missed []string) {
 		if o.gap > gapTarget {
 			missed = append(missed, fmt.Sprintf("%s: write gap of %s %s; the target is %s", verb, o.gap, o.gapAt, gapTarget))
 		}
-		if verb == "apply" && median(o.starts) > median(etcd.starts) {
+		if verb == "upgrade apply" && median(o.starts) > median(etcd.starts) {
 			missed = append(missed, fmt.Sprintf("a first start took %s, etcd's restart %s", median(o.starts), median(etcd.starts)))
 		}
 		if len(missed) > before {
@@ -81,7 +81,7 @@ func measureUpgrade(l *live, cold bool) (missed []string) {
 
 // runUnbounded runs a subcommand that must succeed, however long it takes.
 func runUnbounded(l *live, verb string) []byte {
-	out, err := exec.CommandContext(l.t.Context(), l.bin, "upgrade", verb, "-f", l.file).CombinedOutput()
+	out, err := exec.CommandContext(l.t.Context(), l.bin, append(strings.Fields(verb), "-f", l.file)...).CombinedOutput()
 	if err != nil {
 		l.t.Fatalf("%s: %v\n%s", verb, err, out)
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // TestApply_largeStore counts the snapshots that an upgrade reads instead of asking etcd for hashes:
-// of each member for the preflight and for the backup, and of one after each swap but the last.
+// of each member for the preflight, of two for the backup, and of one after each swap but the last.
 func TestApply_largeStore(t *testing.T) {
 	full(t)
 	l := start(t, cluster.Etcd(t, "3.5"), cluster.Theseus(t), nil)
@@ -32,7 +32,7 @@ func TestApply_largeStore(t *testing.T) {
 		}
 		snapshots += strings.Count(string(log), "sending database snapshot to client")
 	}
-	if snapshots != 3+3+2 || strings.Contains(out, "hash unknown") {
+	if snapshots != 3+2+2 || strings.Contains(out, "hash unknown") {
 		t.Errorf("%d snapshots were read:\n%s", snapshots, out)
 	}
 	t.Log(out)

@@ -128,7 +128,7 @@ type taking struct {
 	lost  ID     // the cluster that the calling Run has followed and cannot follow further
 	v2    []byte // the v2 store; nil: none
 
-	turn       sync.Mutex // held while a large member is hashed
+	turn       sync.Mutex // held while a witness sends a snapshot
 	fileHashed bool       // the source's hash is that of the received file
 	hashless   []bool     // by witness: it has no hash to give, so its keys are compared
 }

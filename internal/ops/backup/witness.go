@@ -22,7 +22,7 @@ import (
 )
 
 // testimony gets the hashes of all live members at the revision of the image, which is in the
-// given file. Members with large stores take turns, because they may share a disk.
+// given file. Members that must send a snapshot take turns, because they may share a disk.
 func (t *taking) testimony(ctx context.Context, image string) []Witness {
 	all := make([]Witness, len(t.o.Witnesses))
 	t.hashless = make([]bool, len(all))
@@ -55,7 +55,7 @@ func (t *taking) witness(ctx context.Context, w *Witness, image string) error {
 	if err != nil {
 		return err
 	}
-	if storehash.Large(member) {
+	if storehash.Stalls(member) && w.Endpoint != t.o.Endpoint {
 		t.turn.Lock()
 		defer t.turn.Unlock()
 	}

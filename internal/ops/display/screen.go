@@ -184,8 +184,11 @@ func (s *Screen) Waiting(format string, args ...any) {
 
 // Checking shows which precondition is being checked, until done is called. A check can block for a
 // long time, so the screen keeps showing it, or what the check has since passed to Waiting.
-func (s *Screen) Checking(what string) (done func()) {
-	s.Waiting("checking that %s", what)
+func (s *Screen) Checking(what string) (done func()) { return s.Blocking("checking that " + what) }
+
+// Blocking keeps showing what a call waits for, until done is called.
+func (s *Screen) Blocking(what string) (done func()) {
+	s.Waiting("%s", what)
 	ctx, stop := context.WithCancel(context.Background())
 	var ticking sync.WaitGroup
 	ticking.Go(func() {

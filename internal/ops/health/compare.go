@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -16,7 +15,6 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/storehash"
-	"theseus/internal/wait"
 )
 
 // compareTries is how often a difference must be seen, at successive revisions, to be believed,
@@ -41,7 +39,7 @@ type comparison struct {
 }
 
 // SameData compares the members' data at one revision, and returns what was found equal. It
-// leaves out large etcd members that were compared a short while ago (see [Compared]), and says so.
+// leaves out large members that were compared a short while ago (see [Compared]), and says so.
 // An incomplete comparison is no error, so use [Checker.VerifyData] before a destructive step.
 func (c *Checker) SameData(ctx context.Context, views []View, excuse func(string) bool) (string, error) {
 	result, err := c.compareAll(ctx, views, excuse)
@@ -124,29 +122,12 @@ func (c *Checker) compare(ctx context.Context, views []View, order storehash.Ord
 	if streamed := slices.DeleteFunc(slices.Clone(views), isCheap); len(streamed) > 0 {
 		what += ": reading a snapshot of " + nameList(streamed)
 	}
-	done := c.keepShowing(ctx, what)
+	done := c.screen().Blocking(what)
 	answers := storehash.Collect(ctx, c.Probe, views, rev, order)
 	done()
 	result := c.evaluate(ctx, views, answers, rev)
 	result.overtaken = storehash.Overtaken(answers)
 	return result
-}
-
-// keepShowing repeats what a blocking call waits for until done is called. A log leaves out a wait that has just begun.
-func (c *Checker) keepShowing(ctx context.Context, what string) (done func()) {
-	const interval = 5 * time.Second
-	c.screen().Waiting("%s", what)
-	ctx, stop := context.WithCancel(ctx)
-	var ticking sync.WaitGroup
-	ticking.Go(func() {
-		for range wait.Every(ctx, interval, nil) {
-			c.screen().Waiting("%s", what)
-		}
-	})
-	return func() {
-		stop()
-		ticking.Wait()
-	}
 }
 
 // evaluate compares the members' answers. If some cannot be compared, because a member is too old

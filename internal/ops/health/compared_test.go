@@ -18,11 +18,13 @@ func TestChoose(t *testing.T) {
 		"E E E":    "a, b, c", // nothing is known
 		"E1 E1 E1": "",
 		"e1 e1 e1": "a, b, c",
-		"E4 E1 E1": "a, b",    // a comparison expires
-		"T E1 E2":  "a, c",    // a swapped member, and the oldest comparison
-		"T1 E1 E2": "a",       // the gate after that
-		"T1 T E1":  "a, b, c", // another Theseus is no reference
-		"T1 E E1":  "a, b",    // but it is one for etcd
+		"E4 E1 E1": "a, b", // a comparison expires
+		"T E1 E2":  "a, c", // a swapped member, and the oldest comparison
+		"T1 E1 E2": "",     // the gate after that
+		"T1 T E1":  "b, c", // another Theseus is no reference
+		"T1 E E1":  "b, a", // but it is one for etcd
+		"T T1 T2":  "a, c", // a rolling restart
+		"T1 T1 T1": "",
 		"E E1 E2":  "a, c",
 	} {
 		c := Compared{}
@@ -51,7 +53,7 @@ func TestALongWaitStaysInTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		c := Checker{Display: display.New(&log, "text")}
-		done := c.keepShowing(t.Context(), "hashing")
+		done := c.screen().Blocking("hashing")
 		time.Sleep(time.Minute)
 		done()
 		if strings.Count(log.String(), "hashing") < 2 {

@@ -112,7 +112,7 @@ func (v *verb) withRun(c consent, do func(context.Context, rollout.RunOptions) e
 	}
 	defer inventory.CloseHosts(hosts)
 	o := rollout.RunOptions{Inventory: v.inv, Hosts: hosts, Dir: v.inv.State, File: v.file, Out: v.Stdout,
-		Yes: c.yes, TakeOver: c.takeOver, Backup: rollout.BackupOf(v.inv)}
+		Yes: c.yes, TakeOver: c.takeOver, Backup: rollout.BackupOf(v.inv, nil)}
 	o.Format, o.Ask = v.Terminal()
 	return do(ctx, o)
 }
@@ -139,6 +139,7 @@ func (v *verb) result(s rollout.Summary, err error) error {
 
 func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) error {
 	o.PauseClients, o.Compared = a.pauseClients, health.Compared{}
+	o.Backup = rollout.BackupOf(v.inv, o.Compared)
 	for _, name := range []string{"hold", "no-hold", "plan", "binary"} {
 		if f := a.hold.flags.Lookup(name); f.Changed {
 			o.Flags = append(o.Flags, "--"+name+"="+f.Value.String())

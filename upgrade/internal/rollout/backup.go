@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -13,6 +14,8 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
+	"theseus/internal/storehash"
 	"theseus/upgrade/internal/gather"
 	"theseus/upgrade/plan"
 )
@@ -45,6 +48,24 @@ const backupTries = 3
 // and proves it. Another member is tried when one cannot send its image, or when the
 // cluster was compacted meanwhile; what is found to differ is never tried again.
 func TakeBackup(ctx context.Context, inv *inventory.Inventory, progress func(backup.Progress)) (backup.Manifest, error) {
+	return takeBackup(ctx, inv, nil, progress)
+}
+
+// spareWitnesses returns the endpoints of the members that need not confirm a backup from source. They are large
+// etcd members that were just found to have its data. One of those still does.
+func spareWitnesses(healthy []plan.Member, source plan.Member, compared health.Compared, now time.Time) []string {
+	var endpoints []string
+	for _, m := range healthy {
+		if m.Name != source.Name && storehash.Stalls(m) && compared.Recent(m.Name, now) && compared.Recent(source.Name, now) {
+			endpoints = append(endpoints, m.Endpoint)
+		}
+	}
+	return endpoints[min(1, len(endpoints)):]
+}
+
+func takeBackup(
+	ctx context.Context, inv *inventory.Inventory, compared health.Compared, progress func(backup.Progress),
+) (backup.Manifest, error) {
 	if inv.Backup.Archive == "" {
 		return backup.Manifest{}, errors.New("the inventory has no backup archive: add backup: {archive: \"dir:/var/backups/etcd\"}")
 	}
@@ -59,7 +80,7 @@ func TakeBackup(ctx context.Context, inv *inventory.Inventory, progress func(bac
 	var m backup.Manifest
 	for i := range backupTries {
 		from := sources[i%len(sources)]
-		m, err = takeFrom(ctx, inv, from.Endpoint, progress)
+		m, err = takeFrom(ctx, inv, from.Endpoint, spareWitnesses(sources, from, compared, time.Now()), progress)
 		if err == nil && m.V2Err != "" && f.V2InUse() {
 			return m, fmt.Errorf("backup %s lacks the v2 keys: %s", m.ID, m.V2Err)
 		}
@@ -71,7 +92,9 @@ func TakeBackup(ctx context.Context, inv *inventory.Inventory, progress func(bac
 }
 
 // takeFrom takes it from one member.
-func takeFrom(ctx context.Context, inv *inventory.Inventory, endpoint string, progress func(backup.Progress)) (backup.Manifest, error) {
+func takeFrom(
+	ctx context.Context, inv *inventory.Inventory, endpoint string, spare []string, progress func(backup.Progress),
+) (backup.Manifest, error) {
 	o, err := inventory.BackupOptions(inv)
 	if err != nil {
 		return backup.Manifest{}, err
@@ -86,6 +109,7 @@ func takeFrom(ctx context.Context, inv *inventory.Inventory, endpoint string, pr
 	}
 	defer func() { _ = c.Close() }()
 	o.Source, o.Endpoint, o.Progress = c, endpoint, progress
+	o.Witnesses = lists.Filter(o.Witnesses, func(w string) bool { return !slices.Contains(spare, w) })
 	return backup.Take(ctx, o)
 }
 
@@ -95,8 +119,8 @@ type BackupTaker interface {
 }
 
 // BackupOf takes and proves a backup of the inventory's cluster, showing how far it is.
-// It is nil when the inventory names no archive.
-func BackupOf(inv *inventory.Inventory) func(ctx context.Context) (string, error) {
+// It is nil when the inventory names no archive. compared may be nil.
+func BackupOf(inv *inventory.Inventory, compared health.Compared) func(ctx context.Context) (string, error) {
 	if inv.Backup.Archive == "" {
 		return nil
 	}
@@ -104,7 +128,7 @@ func BackupOf(inv *inventory.Inventory) func(ctx context.Context) (string, error
 		return w.TakeBackup
 	}
 	return func(ctx context.Context) (string, error) {
-		m, err := TakeBackup(ctx, inv, nil)
+		m, err := takeBackup(ctx, inv, compared, nil)
 		if err != nil {
 			return "", err
 		}

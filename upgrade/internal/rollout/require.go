@@ -277,7 +277,9 @@ func (g guard) allUpgraded(ctx context.Context) error {
 }
 
 func (g guard) sameData(ctx context.Context) error {
-	_, err := g.check.VerifyData(ctx, g.check.Observe(ctx), func(string) bool { return false })
+	views := g.check.Observe(ctx)
+	g.check.Compared.ForgetCheap(views)
+	_, err := g.check.VerifyData(ctx, views, func(string) bool { return false })
 	if errors.Is(err, health.ErrDiffer) {
 		return runner.No(err.Error(), "")
 	}

@@ -191,6 +191,7 @@ func (s *step) check(ctx context.Context) (string, error) {
 // compareVoters compares the hashes of the voters that a new member could copy its data from.
 func (s *step) compareVoters(ctx context.Context, voters []member) (string, error) {
 	c := s.checker(survey.ViewsOf(voters))
+	c.Compared.ForgetCheap(survey.ViewsOf(voters))
 	text, err := c.VerifyData(ctx, survey.ViewsOf(voters), func(string) bool { return false })
 	if errors.Is(err, health.ErrUncompared) {
 		return "", refuse(runner.TryAgain, "%v", err)
