@@ -1,6 +1,8 @@
 package takeover
 
 import (
+	"maps"
+	"strings"
 	"testing"
 
 	"theseus/test/k8scluster"
@@ -9,9 +11,9 @@ import (
 func TestRollback(t *testing.T) {
 	c := k8scluster.Shared(t)
 	for name, values := range map[string]struct{ install, takeover string }{
-		"Milvus's image":       {install: "preStop=true"},
-		"chart 10":             {install: "preStop=true,tracksMember=true"},
-		"chart 10, hook off":   {install: "preStop=true,tracksMember=true", takeover: ",preStop=false"},
+		"Milvus's image":       {install: "beforeChart11=true"},
+		"chart 10":             {install: "beforeChart11=true,tracksMember=true"},
+		"chart 10, hook off":   {install: "beforeChart11=true,tracksMember=true", takeover: ",preStop=false"},
 		"no user, no fsGroup":  {install: "securityContexts=false"},
 		"disaster recovery on": {install: "disasterRecovery=true"},
 	} {
@@ -20,7 +22,12 @@ func TestRollback(t *testing.T) {
 			r.write()
 			r.helm("upgrade", "store", chart, "--reuse-values", "--set", "image="+r.newImage+values.takeover)
 			r.rolledOut(r.newImage)
-			r.ids = r.members() // the old image's hook may have removed each member
+			if strings.Contains(values.install, "tracksMember") { // the old image's hook removes each member
+				before := r.ids
+				if r.ids = r.members(); maps.Equal(before, r.ids) {
+					t.Error("no member was replaced, so the rollback does not depend on the marker files")
+				}
+			}
 			r.verify()
 			r.helm("rollback", "store")
 			r.rolledOut(r.oldImage)

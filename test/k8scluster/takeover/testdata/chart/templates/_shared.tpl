@@ -16,6 +16,7 @@ volumes:
 
 {{- define "container" }}
 image: {{ .Values.image }}
+resources: {requests: {cpu: 100m}}
 {{- if .Values.securityContexts }}
 securityContext:
   runAsUser: 1001

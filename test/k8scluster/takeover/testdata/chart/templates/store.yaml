@@ -33,10 +33,10 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /bitnami/etcd}
             {{- include "mounts" . | indent 12 }}
-          {{- if .Values.preStop }}
+          {{- if and .Values.beforeChart11 .Values.preStop }}
           lifecycle: {preStop: {exec: {command: [/opt/bitnami/scripts/etcd/prestop.sh]}}}
           {{- end }}
-          readinessProbe: { {{ $probe }}, periodSeconds: 5, timeoutSeconds: 10, failureThreshold: 5}
+          readinessProbe: { {{ $probe }}, initialDelaySeconds: 5, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 5}
           livenessProbe:
             {{ if .Values.tls }}{{ $probe }}{{ else }}httpGet: {path: /livez, port: 2379}{{ end }}
             initialDelaySeconds: 60
@@ -52,14 +52,19 @@ spec:
             - {name: TRACKS_MEMBER, value: {{ quote .Values.tracksMember }}}
             - {name: ETCD_CLUSTER_DOMAIN, value: {{ $domain }}}
             - {name: ETCD_NAME, value: $(MY_POD_NAME)}
+            - {name: ETCD_BCRYPT_COST, value: "4"} # the old image logs in at every probe
             - {name: ETCD_DATA_DIR, value: /bitnami/etcd/data}
             - {name: ETCD_INITIAL_CLUSTER_TOKEN, value: store}
+            {{- if .Values.beforeChart11 }}
+            - {name: ETCD_INITIAL_CLUSTER_STATE, value: {{ ternary "new" "existing" .Release.IsInstall }}}
+            {{- end }}
             - {name: ETCD_LISTEN_PEER_URLS, value: "http://0.0.0.0:2380"}
             - {name: ETCD_LISTEN_CLIENT_URLS, value: "{{ $scheme }}://0.0.0.0:2379"}
             - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "http://$(MY_POD_NAME).{{ $domain }}:2380"}
             - name: ETCD_ADVERTISE_CLIENT_URLS
               value: {{ $scheme }}://$(MY_POD_NAME).{{ $domain }}:2379,{{ $scheme }}://store.{{ .Release.Namespace }}.svc.cluster.local:2379
             {{- include "variables" . | indent 12 }}
+{{- if not .Values.beforeChart11 }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -81,3 +86,4 @@ spec:
             {{- include "mounts" . | indent 12 }}
           env:
             {{- include "variables" . | indent 12 }}
+{{- end }}
