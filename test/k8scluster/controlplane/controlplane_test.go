@@ -76,7 +76,7 @@ func (o *operator) kubeadmUpgrade(t *testing.T) {
 	o.Kubectl(t, "replace", "-f", write(t, config))
 
 	load := startLoad(t, o.Cluster)
-	o.Upgrade(t)
+	o.outages(t, "kubeadm upgrade of Theseus members", func() { o.Upgrade(t) })
 	for _, n := range o.Nodes {
 		version := o.Kubectl(t, "--server", "https://"+n.Address+":6443", "get", "--raw", "/version")
 		if !strings.Contains(version, k8scluster.NextVersion) {

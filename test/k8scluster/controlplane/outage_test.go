@@ -64,7 +64,7 @@ func (o *operator) kubeadmChangesEtcd(t *testing.T) {
 	const script = `mkdir -p /run/patches; echo 'metadata: {annotations: {changed: "yes"}}' >/run/patches/etcd.yaml
 		%s upgrade node phase control-plane --certificate-renewal=false --patches /run/patches`
 	load := startLoad(t, o.Cluster)
-	o.outages(t, "kubeadm upgrade", func() {
+	o.outages(t, "kubeadm upgrade of etcd members", func() {
 		for _, n := range o.Nodes {
 			o.awaitAPIServers(t)
 			n.Run(t, fmt.Sprintf(script, k8scluster.Kubeadm(o.Version)))
