@@ -76,6 +76,13 @@ func TestWithoutHelm(t *testing.T) {
 		[]string{`serviceAccountName: "own"`, `"8589934592"`, "image: b.c/d:"}, []string{"kind: ServiceAccount\n"})
 }
 
+func TestGlobalPullSecrets(t *testing.T) {
+	const global = "global.imageRegistry=a.b,global.imagePullSecrets[0]=one,global.imagePullSecrets[1].name=two"
+	both := []string{`- {"name":"one"}`, `- {"name":"two"}`}
+	expect(t, render(t, "--set", global), both, nil)
+	expect(t, render(t, "--set", global+",imagePullSecrets[0].name=own"), []string{"- name: own"}, both)
+}
+
 func TestBadValues(t *testing.T) {
 	for set, want := range map[string]string{
 		"replica=5":                       "replica",

@@ -46,6 +46,12 @@ enableServiceLinks: false
 {{ toYaml (dict $key $value) }}
 {{- end }}
 {{- end }}
+{{- if and (not .Values.imagePullSecrets) (.Values.global).imageRegistry (.Values.global).imagePullSecrets }}
+imagePullSecrets:
+{{- range .Values.global.imagePullSecrets }}
+  - {{ ternary (dict "name" .) . (kindIs "string" .) | toJson }}
+{{- end }}
+{{- end }}
 securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- end -}}
 
