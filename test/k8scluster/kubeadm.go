@@ -54,6 +54,8 @@ scheduler:
   extraArgs:
   - {name: leader-elect-lease-duration, value: 60s}
   - {name: leader-elect-renew-deadline, value: 50s}
+  # A pod that misses the binding of its claim would wait five minutes for the next attempt.
+  - {name: pod-max-in-unschedulable-pods-duration, value: 10s}
 ---
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
