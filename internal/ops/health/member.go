@@ -76,7 +76,7 @@ func (c *Checker) Start(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	c.screen().Waiting("starting %s", name)
+	defer c.screen().Blocking("starting " + name)()
 	if err := within(ctx, StageTimeout, x.Start); err != nil {
 		return "", withCause(ctx, x, err)
 	}

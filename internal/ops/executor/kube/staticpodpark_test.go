@@ -78,3 +78,22 @@ func TestReplaceBesideAnAPIServer(t *testing.T) {
 	}
 	wantInPlace(idleImage)
 }
+
+func TestRollbackOfAReplaceThatTheKubeletHasNotSeen(t *testing.T) {
+	k, x := idlePod(t)
+	hosttest.WriteFile(t, filepath.Join(k.manifests, ignoredManifest), apiServerText)
+	f, err := x.read(t.Context())
+	must(t, err)
+	unseen := strings.ReplaceAll(string(f.text), idleImage, nextImage)
+	k.stopped.Store(true)
+	hosttest.WriteFile(t, x.manifest, unseen)
+
+	done := make(chan error, 1)
+	go func() { done <- x.Replace(t.Context(), executor.Program{Image: idleImage}) }()
+	hosttest.WaitFor(t, "a change of the manifest", func() bool { return k.read() != unseen })
+	k.stopped.Store(false)
+	must(t, <-done)
+	if st := hosttest.Inspect(t, x); st.Running {
+		t.Errorf("after the stop: %+v", st)
+	}
+}

@@ -23,6 +23,10 @@ func (x *staticPod) Replace(ctx context.Context, p executor.Program) error {
 	if !f.in || old == nil || f.image == p.Image || !f.servesAPIServerAlone() {
 		return x.Stop(ctx)
 	}
+	// After a killed Replace, the kubelet may still run an earlier manifest, and would not restart the pod for that one.
+	if image, _, err := x.image(ctx, old, f.image); err != nil || image != f.image {
+		return x.Stop(ctx)
+	}
 	text, err := withImage(f.text, p.Image)
 	if err = cmp.Or(err, x.stoppable(f), x.checkKubelet(ctx)); err != nil {
 		return err
