@@ -38,3 +38,9 @@ type Replacer interface {
 	// If the member does not end, its definition is restored.
 	Replace(ctx context.Context, p Program) error
 }
+
+// SlowStarter is an executor whose Start can wait for minutes.
+type SlowStarter interface {
+	// StartAdvice tells the operator what to do if the wait does not end.
+	StartAdvice() string
+}

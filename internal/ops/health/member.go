@@ -76,7 +76,11 @@ func (c *Checker) Start(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer c.screen().Blocking("starting " + name)()
+	what := "starting " + name
+	if slow, ok := x.(executor.SlowStarter); ok {
+		what += "; " + slow.StartAdvice()
+	}
+	defer c.screen().Blocking(what)()
 	if err := within(ctx, StageTimeout, x.Start); err != nil {
 		return "", withCause(ctx, x, err)
 	}

@@ -20,6 +20,15 @@ const kubeletPatience = time.Minute
 // out. Each attempt blocks it for 34 seconds, and only by chance does it turn to a changed manifest between two.
 const blockedPatience = 8 * time.Minute
 
+// restartKubelet ends a deadlock. A kubelet that has not reached its API server since its own start releases no
+// volume, so the old pod never finishes and the new one never starts.
+const restartKubelet = "run systemctl restart kubelet on its host"
+
+// StartAdvice implements [executor.SlowStarter].
+func (x *staticPod) StartAdvice() string {
+	return "if this takes over three minutes, " + restartKubelet
+}
+
 // CheckStart makes sure that the kubelet runs and the node has the image, which it pulls if necessary.
 // It tries the image with the manifest's flags.
 func (x *staticPod) CheckStart(ctx context.Context, p executor.Program) error {
@@ -126,7 +135,7 @@ func (x *staticPod) awaitProgram(ctx context.Context, f manifestFile, before obs
 func (x *staticPod) notStarted(ctx context.Context, f manifestFile, o observed) error {
 	if !o.ready {
 		why := fmt.Sprintf("start pod %s%s: the kubelet has not created it within %v", f.pod, x.Where(), blockedPatience)
-		next := "check that the kubelet runs, and see its log"
+		next := "see the kubelet's log; if it waits for an API server that is down, " + restartKubelet
 		return &executor.StartError{Cause: executor.SupervisorFailed, Why: why, Next: next}
 	}
 	if _, err := x.pull(ctx, f.image, "IfNotPresent"); err != nil {
