@@ -32,15 +32,17 @@ INTEGRATION := $(addprefix ./test/,interop operator upgrade clusterops recovery 
 
 # The suites of `make nightly`. test/nightly checks that together they run every test.
 FULL   := full-unit full-interop full-faults full-clusterops full-operator full-opsim full-recovery full-upgrade full-packages full-release
-SUITES := check integration browser $(FULL) soak interop-newest etcd-suite robustness k8s-suite k8s-apiserver k8s-cluster ecosystem \
+SUITES := quick check integration browser $(FULL) soak interop-newest etcd-suite robustness k8s-suite k8s-apiserver k8s-cluster ecosystem \
 	archives nerdctl dist-check prove fuzz mutants
 
 export GO
 # Everything but the race detector is built as we ship it, and so shares one set of compiled packages.
+# With -trimpath, so do other clones and the copies of the tree that tests make.
 export CGO_ENABLED = 0
+export GOFLAGS := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath)
 MAKEFLAGS += --no-print-directory
 
-.PHONY: $(SUITES) help build runner run demo fmt lint vet staticcheck quick unit unit-server unit-tools peers test nightly suites prove-server prove-commands interop-full \
+.PHONY: $(SUITES) help build runner run demo fmt lint vet staticcheck unit unit-server unit-tools peers test nightly suites prove-server prove-commands interop-full \
 	etcd-quick systemd docs bench bench-quick bench-graphs bench-large bench-slow-disks bench-network bench-upgrade \
 	bench-recovery bench-apiserver dist publish portable helm workflows clean
 

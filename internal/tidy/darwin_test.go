@@ -5,6 +5,7 @@ import (
 	"go/build"
 	"go/parser"
 	"go/token"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,7 +13,12 @@ import (
 
 // TestSystemCallsExistOnDarwin finds the usual way to break the macOS build, without minutes of cross-compilation.
 func TestSystemCallsExistOnDarwin(t *testing.T) {
+	goroot, err := exec.Command("go", "env", "GOROOT").Output() // a test that is built with -trimpath does not know it
+	if err != nil {
+		t.Fatal(err)
+	}
 	darwin := build.Default
+	darwin.GOROOT = strings.TrimSpace(string(goroot))
 	darwin.GOOS, darwin.GOARCH, darwin.CgoEnabled = "darwin", "arm64", false
 	known := map[string]map[string]bool{
 		"syscall": identifiers(t, darwin, "syscall"),
