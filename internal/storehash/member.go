@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/internal/facts"
+	"theseus/internal/wait"
 	"theseus/version"
 )
 
@@ -37,6 +38,9 @@ const (
 // ErrTooOld is the answer for etcd before 3.3. It has no HashKV, and its members may store the same
 // deletions in different orders, so that the hashes of their snapshots prove nothing either.
 var ErrTooOld = status.Error(codes.Unimplemented, "etcd before 3.3 has no HashKV")
+
+// ErrSilent is the error for a member that stopped responding while it computed a hash.
+var ErrSilent = errors.New("it has stopped responding")
 
 // pacedKey is the metadata key of a HashKV request that Theseus should serve at half speed.
 const pacedKey = "theseus-paced"
@@ -136,11 +140,33 @@ func (m Member) Ask(ctx context.Context, f facts.Member, rev int64) (facts.Hash,
 	limit := hashTimeout + time.Duration(f.DBSize/slowBytes)*time.Second
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no hash received within %s", limit))
 	defer cancel()
+	ctx, stop := m.whileResponding(ctx)
+	defer stop()
 	r, err := m.Client.HashKV(metadata.AppendToOutgoingContext(ctx, pacedKey, "1"), m.Endpoint, rev)
 	if err != nil {
 		return facts.Hash{}, cmp.Or(context.Cause(ctx), err)
 	}
 	return facts.Hash{Revision: rev, Compacted: r.CompactRevision, Hash: r.Hash}, nil
+}
+
+// whileResponding returns a context that ends with [ErrSilent] once a status request times out. Without it, etcd's
+// client would wait for a dead member for as long as a hash may take.
+func (m Member) whileResponding(ctx context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		for range wait.Every(ctx, askTimeout/2, nil) {
+			asking, done := context.WithTimeout(ctx, 2*askTimeout)
+			if _, err := m.Client.Status(asking, m.Endpoint); err != nil && asking.Err() != nil {
+				cancel(ErrSilent)
+			}
+			done()
+		}
+	})
+	return ctx, func() {
+		cancel(nil)
+		polling.Wait()
+	}
 }
 
 // get returns a page of the member, or nil if it cannot be read.

@@ -27,7 +27,7 @@ const verifyLimit = 20 * time.Second
 // ErrDiffer is the error for members whose data is not the same.
 var ErrDiffer = errors.New("find the inconsistent member before you stop any member ('theseus upgrade check')")
 
-// ErrUncompared is the error of [Checker.VerifyData] for data that was found neither equal nor different.
+// ErrUncompared is the error for data that was found neither equal nor different.
 var ErrUncompared = errors.New("could not compare the members' data")
 
 // comparison is the result of comparing the members once.
@@ -36,6 +36,13 @@ type comparison struct {
 	differ    string // what was found to differ
 	unknown   string // why the comparison is incomplete
 	overtaken bool   // by a compaction
+	failed    bool   // a member gave no hash, for a reason that may pass
+	agree     []View // if the comparison is incomplete, the members that have the same hash
+}
+
+// missed reports whether a failure has kept the member's hash from being compared with any other.
+func (r comparison) missed(name string) bool {
+	return r.failed && (len(r.agree) < 2 || !slices.Contains(Names(r.agree), name))
 }
 
 // SameData compares the members' data at one revision, and returns what was found equal. It
@@ -133,17 +140,18 @@ func (c *Checker) compare(ctx context.Context, views []View, order storehash.Ord
 // evaluate compares the members' answers. If some cannot be compared, because a member is too old
 // or is compacted differently, it compares the numbers of keys, which is weak but better than nothing.
 func (c *Checker) evaluate(ctx context.Context, views []View, answers []storehash.Answer, rev int64) comparison {
-	first, equal, unknown := -1, 0, ""
+	first, unknown, failed := -1, "", false
+	var agree []View
 	for i, a := range answers {
 		switch {
 		case a.Err != nil:
 			why := fmt.Sprintf("%s returned no hash: %s", views[i].Name, remote.OneLine(a.Err))
 			c.screen().Note("%s", why)
 			if !storehash.TooOld(views[i]) && !refusedAsLearner(a.Err) {
-				unknown = why
+				unknown, failed = why, failed || !remote.Denied(a.Err)
 			}
 		case first < 0:
-			first, equal = i, 1
+			first, agree = i, []View{views[i]}
 		case a.Hash.Compacted != answers[first].Hash.Compacted:
 			why := fmt.Sprintf("%s and %s are compacted at different revisions", views[first].Name, views[i].Name)
 			c.screen().Note("%s, so their hashes cannot be compared", why)
@@ -152,19 +160,20 @@ func (c *Checker) evaluate(ctx context.Context, views []View, answers []storehas
 			return comparison{differ: fmt.Sprintf("at revision %d, %s has hash %d and %s has %d",
 				rev, views[first].Name, answers[first].Hash.Hash, views[i].Name, a.Hash.Hash)}
 		default:
-			equal++
+			agree = append(agree, views[i])
 		}
 	}
-	if equal == len(views) {
+	if len(agree) == len(views) {
 		c.Compared.Add(views, time.Now())
 		return comparison{same: "hashes equal"}
 	}
 	same := "hash unknown"
-	if equal > 1 {
-		same = fmt.Sprintf("hashes equal on %d of %d members", equal, len(views))
+	if len(agree) > 1 {
+		same = fmt.Sprintf("hashes equal on %d of %d members", len(agree), len(views))
 	}
 	result := c.compareCounts(ctx, views, answers, rev)
 	result.same, result.unknown = same+", "+result.same, cmp.Or(unknown, result.unknown)
+	result.failed, result.agree = failed, agree
 	tooOld := slices.ContainsFunc(answers, func(a storehash.Answer) bool {
 		return errors.Is(a.Err, storehash.ErrTooOld)
 	})
@@ -182,7 +191,7 @@ func (c *Checker) compareCounts(ctx context.Context, views []View, answers []sto
 		switch a := answers[i]; {
 		case a.Digest != nil:
 			counts[i], errs[i] = a.Digest.Keys(rev)
-		case storehash.Stalls(views[i]):
+		case storehash.Stalls(views[i]), errors.Is(a.Err, storehash.ErrSilent):
 			errs[i] = a.Err
 		default:
 			counts[i], errs[i] = c.Probe.Count(ctx, views[i].Name, rev)

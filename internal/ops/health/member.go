@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,12 +109,14 @@ func withCause(ctx context.Context, x executor.Executor, err error) error {
 // ReadyViews waits until the member is healthy, has caught up with the leader, and has the same data
 // as the others. It returns the members' last answers. accept judges each round of answers, and its
 // error ends the wait. A member that exits ends it at once, with an [*executor.StartError].
+// If requests for hashes keep failing, it returns [ErrUncompared] together with its other results.
 func (c *Checker) ReadyViews(
 	ctx context.Context, name string, accept func([]View) error,
 ) (text string, last []View, err error) {
 	var target uint64
 	var v View
-	same := ""
+	var data comparison
+	var firstMiss time.Time
 	ids := map[string]bool{}
 	delete(c.Compared, name) // it was restarted
 	err = Wait(ctx, c.Limits.Catchup, c.Display, func() error {
@@ -140,13 +143,20 @@ func (c *Checker) ReadyViews(
 		case st.Waits != "":
 			return errors.New(st.Waits)
 		}
-		same, err = c.SameData(ctx, views, func(name string) bool { return facts.Trouble(Named(views, name)) != "" })
-		return Final(err)
+		data, err = c.compareAll(ctx, views, func(name string) bool { return facts.Trouble(Named(views, name)) != "" })
+		if err != nil || !data.missed(name) {
+			return Final(err)
+		}
+		err = fmt.Errorf("%w: %s", ErrUncompared, data.unknown)
+		if firstMiss = cmp.Or(firstMiss, time.Now()); time.Since(firstMiss) > verifyLimit {
+			return Final(err)
+		}
+		return cmp.Or(Pause(ctx, time.Second), err) // the next try leaves out a member that has died
 	})
-	if err != nil {
+	if err != nil && !errors.Is(err, ErrUncompared) {
 		return "", nil, err
 	}
-	return fmt.Sprintf("%s, caught up, %s", facts.Program(v), same), last, nil
+	return fmt.Sprintf("%s, caught up, %s", facts.Program(v), data.same), last, err
 }
 
 // Alive returns the state of a member that was started, and an [*executor.StartError] if it has exited, once or

@@ -348,7 +348,8 @@ func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
 	if r.noQuorum = errors.Is(err, errNoQuorum); r.noQuorum {
 		return "running, but the cluster has no quorum", nil
 	}
-	if err != nil {
+	// An unknown hash is no reason to roll a healthy member back. The gate before the next stop requires one.
+	if err != nil && !errors.Is(err, health.ErrUncompared) {
 		return "", err
 	}
 	v2, err := checkV2(ctx, r, views)

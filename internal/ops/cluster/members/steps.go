@@ -459,6 +459,9 @@ func (s *step) verify(ctx context.Context) (string, error) {
 		}
 		return nil
 	})
+	if errors.Is(err, health.ErrUncompared) {
+		return "", refuse(runner.TryAgain, "%v", err)
+	}
 	if errors.Is(err, health.ErrDiffer) && s.restarts() { // a restart does not repair a corrupt member
 		r, _ := s.roster(ctx) // without one, the error stands
 		if m, ok := r.Find(r.Corrupt); ok {
