@@ -40,12 +40,14 @@ func (s *Maintenance) Reclaim(ctx context.Context) {
 		return
 	}
 	looks, before := 0, int64(0)
+	var recent growth
 	for range wait.Every(ctx, time.Second, nil) {
 		file, inUse := s.sizes()
 		if looks++; !bloated(file, inUse) || s.copying.Load() > 0 {
 			looks = 0
 		}
-		filling := inUse-before > busyBytes
+		recent.add(inUse - before)
+		filling := inUse-before > busyBytes || recent.refills(file, inUse)
 		before = inUse
 		if filling || looks < bloatedLooks || looks < compactingLooks*bloatedLooks && s.compacting() {
 			continue
