@@ -2,6 +2,7 @@ package bench
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,5 +34,13 @@ func TestHighestRate(t *testing.T) {
 	lost := errors.New("an event was lost")
 	if _, err := highestRate(func(int) (sample, error) { return sample{}, lost }); !errors.Is(err, lost) {
 		t.Errorf("a failed trial gives %v", err)
+	}
+}
+
+func TestABadDirectoryForGraphsFailsBeforeTheRun(t *testing.T) {
+	var out strings.Builder
+	args := []string{"--control-plane", "--against", "", "--theseus", "/dev/null", "--graphs", "/dev/null/graphs"}
+	if code := Main(args, &out, &out); code != 1 || !strings.Contains(out.String(), "--graphs: mkdir") {
+		t.Errorf("exit code %d: %s", code, &out)
 	}
 }

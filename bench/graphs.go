@@ -59,9 +59,6 @@ func (r *run) draw(ctx context.Context) error {
 }
 
 func (r *run) writeGraphs(all []graph) error {
-	if err := os.MkdirAll(r.o.graphs, 0o755); err != nil {
-		return err
-	}
 	for _, g := range all {
 		if err := os.WriteFile(filepath.Join(r.o.graphs, g.file), []byte(r.picture(g)), 0o644); err != nil {
 			return err

@@ -72,6 +72,11 @@ func (r *run) targets() ([]Target, error) {
 }
 
 func (r *run) measureAll(ctx context.Context) error {
+	if r.o.graphs != "" { // before a run that can take an hour
+		if err := os.MkdirAll(r.o.graphs, 0o755); err != nil {
+			return fmt.Errorf("--graphs: %w", err)
+		}
+	}
 	if r.o.controlPlane {
 		return r.measureControlPlanes(ctx)
 	}

@@ -92,10 +92,10 @@ func byPeriod(all []kubeload.Timing, period time.Duration) (split [periods][]tim
 func record(ctx context.Context, c *cluster, length time.Duration, load func() (kubeload.Result, error)) (sample, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	period, readings := max(length/periods, time.Millisecond), []counters{c.counters()}
-	var control time.Duration
+	var control []kubeload.Timing
 	var controlErr error
 	var observers sync.WaitGroup
-	observers.Go(func() { control, controlErr = longestSync(ctx, c.dir) })
+	observers.Go(func() { control, controlErr = timeSyncs(ctx, c.dir) })
 	observers.Go(func() {
 		for range wait.Every(ctx, period, nil) {
 			if len(readings) < periods {
@@ -107,38 +107,39 @@ func record(ctx context.Context, c *cluster, length time.Duration, load func() (
 	last := c.counters()
 	cancel()
 	observers.Wait()
-	writes, events := byPeriod(result.Writes, period), byPeriod(result.Events, period)
+	writes, events, syncs := byPeriod(result.Writes, period), byPeriod(result.Events, period), byPeriod(control, period)
 	s := between(readings[0], last, slices.Concat(writes[:]...), slices.Concat(events[:]...))
-	s.list, s.control, s.timeline = percentile(result.Lists, 50), control, new(timeline)
+	s.list, s.control, s.timeline = percentile(result.Lists, 50), percentile(slices.Concat(syncs[:]...), 100), new(timeline)
 	readings = append(readings, last)
 	for i := range len(readings) - 1 {
 		s.timeline[i] = between(readings[i], readings[i+1], writes[i], events[i])
+		s.timeline[i].control = percentile(syncs[i], 100)
 	}
 	return s, cmp.Or(err, controlErr)
 }
 
-// longestSync is the control: it syncs one byte ten times a second until ctx ends, and returns the longest delay.
+// timeSyncs is the control: it syncs one byte ten times a second until ctx ends, and returns the delays.
 // A stall that it sees too lies in the disk or the scheduler, and not in a member's code.
-func longestSync(ctx context.Context, dir string) (longest time.Duration, err error) {
+func timeSyncs(ctx context.Context, dir string) (all []kubeload.Timing, err error) {
 	const pause = 100 * time.Millisecond
 	f, err := os.OpenFile(filepath.Join(dir, "control"), os.O_CREATE|os.O_WRONLY|unix.O_DSYNC, 0o600)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	for ctx.Err() == nil && err == nil {
+	for began := time.Now(); ctx.Err() == nil && err == nil; {
 		due := time.Now().Add(pause)
 		time.Sleep(pause)
 		_, err = f.WriteAt([]byte{0}, 0)
-		longest = max(longest, time.Since(due))
+		all = append(all, kubeload.Timing{Due: due.Sub(began), Took: time.Since(due)})
 	}
-	return longest, errors.Join(err, f.Close())
+	return all, errors.Join(err, f.Close())
 }
 
 // drawTimelines writes a graph of some figures over time, for the first round of each row.
 func (r *run) drawTimelines() error {
 	files := map[string]string{
 		"p99 ms": "p99", "watch p99 ms": "watch", "% of a core": "cpu", "MiB anonymous": "memory", "MiB file": "file",
-		"MiB/s to the device": "device",
+		"MiB/s to the device": "device", "worst ms": "worst", "worst control ms": "control",
 	}
 	points := &run{o: r.o, noise: r.noise, results: map[string]map[string][]sample{}}
 	var all []graph
