@@ -26,12 +26,18 @@ connections() {
 	files=$(ls -l "/proc/$1/fd" 2>/dev/null)
 	rows=$(cat "/proc/$1/net/tcp" "/proc/$1/net/tcp6" 2>/dev/null | grep -E ":($2) ")
 	open=':[0-9A-F]{4} (01|03|0A) '
-	{ echo "$rows" | grep -E "$open"; echo "$rows" | grep -Ev "$open"; } | head -n 10000 |
-		while read -r _ here there state _ _ _ _ _ inode _; do
-			own=
-			case "|$2|" in *"|${there#*:}|"*) case $files in *"socket:[$inode]"*) own=own ;; esac ;; esac
-			echo "$here $there $state $own"
-		done
+	rows=$({ echo "$rows" | grep -E "$open"; echo "$rows" | grep -Ev "$open"; } | head -n 10000)
+	# The shell splits the rows, because read would make a system call for every byte.
+	ports=$2 blanks=$IFS IFS='
+'
+	for row in $rows; do
+		IFS=$blanks own=
+		# shellcheck disable=SC2086 # into its columns, which have no wildcards
+		set -- $row
+		case "|$ports|" in *"|${3#*:}|"*) case $files in *"socket:[${10}]"*) own=own ;; esac ;; esac
+		echo "$2 $3 $4 $own"
+	done
+	IFS=$blanks
 }
 
 # resolve QUERY...: prints each name or address before each line that the resolver has for it.
