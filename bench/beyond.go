@@ -47,7 +47,8 @@ func highest(of func() float64) (end func() float64) {
 func (c *cluster) anonymous() float64 { return c.weighed(sample{}).anon }
 
 // hotAndCold restarts a store, and has one client read a thousand of its keys again and again,
-// and any of them. Then a hundredth is written again, and the member is killed and started.
+// and any of them. Then 64 clients update random keys, which gives the row's rate and CPU time. Last, a
+// hundredth is written again, and the member is killed and started.
 func hotAndCold(c *cluster, length time.Duration, keys int) (sample, error) {
 	s, err := restart(value1024)(c, length, keys)
 	if err != nil {
@@ -65,14 +66,27 @@ func hotAndCold(c *cluster, length time.Duration, keys int) (sample, error) {
 	cold, err := among(keys)
 	hot, failed := among(min(keys, 1000))
 	s.p50, s.p99, s.cold = hot.p50, hot.p99, cold.p50
+	updates, updateErr := randomUpdates(c, 10*length, keys)
+	s.perSecond, s.cpu = updates.perSecond, updates.cpu
 	s = c.weighed(s)
-	if err = errors.Join(err, failed, fill(c, "k/", keys/100, value1024), c.members[0].cmd.Process.Kill()); err != nil {
+	if err = errors.Join(err, failed, updateErr, fill(c, "k/", keys/100, value1024), c.members[0].cmd.Process.Kill()); err != nil {
 		return s, err
 	}
 	c.stop()
 	err = errors.Join(c.start(), holds(c, "k/", keys))
 	s.recovered = c.took
 	return s, err
+}
+
+// randomUpdates asks for the previous value with each put, so that the member must read it.
+func randomUpdates(c *cluster, length time.Duration, keys int) (sample, error) {
+	return closedLoop(64, 8, func(ctx context.Context, cli *clientv3.Client, _, _ int) error {
+		resp, err := cli.Put(ctx, fmt.Sprintf("k/%08d", rand.N(keys)), value1024, clientv3.WithPrevKV())
+		if err == nil && string(resp.PrevKv.GetValue()) != value1024 {
+			err = errors.New("an update did not return the previous value")
+		}
+		return err
+	})(c, length, 0)
 }
 
 // listAll is one answer with all keys, of a member that has just started.
