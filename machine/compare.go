@@ -31,7 +31,11 @@ func decodeOperand(raw []byte) operand {
 func holds(v view, c *pb.Compare) bool {
 	missing := c.GetTarget() != pb.Compare_VALUE && verdict(c, operand{})
 	if len(c.GetRangeEnd()) == 0 {
-		r, ok := v.lookup(c.GetKey())
+		read := view.stat
+		if c.GetTarget() == pb.Compare_VALUE {
+			read = view.lookup
+		}
+		r, ok := read(v, c.GetKey())
 		if !ok {
 			return missing
 		}

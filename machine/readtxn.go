@@ -34,6 +34,8 @@ func (p *pinned) lookup(key []byte) (operand, bool) {
 	return decodeOperand(res.KVs[0]), true
 }
 
+func (p *pinned) stat(key []byte) (operand, bool) { return p.lookup(key) }
+
 // Range reads at the pinned revision, or at the older one that o names.
 func (p *pinned) Range(o mvcc.RangeOptions) (mvcc.RangeResult, error) {
 	current := o.Rev <= 0

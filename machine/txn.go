@@ -29,6 +29,8 @@ var errUnknownOp = errors.New("a transaction in the entry contains an operation 
 // view is a state of the keys to decide by.
 type view interface {
 	lookup(key []byte) (operand, bool)
+	// stat is lookup for a caller that does not need the value.
+	stat(key []byte) (operand, bool)
 	Range(o mvcc.RangeOptions) (mvcc.RangeResult, error)
 }
 
@@ -41,6 +43,11 @@ func (w written) lookup(key []byte) (operand, bool) {
 		return operand{}, false
 	}
 	return operandOf(kv), true
+}
+
+func (w written) stat(key []byte) (operand, bool) {
+	kv, ok := w.Stat(key)
+	return operandOf(kv), ok
 }
 
 func (m *Machine) txn(c *call) error {
@@ -211,7 +218,7 @@ func checkPut(leases *lease.Store, v view, r *pb.PutRequest) error {
 		return api.ErrLeaseNotFound
 	}
 	if r.GetIgnoreValue() || r.GetIgnoreLease() {
-		if _, ok := v.lookup(r.Key); !ok {
+		if _, ok := v.stat(r.Key); !ok {
 			return api.ErrKeyNotFound
 		}
 	}

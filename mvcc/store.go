@@ -44,7 +44,7 @@ type Store struct {
 	torn          atomic.Int64
 	compactHashes compactHashes
 	room          room
-	prevWanted    atomic.Bool
+	prevWanted    atomic.Pointer[keyRanges]
 	checkpoints   checkpoints
 
 	// Of the writer.
@@ -66,6 +66,7 @@ func Open(b *backend.Backend, o Options) (*Store, error) {
 	s.room.unread = min(s.room.budget, unreadBytes)
 	s.packer.budget = cmp.Or(o.IndexBudgetBytes, defaultIndexBytes)
 	s.compactHashes.above = thinAbove
+	s.prevWanted.Store(new(keyRanges))
 	s.rev.Store(1)
 	s.compacted.Store(-1)
 	s.under.Store(-1)
@@ -178,11 +179,6 @@ func (s *Store) fetched(at stamp, raw []byte) ([]byte, error) {
 	}
 	return raw, nil
 }
-
-// WantPrev has changes bring the values that they replace from now on, but for those of a large
-// delete: a compaction may take them before Prev is asked. Until then no write reads the file. Any
-// goroutine may call it.
-func (s *Store) WantPrev() { s.prevWanted.Store(true) }
 
 // Prev returns the encoded KeyValue that e replaced: nil if there was none or if
 // it is compacted, or the backend closed. Any goroutine may call it.

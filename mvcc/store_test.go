@@ -560,7 +560,7 @@ func TestLargeDeleteLeavesValuesInTheFile(t *testing.T) {
 // TestPrevIsReadOnDemand, also by a watcher that is caught up from a store which was just replaced.
 func TestPrevIsReadOnDemand(t *testing.T) {
 	f := newFixture(t, Options{ValueBudgetBytes: -1})
-	f.s.prevWanted.Store(false)
+	f.s.prevWanted.Store(new(keyRanges))
 	f.put("k", "before")
 	e := &f.unit(func(t *Txn) { t.Put([]byte("k"), nil, 0) })[0]
 	if told := (KV{Raw: f.s.Prev(e)}).Value(); e.Prev != nil || string(told) != "before" {

@@ -19,7 +19,7 @@ type Event struct {
 	// mod_revision of a delete.
 	Raw []byte
 	// Prev is the encoded KeyValue before the transaction, nil if there was none. Only
-	// Txn.End reports it, and not always (Store.WantPrev); for the others ask Store.Prev.
+	// Txn.End reports it, and not always (Store.WantPrevIn); for the others ask Store.Prev.
 	Prev []byte
 	// Create is the create_revision of a put; it equals Rev.Main when the key is new.
 	Create int64
@@ -71,6 +71,16 @@ func (t *Txn) Get(key []byte) (KV, bool) {
 		panic(t.s.lost(string(key), err))
 	}
 	return kv, ok
+}
+
+// Stat is [Txn.Get] without KV.Raw. It does not read the file.
+func (t *Txn) Stat(key []byte) (KV, bool) {
+	if e := t.s.table.get(t.s.table.tag(key), key); e != nil {
+		if r := e.head.Load(); !r.tomb() {
+			return r.kv(nil), true
+		}
+	}
+	return KV{}, false
 }
 
 // Range reads as the transaction sees it.
@@ -134,7 +144,7 @@ func (t *Txn) Put(key, value []byte, lease int64) (prev KV, rev int64) {
 
 // previous returns the live record that a change replaces.
 func (t *Txn) previous(e *entry, old *record) KV {
-	if !t.s.prevWanted.Load() && old.main <= t.begin {
+	if _, wanted := t.s.prevWanted.Load().find(e.key()); !wanted && old.main <= t.begin {
 		return old.kv(nil)
 	}
 	raw, err := t.s.raw(e, old)

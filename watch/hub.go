@@ -143,6 +143,11 @@ func (h *Hub) restore(kv history) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.kv, h.life = kv, life
+	for s := range h.streams {
+		for _, w := range s.watchers {
+			h.wantPrev(&w.spec)
+		}
+	}
 	if current, _ := kv.Revision(); current < h.position {
 		h.backTo(current)
 	} else {
@@ -240,9 +245,7 @@ func (h *Hub) moveTo(rev int64) {
 // place puts a watcher that stands nowhere among the synced or the ready. The
 // lock is held.
 func (h *Hub) place(w *watcher) {
-	if w.spec.flags&withPrev != 0 {
-		h.kv.WantPrev()
-	}
+	h.wantPrev(&w.spec)
 	if w.next <= h.position {
 		h.makeReady(w)
 		return
@@ -251,6 +254,19 @@ func (h *Hub) place(w *watcher) {
 	s := w.spec
 	s.next = 0
 	h.index.add(w, s)
+}
+
+// wantPrev tells the store which previous values a watcher needs. The lock is held.
+func (h *Hub) wantPrev(s *spec) {
+	switch {
+	case s.flags&withPrev == 0:
+	case s.toEnd:
+		h.kv.WantPrevIn(s.key, "")
+	case s.end == "":
+		h.kv.WantPrevIn(s.key, s.key+"\x00")
+	default:
+		h.kv.WantPrevIn(s.key, s.end)
+	}
 }
 
 // makeReady lines a watcher up for the catch-up. The lock is held.

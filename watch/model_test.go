@@ -469,4 +469,4 @@ func (p *play) askProgress(c *client) {
 	}
 }
 
-func (d *dumb) WantPrev() {}
+func (d *dumb) WantPrevIn(_, _ string) {}

@@ -119,7 +119,7 @@ type history interface {
 	Revision() (current, compacted int64)
 	Events(fromRev, toRev int64, maxRevs int, fn func([]mvcc.Event) error) (next int64, err error)
 	Prev(e *mvcc.Event) []byte
-	WantPrev()
+	WantPrevIn(from, to string)
 }
 
 type state int
