@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math/bits"
 	"slices"
+	"unsafe"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -105,7 +106,8 @@ func (s *Store) readOne(o *RangeOptions, rev int64) (RangeResult, error) {
 		return res, nil
 	}
 	if o.KeysOnly {
-		kv.Raw = o.appendKeyOnly(nil, &kv)
+		f := o.keyOnly(o.Key, &kv)
+		kv.Raw = f.append(nil)
 	}
 	res.KVs = [][]byte{kv.Raw}
 	return res, nil
@@ -139,18 +141,18 @@ func (o *RangeOptions) wants(kv *KV) bool {
 		o.MaxCreate != 0 && kv.Create > o.MaxCreate || o.MinCreate != 0 && kv.Create < o.MinCreate)
 }
 
-// appendKeyOnly appends kv without its value. As in etcd 3.7, which takes it from
+// keyOnly returns kv without its value. As in etcd 3.7, which takes it from
 // the index, there is no lease either, except where the values had to be read to
 // sort by them.
-func (o *RangeOptions) appendKeyOnly(dst []byte, kv *KV) []byte {
-	f := fields{key: kv.Key(), create: kv.Create, mod: kv.Mod, version: kv.Version}
+func (o *RangeOptions) keyOnly(key []byte, kv *KV) fields {
+	f := fields{key: key, create: kv.Create, mod: kv.Mod, version: kv.Version}
 	if o.KeepLease || o.SortTarget == pb.RangeRequest_VALUE {
 		f.lease = kv.Lease
 	}
-	return f.append(dst)
+	return f
 }
 
-// gather collects what a walk finds: the answer itself where it is the values in
+// gather collects what a walk finds: the answer itself where it is unfiltered and in
 // key order, and else what is needed to make the answer of.
 type gather struct {
 	s    *Store
@@ -162,6 +164,7 @@ type gather struct {
 	raws  [][]byte
 	kvs   []KV
 	err   error
+	block []byte // holds the latest records of a keys-only result
 
 	loan         *backend.Loan // held, from the first value on that is not in memory
 	copied, lent int           // bytes of such values
@@ -226,7 +229,7 @@ func (g *gather) end(handedOn *backend.Loan) {
 const roomFor = 1 << 16
 
 func (g *gather) walk(iv *interval) {
-	g.plain = !g.o.filtered() && !g.o.KeysOnly && g.o.byKeys()
+	g.plain = !g.o.filtered() && g.o.byKeys()
 	if g.plain {
 		g.raws = make([][]byte, 0, g.most)
 	} else {
@@ -267,11 +270,17 @@ func (g *gather) addLeaf(l *leaf, marked uint32) bool {
 	return true
 }
 
-// addRaws is for an answer of values in key order.
+// addRaws is for an answer in key order.
 func (g *gather) addRaws(entries []*entry, heads []*record) bool {
 	for i, r := range heads {
 		var raw []byte
-		if raw, g.err = g.value(entries[i], r); g.err != nil {
+		if e := entries[i]; g.o.KeysOnly {
+			kv := g.stat(e, r)
+			raw = g.encodeKey(unsafe.Slice(e.name, e.nameLen), &kv)
+		} else {
+			raw, g.err = g.value(e, r)
+		}
+		if g.err != nil {
 			return false
 		}
 		g.raws = append(g.raws, raw)
@@ -284,17 +293,38 @@ func (g *gather) addRaws(entries []*entry, heads []*record) bool {
 // is void.
 var errGone = errors.New("an indexed key has no record in the database")
 
+// stat returns an entry's KV at the revision of the walk, or sets g.err. It has Raw only if the index did not suffice.
+func (g *gather) stat(e *entry, r *record) (kv KV) {
+	if r.main <= g.rev && !r.tomb() {
+		return r.kv(nil)
+	}
+	if kv.Raw, g.err = g.value(e, r); g.err != nil {
+		return kv
+	}
+	f, err := parse(kv.Raw)
+	g.err = err
+	return f.kv(kv.Raw)
+}
+
+// maxBlockBytes bounds the allocations of a keys-only result. One growing buffer would stay in memory at every size
+// that it has had, because the earlier records point into it.
+const maxBlockBytes = 32 << 10
+
+func (g *gather) encodeKey(key []byte, kv *KV) []byte {
+	f := g.o.keyOnly(key, kv)
+	if size := f.size(); cap(g.block)-len(g.block) < size {
+		g.block = make([]byte, 0, max(size, min(2*cap(g.block), maxBlockBytes)))
+	}
+	at := len(g.block)
+	g.block = f.append(g.block)
+	return slices.Clip(g.block[at:])
+}
+
 // addKV reads no value where the index tells enough.
 func (g *gather) addKV(e *entry, r *record) bool {
-	kv := r.kv(nil)
+	kv := g.stat(e, r)
 	switch {
-	case r.main > g.rev || r.tomb():
-		if kv.Raw, g.err = g.value(e, r); g.err == nil {
-			var f fields
-			f, g.err = parse(kv.Raw)
-			kv = f.kv(kv.Raw)
-		}
-	case !g.o.wants(&kv):
+	case g.err != nil, kv.Raw != nil, !g.o.wants(&kv):
 	case g.o.KeysOnly && g.o.SortTarget != pb.RangeRequest_VALUE:
 		f := fields{key: []byte(e.key())}
 		kv.Raw = f.append(make([]byte, 0, f.size()))
@@ -336,15 +366,12 @@ func (g *gather) answer() [][]byte {
 		return g.raws // empty where no entry passed the filters
 	}
 	raws := make([][]byte, len(g.kvs))
-	var buf []byte // for keys only: the pieces share it
 	for i := range g.kvs {
 		if !g.o.KeysOnly {
 			raws[i] = g.kvs[i].Raw
 			continue
 		}
-		at := len(buf)
-		buf = g.o.appendKeyOnly(buf, &g.kvs[i])
-		raws[i] = buf[at:len(buf):len(buf)]
+		raws[i] = g.encodeKey(g.kvs[i].Key(), &g.kvs[i])
 	}
 	return raws
 }
