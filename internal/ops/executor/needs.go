@@ -112,7 +112,7 @@ func (s *Needs) Settings(st State) {
 
 // Interpreter returns the program in the "#!" line of a file on the host, or "" if it has none.
 func (s *Host) Interpreter(ctx context.Context, file string) string {
-	const script = `[ -f "$1" ] && if has head; then head -c 256 "$1"; else read -r l <"$1"; printf %.256s "$l"; fi`
+	const script = `[ -f "$1" ] && if has head; then exec head -c 256 "$1"; else read -r l <"$1"; printf %.256s "$l"; fi`
 	out, err := s.Script(ctx, script, file)
 	line, _, _ := strings.Cut(out, "\n")
 	if rest, ok := strings.CutPrefix(line, "#!"); ok && err == nil {

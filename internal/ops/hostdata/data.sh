@@ -272,11 +272,17 @@ revert() {
 }
 
 list() {
+	set --
 	for f in "$data"/member/snap/* "${wal:-$data/member/wal}"/*.wal; do
-		[ -f "$f" ] || continue
-		case $f in "$data"/member/snap/*) kind=snap ;; *) kind=wal ;; esac
 		case ${f##*/} in tmp* | db.tmp* | db.corrupt-* | *.broken) continue ;; esac
-		about=$(stat -L -c '%s %y' "$f") || { [ ! -e "$f" ] && continue; } || exit 1
+		[ ! -f "$f" ] || set -- "$@" "$f"
+	done
+	# One process for all files. It fails if the member has just removed one, and then each gets its own.
+	[ $# = 0 ] || all=$(stat -L -c '%s %y;' "$@" 2>/dev/null) || all=
+	for f; do
+		case $f in "$data"/member/snap/*) kind=snap ;; *) kind=wal ;; esac
+		about=${all%%;*} all=${all#*;?}
+		[ -n "$about" ] || about=$(stat -L -c '%s %y' "$f") || { [ ! -e "$f" ] && continue; } || exit 1
 		printf '%s\0' "$kind" "${f##*/}" "$about"
 	done
 	[ ! -e "$data/.theseus-fence.json" ] || printf '%s\0' fence - 0
