@@ -72,7 +72,7 @@ func measureUpgrade(l *live, cold bool) (missed []string) {
 		if verb == "upgrade apply" && median(o.starts) > median(etcd.starts) {
 			missed = append(missed, fmt.Sprintf("a first start took %s, etcd's restart %s", median(o.starts), median(etcd.starts)))
 		}
-		if len(missed) > before {
+		if len(missed) > before || testing.Verbose() {
 			l.t.Logf("%s:\n%s", verb, out)
 		}
 	}

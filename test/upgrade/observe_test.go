@@ -154,13 +154,13 @@ func (o *observer) nextOutage(ctx context.Context, m tool.InventoryMember, c *cl
 		return outage{}, err
 	}
 	out := outage{endpoint: m.Endpoint, etcd: strings.HasSuffix(program, "/etcd")}
-	unlock, err := blockStart(m)
+	c.ActiveConnection().WaitForStateChange(ctx, connectivity.Ready)
+	out.stopping = time.Now()
+	unlock, err := blockStart(m) // not earlier, because the last step of a run needs the same lock
 	if err != nil {
 		return out, err
 	}
 	defer unlock()
-	c.ActiveConnection().WaitForStateChange(ctx, connectivity.Ready)
-	out.stopping = time.Now()
 	if err := executor.Until(ctx, func() (bool, error) { return hasExited(pid), nil }); err != nil {
 		return out, err
 	}
