@@ -124,10 +124,10 @@ full-recovery: PACKAGES = -parallel 4 ./test/recovery
 full-upgrade: PACKAGES = -parallel 1 ./test/upgrade
 full-packages: helm
 $(FULL): full-%: peers build runner
-	THESEUS_FULL=1 $(GO_TEST) -count 1 -timeout 2h $(or $(PACKAGES),./test/$*)
+	THESEUS_FULL=1 $(GO_TEST) -vet off -count 1 -timeout 2h $(or $(PACKAGES),./test/$*)
 
 soak: runner ## check that ten minutes of full load on busy cores cause no election
-	THESEUS_SOAK=10m $(GO_TEST) -count 1 -timeout 20m -v -run '^TestSoak$$' ./test/faults
+	THESEUS_SOAK=10m $(GO_TEST) -vet off -count 1 -timeout 20m -v -run '^TestSoak$$' ./test/faults
 
 interop-newest: build runner ## run the differential test against the newest etcd patches that the module proxy has
 	releases=$$(./test/interop/peers/newest.sh) && ./test/interop/peers/build.sh $$releases && \

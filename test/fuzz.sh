@@ -9,6 +9,6 @@ while IFS=: read -r file declaration; do
 	target=${declaration#func }
 	echo "fuzz: $file $target for $each"
 	(cd "$(dirname "$file")" &&
-		"$root/build/runner" test -run '^$' -fuzzminimizetime 5x -fuzz "^$target\$" -fuzztime "$each") || status=1
+		"$root/build/runner" test -vet off -run '^$' -fuzzminimizetime 5x -fuzz "^$target\$" -fuzztime "$each") || status=1
 done < <(grep -roE --include='*_test.go' --exclude-dir=build --exclude-dir=testdata '^func Fuzz\w*' . | sort)
 exit $status
