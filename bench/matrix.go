@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -19,7 +20,13 @@ type scenario interface {
 	fmt.Stringer
 	// play runs the scenario on a new cluster of the target.
 	play(ctx context.Context, t Target) ([]reply, error)
+	// byChance reports whether the fault fails a few single requests at random, and not all those of a period.
+	byChance() bool
 }
+
+// chanceRounds is the least number of rounds for a cell whose requests fail by chance. One round has
+// about four failures, which is too few to tell even twice the rate from luck.
+const chanceRounds = 8
 
 // tally counts the requests of one cell to one target, over all rounds.
 type tally struct {
@@ -52,7 +59,13 @@ func (t *tally) failures() (n int) {
 
 // allowedFailures is etcd's failures plus the noise allowance. Election timeouts are random, and a
 // request near the timeout can end either way, so two runs of one product differ too.
-func allowedFailures(etcd int) int { return etcd + etcd/10 + 2 }
+func (c comparison) allowedFailures(etcd int) int {
+	if c.byChance() {
+		// Two standard deviations of the difference between two Poisson counts.
+		return etcd + int(2*math.Sqrt(2*float64(etcd))) + 2
+	}
+	return etcd + etcd/10 + 2
+}
 
 // verdict is the result of comparing Theseus with etcd in one cell.
 type verdict string
@@ -80,7 +93,7 @@ func (c comparison) verdict() verdict {
 		return notCompared
 	}
 	for _, etcd := range c.tallies[1:] {
-		if c.tallies[0].failures() > allowedFailures(etcd.failures()) {
+		if c.tallies[0].failures() > c.allowedFailures(etcd.failures()) {
 			return worse
 		}
 	}
@@ -136,7 +149,10 @@ func (r *run) measureCells(ctx context.Context, cells []comparison, targets []Ta
 
 // measure runs the rounds, and then up to extra more for as long as the verdict is bad.
 func (c comparison) measure(ctx context.Context, targets []Target, rounds, extra int) {
-	for range rounds {
+	if c.byChance() {
+		rounds = max(rounds, chanceRounds)
+	}
+	for ; rounds > 0 && ctx.Err() == nil; rounds-- {
 		c.addRound(ctx, targets)
 	}
 	for ; extra > 0 && c.verdict().bad() && ctx.Err() == nil; extra-- {

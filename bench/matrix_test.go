@@ -65,7 +65,12 @@ func TestMatrixVerdict(t *testing.T) {
 }
 
 // scripted is a scenario in which each round's requests to Theseus end alike, and those to etcd succeed.
-type scripted struct{ rounds []reply }
+type scripted struct {
+	rounds []reply
+	chance bool
+}
+
+func (s *scripted) byChance() bool { return s.chance }
 
 func (*scripted) String() string { return "scripted" }
 
@@ -89,10 +94,24 @@ func TestExtraRounds(t *testing.T) {
 		"a stalled round is dropped": {[]reply{stalled, good}, noWorse, 10},
 		"every round stalls":         {[]reply{stalled, stalled, stalled}, notMeasured, 0},
 	} {
-		cell := comparison{&scripted{c.rounds}, make([]tally, 2)}
+		cell := comparison{&scripted{rounds: c.rounds}, make([]tally, 2)}
 		cell.measure(t.Context(), []Target{{Name: ours}, {Name: "etcd 3.7"}}, 1, 2)
 		if cell.verdict() != c.want || cell.tallies[0].sent != c.sent || cell.tallies[1].sent != c.sent {
 			t.Errorf("%s: got %q from %+v, want %q from %d requests", name, cell.verdict(), cell.tallies, c.want, c.sent)
+		}
+	}
+}
+
+func TestFailuresByChance(t *testing.T) {
+	cell := comparison{&scripted{rounds: make([]reply, chanceRounds), chance: true}, make([]tally, 2)}
+	cell.measure(t.Context(), []Target{{Name: ours}, {Name: "etcd 3.7"}}, 1, 2)
+	if sent := cell.tallies[0].sent; sent != 10*chanceRounds {
+		t.Errorf("%d requests, want those of %d rounds", sent, chanceRounds)
+	}
+	for failures, want := range map[int]verdict{50: noWorse, 51: worse} {
+		cell.tallies = []tally{failing(failures), failing(32)}
+		if got := cell.verdict(); got != want {
+			t.Errorf("%d failures against 32: got %q, want %q", failures, got, want)
 		}
 	}
 }

@@ -19,6 +19,8 @@ type networkFault struct {
 	begin  faultStep
 	// needsThree says that with one member down, the fault is no fault or is the same as another.
 	needsThree bool
+	// byChance says that only the requests fail whose own packet is hit.
+	byChance bool
 }
 
 // faultStep changes the network or the members. The leader's client is the first.
@@ -51,7 +53,7 @@ var networkFaults = []networkFault{
 		begin: filters("iif LEADER oif FOLLOWER drop", "iif FOLLOWER oif LEADER drop"),
 	},
 	{name: "no link between followers", needsThree: true, begin: filters("iif != LEADER oif != LEADER drop")},
-	{name: "1% of packets cause a reset", begin: filters("ip protocol tcp numgen inc mod 100 0 reject with tcp reset")},
+	{name: "1% of packets cause a reset", begin: filters("ip protocol tcp numgen inc mod 100 0 reject with tcp reset"), byChance: true},
 	{name: "5% of packets are lost", begin: filters("numgen random mod 100 < 5 drop")},
 	{name: "leader loses 30% of packets", begin: filters("iif LEADER "+dropMany, "oif LEADER "+dropMany)},
 }

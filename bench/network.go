@@ -59,6 +59,8 @@ func (s networkScenario) String() string {
 	return fmt.Sprintf("%s, %s, %s", size, s.preferred, s.fault.name)
 }
 
+func (s networkScenario) byChance() bool { return s.fault.byChance }
+
 func (s networkScenario) play(ctx context.Context, t Target) ([]reply, error) {
 	c, err := newCluster(t, 3)
 	if err != nil {

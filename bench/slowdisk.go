@@ -33,6 +33,8 @@ type diskScenario struct {
 	allFiles bool // not only the WAL is slow
 }
 
+func (diskScenario) byChance() bool { return false }
+
 func (s diskScenario) String() string {
 	size, pattern := "1 member", "once"
 	if s.oneDown {
