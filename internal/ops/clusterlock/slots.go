@@ -68,7 +68,7 @@ type linkSlot struct {
 // holder at once may both succeed; the next read shows one of them that it has lost.
 const swapScript = `d=/dev/shm; [ -d $d ] || d=/tmp; f=$d/$1
 held() { [ ! -L "$f" ] || readlink "$f"; }
-if [ "$(held)" = "$2" ]; then
+if [ "$2" != "$3" ] && [ "$(held)" = "$2" ]; then
 	[ -z "$2" ] || rm -f "$f" || exit
 	[ -z "$3" ] || ln -sn "$3" "$f" || [ -L "$f" ] || exit
 fi

@@ -30,8 +30,9 @@ func (s *Host) NotLauncher(ctx context.Context, program string) error {
 }
 
 // accessScript prints the credentials of process $1, and "ls -ldn" of file $2 and of each directory
-// on the way to it, before and after links are resolved.
-const accessScript = `grep -E '^(Uid|Gid|Groups):' "/proc/$1/status" || exit 44
+// on the way to it, before and after links are resolved. No mode denies root, so it stops early for root.
+const accessScript = `ids=$(grep -E '^(Uid|Gid|Groups):' "/proc/$1/status") || exit 44
+echo "$ids"; case $ids in Uid:[!0-9]0[!0-9]0[!0-9]*) exit 0 ;; esac
 for f in "$2" "$(readlink -f "$2")"; do while [ -n "$f" ]; do echo "$(LC_ALL=C ls -ldLn "$f" | tr -s ' ' | cut -d' ' -f1,3,4) $f"; f=${f%/*}; done; done`
 
 // ExecutableBy makes sure that the user of process pid may execute program. The tool's own trial

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -112,14 +114,32 @@ func (s *Needs) Settings(st State) {
 
 // Interpreter returns the program in the "#!" line of a file on the host, or "" if it has none.
 func (s *Host) Interpreter(ctx context.Context, file string) string {
-	const script = `[ -f "$1" ] && if has head; then exec head -c 256 "$1"; else read -r l <"$1"; printf %.256s "$l"; fi`
-	out, err := s.Script(ctx, script, file)
+	out, err := s.head(ctx, file)
 	line, _, _ := strings.Cut(out, "\n")
 	if rest, ok := strings.CutPrefix(line, "#!"); ok && err == nil {
 		program, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
 		return program
 	}
 	return ""
+}
+
+// head returns the first 256 bytes of a regular file. The process executor asks at every look at its
+// member, and reads the files of this machine without a shell.
+func (s *Host) head(ctx context.Context, file string) (string, error) {
+	if Kind(s.Spec.Kind) != KindProcess || s.Spec.SSH != "" || len(s.Prefix) > 0 || !path.IsAbs(file) {
+		const script = `[ -f "$1" ] && if has head; then exec head -c 256 "$1"; else read -r l <"$1"; printf %.256s "$l"; fi`
+		return s.Script(ctx, script, file)
+	}
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+		return "", err
+	}
+	f, err := os.Open(file)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = f.Close() }()
+	start, err := io.ReadAll(io.LimitReader(f, 256))
+	return string(start), err
 }
 
 // TrialCommand returns a command that gives args to the program of the member that argv starts, and

@@ -169,3 +169,14 @@ func FuzzParseUsage(f *testing.F) {
 		}
 	})
 }
+
+func TestListWhileAFileVanishes(t *testing.T) {
+	dir := tree{"d/member/snap/db": "db", "d/member/wal/0.wal": "0", "d/member/wal/1.wal": "one"}.write(t, t.TempDir())
+	d := neverStarted(t, host.Spec{}, dir, "--data-dir=d")
+	d.script = `stat() { rm -f "$data/member/wal/0.wal"; command stat "$@"; }` + "\n" + dataScript
+	during := examine(t, d)
+	d.script = dataScript
+	if after := examine(t, d); during != after {
+		t.Errorf("the fingerprint is %s while the file vanishes, and %s afterwards", during, after)
+	}
+}

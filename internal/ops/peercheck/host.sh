@@ -24,7 +24,7 @@ connections() {
 	[ -r "/proc/$1/net/tcp" ] || unsupported
 	byte_order
 	files=$(ls -l "/proc/$1/fd" 2>/dev/null)
-	rows=$(cat "/proc/$1/net/tcp" "/proc/$1/net/tcp6" 2>/dev/null | grep -E ":($2) ")
+	rows=$(grep -Ehs ":($2) " "/proc/$1/net/tcp" "/proc/$1/net/tcp6")
 	open=':[0-9A-F]{4} (01|03|0A) '
 	rows=$({ echo "$rows" | grep -E "$open"; echo "$rows" | grep -Ev "$open"; } | head -n 10000)
 	# The shell splits the rows, because read would make a system call for every byte.
