@@ -32,6 +32,9 @@ import (
 // killTime is how long the tests of one mutant may take.
 const killTime = 10 * time.Minute
 
+// notBuilt matches the output of a test that did not compile, or could not build the program.
+var notBuilt = regexp.MustCompile(`\[(build|setup) failed\]|build theseus: `)
+
 func main() {
 	filter := flag.String("run", "", "only the mutants whose name matches this regular expression")
 	workers := flag.Int("j", 2, "mutants tried at the same time")
@@ -204,13 +207,14 @@ func try(dir string, m mutant, passing map[string]bool) result {
 			r.err = fmt.Errorf("the patch cannot be taken out again: %s", tail(out))
 		}
 	}()
-	if out, err := shell(dir, "go build ./..."); err != nil {
-		r.err = fmt.Errorf("it does not compile: %s", tail(out))
-		return r
-	}
 	for _, kill := range m.kills {
 		start := time.Now()
-		if _, err := shell(dir, kill); err != nil {
+		out, err := shell(dir, kill)
+		if notBuilt.Match(out) {
+			r.err = fmt.Errorf("it does not compile: %s", tail(out))
+			return r
+		}
+		if err != nil {
 			r.by, r.took = kill, time.Since(start)
 			return r
 		}
@@ -234,7 +238,7 @@ func shell(dir, command string) ([]byte, error) {
 	cmd.Env = append(os.Environ(), "GOFLAGS="+strings.TrimSpace(os.Getenv("GOFLAGS")+" -buildvcs=false"))
 	if strings.HasPrefix(command, "go test ") {
 		cmd.Env = append(cmd.Env, "THESEUS_REQUIRE_PEERS=1")
-		cmd.Args[2] = "go test -count=1 " + strings.TrimPrefix(command, "go test ")
+		cmd.Args[2] = "go test -count=1 -vet=off " + strings.TrimPrefix(command, "go test ")
 	}
 	return cmd.CombinedOutput()
 }

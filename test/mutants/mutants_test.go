@@ -72,6 +72,15 @@ func TestKilledAndSurvived(t *testing.T) {
 			t.Errorf("%s: the change is still there: %s, %v", test, b, err)
 		}
 	}
+
+	invalid := filepath.Join(dir, "invalid.patch")
+	if err := os.WriteFile(invalid, []byte(strings.Replace(files["m.patch"], "return 2", "return x", 1)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := try(dir, mutant{name: "m", file: invalid, kills: []string{"go test -run '^TestF$' ."}}, map[string]bool{})
+	if got := r.String(); !strings.Contains(got, "does not compile") {
+		t.Errorf("a patch that does not compile: %s", got)
+	}
 }
 
 func errText(err error) string {
