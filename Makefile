@@ -27,8 +27,9 @@ STEPS        = $(GO) run ./test/runner steps
 UNIT         = $$($(GO) list ./... | grep -v /test/)
 SERVER       = $$($(GO) list -deps ./embed ./proxy | grep ^theseus/)
 TOOLS        = $$($(GO) list ./... | grep -v /test/ | grep -vxF "$(SERVER)")
-# The slowest start first, so that none of them runs alone at the end.
-INTEGRATION := $(addprefix ./test/,interop operator upgrade clusterops recovery ...)
+# The slowest start first, so that none of them runs alone at the end. Those that mostly wait
+# alternate with those that keep both cores busy.
+INTEGRATION := $(addprefix ./test/,interop clusterops upgrade operator recovery faults opsim catalogue sim ...)
 
 # The suites of `make nightly`. test/nightly checks that together they run every test.
 FULL   := full-unit full-interop full-faults full-clusterops full-operator full-opsim full-recovery full-upgrade full-packages full-release
@@ -80,12 +81,12 @@ quick: build runner ## run the unit tests that are fast and a smoke test with on
 	CI= THESEUS_BINARY=$(CURDIR)/build/theseus $(RUNNER) test -short -vet off -count 1 -p 4 $(UNIT) ./test/smoke
 
 unit: PACKAGES = $(UNIT)
-unit-server: PACKAGES = $(SERVER)
+unit-server: PACKAGES = ./server $(SERVER) # the slowest first
 unit unit-server: runner ## run all package tests, or the server's, with the race detector and the expensive assertions
 	CGO_ENABLED=1 $(GO_TEST) -race -vet off -tags invariants $(if $(CI),-count 1) -timeout 30m $(PACKAGES)
 
 unit-tools: runner ## run the tests of the other packages, without the race detector
-	$(GO_TEST) -vet off -count 1 -p 3 -timeout 30m $(TOOLS)
+	$(GO_TEST) -vet off -count 1 -p 3 -timeout 30m ./internal/ops/hostdata ./upgrade/internal/cli $(TOOLS)
 
 check: build vet staticcheck lint unit ## build, run the static checks and the package tests
 
@@ -119,7 +120,6 @@ interop-full: ## run the long form of every matrix; needs root, Docker, postgres
 	@$(STEPS) $(MAKE) $(FULL)
 
 full-unit: PACKAGES = -p 1 $(UNIT)
-full-interop: PACKAGES = -parallel 2 ./test/interop
 full-recovery: PACKAGES = -parallel 4 ./test/recovery
 full-upgrade: PACKAGES = -parallel 1 ./test/upgrade
 full-packages: helm

@@ -30,6 +30,7 @@ func TestNamesMissingCompaction(t *testing.T) {
 		{name: "etcd 3.5 with a client that compacts", etcd: "3.5", clientCompacts: true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
 			o := cluster.Options{Args: []string{"--quota-backend-bytes=3000000"}}
 			if tc.etcd != "" {
 				o.Binary = cluster.Etcd(t, tc.etcd)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -21,13 +20,7 @@ import (
 	"theseus/test/cluster"
 )
 
-// TestMain runs more tests at once than there are cores, because they mostly wait.
-func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "4"); err != nil {
-		panic(err)
-	}
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { cluster.RunParallel(m, 4) }
 
 var three = []string{"m1", "m2", "m3"}
 
@@ -115,13 +108,14 @@ func TestEveryCommandKilled(t *testing.T) {
 	})
 }
 
-// TestGrowAndShrink goes from one member to five and back, always removing the leader.
+// TestGrowAndShrink goes from one member to three and back, always removing the leader.
+// TestEveryCommandKilled adds and removes a fourth.
 func TestGrowAndShrink(t *testing.T) {
 	forEach(t, []setup{{name: "theseus"}, {name: "etcd 3.6", etcd: "3.6", full: true}}, func(t *testing.T, o Options) {
 		o.Size = 1
 		c := New(t, o)
 		c.Expect(3, "only voter", "replace", "m1", "--yes")
-		names := []string{"m1", "m2", "m3", "m4", "m5"}
+		names := slices.Clone(three)
 		for _, name := range names[1:] {
 			c.Define(name)
 		}
@@ -130,7 +124,7 @@ func TestGrowAndShrink(t *testing.T) {
 			c.MustRun("add", name, "--yes")
 			c.Healthy(names[:i+2]...)
 		}
-		c.Expect(0, "nothing to do", "add", "m5", "--yes")
+		c.Expect(0, "nothing to do", "add", "m3", "--yes")
 		for len(names) > 1 {
 			if len(names) == 2 {
 				c.Expect(0, "only one member holds", "replace", c.Leader().Name, "--yes")

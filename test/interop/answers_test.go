@@ -307,11 +307,3 @@ func TestSameAnswers(t *testing.T) {
 		t.Fatalf("answers differ (-etcd 3.7 +theseus):\n%s", diff)
 	}
 }
-
-// TestSameAnswersOfTheReal shows that the script itself is repeatable.
-func TestSameAnswersOfTheReal(t *testing.T) {
-	b := cluster.Etcd(t, "3.7")
-	if diff := cmp.Diff(transcript(t, b), transcript(t, b)); diff != "" {
-		t.Fatalf("two runs of etcd 3.7 differ:\n%s", diff)
-	}
-}

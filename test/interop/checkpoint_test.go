@@ -16,6 +16,7 @@ import (
 // that etcd proposes every five minutes, if it is told to) is applied by all alike, and
 // whoever leads next goes on from there.
 func TestTrapCheckpoints(t *testing.T) {
+	t.Parallel()
 	for _, minor := range cells(t, "3.4", "3.5", "3.6", "3.7") {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()

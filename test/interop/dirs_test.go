@@ -143,6 +143,7 @@ var minors = []string{"3.4", "3.5", "3.6", "3.7"}
 // TestDirectoryThereAndBack: a directory that real etcd wrote is opened by
 // Theseus with everything in it, written to, and opened by the real etcd again.
 func TestDirectoryThereAndBack(t *testing.T) {
+	t.Parallel()
 	for _, minor := range minors {
 		t.Run(minor, func(t *testing.T) {
 			real := cluster.Etcd(t, minor)
@@ -171,6 +172,7 @@ func TestDirectoryThereAndBack(t *testing.T) {
 
 // TestDirectoryAfterKill is the same with kill -9 at each change of hands.
 func TestDirectoryAfterKill(t *testing.T) {
+	t.Parallel()
 	for _, minor := range minors {
 		t.Run(minor, func(t *testing.T) {
 			real := cluster.Etcd(t, minor)
@@ -200,6 +202,7 @@ func TestDirectoryAfterKill(t *testing.T) {
 // etcd. Its log has requests of the v2 kind, which that one dies on unless a snapshot
 // covers them: Theseus makes one when it raises the storage.
 func TestOnward(t *testing.T) {
+	t.Parallel()
 	for _, minor := range []string{"3.4", "3.5", "3.6"} {
 		t.Run(minor, func(t *testing.T) {
 			c := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, minor)})
@@ -238,6 +241,7 @@ func same(t *testing.T, what string, want, got facts) {
 // TestOneOfThree replaces one member of a real cluster on its directory, writes
 // through every member, compares hashes, and gives the directory back.
 func TestOneOfThree(t *testing.T) {
+	t.Parallel()
 	for _, minor := range minors {
 		t.Run(minor, func(t *testing.T) {
 			real := cluster.Etcd(t, minor)

@@ -11,6 +11,7 @@ import (
 // snapshot as applied, so among its own it refuses its own proposals from then on, never
 // publishes itself, and never serves.
 func TestJoinsIdle(t *testing.T) {
+	t.Parallel()
 	for _, minor := range []string{"3.6", "3.7"} {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()

@@ -97,6 +97,7 @@ func onlyFull(t *testing.T) {
 // leading, and compares the members after each thing. At the end etcd gets the
 // directory of Theseus back. THESEUS_FULL=1 makes it long.
 func TestMixed(t *testing.T) {
+	t.Parallel()
 	for _, minor := range cells(t, "3.1", "3.2", "3.3", "3.4", "3.5", "3.6", "3.7") {
 		for _, leads := range []bool{true, false} {
 			who := map[bool]string{true: "theseus leads", false: "etcd leads"}[leads]

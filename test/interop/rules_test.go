@@ -146,6 +146,7 @@ func (x *ruleTest) swap(member int, to cluster.Binary) {
 // TestDisputedRequests: Theseus applies what the etcd members apply, from its first entry on,
 // and refuses the same requests when it receives them itself.
 func TestDisputedRequests(t *testing.T) {
+	t.Parallel()
 	applied := map[string]int{"3.4": 6, "3.5.9": 6, "3.5": 2}
 	if full() {
 		applied["3.5.0"], applied["3.5.21"], applied["3.6.0"], applied["3.6"], applied["3.7"] = 6, 6, 4, 0, 0

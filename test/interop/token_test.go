@@ -16,6 +16,7 @@ import (
 // TestTokenAcrossMembers logs in at each member of a mixed cluster and uses the token at
 // all of them. etcd changed the index in its tokens after 3.5.2.
 func TestTokenAcrossMembers(t *testing.T) {
+	t.Parallel()
 	releases := []string{"3.4", "3.7"}
 	if full() {
 		releases = []string{"3.1", "3.2.18", "3.2", "3.3.10", "3.3", "3.4", "3.5.0", "3.5.9", "3.5.21", "3.5", "3.6.0", "3.6", "3.7"}

@@ -42,6 +42,7 @@ func alive(t *testing.T, c *cluster.Cluster) {
 // then reads a compacted revision; we are with those that did not propose it, and as
 // proposer refuse it.
 func TestTrapFailingTxn(t *testing.T) {
+	t.Parallel()
 	for _, minor := range cells(t, "3.5", "3.6", "3.7") {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()
@@ -73,6 +74,7 @@ func TestTrapFailingTxn(t *testing.T) {
 // TestTrapTombstones: compaction at exactly a delete, restart of all, and again one
 // revision on; with another key left and with none (traps 2 and 3).
 func TestTrapTombstones(t *testing.T) {
+	t.Parallel()
 	for _, minor := range cells(t, "3.3", "3.4", "3.5", "3.6", "3.7") {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()
@@ -166,6 +168,7 @@ func hashAt(t *testing.T, c *cluster.Cluster, rev int64) {
 // TestTrapEveryRequest makes every request there is at Theseus while its two fellows are
 // old: they must live and agree.
 func TestTrapEveryRequest(t *testing.T) {
+	t.Parallel()
 	for _, minor := range cells(t, "3.3", "3.4", "3.5", "3.6") {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()
@@ -223,6 +226,7 @@ func TestTrapEveryRequest(t *testing.T) {
 // TestTrapReads: linearizable reads at every member and through all, while leadership
 // moves; none may be stale, hang, or end a member.
 func TestTrapReads(t *testing.T) {
+	t.Parallel()
 	for _, minor := range cells(t, "3.3", "3.4", "3.5", "3.6", "3.7") {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()
@@ -289,6 +293,7 @@ func TestTrapReads(t *testing.T) {
 // TestTrapRestarts restarts Theseus many times beside two etcd, which must never be told
 // that they were removed.
 func TestTrapRestarts(t *testing.T) {
+	t.Parallel()
 	times := 10
 	if full() {
 		times = 200
@@ -315,6 +320,7 @@ func TestTrapRestarts(t *testing.T) {
 // TestTrapQuota: one member is full before the others; all must refuse writes, and all
 // take them again.
 func TestTrapQuota(t *testing.T) {
+	t.Parallel()
 	for _, minor := range cells(t, "3.4", "3.7") {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()
@@ -374,6 +380,7 @@ func TestTrapQuota(t *testing.T) {
 // make; members added through either are known to both; one that was removed stops by
 // itself, again and again, and its address can be used once more.
 func TestTrapIDs(t *testing.T) {
+	t.Parallel()
 	for _, minor := range cells(t, "3.3", "3.5", "3.7") {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()
@@ -408,6 +415,7 @@ func TestTrapIDs(t *testing.T) {
 // TestTrapBump: a backup restored with a bumped revision, by etcd's tool, is served as
 // etcd serves it.
 func TestTrapBump(t *testing.T) {
+	t.Parallel()
 	for _, minor := range cells(t, "3.5", "3.6", "3.7") {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()

@@ -14,6 +14,7 @@ import (
 // them IPv6, are one cluster under the ids that the sorted URLs make, whoever runs on
 // which directory. A cluster id that differed would keep them apart.
 func TestTrapManyURLs(t *testing.T) {
+	t.Parallel()
 	for _, minor := range cells(t, "3.3", "3.4", "3.5", "3.6", "3.7") {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()

@@ -53,6 +53,7 @@ func v2Transcript(t *testing.T, m *cluster.Member) (lines []string) {
 // TestOldTools: what asks the v2 API finds the same cluster and the same keys when Theseus has
 // taken over from the last etcd that served it.
 func TestOldTools(t *testing.T) {
+	t.Parallel()
 	c := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.4"), Args: []string{"--enable-v2"}})
 	m := c.Members[0]
 	for _, ask := range []string{"a/b?value=1", "a/_c?value=hidden", "a/d/e?value=%3C2%3E", "t?value=x&ttl=1000", "empty?dir=true"} {

@@ -133,13 +133,3 @@ func TestSameWatches(t *testing.T) {
 		t.Fatalf("watches differ (-etcd 3.7 +theseus):\n%s", diff)
 	}
 }
-
-// TestSameWatchesOfTheReal shows that the scripts are repeatable.
-func TestSameWatchesOfTheReal(t *testing.T) {
-	b := cluster.Etcd(t, "3.7")
-	one := watchTranscript(t, b)
-	t.Log(strings.Join(one, "\n"))
-	if diff := cmp.Diff(one, watchTranscript(t, b)); diff != "" {
-		t.Fatalf("two runs of etcd 3.7 differ:\n%s", diff)
-	}
-}

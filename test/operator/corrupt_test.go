@@ -75,6 +75,7 @@ func (w *writer) run(cli *clientv3.Client) {
 // one member, says so, and repairs it, while the cluster takes writes. Only where the operator
 // asked for etcd's check there is etcd's alarm as well, until the member is repaired.
 func TestFlippedByteIsRepaired(t *testing.T) {
+	t.Parallel()
 	for _, who := range []string{"follower", "leader", "alarmed", "beside etcd 3.5", "beside etcd 3.7"} {
 		t.Run(who, func(t *testing.T) {
 			t.Parallel()
@@ -252,6 +253,7 @@ func equal(t *testing.T, c *cluster.Cluster) {
 // in a mixed cluster under load, with etcd or with Theseus as leader: silent, and the
 // hashes are really compared.
 func TestCompactionHashesAgreeWithEtcd(t *testing.T) {
+	t.Parallel()
 	for _, minor := range []string{"3.5", "3.6", "3.7"} {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()
@@ -359,6 +361,7 @@ func hashesCompared(m *cluster.Member) error {
 // every revision near an edge, also where etcd answers out of its memory of compactions,
 // and again after a restart, when nobody remembers.
 func TestHashKVEdges(t *testing.T) {
+	t.Parallel()
 	for _, minor := range []string{"3.5", "3.6", "3.7"} {
 		t.Run(minor, func(t *testing.T) {
 			t.Parallel()

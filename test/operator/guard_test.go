@@ -153,6 +153,7 @@ func hashesAgree(t *testing.T, c *cluster.Cluster) {
 // TestWipedMemberIsHeld: etcd panics with "tocommit is out of range" here, at every
 // restart, or exits.
 func TestWipedMemberIsHeld(t *testing.T) {
+	t.Parallel()
 	for _, state := range []string{"existing", "new"} {
 		t.Run(state, func(t *testing.T) {
 			eachMix(t, func(t *testing.T, c *cluster.Cluster) {
@@ -259,6 +260,7 @@ func published(t *testing.T, c *cluster.Cluster) {
 // TestTwoOfThreeWiped: in etcd the two found a second history next to the third's, all
 // three healthy and for ever different.
 func TestTwoOfThreeWiped(t *testing.T) {
+	t.Parallel()
 	b := cluster.Theseus(t)
 	c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{b, b, b}})
 	put(t, c, "k")
@@ -286,6 +288,7 @@ func TestTwoOfThreeWiped(t *testing.T) {
 // TestTwoOfThreeWipedWithoutRecords: even without a record nothing is founded while the
 // third cannot be asked.
 func TestTwoOfThreeWipedWithoutRecords(t *testing.T) {
+	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3, Args: []string{"--birth-record", ""}})
 	put(t, c, "k")
 	published(t, c)
@@ -305,6 +308,7 @@ func TestTwoOfThreeWipedWithoutRecords(t *testing.T) {
 
 // TestAllWiped: etcd serves an empty cluster of the same id, healthy after half a second.
 func TestAllWiped(t *testing.T) {
+	t.Parallel()
 	b := cluster.Theseus(t)
 	c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{b, b, b}})
 	published(t, c)
@@ -340,6 +344,7 @@ func TestAllWiped(t *testing.T) {
 
 // TestFoundingWaits: members come one by one, and the cluster is founded by the last.
 func TestFoundingWaits(t *testing.T) {
+	t.Parallel()
 	c := cluster.Prepare(t, cluster.Options{Size: 3})
 	c.Members[0].Start()
 	waitHeld(t, c.Members[0], "waiting for m2=", "m3=")
@@ -354,6 +359,7 @@ func TestFoundingWaits(t *testing.T) {
 // TestFoundingWithoutOne: two of three found the cluster after a while, and the third joins it
 // when it comes, also with the data of an older one: that is refused, not mixed in.
 func TestFoundingWithoutOne(t *testing.T) {
+	t.Parallel()
 	c := cluster.Prepare(t, cluster.Options{Size: 3, Args: []string{"--birth-wait", "1s"}})
 	for _, m := range c.Members[:2] {
 		m.Start()
@@ -384,6 +390,7 @@ func TestFoundingWithoutOne(t *testing.T) {
 
 // TestReplacement: a wiped member comes back by itself.
 func TestReplacement(t *testing.T) {
+	t.Parallel()
 	eachMix(t, func(t *testing.T, c *cluster.Cluster) {
 		m := c.Members[0]
 		id := m.ID()
@@ -449,6 +456,7 @@ func replaced(t *testing.T, c *cluster.Cluster, m *cluster.Member, old uint64) {
 
 // TestReplacementKilled kills the member at each step of its replacement.
 func TestReplacementKilled(t *testing.T) {
+	t.Parallel()
 	for _, after := range []string{"replacing this member", "removed the old member", "added this member as a learner", "starting local member", "waiting to be promoted"} {
 		t.Run(after, func(t *testing.T) {
 			t.Parallel()
@@ -479,6 +487,7 @@ func TestReplacementKilled(t *testing.T) {
 
 // TestReplacementNeedsQuorum: nothing is removed while the others could not decide it.
 func TestReplacementNeedsQuorum(t *testing.T) {
+	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3})
 	published(t, c)
 	put(t, c, "k")
@@ -494,6 +503,7 @@ func TestReplacementNeedsQuorum(t *testing.T) {
 
 // TestLossMayExit: who wants etcd's way has it.
 func TestLossMayExit(t *testing.T) {
+	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3, Args: []string{"--on-data-loss", "exit"}})
 	published(t, c)
 	m := c.Members[0]
@@ -505,6 +515,7 @@ func TestLossMayExit(t *testing.T) {
 // TestRemovalAsksTheMembers: a member that is stuck still has its connections. etcd counts
 // those, removes a good member, and is left without a quorum.
 func TestRemovalAsksTheMembers(t *testing.T) {
+	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3})
 	put(t, c, "k")
 	published(t, c)
@@ -526,6 +537,7 @@ func TestRemovalAsksTheMembers(t *testing.T) {
 
 // TestAdditionBesideOneDown: four members of which one is down let a learner in, three do not.
 func TestAdditionBesideOneDown(t *testing.T) {
+	t.Parallel()
 	for size, added := range map[int]bool{3: false, 4: true} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			t.Parallel()
@@ -573,6 +585,7 @@ func connectedLongEnough(t *testing.T, c *cluster.Cluster, lead int) {
 
 // TestReplacementTLS replaces a member where both ports want certificates.
 func TestReplacementTLS(t *testing.T) {
+	t.Parallel()
 	a := cluster.NewAuthority(t)
 	c := cluster.Prepare(t, cluster.Options{Size: 3, Scheme: "https"})
 	for i, m := range c.Members {
@@ -625,6 +638,7 @@ func TestReplacementTLS(t *testing.T) {
 // TestReplacementKnowsLearners: etcd 3.3 takes a learner for a voter, without a word, so
 // nothing is removed there; by hand it goes.
 func TestReplacementKnowsLearners(t *testing.T) {
+	t.Parallel()
 	e := cluster.Etcd(t, "3.3")
 	c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{cluster.Theseus(t), e, e}})
 	published(t, c)
@@ -647,6 +661,7 @@ func TestReplacementKnowsLearners(t *testing.T) {
 
 // TestReplacementUnderAuth: a member has no user, so root does the part that needs one.
 func TestReplacementUnderAuth(t *testing.T) {
+	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3})
 	put(t, c, "k")
 	published(t, c)

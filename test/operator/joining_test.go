@@ -17,6 +17,7 @@ import (
 // cluster's data yet when the others stop. Whatever it answers to what needs no quorum
 // may not come from before it was added.
 func TestJoiningMemberHasNoAnswer(t *testing.T) {
+	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 3, Args: []string{"--snapshot-count", "100"}})
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()

@@ -169,6 +169,7 @@ func TestUnderTheAlarm(t *testing.T) {
 // TestRoomAgain: once there is room below the quota again a cluster takes writes, without
 // a command, and its members hold the same.
 func TestRoomAgain(t *testing.T) {
+	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			t.Parallel()
@@ -213,6 +214,7 @@ func TestRoomAgain(t *testing.T) {
 // TestRoomBesideEtcd: while members run etcd the alarm is theirs who operate it, and the log
 // says so.
 func TestRoomBesideEtcd(t *testing.T) {
+	t.Parallel()
 	etcd := cluster.Etcd(t, "3.7")
 	c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{cluster.Theseus(t), etcd, etcd}, MemberOf: func(i int) []string {
 		return []string{fmt.Sprintf("--quota-backend-bytes=%d", []int{8 << 20, 0, 0}[i])}

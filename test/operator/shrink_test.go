@@ -78,6 +78,7 @@ func keepTrying(t *testing.T, try func(context.Context) error) (stop func()) {
 // TestShrinkingAtTheQuota: among Theseus members, transactions that make room pass the alarm, and
 // no other write gets in with them. A member that is down meanwhile may come back as etcd.
 func TestShrinkingAtTheQuota(t *testing.T) {
+	t.Parallel()
 	c, cli := fullCluster(t, cluster.Theseus(t))
 	roomy := c.Client(1)
 	if _, err := roomy.Get(t.Context(), "k"); err != nil {
@@ -118,6 +119,7 @@ func TestShrinkingAtTheQuota(t *testing.T) {
 
 // TestNoShrinkingBesideEtcd: the alarm blocks every put, as it does at the etcd members.
 func TestNoShrinkingBesideEtcd(t *testing.T) {
+	t.Parallel()
 	c, cli := fullCluster(t, cluster.Etcd(t, "3.5"))
 	for _, ops := range shrinkingTxns(0) {
 		if _, err := cli.Txn(t.Context()).Then(ops...).Commit(); !errors.Is(err, rpctypes.ErrNoSpace) {
@@ -166,6 +168,7 @@ func requireNoAlarm(t *testing.T, cli *clientv3.Client) {
 
 // TestRestoredAlarmEnds: a snapshot carries the alarm of a member that the new cluster never had.
 func TestRestoredAlarmEnds(t *testing.T) {
+	t.Parallel()
 	old := cluster.New(t, cluster.Options{Args: []string{"--keep-nospace-alarm"}}).Members[0]
 	alarm := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: old.ID(), Alarm: pb.AlarmType_NOSPACE}
 	if _, err := pb.NewMaintenanceClient(old.Client().ActiveConnection()).Alarm(t.Context(), alarm); err != nil {

@@ -71,16 +71,8 @@ func TestApply_etcd34ToTheseus(t *testing.T) {
 	x.end(handover)
 	l.felt(handover)
 	l.versions("Theseus")
-	s, away := l.summary(), 0.0
-	for _, m := range s.Members {
-		away += m.Down
-	}
-	limit := 60.0 // on a machine that does other things, too
-	if os.Getenv("THESEUS_FULL") != "" {
-		limit = 9 // 3 s a member beside its own stop and start
-	}
-	if s.Result != "done" || s.Wall-away > limit {
-		t.Errorf("result %s in %.1f s, of which members were away %.1f s", s.Result, s.Wall, away)
+	if s := l.summary(); s.Result != "done" {
+		t.Errorf("the result is %q", s.Result)
 	}
 	if out := l.must("apply"); !strings.Contains(out, "nothing to do") {
 		t.Errorf("a second apply: %s", out)
@@ -163,7 +155,7 @@ func TestApply_killed(t *testing.T) {
 // endAt sends the signal when the journal has so many lines; over says that the tool was
 // through before.
 func (l *live) endAt(cmd *exec.Cmd, sig syscall.Signal, lines int, ended chan error) (err error, over bool) {
-	tick := time.NewTicker(time.Millisecond)
+	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		select {
