@@ -23,7 +23,7 @@ import (
 // enableAuth turns authentication on, and returns a file with root's password.
 func enableAuth(t *testing.T, c *cluster.Cluster) string {
 	t.Helper()
-	cli, ctx := c.Client(), t.Context()
+	cli, ctx := c.Client(0), t.Context()
 	_, err := cli.UserAdd(ctx, "root", "secret")
 	if err == nil {
 		_, err = cli.UserGrantRole(ctx, "root", "root")

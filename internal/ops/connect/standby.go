@@ -9,6 +9,7 @@ import (
 
 	"theseus/internal/etcderr"
 	"theseus/internal/memberurl"
+	"theseus/internal/wait"
 )
 
 // standbyRefused reports whether a login has failed because its only endpoint is a standby.
@@ -35,5 +36,20 @@ func (o Options) withVotersToken(cfg clientv3.Config, password string) (*clientv
 	case !etcderr.Is(err, rpctypes.ErrAuthNotEnabled):
 		return nil, fmt.Errorf("log in at a voter: %w", err)
 	}
-	return o.connect(cfg)
+	c, err := o.connect(cfg)
+	if err == nil && cfg.Token != "" {
+		awaitToken(ctx, c)
+	}
+	return c, err
+}
+
+// awaitToken waits until the member has applied the login, because etcd rejects the token before that.
+// The caller's own request reports any failure that remains.
+func awaitToken(ctx context.Context, c *clientv3.Client) {
+	for {
+		_, err := c.Get(ctx, "token", clientv3.WithSerializable(), clientv3.WithCountOnly())
+		if !etcderr.Is(err, rpctypes.ErrInvalidAuthToken) || !(wait.System{}).Sleep(ctx, reconnectDelayMin, nil) {
+			return
+		}
+	}
 }
