@@ -165,4 +165,7 @@ func TestCreateWithSuppliedCertificates(t *testing.T) {
 	checkSecure(t, c)
 	c.Expect(3, "no certificates for m2", "add", "m2", "--host=127.0.0.1", "--yes")
 	c.MustRun("add", "m2", "--host=127.0.0.1", "--certs", own.Dir, "--yes")
+	if _, err := os.Stat(filepath.Join(c.Dir, "pki-test", "peer-ca.key")); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("add has created a CA that no member trusts: %v", err)
+	}
 }

@@ -161,10 +161,11 @@ func (j *hostJob) checkPeerCA(ctx context.Context, env *frame.Env, like model) e
 		trusted = pki.ParseCertificates(text)
 		return err
 	})
-	ca, err := env.Store().CA(pki.Peer)
+	store := env.Store()
+	ca, err := pki.LoadCA(store.FS, store.CAFile(pki.Peer), store.CAKeyFile(pki.Peer)) // store.CA would create one
 	if j.certs == "" && err == nil && len(trusted) > 0 && !pki.Descends(pki.Lineage(ca.Cert, ca.Bundle), trusted) {
 		return runner.Refuse("use the pki directory with which the CA was last rotated",
-			"%s does not trust the CA in %s", like.Name, env.Store().CAFile(pki.Peer))
+			"%s does not trust the CA in %s", like.Name, store.CAFile(pki.Peer))
 	}
 	return nil
 }
