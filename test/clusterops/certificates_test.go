@@ -86,6 +86,12 @@ func (l *reconnecting) noteRestarts() {
 	}
 }
 
+// droppedIn reports whether the write may have reached an etcd leader that was handing over for a restart.
+// etcd drops it then, and it times out. Theseus members are not restarted.
+func (f failedWrite) droppedIn(restart failedWrite) bool {
+	return f.began.After(restart.began) && strings.Contains(f.err.Error(), "etcdserver: request timed out")
+}
+
 // verify fails for a lost write, and for a request that failed at a member that was up.
 func (l *reconnecting) verify() {
 	l.Verify()
@@ -94,7 +100,7 @@ func (l *reconnecting) verify() {
 	}
 	for _, f := range l.failures {
 		down := func(r failedWrite) bool {
-			return r.member == f.member && f.end.After(r.began) && f.began.Before(r.end)
+			return (r.member == f.member || f.droppedIn(r)) && f.end.After(r.began) && f.began.Before(r.end)
 		}
 		if !slices.ContainsFunc(l.restarts, down) {
 			l.c.t.Errorf("a write at %s failed at %s: %v", f.member, f.end.Format(time.StampMilli), f.err)
