@@ -1,3 +1,5 @@
+//lint:file-ignore SA1019 http.ClientConn cannot send a ping.
+
 package embed
 
 import (
