@@ -60,6 +60,12 @@ func Collect(ctx context.Context, ask Asker, members []facts.Member, rev int64, 
 	compacted := lastCompaction(all, rev)
 	for i, m := range members {
 		switch a := &all[i]; {
+		case a.Digest == nil && a.Err == nil && a.Hash.Compacted < compacted && compacted == m.Revision:
+			// Until it restarts, etcd responds with the hash that it took before it compacted at rev. In
+			// an idle cluster no newer revision will come, but the latest hash is computed afresh.
+			if latest, err := ask.Hash(ctx, m.Name, 0); err == nil && latest.Revision == rev {
+				a.Hash = latest
+			}
 		case a.Digest == nil:
 		case TooOld(m):
 			a.Err = ErrTooOld

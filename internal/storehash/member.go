@@ -142,11 +142,18 @@ func (m Member) Ask(ctx context.Context, f facts.Member, rev int64) (facts.Hash,
 	defer cancel()
 	ctx, stop := m.whileResponding(ctx)
 	defer stop()
-	r, err := m.Client.HashKV(metadata.AppendToOutgoingContext(ctx, pacedKey, "1"), m.Endpoint, rev)
+	ctx = metadata.AppendToOutgoingContext(ctx, pacedKey, "1")
+	r, err := m.Client.HashKV(ctx, m.Endpoint, rev)
+	if errors.Is(err, rpctypes.ErrCompacted) && f.Revision == rev {
+		// Older etcd releases refuse the revision of the last compaction, but not "the latest".
+		if r, err = m.Client.HashKV(ctx, m.Endpoint, 0); err == nil && r.Header.GetRevision() != rev {
+			err = rpctypes.ErrCompacted
+		}
+	}
 	if err != nil {
 		return facts.Hash{}, cmp.Or(context.Cause(ctx), err)
 	}
-	return facts.Hash{Revision: rev, Compacted: r.CompactRevision, Hash: r.Hash}, nil
+	return facts.Hash{Revision: cmp.Or(rev, r.Header.GetRevision()), Compacted: r.CompactRevision, Hash: r.Hash}, nil
 }
 
 // whileResponding returns a context that ends with [ErrSilent] once a status request times out. Without it, etcd's

@@ -99,6 +99,41 @@ func TestDigestAnswersLikeHashKV(t *testing.T) {
 	}
 }
 
+// byName is an Asker of real members.
+type byName map[string]Member
+
+func (b byName) Hash(ctx context.Context, name string, rev int64) (facts.Hash, error) {
+	return b[name].Hash(ctx, rev)
+}
+
+func (b byName) Digest(ctx context.Context, name string) (*Digest, error) { return b[name].Digest(ctx) }
+
+// Two members have the same history and are compacted at their last revision. One has restarted since.
+func TestCollectFromIdleCompactedMembers(t *testing.T) {
+	for _, release := range []string{"3.4", "3.5.9", "3.7"} {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			members, rev := byName{}, int64(0)
+			for _, name := range []string{"running", "restarted"} {
+				m := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, release)}).Members[0]
+				rev = change(t, m.Client(), rand.New(rand.NewPCG(1, 2)))
+				_, err := m.Client().Compact(t.Context(), rev, clientv3.WithCompactPhysical())
+				check(t, err)
+				if name == "restarted" {
+					m.Stop()
+					m.Start()
+					m.WaitHealthy()
+				}
+				members[name] = Member{Client: m.Client(), Endpoint: m.ClientURL(), HTTP: &http.Client{}}
+			}
+			views := []facts.Member{{Name: "running", Revision: rev}, {Name: "restarted", Revision: rev}}
+			if all := Collect(t.Context(), members, views, rev, InTurn); all[0].Err != nil || all[0] != all[1] {
+				t.Errorf("the answers are %+v", all)
+			}
+		})
+	}
+}
+
 // stuck opens a real snapshot and never reads it.
 type stuck struct {
 	Client
