@@ -101,6 +101,7 @@ type session struct {
 
 	// Guarded by shared.mu.
 	token   string // empty once a member has rejected it
+	dropped bool   // the client was made to drop its token, and has not logged in since
 	issued  time.Time
 	uses    int          // requests sent since the token was issued
 	strikes int          // tokens rejected during their trial
@@ -122,8 +123,12 @@ func (s *session) intercept(ctx context.Context, method string, req, reply any, 
 	}
 	s.shared.mu.Lock()
 	s.uses++
-	began, use := time.Now(), s.uses
+	began, use, dropped := time.Now(), s.uses, s.dropped
 	s.shared.mu.Unlock()
+	if dropped {
+		// This makes the client log in. A member would instead act for the name in the client's certificate.
+		return rpctypes.ErrGRPCUserEmpty
+	}
 	err := call()
 	if err != nil {
 		s.requestFailed(began, use, rpctypes.Error(err))
@@ -149,11 +154,15 @@ func (s *session) login(ctx context.Context, reply *pb.AuthenticateResponse, cal
 	switch cause := rpctypes.Error(err); {
 	case err == nil:
 		s.token, s.issued, s.uses, s.shared.password = reply.Token, time.Now(), 0, loginBackoff{}
+		s.dropped = false
+	case errors.Is(cause, rpctypes.ErrAuthNotEnabled):
+		s.dropped = false
 	case errors.Is(cause, rpctypes.ErrAuthFailed):
 		return s.fail(&s.shared.password, cause)
 	case errors.Is(cause, rpctypes.ErrInvalidAuthToken):
 		// Older etcd releases reject a login that carries a stale token. An empty reply makes
 		// the client drop that token, so its next login succeeds.
+		s.dropped = true
 		return nil
 	}
 	return err

@@ -180,3 +180,42 @@ func TestLogin_afterRestart(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// Without a token, etcd takes the name in the client's certificate for the user.
+func TestLogin_afterRestartWithACertificate(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.4"), Args: []string{"--bcrypt-cost=4"}})
+	o, m := asRoot(c, enableAuth(t, c)), c.Members[0]
+	a, host := cluster.NewAuthority(t), cluster.FreeHost(t)
+	a.Issue("both", "no user", 2, host)
+	o.Endpoints = []string{"https://" + host + ":2379"}
+	o.TLS.CertFile, o.TLS.KeyFile, o.TLS.TrustedCAFile = a.Path("both.pem"), a.Path("both.key"), a.Path("ca.pem")
+	m.Args = []string{
+		"--listen-client-urls", m.ClientURL() + "," + o.Endpoints[0], "--client-cert-auth",
+		"--cert-file", o.TLS.CertFile, "--key-file", o.TLS.KeyFile, "--trusted-ca-file", o.TLS.TrustedCAFile,
+	}
+	restart := func() {
+		m.Kill()
+		m.Start()
+		if err := cluster.Eventually(t, func(ctx context.Context) error { _, err := m.Status(ctx); return err }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	restart()
+	cli, err := o.Client()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = cli.Close() }()
+	put, err := cli.Put(t.Context(), "k", "v")
+	if err == nil { // this commits the database, so that the login is not replayed
+		_, err = cli.Compact(t.Context(), put.Header.Revision)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	restart()
+	if _, err := cli.Get(t.Context(), "k"); err != nil {
+		t.Error(err)
+	}
+}
