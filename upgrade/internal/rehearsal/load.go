@@ -71,13 +71,13 @@ func endLoad(ctx context.Context, w *load.Writers) (LoadResult, error) {
 // marks those that a real etcd is the cause of, by a step that was open meanwhile.
 func (r *LoadResult) during(recs []journal.Record[plan.Step], steps map[string]plan.Step) {
 	recs = slices.DeleteFunc(slices.Clone(recs), func(rec journal.Record[plan.Step]) bool {
-		return rec.Step == "" // it may be written in the middle of a step
+		return rec.Kind != journal.Intent // a step lasts until the next begins, so no failure falls between two
 	})
 	for i := range r.Failures {
 		f := &r.Failures[i]
 		ours := map[string]bool{} // members that serve as Theseus by then
 		for n, rec := range recs {
-			if rec.Kind != journal.Intent || rec.Time.After(f.Time) {
+			if rec.Time.After(f.Time) {
 				continue
 			}
 			s := steps[rec.Step]

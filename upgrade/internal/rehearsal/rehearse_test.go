@@ -207,7 +207,7 @@ func TestLoadDuring(t *testing.T) {
 		steps[s.ID] = s
 		recs = append(recs, journal.Record[plan.Step]{Kind: journal.Intent, Step: s.ID, Time: at(10 * i)},
 			journal.Record[plan.Step]{Kind: "reached", Time: at(10 * i)},
-			journal.Record[plan.Step]{Kind: journal.Done, Step: s.ID, Time: at(10*i + 9)})
+			journal.Record[plan.Step]{Kind: journal.Done, Step: s.ID, Time: at(10*i + 8)})
 	}
 	for _, k := range []struct {
 		began, ended int
@@ -220,6 +220,7 @@ func TestLoadDuring(t *testing.T) {
 		{12, 13, "write: error reading from server: EOF", "1", true},
 		{12, 13, "write: raft: stopped", "1", true},
 		{12, 13, "get: server closed the stream without sending trailers", "1", true},
+		{19, 19, "write: error reading from server: EOF", "1", true},     // between two steps
 		{32, 33, "write: read tcp: connection reset by peer", "3", true}, // nothing else has served yet
 		{42, 43, "write: error reading from server: EOF", "4", false},
 		{51, 52, "write: raft: stopped", "5", false},
