@@ -278,6 +278,8 @@ func TestAddComparesPages(t *testing.T) {
 		}
 		c.Define("m2")
 		c.Expect(0, "2000 keys equal", "add", "m2", "--yes")
+		_, err := client.Put(t.Context(), "next", "v") // etcd 3.4 gives Healthy no hash of the compacted revision
+		c.must(err)
 		c.Healthy("m1", "m2")
 	})
 }
