@@ -141,7 +141,7 @@ robustness: RELEASES = 3.6
 robustness: peers build ## run etcd's robustness scenarios against Theseus; needs an idle machine (ONLY=Regression selects some)
 	$(GO) run ./test/suite -robustness -j 1 -run '$(value ONLY)'
 
-etcd-quick:
+etcd-quick: build
 	$(GO) run ./test/suite -quick
 
 k8s-suite: build runner ## run the Kubernetes API server's storage and watch cache tests against Theseus (ONLY=TestList selects tests)
