@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -174,10 +175,14 @@ func (s *Host) Binary(ctx context.Context, x Full, p Program, defined string) (C
 		if err := s.executable(ctx, c.Program); err != nil {
 			return c, err
 		}
-		if s.launches(ctx, defined) {
-			if c.Program = s.behind(ctx, x, st); s.launches(ctx, c.Program.Binary) {
-				return c, context.Cause(ctx)
+		launcher, err := s.launches(ctx, defined)
+		if launcher {
+			if c.Program, err = s.behind(ctx, x, st); err == nil {
+				launcher, err = s.launches(ctx, c.Program.Binary)
 			}
+		}
+		if launcher || err != nil {
+			return c, cmp.Or(err, context.Cause(ctx))
 		}
 	} else if err := OnlyBinary(p, Kind(s.Spec.Kind)); err != nil {
 		return c, err
@@ -192,24 +197,27 @@ func (s *Host) Binary(ctx context.Context, x Full, p Program, defined string) (C
 }
 
 // behind returns the program that x's wrapper would start, or else the one that runs.
-func (s *Host) behind(ctx context.Context, x Full, st State) Program {
+func (s *Host) behind(ctx context.Context, x Full, st State) (Program, error) {
 	d, err := x.Definition(ctx)
-	if name := d.Call.Program; err == nil && path.IsAbs(name) && !computed(name) && !s.launches(ctx, name) {
-		return Program{Binary: name}
+	if name := d.Call.Program; err == nil && path.IsAbs(name) && !computed(name) {
+		if launcher, err := s.launches(ctx, name); !launcher {
+			return Program{Binary: name}, err
+		}
 	}
-	return st.Program
+	return st.Program, nil
 }
 
-// launches reports whether program is a script or a wrapper, and not the member itself.
-func (s *Host) launches(ctx context.Context, program string) bool {
-	if IsWrapper(program) || s.Interpreter(ctx, program) != "" {
-		return true
+// launches reports whether program is a script or a wrapper, and not the member itself. After an error the
+// program must not be run: a script may ignore its arguments, and start the member.
+func (s *Host) launches(ctx context.Context, program string) (bool, error) {
+	if IsWrapper(program) {
+		return true, nil
 	}
-	if isMember(program) {
-		return false
+	if interpreter, err := s.interpreter(ctx, program); interpreter != "" || err != nil || isMember(program) {
+		return interpreter != "", err
 	}
 	_, err := s.TellVersion(ctx, Program{Binary: program}) // it may be an init such as tini
-	return err != nil
+	return err != nil, nil
 }
 
 // Trier is an executor that can try programs, which is all that [Trials] and [Host.Draft] need.

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -23,10 +24,11 @@ for d; do while [ ! -e "$d" ]; do d=$(dirname -- "$d"); done; [ -w "$d" ] || { e
 // NotLauncher refuses a definition whose program only launches the member. A swap would replace the
 // launcher, and lose the flags and variables that it adds.
 func (s *Host) NotLauncher(ctx context.Context, program string) error {
-	if s.launches(ctx, program) && ctx.Err() == nil {
+	launcher, err := s.launches(ctx, program)
+	if launcher && ctx.Err() == nil {
 		return fmt.Errorf("the member is started through %s, whose flags and variables a swap would lose: start the etcd binary directly, with its settings in the service definition", program)
 	}
-	return context.Cause(ctx)
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // accessScript prints the credentials of process $1, and "ls -ldn" of file $2 and of each directory

@@ -3,6 +3,7 @@ package executor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/ops/hostshell"
 	"theseus/internal/shellquote"
 )
 
@@ -112,15 +114,26 @@ func (s *Needs) Settings(st State) {
 	}
 }
 
-// Interpreter returns the program in the "#!" line of a file on the host, or "" if it has none.
+// Interpreter returns the program in the "#!" line of a file on the host, or "" if it has none or
+// that is unknown.
 func (s *Host) Interpreter(ctx context.Context, file string) string {
+	program, _ := s.interpreter(ctx, file)
+	return program
+}
+
+// interpreter is Interpreter with an error if the read has failed. A file that is missing or may not be read
+// is no error, because it cannot be run as a script either.
+func (s *Host) interpreter(ctx context.Context, file string) (string, error) {
 	out, err := s.head(ctx, file)
-	line, _, _ := strings.Cut(out, "\n")
-	if rest, ok := strings.CutPrefix(line, "#!"); ok && err == nil {
-		program, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
-		return program
+	if hostshell.Unanswered(err) != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, os.ErrPermission) {
+		return "", fmt.Errorf("check whether %s is a script: %w", file, err)
 	}
-	return ""
+	line, _, _ := strings.Cut(out, "\n")
+	if rest, ok := strings.CutPrefix(line, "#!"); ok {
+		program, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
+		return program, nil
+	}
+	return "", nil
 }
 
 // head returns the first 256 bytes of a regular file. The process executor asks at every look at its

@@ -1,6 +1,9 @@
 package executor_test
 
 import (
+	"context"
+	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +13,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostshell"
 	"theseus/test/cluster"
 	"theseus/test/hosttest"
 )
@@ -47,6 +51,26 @@ func TestNotLauncher(t *testing.T) {
 	for _, program := range []string{script, "/usr/bin/flock"} {
 		if err := executor.NewHost(executor.Spec{}).NotLauncher(t.Context(), program); !strings.Contains(hosttest.ErrorText(err), "start the etcd binary directly") {
 			t.Errorf("%s: %v", program, err)
+		}
+	}
+}
+
+// TestUnreadScriptIsNotRun loses the connection while the start of a script is read.
+func TestUnreadScriptIsNotRun(t *testing.T) {
+	for _, name := range []string{"etcd", "start-member"} {
+		script := filepath.Join(t.TempDir(), name)
+		hosttest.WriteFile(t, script, "#!/bin/sh\ntouch \"$0.ran\"\n")
+		must(t, os.Chmod(script, 0o700))
+		host, lost := executor.NewHost(executor.Spec{}), errors.New("connection lost")
+		host.Local = func(context.Context, []string, io.Reader, io.Writer, io.Writer) (int, error) {
+			host.Local = hostshell.RunHere
+			return 0, lost
+		}
+		if err := host.NotLauncher(t.Context(), script); !errors.Is(err, lost) {
+			t.Errorf("%s: got %v, want the error of the read", name, err)
+		}
+		if _, err := os.Stat(script + ".ran"); err == nil {
+			t.Errorf("%s was run", name)
 		}
 	}
 }
