@@ -258,6 +258,8 @@ type matrix struct {
 	root  string                      // token
 	dirty bool                        // something was written since the keys were laid out
 	lines []string
+
+	leased bool // all leases of leaseKeys exist
 }
 
 // ask makes a call, streams too, and tells the code and message, or that it went well.
@@ -370,11 +372,14 @@ func (m *matrix) layOut() {
 	m.dirty = false
 	keys := &pb.TxnRequest{Success: []*pb.RequestOp{opPut("q2", "v"), opPut("q6", "v"), opPut("zz", "v")}}
 	for id := int64(11); id <= 16; id++ {
-		m.asRoot(call{method: "Lease/LeaseGrant", req: &pb.LeaseGrantRequest{ID: id, TTL: 9000}})
+		if !m.leased {
+			m.asRoot(call{method: "Lease/LeaseGrant", req: &pb.LeaseGrantRequest{ID: id, TTL: 9000}})
+		}
 		for _, k := range leaseKeys[id] {
 			keys.Success = append(keys.Success, op(&pb.PutRequest{Key: []byte(k), Value: []byte("v"), Lease: id}))
 		}
 	}
+	m.leased = true
 	m.asRoot(call{method: "KV/Txn", req: keys})
 }
 
@@ -396,6 +401,7 @@ func (m *matrix) row(w who, calls []call) {
 		text, err := m.ask(conn, token, c)
 		m.lines = append(m.lines, fmt.Sprintf("%s: %s\n    %s", w.name, describe(c), text))
 		m.dirty = m.dirty || err == nil && !strings.HasPrefix(c.method, "KV/Range") && !strings.HasPrefix(c.method, "Watch/")
+		m.leased = m.leased && (err != nil || c.method != "Lease/LeaseRevoke")
 	}
 }
 
