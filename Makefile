@@ -21,6 +21,8 @@ GO_FILES     = git ls-files -z --cached --others --exclude-standard '*.go'
 RUNNER      := $(CURDIR)/build/runner
 STRICT       = CI=$(CI) THESEUS_REQUIRE_PEERS=$(CI)
 GO_TEST      = $(STRICT) $(RUNNER) test
+# For targets that depend on `build`. Without it, each of fifty packages runs `go build` again.
+BUILT        = THESEUS_BINARY=$(or $(THESEUS_BINARY),$(CURDIR)/build/theseus)
 # One summary of several targets, which all run even if one fails. `make -n` runs a line that has
 # $(MAKE) in it, so this must work before the runner is built.
 STEPS        = $(GO) run ./test/runner steps
@@ -78,15 +80,16 @@ staticcheck: ## run staticcheck, also on the code that lint leaves out
 	$(GO) run $(STATICCHECK) ./...
 
 quick: build runner ## run the unit tests that are fast and a smoke test with one real member; needs only Go
-	CI= THESEUS_BINARY=$(CURDIR)/build/theseus $(RUNNER) test -short -vet off -count 1 -p 4 $(UNIT) ./test/smoke
+	CI= $(BUILT) $(RUNNER) test -short -vet off -count 1 -p 4 $(UNIT) ./test/smoke
 
 unit: PACKAGES = $(UNIT)
 unit-server: PACKAGES = ./server $(SERVER) # the slowest first
-unit unit-server: runner ## run all package tests, or the server's, with the race detector and the expensive assertions
-	CGO_ENABLED=1 $(GO_TEST) -race -vet off -tags invariants $(if $(CI),-count 1) -timeout 30m $(PACKAGES)
+# By default, the race detector makes each program sleep for a second before it exits.
+unit unit-server: build runner ## run all package tests, or the server's, with the race detector and the expensive assertions
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(BUILT) $(GO_TEST) -race -vet off -tags invariants $(if $(CI),-count 1) -timeout 30m $(PACKAGES)
 
-unit-tools: runner ## run the tests of the other packages, without the race detector
-	$(GO_TEST) -vet off -count 1 -p 3 -timeout 30m ./internal/ops/hostdata ./upgrade/internal/cli $(TOOLS)
+unit-tools: build runner ## run the tests of the other packages, without the race detector
+	$(BUILT) $(GO_TEST) -vet off -count 1 -p 3 -timeout 30m ./internal/ops/hostdata ./upgrade/internal/cli $(TOOLS)
 
 check: build vet staticcheck lint unit ## build, run the static checks and the package tests
 
@@ -98,8 +101,8 @@ test: ## run what CI runs: vet, lint, the package tests, the short form of the t
 	$(MAKE) -j 2 peers build vet lint helm RELEASES="3.7 3.5 3.4 3.6 3.3 3.2 3.1 3.0 2.3 3.5.9"
 	@$(STEPS) $(MAKE) unit-server unit-tools integration etcd-quick browser
 
-integration: runner helm ## run the short form of the tests under test/
-	$(GO_TEST) -vet off -count 1 -p 2 -timeout 40m $(INTEGRATION)
+integration: build runner helm ## run the short form of the tests under test/
+	$(BUILT) $(GO_TEST) -vet off -count 1 -p 2 -timeout 40m $(INTEGRATION)
 
 nightly: ## run every suite, also after one fails; takes hours (SUITES="fuzz soak" selects some)
 	@CI=true TIME=$(or $(TIME),10m) $(STEPS) $(MAKE) peers $(SUITES)
@@ -124,7 +127,7 @@ full-recovery: PACKAGES = -parallel 4 ./test/recovery
 full-upgrade: PACKAGES = -parallel 1 ./test/upgrade
 full-packages: helm
 $(FULL): full-%: peers build runner
-	THESEUS_FULL=1 $(GO_TEST) -vet off -count 1 -timeout 2h $(or $(PACKAGES),./test/$*)
+	THESEUS_FULL=1 $(BUILT) $(GO_TEST) -vet off -count 1 -timeout 2h $(or $(PACKAGES),./test/$*)
 
 soak: runner ## check that ten minutes of full load on busy cores cause no election
 	THESEUS_SOAK=10m $(GO_TEST) -vet off -count 1 -timeout 20m -v -run '^TestSoak$$' ./test/faults

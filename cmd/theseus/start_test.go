@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
+	"theseus/test/cluster"
 	"theseus/test/short"
 )
 
@@ -29,11 +29,7 @@ var heavyInits = map[string]int{
 // race detector, under which this test may run, allocates more.
 func TestStart(t *testing.T) {
 	short.SkipSlow(t)
-	program := filepath.Join(t.TempDir(), "theseus")
-	if out, err := exec.Command("go", "build", "-o", program, ".").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	cmd := exec.Command(program, "version")
+	cmd := exec.Command(cluster.Theseus(t).Path, "version")
 	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
