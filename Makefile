@@ -169,9 +169,9 @@ systemd: peers runner ## test the systemd executor with a real systemd in a cont
 browser: build runner ## test the console in Debian's chromium (SHOTS=DIR saves screenshots)
 	cd test/browser && GOWORK=off THESEUS=$(CURDIR)/build/theseus $(GO_TEST) -vet off -count 1 -timeout 15m ./...
 
-k8s-apiserver: build runner ## upgrade and roll back etcd 3.5 under real kube-apiservers; building them takes half an hour (APISERVERS=v1.34.4 selects one)
+k8s-apiserver: build runner ## upgrade and roll back etcd 3.5 under real kube-apiservers; building each takes a quarter of an hour (APISERVERS=v1.34.4 selects one)
 	./test/interop/peers/build.sh 3.5
-	./test/kubernetes/apiserver/build.sh build/kube-apiserver $(APISERVERS)
+	for version in $(APISERVERS); do ./test/k8scluster/build.sh build/kubernetes apiserver $$version || exit; done
 	cd test/kubernetes/apiserver && GOWORK=off THESEUS_BINARY=$(CURDIR)/build/theseus APISERVERS="$(APISERVERS)" $(GO_TEST) -mod=mod -vet off -count 1 -timeout 30m -v
 
 # test/k8scluster names the same two versions.
@@ -184,7 +184,7 @@ k8s-cluster: build runner dist ## test on real Kubernetes nodes, with kubeadm an
 		HELM=$(CURDIR)/build/kubernetes/v1.34.4/bin/helm $(GO_TEST) -vet off -count 1 -p 1 -timeout 2h -v $(if $(ONLY),-run '$(ONLY)') ./test/k8scluster/...
 
 bench-apiserver: build peers ## benchmark Theseus and etcd 3.7 under the first of APISERVERS, with 20,000 custom resources
-	./test/kubernetes/apiserver/build.sh build/kube-apiserver $(firstword $(APISERVERS))
+	./test/k8scluster/build.sh build/kubernetes apiserver $(firstword $(APISERVERS))
 	cd test/kubernetes/apiserver && GOWORK=off THESEUS_BINARY=$(CURDIR)/build/theseus APISERVERS="$(APISERVERS)" $(GO) test -mod=mod -vet off -timeout 30m -run '^$$' -bench . -benchtime 1x
 
 fuzz: runner ## run every fuzz test for 30 seconds

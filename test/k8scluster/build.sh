@@ -3,11 +3,15 @@
 #
 #	build.sh DIR node VERSION       everything that a node runs, and Helm
 #	build.sh DIR upgrade VERSION    kubeadm and the control plane
+#	build.sh DIR apiserver VERSION  the API server and the controller manager
 set -euo pipefail
 at=$(mkdir -p "$1/$3" && cd "$1/$3" && pwd) kind=$2 version=$3
 export GOWORK=off GOFLAGS="-mod=mod -trimpath -buildvcs=false" CGO_ENABLED=0 GO=${GO:-go}
 
-[ ! -e "$at/$kind.done" ] || exit 0
+for finished in node upgrade apiserver; do # each includes those after it
+	[ ! -e "$at/$finished.done" ] || exit 0
+	[ "$finished" != "$kind" ] || break
+done
 echo "Kubernetes $version: building; the first time takes a quarter of an hour or more" >&2
 cd "$at"
 
@@ -16,7 +20,8 @@ source=$(cd / && $GO mod download -json "k8s.io/kubernetes@$version" | sed -n 's
 sed -E "s|^module .*|module node|; s|=> \./staging/src/(k8s.io/[^ ]*)|=> \1 v0.${version#v1.}|" "$source/go.mod" >go.mod
 install -m 644 "$source/go.sum" go.sum
 $GO mod edit -require "k8s.io/kubernetes@$version"
-programs=(k8s.io/kubernetes/cmd/{kubeadm,kube-apiserver,kube-controller-manager,kube-scheduler})
+programs=(k8s.io/kubernetes/cmd/{kube-apiserver,kube-controller-manager})
+[ "$kind" = apiserver ] || programs+=(k8s.io/kubernetes/cmd/{kubeadm,kube-scheduler})
 
 if [ "$kind" = node ]; then
 	# One module for all programs, so that their common packages are compiled once.

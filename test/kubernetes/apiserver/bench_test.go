@@ -29,7 +29,7 @@ const (
 // without its cache, so that all of it reaches the member: ours and etcd 3.7 in turn, three times.
 func BenchmarkCustomResources(b *testing.B) {
 	name, _, _ := strings.Cut(os.Getenv("APISERVERS"), " ")
-	program := filepath.Join(cluster.Root(), "build", "kube-apiserver", name, "kube-apiserver")
+	program := filepath.Join(programsOf(name), "kube-apiserver")
 	for _, binary := range slices.Repeat([]cluster.Binary{cluster.Theseus(b), cluster.Etcd(b, "3.7")}, 3) {
 		b.Run(binary.Name, func(b *testing.B) {
 			c := cluster.New(b, cluster.Options{Binary: binary})

@@ -36,9 +36,14 @@ func TestUnderAPIServer(t *testing.T) {
 		t.Fatal("APISERVERS names no version: run make k8s-apiserver")
 	}
 	for _, name := range names {
-		program := filepath.Join(cluster.Root(), "build", "kube-apiserver", name, "kube-apiserver")
+		program := filepath.Join(programsOf(name), "kube-apiserver")
 		t.Run(name, func(t *testing.T) { newRun(t, program).all() })
 	}
+}
+
+// programsOf returns the directory in which test/k8scluster/build.sh has built a Kubernetes version.
+func programsOf(version string) string {
+	return filepath.Join(cluster.Root(), "build", "kubernetes", version, "bin")
 }
 
 // run is one kube-apiserver's.

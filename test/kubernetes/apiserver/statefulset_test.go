@@ -36,7 +36,7 @@ func TestStatefulSet(t *testing.T) {
 		t.Fatal("APISERVERS names no version: run make k8s-apiserver")
 	}
 	for _, name := range names {
-		t.Run(name, func(t *testing.T) { newSet(t, filepath.Join(cluster.Root(), "build", "kube-apiserver", name)).all() })
+		t.Run(name, func(t *testing.T) { newSet(t, programsOf(name)).all() })
 	}
 }
 
