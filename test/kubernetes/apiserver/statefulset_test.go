@@ -211,7 +211,7 @@ func (s *set) founded() {
 func (s *set) all() {
 	s.runs("etcd:v3.5")
 	s.founded()
-	for file, want := range map[string]string{"typo.yaml": "cannot get the image theseus:2.0", "stranger.yaml": "you may not create pods, create pods/eviction"} {
+	for file, want := range map[string]string{"typo.yaml": "cannot pull image theseus:2.0", "stranger.yaml": "you are not allowed to create pods, create pods/eviction"} {
 		if out := s.theseus(3, "check", "-f", file); !strings.Contains(out, want) {
 			s.t.Errorf("%s does not say %q", file, want)
 		}
