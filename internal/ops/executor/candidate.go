@@ -216,7 +216,16 @@ func (s *Host) launches(ctx context.Context, program string) (bool, error) {
 	if interpreter, err := s.interpreter(ctx, program); interpreter != "" || err != nil || isMember(program) {
 		return interpreter != "", err
 	}
-	_, err := s.TellVersion(ctx, Program{Binary: program}) // it may be an init such as tini
+	// An init such as tini fails, prints its own version or waits.
+	trial, cancel := withVersionTimeout(ctx)
+	defer cancel()
+	out, err := s.Script(trial, versionScript, program)
+	if hostshell.Unanswered(err) != nil && trial.Err() == nil {
+		return false, fmt.Errorf("check whether %s starts another program: %w", program, err)
+	}
+	if err == nil {
+		_, err = Printed(Program{Binary: program}, out)
+	}
 	return err != nil, nil
 }
 

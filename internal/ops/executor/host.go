@@ -44,6 +44,8 @@ func (s *Host) Configured(ctx context.Context, st *State, at func(string) string
 	}
 }
 
+const versionScript = `exec "$1" --version 2>&1`
+
 // TellVersion runs p with --version and nothing else.
 func (s *Host) TellVersion(ctx context.Context, p Program) (string, error) {
 	ctx, cancel := withVersionTimeout(ctx)
@@ -51,7 +53,7 @@ func (s *Host) TellVersion(ctx context.Context, p Program) (string, error) {
 	if err := s.executable(ctx, p); err != nil {
 		return "", err
 	}
-	out, err := s.Script(ctx, `exec "$1" --version 2>&1`, p.Binary)
+	out, err := s.Script(ctx, versionScript, p.Binary)
 	if hostshell.ExitCode(err) != 0 {
 		why := fmt.Sprintf("get the version of %s: %v", p, err)
 		return "", &StartError{ProgramMissing, why, "check that it is built for that host's architecture"}

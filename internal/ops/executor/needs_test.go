@@ -75,6 +75,23 @@ func TestUnreadScriptIsNotRun(t *testing.T) {
 	}
 }
 
+// TestLostTrialIsNoLauncher loses the connection while a program with an unusual name is asked for its version.
+func TestLostTrialIsNoLauncher(t *testing.T) {
+	host, lost := executor.NewHost(executor.Spec{}), errors.New("connection lost")
+	if err := host.NotLauncher(t.Context(), "/bin/true"); !strings.Contains(hosttest.ErrorText(err), "start the etcd binary directly") {
+		t.Errorf("got %v, want a refusal of a program that prints no etcd version", err)
+	}
+	host.Local = func(ctx context.Context, argv []string, in io.Reader, out, said io.Writer) (int, error) {
+		if strings.Contains(strings.Join(argv, " "), "--version") {
+			return 0, lost
+		}
+		return hostshell.RunHere(ctx, argv, in, out, said)
+	}
+	if err := host.NotLauncher(t.Context(), "/bin/true"); !errors.Is(err, lost) {
+		t.Errorf("got %v, want the error of the trial", err)
+	}
+}
+
 // TestExecutableBy asks whether a process of another user could run a program that root can run.
 func TestExecutableBy(t *testing.T) {
 	if os.Getuid() != 0 {
