@@ -36,7 +36,7 @@ func (r *remarks) member(f Facts, c cluster, m Member) {
 	case f.Target == (Target{}): // any target would mean to move it
 		r.add(finding.HostLost, m.Name, "cannot be upgraded, because its host is unreachable: "+m.HostErr, "")
 	default:
-		r.add(finding.HostSilent, m.Name, "needs no upgrade, but its host is unreachable: "+m.HostErr, "")
+		r.add(finding.HostSilent, m.Name, "has no step in the plan, but its host is unreachable: "+m.HostErr, "")
 	}
 	r.certificate(f, m, "client", m.ClientCert)
 	r.certificate(f, m, "peer", m.PeerCert)
