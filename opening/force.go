@@ -21,6 +21,7 @@ import (
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
 	"theseus/internal/vfs"
+	"theseus/internal/wait"
 	"theseus/member"
 	"theseus/node"
 	"theseus/peer"
@@ -189,6 +190,10 @@ func (o *Opener) probe(ctx context.Context, url string, cluster uint64) sighting
 
 func (o *Opener) probeOnce(ctx context.Context, url string, cluster uint64) (sighting, error) {
 	b, ours, err := o.Client.GetBirth(ctx, url)
+	// A member without data says so only after it has asked the others, and a refusal is final.
+	for errors.Is(err, peer.ErrStarting) && (wait.System{}).Sleep(ctx, askPause, nil) {
+		b, ours, err = o.Client.GetBirth(ctx, url)
+	}
 	switch {
 	case err != nil:
 		return sighting{}, err

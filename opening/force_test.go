@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,6 +45,8 @@ const (
 	untrusted           // has a certificate that this member does not trust
 	starting            // Theseus with data, not open yet
 	wiped               // Theseus without data
+	checking            // the same, still in its first startup check when it is first asked
+	undecided           // Theseus that never finishes that check
 	foreign             // runs in another cluster
 	proxyOnly           // a proxy with nothing behind it
 	removedUs           // runs in the same cluster, and has removed this member
@@ -101,7 +104,12 @@ func newStopped(t *testing.T, peers ...peerState) *stopped {
 }
 
 func (s *stopped) peerHandler(state peerState) http.HandlerFunc {
+	var asked atomic.Bool
 	return func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == peer.PathBirth && (state == undecided || state == checking && !asked.Swap(true)) {
+			http.Error(w, "starting", http.StatusServiceUnavailable)
+			return
+		}
 		id, members := s.ID, s.Members
 		switch state {
 		case slow:
@@ -116,7 +124,7 @@ func (s *stopped) peerHandler(state peerState) http.HandlerFunc {
 		case removedUs, lagging:
 			members = s.Others()
 		}
-		switch gated := state == starting || state == wiped; {
+		switch gated := state == starting || state == wiped || state == checking; {
 		case gated && r.URL.Path == peer.PathBirth:
 			peer.ServeBirth(w, r, peer.Birth{State: peer.BirthLost, Name: "other", Opening: state == starting})
 		case !gated && r.URL.Path == "/members":
@@ -223,6 +231,8 @@ func TestForceNeedsLostQuorum(t *testing.T) {
 		"untrusted":               {[]peerState{down, untrusted}, "certificate"},
 		"starting":                {[]peerState{down, starting}, "is starting"},
 		"wiped":                   {[]peerState{wiped, wiped}, ""},
+		"wiped and starting":      {[]peerState{checking, checking}, ""},
+		"never decides":           {[]peerState{down, undecided}, "accepts connections"},
 		"addresses reused":        {[]peerState{foreign, foreign}, ""},
 		"proxies of dead members": {[]peerState{proxyOnly, proxyOnly}, ""},
 		"removed by the others":   {[]peerState{removedUs, removedUs}, "is running"},

@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"strconv"
 	"time"
@@ -78,11 +79,22 @@ func ToldFounding(r *http.Request) uint64 {
 // ServeClock answers /raft/probing, by which others measure how far clocks are apart.
 func ServeClock(w http.ResponseWriter, r *http.Request) { serveProbe(w, r) }
 
+// ErrStarting matches GetBirth's error while a member has not finished its first startup check.
+var ErrStarting = errors.New("the member is still checking how to start")
+
+// startingError keeps the response's text, which may come from a proxy.
+type startingError struct{ error }
+
+func (startingError) Is(target error) bool { return target == ErrStarting }
+
 // GetBirth asks a member for its birth; known is false when it is none of ours.
 func (c *Client) GetBirth(ctx context.Context, url string) (b Birth, known bool, err error) {
 	a, err := c.getJSON(ctx, url, PathBirth, &b)
 	if a.unknown() {
 		return b, false, nil
+	}
+	if a != nil && a.status == http.StatusServiceUnavailable {
+		err = startingError{err}
 	}
 	return b, err == nil, err
 }
