@@ -77,16 +77,27 @@ func (t whileBusy) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// repeatable returns r with a body that can be sent again. A body is at most one part of an object.
+type uploadKey struct{}
+
+// uploading marks part as the body of the PUT requests that are made with the returned context, so that
+// [whileBusy] needs no copy of it. The S3 client does not set Request.GetBody.
+func uploading(ctx context.Context, part []byte) context.Context {
+	return context.WithValue(ctx, uploadKey{}, part)
+}
+
+// repeatable returns r with a body that can be sent again.
 func repeatable(r *http.Request) (*http.Request, error) {
 	if r.Body == nil || r.Body == http.NoBody || r.GetBody != nil {
 		return r, nil
 	}
-	body := bytes.NewBuffer(make([]byte, 0, r.ContentLength+bytes.MinRead))
-	_, err := body.ReadFrom(r.Body)
+	var err error
+	body, known := r.Context().Value(uploadKey{}).([]byte)
+	if !known || r.Method != http.MethodPut || r.ContentLength != int64(len(body)) {
+		body, err = io.ReadAll(r.Body)
+	}
 	_ = r.Body.Close()
 	r = r.Clone(r.Context())
-	r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body.Bytes())), nil }
+	r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
 	r.Body, _ = r.GetBody()
 	return r, err
 }

@@ -244,7 +244,7 @@ func (b *bucket) put(ctx context.Context, u upload, o minio.PutObjectOptions, co
 			return err
 		}
 		md, sha := sums(part)
-		_, err := b.api.PutObject(ctx, b.name, key, bytes.NewReader(part), size, md, sha, last)
+		_, err := b.api.PutObject(uploading(ctx, part), b.name, key, bytes.NewReader(part), size, md, sha, last)
 		return err
 	}
 	id, err := b.api.NewMultipartUpload(ctx, b.name, key, o)
@@ -265,7 +265,7 @@ func (b *bucket) put(ctx context.Context, u upload, o minio.PutObjectOptions, co
 			return err
 		}
 		md, sha := sums(part)
-		got, err := b.api.PutObjectPart(ctx, b.name, key, id, len(all)+1, bytes.NewReader(part), int64(len(part)),
+		got, err := b.api.PutObjectPart(uploading(ctx, part), b.name, key, id, len(all)+1, bytes.NewReader(part), int64(len(part)),
 			minio.PutObjectPartOptions{Md5Base64: md, Sha256Hex: sha, DisableContentSha256: true})
 		if err != nil {
 			return err
