@@ -43,7 +43,16 @@ func build(root, peer string, packages []string) (*bench, error) {
 	if err != nil {
 		return nil, err
 	}
-	args := []string{"test", "-c", "-tags", "e2e", "-vet", "off", "-ldflags", "-s -w", "-o", b.dir + "/"}
+	if err := b.binaries(root, peer); err != nil {
+		return nil, err
+	}
+	release, err := b.release()
+	if err != nil {
+		return nil, err
+	}
+	// Some tests expect the server to report their own patch release.
+	ldflags := "-s -w -X go.etcd.io/etcd/api/v3/version.Version=" + release
+	args := []string{"test", "-c", "-tags", "e2e", "-vet", "off", "-ldflags", ldflags, "-o", b.dir + "/"}
 	if slices.Contains(packages, robustness) {
 		modfile, err := b.adaptRobustness(src, tests)
 		if err != nil {
@@ -63,8 +72,22 @@ func build(root, peer string, packages []string) (*bench, error) {
 	return b, errors.Join(
 		link(filepath.Join(tests, "fixtures"), filepath.Join(b.dir, "tests", "fixtures")),
 		link(filepath.Join(etcd, "etcd.conf.yml.sample"), filepath.Join(b.dir, "etcd.conf.yml.sample")),
-		b.binaries(root, peer),
 	)
+}
+
+// release returns the etcd version that the server under test prints.
+func (b *bench) release() (string, error) {
+	program := filepath.Join(b.bin(), "etcd")
+	out, err := exec.Command(program, "--version").Output()
+	if err != nil {
+		return "", fmt.Errorf("run %s --version: %w", program, err)
+	}
+	for line := range strings.Lines(string(out)) {
+		if release, ok := strings.CutPrefix(line, "etcd Version: "); ok {
+			return strings.TrimSpace(release), nil
+		}
+	}
+	return "", fmt.Errorf("%s --version printed no etcd version", program)
 }
 
 // goTool runs the go command in the module of the tests, which fetches what is missing.
