@@ -2,9 +2,12 @@ package container
 
 import (
 	"context"
+	"errors"
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/moby/moby/api/types/container"
 
 	"theseus/internal/ops/executor"
 )
@@ -21,6 +24,18 @@ func TestNerdctlTellsAMissingContainerFromAMissingSocket(t *testing.T) {
 		}
 		if _, err := x.Inspect(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", message, err, want)
+		}
+	}
+}
+
+// A StartError tells the caller that the member cannot start. After a lost connection, it may be running.
+func TestNerdctlTellsARefusedStartFromALostConnection(t *testing.T) {
+	for _, lost := range []error{nil, errors.New("connection lost")} {
+		x := open(t, executor.Spec{Kind: "nerdctl", Container: "kv"}).(*nerdctl)
+		x.host.Local = func(context.Context, []string, io.Reader, io.Writer, io.Writer) (int, error) { return 1, lost }
+		err := x.notLaunched(t.Context(), x.launch(t.Context(), container.InspectResponse{ID: "kv"}))
+		if refused := errors.As(err, new(*executor.StartError)); refused != (lost == nil) {
+			t.Errorf("with the connection error %v: got %T: %v", lost, err, err)
 		}
 	}
 }

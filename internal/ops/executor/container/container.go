@@ -57,6 +57,8 @@ type containerEngine interface {
 	// replace puts a container of p in the place of c, which has ended, and keeps c.
 	replace(ctx context.Context, c container.InspectResponse, p executor.Program) error
 	launch(ctx context.Context, c container.InspectResponse) error
+	// refused reports whether an error of launch is the engine's response, and not a failure to reach it.
+	refused(err error) bool
 	// end asks c to end until it has, and never kills it.
 	end(ctx context.Context, c container.InspectResponse) error
 	rename(ctx context.Context, c container.InspectResponse, to string) error

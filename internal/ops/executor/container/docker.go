@@ -254,6 +254,8 @@ func (x *docker) launch(ctx context.Context, c container.InspectResponse) (err e
 	return err
 }
 
+func (*docker) refused(err error) bool { return !client.IsErrConnectionFailed(err) }
+
 func (x *docker) rename(ctx context.Context, c container.InspectResponse, to string) error {
 	if _, err := x.engine.ContainerRename(ctx, c.ID, client.ContainerRenameOptions{NewName: to}); err != nil {
 		return fmt.Errorf("rename container %s to %s: %w: remove any container with the new name, then run the command again", strings.TrimPrefix(c.Name, "/"), to, err)

@@ -295,6 +295,8 @@ func (x *nerdctl) launch(ctx context.Context, c container.InspectResponse) error
 	return err
 }
 
+func (*nerdctl) refused(err error) bool { return hostshell.Unanswered(err) == nil }
+
 // end sends SIGTERM until c has ended, as docker.end does. What nerdctl itself does at a stop, such
 // as to forget the published ports, it does for one that has ended, too.
 func (x *nerdctl) end(ctx context.Context, c container.InspectResponse) error {

@@ -277,7 +277,7 @@ func brief(said string) string {
 	return string(text)
 }
 
-// TestNerdctlReal moves a small program, and writes the conversation down for
+// TestNerdctlReal moves a small program. With THESEUS_REWRITE=1, it records the conversation for
 // TestNerdctlRecorded.
 func TestNerdctlReal(t *testing.T) {
 	c := newContainerd(t)
@@ -290,9 +290,11 @@ func TestNerdctlReal(t *testing.T) {
 	x, k := open(t, executor.Spec{Kind: "nerdctl", Container: "kv"}), new(talk)
 	c.listen(x, k)
 	nerdctlMember(t, x)
-	text, err := json.MarshalIndent(k, "", " ")
-	must(t, err)
-	hosttest.WriteFile(t, "testdata/nerdctl.json", string(text)+"\n")
+	if os.Getenv("THESEUS_REWRITE") != "" {
+		text, err := json.MarshalIndent(k, "", " ")
+		must(t, err)
+		hosttest.WriteFile(t, "testdata/nerdctl.json", string(text)+"\n")
+	}
 	if left := c.names(); len(left) != 1 || !strings.HasSuffix(left["kv"], "kv:a Up") {
 		t.Fatalf("after Finish: %v", left)
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/image"
-	"github.com/moby/moby/client"
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/shellquote"
@@ -75,7 +74,7 @@ func (x *containers) candidateOf(r *remake) executor.Candidate {
 
 // notLaunched returns the error for a container that the engine did not start.
 func (x *containers) notLaunched(ctx context.Context, err error) error {
-	if ctx.Err() != nil || client.IsErrConnectionFailed(err) {
+	if ctx.Err() != nil || !x.on.refused(err) {
 		return fmt.Errorf("start container %s: %w", x.spec.Container, err)
 	}
 	why := fmt.Sprintf("start container %s: %v", x.spec.Container, err)
