@@ -154,6 +154,9 @@ func (l *leaf) keys(marked uint32) (keys []string) {
 func TestTable(t *testing.T) {
 	f, key := newFixture(t, Options{}), []byte("k")
 	f.put("k", "first life")
+	if f.s.table.get(f.s.table.tag(key), key) == nil { // a lookup puts the entry into the table
+		t.Fatal("the key has no entry")
+	}
 	f.del("k")
 	f.put("other", "")
 	f.compacted(4)
