@@ -68,14 +68,28 @@ func (g *gauges) resumed(cluster string, backups []Manifest, last *Log) {
 }
 
 // taken looks after the archive when a full backup has come into it.
-func (r *runner) taken(ctx context.Context, m *Manifest) {
+func (r *runner) taken(m *Manifest) {
 	r.g.full.Set(float64(m.Taken.Unix()))
-	if r.o.Care.Keep == (Keep{}) {
-		return
+	if r.o.Care.Keep != (Keep{}) {
+		wait.Signal(r.pruneDue)
 	}
-	if !r.proving.TryLock() { // it reads what may have to go; the next full backup will do it
-		return
+}
+
+// prunes removes old backups after each full one. It runs apart, so that it can wait for a verification
+// without delaying the next backup.
+func (r *runner) prunes(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-r.pruneDue:
+			r.prune(ctx)
+		}
 	}
+}
+
+func (r *runner) prune(ctx context.Context) {
+	r.proving.Lock()
 	defer r.proving.Unlock()
 	all, err := Prune(ctx, r.o.Archive, r.o.Cluster, r.o.Care.Keep, false)
 	switch {

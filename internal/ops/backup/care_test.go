@@ -62,8 +62,14 @@ func TestCare(t *testing.T) {
 		t.Fatal(err)
 	}
 	reaches(t, url, last)
-	if all, err := backup.List(t.Context(), url); err != nil || len(all) < 2 || len(all) > 4 {
-		t.Errorf("%d full backups are left, %v", len(all), err) // the first, the newest, and one that is taken just now
+	if err := cluster.Eventually(t, func(ctx context.Context) error {
+		all, err := backup.List(ctx, url)
+		if err == nil && (len(all) < 2 || len(all) > 4) { // the first, the newest, and one that is taken just now
+			return fmt.Errorf("%d full backups are left", len(all))
+		}
+		return err
+	}); err != nil {
+		t.Error(err)
 	}
 	hashAt(t, url, first+3)
 	if got := value(t, metrics, "theseus_backup_proof_failed"); got != 0 {
@@ -78,6 +84,49 @@ func TestCare(t *testing.T) {
 	}
 	for _, name := range regexp.MustCompile(`theseus_[a-z_]+`).FindAllString(string(alerts), -1) {
 		value(t, metrics, name)
+	}
+}
+
+// TestPruneFollowsVerification holds a verification until a full backup has been taken, and then allows no
+// further backup.
+func TestPruneFollowsVerification(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{Size: 1, Binary: cluster.Etcd(t, "3.5")})
+	keep, err := backup.ParseKeep("changes=1h")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	held, release := context.WithCancel(ctx)
+	defer release()
+	var verifying, pruned atomic.Bool
+	var fulls atomic.Int32
+	o := backup.RunOptions{
+		Archive: "dir:" + t.TempDir(), Cluster: "prod", Endpoints: c.Endpoints(), Connect: connect,
+		FullEvery: 100 * time.Millisecond, Care: backup.Care{Keep: keep, VerifyEvery: 50 * time.Millisecond},
+	}
+	o.Tell = func(line string) {
+		switch {
+		case strings.HasPrefix(line, "verified again"):
+			verifying.Store(true)
+			<-held.Done()
+		case strings.HasPrefix(line, "full backup ") && verifying.Load() && fulls.Add(1) == 2:
+			release()
+			<-ctx.Done()
+		case strings.HasPrefix(line, "old backups removed: "):
+			pruned.Store(verifying.Load())
+		}
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- backup.Run(ctx, o) }()
+	defer func() { stop(); <-ended }()
+	if err := cluster.Eventually(t, func(context.Context) error {
+		if !pruned.Load() {
+			return errors.New("nothing was pruned after the verification")
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
 	}
 }
 

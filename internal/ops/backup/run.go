@@ -67,7 +67,8 @@ type runner struct {
 	auth  backupauth.Watcher
 	route backuproute.Route
 
-	proving sync.Mutex // nothing is removed while it is read
+	proving  sync.Mutex // nothing is removed while it is read
+	pruneDue chan struct{}
 
 	mu      sync.Mutex
 	log     string    // the writer's, for the next full backup
@@ -101,6 +102,7 @@ func Run(ctx context.Context, o RunOptions) error {
 		return err
 	}
 	r := &runner{o: o, store: store, hurry: make(chan struct{}, 1), said: map[string]time.Time{}}
+	r.pruneDue = make(chan struct{}, 1)
 	r.g = newGauges(o.Care, o.Cluster)
 	r.w = writer{store: store, written: r.g.reached, lag: o.Lag - beat(o.Lag), tell: o.Tell, ttl: r.timesToLive, auth: r.auth.Take}
 	r.w.health = o.Health
@@ -122,6 +124,7 @@ func Run(ctx context.Context, o RunOptions) error {
 	fulls.Go(func() { r.fulls(ctx) })
 	fulls.Go(func() { r.proofs(ctx) })
 	fulls.Go(func() { r.packs(ctx) })
+	fulls.Go(func() { r.prunes(ctx) })
 	return r.follow(ctx, place)
 }
 
@@ -314,7 +317,7 @@ func (r *runner) fulls(ctx context.Context) {
 			continue
 		}
 		r.o.Tell("full backup " + m.String())
-		r.taken(ctx, &m)
+		r.taken(&m)
 	}
 }
 
