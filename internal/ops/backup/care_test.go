@@ -117,8 +117,13 @@ func TestPruneFollowsVerification(t *testing.T) {
 			pruned.Store(verifying.Load())
 		}
 	}
-	ended := make(chan error, 1)
-	go func() { ended <- backup.Run(ctx, o) }()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		if err := backup.Run(ctx, o); ctx.Err() == nil {
+			t.Errorf("the run ended by itself: %v", err)
+		}
+	}()
 	defer func() { stop(); <-ended }()
 	if err := cluster.Eventually(t, func(context.Context) error {
 		if !pruned.Load() {
