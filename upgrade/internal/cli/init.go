@@ -441,10 +441,12 @@ func (s *survey) match(found []host.Found) {
 			n := likeness(s.members[i].Member, set)
 			if n > best {
 				best, same, s.members[i].found = n, 0, &found[j]
-				s.cluster = cmp.Or(s.cluster, clusterOf(set))
 			} else if n == best {
 				same++
 			}
+		}
+		if best > 0 {
+			s.cluster = cmp.Or(s.cluster, clusterOf(settingsOf(*s.members[i].found)))
 		}
 		if best > 0 && same > 0 {
 			s.members[i].found = &host.Found{Note: "more than one process matches this member: check whether a copy of it is running"}

@@ -72,6 +72,20 @@ func TestInit(t *testing.T) {
 	}
 }
 
+// A rehearsal, or another cluster on the host, can have a member of the same name on the same port.
+func TestInitNamesTheClusterAfterItsOwnProcess(t *testing.T) {
+	process := func(pid int, address, token string) host.Found {
+		return host.Found{PID: pid, Boot: "b", Args: []string{
+			"--name=s1", "--initial-advertise-peer-urls=http://" + address + ":2380", "--initial-cluster-token=" + token,
+		}}
+	}
+	s := survey{members: []surveyed{{Member: &pb.Member{Name: "s1", PeerURLs: []string{"http://10.0.0.1:2380"}}}}}
+	s.match([]host.Found{process(1, "127.9.9.9", "rehearsal"), process(2, "10.0.0.1", "prod")})
+	if s.cluster != "prod" {
+		t.Errorf("the cluster is named %s, want prod", s.cluster)
+	}
+}
+
 // TestInitMatches: what names a member is its name with its URLs; a second cluster on the
 // host, a copy, and a machine that was looked at twice mislead nobody.
 func TestInitMatches(t *testing.T) {
