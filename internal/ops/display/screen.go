@@ -25,8 +25,9 @@ import (
 )
 
 const (
-	sayEvery = 2 * time.Second  // a line of waiting where there is no terminal, when it says something new
-	repeat   = 30 * time.Second // the same line again
+	sayEvery   = 2 * time.Second  // a line of waiting where there is no terminal, when it says something new
+	repeat     = 30 * time.Second // the same line again
+	briefEvery = 15 * time.Second // replaces sayEvery on a brief screen
 	// checkTick is how often a check that blocks is shown. It is a little over sayEvery, so that it does
 	// not coincide with a timeout of the check.
 	checkTick = sayEvery + time.Millisecond
@@ -37,6 +38,8 @@ const (
 type Screen struct {
 	// Extra, if set before the run, returns one more line for below the table.
 	Extra func() string
+	// Brief, if set before the run, leaves out minor steps and short waits.
+	Brief bool
 
 	mu     sync.Mutex // guards all
 	w      io.Writer
@@ -140,8 +143,10 @@ func (s *Screen) say(e event, text string) {
 
 // End shows that a step is done.
 func (s *Screen) End(st runner.Step, detail string, took time.Duration) {
-	s.say(event{Event: "done", Step: st.ID, Text: detail, Seconds: took.Round(time.Millisecond).Seconds()},
-		fmt.Sprintf("ok    %-24s %6.1fs  %s", s.step, took.Seconds(), detail))
+	if !s.Brief || !st.Minor {
+		s.say(event{Event: "done", Step: st.ID, Text: detail, Seconds: took.Round(time.Millisecond).Seconds()},
+			fmt.Sprintf("ok    %-24s %6.1fs  %s", s.step, took.Seconds(), detail))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended = true
@@ -212,6 +217,9 @@ func (s *Screen) sayWait() {
 		return
 	}
 	if time.Since(s.since) < sayEvery || time.Since(s.said) < sayEvery || text == s.told && time.Since(s.said) < repeat {
+		return
+	}
+	if s.Brief && min(time.Since(s.since), time.Since(s.said)) < briefEvery {
 		return
 	}
 	s.said, s.told = time.Now(), text

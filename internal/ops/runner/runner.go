@@ -41,6 +41,7 @@ type Step struct {
 	Member string // the member that the step acts on, if any
 	Doing  string // that member's state meanwhile, such as "stopping"
 	Risk   Risk
+	Minor  bool // a brief display shows it only if it fails or takes long
 	// Destructive steps run only if Runner.Requires returns at least one precondition.
 	Destructive bool
 	// Settles means that the step ends the work on its member, and is done only if Runner.Verify agrees.

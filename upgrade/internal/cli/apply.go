@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"time"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -30,6 +29,9 @@ type applyFlags struct {
 	planFile     string
 	binary       *string
 	pauseClients bool
+	member       string // the only one to upgrade; empty means all
+	// review, if set, presents a new plan in place of the list of its steps. Its error cancels the command.
+	review func(context.Context, plan.Facts, plan.Plan, []plan.Remark) error
 }
 
 // consent is what the operator allows a command that changes the cluster.
@@ -66,7 +68,9 @@ does not support the pin: its cluster version rises when the last member is upgr
 	flags.BoolVar(&a.pauseClients, "pause-clients", false, "delay the clients of an etcd leader by about 200 ms during "+
 		"its leadership transfer, so that it drops no requests (needs root and nftables on its host)")
 	flags.StringVar(&a.planFile, "plan", "", "run the plan that 'plan -o json' saved in `FILE` instead of creating one")
+	flags.StringVar(&a.member, "member", "", "upgrade only the member `NAME`; a later 'apply' upgrades the others")
 	a.consent.add(flags)
+	addVerbose(cmd, "also show routine findings, and explain what the members log")
 	return withInventory(cmd, liveFormatUsage, func(v *verb) error {
 		if err := a.hold.check(); err != nil {
 			return err
@@ -92,7 +96,9 @@ and prints the restore commands. You can kill it and run it again to resume.`,
 	member := cmd.Flags().String("member", "", "roll back only the member `NAME`; 'apply' upgrades it again")
 	var c consent
 	c.add(cmd.Flags())
+	addVerbose(cmd, everyStepUsage)
 	return withInventory(cmd, liveFormatUsage, func(v *verb) error {
+		v.brief = true
 		return v.withRun(c, func(ctx context.Context, o rollout.RunOptions) error {
 			return v.result(rollout.Rollback(ctx, o, *member))
 		})
@@ -113,6 +119,8 @@ func (v *verb) withRun(c consent, do func(context.Context, rollout.RunOptions) e
 	defer inventory.CloseHosts(hosts)
 	o := rollout.RunOptions{Inventory: v.inv, Hosts: hosts, Dir: v.inv.State, File: v.file, Out: v.Stdout,
 		Yes: c.yes, TakeOver: c.takeOver, Backup: rollout.BackupOf(v.inv, nil)}
+	o.Verbose = v.verbose
+	o.Brief = v.brief && !v.verbose
 	o.Format, o.Ask = v.Terminal()
 	return do(ctx, o)
 }
@@ -126,7 +134,12 @@ func (v *verb) result(s rollout.Summary, err error) error {
 	switch {
 	case v.Format == "json":
 		display.Summary(v.Stdout, s)
-	case s.Result != "": // otherwise it was refused before it began
+	case s.Result == "": // it was refused before it began
+	case v.brief && !v.verbose:
+		if err := rollout.ShowOutcome(v.Stdout, s); err != nil {
+			return err
+		}
+	default:
 		if err := rollout.ShowSummary(v.Stdout, s); err != nil {
 			return err
 		}
@@ -137,13 +150,29 @@ func (v *verb) result(s rollout.Summary, err error) error {
 	return v.Stopped(stop)
 }
 
+// refused shows why a run does not begin.
+func (v *verb) refused(err error) error {
+	stop, _ := errors.AsType[*runner.Stop](err)
+	return v.result(rollout.Summary{Stop: stop}, err)
+}
+
+// planFlags returns the given flags that select the plan.
+func (a *applyFlags) planFlags() (words []string) {
+	for _, name := range []string{"hold", "no-hold", "plan", "binary"} {
+		if flags := a.hold.flags; flags != nil && flags.Changed(name) {
+			words = append(words, "--"+name+"="+flags.Lookup(name).Value.String())
+		}
+	}
+	return words
+}
+
 func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) error {
 	o.PauseClients, o.Compared = a.pauseClients, health.Compared{}
 	o.Backup = rollout.BackupOf(v.inv, o.Compared)
-	for _, name := range []string{"hold", "no-hold", "plan", "binary"} {
-		if f := a.hold.flags.Lookup(name); f.Changed {
-			o.Flags = append(o.Flags, "--"+name+"="+f.Value.String())
-		}
+	o.Flags = a.planFlags()
+	o.Member = a.member
+	if _, ok := v.inv.Member(a.member); !ok && a.member != "" {
+		return command.Usagef("--member %q: the members are %s", a.member, strings.Join(inventory.Names(v.inv), ", "))
 	}
 	going, err := journal.Unfinished(v.inv.FS(), v.inv.State)
 	if err != nil {
@@ -172,7 +201,7 @@ func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) er
 		}
 	}
 	if !going {
-		if o.Plan, err = v.decide(ctx, o, a.planFile, &a.hold); err != nil || len(o.Plan.Steps) == 0 {
+		if o.Plan, err = v.decide(ctx, o, a); err != nil || len(o.Plan.Steps) == 0 {
 			return err
 		}
 	}
@@ -185,10 +214,21 @@ func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) er
 	if err := v.result(s, err); err != nil || v.Format == "json" {
 		return err
 	}
+	return v.showNext(s, a)
+}
+
+// showNext says what can follow an apply that has succeeded.
+func (v *verb) showNext(s rollout.Summary, a applyFlags) (err error) {
 	if text := rollout.IgnoredTarget(v.inv, v.storedPlan()); text != "" {
 		fmt.Fprintf(v.Stdout, "\nwarning: %s; once it is finished, apply installs the new target\n", text)
 	}
-	if s.Held != nil {
+	if a.review != nil { // the caller words the next steps too
+		return nil
+	}
+	if s.Result == rollout.OneUpgraded {
+		_, err = fmt.Fprintf(v.Stdout, "\nnext:    monitor the cluster; %s upgrades the other members, %s rolls back\n",
+			rollout.Command(v.file, "apply"), rollout.Command(v.file, "rollback"))
+	} else if s.Held != nil {
 		_, err = fmt.Fprintf(v.Stdout, "\nnext:    monitor the cluster; %s\n", rollout.AfterHold(v.file))
 	}
 	return err
@@ -205,53 +245,6 @@ func (v *verb) midway() bool {
 func (v *verb) storedPlan() plan.Plan {
 	run, _ := rollout.Load(v.inv.FS(), v.inv.State) // the run reports the error
 	return run.Plan
-}
-
-// decide checks the cluster and makes the plan, or holds the given one against it. A
-// plan without steps says that there is nothing to do.
-func (v *verb) decide(ctx context.Context, o rollout.RunOptions, planFile string, hold *holdFlags) (plan.Plan, error) {
-	f, err := v.gather(ctx, o.Hosts)
-	if err != nil {
-		return plan.Plan{}, err
-	}
-	o.Compared.AddIfEqual(f.Members, time.Now())
-	if hold.of(&f); planFile != "" {
-		f.Hold = slices.ContainsFunc(o.Plan.Steps, func(s plan.Step) bool { return s.Kind == plan.Hold })
-	}
-	p, remarks := rollout.Evaluate(f)
-	w := v.Stdout
-	if v.Format == "json" {
-		w = v.Stderr
-	}
-	if plan.Blocked(remarks) {
-		if held, ok := v.lockHolder(ctx); ok && !o.TakeOver { // a cluster that is being changed looks broken
-			return p, v.Stopped(rollout.Locked(held, rollout.Command(v.file, append([]string{"apply"}, o.Flags...)...)))
-		}
-		if err := rollout.ShowRemarks(w, remarks); err != nil {
-			return p, err
-		}
-		return p, command.Exit{Code: command.CodeBlocked, Text: "a finding blocks the upgrade; nothing was changed. " +
-			"Fix it, then run `" + rollout.Command(v.file, "check") + "`"}
-	}
-	if given := rollout.WithFinish(o.Plan); len(given.Steps) > 0 {
-		if !rollout.SameSteps(given, p) {
-			return p, command.Exit{Code: command.CodeBlocked, Text: fmt.Sprintf("the cluster has changed since %s was created; nothing was changed. "+
-				"Create and review a new plan: %s", planFile, rollout.Command(v.file, "plan", "-o", "json"))}
-		}
-		for i := range given.Steps { // the cluster may have begun to use v2 since the plan was saved
-			given.Steps[i].V2 = p.Steps[i].V2
-		}
-		p = given
-	}
-	if len(p.Steps) == 0 {
-		_, err := fmt.Fprintf(w, "%s already runs %s: nothing to do\n", v.inv.Cluster, p.To)
-		return p, err
-	}
-	if err := rollout.ShowPlan(w, p, remarks); err != nil {
-		return p, err
-	}
-	_, err = fmt.Fprintln(w)
-	return p, err
 }
 
 // lockHolder returns the run from another state directory that has the cluster's lock.

@@ -41,6 +41,7 @@ members' v2 keys.`,
 			help.ExitCodes: "0 no blocking finding   1 error   2 usage error   3 a finding blocks the upgrade",
 		},
 	}
+	addVerbose(cmd, routineUsage)
 	return withInventory(cmd, formatUsage, (*verb).check)
 }
 
@@ -56,7 +57,7 @@ func (v *verb) check() error {
 	if v.Format == "json" {
 		err = encode(v.Stdout, map[string]any{"facts": f, "remarks": remarks, "blocks": plan.Blocked(remarks)})
 	} else if err = showMembers(v.Stdout, f); err == nil {
-		err = rollout.ShowRemarks(v.Stdout, remarks)
+		err = v.showRemarks(v.Stdout, remarks)
 	}
 	if err == nil && plan.Blocked(remarks) {
 		return command.ErrBlocked

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,6 +26,7 @@ first. If that will be impossible, finish asks for confirmation.`,
 	}
 	var c consent
 	c.add(cmd.Flags())
+	addVerbose(cmd, everyStepUsage)
 	return withInventory(cmd, liveFormatUsage, func(v *verb) error { return v.finish(c) })
 }
 
@@ -43,8 +45,14 @@ func (v *verb) finish(c consent) error {
 		return fmt.Errorf("a rollback is unfinished: %s resumes it", rollout.Command(v.file, "rollback"))
 	}
 	if _, ok := rollout.ToRelease(run.Progress, run.Plan.Steps); !ok {
-		return fmt.Errorf("not all members are upgraded yet: %s continues, %s shows what remains", rollout.Command(v.file, "apply"), rollout.Command(v.file, "status"))
+		remaining := ""
+		if names := run.Remaining(); len(names) > 0 {
+			remaining = " (remaining: " + strings.Join(names, ", ") + ")"
+		}
+		return fmt.Errorf("not all members are upgraded yet%s: %s continues, %s shows what remains",
+			remaining, rollout.Command(v.file, "apply"), rollout.Command(v.file, "status"))
 	}
+	v.brief = true
 	return v.withRun(c, func(ctx context.Context, o rollout.RunOptions) error {
 		o.Finish = true
 		return v.result(rollout.Run(ctx, o))

@@ -25,7 +25,9 @@ func (h *holdFlags) add(flags *pflag.FlagSet) {
 		"do not pin the cluster version: it rises when the last member is upgraded")
 }
 
-func (h *holdFlags) given() bool { return h.flags.Changed("hold") || h.flags.Changed("no-hold") }
+func (h *holdFlags) given() bool {
+	return h.flags != nil && (h.flags.Changed("hold") || h.flags.Changed("no-hold"))
+}
 
 func (h *holdFlags) check() error {
 	if h.flags.Changed("hold") && (h.none || h.limit <= 0) {

@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -41,14 +43,23 @@ type verb struct {
 	*runcli.Call
 	file string
 	inv  *inventory.Inventory
+
+	verbose bool // show routine findings and every step; it overrides brief
+	brief   bool // show only the main steps of a run, and a short summary
+	dryRun  bool
 }
 
 // The descriptions of flags that several verbs have.
 const (
 	formatUsage     = "output `FORMAT`: text or json"
 	liveFormatUsage = "output `FORMAT`: text (a live table on a terminal) or json (one object per line)"
+	everyStepUsage  = "show every step, and explain what the members log"
+	routineUsage    = "also show routine findings, which most healthy clusters have"
 	yesUsage        = "pass a point of no return, and accept changes in the cluster, without asking"
 )
+
+// addVerbose adds the flag that withInventory reads into verb.verbose.
+func addVerbose(cmd *cobra.Command, usage string) { cmd.Flags().Bool("verbose", false, usage) }
 
 // withInventory gives cmd the output, inventory, TLS and login flags, and makes it call run with the
 // loaded inventory. formats describes --output.
@@ -63,9 +74,28 @@ func withInventory(cmd *cobra.Command, formats string, run func(*verb) error) *c
 		if err != nil {
 			return err
 		}
-		return run(&verb{Call: runcli.NewCall(cmd, format), file: file, inv: inv})
+		v := &verb{Call: runcli.NewCall(cmd, format), file: file, inv: inv}
+		v.verbose, _ = cmd.Flags().GetBool("verbose") // false for a command without the flag
+		if err := v.useDefaultArchive(); err != nil {
+			return err
+		}
+		return run(v)
 	}
 	return cmd
+}
+
+// defaultArchive is the archive of an inventory that names none. It is relative to the inventory's directory.
+func defaultArchive(cluster string) string { return "dir:backups-" + cluster }
+
+// useDefaultArchive completes an inventory without an archive. The first backup creates the directory.
+func (v *verb) useDefaultArchive() error {
+	if v.inv.Backup.Archive != "" {
+		return nil
+	}
+	name := strings.TrimPrefix(defaultArchive(v.inv.Cluster), "dir:")
+	dir, err := filepath.Abs(filepath.Join(filepath.Dir(v.file), name))
+	v.inv.Backup.Archive = "dir:" + dir
+	return err
 }
 
 // untilStopped is a context that ends when the operator says so.

@@ -36,6 +36,7 @@ upgrade check' follow the plan (on stderr with -o json).
 	var hold holdFlags
 	hold.add(cmd.Flags())
 	binary := addBinaryFlag(cmd.Flags())
+	addVerbose(cmd, routineUsage)
 	return withInventory(cmd, formatUsage, func(v *verb) error { return v.plan(&hold, *binary) })
 }
 
@@ -98,7 +99,7 @@ func (v *verb) plan(hold *holdFlags, binary string) error {
 			err = rollout.ShowRemarks(v.Stderr, remarks)
 		}
 	} else {
-		err = rollout.ShowPlan(v.Stdout, p, remarks)
+		err = v.showPlan(v.Stdout, p, remarks)
 	}
 	if err == nil && plan.Blocked(remarks) {
 		return command.ErrBlocked

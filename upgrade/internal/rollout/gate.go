@@ -19,6 +19,9 @@ import (
 // without the next one, hashes are equal and a canary passes.
 func (r *run) gate(ctx context.Context, s plan.Step) (string, error) {
 	if r.p.Back != nil && (r.isDown(ctx, s.Member) || r.outOfQuorum(ctx, s.Member)) {
+		if r.show.Brief {
+			r.show.Note("%s is not part of a quorum, so the health check is skipped", s.Member)
+		}
 		return "skipped: " + s.Member + " is not part of a quorum", nil
 	}
 	// A stall is a reason to roll back, not one to stop a rollback.

@@ -13,13 +13,16 @@ func critical(k plan.Kind) bool { return k == plan.Swap || k == plan.Start || k 
 // TakesDown tells whether a member is down, or may be, once such a step was begun.
 func TakesDown(k plan.Kind) bool { return critical(k) || k == plan.Stop }
 
+// movesMember reports whether a step belongs to a group.
+func movesMember(s plan.Step) bool {
+	return s.Member != "" && (TakesDown(s.Kind) || s.Kind == plan.MoveLeader || s.Kind == plan.Gate)
+}
+
 // group is the range of steps around i that move one member: its gate to its ready.
 func group(steps []plan.Step, i int) (from, to int) {
 	name := steps[i].Member
-	moves := func(s plan.Step) bool {
-		return s.Member == name && (TakesDown(s.Kind) || s.Kind == plan.MoveLeader || s.Kind == plan.Gate)
-	}
-	if name == "" || !moves(steps[i]) {
+	moves := func(s plan.Step) bool { return s.Member == name && movesMember(s) }
+	if !moves(steps[i]) {
 		return i, i + 1
 	}
 	for from = i; from > 0 && moves(steps[from-1]) && steps[from-1].Kind != plan.Ready; from-- {

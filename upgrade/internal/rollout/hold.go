@@ -178,6 +178,21 @@ func (r *run) soaks(ctx context.Context, s plan.Step) bool {
 	return h != nil
 }
 
+// confirmPin reads the pin after one member's upgrade. If it is gone, the remaining members keep the version down.
+func (r *run) confirmPin(ctx context.Context) (err error) {
+	if !hasStep(r.turn, plan.Hold) {
+		return nil
+	}
+	ctx = context.WithoutCancel(ctx)
+	if r.held, err = heldNow(ctx, r.w, r.check.Observe(ctx)); err != nil {
+		return r.stopped(fmt.Errorf("read the version pin: %w", err))
+	}
+	if r.held == nil {
+		r.show.Note("warning: the version pin is gone")
+	}
+	return nil
+}
+
 // ToRelease is the step that ends the hold, if all before it is done.
 func ToRelease(p *progress, steps []plan.Step) (end plan.Step, ok bool) {
 	if p.Ended != "" || p.Back != nil {

@@ -118,7 +118,7 @@ func (l Launch) Start() (*os.Process, error) {
 	}
 	words := []string{l.Verb}
 	if b := j.Progress.Back; b != nil && b.Cause == "" {
-		words = rollbackWords(b.Text)
+		words = Words("rollback", b.Text)
 	}
 	if all[i].Point {
 		if !l.Agreed {

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/ops/finding"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 	"theseus/upgrade/review"
@@ -43,13 +45,10 @@ var Ways = map[plan.WayBack]string{
 	plan.Restore:     "restore the backup, which loses all writes made since it was taken",
 }
 
-// ShowPlan prints a plan as a numbered list; the way back is told where it changes.
-func ShowPlan(w io.Writer, p plan.Plan, remarks []plan.Remark) error {
-	if len(p.Steps) > 0 {
-		_, _ = fmt.Fprintf(w, "%s: from %s to %s in %d steps\n", p.Cluster, p.From, p.To, len(p.Steps))
-	}
+// ShowSteps prints steps as a numbered list; the way back is told where it changes.
+func ShowSteps(w io.Writer, steps []plan.Step) {
 	way := plan.WayBack("")
-	for i, s := range p.Steps {
+	for i, s := range steps {
 		if s.WayBack != way {
 			way = s.WayBack
 			_, _ = fmt.Fprintf(w, "\n  rollback path: %s\n", Ways[way])
@@ -60,10 +59,22 @@ func ShowPlan(w io.Writer, p plan.Plan, remarks []plan.Remark) error {
 		}
 		_, _ = fmt.Fprintf(w, "%4d. %-40s %s%s\n", i+1, s.Text(), s.Why, mark)
 	}
-	if len(p.Steps) > 0 && len(remarks) > 0 {
-		_, _ = fmt.Fprintln(w)
-	}
-	return ShowRemarks(w, remarks)
+}
+
+// routine are the findings that most healthy clusters have, at the severity at which they need no decision.
+var routine = map[string]review.Severity{
+	finding.StateNew.String():       review.Warn,
+	finding.StateDefault.String():   review.Info,
+	finding.TokenDefault.String():   review.Info,
+	finding.FlagDeprecated.String(): review.Info,
+	finding.DefaultChanged.String(): review.Info,
+	finding.ApplyDiffers.String():   review.Info,
+	finding.Load.String():           review.Info,
+}
+
+// Notable returns the findings that are not routine.
+func Notable(remarks []plan.Remark) []plan.Remark {
+	return lists.Filter(remarks, func(r plan.Remark) bool { return routine[r.Code] != r.Severity })
 }
 
 // ShowRemarks prints findings with what to do about each. What is the same at several

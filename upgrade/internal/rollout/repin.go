@@ -11,7 +11,7 @@ import (
 // lets any script revoke the pin's lease. It acts before the first member after the pin is
 // stopped, and once that member is ready.
 func repin(ctx context.Context, r *run, s plan.Step) error {
-	if r.p.Back != nil || !firstAfterPin(r.steps, s) {
+	if r.p.Back != nil || !firstAfterPin(r.turn, s) {
 		return nil
 	}
 	// An error is no reason to stop: the steps around this one check the cluster's health.

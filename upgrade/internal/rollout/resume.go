@@ -90,6 +90,9 @@ var errRedo = errors.New("earlier steps must be repeated")
 // deployment tool. It returns errRedo once the operator has agreed to upgrade one of them again.
 func (r changes) redoReverted(ctx context.Context, next plan.Step) error {
 	for _, v := range r.check.Observe(ctx) {
+		if r.partial() && v.Name != r.member {
+			continue
+		}
 		swap, ok := r.lastSwap(v.Name)
 		group := groupIn(r.steps, swap.ID)
 		reverted := v.Err == "" && !matches(facts.ReleaseOf(v), swap.Target)
@@ -157,7 +160,7 @@ func (r *run) unannounced(verdict quorum.Verdict) bool {
 func (r changes) unpinned(ctx context.Context, stop plan.Step) string {
 	pin, release := stepOf(r.steps, plan.Hold), stepOf(r.steps, plan.Release)
 	released := attempted(r.j.Records, release)
-	if r.p.Back != nil || !r.p.Done[pin.ID] || pin.For != "" || released || firstAfterPin(r.steps, stop) {
+	if r.p.Back != nil || !r.p.Done[pin.ID] || pin.For != "" || released || firstAfterPin(r.turn, stop) {
 		return ""
 	}
 	follows := "the cluster version rises with the last member. The rollback path will then be: " + Ways[release.WayBack]

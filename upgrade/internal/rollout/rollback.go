@@ -55,12 +55,12 @@ func Rollback(ctx context.Context, o RunOptions, member string) (Summary, error)
 // rolledBack is the text of the last record of a run that was rolled back.
 const rolledBack = "rolled back"
 
-// rollbackWords are the words of the command that rolls back one member, or all if member is empty.
-func rollbackWords(member string) []string {
+// Words returns the words of a subcommand for one member, or for all if member is empty.
+func Words(verb, member string) []string {
 	if member == "" {
-		return []string{"rollback"}
+		return []string{verb}
 	}
-	return []string{"rollback", "--member", member}
+	return []string{verb, "--member", member}
 }
 
 // rollback is a run that the operator has asked to go back.

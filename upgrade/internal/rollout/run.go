@@ -47,6 +47,10 @@ type RunOptions struct {
 	NoCanary  bool
 	Compared  health.Compared // members whose data was just found equal; nil: none
 
+	Member  string // Run upgrades only this member; empty: all
+	Brief   bool   // text shows only the main steps, warnings and failures
+	Verbose bool   // text also explains what the members log
+
 	PauseClients bool     // of a real leader, while it hands over
 	TakeOver     bool     // the cluster's lock, from a run with another state directory
 	Flags        []string // those that select the plan, for the advice to repeat a command that was locked out
@@ -74,6 +78,7 @@ type run struct {
 	runner  *runner.Runner[plan.Plan, plan.Step]
 	check   *health.Checker
 	steps   []plan.Step // of the plan, not of a way back
+	turn    []plan.Step // those of steps that this command runs, in its order
 	w       wire
 	canary  *canary
 	show    *display.Screen
@@ -85,7 +90,7 @@ type run struct {
 	held    *Held             // why the walk ended before its end
 
 	rollingBack bool                  // the command is a rollback
-	member      string                // of a rollback; empty: all
+	member      string                // the only one that the command is for; empty: all
 	noQuorum    bool                  // the last member that went back found no quorum
 	redone      map[string]bool       // members that were found on their old program, and upgraded again
 	idle        map[string]*stopwatch // how long a member has been out of the quorum, since the last start
@@ -105,7 +110,7 @@ func openRun(o RunOptions) (*run, error) {
 		}
 		o.Limits = l
 	}
-	r := &run{o: o, limits: o.Limits, w: o.wire, began: time.Now(),
+	r := &run{o: o, limits: o.Limits, w: o.wire, member: o.Member, began: time.Now(),
 		redone: map[string]bool{}, idle: map[string]*stopwatch{}}
 	r.promise = &promise{run: r}
 	r.programs = &programs{run: r, tried: map[trial]bool{}}
@@ -131,6 +136,7 @@ func openRun(o RunOptions) (*run, error) {
 		}
 	}
 	r.show = display.New(o.Out, o.Format)
+	r.show.Brief = o.Brief && o.Format != "json"
 	r.check = &health.Checker{Probe: r.w, Names: r.names, Hosts: o.Hosts, Limits: o.Limits, Display: r.show, Compared: health.Compared{}}
 	maps.Copy(r.check.Compared, o.Compared)
 	r.runner = &runner.Runner[plan.Plan, plan.Step]{Journal: j, Display: r.show, Describe: r.describe, Do: r.act,
@@ -236,11 +242,11 @@ func SameSteps(a, b plan.Plan) bool {
 func (r *run) words() []string {
 	switch {
 	case r.rollingBack:
-		return rollbackWords(r.member)
+		return Words("rollback", r.member)
 	case r.o.Finish:
 		return []string{"finish"}
 	}
-	return []string{"apply"}
+	return Words("apply", r.member)
 }
 
 // command is what the operator types next.
@@ -264,11 +270,7 @@ func (r *run) forward(ctx context.Context) error {
 		return u.deferToRollback(ctx)
 	}
 	r.recheck(ctx, r.steps)
-	r.promise.announce()
-	err := errRedo
-	for errors.Is(err, errRedo) { // at most once for each member
-		err = r.walk(ctx, r.steps)
-	}
+	err := r.walkForward(ctx)
 	if err != nil && !errors.Is(err, errHeld) {
 		return u.retreat(ctx, err)
 	}
@@ -276,10 +278,35 @@ func (r *run) forward(ctx context.Context) error {
 		r.redo([]string{stepOf(r.steps, plan.Finish).ID}) // the next run looks for members to upgrade again before it
 		return err
 	}
+	if r.partial() {
+		return r.confirmPin(ctx)
+	}
 	if r.held != nil || r.p.Ended == Ended {
 		return nil
 	}
 	return r.stopped(r.j.Append(record{Kind: journal.End, Text: Ended}))
+}
+
+// walkForward walks this command's part of the plan.
+func (r *run) walkForward(ctx context.Context) (err error) {
+	if r.turn, err = r.chosen(); err != nil {
+		return err
+	}
+	r.promise.announce()
+	for { // at most once more for each member
+		err = r.walk(ctx, r.turn)
+		if err == nil && r.partial() { // an earlier command may have done all the steps
+			err = r.explainEnd(changes{r}.redoReverted(ctx, plan.Step{}))
+		}
+		if !errors.Is(err, errRedo) {
+			return err
+		}
+	}
+}
+
+// partial reports whether this command leaves members for a later apply.
+func (r *run) partial() bool {
+	return !r.rollingBack && r.member != "" && !hasStep(r.turn, plan.Finish)
 }
 
 // walking returns the steps of the rollback or undo in progress, or else those of the plan.
@@ -305,6 +332,7 @@ func (r *run) step(id string) plan.Step {
 func (r *run) describe(s plan.Step) runner.Step {
 	title := strings.TrimSpace(string(s.Kind) + " " + cmp.Or(s.Member, s.Version))
 	d := runner.Step{ID: s.ID, Title: title, Why: s.Why, Member: s.Member, Doing: doing[s.Kind]}
+	d.Minor = slices.Contains(minor, s.Kind)
 	d.Destructive = destructive(s.Kind) && !r.removed[s.Member]
 	d.Settles = s.Kind == plan.Ready && !r.removed[s.Member]
 	if critical(s.Kind) {
@@ -315,13 +343,20 @@ func (r *run) describe(s plan.Step) runner.Step {
 	return d
 }
 
+// minor are the steps that brief output shows only if they fail.
+var minor = []plan.Kind{plan.Stage, plan.Hold, plan.Gate, plan.MoveLeader, plan.Stop, plan.Swap, plan.Start}
+
 // doing is what happens to the member of a step.
 var doing = map[plan.Kind]string{plan.Stop: "stopping", plan.Swap: "switching version", plan.Start: "starting", plan.Ready: "catching up",
 	plan.MoveLeader: "transferring leadership"}
 
 // walk runs the steps that are not done yet. The error is a *stepFailed, errHeld, errRedo or a *Stop.
 func (r *run) walk(ctx context.Context, steps []plan.Step) error {
-	err := r.runner.Walk(ctx, steps)
+	return r.explainEnd(r.runner.Walk(ctx, steps))
+}
+
+// explainEnd turns an error of the runner into one of walk.
+func (r *run) explainEnd(err error) error {
 	if failed, ok := errors.AsType[*stepFailed](err); ok {
 		if errors.As(err, new(*runner.Unmet)) { // status shows it, if it can be written
 			_ = r.j.Append(record{Kind: journal.Failed, Step: failed.Step.ID, Text: remote.OneLine(err)})
@@ -432,6 +467,8 @@ func (r *run) painter(ctx context.Context) func() {
 	last := map[string]string{}
 	every(time.Second, func() { tell(r) })
 	every(paintEvery, func() { r.check.Observe(ctx) })
-	every(explainEvery, func() { explainLogs(ctx, r, last) })
+	if r.o.Verbose || r.o.Format == "json" {
+		every(explainEvery, func() { explainLogs(ctx, r, last) })
+	}
 	return func() { cancel(); wg.Wait(); tell(r) }
 }

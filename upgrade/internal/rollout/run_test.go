@@ -32,13 +32,14 @@ type fakeRun struct {
 	plan plan.Plan
 	back bool   // roll back
 	who  string // only this member
+	only string // apply upgrades only this member
 	end  bool   // end the hold, too
 	out  bytes.Buffer
 }
 
 func (x *fakeRun) options() RunOptions {
 	return RunOptions{Inventory: x.f.inventory(), Hosts: x.f.hosts(), Plan: x.plan, Dir: "/state", FS: x.disk, Yes: true, Out: &x.out, File: "up.yaml",
-		Backup: func(context.Context) (string, error) { return "b1", nil }, wire: x.f}
+		Backup: func(context.Context) (string, error) { return "b1", nil }, Member: x.only, wire: x.f}
 }
 
 // once runs until the end, or until the point with this number; -1 is never. It returns

@@ -110,7 +110,7 @@ func readStatus(fs vfs.FS, dir, file string) (s Status, run Stored, err error) {
 		s.Next = Command(file, "apply") + " upgrades it again, " + Command(file, "rollback") + " rolls back the other members"
 	case now.Back != nil && now.Back.Cause == "":
 		s.State, steps = "rolling back", now.Back.Steps
-		s.Next = Command(file, rollbackWords(now.Back.Text)...) + " resumes it"
+		s.Next = Command(file, Words("rollback", now.Back.Text)...) + " resumes it"
 	case now.Back != nil:
 		s.State, s.Next, steps = "undoing "+now.Back.Cause, Command(file, "apply")+" resumes it", now.Back.Steps
 	}

@@ -49,6 +49,9 @@ type MemberSummary struct {
 // resultHeld is the result of a run that waits for 'finish'.
 const resultHeld = "held"
 
+// OneUpgraded is the result of an apply that leaves other members for later.
+const OneUpgraded = "one member upgraded"
+
 // finish ends the load, adds up and stores. A summary that cannot be written is no
 // reason to call a run failed.
 func (r *run) finish(err error) Summary {
@@ -63,6 +66,9 @@ func (r *run) finish(err error) Summary {
 	switch {
 	case err == nil && r.p.Ended != "":
 		s.Result = r.p.Ended
+	case err == nil && r.partial():
+		s.Result = OneUpgraded
+		s.Held = r.held
 	case err == nil && r.held != nil:
 		s.Result, s.Held = resultHeld, r.held
 	case err == nil:
@@ -138,14 +144,21 @@ func ByID(steps []plan.Step, recs []record) map[string]plan.Step {
 }
 
 // ShowSummary writes the summary for people.
-func ShowSummary(w io.Writer, s Summary) error {
+func ShowSummary(w io.Writer, s Summary) error { return s.show(w, true) }
+
+// ShowOutcome is ShowSummary without the wall time and the backup.
+func ShowOutcome(w io.Writer, s Summary) error { return s.show(w, false) }
+
+func (s Summary) show(w io.Writer, full bool) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n%s: %s → %s: %s\n", s.Cluster, s.From, s.To, stateText(s.Result))
-	fmt.Fprintf(&b, "  wall time    %s", Seconds(s.Wall))
-	if s.Parts > 1 {
-		fmt.Fprintf(&b, " in %d invocations", s.Parts)
+	if full {
+		fmt.Fprintf(&b, "  wall time    %s", Seconds(s.Wall))
+		if s.Parts > 1 {
+			fmt.Fprintf(&b, " in %d invocations", s.Parts)
+		}
+		b.WriteString("\n")
 	}
-	b.WriteString("\n")
 	for _, m := range s.Members {
 		fmt.Fprintf(&b, "  %-12s %s", m.Name, m.Version)
 		switch {
@@ -170,7 +183,7 @@ func ShowSummary(w io.Writer, s Summary) error {
 	if s.Held != nil {
 		fmt.Fprintf(&b, "  version pin  %s\n", s.Held)
 	}
-	if s.Backup != "" {
+	if full && s.Backup != "" {
 		fmt.Fprintf(&b, "  backup       %s\n", s.Backup)
 	}
 	_, err := io.WriteString(w, b.String())

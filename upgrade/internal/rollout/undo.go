@@ -47,7 +47,7 @@ func (u *undoer) report(failed *stepFailed, ways string) *runner.Stop {
 // retries are the commands for a run in which no rollback or undo is in progress.
 func (u *undoer) retries() string {
 	if u.rollingBack {
-		return u.command(rollbackWords(u.member)...) + " retries"
+		return u.command(Words("rollback", u.member)...) + " retries"
 	}
 	return u.command(u.words()...) + " retries, " + u.command("rollback") + " rolls back"
 }
@@ -264,7 +264,7 @@ func (u *undoer) resumesBack() string {
 	if u.undoing() {
 		return u.command("apply") + " resumes the undo and changes nothing else"
 	}
-	return u.command(rollbackWords(u.p.Back.Text)...) + " resumes the rollback"
+	return u.command(Words("rollback", u.p.Back.Text)...) + " resumes the rollback"
 }
 
 // failsToServe reports whether a failed step has left its member in a crash loop, or outside a cluster

@@ -1,0 +1,168 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"theseus/internal/cli/command"
+	"theseus/internal/ops/lists"
+	"theseus/upgrade/internal/rollout"
+	"theseus/upgrade/plan"
+	"theseus/upgrade/review"
+)
+
+// proposal is a new plan that no finding blocks.
+type proposal struct {
+	facts   plan.Facts
+	plan    plan.Plan
+	remarks []plan.Remark
+}
+
+// decide checks the cluster, and returns the plan of a new run once it has been shown or reviewed. A plan
+// without steps says that there is nothing to do.
+func (v *verb) decide(ctx context.Context, o rollout.RunOptions, a applyFlags) (plan.Plan, error) {
+	first, err := v.propose(ctx, o, a)
+	if err != nil {
+		return plan.Plan{}, err
+	}
+	p := first.plan
+	w := v.prose()
+	if len(p.Steps) == 0 {
+		_, err := fmt.Fprintf(w, "%s already runs %s: nothing to do\n", v.inv.Cluster, p.To)
+		return plan.Plan{}, err
+	}
+	if a.member != "" && !rollout.Swaps(p.Steps, a.member) {
+		_, err := fmt.Fprintf(w, "%s already runs %s: nothing to do\n", a.member, p.To)
+		return plan.Plan{}, err
+	}
+	shown := p
+	if shown.Steps, err = rollout.StepsFor(p, a.member); err != nil {
+		return plan.Plan{}, v.refused(err)
+	}
+	if a.review == nil {
+		if err := v.showPlan(w, shown, first.remarks); err != nil {
+			return plan.Plan{}, err
+		}
+		_, err = fmt.Fprintln(w)
+		return p, err
+	}
+	if err := a.review(ctx, first.facts, p, first.remarks); err != nil || v.dryRun {
+		return plan.Plan{}, err
+	}
+	return v.renew(ctx, o, a, first)
+}
+
+// renew plans again after a review, which can take minutes. Only the order of the members may have changed.
+func (v *verb) renew(ctx context.Context, o rollout.RunOptions, a applyFlags, reviewed proposal) (plan.Plan, error) {
+	if ctx.Err() != nil {
+		return plan.Plan{}, command.Exit{Code: command.CodeFailure, Text: "interrupted; no member was changed"}
+	}
+	now, err := v.propose(ctx, o, a)
+	if err != nil {
+		return plan.Plan{}, err
+	}
+	if !slices.Equal(now.effects(), reviewed.effects()) {
+		return plan.Plan{}, command.Exit{Code: command.CodeBlocked,
+			Text: "the cluster has changed since the plan was shown; no member was changed. Run the command again"}
+	}
+	warnings := lists.Filter(rollout.Notable(now.remarks), func(r plan.Remark) bool {
+		known := slices.ContainsFunc(reviewed.remarks, func(old plan.Remark) bool { return old.Code == r.Code })
+		return r.Severity == review.Warn && !known
+	})
+	if len(warnings) > 0 {
+		err = v.showRemarks(v.prose(), warnings)
+	}
+	return now.plan, err
+}
+
+// effects describes what the operator agrees to, regardless of which member leads.
+func (p proposal) effects() (all []string) {
+	for _, m := range p.facts.Members {
+		all = append(all, fmt.Sprintf("%s is %x in %x, learner %t", m.Name, m.ID, m.ClusterID, m.Learner))
+	}
+	for _, s := range p.plan.Steps {
+		switch {
+		case s.Kind == plan.Swap:
+			all = append(all, fmt.Sprintf("%s from %#v to %#v", s.Member, s.Before, s.Target))
+		case s.Member == "":
+			all = append(all, s.Text()+" "+string(s.WayBack))
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+// propose checks the cluster and makes a plan, or compares the one in o with it.
+func (v *verb) propose(ctx context.Context, o rollout.RunOptions, a applyFlags) (proposal, error) {
+	f, err := v.gather(ctx, o.Hosts)
+	if err != nil {
+		return proposal{}, err
+	}
+	clear(o.Compared)
+	o.Compared.AddIfEqual(f.Members, time.Now())
+	a.hold.of(&f)
+	if a.planFile != "" {
+		f.Hold = slices.ContainsFunc(o.Plan.Steps, func(s plan.Step) bool { return s.Kind == plan.Hold })
+	}
+	p, remarks := rollout.Evaluate(f)
+	if plan.Blocked(remarks) {
+		return proposal{}, v.blocked(ctx, o, remarks)
+	}
+	if given := rollout.WithFinish(o.Plan); len(given.Steps) > 0 {
+		if !rollout.SameSteps(given, p) {
+			return proposal{}, command.Exit{Code: command.CodeBlocked, Text: fmt.Sprintf(
+				"the cluster has changed since %s was created; nothing was changed. Create and review a new plan: %s",
+				a.planFile, rollout.Command(v.file, "plan", "-o", "json"))}
+		}
+		for i := range given.Steps { // the cluster may have begun to use v2 since the plan was saved
+			given.Steps[i].V2 = p.Steps[i].V2
+		}
+		p = given
+	}
+	return proposal{f, p, remarks}, nil
+}
+
+// blocked shows the findings that block an apply, and returns its error.
+func (v *verb) blocked(ctx context.Context, o rollout.RunOptions, remarks []plan.Remark) error {
+	if held, ok := v.lockHolder(ctx); ok && !o.TakeOver { // a cluster that is being changed looks broken
+		return v.Stopped(rollout.Locked(held, rollout.Command(v.file, append(rollout.Words("apply", o.Member), o.Flags...)...)))
+	}
+	if err := v.showRemarks(v.prose(), remarks); err != nil {
+		return err
+	}
+	return command.Exit{Code: command.CodeBlocked, Text: "a finding blocks the upgrade; nothing was changed. " +
+		"Fix it, then run `" + rollout.Command(v.file, "check") + "`"}
+}
+
+// prose returns the writer for text that is not part of the JSON output.
+func (v *verb) prose() io.Writer {
+	if v.Format == "json" {
+		return v.Stderr
+	}
+	return v.Stdout
+}
+
+func (v *verb) showPlan(w io.Writer, p plan.Plan, remarks []plan.Remark) error {
+	if len(p.Steps) > 0 {
+		_, _ = fmt.Fprintf(w, "%s: from %s to %s in %d steps\n", p.Cluster, p.From, p.To, len(p.Steps))
+		rollout.ShowSteps(w, p.Steps)
+		_, _ = fmt.Fprintln(w)
+	}
+	return v.showRemarks(w, remarks)
+}
+
+// showRemarks prints the findings, and the routine ones only with --verbose.
+func (v *verb) showRemarks(w io.Writer, remarks []plan.Remark) error {
+	notable := rollout.Notable(remarks)
+	if v.verbose || len(notable) == len(remarks) {
+		return rollout.ShowRemarks(w, remarks)
+	}
+	if err := rollout.ShowRemarks(w, notable); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(w, "--verbose shows %d more, which most healthy clusters have\n", len(remarks)-len(notable))
+	return err
+}
