@@ -28,6 +28,7 @@ type Found struct {
 	File string            // the text of its configuration file, if it reads one
 
 	Started uint64 // in clock ticks since Boot; 0 if unknown
+	SudoErr error  // why sudo cannot be used, if the login needs it for this member; Note says so too
 }
 
 // SameProcess reports whether f and other are one process. A container's host sees it under another PID.
@@ -49,7 +50,8 @@ type finder struct {
 }
 
 // Find looks for members on the host that login reaches, or on this machine, and changes
-// nothing. Where the login is not root's, it looks through sudo -n if that is allowed.
+// nothing. Where the login is not root's, it looks through sudo if that is allowed. ctx should
+// leave time for the operator to enter a sudo password.
 func Find(ctx context.Context, login Spec) ([]Found, error) {
 	f := finder{Host: executor.NewHost(executor.Spec(login)), login: Spec{SSH: login.SSH, SSHKey: login.SSHKey}}
 	defer func() { _ = f.Close() }()
@@ -60,12 +62,14 @@ func Find(ctx context.Context, login Spec) ([]Found, error) {
 	who, boot, _ := strings.Cut(strings.TrimSpace(out), "\n")
 	f.boot = boot
 	if who != "0" {
-		if _, err := f.Run(ctx, "sudo", "-n", "true"); err == nil {
-			f.login.Sudo = true
-			f.Prefix = executor.NewHost(executor.Spec(f.login)).Prefix
-		}
+		return f.searchAsUser(ctx)
 	}
-	out, err = f.Script(ctx, `grep -lE "etcd|theseus|initial-cluster" /proc/[0-9]*/cmdline 2>/dev/null || true`)
+	return f.search(ctx)
+}
+
+// search examines the processes that f can see.
+func (f finder) search(ctx context.Context) ([]Found, error) {
+	out, err := f.Script(ctx, `grep -lE "etcd|theseus|initial-cluster" /proc/[0-9]*/cmdline 2>/dev/null || true`)
 	if err != nil {
 		return nil, fmt.Errorf("find members: %w", err)
 	}

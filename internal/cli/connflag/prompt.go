@@ -15,20 +15,28 @@ import (
 
 // promptPassword reads a user's password from the terminal, or fails if there is none.
 func promptPassword(user string) (string, error) {
-	missing := fmt.Errorf("--user %s has no password: use NAME:PASSWORD, --password or --password-file", user)
+	password := ReadSecret("Password of " + user + ": ")
+	if password == "" {
+		return "", fmt.Errorf("--user %s has no password: use NAME:PASSWORD, --password or --password-file", user)
+	}
+	return password, nil
+}
+
+// ReadSecret asks a question, and reads a line without echo. It returns "" if standard input is not a terminal.
+func ReadSecret(question string) string {
 	restore, ok := HideInput(os.Stdin)
 	if !ok {
-		return "", missing
+		return ""
 	}
 	defer restore()
 	defer busy.Pause()()
-	fmt.Fprintf(os.Stderr, "Password of %s: ", user)
+	fmt.Fprint(os.Stderr, question)
 	defer fmt.Fprintln(os.Stderr)
 	line, err := bufio.NewReader(os.Stdin).ReadString('\n') // a terminal limits the line's length
-	if line = strings.TrimRight(line, "\r\n"); err != nil || line == "" {
-		return "", missing
+	if err != nil {
+		return ""
 	}
-	return line, nil
+	return strings.TrimRight(line, "\r\n")
 }
 
 // HideInput turns a terminal's echo off until restore is called or a signal ends the program.

@@ -4,11 +4,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"theseus/internal/cli/busy"
+	"theseus/internal/cli/connflag"
 	"theseus/internal/ops/hostshell"
 )
 
-// Wrap makes every command at or below cmd log in to each host only once, and show a busy indicator on a
-// terminal unless its output is JSON. It returns cmd.
+// Wrap makes every command at or below cmd log in to each host only once, ask for a sudo password at most once, and
+// show a busy indicator on a terminal unless its output is JSON. It returns cmd.
 func Wrap(cmd *cobra.Command) *cobra.Command {
 	for _, sub := range cmd.Commands() {
 		Wrap(sub)
@@ -25,6 +26,8 @@ func Wrap(cmd *cobra.Command) *cobra.Command {
 			cmd.SetErr(stderr)
 		}
 		defer hostshell.Share()()
+		hostshell.AskWith(connflag.ReadSecret)
+		defer hostshell.AskWith(nil)
 		return run(cmd, args)
 	}
 	return cmd

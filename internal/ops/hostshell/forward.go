@@ -14,8 +14,12 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// firstLoginWait is how long [PrepareForwards] waits. A host that is down must not hold up a command for longer.
-const firstLoginWait = 5 * time.Second
+// stragglerWait is how long [PrepareForwards] waits for the other hosts once it has logged in to one. A host that
+// is down must not hold up a client for longer.
+const stragglerWait = 5 * time.Second
+
+// ErrForwardProhibited is the cause of an [ErrForwardFailed] if the login works.
+var ErrForwardProhibited = errors.New("sshd does not allow TCP forwarding")
 
 // ErrForwardFailed marks a failure of SSH itself, which says nothing about the address that was dialed.
 var ErrForwardFailed = errors.New("connect through SSH")
@@ -41,35 +45,34 @@ func ForwardVia(login Login) *Forward {
 	return forwards.all[login]
 }
 
-// PrepareForwards logs in to hosts, so that the first requests do not spend their time limits on that.
-func PrepareForwards(logins iter.Seq[Login]) {
+// PrepareForwards logs in to hosts, so that the first requests do not spend their time limits on that. It is for
+// clients that can do without some members.
+func PrepareForwards(logins iter.Seq[Login]) { prepareForwards(logins, stragglerWait) }
+
+// PrepareAllForwards is [PrepareForwards], but waits until every login has succeeded or failed.
+func PrepareAllForwards(logins iter.Seq[Login]) { prepareForwards(logins, sshLogin) }
+
+func prepareForwards(logins iter.Seq[Login], afterFirst time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), sshLogin)
+	defer cancel()
 	var all sync.WaitGroup
 	for login := range logins {
-		all.Go(ForwardVia(login).prepare)
+		f := ForwardVia(login)
+		all.Go(func() {
+			f.prepared.Do(func() {
+				if f.logIn(ctx) == nil { // otherwise Dial tries again, and reports the error
+					time.AfterFunc(afterFirst, cancel)
+				}
+			})
+		})
 	}
 	all.Wait()
-}
-
-func (f *Forward) prepare() {
-	f.prepared.Do(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), firstLoginWait)
-		defer cancel()
-		_ = f.logIn(ctx) // Dial tries again, and reports the error
-	})
 }
 
 // logIn lets a login outlast ctx, because it may take longer than any one request waits.
 func (f *Forward) logIn(ctx context.Context) error {
 	done := make(chan error, 1)
-	go func() { // DialSSH bounds it
-		s, _, err := f.link.acquire(context.WithoutCancel(ctx))
-		if err == nil {
-			conn := s.conn
-			f.link.keep(s)
-			f.link.release(conn)
-		}
-		done <- err
-	}()
+	go func() { done <- f.link.connect(context.WithoutCancel(ctx)) }() // DialSSH bounds it
 	select {
 	case err := <-done:
 		return err
@@ -84,7 +87,11 @@ func (f *Forward) Dial(ctx context.Context, address string) (net.Conn, error) {
 		return nil, fmt.Errorf("%w: %w", ErrForwardFailed, err)
 	}
 	conn, err := f.link.dial(ctx, "tcp", address)
-	if refused, ok := errors.AsType[*ssh.OpenChannelError](err); ok && refused.Reason == ssh.ConnectionFailed {
+	refused, ok := errors.AsType[*ssh.OpenChannelError](err)
+	if ok && refused.Reason == ssh.Prohibited {
+		err = ErrForwardProhibited
+	}
+	if ok && refused.Reason == ssh.ConnectionFailed {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: failureCause(refused.Message, syscall.EHOSTUNREACH)}
 	}
 	if err != nil {

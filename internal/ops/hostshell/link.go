@@ -18,6 +18,7 @@ import (
 // link keeps an SSH connection to a host, and replaces it after a failure.
 type link struct {
 	login Login
+	sudo  atomic.Pointer[string] // the password that sudo accepts; "" if it needs none, nil if that is unknown
 
 	mu      sync.Mutex    // guards what follows; never held during I/O
 	current *connection   // nil if the next command has to log in

@@ -83,9 +83,22 @@ func (s *session) run(ctx context.Context, argv []string, stdin io.Reader, r *re
 	return s.exchange(strings.ReplaceAll(shellquote.Join(argv...), "\n", `'"${run_nl%.}"'`), stdin, r)
 }
 
+// inputLine is an input of one line. A session sends it with the command, and can then take further commands.
+type inputLine struct {
+	io.Reader
+	text string
+}
+
+func newInputLine(text string) inputLine { return inputLine{strings.NewReader(text + "\n"), text} }
+
 // exchange sends a command and reads its reply. One with input is the session's last.
 func (s *session) exchange(command string, stdin io.Reader, r *reply) error {
 	line := r.wrap(command + " </dev/null")
+	if short, ok := stdin.(inputLine); ok {
+		// printf is built into the shell, so no process has the text as an argument.
+		line = `printf '%s\n' ` + shellquote.Word(short.text) + " | { " + r.wrap(command) + "; }"
+		stdin = nil
+	}
 	if stdin != nil {
 		line = r.wrap(command) + "; exit"
 	}

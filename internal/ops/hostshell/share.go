@@ -44,11 +44,14 @@ func linkTo(login Login) *link {
 
 // Close ends the connection, unless it is shared.
 func (s *Shell) Close() error {
-	shared.Lock()
-	own := shared.links[s.link.login] != s.link
-	shared.Unlock()
-	if own {
+	if !s.isShared() {
 		s.link.close()
 	}
 	return nil
+}
+
+func (s *Shell) isShared() bool {
+	shared.Lock()
+	defer shared.Unlock()
+	return shared.links[s.link.login] == s.link
 }

@@ -39,14 +39,14 @@ type Shell struct {
 type Login struct {
 	SSH    string `json:"ssh,omitempty"`    // [user@]host[:port]
 	SSHKey string `json:"sshKey,omitempty"` // private key file; empty means the agent and the default keys
-	Sudo   bool   `json:"sudo,omitempty"`   // every command goes through `sudo -n`
+	Sudo   bool   `json:"sudo,omitempty"`   // every command goes through sudo
 }
 
 // New returns a shell that connects at its first command.
 func New(login Login) *Shell {
 	s := &Shell{link: linkTo(login), Local: RunHere}
 	if login.Sudo {
-		s.Prefix = []string{"sudo", "-n", "--"}
+		s.UseSudo()
 	}
 	return s
 }
@@ -118,15 +118,35 @@ func (s *Shell) execute(ctx context.Context, argv []string, stdin io.Reader, out
 	if len(s.Prefix) == 0 {
 		return s.direct(ctx, argv, stdin, out)
 	}
-	r := newReply(out)
-	code, said, err := s.direct(ctx, slices.Concat(s.Prefix, []string{"sh", "-c", r.wrap(`"$@"`), "sh"}, argv), stdin, r)
-	switch {
-	case err != nil:
-		return 0, "", err
-	case !r.complete(): // not an ExitError, because the command has given no answer
-		return 0, "", fmt.Errorf("%s exited with status %d: %s", s.Prefix[0], code, gist(r.noise.String()+said))
+	if s.usesSudo() {
+		return s.runSudo(ctx, argv, stdin, out)
 	}
-	return r.result()
+	return s.prefixed(ctx, s.Prefix, argv, stdin, out)
+}
+
+// prefixError means that a prefix, such as sudo, did not start the command.
+type prefixError struct {
+	error
+	said string
+}
+
+// prefixed is execute with the given prefix.
+func (s *Shell) prefixed(ctx context.Context, prefix, argv []string, in io.Reader, out io.Writer) (int, string, error) {
+	r := newReply(out)
+	code, said, err := s.direct(ctx, slices.Concat(prefix, []string{"sh", "-c", r.wrap(`"$@"`), "sh"}, argv), in, r)
+	if err != nil {
+		return 0, "", err
+	}
+	if r.complete() {
+		return r.result()
+	}
+	// This is not an ExitError, because the command has given no answer.
+	said = r.noise.String() + said
+	err = fmt.Errorf("%s exited with status %d: %s", prefix[0], code, gist(said))
+	if r.marks == 0 && code > 0 {
+		err = &prefixError{err, said}
+	}
+	return 0, "", err
 }
 
 // direct is execute without the prefix.
