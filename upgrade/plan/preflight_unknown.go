@@ -47,9 +47,9 @@ func (r *remarks) unasked(f Facts, m Member) (reported bool) {
 	case cause == facts.TLSMismatch, cause == facts.PeerPort, cause == facts.ClientCertExpired:
 		r.addAs(finding.NoAnswer, review.Block, m.Name, "is running, but cannot be asked: "+m.Err,
 			"correct its endpoint or the tls settings in the inventory")
-	case cause == facts.ForwardBroken:
+	case cause == facts.ForwardBroken && m.Advice == "":
 		r.addAs(finding.NoAnswer, review.Block, m.Name, "cannot be asked: "+m.Err,
-			"check that kubectl port-forward to its pod works")
+			"check the SSH login, or the access to Kubernetes, that its forward goes through")
 	case cause.Unknown(), cause == facts.NotForLearner:
 		why := strings.TrimSuffix(m.Err, "; "+m.Advice)
 		r.addAs(finding.NoAnswer, review.Block, m.Name, "cannot be asked: "+why, m.Advice)

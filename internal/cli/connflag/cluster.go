@@ -133,6 +133,7 @@ func (f *Flags) LoadInventory() (inv *inventory.Inventory, path string, err erro
 	}
 	inv.SetTLS(o.TLS)
 	inv.SetLogin(o.Login)
+	inventory.AwaitForwards(inv) // now, while Ctrl-C still ends the process
 	return inv, path, nil
 }
 

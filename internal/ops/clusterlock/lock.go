@@ -19,6 +19,7 @@ import (
 
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/host"
+	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 )
@@ -76,6 +77,8 @@ type place struct {
 	held bool  // this process has taken it
 	// wasFree means that no run from this state directory had the slot before this process.
 	wasFree bool
+	// unprepared is the login to the slot's host until the first call, whose time limit must not include it.
+	unprepared *hostshell.Login
 }
 
 // New returns a lock that is not held yet. The caller closes it.
@@ -270,6 +273,12 @@ func (l *Lock) note(line string) {
 
 // swap calls the slot. After an error, text is what was last seen.
 func (p *place) swap(ctx context.Context, old, next string) {
+	if login := p.unprepared; login != nil {
+		p.unprepared = nil
+		if p.err = hostshell.Prepare(ctx, *login); p.err != nil {
+			return
+		}
+	}
 	limit := slotTimeout
 	if p.err != nil {
 		limit = retryTimeout

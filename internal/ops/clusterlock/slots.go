@@ -37,8 +37,8 @@ func placeOf(inv *inventory.Inventory, m inventory.Member) *place {
 		}
 		return &place{Slot: slot, name: slot.Name()}
 	}
-	shell := hostshell.New(hostshell.Login{SSH: spec.SSH, SSHKey: spec.SSHKey, Sudo: spec.Sudo})
-	return &place{Slot: linkSlot{Shell: shell, name: linkName(spec)}, name: name}
+	login := inventory.LoginOf(m)
+	return &place{Slot: linkSlot{Shell: hostshell.New(login), name: linkName(spec)}, name: name, unprepared: &login}
 }
 
 // linkName identifies a member on its host by what runs it. Its name, its endpoint and the cluster's

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net"
 	"net/url"
+	"strconv"
 
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/diagnose"
@@ -18,18 +19,49 @@ import (
 
 // forwarder returns the way to the members that have forward set, or nil if there is none.
 func (inv *Inventory) forwarder() connect.Forwarder {
-	pods, hosts := map[string]executor.Spec{}, map[string]hostshell.Login{}
-	for _, m := range inv.Members {
-		if m.Forward && m.Host.SSH != "" {
-			hosts[address(m.Endpoint)] = LoginOf(m)
-		} else if m.Forward {
-			pods[address(m.Endpoint)] = executor.Spec(m.Host)
-		}
-	}
-	if len(pods)+len(hosts) == 0 || inv.world != nil {
+	f := inv.forwarderOf(inv.Members...)
+	if len(f.pods.Pods)+len(f.hosts)+len(f.targets) == 0 || inv.world != nil {
 		return nil
 	}
-	return &forwarder{hosts, &kube.Forwarder{Pods: pods, Proxies: cmp.Or(inv.proxies, new(kube.Proxies))}}
+	return f
+}
+
+func (inv *Inventory) forwarderOf(members ...Member) *forwarder {
+	f := &forwarder{
+		hosts:   map[string]hostshell.Login{},
+		targets: map[string]string{},
+		pods:    &kube.Forwarder{Pods: map[string]executor.Spec{}, Proxies: cmp.Or(inv.proxies, new(kube.Proxies))},
+	}
+	for _, m := range members {
+		if !m.Forward {
+			continue
+		}
+		at := address(m.Endpoint)
+		if m.ForwardTo != "" {
+			f.targets[at] = m.ForwardTo
+		}
+		if m.Host.SSH != "" {
+			f.hosts[at] = LoginOf(m)
+		} else if m.ForwardTo == "" {
+			f.pods.Pods[at] = executor.Spec(m.Host)
+		}
+	}
+	return f
+}
+
+// PrepareHost is [hostshell.Prepare], except in the simulator.
+func PrepareHost(ctx context.Context, inv *Inventory, login hostshell.Login) error {
+	if inv.world != nil {
+		return nil
+	}
+	return hostshell.Prepare(ctx, login)
+}
+
+// AwaitForwards logs in to the hosts of all forwarded members, so that a slow login is not taken for a silent member.
+func AwaitForwards(inv *Inventory) {
+	if f, ok := inv.forwarder().(*forwarder); ok {
+		hostshell.PrepareAllForwards(maps.Values(f.hosts))
+	}
 }
 
 // LoginOf returns how the host of a member is reached.
@@ -39,8 +71,9 @@ func LoginOf(m Member) hostshell.Login {
 
 // forwarder reaches some addresses through SSH, and leaves the rest to the forwarder of pods.
 type forwarder struct {
-	hosts map[string]hostshell.Login // by HOST:PORT
-	pods  *kube.Forwarder
+	hosts   map[string]hostshell.Login // by HOST:PORT
+	targets map[string]string          // by HOST:PORT, what is dialed in its place
+	pods    *kube.Forwarder
 }
 
 // Start implements connect.Forwarder.
@@ -52,12 +85,17 @@ func (f *forwarder) Start() error {
 // Dial implements connect.Forwarder.
 func (f *forwarder) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	login, ok := f.hosts[address]
+	address = cmp.Or(f.targets[address], address)
 	if !ok {
 		return f.pods.Dial(ctx, network, address)
 	}
 	conn, err := hostshell.ForwardVia(login).Dial(ctx, address)
 	if errors.Is(err, hostshell.ErrForwardFailed) {
-		next := "check that you can log in to " + login.SSH + ", and that its sshd allows TCP forwarding"
+		next := "check that you can log in to " + login.SSH + " with ssh"
+		if errors.Is(err, hostshell.ErrForwardProhibited) {
+			next = "allow TCP forwarding to " + address + " for " + login.SSH + " (AllowTcpForwarding, PermitOpen), " +
+				"or remove forward from the inventory and run the command where that address is reachable"
+		}
 		return nil, &diagnose.ForwardError{Err: err, Next: next}
 	}
 	return conn, err
@@ -66,13 +104,16 @@ func (f *forwarder) Dial(ctx context.Context, network, address string) (net.Conn
 // validateForwards checks the hosts of forwarded members, which every command needs. The endpoints are valid.
 func (inv *Inventory) validateForwards() error {
 	for i, m := range inv.Members {
+		if err := validateForwardTo(m); err != nil {
+			return fmt.Errorf("members[%d].forwardTo: %w", i, err)
+		}
 		if !m.Forward {
 			continue
 		}
 		err := m.Host.Validate()
 		if executor.Kind(m.Host.Kind) == executor.KindStatefulSet {
 			err = cmp.Or(err, kube.CheckPod(executor.Spec(m.Host)))
-		} else if m.Host.SSH == "" {
+		} else if m.Host.SSH == "" && m.ForwardTo == "" {
 			return fmt.Errorf("members[%d].forward: requires host.kind statefulset or host.ssh: set one, or remove forward", i)
 		}
 		if err != nil {
@@ -84,6 +125,20 @@ func (inv *Inventory) validateForwards() error {
 					i, m.Endpoint, other.Name)
 			}
 		}
+	}
+	return nil
+}
+
+func validateForwardTo(m Member) error {
+	if m.ForwardTo == "" {
+		return nil
+	}
+	if !m.Forward || m.Host.Pod != "" {
+		return errors.New("requires forward: true, and a host that is not a StatefulSet's pod")
+	}
+	name, port, _ := net.SplitHostPort(m.ForwardTo) // both are empty after an error
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || name == "" {
+		return fmt.Errorf("%q: use HOST:PORT, such as 127.0.0.1:2379", m.ForwardTo)
 	}
 	return nil
 }

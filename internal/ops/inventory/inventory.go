@@ -63,6 +63,9 @@ type Member struct {
 	Host     host.Spec `json:"host"`
 	Standby  bool      `json:"standby,omitempty"` // it is meant to stay a learner
 	Forward  bool      `json:"forward,omitempty"` // connections to Endpoint go through Host.SSH, or the API server to Host.Pod
+
+	// ForwardTo is the HOST:PORT that a forward dials in the place of Endpoint: on the host, or here without Host.SSH.
+	ForwardTo string `json:"forwardTo,omitempty"`
 }
 
 // TLS are the client's files.

@@ -220,9 +220,12 @@ const programTimeout = 5 * time.Minute
 func (s Hosts) read(ctx context.Context, depth Depth, name string) (h Host) {
 	entry, _ := s.Inventory.Member(name)
 	h = Host{Name: name, Endpoint: entry.Endpoint, Kind: executor.Kind(entry.Host.Kind), Standby: entry.Standby}
+	x, err := s.Open(name)
+	if err == nil {
+		err = inventory.PrepareHost(ctx, s.Inventory, inventory.LoginOf(entry))
+	}
 	short, cancel := context.WithTimeout(ctx, health.HostTimeout)
 	defer cancel()
-	x, err := s.Open(name)
 	if err == nil {
 		h.State, err = x.Inspect(short)
 	}

@@ -53,7 +53,7 @@ func newJob(flags *pflag.FlagSet) frame.Job {
 	flags.StringVar(&j.host, "host", "", "run the service on the host at `ADDRESS`, or on this machine with 'local'")
 	flags.StringVar(&j.ssh, "ssh", "", "log in as `USER@`, or USER@:PORT (default: as to the members' hosts)")
 	flags.StringVar(&j.given.SSHKey, "ssh-key", "", "SSH private key `FILE`")
-	flags.BoolVar(&j.given.Sudo, "sudo", false, "run commands on the host through sudo -n")
+	flags.BoolVar(&j.given.Sudo, "sudo", false, "run commands on the host through sudo")
 	flags.StringVar(&j.binary, "binary", "", "install the program in `FILE` (default: this one)")
 	flags.StringVar(&j.archive, "archive", "", "make `LOCATION` the inventory's archive")
 	flags.StringVar(&j.given.EnvFile, "env-file", "", "give the service the NAME=VALUE lines in `FILE`, such as credentials")

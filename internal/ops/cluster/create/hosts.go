@@ -73,6 +73,9 @@ func withExecutor(env *frame.Env, m provision.Member, f func(executor.Executor) 
 }
 
 func inspect(ctx context.Context, env *frame.Env, m provision.Member) (s provision.Survey, err error) {
+	if err := inventory.PrepareHost(ctx, env.Inventory, m.Login); err != nil {
+		return s, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
 	defer cancel()
 	err = withMachine(env, m, func(machine provision.Machine) (err error) {

@@ -50,7 +50,7 @@ func (o *hostOptions) register(flags *pflag.FlagSet, binaryDefault string) {
 	o.flags = flags
 	flags.StringVar(&o.ssh, "ssh", "", "log in to the hosts as `USER@`, or USER@:PORT")
 	flags.StringVar(&o.sshKey, "ssh-key", "", "SSH private key `FILE` (default: the agent and the default keys)")
-	flags.BoolVar(&o.sudo, "sudo", false, "run commands on the hosts through sudo -n")
+	flags.BoolVar(&o.sudo, "sudo", false, "run commands on the hosts through sudo")
 	flags.StringVar(&o.binary, "binary", "", "install the program in `FILE` (default: "+binaryDefault+")")
 	flags.StringVar(&o.dataRoot, "data-root", provision.DefaultDataRoot, "keep the data in `DIR`/theseus-NAME on the hosts")
 	flags.StringVar(&o.certs, "certs", "", "use the CAs or certificates in `DIR` (see docs/operate/deploy.md)")
