@@ -176,7 +176,7 @@ const createLine = "theseus cluster create prod --hosts 10.0.0.1,10.0.0.2,10.0.0
 func TestWholeLifeOnSystemd(t *testing.T) {
 	Full(t)
 	archive, newer := t.TempDir(), anotherBuild(t)
-	h := hosts.Boot(t, hosts.Options{Count: 8, Mounts: []string{hosts.SharedPrograms, archive + ":" + archive}})
+	h := hosts.Boot(t, hosts.Options{Count: 8, Mounts: []string{archive + ":" + archive}})
 	r := reader{Blank(t), strings.NewReplacer(
 		"10.0.0.1,10.0.0.2,10.0.0.3", hosts.Addresses(h[:3]...), "10.0.0.4", h[3].Address, "10.0.0.9", h[4].Address,
 		"10.0.1.1,10.0.1.2,10.0.1.3", hosts.Addresses(h[5:]...), "/mnt/backups", archive, "./theseus-new", newer,
@@ -251,7 +251,7 @@ func TestWholeLifeOnSystemd(t *testing.T) {
 // TestCloudHostsAndLostAccess uses SSH addresses that are on no interface.
 func TestCloudHostsAndLostAccess(t *testing.T) {
 	Full(t)
-	h := hosts.Boot(t, hosts.Options{Count: 4, Mounts: []string{hosts.SharedPrograms}})
+	h := hosts.Boot(t, hosts.Options{Count: 4})
 	public := lists.Map(h, (*hosts.Host).Alias)
 	places := strings.NewReplacer("10.0.0.1", public[0], "10.0.0.2", public[1], "10.0.0.3", public[2])
 	r := reader{Blank(t), places}

@@ -1,10 +1,11 @@
 // Package hosts boots Debian hosts for a test: containers on a private network, each with a real systemd
-// and sshd. This machine reaches them at their addresses.
+// and sshd. This machine reaches them at their addresses, and they reach each other by name too.
 //
-// Their root file system is made once with debootstrap, and kept as an image and under build/.
+// Their root file system is built once by rootfs.sh, and kept as an image and under build/.
 package hosts
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -17,35 +18,32 @@ import (
 
 	"theseus/test/cluster"
 	"theseus/test/hosttest"
-	"theseus/test/short"
 	"theseus/test/sshd"
-)
-
-const (
-	image    = "theseus-test-hosts:bookworm"
-	rootFS   = "build/systemd/hosts.tar"
-	packages = "systemd,systemd-sysv,dbus,openssh-server,sudo,docker.io"
 )
 
 // Admin is a user on every host who may use sudo and Docker.
 const Admin = "admin"
 
-// SharedPrograms is a mount for tests that install nothing under /usr. Programs start much faster from a volume
-// than from the layers of an image inside a container.
-const SharedPrograms = "theseus-test-hosts-bookworm-usr:/usr:ro"
+// Domain is the suffix of the hosts' DNS names.
+const Domain = ".site.test"
 
 // Options describe the hosts.
 type Options struct {
 	Count  int
-	Docker bool     // each host runs its own Docker engine, for containers on the host's network
+	Docker bool     // each host runs its own Docker engine
+	Podman bool     // each host can run Podman containers
 	Mounts []string // as docker run -v takes them
+	Keep   string   // if set, the hosts outlive the test, as containers KEEP-host1 and so on, on the network KEEP
 }
 
 // Host is one running host.
 type Host struct {
+	Name    string // its host name; it also resolves with [Domain] appended
 	Address string // its IP address
 
 	t         testing.TB
+	options   Options
+	network   string
 	container string
 }
 
@@ -54,29 +52,37 @@ type Host struct {
 // cleanup removes the hosts.
 func Boot(t testing.TB, o Options) []*Host {
 	t.Helper()
-	prepareImage(t)
+	Image(t)
 	home := t.TempDir()
 	if err := os.Mkdir(filepath.Join(home, ".ssh"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	key := filepath.Join(home, ".ssh", "id_ed25519")
 	public := sshd.NewKey(t, key)
-	network := fmt.Sprintf("theseus-test-hosts-%d-%d", os.Getpid(), time.Now().UnixNano())
+	network := cmp.Or(o.Keep, fmt.Sprintf("theseus-test-hosts-%d-%d", os.Getpid(), time.Now().UnixNano()))
 	hosttest.MustCommand(t, "docker", "network", "create", "--internal", network)
-	t.Cleanup(func() { _ = exec.Command("docker", "network", "rm", network).Run() })
+	o.cleanup(t, "network", "rm", network)
 	var all []*Host
 	for i := range o.Count {
 		all = append(all, start(t, o, network, fmt.Sprintf("host%d", i+1), public))
 	}
 	known := ""
 	for _, h := range all {
-		h.await(o)
-		known += h.Address + " " + h.Run("cut -d' ' -f1,2 /etc/ssh/ssh_host_ed25519_key.pub") + "\n"
+		h.await()
+		names := strings.Join([]string{h.Address, h.Name, h.Name + Domain}, ",")
+		known += names + " " + h.Run("cut -d' ' -f1,2 /etc/ssh/ssh_host_ed25519_key.pub") + "\n"
 	}
 	hosttest.WriteFile(t, filepath.Join(home, ".ssh", "known_hosts"), known)
 	t.Setenv("HOME", home)
 	t.Setenv("SSH_AUTH_SOCK", "")
 	return all
+}
+
+// cleanup runs a docker command when the test ends, unless the hosts are kept.
+func (o Options) cleanup(t testing.TB, args ...string) {
+	if o.Keep == "" {
+		t.Cleanup(func() { _ = exec.Command("docker", args...).Run() })
+	}
 }
 
 // Addresses returns the hosts' addresses, separated by commas.
@@ -90,41 +96,49 @@ func Addresses(all ...*Host) string {
 
 // firstBoot runs before systemd. Its arguments are the authorized key, and whether Docker runs.
 const firstBoot = `set -e
+# Programs start much faster from a volume than from an image on FUSE. Where this mount fails, the image serves.
+mkdir -p /var/lib/usr/upper /var/lib/usr/work
+mount -t overlay -o lowerdir=/srv/usr,upperdir=/var/lib/usr/upper,workdir=/var/lib/usr/work overlay /usr || true
+if [ "$2" = true ]; then # Docker's bridges need the settings of this network namespace
+	mount --bind /proc/sys/net /proc/sys/net
+	mount -o remount,bind,rw /proc/sys/net
+fi
 if ! id admin >/dev/null 2>&1; then
 	useradd -m -G docker -p '*' admin
 	echo 'admin ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/admin
 	for dir in /root /home/admin; do mkdir -p $dir/.ssh && echo "$1" >$dir/.ssh/authorized_keys; done
 	echo 'UsePAM no' >/etc/ssh/sshd_config.d/test.conf
 	mkdir -p /etc/docker
-	echo '{"storage-driver": "vfs", "bridge": "none", "iptables": false, "ip-forward": false}' >/etc/docker/daemon.json
-	[ "$2" = true ] || systemctl mask --quiet docker.service docker.socket containerd.service
+	echo '{"storage-driver": "vfs"}' >/etc/docker/daemon.json
+	[ "$2" = false ] || systemctl enable --quiet docker.service docker.socket containerd.service
 	systemctl mask --quiet getty.target systemd-logind.service
 fi
 exec /sbin/init`
 
 func start(t testing.TB, o Options, network, name, public string) *Host {
 	t.Helper()
-	h := &Host{t: t, container: network + "-" + name}
+	h := &Host{Name: name, t: t, options: o, network: network, container: network + "-" + name}
 	argv := []string{
 		"docker", "run", "-d", "--name", h.container, "--hostname", name, "--network", network,
+		"--network-alias", name + Domain, "-v", programs() + ":/srv/usr:ro",
 		"--cap-add", "SYS_ADMIN", // without it, systemd ignores the sandbox of a unit
 		"--cap-add", "SYS_PTRACE", // as on a real host, root can see what another user's process runs
 		"--security-opt", "seccomp=unconfined", "--cgroupns=host", "-v", "/sys/fs/cgroup:/sys/fs/cgroup:rw",
 		"--tmpfs", "/run", "--tmpfs", "/run/lock", "--tmpfs", "/tmp", "-v", "/var/lib", "-v", "/opt",
 		"-e", "container=docker", "--stop-signal", "SIGRTMIN+3",
 	}
-	if o.Docker {
-		argv = append(argv, "--cap-add", "NET_ADMIN") // for the loopback interface of a container
+	if o.Docker || o.Podman {
+		argv = append(argv, "--cap-add", "NET_ADMIN") // for the network of a container
 	}
 	for _, mount := range o.Mounts {
 		argv = append(argv, "-v", mount)
 	}
+	o.cleanup(t, "rm", "-fv", h.container)
 	t.Cleanup(func() {
 		if t.Failed() {
 			log, _ := exec.Command("docker", "exec", h.container, "journalctl", "-n", "30", "-o", "cat").CombinedOutput()
 			t.Logf("the journal of %s:\n%s", name, log)
 		}
-		_ = exec.Command("docker", "rm", "-fv", h.container).Run()
 	})
 	hosttest.MustCommand(t, append(argv, image, "sh", "-c", firstBoot, "sh", public, fmt.Sprint(o.Docker))...)
 	h.Address = hosttest.MustCommand(t, "docker", "inspect", "-f",
@@ -132,10 +146,10 @@ func start(t testing.TB, o Options, network, name, public string) *Host {
 	return h
 }
 
-func (h *Host) await(o Options) {
+func (h *Host) await() {
 	h.t.Helper()
 	ready := "systemctl is-active ssh.service && systemctl is-active multi-user.target"
-	if o.Docker {
+	if h.options.Docker {
 		ready += " && docker version"
 	}
 	if err := cluster.Eventually(h.t, func(context.Context) error {
@@ -165,7 +179,9 @@ func (h *Host) Run(line string) string {
 // Copy copies a file of this machine to the host.
 func (h *Host) Copy(file, to string) {
 	h.t.Helper()
-	hosttest.MustCommand(h.t, "docker", "cp", "-L", file, h.container+":"+to)
+	dir := h.Run("mktemp -d -p /var/lib") // docker cp does not see the host's own mounts
+	hosttest.MustCommand(h.t, "docker", "cp", "-L", file, h.container+":"+dir)
+	h.Run(fmt.Sprintf("mv %[1]s/* '%[2]s' && rmdir %[1]s", dir, to))
 }
 
 // Lose powers the host off for good.
@@ -177,10 +193,16 @@ func (h *Host) Lose() {
 // Drop makes the host's firewall drop what arrives at a TCP port, until undo is called.
 func (h *Host) Drop(port int) (undo func()) {
 	h.t.Helper()
-	pid := hosttest.MustCommand(h.t, "docker", "inspect", "-f", "{{.State.Pid}}", h.container)
-	nft := func(rules string) { hosttest.MustCommand(h.t, "nsenter", "-t", pid, "-n", "nft", rules) }
-	nft(fmt.Sprintf("add table ip test; add chain ip test in { type filter hook input priority 0; }; "+
-		"add rule ip test in tcp dport %d drop", port))
+	return drop(h.t, h.container, "input", fmt.Sprintf("tcp dport %d", port))
+}
+
+// drop adds a firewall rule to the network namespace of a container.
+func drop(t testing.TB, container, hook, match string) (undo func()) {
+	t.Helper()
+	pid := hosttest.MustCommand(t, "docker", "inspect", "-f", "{{.State.Pid}}", container)
+	nft := func(rules string) { hosttest.MustCommand(t, "nsenter", "-t", pid, "-n", "nft", rules) }
+	nft(fmt.Sprintf("add table ip test; add chain ip test rules { type filter hook %s priority 0; }; "+
+		"add rule ip test rules %s drop", hook, match))
 	return func() { nft("delete table ip test") }
 }
 
@@ -200,35 +222,5 @@ func (h *Host) Alias() string {
 func (h *Host) Reboot() {
 	h.t.Helper()
 	hosttest.MustCommand(h.t, "docker", "restart", "-t", "0", h.container)
-	h.await(Options{})
-}
-
-func prepareImage(t testing.TB) {
-	t.Helper()
-	short.SkipExternal(t)
-	if _, err := hosttest.Command(t, time.Minute, "docker", "version"); err != nil {
-		cluster.Missing(t, "this test needs a Docker engine: %v", err)
-	}
-	if _, err := hosttest.Command(t, time.Minute, "docker", "image", "inspect", image); err == nil {
-		return
-	}
-	tar := hosttest.Repository(t, rootFS)
-	var commands [][]string
-	if _, err := os.Stat(tar); err != nil {
-		if _, err := exec.LookPath("debootstrap"); err != nil {
-			cluster.Missing(t, "this test needs debootstrap, to make %s", rootFS)
-		}
-		dir := t.TempDir()
-		commands = [][]string{
-			{"debootstrap", "--variant=minbase", "--include=" + packages, "bookworm", dir, "http://deb.debian.org/debian"},
-			{"mkdir", "-p", filepath.Dir(tar)},
-			{"tar", "-C", dir, "--exclude=./var/cache/apt", "-cf", tar + ".new", "."},
-			{"mv", tar + ".new", tar},
-		}
-	}
-	for _, argv := range append(commands, []string{"docker", "import", tar, image}) {
-		if _, err := hosttest.Command(t, 10*time.Minute, argv...); err != nil {
-			t.Fatal(err)
-		}
-	}
+	h.await()
 }

@@ -22,51 +22,10 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/test/cluster"
+	"theseus/test/hosts"
 	"theseus/test/hosttest"
-	"theseus/test/short"
 	"theseus/test/sshd"
 )
-
-// The machine that these tests boot is Debian's with systemd and sshd and nothing else.
-// Its root is made once, with THESEUS_FULL=1 and debootstrap, and kept under build/.
-const (
-	machineImage = "theseus-test-systemd:bookworm"
-	machineRoot  = "build/systemd/rootfs.tar"
-)
-
-// machineReady makes sure that the image is there, or says why the test cannot run.
-func machineReady(t *testing.T) {
-	t.Helper()
-	short.SkipExternal(t)
-	if _, err := hosttest.Command(t, 10*time.Second, "docker", "version"); err != nil {
-		cluster.Missing(t, "no docker engine on this machine: systemd is not tried here")
-	}
-	if _, err := hosttest.Command(t, 10*time.Second, "docker", "image", "inspect", machineImage); err == nil {
-		return
-	}
-	tar := hosttest.Repository(t, machineRoot)
-	if _, err := os.Stat(tar); err != nil {
-		if os.Getenv("THESEUS_FULL") != "1" {
-			t.Skipf("no %s: run with THESEUS_FULL=1 and debootstrap installed to make it; systemd is not tried here", machineRoot)
-		}
-		dir, unfinished := t.TempDir(), tar+".new"
-		if err := os.MkdirAll(filepath.Dir(tar), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		for _, argv := range [][]string{
-			{"debootstrap", "--variant=minbase", "--include=systemd,systemd-sysv,dbus,openssh-server", "bookworm", dir, "http://deb.debian.org/debian"},
-			{"tar", "-C", dir, "-cf", unfinished, "."},
-			{"mv", unfinished, tar},
-		} {
-			if _, err := hosttest.Command(t, 8*time.Minute, argv...); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	if _, err := hosttest.Command(t, 2*time.Minute, "docker", "import", tar, machineImage); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // machine is a container in which systemd is process 1.
 type machine struct {
@@ -80,7 +39,10 @@ type machine struct {
 // flags are further ones of docker run.
 func bootMachine(t *testing.T, dir string, flags ...string) *machine {
 	t.Helper()
-	machineReady(t)
+	if os.Getenv("THESEUS_FULL") != "1" {
+		t.Skip("boots a real systemd; set THESEUS_FULL=1")
+	}
+	image := hosts.Image(t)
 	m := &machine{name: fmt.Sprintf("theseus-test-systemd-%d", os.Getpid()), key: filepath.Join(dir, "id")}
 	public, home := sshd.NewKey(t, m.key), filepath.Join(dir, "home")
 	if err := os.MkdirAll(filepath.Join(home, ".ssh"), 0o700); err != nil {
@@ -90,7 +52,7 @@ func bootMachine(t *testing.T, dir string, flags ...string) *machine {
 	hosttest.MustCommand(t, append(append([]string{"docker", "run"}, flags...), "-d", "--name", m.name, "--security-opt", "seccomp=unconfined", "--cgroupns=host",
 		"-v", "/sys/fs/cgroup:/sys/fs/cgroup:rw", "--tmpfs", "/run", "--tmpfs", "/run/lock", "--tmpfs", "/tmp", "-e", "container=docker",
 		"-v", filepath.Dir(cluster.Peer(t, "3.4", "etcd"))+":/opt/etcd:ro", "-v", cluster.Theseus(t).Path+":/opt/theseus/theseus:ro", "-v", dir+":/test",
-		"-p", "127.0.0.1::22", "-p", "127.0.0.1::2379", machineImage, "/sbin/init")...)
+		"-p", "127.0.0.1::22", "-p", "127.0.0.1::2379", image, "/sbin/init")...)
 	m.client = "http://" + strings.Fields(hosttest.MustCommand(t, "docker", "port", m.name, "2379"))[0]
 	_, port, err := net.SplitHostPort(strings.Fields(hosttest.MustCommand(t, "docker", "port", m.name, "22"))[0])
 	if err != nil {

@@ -1,0 +1,60 @@
+package hosts
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"theseus/test/hosttest"
+)
+
+// Operator is an operator's own machine. Its user has an SSH key for the hosts and the theseus program, but no
+// root, no etcd and no container engine.
+type Operator struct {
+	t         testing.TB
+	container string
+}
+
+// NewOperator starts an operator's machine on the network of a host. theseus is the path of the program.
+func NewOperator(beside *Host, theseus string) *Operator {
+	t := beside.t
+	t.Helper()
+	o := &Operator{t: t, container: beside.network + "-operator"}
+	beside.options.cleanup(t, "rm", "-fv", o.container)
+	hosttest.MustCommand(t, "docker", "run", "-d", "--name", o.container, "--hostname", "laptop",
+		"--network", beside.network, "--user", "1000:1000", "--workdir", "/home/user",
+		"--security-opt", "seccomp=unconfined", "-v", "/home", "-v", "/tmp", "-v", "/usr/local/bin",
+		image, "sleep", "infinity")
+	hosttest.MustCommand(t, "docker", "cp", "-L", theseus, o.container+":/usr/local/bin/theseus")
+	hosttest.MustCommand(t, "docker", "cp", filepath.Join(os.Getenv("HOME"), ".ssh"), o.container+":/home/user")
+	hosttest.MustCommand(t, "docker", "exec", "--user", "root", o.container, "sh", "-ec", `
+		useradd --uid 1000 user
+		chown -R user: /home/user
+		rm -r /usr/bin/docker* /usr/bin/podman /usr/bin/sudo /srv/packages`)
+	return o
+}
+
+// Try runs a line of shell in the user's home directory, and returns its output.
+func (o *Operator) Try(line string) (string, error) {
+	o.t.Helper()
+	return hosttest.Command(o.t, 15*time.Minute, "docker", "exec", o.container, "sh", "-c", line)
+}
+
+// Run is Try. It logs the output, and fails the test on an error.
+func (o *Operator) Run(line string) string {
+	o.t.Helper()
+	began := time.Now()
+	out, err := o.Try(line)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	o.t.Logf("$ %s # %v\n%s", line, time.Since(began).Round(time.Second), out)
+	return out
+}
+
+// Block drops every packet from this machine to the hosts.
+func (o *Operator) Block(all ...*Host) {
+	o.t.Helper()
+	drop(o.t, o.container, "output", "ip daddr {"+Addresses(all...)+"}")
+}
