@@ -1,0 +1,130 @@
+package installs
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"theseus/test/cluster"
+	"theseus/test/hosts"
+	"theseus/test/hosttest"
+)
+
+var keep = flag.String("keep", "", "leave the containers running, as `NAME`-operator, NAME-host1 and so on")
+
+// site is a running install.
+type site struct {
+	layout
+	t        *testing.T
+	machines []*hosts.Host // those that run members
+	spares   []*hosts.Host // empty hosts with the same logins
+	operator *hosts.Operator
+	written  int // how many keys the test has put
+}
+
+// install builds a layout, and returns when its etcd serves and has data.
+func install(t *testing.T, l layout, spares int) *site {
+	t.Helper()
+	theseus := cluster.Theseus(t).Path
+	count := l.hosts + spares
+	options := hosts.Options{Count: count, Docker: l.engine == docker, Podman: l.engine == podman, Keep: *keep}
+	options.Mounts = []string{
+		filepath.Dir(cluster.Peer(t, l.etcd, "etcd")) + ":/srv/etcd:ro",
+		hosttest.Repository(t, "test/installs/testdata") + ":/srv/install:ro",
+	}
+	if l.route == viaBastion {
+		options.Count++
+	}
+	all := hosts.Boot(t, options)
+	s := &site{layout: l, t: t, machines: all[:l.hosts], spares: all[l.hosts:count]}
+	s.writeAliases(all)
+	s.operator = hosts.NewOperator(all[0], theseus)
+	if l.route == viaBastion {
+		s.operator.Block(all[:count]...)
+	}
+	for _, h := range all {
+		h.Run(closeOtherLogins[l.access])
+	}
+	addresses := strings.ReplaceAll(hosts.Addresses(s.machines...), ",", " ")
+	if l.tls {
+		s.issueCertificates(addresses)
+	}
+	for i, h := range s.machines {
+		h.Run(fmt.Sprintf("cd /srv/install && N=%d ADDRESS=%s ADDRESSES='%s' DOMAIN=%s sh -eu %s.sh",
+			i+1, h.Address, addresses, hosts.Domain, l.name))
+	}
+	s.fill()
+	return s
+}
+
+var closeOtherLogins = map[access]string{
+	asRoot:      "rm -r /home/admin/.ssh",
+	withSudo:    "rm -r /root/.ssh && gpasswd -d admin docker",
+	dockerGroup: "rm -r /root/.ssh /etc/sudoers.d/admin",
+}
+
+func (s *site) user() string {
+	if s.access == asRoot {
+		return "root"
+	}
+	return hosts.Admin
+}
+
+// login returns what the operator types after ssh.
+func (s *site) login(h *hosts.Host) string {
+	switch s.route {
+	case byAddress:
+		return s.user() + "@" + h.Address
+	case byDNS:
+		return s.user() + "@" + h.Name + hosts.Domain
+	default:
+		return "prod-" + h.Name
+	}
+}
+
+// writeAliases writes the SSH configuration that the operator's machine gets. A bastion is the last host.
+func (s *site) writeAliases(all []*hosts.Host) {
+	if s.route != byAlias && s.route != viaBastion {
+		return
+	}
+	last := all[len(all)-1]
+	config := ""
+	for _, h := range all {
+		config += fmt.Sprintf("Host %s\n  HostName %s\n  User %s\n", s.login(h), h.Address, s.user())
+		if s.route == viaBastion && h != last {
+			config += "  ProxyJump " + s.login(last) + "\n"
+		}
+	}
+	hosttest.WriteFile(s.t, filepath.Join(os.Getenv("HOME"), ".ssh", "config"), config)
+}
+
+func (s *site) issueCertificates(addresses string) {
+	dir := s.t.TempDir()
+	hosttest.MustCommand(s.t, "sh", "-eu", "testdata/certificates.sh", dir, addresses)
+	for _, h := range s.machines {
+		h.Run("mkdir -p /etc/ssl/etcd")
+		h.Copy(dir, certificates)
+	}
+}
+
+func needFull(t *testing.T) {
+	t.Helper()
+	if os.Getenv("THESEUS_FULL") == "" {
+		t.Skip("boots several hosts; set THESEUS_FULL=1")
+	}
+}
+
+// TestLayout checks the layouts themselves. With -keep, it leaves one to work on.
+func TestLayout(t *testing.T) {
+	needFull(t)
+	for _, l := range layouts {
+		t.Run(l.name, func(t *testing.T) {
+			s := install(t, l, 0)
+			s.operator.Run("ssh " + s.login(s.machines[0]) + " id")
+			s.expectEtcd()
+		})
+	}
+}
