@@ -52,11 +52,14 @@ func showCompose(labels map[string]string) map[string]string {
 	return out
 }
 
-// copyToNext creates the next container as a copy of c with other labels.
-func (x *docker) copyToNext(ctx context.Context, c container.InspectResponse, labels map[string]string) error {
+// copyToNext creates the next container as a copy of c with other labels and another restart policy.
+func (x *docker) copyToNext(
+	ctx context.Context, c container.InspectResponse, labels map[string]string, policy container.RestartPolicy,
+) error {
 	opts, more := creation(c)
 	opts.Config.Image = x.imageName(ctx, c)
 	opts.Config.Labels = labels
+	opts.HostConfig.RestartPolicy = policy
 	labels[ofLabel] = x.spec.Container
 	if len(opts.Config.Entrypoint) == 0 {
 		opts.Config.Entrypoint = []string{""} // none, not the image's
@@ -66,7 +69,9 @@ func (x *docker) copyToNext(ctx context.Context, c container.InspectResponse, la
 
 // relabel replaces the member's stopped container c by a copy with other labels, because Docker
 // cannot change them. The copy is complete before c is removed, and shares its volumes.
-func (x *docker) relabel(ctx context.Context, c container.InspectResponse, labels map[string]string) (container.InspectResponse, error) {
+func (x *docker) relabel(
+	ctx context.Context, c container.InspectResponse, labels map[string]string, policy container.RestartPolicy,
+) (container.InspectResponse, error) {
 	changed, err := x.changed(ctx, c)
 	if err != nil {
 		return c, err
@@ -77,7 +82,10 @@ func (x *docker) relabel(ctx context.Context, c container.InspectResponse, label
 	if err := x.dropNext(ctx); err != nil {
 		return c, err
 	}
-	if err := x.copyToNext(ctx, c, labels); err != nil {
+	if err := x.notePolicy(ctx, c); err != nil {
+		return c, err
+	}
+	if err := x.copyToNext(ctx, c, labels, policy); err != nil {
 		return c, err
 	}
 	if err := x.remove(ctx, c); err != nil {

@@ -26,6 +26,7 @@ import (
 //	NAME-theseus-note        docker: never started; its label holds NAME's restart policy,
 //	                         which Stop takes away and Start gives back
 //	NAME-theseus-version     a trial of the new image during Stage
+//	NAME-theseus-build       never started; it becomes the image of LoadProgram
 type containers struct {
 	executor.Trials
 	spec executor.Spec
@@ -37,6 +38,11 @@ type containers struct {
 // containerEngine is what engines do each in its own way. They tell of containers in
 // Docker's words.
 type containerEngine interface {
+	// resolve finds the member's container if host.container is its ID.
+	resolve(ctx context.Context) error
+	// networks returns c's addresses and published ports. It may be nil.
+	networks(ctx context.Context, c container.InspectResponse) (*container.NetworkSettings, error)
+	derive(ctx context.Context, d derivation) error
 	// inspect returns the container of a name, and false if there is none.
 	inspect(ctx context.Context, name string) (client.ContainerInspectResult, bool, error)
 	// named returns the IDs of the containers whose names begin with prefix.
@@ -77,6 +83,9 @@ type containerEngine interface {
 // live returns the member's container. While a Swap is between its two renames it has
 // a name of its own.
 func (x *containers) live(ctx context.Context) (client.ContainerInspectResult, error) {
+	if err := x.on.resolve(ctx); err != nil {
+		return client.ContainerInspectResult{}, err
+	}
 	for _, name := range []string{x.spec.Container, x.next} {
 		if got, ok, err := x.on.inspect(ctx, name); ok || err != nil {
 			return got, err
@@ -372,19 +381,6 @@ func (x *containers) Finish(ctx context.Context) error {
 		}
 	}
 	return x.clearTrial(ctx)
-}
-
-// NameByID asks the engine of spec for a container's name, which is empty if the engine does not tell it.
-func NameByID(ctx context.Context, spec executor.Spec, id string) (string, error) {
-	x, err := newOfKind(spec)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = x.Close() }()
-	if got, ok, err := x.(containerEngine).inspect(ctx, id); err == nil && ok {
-		return strings.TrimPrefix(got.Container.Name, "/"), nil
-	}
-	return "", nil
 }
 
 // Certificates reads the file where it is mounted from.

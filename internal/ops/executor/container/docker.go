@@ -6,10 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -34,6 +36,11 @@ type docker struct {
 	containers
 
 	engine *client.Client // makes its connection at the first call, and again when that is broken
+
+	podman  atomic.Pointer[string] // the result of podmanVersion
+	halted  atomic.Pointer[string] // the container and start that halt has sent a signal to
+	mu      sync.Mutex             // held by resolve
+	givenID string                 // host.container, if that is an ID
 }
 
 func NewDocker(spec executor.Spec) (executor.Executor, error) { return dockerWith(spec) }
@@ -42,20 +49,20 @@ func NewDocker(spec executor.Spec) (executor.Executor, error) { return dockerWit
 func dockerWith(spec executor.Spec, more ...client.Opt) (x *docker, err error) {
 	spec.Container = strings.TrimPrefix(spec.Container, "/")
 	spec.Kind = string(executor.KindDocker)
-	x = &docker{containers: containers{spec: spec, host: executor.NewHost(spec), next: spec.Container + "-theseus-next"}}
+	x = &docker{containers: containers{spec: spec, host: executor.NewHost(spec), next: spec.Container + nextSuffix}}
 	x.on, x.Of = x, x
 	opts := []client.Opt{client.FromEnv}
 	socket := strings.TrimPrefix(spec.Socket, "unix://")
 	switch {
 	case spec.SSH != "":
 		socket = cmp.Or(socket, engineSocket)
-		opts = []client.Opt{client.WithHost("unix://" + socket), client.WithDialContext(func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return x.host.DialUnix(ctx, socket)
-		})}
+		opts = []client.Opt{client.WithHost("unix://" + socket), client.WithDialContext(x.dial)}
 	case strings.Contains(socket, "://"):
 		opts = append(opts, client.WithHost(socket))
 	case socket != "":
-		opts = []client.Opt{client.WithHost("unix://" + socket)}
+		opts = []client.Opt{client.WithHost("unix://" + socket), client.WithDialContext(x.dial)}
+	case os.Getenv(client.EnvOverrideHost) == "":
+		opts = append(opts, client.WithDialContext(x.dial))
 	}
 	if x.engine, err = client.New(append(opts, more...)...); err != nil {
 		return nil, fmt.Errorf("create the container engine client: %w: check host.socket and DOCKER_HOST", err)
@@ -66,6 +73,9 @@ func dockerWith(spec executor.Spec, more ...client.Opt) (x *docker, err error) {
 // inspect returns the container of a name, and false if there is none.
 func (x *docker) inspect(ctx context.Context, name string) (client.ContainerInspectResult, bool, error) {
 	got, err := x.engine.ContainerInspect(ctx, name, client.ContainerInspectOptions{})
+	if closed, ok := errors.AsType[*socketError](err); ok {
+		return got, false, closed
+	}
 	switch {
 	case errdefs.IsNotFound(err):
 		return got, false, nil
@@ -148,8 +158,13 @@ func (x *docker) changed(ctx context.Context, c container.InspectResponse) (path
 // container is renamed, so that what the engine refuses is refused before anything has
 // changed, and a tool that is killed leaves nothing half made under the member's name.
 func (x *docker) replace(ctx context.Context, c container.InspectResponse, p executor.Program) (err error) {
-	if composeSees(c) { // first, so that Compose never sees two containers
-		if c, err = x.relabel(ctx, c, hideCompose(c.Config.Labels)); err != nil {
+	fixed, err := x.policyFixed(ctx)
+	if err != nil {
+		return err
+	}
+	// First, so that neither Compose nor a boot ever finds two containers to start.
+	if composeSees(c) || (fixed && !c.HostConfig.RestartPolicy.IsNone()) {
+		if c, err = x.relabel(ctx, c, hideCompose(c.Config.Labels), noRestart); err != nil {
 			return err
 		}
 	}
@@ -188,7 +203,7 @@ func (x *docker) makeNext(ctx context.Context, p executor.Program) error {
 			return err
 		}
 		if hidden(k) {
-			return x.copyToNext(ctx, k, showCompose(k.Config.Labels))
+			return x.copyToNext(ctx, k, showCompose(k.Config.Labels), noRestart)
 		}
 		return x.rename(ctx, k, x.next)
 	}
@@ -206,6 +221,9 @@ func (x *docker) makeNext(ctx context.Context, p executor.Program) error {
 // create makes a container, and connects it to the further networks in more.
 func (x *docker) create(ctx context.Context, name string, opts client.ContainerCreateOptions, more map[string]*network.EndpointSettings) error {
 	opts.Name = name
+	if x.givenID != "" {
+		opts.Config.Labels[idLabel] = x.givenID
+	}
 	made, err := x.engine.ContainerCreate(ctx, opts)
 	if err != nil {
 		return fmt.Errorf("re-create container %s from %s: %w: nothing was changed: fix the error that the engine reports", x.spec.Container, opts.Config.Image, err)
@@ -245,8 +263,12 @@ func (x *docker) tag(ctx context.Context, id, name string) error {
 }
 
 func (x *docker) launch(ctx context.Context, c container.InspectResponse) (err error) {
-	if hidden(c) { // a Swap was interrupted, and is being undone
-		if c, err = x.relabel(ctx, c, showCompose(c.Config.Labels)); err != nil {
+	policy, err := x.policyToCreate(ctx, c)
+	if err != nil {
+		return err
+	}
+	if hidden(c) || !policy.IsNone() { // it is hidden if a Swap was interrupted, and is being undone
+		if c, err = x.relabel(ctx, c, showCompose(c.Config.Labels), policy); err != nil {
 			return err
 		}
 	}
@@ -272,6 +294,24 @@ func (x *docker) remove(ctx context.Context, c container.InspectResponse) error 
 
 // quiet takes c's restart policy away, after the note has it.
 func (x *docker) quiet(ctx context.Context, c container.InspectResponse) error {
+	if c.HostConfig.RestartPolicy.IsNone() {
+		return nil
+	}
+	fixed, err := x.policyFixed(ctx)
+	if err != nil {
+		return err
+	}
+	if fixed {
+		return x.halt(ctx, c)
+	}
+	if err := x.notePolicy(ctx, c); err != nil {
+		return err
+	}
+	return x.setPolicy(ctx, c, noRestart)
+}
+
+// notePolicy saves c's restart policy, if it has one.
+func (x *docker) notePolicy(ctx context.Context, c container.InspectResponse) error {
 	policy := c.HostConfig.RestartPolicy
 	if policy.IsNone() {
 		return nil
@@ -297,7 +337,17 @@ func (x *docker) quiet(ctx context.Context, c container.InspectResponse) error {
 			return fmt.Errorf("save the restart policy of %s: %w: check the engine's free disk space", x.spec.Container, err)
 		}
 	}
-	return x.setPolicy(ctx, c, container.RestartPolicy{Name: container.RestartPolicyDisabled})
+	return nil
+}
+
+func (x *docker) notedPolicy(note container.InspectResponse) (container.RestartPolicy, error) {
+	name, count, _ := strings.Cut(note.Config.Labels[restartLabel], ":")
+	n, err := strconv.Atoi(count)
+	if err != nil {
+		return noRestart, fmt.Errorf("read the saved restart policy from container %s: %q: "+
+			"set the policy with docker update --restart, then remove that container", x.noteName(), count)
+	}
+	return container.RestartPolicy{Name: container.RestartPolicyMode(name), MaximumRetryCount: n}, nil
 }
 
 // restore gives c the restart policy that the note has, and removes the note: a later Start must
@@ -307,13 +357,12 @@ func (x *docker) restore(ctx context.Context, c container.InspectResponse) error
 	if err != nil || !ok {
 		return err
 	}
-	name, count, _ := strings.Cut(note.Container.Config.Labels[restartLabel], ":")
-	n, err := strconv.Atoi(count)
+	policy, err := x.notedPolicy(note.Container)
 	if err != nil {
-		return fmt.Errorf("read the saved restart policy from container %s: %q: set the policy with docker update --restart, then remove that container", x.noteName(), count)
+		return err
 	}
 	if c.HostConfig.RestartPolicy.IsNone() {
-		if err := x.setPolicy(ctx, c, container.RestartPolicy{Name: container.RestartPolicyMode(name), MaximumRetryCount: n}); err != nil {
+		if err := x.setPolicy(ctx, c, policy); err != nil {
 			return err
 		}
 	}

@@ -130,6 +130,6 @@ func (x *docker) reconfigure(ctx context.Context, conf *container.Config) error 
 	}
 	conf.Env = withoutDefaults(conf.Env, imageConfig(img)) // the image would set a removed variable again
 	c.Config = conf
-	_, err = x.relabel(ctx, c, showCompose(conf.Labels))
+	_, err = x.relabel(ctx, c, showCompose(conf.Labels), noRestart)
 	return err
 }

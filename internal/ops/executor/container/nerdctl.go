@@ -147,6 +147,15 @@ func (x *nerdctl) image(ctx context.Context, ref string) (img image.InspectRespo
 	if err := json.Unmarshal(i.ImageConfig, &img); err != nil {
 		return img, fmt.Errorf("decode image %s: %w", ref, err)
 	}
+	var layers struct {
+		RootFS struct {
+			DiffIDs []string `json:"diff_ids"`
+		}
+	}
+	if err := json.Unmarshal(i.ImageConfig, &layers); err != nil {
+		return img, fmt.Errorf("decode the layers of image %s: %w", ref, err)
+	}
+	img.RootFS.Layers = layers.RootFS.DiffIDs
 	img.ID = i.Image.Target.Digest
 	return img, nil
 }

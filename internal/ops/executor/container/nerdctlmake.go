@@ -206,7 +206,8 @@ func (r *remake) nerdctlFlags() ([]string, error) {
 
 // ofEngine tells whether a label is nerdctl's, containerd's or this tool's.
 func ofEngine(label string) bool {
-	return strings.HasPrefix(label, "nerdctl/") || strings.HasPrefix(label, "containerd.io/") || strings.HasPrefix(label, "io.containerd.") || label == ofLabel || label == imageLabel
+	return strings.HasPrefix(label, "nerdctl/") || strings.HasPrefix(label, "containerd.io/") || strings.HasPrefix(label, "io.containerd.") ||
+		label == ofLabel || label == idLabel || label == imageLabel
 }
 
 // ownFields are what differs between any two containers, is the image's, or is how nerdctl

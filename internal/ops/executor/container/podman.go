@@ -12,8 +12,6 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/system"
-	"github.com/moby/moby/client"
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/hostshell"
@@ -54,13 +52,8 @@ func (p podmanContainer) lost() string {
 
 // checkPodman refuses a container of Podman that would lose a setting if it were re-created.
 func (x *docker) checkPodman(ctx context.Context, c container.InspectResponse) error {
-	engine, err := x.engine.ServerVersion(ctx, client.ServerVersionOptions{})
-	if err != nil {
-		return fmt.Errorf("get the engine's version: %w: check that the engine is running", err)
-	}
-	ofPodman := func(part system.ComponentVersion) bool { return strings.HasPrefix(part.Name, "Podman") }
-	if !slices.ContainsFunc(engine.Components, ofPodman) {
-		return nil
+	if version, err := x.podmanVersion(ctx); version == "" {
+		return err
 	}
 	p, err := x.inspectPodman(ctx, c.ID)
 	if err != nil {
@@ -75,10 +68,8 @@ func (x *docker) checkPodman(ctx context.Context, c container.InspectResponse) e
 
 func (x *docker) inspectPodman(ctx context.Context, id string) (p podmanContainer, err error) {
 	dial := x.engine.Dialer()
-	if x.spec.SSH != "" {
-		dial = func(ctx context.Context) (net.Conn, error) {
-			return x.host.DialUnix(ctx, strings.TrimPrefix(x.engine.DaemonHost(), "unix://"))
-		}
+	if strings.HasPrefix(x.engine.DaemonHost(), "unix://") {
+		dial = func(ctx context.Context) (net.Conn, error) { return x.dial(ctx, "", "") }
 	}
 	transport := &http.Transport{
 		DisableKeepAlives: true,
