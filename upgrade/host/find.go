@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"path"
 	"slices"
 	"strconv"
@@ -11,7 +12,6 @@ import (
 
 	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
-	"theseus/internal/ops/executor/container"
 	"theseus/internal/ops/executor/kube"
 	"theseus/internal/ops/executor/systemd"
 	"theseus/internal/setting"
@@ -26,6 +26,11 @@ type Found struct {
 	Args []string          // behind the program
 	Env  map[string]string // as the process has it, without what is of the machine
 	File string            // the text of its configuration file, if it reads one
+
+	// Published maps a container's TCP ports to addresses on its host. An unspecified address stands for all.
+	Published map[uint16]netip.AddrPort
+	Addresses []netip.Addr // a container's own; none on the host's network
+	files     fileAccess
 
 	Started uint64 // in clock ticks since Boot; 0 if unknown
 	SudoErr error  // why sudo cannot be used, if the login needs it for this member; Note says so too
@@ -87,13 +92,7 @@ func (f finder) judge(ctx context.Context, p executor.Process) Found {
 	m := Found{Args: p.MemberArgs(), Env: p.Env, Boot: f.boot}
 	m.PID, _ = strconv.Atoi(p.PID)
 	_, m.Started, _, _ = executor.ParseStat(p.Stat)
-	if name := setting.Read(m.Args, m.Env).ConfigFile(); name != "" {
-		name = executor.From(p.Dir)(name)
-		text, err := f.ReadFile(ctx, "/proc/"+p.PID+"/root"+name) // as the member sees it, also in a container
-		if m.File = string(text); err != nil {
-			m.Note = "its configuration file could not be read"
-		}
-	}
+	m.files = fileAccess{login: f.login, dir: p.Dir}
 	kind, name := keeper(p.Cgroup)
 	if unit := unitInContainer().FindStringSubmatch(p.Cgroup); unit != nil && f.mainOf(ctx, unit[1], p) {
 		kind, name = bySystemd, unit[1]
@@ -101,24 +100,23 @@ func (f finder) judge(ctx context.Context, p executor.Process) Found {
 	switch kind {
 	case byKubelet:
 		m.Spec, m.Note = f.pod(ctx, m.Args)
-	case byDocker:
-		m.Spec, m.Note = f.container(ctx, name, "")
-	case byPodman:
-		m.Spec, m.Note = f.container(ctx, name, podmanSocket)
+	case byDocker, byPodman:
+		f.inContainer(ctx, &m, name, f.engines(kind, p.Cgroup)...)
 	case bySystemd:
 		if f.mainOf(ctx, name, p) {
 			m.Spec = f.login
 			m.Spec.Kind, m.Spec.Unit = string(KindSystemd), strings.TrimSuffix(name, ".service")
-			return m
+			break
 		}
 		m.Spec, m.Note = f.process(ctx, p, m)
 	case "":
 		m.Spec, m.Note = f.process(ctx, p, m)
 	case byNerdctl:
-		m.Spec, m.Note = f.nerdctl(ctx, p)
+		f.nerdctl(ctx, &m, p)
 	default:
 		m.Note = fmt.Sprintf("pid %s is managed by %s (%s), which this tool does not support", p.PID, kind, name)
 	}
+	m.readConfig(ctx)
 	return m
 }
 
@@ -139,6 +137,7 @@ const (
 // keeper reads from a process's control groups who keeps it running: a pod, an engine
 // with the container's ID, or systemd with a service; none for a process of its own.
 func keeper(cgroup string) (kind, name string) {
+	cgroup = innermost(cgroup)
 	id := containerID().FindString(cgroup)
 	switch {
 	case strings.Contains(cgroup, "kubepods"):
@@ -171,38 +170,22 @@ func keeper(cgroup string) (kind, name string) {
 	return "", ""
 }
 
+var nestedContainer = lazy.Regexp(`.*[0-9a-f]{64}(.*(?:docker|libpod)[-/][0-9a-f]{64})`)
+
+// innermost drops the outer container from the control groups of a container whose host is itself one.
+func innermost(cgroup string) string {
+	if inner := nestedContainer().FindStringSubmatch(cgroup); inner != nil && !strings.Contains(cgroup, "kubepods") {
+		return inner[1]
+	}
+	return cgroup
+}
+
 // mainOf tells whether a process is what a unit is about, and not something that was
 // started from within it, as from a login.
 func (f finder) mainOf(ctx context.Context, unit string, p executor.Process) bool {
 	out, err := f.Run(ctx, "systemctl", "show", "-p", "MainPID", "--", unit)
 	main := systemd.ParseShow(out)["MainPID"]
 	return err == nil && (main == p.PID || main == p.Parent && main != "1")
-}
-
-// podmanSocket is where podman speaks docker's API, once podman.socket is enabled.
-const podmanSocket = "/run/podman/podman.sock"
-
-// container asks the engine what a container is called.
-func (f finder) container(ctx context.Context, id, socket string) (Spec, string) {
-	spec := Spec{Kind: string(KindDocker), SSH: f.login.SSH, SSHKey: f.login.SSHKey, Container: id[:12], Socket: socket}
-	return f.named(ctx, spec, id, "the engine did not report the container's name: check that this user has access to it; for Podman, run systemctl enable --now podman.socket")
-}
-
-// named gives spec the name of the container id, or returns a note on why it cannot, or why
-// this tool must not change the container.
-func (f finder) named(ctx context.Context, spec Spec, id, otherwise string) (Spec, string) {
-	name, err := container.NameByID(ctx, executor.Spec(spec), id)
-	if err != nil {
-		return spec, err.Error()
-	}
-	if name == "" {
-		return spec, otherwise
-	}
-	if err := container.CheckUnit(ctx, f.Host, name); err != nil {
-		return Spec{}, err.Error()
-	}
-	spec.Container = name
-	return spec, ""
 }
 
 // manifestScript prints the manifests that the kubelet watches, each behind its name.
@@ -278,12 +261,13 @@ func (f finder) process(ctx context.Context, p executor.Process, m Found) (Spec,
 
 // nerdctl asks for the name of a container of containerd. Which one it is, and of what
 // containerd, says the shim that started it.
-func (f finder) nerdctl(ctx context.Context, p executor.Process) (Spec, string) {
+func (f finder) nerdctl(ctx context.Context, m *Found, p executor.Process) {
 	spec := f.login
 	spec.Kind = string(KindNerdctl)
 	shim, err := f.Process(ctx, p.Parent)
 	if err != nil {
-		return Spec{}, err.Error()
+		m.Note = err.Error()
+		return
 	}
 	flags := setting.Read(shim.Args, nil) // the shim has the same flag syntax as etcd
 	if spec.Namespace = flags.Value("namespace"); spec.Namespace == "default" {
@@ -292,6 +276,5 @@ func (f finder) nerdctl(ctx context.Context, p executor.Process) (Spec, string) 
 	if at := flags.Value("address"); at != "/run/containerd/containerd.sock" {
 		spec.Socket = at
 	}
-	spec.Container = flags.Value("id")
-	return f.named(ctx, spec, spec.Container, "nerdctl did not report the container's name: check that nerdctl is installed and that this user can run it")
+	f.inContainer(ctx, m, flags.Value("id"), spec)
 }

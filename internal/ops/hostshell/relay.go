@@ -19,6 +19,8 @@ func (s *Shell) DialScript(ctx context.Context, script string, args ...string) (
 	if err != nil {
 		return nil, err
 	}
+	// A failure is announced, so that the input is closed: a command may not end before that.
+	script = "(" + script + "\n) || { status=$?; printf !; exit $status; }"
 	near, far := net.Pipe()
 	go func() { // ends when either side is closed
 		_, _ = io.Copy(feed, far)
@@ -34,8 +36,10 @@ func (s *Shell) DialScript(ctx context.Context, script string, args ...string) (
 	}()
 	stop := context.AfterFunc(ctx, cancel)
 	defer stop()
-	if _, err := near.Read(make([]byte, 1)); err != nil {
-		return nil, cmp.Or(context.Cause(ctx), <-ended, err)
+	first := make([]byte, 1)
+	if _, err := near.Read(first); err != nil || first[0] != '\n' {
+		_ = near.Close()
+		return nil, cmp.Or(context.Cause(ctx), <-ended, io.ErrUnexpectedEOF)
 	}
 	return pipe{near}, nil
 }

@@ -5,23 +5,28 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
-	"path"
+	"os"
 	"path/filepath"
-	"slices"
+	"runtime/debug"
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/ops/cluster/provision"
-	"theseus/internal/ops/executor"
-	"theseus/internal/ops/health"
-	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
-	hostsurvey "theseus/internal/ops/survey"
+	"theseus/internal/ops/journal"
+	"theseus/upgrade/plan"
+	"theseus/version"
 )
 
 func addBinaryFlag(flags *pflag.FlagSet) *string {
-	return flags.String("binary", "", "copy the program in `FILE` to the hosts, and use it as the target")
+	return flags.String("binary", "",
+		"use the program in `FILE` as the target: copy it to the hosts, or into a copy of the members' image")
+}
+
+// chosenTarget describes a target that did not come from the inventory.
+type chosenTarget struct {
+	localProgram string // its file on this machine
+	defaulted    bool   // it is the running program, which the operator has not named
+	untried      string // what it prints as its version, if a dry run has not copied it to the hosts
 }
 
 // programInstaller is an [inventory.World] that models the copying of a program.
@@ -29,85 +34,86 @@ type programInstaller interface {
 	InstallProgram(ctx context.Context, inv *inventory.Inventory, file string) (inventory.Program, error)
 }
 
-// useBinary copies a program to every member's host, and makes it the target. Its path there depends on its
-// contents, so it replaces nothing that a member runs or a rollback needs. It does nothing without a file.
-func (v *verb) useBinary(ctx context.Context, file string) (err error) {
-	if file == "" {
+// useBinary copies a program to every member's host or engine, and makes it the target. Its name there depends on
+// its contents, so it replaces nothing that a member runs or a rollback needs. Without a file, the target is that
+// of the inventory, that of an unfinished run, or else the running program.
+func (v *verb) useBinary(ctx context.Context, file string) error {
+	if file != "" {
+		return v.install(ctx, file, "--binary")
+	}
+	if v.inv.Target != (inventory.Program{}) {
 		return nil
+	}
+	going, err := journal.Unfinished(v.inv.FS(), v.inv.State)
+	if err != nil {
+		return err
+	}
+	if going {
+		v.inv.Target = targetOf(v.storedPlan())
+		return nil
+	}
+	if file = runningProgram(); file == "" {
+		return nil
+	}
+	v.defaulted = true
+	return v.install(ctx, file, "use this program as the target")
+}
+
+// install makes file the target. action begins its error.
+func (v *verb) install(ctx context.Context, file, action string) error {
+	file, err := filepath.Abs(file)
+	if err != nil || file == v.localProgram {
+		return err
 	}
 	install := v.installProgram
 	if w, ok := inventory.WorldFor(v.inv).(programInstaller); ok {
 		install = w.InstallProgram
 	}
-	_, _ = fmt.Fprintf(v.Stderr, "copying %s to the hosts ...\n", file)
-	if v.inv.Target, err = install(ctx, v.inv, file); err != nil {
-		return fmt.Errorf("--binary: %w; no member was changed", err)
+	target, err := install(ctx, v.inv, file)
+	if err != nil {
+		return fmt.Errorf("%s: %w; no member was changed", action, err)
+	}
+	v.inv.Target = target
+	v.localProgram = file
+	if v.dryRun {
+		return v.readLocalVersion(ctx)
 	}
 	return nil
 }
 
-func (v *verb) installProgram(
-	ctx context.Context, inv *inventory.Inventory, file string,
-) (target inventory.Program, err error) {
-	var source provision.Source
-	if source.File, err = filepath.Abs(file); err != nil {
-		return target, err
+// runningProgram returns the file of this process, or "" if it is another program that has imported this package.
+func runningProgram() string {
+	if info, ok := debug.ReadBuildInfo(); !ok || info.Path != "theseus/cmd/theseus" {
+		return ""
 	}
-	checksum, err := source.Checksum(ctx)
-	if err != nil {
-		return target, err
-	}
-	target.Binary = provision.UpdatePath(inv.Cluster, checksum)
-	local := !slices.ContainsFunc(inv.Members, func(m inventory.Member) bool {
-		return executor.Kind(m.Host.Kind) != executor.KindProcess
-	})
-	if local { // the operator need not be root
-		beside := filepath.Join(filepath.Dir(v.file), "programs-"+inv.Cluster, path.Base(path.Dir(target.Binary)), "theseus")
-		if target.Binary, err = filepath.Abs(beside); err != nil {
-			return target, err
-		}
-	}
-	needImage, err := hostsOf(ctx, inv)
-	if err != nil {
-		return target, err
-	}
-	if slices.Contains(slices.Collect(maps.Values(needImage)), true) {
-		target.Image = provision.UpdateImage(inv.Cluster, checksum)
-	}
-	ctx, cancel := context.WithTimeout(ctx, health.StageTimeout)
-	defer cancel()
-	return target, cmp.Or(health.Collect(slices.Collect(maps.Keys(needImage)), func(login hostshell.Login) error {
-		if err := source.Fits(ctx, login); err != nil {
-			return err
-		}
-		host := hostshell.New(login)
-		defer func() { _ = host.Close() }() // only a connection
-		if err := source.Upload(ctx, host, target.Binary); err != nil || !needImage[login] {
-			return err
-		}
-		return provision.BuildImage(ctx, host, target.Binary, target.Image)
-	})...)
+	file, _ := os.Executable() // without it there is no default
+	return file
 }
 
-// hostsOf returns the members' hosts, and whether each needs an image. It refuses an image that create has not built.
-func hostsOf(ctx context.Context, inv *inventory.Inventory) (needImage map[hostshell.Login]bool, err error) {
-	executors, err := inv.Hosts()
-	if err != nil {
-		return nil, err
-	}
-	defer inventory.CloseHosts(executors)
-	needImage = map[hostshell.Login]bool{}
-	for i, h := range hostsurvey.Opened(inv, executors).All(ctx, hostsurvey.Process) {
-		image, login := h.State.Program.Image, inventory.LoginOf(inv.Members[i])
-		if h.StateErr != nil {
-			return nil, fmt.Errorf("examine %s: %w", h.Name, h.StateErr)
+// targetOf returns what a plan installs last.
+func targetOf(p plan.Plan) (target inventory.Program) {
+	for _, s := range p.Steps {
+		if s.Kind == plan.Swap && s.Target != nil && s.Target.Package == "" {
+			target.Binary = cmp.Or(s.Target.Binary, target.Binary)
+			target.Image = cmp.Or(s.Target.Image, target.Image)
 		}
-		if image != "" && provision.ProgramOf(inv.Cluster, image) == "" {
-			return nil, fmt.Errorf("%s runs the image %s: set target.image in the inventory instead", h.Name, image)
-		}
-		needImage[login] = needImage[login] || image != ""
 	}
-	return needImage, nil
+	return target
+}
+
+// checkDefault refuses to take members back to an older Theseus that the operator has not named.
+func (t chosenTarget) checkDefault(f plan.Facts) error {
+	own, _ := version.Parse(f.Target.Product) // an unknown version is a finding
+	if !t.defaulted || own.IsZero() {
+		return nil
+	}
+	for _, m := range f.Members {
+		if runs, err := version.Parse(m.Theseus); err == nil && own.Less(runs) {
+			return fmt.Errorf("%s runs Theseus %s, and this program is the older %s: name the target with --binary",
+				m.Name, m.Theseus, f.Target.Product)
+		}
+	}
+	return nil
 }
 
 // recordTarget replaces a target in the inventory's file, which a later apply would otherwise go back to.
@@ -120,6 +126,6 @@ func (v *verb) recordTarget() error {
 	if err := inventory.Apply(v.inv, v.file, inventory.SetSection("target", string(line))); err != nil {
 		return fmt.Errorf("%w: remove its target, and run the command again", err)
 	}
-	_, _ = fmt.Fprintf(v.Stderr, "the target in %s is now %s\n", v.file, v.inv.Target.Binary)
+	_, _ = fmt.Fprintf(v.Stderr, "the target in %s is now %s\n", v.file, cmp.Or(v.inv.Target.Binary, v.inv.Target.Image))
 	return nil
 }

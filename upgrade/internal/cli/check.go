@@ -42,12 +42,18 @@ members' v2 keys.`,
 		},
 	}
 	addVerbose(cmd, routineUsage)
-	return withInventory(cmd, formatUsage, (*verb).check)
+	binary := addBinaryFlag(cmd.Flags())
+	return withInventory(cmd, formatUsage, func(v *verb) error { return v.check(*binary) })
 }
 
-func (v *verb) check() error {
+func (v *verb) check(binary string) error {
 	ctx, stop := untilStopped()
 	defer stop()
+	if binary != "" { // check has no default target
+		if err := v.useBinary(ctx, binary); err != nil {
+			return err
+		}
+	}
 	f, err := v.facts(ctx)
 	if err != nil {
 		return err

@@ -41,6 +41,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 // verb is one call of a verb that works on the cluster of an inventory.
 type verb struct {
 	*runcli.Call
+	chosenTarget
 	file string
 	inv  *inventory.Inventory
 

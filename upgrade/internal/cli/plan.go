@@ -27,6 +27,8 @@ is changed. The same cluster state always gives the same plan, so you can review
 commit it, and run it with 'theseus upgrade apply --plan'. The findings of 'theseus
 upgrade check' follow the plan (on stderr with -o json).
 
+Without --binary or a target in the inventory, the target is this program.
+
 'theseus upgrade apply --help' explains the version pin.`,
 		Example: help.Indent("theseus upgrade plan -f prod.yaml -o json > prod-plan.json"),
 		Annotations: map[string]string{
@@ -58,7 +60,10 @@ const longRead = 5 * time.Second
 
 // gather is gather.Gather with a note before a long comparison.
 func (v *verb) gather(ctx context.Context, hosts map[string]host.Executor) (plan.Facts, error) {
-	f, err := gather.WithoutHashes(ctx, v.inv, hosts)
+	f, err := gather.WithoutHashes(ctx, v.inv, v.withoutTrials(hosts))
+	if err == nil {
+		err = v.checkDefault(f)
+	}
 	if err != nil {
 		return f, err
 	}
@@ -71,7 +76,7 @@ func (v *verb) gather(ctx context.Context, hosts map[string]host.Executor) (plan
 // aimed says when an inventory names nothing to move the members to: there is no plan then.
 func (v *verb) aimed() error {
 	if v.inv.Target == (inventory.Program{}) {
-		return fmt.Errorf("%s has no target: add one, such as target: {binary: /opt/theseus/theseus}, or give plan and apply --binary FILE; only 'theseus upgrade check' works without it", v.file)
+		return fmt.Errorf("%s has no target: add one, such as target: {binary: /opt/theseus/theseus}, or give --binary FILE; only 'theseus upgrade check' works without it", v.file)
 	}
 	return nil
 }

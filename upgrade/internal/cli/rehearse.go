@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -60,16 +61,23 @@ The backup is kept.`,
 	flags.BoolVar(&o.Keep, "keep", false, "keep the copy's files")
 	remove := flags.Bool("remove-learner", false, "only remove the learner left by a killed rehearsal")
 	limit := flags.Duration("timeout", 30*time.Minute, "give up after this `TIME`")
-	return withInventory(cmd, liveFormatUsage, func(v *verb) error { return v.rehearse(o, *remove, *limit) })
+	binary := addBinaryFlag(flags)
+	return withInventory(cmd, liveFormatUsage, func(v *verb) error { return v.rehearse(o, *binary, *remove, *limit) })
 }
 
-func (v *verb) rehearse(o rehearsal.Options, onlyRemoveLearner bool, limit time.Duration) error {
+func (v *verb) rehearse(o rehearsal.Options, binary string, onlyRemoveLearner bool, limit time.Duration) error {
 	o.Out = v.Stdout
 	ctx, stop := untilStopped()
 	defer stop()
 	if err := v.tidyLearner(ctx); err != nil || onlyRemoveLearner {
 		return err
 	}
+	if binary != "" || o.To == "" {
+		if err := v.useBinary(ctx, binary); err != nil {
+			return err
+		}
+	}
+	o.To = cmp.Or(o.To, v.localProgram)
 	if err := v.aimed(); err != nil && o.To == "" {
 		return err
 	}

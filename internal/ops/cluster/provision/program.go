@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"debug/elf"
@@ -44,6 +45,12 @@ func UpdatePath(cluster, checksum string) string {
 // UpdateImage returns the name of the image that is built from the program at [UpdatePath].
 func UpdateImage(cluster, checksum string) string {
 	return OwnImage(cluster) + "-build-" + checksum[:buildDigits]
+}
+
+// DerivedImage returns the name for a site's image with the program of a checksum in it. No engine would look
+// for that name in a public registry.
+func DerivedImage(cluster, checksum string) string {
+	return "localhost/theseus:" + cluster + "-build-" + checksum[:buildDigits]
 }
 
 // ProgramOf returns the file from which an image was built on a host, or "" if the image came from elsewhere.
@@ -97,10 +104,14 @@ func (s Source) Fits(ctx context.Context, host Login) error {
 	}
 	want, err := Source{Login: host, File: "/bin/sh"}.arch(ctx)
 	if err == nil && have != want {
-		return fmt.Errorf("%s is not a Linux program for the host's processor: give one with --binary", s.File)
+		return fmt.Errorf("%s is not a Linux program for the host's processor: give --binary the file theseus "+
+			"from the release archive for %s", s.File, cmp.Or(platforms[want], "that processor"))
 	}
 	return err
 }
+
+// platforms names the released builds by the result of arch.
+var platforms = map[string]string{"62": "linux_amd64", "183": "linux_arm64"}
 
 // Checksum returns the program's SHA-256 in hexadecimal.
 func (s Source) Checksum(ctx context.Context) (string, error) {

@@ -1,0 +1,103 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"strconv"
+	"strings"
+
+	"theseus/internal/lazy"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/executor/container"
+	"theseus/internal/setting"
+)
+
+// fileAccess is how the files of a member that was found are read.
+type fileAccess struct {
+	login     Spec
+	dir       string // the member's working directory
+	engine    Spec
+	container string // its ID, if the engine has responded
+}
+
+// ReadFile reads a file as the member sees it, also in a container. A relative name starts at the member's working
+// directory. It uses the login that has found the member.
+func (f Found) ReadFile(ctx context.Context, name string) ([]byte, error) {
+	h := executor.NewHost(executor.Spec(f.files.login))
+	defer func() { _ = h.Close() }() // only a connection
+	name = executor.From(f.files.dir)(name)
+	text, err := h.ReadFile(ctx, "/proc/"+strconv.Itoa(f.PID)+"/root"+name)
+	if err != nil && f.files.container != "" {
+		return container.ReadFile(ctx, executor.Spec(f.files.engine), f.files.container, name)
+	}
+	return text, err
+}
+
+// readConfig reads the member's configuration file, if it has one.
+func (f *Found) readConfig(ctx context.Context) {
+	name := setting.Read(f.Args, f.Env).ConfigFile()
+	if name == "" {
+		return
+	}
+	text, err := f.ReadFile(ctx, name)
+	if err != nil {
+		f.Note = cmp.Or(f.Note, "its configuration file could not be read")
+	}
+	f.File = string(text)
+}
+
+var userInstance = lazy.Regexp(`/user@([1-9]\d*)\.service/`)
+
+// engines returns the ways to reach the engine of a container with the given control groups, those without sudo first.
+func (f finder) engines(kind, cgroup string) (all []Spec) {
+	sockets := []string{""}
+	rootless := "/docker.sock"
+	if kind == byPodman {
+		sockets = []string{container.PodmanSocket}
+		rootless = "/podman/podman.sock"
+	}
+	if user := userInstance().FindStringSubmatch(cgroup); user != nil {
+		sockets = append([]string{"/run/user/" + user[1] + rootless}, sockets...)
+	}
+	for _, socket := range sockets {
+		spec := Spec{Kind: string(KindDocker), SSH: f.login.SSH, SSHKey: f.login.SSHKey, Socket: socket}
+		all = append(all, spec)
+		if f.login.Sudo {
+			spec.Sudo = true
+			all = append(all, spec)
+		}
+	}
+	return all
+}
+
+// inContainer completes m from the first of the engines that knows the container id. If none does, m names the
+// container by that ID, and has a note.
+func (f finder) inContainer(ctx context.Context, m *Found, id string, engines ...Spec) {
+	var d container.Description
+	var err error
+	for _, m.Spec = range engines {
+		m.Spec.Container = id
+		if d, err = container.Describe(ctx, executor.Spec(m.Spec), id); err == nil {
+			break
+		}
+	}
+	if err != nil {
+		m.Note = err.Error()
+		return
+	}
+	m.Spec.Container = d.Name
+	m.Published = d.Published
+	m.Addresses = d.Addresses
+	m.files.engine = m.Spec
+	m.files.container = id
+	if m.files.dir == "" { // /proc hides another user's directory and environment
+		m.files.dir = d.Dir
+		m.Env = d.Env
+		maps.DeleteFunc(m.Env, func(name, _ string) bool { return !strings.HasPrefix(name, "ETCD_") })
+	}
+	if err := container.CheckUnit(ctx, f.Host, d.Name); err != nil {
+		m.Spec = Spec{}
+		m.Note = err.Error()
+	}
+}

@@ -1,0 +1,130 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"theseus/internal/ops/cluster/provision"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/executor/container"
+	"theseus/internal/ops/health"
+	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
+	hostsurvey "theseus/internal/ops/survey"
+)
+
+// destination is a host's file system, or one of its engines, that needs the target.
+type destination struct {
+	login  hostshell.Login
+	engine string           // identifies the engine on its host; empty for the file system
+	runs   executor.Program // what the first member there runs
+	loader container.Loader // nil for the file system
+}
+
+// installProgram puts file where each member can run it. In a dry run it only returns the names that it would have.
+func (v *verb) installProgram(
+	ctx context.Context, inv *inventory.Inventory, file string,
+) (target inventory.Program, err error) {
+	source := provision.Source{File: file}
+	checksum, err := source.Checksum(ctx)
+	if err != nil {
+		return target, err
+	}
+	executors, err := inv.Hosts()
+	if err != nil {
+		return target, err
+	}
+	defer inventory.CloseHosts(executors)
+	all, err := destinations(ctx, inv, executors)
+	if err != nil {
+		return target, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, health.StageTimeout)
+	defer cancel()
+	if err := cmp.Or(health.Collect(all, func(d destination) error { return source.Fits(ctx, d.login) })...); err != nil {
+		return target, err
+	}
+	if v.defaulted && createdWith(ctx, inv.Cluster, all, checksum) {
+		return inventory.Program{Binary: all[0].runs.Binary, Image: all[0].runs.Image}, nil
+	}
+	if target, err = v.targetNames(all, checksum); err != nil || v.dryRun {
+		return target, err
+	}
+	_, _ = fmt.Fprintf(v.Stderr, "copying %s to the hosts that lack it ...\n", file)
+	return target, cmp.Or(health.Collect(all, func(d destination) error {
+		if d.loader != nil && provision.ProgramOf(inv.Cluster, target.Image) == "" {
+			return d.loader.LoadProgram(ctx, file, target.Image)
+		}
+		host := hostshell.New(d.login)
+		defer func() { _ = host.Close() }() // only a connection
+		if err := source.Upload(ctx, host, target.Binary); err != nil || d.loader == nil {
+			return err
+		}
+		return provision.BuildImage(ctx, host, target.Binary, target.Image)
+	})...)
+}
+
+// destinations returns each place that needs the target, once.
+func destinations(
+	ctx context.Context, inv *inventory.Inventory, executors map[string]executor.Executor,
+) (all []destination, err error) {
+	for i, h := range hostsurvey.Opened(inv, executors).All(ctx, hostsurvey.Process) {
+		if h.StateErr != nil {
+			return nil, fmt.Errorf("examine %s: %w", h.Name, h.StateErr)
+		}
+		m := inv.Members[i]
+		d := destination{login: inventory.LoginOf(m), runs: h.State.Program}
+		if d.runs.Image != "" {
+			d.engine = m.Host.Kind + " " + m.Host.Socket + " " + m.Host.Namespace
+			if d.loader, _ = executors[m.Name].(container.Loader); d.loader == nil {
+				return nil, fmt.Errorf("%s is a pod, and needs an image: set target.image in the inventory", m.Name)
+			}
+		}
+		same := func(other destination) bool { return other.login.SSH == d.login.SSH && other.engine == d.engine }
+		if !slices.ContainsFunc(all, same) {
+			all = append(all, d)
+		}
+	}
+	return all, nil
+}
+
+// createdWith reports whether all run what `cluster create` has installed, and that has the checksum.
+func createdWith(ctx context.Context, cluster string, all []destination, checksum string) bool {
+	for _, d := range all {
+		file := cmp.Or(d.runs.Binary, provision.ProgramOf(cluster, d.runs.Image))
+		if d.runs != all[0].runs || file != provision.BinaryPath(cluster) {
+			return false
+		}
+		if have, err := (provision.Source{Login: d.login, File: file}).Checksum(ctx); err != nil || have != checksum {
+			return false
+		}
+	}
+	return true
+}
+
+// targetNames returns the path and the image of the program with a checksum, as far as they are needed.
+func (v *verb) targetNames(all []destination, checksum string) (target inventory.Program, err error) {
+	cluster := v.inv.Cluster
+	target.Binary = provision.UpdatePath(cluster, checksum)
+	engines := lists.Filter(all, func(d destination) bool { return d.loader != nil })
+	ofSite := func(d destination) bool { return provision.ProgramOf(cluster, d.runs.Image) == "" }
+	supervised := func(m inventory.Member) bool { return executor.Kind(m.Host.Kind) != executor.KindProcess }
+	switch {
+	case slices.ContainsFunc(engines, ofSite):
+		target.Image = provision.DerivedImage(cluster, checksum)
+		if len(engines) == len(all) {
+			target.Binary = ""
+		}
+	case len(engines) > 0:
+		target.Image = provision.UpdateImage(cluster, checksum)
+	case !slices.ContainsFunc(v.inv.Members, supervised): // the operator need not be root
+		build := path.Base(path.Dir(target.Binary))
+		target.Binary, err = filepath.Abs(filepath.Join(filepath.Dir(v.file), "programs-"+cluster, build, "theseus"))
+	}
+	return target, err
+}
