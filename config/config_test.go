@@ -75,6 +75,17 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
+func TestVariableMayRepeatItsFlag(t *testing.T) {
+	args := strings.Fields("--name=first -name a --data-dir=/d --enable-pprof")
+	c, err := parse(args, strings.Fields("ETCD_NAME=a ETCD_DATA_DIR=/d ETCD_ENABLE_PPROF=true"), "")
+	if err != nil || c.Name != "a" || c.ResolvedDataDir() != "/d" {
+		t.Fatalf("got %+v, %v", c, err)
+	}
+	if _, err := parse(args, []string{"ETCD_NAME=first"}, ""); err == nil {
+		t.Error("a variable that differs from the effective flag was accepted")
+	}
+}
+
 func TestDashesEnvironmentAndFile(t *testing.T) {
 	c, err := parse([]string{"-name", "s1", "--snapshot-count=7", "--pre-vote=false", "--initial-cluster", "s1=http://localhost:2380"}, []string{"ETCD_ELECTION_TIMEOUT=2000", "ETCD_FOO=1", "ETCD_VERSION=3.5.9", "PATH=x"}, "")
 	if err != nil {

@@ -35,7 +35,7 @@ var (
 //
 //   - A flag may start with one dash or two.
 //   - ETCD_DATA_DIR sets --data-dir, and so on. Giving a setting as both a flag and
-//     a variable is an error.
+//     a variable is an error, unless both have the same value.
 //   - With --config-file or ETCD_CONFIG_FILE, only that YAML file is used. It is read
 //     with readFile, usually os.ReadFile, which may be nil if no file is named.
 //
@@ -76,7 +76,7 @@ func Parse(args, environ []string, readFile func(string) ([]byte, error)) (*Conf
 	var err error
 	if file != "" {
 		c, err = fromFile(file, readFile)
-	} else if err = c.fromEnvironment(environ, set, byName); err == nil {
+	} else if err = c.fromEnvironment(withoutRepeats(environ, args), set, byName); err == nil {
 		err = etcd2.apply(c)
 	}
 	if err != nil {
@@ -93,6 +93,17 @@ func withoutIdleValues(args []string) []string {
 		kept = slices.Delete(kept, i, i+1)
 	}
 	return kept
+}
+
+// withoutRepeats removes the variables that only repeat a flag. etcd allowed them until 3.3, and the units of
+// that time fill flags from the variables of the same names.
+func withoutRepeats(environ, args []string) []string {
+	flags := setting.Read(args, nil)
+	return slices.DeleteFunc(slices.Clone(environ), func(line string) bool {
+		variable, value, _ := strings.Cut(line, "=")
+		name, ok := setting.FlagOf(variable)
+		return ok && flags.Value(name) == value
+	})
 }
 
 // note records that a setting was given, and warns of one that etcd has no more, or soon;

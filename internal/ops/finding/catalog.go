@@ -28,7 +28,7 @@ var (
 	FlagDeprecated   = review.add("FLAG-DEPRECATED", Info, "a flag is accepted but has no effect, or will be removed soon", "remove the flag")
 	FlagType         = review.add("FLAG-TYPE", Block, "a value has a type that the target cannot parse", "use the type that the target expects")
 	FlagRefused      = review.add("FLAG-REFUSED", Block, "Theseus does not start with this setting", "change or remove the setting that the finding names")
-	FlagTwice        = review.add("FLAG-TWICE", Block, "a setting is given both as a flag and as an environment variable", "remove one of the two")
+	FlagTwice        = review.add("FLAG-TWICE", Block, "a setting is given both as a flag and as an environment variable", "remove the variable; if the flag is filled from it, remove the flag instead")
 	DefaultChanged   = review.add("DEFAULT-CHANGED", Info, "a default value changes during the upgrade", "set the value explicitly if you need the old behavior")
 	EffectChanged    = review.add("EFFECT-CHANGED", Block, "the target starts with a setting, but treats it differently than the running program does", "remove the setting, or rewrite it so that both read it alike")
 	ConfigShadows    = review.add("CONFIG-SHADOWS", Warn, "flags are ignored when config-file is set", "move all settings into the file")

@@ -163,7 +163,7 @@ func (s judge) floor(line int, runs version.Version) {
 // twice finds settings that stand on the command line and in the environment.
 func (s judge) twice(l *launch.Launch) {
 	for _, e := range l.Settings {
-		if e.From != launch.ByEnv {
+		if e.From != launch.ByEnv || (s.ToTheseus() && repeatsFlag(l, e)) {
 			continue
 		}
 		for _, f := range l.Settings {
@@ -180,6 +180,16 @@ func (s judge) twice(l *launch.Launch) {
 			}
 		}
 	}
+}
+
+// repeatsFlag reports whether a variable is known to add nothing to its flag, which Theseus allows.
+func repeatsFlag(l *launch.Launch, variable launch.Setting) bool {
+	for _, f := range slices.Backward(l.Settings) {
+		if f.From == launch.ByFlag && f.Name == variable.Name {
+			return variable.Value == "" || (f.Known() && f.Value == variable.Value)
+		}
+	}
+	return false
 }
 
 var movedName = lazy.Regexp(`(?i)(^|[-_./])(new|old|bak|backup|copy)([-_./]|\d*$)`)
