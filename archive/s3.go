@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/fips140"
 	"crypto/md5" // #nosec G501 -- S3 asks for it beside SHA-256 where objects are locked
 	"crypto/sha256"
 	"encoding/base64"
@@ -278,7 +279,9 @@ func (b *bucket) put(ctx context.Context, u upload, o minio.PutObjectOptions, co
 
 // sums are what the server compares with what it has got.
 func sums(part []byte) (md5Base64, sha256Hex string) {
-	md, sha := md5.Sum(part), sha256.Sum256(part) // #nosec G401
+	var md [md5.Size]byte
+	fips140.WithoutEnforcement(func() { md = md5.Sum(part) }) // #nosec G401 -- SHA-256 protects the part
+	sha := sha256.Sum256(part)
 	return base64.StdEncoding.EncodeToString(md[:]), hex.EncodeToString(sha[:])
 }
 

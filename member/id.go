@@ -1,32 +1,37 @@
 package member
 
 import (
+	"crypto/fips140"
 	"crypto/sha1" //nolint:gosec // the ids of etcd are made of it; nothing is protected by it
 	"encoding/binary"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // MemberID is the id of a member with these peer URLs: of a new cluster with its
 // token and unix 0, or of a member added later with an empty token and the unix time
 // in seconds.
 func MemberID(peerURLs []string, token string, unix int64) uint64 {
-	h := sha1.New() //nolint:gosec
-	for _, u := range slices.Sorted(slices.Values(peerURLs)) {
-		h.Write([]byte(u))
-	}
-	h.Write([]byte(token))
+	data := []byte(strings.Join(slices.Sorted(slices.Values(peerURLs)), "") + token)
 	if unix != 0 {
-		h.Write(strconv.AppendInt(nil, unix, 10))
+		data = strconv.AppendInt(data, unix, 10)
 	}
-	return binary.BigEndian.Uint64(h.Sum(nil))
+	return hashID(data)
 }
 
 // ClusterID is the id of a cluster that begins with these members.
 func ClusterID(memberIDs []uint64) uint64 {
-	h := sha1.New() //nolint:gosec
+	var data []byte
 	for _, id := range slices.Sorted(slices.Values(memberIDs)) {
-		h.Write(binary.BigEndian.AppendUint64(nil, id))
+		data = binary.BigEndian.AppendUint64(data, id)
 	}
-	return binary.BigEndian.Uint64(h.Sum(nil))
+	return hashID(data)
+}
+
+// hashID derives an ID as etcd does. An ID protects nothing, so strict FIPS mode need not forbid SHA-1 here.
+func hashID(data []byte) uint64 {
+	var sum [sha1.Size]byte
+	fips140.WithoutEnforcement(func() { sum = sha1.Sum(data) })
+	return binary.BigEndian.Uint64(sum[:])
 }

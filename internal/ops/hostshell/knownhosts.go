@@ -2,6 +2,7 @@ package hostshell
 
 import (
 	"bytes"
+	"crypto/fips140"
 	"crypto/hmac"
 	"crypto/sha1"
 	"encoding/base64"
@@ -101,9 +102,12 @@ func matchHost(patterns, host string) (matched bool) {
 	if hashed, ok := strings.CutPrefix(patterns, "|1|"); ok {
 		text, sum, _ := strings.Cut(hashed, "|")
 		salt, err := base64.StdEncoding.DecodeString(text)
-		mac := hmac.New(sha1.New, salt)
-		mac.Write([]byte(host))
-		return err == nil && base64.StdEncoding.EncodeToString(mac.Sum(nil)) == sum
+		fips140.WithoutEnforcement(func() { // the hash only hides the name
+			mac := hmac.New(sha1.New, salt)
+			mac.Write([]byte(host))
+			matched = base64.StdEncoding.EncodeToString(mac.Sum(nil)) == sum
+		})
+		return err == nil && matched
 	}
 	for pattern := range strings.SplitSeq(strings.ToLower(patterns), ",") {
 		if pattern, negated := strings.CutPrefix(pattern, "!"); wildcard(pattern, host) {
