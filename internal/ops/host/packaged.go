@@ -66,6 +66,14 @@ file() {
 	mkdir -p "$kept" && cd "$kept" && fetch "$1" >&2 || return
 	for f in $there; do [ -f "$f" ] && [ "$(id "$f")" = "$1" ] && echo "$f" && return; done; return 1
 }
+scratch() {
+	for base in "${TMPDIR:-/tmp}" /var/tmp /var/lib /opt "$HOME"; do
+		d=$(mktemp -d "$base/theseus-trial.XXXXXX") || continue
+		echo '#!/bin/sh' >"$d/probe" && chmod 700 "$d/probe" && "$d/probe" && echo "$d" && return
+		rm -rf "$d"
+	done 2>/dev/null
+	echo "every temporary directory is noexec, full or read-only: set TMPDIR to one that allows programs" >&2; return 1
+}
 case $1 in
 id) case $2 in /*) id "$2" ;; *) echo "$2" ;; esac ;;
 owner) owner "$(readlink -f "$2")" || true ;;
@@ -75,7 +83,7 @@ keep) f=$(file "$2") && case $f in "$kept"/*) ;;
 	*) make_dirs "$kept" && cp -p -- "$f" "$kept" && f=$kept/${f##*/} ;; esac && flush "$f" "$kept" ;;
 unpack) f=$(file "$2") && mkdir "$kept/unpacked" && unpack "$f" "$kept/unpacked" >&2 && find "$kept/unpacked" -type f | program ;;
 needs) f=$(file "$2") && needs "$f" >&2 ;;
-trial) f=$(file "$2") && d=$(mktemp -d) && trap 'rm -rf "$d"' EXIT && unpack "$f" "$d" &&
+trial) f=$(file "$2") && d=$(scratch) && trap 'rm -rf "$d"' EXIT && unpack "$f" "$d" &&
 	p=$(find "$d" -type f | program) && shift 3 && "$p" "$@" 2>&1 ;;
 install) f=$(file "$2") && install "$f" >&2 ;;
 esac`

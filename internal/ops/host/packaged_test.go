@@ -91,6 +91,19 @@ func TestExtractPackage(t *testing.T) {
 	}
 }
 
+func TestPackageTrialWithNoexecTemporaryDirectory(t *testing.T) {
+	if err := exec.Command("unshare", "-m", "dpkg-deb", "--version").Run(); err != nil {
+		t.Skipf("needs dpkg-deb, and the right to mount: %v", err)
+	}
+	file := deb(t, t.TempDir(), "1", []byte("#!/bin/sh\necho it runs\n"))
+	x := WithPackages(nil, Spec{Kind: "process"}, []string{file}).(*packaged)
+	const harden = `mount -t tmpfs -o noexec none "$0" && TMPDIR=$0 exec "$@"`
+	x.host.SetPrefix([]string{"unshare", "-m", "sh", "-c", harden, t.TempDir()})
+	if out, err := x.try(t.Context(), executor.Program{Package: file}, nil); err != nil || out != "it runs\n" {
+		t.Errorf("got %q, %v", out, err)
+	}
+}
+
 // TestPackagesAreOfHosts: in a mixed cluster, members that run images are not asked for one.
 func TestPackagesAreOfHosts(t *testing.T) {
 	for _, r := range registry {
