@@ -32,18 +32,20 @@ type Keeper interface {
 // keepRoom is the free space that a copy needs, in bytes. Its disk may be the member's data disk.
 const keepRoom = 512 << 20
 
-// keptDir returns the directory for the copies of the member's binary. It is beside the member's state
-// files, unless those are in memory or among the host's configuration.
-func (s *Host) keptDir() string {
+// keptDirs returns the directories for the copies of the member's binary, the best first. They are beside the
+// member's state files, unless those are in memory or among the host's configuration.
+func (s *Host) keptDirs() []string {
 	own := cmp.Or(s.Spec.PIDFile, s.Spec.Service, s.Spec.Unit)
 	within := func(dir string) bool { return strings.HasPrefix(own, dir) }
 	switch {
 	case !path.IsAbs(own), slices.ContainsFunc([]string{"/run/", "/var/run/", "/dev/", "/etc/"}, within):
-		return "/var/lib/theseus-upgrade/kept-" + strings.NewReplacer("/", "_", "@", "_").Replace(own)
+		dir := "/theseus-upgrade/kept-" + strings.NewReplacer("/", "_", "@", "_").Replace(own)
+		// SELinux starts no service from /var/lib, which releases up to 0.5.0 used. But /opt may be read-only.
+		return []string{"/opt" + dir, "/var/lib" + dir}
 	case s.Spec.PIDFile != "":
-		return own + KeptSuffix
+		return []string{own + KeptSuffix}
 	}
-	return path.Join(own, "program"+KeptSuffix)
+	return []string{path.Join(own, "program"+KeptSuffix)}
 }
 
 const keepScript = `umask 022; make_dirs "${2%/*}" && cat -- "$1" >"$2.new" && chmod 755 "$2.new" &&
@@ -63,18 +65,31 @@ func (s *Host) Keep(ctx context.Context, st State, label string) (Program, error
 			from, name = "/proc/"+pid+"/exe", cmp.Or(name, p.Exe)
 		}
 	}
-	if s.FreeBytes(ctx, s.keptDir()) < keepRoom {
-		return Program{}, fmt.Errorf("%s%s needs %d MiB of free space", s.keptDir(), s.Where(), keepRoom>>20)
+	var failures []error
+	for _, dir := range s.keptDirs() {
+		// Theseus behaves according to the name that it is started under.
+		kept := Program{Binary: path.Join(dir, label, path.Base(name))}
+		err := s.keepAs(ctx, from, kept, pid)
+		if err == nil {
+			return kept, nil
+		}
+		failures = append(failures, err)
 	}
-	// Theseus behaves according to the name that it is started under.
-	kept := Program{Binary: path.Join(s.keptDir(), label, path.Base(name))}
+	return Program{}, errors.Join(failures...)
+}
+
+// keepAs copies a file to kept, and makes sure that the user of process pid can run it there.
+func (s *Host) keepAs(ctx context.Context, from string, kept Program, pid string) error {
+	if dir := path.Dir(kept.Binary); s.FreeBytes(ctx, dir) < keepRoom {
+		return fmt.Errorf("%s%s needs %d MiB of free space", path.Dir(dir), s.Where(), keepRoom>>20)
+	}
 	if _, err := s.Script(ctx, keepScript, from, kept.Binary); err != nil {
-		return Program{}, fmt.Errorf("copy it to %s: %w", kept, err)
+		return fmt.Errorf("copy it to %s: %w", kept, err)
 	}
 	if _, err := s.TellVersion(ctx, kept); err != nil {
-		return Program{}, err
+		return err
 	}
-	return kept, s.ExecutableBy(ctx, pid, kept.Binary)
+	return s.ExecutableBy(ctx, pid, kept.Binary)
 }
 
 // Unchanged compares the files.
@@ -95,8 +110,13 @@ else a=$(sha256sum <"$1") && b=$(sha256sum <"$2") && { [ "$a" != "$b" ] || echo 
 func (s *Host) DiscardKept(ctx context.Context, except ...Program) error {
 	const script = `d=$1; shift; for f in "$d"/*/*; do
 		for used; do [ ! "$f" -ef "$used" ] || continue 2; done; rm -f -- "$f" || exit 1
-	done; rmdir -- "$d"/* "$d" 2>/dev/null; true`
+	done; rmdir -- "$d"/* "$d" 2>/dev/null
+	case $d in /opt/theseus-upgrade/*) rmdir /opt/theseus-upgrade 2>/dev/null ;; esac; true`
 	used := lists.Map(except, func(p Program) string { return p.Binary })
-	_, err := s.Script(ctx, script, append([]string{s.keptDir()}, used...)...)
-	return err
+	for _, dir := range s.keptDirs() {
+		if _, err := s.Script(ctx, script, append([]string{dir}, used...)...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
