@@ -67,6 +67,13 @@ func TestCheckSettings(t *testing.T) {
 		{"theseus", config, "", "snapshot-count: many", "snapshot-count"},
 		{"theseus", "--audit-log audit.log --enable-v2", "", "", ""},
 		{"theseus", "--audit-logs audit.log", "", "", "flag --audit-logs"},
+		{"theseus", "--name=a", "ETCD_NAME=a", "", ""},
+		{"theseus", "--name=a", "ETCD_NAME=b", "", "shadowed"},
+		{"theseus", "--listen-client-urls=", "", "", "flag --listen-client-urls"},
+		{"theseus", "--name=", "", "", "flag --name is empty"},
+		{"3.5", "--listen-peer-urls= --initial-cluster=a=http://a:1,b=http://b:1", "", "", "flag --listen-peer-urls"},
+		{"3.5", "--snapshot-count=", "", "", "flag --snapshot-count"},
+		{"3.5", "--wal-dir= --listen-metrics-urls=", "", "", ""},
 		{"theseus", "--log-level=loud", "", "", "log level"},
 	} {
 		t.Run(c.program+" "+c.args, func(t *testing.T) {

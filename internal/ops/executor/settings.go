@@ -107,7 +107,8 @@ func (s start) trialFlags(r release) []trialFlag {
 			return
 		}
 		word := "--" + st.Name + "=" + computedPart().ReplaceAllString(st.Value, "0")
-		all = append(all, trialFlag{st.Name, word, st.Source, st.Key, st.Value == "" || computed(st.Value)})
+		guessed := computed(st.Value) || (st.Value == "" && s.partial)
+		all = append(all, trialFlag{st.Name, word, st.Source, st.Key, guessed})
 	}
 	for _, arg := range setting.Split(s.args) {
 		add(setting.Setting{Name: arg.Name, Value: arg.Value, Source: setting.FromFlag})
@@ -182,6 +183,9 @@ func (s start) validate(r release) error {
 	if s.partial || !s.effective.Known() {
 		return nil
 	}
+	if err := s.emptyFlag(r); err != nil {
+		return err
+	}
 	if r.theseus {
 		return s.validateTheseus()
 	}
@@ -189,6 +193,23 @@ func (s start) validate(r release) error {
 		return nil
 	}
 	return cmp.Or(s.shadowedVariable(r), s.textDuration(r), s.validateTimeouts())
+}
+
+// emptyFlag refuses an empty flag that parses, but with which the member would exit or be unreachable.
+func (s start) emptyFlag(r release) error {
+	needed := []string{"listen-client-urls"}
+	if r.theseus {
+		needed = append(needed, "name")
+	}
+	if strings.Contains(s.effective.Value("initial-cluster"), ",") {
+		needed = append(needed, "listen-peer-urls")
+	}
+	for _, flag := range needed {
+		if st := s.effective.Get(flag); st.Source == setting.FromFlag && st.Value == "" {
+			return fmt.Errorf("the flag --%s is empty, as when it is filled from a variable that is not set", flag)
+		}
+	}
+	return nil
 }
 
 // validateTheseus applies this release's checks, which every earlier release's settings pass.

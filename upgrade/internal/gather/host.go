@@ -60,7 +60,11 @@ func (g *gatherer) host(ctx context.Context, m *plan.Member, h survey.Host, x ho
 	}
 	st := h.State
 	m.Running, m.Binary, m.Image, m.Package = st.Running, st.Program.Binary, st.Program.Image, st.Program.Package
-	m.Args, m.Env, m.File, m.Free = st.Args, st.Env, st.File, st.Free
+	if err := nextStart(ctx, m, h); err != nil {
+		m.HostErr = remote.OneLine(err)
+		return nil
+	}
+	m.Free = st.Free
 	if m.Unmeasured = st.DataDir == ""; !m.Unmeasured && st.Free == 0 {
 		why := "the disk of " + st.DataDir + " is full, or df fails there"
 		m.Unknown = append(m.Unknown, facts.Unknown{Fact: facts.FactFreeSpace, Why: why})

@@ -1,9 +1,11 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"theseus/internal/ops/executor"
@@ -37,14 +39,23 @@ func (x *service) program(ctx context.Context) (string, error) {
 	return now, err
 }
 
+// launchServiceDir prints the service's directory, its script, and the variables that its supervisor passes on.
+const launchServiceDir = `cd "$1" && pwd -P && cat run && printf '\0' || exit
+for p in /proc/[0-9]*; do
+	[ "$p/cwd" -ef . ] && read -r name <"$p/comm" && case $name in runsv | s6-supervise) cat "$p/environ" ;; esac
+done 2>/dev/null; true`
+
 func (d serviceDir) launch(ctx context.Context) (executor.Launch, error) {
 	// The supervisor's link to the directory is resolved, as it is for the script.
-	out, err := d.Script(ctx, `cd "$1" && pwd -P && cat run`, d.dir)
+	out, err := d.Script(ctx, launchServiceDir, d.dir)
 	if err != nil {
 		return executor.Launch{}, err
 	}
-	dir, text, _ := strings.Cut(out, "\n")
-	return executor.ReadScript(text, executor.Launch{Dir: dir}, d.ScriptFiles(ctx))
+	parts := strings.Split(out, "\x00")
+	dir, text, _ := strings.Cut(parts[0], "\n")
+	from := executor.Launch{Dir: dir, Env: setting.Environment(parts[1:])}
+	delete(from.Env, "PWD") // it is that of the supervisor's parent
+	return executor.ReadScript(text, from, d.ScriptFiles(ctx))
 }
 
 // launchOpenRC prints how a script starts its command, and then the member's variables.
@@ -80,6 +91,10 @@ func (o openrc) launch(ctx context.Context) (executor.Launch, error) {
 	got[2], got[3] = strings.ReplaceAll(got[2], "\n", " "), strings.ReplaceAll(got[3], "\n", " ")
 	files := o.ScriptFiles(ctx)
 	l := executor.Launch{Dir: got[0], User: got[1], Env: setting.Environment(got[4:])}
+	os.Expand(got[3], func(name string) string { // eval also sees variables that are not exported
+		l.Env[name] = cmp.Or(l.Env[name], executor.Unknown)
+		return ""
+	})
 	daemon, err := executor.ReadScript("etcd "+got[2], l, executor.ScriptFiles{Read: files.Read})
 	if err != nil {
 		return l, err

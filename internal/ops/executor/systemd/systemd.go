@@ -86,6 +86,9 @@ func (x *systemd) show(ctx context.Context) (loaded, error) {
 	if u["LoadState"] != "loaded" {
 		return nil, fmt.Errorf("query systemd for %s%s: it is %s: set host.unit to the member's unit", x.unit, x.Host.Where(), u["LoadState"])
 	}
+	if files, ok := u["EnvironmentFile"]; ok { // as older versions print it, such as 219 on CentOS 7
+		u["EnvironmentFiles"] = files
+	}
 	return u, nil
 }
 

@@ -24,6 +24,9 @@ func (x *systemd) Definition(ctx context.Context) (executor.Definition, error) {
 	if err != nil {
 		return executor.Definition{}, err
 	}
+	if lines, err = x.withManagerVariables(ctx, d.command(), lines); err != nil {
+		return executor.Definition{}, err
+	}
 	l := executor.Launch{Env: setting.Environment(lines), Dir: strings.TrimLeft(u["WorkingDirectory"], "!-")}
 	if l.Dir == "~" {
 		l.Dir = executor.Unknown
@@ -48,6 +51,27 @@ func (x *systemd) Definition(ctx context.Context) (executor.Definition, error) {
 		}
 	}
 	return def, nil
+}
+
+// withManagerVariables adds to a unit's variables those that its command takes from systemd's own environment.
+func (x *systemd) withManagerVariables(ctx context.Context, command execLine, lines []string) ([]string, error) {
+	if !strings.Contains(command.rest, "$") {
+		return lines, nil
+	}
+	out, err := x.Run(ctx, "systemctl", "show-environment")
+	if err != nil {
+		return nil, fmt.Errorf("query the environment of systemd: %w", err)
+	}
+	var used []string
+	for name, value := range setting.Environment(strings.Split(out, "\n")) {
+		if strings.HasPrefix(value, "$'") {
+			value = strings.Join(looseWords(value[1:]), " ")
+		}
+		if strings.Contains(command.rest, name) {
+			used = append(used, name+"="+value)
+		}
+	}
+	return append(used, lines...), nil
 }
 
 // launch returns how a command that is started as l starts the member.

@@ -48,6 +48,29 @@ func TestSettingsIn(t *testing.T) {
 	}
 }
 
+// The answers of systemctl have the form of systemd 219.
+func TestVariablesOfOldSystemd(t *testing.T) {
+	dir := t.TempDir()
+	hosttest.WriteFile(t, dir+"/variables", `ETCD_NAME="a"`)
+	hosttest.WriteFile(t, dir+"/unit", "[Service]\nExecStart=/opt/none/etcd --name=${ETCD_NAME} --max-wals=${WALS}\n")
+	x := open(t, executor.Spec{Unit: "theseus-test-definition"}).(*systemd)
+	answers := map[string]string{
+		"show-environment": "ETCD_NAME=b\nWALS=3\n",
+		"show": "LoadState=loaded\nFragmentPath=" + dir + "/unit\n" +
+			"EnvironmentFile=" + dir + "/variables (ignore_errors=yes)\n",
+	}
+	x.Local = func(ctx context.Context, argv []string, stdin io.Reader, out, said io.Writer) (int, error) {
+		if argv[0] != "systemctl" {
+			return hostshell.RunHere(ctx, argv, stdin, out, said)
+		}
+		_, err := io.WriteString(out, answers[argv[1]])
+		return 0, err
+	}
+	if d, err := x.Definition(t.Context()); err != nil || strings.Join(d.Args, " ") != "--name=a --max-wals=3" {
+		t.Errorf("got %q, %v", d.Args, err)
+	}
+}
+
 // TestDefinitionBeforeReload reads real files that were edited after systemd loaded them. Only the
 // answer of systemctl is given; TestSystemd does the same with a real systemd.
 func TestDefinitionBeforeReload(t *testing.T) {
