@@ -9,6 +9,7 @@ import (
 
 	"theseus/internal/cli/command"
 	"theseus/internal/ops/lists"
+	"theseus/internal/ops/traps"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
 	"theseus/upgrade/review"
@@ -111,7 +112,7 @@ func (v *verb) propose(ctx context.Context, o rollout.RunOptions, a applyFlags) 
 	if plan.Blocked(remarks) {
 		return proposal{}, v.blocked(ctx, o, remarks)
 	}
-	if given := rollout.WithFinish(o.Plan); len(given.Steps) > 0 {
+	if given := rollout.WithFinish(rollout.WithoutProtection(o.Plan)); len(given.Steps) > 0 {
 		if !rollout.SameSteps(given, p) {
 			return proposal{}, command.Exit{Code: command.CodeBlocked, Text: fmt.Sprintf(
 				"the cluster has changed since %s was created; nothing was changed. Create and review a new plan: %s",
@@ -121,6 +122,10 @@ func (v *verb) propose(ctx context.Context, o rollout.RunOptions, a applyFlags) 
 			given.Steps[i].V2 = p.Steps[i].V2
 		}
 		p = given
+	}
+	// A saved plan that has no such steps was reviewed without them.
+	if a.planFile == "" || len(rollout.TrapLines(o.Plan, nil)) > 0 {
+		p, v.manual = rollout.WithProtection(ctx, v.inv, p)
 	}
 	return proposal{f, p, remarks}, nil
 }
@@ -149,7 +154,7 @@ func (v *verb) showPlan(w io.Writer, p plan.Plan, remarks []plan.Remark) error {
 	if len(p.Steps) > 0 {
 		_, _ = fmt.Fprintf(w, "%s: from %s to %s in %d steps\n", p.Cluster, p.From, p.To, len(p.Steps))
 		rollout.ShowSteps(w, p.Steps)
-		_, _ = fmt.Fprintln(w)
+		_, _ = fmt.Fprintln(w, traps.Text(v.manual))
 	}
 	return v.showRemarks(w, remarks)
 }

@@ -3,11 +3,13 @@ package cli
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"theseus/internal/cli/help"
+	"theseus/internal/ops/traps"
 	"theseus/upgrade/internal/rollout"
 )
 
@@ -37,8 +39,7 @@ func (v *verb) finish(c consent) error {
 	}
 	switch now := run.Progress; {
 	case now.Ended == rollout.Ended:
-		_, err := fmt.Fprintf(v.Stdout, "%s: the upgrade is already complete and has no version pin\n", v.inv.Cluster)
-		return err
+		return v.finishAgain(c)
 	case len(run.Records) == 0 || now.Ended != "":
 		return fmt.Errorf("no upgrade in %s is waiting for 'finish': to remove a version pin that was set manually, run 'theseus ctl hold end'", v.inv.State)
 	case now.Back != nil && now.Back.Cause == "":
@@ -52,6 +53,21 @@ func (v *verb) finish(c consent) error {
 		return fmt.Errorf("not all members are upgraded yet%s: %s continues, %s shows what remains",
 			remaining, rollout.Command(v.file, "apply"), rollout.Command(v.file, "status"))
 	}
+	return v.runFinish(c)
+}
+
+// finishAgain removes the traps that a complete upgrade has left, as one by an earlier release has.
+func (v *verb) finishAgain(c consent) error {
+	s, _ := rollout.Inspect(v.inv, v.file) // status reports why the hosts cannot be read
+	if slices.ContainsFunc(s.Traps, traps.IsAutomatic) && !v.dryRun {
+		return v.runFinish(c)
+	}
+	_, err := fmt.Fprintf(v.Stdout, "%s: the upgrade is already complete and has no version pin\n%s",
+		v.inv.Cluster, traps.Text(s.Traps))
+	return err
+}
+
+func (v *verb) runFinish(c consent) error {
 	v.brief = true
 	return v.withRun(c, func(ctx context.Context, o rollout.RunOptions) error {
 		o.Finish = true

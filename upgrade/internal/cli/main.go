@@ -16,6 +16,7 @@ import (
 	"theseus/internal/cli/help"
 	"theseus/internal/cli/runcli"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/traps"
 )
 
 // Command returns the command "theseus upgrade".
@@ -48,6 +49,8 @@ type verb struct {
 	verbose bool // show routine findings and every step; it overrides brief
 	brief   bool // show only the main steps of a run, and a short summary
 	dryRun  bool
+
+	manual []traps.Trap // those that the latest plan leaves to the operator
 }
 
 // The descriptions of flags that several verbs have.

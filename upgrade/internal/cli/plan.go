@@ -98,6 +98,7 @@ func (v *verb) plan(hold *holdFlags, binary string) error {
 		return err
 	}
 	p, remarks := hold.evaluate(f)
+	p, v.manual = rollout.WithProtection(ctx, v.inv, p)
 	if v.Format == "json" {
 		err = encode(v.Stdout, p)
 		if err == nil && len(remarks) > 0 {

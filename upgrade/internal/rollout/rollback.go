@@ -145,6 +145,10 @@ func (r rollback) beginBack(ctx context.Context) error {
 		refusal.State = r.check.State()
 		return refusal
 	}
+	if r.o.real() {
+		protected, _ := WithProtection(ctx, r.o.Inventory, plan.Plan{Steps: w.steps})
+		w.steps = protected.Steps
+	}
 	return r.stopped(r.j.Append(record{Kind: journal.Back, Text: r.member, Steps: w.steps, Undoes: w.undoes}))
 }
 
@@ -177,6 +181,9 @@ func (r rollback) endBack(ctx context.Context) error {
 			Next:  "start or repair the other members; " + r.command("rollback") + " rolls back what remains"}
 	}
 	if err := r.promise.complete(ctx); err != nil {
+		return err
+	}
+	if err := sweep(ctx, r.run); err != nil {
 		return err
 	}
 	if r.member == "" && !r.moved(r.steps) {

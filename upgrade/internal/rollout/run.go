@@ -20,6 +20,7 @@ import (
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/traps"
 	"theseus/internal/shellquote"
 	"theseus/internal/vfs"
 	"theseus/internal/wait"
@@ -95,6 +96,7 @@ type run struct {
 	redone      map[string]bool       // members that were found on their old program, and upgraded again
 	idle        map[string]*stopwatch // how long a member has been out of the quorum, since the last start
 	programs    *programs
+	traps       []traps.Trap // those that remain at the end
 	promise     *promise
 }
 
@@ -233,6 +235,8 @@ func (r *run) prepare(ctx context.Context) error {
 
 // SameSteps reports whether two plans do the same things in the same order.
 func SameSteps(a, b plan.Plan) bool {
+	a = WithoutProtection(a)
+	b = WithoutProtection(b)
 	return slices.EqualFunc(WithFinish(a).Steps, WithFinish(b).Steps, func(s, t plan.Step) bool {
 		return s.ID == t.ID && s.Kind == t.Kind && s.Member == t.Member
 	})
@@ -276,6 +280,9 @@ func (r *run) forward(ctx context.Context) error {
 	}
 	if err := r.promise.complete(ctx); err != nil {
 		r.redo([]string{stepOf(r.steps, plan.Finish).ID}) // the next run looks for members to upgrade again before it
+		return err
+	}
+	if err := sweep(ctx, r); err != nil {
 		return err
 	}
 	if r.partial() {
@@ -385,6 +392,9 @@ func (r *run) continues(flags ...string) string {
 // a member waits to be started.
 func (r *run) before(ctx context.Context, steps []plan.Step, i int) error {
 	s := steps[i]
+	if protects(s) {
+		return r.keepLock(ctx)
+	}
 	if critical(s.Kind) || r.undoing() || (s.Kind == plan.Stop && r.isDown(context.WithoutCancel(ctx), s.Member)) {
 		return nil
 	}

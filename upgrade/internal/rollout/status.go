@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+	"time"
 
 	"theseus/glance"
 	"theseus/internal/ops/display"
@@ -14,6 +16,7 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/ops/traps"
 	"theseus/internal/vfs"
 	"theseus/upgrade/internal/learnerfile"
 	"theseus/upgrade/plan"
@@ -35,6 +38,7 @@ type Status struct {
 	Learner string       `json:"learner,omitempty"` // of a rehearsal, which is in the cluster or was left there
 	Members []glance.Row `json:"members"`
 	Summary *Summary     `json:"summary,omitempty"`
+	Traps   []traps.Trap `json:"traps,omitempty"` // that etcd's installer has left on the hosts
 }
 
 // Report is a Status with what its text needs.
@@ -43,6 +47,9 @@ type Report struct {
 	plan  plan.Plan
 	views []view
 }
+
+// trapsTimeout keeps a host that is down from delaying the status for long.
+const trapsTimeout = 15 * time.Second
 
 // Inspect reads the journal and queries the members. file is how commands in the report name the
 // inventory.
@@ -78,6 +85,12 @@ func Inspect(inv *inventory.Inventory, file string) (Report, error) {
 	}
 	if s.State == Ended || s.Felt != "" {
 		s.Back = Ways[wayNow(run.Plan.Steps, views)]
+	}
+	if len(run.Records) > 0 && !s.Busy {
+		s.Traps = traps.FindAll(context.Background(), exposed(inv, views, run.Plan.Steps, run.Progress), trapsTimeout)
+	}
+	if s.State == Ended && slices.ContainsFunc(s.Traps, traps.IsAutomatic) {
+		s.Next = Command(file, "finish") + " makes those of the fixes below that it can"
 	}
 	return Report{s, run.Plan, views}, nil
 }
@@ -167,6 +180,7 @@ func (s Report) Show(w io.Writer) error {
 		}
 	}
 	b.WriteString("\n" + strings.Join(display.MemberTable(views, runner.Step{}), "\n") + "\n")
+	b.WriteString(traps.Text(s.Traps))
 	if _, err := io.WriteString(w, b.String()); err != nil || s.Summary == nil {
 		return err
 	}

@@ -66,6 +66,8 @@ var acts = map[plan.Kind]func(r *run, ctx context.Context, s plan.Step) (string,
 	plan.Lower:        (*run).lower,
 	plan.Hold:         hold,
 	plan.Release:      release,
+	Protect:           protect,
+	unprotect:         protect,
 	plan.Finish:       (*run).finishHosts,
 }
 

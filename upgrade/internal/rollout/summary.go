@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/traps"
 	"theseus/internal/vfs"
 	"theseus/upgrade/plan"
 )
@@ -34,6 +35,7 @@ type Summary struct {
 	Backup  string          `json:"backup,omitempty"`
 	Members []MemberSummary `json:"members"`
 	Clients Felt            `json:"clients"`
+	Traps   []traps.Trap    `json:"traps,omitempty"` // that remain on the hosts; not stored
 }
 
 // MemberSummary is one member's part.
@@ -87,6 +89,7 @@ func (r *run) finish(err error) Summary {
 	if text, err := json.MarshalIndent(s, "", "  "); err == nil {
 		_ = vfs.WriteFileAtomic(r.o.FS, r.j.Path(journal.SummaryName), append(text, '\n'), 0o600)
 	}
+	s.Traps = r.traps
 	return s
 }
 
@@ -186,6 +189,7 @@ func (s Summary) show(w io.Writer, full bool) error {
 	if full && s.Backup != "" {
 		fmt.Fprintf(&b, "  backup       %s\n", s.Backup)
 	}
+	b.WriteString(traps.Text(s.Traps))
 	_, err := io.WriteString(w, b.String())
 	return err
 }

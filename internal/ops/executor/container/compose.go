@@ -3,10 +3,15 @@ package container
 import (
 	"context"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
+
+	shipped "theseus/internal/cli/image"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 )
 
 // Compose finds a service's containers by their labels, whatever their names are. If the kept
@@ -116,4 +121,59 @@ func labelChanges(from, to map[string]string) (changes []string) {
 	}
 	slices.Sort(changes)
 	return changes
+}
+
+// Origin says what has made a member's container, and what it takes to make the same one from its image.
+type Origin struct {
+	Remade  bool     // by this tool, so that whatever made it first may not know of its image
+	Service string   // of Compose, or empty
+	Dir     string   // of the Compose project
+	Files   []string // of that project, in order; Compose before 1.25 does not record them
+
+	Entrypoint, Cmd []string
+	OwnEntrypoint   bool     // the image's entrypoint would not run Cmd in the same way
+	OwnCmd          bool     // Cmd is not the image's
+	User, WorkDir   string   // empty if they are the image's
+	Settings        []string // the ETCD_* variables that are not the image's, as NAME=value
+}
+
+// Origin reads the member's container and its image.
+func (x *containers) Origin(ctx context.Context) (Origin, error) {
+	got, err := x.live(ctx)
+	if err != nil {
+		return Origin{}, err
+	}
+	img, err := x.on.image(ctx, got.Container.Image)
+	return originOf(got.Container, imageConfig(img)), err
+}
+
+func originOf(c container.InspectResponse, img imageDefaults) Origin {
+	conf := c.Config
+	o := Origin{
+		Remade:     conf.Labels[ofLabel] != "",
+		Entrypoint: without(conf.Entrypoint, []string{""}),
+		Cmd:        conf.Cmd,
+		OwnCmd:     !slices.Equal(conf.Cmd, img.Cmd),
+		Settings:   lists.Filter(without(conf.Env, img.Env), isSetting),
+	}
+	passedOn := len(o.Entrypoint) == 0 && shipped.Is(img.Env) &&
+		executor.NamesProgram(slices.Concat(img.Entrypoint, conf.Cmd))
+	o.OwnEntrypoint = !passedOn && !slices.Equal(o.Entrypoint, img.Entrypoint)
+	if conf.User != img.User {
+		o.User = conf.User
+	}
+	if conf.WorkingDir != img.WorkingDir {
+		o.WorkDir = conf.WorkingDir
+	}
+	if !composeSees(c) {
+		return o
+	}
+	o.Service = conf.Labels["com.docker.compose.service"]
+	o.Dir = conf.Labels["com.docker.compose.project.working_dir"]
+	for file := range strings.SplitSeq(conf.Labels["com.docker.compose.project.config_files"], ",") {
+		if file != "" {
+			o.Files = append(o.Files, path.Clean(file))
+		}
+	}
+	return o
 }
