@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
+	"path/filepath"
 	"slices"
 
 	"github.com/spf13/pflag"
@@ -23,9 +24,9 @@ import (
 func WithHost(add frame.Command) frame.Command {
 	add.Long += `
 
-In a cluster from 'theseus cluster create', --host does the preparation: it sets the member
-up like the others, with their program and settings, and lists it in the inventory. For a
-local cluster, give --host 127.0.0.1.`
+In a cluster from 'theseus cluster create', or a migrated one under systemd or Docker,
+--host does the preparation: it sets the member up with the others' program and settings,
+and lists it in the inventory. For a local cluster, give --host 127.0.0.1.`
 	add.Example += "\ntheseus cluster add m4 --host 10.0.0.4 -f prod/cluster.yaml"
 	add.Prelude = func(flags *pflag.FlagSet, _ frame.Job) frame.Prelude { return newHostJob(flags, false) }
 	return add
@@ -35,8 +36,9 @@ local cluster, give --host 127.0.0.1.`
 func WithNewHost(replace frame.Command) frame.Command {
 	replace.Long += `
 
-In a cluster from 'theseus cluster create', --host does that: it sets the member up on a new
-or reinstalled host, with the program and the settings that the others have now.`
+In a cluster from 'theseus cluster create', or a migrated one under systemd or Docker,
+--host does that: it sets the member up on a new or reinstalled host, with the program and
+the settings that the others have now.`
 	replace.Example += "\ntheseus cluster replace m3 --host 10.0.0.4 -f prod/cluster.yaml"
 	replace.Prelude = func(flags *pflag.FlagSet, _ frame.Job) frame.Prelude { return newHostJob(flags, true) }
 	return replace
@@ -49,11 +51,14 @@ type hostJob struct {
 	replaces bool
 	host     string
 	place    place
+	caKeys   []string
 }
 
 func newHostJob(flags *pflag.FlagSet, replaces bool) *hostJob {
 	j := &hostJob{replaces: replaces}
 	flags.StringVar(&j.host, "host", "", "first set the member up on the host at `ADDRESS[/INTERNAL]`")
+	flags.StringArrayVar(&j.caKeys, "ca-key", nil,
+		"in a migrated cluster, sign the member's certificates with the CA key in `FILE`; repeat for a second CA")
 	j.register(flags, "the other members'")
 	flags.Lookup("data-root").DefValue = "" // it is the other members'
 	return j
@@ -62,12 +67,12 @@ func newHostJob(flags *pflag.FlagSet, replaces bool) *hostJob {
 var hostFlags = []string{"host", "ssh", "ssh-key", "sudo", "binary", "certs", "data-root"}
 
 // Wanted implements frame.Prelude.
-func (j *hostJob) Wanted() bool { return j.given(hostFlags...) != "" }
+func (j *hostJob) Wanted() bool { return j.given(hostFlags...) != "" || len(j.caKeys) > 0 }
 
 // Request implements frame.Job.
 func (j *hostJob) Request(args []string) (words []string, err error) {
 	if j.host == "" || len(args) == 0 {
-		return nil, fmt.Errorf("%s needs a member's name and --host ADDRESS", j.given(hostFlags...))
+		return nil, fmt.Errorf("%s needs a member's name and --host ADDRESS", cmp.Or(j.given(hostFlags...), "--ca-key"))
 	}
 	if j.place, err = parsePlace(args[0], j.host); err != nil {
 		return nil, fmt.Errorf("--host %w", err)
@@ -78,7 +83,25 @@ func (j *hostJob) Request(args []string) (words []string, err error) {
 	if err := cmp.Or(j.check(), checkName("member", j.place.name)); err != nil {
 		return nil, err
 	}
-	return slices.Concat(args[:1], j.words("standby"), j.words(hostFlags...)), nil
+	for i, file := range j.caKeys {
+		if j.caKeys[i], err = filepath.Abs(file); err != nil {
+			return nil, err
+		}
+	}
+	return slices.Concat(args[:1], j.words("standby"), j.hostWords()), nil
+}
+
+// hostWords returns the flags that describe the host, as they were given.
+func (j *hostJob) hostWords() []string {
+	words := j.words(hostFlags...)
+	for _, file := range j.caKeys {
+		words = append(words, "--ca-key="+file)
+	}
+	return words
+}
+
+func (j *hostJob) standby(env *frame.Env) bool {
+	return env.Inventory.IsStandby(j.place.name) || slices.Contains(j.words("standby"), "--standby")
 }
 
 // Plan implements frame.Job.
@@ -87,8 +110,8 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 	if done, err := inPlace(ctx, env, j.place); done || err != nil {
 		return p, err
 	}
-	standby := env.Inventory.IsStandby(name) || slices.Contains(j.words("standby"), "--standby")
-	like, err := readModel(ctx, env, name)
+	standby := j.standby(env)
+	like, err := readAnyModel(ctx, env, name)
 	if err := cmp.Or(j.checkCluster(ctx, env, standby), err); err != nil {
 		return p, err
 	}
@@ -102,12 +125,23 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 	if p.Warnings, err = s.examine(ctx, env, []place{j.place}, like.Member); err != nil {
 		return p, err
 	}
-	s.Members[0].Settings = inherit(s.Members[0], like, standby)
+	if like.site == nil {
+		s.Members[0].Settings = inherit(s.Members[0], like, standby)
+	}
 	s.Entries = map[string]string{name: entryText(s.Members[0], standby, ", ")}
 	if earlier.Started {
 		return s.planRelist(env)
 	}
-	if err := j.checkPeerCA(ctx, env, like); err != nil {
+	var sources []string
+	switch {
+	case like.site != nil:
+		sources, err = j.planSite(ctx, env, &p, &s, like)
+	case len(j.caKeys) > 0:
+		err = runner.Refuse("leave it out, or use --certs", "--ca-key applies only to a migrated cluster")
+	default:
+		err = j.checkPeerCA(ctx, env, like)
+	}
+	if err != nil {
 		return p, err
 	}
 	if earlier.Claim != "" {
@@ -118,7 +152,7 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 		second = "A second plan then puts it in the place of the old " + name + ", and is confirmed separately."
 	}
 	p.Summary = slices.Concat([]string{fmt.Sprintf("Set up %s like %s, without starting it:", name, like.Name)},
-		describe(s.Members), []string{second})
+		describe(s.Members), sources, []string{second})
 	return p, s.planPrelude(env, &p)
 }
 
@@ -184,7 +218,7 @@ func (j *hostJob) checkCluster(ctx context.Context, env *frame.Env, standby bool
 		}
 		if !judge.Removed(name) {
 			address, _ := provision.AddressOf(entry)
-			move := env.Command(append([]string{"replace", name}, j.words(hostFlags...)...)...)
+			move := env.Command(append([]string{"replace", name}, j.hostWords()...)...)
 			return runner.Refuse("give the new member another name; to move "+name+", run "+move,
 				"%s already lists %s, at %s", env.File, name, address)
 		}

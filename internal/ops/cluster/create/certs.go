@@ -179,6 +179,9 @@ func makeAuthorities(env *frame.Env, certs supplied) error {
 
 // certificates returns the files of a member: the supplied ones, or ones from the cluster's CAs.
 func (s setup) certificates(env *frame.Env, m provision.Member) (pki.Member, error) {
+	if s.Site != nil { // it installs them itself
+		return pki.Member{}, nil
+	}
 	if certs := (supplied{env.Inventory.FS(), s.Certs}); certs.hasLeaves(s.Members) {
 		return certs.member(m)
 	}

@@ -82,9 +82,9 @@ func TestInventory(t *testing.T) {
 // newLike returns a member at an address that is set up like one at 10.0.0.1.
 func newLike(state executor.State, address string, standby bool) (provision.Member, error) {
 	j := newHostJob(pflag.NewFlagSet("add", pflag.ContinueOnError), false)
-	like := model{provision.Listed("c", inventory.Member{
+	like := model{Member: provision.Listed("c", inventory.Member{
 		Name: "m1", Endpoint: "https://10.0.0.1:3000", Host: host.Spec{Kind: "systemd", SSH: "ops@a:2222", Sudo: true},
-	}), state}
+	}), state: state}
 	m, err := j.memberLike(&inventory.Inventory{Cluster: "c"}, like, place{name: "m4", address: address})
 	m.Settings = inherit(m, like, standby)
 	return m, err

@@ -33,6 +33,8 @@ type setup struct {
 	Entries map[string]string `json:"entries,omitempty"`
 	// Lost are the members whose entries are given up because their hosts are.
 	Lost []string `json:"lost,omitempty"`
+	// Site has the files of the one new member of a migrated cluster.
+	Site *siteFiles `json:"site,omitempty"`
 }
 
 func (s setup) names() []string {
@@ -60,6 +62,9 @@ func entryOf(env *frame.Env, m provision.Member) inventory.Member {
 
 // describes reports whether an entry of the inventory is that of m.
 func describes(entry inventory.Member, m provision.Member) bool {
+	if m.Site != nil && !provision.Created(m.Cluster, entry) { // the site's own definition, at the same address
+		return false
+	}
 	return memberurl.Equal(entry.Endpoint, m.ClientURL())
 }
 
@@ -123,6 +128,9 @@ func (s setup) install(ctx context.Context, run *frame.Run) (string, error) {
 	defer cancel()
 	return "installed", onEach(s.Members, func(m provision.Member) error {
 		err := withMachine(run.Env, m, func(machine provision.Machine) error { return machine.Install(ctx, certs[m.Name]) })
+		if err == nil && s.Site != nil {
+			err = s.Site.install(ctx, run.Env, m)
+		}
 		if errors.Is(err, provision.ErrClaimed) {
 			return runner.Refuse(
 				"check that no host is listed under two addresses, and that nobody else is creating this cluster",

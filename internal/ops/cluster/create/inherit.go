@@ -28,26 +28,25 @@ import (
 type model struct {
 	provision.Member
 	state executor.State
+	site  *site // nil in a created cluster
 }
 
 // readModel returns a member that create has set up, as it is defined now. It prefers one that runs, because a
 // member that was removed has missed later changes.
 func readModel(ctx context.Context, env *frame.Env, except ...string) (model, error) {
 	var stopped model
-	refusal := &frame.Refusal{
-		Why:  "--host needs a cluster that 'theseus cluster create' has set up",
-		Next: "define the member on its host and in the inventory, and leave out --host",
-	}
+	refusal := runner.Refuse(byHand, "--host needs another member that runs Theseus under systemd or Docker")
 	for _, m := range env.Inventory.Members {
 		if !provision.Created(env.Inventory.Cluster, m) || slices.Contains(except, m.Name) {
 			continue
 		}
 		h := env.Hosts().One(ctx, survey.Process, m.Name)
-		found, flags := model{provision.Listed(env.Inventory.Cluster, m), h.State}, h.State.Settings()
+		found := model{Member: provision.Listed(env.Inventory.Cluster, m), state: h.State}
+		flags := h.State.Settings()
 		switch {
 		case h.StateErr != nil:
 			refusal = runner.Refuse(runner.TryAgain, "cannot read the settings of %s: %s", m.Name, remote.OneLine(h.StateErr))
-		case flags.ConfigFile() != "" || len(flags.Values()) == 0:
+		case flags.ConfigFile() != "" || len(flags.Values()) == 0 || followsSite(h.State):
 		case h.Running:
 			return found, nil
 		default:
@@ -62,6 +61,9 @@ func readModel(ctx context.Context, env *frame.Env, except ...string) (model, er
 
 // memberLike describes a new member at a place, without its settings.
 func (o *hostOptions) memberLike(inv *inventory.Inventory, like model, p place) (m provision.Member, err error) {
+	if like.site != nil {
+		return o.siteMember(like, p)
+	}
 	dataDir := like.state.Settings().DataDir()
 	m = provision.Member{
 		Cluster: inv.Cluster, Name: p.name, Kind: like.Kind, Login: o.loginLike(like.Login, p.address),

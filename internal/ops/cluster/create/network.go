@@ -95,7 +95,7 @@ func checkPeerPorts(ctx context.Context, env *frame.Env, added, existing []provi
 	health.Each(len(routes), func(i int) {
 		r := &routes[i]
 		r.err = withMachine(env, r.from, func(machine provision.Machine) (err error) {
-			r.blocked, err = machine.Knock(ctx, r.to.Address, r.to.Port+1)
+			r.blocked, err = machine.Knock(ctx, r.to.Address, r.to.PeerPort())
 			return err
 		})
 	})
@@ -106,7 +106,7 @@ func checkPeerPorts(ctx context.Context, env *frame.Env, added, existing []provi
 			warnings = lists.AppendNew(warnings, warning)
 		} else if r.blocked != "" {
 			return nil, runner.Refuse("open that port between the hosts in every firewall, or "+advice,
-				"%s cannot reach port %d of %s at %s: %s", r.from.Name, r.to.Port+1, r.to.Name, r.to.Address, r.blocked)
+				"%s cannot reach port %d of %s at %s: %s", r.from.Name, r.to.PeerPort(), r.to.Name, r.to.Address, r.blocked)
 		}
 	}
 	return warnings, nil

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 )
 
 // prelude is a job that sets up members of an existing cluster and lists them. A second plan gives them data.
@@ -27,8 +28,11 @@ func inPlace(ctx context.Context, env *frame.Env, p place) (bool, error) {
 		return false, nil
 	}
 	m := provision.Listed(env.Inventory.Cluster, entry)
-	if m.Kind == executor.KindProcess || !provision.Created(m.Cluster, entry) {
+	if m.Kind != executor.KindSystemd && m.Kind != executor.KindDocker {
 		return true, nil
+	}
+	if !provision.Created(m.Cluster, entry) { // if the error has another cause, the survey of the host meets it too
+		return env.Hosts().One(ctx, survey.Process, p.name).StateErr == nil, nil
 	}
 	if _, login := provision.SplitLogin(entry.Host.SSH); p.internal != "" && !memberurl.Equal(login, p.address) {
 		return false, nil // another host has been given the member's internal address
@@ -57,6 +61,9 @@ func (s setup) planPrelude(env *frame.Env, p *frame.Plan) error {
 
 // checkCertificates refuses to set up members for which there are no certificates.
 func (s setup) checkCertificates(env *frame.Env) error {
+	if s.Site != nil { // planSite has found them
+		return nil
+	}
 	certs := supplied{env.Inventory.FS(), s.Certs}
 	if certs.hasLeaves(s.Members) {
 		return certs.check(s.Members, false)

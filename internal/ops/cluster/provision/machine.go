@@ -110,6 +110,9 @@ func (h *machine) Survey(ctx context.Context) (Survey, error) {
 	for i := range Ports {
 		ports = append(ports, strconv.Itoa(h.m.Port+i))
 	}
+	if h.m.Site != nil {
+		ports = []string{strconv.Itoa(h.m.Port), strconv.Itoa(h.m.PeerPort())}
+	}
 	from := time.Now()
 	text, err := h.run(ctx, opSurvey, ports...)
 	if err != nil {
@@ -164,7 +167,12 @@ func (h *machine) Install(ctx context.Context, certs pki.Member) error {
 	}
 	files := pki.Open(h.m.Spec(), nil)
 	defer func() { _ = files.Close() }()
-	if err := files.Install(ctx, h.m.Owner(), certs.Files(pki.PathsIn(h.m.CertDir()))); err != nil {
+	if h.m.Site == nil {
+		err = files.Install(ctx, h.m.Owner(), certs.Files(pki.PathsIn(h.m.CertDir())))
+	} else { // the caller adds the site's files
+		_, err = h.Script(ctx, `make_dirs "$1"`, h.m.CertDir())
+	}
+	if err != nil {
 		return err
 	}
 	if h.uploads() {

@@ -46,6 +46,8 @@ type Member struct {
 	Source Source `json:"source,omitzero"` // of the program; zero if Image is on the host
 	Image  string `json:"image,omitempty"` // docker only
 
+	Site *Site `json:"site,omitempty"` // nil in a created cluster
+
 	Settings []pki.Flag `json:"settings"`
 	Claim    string     `json:"claim"` // unique to one run and one member
 }
@@ -93,10 +95,14 @@ func BinaryPath(cluster string) string { return path.Join("/opt/theseus", cluste
 func OwnImage(cluster string) string { return "theseus-installed:" + cluster }
 
 // ClientURL returns the member's endpoint.
-func (m Member) ClientURL() string { return "https://" + m.hostPort(m.Address, 0) }
+func (m Member) ClientURL() string {
+	return scheme(m.Site != nil && m.Site.PlainClients) + m.hostPort(m.Address, 0)
+}
 
 // PeerURL returns the URL at which its peers reach it.
-func (m Member) PeerURL() string { return "https://" + m.hostPort(m.Address, 1) }
+func (m Member) PeerURL() string {
+	return scheme(m.Site != nil && m.Site.PlainPeers) + m.hostPort(m.Address, m.PeerPort()-m.Port)
+}
 
 // DataDir returns its data directory.
 func (m Member) DataDir() string { return path.Join(m.Home, "data") }

@@ -1,0 +1,224 @@
+package create
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/cluster/provision"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
+	"theseus/internal/ops/pki"
+	"theseus/internal/ops/runner"
+	"theseus/internal/vfs"
+)
+
+// keyPair is what the settings of a certificate and its key begin with.
+type keyPair string
+
+var keyPairs = []keyPair{"", "client-", "peer-", "peer-client-"}
+
+func (p keyPair) cert() string { return string(p) + "cert-file" }
+func (p keyPair) key() string  { return string(p) + "key-file" }
+
+// serves reports whether the certificate is presented to callers, who verify the address in it.
+func (p keyPair) serves() bool { return !strings.HasSuffix(string(p), "client-") }
+
+// identity is what certificates and their file names may call a member.
+type identity struct {
+	name      string
+	hostname  string   // without a domain
+	addresses []string // the advertised one first
+}
+
+func identify(ctx context.Context, m provision.Member) (identity, error) {
+	host := hostshell.New(m.Login)
+	defer func() { _ = host.Close() }() // only a connection
+	out, err := host.Script(ctx, `uname -n; hostname -I 2>/dev/null || true`)
+	if err != nil {
+		return identity{}, fmt.Errorf("read the host name of %s: %w", m.Name, err)
+	}
+	full, addresses, _ := strings.Cut(out, "\n")
+	short, _, _ := strings.Cut(full, ".")
+	return identity{m.Name, short, lists.AppendNew([]string{m.Address}, strings.Fields(addresses)...)}, nil
+}
+
+// renamings returns the ways to turn a text about this member into one about another. The last changes nothing.
+func (id identity) renamings(to identity) []*strings.Replacer {
+	return []*strings.Replacer{
+		strings.NewReplacer(id.addresses[0], to.addresses[0], id.hostname, to.hostname),
+		strings.NewReplacer(id.name, to.name),
+		strings.NewReplacer(),
+	}
+}
+
+// certifier finds the certificates of a new member.
+type certifier struct {
+	env    *frame.Env
+	like   model
+	m      provision.Member
+	host   *executor.Host // of m
+	caKeys []string
+	known  []*x509.Certificate // the CAs that the model trusts
+}
+
+// choose adds the source of a pair to f, and describes it: the CA of the model's certificate if its key is at hand,
+// or else the new host.
+func (c certifier) choose(ctx context.Context, pair keyPair, f *siteFiles) (string, error) {
+	chain, err := c.like.certificates(ctx, c.env, c.like.site.values[pair.cert()])
+	from, fromErr := identify(ctx, c.like.Member)
+	to, toErr := identify(ctx, c.m)
+	if err := cmp.Or(err, fromErr, toErr); err != nil {
+		return "", err
+	}
+	disk := c.env.Inventory.FS()
+	ofClients, _ := pki.ReadFile(disk, c.env.Inventory.TLS.CACert) // there need not be one
+	known := slices.Concat(c.known, chain[1:], pki.ParseCertificates(ofClients))
+	store := c.env.Store()
+	stored := []string{store.CAKeyFile(pki.Peer), store.CAKeyFile(pki.Client), store.ServerKeyFile()}
+	for _, file := range slices.Concat(c.caKeys, stored) {
+		key, beside, err := pki.ReadKey(disk, file)
+		if err != nil && slices.Contains(c.caKeys, file) {
+			return "", runner.Refuse("pass the CA's private key in PEM form", "--ca-key: %v", err)
+		} else if err != nil {
+			continue
+		}
+		ca, err := pki.CAOf(slices.Concat(known, beside), key)
+		if err != nil || !ca.Signed(chain[0]) {
+			continue
+		}
+		r := newRequest(chain[0], from, to, c.like.site.values)
+		r.Pair = pair
+		r.CAKey = file
+		r.CAs = string(pki.EncodeCertificates(ca.Bundle...))
+		f.Issued = append(f.Issued, r)
+		_, err = r.issue(disk) // a trial
+		return fmt.Sprintf("it gets a certificate from the CA %q, for %s",
+			ca.Cert.Subject.CommonName, strings.Join(r.Hosts, ", ")), err
+	}
+	return c.onHost(ctx, pair, f, from.renamings(to), chain[0], known)
+}
+
+// onHost looks for a pair where the model has its own, also under the new member's names.
+func (c certifier) onHost(
+	ctx context.Context, pair keyPair, f *siteFiles, renamings []*strings.Replacer,
+	leaf *x509.Certificate, known []*x509.Certificate,
+) (string, error) {
+	certFile, certErr := c.like.site.definition.HostPath(ctx, c.like.site.values[pair.cert()])
+	keyFile, keyErr := c.like.site.definition.HostPath(ctx, c.like.site.values[pair.key()])
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return "", err
+	}
+	if provision.IsSiteFile(certFile) { // that directory is emptied when a run is abandoned
+		certFile = path.Join("/etc/theseus/supplied", pair.cert())
+		keyFile = path.Join("/etc/theseus/supplied", pair.key())
+	}
+	issuers := append(pki.Lineage(leaf, known), leaf)
+	unfit := ""
+	for _, rename := range renamings {
+		cert := rename.Replace(certFile)
+		key := rename.Replace(keyFile)
+		text, err := c.host.Certificates(ctx, cert)
+		hasKey, keyErr := c.host.Exists(ctx, key)
+		if err := cmp.Or(hostshell.Unanswered(err), keyErr); err != nil {
+			return "", err
+		}
+		chain := pki.ParseCertificates(text)
+		if len(chain) == 0 || !hasKey {
+			continue
+		}
+		if err := pair.verify(chain, issuers, c.m.Address); err != nil {
+			unfit = cmp.Or(unfit, fmt.Sprintf("; %s does not fit: %v", cert, err))
+			continue
+		}
+		f.OnHost[pair.cert()] = cert
+		f.OnHost[pair.key()] = key
+		return fmt.Sprintf("it uses copies of %s and %s of its host: renew them in %s", cert, key, c.m.CertDir()), nil
+	}
+	next := fmt.Sprintf("pass that CA's key with --ca-key FILE, or put a certificate for %s and its key on that host, "+
+		"as %s and %s", c.m.Address, renamings[0].Replace(certFile), renamings[0].Replace(keyFile))
+	return "", runner.Refuse(next, "%s needs a certificate from the CA %q, whose key was not given%s",
+		c.m.Name, leaf.Issuer.CommonName, unfit)
+}
+
+func (p keyPair) verify(chain, roots []*x509.Certificate, address string) error {
+	if p.serves() {
+		return pki.Verify(chain, roots, address, x509.ExtKeyUsageServerAuth, time.Now())
+	}
+	return pki.Verify(chain, roots, "", x509.ExtKeyUsageClientAuth, time.Now())
+}
+
+// request describes a certificate that is to be issued. It is stored in plans, and has no secret.
+type request struct {
+	Pair       keyPair  `json:"pair"`
+	Like       []byte   `json:"like"` // the model's certificate, in DER
+	CommonName string   `json:"commonName"`
+	Hosts      []string `json:"hosts"`
+	CAs        string   `json:"cas"`   // in PEM form
+	CAKey      string   `json:"caKey"` // a file on this machine
+}
+
+// newRequest replaces the model's own names in its certificate. Others stay, such as that of a load balancer, and
+// so do those by which the settings admit a peer.
+func newRequest(leaf *x509.Certificate, from, to identity, values map[string]string) request {
+	r := request{Like: leaf.Raw, CommonName: leaf.Subject.CommonName, Hosts: slices.Clone(to.addresses)}
+	if values["peer-cert-allowed-cn"] == "" {
+		if r.CommonName == from.name {
+			r.CommonName = to.name
+		} else {
+			r.CommonName = from.renamings(to)[0].Replace(r.CommonName)
+		}
+	}
+	admitted := strings.Split(values[allowedName]+","+values["client-cert-allowed-hostname"], ",")
+	for _, host := range slices.Concat(leaf.DNSNames, lists.Map(leaf.IPAddresses, net.IP.String)) {
+		switch label, _, _ := strings.Cut(host, "."); {
+		case slices.Contains(admitted, host), isLoopback(host):
+		case label == from.hostname:
+			host = to.hostname + strings.TrimPrefix(host, label)
+		case host == from.name:
+			host = to.name
+		case slices.Contains(from.addresses, host):
+			continue
+		}
+		r.Hosts = lists.AppendNew(r.Hosts, host)
+	}
+	return r
+}
+
+// issue makes a key and its certificate.
+func (r request) issue(disk vfs.FS) (id pki.Identity, err error) {
+	caKey, _, keyErr := pki.ReadKey(disk, r.CAKey)
+	like, likeErr := x509.ParseCertificate(r.Like)
+	if err := cmp.Or(keyErr, likeErr); err != nil {
+		return id, err
+	}
+	ca, caErr := pki.CAOf(pki.ParseCertificates([]byte(r.CAs)), caKey)
+	key, keyErr := pki.NewKeyLike(like)
+	if err := cmp.Or(caErr, keyErr); err != nil {
+		return id, err
+	}
+	template := &x509.Certificate{Subject: like.Subject, KeyUsage: like.KeyUsage, ExtKeyUsage: like.ExtKeyUsage}
+	template.Subject.CommonName = r.CommonName
+	for _, host := range r.Hosts {
+		if ip := net.ParseIP(host); ip != nil {
+			template.IPAddresses = append(template.IPAddresses, ip)
+		} else {
+			template.DNSNames = append(template.DNSNames, host)
+		}
+	}
+	cert, err := ca.Issue(template, key.Public(), pki.Validity)
+	if err != nil {
+		return id, err
+	}
+	id.Cert = pki.EncodeCertificates(ca.Chain(cert)...)
+	id.Key, err = pki.EncodeKey(key)
+	return id, err
+}
