@@ -30,7 +30,7 @@ var (
 	ErrReconfigured = errors.New("a membership change is in progress: try again")
 	// ErrMessage says that a message is none that a peer may send. It was dropped.
 	ErrMessage = errors.New("raft message is malformed")
-	// ErrLogLost is fatal: this member no longer has what it once acknowledged.
+	// ErrLogLost is fatal: this member no longer has what it once acknowledged, or its leader does not.
 	ErrLogLost = errors.New("the raft log was corrupted, truncated or lost")
 )
 

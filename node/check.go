@@ -6,6 +6,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"theseus/internal/timeline"
 )
 
 // check refuses messages of peers that raft would take at face value: it indexes
@@ -63,6 +65,32 @@ func (c *Core) checkLost(m *raftpb.Message) error {
 	if m.Type == raftpb.MsgHeartbeat && m.Commit > c.last && m.Term >= c.rn.BasicStatus().Term {
 		return fmt.Errorf("%w: leader %x reports that this member had entry %d, but its log ends at %d; remove this member from the cluster and add it "+
 			"again with an empty data directory", ErrLogLost, m.From, m.Commit, c.last)
+	}
+	return nil
+}
+
+// checkDiverged finds out that a leader's log contradicts what this member has applied. Raft would
+// acknowledge the append unseen, and the member would serve its own data with the leader's confirmation.
+func (c *Core) checkDiverged(m *raftpb.Message) error {
+	if m.Type != raftpb.MsgApp {
+		return nil
+	}
+	b := c.rn.BasicStatus()
+	if m.Term < b.Term || m.Index > b.Applied {
+		return nil
+	}
+	theirs := timeline.Position{Index: m.Index, Term: m.LogTerm}
+	if n := min(uint64(len(m.Entries)), b.Applied-m.Index); n > 0 {
+		theirs = timeline.Position{Index: m.Index + n, Term: m.Entries[n-1].Term}
+	}
+	for _, index := range []uint64{theirs.Index, b.Applied} { // the first may be compacted
+		term, err := c.log.Term(index)
+		if err == nil && theirs.Contradicts(timeline.Position{Index: index, Term: term}) {
+			return fmt.Errorf("%w: the history of leader %x differs from this member's, as after a restore without it: "+
+				"its entry %d has term %d, but entry %d had term %d here; this member's data is unchanged and may be "+
+				"the newest; save it, decide which history to keep, then run `theseus cluster replace NAME` for the "+
+				"members that have the other one", ErrLogLost, m.From, theirs.Index, theirs.Term, index, term)
+		}
 	}
 	return nil
 }

@@ -454,6 +454,9 @@ func (c *Core) Step(m raftpb.Message) error {
 	if err := c.checkLost(&m); err != nil {
 		return err
 	}
+	if err := c.checkDiverged(&m); err != nil {
+		return err
+	}
 	if !c.track(&m) {
 		return nil // as if lost on the way
 	}

@@ -20,15 +20,13 @@ import (
 	"theseus/internal/compressed"
 	"theseus/internal/hexid"
 	"theseus/internal/pace"
+	"theseus/internal/timeline"
 	"theseus/internal/vfs"
 	"theseus/member"
 	"theseus/snap"
 	"theseus/version"
 	"theseus/wal"
 )
-
-// restoreTerm is the raft term in which the members of a restored cluster were added.
-const restoreTerm = 1
 
 // restoring is one restore under way.
 type restoring struct {
@@ -41,6 +39,8 @@ type restoring struct {
 	// etcd2 is true for the backup of a cluster at the version of etcd 2. Its member gets the log
 	// of that release, and no database.
 	etcd2 bool
+	// hadPeers is true if the snapshot is of a cluster with several members.
+	hadPeers bool
 }
 
 // build makes the member folder and the log. The order does not matter: nobody sees
@@ -70,12 +70,22 @@ func (r *restoring) build() error {
 		return err
 	}
 	s := raftpb.Snapshot{Data: v2, Metadata: raftpb.SnapshotMetadata{
-		ConfState: r.confState(), Index: uint64(len(r.plan.members)), Term: restoreTerm,
+		ConfState: r.confState(), Index: uint64(len(r.plan.members)), Term: timeline.RestoreTerm,
 	}}
 	if err := snaps.Save(s); err != nil {
 		return err
 	}
-	if err := r.writeWAL(s.Metadata); err != nil {
+	term := timeline.StartTerm(r.flags.term, time.Now())
+	record := timeline.NewRecord(r.plan.clusterID, s.Metadata.ConfState.Voters, term)
+	if err := timeline.Write(r.fs, r.place.memberWork(), record); err != nil {
+		return err
+	}
+	if r.hadPeers || len(r.plan.members) > 1 {
+		// In a higher term, etcd would depose a leader of the old cluster, and the next one would replay
+		// the old log on top of the snapshot. Theseus takes the term from the record.
+		term = timeline.RestoreTerm
+	}
+	if err := r.writeWAL(s.Metadata, term); err != nil {
 		return err
 	}
 	return r.fs.SyncDir(r.place.memberWork())
@@ -201,6 +211,7 @@ func (r *restoring) writeDB(path string) (v2 []byte, err error) {
 			return nil, err
 		}
 	}
+	r.hadPeers = severalMembers(b)
 	r.log.Info("Trimming membership information from the backend...")
 	b.Begin()
 	err = errors.Join(clearBucket(b, member.BucketMembers), clearBucket(b, member.BucketRemoved), b.CreateBuckets(bucketLease))
@@ -218,6 +229,15 @@ func (r *restoring) writeDB(path string) (v2 []byte, err error) {
 	}
 	b.End()
 	return v2, errors.Join(err, b.Flush())
+}
+
+func severalMembers(b *backend.Backend) bool {
+	n := 0
+	err := b.Scan(member.BucketMembers, nil, nil, func(_, _ []byte) bool {
+		n++
+		return true
+	})
+	return err != nil || n > 1
 }
 
 // clearBucket deletes every key of a bucket.
@@ -293,7 +313,7 @@ func (r *restoring) writeMeta(b *backend.Backend) error {
 		return err
 	}
 	b.Put(bucketMeta, keyIndex, binary.BigEndian.AppendUint64(nil, uint64(len(r.plan.members))))
-	b.Put(bucketMeta, keyTerm, binary.BigEndian.AppendUint64(nil, restoreTerm))
+	b.Put(bucketMeta, keyTerm, binary.BigEndian.AppendUint64(nil, timeline.RestoreTerm))
 	b.Put(bucketMeta, keyConfState, cs)
 	return nil
 }
@@ -307,7 +327,7 @@ func (r *restoring) confState() raftpb.ConfState {
 }
 
 // writeWAL makes the log: one entry a member, committed, and the snapshot.
-func (r *restoring) writeWAL(at raftpb.SnapshotMetadata) (err error) {
+func (r *restoring) writeWAL(at raftpb.SnapshotMetadata, term uint64) (err error) {
 	w, err := wal.Create(r.place.walsWork(), wal.Metadata{NodeID: r.plan.self.ID, ClusterID: r.plan.clusterID}.Encode(), wal.Options{FS: r.fs, Etcd2: r.etcd2})
 	if err != nil {
 		return err
@@ -320,9 +340,9 @@ func (r *restoring) writeWAL(at raftpb.SnapshotMetadata) (err error) {
 		if err != nil {
 			return err
 		}
-		entries = append(entries, raftpb.Entry{Type: raftpb.EntryConfChange, Term: restoreTerm, Index: uint64(i + 1), Data: data})
+		entries = append(entries, raftpb.Entry{Type: raftpb.EntryConfChange, Term: timeline.RestoreTerm, Index: uint64(i + 1), Data: data})
 	}
-	state := raftpb.HardState{Term: startTerm(r.flags.term, time.Now()), Vote: r.plan.members[0].ID, Commit: at.Index}
+	state := raftpb.HardState{Term: term, Vote: r.plan.members[0].ID, Commit: at.Index}
 	if err := w.Save(state, entries); err != nil {
 		return err
 	}

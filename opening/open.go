@@ -19,6 +19,7 @@ import (
 	"theseus/birth"
 	"theseus/internal/hexid"
 	"theseus/internal/rules"
+	"theseus/internal/timeline"
 	"theseus/internal/vfs"
 	"theseus/machine"
 	"theseus/member"
@@ -52,6 +53,8 @@ type Start struct {
 	Logged []member.Member
 	// Dropped are the members that a forced start removes.
 	Dropped []uint64
+	// History is the history that its data belongs to.
+	History timeline.Start
 }
 
 // Opened is a member's storage, and what raft begins with.
@@ -144,6 +147,7 @@ func (o *Opener) found(ctx context.Context, x *Opened) error {
 func (x *Opened) beginAs(c Cluster) {
 	slices.SortFunc(c.Members, func(a, b member.Member) int { return cmp.Compare(a.ID, b.ID) })
 	x.Cluster = c
+	x.History = timeline.Start{Bootstrapped: true}
 	for _, m := range c.Members {
 		x.Peers = append(x.Peers, raft.Peer{ID: m.ID, Context: member.Context(m, false)})
 	}
@@ -180,6 +184,9 @@ func (o *Opener) create(x *Opened) error {
 		return err
 	}
 	if err := o.makeDirs(); err != nil {
+		return err
+	}
+	if err := o.FS.RemoveAll(filepath.Join(o.memberDir(), timeline.FileName)); err != nil { // of earlier data
 		return err
 	}
 	o.self = x.Self

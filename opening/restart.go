@@ -87,6 +87,9 @@ func (o *Opener) restart(ctx context.Context, x *Opened) (err error) {
 	}
 	o.setAsideUnrecorded(x, records)
 	o.settleConfiguration(x)
+	if err := o.resumeHistory(x); err != nil {
+		return err
+	}
 	return o.goOn(ctx, x)
 }
 

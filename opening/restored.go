@@ -12,6 +12,7 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/shellquote"
+	"theseus/internal/timeline"
 	"theseus/internal/vfs"
 	"theseus/machine"
 	"theseus/member"
@@ -23,13 +24,10 @@ import (
 // snapshot at that index and a new log that records it. Any other log that reaches back to index n
 // fits that database too, and replaying it would repeat what the restore was meant to undo.
 
-// restoreTerm is the term of those n entries. No leader has it: the first election starts term 2.
-const restoreTerm = 1
-
 // checkRestoredLog refuses a log that does not continue a restored database. Once the database has
 // moved past the restore, there is nothing to check.
 func (o *Opener) checkRestoredLog(x *Opened, records []wal.Snapshot) error {
-	at := snap.ID{Term: restoreTerm, Index: machine.StoredIndex(x.Backend)}
+	at := snap.ID{Term: timeline.RestoreTerm, Index: machine.StoredIndex(x.Backend)}
 	shot := restoreSnapshot(x.Snaps, at)
 	recorded := slices.ContainsFunc(records, func(r wal.Snapshot) bool { return r.Term == at.Term && r.Index == at.Index })
 	var stale bool
@@ -71,7 +69,7 @@ func restoreSnapshot(snaps *snap.Dir, at snap.ID) *raftpb.Snapshot {
 // restoredDB reports whether a database has keys although it has applied nothing but the addition
 // of its members. Restores by etcd 3.4 and older store no term, and are not recognized.
 func restoredDB(be *backend.Backend, index uint64) bool {
-	if term := be.Get(machine.BucketMeta, []byte("term")); len(term) != 8 || binary.BigEndian.Uint64(term) != restoreTerm {
+	if term := be.Get(machine.BucketMeta, []byte("term")); len(term) != 8 || binary.BigEndian.Uint64(term) != timeline.RestoreTerm {
 		return false
 	}
 	var members uint64

@@ -188,6 +188,9 @@ func (c *Client) CatchUp(ctx context.Context, url string) error {
 // HashKV asks for the hash at rev, 0 for the current revision. api.ErrCompacted,
 // api.ErrFutureRev, api.ErrClusterIDMismatch and ErrHashing are told apart.
 func (c *Client) HashKV(ctx context.Context, url string, clusterID uint64, rev int64) (HashKV, error) {
+	if c.foreign(url) { // its hash says nothing about this member's data
+		return HashKV{}, api.ErrClusterIDMismatch
+	}
 	body, err := json.Marshal(hashRequest{rev})
 	if err != nil {
 		return HashKV{}, err

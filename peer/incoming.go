@@ -136,6 +136,9 @@ func (p *peer) dial(ctx context.Context, s *stream, url string) (io.ReadCloser, 
 	}
 	switch resp.StatusCode {
 	case http.StatusOK:
+		if err := p.t.meet(p.id, resp.Header); err != nil {
+			return nil, errors.Join(err, resp.Body.Close())
+		}
 		p.release.note(resp.Header)
 		return resp.Body, nil
 	case http.StatusGone:

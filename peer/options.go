@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"theseus/internal/timeline"
 	"theseus/version"
 )
 
@@ -58,6 +59,8 @@ type Options struct {
 	// Default: always 3.0.
 	ClusterVersion func() version.Version
 	Handler        Handler
+	// History refuses connections with members of another history, and messages to them. It may be nil.
+	History *timeline.Guard
 	// OnRemoved is told when a peer says that this member has been removed for ever;
 	// the member must stop. It may be nil.
 	OnRemoved func(by uint64)

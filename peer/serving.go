@@ -67,6 +67,11 @@ func (t *Transport) begin(w http.ResponseWriter, r *http.Request, method string)
 		refuse(w, http.StatusPreconditionFailed, textClusterMismatch)
 		return false
 	}
+	from, _ := strconv.ParseUint(r.Header.Get("X-Server-From"), 16, 64) // 0 is no member
+	if err := t.meet(from, r.Header); err != nil {
+		refuse(w, http.StatusPreconditionFailed, err.Error())
+		return false
+	}
 	return true
 }
 
@@ -317,7 +322,7 @@ func (t *Transport) startStream(w http.ResponseWriter, p *peer, kind string) {
 		return
 	}
 	head := "HTTP/1.1 200 OK\r\nX-Etcd-Cluster-Id: " + hexid.Text(t.o.ClusterID) + "\r\nX-Server-Version: " + t.o.ServerVersion() +
-		"\r\nTransfer-Encoding: chunked\r\n\r\n"
+		t.markLine(p.id) + "\r\nTransfer-Encoding: chunked\r\n\r\n"
 	out := &p.msg
 	if kind == "msgapp" {
 		out = &p.app

@@ -87,7 +87,7 @@ func (t *Transport) peer(id uint64) *peer {
 func (t *Transport) Send(msgs []raftpb.Message) {
 	for i := range msgs {
 		m := &msgs[i]
-		if m.To == 0 {
+		if m.To == 0 || !t.maySend(m) {
 			continue
 		}
 		p := t.peer(m.To)
@@ -103,7 +103,7 @@ func (t *Transport) Send(msgs []raftpb.Message) {
 // reports the end to the Handler. It does not block.
 func (t *Transport) SendSnapshot(m raftpb.Message, db io.ReadCloser, size int64) {
 	p := t.peer(m.To)
-	if p == nil || !t.goes(func() { p.sendSnapshot(m, db, size) }) {
+	if p == nil || !t.maySend(&m) || !t.goes(func() { p.sendSnapshot(m, db, size) }) {
 		db.Close()
 		t.o.Handler.ReportSnapshot(m.To, false)
 	}
@@ -372,5 +372,8 @@ func (p *peer) request(ctx context.Context, method, base, path string, body io.R
 	h.Set("X-Min-Cluster-Version", p.t.oldestPeer().String())
 	h.Set("X-Etcd-Cluster-ID", hexid.Text(p.t.o.ClusterID))
 	h.Set("X-PeerURLs", p.t.localURLs)
+	if guard := p.t.o.History; guard != nil {
+		h.Set(headerHistory, guard.Mark(p.id))
+	}
 	return req, nil
 }

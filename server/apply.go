@@ -33,6 +33,7 @@ type applier struct {
 // wants to know: watchers, the proposers that wait, readers.
 func (a *applier) Apply(ents []raftpb.Entry, change func(raftpb.ConfChange) raftpb.ConfState) (int, error) {
 	s := a.s
+	s.history.Applying(ents)
 	ents = s.healing.Valve.Pass(ents)
 	defer s.healing.Valve.Leave()
 	s.disk.Apply.Begin()
@@ -172,6 +173,7 @@ func (a *applier) Snapshot(stream bool) (raftpb.Snapshot, io.ReadCloser, int64, 
 // has been received as a .snap.db, its raft part is durable.
 func (a *applier) ApplySnapshot(shot raftpb.Snapshot) error {
 	s := a.s
+	s.history.Installing(shot.Metadata)
 	s.healing.Valve.PassAll()
 	defer s.healing.Valve.Leave()
 	s.metrics.ApplyingSnapshot.Inc()

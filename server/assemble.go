@@ -136,10 +136,11 @@ func (s *Server) wire(x *opening.Opened) error {
 	s.recorder = gate.Recorder{FS: s.o.FS, Logger: s.log, Path: s.o.BirthRecord, Now: s.comeTo}
 	s.recorder.Begin(birth.Record{ClusterID: hexid.ID(s.clusterID), MemberID: hexid.ID(s.id), Name: s.o.Name, How: x.How})
 	s.ids = replica.NewIDs(s.id, time.Now(), rand.Uint64())
+	s.history = s.newGuard()
 	s.transport = peer.New(peer.Options{
 		ID: s.id, ClusterID: s.clusterID, LocalURLs: s.o.PeerURLs, TLS: s.o.PeerTLS, DialFrom: s.o.DialFrom, DialTimeout: s.o.DialTimeout(),
 		ServerVersion: s.version.String, ClusterVersion: s.clusterVersion, Handler: raftPeer{s}, Logger: s.log, Registerer: s.o.Registerer,
-		OnGone: func(id uint64) { s.node.ReportGone(id) }, OnRemoved: s.removedBy,
+		OnGone: func(id uint64) { s.node.ReportGone(id) }, OnRemoved: s.removedBy, History: s.history,
 	})
 	s.client.Use(s.transport)
 	s.hub = watch.NewHubs(x.Machine.KV(), watch.Options{

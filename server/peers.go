@@ -31,6 +31,9 @@ func (p raftPeer) Process(ctx context.Context, m raftpb.Message) error {
 		s.log.Warn("rejected Raft message from removed member", hexid.Field("local-member-id", s.id), hexid.Field("removed-member-id", m.From))
 		return peer.ErrMemberRemoved
 	}
+	if !s.history.MayReceive(&m) {
+		return nil // as if lost on the way
+	}
 	s.v2.Received(&m)
 	if m.Type == raftpb.MsgApp && len(m.Entries) > 0 {
 		p.awaitBacklog(ctx)

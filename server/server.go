@@ -16,6 +16,7 @@ import (
 	"theseus/gate"
 	"theseus/internal/hexid"
 	"theseus/internal/releases"
+	"theseus/internal/timeline"
 	v2service "theseus/internal/v2/service"
 	"theseus/internal/vfs"
 	"theseus/internal/wait"
@@ -61,6 +62,7 @@ type Server struct {
 	Leases  *lessor.Leases
 	Changes *membership.Changes
 
+	history   *timeline.Guard
 	recorder  gate.Recorder
 	lessor    *lessor.Lessor
 	healing   *repair.Healing
@@ -102,7 +104,7 @@ func (s *Server) Start() {
 // jobs are what runs besides raft until the member stops.
 func (s *Server) jobs() []func(context.Context) {
 	all := []func(context.Context){
-		s.housekeep, s.watchSpace, s.Publish, s.keepRecord, s.finishReplacement,
+		s.housekeep, s.watchSpace, s.publish, s.keepRecord, s.finishReplacement,
 		s.versions.MonitorVersions, s.versions.MonitorDowngrade, s.versions.MigrateStorage,
 		s.releases.Run, s.releases.RunCuts, s.v2.Run, s.admission.Run, s.admission.FollowLimits,
 		s.compaction.Run, s.alarms.WatchQuota, s.Reclaim, s.lessor.Run,

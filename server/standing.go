@@ -9,6 +9,7 @@ import (
 	"theseus/birth"
 	"theseus/internal/hexid"
 	"theseus/internal/standing"
+	"theseus/internal/timeline"
 )
 
 // Settle waits until the member may answer its clients, and calls held with the reason
@@ -19,6 +20,7 @@ func (s *Server) Settle(ctx context.Context, held func(birth.Held)) bool {
 	check := &standing.Check{
 		Member: s, Name: s.o.Name, ID: s.id, ClusterID: s.clusterID, Start: s.start, State: s.state, Opener: s.opener,
 		ElectionTimeout: s.o.ElectionTimeout(), Tasks: &s.tasks, Stopping: s.stopping.Load, OnRemoved: s.removedBy,
+		History: s.history,
 	}
 	if !check.Settle(ctx, held) {
 		return false
@@ -29,6 +31,21 @@ func (s *Server) Settle(ctx context.Context, held func(birth.Held)) bool {
 		}
 	})
 	return true
+}
+
+// newGuard returns what keeps this member apart from those of other histories.
+func (s *Server) newGuard() *timeline.Guard {
+	urlOf := func(id uint64) string { return s.transport.URLOf(id) } // the transport is made after the guard
+	return timeline.NewGuard(s.id, s.start.History, standing.Guarded{State: s.state, Opener: s.opener, URLOf: urlOf})
+}
+
+// publish announces the member's name and client URLs, once it has a place in its history.
+func (s *Server) publish(ctx context.Context) {
+	select {
+	case <-s.history.Begun():
+		s.Publish(ctx)
+	case <-ctx.Done():
+	}
 }
 
 // removedBy stops this member, which a peer reports as removed.

@@ -55,11 +55,14 @@ func (s *Check) Settle(ctx context.Context, held func(birth.Held)) bool {
 		self, _ := s.State.Members().Member(s.ID)
 		at.Published, at.Applied = s.Start.How == opening.Restarted && len(self.ClientURLs) > 0, s.State.Applied.Current()
 		why := at.Answers()
+		outside := s.outside()
 		switch {
 		case s.Stopping():
 			return false
 		case other != 0 && !at.Confirmed:
 			why = birth.Superseded(s.Name, s.ClusterID, other)
+		case outside != nil && !at.Confirmed:
+			why = outside
 		case why == nil && (asked || at.Confirmed && at.Waited): // a quorum alone may consist of removed members
 			return true
 		}

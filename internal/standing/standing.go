@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"theseus/birth"
+	"theseus/internal/timeline"
 	"theseus/internal/wait"
 	"theseus/member"
 	"theseus/opening"
@@ -37,6 +38,7 @@ type Check struct {
 	Start           opening.Start
 	State           *state.State
 	Opener          *opening.Opener
+	History         *timeline.Guard
 	ElectionTimeout time.Duration
 
 	Tasks    *wait.Tasks // owns the goroutines that Settle starts
@@ -75,13 +77,16 @@ func (s *Check) pollStanding(ctx context.Context, results chan<- uint64) {
 	}
 }
 
-// Watch returns an error when a serving member has no leader because another cluster has taken over
-// the addresses of its peers. The member must stop: it would serve stale serializable reads for ever.
+// Watch returns an error when a serving member has no leader because another cluster or history has taken
+// over the addresses of its peers. The member must stop: it would serve stale serializable reads for ever.
 // Watch returns nil when ctx ends.
 func (s *Check) Watch(ctx context.Context) error {
 	for range wait.Every(ctx, standingPause, nil) {
 		if s.Member.Leader() != 0 {
 			continue
+		}
+		if why := s.outside(); why != nil {
+			return errors.New(why.Error())
 		}
 		if other := s.foreignCluster(ctx, s.State.Members().Members()); other != 0 {
 			return errors.New(birth.Superseded(s.Name, s.ClusterID, other).Error())

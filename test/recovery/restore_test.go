@@ -16,6 +16,7 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/rebuild"
+	"theseus/internal/timeline"
 	"theseus/test/cluster"
 	"theseus/test/clusterops"
 	"theseus/version"
@@ -155,7 +156,7 @@ func TestRestoreEncryptedArchiveAfterLosingAllDisks(t *testing.T) {
 	c.Healthy(all...)
 	want(t, c.Client(), "key", "value")
 	// An earlier restore of this backup would have left no trace, so only the clock can put this one above it.
-	if got, err := c.Client().Get(t.Context(), "key"); err != nil || got.Header.RaftTerm < rebuild.ClockTerm(time.Now()) {
+	if got, err := c.Client().Get(t.Context(), "key"); err != nil || got.Header.RaftTerm < timeline.ClockTerm(time.Now()) {
 		t.Errorf("the term does not follow the clock: %v, %v", got, err)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
@@ -78,13 +77,6 @@ const (
 	ReplayPasses = 2
 	BuildPasses  = 4
 )
-
-// ClockTerm returns the seconds since 2026 began. That grows faster than elections raise a term, so it orders the
-// restores of one backup.
-func ClockTerm(now time.Time) uint64 {
-	const epoch = 1_767_225_600
-	return uint64(max(now.Unix()-epoch, 0))
-}
 
 // Separates reports whether [Build] has made a new generation between two positions in a cluster's log.
 func Separates(earlier, later machine.Position) bool {

@@ -19,11 +19,11 @@ import (
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
-	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/timeline"
 	"theseus/member"
 )
 
@@ -233,7 +233,7 @@ func (j *restoreJob) findOld(
 				c.Source.Name, from.kind(), j.command(env)("recover")))
 		}
 	} else {
-		members, d.Old.UnseenTerms = from.Members, rebuild.ClockTerm(time.Now())
+		members, d.Old.UnseenTerms = from.Members, timeline.ClockTerm(time.Now())
 		p.Warnings = append(p.Warnings, "no member's data shows the cluster's last revision; if an earlier restore or "+
 			"recovery has raised it, revisions may be used again: restart every client that watches or caches keys")
 	}

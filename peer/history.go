@@ -1,0 +1,51 @@
+package peer
+
+import (
+	"fmt"
+	"net/http"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"theseus/internal/hexid"
+)
+
+// headerHistory carries a timeline.Mark in every Raft request, and in the response that opens a stream.
+const headerHistory = "X-Theseus-History"
+
+// markLine returns headerHistory for a response that is written by hand, with the line break before it.
+func (t *Transport) markLine(to uint64) string {
+	if t.o.History == nil {
+		return ""
+	}
+	return "\r\n" + headerHistory + ": " + t.o.History.Mark(to)
+}
+
+// meet returns an error if a peer's headers show another history. A removed member passes, so that
+// it learns of its removal.
+func (t *Transport) meet(from uint64, h http.Header) error {
+	if t.o.History == nil || t.o.Handler.IsRemoved(from) {
+		return nil
+	}
+	if err := t.o.History.Meet(from, h.Get(headerHistory)); err != nil {
+		return fmt.Errorf("history mismatch of members %s and %s: %w", hexid.Text(t.o.ID), hexid.Text(from), err)
+	}
+	return nil
+}
+
+func (t *Transport) maySend(m *raftpb.Message) bool {
+	return t.o.History == nil || t.o.History.MaySend(m.To)
+}
+
+// foreign reports whether the member at url is known to be of another history.
+func (c *Client) foreign(url string) bool {
+	p := c.peerAt(url)
+	return p != nil && p.t.o.History != nil && p.t.o.History.Foreign(p.id) != nil
+}
+
+// URLOf returns the URL at which the transport reaches a member, or "" if it knows none.
+func (t *Transport) URLOf(id uint64) string {
+	if p := t.peer(id); p != nil {
+		return p.urls.pick()
+	}
+	return ""
+}
