@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"theseus/test/cluster"
+	"theseus/version"
 )
 
 // createdDir is where record.sh ran `cluster create`. The inventory and the lock depend on that path.
@@ -17,7 +18,7 @@ const createdDir = "/tmp/theseus-release-created"
 // checkCreatedCluster takes over a cluster that the release created. The release left a rotation of the
 // client CA half done, and was then killed in `cluster restart --set`, while it held the cluster's lock.
 // The caller has reserved the recorded addresses.
-func checkCreatedCluster(t *testing.T, dir string) {
+func checkCreatedCluster(t *testing.T, dir string, release version.Version) {
 	t.Helper()
 	link, holder, _ := strings.Cut(strings.TrimSpace(read(t, dir, "lock.txt")), " ")
 	run(t, dir, "rm", "-rf", createdDir, link)
@@ -49,7 +50,12 @@ func checkCreatedCluster(t *testing.T, dir string) {
 	}
 
 	next := read(t, createdDir, "pki-local", "next-client-ca.crt")
+	key := read(t, createdDir, "data-local", "m1", "pki", "server.key")
 	theseus("cluster tls rotate-ca client --clients-ready --yes")
+	replaced := key != read(t, createdDir, "data-local", "m1", "pki", "server.key")
+	if newKeys := release.AtLeast(version.V(0, 5, 0)); replaced != newKeys {
+		t.Errorf("the rotation was begun with --new-keys: %t, but the key was replaced: %t", newKeys, replaced)
+	}
 	if read(t, createdDir, "data-local", "m1", "pki", "client-ca.crt") != next {
 		t.Error("the member does not trust exactly the CA of the recorded rotation")
 	}

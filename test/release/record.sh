@@ -99,6 +99,30 @@ retry ./theseus upgrade check
 
 recorded=(data data.birth archive journal hashkv.json status.json)
 
+# A backup of another cluster under the same name, and a pinned upgrade with the program that it kept.
+new_keys=()
+if ./theseus cluster --help 2>&1 | grep -q retire; then # since 0.5.0
+	new_keys=(--new-keys)
+	./theseus backup take --archive dir:archive --cluster c --endpoints http://127.0.91.1:2379
+	pinned=/tmp/theseus-release-pinned
+	mkdir -p $pinned/backups
+	cp theseus etcd $pinned
+	ln -s $pinned/p1.pid pinned.pid
+	cd $pinned
+	cluster=p1=http://127.0.91.21:2380
+	printf 'cluster: pinned\nbackup: {archive: "dir:%s/backups"}\ntarget: {binary: %s/theseus}\nlimits: {stall: 30s}\nmembers:\n' $pinned $pinned >upgrade.yaml
+	work=$pinned start p1 127.0.91.21 $pinned/etcd >>upgrade.yaml
+	retry ./theseus upgrade check
+	./theseus upgrade apply --yes
+	./theseus ctl -f upgrade.yaml put pinned 1
+	kill -9 "$(head -1 p1.pid)"
+	rm -f theseus etcd p1.pid ./*.log
+	truncate -s 0 p1.pid.theseus-kept/*/etcd # the test fills it again
+	cd "$work"
+	mv $pinned pinned
+	recorded+=(pinned)
+fi
+
 # A mixed cluster, with its rules record and an unfinished 'cluster add'. The new member cannot start.
 if ./theseus cluster --help >/dev/null 2>&1; then # since 0.3.0
 	cluster=m1=http://127.0.91.11:2380,m2=http://127.0.91.12:2380,m3=http://127.0.91.13:2380
@@ -132,7 +156,7 @@ if ./theseus cluster --help 2>&1 | grep -q create; then # since 0.4.0
 	./theseus cluster create --local 1 --port 9179 -f cluster.yaml --yes
 	./theseus ctl put created 1
 	./theseus cluster tls renew --valid-for 86400h --yes
-	./theseus cluster tls rotate-ca client --valid-for 86400h --yes
+	./theseus cluster tls rotate-ca client "${new_keys[@]}" --valid-for 86400h --yes
 	./theseus cluster restart --set snapshot-count=777 --yes &
 	until grep -q '"done".*stop' upgrade-local/cluster/journal.jsonl; do kill -0 $!; done
 	kill -9 $!

@@ -31,7 +31,7 @@ func eachHandover(t *testing.T, first version.Version, f func(handover)) {
 			continue
 		}
 		t.Run(release.String(), func(t *testing.T) {
-			old := releaseBinary(t, release).Path
+			old := cluster.Release(t, release).Path
 			for _, percent := range []int{20, 50, 80} {
 				t.Run(fmt.Sprint(percent), func(t *testing.T) {
 					f(handover{t, release, old, cluster.Theseus(t).Path, t.TempDir(), percent})

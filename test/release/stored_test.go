@@ -36,7 +36,11 @@ func TestStored(t *testing.T) {
 				checkMixedCluster(t, dir)
 			}
 			if release.AtLeast(version.V(0, 4, 0)) {
-				checkCreatedCluster(t, dir)
+				checkCreatedCluster(t, dir, release)
+			}
+			if release.AtLeast(version.V(0, 5, 0)) {
+				checkSeparateBackup(t, dir)
+				checkKeptProgram(t, dir)
 			}
 		})
 	}
@@ -166,6 +170,20 @@ func checkArchive(t *testing.T, dir string, release version.Version) {
 	}
 	if release.AtLeast(version.V(0, 3, 0)) {
 		checkArchivedUsers(t, restored)
+	}
+}
+
+// checkSeparateBackup checks that the newest backup, which is of another cluster, is not the latest state.
+func checkSeparateBackup(t *testing.T, dir string) {
+	t.Helper()
+	theseus := cluster.Theseus(t).Path
+	if list := run(t, dir, theseus, "backup", "list", "--archive", "dir:archive"); !strings.Contains(list, "SEPARATE") {
+		t.Errorf("no backup is listed as separate:\n%s", list)
+	}
+	run(t, dir, theseus, "backup", "restore", "--archive", "dir:archive", "--data-dir", "latest", "--name", "m",
+		"--initial-cluster", "m=http://127.0.0.1:0")
+	if got := keys(t, start(t, filepath.Join(dir, "latest")), 0); got != "a=2@4 b=1@7 leased=yes@6" {
+		t.Errorf("the latest state is %q", got)
 	}
 }
 

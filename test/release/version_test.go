@@ -15,9 +15,6 @@ import (
 	"theseus/version"
 )
 
-// commits has the commit of each release.
-var commits = map[string]string{"0.1.0": "01dbe2d", "0.2.0": "1e57e85", "0.3.0": "ae46205", "0.4.0": "3495c90"}
-
 // headings returns the version headings of the changelog, newest first.
 func headings(t *testing.T) (all []string) {
 	t.Helper()
@@ -65,27 +62,8 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// releaseBinary returns the binary of a release.
-func releaseBinary(t *testing.T, release version.Version) cluster.Binary {
-	t.Helper()
-	b := cluster.Theseus(t)
-	if dir := os.Getenv("THESEUS_RELEASE_DIR"); dir != "" {
-		b.Path = filepath.Join(dir, "theseus-"+release.String())
-		return b
-	}
-	if os.Getenv("THESEUS_FULL") == "" {
-		t.Skip("builds a release; set THESEUS_FULL=1")
-	}
-	dir := t.TempDir()
-	run(t, cluster.Root(), "git", "archive", "-o", filepath.Join(dir, "source.tar"), commits[release.String()])
-	run(t, dir, "tar", "-xf", "source.tar")
-	b.Path = filepath.Join(dir, "theseus")
-	run(t, dir, "env", "CGO_ENABLED=0", "go", "build", "-buildvcs=false", "-o", b.Path, "./cmd/theseus")
-	return b
-}
-
 func TestUpgradeFromLastRelease(t *testing.T) {
-	c := cluster.New(t, cluster.Options{Size: 3, Binary: releaseBinary(t, released(t)[0])})
+	c := cluster.New(t, cluster.Options{Size: 3, Binary: cluster.Release(t, released(t)[0])})
 	dir, theseus := t.TempDir(), cluster.Theseus(t).Path
 	run(t, dir, theseus, "ctl", "--endpoints", c.Endpoints()[0], "put", "a", "1")
 	inventory := fmt.Sprintf("cluster: c\nbackup: {archive: %q}\ntarget: {binary: %q}\nmembers:\n",

@@ -1,0 +1,38 @@
+package cluster
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"theseus/version"
+)
+
+// commits has the commit of each release.
+var commits = map[string]string{
+	"0.1.0": "01dbe2d", "0.2.0": "1e57e85", "0.3.0": "ae46205", "0.4.0": "3495c90", "0.5.0": "ce5c933c",
+}
+
+// Release builds a release of Theseus, or takes it from the directory THESEUS_RELEASE_DIR.
+func Release(t testing.TB, release version.Version) Binary {
+	t.Helper()
+	b := Theseus(t)
+	if dir := os.Getenv("THESEUS_RELEASE_DIR"); dir != "" {
+		b.Path = filepath.Join(dir, "theseus-"+release.String())
+		return b
+	}
+	if os.Getenv("THESEUS_FULL") == "" {
+		t.Skip("builds a release; set THESEUS_FULL=1")
+	}
+	const script = `git -C "$1" archive "$2" >source.tar
+		tar -xf source.tar
+		CGO_ENABLED=0 go build -buildvcs=false -o theseus ./cmd/theseus`
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", Root(), commits[release.String()])
+	cmd.Dir = t.TempDir()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build release %s: %v\n%s", release, err, out)
+	}
+	b.Path = filepath.Join(cmd.Dir, "theseus")
+	return b
+}
