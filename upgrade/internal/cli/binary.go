@@ -5,14 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
-	"runtime/debug"
 
 	"github.com/spf13/pflag"
 
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
+	"theseus/upgrade/internal/gather"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
@@ -52,7 +51,7 @@ func (v *verb) useBinary(ctx context.Context, file string) error {
 		v.inv.Target = targetOf(v.storedPlan())
 		return nil
 	}
-	if file = runningProgram(); file == "" {
+	if file = gather.RunningProgram(); file == "" {
 		return nil
 	}
 	v.defaulted = true
@@ -79,15 +78,6 @@ func (v *verb) install(ctx context.Context, file, action string) error {
 		return v.readLocalVersion(ctx)
 	}
 	return nil
-}
-
-// runningProgram returns the file of this process, or "" if it is another program that has imported this package.
-func runningProgram() string {
-	if info, ok := debug.ReadBuildInfo(); !ok || info.Path != "theseus/cmd/theseus" {
-		return ""
-	}
-	file, _ := os.Executable() // without it there is no default
-	return file
 }
 
 // targetOf returns what a plan installs last.

@@ -8,6 +8,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/upgrade/internal/gather"
 )
 
 // previewBinary is useBinary for a dry run: it writes nothing on any host, yet lets a plan be made.
@@ -22,7 +23,7 @@ func (v *verb) readLocalVersion(ctx context.Context) error {
 	defer cancel()
 	note := "was not copied to the hosts, so the trial of it there is skipped"
 	out, err := exec.CommandContext(ctx, v.localProgram, "--version").Output()
-	if own := runningProgram(); err != nil && own != "" {
+	if own := gather.RunningProgram(); err != nil && own != "" {
 		note += "; it does not run on this machine, so the plan assumes that it has this program's version"
 		out, err = exec.CommandContext(ctx, own, "--version").Output()
 	}

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/cli/help"
 	"theseus/internal/ops/clusterlock"
 	"theseus/internal/ops/display"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
 	"theseus/internal/vfs"
 	"theseus/upgrade/internal/learnerfile"
@@ -31,6 +32,9 @@ rolls one member back while the cluster version is pinned, upgrades it again, an
 'finish'. The rehearsal fails if an acknowledged write is lost, a request fails
 unexpectedly, or hashes differ. Each failure is reported with its step and its impact.
 
+The members' program is fetched from a host and runs here. If it cannot, as on a Mac or
+another processor, the command says why and exits with 1.
+
 With --with-log, the copy also gets the cluster's Raft log: a non-voting learner joins
 the real cluster, catches up, and is removed. If the rehearsal is killed during that
 time, the next one removes the learner. Without --with-log, the real cluster is only read.
@@ -40,7 +44,7 @@ The members' private keys are not read.
 
 Temporary files and processes are removed at the end, even if the rehearsal is killed.
 The backup is kept.`,
-		Example: help.Indent("theseus upgrade rehearse -f prod.yaml --from-binary /opt/etcd-3.4/etcd"),
+		Example: help.Indent("theseus upgrade rehearse -f prod.yaml"),
 		Annotations: map[string]string{
 			help.ExitCodes: "0 passed   1 could not run   2 usage error   3 a failure is predicted, or a finding blocks",
 		},
@@ -49,9 +53,9 @@ The backup is kept.`,
 	flags := cmd.Flags()
 	flags.StringVar(&o.Backup, "backup", "", "use the backup with this `ID` from the archive instead of taking one")
 	flags.StringVar(&o.From, "from-binary", "",
-		"start the copy with the binary at `PATH`, if the members' binary or image is not available on this machine")
+		"start the copy with the binary at `PATH` instead of fetching the members' own")
 	flags.StringVar(&o.To, "to-binary", "",
-		"`PATH` of the target binary, if the target's image or package is not available on this machine")
+		"`PATH` of the target for the copy, if the target itself does not run on this machine")
 	flags.BoolVar(&o.WithLog, "with-log", false, "start from the cluster's Raft log (etcd 3.4 and later)")
 	flags.StringVar(&o.Peer.Cert, "peer-cert", "",
 		"peer certificate `FILE` for the learner, if no member runs on this machine")
@@ -72,13 +76,17 @@ func (v *verb) rehearse(o rehearsal.Options, binary string, onlyRemoveLearner bo
 	if err := v.tidyLearner(ctx); err != nil || onlyRemoveLearner {
 		return err
 	}
-	if binary != "" || o.To == "" {
-		if err := v.useBinary(ctx, binary); err != nil {
-			return err
-		}
+	if err := rehearsal.Possible(); err != nil {
+		return err
+	}
+	if v.inv.Target == (inventory.Program{}) {
+		binary = cmp.Or(binary, o.To)
+	}
+	if err := v.useBinary(ctx, binary); err != nil {
+		return err
 	}
 	o.To = cmp.Or(o.To, v.localProgram)
-	if err := v.aimed(); err != nil && o.To == "" {
+	if err := v.aimed(); err != nil {
 		return err
 	}
 	if o.Inventory, o.Format = v.inv, v.Format; o.Format == "text" && display.IsTerminal(v.Stdout) {

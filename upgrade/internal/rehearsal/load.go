@@ -41,6 +41,7 @@ type LoadFailed struct {
 
 	began time.Time
 	felt  bool // as a real etcd makes its clients feel when it is ended, or hands over
+	down  bool // a member was being restarted meanwhile
 }
 
 // startLoad begins to write to a scratch cluster.
@@ -82,6 +83,7 @@ func (r *LoadResult) during(recs []journal.Record[plan.Step], steps map[string]p
 			}
 			s := steps[rec.Step]
 			over := n+1 < len(recs) && recs[n+1].Time.Before(f.began)
+			f.down = f.down || (!over && rollout.TakesDown(s.Kind))
 			name := strings.TrimSpace(rec.Step + " (" + s.Text() + ")")
 			if expected := !over && !ours[s.Member] && (Dropped(s.Kind, f.Text) || lostWithLeader(steps, s, f.Text)); expected || !f.felt {
 				f.Step, f.felt = name, expected

@@ -129,7 +129,7 @@ func (r *rehearsal) newLearner(ctx context.Context, s *scratch) (*learner, error
 	if err != nil {
 		return nil, err
 	}
-	l := &learner{r: r, s: s, dir: filepath.Join(s.dir, plan.Learner+".etcd"), metrics: "http://" + own[0] + ":2379"}
+	l := &learner{r: r, s: s, dir: filepath.Join(s.dir, plan.Learner+".etcd"), metrics: "http://" + own[0].client()}
 	// The oldest program is one that the cluster takes.
 	i, secure := 0, false
 	for j, m := range r.facts.Members {
@@ -149,7 +149,7 @@ func (r *rehearsal) newLearner(ctx context.Context, s *scratch) (*learner, error
 		}
 	}
 	if ip.IsLoopback() && !secure {
-		l.listen = "http://" + own[0] + ":2380"
+		l.listen = "http://" + own[0].peer()
 		l.peer = l.listen
 		return l, nil
 	}

@@ -81,6 +81,9 @@ type rehearsal struct {
 	dir   string      // for all of its files
 	s     *scratch
 	m     backup.Manifest
+
+	target inventory.Program   // on this machine
+	hops   []inventory.Program // likewise
 }
 
 // Rehearse carries the plan out on a copy of the cluster: made from a backup, on
@@ -88,20 +91,44 @@ type rehearsal struct {
 // and flags as far as those transfer, and under load. The real cluster is read and
 // nothing else. An error means that there was no rehearsal; what the copy met is in the
 // predictions. Whatever was made is gone when it returns, unless it was to be kept.
-func Rehearse(ctx context.Context, o Options) (_ Rehearsal, err error) {
-	r := &rehearsal{o: o, res: Rehearsal{Cluster: o.Inventory.Cluster, Predictions: []Prediction{}, Remarks: []plan.Remark{}}}
-	if !platform.Linux {
-		return r.res, fmt.Errorf("a rehearsal runs the members' programs here, and %w: run it on a Linux machine",
-			platform.ErrNotLinux)
+func Rehearse(ctx context.Context, o Options) (Rehearsal, error) {
+	if err := Possible(); err != nil {
+		return newResult(o), err
+	}
+	hosted := !slices.ContainsFunc(o.Inventory.Members, func(m inventory.Member) bool { return m.Host.Kind == "" })
+	f, err := gather.All(ctx, o.Inventory, hosted)
+	if err != nil {
+		return newResult(o), err
+	}
+	return WithFacts(ctx, o, f)
+}
+
+// Possible returns an [ErrSkipped] if this operating system cannot run a rehearsal.
+func Possible() error {
+	if platform.Linux {
+		return nil
+	}
+	return fmt.Errorf("%w: it runs the members' programs here, and %w: run it on a Linux machine",
+		ErrSkipped, platform.ErrNotLinux)
+}
+
+func newResult(o Options) Rehearsal {
+	return Rehearsal{Cluster: o.Inventory.Cluster, Predictions: []Prediction{}, Remarks: []plan.Remark{}}
+}
+
+// WithFacts is [Rehearse] with facts that the caller has just gathered.
+func WithFacts(ctx context.Context, o Options, f plan.Facts) (_ Rehearsal, err error) {
+	r := &rehearsal{o: o, res: newResult(o), facts: f}
+	if err := Possible(); err != nil {
+		return r.res, err
+	}
+	if f.Target == (plan.Target{}) {
+		return r.res, errors.New("there is no target to rehearse: set target in the inventory")
 	}
 	if r.o.Out == nil {
 		r.o.Out = io.Discard
 	}
 	began := time.Now()
-	hosted := !slices.ContainsFunc(o.Inventory.Members, func(m inventory.Member) bool { return m.Host.Kind == "" })
-	if r.facts, err = gather.All(ctx, o.Inventory, hosted); err != nil {
-		return r.res, err
-	}
 	pinned := r.facts
 	pinned.Hold = true // the default of apply
 	p, findings := rollout.Evaluate(pinned)
@@ -148,19 +175,19 @@ func (r *rehearsal) say(format string, args ...any) {
 
 // open takes the backup and makes the copy.
 func (r *rehearsal) open(ctx context.Context) error {
-	images, err := r.unpack(ctx)
+	old, err := r.oldPrograms(ctx)
 	if err != nil {
+		return err
+	}
+	if r.target, r.hops, err = r.newPrograms(ctx); err != nil {
 		return err
 	}
 	tls, err := seal(ctx, r.o.Inventory, r.facts)
 	if err != nil {
 		r.unlike("the copy runs without TLS: %s", remote.OneLine(err))
 	}
-	members, err := programs(ctx, r.o.Inventory, r.facts, r.o.From, images, tls)
+	members, err := copies(r.facts, old, tls)
 	if err != nil {
-		return err
-	}
-	if err := r.same(ctx); err != nil {
 		return err
 	}
 	if r.m, err = r.backup(ctx); err != nil {
@@ -176,7 +203,7 @@ func (r *rehearsal) open(ctx context.Context) error {
 		return err
 	}
 	for i, m := range r.s.members {
-		r.say("copy        %s: %s on %s%s", m.Name, m.Program, m.addr, withFlags(m))
+		r.say("copy        %s: %s on %s%s", m.Name, m.Program, m.addr.ip, withFlags(m))
 		for _, l := range m.LeftOut {
 			if i == 0 || !slices.Equal(m.LeftOut, r.s.members[0].LeftOut) {
 				r.say("            omitted %s", l)
@@ -193,21 +220,6 @@ func (r *rehearsal) open(ctx context.Context) error {
 		if m.Learner {
 			r.unlike("%s is a learner in production but a voter in the copy", m.Name)
 		}
-	}
-	return nil
-}
-
-// same refuses a program in the target's place that is of another version.
-func (r *rehearsal) same(ctx context.Context) error {
-	if r.o.To == "" {
-		return nil
-	}
-	is, err := gather.LocalRelease(ctx, r.o.To)
-	if err != nil {
-		return fmt.Errorf("--to-binary: %w", err)
-	}
-	if t := r.facts.Target; !is.Version.SameMinor(t.Version) || is.Theseus != t.Theseus {
-		return fmt.Errorf("--to-binary: %s is %s, but the target is %s: use the same version", r.o.To, is, t)
 	}
 	return nil
 }
@@ -410,19 +422,53 @@ func (r *rehearsal) judgeLoad(ctx context.Context, end func(context.Context) (Lo
 		r.predict("load", fmt.Sprintf("a watcher missed %d of %d acknowledged writes", res.Missed, res.Acked), nil, "controllers that rely on watches would miss changes")
 	}
 	r.judgeFailures(res)
-	if stall := r.facts.Limits.Stall.Seconds(); res.LongestGap > stall && len(r.s.members) > 2 {
-		r.predict("load", fmt.Sprintf("writes stalled for %s (limit: %s)", rollout.Seconds(res.LongestGap), r.facts.Limits.Stall), nil, "clients would see the same stall")
+}
+
+// busyStall is the longest stall that is put down to this machine, where all copies share processors and a disk.
+const busyStall = 30 * time.Second
+
+// strict reports whether the operator has set a limit for stalls, which then applies to the copy too.
+func (r *rehearsal) strict() bool { return r.o.Inventory.Limits.Stall != "" }
+
+func (r *rehearsal) stallLimit() time.Duration {
+	if r.strict() {
+		return r.facts.Limits.Stall
+	}
+	return busyStall
+}
+
+// judgeStall reports a gap in the writes to a cluster that keeps its quorum during a restart.
+func (r *rehearsal) judgeStall(gap float64) {
+	text := fmt.Sprintf("writes stalled for %s (limit: %s)", rollout.Seconds(gap), r.facts.Limits.Stall)
+	if gap > r.stallLimit().Seconds() {
+		r.predict("load", text, nil, "clients would see the same stall")
+	} else if gap > r.facts.Limits.Stall.Seconds() {
+		r.res.Unlike = append(r.res.Unlike, text+": this machine may be busy; apply stops if that happens in production")
 	}
 }
 
-// judgeFailures tells the requests that failed. Those that a real etcd drops because it
-// is ended, or gives the leadership away, whoever makes it, predict nothing.
+// excuse returns why a failed request predicts nothing, or "".
+func (r *rehearsal) excuse(f LoadFailed) string {
+	switch {
+	case f.felt:
+		return "etcd drops in-flight requests when it stops or transfers leadership"
+	case f.down && len(r.s.members) <= 2:
+		return "a cluster of one or two members is unavailable while one restarts"
+	case !r.strict() && Dropped(plan.MoveLeader, f.Text): // timeouts, and the elections that they cause
+		return "all copies share this machine, which may be busy"
+	}
+	return ""
+}
+
+// judgeFailures reports stalls and the requests that failed.
 func (r *rehearsal) judgeFailures(res LoadResult) {
+	if len(r.s.members) > 2 {
+		r.judgeStall(res.LongestGap)
+	}
 	first := -1
 	for i, f := range res.Failures {
-		if f.felt {
-			text := f.Step + ": " + f.Text + " (etcd drops in-flight requests when it stops or transfers leadership)"
-			r.res.Felt = lists.AppendNew(r.res.Felt, text)
+		if why := r.excuse(f); why != "" {
+			r.res.Felt = lists.AppendNew(r.res.Felt, f.Step+": "+f.Text+" ("+why+")")
 		} else if first < 0 {
 			first = i
 		}

@@ -1,7 +1,6 @@
 package rehearsal
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,13 +20,11 @@ import (
 
 	"theseus/backup"
 	"theseus/internal/cli/bytesize"
-	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/survey"
 	"theseus/upgrade/host"
-	"theseus/upgrade/internal/gather"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
@@ -50,13 +47,13 @@ type Member struct {
 	env     []string
 	words   []string // before the flags
 	file    string   // the text of the real one's configuration file, if it has one
-	addr    string
+	addr    loopback
 	tls     struct{ client, peer bool } // which ports speak it
 	files   map[string]string           // in place of its certificates, by flag; nil: the copies speak no TLS
 }
 
-func (m Member) client() string { return web(m.tls.client) + m.addr + ":2379" }
-func (m Member) peer() string   { return web(m.tls.peer) + m.addr + ":2380" }
+func (m Member) client() string { return web(m.tls.client) + m.addr.client() }
+func (m Member) peer() string   { return web(m.tls.peer) + m.addr.peer() }
 
 func web(secure bool) string {
 	if secure {
@@ -75,35 +72,15 @@ type scratch struct {
 	loading time.Duration // added to the limits of a start: see loadTime
 }
 
-// programs finds what each copy starts with: the production member's own program where
-// it is on this machine, or else the one the operator names.
-func programs(ctx context.Context, inv *inventory.Inventory, f plan.Facts, from string, images unpacked, s *sealed) ([]Member, error) {
-	common := mostCommon(f)
-	var all []Member
+// copies describes the copy of each member, which starts with its entry of programs.
+func copies(f plan.Facts, programs []program, s *sealed) (all []Member, err error) {
 	for i, m := range f.Members {
-		want := cmp.Or(m.Server, common)
-		path := cmp.Or(from, images.program(m))
-		if inv.Members[i].Host.SSH == "" && m.Image == "" {
-			path = cmp.Or(from, m.Binary, path)
-		}
-		if path == "" {
-			return nil, fmt.Errorf("the binary of %s is not on this machine: pass an etcd %s binary with --from-binary", m.Name, want)
-		}
-		is, err := gather.LocalRelease(ctx, path)
-		if err != nil {
-			return nil, fmt.Errorf("the binary of %s: %w: pass an etcd %s binary with --from-binary", m.Name, err, want)
-		}
-		ours := is.Theseus
-		updated := from == "" && !is.Is(facts.ReleaseOf(m)) // the file has been replaced since the member's start
-		differs := m.Err == "" && (updated || ours != (m.Theseus != ""))
-		if differs || (!ours && !is.Version.SameMinor(want)) {
-			return nil, fmt.Errorf("%s is %s, but %s runs %s: pass the same version with --from-binary", path, is, m.Name, m.Runs())
-		}
+		path := programs[i].file
 		c := Member{Name: m.Name, Program: path, files: s.files(m.Name)}
 		if s != nil {
 			c.tls.client, c.tls.peer = speaksTLS(m.Endpoint), speaksTLS(peerURLs(f, m)...)
 		}
-		if ours && filepath.Base(path) != "etcd" {
+		if programs[i].is.Theseus && filepath.Base(path) != "etcd" {
 			c.words = []string{"serve"}
 		}
 		c.Flags, c.env, c.LeftOut = transfer(m.Args, m.Env, c.files)
@@ -119,16 +96,6 @@ func programs(ctx context.Context, inv *inventory.Inventory, f plan.Facts, from 
 		all = append(all, c)
 	}
 	return all, nil
-}
-
-func mostCommon(f plan.Facts) (best version.Version) {
-	n := map[version.Version]int{}
-	for _, m := range f.Members {
-		if n[m.Server]++; !m.Server.IsZero() && n[m.Server] > n[best] {
-			best = m.Server
-		}
-	}
-	return best
 }
 
 // makeScratch has every member's directory filled and writes the inventory of the copy.
@@ -152,7 +119,7 @@ func (r *rehearsal) makeScratch(members []Member, t *sealed, fill func(*scratch)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.inventory(r.o, certificates, r.facts.Limits); err != nil {
+	if err := s.inventory(r, certificates); err != nil {
 		return nil, err
 	}
 	return s, fill(s)
@@ -179,13 +146,25 @@ func roomFor(dir string, need int64) error {
 		return fmt.Errorf("check free space in %s: %w", dir, err)
 	}
 	if free < need {
-		return fmt.Errorf("the temporary cluster needs %s, but %s has %s free: set TMPDIR to another directory", bytesize.Text(need), dir, bytesize.Text(free))
+		return fmt.Errorf("%w: the temporary cluster needs %s, but %s has %s free: set TMPDIR to another directory",
+			ErrSkipped, bytesize.Text(need), dir, bytesize.Text(free))
 	}
 	return nil
 }
 
-// loopbacks returns n loopback addresses on which etcd's own ports are free.
-func loopbacks(n int) (hosts []string, err error) {
+// loopback is an address with a client port. The next port is for peers.
+type loopback struct {
+	ip   string
+	port int
+}
+
+func (l loopback) client() string { return fmt.Sprintf("%s:%d", l.ip, l.port) }
+func (l loopback) peer() string   { return fmt.Sprintf("%s:%d", l.ip, l.port+1) }
+
+// loopbacks returns n loopback addresses with free ports. They are below the ephemeral ports, and are not etcd's
+// own, which a member on this machine may have at all addresses.
+func loopbacks(n int) (hosts []loopback, err error) {
+	const firstPort, ports = 24000, 4000
 	// A program that is started meanwhile would have copies of what is held here, and keep
 	// the members from their ports until its exec.
 	syscall.ForkLock.RLock()
@@ -200,13 +179,14 @@ func loopbacks(n int) (hosts []string, err error) {
 		if len(hosts) == n {
 			break
 		}
-		addr := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), 1+rand.IntN(250), 1+rand.IntN(250))
-		a, err := net.Listen("tcp", addr+":2379")
+		ip := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), 1+rand.IntN(250), 1+rand.IntN(250))
+		addr := loopback{ip, firstPort + rand.IntN(ports)}
+		a, err := net.Listen("tcp", addr.client())
 		if err != nil {
 			continue
 		}
 		held = append(held, a)
-		b, err := net.Listen("tcp", addr+":2380")
+		b, err := net.Listen("tcp", addr.peer())
 		if err != nil {
 			continue
 		}
@@ -228,25 +208,17 @@ func loadTime(dbBytes int64, members int) time.Duration {
 func (s *scratch) dataDir(m Member) string { return filepath.Join(s.dir, m.Name+".etcd") }
 
 // inventory makes the copy's own, and writes it beside the data for those who keep it.
-func (s *scratch) inventory(o Options, t inventory.TLS, limits plan.Limits) error {
+func (s *scratch) inventory(r *rehearsal, t inventory.TLS) error {
+	o := r.o
+	limits := r.facts.Limits
 	inv := &inventory.Inventory{Cluster: o.Inventory.Cluster + "-rehearsal", TLS: t, V2: o.Inventory.V2, State: filepath.Join(s.dir, "state")}
 	if o.Inventory.Auth.PasswordFile != "" { // a password from the command line is not written down
 		inv.Auth = o.Inventory.Auth
 	}
-	inv.Target, inv.Hops = o.Inventory.Target, slices.Clone(o.Inventory.Hops)
-	if o.To != "" {
-		inv.Target = inventory.Program{Binary: o.To}
-	}
-	for i, p := range append([]inventory.Program{inv.Target}, inv.Hops...) {
-		if _, err := os.Stat(p.Binary); p.Binary == "" || err != nil {
-			flag := "--to-binary"
-			if i > 0 {
-				flag = "a local binary in hops"
-			}
-			return fmt.Errorf("%s is not a binary on this machine: provide the same version with %s", p.Host(), flag)
-		}
-	}
-	inv.Limits.Stall, inv.Limits.Stop = limits.Stall.String(), limits.Stop.String()
+	inv.Target = r.target
+	inv.Hops = r.hops
+	inv.Limits.Stall = r.stallLimit().String()
+	inv.Limits.Stop = limits.Stop.String()
 	inv.Limits.Catchup = min(limits.Catchup, scratchCatchup+s.loading).String()
 	for _, m := range s.members {
 		args := append([]string{m.Program}, m.words...)

@@ -161,7 +161,7 @@ func (s *sealed) write(dir string, members []Member) (inventory.TLS, error) {
 	}
 	for _, m := range members {
 		// A member's peers see it come from the first address of the machine.
-		at := []net.IP{net.ParseIP(m.addr), net.IPv4(127, 0, 0, 1)}
+		at := []net.IP{net.ParseIP(m.addr.ip), net.IPv4(127, 0, 0, 1)}
 		for flag, certs := range s.members[m.Name] {
 			if err := s.file(filepath.Join(dir, s.files(m.Name)[flag]), certs, keyFlags[flag] != "", at...); err != nil {
 				return inventory.TLS{}, err
