@@ -301,7 +301,7 @@ func (m *Member) servePeers(handler http.Handler) {
 	h := &http.Server{Handler: handler, ErrorLog: zap.NewStdLog(zap.NewNop()), ReadHeaderTimeout: sniffTimeout, ConnContext: peer.ConnContext}
 	for _, l := range m.ls.peers {
 		m.lg.Info("serving peer traffic", zap.String("address", l.Addr().String()))
-		m.serveHTTP(h, peer.Listener(l))
+		m.serveHTTP(h, peer.Listener(m.peerConnections(l)))
 	}
 }
 
