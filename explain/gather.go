@@ -300,8 +300,7 @@ func (w watcher) connect(ctx context.Context) (connected time.Time, err error) {
 		return connected, err
 	}
 	connected = time.Now()
-	if t, ok := w.http.Transport.(*http.Transport); ok && u.Scheme == "https" {
-		conf := t.TLSClientConfig.Clone()
+	if conf := remote.TLSOf(w.http).Clone(); conf != nil && u.Scheme == "https" {
 		conf.ServerName = cmp.Or(conf.ServerName, u.Hostname())
 		s := tls.Client(c, conf)
 		_ = s.HandshakeContext(ctx) // the other questions tell what is wrong with it

@@ -53,6 +53,8 @@ type Options struct {
 	Polling bool
 	// Forwarder is nil if all members are reached directly.
 	Forwarder Forwarder
+	// HTTPRoutes is nil if the endpoints are the only way to the HTTP paths.
+	HTTPRoutes HTTPRoutes
 	// Network is nil outside the simulator.
 	Network Network
 }
@@ -112,10 +114,11 @@ func (o Options) HTTP() (*http.Client, error) {
 	if o.Network != nil {
 		return &http.Client{Transport: o.Network}, nil
 	}
+	files := o.TLS
 	if !o.Polling && !slices.ContainsFunc(o.Endpoints, Secure) {
-		o.TLS = transport.TLSInfo{} // only a poller goes on to URLs that it discovers
+		files = transport.TLSInfo{} // only a poller goes on to URLs that it discovers
 	}
-	conf, err := TLSConfig(o.TLS)
+	conf, err := TLSConfig(files)
 	if err != nil {
 		return nil, err
 	}
@@ -125,8 +128,12 @@ func (o Options) HTTP() (*http.Client, error) {
 		}
 	}
 	t := &http.Transport{TLSClientConfig: conf, DialContext: DialOf(o.Forwarder), DisableKeepAlives: !o.Polling}
+	client := &http.Client{Transport: t}
+	if o.HTTPRoutes != nil {
+		client.Transport = &routingTransport{direct: t, routes: o.HTTPRoutes, tls: o.TLS}
+	}
 	if !o.Polling {
-		return &http.Client{Transport: t}, nil
+		return client, nil
 	}
 	t.IdleConnTimeout, t.MaxIdleConnsPerHost = drain.IdleTimeout, 2
 	if r, ok := newReloading(conf, o.TLS.TrustedCAFile); ok {
@@ -134,10 +141,8 @@ func (o Options) HTTP() (*http.Client, error) {
 			return r.dial(diagnose.Through(ctx, t.DialContext), network, address)
 		}
 	}
-	return &http.Client{
-		Transport:     t,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}, nil
+	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return client, nil
 }
 
 // config returns the settings of a client without its login.

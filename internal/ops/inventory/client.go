@@ -25,7 +25,7 @@ func (inv *Inventory) Connection() connect.Options {
 	voters, standbys := inv.splitEndpoints()
 	return connect.Options{
 		Endpoints: voters, Standbys: standbys, TLS: files, Login: login, Logins: inv.logins, Network: inv.world,
-		Forwarder: inv.forwarder(),
+		Forwarder: inv.forwarder(), HTTPRoutes: inv.httpRoutes(),
 	}
 }
 
@@ -42,7 +42,9 @@ func (inv *Inventory) SetLogin(l connect.Login) {
 // Reach returns the endpoints and TLS files, without the login, for package glance.
 func (inv *Inventory) Reach() reach.Reach {
 	o := inv.Connection()
-	return reach.Reach{Endpoints: inv.Endpoints(), Standbys: o.Standbys, TLS: o.TLS, Forwarder: o.Forwarder}
+	return reach.Reach{
+		Endpoints: inv.Endpoints(), Standbys: o.Standbys, TLS: o.TLS, Forwarder: o.Forwarder, HTTPRoutes: o.HTTPRoutes,
+	}
 }
 
 // Client makes a client of the cluster: of the given endpoints, or of all but the standbys.

@@ -57,11 +57,17 @@ func PrepareHost(ctx context.Context, inv *Inventory, login hostshell.Login) err
 	return hostshell.Prepare(ctx, login)
 }
 
-// AwaitForwards logs in to the hosts of all forwarded members, so that a slow login is not taken for a silent member.
+// AwaitForwards waits for the SSH logins that requests to members need, so that a slow one is not taken for a silent
+// member. Call it before the inventory is shared among goroutines.
 func AwaitForwards(inv *Inventory) {
+	if inv.world != nil {
+		return
+	}
 	if f, ok := inv.forwarder().(*forwarder); ok {
 		hostshell.PrepareAllForwards(maps.Values(f.hosts))
 	}
+	inv.searches = inv.httpRoutes().searches
+	inv.awaitHTTPRoutes()
 }
 
 // LoginOf returns how the host of a member is reached.

@@ -49,11 +49,12 @@ type Inventory struct {
 
 	BackupService *BackupService `json:"backupService,omitempty"` // nil unless `cluster backup` has installed one
 
-	logins   *connect.Logins // shared by all clients of this inventory
-	proxies  *kube.Proxies   // shared by the port forwards of those clients
-	password string          // of Auth.User, if it was given without a file
-	world    World           // nil outside the simulator
-	file     string          // empty if it was not loaded from one
+	logins   *connect.Logins        // shared by all clients of this inventory
+	proxies  *kube.Proxies          // shared by the port forwards of those clients
+	searches *connect.RouteSearches // shared by their HTTP requests
+	password string                 // of Auth.User, if it was given without a file
+	world    World                  // nil outside the simulator
+	file     string                 // empty if it was not loaded from one
 }
 
 // Member is one member: how it is reached and how it is run.
@@ -66,6 +67,8 @@ type Member struct {
 
 	// ForwardTo is the HOST:PORT that a forward dials in the place of Endpoint: on the host, or here without Host.SSH.
 	ForwardTo string `json:"forwardTo,omitempty"`
+	// HTTPPort is the port of --listen-client-http-urls. Without it, that setting is read from the host when needed.
+	HTTPPort uint16 `json:"httpPort,omitempty"`
 }
 
 // TLS are the client's files.
@@ -119,6 +122,7 @@ func Parse(w World, path string, text []byte) (*Inventory, error) {
 
 func decode(inv *Inventory, path string, data []byte, validate func(*Inventory) error) (*Inventory, error) {
 	inv.logins, inv.proxies = new(connect.Logins), new(kube.Proxies)
+	inv.searches = new(connect.RouteSearches)
 	if err := textfile.YAML(data, inv); err != nil {
 		return nil, fmt.Errorf("inventory %s: %w (see docs/reference/inventory.md)", path, err)
 	}

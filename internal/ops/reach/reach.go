@@ -28,6 +28,8 @@ type Reach struct {
 	Standbys []string
 	// Forwarder reaches the members of an inventory that has port forwards. It is nil otherwise.
 	Forwarder connect.Forwarder
+	// HTTPRoutes finds the separate HTTP ports of the members of an inventory. It is nil without one.
+	HTTPRoutes connect.HTTPRoutes
 }
 
 // Login is who asks: a user with a password, a token, or nobody.
@@ -37,6 +39,7 @@ type Login struct{ User, Password, Token string }
 func FromOptions(o connect.Options) (Reach, error) {
 	r := Reach{Endpoints: o.Endpoints, Standbys: o.Standbys, TLS: o.TLS, As: Login{User: o.Login.User}}
 	r.Forwarder = o.Forwarder
+	r.HTTPRoutes = o.HTTPRoutes
 	var err error
 	if o.Login.User != "" {
 		r.As.Password, err = o.Password()
@@ -79,5 +82,8 @@ func (r *Reach) HTTP() (*http.Client, error) { return r.options(Login{}).HTTP() 
 
 func (r *Reach) options(as Login) connect.Options {
 	login := connect.Login{User: as.User, Password: as.Password, Token: as.Token}
-	return connect.Options{Endpoints: r.Endpoints, TLS: r.TLS, Login: login, Polling: true, Forwarder: r.Forwarder}
+	return connect.Options{
+		Endpoints: r.Endpoints, TLS: r.TLS, Login: login, Polling: true, Forwarder: r.Forwarder,
+		HTTPRoutes: r.HTTPRoutes,
+	}
 }

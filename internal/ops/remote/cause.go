@@ -190,7 +190,7 @@ func Connect(ctx context.Context, c *http.Client, endpoint string) *diagnose.Fai
 
 // Like returns a context in which package diagnose connects as c does, which may be through a port forward.
 func Like(ctx context.Context, c *http.Client) context.Context {
-	if t, ok := c.Transport.(*http.Transport); ok {
+	if t, ok := transportOf(c); ok {
 		return diagnose.Through(ctx, t.DialContext)
 	}
 	return ctx
@@ -198,10 +198,19 @@ func Like(ctx context.Context, c *http.Client) context.Context {
 
 // TLSOf returns the TLS settings of an HTTP client, or nil.
 func TLSOf(c *http.Client) *tls.Config {
-	if t, ok := c.Transport.(*http.Transport); ok {
+	if t, ok := transportOf(c); ok {
 		return t.TLSClientConfig
 	}
 	return nil
+}
+
+// transportOf returns the transport by which c connects to endpoints.
+func transportOf(c *http.Client) (*http.Transport, bool) {
+	if routing, ok := c.Transport.(interface{ Direct() *http.Transport }); ok {
+		return routing.Direct(), true
+	}
+	t, ok := c.Transport.(*http.Transport)
+	return t, ok
 }
 
 // InferCauses fills in the causes of facts that have only texts: those that releases up to 0.3.0
