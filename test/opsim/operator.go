@@ -94,7 +94,8 @@ func (o *Operator) writeInventory() {
 	text.WriteString(o.w.Inventory)
 	err := o.disk.MkdirAll(root, 0o700)
 	if err == nil {
-		err = vfs.WriteFileAtomic(o.disk, inventoryFile, []byte(text.String()), 0o600)
+		edited := strings.NewReplacer(o.w.InventoryEdits...).Replace(text.String())
+		err = vfs.WriteFileAtomic(o.disk, inventoryFile, []byte(edited), 0o600)
 	}
 	if err != nil {
 		o.w.Failf(Unmodelled, "write the inventory: %v", err)

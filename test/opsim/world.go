@@ -21,8 +21,10 @@ type World struct {
 	URLsVary bool
 	// Inventory is more YAML for the inventory, such as a target.
 	Inventory string
-	Archive   *Data  // the newest backup, or nil
-	Snapshot  *Entry // the state in the operators' snapshot file, or nil
+	// InventoryEdits are pairs of a text in the inventory and its replacement.
+	InventoryEdits []string
+	Archive        *Data  // the newest backup, or nil
+	Snapshot       *Entry // the state in the operators' snapshot file, or nil
 	// Verdicts are the answers that rules and preconditions have given.
 	Verdicts map[Verdict]bool
 

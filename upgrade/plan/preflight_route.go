@@ -27,7 +27,8 @@ func (r *remarks) knowable(f Facts, c cluster) {
 		case p.Learner && (p.Name == Learner || f.Learner != "" && slices.Contains(p.Peers, f.Learner)):
 			r.add(finding.LearnerLeft, "", fmt.Sprintf("learner %x at %s belongs to a rehearsal that is still running or was killed", p.ID, strings.Join(p.Peers, ",")), "")
 		case p.Name == "" && p.Learner:
-			r.addAs(finding.Unstarted, review.Warn, "", fmt.Sprintf("learner %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")), "")
+			r.addAs(finding.Unstarted, review.Warn, "", fmt.Sprintf("learner %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")),
+				fmt.Sprintf("start it, or run theseus cluster remove %x: until then the cluster version cannot change", p.ID))
 		case p.Name == "":
 			r.add(finding.Unstarted, "", fmt.Sprintf("member %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")), "")
 		case !judge.HasEntry(p):

@@ -52,6 +52,13 @@ func (r *remarks) v2(f Facts, route []leg) {
 	if use.Garbled > 0 {
 		r.add(finding.V2Bytes, "", "", "")
 	}
+	seen := data || slices.ContainsFunc(f.Members, func(m Member) bool { return m.V2.Served || m.V2.Complete })
+	if drops && !seen && slices.ContainsFunc(f.answering(), hidesV2) {
+		r.addAs(finding.V2Unreadable, review.Warn, "",
+			"the v2 API is off, so v2 keys from earlier cannot be seen; etcd 3.6 does not start if there are any",
+			"if the cluster has ever served v2, run etcdutl check v2store on a copy of a data directory, "+
+				"or restart a member with --enable-v2 and check again")
+	}
 	for _, m := range f.answering() {
 		if m.AuthOn() && m.V2.Open {
 			r.add(finding.V2Open, m.Name, "", "")
@@ -71,6 +78,9 @@ func (r *remarks) v2(f Facts, route []leg) {
 		}
 	}
 }
+
+// hidesV2 reports whether a member can have v2 keys that no request shows.
+func hidesV2(m Member) bool { return m.Theseus == "" && m.Server.Less(version.V3_6) && !m.V2.Served }
 
 func v2Contents(u V2Use) string {
 	text := "keys"

@@ -189,7 +189,7 @@ func read[S any](fs vfs.FS, dir string) ([]Record[S], int64, error) {
 }
 
 // Begin writes the plan and the journal's first line. Both are durable when it returns.
-func (j *Journal[P, S]) Begin(p P, broken []string) error {
+func (j *Journal[P, S]) Begin(p P, broken []string, members ...Member) error {
 	text, err := encodePlan(p)
 	if err != nil {
 		return err
@@ -203,7 +203,7 @@ func (j *Journal[P, S]) Begin(p P, broken []string) error {
 	}
 	j.file, j.Records, j.end, j.size = f, nil, 0, 0
 	*j.Progress = *Replay[S](nil)
-	if err := j.Append(Record[S]{Kind: Begin, Plan: planHash(text), Broken: broken}); err != nil {
+	if err := j.Append(Record[S]{Kind: Begin, Plan: planHash(text), Broken: broken, Members: members}); err != nil {
 		return err
 	}
 	return j.fs.SyncDir(j.dir)

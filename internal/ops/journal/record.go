@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"theseus/internal/crc32c"
+	"theseus/internal/hexid"
 )
 
 // Format is the version of the journal's records; docs/format/journal.md has them.
@@ -31,6 +32,8 @@ const (
 	Redo   Kind = "redo"   // steps count as not begun, because their result no longer holds
 	Yes    Kind = "yes"    // the operator agreed to go beyond the point of the step
 	End    Kind = "end"    // nothing is left to do
+
+	Renamed Kind = "renamed" // members have other names than in the plan and the earlier records
 )
 
 // Record is one line of the journal.
@@ -47,6 +50,17 @@ type Record[S any] struct {
 	Undoes map[string][]string `json:"undoes,omitempty"` // back: step of the way back → the plan's steps that are not done any more
 	Cause  string              `json:"cause,omitempty"`  // back: the failed step that it undoes; empty: the operator asked
 	Redo   []string            `json:"redo,omitempty"`   // redo: the steps
+
+	Members []Member          `json:"members,omitempty"` // begin of an upgrade, since 0.6.0
+	Names   map[string]string `json:"names,omitempty"`   // renamed: the new name for each old one
+}
+
+// Member identifies an entry of the inventory at the beginning of a run. An ID that was not known is 0.
+type Member struct {
+	Name     string   `json:"name"`
+	Endpoint string   `json:"endpoint"`
+	ID       hexid.ID `json:"id,omitempty"`
+	Cluster  hexid.ID `json:"clusterID,omitempty"`
 }
 
 var (

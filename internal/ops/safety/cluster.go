@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
@@ -103,6 +104,66 @@ func (j Judge) inventoryComplete(Subject) error {
 	if all := j.Unlisted(); len(all) > 0 {
 		return runner.Refuse("use the current inventory, add an entry for it, or run "+j.Command("remove", hexid.Text(all[0].ID)),
 			"the member %s (%x) is not in the inventory, and would be left out", all[0].Name, all[0].ID)
+	}
+	return nil
+}
+
+// noneElsewhere refuses an inventory whose hosts can all be stopped while a member keeps running.
+func (j Judge) noneElsewhere(s Subject) error {
+	for _, v := range j.Views {
+		h, read := lists.Find(s.Hosts, func(h survey.Host) bool { return h.Name == v.Name })
+		if !read {
+			h = survey.Host{Name: v.Name, StateErr: survey.ErrNotRead}
+		}
+		if why := j.Elsewhere(h); why != "" {
+			return runner.No(why, "use the current inventory, or correct its entry")
+		}
+	}
+	return nil
+}
+
+// Elsewhere says why the member of an entry is not on that entry's host, or returns "". A name is no proof, because
+// a member keeps it on a new host.
+func (j Judge) Elsewhere(h survey.Host) string {
+	v := j.View(h.Name)
+	if facts.Fine(v) && h.StateErr == nil && !h.Active() {
+		return fmt.Sprintf("%s serves at %s, but its host reports that it is not running", h.Name, v.Endpoint)
+	}
+	for _, p := range survey.MemberList(j.All()) {
+		reaches := func(w facts.Member) bool { return w.ID == p.ID || memberurl.Contains(p.Clients, w.Endpoint) }
+		placed := slices.ContainsFunc(j.Views, reaches) || memberurl.Overlap(h.Settings.ClientURLs, p.Clients)
+		if p.Name == h.Name && len(p.Clients) > 0 && !placed {
+			return fmt.Sprintf("the member %s is at %s, which the inventory does not list", p.Name, p.Clients[0])
+		}
+	}
+	return ""
+}
+
+// sameMember is namesMatch for a command that knows members by their IDs.
+func (j Judge) sameMember(s Subject) error {
+	v := j.View(s.Name)
+	reached := lists.First(survey.MemberList(j.All()), func(p facts.Peer) bool { return p.ID == v.ID }).Name
+	hosted := s.State.Settings().Value("name")
+	if reached == "" || hosted == "" || hosted == reached {
+		return nil
+	}
+	return runner.Refuse("correct its host or its endpoint in the inventory",
+		"the host entry of %s has the member named %s, but its endpoint reaches %s", s.Name, hosted, reached)
+}
+
+// allStarted refuses a member that has never run, and so reports no version.
+func (j Judge) allStarted(Subject) error {
+	for _, p := range survey.MemberList(j.All()) {
+		if p.Name != "" || j.HasEntry(p) {
+			continue
+		}
+		role := "member"
+		if p.Learner {
+			role = "learner"
+		}
+		return runner.Refuse("start it, or remove it with "+j.Command("remove", hexid.Text(p.ID)),
+			"the cluster version cannot change, because the %s %x at %s was added but never started",
+			role, p.ID, strings.Join(p.Peers, ","))
 	}
 	return nil
 }

@@ -29,6 +29,9 @@ func (j Judge) mayRemove(s Subject) error {
 
 // Without says what stopping m would do to the cluster.
 func (j Judge) Without(m survey.Member) quorum.Verdict {
+	if len(j.Members) == 0 { // there is no leader's list to go by
+		return quorum.MayStop(j.All(), m.View.Name)
+	}
 	return quorum.MayStop(j.MemberViews(), m.View.Name)
 }
 

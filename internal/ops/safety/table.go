@@ -27,6 +27,8 @@ const (
 	Copy
 	// ShutDown stops all of Subject.Hosts.
 	ShutDown
+	// ChangeVersion raises or lowers the cluster version, for which the leader asks every member.
+	ChangeVersion
 	// Reunite accepts the members that were observed as the voters of a rebuilt cluster.
 	Reunite
 
@@ -37,6 +39,8 @@ const (
 
 	// Include treats Subject.Host as a member of the cluster.
 	Include
+	// Identify takes Subject.Host for the host of the member at its endpoint, whatever the inventory calls it.
+	Identify
 	// Define relies on the definition of Subject.Host. It needs [survey.Definition].
 	Define
 	// Boot starts a member that may have no data. It needs [survey.Definition].
@@ -82,6 +86,9 @@ var table = []struct {
 	{"the cluster has not split", Observe | Lead | ChangeAll, Judge.notSplit},
 	{"the inventory has the members' names", Lead, Judge.namesMatch},
 	{"the inventory has every member", ChangeAll | ShutDown, Judge.inventoryComplete},
+	{"the inventory has every member's host", ShutDown, Judge.noneElsewhere},
+	{"the host and the endpoint have the same member", Identify, Judge.sameMember},
+	{"every member has started", ChangeVersion, Judge.allStarted},
 	{"every member is up", NeedAll, Judge.allUp},
 	{"the cluster lists the member", Include | PowerOn, Judge.listed},
 	{"no second cluster could start", ShutDown, Judge.noRival},

@@ -70,7 +70,12 @@ func (p *Probe) lookAll(ctx context.Context, names []string) []facts.Member {
 // Cluster looks at the inventory's members, and then at the other members that they know of, at
 // their advertised client URLs.
 func (p *Probe) Cluster(ctx context.Context) Cluster {
-	listed := p.lookAll(ctx, inventory.Names(p.inv))
+	return p.ClusterOf(ctx, p.lookAll(ctx, inventory.Names(p.inv)))
+}
+
+// ClusterOf is [Probe.Cluster] for a caller that has looked at the inventory's members itself, because it must not
+// excuse alarms.
+func (p *Probe) ClusterOf(ctx context.Context, listed []facts.Member) Cluster {
 	var others []string
 	for _, v := range listed {
 		for _, peer := range v.Sees {

@@ -70,6 +70,7 @@ does not support the pin: its cluster version rises when the last member is upgr
 	flags.StringVar(&a.planFile, "plan", "", "run the plan that 'plan -o json' saved in `FILE` instead of creating one")
 	flags.StringVar(&a.member, "member", "", "upgrade only the member `NAME`; a later 'apply' upgrades the others")
 	a.consent.add(flags)
+	addDryRun(cmd)
 	addVerbose(cmd, "also show routine findings, and explain what the members log")
 	return withInventory(cmd, liveFormatUsage, func(v *verb) error {
 		if err := a.hold.check(); err != nil {
@@ -96,10 +97,14 @@ and prints the restore commands. You can kill it and run it again to resume.`,
 	member := cmd.Flags().String("member", "", "roll back only the member `NAME`; 'apply' upgrades it again")
 	var c consent
 	c.add(cmd.Flags())
+	addDryRun(cmd)
 	addVerbose(cmd, everyStepUsage)
 	return withInventory(cmd, liveFormatUsage, func(v *verb) error {
 		v.brief = true
 		return v.withRun(c, func(ctx context.Context, o rollout.RunOptions) error {
+			if v.dryRun {
+				return v.preview(rollout.PreviewRollback(ctx, o, *member))
+			}
 			return v.result(rollout.Rollback(ctx, o, *member))
 		})
 	})
@@ -122,6 +127,10 @@ func (v *verb) withRun(c consent, do func(context.Context, rollout.RunOptions) e
 	o.Verbose = v.verbose
 	o.Brief = v.brief && !v.verbose
 	o.Format, o.Ask = v.Terminal()
+	if v.dryRun {
+		o.Out = v.prose()
+		o.Format = "text"
+	}
 	return do(ctx, o)
 }
 
@@ -148,6 +157,23 @@ func (v *verb) result(s rollout.Summary, err error) error {
 		return nil
 	}
 	return v.Stopped(stop)
+}
+
+// preview shows the steps of a dry run.
+func (v *verb) preview(p plan.Plan, err error) error {
+	if err != nil {
+		return v.refused(err)
+	}
+	if v.Format == "json" {
+		return encode(v.Stdout, p)
+	}
+	if len(p.Steps) == 0 {
+		_, err = fmt.Fprintf(v.Stdout, "%s: nothing to do\n", p.Cluster)
+		return err
+	}
+	v.showSteps(v.Stdout, p)
+	_, err = fmt.Fprintln(v.Stdout, "dry run: no step was run")
+	return err
 }
 
 // refused shows why a run does not begin.
@@ -199,6 +225,9 @@ func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) er
 		if o.Plan.Cluster != v.inv.Cluster {
 			return fmt.Errorf("plan %s is for cluster %q, but the inventory is for %q", a.planFile, o.Plan.Cluster, v.inv.Cluster)
 		}
+	}
+	if going && v.dryRun {
+		return v.preview(rollout.Preview(ctx, o))
 	}
 	if !going {
 		if o.Plan, err = v.decide(ctx, o, a); err != nil || len(o.Plan.Steps) == 0 {

@@ -43,6 +43,10 @@ func (v *verb) decide(ctx context.Context, o rollout.RunOptions, a applyFlags) (
 	if shown.Steps, err = rollout.StepsFor(p, a.member); err != nil {
 		return plan.Plan{}, v.refused(err)
 	}
+	if a.review == nil && v.dryRun {
+		shown.Steps = untilFinish(shown.Steps)
+		return plan.Plan{}, v.preview(shown, v.showRemarks(w, first.remarks))
+	}
 	if a.review == nil {
 		if err := v.showPlan(w, shown, first.remarks); err != nil {
 			return plan.Plan{}, err
@@ -54,6 +58,18 @@ func (v *verb) decide(ctx context.Context, o rollout.RunOptions, a applyFlags) (
 		return plan.Plan{}, err
 	}
 	return v.renew(ctx, o, a, first)
+}
+
+// untilFinish returns the steps of a new plan that apply does not leave to finish.
+func untilFinish(steps []plan.Step) []plan.Step {
+	pinned := false
+	for i, s := range steps {
+		pinned = pinned || s.Kind == plan.Hold
+		if pinned && s.Kind == plan.Release {
+			return steps[:i]
+		}
+	}
+	return steps
 }
 
 // renew plans again after a review, which can take minutes. Only the order of the members may have changed.
@@ -150,12 +166,16 @@ func (v *verb) prose() io.Writer {
 	return v.Stdout
 }
 
-func (v *verb) showPlan(w io.Writer, p plan.Plan, remarks []plan.Remark) error {
+func (v *verb) showSteps(w io.Writer, p plan.Plan) {
 	if len(p.Steps) > 0 {
 		_, _ = fmt.Fprintf(w, "%s: from %s to %s in %d steps\n", p.Cluster, p.From, p.To, len(p.Steps))
 		rollout.ShowSteps(w, p.Steps)
 		_, _ = fmt.Fprintln(w, traps.Text(v.manual))
 	}
+}
+
+func (v *verb) showPlan(w io.Writer, p plan.Plan, remarks []plan.Remark) error {
+	v.showSteps(w, p)
 	return v.showRemarks(w, remarks)
 }
 

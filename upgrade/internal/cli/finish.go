@@ -28,6 +28,7 @@ first. If that will be impossible, finish asks for confirmation.`,
 	}
 	var c consent
 	c.add(cmd.Flags())
+	addDryRun(cmd)
 	addVerbose(cmd, everyStepUsage)
 	return withInventory(cmd, liveFormatUsage, func(v *verb) error { return v.finish(c) })
 }
@@ -71,6 +72,9 @@ func (v *verb) runFinish(c consent) error {
 	v.brief = true
 	return v.withRun(c, func(ctx context.Context, o rollout.RunOptions) error {
 		o.Finish = true
+		if v.dryRun {
+			return v.preview(rollout.Preview(ctx, o))
+		}
 		return v.result(rollout.Run(ctx, o))
 	})
 }

@@ -65,6 +65,11 @@ const (
 // addVerbose adds the flag that withInventory reads into verb.verbose.
 func addVerbose(cmd *cobra.Command, usage string) { cmd.Flags().Bool("verbose", false, usage) }
 
+// addDryRun adds the flag that withInventory reads into verb.dryRun.
+func addDryRun(cmd *cobra.Command) {
+	cmd.Flags().Bool("dry-run", false, "check the cluster and list the steps, without running them")
+}
+
 // withInventory gives cmd the output, inventory, TLS and login flags, and makes it call run with the
 // loaded inventory. formats describes --output.
 func withInventory(cmd *cobra.Command, formats string, run func(*verb) error) *cobra.Command {
@@ -80,6 +85,7 @@ func withInventory(cmd *cobra.Command, formats string, run func(*verb) error) *c
 		}
 		v := &verb{Call: runcli.NewCall(cmd, format), file: file, inv: inv}
 		v.verbose, _ = cmd.Flags().GetBool("verbose") // false for a command without the flag
+		v.dryRun, _ = cmd.Flags().GetBool("dry-run")
 		if err := v.useDefaultArchive(); err != nil {
 			return err
 		}

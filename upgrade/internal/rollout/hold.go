@@ -14,8 +14,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pin"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/safety"
 	"theseus/upgrade/internal/gather"
 	"theseus/upgrade/plan"
 	"theseus/version"
@@ -140,7 +142,7 @@ func hold(r *run, ctx context.Context, s plan.Step) (string, error) {
 
 // release is the step that ends it.
 func release(r *run, ctx context.Context, _ plan.Step) (string, error) {
-	if r.p.Back != nil && health.ClusterVersion(r.check.Observe(ctx)).V2Only() {
+	if r.endsOnEtcd() && health.ClusterVersion(r.check.Observe(ctx)).V2Only() {
 		return "etcd 2.3 stores no version pin", nil
 	}
 	if err := r.w.release(ctx); err != nil {
@@ -148,6 +150,32 @@ func release(r *run, ctx context.Context, _ plan.Step) (string, error) {
 	}
 	return "the cluster version is no longer pinned", nil
 }
+
+// endsOnEtcd reports whether the pin is removed because the members return to etcd, and not to raise the version.
+func (r *run) endsOnEtcd() bool { return r.p.Back != nil || toEtcd(r.steps) }
+
+func toEtcd(steps []plan.Step) bool {
+	t := finalTarget(steps)
+	return t != nil && !t.Theseus
+}
+
+// withRelease makes a plan that takes a pinned cluster from Theseus to etcd remove the pin after the last member.
+func withRelease(p plan.Plan, members []plan.Member) plan.Plan {
+	members = safety.Answering(members)
+	unpinned := func(m plan.Member) bool {
+		return m.Theseus == "" || !m.Lowering.IsZero() || !m.Cluster.Less(m.Server.Trunc())
+	}
+	if !toEtcd(p.Steps) || slices.ContainsFunc(members, unpinned) {
+		return p
+	}
+	last := len(p.Steps) - 1 // it waits for the cluster version
+	p.Steps = slices.Insert(p.Steps, last, plan.Step{ID: fmt.Sprintf("%02d-%s", last+1, plan.Release),
+		Kind: plan.Release, Why: releaseWhy, WayBack: p.Steps[last].WayBack})
+	p.Steps[last+1].ID = fmt.Sprintf("%02d-%s", last+2, plan.AwaitVersion)
+	return p
+}
+
+const releaseWhy = "remove the version pin: no Theseus member remains"
 
 // lastVersion is the cluster version at the end of a plan, or zero.
 func lastVersion(steps []plan.Step) (v version.Version) {
@@ -195,7 +223,7 @@ func (r *run) confirmPin(ctx context.Context) (err error) {
 
 // ToRelease is the step that ends the hold, if all before it is done.
 func ToRelease(p *progress, steps []plan.Step) (end plan.Step, ok bool) {
-	if p.Ended != "" || p.Back != nil {
+	if p.Ended != "" || p.Back != nil || toEtcd(steps) {
 		return end, false
 	}
 	i := slices.IndexFunc(steps, func(s plan.Step) bool { return s.Kind == plan.Release || !p.Done[s.ID] })
@@ -211,16 +239,27 @@ func AfterHold(file string) string {
 }
 
 // Overtaken tells whether the run waits for its 'finish' and the inventory has come to name
-// another Theseus than its members run: that one is tried under the same hold.
+// etcd, or another Theseus than its members run: that one is installed under the same hold.
 func Overtaken(ctx context.Context, o RunOptions) (bool, error) {
 	run, err := Load(o.Inventory.FS(), o.Dir)
 	if end, waits := ToRelease(run.Progress, run.Plan.Steps); err != nil || !waits || run.Progress.Done[end.ID] {
 		return false, err
 	}
 	f, err := gather.WithoutHashes(ctx, o.Inventory, o.Hosts)
-	return f.Target.Theseus && slices.ContainsFunc(f.Members, func(m plan.Member) bool {
+	if !f.Target.Theseus {
+		return run.retargeted(o.Inventory), err
+	}
+	return slices.ContainsFunc(f.Members, func(m plan.Member) bool {
 		return m.Theseus != "" && (m.Rebuilt || f.Target.Product != "" && m.Theseus != f.Target.Product)
 	}), err
+}
+
+// retargeted reports whether the inventory names a program that the plan does not install.
+func (s Stored) retargeted(inv *inventory.Inventory) bool {
+	if finalTarget(s.Plan.Steps) == nil { // it only pins the version
+		return inv.Target != inventory.Program{}
+	}
+	return IgnoredTarget(inv, s.Plan) != ""
 }
 
 // soak completes the status of a run that waits for 'finish'.

@@ -107,7 +107,7 @@ func (l Launch) Start() (*os.Process, error) {
 	if len(j.Records) == 0 || len(j.Records) != l.Seq {
 		return nil, ErrGoneOn
 	}
-	p, err := j.Plan()
+	p, err := readPlan(j)
 	if err != nil {
 		return nil, err
 	}

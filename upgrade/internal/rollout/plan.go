@@ -19,7 +19,7 @@ import (
 // all use it, so they name the same point of no return.
 func Evaluate(f plan.Facts) (plan.Plan, []plan.Remark) {
 	p, _ := plan.Make(f) // Check repeats these findings
-	return WithFinish(p), plan.Check(f)
+	return WithFinish(withRelease(p, f.Members)), plan.Check(f)
 }
 
 // WithFinish returns p with a last step that removes what the hosts keep for a rollback. Plans from

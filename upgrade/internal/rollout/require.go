@@ -10,7 +10,6 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/peercheck"
-	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
@@ -31,7 +30,7 @@ func (g guard) rules(ctx context.Context) safety.Judge {
 // judge observes the members.
 func (g guard) judge(ctx context.Context) safety.Judge {
 	j := g.rules(ctx)
-	j.Cluster = survey.Match(g.checker().Observe(ctx), nil)
+	j.Cluster = g.w.survey(ctx, g.checker().Observe(ctx))
 	j.Version = health.ClusterVersion(j.Views) // also without a leader
 	return j
 }
@@ -56,7 +55,7 @@ func (g guard) requires(s plan.Step) []runner.Precondition {
 		return []runner.Precondition{g.sameMember(s.Member)}
 	case s.Kind == plan.Lower:
 		return g.lowerRequires(s)
-	case s.Kind == plan.Release && g.p.Back != nil:
+	case s.Kind == plan.Release && g.endsOnEtcd():
 		return []runner.Precondition{{What: "an etcd member keeps the cluster version down", Check: g.etcdRemains}}
 	case s.Kind == plan.Release:
 		return []runner.Precondition{
@@ -133,10 +132,11 @@ func (g guard) swapRequires(s plan.Step) []runner.Precondition {
 // that follow it can start.
 func (g guard) lowerRequires(s plan.Step) []runner.Precondition {
 	led := func(ctx context.Context) error {
-		if _, ok := facts.Leader(g.check.Observe(ctx)); !ok {
+		j := g.judge(ctx)
+		if _, ok := facts.Leader(j.Views); !ok {
 			return runner.Unknown("no member answers as the leader", "start or repair the members")
 		}
-		return nil
+		return j.May(safety.ChangeVersion)
 	}
 	steps := g.walking()
 	later := steps[slices.IndexFunc(steps, func(t plan.Step) bool { return t.ID == s.ID }):]
@@ -189,7 +189,7 @@ func (g guard) startable(swap plan.Step, ahead bool) runner.Precondition {
 			j.Version = version.Version{}
 		}
 		if !g.undoing() { // an undo is what stops a member that has come up in another cluster
-			action |= safety.Observe
+			action |= safety.Observe | safety.Identify
 		}
 		if g.p.Back != nil && !facts.Fine(j.View(name)) && h.State.DataDir == h.Settings.DataDir {
 			h.Usage.Idle = false // the new program may never open the data
@@ -242,9 +242,13 @@ func (g guard) spare(ctx context.Context, swap plan.Step) error {
 // othersStand answers whether the other voters are a quorum that can connect anew, and whether
 // they and the member will accept each other once it runs the swap's program.
 func (g guard) othersStand(ctx context.Context, swap plan.Step) error {
-	name, views := swap.Member, g.checker().Observe(ctx)
-	switch verdict := quorum.MayStop(views, name); {
-	case !verdict.Allowed():
+	name := swap.Member
+	j := g.judge(ctx)
+	j.Members = nil // every member's own list counts, not only the leader's
+	views := j.Views
+	m := survey.Member{View: j.View(name), Listed: true}
+	switch verdict := j.Without(m); {
+	case j.MayLose(safety.Interrupt, m) != nil:
 		next := "start or repair the other members"
 		if g.p.Back != nil {
 			next += ", or stop " + name + " yourself if the cluster has no quorum"
@@ -273,7 +277,7 @@ func (g guard) allUpgraded(ctx context.Context) error {
 				"upgrade it by hand, or roll back and create a new plan")
 		}
 	}
-	return j.May(safety.ChangeAll)
+	return j.May(safety.ChangeAll | safety.ChangeVersion)
 }
 
 func (g guard) sameData(ctx context.Context) error {
@@ -286,7 +290,7 @@ func (g guard) sameData(ctx context.Context) error {
 	return err
 }
 
-// etcdRemains answers whether a rollback can remove the pin without letting the cluster version rise.
+// etcdRemains answers whether a return to etcd can remove the pin without letting the cluster version rise.
 func (g guard) etcdRemains(ctx context.Context) error {
 	if slices.ContainsFunc(g.check.Observe(ctx), func(v view) bool { return v.Err == "" && v.Theseus == "" }) {
 		return nil

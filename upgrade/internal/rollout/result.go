@@ -9,6 +9,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/journal"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
@@ -25,10 +26,12 @@ const recordReached journal.Kind = "reached"
 type promise struct {
 	*run
 	keeps safety.Result
+	found survey.Cluster // at the start of the command
 }
 
 // begin observes the cluster. If an earlier command has left a member halfway, its revision still counts.
 func (r *promise) begin(ctx context.Context, c survey.Cluster) {
+	r.found = c
 	r.keeps = safety.Keep(c)
 	if r.o.wire == nil {
 		r.keeps.Auth, _ = survey.ReadAuth(ctx, r.o.Inventory, c) // what is unknown is not promised
@@ -57,32 +60,76 @@ func (r *promise) advance(ctx context.Context) {
 	_ = r.j.Append(record{Kind: recordReached, Text: string(text)}) // the step's own record reports the error
 }
 
-// result returns the state in which this command must leave the cluster.
+// result returns the state in which this command must leave the cluster. It follows from the request, so that
+// a member which the steps leave out is noticed.
 func (r *promise) result() safety.Result {
-	want, steps := r.keeps, r.steps
-	if r.rollingBack { // earlier attempts and undos have taken members back too
-		steps = nil
-		for _, rec := range r.j.Records {
-			steps = append(steps, rec.Steps...)
+	want := r.keeps
+	names := slices.Clone(r.names)
+	for _, s := range r.steps {
+		if s.Kind == plan.Swap && !r.removed[s.Member] {
+			names = lists.AppendNew(names, s.Member)
 		}
 	}
-	for _, s := range steps {
-		if s.Kind == plan.Swap && r.rollingBack { // it replaces the program that an earlier step has waited for
-			want.Members = slices.DeleteFunc(want.Members, func(e safety.Expected) bool { return e.Name == s.Member })
-		}
-		if s.Kind != plan.Ready || r.removed[s.Member] || (r.member != "" && r.member != s.Member) {
+	if r.member != "" {
+		names = []string{r.member}
+	}
+	goal := r.upgraded
+	if r.rollingBack {
+		goal = r.rolledBack
+	}
+	for _, name := range names {
+		release, promised := goal(name)
+		if !promised {
 			continue
 		}
-		e := safety.Expected{Name: s.Member, State: safety.Serving, Release: releaseOf(s.Target)}
-		if r.o.Finish { // a newer Theseus may have been installed under the pin
-			e.Release.Product = ""
-		}
-		if e.Release.EtcdBefore(version.V3_1) { // it does not enforce authentication after a restart
+		if release.EtcdBefore(version.V3_1) { // it does not enforce authentication after a restart
 			want.Auth = ""
 		}
-		want.Expect(e)
+		want.Expect(safety.Expected{Name: name, State: safety.Serving, Release: release})
 	}
 	return want
+}
+
+// upgraded returns what a member must run after apply or finish. That includes one that has joined since the plan.
+func (r *promise) upgraded(name string) (release facts.Release, promised bool) {
+	release = releaseOf(finalTarget(r.steps))
+	if r.o.Finish { // a newer Theseus may have been installed under the pin
+		release.Product = ""
+	}
+	return release, Swaps(r.steps, name) || survey.Serves(r.found.View(name))
+}
+
+// rolledBack returns what a member that the run has swapped must run after a rollback.
+func (r *promise) rolledBack(name string) (release facts.Release, promised bool) {
+	first := r.programs.firstSwap(name)
+	var last plan.Step // of the undos and rollbacks
+	for _, rec := range r.j.Records {
+		for _, s := range rec.Steps {
+			if s.Member == name && critical(s.Kind) {
+				last = s
+			}
+		}
+	}
+	_, moved := r.lastSwap(name)
+	switch {
+	case !moved && last.ID == "":
+		return release, false
+	case r.p.Broken[name] && last.ID != "" && last.Kind != plan.Ready: // it need not become healthy
+		return release, false
+	case r.member != "": // one member goes back by one hop at a time
+		return releaseOf(last.Target), true
+	}
+	return releaseOf(first.Before), true
+}
+
+// finalTarget returns the program at which a plan ends, or nil if it swaps none.
+func finalTarget(steps []plan.Step) (last *plan.Target) {
+	for _, s := range steps {
+		if s.Kind == plan.Swap {
+			last = s.Target
+		}
+	}
+	return last
 }
 
 // announce shows the result, and where it falls short of what the command's name suggests.
@@ -105,7 +152,7 @@ func (r *promise) verify(ctx context.Context, after *plan.Step) error {
 	if after == nil {
 		v := verify.Verifier{Hosts: g.hosts(), Judge: g.rules(ctx), Limits: r.limits, Screen: r.show}
 		v.Look = func(ctx context.Context) survey.Cluster { return g.judge(ctx).Cluster }
-		return v.Verify(ctx, r.result())
+		return cmp.Or(v.Verify(ctx, r.result()), r.noneLeftOut())
 	}
 	// Waiting would let new writes hide lost ones, but the first status may be from before the log was applied.
 	want := r.keeps.For(safety.Expected{Name: after.Member, State: safety.Running, Release: releaseOf(after.Target)})
@@ -113,6 +160,20 @@ func (r *promise) verify(ctx context.Context, after *plan.Step) error {
 		return nil
 	}
 	return g.judge(ctx).Reached(want, safety.Outcome{})
+}
+
+// noneLeftOut fails an upgrade of all members if one that the inventory lacks is not known to run the target.
+func (r *promise) noneLeftOut() error {
+	if r.rollingBack || r.member != "" {
+		return nil
+	}
+	for _, p := range (safety.Judge{Cluster: r.found}).Unlisted() {
+		m, known := r.found.ByID(p.ID)
+		if known && (m.View.Err != "" || !matches(facts.ReleaseOf(m.View), finalTarget(r.steps))) {
+			return runner.Refuse("add it to the inventory", "the member %s has no entry, and was left out", m.Label())
+		}
+	}
+	return nil
 }
 
 // complete verifies the result of a command whose steps are done.

@@ -14,7 +14,6 @@ import (
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
-	"theseus/internal/ops/safety"
 	"theseus/upgrade/plan"
 )
 
@@ -65,23 +64,6 @@ func (r *run) note(rec record) error {
 
 // changes finds what has changed in the cluster since the plan was made, and asks the operator about it.
 type changes struct{ *run }
-
-// findRemoved finds the members of the plan that have left both the cluster and the inventory, whose steps are
-// skipped. One that has left only the cluster stops the run, because a rollback would start it again.
-func (r changes) findRemoved(j safety.Judge) error {
-	r.removed = map[string]bool{}
-	for _, s := range r.steps {
-		if s.Member == "" || !j.Removed(s.Member) {
-			continue
-		}
-		if slices.Contains(r.names, s.Member) {
-			return &runner.Stop{Block: true, What: s.Member + " is not a member of the cluster", State: r.check.State(),
-				Next: "delete its entry from the inventory, then run the command again"}
-		}
-		r.removed[s.Member] = true
-	}
-	return nil
-}
 
 // errRedo ends a walk after steps that it has passed were set to be done again.
 var errRedo = errors.New("earlier steps must be repeated")

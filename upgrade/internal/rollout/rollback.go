@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -30,19 +29,17 @@ func adviseAPIServers(show *display.Screen, steps []plan.Step) {
 // Rollback walks the run in the state directory back: all of it, or one member. It is
 // journalled like Run, and goes on where it was killed. member may be empty.
 func Rollback(ctx context.Context, o RunOptions, member string) (Summary, error) {
+	o.Member = member
+	o.Plan = plan.Plan{} // it is the stored one that is reversed
 	r, err := openRun(o)
 	if err != nil {
 		return Summary{}, err
 	}
 	defer r.close()
-	if len(r.j.Records) == 0 {
-		return Summary{}, fmt.Errorf("no upgrade is recorded in %s: nothing to roll back", o.Dir)
-	}
-	p, err := r.j.Plan()
-	if err != nil {
+	r.rollingBack = true
+	if err := r.loadPlan(); err != nil {
 		return Summary{}, err
 	}
-	r.steps, r.o.Plan, r.rollingBack, r.member = WithFinish(p).Steps, p, true, member
 	if err := r.acquire(ctx); err != nil {
 		return Summary{}, err
 	}
@@ -68,13 +65,10 @@ type rollback struct{ *undoer }
 
 // back completes what an earlier command left halfway, and then rolls back what remains.
 func (r rollback) back(ctx context.Context) error {
-	if r.p.Ended == rolledBack && r.member == "" {
-		return nil
+	if r.over() {
+		return r.verifyBack(ctx)
 	}
-	_, moved := r.lastSwap(r.member)
-	if took := r.p.Took; took != nil && r.member != "" && took.Member == r.member {
-		moved = true // the same command was killed after its last record, or is repeated
-	}
+	moved := r.memberMoved()
 	if err := r.rescue(ctx); err != nil {
 		return err
 	}
@@ -83,9 +77,7 @@ func (r rollback) back(ctx context.Context) error {
 		if err := r.walkBack(ctx); err != nil {
 			return err
 		}
-		// Earlier releases did not record which member was asked for.
-		unnamed := b.Text == "" && r.member == "" && r.moved(r.steps)
-		if unnamed || b.Text == r.member && (r.member != "" || hasStep(b.Steps, plan.Finish)) {
+		if r.satisfiedBy(b) {
 			return r.endBack(ctx)
 		}
 	}
@@ -99,6 +91,32 @@ func (r rollback) back(ctx context.Context) error {
 		return err
 	}
 	return r.endBack(ctx)
+}
+
+// over reports whether the whole run has been rolled back already.
+func (r rollback) over() bool { return r.p.Ended == rolledBack && r.member == "" && !r.moved(r.steps) }
+
+// memberMoved reports whether the run has upgraded the one member that is to go back.
+func (r rollback) memberMoved() bool {
+	if took := r.p.Took; took != nil && r.member != "" && took.Member == r.member {
+		return true // the same command was killed after its last record, or is repeated
+	}
+	_, moved := r.lastSwap(r.member)
+	return moved
+}
+
+// satisfiedBy reports whether a rollback that has just been completed is the one that this command asks for.
+// Earlier releases did not record which member was asked for, and this command then adopts it.
+func (r rollback) satisfiedBy(b *record) bool {
+	unnamed := b.Text == "" && r.member == "" && !hasStep(b.Steps, plan.Finish)
+	if unnamed && r.moved(r.steps) {
+		r.member = stepOf(b.Steps, plan.Swap).Member
+		return true
+	}
+	if r.member != "" {
+		return b.Text == r.member
+	}
+	return hasStep(b.Steps, plan.Finish) && !r.moved(r.steps)
 }
 
 // rescue brings back a member that apply has left stopped, before anything can refuse the rollback.
@@ -116,16 +134,28 @@ func (r rollback) rescue(ctx context.Context) error {
 	return nil
 }
 
-// beginBack plans the rollback and records it. It refuses if a previous program would not start,
-// unless the cluster has no leader: then every member that can go back may help.
+// beginBack plans the rollback and records it.
 func (r rollback) beginBack(ctx context.Context) error {
+	back, err := r.planBack(ctx)
+	if err != nil {
+		return err
+	}
+	return r.stopped(r.j.Append(back))
+}
+
+// planBack returns the record that begins the rollback. It refuses if a previous program would not start,
+// unless the cluster has no leader: then every member that can go back may help.
+func (r rollback) planBack(ctx context.Context) (record, error) {
 	views := r.check.Observe(ctx)
+	if err := r.mayBeRenamed(); err != nil {
+		return record{}, err
+	}
 	w := r.wayBack(ctx, views, r.member)
 	refusal := &runner.Stop{Block: true, What: w.refuse}
 	_, led := glance.Leader(views)
 	switch {
 	case ctx.Err() != nil: // members that were not asked look stopped
-		return r.stopped(context.Cause(ctx))
+		return record{}, r.stopped(context.Cause(ctx))
 	case w.none:
 		refusal.Next = r.command("status") + " shows the current state"
 	case w.refuse != "":
@@ -134,7 +164,7 @@ func (r rollback) beginBack(ctx context.Context) error {
 		err := runner.Verify(ctx, guard{r.run}.allStartable(w.steps))
 		unmet, ok := errors.AsType[*runner.Unmet](err)
 		if !ok && err != nil {
-			return r.stopped(err)
+			return record{}, r.stopped(err)
 		}
 		if ok {
 			refusal.What = unmet.Error() + ". Nothing was rolled back"
@@ -143,13 +173,13 @@ func (r rollback) beginBack(ctx context.Context) error {
 	}
 	if refusal.What != "" {
 		refusal.State = r.check.State()
-		return refusal
+		return record{}, refusal
 	}
 	if r.o.real() {
 		protected, _ := WithProtection(ctx, r.o.Inventory, plan.Plan{Steps: w.steps})
 		w.steps = protected.Steps
 	}
-	return r.stopped(r.j.Append(record{Kind: journal.Back, Text: r.member, Steps: w.steps, Undoes: w.undoes}))
+	return record{Kind: journal.Back, Text: r.member, Steps: w.steps, Undoes: w.undoes}, nil
 }
 
 // walkBack walks the rollback in the journal to its end.
@@ -180,7 +210,7 @@ func (r rollback) endBack(ctx context.Context) error {
 			State: r.check.State(),
 			Next:  "start or repair the other members; " + r.command("rollback") + " rolls back what remains"}
 	}
-	if err := r.promise.complete(ctx); err != nil {
+	if err := r.verifyBack(ctx); err != nil {
 		return err
 	}
 	if err := sweep(ctx, r.run); err != nil {
@@ -190,6 +220,13 @@ func (r rollback) endBack(ctx context.Context) error {
 		return r.stopped(r.j.Append(record{Kind: journal.End, Text: rolledBack}))
 	}
 	return nil
+}
+
+func (r rollback) verifyBack(ctx context.Context) error {
+	if err := r.mayBeRenamed(); err != nil {
+		return err
+	}
+	return r.promise.complete(ctx)
 }
 
 // restoreText is what is left when only the backup leads back: the commands, and what

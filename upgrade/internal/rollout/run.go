@@ -25,6 +25,7 @@ import (
 	"theseus/internal/vfs"
 	"theseus/internal/wait"
 	"theseus/upgrade/host"
+	"theseus/upgrade/internal/identity"
 	"theseus/upgrade/plan"
 )
 
@@ -55,6 +56,8 @@ type RunOptions struct {
 	PauseClients bool     // of a real leader, while it hands over
 	TakeOver     bool     // the cluster's lock, from a run with another state directory
 	Flags        []string // those that select the plan, for the advice to repeat a command that was locked out
+
+	readOnly bool // the journal is neither locked nor written
 
 	wire wire              // tests; nil: the cluster itself
 	hook func(what string) // tests: every point where the program can be killed
@@ -122,7 +125,7 @@ func openRun(o RunOptions) (*run, error) {
 		}
 		r.names = append(r.names, m.Name)
 	}
-	j, err := journal.Open[plan.Plan, plan.Step](o.FS, o.Dir, "")
+	j, err := o.openJournal()
 	if err != nil {
 		return nil, err
 	}
@@ -145,6 +148,13 @@ func openRun(o RunOptions) (*run, error) {
 		Before: r.before, Hold: r.keepLock, Requires: guard{r}.requires, Verify: r.promise.verify,
 		Evidence: r.evidence, ErrorText: remote.OneLine, Ask: o.Ask, Yes: o.Yes}
 	return r, nil
+}
+
+func (o *RunOptions) openJournal() (*journal.Journal[plan.Plan, plan.Step], error) {
+	if o.readOnly {
+		return journal.View[plan.Plan, plan.Step](o.FS, o.Dir)
+	}
+	return journal.Open[plan.Plan, plan.Step](o.FS, o.Dir, "")
 }
 
 func (r *run) close() {
@@ -182,15 +192,13 @@ func Run(ctx context.Context, o RunOptions) (Summary, error) {
 
 // perform walks, with the canary and the table at work meanwhile, and sums up.
 func (r *run) perform(ctx context.Context, walk func(context.Context) error) (Summary, error) {
+	if err := r.identify(ctx); err != nil {
+		return r.finish(err), err
+	}
 	r.startCanary()
 	r.show.Extra = r.canary.now
 	stopPainter := r.painter(ctx)
-	j := guard{r}.judge(ctx)
-	err := changes{r}.findRemoved(j)
-	if err == nil {
-		r.promise.begin(ctx, j.Cluster)
-		err = walk(ctx)
-	}
+	err := walk(ctx)
 	stopPainter()
 	return r.finish(err), err
 }
@@ -198,7 +206,7 @@ func (r *run) perform(ctx context.Context, walk func(context.Context) error) (Su
 // prepare begins a run, or takes up the one that is there.
 func (r *run) prepare(ctx context.Context) error {
 	if len(r.j.Records) > 0 && (r.p.Ended != "" || r.o.Anew) {
-		if p, err := r.j.Plan(); err == nil && r.p.Ended == Ended && (len(r.o.Plan.Steps) == 0 || SameSteps(p, r.o.Plan)) {
+		if p, err := readPlan(r.j); err == nil && r.p.Ended == Ended && (len(r.o.Plan.Steps) == 0 || SameSteps(p, r.o.Plan)) {
 			r.steps, r.o.Plan = p.Steps, p
 			return nil // killed after its last record: it is done, and no plan is good for a second time
 		}
@@ -210,15 +218,31 @@ func (r *run) prepare(ctx context.Context) error {
 		if len(r.o.Plan.Steps) == 0 {
 			return errors.New("the plan has no steps: nothing to do")
 		}
-		broken := health.Names(slices.DeleteFunc(r.check.Observe(ctx), facts.Fine))
+		views := r.check.Observe(ctx)
+		members := identity.Of(views)
+		broken := health.Names(slices.DeleteFunc(slices.Clone(views), facts.Fine))
 		r.o.Plan = WithFinish(r.o.Plan)
-		if err := r.j.Begin(r.o.Plan, broken); err != nil {
+		if err := r.j.Begin(r.o.Plan, broken, members...); err != nil {
 			return fmt.Errorf("nothing was changed: %w", err)
 		}
 		r.steps = r.o.Plan.Steps
 		return nil
 	}
-	p, err := r.j.Plan()
+	if err := r.loadPlan(); err != nil {
+		return err
+	}
+	if text := IgnoredTarget(r.o.Inventory, r.o.Plan); text != "" {
+		r.show.Note("warning: %s; %s ends this run instead", text, r.command("rollback"))
+	}
+	return r.j.Append(record{Kind: journal.Resume, Text: "apply"})
+}
+
+// loadPlan takes up the plan of the run in the state directory. A plan in the options must be the same.
+func (r *run) loadPlan() error {
+	if len(r.j.Records) == 0 {
+		return fmt.Errorf("no upgrade is recorded in %s: nothing to roll back", r.o.Dir)
+	}
+	p, err := readPlan(r.j)
 	if err != nil {
 		return err
 	}
@@ -227,10 +251,7 @@ func (r *run) prepare(ctx context.Context) error {
 			Next: r.command("apply") + " without --plan resumes it, " + r.command("rollback") + " rolls back"}
 	}
 	r.steps, r.o.Plan = WithFinish(p).Steps, p
-	if text := IgnoredTarget(r.o.Inventory, p); text != "" {
-		r.show.Note("warning: %s; %s ends this run instead", text, r.command("rollback"))
-	}
-	return r.j.Append(record{Kind: journal.Resume, Text: "apply"})
+	return nil
 }
 
 // SameSteps reports whether two plans do the same things in the same order.

@@ -12,6 +12,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/survey"
 	"theseus/internal/storehash"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
@@ -300,6 +301,10 @@ func (f *fakeCluster) Touch(context.Context, string) error {
 		return errors.New("no leader")
 	}
 	return nil
+}
+
+func (f *fakeCluster) survey(_ context.Context, views []view) survey.Cluster {
+	return survey.Match(views, nil)
 }
 
 func (f *fakeCluster) Close() {}

@@ -18,6 +18,7 @@ import (
 	"theseus/internal/ops/survey"
 	"theseus/internal/ops/traps"
 	"theseus/internal/vfs"
+	"theseus/upgrade/internal/identity"
 	"theseus/upgrade/internal/learnerfile"
 	"theseus/upgrade/plan"
 )
@@ -197,8 +198,10 @@ type Stored struct {
 // Load reads a run without disturbing it.
 func Load(fs vfs.FS, dir string) (s Stored, err error) {
 	s.Records, err = journal.Read[plan.Step](fs, dir)
-	if s.Progress = journal.Replay(s.Records); err == nil && len(s.Records) > 0 {
+	if err == nil && len(s.Records) > 0 {
 		s.Plan, err = journal.ReadPlan[plan.Plan](fs, dir, s.Records)
 	}
+	identity.Restore(s.Plan.Steps, s.Records)
+	s.Progress = journal.Replay(s.Records)
 	return s, err
 }

@@ -187,6 +187,9 @@ func (r *run) awaitVersion(ctx context.Context, s plan.Step) (string, error) {
 				return health.Final(fmt.Errorf(
 					"cluster version %s cannot be reached: %s; 'theseus ctl hold end' removes the pin", s.Version, h))
 			}
+			if err := (guard{r}).judge(ctx).May(safety.ChangeVersion); err != nil {
+				return health.Final(err)
+			}
 			first = false
 		}
 		i := slices.IndexFunc(views, func(v view) bool { return !v.Lowering.IsZero() && v.Lowering.Less(want) })

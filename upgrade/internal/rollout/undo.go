@@ -144,6 +144,10 @@ func (u *undoer) deferToRollback(ctx context.Context) error {
 			return u.abort(ctx, failureAt(stop, err))
 		}
 	}
+	return u.rollbackInProgress()
+}
+
+func (u *undoer) rollbackInProgress() error {
 	return &runner.Stop{Block: true, What: "a rollback is in progress", Next: u.resumesBack()}
 }
 

@@ -98,6 +98,10 @@ func (r rollback) wayBack(ctx context.Context, views []view, member string) way 
 		}
 	}
 	id := fmt.Sprintf("r%d", len(r.j.Records))
+	if release := stepOf(r.steps, plan.Release); toEtcd(r.steps) && attempted(r.j.Records, release) {
+		w.add(id+"-%d", plan.Step{Kind: plan.Hold, Version: cluster.MinorString(), WayBack: plan.SwapBack,
+			Why: "pin the cluster version again, as it was before the run"})
+	}
 	for _, i := range r.backOrder(views) {
 		s := r.steps[i]
 		if member != "" && s.Member != member {
@@ -262,7 +266,7 @@ func (w *way) release(id string, steps []plan.Step, now map[string]plan.Target, 
 		over = over || t.Theseus
 	}
 	if pin := stepOf(steps, plan.Hold); !over && attempted(recs, pin) {
-		w.add(id+"-%d", plan.Step{Kind: plan.Release, Why: "remove the version pin: no Theseus member remains", WayBack: plan.NothingDone})
+		w.add(id+"-%d", plan.Step{Kind: plan.Release, Why: releaseWhy, WayBack: plan.NothingDone})
 		w.undo(pin.ID)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/survey"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
@@ -19,6 +20,8 @@ type view = plan.Member
 // the inventory. The tests have a second one that breaks where they say.
 type wire interface {
 	health.Probe
+	// survey completes the views of the inventory's members.
+	survey(ctx context.Context, views []view) survey.Cluster
 	// Port is ours of the connection over which a member is asked; 0: not known.
 	Port(ctx context.Context, name string) uint16
 	// Touch writes, reads, watches and leases once, and leaves nothing behind. It asks
@@ -39,15 +42,20 @@ type wire interface {
 // liveWire is the real one.
 type liveWire struct {
 	*health.Client
-	inv *inventory.Inventory
+	probe *survey.Probe // has the same client
+	inv   *inventory.Inventory
 }
 
 func newLiveWire(inv *inventory.Inventory) (*liveWire, error) {
-	c, err := health.Dial(inv)
+	p, err := survey.NewProbe(inv)
 	if err != nil {
 		return nil, err
 	}
-	return &liveWire{c, inv}, nil
+	return &liveWire{p.Client, p, inv}, nil
+}
+
+func (w *liveWire) survey(ctx context.Context, views []view) survey.Cluster {
+	return w.probe.ClusterOf(ctx, views)
 }
 
 func (w *liveWire) lower(ctx context.Context, to string) error {

@@ -102,7 +102,11 @@ func TestPlanStop(t *testing.T) {
 		{"uU?", true, "m2 m1"},
 		{"dd?", false, "could not verify that the definition can be read: m3: no route"},
 	} {
-		if got := outcome(planStop(env, judgeOf(c.states, servedBy("m1")), membersOf(c.states), c.force)); got != c.want {
+		views := servedBy("m1")
+		if c.states[0] == 'd' {
+			views = nil
+		}
+		if got := outcome(planStop(env, judgeOf(c.states, views), membersOf(c.states), c.force)); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

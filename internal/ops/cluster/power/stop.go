@@ -48,6 +48,11 @@ func (j *stopJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) 
 		return frame.Plan{}, err
 	}
 	judge, all, err := examine(ctx, env)
+	if err == nil && len(judge.Views) == 0 { // no host runs a member, but the host entries may be wrong
+		if asked, err := env.Look(ctx); err == nil {
+			judge = asked
+		}
+	}
 	if err != nil && !j.force {
 		return frame.Plan{}, err
 	}
@@ -85,6 +90,10 @@ func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool)
 	p.Result.Version = judge.Version
 	var steps, last []frame.Step
 	for _, h := range all {
+		if judge.Elsewhere(h) != "" { // only with --force
+			p.LeaveOut(h.Name, h.Name+" is left as it is, and may keep running")
+			continue
+		}
 		switch unmet := refusal(mayStop(judge, h)); {
 		case unmet == nil:
 		case !force:

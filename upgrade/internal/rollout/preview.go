@@ -1,0 +1,118 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"theseus/internal/ops/journal"
+	"theseus/internal/ops/lists"
+	"theseus/internal/ops/runner"
+	"theseus/upgrade/plan"
+)
+
+// Preview returns the stored plan with only the steps that Run would do now, or the refusal that it would meet first.
+// It takes no lock and writes no record.
+func Preview(ctx context.Context, o RunOptions) (plan.Plan, error) {
+	return preview(ctx, o, func(r *run) ([]plan.Step, error) { return r.previewForward(ctx) })
+}
+
+// PreviewRollback is Preview for Rollback.
+func PreviewRollback(ctx context.Context, o RunOptions, member string) (plan.Plan, error) {
+	o.Member = member
+	o.Plan = plan.Plan{}
+	p, err := preview(ctx, o, func(r *run) ([]plan.Step, error) {
+		r.rollingBack = true
+		return rollback{&undoer{run: r}}.preview(ctx)
+	})
+	return plan.Plan{Format: p.Format, Cluster: p.Cluster, From: p.To, To: p.From, Steps: p.Steps}, err
+}
+
+func preview(ctx context.Context, o RunOptions, choose func(*run) ([]plan.Step, error)) (plan.Plan, error) {
+	o.readOnly = true
+	r, err := openRun(o)
+	if err != nil {
+		return plan.Plan{}, err
+	}
+	defer r.close()
+	if err := r.loadPlan(); err != nil {
+		return plan.Plan{}, err
+	}
+	if err := r.identify(ctx); err != nil {
+		return plan.Plan{}, err
+	}
+	steps, err := choose(r)
+	p := r.o.Plan
+	p.Steps = append([]plan.Step{}, steps...)
+	return p, err
+}
+
+func (r *run) previewForward(ctx context.Context) (steps []plan.Step, err error) {
+	if r.undoing() {
+		return r.skipBack(ctx), nil
+	}
+	if r.p.Back != nil {
+		return nil, (&undoer{run: r}).rollbackInProgress()
+	}
+	r.recheck(ctx, r.steps)
+	if r.turn, err = r.chosen(); err != nil {
+		return nil, err
+	}
+	r.runner.Yes = true // a change that needs confirmation is shown, and its steps are listed
+	for err = errRedo; errors.Is(err, errRedo); {
+		err = changes{r}.redoReverted(ctx, plan.Step{})
+	}
+	if err != nil {
+		return nil, err
+	}
+	steps = lists.Filter(r.turn, r.pending)
+	required := guard{r}.allStartable(steps)
+	if i := slices.Index(ids(steps), stepOf(steps, plan.Release).ID); i >= 0 {
+		if hasStep(steps, plan.Hold) || r.soaks(ctx, steps[i]) {
+			steps = steps[:i]
+		} else if i == 0 {
+			required = guard{r}.requires(steps[0])
+		}
+	}
+	r.promise.announce()
+	err = runner.Verify(ctx, required)
+	if unmet, ok := errors.AsType[*runner.Unmet](err); ok {
+		return nil, &runner.Stop{Block: true, What: unmet.Error(), Next: cmp.Or(unmet.Next, runner.TryAgain)}
+	}
+	return steps, err
+}
+
+// skipBack returns what remains of the undo or rollback in progress, and goes on as if it were done.
+func (r *run) skipBack(ctx context.Context) []plan.Step {
+	r.recheck(ctx, r.p.Back.Steps)
+	steps := lists.Filter(r.p.Back.Steps, r.pending)
+	for _, s := range steps {
+		r.p.Take(&record{Kind: journal.Done, Step: s.ID})
+	}
+	r.p.Take(&record{Kind: journal.Backed})
+	return steps
+}
+
+func (r rollback) preview(ctx context.Context) (steps []plan.Step, err error) {
+	if r.over() {
+		return nil, r.mayBeRenamed()
+	}
+	moved := r.memberMoved()
+	if b := r.p.Back; b != nil {
+		steps = r.skipBack(ctx)
+		if b.Cause == "" && r.satisfiedBy(b) {
+			return steps, nil
+		}
+	}
+	if _, still := r.lastSwap(r.member); moved && !still {
+		return steps, nil
+	}
+	back, err := r.planBack(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r.j.Records = append(r.j.Records, back)
+	r.promise.announce()
+	return append(steps, back.Steps...), nil
+}
