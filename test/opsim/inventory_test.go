@@ -35,7 +35,7 @@ func TestBadInventories(t *testing.T) {
 		{editInventory("another name", "name: m3", "name: host3"), all},
 		{editInventory("all names differ", "name: m", "name: host"), all},
 		{editInventory("names swapped", "name: m2", "name: m3", "name: m3", "name: m2"), all},
-		{editInventory("endpoints swapped", "//m2", "//m3", "//m3", "//m2"), "finish stop"},
+		{editInventory("endpoints swapped", "//m2", "//m3", "//m3", "//m2"), "stop"},
 		{editInventory("an endpoint twice", "//m3", "//m2"), ""},
 		{editInventory("a host twice", "container: m3", "container: m2"), ""},
 		{OldInventory, ""},
@@ -79,13 +79,14 @@ func TestFinishNamesALearnerThatNeverStarted(t *testing.T) {
 	directed(t, func(w *World) Script {
 		s := newMigration(w, 3, Etcd35, Theseus).script("upgrade apply", "upgrade finish")
 		w.Leader().Propose(func(s *State) { s.setMember(Member{ID: 7, PeerURL: "http://gone:2380", Learner: true}) })
-		s.Check = func(*Process) {
+		s.Follow = func(p *Process, _ string, _ [][]string) [][]string {
 			if !w.Leader().State().Pinned() {
 				w.Failf(WrongResult, "the pin is gone")
 			}
+			return [][]string{complete([]string{"cluster", "remove", "7"}), p.Args}
 		}
 		return s
-	}, "the learner 7 at http://gone:2380 was added but never started", "cluster remove 7")
+	}, "the learner 7 at http://gone:2380 was added but never started", "all members are at cluster version 3.7")
 }
 
 func TestUpgradeDryRuns(t *testing.T) {

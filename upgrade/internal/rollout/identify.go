@@ -77,7 +77,7 @@ func (r *run) mayBeRenamed() error {
 		return nil
 	}
 	for _, s := range r.steps {
-		if s.Kind != plan.Swap || !r.removed[s.Member] || r.rollingBack != r.p.Done[s.ID] {
+		if s.Kind != plan.Swap || !r.removed[s.Member] || !r.owes(groupIn(r.steps, s.ID)) {
 			continue
 		}
 		for _, v := range r.promise.found.Views {
@@ -92,4 +92,12 @@ func (r *run) mayBeRenamed() error {
 		}
 	}
 	return nil
+}
+
+// owes reports whether this command would have work to do for a group, if its member were still there.
+func (r *run) owes(group []plan.Step) bool {
+	if r.rollingBack {
+		return slices.ContainsFunc(group, r.tookDown)
+	}
+	return !r.p.Done[stepOf(group, plan.Ready).ID]
 }

@@ -277,6 +277,11 @@ func (g guard) allUpgraded(ctx context.Context) error {
 				"upgrade it by hand, or roll back and create a new plan")
 		}
 	}
+	for _, h := range g.hosts().All(ctx, survey.Process) { // the last step must not remove another member's copies
+		if err := j.MayOn(safety.Identify, h); err != nil {
+			return err
+		}
+	}
 	return j.May(safety.ChangeAll | safety.ChangeVersion)
 }
 
