@@ -100,6 +100,7 @@ func (s *scene) judge(taken time.Time) Cluster {
 			c.Version = f.Cluster.MinorString()
 		}
 	}
+	s.differences(&c)
 	s.advise(&c)
 	s.urls(&c)
 	s.certificates(&c)

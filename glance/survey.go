@@ -19,6 +19,7 @@ import (
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
+	"theseus/internal/samedata"
 	"theseus/version"
 )
 
@@ -49,6 +50,7 @@ type scene struct {
 	views     []facts.Member // one for each URL that was asked
 	peers     []facts.Peer   // the member list
 	members   []facts.Member // one for each member
+	data      samedata.Result
 	survey
 	archive *archiveState // nil without an archive
 }
@@ -141,7 +143,8 @@ type report struct {
 	unreachable  map[uint64]bool // the peers whose URL failed its last probe; only Theseus reports them
 	certificates []Certificate
 	history      history
-	gaveWay      bool // it has lately lost the leadership because it could not replicate
+	gaveWay      bool   // it has lately lost the leadership because it could not replicate
+	uncompared   string // why it has long been unable to compare its data
 }
 
 // reports reads the metrics of the members that respond. One without metrics has an empty report.
@@ -186,6 +189,7 @@ const lastCertificateTime = 253402300799
 func parseReport(page []byte, m *facts.Member) report {
 	var wanted bytes.Buffer
 	names := append([]string{idMetric, activeMetric, unreachableMetric, expiryMetric, gaveWayMetric}, historyMetrics...)
+	names = append(names, uncomparedMetric)
 	for line := range bytes.Lines(page) {
 		if end := bytes.IndexAny(line, "{ "); end > 0 && slices.Contains(names, string(line[:end])) {
 			wanted.Write(line)
@@ -200,6 +204,11 @@ func parseReport(page []byte, m *facts.Member) report {
 		active: memberSet(families[activeMetric], "Remote"), unreachable: memberSet(families[unreachableMetric], "To")}
 	for _, series := range families[gaveWayMetric].GetMetric() {
 		r.gaveWay = series.GetUntyped().GetValue() > 0
+	}
+	for _, series := range families[uncomparedMetric].GetMetric() {
+		if series.GetUntyped().GetValue() > 0 {
+			r.uncompared = label(series, "cause")
+		}
 	}
 	for _, series := range families[expiryMetric].GetMetric() {
 		use, ok := certificateUses[[2]string{label(series, "port"), label(series, "use")}]

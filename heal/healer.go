@@ -201,7 +201,7 @@ func (h *Healer) Compared(now time.Time, p *Poll, f Facts) []Finding {
 	case p.Same() && ok:
 		h.agreed(now)
 		return nil
-	case p.Same() || f.Bare || h.doubt != nil && !p.Confirms(h.doubt):
+	case p.Same(), f.Bare && p.byHash, h.doubt != nil && !p.Confirms(h.doubt):
 		h.unknown(now)
 		return nil
 	case h.doubt == nil:

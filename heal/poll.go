@@ -1,6 +1,11 @@
 package heal
 
-import "slices"
+import (
+	"slices"
+
+	"theseus/internal/facts"
+	"theseus/internal/samedata"
+)
 
 // Hash is a hash of a member's keys up to a revision.
 type Hash struct {
@@ -15,6 +20,9 @@ type Answer struct {
 	Known     bool
 	Sum       uint32
 	Compacted int64
+	// Apart is set if its revision proves that its data is not this member's. Sum is then at a revision
+	// that such members have in common, and only groups them with each other.
+	Apart bool
 }
 
 // Poll is one comparison of hashes at a revision. Who is not known, or has compacted
@@ -26,6 +34,7 @@ type Poll struct {
 	Groups map[uint32][]uint64 // members by hash, this one among them, sorted by id
 
 	voters []uint64 // who may judge
+	byHash bool     // some difference rests on hashes alone
 }
 
 // NewPoll counts the answers of the others.
@@ -33,9 +42,20 @@ func NewPoll(self uint64, mine Hash, voters []uint64, answers []Answer) *Poll {
 	p := &Poll{Self: self, Mine: mine, voters: voters, Groups: map[uint32][]uint64{mine.Sum: {self}}}
 	for _, x := range answers {
 		p.Others = append(p.Others, x.Member)
-		if x.Known && x.Compacted == mine.Compacted {
-			p.Groups[x.Sum] = append(p.Groups[x.Sum], x.Member)
+		verdict := samedata.Hashes(
+			facts.Hash{Hash: mine.Sum, Compacted: mine.Compacted}, facts.Hash{Hash: x.Sum, Compacted: x.Compacted})
+		switch {
+		case !x.Known:
+			continue
+		case x.Apart && x.Sum == mine.Sum: // the writes that one side lacks were deleted and compacted
+			x.Sum = ^x.Sum
+		case x.Apart:
+		case verdict == samedata.CannotTell:
+			continue
+		case verdict == samedata.Different:
+			p.byHash = true
 		}
+		p.Groups[x.Sum] = append(p.Groups[x.Sum], x.Member)
 	}
 	for _, ids := range p.Groups {
 		slices.Sort(ids)

@@ -47,6 +47,7 @@ type peerHash struct {
 	route  route
 	hash   peer.HashKV
 	err    error
+	apart  bool // see heal.Answer
 }
 
 // peerHashes asks all other members for their hash at a revision, and waits so long for
@@ -83,6 +84,7 @@ func (s *Healing) peerHash(ctx context.Context, m member.Member, by route, rev i
 			h = s.askHash(ctx, m, rev)
 		}
 		h.route = by
+		h.hash.HashRevision = cmp.Or(h.hash.HashRevision, rev, h.hash.Revision) // etcd 3.5 does not report it
 		rest := time.Duration(0)
 		switch took := time.Since(start); {
 		case errors.Is(h.err, api.ErrFutureRev) && took < behindFor:
@@ -179,7 +181,9 @@ func (s *Healing) poll(mine mvcc.Hash, peers []peerHash) *heal.Poll {
 	}
 	var answers []heal.Answer
 	for _, x := range peers {
-		answers = append(answers, heal.Answer{Member: x.member.ID, Known: x.err == nil, Sum: x.hash.Hash, Compacted: x.hash.CompactRevision})
+		answers = append(answers, heal.Answer{
+			Member: x.member.ID, Known: x.err == nil, Sum: x.hash.Hash, Compacted: x.hash.CompactRevision, Apart: x.apart,
+		})
 	}
 	return heal.NewPoll(s.o.ID, heal.Hash{Sum: mine.Hash, Revision: mine.HashRevision, Compacted: mine.CompactRevision}, voters, answers)
 }
@@ -201,6 +205,7 @@ func (s *Healing) compare(ctx context.Context, how urgency) (*heal.Poll, []peerH
 	}
 	peers := s.compareRevisions(ctx, mine, s.peerHashes(ctx, r, mine.HashRevision, hashPatience))
 	p := s.poll(mine, peers)
+	s.uncompared.polled(time.Now(), p, peers)
 	s.checks.WithLabelValues(p.Result()).Inc()
 	for _, x := range peers {
 		s.named.WithLabelValues(hexid.Text(x.member.ID)) // from zero on
@@ -224,6 +229,9 @@ func (s *Healing) bare() bool {
 func (s *Healing) Run(ctx context.Context) {
 	for s.knowsMembers(ctx); ctx.Err() == nil; {
 		again := s.followAlarm(ctx)
+		if len(s.otherVoters()) == 0 {
+			s.uncompared.reset()
+		}
 		s.mu.Lock()
 		a := s.healer.Next(time.Now(), s.healFacts(ctx))
 		s.mu.Unlock()
@@ -315,6 +323,9 @@ func (s *Healing) checkRound(ctx context.Context, fresh bool) {
 	}
 	ctx, leads := s.m.Leading(ctx)
 	p, peers, err := s.compare(ctx, how)
+	if err != nil && ctx.Err() == nil {
+		s.uncompared.failed(time.Now(), noOwnHash, err)
+	}
 	if err == nil && leads && s.Fence.Why() == nil {
 		err = s.nameAhead(ctx, peers)
 	}
@@ -454,6 +465,7 @@ func (s *Healing) checkCompactions(ctx context.Context, agreed int64) int64 {
 		if p.Complete() {
 			s.o.Log.Debug("compaction hashes agree", zap.Int64("revision", h.HashRevision), zap.Int("members", p.Answered()))
 			s.compactionsAgreed.Inc()
+			s.uncompared.reset()
 			s.act(ctx, p, leads, s.healer.ComparedCompaction)
 			return h.HashRevision
 		}

@@ -95,12 +95,7 @@ func (s *Healing) small() bool {
 
 // smallEverywhere is small for the peers' stores. This member's tells only once it has caught up.
 func (s *Healing) smallEverywhere(ctx context.Context) bool {
-	if !s.small() {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
-	defer cancel()
-	return s.m.LinearizableReadNotify(ctx) == nil && s.small()
+	return s.small() && s.catchUp(ctx) == nil && s.small()
 }
 
 // snapshots decides when a comparison may read snapshots of etcd members. It belongs to Run.

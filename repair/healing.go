@@ -84,6 +84,7 @@ type Healing struct {
 	suspicious atomic.Bool // a compaction's hash was not the quorum's, and no full comparison has followed
 	streaming  sync.Mutex  // held while a snapshot of an etcd member is read
 	snapshots  snapshots
+	uncompared *uncompared
 }
 
 // New makes the healing of a member; fence is what its clients meet.
@@ -91,7 +92,7 @@ func New(m Member, fence *Fence, o Options) *Healing {
 	return &Healing{
 		Hashes: newHashes(&o), Valve: newValve(), Fence: fence, m: m, o: o, measures: newMeasures(o.Metrics),
 		proofs: make(seats, maxProofs), images: make(seats, maxImages), look: make(chan struct{}, 1),
-		snapshots: newSnapshots(o, time.Now()),
+		snapshots: newSnapshots(o, time.Now()), uncompared: newUncompared(o),
 	}
 }
 

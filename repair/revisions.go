@@ -1,20 +1,23 @@
 package repair
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"math"
 	"slices"
 	"sync"
 
 	"theseus/api"
+	"theseus/internal/facts"
+	"theseus/internal/samedata"
 	"theseus/mvcc"
 )
 
 // Hashes at one revision cannot show a member that has applied one write more, or one fewer, than
 // the others at the end of the log: the shorter side has no hash at the longer side's revision, and
-// the hashes at the shorter side's revision may be equal. A linearizable read separates that case
-// from ordinary lag. After one, a member has applied every entry that any member had applied before
+// the hashes at the shorter side's revision may be equal, or compacted. A linearizable read separates that
+// case from ordinary lag. After one, a member has applied every entry that any member had applied before
 // it, so a revision that is still lower proves that the data differs.
 
 // compareRevisions finds the peers whose revision provably differs from this member's. It replaces
@@ -22,8 +25,12 @@ import (
 // and not with this member.
 func (s *Healing) compareRevisions(ctx context.Context, mine mvcc.Hash, peers []peerHash) []peerHash {
 	peers = slices.Clone(peers)
+	own := facts.Hash{Hash: mine.Hash, Revision: mine.HashRevision, Compacted: mine.CompactRevision}
+	for i := range peers {
+		s.refresh(ctx, &peers[i], own)
+	}
 	s.rehash(ctx, s.shorterPeers(ctx, mine, peers))
-	s.rehash(ctx, s.longerPeers(ctx, mine, peers))
+	s.rehash(ctx, s.longerPeers(ctx, own, peers))
 	return peers
 }
 
@@ -62,37 +69,97 @@ func (s *Healing) caughtUp(ctx context.Context, urls []string) bool {
 	})
 }
 
-// longerPeers returns the peers that agree with mine but reported a revision that this member lacks
-// although it has caught up. If it cannot catch up, those peers become unknown.
-func (s *Healing) longerPeers(ctx context.Context, mine mvcc.Hash, peers []peerHash) (longer []*peerHash) {
-	notLonger := func(x *peerHash) bool {
-		return x.err != nil || x.hash.Hash != mine.Hash || x.hash.Revision <= s.o.State.Revision()
-	}
+// longerPeers returns the peers that reported a revision that this member lacks although it has caught
+// up, unless their hashes already show the difference. If it cannot catch up, they do not count as equal.
+func (s *Healing) longerPeers(ctx context.Context, mine facts.Hash, peers []peerHash) (longer []*peerHash) {
 	for i := range peers {
-		if !notLonger(&peers[i]) {
-			longer = append(longer, &peers[i])
+		x := &peers[i]
+		if errors.Is(x.err, api.ErrCompacted) && s.missedCompaction(ctx, mine.Revision) {
+			// The refusal has no revision in it. The error stays, because this hash is not at that of mine.
+			x.hash = s.peerHash(ctx, x.member, x.route, 0, hashPatience).hash
+		}
+		if x.hash.Revision > s.o.State.Revision() {
+			longer = append(longer, x)
 		}
 	}
-	if len(longer) == 0 {
+	undecided := func(x *peerHash) bool { return x.against(mine) != samedata.Different }
+	if !slices.ContainsFunc(longer, undecided) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
-	defer cancel()
-	if err := s.m.LinearizableReadNotify(ctx); err != nil {
+	if err := s.catchUp(ctx); err != nil {
 		for _, x := range longer {
-			x.err = err
+			if undecided(x) {
+				x.err = err
+			}
 		}
 		return nil
 	}
-	return slices.DeleteFunc(longer, notLonger)
+	// This member has now applied at least as much as any peer had when it responded.
+	applied := s.o.State.Applied.Current()
+	own := samedata.Evidence{Position: samedata.Position{Revision: s.o.State.Revision(), From: applied, To: math.MaxUint64}}
+	return slices.DeleteFunc(longer, func(x *peerHash) bool {
+		theirs := samedata.Evidence{Position: samedata.Position{Revision: x.hash.Revision, To: applied}}
+		verdict, _ := samedata.Compare(own, theirs)
+		return verdict != samedata.Different
+	})
 }
 
-// rehash asks peers for their hashes at one revision: the current one of the first that responds.
-func (s *Healing) rehash(ctx context.Context, peers []*peerHash) {
-	var rev int64
-	for _, x := range peers {
-		if *x = s.peerHash(ctx, x.member, x.route, rev, hashPatience); x.err == nil && rev == 0 {
-			rev = cmp.Or(x.hash.HashRevision, x.hash.Revision) // etcd 3.5 reports only the latter
-		}
+func (s *Healing) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, hashTimeout)
+	defer cancel()
+	return s.m.LinearizableReadNotify(ctx)
+}
+
+// missedCompaction reports whether this member still has rev after it has caught up. A member that lacks
+// writes rejects a compaction beyond its own revision.
+func (s *Healing) missedCompaction(ctx context.Context, rev int64) bool {
+	if s.catchUp(ctx) != nil {
+		return false
 	}
+	_, compacted := s.o.State.Now().Machine.KV().Revision()
+	return compacted <= rev
+}
+
+// errIncomparable is for a peer whose hash cannot be compared with those of the others.
+var errIncomparable = fmt.Errorf("its hash is of another compaction: %w", api.ErrCompacted)
+
+// rehash marks peers as apart from this member, and asks for their hashes at one revision: the current
+// one of the first that responds.
+func (s *Healing) rehash(ctx context.Context, peers []*peerHash) {
+	var first facts.Hash
+	for _, x := range peers {
+		*x = s.peerHash(ctx, x.member, x.route, first.Revision, hashPatience)
+		if x.err == nil && first.Revision == 0 {
+			first = x.fact()
+		}
+		s.refresh(ctx, x, first)
+		if x.err == nil && x.against(first) == samedata.CannotTell {
+			x.err = errIncomparable
+		}
+		x.apart = true
+	}
+}
+
+// refresh gets a hash that is comparable with want, if nothing was written since the last compaction. Asked for
+// that revision, a peer refuses, or returns its hash from before the compaction. Its latest hash is computed afresh.
+func (s *Healing) refresh(ctx context.Context, x *peerHash, want facts.Hash) {
+	idle := want.Revision > 0 && want.Revision == want.Compacted
+	responded := x.err == nil || errors.Is(x.err, api.ErrCompacted)
+	if !idle || !responded || x.against(want) != samedata.CannotTell {
+		return
+	}
+	if latest := s.peerHash(ctx, x.member, x.route, 0, hashPatience); latest.against(want) != samedata.CannotTell {
+		*x = latest
+	}
+}
+
+func (x *peerHash) fact() facts.Hash {
+	return facts.Hash{Hash: x.hash.Hash, Revision: x.hash.HashRevision, Compacted: x.hash.CompactRevision}
+}
+
+func (x *peerHash) against(h facts.Hash) samedata.Verdict {
+	if x.err != nil {
+		return samedata.CannotTell
+	}
+	return samedata.Hashes(x.fact(), h)
 }

@@ -43,6 +43,7 @@ type Member struct {
 	Compacted int64  `json:"compacted"`
 	Hash      *Hash  `json:"hash,omitempty"`    // at one revision that all were asked for; nil: not known
 	HashErr   string `json:"hashErr,omitempty"` // why Hash is nil, if it was asked for
+	Differs   string `json:"differs,omitempty"` // what shows, without a hash, that its data differs
 
 	DBSize  int64   `json:"dbSize"`
 	DBInUse int64   `json:"dbInUse,omitempty"`

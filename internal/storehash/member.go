@@ -106,6 +106,7 @@ func Facts(st *clientv3.StatusResponse) facts.Member {
 	f := facts.Member{
 		ID: st.Header.MemberId, ClusterID: st.Header.ClusterId, Revision: st.Header.Revision,
 		DBSize: st.DbSize, DBInUse: st.DbSizeInUse,
+		Leader: st.Leader, Index: st.RaftIndex, Applied: st.RaftAppliedIndex,
 	}
 	f.Server, _ = version.Parse(st.Version)
 	return f

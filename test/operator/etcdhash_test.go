@@ -29,7 +29,8 @@ type largeEtcd struct {
 	inv *inventory.Inventory
 }
 
-func newLargeEtcd(t *testing.T) largeEtcd {
+// newThreeEtcd returns the members while they have only one key.
+func newThreeEtcd(t *testing.T) largeEtcd {
 	c := cluster.New(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, "3.5")})
 	l := largeEtcd{c, t, &inventory.Inventory{Cluster: "large"}}
 	l.inv.Backup.Archive = "dir:" + t.TempDir()
@@ -37,10 +38,15 @@ func newLargeEtcd(t *testing.T) largeEtcd {
 		l.inv.Members = append(l.inv.Members, inventory.Member{Name: m.Name, Endpoint: m.ClientURL()})
 	}
 	l.put("right", rightValue)
+	return l
+}
+
+func newLargeEtcd(t *testing.T) largeEtcd {
+	l := newThreeEtcd(t)
 	for i := range storehash.SmallBytes>>20 + 2 {
 		l.put(fmt.Sprint("filler", i), strings.Repeat("x", 1<<20))
 	}
-	for _, m := range c.Members {
+	for _, m := range l.Members {
 		l.await(func(ctx context.Context) error {
 			if st, err := m.Status(ctx); err != nil || st.DbSizeInUse <= storehash.SmallBytes {
 				return fmt.Errorf("%s is still small: %w", m.Name, err)

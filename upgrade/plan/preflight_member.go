@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"theseus/internal/cli/bytesize"
@@ -203,54 +202,4 @@ func (r *remarks) whole(f Facts) {
 	case a.Full, a.Free > 0 && a.Free < 2*biggest+spareBytes:
 		r.add(finding.ArchiveSpace, "", fmt.Sprintf("%s free, too little to store and verify the backup of a %s database", Size(a.Free), Size(biggest)), "")
 	}
-}
-
-// hashes compares the members' data, where both tell its hash by the same rule.
-func (r *remarks) hashes(f Facts) {
-	type rule struct {
-		h   Hash
-		new bool
-	}
-	votes := map[rule]int{}
-	var unknown []string
-	var best *rule
-	for _, m := range f.answering() {
-		if m.Hash == nil {
-			unknown = append(unknown, m.Name)
-			continue
-		}
-		k := rule{*m.Hash, newHash(m)}
-		if votes[k]++; best == nil || votes[k] > votes[*best] {
-			best = &k
-		}
-	}
-	for _, m := range f.answering() {
-		switch {
-		case m.Hash == nil || *m.Hash == best.h:
-		case m.Hash.Revision != best.h.Revision || m.Hash.Compacted != best.h.Compacted || newHash(m) != best.new && m.Hash.Compacted > 0:
-			unknown = append(unknown, m.Name)
-		default:
-			r.add(finding.HashDiffers, m.Name, fmt.Sprintf("its hash at revision %d is %d, but most members have %d", m.Hash.Revision, m.Hash.Hash, best.h.Hash), "")
-		}
-	}
-	if len(unknown) > 0 && len(f.Members) > 1 && !see(f).version.V2Only() {
-		text := "the data of " + strings.Join(unknown, ", ") + " could not be compared at a common revision"
-		for _, m := range f.answering() {
-			if m.HashErr != "" {
-				text += "; " + m.Name + ": " + m.HashErr
-			}
-		}
-		severity := review.Info // the members cannot give comparable hashes, which no retry changes
-		if slices.ContainsFunc(f.Members, func(m Member) bool { return lacks(m, facts.FactHash) }) {
-			severity = review.Block
-		}
-		r.addAs(finding.HashUnknown, severity, "", text, "")
-	}
-}
-
-// newHash says that a member leaves a tombstone at the compacted revision out of its
-// hash, as later patches do.
-func newHash(m Member) bool {
-	v := m.Server
-	return m.Theseus != "" || v.AtLeast(version.V3_6) || v.SameMinor(version.V3_5) && v.Patch >= 16 || v.SameMinor(version.V3_4) && v.Patch >= 34
 }

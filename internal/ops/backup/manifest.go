@@ -187,6 +187,11 @@ func (m *Manifest) String() string {
 	if m.Separate {
 		text += "; SEPARATE HISTORY: the name belongs to another cluster"
 	}
+	for _, w := range m.Witnesses {
+		if w.Err != "" {
+			text += fmt.Sprintf("; warning: not confirmed by %s (%s)", w.Endpoint, w.Err)
+		}
+	}
 	return text
 }
 

@@ -26,6 +26,7 @@ import (
 	"theseus/internal/ops/progress"
 	"theseus/internal/ops/remote"
 	"theseus/internal/pace"
+	"theseus/internal/samedata"
 	"theseus/internal/storehash"
 	"theseus/internal/vfs"
 )
@@ -128,9 +129,10 @@ type taking struct {
 	lost  ID     // the cluster that the calling Run has followed and cannot follow further
 	v2    []byte // the v2 store; nil: none
 
-	turn       sync.Mutex // held while a witness sends a snapshot
-	fileHashed bool       // the source's hash is that of the received file
-	hashless   []bool     // by witness: it has no hash to give, so its keys are compared
+	turn       sync.Mutex      // held while a witness sends a snapshot
+	fileHashed bool            // the source's hash is that of the received file
+	hashless   []bool          // by witness: it has no hash to give, so its keys are compared
+	revisions  samedata.Result // of the witnesses
 }
 
 // Take makes one backup, proves it, and returns its manifest. A file that could not be
@@ -158,6 +160,9 @@ func Take(ctx context.Context, o Options) (Manifest, error) {
 	}
 	if err := t.confirm(ctx); err != nil {
 		return Manifest{}, backupsource.Fault{Err: fmt.Errorf("query %s: %w", o.Endpoint, err)}
+	}
+	if err := t.compareRevisions(ctx); err != nil {
+		return Manifest{}, backupsource.Fault{Err: err}
 	}
 	if err := t.admit(ctx); err != nil {
 		return Manifest{}, err

@@ -14,12 +14,23 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/internal/facts"
+	"theseus/internal/ops/backupsource"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/pace"
+	"theseus/internal/samedata"
 	"theseus/internal/storehash"
 	"theseus/internal/wait"
 )
+
+// compareRevisions rejects a source whose revision shows that its data is not that of most members.
+func (t *taking) compareRevisions(ctx context.Context) error {
+	t.revisions = backupsource.Compare(ctx, t.o.Source, t.o.Witnesses, t.o.Connect)
+	if f, differs := t.revisions.Differs(t.o.Endpoint); differs {
+		return fmt.Errorf("%w: %s: run theseus upgrade check to find the inconsistent member", ErrDiffers, f.Why)
+	}
+	return nil
+}
 
 // testimony gets the hashes of all live members at the revision of the image, which is in the
 // given file. Members that must send a snapshot take turns, because they may share a disk.
@@ -51,6 +62,9 @@ func (t *taking) testimony(ctx context.Context, image string) []Witness {
 // witness asks one member until it has come as far as the image: in revisions, and in
 // what it has compacted.
 func (t *taking) witness(ctx context.Context, w *Witness, image string) error {
+	if f, differs := t.revisions.Differs(w.Endpoint); differs {
+		return errors.New("its data differs: " + f.Why)
+	}
 	member, err := t.status(ctx, w.Endpoint)
 	if err != nil {
 		return err
@@ -164,7 +178,7 @@ func (t *taking) judge(ctx context.Context, s *scratch) error {
 		if err != nil {
 			return err
 		}
-		if h != w.HashKV {
+		if samedata.Hashes(facts.Hash{Hash: h}, facts.Hash{Hash: w.HashKV}) != samedata.Same {
 			return fmt.Errorf("%w: the restored snapshot has hash %d at revision %d, but live member %s has %d: first run theseus upgrade check to "+
 				"find the inconsistent member", ErrDiffers, h, t.m.Revision, w.Endpoint, w.HashKV)
 		}

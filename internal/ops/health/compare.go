@@ -14,6 +14,7 @@ import (
 	"theseus/internal/etcderr"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
+	"theseus/internal/samedata"
 	"theseus/internal/storehash"
 )
 
@@ -32,17 +33,17 @@ var ErrUncompared = errors.New("could not compare the members' data")
 
 // comparison is the result of comparing the members once.
 type comparison struct {
-	same      string // what was found equal
-	differ    string // what was found to differ
-	unknown   string // why the comparison is incomplete
-	overtaken bool   // by a compaction
-	failed    bool   // a member gave no hash, for a reason that may pass
-	agree     []View // if the comparison is incomplete, the members that have the same hash
+	same      string   // what was found equal
+	differ    string   // what was found to differ
+	unknown   string   // why the comparison is incomplete
+	overtaken bool     // by a compaction
+	failed    bool     // a member gave no hash, for a reason that may pass
+	agree     []string // if the comparison is incomplete, the members that have the same hash
 }
 
 // missed reports whether a failure has kept the member's hash from being compared with any other.
 func (r comparison) missed(name string) bool {
-	return r.failed && (len(r.agree) < 2 || !slices.Contains(Names(r.agree), name))
+	return r.failed && (len(r.agree) < 2 || !slices.Contains(r.agree, name))
 }
 
 // SameData compares the members' data at one revision, and returns what was found equal. It
@@ -50,6 +51,9 @@ func (r comparison) missed(name string) bool {
 // An incomplete comparison is no error, so use [Checker.VerifyData] before a destructive step.
 func (c *Checker) SameData(ctx context.Context, views []View, excuse func(string) bool) (string, error) {
 	result, err := c.compareAll(ctx, views, excuse)
+	if result.unknown != "" {
+		c.screen().Note("warning: %v: %s", ErrUncompared, result.unknown)
+	}
 	return result.same, err
 }
 
@@ -81,6 +85,9 @@ func (c *Checker) compareAll(ctx context.Context, views []View, excuse func(stri
 		views = slices.DeleteFunc(slices.Clone(views), func(v View) bool { return excuse(v.Name) })
 		silent := slices.DeleteFunc(slices.Clone(views), func(v View) bool { return v.Err == "" })
 		views = slices.DeleteFunc(views, func(v View) bool { return v.Err != "" })
+		if found := CompareStatuses(ctx, c.Probe, views).Different; len(found) > 0 {
+			return comparison{}, fmt.Errorf("%s: %w", found[0].Why, ErrDiffer)
+		}
 		asked, skipped := c.Compared.choose(views, time.Now())
 		result := c.compare(ctx, asked, order)
 		if len(silent) > 0 {
@@ -102,6 +109,14 @@ func (c *Checker) compareAll(ctx context.Context, views []View, excuse func(stri
 		}
 		views = c.Observe(ctx)
 	}
+}
+
+// CompareStatuses finds the members whose revisions or member lists show that their data differs.
+// It sends no request unless the views suggest that.
+func CompareStatuses(ctx context.Context, probe Probe, views []View) samedata.Result {
+	return samedata.Observe(views, func(views []View) []View {
+		return Collect(views, func(v View) View { return probe.Look(ctx, v.Name) })
+	})
 }
 
 // withSkipped adds to the result of a comparison which members it is about.
@@ -140,40 +155,45 @@ func (c *Checker) compare(ctx context.Context, views []View, order storehash.Ord
 // evaluate compares the members' answers. If some cannot be compared, because a member is too old
 // or is compacted differently, it compares the numbers of keys, which is weak but better than nothing.
 func (c *Checker) evaluate(ctx context.Context, views []View, answers []storehash.Answer, rev int64) comparison {
-	first, unknown, failed := -1, "", false
-	var agree []View
+	var result comparison
+	all := samedata.Hashed(views)
 	for i, a := range answers {
-		switch {
-		case a.Err != nil:
-			why := fmt.Sprintf("%s returned no hash: %s", views[i].Name, remote.OneLine(a.Err))
-			c.screen().Note("%s", why)
-			if !storehash.TooOld(views[i]) && !refusedAsLearner(a.Err) {
-				unknown, failed = why, failed || !remote.Denied(a.Err)
-			}
-		case first < 0:
-			first, agree = i, []View{views[i]}
-		case a.Hash.Compacted != answers[first].Hash.Compacted:
-			why := fmt.Sprintf("%s and %s are compacted at different revisions", views[first].Name, views[i].Name)
-			c.screen().Note("%s, so their hashes cannot be compared", why)
-			unknown = why + "; the next compaction makes them comparable"
-		case a.Hash.Hash != answers[first].Hash.Hash:
-			return comparison{differ: fmt.Sprintf("at revision %d, %s has hash %d and %s has %d",
-				rev, views[first].Name, answers[first].Hash.Hash, views[i].Name, a.Hash.Hash)}
-		default:
-			agree = append(agree, views[i])
+		all[i].Hash = &a.Hash
+		if a.Err == nil {
+			continue
+		}
+		all[i].Hash = nil
+		why := fmt.Sprintf("%s returned no hash: %s", views[i].Name, remote.OneLine(a.Err))
+		c.screen().Note("%s", why)
+		if !storehash.TooOld(views[i]) && !refusedAsLearner(a.Err) {
+			result.unknown = why
+			result.failed = result.failed || !remote.Denied(a.Err)
 		}
 	}
-	if len(agree) == len(views) {
+	found := samedata.Judge(all)
+	if len(found.Same) == len(views) {
 		c.Compared.Add(views, time.Now())
 		return comparison{same: "hashes equal"}
 	}
-	same := "hash unknown"
-	if len(agree) > 1 {
-		same = fmt.Sprintf("hashes equal on %d of %d members", len(agree), len(views))
+	uncounted := ""
+	if len(found.Different) == 0 {
+		uncounted = c.count(ctx, views, answers, rev, all)
+		found = samedata.Judge(all)
 	}
-	result := c.compareCounts(ctx, views, answers, rev)
-	result.same, result.unknown = same+", "+result.same, cmp.Or(unknown, result.unknown)
-	result.failed, result.agree = failed, agree
+	if len(found.Different) > 0 {
+		return comparison{differ: found.Different[0].Why}
+	}
+	for _, f := range found.Unknown {
+		e := lists.First(all, func(e samedata.Evidence) bool { return e.Name == f.Name })
+		empty := e.Keys != nil && *e.Keys == 0 // then the count says all
+		if e.Hash != nil && !empty {
+			c.screen().Note("%s", f.Why)
+			result.unknown = cmp.Or(result.unknown, f.Why)
+		}
+	}
+	result.unknown = cmp.Or(result.unknown, uncounted)
+	result.agree = found.Same
+	result.same = partlySame(all, found, uncounted == "")
 	tooOld := slices.ContainsFunc(answers, func(a storehash.Answer) bool {
 		return errors.Is(a.Err, storehash.ErrTooOld)
 	})
@@ -183,9 +203,24 @@ func (c *Checker) evaluate(ctx context.Context, views []View, answers []storehas
 	return result
 }
 
-// compareCounts compares the numbers of keys. Counting blocks etcd's writes too, so the keys of a
-// large member are counted in its snapshot.
-func (c *Checker) compareCounts(ctx context.Context, views []View, answers []storehash.Answer, rev int64) comparison {
+// partlySame describes what an incomplete comparison has found equal.
+func partlySame(all []samedata.Evidence, found samedata.Result, counted bool) string {
+	text := "hash unknown"
+	if len(found.Same) > 1 {
+		text = fmt.Sprintf("hashes equal on %d of %d members", len(found.Same), len(all))
+	}
+	if !counted {
+		return text + ", keys not counted"
+	}
+	e := lists.First(all, func(e samedata.Evidence) bool { return e.Keys != nil })
+	return fmt.Sprintf("%s, key counts equal (%d)", text, *e.Keys)
+}
+
+// count adds the numbers of keys to the evidence, and returns why one is missing. Counting blocks etcd's
+// writes too, so the keys of a large member are counted in its snapshot.
+func (c *Checker) count(
+	ctx context.Context, views []View, answers []storehash.Answer, rev int64, all []samedata.Evidence,
+) (missing string) {
 	counts, errs := make([]int64, len(views)), make([]error, len(views))
 	Each(len(views), func(i int) {
 		switch a := answers[i]; {
@@ -197,19 +232,16 @@ func (c *Checker) compareCounts(ctx context.Context, views []View, answers []sto
 			counts[i], errs[i] = c.Probe.Count(ctx, views[i].Name, rev)
 		}
 	})
-	first := slices.Index(errs, nil)
-	for i, n := range counts {
+	for i, err := range errs {
 		switch {
-		case first >= 0 && refusedAsLearner(errs[i]):
-		case errs[i] != nil:
-			why := fmt.Sprintf("the keys of %s could not be counted: %s", views[i].Name, remote.OneLine(errs[i]))
-			return comparison{same: "keys not counted", unknown: why}
-		case n != counts[first]:
-			return comparison{differ: fmt.Sprintf("at revision %d, %s has %d keys and %s has %d",
-				rev, views[first].Name, counts[first], views[i].Name, n)}
+		case err == nil:
+			all[i].Keys = &counts[i]
+		case refusedAsLearner(err) && slices.Contains(errs, nil):
+		case missing == "":
+			missing = fmt.Sprintf("the keys of %s could not be counted: %s", views[i].Name, remote.OneLine(err))
 		}
 	}
-	return comparison{same: fmt.Sprintf("key counts equal (%d)", counts[first])}
+	return missing
 }
 
 func refusedAsLearner(err error) bool {

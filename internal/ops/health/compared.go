@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/lists"
+	"theseus/internal/samedata"
 	"theseus/internal/storehash"
 )
 
@@ -27,7 +28,7 @@ func (c Compared) Add(views []View, at time.Time) {
 
 // AddIfEqual is Add for members that come with their hashes, if all have the same.
 func (c Compared) AddIfEqual(views []View, at time.Time) {
-	if !slices.ContainsFunc(views, func(v View) bool { return v.Hash == nil || *v.Hash != *views[0].Hash }) {
+	if found := samedata.Judge(samedata.Hashed(views)); len(found.Same) == len(views) {
 		c.Add(views, at)
 	}
 }

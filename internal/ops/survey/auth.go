@@ -77,3 +77,12 @@ func ReadProbeKey(ctx context.Context, c *clientv3.Client) error {
 	_, err := c.Get(ctx, "theseus-upgrade-auth", clientv3.WithSerializable(), clientv3.WithKeysOnly())
 	return err
 }
+
+// KeptAuth returns the setting that a plan promises to keep. If that cannot be read, it returns a warning instead.
+func KeptAuth(ctx context.Context, inv *inventory.Inventory, c Cluster) (_ Auth, warnings []string) {
+	auth, err := ReadAuth(ctx, inv, c)
+	if err == nil || c.Version.V2Only() {
+		return auth, nil
+	}
+	return "", []string{"the authentication setting could not be read, so it will not be verified: " + remote.OneLine(err)}
+}

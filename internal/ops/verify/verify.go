@@ -9,8 +9,10 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/samedata"
 )
 
 // patience outlasts an election, and a member that is applying the end of its log.
@@ -59,6 +61,30 @@ func (v Verifier) Verify(ctx context.Context, want safety.Result) error {
 		if slices.ContainsFunc(found.Hosts, down) || (wasBehind && v.Judge.Behind(want)) {
 			return health.Final(err)
 		}
-		return err
+		if err != nil || want.AllStopped() {
+			return err
+		}
+		return health.Final(v.sameData(ctx, want))
 	})
+}
+
+// sameData fails if a member that is promised to serve has other data than the rest. It only warns of other
+// members, so that they do not stop the command that removes them.
+func (v Verifier) sameData(ctx context.Context, want safety.Result) error {
+	found := samedata.Observe(v.Judge.Views, func([]facts.Member) []facts.Member { return v.Look(ctx).Views })
+	for _, e := range want.Members {
+		if f, differs := found.Differs(e.Name); differs && e.State == safety.Serving {
+			return runner.Refuse(f.Advice(), "the data of %s differs: %s", f.Name, f.Why)
+		}
+	}
+	if v.Screen == nil {
+		return nil
+	}
+	for _, f := range found.Different {
+		v.Screen.Note("warning: the data of %s differs: %s", f.Name, f.Why)
+	}
+	for _, f := range found.Unknown {
+		v.Screen.Note("warning: the data of %s may differ: %s", f.Name, f.Why)
+	}
+	return nil
 }

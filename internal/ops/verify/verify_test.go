@@ -31,3 +31,19 @@ func TestNewWritesDoNotHideALowerRevision(t *testing.T) {
 		})
 	}
 }
+
+func TestAMemberThatDiffersIsNotVerified(t *testing.T) {
+	var views []facts.Member
+	for i, name := range []string{"m1", "m2", "m3"} {
+		views = append(views, facts.Member{Name: name, ID: uint64(i + 1), Leader: 1, Healthy: true, Applied: 20, Revision: 10})
+	}
+	views[2].Revision--
+	v := Verifier{Hosts: survey.Hosts{Inventory: new(inventory.Inventory)}, Limits: facts.Limits{Catchup: time.Minute}}
+	v.Look = func(context.Context) survey.Cluster { return survey.Cluster{Views: views} }
+	for name, verified := range map[string]bool{"m1": true, "m3": false} {
+		want := safety.Result{Members: []safety.Expected{{Name: name, State: safety.Serving}}}
+		if err := v.Verify(t.Context(), want); (err == nil) != verified {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

@@ -19,7 +19,8 @@ import (
 // hashRetries is how often hashes are collected again after a compaction has overtaken them.
 const hashRetries = 2
 
-// AddHashes gives every member that answers its hash at one revision that all of them have.
+// AddHashes gives every member that answers its hash at one revision that all of them have, and
+// notes the differences that need no hash.
 func AddHashes(ctx context.Context, inv *inventory.Inventory, members []plan.Member) error {
 	var asked []*plan.Member
 	var views []plan.Member
@@ -36,6 +37,11 @@ func AddHashes(ctx context.Context, inv *inventory.Inventory, members []plan.Mem
 		return err
 	}
 	defer client.Close()
+	found := health.CompareStatuses(ctx, client, views)
+	for _, m := range asked {
+		f, _ := found.Differs(m.Name)
+		m.Differs = f.Why
+	}
 	answers := storehash.Collect(ctx, client, views, commonRevision(views), storehash.InTurn)
 	for try := 0; try < hashRetries && storehash.Overtaken(answers); try++ {
 		health.Each(len(views), func(i int) {

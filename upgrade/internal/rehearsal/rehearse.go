@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"theseus/backup"
+	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
@@ -19,6 +20,7 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/platform"
+	"theseus/internal/samedata"
 	"theseus/internal/vfs"
 	"theseus/offline"
 	"theseus/upgrade/internal/gather"
@@ -502,7 +504,8 @@ func (r *rehearsal) judgeData(ctx context.Context) {
 	for _, m := range r.s.members {
 		// What was compacted since the backup cannot be compared any more.
 		h, err := w.Hash(ctx, m.Name, r.m.Revision)
-		if err == nil && max(h.Compacted, 0) == max(r.m.Compacted, 0) && h.Hash != r.m.HashKV {
+		original := facts.Hash{Revision: r.m.Revision, Compacted: r.m.Compacted, Hash: r.m.HashKV}
+		if err == nil && samedata.Hashes(h, original) == samedata.Different {
 			r.predict("hashes", fmt.Sprintf("%s has hash %d at the backup's revision %d, but the real cluster has %d", m.Name, h.Hash, r.m.Revision, r.m.HashKV), nil, "the upgrade would change data: do not upgrade")
 		}
 	}

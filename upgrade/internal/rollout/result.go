@@ -34,7 +34,11 @@ func (r *promise) begin(ctx context.Context, c survey.Cluster) {
 	r.found = c
 	r.keeps = safety.Keep(c)
 	if r.o.wire == nil {
-		r.keeps.Auth, _ = survey.ReadAuth(ctx, r.o.Inventory, c) // what is unknown is not promised
+		auth, warnings := survey.KeptAuth(ctx, r.o.Inventory, c)
+		r.keeps.Auth = auth
+		for _, text := range warnings {
+			r.show.Note("warning: %s", text)
+		}
 	}
 	var earlier safety.Result
 	for _, rec := range r.j.Records {

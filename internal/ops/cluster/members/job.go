@@ -149,7 +149,9 @@ func (j *changeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	if !j.installs {
 		planDisable(env, &p, j.name)
 	}
-	p.Result.Auth, _ = survey.ReadAuth(ctx, env.Inventory, r.Cluster)                           // what is not known is not promised
+	auth, warnings := survey.KeptAuth(ctx, env.Inventory, r.Cluster)
+	p.Result.Auth = auth
+	p.Warnings = append(p.Warnings, warnings...)
 	if upgrading, _ := journal.Unfinished(env.Inventory.FS(), env.Inventory.State); upgrading { // upgrade reports its own damaged journal
 		p.Warnings = append(p.Warnings, "an upgrade is unfinished, and its plan and its rollback know only the members and hosts that it began with")
 	}

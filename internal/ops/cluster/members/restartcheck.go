@@ -41,7 +41,9 @@ func (j *job) checkRestarts(
 		return p, nil, err
 	}
 	ordered = lists.Map(defs, func(d definition) MemberRestart { return *j.restartOf(d.Name) })
-	p.Result.Auth, _ = survey.ReadAuth(ctx, env.Inventory, r.Cluster) // what is not known is not promised
+	auth, warnings := survey.KeptAuth(ctx, env.Inventory, r.Cluster)
+	p.Result.Auth = auth
+	p.Warnings = append(p.Warnings, warnings...)
 	return p, ordered, j.checkPeers(ctx, q, r, defs)
 }
 

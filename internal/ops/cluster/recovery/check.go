@@ -177,12 +177,6 @@ func checkFit(sites []site, p payload) error {
 
 func (s site) rejectsV2() bool { return !s.Release.Theseus && s.Release.Version.AtLeast(version.V3_6) }
 
-// hashesDiffer reports whether the release removes a tombstone at the compacted revision, and so may
-// hash equal data differently (docs/format/db.md).
-func hashesDiffer(r facts.Release) bool {
-	return r.EtcdBefore(version.V(3, 4, 34)) || r.Version.SameMinor(version.V3_5) && r.EtcdBefore(version.V(3, 5, 16))
-}
-
 func reachable(sites []site) []site {
 	return slices.DeleteFunc(slices.Clone(sites), func(s site) bool { return s.StateErr != nil })
 }

@@ -17,6 +17,7 @@ import (
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/samedata"
 	"theseus/member"
 	"theseus/version"
 )
@@ -133,7 +134,7 @@ func (w swap) upload(
 			ID: tools(w.Env).NewMemberID(), Name: s.Settings.Name, IsLearner: slices.Contains(w.Standbys, s.Name),
 			PeerURLs: slices.Sorted(slices.Values(s.Settings.PeerURLs)),
 		})
-		if hashesDiffer(s.Release) {
+		if samedata.DropsTombstone(s.Release) {
 			b.OldHashes = append(b.OldHashes, s.Name)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/samedata"
 )
 
 var (
@@ -143,16 +144,16 @@ func (w swap) compareHashes(ctx context.Context, checker *health.Checker, b buil
 // and an error if one differs.
 func (b built) matches(members []string, hashes []facts.Hash) (bool, error) {
 	all := true
-	for i, h := range hashes {
-		switch {
-		case h.Revision != b.Revision || h.Compacted != b.Compacted:
-			all = false
-		case h.Hash == b.Hash:
-		case slices.Contains(b.OldHashes, members[i]):
-			all = false
-		default:
-			return false, fmt.Errorf("%s has hash %d at revision %d, and the source has %d: abandon this run, and replace that member", members[i], h.Hash, b.Revision, b.Hash)
+	source := samedata.Evidence{
+		Name: "the source", Hash: &facts.Hash{Revision: b.Revision, Compacted: b.Compacted, Hash: b.Hash},
+	}
+	for i, name := range members {
+		member := samedata.Evidence{Name: name, Hash: &hashes[i], DropsTombstone: slices.Contains(b.OldHashes, name)}
+		verdict, why := samedata.Compare(member, source)
+		if verdict == samedata.Different {
+			return false, fmt.Errorf("%s: abandon this run, and replace that member", why)
 		}
+		all = all && verdict == samedata.Same
 	}
 	return all, nil
 }

@@ -91,7 +91,9 @@ func (j *job) promise(ctx context.Context, p *frame.Plan, c survey.Cluster, all 
 	checked := slices.ContainsFunc(p.Steps, func(s frame.Step) bool { return s.Kind == kindCheck })
 	if checked {
 		result = safety.Keep(c)
-		result.Auth, _ = survey.ReadAuth(ctx, j.env.Inventory, c) // what is not known is not promised
+		auth, warnings := survey.KeptAuth(ctx, j.env.Inventory, c)
+		result.Auth = auth
+		p.Warnings = lists.AppendNew(p.Warnings, warnings...)
 	}
 	for _, s := range all {
 		v, e := c.View(s.name), p.Result.Member(s.name)

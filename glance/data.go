@@ -1,0 +1,47 @@
+package glance
+
+import (
+	"context"
+
+	"theseus/internal/facts"
+	"theseus/internal/ops/lists"
+	"theseus/internal/samedata"
+)
+
+const uncomparedMetric = "theseus_server_data_uncompared"
+
+// compareHashes is the advice when statuses do not settle whether the data differs.
+const compareHashes = "theseus upgrade check -f INVENTORY compares the members' hashes"
+
+// compare finds the members whose statuses show that their data differs.
+func (e *Eye) compare(ctx context.Context, members []facts.Member) samedata.Result {
+	return samedata.Observe(members, func(members []facts.Member) []facts.Member {
+		views, _ := e.all(ctx, lists.Map(members, func(m facts.Member) string { return m.Endpoint }), nil)
+		for i := range views {
+			views[i].Name = members[i].Name
+		}
+		return views
+	})
+}
+
+// differences marks the members whose data differs, and warns of those for which that cannot be told.
+func (s *scene) differences(c *Cluster) {
+	warn := func(who, text, why string) {
+		p := Problem{Kind: dataProblem, Who: who, Text: text, Why: why, Next: compareHashes, Warning: true}
+		c.Problems = append(c.Problems, p)
+	}
+	for i := range c.Members {
+		m := &c.Members[i]
+		if f, differs := s.data.Differs(m.Name); differs {
+			m.Well = false
+			m.State = "data differs"
+			m.Why = f.Why
+			m.Next = f.Advice()
+		} else if cause := s.reports[s.members[i].ID].uncompared; cause != "" {
+			warn(m.Name, "cannot compare its data with a quorum's", cause)
+		}
+	}
+	for _, f := range s.data.Unknown {
+		warn(f.Name, "its data may differ", f.Why+", but the cluster changes too fast to be sure")
+	}
+}

@@ -1,0 +1,42 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"theseus/internal/facts"
+	"theseus/internal/ops/finding"
+	"theseus/internal/ops/lists"
+	"theseus/internal/samedata"
+	"theseus/upgrade/review"
+)
+
+// hashes reports the members whose data differs, and those that could not be compared.
+func (r *remarks) hashes(f Facts) {
+	members := f.answering()
+	found := samedata.Judge(samedata.Hashed(members))
+	var names, causes []string
+	for _, m := range members {
+		byHash, _ := found.Differs(m.Name)
+		unknown, isUnknown := lists.Find(found.Unknown, func(u samedata.Finding) bool { return u.Name == m.Name })
+		if why := cmp.Or(byHash.Why, m.Differs); why != "" {
+			r.add(finding.HashDiffers, m.Name, "its data differs: "+why, "")
+		} else if isUnknown {
+			if m.HashErr != "" {
+				unknown.Why = m.Name + ": " + m.HashErr
+			}
+			names = append(names, m.Name)
+			causes = append(causes, unknown.Why)
+		}
+	}
+	if len(names) == 0 || len(f.Members) < 2 || see(f).version.V2Only() {
+		return
+	}
+	severity := review.Warn // the members cannot give comparable hashes, which no retry changes
+	if slices.ContainsFunc(f.Members, func(m Member) bool { return lacks(m, facts.FactHash) }) {
+		severity = review.Block
+	}
+	text := "the data of " + strings.Join(names, ", ") + " could not be compared at a common revision; "
+	r.addAs(finding.HashUnknown, severity, "", text+strings.Join(causes, "; "), "")
+}
