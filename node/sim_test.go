@@ -53,6 +53,7 @@ type sim struct {
 	trace   uint64
 	calm    int // of 10 harms that the dice want, this many do not happen
 	faults  faults
+	filter  func(*raftpb.Message) bool // if set, decides which messages arrive
 }
 
 // faults counts what a run has met.
@@ -83,6 +84,8 @@ type simMember struct {
 	disk   *Disk
 	feeder *Feeder
 	close  func()
+
+	onStart func(*Options) // may be nil
 
 	appends []diskJob
 	feeds   []feedJob
@@ -143,6 +146,9 @@ func (m *simMember) start(durable image) {
 		opt.Peers = peersOf(1, 2, 3)
 	}
 	opt.Applier, opt.SnapshotCount, opt.CatchUpEntries = m.app, 30, 10
+	if m.onStart != nil {
+		m.onStart(&opt)
+	}
 	core, log, err := NewCore(opt)
 	if err != nil {
 		m.s.t.Fatalf("member %d: start: %v", m.id, err)
@@ -369,7 +375,7 @@ func (s *sim) deliver(i int) {
 	to, from := s.members[p.m.To-1], s.members[p.m.From-1]
 	lost := !to.up || s.cut[[2]uint64{p.m.From, p.m.To}]
 	s.note("%s %d→%d %d/%d lost %v", p.m.Type, p.m.From, p.m.To, p.m.LogTerm, p.m.Index, lost)
-	ok := !lost
+	ok := !lost && (s.filter == nil || s.filter(&p.m))
 	if ok && p.db != nil {
 		_, err := to.app.dir.SaveDB(bytes.NewReader(p.db), p.m.Snapshot.Metadata.Index)
 		ok = !to.broken(err)

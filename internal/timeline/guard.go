@@ -159,7 +159,8 @@ func (g *Guard) MayReceive(m *raftpb.Message) bool {
 		return true
 	}
 	known := g.contact(m.From)
-	if known.marked || m.Term == 0 { // a forwarded request follows messages that have a term
+	relayed := m.Term == 0 || m.Type == raftpb.MsgTransferLeader // From need not be the sender
+	if known.marked || relayed {
 		return known.admitted
 	}
 	var err error
@@ -181,7 +182,7 @@ func (g *Guard) MayReceive(m *raftpb.Message) bool {
 
 // doubts reports whether a restored member may be hearing from a member of the cluster before the restore.
 func (g *Guard) doubts(peer uint64) bool {
-	if !g.start.Record.Restored() {
+	if !g.start.Record.Restored() || peer == g.self {
 		return false
 	}
 	listed, published := g.member.Lookup(peer)

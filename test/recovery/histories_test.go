@@ -12,7 +12,6 @@ import (
 
 	"theseus/offline"
 	"theseus/test/cluster"
-	"theseus/test/short"
 )
 
 // forked is a running cluster whose key is "newest", and a snapshot in which it is "saved".
@@ -84,8 +83,8 @@ func TestRestoreOneMemberAtATime(t *testing.T) {
 		"Theseus": {}, "beside etcd": {old: "3.5"}, "by etcdutl": {etcdutl: "3.7"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "Theseus" {
-				short.SkipSlow(t)
+			if name != "Theseus" && os.Getenv("THESEUS_FULL") == "" {
+				t.Skip("slow; set THESEUS_FULL=1")
 			}
 			t.Parallel()
 			old := cluster.Theseus(t)
