@@ -38,6 +38,8 @@ type Usage struct {
 	Fingerprint Fingerprint
 	// Written is when the WAL was last modified, by the host's clock. It is zero if that is unknown, as in a pod.
 	Written time.Time
+	// Restored is true if the files are as a snapshot restore leaves them.
+	Restored bool
 	// Reached is the highest revision in its birth records, which outlast its data; 0 if there is none.
 	Reached int64
 	// Idle is true if it is certain that no process has locked the database, or that none has locked the WAL.
@@ -170,6 +172,7 @@ func parseUsage(out string) (Usage, error) {
 			}
 		}
 	}
+	u.Restored = l.restored(u.Written)
 	return u, err
 }
 

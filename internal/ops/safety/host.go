@@ -137,7 +137,7 @@ func (j Judge) notOlder(s Subject) error {
 	for precision > 1 && !found.Equal(found.Truncate(precision)) {
 		precision /= 10
 	}
-	if s.Running || found.IsZero() || !found.Before(stopped.Truncate(precision)) {
+	if s.Running || s.Usage.Restored || found.IsZero() || !found.Before(stopped.Truncate(precision)) {
 		return nil
 	}
 	next := "point its definition at the data that it was stopped with, or copy that again; " +

@@ -65,10 +65,13 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 	if judge.ID == 0 && env.Last.AllStopped() {
 		p.Result = env.Last.For()
 	}
-	untouched := func(h survey.Host) bool {
-		return !h.Usage.Written.IsZero() && h.Usage.Written.Equal(env.Last.Member(h.Name).Written)
+	since := sinceStop{env.Last, all}
+	if judge.ID == 0 && p.Result.Revision > 0 && since.most(since.restored) {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("the members were restored from a snapshot, "+
+			"so they may lack writes up to revision %d, at which the cluster was stopped", p.Result.Revision))
+		p.Result.Revision = 0
 	}
-	if judge.ID == 0 && slices.ContainsFunc(all, untouched) { // a downgrade or a restore writes to every log
+	if judge.ID == 0 && slices.ContainsFunc(all, since.untouched) { // a downgrade or a restore writes to every log
 		judge.Version = env.Last.Version
 	}
 	var names []string
@@ -80,7 +83,7 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 			}
 			continue
 		}
-		if why := refusal(judge.MayOn(safety.PowerOn, h)); why != nil {
+		if why := refusal(cmp.Or(judge.MayOn(safety.PowerOn, h), since.sameHistory(judge, h))); why != nil {
 			p.LeaveOut(h.Name, fmt.Sprintf("%s is left out: %v: %s", h.Name, why, why.Next))
 			first = cmp.Or(first, why)
 			continue

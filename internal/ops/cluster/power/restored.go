@@ -1,0 +1,39 @@
+package power
+
+import (
+	"theseus/internal/ops/lists"
+	"theseus/internal/ops/quorum"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
+)
+
+// sinceStop tells what was done to the members' data since `cluster stop`.
+type sinceStop struct {
+	stop safety.Result
+	all  []survey.Host
+}
+
+func (s sinceStop) untouched(h survey.Host) bool {
+	return !h.Usage.Written.IsZero() && h.Usage.Written.Equal(s.stop.Member(h.Name).Written)
+}
+
+func (s sinceStop) restored(h survey.Host) bool { return h.Usage.Restored && !s.untouched(h) }
+
+// most reports whether something holds for a quorum of the members.
+func (s sinceStop) most(holds func(survey.Host) bool) bool {
+	return len(lists.Filter(s.all, holds)) >= quorum.Size(len(s.all))
+}
+
+// sameHistory refuses the minority if only some members were restored. etcd would mix the two histories.
+func (s sinceStop) sameHistory(judge safety.Judge, h survey.Host) error {
+	switch {
+	case s.restored(h) && s.most(s.untouched):
+		return runner.Refuse("run "+judge.Command("replace", h.Name)+", or stop the cluster and restore every member",
+			"%s was restored from a snapshot, but most members were not", h.Name)
+	case s.untouched(h) && s.most(s.restored):
+		return runner.Refuse("restore it from the same snapshot, or run "+judge.Command("replace", h.Name),
+			"most members were restored from a snapshot, but %s was not", h.Name)
+	}
+	return nil
+}
