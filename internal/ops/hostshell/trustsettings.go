@@ -60,10 +60,9 @@ func includedFiles(dir string, patterns []string) (files []string) {
 // findTrustSetting returns the first keyword of an ssh_config that changes which keys of host are
 // trusted, and the arguments of Include. It assumes that every Match block applies.
 func findTrustSetting(text, host string) (setting string, includes []string) {
-	separates := func(r rune) bool { return unicode.IsSpace(r) || r == '=' || r == '"' }
 	applies := true
 	for line := range strings.Lines(text) {
-		words := strings.FieldsFunc(line, separates)
+		words := configWords(line)
 		if len(words) < 2 {
 			continue
 		}
@@ -93,4 +92,9 @@ func findTrustSetting(text, host string) (setting string, includes []string) {
 func isOtherKnownHosts(file string) bool {
 	covered := slices.Concat(userKnownHosts(), systemKnownHosts, []string{"none", "/dev/null"})
 	return !slices.Contains(covered, inHome(file))
+}
+
+// configWords splits a line of an ssh_config.
+func configWords(line string) []string {
+	return strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) || r == '=' || r == '"' })
 }

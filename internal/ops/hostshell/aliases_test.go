@@ -1,0 +1,23 @@
+package hostshell
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+func TestAliasNames(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"config":    "Include *.conf\nHost * !a -oX\nHost node1 node2 # a comment\n  HostName 10.0.0.1\n",
+		"prod.conf": "host=\"node3\"\r\nInclude config\r\n",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := aliasNames(filepath.Join(dir, "config")); !slices.Equal(got, []string{"node1", "node2", "node3"}) {
+		t.Errorf("got %q", got)
+	}
+}
