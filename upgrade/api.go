@@ -53,6 +53,9 @@ func Main(args []string, stdout, stderr io.Writer) int { return cli.Main(args, s
 // run it.
 func Command() *cobra.Command { return cli.Command() }
 
+// MigrateCommand returns the definition of "theseus migrate".
+func MigrateCommand() *cobra.Command { return cli.MigrationCommand() }
+
 // Pages returns the help pages by command line.
 func Pages() map[string]string {
 	cmd := Command()

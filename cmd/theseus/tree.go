@@ -50,8 +50,8 @@ source <(theseus completion bash)`),
 	}
 	group("Servers", append(proxyCommands(), serveCommand("theseus serve"))...)
 	group("Data", ctl.Command("theseus ctl"), offline.Command("theseus offline"))
-	group("Operations", upgrade.Command(), cluster.Command(), backupcmd.Command(), console.Command(),
-		glance.Command(), explain.Command())
+	group("Operations", upgrade.MigrateCommand(), upgrade.Command(), cluster.Command(), backupcmd.Command(),
+		console.Command(), glance.Command(), explain.Command())
 	group("Other", bench.Command(), completionCommand(), docsCommand(), versionCommand())
 	return root
 }

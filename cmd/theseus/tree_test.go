@@ -75,7 +75,7 @@ func TestEveryCommandHasItsOwnHelp(t *testing.T) {
 				t.Errorf("%s --%s has no description", path, f.Name)
 			}
 		})
-		operates := under(cmd, "upgrade", "cluster", "backup", "top", "explain", "console", "bench", "serve")
+		operates := under(cmd, "migrate", "upgrade", "cluster", "backup", "top", "explain", "console", "bench", "serve")
 		if operates && cmd.Runnable() && cmd.Annotations[help.ExitCodes] == "" {
 			t.Errorf("%s does not document its exit codes", path)
 		}
@@ -85,7 +85,7 @@ func TestEveryCommandHasItsOwnHelp(t *testing.T) {
 // TestCommonFlags checks that each common flag is on every command that it applies to, with one
 // shorthand and one type.
 func TestCommonFlags(t *testing.T) {
-	connects := []string{"upgrade", "cluster", "backup", "top", "explain", "console", "ctl"}
+	connects := []string{"migrate", "upgrade", "cluster", "backup", "top", "explain", "console", "ctl"}
 	prints := []string{"upgrade", "cluster", "backup", "top", "explain", "ctl", "offline", "version"}
 	offline := []string{"upgrade review"}
 	for _, c := range []struct {
@@ -129,7 +129,7 @@ func TestInventoryFlags(t *testing.T) {
 	}
 	for _, cmd := range verbs() {
 		arguments, listed := needs[strings.TrimPrefix(cmd.CommandPath(), "theseus ")]
-		writesIt := under(cmd, "upgrade init", "cluster create")
+		writesIt := under(cmd, "migrate", "upgrade init", "cluster create")
 		if cmd.Flag(connflag.Inventory) == nil || writesIt || (under(cmd, "ctl") && !listed) {
 			continue
 		}

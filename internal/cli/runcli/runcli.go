@@ -50,6 +50,24 @@ func (c *Call) Terminal() (format string, ask func(question string) bool) {
 	return "live", ask
 }
 
+// Prompt is the prompt of [Call.Terminal] for a command that catches signals. It declines when ctx ends.
+func (c *Call) Prompt(ctx context.Context) func(question string) bool {
+	_, ask := c.Terminal()
+	if ask == nil {
+		return nil
+	}
+	return func(question string) bool {
+		answer := make(chan bool, 1)
+		go func() { answer <- ask(question) }() // a read of the terminal cannot be cancelled, and ends with the process
+		select {
+		case yes := <-answer:
+			return yes
+		case <-ctx.Done():
+			return false
+		}
+	}
+}
+
 func (c *Call) ask(question string) bool {
 	defer busy.Pause()()
 	_, _ = fmt.Fprintf(c.Stdout, "%s [yes/no] ", question)

@@ -30,8 +30,9 @@ type applyFlags struct {
 	binary       *string
 	pauseClients bool
 	member       string // the only one to upgrade; empty means all
-	// review, if set, presents a new plan in place of the list of its steps. Its error cancels the command.
-	review func(context.Context, plan.Facts, plan.Plan, []plan.Remark) error
+
+	agreed *proposal             // if set, the operator has seen it, and a new plan must have the same effects
+	next   func(rollout.Summary) // if set, it says what can follow a successful run
 }
 
 // consent is what the operator allows a command that changes the cluster.
@@ -114,14 +115,23 @@ and prints the restore commands. You can kill it and run it again to resume.`,
 func (v *verb) withRun(c consent, do func(context.Context, rollout.RunOptions) error) error {
 	ctx, done := v.Interruptible("stopping once the current member is back up")
 	defer done()
-	if err := rollout.ClusterIdle(v.inv.FS(), v.inv.State); err != nil {
-		return err
-	}
-	hosts, err := v.inv.Hosts()
+	o, err := v.runOptions(c)
 	if err != nil {
 		return err
 	}
-	defer inventory.CloseHosts(hosts)
+	defer inventory.CloseHosts(o.Hosts)
+	return do(ctx, o)
+}
+
+// runOptions opens the members' hosts, which the caller closes.
+func (v *verb) runOptions(c consent) (rollout.RunOptions, error) {
+	if err := rollout.ClusterIdle(v.inv.FS(), v.inv.State); err != nil {
+		return rollout.RunOptions{}, err
+	}
+	hosts, err := v.inv.Hosts()
+	if err != nil {
+		return rollout.RunOptions{}, err
+	}
 	o := rollout.RunOptions{Inventory: v.inv, Hosts: hosts, Dir: v.inv.State, File: v.file, Out: v.Stdout,
 		Yes: c.yes, TakeOver: c.takeOver, Backup: rollout.BackupOf(v.inv, nil)}
 	o.Verbose = v.verbose
@@ -131,7 +141,7 @@ func (v *verb) withRun(c consent, do func(context.Context, rollout.RunOptions) e
 		o.Out = v.prose()
 		o.Format = "text"
 	}
-	return do(ctx, o)
+	return o, nil
 }
 
 // result shows how a run ended.
@@ -192,13 +202,20 @@ func (a *applyFlags) planFlags() (words []string) {
 	return words
 }
 
+func (v *verb) checkMember(name string) error {
+	if _, ok := v.inv.Member(name); !ok && name != "" {
+		return command.Usagef("--member %q: the members are %s", name, strings.Join(inventory.Names(v.inv), ", "))
+	}
+	return nil
+}
+
 func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) error {
 	o.PauseClients, o.Compared = a.pauseClients, health.Compared{}
 	o.Backup = rollout.BackupOf(v.inv, o.Compared)
 	o.Flags = a.planFlags()
 	o.Member = a.member
-	if _, ok := v.inv.Member(a.member); !ok && a.member != "" {
-		return command.Usagef("--member %q: the members are %s", a.member, strings.Join(inventory.Names(v.inv), ", "))
+	if err := v.checkMember(a.member); err != nil {
+		return err
 	}
 	going, err := journal.Unfinished(v.inv.FS(), v.inv.State)
 	if err != nil {
@@ -251,7 +268,8 @@ func (v *verb) showNext(s rollout.Summary, a applyFlags) (err error) {
 	if text := rollout.IgnoredTarget(v.inv, v.storedPlan()); text != "" {
 		fmt.Fprintf(v.Stdout, "\nwarning: %s; once it is finished, apply installs the new target\n", text)
 	}
-	if a.review != nil { // the caller words the next steps too
+	if a.next != nil {
+		a.next(s)
 		return nil
 	}
 	if s.Result == rollout.OneUpgraded {

@@ -25,39 +25,43 @@ type proposal struct {
 // decide checks the cluster, and returns the plan of a new run once it has been shown or reviewed. A plan
 // without steps says that there is nothing to do.
 func (v *verb) decide(ctx context.Context, o rollout.RunOptions, a applyFlags) (plan.Plan, error) {
+	if a.agreed != nil {
+		return v.renew(ctx, o, a, *a.agreed)
+	}
 	first, err := v.propose(ctx, o, a)
 	if err != nil {
 		return plan.Plan{}, err
 	}
 	p := first.plan
 	w := v.prose()
-	if len(p.Steps) == 0 {
-		_, err := fmt.Fprintf(w, "%s already runs %s: nothing to do\n", v.inv.Cluster, p.To)
-		return plan.Plan{}, err
-	}
-	if a.member != "" && !rollout.Swaps(p.Steps, a.member) {
-		_, err := fmt.Fprintf(w, "%s already runs %s: nothing to do\n", a.member, p.To)
-		return plan.Plan{}, err
+	if v.nothingToDo(p, a.member) {
+		return plan.Plan{}, nil
 	}
 	shown := p
 	if shown.Steps, err = rollout.StepsFor(p, a.member); err != nil {
 		return plan.Plan{}, v.refused(err)
 	}
-	if a.review == nil && v.dryRun {
+	if v.dryRun {
 		shown.Steps = untilFinish(shown.Steps)
 		return plan.Plan{}, v.preview(shown, v.showRemarks(w, first.remarks))
 	}
-	if a.review == nil {
-		if err := v.showPlan(w, shown, first.remarks); err != nil {
-			return plan.Plan{}, err
-		}
-		_, err = fmt.Fprintln(w)
-		return p, err
-	}
-	if err := a.review(ctx, first.facts, p, first.remarks); err != nil || v.dryRun {
+	if err := v.showPlan(w, shown, first.remarks); err != nil {
 		return plan.Plan{}, err
 	}
-	return v.renew(ctx, o, a, first)
+	_, err = fmt.Fprintln(w)
+	return p, err
+}
+
+// nothingToDo says so if the cluster, or the one member that is named, already runs the target.
+func (v *verb) nothingToDo(p plan.Plan, member string) bool {
+	subject := member
+	if len(p.Steps) == 0 {
+		subject = v.inv.Cluster
+	} else if member == "" || rollout.Swaps(p.Steps, member) {
+		return false
+	}
+	fmt.Fprintf(v.prose(), "%s already runs %s: nothing to do\n", subject, p.To)
+	return true
 }
 
 // untilFinish returns the steps of a new plan that apply does not leave to finish.
@@ -155,7 +159,7 @@ func (v *verb) blocked(ctx context.Context, o rollout.RunOptions, remarks []plan
 		return err
 	}
 	return command.Exit{Code: command.CodeBlocked, Text: "a finding blocks the upgrade; nothing was changed. " +
-		"Fix it, then run `" + rollout.Command(v.file, "check") + "`"}
+		"Fix it, then run the command again"}
 }
 
 // prose returns the writer for text that is not part of the JSON output.

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -22,6 +23,7 @@ import (
 	"theseus/internal/cli/command"
 	"theseus/internal/cli/connflag"
 	"theseus/internal/cli/help"
+	"theseus/internal/cli/runcli"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/health"
@@ -46,23 +48,25 @@ func initCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init [--endpoints URL] [--ssh LOGIN] [--namespace NAMESPACE --statefulset NAME]",
 		Short: "write an inventory of a running cluster",
-		Long: `Gets the member list from one endpoint, and inspects each host to detect how its member
-runs: as a systemd unit, an OpenRC, runit or s6 service, a container, a static pod or a
-plain process. StatefulSet pods are recognized by their peer URLs. Anything that is
-missing, such as credentials for a cluster with authentication, is marked with a
-"fill in:" comment. init changes nothing in the cluster and never overwrites a file.
+		Long: `Starts from a member's host (--ssh) or from one endpoint, finds the other members, and
+detects how each runs: as a systemd unit, an OpenRC, runit or s6 service, a container, a
+static pod or a plain process. A member whose port this machine cannot reach is reached
+through SSH. StatefulSet pods are recognized by their peer URLs. Anything that is missing
+is marked with a "fill in:" comment. init changes nothing in the cluster and never
+overwrites a file.
 
-On a member's host, the client TLS files default to that member's files. If authentication
-is enabled, --user needs the root role.
+The TLS files default to those on the member's host. init asks before it copies a private
+key. If authentication is enabled, --user needs the root role.
 
-Without --endpoints, or if the members' certificates have expired, SSH is enough: give
---ssh user@host for every host. init then lists the members that run there, and copies their
-client CA's certificate.
+If no member can be queried, as when the certificates have expired, give --ssh user@host
+for every host. init then lists the members that run there, and copies their client CA's
+certificate.
 
 With --statefulset, init reads the StatefulSet with kubectl instead, and the inventory
 reaches the members through port forwards. It names the Secrets that hold the root password
 and the TLS files, and reads them only with --copy-secrets.`,
-		Example: help.Indent(`theseus upgrade init --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key --ssh root@
+		Example: help.Indent(`theseus upgrade init --ssh admin@node1
+theseus upgrade init --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key --ssh root@
 theseus upgrade init -n prod --statefulset etcd --copy-secrets
 theseus upgrade check`),
 		Annotations: map[string]string{
@@ -76,7 +80,7 @@ ETCDCTL_CERT and ETCDCTL_KEY apply when neither the matching flag nor --stateful
 	flags.StringVarP(&f.file, "output", "o", connflag.DefaultInventory, "inventory `FILE` to write; - for standard output")
 	command.Alias(flags, "output", connflag.Inventory, "f")
 	flags.StringArrayVar(&f.logins, "ssh", nil, "SSH `LOGIN`: user@ logs in to every member's host; user@host[:port] "+
-		"logs in to one host and can be repeated. Without it, only this machine is inspected")
+		"names a host to start from, and can be repeated. Without it, only this machine is inspected")
 	flags.StringVar(&f.sshKey, "ssh-key", "", "SSH private key `FILE` (default: the agent and the default key files)")
 	flags.StringVar(&f.cluster, "cluster", "", "cluster `NAME` (default: as it was created, its token, or NAMESPACE-NAME)")
 	f.set.add(flags)
@@ -99,8 +103,17 @@ type survey struct {
 	members []surveyed
 	missed  []string // hosts that could not be looked at, each with why
 
+	sshKey       string
+	copySecrets  bool                       // a private key may be copied without asking
+	ask          func(question string) bool // nil without a terminal
+	prompted     bool                       // the operator has typed a password, to be kept beside the inventory
+	namesArchive bool                       // the inventory sets the default archive, so that every command finds it
+	scratch      string                     // for a dry run: a directory for the files that belong beside the inventory
+
 	named bool      // the operator has given an endpoint
 	blind *hostView // set if no member responded, so that the hosts alone tell the members
+
+	secrets string // the directory of the copied credentials, once this run has created it
 
 	// The rest is set only for a StatefulSet.
 	origin   string
@@ -108,43 +121,64 @@ type survey struct {
 	obstacle error    // why an upgrade would be refused
 	wanted   []string // the inventory's keys for which the pods have a credential, each with its source
 	copyable bool     // --copy-secrets would get some of those
-	secrets  string   // the directory of the copied credentials, once this run has created it
 }
 
 // surveyed is one member as the cluster knows it, and how it is run if that was found.
 type surveyed struct {
 	*pb.Member
-	endpoint string
-	answers  bool
-	forward  bool
-	found    *host.Found
+	endpoint  string
+	answers   bool
+	forward   bool
+	forwardTo string
+	found     *host.Found
 }
 
-func (f *initFlags) run(cmd *cobra.Command, _ []string) error {
-	if err := f.set.check(cmd.Flags()); err != nil {
-		return err
-	}
+// newSurvey returns an empty survey with the settings of the command line.
+func (f *initFlags) newSurvey(ctx context.Context, cmd *cobra.Command) (*survey, error) {
 	c, err := f.conn.Resolve()
 	if err != nil {
-		return command.Usagef("%v", err)
+		return nil, command.Usagef("%v", err)
 	}
 	if f.cluster != "" && !inventory.ValidName(f.cluster) {
-		return command.Usagef("--cluster %q: use only letters, digits, dots and dashes", f.cluster)
+		return nil, command.Usagef("--cluster %q: use only letters, digits, dots and dashes", f.cluster)
 	}
-	s := survey{cluster: f.cluster, file: f.file, auth: inventory.Auth{User: c.Login.User}}
+	s := &survey{
+		cluster: f.cluster, file: f.file, auth: inventory.Auth{User: c.Login.User},
+		sshKey: f.sshKey, copySecrets: f.set.copySecrets, ask: runcli.NewCall(cmd, "text").Prompt(ctx),
+	}
 	s.reach.Endpoints, s.reach.TLS = c.Endpoints, c.TLS
 	s.named = cmd.Flags().Changed(connflag.Endpoints) || !slices.Equal(c.Endpoints, []string{connect.DefaultEndpoint})
 	if !cmd.Flags().Changed(connflag.SkipVerify) { // a variable must not turn verification off in the inventory
 		s.reach.TLS.InsecureSkipVerify = false
 	}
 	s.reach.As.User, s.reach.As.Password = c.Login.User, c.Login.Password
-	if f.set.Name != "" { // the variables were not set for these pods
-		if !cmd.Flags().Changed(connflag.CACert) {
-			s.reach.TLS.TrustedCAFile = ""
-		}
-		if !cmd.Flags().Changed(connflag.Cert) {
-			s.reach.TLS.CertFile, s.reach.TLS.KeyFile = "", ""
-		}
+	return s, s.files(&s.sshKey, c.Login.PasswordFile)
+}
+
+// ignoreVariables drops the settings that come from ETCDCTL_ variables, which may be meant for another cluster.
+func (s *survey) ignoreVariables(cmd *cobra.Command) {
+	s.named = cmd.Flags().Changed(connflag.Endpoints)
+	if !cmd.Flags().Changed(connflag.CACert) {
+		s.reach.TLS.TrustedCAFile = ""
+	}
+	if !cmd.Flags().Changed(connflag.Cert) {
+		s.reach.TLS.CertFile = ""
+		s.reach.TLS.KeyFile = ""
+	}
+}
+
+func (f *initFlags) run(cmd *cobra.Command, _ []string) error {
+	if err := f.set.check(cmd.Flags()); err != nil {
+		return err
+	}
+	ctx, stop := untilStopped()
+	defer stop()
+	s, err := f.newSurvey(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	if f.set.Name != "" {
+		s.ignoreVariables(cmd)
 	}
 	if !cmd.Flags().Changed("output") {
 		s.file = cmp.Or(os.Getenv(connflag.InventoryVariable), s.file)
@@ -152,16 +186,14 @@ func (f *initFlags) run(cmd *cobra.Command, _ []string) error {
 	if _, err := os.Lstat(s.file); s.file != "-" && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s already exists: choose another file with -o", s.file)
 	}
-	if err := s.files(&f.sshKey, c.Login.PasswordFile); err != nil {
-		return err
-	}
-	ctx, stop := untilStopped()
-	defer stop()
 	say := func(format string, args ...any) { _, _ = fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", args...) }
 	if f.set.Name != "" {
 		err = s.lookAtSet(ctx, f.set, say)
 	} else {
-		err = s.look(ctx, f.logins, f.sshKey, say)
+		err = s.look(ctx, f.logins, say)
+	}
+	if err == nil && s.prompted {
+		err = s.savePassword()
 	}
 	if err != nil {
 		return errors.Join(err, s.discardSecrets())
@@ -203,40 +235,75 @@ func (s *survey) withLogin(ask func() error) error {
 	return err
 }
 
-// look asks this machine, the cluster and then the other hosts.
-func (s *survey) look(ctx context.Context, logins []string, key string, say func(format string, args ...any)) error {
+// look starts from the hosts that the operator has named, or else from the endpoints.
+func (s *survey) look(ctx context.Context, logins []string, say func(format string, args ...any)) error {
+	hosts := s.hostsAlone(logins)
+	hostsFirst := !s.named && len(hosts) > 0
+	var there []host.Found
+	if hostsFirst {
+		say("inspecting %s ...", strings.Join(hosts, ", "))
+		if there = s.find(ctx, hosts...); len(there) > 0 {
+			return s.startFromHosts(ctx, hosts, there, nil)
+		}
+	}
 	say("inspecting this machine and querying %s ...", strings.Join(s.reach.Endpoints, ", "))
-	here := s.find(ctx, "", "")
+	here := s.find(ctx, "")
 	given := s.reach.TLS
 	s.borrow(append(lists.Filter(here, s.servesEndpoint), here...))
 	if err := s.withLogin(func() error { return s.list(ctx) }); err != nil {
 		s.reach.TLS = given // the borrowed files have expired, or are another cluster's
-		hosts := s.hostsAlone(logins)
-		there := s.find(ctx, key, hosts...)
-		s.noteIdle(hosts, there)
-		return s.lookAtHosts(ctx, slices.Concat(here, there), err)
+		if !hostsFirst {
+			there = s.find(ctx, hosts...)
+		}
+		if len(there) > 0 {
+			return s.startFromHosts(ctx, hosts, there, err)
+		}
+		s.noteIdle(hosts, nil)
+		return s.lookAtHosts(ctx, here, err)
 	}
-	hosts := s.hosts(logins)
+	hosts = s.hosts(logins)
 	if len(hosts) > 0 {
 		say("inspecting %s ...", strings.Join(hosts, ", "))
 	}
-	s.match(append(here, s.find(ctx, key, hosts...)...))
+	there = s.find(ctx, hosts...)
+	s.match(append(here, there...))
+	(&discovery{survey: s}).place(ctx, there)
 	return ctx.Err()
 }
 
+// startFromHosts discovers the cluster of the processes on some hosts. If none of them responds, it lists them
+// as they are. cause is why the endpoints have failed, if they were tried.
+func (s *survey) startFromHosts(ctx context.Context, logins []string, found []host.Found, cause error) error {
+	s.noteIdle(logins, found)
+	before := *s
+	err := s.discover(ctx, logins, found)
+	_, rejected := errors.AsType[*inventory.LoginError](err)
+	if err == nil || rejected || errors.Is(err, errSeveralClusters) {
+		return err
+	}
+	if err := s.discardSecrets(); err != nil {
+		return err
+	}
+	*s = before
+	return s.lookAtHosts(ctx, found, errors.Join(cause, err))
+}
+
+// findTimeout leaves time for a slow login, and for typing a sudo password.
+const findTimeout = 5 * time.Minute
+
 // find returns the members' processes on the hosts with these SSH logins. An empty login is this machine.
-func (s *survey) find(ctx context.Context, key string, hosts ...string) []host.Found {
+func (s *survey) find(ctx context.Context, hosts ...string) []host.Found {
 	all := make([][]host.Found, len(hosts))
 	errs := make([]error, len(hosts))
 	health.Each(len(hosts), func(i int) {
-		errs[i] = remote.Bounded(ctx, health.HostTimeout, func(ctx context.Context) (err error) {
-			all[i], err = host.Find(ctx, host.Spec{SSH: hosts[i], SSHKey: key})
+		errs[i] = remote.Bounded(ctx, findTimeout, func(ctx context.Context) (err error) {
+			all[i], err = host.Find(ctx, host.Spec{SSH: hosts[i], SSHKey: s.sshKey})
 			return err
 		})
 	})
 	for i, err := range errs {
 		if err != nil {
-			s.missed = append(s.missed, cmp.Or(hosts[i], "this machine")+": "+remote.OneLine(err))
+			s.missed = lists.AppendNew(s.missed, loginText(hosts[i])+": "+remote.OneLine(err))
 		}
 	}
 	return slices.Concat(all...)

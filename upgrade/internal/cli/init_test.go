@@ -145,7 +145,7 @@ func TestInitSaysWhatIsMissing(t *testing.T) {
 	if err != nil || len(inv.Members) != 1 || inv.Members[0].Name != "yes" || inv.Target != (inventory.Program{}) {
 		t.Errorf("%+v, %v\n%s", inv, err, out.String())
 	}
-	if n := len(slices.DeleteFunc(strings.Split(out.String(), "\n"), func(l string) bool { return !strings.Contains(l, todo) })); n != 5 {
+	if n := len(slices.DeleteFunc(strings.Split(out.String(), "\n"), func(l string) bool { return !strings.Contains(l, todo) })); n != 3 {
 		t.Errorf("%d things to fill in:\n%s", n, out.String())
 	}
 }

@@ -82,7 +82,7 @@ func (s *survey) lookAtHosts(ctx context.Context, found []host.Found, cause erro
 	}
 	view := &hostView{why: cause}
 	for _, f := range found {
-		served := pki.ParseCertificates(certificatesOf(ctx, f, "cert-file"))
+		served := pki.ParseCertificates(certificatesIn(ctx, f, settingsOf(f)["cert-file"]))
 		view.expired = view.expired || (len(served) > 0 && time.Now().After(served[0].NotAfter))
 	}
 	overSSH := len(found) > 0 && found[0].Spec.SSH != ""
@@ -95,15 +95,7 @@ func (s *survey) lookAtHosts(ctx context.Context, found []host.Found, cause erro
 	s.reach.Endpoints = lists.Map(members, func(m surveyed) string { return m.endpoint })
 	s.asked = s.reach.Endpoints[0]
 	if connect.Secure(s.asked) {
-		view.ca = s.useStore(certificatesOf(ctx, found[0], "trusted-ca-file"))
-	}
-	if view.ca != nil && !view.expired {
-		view.why = errors.New("this machine lacks the cluster's certificates")
-	} else if !view.expired {
-		if view.why = s.withLogin(func() error { return s.list(ctx) }); view.why == nil {
-			s.match(found)
-			return nil
-		}
+		view.ca = s.useStore(certificatesIn(ctx, found[0], settingsOf(found[0])["trusted-ca-file"]))
 	}
 	s.members, s.blind = members, view
 	return ctx.Err()
@@ -138,9 +130,9 @@ func (s *survey) servesEndpoint(f host.Found) bool {
 	return memberurl.Overlap(strings.Split(set["advertise-client-urls"]+","+set["listen-client-urls"], ","), s.reach.Endpoints)
 }
 
-// certificatesOf returns the certificates in the file that a flag of a running member names, or nil.
-func certificatesOf(ctx context.Context, f host.Found, flag string) []byte {
-	name, base := settingsOf(f)[flag], "root"
+// certificatesIn returns the certificates in a file of a running member, or nil.
+func certificatesIn(ctx context.Context, f host.Found, name string) []byte {
+	base := "root"
 	if name == "" || f.Spec.Kind == "" {
 		return nil
 	}
@@ -208,9 +200,18 @@ func (s *survey) useStore(membersCAs []byte) []byte {
 // remarks returns the end of the summary.
 func (v *hostView) remarks(s *survey) string {
 	next := "theseus top --once -f " + shellquote.Word(s.file)
+	rotate := safety.CommandLine(s.file, "tls", "rotate-ca", "client", "--new-keys")
+	lacksLogin := connect.Secure(s.asked) && s.reach.TLS.CertFile == ""
+	options := "--cert and --key"
+	if errors.Is(v.why, errKeyNotCopied) {
+		options = "--copy-secrets, or with " + options
+	}
 	switch {
-	case connect.Secure(s.asked) && s.reach.TLS.CertFile == "":
-		next = safety.CommandLine(s.file, "tls", "rotate-ca", "client", "--new-keys") + " to get a login and a new CA"
+	case lacksLogin && v.expired:
+		next = rotate + " to get a login and a new CA"
+	case lacksLogin:
+		next = "init again with " + options + ", after deleting " + shellquote.Word(s.file) +
+			".\n         Only if every login and the CA's key are lost, run " + rotate
 	case v.expired:
 		next = safety.CommandLine(s.file, "tls", "renew") + ", with --ca-key FILE for a CA from elsewhere"
 	}

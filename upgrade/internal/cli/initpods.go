@@ -39,12 +39,15 @@ func (f *setFlags) add(flags *pflag.FlagSet) {
 	flags.StringVarP(&f.Namespace, "namespace", "n", "", "the StatefulSet's `NAMESPACE`")
 	flags.StringVar(&f.context, "context", "", "the kubectl context `NAME` (default: the current one)")
 	flags.BoolVar(&f.copySecrets, "copy-secrets", false,
-		"copy the pods' root password and TLS files into secrets-CLUSTER beside the inventory")
+		"copy a host's client key, or the pods' root password and TLS files, into secrets-CLUSTER beside the inventory")
 }
 
 func (f *setFlags) check(flags *pflag.FlagSet) error {
 	if !flags.Changed("statefulset") {
-		names := []string{"namespace", "context", "copy-secrets"}
+		if flags.Changed("copy-secrets") && !flags.Changed("ssh") {
+			return command.Usagef("--copy-secrets needs --statefulset NAME or --ssh LOGIN")
+		}
+		names := []string{"namespace", "context"}
 		if i := slices.IndexFunc(names, flags.Changed); i >= 0 {
 			return command.Usagef("--%s needs --statefulset NAME", names[i])
 		}

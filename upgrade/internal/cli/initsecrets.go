@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"theseus/glance"
+	"theseus/internal/cli/connflag"
 	"theseus/internal/ops/executor/kube"
 	"theseus/internal/vfs"
 )
@@ -60,12 +63,46 @@ func (s *survey) copiedPassword() bool {
 	return s.secrets != "" && filepath.Dir(s.auth.PasswordFile) == s.secrets
 }
 
+// filesDir returns the directory for the files that the inventory names.
+func (s *survey) filesDir() string { return cmp.Or(s.scratch, filepath.Dir(s.file)) }
+
+// mayCopy reports whether the operator agrees that a private key is copied.
+func (s *survey) mayCopy(question string) bool {
+	return s.copySecrets || (s.ask != nil && s.ask(question))
+}
+
+// askPassword asks for root's password unless there is a login, and reports whether it got one.
+func (s *survey) askPassword() bool {
+	if s.auth.User != "" || s.ask == nil {
+		return false
+	}
+	password := connflag.ReadSecret("Password of etcd's user root (to be kept in a file that only you can read): ")
+	if password == "" {
+		return false
+	}
+	s.prompted = true
+	s.auth.User = "root"
+	s.reach.As = glance.Login{User: s.auth.User, Password: password}
+	return true
+}
+
+// savePassword puts a password that is only in memory into a file, so that the inventory can name it.
+func (s *survey) savePassword() (err error) {
+	if s.auth.PasswordFile == "" && s.reach.As.Password != "" {
+		s.auth.PasswordFile, err = s.saveSecret("password", []byte(s.reach.As.Password))
+	}
+	return err
+}
+
 // saveSecret writes a file that only this user can read, into a directory that this run creates.
 func (s *survey) saveSecret(name string, value []byte) (string, error) {
 	if s.secrets == "" {
-		dir, err := filepath.Abs(filepath.Join(filepath.Dir(s.file), "secrets-"+s.cluster))
+		dir, err := filepath.Abs(filepath.Join(s.filesDir(), "secrets-"+s.cluster))
 		if err == nil {
 			err = os.Mkdir(dir, 0o700)
+		}
+		if errors.Is(err, fs.ErrExist) && s.origin == "" { // another inventory may use it
+			dir, err = os.MkdirTemp(filepath.Dir(dir), filepath.Base(dir)+"-")
 		}
 		if errors.Is(err, fs.ErrExist) {
 			return "", fmt.Errorf("%s already exists: move it, or pass its files with the TLS and login flags", dir)

@@ -53,6 +53,9 @@ func (s *survey) write(stdout io.Writer) error {
 			return err
 		}
 	}
+	if s.scratch != "" {
+		return nil
+	}
 	return create(s.file, text)
 }
 
@@ -90,7 +93,7 @@ func (s *survey) summarize(stdout io.Writer) error {
 	return err
 }
 
-// setRemarks are the lines of the summary that only a StatefulSet has.
+// setRemarks are the lines of the summary about a StatefulSet and about copied secrets.
 func (s *survey) setRemarks() (lines []string) {
 	for _, what := range s.unknown {
 		lines = append(lines, "unknown: "+what)
@@ -134,7 +137,7 @@ func (s *survey) pidFiles() map[string]int {
 		if m.found == nil || host.Kind(m.found.Spec.Kind) != host.KindProcess || m.found.Spec.PIDFile != "" {
 			continue
 		}
-		dir := filepath.Dir(s.file)
+		dir := s.filesDir()
 		if abs, err := filepath.Abs(dir); err == nil {
 			dir = abs
 		}
@@ -175,12 +178,17 @@ func (s *survey) text() string {
 		fmt.Fprintf(&b, "tls: %s\n", flow(inventory.TLS{CACert: t.TrustedCAFile, Cert: t.CertFile, Key: t.KeyFile, SkipVerify: t.InsecureSkipVerify}))
 	}
 	b.WriteString(s.authText())
-	fmt.Fprintf(&b, "# %s the backup directory, with space for twice the database; rehearse and apply need it:\n# backup: {archive: \"dir:/var/backups/etcd\"}\n", todo)
+	b.WriteString("# Backups need space for twice the database. By default, an upgrade keeps them beside this file:\n")
+	if !s.namesArchive { // scripts append the key to the output of init
+		b.WriteString("# ")
+	}
+	fmt.Fprintf(&b, "backup: {archive: %q}\n", defaultArchive(s.cluster))
 	if s.origin != "" {
 		fmt.Fprintf(&b, "# %s the image to upgrade to:\n# target: {image: \"registry.example/theseus:VERSION\"}\n", todo)
 		return b.String()
 	}
-	fmt.Fprintf(&b, "# %s the upgrade target: a binary on every host, an image or a package (several, if members are deployed differently):\n# target: {binary: /usr/bin/theseus}\n", todo)
+	b.WriteString("# The default target is the running program. This names a binary, an image or a package on the hosts:\n")
+	b.WriteString("# target: {binary: /usr/bin/theseus}\n")
 	return b.String()
 }
 
@@ -194,6 +202,9 @@ func (m surveyed) text() string {
 		text += "    forward: true\n"
 	} else if !m.answers {
 		text += comment("    ", todo+" this endpoint is unreachable from this machine: unless the member is down, replace it with a reachable URL")
+	}
+	if m.forwardTo != "" {
+		text += "    forwardTo: " + flow(m.forwardTo) + "\n"
 	}
 	if m.found != nil && m.found.Spec.Kind != "" {
 		if m.found.Note != "" {
@@ -224,11 +235,12 @@ func (m surveyed) how() string {
 	case m.found.Spec.Kind == "":
 		return m.found.Note
 	}
-	x := m.found.Spec
-	what := x.Kind + " " + x.Unit + x.Service + x.Container + x.Manifest + x.Pod
-	if host.Kind(x.Kind) == host.KindProcess {
-		what += strconv.Itoa(m.found.PID)
-	}
+	return runBy(m.found.Spec, strconv.Itoa(m.found.PID))
+}
+
+// runBy describes a host entry. pid names a plain process.
+func runBy(x host.Spec, pid string) string {
+	what := strings.TrimSpace(x.Kind + " " + cmp.Or(x.Container, x.Unit, x.Service, x.Manifest, x.Pod, pid))
 	if x.SSH != "" {
 		what += " at " + x.SSH
 	}

@@ -1,0 +1,314 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"theseus/glance"
+	"theseus/internal/memberurl"
+	"theseus/internal/ops/health"
+	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
+	"theseus/internal/ops/remote"
+	"theseus/upgrade/host"
+)
+
+// discovery completes a survey from the processes on hosts. It asks each process for its member ID at its own
+// socket, so it depends on no advertised URL and on no open port.
+type discovery struct {
+	*survey
+	first   host.Found // the process that tells the member list
+	visited []string   // SSH logins
+	trusted []byte     // the CAs that were taken from the hosts; nil if the operator has named them
+}
+
+func nameOf(f host.Found) string { return cmp.Or(settingsOf(f)["name"], "default") }
+
+func hostOf(f host.Found) string { return loginText(f.Spec.SSH) }
+
+func loginText(login string) string { return cmp.Or(login, "this machine") }
+
+// discover finds the cluster of the processes that were found at the logins, and the hosts of its other members.
+func (s *survey) discover(ctx context.Context, logins []string, found []host.Found) error {
+	chosen, err := s.choose(found)
+	if err != nil {
+		return err
+	}
+	d := &discovery{survey: s, visited: slices.Clone(logins)}
+	s.cluster = cmp.Or(s.cluster, clusterOf(settingsOf(chosen[0])), "etcd")
+	if err := d.takeTLS(ctx, chosen[0]); err != nil {
+		return cmp.Or(chosen[0].SudoErr, err)
+	}
+	if err := d.listFromAny(ctx, chosen); err != nil {
+		return err
+	}
+	d.place(ctx, slices.Concat(chosen, found))
+	if stranger, ok := lists.Find(chosen, d.isStranger); ok && !s.named {
+		return fmt.Errorf("%s on %s and %s on %s are %w: name only the hosts of one, or choose it with --endpoints %s",
+			nameOf(d.first), hostOf(d.first), nameOf(stranger), hostOf(stranger), errSeveralClusters, listenURL(d.first))
+	}
+	d.visitOthers(ctx)
+	return ctx.Err()
+}
+
+var errSeveralClusters = errors.New("members of different clusters")
+
+// isStranger reports whether a process is known not to run one of the members.
+func (d *discovery) isStranger(f host.Found) bool {
+	return !slices.ContainsFunc(d.members, func(m surveyed) bool {
+		if m.found == nil {
+			return m.Name == "" || m.Name == nameOf(f)
+		}
+		return m.found.SameProcess(f)
+	})
+}
+
+// listenURL returns a value of --endpoints that selects a process.
+func listenURL(f host.Found) string {
+	all := listenersOf(f)
+	if len(all) == 0 {
+		return "URL"
+	}
+	return all[0].scheme + "://" + all[0].onHost
+}
+
+// choose returns the processes that the operator may mean: those of --endpoints or --cluster, or else all.
+func (s *survey) choose(found []host.Found) ([]host.Found, error) {
+	found = distinct(found)
+	clusterName := func(f host.Found) string { return clusterOf(settingsOf(f)) }
+	if s.named {
+		for _, matches := range []func(host.Found) bool{s.servesEndpoint, s.servesPort} {
+			if chosen := lists.Filter(found, matches); len(chosen) > 0 {
+				return chosen, nil
+			}
+		}
+		return nil, fmt.Errorf("no member on %s listens at the port of --endpoints: correct it, or leave out --endpoints",
+			hostOf(found[0]))
+	}
+	named := lists.Filter(found, func(f host.Found) bool { return clusterName(f) == s.cluster })
+	if s.cluster != "" && len(named) > 0 {
+		return named, nil
+	}
+	beside := lists.Filter(found, func(f host.Found) bool { return f.Spec.SSH == found[0].Spec.SSH })
+	if len(lists.AppendNew(nil, lists.Map(beside, clusterName)...)) == 1 {
+		return found, nil
+	}
+	var choices []string
+	for _, f := range beside {
+		if name := clusterName(f); name != "" {
+			choices = lists.AppendNew(choices, "--cluster "+name)
+		} else {
+			choices = append(choices, "--endpoints "+listenURL(f))
+		}
+	}
+	return nil, fmt.Errorf("%s runs %w: choose one with %s",
+		hostOf(found[0]), errSeveralClusters, strings.Join(choices, " or "))
+}
+
+// servesPort reports whether a process listens at the port of an endpoint, on any address of its host.
+func (s *survey) servesPort(f host.Found) bool {
+	for _, u := range clientURLs(strings.Join(s.reach.Endpoints, ",")) {
+		if slices.ContainsFunc(listenersOf(f), func(l listener) bool { return strings.HasSuffix(l.onHost, ":"+u.Port()) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// listFromAny gets the member list from the first process that gives it.
+func (d *discovery) listFromAny(ctx context.Context, found []host.Found) error {
+	var errs []error
+	for _, f := range found {
+		r, _, err := d.connect(ctx, f)
+		if err == nil || remote.Denied(err) {
+			err = d.listWithLogin(ctx, r.endpoint)
+		}
+		if err == nil {
+			d.first = f
+			d.asked = r.endpoint
+			return nil
+		}
+		if denied := d.authError(err); denied != nil {
+			return denied
+		}
+		errs = append(errs, fmt.Errorf("query %s on %s: %w", nameOf(f), hostOf(f), cmp.Or(f.SudoErr, err)))
+	}
+	return errors.Join(errs...)
+}
+
+// listWithLogin gets the member list, and asks for root's password if the cluster needs one.
+func (d *discovery) listWithLogin(ctx context.Context, endpoint string) error {
+	var members []*pb.Member
+	list := func() (err error) {
+		members, err = d.listAt(ctx, endpoint)
+		return err
+	}
+	err := d.withLogin(list)
+	if needed := d.refused || remote.Denied(err); needed && d.askPassword() {
+		err = list()
+	}
+	d.members = lists.Map(members, func(m *pb.Member) surveyed {
+		m.PeerURLs = memberurl.All(m.PeerURLs)
+		m.ClientURLs = memberurl.All(m.ClientURLs)
+		return surveyed{Member: m, endpoint: cmp.Or(m.ClientURLs...)}
+	})
+	return err
+}
+
+// connect returns a route to a process and its member ID, and leaves the survey's clients on that route. It tries
+// the direct routes only if SSH does not forward.
+func (d *discovery) connect(ctx context.Context, f host.Found) (route, uint64, error) {
+	certNames, err := d.trust(ctx, f)
+	if err != nil {
+		return route{}, 0, err
+	}
+	var taken []string
+	for _, m := range d.members {
+		if m.Name != nameOf(f) {
+			taken = append(taken, m.endpoint)
+		}
+	}
+	var firstErr error
+	for _, r := range lists.AppendNew(ownRoutes(f, certNames, taken), d.directRoutes(f)...) {
+		id, err := d.idOver(ctx, f, r)
+		if err == nil || remote.Denied(err) {
+			return r, id, err
+		}
+		firstErr = cmp.Or(firstErr, err)
+	}
+	noPort := errors.New("its host cannot connect to any of its client URLs: add a TCP address to --listen-client-urls")
+	return route{}, 0, cmp.Or(firstErr, noPort)
+}
+
+// directRoutes leaves out the URLs that other members advertise too, such as that of a load balancer.
+func (d *discovery) directRoutes(f host.Found) []route {
+	return slices.DeleteFunc(directRoutes(f), func(r route) bool {
+		return slices.ContainsFunc(d.members, func(m surveyed) bool {
+			urls := append([]string{m.endpoint}, m.ClientURLs...)
+			return m.Name != nameOf(f) && memberurl.Contains(urls, r.endpoint)
+		})
+	})
+}
+
+// idOver returns the ID of the member that responds on a route.
+func (d *discovery) idOver(ctx context.Context, f host.Found, r route) (id uint64, err error) {
+	one := inventory.Inventory{Members: []inventory.Member{
+		{Endpoint: r.endpoint, Forward: r.forward, ForwardTo: r.forwardTo, Host: f.Spec},
+	}}
+	d.reach.Forwarder = one.Reach().Forwarder
+	d.reach.Endpoints = []string{r.endpoint}
+	web, err := d.reach.HTTP()
+	if err != nil {
+		return 0, err
+	}
+	defer web.CloseIdleConnections()
+	failure := remote.Connect(ctx, web, r.endpoint)
+	dropped := failure != nil && failure.Silent && !r.forward && f.Spec.SSH != ""
+	if failure.Definite() || dropped {
+		return 0, errors.New(failure.Detail())
+	}
+	err = d.withLogin(func() error {
+		return remote.Bounded(ctx, health.AskTimeout, func(ctx context.Context) (err error) {
+			id, err = d.idAt(ctx, r.endpoint)
+			return err
+		})
+	})
+	return id, err
+}
+
+// place gives each member without a process the one that responds with its ID, and the best route to it.
+func (d *discovery) place(ctx context.Context, found []host.Found) {
+	for _, f := range distinct(found) {
+		wanted := func(m surveyed) bool { return !m.answers && m.Name == nameOf(f) }
+		if !slices.ContainsFunc(d.members, wanted) {
+			if f.SudoErr != nil { // its name may be among the variables that could not be read
+				d.missed = append(d.missed, hostOf(f)+": "+f.SudoErr.Error())
+			}
+			continue
+		}
+		r, id, err := d.connect(ctx, f)
+		if err != nil {
+			d.missed = append(d.missed, fmt.Sprintf("%s: query %s: %s", hostOf(f), nameOf(f), remote.OneLine(err)))
+		}
+		for i := range d.members {
+			switch m := &d.members[i]; {
+			case !wanted(*m):
+			case err == nil && m.ID == id:
+				m.found = &f
+				m.use(d.preferDirect(ctx, f, r, id))
+			case err != nil && likeness(m.Member, settingsOf(f)) > 0: // a repair needs its host
+				m.found = &f
+			}
+		}
+	}
+}
+
+func (m *surveyed) use(r route) {
+	m.answers = true
+	m.endpoint = r.endpoint
+	m.forward = r.forward
+	m.forwardTo = r.forwardTo
+}
+
+// preferDirect returns a route without SSH if one leads to the same member.
+func (d *discovery) preferDirect(ctx context.Context, f host.Found, r route, id uint64) route {
+	if !r.forward {
+		return r
+	}
+	for _, direct := range d.directRoutes(f) {
+		if got, err := d.idOver(ctx, f, direct); err == nil && got == id {
+			return direct
+		}
+	}
+	return r
+}
+
+// visitOthers logs in to the hosts of the members that have no process yet.
+func (d *discovery) visitOthers(ctx context.Context) {
+	aliases := sync.OnceValue(func() []hostshell.Alias { return hostshell.Aliases(ctx) })
+	for i := range d.members {
+		m := &d.members[i]
+		if m.found != nil || m.Name == "" {
+			continue
+		}
+		addresses := addressesOf(ctx, d.first, *m)
+		if len(addresses) == 0 {
+			continue
+		}
+		logins := likelyLogins(d.first.Spec.SSH, nameOf(d.first), m.Name, addresses, aliases())
+		if local(addresses[0]) {
+			logins = append([]string{""}, logins...)
+		}
+		d.visit(ctx, m, logins)
+	}
+}
+
+// visit tries logins until one has the process of m. Otherwise it records why each has not.
+func (d *discovery) visit(ctx context.Context, m *surveyed, logins []string) {
+	before := len(d.missed)
+	for _, login := range logins {
+		if slices.Contains(d.visited, login) {
+			continue
+		}
+		d.visited = append(d.visited, login)
+		failures := len(d.missed)
+		found := d.find(ctx, login)
+		loggedIn := len(d.missed) == failures
+		d.place(ctx, found)
+		if m.found != nil {
+			d.missed = slices.Delete(d.missed, before, failures)
+			return
+		}
+		if loggedIn && len(d.missed) == failures {
+			d.missed = append(d.missed, loginText(login)+": "+glance.Plain(m.Name)+" is not running there")
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"context"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+
+	"theseus/internal/ops/cluster/provision"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/health"
+	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
+	"theseus/upgrade/host"
+)
+
+// addressesOf returns the addresses in a member's peer URLs, with the other names that the first host knows them by.
+func addressesOf(ctx context.Context, first host.Found, m surveyed) (addresses []string) {
+	for _, text := range m.PeerURLs {
+		if u, err := url.Parse(text); err == nil && !isPrivateToHost(u.Hostname()) {
+			addresses = lists.AppendNew(addresses, u.Hostname())
+		}
+	}
+	if len(addresses) == 0 {
+		return nil
+	}
+	h := executor.NewHost(executor.Spec{SSH: first.Spec.SSH, SSHKey: first.Spec.SSHKey})
+	defer func() { _ = h.Close() }() // only a connection
+	ctx, cancel := context.WithTimeout(ctx, health.AskTimeout)
+	defer cancel()
+	out, _ := h.Run(ctx, append([]string{"getent", "--", "hosts"}, addresses...)...) // further names are optional
+	return lists.AppendNew(addresses, slices.DeleteFunc(strings.Fields(out), isPrivateToHost)...)
+}
+
+// likelyLogins returns the SSH logins that may lead to the host of a member, the likeliest first. They follow the
+// example of the login to the member firstName.
+func likelyLogins(example, firstName, name string, addresses []string, aliases []hostshell.Alias) (logins []string) {
+	pattern, firstHost := provision.SplitLogin(example)
+	add := func(address string) { logins = lists.AppendNew(logins, provision.JoinLogin(pattern, address)) }
+	for _, a := range aliases {
+		if slices.Contains(addresses, a.HostName) || slices.Contains(addresses, a.Name) {
+			add(a.Name)
+		}
+	}
+	if domain, ok := strings.CutPrefix(firstHost+".", firstName+"."); ok { // the members are named after their hosts
+		add(strings.TrimSuffix(name+"."+domain, "."))
+	}
+	first, isAlias := lists.Find(aliases, func(a hostshell.Alias) bool { return a.Name == firstHost })
+	if isAlias && !strings.Contains(pattern, "@") {
+		pattern = first.User + "@" + pattern
+	}
+	// A host's key is usually known under a name or under an address, but not both.
+	isIP := func(address string) bool { return net.ParseIP(address) != nil }
+	alike := lists.Filter(addresses, func(address string) bool { return isIP(address) == isIP(firstHost) })
+	for _, address := range slices.Concat(alike, addresses) {
+		add(address)
+	}
+	return logins
+}

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
+	"theseus/upgrade/host"
+)
+
+func process(login, args string) host.Found {
+	return host.Found{Spec: host.Spec{Kind: "systemd", SSH: login}, Args: strings.Fields(args), Boot: login}
+}
+
+func TestRoutes(t *testing.T) {
+	serving := func(listen, advertise string) host.Found {
+		return process("admin@node1", "--listen-client-urls "+listen+" --advertise-client-urls "+advertise)
+	}
+	bridged := serving("http://0.0.0.0:2379", "http://etcd1:2379")
+	bridged.Addresses = []netip.Addr{netip.MustParseAddr("172.18.0.2")}
+	published := bridged
+	published.Published = map[uint16]netip.AddrPort{2379: netip.MustParseAddrPort("0.0.0.0:12379")}
+	for name, c := range map[string]struct {
+		found            host.Found
+		certNames, taken []string
+		own, direct      string
+	}{
+		"defaults":     {found: process("node1", ""), own: "http://localhost:2379"},
+		"this machine": {found: process("", ""), own: "http://localhost:2379", direct: "http://localhost:2379"},
+		"every member on loopback": {
+			found: process("node1", ""), taken: []string{"http://localhost:2379"}, own: "http://localhost:1>localhost:2379",
+		},
+		"a wildcard that advertises itself": {
+			found: serving("http://0.0.0.0:2379", "http://0.0.0.0:2379"),
+			own:   "http://127.0.0.1:2379", direct: "http://node1:2379",
+		},
+		"a name only in the certificate": {
+			found: serving("https://127.0.0.1:2379", "https://127.0.0.1:2379"), certNames: []string{"etcd"},
+			own: "https://127.0.0.1:2379 https://etcd:2379>127.0.0.1:2379",
+		},
+		"a bridge": {found: bridged, own: "http://etcd1:2379>172.18.0.2:2379 http://172.18.0.2:2379"},
+		"a published port": {
+			found: published, own: "http://etcd1:2379>127.0.0.1:12379 http://127.0.0.1:12379", direct: "http://node1:12379",
+		},
+		"only a unix socket": {found: serving("unix://etcd:0", "unix://etcd:0")},
+	} {
+		text := func(routes []route) string {
+			each := func(r route) string { return strings.TrimSuffix(r.endpoint+">"+r.forwardTo, ">") }
+			return strings.Join(lists.Map(routes, each), " ")
+		}
+		if got := text(ownRoutes(c.found, c.certNames, c.taken)); got != c.own {
+			t.Errorf("%s: own routes %q, want %q", name, got, c.own)
+		}
+		if got := text(directRoutes(c.found)); got != c.direct {
+			t.Errorf("%s: direct routes %q, want %q", name, got, c.direct)
+		}
+	}
+}
+
+func TestLikelyLogins(t *testing.T) {
+	aliases := []hostshell.Alias{{Name: "a", HostName: "10.0.0.1", User: "ops"}, {Name: "b", HostName: "10.0.0.2"}}
+	for _, c := range []struct{ example, addresses, want string }{
+		{"admin@10.0.0.1:2222", "n3 10.0.0.3", "admin@10.0.0.3:2222 admin@n3:2222"},
+		{"admin@n1", "10.0.0.3 n3", "admin@n3 admin@10.0.0.3"},
+		{"a", "10.0.0.2", "b ops@10.0.0.2"},
+		{"root@m1.example.com", "10.0.0.3", "root@m2.example.com root@10.0.0.3"},
+		{"", "fd00::2", "[fd00::2]"},
+	} {
+		got := strings.Join(likelyLogins(c.example, "m1", "m2", strings.Fields(c.addresses), aliases), " ")
+		if got != c.want {
+			t.Errorf("like %q: got %q, want %q", c.example, got, c.want)
+		}
+	}
+}
+
+func TestChooseAmongClustersOnOneHost(t *testing.T) {
+	found := []host.Found{
+		process("n1", "--name a --initial-cluster-token main"),
+		process("n1", "--name b --listen-client-urls http://0.0.0.0:2383"),
+	}
+	const choices = "--cluster main or --endpoints http://127.0.0.1:2383"
+	if _, err := new(survey).choose(found); err == nil || !strings.Contains(err.Error(), choices) {
+		t.Errorf("without a choice: %v", err)
+	}
+	byPort := &survey{named: true}
+	byPort.reach.Endpoints = []string{"http://127.0.0.1:2383"}
+	for want, s := range map[string]*survey{"a": {cluster: "main"}, "b": byPort} {
+		if got, err := s.choose(found); len(got) != 1 || nameOf(got[0]) != want {
+			t.Errorf("got %v, %v, want %s", got, err, want)
+		}
+	}
+}

@@ -1,0 +1,234 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"theseus/internal/cli/command"
+	"theseus/internal/cli/connflag"
+	"theseus/internal/cli/help"
+	"theseus/internal/cli/runcli"
+	"theseus/internal/ops/health"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/journal"
+	"theseus/internal/shellquote"
+	"theseus/upgrade/internal/rehearsal"
+	"theseus/upgrade/internal/rollout"
+)
+
+// migration is one call of "theseus migrate": init, plan, rehearse and apply in sequence.
+type migration struct {
+	verb
+	discovery   initFlags
+	flags       applyFlags
+	noRehearsal bool
+	again       []string // the start of a command line that names the same cluster
+}
+
+// MigrationCommand returns the command "theseus migrate".
+func MigrationCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "migrate [[USER@]HOST...]",
+		Short: "replace a running etcd cluster with Theseus, one member at a time",
+		Long: `Logs in to one member's host with SSH, finds the rest of the cluster, checks it and shows a
+plan. Once you agree, it copies this program to the hosts, rehearses the migration on a
+copy of the data, takes a verified backup, and replaces the members. Name more hosts if
+their SSH names cannot be derived, and none if etcd runs on this machine.
+
+The cluster version stays pinned, so 'theseus upgrade rollback' can put etcd back without
+losing a write. 'theseus upgrade finish' removes the pin. Both use the inventory and the
+journal that migrate leaves in the current directory. If migrate is interrupted, run it
+again there to resume.
+
+If the members require a client certificate, migrate asks before it copies one from the
+host. It keeps that key, and the password of etcd's user root, in secrets-CLUSTER, which
+only you can read. A sudo password is not stored.`,
+		Example: help.Indent(`theseus migrate admin@node1 --dry-run
+theseus migrate admin@node1
+theseus migrate admin@node1 --member node3`),
+		Args: cobra.ArbitraryArgs,
+		Annotations: map[string]string{
+			help.ExitCodes: `0 done, or nothing to do   1 a step failed, or interrupted   2 usage error
+3 blocked by a finding, a failed rehearsal, a missing confirmation or another run`,
+			help.Environment: connflag.InventoryEnvironment,
+		},
+	}
+	m := new(migration)
+	flags := cmd.Flags()
+	m.flags.consent.add(flags)
+	flags.Lookup("yes").Usage = "do not ask: accept the plan, later changes in the cluster, and --copy-secrets"
+	flags.BoolVar(&m.dryRun, "dry-run", false, "check the cluster and show the plan, but change nothing")
+	flags.StringVar(&m.flags.member, "member", "", "migrate only the member `NAME`; a later run migrates the others")
+	flags.BoolVar(&m.noRehearsal, "no-rehearsal", false, "skip the rehearsal, which needs a copy of each member's data here")
+	flags.BoolVar(&m.verbose, "verbose", false, "show every step and every finding")
+	m.flags.binary = addBinaryFlag(flags)
+	d := &m.discovery
+	flags.StringVar(&d.sshKey, "ssh-key", "", "SSH private key `FILE` (default: the agent and the default key files)")
+	flags.StringVar(&d.cluster, "cluster", "", "cluster `NAME` (default: its token); it selects one of several on a host")
+	flags.BoolVar(&d.set.copySecrets, "copy-secrets", false, "copy a client key from the host without asking")
+	d.conn = connflag.Add(cmd)
+	d.conn.Anonymous = true
+	d.conn.IgnoreInventory = true
+	d.conn.Lookup(connflag.Inventory).Usage = "inventory `FILE` to write or to use (default " + connflag.DefaultInventory + ")"
+	d.conn.Lookup(connflag.Endpoints).Usage = "select the member at this client `URL`, if a host has several clusters"
+	cmd.RunE = m.run
+	return runcli.Wrap(cmd)
+}
+
+func (m *migration) run(cmd *cobra.Command, logins []string) error {
+	m.Call = runcli.NewCall(cmd, "text")
+	m.brief = true
+	ctx, stop := untilStopped()
+	defer stop()
+	cleanup, err := m.openInventory(ctx, cmd, logins)
+	defer cleanup()
+	proceed := false
+	if err == nil {
+		proceed, err = m.prepare(ctx)
+	}
+	if ctx.Err() != nil {
+		return errors.New("interrupted; no member was changed")
+	}
+	if err != nil || !proceed {
+		return err
+	}
+	m.flags.next = m.showNext
+	return m.withRun(m.flags.consent, func(ctx context.Context, o rollout.RunOptions) error {
+		return m.apply(ctx, o, m.flags)
+	})
+}
+
+// prepare does what comes before apply, and reports whether that is to follow.
+func (m *migration) prepare(ctx context.Context) (proceed bool, err error) {
+	if err := m.checkMember(m.flags.member); err != nil {
+		return false, err
+	}
+	p, resumes, err := m.draft(ctx)
+	if err != nil {
+		return false, err
+	}
+	if resumes {
+		return m.confirmResume(ctx)
+	}
+	if m.nothingToDo(p.plan, m.flags.member) {
+		return false, nil
+	}
+	if err := m.showProposal(p); err != nil {
+		return false, err
+	}
+	if proceed, err = m.confirm(ctx); !proceed {
+		return false, err
+	}
+	m.flags.agreed = &p
+	if err := m.useBinary(ctx, *m.flags.binary); err != nil || m.noRehearsal {
+		return true, err
+	}
+	return true, m.rehearseBriefly(ctx, p)
+}
+
+// draft makes the plan without writing to any host. There is none if an earlier run is to be resumed.
+func (m *migration) draft(ctx context.Context) (p proposal, resumes bool, err error) {
+	if m.midway() {
+		return p, true, nil
+	}
+	inv := *m.inv
+	v := m.verb
+	v.inv = &inv
+	v.dryRun = true
+	v.Call = &runcli.Call{Stderr: io.Discard} // the plan says that the trial comes later
+	if err := v.useBinary(ctx, *m.flags.binary); err != nil {
+		return p, false, err
+	}
+	v.Call = m.Call
+	o, err := v.runOptions(m.flags.consent)
+	if err != nil {
+		return p, false, err
+	}
+	defer inventory.CloseHosts(o.Hosts)
+	pinned, err := journal.Unfinished(inv.FS(), inv.State)
+	if err == nil && pinned {
+		o.Anew, err = rollout.Overtaken(ctx, o)
+		resumes = !o.Anew
+	}
+	if err != nil || resumes {
+		return p, resumes, err
+	}
+	o.Compared = health.Compared{}
+	p, err = v.propose(ctx, o, m.flags)
+	m.manual = v.manual
+	return p, false, err
+}
+
+// confirmResume asks before an earlier run goes on to restart members.
+func (m *migration) confirmResume(ctx context.Context) (bool, error) {
+	run, err := rollout.Load(m.inv.FS(), m.inv.State)
+	if err != nil {
+		return false, err
+	}
+	remaining := run.Remaining()
+	if len(remaining) == 0 || m.dryRun { // apply verifies the result, or lists the remaining steps
+		return true, nil
+	}
+	fmt.Fprintf(m.Stdout, "%s: resuming the migration from %s to %s; not yet migrated: %s\n",
+		m.inv.Cluster, run.Plan.From, run.Plan.To, strings.Join(remaining, ", "))
+	return m.confirm(ctx)
+}
+
+func (m *migration) confirm(ctx context.Context) (bool, error) {
+	refuse := func(text string) (bool, error) { return false, command.Exit{Code: command.CodeBlocked, Text: text} }
+	switch ask := m.Prompt(ctx); {
+	case m.dryRun:
+		fmt.Fprintln(m.Stdout, "This was a dry run: nothing was changed, and Theseus was not tried on the hosts.")
+		return false, nil
+	case m.flags.yes:
+		return true, nil
+	case ask == nil:
+		return refuse("not confirmed; no host was changed. Without a terminal, add --yes")
+	case !ask("Migrate " + cmp.Or(m.flags.member, m.inv.Cluster) + " now?"):
+		return refuse(`the answer was not "yes"; no host was changed`)
+	}
+	return true, nil
+}
+
+// rehearseBriefly rehearses the plan, and shows the details only if that fails.
+func (m *migration) rehearseBriefly(ctx context.Context, p proposal) error {
+	o := rehearsal.Options{Inventory: m.inv, Format: "text", To: m.localProgram}
+	if m.verbose {
+		o.Out = m.Stdout
+	}
+	fmt.Fprintf(m.Stderr, "rehearsing on a copy of the data in %s ...\n", os.TempDir())
+	r, err := rehearsal.WithFacts(ctx, o, p.facts)
+	switch {
+	case errors.Is(err, rehearsal.ErrSkipped):
+		fmt.Fprintf(m.Stdout, "warning: %v\n", err)
+		return nil
+	case err != nil:
+		return fmt.Errorf("rehearse: %w; no member was changed. To go on without a rehearsal, add --no-rehearsal", err)
+	case r.Passed && r.Load != nil && !m.verbose:
+		fmt.Fprintf(m.Stdout, "the rehearsal passed: %d of %d acknowledged writes lost\n", r.Load.Lost, r.Load.Acked)
+		return nil
+	}
+	if err := rehearsal.Show(m.Stdout, r); err != nil || r.Passed {
+		return err
+	}
+	return command.Exit{Code: command.CodeBlocked, Text: "the rehearsal failed; no member was changed. Fix the cause, " +
+		"and run the command again. If it lies in this machine, --no-rehearsal skips the rehearsal"}
+}
+
+// showNext prints the commands that can follow, each ready to be copied.
+func (m *migration) showNext(s rollout.Summary) {
+	forward := rollout.Command(m.file, "finish") + "     # when you trust the result; removes the version pin"
+	if run, _ := rollout.Load(m.inv.FS(), m.inv.State); len(run.Remaining()) > 0 { // apply has just read it
+		forward = shellquote.Join(m.again...) + "   # migrates the other members"
+	} else if s.Held == nil {
+		forward = rollout.Command(m.file, "status")
+	}
+	fmt.Fprintf(m.Stdout, "\nnext:    %s\n  or:    %s   # goes back to %s\n", forward, rollout.Command(m.file, "rollback"), s.From)
+}
