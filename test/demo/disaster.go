@@ -18,13 +18,13 @@ func (d *demo) disaster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("\n\n# Members s2 and s3 crash and lose their disks. The cluster has no quorum.\n")
+	fmt.Printf("\n# Members s2 and s3 crash and lose their disks. The cluster has no quorum.")
 	for _, name := range []string{"s2", "s3"} {
 		if err := errors.Join(end(d.hosts[name]), d.hosts[name].Stop(ctx), os.RemoveAll(d.path(name+".etcd"))); err != nil {
 			return err
 		}
 	}
-	if err := d.step(ctx, "Rebuild all three members from the survivor.", []string{"cluster", "recover", "-f", d.file, "--archive", d.changes(), "--yes"}, 0); err != nil {
+	if err := d.step(ctx, "Rebuild all three members from the survivor.", []string{"cluster", "recover", "--archive", d.changes(), "--yes"}, 0); err != nil {
 		return err
 	}
 	for _, m := range d.inv.Members {
@@ -36,7 +36,7 @@ func (d *demo) disaster(ctx context.Context) error {
 			return fmt.Errorf("the %d keys of %s differ from the %d before the loss: this is a bug", len(after), m.Name, len(before))
 		}
 	}
-	fmt.Printf("\nLost two of three disks and recovered: all %d keys are on every member, unchanged.\n", len(before))
+	fmt.Printf("Lost two of three disks and recovered: all %d keys are on every member, unchanged.\n", len(before))
 	return nil
 }
 

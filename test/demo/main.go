@@ -1,8 +1,8 @@
 // Command demo is `make demo`. It starts a three-member etcd 3.4 cluster on loopback, with
-// TLS and password authentication, and runs the commands that an operator would: review a
-// script, plan and rehearse the upgrade to Theseus, apply it under load, roll one member back
-// and forward, remove the version pin, restore a deleted prefix, and recover from the loss of two
-// disks. It fails if an acknowledged write is lost, and it leaves no processes or files behind.
+// TLS and password authentication, and runs the commands that an operator would: migrate it
+// under load, roll one member back and forward, remove the version pin, restore a deleted prefix, and
+// recover from the loss of two disks.
+// It fails if an acknowledged write is lost, and it leaves no processes or files behind.
 package main
 
 import (
@@ -17,6 +17,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -29,7 +30,6 @@ import (
 const (
 	theseus = "build/theseus"
 	etcd    = "build/peers/3.4/etcd"
-	script  = "test/demo/upgrade-etcd.sh"
 	members = 3
 )
 
@@ -53,7 +53,7 @@ func run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	d := &demo{dir: dir, file: filepath.Join(dir, "prod.yaml")}
+	d := &demo{dir: dir, file: filepath.Join(dir, "setup.yaml")}
 	defer func() { err = errors.Join(err, d.close()) }()
 	if err := d.up(ctx); err != nil {
 		return err
@@ -73,21 +73,18 @@ func run(ctx context.Context) (err error) {
 	}
 	began := time.Now()
 	steps := []struct {
-		say  string
-		args []string
-		code int
+		say   string
+		line  string
+		shown int
 	}{
-		{"Review a hand-written upgrade script for hazards.", []string{"upgrade", "review", script}, 3},
-		{"Check the cluster and plan the upgrade.", []string{"upgrade", "plan", "-f", d.file}, 0},
-		{"Rehearse the plan on a copy that is restored from a backup.", []string{"upgrade", "rehearse", "-f", d.file}, 0},
-		{"Upgrade the real cluster while clients write, read and watch.", []string{"upgrade", "apply", "-f", d.file, "--yes"}, 0},
-		{"All members run Theseus, and the cluster version is pinned at 3.4. Roll one member back to etcd.", []string{"upgrade", "rollback", "-f", d.file, "--member", "s1"}, 0},
-		{"Upgrade that member again.", []string{"upgrade", "apply", "-f", d.file, "--yes"}, 0},
-		{"Remove the version pin.", []string{"upgrade", "finish", "-f", d.file}, 0},
-		{"Show the result.", []string{"upgrade", "status", "-f", d.file}, 0},
+		{"Migrate the cluster while clients write, read and watch.",
+			"migrate --cluster " + d.token() + " --user root --password-file password --yes", allLines},
+		{"Roll one member back to etcd.", "upgrade rollback --member s1", 0},
+		{"Migrate that member again.", "migrate --yes", 0},
+		{"Remove the version pin.", "upgrade finish", 0},
 	}
 	for _, s := range steps {
-		if err := d.step(ctx, s.say, s.args, s.code); err != nil {
+		if err := d.step(ctx, s.say, strings.Fields(s.line), s.shown); err != nil {
 			l.Stop()
 			return err
 		}
@@ -100,7 +97,7 @@ func run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("\n\nUpgraded three members from etcd 3.4 to Theseus, including one rollback, in %s.\n%s\n", time.Since(began).Round(time.Second), told(felt))
+	fmt.Printf("\nUpgraded three members from etcd 3.4 to Theseus, including one rollback, in %s.\n%s\n", time.Since(began).Round(time.Second), told(felt))
 	if felt.Lost+felt.Missed > 0 {
 		return errors.New("acknowledged writes were lost or missed by the watcher: this is a bug")
 	}
@@ -117,24 +114,34 @@ type demo struct {
 	beside    []*exec.Cmd // the backup and the console
 }
 
-// step types one command and holds its exit code against what it ought to be.
-func (d *demo) step(ctx context.Context, say string, args []string, want int) error {
+// allLines makes step show a command's output as it comes.
+const allLines = -1
+
+// step runs one command in the demo's directory. It shows the last lines of its output, or all if it fails.
+func (d *demo) step(ctx context.Context, say string, args []string, shown int) error {
 	if ctx.Err() != nil {
 		return errors.New("interrupted")
 	}
-	fmt.Printf("\n\n# %s\n$ theseus %s\n\n", say, strings.ReplaceAll(strings.Join(args, " "), d.dir+"/", ""))
-	cmd := exec.Command(theseus, args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = nil, os.Stdout, os.Stderr
-	err := cmd.Run()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
+	program, err := filepath.Abs(theseus)
+	if err != nil {
 		return err
 	}
-	if ctx.Err() != nil {
-		return errors.New("interrupted")
+	fmt.Printf("\n# %s\n$ theseus %s\n", say, strings.ReplaceAll(strings.Join(args, " "), d.dir+"/", ""))
+	var out strings.Builder
+	cmd := exec.Command(program, args...)
+	cmd.Dir = d.dir
+	cmd.Env = append(cmd.Environ(), "THESEUS_INVENTORY=") // it may name a real cluster
+	cmd.Stdout = &out
+	if shown == allLines {
+		cmd.Stdout = os.Stdout
 	}
-	if got := cmd.ProcessState.ExitCode(); got != want {
-		return fmt.Errorf("theseus %s exited with %d, expected %d", strings.Join(args[:2], " "), got, want)
+	cmd.Stderr = cmd.Stdout
+	if err := cmd.Run(); err != nil {
+		fmt.Print(&out)
+		return fmt.Errorf("theseus %s: %w", args[0], err)
+	}
+	if lines := slices.Collect(strings.Lines(out.String())); shown > 0 {
+		fmt.Print(strings.Join(lines[max(len(lines)-shown, 0):], ""))
 	}
 	return nil
 }
@@ -177,17 +184,16 @@ func (d *demo) up(ctx context.Context) error {
 		cluster = append(cluster, fmt.Sprintf("s%d=https://%s:2380", i+1, h))
 	}
 	var y strings.Builder
-	fmt.Fprintf(&y, "cluster: prod\nmembers:\n")
+	fmt.Fprintf(&y, "cluster: %s\nmembers:\n", d.token())
 	for i, h := range hosts {
 		name := "s" + strconv.Itoa(i+1)
 		client, peer := "https://"+h+":2379", "https://"+h+":2380"
 		args := []string{filepath.Join(here, etcd), "--name", name, "--data-dir", name + ".etcd", "--listen-client-urls", client, "--advertise-client-urls", client,
-			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", strings.Join(cluster, ","), "--initial-cluster-state", "new", "--snapshot-count", "5000"}
+			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", strings.Join(cluster, ","), "--initial-cluster-token", d.token(), "--snapshot-count", "5000"}
 		args = append(args, d.tlsFlags(name)...)
 		fmt.Fprintf(&y, "  - name: %s\n    endpoint: %q\n    host: {kind: process, dir: ., pidFile: %s.pid, log: %s.log, command: [%s]}\n", name, client, name, name, quoted(args))
 	}
 	y.WriteString("tls: {cacert: ca.pem}\nauth: {user: root, passwordFile: password}\n")
-	fmt.Fprintf(&y, "backup: {archive: \"dir:archive\"}\ntarget: {binary: %q}\n", filepath.Join(here, theseus))
 	if err := os.WriteFile(d.file, []byte(y.String()), 0o600); err != nil {
 		return err
 	}
@@ -205,6 +211,9 @@ func (d *demo) up(ctx context.Context) error {
 	}
 	return nil
 }
+
+// token names the cluster. It is unique, so that migrate cannot select another etcd on this machine.
+func (d *demo) token() string { return strings.TrimPrefix(filepath.Base(d.dir), "theseus-") }
 
 func quoted(words []string) string {
 	var out []string

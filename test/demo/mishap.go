@@ -32,7 +32,7 @@ func (d *demo) record() error {
 		endpoints = append(endpoints, m.Endpoint)
 	}
 	d.endpoints = strings.Join(endpoints, ",")
-	cmd := exec.Command(theseus, append([]string{"backup", "run", "--archive", d.changes(), "--cluster", "prod"}, d.clientFlags()...)...)
+	cmd := exec.Command(theseus, append([]string{"backup", "run", "--archive", d.changes(), "--cluster", d.token()}, d.clientFlags()...)...)
 	cmd.Stdout, cmd.Stderr = said, said
 	if err := cmd.Start(); err != nil {
 		return err
@@ -64,14 +64,11 @@ func (d *demo) mishap(ctx context.Context) error {
 	if err := d.recorded(ctx, revision); err != nil {
 		return err
 	}
-	steps := [][]string{
-		{fmt.Sprintf("Someone deleted %s. Find the deletion in the continuous backup.", settings), "log", "--prefix", settings},
-		append([]string{"Restore the prefix into the running cluster.", "undelete", "--prefix", settings, "--revision", fmt.Sprint(revision - 1)}, d.clientFlags()...),
-	}
-	for _, s := range steps {
-		if err := d.step(ctx, s[0], append([]string{"backup", s[1], "--archive", d.changes()}, s[2:]...), 0); err != nil {
-			return err
-		}
+	say := "Someone deleted " + settings + ". Bring it back from the continuous backup."
+	undelete := []string{"backup", "undelete", "-f", "upgrade.yaml", "--archive", d.changes(),
+		"--prefix", settings, "--revision", fmt.Sprint(revision - 1)}
+	if err := d.step(ctx, say, undelete, 1); err != nil {
+		return err
 	}
 	back, err := cli.Get(ctx, settings, clientv3.WithPrefix(), clientv3.WithCountOnly())
 	if err == nil && back.Count != 3 {
