@@ -96,6 +96,10 @@ func (f finder) inContainer(ctx context.Context, m *Found, id string, engines ..
 		m.Env = d.Env
 		maps.DeleteFunc(m.Env, func(name, _ string) bool { return !strings.HasPrefix(name, "ETCD_") })
 	}
+	if m.Spec.Unit = container.WrappingUnit(ctx, f.Host, d.Name); m.Spec.Unit != "" {
+		m.Spec.Sudo = f.login.Sudo // for the unit
+		return
+	}
 	if err := container.CheckUnit(ctx, f.Host, d.Name); err != nil {
 		m.Spec = Spec{}
 		m.Note = err.Error()

@@ -14,6 +14,12 @@ import (
 // Engines run a program in a container.
 var Engines = []string{"docker", "podman", "rkt", "nerdctl", "ctr", "runc", "systemd-nspawn"}
 
+// RunsContainer reports whether argv is a "docker run" or a "podman run".
+func RunsContainer(argv []string) bool {
+	name := path.Base(argv[0])
+	return (name == "docker" || name == "podman") && slices.Contains(argv, "run")
+}
+
 // ReadCommand tells how a command line that is started as from would start the member. It follows
 // launchers such as nice and env, shells and wrapper scripts, and runs nothing.
 func ReadCommand(argv []string, from Launch, files ScriptFiles) (Launch, error) {
@@ -37,6 +43,11 @@ func (r *commandReader) command(argv []string, l Launch) (Launch, error) {
 	}
 	if argv = argv[at:]; IsShell(argv[0]) {
 		return r.shell(argv[1:], l)
+	}
+	if r.files.ToEngine && RunsContainer(argv) {
+		l.Call.Program = argv[0]
+		l.Args = argv[1:]
+		return l, nil
 	}
 	program, isScript := argv[0], false
 	if r.files.Find != nil && !computed(program) {

@@ -82,7 +82,7 @@ type Spec struct {
 	Kind      string   `json:"kind"`                // one of Kinds
 	SSH       string   `json:"ssh,omitempty"`       // [user@]host[:port]; empty means this machine
 	SSHKey    string   `json:"sshKey,omitempty"`    // private key file; empty means the agent and the default keys
-	Unit      string   `json:"unit,omitempty"`      // systemd
+	Unit      string   `json:"unit,omitempty"`      // systemd; docker: the unit that creates the container
 	Service   string   `json:"service,omitempty"`   // openrc: its name; runit, s6: its directory
 	Container string   `json:"container,omitempty"` // docker, nerdctl
 	Socket    string   `json:"socket,omitempty"`    // docker, nerdctl; empty means the engine's default

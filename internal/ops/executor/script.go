@@ -42,6 +42,8 @@ type ScriptFiles struct {
 	Find func(name string, l Launch) (file string, isScript bool)
 	// TrustFlags takes a wrapper script that does not show all settings to pass on the flags that it is given.
 	TrustFlags bool
+	// ToEngine takes a command that [RunsContainer] for the member. The result then has the engine's arguments.
+	ToEngine bool
 }
 
 // errScript is the error for a script that does not show how it starts the member.
@@ -285,9 +287,14 @@ func (r *scriptReader) call(c *syntax.CallExpr, sure bool) {
 	}
 }
 
+// sought reports whether argv begins with the program that the reader looks for.
+func (r *scriptReader) sought(argv []string) bool {
+	return isMember(argv[0]) || (r.files.ToEngine && RunsContainer(argv))
+}
+
 // member records c, whose words are argv, if it starts the member.
 func (r *scriptReader) member(c *syntax.CallExpr, argv []string) bool {
-	named := isMember(argv[ProgramAt(argv)])
+	named := r.sought(argv[ProgramAt(argv):])
 	if (!named && argv[0] != "exec") || slices.Contains(argv, "--version") {
 		return false
 	}
@@ -302,10 +309,12 @@ func (r *scriptReader) member(c *syntax.CallExpr, argv []string) bool {
 		}
 	}
 	r.vars = outer
-	switch l, err := r.command(argv, l); {
+	l, err := r.command(argv, l)
+	started := append([]string{l.Call.Program}, l.Args...)
+	switch {
 	case err != nil && (named || !errors.Is(err, ErrOpaque)):
 		r.err = err
-	case err == nil && (isMember(l.Call.Program) || slices.ContainsFunc(l.Args, isEtcdFlag)):
+	case err == nil && (r.sought(started) || slices.ContainsFunc(l.Args, isEtcdFlag)):
 		l.Forked = l.Forked || argv[0] != "exec"
 		r.found = append(r.found, l)
 	}

@@ -63,7 +63,7 @@ var registry = []registration{
 	{kind: executor.KindOpenRC, open: service.NewOpenRC, requires: []key{keyService}, optional: []key{keyLog}, remote: true},
 	{kind: executor.KindRunit, open: service.NewRunit, requires: []key{keyService}, optional: []key{keyLog}, remote: true},
 	{kind: executor.KindS6, open: service.NewS6, requires: []key{keyService}, optional: []key{keyLog}, remote: true},
-	{kind: executor.KindDocker, open: container.NewDocker, requires: []key{keyContainer}, optional: []key{keySocket}, remote: true, images: true},
+	{kind: executor.KindDocker, open: container.NewDocker, requires: []key{keyContainer}, optional: []key{keySocket, keyUnit}, remote: true, images: true},
 	{kind: executor.KindNerdctl, open: container.NewNerdctl, requires: []key{keyContainer}, optional: []key{keySocket, keyNamespace}, remote: true, images: true},
 	{kind: executor.KindStaticPod, open: kube.NewStaticPod, requires: []key{keyManifest}, optional: []key{keyCrictl, keyTryImage}, remote: true, images: true},
 	{kind: executor.KindStatefulSet, open: kube.NewStatefulSet, requires: []key{keyNamespace, keyPod}, optional: []key{keyKubectl, keyPaused, keyHelper}, images: true},

@@ -29,7 +29,7 @@ func TestNew(t *testing.T) {
 		{Spec{Kind: "openrc", Service: "etcd", SSH: "h", Sudo: true, Log: "l"}, ""},
 		{Spec{Kind: "docker"}, "host.container: is missing: kind docker requires it"},
 		{Spec{Kind: "docker", Container: "c", SSHKey: "k"}, "host.sshKey: requires host.ssh: set host.ssh to the host to log in to"},
-		{Spec{Kind: "docker", Container: "c", Unit: "u"}, "host.unit: does not apply to kind docker: remove it, or change the kind to systemd"},
+		{Spec{Kind: "nerdctl", Container: "c", Unit: "u"}, "host.unit: does not apply to kind nerdctl: remove it, or change the kind to systemd or docker"},
 		{Spec{Kind: "docker", Container: "c", SSH: "h", SSHKey: "k", Socket: "/s"}, ""},
 		{Spec{Kind: "statefulset", Pod: "etcd-0"}, "host.namespace: is missing: kind statefulset requires it"},
 		{Spec{Kind: "statefulset", Pod: "etcd", Namespace: "prod"}, `host.pod: "etcd": use the name of the member's pod, such as etcd-0`},

@@ -28,10 +28,13 @@ func (x *containers) Definition(ctx context.Context) (executor.Definition, error
 	if err != nil {
 		return executor.Definition{}, err
 	}
-	c := got.Container
+	return x.definitionOf(ctx, got.Container)
+}
+
+func (x *containers) definitionOf(ctx context.Context, c container.InspectResponse) (executor.Definition, error) {
 	l := executor.Launch{Env: setting.Environment(containerEnv(c)), Dir: c.Config.WorkingDir, User: c.Config.User}
 	argv := append([]string{c.Path}, c.Args...)
-	l, err = executor.ReadEntrypoint(argv, l, func(file string) ([]byte, error) { return x.on.readFile(ctx, c, file) })
+	l, err := executor.ReadEntrypoint(argv, l, func(file string) ([]byte, error) { return x.on.readFile(ctx, c, file) })
 	switch {
 	case err != nil, executor.ShellAt(argv) >= 0:
 	case shellLine(c):

@@ -43,7 +43,13 @@ type docker struct {
 	givenID string                 // host.container, if that is an ID
 }
 
-func NewDocker(spec executor.Spec) (executor.Executor, error) { return dockerWith(spec) }
+func NewDocker(spec executor.Spec) (executor.Executor, error) {
+	x, err := dockerWith(spec)
+	if err != nil || spec.Unit == "" {
+		return x, err
+	}
+	return newWrapped(x)
+}
 
 // dockerWith is newDocker with further options of the engine's client.
 func dockerWith(spec executor.Spec, more ...client.Opt) (x *docker, err error) {

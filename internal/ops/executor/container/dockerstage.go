@@ -21,12 +21,25 @@ func (x *docker) tryCreate(ctx context.Context, r *remake) error {
 	if err != nil {
 		return err
 	}
-	all, err := x.needs(ctx, r.old, opts.Config)
+	if err := x.tryNeeds(ctx, r, opts.Config); err != nil {
+		return err
+	}
+	if err := x.clearTrial(ctx); err != nil {
+		return err
+	}
+	defer func() { _ = x.discard(ctx, x.trial()) }()
+	opts.Config.Labels = hideCompose(opts.Config.Labels)
+	return x.create(ctx, x.trial(), opts, more)
+}
+
+// tryNeeds makes sure that the image of r has what a container with the configuration next needs.
+func (x *docker) tryNeeds(ctx context.Context, r *remake, next *container.Config) error {
+	all, err := x.needs(ctx, r.old, next)
 	if err != nil {
 		return err
 	}
 	for _, n := range all {
-		err := x.try(ctx, r, opts.Config, n.Trial(), func(_ string, notStarted error) error {
+		err := x.try(ctx, r, next, n.Trial(), func(_ string, notStarted error) error {
 			if notStarted != nil && n.MissingBy(notStarted.Error()) {
 				return n.Refusal(r.ref)
 			}
@@ -36,12 +49,7 @@ func (x *docker) tryCreate(ctx context.Context, r *remake) error {
 			return err
 		}
 	}
-	if err := x.clearTrial(ctx); err != nil {
-		return err
-	}
-	defer func() { _ = x.discard(ctx, x.trial()) }()
-	opts.Config.Labels = hideCompose(opts.Config.Labels)
-	return x.create(ctx, x.trial(), opts, more)
+	return nil
 }
 
 // try starts argv in r's new image, as the member's user and without mounts or network. It calls

@@ -24,8 +24,11 @@ const (
 // unit is active. That unit stops the whole project when its containers have exited.
 func (x *containers) checkUnmanaged(ctx context.Context, c container.InspectResponse) error {
 	unit := c.Config.Labels[podmanUnit]
-	if err := stoppable(c); err != nil || !strings.HasPrefix(unit, composeUnit) {
-		return err
+	if err := stoppable(c); err != nil {
+		return adviseUnit(ctx, x.host, x.spec.Container, err)
+	}
+	if !strings.HasPrefix(unit, composeUnit) {
+		return nil
 	}
 	const active = `for scope in --system --user; do systemctl $scope is-active -- "$1" 2>/dev/null; done; true`
 	out, err := x.host.Script(ctx, active, unit)
@@ -48,8 +51,17 @@ func (x *containers) checkUnitAllowsStop(ctx context.Context, c container.Inspec
 	if !unit.Supervises {
 		return nil
 	}
-	return fmt.Errorf("container %s is run by %s, which would restart or remove it: use `systemctl stop %[3]s` or "+
+	err := fmt.Errorf("container %s is run by %s, which would restart or remove it: use `systemctl stop %[3]s` or "+
 		"`systemctl restart %[3]s` on its host, one member at a time", x.spec.Container, unit.Name, shellquote.Word(unit.Name))
+	return adviseUnit(ctx, x.host, x.spec.Container, err)
+}
+
+// adviseUnit replaces a refusal if the inventory only has to name the container's unit.
+func adviseUnit(ctx context.Context, host *executor.Host, container string, refusal error) error {
+	if unit := WrappingUnit(ctx, host, container); unit != "" {
+		return fmt.Errorf("container %s is run by %s.service: set host.unit to %[2]s", container, unit)
+	}
+	return refusal
 }
 
 // CheckUnit refuses a container whose image cannot be changed, because a systemd unit on its host
@@ -58,8 +70,9 @@ func CheckUnit(ctx context.Context, host *executor.Host, container string) error
 	unit := systemd.FindContainerUnit(ctx, host, container)
 	switch {
 	case unit.Recreates:
-		return fmt.Errorf("container %s is run by %s, which would re-create it with the old image: change the image "+
+		err := fmt.Errorf("container %s is run by %s, which would re-create it with the old image: change the image "+
 			"in that unit or its script, and restart the unit, one member at a time", container, unit.Name)
+		return adviseUnit(ctx, host, container, err)
 	case unit.Supervises:
 		return fmt.Errorf("container %s is run by %s, which would restart it while it is being changed: "+
 			"set Restart=no in that unit until the change is complete", container, unit.Name)

@@ -34,24 +34,10 @@ done 2>/dev/null; true`
 // FindContainerUnit looks for the named container in the commands of the host's services, and in the
 // scripts that they start. It finds nothing on a host where systemctl is missing or fails.
 func FindContainerUnit(ctx context.Context, h *executor.Host, container string) ContainerUnit {
-	out, err := h.Run(ctx, "systemctl", "show", "--all", "--no-pager", "-p", unitProperties, "--", "*.service")
-	if err != nil {
-		return ContainerUnit{}
-	}
-	var units []loaded
-	var programs []string
-	for block := range strings.SplitSeq(out, "\n\n") {
-		u := loaded(ParseShow(block))
-		units, programs = append(units, u), append(programs, shownPath(u["ExecStart"]))
-	}
-	scripts := map[string]string{}
-	out, _ = h.Script(ctx, engineScripts, programs...) // without the scripts, the units' own commands remain
-	for parts := strings.Split(out, "\x00"); len(parts) > 1; parts = parts[2:] {
-		scripts[parts[0]] = parts[1]
-	}
+	units, scripts := services(ctx, h)
 	var found ContainerUnit
 	for i, u := range units {
-		switch unit := u.containerUnit(container, scripts[programs[i]]); {
+		switch unit := u.containerUnit(container, scripts[i]); {
 		case unit.Supervises:
 			return unit
 		case unit.Recreates:
@@ -59,6 +45,30 @@ func FindContainerUnit(ctx context.Context, h *executor.Host, container string) 
 		}
 	}
 	return found
+}
+
+// services returns the host's services, and for each the text of its script if that names an engine.
+func services(ctx context.Context, h *executor.Host) (units []loaded, scripts []string) {
+	out, err := h.Run(ctx, "systemctl", "show", "--all", "--no-pager", "-p", unitProperties, "--", "*.service")
+	if err != nil {
+		return nil, nil
+	}
+	var programs []string
+	for block := range strings.SplitSeq(out, "\n\n") {
+		u := loaded(ParseShow(block))
+		program := shownPath(u["ExecStart"])
+		if executor.IsShell(program) {
+			program = lists.First(strings.Fields(u["ExecStart"]), path.IsAbs)
+		}
+		units = append(units, u)
+		programs = append(programs, program)
+	}
+	texts := map[string]string{}
+	out, _ = h.Script(ctx, engineScripts, programs...) // without the scripts, the units' own commands remain
+	for parts := strings.Split(out, "\x00"); len(parts) > 1; parts = parts[2:] {
+		texts[parts[0]] = parts[1]
+	}
+	return units, lists.Map(programs, func(program string) string { return texts[program] })
 }
 
 // containerUnit tells what the unit, whose ExecStart runs script, does to a container.

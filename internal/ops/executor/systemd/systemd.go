@@ -42,10 +42,19 @@ type systemd struct {
 	unit string
 }
 
-func New(spec executor.Spec) (executor.Executor, error) {
-	unit := strings.TrimSuffix(spec.Unit, ".service") + ".service"
+// serviceName validates host.unit, and returns the full name.
+func serviceName(name string) (string, error) {
+	unit := strings.TrimSuffix(name, ".service") + ".service"
 	if strings.HasPrefix(unit, "-") || strings.ContainsAny(unit, "/ \t*?[") {
-		return nil, fmt.Errorf("host.unit: %q: use the name of one service", spec.Unit)
+		return "", fmt.Errorf("host.unit: %q: use the name of one service", name)
+	}
+	return unit, nil
+}
+
+func New(spec executor.Spec) (executor.Executor, error) {
+	unit, err := serviceName(spec.Unit)
+	if err != nil {
+		return nil, err
 	}
 	x := &systemd{Host: executor.NewHost(spec), unit: unit}
 	x.Of = x

@@ -71,8 +71,8 @@ func (x *systemd) CheckSwap(ctx context.Context, program string, words []string)
 	if d.drop == "" {
 		script, _ := x.Script(ctx, engineScripts, d.own.member()) // without it, NotLauncher still refuses
 		if runsContainer(script) {
-			return fmt.Errorf("%s runs the member in a container that %s creates: change the image in that script, "+
-				"and restart the unit, one member at a time", x.unit, d.own.member())
+			return fmt.Errorf("%s runs the member in a container that %s creates: set host.kind to docker, "+
+				"and add host.container", x.unit, d.own.member())
 		}
 		if err := x.NotLauncher(ctx, d.own.member()); err != nil {
 			return err

@@ -182,8 +182,8 @@ func parseExec(raw string) (execLine, error) {
 	case slices.Contains(args, ";"):
 		return e, fmt.Errorf("read ExecStart=%s: it has several commands: keep only the one that starts the member", hostshell.Clip(raw))
 	case slices.Contains(executor.Engines, name):
-		return e, fmt.Errorf("the unit runs %s, so the member is in a container: if the unit creates it, change the image "+
-			"in the unit, one member at a time; otherwise set host.kind to docker, and set host.container", name)
+		return e, fmt.Errorf("the unit runs %s, so the member is in a container: set host.kind to docker, "+
+			"and set host.container; keep host.unit only if the unit creates the container", name)
 	case executor.IsWrapper(name):
 		found := innerProgram().FindAllStringSubmatchIndex(e.rest, -1)
 		if len(found) == 1 && len(innerProgram().FindAllString(args[len(args)-1], -1)) == 1 {

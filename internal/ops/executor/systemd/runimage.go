@@ -1,0 +1,128 @@
+package systemd
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"theseus/internal/lazy"
+	"theseus/internal/ops/executor"
+)
+
+// expressionName is a file beside the unit's drop-ins. It holds the expression, such as ${IMAGE}, that a swap has
+// replaced by an image's name, so that a swap back can restore it.
+const expressionName = "theseus-upgrade.image"
+
+// ImageEdit replaces one word in one of the operator's files: the image of the run command. Nothing is copied or
+// overridden, so the operator's later edits take effect.
+type ImageEdit struct {
+	File       string // without symbolic links
+	text       string
+	expression string // the word that is replaced, unless it is a plain name
+	restores   bool   // the new word is the saved expression
+}
+
+// imageWord matches what may name an image, with variables and specifiers.
+var imageWord = lazy.Regexp(`[\w./:@${}%-]+`)
+
+// PlanImage returns the edit that makes image the argument at an index of c. It changes nothing.
+func (r *RunUnit) PlanImage(ctx context.Context, c *RunCommand, index int, image string) (ImageEdit, error) {
+	x := r.x
+	saved, err := x.ReadFiles(ctx, x.file(expressionName))
+	if err != nil {
+		return ImageEdit{}, err
+	}
+	e, found := c.withImage(index, image, strings.TrimSpace(saved[x.file(expressionName)]))
+	if !found {
+		return e, fmt.Errorf("cannot find where %s names the image %s: write it as one word in the run command",
+			x.unit, c.Args[index])
+	}
+	if strings.HasPrefix(e.File, "/run/") {
+		return e, fmt.Errorf("%s is generated, so an edit of it would not last: copy it to /etc/systemd/system, "+
+			"and enable it", e.File)
+	}
+	if other := r.otherUser(ctx, e.File); other != "" {
+		return e, fmt.Errorf("%s names the image of both %s and %s: give each unit its own file", e.File, x.unit, other)
+	}
+	resolved, err := x.Run(ctx, "readlink", "-f", "--", e.File)
+	if err != nil {
+		return e, err
+	}
+	e.File = strings.TrimSuffix(resolved, "\n")
+	return e, x.Writable(ctx, e.File, path.Dir(e.File), path.Dir(x.file(expressionName)), path.Dir(r.gentleFile()))
+}
+
+// otherUser returns another active service that uses file, or "".
+func (r *RunUnit) otherUser(ctx context.Context, file string) string {
+	for _, other := range RunUnits(ctx, r.x.Host) {
+		if other.Name() == r.Name() {
+			continue
+		}
+		if c, err := other.Read(ctx); err == nil && c.files[file] != "" {
+			return other.Name()
+		}
+	}
+	return ""
+}
+
+// withImage finds the word whose replacement changes the argument at index to image, and no other argument. It
+// prefers a variable's use to its definition, which a "docker pull" may use too, and saved to the plain name.
+func (c *RunCommand) withImage(index int, image, saved string) (ImageEdit, bool) {
+	want := slices.Clone(c.Args)
+	want[index] = image
+	for _, plain := range []bool{false, true} {
+		for _, file := range slices.Concat(c.scripts, c.unitFiles, c.envFiles) {
+			text := c.files[file]
+			for _, at := range slices.Backward(imageWord().FindAllStringIndex(text, -1)) {
+				word := text[at[0]:at[1]]
+				if (plain && word != c.Args[index]) || (!plain && !strings.ContainsAny(word, "$%")) {
+					continue
+				}
+				e := ImageEdit{File: file, text: text[:at[0]] + image + text[at[1]:]}
+				if !c.gives(e, want) {
+					continue
+				}
+				back := ImageEdit{File: file, text: text[:at[0]] + saved + text[at[1]:], restores: true}
+				if saved != "" && c.gives(back, want) {
+					return back, true
+				}
+				if !plain {
+					e.expression = word
+				}
+				return e, true
+			}
+		}
+	}
+	return ImageEdit{}, false
+}
+
+// gives reports whether the command would have the arguments want after e.
+func (c *RunCommand) gives(e ImageEdit, want []string) bool {
+	edited := *c
+	edited.host = executor.ScriptFiles{Find: c.host.Find} // it must need no further file
+	edited.files = maps.Clone(c.files)
+	edited.files[e.File] = e.text
+	return edited.evaluate() == nil && slices.Equal(edited.Args, want)
+}
+
+// Apply makes an edit that was just planned.
+func (r *RunUnit) Apply(ctx context.Context, e ImageEdit) error {
+	x := r.x
+	if e.expression != "" {
+		if err := x.WriteFile(ctx, x.file(expressionName), []byte(e.expression+"\n")); err != nil {
+			return err
+		}
+	}
+	if err := x.WriteFile(ctx, e.File, []byte(e.text)); err != nil {
+		return err
+	}
+	if e.restores {
+		if err := x.RemoveFile(ctx, x.file(expressionName)); err != nil {
+			return err
+		}
+	}
+	return x.reload(ctx)
+}
