@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
+	"theseus/internal/ops/lists"
 	"theseus/upgrade/review"
 	"theseus/version"
 )
@@ -132,7 +133,12 @@ func (r *remarks) route(f Facts, c cluster) []leg {
 				break
 			}
 		}
-		r.add(finding.TargetUnknown, "", why, "")
+		fix := ""
+		if m, found := lists.Find(f.Members, func(m Member) bool { return m.HostErr != "" }); found && t.program() != "" {
+			why += "; the host of " + m.Name + " could not be examined: " + m.HostErr
+			fix = "correct that error first: the target is asked for its version on the hosts"
+		}
+		r.add(finding.TargetUnknown, "", why, fix)
 		return nil
 	}
 	if c.version.IsZero() {

@@ -118,18 +118,7 @@ func (h *machine) Survey(ctx context.Context) (Survey, error) {
 	if err != nil {
 		return Survey{}, err
 	}
-	s, err := parseSurvey(text, arch, from, time.Now())
-	if err != nil || h.m.Kind != executor.KindDocker || !h.m.Login.Sudo {
-		return s, err
-	}
-	// The executor reaches the engine's socket without sudo.
-	plain := hostshell.New(Login{SSH: h.m.Login.SSH, SSHKey: h.m.Login.SSHKey})
-	defer func() { _ = plain.Close() }()
-	_, err = plain.Run(ctx, "docker", "version")
-	if _, s.EngineDenied = errors.AsType[*hostshell.ExitError](err); s.EngineDenied {
-		err = nil
-	}
-	return s, err
+	return parseSurvey(text, arch, from, time.Now())
 }
 
 func (h *machine) Knock(ctx context.Context, address string, port int) (blocked string, err error) {

@@ -38,7 +38,6 @@ type Survey struct {
 
 	Unprivileged bool     // the login is not root
 	Missing      []string // commands, or the supervisor
-	EngineDenied bool     // the login cannot use Docker's socket without sudo
 	NoImage      bool
 	OtherArch    bool          // the program is for another processor
 	Free         int64         // bytes; 0 if unknown
@@ -105,8 +104,6 @@ func (s Survey) capable(m Member) error {
 			next += "; without systemd, use --docker"
 		}
 		return runner.No(fmt.Sprintf("%s lacks %s", at, strings.Join(s.Missing, ", ")), next)
-	case s.EngineDenied:
-		return runner.No(m.Login.SSH+" may not use Docker without sudo", "add the user to the group docker")
 	case s.NoImage:
 		return runner.No(fmt.Sprintf("%s lacks the image %s", at, m.Image),
 			"run docker pull "+shellquote.Word(m.Image)+" or docker load there")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/image"
@@ -33,6 +34,10 @@ type containers struct {
 	host *executor.Host
 	on   containerEngine
 	next string // the name of a container while a Swap is under way
+
+	// versions holds what images have printed. Asking takes seconds, and the member may be down meanwhile.
+	versions   map[string]string
+	versionsMu sync.Mutex
 }
 
 // containerEngine is what engines do each in its own way. They tell of containers in

@@ -22,6 +22,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/executor/systemd"
 	"theseus/internal/ops/hostshell"
 )
 
@@ -37,10 +38,12 @@ type docker struct {
 
 	engine *client.Client // makes its connection at the first call, and again when that is broken
 
-	podman  atomic.Pointer[string] // the result of podmanVersion
-	halted  atomic.Pointer[string] // the container and start that halt has sent a signal to
-	mu      sync.Mutex             // held by resolve
-	givenID string                 // host.container, if that is an ID
+	podman atomic.Pointer[string] // the result of podmanVersion
+
+	mu      sync.Mutex // guards what follows
+	givenID string     // host.container, if that is an ID
+	ended   string     // see stoppedFor
+	endedAt time.Time
 }
 
 func NewDocker(spec executor.Spec) (executor.Executor, error) {
@@ -90,7 +93,23 @@ func (x *docker) inspect(ctx context.Context, name string) (client.ContainerInsp
 	case strings.TrimPrefix(got.Container.Name, "/") != name && got.Container.ID != name:
 		return got, false, nil // the engine also takes the start of an ID
 	}
+	if state := got.Container.State; state != nil && state.Status == "stopping" { // Podman does not call that running
+		state.Running = true
+	}
 	return got, true, nil
+}
+
+// stopPatiently uses the engine's own stop, which overrides the restart policy, and does not let it kill c.
+func (x *docker) stopPatiently(ctx context.Context, c container.InspectResponse) error {
+	seconds := systemd.StopSeconds
+	_, err := x.engine.ContainerStop(ctx, c.ID, client.ContainerStopOptions{Timeout: &seconds})
+	if err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("%w: it will not be killed: check its log, then run the command again", executor.ErrStillRunning)
+	}
+	if err != nil && !errdefs.IsNotFound(err) {
+		return fmt.Errorf("stop container %s: %w", x.spec.Container, err)
+	}
+	return nil
 }
 
 // end sends SIGTERM to c until it has ended. Once is not enough: a container's first

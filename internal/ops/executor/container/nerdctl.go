@@ -24,8 +24,6 @@ import (
 // the label restartStatus beside it.
 type nerdctl struct {
 	containers
-
-	versions map[string]string // what images have said of themselves, by ID: asking takes seconds, and a member may be down meanwhile
 }
 
 const (
@@ -37,7 +35,7 @@ const (
 
 func NewNerdctl(spec executor.Spec) (executor.Executor, error) {
 	spec.Kind, spec.Namespace = string(executor.KindNerdctl), cmp.Or(spec.Namespace, "default")
-	x := &nerdctl{containers: containers{spec: spec, host: executor.NewHost(spec), next: spec.Container + "-theseus-was"}, versions: map[string]string{}}
+	x := &nerdctl{containers: containers{spec: spec, host: executor.NewHost(spec), next: spec.Container + "-theseus-was"}}
 	x.on, x.Of = x, x
 	return x, nil
 }
@@ -193,11 +191,9 @@ func (x *nerdctl) changed(ctx context.Context, c container.InspectResponse) ([]s
 	return strings.Fields(out), nil
 }
 
-func (x *nerdctl) version(ctx context.Context, r *remake) (_ string, err error) {
-	if r.argv = r.nerdctlCommand(); x.versions[r.to.ID] == "" {
-		x.versions[r.to.ID], err = x.askVersion(ctx, r)
-	}
-	return x.versions[r.to.ID], err
+func (x *nerdctl) version(ctx context.Context, r *remake) (string, error) {
+	r.argv = r.nerdctlCommand()
+	return x.askVersion(ctx, r)
 }
 
 func (x *nerdctl) output(ctx context.Context, r *remake, argv []string) (string, error) {

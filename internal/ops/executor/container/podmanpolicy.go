@@ -13,12 +13,12 @@ import (
 	"theseus/internal/ops/executor"
 )
 
-// Podman before 5.1 cannot change a container's restart policy. It does not restart a container that was sent a
-// signal through its API, so a stop leaves the policy alone. But podman-restart.service would start a kept
+// Podman before 5.1 cannot change a container's restart policy. It does not restart a container that it was asked
+// to stop, so Stop leaves the policy alone. But podman-restart.service would start a kept
 // container at boot. A swap therefore keeps a copy without the policy, and a start makes a copy with it.
 
 // restartPause is longer than a container is seen as stopped between two of Podman's restarts.
-const restartPause = 2 * time.Second
+const restartPause = time.Second
 
 // podmanVersion returns Podman's version, or "" for another engine.
 func (x *docker) podmanVersion(ctx context.Context) (string, error) {
@@ -45,36 +45,33 @@ func (x *docker) policyFixed(ctx context.Context) (bool, error) {
 	return version != "" && versions.LessThan(version, "5.1"), err
 }
 
-// halt keeps Podman from restarting c, by sending it SIGTERM. One in a crash loop must be caught while it runs.
+// halt keeps Podman from restarting c, by stopping it. One in a crash loop must be caught while it runs.
 func (x *docker) halt(ctx context.Context, c container.InspectResponse) error {
-	var seen string
-	var since time.Time
 	return executor.Until(ctx, func() (bool, error) {
 		got, found, err := x.inspect(ctx, c.ID)
 		if err != nil || !found {
 			return true, err
 		}
 		state := got.Container.State
-		start := c.ID + state.StartedAt
-		if halted := x.halted.Load(); state.Paused || (halted != nil && *halted == start) {
+		if state.Paused { // Stop refuses it
 			return true, nil
 		}
-		if start != seen {
-			seen = start
-			since = time.Now()
-		}
-		waited := time.Since(since) > restartPause
 		if !state.Running {
-			return waited, nil
+			return x.stoppedFor(c.ID+state.StartedAt) > restartPause, nil
 		}
-		_, err = x.engine.ContainerKill(ctx, c.ID, client.ContainerKillOptions{Signal: "SIGTERM"})
-		if err == nil {
-			x.halted.Store(&start)
-		} else if waited { // so it has not just exited
-			return false, fmt.Errorf("send SIGTERM to container %s: %w: check podman ps", x.spec.Container, err)
-		}
-		return err == nil, nil
+		return false, x.stopPatiently(ctx, c)
 	})
+}
+
+// stoppedFor returns how long ago a start of a container was first seen to have ended.
+func (x *docker) stoppedFor(start string) time.Duration {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.ended != start {
+		x.ended = start
+		x.endedAt = time.Now()
+	}
+	return time.Since(x.endedAt)
 }
 
 // policyToCreate returns the noted restart policy if c lacks it and only a copy can have it. Otherwise it is none.

@@ -94,9 +94,20 @@ func (x *containers) askVersion(ctx context.Context, r *remake) (string, error) 
 		return "", fmt.Errorf("neither image %s nor container %s specifies a command: "+
 			"build the image with an ENTRYPOINT", r.ref, r.name)
 	}
+	x.versionsMu.Lock()
+	defer x.versionsMu.Unlock()
+	key := shellquote.Join(executor.TrialCommand(r.argv, r.to.ID, r.old.Config.User)...)
+	if version := x.versions[key]; version != "" {
+		return version, nil
+	}
 	run := func(argv []string) (string, error) { return x.on.output(ctx, r, argv) }
 	advice := "container " + r.name + " needs that program in the image, built for this architecture"
-	return executor.ImageVersion(executor.Program{Image: r.ref}, r.argv, run, advice)
+	version, err := executor.ImageVersion(executor.Program{Image: r.ref}, r.argv, run, advice)
+	if x.versions == nil {
+		x.versions = map[string]string{}
+	}
+	x.versions[key] = version
+	return version, err
 }
 
 // imageID returns what a container of the image ref has as its Image, and "" if there is no such image.

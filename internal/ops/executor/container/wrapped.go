@@ -189,12 +189,7 @@ func (x *wrapped) Stop(ctx context.Context) error {
 	if !runs {
 		return err
 	}
-	patience := systemd.StopSeconds
-	_, err = x.engine.ContainerStop(ctx, c.ID, client.ContainerStopOptions{Timeout: &patience})
-	if err != nil {
-		return fmt.Errorf("stop container %s: %w: %w", x.spec.Container, executor.ErrStillRunning, err)
-	}
-	return nil
+	return x.stopPatiently(ctx, c)
 }
 
 // Swap changes the image in the run command.

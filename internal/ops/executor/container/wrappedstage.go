@@ -107,8 +107,11 @@ func (x *wrapped) swappable(ctx context.Context, next container.InspectResponse)
 		return fmt.Errorf("with %s, the run command of %s would change the member's %s: %s",
 			ref, x.unit.Name(), what, insteadOfImage)
 	}
-	_, err = x.unit.PlanImage(ctx, r.RunCommand, r.line.imageAt, ref)
-	return err
+	edit, err := x.unit.PlanImage(ctx, r.RunCommand, r.line.imageAt, ref)
+	if err != nil {
+		return err
+	}
+	return x.unit.Check(ctx, edit)
 }
 
 // difference names what the images of two containers set differently for the member, or returns "".

@@ -19,7 +19,8 @@ const expressionName = "theseus-upgrade.image"
 // ImageEdit replaces one word in one of the operator's files: the image of the run command. Nothing is copied or
 // overridden, so the operator's later edits take effect.
 type ImageEdit struct {
-	File       string // without symbolic links
+	File       string
+	target     string // File without symbolic links
 	text       string
 	expression string // the word that is replaced, unless it is a plain name
 	restores   bool   // the new word is the saved expression
@@ -44,28 +45,26 @@ func (r *RunUnit) PlanImage(ctx context.Context, c *RunCommand, index int, image
 		return e, fmt.Errorf("%s is generated, so an edit of it would not last: copy it to /etc/systemd/system, "+
 			"and enable it", e.File)
 	}
-	if other := r.otherUser(ctx, e.File); other != "" {
-		return e, fmt.Errorf("%s names the image of both %s and %s: give each unit its own file", e.File, x.unit, other)
-	}
 	resolved, err := x.Run(ctx, "readlink", "-f", "--", e.File)
 	if err != nil {
 		return e, err
 	}
-	e.File = strings.TrimSuffix(resolved, "\n")
-	return e, x.Writable(ctx, e.File, path.Dir(e.File), path.Dir(x.file(expressionName)), path.Dir(r.gentleFile()))
+	e.target = strings.TrimSuffix(resolved, "\n")
+	return e, nil
 }
 
-// otherUser returns another active service that uses file, or "".
-func (r *RunUnit) otherUser(ctx context.Context, file string) string {
+// Check makes sure that an edit can be written, and that it changes no other active service.
+func (r *RunUnit) Check(ctx context.Context, e ImageEdit) error {
 	for _, other := range RunUnits(ctx, r.x.Host) {
 		if other.Name() == r.Name() {
 			continue
 		}
-		if c, err := other.Read(ctx); err == nil && c.files[file] != "" {
-			return other.Name()
+		if c, err := other.Read(ctx); err == nil && c.files[e.File] != "" {
+			return fmt.Errorf("%s names the image of both %s and %s: give each unit its own file",
+				e.File, r.Name(), other.Name())
 		}
 	}
-	return ""
+	return r.x.Writable(ctx, e.target, path.Dir(e.target), path.Dir(r.x.file(expressionName)), path.Dir(r.gentleFile()))
 }
 
 // withImage finds the word whose replacement changes the argument at index to image, and no other argument. It
@@ -116,7 +115,7 @@ func (r *RunUnit) Apply(ctx context.Context, e ImageEdit) error {
 			return err
 		}
 	}
-	if err := x.WriteFile(ctx, e.File, []byte(e.text)); err != nil {
+	if err := x.WriteFile(ctx, e.target, []byte(e.text)); err != nil {
 		return err
 	}
 	if e.restores {
@@ -124,5 +123,8 @@ func (r *RunUnit) Apply(ctx context.Context, e ImageEdit) error {
 			return err
 		}
 	}
-	return x.reload(ctx)
+	if slices.Contains([]string{".service", ".conf"}, path.Ext(e.File)) {
+		return x.reload(ctx)
+	}
+	return nil
 }

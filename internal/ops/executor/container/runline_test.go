@@ -1,0 +1,54 @@
+package container
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/image"
+)
+
+func TestRunLine(t *testing.T) {
+	for _, line := range []string{
+		"run --name kv -v /srv/d:/d:rw img etcd --name a --data-dir /d/a",
+		"-H unix:///s container run -dit --rm --name=kv -v/srv/d:/d/ -p 1:2 -w /d img etcd --data-dir a",
+		"run --net host --init --name kv --mount type=bind,src=/srv/d,dst=/d -te ETCD_DATA_DIR=/d/a -- img etcd",
+		"run --rm=false --name kv -m 1g --volume=/srv:/s --entrypoint /etcd img --data-dir=/s/d/a",
+	} {
+		args := strings.Fields(line)
+		r, err := parseRun(args)
+		must(t, err)
+		c := r.container(image.InspectResponse{}, r.variables(nil, nil))
+		got := []string{args[r.imageAt], c.Name, onHost(c, containerDir(c))}
+		if !slices.Equal(got, []string{"img", "/kv", "/srv/d/a"}) {
+			t.Errorf("%s: got %q", line, got)
+		}
+	}
+}
+
+func TestRunVariables(t *testing.T) {
+	r, err := parseRun(strings.Fields("run -e A=flag -e OWN -e UNSET img"))
+	must(t, err)
+	got := r.variables([]string{"A=file\n#B=1\n\n  C=\"quoted\"\r\n"}, map[string]string{"OWN": "1", "OTHER": "2"})
+	if want := map[string]string{"A": "flag", "C": `"quoted"`, "OWN": "1"}; !maps.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}
+
+func FuzzRunLine(f *testing.F) {
+	for _, line := range []string{"run -itv a:b --mount x img etcd", "run --name", "run -", "run $(?)", "run img"} {
+		f.Add(line)
+	}
+	f.Fuzz(func(t *testing.T, line string) {
+		args := strings.Split(line, " ")
+		r, err := parseRun(args)
+		if err != nil {
+			return
+		}
+		c := r.container(image.InspectResponse{}, r.variables(args, nil))
+		if dir := containerDir(c); c.Config.Image != args[r.imageAt] {
+			t.Errorf("image %q with data in %q", c.Config.Image, dir)
+		}
+	})
+}
