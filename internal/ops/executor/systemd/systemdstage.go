@@ -2,12 +2,14 @@ package systemd
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"path"
 	"slices"
 	"strings"
 
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostshell"
 )
 
 // unitFile is a unit's fragment or one of its drop-ins.
@@ -96,9 +98,9 @@ func (u loaded) controllable(unit string) error {
 
 // sandboxProperties are the settings of a unit that can hide a program or forbid its execution.
 var sandboxProperties = []string{"User", "Group", "SupplementaryGroups", "DynamicUser", "ProtectHome", "PrivateTmp", "RootDirectory", "RootImage",
-	"InaccessiblePaths", "NoExecPaths", "ExecPaths", "TemporaryFileSystem", "BindPaths", "BindReadOnlyPaths"}
+	"InaccessiblePaths", "InaccessibleDirectories", "NoExecPaths", "ExecPaths", "TemporaryFileSystem", "BindPaths", "BindReadOnlyPaths"}
 
-// checkSandbox runs p with --version as the unit's user and in its view of the file system.
+// checkSandbox lets systemd run p with --version as the unit's user and in its view of the file system.
 func (x *systemd) checkSandbox(ctx context.Context, p executor.Program) error {
 	u, err := x.show(ctx)
 	if err != nil {
@@ -112,25 +114,57 @@ func (x *systemd) checkSandbox(ctx context.Context, p executor.Program) error {
 		return fmt.Errorf("query systemd for %s: %w", x.unit, err)
 	}
 	var set []string
-	run := []string{"systemd-run", "--quiet", "--wait", "--pipe", "--collect"}
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
 		if _, value, _ := strings.Cut(line, "="); value != "" && value != "no" {
-			set, run = append(set, line), append(run, "--property="+line)
+			set = append(set, line)
 		}
 	}
-	try := func(program string) bool {
-		ctx, cancel := context.WithTimeout(ctx, executor.VersionTimeout)
-		defer cancel()
-		_, err := x.Run(ctx, append(slices.Clone(run), "--", program, "--version")...)
-		return err == nil
-	}
-	if len(set) == 0 || try(p.Binary) {
-		return nil
-	}
-	// If the current program fails too, the trial is at fault: systemd-run is too old, or has no D-Bus.
-	if d, err := x.read(ctx, u); err != nil || !try(d.current.member()) {
+	if runs, err := x.tryAsUnit(ctx, p.Binary, set); runs || err != nil {
 		return err
 	}
-	return fmt.Errorf("%s cannot run under the settings of %s (%s): install it where the unit can execute it, such as beside the current program", p, x.unit, strings.Join(set, " "))
+	return x.explainTrial(ctx, u, p, set)
+}
+
+// explainTrial finds out why p does not run with the given settings of the unit. It returns nil if the current
+// program does not either: the sandbox then needs something that only the real unit sets up.
+func (x *systemd) explainTrial(ctx context.Context, u loaded, p executor.Program, settings []string) error {
+	switch runs, err := x.tryAsUnit(ctx, p.Binary, nil); {
+	case err != nil:
+		return err
+	case !runs:
+		return fmt.Errorf("systemd%s cannot run %s, although this login can: install it below /opt or "+
+			"/usr/local/bin, and under SELinux run restorecon on it", x.Where(), p)
+	}
+	d, err := x.read(ctx, u)
+	if err != nil {
+		return err
+	}
+	if runs, err := x.tryAsUnit(ctx, d.current.member(), settings); !runs {
+		return err
+	}
+	return fmt.Errorf("%s cannot run under the settings of %s (%s): install it where the unit can execute it, "+
+		"such as beside the current program", p, x.unit, strings.Join(settings, " "))
+}
+
+// trialScript runs the text $2 as the unit $1, which systemd loads without a daemon-reload. systemd-run cannot
+// wait before version 232, and needs D-Bus.
+const trialScript = `file=/run/systemd/system/$1
+trap 'rm -f -- "$file"' EXIT
+umask 022 && printf %s "$2" >"$file" || exit 1
+systemctl start -- "$1" && exit
+systemctl is-failed --quiet -- "$1" || exit 1
+systemctl reset-failed -- "$1"; exit 45`
+
+// tryAsUnit reports whether systemd can run a program with --version, in a unit with the given settings.
+func (x *systemd) tryAsUnit(ctx context.Context, program string, settings []string) (bool, error) {
+	const unitFailed = 45
+	text := fmt.Sprintf("[Unit]\nDefaultDependencies=no\n[Service]\nType=oneshot\nStandardOutput=null\n"+
+		"TimeoutStartSec=%.0f\nExecStart=%s --version\n%s\n",
+		executor.VersionTimeout.Seconds(), unitQuote(program), strings.ReplaceAll(strings.Join(settings, "\n"), "%", "%%"))
+	_, err := x.Script(ctx, trialScript, "theseus-trial-"+rand.Text()[:10]+".service", text)
+	if err != nil && hostshell.ExitCode(err) != unitFailed {
+		return false, fmt.Errorf("try %s under systemd: %w", program, err)
+	}
+	return err == nil, nil
 }
