@@ -102,6 +102,7 @@ remove_definition() {
 			rm -f -- "$dir"/*theseus-upgrade* "$dir/80-theseus-settings.conf" "$dir/theseus-removed"
 			rmdir -- "$dir" 2>/dev/null || true
 		done
+		rm -f -- "/etc/systemd/system-generators/theseus-upgrade-$service.service"
 		rm -rf -- "/opt/theseus-upgrade/kept-$service" "/var/lib/theseus-upgrade/kept-$service"
 		;;
 	docker)

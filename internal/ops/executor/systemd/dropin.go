@@ -32,8 +32,11 @@ func sameArguments(a, b execLine) bool {
 }
 
 // outdated reports whether the operator has edited the unit's ExecStart since our drop-in copied
-// its arguments, and has left the drop-in's alone. The drop-in would hide that edit.
+// its arguments, and has left the drop-in's alone. Only the generator keeps it from hiding that edit.
 func (d defined) outdated() bool {
+	if d.followed() {
+		return !d.overruled()
+	}
 	text, ok := origin(d.drop)
 	if !ok || d.overruled() || text == d.ownText {
 		return false

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path"
-	"slices"
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/shellquote"
@@ -59,7 +58,7 @@ func (x *systemd) awaitProgram(ctx context.Context) error {
 			if err != nil {
 				return false, err
 			}
-			if exe == "" || slices.Contains([]string{"systemd", "systemd-executor"}, path.Base(exe)) {
+			if exe == "" {
 				return false, nil // between fork and exec
 			}
 			pid = u["InvocationID"] + "/" + pid

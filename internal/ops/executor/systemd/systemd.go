@@ -2,6 +2,7 @@ package systemd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"strconv"
@@ -35,7 +36,7 @@ const shownProperties = "Id,LoadState,ActiveState,SubState,Result,MainPID,Invoca
 // systemd runs a member as a unit, through systemctl and journalctl: they are on every
 // host that has systemd and say the same over ssh as here, where D-Bus would be a second
 // way for one of the two. A swap never edits the operator's unit; the program stands in
-// one drop-in in /etc/systemd/system/UNIT.d.
+// one drop-in in /etc/systemd/system/UNIT.d, and a generator carries later edits of the unit past it.
 type systemd struct {
 	*executor.Host
 	executor.Trials
@@ -110,10 +111,18 @@ type defined struct {
 	dropName string   // its file name
 	fragment unitFile
 	dropIns  []unitFile // the operator's, in systemd's order
+
+	generator string // the text of ours, "" if there is none
+	generated bool   // systemd has loaded a drop-in from it
 }
 
 // overruled reports whether one of the operator's drop-ins overrides ours.
-func (d defined) overruled() bool { return d.drop != "" && outranking(d.dropIns, d.dropName) != "" }
+func (d defined) overruled() bool {
+	if d.followed() {
+		return outranking(d.dropIns, generatedName) != ""
+	}
+	return d.drop != "" && outranking(d.dropIns, d.dropName) != ""
+}
 
 // read reads the unit's files: the fragment, the drop-ins in systemd's order, and ours,
 // which systemd may not have seen yet.
@@ -121,11 +130,15 @@ func (x *systemd) read(ctx context.Context, u loaded) (defined, error) {
 	var d defined
 	names := []string{u["FragmentPath"]}
 	for _, f := range strings.Fields(u["DropInPaths"]) {
-		if path.Base(f) != swapName && path.Base(f) != lateSwapName {
+		switch path.Base(f) {
+		case swapName, lateSwapName:
+		case generatedName:
+			d.generated = true
+		default:
 			names = append(names, f)
 		}
 	}
-	found, err := x.ReadFiles(ctx, append(names, x.file(swapName), x.file(lateSwapName))...)
+	found, err := x.ReadFiles(ctx, append(names, x.file(swapName), x.file(lateSwapName), x.generatorFile())...)
 	if err != nil {
 		return d, err
 	}
@@ -155,6 +168,7 @@ func (x *systemd) read(ctx context.Context, u loaded) (defined, error) {
 		d.own.program = x.LookPath(ctx, d.own.program, from)
 	}
 	d.current = d.own
+	d.generator = found[x.generatorFile()]
 	for _, name := range []string{swapName, lateSwapName} {
 		if text, ok := found[x.file(name)]; ok {
 			d.drop, d.dropName = text, name
@@ -193,9 +207,9 @@ func (x *systemd) Inspect(ctx context.Context) (executor.State, error) {
 		return executor.State{}, err
 	}
 	st := executor.State{Program: executor.Program{Binary: d.current.member()}, Env: setting.Environment(lines)}
-	st.Args = d.current.args(x.unit, st.Env)
+	st.Args = d.command().args(x.unit, st.Env)
 	l := executor.Launch{Env: st.Env, Dir: strings.TrimLeft(u["WorkingDirectory"], "!-")}
-	if l, err = l.Through(d.current.expand(d.current.launcher, x.unit, st.Env), x.ScriptFiles(ctx)); err == nil {
+	if l, err = l.Through(d.command().expand(d.command().launcher, x.unit, st.Env), x.ScriptFiles(ctx)); err == nil {
 		st.Env = l.Env
 	}
 	st.Detail = strings.TrimSpace(u["ActiveState"] + " (" + u["SubState"] + ")")
@@ -240,7 +254,11 @@ func (x *systemd) process(ctx context.Context, pid, name string) (exe string, ar
 	if err != nil || len(words) < 2 {
 		return "", nil, hostshell.Unanswered(err)
 	}
-	return strings.TrimSuffix(words[0], " (deleted)"), words[2:], nil
+	exe = strings.TrimSuffix(words[0], " (deleted)")
+	if name := path.Base(exe); name == "systemd" || name == "systemd-executor" {
+		return "", nil, nil // between fork and exec
+	}
+	return exe, words[2:], nil
 }
 
 // Runs compares the files.
@@ -365,7 +383,11 @@ func (x *systemd) Swap(ctx context.Context, p executor.Program) error {
 	if err := x.put(ctx, u, name, want); err != nil {
 		return err
 	}
-	return x.verify(ctx, p, d)
+	if want != "" {
+		err = x.verify(ctx, p, d)
+	}
+	x.syncGenerator(ctx)
+	return err
 }
 
 // put makes text our only drop-in, under name, and lets systemd see it. Without text there is none.
@@ -434,7 +456,8 @@ func (x *systemd) Start(ctx context.Context) error {
 	if err := x.awaitProgram(ctx); err != nil {
 		return err
 	}
-	return x.startBound(ctx)
+	x.syncGenerator(ctx)
+	return errors.Join(x.startBound(ctx), x.noMorePatience(ctx)) // Replace leaves both to this call
 }
 
 // Logs asks the journal for what this start of the unit wrote, and what systemd says of it.
@@ -482,5 +505,6 @@ func (x *systemd) Finish(ctx context.Context) error {
 			return err
 		}
 	}
-	return x.RemoveFile(ctx, x.file(keptName))
+	x.syncGenerator(ctx)
+	return errors.Join(x.RemoveFile(ctx, x.file(keptName)), x.RemoveFile(ctx, x.file(stagedName)))
 }

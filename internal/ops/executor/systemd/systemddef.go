@@ -160,5 +160,9 @@ func (x *systemd) refresh(ctx context.Context, u loaded) (err error) {
 	if err != nil {
 		return err
 	}
-	return x.put(ctx, u, d.dropName, text)
+	name, err := swapFile(d.dropIns)
+	if err != nil {
+		return err
+	}
+	return x.put(ctx, u, name, text)
 }
