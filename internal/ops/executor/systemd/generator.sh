@@ -1,6 +1,7 @@
 # A drop-in can change a unit's program only by copying its whole command, which would hide later edits. If the
 # unit's own command has changed, this writes it with the drop-in's program into the directory $1. In any doubt it
 # writes nothing, so that the drop-in applies. It does nothing once the drop-in is removed or its command is edited.
+# shellcheck disable=SC2154 # the lines before this text set the variables
 export LC_ALL=C PATH="/usr/bin:/bin:$PATH"
 out=$1/$unit.d
 [ -f "$drop_in" ] || exit 0
