@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -12,6 +15,7 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
+	"theseus/upgrade/review"
 )
 
 // showProposal prints the members, the plan in outline, and the findings that need a decision.
@@ -39,10 +43,27 @@ func (m *migration) showProposal(p proposal) (err error) {
 		fmt.Fprintf(m.Stdout, "     %s\n", line)
 	}
 	fmt.Fprintln(m.Stdout)
-	if notable := rollout.Notable(p.remarks); len(notable) > 0 {
-		return rollout.ShowRemarks(m.Stdout, notable)
+	_, err = io.WriteString(m.Stdout, warningsText(p.remarks))
+	return err
+}
+
+// warningsText lists the findings that need a decision. Those with the same fix form one paragraph.
+func warningsText(remarks []plan.Remark) string {
+	var b strings.Builder
+	left := lists.Filter(rollout.Notable(remarks), func(r plan.Remark) bool { return r.Severity != review.Info })
+	for len(left) > 0 {
+		first := left[0]
+		alike := func(r plan.Remark) bool { return r.Code == first.Code && r.Mend == first.Mend }
+		var members, reasons []string
+		for _, r := range lists.Filter(left, alike) {
+			members = lists.AppendNew(members, cmp.Or(r.Member, "cluster"))
+			reasons = lists.AppendNew(reasons, r.Why)
+		}
+		fmt.Fprintf(&b, "%s: %s %s\n    why: %s\n    fix: %s\n\n",
+			strings.Join(members, ", "), first.Severity, first.Code, strings.Join(reasons, "\n         "), first.Mend)
+		left = slices.DeleteFunc(left, alike)
 	}
-	return nil
+	return b.String()
 }
 
 // outline describes the steps, one sentence for each phase.
@@ -72,6 +93,11 @@ func (m *migration) outline(steps []plan.Step) []string {
 		lines = append(lines, "Restart "+members[0]+" with the new program.")
 	default:
 		lines = append(lines, "Restart "+strings.Join(members, ", ")+" with the new program, one at a time.")
+	}
+	for _, name := range members {
+		if entry, _ := m.inv.Member(name); entry.Host.Unit != "" && entry.Host.Container != "" {
+			lines = lists.AppendNew(lines, "For that, change the image's name in the unit "+entry.Host.Unit+" or its script.")
+		}
 	}
 	if point, ok := (plan.Plan{Steps: steps}).PointOfNoReturn(); ok {
 		lines = append(lines, "After the step \""+point.Text()+"\", only a restore of the backup can undo this.")
