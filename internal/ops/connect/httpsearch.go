@@ -3,6 +3,7 @@ package connect
 import (
 	"context"
 	"errors"
+	"net/http"
 	"sync"
 	"time"
 )
@@ -57,8 +58,27 @@ func (s *RouteSearches) Find(ctx context.Context, address string, search RouteSe
 // RouteSearch returns a member's route, or nil if it needs none.
 type RouteSearch func(context.Context) (*HTTPRoute, error)
 
-// Wait returns when no search for the address is under way.
-func (s *RouteSearches) Wait(address string) {
+// Await sends a request to each endpoint, and waits for the searches that this starts.
+func (s *RouteSearches) Await(client *http.Client, endpoints []string) {
+	ctx, cancel := context.WithTimeout(context.Background(), connectTimeout)
+	defer cancel()
+	var all sync.WaitGroup
+	for _, endpoint := range endpoints {
+		req, err := http.NewRequestWithContext(ctx, http.MethodGet, endpoint+"/version", nil)
+		if err != nil {
+			continue // later requests report it, as they do a member that is down
+		}
+		all.Go(func() {
+			if r, err := client.Do(req); err == nil {
+				_ = r.Body.Close()
+			}
+			s.wait(req.URL.Host)
+		})
+	}
+	all.Wait()
+}
+
+func (s *RouteSearches) wait(address string) {
 	s.mu.Lock()
 	current := s.last[address]
 	s.mu.Unlock()

@@ -10,10 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
-	"theseus/internal/ops/ask"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/container"
@@ -193,16 +191,7 @@ func (inv *Inventory) awaitHTTPRoutes() {
 	if err != nil { // the command reports it
 		return
 	}
-	var all sync.WaitGroup
-	for _, m := range far {
-		all.Go(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), portTimeout)
-			defer cancel()
-			_, _, _ = ask.Get(ctx, client, m.Endpoint+"/version") // it starts a search if one is needed
-			inv.searches.Wait(address(m.Endpoint))
-		})
-	}
-	all.Wait()
+	inv.searches.Await(client, lists.Map(far, func(m Member) string { return m.Endpoint }))
 }
 
 // dialed returns the HOST:PORT that connections to the member's endpoint go to.

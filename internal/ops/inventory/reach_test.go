@@ -39,7 +39,16 @@ func TestHTTPPathsOffTheEndpoint(t *testing.T) {
 	}
 	for flag, value := range map[string]string{"--listen-client-http-urls": free.URL, "--host-whitelist": "etcd.test"} {
 		t.Run(flag, func(t *testing.T) {
-			etcd := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.5"), Args: []string{flag, value}}).Members[0]
+			c := cluster.Prepare(t, cluster.Options{Binary: cluster.Etcd(t, "3.5"), Args: []string{flag, value}})
+			etcd := c.Members[0]
+			etcd.Start()
+			client := c.Client()
+			if err := cluster.Eventually(t, func(ctx context.Context) error {
+				_, err := client.Get(ctx, "k")
+				return err
+			}); err != nil {
+				t.Fatal(err)
+			}
 			m := Member{Endpoint: etcd.ClientURL()}
 			if got := versionPage(t.Context(), m); !strings.Contains(got, flag) {
 				t.Errorf("without a host, the error must name the flag: %s", got)
