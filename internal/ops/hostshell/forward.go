@@ -60,7 +60,7 @@ func prepareForwards(logins iter.Seq[Login], afterFirst time.Duration) {
 		f := ForwardVia(login)
 		all.Go(func() {
 			f.prepared.Do(func() {
-				if f.logIn(ctx) == nil { // otherwise Dial tries again, and reports the error
+				if f.link.connect(ctx) == nil { // otherwise Dial tries again, and reports the error
 					time.AfterFunc(afterFirst, cancel)
 				}
 			})
@@ -69,21 +69,9 @@ func prepareForwards(logins iter.Seq[Login], afterFirst time.Duration) {
 	all.Wait()
 }
 
-// logIn lets a login outlast ctx, because it may take longer than any one request waits.
-func (f *Forward) logIn(ctx context.Context) error {
-	done := make(chan error, 1)
-	go func() { done <- f.link.connect(context.WithoutCancel(ctx)) }() // DialSSH bounds it
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return fmt.Errorf("log in to %s: %w", f.link.login.SSH, context.Cause(ctx))
-	}
-}
-
 // Dial connects to HOST:PORT as the host would.
 func (f *Forward) Dial(ctx context.Context, address string) (net.Conn, error) {
-	if err := f.logIn(ctx); err != nil {
+	if err := f.link.connect(ctx); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrForwardFailed, err)
 	}
 	conn, err := f.link.dial(ctx, "tcp", address)

@@ -34,10 +34,13 @@ type connection struct {
 	idle   []*session  // guarded by link.mu
 }
 
-// loginAttempt gives the result of one login to all commands that wait for it.
+// loginAttempt gives the result of one login to all commands that wait for it. It outlasts them, or commands with
+// short time limits would never get through a slow login.
 type loginAttempt struct {
-	done chan struct{}
-	err  error // nil also if it was canceled, so that another command tries
+	cancel context.CancelFunc
+	done   chan struct{}
+	first  *session // the new connection's
+	err    error
 }
 
 // run runs argv. It takes a new connection if an old one fails before the command is sent.
@@ -126,6 +129,7 @@ func (t *tunnel) Close() error {
 
 // acquire returns a session, and whether it has logged in for it. The caller must release its connection.
 func (l *link) acquire(ctx context.Context) (s *session, fresh bool, err error) {
+	var first *session // of the login that this call has waited for
 	for ctx.Err() == nil {
 		l.mu.Lock()
 		c, attempt := l.current, l.attempt
@@ -135,13 +139,10 @@ func (l *link) acquire(ctx context.Context) (s *session, fresh bool, err error) 
 			if s = (&session{conn: c}); len(c.idle) > 0 {
 				s, c.idle = c.idle[len(c.idle)-1], c.idle[:len(c.idle)-1]
 			}
-			return s, false, nil
+			return s, s == first, nil
 		}
 		if attempt == nil {
-			l.attempt = &loginAttempt{done: make(chan struct{})}
-			l.mu.Unlock()
-			s, err = l.logIn(ctx)
-			return s, true, err
+			attempt = l.startLogin()
 		}
 		l.mu.Unlock()
 		select {
@@ -152,31 +153,46 @@ func (l *link) acquire(ctx context.Context) (s *session, fresh bool, err error) 
 		if attempt.err != nil {
 			return nil, false, attempt.err
 		}
+		first = attempt.first
 	}
 	return nil, false, context.Cause(ctx)
 }
 
-// logIn completes l.attempt. It opens the first session before others can, because sshd may allow only one.
+// startLogin sets l.attempt. The caller holds l.mu.
+func (l *link) startLogin() *loginAttempt {
+	ctx, cancel := context.WithCancel(context.Background())
+	attempt := &loginAttempt{cancel: cancel, done: make(chan struct{})}
+	l.attempt = attempt
+	go func() { // close waits for it
+		defer cancel()
+		attempt.first, attempt.err = l.logIn(ctx)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if attempt.err == nil {
+			l.current = attempt.first.conn
+			l.current.idle = []*session{attempt.first}
+		}
+		l.attempt = nil
+		close(attempt.done)
+	}()
+	return attempt
+}
+
+// logIn opens the first session before others can, because sshd may allow only one.
 func (l *link) logIn(ctx context.Context) (*session, error) {
 	client, err := DialSSH(ctx, l.login)
-	s := &session{conn: &connection{client: client, users: 1}}
-	if err == nil {
-		stop := context.AfterFunc(ctx, func() { _ = client.Close() })
-		if s.open() != nil {
-			s.Session = nil // a command tries again and reports the error; a tunnel needs no session
-		}
-		stop()
+	if err != nil {
+		return nil, err
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err == nil {
-		l.current = s.conn
-	} else if ctx.Err() == nil {
-		l.attempt.err = err
+	ctx, cancel := context.WithTimeout(ctx, sshLogin)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { _ = client.Close() })
+	defer stop()
+	s := &session{conn: &connection{client: client}}
+	if s.open() != nil {
+		s.Session = nil // a command tries again and reports the error; a tunnel needs no session
 	}
-	close(l.attempt.done)
-	l.attempt = nil
-	return s, err
+	return s, nil
 }
 
 // keep saves s for the next command, if it can take one.
@@ -207,8 +223,15 @@ func (l *link) release(c *connection) {
 	}
 }
 
-// close ends the current connection. A retired one ends with its last command.
+// close ends a login and the current connection. A retired one ends with its last command.
 func (l *link) close() {
+	l.mu.Lock()
+	attempt := l.attempt
+	l.mu.Unlock()
+	if attempt != nil {
+		attempt.cancel()
+		<-attempt.done
+	}
 	l.mu.Lock()
 	c := l.current
 	l.current = nil

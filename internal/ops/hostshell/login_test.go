@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"theseus/test/sshd"
 )
@@ -160,4 +161,17 @@ func TestIdleSessionIsProbed(t *testing.T) {
 			idle.used = idle.used.Add(-probeAfter)
 		}
 	}
+}
+
+func TestLoginOutlastsItsCommand(t *testing.T) {
+	s := shellOf(t, sshd.Start(t))
+	for range 30000 {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		err := s.link.connect(ctx)
+		cancel()
+		if err == nil {
+			return
+		}
+	}
+	t.Error("callers that give up early never get a connection")
 }

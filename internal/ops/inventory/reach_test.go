@@ -14,6 +14,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/host"
+	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/test/cluster"
@@ -96,6 +97,7 @@ func TestWaysToAListener(t *testing.T) {
 func behindSSH(t *testing.T, server *sshd.Server) Member {
 	web := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(web.Close)
+	t.Cleanup(hostshell.Share()) // it ends the forward
 	return Member{
 		Endpoint: "http://member.invalid:2379", Forward: true, ForwardTo: address(web.URL),
 		Host: host.Spec{SSH: server.Target, SSHKey: server.Dir + "/id"},
