@@ -49,7 +49,12 @@ func (r *remarks) margin(f Facts, c cluster, route []leg) {
 		}
 	}
 	if well < c.quorum() {
-		r.add(finding.NoQuorum, "", fmt.Sprintf("%d of %d voters are healthy; quorum needs %d", well, len(c.voters()), c.quorum()), "")
+		why := fmt.Sprintf("%d of %d voters are healthy; quorum needs %d", well, len(c.voters()), c.quorum())
+		fix := ""
+		if slices.ContainsFunc(f.Members, func(m Member) bool { return m.Cause.Unknown() }) {
+			fix = "first restore the way to the members that cannot be asked; they may be healthy"
+		}
+		r.add(finding.NoQuorum, "", why, fix)
 	}
 	for _, m := range f.Members {
 		if to := m.Lowering; !to.IsZero() && len(route) > 0 && !slices.ContainsFunc(route, func(l leg) bool { return l.await.SameMinor(to) }) {

@@ -1,0 +1,25 @@
+package plan
+
+import (
+	"strings"
+	"testing"
+
+	"theseus/internal/facts"
+	"theseus/version"
+)
+
+func TestAdviceForBrokenSSHForwards(t *testing.T) {
+	peers := []Peer{{ID: 1, Name: "a"}, {ID: 2, Name: "b"}}
+	var advice strings.Builder
+	for _, r := range Check(Facts{Members: []Member{
+		{Name: "a", ID: 1, Leader: 1, Healthy: true, Server: version.V3_5, Cluster: version.V3_5, Sees: peers},
+		{Name: "b", Err: "no login; try ssh", Advice: "try ssh", Cause: facts.ForwardBroken},
+	}}) {
+		advice.WriteString(r.Code + ": " + r.Mend + "\n")
+	}
+	for text, want := range map[string]bool{"try ssh": true, "NO-QUORUM": true, "kubectl": false, "recover": false} {
+		if strings.Contains(advice.String(), text) != want {
+			t.Errorf("%q should appear: %v\n%s", text, want, &advice)
+		}
+	}
+}
