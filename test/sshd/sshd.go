@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
@@ -61,6 +62,7 @@ func Start(t *testing.T, more ...func(*Server) string) *Server {
 	s.cmd = exec.Command(sshd, "-D", "-e", "-f", filepath.Join(s.Dir, "config"))
 	var said bytes.Buffer
 	s.cmd.Stderr = &said
+	s.cmd.WaitDelay = time.Second // a forward keeps its session, and so the pipe, until the test binary exits
 	must(t, s.cmd.Start())
 	t.Cleanup(func() {
 		_ = s.cmd.Process.Kill()
