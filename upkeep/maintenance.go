@@ -14,6 +14,7 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/meter"
+	"theseus/internal/vfs"
 	"theseus/machine"
 	"theseus/mvcc"
 	"theseus/version"
@@ -51,6 +52,7 @@ type MaintenanceOptions struct {
 type Maintenance struct {
 	m                                           Member
 	o                                           MaintenanceOptions
+	freeBytes                                   func(dir string) (int64, error)
 	copying, defragging                         atomic.Int32 // defragmentations: all, and those that a client has asked for
 	defragInflight                              prometheus.Gauge
 	defragSeconds, snapshotSeconds, hashSeconds prometheus.Histogram
@@ -59,7 +61,7 @@ type Maintenance struct {
 // NewMaintenance serves it for a member.
 func NewMaintenance(m Member, o MaintenanceOptions) *Maintenance {
 	return &Maintenance{
-		m: m, o: o,
+		m: m, o: o, freeBytes: vfs.Free,
 		defragInflight:  o.Metrics.Gauge("etcd_disk_defrag_inflight", "Whether or not defrag is active on the member. 1 means active, 0 means not."),
 		defragSeconds:   o.Metrics.Histogram("etcd_disk_backend_defrag_duration_seconds", "The latency distribution of backend defragmentation.", 0.1, 2, 13),
 		snapshotSeconds: o.Metrics.Histogram("etcd_disk_backend_snapshot_duration_seconds", "The latency distribution of backend snapshots.", 0.01, 2, 17),

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
+	"theseus/internal/vfs"
 	"theseus/test/short"
 )
 
@@ -35,7 +36,13 @@ func TestRefills(t *testing.T) {
 	}
 }
 
-func TestReclaimWaitsUntilSteadyWritesEnd(t *testing.T) {
+func TestReclaimWaitsUntilSteadyWritesEnd(t *testing.T) { reclaimUnderSteadyWrites(t, 1<<40, false) }
+
+func TestReclaimDoesNotWaitOnAFullDisk(t *testing.T) {
+	reclaimUnderSteadyWrites(t, vfs.SpareBytes/2, true)
+}
+
+func reclaimUnderSteadyWrites(t *testing.T, freeBytes int64, shrinks bool) {
 	short.SkipSlow(t)
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -44,7 +51,9 @@ func TestReclaimWaitsUntilSteadyWritesEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = be.Close() })
-		go NewMaintenance(over(t, be), MaintenanceOptions{Dir: dir, Log: zap.NewNop()}).Reclaim(t.Context())
+		s := NewMaintenance(over(t, be), MaintenanceOptions{Dir: dir, Log: zap.NewNop()})
+		s.freeBytes = func(string) (int64, error) { return freeBytes, nil }
+		go s.Reclaim(t.Context())
 		const perSecond = 16 // values, which make a MiB
 		write := func(second, size int) {
 			for i := range perSecond {
@@ -64,7 +73,7 @@ func TestReclaimWaitsUntilSteadyWritesEnd(t *testing.T) {
 			write(second, 0)
 		}
 		before := be.Size()
-		if steadily(180, 180+bloatedLooks+5); be.Size() < before {
+		if steadily(180, 180+bloatedLooks+5); (be.Size() < before) != shrinks {
 			t.Errorf("the file went from %d to %d bytes under steady writes", before, be.Size())
 		}
 		if time.Sleep(2 * time.Minute); bloated(be.Size(), be.SizeInUse()) {

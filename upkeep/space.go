@@ -47,15 +47,27 @@ func (s *Maintenance) Reclaim(ctx context.Context) {
 			looks = 0
 		}
 		recent.add(inUse - before)
-		filling := inUse-before > busyBytes || recent.refills(file, inUse)
+		filling := inUse-before > busyBytes
 		before = inUse
-		if filling || looks < bloatedLooks || looks < compactingLooks*bloatedLooks && s.compacting() {
+		if filling || looks < bloatedLooks {
+			continue
+		}
+		awaitsCompaction := looks < compactingLooks*bloatedLooks && s.compacting()
+		worthWaiting := awaitsCompaction || recent.refills(file, inUse)
+		if worthWaiting && !s.nearlyFull(file-inUse) {
 			continue
 		}
 		if looks = 0; !s.shrink(ctx) && ctx.Err() == nil && !s.compacting() && s.rewrite(ctx, s.resting(ctx)) != nil {
 			wait.Pause(ctx, rewriteRest)
 		}
 	}
+}
+
+// nearlyFull reports whether the disk has little space left, or less than the file could return. The log and a
+// received snapshot cannot use the file's free pages.
+func (s *Maintenance) nearlyFull(unusedBytes int64) bool {
+	free, err := s.freeBytes(s.o.Dir)
+	return err == nil && free < max(vfs.SpareBytes, unusedBytes)
 }
 
 // shrink reports whether it has brought anything, or need not.
