@@ -204,12 +204,11 @@ func (o *openStreams) remove(s *h2.Stream) {
 	delete(o.all, s)
 }
 
-// end interrupts all streams, now and later.
-func (o *openStreams) end(err error) {
+// refuse interrupts the streams that are opened from now on.
+func (o *openStreams) refuse(err error) {
 	o.mu.Lock()
+	defer o.mu.Unlock()
 	o.ended = err
-	o.mu.Unlock()
-	o.interrupt(err, false)
 }
 
 // interrupt ends the open streams, or those of them that require a leader.

@@ -72,6 +72,7 @@ type Front struct {
 
 	panics  atomic.Uint64
 	streams openStreams
+	watches openWatches
 	tolls   tolls
 	claims  *claims
 
@@ -178,8 +179,11 @@ func (f *Front) ServeSelf(c net.Conn) { f.h2.ServeTrusted(c) }
 
 // EndStreams ends every open watch, lease and other stream with Unavailable, and
 // those that are opened later. It ends lock and campaign calls too; other unary calls go on.
+// Watch streams first get a moment to send what their clients need to resume.
 func (f *Front) EndStreams() {
-	f.streams.end(api.ErrStopped)
+	f.streams.refuse(api.ErrStopped)
+	f.watches.finish()
+	f.streams.interrupt(api.ErrStopped, false)
 	f.claims.endWaits()
 }
 

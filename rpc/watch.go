@@ -30,6 +30,7 @@ type watchers interface {
 	Next(ctx context.Context) ([][]byte, error)
 	Sent() (events, answers, progress int)
 	Each(func(key string)) (waiting int)
+	Finish()
 	Close()
 }
 
@@ -41,6 +42,7 @@ func (f *Front) watch(ctx context.Context, s *h2.Stream) error {
 		return api.ErrFenced
 	}
 	var w watchers = f.srv.WatchHub().NewStream()
+	defer f.watches.add(w)()
 	defer f.tolls.watch(ctx, w)()
 	ctx, cancel := context.WithCancelCause(ctx)
 	received, delayed := make(chan struct{}), newDelayedRequests()

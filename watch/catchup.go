@@ -232,6 +232,7 @@ func (h *Hub) queueStep(w *watcher, rev int64, g *group) bool {
 	s.mu.Lock()
 	defer s.letGo()
 	if s.push(w, rev, g.frames, g.byteLen) {
+		w.resume = int64(modRevision(g.frames[len(g.frames)-1])) + 1
 		return true
 	}
 	h.stall(w)

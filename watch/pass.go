@@ -160,7 +160,9 @@ func (h *Hub) deliver(g *group, events []mvcc.Event, all [][]byte) {
 			s = w.stream
 			s.mu.Lock()
 		}
-		if !s.push(w, rev, part, partSize) {
+		if s.push(w, rev, part, partSize) {
+			w.resume = events[last].Rev.Main + 1
+		} else {
 			w.next = max(w.next, from)
 			b.behind = append(b.behind, w)
 			h.slow++

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"sync"
@@ -34,6 +35,7 @@ type Stream struct {
 	events     int  // in the queue, for the metric
 	hasStalled bool // the Hub wants to know when the queue has been taken
 	hasTicks   bool // some watcher wants progress notifications
+	finishing  bool // what Next takes next is the last
 	lastFrame  *[]byte
 	err        error         // why the stream has ended
 	room       sync.Cond     // controls fell, or the stream ended
@@ -124,6 +126,7 @@ func (s *Stream) createAt(h *Hub, r *pb.WatchCreateRequest, refusal func() strin
 	if w.start == 0 {
 		w.next = current + 1
 	}
+	w.resume = cmp.Or(w.start, current)
 	s.join(w)
 	s.answer(current, api.WatchHead{ID: w.id, Created: true})
 	if w.next < compacted {
@@ -338,6 +341,10 @@ func (s *Stream) take(ctx context.Context) error {
 		if s.err != nil {
 			defer s.mu.Unlock()
 			return s.err
+		}
+		if s.finishing {
+			s.err = api.ErrStopped
+			wait.Signal(s.wake)
 		}
 		s.hub.backlog.Add(-int64(s.sending))
 		if s.sending = s.bytes; len(s.queue) > 0 {

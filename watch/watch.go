@@ -143,10 +143,11 @@ type watcher struct {
 	fragment bool
 
 	// Guarded by the Hub's lock.
-	state state
-	next  int64  // the first revision it wants; once synced, a lower bound of it
-	group *group // where it stands in an index
-	place int    // and at which place of the group
+	state  state
+	next   int64  // the first revision it wants; once synced, a lower bound of it
+	resume int64  // where its client would resume it, judging by the events that were queued
+	group  *group // where it stands in an index
+	place  int    // and at which place of the group
 	// refusal is that of CreateIf, or nil.
 	refusal func() string
 
