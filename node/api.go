@@ -109,7 +109,7 @@ type Options struct {
 	// log from its beginning, is sent a snapshot.
 	CatchUpBytes func() int64
 	// SnapshotBytes, if not nil, returns about the size of a snapshot. A follower then gets one if that is
-	// smaller than the entries that it lacks. It is called on the raft goroutine and must not block.
+	// much faster than the entries that it lacks. It is called on the raft goroutine and must not block.
 	SnapshotBytes func() int64
 	Keep          Keep
 

@@ -12,6 +12,8 @@ const (
 	// snapshotSurcharge is how many bytes a snapshot must save. Its receiver reloads the database and loses
 	// its simple tokens, and its watchers may miss compacted revisions.
 	snapshotSurcharge = 4 << 20
+	// snapshotPatience is how many election timeouts it must save too.
+	snapshotPatience = 10
 	// entryOverhead is about what an entry takes on the wire besides its data.
 	entryOverhead = 16
 )
@@ -26,6 +28,7 @@ type catchUps struct {
 
 	snapshotBytes func() int64
 	surcharge     int64
+	patience      uint64 // in election timeouts
 	electionTicks uint64
 	sizes         catchup.Sizes
 	leaderTerm    uint64 // that followers belongs to
@@ -36,6 +39,8 @@ type laggard struct {
 	catchup.Follower
 	nextLook uint64 // tick
 	pending  uint64 // index of a chosen snapshot that is not acknowledged yet; 0 for none
+	// trying is set while the first entries of a long log are not acknowledged; probed, once they are sent.
+	trying, probed bool
 }
 
 var catchUpStates = map[tracker.StateType]catchup.State{
@@ -47,7 +52,7 @@ var catchUpStates = map[tracker.StateType]catchup.State{
 func newCatchUps(o *Options, log *Log) *catchUps {
 	return &catchUps{
 		Log: log, snapshotBytes: o.SnapshotBytes, surcharge: snapshotSurcharge, electionTicks: uint64(o.ElectionTicks),
-		sizes: catchup.Sizes{StepBytes: snapshotSurcharge / 16},
+		sizes: catchup.Sizes{StepBytes: snapshotSurcharge / 16}, patience: snapshotPatience,
 	}
 }
 
@@ -87,10 +92,24 @@ func (u *catchUps) superseded(m *raftpb.Message) bool {
 	if f == nil || m.Term != u.leaderTerm {
 		return false
 	}
+	f.trying = false
 	if m.Reject || m.Index >= f.pending {
 		f.pending = 0
 	}
 	return f.pending != 0
+}
+
+// thin empties a repeated probe of a follower that may still get a snapshot. raft repeats the same megabyte after
+// every heartbeat, which would fill a slow link. If the first was lost, the response to an empty one resumes the log.
+func (u *catchUps) thin(m *raftpb.Message) {
+	f := u.followers[m.To]
+	if m.Type != raftpb.MsgApp || f == nil || m.Term != u.leaderTerm {
+		return
+	}
+	if f.trying && f.probed {
+		m.Entries = nil
+	}
+	f.probed = f.trying
 }
 
 // choose may begin a snapshot for the sender of a heartbeat response. It looks once in a tick.
@@ -115,13 +134,19 @@ func (u *catchUps) choose(c *Core, m *raftpb.Message) {
 	}
 	f.nextLook = c.tick + 1
 	applied := c.rn.BasicStatus().Applied
+	received := progress.Match
+	if progress.State == tracker.StateProbe {
+		received = progress.Next - 1 // a new leader has no Match yet
+	}
 	s := catchup.Sample{
 		Tick: c.tick, ElectionTicks: u.electionTicks, State: catchUpStates[progress.State],
 		LogBytes: u.sizes.Between(progress.Next, applied), SnapshotBytes: u.surcharge,
+		ReceivedBytes: u.sizes.Through(received), MessageBytes: maxMessageBytes, PatienceTicks: u.patience * u.electionTicks,
 	}
 	if s.LogBytes > s.SnapshotBytes {
 		s.SnapshotBytes += u.snapshotBytes()
 	}
+	f.trying = s.State == catchup.Probing && s.LogBytes > s.SnapshotBytes
 	if f.WantsSnapshot(s) {
 		f.pending = u.beginSnapshot(c.rn, m, applied)
 	}

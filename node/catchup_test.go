@@ -3,6 +3,7 @@ package node
 import (
 	"io"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,18 +16,37 @@ import (
 type heldSnapshots struct {
 	*cluster
 	held chan func()
+	slow *slowLink
+}
+
+// slowLink delivers no append to a member until a snapshot is sent.
+type slowLink struct {
+	to     atomic.Uint64
+	probes atomic.Int64 // appends with entries
+}
+
+func (h heldSnapshots) Send(all []raftpb.Message) {
+	for i, m := range all {
+		if m.Type != raftpb.MsgApp || m.To != h.slow.to.Load() {
+			h.cluster.Send(all[i : i+1])
+		} else if len(m.Entries) > 0 {
+			h.slow.probes.Add(1)
+		}
+	}
 }
 
 func (h heldSnapshots) SendSnapshot(m raftpb.Message, db io.ReadCloser, size int64) {
+	h.slow.to.Store(0)
 	h.held <- func() { h.cluster.SendSnapshot(m, db, size) }
 }
 
 // missWrites returns a cluster in which late has just returned, after missing twice snapshotSurcharge.
-func missWrites(t *testing.T, snapshotBytes int64) (h heldSnapshots, lead, late *member) {
+func missWrites(t *testing.T, snapshotBytes int64, slow bool) (h heldSnapshots, lead, late *member) {
 	h.held = make(chan func(), 100)
+	h.slow = new(slowLink)
 	c, ms := three(t, func(o *Options) {
 		o.SnapshotBytes = func() int64 { return snapshotBytes }
-		o.Transport = heldSnapshots{o.Transport.(*cluster), h.held}
+		o.Transport = heldSnapshots{o.Transport.(*cluster), h.held, h.slow}
 	})
 	h.cluster, lead = c, c.leader()
 	late = ms[lead.id%3]
@@ -35,6 +55,9 @@ func missWrites(t *testing.T, snapshotBytes int64) (h heldSnapshots, lead, late 
 	for range 8 {
 		c.propose(lead, strings.Repeat("x", snapshotSurcharge/4))
 		synctest.Wait()
+	}
+	if slow {
+		h.slow.to.Store(late.id)
 	}
 	late.start(nil, nil)
 	return h, lead, late
@@ -53,15 +76,31 @@ func (h heldSnapshots) wantCaughtUp(lead, late *member, installs int) {
 
 func TestCatchUpByTheSmallerLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, lead, late := missWrites(t, 2*snapshotSurcharge)
+		h, lead, late := missWrites(t, 2*snapshotSurcharge, true)
+		time.Sleep(time.Minute)
+		h.slow.to.Store(0)
 		h.wantCaughtUp(lead, late, 0)
 	})
 }
 
+func TestCatchUpByTheLogOnAFastLink(t *testing.T) {
+	for _, firstLost := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			h, lead, late := missWrites(t, 1000, firstLost)
+			h.until("a probe", func() bool { return !firstLost || h.slow.probes.Load() > 0 })
+			h.slow.to.Store(0)
+			h.wantCaughtUp(lead, late, 0)
+		})
+	}
+}
+
 func TestCatchUpByTheSmallerSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, lead, late := missWrites(t, 1000)
+		h, lead, late := missWrites(t, 1000, true)
 		h.until("a snapshot", func() bool { return len(h.held) > 0 })
+		if n := h.slow.probes.Load(); n != 1 {
+			t.Errorf("the first entries were sent %d times", n)
+		}
 		s, err := lead.node.Progress(t.Context())
 		must(t, err)
 		must(t, lead.node.Step(raftpb.Message{
@@ -80,7 +119,7 @@ func TestCatchUpByTheSmallerSnapshot(t *testing.T) {
 func TestCatchUpByTheLogAfterALostSnapshot(t *testing.T) {
 	for _, reported := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			h, lead, late := missWrites(t, 1000)
+			h, lead, late := missWrites(t, 1000, true)
 			h.until("a snapshot", func() bool { return len(h.held) > 0 })
 			<-h.held
 			lead.node.ReportSnapshot(late.id, reported)

@@ -603,6 +603,7 @@ func (c *Core) sort(ms []raftpb.Message, w *Work) {
 			// It brings no more than the commit index, which the entries that wait here
 			// bring too. To raft it is a message lost on the way.
 		default:
+			c.catchUps.thin(&m)
 			w.Send = appendMessage(w.Send, m)
 		}
 	}

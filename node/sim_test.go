@@ -156,6 +156,7 @@ func (m *simMember) start(durable image) {
 	if m.id%2 == 1 { // these prefer a snapshot to a few entries
 		core.catchUps.snapshotBytes = func() int64 { return 0 }
 		core.catchUps.surcharge, core.catchUps.sizes.StepBytes = 2*entryOverhead, 1
+		core.catchUps.patience = 0
 	}
 	m.core, m.disk, m.feeder = core, NewDisk(opt, log), NewFeeder(opt, log)
 	m.appends, m.feeds, m.keeps, m.flushed = nil, nil, nil, false

@@ -1,8 +1,10 @@
 // Package catchup decides when a leader sends a snapshot to a follower although it still has the log.
 //
-// A follower that returns gets whichever is smaller. One that stayed connected, or has had a snapshot and
-// still lags, gets one only while it is gaining on the leader. If writes arrive faster than it takes them,
-// it would fall behind again at once, and get one snapshot after another.
+// A snapshot costs the follower's clients their simple tokens and the compacted events of their watches. So every
+// follower begins with the log, and gets a snapshot only if its pace shows that this would save much time.
+//
+// One that stayed connected, or has had a snapshot and still lags, gets one only while it is gaining on the leader.
+// If writes arrive faster than it takes them, it would fall behind again at once, and get one snapshot after another.
 //
 // The package is pure. Times are Raft ticks.
 package catchup
@@ -12,6 +14,9 @@ const (
 	trendTimeouts = 2  // over which a follower's lag is compared
 	restTimeouts  = 30 // after a snapshot, in which a follower that stays connected gets no other
 )
+
+// trialShare is the part of Sample.PatienceTicks for which the log is tried at least: one in so many.
+const trialShare = 20
 
 // State is how the leader replicates to a follower.
 type State int
@@ -31,6 +36,12 @@ type Sample struct {
 	LogBytes int64
 	// SnapshotBytes is the cost of a snapshot.
 	SnapshotBytes int64
+	// ReceivedBytes is the size of the log up to the follower's last entry, from any fixed start.
+	ReceivedBytes int64
+	// MessageBytes is how much more may have arrived without an acknowledgement.
+	MessageBytes int64
+	// PatienceTicks is the time that a snapshot must save.
+	PatienceTicks uint64
 }
 
 // Follower is a leader's memory of one follower, for one term. The zero value is ready for use.
@@ -40,6 +51,8 @@ type Follower struct {
 	sent, failed bool
 	restUntil    uint64
 	trendFrom    Sample // zero unless the lag is being compared
+	paceFrom     Sample // zero unless the pace is being measured
+	received     int64  // ReceivedBytes of the last sample
 }
 
 // Failed records that a snapshot did not arrive. The follower then catches up by the log, which needs
@@ -48,10 +61,12 @@ func (f *Follower) Failed() { f.failed = true }
 
 // WantsSnapshot reports whether the follower should get a snapshot now, and assumes that it will.
 func (f *Follower) WantsSnapshot(s Sample) bool {
-	if wasAway := s.Tick > f.heard+s.ElectionTicks; wasAway && !f.sent {
+	wasAway := s.Tick > f.heard+s.ElectionTicks
+	if wasAway && !f.sent {
 		f.restUntil = 0
 	}
 	f.heard = s.Tick
+	slow := f.slow(s, wasAway)
 	switch {
 	case s.State == Snapshotting:
 		f.sending(s)
@@ -60,12 +75,30 @@ func (f *Follower) WantsSnapshot(s Sample) bool {
 		if s.State == Replicating {
 			f.sent, f.failed = false, false
 		}
-	case f.failed || s.Tick < f.restUntil:
+	case f.failed || s.Tick < f.restUntil || !slow:
 	case (s.State == Probing && !f.sent) || f.gains(s):
 		f.sending(s)
 		return true
 	}
 	return false
+}
+
+// slow reports whether the log is certain to take PatienceTicks longer than a snapshot, at the pace so far.
+func (f *Follower) slow(s Sample, wasAway bool) bool {
+	paused := wasAway && s.ReceivedBytes == f.received // on a slow link, heartbeats can be late while entries arrive
+	rewound := s.ReceivedBytes < f.received            // a new leader has found where the follower's log ends
+	f.received = s.ReceivedBytes
+	saved := s.LogBytes - s.SnapshotBytes
+	if saved <= 0 || s.State == Snapshotting {
+		f.paceFrom = Sample{}
+		return false
+	}
+	if f.paceFrom == (Sample{}) || paused || rewound {
+		f.paceFrom = s
+	}
+	ticks := s.Tick - f.paceFrom.Tick
+	atMost := s.ReceivedBytes - f.paceFrom.ReceivedBytes + s.MessageBytes
+	return ticks >= s.PatienceTicks/trialShare && saved*int64(ticks) >= atMost*int64(s.PatienceTicks)
 }
 
 func (f *Follower) sending(s Sample) {

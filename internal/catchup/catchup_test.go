@@ -55,6 +55,43 @@ func TestFollower(t *testing.T) {
 	}
 }
 
+func TestOnlyASlowFollowerGetsASnapshot(t *testing.T) {
+	const mb = 1 << 20
+	for name, c := range map[string]struct {
+		missed, perTick int64
+		silent          uint64 // ticks between its first two responses
+		snapshotAt      int    // the number of the response; 0 for none
+	}{
+		"1 Gbit/s":             {missed: 500 * mb, perTick: 12 * mb},
+		"100 Mbit/s":           {missed: 48 * mb, perTick: mb},
+		"frozen once more":     {missed: 48 * mb, perTick: mb / 2, silent: 100},
+		"10 Mbit/s":            {missed: 48 * mb, perTick: mb / 8, snapshotAt: 6},
+		"10 Mbit/s, short log": {missed: 12 * mb, perTick: mb / 8},
+		"100 Mbit/s, long log": {missed: 900 * mb, perTick: mb, snapshotAt: 26},
+	} {
+		var f Follower
+		s := Sample{ElectionTicks: 10, PatienceTicks: 100, SnapshotBytes: 5 * mb, MessageBytes: mb}
+		got := 0
+		for n := 0; got == 0 && s.ReceivedBytes < c.missed; n++ {
+			s.Tick++
+			if n == 1 {
+				s.Tick += c.silent
+			}
+			s.ReceivedBytes = int64(n) * c.perTick / mb * mb
+			s.LogBytes = c.missed - s.ReceivedBytes
+			if s.ReceivedBytes > 0 {
+				s.State = Replicating
+			}
+			if f.WantsSnapshot(s) {
+				got = n + 1
+			}
+		}
+		if got != c.snapshotAt {
+			t.Errorf("%s: a snapshot at response %d, want %d", name, got, c.snapshotAt)
+		}
+	}
+}
+
 func TestSizesAreWithinAStep(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	s, sums := Sizes{StepBytes: 1000}, []int64{0} // sums[i] is the size up to index i

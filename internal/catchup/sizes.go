@@ -37,6 +37,9 @@ func (s *Sizes) Add(index uint64, bytes int64) {
 // Between returns about the size of the entries from first to last. Unknown entries count as empty.
 func (s *Sizes) Between(first, last uint64) int64 { return max(0, s.before(last+1)-s.before(first)) }
 
+// Through returns about the size of all entries that were added, up to an index.
+func (s *Sizes) Through(index uint64) int64 { return s.before(index + 1) }
+
 func (s *Sizes) before(index uint64) int64 {
 	if index > s.last || len(s.marks) == 0 {
 		return s.total

@@ -4,18 +4,20 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/test/cluster"
 )
 
-// A member misses 24 MB of entries that hardly change the store. All of them are in the leader's log.
+// A member misses 24 MB of entries that hardly change the store, and returns on a slow link.
+// All of them are in the leader's log.
 func TestCatchUpBySmallerSnapshot(t *testing.T) {
 	ours := cluster.Theseus(t)
 	for _, binary := range []cluster.Binary{ours, cluster.Etcd(t, "3.7")} {
 		t.Run(binary.Name, func(t *testing.T) {
-			c := cluster.New(t, cluster.Options{Size: 3, Binaries: []cluster.Binary{ours, ours, binary}})
+			c := cluster.New(t, cluster.Options{Size: 3, Proxied: true, Binaries: []cluster.Binary{ours, ours, binary}})
 			late, client := c.Members[2], c.Client(0, 1)
 			late.Stop()
 			var revision int64
@@ -32,6 +34,7 @@ func TestCatchUpBySmallerSnapshot(t *testing.T) {
 				}
 			}
 			before := strings.Count(late.Log(), "received and saved database snapshot")
+			c.Delay(2, 50*time.Millisecond) // for every 32 KiB
 			late.Start()
 			late.WaitHealthy()
 			if strings.Count(late.Log(), "received and saved database snapshot") == before {
