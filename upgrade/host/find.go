@@ -78,11 +78,15 @@ func (f finder) search(ctx context.Context) ([]Found, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find members: %w", err)
 	}
-	var all []Found
+	var candidates []executor.Process
 	for name := range strings.FieldsSeq(out) {
 		if p, err := f.Process(ctx, path.Base(path.Dir(name))); err == nil && executor.LooksLikeMember(p.Args) {
-			all = append(all, f.judge(ctx, p))
+			candidates = append(candidates, p)
 		}
+	}
+	var all []Found
+	for _, p := range withoutLaunchers(candidates) {
+		all = append(all, f.judge(ctx, p))
 	}
 	return all, ctx.Err()
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -45,6 +47,16 @@ func (f *Found) readConfig(ctx context.Context) {
 		f.Note = cmp.Or(f.Note, "its configuration file could not be read")
 	}
 	f.File = string(text)
+}
+
+// withoutLaunchers drops the processes that only pass a member's flags on: "docker run", a container's init, and
+// a script that waits for either.
+func withoutLaunchers(all []executor.Process) []executor.Process {
+	return slices.DeleteFunc(slices.Clone(all), func(p executor.Process) bool {
+		name := path.Base(p.Args[0])
+		isParent := slices.ContainsFunc(all, func(child executor.Process) bool { return child.Parent == p.PID })
+		return slices.Contains(executor.Engines, name) || (isParent && !executor.MemberName().MatchString(name))
+	})
 }
 
 var userInstance = lazy.Regexp(`/user@([1-9]\d*)\.service/`)

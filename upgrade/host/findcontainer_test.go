@@ -1,0 +1,27 @@
+package host
+
+import (
+	"strings"
+	"testing"
+
+	"theseus/internal/ops/executor"
+)
+
+func TestLaunchersAreNoMembers(t *testing.T) {
+	var all []executor.Process
+	for _, line := range []string{"2 1 /bin/bash start", "3 2 /usr/bin/docker run", "5 4 docker-init etcd", "6 5 etcd"} {
+		words := strings.Fields(line + " --initial-cluster a=http://a:2380")
+		all = append(all, executor.Process{PID: words[0], Parent: words[1], Args: words[2:]})
+	}
+	if got := withoutLaunchers(all); len(got) != 1 || got[0].PID != "6" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestContainerOnAHostThatIsAContainer(t *testing.T) {
+	inner := strings.Repeat("b", 64)
+	cgroup := "0::/docker/" + strings.Repeat("a", 64) + "/machine.slice/libpod-" + inner + ".scope\n"
+	if kind, id := keeper(cgroup); kind != byPodman || id != inner {
+		t.Errorf("got %s %s", kind, id)
+	}
+}
