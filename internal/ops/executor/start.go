@@ -39,6 +39,27 @@ type Replacer interface {
 	Replace(ctx context.Context, p Program) error
 }
 
+// Preparer is an executor that can do most of the work of [Replacer.Replace] before the caller's last checks.
+type Preparer interface {
+	// Prepare leaves the member's program as it is, and returns what remains of Replace. Start and Finish clean up.
+	Prepare(ctx context.Context, p Program) (replace func(context.Context) error, err error)
+}
+
+// PrepareStop returns the way to stop x's member that keeps it down for the shortest time. next is the program
+// that the caller will start at once, or zero.
+func PrepareStop(ctx context.Context, x Executor, next Program) (stop func(context.Context) error, err error) {
+	if next == (Program{}) {
+		return x.Stop, nil
+	}
+	switch x := x.(type) {
+	case Preparer:
+		return x.Prepare(ctx, next)
+	case Replacer:
+		return func(ctx context.Context) error { return x.Replace(ctx, next) }, nil
+	}
+	return x.Stop, nil
+}
+
 // SlowStarter is an executor whose Start can wait for minutes.
 type SlowStarter interface {
 	// StartAdvice tells the operator what to do if the wait does not end.

@@ -35,7 +35,7 @@ func inspect(ctx context.Context, x executor.Executor, name string) (executor.St
 }
 
 // StopIf stops a member if it is running. It calls allow at the last moment and returns its error.
-// next is the program that the caller will start at once, or zero; see [executor.Replacer].
+// next is the program that the caller will start at once, or zero; see [executor.PrepareStop].
 func (c *Checker) StopIf(ctx context.Context, name string, next executor.Program, allow func() error) (string, error) {
 	x := c.Hosts[name]
 	st, err := inspect(ctx, x, name)
@@ -45,18 +45,19 @@ func (c *Checker) StopIf(ctx context.Context, name string, next executor.Program
 	if !st.Running {
 		return "was not running", nil
 	}
+	preparing, cancel := context.WithTimeout(ctx, StageTimeout)
+	defer cancel()
+	stop, err := executor.PrepareStop(preparing, x, next)
+	if err != nil {
+		return "", err
+	}
 	if err := allow(); err != nil {
 		return "", err
 	}
 	ctx = context.WithoutCancel(ctx) // asked to end, it cannot be asked to go on
 	c.screen().Waiting("stopping %s (SIGTERM; etcd 3.5 and later take up to 8 s while watches are open)", name)
 	begin := time.Now()
-	err = within(ctx, c.Limits.Stop, func(ctx context.Context) error {
-		if r, ok := x.(executor.Replacer); ok && next != (executor.Program{}) {
-			return r.Replace(ctx, next)
-		}
-		return x.Stop(ctx)
-	})
+	err = within(ctx, c.Limits.Stop, stop)
 	if err == nil {
 		return "stopped in " + display.Short(time.Since(begin)), nil
 	}

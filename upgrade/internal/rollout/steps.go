@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"theseus/internal/facts"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/safety"
@@ -309,14 +310,27 @@ func (r *run) stopMember(ctx context.Context, s plan.Step) (string, error) {
 	if group := groupIn(r.walking(), s.ID); hasStep(group, plan.Start) {
 		next = stepOf(group, plan.Swap).Target
 	}
-	return r.check.StopIf(ctx, s.Member, program(next), func() error {
+	_, restarts := r.o.Hosts[s.Member].(executor.Preparer)
+	text, err := r.check.StopIf(ctx, s.Member, program(next), func() error {
 		r.promise.advance(ctx)
 		err := r.checker().MayStop(ctx, r.transfer(s))
 		if err != nil && r.p.Back != nil && r.outOfQuorum(ctx, s.Member) {
 			return nil
 		}
+		if err == nil && restarts {
+			_ = r.j.Append(record{Kind: recordStopping, Step: s.ID}) // only the summary reads it
+		}
 		return err
 	})
+	if err != nil || !restarts {
+		return text, err
+	}
+	if v := health.Named(r.check.Observe(ctx), s.Member); facts.Fine(v) {
+		ready := stepOf(groupIn(r.walking(), s.ID), plan.Ready)
+		_ = r.j.Append(record{Kind: recordServing, Step: ready.ID}) // likewise
+		text += ", and serves again as " + facts.Program(v)
+	}
+	return text, nil
 }
 
 func (r *run) start(ctx context.Context, s plan.Step) (string, error) {

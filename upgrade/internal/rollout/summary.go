@@ -97,6 +97,9 @@ func (r *run) finish(err error) Summary {
 // compare data, which takes minutes on a large store.
 const recordServing journal.Kind = "serving"
 
+// recordStopping is the kind of record that begins the downtime of a member whose stop step has prepared a restart.
+const recordStopping journal.Kind = "stopping"
+
 // measure reads from the journal how long each member was away, and which backup there is.
 func measure(recs []record, steps []plan.Step, names []string) (out []MemberSummary, backup string) {
 	for _, n := range names {
@@ -113,6 +116,8 @@ func measure(recs []record, steps []plan.Step, names []string) (out []MemberSumm
 		switch {
 		case i < 0:
 		case s.Kind == plan.Stop && rec.Kind == journal.Intent && !away: // else the tool was killed meanwhile
+			asked[s.Member] = rec.Time
+		case rec.Kind == recordStopping && !ended[s.Member]:
 			asked[s.Member] = rec.Time
 		case s.Kind == plan.Stop && rec.Kind == journal.Failed:
 			delete(asked, s.Member)
@@ -167,6 +172,8 @@ func (s Summary) show(w io.Writer, full bool) error {
 		switch {
 		case m.Down > 0 && m.Moves > 1:
 			fmt.Fprintf(&b, ", down %s in %d restarts (longest %s)", Seconds(m.Down), m.Moves, Seconds(m.Longest))
+		case m.Down > 0 && m.Ending == 0: // its supervisor has restarted it in one step
+			fmt.Fprintf(&b, ", down %s", Seconds(m.Down))
 		case m.Down > 0:
 			fmt.Fprintf(&b, ", down %s (%s to stop)", Seconds(m.Down), Seconds(m.Ending))
 		}

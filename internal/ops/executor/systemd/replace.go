@@ -9,7 +9,7 @@ import (
 	"theseus/internal/shellquote"
 )
 
-var _ executor.Replacer = (*systemd)(nil)
+var _ executor.Preparer = (*systemd)(nil)
 
 // stagedName holds the next drop-in until the restart. systemd reads only names that end in .conf.
 const stagedName = "theseus-upgrade.next"
@@ -26,38 +26,42 @@ systemctl daemon-reload || exit
 	{ echo "another drop-in sets ExecStart: see systemctl cat $unit" >&2; exit 1; }
 systemctl reset-failed -- "$unit"
 systemctl restart --no-block --job-mode=ignore-dependencies -- "$unit" || exit
-for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15; do
+for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15; do
 	sleep 0.2; case $(systemctl show -p Job -- "$unit") in Job=[1-9]*) ;; *) break ;; esac
 done`
 
-// Replace defines p while the member still runs, and lets systemd restart it, so that it is down no longer than in
-// a plain restart. For a unit that is not simply running as its files say, it is Stop.
-func (x *systemd) Replace(ctx context.Context, p executor.Program) error {
+// Prepare stages the drop-in of p while the member runs. Its result lets systemd restart the member, which is then
+// down no longer than in a plain restart. For a unit that is not simply running as its files say, the result is Stop.
+func (x *systemd) Prepare(ctx context.Context, p executor.Program) (func(context.Context) error, error) {
+	if err := executor.OnlyBinary(p, executor.KindSystemd); err != nil {
+		return nil, err
+	}
 	u, err := x.show(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	steady := u["ActiveState"] == "active" && u.pid() != "" && u["NeedDaemonReload"] != "yes"
-	if !steady || executor.OnlyBinary(p, executor.KindSystemd) != nil {
-		return x.Stop(ctx)
+	if u["ActiveState"] != "active" || u.pid() == "" || u["NeedDaemonReload"] == "yes" {
+		return x.Stop, nil
 	}
 	d, err := x.read(ctx, u)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	file, err := x.prepareRestart(ctx, u, d, p)
 	if err != nil {
-		return errors.Join(err, x.RemoveFile(ctx, x.file(stagedName)))
+		return nil, errors.Join(err, x.RemoveFile(ctx, x.file(stagedName)))
 	}
-	_, err = x.Script(ctx, restartScript,
-		x.unit, x.file(stagedName), file, p.Binary, x.file(swapName), x.file(lateSwapName))
-	if err == nil {
-		err = executor.Until(ctx, func() (bool, error) { return x.hasEnded(ctx, u.pid()) })
-	}
-	if err != nil {
-		return x.cancelRestart(ctx, u, d, err)
-	}
-	return nil
+	return func(ctx context.Context) error {
+		_, err := x.Script(ctx, restartScript,
+			x.unit, x.file(stagedName), file, p.Binary, x.file(swapName), x.file(lateSwapName))
+		if err == nil {
+			err = executor.Until(ctx, func() (bool, error) { return x.hasEnded(ctx, u.pid()) })
+		}
+		if err != nil {
+			return x.cancelRestart(ctx, u, d, err)
+		}
+		return nil
+	}, nil
 }
 
 // prepareRestart does all that can be done without changing the unit's program. It returns where the staged drop-in

@@ -44,7 +44,9 @@ func TestReplaceAndLaterEdits(t *testing.T) {
 	edit := func(line string) { m.exec(t, line+" && systemctl daemon-reload && systemctl restart kv@a") }
 	replace := func(p executor.Program) {
 		must(t, x.CheckStart(ctx, p))
-		must(t, x.Replace(ctx, p))
+		restart, err := x.Prepare(ctx, p)
+		must(t, err)
+		must(t, restart(ctx))
 		hosttest.WaitFor(t, "a start without a further command", func() bool {
 			return m.exec(t, "systemctl is-active kv@a; true") == "active"
 		})
@@ -81,13 +83,15 @@ func TestReplaceAndLaterEdits(t *testing.T) {
 
 	edit(`echo 'ExecStop=/bin/sh -c "while [ -e /etc/hang ]; do sleep 0.1; done"' >>` + unit)
 	m.exec(t, "touch /etc/hang")
+	restart, err := x.Prepare(ctx, ours)
+	must(t, err)
 	impatient, cancel := context.WithCancel(ctx)
 	go func() {
 		defer cancel()
 		const stopping = "until systemctl is-active kv@a | grep -q deactivating; do sleep 0.1; done"
-		_, _ = hosttest.Command(t, time.Minute, "docker", "exec", m.name, "sh", "-c", stopping) // Replace fails anyway
+		_, _ = hosttest.Command(t, time.Minute, "docker", "exec", m.name, "sh", "-c", stopping) // restart fails anyway
 	}()
-	if err := x.Replace(impatient, ours); !errors.Is(err, executor.ErrStillRunning) {
+	if err := restart(impatient); !errors.Is(err, executor.ErrStillRunning) {
 		t.Fatalf("a member that does not end: %v", err)
 	}
 	m.exec(t, "rm /etc/hang; until systemctl is-active kv@a; do sleep 0.1; done")

@@ -457,7 +457,7 @@ func (x *systemd) Start(ctx context.Context) error {
 		return err
 	}
 	x.syncGenerator(ctx)
-	return errors.Join(x.startBound(ctx), x.noMorePatience(ctx)) // Replace leaves both to this call
+	return errors.Join(x.startBound(ctx), x.noMorePatience(ctx)) // Prepare leaves both to this call
 }
 
 // Logs asks the journal for what this start of the unit wrote, and what systemd says of it.
