@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/crc32c"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/container"
@@ -184,7 +185,7 @@ func (s *site) find(ctx context.Context, checks ...check) (all []Trap, err error
 			t.Fix = printable(t.Fix)
 			t.Automatic = t.remove != nil
 			if t.unseen {
-				marker := filepath.Join(s.Inventory.State, "fixed-"+string(t.Kind))
+				marker := s.marker(t.Kind)
 				if _, missing := s.Inventory.FS().Stat(marker); missing == nil {
 					continue
 				}
@@ -194,6 +195,12 @@ func (s *site) find(ctx context.Context, checks ...check) (all []Trap, err error
 		}
 	}
 	return all, err
+}
+
+// marker returns the file by which the operator says that the traps of a kind are fixed for this program.
+func (s *site) marker(kind Kind) string {
+	sum := crc32c.Checksum([]byte(s.state.Program.String()))
+	return filepath.Join(s.Inventory.State, fmt.Sprintf("fixed-%s-%08x", kind, sum))
 }
 
 //go:embed traps.sh

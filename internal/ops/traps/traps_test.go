@@ -96,7 +96,7 @@ func TestComposeFileOnHost(t *testing.T) {
 	if found := must(s.find(t.Context(), s.compose)); len(found) != 1 || found[0].Kind != Managed {
 		t.Fatalf("under Ansible: %+v", found)
 	}
-	write(t, s.Inventory.State+"/fixed-managed", "")
+	write(t, s.marker(Managed), "")
 	if found := must(s.find(t.Context(), s.compose)); found != nil {
 		t.Fatalf("after the operator's confirmation: %+v", found)
 	}
