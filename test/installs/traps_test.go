@@ -71,7 +71,8 @@ func TestPackageGuard(t *testing.T) {
 	s.expectMentions(s.operator.Run("theseus upgrade status"), "package etcd-server", "Ansible manages")
 	s.expectMentions(s.operator.Run("theseus upgrade finish"), "protect host1", "Ansible manages")
 	h.Run("dpkg -i /srv/packages/etcd-server_*.deb && ! dpkg --purge etcd-server")
-	h.Run("apt-get -y --allow-remove-essential purge etcd-server && test -s /var/lib/etcd/default/member/snap/db")
+	h.Run("apt-get -y --allow-remove-essential purge etcd-server theseus-guard-etcd")
+	h.Run("test -s /var/lib/etcd/default/member/snap/db")
 	h.Lose()
 	s.expectMentions(s.operator.Run("theseus upgrade status"), "could not be checked")
 }
