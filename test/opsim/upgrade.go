@@ -59,6 +59,8 @@ func upgradeApply(w *World) Script {
 	commands := []string{"upgrade apply", "upgrade finish"}
 	if m.to != Theseus || w.Chance(0.25) {
 		commands = []string{"upgrade apply --no-hold"}
+	} else if w.Chance(0.3) {
+		commands = slices.Insert(commands, 0, "upgrade apply --member "+Pick(w, w.Hosts...).Name)
 	}
 	w.SometimesBroken()
 	s := m.script(commands...)

@@ -63,13 +63,15 @@ func ShowSteps(w io.Writer, steps []plan.Step) {
 
 // routine are the findings that most healthy clusters have, at the severity at which they need no decision.
 var routine = map[string]review.Severity{
-	finding.StateNew.String():       review.Warn,
-	finding.StateDefault.String():   review.Info,
-	finding.TokenDefault.String():   review.Info,
-	finding.FlagDeprecated.String(): review.Info,
-	finding.DefaultChanged.String(): review.Info,
-	finding.ApplyDiffers.String():   review.Info,
-	finding.Load.String():           review.Info,
+	finding.StateNew.String():          review.Warn,
+	finding.StateDefault.String():      review.Info,
+	finding.TokenDefault.String():      review.Info,
+	finding.FlagDeprecated.String():    review.Info,
+	finding.DefaultChanged.String():    review.Info,
+	finding.ApplyDiffers.String():      review.Info,
+	finding.ClientsRefused.String():    review.Info,
+	finding.KubernetesRestart.String(): review.Info,
+	finding.Load.String():              review.Info,
 }
 
 // Notable returns the findings that are not routine.
