@@ -142,7 +142,7 @@ func hold(r *run, ctx context.Context, s plan.Step) (string, error) {
 
 // release is the step that ends it.
 func release(r *run, ctx context.Context, _ plan.Step) (string, error) {
-	if r.endsOnEtcd() && health.ClusterVersion(r.check.Observe(ctx)).V2Only() {
+	if (guard{r}).endsOnEtcd() && health.ClusterVersion(r.check.Observe(ctx)).V2Only() {
 		return "etcd 2.3 stores no version pin", nil
 	}
 	if err := r.w.release(ctx); err != nil {
@@ -152,7 +152,7 @@ func release(r *run, ctx context.Context, _ plan.Step) (string, error) {
 }
 
 // endsOnEtcd reports whether the pin is removed because the members return to etcd, and not to raise the version.
-func (r *run) endsOnEtcd() bool { return r.p.Back != nil || toEtcd(r.steps) }
+func (g guard) endsOnEtcd() bool { return g.p.Back != nil || toEtcd(g.steps) }
 
 func toEtcd(steps []plan.Step) bool {
 	t := finalTarget(steps)
@@ -207,7 +207,7 @@ func (r *run) soaks(ctx context.Context, s plan.Step) bool {
 }
 
 // confirmPin reads the pin after one member's upgrade. If it is gone, the remaining members keep the version down.
-func (r *run) confirmPin(ctx context.Context) (err error) {
+func (r rollforward) confirmPin(ctx context.Context) (err error) {
 	if !hasStep(r.turn, plan.Hold) {
 		return nil
 	}

@@ -25,8 +25,8 @@ func readPlan(j *journal.Journal[plan.Plan, plan.Step]) (plan.Plan, error) {
 }
 
 // identify matches the plan, the inventory and the cluster, and notes what the command must preserve.
-func (r *run) identify(ctx context.Context) error {
-	j := guard{r}.judge(ctx)
+func (r changes) identify(ctx context.Context) error {
+	j := guard{r.run}.judge(ctx)
 	recorded := r.j.Records[0].Members
 	if identity.Foreign(recorded, j.Views) {
 		return &runner.Stop{Block: true, What: "the upgrade in " + r.o.Dir + " belongs to another cluster",
@@ -42,7 +42,7 @@ func (r *run) identify(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) rename(renames map[string]string) {
+func (r changes) rename(renames map[string]string) {
 	r.steps = slices.Clone(r.steps) // those of a new run are the caller's
 	identity.Apply(renames, r.steps, r.j.Records)
 	*r.p = *journal.Replay(r.j.Records)
@@ -54,7 +54,7 @@ func (r *run) rename(renames map[string]string) {
 
 // findRemoved finds the members of the plan that have left both the cluster and the inventory, whose steps are
 // skipped. One that has left only the cluster stops the run, because a rollback would start it again.
-func (r *run) findRemoved(j safety.Judge) error {
+func (r changes) findRemoved(j safety.Judge) error {
 	r.removed = map[string]bool{}
 	list := survey.MemberList(j.All())
 	for _, s := range r.steps {
@@ -72,7 +72,7 @@ func (r *run) findRemoved(j safety.Judge) error {
 
 // mayBeRenamed refuses a command for all members that could leave one out. Journals of 0.5.0 and earlier have
 // no IDs, so a renamed member looks like one that was removed and another that was added.
-func (r *run) mayBeRenamed() error {
+func (r changes) mayBeRenamed() error {
 	if r.member != "" || len(r.j.Records[0].Members) > 0 {
 		return nil
 	}
@@ -95,9 +95,9 @@ func (r *run) mayBeRenamed() error {
 }
 
 // owes reports whether this command would have work to do for a group, if its member were still there.
-func (r *run) owes(group []plan.Step) bool {
+func (r changes) owes(group []plan.Step) bool {
 	if r.rollingBack {
-		return slices.ContainsFunc(group, r.tookDown)
+		return slices.ContainsFunc(group, func(s plan.Step) bool { return tookDown(r.p, s) })
 	}
 	return !r.p.Done[stepOf(group, plan.Ready).ID]
 }

@@ -12,7 +12,7 @@ import (
 // This file selects the steps that one apply runs. The stored plan always has all members.
 
 // chosen returns the steps of this apply, in their order.
-func (r *run) chosen() ([]plan.Step, error) {
+func (r rollforward) chosen() ([]plan.Step, error) {
 	steps := r.steps
 	var halfway []string
 	for _, stop := range r.midway(r.steps) {
@@ -22,7 +22,7 @@ func (r *run) chosen() ([]plan.Step, error) {
 		}
 	}
 	if r.member == "" {
-		return steps, r.mayBeRenamed()
+		return steps, changes{r.run}.mayBeRenamed()
 	}
 	if !Swaps(steps, r.member) {
 		return nil, &runner.Stop{Block: true, What: "the plan of this upgrade does not change " + r.member,

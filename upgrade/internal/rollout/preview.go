@@ -15,7 +15,7 @@ import (
 // Preview returns the stored plan with only the steps that Run would do now, or the refusal that it would meet first.
 // It takes no lock and writes no record.
 func Preview(ctx context.Context, o RunOptions) (plan.Plan, error) {
-	return preview(ctx, o, func(r *run) ([]plan.Step, error) { return r.previewForward(ctx) })
+	return preview(ctx, o, func(r *run) ([]plan.Step, error) { return rollforward{r}.preview(ctx) })
 }
 
 // PreviewRollback is Preview for Rollback.
@@ -36,10 +36,10 @@ func preview(ctx context.Context, o RunOptions, choose func(*run) ([]plan.Step, 
 		return plan.Plan{}, err
 	}
 	defer r.close()
-	if err := r.loadPlan(); err != nil {
+	if err := loadPlan(r); err != nil {
 		return plan.Plan{}, err
 	}
-	if err := r.identify(ctx); err != nil {
+	if err := (changes{r}).identify(ctx); err != nil {
 		return plan.Plan{}, err
 	}
 	steps, err := choose(r)
@@ -48,12 +48,12 @@ func preview(ctx context.Context, o RunOptions, choose func(*run) ([]plan.Step, 
 	return p, err
 }
 
-func (r *run) previewForward(ctx context.Context) (steps []plan.Step, err error) {
+func (r rollforward) preview(ctx context.Context) (steps []plan.Step, err error) {
 	if r.undoing() {
-		return r.skipBack(ctx), nil
+		return skipBack(ctx, r.run), nil
 	}
 	if r.p.Back != nil {
-		return nil, (&undoer{run: r}).rollbackInProgress()
+		return nil, (&undoer{run: r.run}).rollbackInProgress()
 	}
 	r.recheck(ctx, r.steps)
 	if r.turn, err = r.chosen(); err != nil {
@@ -61,18 +61,18 @@ func (r *run) previewForward(ctx context.Context) (steps []plan.Step, err error)
 	}
 	r.runner.Yes = true // a change that needs confirmation is shown, and its steps are listed
 	for err = errRedo; errors.Is(err, errRedo); {
-		err = changes{r}.redoReverted(ctx, plan.Step{})
+		err = changes{r.run}.redoReverted(ctx, plan.Step{})
 	}
 	if err != nil {
 		return nil, err
 	}
 	steps = lists.Filter(r.turn, r.pending)
-	required := guard{r}.allStartable(steps)
+	required := guard{r.run}.allStartable(steps)
 	if i := slices.Index(ids(steps), stepOf(steps, plan.Release).ID); i >= 0 {
 		if hasStep(steps, plan.Hold) || r.soaks(ctx, steps[i]) {
 			steps = steps[:i]
 		} else if i == 0 {
-			required = guard{r}.requires(steps[0])
+			required = guard{r.run}.requires(steps[0])
 		}
 	}
 	r.promise.announce()
@@ -84,7 +84,7 @@ func (r *run) previewForward(ctx context.Context) (steps []plan.Step, err error)
 }
 
 // skipBack returns what remains of the undo or rollback in progress, and goes on as if it were done.
-func (r *run) skipBack(ctx context.Context) []plan.Step {
+func skipBack(ctx context.Context, r *run) []plan.Step {
 	r.recheck(ctx, r.p.Back.Steps)
 	steps := lists.Filter(r.p.Back.Steps, r.pending)
 	for _, s := range steps {
@@ -96,11 +96,11 @@ func (r *run) skipBack(ctx context.Context) []plan.Step {
 
 func (r rollback) preview(ctx context.Context) (steps []plan.Step, err error) {
 	if r.over() {
-		return nil, r.mayBeRenamed()
+		return nil, changes{r.run}.mayBeRenamed()
 	}
 	moved := r.memberMoved()
 	if b := r.p.Back; b != nil {
-		steps = r.skipBack(ctx)
+		steps = skipBack(ctx, r.run)
 		if b.Cause == "" && r.satisfiedBy(b) {
 			return steps, nil
 		}

@@ -37,7 +37,7 @@ func Rollback(ctx context.Context, o RunOptions, member string) (Summary, error)
 	}
 	defer r.close()
 	r.rollingBack = true
-	if err := r.loadPlan(); err != nil {
+	if err := loadPlan(r); err != nil {
 		return Summary{}, err
 	}
 	if err := r.acquire(ctx); err != nil {
@@ -147,7 +147,7 @@ func (r rollback) beginBack(ctx context.Context) error {
 // unless the cluster has no leader: then every member that can go back may help.
 func (r rollback) planBack(ctx context.Context) (record, error) {
 	views := r.check.Observe(ctx)
-	if err := r.mayBeRenamed(); err != nil {
+	if err := (changes{r.run}).mayBeRenamed(); err != nil {
 		return record{}, err
 	}
 	w := r.wayBack(ctx, views, r.member)
@@ -223,7 +223,7 @@ func (r rollback) endBack(ctx context.Context) error {
 }
 
 func (r rollback) verifyBack(ctx context.Context) error {
-	if err := r.mayBeRenamed(); err != nil {
+	if err := (changes{r.run}).mayBeRenamed(); err != nil {
 		return err
 	}
 	return r.promise.complete(ctx)

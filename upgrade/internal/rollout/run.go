@@ -187,12 +187,12 @@ func Run(ctx context.Context, o RunOptions) (Summary, error) {
 	if err := r.prepare(ctx); err != nil {
 		return Summary{}, err
 	}
-	return r.perform(ctx, r.forward)
+	return r.perform(ctx, rollforward{r}.forward)
 }
 
 // perform walks, with the canary and the table at work meanwhile, and sums up.
 func (r *run) perform(ctx context.Context, walk func(context.Context) error) (Summary, error) {
-	if err := r.identify(ctx); err != nil {
+	if err := (changes{r}).identify(ctx); err != nil {
 		return r.finish(err), err
 	}
 	r.startCanary()
@@ -228,7 +228,7 @@ func (r *run) prepare(ctx context.Context) error {
 		r.steps = r.o.Plan.Steps
 		return nil
 	}
-	if err := r.loadPlan(); err != nil {
+	if err := loadPlan(r); err != nil {
 		return err
 	}
 	if text := IgnoredTarget(r.o.Inventory, r.o.Plan); text != "" {
@@ -238,7 +238,7 @@ func (r *run) prepare(ctx context.Context) error {
 }
 
 // loadPlan takes up the plan of the run in the state directory. A plan in the options must be the same.
-func (r *run) loadPlan() error {
+func loadPlan(r *run) error {
 	if len(r.j.Records) == 0 {
 		return fmt.Errorf("no upgrade is recorded in %s: nothing to roll back", r.o.Dir)
 	}
@@ -285,9 +285,12 @@ func Command(file string, words ...string) string {
 	return "theseus upgrade " + shellquote.Join(words...)
 }
 
+// rollforward is a run of apply or finish.
+type rollforward struct{ *run }
+
 // forward walks the plan from where the journal stands.
-func (r *run) forward(ctx context.Context) error {
-	u := &undoer{run: r}
+func (r rollforward) forward(ctx context.Context) error {
+	u := &undoer{run: r.run}
 	if r.undoing() {
 		return u.resumeUndo(ctx)
 	}
@@ -303,7 +306,7 @@ func (r *run) forward(ctx context.Context) error {
 		r.redo([]string{stepOf(r.steps, plan.Finish).ID}) // the next run looks for members to upgrade again before it
 		return err
 	}
-	if err := sweep(ctx, r); err != nil {
+	if err := sweep(ctx, r.run); err != nil {
 		return err
 	}
 	if r.partial() {
@@ -316,7 +319,7 @@ func (r *run) forward(ctx context.Context) error {
 }
 
 // walkForward walks this command's part of the plan.
-func (r *run) walkForward(ctx context.Context) (err error) {
+func (r rollforward) walkForward(ctx context.Context) (err error) {
 	if r.turn, err = r.chosen(); err != nil {
 		return err
 	}
@@ -324,7 +327,7 @@ func (r *run) walkForward(ctx context.Context) (err error) {
 	for { // at most once more for each member
 		err = r.walk(ctx, r.turn)
 		if err == nil && r.partial() { // an earlier command may have done all the steps
-			err = r.explainEnd(changes{r}.redoReverted(ctx, plan.Step{}))
+			err = r.explainEnd(changes{r.run}.redoReverted(ctx, plan.Step{}))
 		}
 		if !errors.Is(err, errRedo) {
 			return err

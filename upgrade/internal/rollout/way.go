@@ -222,11 +222,11 @@ func (r rollback) last(name string) (t plan.Target) {
 
 // moved says whether any of the steps has stopped a member that is still in the cluster.
 func (r *run) moved(steps []plan.Step) bool {
-	return slices.ContainsFunc(steps, func(s plan.Step) bool { return r.tookDown(s) && !r.removed[s.Member] })
+	return slices.ContainsFunc(steps, func(s plan.Step) bool { return tookDown(r.p, s) && !r.removed[s.Member] })
 }
 
-func (r *run) tookDown(s plan.Step) bool {
-	return TakesDown(s.Kind) && (r.p.Done[s.ID] || r.p.Intent[s.ID])
+func tookDown(p *progress, s plan.Step) bool {
+	return TakesDown(s.Kind) && (p.Done[s.ID] || p.Intent[s.ID])
 }
 
 // later are the steps from i on that hold for the whole cluster and are not true any
