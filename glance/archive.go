@@ -105,6 +105,10 @@ func (a *archiveState) judge(c *Cluster, clusterID uint64) {
 		p.Text, p.Why = "the last backup is of another cluster", "its cluster ID differs: --archive or --cluster is wrong, or the cluster was rebuilt since"
 	case !a.Advisory && b.Age > cmp.Or(a.MaxAge, day):
 		p.Text = "the last backup is " + span(b.Age) + " old"
+	case !a.latest.Superseded.IsZero():
+		p.Text = "a superseded cluster was running " + span(c.Taken.Sub(a.latest.Superseded)) + " ago"
+		p.Why = "it came back after a restore on other hosts, and clients that reach it get other data"
+		p.Next = "stop the members and the backup on the old hosts; the next full backup clears this"
 	case a.latest.Stale && !b.Changes.After(b.Full):
 		p.Text, p.Why, p.Warning = "the last backup is possibly stale", "it was taken without a quorum", true
 	case !b.Changes.IsZero() && behind > changesBehind:

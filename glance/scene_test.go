@@ -137,6 +137,8 @@ func TestBackupProblems(t *testing.T) {
 		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * day)}}, "3 days ago", "the last backup is 3 days old", false},
 		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * day), Changes: now.Add(-time.Minute)}}, "60 seconds ago (changes), 3 days ago (full)", "", false},
 		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * day), Changes: now.Add(-time.Hour)}}, "60 minutes ago (changes), 3 days ago (full)", "no changes were archived for 60 minutes", true},
+		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * time.Hour), Superseded: now.Add(-time.Minute)}},
+			"3 hours ago", "a superseded cluster was running 60 seconds ago", false},
 		{archiveState{Archive: advisory, err: backup.ErrNoBackup}, "none in the archive", "", false},
 		{archiveState{Archive: advisory, latest: backup.Freshness{Full: old}}, "3 days ago", "", false},
 		{archiveState{Archive: advisory, latest: backup.Freshness{Full: now, Changes: old}},

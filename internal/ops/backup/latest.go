@@ -23,6 +23,8 @@ type Freshness struct {
 	Stale     bool      // it was taken without a quorum
 	Changes   time.Time // changes are archived up to this time; zero if none are
 	Estimated bool      // the segments are encrypted, so Changes is when the store received the last
+	// Superseded is when a cluster that this one has replaced was last backed up, if that was after Full.
+	Superseded time.Time
 }
 
 // datedName matches the names that newName gives to manifests and logs: the cluster, the time
@@ -64,7 +66,7 @@ func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
 	if len(all) == 0 {
 		return f, fmt.Errorf("%w for cluster %s in %s: use a name that theseus backup list shows", ErrNoBackup, cluster, archive.Place(url))
 	}
-	m, err := lastConfirmed(ctx, s, all)
+	m, err := f.lastConfirmed(ctx, s, all)
 	if err != nil {
 		return f, err
 	}
@@ -86,11 +88,15 @@ func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
 }
 
 // lastConfirmed returns the owner's newest backup that a quorum confirmed, or else the best there is.
-func lastConfirmed(ctx context.Context, s archive.Store, all []dated) (best Manifest, _ error) {
+// It sets f.Superseded on the way.
+func (f *Freshness) lastConfirmed(ctx context.Context, s archive.Store, all []dated) (best Manifest, _ error) {
 	for _, d := range slices.Backward(all) {
 		m, err := load(ctx, s, d.id)
 		if err != nil || (!m.Stale && !m.Separate) {
 			return m, err
+		}
+		if m.Superseded && f.Superseded.IsZero() {
+			f.Superseded = m.Taken
 		}
 		if best.ID == "" || (best.Separate && !m.Separate) {
 			best = m

@@ -54,6 +54,9 @@ type Manifest struct {
 	Separate  bool `json:"separate,omitempty"`  // the name Cluster belonged to another cluster
 	Continues ID   `json:"continues,omitempty"` // the cluster's ID before its last restore or recovery
 
+	// Superseded is the reason for Separate if a restore on other hosts had replaced the cluster.
+	Superseded bool `json:"superseded,omitempty"`
+
 	// Log names the log in which the changes after Revision begin; empty: nobody kept them.
 	Log string `json:"log,omitempty"`
 

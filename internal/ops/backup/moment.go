@@ -124,7 +124,7 @@ func (p *past) newest() (best *Manifest, log *Log) {
 		if m.Stale && best != nil && (best.ClusterID != m.ClusterID || m.Revision <= last) {
 			continue // taken later, but not known to be of a newer state
 		}
-		if !end.Before(until) {
+		if !end.Before(until) && !p.superseded(i, time.Time{}) {
 			if best, log, until, last = m, l, end, m.Revision; l != nil {
 				last = l.end().Tail.Last
 			}
@@ -144,6 +144,8 @@ func (p *past) base(at Point) (*Manifest, *Log, error) {
 		l := logOf(p.logs, m)
 		switch {
 		case at.Revision > 0 && m.Revision > at.Revision, !at.Time.IsZero() && m.Taken.Add(takenSlack).After(at.Time):
+			continue
+		case at.Revision == 0 && p.superseded(i, at.Time):
 			continue
 		case m.Revision == at.Revision:
 			return m, l, nil

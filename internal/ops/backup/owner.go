@@ -25,8 +25,9 @@ var ErrNoQuorum = backupsource.ErrNoQuorum
 const ownerSilence = idleEvery + 15*time.Second
 
 func identity(m Manifest) backupowner.Cluster {
-	c := backupowner.Cluster{ID: m.ClusterID, Continues: m.Continues, Separate: m.Separate}
+	c := backupowner.Cluster{ID: m.ClusterID, Continues: m.Continues, Separate: m.Separate, Term: m.Term}
 	for _, member := range m.Members {
+		c.Members = append(c.Members, member.ID)
 		c.PeerURLs = append(c.PeerURLs, memberurl.All(member.PeerURLs)...)
 		c.ClientURLs = append(c.ClientURLs, memberurl.All(member.ClientURLs)...)
 	}
@@ -55,11 +56,16 @@ func (t *taking) admit(ctx context.Context) error {
 		SameData: func() (bool, error) { return t.sameData(ctx) },
 		Gone:     func(owner backupowner.Cluster) error { return t.gone(ctx, owner) },
 	}
-	t.m.Continues, err = backupowner.Admit(lists.Map(all, identity), identity(t.m), t.o.ReplaceCluster, evidence)
+	history := lists.Map(all, identity)
+	err = backupowner.CheckDescent(history, identity(t.m))
+	if byOperator := t.o.ReplaceCluster && t.o.logCluster == 0; err == nil || byOperator {
+		t.m.Continues, err = backupowner.Admit(history, identity(t.m), t.o.ReplaceCluster, evidence)
+	}
+	t.m.Superseded = errors.Is(err, backupowner.ErrSuperseded)
 	if errors.Is(err, ErrOtherCluster) && !t.o.RequireOwner {
 		t.m.Separate, err = true, nil
 	}
-	if n := len(all); err == nil && n > 0 && all[n-1].ClusterID != t.m.ClusterID {
+	if n := len(all); err == nil && n > 0 && (all[n-1].ClusterID != t.m.ClusterID || all[n-1].Term > t.m.Term) {
 		// Backups of one second are ordered by revision, which says nothing across clusters.
 		time.Sleep(min(time.Second, time.Until(all[n-1].Taken.Add(time.Second))))
 	}

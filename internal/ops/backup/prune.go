@@ -184,12 +184,20 @@ func Prune(ctx context.Context, archive, cluster string, k Keep, dry bool) ([]Fa
 		return nil, err
 	}
 	named := map[string][]Manifest{}
+	superseded := map[string][]Manifest{} // they must not take the place of the owner's backups
 	for _, m := range backups {
-		if cluster == "" || cluster == m.Cluster {
+		switch {
+		case cluster != "" && cluster != m.Cluster:
+		case m.Superseded:
+			superseded[m.Cluster] = append(superseded[m.Cluster], m)
+		default:
 			named[m.Cluster] = append(named[m.Cluster], m)
 		}
 	}
 	var all []Fate
+	for _, backups := range superseded {
+		all = append(all, k.judge(time.Now(), backups, nil)...)
+	}
 	for name, backups := range named { // of logs without any full backup nothing is known
 		lines := backupowner.Lines(lists.Map(backups, identity))
 		for _, line := range slices.Compact(slices.Sorted(maps.Values(lines))) {

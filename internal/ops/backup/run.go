@@ -314,6 +314,7 @@ func (r *runner) fulls(ctx context.Context) {
 		r.mu.Unlock()
 		if err != nil {
 			r.o.Tell("full backup failed: " + oneLine(err))
+			r.keepSuperseded(ctx, err)
 			continue
 		}
 		r.o.Tell("full backup " + m.String())
@@ -322,14 +323,15 @@ func (r *runner) fulls(ctx context.Context) {
 }
 
 // full takes a backup from a current member. Among equals it prefers endpoint number n.
+// Without a log, the backup may be of a separate history.
 func (r *runner) full(ctx context.Context, n int, log string, cluster ID) (Manifest, error) {
 	a := r.route.Current()
 	n %= len(a.Endpoints)
 	o := Options{Archive: r.o.Archive, Cluster: r.o.Cluster,
 		Witnesses: slices.Concat(a.Endpoints[n:], a.Endpoints[:n]),
 		Connect:   a.Connect, Tool: r.o.Tool, Log: log, logCluster: cluster, V2: a.V2,
-		RequireQuorum: true, RequireOwner: true}
-	o.ReplaceCluster = r.auth.Full.Load() == nil // the cluster was admitted when its log began
+		RequireQuorum: true, RequireOwner: log != ""}
+	o.ReplaceCluster = log != "" && r.auth.Full.Load() == nil // the cluster was admitted when its log began
 	return TakeFromBest(ctx, o, func(_ context.Context, e string) (*clientv3.Client, error) { return a.Connect(e) })
 }
 

@@ -46,6 +46,9 @@ func (r *runner) find(ctx context.Context) (head, error) {
 		case errors.Is(err, backupowner.ErrRecentOwner) && time.Since(began) < 2*ownerSilence:
 		case starting && remote.Denied(err):
 			return h, fmt.Errorf("%w: set --user and --password-file to a user with the root role", err)
+		case errors.Is(err, backupowner.ErrSuperseded): // nobody may have started it, so the health check must tell
+			r.keepSuperseded(ctx, err)
+			pause = admitEvery
 		case mistaken:
 			return h, err
 		case errors.Is(err, ErrOtherCluster):

@@ -22,6 +22,8 @@ type Cluster struct {
 	Continues            hexid.ID // the ID that it had before a restore or recovery; 0: none
 	Separate             bool     // it did not own the name
 	PeerURLs, ClientURLs []string // of all members
+	Members              []hexid.ID
+	Term                 uint64 // 0: unknown
 }
 
 // Evidence is what Admit finds out only if it needs to.
