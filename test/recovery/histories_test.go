@@ -113,6 +113,16 @@ func TestRestoreOneMemberAtATime(t *testing.T) {
 					t.Errorf("%s is in term %d after term %d", m.Name, term, f.term)
 				}
 			}
+			if c.etcdutl == "" {
+				return
+			}
+			added := f.Join(cluster.Theseus(t), false) // it has no record of the restore
+			f.serves(added, "saved", 1)
+			for _, m := range []*cluster.Member{added, f.order[0]} {
+				m.Kill()
+				m.Start()
+				f.serves(m, "saved", 1)
+			}
 		})
 	}
 }
