@@ -63,9 +63,10 @@ func Resume(s Storage, now time.Time) (Start, error) {
 }
 
 // Raise returns the state in which Raft starts. The higher term is not in a restored WAL, where it would
-// let etcd depose the leader of the old cluster. Raft writes it once the member has heard from a peer.
+// let etcd depose the leader of the old cluster. Raft writes it only with a vote, term or commit index,
+// so a member that is no longer fresh can still lack it after a crash.
 func (s Start) Raise(state raftpb.HardState) raftpb.HardState {
-	if !s.Fresh || state.Term >= s.Record.Term {
+	if s.Record.Source == 0 || state.Term >= s.Record.Term {
 		return state
 	}
 	return raftpb.HardState{Term: s.Record.Term, Commit: state.Commit}

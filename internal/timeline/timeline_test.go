@@ -50,7 +50,7 @@ func TestResume(t *testing.T) {
 	opened := written
 	opened.Source = 9
 	begun := opened
-	begun.Origin = Position{4, 5001}
+	begun.Origin = Position{4, 5000}
 	for name, c := range map[string]struct {
 		record                  Record
 		revision                int64
@@ -61,7 +61,7 @@ func TestResume(t *testing.T) {
 		"etcdutl":                  {Record{}, 5, 0, 3, ClockTerm(now), true},
 		"restored around the file": {begun, 5, 0, 3, ClockTerm(now), true},
 		"crashed before a commit":  {opened, 5, 5001, 3, 5000, true},
-		"crashed after a commit":   {begun, 5, 5001, 3, 1, false},
+		"crashed after a commit":   {begun, 5, 5000, 3, 5000, false},
 		"etcd has run on it":       {written, 5, 2, 4, 1, false},
 		"etcd has crashed on it":   {written, 5, 2, 3, 1, false},
 		"a new cluster's snapshot": {Record{}, 1, 0, 3, 1, false},
