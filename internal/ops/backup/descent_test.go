@@ -28,3 +28,19 @@ func TestSupersededLogIsNotTheLatestState(t *testing.T) {
 		}
 	}
 }
+
+// All members were replaced under a running backup, and then somebody took a single backup.
+func TestMovedClusterKeepsItsLog(t *testing.T) {
+	log := &Log{Name: "run"}
+	log.Tail.Last = 9
+	log.Tail.Until = time.Unix(900, 0)
+	p := past{logs: []*Log{log}, backups: []Manifest{
+		{ID: "run", Log: "run", ClusterID: 1, Revision: 1, Term: 2, Members: []Member{{ID: 1}}, Taken: time.Unix(100, 0)},
+		{ID: "take", ClusterID: 1, Revision: 4, Term: 5, Members: []Member{{ID: 2}}, Taken: time.Unix(400, 0)},
+	}}
+	for _, at := range []Point{{}, {Time: time.Unix(800, 0)}} {
+		if _, got, err := p.base(at); got != log {
+			t.Errorf("%s is restored without the log: %v", at, err)
+		}
+	}
+}

@@ -14,8 +14,9 @@ import (
 var ErrSuperseded = errors.New("this cluster was superseded by a restore on other hosts, but is running")
 
 // Supersedes reports whether c, which got a name in the archive after old, has replaced it on other hosts.
-// A restore that keeps the cluster ID gives new member IDs and a higher term. A cluster at the same addresses
-// is never superseded: both cannot run there, so an operator has put it back.
+// A restore that keeps the cluster ID gives new member IDs and a far higher term; replacing the members one by
+// one takes only a few elections. A cluster at the same addresses is never superseded: both cannot run there,
+// so an operator has put it back.
 func (c Cluster) Supersedes(old Cluster) bool {
 	inPlace := memberurl.Overlap(c.PeerURLs, old.PeerURLs) && memberurl.Overlap(c.ClientURLs, old.ClientURLs)
 	switch {
@@ -24,7 +25,7 @@ func (c Cluster) Supersedes(old Cluster) bool {
 	case c.ID != old.ID:
 		return !memberurl.Overlap(c.PeerURLs, old.PeerURLs)
 	}
-	return c.Term > old.Term && !c.sharesMember(old)
+	return c.Term >= old.Term+timeline.TermMargin && !c.sharesMember(old)
 }
 
 func (c Cluster) sharesMember(other Cluster) bool {
