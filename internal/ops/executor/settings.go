@@ -217,6 +217,15 @@ func (s start) emptyFlag(r release) error {
 	return nil
 }
 
+// IsSetting reports whether Theseus has a setting of this name. It ignores other ETCD_ variables, such as an
+// installer's own, but would refuse them as flags.
+func IsSetting(flag string) bool {
+	noFile := func(string) ([]byte, error) { return nil, nil }
+	c, err := config.Parse(nil, []string{setting.VariableOf(flag) + "=0"}, noFile)
+	unknown := func(w config.Warning) bool { return w.Message == "unrecognized environment variable" }
+	return err != nil || !slices.ContainsFunc(c.Warnings, unknown) // only a setting can have a bad value
+}
+
 // validateTheseus applies this release's checks, which every earlier release's settings pass.
 func (s start) validateTheseus() error {
 	environ := s.variables()

@@ -73,7 +73,7 @@ func (like *model) readSite() error {
 			continue
 		}
 		values[flag] = like.state.Settings().Value(flag) // what the script computed for this start
-		if values[flag] == "" && !ofOneMember(flag) {
+		if values[flag] == "" && !ofOneMember(flag) && executor.IsSetting(flag) {
 			return fmt.Errorf("its --%s is computed when it starts", flag)
 		}
 	}

@@ -16,6 +16,7 @@ func TestSiteSettings(t *testing.T) {
 	values := map[string]string{
 		"name": "a", "data-dir": "/var/lib/etcd", "wal-dir": "/wal", "force-new-cluster": "true", "discovery-srv": "x",
 		"initial-cluster-state": "new", "election-timeout": "5000",
+		"root-password": "secret", "opts": executor.Unknown, // from an installer's own variables
 		"advertise-client-urls":       "http://localhost:2379,http://a.example:4001",
 		"listen-client-urls":          "http://10.0.0.1:4001,http://127.0.0.1:2379",
 		"initial-advertise-peer-urls": "https://a.example:7001",
@@ -46,7 +47,7 @@ func TestSiteSettings(t *testing.T) {
 		"--peer-trusted-ca-file=/etc/theseus/pki/c/d/site-peer-trusted-ca-file",
 	}, m.Args())
 	diff += cmp.Diff(map[string]string{"jwt-priv-key": "/ssl/jwt", "peer-trusted-ca-file": "/ssl/ca.pem"}, got.shared)
-	diff += cmp.Diff([]string{"wal-dir"}, got.dropped)
+	diff += cmp.Diff([]string{"root-password", "wal-dir"}, got.dropped)
 	if diff != "" {
 		t.Error(diff)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/cluster/provision"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/pki"
 )
 
@@ -49,7 +50,7 @@ func siteSettings(m provision.Member, values map[string]string, standby bool) co
 	for _, flag := range slices.Sorted(maps.Keys(values)) {
 		switch value := values[flag]; {
 		case own[flag] != "", value == "", ofOneMember(flag):
-		case slices.Contains(ofOneHost, flag):
+		case slices.Contains(ofOneHost, flag), !executor.IsSetting(flag):
 			c.dropped = append(c.dropped, flag)
 		case standby && flag == "on-data-loss" && value == "replace": // it would rejoin as a voter
 		default:
