@@ -247,6 +247,9 @@ func checkNewPort(ctx context.Context, env *frame.Env, m member, c conversion, w
 		*warnings = append(*warnings,
 			fmt.Sprintf("if the container of %s publishes its ports, publish %d first", c.Name, port))
 	}
+	if listed, _ := env.Inventory.Member(c.Name); listed.Forward { // the new port will be forwarded too
+		return nil
+	}
 	client, err := env.Inventory.HTTP()
 	if err != nil {
 		return err

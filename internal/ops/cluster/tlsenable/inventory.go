@@ -1,6 +1,7 @@
 package tlsenable
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -29,6 +30,9 @@ func withTLS(text []byte, dir string, store pki.Store, all []conversion) ([]byte
 	for i, m := range listed.Members {
 		if j := slices.IndexFunc(all, func(c conversion) bool { return c.Name == m.Name }); j >= 0 {
 			set(all[j].Endpoint, "members", strconv.Itoa(i), "endpoint")
+			if to := all[j].ForwardTo; to != "" {
+				set(to, "members", strconv.Itoa(i), "forwardTo")
+			}
 		}
 	}
 	files := store.ClientFiles(certificateUser)
@@ -58,6 +62,7 @@ func overTLS(env *frame.Env, all []conversion) *inventory.Inventory {
 	for _, c := range all {
 		m, _ := env.Inventory.Member(c.Name)
 		m.Name, m.Endpoint, m.Standby = c.Name, c.Endpoint, c.Learner // a learner needs a voter's token
+		m.ForwardTo = cmp.Or(c.ForwardTo, m.ForwardTo)
 		inv.Members = append(inv.Members, m)
 	}
 	return &inv

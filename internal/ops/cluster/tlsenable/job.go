@@ -63,7 +63,9 @@ func examine(ctx context.Context, env *frame.Env) (c survey.Cluster, all []membe
 	}
 	for _, h := range env.Hosts().All(ctx, survey.Flags) {
 		entry, _ := c.Entry(h.Name)
-		all, err = append(all, member{h, entry}), cmp.Or(err, unreadable(h))
+		listed, _ := env.Inventory.Member(h.Name)
+		all = append(all, member{h, entry, listed.ForwardTo})
+		err = cmp.Or(err, unreadable(h))
 	}
 	return c, all, err
 }

@@ -33,7 +33,8 @@ var defaultURLs = map[string]string{
 // member is a member's definition, with its entry in the member list if that was read.
 type member struct {
 	survey.Host
-	entry survey.Member
+	entry     survey.Member
+	forwardTo string // as in the inventory
 }
 
 func (m member) inContainer() bool { return m.State.Program.Image != "" }

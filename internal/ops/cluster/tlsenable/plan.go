@@ -41,6 +41,8 @@ type conversion struct {
 	Dir      string   `json:"dir"`      // of its TLS files, as it names it
 	Hosts    []string `json:"hosts"`    // for its certificates
 	Endpoint string   `json:"endpoint"` // with TLS
+	// ForwardTo replaces that of the inventory, if that leads to the plain port.
+	ForwardTo string `json:"forwardTo,omitempty"`
 	// Plain and Secure are its peer URLs before and after. Plain is empty if the cluster stores none.
 	Plain  urls `json:"plain,omitempty"`
 	Secure urls `json:"secure"`
@@ -184,6 +186,9 @@ func (c *conversion) addClientPort(m member, o options) error {
 	}
 	if c.Endpoint = m.Endpoint; isPlain(m.Endpoint) {
 		c.Endpoint = beside(urls{m.Endpoint})[0]
+		if m.forwardTo != "" {
+			c.ForwardTo = strings.TrimPrefix(beside(urls{"http://" + m.forwardTo})[0], "https://")
+		}
 	}
 	if len(listen.secure()) > 0 {
 		return err

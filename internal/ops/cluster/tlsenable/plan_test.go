@@ -180,3 +180,14 @@ func TestWithTLS(t *testing.T) {
 	again, err := withTLS(after, "/ops", store, all)
 	same(t, "second edit", fmt.Sprint(string(again), err), fmt.Sprint(string(after), nil))
 }
+
+func TestForwardToMovesToTheTLSPort(t *testing.T) {
+	const before = "members:\n  - name: m1\n    endpoint: http://10.0.0.1:2379\n    forwardTo: 127.0.0.1:2379\n"
+	m := plainMember()
+	m.forwardTo = "127.0.0.1:2379"
+	all := []conversion{convertOne(t, m, options{cluster: "prod"})}
+	after, err := withTLS([]byte(before), "/ops", pki.Store{Dir: "/ops/pki-prod"}, all)
+	if err != nil || !strings.Contains(string(after), "127.0.0.1:2479") {
+		t.Errorf("%v:\n%s", err, after)
+	}
+}
