@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -21,7 +22,7 @@ type Description struct {
 	Name      string
 	Dir       string // the working directory
 	Env       map[string]string
-	Published map[uint16]netip.AddrPort // by TCP port in the container
+	Published map[uint16]netip.AddrPort // by TCP port in the container; only those that a restart keeps
 	Addresses []netip.Addr              // none on the host's network
 }
 
@@ -33,7 +34,7 @@ func Describe(ctx context.Context, spec executor.Spec, id string) (d Description
 		d.Env = setting.Environment(containerEnv(c))
 		networks, err := engine.networks(ctx, c)
 		if networks != nil {
-			d.Published = published(networks.Ports)
+			d.Published = published(withoutRandom(networks.Ports, c.HostConfig))
 			d.Addresses = addresses(networks.Networks)
 		}
 		return err
@@ -67,6 +68,21 @@ func withContainer(
 		return fmt.Errorf("the engine does not know container %s: set host.socket to the one that runs it", short(id))
 	}
 	return use(engine, got.Container)
+}
+
+// withoutRandom leaves out the ports that the engine chooses anew at each start, as for -P or "-p 2379".
+func withoutRandom(ports network.PortMap, asked *container.HostConfig) network.PortMap {
+	kept := maps.Clone(ports)
+	for port, bindings := range ports {
+		wanted := asked.PortBindings[port]
+		if len(wanted) == 0 && !asked.PublishAllPorts { // the engine does not tell what was asked for
+			continue
+		}
+		kept[port] = slices.DeleteFunc(slices.Clone(bindings), func(b network.PortBinding) bool {
+			return !slices.ContainsFunc(wanted, func(w network.PortBinding) bool { return w.HostPort == b.HostPort })
+		})
+	}
+	return kept
 }
 
 // published returns one address on the host for each published TCP port. It prefers IPv4.

@@ -81,3 +81,22 @@ func TestMissingSocketIsNamed(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestRandomPortsAreNoRoutes(t *testing.T) {
+	port := network.MustParsePort("2379/tcp")
+	at := func(number string) network.PortMap { return network.PortMap{port: {{HostPort: number}}} }
+	for name, c := range map[string]struct {
+		asked container.HostConfig
+		want  int
+	}{
+		"-p 32768:2379":       {container.HostConfig{PortBindings: at("32768")}, 1},
+		"-p 2379":             {container.HostConfig{PortBindings: at("")}, 0},
+		"-p 32768-32770:2379": {container.HostConfig{PortBindings: at("32768-32770")}, 0},
+		"-P":                  {container.HostConfig{PublishAllPorts: true}, 0},
+		"not reported":        {container.HostConfig{}, 1},
+	} {
+		if got := published(withoutRandom(at("32768"), &c.asked)); len(got) != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
