@@ -85,10 +85,24 @@ func (f finder) search(ctx context.Context) ([]Found, error) {
 		}
 	}
 	var all []Found
-	for _, p := range withoutLaunchers(candidates) {
+	for _, p := range withoutLaunchers(slices.DeleteFunc(candidates, isCompanion)) {
 		all = append(all, f.judge(ctx, p))
 	}
 	return all, ctx.Err()
+}
+
+// isCompanion reports whether p is a tool that is only named after etcd, such as etcdkeeper: it has flags, but
+// none of a member's settings.
+func isCompanion(p executor.Process) bool {
+	if path.Base(p.Args[0]) == "etcd" || len(p.MemberArgs()) == 0 {
+		return false
+	}
+	for flag := range setting.Read(p.MemberArgs(), p.Env).Values() {
+		if _, ofEtcd := setting.History()[flag]; ofEtcd || executor.IsSetting(flag) {
+			return false
+		}
+	}
+	return strings.HasPrefix(path.Base(p.Args[0]), "etcd")
 }
 
 // judge tells how a member is run.

@@ -25,3 +25,17 @@ func TestContainerOnAHostThatIsAContainer(t *testing.T) {
 		t.Errorf("got %s %s", kind, id)
 	}
 }
+
+func TestCompanionsAreNoMembers(t *testing.T) {
+	for line, want := range map[string]bool{
+		"./etcdkeeper -p 8080":              true,
+		"etcd-defrag --endpoints a:2379":    true,
+		"etcd-3.5":                          false,
+		"etcd-3.5 --config-file /etc/e.yml": false,
+		"etcd2 -name a":                     false,
+	} {
+		if got := isCompanion(executor.Process{Args: strings.Fields(line)}); got != want {
+			t.Errorf("%s: got %t", line, got)
+		}
+	}
+}
