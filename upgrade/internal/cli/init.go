@@ -242,7 +242,7 @@ func (s *survey) look(ctx context.Context, logins []string, say func(format stri
 	var there []host.Found
 	if hostsFirst {
 		say("inspecting %s ...", strings.Join(hosts, ", "))
-		if there = s.find(ctx, hosts...); len(there) > 0 {
+		if there = s.find(ctx, hosts...); s.hostsSuffice(logins, there) {
 			return s.startFromHosts(ctx, hosts, there, nil)
 		}
 	}
@@ -269,6 +269,16 @@ func (s *survey) look(ctx context.Context, logins []string, say func(format stri
 	s.match(append(here, there...))
 	(&discovery{survey: s}).place(ctx, there)
 	return ctx.Err()
+}
+
+// hostsSuffice reports whether init can do without the default endpoint. That chooses among several clusters, and
+// tells the hosts for a login of the form user@.
+func (s *survey) hostsSuffice(logins []string, found []host.Found) bool {
+	if len(found) == 0 || slices.ContainsFunc(logins, func(l string) bool { return strings.HasSuffix(l, "@") }) {
+		return false
+	}
+	_, err := s.choose(found)
+	return err == nil
 }
 
 // startFromHosts discovers the cluster of the processes on some hosts. If none of them responds, it lists them

@@ -92,3 +92,17 @@ func TestChooseAmongClustersOnOneHost(t *testing.T) {
 		}
 	}
 }
+
+func TestInitStillUsesTheDefaultEndpoint(t *testing.T) {
+	found := []host.Found{process("n2", "--initial-cluster-token main"), process("n2", "--initial-cluster-token events")}
+	s := new(survey)
+	if !s.hostsSuffice([]string{"n2"}, found[:1]) {
+		t.Error("a host with one member needs an endpoint")
+	}
+	if s.hostsSuffice([]string{"n2"}, found) {
+		t.Error("the endpoint does not choose between two clusters")
+	}
+	if s.hostsSuffice([]string{"admin@", "n2"}, found[:1]) {
+		t.Error("admin@ is ignored")
+	}
+}
