@@ -31,10 +31,10 @@ SERVER       = $$($(GO) list -deps ./embed ./proxy | grep ^theseus/)
 TOOLS        = $$($(GO) list ./... | grep -v /test/ | grep -vxF "$(SERVER)")
 # The slowest start first, so that none of them runs alone at the end. Those that mostly wait
 # alternate with those that keep both cores busy.
-INTEGRATION := $(addprefix ./test/,interop clusterops upgrade operator recovery faults opsim catalogue sim ...)
+INTEGRATION := $(addprefix ./test/,interop clusterops installs upgrade operator recovery faults opsim catalogue sim ...)
 
 # The suites of `make nightly`. test/nightly checks that together they run every test.
-FULL   := full-unit full-interop full-faults full-clusterops full-operator full-opsim full-recovery full-upgrade full-packages full-release
+FULL   := full-unit full-interop full-faults full-clusterops full-operator full-opsim full-recovery full-upgrade full-installs full-packages full-release
 SUITES := quick check integration browser $(FULL) soak interop-newest etcd-suite robustness k8s-suite k8s-apiserver k8s-cluster ecosystem \
 	archives nerdctl dist-check prove fuzz mutants
 

@@ -51,7 +51,7 @@ var (
 		name: "compose", etcd: "3.5", hosts: 1, access: dockerGroup, engine: docker, ports: []int{12379, 22379, 32379},
 	}
 	dockerScript = layout{
-		name: "docker-script", etcd: "3.3", hosts: 3, route: byDNS, engine: docker,
+		name: "docker-script", etcd: "3.3", hosts: 3, route: byDNS, engine: docker, ports: []int{2379, 2380},
 	}
 	dockerPorts = layout{
 		name: "docker-ports", etcd: "3.5", hosts: 1, access: withSudo, engine: docker, ports: []int{2379, 4001},
