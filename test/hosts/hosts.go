@@ -125,6 +125,7 @@ func start(t testing.TB, o Options, network, name, public string) *Host {
 		"--cap-add", "SYS_PTRACE", // as on a real host, root can see what another user's process runs
 		"--security-opt", "seccomp=unconfined", "--cgroupns=host", "-v", "/sys/fs/cgroup:/sys/fs/cgroup:rw",
 		"--tmpfs", "/run", "--tmpfs", "/run/lock", "--tmpfs", "/tmp", "-v", "/var/lib", "-v", "/opt",
+		"-v", "/etc", "-v", "/var/log", // faster than the image
 		"-e", "container=docker", "--stop-signal", "SIGRTMIN+3",
 	}
 	if o.Docker || o.Podman {

@@ -25,13 +25,15 @@ func NewOperator(beside *Host, theseus string) *Operator {
 	hosttest.MustCommand(t, "docker", "run", "-d", "--name", o.container, "--hostname", "laptop",
 		"--network", beside.network, "--user", "1000:1000", "--workdir", "/home/user",
 		"--security-opt", "seccomp=unconfined", "-v", "/home", "-v", "/tmp", "-v", "/usr/local/bin",
+		"-v", "/etc", "-v", programs()+":/usr", // faster than the image
+		"-v", "/dev/null:/usr/bin/docker", "-v", "/dev/null:/usr/bin/podman", "-v", "/dev/null:/usr/bin/sudo",
 		image, "sleep", "infinity")
 	hosttest.MustCommand(t, "docker", "cp", "-L", theseus, o.container+":/usr/local/bin/theseus")
 	hosttest.MustCommand(t, "docker", "cp", filepath.Join(os.Getenv("HOME"), ".ssh"), o.container+":/home/user")
 	hosttest.MustCommand(t, "docker", "exec", "--user", "root", o.container, "sh", "-ec", `
 		useradd --uid 1000 user
 		chown -R user: /home/user
-		rm -r /usr/bin/docker* /usr/bin/podman /usr/bin/sudo /srv/packages`)
+		rm -r /srv/packages`)
 	return o
 }
 
