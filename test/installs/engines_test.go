@@ -72,3 +72,31 @@ func TestPodmanWithoutItsSocket(t *testing.T) {
 	s.expectEtcd()
 	onlyTheMemberBoots()
 }
+
+// onBridge moves the container of dockerPorts to a network on which a lower address is free, and publishes no port.
+const onBridge = `set -e
+image=$(docker inspect -f '{{.Config.Image}}' etcd)
+flags=$(docker inspect -f '{{join .Args " "}}' etcd)
+docker stop etcd && docker rm etcd
+docker network create app
+docker run -d --name first --net app "$image" /usr/local/bin/etcd
+docker run -d --name etcd --net app -v /var/lib/etcd:/etcd-data "$image" /usr/local/bin/etcd $flags
+docker rm -f first`
+
+func TestContainerWhoseAddressChanges(t *testing.T) {
+	needFull(t)
+	const address = "docker inspect -f '{{.NetworkSettings.Networks.app.IPAddress}}' etcd"
+	const version = "curl -fsS -m 10 http://$(" + address + "):2379/version"
+	s := install(t, dockerPorts, 0)
+	h := s.machines[0]
+	h.Run(onBridge)
+	s.await(h, version)
+	before := h.Run(address)
+	s.operator.Run("theseus migrate --yes --no-rehearsal " + s.login(h))
+	if h.Run(address) == before {
+		t.Fatal("the container has kept its address")
+	}
+	h.Run(version + " | grep theseus")
+	s.operator.Run("theseus upgrade rollback")
+	h.Run(version + " | grep -v theseus")
+}

@@ -9,10 +9,13 @@ import (
 	"net"
 	"net/url"
 	"strconv"
+	"strings"
+	"syscall"
 
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/executor/container"
 	"theseus/internal/ops/executor/kube"
 	"theseus/internal/ops/hostshell"
 )
@@ -29,7 +32,7 @@ func (inv *Inventory) forwarder() connect.Forwarder {
 func (inv *Inventory) forwarderOf(members ...Member) *forwarder {
 	f := &forwarder{
 		hosts:   map[string]hostshell.Login{},
-		targets: map[string]string{},
+		targets: map[string]Member{},
 		pods:    &kube.Forwarder{Pods: map[string]executor.Spec{}, Proxies: cmp.Or(inv.proxies, new(kube.Proxies))},
 	}
 	for _, m := range members {
@@ -38,7 +41,7 @@ func (inv *Inventory) forwarderOf(members ...Member) *forwarder {
 		}
 		at := address(m.Endpoint)
 		if m.ForwardTo != "" {
-			f.targets[at] = m.ForwardTo
+			f.targets[at] = m
 		}
 		if m.Host.SSH != "" {
 			f.hosts[at] = LoginOf(m)
@@ -65,6 +68,9 @@ func AwaitForwards(inv *Inventory) {
 	}
 	if f, ok := inv.forwarder().(*forwarder); ok {
 		hostshell.PrepareAllForwards(maps.Values(f.hosts))
+		for _, m := range f.targets {
+			_, _ = resolveForwardTo(context.Background(), m) // connects to its engine; a request reports the error
+		}
 	}
 	inv.searches = inv.httpRoutes().searches
 	inv.awaitHTTPRoutes()
@@ -78,7 +84,7 @@ func LoginOf(m Member) hostshell.Login {
 // forwarder reaches some addresses through SSH, and leaves the rest to the forwarder of pods.
 type forwarder struct {
 	hosts   map[string]hostshell.Login // by HOST:PORT
-	targets map[string]string          // by HOST:PORT, what is dialed in its place
+	targets map[string]Member          // by HOST:PORT, those with forwardTo
 	pods    *kube.Forwarder
 }
 
@@ -91,7 +97,11 @@ func (f *forwarder) Start() error {
 // Dial implements connect.Forwarder.
 func (f *forwarder) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	login, ok := f.hosts[address]
-	address = cmp.Or(f.targets[address], address)
+	target, err := resolveForwardTo(ctx, f.targets[address])
+	if err != nil {
+		return nil, err
+	}
+	address = cmp.Or(target, address)
 	if !ok {
 		return f.pods.Dial(ctx, network, address)
 	}
@@ -105,6 +115,25 @@ func (f *forwarder) Dial(ctx context.Context, network, address string) (net.Conn
 		return nil, &diagnose.ForwardError{Err: err, Next: next}
 	}
 	return conn, err
+}
+
+// OwnContainer, as the host in forwardTo, stands for the address of the member's container.
+const OwnContainer = "container"
+
+// resolveForwardTo asks the engine for each connection, because a container can get a new address at every start.
+func resolveForwardTo(ctx context.Context, m Member) (string, error) {
+	port, ok := strings.CutPrefix(m.ForwardTo, OwnContainer+":")
+	if !ok || m.Host.Container == "" {
+		return m.ForwardTo, nil
+	}
+	ip, err := container.Address(ctx, executor.Spec(m.Host))
+	if err != nil {
+		return "", &diagnose.ForwardError{Err: err, Next: "check that the login can use the engine of " + m.Host.Container}
+	}
+	if !ip.IsValid() {
+		return "", &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+	}
+	return net.JoinHostPort(ip.String(), port), nil
 }
 
 // validateForwards checks the hosts of forwarded members, which every command needs. The endpoints are valid.

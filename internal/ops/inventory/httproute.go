@@ -137,7 +137,7 @@ func onHost(ctx context.Context, m Member, u *url.URL) (listenAddress, error) {
 	if to, ok := d.Published[uint16(port)]; ok {
 		at = listenAddress{name: to.Addr().String(), port: strconv.Itoa(int(to.Port()))}
 	} else if len(d.Addresses) > 0 {
-		at = listenAddress{name: d.Addresses[0].String(), port: at.port, internal: true}
+		at = listenAddress{name: OwnContainer, port: at.port, internal: true}
 	}
 	return at, err
 }
@@ -176,6 +176,10 @@ func (r httpRoutes) route(m Member, scheme, to string) *connect.HTTPRoute {
 	m.Endpoint = scheme + "://" + to
 	m.ForwardTo = ""
 	m.Forward = m.Forward && (m.Host.SSH != "" || m.Host.Pod != "")
+	if strings.HasPrefix(to, OwnContainer+":") {
+		m.Forward = true
+		m.ForwardTo = to
+	}
 	f := r.inv.forwarderOf(m)
 	dial := func(ctx context.Context) (net.Conn, error) { return f.Dial(ctx, "tcp", to) }
 	return &connect.HTTPRoute{Scheme: scheme, Dial: dial}

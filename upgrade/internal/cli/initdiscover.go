@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/glance"
+	"theseus/internal/facts"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostshell"
@@ -139,6 +140,9 @@ func (d *discovery) listFromAny(ctx context.Context, found []host.Found) error {
 		if denied := d.authError(err); denied != nil {
 			return denied
 		}
+		if remote.CauseOf(err) == facts.NotForLearner {
+			err = errors.New("it is a learner, which does not list the members: name the host of a voter")
+		}
 		errs = append(errs, fmt.Errorf("query %s on %s: %w", nameOf(f), hostOf(f), cmp.Or(f.SudoErr, err)))
 	}
 	return errors.Join(errs...)
@@ -179,7 +183,7 @@ func (d *discovery) connect(ctx context.Context, f host.Found) (route, uint64, e
 	var firstErr error
 	for _, r := range lists.AppendNew(ownRoutes(f, certNames, taken), d.directRoutes(f)...) {
 		id, err := d.idOver(ctx, f, r)
-		if err == nil || remote.Denied(err) {
+		if responded(err) {
 			return r, id, err
 		}
 		firstErr = cmp.Or(firstErr, err)
@@ -234,6 +238,10 @@ func (d *discovery) place(ctx context.Context, found []host.Found) {
 			}
 			continue
 		}
+		if i := slices.IndexFunc(d.members, wanted); d.members[i].IsLearner && d.auth.User != "" {
+			d.placeLearner(ctx, &d.members[i], f)
+			continue
+		}
 		r, id, err := d.connect(ctx, f)
 		if err != nil {
 			d.missed = append(d.missed, fmt.Sprintf("%s: query %s: %s", hostOf(f), nameOf(f), remote.OneLine(err)))
@@ -249,6 +257,28 @@ func (d *discovery) place(ctx context.Context, found []host.Found) {
 			}
 		}
 	}
+}
+
+// placeLearner goes by the settings of f, because etcd's learners accept no login and so may not tell their ID.
+func (d *discovery) placeLearner(ctx context.Context, m *surveyed, f host.Found) {
+	if likeness(m.Member, settingsOf(f)) == 0 {
+		return
+	}
+	m.found = &f
+	defer func(auth inventory.Auth, as glance.Login) {
+		d.auth = auth
+		d.reach.As = as
+	}(d.auth, d.reach.As)
+	d.auth = inventory.Auth{}
+	d.reach.As = glance.Login{}
+	if r, _, err := d.connect(ctx, f); responded(err) {
+		m.use(r)
+	}
+}
+
+// responded reports whether a request has reached a member, even if that refused it.
+func responded(err error) bool {
+	return err == nil || remote.Denied(err) || remote.CauseOf(err) == facts.NotForLearner
 }
 
 func (m *surveyed) use(r route) {

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"net"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/connect"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/upgrade/host"
 )
@@ -29,6 +29,8 @@ type listener struct {
 	onHost string   // HOST:PORT at which its host connects to it
 	open   string   // the address or wildcard that it is bound to on the host; empty if no other machine can connect
 	names  []string // the client URLs that the member advertises for it
+
+	unpublished bool // it is only on a network of containers
 }
 
 const defaultClientURL = "http://localhost:2379"
@@ -79,7 +81,8 @@ func listenerAt(f host.Found, u *url.URL) (l listener, reachable bool) {
 	if published, ok := f.Published[uint16(number)]; ok {
 		address = published.String()
 	} else if len(f.Addresses) > 0 {
-		l.onHost = netip.AddrPortFrom(f.Addresses[0], uint16(number)).String()
+		l.onHost = net.JoinHostPort(inventory.OwnContainer, u.Port())
+		l.unpublished = true
 		return l, isWildcard(u.Hostname()) || !isPrivateToHost(u.Hostname())
 	}
 	l.onHost = address
@@ -112,7 +115,7 @@ func ownRoutes(f host.Found, certNames, taken []string) (routes []route) {
 		}
 		for _, endpoint := range free {
 			r := route{endpoint: endpoint, forward: f.Spec.SSH != ""}
-			if endpoint != own {
+			if endpoint != own || l.unpublished {
 				r = route{endpoint: endpoint, forward: true, forwardTo: l.onHost}
 			}
 			routes = lists.AppendNew(routes, r)
@@ -141,7 +144,7 @@ func directRoutes(f host.Found) (routes []route) {
 			endpoints = slices.Clone(l.names)
 		}
 		switch {
-		case login == "":
+		case login == "" && !l.unpublished:
 			endpoints = append(endpoints, l.scheme+"://"+l.onHost)
 		case l.open == "":
 		case isWildcard(name):

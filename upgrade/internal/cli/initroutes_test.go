@@ -40,7 +40,7 @@ func TestRoutes(t *testing.T) {
 			found: serving("https://127.0.0.1:2379", "https://127.0.0.1:2379"), certNames: []string{"etcd"},
 			own: "https://127.0.0.1:2379 https://etcd:2379>127.0.0.1:2379",
 		},
-		"a bridge": {found: bridged, own: "http://etcd1:2379>172.18.0.2:2379 http://172.18.0.2:2379"},
+		"a bridge": {found: bridged, own: "http://etcd1:2379>container:2379 http://container:2379>container:2379"},
 		"a published port": {
 			found: published, own: "http://etcd1:2379>127.0.0.1:12379 http://127.0.0.1:12379", direct: "http://node1:12379",
 		},

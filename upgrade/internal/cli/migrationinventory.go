@@ -157,8 +157,11 @@ func (m *migration) writeInventory(ctx context.Context, s *survey, logins []stri
 		text += "; keep " + shortPath(s.secrets) + " out of version control"
 	}
 	fmt.Fprintln(m.Stderr, text)
-	m.inv, err = inventory.Parse(nil, m.file, []byte(s.text()))
-	return err
+	if m.inv, err = inventory.Parse(nil, m.file, []byte(s.text())); err != nil {
+		return err
+	}
+	inventory.AwaitForwards(m.inv)
+	return nil
 }
 
 // checkStateUnused keeps two clusters with the same default name from sharing a journal.

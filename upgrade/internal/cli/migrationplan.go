@@ -43,7 +43,11 @@ func (m *migration) showProposal(p proposal) (err error) {
 		fmt.Fprintf(m.Stdout, "     %s\n", line)
 	}
 	fmt.Fprintln(m.Stdout)
-	_, err = io.WriteString(m.Stdout, warningsText(p.remarks))
+	text := warningsText(p.remarks)
+	if point, _ := p.plan.PointOfNoReturn(); point.Kind == plan.Release { // the outline has no step IDs
+		text = strings.ReplaceAll(text, "step "+point.ID, "'theseus upgrade finish'")
+	}
+	_, err = io.WriteString(m.Stdout, text)
 	return err
 }
 

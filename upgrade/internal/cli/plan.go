@@ -27,7 +27,8 @@ is changed. The same cluster state always gives the same plan, so you can review
 commit it, and run it with 'theseus upgrade apply --plan'. The findings of 'theseus
 upgrade check' follow the plan (on stderr with -o json).
 
-Without --binary or a target in the inventory, the target is this program.
+Without --binary or a target in the inventory, the target is this program, which is copied
+to the hosts.
 
 'theseus upgrade apply --help' explains the version pin.`,
 		Example: help.Indent("theseus upgrade plan -f prod.yaml -o json > prod-plan.json"),

@@ -38,6 +38,7 @@ another processor, the command says why and exits with 1.
 With --with-log, the copy also gets the cluster's Raft log: a non-voting learner joins
 the real cluster, catches up, and is removed. If the rehearsal is killed during that
 time, the next one removes the learner. Without --with-log, the real cluster is only read.
+A target that the inventory does not name is copied to the hosts, so that it can be tried.
 
 If the members use TLS, the copy uses generated certificates with the same properties.
 The members' private keys are not read.
