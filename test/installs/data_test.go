@@ -122,6 +122,9 @@ func (s *site) expect(theseus, minor string) {
 	s.t.Helper()
 	s.expectData()
 	for _, e := range s.endpoints() {
+		if strings.HasSuffix(e.url, ":2380") {
+			continue // on a peer port, /version does not name the product
+		}
 		// A new cluster takes a few seconds to decide its version.
 		body := s.curl(e, `/version | grep -v -e not_decided -e '"3.0.0"'`)
 		var got struct{ Theseus, Etcdcluster string }
