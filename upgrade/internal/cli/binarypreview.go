@@ -11,12 +11,6 @@ import (
 	"theseus/upgrade/internal/gather"
 )
 
-// previewBinary is useBinary for a dry run: it writes nothing on any host, yet lets a plan be made.
-func (v *verb) previewBinary(ctx context.Context, file string) error {
-	v.dryRun = true
-	return v.useBinary(ctx, file)
-}
-
 // readLocalVersion takes the version of a target that is not on the hosts from its local file.
 func (v *verb) readLocalVersion(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)

@@ -26,7 +26,7 @@ func readPlan(j *journal.Journal[plan.Plan, plan.Step]) (plan.Plan, error) {
 
 // identify matches the plan, the inventory and the cluster, and notes what the command must preserve.
 func (r changes) identify(ctx context.Context) error {
-	j := guard{r.run}.judge(ctx)
+	j := guard(r).judge(ctx)
 	recorded := r.j.Records[0].Members
 	if identity.Foreign(recorded, j.Views) {
 		return &runner.Stop{Block: true, What: "the upgrade in " + r.o.Dir + " belongs to another cluster",

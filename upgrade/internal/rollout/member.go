@@ -22,7 +22,7 @@ func (r rollforward) chosen() ([]plan.Step, error) {
 		}
 	}
 	if r.member == "" {
-		return steps, changes{r.run}.mayBeRenamed()
+		return steps, changes(r).mayBeRenamed()
 	}
 	if !Swaps(steps, r.member) {
 		return nil, &runner.Stop{Block: true, What: "the plan of this upgrade does not change " + r.member,

@@ -61,18 +61,18 @@ func (r rollforward) preview(ctx context.Context) (steps []plan.Step, err error)
 	}
 	r.runner.Yes = true // a change that needs confirmation is shown, and its steps are listed
 	for err = errRedo; errors.Is(err, errRedo); {
-		err = changes{r.run}.redoReverted(ctx, plan.Step{})
+		err = changes(r).redoReverted(ctx, plan.Step{})
 	}
 	if err != nil {
 		return nil, err
 	}
 	steps = lists.Filter(r.turn, r.pending)
-	required := guard{r.run}.allStartable(steps)
+	required := guard(r).allStartable(steps)
 	if i := slices.Index(ids(steps), stepOf(steps, plan.Release).ID); i >= 0 {
 		if hasStep(steps, plan.Hold) || r.soaks(ctx, steps[i]) {
 			steps = steps[:i]
 		} else if i == 0 {
-			required = guard{r.run}.requires(steps[0])
+			required = guard(r).requires(steps[0])
 		}
 	}
 	r.promise.announce()

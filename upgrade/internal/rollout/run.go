@@ -327,7 +327,7 @@ func (r rollforward) walkForward(ctx context.Context) (err error) {
 	for { // at most once more for each member
 		err = r.walk(ctx, r.turn)
 		if err == nil && r.partial() { // an earlier command may have done all the steps
-			err = r.explainEnd(changes{r.run}.redoReverted(ctx, plan.Step{}))
+			err = r.explainEnd(changes(r).redoReverted(ctx, plan.Step{}))
 		}
 		if !errors.Is(err, errRedo) {
 			return err
