@@ -71,8 +71,20 @@ func (c *Call) Prompt(ctx context.Context) func(question string) bool {
 func (c *Call) ask(question string) bool {
 	defer busy.Pause()()
 	_, _ = fmt.Fprintf(c.Stdout, "%s [yes/no] ", question)
-	line, err := bufio.NewReader(os.Stdin).ReadString('\n')
-	return err == nil && strings.TrimSpace(line) == "yes"
+	return readYes(bufio.NewReader(os.Stdin), c.Stdout)
+}
+
+// readYes takes only "yes" for consent, and asks again after an answer that probably means it.
+func readYes(in *bufio.Reader, out io.Writer) bool {
+	for {
+		line, err := in.ReadString('\n')
+		answer := strings.TrimSpace(line)
+		almost := answer != "yes" && strings.HasPrefix(strings.ToLower(answer), "y")
+		if err != nil || !almost {
+			return err == nil && answer == "yes"
+		}
+		fmt.Fprint(out, `Type "yes" or "no": `)
+	}
 }
 
 // Stopped prints why a run stopped, unless the format is JSON, and returns its [command.Exit].

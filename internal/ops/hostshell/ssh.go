@@ -171,9 +171,10 @@ func (to target) loginError(err error, addKey string) error {
 	case errors.Is(err, errCertificate):
 		advice = "sign a new one for " + to.host + ", and set HostCertificate in its sshd_config"
 	case errors.Is(err, errNoKeyAccepted):
-		advice = "set host.sshKey, run ssh-add, or add the public key to authorized_keys on that host"
+		advice = "check the user in USER@HOST; then give --ssh-key or set host.sshKey, run ssh-add, " +
+			"or add the public key to authorized_keys on that host"
 	case system:
-		advice = "check host.ssh, and that sshd is running on that host"
+		advice = "check the host's name and port, and that sshd is running on that host"
 	default:
 		advice = "try `" + to.tryCommand() + "`"
 	}

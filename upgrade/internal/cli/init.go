@@ -313,10 +313,15 @@ func (s *survey) find(ctx context.Context, hosts ...string) []host.Found {
 	})
 	for i, err := range errs {
 		if err != nil {
-			s.missed = lists.AppendNew(s.missed, loginText(hosts[i])+": "+remote.OneLine(err))
+			s.missed = lists.AppendNew(s.missed, loginText(hosts[i])+": "+withoutPreamble(err, hosts[i]))
 		}
 	}
 	return slices.Concat(all...)
+}
+
+// withoutPreamble returns the text of an error of [host.Find], without the part that only repeats the login.
+func withoutPreamble(err error, login string) string {
+	return strings.TrimPrefix(remote.OneLine(err), "find members: run sh on "+login+": log in to "+login+": ")
 }
 
 // borrow takes the files of a member on this machine for those of the client, when https is

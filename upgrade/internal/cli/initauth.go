@@ -19,7 +19,11 @@ var errLoginNeedsQuorum = errors.New("that needs a login, which fails without a 
 func (s *survey) authError(err error) error {
 	switch {
 	case errors.Is(err, rpctypes.ErrAuthFailed):
-		return fmt.Errorf("%w: check --user and --password-file", &inventory.LoginError{User: s.auth.User, Cause: err})
+		rejected := &inventory.LoginError{User: s.auth.User, Cause: rpctypes.ErrAuthFailed}
+		if s.prompted {
+			return fmt.Errorf("%w: try again, or name another user with the root role with --user", rejected)
+		}
+		return fmt.Errorf("%w: check --user and --password-file", rejected)
 	case remote.Denied(err):
 		return fmt.Errorf("authentication is enabled (%s): pass a user with the root role with --user and --password-file", remote.OneLine(err))
 	}

@@ -148,6 +148,8 @@ func (d *discovery) listFromAny(ctx context.Context, found []host.Found) error {
 	return errors.Join(errs...)
 }
 
+const passwordTries = 3
+
 // listWithLogin gets the member list, and asks for root's password if the cluster needs one.
 func (d *discovery) listWithLogin(ctx context.Context, endpoint string) error {
 	var members []*pb.Member
@@ -156,7 +158,10 @@ func (d *discovery) listWithLogin(ctx context.Context, endpoint string) error {
 		return err
 	}
 	err := d.withLogin(list)
-	if needed := d.refused || remote.Denied(err); needed && d.askPassword() {
+	for range passwordTries {
+		if needed := d.refused || remote.Denied(err); !needed || !d.askPassword() {
+			break
+		}
 		err = list()
 	}
 	d.members = lists.Map(members, func(m *pb.Member) surveyed {
@@ -321,7 +326,7 @@ func (d *discovery) visitOthers(ctx context.Context) {
 	}
 }
 
-// visit tries logins until one has the process of m. Otherwise it records why each has not.
+// visit tries logins until one has the process of m. Otherwise it records the most telling failure.
 func (d *discovery) visit(ctx context.Context, m *surveyed, logins []string) {
 	before := len(d.missed)
 	for _, login := range logins {
@@ -337,8 +342,11 @@ func (d *discovery) visit(ctx context.Context, m *surveyed, logins []string) {
 			d.missed = slices.Delete(d.missed, before, failures)
 			return
 		}
-		if loggedIn && len(d.missed) == failures {
-			d.missed = append(d.missed, loginText(login)+": "+glance.Plain(m.Name)+" is not running there")
+		switch {
+		case loggedIn && len(d.missed) == failures:
+			d.missed = append(d.missed[:before], loginText(login)+": "+glance.Plain(m.Name)+" is not running there")
+		case !loggedIn:
+			d.missed = d.missed[:before+1]
 		}
 	}
 }

@@ -71,12 +71,16 @@ func (s *survey) mayCopy(question string) bool {
 	return s.copySecrets || (s.ask != nil && s.ask(question))
 }
 
-// askPassword asks for root's password unless there is a login, and reports whether it got one.
+// askPassword asks for root's password unless the command line has a login, and reports whether it got one.
 func (s *survey) askPassword() bool {
-	if s.auth.User != "" || s.ask == nil {
+	if (s.auth.User != "" && !s.prompted) || s.ask == nil {
 		return false
 	}
-	password := connflag.ReadSecret("Password of etcd's user root (to be kept in a file that only you can read): ")
+	question := "Password of etcd's user root (to be kept in a file that only you can read): "
+	if s.prompted {
+		question = "etcd rejected that password. Try again: "
+	}
+	password := connflag.ReadSecret(question)
 	if password == "" {
 		return false
 	}

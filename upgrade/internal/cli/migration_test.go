@@ -50,7 +50,7 @@ func TestMigrationChangesNothingUnasked(t *testing.T) {
 	expect(dir, "--cluster other --yes", 1, "describes the cluster unasked", written)
 	expect(dir, "--member typo --yes", 2, "the members are", written)
 	c.Members[2].Kill()
-	expect(t.TempDir(), "--cluster unasked --yes", 3, "found no process of "+c.Members[2].Name, 0)
+	expect(t.TempDir(), "--cluster unasked --yes", 3, "could not find "+c.Members[2].Name, 0)
 }
 
 // TestInitOverSSH starts from a host whose member has mutual TLS from a CA that the operator has never seen.

@@ -196,17 +196,17 @@ func (s *survey) incomplete() error {
 		lines = append(lines, "authentication is enabled: give a user with the root role with --user and --password-file")
 	}
 	if len(lost) > 0 {
-		lines = append(lines, "found no process of "+strings.Join(lost, ", "))
+		lines = append(lines, "could not find "+strings.Join(lost, ", ")+" on any host that accepted a login")
 	}
 	if len(lines) == 0 {
 		return nil
 	}
 	for _, why := range s.missed {
-		lines = append(lines, "tried:   "+why)
+		lines = append(lines, "why:     "+why)
 	}
 	if len(lost) > 0 {
 		lines = append(lines,
-			"next:    start a member that is down. For one that runs, add its host to the command as USER@HOST.",
+			"next:    fix a login that failed, or name the host in the command as USER@HOST. Start a member that is down.",
 			"         If one is gone for good, repair the cluster first; see docs/operate/membership.md")
 	}
 	return command.Exit{Code: command.CodeBlocked, Text: strings.Join(lists.Map(lines, glance.Plain), "\n")}
