@@ -121,6 +121,12 @@ func (s *Host) Interpreter(ctx context.Context, file string) string {
 	return program
 }
 
+// IsScript reports whether a file names an interpreter.
+func (s *Host) IsScript(ctx context.Context, file string) (bool, error) {
+	program, err := s.interpreter(ctx, file)
+	return program != "", err
+}
+
 // interpreter is Interpreter with an error if the read has failed. A file that is missing or may not be read
 // is no error, because it cannot be run as a script either.
 func (s *Host) interpreter(ctx context.Context, file string) (string, error) {

@@ -28,6 +28,15 @@ func StartedBy(words []*syntax.Word, chain bool) int {
 	return at
 }
 
+// ProgramSpan returns the bytes of a script that hold the first of words, and ServeWord if that follows.
+func ProgramSpan(words []*syntax.Word) (from, to int) {
+	last := words[0]
+	if len(words) > 1 && Constant(words[1]) == ServeWord {
+		last = words[1]
+	}
+	return int(words[0].Pos().Offset()), int(last.End().Offset())
+}
+
 // MemberName matches the file names of members' programs, and none of etcd's tools.
 var MemberName = lazy.Regexp(`^(etcd|theseus)([-_.\d][\w.+-]*)?$`)
 

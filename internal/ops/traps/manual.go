@@ -110,9 +110,14 @@ func (s *site) managed(ctx context.Context, files []file, harm, edit string) ([]
 }
 
 // editedInPlace finds a definition that has no drop-in, so that an upgrade has to change the installer's own file.
-func (s *site) editedInPlace(context.Context) ([]Trap, error) {
-	var what string
+func (s *site) editedInPlace(ctx context.Context) ([]Trap, error) {
+	what, err := s.startScript(ctx)
+	program := s.state.Program.String()
 	switch kind := executor.Kind(s.host.Spec.Kind); {
+	case err != nil:
+		return nil, err
+	case what != "":
+		program = "'" + s.command() + "'"
 	case kind == executor.KindRunit, kind == executor.KindS6:
 		what = path.Join(s.host.Spec.Service, "run")
 	case kind != executor.KindSystemd && s.unit() != "":
@@ -122,7 +127,29 @@ func (s *site) editedInPlace(context.Context) ([]Trap, error) {
 	}
 	return []Trap{{Kind: Managed, unseen: true,
 		Why: "an installer that writes " + what + " again brings etcd back",
-		Fix: "in that installer, replace etcd by " + s.state.Program.String()}}, nil
+		Fix: "in that installer, replace etcd by " + program}}, nil
+}
+
+// startScript returns the script of the member's unit that an upgrade edits, or "".
+func (s *site) startScript(ctx context.Context) (string, error) {
+	type scripted interface {
+		StartScript(context.Context) (string, error)
+	}
+	if unit, ok := s.x.(scripted); ok {
+		return unit.StartScript(ctx)
+	}
+	return "", nil
+}
+
+// binary returns the member's program, or else that of the package.
+func (s *site) binary() string { return cmp.Or(s.state.Program.Binary, "/usr/bin/theseus") }
+
+// command returns what stands before the member's flags.
+func (s *site) command() string {
+	if path.Base(s.binary()) == "etcd" {
+		return s.binary()
+	}
+	return s.binary() + " " + executor.ServeWord
 }
 
 // managedUnit finds a unit that such a tool defines with another program.
@@ -130,21 +157,19 @@ func (s *site) managedUnit(ctx context.Context) ([]Trap, error) {
 	if executor.Kind(s.host.Spec.Kind) != executor.KindSystemd {
 		return nil, nil
 	}
+	if file, err := s.startScript(ctx); file != "" || err != nil {
+		return nil, err // editedInPlace names it
+	}
 	files, err := s.read(ctx, opDefinition, s.unit())
 	if err != nil {
 		return nil, fmt.Errorf("read the files of %s: %w", s.unit(), err)
 	}
-	program := cmp.Or(s.state.Program.Binary, "/usr/bin/theseus") // that of the package
-	if slices.ContainsFunc(files, func(f file) bool { return strings.Contains(f.text, program) }) {
+	if slices.ContainsFunc(files, func(f file) bool { return strings.Contains(f.text, s.binary()) }) {
 		return nil, nil
 	}
 	files = append(files, file{s.state.Settings().ConfigFile(), s.state.File})
-	command := program
-	if path.Base(program) != "etcd" {
-		command += " " + executor.ServeWord
-	}
 	return s.managed(ctx, files, "brings etcd back if it rebuilds the host or purges drop-ins",
-		fmt.Sprintf("install Theseus, and put '%s' in the place of etcd in the ExecStart of %s", command, s.unit()))
+		fmt.Sprintf("install Theseus, and put '%s' in the place of etcd in the ExecStart of %s", s.command(), s.unit()))
 }
 
 // hiddenEdit finds a unit whose own command line would not take effect.

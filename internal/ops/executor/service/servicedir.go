@@ -243,11 +243,8 @@ func programIn(script string) (place, error) {
 	var found []place
 	for _, c := range calls {
 		if i := executor.StartedBy(c.Args, chain); i >= 0 {
-			last := c.Args[i]
-			if i+1 < len(c.Args) && executor.Constant(c.Args[i+1]) == executor.ServeWord {
-				last = c.Args[i+1]
-			}
-			found = append(found, place{script, int(c.Args[i].Pos().Offset()), int(last.End().Offset()), executor.Constant(c.Args[i]), c})
+			from, to := executor.ProgramSpan(c.Args[i:])
+			found = append(found, place{script, from, to, executor.Constant(c.Args[i]), c})
 		}
 	}
 	if len(found) != 1 {

@@ -47,6 +47,9 @@ func (x *systemd) Prepare(ctx context.Context, p executor.Program) (func(context
 	if err != nil {
 		return nil, err
 	}
+	if script, err := x.scriptFile(ctx, u, d); script != "" || err != nil {
+		return x.Stop, err // a script is edited only when no shell reads it
+	}
 	file, err := x.prepareRestart(ctx, u, d, p)
 	if err != nil {
 		return nil, errors.Join(err, x.RemoveFile(ctx, x.file(stagedName)))

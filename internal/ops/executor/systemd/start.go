@@ -23,12 +23,21 @@ func (x *systemd) Candidate(ctx context.Context, p executor.Program) (c executor
 	c.Volatile = "/run/"
 	c.Ready = func(context.Context) error { return u.controllable(x.unit) }
 	if !unchanged && p.Binary != defined {
-		c.Swappable = func(ctx context.Context) error { return x.swappable(ctx, p, d) }
+		c.Swappable = func(ctx context.Context) error { return x.swappable(ctx, p, u, d) }
 	}
 	return c, err
 }
 
-func (x *systemd) swappable(ctx context.Context, p executor.Program, d defined) error {
+func (x *systemd) swappable(ctx context.Context, p executor.Program, u loaded, d defined) error {
+	switch s, err := x.readScript(ctx, u, d); {
+	case err != nil:
+		return err
+	case s != nil:
+		if err := s.check(ctx, p.Binary, nil); err != nil {
+			return err
+		}
+		return x.checkSandbox(ctx, p)
+	}
 	want, err := x.dropInFor(ctx, p, d)
 	if err != nil {
 		return err

@@ -31,12 +31,14 @@ const (
 // shownProperties are what is asked of systemctl show.
 const shownProperties = "Id,LoadState,ActiveState,SubState,Result,MainPID,InvocationID,ExecMainStatus,ExecStart,ExecStop," +
 	"Environment,EnvironmentFiles,FragmentPath,DropInPaths,TimeoutStopUSec,KillSignal,SendSIGKILL,NeedDaemonReload,WorkingDirectory,Job," +
+	"KillMode," +
 	"RefuseManualStart,RefuseManualStop,BoundBy,User,Group,DynamicUser,StateDirectory,RootDirectory,RootImage,BindPaths"
 
 // systemd runs a member as a unit, through systemctl and journalctl: they are on every
 // host that has systemd and say the same over ssh as here, where D-Bus would be a second
 // way for one of the two. A swap never edits the operator's unit; the program stands in
 // one drop-in in /etc/systemd/system/UNIT.d, and a generator carries later edits of the unit past it.
+// A unit with a [startScript] has that edited instead.
 type systemd struct {
 	*executor.Host
 	executor.Trials
@@ -231,7 +233,12 @@ func (x *systemd) Inspect(ctx context.Context) (executor.State, error) {
 	if u["NeedDaemonReload"] == "yes" {
 		st.Detail += ", its files changed after systemd loaded them"
 	}
-	st.DataDir = executor.DataDir(st.Args, st.Env, l.Dir)
+	if l.Dir, err = x.inspectScript(ctx, u, d, &st, l.Dir); err != nil {
+		return st, err
+	}
+	if dir := executor.DataDir(st.Args, st.Env, l.Dir); !strings.Contains(dir, executor.Unknown) {
+		st.DataDir = dir
+	}
 	x.Host.Configured(ctx, &st, executor.From(l.Dir))
 	return st, nil
 }
@@ -264,7 +271,11 @@ func (x *systemd) process(ctx context.Context, pid, name string) (exe string, ar
 // Runs compares the files.
 func (x *systemd) Runs(ctx context.Context, p executor.Program) bool {
 	u, err := x.show(ctx)
-	return err == nil && (u.pid() == "" || x.Host.ProcessRuns(ctx, u.pid(), p.Binary))
+	if err != nil {
+		return false
+	}
+	pid, err := x.memberPID(ctx, u)
+	return err == nil && (pid == "" || x.ProcessRuns(ctx, pid, p.Binary))
 }
 
 // Stop asks systemd to stop the unit, and waits. systemd kills what has not ended after
@@ -290,6 +301,10 @@ func (x *systemd) stop(ctx context.Context, asked func()) error {
 	if err := u.controllable(x.unit); err != nil {
 		return err
 	}
+	member, err := x.memberPID(ctx, u)
+	if err != nil {
+		return err
+	}
 	if err := x.bePatient(ctx, u); err != nil {
 		return err
 	}
@@ -306,6 +321,9 @@ func (x *systemd) stop(ctx context.Context, asked func()) error {
 		u, err := x.show(ctx)
 		return err == nil && u.stopped() && u.pid() == "", err
 	}); err != nil {
+		return err
+	}
+	if err := awaitChild(ctx, x.Host, u, member); err != nil {
 		return err
 	}
 	return x.noMorePatience(ctx)
@@ -361,6 +379,14 @@ func (x *systemd) Swap(ctx context.Context, p executor.Program) error {
 	u, d, err := x.load(ctx, x.show)
 	if err != nil {
 		return err
+	}
+	if p.Binary != d.own.member() {
+		switch s, err := x.readScript(ctx, u, d); {
+		case err != nil:
+			return err
+		case s != nil:
+			return s.swap(ctx, p)
+		}
 	}
 	want, err := x.dropInFor(ctx, p, d)
 	if err != nil {
@@ -506,5 +532,5 @@ func (x *systemd) Finish(ctx context.Context) error {
 		}
 	}
 	x.syncGenerator(ctx)
-	return errors.Join(x.RemoveFile(ctx, x.file(keptName)), x.RemoveFile(ctx, x.file(stagedName)))
+	return errors.Join(x.RemoveFile(ctx, x.file(keptName)), x.RemoveFile(ctx, x.file(stagedName)), x.forgetOriginal(ctx))
 }

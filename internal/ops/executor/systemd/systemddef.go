@@ -20,12 +20,31 @@ func (x *systemd) Definition(ctx context.Context) (executor.Definition, error) {
 	if err != nil {
 		return executor.Definition{}, err
 	}
-	lines, err := x.environment(ctx, u)
+	l, err := x.startedAs(ctx, u, d)
 	if err != nil {
 		return executor.Definition{}, err
 	}
+	if l, err = x.launch(ctx, d.command(), l); err != nil {
+		return executor.Definition{}, fmt.Errorf("read %s: %w", x.unit, err)
+	}
+	def := l.OnHost(x.ReadFile)
+	def.Active = !u.stopped()
+	if u["RootDirectory"]+u["RootImage"]+u["BindPaths"] != "" {
+		def.HostPath = func(_ context.Context, name string) (string, error) {
+			return "", fmt.Errorf("%s %w, because %s sets RootDirectory, RootImage or BindPaths: remove that setting, or move the data by hand", name, executor.ErrUnreachable, x.unit)
+		}
+	}
+	return def, nil
+}
+
+// startedAs returns the variables, directory and user that systemd gives the unit's command.
+func (x *systemd) startedAs(ctx context.Context, u loaded, d defined) (executor.Launch, error) {
+	lines, err := x.environment(ctx, u)
+	if err != nil {
+		return executor.Launch{}, err
+	}
 	if lines, err = x.withManagerVariables(ctx, d.command(), lines); err != nil {
-		return executor.Definition{}, err
+		return executor.Launch{}, err
 	}
 	l := executor.Launch{Env: setting.Environment(lines), Dir: strings.TrimLeft(u["WorkingDirectory"], "!-")}
 	if l.Dir == "~" {
@@ -40,17 +59,7 @@ func (x *systemd) Definition(ctx context.Context) (executor.Definition, error) {
 	if u["DynamicUser"] != "yes" && u["User"] != "" { // systemd itself gives a dynamic user its directory
 		l.User = strings.TrimSuffix(u["User"]+":"+u["Group"], ":")
 	}
-	if l, err = x.launch(ctx, d.command(), l); err != nil {
-		return executor.Definition{}, fmt.Errorf("read %s: %w", x.unit, err)
-	}
-	def := l.OnHost(x.ReadFile)
-	def.Active = !u.stopped()
-	if u["RootDirectory"]+u["RootImage"]+u["BindPaths"] != "" {
-		def.HostPath = func(_ context.Context, name string) (string, error) {
-			return "", fmt.Errorf("%s %w, because %s sets RootDirectory, RootImage or BindPaths: remove that setting, or move the data by hand", name, executor.ErrUnreachable, x.unit)
-		}
-	}
-	return def, nil
+	return l, nil
 }
 
 // withManagerVariables adds to a unit's variables those that its command takes from systemd's own environment.

@@ -62,7 +62,11 @@ func (x *systemd) CheckSwap(ctx context.Context, program string, words []string)
 	if err != nil {
 		return err
 	}
-	if program != d.own.member() {
+	s, unreadable := x.readScript(ctx, u, d)
+	if s != nil && unreadable == nil {
+		return s.check(ctx, program, words)
+	}
+	if program != d.own.member() && unreadable == nil {
 		if _, err := swapFile(d.dropIns); err != nil {
 			return err
 		}
@@ -75,6 +79,9 @@ func (x *systemd) CheckSwap(ctx context.Context, program string, words []string)
 		if runsContainer(script) {
 			return fmt.Errorf("%s runs the member in a container that %s creates: set host.kind to docker, "+
 				"and add host.container", x.unit, d.own.member())
+		}
+		if unreadable != nil {
+			return unreadable
 		}
 		if err := x.NotLauncher(ctx, d.own.member()); err != nil {
 			return err
@@ -106,7 +113,11 @@ func (x *systemd) checkSandbox(ctx context.Context, p executor.Program) error {
 	if err != nil {
 		return err
 	}
-	if err := x.ExecutableBy(ctx, u.pid(), p.Binary); err != nil {
+	pid, err := x.memberPID(ctx, u)
+	if err != nil {
+		return err
+	}
+	if err := x.ExecutableBy(ctx, pid, p.Binary); err != nil {
 		return err
 	}
 	out, err := x.Run(ctx, "systemctl", "show", "--no-pager", "-p", strings.Join(sandboxProperties, ","), "--", x.unit)
@@ -140,7 +151,14 @@ func (x *systemd) explainTrial(ctx context.Context, u loaded, p executor.Program
 	if err != nil {
 		return err
 	}
-	if runs, err := x.tryAsUnit(ctx, d.current.member(), settings); !runs {
+	current := d.current.member()
+	switch s, err := x.readScript(ctx, u, d); {
+	case err != nil:
+		return err
+	case s != nil:
+		current = s.Call.Program // the script itself could start a second member
+	}
+	if runs, err := x.tryAsUnit(ctx, current, settings); !runs {
 		return err
 	}
 	return fmt.Errorf("%s cannot run under the settings of %s (%s): install it where the unit can execute it, "+
