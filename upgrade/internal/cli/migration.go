@@ -203,7 +203,7 @@ func (m *migration) rehearseBriefly(ctx context.Context, p proposal) error {
 	if m.verbose {
 		o.Out = m.Stdout
 	}
-	fmt.Fprintf(m.Stderr, "rehearsing on a copy of the data in %s ...\n", os.TempDir())
+	fmt.Fprintf(m.Stderr, "rehearsing the migration and a rollback on a copy in %s; this can take minutes ...\n", os.TempDir())
 	r, err := rehearsal.WithFacts(ctx, o, p.facts)
 	switch {
 	case errors.Is(err, rehearsal.ErrSkipped):
