@@ -39,6 +39,7 @@ func (m *migration) showProposal(p proposal) (err error) {
 	for i, line := range m.outline(untilFinish(shown.Steps)) {
 		fmt.Fprintf(m.Stdout, "  %d. %s\n", i+1, line)
 	}
+	fmt.Fprintln(m.Stdout, "     Meanwhile, a test client writes temporary keys to measure the effect on clients.")
 	for _, line := range rollout.TrapLines(shown, m.manual) {
 		fmt.Fprintf(m.Stdout, "     %s\n", line)
 	}
