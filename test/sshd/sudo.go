@@ -32,7 +32,7 @@ func StartWithSudo(t *testing.T, rules string) *Server {
 		cluster.Missing(t, "no sudo: apt-get install sudo")
 	}
 	if exec.Command("unshare", "-m", "true").Run() != nil {
-		t.Skip("a mount namespace needs root")
+		cluster.Missing(t, "a mount namespace needs root")
 	}
 	name, err := os.Hostname()
 	must(t, err)

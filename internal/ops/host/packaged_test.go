@@ -93,7 +93,7 @@ func TestExtractPackage(t *testing.T) {
 
 func TestPackageTrialWithNoexecTemporaryDirectory(t *testing.T) {
 	if err := exec.Command("unshare", "-m", "dpkg-deb", "--version").Run(); err != nil {
-		t.Skipf("needs dpkg-deb, and the right to mount: %v", err)
+		cluster.Missing(t, "needs dpkg-deb, and the right to mount: %v", err)
 	}
 	file := deb(t, t.TempDir(), "1", []byte("#!/bin/sh\necho it runs\n"))
 	x := WithPackages(nil, Spec{Kind: "process"}, []string{file}).(*packaged)

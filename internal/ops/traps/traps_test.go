@@ -9,6 +9,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
+	"theseus/test/cluster"
 )
 
 func localSite(t *testing.T) *site {
@@ -45,7 +46,7 @@ func removeOne(t *testing.T, s *site, c check) {
 // A package that was removed long ago still has its purge script.
 func TestRemovedPackageIsDisarmed(t *testing.T) {
 	if _, err := exec.LookPath("dpkg"); err != nil || os.Getuid() != 0 {
-		t.Skip("needs dpkg and root")
+		cluster.Missing(t, "needs dpkg and root")
 	}
 	root := t.TempDir()
 	t.Setenv("DPKG_ROOT", root)
