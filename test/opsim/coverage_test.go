@@ -20,7 +20,7 @@ var coverage = struct {
 }{runs: map[Verdict]int{}}
 
 // subjectName matches the members and the images in the name of a precondition.
-var subjectName = regexp.MustCompile(`\b(m|s|etcd-)\d\b|^(new|learner)\b|\b\w+:\S+`)
+var subjectName = regexp.MustCompile(`\b(m|s|host|etcd-)\d\b|^(new|learner)\b|\b\w+:\S+`)
 
 // wordName matches the members whose names are also words.
 var wordName = regexp.MustCompile(`\b(without|on|of) (new|learner)\b`)
