@@ -42,6 +42,10 @@ func TestReclaimDoesNotWaitOnAFullDisk(t *testing.T) {
 	reclaimUnderSteadyWrites(t, vfs.SpareBytes/2, true)
 }
 
+type fixedDisk int64
+
+func (d fixedDisk) free(string) (int64, error) { return int64(d), nil }
+
 func reclaimUnderSteadyWrites(t *testing.T, freeBytes int64, shrinks bool) {
 	short.SkipSlow(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -52,7 +56,7 @@ func reclaimUnderSteadyWrites(t *testing.T, freeBytes int64, shrinks bool) {
 		}
 		t.Cleanup(func() { _ = be.Close() })
 		s := NewMaintenance(over(t, be), MaintenanceOptions{Dir: dir, Log: zap.NewNop()})
-		s.freeBytes = func(string) (int64, error) { return freeBytes, nil }
+		s.disk = fixedDisk(freeBytes)
 		go s.Reclaim(t.Context())
 		const perSecond = 16 // values, which make a MiB
 		write := func(second, size int) {

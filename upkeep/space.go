@@ -66,7 +66,7 @@ func (s *Maintenance) Reclaim(ctx context.Context) {
 // nearlyFull reports whether the disk has little space left, or less than the file could return. The log and a
 // received snapshot cannot use the file's free pages.
 func (s *Maintenance) nearlyFull(unusedBytes int64) bool {
-	free, err := s.freeBytes(s.o.Dir)
+	free, err := s.disk.free(s.o.Dir)
 	return err == nil && free < max(vfs.SpareBytes, unusedBytes)
 }
 
