@@ -50,11 +50,7 @@ func TestPeerPortAdvertisedToClients(t *testing.T) {
 			wantURL(t, got, glance.PeerURL, m.PeerURL(), glance.Working, "")
 		}
 		says(t, top("--endpoints", c.Members[0].ClientURL()), 0, "healthy: 3 members, tolerates 1 failure; 3 warnings")
-		if b.Ours() {
-			says(t, top("--endpoints", c.Members[0].PeerURL()), 3, "not a client port")
-		} else { // etcd up to 3.5 serves clients on a peer port without TLS
-			says(t, top("--endpoints", c.Members[0].PeerURL()), 0, "healthy: 3 members")
-		}
+		says(t, top("--endpoints", c.Members[0].PeerURL()), 0, "healthy: 3 members") // both serve clients there
 	}, "3.3")
 }
 
@@ -64,6 +60,9 @@ func TestDeadPeerURL(t *testing.T) {
 		c := cluster.New(t, cluster.Options{Size: 3, Binary: b})
 		flags := []string{"--endpoints", c.Members[0].ClientURL()}
 		says(t, top(flags...), 0, "healthy: 3 members, tolerates 1 failure ")
+		if b.Ours() { // this peer port is not advertised to clients
+			says(t, top("--endpoints", c.Members[0].PeerURL()), 3, "not a client port")
+		}
 		m, dead := c.Members[2], "http://"+cluster.FreeHost(t)+":2380"
 		client := c.Client(0)
 		must(t, cluster.Change(t, func(ctx context.Context) error {

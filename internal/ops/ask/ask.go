@@ -116,10 +116,13 @@ func (a Asker) Health(ctx context.Context, m *facts.Member) error {
 	if !Quiet(m) {
 		return a.Reads(ctx, m)
 	}
-	body, _, err := Get(ctx, a.HTTP, m.Endpoint+"/health")
+	body, response, err := Get(ctx, a.HTTP, m.Endpoint+"/health")
 	if err != nil {
 		remote.SetUnhealthy(m, err)
 		return err
+	}
+	if response.StatusCode == http.StatusNotFound { // a peer port that serves clients has gRPC, but not this path
+		return a.Reads(ctx, m)
 	}
 	var h struct {
 		Health any // "true", or true in some releases
