@@ -85,6 +85,9 @@ func (v *verb) renew(ctx context.Context, o rollout.RunOptions, a applyFlags, re
 	if err != nil {
 		return plan.Plan{}, err
 	}
+	if v.nothingToDo(now.plan, a.member) { // only the copy on the hosts shows the same program under another path
+		return plan.Plan{}, nil
+	}
 	if !slices.Equal(now.effects(), reviewed.effects()) {
 		return plan.Plan{}, command.Exit{Code: command.CodeBlocked,
 			Text: "the cluster has changed since the plan was shown; no member was changed. Run the command again"}

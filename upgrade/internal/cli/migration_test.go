@@ -106,3 +106,12 @@ func TestInitOverSSH(t *testing.T) {
 		t.Errorf("without consent, the secrets are in %q, and the advice is:\n%s", s.secrets, advice)
 	}
 }
+
+func TestMigrationToTheProgramThatRuns(t *testing.T) {
+	short.SkipSlow(t)
+	cluster.New(t, cluster.Options{Token: "sameprogram"})
+	code, out := program(t, t.TempDir(), "migrate --cluster sameprogram --yes --no-rehearsal")
+	if code != 0 || !strings.Contains(out, "nothing to do") {
+		t.Errorf("exit code %d:\n%s", code, out)
+	}
+}
