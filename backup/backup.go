@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"theseus/internal/ops/backup"
-	"theseus/internal/ops/backupcmd"
+	"theseus/internal/ops/backup/commands"
 )
 
 // Main runs theseus backup with the arguments that follow that word, and returns the exit code.
-func Main(args []string, stdout, stderr io.Writer) int { return backupcmd.Main(args, stdout, stderr) }
+func Main(args []string, stdout, stderr io.Writer) int { return commands.Main(args, stdout, stderr) }
 
 // Format is the version of the manifest that this package writes.
 const Format = backup.Format

@@ -15,7 +15,7 @@ import (
 	"theseus/glance"
 	"theseus/internal/cli/command"
 	"theseus/internal/cli/help"
-	"theseus/internal/ops/backupcmd"
+	backup "theseus/internal/ops/backup/commands"
 	"theseus/internal/ops/cluster"
 	"theseus/offline"
 	"theseus/proxy"
@@ -50,7 +50,7 @@ source <(theseus completion bash)`),
 	}
 	group("Servers", append(proxyCommands(), serveCommand("theseus serve"))...)
 	group("Data", ctl.Command("theseus ctl"), offline.Command("theseus offline"))
-	group("Operations", upgrade.MigrateCommand(), upgrade.Command(), cluster.Command(), backupcmd.Command(),
+	group("Operations", upgrade.MigrateCommand(), upgrade.Command(), cluster.Command(), backup.Command(),
 		console.Command(), glance.Command(), explain.Command())
 	group("Other", bench.Command(), completionCommand(), docsCommand(), versionCommand())
 	return root

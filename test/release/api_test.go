@@ -47,7 +47,8 @@ var typeName = regexp.MustCompile(`[\w./-]+\.\w+`)
 
 // movedPackages are the internal packages whose types appear in a released signature without an alias.
 var movedPackages = strings.NewReplacer("internal/v2store.", "internal/v2/store.", "internal/v2stats.", "internal/v2/stats.",
-	"internal/v2client.", "internal/v2/client.", "internal/v2tree.", "internal/v2/tree.")
+	"internal/v2client.", "internal/v2/client.", "internal/v2tree.", "internal/v2/tree.",
+	"internal/ops/backuphealth.", "internal/ops/backup/liveness.")
 
 // missing returns the lines of a released API list that the current list does not satisfy.
 func missing(released, current []string) []string {

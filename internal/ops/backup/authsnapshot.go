@@ -10,7 +10,7 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/authstate"
-	"theseus/internal/ops/backupauth"
+	"theseus/internal/ops/backup/authwatch"
 	"theseus/internal/ops/remote"
 )
 
@@ -54,6 +54,6 @@ func readAuth(b *backend.Backend) (state *authstate.State, err error) {
 }
 
 // authBase describes a full backup to the watcher of users and roles.
-func (m *Manifest) authBase() *backupauth.Base {
-	return &backupauth.Base{Auth: m.Auth, Size: m.Size, Precedes: m.precedes}
+func (m *Manifest) authBase() *authwatch.Base {
+	return &authwatch.Base{Auth: m.Auth, Size: m.Size, Precedes: m.precedes}
 }

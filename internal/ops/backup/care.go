@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"theseus/internal/meter"
-	"theseus/internal/ops/backuphealth"
+	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/lists"
 	"theseus/internal/wait"
 	"theseus/segment"
@@ -121,11 +121,11 @@ func (r *runner) proofs(ctx context.Context) {
 		r.g.failed.Set(meter.Truth(err != nil))
 		if err != nil {
 			next = min(every, soonProof)
-			r.o.Health.Set(backuphealth.Verifying, "verification failed: "+oneLine(err))
+			r.o.Health.Set(liveness.Verifying, "verification failed: "+oneLine(err))
 			r.o.Tell("VERIFICATION FAILED: " + oneLine(err))
 			continue
 		}
-		r.o.Health.Set(backuphealth.Verifying, "")
+		r.o.Health.Set(liveness.Verifying, "")
 		next, newest = every, id
 		r.g.proof.SetToCurrentTime()
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/ops/backupowner"
+	"theseus/internal/ops/backup/ownership"
 )
 
 // superseded reports whether a restored cluster had replaced that of backup i by a time; zero is now.
@@ -20,7 +20,7 @@ func (p *past) superseded(i int, by time.Time) bool {
 // keepSuperseded backs up a superseded cluster as a separate history, once after each backup of the owner.
 // That saves what clients write to it, and tells the archive's readers that it runs.
 func (r *runner) keepSuperseded(ctx context.Context, refusal error) {
-	if !errors.Is(refusal, backupowner.ErrSuperseded) {
+	if !errors.Is(refusal, ownership.ErrSuperseded) {
 		return
 	}
 	if f, err := Latest(ctx, r.o.Archive, r.o.Cluster); err != nil || !f.Superseded.IsZero() {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/ops/backupsource"
+	"theseus/internal/ops/backup/sources"
 	v2client "theseus/internal/v2/client"
 	"theseus/version"
 )
@@ -17,7 +17,7 @@ func (t *taking) useEtcd2(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, liveTimeout)
 	defer cancel()
-	s := &backupsource.Etcd2{Client: v2client.Client{Endpoint: t.o.Endpoint, HTTP: t.o.V2.HTTP}}
+	s := &sources.Etcd2{Client: v2client.Client{Endpoint: t.o.Endpoint, HTTP: t.o.V2.HTTP}}
 	s.Client.User, s.Client.Password = t.o.V2.User, t.o.V2.Password
 	if v2Only(s.ClusterVersion(ctx)) { // without a response, gRPC reports the problem
 		t.o.Source = s

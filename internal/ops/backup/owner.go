@@ -8,24 +8,24 @@ import (
 	"time"
 
 	"theseus/internal/memberurl"
-	"theseus/internal/ops/backupowner"
-	"theseus/internal/ops/backupsource"
+	"theseus/internal/ops/backup/ownership"
+	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/segment"
 )
 
 // ErrOtherCluster means that the name in the archive belongs to another cluster.
-var ErrOtherCluster = backupowner.ErrOtherCluster
+var ErrOtherCluster = ownership.ErrOtherCluster
 
 // ErrNoQuorum means that the source may be behind the cluster, and that RequireQuorum is set.
-var ErrNoQuorum = backupsource.ErrNoQuorum
+var ErrNoQuorum = sources.ErrNoQuorum
 
 // ownerSilence is how long after its last archived record a cluster counts as running.
 const ownerSilence = idleEvery + 15*time.Second
 
-func identity(m Manifest) backupowner.Cluster {
-	c := backupowner.Cluster{ID: m.ClusterID, Continues: m.Continues, Separate: m.Separate, Term: m.Term}
+func identity(m Manifest) ownership.Cluster {
+	c := ownership.Cluster{ID: m.ClusterID, Continues: m.Continues, Separate: m.Separate, Term: m.Term}
 	for _, member := range m.Members {
 		c.Members = append(c.Members, member.ID)
 		c.PeerURLs = append(c.PeerURLs, memberurl.All(member.PeerURLs)...)
@@ -45,23 +45,23 @@ func owned(all []Manifest) []Manifest {
 // admit marks or refuses a cluster whose name in the archive belongs to another one.
 func (t *taking) admit(ctx context.Context) error {
 	if want := t.o.logCluster; want != 0 && want != t.m.ClusterID {
-		return backupsource.Fault{Err: fmt.Errorf("%s is in cluster %s, not %s", t.o.Endpoint, t.m.ClusterID, want)}
+		return sources.Fault{Err: fmt.Errorf("%s is in cluster %s, not %s", t.o.Endpoint, t.m.ClusterID, want)}
 	}
 	listed, err := List(ctx, t.o.Archive)
 	if ctx.Err() != nil { // otherwise, a damaged manifest must not stop new backups
 		return remote.Explain(ctx, err)
 	}
 	all := slices.DeleteFunc(listed, func(m Manifest) bool { return m.Cluster != t.o.Cluster })
-	evidence := backupowner.Evidence{
+	evidence := ownership.Evidence{
 		SameData: func() (bool, error) { return t.sameData(ctx) },
-		Gone:     func(owner backupowner.Cluster) error { return t.gone(ctx, owner) },
+		Gone:     func(owner ownership.Cluster) error { return t.gone(ctx, owner) },
 	}
 	history := lists.Map(all, identity)
-	err = backupowner.CheckDescent(history, identity(t.m))
+	err = ownership.CheckDescent(history, identity(t.m))
 	if byOperator := t.o.ReplaceCluster && t.o.logCluster == 0; err == nil || byOperator {
-		t.m.Continues, err = backupowner.Admit(history, identity(t.m), t.o.ReplaceCluster, evidence)
+		t.m.Continues, err = ownership.Admit(history, identity(t.m), t.o.ReplaceCluster, evidence)
 	}
-	t.m.Superseded = errors.Is(err, backupowner.ErrSuperseded)
+	t.m.Superseded = errors.Is(err, ownership.ErrSuperseded)
 	if errors.Is(err, ErrOtherCluster) && !t.o.RequireOwner {
 		t.m.Separate, err = true, nil
 	}
@@ -74,15 +74,15 @@ func (t *taking) admit(ctx context.Context) error {
 
 // sameData reports whether the source descends from the archive's latest state.
 func (t *taking) sameData(ctx context.Context) (bool, error) {
-	live, ok := t.o.Source.(backupsource.Reader)
+	live, ok := t.o.Source.(sources.Reader)
 	if !ok {
-		return false, backupsource.ErrCannotRead
+		return false, sources.ErrCannotRead
 	}
 	p, err := openPast(ctx, t.o.Archive, t.o.Cluster)
 	if err != nil {
 		return false, err
 	}
-	var sample backupowner.Sample
+	var sample ownership.Sample
 	add := func(rev int64, deleted bool, kv []byte, _ *segment.Change) error {
 		sample.Add(rev, deleted, kv)
 		return nil
@@ -98,18 +98,18 @@ func (t *taking) sameData(ctx context.Context) (bool, error) {
 }
 
 // gone returns nil if there is no sign that the owner of the name still runs.
-func (t *taking) gone(ctx context.Context, owner backupowner.Cluster) error {
+func (t *taking) gone(ctx context.Context, owner ownership.Cluster) error {
 	if owner.ID == t.lost {
 		return nil
 	}
 	live := identity(t.m)
-	live.ClientURLs = append(live.ClientURLs, backupsource.URL(t.o.Endpoint))
-	if address := backupowner.Listening(ctx, owner, live); address != "" {
+	live.ClientURLs = append(live.ClientURLs, sources.URL(t.o.Endpoint))
+	if address := ownership.Listening(ctx, owner, live); address != "" {
 		return fmt.Errorf("that cluster still listens at %s", address)
 	}
 	f, err := Latest(ctx, t.o.Archive, t.o.Cluster)
 	if err == nil && time.Since(f.Changes) < ownerSilence {
-		return backupowner.ErrRecentOwner
+		return ownership.ErrRecentOwner
 	}
 	return err
 }

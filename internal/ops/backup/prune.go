@@ -14,7 +14,7 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/cli/bytesize"
-	"theseus/internal/ops/backupowner"
+	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/lists"
 	"theseus/internal/parse"
 )
@@ -199,7 +199,7 @@ func Prune(ctx context.Context, archive, cluster string, k Keep, dry bool) ([]Fa
 		all = append(all, k.judge(time.Now(), backups, nil)...)
 	}
 	for name, backups := range named { // of logs without any full backup nothing is known
-		lines := backupowner.Lines(lists.Map(backups, identity))
+		lines := ownership.Lines(lists.Map(backups, identity))
 		for _, line := range slices.Compact(slices.Sorted(maps.Values(lines))) {
 			other := func(l *Log) bool { return l.Head.Cluster != name || lines[l.Head.ClusterID] != line }
 			all = append(all, k.judge(time.Now(),

@@ -14,9 +14,9 @@ import (
 	"theseus/archive"
 	"theseus/follow"
 	"theseus/internal/hexid"
-	"theseus/internal/ops/backupauth"
-	"theseus/internal/ops/backuphealth"
-	"theseus/internal/ops/backuproute"
+	"theseus/internal/ops/backup/authwatch"
+	"theseus/internal/ops/backup/liveness"
+	"theseus/internal/ops/backup/routing"
 	"theseus/internal/wait"
 	"theseus/segment"
 )
@@ -44,10 +44,10 @@ type RunOptions struct {
 }
 
 // Access is how Run reaches a cluster.
-type Access = backuproute.Access
+type Access = routing.Access
 
 // Health says whether a Run is archiving.
-type Health = backuphealth.Health
+type Health = liveness.Health
 
 const noFullYet = "no full backup leads to the archived changes yet"
 
@@ -64,8 +64,8 @@ type runner struct {
 	store archive.Store
 	w     writer
 	g     gauges
-	auth  backupauth.Watcher
-	route backuproute.Route
+	auth  authwatch.Watcher
+	route routing.Route
 
 	proving  sync.Mutex // nothing is removed while it is read
 	pruneDue chan struct{}
@@ -106,7 +106,7 @@ func Run(ctx context.Context, o RunOptions) error {
 	r.g = newGauges(o.Care, o.Cluster)
 	r.w = writer{store: store, written: r.g.reached, lag: o.Lag - beat(o.Lag), tell: o.Tell, ttl: r.timesToLive, auth: r.auth.Take}
 	r.w.health = o.Health
-	r.auth = backupauth.Watcher{
+	r.auth = authwatch.Watcher{
 		Route: &r.route, Health: o.Health, Lag: o.Lag, Pause: beat(o.Lag), Tell: o.Tell, Download: download,
 	}
 	r.route.Update(Access{Endpoints: o.Endpoints, Connect: o.Connect, Anonymous: o.Anonymous, V2: o.V2})
@@ -174,10 +174,10 @@ func (r *runner) resume(ctx context.Context) (follow.Place, error) {
 	}
 	r.o.Tell(fmt.Sprintf("resuming after revision %d, seen %s", last.Tail.Last, last.Tail.Until.Format(time.RFC3339)))
 	r.log, r.cluster, r.due = r.w.log, now.cluster, time.Now()
-	r.o.Health.Set(backuphealth.TakingFull, noFullYet)
+	r.o.Health.Set(liveness.TakingFull, noFullYet)
 	for _, m := range backups {
 		if l := logOf(all, &m); l != nil && l.end() == last {
-			r.o.Health.Set(backuphealth.TakingFull, "")
+			r.o.Health.Set(liveness.TakingFull, "")
 			r.due = m.Taken.Add(r.o.FullEvery)
 			r.auth.Full.Store(m.authBase())
 		}
@@ -196,7 +196,7 @@ func (r *runner) begin(ctx context.Context, at head, gap string) (follow.Place, 
 	}
 	r.mu.Lock()
 	r.log, r.cluster, r.due, r.rotate = r.w.log, at.cluster, time.Now(), false
-	r.o.Health.Set(backuphealth.TakingFull, noFullYet)
+	r.o.Health.Set(liveness.TakingFull, noFullYet)
 	r.auth.Full.Store(nil)
 	r.auth.Confirmed = time.Now()
 	r.mu.Unlock()
@@ -224,7 +224,7 @@ func (r *runner) follow(ctx context.Context, place follow.Place) error {
 		if err := r.flush(ctx); err != nil {
 			return err
 		}
-		r.o.Health.Set(backuphealth.TakingFull, noFullYet)
+		r.o.Health.Set(liveness.TakingFull, noFullYet)
 		if s.successor == nil {
 			now, err := r.find(ctx)
 			if err != nil {
@@ -304,10 +304,10 @@ func (r *runner) fulls(ctx context.Context) {
 		case err != nil:
 			pause = min(4*pause, retryFull)
 			r.due = time.Now().Add(min(r.o.FullEvery, pause))
-			r.o.Health.Set(backuphealth.TakingFull, "full backup failed: "+oneLine(err))
+			r.o.Health.Set(liveness.TakingFull, "full backup failed: "+oneLine(err))
 		default:
 			pause = firstPause
-			r.o.Health.Set(backuphealth.TakingFull, "")
+			r.o.Health.Set(liveness.TakingFull, "")
 			r.due, r.rotate = time.Now().Add(r.o.FullEvery), true
 			r.auth.Full.Store(m.authBase())
 		}

@@ -11,9 +11,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/follow"
-	"theseus/internal/ops/backupauth"
-	"theseus/internal/ops/backuphealth"
-	"theseus/internal/ops/backupowner"
+	"theseus/internal/ops/backup/authwatch"
+	"theseus/internal/ops/backup/liveness"
+	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/remote"
 	"theseus/internal/wait"
 )
@@ -43,10 +43,10 @@ func (r *runner) find(ctx context.Context) (head, error) {
 		switch {
 		case err == nil:
 			return h, nil
-		case errors.Is(err, backupowner.ErrRecentOwner) && time.Since(began) < 2*ownerSilence:
+		case errors.Is(err, ownership.ErrRecentOwner) && time.Since(began) < 2*ownerSilence:
 		case starting && remote.Denied(err):
 			return h, fmt.Errorf("%w: set --user and --password-file to a user with the root role", err)
-		case errors.Is(err, backupowner.ErrSuperseded): // nobody may have started it, so the health check must tell
+		case errors.Is(err, ownership.ErrSuperseded): // nobody may have started it, so the health check must tell
 			r.keepSuperseded(ctx, err)
 			pause = admitEvery
 		case mistaken:
@@ -73,7 +73,7 @@ func (r *runner) askAll(ctx context.Context, endpoints []string) (_ head, failed
 		refused := remote.Denied(err) || errors.Is(err, ErrOtherCluster)
 		if failed == nil || refused {
 			failed = fmt.Errorf("query %s: %w", endpoint, err)
-			r.o.Health.Set(backuphealth.Following, oneLine(failed))
+			r.o.Health.Set(liveness.Following, oneLine(failed))
 		}
 		state := "is not responding"
 		if refused {
@@ -142,9 +142,9 @@ func (s *search) lose(ctx context.Context, endpoint string, why error) {
 	if errors.Is(why, follow.ErrOtherCluster) && slices.Contains(s.route.Given(), endpoint) {
 		s.strangers = append(s.strangers, endpoint)
 	}
-	reason := oneLine(why) + backupauth.LoginHint(why)
+	reason := oneLine(why) + authwatch.LoginHint(why)
 	if s.refusal == nil {
-		s.o.Health.Set(backuphealth.Following, fmt.Sprintf("cannot follow %s: %s", endpoint, reason))
+		s.o.Health.Set(liveness.Following, fmt.Sprintf("cannot follow %s: %s", endpoint, reason))
 	}
 	s.once(fmt.Sprintf("lost %s, trying another member: %s", endpoint, reason))
 	_ = s.flush(ctx) // fails with ctx only, or again

@@ -22,7 +22,7 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/etcderr"
-	"theseus/internal/ops/backupsource"
+	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/progress"
 	"theseus/internal/ops/remote"
 	"theseus/internal/pace"
@@ -156,13 +156,13 @@ func Take(ctx context.Context, o Options) (Manifest, error) {
 	}
 	t.useEtcd2(ctx)
 	if err := t.ask(ctx); err != nil {
-		return Manifest{}, backupsource.Fault{Err: fmt.Errorf("query %s: %w", o.Endpoint, err)}
+		return Manifest{}, sources.Fault{Err: fmt.Errorf("query %s: %w", o.Endpoint, err)}
 	}
 	if err := t.confirm(ctx); err != nil {
-		return Manifest{}, backupsource.Fault{Err: fmt.Errorf("query %s: %w", o.Endpoint, err)}
+		return Manifest{}, sources.Fault{Err: fmt.Errorf("query %s: %w", o.Endpoint, err)}
 	}
 	if err := t.compareRevisions(ctx); err != nil {
-		return Manifest{}, backupsource.Fault{Err: err}
+		return Manifest{}, sources.Fault{Err: err}
 	}
 	if err := t.admit(ctx); err != nil {
 		return Manifest{}, err
@@ -195,20 +195,20 @@ type Dial func(ctx context.Context, endpoint string) (*clientv3.Client, error)
 
 // TakeFromBest is Take that chooses Source and Endpoint among the Witnesses.
 func TakeFromBest(ctx context.Context, o Options, dial Dial) (m Manifest, err error) {
-	probe := func(ctx context.Context, endpoint string) backupsource.State {
+	probe := func(ctx context.Context, endpoint string) sources.State {
 		cli, err := dial(ctx, endpoint)
 		if err != nil {
-			return backupsource.State{Err: err}
+			return sources.State{Err: err}
 		}
 		defer func() { _ = cli.Close() }()
 		t := &taking{o: Options{Source: cli, Endpoint: endpoint, V2: o.V2}}
 		t.useEtcd2(ctx)
-		return backupsource.Probe(ctx, t.o.Source, endpoint)
+		return sources.Probe(ctx, t.o.Source, endpoint)
 	}
 	take := func(endpoint string, stale bool) error {
 		cli, err := dial(ctx, endpoint)
 		if err != nil {
-			return backupsource.Fault{Err: err}
+			return sources.Fault{Err: err}
 		}
 		defer func() { _ = cli.Close() }()
 		one := o
@@ -216,7 +216,7 @@ func TakeFromBest(ctx context.Context, o Options, dial Dial) (m Manifest, err er
 		m, err = Take(ctx, one)
 		return err
 	}
-	err = backupsource.Choice{Endpoints: o.Witnesses, AllowStale: !o.RequireQuorum, Probe: probe, Take: take}.Run(ctx)
+	err = sources.Choice{Endpoints: o.Witnesses, AllowStale: !o.RequireQuorum, Probe: probe, Take: take}.Run(ctx)
 	return m, err
 }
 
@@ -270,8 +270,8 @@ func (t *taking) ask(ctx context.Context) error {
 
 // confirm establishes that the source has every acknowledged write, or marks the backup.
 func (t *taking) confirm(ctx context.Context) (err error) {
-	t.floor, err = backupsource.Confirm(ctx, t.o.Source)
-	if errors.Is(err, backupsource.ErrCannotRead) || (!t.o.RequireQuorum && errors.Is(err, ErrNoQuorum)) {
+	t.floor, err = sources.Confirm(ctx, t.o.Source)
+	if errors.Is(err, sources.ErrCannotRead) || (!t.o.RequireQuorum && errors.Is(err, ErrNoQuorum)) {
 		t.m.Stale, err = true, nil
 	}
 	return err
@@ -315,14 +315,14 @@ func (t *taking) stream(ctx context.Context, to io.Writer) error {
 	defer stall.Stop()
 	snapshot, err := t.o.Source.Snapshot(ctx)
 	if err != nil {
-		return backupsource.Fault{Err: remote.Explain(ctx, err)}
+		return sources.Fault{Err: remote.Explain(ctx, err)}
 	}
 	defer snapshot.Close() //nolint:errcheck // only read
 	r := io.Reader(snapshot)
 	if paced {
 		r = pace.Reader(ctx, r)
 	}
-	sum := backupsource.NewChecksum()
+	sum := sources.NewChecksum()
 	to = io.MultiWriter(sum, progress.Begin(ctx, "receiving the snapshot", t.total), to)
 	buf := make([]byte, chunkBytes)
 	for {
@@ -337,14 +337,14 @@ func (t *taking) stream(ctx context.Context, to io.Writer) error {
 			break
 		}
 		if err != nil {
-			return backupsource.Fault{Err: remote.Explain(ctx, err)}
+			return sources.Fault{Err: remote.Explain(ctx, err)}
 		}
 	}
 	t.m.Taken = time.Now().UTC().Truncate(time.Second)
 	whole, _, matches := sum.End()
 	t.m.SHA256 = hex.EncodeToString(whole)
 	if t.m.Size%512 != sha256.Size || !matches {
-		return backupsource.Fault{Err: fmt.Errorf("the %d bytes received do not end with a matching checksum: "+
+		return sources.Fault{Err: fmt.Errorf("the %d bytes received do not end with a matching checksum: "+
 			"try again, or use another member", t.m.Size)}
 	}
 	return nil
@@ -378,7 +378,7 @@ func (t *taking) prove(ctx context.Context, path string) (err error) {
 		t.m.Keys--
 	}
 	if s.revision < t.floor {
-		return backupsource.Fault{Err: fmt.Errorf("the snapshot ends at revision %d, before %d", s.revision, t.floor)}
+		return sources.Fault{Err: fmt.Errorf("the snapshot ends at revision %d, before %d", s.revision, t.floor)}
 	}
 	auth, err := readAuth(s.b)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/internal/ops/backup"
-	"theseus/internal/ops/backupcmd"
+	"theseus/internal/ops/backup/commands"
 	"theseus/internal/vfs"
 	"theseus/internal/vfs/vfstest"
 	"theseus/test/cluster"
@@ -444,7 +444,7 @@ func TestCommand(t *testing.T) {
 		{"verify stray --archive " + archive, 2, "", "takes only flags"},
 	} {
 		var out, errs bytes.Buffer
-		code := backupcmd.Main(strings.Fields(k.args), &out, &errs)
+		code := commands.Main(strings.Fields(k.args), &out, &errs)
 		if code != k.code || !strings.Contains(out.String(), k.out) || !strings.Contains(errs.String(), k.errs) {
 			t.Errorf("%q: exit code %d\n%s%s", k.args, code, out.String(), errs.String())
 		}

@@ -9,7 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/backup"
-	"theseus/internal/ops/backupcmd"
+	"theseus/internal/ops/backup/commands"
 	"theseus/test/cluster"
 )
 
@@ -17,7 +17,7 @@ import (
 func succeeds(t *testing.T, args ...string) string {
 	t.Helper()
 	var out, errs strings.Builder
-	if code := backupcmd.Main(args, &out, &errs); code != 0 {
+	if code := commands.Main(args, &out, &errs); code != 0 {
 		t.Fatalf("%q: exit code %d\n%s%s", args, code, &out, &errs)
 	}
 	return out.String()

@@ -15,8 +15,8 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/cli/plural"
-	"theseus/internal/ops/backuproute"
-	"theseus/internal/ops/backupsource"
+	"theseus/internal/ops/backup/routing"
+	"theseus/internal/ops/backup/sources"
 	v2client "theseus/internal/v2/client"
 	v2tree "theseus/internal/v2/tree"
 	"theseus/internal/vfs"
@@ -31,7 +31,7 @@ const v2Suffix = ".v2"
 const maxV2Bytes = 2*v2client.MaxReplyBytes - 1
 
 // V2Options say how the members' v2 API is reached.
-type V2Options = backuproute.V2Options
+type V2Options = routing.V2Options
 
 // V2Store describes the v2 data of a backup, which is in the file ID.v2.
 type V2Store struct {
@@ -179,7 +179,7 @@ func (t *taking) readV2(ctx context.Context) []v2Copy {
 		c, o := &copies[i], t.o.V2
 		client := v2client.Client{HTTP: o.HTTP, User: o.User, Password: o.Password, OrGuest: true}
 		c.from = v2tree.Source{Name: endpoint, Hidden: o.Hidden, Client: client}
-		c.from.Endpoint = backupsource.URL(endpoint)
+		c.from.Endpoint = sources.URL(endpoint)
 		wg.Go(func() {
 			if _, c.err = t.status(ctx, endpoint); c.err == nil {
 				c.tree, c.err = c.from.Read(ctx)

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/internal/facts"
-	"theseus/internal/ops/backupsource"
+	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/pace"
@@ -25,7 +25,7 @@ import (
 
 // compareRevisions rejects a source whose revision shows that its data is not that of most members.
 func (t *taking) compareRevisions(ctx context.Context) error {
-	t.revisions = backupsource.Compare(ctx, t.o.Source, t.o.Witnesses, t.o.Connect)
+	t.revisions = sources.Compare(ctx, t.o.Source, t.o.Witnesses, t.o.Connect)
 	if f, differs := t.revisions.Differs(t.o.Endpoint); differs {
 		return fmt.Errorf("%w: %s: run theseus upgrade check to find the inconsistent member", ErrDiffers, f.Why)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/hexid"
-	"theseus/internal/ops/backuphealth"
+	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/remote"
 	"theseus/internal/vfs"
 	"theseus/internal/wait"
@@ -191,7 +191,7 @@ func (w *writer) write(ctx context.Context) error {
 func (w *writer) put(ctx context.Context, name string, file []byte) error {
 	limit := createTimeout + time.Duration(len(file)>>20)*time.Second // an archive that never responds is reported too
 	pause, since := firstPause, time.Now()
-	defer w.health.Set(backuphealth.Writing, "")
+	defer w.health.Set(liveness.Writing, "")
 	for {
 		err := remote.Bounded(ctx, limit, func(ctx context.Context) error { return create(ctx, w.store, name, file) })
 		switch {
@@ -211,7 +211,7 @@ func (w *writer) put(ctx context.Context, name string, file []byte) error {
 			}
 			w.tell(fmt.Sprintf("cannot write to the archive; reading from the cluster is paused until a write succeeds: %v: %s", err, hint))
 		}
-		w.health.Set(backuphealth.Writing, "cannot write to the archive: "+oneLine(err))
+		w.health.Set(liveness.Writing, "cannot write to the archive: "+oneLine(err))
 		wait.Pause(ctx, pause)
 		pause = min(2*pause, longPause)
 	}

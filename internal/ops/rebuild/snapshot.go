@@ -12,7 +12,7 @@ import (
 	"theseus/backend"
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/compressed"
-	"theseus/internal/ops/backupsource"
+	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/progress"
 	"theseus/internal/vfs"
 )
@@ -46,7 +46,7 @@ func CopySnapshot(ctx context.Context, from, to string, limitBytes int64) (s Sna
 	if err != nil {
 		return s, err
 	}
-	sum := backupsource.NewChecksum()
+	sum := sources.NewChecksum()
 	size, err := expand(ctx, io.MultiWriter(file, sum), from, limitBytes)
 	if err := errors.Join(err, file.Close()); err != nil {
 		return s, err

@@ -9,7 +9,7 @@ import (
 
 	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
-	"theseus/internal/ops/backupowner"
+	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/remote"
 )
@@ -75,11 +75,11 @@ func (o *options) compareOtherNames(ctx context.Context, env *frame.Env, p *fram
 // archiveEnds returns, for each name, the end of the backups of the clusters with these IDs, and of those
 // that they were restored from or as. backups has the oldest first.
 func archiveEnds(backups []backup.Listed, clusterIDs ...uint64) []archiveEnd {
-	var history []backupowner.Cluster
+	var history []ownership.Cluster
 	for i := range backups {
-		history = append(history, backupowner.Cluster{ID: backups[i].ClusterID, Continues: backups[i].Continues})
+		history = append(history, ownership.Cluster{ID: backups[i].ClusterID, Continues: backups[i].Continues})
 	}
-	lines, byName := backupowner.Lines(history), map[string]archiveEnd{}
+	lines, byName := ownership.Lines(history), map[string]archiveEnd{}
 	for i := range backups {
 		b := &backups[i]
 		if !slices.ContainsFunc(clusterIDs, func(id uint64) bool { return lines[hexid.ID(id)] == lines[b.ClusterID] }) {

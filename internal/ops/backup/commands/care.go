@@ -1,0 +1,132 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"text/tabwriter"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"theseus/internal/cli/bytesize"
+	"theseus/internal/ops/backup"
+)
+
+// headerTimeout bounds the wait for the headers of a metrics request.
+const headerTimeout = 10 * time.Second
+
+// careFlags are those of Care, of prune and verify, and --dry-run of undelete.
+type careFlags struct {
+	care        backup.Care
+	dry, all    bool
+	metricsURLs string
+}
+
+func (c *call) verifyAll(ctx context.Context) error {
+	type result struct {
+		ID  string `json:"id"`
+		Err string `json:"err,omitempty"`
+	}
+	bad, err := backup.VerifyAll(ctx, c.archive, c.cluster, func(m *backup.Manifest, err error) {
+		r, line := result{ID: m.ID}, "good  "+m.String()
+		if err != nil {
+			r.Err = strings.Join(strings.Fields(err.Error()), " ")
+			line = "BAD   " + m.ID + ": " + r.Err
+		}
+		if c.format == "json" {
+			_ = encodeLine(c.stdout, r)
+			return
+		}
+		_, _ = fmt.Fprintln(c.stdout, line)
+	})
+	if err == nil && bad > 0 {
+		err = fmt.Errorf("%d backups failed verification: do not use them, and take a new backup now", bad)
+	}
+	return err
+}
+
+func (c *call) prune(ctx context.Context) error {
+	all, err := backup.Prune(ctx, c.archive, c.cluster, c.care.Keep, c.dry)
+	if c.format == "json" {
+		return errors.Join(encode(c.stdout, append([]backup.Fate{}, all...)), err)
+	}
+	showFates(c.stdout, all)
+	if err != nil {
+		return err
+	}
+	verb := "removed: "
+	if c.dry {
+		verb = "--dry-run: nothing was removed; would remove: "
+	}
+	_, err = fmt.Fprintln(c.stdout, verb+backup.PruneSummary(all))
+	return err
+}
+
+func showFates(to io.Writer, all []backup.Fate) {
+	w := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
+	for i := range all {
+		f, what, why := &all[i], "keep", strings.Join(all[i].Kept, ", ")
+		why = strings.Replace(why, "last proven", "last verified", 1) // the JSON value is released and stays
+		if f.Gone() {
+			what = "remove"
+		} else if f.Locked != "" {
+			why = f.Locked
+		}
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", what, f.Name, f.Until.UTC().Format(time.RFC3339), bytesize.Text(f.Size),
+			strings.TrimPrefix(why+backup.StaleText(f.Stale), "; "))
+	}
+	_ = w.Flush() // fails with stdout, where nobody reads then
+}
+
+// serveMetrics answers Prometheus at http://HOST:PORT/metrics, of one or more URLs as in
+// etcd's flag of that name, until stop is called. It also serves /health.
+func serveMetrics(urls string, health *backup.Health) (r prometheus.Registerer, stop func(), err error) {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
+	mux := http.NewServeMux()
+	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))
+	mux.HandleFunc("/health", func(w http.ResponseWriter, _ *http.Request) { writeHealth(w, health.Err()) })
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: headerTimeout}
+	var all sync.WaitGroup
+	stop = func() {
+		_ = server.Close()
+		all.Wait()
+	}
+	for text := range strings.SplitSeq(urls, ",") {
+		u, err := url.Parse(text)
+		if err != nil || u.Scheme != "http" || u.Port() == "" {
+			stop()
+			return nil, nil, fmt.Errorf("--listen-metrics-urls %q: use http://HOST:PORT", text)
+		}
+		l, err := net.Listen("tcp", u.Host)
+		if err != nil {
+			stop()
+			return nil, nil, fmt.Errorf("--listen-metrics-urls: %w", err)
+		}
+		all.Go(func() { _ = server.Serve(l) }) // ends with stop
+	}
+	return registry, stop, nil
+}
+
+// writeHealth responds in the form of a member's /health.
+func writeHealth(w http.ResponseWriter, problem error) {
+	body := struct {
+		Health bool   `json:"health,string"`
+		Reason string `json:"reason"`
+	}{Health: problem == nil}
+	w.Header().Set("Content-Type", "application/json")
+	if problem != nil {
+		body.Reason = problem.Error()
+		w.WriteHeader(http.StatusServiceUnavailable)
+	}
+	_ = encodeLine(w, body) // fails if the client has gone
+}

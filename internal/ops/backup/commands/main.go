@@ -1,0 +1,172 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"theseus/archive"
+	"theseus/internal/cli/command"
+	"theseus/internal/cli/connflag"
+	"theseus/internal/cli/help"
+	"theseus/internal/ops/backup"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/vfs"
+)
+
+// Main runs one verb and returns the exit code.
+func Main(args []string, stdout, stderr io.Writer) int {
+	return command.Main(Command(), args, stdout, stderr)
+}
+
+// Command returns the command line of theseus backup.
+func Command() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:         "backup",
+		Short:       "take verified backups of a running cluster and archive every change between them",
+		Long:        overview,
+		Example:     help.Indent(overviewExample),
+		Annotations: map[string]string{help.ExitCodes: exitCodes},
+	}
+	for _, v := range verbs {
+		cmd.AddCommand(v.command())
+	}
+	return cmd
+}
+
+// verb describes one subcommand.
+type verb struct {
+	use, short, long, example string
+	minArgs, maxArgs          int
+	connects                  bool     // it talks to the cluster, and not only to the archive
+	groups                    []group  // of flags, besides those that every verb accepts
+	hidden                    []string // flags that it accepts for compatibility and does not use
+	run                       func(*call, context.Context) error
+}
+
+// call is one command line.
+type call struct {
+	archive, cluster    string
+	encryptTo, identity string
+	conn                connflag.Cluster
+	connFlags           *connflag.Flags
+	id, format          string
+	args                []string
+	stdout, stderr      io.Writer
+	notes               []string // about how the flags were read
+	v2Flags
+	takeFlags
+	runFlags
+	pastFlags
+	restoreFlags
+	careFlags
+}
+
+func (v verb) command() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     v.use,
+		Short:   v.short,
+		Long:    v.long,
+		Example: help.Indent(v.example),
+		Annotations: map[string]string{
+			help.ExitCodes:           exitCodes,
+			help.Environment:         connflag.NoDefaultEnvironment,
+			command.FlagsAfterDashes: "",
+		},
+	}
+	if v.maxArgs > 0 {
+		cmd.Args = v.checkArgs
+	}
+	c := new(call)
+	conn := c.addFlags(cmd, v)
+	c.connFlags = conn
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		c.args, c.stdout, c.stderr = args, cmd.OutOrStdout(), cmd.ErrOrStderr()
+		if err := c.resolve(cmd, conn, v.connects); err != nil {
+			return err
+		}
+		c.printNotes()
+		return c.check(cmd.Name())
+	}
+	cmd.RunE = command.UntilSignal(func(ctx context.Context, _ []string) error {
+		c.dropUnusableTLS(ctx)
+		err := v.run(c, ctx)
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return errors.New("interrupted: no partial result was kept; run the command again")
+		case vfs.IsFull(err):
+			return fmt.Errorf("%w: free some space on that disk, or use another disk", err)
+		}
+		return err
+	})
+	return cmd
+}
+
+func (v verb) checkArgs(_ *cobra.Command, args []string) error {
+	if len(args) < v.minArgs || len(args) > v.maxArgs {
+		return fmt.Errorf("expected %d arguments, got %d", v.maxArgs, len(args))
+	}
+	return nil
+}
+
+// resolve sets the cluster and the archive. THESEUS_INVENTORY does not apply to a command line
+// that names its target: by --endpoints, or by --archive if the verb uses only the archive.
+func (c *call) resolve(cmd *cobra.Command, conn *connflag.Flags, connects bool) (err error) {
+	changed := cmd.Flags().Changed
+	switch {
+	case connects:
+		c.conn, err = conn.Resolve()
+	case changed(connflag.Inventory) || !changed("archive"):
+		c.conn, err = conn.InventoryCluster()
+	}
+	if err != nil {
+		return err
+	}
+	var keys inventory.Encryption
+	if inv := c.conn.Inventory; inv != nil {
+		keys, c.cluster = inv.Encryption, cmp.Or(c.cluster, inv.Cluster)
+		if !changed("archive") {
+			c.archive = inv.Backup.Archive
+		}
+	}
+	if c.archive == "" {
+		return errors.New("--archive is required, unless an inventory has backup.archive: use " + archive.Forms)
+	}
+	c.identity = cmp.Or(c.identity, keys.Identity)
+	if c.encryptTo != "" {
+		keys.Recipients = splitList(c.encryptTo)
+	}
+	if cmd.Name() == "run" && keys.Recipients != nil && c.identity == "" {
+		return errors.New("--encrypt-to requires --identity: run reads the archive to resume and to verify backups")
+	}
+	c.archive = backup.Location(c.archive, keys.Recipients, c.identity)
+	return nil
+}
+
+// check reports what is missing for a verb, or does not go together.
+func (c *call) check(verb string) error {
+	switch {
+	case verb == "take" && c.cluster == "":
+		return errors.New("--cluster is required: give the cluster's name in the archive, or an inventory with -f")
+	case c.allowStale && c.requireQuorum:
+		return errors.New("--allow-stale and --require-quorum cannot be used together: leave one of them out")
+	case (c.v2User == "") != (c.v2PasswordFile == ""):
+		return errors.New("--v2-user and --v2-password-file must be used together")
+	case verb == "restore":
+		return c.checkRestore()
+	case verb == "prune" && c.care.Keep == (backup.Keep{}):
+		return errors.New("--keep is required: give a retention policy, such as hourly=48,daily=30,changes=7d")
+	case verb == "undelete" && c.all && (len(c.args) == 1 || c.prefix != ""):
+		return errors.New("--all cannot be combined with a KEY or --prefix")
+	case verb == "undelete" && len(c.args) == 1 && (c.prefix != "" || c.args[0] == ""):
+		return errors.New("give either a KEY that is not empty, or --prefix")
+	case verb == "undelete" && len(c.args) == 0 && ((c.prefix == "" && !c.all) || c.at == backup.Point{}):
+		return errors.New("--prefix and either --at or --revision are required, unless you name one KEY; " +
+			"for all keys, use --all instead of --prefix")
+	}
+	return nil
+}
