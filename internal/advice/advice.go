@@ -36,6 +36,10 @@ type Next struct {
 	text  string
 	args  list[string]
 	parts list[Next]
+
+	task      Task
+	condition Condition
+	subjects  list[string]
 }
 
 // Command advises running theseus with args. An argument in capitals, such as ADDRESS, is for the reader to fill in.
