@@ -11,12 +11,13 @@ import (
 	"theseus/backend"
 	"theseus/internal/authstate"
 	"theseus/internal/ops/backup/authwatch"
+	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/remote"
 )
 
 // download reads the users and roles from a new snapshot of about size bytes.
 func download(ctx context.Context, cli *clientv3.Client, size int64) (_ *authstate.Sample, err error) {
-	if err := room(os.TempDir(), size); err != nil {
+	if err := scratch.Room(os.TempDir(), size); err != nil {
 		return nil, err
 	}
 	f, err := os.CreateTemp("", "theseus-backup-")

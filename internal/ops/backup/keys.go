@@ -10,10 +10,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/api"
+	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/keypage"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
-	"theseus/mvcc"
 )
 
 // pageTimeout bounds the request for one page of keys.
@@ -21,7 +21,7 @@ const pageTimeout = 30 * time.Second
 
 // readKeys holds what the members that tell no hash have against the restored store, key
 // by key. One that cannot be read to the end proves nothing, and its Err says why.
-func (t *taking) readKeys(ctx context.Context, s *scratch) error {
+func (t *taking) readKeys(ctx context.Context, s *scratch.Store) error {
 	for i, hashless := range t.hashless {
 		w := &t.m.Witnesses[i]
 		if !hashless || t.o.Connect == nil {
@@ -45,14 +45,14 @@ func (t *taking) readKeys(ctx context.Context, s *scratch) error {
 // sameKeys reads all keys of one member at the image's revision, from its own disk and
 // without a round of the cluster. Each question is bounded on both sides, since members
 // this old walk their whole index for an open one.
-func (t *taking) sameKeys(ctx context.Context, s *scratch, endpoint string) error {
+func (t *taking) sameKeys(ctx context.Context, s *scratch.Store, endpoint string) error {
 	cli, err := t.o.Connect(endpoint)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = cli.Close() }()
 	for from := []byte{0}; from != nil; {
-		want, next, err := keypage.Read(s.kv, from, s.revision)
+		want, next, err := keypage.Read(s.KV, from, s.Revision)
 		if err != nil {
 			return fmt.Errorf("read the restored store: %w", err)
 		}
@@ -86,5 +86,3 @@ func (t *taking) keysOf(ctx context.Context, cli *clientv3.Client, from, end []b
 	})
 	return has, err
 }
-
-func keyOf(raw []byte) []byte { return mvcc.KV{Raw: raw}.Key() }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"theseus/internal/cli/plural"
+	"theseus/internal/ops/backup/scratch"
 	"theseus/segment"
 )
 
@@ -103,10 +104,10 @@ func (p *past) leads(ctx context.Context, m *Manifest, path string, next *Manife
 	if err != nil {
 		beside = os.TempDir()
 	}
-	if err := room(beside, 2*next.Size); err != nil {
+	if err := scratch.Room(beside, 2*next.Size); err != nil {
 		return led, err
 	}
-	work, err := os.MkdirTemp(beside, scratchPrefix)
+	work, err := os.MkdirTemp(beside, scratch.StorePrefix)
 	if err != nil {
 		return led, err
 	}
@@ -116,13 +117,14 @@ func (p *past) leads(ctx context.Context, m *Manifest, path string, next *Manife
 	if err != nil {
 		return led, err
 	}
-	s, err := openScratch(ctx, work, file, next.Size, nil, true)
+	s, err := scratch.Open(ctx, work, file, next.Size, nil, true)
 	if err != nil {
 		return led, err
 	}
-	defer func() { _ = s.close() }()
-	if err := s.proves(next); err != nil {
-		return led, fmt.Errorf("replay %s and the changes after it: %w", m.ID, err)
+	defer func() { _ = s.Close() }()
+	err = next.matches(s)
+	if errors.Is(err, errDamaged) { // which says nothing against the snapshot of next
+		return led, fmt.Errorf("they are %w: replaying them does not give the hash of %s", errDamaged, next.ID)
 	}
-	return Led{To: next.ID, At: &at}, nil
+	return Led{To: next.ID, At: &at}, err
 }

@@ -106,14 +106,3 @@ func FuzzManifest(f *testing.F) {
 }
 
 // TestRoom refuses a disk that is too small, and says by how much.
-func TestRoom(t *testing.T) {
-	was := freeBytes
-	defer func() { freeBytes = was }()
-	freeBytes = func(string) (int64, error) { return 100 << 20, nil }
-	if err := room("/a", 10<<20); err != nil {
-		t.Error(err)
-	}
-	if err := room("/a", 40<<20); err == nil || !strings.Contains(err.Error(), "100 MiB free, but 104 MiB is needed") {
-		t.Error(err)
-	}
-}

@@ -6,66 +6,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/maphash"
-	"maps"
 	"slices"
-	"time"
 
-	"go.etcd.io/etcd/api/v3/mvccpb"
-
-	"theseus/api"
 	"theseus/archive"
-	"theseus/backend"
+	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/lists"
-	"theseus/internal/ops/rebuild"
 	"theseus/segment"
 )
 
 // Entry is what a key held after a change of it.
-type Entry struct {
-	Key      []byte    `json:"key"`
-	Value    []byte    `json:"value"`
-	Revision int64     `json:"revision"` // of the change
-	Version  int64     `json:"version"`
-	Create   int64     `json:"create_revision"`
-	Lease    int64     `json:"lease,omitempty"`
-	Deleted  bool      `json:"deleted,omitempty"`
-	Seen     time.Time `json:"seen,omitzero"`  // zero: before the full backup
-	Late     bool      `json:"late,omitempty"` // it happened at some time before, when nobody looked
-}
-
-// entry reads an encoded KeyValue; c is nil if it is from a full backup.
-func entry(raw []byte, revision int64, deleted bool, c *segment.Change) (*Entry, error) {
-	kv := new(mvccpb.KeyValue)
-	if err := api.DecodeKV(raw, kv); err != nil {
-		return nil, err
-	}
-	e := &Entry{Key: bytes.Clone(kv.Key), Value: bytes.Clone(kv.Value), Revision: revision, Version: kv.Version,
-		Create: kv.CreateRevision, Lease: kv.Lease, Deleted: deleted}
-	if c != nil {
-		e.Seen, e.Late = c.Time, c.Late
-	}
-	return e, nil
-}
-
-// scan passes on each record of an image that is wanted, in order.
-func scan(path string, want func(key []byte) bool, f func(rev int64, deleted bool, kv []byte) error) error {
-	b, err := backend.Open(backend.Options{Path: path, ReadOnly: true, Streaming: true})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = b.Close() }()
-	return rebuild.EachRecord(b.Scan, func(rev int64, deleted bool, kv []byte) error {
-		if key := keyOf(kv); len(key) == 0 || !want(key) { // a revision bump leaves a record without a key
-			return nil
-		}
-		return f(rev, deleted, kv)
-	})
-}
+type Entry = replay.Entry
 
 // through passes on the changes of wanted keys that lead to a point, those in the full
 // backup first; c is nil for them.
-func (p *past) through(ctx context.Context, to Point, want func(key []byte) bool, f func(rev int64, deleted bool, kv []byte, c *segment.Change) error) (Reached, error) {
+func (p *past) through(ctx context.Context, to Point, want replay.Filter, f replay.Visit) (Reached, error) {
 	m, l, err := p.base(to)
 	if err != nil {
 		return Reached{}, err
@@ -75,7 +29,7 @@ func (p *past) through(ctx context.Context, to Point, want func(key []byte) bool
 		return Reached{}, err
 	}
 	defer done()
-	err = scan(path, want, func(rev int64, deleted bool, kv []byte) error { return f(rev, deleted, kv, nil) })
+	err = replay.Scan(path, want, func(rev int64, deleted bool, kv []byte) error { return f(rev, deleted, kv, nil) })
 	if err != nil {
 		return Reached{}, err
 	}
@@ -90,15 +44,9 @@ func (p *past) through(ctx context.Context, to Point, want func(key []byte) bool
 }
 
 // state is what wanted keys held at a point; of a key that was deleted the deletion is told.
-func (p *past) state(ctx context.Context, to Point, want func(key []byte) bool) (map[string]*Entry, Reached, error) {
-	all := map[string]*Entry{}
-	at, err := p.through(ctx, to, want, func(rev int64, deleted bool, raw []byte, c *segment.Change) error {
-		e, err := entry(raw, rev, deleted, c)
-		if err == nil {
-			all[string(e.Key)] = e
-		}
-		return err
-	})
+func (p *past) state(ctx context.Context, to Point, want replay.Filter) (replay.State, Reached, error) {
+	all := replay.State{}
+	at, err := p.through(ctx, to, want, all.Add)
 	return all, at, err
 }
 
@@ -112,13 +60,8 @@ func Get(ctx context.Context, archive, cluster string, key []byte, to Point) (*E
 	return all[string(key)], at, err
 }
 
-// Difference is a key that held something else at two points. Old or New is nil, or
-// Deleted, where it was not there.
-type Difference struct {
-	Key []byte `json:"key"`
-	Old *Entry `json:"old,omitempty"`
-	New *Entry `json:"new,omitempty"`
-}
+// Difference is a key that differs between two points.
+type Difference = replay.Difference
 
 // Diff compares all keys with a prefix at two points, and returns those that differ, sorted.
 // In memory are the values of those alone.
@@ -128,44 +71,12 @@ func Diff(ctx context.Context, archive, cluster string, prefix []byte, from, to 
 	if err != nil {
 		return nil, at, err
 	}
-	seed, points := maphash.MakeSeed(), [2]Point{from, to}
-	var sums [2]map[string]uint64
-	for i, point := range points {
-		sums[i] = map[string]uint64{}
-		at[i], err = p.through(ctx, point, func(k []byte) bool { return bytes.HasPrefix(k, prefix) }, func(_ int64, deleted bool, kv []byte, _ *segment.Change) error {
-			key := string(keyOf(kv))
-			if sums[i][key] = maphash.Bytes(seed, kv); deleted {
-				delete(sums[i], key)
-			}
-			return nil
-		})
-		if err != nil {
-			return nil, at, err
-		}
-	}
-	differ := sums[0]
-	for key, sum := range sums[1] {
-		if old, ok := differ[key]; ok && old == sum {
-			delete(differ, key)
-		} else {
-			differ[key] = sum
-		}
-	}
-	if len(differ) == 0 {
-		return nil, at, nil
-	}
-	var states [2]map[string]*Entry
-	for i, point := range points {
-		states[i], _, err = p.state(ctx, point, func(k []byte) bool { _, ok := differ[string(k)]; return ok })
-		if err != nil {
-			return nil, at, err
-		}
-	}
-	var all []Difference
-	for _, key := range slices.Sorted(maps.Keys(differ)) {
-		all = append(all, Difference{Key: []byte(key), Old: states[0][key], New: states[1][key]})
-	}
-	return all, at, nil
+	points := [2]Point{from, to}
+	all, err := replay.Diff(prefix, func(side int, want replay.Filter, f replay.Visit) (err error) {
+		at[side], err = p.through(ctx, points[side], want, f)
+		return err
+	})
+	return all, at, err
 }
 
 // History passes on every change of keys with a prefix between two points, in the order in
@@ -266,7 +177,7 @@ func segmentEvents(s *segment.Segment, prefix []byte, since, until Point, f func
 		if c.Rev < since.Revision || c.Time.Before(since.Time) || until.beyond(c) || !bytes.HasPrefix(c.Key, prefix) {
 			return nil
 		}
-		e, err := entry(c.KV, c.Rev, c.Delete, c)
+		e, err := replay.NewEntry(c.KV, c.Rev, c.Delete, c)
 		if err == nil {
 			err = authBefore(c.Rev)
 		}

@@ -1,24 +1,16 @@
 package backup
 
 import (
-	"bufio"
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 
-	"go.etcd.io/etcd/api/v3/mvccpb"
-
-	"theseus/api"
 	"theseus/backend"
-	"theseus/internal/hexid"
+	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/progress"
-	"theseus/lease"
 	"theseus/offline"
 	"theseus/segment"
 )
@@ -38,14 +30,6 @@ type RewindOptions struct {
 
 	Progress func(string) // hears now and then how far it has come, in a line for people; may be nil
 }
-
-// Bounds of one unit of the backend, and of leases.
-const (
-	unitChanges, unitBytes = 10_000, 4 << 20
-	// lostTTL is what a lease gets of which nobody knows how long it lived. Its owner renews
-	// it, or its keys go: one that stayed for ever would lock out the next owner.
-	lostTTL = 60
-)
 
 // KubernetesBump is more revisions than a cluster writes between a backup and its loss.
 const KubernetesBump = 1_000_000_000
@@ -68,7 +52,11 @@ func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
 			return at, err
 		}
 	}
-	work, err := scratchDir(o)
+	dataDir := ""
+	if len(o.Members) > 0 {
+		dataDir = o.Members[0].DataDir
+	}
+	work, err := scratch.Beside(o.File, dataDir)
 	if err != nil {
 		return at, err
 	}
@@ -77,7 +65,7 @@ func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
 	if !move {
 		copies += len(o.Members)
 	}
-	if err := room(work, int64(copies)*m.Size); err != nil {
+	if err := scratch.Room(work, int64(copies)*m.Size); err != nil {
 		return at, err
 	}
 	_, from, done, err := image(ctx, p.url, m.ID)
@@ -87,9 +75,9 @@ func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
 	defer done()
 	file := filepath.Join(work, "snapshot.db")
 	if move {
-		err = unpack(ctx, from, file, m.Size)
+		err = scratch.Unpack(ctx, from, file, m.Size)
 	} else if at, err = p.rebuild(ctx, m, from, o, file); err == nil {
-		err = seal(file, progress.Begin(ctx, "computing the checksum", m.Size))
+		err = scratch.Seal(file, progress.Begin(ctx, "computing the checksum", m.Size))
 	}
 	if err != nil {
 		return at, err
@@ -118,40 +106,9 @@ func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
 	return at, os.Rename(file, o.File)
 }
 
-// scratchDir is beside what is made, where there is room for it; where nobody may write
-// there, as beside a volume of a container, it is with other temporary files.
-func scratchDir(o RewindOptions) (string, error) {
-	beside := o.File
-	if beside == "" {
-		beside = o.Members[0].DataDir
-	} else if _, err := os.Lstat(beside); !errors.Is(err, os.ErrNotExist) {
-		return "", fmt.Errorf("%s already exists: choose another file name", beside)
-	}
-	beside = filepath.Dir(filepath.Clean(beside))
-	work, err := os.MkdirTemp(beside, ".restore-")
-	if err != nil && o.File == "" {
-		work, err = os.MkdirTemp("", "theseus-restore-")
-	}
-	if err != nil {
-		return "", fmt.Errorf("create a temporary directory: %w", err)
-	}
-	return work, nil
-}
-
-// unpack makes a database of the image of a backup.
-func unpack(ctx context.Context, image, to string, size int64) error {
-	f, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
-	if err != nil {
-		return err
-	}
-	w := bufio.NewWriterSize(f, 256<<10) // an eighth of the system calls of io.Copy
-	err = offline.CopySnapshot(image, io.MultiWriter(w, progress.Begin(ctx, "copying the full backup", size)))
-	return errors.Join(cmp.Or(err, w.Flush()), f.Close())
-}
-
 // rebuild makes a database of the image of a backup and the changes after it.
 func (p *past) rebuild(ctx context.Context, m *Manifest, image string, o RewindOptions, to string) (at Reached, err error) {
-	if err := unpack(ctx, image, to, m.Size); err != nil {
+	if err := scratch.Unpack(ctx, image, to, m.Size); err != nil {
 		return at, err
 	}
 	b, err := backend.Open(backend.Options{Path: to, NoSync: true, Streaming: true})
@@ -162,23 +119,6 @@ func (p *past) rebuild(ctx context.Context, m *Manifest, image string, o RewindO
 	return p.replay(ctx, m, o, b)
 }
 
-// seal puts the checksum of a database at its end, as a snapshot has it.
-func seal(file string, stage *progress.Stage) (err error) {
-	f, err := os.OpenFile(file, os.O_RDWR, 0)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	sum := sha256.New()
-	if _, err := io.Copy(io.MultiWriter(sum, stage), f); err != nil {
-		return err
-	}
-	if _, err := f.Write(sum.Sum(nil)); err != nil {
-		return err
-	}
-	return f.Sync()
-}
-
 // replay puts the changes into the database as the members had them there.
 func (p *past) replay(ctx context.Context, m *Manifest, o RewindOptions, b *backend.Backend) (at Reached, err error) {
 	l := logOf(p.logs, m)
@@ -186,24 +126,15 @@ func (p *past) replay(ctx context.Context, m *Manifest, o RewindOptions, b *back
 	if last == 0 && l != nil {
 		last = l.end().Tail.Last
 	}
-	leases := map[int64]bool{}
+	w := replay.NewWriter(b)
 	stage := progress.Begin(ctx, "replaying the later changes", last-m.Revision)
-	changes, bytes, revision := 0, 0, m.Revision
+	revision := m.Revision
 	b.Begin()
 	defer b.End()
 	at, err = p.changes(ctx, l, m.Revision, o.To, func(c *segment.Change) error {
-		b.Put("key", recordKey(c), recordValue(c))
-		if c.Lease != 0 {
-			leases[c.Lease] = true
-		}
+		w.Apply(c)
 		stage.Add(c.Rev - revision)
-		changes, bytes, revision = changes+1, bytes+len(c.KV), c.Rev
-		if changes < unitChanges && bytes < unitBytes {
-			return nil
-		}
-		changes, bytes = 0, 0
-		b.End()
-		b.Begin()
+		revision = c.Rev
 		return ctx.Err()
 	})
 	if err != nil {
@@ -222,39 +153,5 @@ func (p *past) replay(ctx context.Context, m *Manifest, o RewindOptions, b *back
 	if at.Stale = m.Stale; !o.NoV2 {
 		at.V2, at.V2Err = m.V2, m.V2Err
 	}
-	return at, grant(b, leases, at.leases)
-}
-
-// recordKey and recordValue are those of docs/format/db.md.
-func recordKey(c *segment.Change) []byte {
-	k := binary.BigEndian.AppendUint64(make([]byte, 0, 18), uint64(c.Rev))
-	k = binary.BigEndian.AppendUint64(append(k, '_'), uint64(c.Sub))
-	if c.Delete {
-		k = append(k, 't')
-	}
-	return k
-}
-
-func recordValue(c *segment.Change) []byte {
-	if !c.Delete {
-		return c.KV
-	}
-	return api.AppendKV(nil, &mvccpb.KeyValue{Key: c.Key})
-}
-
-// grant makes the leases that the backup does not know.
-func grant(b *backend.Backend, used map[int64]bool, ttl map[hexid.ID]int64) error {
-	s, err := lease.Open(b, lease.Options{})
-	if err != nil {
-		return err
-	}
-	for id := range used {
-		if s.Exists(id) {
-			continue
-		}
-		if _, err := s.Grant(lease.Lease{ID: id, TTL: cmp.Or(ttl[hexid.ID(id)], lostTTL)}); err != nil {
-			return fmt.Errorf("lease %x: %w", uint64(id), err)
-		}
-	}
-	return nil
+	return at, w.Grant(at.leases)
 }

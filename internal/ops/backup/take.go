@@ -22,6 +22,7 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/etcderr"
+	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/progress"
 	"theseus/internal/ops/remote"
@@ -99,7 +100,7 @@ const (
 var ErrDiffers = errors.New("backup verification failed")
 
 // ErrNoRoom says that the archive's disk has too little space.
-var ErrNoRoom = errors.New("not enough free space")
+var ErrNoRoom = scratch.ErrNoRoom
 
 // Tool names this program and, where the build knows it, its commit.
 func Tool() string {
@@ -170,7 +171,7 @@ func Take(ctx context.Context, o Options) (Manifest, error) {
 	if err := makeArchive(t.fs, t.dir); err != nil {
 		return Manifest{}, err
 	}
-	if err := room(t.dir, 2*t.total); err != nil {
+	if err := scratch.Room(t.dir, 2*t.total); err != nil {
 		return Manifest{}, err
 	}
 	part, err := t.receive(ctx)
@@ -368,26 +369,26 @@ func (t *taking) prove(ctx context.Context, path string) (err error) {
 		return err
 	}
 	t.o.Progress(Progress{Stage: Restoring, Done: t.m.Size, Total: t.m.Size})
-	s, err := openScratch(ctx, t.dir, path, t.m.Size, t.v2, false)
+	s, err := scratch.Open(ctx, t.dir, path, t.m.Size, t.v2, false)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, s.close()) }()
-	t.m.Revision, t.m.Compacted, t.m.Keys = s.revision, s.compacted, s.kv.Len()
-	if _, marked := s.kv.Get(nil); marked { // a revision bump leaves a record without a key
+	defer func() { err = errors.Join(err, s.Close()) }()
+	t.m.Revision, t.m.Compacted, t.m.Keys = s.Revision, s.Compacted, s.KV.Len()
+	if _, marked := s.KV.Get(nil); marked { // a revision bump leaves a record without a key
 		t.m.Keys--
 	}
-	if s.revision < t.floor {
-		return sources.Fault{Err: fmt.Errorf("the snapshot ends at revision %d, before %d", s.revision, t.floor)}
+	if s.Revision < t.floor {
+		return sources.Fault{Err: fmt.Errorf("the snapshot ends at revision %d, before %d", s.Revision, t.floor)}
 	}
-	auth, err := readAuth(s.b)
+	auth, err := readAuth(s.Backend)
 	if err != nil {
 		return err
 	}
 	t.m.Auth = &auth.Version
-	t.m.Versions.Cluster = string(s.b.Get("cluster", []byte("clusterVersion")))
-	t.m.Versions.Storage = cmp.Or(t.m.Versions.Storage, string(s.b.Get("meta", []byte("storageVersion"))))
-	if t.m.HashKV, err = s.hash(t.m.Compacted); err != nil {
+	t.m.Versions.Cluster = string(s.Backend.Get("cluster", []byte("clusterVersion")))
+	t.m.Versions.Storage = cmp.Or(t.m.Versions.Storage, string(s.Backend.Get("meta", []byte("storageVersion"))))
+	if t.m.HashKV, err = s.Hash(t.m.Compacted); err != nil {
 		return err
 	}
 	t.o.Progress(Progress{Stage: Comparing, Done: t.m.Size, Total: t.m.Size})

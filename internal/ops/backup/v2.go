@@ -20,7 +20,6 @@ import (
 	v2client "theseus/internal/v2/client"
 	v2tree "theseus/internal/v2/tree"
 	"theseus/internal/vfs"
-	"theseus/snap"
 	"theseus/version"
 )
 
@@ -214,40 +213,14 @@ func ReadV2(ctx context.Context, location string, m *Manifest) ([]byte, error) {
 	name := m.ID + v2Suffix
 	data, err := archive.ReadAll(ctx, s, name, maxV2Bytes)
 	if err != nil {
-		return nil, fmt.Errorf("read the v2 keys of %s: %w: use another backup, or restore the v3 keys alone with --no-v2", m.ID, err)
+		return nil, fmt.Errorf("read the v2 keys of %s: %w: "+
+			"use another backup, or restore the v3 keys alone with --no-v2", m.ID, m.readError(err))
 	}
 	if sum := sha256.Sum256(data); hex.EncodeToString(sum[:]) != m.V2.SHA256 {
-		return nil, fmt.Errorf("%s does not match the checksum in its manifest: the v2 keys are damaged; use another backup, or restore the v3 keys alone with --no-v2", name)
+		return nil, m.damaged(fmt.Errorf("%s does not match the checksum in its manifest: the v2 keys are damaged; "+
+			"use another backup, or restore the v3 keys alone with --no-v2", name))
 	}
 	return data, nil
-}
-
-// provesV2 checks that a restored data directory holds the v2 store that it was given.
-func provesV2(dataDir string, saved []byte) error {
-	want, err := v2tree.Decode(saved)
-	if err != nil {
-		return err
-	}
-	snaps, err := snap.Open(vfs.OS, filepath.Join(dataDir, "member", "snap"))
-	if err != nil {
-		return err
-	}
-	ids, err := snaps.List()
-	if err != nil || len(ids) != 1 {
-		return cmp.Or(err, fmt.Errorf("the restored directory has %d Raft snapshots", len(ids)))
-	}
-	s, err := snaps.Load(ids[0])
-	if err != nil {
-		return err
-	}
-	got, err := v2tree.Decode(s.Data)
-	if err != nil {
-		return err
-	}
-	if d := cmp.Or(v2tree.Differ(want, got), v2tree.Differ(&v2tree.Tree{Entries: want.Auth}, &v2tree.Tree{Entries: got.Auth})); d != "" {
-		return fmt.Errorf("the restored store and the backup differ: %s", d)
-	}
-	return nil
 }
 
 // V2Notes are the lines that a restore prints about the v2 data.

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/internal/facts"
+	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
@@ -170,11 +171,11 @@ func (t *taking) hashOfFile(ctx context.Context, image string) (facts.Hash, erro
 // judge compares. The members may have been compacted since the image was made; the
 // scratch store is then compacted as far, member by member in that order. Of those that
 // tell no hash, the keys are read.
-func (t *taking) judge(ctx context.Context, s *scratch) error {
+func (t *taking) judge(ctx context.Context, s *scratch.Store) error {
 	hashed := slices.DeleteFunc(slices.Clone(t.m.Witnesses), func(w Witness) bool { return w.Err != "" })
 	slices.SortStableFunc(hashed, func(a, b Witness) int { return cmp.Compare(a.Compacted, b.Compacted) })
 	for _, w := range hashed {
-		h, err := s.hash(w.Compacted)
+		h, err := s.Hash(w.Compacted)
 		if err != nil {
 			return err
 		}

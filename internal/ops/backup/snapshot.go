@@ -1,0 +1,136 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"theseus/internal/ops/backup/scratch"
+	"theseus/internal/ops/progress"
+	"theseus/offline"
+)
+
+// image returns a backup and the path of its snapshot, which it has compared with the manifest. The snapshot
+// is downloaded unless the archive is a directory. The caller calls done when it no longer needs the file.
+func image(ctx context.Context, url, id string) (m Manifest, path string, done func(), err error) {
+	if m, err = Load(ctx, url, id); err != nil {
+		return m, "", nil, err
+	}
+	if dir, err := Dir(url); err == nil {
+		return m, filepath.Join(dir, m.File), func() {}, CopySnapshot(ctx, url, &m, io.Discard)
+	}
+	dir, err := os.MkdirTemp("", "theseus-backup-")
+	if err != nil {
+		return m, "", nil, err
+	}
+	done = func() { _ = os.RemoveAll(dir) }
+	path = filepath.Join(dir, m.File)
+	err = scratch.Write(path, func(w io.Writer) error { return CopySnapshot(ctx, url, &m, w) })
+	if err != nil {
+		done()
+		return m, "", nil, fmt.Errorf("fetch %s: %w", m.File, err)
+	}
+	return m, path, done, nil
+}
+
+// CopySnapshot writes the snapshot of a backup to w and compares it with the manifest. After an error,
+// what was written must not be used.
+func CopySnapshot(ctx context.Context, url string, m *Manifest, w io.Writer) error {
+	s, err := openArchive(url)
+	if err != nil {
+		return err
+	}
+	r, err := s.Read(ctx, m.File)
+	if err != nil {
+		return m.readError(err)
+	}
+	defer r.Close() //nolint:errcheck // only read
+	stage := progress.Begin(ctx, "fetching the full backup", m.Size)
+	sum, size, err := scratch.Copy(io.MultiWriter(w, stage), io.LimitReader(r, m.Size+1))
+	if err != nil {
+		return m.readError(err)
+	}
+	if size != m.Size || sum != m.SHA256 {
+		return m.damaged(fmt.Errorf("%s has %d bytes with sha256 %s, but its manifest says %d and %s: "+
+			"the backup is damaged, use another one", m.File, size, sum, m.Size, m.SHA256))
+	}
+	return nil
+}
+
+// Fetch copies at most limit bytes of an archive's object to a new file, and also writes them to on.
+func Fetch(ctx context.Context, url, name, to string, limit int64, on io.Writer) error {
+	s, err := openArchive(url)
+	if err != nil {
+		return err
+	}
+	r, err := s.Read(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer r.Close() //nolint:errcheck // only read
+	return scratch.Write(to, func(w io.Writer) error {
+		_, err := io.Copy(io.MultiWriter(w, on), io.LimitReader(r, limit))
+		return err
+	})
+}
+
+// Verify proves a backup of an archive once more: the image has the size and the bytes
+// of its manifest, and restored into a scratch store the same hash.
+func Verify(ctx context.Context, archive, id string) (Manifest, error) {
+	m, path, done, err := image(ctx, archive, id)
+	if err != nil {
+		return m, err
+	}
+	defer done()
+	return m, proveImage(ctx, archive, path, &m)
+}
+
+func proveImage(ctx context.Context, archive, path string, m *Manifest) error {
+	if err := scratch.Room(filepath.Dir(path), m.Size); err != nil {
+		return err
+	}
+	v2, err := ReadV2(ctx, archive, m)
+	if err != nil {
+		return err
+	}
+	s, err := scratch.Open(ctx, filepath.Dir(path), path, m.Size, v2, false)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = s.Close() }()
+	return m.matches(s)
+}
+
+// matches returns an error unless the store has the revision and the hash of the manifest.
+func (m *Manifest) matches(s *scratch.Store) error {
+	h, err := s.Hash(m.Compacted)
+	if err == nil && (s.Revision != m.Revision || h != m.HashKV) {
+		err = m.damaged(fmt.Errorf("%s restores to revision %d and hash %d, but its manifest says %d and %d: "+
+			"the backup is damaged, use another one", m.ID, s.Revision, h, m.Revision, m.HashKV))
+	}
+	return err
+}
+
+// RestoreOptions say which member of a new cluster is made.
+type RestoreOptions = offline.RestoreOptions
+
+// Restore makes the data directory of one member of a new cluster from a backup. Do it
+// once for each member with the same Cluster and Token. It includes the backup's v2 data.
+func Restore(ctx context.Context, archive, id string, o RestoreOptions) error {
+	m, path, done, err := image(ctx, archive, id)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if o.V2, err = ReadV2(ctx, archive, &m); err != nil {
+		return err
+	}
+	all, _ := List(ctx, archive) // a damaged manifest must not stop the restore of another backup
+	o.Term = max(o.Term, m.Term, highestTerm(all))
+	if err := offline.Restore(path, o); err != nil {
+		return fmt.Errorf("restore %s: %w", id, err)
+	}
+	return nil
+}
