@@ -7,13 +7,14 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/commands"
+	"theseus/internal/ops/backup/manifest"
 )
 
 // Main runs theseus backup with the arguments that follow that word, and returns the exit code.
 func Main(args []string, stdout, stderr io.Writer) int { return commands.Main(args, stdout, stderr) }
 
 // Format is the version of the manifest that this package writes.
-const Format = backup.Format
+const Format = manifest.Format
 
 // The stages of Take, in order.
 const (
@@ -145,7 +146,7 @@ func Load(ctx context.Context, archive, id string) (Manifest, error) {
 }
 
 // Decode parses a manifest file and checks its checksum. It ignores unknown fields.
-func Decode(data []byte) (Manifest, error) { return backup.Decode(data) }
+func Decode(data []byte) (Manifest, error) { return manifest.Decode(data) }
 
 // ReadV2 returns the v2 store of a backup as the JSON of a Raft snapshot, or nil if it has none.
 func ReadV2(ctx context.Context, archive string, m *Manifest) ([]byte, error) {

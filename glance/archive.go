@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/remote"
 )
 
@@ -30,9 +31,9 @@ func (b Backup) Text(now time.Time) string {
 		return "unknown"
 	case b.Changes.After(b.Full):
 		return span(now.Sub(b.Changes)) + " ago (changes), " + span(now.Sub(b.Full)) + " ago (full)" +
-			backup.StaleText(b.Stale)
+			manifest.StaleText(b.Stale)
 	}
-	return span(now.Sub(b.Full)) + " ago" + backup.StaleText(b.Stale)
+	return span(now.Sub(b.Full)) + " ago" + manifest.StaleText(b.Stale)
 }
 
 const (

@@ -10,6 +10,7 @@ import (
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/diagnose"
 	"theseus/version"
 )
@@ -133,7 +134,7 @@ func TestBackupProblems(t *testing.T) {
 		warning       bool
 	}{
 		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * time.Hour)}}, "3 hours ago", "", false},
-		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * time.Hour), Stale: true}}, "3 hours ago" + backup.StaleText(true), "the last backup is possibly stale", true},
+		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * time.Hour), Stale: true}}, "3 hours ago" + manifest.StaleText(true), "the last backup is possibly stale", true},
 		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * day)}}, "3 days ago", "the last backup is 3 days old", false},
 		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * day), Changes: now.Add(-time.Minute)}}, "60 seconds ago (changes), 3 days ago (full)", "", false},
 		{archiveState{latest: backup.Freshness{Full: now.Add(-3 * day), Changes: now.Add(-time.Hour)}}, "60 minutes ago (changes), 3 days ago (full)", "no changes were archived for 60 minutes", true},

@@ -5,19 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"theseus/archive"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/vfs"
 )
 
 // The names in an archive, after the backup's ID.
 const (
-	imageSuffix    = ".db"
-	manifestSuffix = ".json"
 	partSuffix     = ".db.part"
 	unprovenSuffix = ".db.unproven"
 )
@@ -61,11 +59,11 @@ func List(ctx context.Context, archive string) ([]Manifest, error) {
 	var all []Manifest
 	var bad []error
 	for _, f := range files {
-		id, ok := strings.CutSuffix(f.Name, manifestSuffix)
+		id, ok := strings.CutSuffix(f.Name, manifest.Suffix)
 		if !ok {
 			continue
 		}
-		m, err := load(ctx, s, id)
+		m, err := manifest.Load(ctx, s, id)
 		if err != nil {
 			bad = append(bad, err)
 			continue
@@ -84,28 +82,7 @@ func Load(ctx context.Context, archive, id string) (Manifest, error) {
 	if err != nil {
 		return Manifest{}, err
 	}
-	return load(ctx, s, id)
-}
-
-func load(ctx context.Context, s archive.Store, id string) (Manifest, error) {
-	if !plainName().MatchString(id) {
-		return Manifest{}, fmt.Errorf("invalid backup ID %q: list the backups with theseus backup list", id)
-	}
-	data, err := archive.ReadAll(ctx, s, id+manifestSuffix, maxManifestBytes)
-	if errors.Is(err, fs.ErrNotExist) {
-		return Manifest{}, fmt.Errorf("backup %s: no manifest in the archive: list the backups with theseus backup list", id)
-	}
-	if err != nil {
-		return Manifest{}, fmt.Errorf("read the manifest: %w", err)
-	}
-	m, err := Decode(data)
-	if err == nil && m.ID != id {
-		err = fmt.Errorf("the manifest belongs to backup %s", m.ID)
-	}
-	if err != nil {
-		return Manifest{}, fmt.Errorf("%s%s: %w", id, manifestSuffix, err)
-	}
-	return m, nil
+	return manifest.Load(ctx, s, id)
 }
 
 // highestTerm returns the Raft term that a restore must exceed, whichever of the backups it starts from.

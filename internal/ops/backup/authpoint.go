@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"theseus/internal/authstate"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/segment"
 )
 
@@ -33,19 +34,6 @@ func switchText(enabled bool) string {
 		return "authentication is enabled"
 	}
 	return "authentication is disabled"
-}
-
-// precedes reports whether the users and roles in the snapshot are older than the marked ones.
-// The version decides for a state that was seen before the snapshot was complete. A state seen
-// afterwards wins even with a lower version, which a restored cluster can have.
-func (m *Manifest) precedes(mark *segment.AuthMark) bool {
-	switch {
-	case mark.KeyRevision < m.Revision:
-		return false
-	case m.Auth == nil: // a manifest of 0.2.0
-		return !mark.Time.Before(m.Taken)
-	}
-	return AuthVersion{Revision: mark.Revision, Enabled: mark.Enabled}.After(*m.Auth) || !mark.Time.Before(m.Taken.Add(takenSlack))
 }
 
 // excludes reports whether a state is after the point. A revision includes every state that was
@@ -76,11 +64,11 @@ func (p *past) authAt(ctx context.Context, m *Manifest, to Point, at *Reached) (
 		at.Auth = &AuthState{AuthVersion: *m.Auth}
 	}
 	l := logOf(p.logs, m)
-	if p.backupOnly || l == nil || l.end().Tail.Auth == nil || !m.precedes(l.end().Tail.Auth) {
+	if p.backupOnly || l == nil || l.End().Tail.Auth == nil || !manifest.Precedes(m, l.End().Tail.Auth) {
 		return nil, nil
 	}
 	search := authSearch{to: to}
-	for next := l; next != nil; next = next.next {
+	for next := l; next != nil; next = next.Next {
 		search.note(next.Tail.Auth)
 	}
 	if err := search.run(ctx, p, m, l); err != nil {
@@ -90,7 +78,7 @@ func (p *past) authAt(ctx context.Context, m *Manifest, to Point, at *Reached) (
 		at.Missed = search.missed
 	}
 	switch found := search.found; {
-	case search.want == nil || !m.precedes(search.want):
+	case search.want == nil || !manifest.Precedes(m, search.want):
 	case found != nil && found.Sum == search.want.Sum:
 		at.Auth = &AuthState{search.state.Version, found.Time}
 		return search.state, nil
@@ -102,10 +90,12 @@ func (p *past) authAt(ctx context.Context, m *Manifest, to Point, at *Reached) (
 
 // run reads past damaged segments, because each record replaces all earlier ones.
 func (a *authSearch) run(ctx context.Context, p *past, m *Manifest, l *Log) error {
-	last := l.end().Tail.Auth
-	over := func(h *segment.Header) bool { return h.Last < m.Revision || h.Auth != nil && !m.precedes(h.Auth) }
-	for ; l != nil; l = l.next {
-		for s, err := range l.read(ctx, p.store, over) {
+	last := l.End().Tail.Auth
+	over := func(h *segment.Header) bool {
+		return h.Last < m.Revision || h.Auth != nil && !manifest.Precedes(m, h.Auth)
+	}
+	for ; l != nil; l = l.Next {
+		for s, err := range l.Read(ctx, p.store, over) {
 			if errors.Is(err, errDamaged) {
 				a.damaged = err
 				continue

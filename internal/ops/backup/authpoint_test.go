@@ -10,32 +10,9 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/authstate"
+	"theseus/internal/ops/backup/changelog"
 	"theseus/segment"
 )
-
-func TestPrecedes(t *testing.T) {
-	taken := time.Unix(1000, 0)
-	before, after := taken.Add(-time.Second), taken.Add(time.Minute)
-	current, released := &Manifest{Revision: 10, Taken: taken, Auth: &AuthVersion{Revision: 5}}, &Manifest{Revision: 10, Taken: taken}
-	for name, k := range map[string]struct {
-		m    *Manifest
-		mark segment.AuthMark
-		want bool
-	}{
-		"in the snapshot":             {current, segment.AuthMark{Revision: 5, KeyRevision: 10, Time: before}, false},
-		"older than the snapshot":     {current, segment.AuthMark{Revision: 4, Enabled: true, KeyRevision: 10, Time: before}, false},
-		"changed during the download": {current, segment.AuthMark{Revision: 6, KeyRevision: 10, Time: before}, true},
-		"enabled during the download": {current, segment.AuthMark{Revision: 5, Enabled: true, KeyRevision: 10, Time: before}, true},
-		"before older keys":           {current, segment.AuthMark{Revision: 6, KeyRevision: 9, Time: before}, false},
-		"the cluster was restored":    {current, segment.AuthMark{Revision: 3, KeyRevision: 10, Time: after}, true},
-		"before a backup of 0.2.0":    {released, segment.AuthMark{Revision: 6, KeyRevision: 10, Time: before}, false},
-		"after a backup of 0.2.0":     {released, segment.AuthMark{Revision: 6, KeyRevision: 10, Time: after}, true},
-	} {
-		if got := k.m.precedes(&k.mark); got != k.want {
-			t.Errorf("%s: %t, want %t", name, got, k.want)
-		}
-	}
-}
 
 // authArchive writes two logs. Auth revision n is seen at second 10n and key revision n, each in
 // a segment of its own. The second log begins after auth revision 3.
@@ -76,7 +53,7 @@ func TestAuthAt(t *testing.T) {
 	// expect takes 0 for an error.
 	expect := func(p *past, from int, to Point, want uint64) {
 		t.Helper()
-		p.logs, _ = logs(ctx, p.store)
+		p.logs, _ = changelog.All(ctx, p.store)
 		var at Reached
 		if _, err := p.authAt(ctx, &p.backups[from], to, &at); (err != nil) != (want == 0) || err == nil && at.Auth.Revision != want {
 			t.Errorf("from %s to %s: %v, %v; want auth revision %d", p.backups[from].ID, to, at.Auth, err, want)
@@ -89,12 +66,12 @@ func TestAuthAt(t *testing.T) {
 			expect(p, 0, Point{Time: time.Unix(10*n+9, 0)}, uint64(n))
 		}
 		for _, m := range p.backups {
-			if err := newPacker(p.store, packSegments, packBytes).log(ctx, m.Log, true); err != nil {
+			if err := changelog.NewPacker(p.store).Pack(ctx, m.Log, true); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	if err := (&Fate{Name: p.backups[0].Log + logSuffix}).remove(ctx, p.store); err != nil {
+	if err := (&Fate{Name: p.backups[0].Log + changelog.Suffix}).remove(ctx, p.store); err != nil {
 		t.Fatal(err)
 	}
 	expect(p, 1, Point{Revision: 3}, 3)
@@ -102,7 +79,7 @@ func TestAuthAt(t *testing.T) {
 
 	dir, p := authArchive(t)
 	damage := func(number int64) {
-		if err := os.WriteFile(filepath.Join(dir, segmentName(p.backups[1].Log, number)), []byte("damaged"), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, changelog.SegmentName(p.backups[1].Log, number)), []byte("damaged"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -11,8 +11,10 @@ import (
 	"theseus/backend"
 	"theseus/internal/authstate"
 	"theseus/internal/ops/backup/authwatch"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/remote"
+	"theseus/segment"
 )
 
 // download reads the users and roles from a new snapshot of about size bytes.
@@ -55,6 +57,7 @@ func readAuth(b *backend.Backend) (state *authstate.State, err error) {
 }
 
 // authBase describes a full backup to the watcher of users and roles.
-func (m *Manifest) authBase() *authwatch.Base {
-	return &authwatch.Base{Auth: m.Auth, Size: m.Size, Precedes: m.precedes}
+func authBase(m *Manifest) *authwatch.Base {
+	precedes := func(mark *segment.AuthMark) bool { return manifest.Precedes(m, mark) }
+	return &authwatch.Base{Auth: m.Auth, Size: m.Size, Precedes: precedes}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"theseus/archive"
+	"theseus/internal/ops/backup/changelog"
 )
 
 // Catalog is what an archive holds, for all its clusters.
@@ -44,7 +45,7 @@ func ReadCatalog(ctx context.Context, url string) (*Catalog, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := logs(ctx, s)
+	all, err := changelog.All(ctx, s)
 	c := &Catalog{Backups: []Listed{}, Sealed: errors.Is(err, archive.ErrSealed)}
 	if !c.Sealed {
 		bad = errors.Join(bad, err)
@@ -52,7 +53,7 @@ func ReadCatalog(ctx context.Context, url string) (*Catalog, error) {
 	for i := range backups {
 		one := Listed{Manifest: backups[i]}
 		if l := logOf(all, &backups[i]); l != nil {
-			one.Through = &Through{l.end().Tail.Last, l.end().Tail.Until}
+			one.Through = &Through{l.End().Tail.Last, l.End().Tail.Until}
 		}
 		c.Backups = append(c.Backups, one)
 	}

@@ -17,12 +17,12 @@ type DamagedError struct {
 func (e *DamagedError) Error() string   { return e.Err.Error() }
 func (e *DamagedError) Unwrap() []error { return []error{e.Err, archive.ErrDamaged} }
 
-func (m *Manifest) damaged(err error) error { return &DamagedError{ID: m.ID, Err: err} }
+func damaged(m *Manifest, err error) error { return &DamagedError{ID: m.ID, Err: err} }
 
 // readError classifies the failure to read one of the backup's files.
-func (m *Manifest) readError(err error) error {
+func readError(m *Manifest, err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, archive.ErrDamaged) {
-		return m.damaged(err)
+		return damaged(m, err)
 	}
 	return err
 }

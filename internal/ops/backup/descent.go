@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/ownership"
 )
 
@@ -13,7 +14,7 @@ import (
 func (p *past) superseded(i int, by time.Time) bool {
 	old := identity(p.backups[i])
 	return slices.ContainsFunc(p.backups[i+1:], func(m Manifest) bool {
-		return !m.Stale && (by.IsZero() || m.Taken.Add(takenSlack).Before(by)) && identity(m).Supersedes(old)
+		return !m.Stale && (by.IsZero() || m.Taken.Add(manifest.TakenSlack).Before(by)) && identity(m).Supersedes(old)
 	})
 }
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/sources"
 	v2client "theseus/internal/v2/client"
-	"theseus/version"
 )
 
 // useEtcd2 replaces the source if the cluster is at the version of etcd 2.
@@ -19,14 +19,9 @@ func (t *taking) useEtcd2(ctx context.Context) {
 	defer cancel()
 	s := &sources.Etcd2{Client: v2client.Client{Endpoint: t.o.Endpoint, HTTP: t.o.V2.HTTP}}
 	s.Client.User, s.Client.Password = t.o.V2.User, t.o.V2.Password
-	if v2Only(s.ClusterVersion(ctx)) { // without a response, gRPC reports the problem
+	if manifest.V2Only(s.ClusterVersion(ctx)) { // without a response, gRPC reports the problem
 		t.o.Source = s
 	}
-}
-
-func v2Only(text string) bool {
-	v, err := version.Parse(text)
-	return err == nil && v.V2Only()
 }
 
 // witnessEtcd2 records as witnesses the members that have the same v2 data, or none at all.

@@ -1,17 +1,16 @@
 package backup
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"slices"
 	"time"
 
 	"theseus/archive"
 	"theseus/internal/lazy"
+	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/manifest"
 )
 
 // Freshness says how recent the backups of a cluster are.
@@ -27,7 +26,7 @@ type Freshness struct {
 	Superseded time.Time
 }
 
-// datedName matches the names that newName gives to manifests and logs: the cluster, the time
+// datedName matches the names that manifest.NewName gives to manifests and logs: the cluster, the time
 // and the suffix.
 var datedName = lazy.Regexp(`^(.+)-(\d{8}T\d{6}Z)-[0-9a-f]{4}(\.json|\.log/)$`)
 
@@ -51,7 +50,7 @@ func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
 		if part == nil {
 			continue
 		}
-		if part[3] == manifestSuffix {
+		if part[3] == manifest.Suffix {
 			into = manifests
 		}
 		into[part[1]] = append(into[part[1]], dated{o.Name[:len(o.Name)-len(part[3])], part[2]})
@@ -76,7 +75,7 @@ func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
 		if !f.Changes.IsZero() && l.stamp != all[i+1].stamp {
 			break
 		}
-		until, estimated, err := logEnd(ctx, s, l.id)
+		until, estimated, err := changelog.Until(ctx, s, l.id)
 		if err != nil {
 			return f, err
 		}
@@ -91,7 +90,7 @@ func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
 // It sets f.Superseded on the way.
 func (f *Freshness) lastConfirmed(ctx context.Context, s archive.Store, all []dated) (best Manifest, _ error) {
 	for _, d := range slices.Backward(all) {
-		m, err := load(ctx, s, d.id)
+		m, err := manifest.Load(ctx, s, d.id)
 		if err != nil || (!m.Stale && !m.Separate) {
 			return m, err
 		}
@@ -103,22 +102,4 @@ func (f *Freshness) lastConfirmed(ctx context.Context, s archive.Store, all []da
 		}
 	}
 	return best, nil
-}
-
-// logEnd returns the time up to which a log has all changes, or zero if it is empty.
-func logEnd(ctx context.Context, s archive.Store, log string) (until time.Time, estimated bool, err error) {
-	all, err := pieces(ctx, s, log)
-	if err != nil || len(all) == 0 {
-		return until, false, err
-	}
-	// The last segment, and not a pack that ends with it: a pack is written later.
-	last := slices.MaxFunc(all, func(a, b piece) int { return cmp.Or(cmp.Compare(a.to, b.to), cmp.Compare(a.from, b.from)) })
-	h, err := last.header(ctx, s)
-	switch {
-	case errors.Is(err, archive.ErrSealed):
-		return last.modified, true, nil
-	case errors.Is(err, fs.ErrNotExist): // pruned meanwhile
-		return until, false, nil
-	}
-	return h.Until, false, err
 }

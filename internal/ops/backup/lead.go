@@ -77,7 +77,7 @@ func (p *past) next(m *Manifest) *Manifest {
 	l := logOf(p.logs, m)
 	for i := range p.backups {
 		newer := &p.backups[i]
-		if to := logOf(p.logs, newer); l != nil && newer.Revision > m.Revision && to != nil && to.end() == l.end() {
+		if to := logOf(p.logs, newer); l != nil && newer.Revision > m.Revision && to != nil && to.End() == l.End() {
 			return newer
 		}
 	}
@@ -122,7 +122,7 @@ func (p *past) leads(ctx context.Context, m *Manifest, path string, next *Manife
 		return led, err
 	}
 	defer func() { _ = s.Close() }()
-	err = next.matches(s)
+	err = matches(next, s)
 	if errors.Is(err, errDamaged) { // which says nothing against the snapshot of next
 		return led, fmt.Errorf("they are %w: replaying them does not give the hash of %s", errDamaged, next.ID)
 	}

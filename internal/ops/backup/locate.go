@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"theseus/internal/ops/backup/manifest"
 	"theseus/segment"
 )
 
@@ -30,7 +31,7 @@ func Locate(ctx context.Context, url, cluster string, to Point) (Located, error)
 	}
 	found := Located{Backup: *m, Until: m.Taken, Term: highestTerm(p.all)}
 	if l != nil {
-		found.Until = latest(m.Taken, l.end().Tail.Until)
+		found.Until = latest(m.Taken, l.End().Tail.Until)
 	}
 	found.Reached, err = p.changes(ctx, l, m.Revision, to, func(*segment.Change) error { return nil })
 	if err == nil {
@@ -56,9 +57,9 @@ func End(ctx context.Context, url, cluster string) (Located, error) {
 	if l == nil {
 		return found, nil
 	}
-	tail := l.end().Tail
+	tail := l.End().Tail
 	found.Revision, found.Until = tail.Last, latest(m.Taken, tail.Until)
-	if mark := tail.Auth; mark != nil && m.precedes(mark) {
+	if mark := tail.Auth; mark != nil && manifest.Precedes(m, mark) {
 		found.Auth = &AuthState{AuthVersion{Revision: mark.Revision, Enabled: mark.Enabled}, mark.Time}
 	}
 	return found, nil
@@ -111,7 +112,7 @@ func ChangesAfter(ctx context.Context, url, cluster string, revision int64) (Sum
 		return Summary{From: last + 1, Last: last}, nil
 	}
 	for l.Head.First > revision+1 {
-		i := slices.IndexFunc(p.logs, func(older *Log) bool { return older.next == l })
+		i := slices.IndexFunc(p.logs, func(older *Log) bool { return older.Next == l })
 		if i < 0 {
 			break
 		}

@@ -12,6 +12,8 @@ import (
 	"theseus/archive"
 	"theseus/internal/cli/plural"
 	"theseus/internal/hexid"
+	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/lists"
 	"theseus/segment"
 )
@@ -66,7 +68,7 @@ func openPast(ctx context.Context, url, cluster string) (*past, error) {
 	if p.backups = owned(p.all); len(p.backups) == 0 {
 		return nil, errors.Join(noneOf(cluster, url, all), damaged)
 	}
-	if p.logs, err = logs(ctx, s); err != nil && !errors.Is(err, errDamaged) {
+	if p.logs, err = changelog.All(ctx, s); err != nil && !errors.Is(err, errDamaged) {
 		return nil, err
 	}
 	return p, nil
@@ -102,14 +104,11 @@ func oneCluster(names []string, meant string) (string, error) {
 // logOf is the log in which the changes after a backup begin; nil if nobody kept them.
 func logOf(all []*Log, m *Manifest) *Log {
 	i := slices.IndexFunc(all, func(l *Log) bool { return l.Name == m.Log })
-	if i < 0 || all[i].Head.First > m.Revision+1 || all[i].end().Tail.Last < m.Revision {
+	if i < 0 || all[i].Head.First > m.Revision+1 || all[i].End().Tail.Last < m.Revision {
 		return nil
 	}
 	return all[i]
 }
-
-// takenSlack is how much a manifest's time may be before the backup's: it has whole seconds.
-const takenSlack = time.Second
 
 // newest is the backup from which the archive leads furthest.
 func (p *past) newest() (best *Manifest, log *Log) {
@@ -119,14 +118,14 @@ func (p *past) newest() (best *Manifest, log *Log) {
 		m := &p.backups[i]
 		l, end := logOf(p.logs, m), m.Taken
 		if l != nil {
-			end = l.end().Tail.Until
+			end = l.End().Tail.Until
 		}
 		if m.Stale && best != nil && (best.ClusterID != m.ClusterID || m.Revision <= last) {
 			continue // taken later, but not known to be of a newer state
 		}
 		if !end.Before(until) && !p.superseded(i, time.Time{}) {
 			if best, log, until, last = m, l, end, m.Revision; l != nil {
-				last = l.end().Tail.Last
+				last = l.End().Tail.Last
 			}
 		}
 	}
@@ -143,13 +142,13 @@ func (p *past) base(at Point) (*Manifest, *Log, error) {
 		m := &p.backups[i]
 		l := logOf(p.logs, m)
 		switch {
-		case at.Revision > 0 && m.Revision > at.Revision, !at.Time.IsZero() && m.Taken.Add(takenSlack).After(at.Time):
+		case at.Revision > 0 && m.Revision > at.Revision, !at.Time.IsZero() && m.Taken.Add(manifest.TakenSlack).After(at.Time):
 			continue
 		case at.Revision == 0 && p.superseded(i, at.Time):
 			continue
 		case m.Revision == at.Revision:
 			return m, l, nil
-		case l != nil && at.Revision > 0 && l.end().Tail.Last >= at.Revision, l != nil && at.Revision == 0 && !l.end().Tail.Until.Before(at.Time):
+		case l != nil && at.Revision > 0 && l.End().Tail.Last >= at.Revision, l != nil && at.Revision == 0 && !l.End().Tail.Until.Before(at.Time):
 			return m, l, nil
 		}
 	}
@@ -182,10 +181,10 @@ func (p *past) reach() string {
 		switch {
 		case l == nil:
 			text += fmt.Sprintf(", revision %d", m.Revision)
-		case l.end() != before:
-			before = l.end()
+		case l.End() != before:
+			before = l.End()
 			text += fmt.Sprintf(", revisions %d to %d (%s to %s)", m.Revision, before.Tail.Last,
-				Point{Time: m.Taken.Add(takenSlack)}, Point{Time: before.Tail.Until.Truncate(time.Millisecond)})
+				Point{Time: m.Taken.Add(manifest.TakenSlack)}, Point{Time: before.Tail.Until.Truncate(time.Millisecond)})
 		}
 	}
 	return text[2:]
@@ -229,7 +228,7 @@ func (p *past) changes(ctx context.Context, l *Log, after int64, to Point, f fun
 		return at, nil
 	}
 	began := false
-	for s, err := range walk(ctx, p.store, l, after+1) {
+	for s, err := range changelog.Walk(ctx, p.store, l, after+1) {
 		if errors.Is(err, errDamaged) {
 			return at, fmt.Errorf("%w; the archive is complete up to revision %d, and again from the next full backup", err, at.Revision)
 		}

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"theseus/archive"
+	"theseus/internal/ops/backup/changelog"
 	"theseus/segment"
 )
 
@@ -40,7 +41,7 @@ func TestChangesTo(t *testing.T) {
 	if err := w.flush(ctx); err != nil {
 		t.Fatal(err)
 	}
-	all, err := logs(ctx, s)
+	all, err := changelog.All(ctx, s)
 	if err != nil || len(all) != 1 {
 		t.Fatal(all, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"theseus/archive"
+	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/lists"
 	"theseus/segment"
@@ -103,7 +104,7 @@ func Events(ctx context.Context, url, cluster string, prefix []byte, since, unti
 	if err != nil {
 		return err
 	}
-	all, err := logs(ctx, s)
+	all, err := changelog.All(ctx, s)
 	if err != nil && !errors.Is(err, errDamaged) {
 		return err
 	}
@@ -141,7 +142,7 @@ func begins(h *segment.Header, p Point) bool {
 }
 
 func historyOf(ctx context.Context, s archive.Store, l *Log, prefix []byte, since, until Point, f func(Event) error) error {
-	for got, err := range l.read(ctx, s, func(h *segment.Header) bool { return ends(h, since) }) {
+	for got, err := range l.Read(ctx, s, func(h *segment.Header) bool { return ends(h, since) }) {
 		switch {
 		case errors.Is(err, errDamaged):
 			err = f(Event{Gap: err.Error()})

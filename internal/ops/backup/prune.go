@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"theseus/archive"
 	"theseus/internal/cli/bytesize"
+	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/lists"
 	"theseus/internal/parse"
@@ -33,7 +33,6 @@ const (
 	day            = 24 * time.Hour
 	defaultChanges = 7 * day
 	minChanges     = time.Hour // a full backup that is under way needs what has changed since it began
-	removers       = 16        // objects that are removed at the same time
 )
 
 // ParseKeep reads hourly=48,daily=30,weekly=8,monthly=12,changes=7d.
@@ -111,18 +110,18 @@ func (k Keep) judge(now time.Time, backups []Manifest, logs []*Log) []Fate {
 	since := newest.Add(-k.Changes)
 	needed := map[*Log]bool{}
 	for _, end := range logs {
-		if end.next != nil || end.Tail.Until.Before(since) {
+		if end.Next != nil || end.Tail.Until.Before(since) {
 			continue
 		}
 		if i := baseOf(backups, logs, end, since); i >= 0 {
 			why(i, "changes")
-			for l := logOf(logs, &backups[i]); l != nil; l = l.next {
+			for l := logOf(logs, &backups[i]); l != nil; l = l.Next {
 				needed[l] = true
 			}
 		}
 	}
 	for _, l := range logs {
-		f := Fate{Name: l.Name + logSuffix, Until: l.Tail.Until, Size: l.Size}
+		f := Fate{Name: l.Name + changelog.Suffix, Until: l.Tail.Until, Size: l.Size}
 		if needed[l] || !l.Tail.Until.Before(since) {
 			f.Kept = []string{"changes"}
 		}
@@ -160,7 +159,7 @@ func baseOf(backups []Manifest, logs []*Log, end *Log, since time.Time) int {
 	base := -1
 	for i := range backups {
 		l := logOf(logs, &backups[i])
-		if l != nil && l.end() == end && (base < 0 || !backups[i].Taken.Add(takenSlack).After(since)) {
+		if l != nil && l.End() == end && (base < 0 || !backups[i].Taken.Add(manifest.TakenSlack).After(since)) {
 			base = i
 		}
 	}
@@ -179,7 +178,7 @@ func Prune(ctx context.Context, archive, cluster string, k Keep, dry bool) ([]Fa
 	if err != nil { // what it needs is not known
 		return nil, fmt.Errorf("nothing was removed because a backup is unreadable: %w; if it cannot be recovered, move its file out of the archive", err)
 	}
-	logs, err := logs(ctx, s)
+	logs, err := changelog.All(ctx, s)
 	if err != nil && !errors.Is(err, errDamaged) {
 		return nil, err
 	}
@@ -220,45 +219,26 @@ func Prune(ctx context.Context, archive, cluster string, k Keep, dry bool) ([]Fa
 
 // remove takes the manifest last, so that a backup of which something is left is found again.
 func (f *Fate) remove(ctx context.Context, s archive.Store) error {
-	names := []string{f.Name + imageSuffix, f.Name + manifestSuffix}
-	if log, ok := strings.CutSuffix(f.Name, logSuffix); ok {
-		all, err := pieces(ctx, s, log)
+	names := []string{f.Name + manifest.SnapshotSuffix, f.Name + manifest.Suffix}
+	if log, ok := strings.CutSuffix(f.Name, changelog.Suffix); ok {
+		all, err := changelog.Objects(ctx, s, log)
 		if err != nil || len(all) == 0 {
 			return err
 		}
-		names = lists.Map(all, func(p piece) string { return p.name })
+		names = all
 	}
 	err := s.Remove(ctx, names[0])
-	if err == nil && !strings.HasSuffix(f.Name, logSuffix) {
-		err = s.Remove(ctx, f.Name+v2Suffix)
+	if err == nil && !strings.HasSuffix(f.Name, changelog.Suffix) {
+		err = s.Remove(ctx, f.Name+manifest.V2Suffix)
 	}
 	if err == nil {
-		err = removeAll(ctx, s, names[1:])
+		err = changelog.RemoveAll(ctx, s, names[1:])
 	}
 	if locked := new(archive.LockedError); errors.As(err, &locked) {
 		f.Locked = locked.Error()
 		return nil
 	}
 	return err
-}
-
-func removeAll(ctx context.Context, s archive.Store, names []string) error {
-	var next atomic.Int64
-	var all sync.WaitGroup
-	var bad [removers]error
-	for i := range bad {
-		all.Go(func() {
-			for bad[i] == nil {
-				n := int(next.Add(1)) - 1
-				if n >= len(names) {
-					return
-				}
-				bad[i] = s.Remove(ctx, names[n])
-			}
-		})
-	}
-	all.Wait()
-	return errors.Join(bad[:]...)
 }
 
 // PruneSummary counts what goes, for people.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"theseus/internal/ops/backup/changelog"
 	"theseus/segment"
 )
 
@@ -18,7 +19,7 @@ func TestJudge(t *testing.T) {
 			at, first := begin.Add(time.Duration(i)*6*time.Hour), int64(i*10+1)
 			l := &Log{Name: fmt.Sprint("l", i), Head: segment.Header{First: first, From: at}, Tail: segment.Header{Last: first + 9, Until: at.Add(6 * time.Hour)}}
 			if i > 0 && i != gap {
-				logs[i-1].next = l
+				logs[i-1].Next = l
 			}
 			logs = append(logs, l)
 			all = append(all, Manifest{ID: fmt.Sprint("f", i), Taken: at.Add(time.Minute), Revision: first + 1, Log: l.Name, Witnesses: []Witness{{}}})
@@ -48,7 +49,7 @@ func TestJudge(t *testing.T) {
 		fulls, logs := history(c.fulls, c.gap)
 		for _, f := range k.judge(begin.AddDate(1, 0, 0), fulls, logs) {
 			if !f.Gone() {
-				kept = append(kept, strings.TrimSuffix(f.Name, logSuffix))
+				kept = append(kept, strings.TrimSuffix(f.Name, changelog.Suffix))
 			}
 		}
 		if got := strings.Join(kept, " "); got != c.want {

@@ -124,7 +124,7 @@ func (p *past) replay(ctx context.Context, m *Manifest, o RewindOptions, b *back
 	l := logOf(p.logs, m)
 	last := o.To.Revision
 	if last == 0 && l != nil {
-		last = l.end().Tail.Last
+		last = l.End().Tail.Last
 	}
 	w := replay.NewWriter(b)
 	stage := progress.Begin(ctx, "replaying the later changes", last-m.Revision)

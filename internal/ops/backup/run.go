@@ -15,7 +15,9 @@ import (
 	"theseus/follow"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/backup/authwatch"
+	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/liveness"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/routing"
 	"theseus/internal/wait"
 	"theseus/segment"
@@ -87,7 +89,7 @@ type runner struct {
 // compacted meanwhile, is named in the archive, and a full backup is taken at once.
 func Run(ctx context.Context, o RunOptions) error {
 	o.FullEvery, o.Lag = cmp.Or(o.FullEvery, 6*time.Hour), cmp.Or(o.Lag, time.Second)
-	if !plainName().MatchString(o.Cluster) || len(o.Cluster) > maxClusterName {
+	if !manifest.PlainName(o.Cluster) || len(o.Cluster) > maxClusterName {
 		return fmt.Errorf("invalid cluster name %q: use letters, digits, dots and dashes", o.Cluster)
 	}
 	if len(o.Endpoints) == 0 {
@@ -134,7 +136,7 @@ func beat(lag time.Duration) time.Duration { return min(lag/2, time.Second) }
 
 // resume finds where the archive ends, or begins a log.
 func (r *runner) resume(ctx context.Context) (follow.Place, error) {
-	all, err := logs(ctx, r.store)
+	all, err := changelog.All(ctx, r.store)
 	if errors.Is(err, errDamaged) {
 		r.o.Tell(oneLine(err))
 	} else if err != nil {
@@ -142,7 +144,7 @@ func (r *runner) resume(ctx context.Context) (follow.Place, error) {
 	}
 	var last *Log
 	for _, l := range all {
-		if l.Head.Cluster == r.o.Cluster && l.next == nil && (last == nil || l.Tail.Until.After(last.Tail.Until)) {
+		if l.Head.Cluster == r.o.Cluster && l.Next == nil && (last == nil || l.Tail.Until.After(last.Tail.Until)) {
 			last = l
 		}
 	}
@@ -167,7 +169,7 @@ func (r *runner) resume(ctx context.Context) (follow.Place, error) {
 	}
 	r.w.resume(last)
 	r.auth.Confirmed = last.Tail.Until
-	if last.cut { // a name cannot be used again
+	if last.Cut { // a name cannot be used again
 		if err := r.w.begin(ctx, r.w.b.Header()); err != nil {
 			return follow.Place{}, err
 		}
@@ -176,10 +178,10 @@ func (r *runner) resume(ctx context.Context) (follow.Place, error) {
 	r.log, r.cluster, r.due = r.w.log, now.cluster, time.Now()
 	r.o.Health.Set(liveness.TakingFull, noFullYet)
 	for _, m := range backups {
-		if l := logOf(all, &m); l != nil && l.end() == last {
+		if l := logOf(all, &m); l != nil && l.End() == last {
 			r.o.Health.Set(liveness.TakingFull, "")
 			r.due = m.Taken.Add(r.o.FullEvery)
-			r.auth.Full.Store(m.authBase())
+			r.auth.Full.Store(authBase(&m))
 		}
 	}
 	return follow.Place{Revision: last.Tail.Last, Digest: last.Tail.Tail}, nil
@@ -309,7 +311,7 @@ func (r *runner) fulls(ctx context.Context) {
 			pause = firstPause
 			r.o.Health.Set(liveness.TakingFull, "")
 			r.due, r.rotate = time.Now().Add(r.o.FullEvery), true
-			r.auth.Full.Store(m.authBase())
+			r.auth.Full.Store(authBase(&m))
 		}
 		r.mu.Unlock()
 		if err != nil {

@@ -44,16 +44,16 @@ func CopySnapshot(ctx context.Context, url string, m *Manifest, w io.Writer) err
 	}
 	r, err := s.Read(ctx, m.File)
 	if err != nil {
-		return m.readError(err)
+		return readError(m, err)
 	}
 	defer r.Close() //nolint:errcheck // only read
 	stage := progress.Begin(ctx, "fetching the full backup", m.Size)
 	sum, size, err := scratch.Copy(io.MultiWriter(w, stage), io.LimitReader(r, m.Size+1))
 	if err != nil {
-		return m.readError(err)
+		return readError(m, err)
 	}
 	if size != m.Size || sum != m.SHA256 {
-		return m.damaged(fmt.Errorf("%s has %d bytes with sha256 %s, but its manifest says %d and %s: "+
+		return damaged(m, fmt.Errorf("%s has %d bytes with sha256 %s, but its manifest says %d and %s: "+
 			"the backup is damaged, use another one", m.File, size, sum, m.Size, m.SHA256))
 	}
 	return nil
@@ -100,14 +100,14 @@ func proveImage(ctx context.Context, archive, path string, m *Manifest) error {
 		return err
 	}
 	defer func() { _ = s.Close() }()
-	return m.matches(s)
+	return matches(m, s)
 }
 
 // matches returns an error unless the store has the revision and the hash of the manifest.
-func (m *Manifest) matches(s *scratch.Store) error {
+func matches(m *Manifest, s *scratch.Store) error {
 	h, err := s.Hash(m.Compacted)
 	if err == nil && (s.Revision != m.Revision || h != m.HashKV) {
-		err = m.damaged(fmt.Errorf("%s restores to revision %d and hash %d, but its manifest says %d and %d: "+
+		err = damaged(m, fmt.Errorf("%s restores to revision %d and hash %d, but its manifest says %d and %d: "+
 			"the backup is damaged, use another one", m.ID, s.Revision, h, m.Revision, m.HashKV))
 	}
 	return err

@@ -22,6 +22,8 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/etcderr"
+	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/progress"
@@ -146,7 +148,7 @@ func Take(ctx context.Context, o Options) (Manifest, error) {
 	if t.o.Progress == nil {
 		t.o.Progress = func(Progress) {}
 	}
-	if !plainName().MatchString(o.Cluster) || len(o.Cluster) > maxClusterName {
+	if !manifest.PlainName(o.Cluster) || len(o.Cluster) > maxClusterName {
 		return Manifest{}, fmt.Errorf("invalid cluster name %q: use letters, digits, dots and dashes", o.Cluster)
 	}
 	if err := t.place(ctx); err != nil {
@@ -282,8 +284,8 @@ func (t *taking) confirm(ctx context.Context) (err error) {
 // member sends at the end. The returned path exists only when err is nil: half an image
 // is nothing to keep.
 func (t *taking) receive(ctx context.Context) (path string, err error) {
-	t.m.ID = newName(t.o.Cluster)
-	t.m.File = t.m.ID + imageSuffix
+	t.m.ID = manifest.NewName(t.o.Cluster)
+	t.m.File = t.m.ID + manifest.SnapshotSuffix
 	path = filepath.Join(t.dir, t.m.ID+partSuffix)
 	f, err := t.fs.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -393,7 +395,7 @@ func (t *taking) prove(ctx context.Context, path string) (err error) {
 	}
 	t.o.Progress(Progress{Stage: Comparing, Done: t.m.Size, Total: t.m.Size})
 	progress.Note(ctx, "comparing with the members, which hash their data slowly to spare their clients")
-	if v2Only(t.m.Versions.Cluster) {
+	if manifest.V2Only(t.m.Versions.Cluster) {
 		return t.witnessEtcd2()
 	}
 	t.m.Witnesses = t.testimony(ctx, path)
@@ -427,7 +429,7 @@ func (t *taking) keep(ctx context.Context, part string) error {
 	if err := t.rename(part, filepath.Join(t.dir, t.m.File)); err != nil {
 		return t.unproven(part, err)
 	}
-	path := filepath.Join(t.dir, t.m.ID+manifestSuffix)
+	path := filepath.Join(t.dir, t.m.ID+manifest.Suffix)
 	if _, err := t.fs.Stat(path); !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("write the manifest: %s already exists", path)
 	}
@@ -438,7 +440,7 @@ func (t *taking) keep(ctx context.Context, part string) error {
 }
 
 // send is keep for an archive that is no directory.
-func (t *taking) send(ctx context.Context, part string, manifest []byte) error {
+func (t *taking) send(ctx context.Context, part string, data []byte) error {
 	f, err := os.Open(part)
 	if err != nil {
 		return err
@@ -448,7 +450,7 @@ func (t *taking) send(ctx context.Context, part string, manifest []byte) error {
 		io.Seeker
 	}{io.TeeReader(pace.Reader(ctx, f), progress.Begin(ctx, "uploading the snapshot", t.m.Size)), f})
 	if err == nil {
-		err = create(ctx, t.far, t.m.ID+manifestSuffix, manifest)
+		err = changelog.Create(ctx, t.far, t.m.ID+manifest.Suffix, data)
 	}
 	if err = errors.Join(err, f.Close(), pace.Remove(t.fs, part)); err != nil {
 		return fmt.Errorf("upload the backup to the archive: %w; no backup was created", err)

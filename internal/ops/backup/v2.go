@@ -9,12 +9,13 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"theseus/archive"
 	"theseus/internal/cli/plural"
+	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/routing"
 	"theseus/internal/ops/backup/sources"
 	v2client "theseus/internal/v2/client"
@@ -23,60 +24,11 @@ import (
 	"theseus/version"
 )
 
-// v2Suffix follows the backup's ID in the name of its v2 store.
-const v2Suffix = ".v2"
-
 // maxV2Bytes bounds a v2 store. Its JSON is longer than the response that it was made from.
 const maxV2Bytes = 2*v2client.MaxReplyBytes - 1
 
 // V2Options say how the members' v2 API is reached.
 type V2Options = routing.V2Options
-
-// V2Store describes the v2 data of a backup, which is in the file ID.v2.
-type V2Store struct {
-	Size   int64     `json:"size"` // bytes
-	SHA256 string    `json:"sha256"`
-	Taken  time.Time `json:"taken"`
-	Index  uint64    `json:"index"` // of the v2 store
-	Keys   int64     `json:"keys"`  // keys and directories
-
-	// Complete is false if the data was read from etcd. It then has no users or roles, and of
-	// the hidden keys only those below the paths in Hidden.
-	Complete bool     `json:"complete"`
-	Hidden   []string `json:"hidden,omitempty"`
-	AuthLost bool     `json:"authLost,omitempty"` // v2 authentication was on, and is off after a restore
-	// Garbled counts the entries in which etcd replaced bytes that are not UTF-8.
-	Garbled int `json:"garbled,omitempty"`
-
-	Matches []string `json:"matches"` // endpoints of the live members that had the same data
-}
-
-// v2Text is the v2 part of a manifest's summary line.
-func (m *Manifest) v2Text() string {
-	switch v := m.V2; {
-	case m.V2Err != "":
-		return "; WITHOUT v2 keys: " + m.V2Err
-	case v == nil:
-		return ""
-	case v.Complete:
-		return fmt.Sprintf("; %s, equal on %s", plural.Count(v.Keys, "v2 key"), plural.Count(len(v.Matches), "live member"))
-	default:
-		return fmt.Sprintf("; %s, equal on %s (%s)",
-			plural.Count(v.Keys, "v2 key"), plural.Count(len(v.Matches), "live member"), v.omits())
-	}
-}
-
-// omits says what a store from etcd lacks.
-func (v *V2Store) omits() string {
-	text := "etcd does not list hidden v2 keys, so the backup has only those below " + strings.Join(v.Hidden, ", ")
-	if v.AuthLost {
-		text += "; it has no v2 users or roles, so v2 authentication is OFF after a restore"
-	}
-	if v.Garbled > 0 {
-		text += "; etcd replaced the bytes that are not UTF-8 in " + plural.Count(v.Garbled, "v2 key")
-	}
-	return text
-}
 
 // takeV2 reads the v2 data and compares it with the live members. It returns nil if there is
 // none. If the data cannot be read, the v3 backup is still worth keeping, and V2Err says so.
@@ -195,9 +147,9 @@ func (t *taking) keepV2(ctx context.Context) error {
 	case t.v2 == nil:
 		return nil
 	case t.far != nil:
-		return create(ctx, t.far, t.m.ID+v2Suffix, t.v2)
+		return changelog.Create(ctx, t.far, t.m.ID+manifest.V2Suffix, t.v2)
 	}
-	return vfs.WriteFileAtomic(t.fs, filepath.Join(t.dir, t.m.ID+v2Suffix), t.v2, 0o600)
+	return vfs.WriteFileAtomic(t.fs, filepath.Join(t.dir, t.m.ID+manifest.V2Suffix), t.v2, 0o600)
 }
 
 // ReadV2 returns the v2 store of a backup as the JSON of a Raft snapshot, after checking it
@@ -210,14 +162,14 @@ func ReadV2(ctx context.Context, location string, m *Manifest) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	name := m.ID + v2Suffix
+	name := m.ID + manifest.V2Suffix
 	data, err := archive.ReadAll(ctx, s, name, maxV2Bytes)
 	if err != nil {
 		return nil, fmt.Errorf("read the v2 keys of %s: %w: "+
-			"use another backup, or restore the v3 keys alone with --no-v2", m.ID, m.readError(err))
+			"use another backup, or restore the v3 keys alone with --no-v2", m.ID, readError(m, err))
 	}
 	if sum := sha256.Sum256(data); hex.EncodeToString(sum[:]) != m.V2.SHA256 {
-		return nil, m.damaged(fmt.Errorf("%s does not match the checksum in its manifest: the v2 keys are damaged; "+
+		return nil, damaged(m, fmt.Errorf("%s does not match the checksum in its manifest: the v2 keys are damaged; "+
 			"use another backup, or restore the v3 keys alone with --no-v2", name))
 	}
 	return data, nil
@@ -237,7 +189,7 @@ func V2Notes(r Reached, dataDirs, file bool) (notes []string) {
 			plural.Count(v.Keys, "v2 key"), Point{Time: v.Taken}),
 			"start the members with their previous --enable-v2 setting; etcd 3.6 and later need a restore with --no-v2")
 		if !v.Complete {
-			notes = append(notes, v.omits())
+			notes = append(notes, manifest.V2Omits(v))
 		}
 	}
 	if file {

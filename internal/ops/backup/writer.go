@@ -2,8 +2,6 @@ package backup
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,7 +10,9 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/hexid"
+	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/liveness"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/remote"
 	"theseus/internal/vfs"
 	"theseus/internal/wait"
@@ -51,17 +51,10 @@ type writer struct {
 // maxKnown bounds what is remembered of leases; one that is forgotten is written again.
 const maxKnown = 100_000
 
-// newName is one that no other call has given to a thing of this cluster.
-func newName(cluster string) string {
-	var salt [2]byte
-	_, _ = rand.Read(salt[:]) // never fails
-	return cluster + "-" + time.Now().UTC().Format("20060102T150405Z") + "-" + hex.EncodeToString(salt[:])
-}
-
 // begin makes the first segment of the next log, and writes it, so that the log is there.
 func (w *writer) begin(ctx context.Context, h segment.Header) error {
 	h.Number = 1
-	w.log, w.b = newName(h.Cluster), segment.NewBuilder(h)
+	w.log, w.b = manifest.NewName(h.Cluster), segment.NewBuilder(h)
 	w.oldest, w.leases = time.Time{}, map[hexid.ID]int64{}
 	return w.write(ctx)
 }
@@ -69,7 +62,7 @@ func (w *writer) begin(ctx context.Context, h segment.Header) error {
 // resume goes on with a log of the archive.
 func (w *writer) resume(l *Log) {
 	w.log = l.Name
-	w.after(&l.Tail, l.sum)
+	w.after(&l.Tail, l.Sum)
 }
 
 // after begins the segment that follows another.
@@ -172,7 +165,7 @@ func (w *writer) write(ctx context.Context) error {
 		return err
 	}
 	h := w.b.Header()
-	if err := w.put(ctx, segmentName(w.log, h.Number), file); err != nil {
+	if err := w.put(ctx, changelog.SegmentName(w.log, h.Number), file); err != nil {
 		return err
 	}
 	if w.known == nil || len(w.known) > maxKnown {
@@ -193,7 +186,7 @@ func (w *writer) put(ctx context.Context, name string, file []byte) error {
 	pause, since := firstPause, time.Now()
 	defer w.health.Set(liveness.Writing, "")
 	for {
-		err := remote.Bounded(ctx, limit, func(ctx context.Context) error { return create(ctx, w.store, name, file) })
+		err := remote.Bounded(ctx, limit, func(ctx context.Context) error { return changelog.Create(ctx, w.store, name, file) })
 		switch {
 		case errors.Is(err, fs.ErrExist):
 			return fmt.Errorf("%s already exists: another theseus backup run is writing to this archive; stop one of them", name)

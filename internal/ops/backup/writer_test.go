@@ -9,6 +9,7 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/hexid"
+	"theseus/internal/ops/backup/changelog"
 	"theseus/segment"
 )
 
@@ -36,7 +37,7 @@ func TestALargeBatchIsDividedIntoSegments(t *testing.T) {
 	if err := w.add(t.Context(), batch); err != nil {
 		t.Fatal(err)
 	}
-	all, err := logs(t.Context(), s)
+	all, err := changelog.All(t.Context(), s)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,6 +19,7 @@ import (
 
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/manifest"
 )
 
 // headerTimeout bounds the wait for the headers of a metrics request.
@@ -82,7 +83,7 @@ func showFates(to io.Writer, all []backup.Fate) {
 			why = f.Locked
 		}
 		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", what, f.Name, f.Until.UTC().Format(time.RFC3339), bytesize.Text(f.Size),
-			strings.TrimPrefix(why+backup.StaleText(f.Stale), "; "))
+			strings.TrimPrefix(why+manifest.StaleText(f.Stale), "; "))
 	}
 	_ = w.Flush() // fails with stdout, where nobody reads then
 }

@@ -9,6 +9,7 @@ import (
 
 	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/remote"
@@ -56,7 +57,7 @@ func (o *options) findNewer(ctx context.Context, env *frame.Env, from *origin, o
 		other := *o
 		other.cluster = end.Name
 		from.warn("the archive has newer data of this cluster under the name %s, up to revision %d of %s%s; `%s` restores it",
-			end.Name, end.Revision, backup.Point{Time: end.Time.Truncate(time.Second)}, backup.StaleText(end.Stale),
+			end.Name, end.Revision, backup.Point{Time: end.Time.Truncate(time.Second)}, manifest.StaleText(end.Stale),
 			other.command(env)("restore"))
 	}
 	return reached

@@ -16,6 +16,7 @@ import (
 	"theseus/internal/cli/plural"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
@@ -228,7 +229,7 @@ func (j *recoverJob) compareArchive(ctx context.Context, env *frame.Env, p *fram
 		return nil
 	case !a.newerThan(source.point()):
 		p.Summary = append(p.Summary, fmt.Sprintf("archive: ends at revision %d, and has nothing that %s lacks%s",
-			a.Revision, d.Source, backup.StaleText(a.Stale)))
+			a.Revision, d.Source, manifest.StaleText(a.Stale)))
 		return nil
 	}
 	text := fmt.Sprintf("the archive is newer: it ends at revision %d, and %s at %d", d.Archive.Revision, d.Source, source.Revision)

@@ -1,4 +1,4 @@
-package backup
+package changelog
 
 import (
 	"cmp"
@@ -40,28 +40,29 @@ type piece struct {
 	modified time.Time
 }
 
-func segmentName(log string, number int64) string {
-	return fmt.Sprintf("%s%s/%010d", log, logSuffix, number)
+// SegmentName is the name of a segment in the archive.
+func SegmentName(log string, number int64) string {
+	return fmt.Sprintf("%s%s/%010d", log, Suffix, number)
 }
 
 func packName(log string, from, to int64) string {
-	return fmt.Sprintf("%s-%010d", segmentName(log, from), to)
+	return fmt.Sprintf("%s-%010d", SegmentName(log, from), to)
 }
 
 // pieces lists those of a log by their first segments, the longest first.
 func pieces(ctx context.Context, s archive.Store, log string) ([]piece, error) {
-	objects, err := s.List(ctx, log+logSuffix+"/")
+	objects, err := s.List(ctx, log+Suffix+"/")
 	if err != nil {
 		return nil, err
 	}
 	var all []piece
 	for _, o := range objects {
 		p := piece{name: o.Name, size: o.Size, modified: o.Modified}
-		n, _ := fmt.Sscanf(o.Name[len(log+logSuffix)+1:], "%d-%d", &p.from, &p.to)
+		n, _ := fmt.Sscanf(o.Name[len(log+Suffix)+1:], "%d-%d", &p.from, &p.to)
 		if n == 1 {
 			p.to = p.from
 		}
-		if o.Name == segmentName(log, p.from) || p.to > p.from && o.Name == packName(log, p.from, p.to) {
+		if o.Name == SegmentName(log, p.from) || p.to > p.from && o.Name == packName(log, p.from, p.to) {
 			all = append(all, p)
 		}
 	}
@@ -102,7 +103,7 @@ func (p *piece) unpack(file []byte) ([]*segment.Segment, error) {
 		err = fmt.Errorf("it contains segments %d to %d", all[0].Number, all[len(all)-1].Number)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s is %w: %w", p.name, errDamaged, err)
+		return nil, fmt.Errorf("%s is %w: %w", p.name, archive.ErrDamaged, err)
 	}
 	return all, nil
 }
@@ -115,7 +116,7 @@ func (p *piece) header(ctx context.Context, s archive.Store) (segment.Header, er
 	defer r.Close() //nolint:errcheck // only read
 	h, err := segment.ReadHeader(r)
 	if err != nil {
-		return h, fmt.Errorf("%s is %w: %w", p.name, errDamaged, err)
+		return h, fmt.Errorf("%s is %w: %w", p.name, archive.ErrDamaged, err)
 	}
 	return h, nil
 }
@@ -123,7 +124,7 @@ func (p *piece) header(ctx context.Context, s archive.Store) (segment.Header, er
 // firstHeader is that of the first piece that has a good one.
 func firstHeader(ctx context.Context, s archive.Store, all []piece) (h segment.Header, err error) {
 	for i := range all {
-		if h, err = all[i].header(ctx, s); !errors.Is(err, errDamaged) {
+		if h, err = all[i].header(ctx, s); !errors.Is(err, archive.ErrDamaged) {
 			break
 		}
 	}
@@ -139,7 +140,7 @@ func skip(ctx context.Context, s archive.Store, all []piece, over func(*segment.
 	var bad error
 	n := sort.Search(len(all), func(i int) bool {
 		h, err := firstHeader(ctx, s, all[i:])
-		if err != nil && !errors.Is(err, errDamaged) {
+		if err != nil && !errors.Is(err, archive.ErrDamaged) {
 			bad = err
 		}
 		return err != nil || !over(&h)
@@ -147,9 +148,9 @@ func skip(ctx context.Context, s archive.Store, all []piece, over func(*segment.
 	return all[max(min(n, len(all)-1), 0):], bad
 }
 
-// read ranges over the segments of a log up to its last, but for the first ones that are over.
+// Read ranges over the segments of a log up to its last, but for the first ones that are over.
 // It tells of each piece that is damaged, and goes on behind it.
-func (l *Log) read(ctx context.Context, s archive.Store, over func(*segment.Header) bool) iter.Seq2[*segment.Segment, error] {
+func (l *Log) Read(ctx context.Context, s archive.Store, over func(*segment.Header) bool) iter.Seq2[*segment.Segment, error] {
 	return func(yield func(*segment.Segment, error) bool) {
 		r := reader{l: l, store: s, over: over, yield: yield, next: 1, damaged: map[string]bool{}}
 		for tries := 0; r.next <= l.Tail.Number; tries++ {
@@ -199,7 +200,7 @@ func (r *reader) goOn(ctx context.Context) error {
 		if errors.Is(one.err, fs.ErrNotExist) {
 			return one.err
 		}
-		if errors.Is(one.err, errDamaged) && one.from < one.to && one.parts(listed) {
+		if errors.Is(one.err, archive.ErrDamaged) && one.from < one.to && one.parts(listed) {
 			r.damaged[one.name] = true
 			return fs.ErrNotExist
 		}

@@ -1,4 +1,4 @@
-package backup
+package changelog
 
 import (
 	"bytes"
@@ -13,7 +13,6 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"theseus/archive"
-	"theseus/internal/hexid"
 	"theseus/internal/vfs"
 	"theseus/internal/vfs/vfstest"
 	"theseus/segment"
@@ -23,15 +22,20 @@ import (
 func fill(t *testing.T, s archive.Store, n int64) *Log {
 	t.Helper()
 	begin := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
-	w := writer{store: s, tell: func(string) {}, ttl: func(context.Context, map[hexid.ID]int64) {}}
-	if err := w.begin(t.Context(), segment.Header{Cluster: "prod", First: 1, From: begin}); err != nil {
-		t.Fatal(err)
-	}
-	for rev := int64(1); rev < n; rev++ {
-		kv := &mvccpb.KeyValue{Key: []byte("a"), Value: fmt.Append(nil, rev), ModRevision: rev}
-		if err := w.add(t.Context(), segment.Moment{Time: begin.Add(time.Duration(rev) * time.Second), Events: []*mvccpb.Event{{Kv: kv}}}); err != nil {
+	h := segment.Header{Cluster: "prod", Number: 1, First: 1, From: begin}
+	for rev := range n {
+		b := segment.NewBuilder(h)
+		if rev > 0 {
+			kv := &mvccpb.KeyValue{Key: []byte("a"), Value: fmt.Append(nil, rev), ModRevision: rev}
+			if err := b.Add(segment.Moment{Time: h.From.Add(time.Second), Events: []*mvccpb.Event{{Kv: kv}}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		file, sum, err := b.Encode()
+		if err := errors.Join(err, Create(t.Context(), s, SegmentName("prod", h.Number), file)); err != nil {
 			t.Fatal(err)
 		}
+		h = segment.Header{Cluster: "prod", Number: h.Number + 1, Before: sum, First: rev + 1, From: b.Header().Until}
 	}
 	return onlyLog(t, s, n)
 }
@@ -39,8 +43,8 @@ func fill(t *testing.T, s archive.Store, n int64) *Log {
 // onlyLog surveys an archive of one log, and wants it to have so many segments.
 func onlyLog(t *testing.T, s archive.Store, n int64) *Log {
 	t.Helper()
-	all, err := logs(t.Context(), s)
-	if err != nil || len(all) != 1 || all[0].Tail.Number != n || all[0].Tail.Last != n-1 || all[0].Head.Number != 1 || all[0].cut {
+	all, err := All(t.Context(), s)
+	if err != nil || len(all) != 1 || all[0].Tail.Number != n || all[0].Tail.Last != n-1 || all[0].Head.Number != 1 || all[0].Cut {
 		t.Fatalf("%d logs, %+v, %v", len(all), all, err)
 	}
 	return all[0]
@@ -50,7 +54,7 @@ func onlyLog(t *testing.T, s archive.Store, n int64) *Log {
 func whole(t *testing.T, s archive.Store, l *Log, seen func(number int64)) {
 	t.Helper()
 	next := int64(1)
-	for got, err := range walk(t.Context(), s, l, 0) {
+	for got, err := range Walk(t.Context(), s, l, 0) {
 		if err != nil || got.Number != next {
 			t.Fatalf("for segment %d there is %+v, %v", next, got, err)
 		}
@@ -92,7 +96,7 @@ func TestPackWhileRead(t *testing.T) {
 	p := newPacker(s, 30, packBytes)
 	whole(t, s, l, func(number int64) {
 		if number%40 == 5 { // first what fills a piece, then the rest
-			if err := errors.Join(p.log(t.Context(), l.Name, number > 5), p.left); err != nil {
+			if err := errors.Join(p.Pack(t.Context(), l.Name, number > 5), p.Left); err != nil {
 				t.Error(err)
 			}
 		}
@@ -103,7 +107,7 @@ func TestPackWhileRead(t *testing.T) {
 	if n := s.reads.Load(); n > 8 { // four, and a few to find the first of them
 		t.Errorf("100 segments in pieces of 30 take %d requests", n)
 	}
-	all, err := disk.List(t.Context(), l.Name+logSuffix+"/")
+	all, err := disk.List(t.Context(), l.Name+Suffix+"/")
 	if err != nil || len(all) != 8 {
 		t.Errorf("%d objects are left, %v", len(all), err)
 	}
@@ -119,8 +123,8 @@ func TestPackLocked(t *testing.T) {
 	l := fill(t, s, 20)
 	p := newPacker(s, 30, 1000) // bytes, of which a segment has some 300
 	locked := new(archive.LockedError)
-	if err := p.log(t.Context(), l.Name, true); err != nil || !errors.As(p.left, &locked) {
-		t.Fatalf("%v, %v", err, p.left)
+	if err := p.Pack(t.Context(), l.Name, true); err != nil || !errors.As(p.Left, &locked) {
+		t.Fatalf("%v, %v", err, p.Left)
 	}
 	all, err := pieces(t.Context(), s, l.Name)
 	if err != nil || len(all) < 25 || all[0].to < 2 {
@@ -134,8 +138,8 @@ func TestPackLocked(t *testing.T) {
 	spoil(all[0])
 	whole(t, s, onlyLog(t, s, 20), func(int64) {})
 	spoil(all[1]) // the first segment as itself
-	for _, err := range walk(t.Context(), s, l, 0) {
-		if !errors.Is(err, errDamaged) {
+	for _, err := range Walk(t.Context(), s, l, 0) {
+		if !errors.Is(err, archive.ErrDamaged) {
 			t.Errorf("with both bad: %v", err)
 		}
 	}
@@ -153,13 +157,13 @@ func TestPackPowerLoss(t *testing.T) {
 		l := fill(t, s, 8)
 		before := disk.Ops()
 		disk.FailAfter(n)
-		_ = newPacker(s, 3, packBytes).log(t.Context(), l.Name, true)
+		_ = newPacker(s, 3, packBytes).Pack(t.Context(), l.Name, true)
 		more = disk.Ops() > before+n
 		if s, err = archive.Dir(disk.Crash(), "/a"); err != nil {
 			t.Fatal(err)
 		}
 		whole(t, s, onlyLog(t, s, 8), func(int64) {})
-		if err := newPacker(s, 3, packBytes).log(t.Context(), l.Name, true); err != nil {
+		if err := newPacker(s, 3, packBytes).Pack(t.Context(), l.Name, true); err != nil {
 			t.Errorf("power lost after %d operations: %v", n, err)
 		}
 		whole(t, s, onlyLog(t, s, 8), func(int64) {})

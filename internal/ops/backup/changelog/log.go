@@ -1,24 +1,25 @@
-package backup
+// Package changelog lays out, reads and packs the logs of change segments in an archive.
+// The format is in docs/format/segments.md.
+package changelog
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"iter"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"theseus/archive"
 	"theseus/segment"
 )
 
-// logSuffix ends the names of the folders that hold segments.
-const logSuffix = ".log"
+// Suffix ends the names of the folders that hold segments.
+const Suffix = ".log"
 
 // Log is a folder of segments that go on from each other.
 type Log struct {
@@ -26,26 +27,22 @@ type Log struct {
 	Head segment.Header // the first segment, or what begins with it
 	Tail segment.Header // the last one
 	Size int64          // bytes
-	sum  string         // checksum of the last
-	next *Log           // goes on where this one ends
-	cut  bool           // there are segments behind the last, which cannot be read
+	Sum  string         // checksum of the last
+	Next *Log           // goes on where this one ends
+	Cut  bool           // there are segments behind the last, which cannot be read
 }
 
-// errDamaged is of a segment whose bytes are not those that were written. Others remain
-// good for what they hold.
-var errDamaged = archive.ErrDamaged
-
-// end is the last log of those that go on from each other.
-func (l *Log) end() *Log {
-	for l.next != nil {
-		l = l.next
+// End is the last log of those that go on from each other.
+func (l *Log) End() *Log {
+	for l.Next != nil {
+		l = l.Next
 	}
 	return l
 }
 
-// logs surveys an archive: the first and the last good segment of each log, by name. What is
-// damaged is told in an errDamaged, beside all that can be used.
-func logs(ctx context.Context, s archive.Store) (all []*Log, err error) {
+// All surveys an archive: the first and the last good segment of each log, by name. What is
+// damaged is told in an archive.ErrDamaged, beside all that can be used.
+func All(ctx context.Context, s archive.Store) (all []*Log, err error) {
 	top, err := s.List(ctx, "")
 	if err != nil {
 		return nil, err
@@ -54,7 +51,7 @@ func logs(ctx context.Context, s archive.Store) (all []*Log, err error) {
 	turn := make(chan struct{}, readers)
 	var own sync.WaitGroup
 	for i, o := range top {
-		if name, ok := strings.CutSuffix(o.Name, logSuffix+"/"); ok {
+		if name, ok := strings.CutSuffix(o.Name, Suffix+"/"); ok {
 			own.Go(func() {
 				turn <- struct{}{}
 				found[i], errs[i] = survey(ctx, s, name)
@@ -68,7 +65,7 @@ func logs(ctx context.Context, s archive.Store) (all []*Log, err error) {
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // somebody has removed the log meanwhile
 			continue
-		case err != nil && !errors.Is(err, errDamaged):
+		case err != nil && !errors.Is(err, archive.ErrDamaged):
 			return nil, err
 		case err != nil:
 			bad = append(bad, err)
@@ -79,8 +76,8 @@ func logs(ctx context.Context, s archive.Store) (all []*Log, err error) {
 	}
 	for _, l := range all {
 		for _, n := range all {
-			if n != l && n.Head.Before == l.sum {
-				l.next = n
+			if n != l && n.Head.Before == l.Sum {
+				l.Next = n
 			}
 		}
 	}
@@ -111,7 +108,7 @@ func look(ctx context.Context, s archive.Store, name string) (*Log, error) {
 	var bad error
 	for _, p := range back { // the last segment lies there as itself, too
 		got, err := p.load(ctx, s)
-		if errors.Is(err, errDamaged) {
+		if errors.Is(err, archive.ErrDamaged) {
 			bad = errors.Join(bad, err)
 			continue
 		}
@@ -119,22 +116,22 @@ func look(ctx context.Context, s archive.Store, name string) (*Log, error) {
 			return nil, err
 		}
 		last := got[len(got)-1]
-		l.Tail, l.sum, l.cut = last.Header, last.Sum, last.Number < back[0].to
+		l.Tail, l.Sum, l.Cut = last.Header, last.Sum, last.Number < back[0].to
 		l.Head, err = firstHeader(ctx, s, all)
 		return l, errors.Join(bad, err)
 	}
 	return nil, bad
 }
 
-// walk ranges over the segments from the one that revision from is in, over all logs that
+// Walk ranges over the segments from the one that revision from is in, over all logs that
 // go on from each other. What does not go on from the segment before it, and what cannot be
 // read, ends it with an error.
-func walk(ctx context.Context, s archive.Store, l *Log, from int64) iter.Seq2[*segment.Segment, error] {
+func Walk(ctx context.Context, s archive.Store, l *Log, from int64) iter.Seq2[*segment.Segment, error] {
 	return func(yield func(*segment.Segment, error) bool) {
 		var before *segment.Segment
 		over := func(h *segment.Header) bool { return h.Last < from }
-		for ; l != nil; l = l.next {
-			for got, err := range l.read(ctx, s, over) {
+		for ; l != nil; l = l.Next {
+			for got, err := range l.Read(ctx, s, over) {
 				if err == nil && before != nil && !got.Follows(&before.Header, before.Sum) {
 					err = fmt.Errorf("segment %d of log %s does not continue the previous one: segments are missing or were modified", got.Number, l.Name)
 				}
@@ -147,24 +144,20 @@ func walk(ctx context.Context, s archive.Store, l *Log, from int64) iter.Seq2[*s
 	}
 }
 
-// create writes one object, and takes one that is there for its own if it is the same: an
-// answer may have been lost on the way.
-func create(ctx context.Context, s archive.Store, name string, file []byte) error {
-	err := s.Create(ctx, name, bytes.NewReader(file))
-	if !errors.Is(err, fs.ErrExist) {
-		return err
+// Until returns the time up to which a log has all changes, or zero if it is empty.
+func Until(ctx context.Context, s archive.Store, log string) (until time.Time, estimated bool, err error) {
+	all, err := pieces(ctx, s, log)
+	if err != nil || len(all) == 0 {
+		return until, false, err
 	}
-	var there []byte
-	r, unread := s.Read(ctx, name)
-	if unread == nil {
-		there, unread = io.ReadAll(io.LimitReader(r, int64(len(file))+1))
-		_ = r.Close()
-	}
+	// The last segment, and not a pack that ends with it: a pack is written later.
+	last := slices.MaxFunc(all, func(a, b piece) int { return cmp.Or(cmp.Compare(a.to, b.to), cmp.Compare(a.from, b.from)) })
+	h, err := last.header(ctx, s)
 	switch {
-	case unread == nil && bytes.Equal(there, file):
-		return nil
-	case unread == nil, errors.Is(unread, archive.ErrSealed), errors.Is(unread, errDamaged):
-		return err
+	case errors.Is(err, archive.ErrSealed):
+		return last.modified, true, nil
+	case errors.Is(err, fs.ErrNotExist): // pruned meanwhile
+		return until, false, nil
 	}
-	return unread // a busy store is no sign of a second writer
+	return h.Until, false, err
 }

@@ -1,4 +1,4 @@
-package backup
+package manifest
 
 import (
 	"flag"
@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"theseus/internal/authstate"
+	"theseus/segment"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden manifest again")
@@ -105,4 +108,26 @@ func FuzzManifest(f *testing.F) {
 	})
 }
 
-// TestRoom refuses a disk that is too small, and says by how much.
+func TestPrecedes(t *testing.T) {
+	taken := time.Unix(1000, 0)
+	before, after := taken.Add(-time.Second), taken.Add(time.Minute)
+	current, released := &Manifest{Revision: 10, Taken: taken, Auth: &authstate.Version{Revision: 5}}, &Manifest{Revision: 10, Taken: taken}
+	for name, k := range map[string]struct {
+		m    *Manifest
+		mark segment.AuthMark
+		want bool
+	}{
+		"in the snapshot":             {current, segment.AuthMark{Revision: 5, KeyRevision: 10, Time: before}, false},
+		"older than the snapshot":     {current, segment.AuthMark{Revision: 4, Enabled: true, KeyRevision: 10, Time: before}, false},
+		"changed during the download": {current, segment.AuthMark{Revision: 6, KeyRevision: 10, Time: before}, true},
+		"enabled during the download": {current, segment.AuthMark{Revision: 5, Enabled: true, KeyRevision: 10, Time: before}, true},
+		"before older keys":           {current, segment.AuthMark{Revision: 6, KeyRevision: 9, Time: before}, false},
+		"the cluster was restored":    {current, segment.AuthMark{Revision: 3, KeyRevision: 10, Time: after}, true},
+		"before a backup of 0.2.0":    {released, segment.AuthMark{Revision: 6, KeyRevision: 10, Time: before}, false},
+		"after a backup of 0.2.0":     {released, segment.AuthMark{Revision: 6, KeyRevision: 10, Time: after}, true},
+	} {
+		if got := Precedes(k.m, &k.mark); got != k.want {
+			t.Errorf("%s: %t, want %t", name, got, k.want)
+		}
+	}
+}

@@ -1,26 +1,24 @@
-package backup
+// Package manifest describes a full backup: its manifest, and the names of its files in an archive.
+// The format is in docs/format/archive.md.
+package manifest
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
+	"theseus/internal/authstate"
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/cli/plural"
-	"theseus/internal/crc32c"
 	"theseus/internal/hexid"
 	"theseus/internal/lazy"
 	"theseus/internal/ops/lists"
+	"theseus/segment"
 )
 
 // Format is the version of the manifest that this package writes.
 const Format = 1
-
-// maxClusterName is in characters, so that there is room behind it in the names of files.
-const maxClusterName = 100
 
 // maxManifestBytes bounds what is read as a manifest.
 const maxManifestBytes = 4 << 20
@@ -60,7 +58,7 @@ type Manifest struct {
 	// Log names the log in which the changes after Revision begin; empty: nobody kept them.
 	Log string `json:"log,omitempty"`
 
-	Auth *AuthVersion `json:"auth,omitempty"` // of the users and roles in the snapshot; nil: not recorded
+	Auth *authstate.Version `json:"auth,omitempty"` // of the users and roles in the snapshot; nil: not recorded
 
 	V2    *V2Store `json:"v2,omitempty"`    // nil: the backup has no v2 data
 	V2Err string   `json:"v2Err,omitempty"` // why v2 data that may exist could not be read
@@ -98,59 +96,28 @@ func (m *Manifest) Proven() int {
 	return len(lists.Filter(m.Witnesses, func(w Witness) bool { return w.Err == "" }))
 }
 
-// envelope is the file: the checksum is the CRC-32C of the manifest's JSON without
-// spaces, so that it may be laid out for people.
-type envelope struct {
-	Format   int             `json:"format"`
-	Checksum string          `json:"checksum"`
-	Backup   json.RawMessage `json:"backup"`
-}
-
 // Encode returns the manifest's file.
 func (m *Manifest) Encode() ([]byte, error) {
 	if err := m.validate(); err != nil {
 		return nil, err
 	}
-	raw, err := json.Marshal(m)
-	if err != nil {
-		return nil, err
-	}
-	out, err := json.MarshalIndent(envelope{Format: Format, Checksum: checksum(raw), Backup: raw}, "", "  ")
-	return append(out, '\n'), err
+	return Wrap(Format, m)
 }
 
 // Decode reads a manifest's file. Fields that it does not know are passed over: a later
 // version may have more of them.
 func Decode(data []byte) (Manifest, error) {
-	var e envelope
-	var m Manifest
 	if len(data) > maxManifestBytes {
-		return m, fmt.Errorf("manifest has %d bytes, more than the limit of %d", len(data), maxManifestBytes)
+		return Manifest{}, fmt.Errorf("manifest has %d bytes, more than the limit of %d", len(data), maxManifestBytes)
 	}
-	if err := json.Unmarshal(data, &e); err != nil {
-		return m, fmt.Errorf("manifest: %w", err)
-	}
-	if e.Format != Format {
-		return m, fmt.Errorf("manifest has format %d, but this release supports %d: use the Theseus release that wrote it", e.Format, Format)
-	}
-	var raw bytes.Buffer
-	if err := json.Compact(&raw, e.Backup); err != nil {
-		return m, errors.New("manifest contains no backup")
-	}
-	if sum := checksum(raw.Bytes()); sum != e.Checksum {
-		return m, fmt.Errorf("manifest has checksum %q, but its content has %q: it was modified after it was written", e.Checksum, sum)
-	}
-	if err := json.Unmarshal(e.Backup, &m); err != nil {
-		return Manifest{}, fmt.Errorf("manifest: %w", err)
+	m, err := Unwrap[Manifest](Format, "manifest", data)
+	if err != nil {
+		return m, err
 	}
 	if err := m.validate(); err != nil {
 		return Manifest{}, err
 	}
 	return m, nil
-}
-
-func checksum(raw []byte) string {
-	return fmt.Sprintf("%08x", crc32c.Checksum(raw))
 }
 
 var (
@@ -168,8 +135,8 @@ func (m *Manifest) validate() error {
 		return fmt.Errorf("manifest: invalid log name %q", m.Log)
 	case !plainName().MatchString(m.Cluster):
 		return fmt.Errorf("manifest: invalid cluster name %q: use letters, digits, dots and dashes", m.Cluster)
-	case m.File != m.ID+imageSuffix:
-		return fmt.Errorf("manifest: file %q is not %s", m.File, m.ID+imageSuffix)
+	case m.File != m.ID+SnapshotSuffix:
+		return fmt.Errorf("manifest: file %q is not %s", m.File, m.ID+SnapshotSuffix)
 	case m.Size <= 0:
 		return fmt.Errorf("manifest: invalid size %d", m.Size)
 	case !sumText().MatchString(m.SHA256):
@@ -207,7 +174,7 @@ func StaleText(stale bool) string {
 }
 
 func (m *Manifest) summary() string {
-	if v2Only(m.Versions.Cluster) {
+	if V2Only(m.Versions.Cluster) {
 		return m.ID + ": no v3 data at cluster version 2.3" + m.v2Text()
 	}
 	byKeys := len(lists.Filter(m.Witnesses, func(w Witness) bool { return w.ByKeys }))
@@ -223,4 +190,20 @@ func (m *Manifest) summary() string {
 	}
 	return fmt.Sprintf("%s: revision %d, %s, %s, %s", m.ID, m.Revision, plural.Count(m.Keys, "key"),
 		bytesize.Text(m.Size), strings.Join(proof, ", ")) + m.v2Text()
+}
+
+// TakenSlack is how much a manifest's time may be before the backup's: it has whole seconds.
+const TakenSlack = time.Second
+
+// Precedes reports whether the users and roles in the snapshot are older than the marked ones.
+// The version decides for a state that was seen before the snapshot was complete. A state seen
+// afterwards wins even with a lower version, which a restored cluster can have.
+func Precedes(m *Manifest, mark *segment.AuthMark) bool {
+	switch {
+	case mark.KeyRevision < m.Revision:
+		return false
+	case m.Auth == nil: // a manifest of 0.2.0
+		return !mark.Time.Before(m.Taken)
+	}
+	return authstate.Version{Revision: mark.Revision, Enabled: mark.Enabled}.After(*m.Auth) || !mark.Time.Before(m.Taken.Add(TakenSlack))
 }
