@@ -54,6 +54,12 @@ func (p *Process) Connect(ctx context.Context, endpoint string) *diagnose.Failur
 	return f
 }
 
+// DialContext implements remote.Connector. The model has no sockets, so the probes of peer ports and
+// certificates end as they do behind a firewall.
+func (*Process) DialContext(_ context.Context, network, _ string) (net.Conn, error) {
+	return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.ETIMEDOUT}
+}
+
 // RoundTrip implements [inventory.World].
 func (p *Process) RoundTrip(q *http.Request) (r *http.Response, err error) {
 	err = p.dial(q.Context(), q.URL.Host, q.URL.Path, func(s *Server) error {
@@ -97,7 +103,19 @@ func (s *Server) page(path string) (code int, body string) {
 		}
 		return http.StatusServiceUnavailable, fmt.Sprintf(`{"health":"false","reason":%q}`, reason)
 	case "/metrics":
-		return http.StatusOK, "etcd_server_quota_backend_bytes 2147483648\n"
+		return http.StatusOK, s.metrics()
 	}
 	return http.StatusNotFound, "404 page not found\n"
+}
+
+func (s *Server) metrics() string {
+	var page strings.Builder
+	page.WriteString("etcd_server_quota_backend_bytes 2147483648\n")
+	fmt.Fprintf(&page, "etcd_server_id{server_id=\"%x\"} 1\n", s.Data.MemberID)
+	for _, peer := range s.Host.w.peers(s) {
+		if peer != s {
+			fmt.Fprintf(&page, "etcd_network_active_peers{Remote=\"%x\"} 1\n", peer.Data.MemberID)
+		}
+	}
+	return page.String()
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"theseus/glance"
 	"theseus/internal/cli/command"
 	"theseus/internal/ops/cluster"
 	"theseus/internal/ops/cluster/frame"
@@ -24,6 +25,11 @@ const Killed = -1
 
 // commandLimit is longer than all the waits of any command together.
 const commandLimit = time.Hour
+
+// tools are the commands that can run in the model.
+var tools = map[string]func() *cobra.Command{
+	"cluster": cluster.Command, "upgrade": upgrade.Command, "top": glance.Command,
+}
 
 // Process is one invocation of the program. It implements [inventory.World].
 type Process struct {
@@ -120,8 +126,8 @@ func (p *Process) main() {
 			p.w.locked(func() { p.w.Failf(WrongResult, "%s panics: %v\n%s", p, r, debug.Stack()) })
 		}
 	}()
-	top := map[string]func() *cobra.Command{"cluster": cluster.Command, "upgrade": upgrade.Command}[p.Args[0]]()
-	command.Attach(top).SetContext(inventory.WithWorld(context.Background(), p))
+	top := tools[p.Args[0]]()
+	command.Attach(top).SetContext(inventory.WithWorld(command.WithoutSignals(context.Background()), p))
 	code := command.Main(top, p.Args[1:], p, p)
 	p.w.locked(func() { p.exit(code) })
 }

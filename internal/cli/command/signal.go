@@ -14,6 +14,9 @@ import (
 // ignore, as by nohup, stays ignored.
 func UntilSignal(work func(ctx context.Context, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
+		if cmd.Context().Value(noSignalsKey{}) != nil {
+			return work(cmd.Context(), args)
+		}
 		var ends []os.Signal
 		for _, s := range []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP} {
 			if !signal.Ignored(s) {
@@ -25,4 +28,12 @@ func UntilSignal(work func(ctx context.Context, args []string) error) func(*cobr
 		defer context.AfterFunc(ctx, stop)()
 		return work(ctx, args)
 	}
+}
+
+type noSignalsKey struct{}
+
+// WithoutSignals returns a context in which [UntilSignal] installs no handler. A simulated command has no
+// process of its own.
+func WithoutSignals(ctx context.Context) context.Context {
+	return context.WithValue(ctx, noSignalsKey{}, true)
 }

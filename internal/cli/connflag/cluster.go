@@ -96,7 +96,7 @@ func (f *Flags) Reload(old Cluster) (Cluster, error) {
 
 // InventoryCluster is [Select] for these flags. It applies no TLS or login flag.
 func (f *Flags) InventoryCluster() (Cluster, error) {
-	return Select(f.Lookup(Inventory), f.endpoints())
+	return selectIn(inventory.WorldOf(f.cmd.Context()), f.Lookup(Inventory), f.endpoints())
 }
 
 // InventoryFile returns the path of the inventory of a command that needs one: that of -f, of
@@ -156,7 +156,9 @@ func suggestCreated(path string, err error) error {
 
 // Select returns the cluster of the inventory that applies, or the zero value if none does. flag
 // is --inventory, and endpoints are those of the command line, or nil.
-func Select(flag *pflag.Flag, endpoints []string) (Cluster, error) {
+func Select(flag *pflag.Flag, endpoints []string) (Cluster, error) { return selectIn(nil, flag, endpoints) }
+
+func selectIn(w inventory.World, flag *pflag.Flag, endpoints []string) (Cluster, error) {
 	path, pathSource, endpointSource := flag.Value.String(), "-f", "--"+Endpoints
 	switch {
 	case flag.Changed && path == "":
@@ -168,7 +170,7 @@ func Select(flag *pflag.Flag, endpoints []string) (Cluster, error) {
 	if path == "" {
 		return Cluster{}, nil
 	}
-	inv, err := inventory.LoadCluster(path)
+	inv, err := inventory.LoadClusterIn(w, path)
 	if err != nil && !flag.Changed {
 		err = fmt.Errorf("%s: %w", InventoryVariable, err)
 	}

@@ -44,6 +44,11 @@ func WorldOf(ctx context.Context) World {
 // LoadIn is [Load] in w. The inventory's clients, executors and files are those of w.
 func LoadIn(w World, path string) (*Inventory, error) { return load(w, path, (*Inventory).Validate) }
 
+// LoadClusterIn is [LoadCluster] in w.
+func LoadClusterIn(w World, path string) (*Inventory, error) {
+	return load(w, path, (*Inventory).validateCluster)
+}
+
 // WorldFor returns the World that inv was loaded in.
 func WorldFor(inv *Inventory) World { return inv.world }
 

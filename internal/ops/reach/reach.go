@@ -30,6 +30,8 @@ type Reach struct {
 	Forwarder connect.Forwarder
 	// HTTPRoutes finds the separate HTTP ports of the members of an inventory. It is nil without one.
 	HTTPRoutes connect.HTTPRoutes
+
+	network connect.Network // nil outside the simulator
 }
 
 // Login is who asks: a user with a password, a token, or nobody.
@@ -40,6 +42,7 @@ func FromOptions(o connect.Options) (Reach, error) {
 	r := Reach{Endpoints: o.Endpoints, Standbys: o.Standbys, TLS: o.TLS, As: Login{User: o.Login.User}}
 	r.Forwarder = o.Forwarder
 	r.HTTPRoutes = o.HTTPRoutes
+	r.network = o.Network
 	var err error
 	if o.Login.User != "" {
 		r.As.Password, err = o.Password()
@@ -84,6 +87,6 @@ func (r *Reach) options(as Login) connect.Options {
 	login := connect.Login{User: as.User, Password: as.Password, Token: as.Token}
 	return connect.Options{
 		Endpoints: r.Endpoints, TLS: r.TLS, Login: login, Polling: true, Forwarder: r.Forwarder,
-		HTTPRoutes: r.HTTPRoutes,
+		HTTPRoutes: r.HTTPRoutes, Network: r.network,
 	}
 }

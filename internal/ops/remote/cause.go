@@ -177,6 +177,8 @@ func Diagnose(ctx context.Context, c *http.Client, m *facts.Member) bool {
 // Connector is an HTTP transport that does not use sockets, and so diagnoses connections itself.
 type Connector interface {
 	Connect(ctx context.Context, endpoint string) *diagnose.Failure
+	// DialContext replaces the sockets of the other probes.
+	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Connect opens and closes a connection to a client URL with the TLS settings of c. It returns why
@@ -190,6 +192,9 @@ func Connect(ctx context.Context, c *http.Client, endpoint string) *diagnose.Fai
 
 // Like returns a context in which package diagnose connects as c does, which may be through a port forward.
 func Like(ctx context.Context, c *http.Client) context.Context {
+	if t, ok := c.Transport.(Connector); ok {
+		return diagnose.Through(ctx, t.DialContext)
+	}
 	if t, ok := transportOf(c); ok {
 		return diagnose.Through(ctx, t.DialContext)
 	}

@@ -69,6 +69,14 @@ func stalledLogin(ctx context.Context, conn *grpc.ClientConn, limit time.Duratio
 	case status.Code(err) != codes.InvalidArgument:
 		return nil
 	}
+	return slowLogin(limit)
+}
+
+// LoginTimeout is the error that [KeepCause] gives to a slow login. The simulator needs it, because it has no
+// connection to examine.
+func LoginTimeout(limit time.Duration) error { return timeout{slowLogin(limit)} }
+
+func slowLogin(limit time.Duration) error {
 	return &diagnose.Failure{Login: true, Kind: facts.LoginSlow,
 		Cause: fmt.Sprintf("the member responds, but the login timed out after %s", limit.Round(time.Second/10)),
 		Next:  "check the members' CPU and disk load, or set the password again with a lower --bcrypt-cost"}
