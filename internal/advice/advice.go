@@ -53,6 +53,9 @@ func Again(text string, flags ...string) Next {
 	return Next{kind: KindAgain, text: text, args: listOf(flags)}
 }
 
+// Retry advises repeating the command that failed, as it was.
+var Retry = Again("run the command again")
+
 // Action advises something that only a person can do. An empty text is no advice.
 func Action(text string) Next {
 	if text == "" {
@@ -77,6 +80,9 @@ func Stepsf(format string, args ...any) Next { return compose(KindSequence, form
 
 // Or advises one of ways, of which the first is preferred. It leaves out those that are zero.
 func Or(ways ...Next) Next { return join(KindChoice, "; or ", ways) }
+
+// Cases is [Or] for ways that say when they apply, so that its text needs no "or".
+func Cases(ways ...Next) Next { return join(KindChoice, "; ", ways) }
 
 // Orf is [Or] in other words. The ways are the args of type Next.
 func Orf(format string, args ...any) Next { return compose(KindChoice, format, args...) }

@@ -93,10 +93,19 @@ func (c *Call) Stopped(stop *runner.Stop) error {
 		_, _ = fmt.Fprintf(c.Stderr, "\n%s: stopped\n%s", c.Name, stop.Message())
 	}
 	if stop.Block {
-		return command.ErrBlocked
+		return Reported{Exit: command.ErrBlocked, Stop: stop}
 	}
-	return command.Exit{Code: command.CodeFailure}
+	return Reported{Exit: command.Exit{Code: command.CodeFailure}, Stop: stop}
 }
+
+// Reported is the error of a command that has printed why it stopped. It unwraps only to the exit code,
+// so that no caller prints the stop again.
+type Reported struct {
+	command.Exit
+	Stop *runner.Stop
+}
+
+func (r Reported) Unwrap() error { return r.Exit }
 
 // Interruptible ends ctx at the first signal, and the program at the second: the journal
 // is right at every instruction. A terminal that went away is no second signal, and what

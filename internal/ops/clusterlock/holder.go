@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/remote"
 	"theseus/internal/vfs"
@@ -110,13 +111,15 @@ func (e *Held) Error() string {
 }
 
 // Next says what the operator can do. again is the command line that was refused.
-func (e *Held) Next(again string) string {
+func (e *Held) Next(again advice.Next) advice.Next {
 	switch {
 	case e.Lost:
-		return "let that run finish; afterwards, " + again + " checks the cluster again"
+		return advice.Stepsf("%s; afterwards, %s", advice.Action("let that run finish").As(advice.Wait),
+			advice.Stepsf("%s checks the cluster again", again))
 	case e.Cause != nil:
-		return "as root or with host.sudo, run " + again + " --take-over"
+		return advice.Stepsf("as root or with host.sudo, run %s", again.With("--take-over"))
 	}
-	return "let that run finish, or have its operator resume or abandon it; if it has stopped for good, run " +
-		again + " --take-over"
+	return advice.Cases(
+		advice.Action("let that run finish, or have its operator resume or abandon it").As(advice.Wait),
+		advice.Whenf("if it has stopped for good, run %s", again.With("--take-over")).If(advice.HolderStopped))
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/filekey"
 	"theseus/internal/setting"
 )
@@ -16,7 +17,7 @@ import (
 // NotEditable is the error for a definition that only the operator can change.
 type NotEditable struct {
 	Why  string
-	Next string // what the operator can do instead; empty means to edit it and then restart the member
+	Next advice.Next // what the operator can do instead; empty means to edit it and then restart the member
 }
 
 func (e *NotEditable) Error() string { return e.Why }
@@ -221,7 +222,7 @@ func (c Candidate) tryEdits(ctx context.Context, printed string, edits setting.E
 		case readRelease(printed).theseus:
 		case ignored:
 			why := "etcd ignores the key " + e.Key + " in its configuration file"
-			return &NotEditable{why, "use flags instead of the file"}
+			return &NotEditable{why, advice.Action("use flags instead of the file")}
 		case strings.Contains(e.Key, ".allowed-"):
 			return Uneditable("some releases of etcd read %s as a list, and others as a string", e.Key)
 		}

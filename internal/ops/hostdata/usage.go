@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
@@ -106,7 +107,7 @@ func (u Usage) Room(bytes int64) error {
 // data cannot be read, and then only st counts. A host that does not see the data directory at all, as
 // in a StatefulSet, passes.
 func RoomToRestart(name string, st executor.State, u Usage) error {
-	const next = "free some space"
+	next := advice.Action("free some space")
 	if !u.HasWAL {
 		if st.DataDir != "" && st.Free < startBytes {
 			return runner.No("the disk of "+name+" is full, or df fails there, so it might not start again", next)
@@ -120,7 +121,8 @@ func RoomToRestart(name string, st executor.State, u Usage) error {
 	for i, p := range places {
 		dir := []string{"data", "WAL"}[i] + " directory of " + name
 		if !p.FreeKnown {
-			return runner.Unknown(fmt.Sprintf("%v of the %s", ErrFreeUnknown, dir), "make df work on its host")
+			return runner.Unknown(fmt.Sprintf("%v of the %s", ErrFreeUnknown, dir),
+				advice.Action("make df work on its host"))
 		}
 		if p.Free < startBytes {
 			return runner.No(fmt.Sprintf("the %s has %s free, so it might not start again", dir, bytesize.Text(p.Free)), next)

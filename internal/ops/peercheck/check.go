@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
@@ -50,7 +51,7 @@ func (c Checker) remain(ctx context.Context, views []facts.Member, name string, 
 	list := survey.MemberList(views)
 	if len(list) == 0 {
 		return runner.Unknown("no member returned the member list",
-			"check the endpoints in the inventory, and try again")
+			advice.Action("check the endpoints in the inventory, and try again"))
 	}
 	leaving := newMember(views, name)
 	voters := lists.Filter(safety.Voting(list), func(p facts.Peer) bool { return !removed || p.ID != leaving.id })

@@ -177,7 +177,7 @@ func text(t *testing.T, a error) string {
 	switch {
 	case !ok:
 		return "yes"
-	case unmet.Next == "":
+	case unmet.Next.IsZero():
 		t.Errorf("no next step for %q", unmet.Why)
 	case unmet.Unknown:
 		return "unknown: " + unmet.Why

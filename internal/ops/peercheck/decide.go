@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/runner"
@@ -22,13 +23,14 @@ const (
 )
 
 type verdict struct {
-	state     state
-	why, next string
+	state state
+	why   string
+	next  advice.Next
 	// misdefined means that a member that is up would stop listening where the others dial it. No undo needs that.
 	misdefined bool
 }
 
-func verdictf(s state, next, format string, args ...any) verdict {
+func verdictf(s state, next advice.Next, format string, args ...any) verdict {
 	return verdict{state: s, why: fmt.Sprintf(format, args...), next: next}
 }
 
@@ -50,7 +52,7 @@ func (v verdict) answer() error {
 }
 
 func (v verdict) problem() facts.PeerProblem {
-	p := facts.PeerProblem{Kind: facts.PeersUnknown, Why: v.why, Next: v.next}
+	p := facts.PeerProblem{Kind: facts.PeersUnknown, Why: v.why, Next: v.next.String()}
 	if v.state == fails {
 		p.Kind = facts.PeersFail
 	} else if v.state == assumed {
@@ -108,7 +110,7 @@ func (e evidence) direction(from, to end) verdict {
 			return hostSilent(unknown, m)
 		}
 	}
-	best := verdictf(assumed, "", "%s has no http or https peer URL that could be checked", to.name)
+	best := verdictf(assumed, advice.Next{}, "%s has no http or https peer URL that could be checked", to.name)
 	for i, u := range parseURLs(to.urls) {
 		l := e.links[route{from.member, to.member, u.String()}]
 		c := connection{evidence: e, from: from, to: to, url: u, link: l}
@@ -120,7 +122,8 @@ func (e evidence) direction(from, to end) verdict {
 }
 
 func hostSilent(s state, m end) verdict {
-	return verdictf(s, "make the host of "+m.name+" reachable, or correct its host entry in the inventory",
+	return verdictf(s,
+		advice.Actionf("make the host of %s reachable, or correct its host entry in the inventory", m.name),
 		"the host of %s does not respond: %v", m.name, m.hostErr)
 }
 
@@ -147,15 +150,15 @@ func (c connection) reported() bool { return c.to.up && c.from.reaches[c.to.id] 
 // network judges the path between the two.
 func (c connection) network() verdict {
 	from, to := c.from.name, c.to.name
-	open := fmt.Sprintf("allow connections from %s to %s; the existing ones hide this until a member stops",
-		from, c.url.Host)
+	open := advice.Actionf("allow connections from %s to %s; the existing ones hide this until a member stops", from,
+		c.url.Host)
 	switch result := c.link.Result; {
 	case result == TimedOut && !c.to.container, result != NotTried && result < Connected && c.to.up:
 		return verdictf(fails, open, "%s cannot open a new connection to %s at %s: %s", from, to, c.url, c.link.Detail)
 	case result == Rejected && c.to.up && (!secure(c.url) || !c.to.restarted):
 		return verdictf(fails,
-			fmt.Sprintf("read the cause in the log of %s; if its CA file has changed since it started, "+
-				"put the old CA and certificates back, and rotate them through a bundle of both CAs", to),
+			advice.Actionf("read the cause in the log of %s; if its CA file has changed since it started, put "+
+				"the old CA and certificates back, and rotate them through a bundle of both CAs", to),
 			"%s closes new connections from %s at %s: %s", to, from, c.url, c.link.Detail)
 	case result != NotTried, c.reported():
 		return verdict{}
@@ -164,17 +167,17 @@ func (c connection) network() verdict {
 	_, probed := c.from.reaches[c.to.id]
 	if probed && c.to.up && !(c.undo && secure(c.url) && (c.from.restarted || c.to.restarted)) {
 		return verdictf(fails,
-			fmt.Sprintf("read the cause in the logs of %s and %s, and check firewalls and certificates", from, to),
+			advice.Actionf("read the cause in the logs of %s and %s, and check firewalls and certificates", from, to),
 			"%s reports that it cannot open a new connection to %s at %s", from, to, c.url)
 	}
 	switch {
 	case c.from.hostErr != nil:
 		return hostSilent(unasked, c.from)
 	case c.link.err != nil:
-		return verdictf(unknown, "try again",
+		return verdictf(unknown, advice.Again("try again"),
 			"the probe from %s to %s at %s did not finish: %v", from, to, c.url, c.link.err)
 	}
-	return verdictf(assumed, "", "no connection can be opened from where %s runs", from)
+	return verdictf(assumed, advice.Next{}, "no connection can be opened from where %s runs", from)
 }
 
 // listener judges whether a restarted callee will listen at the URL. direct is false if the TLS of
@@ -195,18 +198,22 @@ func (c connection) listener() (v verdict, direct bool) {
 	case len(atURL) > 0, advertisesOther && !slices.ContainsFunc(s.listen, sameScheme):
 		hint := changeScheme
 		if secure(c.url) {
-			hint = "if the inventory defines it, use the copy that theseus cluster tls enable has updated"
+			hint = advice.Actionf("if the inventory defines it, use the copy that %s has updated",
+				advice.Command("cluster", "tls", "enable"))
 		}
-		return verdictf(fails, "set its peer URLs back to "+c.url.Scheme+"; "+hint,
+		return verdictf(fails, advice.Actionf("set its peer URLs back to %s; %s", c.url.Scheme, hint),
 			"the others dial %s at %s, but its definition listens at %s", c.to.name, c.url, s.listen[0]), false
 	case c.to.up && len(c.to.sockets) > 0 && !slices.ContainsFunc(c.to.sockets, c.to.listening):
-		return verdictf(fails, "set its --listen-peer-urls back; to change its address, use theseus cluster replace",
+		return verdictf(fails,
+			advice.Cases(advice.Action("set its --listen-peer-urls back"),
+				advice.Whenf("to change its address, use %s", advice.Command("cluster", "replace"))),
 			"the others dial %s at %s, but its definition now listens at %s", c.to.name, c.url, s.listen[0]), false
 	}
 	return verdict{}, slices.ContainsFunc(s.listen, sameScheme) // behind a forwarded port
 }
 
-const changeScheme = "to turn peer TLS on, remove the TLS settings again and use theseus cluster tls enable"
+var changeScheme = advice.Whenf("to turn peer TLS on, remove the TLS settings again and use %s",
+	advice.Command("cluster", "tls", "enable"))
 
 // listening reports whether s is a listener that m's definition has too.
 func (m *member) listening(s Socket) bool {

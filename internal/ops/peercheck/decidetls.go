@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/lists"
@@ -28,7 +29,7 @@ func (c connection) serverCertificate() verdict {
 			"%s would have to dial %s, but it has not been restarted since it was given peer TLS settings",
 			from.name, c.url)
 	case to.restarted && to.settings != nil && to.settings.cert == "" && !to.settings.auto:
-		return verdictf(fails, "add --peer-cert-file and --peer-key-file to its definition",
+		return verdictf(fails, advice.Action("add --peer-cert-file and --peer-key-file to its definition"),
 			"the others dial %s at %s, but its definition has no peer certificate", to.name, c.url)
 	case from.settings == nil:
 		return c.unreadable(from, nil)
@@ -38,7 +39,7 @@ func (c connection) serverCertificate() verdict {
 	served := c.link.Served
 	if to.restarted || len(served) == 0 {
 		if to.settings != nil && to.settings.auto {
-			return verdictf(fails, "use --peer-auto-tls on all members or on none",
+			return verdictf(fails, advice.Action("use --peer-auto-tls on all members or on none"),
 				"%s verifies its peers, and %s has a self-signed certificate from --peer-auto-tls", from.name, to.name)
 		}
 		if to.settings == nil || to.serving.err != nil {
@@ -75,7 +76,7 @@ func (c connection) clientCertificate() verdict {
 		return c.unreadable(from, from.calling.err).orWorse(c.newCheck(c.startsCheckingSource()))
 	case from.settings.clientCert == "":
 		return verdictf(fails,
-			"give every member --peer-cert-file and --peer-key-file from the same CA, and restart it",
+			advice.Action("give every member --peer-cert-file and --peer-key-file from the same CA, and restart it"),
 			"%s demands a certificate from its CA, and %s has none", to.name, from.name)
 	}
 	v, err := c.expired(from, from.calling.certs), error(nil)
@@ -111,20 +112,21 @@ func (c connection) source() verdict {
 	certain := len(c.link.sources) > 0 && (c.link.observed || from.dialedDirectly()) &&
 		(len(cert.DNSNames) == 0 || (c.link.resolved && !to.container))
 	if !certain {
-		return verdictf(assumed, "",
+		return verdictf(assumed, advice.Next{},
 			"the address from which %s connects to %s could not be matched with its certificate",
 			from.name, to.name).orWorse(c.newCheck(c.startsCheckingSource()))
 	}
 	names := slices.Concat(cert.DNSNames, lists.Map(cert.IPAddresses, net.IP.String))
 	return verdictf(fails,
-		fmt.Sprintf("add %s to the certificate of %s, or %s", c.link.sources[0], from.name, skipSource),
+		advice.Orf("%s, or %s", advice.Actionf("add %s to the certificate of %s", c.link.sources[0], from.name),
+			skipSource),
 		"%s %s %s, which connects from %s, because its certificate names only %s",
 		to.name, to.rejects(), from.name, c.link.sources[0], strings.Join(names, ", "))
 }
 
 // Releases that do not know the flag refuse it, but they ignore its variable.
-const skipSource = "turn that check off on every member with ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION=true " +
-	"(peer-skip-client-san-verification in a configuration file)"
+var skipSource = advice.Action("turn that check off on every member with ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION=true " +
+	"(peer-skip-client-san-verification in a configuration file)")
 
 func (c connection) startsCheckingSource() bool {
 	return c.to.restarted && c.to.settings.checksSource(c.to.next) &&
@@ -147,21 +149,22 @@ func (c connection) unreadable(m end, err error) verdict {
 	case m.hostErr != nil && !c.reported():
 		return hostSilent(unasked, m)
 	case err != nil:
-		return verdictf(assumed, "", "the peer certificates of %s were not checked: %v", m.name, err)
+		return verdictf(assumed, advice.Next{}, "the peer certificates of %s were not checked: %v", m.name, err)
 	}
-	return verdictf(assumed, "", "the peer TLS settings of %s cannot be read from its definition", m.name)
+	return verdictf(assumed, advice.Next{}, "the peer TLS settings of %s cannot be read from its definition", m.name)
 }
 
 func (c connection) expired(owner end, certs []*x509.Certificate) verdict {
 	if len(certs) == 0 || !c.at.After(certs[0].NotAfter) {
 		return verdict{}
 	}
-	return verdictf(fails, "renew it", "the peer certificate of %s expired at %s", owner.name, certs[0].NotAfter.UTC())
+	return verdictf(fails, advice.Action("renew it"), "the peer certificate of %s expired at %s", owner.name,
+		certs[0].NotAfter.UTC())
 }
 
-func (c connection) renew(owner, verifier end) string {
-	return fmt.Sprintf("correct the peer certificate of %s, or the peer TLS settings of %s; "+
-		"a member that needs a restart to load the correction must be restarted first", owner.name, verifier.name)
+func (c connection) renew(owner, verifier end) advice.Next {
+	return advice.Actionf("correct the peer certificate of %s, or the peer TLS settings of %s; a member that "+
+		"needs a restart to load the correction must be restarted first", owner.name, verifier.name)
 }
 
 // verify checks a chain against the CAs of verifier.

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/runner"
 )
@@ -19,7 +20,8 @@ func (c Checker) Reach(
 	for _, v := range views {
 		m := newMember(views, v.Name)
 		if !m.up {
-			return nil, runner.Unknown(v.Name+" does not respond, or has no leader", "start it, and try again")
+			return nil, runner.Unknown(v.Name+" does not respond, or has no leader",
+				advice.Action("start it, and try again"))
 		}
 		if urls, ok := targets[m.name]; ok {
 			m.urls = urls
@@ -39,7 +41,8 @@ func (c Checker) Reach(
 	}
 	if worst.state == assumed {
 		worst.state = unknown
-		worst.next = "let the host entries log in as root or use sudo, and install bash and openssl on the hosts"
+		worst.next = advice.Action(
+			"let the host entries log in as root or use sudo, and install bash and openssl on the hosts")
 	}
 	return e.sources(), worst.answer()
 }

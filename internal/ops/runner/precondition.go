@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/remote"
 )
 
@@ -24,16 +25,19 @@ type Precondition struct {
 }
 
 // TryAgain is the next step after a check that failed for a reason that its error names.
-const TryAgain = "correct that, then run the command again"
+var TryAgain = advice.Steps(advice.Action("correct that").As(advice.FixCause), advice.Retry)
+
+// FixCause is the first thing to do after a step has failed for a reason that its error names.
+var FixCause = advice.Action("fix the cause").As(advice.FixCause)
 
 // No is the error of a condition that is false. why says what was found, and next what the operator can do.
-func No(why, next string) error { return &Unmet{Why: why, Next: next} }
+func No(why string, next advice.Next) error { return &Unmet{Why: why, Next: next} }
 
 // Unknown is the error of a condition that could not be checked.
-func Unknown(why, next string) error { return &Unmet{Unknown: true, Why: why, Next: next} }
+func Unknown(why string, next advice.Next) error { return &Unmet{Unknown: true, Why: why, Next: next} }
 
 // Refuse is [No] with a formatted reason.
-func Refuse(next, format string, args ...any) *Unmet {
+func Refuse(next advice.Next, format string, args ...any) *Unmet {
 	return &Unmet{Why: fmt.Sprintf(format, args...), Next: next}
 }
 
@@ -82,7 +86,7 @@ type Unmet struct {
 	What    string // of the precondition
 	Unknown bool
 	Why     string
-	Next    string
+	Next    advice.Next
 }
 
 func (e *Unmet) Error() string {

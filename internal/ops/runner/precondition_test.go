@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"theseus/internal/advice"
 	"theseus/internal/vfs/vfstest"
 )
 
@@ -21,16 +22,17 @@ func requireOf(id string, check func(context.Context) error) func(Step) []Precon
 
 func TestPrecondition_onlyYesPermits(t *testing.T) {
 	for want, answer := range map[string]*Unmet{
-		"m2 is down":                             {Why: "m2 is down", Next: "start m2"},
-		"could not verify that a quorum remains": {Unknown: true, Why: "", Next: ""},
-		"could not verify that a quorum remains: m2 does not respond": {Unknown: true, Why: "m2 does not respond", Next: "open its port"},
+		"m2 is down":                             {Why: "m2 is down", Next: advice.Action("start m2")},
+		"could not verify that a quorum remains": {Unknown: true, Why: "", Next: advice.Next{}},
+		"could not verify that a quorum remains: m2 does not respond": {Unknown: true, Why: "m2 does not respond",
+			Next: advice.Action("open its port")},
 	} {
 		var ran []string
 		r := open(t, vfstest.NewCrash(1), &ran)
 		r.Requires = requireOf("stop", func(context.Context) error { return answer })
 		err := r.Walk(t.Context(), restart)
 		unmet, ok := errors.AsType[*Unmet](err)
-		if !ok || err.Error() != want || unmet.Next != answer.Next {
+		if !ok || err.Error() != want || unmet.Next.String() != answer.Next.String() {
 			t.Errorf("got %#v, want %q", err, want)
 		}
 		if strings.Join(ran, " ") != "add" || r.Journal.Progress.Intent["stop"] {
@@ -54,7 +56,7 @@ func TestPrecondition_checkedAgainOnResume(t *testing.T) {
 		t.Fatal(err)
 	}
 	r = open(t, disk.Crash(), &ran)
-	r.Requires = requireOf("stop", func(context.Context) error { return No("m2 is down", "") })
+	r.Requires = requireOf("stop", func(context.Context) error { return No("m2 is down", advice.Next{}) })
 	if _, ok := errors.AsType[*Unmet](r.Walk(t.Context(), restart)); !ok || len(ran) > 0 {
 		t.Errorf("the resumed run did not refuse, and ran %v", ran)
 	}

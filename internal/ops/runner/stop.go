@@ -3,6 +3,8 @@ package runner
 import (
 	"fmt"
 	"strings"
+
+	"theseus/internal/advice"
 )
 
 // Stop is why a run ended before its end. Error is one line; Message has what a person
@@ -15,6 +17,21 @@ type Stop struct {
 	State string // how the cluster stands now
 	Next  string // the command
 	Block bool   // nothing failed: the run waits for a person (exit code 3)
+
+	// Advice is Next as a value. It is not stored.
+	Advice advice.Next `json:"-"`
+}
+
+// SetAdvice sets Advice, and Next to its text.
+func (s *Stop) SetAdvice(next advice.Next) {
+	s.Advice = next
+	s.Next = next.String()
+}
+
+// WithAdvice returns a copy of s with the given next step.
+func (s Stop) WithAdvice(next advice.Next) *Stop {
+	s.SetAdvice(next)
+	return &s
 }
 
 func (s *Stop) Error() string { return s.What }

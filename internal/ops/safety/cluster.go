@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
@@ -20,14 +21,14 @@ func (j Judge) oneCluster(Subject) error {
 	views := Answering(j.Views)
 	for i, v := range views {
 		if f, wrong := wrongEndpoint(v, views[:i]); wrong {
-			return runner.No(f.Why, f.Next)
+			return runner.No(f.Why, advice.Action(f.Next))
 		}
 	}
 	return nil
 }
 
 // LoginAdvice is the next step when the cluster rejects the inventory's login.
-const LoginAdvice = "set auth.user and auth.passwordFile in the inventory to a user with the root role"
+var LoginAdvice = advice.Action("set auth.user and auth.passwordFile in the inventory to a user with the root role")
 
 // Leaderless reports whether the lack of a visible leader is all that is wrong with the members' responses.
 func (j Judge) Leaderless() bool {
@@ -40,18 +41,20 @@ func (j Judge) hasLeader(Subject) error {
 	if j.Leader.ID != 0 {
 		return nil
 	}
-	next := "start the members that are down; if their data is lost for good, run " + j.Command("recover")
+	next := advice.Cases(advice.Action("start the members that are down"),
+		advice.Whenf("if their data is lost for good, run %s", j.Command("recover")))
 	for _, v := range j.Views {
 		switch {
 		case v.Cause.Denied():
 			return runner.Refuse(LoginAdvice, "%s rejects the login: %s", v.Name, v.Err)
 		case v.Cause.Certificate():
-			next = "check tls in the inventory; if the members' certificates are at fault, replace them and run " +
-				j.Command("restart", "--without-quorum")
+			next = advice.Cases(advice.Action("check tls in the inventory"),
+				advice.Whenf("if the members' certificates are at fault, replace them and run %s",
+					j.Command("restart", "--without-quorum")))
 		}
 	}
 	if v, ok := j.Unseen(); ok {
-		next = cmp.Or(v.Advice, runner.TryAgain)
+		next = cmp.Or(advice.Action(v.Advice), runner.TryAgain)
 	}
 	return runner.Refuse(next, "no quorum is visible: %s",
 		cmp.Or(survey.Troubles(j.Views), "the leader does not respond at its client URL"))
@@ -63,10 +66,11 @@ func (j Judge) notSplit(Subject) error {
 		if !apart || !facts.Fine(v) {
 			continue
 		}
-		next := "stop the member that was started with --force-new-cluster, and replace it; " +
-			"after a recovery or a restore, stop the members that it has left out"
+		next := advice.Action("stop the member that was started with --force-new-cluster, and replace it; after a " +
+			"recovery or a restore, stop the members that it has left out")
 		if back := lists.Filter(j.Lost, func(name string) bool { return facts.Fine(j.View(name)) }); len(back) > 0 {
-			next = "stop " + strings.Join(back, ", ") + "; the old cluster is back, and writes to it will be lost"
+			next = advice.Actionf("stop %s; the old cluster is back, and writes to it will be lost",
+				strings.Join(back, ", "))
 		}
 		return runner.Refuse(next, "%s and %s have the same cluster ID, but different leaders and members",
 			v.Name, other.Name)
@@ -78,7 +82,8 @@ func (j Judge) notSplit(Subject) error {
 func (j Judge) noneAlone(Subject) error {
 	for _, v := range Answering(j.Views) {
 		if len(j.Views) > 1 && len(v.Sees) == 1 {
-			return runner.Refuse("abandon this run, stop that member, and replace it or recover from the others",
+			return runner.Refuse(
+				advice.Action("abandon this run, stop that member, and replace it or recover from the others"),
 				"%s runs as a cluster of its own, as after a start with force-new-cluster", v.Name)
 		}
 	}
@@ -93,7 +98,7 @@ func (j Judge) SplitFrom(v facts.Member) (facts.Member, bool) {
 func (j Judge) namesMatch(Subject) error {
 	for _, m := range j.Members {
 		if m.Listed && m.Name != "" && m.Name != m.View.Name {
-			return runner.Refuse("use the member's own name and client URL in the inventory",
+			return runner.Refuse(advice.Action("use the member's own name and client URL in the inventory"),
 				"the endpoint of %s reaches the member named %s", m.View.Name, m.Name)
 		}
 	}
@@ -102,7 +107,9 @@ func (j Judge) namesMatch(Subject) error {
 
 func (j Judge) inventoryComplete(Subject) error {
 	if all := j.Unlisted(); len(all) > 0 {
-		return runner.Refuse("use the current inventory, add an entry for it, or run "+j.Command("remove", hexid.Text(all[0].ID)),
+		return runner.Refuse(
+			advice.Orf("%s, or %s", advice.Action("use the current inventory, add an entry for it"),
+				advice.Run(j.Command("remove", hexid.Text(all[0].ID)))),
 			"the member %s (%x) is not in the inventory, and would be left out", all[0].Name, all[0].ID)
 	}
 	return nil
@@ -116,7 +123,7 @@ func (j Judge) noneElsewhere(s Subject) error {
 			h = survey.Host{Name: v.Name, StateErr: survey.ErrNotRead}
 		}
 		if why := j.Elsewhere(h); why != "" {
-			return runner.No(why, "use the current inventory, or correct its entry")
+			return runner.No(why, advice.Action("use the current inventory, or correct its entry"))
 		}
 	}
 	return nil
@@ -147,7 +154,7 @@ func (j Judge) sameMember(s Subject) error {
 	if reached == "" || hosted == "" || hosted == reached {
 		return nil
 	}
-	return runner.Refuse("correct its host or its endpoint in the inventory",
+	return runner.Refuse(advice.Action("correct its host or its endpoint in the inventory"),
 		"the host entry of %s has the member named %s, but its endpoint reaches %s", s.Name, hosted, reached)
 }
 
@@ -161,7 +168,9 @@ func (j Judge) allStarted(Subject) error {
 		if p.Learner {
 			role = "learner"
 		}
-		return runner.Refuse("start it, or remove it with "+j.Command("remove", hexid.Text(p.ID)),
+		return runner.Refuse(
+			advice.Orf("%s, or %s", advice.Action("start it"),
+				advice.Stepsf("remove it with %s", j.Command("remove", hexid.Text(p.ID)))),
 			"the cluster version cannot change, because the %s %x at %s was added but never started",
 			role, p.ID, strings.Join(p.Peers, ","))
 	}
@@ -175,12 +184,13 @@ func (j Judge) allUp(s Subject) error {
 			return runner.Refuse(LoginAdvice, "%s rejects the login: %s", v.Name, v.Err)
 		}
 		if v.Err != "" || v.Leader == 0 || slices.Contains(j.Outside, v.Name) {
-			return runner.Refuse("start it or correct its endpoint; if it is no longer a member, delete its entry",
+			return runner.Refuse(
+				advice.Action("start it or correct its endpoint; if it is no longer a member, delete its entry"),
 				"all members must be up, but %s", cmp.Or(facts.Trouble(v), v.Name+" was removed"))
 		}
 	}
 	if m, ok := j.Find(func(m survey.Member) bool { return !m.Listed || m.View.Err != "" }); ok {
-		return runner.Refuse("start it and list it in the inventory, or remove it from the cluster",
+		return runner.Refuse(advice.Action("start it and list it in the inventory, or remove it from the cluster"),
 			"no endpoint of the inventory reaches the member %s", m.Label())
 	}
 	return j.hasLeader(s)
@@ -246,9 +256,11 @@ func (j Judge) noRival(s Subject) error {
 }
 
 func (j Judge) refuseOutsiders(v facts.Member, names ...string) error {
-	next := fmt.Sprintf("if %s was started with --force-new-cluster by mistake, stop it and replace it "+
-		"(docs/operate/recovery.md); otherwise run %s, or delete that entry from the inventory",
-		v.Name, j.Command("add", names[0]))
+	next := advice.Orf("%s; otherwise %s",
+		advice.Actionf("if %s was started with --force-new-cluster by mistake, stop it and replace it "+
+			"(docs/operate/recovery.md)", v.Name),
+		advice.Orf("%s, or %s", advice.Run(j.Command("add", names[0])),
+			advice.Action("delete that entry from the inventory")))
 	return runner.Refuse(next, "%s serves a cluster that does not include %s", v.Name, strings.Join(names, ", "))
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
@@ -21,7 +22,7 @@ import (
 const walReserveBytes = 128_000_000
 
 // unknown is the error of a rule whose fact could not be read.
-func unknown(s Subject, err error, next string) error {
+func unknown(s Subject, err error, next advice.Next) error {
 	return runner.Unknown(s.Name+": "+remote.OneLine(err), next)
 }
 
@@ -29,9 +30,9 @@ func (Judge) readable(s Subject) error {
 	if s.HostErr == nil {
 		return nil
 	}
-	next := "define the member on its host, and describe it under host in the inventory"
+	next := advice.Action("define the member on its host, and describe it under host in the inventory")
 	if s.StateErr != nil && !errors.Is(s.StateErr, executor.ErrNoManifest) {
-		next = "make its host reachable; or " + next
+		next = advice.Or(advice.Action("make its host reachable"), next)
 	}
 	return unknown(s, s.HostErr, next)
 }
@@ -40,7 +41,7 @@ func (Judge) ownName(s Subject) error {
 	if s.Settings.Name == s.Name {
 		return nil
 	}
-	return runner.Refuse("correct its host entry in the inventory, or its --name",
+	return runner.Refuse(advice.Action("correct its host entry in the inventory, or its --name"),
 		"the host entry of %s defines a member named %s", s.Name, s.Settings.Name)
 }
 
@@ -48,7 +49,7 @@ func (Judge) notForced(s Subject) error {
 	if !s.Settings.ForceNewCluster {
 		return nil
 	}
-	return runner.Refuse("remove the setting from its unit, container or manifest",
+	return runner.Refuse(advice.Action("remove the setting from its unit, container or manifest"),
 		"%s is defined with force-new-cluster, which would split it from the cluster at its next start", s.Name)
 }
 
@@ -57,9 +58,9 @@ func (Judge) dataVisible(s Subject) error {
 	case s.DataErr == nil:
 		return nil
 	case errors.Is(s.DataErr, hostshell.ErrDenied):
-		return unknown(s, s.DataErr, "log in as root, or set sudo in its host entry")
+		return unknown(s, s.DataErr, advice.Action("log in as root, or set sudo in its host entry"))
 	}
-	return unknown(s, s.DataErr, "fix that, or change the member by hand (docs/operate/membership.md)")
+	return unknown(s, s.DataErr, advice.Action("fix that, or change the member by hand (docs/operate/membership.md)"))
 }
 
 // hasData refuses a member that would follow its --initial-* flags, and could start a cluster of its own. Data that
@@ -73,16 +74,19 @@ func (j Judge) hasData(s Subject) error {
 	case s.Usage.HasWAL, s.WasBroken && joinsOthers(s.Settings) && !runsElsewhere(s):
 		return nil
 	}
-	next := "start the other members, and run " + j.Command("replace", s.Name)
+	next := advice.Stepsf("%s, and %s", advice.Action("start the other members"),
+		advice.Run(j.Command("replace", s.Name)))
 	if m, ok := j.DefinedBy(s.Host); ok {
 		next = j.Renew(m)
 	}
-	return runner.Refuse("correct its data directory or mount its volume; if the data is lost, "+next,
+	return runner.Refuse(
+		advice.Cases(advice.Action("correct its data directory or mount its volume"),
+			advice.Whenf("if the data is lost, %s", next)),
 		"%s has no data in %s", s.Name, s.Settings.DataDir)
 }
 
 func (j Judge) exclusive(s Subject) error {
-	next := "give " + s.Name + " a data directory and a WAL directory of its own, or correct its host entry"
+	next := advice.Actionf("give %s a data directory and a WAL directory of its own, or correct its host entry", s.Name)
 	if s.Locked {
 		return runner.Refuse(next, "%s is not running, but another process uses its data in %s", s.Name, places(s))
 	}
@@ -117,10 +121,11 @@ func (j Judge) sameData(s Subject) error {
 	}
 	if silent && !elsewhere { // a link or a mount may have been changed under a member that serves others
 		return runner.Unknown(fmt.Sprintf("%s runs without the data in %s, and cannot be asked: %s",
-			s.Name, places(s), v.Err), "open its client port; if it hangs, check its data directory and stop it")
+			s.Name, places(s), v.Err),
+			advice.Action("open its client port; if it hangs, check its data directory and stop it"))
 	}
-	next := "point its definition at the data that it uses; to move data, first stop the member, " +
-		"and only then copy the data and change the definition"
+	next := advice.Action("point its definition at the data that it uses; to move data, first stop the member, " +
+		"and only then copy the data and change the definition")
 	return runner.Refuse(next, "%s is defined with the data in %s, which the running member does not use, "+
 		"so its latest writes would be lost", s.Name, places(s))
 }
@@ -140,8 +145,9 @@ func (j Judge) notOlder(s Subject) error {
 	if s.Running || s.Usage.Restored || found.IsZero() || !found.Before(stopped.Truncate(precision)) {
 		return nil
 	}
-	next := "point its definition at the data that it was stopped with, or copy that again; " +
-		"to give up the later writes, run " + j.Command("start", "--force")
+	next := advice.Cases(
+		advice.Action("point its definition at the data that it was stopped with, or copy that again"),
+		advice.Whenf("to give up the later writes, run %s", j.Command("start", "--force")))
 	return runner.Refuse(next, "the data of %s in %s is an older copy: it was last written %s before the member's last write",
 		s.Name, places(s), stopped.Sub(found).Round(time.Millisecond))
 }
@@ -152,7 +158,7 @@ func (Judge) hasTools(s Subject) error {
 		err = s.Usage.CanReplace()
 	}
 	if err != nil {
-		return runner.Refuse("install what is missing", "cannot move the data of %s: %v", s.Name, err)
+		return runner.Refuse(advice.Action("install what is missing"), "cannot move the data of %s: %v", s.Name, err)
 	}
 	return nil
 }
@@ -163,14 +169,14 @@ func (j Judge) roomForCopy(s Subject) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, hostdata.ErrFreeUnknown):
-		return unknown(s, err, "make df work on its host")
+		return unknown(s, err, advice.Action("make df work on its host"))
 	}
-	return runner.Refuse("free some space", "%s cannot take the cluster's data: %v", s.Name, err)
+	return runner.Refuse(advice.Action("free some space"), "%s cannot take the cluster's data: %v", s.Name, err)
 }
 
 func (Judge) programStarts(s Subject) error {
 	if refused, ok := errors.AsType[*executor.StartError](s.StartErr); ok {
-		return runner.Refuse(refused.Next, "%s would not start: %s", s.Name, refused.Why)
+		return runner.Refuse(advice.Action(refused.Next), "%s would not start: %s", s.Name, refused.Why)
 	}
 	if s.StartErr == nil || errors.As(s.StartErr, new(*runner.Unmet)) {
 		return s.StartErr
@@ -198,7 +204,8 @@ func (j Judge) hasPeerTLS(s Subject) error {
 		dialed := strings.Replace(defined, "http://", "https://", 1)
 		listed := func(p facts.Peer) bool { return p.Name == s.Name && memberurl.SameSet(p.Peers, []string{dialed}) }
 		if !secure(defined) && slices.ContainsFunc(v.Sees, listed) {
-			return runner.Refuse("use the inventory that theseus cluster tls enable has updated",
+			return runner.Refuse(
+				advice.Actionf("use the inventory that %s has updated", advice.Command("cluster", "tls", "enable")),
 				"the others dial %s at %s, but this inventory defines it without TLS", s.Name, dialed)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
@@ -21,7 +22,8 @@ func (j Judge) mayRemove(s Subject) error {
 	case v.Outcome != quorum.Lost:
 		return j.refuseVerdict(m, v)
 	case v.Voters == 0:
-		return runner.Refuse("add another member first: "+j.Command("add", "NAME"), "%s is the only voter", m.Label())
+		return runner.Refuse(advice.Stepsf("add another member first: %s", j.Command("add", "NAME")),
+			"%s is the only voter", m.Label())
 	default:
 		return runner.Refuse(j.Repair(m.ID), "without %s, %s", m.Label(), shortfall(v))
 	}
@@ -45,7 +47,9 @@ func (j Judge) mayInterrupt(s Subject) error {
 	case v.Outcome != quorum.Lost:
 		return j.refuseVerdict(m, v)
 	default:
-		return runner.Refuse(j.Repair(m.ID)+"; if only certificates have expired, use restart --without-quorum",
+		return runner.Refuse(
+			advice.Cases(j.Repair(m.ID),
+				advice.Action("if only certificates have expired, use restart --without-quorum")),
 			"while %s is stopped, %s", m.Label(), shortfall(v))
 	}
 }
@@ -68,17 +72,18 @@ func (j Judge) refuseVerdict(m survey.Member, v quorum.Verdict) error {
 	if v.Outcome == quorum.LastSoundCopy {
 		return runner.Refuse(j.Repair(m.ID), "%s", v)
 	}
-	return runner.Refuse("check the endpoints in the inventory, and try again", "%s", v)
+	return runner.Refuse(advice.Action("check the endpoints in the inventory, and try again"), "%s", v)
 }
 
 // mayJoin refuses unless the cluster would accept a learner once the given members are gone.
 // etcd adds no member while a voter is disconnected, so a replacement would stop halfway.
 func (j Judge) mayJoin(s Subject) error {
 	if j.Version.IsZero() {
-		return runner.Refuse("try again in a few seconds", "the cluster has not decided its version yet")
+		return runner.Refuse(advice.Again("try again in a few seconds"), "the cluster has not decided its version yet")
 	}
 	if j.Version.Less(version.V3_4) {
-		return runner.Refuse("upgrade the cluster first, or add the member by hand (docs/operate/membership.md)",
+		return runner.Refuse(
+			advice.Action("upgrade the cluster first, or add the member by hand (docs/operate/membership.md)"),
 			"the cluster version is %s, and learners need 3.4", j.Version.MinorString())
 	}
 	m, ok := j.obstacle(s.Gone...)
@@ -86,7 +91,7 @@ func (j Judge) mayJoin(s Subject) error {
 	case !ok:
 		return nil
 	case m.Learner:
-		return runner.Refuse("remove it first: "+j.Command("remove", m.View.Name),
+		return runner.Refuse(advice.Stepsf("remove it first: %s", j.Command("remove", m.View.Name)),
 			"%s at %s is a learner, and members join one at a time", m.Label(), strings.Join(m.Peers, ","))
 	case !m.Healthy():
 		return runner.Refuse(j.Repair(s.Gone...),
@@ -114,7 +119,9 @@ func (j Judge) mayBeSource(Subject) error {
 	if !ok {
 		return nil
 	}
-	return runner.Refuse("if the others have lost their data, stop them and run "+j.Command("recover", "--from", m.View.Name),
+	return runner.Refuse(
+		advice.Whenf("if the others have lost their data, stop them and run %s",
+			j.Command("recover", "--from", m.View.Name)),
 		"%s has committed %d entries and the leader only %d, so %[1]s may hold the only copy of the data",
 		m.Label(), m.View.Index, j.Leader.View.Index)
 }

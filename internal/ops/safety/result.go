@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/runner"
@@ -150,18 +151,18 @@ func (j Judge) Behind(r Result) bool {
 func hostReached(e Expected, s Subject) error {
 	switch {
 	case s.StateErr != nil:
-		return unknown(s, s.StateErr, "make its host reachable")
+		return unknown(s, s.StateErr, advice.Action("make its host reachable"))
 	case e.State == Stopped && s.Active():
-		return runner.Refuse("find out what starts it, and stop it", "%s has been started again", e.Name)
+		return runner.Refuse(advice.Action("find out what starts it, and stop it"), "%s has been started again", e.Name)
 	case e.State != Stopped && !s.Running:
-		return runner.Refuse("see its log, and start it", "%s is not running", e.Name)
+		return runner.Refuse(advice.Action("see its log, and start it"), "%s is not running", e.Name)
 	case len(e.Settings) == 0:
 		return nil
 	case s.DefinitionErr != nil:
-		return unknown(s, s.DefinitionErr, "correct its definition")
+		return unknown(s, s.DefinitionErr, advice.Action("correct its definition"))
 	}
 	if missing := s.Flags.Edits(e.Settings); len(missing) > 0 {
-		return runner.Refuse("make the change in whatever writes its definition",
+		return runner.Refuse(advice.Action("make the change in whatever writes its definition"),
 			"the --%s of %s is not as planned", missing[0].Flag, e.Name)
 	}
 	return nil
@@ -170,7 +171,7 @@ func hostReached(e Expected, s Subject) error {
 func (j Judge) memberReached(r Result, e Expected) error {
 	v := j.View(e.Name)
 	if e.State == Serving && !survey.Serves(v) {
-		return runner.No(facts.Trouble(v), "see its log, and start it if it is down")
+		return runner.No(facts.Trouble(v), advice.Action("see its log, and start it if it is down"))
 	}
 	if e.State == Stopped || !survey.Serves(v) || v.Err != "" { // a learner may reject the login
 		return nil
@@ -179,12 +180,14 @@ func (j Judge) memberReached(r Result, e Expected) error {
 	_, apart := j.SplitFrom(v)
 	switch {
 	case r.Cluster != 0 && v.ClusterID != uint64(r.Cluster):
-		return runner.Refuse("stop it, and correct its data directory",
+		return runner.Refuse(advice.Action("stop it, and correct its data directory"),
 			"%s serves cluster %x instead of %s", e.Name, v.ClusterID, r.Cluster)
 	case e.Release != (facts.Release{}) && !runs.Is(e.Release) && !runs.Is(e.Amended):
-		return runner.Refuse("install that program, and restart it", "%s runs %s instead of %s", e.Name, runs, e.Release)
+		return runner.Refuse(advice.Action("install that program, and restart it"), "%s runs %s instead of %s",
+			e.Name, runs, e.Release)
 	case v.Revision < r.Revision && !v.Learner && !v.Cluster.V2Only():
-		return runner.Refuse("stop it before clients write to it, correct its data directory, and start it",
+		return runner.Refuse(
+			advice.Action("stop it before clients write to it, correct its data directory, and start it"),
 			"%s is at revision %d, but had reached %d, so it runs with other data", e.Name, v.Revision, r.Revision)
 	case apart:
 		return j.May(Observe)
@@ -193,7 +196,7 @@ func (j Judge) memberReached(r Result, e Expected) error {
 }
 
 func (j Judge) clusterReached(r Result, o Outcome) error {
-	const next = "find out who else has changed the cluster"
+	next := advice.Action("find out who else has changed the cluster")
 	if r.Voters > 0 || r.Removed != 0 {
 		if err := j.hasLeader(Subject{}); err != nil {
 			return err

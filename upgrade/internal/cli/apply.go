@@ -233,7 +233,9 @@ func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) er
 		going = !o.Anew
 	}
 	if a.hold.given() && (a.planFile != "" || going && !a.hold.agree(v.storedPlan())) {
-		return command.Exit{Code: command.CodeUsage, Text: "--hold and --no-hold apply only to a new plan, and a plan already exists; " + rollout.Command(v.file, "finish") + " removes its version pin"}
+		return command.Exit{Code: command.CodeUsage,
+			Text: "--hold and --no-hold apply only to a new plan, and a plan already exists; " +
+				rollout.Command(v.file, "finish").String() + " removes its version pin"}
 	}
 	if a.planFile != "" {
 		if o.Plan, err = loadPlan(a.planFile); err != nil {

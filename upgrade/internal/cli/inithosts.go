@@ -200,7 +200,7 @@ func (s *survey) useStore(membersCAs []byte) []byte {
 // remarks returns the end of the summary.
 func (v *hostView) remarks(s *survey) string {
 	next := "theseus top --once -f " + shellquote.Word(s.file)
-	rotate := safety.CommandLine(s.file, "tls", "rotate-ca", "client", "--new-keys")
+	rotate := safety.CommandLine(s.file, "tls", "rotate-ca", "client", "--new-keys").String()
 	lacksLogin := connect.Secure(s.asked) && s.reach.TLS.CertFile == ""
 	options := "--cert and --key"
 	if errors.Is(v.why, errKeyNotCopied) {
@@ -213,7 +213,7 @@ func (v *hostView) remarks(s *survey) string {
 		next = "init again with " + options + ", after deleting " + shellquote.Word(s.file) +
 			".\n         Only if every login and the CA's key are lost, run " + rotate
 	case v.expired:
-		next = safety.CommandLine(s.file, "tls", "renew") + ", with --ca-key FILE for a CA from elsewhere"
+		next = safety.CommandLine(s.file, "tls", "renew").String() + ", with --ca-key FILE for a CA from elsewhere"
 	}
 	return fmt.Sprintf("warning: no member confirmed this list, so check that none is missing: %s\n"+
 		"next:    run %s; see docs/operate/lost-access.md\n", remote.OneLine(v.why), next)

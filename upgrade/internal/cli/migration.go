@@ -224,11 +224,11 @@ func (m *migration) rehearseBriefly(ctx context.Context, p proposal) error {
 
 // showNext prints the commands that can follow, each ready to be copied.
 func (m *migration) showNext(s rollout.Summary) {
-	forward := rollout.Command(m.file, "finish") + "     # when you trust the result; removes the version pin"
+	forward := rollout.Command(m.file, "finish").String() + "     # when you trust the result; removes the version pin"
 	if run, _ := rollout.Load(m.inv.FS(), m.inv.State); len(run.Remaining()) > 0 { // apply has just read it
 		forward = shellquote.Join(m.again...) + "   # migrates the other members"
 	} else if s.Held == nil {
-		forward = rollout.Command(m.file, "status")
+		forward = rollout.Command(m.file, "status").String()
 	}
 	fmt.Fprintf(m.Stdout, "\nnext:    %s\n  or:    %s   # goes back to %s\n", forward, rollout.Command(m.file, "rollback"), s.From)
 }

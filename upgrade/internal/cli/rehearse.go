@@ -100,7 +100,7 @@ func (v *verb) rehearse(o rehearsal.Options, binary string, onlyRemoveLearner bo
 	switch {
 	case locked:
 		again := rollout.Command(v.file, "rehearse", "--with-log")
-		return command.Exit{Code: command.CodeBlocked, Text: held.Error() + ": " + held.Next(again)}
+		return command.Exit{Code: command.CodeBlocked, Text: held.Error() + ": " + held.Next(again).String()}
 	case errors.Is(err, context.Canceled):
 		return errors.New("interrupted; the temporary cluster was removed")
 	case err != nil:

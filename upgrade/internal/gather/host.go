@@ -39,7 +39,8 @@ func (g *gatherer) hosts(ctx context.Context, all map[string]host.Executor) {
 	for _, h := range read {
 		unmet, ok := errors.AsType[*runner.Unmet](j.MayOn(safety.Restart, h.AsVisible()))
 		if ok && h.Running && facts.Fine(j.View(h.Name)) {
-			g.facts.Unsafe = append(g.facts.Unsafe, plan.Unsafe{Member: h.Name, Why: unmet.Error(), Next: unmet.Next})
+			g.facts.Unsafe = append(g.facts.Unsafe,
+				plan.Unsafe{Member: h.Name, Why: unmet.Error(), Next: unmet.Next.String()})
 		}
 	}
 	refusals := make([][]plan.Unsafe, len(read))
@@ -83,7 +84,8 @@ func (g *gatherer) host(ctx context.Context, m *plan.Member, h survey.Host, x ho
 		} else if h.Running {
 			if no, ok := errors.AsType[*executor.StartError](executor.CheckStart(ctx, x, p)); ok {
 				why := fmt.Sprintf("would not start with %s: %s", p, no.Why)
-				refusals = append(refusals, plan.Unsafe{Member: m.Name, Why: why, Next: no.Next, Program: p.String()})
+				refusals = append(refusals,
+					plan.Unsafe{Member: m.Name, Why: why, Next: no.Next, Program: p.String()})
 			}
 		}
 		cancel()

@@ -14,7 +14,7 @@ func TestSuggestedCommandOpensTheInventory(t *testing.T) {
 		if err := os.WriteFile(file, []byte("inventory"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		line := Command(file, "apply", "--yes")
+		line := Command(file, "apply", "--yes").String()
 		script := `theseus() { printf '%s ' "$#" "$1" "$2" "$3" "$5"; cat "$4"; }; ` + line
 		out, err := exec.Command("/bin/sh", "-c", script).CombinedOutput()
 		if want := "5 upgrade apply -f --yes inventory"; err != nil || string(out) != want {

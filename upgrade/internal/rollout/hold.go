@@ -235,7 +235,8 @@ func ToRelease(p *progress, steps []plan.Step) (end plan.Step, ok bool) {
 
 // AfterHold is what the operator can do while the cluster version is held.
 func AfterHold(file string) string {
-	return Command(file, "finish") + " removes the version pin, " + Command(file, "rollback") + " rolls back"
+	return Command(file, "finish").String() + " removes the version pin, " + Command(file, "rollback").String() +
+		" rolls back"
 }
 
 // Overtaken tells whether the run waits for its 'finish' and the inventory has come to name
@@ -272,7 +273,7 @@ func (s *Status) soak(ctx context.Context, w *liveWire, views []view, file strin
 	case err != nil:
 		s.State = "held when it was last asked (" + remote.OneLine(err) + ")"
 	case h == nil:
-		s.State, s.Next = "the hold is over", Command(file, "finish")+" completes the upgrade"
+		s.State, s.Next = "the hold is over", Command(file, "finish").String()+" completes the upgrade"
 	}
 	health.Each(len(views), func(i int) {
 		if views[i].Err == "" { // who does not tell counts nothing

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
@@ -29,8 +30,8 @@ func (r changes) identify(ctx context.Context) error {
 	j := guard(r).judge(ctx)
 	recorded := r.j.Records[0].Members
 	if identity.Foreign(recorded, j.Views) {
-		return &runner.Stop{Block: true, What: "the upgrade in " + r.o.Dir + " belongs to another cluster",
-			Next: "correct the endpoints in the inventory, or give this cluster its own state directory there"}
+		return runner.Stop{Block: true, What: "the upgrade in " + r.o.Dir + " belongs to another cluster"}.WithAdvice(
+			advice.Action("correct the endpoints in the inventory, or give this cluster its own state directory there"))
 	}
 	if renames := identity.Renames(recorded, j.Views); len(renames) > 0 {
 		r.rename(renames)
@@ -62,8 +63,9 @@ func (r changes) findRemoved(j safety.Judge) error {
 			continue
 		}
 		if slices.Contains(r.names, s.Member) {
-			return &runner.Stop{Block: true, What: s.Member + " is not a member of the cluster", State: r.check.State(),
-				Next: "delete its entry from the inventory, then run the command again"}
+			return runner.Stop{Block: true, What: s.Member + " is not a member of the cluster",
+				State: r.check.State()}.WithAdvice(
+				advice.Steps(advice.Action("delete its entry from the inventory"), advice.Retry))
 		}
 		r.removed[s.Member] = true
 	}
@@ -83,11 +85,11 @@ func (r changes) mayBeRenamed() error {
 		for _, v := range r.promise.found.Views {
 			needsStep := v.Err != "" || matches(facts.ReleaseOf(v), s.Target) == r.rollingBack
 			if needsStep && !Swaps(r.steps, v.Name) {
-				return &runner.Stop{Block: true, State: r.check.State(),
+				return runner.Stop{Block: true, State: r.check.State(),
 					What: fmt.Sprintf("%s is in the plan but not in the inventory, and the journal has no IDs "+
-						"to tell whether it is %s", s.Member, v.Name),
-					Next: "use the name " + s.Member + " in the inventory for that member or its replacement " +
-						"until this upgrade has ended, or choose members with --member"}
+						"to tell whether it is %s", s.Member, v.Name)}.WithAdvice(
+					advice.Actionf("use the name %s in the inventory for that member or its replacement until this "+
+						"upgrade has ended, or choose members with --member", s.Member))
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/clusterlock"
 	"theseus/internal/ops/runner"
 )
@@ -15,7 +16,7 @@ func (r *run) acquire(ctx context.Context) error {
 		return nil
 	}
 	lock := clusterlock.New(r.o.Inventory, clusterlock.Options{
-		Command: Command("", r.words()...), TakeOver: r.o.TakeOver,
+		Command: Command("", r.words()...).String(), TakeOver: r.o.TakeOver,
 		Note: func(line string) { r.show.Note("%s", line) },
 	})
 	err := lock.Hold(ctx)
@@ -31,8 +32,8 @@ func (r *run) acquire(ctx context.Context) error {
 }
 
 // Locked is the refusal for a cluster that another run is changing. again is the refused command line.
-func Locked(held *clusterlock.Held, again string) *runner.Stop {
-	return &runner.Stop{Block: true, What: held.Error(), Next: held.Next(again)}
+func Locked(held *clusterlock.Held, again advice.Next) *runner.Stop {
+	return runner.Stop{Block: true, What: held.Error()}.WithAdvice(held.Next(again))
 }
 
 // keepLock verifies the lock before a destructive step.

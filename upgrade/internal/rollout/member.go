@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 	"theseus/upgrade/plan"
@@ -25,8 +26,8 @@ func (r rollforward) chosen() ([]plan.Step, error) {
 		return steps, changes(r).mayBeRenamed()
 	}
 	if !Swaps(steps, r.member) {
-		return nil, &runner.Stop{Block: true, What: "the plan of this upgrade does not change " + r.member,
-			Next: r.command("status") + " shows what remains"}
+		return nil, runner.Stop{Block: true, What: "the plan of this upgrade does not change " + r.member}.WithAdvice(
+			advice.Stepsf("%s shows what remains", r.command("status")))
 	}
 	return stepsFor(steps, r.pending, r.member, halfway)
 }
@@ -63,13 +64,14 @@ func stepsFor(steps []plan.Step, pending func(plan.Step) bool, member string, ha
 		case s.Member == "" && !Swaps(steps[i:], member):
 			return taken, nil
 		case s.Member == "":
-			return nil, &runner.Stop{Block: true,
-				What: member + " cannot reach the target alone: all members need an intermediate version first",
-				Next: "run the command without --member"}
+			return nil, runner.Stop{Block: true,
+				What: member +
+					" cannot reach the target alone: all members need an intermediate version first"}.WithAdvice(
+				advice.Action("run the command without --member"))
 		case s.Point && pending(s):
-			return nil, &runner.Stop{Block: true,
-				What: fmt.Sprintf("%s must follow %s, because its start is the point of no return", s.Member, waiting),
-				Next: "run the command with --member " + waiting}
+			return nil, runner.Stop{Block: true,
+				What: fmt.Sprintf("%s must follow %s, because its start is the point of no return", s.Member,
+					waiting)}.WithAdvice(advice.Again("run the command with --member "+waiting, "--member", waiting))
 		case !other:
 			taken = append(taken, s)
 		}

@@ -78,7 +78,7 @@ func (r rollforward) preview(ctx context.Context) (steps []plan.Step, err error)
 	r.promise.announce()
 	err = runner.Verify(ctx, required)
 	if unmet, ok := errors.AsType[*runner.Unmet](err); ok {
-		return nil, &runner.Stop{Block: true, What: unmet.Error(), Next: cmp.Or(unmet.Next, runner.TryAgain)}
+		return nil, runner.Stop{Block: true, What: unmet.Error()}.WithAdvice(cmp.Or(unmet.Next, runner.TryAgain))
 	}
 	return steps, err
 }

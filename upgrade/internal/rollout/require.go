@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
@@ -72,7 +73,7 @@ func (g guard) inspected(swap plan.Step, st *host.State) runner.Precondition {
 	check := func(ctx context.Context) error {
 		var err error
 		if *st, err = g.inspect(ctx, swap.Member); err != nil {
-			return runner.Unknown(remote.OneLine(err), "make its host reachable")
+			return runner.Unknown(remote.OneLine(err), advice.Action("make its host reachable"))
 		}
 		before := program(swap.Before)
 		known := g.programs.replaces(swap, st.Program) || st.Program == program(swap.Target)
@@ -80,7 +81,7 @@ func (g guard) inspected(swap plan.Step, st *host.State) runner.Precondition {
 			return nil
 		}
 		return runner.No(fmt.Sprintf("%s runs %s, but the plan expects %s", swap.Member, st.Program, before),
-			fmt.Sprintf("put %s back, or roll back and create a new plan", before))
+			advice.Actionf("put %s back, or roll back and create a new plan", before))
 	}
 	return runner.Precondition{What: swap.Member + " is as the plan expects", Check: check}
 }
@@ -121,9 +122,11 @@ func (g guard) swapRequires(s plan.Step) []runner.Precondition {
 			return nil
 		case !hasStep(groupIn(g.walking(), s.ID), plan.Stop):
 			return runner.No(s.Member+" was down when the plan was made, and is running now",
-				g.command("rollback")+" ends this run, so that apply creates a new plan; or stop "+s.Member+" yourself")
+				advice.Or(advice.Stepsf("%s ends this run, so that apply creates a new plan", g.command("rollback")),
+					advice.Actionf("stop %s yourself", s.Member)))
 		}
-		return runner.No(s.Member+" is running, although it should be stopped", "find out what started it")
+		return runner.No(s.Member+" is running, although it should be stopped",
+			advice.Action("find out what started it"))
 	}
 	return []runner.Precondition{g.inspected(s, &st), {What: s.Member + " is stopped", Check: stopped}}
 }
@@ -134,7 +137,7 @@ func (g guard) lowerRequires(s plan.Step) []runner.Precondition {
 	led := func(ctx context.Context) error {
 		j := g.judge(ctx)
 		if _, ok := facts.Leader(j.Views); !ok {
-			return runner.Unknown("no member answers as the leader", "start or repair the members")
+			return runner.Unknown("no member answers as the leader", advice.Action("start or repair the members"))
 		}
 		return j.May(safety.ChangeVersion)
 	}
@@ -203,13 +206,13 @@ func (g guard) startable(swap plan.Step, ahead bool) runner.Precondition {
 func (g guard) tryStart(ctx context.Context, name string, t *plan.Target) error {
 	err := executor.CheckStart(ctx, g.o.Hosts[name], program(t))
 	if no, ok := errors.AsType[*executor.StartError](err); ok {
-		return runner.Refuse(no.Next, "%s would not start with %s: %s", name, program(t), no.Why)
+		return runner.Refuse(advice.Action(no.Next), "%s would not start with %s: %s", name, program(t), no.Why)
 	}
 	if err != nil {
 		return err
 	}
 	if err := g.programs.wrongProgram(ctx, name, t); err != nil {
-		return runner.Refuse(fmt.Sprintf("install %s as %s", t, program(t)), "%s: %v", name, err)
+		return runner.Refuse(advice.Actionf("install %s as %s", t, program(t)), "%s: %v", name, err)
 	}
 	return nil
 }
@@ -249,13 +252,14 @@ func (g guard) othersStand(ctx context.Context, swap plan.Step) error {
 	m := survey.Member{View: j.View(name), Listed: true}
 	switch verdict := j.Without(m); {
 	case j.MayLose(safety.Interrupt, m) != nil:
-		next := "start or repair the other members"
+		next := advice.Action("start or repair the other members")
 		if g.p.Back != nil {
-			next += ", or stop " + name + " yourself if the cluster has no quorum"
+			next = advice.Orf("%s, or %s", next, advice.Actionf("stop %s yourself if the cluster has no quorum", name))
 		}
 		return runner.No("not stopped: "+verdict.String(), next)
 	case g.unannounced(verdict) && !g.o.Yes && !g.p.Yes[outageID]:
-		return runner.No("not stopped: the cluster would be unavailable, which was not confirmed", "confirm it")
+		return runner.No("not stopped: the cluster would be unavailable, which was not confirmed",
+			advice.Action("confirm it"))
 	}
 	if answer := g.peers().Remain(ctx, views, name); answer != nil {
 		return answer
@@ -270,11 +274,11 @@ func (g guard) allUpgraded(ctx context.Context) error {
 	j := g.judge(ctx)
 	for _, v := range j.Views {
 		if bad := facts.Trouble(v); bad != "" {
-			return runner.No(stays+bad, "start or repair it")
+			return runner.No(stays+bad, advice.Action("start or repair it"))
 		}
 		if v.Theseus == "" && v.Server.Trunc().Less(lastVersion(g.steps)) {
 			return runner.No(fmt.Sprintf("%s%s runs etcd %s", stays, v.Name, v.Server),
-				"upgrade it by hand, or roll back and create a new plan")
+				advice.Action("upgrade it by hand, or roll back and create a new plan"))
 		}
 	}
 	for _, h := range g.hosts().All(ctx, survey.Process) { // the last step must not remove another member's copies
@@ -290,7 +294,7 @@ func (g guard) sameData(ctx context.Context) error {
 	g.check.Compared.ForgetCheap(views)
 	_, err := g.check.VerifyData(ctx, views, func(string) bool { return false })
 	if errors.Is(err, health.ErrDiffer) {
-		return runner.No(err.Error(), "")
+		return runner.No(err.Error(), advice.Next{})
 	}
 	return err
 }
@@ -300,5 +304,5 @@ func (g guard) etcdRemains(ctx context.Context) error {
 	if slices.ContainsFunc(g.check.Observe(ctx), func(v view) bool { return v.Err == "" && v.Theseus == "" }) {
 		return nil
 	}
-	return runner.Unknown("no member answers as etcd", "start or repair the members")
+	return runner.Unknown("no member answers as etcd", advice.Action("start or repair the members"))
 }

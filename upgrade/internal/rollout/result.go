@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/lists"
@@ -174,7 +175,8 @@ func (r *promise) noneLeftOut() error {
 	for _, p := range (safety.Judge{Cluster: r.found}).Unlisted() {
 		m, known := r.found.ByID(p.ID)
 		if known && (m.View.Err != "" || !matches(facts.ReleaseOf(m.View), finalTarget(r.steps))) {
-			return runner.Refuse("add it to the inventory", "the member %s has no entry, and was left out", m.Label())
+			return runner.Refuse(advice.Action("add it to the inventory"),
+				"the member %s has no entry, and was left out", m.Label())
 		}
 	}
 	return nil
@@ -184,8 +186,8 @@ func (r *promise) noneLeftOut() error {
 func (r *promise) complete(ctx context.Context) error {
 	err := r.runner.Complete(ctx, nil)
 	if m, ok := errors.AsType[*runner.Mismatch](err); ok {
-		return &runner.Stop{What: "the result is not as planned: " + m.Error(), State: r.check.State(),
-			Next: m.Next + "; " + r.continues()}
+		return runner.Stop{What: "the result is not as planned: " + m.Error(), State: r.check.State()}.WithAdvice(
+			advice.Stepsf("%s; %s", m.Next, r.continues()))
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
@@ -89,8 +90,8 @@ func (r changes) redoReverted(ctx context.Context, next plan.Step) error {
 		}
 		change := fmt.Sprintf("%s was upgraded, but runs %s again", v.Name, program(swap.Before))
 		if r.o.Finish || r.redone[v.Name] {
-			return &runner.Stop{Block: true, What: change, State: r.check.State(),
-				Next: "keep your deployment tools from changing it; " + r.command("apply") + " upgrades it again"}
+			return runner.Stop{Block: true, What: change, State: r.check.State()}.WithAdvice(
+				advice.Stepsf("keep your deployment tools from changing it; %s upgrades it again", r.command("apply")))
 		}
 		if err := r.confirmChange(next.ID+" "+v.Name, change, v.Name); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 
 	"theseus/backup"
 	"theseus/glance"
+	"theseus/internal/advice"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
@@ -157,9 +158,9 @@ func (r rollback) planBack(ctx context.Context) (record, error) {
 	case ctx.Err() != nil: // members that were not asked look stopped
 		return record{}, r.stopped(context.Cause(ctx))
 	case w.none:
-		refusal.Next = r.command("status") + " shows the current state"
+		refusal.SetAdvice(advice.Stepsf("%s shows the current state", r.command("status")))
 	case w.refuse != "":
-		refusal.Next = r.restoreText(ctx, views)
+		refusal.SetAdvice(r.restoreText(ctx, views))
 	case led:
 		err := runner.Verify(ctx, guard{r.run}.allStartable(w.steps))
 		unmet, ok := errors.AsType[*runner.Unmet](err)
@@ -168,7 +169,7 @@ func (r rollback) planBack(ctx context.Context) (record, error) {
 		}
 		if ok {
 			refusal.What = unmet.Error() + ". Nothing was rolled back"
-			refusal.Next = cmp.Or(unmet.Next, "fix the cause") + "; " + r.retries()
+			refusal.SetAdvice(advice.Stepsf("%s; %s", cmp.Or(unmet.Next, runner.FixCause), r.retries()))
 		}
 	}
 	if refusal.What != "" {
@@ -206,9 +207,10 @@ func (r rollback) walkBack(ctx context.Context) error {
 // endBack ends a rollback whose steps are done.
 func (r rollback) endBack(ctx context.Context) error {
 	if _, led := glance.Leader(r.check.Observe(context.WithoutCancel(ctx))); r.noQuorum && !led {
-		return &runner.Stop{What: "the previous version runs again, but the cluster has no quorum",
-			State: r.check.State(),
-			Next:  "start or repair the other members; " + r.command("rollback") + " rolls back what remains"}
+		return runner.Stop{What: "the previous version runs again, but the cluster has no quorum",
+			State: r.check.State()}.WithAdvice(
+			advice.Stepsf("%s; %s rolls back what remains",
+				advice.Action("start or repair the other members").As(advice.StartMember), r.command("rollback")))
 	}
 	if err := r.verifyBack(ctx); err != nil {
 		return err
@@ -231,7 +233,7 @@ func (r rollback) verifyBack(ctx context.Context) error {
 
 // restoreText is what is left when only the backup leads back: the commands, and what
 // they cost.
-func (r rollback) restoreText(ctx context.Context, views []view) string {
+func (r rollback) restoreText(ctx context.Context, views []view) advice.Next {
 	file, archiveID := "FILE", ""
 	keys := r.o.Inventory.Encryption
 	for _, rec := range r.j.Records {
@@ -276,5 +278,7 @@ func (r rollback) restoreText(ctx context.Context, views []view) string {
 			"--name", name, "--initial-cluster", strings.Join(initial, ","),
 			"--initial-advertise-peer-urls", peers[name], "--data-dir", dir+".restored"))
 	}
-	return strings.Join(append(lines, "then move each data directory aside, rename the restored directory to take its place, and start the old version"), "\n         ")
+	lines = append(lines, "then move each data directory aside, rename the restored directory to take its place, "+
+		"and start the old version")
+	return advice.Action(strings.Join(lines, "\n         "))
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/clusterlock"
 	"theseus/internal/ops/display"
@@ -21,7 +22,6 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/traps"
-	"theseus/internal/shellquote"
 	"theseus/internal/vfs"
 	"theseus/internal/wait"
 	"theseus/upgrade/host"
@@ -247,8 +247,9 @@ func loadPlan(r *run) error {
 		return err
 	}
 	if r.o.Plan.Cluster != "" && !SameSteps(p, r.o.Plan) {
-		return &runner.Stop{Block: true, What: "the state directory contains an unfinished run of a different plan",
-			Next: r.command("apply") + " without --plan resumes it, " + r.command("rollback") + " rolls back"}
+		return runner.Stop{Block: true,
+			What: "the state directory contains an unfinished run of a different plan"}.WithAdvice(
+			advice.Orf("%s without --plan resumes it, %s rolls back", r.command("apply"), r.command("rollback")))
 	}
 	r.steps, r.o.Plan = WithFinish(p).Steps, p
 	return nil
@@ -275,14 +276,14 @@ func (r *run) words() []string {
 }
 
 // command is what the operator types next.
-func (r *run) command(words ...string) string { return Command(r.o.File, words...) }
+func (r *run) command(words ...string) advice.Next { return Command(r.o.File, words...) }
 
 // Command returns the command line of a subcommand for the inventory file, quoted for a shell.
-func Command(file string, words ...string) string {
+func Command(file string, words ...string) advice.Next {
 	if file != "" {
 		words = slices.Insert(words, 1, "-f", file)
 	}
-	return "theseus upgrade " + shellquote.Join(words...)
+	return advice.Command("upgrade").With(words...)
 }
 
 // rollforward is a run of apply or finish.
@@ -398,18 +399,18 @@ func (r *run) explainEnd(err error) error {
 	case errors.Is(err, errHeld), errors.Is(err, errRedo), errors.As(err, new(*runner.Stop)):
 		return err
 	case errors.As(err, new(*runner.Declined)):
-		return &runner.Stop{Block: true, What: err.Error(), State: r.check.State(), Next: r.continues("--yes")}
+		return runner.Stop{Block: true, What: err.Error(), State: r.check.State()}.WithAdvice(r.continues("--yes"))
 	}
 	return r.stopped(err)
 }
 
 // continues are the commands for a run that has ended between two steps.
-func (r *run) continues(flags ...string) string {
+func (r *run) continues(flags ...string) advice.Next {
 	again := r.command(append(r.words(), flags...)...)
 	if r.rollingBack {
-		return again + " resumes the rollback"
+		return advice.Stepsf("%s resumes the rollback", again)
 	}
-	return again + " continues, " + r.command("rollback") + " rolls back"
+	return advice.Orf("%s continues, %s rolls back", again, r.command("rollback"))
 }
 
 // before ends the walk at a version pin, and asks the operator where that is due. It never asks while
@@ -474,9 +475,10 @@ func (r *run) stopped(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, context.Canceled):
-		return &runner.Stop{What: "interrupted between steps", State: r.check.State(), Next: r.continues()}
+		return runner.Stop{What: "interrupted between steps", State: r.check.State()}.WithAdvice(r.continues())
 	}
-	return &runner.Stop{What: err.Error(), State: r.check.State(), Next: "fix the cause; " + r.continues()}
+	return runner.Stop{What: err.Error(), State: r.check.State()}.WithAdvice(
+		advice.Stepsf("%s; %s", runner.FixCause, r.continues()))
 }
 
 // real reports whether the cluster is neither a test's fake nor simulated.

@@ -81,7 +81,8 @@ func Inspect(inv *inventory.Inventory, file string) (Report, error) {
 		case journal.Locked(inv.FS(), inv.State):
 			s.Learner = "a running rehearsal has a learner at " + note.Text
 		default:
-			s.Learner = "a killed rehearsal left a learner at " + note.Text + ": " + Command(file, "rehearse", "--remove-learner") + " removes it"
+			s.Learner = "a killed rehearsal left a learner at " + note.Text + ": " +
+				Command(file, "rehearse", "--remove-learner").String() + " removes it"
 		}
 	}
 	if s.State == Ended || s.Felt != "" {
@@ -91,7 +92,7 @@ func Inspect(inv *inventory.Inventory, file string) (Report, error) {
 		s.Traps = traps.FindAll(context.Background(), exposed(inv, views, run.Plan.Steps, run.Progress), trapsTimeout)
 	}
 	if s.State == Ended && slices.ContainsFunc(s.Traps, traps.IsAutomatic) {
-		s.Next = Command(file, "finish") + " makes those of the fixes below that it can"
+		s.Next = Command(file, "finish").String() + " makes those of the fixes below that it can"
 	}
 	return Report{s, run.Plan, views}, nil
 }
@@ -112,21 +113,24 @@ func hostSays(views []view, hosts survey.Hosts) {
 func readStatus(fs vfs.FS, dir, file string) (s Status, run Stored, err error) {
 	run, err = Load(fs, dir)
 	if err != nil || len(run.Records) == 0 {
-		return Status{State: "none", Next: Command(file, "apply")}, run, err
+		return Status{State: "none", Next: Command(file, "apply").String()}, run, err
 	}
 	now, steps := run.Progress, run.Plan.Steps
-	s.State, s.Next = "unfinished", Command(file, "apply")+" continues, "+Command(file, "rollback")+" rolls back"
+	s.State, s.Next = "unfinished",
+		Command(file, "apply").String()+" continues, "+Command(file, "rollback").String()+" rolls back"
 	switch {
 	case now.Ended != "":
 		s.State, s.Next = now.Ended, ""
 	case now.Took != nil:
 		s.State = now.Took.Member + " was taken back, as asked"
-		s.Next = Command(file, "apply") + " upgrades it again, " + Command(file, "rollback") + " rolls back the other members"
+		s.Next = Command(file, "apply").String() + " upgrades it again, " + Command(file, "rollback").String() +
+			" rolls back the other members"
 	case now.Back != nil && now.Back.Cause == "":
 		s.State, steps = "rolling back", now.Back.Steps
-		s.Next = Command(file, Words("rollback", now.Back.Text)...) + " resumes it"
+		s.Next = Command(file, Words("rollback", now.Back.Text)...).String() + " resumes it"
 	case now.Back != nil:
-		s.State, s.Next, steps = "undoing "+now.Back.Cause, Command(file, "apply")+" resumes it", now.Back.Steps
+		s.State, s.Next, steps = "undoing "+now.Back.Cause, Command(file, "apply").String()+" resumes it",
+			now.Back.Steps
 	}
 	if end, ok := ToRelease(now, steps); ok && !now.Done[end.ID] {
 		s.State, s.Next = resultHeld, AfterHold(file)

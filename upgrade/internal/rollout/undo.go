@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"theseus/glance"
+	"theseus/internal/advice"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
@@ -33,23 +34,23 @@ func failureAt(s plan.Step, err error) *stepFailed {
 }
 
 // report describes a failed step. ways are the commands that can follow once the cause is fixed.
-func (u *undoer) report(failed *stepFailed, ways string) *runner.Stop {
-	fix := ""
+func (u *undoer) report(failed *stepFailed, ways advice.Next) *runner.Stop {
+	var fix advice.Next
 	if unmet, ok := errors.AsType[*runner.Unmet](failed.Err); ok {
 		fix = unmet.Next
 	} else if mismatch, ok := errors.AsType[*runner.Mismatch](failed.Err); ok {
 		fix = mismatch.Next
 	}
-	return &runner.Stop{Step: failed.Step.ID, What: remote.OneLine(failed.Err), Seen: failed.Seen,
-		State: u.check.State(), Next: cmp.Or(fix, "fix the cause") + "; " + ways}
+	return runner.Stop{Step: failed.Step.ID, What: remote.OneLine(failed.Err), Seen: failed.Seen,
+		State: u.check.State()}.WithAdvice(advice.Stepsf("%s; %s", cmp.Or(fix, runner.FixCause), ways))
 }
 
 // retries are the commands for a run in which no rollback or undo is in progress.
-func (u *undoer) retries() string {
+func (u *undoer) retries() advice.Next {
 	if u.rollingBack {
-		return u.command(Words("rollback", u.member)...) + " retries"
+		return advice.Stepsf("%s retries", u.command(Words("rollback", u.member)...))
 	}
-	return u.command(u.words()...) + " retries, " + u.command("rollback") + " rolls back"
+	return advice.Orf("%s retries, %s rolls back", u.command(u.words()...), u.command("rollback"))
 }
 
 // retreat ends a walk along the plan that returned err. A member that the walk has left down or
@@ -148,7 +149,7 @@ func (u *undoer) deferToRollback(ctx context.Context) error {
 }
 
 func (u *undoer) rollbackInProgress() error {
-	return &runner.Stop{Block: true, What: "a rollback is in progress", Next: u.resumesBack()}
+	return runner.Stop{Block: true, What: "a rollback is in progress"}.WithAdvice(u.resumesBack())
 }
 
 // walkUndo walks the undo in the journal. Since cause remains, the result is always a *runner.Stop.
@@ -161,7 +162,9 @@ func (u *undoer) walkUndo(ctx context.Context, cause *stepFailed) error {
 		_ = u.note(record{Kind: journal.Backed}) // without it, the next run finds all steps done
 		out := u.report(cause, u.retries())
 		if out.Undid = u.undone(b); u.noQuorum {
-			out.Next = "start or repair the other members, or roll them back too: " + u.command("rollback")
+			out.SetAdvice(
+				advice.Orf("%s, or %s", advice.Action("start or repair the other members"),
+					advice.Stepsf("roll them back too: %s", u.command("rollback"))))
 		}
 		return out
 	}
@@ -264,11 +267,11 @@ func (u *undoer) mayBeDown(ctx context.Context, failed *stepFailed) bool {
 }
 
 // resumesBack is the command that goes on with the rollback or undo in progress.
-func (u *undoer) resumesBack() string {
+func (u *undoer) resumesBack() advice.Next {
 	if u.undoing() {
-		return u.command("apply") + " resumes the undo and changes nothing else"
+		return advice.Stepsf("%s resumes the undo and changes nothing else", u.command("apply"))
 	}
-	return u.command(Words("rollback", u.p.Back.Text)...) + " resumes the rollback"
+	return advice.Stepsf("%s resumes the rollback", u.command(Words("rollback", u.p.Back.Text)...))
 }
 
 // failsToServe reports whether a failed step has left its member in a crash loop, or outside a cluster

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"theseus/glance"
+	"theseus/internal/advice"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
@@ -96,14 +97,16 @@ func fitsV2(ctx context.Context, r *run, swap plan.Step) error {
 	}
 	members, err := r.o.Inventory.V2Members(func(name string) bool { return name == swap.Member })
 	if err != nil {
-		return runner.Unknown(err.Error(), "")
+		return runner.Unknown(err.Error(), advice.Next{})
 	}
 	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
 	defer cancel()
 	t, err := members[0].Read(ctx)
 	if err == nil && !t.Empty() || v2client.Code(err) == v2client.CodeUnauthorized {
 		return runner.No(fmt.Sprintf("%s has v2 data, which %s cannot keep", swap.Member, swap.Target),
-			"move it to v3 and remove it with theseus upgrade migrate-v2, or use etcd 3.5 or older")
+			advice.Orf("%s, or %s",
+				advice.Stepsf("move it to v3 and remove it with %s", advice.Command("upgrade", "migrate-v2")),
+				advice.Action("use etcd 3.5 or older")))
 	}
 	return nil // a member that is down, or has no v2 API, shows no data
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/lazy"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
@@ -157,9 +158,10 @@ func (j *job) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error
 		p.Summary = []string{"Remove the backup service of cluster " + inv.Cluster + ". Its archive stays."}
 		p.Warnings = []string{"nothing backs the cluster up afterwards"}
 	case c.Old == nil && j.host == "":
-		return p, runner.No("the inventory has no backup service", "say with --host where it is to run")
+		return p, runner.No("the inventory has no backup service", advice.Action("say with --host where it is to run"))
 	case c.Archive == "":
-		return p, runner.No("the inventory has no archive", "name a bucket or a shared directory with --archive")
+		return p, runner.No("the inventory has no archive",
+			advice.Action("name a bucket or a shared directory with --archive"))
 	default:
 		c.New = j.wanted(inv)
 	}

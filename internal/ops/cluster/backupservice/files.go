@@ -98,5 +98,6 @@ func Update(ctx context.Context, run *frame.Run) (advice []string) {
 		return nil
 	}
 	run.Note("warning: the backup service was not updated, and may not be archiving: %s", remote.OneLine(err))
-	return []string{"repair the backup service with " + run.Command("backup") + "; if its host is lost, add --host ADDRESS"}
+	return []string{"repair the backup service with " + run.Command("backup").String() +
+		"; if its host is lost, add --host ADDRESS"}
 }

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/hostshell"
@@ -118,7 +119,7 @@ func (h *host) Check(ctx context.Context, s Service) error {
 
 // checkShared looks on the host for a file that it has made here. A restore runs here, and must see the archive.
 func (h *host) checkShared(ctx context.Context, dir string) error {
-	const next = "give --archive a bucket, or an existing directory that both machines mount at the same path"
+	next := advice.Action("give --archive a bucket, or an existing directory that both machines mount at the same path")
 	probe, err := os.CreateTemp(dir, ".probe-")
 	shared := false
 	if err == nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
@@ -117,7 +118,7 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 	}
 	m, err := j.memberLike(env.Inventory, like, j.place)
 	if err != nil {
-		return p, &frame.Refusal{Why: err.Error(), Next: "correct the flags, which --help explains"}
+		return p, &frame.Refusal{Why: err.Error(), Next: advice.Action("correct the flags, which --help explains")}
 	}
 	s := setup{Members: []provision.Member{m}, Certs: j.certs}
 	earlier := j.earlierSetup(ctx, env, m)
@@ -137,7 +138,8 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 	case like.site != nil:
 		sources, err = j.planSite(ctx, env, &p, &s, like)
 	case len(j.caKeys) > 0:
-		err = runner.Refuse("leave it out, or use --certs", "--ca-key applies only to a migrated cluster")
+		err = runner.Refuse(advice.Action("leave it out, or use --certs"),
+			"--ca-key applies only to a migrated cluster")
 	default:
 		err = j.checkPeerCA(ctx, env, like)
 	}
@@ -198,7 +200,7 @@ func (j *hostJob) checkPeerCA(ctx context.Context, env *frame.Env, like model) e
 	store := env.Store()
 	ca, err := pki.LoadCA(store.FS, store.CAFile(pki.Peer), store.CAKeyFile(pki.Peer)) // store.CA would create one
 	if j.certs == "" && err == nil && len(trusted) > 0 && !pki.Descends(pki.Lineage(ca.Cert, ca.Bundle), trusted) {
-		return runner.Refuse("use the pki directory with which the CA was last rotated",
+		return runner.Refuse(advice.Action("use the pki directory with which the CA was last rotated"),
 			"%s does not trust the CA in %s", like.Name, store.CAFile(pki.Peer))
 	}
 	return nil
@@ -219,7 +221,9 @@ func (j *hostJob) checkCluster(ctx context.Context, env *frame.Env, standby bool
 		if !judge.Removed(name) {
 			address, _ := provision.AddressOf(entry)
 			move := env.Command(append([]string{"replace", name}, j.hostWords()...)...)
-			return runner.Refuse("give the new member another name; to move "+name+", run "+move,
+			return runner.Refuse(
+				advice.Cases(advice.Action("give the new member another name"),
+					advice.Whenf("to move %s, run %s", name, move)),
 				"%s already lists %s, at %s", env.File, name, address)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/pki"
@@ -89,7 +90,7 @@ func (s supplied) check(members []provision.Member, withClient bool) error {
 		errs = append(errs, s.checkCAs(members...))
 	}
 	if err := cmp.Or(errs...); err != nil {
-		return runner.Refuse("docs/operate/deploy.md lists the files", "--certs: %v", err)
+		return runner.Refuse(advice.Action("docs/operate/deploy.md lists the files"), "--certs: %v", err)
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -234,7 +235,8 @@ func (j *createJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	for _, file := range ownFiles(env) {
 		if _, err := env.Inventory.FS().Stat(file); !errors.Is(err, fs.ErrNotExist) {
 			return p, &frame.Refusal{
-				Why: file + " exists, and may belong to another cluster", Next: "move it away, or use another NAME",
+				Why:  file + " exists, and may belong to another cluster",
+				Next: advice.Action("move it away, or use another NAME"),
 			}
 		}
 	}
@@ -281,7 +283,7 @@ func (j *createJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 
 // planExisting has nothing to do for a cluster that this command line has created, and refuses any other.
 func (j *createJob) planExisting(ctx context.Context, env *frame.Env) (frame.Plan, error) {
-	inv, other := env.Inventory, "for a new cluster, use another NAME or -f"
+	inv, other := env.Inventory, advice.Action("for a new cluster, use another NAME or -f")
 	same := slices.EqualFunc(inv.Members, j.draft.Members, func(have inventory.Member, want provision.Member) bool {
 		_, port := provision.AddressOf(have)
 		return have.Name == want.Name && port == want.Port && place{address: want.Address}.holds(have)
@@ -290,8 +292,9 @@ func (j *createJob) planExisting(ctx context.Context, env *frame.Env) (frame.Pla
 		return frame.Plan{}, &frame.Refusal{Why: env.File + " exists, and lists other members", Next: other}
 	}
 	if err := secured(ctx, inv); err != nil {
-		return frame.Plan{}, runner.Refuse("if the cluster is stopped, run "+env.Command("start")+"; "+other,
-			"%s exists, but %v", env.File, err)
+		return frame.Plan{},
+			runner.Refuse(advice.Cases(advice.Whenf("if the cluster is stopped, run %s", env.Command("start")), other),
+				"%s exists, but %v", env.File, err)
 	}
 	return frame.Plan{Summary: []string{"Cluster " + j.name + " exists and serves: nothing to do."}}, nil
 }

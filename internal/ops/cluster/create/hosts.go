@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"theseus/internal/advice"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
@@ -133,7 +134,8 @@ func (s setup) install(ctx context.Context, run *frame.Run) (string, error) {
 		}
 		if errors.Is(err, provision.ErrClaimed) {
 			return runner.Refuse(
-				"check that no host is listed under two addresses, and that nobody else is creating this cluster",
+				advice.Action(
+					"check that no host is listed under two addresses, and that nobody else is creating this cluster"),
 				"%s cannot take %s: %v", m.Where(), m.Name, err)
 		}
 		if err != nil {
@@ -153,7 +155,7 @@ func startable(ctx context.Context, env *frame.Env, m provision.Member) error {
 			return nil
 		}
 		if h.HostErr == nil && h.Settings.DataDir != m.DataDir() {
-			return runner.Refuse("change its definition back, then run the command again",
+			return runner.Refuse(advice.Steps(advice.Action("change its definition back"), advice.Retry),
 				"%s has been given another data directory", m.Name)
 		}
 		return env.Judge(ctx, survey.Cluster{}).MayOn(safety.Bootstrap, h)

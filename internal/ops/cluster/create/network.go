@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
@@ -50,7 +51,9 @@ func locate(ctx context.Context, env *frame.Env, m *provision.Member, p place) e
 			return nil
 		}
 		if err := machine.Reach(ctx, true); err != nil {
-			return runner.Refuse("allow TCP forwarding in its sshd, or use an address at which this machine reaches that port",
+			return runner.Refuse(
+				advice.Action(
+					"allow TCP forwarding in its sshd, or use an address at which this machine reaches that port"),
 				"port %d of %s cannot be reached through SSH: %s", m.Port, m.Address, remote.OneLine(err))
 		}
 		return nil
@@ -80,12 +83,13 @@ type route struct {
 // checkPeerPorts tries the peer port in both directions between each new member and every other. It returns
 // warnings about the connections that could not be tried.
 func checkPeerPorts(ctx context.Context, env *frame.Env, added, existing []provision.Member) ([]string, error) {
-	const advice = "name another address as ADDRESS/INTERNAL"
+	otherAddress := advice.Action("name another address as ADDRESS/INTERNAL")
 	var routes []route
 	for i, m := range added {
 		for _, other := range slices.Concat(added[:i], existing) {
 			if memberurl.Equal(m.Address, other.Address) {
-				return nil, runner.Refuse(advice, "%s and %s would both have the address %s", other.Name, m.Name, m.Address)
+				return nil, runner.Refuse(otherAddress, "%s and %s would both have the address %s", other.Name,
+					m.Name, m.Address)
 			}
 			routes = append(routes, route{from: m, to: other}, route{from: other, to: m})
 		}
@@ -105,7 +109,8 @@ func checkPeerPorts(ctx context.Context, env *frame.Env, added, existing []provi
 			warning := fmt.Sprintf("the peer port was not tried from %s: %s", r.from.Name, remote.OneLine(r.err))
 			warnings = lists.AppendNew(warnings, warning)
 		} else if r.blocked != "" {
-			return nil, runner.Refuse("open that port between the hosts in every firewall, or "+advice,
+			return nil, runner.Refuse(
+				advice.Orf("%s, or %s", advice.Action("open that port between the hosts in every firewall"), otherAddress),
 				"%s cannot reach port %d of %s at %s: %s", r.from.Name, r.to.PeerPort(), r.to.Name, r.to.Address, r.blocked)
 		}
 	}

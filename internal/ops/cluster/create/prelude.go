@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
@@ -73,7 +74,7 @@ func (s setup) checkCertificates(env *frame.Env) error {
 		err = certs.checkLeaves(s.Members)
 	}
 	if err != nil {
-		return runner.Refuse("set pki in the inventory, or supply the certificates with --certs",
+		return runner.Refuse(advice.Action("set pki in the inventory, or supply the certificates with --certs"),
 			"no certificates for %s: %v", strings.Join(s.names(), ", "), err)
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/cluster/recovery"
@@ -103,7 +104,8 @@ func (j *rehostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 func checkNotRestored(ctx context.Context, env *frame.Env) error {
 	judge, _ := env.Look(ctx) // the second plan refuses members that cannot be asked
 	if _, serves := judge.Serving(); serves {
-		return runner.No("the cluster already serves on these hosts", "to restore it again, leave out --hosts")
+		return runner.No("the cluster already serves on these hosts",
+			advice.Action("to restore it again, leave out --hosts"))
 	}
 	return nil
 }
@@ -167,7 +169,7 @@ func (j *rehostJob) describeMembers(ctx context.Context, env *frame.Env, p *fram
 			m, err = j.memberLike(env.Inventory, like, at)
 		}
 		if err != nil {
-			return &frame.Refusal{Why: err.Error(), Next: "correct the flags, which --help explains"}
+			return &frame.Refusal{Why: err.Error(), Next: advice.Action("correct the flags, which --help explains")}
 		}
 		s.Members = append(s.Members, m)
 	}
@@ -227,8 +229,10 @@ func checkLost(ctx context.Context, env *frame.Env, names []string) (warnings []
 }
 
 func mayGiveUp(env *frame.Env, h survey.Host, responds bool) error {
-	next := "keep its host in --hosts; or use its data with " + env.Command("recover") + ", and move members with " +
-		"'theseus cluster replace --host'; or first take it down for good, as " + env.Command("destroy", env.Inventory.Cluster) + " does"
+	next := advice.Or(advice.Action("keep its host in --hosts"),
+		advice.Stepsf("use its data with %s, and move members with '%s'", env.Command("recover"),
+			advice.Command("cluster", "replace", "--host")),
+		advice.Stepsf("first take it down for good, as %s does", env.Command("destroy", env.Inventory.Cluster)))
 	switch {
 	case responds || h.Running:
 		return runner.Refuse(next, "%s is not lost: it runs at %s", h.Name, h.Endpoint)

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -24,7 +25,7 @@ import (
 // This file describes a new member of a migrated cluster. It gets the unit or container of a created member, and
 // nothing of etcd's installer but the settings.
 
-const byHand = "define the member on its host and in the inventory, and leave out --host"
+var byHand = advice.Action("define the member on its host and in the inventory, and leave out --host")
 
 // site is what a model in a migrated cluster has in addition.
 type site struct {

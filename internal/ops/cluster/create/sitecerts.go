@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -87,7 +88,7 @@ func (c certifier) choose(ctx context.Context, pair keyPair, f *siteFiles) (stri
 	for _, file := range slices.Concat(c.caKeys, stored) {
 		key, beside, err := pki.ReadKey(disk, file)
 		if err != nil && slices.Contains(c.caKeys, file) {
-			return "", runner.Refuse("pass the CA's private key in PEM form", "--ca-key: %v", err)
+			return "", runner.Refuse(advice.Action("pass the CA's private key in PEM form"), "--ca-key: %v", err)
 		} else if err != nil {
 			continue
 		}
@@ -143,8 +144,8 @@ func (c certifier) onHost(
 		f.OnHost[pair.key()] = key
 		return fmt.Sprintf("it uses copies of %s and %s of its host: renew them in %s", cert, key, c.m.CertDir()), nil
 	}
-	next := fmt.Sprintf("pass that CA's key with --ca-key FILE, or put a certificate for %s and its key on that host, "+
-		"as %s and %s", c.m.Address, renamings[0].Replace(certFile), renamings[0].Replace(keyFile))
+	next := advice.Actionf("pass that CA's key with --ca-key FILE, or put a certificate for %s and its key on "+
+		"that host, as %s and %s", c.m.Address, renamings[0].Replace(certFile), renamings[0].Replace(keyFile))
 	return "", runner.Refuse(next, "%s needs a certificate from the CA %q, whose key was not given%s",
 		c.m.Name, leaf.Issuer.CommonName, unfit)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -74,7 +75,7 @@ func (like model) certificates(ctx context.Context, env *frame.Env, file string)
 	}
 	all := pki.ParseCertificates(text)
 	if len(all) == 0 {
-		return nil, runner.Refuse("repair that file", "%s of %s has no certificate", file, like.Name)
+		return nil, runner.Refuse(advice.Action("repair that file"), "%s of %s has no certificate", file, like.Name)
 	}
 	return all, nil
 }

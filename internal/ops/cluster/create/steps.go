@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/power"
 	"theseus/internal/ops/cluster/provision"
@@ -150,7 +151,8 @@ func (s setup) prepare(_ context.Context, run *frame.Run) (string, error) {
 		return "", err
 	}
 	if !slices.EqualFunc(written.Members, s.Members, describes) {
-		return "", &frame.Refusal{Why: run.File + " lists other members than the plan", Next: "move it away"}
+		return "",
+			&frame.Refusal{Why: run.File + " lists other members than the plan", Next: advice.Action("move it away")}
 	}
 	run.Inventory.Members = written.Members
 	if err := makeAuthorities(run.Env, supplied{disk, s.Certs}); err != nil {

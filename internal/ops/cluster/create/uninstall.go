@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -15,7 +16,7 @@ import (
 // keyStopping is the journal value that says that an undo has begun to stop the members.
 const keyStopping = "stopping"
 
-var errHasData = runner.No("a member has data", "run the command again")
+var errHasData = runner.No("a member has data", advice.Retry)
 
 // uninstall stops and removes the members that this run has set up. A member can get its first data until
 // it has stopped, so none is removed before all have stopped without any.

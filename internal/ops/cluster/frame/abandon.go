@@ -60,7 +60,7 @@ func (c *call) abandon(commands []Command) error {
 	}); err != nil {
 		return err
 	}
-	p.Summary = append([]string{"Unfinished: " + c.env.again(*p)}, p.summaryAfter(c.journal.Progress.Done)...)
+	p.Summary = append([]string{"Unfinished: " + c.env.again(*p).String()}, p.summaryAfter(c.journal.Progress.Done)...)
 	p.Result = safety.Result{}
 	p.Warnings = abandonWarnings(steps, cannot)
 	if leftover := commandOf(commands, p).Leftover; leftover != nil && leftover(run) != "" {
@@ -138,7 +138,8 @@ func (c *call) giveUp(run *Run, steps []Step) error {
 	}
 	c.event(event{Event: "end", Text: endAbandoned, After: failures})
 	if unmet != nil && !unmet.Unknown {
-		return c.stop(&runner.Stop{What: unmet.Why, State: "the run is abandoned, but not wholly undone", Next: unmet.Next})
+		return c.stop(runner.Stop{What: unmet.Why, State: "the run is abandoned, but not wholly undone"}.WithAdvice(
+			unmet.Next))
 	}
 	c.print("abandoned\n")
 	return nil

@@ -20,6 +20,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/executor"
@@ -136,7 +137,7 @@ func (e *Env) Peers() peercheck.Checker {
 }
 
 // Command returns a command line of `theseus cluster` with this inventory, for messages.
-func (e *Env) Command(words ...string) string { return safety.CommandLine(e.File, words...) }
+func (e *Env) Command(words ...string) advice.Next { return safety.CommandLine(e.File, words...) }
 
 // recordValue is the kind of the journal records that Run.Save writes.
 const recordValue journal.Kind = "value"
@@ -188,18 +189,18 @@ func (r *Run) Note(format string, args ...any) {
 func (r *Run) Confirm(question string) error {
 	err := r.runner.Confirm(r.step, question)
 	if errors.As(err, new(*runner.Declined)) {
-		return runner.No(err.Error(), r.Again()+" --yes")
+		return runner.No(err.Error(), r.Again().With("--yes"))
 	}
 	return err
 }
 
 // Again returns the command line of the run.
-func (r *Run) Again() string { return r.again(r.Plan) }
+func (r *Run) Again() advice.Next { return r.again(r.Plan) }
 
 // Label names the run's uploads, and the data that it moves aside.
 func (r *Run) Label() string { return r.Plan.Command + "-" + r.Stamp }
 
 // again returns the command line that resumes a plan.
-func (e *Env) again(p Plan) string {
+func (e *Env) again(p Plan) advice.Next {
 	return e.Command(append(strings.Fields(p.Command), p.Request...)...)
 }

@@ -104,7 +104,8 @@ func TestRun(t *testing.T) {
 }
 
 func TestCommandLine(t *testing.T) {
-	if got, want := safety.CommandLine("my file", "remove", "it's;"), `theseus cluster remove 'it'\''s;' -f 'my file'`; got != want {
+	if got, want := safety.CommandLine("my file", "remove", "it's;").String(),
+		`theseus cluster remove 'it'\''s;' -f 'my file'`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
 )
@@ -43,7 +44,7 @@ const (
 
 // Replan refuses to go on, because a fact of the plan has changed.
 func (r *Run) Replan(format string, args ...any) *Refusal {
-	return runner.Refuse("run "+r.Command("abandon")+", then "+r.again(r.Plan), format, args...)
+	return runner.Refuse(advice.Steps(advice.Run(r.Command("abandon")), r.again(r.Plan)), format, args...)
 }
 
 // Done reports whether a step has succeeded, in this process or an earlier one.

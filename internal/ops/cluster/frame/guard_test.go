@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/command"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
@@ -51,7 +52,7 @@ func (j *swapJob) Requires(_ *Run, s Step) []runner.Precondition {
 	}
 	return []runner.Precondition{{What: "the data is unused", Check: func(context.Context) error {
 		if j.unmet {
-			return runner.Unknown("no response", "check the host")
+			return runner.Unknown("no response", advice.Action("check the host"))
 		}
 		return nil
 	}}}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/clusterlock"
 )
 
@@ -25,7 +26,7 @@ func (c *call) newLock(cmd Command) {
 }
 
 // hold takes or verifies the lock. again is the command line for a refusal.
-func (c *call) hold(ctx context.Context, again string) error {
+func (c *call) hold(ctx context.Context, again advice.Next) error {
 	err := c.lock.Hold(ctx)
 	c.release = err == nil
 	if held, ok := errors.AsType[*clusterlock.Held](err); ok && held.Lost {
@@ -36,7 +37,7 @@ func (c *call) hold(ctx context.Context, again string) error {
 
 // blameHolder replaces an error of planning if another run has the lock, because a cluster that is
 // being changed looks broken.
-func (c *call) blameHolder(ctx context.Context, err error, again string) error {
+func (c *call) blameHolder(ctx context.Context, err error, again advice.Next) error {
 	if err == nil || c.lock == nil || c.takeOver || ctx.Err() != nil {
 		return err
 	}
@@ -48,7 +49,7 @@ func (c *call) blameHolder(ctx context.Context, err error, again string) error {
 	return err
 }
 
-func heldRefusal(err error, again string) error {
+func heldRefusal(err error, again advice.Next) error {
 	if held, ok := errors.AsType[*clusterlock.Held](err); ok {
 		return &Refusal{Why: held.Error(), Next: held.Next(again)}
 	}

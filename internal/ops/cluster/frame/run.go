@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/command"
 	"theseus/internal/cli/connflag"
 	"theseus/internal/cli/runcli"
@@ -116,16 +117,18 @@ func (c *call) run(cmd Command, job Job, request []string) error {
 	case earlier == nil:
 		return c.start(cmd.Name, job, request, "")
 	case earlier.Cluster != c.env.Inventory.Cluster:
-		return &Refusal{Why: fmt.Sprintf("%s holds an unfinished run for cluster %s", c.dir(), earlier.Cluster), Next: "give each cluster its own state directory in the inventory"}
+		return &Refusal{Why: fmt.Sprintf("%s holds an unfinished run for cluster %s", c.dir(), earlier.Cluster),
+			Next: advice.Action("give each cluster its own state directory in the inventory")}
 	case earlier.Command == cmd.Name && slices.Equal(earlier.Request, request):
 		return c.resume(job, *earlier)
 	case c.founder != nil && !c.founder.Written():
-		return c.start(cmd.Name, job, request, "this abandons the unfinished "+c.env.again(*earlier))
+		return c.start(cmd.Name, job, request, "this abandons the unfinished "+c.env.again(*earlier).String())
 	case !cmd.Supersedes || earlier.Command == cmd.Name:
-		return &Refusal{Why: "an earlier command is unfinished", Next: c.env.again(*earlier) + " resumes it, " + c.env.Command("abandon") + " gives it up"}
+		return &Refusal{Why: "an earlier command is unfinished",
+			Next: advice.Orf("%s resumes it, %s gives it up", c.env.again(*earlier), c.env.Command("abandon"))}
 	}
 	c.env.Earlier = c.newRun(job, *earlier)
-	return c.start(cmd.Name, job, request, "this abandons the unfinished "+c.env.again(*earlier))
+	return c.start(cmd.Name, job, request, "this abandons the unfinished "+c.env.again(*earlier).String())
 }
 
 // look runs a part of a command that changes nothing, and that Ctrl-C ends.
@@ -171,7 +174,8 @@ func (c *call) start(name string, job Job, request []string, warning string) err
 	}
 	replanned := c.env.Earlier != nil && c.env.Earlier.Plan.Command == name
 	if c.env.Earlier != nil && !replanned && len(p.Steps) == 0 {
-		p.Warnings = append(p.Warnings, "an earlier run is unfinished: "+c.env.Command("abandon")+" gives it up")
+		p.Warnings = append(p.Warnings,
+			"an earlier run is unfinished: "+c.env.Command("abandon").String()+" gives it up")
 	}
 	if err := c.show(p, nil); err != nil || c.dryRun {
 		return err
@@ -252,7 +256,7 @@ func (c *call) end(text string) error {
 }
 
 // confirm asks whether to go ahead. again is the command line without --yes.
-func (c *call) confirm(again string) error {
+func (c *call) confirm(again advice.Next) error {
 	if c.yes {
 		return nil
 	}
@@ -260,9 +264,9 @@ func (c *call) confirm(again string) error {
 		return nil
 	}
 	if c.takeOver {
-		again += " --take-over"
+		again = again.With("--take-over")
 	}
-	return &Refusal{Why: "not confirmed", Next: again + " --yes"}
+	return &Refusal{Why: "not confirmed", Next: again.With("--yes")}
 }
 
 // newRun returns the run of the journal's plan.
@@ -297,7 +301,7 @@ func (c *call) walk(job Job, run *Run) error {
 	ctx, release := c.Interruptible("stopping at the next safe point")
 	defer release()
 	p := run.Plan
-	if err := c.journal.Append(journal.Record[Step]{Kind: journal.Resume, Text: c.env.again(p)}); err != nil {
+	if err := c.journal.Append(journal.Record[Step]{Kind: journal.Resume, Text: c.env.again(p).String()}); err != nil {
 		return err
 	}
 	c.print("\n")
@@ -347,8 +351,8 @@ func (e *Env) LastLines(name string) []string {
 
 // explain describes why a run stopped, and how to continue.
 func (c *call) explain(p Plan, err error) *runner.Stop {
-	ways := c.env.again(p) + " resumes, " + c.env.Command("abandon") + " gives up"
-	stop := &runner.Stop{What: err.Error(), Next: ways}
+	ways := advice.Orf("%s resumes, %s gives up", c.env.again(p), c.env.Command("abandon"))
+	stop := runner.Stop{What: err.Error()}.WithAdvice(ways)
 	if failed := (*runner.Failed[Step])(nil); errors.As(err, &failed) {
 		err = failed.Err
 		stop.Step, stop.What, stop.Seen = failed.Step.ID, err.Error(), failed.Seen
@@ -356,11 +360,14 @@ func (c *call) explain(p Plan, err error) *runner.Stop {
 		stop.What = "interrupted"
 	}
 	if refusal, ok := errors.AsType[*Refusal](err); ok {
-		stop.Block, stop.Seen, stop.Next = true, nil, cmp.Or(refusal.Next, ways)
-		stop.State = "the run is unfinished: " + ways
+		stop.Block = true
+		stop.Seen = nil
+		stop.SetAdvice(cmp.Or(refusal.Next, ways))
+		stop.State = "the run is unfinished: " + ways.String()
 	}
 	if mismatch, ok := errors.AsType[*runner.Mismatch](err); ok {
-		stop.State, stop.Next = "the result is not as planned, and the run is unfinished", mismatch.Next+"; then "+ways
+		stop.State = "the result is not as planned, and the run is unfinished"
+		stop.SetAdvice(advice.Stepsf("%s; then %s", mismatch.Next, ways))
 	}
 	return stop
 }
@@ -369,18 +376,21 @@ func (c *call) explain(p Plan, err error) *runner.Stop {
 func (c *call) refuse(r *Refusal) error {
 	state := c.part.unchanged()
 	if c.env.Earlier != nil {
-		state += "; an earlier run is unfinished, and " + c.env.Command("abandon") + " gives it up"
+		state += "; an earlier run is unfinished, and " + c.env.Command("abandon").String() + " gives it up"
 	}
-	return c.stop(&runner.Stop{Block: true, What: r.Error(), State: state, Next: r.Next})
+	return c.stop(runner.Stop{Block: true, What: r.Error(), State: state}.WithAdvice(r.Next))
 }
 
 // stop reports why the command ends early, and returns its exit code as an error.
 func (c *call) stop(s *runner.Stop) error {
 	if c.superseded { // resuming a restore would overwrite the other run's result
 		s.State = "another run has taken over, so this plan is out of date"
-		s.Next = "let that run finish; afterwards, " + c.env.Command("abandon") + " gives this one up"
+		s.SetAdvice(
+			advice.Stepsf("%s; afterwards, %s", advice.Action("let that run finish").As(advice.Wait),
+				advice.Stepsf("%s gives this one up", c.env.Command("abandon"))))
 	}
-	s.What, s.Next = display.Plain(s.What), display.Plain(s.Next)
+	s.What = display.Plain(s.What)
+	s.Next = display.Plain(s.Next)
 	c.event(event{Event: "stopped", Stop: s})
 	return c.Stopped(s)
 }

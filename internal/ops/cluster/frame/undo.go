@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
@@ -61,7 +62,9 @@ func (c *call) retreat(ctx context.Context, job Job, run *Run, cause error) *run
 	}
 	if err != nil {
 		stop.Undid = display.Plain("nothing: " + err.Error())
-		stop.State, stop.Next = run.partlyUndone(ctx)
+		state, next := run.partlyUndone(ctx)
+		stop.State = state
+		stop.SetAdvice(next)
 	}
 	if err != nil || len(steps) == 0 {
 		return stop
@@ -74,23 +77,27 @@ func (c *call) retreat(ctx context.Context, job Job, run *Run, cause error) *run
 	}
 	stop.Undid = strings.Join(append(did, failures...), "; ")
 	if len(failures) > 0 || c.end(endAbandoned) != nil {
-		stop.State, stop.Next = run.partlyUndone(ctx)
+		state, next := run.partlyUndone(ctx)
+		stop.State = state
+		stop.SetAdvice(next)
 		return stop
 	}
 	stop.State = "the run was undone and has ended"
 	if !failed {
-		stop.Next = "run " + run.Again()
+		stop.SetAdvice(advice.Run(run.Again()))
 	} else if !stop.Block {
-		stop.Next = "fix the cause, then run " + run.Again()
+		stop.SetAdvice(advice.Steps(runner.FixCause, advice.Run(run.Again())))
 	}
 	return stop
 }
 
 // partlyUndone names the members that are down after an undo that could not be completed. Its advice replaces that
 // of a refusal, which would lead to a command that the unfinished run blocks.
-func (r *Run) partlyUndone(ctx context.Context) (state, next string) {
+func (r *Run) partlyUndone(ctx context.Context) (state string, next advice.Next) {
 	state = "the run is unfinished"
-	next = "once the cause is removed, " + r.Again() + " resumes; " + r.Command("abandon") + " gives up"
+	next = advice.Orf("%s; %s gives up",
+		advice.Stepsf("%s, %s resumes", advice.Action("once the cause is removed").As(advice.FixCause), r.Again()),
+		r.Command("abandon"))
 	for _, h := range r.Hosts().All(ctx, survey.Process) {
 		switch {
 		case h.Kind == "": // the run cannot have stopped it

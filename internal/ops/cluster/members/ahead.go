@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
@@ -49,7 +50,8 @@ func CheckReplaceAhead(ctx context.Context, env *frame.Env, name string) error {
 	case !found:
 		return r.noVoter(name)
 	case len(r.Voters(old.ID)) == 0: // with its entry replaced, the inventory would no longer reach the cluster
-		return refuse("add a member with another name and --host, and then remove "+name, "%s is the only voter", name)
+		return refuse(advice.Actionf("add a member with another name and --host, and then remove %s", name),
+			"%s is the only voter", name)
 	}
 	return r.May(safety.Join, old.ID)
 }

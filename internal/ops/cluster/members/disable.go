@@ -24,7 +24,8 @@ func planDisable(env *frame.Env, p *frame.Plan, name string) {
 		p.Add(frame.Step{Kind: kindDisable, Member: name, Why: "keep its unit from starting when the host boots"})
 	}
 	p.After = []string{
-		"unless " + name + " is to join again, take it off its host and the inventory: " + env.Command("retire", name),
+		"unless " + name + " is to join again, take it off its host and the inventory: " +
+			env.Command("retire", name).String(),
 		"delete " + name + " from the endpoints of clients",
 	}
 }

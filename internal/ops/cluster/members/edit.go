@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
@@ -40,7 +41,8 @@ func (j *job) uneditable(name string, err error) error {
 	if !ok {
 		return err
 	}
-	next := cmp.Or(not.Next, "edit its definition by hand, then run "+j.env.Command("restart", name))
+	next := cmp.Or(not.Next,
+		advice.Steps(advice.Action("edit its definition by hand"), advice.Run(j.env.Command("restart", name))))
 	return refuse(next, "cannot change the settings of %s: %s", name, not.Why)
 }
 
@@ -57,10 +59,10 @@ func (j *job) checkEdit(ctx context.Context, r *MemberRestart) error {
 	case ok && start.Cause == executor.FileUnusable && r.ahead: // the plan installs its files first
 		err = nil
 	case ok && start.Cause == executor.SettingRejected:
-		return refuse("correct the new settings; if the cause is another setting, change that one too",
+		return refuse(advice.Action("correct the new settings; if the cause is another setting, change that one too"),
 			"%s would not start with the new settings: %s", r.Name, start.Why)
 	case ok:
-		return refuse(start.Next, "%s would not start with the new settings: %s", r.Name, start.Why)
+		return refuse(advice.Action(start.Next), "%s would not start with the new settings: %s", r.Name, start.Why)
 	}
 	if err != nil || len(e.Edits) == 0 || r.reversing {
 		return err

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/safety"
 	"theseus/internal/parse"
@@ -23,26 +24,31 @@ const (
 
 // mayChange refuses the flags that decide which member this is, and which data it has.
 func mayChange(file string, changes []setting.Change) error {
-	command := func(words ...string) string { return safety.CommandLine(file, words...) }
+	command := func(words ...string) advice.Next { return safety.CommandLine(file, words...) }
 	for _, c := range changes {
-		var why, next string
+		var why string
+		var next advice.Next
 		switch c.Flag {
 		case "name":
 			why = "the cluster and the inventory know a member by it"
-			next = "add a member with the new name, and remove the old one: " + command("add", "NAME")
+			next = advice.Stepsf("add a member with the new name, and remove the old one: %s", command("add", "NAME"))
 		case "data-dir", "wal-dir":
 			why = "the member would start without its data"
-			next = "stop the member, change its definition, and run " + command("replace", "NAME")
+			next = advice.Stepsf("%s, and %s", advice.Action("stop the member, change its definition"),
+				advice.Run(command("replace", "NAME")))
 		case "config-file":
 			why = "it replaces all other settings"
-			next = "edit one member's definition by hand, then run " + command("restart", "NAME")
+			next = advice.Steps(advice.Action("edit one member's definition by hand"),
+				advice.Run(command("restart", "NAME")))
 		case "force-new-cluster":
 			why = "it splits a member from its cluster"
-			next = "remove it by hand where it is set; if the quorum is lost for good, run " + command("recover")
+			next = advice.Cases(advice.Action("remove it by hand where it is set"),
+				advice.Whenf("if the quorum is lost for good, run %s", command("recover")))
 		case "proxy", "version", "help", "h":
-			why, next = "with it, the program does not run as a member", "leave it out"
+			why, next = "with it, the program does not run as a member", advice.Action("leave it out")
 		case "discovery-password", "discovery-user", "discovery-token", "discovery":
-			why, next = "it is a secret, and only a member's first start uses it", "edit the definitions by hand"
+			why, next = "it is a secret, and only a member's first start uses it",
+				advice.Action("edit the definitions by hand")
 		default:
 			continue
 		}
@@ -88,8 +94,8 @@ func (f effects) keepsEndpoint(before string) error {
 	if !listensAt(before, f.endpoint) || listensAt(f.after.Value("listen-client-urls"), f.endpoint) {
 		return nil
 	}
-	return refuse("name the members one at a time if their URLs differ; to move a client URL, first add the new one, "+
-		"then point the inventory and the clients at it, then remove the old one",
+	return refuse(advice.Action("name the members one at a time if their URLs differ; to move a client URL, first add "+
+		"the new one, then point the inventory and the clients at it, then remove the old one"),
 		"%s would no longer listen at its endpoint, %s", f.name, f.endpoint)
 }
 
@@ -120,7 +126,7 @@ func (f effects) admitsInventory() error {
 	if !demands || f.hasCert || !strings.HasPrefix(f.endpoint, "https:") {
 		return nil
 	}
-	return refuse("give the clients certificates, and set tls.cert and tls.key in the inventory",
+	return refuse(advice.Action("give the clients certificates, and set tls.cert and tls.key in the inventory"),
 		"%s would demand a client certificate, and the inventory has none", f.name)
 }
 
@@ -129,7 +135,7 @@ func (f effects) staysStandby() error {
 	if !f.standby || f.after.Value("on-data-loss") != "replace" {
 		return nil
 	}
-	return refuse("name only voters",
+	return refuse(advice.Action("name only voters"),
 		"with --on-data-loss=replace, the standby %s would rejoin as a voter after a loss of its data", f.name)
 }
 
@@ -139,7 +145,7 @@ func (f effects) fitsQuota() error {
 	if quota = cmp.Or(quota, defaultQuotaBytes); err != nil || quota < 0 || quota > f.dbBytes {
 		return nil //nolint:nilerr // the program has judged the value
 	}
-	return refuse("choose a larger quota, or compact and defragment first",
+	return refuse(advice.Action("choose a larger quota, or compact and defragment first"),
 		"the database of %s has %s, so with a quota of %s the cluster would refuse all writes",
 		f.name, bytesize.Text(f.dbBytes), bytesize.Text(quota))
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
@@ -126,7 +127,8 @@ func (s *step) mayStopAgain(ctx context.Context, d definition) error {
 	if err == nil && ok && (r.Without(m).Spare() || (s.announcesOutage() && r.MayLose(safety.Interrupt, m) == nil)) {
 		return s.remain(ctx, r, m, s.env.Peers().Remain)
 	}
-	needed := refuse("start the members that are down", "%s is running, and the quorum may need it", s.name)
+	needed := refuse(advice.Action("start the members that are down"), "%s is running, and the quorum may need it",
+		s.name)
 	return s.unlessCrashing(ctx, d, needed)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/quorum"
@@ -210,10 +211,10 @@ func (s record) mayRemove(r roster, id uint64) error {
 	switch {
 	case !ok && id == uint64(s.Old) && s.joins() && !s.run.Reached(kindAddLearner) && s.changed(r) != "":
 		// A member that has restarted with force-new-cluster lists neither the old member nor the others.
-		return health.Final(refuse(s.abandon()+", because the plan is out of date",
+		return health.Final(refuse(advice.Stepsf("%s, because the plan is out of date", s.abandon()),
 			"member %x is no longer listed, and %s", id, s.changed(r)))
 	case !ok && len(r.Members) == 1 && len(s.Voters) > 1:
-		return health.Final(refuse(s.abandon()+", because the plan is out of date",
+		return health.Final(refuse(advice.Stepsf("%s, because the plan is out of date", s.abandon()),
 			"%s lists only itself, as after a start with force-new-cluster", r.Leader.Label()))
 	case !ok:
 		return nil
@@ -232,7 +233,7 @@ func (s record) mayLeave(r roster, old member) error {
 	}
 	if id := s.newID; id != 0 {
 		if m, ok := r.ByID(id); !ok || m.Learner || !m.Healthy() {
-			return refuse("start it, then run the command again",
+			return refuse(advice.Steps(advice.Action("start it"), advice.Retry),
 				"the successor of %s, member %x, is not a healthy voter", old.Label(), id)
 		}
 		return nil
@@ -251,7 +252,7 @@ func (s guard) mayMoveAside(r roster) error {
 		return s.rejoined(m)
 	}
 	if m, ok := r.ByID(uint64(s.Old)); ok {
-		return refuse(s.abandon()+", then run the command again", "%s is still a member", m.Label())
+		return refuse(advice.Steps(s.abandon(), advice.Retry), "%s is still a member", m.Label())
 	}
 	return nil
 }
@@ -292,8 +293,10 @@ func (s record) mayPromote(r roster) (member, error) {
 		return m, err
 	}
 	if s.run.Inventory.IsStandby(s.subject()) {
-		return m, health.Final(refuse(s.abandon()+" to keep it a standby; or delete "+standbyKey+" from its entry",
-			"this run would promote %s, which is now marked as a standby", s.subject()))
+		return m, health.Final(
+			refuse(advice.Or(advice.Stepsf("%s to keep it a standby", s.abandon()),
+				advice.Actionf("delete %s from its entry", standbyKey)),
+				"this run would promote %s, which is now marked as a standby", s.subject()))
 	}
 	if err := r.May(safety.Join, m.ID); err != nil {
 		return m, err

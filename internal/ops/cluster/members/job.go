@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
@@ -119,7 +120,8 @@ func (j *changeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 		return p, err
 	}
 	if j.standby && !env.Inventory.IsStandby(j.name) {
-		return p, refuse("add "+standbyKey+" to its entry, which keeps later commands from making it a voter",
+		return p, refuse(
+			advice.Actionf("add %s to its entry, which keeps later commands from making it a voter", standbyKey),
 			"%s does not list %s as a standby", env.File, j.name)
 	}
 	d := j.examine(ctx, j.name)

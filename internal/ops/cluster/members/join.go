@@ -8,6 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/advice"
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/health"
@@ -29,12 +30,12 @@ func (s record) learner(r roster) (member, error) {
 }
 
 // startOver says how to begin the join again.
-func (s record) startOver() string {
+func (s record) startOver() advice.Next {
 	verb := "add"
 	if s.Old != 0 && !s.done(kindRemove) {
 		verb = "replace"
 	}
-	return s.abandon() + ", then " + s.run.Command(verb, s.subject())
+	return advice.Steps(s.abandon(), s.run.Command(verb, s.subject()))
 }
 
 // identityWriter is a simulated world, which has its own [WriteIdentity].
@@ -181,9 +182,11 @@ func (s *step) promote(ctx context.Context) (string, error) {
 	case errors.Is(err, errPromoted): // an earlier request succeeded, but its response was lost
 		return "promoted to voter", nil
 	case errors.As(err, new(differenceError)):
-		return "", refuse(s.abandon()+", then "+s.env.Command("remove", s.learnerName(id))+
-			"; for the cause, see \"A learner has other data\" in docs/operate/membership.md",
-			"%s was not promoted, because it does not have the voters' data: %v", s.name, err)
+		return "",
+			refuse(advice.Steps(s.abandon(),
+				advice.Stepsf("%s; for the cause, see \"A learner has other data\" in docs/operate/membership.md",
+					s.env.Command("remove", s.learnerName(id)))),
+				"%s was not promoted, because it does not have the voters' data: %v", s.name, err)
 	}
 	return text + ", promoted to voter", err
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"theseus/internal/advice"
 	"theseus/internal/setting"
 )
 
@@ -30,11 +31,11 @@ func learnerLimit(value string) int {
 // standbys. The roster has no members if no quorum is visible.
 func (r roster) mayLimitLearners(name string, before, after int) error {
 	if len(r.Members) == 0 && after < before {
-		return refuse("make the change while the cluster has a quorum",
+		return refuse(advice.Action("make the change while the cluster has a quorum"),
 			"cannot lower the --max-learners of %s: without a quorum, the number of learners is unknown", name)
 	}
 	learners, standbys := len(r.Members)-len(r.Voters()), len(r.Standbys(""))
-	next := "set it to at least " + strconv.Itoa(max(learners, standbys+1)) + ", or first remove a learner"
+	next := advice.Actionf("set it to at least %s, or first remove a learner", strconv.Itoa(max(learners, standbys+1)))
 	switch {
 	case after < learners:
 		return refuse(next, "the cluster has %d learners, and the --max-learners of %s would be %d", learners, name, after)
@@ -48,7 +49,7 @@ func (r roster) mayLimitLearners(name string, before, after int) error {
 // hasLimit refuses a member that is not restarted, unless it has the given limit now and at its next start.
 func hasLimit(d definition, limit int) error {
 	if d.HostErr != nil {
-		return refuse("make its host reachable, or remove the member",
+		return refuse(advice.Action("make its host reachable, or remove the member"),
 			"all members need the same --max-learners, and that of %s is unknown: %v", d.Name, d.HostErr)
 	}
 	limits := []int{max(d.Settings.MaxLearners, 1)}
@@ -57,7 +58,7 @@ func hasLimit(d definition, limit int) error {
 	}
 	for _, has := range limits {
 		if has != limit {
-			return refuse("name every member that has another limit, including "+d.Name,
+			return refuse(advice.Actionf("name every member that has another limit, including %s", d.Name),
 				"all members need the same --max-learners, but %s would keep %d while others get %d", d.Name, has, limit)
 		}
 	}
@@ -68,7 +69,9 @@ func hasLimit(d definition, limit int) error {
 func (j *job) checkSameLimit(ctx context.Context, c setting.Change, restarted []string) error {
 	r, _ := j.settledRoster(ctx) // without a quorum, the inventory has to do
 	if m, ok := r.Find(func(m member) bool { return !m.Listed }); ok {
-		return refuse("add it to the inventory, or remove it with "+r.Command("remove", m.View.Name),
+		return refuse(
+			advice.Orf("%s, or %s", advice.Action("add it to the inventory"),
+				advice.Stepsf("remove it with %s", r.Command("remove", m.View.Name))),
 			"all members need the same --max-learners, but %s is not in the inventory", m.Label())
 	}
 	for _, m := range j.env.Inventory.Members {

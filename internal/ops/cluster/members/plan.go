@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/plural"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
@@ -86,7 +87,8 @@ func (r roster) joinable(d definition, old member) (orphan member, err error) {
 	}
 	if m, ok := r.ByURL(d.Settings.PeerURLs); ok && m.ID != old.ID {
 		if !m.Leftover(d.Name) {
-			return orphan, refuse("give "+d.Name+" its own --initial-advertise-peer-urls", "the peer URL %s of %s belongs to member %s", urlList(d.Settings.PeerURLs), d.Name, m.Label())
+			return orphan, refuse(advice.Actionf("give %s its own --initial-advertise-peer-urls", d.Name),
+				"the peer URL %s of %s belongs to member %s", urlList(d.Settings.PeerURLs), d.Name, m.Label())
 		}
 		if err := r.MayLose(safety.Remove, m); err != nil {
 			return orphan, err
@@ -94,7 +96,8 @@ func (r roster) joinable(d definition, old member) (orphan member, err error) {
 		orphan = m
 	}
 	if d.Running && !d.Defines(old) && !d.Defines(orphan) {
-		return orphan, refuse("check that the host entry is right, then stop that process", "%s is running with the peer URL %s, which is not in this cluster", d.Name, urlList(d.Settings.PeerURLs))
+		return orphan, refuse(advice.Action("check that the host entry is right, then stop that process"),
+			"%s is running with the peer URL %s, which is not in this cluster", d.Name, urlList(d.Settings.PeerURLs))
 	}
 	if err := r.installable(d); err != nil {
 		return orphan, err
@@ -109,7 +112,8 @@ func planAdd(r roster, d definition) (p frame.Plan, err error) {
 	}
 	if m, ok := r.VoterNamed(d.Name); ok {
 		if !m.Listed || !m.Healthy() {
-			return p, refuse("to replace or move it, run "+r.Command("replace", d.Name), "%s is already a member, with the ID %x", d.Name, m.ID)
+			return p, refuse(advice.Whenf("to replace or move it, run %s", r.Command("replace", d.Name)),
+				"%s is already a member, with the ID %x", d.Name, m.ID)
 		}
 		return frame.Plan{Summary: []string{d.Name + " is already a healthy voter: nothing to do."}}, nil
 	}
@@ -129,12 +133,12 @@ func planAdd(r roster, d definition) (p frame.Plan, err error) {
 
 // noVoter refuses a name that no voter has. One that the inventory lacks too is most likely misspelled.
 func (r roster) noVoter(name string) error {
-	next := "add it with " + r.Command("add", name)
+	next := advice.Stepsf("add it with %s", r.Command("add", name))
 	_, known := r.Find(func(m member) bool { return m.Name == name || m.View.Name == name })
 	if !known && !slices.Contains(r.Outside, name) {
 		names := lists.Map(r.Members, func(m member) string { return cmp.Or(m.Name, m.View.Name) })
-		next = "name one of its members: " + strings.Join(names, ", ") +
-			"; for a new member, see theseus cluster add --help"
+		next = advice.Actionf("name one of its members: %s; for a new member, see %s", strings.Join(names, ", "),
+			advice.Command("cluster", "add", "--help"))
 	}
 	return refuse(next, "the cluster has no voter named %s", name)
 }
@@ -158,7 +162,8 @@ func planReplace(r roster, d definition) (p frame.Plan, err error) {
 	}
 	here := d.Defines(old)
 	if here && !d.Running && old.View.Err == "" {
-		return p, refuse("correct its host entry in the inventory", "%s responds at %s, but its host reports that it is not running", d.Name, old.View.Endpoint)
+		return p, refuse(advice.Action("correct its host entry in the inventory"),
+			"%s responds at %s, but its host reports that it is not running", d.Name, old.View.Endpoint)
 	}
 	// A healthy member elsewhere keeps its vote until its successor has one.
 	overlap := !here && old.Healthy() && !r.Corrupt(old) && !memberurl.Overlap(old.Peers, d.Settings.PeerURLs)
@@ -195,7 +200,8 @@ func planRemove(r roster, d definition) (p frame.Plan, err error) {
 	case !ok && slices.Contains(r.Outside, d.Name):
 		return frame.Plan{Summary: []string{d.Name + " is not a member: nothing to do. Delete its entry from the inventory."}}, nil
 	case !ok:
-		return p, refuse("theseus ctl member list shows the names and IDs", "the cluster has no member with the name or ID %s", d.Name)
+		return p, refuse(advice.Stepsf("%s shows the names and IDs", advice.Command("ctl", "member", "list")),
+			"the cluster has no member with the name or ID %s", d.Name)
 	}
 	if err := r.MayLose(safety.Remove, old); err != nil {
 		return p, err

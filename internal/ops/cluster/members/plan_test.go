@@ -160,7 +160,7 @@ func TestPlans(t *testing.T) {
 		}
 		p, err := parseScene(d.Input).plan(d.Cmd, names)
 		if refusal := (*frame.Refusal)(nil); errors.As(err, &refusal) {
-			return "refused: " + refusal.Error() + "\nnext: " + refusal.Next
+			return "refused: " + refusal.Error() + "\nnext: " + refusal.Next.String()
 		} else if err != nil {
 			t.Fatal(err)
 		}
@@ -255,7 +255,7 @@ func (s scene) followAdvice(t *testing.T, lines []string) (followed int) {
 			if !ok {
 				continue
 			}
-			for _, next := range advisedCommand.FindAllStringSubmatch(refusal.Next, -1) {
+			for _, next := range advisedCommand.FindAllStringSubmatch(refusal.Next.String(), -1) {
 				followed++
 				if _, err := s.plan(next[1], next[2:]); err != nil {
 					t.Fatalf("%q: %s %s advises %q, which refuses: %v", lines, command, d.Name, next[0], err)

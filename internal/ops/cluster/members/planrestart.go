@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
@@ -26,14 +27,15 @@ func (q restartRequest) tolerate(r roster, err error) error {
 	case !r.Leaderless(), unseen:
 		return err
 	}
-	command := func(words ...string) string { return safety.CommandLine(r.File, words...) }
+	command := func(words ...string) advice.Next { return safety.CommandLine(r.File, words...) }
 	again := slices.Concat([]string{"restart"}, q.names, q.flags)
 	start := command("start")
 	if len(q.flags) > 0 {
-		start += ", then " + command(again...)
+		start = advice.Steps(start, command(again...))
 	}
-	next := fmt.Sprintf("if the members are stopped, run %s; if their certificates have expired, run %s; "+
-		"if their data is lost, run %s", start, command(append(again, "--without-quorum")...), command("recover"))
+	next := advice.Cases(advice.Whenf("if the members are stopped, run %s", start),
+		advice.Whenf("if their certificates have expired, run %s", command(append(again, "--without-quorum")...)),
+		advice.Whenf("if their data is lost, run %s", command("recover")).If(advice.DataLost))
 	return refuse(next, "%v", err)
 }
 
@@ -57,8 +59,10 @@ func (q restartRequest) plan(r roster, defs []definition) (p frame.Plan, order [
 		case optional && !d.Running:
 			p.LeaveOut(d.Name, "the learner "+d.Name+" is left out, because it is not running")
 		case !listed && !q.withoutQuorum:
-			return p, nil, refuse("correct its endpoint in the inventory, or add it with "+r.Command("add", d.Name),
-				"no member of the cluster matches the entry of %s", d.Name)
+			return p, nil,
+				refuse(advice.Orf("%s, or %s", advice.Action("correct its endpoint in the inventory"),
+					advice.Stepsf("add it with %s", r.Command("add", d.Name))),
+					"no member of the cluster matches the entry of %s", d.Name)
 		case err != nil:
 			return p, nil, err
 		default:
@@ -88,10 +92,13 @@ func planRestart(p *frame.Plan, r roster, defs []definition) error {
 	for _, d := range defs {
 		m, _ := r.Entry(d.Name)
 		if !d.Running && m.View.Err == "" {
-			return refuse("correct its host entry in the inventory", "%s responds at %s, but its host reports that it is not running", d.Name, d.Endpoint)
+			return refuse(advice.Action("correct its host entry in the inventory"),
+				"%s responds at %s, but its host reports that it is not running", d.Name, d.Endpoint)
 		}
 		if !d.Defines(m) && d.Running {
-			return refuse("correct its host entry; to change its address, run "+r.Command("replace", d.Name),
+			return refuse(
+				advice.Cases(advice.Action("correct its host entry"),
+					advice.Whenf("to change its address, run %s", r.Command("replace", d.Name))),
 				"the cluster knows %s at %s, but its host entry defines a member at %s", d.Name, urlList(m.Peers), urlList(d.Settings.PeerURLs))
 		}
 		if !memberurl.SameSet(d.Settings.PeerURLs, m.Peers) {

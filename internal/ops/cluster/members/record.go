@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/lists"
@@ -84,13 +85,14 @@ func (s record) changed(r roster) string {
 
 // rejoined refuses to touch a member that has joined since the plan was made.
 func (s record) rejoined(m member) error {
-	return health.Final(refuse(s.abandon()+", because the plan is out of date",
+	return health.Final(refuse(advice.Stepsf("%s, because the plan is out of date", s.abandon()),
 		"%s is now member %x, which joined after this run began", m.Label(), m.ID))
 }
 
 // replan refuses a step because a fact of its plan has changed.
 func (s record) replan(why string) error {
-	return health.Final(refuse("run the command again for a new plan", "the plan is out of date: %s", why))
+	return health.Final(
+		refuse(advice.Again("run the command again for a new plan"), "the plan is out of date: %s", why))
 }
 
-func (s record) abandon() string { return "run " + s.run.Command("abandon") }
+func (s record) abandon() advice.Next { return advice.Run(s.run.Command("abandon")) }

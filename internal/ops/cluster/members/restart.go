@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"theseus/internal/advice"
 	"theseus/internal/lazy"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/lists"
@@ -79,7 +80,9 @@ func (j *restartJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		return p, err
 	}
 	if j.changesFlag("initial-advertise-peer-urls") {
-		return p, refuse("change one member's definition by hand, then run "+env.Command("replace", "NAME"),
+		return p, refuse(
+			advice.Steps(advice.Action("change one member's definition by hand"),
+				advice.Run(env.Command("replace", "NAME"))),
 			"a restart cannot change --initial-advertise-peer-urls: the cluster stores a member's peer URLs")
 	}
 	var restarts []MemberRestart
@@ -95,7 +98,7 @@ func (j *restartJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		return p, nil
 	}
 	if len(restarts) > 1 && j.changesFlag("advertise-client-urls") {
-		return p, refuse("name one member at a time, each with its own URLs",
+		return p, refuse(advice.Action("name one member at a time, each with its own URLs"),
 			"all members would advertise the same client URLs")
 	}
 	names := lists.Map(restarts, func(r MemberRestart) string { return r.Name })

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/survey"
@@ -27,7 +28,7 @@ func (j *job) checkRestarts(
 	}
 	for _, name := range q.names {
 		if _, ok := env.Inventory.Member(name); !ok {
-			return p, nil, refuse("use the names in "+env.File, "%s is not in the inventory", name)
+			return p, nil, refuse(advice.Actionf("use the names in %s", env.File), "%s is not in the inventory", name)
 		}
 	}
 	r, err := j.settledRoster(ctx)

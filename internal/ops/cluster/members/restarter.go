@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/must"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
@@ -162,7 +163,8 @@ func (x *Restarter) Outdated(ctx context.Context, run *frame.Run) (string, error
 	for _, s := range run.Plan.Steps {
 		if _, ok := run.Inventory.Member(s.Member); !ok && s.Member != "" {
 			refusal := run.Replan("the unfinished run includes %s, which is not in the inventory", s.Member)
-			refusal.Next = "use the inventory that has it; if it was removed, " + refusal.Next
+			refusal.Next = advice.Cases(advice.Action("use the inventory that has it"),
+				advice.Whenf("if it was removed, %s", refusal.Next))
 			return "", refusal
 		}
 	}

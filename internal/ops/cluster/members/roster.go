@@ -3,6 +3,7 @@ package members
 import (
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
@@ -30,7 +31,7 @@ func (r roster) byName(name string) (m member, ok bool, err error) {
 			continue
 		}
 		if ok {
-			return m, false, refuse("remove one of them by its ID: "+r.Command("remove", "ID"),
+			return m, false, refuse(advice.Stepsf("remove one of them by its ID: %s", r.Command("remove", "ID")),
 				"two members are named %s: %x at %s and %x at %s", name, m.ID, urlList(m.Peers), other.ID, urlList(other.Peers))
 		}
 		m, ok = other, true

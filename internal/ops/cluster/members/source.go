@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/recovery"
@@ -128,8 +129,10 @@ func uncompared(name, why string) string {
 
 func (r roster) refuseSource(old member, own recovery.Sample, why string) error {
 	others := lists.Map(r.Voters(old.ID), member.Label)
-	next := fmt.Sprintf("if the data of %s is the right one, stop %s and run %s; if the live data is, %s", old.Name,
-		strings.Join(others, ", "), safety.CommandLine(r.File, "recover", "--from", old.Name), r.giveUp(old))
+	next := advice.Cases(
+		advice.Whenf("if the data of %s is the right one, stop %s and run %s", old.Name, strings.Join(others, ", "),
+			safety.CommandLine(r.File, "recover", "--from", old.Name)),
+		advice.Whenf("if the live data is, %s", r.giveUp(old)))
 	return refuse(next, "%s may hold the only copy of the data (revision %d, %d keys), "+
 		"and the others may have been started empty: %s", old.Name, own.Revision, own.Keys, why)
 }
@@ -140,15 +143,15 @@ func (r roster) refuseUnknown(old member, err error) error {
 	if refusal, ok := errors.AsType[*frame.Refusal](err); ok {
 		next, why = refusal.Next, refusal.Why
 	}
-	return refuse(next+"; if the live data is known to be right, "+r.giveUp(old),
+	return refuse(advice.Cases(next, advice.Whenf("if the live data is known to be right, %s", r.giveUp(old))),
 		"could not learn whether %s holds the only copy of the data: %s", old.Name, why)
 }
 
 // giveUp says how to remove or replace a member without a comparison of its data. A removal by ID leaves
 // the data where it is.
-func (r roster) giveUp(old member) string {
-	return "run " + r.Command("remove", hexid.Text(old.ID)) + ", and to bring it back, " +
-		safety.CommandLine(r.File, "add", old.Name)
+func (r roster) giveUp(old member) advice.Next {
+	return advice.Stepsf("run %s, and to bring it back, %s", r.Command("remove", hexid.Text(old.ID)),
+		safety.CommandLine(r.File, "add", old.Name))
 }
 
 // recheckSource is checkSource for a run that another process has planned.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/runner"
@@ -38,7 +39,7 @@ func planAddStandby(r roster, d definition) (frame.Plan, error) {
 	case ok && m.Listed && m.View.Err == "" && m.View.Leader != 0:
 		return frame.Plan{Summary: []string{d.Name + " is already a standby: nothing to do."}}, nil
 	case ok:
-		return frame.Plan{}, refuse("to replace or move it, run "+r.Command("replace", d.Name),
+		return frame.Plan{}, refuse(advice.Whenf("to replace or move it, run %s", r.Command("replace", d.Name)),
 			"%s is already a standby, with the ID %x", d.Name, m.ID)
 	}
 	return r.planStandby(d, member{})
@@ -51,7 +52,9 @@ func planReplaceStandby(r roster, d definition) (frame.Plan, error) {
 	case err != nil:
 		return frame.Plan{}, err
 	case !ok || old.Name == "":
-		return frame.Plan{}, refuse("add it with "+r.Command("add", d.Name), "the cluster has no standby named %s", d.Name)
+		return frame.Plan{},
+			refuse(advice.Stepsf("add it with %s", r.Command("add", d.Name)), "the cluster has no standby named %s",
+				d.Name)
 	case !old.Learner:
 		return frame.Plan{}, r.refuseVoter(old)
 	}
@@ -60,7 +63,8 @@ func planReplaceStandby(r roster, d definition) (frame.Plan, error) {
 
 // refuseVoter keeps an outdated mark, as after a recovery, from costing a member its vote.
 func (r roster) refuseVoter(m member) error {
-	return refuse("delete "+standbyKey+" from its entry; to make it a standby, remove it from the cluster first",
+	return refuse(
+		advice.Actionf("delete %s from its entry; to make it a standby, remove it from the cluster first", standbyKey),
 		"%s is a voter, but %s marks it as a standby", m.Name, r.File)
 }
 
@@ -69,7 +73,7 @@ func staysStandby(d definition) error {
 	if !d.Standby || !d.Settings.ReplacesItself {
 		return nil
 	}
-	return refuse("remove the setting from its definition",
+	return refuse(advice.Action("remove the setting from its definition"),
 		"the standby %s is defined with --on-data-loss=replace, by which it would rejoin as a voter", d.Name)
 }
 
@@ -112,15 +116,15 @@ func (r roster) learnersNeeded(d definition, replaces bool) int {
 // roomForLearners refuses a join unless the new member and the others allow enough learners. Each member
 // applies its own limit, so one with a lower limit would end up with another member list.
 func (r roster) roomForLearners(need int, joiner definition, others []definition) error {
-	next := fmt.Sprintf("set --max-learners=%d for every member, and restart those that run", need)
+	next := advice.Actionf("set --max-learners=%d for every member, and restart those that run", need)
 	if joiner.Settings.MaxLearners >= need { // restart cannot edit a member that has not joined
-		next = "run " + r.Command("restart", fmt.Sprintf("--set=%s=%d", flagLearners, joiner.Settings.MaxLearners))
+		next = advice.Run(r.Command("restart", fmt.Sprintf("--set=%s=%d", flagLearners, joiner.Settings.MaxLearners)))
 	}
 	if r.Version.Less(version.V3_6) {
-		next = "upgrade the cluster, or end its version pin"
+		next = advice.Action("upgrade the cluster, or end its version pin")
 	}
 	if all := r.Standbys(joiner.Name); len(all) > 0 {
-		next += "; or first run " + r.Command("remove", all[0].Name)
+		next = advice.Or(next, advice.Stepsf("first run %s", r.Command("remove", all[0].Name)))
 	}
 	const why = "%d learners are needed, one for each standby and one for a voter that joins, but "
 	if r.Version.Less(version.V3_6) {
@@ -167,8 +171,10 @@ func (s record) listedByAll(r roster, id uint64) error {
 	for _, m := range r.Voters() {
 		lists := slices.ContainsFunc(m.View.Sees, func(p facts.Peer) bool { return p.ID == id })
 		if m.Healthy() && len(m.View.Sees) > 0 && !lists {
-			return refuse(s.abandon()+", then "+s.run.Command("remove", s.learnerName(id))+
-				"; give all members the same --max-learners, and restart them",
+			return refuse(
+				advice.Steps(s.abandon(),
+					advice.Stepsf("%s; give all members the same --max-learners, and restart them",
+						s.run.Command("remove", s.learnerName(id)))),
 				"%s does not list the new member %x", m.Label(), id)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
@@ -100,7 +101,8 @@ func (s *step) roster(ctx context.Context) (roster, error) {
 	s.run.Screen.Table(c.All())
 	r, err := newRoster(s.env.Judge(ctx, c))
 	if err == nil && !s.blind() && r.ID != uint64(s.Cluster) {
-		err = refuse("correct the endpoints in the inventory", "the endpoints now belong to cluster %x, and the plan is for cluster %s", r.ID, s.Cluster)
+		err = refuse(advice.Action("correct the endpoints in the inventory"),
+			"the endpoints now belong to cluster %x, and the plan is for cluster %s", r.ID, s.Cluster)
 	}
 	return r, err
 }
@@ -146,7 +148,8 @@ func (s *step) fits(ctx context.Context, d definition) error {
 	case s.restarts():
 		return s.mayOn(ctx, safety.Define, d)
 	case !memberurl.SameSet(d.Settings.PeerURLs, s.PeerURLs):
-		return refuse("change it back; or "+s.abandon()+" and plan a new run", "the peer URL of %s has changed from %s to %s",
+		return refuse(advice.Or(advice.Action("change it back"), advice.Stepsf("%s and plan a new run", s.abandon())),
+			"the peer URL of %s has changed from %s to %s",
 			d.Name, urlList(s.PeerURLs), urlList(d.Settings.PeerURLs))
 	case s.joins():
 		return s.mayOn(ctx, safety.Define, d)
@@ -340,15 +343,17 @@ func (s *step) start(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if s.joins() && d.DataErr == nil && !d.Usage.HasWAL {
-		return "", refuse("correct its data directory or mount its volume; if the data is lost, "+s.startOver(),
-			"%s has no data in %s", s.name, d.Settings.DataDir)
+		return "",
+			refuse(advice.Cases(advice.Action("correct its data directory or mount its volume"),
+				advice.Whenf("if the data is lost, %s", s.startOver())),
+				"%s has no data in %s", s.name, d.Settings.DataDir)
 	}
 	if err := s.mayOn(ctx, safety.Launch, d); err != nil {
 		return "", err
 	}
 	if s.joins() && !d.Running {
 		if installed, err := s.installed(ctx); !installed { // as after a change of its data directory
-			return "", cmp.Or[error](err, refuse("correct its data directory; or "+s.startOver(),
+			return "", cmp.Or[error](err, refuse(advice.Or(advice.Action("correct its data directory"), s.startOver()),
 				"%s lacks the data that this run has installed for %s", d.Settings.DataDir, s.name))
 		}
 	}
@@ -465,7 +470,7 @@ func (s *step) verify(ctx context.Context) (string, error) {
 	if errors.Is(err, health.ErrDiffer) && s.restarts() { // a restart does not repair a corrupt member
 		r, _ := s.roster(ctx) // without one, the error stands
 		if m, ok := r.Find(r.Corrupt); ok {
-			return "", refuse(s.abandon()+", then "+r.Renew(m), "%s is still corrupt: %v", m.Label(), err)
+			return "", refuse(advice.Steps(s.abandon(), r.Renew(m)), "%s is still corrupt: %v", m.Label(), err)
 		}
 	}
 	return text, err
@@ -490,7 +495,7 @@ func (s *step) awaitQuorum(ctx context.Context) (views []facts.Member, peers []f
 func (s *step) verifyLearner(ctx context.Context, role string, id uint64, rule func(roster) error) (string, error) {
 	text, err := s.awaitLearner(ctx, id, rule)
 	if errors.As(err, new(differenceError)) {
-		return "", refuse(s.abandon()+", then "+s.env.Command("remove", s.name),
+		return "", refuse(advice.Steps(s.abandon(), s.env.Command("remove", s.name)),
 			"the %s %s does not have the voters' data: %v", role, s.name, err)
 	}
 	return text, err

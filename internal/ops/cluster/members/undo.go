@@ -122,7 +122,8 @@ func halfReplaced(run *frame.Run) string {
 	if !r.done(kindRemove) || r.done(kindPromote) || r.done(kindVerify) {
 		return ""
 	}
-	return r.subject() + " has been removed from the cluster: " + run.Command("add", r.subject()) + " brings it back"
+	return r.subject() + " has been removed from the cluster: " + run.Command("add", r.subject()).String() +
+		" brings it back"
 }
 
 // oldStays reports whether the member that the plan removes may still be one. To start a member that has

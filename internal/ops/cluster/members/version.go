@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
@@ -102,7 +103,7 @@ func (s guard) versionStays(ctx context.Context) error {
 		}
 		left := version.ReadHold(time.Now(), lease.GrantedTTL, lease.TTL).Left
 		if s.joins() && left > 0 && left < s.env.Limits.Catchup {
-			return health.Final(refuse("wait until it has ended, then run the command again",
+			return health.Final(refuse(advice.Steps(advice.Action("wait until it has ended"), advice.Retry),
 				"the version pin ends in %s, and the cluster version could then rise before %s has joined",
 				left, s.subject()))
 		}
@@ -130,7 +131,7 @@ func (s *step) grantPin(ctx context.Context, r roster) error {
 		if a == own && s.Old != 0 {
 			continue
 		}
-		next := "clear the alarm first (docs/operate/troubleshooting.md)"
+		next := advice.Action("clear the alarm first (docs/operate/troubleshooting.md)")
 		if m, ok := r.ByID(a.Member); ok && r.Corrupt(m) {
 			next = r.Renew(m)
 		}

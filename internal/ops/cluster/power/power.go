@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
@@ -58,7 +59,7 @@ func (job) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error)
 func refuseStatefulSet(env *frame.Env) error {
 	for _, m := range env.Inventory.Members {
 		if executor.Kind(m.Host.Kind) == executor.KindStatefulSet {
-			return &frame.Refusal{Why: m.Name + " is a pod of a StatefulSet", Next: "use kubectl scale"}
+			return &frame.Refusal{Why: m.Name + " is a pod of a StatefulSet", Next: advice.Action("use kubectl scale")}
 		}
 	}
 	return nil

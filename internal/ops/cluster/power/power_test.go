@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
@@ -27,7 +28,7 @@ func membersOf(states string) (all []survey.Host) {
 		m := survey.Host{Name: fmt.Sprint("m", i+1), Running: state == 'u' || state == 'U'}
 		m.Settings.Name, m.Usage.HasWAL, m.Usage.Free, m.Usage.FreeKnown = m.Name, true, 1<<30, true
 		if state == 'U' || state == 'D' {
-			m.StartErr = runner.No(m.Name+" is broken", "fix it")
+			m.StartErr = runner.No(m.Name+" is broken", advice.Action("fix it"))
 		}
 		if state == '?' {
 			m.StateErr = errors.New("no route")

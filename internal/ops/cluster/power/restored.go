@@ -1,6 +1,7 @@
 package power
 
 import (
+	"theseus/internal/advice"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
@@ -29,10 +30,14 @@ func (s sinceStop) most(holds func(survey.Host) bool) bool {
 func (s sinceStop) sameHistory(judge safety.Judge, h survey.Host) error {
 	switch {
 	case s.restored(h) && s.most(s.untouched):
-		return runner.Refuse("run "+judge.Command("replace", h.Name)+", or stop the cluster and restore every member",
+		return runner.Refuse(
+			advice.Orf("%s, or %s", advice.Run(judge.Command("replace", h.Name)),
+				advice.Action("stop the cluster and restore every member")),
 			"%s was restored from a snapshot, but most members were not", h.Name)
 	case s.untouched(h) && s.most(s.restored):
-		return runner.Refuse("restore it from the same snapshot, or run "+judge.Command("replace", h.Name),
+		return runner.Refuse(
+			advice.Orf("%s, or %s", advice.Action("restore it from the same snapshot"),
+				advice.Run(judge.Command("replace", h.Name))),
 			"most members were restored from a snapshot, but %s was not", h.Name)
 	}
 	return nil

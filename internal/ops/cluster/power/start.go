@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
@@ -100,7 +101,9 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 		return frame.Plan{Summary: []string{"Every member is running: nothing to do."}, Warnings: p.Warnings}, nil
 	case serves && len(names) > 1 && 2*len(names) >= len(all):
 		// After a recovery they may still have the data of the old cluster, and be a quorum of it.
-		return p, runner.Refuse("run "+env.Command("restart", names[0])+", or replace them if the cluster was recovered",
+		return p, runner.Refuse(
+			advice.Orf("%s, or %s", advice.Run(env.Command("restart", names[0])),
+				advice.Action("replace them if the cluster was recovered")),
 			"%s serves without %s, which could form a second cluster", v.Name, strings.Join(names, ", "))
 	}
 	p.Summary = []string{fmt.Sprintf("Start %s of cluster %s.", strings.Join(names, ", "), env.Inventory.Cluster)}
@@ -226,9 +229,9 @@ func refuseStuck(ctx context.Context, env *frame.Env) error {
 			if used == "" || defined == "" || used == defined {
 				continue
 			}
-			next := "run " + judge.Command("restart", h.Name)
+			next := advice.Run(judge.Command("restart", h.Name))
 			if judge.MayOn(safety.Restart, h) != nil {
-				next = "stop it, then run the command again"
+				next = advice.Steps(advice.Action("stop it"), advice.Retry)
 			}
 			return runner.Refuse(next, "%s runs with --%s=%s, but is now defined with %s", h.Name, flag, used, defined)
 		}

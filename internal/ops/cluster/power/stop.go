@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
@@ -68,22 +69,22 @@ func (j *stopJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) 
 	}
 	peers := refusal(runner.Verdict("the members will accept each other", env.Peers().Accept(ctx, judge.Views, starts...)))
 	if peers != nil && !peers.Unknown {
-		return p, runner.No(peers.Why, peers.Next+anyway(env))
+		return p, runner.No(peers.Why, advice.Cases(peers.Next, anyway(env)))
 	} else if peers != nil {
 		p.Warnings = append(p.Warnings, peers.Error())
 	}
 	return p, nil
 }
 
-func anyway(env *frame.Env) string {
-	return "; to stop the cluster anyway, run " + env.Command("stop", "--force")
+func anyway(env *frame.Env) advice.Next {
+	return advice.Whenf("to stop the cluster anyway, run %s", env.Command("stop", "--force"))
 }
 
 func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool) (p frame.Plan, err error) {
 	if r := refusal(judge.Check(safety.ShutDown, safety.Subject{Hosts: all})); r != nil && force {
 		p.Warnings = append(p.Warnings, r.Why)
 	} else if r != nil {
-		return p, runner.No(r.Why, r.Next+anyway(env))
+		return p, runner.No(r.Why, advice.Cases(r.Next, anyway(env)))
 	}
 	leader, _ := facts.Leader(judge.Views)
 	p.Result = safety.Keep(judge.Cluster).For() // for the next start
@@ -97,7 +98,7 @@ func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool)
 		switch unmet := refusal(mayStop(judge, h)); {
 		case unmet == nil:
 		case !force:
-			unmet.Next += anyway(env)
+			unmet.Next = advice.Cases(unmet.Next, anyway(env))
 			return p, unmet
 		case h.StateErr != nil:
 			p.LeaveOut(h.Name, h.Name+" is left as it is: "+remote.OneLine(h.StateErr))
@@ -123,7 +124,7 @@ func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool)
 	}
 	p.Summary = []string{fmt.Sprintf("Stop the members of cluster %s. Their data stays.", env.Inventory.Cluster)}
 	p.AcceptOutage("the cluster is unavailable until it is started again")
-	p.After = []string{env.Command("start") + " starts it again"}
+	p.After = []string{env.Command("start").String() + " starts it again"}
 	p.Add(append(steps, last...)...)
 	return p, nil
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
@@ -72,22 +73,25 @@ func (s Survey) Check(m Member) error {
 	switch {
 	case len(s.Data) > 0:
 		return runner.No(fmt.Sprintf("%s has the data of a member: %s", at, strings.Join(s.Data, ", ")),
-			away+"move "+m.Home+" away")
+			advice.Actionf("%smove %s away", away, m.Home))
 	case s.Defined != "":
-		return runner.No(fmt.Sprintf("%s already has %s", at, s.Defined), away+"remove it")
+		return runner.No(fmt.Sprintf("%s already has %s", at, s.Defined), advice.Actionf("%sremove it", away))
 	case s.Claim != "":
 		return runner.No(fmt.Sprintf("%s was set up for another member, or is listed twice", at),
-			away+"remove "+m.claimFile()+" and "+m.CertDir())
+			advice.Actionf("%sremove %s and %s", away, m.claimFile(), m.CertDir()))
 	case len(s.BusyPorts) > 0:
-		return runner.No(fmt.Sprintf("port %d is in use on %s", s.BusyPorts[0], at), "free it, or choose another --port")
+		return runner.No(fmt.Sprintf("port %d is in use on %s", s.BusyPorts[0], at),
+			advice.Action("free it, or choose another --port"))
 	case len(s.OtherData) > 0 && m.Port == DefaultPort && !m.local():
 		return runner.No(fmt.Sprintf("%s has the data of another member: %s", at, strings.Join(s.OtherData, ", ")),
-			"to replace etcd, use 'theseus upgrade'; to run beside it, choose another --port")
+			advice.Cases(advice.Whenf("to replace etcd, use '%s'", advice.Command("upgrade")),
+				advice.Action("to run beside it, choose another --port")))
 	case s.Free == 0:
-		return runner.Unknown(fmt.Sprintf("%s reports no free space for %s", at, m.Home), "check that disk with df")
+		return runner.Unknown(fmt.Sprintf("%s reports no free space for %s", at, m.Home),
+			advice.Action("check that disk with df"))
 	case s.Free < minFreeBytes:
 		return runner.No(fmt.Sprintf("%s has only %s free for %s", at, bytesize.Text(s.Free), m.Home),
-			"free at least "+bytesize.Text(minFreeBytes))
+			advice.Actionf("free at least %s", bytesize.Text(minFreeBytes)))
 	}
 	return nil
 }
@@ -97,22 +101,22 @@ func (s Survey) capable(m Member) error {
 	at := m.Where()
 	switch {
 	case s.Unprivileged && !m.local():
-		return runner.No(m.Login.SSH+" is not root", "log in as root, or add --sudo")
+		return runner.No(m.Login.SSH+" is not root", advice.Action("log in as root, or add --sudo"))
 	case len(s.Missing) > 0:
-		next := "install what is missing"
+		next := advice.Action("install what is missing")
 		if m.Kind == executor.KindSystemd {
-			next += "; without systemd, use --docker"
+			next = advice.Stepsf("%s; without systemd, use --docker", next)
 		}
 		return runner.No(fmt.Sprintf("%s lacks %s", at, strings.Join(s.Missing, ", ")), next)
 	case s.NoImage:
 		return runner.No(fmt.Sprintf("%s lacks the image %s", at, m.Image),
-			"run docker pull "+shellquote.Word(m.Image)+" or docker load there")
+			advice.Actionf("run docker pull %s or docker load there", shellquote.Word(m.Image)))
 	case s.OtherArch:
 		return runner.No(fmt.Sprintf("%s is not a Linux program for the processor of %s", m.Source.File, at),
-			"give one with --binary")
+			advice.Action("give one with --binary"))
 	case s.Skew.Abs() > maxSkew:
 		return runner.No(fmt.Sprintf("the clock of %s differs from this machine's by %s", at, s.Skew.Abs()),
-			"synchronize the clocks")
+			advice.Action("synchronize the clocks"))
 	}
 	return nil
 }

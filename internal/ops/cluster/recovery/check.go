@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
@@ -35,18 +36,20 @@ func checkSites(judge safety.Judge, sites []site, gone []string) error {
 		switch {
 		case errors.Is(s.StateErr, executor.ErrNoManifest) && !slices.Contains(gone, s.Name):
 			return &frame.Refusal{
-				Why:  s.Name + ": " + remote.OneLine(s.StateErr),
-				Next: "move its manifest to one of those places; to leave it out, add --gone " + shellquote.Word(s.Name),
+				Why: s.Name + ": " + remote.OneLine(s.StateErr),
+				Next: advice.Cases(advice.Action("move its manifest to one of those places"),
+					advice.Whenf("to leave it out, %s", addGone(s.Name))),
 			}
 		case s.StateErr != nil && s.Responds():
-			return &frame.Refusal{Why: s.Name + " responds to clients, but cannot be stopped: " + remote.OneLine(s.StateErr), Next: "repair the access to its host, or stop it there"}
+			return &frame.Refusal{Why: s.Name + " responds to clients, but cannot be stopped: " +
+				remote.OneLine(s.StateErr), Next: advice.Action("repair the access to its host, or stop it there")}
 		case s.unaccounted():
 			return s.refuseUnaccounted()
 		case s.StateErr != nil && !slices.Contains(gone, s.Name):
 			return &frame.Refusal{
 				Why: "cannot make sure that " + s.Name + " is stopped: " + remote.OneLine(s.StateErr),
-				Next: "if its host is down for good, add --gone " + shellquote.Word(s.Name) +
-					"; the new cluster leaves it out, unless the inventory gives it a new host",
+				Next: advice.Whenf("if its host is down for good, %s; the new cluster leaves it out, unless "+
+					"the inventory gives it a new host", addGone(s.Name)).If(advice.HostLost, s.Name),
 			}
 		case s.StateErr != nil:
 			continue
@@ -56,13 +59,15 @@ func checkSites(judge safety.Judge, sites []site, gone []string) error {
 		}
 		for _, u := range s.Settings.PeerURLs {
 			if other, taken := owners[memberurl.Key(u)]; taken {
-				return &frame.Refusal{Why: other + " and " + s.Name + " both have the peer URL " + u, Next: "give each its own --initial-advertise-peer-urls"}
+				return &frame.Refusal{Why: other + " and " + s.Name + " both have the peer URL " + u,
+					Next: advice.Action("give each its own --initial-advertise-peer-urls")}
 			}
 			owners[memberurl.Key(u)] = s.Name
 		}
 	}
 	if len(owners) == 0 {
-		return &frame.Refusal{Why: "no member's host can be reached", Next: "define the members on new hosts, and list those in the inventory"}
+		return &frame.Refusal{Why: "no member's host can be reached",
+			Next: advice.Action("define the members on new hosts, and list those in the inventory")}
 	}
 	return nil
 }
@@ -82,7 +87,7 @@ func (s site) checkHost(judge safety.Judge) error {
 func (s site) refuseUnaccounted() error {
 	return &frame.Refusal{
 		Why:  s.Name + " responds to clients, but its host shows it as stopped",
-		Next: "correct its entry in the inventory, or stop what runs at its endpoint",
+		Next: advice.Action("correct its entry in the inventory, or stop what runs at its endpoint"),
 	}
 }
 
@@ -101,12 +106,13 @@ func (s site) checkSameDirectory() error {
 	if s.Usage.Exists || !s.runsElsewhere() {
 		return nil
 	}
-	return runner.Refuse("correct --data-dir in its definition, or stop it",
+	return runner.Refuse(advice.Action("correct --data-dir in its definition, or stop it"),
 		"%s runs with the data in %s, but is defined with the empty %s", s.Name, s.State.DataDir, s.Settings.DataDir)
 }
 
 // byHand is the next step for releases that cannot be rebuilt.
-const byHand = "use 'theseus backup restore', or start one survivor once with --force-new-cluster"
+var byHand = advice.Orf("%s, or %s", advice.Stepsf("use '%s'", advice.Command("backup", "restore")),
+	advice.Action("start one survivor once with --force-new-cluster"))
 
 // checkOldMembers refuses to go on while an old member may run where the inventory does not reach.
 func checkOldMembers(sites []site, old []member.Member, gone []string) error {
@@ -116,7 +122,8 @@ func checkOldMembers(sites []site, old []member.Member, gone []string) error {
 		known = append(known, name)
 		if !accountedFor(sites, m) && !slices.Contains(gone, name) {
 			return runner.Refuse(
-				"if it is down for good, add --gone "+shellquote.Word(name)+"; otherwise add it to the inventory",
+				advice.Cases(advice.Whenf("if it is down for good, %s", addGone(name)).If(advice.HostLost, name),
+					advice.Action("otherwise add it to the inventory").As(advice.EditInventory, name)),
 				"cannot make sure that the old member %q is stopped: "+
 					"no host in the inventory has its data or its peer URL %q",
 				name, strings.Join(m.PeerURLs, ","))
@@ -124,7 +131,8 @@ func checkOldMembers(sites []site, old []member.Member, gone []string) error {
 	}
 	for _, name := range gone {
 		if !slices.Contains(known, name) {
-			return &frame.Refusal{Why: fmt.Sprintf("--gone %q names no member of the inventory or of the old cluster", name), Next: "correct the name"}
+			return &frame.Refusal{Why: fmt.Sprintf("--gone %q names no member of the inventory or of the old cluster",
+				name), Next: advice.Action("correct the name")}
 		}
 	}
 	return nil
@@ -161,15 +169,18 @@ func checkFit(sites []site, p payload) error {
 				"%s runs etcd %s; this command needs etcd 3.4 or later, or Theseus",
 				s.Name, s.Release.Version)
 		case s.Release.Version.Less(p.Version.Trunc()):
-			return runner.Refuse("change its definition to Theseus, or to etcd "+p.Version.MinorString(),
+			return runner.Refuse(
+				advice.Actionf("change its definition to Theseus, or to etcd %s", p.Version.MinorString()),
 				"%s runs etcd %s, which cannot open data of cluster version %s",
 				s.Name, s.Release.Version, p.Version.MinorString())
 		case p.HasV2 && s.rejectsV2():
-			return &frame.Refusal{Why: fmt.Sprintf("%s runs etcd %s, which does not start with v2 data", s.Name, s.Release.Version), Next: "change its definition to Theseus"}
+			return &frame.Refusal{Why: fmt.Sprintf("%s runs etcd %s, which does not start with v2 data", s.Name,
+				s.Release.Version), Next: advice.Action("change its definition to Theseus")}
 		case errors.Is(err, hostdata.ErrFreeUnknown):
 			return unknown(s.Name+" has room for the new data", err.Error(), runner.TryAgain)
 		case err != nil:
-			return &frame.Refusal{Why: s.Name + ": " + err.Error(), Next: "free some space on that file system"}
+			return &frame.Refusal{Why: s.Name + ": " + err.Error(),
+				Next: advice.Action("free some space on that file system")}
 		}
 	}
 	return nil
@@ -191,4 +202,8 @@ func fingerprints(sites []site) map[string]hostdata.Fingerprint {
 
 func names(sites []site) []string {
 	return lists.Map(sites, func(s site) string { return s.Name })
+}
+
+func addGone(name string) advice.Next {
+	return advice.Again("add --gone "+shellquote.Word(name), "--gone", name)
 }

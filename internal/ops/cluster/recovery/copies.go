@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
@@ -153,7 +154,8 @@ func checkRoom(env *frame.Env, work string, bytes int64) error {
 		return err
 	}
 	if need := bytes + spareBytes; free < need {
-		return runner.Refuse("free some space, or set 'state' in the inventory to a directory on a larger disk",
+		return runner.Refuse(
+			advice.Action("free some space, or set 'state' in the inventory to a directory on a larger disk"),
 			"%s has %s free, and the working copies need %s",
 			filepath.Dir(work), bytesize.Text(free), bytesize.Text(need))
 	}

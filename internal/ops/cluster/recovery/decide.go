@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/plural"
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
@@ -120,7 +121,7 @@ func (a *archived) newerThan(d archived) bool {
 }
 
 // commandLine returns the command line of a subcommand, for messages.
-type commandLine func(words ...string) string
+type commandLine func(words ...string) advice.Next
 
 // choice is the outcome of [choose].
 type choice struct {
@@ -143,7 +144,8 @@ func choose(sites []site, from string, archive *archived, command commandLine) (
 	if from != "" {
 		i := slices.IndexFunc(sites, func(s site) bool { return s.Name == from })
 		if i < 0 || sites[i].Data == nil {
-			return c, refusal(from+" has no usable data", sites, 0, "name another member with --from, or leave the flag out")
+			return c, refusal(from+" has no usable data", sites, 0,
+				advice.Action("name another member with --from, or leave the flag out"))
 		}
 		c.Source, clusterID = &sites[i], sites[i].Data.ClusterID
 	} else {
@@ -180,7 +182,7 @@ func choose(sites []site, from string, archive *archived, command commandLine) (
 	return c, nil
 }
 
-const nameTheSource = "find out which data is right, and name its member with --from"
+var nameTheSource = advice.Action("find out which data is right, and name its member with --from")
 
 // conflict finds logs that cannot be ordered, although they have one cluster ID. Members that lose
 // their data and found the cluster again get their old IDs, and a rebuilt log looks newer than the
@@ -290,20 +292,22 @@ func (c choice) needsNoRecovery(command commandLine) *frame.Refusal {
 	stopped := namesOf(lists.Filter(c.Startable, func(s *site) bool { return !s.Running }))
 	r := &frame.Refusal{Why: "a quorum has intact data (" + strings.Join(all, ", ") + "), so the cluster needs no recovery"}
 	if len(stopped) > 0 {
-		r.Next = "start " + strings.Join(stopped, ", ")
+		r.Next = advice.Actionf("start %s", strings.Join(stopped, ", "))
 		for _, s := range c.Startable {
 			if s.State.StartCommand != "" {
-				r.Next += "; for " + s.Name + ", run `" + s.State.StartCommand + "`"
+				r.Next = advice.Stepsf("%s; for %s, run `%s`", r.Next, s.Name, s.State.StartCommand)
 			}
 		}
 	} else {
-		r.Next = "they run but do not serve: 'theseus top' checks their addresses and certificates"
+		r.Next = advice.Stepsf("they run but do not serve: '%s' checks their addresses and certificates",
+			advice.Command("top"))
 	}
-	r.Next += "; if that cannot be made to work, run `" + command("recover", "--from", c.Source.Name) + "`"
+	r.Next = advice.Cases(r.Next,
+		advice.Whenf("if that cannot be made to work, run `%s`", command("recover", "--from", c.Source.Name)))
 	return r
 }
 
-func refusal(why string, sites []site, clusterID uint64, next string) *frame.Refusal {
+func refusal(why string, sites []site, clusterID uint64, next advice.Next) *frame.Refusal {
 	return &frame.Refusal{Why: why + ". " + strings.Join(describeAll(sites, clusterID), ". "), Next: next}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
@@ -18,7 +19,7 @@ import (
 	"theseus/version"
 )
 
-func command(words ...string) string { return strings.Join(words, " ") }
+func command(words ...string) advice.Next { return advice.Action(strings.Join(words, " ")) }
 
 func peerURL(n int) []string { return []string{fmt.Sprintf("http://m%d:2380", n)} }
 
@@ -63,7 +64,7 @@ func wantRefusal(t *testing.T, err error, text string) {
 	}
 	switch {
 	case text == "" && err == nil:
-	case text == "" || !errors.As(err, &r) || !strings.Contains(r.Why+" "+r.Next, text):
+	case text == "" || !errors.As(err, &r) || !strings.Contains(r.Why+" "+r.Next.String(), text):
 		t.Errorf("got %#v, want a refusal with %q", err, text)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
@@ -68,7 +69,7 @@ func (o *options) location(inv *inventory.Inventory) (url, cluster string) {
 
 // command returns the command lines that messages suggest. recover and restore keep these flags.
 func (o *options) command(env *frame.Env) commandLine {
-	return func(words ...string) string {
+	return func(words ...string) advice.Next {
 		if words[0] == "recover" || words[0] == "restore" {
 			words = append(words, o.words()...)
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
@@ -114,7 +115,7 @@ func (w swap) resurvey(ctx context.Context) ([]site, error) {
 
 // changed is the refusal for a plan whose facts no longer hold.
 func (w swap) changed(why string) error {
-	return &frame.Refusal{Why: why, Next: "run " + w.Again() + " for a new plan"}
+	return &frame.Refusal{Why: why, Next: advice.Stepsf("run %s for a new plan", w.Again())}
 }
 
 // planned returns the sites of the plan's members.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/plural"
 	"theseus/internal/compressed"
 	"theseus/internal/hexid"
@@ -84,7 +85,7 @@ func (j *restoreJob) findOrigin(ctx context.Context, env *frame.Env) (o origin, 
 	if url == "" {
 		return o, &frame.Refusal{
 			Why:  "there is no archive to restore from",
-			Next: "set backup.archive in the inventory, or give --archive or --snapshot",
+			Next: advice.Action("set backup.archive in the inventory, or give --archive or --snapshot"),
 		}
 	}
 	if info, err := env.Inventory.FS().Stat(j.archive); err == nil && info.Mode().IsRegular() {
@@ -165,11 +166,13 @@ func readSnapshot(ctx context.Context, env *frame.Env, file, work string) (rebui
 	case err == nil || ctx.Err() != nil:
 		return s, err
 	case errors.Is(err, compressed.ErrTooLarge) && limit < maxSnapshotBytes:
-		return s, runner.Refuse("free some space, or set 'state' in the inventory to a directory on a larger disk",
+		return s, runner.Refuse(
+			advice.Action("free some space, or set 'state' in the inventory to a directory on a larger disk"),
 			"%s has no room for a copy of %s: %v", filepath.Dir(work), file, err)
 	}
 	return s, &frame.Refusal{
-		Why:  "cannot use " + file + ": " + remote.OneLine(err),
-		Next: "give a file from 'snapshot save' or a copy of member/snap/db, plain or as gzip, zstd or zip",
+		Why: "cannot use " + file + ": " + remote.OneLine(err),
+		Next: advice.Action(
+			"give a file from 'snapshot save' or a copy of member/snap/db, plain or as gzip, zstd or zip"),
 	}
 }

@@ -45,7 +45,7 @@ func (sc scope) finish(p *frame.Plan, env *frame.Env, command string, sites []si
 		if entry, _ := env.Inventory.Member(s.Name); provision.Created(env.Inventory.Cluster, entry) {
 			add = append(add, "--host", "ADDRESS")
 		}
-		p.After = append(p.After, "give "+s.Name+" a host, and add it with `"+env.Command(add...)+"`")
+		p.After = append(p.After, "give "+s.Name+" a host, and add it with `"+env.Command(add...).String()+"`")
 	}
 	if len(aside) > 0 {
 		p.After = append(p.After, "once you no longer need the old data, remove "+strings.Join(aside, ", "))

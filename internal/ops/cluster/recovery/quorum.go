@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/lists"
@@ -18,7 +19,7 @@ import (
 const noQuorum = "the cluster has no quorum"
 
 // unknown is the refusal for a fact that could not be learned.
-func unknown(what, why, next string) error {
+func unknown(what, why string, next advice.Next) error {
 	return &runner.Unmet{What: what, Unknown: true, Why: why, Next: next}
 }
 
@@ -36,8 +37,9 @@ func checkNoneServes(sites []site, command commandLine) error {
 	}
 	return &frame.Refusal{
 		Why: "the cluster has a quorum: " + sites[i].Name + " serves linearizable reads",
-		Next: "replace a dead or damaged member with `" + command("replace", "NAME") +
-			"`; but if the members that serve have lost their data and were started empty, stop them and recover again",
+		Next: advice.Cases(advice.Stepsf("replace a dead or damaged member with `%s`", command("replace", "NAME")),
+			advice.Action("but if the members that serve have lost their data and were started empty, stop them "+
+				"and recover again")),
 	}
 }
 
@@ -66,7 +68,7 @@ func servesAlone(sites []site, command commandLine) error {
 	return &frame.Refusal{
 		Why: fmt.Sprintf("%s has no leader, but linearizable reads succeed at %s, as in a cluster of one that was started empty",
 			sites[i].Name, names),
-		Next: fmt.Sprintf("if the data at %s is not yours, stop it there and recover again; only otherwise run `%s`",
+		Next: advice.Whenf("if the data at %s is not yours, stop it there and recover again; only otherwise run `%s`",
 			names, command("replace", sites[i].Name)),
 	}
 }
@@ -76,7 +78,8 @@ func checkHeard(sites []site) error {
 	for _, s := range sites {
 		if s.Running && !s.Restarted && (s.Service == survey.NoConnection || s.Service == survey.Rejected) {
 			return unknown(s.Name+" is not serving clients", "it runs, but cannot be asked: "+s.Problem,
-				"check its endpoint, the firewall and the certificates with 'theseus top'")
+				advice.Actionf("check its endpoint, the firewall and the certificates with '%s'",
+					advice.Command("top")))
 		}
 	}
 	return nil
@@ -106,8 +109,8 @@ func checkTooFew(sites []site) error {
 	return nil
 }
 
-const findOut = "find the cause with 'theseus top'; if the members cannot be made to work, stop them and " +
-	"run the command again"
+var findOut = advice.Cases(advice.Stepsf("find the cause with '%s'", advice.Command("top")),
+	advice.Action("if the members cannot be made to work, stop them and run the command again"))
 
 // mayBe reports whether a site has, or may have, the data of m.
 func (s site) mayBe(m member.Member) bool { return s.Data == nil || s.Data.MemberID == m.ID }
@@ -146,6 +149,6 @@ func (f former) checkGone(r survey.Response) error {
 	if !r.Serves() || cmp.Or(r.MemberID, f.ID) != f.ID {
 		return nil
 	}
-	return runner.Refuse("put its host back into the inventory, or stop it there",
+	return runner.Refuse(advice.Action("put its host back into the inventory, or stop it there"),
 		"the old cluster has a quorum: %s was declared gone, but serves at %s", f.Name, f.Endpoint)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/keytext"
 	"theseus/internal/cli/plural"
 	"theseus/internal/hexid"
@@ -252,7 +253,9 @@ func (j *recoverJob) compareArchive(ctx context.Context, env *frame.Env, p *fram
 		return nil
 	}
 	command := j.command(env)
-	return &frame.Refusal{Why: text, Next: fmt.Sprintf("use the archive with `%s`, or give up those changes with `%s`", command("restore"), command("recover", "--from", d.Source))}
+	return &frame.Refusal{Why: text,
+		Next: advice.Orf("%s, or %s", advice.Stepsf("use the archive with `%s`", command("restore")),
+			advice.Stepsf("give up those changes with `%s`", command("recover", "--from", d.Source)))}
 }
 
 // explain says what the recovery keeps and what it may lose.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
@@ -117,7 +118,7 @@ func (r *recoverRun) checkSource(ctx context.Context) error {
 	now, err := endOf(r.job.locate(ctx, r.Env))
 	if err != nil && d.Archive != nil {
 		return unknown("the archive has nothing that "+d.Source+" lacks", remote.OneLine(err),
-			"run "+r.Again()+" for a new plan")
+			advice.Stepsf("run %s for a new plan", r.Again()))
 	}
 	reached := d.Reached
 	reached.ClusterID = d.Log.ClusterID

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/rebuild"
@@ -132,7 +133,7 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	p.Add(frame.Step{Kind: stepRebuild, Why: "compare the final logs, set the password in the newest data, and upload it"})
 	p.After = []string{"give the new password to the inventory, 'theseus backup run' and root's other clients"}
 	if env.Inventory.BackupService != nil && env.Inventory.Auth.User != "" {
-		p.After = append(p.After, "then pass it on to the backup service with "+env.Command("backup"))
+		p.After = append(p.After, "then pass it on to the backup service with "+env.Command("backup").String())
 	}
 	d.finish(&p, env, resetName, sites)
 	return p, p.SetData(d)
@@ -165,8 +166,8 @@ func explainReset(p *frame.Plan, inv *inventory.Inventory, sites []site, source 
 func chooseLossless(sites []site, gone []string, command commandLine) (*site, error) {
 	c, err := choose(sites, "", nil, command)
 	torn := slices.ContainsFunc(sites, func(s site) bool { return s.Torn })
-	next := "make all members run and agree, as 'theseus top' shows; if the quorum is lost for good, first run `" +
-		command("recover") + "`, which needs no login"
+	next := advice.Cases(advice.Actionf("make all members run and agree, as '%s' shows", advice.Command("top")),
+		advice.Whenf("if the quorum is lost for good, first run `%s`, which needs no login", command("recover")))
 	if r, ok := errors.AsType[*frame.Refusal](err); ok {
 		if torn && c.Conflict == "" {
 			return nil, nil
@@ -180,7 +181,8 @@ func chooseLossless(sites []site, gone []string, command commandLine) (*site, er
 			return nil, refusal("the members have data of different clusters", sites, source.ClusterID, next)
 		}
 		if !slices.ContainsFunc(source.Members, listed) {
-			return nil, &frame.Refusal{Why: s.Name + " is not a member of the cluster", Next: "take it out of the inventory"}
+			return nil, &frame.Refusal{Why: s.Name + " is not a member of the cluster",
+				Next: advice.Action("take it out of the inventory")}
 		}
 	}
 	switch {

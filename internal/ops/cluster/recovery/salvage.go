@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
@@ -98,10 +99,10 @@ func (s *site) salvageCopy(ctx context.Context, env *frame.Env, local string, re
 func (s *site) isSalvaged() bool { return s.Data != nil && s.Data.Salvaged != nil }
 
 // withoutIntactData is the next step when no member's data can be used without --from.
-func withoutIntactData(sites []site, clusterID uint64, archive *archived, command commandLine) string {
-	next := "restore from the archive with `" + command("restore") + "`"
+func withoutIntactData(sites []site, clusterID uint64, archive *archived, command commandLine) advice.Next {
+	next := advice.Stepsf("restore from the archive with `%s`", command("restore"))
 	if archive == nil {
-		next = "restore a snapshot with `" + command("restore", "--snapshot", "FILE") + "`"
+		next = advice.Stepsf("restore a snapshot with `%s`", command("restore", "--snapshot", "FILE"))
 	}
 	var newest *site
 	for i := range sites {
@@ -113,11 +114,14 @@ func withoutIntactData(sites []site, clusterID uint64, archive *archived, comman
 	}
 	switch {
 	case newest != nil && newest.isSalvaged():
-		return "use the salvaged data with `" + command("recover", "--from", newest.Name) + "`; or " + next
+		return advice.Or(advice.Stepsf("use the salvaged data with `%s`", command("recover", "--from", newest.Name)),
+			next)
 	case newest != nil:
-		return next + "; or use the suspect data with `" + command("recover", "--from", newest.Name) + "`"
+		return advice.Or(next,
+			advice.Stepsf("use the suspect data with `%s`", command("recover", "--from", newest.Name)))
 	case slices.ContainsFunc(sites, func(s site) bool { return s.Fault != "" }):
-		return next + "; on a member's host, 'theseus offline salvage --snapshot FILE' continues a snapshot with the log"
+		return advice.Orf("%s; on a member's host, '%s' continues a snapshot with the log", next,
+			advice.Command("offline", "salvage", "--snapshot", "FILE"))
 	}
 	return next
 }

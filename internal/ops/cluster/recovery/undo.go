@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
@@ -81,7 +82,7 @@ func (w swap) checkNotUndone(context.Context) error {
 }
 
 func (w swap) partlyUndone() error {
-	return &frame.Refusal{Why: "this run was partly undone", Next: "start over: " + w.Again()}
+	return &frame.Refusal{Why: "this run was partly undone", Next: advice.Stepsf("start over: %s", w.Again())}
 }
 
 // checkNotReverted asks the hosts of a resumed run about an undo that the journal lacks, as after a full

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/cluster/frame"
@@ -91,7 +92,7 @@ func servedMembers(ctx context.Context, inv *inventory.Inventory, sites []site) 
 	return v.members()
 }
 
-const stopTheEmpty = "stop the members that were started empty; the other cluster may need no restore"
+var stopTheEmpty = advice.Action("stop the members that were started empty; the other cluster may need no restore")
 
 // checkNoRival refuses a running member of another cluster than the one that serves. It may only be
 // waiting for an election.
@@ -114,7 +115,8 @@ func checkKnown(sites []site, views []view) error {
 		if (s.Serves() || s.Torn) && s.Data == nil && !listed {
 			return unknown("the restore undoes only what its plan shows",
 				s.Name+" does not report its revision, and no copy of its data could be read while it runs",
-				"correct the login in the inventory; or stop the members, and run the command again")
+				advice.Or(advice.Action("correct the login in the inventory"),
+					advice.Stepsf("%s, and %s", advice.Action("stop the members"), advice.Retry)))
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/frame"
@@ -77,7 +78,8 @@ func (j *destroyJob) fate() provision.DataFate {
 func (j *destroyJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	inv := env.Inventory
 	if j.name != inv.Cluster {
-		return p, runner.Refuse("check which inventory you mean", "%s describes cluster %s, not %s", env.File, inv.Cluster, j.name)
+		return p, runner.Refuse(advice.Action("check which inventory you mean"), "%s describes cluster %s, not %s",
+			env.File, inv.Cluster, j.name)
 	}
 	all, err := j.findAll(ctx, env, &p)
 	if err != nil || (len(all) == 0 && inv.BackupService == nil) {
@@ -108,7 +110,8 @@ func (j *destroyJob) findAll(ctx context.Context, env *frame.Env, p *frame.Plan)
 	entries := env.Inventory.Members
 	for _, name := range j.gone {
 		if _, listed := env.Inventory.Member(name); !listed {
-			return nil, runner.Refuse("correct the name", "--gone %q names no member of the inventory", name)
+			return nil, runner.Refuse(advice.Action("correct the name"), "--gone %q names no member of the inventory",
+				name)
 		}
 	}
 	all, errs := make([]installed, len(entries)), make([]error, len(entries))
@@ -122,7 +125,11 @@ func (j *destroyJob) findAll(ctx context.Context, env *frame.Env, p *frame.Plan)
 		case errors.As(err, new(*frame.Refusal)):
 			return nil, err
 		default:
-			return nil, runner.Refuse("make its host reachable; if that is lost and the member is down, add --gone "+name,
+			return nil, runner.Refuse(
+				advice.Cases(advice.Action("make its host reachable").As(advice.RestoreLogin, name),
+					advice.Whenf("if that is lost and the member is down, %s",
+						advice.Again("add --gone "+name, "--gone", name)).
+						If(advice.HostLost, name)),
 				"cannot examine %s: %s", name, remote.OneLine(err))
 		}
 	}
@@ -146,9 +153,9 @@ func (j *destroyJob) planBackup(ctx context.Context, env *frame.Env, p *frame.Pl
 		p.Warnings = append(p.Warnings, "no last backup is taken")
 		return nil
 	case env.Inventory.Backup.Archive == "":
-		return runner.No("the inventory has no archive", "set backup.archive"+skip)
+		return runner.No("the inventory has no archive", advice.Actionf("set backup.archive%s", skip))
 	case !serves:
-		return runner.Refuse("start or recover the cluster"+skip, "no backup can be taken: %v",
+		return runner.Refuse(advice.Actionf("start or recover the cluster%s", skip), "no backup can be taken: %v",
 			cmp.Or(err, errors.New(survey.Troubles(judge.Views))))
 	case j.deleteData:
 		p.Warnings = append(p.Warnings, "the data is DELETED, so stop the clients first: the last backup lacks later writes")

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -56,7 +57,7 @@ func withMachine(
 func find(ctx context.Context, env *frame.Env, entry inventory.Member) (m installed, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*health.HostTimeout)
 	defer cancel()
-	const byHand = "correct the inventory, or remove it with the tool that has installed it"
+	byHand := advice.Action("correct the inventory, or remove it with the tool that has installed it")
 	m.Member = provision.Listed(env.Inventory.Cluster, entry)
 	foreign := runner.Refuse(byHand, "%s was not set up by 'theseus cluster create'", m.Name)
 	if !provision.Created(m.Cluster, entry) {

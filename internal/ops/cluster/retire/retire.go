@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/inventory"
@@ -59,7 +60,8 @@ func (j *retireJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 		m.addUninstall(&p, provision.KeepData)
 	}
 	if s := env.Inventory.BackupService; s != nil && s.SSH != "" && s.SSH == entry.Host.SSH {
-		p.After = []string{"the backup service is on that host; move it with " + env.Command("backup", "--host", "ADDRESS")}
+		p.After = []string{"the backup service is on that host; move it with " +
+			env.Command("backup", "--host", "ADDRESS").String()}
 	}
 	p.Add(frame.Step{Kind: kindUnlist, Why: "delete its entry from " + env.File})
 	return p, p.SetData(m)
@@ -71,7 +73,7 @@ func (j *retireJob) checkRemoved(ctx context.Context, env *frame.Env) error {
 		return err
 	}
 	if !judge.Removed(j.name) {
-		return runner.Refuse("run "+judge.Command("remove", j.name), "%s is still a member", j.name)
+		return runner.Refuse(advice.Run(judge.Command("remove", j.name)), "%s is still a member", j.name)
 	}
 	return nil
 }

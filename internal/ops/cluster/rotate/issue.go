@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/health"
@@ -100,8 +101,10 @@ func (j *issueJob) signer(env *frame.Env) (*pki.CA, error) {
 		err = ca.CanIssue("", x509.ExtKeyUsageClientAuth)
 	}
 	if err != nil {
-		return nil, runner.Refuse("pass the client CA's key with --ca-key FILE; if it is lost, run "+
-			env.Command("tls", "rotate-ca", "client"), "no certificate can be issued: %v", err)
+		return nil, runner.Refuse(
+			advice.Cases(advice.Action("pass the client CA's key with --ca-key FILE"),
+				advice.Whenf("if it is lost, run %s", env.Command("tls", "rotate-ca", "client"))),
+			"no certificate can be issued: %v", err)
 	}
 	return ca, nil
 }
@@ -176,7 +179,8 @@ func (j *issueJob) planGrant(ctx context.Context, env *frame.Env, p *frame.Plan)
 	case err != nil:
 		return g, runner.Verdict("the user can be added", err)
 	case j.role != "" && j.role != rootUser && !known:
-		return g, runner.Refuse("use --prefix, or one of: "+strings.Join(roles, ", "), "there is no role %q", j.role)
+		return g, runner.Refuse(advice.Actionf("use --prefix, or one of: %s", strings.Join(roles, ", ")),
+			"there is no role %q", j.role)
 	case j.role != "", g.NewUser && j.prefix == "" && (known || j.name == rootUser):
 		g.Role = cmp.Or(j.role, j.name)
 		p.Summary = append(p.Summary, "It gets the existing role "+g.Role+".")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
@@ -277,7 +278,7 @@ func (j *job) validity(old *x509.Certificate) time.Duration {
 	return cmp.Or(j.validFor, max(pki.Validity, old.NotAfter.Sub(old.NotBefore).Truncate(24*time.Hour)))
 }
 
-const enableFirst = "to turn TLS on, see theseus cluster tls enable --help"
+var enableFirst = advice.Whenf("to turn TLS on, see %s", advice.Command("cluster", "tls", "enable", "--help"))
 
 func paths(files []file) string {
 	all := lists.Map(files, func(f file) string { return f.path })

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
@@ -84,7 +85,8 @@ func (j *renewJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	}
 	judge, _ := env.Look(ctx) // a renewal needs no member to respond
 	if refusal, ok := errors.AsType[*frame.Refusal](judge.May(j.action())); ok {
-		return p, runner.No(refusal.Why, refusal.Next+"; to renew only some members, name them")
+		return p, runner.No(refusal.Why,
+			advice.Cases(refusal.Next, advice.Action("to renew only some members, name them")))
 	}
 	r, err := j.choose(&p, all)
 	if err != nil {
@@ -135,7 +137,8 @@ func (j *renewJob) surveyNamed(ctx context.Context) (sites, error) {
 	}
 	for _, name := range names {
 		if _, ok := j.env.Inventory.Member(name); !ok {
-			return nil, runner.Refuse("use the names in "+j.env.File, "%s is not in the inventory", name)
+			return nil, runner.Refuse(advice.Actionf("use the names in %s", j.env.File), "%s is not in the inventory",
+				name)
 		}
 	}
 	all, err := j.survey(ctx, append([]string{here}, names...)...)
@@ -147,7 +150,7 @@ func (j *renewJob) surveyNamed(ctx context.Context) (sites, error) {
 		others := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == failed.name })
 		flags, _ := j.flagWords() // Request has checked them
 		words := slices.Concat([]string{"tls", "renew"}, others, flags)
-		next += "; to renew the others now, run " + j.env.Command(words...)
+		next = advice.Cases(next, advice.Whenf("to renew the others now, run %s", j.env.Command(words...)))
 	}
 	return nil, runner.Refuse(next, "%v", err)
 }
@@ -172,12 +175,13 @@ func (j *renewJob) choose(p *frame.Plan, all sites) (r renewal, err error) {
 				f, old.Issuer.CommonName))
 			continue
 		case ca == nil:
-			return r, runner.Refuse("pass that key with --ca-key FILE, or leave that side out with --only; "+
-				"if the key is lost, run "+j.env.Command("tls", "rotate-ca", string(f.side)),
+			return r, runner.Refuse(
+				advice.Cases(advice.Action("pass that key with --ca-key FILE, or leave that side out with --only"),
+					advice.Whenf("if the key is lost, run %s", j.env.Command("tls", "rotate-ca", string(f.side)))),
 				"%s was issued by the CA %q, whose key is neither given nor in %s",
 				f, old.Issuer.CommonName, j.env.Store().Dir)
 		case expired(ca.Cert):
-			return r, runner.Refuse("run "+j.env.Command("tls", "rotate-ca", string(f.side)),
+			return r, runner.Refuse(advice.Run(j.env.Command("tls", "rotate-ca", string(f.side))),
 				"the CA of %s expired on %s", f, day(ca.Cert.NotAfter))
 		}
 		until := time.Now().Add(j.validity(old))
@@ -271,11 +275,11 @@ func (j *renewJob) planChecks(ctx context.Context, p *frame.Plan, r *renewal, al
 		r.Tried = nil
 		p.Warnings = append(p.Warnings, "too few members run for a quorum, so no connection is verified")
 		restart = slices.Concat(restart, restarts, []string{"--without-quorum"})
-		p.After = append(p.After, "start the members with "+j.env.Command(restart...))
+		p.After = append(p.After, "start the members with "+j.env.Command(restart...).String())
 		return nil
 	}
 	if len(stopped) > 0 {
-		p.After = append(p.After, "start the members that are not running with "+j.env.Command(restart...))
+		p.After = append(p.After, "start the members that are not running with "+j.env.Command(restart...).String())
 	}
 	if r.WithoutQuorum = time.Now().After(r.TriedUntil); r.WithoutQuorum {
 		r.Tried = nil

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/connect"
@@ -77,7 +78,8 @@ func (j *rotateJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	j.newKeys = j.newKeys || begun.NewKeys
 	all, err := j.survey(ctx, append([]string{here}, inventory.Names(j.env.Inventory)...)...)
 	if err != nil {
-		return p, runner.Refuse("correct that first; a member that is left out would be cut off", "%v", err)
+		return p, runner.Refuse(advice.Action("correct that first; a member that is left out would be cut off"), "%v",
+			err)
 	}
 	judge, _ := env.Look(ctx) // no member responds once the CA has expired
 	if err := judge.May(safety.ChangeAll); err != nil {
@@ -108,7 +110,7 @@ func (j *rotateJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 		p.Warnings = append(p.Warnings, "the old CA or its certificates have expired, "+
 			"so this run only replaces the files, and verifies no connection")
 		p.After = slices.Insert(p.After, 0, "once nothing is expired, Theseus members recover by themselves; "+
-			"restart etcd members with "+env.Command("restart", "--without-quorum"))
+			"restart etcd members with "+env.Command("restart", "--without-quorum").String())
 	} else if err := b.addWithRestarts(ctx); err != nil {
 		return p, err
 	}
@@ -131,10 +133,11 @@ func (j *rotateJob) rotation(all sites) (rotation, error) {
 		return r, err
 	case supplied != nil && !supplied.Cert.Equal(r.ca.Cert):
 		return r, runner.Refuse(
-			"finish it with "+j.command()+", or give it up by moving away "+recordFile(j.env.Store(), j.side),
+			advice.Orf("%s, or %s", advice.Stepsf("finish it with %s", j.command()),
+				advice.Actionf("give it up by moving away %s", recordFile(j.env.Store(), j.side))),
 			"a rotation to another CA, %q, is in progress", r.ca.Cert.Subject.CommonName)
 	case j.clientsReady && len(r.Loaded) == 0 && supplied == nil && !j.lapsed(r, all):
-		return r, runner.Refuse("to begin one, run "+j.command(),
+		return r, runner.Refuse(advice.Whenf("to begin one, run %s", j.command()),
 			"no rotation of the client CA is waiting for the clients, so they cannot have the new CA")
 	}
 	return r, nil
@@ -148,7 +151,7 @@ func (j *rotateJob) lapsed(r rotation, all sites) bool {
 	return r.expired() || (allExpired && (j.side == pki.Peer || j.clientsReady))
 }
 
-func (j *rotateJob) command(flags ...string) string {
+func (j *rotateJob) command(flags ...string) advice.Next {
 	return j.env.Command(append([]string{"tls", "rotate-ca", string(j.side)}, flags...)...)
 }
 
@@ -158,7 +161,8 @@ func (j *rotateJob) suppliedCA() (ca *pki.CA, err error) {
 	}
 	ca, err = pki.LoadCA(j.env.Store().FS, absolute(j.caCert), absolute(j.caKey))
 	if err == nil && expired(ca.Cert) {
-		return nil, runner.Refuse("use a CA that is valid", "%s expired on %s", j.caCert, day(ca.Cert.NotAfter))
+		return nil, runner.Refuse(advice.Action("use a CA that is valid"), "%s expired on %s", j.caCert,
+			day(ca.Cert.NotAfter))
 	}
 	return ca, err
 }
@@ -167,7 +171,7 @@ func (j *rotateJob) newRotation(all sites, supplied *pki.CA) (rotation, error) {
 	r := rotation{record: record{Format: recordFormat, Sides: []pki.Side{j.side}}, ca: supplied}
 	if shared(all) {
 		if j.side == pki.Peer {
-			return r, runner.Refuse("run "+j.env.Command("tls", "rotate-ca", "client"),
+			return r, runner.Refuse(advice.Run(j.env.Command("tls", "rotate-ca", "client")),
 				"peers and clients share a CA or its file, so it can only be replaced for both")
 		}
 		r.Sides = bothSides
@@ -179,7 +183,7 @@ func (j *rotateJob) newRotation(all sites, supplied *pki.CA) (rotation, error) {
 	}
 	issuers := issuersOf(all, r.Sides...)
 	if len(issuers) == 0 {
-		return r, runner.Refuse("renew them with the CA that issued them",
+		return r, runner.Refuse(advice.Action("renew them with the CA that issued them"),
 			"the members' certificates are from a CA that is in none of the cluster's CA files")
 	}
 	if r.old = issuers; !r.expired() { // a valid CA among them would hide that no connection works
@@ -240,13 +244,13 @@ func (j *rotateJob) mayReissue(r rotation, all sites) error {
 	accepted := slices.Concat(r.old, certificatesIn(all.members().pick(trusted, pki.Client)))
 	for _, f := range all.unswitched(r) {
 		if j.handedIn(f) && !pki.Descends(f.certs, accepted) {
-			return runner.Refuse("leave that file out", "%s is not from a CA that the members trust", f)
+			return runner.Refuse(advice.Action("leave that file out"), "%s is not from a CA that the members trust", f)
 		}
 		if r.ca == nil {
 			continue
 		}
 		if _, err := j.reissue(r.ca, f.leaf(), f.leaf().PublicKey); err != nil {
-			return runner.Refuse("use a CA that may sign its names", "%s cannot be reissued: %v", f, err)
+			return runner.Refuse(advice.Action("use a CA that may sign its names"), "%s cannot be reissued: %v", f, err)
 		}
 	}
 	return nil
@@ -257,18 +261,20 @@ func (j *rotateJob) rotatable(ctx context.Context, r rotation, all sites) error 
 	inv := j.env.Inventory
 	verifies := slices.ContainsFunc(inv.Endpoints(), connect.Secure) && !inv.TLS.SkipVerify
 	if j.side == pki.Client && verifies && inv.TLS.CACert == "" {
-		return runner.Refuse("set tls.cacert in the inventory", "this machine has no CA file to add the new CA to")
+		return runner.Refuse(advice.Action("set tls.cacert in the inventory"),
+			"this machine has no CA file to add the new CA to")
 	}
 	for _, s := range all {
 		cas, leaves := s.pick(trusted, r.Sides...), s.pick(presented, r.Sides...)
 		usesSystemCAs := len(s.pick(presented, pki.Peer)) > 0 && len(s.pick(trusted, pki.Peer)) == 0
 		if usesSystemCAs && slices.Contains(r.Sides, pki.Peer) {
-			return runner.Refuse("set it with "+j.env.Command("restart", "--set", "peer-trusted-ca-file=FILE"),
+			return runner.Refuse(
+				advice.Stepsf("set it with %s", j.env.Command("restart", "--set", "peer-trusted-ca-file=FILE")),
 				"%s has no --peer-trusted-ca-file to add the new CA to", s.name)
 		}
 		for _, f := range cas {
 			if slices.ContainsFunc(leaves, func(leaf file) bool { return leaf.path == f.path }) {
-				return runner.Refuse("give the CAs a file of their own",
+				return runner.Refuse(advice.Action("give the CAs a file of their own"),
 					"%s holds both a certificate and the trusted CAs", f)
 			}
 		}
@@ -283,14 +289,14 @@ func (j *rotateJob) rotatable(ctx context.Context, r rotation, all sites) error 
 	if err == nil || errors.As(err, new(*frame.Refusal)) {
 		return err
 	}
-	next := "make every member healthy and list it in the inventory, then run the command again"
+	next := advice.Steps(advice.Action("make every member healthy and list it in the inventory"), advice.Retry)
 	if errors.As(err, new(peersError)) {
-		next = "correct the firewall or the peer settings, then run the command again; " +
-			"existing connections can hide this from the health checks"
+		next = advice.Steps(advice.Action("correct the firewall or the peer settings"),
+			advice.Action("run the command again; existing connections can hide this from the health checks"))
 	}
 	if slices.ContainsFunc(all.pick(presented, bothSides...), func(f file) bool { return expired(f.leaf()) }) {
-		next = "first renew the expired certificates: " + j.env.Command("tls", "renew") +
-			"; if the CA's key is lost, see docs/operate/tls.md"
+		next = advice.Cases(advice.Stepsf("first renew the expired certificates: %s", j.env.Command("tls", "renew")),
+			advice.Action("if the CA's key is lost, see docs/operate/tls.md"))
 	}
 	return runner.Refuse(next, "%v", err)
 }
@@ -332,9 +338,9 @@ func (b *builder) describe() {
 		b.p.Summary = append(b.p.Summary, "This run only adds the new CA. No client is affected.")
 		b.p.After = []string{
 			"make every application trust both CAs, which are in " + store.CAFile(pki.Client),
-			"give every application a new certificate, from " + b.env.Command("tls", "issue", "NAME") +
-				"; to reissue one for its old key, run " + b.command("--client-cert", "FILE"),
-			"then finish with " + b.command("--clients-ready"),
+			"give every application a new certificate, from " + b.env.Command("tls", "issue", "NAME").String() +
+				"; to reissue one for its old key, run " + b.command("--client-cert", "FILE").String(),
+			"then finish with " + b.command("--clients-ready").String(),
 		}
 		return
 	case b.side == pki.Client:
@@ -344,7 +350,8 @@ func (b *builder) describe() {
 	b.p.After = []string{"back up the new CA's key, " + store.CAKeyFile(b.side) +
 		"; a tool that signs with the old key, such as kubeadm, needs it too"}
 	if b.newKeys {
-		b.p.After = append(b.p.After, "end the connections that were opened with the old keys: "+b.env.Command("restart"))
+		b.p.After = append(b.p.After,
+			"end the connections that were opened with the old keys: "+b.env.Command("restart").String())
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
@@ -45,7 +46,7 @@ func (j *rotateJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition
 		all = append(all, runner.Precondition{What: "the certificates may be reissued", Check: func(ctx context.Context) error {
 			now, err := j.survey(ctx, append([]string{here}, d.Members...)...)
 			if err != nil {
-				return runner.Unknown(err.Error(), "")
+				return runner.Unknown(err.Error(), advice.Next{})
 			}
 			return j.mayReissue(r, now)
 		}})
@@ -65,7 +66,7 @@ func (j *rotateJob) everywhere(run *frame.Run, what string, holds func(site) err
 	return runner.Precondition{What: what, Check: func(ctx context.Context) error {
 		all, err := j.survey(ctx, append([]string{here}, inventory.Names(j.env.Inventory)...)...)
 		if err != nil {
-			return runner.Unknown(err.Error(), "")
+			return runner.Unknown(err.Error(), advice.Next{})
 		}
 		for _, s := range all {
 			if err := holds(s); err != nil {

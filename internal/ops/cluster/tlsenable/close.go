@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/health"
@@ -44,7 +45,7 @@ func (j *closeJob) Request(args []string) ([]string, error) {
 func (j *closeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	for _, m := range env.Inventory.Members {
 		if !isSecure(m.Endpoint) {
-			return p, runner.Refuse("run "+env.Command("tls", "enable"),
+			return p, runner.Refuse(advice.Run(env.Command("tls", "enable")),
 				"the inventory reaches %s at a plain port", m.Name)
 		}
 	}
@@ -78,7 +79,8 @@ func (j *closeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	} else if j.ignoreClients {
 		p.Warnings = append(p.Warnings, uses)
 	} else {
-		return p, runner.Refuse(moveClients+"; to close the port anyway, add --ignore-clients", "%s", uses)
+		return p, runner.Refuse(advice.Actionf("%s; to close the port anyway, add --ignore-clients", moveClients),
+			"%s", uses)
 	}
 	order, err := j.Restarter.Check(ctx, env, &p, restarts...)
 	if err != nil {
@@ -97,7 +99,7 @@ func (m member) closePlain() ([]setting.Change, error) {
 	}
 	listen, advertise := m.urls(listenClients), m.urls(advertiseClients).withoutPlain()
 	if len(listen.plain()) > 0 && len(listen.secure()) == 0 {
-		return nil, runner.Refuse("give it one, or leave the plain port open for the proxy before it",
+		return nil, runner.Refuse(advice.Action("give it one, or leave the plain port open for the proxy before it"),
 			"%s has no TLS client port of its own", m.Name)
 	}
 	if len(listen.plain()) == 0 {
@@ -163,7 +165,8 @@ func (j *closeJob) mayClose(ctx context.Context, run *frame.Run, name string) er
 	}
 	uses, err := plainUses(ctx, run.Env, []member{m}, 0)
 	if err == nil && uses != "" {
-		err = runner.Refuse(moveClients+"; to close the port anyway, abandon this run and add --ignore-clients",
+		err = runner.Refuse(
+			advice.Actionf("%s; to close the port anyway, abandon this run and add --ignore-clients", moveClients),
 			"%s", uses)
 	}
 	return err

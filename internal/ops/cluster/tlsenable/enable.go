@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/lazy"
 	"theseus/internal/ops/cluster/frame"
@@ -69,7 +70,7 @@ func (j *enableJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	j.cluster = env.Inventory.Cluster
 	for name := range j.ports {
 		if _, ok := env.Inventory.Member(name); !ok && name != "" {
-			return p, runner.Refuse("use the names in "+env.File,
+			return p, runner.Refuse(advice.Actionf("use the names in %s", env.File),
 				"--client-port names a member that is not in the inventory")
 		}
 	}
@@ -126,7 +127,7 @@ func describe(p *frame.Plan, env *frame.Env, all []conversion) {
 	}
 	p.After = []string{
 		"move the clients to the endpoints in " + env.File + ", with the files that it names under tls",
-		"then close the plain client port: " + env.Command("tls", "close-plain"),
+		"then close the plain client port: " + env.Command("tls", "close-plain").String(),
 	}
 }
 
@@ -171,7 +172,7 @@ func meshSources(ctx context.Context, env *frame.Env, c survey.Cluster, r []memb
 // precheck refuses a plan for what its steps would find on the hosts and on this machine.
 func precheck(ctx context.Context, env *frame.Env, r []member, all []conversion) (warnings []string, err error) {
 	if _, err := editInventory(env, all); err != nil {
-		return nil, runner.Refuse("use a plain YAML file in UTF-8, without anchors",
+		return nil, runner.Refuse(advice.Action("use a plain YAML file in UTF-8, without anchors"),
 			"cannot edit the inventory: %v", err)
 	}
 	if err := distinctEndpoints(all); err != nil {
@@ -205,7 +206,8 @@ func checkFiles(ctx context.Context, env *frame.Env, m member, c conversion) err
 		installed, known := pki.ParseCertificates(theirs), pki.ParseCertificates(ours)
 		if len(installed) > 0 && (len(known) == 0 || !slices.ContainsFunc(installed, known[0].Equal)) {
 			return runner.Refuse(
-				"copy the directory of that CA to "+store.Dir+"; if no member uses the files, move them away",
+				advice.Actionf("copy the directory of that CA to %s; if no member uses the files, move them away",
+					store.Dir),
 				"%s has %s from a CA that is not in %s", c.Name, at.PeerCA, store.Dir)
 		}
 		return nil
@@ -219,14 +221,15 @@ func withFiles(
 	return env.WithTLSFiles(ctx, m.Name, func(ctx context.Context, h pki.Host) error {
 		dir, err := m.Definition.HostPath(ctx, dir)
 		if errors.Is(err, executor.ErrUnreachable) {
-			return runner.Refuse("mount a directory of the host into its container, and name it with --cert-dir",
+			return runner.Refuse(
+				advice.Action("mount a directory of the host into its container, and name it with --cert-dir"),
 				"%s would not see its certificates: %v", m.Name, err)
 		}
 		if err != nil {
 			return err
 		}
 		if strings.Contains(m.Definition.Owner, executor.Unknown) {
-			return runner.Refuse("name its user in its definition",
+			return runner.Refuse(advice.Action("name its user in its definition"),
 				"a script computes the user of %s, who must own its keys", m.Name)
 		}
 		return f(ctx, h, pki.PathsIn(dir))
@@ -256,7 +259,7 @@ func checkNewPort(ctx context.Context, env *frame.Env, m member, c conversion, w
 	}
 	f := remote.Connect(ctx, client, "http"+strings.TrimPrefix(c.Endpoint, "https"))
 	if f != nil && f.Silent && remote.Connect(ctx, client, m.Endpoint) == nil {
-		return runner.Refuse("open the port in the firewall, or "+otherPort(c.Name),
+		return runner.Refuse(advice.Orf("%s, or %s", advice.Action("open the port in the firewall"), otherPort(c.Name)),
 			"port %d of %s does not respond to this machine, although its plain port does", port, host)
 	}
 	return nil

@@ -138,5 +138,5 @@ func (s step) cutOff(ctx context.Context) bool {
 // halfEnabled says what an abandoned run leaves behind.
 func halfEnabled(run *frame.Run) string {
 	return "the certificates and the restarts that are done stay, and the cluster works with them: " +
-		run.Command("tls", "enable") + " does the rest"
+		run.Command("tls", "enable").String() + " does the rest"
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
@@ -80,6 +81,6 @@ func unreadable(h survey.Host) error {
 	if h.DefinitionErr == nil {
 		return nil
 	}
-	return runner.Refuse("make its host reachable, or correct its host entry in the inventory",
+	return runner.Refuse(advice.Action("make its host reachable, or correct its host entry in the inventory"),
 		"cannot read the definition of %s: %s", h.Name, remote.OneLine(h.DefinitionErr))
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
@@ -60,7 +61,7 @@ func (m member) explicit(flags ...string) error {
 	for _, flag := range flags {
 		value := m.Flags.Value(flag)
 		if strings.Contains(value, executor.Unknown) || (value == "" && m.inContainer()) { // an entrypoint may set it
-			return runner.Refuse("write its value into the member's definition",
+			return runner.Refuse(advice.Action("write its value into the member's definition"),
 				"the definition of %s does not show its --%s", m.Name, flag)
 		}
 	}

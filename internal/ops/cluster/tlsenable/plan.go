@@ -2,13 +2,13 @@ package tlsenable
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"net/netip"
 	"path"
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
@@ -83,9 +83,9 @@ func convert(r []member, views []facts.Member, o options) (all []conversion, err
 
 // convertible refuses a member that the two rounds do not fit.
 func (m member) convertible() error {
-	const byHand = "set up TLS by hand (docs/operate/security.md)"
+	byHand := advice.Action("set up TLS by hand (docs/operate/security.md)")
 	if v := m.entry.View; v.Theseus == "" && v.Server.Less(version.V3_4) {
-		return runner.Refuse("upgrade the cluster first",
+		return runner.Refuse(advice.Action("upgrade the cluster first"),
 			"%s runs etcd %s, and this command needs 3.4", m.Name, v.Server)
 	}
 	if err := m.explicit(listenPeers, advertisePeers, listenClients, advertiseClients); err != nil {
@@ -97,7 +97,7 @@ func (m member) convertible() error {
 		}
 	}
 	if len(m.urls(listenPeers).plain()) > 0 && len(m.stored().plain()) == 0 {
-		return runner.Refuse("correct its --"+listenPeers,
+		return runner.Refuse(advice.Actionf("correct its --%s", listenPeers),
 			"the others dial %s at %s, but it is defined to listen at %s",
 			m.Name, m.stored(), m.urls(listenPeers))
 	}
@@ -106,7 +106,8 @@ func (m member) convertible() error {
 		"peer-client-cert-file", "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "client-cert-allowed-hostname",
 	} {
 		if value := m.Flags.Value(flag); value != "" && value != "false" {
-			return runner.Refuse("remove that setting, or "+byHand, "%s is defined with --%s", m.Name, flag)
+			return runner.Refuse(advice.Orf("%s, or %s", advice.Action("remove that setting"), byHand),
+				"%s is defined with --%s", m.Name, flag)
 		}
 	}
 	return nil
@@ -124,7 +125,8 @@ func mayUpdate(views []facts.Member, m survey.Member) error {
 	for _, other := range views {
 		fixed := func(v version.Version) bool { return other.Server.Trunc() == v.Trunc() && other.Server.AtLeast(v) }
 		if other.Theseus == "" && !slices.ContainsFunc(keepsLearners, fixed) {
-			return runner.Refuse("promote or remove the learner first, or upgrade etcd to its latest patch release",
+			return runner.Refuse(
+				advice.Action("promote or remove the learner first, or upgrade etcd to its latest patch release"),
 				"%s is a learner, and etcd %s on %s may list it as a voter once its peer URL changes",
 				m.Name, other.Server, other.Name)
 		}
@@ -157,7 +159,8 @@ func (c *conversion) addCertificates(m member) error {
 	for _, f := range tlsFlags(c.Dir) {
 		if now := m.Flags.Value(f.Name); now != "" && now != f.Value && now != "false" {
 			return runner.Refuse(
-				"remove its TLS settings if they are unused, or finish by hand (docs/operate/security.md)",
+				advice.Action(
+					"remove its TLS settings if they are unused, or finish by hand (docs/operate/security.md)"),
 				"%s already has TLS settings that this command has not made: --%s=%s", m.Name, f.Name, now)
 		}
 		c.first = append(c.first, m.set(f.Name, f.Value)...)
@@ -177,7 +180,7 @@ func (c *conversion) addClientPort(m member, o options) error {
 		for _, u := range plain {
 			host, port := hostAndPort(u)
 			if chosen == 0 && (port == 0 || port > math.MaxUint16-portOffset) {
-				err = runner.Refuse("choose one with --client-port",
+				err = runner.Refuse(advice.Action("choose one with --client-port"),
 					"there is no default TLS port for %s of %s", u, m.Name)
 			}
 			secure = secure.with(secureURL(host, cmp.Or(chosen, port+portOffset)))
@@ -235,6 +238,6 @@ func distinctEndpoints(all []conversion) error {
 	return nil
 }
 
-func otherPort(name string) string {
-	return fmt.Sprintf("choose another port with --client-port %s=PORT", name)
+func otherPort(name string) advice.Next {
+	return advice.Actionf("choose another port with --client-port %s=PORT", name)
 }

@@ -9,6 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/advice"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
@@ -94,7 +95,8 @@ func (s step) checkPort(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer probe.Close()
-	const next = "check that it runs, open the port in the firewall or publish it, and run the command again"
+	next := advice.Stepsf("%s, and %s",
+		advice.Action("check that it runs, open the port in the firewall or publish it"), advice.Retry)
 	return "accepts the client certificate", persist(ctx, func() error {
 		v := probe.Look(ctx, s.Name)
 		if v.Err != "" {

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/executor"
 	"theseus/internal/setting"
 	"theseus/internal/shellquote"
@@ -23,7 +24,8 @@ func (x *staticPod) PlanEdit(ctx context.Context, changes []setting.Change) (*ex
 		return nil, err
 	}
 	if err := x.checkNotRewritten(f); err != nil {
-		return nil, &executor.NotEditable{Why: err.Error(), Next: "change the settings where the manifest comes from"}
+		return nil, &executor.NotEditable{Why: err.Error(),
+			Next: advice.Action("change the settings where the manifest comes from")}
 	}
 	e, d, err := x.Draft(ctx, x, changes, x.manifest)
 	if err != nil {
@@ -49,7 +51,8 @@ func (x *staticPod) checkEdit(ctx context.Context, f manifestFile, e *executor.E
 	for _, one := range e.Edits { // the files of a new setting cannot be checked unless they are mounted
 		if strings.HasSuffix(one.Flag, "-file") && path.IsAbs(one.Value) && f.hostPath(one.Value) == "" {
 			why := fmt.Sprintf("%s is on no hostPath volume of pod %s", one.Value, f.pod)
-			return &executor.StartError{Cause: executor.FileUnusable, Why: why, Next: "put the file on one"}
+			return &executor.StartError{Cause: executor.FileUnusable, Why: why,
+				Next: "put the file on one"}
 		}
 	}
 	return nil
@@ -139,7 +142,9 @@ func (x *statefulSet) PlanEdit(context.Context, []setting.Change) (*executor.Edi
 	edit := shellquote.Join("kubectl", "-n", x.namespace, "edit", "statefulset", x.set)
 	return nil, &executor.NotEditable{
 		Why: "the template of StatefulSet " + x.set + " defines all members at once",
-		Next: "set its updateStrategy.type to OnDelete, change the template (with helm upgrade if Helm owns it, " +
-			"or else " + edit + "), then run theseus cluster restart without --set",
+		Next: advice.Steps(
+			advice.Actionf("set its updateStrategy.type to OnDelete, change the template "+
+				"(with helm upgrade if Helm owns it, or else %s)", edit),
+			advice.Stepsf("run %s without --set", advice.Command("cluster", "restart"))),
 	}
 }

@@ -74,7 +74,7 @@ func TestStatefulSetIsNotEdited(t *testing.T) {
 	x, err := NewStatefulSet(executor.Spec{Namespace: "db", Pod: "etcd-0"})
 	must(t, err)
 	_, err = x.(executor.Full).PlanEdit(t.Context(), []setting.Change{{Flag: "max-wals", Value: "2"}})
-	if not, ok := errors.AsType[*executor.NotEditable](err); !ok || !strings.Contains(not.Next,
+	if not, ok := errors.AsType[*executor.NotEditable](err); !ok || !strings.Contains(not.Next.String(),
 		"-n db edit statefulset etcd") {
 		t.Errorf("got %#v", err)
 	}
