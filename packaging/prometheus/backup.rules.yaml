@@ -58,6 +58,27 @@ groups:
         for: 1h
         labels: {severity: critical}
         annotations:
-          summary: The latest backup in the archive has not been verified.
+          summary: A backup in the archive failed verification, or none was verified for two days.
           description: "{{ $labels.cluster }}: the backup may not be restorable."
-          runbook: "Run theseus backup verify --all to find the damaged backups, and theseus backup take to make a new one."
+          runbook: "Run theseus backup verify --all to find the damaged backups, theseus backup take to make a new one, and theseus backup prune --damaged to remove them."
+      - alert: theseusBackupDamaged
+        expr: theseus_backup_damaged > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The archive has damaged backups or changes.
+          description: "{{ $labels.cluster }}: some points cannot be restored. Check the archive's storage."
+          runbook: "theseus backup verify --all names the files. Put back copies, or remove damaged full backups with theseus backup prune --damaged."
+      - alert: theseusBackupPruneFailing
+        expr: theseus_backup_prune_failed == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Old backups cannot be removed.
+          description: "{{ $labels.cluster }}: the archive grows until this is fixed. theseus top and the output of theseus backup run give the cause."
+      - alert: theseusBackupArchiveFilling
+        expr: theseus_backup_archive_space_low == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The archive's disk is full, or will be within about three days.
+          description: "{{ $labels.cluster }}: enlarge the disk, or keep less with --keep."

@@ -84,7 +84,8 @@ backup:
   # A Secret whose key "identity" is an age private key. The archive is then encrypted.
   encryptionSecret: ""
   fullEvery: 6h
-  # What pruning keeps, such as hourly=48,daily=30,changes=7d. Without it, nothing is deleted.
+  # What pruning keeps, such as hourly=48,daily=30,changes=7d, or "all". Without it, a new archive keeps
+  # daily=7,weekly=4,monthly=6,changes=7d, and one that already had backups keeps everything.
   keep: ""
   resources:
     requests: {cpu: 50m, memory: 128Mi}

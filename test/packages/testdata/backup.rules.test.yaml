@@ -54,3 +54,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="theseusBackupOld",cluster="old"}', value: 1}
           - {labels: '{alertname="theseusBackupBehind",cluster="behind"}', value: 1}
+  - name: damage, a failing prune and a filling disk fire until they are fixed
+    interval: 1m
+    input_series:
+      - {series: 'theseus_backup_full_timestamp_seconds{job="b",instance="1",cluster="c"}', values: 1x70}
+      - {series: 'theseus_backup_damaged{job="b",instance="1",cluster="c"}', values: 2x60 0x10}
+      - {series: 'theseus_backup_prune_failed{job="b",instance="1",cluster="c"}', values: 1x60 0x10}
+      - {series: 'theseus_backup_archive_space_low{job="b",instance="1",cluster="c"}', values: 1x60 0x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="theseusBackupDamaged"}', value: 1}
+          - {labels: '{alertname="theseusBackupPruneFailing"}', value: 1}
+          - {labels: '{alertname="theseusBackupArchiveFilling"}', value: 1}
+      - {expr: ALERTS, eval_time: 65m, exp_samples: []}

@@ -1,3 +1,4 @@
+{{- define "theseus.defaultKeep" -}} daily=7,weekly=4,monthly=6,changes=7d {{- end -}}
 {{- if .Values.backup.enabled -}}
 {{- $name := include "theseus.name" . -}}
 {{- $backup := .Values.backup -}}
@@ -39,8 +40,8 @@ spec:
             - --cluster={{ $name }}
             - --full-every={{ $backup.fullEvery }}
             - --listen-metrics-urls=http://0.0.0.0:2381
-            {{- with $backup.keep }}
-            - --keep={{ . }}
+            {{- if and $backup.keep (ne (toString $backup.keep) "all") }}
+            - --keep={{ $backup.keep }}
             {{- end }}
             {{- if $backup.encryptionSecret }}
             - --identity=/etc/theseus/encryption/identity
@@ -52,6 +53,10 @@ spec:
           # These are variables, so that they also serve the commands of `kubectl exec`.
           env:
             - {name: ETCDCTL_ENDPOINTS, value: {{ join "," $endpoints | quote }}}
+            {{- if not $backup.keep }}
+            # This applies only to a new archive, so an upgrade removes nothing. Older images ignore it.
+            - {name: THESEUS_BACKUP_DEFAULT_KEEP, value: {{ include "theseus.defaultKeep" . | quote }}}
+            {{- end }}
             {{- if .Values.tls.secret }}
             - {name: ETCDCTL_CACERT, value: /etc/theseus/tls/ca.crt}
             - {name: ETCDCTL_CERT, value: /etc/theseus/tls/tls.crt}
