@@ -8,6 +8,7 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/commands"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/backup/retention"
 )
 
 // Main runs theseus backup with the arguments that follow that word, and returns the exit code.
@@ -165,7 +166,7 @@ func VerifyAll(ctx context.Context, archive, cluster string, tell func(m *Manife
 }
 
 // ParseKeep parses a policy such as hourly=48,daily=30,weekly=8,monthly=12,changes=7d.
-func ParseKeep(text string) (Keep, error) { return backup.ParseKeep(text) }
+func ParseKeep(text string) (Keep, error) { return retention.Parse(text) }
 
 // Prune removes what k does not keep of one cluster, or of all if none is named. If dry is set,
 // it only reports. Locked objects stay.

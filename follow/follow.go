@@ -50,6 +50,8 @@ type Place struct {
 type GapError struct {
 	After int64 // the last revision that is known
 	Why   string
+
+	Compacted int64 // the cluster's compact revision, if that is the reason; otherwise 0
 }
 
 func (e *GapError) Error() string { return fmt.Sprintf("after revision %d: %s", e.After, e.Why) }

@@ -105,7 +105,8 @@ func (l *link) receive(ctx context.Context) error {
 func refused(r *pb.WatchResponse, after int64) error {
 	switch {
 	case r.CompactRevision > 0:
-		return &GapError{after, fmt.Sprintf("the cluster was compacted to revision %d before the changes could be read", r.CompactRevision)}
+		why := fmt.Sprintf("the cluster was compacted to revision %d before the changes could be read", r.CompactRevision)
+		return &GapError{After: after, Why: why, Compacted: r.CompactRevision}
 	case r.Canceled:
 		return errors.New("the watch was refused: " + r.CancelReason)
 	}
@@ -171,7 +172,7 @@ func (l *link) judge(b beat) error {
 	case b.err != nil:
 		return b.err
 	case b.newest < b.known:
-		return &GapError{b.known, fmt.Sprintf("the cluster is only at revision %d: it was restored, or it is a different cluster", b.newest)}
+		return &GapError{After: b.known, Why: fmt.Sprintf("the cluster is only at revision %d: it was restored, or it is a different cluster", b.newest)}
 	case b.newest == l.at.Revision && l.joined:
 		return l.pass(segment.Moment{Time: b.asked})
 	case b.newest < l.at.Revision: // more came while it was asked
@@ -189,7 +190,7 @@ func (l *link) doubt(why error) error {
 	if l.silent++; l.silent < maxSilent {
 		return why
 	}
-	return &GapError{l.at.Revision, why.Error()}
+	return &GapError{After: l.at.Revision, Why: why.Error()}
 }
 
 // pass tells the caller, who may take any time.
@@ -217,7 +218,7 @@ func (l *link) take(events []*mvccpb.Event) error {
 	l.begun = true
 	l.joined = l.joined || segment.Digest(events[:n]) == l.at.Digest
 	if events = events[n:]; !l.joined {
-		return &GapError{l.at.Revision, "the cluster has a different history at that revision: it was restored, or it is a different cluster"}
+		return &GapError{After: l.at.Revision, Why: "the cluster has a different history at that revision: it was restored, or it is a different cluster"}
 	}
 	if err := whole(events, l.at.Revision); err != nil {
 		return l.doubt(err)

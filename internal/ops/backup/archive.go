@@ -14,12 +14,6 @@ import (
 	"theseus/internal/vfs"
 )
 
-// The names in an archive, after the backup's ID.
-const (
-	partSuffix     = ".db.part"
-	unprovenSuffix = ".db.unproven"
-)
-
 // Dir returns the directory of an archive that is written dir:/path.
 func Dir(archive string) (string, error) {
 	dir, ok := strings.CutPrefix(archive, "dir:")

@@ -11,6 +11,7 @@ import (
 	"theseus/archive"
 	"theseus/internal/authstate"
 	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/retention"
 	"theseus/segment"
 )
 
@@ -71,7 +72,7 @@ func TestAuthAt(t *testing.T) {
 			}
 		}
 	}
-	if err := (&Fate{Name: p.backups[0].Log + changelog.Suffix}).remove(ctx, p.store); err != nil {
+	if _, err := retention.Remove(ctx, p.store, []Fate{{Name: p.backups[0].Log + changelog.Suffix}}); err != nil {
 		t.Fatal(err)
 	}
 	expect(p, 1, Point{Revision: 3}, 3)

@@ -59,5 +59,5 @@ func readAuth(b *backend.Backend) (state *authstate.State, err error) {
 // authBase describes a full backup to the watcher of users and roles.
 func authBase(m *Manifest) *authwatch.Base {
 	precedes := func(mark *segment.AuthMark) bool { return manifest.Precedes(m, mark) }
-	return &authwatch.Base{Auth: m.Auth, Size: m.Size, Precedes: precedes}
+	return &authwatch.Base{ID: m.ID, Auth: m.Auth, Size: m.Size, Precedes: precedes}
 }

@@ -17,6 +17,7 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/retention"
 	"theseus/test/cluster"
 )
 
@@ -27,7 +28,7 @@ func TestCare(t *testing.T) {
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 1, Binary: cluster.Etcd(t, "3.5")})
 	url, metrics := "dir:"+t.TempDir(), prometheus.NewRegistry()
-	keep, err := backup.ParseKeep("changes=1h")
+	keep, err := retention.Parse("changes=1h")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +93,7 @@ func TestCare(t *testing.T) {
 func TestPruneFollowsVerification(t *testing.T) {
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Size: 1, Binary: cluster.Etcd(t, "3.5")})
-	keep, err := backup.ParseKeep("changes=1h")
+	keep, err := retention.Parse("changes=1h")
 	if err != nil {
 		t.Fatal(err)
 	}

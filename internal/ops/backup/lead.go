@@ -47,7 +47,7 @@ func VerifyWithChanges(ctx context.Context, url, id string) (m Manifest, led Led
 	if err != nil {
 		return m, led, err
 	}
-	led, err = p.prove(ctx, &m)
+	led, err = p.verify(ctx, &m)
 	return m, led, err
 }
 

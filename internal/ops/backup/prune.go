@@ -1,262 +1,176 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"theseus/archive"
-	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/damage"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/ownership"
+	"theseus/internal/ops/backup/retention"
 	"theseus/internal/ops/lists"
-	"theseus/internal/parse"
 )
 
-// Keep says what stays in an archive: the newest full backup of each of so many hours, days,
-// weeks and months that have one, in UTC.
-type Keep struct {
-	Hourly, Daily, Weekly, Monthly int
-
-	// Changes is how far back from the newest state any other can be brought back. For that,
-	// every change since then is kept, and the full backup before them.
-	Changes time.Duration
-}
-
-const (
-	day            = 24 * time.Hour
-	defaultChanges = 7 * day
-	minChanges     = time.Hour // a full backup that is under way needs what has changed since it began
+// The types that Prune takes and returns.
+type (
+	Keep = retention.Keep
+	Fate = retention.Fate
 )
-
-// ParseKeep reads hourly=48,daily=30,weekly=8,monthly=12,changes=7d.
-func ParseKeep(text string) (Keep, error) {
-	k := Keep{Changes: defaultChanges}
-	counts := map[string]*int{"hourly": &k.Hourly, "daily": &k.Daily, "weekly": &k.Weekly, "monthly": &k.Monthly}
-	for part := range strings.SplitSeq(text, ",") {
-		name, value, _ := strings.Cut(strings.TrimSpace(part), "=")
-		var err error
-		switch n := counts[name]; {
-		case n != nil:
-			if *n, err = strconv.Atoi(value); err == nil && *n < 1 {
-				err = errors.New("must be at least 1")
-			}
-		case name == "changes":
-			if k.Changes, err = parse.Duration(value); err == nil && k.Changes < minChanges {
-				err = fmt.Errorf("must be at least %s", minChanges)
-			}
-		default:
-			err = errors.New("expected hourly, daily, weekly, monthly or changes")
-		}
-		if err != nil {
-			return Keep{}, fmt.Errorf("%q: %w (example: hourly=48,daily=30,changes=7d)", part, err)
-		}
-	}
-	return k, nil
-}
-
-// Fate is what becomes of a full backup, or of a log of changes, whose name ends with .log.
-type Fate struct {
-	Name   string    `json:"name"`
-	Until  time.Time `json:"until"`            // the newest state in it
-	Size   int64     `json:"size"`             // bytes
-	Kept   []string  `json:"kept,omitempty"`   // why; empty: it goes
-	Locked string    `json:"locked,omitempty"` // why it had to stay nevertheless
-	Stale  bool      `json:"stale,omitempty"`  // a backup that was taken without a quorum
-}
-
-// Gone tells whether it goes, or has gone.
-func (f *Fate) Gone() bool { return len(f.Kept) == 0 && f.Locked == "" }
-
-// judge decides about the backups, the oldest first, and the logs of one cluster. It counts
-// from the newest state, so that an archive that gets nothing new loses nothing; but not from
-// one after now, which a clock has written that was wrong for a while.
-func (k Keep) judge(now time.Time, backups []Manifest, logs []*Log) []Fate {
-	fates := make([]Fate, len(backups), len(backups)+len(logs))
-	var newest time.Time
-	for i := range backups {
-		m := &backups[i]
-		fates[i] = Fate{Name: m.ID, Until: m.Taken, Size: m.Size, Stale: m.Stale}
-		if m.V2 != nil {
-			fates[i].Size += m.V2.Size
-		}
-		if !m.Stale {
-			newest = m.Taken
-		}
-	}
-	for _, l := range logs {
-		newest = latest(l.Tail.Until, newest)
-	}
-	if newest.After(now) {
-		newest = now
-	}
-	k.periods(fates)
-	why := func(i int, reason string) { fates[i].Kept = append(fates[i].Kept, reason) }
-	if len(fates) > 0 {
-		why(len(fates)-1, "newest")
-	}
-	for i := len(backups) - 1; i >= 0; i-- {
-		if backups[i].Proven() > 0 && !backups[i].Stale {
-			why(i, "last proven")
-			break
-		}
-	}
-	since := newest.Add(-k.Changes)
-	needed := map[*Log]bool{}
-	for _, end := range logs {
-		if end.Next != nil || end.Tail.Until.Before(since) {
-			continue
-		}
-		if i := baseOf(backups, logs, end, since); i >= 0 {
-			why(i, "changes")
-			for l := logOf(logs, &backups[i]); l != nil; l = l.Next {
-				needed[l] = true
-			}
-		}
-	}
-	for _, l := range logs {
-		f := Fate{Name: l.Name + changelog.Suffix, Until: l.Tail.Until, Size: l.Size}
-		if needed[l] || !l.Tail.Until.Before(since) {
-			f.Kept = []string{"changes"}
-		}
-		fates = append(fates, f)
-	}
-	return fates
-}
-
-// periods keeps the newest of each hour, day, week and month, as many as are wanted.
-func (k Keep) periods(fates []Fate) {
-	for _, p := range []struct {
-		name string
-		n    int
-		of   func(time.Time) string
-	}{
-		{"hourly", k.Hourly, func(t time.Time) string { return t.Format("2006-01-02 15") }},
-		{"daily", k.Daily, func(t time.Time) string { return t.Format(time.DateOnly) }},
-		{"weekly", k.Weekly, func(t time.Time) string { y, w := t.ISOWeek(); return fmt.Sprint(y, w) }},
-		{"monthly", k.Monthly, func(t time.Time) string { return t.Format("2006-01") }},
-	} {
-		last := ""
-		for i := len(fates) - 1; i >= 0 && p.n > 0; i-- {
-			if now := p.of(fates[i].Until.UTC()); now != last && !fates[i].Stale {
-				fates[i].Kept = append(fates[i].Kept, p.name)
-				last = now
-				p.n--
-			}
-		}
-	}
-}
-
-// baseOf is the newest backup from before a time whose changes lead to the end of some logs,
-// or, if there is none, the first of all; -1: none leads there.
-func baseOf(backups []Manifest, logs []*Log, end *Log, since time.Time) int {
-	base := -1
-	for i := range backups {
-		l := logOf(logs, &backups[i])
-		if l != nil && l.End() == end && (base < 0 || !backups[i].Taken.Add(manifest.TakenSlack).After(since)) {
-			base = i
-		}
-	}
-	return base
-}
 
 // Prune removes what Keep does not keep of one cluster, or of all if none is named, and
 // returns what has become of everything. If dry is set it removes nothing. What is locked
 // stays. When it is ended early, the next call does the rest.
 func Prune(ctx context.Context, archive, cluster string, k Keep, dry bool) ([]Fate, error) {
-	s, err := openArchive(archive)
-	if err != nil {
+	p := pruning{url: archive, cluster: cluster, dry: dry}
+	return p.byPolicy(ctx, k)
+}
+
+// PruneDamaged is Prune for the full backups that failed verification and have a newer good one.
+func PruneDamaged(ctx context.Context, archive, cluster string, dry bool) ([]Fate, error) {
+	p := pruning{url: archive, cluster: cluster, dry: dry}
+	if err := p.read(ctx); err != nil {
 		return nil, err
 	}
-	backups, err := List(ctx, archive)
-	if err != nil { // what it needs is not known
-		return nil, fmt.Errorf("nothing was removed because a backup is unreadable: %w; if it cannot be recovered, move its file out of the archive", err)
+	return p.apply(ctx, retention.Damaged(p.objects, p.good(), p.failed))
+}
+
+// pruning is one call of Prune.
+type pruning struct {
+	url, cluster string
+	dry          bool
+	running      bool // the caller is a Run, which continues the last log
+
+	store   archive.Store
+	objects []archive.Object // of the cluster
+	backups []Manifest
+	failed  damage.Set
+	invalid error // of the manifests that are damaged
+}
+
+func (p *pruning) selects(name string) bool {
+	parsed, _ := manifest.ParseName(name)
+	return p.cluster == "" || p.cluster == parsed.Cluster
+}
+
+func (p *pruning) read(ctx context.Context) (err error) {
+	if p.store, err = openArchive(p.url); err != nil {
+		return err
 	}
-	logs, err := changelog.All(ctx, s)
+	if p.failed, err = damage.List(ctx, p.store); err != nil {
+		return err
+	}
+	objects, err := p.store.List(ctx, p.cluster)
+	if err != nil {
+		return err
+	}
+	p.objects = lists.Filter(objects, func(o archive.Object) bool { return p.selects(o.Name) })
+	backups, err := List(ctx, p.url)
+	p.backups = lists.Filter(backups, func(m Manifest) bool { return p.cluster == "" || p.cluster == m.Cluster })
+	damaged, err := damagedManifests(err)
+	if err != nil { // what it needs is not known
+		return fmt.Errorf("nothing was removed because a backup is unreadable: %w; "+
+			"if it cannot be recovered, move its file out of the archive", err)
+	}
+	for _, d := range damaged {
+		if p.selects(d.ID) {
+			p.failed[d.ID] = damage.Record{ID: d.ID, Part: damage.Snapshot}
+			p.invalid = fmt.Errorf("a backup was kept because its manifest is damaged: %w; "+
+				"put back a copy of that file, or run theseus backup prune --damaged", d)
+		}
+	}
+	return nil
+}
+
+// damagedManifests splits an error of List. It drops those about files that are not named like a backup.
+func damagedManifests(err error) (damaged []*manifest.DamagedError, other error) {
+	switch e := err.(type) { //nolint:errorlint // it walks the tree itself
+	case *manifest.DamagedError:
+		if _, ours := manifest.ParseName(e.ID); ours {
+			damaged = append(damaged, e)
+		}
+	case interface{ Unwrap() []error }:
+		for _, part := range e.Unwrap() {
+			more, rest := damagedManifests(part)
+			damaged = append(damaged, more...)
+			other = errors.Join(other, rest)
+		}
+	default:
+		other = err
+	}
+	return damaged, other
+}
+
+// good returns the backups that can stand in for an older one.
+func (p *pruning) good() []Manifest {
+	return lists.Filter(p.backups, func(m Manifest) bool { return !m.Stale && !m.Separate && !p.failed.Unusable(m.ID) })
+}
+
+func (p *pruning) byPolicy(ctx context.Context, k Keep) ([]Fate, error) {
+	if err := p.read(ctx); err != nil {
+		return nil, err
+	}
+	logs, err := changelog.All(ctx, p.store)
 	if err != nil && !errors.Is(err, errDamaged) {
 		return nil, err
 	}
+	all := retention.Orphans(p.objects, p.good())
+	for _, h := range p.histories(logs) {
+		h.Failed = p.failed
+		h.LogOf = logOf
+		if p.running && len(h.Logs) > 0 {
+			h.Writing = slices.MaxFunc(h.Logs, func(a, b *Log) int { return a.Tail.Until.Compare(b.Tail.Until) }).End()
+		}
+		all = append(all, retention.Judge(k, time.Now(), h)...)
+	}
+	all, err = p.apply(ctx, all)
+	return all, errors.Join(err, p.invalid)
+}
+
+// histories groups what the policy applies to together. Logs without any full backup are in none.
+func (p *pruning) histories(logs []*Log) (all []retention.History) {
 	named := map[string][]Manifest{}
 	superseded := map[string][]Manifest{} // they must not take the place of the owner's backups
-	for _, m := range backups {
-		switch {
-		case cluster != "" && cluster != m.Cluster:
-		case m.Superseded:
+	for _, m := range p.backups {
+		if m.Superseded {
 			superseded[m.Cluster] = append(superseded[m.Cluster], m)
-		default:
+		} else {
 			named[m.Cluster] = append(named[m.Cluster], m)
 		}
 	}
-	var all []Fate
 	for _, backups := range superseded {
-		all = append(all, k.judge(time.Now(), backups, nil)...)
+		all = append(all, retention.History{Backups: backups})
 	}
-	for name, backups := range named { // of logs without any full backup nothing is known
+	for name, backups := range named {
 		lines := ownership.Lines(lists.Map(backups, identity))
 		for _, line := range slices.Compact(slices.Sorted(maps.Values(lines))) {
-			other := func(l *Log) bool { return l.Head.Cluster != name || lines[l.Head.ClusterID] != line }
-			all = append(all, k.judge(time.Now(),
-				slices.DeleteFunc(slices.Clone(backups), func(m Manifest) bool { return lines[m.ClusterID] != line }),
-				slices.DeleteFunc(slices.Clone(logs), other))...)
+			inLine := func(l *Log) bool { return l.Head.Cluster == name && lines[l.Head.ClusterID] == line }
+			all = append(all, retention.History{
+				Backups: lists.Filter(backups, func(m Manifest) bool { return lines[m.ClusterID] == line }),
+				Logs:    lists.Filter(logs, inLine),
+			})
 		}
 	}
+	return all
+}
+
+func (p *pruning) apply(ctx context.Context, all []Fate) ([]Fate, error) {
 	slices.SortStableFunc(all, func(a, b Fate) int { return a.Until.Compare(b.Until) })
-	for i := range all {
-		if !dry && all[i].Gone() {
-			if err := all[i].remove(ctx, s); err != nil {
-				return all[:i], err
-			}
+	if p.dry {
+		return all, nil
+	}
+	all, err := retention.Remove(ctx, p.store, all)
+	for _, m := range p.backups {
+		logGone := func(f Fate) bool { return f.Gone() && f.Name == m.Log+changelog.Suffix }
+		if p.failed[m.ID].Part == damage.Changes && slices.ContainsFunc(all, logGone) {
+			err = cmp.Or(err, damage.Clear(ctx, p.store, m.ID))
 		}
 	}
-	return all, nil
-}
-
-// remove takes the manifest last, so that a backup of which something is left is found again.
-func (f *Fate) remove(ctx context.Context, s archive.Store) error {
-	names := []string{f.Name + manifest.SnapshotSuffix, f.Name + manifest.Suffix}
-	if log, ok := strings.CutSuffix(f.Name, changelog.Suffix); ok {
-		all, err := changelog.Objects(ctx, s, log)
-		if err != nil || len(all) == 0 {
-			return err
-		}
-		names = all
-	}
-	err := s.Remove(ctx, names[0])
-	if err == nil && !strings.HasSuffix(f.Name, changelog.Suffix) {
-		err = s.Remove(ctx, f.Name+manifest.V2Suffix)
-	}
-	if err == nil {
-		err = changelog.RemoveAll(ctx, s, names[1:])
-	}
-	if locked := new(archive.LockedError); errors.As(err, &locked) {
-		f.Locked = locked.Error()
-		return nil
-	}
-	return err
-}
-
-// PruneSummary counts what goes, for people.
-func PruneSummary(all []Fate) string {
-	var gone, locked int
-	var size int64
-	for i := range all {
-		if all[i].Gone() {
-			gone++
-			size += all[i].Size
-		}
-		if all[i].Locked != "" {
-			locked++
-		}
-	}
-	text := fmt.Sprintf("%d of %d, %s", gone, len(all), bytesize.Text(size))
-	if locked > 0 {
-		text += fmt.Sprintf("; %d are locked and were kept", locked)
-	}
-	return text
+	return all, err
 }

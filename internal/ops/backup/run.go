@@ -15,10 +15,13 @@ import (
 	"theseus/follow"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/backup/authwatch"
+	"theseus/internal/ops/backup/capacity"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/routing"
+	"theseus/internal/ops/backup/status"
+	"theseus/internal/vfs"
 	"theseus/internal/wait"
 	"theseus/segment"
 )
@@ -71,14 +74,16 @@ type runner struct {
 
 	proving  sync.Mutex // nothing is removed while it is read
 	pruneDue chan struct{}
+	monitor  *status.Monitor
 
-	mu      sync.Mutex
-	log     string    // the writer's, for the next full backup
-	cluster ID        // of that log
-	due     time.Time // of the next full backup
-	rotate  bool      // one was taken: the writer goes on in a new log
-	hurry   chan struct{}
-	said    map[string]time.Time // what was told last
+	mu       sync.Mutex
+	log      string    // the writer's, for the next full backup
+	cluster  ID        // of that log
+	due      time.Time // of the next full backup
+	rotate   bool      // one was taken: the writer goes on in a new log
+	hurry    chan struct{}
+	said     map[string]time.Time // what was told last
+	replaced map[string]bool      // damaged backups for which a full backup was made due
 
 	side *clientv3.Client // for small questions; the writer's
 	asks int
@@ -105,6 +110,14 @@ func Run(ctx context.Context, o RunOptions) error {
 	}
 	r := &runner{o: o, store: store, hurry: make(chan struct{}, 1), said: map[string]time.Time{}}
 	r.pruneDue = make(chan struct{}, 1)
+	r.replaced = map[string]bool{}
+	if err := r.choosePolicy(ctx); err != nil {
+		return err
+	}
+	r.monitor = r.newMonitor(store)
+	if dir := localDir(o.Archive); dir != "" {
+		store = capacity.Guard(store, dir)
+	}
 	r.g = newGauges(o.Care, o.Cluster)
 	r.w = writer{store: store, written: r.g.reached, lag: o.Lag - beat(o.Lag), tell: o.Tell, ttl: r.timesToLive, auth: r.auth.Take}
 	r.w.health = o.Health
@@ -119,14 +132,16 @@ func Run(ctx context.Context, o RunOptions) error {
 	defer cancel()
 	defer r.auth.Stop(0)
 	fulls.Go(func() { r.routes(ctx) })
+	fulls.Go(func() { r.monitor.Run(ctx) })
+	fulls.Go(func() { r.prunes(ctx) })
 	place, err := r.resume(ctx)
 	if err != nil {
 		return err
 	}
+	r.monitor.Wake() // now that the newest backup is known
 	fulls.Go(func() { r.fulls(ctx) })
 	fulls.Go(func() { r.proofs(ctx) })
 	fulls.Go(func() { r.packs(ctx) })
-	fulls.Go(func() { r.prunes(ctx) })
 	return r.follow(ctx, place)
 }
 
@@ -234,10 +249,8 @@ func (r *runner) follow(ctx context.Context, place follow.Place) error {
 			}
 			s.successor = &now
 		}
-		why := fmt.Sprintf("changes are missing after revision %d: %s", gap.After, gap.Why)
-		r.o.Tell(fmt.Sprintf("GAP: %s; they cannot be recovered; taking a full backup now", why))
-		r.g.gaps.Inc()
-		if place, err = r.begin(ctx, *s.successor, why); err != nil {
+		next, why := r.reportGap(gap, *s.successor)
+		if place, err = r.begin(ctx, next, why); err != nil {
 			return err
 		}
 	}
@@ -317,16 +330,21 @@ func (r *runner) fulls(ctx context.Context) {
 		if err != nil {
 			r.o.Tell("full backup failed: " + oneLine(err))
 			r.keepSuperseded(ctx, err)
+			if errors.Is(err, ErrNoRoom) || vfs.IsFull(err) {
+				wait.Signal(r.pruneDue)
+			}
 			continue
 		}
 		r.o.Tell("full backup " + m.String())
-		r.taken(&m)
+		r.g.full.Set(float64(m.Taken.Unix()))
+		wait.Signal(r.pruneDue)
 	}
 }
 
 // full takes a backup from a current member. Among equals it prefers endpoint number n.
 // Without a log, the backup may be of a separate history.
 func (r *runner) full(ctx context.Context, n int, log string, cluster ID) (Manifest, error) {
+	defer r.monitor.UsingScratch()()
 	a := r.route.Current()
 	n %= len(a.Endpoints)
 	o := Options{Archive: r.o.Archive, Cluster: r.o.Cluster,

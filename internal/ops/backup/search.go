@@ -42,6 +42,7 @@ func (r *runner) find(ctx context.Context) (head, error) {
 		pause := firstPause
 		switch {
 		case err == nil:
+			wait.Signal(r.pruneDue) // before the first write, which waits if the archive is full
 			return h, nil
 		case errors.Is(err, ownership.ErrRecentOwner) && time.Since(began) < 2*ownerSilence:
 		case starting && remote.Denied(err):

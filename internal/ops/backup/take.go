@@ -23,6 +23,7 @@ import (
 	"theseus/archive"
 	"theseus/internal/etcderr"
 	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/leftovers"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/backup/sources"
@@ -132,6 +133,8 @@ type taking struct {
 	lost  ID     // the cluster that the calling Run has followed and cannot follow further
 	v2    []byte // the v2 store; nil: none
 
+	release func() // ends the hold on the partial snapshot
+
 	turn       sync.Mutex      // held while a witness sends a snapshot
 	fileHashed bool            // the source's hash is that of the received file
 	hashless   []bool          // by witness: it has no hash to give, so its keys are compared
@@ -173,9 +176,11 @@ func Take(ctx context.Context, o Options) (Manifest, error) {
 	if err := makeArchive(t.fs, t.dir); err != nil {
 		return Manifest{}, err
 	}
-	if err := scratch.Room(t.dir, 2*t.total); err != nil {
+	if err := t.makeRoom(); err != nil {
 		return Manifest{}, err
 	}
+	t.release = func() {}
+	defer func() { t.release() }()
 	part, err := t.receive(ctx)
 	if err != nil {
 		return Manifest{}, err
@@ -286,7 +291,7 @@ func (t *taking) confirm(ctx context.Context) (err error) {
 func (t *taking) receive(ctx context.Context) (path string, err error) {
 	t.m.ID = manifest.NewName(t.o.Cluster)
 	t.m.File = t.m.ID + manifest.SnapshotSuffix
-	path = filepath.Join(t.dir, t.m.ID+partSuffix)
+	path = filepath.Join(t.dir, t.m.ID+leftovers.PartSuffix)
 	f, err := t.fs.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return "", fmt.Errorf("create the snapshot file: %w", err)
@@ -297,6 +302,7 @@ func (t *taking) receive(ctx context.Context) (path string, err error) {
 			_ = t.fs.Remove(path) // what this call itself has begun
 		}
 	}()
+	t.release = leftovers.Hold(path)
 	err = t.stream(ctx, pace.Writer(f))
 	if err == nil {
 		err = f.Sync()
@@ -405,15 +411,6 @@ func (t *taking) prove(ctx context.Context, path string) (err error) {
 	return t.judge(ctx, s)
 }
 
-// unproven keeps an image for a person to look at, under a name that is no backup's.
-func (t *taking) unproven(part string, why error) error {
-	to := filepath.Join(t.dir, t.m.ID+unprovenSuffix)
-	if err := t.rename(part, to); err != nil {
-		to = part
-	}
-	return fmt.Errorf("%w; no backup was created; the snapshot is kept as %s", why, to)
-}
-
 // keep gives the image its name, and then writes the manifest, which makes it a backup.
 func (t *taking) keep(ctx context.Context, part string) error {
 	data, err := t.m.Encode()
@@ -453,6 +450,7 @@ func (t *taking) send(ctx context.Context, part string, data []byte) error {
 		err = changelog.Create(ctx, t.far, t.m.ID+manifest.Suffix, data)
 	}
 	if err = errors.Join(err, f.Close(), pace.Remove(t.fs, part)); err != nil {
+		t.withdraw(ctx)
 		return fmt.Errorf("upload the backup to the archive: %w; no backup was created", err)
 	}
 	return nil

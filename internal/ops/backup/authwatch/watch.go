@@ -42,6 +42,7 @@ const askTimeout = 10 * time.Second
 
 // Base is a full backup.
 type Base struct {
+	ID       string
 	Auth     *authstate.Version           // nil: not recorded
 	Size     int64                        // bytes
 	Precedes func(*segment.AuthMark) bool // whether a state is newer than the backup's

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"strings"
 	"sync"
 	"text/tabwriter"
@@ -20,6 +21,7 @@ import (
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/backup/retention"
 )
 
 // headerTimeout bounds the wait for the headers of a metrics request.
@@ -30,6 +32,8 @@ type careFlags struct {
 	care        backup.Care
 	dry, all    bool
 	metricsURLs string
+	keepAll     bool
+	damaged     bool
 }
 
 func (c *call) verifyAll(ctx context.Context) error {
@@ -55,8 +59,27 @@ func (c *call) verifyAll(ctx context.Context) error {
 	return err
 }
 
-func (c *call) prune(ctx context.Context) error {
-	all, err := backup.Prune(ctx, c.archive, c.cluster, c.care.Keep, c.dry)
+// defaultKeepVariable is how the package and the chart set a policy. Unlike a flag, older releases ignore it.
+const defaultKeepVariable = "THESEUS_BACKUP_DEFAULT_KEEP"
+
+func (c *call) readDefaultKeep() (err error) {
+	text := os.Getenv(defaultKeepVariable)
+	if c.keepAll || text == "" || text == retention.All {
+		return nil
+	}
+	if c.care.DefaultKeep, err = retention.Parse(text); err != nil {
+		return fmt.Errorf("%s: %w", defaultKeepVariable, err)
+	}
+	return nil
+}
+
+func (c *call) prune(ctx context.Context) (err error) {
+	var all []backup.Fate
+	if c.damaged {
+		all, err = backup.PruneDamaged(ctx, c.archive, c.cluster, c.dry)
+	} else {
+		all, err = backup.Prune(ctx, c.archive, c.cluster, c.care.Keep, c.dry)
+	}
 	if c.format == "json" {
 		return errors.Join(encode(c.stdout, append([]backup.Fate{}, all...)), err)
 	}
@@ -68,7 +91,7 @@ func (c *call) prune(ctx context.Context) error {
 	if c.dry {
 		verb = "--dry-run: nothing was removed; would remove: "
 	}
-	_, err = fmt.Fprintln(c.stdout, verb+backup.PruneSummary(all))
+	_, err = fmt.Fprintln(c.stdout, verb+retention.Summary(all))
 	return err
 }
 
@@ -81,6 +104,9 @@ func showFates(to io.Writer, all []backup.Fate) {
 			what = "remove"
 		} else if f.Locked != "" {
 			why = f.Locked
+		}
+		if f.Damaged {
+			why += "; DAMAGED"
 		}
 		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", what, f.Name, f.Until.UTC().Format(time.RFC3339), bytesize.Text(f.Size),
 			strings.TrimPrefix(why+manifest.StaleText(f.Stale), "; "))

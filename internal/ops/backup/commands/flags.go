@@ -14,6 +14,7 @@ import (
 	"theseus/internal/cli/connflag"
 	"theseus/internal/cli/help"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/retention"
 )
 
 // group defines flags that belong together.
@@ -73,7 +74,7 @@ func (c *call) addTake(flags *pflag.FlagSet) {
 func (c *call) addRun(flags *pflag.FlagSet) {
 	flags.DurationVar(&c.fullEvery, "full-every", 6*time.Hour, "`DURATION` between full backups")
 	flags.DurationVar(&c.lag, "backup-lag", time.Second, "longest `DURATION` before a change is archived")
-	flags.Func("keep", "prune with this `POLICY` after each full backup; see 'theseus backup prune --help'", c.setKeep)
+	flags.Func("keep", "prune with this `POLICY`, or never with 'all'; see 'theseus backup prune --help'", c.setKeep)
 	flags.DurationVar(&c.care.VerifyEvery, "verify-every", 24*time.Hour,
 		"`DURATION` between verifications of the archive; 0 disables them")
 	flags.StringVar(&c.metricsURLs, "listen-metrics-urls", "", "serve /metrics and /health at `http://HOST:PORT`")
@@ -81,6 +82,7 @@ func (c *call) addRun(flags *pflag.FlagSet) {
 
 func (c *call) addPrune(flags *pflag.FlagSet) {
 	flags.Func("keep", "retention `POLICY`, such as hourly=48,daily=30,changes=7d", c.setKeep)
+	flags.BoolVar(&c.damaged, "damaged", false, "instead of a policy, remove the full backups that failed verification")
 	flags.BoolVar(&c.dry, "dry-run", false, "list what would be removed, and change nothing")
 }
 
@@ -130,7 +132,11 @@ func (c *call) addRestore(flags *pflag.FlagSet) {
 }
 
 func (c *call) setKeep(text string) (err error) {
-	c.care.Keep, err = backup.ParseKeep(text)
+	c.care.Keep = backup.Keep{}
+	c.keepAll = text == retention.All
+	if !c.keepAll {
+		c.care.Keep, err = retention.Parse(text)
+	}
 	return err
 }
 

@@ -158,7 +158,11 @@ func (c *call) check(verb string) error {
 		return errors.New("--v2-user and --v2-password-file must be used together")
 	case verb == "restore":
 		return c.checkRestore()
-	case verb == "prune" && c.care.Keep == (backup.Keep{}):
+	case verb == "run":
+		return c.readDefaultKeep()
+	case c.damaged && (c.keepAll || c.care.Keep != backup.Keep{}):
+		return errors.New("--damaged and --keep cannot be used together: run prune once with each")
+	case verb == "prune" && !c.damaged && c.care.Keep == (backup.Keep{}):
 		return errors.New("--keep is required: give a retention policy, such as hourly=48,daily=30,changes=7d")
 	case verb == "undelete" && c.all && (len(c.args) == 1 || c.prefix != ""):
 		return errors.New("--all cannot be combined with a KEY or --prefix")

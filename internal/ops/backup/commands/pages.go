@@ -46,6 +46,10 @@ It follows a cluster that changes: it reads the inventory, the certificates and 
 again, and falls back on the addresses in the member list. With --listen-metrics-urls, /health
 fails and gives the reason when it cannot archive.
 
+With --keep, it prunes at its start, after each full backup, and at least every six hours. Without
+--keep, the policy in THESEUS_BACKUP_DEFAULT_KEEP applies, but only to an archive that was begun with
+that variable set.
+
 Changes to users and roles are archived too: at once from Theseus, and within about 30 seconds from
 etcd 3.5 and later. With older etcd, only full backups have them.` + v2Help,
 		example: `theseus backup run -f inventory.yaml
@@ -154,12 +158,15 @@ cluster, or without an inventory the newest in the archive.`,
 		run:     (*call).verify,
 	},
 	{
-		use:   "prune (-f FILE | --archive LOCATION) --keep POLICY",
+		use:   "prune (-f FILE | --archive LOCATION) (--keep POLICY | --damaged)",
 		short: "remove old backups and changes",
 		long: `Removes what --keep does not cover. hourly=48,daily=30,changes=7d keeps the newest full backup of
 each of the last 48 hours and 30 days that have one (weekly= and monthly= work the same way, in UTC),
 and everything needed to restore any state of the last 7 days. It never removes the newest backup,
-the last verified backup, or objects that the store has locked.`,
+the last verified backup, or objects that the store has locked.
+
+A backup that failed verification does not count toward the policy. --damaged removes such backups,
+if there is a newer good one.`,
 		example: "theseus backup prune --archive /var/backups/etcd --keep hourly=48,daily=30,changes=7d --dry-run",
 		groups:  []group{(*call).addPrune},
 		hidden:  []string{"id", "encrypt-to"},

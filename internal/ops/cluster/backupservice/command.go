@@ -14,6 +14,7 @@ import (
 	"theseus/internal/advice"
 	"theseus/internal/lazy"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/retention"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/health"
@@ -58,7 +59,8 @@ func newJob(flags *pflag.FlagSet) frame.Job {
 	flags.StringVar(&j.binary, "binary", "", "install the program in `FILE` (default: this one)")
 	flags.StringVar(&j.archive, "archive", "", "make `LOCATION` the inventory's archive")
 	flags.StringVar(&j.given.EnvFile, "env-file", "", "give the service the NAME=VALUE lines in `FILE`, such as credentials")
-	flags.StringVar(&j.given.Keep, "keep", "", "prune with this `POLICY`; see 'theseus backup prune --help'")
+	flags.StringVar(&j.given.Keep, "keep", "", "prune with this `POLICY`, or never with 'all'; see 'theseus backup prune "+
+		"--help' (default for a new service with a new archive: "+retention.Default+")")
 	flags.StringVar(&j.given.MetricsURLs, "listen-metrics-urls", "", "serve metrics and health at `http://HOST:PORT`")
 	flags.BoolVar(&j.remove, "remove", false, "remove the service, and keep the archive")
 	return j
@@ -140,6 +142,9 @@ func (j *job) wanted(inv *inventory.Inventory) *inventory.BackupService {
 			s.EnvFile = j.given.EnvFile
 		case "keep":
 			s.Keep = j.given.Keep
+			if s.Keep == retention.All {
+				s.Keep = ""
+			}
 		case "listen-metrics-urls":
 			s.MetricsURLs = j.given.MetricsURLs
 		}
@@ -205,9 +210,7 @@ func (j *job) planInstall(ctx context.Context, env *frame.Env, p *frame.Plan, c 
 	if old != c.Archive && (unused == nil || env.Inventory.HasBucket()) {
 		p.Warnings = append(p.Warnings, "any earlier backups stay in "+old+", where only --archive finds them")
 	}
-	if c.New.Keep == "" {
-		p.Warnings = append(p.Warnings, "without --keep, nothing is ever removed from the archive")
-	}
+	j.planRetention(ctx, inv, p, c)
 	p.Add(frame.Step{Kind: kindInstall, Why: "install and start the unit " + UnitName(inv.Cluster), Recheck: true},
 		frame.Step{Kind: kindVerify, Why: "write a test key, and wait until the archive has it", Recheck: true})
 	return nil
@@ -228,7 +231,7 @@ func (j *job) service(
 		s.Dir, _ = backup.Dir(location) // the inventory has validated it
 	}
 	if from.Keep != "" {
-		if _, err := backup.ParseKeep(from.Keep); err != nil {
+		if _, err := retention.Parse(from.Keep); err != nil {
 			return nil, s, fmt.Errorf("--keep: %w", err)
 		}
 		s.Flags = append(s.Flags, "--keep="+from.Keep)

@@ -1,4 +1,4 @@
-package backup
+package retention
 
 import (
 	"fmt"
@@ -7,25 +7,41 @@ import (
 	"time"
 
 	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/segment"
 )
+
+var begin = time.Date(2026, 12, 1, 0, 30, 0, 0, time.UTC)
+
+func history(fulls, gap int) (all []manifest.Manifest, logs []*changelog.Log) {
+	for i := range fulls {
+		at, first := begin.Add(time.Duration(i)*6*time.Hour), int64(i*10+1)
+		l := &changelog.Log{Name: fmt.Sprint("l", i), Head: segment.Header{First: first, From: at}, Tail: segment.Header{Last: first + 9, Until: at.Add(6 * time.Hour)}}
+		if i > 0 && i != gap {
+			logs[i-1].Next = l
+		}
+		logs = append(logs, l)
+		all = append(all, manifest.Manifest{ID: fmt.Sprint("f", i), Taken: at.Add(time.Minute), Revision: first + 1, Log: l.Name, Witnesses: []manifest.Witness{{}}})
+	}
+	return all, logs
+}
+
+func logOf(logs []*changelog.Log, m *manifest.Manifest) *changelog.Log {
+	for _, l := range logs {
+		if l.Name == m.Log {
+			return l
+		}
+	}
+	return nil
+}
+
+func judge(k Keep, now time.Time, backups []manifest.Manifest, logs []*changelog.Log) []Fate {
+	return Judge(k, now, History{Backups: backups, Logs: logs, LogOf: logOf})
+}
 
 // TestJudge has a full backup every six hours, each with a log of its own that the next one
 // goes on from, and a gap.
 func TestJudge(t *testing.T) {
-	begin := time.Date(2026, 12, 1, 0, 30, 0, 0, time.UTC)
-	history := func(fulls, gap int) (all []Manifest, logs []*Log) {
-		for i := range fulls {
-			at, first := begin.Add(time.Duration(i)*6*time.Hour), int64(i*10+1)
-			l := &Log{Name: fmt.Sprint("l", i), Head: segment.Header{First: first, From: at}, Tail: segment.Header{Last: first + 9, Until: at.Add(6 * time.Hour)}}
-			if i > 0 && i != gap {
-				logs[i-1].Next = l
-			}
-			logs = append(logs, l)
-			all = append(all, Manifest{ID: fmt.Sprint("f", i), Taken: at.Add(time.Minute), Revision: first + 1, Log: l.Name, Witnesses: []Witness{{}}})
-		}
-		return all, logs
-	}
 	for _, c := range []struct {
 		keep       string
 		fulls, gap int
@@ -35,19 +51,19 @@ func TestJudge(t *testing.T) {
 		{"hourly=2,changes=1h", 9, 0, "f7 f8 l8"},
 		{"daily=2,changes=6h", 9, 0, "f7 f8 l7 l8"},                 // from 12 minutes before the window's begin on
 		{"daily=3,changes=1d", 12, 0, "f3 f7 f11 l7 l8 l9 l10 l11"}, // each day's newest, of which f7 is the base, too
-		{"monthly=1,changes=2d", 12, 0, "f3 f11 l3 l4 l5 l6 l7 l8 l9 l10 l11"},
-		{"monthly=1,changes=2d", 12, 6, "f3 f6 f11 l3 l4 l5 l6 l7 l8 l9 l10 l11"}, // a base on either side of the gap
+		{"monthly=1,changes=2d", 12, 0, "f3 f7 f11 l3 l4 l5 l6 l7 l8 l9 l10 l11"},
+		{"monthly=1,changes=2d", 12, 6, "f3 f5 f6 f7 f11 l3 l4 l5 l6 l7 l8 l9 l10 l11"}, // a base on either side of the gap
 		{"monthly=1,changes=6h", 12, 6, "f10 f11 l10 l11"},
 		{"weekly=2,changes=1h", 40, 0, "f23 f39 l39"}, // the first of December is a Tuesday
 		{"changes=4w", 12, 0, "f0 f11 l0 l1 l2 l3 l4 l5 l6 l7 l8 l9 l10 l11"},
 	} {
-		k, err := ParseKeep(c.keep)
+		k, err := Parse(c.keep)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var kept []string
 		fulls, logs := history(c.fulls, c.gap)
-		for _, f := range k.judge(begin.AddDate(1, 0, 0), fulls, logs) {
+		for _, f := range judge(k, begin.AddDate(1, 0, 0), fulls, logs) {
 			if !f.Gone() {
 				kept = append(kept, strings.TrimSuffix(f.Name, changelog.Suffix))
 			}
@@ -58,16 +74,16 @@ func TestJudge(t *testing.T) {
 	}
 	all, _ := history(5, 0)
 	all[3].Witnesses, all[4].Witnesses = nil, nil
-	if f := (Keep{}).judge(begin.AddDate(1, 0, 0), all, nil); f[2].Gone() || !f[3].Gone() || f[4].Gone() {
+	if f := judge(Keep{}, begin.AddDate(1, 0, 0), all, nil); f[2].Gone() || !f[3].Gone() || f[4].Gone() {
 		t.Errorf("the last proven one and the newest have to stay: %+v", f)
 	}
 	fulls, logs := history(12, 0)
 	logs[11].Tail.Until = begin.AddDate(12, 0, 0)
-	if f := (Keep{Changes: day}).judge(begin.Add(3*day), fulls, logs); f[7].Gone() || f[12+8].Gone() {
+	if f := judge(Keep{Changes: day}, begin.Add(3*day), fulls, logs); f[7].Gone() || f[12+8].Gone() {
 		t.Errorf("since a clock was wrong once, the changes of the last day are gone: %+v", f)
 	}
 	for _, bad := range []string{"", "7", "daily", "daily=0", "daily=x", "yearly=1", "changes=1m", "changes=xd", "daily=1,"} {
-		if _, err := ParseKeep(bad); err == nil {
+		if _, err := Parse(bad); err == nil {
 			t.Errorf("--keep %q was taken", bad)
 		}
 	}

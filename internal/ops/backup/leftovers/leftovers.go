@@ -1,0 +1,119 @@
+// Package leftovers bounds and removes the files that failed or killed backups leave in a directory.
+// Package scratch does that for temporary stores.
+package leftovers
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/vfs"
+)
+
+// The names of a snapshot that is no backup, after its ID.
+const (
+	PartSuffix       = ".db.part"     // being received or verified
+	UnverifiedSuffix = ".db.unproven" // failed verification
+)
+
+const (
+	// objectPrefix begins the name of an object that package archive is writing.
+	objectPrefix = ".part-"
+	// abandonedAfter is the time without a write after which a file that has no lock counts as abandoned.
+	abandonedAfter = time.Hour
+	// keepUnverified gives an operator time to look at the last snapshot that failed.
+	keepUnverified = 7 * 24 * time.Hour
+)
+
+// Hold protects a partial snapshot from Sweep until release is called or the process ends. Call it before the
+// first write. Where locks do not work, Sweep cannot get one either, and goes by the file's age.
+func Hold(path string) (release func()) {
+	f, err := lock(path)
+	if err != nil {
+		return func() {}
+	}
+	return func() { _ = f.Close() }
+}
+
+func lock(path string) (vfs.File, error) {
+	f, err := vfs.OS.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return nil, err
+	}
+	if err := vfs.OS.Lock(f); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// Sweep removes from an archive's directory the partial files of a cluster that nobody writes any more.
+func Sweep(dir, cluster string) error {
+	entries, err := os.ReadDir(dir)
+	errs := []error{unlessGone(err)}
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		name, _ := manifest.ParseName(e.Name())
+		if name.Cluster != cluster {
+			name.Suffix = ""
+		}
+		switch {
+		case e.IsDir() && name.Suffix == changelog.Suffix:
+			errs = append(errs, Sweep(path, cluster))
+		case e.Type().IsRegular() && partial(e.Name(), name.Suffix) && abandoned(path):
+			errs = append(errs, unlessGone(os.Remove(path)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func partial(name, suffix string) bool {
+	suffixes := []string{PartSuffix, manifest.Suffix + ".tmp", manifest.V2Suffix + ".tmp"}
+	return strings.HasPrefix(name, objectPrefix) || slices.Contains(suffixes, suffix)
+}
+
+func abandoned(path string) bool {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return false
+	}
+	if strings.HasSuffix(path, PartSuffix) && info.Size() > 0 {
+		f, err := lock(path)
+		if err == nil {
+			return f.Close() == nil
+		}
+		if errors.Is(err, vfs.ErrLocked) {
+			return false
+		}
+	}
+	return time.Since(info.ModTime()) > abandonedAfter
+}
+
+// TrimUnverified removes a cluster's unverified snapshots from a directory, except for the newest n of the last week.
+func TrimUnverified(dir, cluster string, n int) error {
+	entries, err := os.ReadDir(dir)
+	errs := []error{unlessGone(err)}
+	for _, e := range slices.Backward(entries) {
+		name, _ := manifest.ParseName(e.Name())
+		switch {
+		case name.Cluster != cluster || name.Suffix != UnverifiedSuffix:
+		case n > 0 && time.Since(name.Time) < keepUnverified:
+			n--
+		default:
+			errs = append(errs, unlessGone(os.Remove(filepath.Join(dir, e.Name()))))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func unlessGone(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
