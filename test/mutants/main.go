@@ -11,7 +11,7 @@
 //	Kill: go test ./mvcc -run TestTombstoneAtTheCompactedRevision
 //
 // There may be several Kill lines, and one failure is enough. Each Kill command must pass
-// without the patch.
+// without the patch. Only a failed test kills a mutant; a timeout or any other error does not.
 package main
 
 import (
@@ -34,6 +34,18 @@ const killTime = 10 * time.Minute
 
 // notBuilt matches the output of a test that did not compile, or could not build the program.
 var notBuilt = regexp.MustCompile(`\[(build|setup) failed\]|build theseus: `)
+
+// The output of a test that failed or crashed, and of one that go test ended.
+var (
+	testFailed = regexp.MustCompile(`(?m)^\s*--- FAIL: `)
+	crashed    = regexp.MustCompile(`(?m)^(panic|fatal error): (?s:.*)^FAIL\t`)
+	cutShort   = regexp.MustCompile(`(?m)^(panic: test timed out|fatal error: .*(out of|allocate) memory)`)
+)
+
+// showsFailure reports whether the output of a command that ended with an error shows a failed test.
+func showsFailure(out []byte) bool {
+	return testFailed.Match(out) || (crashed.Match(out) && !cutShort.Match(out))
+}
 
 func main() {
 	filter := flag.String("run", "", "only the mutants whose name matches this regular expression")
@@ -186,8 +198,8 @@ func copyFile(from, to string) error {
 
 // try brings one bug back in the copy and takes it out again. passing remembers the commands
 // that pass without a bug, because many mutants share one.
-func try(dir string, m mutant, passing map[string]bool) result {
-	r := result{mutant: m}
+func try(dir string, m mutant, passing map[string]bool) (r result) {
+	r.mutant = m
 	for _, kill := range m.kills {
 		if passing[kill] {
 			continue
@@ -214,9 +226,12 @@ func try(dir string, m mutant, passing map[string]bool) result {
 			r.err = fmt.Errorf("it does not compile: %s", tail(out))
 			return r
 		}
-		if err != nil {
-			r.by, r.took = kill, time.Since(start)
-			return r
+		switch {
+		case err == nil:
+		case showsFailure(out):
+			return result{mutant: m, by: kill, took: time.Since(start)}
+		default: // a later command may still kill it
+			r.err = fmt.Errorf("%s ended without a failed test: %w\n%s", kill, err, tail(out))
 		}
 	}
 	return r
@@ -234,6 +249,7 @@ func shell(dir, command string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), killTime)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", command)
+	cmd.WaitDelay = time.Second // a child that outlives the timeout keeps the output open
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "GOFLAGS="+strings.TrimSpace(os.Getenv("GOFLAGS")+" -buildvcs=false"))
 	if strings.HasPrefix(command, "go test ") {

@@ -83,6 +83,22 @@ func TestKilledAndSurvived(t *testing.T) {
 	}
 }
 
+func TestOnlyAFailedTestKills(t *testing.T) {
+	for out, want := range map[string]bool{
+		"--- FAIL: TestF (0.00s)\nFAIL\tm\t0.1s\n":           true,
+		"panic: index out of range\n\nFAIL\tm\t0.1s\n":       true,
+		"panic: test timed out after 1m0s\nFAIL\tm\t60s\n":   false,
+		"fatal error: runtime: out of memory\nFAIL\tm\t9s\n": false,
+		"signal: killed\nFAIL\tm\t9s\n":                      false,
+		"go: write: no space left on device\n":               false,
+		"":                                                   false,
+	} {
+		if got := showsFailure([]byte(out)); got != want {
+			t.Errorf("%q: got %v", out, got)
+		}
+	}
+}
+
 func errText(err error) string {
 	if err == nil {
 		return ""
