@@ -207,7 +207,7 @@ func health(c glance.Cluster) (out []Finding) {
 // problemWeights rank a certificate above the URL that fails because of it.
 var problemWeights = map[glance.ProblemKind]float64{
 	glance.CertificateProblem: unwell - 1, glance.URLProblem: unwell - 2, glance.CompactionProblem: unwell - 3,
-	glance.BackupProblem: filling,
+	glance.BackupProblem: filling, glance.DataProblem: unwell,
 }
 
 // quorum counts the voters, and those of them that answer.

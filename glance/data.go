@@ -2,6 +2,7 @@ package glance
 
 import (
 	"context"
+	"slices"
 
 	"theseus/internal/facts"
 	"theseus/internal/ops/lists"
@@ -12,6 +13,19 @@ const uncomparedMetric = "theseus_server_data_uncompared"
 
 // compareHashes is the advice when statuses do not settle whether the data differs.
 const compareHashes = "theseus upgrade check -f INVENTORY compares the members' hashes"
+
+// processes returns the members, and the other endpoints that respond under one of their IDs. Such an
+// endpoint may reach a copy of the member.
+func (s *scene) processes() []facts.Member {
+	all := slices.Clone(s.members)
+	for _, v := range s.views {
+		if Fine(v) && !slices.ContainsFunc(all, viewAt(v.Endpoint)) {
+			v.Name = v.Endpoint
+			all = append(all, v)
+		}
+	}
+	return all
+}
 
 // compare finds the members whose statuses show that their data differs.
 func (e *Eye) compare(ctx context.Context, members []facts.Member) samedata.Result {
@@ -27,7 +41,7 @@ func (e *Eye) compare(ctx context.Context, members []facts.Member) samedata.Resu
 // differences marks the members whose data differs, and warns of those for which that cannot be told.
 func (s *scene) differences(c *Cluster) {
 	warn := func(who, text, why string) {
-		p := Problem{Kind: dataProblem, Who: who, Text: text, Why: why, Next: compareHashes, Warning: true}
+		p := Problem{Kind: DataProblem, Who: who, Text: text, Why: why, Next: compareHashes, Warning: true}
 		c.Problems = append(c.Problems, p)
 	}
 	for i := range c.Members {
@@ -39,6 +53,14 @@ func (s *scene) differences(c *Cluster) {
 			m.Next = f.Advice()
 		} else if cause := s.reports[s.members[i].ID].uncompared; cause != "" {
 			warn(m.Name, "cannot compare its data with a quorum's", cause)
+		}
+	}
+	for _, f := range s.data.Different {
+		if !slices.ContainsFunc(c.Members, func(m Member) bool { return m.Name == f.Name }) {
+			c.Problems = append(c.Problems, Problem{
+				Kind: DataProblem, Who: theCluster, Text: "a second copy of a member runs at " + f.Name, Why: f.Why,
+				Next: "find out which of the two is the copy, and stop it or keep clients away from it",
+			})
 		}
 	}
 	for _, f := range s.data.Unknown {

@@ -138,7 +138,7 @@ func (e *Eye) look(ctx context.Context) Cluster {
 	var reading sync.WaitGroup
 	reading.Go(func() { s.archive = e.readArchive(ctx) })
 	took := e.discover(ctx, &s)
-	s.data = e.compare(ctx, s.members)
+	s.data = e.compare(ctx, s.processes())
 	s.survey = e.survey(ctx, &s)
 	reading.Wait()
 	e.remember(s.members)

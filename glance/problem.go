@@ -31,7 +31,7 @@ const (
 	BackupProblem      ProblemKind = "backup"
 	CompactionProblem  ProblemKind = "compaction"
 	ReplicationProblem ProblemKind = "replication"
-	dataProblem        ProblemKind = "data"
+	DataProblem        ProblemKind = "data"
 )
 
 // The values of Problem.Who that are not members.

@@ -6,7 +6,6 @@ package samedata
 
 import (
 	"fmt"
-	"slices"
 
 	"theseus/internal/facts"
 	"theseus/version"
@@ -26,7 +25,8 @@ const (
 type Evidence struct {
 	Name     string
 	Position Position
-	Members  []uint64 // the sorted IDs in its member list, if that is known to be current
+	ID       uint64       // of the member
+	Members  []facts.Peer // its member list, if that is known to be current
 	Hash     *facts.Hash
 	Keys     *int64 // their number, at the revision that all were asked to hash
 
@@ -59,9 +59,12 @@ func DropsTombstone(r facts.Release) bool {
 
 // Compare compares two copies. Unless they are the same, it also says why.
 func Compare(a, b Evidence) (_ Verdict, why string) {
-	switch {
-	case len(a.Members) > 0 && len(b.Members) > 0 && !slices.Equal(a.Members, b.Members):
-		return Different, fmt.Sprintf("%s lists the members %x, and %s lists %x", a.Name, a.Members, b.Name, b.Members)
+	switch lists := Lists(a.Members, b.Members); {
+	case lists == OtherMembers:
+		return Different, fmt.Sprintf("%s lists the members %s, and %s lists %s",
+			a.Name, ListText(a.Members), b.Name, ListText(b.Members))
+	case lists > SameList && a.ID != 0 && a.ID == b.ID:
+		return Different, fmt.Sprintf("%s and %s are two copies of member %x", a.Name, b.Name, a.ID)
 	case a.Position.lacks(b.Position), b.Position.lacks(a.Position):
 		return Different, fmt.Sprintf("%s is at revision %d and %s at %d, which lag does not explain",
 			a.Name, a.Position.Revision, b.Name, b.Position.Revision)

@@ -56,23 +56,29 @@ func decided(all []Finding) bool {
 // ahead of the indexes that it reports. Endpoints of another cluster are for the caller to find.
 func usable(views []facts.Member) (all []facts.Member) {
 	for _, v := range views {
-		excluded := slices.ContainsFunc(all, func(w facts.Member) bool { return w.ID == v.ID || w.ClusterID != v.ClusterID })
-		if facts.Fine(v) && !excluded {
+		excludes := func(w facts.Member) bool { return w.ClusterID != v.ClusterID || oneProcess(v, w) }
+		if facts.Fine(v) && !slices.ContainsFunc(all, excludes) {
 			all = append(all, v)
 		}
 	}
 	return all
 }
 
+// oneProcess reports whether two endpoints seem to reach the same member, and not a copy of it.
+func oneProcess(v, w facts.Member) bool {
+	both := []facts.Member{v, w}
+	return v.ID == w.ID && len(Judge(between(both, both)).Different) == 0
+}
+
 // between returns the evidence of two successive looks.
 func between(before, after []facts.Member) (all []Evidence) {
 	for _, now := range after {
-		e := Evidence{Name: now.Name}
+		e := Evidence{Name: now.Name, ID: now.ID}
 		// Behind a load balancer, an endpoint reaches another member each time.
 		if i := slices.IndexFunc(before, func(v facts.Member) bool { return v.ID == now.ID && v.Name == now.Name }); i >= 0 {
 			e.Position = position(before[i], now)
-			if ids := memberIDs(now); slices.Equal(ids, memberIDs(before[i])) {
-				e.Members = ids
+			if Lists(now.Sees, before[i].Sees) == SameList {
+				e.Members = now.Sees
 			}
 		}
 		all = append(all, e)
@@ -97,11 +103,3 @@ func position(before, now facts.Member) Position {
 }
 
 func before31(v version.Version) bool { return !v.IsZero() && v.Less(version.V3_1) }
-
-func memberIDs(v facts.Member) (ids []uint64) {
-	for _, p := range v.Sees {
-		ids = append(ids, p.ID)
-	}
-	slices.Sort(ids)
-	return ids
-}

@@ -38,8 +38,8 @@ func TestCompare(t *testing.T) {
 		"lag":                        {at(5, 20, 30), at(15, 20, 30), CannotTell},
 		"more than lag":              {at(5, 20, 30), at(16, 20, 30), Different},
 		"no position":                {Evidence{}, at(50, 1, 1), CannotTell},
-		"other members":              {Evidence{Members: []uint64{1}}, Evidence{Members: []uint64{1, 2}}, Different},
-		"no member list":             {Evidence{Members: []uint64{1}}, Evidence{}, CannotTell},
+		"other members":              {listing(1), listing(1, 2), Different},
+		"no member list":             {listing(1), Evidence{}, CannotTell},
 	} {
 		got, why := Compare(c.a, c.b)
 		reverse, _ := Compare(c.b, c.a)
@@ -148,6 +148,27 @@ func TestObserveUnderLoad(t *testing.T) {
 			if r := Observe(look(nil), look); named(r.Different) != want {
 				t.Fatalf("with %d missed writes: %+v", missed, r)
 			}
+		}
+	}
+}
+
+func listing(ids ...uint64) (e Evidence) {
+	for _, id := range ids {
+		e.Members = append(e.Members, facts.Peer{ID: id})
+	}
+	return e
+}
+
+func TestLists(t *testing.T) {
+	for want, other := range map[ListDifference][]facts.Peer{
+		ListUnknown:  nil,
+		SameList:     {{ID: 2, Name: "started"}, {ID: 1}},
+		OtherURLs:    {{ID: 1}, {ID: 2, Peers: []string{"moved"}}},
+		OtherRoles:   {{ID: 1, Learner: true}, {ID: 2, Peers: []string{"moved"}}},
+		OtherMembers: {{ID: 1}, {ID: 3}},
+	} {
+		if got := Lists(listing(1, 2).Members, other); got != want {
+			t.Errorf("%v: got %d, want %d", other, got, want)
 		}
 	}
 }

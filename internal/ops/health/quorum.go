@@ -3,9 +3,9 @@ package health
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"theseus/internal/facts"
+	"theseus/internal/samedata"
 	"theseus/version"
 )
 
@@ -38,8 +38,9 @@ func judge(views []View, excuse func(name string) bool, target uint64) (g gated)
 			g.never = append(g.never, fmt.Sprintf("%s belongs to cluster %x and %s to %x: the inventory mixes two clusters", v.Name, v.ClusterID, first.Name, first.ClusterID))
 		} else if v.Leader != first.Leader {
 			g.wait = append(g.wait, fmt.Sprintf("%s reports leader %x, %s reports leader %x", v.Name, v.Leader, first.Name, first.Leader))
-		} else if a, b := membership(v), membership(first); a != b && !listless(v) {
-			g.wait = append(g.wait, fmt.Sprintf("%s has member list %s, %s has %s", v.Name, a, first.Name, b))
+		} else if listsDiffer(v, first) && !listless(v) {
+			g.wait = append(g.wait, fmt.Sprintf("%s has member list %s, %s has %s",
+				v.Name, samedata.ListText(v.Sees), first.Name, samedata.ListText(first.Sees)))
 		}
 	}
 	g.lag = len(g.wait) == 0
@@ -50,6 +51,11 @@ func judge(views []View, excuse func(name string) bool, target uint64) (g gated)
 	}
 	g.lag = g.lag && len(g.wait) > 0
 	return g
+}
+
+// listsDiffer reports whether two members disagree on who votes, or only one of them has returned a list.
+func listsDiffer(v, w View) bool {
+	return len(v.Sees) != len(w.Sees) || samedata.Lists(v.Sees, w.Sees) >= samedata.OtherRoles
 }
 
 // activeAlarms describes each alarm that any member reports.
@@ -63,19 +69,6 @@ func activeAlarms(views []View) (all []string) {
 		}
 	}
 	return all
-}
-
-func membership(v View) string {
-	var all []string
-	for _, p := range v.Sees {
-		kind := ""
-		if p.Learner {
-			kind = " learner"
-		}
-		all = append(all, fmt.Sprintf("%x%s", p.ID, kind))
-	}
-	slices.Sort(all)
-	return "[" + strings.Join(all, " ") + "]"
 }
 
 // Named returns the view of one member.

@@ -10,6 +10,7 @@ import (
 	"theseus/internal/hexid"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/lists"
+	"theseus/internal/samedata"
 )
 
 // Finding is a rule that does not hold, for a command that lists them all.
@@ -60,7 +61,7 @@ func (most Majority) Disagreements(views []facts.Member) (all []Finding) {
 			all = append(all, f)
 		case !listed && len(most.List) > 0:
 			add(finding.Zombie, "is running, but is missing from the member list of most members")
-		case len(v.Sees) > 0 && !alike(v.Sees, most.List):
+		case samedata.Lists(v.Sees, most.List) > samedata.SameList:
 			add(finding.MembershipDiffers,
 				"its member list is "+listText(v.Sees)+"; most members have "+listText(most.List))
 		}
@@ -96,13 +97,6 @@ func Answering(views []facts.Member) []facts.Member {
 // NameOf returns the name of the first view with an ID, or "".
 func NameOf(views []facts.Member, id uint64) string {
 	return lists.First(views, func(v facts.Member) bool { return v.ID == id && id != 0 }).Name
-}
-
-// alike compares memberships but for the client URLs, which an unstarted one has not.
-func alike(a, b []facts.Peer) bool {
-	return slices.EqualFunc(a, b, func(x, y facts.Peer) bool {
-		return x.ID == y.ID && x.Learner == y.Learner && slices.Equal(x.Peers, y.Peers)
-	})
 }
 
 func listText(ps []facts.Peer) string {
