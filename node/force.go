@@ -21,6 +21,9 @@ type Force struct {
 	Join, Promote []byte
 	// Update is the JSON that gives this member new peer URLs; nil keeps the old ones.
 	Update []byte
+	// TermGap is added to the term before the new entries are appended. In the log's own term, Raft could
+	// not tell them from those that the other members have at the same indexes.
+	TermGap uint64
 }
 
 // ForceNewCluster makes a cluster of one member out of what the log held (interop
@@ -42,6 +45,12 @@ func ForceNewCluster(w *wal.WAL, c *wal.Contents, s *raftpb.Snapshot, f Force) e
 		return err
 	}
 	changes := forced(f, voters, all)
+	if len(changes) > 0 && f.TermGap > 0 {
+		c.State = raftpb.HardState{Term: c.State.Term + f.TermGap, Commit: commit}
+		if err := w.Save(c.State, nil); err != nil { // first, so that a crash leaves no entry above the term
+			return fmt.Errorf("save to the write-ahead log: %w", err)
+		}
+	}
 	added := make([]raftpb.Entry, 0, len(changes))
 	for _, cc := range changes {
 		data, err := cc.Marshal()

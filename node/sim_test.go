@@ -86,6 +86,7 @@ type simMember struct {
 	close  func()
 
 	onStart func(*Options) // may be nil
+	onFatal func(error)    // if nil, an error of Step fails the test
 
 	appends []diskJob
 	feeds   []feedJob
@@ -382,10 +383,14 @@ func (s *sim) deliver(i int) {
 		ok = !to.broken(err)
 	}
 	if ok {
-		if err := to.core.Step(p.m); err != nil {
+		switch err := to.core.Step(p.m); {
+		case err == nil:
+			to.work()
+		case to.onFatal != nil:
+			to.onFatal(err)
+		default:
 			s.t.Fatalf("member %d: %v", to.id, err)
 		}
-		to.work()
 	}
 	if p.db != nil && from.up {
 		from.core.ReportSnapshot(p.m.To, ok)

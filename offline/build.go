@@ -41,6 +41,8 @@ type restoring struct {
 	etcd2 bool
 	// hadPeers is true if the snapshot is of a cluster with several members.
 	hadPeers bool
+	// parent is the last entry that the snapshot has applied.
+	parent timeline.Position
 }
 
 // build makes the member folder and the log. The order does not matter: nobody sees
@@ -77,6 +79,7 @@ func (r *restoring) build() error {
 	}
 	term := timeline.StartTerm(r.flags.term, time.Now())
 	record := timeline.NewRecord(r.plan.clusterID, s.Metadata.ConfState.Voters, term)
+	record.Parent.Last = r.parent
 	if err := timeline.Write(r.fs, r.place.memberWork(), record); err != nil {
 		return err
 	}
@@ -204,7 +207,11 @@ func (r *restoring) writeDB(path string) (v2 []byte, err error) {
 	cluster, _ := version.Parse(string(b.Get(member.BucketCluster, []byte("clusterVersion"))))
 	r.etcd2 = cluster.V2Only()
 	if stored := b.Get(bucketMeta, keyTerm); len(stored) == 8 {
-		r.flags.term = max(r.flags.term, binary.BigEndian.Uint64(stored))
+		r.parent.Term = binary.BigEndian.Uint64(stored)
+		r.flags.term = max(r.flags.term, r.parent.Term)
+	}
+	if stored := b.Get(bucketMeta, keyIndex); len(stored) == 8 {
+		r.parent.Index = binary.BigEndian.Uint64(stored)
 	}
 	if r.flags.change != nil {
 		if err := r.flags.change(b); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/hexid"
+	"theseus/internal/memberurl"
 	"theseus/internal/vfs"
 	"theseus/machine"
 	"theseus/member"
@@ -135,17 +136,49 @@ func (o *Opener) checkOwner(ctx context.Context, x *Opened) error {
 	return nil
 }
 
+// checkCopy refuses a copy of a member that runs at its own peer URL. The copy would take over the original's
+// streams and acknowledge entries in its name, and the original would then stop because it lacks them.
+func (o *Opener) checkCopy(ctx context.Context, x *Opened) error {
+	self := indexOf(x.Logged, x.Self)
+	if o.ForceNewCluster || self < 0 || len(x.Logged) == 1 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, unbornTimeout)
+	defer cancel()
+	for _, url := range x.Logged[self].PeerURLs {
+		if !memberurl.Contains(o.PeerURLs, url) && o.runsAt(ctx, x, url) {
+			return fmt.Errorf("data directory %s is a copy of member %s, which is running at %s: nothing was changed; "+
+				"give this member its own directory with --data-dir, or stop the original if you are moving it",
+				o.DataDir, hexid.Text(x.Self), url)
+		}
+	}
+	return nil
+}
+
+// runsAt reports whether another process runs as this member at url. etcd does not say which member it is.
+func (o *Opener) runsAt(ctx context.Context, x *Opened, url string) bool {
+	b, ours, err := o.Client.GetBirth(ctx, url)
+	if err != nil || ours {
+		return b.State == peer.BirthBorn && b.MemberID == x.Self && b.ClusterID == x.ID
+	}
+	members, cluster, err := o.GetMembers(ctx, url)
+	return err == nil && cluster == x.ID && runsElsewhere(x.Self, map[string]sighting{url: {members: members}})
+}
+
 // checkHistory refuses to go among members that have begun a second history: a leader
 // that a quorum follows has everything that was ever committed, so one that stays behind
 // what this member knows as committed leads another history. Members of etcd do not tell.
+//
+// It is for histories without an identity: peers that were bootstrapped again or put back to an older
+// copy, and restored ones that run release 0.5.0 or older. All others are left to the timeline.Guard.
 func (o *Opener) checkHistory(ctx context.Context, x *Opened) error {
 	voters, commit := member.Voters(x.Machine.Members().Members()), x.Committed
-	if o.ForceNewCluster || len(voters) < 3 {
+	if o.ForceNewCluster || x.History.Fresh || len(voters) < 3 {
 		return nil
 	}
 	timeout := historyTimeout
 	for start := time.Now(); ; time.Sleep(askPause) {
-		at, leader, open := o.historyOf(ctx, x.ID, member.Except(voters, x.Self), len(voters)/2+1, timeout)
+		at, leader, open := o.historyOf(ctx, x, member.Except(voters, x.Self), len(voters)/2+1, timeout)
 		late := time.Since(start)
 		switch {
 		case leader == 0 && (!open || late > historyUndecided):
@@ -196,8 +229,8 @@ func (o *Opener) checkKnown(ctx context.Context, x *Opened, leader uint64) error
 // historyOf returns the leader that a quorum of these members follows, and the highest
 // index that one of them has committed; 0 if there is no such leader. It is open then
 // whether there will be one, if a quorum is there, or may be: who does not answer in time
-// may be slow.
-func (o *Opener) historyOf(ctx context.Context, cluster uint64, all []member.Member, quorum int, timeout time.Duration) (commit, leader uint64, open bool) {
+// may be slow. If the identity of each one shows another history, there is nothing to find out.
+func (o *Opener) historyOf(ctx context.Context, x *Opened, all []member.Member, quorum int, timeout time.Duration) (commit, leader uint64, open bool) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var mu sync.Mutex
@@ -212,15 +245,22 @@ func (o *Opener) historyOf(ctx context.Context, cluster uint64, all []member.Mem
 				switch {
 				case err != nil && ctx.Err() != nil:
 					silent[m.ID] = true
-				case err == nil && known && b.MemberID == m.ID && b.ClusterID == cluster:
+				case err == nil && known && b.MemberID == m.ID && b.ClusterID == x.ID:
 					births[m.ID] = b
 				}
 			})
 		}
 	}
 	wg.Wait()
-	for id := range births {
+	identified := 0
+	for id, b := range births {
 		delete(silent, id)
+		if x.History.Differs(b.History) {
+			identified++
+		}
+	}
+	if identified == len(births)+len(silent) {
+		return 0, 0, false
 	}
 	open = len(births)+len(silent) >= quorum
 	following := 0

@@ -20,6 +20,7 @@ import (
 
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
+	"theseus/internal/timeline"
 	"theseus/internal/vfs"
 	"theseus/internal/wait"
 	"theseus/member"
@@ -213,6 +214,7 @@ func (o *Opener) probeOnce(ctx context.Context, url string, cluster uint64) (sig
 func (o *Opener) force(x *Opened) error {
 	self := member.Member{ID: x.Self, PeerURLs: o.PeerURLs}
 	f := node.Force{Self: x.Self, Applied: x.Machine.Applied().Index, Join: member.Context(self, false), Promote: member.Context(self, true)}
+	f.TermGap = timeline.ForceMargin
 	committed := x.loggedMembers(x.Committed)
 	if i := indexOf(committed, x.Self); i >= 0 && !slices.Equal(slices.Sorted(slices.Values(committed[i].PeerURLs)), o.PeerURLs) {
 		fields := []zap.Field{zap.Strings("known-peer-urls", committed[i].PeerURLs), zap.Strings("peer-urls", o.PeerURLs)}
@@ -228,6 +230,7 @@ func (o *Opener) force(x *Opened) error {
 	}
 	x.Committed, x.Logged = x.Contents.State.Commit, []member.Member{self}
 	x.Dropped = member.IDs(member.Except(committed, x.Self))
+	o.forkHistory(x)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/fnv"
+	"math/rand/v2"
 	"path/filepath"
 	"reflect"
 	"time"
@@ -41,6 +42,25 @@ func (o *Opener) resumeHistory(x *Opened) error {
 		return nil
 	}
 	return timeline.Write(o.FS, dir, x.History.Record)
+}
+
+// forkHistory begins the history of a forced start, whose entries are in the log.
+func (o *Opener) forkHistory(x *Opened) {
+	parent := x.History.Record.ID
+	commit := timeline.Position{Index: x.Committed, Term: x.Contents.State.Term}
+	x.History = x.History.Forced(timeline.Fork{ID: rand.Uint64(), Cluster: x.ID, Dropped: x.Dropped, Commit: commit})
+	if x.History.Record.ID != parent {
+		o.SaveHistory(x.History.Record)
+	}
+}
+
+// SaveHistory stores the record of a history that the member has entered. A failure is only logged,
+// because the terms in the log tell the histories apart too.
+func (o *Opener) SaveHistory(r timeline.Record) {
+	o.Logger.Info("this member has entered a new history", zap.Reflect("history", r))
+	if err := timeline.Write(o.FS, o.memberDir(), r); err != nil {
+		o.Logger.Warn("cannot write the history record", zap.Error(err))
+	}
 }
 
 func (s *Self) memberDir() string { return filepath.Join(s.DataDir, "member") }

@@ -101,6 +101,9 @@ func (o *Opener) Open(ctx context.Context, in *Cluster) (*Opened, error) {
 		x.close()
 		return nil, err
 	}
+	if x.Joining {
+		x.History = timeline.Joining(x.ID)
+	}
 	return x, nil
 }
 

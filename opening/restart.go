@@ -79,6 +79,12 @@ func (o *Opener) restart(ctx context.Context, x *Opened) (err error) {
 	if err := o.checkOwner(ctx, x); err != nil {
 		return err
 	}
+	if err := o.checkCopy(ctx, x); err != nil {
+		return err
+	}
+	if err := o.resumeHistory(x); err != nil {
+		return err
+	}
 	if err := o.checkHistory(ctx, x); err != nil {
 		return err
 	}
@@ -87,9 +93,6 @@ func (o *Opener) restart(ctx context.Context, x *Opened) (err error) {
 	}
 	o.setAsideUnrecorded(x, records)
 	o.settleConfiguration(x)
-	if err := o.resumeHistory(x); err != nil {
-		return err
-	}
 	return o.goOn(ctx, x)
 }
 

@@ -96,7 +96,8 @@ func (s *Self) hasUnusedLog() bool { return s.separateWALDir() && wal.Exists(s.F
 
 // followsEarlierRestore decides about a log that begins as this restore's does. With the same flags,
 // an earlier restore wrote the same bytes, and a member that crashed before its first flush has later
-// entries too. Only the times of the files tell these apart.
+// entries too. Only the times of the files tell these apart. The history record cannot: etcdutl writes
+// none, and etcd runs on the directory without updating it.
 func (o *Opener) followsEarlierRestore(shot *raftpb.Snapshot) bool {
 	at := shot.Metadata
 	contents, err := wal.Read(o.WALDir, wal.Snapshot{Index: at.Index, Term: at.Term}, o.walOptions())

@@ -41,6 +41,8 @@ type Birth struct {
 	// Opening says that a member that calls itself lost has its data, and is only not open
 	// yet: nobody may found a cluster beside it.
 	Opening bool `json:"opening,omitempty"`
+	// History identifies the history of a member that runs. It is opaque, and empty up to release 0.5.0.
+	History string `json:"history,omitempty"`
 }
 
 // ServeBirth answers PathBirth.

@@ -20,13 +20,17 @@ func (t *Transport) markLine(to uint64) string {
 	return "\r\n" + headerHistory + ": " + t.o.History.Mark(to)
 }
 
-// meet returns an error if a peer's headers show another history. A removed member passes, so that
+// meet returns an error if a peer's headers show another history. A removed member usually passes, so that
 // it learns of its removal.
 func (t *Transport) meet(from uint64, h http.Header) error {
-	if t.o.History == nil || t.o.Handler.IsRemoved(from) {
+	if t.o.History == nil {
 		return nil
 	}
-	if err := t.o.History.Meet(from, h.Get(headerHistory)); err != nil {
+	meet := t.o.History.Meet
+	if t.o.Handler.IsRemoved(from) {
+		meet = t.o.History.MeetRemoved
+	}
+	if err := meet(from, h.Get(headerHistory)); err != nil {
 		return fmt.Errorf("history mismatch of members %s and %s: %w", hexid.Text(t.o.ID), hexid.Text(from), err)
 	}
 	return nil
@@ -40,6 +44,14 @@ func (t *Transport) maySend(m *raftpb.Message) bool {
 func (c *Client) foreign(url string) bool {
 	p := c.peerAt(url)
 	return p != nil && p.t.o.History != nil && p.t.o.History.Foreign(p.id) != nil
+}
+
+// mark returns headerHistory for a request that is addressed to nobody, or "" before the member runs.
+func (c *Client) mark() string {
+	if c.transport == nil || c.transport.o.History == nil {
+		return ""
+	}
+	return c.transport.o.History.Mark(0)
 }
 
 // URLOf returns the URL at which the transport reaches a member, or "" if it knows none.

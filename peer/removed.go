@@ -14,7 +14,7 @@ import (
 // Every etcd release refuses a stream to a removed member with 410 Gone, before it checks whom
 // the request is addressed to. The request is addressed to nobody, so it never opens a stream.
 func (c *Client) IsRemoved(ctx context.Context, url string, cluster, id uint64, own version.Version) (bool, error) {
-	resp, err := c.send(ctx, http.MethodGet, url, messageStream.path+hexid.Text(id), nil,
+	resp, err := c.send(ctx, http.MethodGet, url, messageStream.path+hexid.Text(id), nil, headerHistory, c.mark(),
 		"X-Etcd-Cluster-ID", hexid.Text(cluster), "X-Server-From", hexid.Text(id), "X-Server-Version", own.String(), "X-Raft-To", "0")
 	if err != nil {
 		return false, err

@@ -190,5 +190,6 @@ func (s *Server) birth() peer.Birth {
 	return peer.Birth{
 		State: peer.BirthBorn, Name: s.o.Name, MemberID: s.id, ClusterID: s.clusterID,
 		Leader: s.Leader(), Commit: s.node.Commit(), Applied: s.state.Applied.Current(), Revision: s.Revision(),
+		History: s.history.Mark(0),
 	}
 }

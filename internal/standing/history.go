@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -50,20 +49,14 @@ func (g Guarded) AskPublished(peer uint64) (ids []uint64, err error) {
 	return ids, err
 }
 
-// Save implements timeline.Member. After a failure, the next start takes the origin from the log.
-func (g Guarded) Save(r timeline.Record) {
-	log := g.Opener.Logger
-	log.Info("the restored cluster has begun a new history", zap.Stringer("source", r.Source),
-		zap.Int64("revision", r.Revision), zap.Uint64("term", r.Origin.Term))
-	if err := timeline.Write(g.Opener.FS, filepath.Join(g.Opener.DataDir, "member"), r); err != nil {
-		log.Warn("cannot write the history record", zap.Error(err))
-	}
-}
+// Save implements timeline.Member.
+func (g Guarded) Save(r timeline.Record) { g.Opener.SaveHistory(r) }
 
 // Refused implements timeline.Member.
 func (g Guarded) Refused(peer uint64, why error) {
 	g.Opener.Logger.Warn("this member and a peer have different histories, and exchange no Raft messages",
-		hexid.Field("remote-peer-id", peer), zap.Error(why))
+		hexid.Field("remote-peer-id", peer), zap.Error(why), zap.String("next",
+			"decide which history to keep, then run `theseus cluster replace NAME` for the members that have the other one"))
 }
 
 // outside returns why the member must not serve if its peers are of another history, and otherwise nil.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -41,9 +42,12 @@ type Guard struct {
 	member Member
 	start  Start
 	begun  chan struct{}
+	// joining is set until the member's first leader sends it entries or a snapshot.
+	joining atomic.Bool
 
 	mu             sync.Mutex // guards what follows
 	fresh          bool
+	descent        Descent
 	origin, commit Position
 	peers          map[uint64]*contact
 }
@@ -55,6 +59,7 @@ type contact struct {
 	denied   time.Time // when asking it last failed to admit it
 	why      error     // the proof that its history differs, or nil
 	proven   time.Time
+	mark     Mark // of its latest connection
 }
 
 // NewGuard returns the guard of a member that is starting.
@@ -62,7 +67,9 @@ func NewGuard(self uint64, start Start, member Member) *Guard {
 	g := &Guard{
 		self: self, member: member, start: start, begun: make(chan struct{}),
 		fresh: start.Fresh, origin: start.Record.Origin, commit: start.Commit, peers: map[uint64]*contact{},
+		descent: start.Record.Descent,
 	}
+	g.joining.Store(start.joining)
 	if !start.Fresh {
 		close(g.begun)
 	}
@@ -121,7 +128,7 @@ func (g *Guard) mark(peer uint64) Mark {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return Mark{
-		Source: g.start.Record.Source, Origin: g.origin, Commit: g.commit,
+		Descent: g.descent, Source: g.start.Record.Source, Origin: g.origin, Commit: g.commit,
 		Fresh: g.fresh, Bootstrapped: g.start.Bootstrapped, Knows: knows, Replaying: replaying,
 	}
 }
@@ -141,10 +148,38 @@ func (g *Guard) Meet(peer uint64, text string) error {
 	err := compare(g.mark(peer), theirs)
 	g.update(peer, func(c *contact) {
 		c.marked = true
+		c.mark = theirs
 		c.admitted = err == nil
 	})
 	g.conclude(peer, err)
 	return err
+}
+
+// MeetRemoved is Meet for a peer that this history has removed. That one may be told so, and then stops, unless
+// a forced start has removed this member from its history too. Then neither descends from the other.
+func (g *Guard) MeetRemoved(peer uint64, text string) error {
+	if theirs, marked := decodeMark(text); !marked || !theirs.dropped(g.self) {
+		return nil
+	}
+	g.conclude(peer, errDropped)
+	return errDropped
+}
+
+// adopt gives a member that joins the identity of the leader whose log it takes.
+func (g *Guard) adopt(m *raftpb.Message) {
+	carriesLog := m.Type == raftpb.MsgApp || m.Type == raftpb.MsgSnap
+	if !carriesLog || m.To != g.self || !g.joining.Swap(false) {
+		return
+	}
+	leader := g.contact(m.From).mark
+	if !leader.Origin.known() {
+		return
+	}
+	g.mu.Lock()
+	g.descent = leader.Descent
+	g.origin = leader.Origin
+	g.mu.Unlock()
+	g.member.Save(Record{Descent: leader.Descent, Cluster: g.start.Record.Cluster, Origin: leader.Origin})
 }
 
 // MaySend reports whether a message may go to a peer. One that is in doubt must speak first, as it does
@@ -155,6 +190,9 @@ func (g *Guard) MaySend(peer uint64) bool {
 
 // MayReceive reports whether Raft may have a message. It can block while it asks the sender a question.
 func (g *Guard) MayReceive(m *raftpb.Message) bool {
+	if g.joining.Load() {
+		g.adopt(m)
+	}
 	if !g.doubts(m.From) {
 		return true
 	}

@@ -17,32 +17,29 @@ const FileName = "theseus-history.json"
 
 const recordFormat = 1
 
-// Record is the identity of a history that a restore began (docs/format/datadir.md).
-// It is zero for a member that was not restored.
+// Record is the identity of a member's history (docs/format/datadir.md). It is zero in that of a bootstrap.
 type Record struct {
+	Descent
 	Cluster hexid.ID `json:"cluster_id"`
-	// Members are those of the restore. The restored log has one entry for each.
-	Members []hexid.ID `json:"member_ids"`
-	// Term is the Raft term in which Theseus starts the member.
-	Term uint64 `json:"term"`
-	// Source is a digest of the restored data, and Revision the point where the history left its parent.
-	// The first start sets them.
-	Source   hexid.ID `json:"source,omitzero"`
-	Revision int64    `json:"revision,omitzero"`
-	// Origin is the first entry after the restore that the member knows to be committed.
+	// Origin is the first entry of this history that the member knows to be committed.
 	Origin Position `json:"origin,omitzero"`
+
+	// The rest is set only on a member that was itself restored from a snapshot.
+
+	// Members are those of the restore. The restored log has one entry for each.
+	Members []hexid.ID `json:"member_ids,omitempty"`
+	// Term is the Raft term in which Theseus starts the member.
+	Term uint64 `json:"term,omitzero"`
+	// Source is a digest of the restored data. The first start sets it.
+	Source hexid.ID `json:"source,omitzero"`
 }
 
 // NewRecord returns the record of a member that has just been restored.
 func NewRecord(cluster uint64, members []uint64, term uint64) Record {
-	r := Record{Cluster: hexid.ID(cluster), Term: term}
-	for _, id := range members {
-		r.Members = append(r.Members, hexid.ID(id))
-	}
-	return r
+	return Record{Descent: Descent{Cause: Restore}, Cluster: hexid.ID(cluster), Members: hexIDs(members), Term: term}
 }
 
-// Restored reports whether r is the record of a restore.
+// Restored reports whether the member was restored from a snapshot.
 func (r Record) Restored() bool { return len(r.Members) > 0 }
 
 // envelope is the content of the file.
@@ -74,10 +71,11 @@ func Read(fs vfs.FS, memberDir string) (Record, error) {
 	if err != nil {
 		return Record{}, err
 	}
-	return decodeRecord(b)
+	return Decode(b)
 }
 
-func decodeRecord(b []byte) (Record, error) {
+// Decode reads the content of a record's file.
+func Decode(b []byte) (Record, error) {
 	var e envelope
 	var r Record
 	intact := json.Unmarshal(b, &e) == nil && e.Checksum == hexid.ID(crc32c.Checksum(e.History))

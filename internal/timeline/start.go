@@ -22,12 +22,14 @@ type Storage struct {
 	Digest func() (uint64, error)
 }
 
-// Start is the history that a member starts in. The zero value is that of a member that joins a cluster.
+// Start is the history that a member starts in.
 type Start struct {
 	Record Record
 	// These are as in a Mark.
 	Commit              Position
 	Fresh, Bootstrapped bool
+
+	joining bool
 }
 
 // Resume works out the history of a data directory, whichever tool has restored it. The caller stores
@@ -35,7 +37,8 @@ type Start struct {
 func Resume(s Storage, now time.Time) (Start, error) {
 	at := Start{Record: s.Record, Commit: s.position(s.State.Commit)}
 	r := &at.Record
-	if uint64(r.Cluster) != s.Cluster || r.Origin.Contradicts(at.Commit) {
+	beforeOrigin := !r.Restored() && at.Commit.Index < r.Origin.Index
+	if uint64(r.Cluster) != s.Cluster || beforeOrigin || r.Origin.Contradicts(at.Commit) {
 		*r = Record{} // the data was replaced around the file
 	}
 	at.Fresh = s.fresh(*r)
@@ -46,17 +49,21 @@ func Resume(s Storage, now time.Time) (Start, error) {
 			return Start{}, err
 		}
 		term := r.Term
+		last := r.Parent.Last
 		if !r.Restored() || r.Origin.known() {
 			term = StartTerm(r.Origin.Term, now)
+			last = Position{}
 		}
 		*r = NewRecord(s.Cluster, s.Snapshot.ConfState.Voters, term)
 		r.Source = hexid.ID(source)
-		r.Revision = s.Revision
+		r.ID = r.Source
+		r.Parent = Parent{Last: last, Revision: s.Revision}
 	case !r.Restored():
 		at.Bootstrapped = s.Snapshot.Index == 0 && len(s.Entries) > 0
 	case !r.Origin.known():
 		// Another program has run on the directory, and may have taken it into any history.
 		r.Source = 0
+		r.ID = 0
 		r.Origin = s.position(min(s.Snapshot.Index+1, s.State.Commit))
 	}
 	return at, nil
@@ -70,6 +77,12 @@ func (s Start) Raise(state raftpb.HardState) raftpb.HardState {
 		return state
 	}
 	return raftpb.HardState{Term: s.Record.Term, Commit: state.Commit}
+}
+
+// Differs reports whether a peer's mark shows an identity that the member's Guard will refuse.
+func (s Start) Differs(text string) bool {
+	theirs, marked := decodeMark(text)
+	return marked && theirs.Origin.Contradicts(s.Commit)
 }
 
 // fresh reports whether the directory was restored, and has applied nothing since.

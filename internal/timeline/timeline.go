@@ -19,6 +19,9 @@ const (
 	RestoreTerm = 1
 	// TermMargin covers the elections after the last known term, where the clock does not.
 	TermMargin = 1000
+	// ForceMargin is what a forced start adds to the term, to get past the elections that the member has missed.
+	// It is small, so that a later restore or recovery of the other members still gets a higher one.
+	ForceMargin = 100
 )
 
 // ClockTerm returns the seconds since 2026 began. That grows faster than elections raise a term, so it
@@ -58,7 +61,8 @@ func (p Position) Contradicts(q Position) bool {
 
 // Mark is what a member tells one peer about its history.
 type Mark struct {
-	// Source and Origin are those of its Record, if it has one.
+	// Descent, Source and Origin are those of its Record, if it has one.
+	Descent
 	Source hexid.ID `json:"source,omitzero"`
 	Origin Position `json:"origin,omitzero"`
 	// Commit is a recent committed entry.
@@ -77,7 +81,7 @@ type Mark struct {
 const maxMarkBytes = 4096
 
 func (m Mark) encode() string {
-	b, _ := json.Marshal(m) // numbers and booleans cannot fail
+	b, _ := json.Marshal(m) // these types cannot fail
 	return string(b)
 }
 
@@ -92,6 +96,8 @@ var (
 	errRestored  = errors.New("one was restored from a snapshot, and the other has data from before that restore")
 	errSnapshots = errors.New("they were restored from different snapshots")
 	errEmpty     = errors.New("one was restored from a snapshot, and the other was not")
+	errForks     = errors.New("they come from different recoveries or starts with --force-new-cluster")
+	errDropped   = errors.New("the peer's cluster was started with --force-new-cluster, which removed this member")
 	errUndecided = errors.New("one of them is still replaying its log")
 )
 
@@ -119,6 +125,8 @@ func objection(a, b Mark) error {
 		return errEmpty
 	case a.Origin.Contradicts(b.Origin), a.Origin.Contradicts(b.Commit), a.Commit.Contradicts(b.Commit):
 		return errLogs
+	case a.unique() && b.unique() && a.ID != b.ID:
+		return errForks
 	}
 	return nil
 }

@@ -11,12 +11,14 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"theseus/internal/hexid"
 	"theseus/internal/vfs"
 )
 
 func TestCompare(t *testing.T) {
 	fresh := Mark{Source: 1, Fresh: true, Commit: Position{3, 1}}
 	running := Mark{Source: 1, Origin: Position{4, 5000}, Commit: Position{900, 5001}}
+	forced := func(id hexid.ID) Mark { return Mark{Descent: Descent{ID: id, Cause: Force}} }
 	old := Mark{Commit: Position{70, 3}, Knows: true}
 	for name, c := range map[string]struct {
 		a, b Mark
@@ -33,6 +35,7 @@ func TestCompare(t *testing.T) {
 		"another snapshot":           {fresh, Mark{Source: 2, Fresh: true}, errSnapshots},
 		"beside a wiped member":      {fresh, Mark{Bootstrapped: true}, errEmpty},
 		"an old member returns late": {running, old, errLogs},
+		"forced twice":               {forced(1), forced(2), errForks},
 		"a reverted majority":        {old, Mark{Commit: Position{50, 4}}, errLogs},
 	} {
 		for _, got := range []error{compare(c.a, c.b), compare(c.b, c.a)} {
@@ -84,7 +87,8 @@ func TestResume(t *testing.T) {
 func TestRecord(t *testing.T) {
 	want := NewRecord(0xc1, []uint64{0xa, 0xb}, 5000)
 	want.Source = 0xf
-	want.Revision = 26
+	want.ID = 0xf
+	want.Parent = Parent{Last: Position{30, 2}, Revision: 26}
 	want.Origin = Position{3, 5001}
 	dir := t.TempDir()
 	if err := Write(vfs.OS, dir, want); err != nil {
@@ -95,7 +99,7 @@ func TestRecord(t *testing.T) {
 			t.Errorf("%s: got %+v, %v", from, got, err)
 		}
 	}
-	if _, err := decodeRecord(bytes.Replace(golden(t), []byte("5001"), []byte("5002"), 1)); err == nil {
+	if _, err := Decode(bytes.Replace(golden(t), []byte("5001"), []byte("5002"), 1)); err == nil {
 		t.Error("a damaged record was read")
 	}
 }
@@ -112,11 +116,11 @@ func FuzzDecode(f *testing.F) {
 	f.Add(golden(f))
 	f.Add([]byte(Mark{Source: 1, Fresh: true, Commit: Position{3, 1}}.encode()))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if r, err := decodeRecord(b); err != nil && r.Restored() {
+		if r, err := Decode(b); err != nil && r.Restored() {
 			t.Errorf("got %+v with %v", r, err)
 		}
 		m, ok := decodeMark(string(b))
-		if again, _ := decodeMark(m.encode()); ok && again != m {
+		if again, _ := decodeMark(m.encode()); ok && again.encode() != m.encode() {
 			t.Errorf("%+v became %+v", m, again)
 		}
 	})

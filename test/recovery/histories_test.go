@@ -21,6 +21,7 @@ type forked struct {
 	snapshot string
 	term     uint64
 	order    []*cluster.Member // the leader is last
+	whole    bool              // the members that serve are all those of one cluster
 }
 
 func fork(t *testing.T, b cluster.Binary) *forked {

@@ -16,6 +16,7 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/hexid"
+	"theseus/internal/timeline"
 	"theseus/internal/vfs"
 	"theseus/lease"
 	"theseus/machine"
@@ -62,6 +63,8 @@ type Target struct {
 	BumpTo int64
 	// PinTTL is the TTL of the version pin in seconds; 0 means no pin.
 	PinTTL int64
+	// Parent is the ID of the history that the database is from, or 0.
+	Parent hexid.ID
 }
 
 // Result is what every new member holds at its first start.
@@ -94,7 +97,9 @@ func Build(db *Database, t Target, out string) (r Result, err error) {
 		return r, err
 	}
 	var shot raftpb.Snapshot
+	parent := timeline.Parent{ID: t.Parent, Revision: db.Revision}
 	err = db.file().with(func(b *backend.Backend) error {
+		parent.Last = storedPosition(b)
 		m, source, err := openAhead(b, db, t)
 		if err != nil {
 			return err
@@ -108,8 +113,9 @@ func Build(db *Database, t Target, out string) (r Result, err error) {
 	if err != nil {
 		return r, fmt.Errorf("rebuild the database: %w", err)
 	}
+	history := timeline.Recovered(t.ClusterID, parent, shot.Metadata)
 	for _, m := range t.Members {
-		if err := writeMember(Dir(out, m.ID), db.path, shot, wal.Metadata{NodeID: m.ID, ClusterID: t.ClusterID}); err != nil {
+		if err := writeMember(Dir(out, m.ID), db.path, shot, m.ID, history); err != nil {
 			return r, fmt.Errorf("write the data directory of %s: %w", m.Name, err)
 		}
 	}
@@ -167,10 +173,9 @@ func advance(b *backend.Backend, t Target) (machine.Position, error) {
 	if err != nil {
 		return machine.Position{}, err
 	}
-	stored, term := machine.StoredIndex(b), t.Term
-	if v := b.Get(machine.BucketMeta, keyTerm); len(v) == 8 {
-		term = max(term, binary.BigEndian.Uint64(v))
-	}
+	last := storedPosition(b)
+	stored := last.Index
+	term := max(last.Term, t.Term)
 	index := max(stored, t.Index) + indexGap
 	b.Begin()
 	defer b.End()
@@ -189,6 +194,15 @@ func advance(b *backend.Backend, t Target) (machine.Position, error) {
 		b.Put(machine.BucketMeta, keyScheduled, revisionKey(t.BumpTo-1))
 	}
 	return machine.Position{Index: index + 1, Term: term + termGap}, nil
+}
+
+// storedPosition returns the last entry that a database has applied. etcd 3.4 stores no term.
+func storedPosition(b *backend.Backend) timeline.Position {
+	at := timeline.Position{Index: machine.StoredIndex(b)}
+	if v := b.Get(machine.BucketMeta, keyTerm); len(v) == 8 {
+		at.Term = binary.BigEndian.Uint64(v)
+	}
+	return at
 }
 
 // clearAlarms applies an empty entry at first, and one more for each alarm.
@@ -295,7 +309,7 @@ func seal(b *backend.Backend, m *machine.Machine, source digest) (Result, error)
 const firstSegmentBytes = 64 << 10
 
 // writeMember writes a data directory whose log holds nothing but the snapshot.
-func writeMember(dir, dbPath string, shot raftpb.Snapshot, owner wal.Metadata) (err error) {
+func writeMember(dir, dbPath string, shot raftpb.Snapshot, id uint64, history timeline.Record) (err error) {
 	snaps, err := snap.Open(vfs.OS, filepath.Join(dir, "member", "snap"))
 	if err != nil {
 		return err
@@ -307,6 +321,10 @@ func writeMember(dir, dbPath string, shot raftpb.Snapshot, owner wal.Metadata) (
 	if err := errors.Join(backend.CopyChecksums(vfs.OS, dbPath, db), snaps.Save(shot)); err != nil {
 		return err
 	}
+	if err := timeline.Write(vfs.OS, filepath.Join(dir, "member"), history); err != nil {
+		return err
+	}
+	owner := wal.Metadata{NodeID: id, ClusterID: uint64(history.Cluster)}
 	w, err := wal.Create(filepath.Join(dir, "member", "wal"), owner.Encode(), wal.Options{SegmentBytes: firstSegmentBytes, UnsafeNoSync: true})
 	if err != nil {
 		return err

@@ -19,6 +19,8 @@ import (
 	"theseus/auth"
 	"theseus/backend"
 	"theseus/internal/ops/rebuild"
+	"theseus/internal/timeline"
+	"theseus/internal/vfs"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/version"
@@ -123,6 +125,7 @@ func TestEntriesBeyondTheCommitIndexAreKept(t *testing.T) {
 			}
 			to, out := target(), t.TempDir()
 			to.PinTTL = db.PinTTL
+			to.Parent = 7
 			if r := must(rebuild.Build(db, to, out)); r.Revision != 4 || r.Keys != 3 {
 				t.Errorf("result = %+v, want revision 4 and 3 keys", r)
 			}
@@ -133,6 +136,13 @@ func TestEntriesBeyondTheCommitIndexAreKept(t *testing.T) {
 			check(err)
 			if next.ClusterID != clusterID || next.MemberID != 12 || next.LastTerm < 1_000_000 || next.LastIndex < 1_000_000_000 || !next.Unused {
 				t.Errorf("new log = %+v", next)
+			}
+			record := must(timeline.Read(vfs.OS, filepath.Join(dir, "member")))
+			if p := record.Parent; p.ID != 7 || p.Revision != 4 || p.Last.Index != 12 {
+				t.Errorf("parent = %+v", p)
+			}
+			if record.ID == 0 || record.Origin != (timeline.Position{Index: next.LastIndex, Term: next.LastTerm}) {
+				t.Errorf("history = %+v", record)
 			}
 			want := rebuild.State{Revision: 4, Keys: 3, AuthRevision: 2, Version: must(version.Parse(cluster)), Members: to.Members, Removed: []uint64{1, 2, 3, 9}, PinTTL: 999}
 			if diff := cmp.Diff(want, again.State); diff != "" {
