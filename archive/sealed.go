@@ -105,7 +105,8 @@ func (s *sealed) Create(ctx context.Context, name string, content io.ReadSeeker)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = errors.Join(f.Close(), os.Remove(f.Name())) }()
+	_ = os.Remove(f.Name()) // now, so that a killed process leaves nothing
+	defer func() { _ = f.Close() }()
 	err = s.seal(pace.Writer(f), io.MultiReader(&small, &ended{ctx, content}))
 	if err == nil {
 		_, err = f.Seek(0, io.SeekStart)

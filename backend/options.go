@@ -114,3 +114,7 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	return o, nil
 }
+
+// ReturnErrors is an Options.Fatal for tools that work on a copy. A failed write, as on a full disk,
+// is then only the error of Flush and Close.
+func ReturnErrors(error) {}

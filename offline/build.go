@@ -19,6 +19,8 @@ import (
 	"theseus/backend"
 	"theseus/internal/compressed"
 	"theseus/internal/hexid"
+	"theseus/internal/ops/quotafit"
+	"theseus/internal/ops/rebuild"
 	"theseus/internal/pace"
 	"theseus/internal/timeline"
 	"theseus/internal/vfs"
@@ -189,6 +191,7 @@ func (r *restoring) writeDB(path string) (v2 []byte, err error) {
 		return nil, err
 	}
 	o.NoSync, o.OnRead = true, r.flags.onRead
+	o.Fatal = backend.ReturnErrors
 	if r.flags.change != nil {
 		o.MapBytes = 0 // who knows how much it adds
 	}
@@ -218,6 +221,7 @@ func (r *restoring) writeDB(path string) (v2 []byte, err error) {
 			return nil, err
 		}
 	}
+	r.warnOfLimits(b)
 	r.hadPeers = severalMembers(b)
 	r.log.Info("Trimming membership information from the backend...")
 	b.Begin()
@@ -236,6 +240,17 @@ func (r *restoring) writeDB(path string) (v2 []byte, err error) {
 	}
 	b.End()
 	return v2, errors.Join(err, b.Flush())
+}
+
+// warnOfLimits logs what would keep the new cluster from taking writes. A snapshot does not record the quota.
+func (r *restoring) warnOfLimits(b *backend.Backend) {
+	if text := quotafit.Quota(0).Warning(b.Size(), "the default quota"); text != "" {
+		r.log.Warn("check the members' quota", zap.String("reason", text))
+	}
+	if alarms, _ := rebuild.NoSpaceAlarms(b); len(alarms) > 0 { // the restore itself reports a failed read
+		r.log.Warn("the snapshot has a NOSPACE alarm, which stops writes",
+			zap.String("next", "start the members with a sufficient --quota-backend-bytes, and run etcdctl alarm disarm"))
+	}
 }
 
 func severalMembers(b *backend.Backend) bool {
@@ -335,7 +350,11 @@ func (r *restoring) confState() raftpb.ConfState {
 
 // writeWAL makes the log: one entry a member, committed, and the snapshot.
 func (r *restoring) writeWAL(at raftpb.SnapshotMetadata, term uint64) (err error) {
-	w, err := wal.Create(r.place.walsWork(), wal.Metadata{NodeID: r.plan.self.ID, ClusterID: r.plan.clusterID}.Encode(), wal.Options{FS: r.fs, Etcd2: r.etcd2})
+	o := wal.Options{FS: r.fs, Etcd2: r.etcd2}
+	if r.noSync { // nobody starts this member, so it needs no room for entries
+		o.SegmentBytes = 64 << 10
+	}
+	w, err := wal.Create(r.place.walsWork(), wal.Metadata{NodeID: r.plan.self.ID, ClusterID: r.plan.clusterID}.Encode(), o)
 	if err != nil {
 		return err
 	}

@@ -51,6 +51,9 @@ func Restore(file string, o RestoreOptions) error {
 		term: o.Term})
 }
 
+// CheckDataDir returns the error that Restore would give for a data directory that is in use.
+func CheckDataDir(dir string) error { return (&tool{fs: vfs.OS}).checkDataDir(dir) }
+
 // CheckSnapshot compares a snapshot file with the checksum at its end.
 func CheckSnapshot(file string) error { return CopySnapshot(file, io.Discard) }
 

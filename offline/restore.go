@@ -70,8 +70,8 @@ func (t *tool) restore(path string, f restoreFlags) (err error) {
 	if f.dataDir == "" {
 		f.dataDir = f.name + ".etcd"
 	}
-	if why := occupied(t.fs, f.dataDir); why != "" {
-		return t.refusal(fmt.Sprintf("data-dir %q not empty or could not be read", f.dataDir), why)
+	if err := t.checkDataDir(f.dataDir); err != nil {
+		return err
 	}
 	wals := walDir(f.dataDir, f.walDir)
 	if why := occupied(t.fs, wals); why != "" {
@@ -98,6 +98,13 @@ func (t *tool) restore(path string, f restoreFlags) (err error) {
 		return err
 	}
 	log.Info("restored snapshot", fields...)
+	return nil
+}
+
+func (t *tool) checkDataDir(dir string) error {
+	if why := occupied(t.fs, dir); why != "" {
+		return t.refusal(fmt.Sprintf("data-dir %q not empty or could not be read", dir), why)
+	}
 	return nil
 }
 

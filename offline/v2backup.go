@@ -61,7 +61,7 @@ func V2Backup(o V2BackupOptions) (err error) {
 
 // emptyDB creates a database without keys that has applied the log up to index.
 func emptyDB(path string, index uint64) error {
-	b, err := backend.Open(backend.Options{Path: path, NoSync: true})
+	b, err := backend.Open(backend.Options{Path: path, NoSync: true, Fatal: backend.ReturnErrors})
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func (t *tool) replayV2(o V2BackupOptions, db string) (_ []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := backend.Open(backend.Options{Path: db, NoSync: true})
+	b, err := backend.Open(backend.Options{Path: db, NoSync: true, Fatal: backend.ReturnErrors})
 	if err != nil {
 		return nil, err
 	}

@@ -254,3 +254,9 @@ func (c *Change) event(b []byte) error {
 
 // Endpoints sets the members' client URLs.
 func (b *Builder) Endpoints(urls []string) { b.h.Endpoints = urls }
+
+// LeasesPending sets that field of the header.
+func (b *Builder) LeasesPending(n int) { b.h.LeasesPending = n }
+
+// Compaction sets that field of the header.
+func (b *Builder) Compaction(c *Compaction) { b.h.Compaction = c }

@@ -61,6 +61,8 @@ func packed(all []*Segment) (Header, error) {
 	h := first.Header
 	h.Segments, h.Last, h.Until, h.Tail, h.Changes, h.Leases = int64(len(all)), last.Last, last.Until, last.Tail, 0, nil
 	h.Auth = last.Auth
+	h.Compaction = last.Compaction
+	h.LeasesPending = last.LeasesPending
 	for i, s := range all {
 		if i > 0 && !s.GoesOn(all[i-1]) {
 			return h, fmt.Errorf("segment: %d does not follow %d", s.Number, all[i-1].Number)

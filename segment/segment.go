@@ -49,12 +49,23 @@ type Header struct {
 	Bytes   int64  `json:"bytes"` // of the changes before compression
 	// Leases has the time to live, in seconds, of leases that keys here were first seen with.
 	Leases map[hexid.ID]int64 `json:"leases,omitempty"`
+	// LeasesPending counts the leases of this and earlier segments whose time to live a later one will have.
+	LeasesPending int `json:"leasesPending,omitempty"`
+	// Compaction is the last one that the writer has seen; nil: it does not record them.
+	Compaction *Compaction `json:"compaction,omitempty"`
 	// Auth marks the last AuthRecord, in whichever segment that is; nil: there is none.
 	Auth *AuthMark `json:"auth,omitempty"`
 	// Endpoints are the client URLs that the members advertised, for a writer that restarts.
 	Endpoints []string `json:"endpoints,omitempty"`
 	// Segments is how many Pack has put here; 0: it is one itself.
 	Segments int64 `json:"segments,omitempty"`
+}
+
+// Compaction says how far the cluster was compacted, and when that was first seen.
+type Compaction struct {
+	Revision    int64     `json:"revision"`              // 0: never compacted
+	KeyRevision int64     `json:"keyRevision,omitempty"` // the cluster's newest revision at Time
+	Time        time.Time `json:"time,omitzero"`
 }
 
 var sumText = lazy.Regexp(`^([0-9a-f]{64})?$`)

@@ -113,3 +113,6 @@ func (m Member) usage(ctx context.Context) (u usage) {
 	}
 	return u
 }
+
+// Quota returns the quota in the member's metrics, or 0 if it is unknown.
+func (m Member) Quota(ctx context.Context) (bytes int64) { return m.usage(ctx).quota }

@@ -26,3 +26,12 @@ func Free(path string) (bytes int64, err error) {
 	}
 	return int64(fs.Bavail) * int64(fs.Bsize), nil
 }
+
+// Capacity returns the size of the disk of a path of the operating system, or 0 if it is unknown.
+func Capacity(path string) (bytes int64) {
+	var fs unix.Statfs_t
+	if unix.Statfs(path, &fs) != nil {
+		return 0
+	}
+	return int64(fs.Blocks) * int64(fs.Bsize)
+}

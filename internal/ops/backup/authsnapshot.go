@@ -22,11 +22,16 @@ func download(ctx context.Context, cli *clientv3.Client, size int64) (_ *authsta
 	if err := scratch.Room(os.TempDir(), size); err != nil {
 		return nil, err
 	}
-	f, err := os.CreateTemp("", "theseus-backup-")
+	dir, err := scratch.NewDir("", scratch.TempPrefix)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, f.Close(), os.Remove(f.Name())) }()
+	defer func() { err = errors.Join(err, dir.Remove()) }()
+	f, err := os.CreateTemp(dir.Path, "snapshot-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
 	t := taking{o: Options{Source: cli, Progress: func(Progress) {}}}
 	if err := t.stream(ctx, f); err != nil {
 		return nil, fmt.Errorf("download a snapshot: %w", err)

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"theseus/internal/cli/plural"
+	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/segment"
 )
@@ -66,7 +66,9 @@ func (p *past) prove(ctx context.Context, m *Manifest) (led Led, err error) {
 	} else {
 		led, err = p.follows(ctx, m)
 	}
-	if err != nil {
+	if errors.Is(err, ErrNoRoom) {
+		err = fmt.Errorf("%s is valid, but the changes after it could not be checked: %w", m.ID, err)
+	} else if err != nil {
 		err = fmt.Errorf("%s is valid, but the changes after it are not: %w", m.ID, err)
 	}
 	return led, err
@@ -100,24 +102,20 @@ func (p *past) follows(ctx context.Context, m *Manifest) (led Led, err error) {
 // leads makes the next backup of one, whose image is at a path, and the changes between them,
 // and compares hashes.
 func (p *past) leads(ctx context.Context, m *Manifest, path string, next *Manifest) (led Led, err error) {
-	beside, err := Dir(p.url)
-	if err != nil {
-		beside = os.TempDir()
-	}
-	if err := scratch.Room(beside, 2*next.Size); err != nil {
-		return led, err
-	}
-	work, err := os.MkdirTemp(beside, scratch.StorePrefix)
+	work, err := scratch.NewDir(filepath.Dir(path), scratch.StorePrefix)
 	if err != nil {
 		return led, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
-	file := filepath.Join(work, "snapshot.db")
-	at, err := p.rebuild(ctx, m, path, RewindOptions{To: Point{Revision: next.Revision}}, file)
+	defer func() { err = errors.Join(err, work.Remove()) }()
+	file := filepath.Join(work.Path, "snapshot.db")
+	how := replay.Options{
+		Room: scratch.Room, Revision: m.Revision, Compacted: m.Compacted, Exactly: max(next.Compacted, 1),
+	}
+	at, err := p.rebuildWith(ctx, m, path, RewindOptions{To: Point{Revision: next.Revision}}, file, how)
 	if err != nil {
 		return led, err
 	}
-	s, err := scratch.Open(ctx, work, file, next.Size, nil, true)
+	s, err := scratch.Open(ctx, work.Path, file, next.Size, nil, true)
 	if err != nil {
 		return led, err
 	}

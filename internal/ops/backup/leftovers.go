@@ -24,7 +24,9 @@ func unverifiedDir(url string) string {
 // sweep removes what failed or killed backups of a cluster have left.
 func sweep(url, cluster string) error {
 	err := leftovers.TrimUnverified(unverifiedDir(url), cluster, 1)
+	scratch.Sweep(os.TempDir())
 	if dir := localDir(url); dir != "" {
+		scratch.Sweep(dir)
 		err = errors.Join(err, leftovers.Sweep(dir, cluster))
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/backup/replay"
 	"theseus/segment"
 )
 
@@ -16,6 +17,7 @@ type Located struct {
 	Backup Manifest  // the full backup that the restore starts from
 	Until  time.Time // the archive has every change after Backup up to this time
 	Term   uint64    // the highest Raft term of any backup under this name
+	Growth int64     // the most bytes that the changes add to Backup, without history; only from Locate
 }
 
 // Locate resolves a point without writing anything. It reads the changes that lead there, so it
@@ -33,7 +35,9 @@ func Locate(ctx context.Context, url, cluster string, to Point) (Located, error)
 	if l != nil {
 		found.Until = latest(m.Taken, l.End().Tail.Until)
 	}
-	found.Reached, err = p.changes(ctx, l, m.Revision, to, func(*segment.Change) error { return nil })
+	growth := replay.Growth{}
+	found.Reached, err = p.changes(ctx, l, m.Revision, to, growth.Add)
+	found.Growth = growth.Bytes()
 	if err == nil {
 		_, err = p.authAt(ctx, m, to, &found.Reached)
 	}
@@ -68,6 +72,13 @@ func End(ctx context.Context, url, cluster string) (Located, error) {
 // Export writes the state at a point to a new database file, unsynced, which the caller removes after
 // an error too. It returns the v2 store of the full backup that it started from, or nil if there is none.
 func Export(ctx context.Context, url, cluster string, to Point, file string) (at Reached, v2 []byte, err error) {
+	return ExportHistory(ctx, url, cluster, to, file, replay.HistoryCluster)
+}
+
+// ExportHistory is [Export] with a choice of the old revisions.
+func ExportHistory(
+	ctx context.Context, url, cluster string, to Point, file string, history replay.History,
+) (at Reached, v2 []byte, err error) {
 	p, err := openPast(ctx, url, cluster)
 	if err != nil {
 		return at, nil, err
@@ -84,7 +95,7 @@ func Export(ctx context.Context, url, cluster string, to Point, file string) (at
 		return at, nil, err
 	}
 	defer done()
-	at, err = p.rebuild(ctx, m, from, RewindOptions{To: to}, file)
+	at, err = p.rebuild(ctx, m, from, RewindOptions{To: to, History: history}, file)
 	return at, v2, err
 }
 

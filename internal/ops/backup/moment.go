@@ -4,16 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"theseus/archive"
 	"theseus/internal/cli/plural"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/lists"
 	"theseus/segment"
 )
@@ -201,8 +200,8 @@ type Reached struct {
 	Auth     *AuthState `json:",omitempty"` // of Rewind: the users and roles; nil: the archive does not say
 	Stale    bool       `json:",omitempty"` // the full backup was taken without a quorum
 	// NewerSeparate is set by a Rewind to the latest state: the ID of a later backup of another cluster.
-	NewerSeparate string `json:",omitempty"`
-	leases        map[hexid.ID]int64
+	NewerSeparate string        `json:",omitempty"`
+	Database      replay.Result `json:",omitzero"` // of Rewind
 }
 
 // String says which state it is.
@@ -223,7 +222,14 @@ var errThere = errors.New("restore point reached")
 // changes passes on all changes after a revision up to a point, in their order. The log is
 // the one that they begin in.
 func (p *past) changes(ctx context.Context, l *Log, after int64, to Point, f func(*segment.Change) error) (Reached, error) {
-	at := Reached{Revision: after, leases: map[hexid.ID]int64{}}
+	return p.segments(ctx, l, after, to, func(*segment.Header) {}, f)
+}
+
+// segments is changes that also calls begin for each segment.
+func (p *past) segments(
+	ctx context.Context, l *Log, after int64, to Point, begin func(*segment.Header), f func(*segment.Change) error,
+) (Reached, error) {
+	at := Reached{Revision: after}
 	if l == nil || to.Revision == after {
 		return at, nil
 	}
@@ -239,7 +245,10 @@ func (p *past) changes(ctx context.Context, l *Log, after int64, to Point, f fun
 			return at, fmt.Errorf("%w: log %s starts at revision %d, but the preceding data ends at %d", segment.ErrHole, l.Name, s.First, after)
 		}
 		began = true
-		maps.Copy(at.leases, s.Leases)
+		if ctx.Err() != nil {
+			return at, context.Cause(ctx)
+		}
+		begin(&s.Header)
 		err := s.Each(func(c *segment.Change) error {
 			switch {
 			case c.Rev <= after:

@@ -13,12 +13,12 @@ import (
 
 	"theseus/archive"
 	"theseus/follow"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/backup/authwatch"
 	"theseus/internal/ops/backup/capacity"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/backup/observe"
 	"theseus/internal/ops/backup/routing"
 	"theseus/internal/ops/backup/status"
 	"theseus/internal/vfs"
@@ -60,7 +60,6 @@ const (
 	retryFull = time.Minute // before a full backup that failed is taken again, at the most
 	lastWords = 10 * time.Second
 	sayAgain  = 5 * time.Minute
-	maxLeases = 200 // of which one segment asks how long they live
 )
 
 // runner is one Run.
@@ -84,9 +83,6 @@ type runner struct {
 	hurry    chan struct{}
 	said     map[string]time.Time // what was told last
 	replaced map[string]bool      // damaged backups for which a full backup was made due
-
-	side *clientv3.Client // for small questions; the writer's
-	asks int
 }
 
 // Run backs a cluster up until ctx ends: full backups as Take makes them, and between them
@@ -101,6 +97,7 @@ func Run(ctx context.Context, o RunOptions) error {
 		return errors.New("no endpoints given")
 	}
 	o.Health = cmp.Or(o.Health, new(Health))
+	_ = sweep(o.Archive, o.Cluster) // leftovers may fill the disk; a later sweep reports a failure
 	store, err := openArchive(o.Archive)
 	if err == nil {
 		err = store.Ready(ctx)
@@ -119,15 +116,16 @@ func Run(ctx context.Context, o RunOptions) error {
 		store = capacity.Guard(store, dir)
 	}
 	r.g = newGauges(o.Care, o.Cluster)
-	r.w = writer{store: store, written: r.g.reached, lag: o.Lag - beat(o.Lag), tell: o.Tell, ttl: r.timesToLive, auth: r.auth.Take}
+	r.w = writer{store: store, written: r.g.reached, lag: o.Lag - beat(o.Lag), tell: o.Tell, auth: r.auth.Take}
 	r.w.health = o.Health
+	r.w.observer = observe.Observer{Connect: r.route.ConnectFollowed, Timeout: time.Second}
 	r.auth = authwatch.Watcher{
 		Route: &r.route, Health: o.Health, Lag: o.Lag, Pause: beat(o.Lag), Tell: o.Tell, Download: download,
 	}
 	r.route.Update(Access{Endpoints: o.Endpoints, Connect: o.Connect, Anonymous: o.Anonymous, V2: o.V2})
 	ctx, cancel := context.WithCancel(ctx)
 	var fulls sync.WaitGroup
-	defer r.closeSide()
+	defer r.w.observer.Close()
 	defer fulls.Wait()
 	defer cancel()
 	defer r.auth.Stop(0)
@@ -236,7 +234,7 @@ func (r *runner) follow(ctx context.Context, place follow.Place) error {
 		if ctx.Err() != nil {
 			late, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWords)
 			defer cancel()
-			return errors.Join(err, r.flush(late))
+			return errors.Join(err, r.flush(late), r.w.drain(late))
 		}
 		if err := r.flush(ctx); err != nil {
 			return err
@@ -353,37 +351,4 @@ func (r *runner) full(ctx context.Context, n int, log string, cluster ID) (Manif
 		RequireQuorum: true, RequireOwner: log != ""}
 	o.ReplaceCluster = log != "" && r.auth.Full.Load() == nil // the cluster was admitted when its log began
 	return TakeFromBest(ctx, o, func(_ context.Context, e string) (*clientv3.Client, error) { return a.Connect(e) })
-}
-
-// timesToLive asks how long leases live, as far as that is quick. What is not known stays 0.
-func (r *runner) timesToLive(ctx context.Context, leases map[hexid.ID]int64) {
-	ctx, cancel := context.WithTimeout(ctx, r.o.Lag)
-	defer cancel()
-	if r.side == nil {
-		a := r.route.Current()
-		cli, err := a.Connect(a.Endpoints[r.asks%len(a.Endpoints)])
-		if r.asks++; err != nil {
-			return
-		}
-		r.side = cli
-	}
-	n := 0
-	for id := range leases {
-		if n++; n > maxLeases {
-			return
-		}
-		a, err := r.side.TimeToLive(ctx, clientv3.LeaseID(id))
-		if err != nil {
-			r.closeSide() // another member next time
-			return
-		}
-		leases[id] = max(a.GrantedTTL, 0)
-	}
-}
-
-func (r *runner) closeSide() {
-	if r.side != nil {
-		_ = r.side.Close()
-		r.side = nil
-	}
 }

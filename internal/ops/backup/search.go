@@ -140,6 +140,7 @@ func (s *search) connect(endpoint string) (_ *clientv3.Client, err error) {
 
 func (s *search) lose(ctx context.Context, endpoint string, why error) {
 	s.route.Use(s.followed, nil)
+	s.w.observer.Close() // the flush below must not wait for that member
 	if errors.Is(why, follow.ErrOtherCluster) && slices.Contains(s.route.Given(), endpoint) {
 		s.strangers = append(s.strangers, endpoint)
 	}

@@ -19,15 +19,18 @@ func image(ctx context.Context, url, id string) (m Manifest, path string, done f
 		return m, "", nil, err
 	}
 	if dir, err := Dir(url); err == nil {
-		return m, filepath.Join(dir, m.File), func() {}, CopySnapshot(ctx, url, &m, io.Discard)
+		return m, filepath.Join(dir, m.File), func() {}, copySnapshot(ctx, url, &m, io.Discard)
 	}
-	dir, err := os.MkdirTemp("", "theseus-backup-")
+	if err := scratch.RoomToRestore(os.TempDir(), m.Size); err != nil {
+		return m, "", nil, fmt.Errorf("download to TMPDIR: %w", err)
+	}
+	dir, err := scratch.NewDir("", scratch.TempPrefix)
 	if err != nil {
 		return m, "", nil, err
 	}
-	done = func() { _ = os.RemoveAll(dir) }
-	path = filepath.Join(dir, m.File)
-	err = scratch.Write(path, func(w io.Writer) error { return CopySnapshot(ctx, url, &m, w) })
+	done = func() { _ = dir.Remove() }
+	path = filepath.Join(dir.Path, m.File)
+	err = scratch.Write(path, func(w io.Writer) error { return copySnapshot(ctx, url, &m, w) })
 	if err != nil {
 		done()
 		return m, "", nil, fmt.Errorf("fetch %s: %w", m.File, err)
@@ -35,9 +38,9 @@ func image(ctx context.Context, url, id string) (m Manifest, path string, done f
 	return m, path, done, nil
 }
 
-// CopySnapshot writes the snapshot of a backup to w and compares it with the manifest. After an error,
+// copySnapshot writes the snapshot of a backup to w and compares it with the manifest. After an error,
 // what was written must not be used.
-func CopySnapshot(ctx context.Context, url string, m *Manifest, w io.Writer) error {
+func copySnapshot(ctx context.Context, url string, m *Manifest, w io.Writer) error {
 	s, err := openArchive(url)
 	if err != nil {
 		return err

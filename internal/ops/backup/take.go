@@ -158,7 +158,12 @@ func Take(ctx context.Context, o Options) (Manifest, error) {
 		return Manifest{}, err
 	}
 	if t.far != nil {
-		defer func() { _ = t.fs.Remove(t.dir) }() // it stays if there is something to look at
+		work, err := scratch.NewDir("", scratch.TempPrefix)
+		if err != nil {
+			return Manifest{}, err
+		}
+		defer func() { _ = work.Remove() }()
+		t.dir = work.Path
 	}
 	t.useEtcd2(ctx)
 	if err := t.ask(ctx); err != nil {
@@ -240,11 +245,7 @@ func (t *taking) place(ctx context.Context) (err error) {
 	if _, err := t.far.List(ctx, t.o.Cluster+"-none"); err != nil { // told before an image is fetched for it
 		return err
 	}
-	if err := t.far.Ready(ctx); err != nil {
-		return err
-	}
-	t.dir, err = os.MkdirTemp("", "theseus-backup-")
-	return err
+	return t.far.Ready(ctx)
 }
 
 // ask learns what the manifest says beside the image.
@@ -266,6 +267,7 @@ func (t *taking) ask(ctx context.Context) error {
 	t.total = st.DbSize
 	t.m = Manifest{Cluster: t.o.Cluster, ClusterID: ID(st.Header.ClusterId), Term: st.RaftTerm, Tool: t.o.Tool, Log: t.o.Log,
 		Versions: Versions{Server: st.Version, Storage: st.StorageVersion}}
+	t.m.QuotaBytes = st.DbSizeQuota
 	t.m.Source.ID = ID(st.Header.MemberId)
 	for _, p := range list.Members {
 		m := Member{ID: ID(p.ID), Name: p.Name, PeerURLs: p.PeerURLs, ClientURLs: p.ClientURLs, Learner: p.IsLearner}
@@ -394,6 +396,9 @@ func (t *taking) prove(ctx context.Context, path string) (err error) {
 		return err
 	}
 	t.m.Auth = &auth.Version
+	if t.m.QuotaBytes == 0 { // etcd before 3.6
+		t.m.QuotaBytes = t.member(t.o.Endpoint).Quota(ctx)
+	}
 	t.m.Versions.Cluster = string(s.Backend.Get("cluster", []byte("clusterVersion")))
 	t.m.Versions.Storage = cmp.Or(t.m.Versions.Storage, string(s.Backend.Get("meta", []byte("storageVersion"))))
 	if t.m.HashKV, err = s.Hash(t.m.Compacted); err != nil {

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/backup/observe"
 	"theseus/internal/ops/remote"
 	"theseus/internal/vfs"
 	"theseus/internal/wait"
@@ -36,40 +37,42 @@ type writer struct {
 	tell   func(string)
 	health *Health // may be nil
 	// written hears of each segment that is in the archive; may be nil.
-	written func(*segment.Header)
-	ttl     func(ctx context.Context, leases map[hexid.ID]int64) // learns how long they live
+	written  func(*segment.Header)
+	observer observe.Observer
 	// auth returns the waiting states of the users and roles up to a key revision; may be nil.
 	auth func(keyRevision int64) []segment.AuthRecord
 
 	log    string
 	b      *segment.Builder
 	oldest time.Time // when the first change that is not written was seen; zero: there is none
-	leases map[hexid.ID]int64
-	known  map[hexid.ID]bool // leases that are in the archive, as far as it is remembered
 }
-
-// maxKnown bounds what is remembered of leases; one that is forgotten is written again.
-const maxKnown = 100_000
 
 // begin makes the first segment of the next log, and writes it, so that the log is there.
 func (w *writer) begin(ctx context.Context, h segment.Header) error {
 	h.Number = 1
+	if h.Gap != "" { // the cluster may have moved
+		w.observer.Close()
+	}
 	w.log, w.b = manifest.NewName(h.Cluster), segment.NewBuilder(h)
-	w.oldest, w.leases = time.Time{}, map[hexid.ID]int64{}
+	w.oldest = time.Time{}
 	return w.write(ctx)
 }
 
 // resume goes on with a log of the archive.
 func (w *writer) resume(l *Log) {
 	w.log = l.Name
+	w.observer.Resume(&l.Tail)
 	w.after(&l.Tail, l.Sum)
 }
 
 // after begins the segment that follows another.
 func (w *writer) after(h *segment.Header, sum string) {
 	w.b = segment.NewBuilder(segment.Header{Cluster: h.Cluster, ClusterID: h.ClusterID, Number: h.Number + 1, Before: sum,
-		First: h.Last + 1, From: h.Until, Tail: h.Tail, Auth: h.Auth, Endpoints: h.Endpoints})
-	w.oldest, w.leases = time.Time{}, map[hexid.ID]int64{}
+		First: h.Last + 1, From: h.Until, Tail: h.Tail, Auth: h.Auth, Endpoints: h.Endpoints, Compaction: h.Compaction})
+	w.oldest = time.Time{}
+	if w.observer.Pending() > 0 { // due like changes of keys
+		w.oldest = time.Now()
+	}
 }
 
 // rotate goes on in a new log, so that those that no backup needs any more can be removed
@@ -103,9 +106,7 @@ func (w *writer) addPart(ctx context.Context, m segment.Moment) error {
 		return err
 	}
 	for _, e := range m.Events {
-		if id := hexid.ID(e.Kv.Lease); id != 0 && !w.known[id] {
-			w.leases[id] = 0
-		}
+		w.observer.Lease(hexid.ID(e.Kv.Lease))
 	}
 	if len(m.Events) > 0 && w.oldest.IsZero() {
 		w.oldest = time.Now()
@@ -154,12 +155,19 @@ func (w *writer) flush(ctx context.Context) error {
 	return w.write(ctx)
 }
 
+// drain writes segments until all TTLs are archived, or the cluster gives no more.
+func (w *writer) drain(ctx context.Context) error {
+	for before := w.observer.Pending(); before > 0; before = w.observer.Pending() {
+		if err := w.write(ctx); err != nil || w.observer.Pending() == before {
+			return err
+		}
+	}
+	return nil
+}
+
 // write makes a segment of what is held. It tries until the archive takes it or ctx ends.
 func (w *writer) write(ctx context.Context) error {
-	if len(w.leases) > 0 {
-		w.ttl(ctx, w.leases)
-		w.b.Leases(w.leases)
-	}
+	w.observer.Annotate(ctx, w.b)
 	file, sum, err := w.b.Encode()
 	if err != nil {
 		return err
@@ -167,12 +175,6 @@ func (w *writer) write(ctx context.Context) error {
 	h := w.b.Header()
 	if err := w.put(ctx, changelog.SegmentName(w.log, h.Number), file); err != nil {
 		return err
-	}
-	if w.known == nil || len(w.known) > maxKnown {
-		w.known = map[hexid.ID]bool{}
-	}
-	for id := range w.leases {
-		w.known[id] = true
 	}
 	if w.written != nil {
 		w.written(&h)

@@ -1,14 +1,12 @@
 package backup
 
 import (
-	"context"
 	"testing"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"theseus/archive"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/segment"
 )
@@ -25,7 +23,7 @@ func TestALargeBatchIsDividedIntoSegments(t *testing.T) {
 		kv := &mvccpb.KeyValue{Key: []byte{'a' + byte(i)}, Value: value, ModRevision: 2 + i/perRevision}
 		batch.Events = append(batch.Events, &mvccpb.Event{Kv: kv})
 	}
-	w := writer{store: s, tell: func(string) {}, ttl: func(context.Context, map[hexid.ID]int64) {}}
+	w := writer{store: s, tell: func(string) {}}
 	w.written = func(h *segment.Header) {
 		if h.Bytes > fullSegment+perRevision*valueBytes {
 			t.Errorf("segment %d has %d bytes", h.Number, h.Bytes)

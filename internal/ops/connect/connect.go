@@ -10,6 +10,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"slices"
@@ -173,6 +174,7 @@ func (o Options) config(endpoints []string) (clientv3.Config, error) {
 		DialTimeout:          loginTimeout,
 		DialKeepAliveTime:    keepAliveTime,
 		DialKeepAliveTimeout: keepAliveTimeout,
+		MaxCallSendMsgSize:   math.MaxInt32, // the members decide what is too large
 		DialOptions:          drain.DialOptions(append(forward, reconnect)...),
 		Logger:               zap.NewNop(), // failures are returned as errors
 	}
@@ -190,6 +192,7 @@ func (o Options) config(endpoints []string) (clientv3.Config, error) {
 	}
 	if o.Polling {
 		cfg.MaxUnaryRetries, cfg.MaxCallRecvMsgSize = pollRetries, pollResponseBytes
+		cfg.MaxCallSendMsgSize = 0 // the client refuses to send more than it may receive
 	}
 	return cfg, nil
 }

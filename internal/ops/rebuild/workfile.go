@@ -23,7 +23,7 @@ func (f workFile) with(use func(*backend.Backend) error) (err error) {
 		return errors.Join(errors.New("the database file is missing or empty"), err)
 	}
 	b, err := backend.Open(backend.Options{
-		Path: f.path, NoSync: true, Streaming: true, Reopened: f.checked, OnRead: f.onRead,
+		Path: f.path, NoSync: true, Streaming: true, Reopened: f.checked, OnRead: f.onRead, Fatal: backend.ReturnErrors,
 	})
 	if err != nil {
 		return err

@@ -197,7 +197,7 @@ func File(path string, limitBytes int64) Source {
 }
 
 func createEmpty(_ context.Context, to string) (Copied, error) {
-	b, err := backend.Open(backend.Options{Path: to, NoSync: true})
+	b, err := backend.Open(backend.Options{Path: to, NoSync: true, Fatal: backend.ReturnErrors})
 	if err != nil {
 		return Copied{}, err
 	}

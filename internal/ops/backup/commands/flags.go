@@ -14,7 +14,9 @@ import (
 	"theseus/internal/cli/connflag"
 	"theseus/internal/cli/help"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/retention"
+	"theseus/internal/parse"
 )
 
 // group defines flags that belong together.
@@ -129,6 +131,21 @@ func (c *call) addRestore(flags *pflag.FlagSet) {
 	flags.BoolVar(&c.noV2, "no-v2", false, "leave out the v2 keys, which etcd 3.6 and later do not accept")
 	flags.BoolVar(&c.informers, "kubernetes", false,
 		"make all clients list again: --bump-revision 1000000000 --mark-compacted")
+	flags.Func("history", "`WHICH` old revisions to keep: cluster (those that it had; the default), all or none",
+		c.setHistory)
+	flags.Func("quota-backend-bytes", "warn unless the result fits a quota of `SIZE` "+
+		"(default: the quota at the time of the full backup)", func(text string) (err error) {
+		c.quotaBytes, err = parse.Size(text)
+		return err
+	})
+}
+
+func (f *restoreFlags) setHistory(text string) error {
+	f.history = replay.History(text)
+	if !slices.Contains([]replay.History{replay.HistoryCluster, replay.HistoryAll, replay.HistoryNone}, f.history) {
+		return errors.New("use cluster, all or none")
+	}
+	return nil
 }
 
 func (c *call) setKeep(text string) (err error) {

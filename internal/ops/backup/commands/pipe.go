@@ -3,13 +3,13 @@ package commands
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 
 	"theseus/internal/cli/outfile"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/scratch"
 )
 
 // rewind is Rewind whose File may also be a pipe, or "-" for standard output. The snapshot is
@@ -27,12 +27,12 @@ func (c *call) rewind(ctx context.Context, o backup.RewindOptions) (at backup.Re
 	if out.Stdout {
 		c.stdout = c.stderr
 	}
-	work, err := os.MkdirTemp("", "theseus-restore-")
+	work, err := scratch.NewDir("", scratch.TempPrefix)
 	if err != nil {
-		return at, fmt.Errorf("create a temporary directory: %w", err)
+		return at, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
-	o.File = filepath.Join(work, "snapshot.db")
+	defer func() { err = errors.Join(err, work.Remove()) }()
+	o.File = filepath.Join(work.Path, "snapshot.db")
 	if at, err = backup.Rewind(ctx, o); err != nil {
 		return at, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"theseus/internal/cli/keytext"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/progress"
 )
@@ -63,6 +64,8 @@ type restoreFlags struct {
 	bump                 uint64
 	compacted, informers bool
 	noV2                 bool
+	history              replay.History
+	quotaBytes           int64
 }
 
 func (f *restoreFlags) checkRestore() error {
@@ -72,6 +75,8 @@ func (f *restoreFlags) checkRestore() error {
 	case f.file != "" && (f.bump > 0 || f.informers):
 		return errors.New("cannot bump the revision of a snapshot file: bump it when you restore the file, with etcdutl snapshot restore " +
 			"--bump-revision N --mark-compacted")
+	case f.history == replay.HistoryAll && (f.bump > 0 || f.informers):
+		return errors.New("a revision bump compacts all history: leave out either the bump or --history all")
 	case (f.bump > 0) != f.compacted:
 		return errors.New("--bump-revision and --mark-compacted must be used together: otherwise existing watchers would miss changes")
 	}
@@ -126,9 +131,13 @@ func (c *call) restore(ctx context.Context) error {
 	}
 	at, err := c.rewind(c.withProgress(ctx), backup.RewindOptions{
 		Archive: c.archive, Cluster: c.cluster, To: c.at, Backup: c.id, NoV2: c.noV2, File: c.file, Members: members,
+		History: c.history, QuotaBytes: c.quotaBytes,
 	})
 	if err != nil {
 		return err
+	}
+	for _, warning := range at.Database.Warnings() {
+		_, _ = fmt.Fprintln(c.stderr, "warning:", warning)
 	}
 	if c.format == "json" {
 		return encode(c.stdout, at)

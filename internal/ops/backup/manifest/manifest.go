@@ -37,6 +37,8 @@ type Manifest struct {
 	Versions  Versions  `json:"versions"`
 	Term      uint64    `json:"term"` // of raft, at the source
 
+	QuotaBytes int64 `json:"quotaBytes,omitempty"` // of the source; 0: not recorded; negative: none
+
 	File   string `json:"file"` // beside the manifest
 	Size   int64  `json:"size"` // bytes, with the checksum that the member put at the end
 	SHA256 string `json:"sha256"`

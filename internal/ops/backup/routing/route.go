@@ -2,6 +2,7 @@ package routing
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"sync"
@@ -53,6 +54,18 @@ func (r *Route) Current() Access {
 // Connect returns a client of one member, with the current settings.
 func (r *Route) Connect(endpoint string) (*clientv3.Client, error) {
 	return r.Current().Connect(endpoint)
+}
+
+// ConnectFollowed returns another client of the member that is being followed. It does not wait for a lost one.
+func (r *Route) ConnectFollowed() (*clientv3.Client, error) {
+	r.mu.Lock()
+	endpoint := r.followed
+	following := r.client != nil
+	r.mu.Unlock()
+	if !following {
+		return nil, errors.New("no member is being followed")
+	}
+	return r.Connect(endpoint)
 }
 
 // Expect sets the cluster and what is known of its addresses, and ends the round.

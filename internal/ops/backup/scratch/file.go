@@ -7,10 +7,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 
 	"theseus/internal/ops/progress"
 	"theseus/internal/pace"
@@ -58,25 +56,5 @@ func Write(path string, fill func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(fill(pace.Writer(f)), f.Close())
-}
-
-// Beside makes a directory beside what is made, where there is room for it; where nobody may write
-// there, as beside a volume of a container, it is with other temporary files.
-func Beside(file, dataDir string) (string, error) {
-	beside := file
-	if beside == "" {
-		beside = dataDir
-	} else if _, err := os.Lstat(beside); !errors.Is(err, os.ErrNotExist) {
-		return "", fmt.Errorf("%s already exists: choose another file name", beside)
-	}
-	beside = filepath.Dir(filepath.Clean(beside))
-	work, err := os.MkdirTemp(beside, ".restore-")
-	if err != nil && file == "" {
-		work, err = os.MkdirTemp("", "theseus-restore-")
-	}
-	if err != nil {
-		return "", fmt.Errorf("create a temporary directory: %w", err)
-	}
-	return work, nil
+	return MarkFull(errors.Join(fill(pace.Writer(f)), f.Close()))
 }

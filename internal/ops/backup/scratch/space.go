@@ -8,28 +8,53 @@ import (
 	"theseus/internal/vfs"
 )
 
-// StorePrefix begins the name of a verification's directory.
-const StorePrefix = ".proof-"
-
 // ErrNoRoom means that a disk has too little free space.
 var ErrNoRoom = errors.New("not enough free space")
 
-// marginBytes is what has to be free beyond the copies, so that an archive on the disk
-// of something else leaves that its air.
-const marginBytes = 64 << 20
+// minReserveBytes is enough for one file of a member's log.
+const minReserveBytes = 64 << 20
 
-// freeBytes is of the file system of dir; tests set another.
-var freeBytes = vfs.Free
+// FreeBytes returns the free space on the disk of a directory. Only tests replace it.
+var FreeBytes = vfs.Free
 
-// Room looks whether dir has space for so many bytes.
-func Room(dir string, need int64) error {
-	need += marginBytes
-	free, err := freeBytes(dir)
+// Reserve returns how much of the disk of dir is left to a member that may share it.
+func Reserve(dir string) (bytes int64) {
+	return min(max(vfs.Capacity(dir)/16, minReserveBytes), vfs.SpareBytes)
+}
+
+// Usable returns the free bytes on the disk of dir, less the reserve. The result may be negative.
+func Usable(dir string) (int64, error) {
+	free, err := FreeBytes(dir)
+	return free - Reserve(dir), err
+}
+
+// Room returns ErrNoRoom unless dir has space for need bytes beyond its [Reserve].
+func Room(dir string, need int64) error { return room(dir, need, Reserve(dir)) }
+
+// RoomToRestore is [Room] with the smallest reserve, because a restore cannot wait.
+func RoomToRestore(dir string, need int64) error { return room(dir, need, minReserveBytes) }
+
+func room(dir string, need, reserve int64) error {
+	free, err := FreeBytes(dir)
+	if err == nil && free < need+reserve {
+		Sweep(dir)
+		free, err = FreeBytes(dir)
+	}
 	if err != nil {
 		return fmt.Errorf("check free space in %s: %w", dir, err)
 	}
-	if free < need {
-		return fmt.Errorf("%w: %s has %s free, but %s is needed (the snapshot, a copy for verification, and a margin): free some space, or use another archive", ErrNoRoom, dir, bytesize.Text(free), bytesize.Text(need))
+	if free < need+reserve {
+		return fmt.Errorf("%w: %s has %s free, but %s is needed, of which %s is left to other programs: "+
+			"free some space, or use another disk",
+			ErrNoRoom, dir, bytesize.Text(free), bytesize.Text(need+reserve), bytesize.Text(reserve))
 	}
 	return nil
+}
+
+// MarkFull makes the error of a write to a full disk match ErrNoRoom.
+func MarkFull(err error) error {
+	if vfs.IsFull(err) && !errors.Is(err, ErrNoRoom) {
+		return fmt.Errorf("%w: %w", ErrNoRoom, err)
+	}
+	return err
 }

@@ -6,9 +6,9 @@ import (
 )
 
 func TestRoom(t *testing.T) {
-	was := freeBytes
-	defer func() { freeBytes = was }()
-	freeBytes = func(string) (int64, error) { return 100 << 20, nil }
+	was := FreeBytes
+	defer func() { FreeBytes = was }()
+	FreeBytes = func(string) (int64, error) { return 100 << 20, nil }
 	if err := Room("/a", 10<<20); err != nil {
 		t.Error(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"theseus/backend"
@@ -26,7 +25,8 @@ const passes = 5
 
 // Store is a store that was restored from an image, as a member would be.
 type Store struct {
-	dir, db             string
+	dir                 *Dir
+	db                  string
 	Backend             *backend.Backend
 	KV                  *mvcc.Store
 	Revision, Compacted int64
@@ -36,18 +36,18 @@ type Store struct {
 // Open restores an image within dir and opens the result. Close removes it. An image
 // without a checksum, as a replay makes them, is moved there. v2 is the backup's v2 store, or nil.
 func Open(ctx context.Context, dir, image string, size int64, v2 []byte, move bool) (_ *Store, err error) {
-	work, err := os.MkdirTemp(dir, StorePrefix)
+	work, err := NewDir(dir, StorePrefix)
 	if err != nil {
-		return nil, fmt.Errorf("create a temporary directory: %w", err)
+		return nil, err
 	}
 	s := &Store{dir: work}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, s.Close())
+			err = MarkFull(errors.Join(err, s.Close()))
 		}
 	}()
 	const peer = "http://127.0.0.1:2380" // nobody listens: the member is never started
-	data := filepath.Join(work, "data")
+	data := filepath.Join(work.Path, "data")
 	read := progress.Begin(ctx, "verifying the snapshot", passes*size).Add
 	member := offline.RestoreOptions{DataDir: data, Name: "proof", Cluster: "proof=" + peer, PeerURLs: peer,
 		Move: move, NoSync: true, V2: v2, OnRead: read}
@@ -64,6 +64,7 @@ func Open(ctx context.Context, dir, image string, size int64, v2 []byte, move bo
 	}
 	s.db = filepath.Join(data, "member", "snap", "db")
 	options := backend.Options{Path: s.db, MapBytes: 2*size + spareBytes, NoSync: true, Streaming: true, OnRead: read}
+	options.Fatal = backend.ReturnErrors
 	if s.Backend, err = backend.Open(options); err != nil {
 		return nil, fmt.Errorf("open the restored store: %w", err)
 	}
@@ -102,7 +103,7 @@ func (s *Store) Close() error {
 	if s.Backend != nil {
 		err = errors.Join(s.Backend.Close(), pace.Remove(vfs.OS, s.db))
 	}
-	return errors.Join(err, os.RemoveAll(s.dir))
+	return errors.Join(err, s.dir.Remove())
 }
 
 // checkV2 checks that a restored data directory holds the v2 store that it was given.

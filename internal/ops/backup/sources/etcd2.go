@@ -84,7 +84,7 @@ func (s *Etcd2) Snapshot(context.Context) (_ io.ReadCloser, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	b, err := backend.Open(backend.Options{Path: filepath.Join(dir, "db"), NoSync: true})
+	b, err := backend.Open(backend.Options{Path: filepath.Join(dir, "db"), NoSync: true, Fatal: backend.ReturnErrors})
 	if err != nil {
 		return nil, err
 	}

@@ -4,14 +4,21 @@ package undelete
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"theseus/internal/cli/bytesize"
+	"theseus/internal/cli/keytext"
+	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
@@ -49,7 +56,7 @@ func decide(archived *replay.Entry, now *mvccpb.KeyValue, overwrite bool) Action
 	return Skip
 }
 
-// Bounds of one transaction: members allow 128 operations and 1.5 MiB.
+// Bounds of one transaction: by default, members allow 128 operations and 1.5 MiB.
 const (
 	txnKeys  = 100
 	txnBytes = 1 << 20
@@ -69,6 +76,8 @@ type Options struct {
 type Result struct {
 	Put, Same, Other int
 	Keys             []Key // of a dry run, sorted
+
+	refused []*replay.Entry // too large for the members
 }
 
 // Run writes the keys that exist in a state to the cluster, in several transactions.
@@ -84,14 +93,42 @@ func Run(ctx context.Context, o Options, all replay.State) (n Result, err error)
 			continue
 		}
 		if size += len(e.Key) + len(e.Value); len(batch) == txnKeys || len(batch) > 0 && size > txnBytes {
-			if err := n.bring(ctx, &o, batch); err != nil {
+			if err := n.divide(ctx, &o, batch); err != nil {
 				return n, err
 			}
 			batch, size = nil, len(e.Key)+len(e.Value)
 		}
 		batch = append(batch, e)
 	}
-	return n, n.bring(ctx, &o, batch)
+	if err := n.divide(ctx, &o, batch); err != nil || len(n.refused) == 0 {
+		return n, err
+	}
+	largest := slices.MaxFunc(n.refused, func(a, b *replay.Entry) int { return len(a.Value) - len(b.Value) })
+	return n, fmt.Errorf("restored %s, but not %d that the cluster refuses as too large; the largest is %s "+
+		"with %s: raise the members' --max-request-bytes, and run the command again",
+		plural.Count(n.Put, "key"), len(n.refused), keytext.Key(largest.Key), bytesize.Text(int64(len(largest.Value))))
+}
+
+// divide writes a batch, in smaller parts if it exceeds the members' limits, which no request reports.
+func (n *Result) divide(ctx context.Context, o *Options, batch []*replay.Entry) error {
+	if err := n.bring(ctx, o, batch); !exceedsLimit(err) {
+		return err
+	}
+	if len(batch) == 1 { // it must not hold up the keys after it
+		n.refused = append(n.refused, batch[0])
+		return nil
+	}
+	if err := n.divide(ctx, o, batch[:len(batch)/2]); err != nil {
+		return err
+	}
+	return n.divide(ctx, o, batch[len(batch)/2:])
+}
+
+// exceedsLimit recognizes --max-txn-ops, --max-request-bytes and gRPC's limit on a message. The client has
+// turned etcd's other errors with that gRPC code, such as a full database, into errors without a status.
+func exceedsLimit(err error) bool {
+	return errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge) ||
+		status.Code(err) == codes.ResourceExhausted
 }
 
 // bring writes one batch, if nobody has changed its keys since they were looked at.

@@ -1,0 +1,127 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"time"
+
+	"theseus/backend"
+	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/backup/scratch"
+	"theseus/internal/ops/progress"
+	"theseus/internal/ops/quotafit"
+	"theseus/segment"
+)
+
+// lateTTLLimit bounds how far beyond the restore point TTLs are looked for.
+const lateTTLLimit = 10 * time.Minute
+
+// rebuild makes a database of the snapshot of a backup and the changes after it.
+func (p *past) rebuild(ctx context.Context, m *Manifest, image string, o RewindOptions, to string) (Reached, error) {
+	return p.rebuildWith(ctx, m, image, o, to, p.replayOptions(m, o))
+}
+
+func (p *past) rebuildWith(
+	ctx context.Context, m *Manifest, image string, o RewindOptions, to string, how replay.Options,
+) (at Reached, err error) {
+	defer func() { err = scratch.MarkFull(err) }()
+	how.Dir = filepath.Dir(to)
+	if err := how.Room(how.Dir, m.Size); err != nil {
+		return at, err
+	}
+	if err := scratch.Unpack(ctx, image, to, m.Size); err != nil {
+		return at, err
+	}
+	b, err := backend.Open(backend.Options{Path: to, NoSync: true, Streaming: true, Fatal: backend.ReturnErrors})
+	if err != nil {
+		return at, err
+	}
+	defer func() { err = cmp.Or(err, b.Close()) }()
+	w, err := replay.NewWriter(b, how)
+	if err != nil {
+		return at, err
+	}
+	defer func() { err = cmp.Or(err, w.Close()) }()
+	if at, err = p.replay(ctx, m, o.To, w); err != nil {
+		return at, err
+	}
+	auth, err := p.authAt(ctx, m, o.To, &at)
+	if err == nil && auth != nil {
+		b.Begin()
+		err = auth.Write(b)
+		b.End()
+	}
+	if err != nil {
+		return at, err
+	}
+	if last := p.all[len(p.all)-1]; last.Separate && last.ID != m.ID && o.To == (Point{}) {
+		at.NewerSeparate = last.ID
+	}
+	if at.Stale = m.Stale; !o.NoV2 {
+		at.V2, at.V2Err = m.V2, m.V2Err
+	}
+	at.Database, err = w.Finish(ctx)
+	return at, err
+}
+
+func (p *past) replayOptions(m *Manifest, o RewindOptions) replay.Options {
+	hints := replay.Hints{Compacts: m.Compacted > 0, FileBytes: m.Size}
+	if next := p.next(m); next != nil && o.To.before(next) {
+		hints = replay.Hints{
+			Compacts: next.Compacted > 0, AtMost: max(next.Compacted, 1), FileBytes: max(m.Size, next.Size),
+		}
+	} else if l := logOf(p.logs, m); l != nil && l.End().Tail.Compaction != nil {
+		hints.AtMost = max(l.End().Tail.Compaction.Revision, 1)
+		hints.Compacts = hints.AtMost > 1
+	}
+	return replay.Options{
+		Room: scratch.RoomToRestore, Revision: m.Revision, Compacted: m.Compacted,
+		History: o.History, Hints: hints, Quota: quotafit.Quota(cmp.Or(o.QuotaBytes, m.QuotaBytes)),
+	}
+}
+
+// before reports whether a point is not later than a backup.
+func (p Point) before(m *Manifest) bool {
+	return p != Point{} && p.Revision <= m.Revision && !p.Time.After(m.Taken)
+}
+
+// includes reports whether a compaction certainly happened before the point.
+func (p Point) includes(c *segment.Compaction) bool {
+	if p.Revision > 0 && c.KeyRevision >= p.Revision {
+		return false
+	}
+	return p.Time.IsZero() || !c.Time.After(p.Time)
+}
+
+// replay passes the changes between a backup and a point to w.
+func (p *past) replay(ctx context.Context, m *Manifest, to Point, w *replay.Writer) (Reached, error) {
+	l := logOf(p.logs, m)
+	if l == nil {
+		return Reached{Revision: m.Revision}, nil
+	}
+	stage := progress.Begin(ctx, "replaying the later changes", cmp.Or(to.Revision, l.End().Tail.Last)-m.Revision)
+	last := segment.Header{Last: m.Revision}
+	begin := func(h *segment.Header) {
+		stage.Add(max(h.Last-last.Last, 0))
+		last = *h
+		w.Segment(h)
+		if c := h.Compaction; c != nil && to.includes(c) {
+			w.Compacted(c.Revision)
+		}
+	}
+	at, err := p.segments(ctx, l, m.Revision, to, begin, w.Apply)
+	if err != nil || !w.LateTTLs(&last) {
+		return at, err
+	}
+	for s, err := range changelog.Walk(ctx, p.store, l, last.Last) {
+		if err != nil { // the result counts the leases that stay unknown
+			break
+		}
+		if !w.LateTTLs(&s.Header) || s.From.Sub(last.Until) > lateTTLLimit {
+			break
+		}
+	}
+	return at, context.Cause(ctx)
+}

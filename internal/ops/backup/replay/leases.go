@@ -1,0 +1,103 @@
+package replay
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"theseus/internal/hexid"
+	"theseus/lease"
+	"theseus/segment"
+)
+
+// UnknownTTL is the TTL, in seconds, of a lease for which the archive has none. Its owner renews it, or its
+// keys go: a lease that stayed forever would lock out the next owner.
+const UnknownTTL = 60
+
+// The archive does not say whether a lease without keys was revoked. Of those, the most recently used are kept.
+const (
+	// rememberedLeases is more than a writer remembers as already archived.
+	rememberedLeases = 200_000
+	restoredLeases   = 10_000
+)
+
+// leaseUse is what the changes show of a lease.
+type leaseUse struct {
+	ttl  int64 // seconds; 0: unknown
+	rev  int64 // when it was last named
+	used bool  // by a change that was applied
+}
+
+// leaseTable has the leases of the changes, by ID.
+type leaseTable map[int64]leaseUse
+
+func (t leaseTable) learn(h *segment.Header) {
+	for id, ttl := range h.Leases {
+		old := t[int64(id)]
+		t[int64(id)] = leaseUse{ttl: cmp.Or(ttl, old.ttl), rev: h.Last, used: old.used}
+	}
+}
+
+func (t leaseTable) use(id, rev int64) { t[id] = leaseUse{ttl: t[id].ttl, rev: rev, used: true} }
+
+// trim keeps the leases that have keys, and the n newest of the others.
+func (t leaseTable) trim(n int, attached map[int64]bool) {
+	idle := slices.DeleteFunc(slices.Collect(maps.Keys(t)), func(id int64) bool { return attached[id] })
+	if len(idle) <= n {
+		return
+	}
+	slices.SortFunc(idle, func(a, b int64) int { return cmp.Or(cmp.Compare(t[b].rev, t[a].rev), cmp.Compare(a, b)) })
+	for _, id := range idle[n:] {
+		delete(t, id)
+	}
+}
+
+// attached returns the leases that have keys now.
+func (w *Writer) attached() map[int64]bool {
+	ids := map[int64]bool{}
+	for _, r := range w.spool.records {
+		if r.lease != 0 && r.until == forever {
+			ids[r.lease] = true
+		}
+	}
+	return ids
+}
+
+// LateTTLs takes missing TTLs from a segment after the last change. It reports whether a further one may have more.
+func (w *Writer) LateTTLs(h *segment.Header) (more bool) {
+	for id, use := range w.leases {
+		if use.used && use.ttl == 0 {
+			use.ttl = h.Leases[hexid.ID(id)]
+			w.leases[id] = use
+			more = more || use.ttl == 0
+		}
+	}
+	return more && h.LeasesPending > 0
+}
+
+// grant stores the leases, inside a unit. It returns how many have keys and got [UnknownTTL].
+func (w *Writer) grant() (unknown int, err error) {
+	store, err := lease.Open(w.b, lease.Options{})
+	if err != nil {
+		return 0, err
+	}
+	attached := w.attached()
+	maps.DeleteFunc(w.leases, func(_ int64, use leaseUse) bool { return !use.used })
+	w.leases.trim(restoredLeases, attached)
+	for id, use := range w.leases {
+		old, exists := store.Get(id)
+		switch {
+		case exists && (use.ttl == 0 || use.ttl == old.TTL):
+			continue
+		case exists: // the ID was granted again
+			_, _ = store.Revoke(id) // fails only for a missing lease
+		case use.ttl == 0 && attached[id]:
+			unknown++
+		}
+		if _, err := store.Grant(lease.Lease{ID: id, TTL: cmp.Or(use.ttl, UnknownTTL)}); err != nil {
+			return 0, fmt.Errorf("lease %x: %w", uint64(id), err)
+		}
+	}
+	return unknown, nil
+}

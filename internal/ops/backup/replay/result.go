@@ -1,0 +1,80 @@
+package replay
+
+import (
+	"fmt"
+	"slices"
+
+	"theseus/internal/cli/bytesize"
+	"theseus/internal/cli/plural"
+	"theseus/internal/ops/quotafit"
+	"theseus/segment"
+)
+
+// Result describes a restored database.
+type Result struct {
+	Bytes      int64
+	QuotaBytes int64 `json:",omitempty"` // of the members; 0: unknown; negative: none
+	Compacted  int64 `json:",omitempty"` // older revisions cannot be read
+	Estimated  bool  `json:",omitempty"` // the cluster may have had revisions before Compacted
+	// UnknownLeases counts the leases that have keys, and whose TTL the archive lacks.
+	UnknownLeases int `json:",omitempty"`
+
+	grown bool // far beyond the size of the full backups
+}
+
+// Warnings are what the operator must know before starting the members.
+func (r Result) Warnings() []string {
+	all := []string{r.quotaWarning(), LeaseWarning(r.UnknownLeases)}
+	if r.Estimated {
+		all = append(all, fmt.Sprintf("the archive does not record the cluster's compactions, so the history before "+
+			"revision %d was left out to limit the size; --history all keeps it", r.Compacted))
+	}
+	return slices.DeleteFunc(all, func(text string) bool { return text == "" })
+}
+
+func (r Result) quotaWarning() string {
+	const smaller = "; --history none gives the smallest database"
+	name := "the members' quota"
+	if r.QuotaBytes == 0 {
+		name = "the default quota"
+	}
+	if text := quotafit.Quota(r.QuotaBytes).Warning(r.Bytes, name); text != "" {
+		return text + smaller
+	}
+	if r.QuotaBytes == 0 && r.grown {
+		return fmt.Sprintf("the database has grown to %s, and the archive does not record the members' quota: "+
+			"check that their --quota-backend-bytes is larger", bytesize.Text(r.Bytes)) + smaller
+	}
+	return ""
+}
+
+// LeaseWarning explains [Result.UnknownLeases], or is "" for none.
+func LeaseWarning(unknown int) string {
+	if unknown == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the archive lacks the TTL of %s, so %d seconds are used: keys whose owners do not "+
+		"renew that often will expire, and theseus backup undelete brings them back",
+		plural.Count(unknown, "lease"), UnknownTTL)
+}
+
+// Growth has the size of the current value of each key that changes have written.
+type Growth map[string]int
+
+// Add takes the next change.
+func (g Growth) Add(c *segment.Change) error {
+	if c.Delete {
+		delete(g, string(c.Key))
+	} else {
+		g[string(c.Key)] = len(c.KV)
+	}
+	return nil
+}
+
+// Bytes is the most that the changes add to a database without history, whose pages may be half empty.
+func (g Growth) Bytes() (sum int64) {
+	for _, size := range g {
+		sum += 2 * int64(size+recordBytes)
+	}
+	return sum
+}
