@@ -69,6 +69,7 @@ type Load struct {
 	watches [][]*call // by connection
 	began   time.Time
 	value   []byte
+	random  *rand.ChaCha8
 	slots   chan struct{} // has an element for each write in flight
 	readers sync.WaitGroup
 	broken  chan error // the first failure
@@ -96,12 +97,12 @@ type Timing struct{ Due, Took time.Duration }
 func Start(ctx context.Context, o Options) (*Load, error) {
 	l := &Load{
 		o: o, began: time.Now(), value: make([]byte, podBytes), broken: make(chan error, 1),
+		random: rand.NewChaCha8([32]byte{}),
 		slots:  make(chan struct{}, min(maxInFlight, o.Nodes, cmp.Or(o.Pods, o.Nodes))),
 		nodes:  resource{"/registry/leases/kube-node-lease/node-", nodeBytes, make([]int64, o.Nodes)},
 		pods:   resource{"/registry/pods/default/pod-", podBytes, make([]int64, o.Pods)},
 		events: resource{prefix: "/registry/events/default/event-", bytes: eventBytes},
 	}
-	_, _ = rand.NewChaCha8([32]byte{}).Read(l.value) // it cannot fail
 	if err := l.start(ctx); err != nil {
 		l.Close()
 		return nil, err
@@ -256,6 +257,7 @@ func (l *Load) fail(err error) {
 // write sends the API server's compare-and-put. The value begins with when it was due, for the watchers.
 func (l *Load) write(c *conn, r *resource, i int, due time.Time) {
 	put := &pb.PutRequest{Key: r.key(i), Value: l.value[:r.bytes]}
+	_, _ = l.random.Read(put.Value) // equal values would compress to nothing in a backup
 	var expected, written int64
 	l.mu.Lock()
 	at := due.Sub(l.began)
