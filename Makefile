@@ -35,7 +35,7 @@ INTEGRATION := $(addprefix ./test/,interop clusterops installs upgrade operator 
 
 # The suites of `make nightly`. test/nightly checks that together they run every test.
 FULL   := full-unit full-interop full-faults full-clusterops full-operator full-opsim full-recovery full-upgrade full-installs full-packages full-release
-SUITES := quick check integration browser $(FULL) soak interop-newest etcd-suite robustness k8s-suite k8s-apiserver k8s-cluster ecosystem \
+SUITES := quick check integration browser $(FULL) soak interop-newest etcd-suite robustness k8s-suite k8s-objects k8s-apiserver k8s-cluster ecosystem \
 	archives nerdctl dist-check prove fuzz mutants
 
 export GO
@@ -47,7 +47,7 @@ MAKEFLAGS += --no-print-directory
 
 .PHONY: $(SUITES) help build runner run demo fmt lint vet staticcheck unit unit-server unit-tools peers test nightly suites prove-server prove-commands interop-full \
 	etcd-quick systemd docs bench bench-quick bench-graphs bench-large bench-slow-disks bench-network bench-upgrade \
-	bench-recovery bench-apiserver dist publish portable helm workflows clean
+	bench-recovery bench-backup bench-apiserver dist publish portable helm workflows clean
 
 build: ## build the binary, build/theseus
 	$(GO) build -o build/theseus ./cmd/theseus
@@ -169,6 +169,9 @@ systemd: peers runner ## test the systemd executor with a real systemd in a cont
 browser: build runner ## test the console in Debian's chromium (SHOTS=DIR saves screenshots)
 	cd test/browser && GOWORK=off THESEUS=$(CURDIR)/build/theseus $(GO_TEST) -vet off -count 1 -timeout 15m ./...
 
+k8s-objects: runner ## compare the decoder of Kubernetes objects with k8s.io/api (THESEUS_REWRITE=1 updates its schema)
+	cd test/kubernetes/apiserver && GOWORK=off $(GO_TEST) -mod=mod -vet off -count 1 ./objects
+
 k8s-apiserver: build runner ## upgrade and roll back etcd 3.5 under real kube-apiservers; building each takes a quarter of an hour (APISERVERS=v1.34.4 selects one)
 	./test/interop/peers/build.sh 3.5
 	for version in $(APISERVERS); do ./test/k8scluster/build.sh build/kubernetes apiserver $$version || exit; done
@@ -215,6 +218,9 @@ bench-upgrade: build peers ## upgrade and roll back three etcd 3.5 members with 
 
 bench-recovery: build ## time and memory of backup take, backup restore, cluster recover and cluster restore (GB=4, VALUE=1100)
 	THESEUS_GB=$(GB) THESEUS_VALUE_BYTES=$(VALUE) THESEUS_BINARY=$(CURDIR)/build/theseus $(GO) test -vet off -timeout 2h -run '^$$' -bench LargeRecovery -benchtime 1x ./test/recovery
+
+bench-backup: build ## back up a control plane at 1,000 writes/s, then restore, compare and verify (TIME=30m)
+	THESEUS_LENGTH=$(TIME) THESEUS_BINARY=$(CURDIR)/build/theseus $(GO) test -vet off -timeout 0 -v -run '^$$' -bench Backup -benchtime 1x ./bench
 
 bench-slow-disks bench-network: RELEASES = 3.7
 bench-slow-disks: build peers ## count failed requests on slow disks beside etcd 3.7; needs strace (ONLY='^1 member' selects cells)

@@ -156,7 +156,9 @@ func suggestCreated(path string, err error) error {
 
 // Select returns the cluster of the inventory that applies, or the zero value if none does. flag
 // is --inventory, and endpoints are those of the command line, or nil.
-func Select(flag *pflag.Flag, endpoints []string) (Cluster, error) { return selectIn(nil, flag, endpoints) }
+func Select(flag *pflag.Flag, endpoints []string) (Cluster, error) {
+	return selectIn(nil, flag, endpoints)
+}
 
 func selectIn(w inventory.World, flag *pflag.Flag, endpoints []string) (Cluster, error) {
 	path, pathSource, endpointSource := flag.Value.String(), "-f", "--"+Endpoints

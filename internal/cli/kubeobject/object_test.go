@@ -1,0 +1,72 @@
+package kubeobject
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+func tagged(number protowire.Number, content string) string {
+	return string(protowire.AppendString(protowire.AppendTag(nil, number, protowire.BytesType), content))
+}
+
+func stored(kind, spec string) string {
+	metadata := tagged(1, "web") + tagged(15, "") + tagged(17, tagged(1, "kubelet"))
+	return protobufPrefix + tagged(1, tagged(1, "v1")+tagged(2, kind)) + tagged(2, tagged(1, metadata)+tagged(2, spec))
+}
+
+const (
+	testLimit = 256 << 10
+	podHead   = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: web\nspec:\n"
+	jsonHead  = `{"apiVersion":"a/v1","kind":"B","metadata":{"name":"c","managedFields":[{}]},"spec":`
+)
+
+var cases = []struct {
+	name, value, want string
+	err               error
+}{
+	{name: "a pod", value: stored("Pod", tagged(2, tagged(1, "a"))+tagged(10, "n7")),
+		want: podHead + "  containers:\n  - name: a\n    resources: {}\n  nodeName: n7\nstatus: {}\n"},
+	{name: "control characters", value: stored("Pod", tagged(10, "\x1b\x7f\u009b")),
+		want: podHead + "  containers: null\n  nodeName: \"\\e\\x7F\\x9B\"\nstatus: {}\n"},
+	{name: "a newer field", value: stored("Pod", tagged(999, "x")),
+		want: "# unknown, and left out: field 999 of v1.PodSpec\n" + podHead + "  containers: null\nstatus: {}\n"},
+	{name: "an unknown kind", value: stored("New", "x"),
+		want: "# unknown, and left out: all fields of \"v1.New\" but its metadata\n" +
+			"apiVersion: v1\nkind: New\nmetadata:\n  name: web\n"},
+	{name: "a custom resource", value: jsonHead + `[9007199254740993,"no"]}`,
+		want: "apiVersion: a/v1\nkind: B\nmetadata:\n  name: c\nspec:\n- 9007199254740993\n- \"no\"\n"},
+	{name: "other JSON", value: `{"kind":"B"}`, err: ErrNotObject},
+	{name: "encrypted", value: "k8s:enc:aescbc:v1:key1:\xff", err: ErrEncrypted},
+	{name: "CBOR", value: cborPrefix + "\xa0", err: ErrCBOR},
+	{name: "cut off", value: stored("Pod", "")[:25], err: ErrDamaged},
+	{name: "damaged inside", value: stored("Pod", "\x12\x7f"), err: ErrDamaged},
+	{name: "wide", value: stored("Pod", strings.Repeat(tagged(2, ""), 100_000)), err: ErrTooLarge},
+	{name: "deep", value: jsonHead + strings.Repeat("[", 900) + strings.Repeat("]", 900) + "}", err: ErrTooLarge},
+	{name: "a long text deep down", err: ErrTooLarge,
+		value: jsonHead + strings.Repeat("[", 99) + `"` + strings.Repeat("a ", 9000) + `"` + strings.Repeat("]", 99) + "}"},
+}
+
+func TestDecode(t *testing.T) {
+	for _, c := range cases {
+		got, err := Decode([]byte(c.value), testLimit)
+		if got.YAML != c.want || !errors.Is(err, c.err) {
+			t.Errorf("%s: got %v and\n%.500s\nwant %v and\n%s", c.name, err, got.YAML, c.err, c.want)
+		}
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	for _, c := range cases {
+		f.Add([]byte(c.value))
+	}
+	f.Fuzz(func(t *testing.T, value []byte) {
+		got, _ := Decode(value, testLimit)
+		if len(got.YAML) > 5*testLimit || !utf8.ValidString(got.YAML) || strings.Contains(got.YAML, "\x1b") {
+			t.Errorf("%q is decoded to %q", value, got.YAML)
+		}
+	})
+}
