@@ -18,7 +18,7 @@ func pod() []byte {
 	label := text(text(nil, 1, "app"), 2, "shop")
 	made := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), 1_700_000_000)
 	meta := text(text(text(text(nil, 1, "web-1"), 3, "default"), 8, string(made)), 11, string(label))
-	spec := protowire.AppendVarint(protowire.AppendTag(text(nil, 2, "nginx"), 4, protowire.VarintType), 30)
+	spec := protowire.AppendVarint(protowire.AppendTag(text(nil, 10, "n7"), 4, protowire.VarintType), 30)
 	object := text(text(nil, 1, string(meta)), 2, string(spec))
 	return append([]byte("k8s\x00"), text(text(nil, 1, string(text(text(nil, 1, "v1"), 2, "Pod"))), 2, string(object))...)
 }
@@ -28,10 +28,16 @@ func TestDecode(t *testing.T) {
 		{"", "text", "", ""},
 		{"plain\n", "text", "", "plain\n"},
 		{`{"a":[1,"<b>"]}`, "JSON", "", "{\n  \"a\": [\n    1,\n    \"<b>\"\n  ]\n}"},
-		{`{"apiVersion":"v1","kind":"Pod","metadata":{"name":"x","namespace":"n"}}`, "JSON", "v1 Pod n/x", ""},
+		{`{"apiVersion":"v1","kind":"Pod","metadata":{"name":"x","namespace":"n"}}`, "Kubernetes", "v1 Pod n/x", ""},
 		{"{no json", "text", "", "{no json"},
 		{"\xff\xfe\x00", "binary", "", "00000000  ff fe 00                                          |...|\n"},
-		{string(pod()), "Kubernetes", "v1 Pod default/web-1", "metadata: {\n  name: \"web-1\"\n  namespace: \"default\"\n  creationTimestamp: 2023-11-14T22:13:20Z\n  labels: \"app\": \"shop\"\n}\n2: {\n  2: \"nginx\"\n  4: 30\n}\n"},
+		{string(pod()), "Kubernetes", "v1 Pod default/web-1", "apiVersion: v1\nkind: Pod\nmetadata:\n" +
+			"  creationTimestamp: \"2023-11-14T22:13:20Z\"\n  labels:\n    app: shop\n  name: web-1\n  namespace: default\n" +
+			"spec:\n  containers: null\n  nodeName: n7\n  terminationGracePeriodSeconds: 30\nstatus: {}\n"},
+		{"k8s:enc:kms:v2:vault:\xff", "Kubernetes", "",
+			`This value is encrypted by the API server (provider "kms", key "vault").`},
+		{"\ufeffa\u00a0b\u3000c\u200cd\u00ad\uf8ff", "text", "", ""},
+		{strings.Repeat("[", 9990) + strings.Repeat("]", 9990), "text", "", ""},
 	} {
 		v := decode([]byte(c.value))
 		if v.Kind != c.kind || v.What != c.what || c.text != "" && v.Text != c.text {

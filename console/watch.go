@@ -1,7 +1,6 @@
 package console
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/glance"
+	"theseus/internal/cli/kubeobject"
 	"theseus/internal/ops/remote"
 )
 
@@ -205,9 +205,9 @@ func follow(ctx context.Context, client *clientv3.Client, prefix string, exact b
 
 // glimpse is the beginning of a value on one line.
 func glimpse(b []byte) string {
-	if rest, ok := bytes.CutPrefix(b, kubernetes); ok {
-		if v, ok := object(rest); ok {
-			return v.What
+	if kubeobject.IsProtobuf(b) {
+		if title := kubeobject.Title(b); title != "" {
+			return title
 		}
 	}
 	if len(b) > eventText {
