@@ -15,13 +15,17 @@ type getFlags struct {
 	limit, rev                           int64
 	prefix, fromKey                      bool
 	keysOnly, countOnly, valueOnly       bool
-	stream                               bool
+	stream, decode                       bool
 	minCreate, maxCreate, minMod, maxMod int64
 }
 
 func (a keyCommands) getCmd() *cobra.Command {
 	var f getFlags
-	return f.command(a.run(func(cmd *cobra.Command, args []string) error { return a.get(cmd, args, &f) }))
+	cmd := f.command(a.run(func(cmd *cobra.Command, args []string) error { return a.get(cmd, args, &f) }))
+	if !a.exact {
+		cmd.Flags().BoolVar(&f.decode, "decode", false, "Print Kubernetes objects as the YAML that kubectl prints")
+	}
+	return cmd
 }
 
 // command makes the command, to run on its own or to be read from a line of txn.
@@ -67,6 +71,9 @@ func (a keyCommands) get(cmd *cobra.Command, args []string, f *getFlags) error {
 	if f.valueOnly && !a.print.Simple() {
 		return badArgs("print-value-only is only for `--write-out=simple`")
 	}
+	if f.decode && (f.keysOnly || !a.print.Simple()) {
+		return badArgs("--decode prints values as YAML: leave out --keys-only and --write-out")
+	}
 	c, err := a.connect()
 	if err != nil {
 		return err
@@ -82,6 +89,9 @@ func (a keyCommands) get(cmd *cobra.Command, args []string, f *getFlags) error {
 		}
 	} else {
 		resp, err = c.Get(ctx, key, opts...)
+	}
+	if f.decode && err == nil {
+		return a.printObjects(resp.Kvs)
 	}
 	return a.answer(printer.Get(resp), err)
 }

@@ -58,6 +58,7 @@ will store the content of the file to <key>.
 }
 
 func (a keyCommands) put(cmd *cobra.Command, args []string, f *putFlags) error {
+	a.limitInput()
 	key, value, opts, err := f.op(args, a.in)
 	if err != nil {
 		return err

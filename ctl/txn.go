@@ -57,6 +57,7 @@ func (a keyCommands) txn(cmd *cobra.Command, args []string, interactive bool) er
 		return err
 	}
 	defer c.Close()
+	a.limitInput()
 	prompt := func(text string) {
 		if interactive {
 			a.printf("%s\n", text)
