@@ -2,6 +2,7 @@ package glance
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"strings"
 	"time"
@@ -37,10 +38,9 @@ func (s screen) run(ctx context.Context, eye *Eye) error {
 		return err
 	}
 	defer func() { _, _ = s.out.WriteString(leave) }() // the terminal may have gone
-	keys := make(chan byte)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go s.read(ctx, keys) // ends with the process: a read of a terminal cannot be called off
+	go s.read(cancel) // ends with the process: a read of a terminal cannot be called off
 	tick := time.NewTicker(s.every)
 	defer tick.Stop()
 	for {
@@ -52,10 +52,6 @@ func (s screen) run(ctx context.Context, eye *Eye) error {
 			return err
 		}
 		select {
-		case k := <-keys:
-			if k == 'q' || k == 'Q' || k == 3 || k == 27 {
-				return nil
-			}
 		case <-tick.C:
 		case <-ctx.Done():
 			return nil
@@ -68,11 +64,7 @@ func (s screen) paint(c Cluster) error {
 	if size, err := unix.IoctlGetWinsize(int(s.out.Fd()), unix.TIOCGWINSZ); err == nil && size.Col > 0 {
 		width, height = int(size.Col), int(size.Row)
 	}
-	text := c.Text(width, os.Getenv("NO_COLOR") == "") + "\n" + c.Taken.Format(time.TimeOnly) + "  press q to quit"
-	lines := strings.Split(text, "\n")
-	if len(lines) > height && height > 0 {
-		lines = lines[:height]
-	}
+	lines := fit(c.Text(width, os.Getenv("NO_COLOR") == ""), c.Taken.Format(time.TimeOnly)+"  press q to quit", height)
 	_, err := s.out.WriteString("\x1b[H" + strings.Join(lines, "\x1b[K\n") + "\x1b[K\x1b[J")
 	return err
 }
@@ -91,15 +83,35 @@ func (s screen) hush() (restore func()) {
 	return func() { _ = unix.IoctlSetTermios(fd, platform.SetTermios, old) }
 }
 
-func (s screen) read(ctx context.Context, keys chan<- byte) {
-	for b := make([]byte, 1); ; {
-		if n, err := s.in.Read(b); n == 0 || err != nil {
+// read calls quit when a key asks for that.
+func (s screen) read(quit func()) {
+	for b := make([]byte, 4096); ; {
+		n, err := s.in.Read(b)
+		if n == 0 || err != nil {
 			return
 		}
-		select {
-		case keys <- b[0]:
-		case <-ctx.Done():
+		if quits(string(b[:n])) {
+			quit()
 			return
 		}
 	}
+}
+
+// quits reports whether one read of the terminal has q, Ctrl-C or Escape alone. Arrow and function keys send
+// sequences that begin with Escape.
+func quits(input string) bool {
+	plain, _, _ := strings.Cut(input, "\x1b")
+	return input == "\x1b" || strings.ContainsAny(plain, "qQ\x03")
+}
+
+// fit returns at most height lines, of which the last is the footer.
+func fit(text, footer string, height int) []string {
+	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
+	switch hidden := len(lines) + 1 - height; {
+	case height <= 0 || hidden < 0:
+		return append(lines, "", footer)
+	case hidden > 0:
+		footer += fmt.Sprintf("; --once shows %d more lines", hidden)
+	}
+	return append(lines[:height-1], footer)
 }

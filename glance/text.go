@@ -39,14 +39,7 @@ func (c Cluster) Text(width int, color bool) string {
 	if len(c.Members) == 0 {
 		return b.String()
 	}
-	var t strings.Builder
-	rows := tabwriter.NewWriter(&t, 0, 0, 2, ' ', 0)
-	_, _ = fmt.Fprintln(rows, "MEMBER\tVERSION\tROLE\tLAG\tDB SIZE\tIN USE\tQUOTA\tLATENCY\tSTATE")
-	for _, m := range c.Members {
-		_, _ = fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", Plain(m.Name), Plain(m.Version), m.RoleText(), Lag(m.Lag), Bytes(m.DBSize), Bytes(m.DBInUse), Bytes(m.Quota), Took(m.Answered), Plain(m.Condition()))
-	}
-	_ = rows.Flush() // to memory
-	lines := strings.Split(t.String(), "\n")
+	lines := c.memberTable(width)
 	b.WriteString(clip(lines[0], width) + "\n")
 	for i, m := range c.Members {
 		line := clip(lines[i+1], width)
