@@ -338,15 +338,15 @@ func (s *Lessor) TimeToLiveHere(ctx context.Context, r *pb.LeaseTimeToLiveReques
 		return nil, err
 	}
 	defer st.Release()
-	l, keys, ok := st.Machine.Leases().Lookup(r.ID)
+	var keys [][]byte
+	l, ok := st.Machine.Leases().Get(r.ID)
+	if r.Keys { // copies and sorts them all
+		l, keys, ok = st.Machine.Leases().Lookup(r.ID)
+	}
 	if !ok {
 		return nil, api.ErrLeaseNotFound
 	}
-	resp := &pb.LeaseTimeToLiveResponse{ID: r.ID, TTL: max(left, 0), GrantedTTL: l.TTL}
-	if r.Keys {
-		resp.Keys = keys
-	}
-	return resp, nil
+	return &pb.LeaseTimeToLiveResponse{ID: r.ID, TTL: max(left, 0), GrantedTTL: l.TTL, Keys: keys}, nil
 }
 
 // Run lets the tenure see time pass, until ctx ends.
