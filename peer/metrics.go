@@ -88,6 +88,14 @@ func (m *metrics) of(id uint64) *peerMetrics {
 // forget takes back what would show a peer that is gone.
 func (m *metrics) forget(id uint64) {
 	m.known.DeleteLabelValues(m.local, hexid.Text(id))
-	m.unreachable.DeleteLabelValues(hexid.Text(id))
 	m.active.DeleteLabelValues(m.local, hexid.Text(id))
+	m.disconnected.DeleteLabelValues(m.local, hexid.Text(id))
+	byPeer := []interface{ DeleteLabelValues(...string) bool }{
+		m.unreachable, m.sentBytes, m.receivedBytes, m.sentFailures, m.receivedFailures, m.rtt,
+		m.snapSent, m.snapSendFailed, m.snapSending, m.snapSendSeconds,
+		m.snapReceived, m.snapReceiveFailed, m.snapReceiving, m.snapReceivingSeconds,
+	}
+	for _, series := range byPeer {
+		series.DeleteLabelValues(hexid.Text(id))
+	}
 }
