@@ -37,7 +37,7 @@ jobs:
       matrix:
         command: ${{ fromJSON(needs.plan.outputs.commands) }}
     runs-on: ubuntu-latest
-    timeout-minutes: ${{ matrix.command == '.ci/run' && 60 || 350 }}
+    timeout-minutes: ${{ matrix.command == '.ci/run' && 120 || 350 }} # enough for two cores and empty caches
     container:
       # .ci/run installs Debian 12 packages and starts a Docker engine inside this container, so that the tests'
       # containers share its loopback network and its files. Some tests create network namespaces.
@@ -48,13 +48,16 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # `make lint` compares the code with the last release
+          fetch-depth: 0 # `make lint` compares the code with release 0.2.0
       - run: git config --global --add safe.directory '*'
       - name: Keep the etcd binaries
         uses: actions/cache@v4
         with:
           path: build/peers
           key: peers-${{ matrix.command == '.ci/run' }}-${{ hashFiles('test/interop/peers/**') }}
+      - name: Unmount the runner's Docker socket
+        # The runner's engine sees neither this container's ports nor its files.
+        run: if mountpoint -q /var/run/docker.sock; then umount /var/run/docker.sock && rm /var/run/docker.sock; fi
       - name: Hand the cgroup controllers to the Docker engine
         # With cgroup v2, only a group without processes of its own can delegate controllers.
         run: |

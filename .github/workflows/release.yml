@@ -34,6 +34,9 @@ jobs:
       packages: write # the registry
       id-token: write # signs the attestations
       attestations: write
+    env:
+      # A private repository can attest only on Enterprise Cloud. Set the variable ATTEST to true there.
+      ATTEST: ${{ vars.ATTEST || (github.server_url == 'https://github.com' && !github.event.repository.private) }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -45,6 +48,7 @@ jobs:
           cache: false # a release uses nothing that another run has compiled
       - run: make dist
       - name: Attest the files
+        if: env.ATTEST == 'true'
         uses: actions/attest-build-provenance@v3
         with:
           subject-checksums: build/dist/SHA256SUMS
@@ -56,6 +60,7 @@ jobs:
           make --silent --old-file dist publish REGISTRY="ghcr.io/${GITHUB_REPOSITORY,,}" | tee build/published
           sed -E 's/(.*):[^:]*@sha256:(.*)/\2  \1/' build/published >build/published.sums
       - name: Attest the image and the chart
+        if: env.ATTEST == 'true'
         uses: actions/attest-build-provenance@v3
         with:
           subject-checksums: build/published.sums
