@@ -28,7 +28,7 @@ mkdir -p "$out" "$tmp/bin"
 
 # binary OS ARCH FILE
 binary() {
-	(cd "$root" && GOOS=$1 GOARCH=$2 go build -trimpath -buildvcs=false -ldflags='-s -w -buildid=' -o "$3" ./cmd/theseus)
+	(cd "$root" && GOOS=$1 GOARCH=$2 go build -trimpath -buildvcs=false -ldflags='-s -w' -o "$3" ./cmd/theseus)
 }
 
 tool() { (cd "$here" && go build -o "$tmp/bin/$1" "$2"); }

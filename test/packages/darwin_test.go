@@ -3,6 +3,7 @@ package packages
 import (
 	"debug/macho"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -18,6 +19,12 @@ func TestDarwinArchives(t *testing.T) {
 			defer program.Close()
 			if program.Cpu != cpu || program.Type != macho.TypeExec {
 				t.Errorf("the program is %v for %v", program.Type, program.Cpu)
+			}
+			// Newer releases of macOS refuse a program without a UUID.
+			const uuidCommand = 0x1b
+			isUUID := func(l macho.Load) bool { return program.ByteOrder.Uint32(l.Raw()) == uuidCommand }
+			if !slices.ContainsFunc(program.Loads, isUUID) {
+				t.Error("the program has no UUID")
 			}
 			if !strings.Contains(read(t, filepath.Join(filepath.Dir(file), "SHA256SUMS")), filepath.Base(file)) {
 				t.Error("SHA256SUMS lacks the archive")

@@ -22,7 +22,7 @@ import (
 const (
 	socketPoll = 5 * time.Millisecond
 
-	// maxTempDir leaves room, in the 108 bytes of a socket's path, for our directory and for the
+	// maxTempDir leaves room, in the 104 bytes of a socket's path on macOS, for our directory and for the
 	// temporary name that ssh binds first.
 	maxTempDir = 56
 )
