@@ -60,7 +60,7 @@ var (
 	Parallel         = review.add("PARALLEL", Block, "members are replaced in parallel", "replace one member at a time")
 	KubeVersionJump  = review.add("KUBE-VERSION-JUMP", Block, "a kubeadm upgrade or a kubelet package skips a minor version of Kubernetes", "upgrade one minor version at a time: the control plane first, then the kubelets")
 	KubeCordoned     = review.add("KUBE-CORDONED", Warn, "a node is drained or cordoned and never uncordoned, so no pod is scheduled on it again", "run kubectl uncordon when the node is ready")
-	KubeEtcdImage    = review.add("KUBE-ETCD-IMAGE", Block, "kubeadm puts its own etcd image back in place of Theseus", "pass --etcd-upgrade=false, or --patches with a patch that sets the image")
+	KubeEtcdImage    = review.add("KUBE-ETCD-IMAGE", Block, "kubeadm puts its own etcd image back in place of Theseus", "set etcd.local.imageRepository and imageTag in kubeadm-config, or pass --patches with a patch that sets the image; with --etcd-upgrade=false, kubeadm stops renewing etcd's one-year certificates, so also run kubeadm certs renew all")
 	Template         = review.add("TEMPLATE", Info, "a template has unresolved placeholders", "supply their values with --values FILE")
 	RemoteCode       = review.add("REMOTE-CODE", Warn, "external code is run and was not analyzed", "add the fetched or sourced code to the review")
 	NotUnderstood    = review.add("NOT-UNDERSTOOD", Warn, "this could not be analyzed, so it may contain other hazards", "check it manually, or simplify it")
