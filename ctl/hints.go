@@ -70,7 +70,7 @@ func (a *app) hint(err error) string {
 		return ""
 	}
 	next := a.hintFor(err)
-	return strings.ReplaceAll(next, "NAME", a.name)
+	return strings.ReplaceAll(next, "`NAME ", "`"+a.name+" ")
 }
 
 func (a *app) hintFor(err error) string {

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"theseus/glance"
-	"theseus/internal/shellquote"
+	"theseus/internal/advice"
+	"theseus/internal/ops/lists"
+	"theseus/internal/ops/reach"
 	"theseus/internal/toll"
 )
 
@@ -43,6 +45,9 @@ type Finding struct {
 	Figures string  `json:"figures"` // that it is judged by
 	Next    string  `json:"next"`    // what to type or do
 	Weight  float64 `json:"weight"`  // milliseconds that a request waits for it, or what it is as bad as
+
+	// Advice is Next as a value.
+	Advice advice.Next `json:"-"`
 }
 
 // Member is where a member's time goes. Durations are means within the span, in ns; 0: it
@@ -133,6 +138,11 @@ func Explain(f Facts) Report {
 	}
 	load := f.load(&paid)
 	r.Findings = append(r.Findings, load...)
+	for i := range r.Findings {
+		found := &r.Findings[i]
+		found.Advice = reach.Aim(f.reach, cmp.Or(found.Advice, advice.Action(found.Next)))
+		found.Next = found.Advice.String()
+	}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(b.Weight, a.Weight) })
 	r.Well, r.Verdict = verdict(f.Cluster, r.Findings, load)
 	if r.Well && len(unseen(&f)) > 0 {
@@ -175,7 +185,8 @@ func member(m *glance.Member, l *Look) Member {
 // health is what a look at the cluster says by itself.
 func health(c glance.Cluster) (out []Finding) {
 	for _, m := range c.Members {
-		f := Finding{What: "state", Who: m.Name, Text: m.Condition(), Figures: m.Why, Next: m.Next, Weight: unwell}
+		f := Finding{What: "state", Who: m.Name, Text: m.Condition(), Figures: m.Why, Next: m.Next, Advice: m.Advice,
+			Weight: unwell}
 		if m.Next == "" && m.Well || strings.Contains(m.State, "quota") { // that is among the limits
 			continue
 		}
@@ -189,7 +200,9 @@ func health(c glance.Cluster) (out []Finding) {
 	}
 	for _, p := range c.Problems {
 		if !p.Warning && p.Kind != glance.QuorumProblem {
-			out = append(out, Finding{What: string(p.Kind), Who: p.Who, Text: p.Text, Figures: p.Why, Next: p.Next, Weight: problemWeights[p.Kind]})
+			out = append(out,
+				Finding{What: string(p.Kind), Who: p.Who, Text: p.Text, Figures: p.Why, Next: p.Next,
+					Advice: p.Advice, Weight: problemWeights[p.Kind]})
 		}
 	}
 	// Facts that an earlier release recorded have neither NoQuorum nor URLs.
@@ -198,10 +211,16 @@ func health(c glance.Cluster) (out []Finding) {
 		if answer > voters/2 {
 			why = fmt.Sprintf("%d of %d voters are responding, but they have no leader", answer, voters)
 		}
-		out = append(out, Finding{What: "state", Who: "the cluster", Weight: 2 * broken, Next: glance.NoQuorumAdvice,
+		out = append(out, Finding{What: "state", Who: "the cluster", Weight: 2 * broken, Advice: regainQuorum(c),
 			Text: "no quorum: " + why + ": writes and linearizable reads fail"})
 	}
 	return out
+}
+
+// regainQuorum is the advice for a cluster without a quorum. Recorded facts have no advice values.
+func regainQuorum(c glance.Cluster) advice.Next {
+	p := lists.First(c.Problems, func(p glance.Problem) bool { return p.Kind == glance.QuorumProblem })
+	return cmp.Or(p.Advice, advice.Action(glance.NoQuorumAdvice))
 }
 
 // problemWeights rank a certificate above the URL that fails because of it.
@@ -344,7 +363,7 @@ func (f *Facts) load(paid *toll.Page) (out []Finding) {
 	}
 	if name, text := half(rates, "changes"); name != "" {
 		out = append(out, Finding{What: "load", Who: name, Weight: heavy, Text: text,
-			Next: "theseus ctl watch --prefix " + shellquote.Word(name) + " shows them"})
+			Advice: advice.Stepsf("%s shows them", advice.Command("ctl", "watch", "--prefix", name))})
 	}
 	reads, requests := map[string]float64{}, map[string]float64{}
 	for name, c := range paid.Prefixes {

@@ -21,6 +21,8 @@ type Facts struct {
 	Looks   []Look         `json:"looks"` // one a member, in the order of Cluster.Members
 	Keys    Keys           `json:"keys"`
 	Writes  Writes         `json:"writes"`
+
+	reach glance.Reach // for the commands in advice; zero in recorded facts
 }
 
 // Look is what one member showed of itself within the span.

@@ -56,6 +56,7 @@ func Gather(ctx context.Context, o Options) (f Facts, err error) {
 		return f, err
 	}
 	defer h.CloseIdleConnections()
+	f.reach = glance.Reach{Endpoints: o.Reach.Endpoints, Inventory: o.Reach.Inventory}
 	f.Cluster = eye.Look(ctx)
 	if err := o.checkLogin(f.Cluster.Members); err != nil {
 		return f, err
@@ -129,7 +130,7 @@ func (o *Options) checkLogin(members []glance.Member) error {
 // unanswered is why there is nothing to look at, and what to do.
 func unanswered(c glance.Cluster) error {
 	if c.NoQuorum {
-		return fmt.Errorf("%s: %s", c.Verdict, glance.NoQuorumAdvice)
+		return fmt.Errorf("%s: %s", c.Verdict, regainQuorum(c))
 	}
 	if len(c.Members) > 1 {
 		var each []string

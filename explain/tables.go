@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"theseus/glance"
+	"theseus/internal/advice"
 	"theseus/internal/toll"
 )
 
@@ -107,7 +108,7 @@ type Limit struct {
 	Now  int64  `json:"now"`
 	Most int64  `json:"most,omitempty"` // 0: there is none that it told of
 	Unit string `json:"unit,omitempty"` // "B" are bytes
-	next string
+	next advice.Next
 }
 
 // near is the share of a limit that is worth a word.
@@ -119,20 +120,26 @@ const keptEntries = 5000
 
 // limits are those of the member that is nearest to each.
 func limits(f *Facts) (out []Limit) {
+	shrink := advice.Steps(advice.Command("ctl", "compaction", fmt.Sprint(f.Cluster.Revision)),
+		advice.Command("ctl", "defrag", "--cluster"))
 	var all []Limit
 	for i := range f.Looks {
 		l, m := &f.Looks[i], &f.Cluster.Members[i]
 		kept := l.now("etcd_debugging_mvcc_current_revision") - max(l.now("etcd_debugging_mvcc_compact_revision"), 0)
 		all = append(all,
 			Limit{"quota", m.Name, m.DBSize, cmp.Or(m.Quota, int64(l.now("etcd_server_quota_backend_bytes"))), "B",
-				fmt.Sprintf("theseus ctl compaction %d, then theseus ctl defrag --cluster; or raise --quota-backend-bytes", f.Cluster.Revision)},
-			Limit{"files", m.Name, int64(l.now("process_open_fds")), int64(l.now("process_max_fds")), "", "raise the open-file limit (LimitNOFILE, ulimit " +
-				"-n), and find out which clients open so many connections"},
-			Limit{"memory", m.Name, int64(l.now("process_resident_memory_bytes")), told(l.now("go_gc_gomemlimit_bytes")), "B", "give the member more memory, or check the tables " +
-				"below for the reads and watchers that use it"},
-			Limit{"log", m.Name, m.Lag, keptEntries, "entries behind", "past this limit the member catches up from disk or from a full snapshot: find " +
-				"out what is slowing it down"},
-			Limit{"history", m.Name, int64(kept), 0, "revisions since the last compaction", ""})
+				advice.Or(shrink, advice.Action("raise --quota-backend-bytes"))},
+			Limit{"files", m.Name, int64(l.now("process_open_fds")), int64(l.now("process_max_fds")), "",
+				advice.Action("raise the open-file limit (LimitNOFILE, ulimit " +
+					"-n), and find out which clients open so many connections")},
+			Limit{"memory", m.Name, int64(l.now("process_resident_memory_bytes")),
+				told(l.now("go_gc_gomemlimit_bytes")), "B",
+				advice.Action("give the member more memory, or check the tables " +
+					"below for the reads and watchers that use it")},
+			Limit{"log", m.Name, m.Lag, keptEntries, "entries behind",
+				advice.Action("past this limit the member catches up from disk or from a full snapshot: find " +
+					"out what is slowing it down")},
+			Limit{"history", m.Name, int64(kept), 0, "revisions since the last compaction", advice.Next{}})
 	}
 	for _, l := range all {
 		at := slices.IndexFunc(out, func(o Limit) bool { return o.What == l.What })
@@ -166,7 +173,8 @@ func (l Limit) finding() []Finding {
 	if l.share() < near {
 		return nil
 	}
-	return []Finding{{What: l.What, Who: l.Who, Text: fmt.Sprintf("%.0f%% of the limit", 100*l.share()), Figures: l.String(), Next: l.next, Weight: filling * l.share()}}
+	return []Finding{{What: l.What, Who: l.Who, Text: fmt.Sprintf("%.0f%% of the limit", 100*l.share()),
+		Figures: l.String(), Advice: l.next, Weight: filling * l.share()}}
 }
 
 // String is the limit in figures.

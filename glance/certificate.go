@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 )
 
@@ -131,7 +132,7 @@ func (c Certificate) problem(now time.Time) Problem {
 		urgent = min(urgent, max(c.lifetime/4, urgentAtLeast))
 	}
 	left, end := c.NotAfter.Sub(now), c.NotAfter.Format(time.RFC3339)
-	p := Problem{Kind: CertificateProblem, Who: c.Who, Warning: left >= urgent, Next: renewal(c.Who, c.Use),
+	p := Problem{Kind: CertificateProblem, Who: c.Who, Warning: left >= urgent, Advice: renewal(c.Who, c.Use),
 		Text: "the " + string(c.Use) + " expires in " + span(left), Why: "new connections fail after " + end}
 	if left < 0 {
 		p.Text, p.Why = "the "+string(c.Use)+" has expired", "it"+expiredAt+end+"; open connections go on, but new ones fail"
@@ -140,20 +141,24 @@ func (c Certificate) problem(now time.Time) Problem {
 }
 
 // renewal is the advice for a certificate that has expired or soon will.
-func renewal(who string, use CertificateUse) string {
+func renewal(who string, use CertificateUse) advice.Next {
+	renew := clusterCommand("tls", "renew")
+	restart := advice.Run(clusterCommand("restart"))
 	switch {
 	case use == CACertificate || use == PeerCACertificate:
 		side := "client"
 		if use == PeerCACertificate {
 			side = "peer"
 		}
-		return "run theseus cluster tls rotate-ca " + side + " -f INVENTORY; or " +
-			"renew the CA certificate, put it in the CA files of the members and their clients, then run theseus cluster restart -f INVENTORY"
+		byHand := advice.Action("renew the CA certificate, put it in the CA files of the members and their clients")
+		return advice.Or(advice.Run(clusterCommand("tls", "rotate-ca", side)), advice.Steps(byHand, restart))
 	case who == thisClient:
-		return "renew the certificate that --cert names; theseus cluster tls renew -f INVENTORY renews the inventory's"
+		return advice.Cases(advice.Action("renew the certificate that --cert names"),
+			advice.Stepsf("%s renews the inventory's", renew))
 	}
-	return "run theseus cluster tls renew -f INVENTORY, which also works after the expiry; or " +
-		"replace the member's certificate and key files, which new connections use at once; if the file names change, run theseus cluster restart -f INVENTORY"
+	return advice.Or(advice.Stepsf("run %s, which also works after the expiry", renew),
+		advice.Actionf("replace the member's certificate and key files, which new connections use at once; "+
+			"if the file names change, %s", restart))
 }
 
 // nameTLSFault says so if a member does not answer because of a certificate.
@@ -170,5 +175,7 @@ func (m *Member) nameTLSFault(cause facts.Cause) {
 	case cause == facts.ClientCertExpired:
 		who, use = thisClient, ClientCertificate
 	}
-	m.Fault, m.Next = string(use)+" expired", renewal(who, use)+"; if the date has not passed, correct this machine's clock"
+	m.Fault = string(use) + " expired"
+	m.Advice = advice.Cases(renewal(who, use),
+		advice.Action("if the date has not passed, correct this machine's clock"))
 }

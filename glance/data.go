@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/lists"
 	"theseus/internal/samedata"
@@ -12,7 +13,8 @@ import (
 const uncomparedMetric = "theseus_server_data_uncompared"
 
 // compareHashes is the advice when statuses do not settle whether the data differs.
-const compareHashes = "theseus upgrade check -f INVENTORY compares the members' hashes"
+var compareHashes = advice.Stepsf("%s compares the members' hashes",
+	advice.Command("upgrade", "check", "-f", advice.Inventory))
 
 // processes returns the members, and the other endpoints that respond under one of their IDs. Such an
 // endpoint may reach a copy of the member.
@@ -41,7 +43,7 @@ func (e *Eye) compare(ctx context.Context, members []facts.Member) samedata.Resu
 // differences marks the members whose data differs, and warns of those for which that cannot be told.
 func (s *scene) differences(c *Cluster) {
 	warn := func(who, text, why string) {
-		p := Problem{Kind: DataProblem, Who: who, Text: text, Why: why, Next: compareHashes, Warning: true}
+		p := Problem{Kind: DataProblem, Who: who, Text: text, Why: why, Advice: compareHashes, Warning: true}
 		c.Problems = append(c.Problems, p)
 	}
 	for i := range c.Members {
@@ -50,7 +52,7 @@ func (s *scene) differences(c *Cluster) {
 			m.Well = false
 			m.State = "data differs"
 			m.Why = f.Why
-			m.Next = f.Advice()
+			m.Advice = f.Advice(clusterCommand("replace", m.Name))
 		} else if cause := s.reports[s.members[i].ID].uncompared; cause != "" {
 			warn(m.Name, "cannot compare its data with a quorum's", cause)
 		}

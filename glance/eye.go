@@ -134,7 +134,7 @@ func (e *Eye) look(ctx context.Context) Cluster {
 		return e.last
 	}
 	began := time.Now()
-	s := scene{given: e.reach.Endpoints}
+	s := scene{reach: e.reach, given: e.reach.Endpoints}
 	var reading sync.WaitGroup
 	reading.Go(func() { s.archive = e.readArchive(ctx) })
 	took := e.discover(ctx, &s)

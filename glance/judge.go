@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/remote"
-	"theseus/internal/shellquote"
 )
 
 // Cluster is a cluster at one moment.
@@ -47,13 +47,13 @@ type Member struct {
 	Next     string        `json:"next,omitempty"`     // what to do about it
 	Quiet    bool          `json:"-"`                  // /health may be asked
 	Fault    string        `json:"fault,omitempty"`    // what is behind the State "does not answer", if that is known
+
+	// Advice is Next as a value.
+	Advice advice.Next `json:"-"`
 }
 
 // Condition is the member's state for display.
 func (m Member) Condition() string { return cmp.Or(m.Fault, StateText(m.State)) }
-
-// checkRunning is the first advice for a member that does not answer.
-const checkRunning = "check on its host that it is running, and read the end of its log"
 
 // WantsLogin is the state of a member that tells only users how it is, as those since 3.5 do
 // while authentication is on. That it has Answered says that it is healthy.
@@ -88,8 +88,10 @@ func (s *scene) judge(taken time.Time) Cluster {
 			}
 		}
 		m.account(f)
-		if text, next := m.room(f); text != "" && (m.Well || m.Next == "") {
-			m.State, m.Why, m.Next = text, "", next
+		if text, next := m.room(f); text != "" && (m.Well || m.Advice.IsZero()) {
+			m.State = text
+			m.Why = ""
+			m.Advice = next
 		}
 		c.Members = append(c.Members, m)
 		c.Revision = max(c.Revision, f.Revision)
@@ -112,6 +114,7 @@ func (s *scene) judge(taken time.Time) Cluster {
 	if s.archive != nil {
 		s.archive.judge(&c, s.clusterID)
 	}
+	c.renderAdvice(s.reach)
 	c.Well, c.Verdict = s.verdict(&c)
 	c.conclude()
 	return c
@@ -123,48 +126,68 @@ func (m *Member) account(f *facts.Member) {
 	switch {
 	case f.HealthCause == facts.Blocked: // a Theseus that is held: what is wrong; what to do
 		m.State = "held"
-		m.Why, m.Next, _ = strings.Cut(reason, "; ")
+		why, next, _ := strings.Cut(reason, "; ")
+		m.Why = why
+		m.Advice = advice.Action(next)
 	case f.HealthCause == facts.Fenced:
-		m.State, m.Why, m.Next = "fenced", reason, "wait: the member is downloading the quorum's data, and its log "+
-			"shows the progress"
-	case f.HealthCause == facts.DiskStalled:
+		m.State = "fenced"
 		m.Why = reason
-		m.State, m.Next = "disk stalled", "on its host, check dmesg and iostat -x 1 5; the member recovers by itself when the disk does"
+		m.Advice = advice.Action("wait: the member is downloading the quorum's data, and its log shows the progress").
+			As(advice.Wait, m.Name)
+	case f.HealthCause == facts.DiskStalled:
+		m.State = "disk stalled"
+		m.Why = reason
+		m.Advice = advice.Action("on its host, check dmesg and iostat -x 1 5; " +
+			"the member recovers by itself when the disk does")
 	case f.HealthCause == facts.NoReplication:
-		m.State, m.Why, m.Next = "replication stalled", reason, checkMTU
+		m.State = "replication stalled"
+		m.Why = reason
+		m.Advice = advice.Action(checkMTU)
 	case hasNoLeader(f):
-		m.State, m.Next = "sees no leader", "start the members that are down: electing a leader needs a quorum"
+		m.State = "sees no leader"
+		m.Advice = advice.Action("start the members that are down: electing a leader needs a quorum").
+			As(advice.StartMember)
 	case f.Cause.Denied(): // since etcd 3.5
-		m.State, m.Next = WantsLogin, "authentication is enabled: log in as any user, as in theseus top --user NAME:PASSWORD"
+		m.State = WantsLogin
+		m.Advice = advice.Stepsf("authentication is enabled: log in as any user, as in %s",
+			advice.Command("top", "--user", "NAME:PASSWORD"))
 	case f.Cause == facts.NotStarted:
-		m.State, m.Next = "never started", "start it with --initial-cluster-state existing and an empty data directory"
+		m.State = "never started"
+		m.Advice = advice.Action("start it with --initial-cluster-state existing and an empty data directory")
 	case f.Err != "":
-		m.State, m.Why, m.Next = "does not answer", cmp.Or(reason, f.Err), checkRunning
+		m.State = "does not answer"
+		m.Why = cmp.Or(reason, f.Err)
+		m.Advice = checkRunning
 	case !f.Healthy:
 		m.State, m.Why = "not healthy", reason
 	}
 	if f.Advice != "" {
-		m.Why, m.Next = withoutAdvice(f), f.Advice
+		m.Why = withoutAdvice(f)
+		m.Advice = advice.Action(f.Advice)
 		m.nameTLSFault(f.Cause)
 	}
 	m.Fault = cmp.Or(faults[f.Cause], m.Fault)
 }
 
 // room is what there is to say of a member's alarms and of the room that is left to it.
-func (m *Member) room(f *facts.Member) (text, next string) {
+func (m *Member) room(f *facts.Member) (text string, next advice.Next) {
+	disarm := advice.Command("ctl", "alarm", "disarm")
 	switch {
 	case slices.Contains(m.Alarms, "CORRUPT"):
-		return "alarm CORRUPT", "members have different data: find the inconsistent one with theseus ctl endpoint hashkv --cluster, " +
-			"run theseus cluster replace NAME -f INVENTORY, then theseus ctl alarm disarm"
+		return "alarm CORRUPT", advice.Stepsf(
+			"members have different data: find the inconsistent one with %s, run %s, then %s",
+			advice.Command("ctl", "endpoint", "hashkv", "--cluster"), clusterCommand("replace", "NAME"), disarm)
 	case slices.Contains(m.Alarms, "NOSPACE"):
-		return "alarm NOSPACE", fmt.Sprintf("theseus ctl compaction %d, then theseus ctl defrag --cluster, then theseus ctl alarm disarm", f.Revision)
+		return "alarm NOSPACE", advice.Steps(advice.Command("ctl", "compaction", fmt.Sprint(f.Revision)),
+			advice.Command("ctl", "defrag", "--cluster"), disarm)
 	case f.Quota > 0 && float64(f.QuotaUsed()) > fullShare*float64(f.Quota) && f.DBInUse > 0 && f.DBInUse < f.QuotaUsed()/2:
 		return fmt.Sprintf("%d%% of its quota", 100*f.QuotaUsed()/f.Quota),
-			"theseus ctl defrag --endpoints " + shellquote.Word(f.Endpoint) + " reclaims the unused space"
+			advice.Stepsf("%s reclaims the unused space", advice.Command("ctl", "defrag", "--endpoints", f.Endpoint))
 	case f.Quota > 0 && float64(f.QuotaUsed()) > fullShare*float64(f.Quota):
-		return fmt.Sprintf("%d%% of its quota", 100*f.QuotaUsed()/f.Quota), "delete unneeded keys and compact, or raise --quota-backend-bytes"
+		return fmt.Sprintf("%d%% of its quota", 100*f.QuotaUsed()/f.Quota),
+			advice.Action("delete unneeded keys and compact, or raise --quota-backend-bytes")
 	}
-	return "", ""
+	return "", advice.Next{}
 }
 
 // verdict is the state of the whole in one line.

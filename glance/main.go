@@ -82,7 +82,7 @@ func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
 	if err := t.show(stdout, c); err != nil || c.Well {
 		return err
 	}
-	return command.ErrBlocked
+	return &unwell{command.ErrBlocked, c}
 }
 
 func (t top) show(w io.Writer, c Cluster) error {

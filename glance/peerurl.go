@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/diagnose"
-	"theseus/internal/shellquote"
 )
 
 // defaultPeerURL is what a member registers if it is given no peer URL.
@@ -90,7 +90,8 @@ func (s *scene) peerURL(m *facts.Member, self *facts.Peer, address string) (URL,
 	case len(l.down) > 0:
 		u.Why = list(l.down) + " cannot connect to it, but " + list(l.up) + " can"
 		if slices.ContainsFunc(s.members, func(w facts.Member) bool { return slices.Contains(l.down, w.Name) && s.connected(w.ID) }) {
-			return u, &Problem{Text: "some members cannot connect to peer URL " + address, Why: u.Why, Next: checkPeers, Warning: true}
+			return u, &Problem{Text: "some members cannot connect to peer URL " + address, Why: u.Why,
+				Advice: advice.Action(checkPeers).As(advice.OpenPeerNetwork, m.Name), Warning: true}
 		}
 	case p.WantsCertificate && len(l.up) == 0:
 		u.Why = "it listens, and requires a peer certificate"
@@ -126,8 +127,8 @@ func (s *scene) unansweredPeerURL(m *facts.Member, self *facts.Peer, u URL, p di
 			return u, nil
 		}
 		return u, &Problem{Text: "peer URL " + u.URL + " refuses connections from here", Warning: true,
-			Why:  "a firewall can cause this, but so can a wrong URL, which fails only when a member connects anew",
-			Next: "try the URL from another member's host; if it fails there, " + correctPeerURL(m)}
+			Why:    "a firewall can cause this, but so can a wrong URL, which fails only when a member connects anew",
+			Advice: advice.Actionf("try the URL from another member's host; if it fails there, %s", correctPeerURL(m))}
 	}
 	problem := s.deadPeerURL(m, u, p)
 	problem.Warning = hasAnother
@@ -140,18 +141,22 @@ func (s *scene) deadPeerURL(m *facts.Member, u URL, p diagnose.PeerPort) *Proble
 	problem := &Problem{Text: "peer URL " + u.URL + " does not work", Why: u.Why}
 	switch {
 	case p.Cause == "":
-		problem.Next = "check that this URL leads to " + m.Name + " from the other members' hosts too, and " + checkPeers
+		problem.Advice = advice.Actionf("check that this URL leads to %s from the other members' hosts too, and %s",
+			m.Name, checkPeers).As(advice.OpenPeerNetwork, m.Name)
 	case slices.ContainsFunc(s.members, Fine):
-		problem.Next = correctPeerURL(m) + "; to move it to another host, run theseus cluster replace " +
-			shellquote.Word(m.Name) + " -f INVENTORY"
+		move := clusterCommand("replace", m.Name, "--host", "ADDRESS")
+		problem.Advice = advice.Cases(correctPeerURL(m), advice.Whenf("to move it to another host, run %s", move))
 	default: // a change of membership needs a quorum
-		problem.Next = "make " + m.Name + " listen at this URL (--listen-peer-urls), and " + checkPeers
+		problem.Advice = advice.Actionf("make %s listen at this URL (--listen-peer-urls), and %s",
+			m.Name, checkPeers).As(advice.OpenPeerNetwork, m.Name)
 	}
 	return problem
 }
 
-func correctPeerURL(m *facts.Member) string {
-	return "make " + m.Name + " reachable at this URL (--listen-peer-urls), or register the right one with theseus ctl member update " + hexid.Text(m.ID) + " --peer-urls URL"
+func correctPeerURL(m *facts.Member) advice.Next {
+	return advice.Orf("%s, or register the right one with %s",
+		advice.Actionf("make %s reachable at this URL (--listen-peer-urls)", m.Name).As(advice.OpenPeerNetwork, m.Name),
+		advice.Command("ctl", "member", "update", hexid.Text(m.ID), "--peer-urls", "URL"))
 }
 
 // seen completes "from here" with the result of a probe.

@@ -1,12 +1,11 @@
 package glance
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
-	"theseus/internal/shellquote"
 )
 
 // Problem is a finding that is not the state of one member.
@@ -18,6 +17,9 @@ type Problem struct {
 	Next string      `json:"next"` // what to do about it
 	// Warning is set if the cluster is healthy in spite of the problem.
 	Warning bool `json:"warning"`
+
+	// Advice is Next as a value.
+	Advice advice.Next `json:"-"`
 }
 
 // ProblemKind is what a Problem is about.
@@ -71,7 +73,8 @@ func (c Cluster) NeedsInventory() bool {
 }
 
 // NoQuorumAdvice is what to do about a lost quorum. The step that loses nothing comes first.
-const NoQuorumAdvice = "first start the stopped members with the data that they have, and repair the network or certificates between those that run. " +
+const NoQuorumAdvice = "first start the stopped members with the data that they have " +
+	"(theseus cluster start -f INVENTORY), and repair the network or certificates between those that run. " +
 	"Only if a majority is lost for good: theseus cluster recover -f INVENTORY rebuilds the cluster from a survivor, and " +
 	"theseus cluster restore --at TIME -f INVENTORY from a backup; both can lose recent writes"
 
@@ -101,6 +104,11 @@ func (s *scene) lostQuorum() bool {
 	return leaderless && !led || membership(members) != nil && running <= voters/2
 }
 
+// leads reports whether a healthy member follows the one with this ID, which therefore runs.
+func (s *scene) leads(id uint64) bool {
+	return slices.ContainsFunc(s.members, func(m facts.Member) bool { return Fine(m) && m.Leader == id })
+}
+
 func (s *scene) responds(id uint64) bool {
 	return slices.ContainsFunc(s.members, func(m facts.Member) bool { return m.ID == id && m.Err == "" })
 }
@@ -118,20 +126,28 @@ func (s *scene) advise(c *Cluster) {
 	for i := range c.Members {
 		m, f := &c.Members[i], &s.members[i]
 		switch {
-		case (m.Next == checkRunning || f.Cause == facts.LookupFailed) && s.connected(f.ID):
+		case (m.Advice == checkRunning || f.Cause == facts.LookupFailed) && (s.connected(f.ID) || s.leads(f.ID)):
 			m.Fault, m.Why = string(Unreachable), m.Why+"; other members are connected to it, so it is running"
-			m.Next = "check its --advertise-client-urls and the route from this machine, or name a URL that works in --endpoints"
-		case m.Next == checkRunning && quorum && m.Name != m.Endpoint:
-			m.Next += fmt.Sprintf("; if its data or its host is lost, run theseus cluster replace %[1]s -f INVENTORY, or theseus cluster remove %[1]s -f INVENTORY to do without it",
-				shellquote.Word(m.Name))
+			m.Advice = advice.Action("check its --advertise-client-urls and the route from this machine, "+
+				"or name a URL that works in --endpoints").As(advice.OpenClientPort, m.Name)
+		case m.Advice == checkRunning && quorum && m.Name != m.Endpoint:
+			m.Advice = advice.Cases(revive(m.Name), replaceIfLost(m.Name))
+		case m.Advice == checkRunning && !c.NoQuorum && s.reach.Inventory != "":
+			m.Advice = revive(m.Name)
+		case m.Advice.Task() == advice.StartMember && quorum:
+			m.Advice = advice.Action("the others have a leader: "+checkPeers).As(advice.OpenPeerNetwork, m.Name)
 		case f.Cause == facts.NotStarted && quorum:
-			m.Next += "; if theseus cluster add NAME -f INVENTORY was interrupted, run it again; to withdraw the member, run theseus ctl member remove " + m.ID
-		case strings.HasSuffix(m.Next, "and start it with --force-new-cluster"): // the advice of Theseus 0.2.0
-			m.Next += " once, then remove the flag; theseus cluster recover -f INVENTORY does all of this"
+			m.Advice = advice.Cases(m.Advice,
+				advice.Whenf("if %s was interrupted, run it again", clusterCommand("add", "NAME")),
+				advice.Whenf("to withdraw the member, run %s", advice.Command("ctl", "member", "remove", m.ID)))
+		case strings.HasSuffix(m.Advice.String(), "and start it with --force-new-cluster"): // from Theseus 0.2.0
+			m.Advice = advice.Actionf("%s once, then remove the flag; %s does all of this",
+				m.Advice, clusterCommand("recover"))
 		}
 	}
 	if c.NoQuorum {
-		c.Problems = append(c.Problems, Problem{Kind: QuorumProblem, Who: theCluster, Text: "no quorum", Why: s.whyNoQuorum(), Next: NoQuorumAdvice})
+		c.Problems = append(c.Problems,
+			Problem{Kind: QuorumProblem, Who: theCluster, Text: "no quorum", Why: s.whyNoQuorum(), Advice: noQuorum})
 	}
 }
 

@@ -45,6 +45,7 @@ type survey struct {
 
 // scene is everything that one look found out.
 type scene struct {
+	reach     Reach
 	given     []string
 	clusterID uint64
 	views     []facts.Member // one for each URL that was asked

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
@@ -155,11 +156,11 @@ func serves(v *facts.Member) bool {
 }
 
 // fault returns why a view's URL does not work, and what to do.
-func fault(v *facts.Member) (why, next string) {
+func fault(v *facts.Member) (why string, next advice.Next) {
 	if v.Advice != "" {
-		return strings.TrimPrefix(withoutAdvice(v), remote.CannotConnect), v.Advice
+		return strings.TrimPrefix(withoutAdvice(v), remote.CannotConnect), advice.Action(v.Advice)
 	}
-	return v.Err, "check the address, and the route to it from this machine"
+	return v.Err, advice.Action("check the address, and the route to it from this machine")
 }
 
 func (s *scene) givenURL(address string) (URL, *Problem) {
@@ -174,7 +175,8 @@ func (s *scene) givenURL(address string) (URL, *Problem) {
 	if slices.ContainsFunc(s.members, viewAt(address)) {
 		return u, nil // it has a row of its own
 	}
-	return u, &Problem{Text: "endpoint " + address + " does not work", Why: why, Next: next, Warning: v.Cause != facts.OtherCluster}
+	return u, &Problem{Text: "endpoint " + address + " does not work", Why: why, Advice: next,
+		Warning: v.Cause != facts.OtherCluster}
 }
 
 func (s *scene) clientURL(m *facts.Member, address string) (URL, *Problem) {
@@ -183,7 +185,8 @@ func (s *scene) clientURL(m *facts.Member, address string) (URL, *Problem) {
 		return unchecked(u), nil
 	}
 	why, next := fault(v)
-	correct := "correct --advertise-client-urls of " + m.Name + ", then run theseus cluster restart -f INVENTORY"
+	correct := advice.Steps(advice.Actionf("correct --advertise-client-urls of %s", m.Name),
+		advice.Run(clusterCommand("restart")))
 	switch {
 	case v.Err == "" && v.ID != m.ID:
 		u.State, u.Why = Unreachable, "from here it leads to "+cmp.Or(s.name(v.ID), hexid.Text(v.ID))
@@ -207,5 +210,5 @@ func (s *scene) clientURL(m *facts.Member, address string) (URL, *Problem) {
 	if memberurl.Equal(m.Endpoint, address) {
 		return u, nil
 	}
-	return u, &Problem{Text: "client URL " + address + " does not work", Why: why, Next: next, Warning: true}
+	return u, &Problem{Text: "client URL " + address + " does not work", Why: why, Advice: next, Warning: true}
 }

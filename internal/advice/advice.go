@@ -48,6 +48,9 @@ func Command(args ...string) Next {
 	return Next{kind: KindCommand, text: text, args: listOf(args)}
 }
 
+// Inventory stands for the path of an inventory where that is not known.
+const Inventory = "INVENTORY"
+
 // Again advises repeating the command that failed, with flags added. text says so, as in "add --gone m3".
 func Again(text string, flags ...string) Next {
 	return Next{kind: KindAgain, text: text, args: listOf(flags)}
@@ -94,6 +97,26 @@ func Whenf(format string, args ...any) Next { return compose(KindCondition, form
 
 // With returns the command n with further arguments. n must come from [Command].
 func (n Next) With(args ...string) Next { return Command(append(n.Args(), args...)...) }
+
+// MapCommands returns n with each command replaced by the result of f, in the text too.
+func (n Next) MapCommands(f func(command Next) Next) Next {
+	if n.kind == KindCommand {
+		return f(n)
+	}
+	var text strings.Builder
+	rest := n.text
+	parts := n.Parts()
+	for i, part := range parts {
+		parts[i] = part.MapCommands(f)
+		if before, after, found := strings.Cut(rest, part.text); found {
+			text.WriteString(before + parts[i].text)
+			rest = after
+		}
+	}
+	n.text = text.String() + rest
+	n.parts = listOf(parts)
+	return n
+}
 
 // Kind says how to follow n.
 func (n Next) Kind() Kind { return n.kind }

@@ -24,6 +24,7 @@ type Condition string
 
 // The conditions. Their subjects are members, by name.
 const (
+	Stopped       Condition = "the member is stopped"
 	HostLost      Condition = "the host is lost for good"
 	DataLost      Condition = "the data is lost for good"
 	HolderStopped Condition = "the run that has the lock has stopped for good"

@@ -3,7 +3,7 @@ package samedata
 import (
 	"slices"
 
-	"theseus/internal/shellquote"
+	"theseus/internal/advice"
 )
 
 // Result is the comparison of all members with each other.
@@ -20,12 +20,13 @@ type Finding struct {
 	Outvoted bool
 }
 
-// Advice is the next step for a member that differs.
-func (f Finding) Advice() string {
+// Advice is the next step for a member that differs. replace is the command that replaces it.
+func (f Finding) Advice(replace advice.Next) advice.Next {
 	if f.Outvoted {
-		return "keep clients away from it, and run theseus cluster replace " + shellquote.Word(f.Name) + " -f INVENTORY"
+		return advice.Stepsf("keep clients away from it, and run %s", replace)
 	}
-	return "no majority shows which data is right: save a snapshot of each member, and compare them before you replace any"
+	return advice.Action("no majority shows which data is right: save a snapshot of each member, " +
+		"and compare them before you replace any")
 }
 
 // Differs returns the finding about a member that differs.

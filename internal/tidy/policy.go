@@ -38,7 +38,7 @@ var rooms = []room{
 	{name: "internal/parse", imports: []string{"version", "internal"}, pure: true},
 	{name: "internal/rules", imports: []string{"version"}, pure: true},
 	{name: "internal/facts", imports: []string{"version"}, pure: true},
-	{name: "internal/samedata", imports: []string{"version", "internal/facts", "internal/shellquote"}, pure: true},
+	{name: "internal/samedata", imports: []string{"version", "internal/facts", "internal/advice"}, pure: true},
 	{name: "internal/cli/bytesize", pure: true},
 	{name: "internal/setting", imports: []string{"internal"}, pure: true},
 	{name: "internal/memberurl"},

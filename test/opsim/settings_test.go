@@ -72,7 +72,9 @@ func TestAdviceForAStoppedClusterKeepsTheSettings(t *testing.T) {
 			Commands:  []string{"cluster stop", "cluster restart --set snapshot-count=5000"},
 			Announced: warnedOfOutage, MayStayDown: func(*Host) bool { return true },
 			Follow: func(_ *Process, advice string, _ [][]string) [][]string {
-				return commandsIn(strings.TrimPrefix(advice, "if the members are stopped, "))
+				_, start, _ := strings.Cut(advice, " is stopped, ")
+				_, again, _ := strings.Cut(advice, "; then ")
+				return append(commandsIn(start), commandsIn(again)...)
 			},
 		}
 	}, "alice$ theseus cluster start", "does edit m3")

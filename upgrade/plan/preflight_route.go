@@ -53,6 +53,8 @@ func (r *remarks) margin(f Facts, c cluster, route []leg) {
 		fix := ""
 		if slices.ContainsFunc(f.Members, func(m Member) bool { return m.Cause.Unknown() }) {
 			fix = "first restore the way to the members that cannot be asked; they may be healthy"
+		} else if slices.ContainsFunc(f.Members, facts.Fine) {
+			fix = "a quorum serves: open the client ports of the members that do not respond, and let all catch up"
 		}
 		r.add(finding.NoQuorum, "", why, fix)
 	}

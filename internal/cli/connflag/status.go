@@ -44,6 +44,7 @@ func (s *Status) Reach() (reach.Reach, error) {
 	}
 	r, err := reach.FromOptions(c.Options)
 	r.Endpoints = append(r.Endpoints, r.Standbys...) // without a quorum, nobody lists them
+	r.Inventory = c.File
 	r.Archive = a
 	r.Archive.URL = backup.Location(a.URL, nil, "")
 	return r, err

@@ -49,8 +49,11 @@ func (v Verdict) String() string {
 	case NotVoter:
 		return v.Member + " is a learner, and does not count toward quorum"
 	}
-	text := fmt.Sprintf("%d of %d voters healthy without %s (%s), quorum is %d",
-		len(v.Healthy), v.Voters, v.Member, strings.Join(v.Healthy, ", "), Size(v.Voters))
+	text := fmt.Sprintf("%d of %d voters healthy without %s", len(v.Healthy), v.Voters, v.Member)
+	if len(v.Healthy) > 0 {
+		text += " (" + strings.Join(v.Healthy, ", ") + ")"
+	}
+	text += fmt.Sprintf(", quorum is %d", Size(v.Voters))
 	if v.Outcome == Lost && len(v.Reasons) > 0 {
 		text += ": " + v.Why()
 	}

@@ -30,6 +30,8 @@ type Reach struct {
 	Forwarder connect.Forwarder
 	// HTTPRoutes finds the separate HTTP ports of the members of an inventory. It is nil without one.
 	HTTPRoutes connect.HTTPRoutes
+	// Inventory is the path of the inventory that names the cluster, for commands in advice. It may be empty.
+	Inventory string
 
 	network connect.Network // nil outside the simulator
 }

@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"theseus/internal/advice"
+	"theseus/internal/facts"
 	"theseus/internal/hexid"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
@@ -35,24 +37,113 @@ func (j Judge) Repair(except ...uint64) advice.Next {
 		if (m.Healthy() && !j.Corrupt(m)) || !quorum.MayRemove(j.MemberViews(), m.View.Name).Allowed() {
 			continue
 		}
-		if m.View.Cause.Unknown() {
-			return cmp.Or(advice.Action(m.View.Advice), runner.TryAgain)
-		}
-		if m.View.Err != "" {
-			return advice.Orf("%s; otherwise %s",
-				advice.Actionf("start %s, or open its client port if it runs", m.Label()), j.drop(m))
-		}
-		if LacksLeader(m.View) && !j.Corrupt(m) {
-			return advice.Cases(advice.Actionf("check the peer port and the certificates of %s", m.Label()),
-				advice.Whenf("if they work, %s", j.Renew(m)))
-		}
-		return j.Renew(m)
+		return j.repair(m)
 	}
-	return advice.Action("start the members that are down")
+	return j.revive(j.silent()...)
 }
 
-// Renew says how to give m a fresh copy of the data.
-func (j Judge) Renew(m survey.Member) advice.Next {
+// repair gives up the data of m only if that is known to be bad, or if the operator knows that it is lost.
+func (j Judge) repair(m survey.Member) advice.Next {
+	v := m.View
+	switch {
+	case v.Cause.Unknown(), v.Cause.Certificate(), v.Cause == facts.TLSMismatch:
+		return cmp.Or(advice.Action(v.Advice), runner.TryAgain)
+	case v.Cause.Denied():
+		return LoginAdvice
+	case j.Corrupt(m):
+		return j.Renew(m)
+	case v.Err != "" && j.Renew(m) == j.drop(m):
+		lost := advice.Whenf("if its data or its host is lost, %s", j.drop(m))
+		return advice.Cases(j.revive(v.Name), lost.If(advice.DataLost, v.Name))
+	case v.Err != "":
+		return advice.Cases(j.revive(v.Name), j.ifDataLost(m), j.ifHostLost(m))
+	case LacksLeader(v):
+		check := advice.Actionf("check the peer port and the certificates of %s", m.Label())
+		return advice.Cases(check.As(advice.OpenPeerNetwork, v.Name),
+			advice.Whenf("if they work, %s", j.Renew(m)).If(advice.NothingHelped, v.Name))
+	}
+	return advice.Cases(j.findOut(), j.ifDataLost(m))
+}
+
+func (j Judge) findOut() advice.Next {
+	return advice.Stepsf("find the cause with %s", advice.Command("top", "--once", "-f", j.File))
+}
+
+// silent returns the names of the entries that do not respond.
+func (j Judge) silent() []string {
+	return namesOf(lists.Filter(j.Views, func(v facts.Member) bool { return v.Err != "" }))
+}
+
+func namesOf(views []facts.Member) []string {
+	return lists.Map(views, func(v facts.Member) string { return v.Name })
+}
+
+// revive says how to get a response from members, of which it is unknown whether they run.
+func (j Judge) revive(names ...string) advice.Next {
+	if len(names) == 0 {
+		return j.findOut()
+	}
+	who := strings.Join(names, " or ")
+	start := advice.Whenf("if %s is stopped, run %s", who, j.Command("start")).If(advice.Stopped, names...)
+	if j.Unfinished { // the command would cost the run
+		start = advice.Actionf("if %s is stopped, start it", who).As(advice.StartMember, names...)
+	}
+	return advice.Cases(start, advice.Action("if it runs, open its client port").As(advice.OpenClientPort, names...))
+}
+
+func (j Judge) ifDataLost(m survey.Member) advice.Next {
+	return advice.Whenf("if its data is lost, %s", j.Renew(m)).If(advice.DataLost, m.View.Name)
+}
+
+func (j Judge) ifHostLost(m survey.Member) advice.Next {
+	return advice.Whenf("if its host is lost, %s", j.Renew(m, "--host", "ADDRESS")).If(advice.HostLost, m.View.Name)
+}
+
+// ifMajorityLost is only for callers that have evidence of a loss, from a member or a host.
+func (j Judge) ifMajorityLost() advice.Next {
+	return advice.Whenf("if the hosts or the data of a majority are lost for good, run %s", j.Command("recover")).
+		If(advice.DataLost, j.silent()...)
+}
+
+// reachLeader says how to reach the leader of a healthy follower.
+func (j Judge) reachLeader(follower facts.Member) advice.Next {
+	leader := lists.First(follower.Sees, func(p facts.Peer) bool { return p.ID == follower.Leader })
+	v, listed := lists.Find(j.Views, func(v facts.Member) bool { return survey.StandsFor(v, leader) })
+	switch {
+	case !listed:
+		return advice.Actionf("add the leader, %s, to the inventory", leader.Name).As(advice.EditInventory, leader.Name)
+	case v.Err == "": // the leadership has just moved
+		return advice.Again("try again in a few seconds")
+	case v.Advice != "" && (v.Cause.Unknown() || v.Cause.Certificate()):
+		return advice.Action(v.Advice)
+	}
+	open := advice.Actionf("open the client port of %s to this machine, or correct its endpoint", v.Name)
+	return advice.Steps(open.As(advice.OpenClientPort, v.Name), advice.Retry)
+}
+
+// RegainQuorum is the next step if no member serves. It mentions recovery only if a member says that it has no
+// leader, because silence may be a firewall's. The command start examines the hosts, and leads on from there.
+func (j Judge) RegainQuorum() advice.Next {
+	if v, ok := j.Unseen(); ok {
+		return cmp.Or(advice.Action(v.Advice), runner.TryAgain)
+	}
+	if slices.ContainsFunc(j.Views, func(v facts.Member) bool { return v.Cause.Certificate() }) {
+		return advice.Cases(advice.Action("check tls in the inventory"),
+			advice.Whenf("if the members' certificates are at fault, replace them and run %s",
+				j.Command("restart", "--without-quorum")))
+	}
+	switch leaderless := namesOf(lists.Filter(j.Views, LacksLeader)); {
+	case CannotElect(j.Views):
+		check := advice.Actionf("check the peer ports and the certificates of %s", strings.Join(leaderless, ", "))
+		return advice.Or(check.As(advice.OpenPeerNetwork, leaderless...), j.findOut())
+	case len(leaderless) > 0 && len(j.silent()) > 0:
+		return advice.Cases(j.revive(j.silent()...), j.ifMajorityLost())
+	}
+	return j.revive(j.silent()...)
+}
+
+// Renew says how to give m a fresh copy of the data. flags are for replace.
+func (j Judge) Renew(m survey.Member, flags ...string) advice.Next {
 	_, blocked := j.obstacle(m.ID)
 	switch {
 	case len(j.Voters(m.ID)) == 0:
@@ -62,7 +153,7 @@ func (j Judge) Renew(m survey.Member) advice.Next {
 	case blocked || (m.Learner && !m.Standby) || !m.Listed || j.Version.Less(version.V3_4):
 		return j.drop(m)
 	}
-	return advice.Run(j.Command("replace", m.View.Name))
+	return advice.Run(j.Command(append([]string{"replace", m.View.Name}, flags...)...))
 }
 
 func (j Judge) drop(m survey.Member) advice.Next {

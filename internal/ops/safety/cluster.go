@@ -36,28 +36,18 @@ func (j Judge) Leaderless() bool {
 	return j.Leader.ID == 0 && !denied && j.oneCluster(Subject{}) == nil
 }
 
-// hasLeader suggests recovery only if the members look dead.
 func (j Judge) hasLeader(Subject) error {
 	if j.Leader.ID != 0 {
 		return nil
 	}
-	next := advice.Cases(advice.Action("start the members that are down"),
-		advice.Whenf("if their data is lost for good, run %s", j.Command("recover")))
-	for _, v := range j.Views {
-		switch {
-		case v.Cause.Denied():
-			return runner.Refuse(LoginAdvice, "%s rejects the login: %s", v.Name, v.Err)
-		case v.Cause.Certificate():
-			next = advice.Cases(advice.Action("check tls in the inventory"),
-				advice.Whenf("if the members' certificates are at fault, replace them and run %s",
-					j.Command("restart", "--without-quorum")))
-		}
+	if v, ok := lists.Find(j.Views, func(v facts.Member) bool { return v.Cause.Denied() }); ok {
+		return runner.Refuse(LoginAdvice, "%s rejects the login: %s", v.Name, v.Err)
 	}
-	if v, ok := j.Unseen(); ok {
-		next = cmp.Or(advice.Action(v.Advice), runner.TryAgain)
+	why := cmp.Or(survey.Troubles(j.Views), "the leader does not respond at its client URL")
+	if follower, ok := j.Serving(); ok {
+		return runner.Refuse(j.reachLeader(follower), "the cluster serves, but its leader cannot be asked: %s", why)
 	}
-	return runner.Refuse(next, "no quorum is visible: %s",
-		cmp.Or(survey.Troubles(j.Views), "the leader does not respond at its client URL"))
+	return runner.Refuse(j.RegainQuorum(), "no quorum is visible: %s", why)
 }
 
 func (j Judge) notSplit(Subject) error {
@@ -185,7 +175,8 @@ func (j Judge) allUp(s Subject) error {
 		}
 		if v.Err != "" || v.Leader == 0 || slices.Contains(j.Outside, v.Name) {
 			return runner.Refuse(
-				advice.Action("start it or correct its endpoint; if it is no longer a member, delete its entry"),
+				advice.Action("start it or correct its endpoint; if it is no longer a member, delete its entry").
+					As(advice.StartMember, v.Name),
 				"all members must be up, but %s", cmp.Or(facts.Trouble(v), v.Name+" was removed"))
 		}
 	}

@@ -26,15 +26,35 @@ func unknown(s Subject, err error, next advice.Next) error {
 	return runner.Unknown(s.Name+": "+remote.OneLine(err), next)
 }
 
-func (Judge) readable(s Subject) error {
+func (j Judge) readable(s Subject) error {
 	if s.HostErr == nil {
 		return nil
 	}
 	next := advice.Action("define the member on its host, and describe it under host in the inventory")
 	if s.StateErr != nil && !errors.Is(s.StateErr, executor.ErrNoManifest) {
-		next = advice.Or(advice.Action("make its host reachable"), next)
+		next = advice.Or(advice.Action("make its host reachable").As(advice.RestoreLogin, s.Name), next)
+		next = advice.Cases(next, j.withoutHost(s))
 	}
 	return unknown(s, s.HostErr, next)
+}
+
+// withoutHost says how to do without a host, but only if neither it nor its member responds.
+func (j Judge) withoutHost(s Subject) advice.Next {
+	if hostshell.Unanswered(s.StateErr) == nil || !slices.Contains(j.silent(), s.Name) {
+		return advice.Next{}
+	}
+	if m, ok := j.Entry(s.Name); ok {
+		return j.ifHostLost(m)
+	}
+	return j.withoutQuorum(s)
+}
+
+// withoutQuorum is the last resort for a cluster that does not serve, and whose member cannot be started.
+func (j Judge) withoutQuorum(s Subject) advice.Next {
+	if _, serves := j.Serving(); serves || s.action&comesBack == 0 || len(j.silent()) == 0 {
+		return advice.Next{}
+	}
+	return j.ifMajorityLost()
 }
 
 func (Judge) ownName(s Subject) error {
@@ -81,7 +101,7 @@ func (j Judge) hasData(s Subject) error {
 	}
 	return runner.Refuse(
 		advice.Cases(advice.Action("correct its data directory or mount its volume"),
-			advice.Whenf("if the data is lost, %s", next)),
+			advice.Whenf("if the data is lost, %s", next).If(advice.DataLost, s.Name), j.withoutQuorum(s)),
 		"%s has no data in %s", s.Name, s.Settings.DataDir)
 }
 
@@ -122,7 +142,8 @@ func (j Judge) sameData(s Subject) error {
 	if silent && !elsewhere { // a link or a mount may have been changed under a member that serves others
 		return runner.Unknown(fmt.Sprintf("%s runs without the data in %s, and cannot be asked: %s",
 			s.Name, places(s), v.Err),
-			advice.Action("open its client port; if it hangs, check its data directory and stop it"))
+			advice.Action("open its client port; if it hangs, check its data directory and stop it").
+				As(advice.OpenClientPort, s.Name))
 	}
 	next := advice.Action("point its definition at the data that it uses; to move data, first stop the member, " +
 		"and only then copy the data and change the definition")
@@ -171,7 +192,8 @@ func (j Judge) roomForCopy(s Subject) error {
 	case errors.Is(err, hostdata.ErrFreeUnknown):
 		return unknown(s, err, advice.Action("make df work on its host"))
 	}
-	return runner.Refuse(advice.Action("free some space"), "%s cannot take the cluster's data: %v", s.Name, err)
+	return runner.Refuse(advice.Action("free some space").As(advice.FreeDisk, s.Name),
+		"%s cannot take the cluster's data: %v", s.Name, err)
 }
 
 func (Judge) programStarts(s Subject) error {

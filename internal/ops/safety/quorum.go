@@ -47,9 +47,12 @@ func (j Judge) mayInterrupt(s Subject) error {
 	case v.Outcome != quorum.Lost:
 		return j.refuseVerdict(m, v)
 	default:
-		return runner.Refuse(
-			advice.Cases(j.Repair(m.ID),
-				advice.Action("if only certificates have expired, use restart --without-quorum")),
+		next := j.Repair(m.ID)
+		if slices.ContainsFunc(j.Views, func(v facts.Member) bool { return v.Cause.Certificate() || LacksLeader(v) }) {
+			next = advice.Cases(next,
+				advice.Whenf("if only certificates have expired, run %s", j.Command("restart", "--without-quorum")))
+		}
+		return runner.Refuse(next,
 			"while %s is stopped, %s", m.Label(), shortfall(v))
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
@@ -75,7 +74,8 @@ func (v Verifier) sameData(ctx context.Context, want safety.Result) error {
 	found := samedata.Observe(v.Judge.Views, func([]facts.Member) []facts.Member { return v.Look(ctx).Views })
 	for _, e := range want.Members {
 		if f, differs := found.Differs(e.Name); differs && e.State == safety.Serving {
-			return runner.Refuse(advice.Action(f.Advice()), "the data of %s differs: %s", f.Name, f.Why)
+			return runner.Refuse(f.Advice(v.Judge.Command("replace", f.Name)), "the data of %s differs: %s", f.Name,
+				f.Why)
 		}
 	}
 	if v.Screen == nil {

@@ -21,21 +21,25 @@ const kindPause frame.Kind = "pause"
 // tolerate returns what the refusal of a roster, which may be nil, means for a restart.
 func (q restartRequest) tolerate(r roster, err error) error {
 	_, unseen := r.Unseen()
+	_, serves := r.Serving()
 	switch {
 	case r.Leaderless() && q.withoutQuorum:
 		return nil
-	case !r.Leaderless(), unseen:
+	case !r.Leaderless(), unseen, serves:
 		return err
 	}
 	command := func(words ...string) advice.Next { return safety.CommandLine(r.File, words...) }
 	again := slices.Concat([]string{"restart"}, q.names, q.flags)
-	start := command("start")
-	if len(q.flags) > 0 {
-		start = advice.Steps(start, command(again...))
+	next := r.RegainQuorum()
+	expired := advice.Whenf("if their certificates have expired, run %s", command(append(again, "--without-quorum")...))
+	switch {
+	case slices.ContainsFunc(r.Views, func(v facts.Member) bool { return v.Cause.Certificate() }):
+		next = advice.Cases(advice.Action("check tls in the inventory"), expired)
+	case slices.ContainsFunc(r.Views, safety.LacksLeader):
+		next = advice.Cases(next, expired)
+	case len(q.flags) > 0:
+		next = advice.Stepsf("%s; then run %s", next, command(again...))
 	}
-	next := advice.Cases(advice.Whenf("if the members are stopped, run %s", start),
-		advice.Whenf("if their certificates have expired, run %s", command(append(again, "--without-quorum")...)),
-		advice.Whenf("if their data is lost, run %s", command("recover")).If(advice.DataLost))
 	return refuse(next, "%v", err)
 }
 

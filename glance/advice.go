@@ -1,0 +1,78 @@
+package glance
+
+import (
+	"cmp"
+	"slices"
+
+	"theseus/internal/ops/reach"
+
+	"theseus/internal/advice"
+	"theseus/internal/ops/lists"
+)
+
+// clusterCommand returns a subcommand of cluster. [Cluster.renderAdvice] fills in its inventory.
+func clusterCommand(words ...string) advice.Next {
+	return advice.Command("cluster").With(words...).With("-f", advice.Inventory)
+}
+
+// noQuorum is [NoQuorumAdvice] as a value.
+var noQuorum = advice.Orf("%s. %s",
+	advice.Stepsf("first start the stopped members with the data that they have (%s), and %s", clusterCommand("start"),
+		advice.Action("repair the network or certificates between those that run").As(advice.OpenPeerNetwork)),
+	advice.Whenf("Only if a majority is lost for good: %s; both can lose recent writes",
+		advice.Orf("%s rebuilds the cluster from a survivor, and %s from a backup",
+			clusterCommand("recover"), clusterCommand("restore", "--at", "TIME"))).If(advice.DataLost))
+
+// checkRunning is the first advice for a member that does not answer.
+var checkRunning = advice.Action("check on its host that it is running, and read the end of its log")
+
+// revive is the advice for a member of which nothing shows whether it runs.
+func revive(name string) advice.Next {
+	return advice.Cases(checkRunning.As(advice.FindOut, name),
+		advice.Whenf("if it is stopped, run %s", clusterCommand("start")).If(advice.Stopped, name))
+}
+
+// replaceIfLost is the advice for a member that cannot be revived. It needs a quorum.
+func replaceIfLost(name string) advice.Next {
+	elsewhere := advice.Orf("run %s, or %s to do without it",
+		clusterCommand("replace", name, "--host", "ADDRESS"), clusterCommand("remove", name))
+	return advice.Cases(
+		advice.Whenf("if its data is lost, run %s", clusterCommand("replace", name)).If(advice.DataLost, name),
+		advice.Whenf("if its host is lost, %s", elsewhere).If(advice.HostLost, name))
+}
+
+// renderAdvice aims all advice at the cluster of r, and sets its text. A problem that has only
+// a text advises an action by a person.
+func (c *Cluster) renderAdvice(r Reach) {
+	for i := range c.Members {
+		m := &c.Members[i]
+		m.Advice = reach.Aim(r, m.Advice)
+		m.Next = m.Advice.String()
+	}
+	for i := range c.Problems {
+		p := &c.Problems[i]
+		p.Advice = reach.Aim(r, cmp.Or(p.Advice, advice.Action(p.Next)))
+		p.Next = p.Advice.String()
+	}
+}
+
+// unwell is the error of top after it has shown a cluster that has a problem.
+type unwell struct {
+	error
+	cluster Cluster
+}
+
+func (u *unwell) Unwrap() error { return u.error }
+
+// Advice returns the fixes in the order in which they were printed.
+func (u *unwell) Advice() []advice.Next {
+	all := lists.Map(u.cluster.Members, func(m Member) advice.Next { return m.Advice })
+	for _, p := range u.cluster.Problems {
+		if p.Kind == QuorumProblem {
+			all = slices.Insert(all, 0, p.Advice)
+		} else {
+			all = append(all, p.Advice)
+		}
+	}
+	return slices.DeleteFunc(all, advice.Next.IsZero)
+}

@@ -1,0 +1,35 @@
+package glance
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAdviceForSilentMembers(t *testing.T) {
+	for _, tc := range []struct {
+		name        string
+		silent      []int
+		want, never string
+	}{
+		{"stopped", []int{2}, "if it is stopped, run theseus cluster start -f prod.yaml", "INVENTORY"},
+		{"dead host", []int{2}, "theseus cluster replace c --host ADDRESS -f prod.yaml", "recover"},
+		{"the leader's port is blocked", []int{1}, "so it is running", "theseus cluster"},
+		{"nobody responds", []int{0, 1, 2}, "theseus cluster start -f prod.yaml", "recover"},
+	} {
+		views := three()
+		for _, i := range tc.silent {
+			views[i] = silent(views[i].Endpoint)
+		}
+		s := scene{reach: Reach{Inventory: "prod.yaml"}, members: settle(membership(views), views)}
+		if got := s.judge(time.Now()).notices(0); !strings.Contains(got, tc.want) || strings.Contains(got, tc.never) {
+			t.Errorf("%s: want %q and not %q in%s", tc.name, tc.want, tc.never, got)
+		}
+	}
+}
+
+func TestNoQuorumAdviceIsCurrent(t *testing.T) {
+	if noQuorum.String() != NoQuorumAdvice {
+		t.Errorf("the constant must be %q", noQuorum)
+	}
+}

@@ -1,0 +1,31 @@
+package reach
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"theseus/internal/ops/connect"
+
+	"theseus/internal/advice"
+)
+
+// Aim makes the commands in next act on the cluster of r, and not on whatever serves the default endpoint.
+// It adds no credentials, because the console shows advice to its visitors.
+func Aim(r Reach, next advice.Next) advice.Next {
+	isDefault := len(r.Endpoints) == 0 || slices.Equal(r.Endpoints, []string{connect.DefaultEndpoint})
+	return next.MapCommands(func(command advice.Next) advice.Next {
+		args := command.Args()
+		file := slices.Index(args, "-f") + 1
+		switch {
+		case file > 0:
+			args[file] = cmp.Or(r.Inventory, args[file])
+			return advice.Command(args...)
+		case r.Inventory != "":
+			return command.With("-f", r.Inventory)
+		case isDefault, slices.Contains(args, "--endpoints"):
+			return command
+		}
+		return command.With("--endpoints", strings.Join(r.Endpoints, ","))
+	})
+}

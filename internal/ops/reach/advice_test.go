@@ -1,0 +1,25 @@
+package reach
+
+import (
+	"testing"
+
+	"theseus/internal/advice"
+)
+
+func TestAim(t *testing.T) {
+	next := advice.Steps(advice.Run(advice.Command("cluster", "start", "-f", advice.Inventory)),
+		advice.Command("ctl", "defrag"))
+	for want, r := range map[string]Reach{
+		"-f INVENTORY, then theseus ctl defrag":                     {},
+		"-f INVENTORY, then theseus ctl defrag --endpoints a:1,b:1": {Endpoints: []string{"a:1", "b:1"}},
+		"-f 'a b', then theseus ctl defrag -f 'a b'":                {Endpoints: []string{"a:1"}, Inventory: "a b"},
+	} {
+		got := Aim(r, next)
+		if got.String() != "run theseus cluster start "+want || got != advice.Steps(got.Parts()...) {
+			t.Errorf("got %q of %q, want it to end in %q", got, got.Parts(), want)
+		}
+		if again := Aim(r, got); again != got {
+			t.Errorf("aimed twice: %q", again)
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package safety
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"theseus/internal/ops/survey"
+
+	"theseus/internal/facts"
+	"theseus/internal/ops/runner"
+)
+
+// TestAdviceNeedsEvidence checks which commands the refusals name. m2 is the leader.
+func TestAdviceNeedsEvidence(t *testing.T) {
+	lead := func(j Judge) error { return j.May(Lead) }
+	join := func(j Judge) error { return j.May(Join) }
+	unreachable := func(j Judge) error {
+		err := errors.New("no route to host")
+		return j.MayOn(PowerOn, survey.Host{Name: "m3", HostErr: err, StateErr: err})
+	}
+	const noLeader = facts.NoLeader
+	const silent = facts.NoResponse
+	type causes = [3]facts.Cause
+	for _, tc := range []struct {
+		name        string
+		causes      causes
+		check       func(Judge) error
+		want, never string
+	}{
+		{"the leader's port is blocked", causes{1: silent}, lead, "open the client port of m2", "theseus"},
+		{"all ports are blocked", causes{silent, silent, silent}, lead, "cluster start", "recover"},
+		{"slow login", causes{facts.LoginSlow, facts.LoginSlow, facts.LoginSlow}, lead, "again", "theseus"},
+		{"partition", causes{noLeader, noLeader, noLeader}, lead, "peer ports", "recover"},
+		{"lost quorum", causes{noLeader, silent, silent}, lead, "for good, run theseus cluster recover", "replace"},
+		{"silent voter", causes{2: silent}, join, "host is lost, run theseus cluster replace m3 --host", "remove"},
+		{"bad certificate", causes{2: facts.BadCertificate}, join, "again", "theseus"},
+		{"stalled disk", causes{2: facts.DiskStalled}, join, "find the cause with theseus top", "remove"},
+		{"dead host", causes{2: silent}, unreachable, "cluster replace m3 --host ADDRESS", "recover"},
+		{"dead hosts", causes{silent, silent, silent}, unreachable, "cluster recover", "replace"},
+		{"only SSH fails", causes{}, unreachable, "make its host reachable", "theseus"},
+	} {
+		s := newScene()
+		for i, cause := range tc.causes {
+			switch cause {
+			case "":
+			case noLeader:
+				s.views[i].Healthy = false
+				s.views[i].Leader = 0
+			case facts.DiskStalled:
+				s.views[i].Healthy = false
+			default:
+				s.silence(i)
+				s.views[i].Cause = cause
+			}
+		}
+		unmet, ok := errors.AsType[*runner.Unmet](tc.check(s.judge()))
+		if !ok {
+			t.Fatalf("%s: not refused", tc.name)
+		}
+		if next := unmet.Next.String(); !strings.Contains(next, tc.want) || strings.Contains(next, tc.never) {
+			t.Errorf("%s: %q, want %q and not %q", tc.name, next, tc.want, tc.never)
+		}
+	}
+}
