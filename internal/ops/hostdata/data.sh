@@ -10,6 +10,10 @@ shift 6
 upload=$data/.theseus-upload-$label
 stage=$data/.theseus-stage-$label
 aside=$data/.theseus-aside-$label
+logs=${wal:-$data/member/wal}
+# Holds a copy of the link member/wal while member is away. It is as deep, so a relative link leads to the same place.
+links=$data/.theseus-links
+linked=
 
 fail() { echo "$2" >&2; exit "$1"; }
 there() { [ -e "$1" ] || [ -L "$1" ]; }
@@ -56,7 +60,7 @@ stopped() {
 # Succeeds only if it is certain that no process has locked the database, or that none has locked the WAL.
 # A member that starts waits for the lock that this takes for a moment.
 idle() {
-	db=$data/member/snap/db logs=${wal:-$data/member/wal}
+	db=$data/member/snap/db
 	has flock && [ -f "$db" ] && [ -r "$db" ] || return 1
 	set -- "$db".tmp* # a defragmentation closes the database before it renames this
 	if [ ! -e "$1" ] && flock -s -n 8 8<"$db"; then return 0; fi
@@ -176,6 +180,42 @@ keep() {
 	flush "${1%/*}/"
 }
 
+# Prints the directory that the link $1 leads to. It fails unless there is one outside member.
+link_target() {
+	[ -L "$1" ] && target=$(cd -P "$1" 2>/dev/null && pwd -P) || return 1
+	case $target/ in "$(cd "$data" && pwd -P)"/member/*) return 1 ;; esac
+	printf '%s\n' "$target"
+}
+
+# Treats the target of the link member/wal as a separate WAL directory, so that the WAL stays on its disk.
+follow_link() {
+	[ -z "$wal" ] || return 0
+	if link_target "$data/member/wal" >/dev/null; then
+		make_dir "$links"
+		rm -f "$links/wal"
+		cp -P "$data/member/wal" "$links/wal"
+		flush "$links"
+	elif there "$data/member/wal" && [ ! -d "$aside" ]; then
+		rm -rf "$links" # the member has since got a WAL elsewhere
+	fi
+	[ -L "$links/wal" ] || return 0
+	wal=$(link_target "$links/wal") ||
+		fail 1 "the WAL directory that $links/wal leads to is missing: mount its disk, or create it"
+	linked=yes
+}
+
+# Data that is set aside gets the files in the place of the link, whose target is about to hold another WAL.
+drop_link() { [ -z "$linked" ] || [ ! -L "$aside/member/wal" ] || rm "$aside/member/wal"; }
+
+# Gives the link to the member directory $1.
+put_link() {
+	[ -n "$linked" ] && [ -d "$1" ] || return 0
+	there "$1/wal" || cp -P "$links/wal" "$1/wal"
+	flush "$1"
+}
+
+forget_link() { [ ! -L "$data/member/wal" ] || rm -rf "$links"; }
+
 # Moves all data aside, and last the birth records that are given as arguments, because they keep a
 # member without data from founding a cluster.
 # Nothing is kept inside the WAL directory, which etcd removes when it bootstraps.
@@ -199,6 +239,7 @@ move_aside() {
 		mv "$data/member" "$to"
 	fi
 	flush "$aside" "$data"
+	drop_link
 	if [ -n "$wal" ]; then
 		for f in "$wal"/*.wal "$wal"/*.broken "$wal"/[01].tmp; do
 			[ -f "$f" ] || continue
@@ -259,6 +300,7 @@ revert() {
 		rm -rf "$upload" "$aside/.moved"
 		flush "$aside"
 	fi
+	drop_link
 	rm -rf "$aside/.wal" "$aside/.theseus.tmp" "$aside/member/wal/.theseus.tmp" "${wal:-$data}/.theseus.tmp"
 	if [ -n "$wal" ] && [ -d "$aside/member/wal" ]; then
 		for f in "$aside"/member/wal/*; do keep "$f" "$wal/${f##*/}"; done
@@ -266,6 +308,7 @@ revert() {
 	fi
 	for f in .theseus-fence.json .theseus-replace.json .theseus-birth.json; do keep "$aside/$f" "$data/$f"; done
 	if [ -n "$1" ] && { ! there "$1" || cmp -s "$1" "$aside/birth"; }; then keep "$aside/birth" "$1"; fi
+	put_link "$aside/member"
 	! there "$aside/member" || mv "$aside/member" "$data/member"
 	rmdir "$aside" 2>/dev/null || mv "$aside" "$aside.$$" # it has what the member created in between
 	flush "$data"
@@ -273,7 +316,7 @@ revert() {
 
 list() {
 	set --
-	for f in "$data"/member/snap/* "${wal:-$data/member/wal}"/*.wal; do
+	for f in "$data"/member/snap/* "$logs"/*.wal; do
 		case ${f##*/} in tmp* | db.tmp* | db.corrupt-* | *.broken) continue ;; esac
 		[ ! -f "$f" ] || set -- "$@" "$f"
 	done
@@ -300,7 +343,9 @@ usage)
 	read -r machine 2>/dev/null </proc/sys/kernel/random/boot_id || machine=$(uname -n)
 	use=unknown
 	if idle 2>/dev/null && idle 2>/dev/null; then use=idle; fi # twice, because locks come and go during a read
-	printf '%s\n%s\n%s\0' "$machine" "${missing_tools-}" "$use"
+	link=
+	[ -n "$wal" ] || link=$(link_target "$logs") || [ ! -L "$logs" ] || link=broken
+	printf '%s\n%s\n%s\n%s\0' "$machine" "${missing_tools-}" "$use" "$link"
 	locate "$data"
 	locate "${wal:-$data/member/wal}"
 	for f in "$data/.theseus-birth.json" "$@"; do
@@ -341,6 +386,7 @@ move-aside)
 	for f in "$data/.theseus-birth.json" "$@"; do
 		there "$f" || [ ! -f "$f.removed" ] || { mv "$f.removed" "$f" && flush "${f%/*}/"; }
 	done
+	follow_link
 	move_aside
 	;;
 activate)
@@ -348,7 +394,13 @@ activate)
 	lock
 	if ! activated; then
 		[ -d "$stage" ] || fail 51 "$stage does not exist"
+		follow_link
 		move_aside "$@"
+		if [ -n "$linked" ] && [ -d "$stage/member/wal" ] && [ ! -d "$stage/wal" ]; then
+			mv "$stage/member/wal" "$stage/wal"
+			flush "$stage"
+		fi
+		put_link "$stage/member"
 		hand_over "$data" "$stage/member"
 		if [ -n "$wal" ]; then
 			make_dir "$wal"
@@ -361,6 +413,7 @@ activate)
 		mv "$stage/member" "$data/member"
 	fi
 	flush "$data"
+	forget_link
 	discard
 	;;
 revert)
@@ -368,7 +421,13 @@ revert)
 	lock
 	record=
 	for record; do :; done
-	if [ -d "$aside" ]; then revert "$record"; else discard; fi
+	if [ -d "$aside" ]; then
+		follow_link
+		revert "$record"
+	else
+		discard
+	fi
+	forget_link
 	;;
 discard)
 	[ -d "$data" ] || exit 0

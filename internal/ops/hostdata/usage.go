@@ -48,6 +48,10 @@ type Usage struct {
 	Idle bool
 	// Missing are the tools that the host lacks. The other fields are valid all the same.
 	Missing hostshell.MissingTools
+	// WALLink is the directory to which member/wal is a link, or "". New data gets the same link, unless it is broken:
+	// on the host, it leads to no directory outside member.
+	WALLink       string
+	WALLinkBroken bool
 
 	Place       // of the data directory
 	WAL   Place // of the WAL directory, separate or not
@@ -145,7 +149,7 @@ func (d *directory) usage(ctx context.Context) (Usage, error) {
 	return parseUsage(out)
 }
 
-// parseUsage reads NUL-terminated fields: the machine (with lines for Missing and Idle, except in a pod),
+// parseUsage reads NUL-terminated fields: the machine (with lines for Missing, Idle and WALLink, except in a pod),
 // two for each directory, the revisions in the birth records, and then a listing.
 func parseUsage(out string) (Usage, error) {
 	fields := strings.SplitN(out, "\x00", 7)
@@ -154,11 +158,15 @@ func parseUsage(out string) (Usage, error) {
 	}
 	l, err := parseListing(fields[6])
 	machine, rest, _ := strings.Cut(fields[0], "\n")
-	missing, use, _ := strings.Cut(rest, "\n")
+	missing, rest, _ := strings.Cut(rest, "\n")
+	use, link, _ := strings.Cut(rest, "\n")
 	u := Usage{
 		Exists: len(l.files) > 0, Fenced: l.fenced, Bytes: l.bytes, Fingerprint: l.sum,
 		Missing: strings.Fields(missing), Idle: use == "idle",
 		Place: parsePlace(machine, fields[1], fields[2]), WAL: parsePlace(machine, fields[3], fields[4]),
+	}
+	if u.WALLinkBroken = link == "broken"; !u.WALLinkBroken {
+		u.WALLink = link
 	}
 	for word := range strings.FieldsSeq(fields[5]) {
 		// The bound leaves room to raise the revision.
