@@ -167,7 +167,7 @@ func (j *changeJob) precheck(ctx context.Context, r roster, d definition, p fram
 			return err
 		}
 		if err := j.acceptedAsNew(ctx, r, d); err != nil {
-			return err
+			return j.explainLoopback(ctx, r, d, err)
 		}
 	}
 	old, _ := r.ByID(uint64(p.Result.Removed))
