@@ -19,7 +19,7 @@ import (
 // test passes its own slot, so that parallel tests do not choose the same.
 func freePorts(t *testing.T, slot int) string {
 	t.Helper()
-	const span, slots = 40, 8
+	const span, slots = 40, 10
 	free := func(first int) bool {
 		for port := first; port < first+span; port++ {
 			l, err := net.Listen("tcp", ":"+strconv.Itoa(port))
@@ -30,7 +30,7 @@ func freePorts(t *testing.T, slot int) string {
 		}
 		return true
 	}
-	for first := 10000 + (os.Getpid()%50*slots+slot)*span; first < 30000; first += span * slots {
+	for first := 10000 + (os.Getpid()%40*slots+slot)*span; first < 30000; first += span * slots {
 		if free(first) {
 			return strconv.Itoa(first)
 		}

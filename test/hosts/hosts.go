@@ -219,6 +219,23 @@ func (h *Host) Alias() string {
 	return alias
 }
 
+// Readdress replaces the host's address with an unused one of its network, as a new DHCP lease does.
+func (h *Host) Readdress() {
+	h.t.Helper()
+	ip := netip.MustParseAddr(h.Address).As4()
+	ip[3] += 50
+	h.Address = netip.AddrFrom4(ip).String()
+	pid := hosttest.MustCommand(h.t, "docker", "inspect", "-f", "{{.State.Pid}}", h.container)
+	hosttest.MustCommand(h.t, "nsenter", "-t", pid, "-n", "sh", "-c",
+		`ip -4 addr flush dev eth0 && ip addr add "$0/24" dev eth0`, h.Address)
+	file := filepath.Join(os.Getenv("HOME"), ".ssh", "known_hosts")
+	known, err := os.ReadFile(file)
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	hosttest.WriteFile(h.t, file, strings.Replace(string(known), ","+h.Name+",", ","+h.Address+","+h.Name+",", 1))
+}
+
 // Reboot kills every process of the host, and boots it again.
 func (h *Host) Reboot() {
 	h.t.Helper()

@@ -65,6 +65,21 @@ func (c Candidate) checkFiles(ctx context.Context, d Definition, settings settin
 	return nil
 }
 
+// CheckTLSFiles returns a [*StartError] if a member could not load a certificate with its key. keyFile may be "".
+func (s *Host) CheckTLSFiles(ctx context.Context, certFile, keyFile string) error {
+	c := Candidate{Host: s}
+	d := Launch{}.OnHost(s.ReadFile)
+	cert, err := c.readTLSFile(ctx, d, setting.Setting{Name: "cert-file", Value: certFile})
+	if err != nil {
+		return err
+	}
+	key, err := c.readTLSFile(ctx, d, setting.Setting{Name: "key-file", Value: keyFile})
+	if err != nil {
+		return err
+	}
+	return checkPair(s, cert, key)
+}
+
 func checkPair(h *Host, cert, key tlsFile) error {
 	switch {
 	case cert.path != "" && !cert.hasCert:

@@ -51,11 +51,14 @@ func (c connection) serverCertificate() verdict {
 		return c.unreadable(from, from.trusted.err).orWorse(c.expired(to, served))
 	}
 	err := c.verify(served, from, x509.ExtKeyUsageServerAuth)
+	next := c.renew(to, from)
 	if err == nil && !namedByCN(served[0], c.url, from.release()) {
 		err = served[0].VerifyHostname(c.url.Hostname())
+		next = advice.Actionf("give %s a peer certificate for %s from the same CA; replace, recover and restore "+
+			"issue one for the members that they rebuild, if you add --ca-key FILE", to.name, c.url.Hostname())
 	}
 	if err != nil {
-		return verdictf(fails, c.renew(to, from), "%s %s the certificate of %s at %s: %v",
+		return verdictf(fails, next, "%s %s the certificate of %s at %s: %v",
 			from.name, from.rejects(), to.name, c.url, err)
 	}
 	return verdict{}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/x509"
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"github.com/spf13/pflag"
@@ -52,28 +51,27 @@ type hostJob struct {
 	replaces bool
 	host     string
 	place    place
-	caKeys   []string
 }
 
 func newHostJob(flags *pflag.FlagSet, replaces bool) *hostJob {
 	j := &hostJob{replaces: replaces}
 	flags.StringVar(&j.host, "host", "", "first set the member up on the host at `ADDRESS[/INTERNAL]`")
-	flags.StringArrayVar(&j.caKeys, "ca-key", nil,
-		"in a migrated cluster, sign the member's certificates with the CA key in `FILE`; repeat for a second CA")
+	j.registerCAKeys(flags)
+	j.registerPort(flags)
 	j.register(flags, "the other members'")
 	flags.Lookup("data-root").DefValue = "" // it is the other members'
 	return j
 }
 
-var hostFlags = []string{"host", "ssh", "ssh-key", "sudo", "binary", "certs", "data-root"}
+var hostFlags = []string{"host", "ssh", "ssh-key", "sudo", "binary", "certs", "data-root", "port"}
 
 // Wanted implements frame.Prelude.
-func (j *hostJob) Wanted() bool { return j.given(hostFlags...) != "" || len(j.caKeys) > 0 }
+func (j *hostJob) Wanted() bool { return j.given("host", "ssh", "ssh-key", "sudo", "port") != "" }
 
 // Request implements frame.Job.
 func (j *hostJob) Request(args []string) (words []string, err error) {
 	if j.host == "" || len(args) == 0 {
-		return nil, fmt.Errorf("%s needs a member's name and --host ADDRESS", cmp.Or(j.given(hostFlags...), "--ca-key"))
+		return nil, fmt.Errorf("%s needs a member's name and --host ADDRESS", j.given(hostFlags...))
 	}
 	if j.place, err = parsePlace(args[0], j.host); err != nil {
 		return nil, fmt.Errorf("--host %w", err)
@@ -81,24 +79,15 @@ func (j *hostJob) Request(args []string) (words []string, err error) {
 	if j.place.internal == "" {
 		j.host = j.place.address // any spelling resumes the run
 	}
-	if err := cmp.Or(j.check(), checkName("member", j.place.name)); err != nil {
+	if err := cmp.Or(j.check(), j.checkPort(0), checkName("member", j.place.name)); err != nil {
 		return nil, err
-	}
-	for i, file := range j.caKeys {
-		if j.caKeys[i], err = filepath.Abs(file); err != nil {
-			return nil, err
-		}
 	}
 	return slices.Concat(args[:1], j.words("standby"), j.hostWords()), nil
 }
 
 // hostWords returns the flags that describe the host, as they were given.
 func (j *hostJob) hostWords() []string {
-	words := j.words(hostFlags...)
-	for _, file := range j.caKeys {
-		words = append(words, "--ca-key="+file)
-	}
-	return words
+	return append(j.words(hostFlags...), j.caKeyWords()...)
 }
 
 func (j *hostJob) standby(env *frame.Env) bool {
@@ -108,7 +97,7 @@ func (j *hostJob) standby(env *frame.Env) bool {
 // Plan implements frame.Job.
 func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	name := j.place.name
-	if done, err := inPlace(ctx, env, j.place); done || err != nil {
+	if done, err := j.inPlace(ctx, env, j.place); done || err != nil {
 		return p, err
 	}
 	standby := j.standby(env)
@@ -118,7 +107,7 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 	}
 	m, err := j.memberLike(env.Inventory, like, j.place)
 	if err != nil {
-		return p, &frame.Refusal{Why: err.Error(), Next: advice.Action("correct the flags, which --help explains")}
+		return p, badFlags(err)
 	}
 	s := setup{Members: []provision.Member{m}, Certs: j.certs}
 	earlier := j.earlierSetup(ctx, env, m)
@@ -146,6 +135,11 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 	if err != nil {
 		return p, err
 	}
+	warnings, err := keepWAL(ctx, env, &s.Members[0], like.walDir(ctx, env))
+	if err != nil {
+		return p, err
+	}
+	p.Warnings = append(p.Warnings, warnings...)
 	if earlier.Claim != "" {
 		p.Add(frame.Step{Kind: kindUninstall, Why: "remove the member without data that is left from an earlier attempt"})
 	}
@@ -191,17 +185,25 @@ func (s setup) planRelist(env *frame.Env) (p frame.Plan, err error) {
 // checkPeerCA refuses a copy of the CAs from before a rotation. What it cannot read is left to the second plan, which
 // tries the connections.
 func (j *hostJob) checkPeerCA(ctx context.Context, env *frame.Env, like model) error {
+	if j.certs != "" {
+		return nil
+	}
 	var trusted []*x509.Certificate
 	_ = env.WithTLSFiles(ctx, like.Name, func(ctx context.Context, h pki.Host) error {
 		text, err := h.Certificates(ctx, like.state.Settings().Values()["peer-trusted-ca-file"])
 		trusted = pki.ParseCertificates(text)
 		return err
 	})
+	return checkTrusted(env, like.Name, trusted)
+}
+
+// checkTrusted refuses the stored peer CA unless it is among those that a member trusts.
+func checkTrusted(env *frame.Env, name string, trusted []*x509.Certificate) error {
 	store := env.Store()
 	ca, err := pki.LoadCA(store.FS, store.CAFile(pki.Peer), store.CAKeyFile(pki.Peer)) // store.CA would create one
-	if j.certs == "" && err == nil && len(trusted) > 0 && !pki.Descends(pki.Lineage(ca.Cert, ca.Bundle), trusted) {
+	if err == nil && len(trusted) > 0 && !pki.Descends(pki.Lineage(ca.Cert, ca.Bundle), trusted) {
 		return runner.Refuse(advice.Action("use the pki directory with which the CA was last rotated"),
-			"%s does not trust the CA in %s", like.Name, store.CAFile(pki.Peer))
+			"%s does not trust the CA in %s", name, store.CAFile(pki.Peer))
 	}
 	return nil
 }

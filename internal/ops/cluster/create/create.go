@@ -1,5 +1,6 @@
 // Package create has the commands that set up new members: `theseus cluster create`, and the first plan of
-// `add --host`, `replace --host` and `restore --hosts`. Package provision does the work on the hosts.
+// `add --host`, `replace --host` and `restore --hosts`. [WithSupply] installs what a member has lost.
+// Package provision does the work on the hosts.
 package create
 
 import (
@@ -63,7 +64,7 @@ type createJob struct {
 	job
 	hostOptions
 	hosts, image string
-	local, port  int
+	local        int
 	docker       bool
 
 	name    string
@@ -103,8 +104,8 @@ func (j *createJob) Request(args []string) (words []string, err error) {
 	if err := cmp.Or(err, checkName("cluster", j.name)); err != nil {
 		return nil, err
 	}
-	if highest := 1<<16 - provision.Ports - max(j.local-1, 0)*localStride; j.port < 1024 || j.port > highest {
-		return nil, fmt.Errorf("--port %d: use a port from 1024 to %d", j.port, highest)
+	if err := j.checkPort(j.local); err != nil {
+		return nil, err
 	}
 	return append([]string{j.name}, j.words("local", "hosts", "ssh", "ssh-key", "sudo", "docker", "image",
 		"port", "data-root", "binary", "certs")...), nil

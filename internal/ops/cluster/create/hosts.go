@@ -97,23 +97,42 @@ func (s *setup) checkHosts(ctx context.Context, env *frame.Env) (warnings []stri
 	s.Addresses = map[string][]string{}
 	err = onEach(s.Members, func(m provision.Member) error {
 		found, err := inspect(ctx, env, m)
-		answer := found.Check(m)
+		answer := offerStay(env, m, found, found.Check(m))
 		if err != nil {
 			answer = runner.Unknown(remote.OneLine(err), runner.TryAgain)
 		}
 		mu.Lock()
 		defer mu.Unlock()
 		s.Addresses[m.Name] = found.Addresses
-		if len(found.Lacks) > 0 {
-			warnings = append(warnings, fmt.Sprintf("%s could not be restored or replaced: %v", m.Name, found.Lacks))
-		}
-		if found.Kept != "" {
-			warnings = append(warnings, fmt.Sprintf("%s on %s is not used, and may have writes that no backup has", found.Kept, m.Where()))
-		}
+		warnings = append(warnings, hostWarnings(m, found)...)
 		return runner.Verdict(m.Where()+" is free for "+m.Name, answer)
 	})
 	slices.Sort(warnings)
 	return warnings, err
+}
+
+// offerStay adds to a refusal the way to keep a member on a host that has its data, as after a change of address.
+func offerStay(env *frame.Env, m provision.Member, found provision.Survey, answer error) error {
+	refusal, refused := errors.AsType[*frame.Refusal](answer)
+	_, listed := env.Inventory.Member(m.Name)
+	if !refused || !listed || !found.Started || m.Site != nil {
+		return answer
+	}
+	if _, err := env.Inventory.FS().Stat(env.File); err != nil { // the cluster is being created
+		return answer
+	}
+	stay := advice.Action("give its entry this address, and leave out --host or --hosts")
+	return runner.No(refusal.Why, advice.Or(refusal.Next, advice.Whenf("if that is %s itself, %s", m.Name, stay)))
+}
+
+func hostWarnings(m provision.Member, found provision.Survey) (warnings []string) {
+	if len(found.Lacks) > 0 {
+		warnings = append(warnings, fmt.Sprintf("%s could not be restored or replaced: %v", m.Name, found.Lacks))
+	}
+	if found.Kept != "" {
+		warnings = append(warnings, found.Kept+" on "+m.Where()+" is not used, and may have writes that no backup has")
+	}
+	return warnings
 }
 
 // install sets up all members on their hosts.

@@ -92,6 +92,7 @@ func (o *hostOptions) memberLike(inv *inventory.Inventory, like model, p place) 
 			m.Image, m.Source = like.state.Program.Image, provision.Source{}
 		}
 	}
+	m.Port = cmp.Or(o.port, m.Port)
 	switch {
 	case o.binary != "" && m.Source.File == "":
 		return m, fmt.Errorf("--binary does not apply, because the members run the image %s", m.Image)
@@ -131,6 +132,8 @@ func inherit(m provision.Member, like model, standby bool) []pki.Flag {
 			if !slices.Contains(like.OwnSettings(), f) {
 				all[own].Value = cmp.Or(moveURLs(f.Value, m, m.Port-like.Port), all[own].Value)
 			}
+		case name == "leader-priority" && like.Name == m.Name:
+			all = append(all, f)
 		case own >= 0, slices.Contains(notInherited, name):
 		case strings.HasPrefix(name, "discovery"): // these can hold a password
 		case standby && f == (pki.Flag{Name: "on-data-loss", Value: "replace"}): // it would rejoin as a voter

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/advice"
 	"theseus/internal/lazy"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
@@ -44,6 +45,8 @@ type hostOptions struct {
 	binary   string
 	certs    string
 	dataRoot string
+	caKeys   []string
+	port     int
 }
 
 func (o *hostOptions) register(flags *pflag.FlagSet, binaryDefault string) {
@@ -51,9 +54,50 @@ func (o *hostOptions) register(flags *pflag.FlagSet, binaryDefault string) {
 	flags.StringVar(&o.ssh, "ssh", "", "log in to the hosts as `USER@`, or USER@:PORT")
 	flags.StringVar(&o.sshKey, "ssh-key", "", "SSH private key `FILE` (default: the agent and the default keys)")
 	flags.BoolVar(&o.sudo, "sudo", false, "run commands on the hosts through sudo")
+	o.registerSources(flags, binaryDefault)
+}
+
+// registerSources registers the flags that say what is installed.
+func (o *hostOptions) registerSources(flags *pflag.FlagSet, binaryDefault string) {
 	flags.StringVar(&o.binary, "binary", "", "install the program in `FILE` (default: "+binaryDefault+")")
 	flags.StringVar(&o.dataRoot, "data-root", provision.DefaultDataRoot, "keep the data in `DIR`/theseus-NAME on the hosts")
 	flags.StringVar(&o.certs, "certs", "", "use the CAs or certificates in `DIR` (see docs/operate/deploy.md)")
+}
+
+func (o *hostOptions) registerCAKeys(flags *pflag.FlagSet) {
+	flags.StringArrayVar(&o.caKeys, "ca-key", nil,
+		"sign a member's certificates with the CA key in `FILE`, as in a migrated cluster; repeat for a second CA")
+}
+
+func (o *hostOptions) caKeyWords() []string {
+	return lists.Map(o.caKeys, func(file string) string { return "--ca-key=" + file })
+}
+
+// registerPort registers --port for members of an existing cluster.
+func (o *hostOptions) registerPort(flags *pflag.FlagSet) {
+	flags.IntVar(&o.port, "port", 0,
+		"client `PORT` on a new host; the next two are for peers and metrics (default: the cluster's)")
+}
+
+// checkPort validates --port, which local members need several ranges of.
+func (o *hostOptions) checkPort(local int) error {
+	highest := 1<<16 - provision.Ports - max(local-1, 0)*localStride
+	if o.flags.Changed("port") && (o.port < 1024 || o.port > highest) {
+		return fmt.Errorf("--port %d: use a port from 1024 to %d", o.port, highest)
+	}
+	return nil
+}
+
+// homeLike returns the home of a recorded member, unless --data-root or the lack of a record makes it otherwise.
+func (o *hostOptions) homeLike(old provision.Member, otherwise string) string {
+	if o.flags.Changed("data-root") || old.Kind == executor.KindProcess {
+		return otherwise
+	}
+	return cmp.Or(old.Home, otherwise)
+}
+
+func badFlags(err error) error {
+	return &frame.Refusal{Why: err.Error(), Next: advice.Action("correct the flags, which --help explains")}
 }
 
 // check validates the flags, and makes their paths absolute.
@@ -61,7 +105,11 @@ func (o *hostOptions) check() error {
 	if err := provision.CheckLoginPattern(o.ssh); err != nil {
 		return err
 	}
-	for _, path := range []*string{&o.sshKey, &o.binary, &o.certs} {
+	paths := []*string{&o.sshKey, &o.binary, &o.certs}
+	for i := range o.caKeys {
+		paths = append(paths, &o.caKeys[i])
+	}
+	for _, path := range paths {
 		if *path == "" {
 			continue
 		}

@@ -23,7 +23,17 @@ type prelude struct{ job }
 
 // inPlace reports whether the inventory lists a member at a place, and the host there has its definition. A host
 // that was installed afresh has none.
-func inPlace(ctx context.Context, env *frame.Env, p place) (bool, error) {
+func (o *hostOptions) inPlace(ctx context.Context, env *frame.Env, p place) (bool, error) {
+	defined, err := definedAt(ctx, env, p)
+	entry, _ := env.Inventory.Member(p.name)
+	if _, port := provision.AddressOf(entry); defined && o.port != 0 && o.port != port {
+		return false, runner.Refuse(advice.Action("leave out --port, or use another host"),
+			"%s is already set up at %s", p.name, entry.Endpoint)
+	}
+	return defined, err
+}
+
+func definedAt(ctx context.Context, env *frame.Env, p place) (bool, error) {
 	entry, listed := env.Inventory.Member(p.name)
 	if !listed || !p.holds(entry) {
 		return false, nil

@@ -18,7 +18,6 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
-	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
 )
@@ -36,6 +35,7 @@ so applications need only the new addresses.`
 		flags.StringVar(&j.hosts, "hosts", "", "first set the members up on new hosts, as `[MEMBER=]ADDRESS[/INTERNAL],...`")
 		flags.StringVar(&j.image, "image", "", "with --hosts, run the members in Docker, in an `IMAGE` that the hosts have")
 		j.register(flags, "this one")
+		j.registerPort(flags)
 		return j
 	}
 	return restore
@@ -49,10 +49,12 @@ type rehostJob struct {
 	second       recovery.Restorer
 }
 
-var rehostFlags = []string{"hosts", "ssh", "ssh-key", "sudo", "image", "binary", "certs", "data-root"}
+var rehostFlags = []string{"hosts", "ssh", "ssh-key", "sudo", "image", "binary", "certs", "data-root", "port"}
 
 // Wanted implements frame.Prelude.
-func (j *rehostJob) Wanted() bool { return j.given(rehostFlags...) != "" }
+func (j *rehostJob) Wanted() bool {
+	return j.given("hosts", "ssh", "ssh-key", "sudo", "image", "port") != ""
+}
 
 // Request implements frame.Job.
 func (j *rehostJob) Request(second []string) ([]string, error) {
@@ -60,7 +62,7 @@ func (j *rehostJob) Request(second []string) ([]string, error) {
 		return nil, fmt.Errorf("%s needs --hosts A,B,C", j.given(rehostFlags...))
 	}
 	_, err := parseHosts(j.hosts)
-	if err := cmp.Or(err, j.check(), j.checkImage(j.image)); err != nil {
+	if err := cmp.Or(err, j.check(), j.checkPort(0), j.checkImage(j.image)); err != nil {
 		return nil, err
 	}
 	j.second.HostsAreLost()
@@ -92,6 +94,7 @@ func (j *rehostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 			return p, err
 		}
 		p.Summary = append([]string{"Set up these members, with certificates from the cluster's CAs:"}, describe(s.Members)...)
+		p.Summary = append(p.Summary, describeSettings(s.Members...)...)
 	}
 	if len(s.Lost) > 0 {
 		p.Summary = append(p.Summary, "The old entries of "+strings.Join(s.Lost, ", ")+" leave the inventory.")
@@ -118,7 +121,7 @@ func (j *rehostJob) compare(ctx context.Context, env *frame.Env) (needed []place
 	}
 	lost = inventory.Names(env.Inventory)
 	for _, p := range places {
-		switch stays, err := inPlace(ctx, env, p); {
+		switch stays, err := j.inPlace(ctx, env, p); {
 		case err != nil:
 			return nil, nil, err
 		case stays:
@@ -159,17 +162,19 @@ func namePlaces(list string, inv *inventory.Inventory) ([]place, error) {
 	return places, nil
 }
 
-// describeMembers fills in the new members. They are like one that stays, or else like those of a new cluster.
+// describeMembers fills in the new members. They are like one that stays, or else as they were recorded.
 func (j *rehostJob) describeMembers(ctx context.Context, env *frame.Env, p *frame.Plan, s *setup, places []place) error {
 	like, err := readModel(ctx, env, s.Lost...)
 	inherits := err == nil && j.image == ""
+	past, unknown := recall(env)
 	for _, at := range places {
 		m, err := j.fresh(env.Inventory, at)
+		m.Home = j.homeLike(past.nearest(env.Inventory, at.name), m.Home)
 		if inherits {
 			m, err = j.memberLike(env.Inventory, like, at)
 		}
 		if err != nil {
-			return &frame.Refusal{Why: err.Error(), Next: advice.Action("correct the flags, which --help explains")}
+			return badFlags(err)
 		}
 		s.Members = append(s.Members, m)
 	}
@@ -178,17 +183,20 @@ func (j *rehostJob) describeMembers(ctx context.Context, env *frame.Env, p *fram
 		return err
 	}
 	p.Warnings = append(p.Warnings, warnings...)
-	var fence []pki.Flag
-	if !inherits {
-		fence = supplied{env.Inventory.FS(), cmp.Or(j.certs, env.Store().Dir)}.fencePeers(p, j.certs == "")
-		p.Warnings = append(p.Warnings, "the members get the settings of a new cluster, with an hour of history and a "+
-			"quota of 8 GiB: repeat your changes with 'theseus cluster restart --set'")
-	}
-	for i, m := range s.Members {
-		if m.Settings = slices.Concat(joining(m), defaults, fence); inherits {
-			m.Settings = inherit(m, like, false)
+	for i := range s.Members {
+		m := &s.Members[i]
+		old := past.nearest(env.Inventory, m.Name)
+		if inherits {
+			m.Settings = inherit(*m, like, false)
+			old.WALDir = like.walDir(ctx, env)
+		} else {
+			p.Warnings = lists.AppendNew(p.Warnings, append(j.giveRecalled(env, m, old, false), unknown)...)
 		}
-		s.Members[i], s.Entries[m.Name] = m, entryText(m, false, ", ")
+		if warnings, err = keepWAL(ctx, env, m, old.WALDir); err != nil {
+			return err
+		}
+		p.Warnings = append(p.Warnings, warnings...)
+		s.Entries[m.Name] = entryText(*m, false, ", ")
 	}
 	return nil
 }
@@ -201,6 +209,7 @@ func (j *rehostJob) fresh(inv *inventory.Inventory, at place) (provision.Member,
 	}
 	m, err := j.template(inv.Cluster, kind, j.image)
 	m.Name, m.Address, m.Port, m.Claim = at.name, at.memberAddress(), old.Port, newClaim(at.name)
+	m.Port = cmp.Or(j.port, m.Port)
 	m.Login = j.loginLike(old.Login, at.address)
 	return m, err
 }

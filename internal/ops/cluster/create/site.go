@@ -17,6 +17,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
@@ -111,6 +112,12 @@ func (o *hostOptions) siteMember(like model, p place) (m provision.Member, err e
 		Cluster: like.Cluster, Name: p.name, Kind: like.Kind, Login: o.loginLike(like.Login, p.address),
 		Address: p.memberAddress(), Port: like.Port, Site: like.Site, Claim: newClaim(p.name),
 	}
+	if o.port != 0 {
+		moved := *like.Site
+		moved.PeerPort = o.port + 1
+		m.Site = &moved
+		m.Port = o.port
+	}
 	if o.certs != "" {
 		return m, errors.New("--certs does not apply to a migrated cluster: " +
 			"pass --ca-key, or put the certificates on the new host where the other members have theirs")
@@ -138,6 +145,7 @@ func (j *hostJob) planSite(ctx context.Context, env *frame.Env, p *frame.Plan, s
 	m := &s.Members[0]
 	copied := siteSettings(*m, like.site.values, j.standby(env))
 	m.Settings = copied.flags
+	copied.dropped = lists.Filter(copied.dropped, func(flag string) bool { return flag != "wal-dir" }) // see keepWAL
 	s.Site = &siteFiles{Model: like.Name, Shared: copied.shared}
 	if len(copied.dropped) > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("%s does not get these settings of %s: %s",

@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
@@ -40,7 +41,10 @@ type identity struct {
 	addresses []string // the advertised one first
 }
 
-func identify(ctx context.Context, m provision.Member) (identity, error) {
+func identify(ctx context.Context, env *frame.Env, m provision.Member) (identity, error) {
+	if inventory.WorldFor(env.Inventory) != nil { // a simulated host has no shell
+		return identity{m.Name, m.Name, []string{m.Address}}, nil
+	}
 	host := hostshell.New(m.Login)
 	defer func() { _ = host.Close() }() // only a connection
 	out, err := host.Script(ctx, `uname -n; hostname -I 2>/dev/null || true`)
@@ -75,37 +79,57 @@ type certifier struct {
 // or else the new host.
 func (c certifier) choose(ctx context.Context, pair keyPair, f *siteFiles) (string, error) {
 	chain, err := c.like.certificates(ctx, c.env, c.like.site.values[pair.cert()])
-	from, fromErr := identify(ctx, c.like.Member)
-	to, toErr := identify(ctx, c.m)
+	from, fromErr := identify(ctx, c.env, c.like.Member)
+	to, toErr := identify(ctx, c.env, c.m)
 	if err := cmp.Or(err, fromErr, toErr); err != nil {
 		return "", err
 	}
-	disk := c.env.Inventory.FS()
-	ofClients, _ := pki.ReadFile(disk, c.env.Inventory.TLS.CACert) // there need not be one
-	known := slices.Concat(c.known, chain[1:], pki.ParseCertificates(ofClients))
-	store := c.env.Store()
+	known := knownCAs(c.env, c.known, chain)
+	ca, keyFile, err := findIssuer(c.env, chain[0], known, c.caKeys)
+	if err != nil {
+		return "", err
+	}
+	if ca == nil {
+		return c.onHost(ctx, pair, f, from.renamings(to), chain[0], known)
+	}
+	r := newRequest(chain[0], from, to, c.like.site.values)
+	r.Pair = pair
+	r.CAKey = keyFile
+	r.CAs = string(pki.EncodeCertificates(ca.Bundle...))
+	f.Issued = append(f.Issued, r)
+	_, err = r.issue(c.env.Inventory.FS()) // a trial
+	return fmt.Sprintf("it gets a certificate from the CA %q, for %s",
+		ca.Cert.Subject.CommonName, strings.Join(r.Hosts, ", ")), err
+}
+
+// knownCAs returns the CAs that a member trusts, those in its chain, and those that the inventory trusts.
+func knownCAs(env *frame.Env, trusted, chain []*x509.Certificate) []*x509.Certificate {
+	ofClients, _ := pki.ReadFile(env.Inventory.FS(), env.Inventory.TLS.CACert) // there need not be one
+	return slices.Concat(trusted, chain[1:], pki.ParseCertificates(ofClients))
+}
+
+// findIssuer returns the CA of leaf and the file of its key, or nil if that is neither among caKeys nor stored.
+func findIssuer(
+	env *frame.Env, leaf *x509.Certificate, known []*x509.Certificate, caKeys []string,
+) (*pki.CA, string, error) {
+	store := env.Store()
 	stored := []string{store.CAKeyFile(pki.Peer), store.CAKeyFile(pki.Client), store.ServerKeyFile()}
-	for _, file := range slices.Concat(c.caKeys, stored) {
-		key, beside, err := pki.ReadKey(disk, file)
-		if err != nil && slices.Contains(c.caKeys, file) {
-			return "", runner.Refuse(advice.Action("pass the CA's private key in PEM form"), "--ca-key: %v", err)
+	for _, file := range slices.Concat(caKeys, stored) {
+		key, beside, err := pki.ReadKey(store.FS, file)
+		if err != nil && slices.Contains(caKeys, file) {
+			return nil, "", runner.Refuse(advice.Action("pass the CA's private key in PEM form"), "--ca-key: %v", err)
 		} else if err != nil {
 			continue
 		}
-		ca, err := pki.CAOf(slices.Concat(known, beside), key)
-		if err != nil || !ca.Signed(chain[0]) {
-			continue
+		if ca, err := pki.CAOf(slices.Concat(known, beside), key); err == nil && ca.Signed(leaf) {
+			return ca, file, nil
 		}
-		r := newRequest(chain[0], from, to, c.like.site.values)
-		r.Pair = pair
-		r.CAKey = file
-		r.CAs = string(pki.EncodeCertificates(ca.Bundle...))
-		f.Issued = append(f.Issued, r)
-		_, err = r.issue(disk) // a trial
-		return fmt.Sprintf("it gets a certificate from the CA %q, for %s",
-			ca.Cert.Subject.CommonName, strings.Join(r.Hosts, ", ")), err
 	}
-	return c.onHost(ctx, pair, f, from.renamings(to), chain[0], known)
+	return nil, "", nil
+}
+
+func hostsOf(cert *x509.Certificate) []string {
+	return slices.Concat(cert.DNSNames, lists.Map(cert.IPAddresses, net.IP.String))
 }
 
 // onHost looks for a pair where the model has its own, also under the new member's names.
@@ -163,8 +187,9 @@ type request struct {
 	Like       []byte   `json:"like"` // the model's certificate, in DER
 	CommonName string   `json:"commonName"`
 	Hosts      []string `json:"hosts"`
-	CAs        string   `json:"cas"`   // in PEM form
-	CAKey      string   `json:"caKey"` // a file on this machine
+	CAs        string   `json:"cas"`               // in PEM form
+	CAKey      string   `json:"caKey"`             // a file on this machine
+	SameKey    bool     `json:"sameKey,omitempty"` // it succeeds Like, whose key stays on its host
 }
 
 // newRequest replaces the model's own names in its certificate. Others stay, such as that of a load balancer, and
@@ -179,7 +204,7 @@ func newRequest(leaf *x509.Certificate, from, to identity, values map[string]str
 		}
 	}
 	admitted := strings.Split(values[allowedName]+","+values["client-cert-allowed-hostname"], ",")
-	for _, host := range slices.Concat(leaf.DNSNames, lists.Map(leaf.IPAddresses, net.IP.String)) {
+	for _, host := range hostsOf(leaf) {
 		switch label, _, _ := strings.Cut(host, "."); {
 		case slices.Contains(admitted, host), isLoopback(host):
 		case label == from.hostname:
@@ -194,7 +219,7 @@ func newRequest(leaf *x509.Certificate, from, to identity, values map[string]str
 	return r
 }
 
-// issue makes a key and its certificate.
+// issue makes a certificate and, unless SameKey is set, its key.
 func (r request) issue(disk vfs.FS) (id pki.Identity, err error) {
 	caKey, _, keyErr := pki.ReadKey(disk, r.CAKey)
 	like, likeErr := x509.ParseCertificate(r.Like)
@@ -215,11 +240,19 @@ func (r request) issue(disk vfs.FS) (id pki.Identity, err error) {
 			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
-	cert, err := ca.Issue(template, key.Public(), pki.Validity)
+	public := key.Public()
+	if r.SameKey {
+		public = like.PublicKey
+		template.RawSubject = like.RawSubject
+		template.URIs = like.URIs
+	}
+	cert, err := ca.Issue(template, public, pki.Validity)
 	if err != nil {
 		return id, err
 	}
 	id.Cert = pki.EncodeCertificates(ca.Chain(cert)...)
-	id.Key, err = pki.EncodeKey(key)
+	if !r.SameKey {
+		id.Key, err = pki.EncodeKey(key)
+	}
 	return id, err
 }

@@ -35,11 +35,15 @@ type copiedSettings struct {
 	flags   []pki.Flag
 	shared  map[string]string // the files to copy, by the name for SiteFile, as the model names them
 	dropped []string
+	shift   int // of the ports, against the model's
 }
 
 // siteSettings returns the values of another member, with the name, the addresses and the paths of m.
 func siteSettings(m provision.Member, values map[string]string, standby bool) copiedSettings {
 	c := copiedSettings{shared: map[string]string{}}
+	if u, port := outward(values["advertise-client-urls"]); u != nil {
+		c.shift = m.Port - port
+	}
 	own := map[string]string{
 		"name": m.Name, "data-dir": m.DataDir(),
 		"initial-cluster": m.Name + "=" + m.PeerURL(), "initial-cluster-state": "existing",
@@ -72,7 +76,7 @@ func (c copiedSettings) moved(m provision.Member, flag, value string) string {
 		c.shared[flag] = value
 		return m.SiteFile(flag)
 	case flag == "listen-metrics-urls":
-		return moveURLs(value, m, 0)
+		return moveURLs(value, m, c.shift)
 	case flag == "audit-log" && value != "stdout" && value != "stderr":
 		return path.Join(m.Home, path.Base(value))
 	case flag == "auth-token":

@@ -161,9 +161,11 @@ func (c *call) jobOf(commands []Command, p Plan) (Job, error) {
 	}
 	flags := pflag.NewFlagSet(p.Command, pflag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	job, prelude := cmd.jobs(flags)
+	job, prelude, supply := cmd.jobs(flags)
 	err := flags.Parse(p.Request)
-	if prelude != nil && prelude.Wanted() {
+	if p.Supplies && supply != nil {
+		job = supply
+	} else if prelude != nil && prelude.Wanted() {
 		job = prelude
 	}
 	if err == nil {

@@ -28,8 +28,11 @@ func (cmd Command) Cobra() *cobra.Command {
 		Example: help.Indent(cmd.Example),
 		Args:    cobra.ArbitraryArgs, // the job checks them
 	}
-	job, prelude := cmd.jobs(line.Flags())
-	withCall(line, func(c *call, args []string) error { return c.executeBoth(cmd, prelude, job, args) })
+	job, prelude, supply := cmd.jobs(line.Flags())
+	withCall(line, func(c *call, args []string) error {
+		c.supply = supply
+		return c.executeBoth(cmd, prelude, job, args)
+	})
 	if _, ok := job.(Founder); ok {
 		adaptToFounder(line)
 	}
@@ -62,7 +65,7 @@ func (c *call) execute(cmd Command, job Job, args []string) error {
 		return command.Usagef("%v", err)
 	}
 	c.founder, _ = job.(Founder)
-	return c.withJournal(cmd, func() error { return c.run(cmd, job, request) })
+	return c.withJournal(cmd, func() error { return c.runSupplied(cmd, job, request) })
 }
 
 // withJournal calls run with the inventory, the journal and the lock, and reports a refusal.

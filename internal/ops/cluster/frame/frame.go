@@ -47,6 +47,9 @@ type Command struct {
 	New func(*pflag.FlagSet) Job
 	// Prelude, if set, registers the flags of a run that may come before the command's own.
 	Prelude func(*pflag.FlagSet, Job) Prelude
+	// Supply, if set, returns a job that installs what the members lack. It runs just before the command's own, whose
+	// request it receives. Its plan is either empty or marked with [Plan.Supplies].
+	Supply func(*pflag.FlagSet, Job) Job
 	// Finally, if set, is called once a run has reached its result, and returns lines of advice. It is called
 	// again if the process is killed before the run has ended.
 	Finally func(context.Context, *Run) (after []string)

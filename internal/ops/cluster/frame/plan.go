@@ -1,6 +1,7 @@
 package frame
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
 )
 
 // planFormat is the version of plan.json (docs/format/journal.md).
@@ -30,6 +32,8 @@ type Plan struct {
 	// Result is verified before the run counts as done. The plans of releases up to 0.4.0 have none.
 	Result  safety.Result `json:"result,omitzero"`
 	Accepts Risks         `json:"accepts,omitzero"`
+	// Supplies marks the plan of a [Command.Supply].
+	Supplies bool `json:"supplies,omitempty"`
 	// Observed counts the first lines of Summary, which describe the cluster before the first step.
 	Observed int `json:"observed,omitempty"`
 	// Restarts are the facts of the steps that a members.Restarter has added.
@@ -61,6 +65,17 @@ func (p *Plan) AcceptOutage(warning string) {
 func (p *Plan) LeaveOut(name, warning string) {
 	p.Accepts.LeftOut = append(p.Accepts.LeftOut, name)
 	p.Warnings = append(p.Warnings, warning)
+}
+
+// DescribeWAL says where a member that gets new data will have its WAL, if that is outside its data directory now.
+func (p *Plan) DescribeWAL(h survey.Host) {
+	if dir := cmp.Or(h.Settings.WALDir, h.Usage.WALLink); dir != "" {
+		p.Summary = append(p.Summary, "The WAL of "+h.Name+" stays in "+dir+".")
+	}
+	if h.Usage.WALLinkBroken {
+		p.Warnings = append(p.Warnings, "the new WAL of "+h.Name+" goes into its data directory, because its link "+
+			"member/wal leads to no other directory on the host: to keep a separate disk, mount it or set --wal-dir first")
+	}
 }
 
 // Kind is what a step does. Each command declares its own kinds.
@@ -124,7 +139,7 @@ func (p *Plan) Text(done map[string]bool) string {
 	}
 	_ = rows.Flush() // to memory
 	if result := p.Result.String(); result != "" && len(p.Steps) > 0 {
-		b.WriteString("\nresult: " + display.Plain(result) + "\n")
+		b.WriteString("\ngoal: " + display.Plain(result) + "\n")
 	}
 	if len(p.Warnings) > 0 {
 		b.WriteString("\n")

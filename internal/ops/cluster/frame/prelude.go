@@ -24,7 +24,8 @@ type part int
 const (
 	onlyPlan   part = iota
 	firstPlan       // the prelude's
-	secondPlan      // after this process has run the prelude
+	middlePlan      // that of a Supply, after the prelude's
+	secondPlan      // after this process has run another plan
 )
 
 // question asks the operator to confirm the plan.
@@ -32,6 +33,8 @@ func (p part) question() string {
 	switch p {
 	case firstPlan:
 		return "This is the first of two plans; you will be asked again before the second. Continue?"
+	case middlePlan:
+		return "This further plan is needed; you will be asked again before the last. Continue?"
 	case secondPlan:
 		return "This is the second and last plan. Continue?"
 	}
@@ -40,18 +43,21 @@ func (p part) question() string {
 
 // unchanged describes the state before the plan's first step.
 func (p part) unchanged() string {
-	if p == secondPlan {
+	if p == secondPlan || p == middlePlan {
 		return "the first plan is done, and the second has changed nothing"
 	}
 	return "nothing was changed"
 }
 
-// jobs registers the command's flags. The prelude may be nil.
-func (cmd Command) jobs(flags *pflag.FlagSet) (job Job, prelude Prelude) {
+// jobs registers the command's flags. The prelude and the supply may be nil.
+func (cmd Command) jobs(flags *pflag.FlagSet) (job Job, prelude Prelude, supply Job) {
 	if job = cmd.New(flags); cmd.Prelude != nil {
 		prelude = cmd.Prelude(flags, job)
 	}
-	return job, prelude
+	if cmd.Supply != nil {
+		supply = cmd.Supply(flags, job)
+	}
+	return job, prelude, supply
 }
 
 // executeBoth runs the prelude, if one is wanted, and then the job with the inventory that it has left.
@@ -71,7 +77,8 @@ func (c *call) executeBoth(cmd Command, prelude Prelude, job Job, args []string)
 	c.part = firstPlan
 	err = c.withJournal(cmd, func() error {
 		earlier, err := c.unfinished()
-		if err != nil || (earlier != nil && earlier.Command == cmd.Name && slices.Equal(earlier.Request, own)) {
+		same := earlier != nil && earlier.Command == cmd.Name
+		if err != nil || (same && (earlier.Supplies || slices.Equal(earlier.Request, own))) {
 			return err
 		}
 		return c.run(cmd, prelude, request)

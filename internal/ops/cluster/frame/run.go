@@ -44,6 +44,7 @@ type call struct {
 	*runcli.Call
 	line        *cobra.Command
 	founder     Founder // nil unless the job creates the cluster
+	supply      Job     // may be nil
 	conn        *connflag.Flags
 	env         *Env
 	dryRun, yes bool
@@ -160,7 +161,9 @@ func (c *call) withProgress(ctx context.Context, makeRoom func()) context.Contex
 // start makes a plan and runs it. warning says what becomes of an unfinished run.
 func (c *call) start(name string, job Job, request []string, warning string) error {
 	var p Plan
-	c.env.Last = c.lastResult(job)
+	if c.part != secondPlan { // a first plan leaves the data as the run before it did
+		c.env.Last = c.lastResult(job)
+	}
 	err := c.look(func(ctx context.Context) (err error) {
 		p, err = job.Plan(ctx, c.env)
 		return c.blameHolder(ctx, err, c.env.again(Plan{Command: name, Request: request}))

@@ -32,6 +32,23 @@ func CheckRoomAhead(ctx context.Context, env *frame.Env, name string, standby bo
 	return cmp.Or(r.May(safety.Join), j.checkLearnerRoom(ctx, r, d, false))
 }
 
+// Rebuilds returns the member that is to get new data.
+func (j *changeJob) Rebuilds(*inventory.Inventory) []string { return []string{j.name} }
+
+// CheckAhead refuses to install anything for a member that the cluster could not take now.
+func (j *changeJob) CheckAhead(ctx context.Context, env *frame.Env) error {
+	if err := j.connect(env); err != nil {
+		return err
+	}
+	r, err := j.settledRoster(ctx)
+	if err != nil {
+		return err
+	}
+	old, _ := r.Find(func(m member) bool { return m.Name == j.name })
+	orphan, _ := r.Find(func(m member) bool { return m.Leftover(j.name) })
+	return r.May(safety.Join, old.ID, orphan.ID)
+}
+
 // CheckReplaceAhead refuses to set up the successor of a member that the cluster could not replace now.
 func CheckReplaceAhead(ctx context.Context, env *frame.Env, name string) error {
 	var j job

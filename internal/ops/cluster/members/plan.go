@@ -263,6 +263,7 @@ func (r roster) leave(p *frame.Plan, old member, d definition, pin []frame.Step)
 
 // join adds the steps that make d a member, in the place of old if there is one. With overlap, old leaves last.
 func (r roster) join(p *frame.Plan, d definition, old, orphan member, overlap bool) {
+	p.DescribeWAL(d)
 	p.Add(frame.Step{Kind: kindCheck, Why: "the other voters are healthy and have the same data"},
 		frame.Step{Kind: kindPrepare, Member: d.Name, Why: "test that " + d.Settings.DataDir + " can be written"})
 	pin := r.planPin(p, d.Release.Version, old.ID, orphan.ID)

@@ -69,6 +69,17 @@ func readRestarts(p *frame.Plan) (all restartPlan, err error) {
 	return all, err
 }
 
+// Restarted returns the restarts of a `cluster restart` whose changes have stayed. done has its finished steps.
+func Restarted(p frame.Plan, done map[string]bool) (restarts []MemberRestart) {
+	all, _ := readRestarts(&p) // the plan of another command need not have any
+	for _, r := range all.Restarts {
+		if p.Command == Restart.Name && done[r.End] {
+			restarts = append(restarts, r.MemberRestart)
+		}
+	}
+	return restarts
+}
+
 // Check refuses restarts that would not be safe if they began now, and returns them in a safe order:
 // unhealthy voters, followers, the leader, learners. Without restarts, it returns one for each member.
 // It sets the result of p and adds warnings, but no steps. It must come before the first Add.

@@ -1,14 +1,43 @@
-# Usage: OPERATION KIND SERVICE HOME CLAIM-FILE CLAIM BINARY IMAGE [ARGUMENT...]. See machine.go.
+# Usage: OPERATION KIND SERVICE HOME CLAIM-FILE CLAIM BINARY IMAGE WAL-DIR [ARGUMENT...]. See machine.go.
 set -eu
 export LC_ALL=C
 PATH=$PATH:/usr/sbin:/sbin
-op=$1 kind=$2 service=$3 home=$4 claim_file=$5 claim=$6 binary=$7 image=$8
-shift 8
+op=$1 kind=$2 service=$3 home=$4 claim_file=$5 claim=$6 binary=$7 image=$8 wal=$9
+shift 9
 umask 022
 
 fail() { echo "$1" >&2; exit 1; }
 has_container() { docker container inspect "$service" >/dev/null 2>&1; }
 claimed() { [ ! -L "$claim_file" ] || readlink "$claim_file"; }
+
+# Prints the settings with the URLs at which the member of the created cluster $1 listens, whether or not it runs.
+listeners() {
+	if [ -e "/etc/systemd/system/theseus-$1.service" ]; then
+		grep -s '^ETCD_LISTEN_' "/etc/theseus/$1.env"
+	else
+		has docker && docker container inspect -f '{{range .Args}}{{println .}}{{end}}' "theseus-$1" 2>/dev/null |
+			grep -e '^--listen-'
+	fi
+}
+
+# Sets neighbors to the services of the other created clusters whose ports are known, and reserved to their URLs.
+find_neighbors() {
+	for file in /etc/theseus/*.claim; do
+		name=${file##*/}
+		name=${name%.claim}
+		[ -L "$file" ] && [ "$file" != "$claim_file" ] && urls=$(listeners "$name") || continue
+		neighbors="$neighbors theseus-$name"
+		reserved="$reserved $urls"
+	done
+}
+
+survey_wal() {
+	link=$home/data/member/wal
+	[ ! -L "$link" ] || [ ! -d "$link" ] || echo "wal-link $(readlink -f -- "$link")"
+	[ -d "$wal" ] || return 0
+	echo wal-dir
+	for file in "$wal"/*; do [ ! -e "$file" ] || [ "$file" = "$wal/lost+found" ] || echo wal-used; done
+}
 
 survey_supervisor() {
 	for tool in useradd sha256sum tar; do has $tool || echo "missing $tool"; done
@@ -21,7 +50,9 @@ survey_supervisor() {
 	elif [ -z "$binary" ]; then
 		docker image inspect "$image" >/dev/null 2>&1 || echo no-image
 	fi
+	find_neighbors
 	for dir in /var/lib/etcd/member /var/lib/etcd/*/member /var/lib/theseus*/*/member; do
+		for name in $neighbors; do [ "$dir" != "/var/lib/$name/data/member" ] || continue 2; done
 		[ ! -d "$dir" ] || echo "other ${dir%/member}"
 	done
 	for address in $(hostname -I 2>/dev/null || true); do echo "address $address"; done
@@ -35,7 +66,9 @@ survey() {
 	echo "uid $(id -u)"
 	echo "claim $(claimed)"
 	echo "arch $(od -An -j18 -N2 -tu2 /bin/sh)"
+	neighbors= reserved=
 	[ "$kind" = process ] || survey_supervisor
+	survey_wal
 	for file in "$home/data" "$home/data.birth"; do
 		[ -e "$file" ] || continue
 		found=$(find -H "$file" ! -type d -size +0c)
@@ -46,6 +79,7 @@ survey() {
 	for port; do
 		listening="^ *[0-9]+: [0-9A-F]+:$(printf %04X "$port") [0-9A-F]+:0000 0A"
 		! cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | grep -Eq "$listening" || echo "busy $port"
+		case "$reserved " in *":$port"[!0-9]*) echo "busy $port" ;; esac
 	done
 	dir=$home
 	while [ ! -e "$dir" ]; do dir=$(dirname -- "$dir"); done
@@ -65,6 +99,10 @@ take() {
 	id theseus >/dev/null 2>&1 ||
 		useradd --system --home-dir /var/lib/theseus --no-create-home --shell /usr/sbin/nologin --user-group theseus
 	chown theseus: "$home"
+	# On a host that was installed afresh, the user may have another number than the files that are left.
+	for file in "$home/data" "$home/data.birth" "$wal"; do
+		[ ! -e "$file" ] || [ "$(stat -L -c %U -- "$file")" = theseus ] || chown -hR theseus: "$(readlink -f -- "$file")"
+	done
 	flush "$home"
 }
 
@@ -90,7 +128,8 @@ define_container() {
 	docker create --name "$service" --network host --restart unless-stopped --stop-timeout 60 \
 		--user "$(id -u theseus):$(id -g theseus)" --cap-drop ALL --security-opt no-new-privileges \
 		--log-driver json-file --log-opt max-size=100m --log-opt max-file=3 \
-		-v "$home:$home:z" -v "$certs:$certs:ro,z" --tmpfs /tmp "$image" serve "$@" >/dev/null
+		-v "$home:$home:z" -v "$certs:$certs:ro,z" ${wal:+-v "$wal:$wal:z"} \
+		--tmpfs /tmp "$image" serve "$@" >/dev/null
 }
 
 remove_definition() {

@@ -90,7 +90,7 @@ func (h *machine) argv(op operation, args ...string) []string {
 	}
 	return slices.Concat([]string{
 		string(op), string(m.Kind), ServiceName(m.Cluster), m.Home,
-		m.claimFile(), m.Claim, binary, m.Image,
+		m.claimFile(), m.Claim, binary, m.Image, m.WALDir,
 	}, args)
 }
 
@@ -156,9 +156,9 @@ func (h *machine) Install(ctx context.Context, certs pki.Member) error {
 	}
 	files := pki.Open(h.m.Spec(), nil)
 	defer func() { _ = files.Close() }()
-	if h.m.Site == nil {
+	if h.m.Site == nil && !h.m.Repair {
 		err = files.Install(ctx, h.m.Owner(), certs.Files(pki.PathsIn(h.m.CertDir())))
-	} else { // the caller adds the site's files
+	} else { // the caller adds the files
 		_, err = h.Script(ctx, `make_dirs "$1"`, h.m.CertDir())
 	}
 	if err != nil {
@@ -188,14 +188,26 @@ func (h *machine) define(ctx context.Context) (err error) {
 	if m.Kind != executor.KindSystemd {
 		return err
 	}
-	defined, err := h.Exists(ctx, m.unitFile())
-	if err == nil && !defined {
-		if err = h.WriteFile(ctx, m.envFile(), []byte(m.envText())); err == nil {
-			err = h.WriteFile(ctx, m.unitFile(), []byte(m.unitText()))
-		}
+	if err := h.writeUnit(ctx); err != nil {
+		return err
 	}
-	if err == nil {
-		_, err = h.run(ctx, opEnable)
+	_, err = h.run(ctx, opEnable)
+	return err
+}
+
+// writeUnit writes the settings and the unit, unless they exist. Only a repair trusts settings without a unit.
+func (h *machine) writeUnit(ctx context.Context) error {
+	m := h.m
+	hasUnit, err := h.Exists(ctx, m.unitFile())
+	hasSettings := hasUnit
+	if err == nil && m.Repair {
+		hasSettings, err = h.Exists(ctx, m.envFile())
+	}
+	if err == nil && !hasSettings {
+		err = h.WriteFile(ctx, m.envFile(), []byte(m.envText()))
+	}
+	if err == nil && !hasUnit {
+		err = h.WriteFile(ctx, m.unitFile(), []byte(m.unitText()))
 	}
 	return err
 }

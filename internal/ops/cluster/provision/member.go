@@ -40,6 +40,9 @@ type Member struct {
 	Port    int           `json:"port"`    // for clients
 	Home    string        `json:"home"`    // holds the data directory and the birth record
 
+	WALDir string `json:"walDir,omitempty"` // a further directory that it may write, which must exist
+	Repair bool   `json:"repair,omitempty"` // it was on this host before; what is left there stays
+
 	Unbound bool `json:"unbound,omitempty"` // Address is on no interface of the host
 	Forward bool `json:"forward,omitempty"` // the operator reaches Address through SSH
 

@@ -33,9 +33,13 @@ type Survey struct {
 	Defined   string   // describes its unit or container, if there is one
 	Data      []string // its data directory and birth record, if they have files
 	Started   bool     // it has a write-ahead log
-	OtherData []string // the data of other members, in the usual places
+	OtherData []string // the data of other members whose ports are unknown, in the usual places
 	Kept      string   // the newest data directory that destroy has set aside
-	BusyPorts []int
+	BusyPorts []int    // in use, or those of a stopped member of another created cluster
+
+	WALLink    string // the directory to which its member/wal is a link
+	HasWALDir  bool   // Member.WALDir exists
+	WALDirUsed bool   // and is not empty
 
 	Unprivileged bool     // the login is not root
 	Missing      []string // commands, or the supervisor
@@ -64,6 +68,8 @@ func (s Survey) CannotBind(address string) bool {
 	return ip.Is4() && !ip.IsLoopback() && len(s.Bound) > 0 && !slices.Contains(s.Bound, address)
 }
 
+var otherPort = advice.Again("choose another --port", "--port", "PORT")
+
 // Check answers whether m may be set up on the host, or has been.
 func (s Survey) Check(m Member) error {
 	if answer := s.capable(m); answer != nil || s.Owned(m) {
@@ -81,11 +87,11 @@ func (s Survey) Check(m Member) error {
 			advice.Actionf("%sremove %s and %s", away, m.claimFile(), m.CertDir()))
 	case len(s.BusyPorts) > 0:
 		return runner.No(fmt.Sprintf("port %d is in use on %s", s.BusyPorts[0], at),
-			advice.Action("free it, or choose another --port"))
+			advice.Orf("%s, or %s", advice.Action("free it"), otherPort))
 	case len(s.OtherData) > 0 && m.Port == DefaultPort && !m.local():
 		return runner.No(fmt.Sprintf("%s has the data of another member: %s", at, strings.Join(s.OtherData, ", ")),
 			advice.Cases(advice.Whenf("to replace etcd, use '%s'", advice.Command("upgrade")),
-				advice.Action("to run beside it, choose another --port")))
+				advice.Whenf("to run beside it, %s", otherPort)))
 	case s.Free == 0:
 		return runner.Unknown(fmt.Sprintf("%s reports no free space for %s", at, m.Home),
 			advice.Action("check that disk with df"))
@@ -94,6 +100,24 @@ func (s Survey) Check(m Member) error {
 			advice.Actionf("free at least %s", bytesize.Text(minFreeBytes)))
 	}
 	return nil
+}
+
+// CheckRepair answers whether m may be defined again on the host that the inventory gives it.
+func (s Survey) CheckRepair(m Member) error {
+	correct := advice.Actionf("correct the entry of %s in the inventory", m.Name).As(advice.EditInventory, m.Name)
+	switch {
+	case s.Claim != "" && s.ClaimedFor() != m.Name:
+		return runner.No(m.Where()+" was set up for "+s.ClaimedFor(), correct)
+	case s.Unprivileged:
+		return runner.No(m.Login.SSH+" is not root", advice.Action("log in as root, or set sudo in its host entry"))
+	case s.Defined == "" && len(s.BusyPorts) > 0:
+		return runner.No(fmt.Sprintf("port %d is in use on %s", s.BusyPorts[0], m.Where()),
+			advice.Or(advice.Action("free it"), correct))
+	case s.WALLink != "" && !plainValue().MatchString(s.WALLink):
+		return runner.No("a definition cannot name the WAL directory "+s.WALLink,
+			advice.Action("give it a name of letters, digits, dots and dashes, and correct the link member/wal"))
+	}
+	return s.capable(m)
 }
 
 // capable answers whether the host can run a member at all.
@@ -141,6 +165,12 @@ func parseSurvey(text, arch string, from, to time.Time) (s Survey, err error) {
 			s.OtherData = append(s.OtherData, value)
 		case "kept":
 			s.Kept = value
+		case "wal-link":
+			s.WALLink = value
+		case "wal-dir":
+			s.HasWALDir = true
+		case "wal-used":
+			s.WALDirUsed = true
 		case "busy":
 			s.BusyPorts = append(s.BusyPorts, int(number))
 		case "uid":

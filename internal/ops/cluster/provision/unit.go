@@ -16,6 +16,7 @@ var unitTemplate string
 func (m Member) unitText() string {
 	return strings.NewReplacer(
 		"@CLUSTER@", m.Cluster, "@ENV@", m.envFile(), "@BINARY@", BinaryPath(m.Cluster), "@HOME@", m.Home,
+		"@DIRS@", strings.TrimSpace(m.Home+" "+m.WALDir),
 	).Replace(unitTemplate)
 }
 

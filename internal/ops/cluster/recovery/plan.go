@@ -29,6 +29,7 @@ func (sc scope) finish(p *frame.Plan, env *frame.Env, command string, sites []si
 	p.Result.Voters = len(sc.voting(sc.Members))
 	var aside []string
 	for _, s := range sites {
+		p.DescribeWAL(s.Host)
 		if s.Usage.Exists {
 			aside = append(aside, path.Join(s.Settings.DataDir, ".theseus-aside-"+command+"-*")+" on "+s.Name)
 		}

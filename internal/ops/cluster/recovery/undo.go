@@ -48,7 +48,7 @@ type leftovers struct {
 // inherit returns the leftovers of the run that a new plan replaces.
 func inherit(env *frame.Env) (leftovers, error) {
 	earlier := env.Earlier
-	if earlier == nil || !slices.Contains([]string{"recover", "restore", resetName}, earlier.Plan.Command) {
+	if earlier == nil || !PassesOn(earlier.Plan) {
 		return leftovers{}, nil
 	}
 	var w swap
