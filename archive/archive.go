@@ -78,7 +78,7 @@ func Place(text string) string {
 
 func open(text string) (Store, error) {
 	if rest, ok := strings.CutPrefix(text, "dir:"); ok && rest != "" {
-		return Dir(vfs.OS, rest)
+		return Dir(vfs.Within(rest), rest) // a command that root runs must not lock the service out
 	}
 	if at, err := url.Parse(text); err == nil && at.Host != "" {
 		switch at.Scheme {

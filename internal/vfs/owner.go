@@ -22,6 +22,19 @@ func Beside(file string) FS {
 	return OS
 }
 
+// Within is [Beside] for what is stored in a directory that only its owner and root may write to.
+func Within(dir string) FS {
+	info, err := os.Stat(dir)
+	dir, absErr := filepath.Abs(dir)
+	if err != nil || absErr != nil || os.Geteuid() != 0 || info.Mode().Perm()&0o022 != 0 {
+		return OS
+	}
+	if uid, gid := ownerOf(info); uid > 0 {
+		return ownedFS{dir: dir, uid: uid, gid: gid}
+	}
+	return OS
+}
+
 // ownedFS changes owners where it can: some file systems have none.
 type ownedFS struct {
 	osFS

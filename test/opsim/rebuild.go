@@ -158,7 +158,7 @@ func (p *Process) NewMemberID() (id uint64) {
 func (p *Process) archive(ctx context.Context, to backup.Point, f func(*Entry)) error {
 	return p.do(ctx, call{method: "read", target: "archive"}, func() error {
 		if p.w.Archive == nil {
-			return errors.New("the archive has no backup")
+			return backup.ErrNoBackup
 		}
 		e := p.w.Archive.Last
 		if to.Revision > 0 {

@@ -51,7 +51,7 @@ func (p *Process) ReadSnapshot(ctx context.Context, from, _ string, _ int64) (s 
 }
 
 // Catalog implements [recovery.Tools].
-func (p *Process) Catalog(ctx context.Context, url string) (*backup.Catalog, error) {
+func (p *Process) Catalog(ctx context.Context, url string, _ ...backup.ID) (*backup.Catalog, error) {
 	found, err := p.Locate(ctx, url, "", backup.Point{})
 	if err != nil {
 		return nil, err

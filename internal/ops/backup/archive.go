@@ -1,15 +1,14 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"theseus/archive"
+	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/vfs"
 )
@@ -64,9 +63,7 @@ func List(ctx context.Context, archive string) ([]Manifest, error) {
 		}
 		all = append(all, m)
 	}
-	slices.SortStableFunc(all, func(a, b Manifest) int {
-		return cmp.Or(a.Taken.Compare(b.Taken), cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.ID, b.ID))
-	})
+	index.Order(all)
 	return all, errors.Join(bad...)
 }
 

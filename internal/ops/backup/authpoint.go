@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"theseus/internal/authstate"
+	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/segment"
 )
@@ -63,7 +64,7 @@ func (p *past) authAt(ctx context.Context, m *Manifest, to Point, at *Reached) (
 	if m.Auth != nil {
 		at.Auth = &AuthState{AuthVersion: *m.Auth}
 	}
-	l := logOf(p.logs, m)
+	l := index.LogOf(p.logs, m)
 	if p.backupOnly || l == nil || l.End().Tail.Auth == nil || !manifest.Precedes(m, l.End().Tail.Auth) {
 		return nil, nil
 	}

@@ -3,10 +3,15 @@ package backup
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"theseus/archive"
 	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/damage"
+	"theseus/internal/ops/backup/index"
+	"theseus/internal/ops/backup/ownership"
+	"theseus/internal/ops/lists"
 )
 
 // Catalog is what an archive holds, for all its clusters.
@@ -19,7 +24,8 @@ type Catalog struct {
 // Listed is a backup, and how far the changes after it reach.
 type Listed struct {
 	Manifest
-	Through *Through `json:"through,omitempty"`
+	Through *Through    `json:"through,omitempty"`
+	Failed  damage.Part `json:"failed,omitempty"` // what failed its last verification
 }
 
 // Through is the end of the archived changes.
@@ -50,17 +56,69 @@ func ReadCatalog(ctx context.Context, url string) (*Catalog, error) {
 	if !c.Sealed {
 		bad = errors.Join(bad, err)
 	}
-	for i := range backups {
-		one := Listed{Manifest: backups[i]}
-		if l := logOf(all, &backups[i]); l != nil {
-			one.Through = &Through{l.End().Tail.Last, l.End().Tail.Until}
-		}
-		c.Backups = append(c.Backups, one)
-	}
+	failed, err := damage.List(ctx, s)
+	bad = errors.Join(bad, err)
+	c.add(backups, all, failed)
 	for _, l := range all {
 		if l.Head.Gap != "" {
 			c.Gaps = append(c.Gaps, Gap{l.Head.First, l.Head.Gap})
 		}
 	}
 	return c, bad
+}
+
+func (c *Catalog) add(backups []Manifest, logs []*Log, failed damage.Set) {
+	for _, m := range backups {
+		one := Listed{Manifest: m, Failed: failed[m.ID].Part}
+		if l := index.LogOf(logs, &m); l != nil {
+			one.Through = &Through{l.End().Tail.Last, l.End().Tail.Until}
+		}
+		c.Backups = append(c.Backups, one)
+	}
+}
+
+// fewNames is the most names for which ReadEnds looks beyond the last manifest of each.
+const fewNames = 3
+
+// ReadEnds is [ReadCatalog] for the latest state under each name that has backups of one of these clusters,
+// or of a cluster restored from or as one. It leaves out older backups that would cost requests, and gaps.
+func ReadEnds(ctx context.Context, url string, clusterIDs ...ID) (*Catalog, error) {
+	_, a, err := openIndex(ctx, url)
+	if err != nil {
+		return nil, err
+	}
+	names := a.Names()
+	var known []Manifest
+	for _, name := range names {
+		if m := a.Peek(ctx, name); m != nil && len(names) > fewNames {
+			known = append(known, *m)
+		} else {
+			known = append(known, a.Cluster(ctx, name).Backups()...)
+		}
+	}
+	index.Order(known)
+	lines := ownership.Lines(lists.Map(known, index.Identity))
+	related := func(m Manifest) bool {
+		return slices.ContainsFunc(clusterIDs, func(id ID) bool {
+			return id != 0 && (id == m.Continues || lines[id] == lines[m.ClusterID])
+		})
+	}
+	catalog := &Catalog{Backups: []Listed{}}
+	var bad error
+	for _, name := range names {
+		own := lists.Filter(known, func(m Manifest) bool { return m.Cluster == name })
+		if len(own) > 0 && !slices.ContainsFunc(own, related) {
+			continue
+		}
+		c := a.Cluster(ctx, name)
+		b, err := c.Latest(ctx)
+		if errors.Is(err, archive.ErrSealed) {
+			catalog.Sealed = true
+		} else {
+			bad = errors.Join(bad, err, b.Damage)
+		}
+		catalog.add(c.Backups(), c.Logs(), c.Failed)
+	}
+	slices.SortStableFunc(catalog.Backups, func(a, b Listed) int { return a.Taken.Compare(b.Taken) })
+	return catalog, bad
 }

@@ -3,20 +3,9 @@ package backup
 import (
 	"context"
 	"errors"
-	"slices"
-	"time"
 
-	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/ownership"
 )
-
-// superseded reports whether a restored cluster had replaced that of backup i by a time; zero is now.
-func (p *past) superseded(i int, by time.Time) bool {
-	old := identity(p.backups[i])
-	return slices.ContainsFunc(p.backups[i+1:], func(m Manifest) bool {
-		return !m.Stale && (by.IsZero() || m.Taken.Add(manifest.TakenSlack).Before(by)) && identity(m).Supersedes(old)
-	})
-}
 
 // keepSuperseded backs up a superseded cluster as a separate history, once after each backup of the owner.
 // That saves what clients write to it, and tells the archive's readers that it runs.
@@ -32,4 +21,12 @@ func (r *runner) keepSuperseded(ctx context.Context, refusal error) {
 	} else {
 		r.o.Tell("full backup " + m.String())
 	}
+}
+
+// newerSeparate returns the ID of a backup of another cluster that is newer than the latest state, or "".
+func (p *past) newerSeparate(m *Manifest, to Point) string {
+	if last := p.all[len(p.all)-1]; last.Separate && last.ID != m.ID && to == (Point{}) {
+		return last.ID
+	}
+	return ""
 }

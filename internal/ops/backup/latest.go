@@ -1,16 +1,13 @@
 package backup
 
 import (
+	"cmp"
 	"context"
-	"fmt"
-	"maps"
+	"errors"
 	"slices"
 	"time"
 
-	"theseus/archive"
-	"theseus/internal/lazy"
-	"theseus/internal/ops/backup/changelog"
-	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/backup/index"
 )
 
 // Freshness says how recent the backups of a cluster are.
@@ -26,80 +23,65 @@ type Freshness struct {
 	Superseded time.Time
 }
 
-// datedName matches the names that manifest.NewName gives to manifests and logs: the cluster, the time
-// and the suffix.
-var datedName = lazy.Regexp(`^(.+)-(\d{8}T\d{6}Z)-[0-9a-f]{4}(\.json|\.log/)$`)
-
-// dated is a manifest or log, known only by its name.
-type dated struct{ id, stamp string }
-
-// Latest returns the times of the last full backup and of the last archived change. It needs no
-// decryption key, and normally two listings, one manifest and one segment header.
+// Latest returns the times of the last full backup and of the last archived change. It needs no decryption key.
 func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
-	s, err := openArchive(url)
+	p, err := openPast(ctx, url, cluster)
 	if err != nil {
 		return Freshness{}, err
 	}
-	top, err := s.List(ctx, "")
-	if err != nil {
-		return Freshness{}, err
-	}
-	manifests, logs := map[string][]dated{}, map[string][]dated{}
-	for _, o := range top { // sorted by name, and so by time within a cluster
-		part, into := datedName().FindStringSubmatch(o.Name), logs
-		if part == nil {
-			continue
-		}
-		if part[3] == manifest.Suffix {
-			into = manifests
-		}
-		into[part[1]] = append(into[part[1]], dated{o.Name[:len(o.Name)-len(part[3])], part[2]})
-	}
-	if len(manifests) == 0 {
-		return Freshness{}, NoBackupError(url)
-	}
-	if cluster, err = oneCluster(slices.Collect(maps.Keys(manifests)), cluster); err != nil {
-		return Freshness{}, err
-	}
-	f, all := Freshness{Cluster: cluster}, manifests[cluster]
-	if len(all) == 0 {
-		return f, fmt.Errorf("%w for cluster %s in %s: use a name that theseus backup list shows", ErrNoBackup, cluster, archive.Place(url))
-	}
-	m, err := f.lastConfirmed(ctx, s, all)
-	if err != nil {
+	m := p.lastGood()
+	f := Freshness{Cluster: p.cluster.Name}
+	if err := errors.Join(p.cluster.Unreadable(m.Taken)...); err != nil {
 		return f, err
 	}
-	f.ClusterID, f.Backup, f.Full, f.Stale = m.ClusterID, m.ID, m.Taken, m.Stale
-	all = logs[cluster]
-	for i, l := range slices.Backward(all) { // logs that began in the same second have no order
-		if !f.Changes.IsZero() && l.stamp != all[i+1].stamp {
-			break
-		}
-		until, estimated, err := changelog.Until(ctx, s, l.id)
-		if err != nil {
-			return f, err
-		}
-		if until.After(f.Changes) {
-			f.Changes, f.Estimated = until, estimated
+	f = Freshness{Cluster: f.Cluster, ClusterID: m.ClusterID, Backup: m.ID, Full: m.Taken, Stale: m.Stale}
+	for _, other := range p.all {
+		if other.Superseded && !other.Taken.Before(m.Taken) {
+			f.Superseded = other.Taken
 		}
 	}
-	return f, nil
+	f.Changes, f.Estimated, err = p.cluster.ChangesUntil(ctx, &m)
+	return f, err
 }
 
-// lastConfirmed returns the owner's newest backup that a quorum confirmed, or else the best there is.
-// It sets f.Superseded on the way.
-func (f *Freshness) lastConfirmed(ctx context.Context, s archive.Store, all []dated) (best Manifest, _ error) {
-	for _, d := range slices.Backward(all) {
-		m, err := manifest.Load(ctx, s, d.id)
-		if err != nil || (!m.Stale && !m.Separate) {
-			return m, err
+// lastGood returns the owner's newest backup that a quorum confirmed and that has not failed verification,
+// or else the newest. It is zero if no manifest is readable.
+func (p *past) lastGood() (newest Manifest) {
+	for _, m := range slices.Backward(p.backups) {
+		if !m.Stale && !p.cluster.Failed.Unusable(m.ID) {
+			return m
 		}
-		if m.Superseded && f.Superseded.IsZero() {
-			f.Superseded = m.Taken
-		}
-		if best.ID == "" || (best.Separate && !m.Separate) {
-			best = m
+		if newest.ID == "" {
+			newest = m
 		}
 	}
-	return best, nil
+	return newest
+}
+
+// NewestID returns the ID of the owner's newest backup, damaged or not. Without a cluster's name, it looks at all.
+func NewestID(ctx context.Context, url, cluster string) (string, error) {
+	_, a, err := openIndex(ctx, url)
+	if err != nil {
+		return "", err
+	}
+	var all []Manifest
+	var unread []error
+	for _, name := range a.Names() {
+		if cluster == "" || cluster == name {
+			c := a.Cluster(ctx, name)
+			known := c.Backups()
+			all = append(all, known...)
+			var since time.Time
+			if len(known) > 0 {
+				since = known[len(known)-1].Taken
+			}
+			unread = append(unread, c.Unreadable(since)...)
+		}
+	}
+	if len(all) == 0 || len(unread) > 0 {
+		return "", cmp.Or(errors.Join(unread...), noneOf(cluster, url, len(a.Names()) > 0))
+	}
+	index.Order(all)
+	all = index.Owned(all)
+	return all[len(all)-1].ID, nil
 }

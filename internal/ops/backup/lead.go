@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"theseus/internal/cli/plural"
+	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/segment"
@@ -35,12 +36,12 @@ func (l Led) String() string {
 // VerifyWithChanges verifies one full backup, the newest if id is empty, and the changes after
 // it up to the next one.
 func VerifyWithChanges(ctx context.Context, url, id string) (m Manifest, led Led, err error) {
-	all, err := List(ctx, url)
-	if len(all) == 0 {
-		return m, led, errors.Join(NoBackupError(url), err)
+	if id == "" {
+		if id, err = NewestID(ctx, url, ""); err != nil {
+			return m, led, err
+		}
 	}
-	all = owned(all)
-	if m, err = Load(ctx, url, cmp.Or(id, all[len(all)-1].ID)); err != nil {
+	if m, err = Load(ctx, url, id); err != nil {
 		return m, led, err
 	}
 	p, err := openPast(ctx, url, m.Cluster)
@@ -61,10 +62,13 @@ func (p *past) prove(ctx context.Context, m *Manifest) (led Led, err error) {
 	if err := proveImage(ctx, p.url, path, m); err != nil {
 		return led, err
 	}
+	broken := p.cluster.FollowToNext(ctx, m)
+	p.refresh()
 	if next := p.next(m); next != nil {
 		led, err = p.leads(ctx, m, path, next)
 	} else {
 		led, err = p.follows(ctx, m)
+		err = cmp.Or(err, broken)
 	}
 	if errors.Is(err, ErrNoRoom) {
 		err = fmt.Errorf("%s is valid, but the changes after it could not be checked: %w", m.ID, err)
@@ -76,10 +80,10 @@ func (p *past) prove(ctx context.Context, m *Manifest) (led Led, err error) {
 
 // next is the first newer backup that the changes after one lead to; nil: none.
 func (p *past) next(m *Manifest) *Manifest {
-	l := logOf(p.logs, m)
+	l := index.LogOf(p.logs, m)
 	for i := range p.backups {
 		newer := &p.backups[i]
-		if to := logOf(p.logs, newer); l != nil && newer.Revision > m.Revision && to != nil && to.End() == l.End() {
+		if to := index.LogOf(p.logs, newer); l != nil && newer.Revision > m.Revision && to != nil && to.End() == l.End() {
 			return newer
 		}
 	}
@@ -88,7 +92,7 @@ func (p *past) next(m *Manifest) *Manifest {
 
 // follows reads all changes after a backup.
 func (p *past) follows(ctx context.Context, m *Manifest) (led Led, err error) {
-	l := logOf(p.logs, m)
+	l := index.LogOf(p.logs, m)
 	if l == nil {
 		return led, nil
 	}

@@ -17,20 +17,23 @@ type Located struct {
 	Backup Manifest  // the full backup that the restore starts from
 	Until  time.Time // the archive has every change after Backup up to this time
 	Term   uint64    // the highest Raft term of any backup under this name
+	Damage error     // of an object that may have held a later state; only from End
 	Growth int64     // the most bytes that the changes add to Backup, without history; only from Locate
 }
 
-// Locate resolves a point without writing anything. It reads the changes that lead there, so it
-// fails where a restore would fail on a missing or damaged segment.
+// Locate resolves a point without writing anything. It reads the snapshot and the changes that lead there,
+// so it falls back or fails where a restore would.
 func Locate(ctx context.Context, url, cluster string, to Point) (Located, error) {
 	p, err := openPast(ctx, url, cluster)
 	if err != nil {
 		return Located{}, err
 	}
-	m, l, err := p.base(to)
+	from, err := p.check(ctx, to)
 	if err != nil {
 		return Located{}, err
 	}
+	m := from.Backup
+	l := from.Log
 	found := Located{Backup: *m, Until: m.Taken, Term: highestTerm(p.all)}
 	if l != nil {
 		found.Until = latest(m.Taken, l.End().Tail.Until)
@@ -42,6 +45,8 @@ func Locate(ctx context.Context, url, cluster string, to Point) (Located, error)
 		_, err = p.authAt(ctx, m, to, &found.Reached)
 	}
 	found.V2, found.V2Err, found.Stale = m.V2, m.V2Err, m.Stale
+	found.NewerSeparate = p.newerSeparate(m, to)
+	found.Warnings = from.warnings
 	return found, err
 }
 
@@ -52,8 +57,17 @@ func End(ctx context.Context, url, cluster string) (Located, error) {
 	if err != nil {
 		return Located{}, err
 	}
-	m, l := p.newest()
-	found := Located{Backup: *m, Until: m.Taken, Term: highestTerm(p.all)}
+	b, err := p.base(ctx, Point{})
+	if err != nil {
+		return Located{}, err
+	}
+	m := b.Backup
+	l := b.Log
+	found := Located{Backup: *m, Until: m.Taken, Term: highestTerm(p.all), Damage: b.Damage}
+	for usable := range p.candidates(ctx, b, Point{}) {
+		found.Backup = *usable.Backup
+		break
+	}
 	found.Revision, found.V2, found.V2Err, found.Stale = m.Revision, m.V2, m.V2Err, m.Stale
 	if m.Auth != nil {
 		found.Auth = &AuthState{AuthVersion: *m.Auth}
@@ -83,20 +97,15 @@ func ExportHistory(
 	if err != nil {
 		return at, nil, err
 	}
-	m, _, err := p.base(to)
+	p.records = true
+	from, err := p.fetch(ctx, to, true)
 	if err != nil {
 		return at, nil, err
 	}
-	if v2, err = ReadV2(ctx, url, m); err != nil {
-		return at, nil, err
-	}
-	_, from, done, err := image(ctx, url, m.ID)
-	if err != nil {
-		return at, nil, err
-	}
-	defer done()
-	at, err = p.rebuild(ctx, m, from, RewindOptions{To: to, History: history}, file)
-	return at, v2, err
+	defer from.done()
+	at, err = p.rebuild(ctx, from.Backup, from.path, RewindOptions{To: to, History: history}, file)
+	at.Warnings = from.warnings
+	return at, from.v2, err
 }
 
 // summaryKeys is how many keys a Summary names.
@@ -111,24 +120,21 @@ type Summary struct {
 }
 
 // ChangesAfter summarizes the changes between a revision and the newest state of the archive.
-// If the archive has the earlier ones only as part of a full backup, From is above revision+1.
+// If the archive has the earlier ones only in a full backup or several logs back, From is above revision+1.
 func ChangesAfter(ctx context.Context, url, cluster string, revision int64) (Summary, error) {
 	p, err := openPast(ctx, url, cluster)
 	if err != nil {
 		return Summary{}, err
 	}
-	m, l := p.newest()
-	if l == nil {
-		last := max(revision, m.Revision)
+	b, err := p.base(ctx, Point{})
+	if err != nil {
+		return Summary{}, err
+	}
+	if b.Log == nil {
+		last := max(revision, b.Backup.Revision)
 		return Summary{From: last + 1, Last: last}, nil
 	}
-	for l.Head.First > revision+1 {
-		i := slices.IndexFunc(p.logs, func(older *Log) bool { return older.Next == l })
-		if i < 0 {
-			break
-		}
-		l = p.logs[i]
-	}
+	l := p.cluster.Back(ctx, b.Log, revision)
 	sum := Summary{From: max(revision+1, l.Head.First)}
 	at, err := p.changes(ctx, l, sum.From-1, Point{}, func(c *segment.Change) error {
 		sum.add(c)

@@ -11,7 +11,7 @@ import (
 	"theseus/archive"
 	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup/changelog"
-	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/lists"
 	"theseus/segment"
@@ -39,49 +39,63 @@ func (p Point) beyond(c *segment.Change) bool {
 	return p.Revision > 0 && c.Rev > p.Revision || !p.Time.IsZero() && c.Time.After(p.Time)
 }
 
-// past is what an archive knows of one cluster.
+// past is what an archive knows of one cluster. It reads manifests and logs as they are needed.
 type past struct {
 	url     string
 	store   archive.Store
+	cluster *index.Cluster
+
+	// What cluster had read at the last refresh.
 	backups []Manifest // the oldest first
 	all     []Manifest // backups, and those of separate histories
 	logs    []*Log
 
-	backupOnly bool // restore a full backup as it is, without later changes of users and roles
+	named      *Manifest // the backup that the user has chosen, or nil
+	backupOnly bool      // restore a full backup as it is, without later changes of users and roles
+	records    bool      // write to the archive which backups turn out to be damaged
 }
 
-// openPast reads the manifests and the ends of the logs of one cluster; which, must be said
-// only if there are several.
-func openPast(ctx context.Context, url, cluster string) (*past, error) {
+func openIndex(ctx context.Context, url string) (archive.Store, *index.Archive, error) {
 	s, err := openArchive(url)
+	if err != nil {
+		return nil, nil, err
+	}
+	a, err := index.Open(ctx, s)
+	return s, a, err
+}
+
+// openPast reads the newest manifests of one cluster, which must be named only if there are several.
+func openPast(ctx context.Context, url, cluster string) (*past, error) {
+	s, a, err := openIndex(ctx, url)
 	if err != nil {
 		return nil, err
 	}
-	p := &past{url: url, store: s}
-	all, damaged := List(ctx, url)
-	names := lists.Map(all, func(m Manifest) string { return m.Cluster })
-	if cluster, err = oneCluster(names, cluster); err != nil {
+	if cluster, err = oneCluster(a.Names(), cluster); err != nil {
 		return nil, err
 	}
-	p.all = slices.DeleteFunc(slices.Clone(all), func(m Manifest) bool { return m.Cluster != cluster })
-	if p.backups = owned(p.all); len(p.backups) == 0 {
-		return nil, errors.Join(noneOf(cluster, url, all), damaged)
+	if !slices.Contains(a.Names(), cluster) {
+		return nil, noneOf(cluster, url, len(a.Names()) > 0)
 	}
-	if p.logs, err = changelog.All(ctx, s); err != nil && !errors.Is(err, errDamaged) {
-		return nil, err
-	}
-	return p, nil
+	p := &past{url: url, store: s, cluster: a.Cluster(ctx, cluster)}
+	p.refresh()
+	return p, context.Cause(ctx)
+}
+
+func (p *past) refresh() {
+	p.all = p.cluster.Backups()
+	p.backups = index.Owned(p.all)
+	p.logs = p.cluster.Logs()
 }
 
 // ErrNoBackup means that an archive has no full backup of the cluster.
 var ErrNoBackup = errors.New("no full backup found")
 
 // NoBackupError is ErrNoBackup for an empty archive, with the next step for the user.
-func NoBackupError(url string) error { return noneOf("", url, nil) }
+func NoBackupError(url string) error { return noneOf("", url, false) }
 
 // noneOf says what to look at where an archive has no full backup of a cluster.
-func noneOf(cluster, url string, all []Manifest) error {
-	if len(all) > 0 {
+func noneOf(cluster, url string, hasOthers bool) error {
+	if hasOthers {
 		return fmt.Errorf("%w for cluster %s in %s: set --cluster to a name that theseus backup list shows", ErrNoBackup, cluster, archive.Place(url))
 	}
 	return fmt.Errorf("%w in %s: set --archive to the location used by theseus backup run or take", ErrNoBackup, archive.Place(url))
@@ -100,93 +114,61 @@ func oneCluster(names []string, meant string) (string, error) {
 	return names[0], nil
 }
 
-// logOf is the log in which the changes after a backup begin; nil if nobody kept them.
-func logOf(all []*Log, m *Manifest) *Log {
-	i := slices.IndexFunc(all, func(l *Log) bool { return l.Name == m.Log })
-	if i < 0 || all[i].Head.First > m.Revision+1 || all[i].End().Tail.Last < m.Revision {
+// base finds the newest backup from which the archive leads to a point, or takes the named one.
+func (p *past) base(ctx context.Context, at Point) (b index.Base, err error) {
+	defer p.refresh()
+	switch {
+	case p.backupOnly:
+		return index.Base{Backup: p.named}, nil
+	case p.named != nil:
+		b, err = p.cluster.From(ctx, p.named, index.Point(at))
+	default:
+		b, err = p.cluster.Find(ctx, index.Point(at))
+	}
+	switch {
+	case errors.Is(err, index.ErrNotCovered):
+		return b, fmt.Errorf("%w %s: %s", err, at, p.reach(ctx))
+	case err != nil && b.Backup != nil && ctx.Err() == nil:
+		return b, fmt.Errorf("cannot tell what the archive has after revision %d: %w", b.End().Revision, err)
+	}
+	return b, err
+}
+
+// start applies the full backup that a restore names. The point is then that backup's own state, unless the
+// options give one.
+func (p *past) start(ctx context.Context, o *RewindOptions) (err error) {
+	if o.Backup == "" {
 		return nil
 	}
-	return all[i]
-}
-
-// newest is the backup from which the archive leads furthest.
-func (p *past) newest() (best *Manifest, log *Log) {
-	var until time.Time
-	var last int64
-	for i := range p.backups {
-		m := &p.backups[i]
-		l, end := logOf(p.logs, m), m.Taken
-		if l != nil {
-			end = l.End().Tail.Until
-		}
-		if m.Stale && best != nil && (best.ClusterID != m.ClusterID || m.Revision <= last) {
-			continue // taken later, but not known to be of a newer state
-		}
-		if !end.Before(until) && !p.superseded(i, time.Time{}) {
-			if best, log, until, last = m, l, end, m.Revision; l != nil {
-				last = l.End().Tail.Last
-			}
-		}
+	if p.named, err = p.cluster.Backup(ctx, o.Backup); err == nil && o.To == (Point{}) {
+		o.To.Revision = p.named.Revision
+		p.backupOnly = true
 	}
-	return best, log
-}
-
-// base finds the newest backup from which the archive leads to a point.
-func (p *past) base(at Point) (*Manifest, *Log, error) {
-	if at == (Point{}) {
-		m, l := p.newest()
-		return m, l, nil
-	}
-	for i := len(p.backups) - 1; i >= 0; i-- {
-		m := &p.backups[i]
-		l := logOf(p.logs, m)
-		switch {
-		case at.Revision > 0 && m.Revision > at.Revision, !at.Time.IsZero() && m.Taken.Add(manifest.TakenSlack).After(at.Time):
-			continue
-		case at.Revision == 0 && p.superseded(i, at.Time):
-			continue
-		case m.Revision == at.Revision:
-			return m, l, nil
-		case l != nil && at.Revision > 0 && l.End().Tail.Last >= at.Revision, l != nil && at.Revision == 0 && !l.End().Tail.Until.Before(at.Time):
-			return m, l, nil
-		}
-	}
-	return nil, nil, fmt.Errorf("the archive does not cover %s: it has %s", at, p.reach())
-}
-
-// start is base for a restore, which can also name its full backup. The point is then that
-// backup's own state, unless the options give one.
-func (p *past) start(o *RewindOptions) (*Manifest, error) {
-	if o.Backup != "" {
-		i := slices.IndexFunc(p.all, func(m Manifest) bool { return m.ID == o.Backup })
-		if i < 0 {
-			return nil, fmt.Errorf("the archive has no backup %q of this cluster: list the backups with theseus backup list", o.Backup)
-		}
-		if p.backups = p.all[i : i+1]; o.To == (Point{}) {
-			o.To.Revision, p.backupOnly = p.backups[0].Revision, true
-		}
-	}
-	m, _, err := p.base(o.To)
-	return m, err
+	return err
 }
 
 // reach says, for people, what can be asked for.
-func (p *past) reach() string {
-	text := ""
-	var before *Log
-	for i := range p.backups {
-		m := &p.backups[i]
-		l := logOf(p.logs, m)
-		switch {
-		case l == nil:
-			text += fmt.Sprintf(", revision %d", m.Revision)
-		case l.End() != before:
-			before = l.End()
-			text += fmt.Sprintf(", revisions %d to %d (%s to %s)", m.Revision, before.Tail.Last,
-				Point{Time: m.Taken.Add(manifest.TakenSlack)}, Point{Time: before.Tail.Until.Truncate(time.Millisecond)})
-		}
+func (p *past) reach(ctx context.Context) string {
+	const list = "theseus backup list shows how far each backup leads"
+	if p.named != nil {
+		return fmt.Sprintf("backup %s, of revision %d, does not lead there; %s", p.named.ID, p.named.Revision, list)
 	}
-	return text[2:]
+	spans := lists.Map(p.cluster.Spans(ctx), func(s index.Span) string {
+		if s.To == (index.Point{}) {
+			return fmt.Sprintf("revision %d", s.From.Revision)
+		}
+		return fmt.Sprintf("revisions %d to %d (%s to %s)", s.From.Revision, s.To.Revision,
+			Point{Time: s.From.Time}, Point{Time: s.To.Time.Truncate(time.Millisecond)})
+	})
+	if len(spans) > 0 {
+		return "it has " + strings.Join(spans, ", ")
+	}
+	b, err := p.cluster.Latest(ctx)
+	if err != nil {
+		return list
+	}
+	return fmt.Sprintf("it begins with backup %s and ends at revision %d (%s); %s",
+		p.cluster.IDs()[0], b.End().Revision, Point{Time: b.End().Time.Truncate(time.Millisecond)}, list)
 }
 
 // Reached is where a way through the changes ended.
@@ -199,6 +181,8 @@ type Reached struct {
 	V2Err    string     `json:",omitempty"` // of Rewind: why the full backup has none
 	Auth     *AuthState `json:",omitempty"` // of Rewind: the users and roles; nil: the archive does not say
 	Stale    bool       `json:",omitempty"` // the full backup was taken without a quorum
+	// Warnings tell of damage in the archive, and of the older backup that was used because of it.
+	Warnings []string `json:",omitempty"`
 	// NewerSeparate is set by a Rewind to the latest state: the ID of a later backup of another cluster.
 	NewerSeparate string        `json:",omitempty"`
 	Database      replay.Result `json:",omitzero"` // of Rewind
@@ -270,6 +254,9 @@ func (p *past) segments(
 			return at, err
 		}
 		if to.Revision > 0 && s.Last >= to.Revision {
+			return at, nil
+		}
+		if !to.Time.IsZero() && s.Until.After(to.Time) {
 			return at, nil
 		}
 	}

@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
-	"theseus/internal/memberurl"
+	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/lists"
@@ -24,43 +23,25 @@ var ErrNoQuorum = sources.ErrNoQuorum
 // ownerSilence is how long after its last archived record a cluster counts as running.
 const ownerSilence = idleEvery + 15*time.Second
 
-func identity(m Manifest) ownership.Cluster {
-	c := ownership.Cluster{ID: m.ClusterID, Continues: m.Continues, Separate: m.Separate, Term: m.Term}
-	for _, member := range m.Members {
-		c.Members = append(c.Members, member.ID)
-		c.PeerURLs = append(c.PeerURLs, memberurl.All(member.PeerURLs)...)
-		c.ClientURLs = append(c.ClientURLs, memberurl.All(member.ClientURLs)...)
-	}
-	return c
-}
-
-// owned leaves out the backups of separate histories, unless there are no others.
-func owned(all []Manifest) []Manifest {
-	if own := lists.Filter(all, func(m Manifest) bool { return !m.Separate }); len(own) > 0 {
-		return own
-	}
-	return all
-}
-
 // admit marks or refuses a cluster whose name in the archive belongs to another one.
 func (t *taking) admit(ctx context.Context) error {
 	if want := t.o.logCluster; want != 0 && want != t.m.ClusterID {
 		return sources.Fault{Err: fmt.Errorf("%s is in cluster %s, not %s", t.o.Endpoint, t.m.ClusterID, want)}
 	}
-	listed, err := List(ctx, t.o.Archive)
-	if ctx.Err() != nil { // otherwise, a damaged manifest must not stop new backups
+	all, err := t.history(ctx)
+	if err != nil {
 		return remote.Explain(ctx, err)
 	}
-	all := slices.DeleteFunc(listed, func(m Manifest) bool { return m.Cluster != t.o.Cluster })
 	evidence := ownership.Evidence{
 		SameData: func() (bool, error) { return t.sameData(ctx) },
 		Gone:     func(owner ownership.Cluster) error { return t.gone(ctx, owner) },
 	}
-	history := lists.Map(all, identity)
-	err = ownership.CheckDescent(history, identity(t.m))
+	history := lists.Map(all, index.Identity)
+	err = ownership.CheckDescent(history, index.Identity(t.m))
 	if byOperator := t.o.ReplaceCluster && t.o.logCluster == 0; err == nil || byOperator {
-		t.m.Continues, err = ownership.Admit(history, identity(t.m), t.o.ReplaceCluster, evidence)
+		t.m.Continues, err = ownership.Admit(history, index.Identity(t.m), t.o.ReplaceCluster, evidence)
 	}
+	t.m.Admitted = err == nil && t.listed != nil
 	t.m.Superseded = errors.Is(err, ownership.ErrSuperseded)
 	if errors.Is(err, ErrOtherCluster) && !t.o.RequireOwner {
 		t.m.Separate, err = true, nil
@@ -70,6 +51,28 @@ func (t *taking) admit(ctx context.Context) error {
 		time.Sleep(min(time.Second, time.Until(all[n-1].Taken.Add(time.Second))))
 	}
 	return err
+}
+
+// history returns the backups that decide who owns the name. What cannot be read must not stop new backups.
+func (t *taking) history(ctx context.Context) ([]Manifest, error) {
+	_, a, err := openIndex(ctx, t.o.Archive)
+	if err != nil {
+		return nil, context.Cause(ctx)
+	}
+	t.listed = a.Cluster(ctx, t.o.Cluster)
+	if own := index.Owned(t.listed.Backups()); len(own) > 0 && own[len(own)-1].ClusterID != t.m.ClusterID {
+		t.listed.ReadMore(ctx, index.CatchUp) // this cluster may have been here before
+	}
+	return t.listed.Backups(), context.Cause(ctx)
+}
+
+// addToIndex is the last step of a backup, and cannot fail it.
+func (t *taking) addToIndex(ctx context.Context) {
+	if t.listed != nil {
+		ctx, cancel := context.WithTimeout(ctx, createTimeout)
+		defer cancel()
+		_ = t.listed.Add(ctx, t.m) // the next backup tries again
+	}
 }
 
 // sameData reports whether the source descends from the archive's latest state.
@@ -102,7 +105,7 @@ func (t *taking) gone(ctx context.Context, owner ownership.Cluster) error {
 	if owner.ID == t.lost {
 		return nil
 	}
-	live := identity(t.m)
+	live := index.Identity(t.m)
 	live.ClientURLs = append(live.ClientURLs, sources.URL(t.o.Endpoint))
 	if address := ownership.Listening(ctx, owner, live); address != "" {
 		return fmt.Errorf("that cluster still listens at %s", address)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +14,10 @@ import (
 	"theseus/internal/wait"
 )
 
-const packEvery = 10 * time.Minute
+const (
+	packEvery = 10 * time.Minute
+	packLogs  = 16 // looked at in one round, the newest first
+)
 
 // packs makes the archive's many small objects fewer, now and then.
 func (r *runner) packs(ctx context.Context) {
@@ -38,24 +42,31 @@ func (r *runner) packs(ctx context.Context) {
 }
 
 func (r *runner) pack(ctx context.Context, p *changelog.Packer, ended map[string]int) error {
-	top, err := r.store.List(ctx, "")
+	top, err := r.store.List(ctx, r.o.Cluster+"-")
 	if err != nil {
 		return err
 	}
 	r.mu.Lock()
 	own := r.log
 	r.mu.Unlock()
-	for _, o := range top {
+	left := packLogs
+	var failed error
+	for _, o := range slices.Backward(top) {
 		name, ok := strings.CutSuffix(o.Name, changelog.Suffix+"/")
 		if ours, _ := path.Match(r.o.Cluster+"-????????T??????Z-????", name); !ok || !ours || ended[name] == 2 {
 			continue
 		}
-		if err := p.Pack(ctx, name, name != own); err != nil {
-			return err
+		if left--; left < 0 && name != own {
+			continue
+		}
+		err := p.Pack(ctx, name, name != own)
+		if err != nil && !errors.Is(err, archive.ErrSealed) { // a log under an earlier key stays as it is
+			failed = cmp.Or(failed, err)
+			continue
 		}
 		if name != own { // the first look may come before the writer has said that the log is its own
 			ended[name]++
 		}
 	}
-	return nil
+	return failed
 }

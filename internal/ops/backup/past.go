@@ -9,9 +9,8 @@ import (
 	"slices"
 
 	"theseus/archive"
-	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/replay"
-	"theseus/internal/ops/lists"
 	"theseus/segment"
 )
 
@@ -21,26 +20,23 @@ type Entry = replay.Entry
 // through passes on the changes of wanted keys that lead to a point, those in the full
 // backup first; c is nil for them.
 func (p *past) through(ctx context.Context, to Point, want replay.Filter, f replay.Visit) (Reached, error) {
-	m, l, err := p.base(to)
+	from, err := p.fetch(ctx, to, false)
 	if err != nil {
 		return Reached{}, err
 	}
-	_, path, done, err := image(ctx, p.url, m.ID)
+	defer from.done()
+	err = replay.Scan(from.path, want, func(rev int64, deleted bool, kv []byte) error { return f(rev, deleted, kv, nil) })
 	if err != nil {
 		return Reached{}, err
 	}
-	defer done()
-	err = replay.Scan(path, want, func(rev int64, deleted bool, kv []byte) error { return f(rev, deleted, kv, nil) })
-	if err != nil {
-		return Reached{}, err
-	}
-	at, err := p.changes(ctx, l, m.Revision, to, func(c *segment.Change) error {
+	at, err := p.changes(ctx, from.Log, from.Backup.Revision, to, func(c *segment.Change) error {
 		if !want(c.Key) {
 			return nil
 		}
 		return f(c.Rev, c.Delete, c.KV, c)
 	})
-	at.Stale = m.Stale
+	at.Stale = from.Backup.Stale
+	at.Warnings = from.warnings
 	return at, err
 }
 
@@ -100,24 +96,23 @@ type Event struct {
 
 // Events is History with the changes of users and roles, which it reports if prefix is empty.
 func Events(ctx context.Context, url, cluster string, prefix []byte, since, until Point, f func(Event) error) error {
-	s, err := openArchive(url)
+	s, a, err := openIndex(ctx, url)
 	if err != nil {
 		return err
 	}
-	all, err := changelog.All(ctx, s)
-	if err != nil && !errors.Is(err, errDamaged) {
-		return err
-	}
-	names := lists.Map(all, func(l *Log) string { return l.Head.Cluster })
+	names := a.NamesWithLogs()
 	if cluster, err = oneCluster(names, cluster); err != nil {
 		return err
 	}
 	if !slices.Contains(names, cluster) {
 		return fmt.Errorf("no changes found for %s in %s: set --archive to the location used by theseus backup run", cmp.Or(cluster, "any cluster"), archive.Place(url))
 	}
-	slices.SortStableFunc(all, func(a, b *Log) int { return a.Head.From.Compare(b.Head.From) })
+	all, err := a.Cluster(ctx, cluster).Between(ctx, index.Point(since), index.Point(until))
+	if err != nil {
+		return err
+	}
 	for _, l := range all {
-		if l.Head.Cluster != cluster || ends(&l.Tail, since) || until.endsBefore(&l.Head) {
+		if ends(&l.Tail, since) {
 			continue
 		}
 		if l.Head.Gap != "" && !begins(&l.Head, until) {

@@ -12,6 +12,7 @@ import (
 	"theseus/archive"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/damage"
+	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/backup/retention"
@@ -47,11 +48,12 @@ type pruning struct {
 	dry          bool
 	running      bool // the caller is a Run, which continues the last log
 
-	store   archive.Store
-	objects []archive.Object // of the cluster
-	backups []Manifest
-	failed  damage.Set
-	invalid error // of the manifests that are damaged
+	store    archive.Store
+	clusters []*index.Cluster
+	objects  []archive.Object // of the cluster
+	backups  []Manifest
+	failed   damage.Set
+	invalid  error // of the manifests that are damaged
 }
 
 func (p *pruning) selects(name string) bool {
@@ -60,20 +62,29 @@ func (p *pruning) selects(name string) bool {
 }
 
 func (p *pruning) read(ctx context.Context) (err error) {
-	if p.store, err = openArchive(p.url); err != nil {
+	var a *index.Archive
+	if p.store, a, err = openIndex(ctx, p.url); err != nil {
 		return err
 	}
 	if p.failed, err = damage.List(ctx, p.store); err != nil {
 		return err
 	}
-	objects, err := p.store.List(ctx, p.cluster)
-	if err != nil {
-		return err
+	p.objects = lists.Filter(a.Objects, func(o archive.Object) bool { return p.selects(o.Name) })
+	var unread []error
+	for _, name := range a.Names() {
+		if p.cluster != "" && p.cluster != name {
+			continue
+		}
+		c := a.Cluster(ctx, name)
+		c.ReadAll(ctx)
+		if !p.dry {
+			_ = c.Save(ctx) // the archive may be full
+		}
+		p.clusters = append(p.clusters, c)
+		p.backups = append(p.backups, c.Backups()...)
+		unread = append(unread, c.Unreadable(time.Time{})...)
 	}
-	p.objects = lists.Filter(objects, func(o archive.Object) bool { return p.selects(o.Name) })
-	backups, err := List(ctx, p.url)
-	p.backups = lists.Filter(backups, func(m Manifest) bool { return p.cluster == "" || p.cluster == m.Cluster })
-	damaged, err := damagedManifests(err)
+	damaged, err := damagedManifests(errors.Join(unread...))
 	if err != nil { // what it needs is not known
 		return fmt.Errorf("nothing was removed because a backup is unreadable: %w; "+
 			"if it cannot be recovered, move its file out of the archive", err)
@@ -116,21 +127,45 @@ func (p *pruning) byPolicy(ctx context.Context, k Keep) ([]Fate, error) {
 	if err := p.read(ctx); err != nil {
 		return nil, err
 	}
-	logs, err := changelog.All(ctx, p.store)
-	if err != nil && !errors.Is(err, errDamaged) {
+	logs, unread, err := p.readLogs(ctx)
+	if err != nil {
 		return nil, err
 	}
 	all := retention.Orphans(p.objects, p.good())
 	for _, h := range p.histories(logs) {
 		h.Failed = p.failed
-		h.LogOf = logOf
+		h.LogOf = index.LogOf
 		if p.running && len(h.Logs) > 0 {
 			h.Writing = slices.MaxFunc(h.Logs, func(a, b *Log) int { return a.Tail.Until.Compare(b.Tail.Until) }).End()
 		}
-		all = append(all, retention.Judge(k, time.Now(), h)...)
+		all = append(all, retention.JudgeWithUnread(k, time.Now(), h, unreadOf(h, unread))...)
 	}
 	all, err = p.apply(ctx, all)
 	return all, errors.Join(err, p.invalid)
+}
+
+// readLogs fails only if the last log of a cluster is unreadable: then the key or the access is wrong.
+func (p *pruning) readLogs(ctx context.Context) (logs []*Log, unread []index.UnreadLog, _ error) {
+	for _, c := range p.clusters {
+		good, bad := c.AllLogs(ctx)
+		logs = append(logs, good...)
+		unread = append(unread, bad...)
+	}
+	if l, found := lists.Find(unread, func(l index.UnreadLog) bool { return l.Ended.IsZero() }); found {
+		return nil, nil, l.Err
+	}
+	return logs, unread, context.Cause(ctx)
+}
+
+func unreadOf(h retention.History, all []index.UnreadLog) (own []retention.UnreadLog) {
+	for _, l := range all {
+		name, _ := manifest.ParseName(l.Name)
+		owns := func(m Manifest) bool { return m.Cluster == name.Cluster && m.ClusterID == l.ClusterID && !m.Superseded }
+		if slices.ContainsFunc(h.Backups, owns) {
+			own = append(own, retention.UnreadLog{Name: l.Name, Ended: l.Ended})
+		}
+	}
+	return own
 }
 
 // histories groups what the policy applies to together. Logs without any full backup are in none.
@@ -148,7 +183,7 @@ func (p *pruning) histories(logs []*Log) (all []retention.History) {
 		all = append(all, retention.History{Backups: backups})
 	}
 	for name, backups := range named {
-		lines := ownership.Lines(lists.Map(backups, identity))
+		lines := ownership.Lines(lists.Map(backups, index.Identity))
 		for _, line := range slices.Compact(slices.Sorted(maps.Values(lines))) {
 			inLine := func(l *Log) bool { return l.Head.Cluster == name && lines[l.Head.ClusterID] == line }
 			all = append(all, retention.History{

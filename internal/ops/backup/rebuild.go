@@ -8,6 +8,7 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/progress"
@@ -56,9 +57,7 @@ func (p *past) rebuildWith(
 	if err != nil {
 		return at, err
 	}
-	if last := p.all[len(p.all)-1]; last.Separate && last.ID != m.ID && o.To == (Point{}) {
-		at.NewerSeparate = last.ID
-	}
+	at.NewerSeparate = p.newerSeparate(m, o.To)
 	if at.Stale = m.Stale; !o.NoV2 {
 		at.V2, at.V2Err = m.V2, m.V2Err
 	}
@@ -72,7 +71,7 @@ func (p *past) replayOptions(m *Manifest, o RewindOptions) replay.Options {
 		hints = replay.Hints{
 			Compacts: next.Compacted > 0, AtMost: max(next.Compacted, 1), FileBytes: max(m.Size, next.Size),
 		}
-	} else if l := logOf(p.logs, m); l != nil && l.End().Tail.Compaction != nil {
+	} else if l := index.LogOf(p.logs, m); l != nil && l.End().Tail.Compaction != nil {
 		hints.AtMost = max(l.End().Tail.Compaction.Revision, 1)
 		hints.Compacts = hints.AtMost > 1
 	}
@@ -97,7 +96,7 @@ func (p Point) includes(c *segment.Compaction) bool {
 
 // replay passes the changes between a backup and a point to w.
 func (p *past) replay(ctx context.Context, m *Manifest, to Point, w *replay.Writer) (Reached, error) {
-	l := logOf(p.logs, m)
+	l := index.LogOf(p.logs, m)
 	if l == nil {
 		return Reached{Revision: m.Revision}, nil
 	}

@@ -43,35 +43,30 @@ func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
 	if err != nil {
 		return at, err
 	}
-	m, err := p.start(&o)
-	if err != nil {
+	if err := p.start(ctx, &o); err != nil {
 		return at, err
 	}
+	p.records = true
 	ctx = progress.With(ctx, o.Progress)
-	var v2 []byte
-	if !o.NoV2 && len(o.Members) > 0 {
-		if v2, err = ReadV2(ctx, p.url, m); err != nil {
-			return at, err
-		}
-	}
 	work, err := o.workDir()
 	if err != nil {
 		return at, err
 	}
 	defer func() { err = scratch.MarkFull(errors.Join(err, work.Remove())) }()
-	_, from, done, err := image(ctx, p.url, m.ID)
+	from, err := p.fetch(ctx, o.To, !o.NoV2 && len(o.Members) > 0)
 	if err != nil {
 		return at, err
 	}
-	defer done()
+	defer from.done()
 	if o.File == "" && !slices.ContainsFunc(o.Members, func(one RestoreOptions) bool { return one.Bump == 0 }) {
 		o.History = replay.HistoryNone // a revision bump compacts it anyway
 	}
 	file := filepath.Join(work.Path, "snapshot.db")
-	if at, err = p.rebuild(ctx, m, from, o, file); err != nil {
+	if at, err = p.rebuild(ctx, from.Backup, from.path, o, file); err != nil {
 		return at, err
 	}
-	return at, o.publish(ctx, file, at.Database.Bytes, v2, highestTerm(p.all))
+	at.Warnings = from.warnings
+	return at, o.publish(ctx, file, at.Database.Bytes, from.v2, highestTerm(p.all))
 }
 
 // workDir checks the destinations, before the long work, and creates a directory on their disk.

@@ -15,7 +15,7 @@ import (
 	"theseus/follow"
 	"theseus/internal/ops/backup/authwatch"
 	"theseus/internal/ops/backup/capacity"
-	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/observe"
@@ -149,22 +149,16 @@ func beat(lag time.Duration) time.Duration { return min(lag/2, time.Second) }
 
 // resume finds where the archive ends, or begins a log.
 func (r *runner) resume(ctx context.Context) (follow.Place, error) {
-	all, err := changelog.All(ctx, r.store)
-	if errors.Is(err, errDamaged) {
-		r.o.Tell(oneLine(err))
-	} else if err != nil {
+	c, err := index.OpenCluster(ctx, r.store, r.o.Cluster)
+	var last *Log
+	if err == nil {
+		last, err = r.lastLog(ctx, c)
+	}
+	if err != nil {
 		return follow.Place{}, fmt.Errorf("find the end of the archive: %w", err)
 	}
-	var last *Log
-	for _, l := range all {
-		if l.Head.Cluster == r.o.Cluster && l.Next == nil && (last == nil || l.Tail.Until.After(last.Tail.Until)) {
-			last = l
-		}
-	}
-	backups, err := List(ctx, r.o.Archive)
-	if err != nil {
-		r.o.Tell(oneLine(err))
-	}
+	all := c.Logs()
+	backups := c.Backups()
 	r.g.resumed(r.o.Cluster, backups, last) // now, because the cluster may be down for long
 	if last != nil {
 		r.route.Expect(last.Tail.ClusterID, last.Tail.Endpoints)
@@ -191,13 +185,36 @@ func (r *runner) resume(ctx context.Context) (follow.Place, error) {
 	r.log, r.cluster, r.due = r.w.log, now.cluster, time.Now()
 	r.o.Health.Set(liveness.TakingFull, noFullYet)
 	for _, m := range backups {
-		if l := logOf(all, &m); l != nil && l.End() == last {
+		if l := index.LogOf(all, &m); l != nil && l.End() == last {
 			r.o.Health.Set(liveness.TakingFull, "")
 			r.due = m.Taken.Add(r.o.FullEvery)
 			r.auth.Full.Store(authBase(&m))
 		}
 	}
 	return follow.Place{Revision: last.Tail.Last, Digest: last.Tail.Tail}, nil
+}
+
+// lastLog returns the log to continue, or nil if a new one must begin.
+func (r *runner) lastLog(ctx context.Context, c *index.Cluster) (*Log, error) {
+	last, err := c.LastLog(ctx)
+	for _, unread := range c.Unreadable(time.Time{}) {
+		r.o.Tell(oneLine(unread))
+	}
+	switch {
+	case err == nil:
+		return last, nil
+	case errors.Is(err, errDamaged):
+		r.o.Tell(oneLine(err))
+		return last, nil
+	}
+	// A later backup that this run can read shows that its key and its access are right.
+	if b, unknown := c.Latest(ctx); unknown == nil && b.Log == nil {
+		if snapshot, unread := r.store.Read(ctx, b.Backup.File); unread == nil {
+			r.o.Tell("beginning a new log, because the last one is unreadable: " + oneLine(err))
+			return nil, snapshot.Close()
+		}
+	}
+	return nil, err
 }
 
 // begin begins a log at a revision, with the reason why it does not go on from another,

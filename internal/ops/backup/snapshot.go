@@ -18,24 +18,30 @@ func image(ctx context.Context, url, id string) (m Manifest, path string, done f
 	if m, err = Load(ctx, url, id); err != nil {
 		return m, "", nil, err
 	}
+	path, done, err = snapshotOf(ctx, url, &m)
+	return m, path, done, err
+}
+
+// snapshotOf is image for a manifest that has been read.
+func snapshotOf(ctx context.Context, url string, m *Manifest) (path string, done func(), err error) {
 	if dir, err := Dir(url); err == nil {
-		return m, filepath.Join(dir, m.File), func() {}, copySnapshot(ctx, url, &m, io.Discard)
+		return filepath.Join(dir, m.File), func() {}, copySnapshot(ctx, url, m, io.Discard)
 	}
 	if err := scratch.RoomToRestore(os.TempDir(), m.Size); err != nil {
-		return m, "", nil, fmt.Errorf("download to TMPDIR: %w", err)
+		return "", nil, fmt.Errorf("download to TMPDIR: %w", err)
 	}
 	dir, err := scratch.NewDir("", scratch.TempPrefix)
 	if err != nil {
-		return m, "", nil, err
+		return "", nil, err
 	}
 	done = func() { _ = dir.Remove() }
 	path = filepath.Join(dir.Path, m.File)
-	err = scratch.Write(path, func(w io.Writer) error { return copySnapshot(ctx, url, &m, w) })
+	err = scratch.Write(path, func(w io.Writer) error { return copySnapshot(ctx, url, m, w) })
 	if err != nil {
 		done()
-		return m, "", nil, fmt.Errorf("fetch %s: %w", m.File, err)
+		return "", nil, fmt.Errorf("fetch %s: %w", m.File, err)
 	}
-	return m, path, done, nil
+	return path, done, nil
 }
 
 // copySnapshot writes the snapshot of a backup to w and compares it with the manifest. After an error,
@@ -47,7 +53,7 @@ func copySnapshot(ctx context.Context, url string, m *Manifest, w io.Writer) err
 	}
 	r, err := s.Read(ctx, m.File)
 	if err != nil {
-		return readError(m, err)
+		return readError(m, unreadableError{err})
 	}
 	defer r.Close() //nolint:errcheck // only read
 	stage := progress.Begin(ctx, "fetching the full backup", m.Size)
@@ -130,8 +136,10 @@ func Restore(ctx context.Context, archive, id string, o RestoreOptions) error {
 	if o.V2, err = ReadV2(ctx, archive, &m); err != nil {
 		return err
 	}
-	all, _ := List(ctx, archive) // a damaged manifest must not stop the restore of another backup
-	o.Term = max(o.Term, m.Term, highestTerm(all))
+	o.Term = max(o.Term, m.Term)
+	if p, err := openPast(ctx, archive, m.Cluster); err == nil { // one backup can be restored without the others
+		o.Term = max(o.Term, highestTerm(p.all))
+	}
 	if err := offline.Restore(path, o); err != nil {
 		return fmt.Errorf("restore %s: %w", id, err)
 	}

@@ -23,6 +23,7 @@ import (
 	"theseus/archive"
 	"theseus/internal/etcderr"
 	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/leftovers"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/scratch"
@@ -139,6 +140,7 @@ type taking struct {
 	fileHashed bool            // the source's hash is that of the received file
 	hashless   []bool          // by witness: it has no hash to give, so its keys are compared
 	revisions  samedata.Result // of the witnesses
+	listed     *index.Cluster  // the archive when the backup began; nil: unreadable
 }
 
 // Take makes one backup, proves it, and returns its manifest. A file that could not be
@@ -199,6 +201,7 @@ func Take(ctx context.Context, o Options) (Manifest, error) {
 	if err := t.keep(ctx, part); err != nil {
 		return Manifest{}, err
 	}
+	t.addToIndex(ctx)
 	t.o.Progress(Progress{Stage: Kept, Done: t.m.Size, Total: t.m.Size})
 	return t.m, nil
 }

@@ -11,6 +11,7 @@ import (
 	"theseus/archive"
 	"theseus/internal/ops/backup/damage"
 	"theseus/internal/ops/backup/liveness"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/lists"
 	"theseus/internal/wait"
 	"theseus/segment"
@@ -53,35 +54,30 @@ func (r *runner) proofs(ctx context.Context) {
 // prove verifies the newest full backup and a random older one, each with the changes after it. So every
 // backup is read in time, however often the program restarts. It also retries one that has failed before.
 func (r *runner) prove(ctx context.Context) error {
-	current, err := r.checkManifests(ctx)
+	p, current, err := r.checkManifests(ctx)
 	if err != nil {
 		return err
 	}
-	p, err := openPast(ctx, r.o.Archive, r.o.Cluster)
-	if err != nil {
-		return err
+	newest := current // they differ after a take
+	if n := len(p.backups); n > 0 {
+		newest = p.backups[n-1].ID
 	}
-	failed, err := damage.List(ctx, r.store)
-	if err != nil {
-		return err
-	}
-	var older, damaged []*Manifest
-	for i := range p.backups {
-		m := &p.backups[i]
+	var older, damaged []string
+	for _, id := range p.cluster.IDs() {
 		switch {
-		case m.ID == current || i == len(p.backups)-1: // they differ after a take
-			if err := r.proveOne(ctx, p, m, "verified again"); err != nil {
+		case id == current || id == newest:
+			if err := r.proveOne(ctx, p, id, "verified again"); err != nil {
 				return err
 			}
-		case failed[m.ID].Part != "":
-			damaged = append(damaged, m)
+		case p.cluster.Failed[id].Part != "":
+			damaged = append(damaged, id)
 		default:
-			older = append(older, m)
+			older = append(older, id)
 		}
 	}
 	if len(damaged) > 0 {
-		m := damaged[rand.IntN(len(damaged))]
-		if err := r.proveOne(ctx, p, m, "no longer damaged"); err != nil {
+		id := damaged[rand.IntN(len(damaged))]
+		if err := r.proveOne(ctx, p, id, "no longer damaged"); err != nil {
 			r.once("still damaged: " + oneLine(err))
 		}
 	}
@@ -96,35 +92,43 @@ func (r *runner) prove(ctx context.Context) error {
 	return err
 }
 
-// checkManifests records the manifests that are damaged. It returns the last backup that this run builds on,
-// and fails if that one has lost its manifest.
-func (r *runner) checkManifests(ctx context.Context) (current string, _ error) {
+// checkManifests opens the archive, and records which of the newest manifests are damaged. It returns the last
+// backup that this run builds on, and fails if that one has lost its manifest.
+func (r *runner) checkManifests(ctx context.Context) (p *past, current string, err error) {
 	base := r.auth.Full.Load()
-	all, err := List(ctx, r.o.Archive)
-	unread := markManifests(ctx, r.store, err)
-	if base == nil {
-		return "", nil
+	p, err = openPast(ctx, r.o.Archive, r.o.Cluster)
+	if err == nil {
+		p.markManifests(ctx, errors.Join(p.cluster.Unreadable(time.Time{})...))
 	}
-	if slices.ContainsFunc(all, func(m Manifest) bool { return m.ID == base.ID }) {
-		return base.ID, nil
-	}
-	if unread != nil {
-		return "", unread
+	switch {
+	case base == nil, err != nil && !errors.Is(err, ErrNoBackup):
+		return p, "", err
+	case err == nil && slices.Contains(p.cluster.IDs(), base.ID):
+		return p, base.ID, nil
 	}
 	r.replace(base.ID)
-	return "", fmt.Errorf("the manifest of %s is missing or %w", base.ID, errDamaged)
+	return nil, "", fmt.Errorf("the manifest of %s is missing or %w", base.ID, errDamaged)
 }
 
-// markManifests records the damaged manifests that an error of List names, and returns its other errors.
-func markManifests(ctx context.Context, s archive.Store, listErr error) error {
-	damaged, other := damagedManifests(listErr)
+// markManifests records the damaged manifests that an error names.
+func (p *past) markManifests(ctx context.Context, err error) {
+	damaged, _ := damagedManifests(err)
 	for _, d := range damaged {
-		_ = damage.Mark(ctx, s, d.ID, damage.Snapshot, d) // every listing finds it again
+		p.cluster.Failed[d.ID] = damage.Record{ID: d.ID, Part: damage.Snapshot}
+		_ = damage.Mark(ctx, p.store, d.ID, damage.Snapshot, d) // a later verification finds it again
 	}
-	return other
 }
 
-func (r *runner) proveOne(ctx context.Context, p *past, m *Manifest, success string) error {
+func (r *runner) proveOne(ctx context.Context, p *past, id, success string) error {
+	stored, err := manifest.Load(ctx, p.store, id) // and not the copy in the index
+	if errors.Is(err, errDamaged) {
+		p.markManifests(ctx, err)
+		r.replace(id)
+	}
+	if err != nil {
+		return err
+	}
+	m := &stored
 	led, err := p.verify(ctx, m)
 	if err == nil {
 		r.o.Tell(fmt.Sprintf("%s: %s; %s", success, m.ID, led))
@@ -160,7 +164,8 @@ func damagedPart(m *Manifest, err error) damage.Part {
 // first, and all changes between them and after the last. It tells of each as it goes, and
 // returns how many are bad.
 func VerifyAll(ctx context.Context, archive, cluster string, tell func(m *Manifest, err error)) (bad int, err error) {
-	backups, err := List(ctx, archive)
+	backups, unread := List(ctx, archive)
+	err = unread
 	names := lists.AppendNew(nil, lists.Map(backups, func(m Manifest) string { return m.Cluster })...)
 	names = lists.Filter(names, func(name string) bool { return cluster == "" || cluster == name })
 	for _, name := range names {
@@ -168,16 +173,20 @@ func VerifyAll(ctx context.Context, archive, cluster string, tell func(m *Manife
 		if err != nil {
 			return bad, err
 		}
-		for i := len(p.all) - 1; i >= 0 && ctx.Err() == nil; i-- {
-			_, err := p.verify(ctx, &p.all[i])
+		p.markManifests(ctx, unread)
+		for _, m := range slices.Backward(backups) {
+			if m.Cluster != name || ctx.Err() != nil {
+				continue
+			}
+			_, err := p.verify(ctx, &m)
 			if err != nil {
 				bad++
 			}
-			tell(&p.all[i], err)
+			tell(&m, err)
 		}
 	}
 	if len(names) == 0 {
-		err = errors.Join(noneOf(cluster, archive, backups), err)
+		err = errors.Join(noneOf(cluster, archive, len(backups) > 0), err)
 	}
 	return bad, errors.Join(err, context.Cause(ctx))
 }

@@ -40,65 +40,67 @@ func (l *Log) End() *Log {
 	return l
 }
 
-// All surveys an archive: the first and the last good segment of each log, by name. What is
-// damaged is told in an archive.ErrDamaged, beside all that can be used.
-func All(ctx context.Context, s archive.Store) (all []*Log, err error) {
+// All surveys every log of an archive, by name. It returns the errors of some logs beside the others.
+func All(ctx context.Context, s archive.Store) ([]*Log, error) {
 	top, err := s.List(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	found, errs := make([]*Log, len(top)), make([]error, len(top))
+	all := make([]*Log, len(top))
+	errs := make([]error, len(top))
 	turn := make(chan struct{}, readers)
 	var own sync.WaitGroup
 	for i, o := range top {
 		if name, ok := strings.CutSuffix(o.Name, Suffix+"/"); ok {
 			own.Go(func() {
 				turn <- struct{}{}
-				found[i], errs[i] = survey(ctx, s, name)
+				all[i], _, errs[i] = Survey(ctx, s, name)
 				<-turn
 			})
 		}
 	}
 	own.Wait()
-	var bad []error
-	for i, err := range errs {
-		switch {
-		case errors.Is(err, fs.ErrNotExist): // somebody has removed the log meanwhile
-			continue
-		case err != nil && !errors.Is(err, archive.ErrDamaged):
-			return nil, err
-		case err != nil:
-			bad = append(bad, err)
-		}
-		if found[i] != nil {
-			all = append(all, found[i])
-		}
-	}
-	for _, l := range all {
-		for _, n := range all {
-			if n != l && n.Head.Before == l.Sum {
-				l.Next = n
-			}
-		}
-	}
-	return all, errors.Join(bad...)
+	all = slices.DeleteFunc(all, func(l *Log) bool { return l == nil })
+	Link(all)
+	return all, errors.Join(errs...)
 }
 
-// survey is nil for a log without a good segment.
-func survey(ctx context.Context, s archive.Store, name string) (l *Log, err error) {
+// Link sets Next in each log that another one continues.
+func Link(all []*Log) {
+	bySum := map[string]*Log{}
+	for _, l := range all {
+		bySum[l.Sum] = l
+	}
+	for _, next := range all {
+		if l := bySum[next.Head.Before]; l != nil && l != next {
+			l.Next = next
+		}
+	}
+}
+
+// Survey reads the first and the last good segment of a log, and says when the store received the last.
+// The log is nil if its end is unknown or it has been removed. It comes with an error if segments at its end
+// are damaged, or if its start is unreadable; Head is then zero.
+func Survey(ctx context.Context, s archive.Store, name string) (l *Log, modified time.Time, err error) {
 	for range relists {
-		if l, err = look(ctx, s, name); !errors.Is(err, fs.ErrNotExist) {
+		var all []piece
+		if all, err = pieces(ctx, s, name); err != nil || len(all) == 0 {
+			return nil, modified, err
+		}
+		modified = lastPiece(all).modified
+		if l, err = look(ctx, s, name, all); !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
 	}
-	return l, err
+	return l, modified, err
 }
 
-func look(ctx context.Context, s archive.Store, name string) (*Log, error) {
-	all, err := pieces(ctx, s, name)
-	if err != nil {
-		return nil, err
-	}
+// lastPiece prefers the last segment to a pack that ends with it, which is written later.
+func lastPiece(all []piece) piece {
+	return slices.MaxFunc(all, func(a, b piece) int { return cmp.Or(cmp.Compare(a.to, b.to), cmp.Compare(a.from, b.from)) })
+}
+
+func look(ctx context.Context, s archive.Store, name string, all []piece) (*Log, error) {
 	l := &Log{Name: name}
 	for _, p := range all {
 		l.Size += p.size
@@ -118,7 +120,7 @@ func look(ctx context.Context, s archive.Store, name string) (*Log, error) {
 		last := got[len(got)-1]
 		l.Tail, l.Sum, l.Cut = last.Header, last.Sum, last.Number < back[0].to
 		l.Head, err = firstHeader(ctx, s, all)
-		return l, errors.Join(bad, err)
+		return l, cmp.Or(err, bad)
 	}
 	return nil, bad
 }
@@ -133,7 +135,8 @@ func Walk(ctx context.Context, s archive.Store, l *Log, from int64) iter.Seq2[*s
 		for ; l != nil; l = l.Next {
 			for got, err := range l.Read(ctx, s, over) {
 				if err == nil && before != nil && !got.Follows(&before.Header, before.Sum) {
-					err = fmt.Errorf("segment %d of log %s does not continue the previous one: segments are missing or were modified", got.Number, l.Name)
+					err = fmt.Errorf("segment %d of log %s does not continue the previous one: segments are missing or %w",
+						got.Number, l.Name, archive.ErrDamaged)
 				}
 				if !yield(got, err) || err != nil {
 					return
@@ -150,8 +153,7 @@ func Until(ctx context.Context, s archive.Store, log string) (until time.Time, e
 	if err != nil || len(all) == 0 {
 		return until, false, err
 	}
-	// The last segment, and not a pack that ends with it: a pack is written later.
-	last := slices.MaxFunc(all, func(a, b piece) int { return cmp.Or(cmp.Compare(a.to, b.to), cmp.Compare(a.from, b.from)) })
+	last := lastPiece(all)
 	h, err := last.header(ctx, s)
 	switch {
 	case errors.Is(err, archive.ErrSealed):

@@ -131,21 +131,35 @@ func firstHeader(ctx context.Context, s archive.Store, all []piece) (h segment.H
 	return h, err
 }
 
-// skip leaves out the pieces at the beginning that are over by their headers, but for the
-// last one of all. One that cannot be read is taken for the one behind it.
-func skip(ctx context.Context, s archive.Store, all []piece, over func(*segment.Header) bool) ([]piece, error) {
-	if over == nil {
-		return all, nil
+// skip leaves out the pieces at the beginning that are over, but for the last one of all. Only the header of
+// the first piece that it keeps is checked later, so that one must show that nothing before it is needed.
+func skip(ctx context.Context, s archive.Store, all []piece, over func(*segment.Header) bool) []piece {
+	if over == nil || len(all) == 0 {
+		return all
 	}
-	var bad error
-	n := sort.Search(len(all), func(i int) bool {
-		h, err := firstHeader(ctx, s, all[i:])
-		if err != nil && !errors.Is(err, archive.ErrDamaged) {
-			bad = err
+	headers := map[int]*segment.Header{} // nil: unreadable
+	header := func(i int) *segment.Header {
+		if _, tried := headers[i]; !tried {
+			headers[i] = nil
+			if h, err := firstHeader(ctx, s, all[i:]); err == nil {
+				headers[i] = &h
+			}
 		}
-		return err != nil || !over(&h)
-	})
-	return all[max(min(n, len(all)-1), 0):], bad
+		return headers[i]
+	}
+	// Unreadable pieces are usually the older ones: in cold storage, or encrypted to an earlier key.
+	n := sort.Search(len(all)-1, func(i int) bool { return header(i) != nil && !over(header(i)) })
+	if n == 0 {
+		return all
+	}
+	h := header(n)
+	if h != nil && over(&segment.Header{Last: h.First - 1, Until: h.From, Auth: h.Auth}) {
+		return all[n:]
+	}
+	if before := header(n - 1); before != nil && h != nil && before.Last+1 == h.First && before.Until.Equal(h.From) {
+		return all[n:] // two headers agree
+	}
+	return all[sort.Search(n-1, func(i int) bool { return header(i) == nil || !over(header(i)) }):]
 }
 
 // Read ranges over the segments of a log up to its last, but for the first ones that are over.
@@ -189,10 +203,7 @@ func (r *reader) goOn(ctx context.Context) error {
 		return err
 	}
 	listed = slices.DeleteFunc(listed, func(p piece) bool { return r.damaged[p.name] })
-	all, err := skip(ctx, r.store, way(listed, r.next, r.l.Tail.Number), r.over)
-	if err != nil {
-		return err
-	}
+	all := skip(ctx, r.store, way(listed, r.next, r.l.Tail.Number), r.over)
 	if len(all) == 0 {
 		return fmt.Errorf("segment %d of log %s: %w", r.next, r.l.Name, fs.ErrNotExist)
 	}

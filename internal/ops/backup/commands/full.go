@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -71,6 +72,9 @@ func (c *call) list(ctx context.Context) error {
 		if t := all[i].Through; t != nil {
 			on = fmt.Sprintf("%d, %s", t.Revision, t.Time.Format(time.RFC3339))
 		}
+		if part := all[i].Failed; part != "" {
+			on += "  DAMAGED " + strings.ToUpper(string(part))
+		}
 		if m.Separate {
 			on += "  SEPARATE HISTORY"
 		}
@@ -91,11 +95,11 @@ func (c *call) verify(ctx context.Context) error {
 		return c.verifyAll(ctx)
 	}
 	if c.id == "" && c.conn.Inventory != nil { // the archive may hold newer backups of other clusters
-		latest, err := backup.Latest(ctx, c.archive, c.cluster)
-		if latest.Backup == "" {
+		id, err := backup.NewestID(ctx, c.archive, c.cluster)
+		if err != nil {
 			return err
 		}
-		c.id = latest.Backup
+		c.id = id
 	}
 	m, led, err := backup.VerifyWithChanges(c.withProgress(ctx), c.archive, c.id)
 	if err != nil {

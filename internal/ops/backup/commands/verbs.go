@@ -161,6 +161,9 @@ func (c *call) restore(ctx context.Context) error {
 
 // warn says where a state may be older than the one asked for.
 func (c *call) warn(at backup.Reached) {
+	for _, line := range at.Warnings {
+		fmt.Fprintln(c.stderr, "warning: "+line)
+	}
 	if at.Stale {
 		_, _ = fmt.Fprintln(c.stderr, "POSSIBLY STALE: the full backup was taken without a quorum, and may lack writes")
 	}

@@ -21,7 +21,6 @@ const Folder = "damage/"
 
 const (
 	format         = 1
-	maxRecordBytes = 64 << 10
 	maxReasonBytes = 4 << 10
 )
 
@@ -86,7 +85,7 @@ func records(ctx context.Context, s archive.Store, id string) ([]Record, error) 
 	return all, nil
 }
 
-// content is the payload of a record's file.
+// content is the payload of a record's file. It is for operators: readers go by the name.
 type content struct {
 	Reason string `json:"reason"`
 }
@@ -143,14 +142,4 @@ func remove(ctx context.Context, s archive.Store, all []Record) error {
 		}
 	}
 	return nil
-}
-
-// Reason reads the error message of the failed verification.
-func Reason(ctx context.Context, s archive.Store, r Record) (string, error) {
-	file, err := archive.ReadAll(ctx, s, r.name(), maxRecordBytes)
-	if err != nil {
-		return "", err
-	}
-	c, err := manifest.Unwrap[content](format, r.name(), file)
-	return c.Reason, err
 }

@@ -56,6 +56,8 @@ type Manifest struct {
 
 	// Superseded is the reason for Separate if a restore on other hosts had replaced the cluster.
 	Superseded bool `json:"superseded,omitempty"`
+	// Admitted says that the writer has checked descent, so readers need not.
+	Admitted bool `json:"admitted,omitempty"`
 
 	// Log names the log in which the changes after Revision begin; empty: nobody kept them.
 	Log string `json:"log,omitempty"`
@@ -100,7 +102,7 @@ func (m *Manifest) Proven() int {
 
 // Encode returns the manifest's file.
 func (m *Manifest) Encode() ([]byte, error) {
-	if err := m.validate(); err != nil {
+	if err := Validate(m); err != nil {
 		return nil, err
 	}
 	return Wrap(Format, m)
@@ -116,7 +118,7 @@ func Decode(data []byte) (Manifest, error) {
 	if err != nil {
 		return m, err
 	}
-	if err := m.validate(); err != nil {
+	if err := Validate(&m); err != nil {
 		return Manifest{}, err
 	}
 	return m, nil
@@ -127,9 +129,9 @@ var (
 	sumText   = lazy.Regexp(`^[0-9a-f]{64}$`)
 )
 
-// validate names the first field that cannot be. The file is a name and not a path, so
+// Validate names the first field that cannot be. The file is a name and not a path, so
 // that a manifest never leads out of its archive.
-func (m *Manifest) validate() error {
+func Validate(m *Manifest) error {
 	switch {
 	case !plainName().MatchString(m.ID):
 		return fmt.Errorf("manifest: invalid id %q", m.ID)

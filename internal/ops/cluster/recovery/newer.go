@@ -32,7 +32,7 @@ func (o *options) findNewer(ctx context.Context, env *frame.Env, from *origin, o
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, archiveTimeout, errSlowArchive)
 	defer cancel()
-	catalog, err := tools(env).Catalog(ctx, url)
+	catalog, err := tools(env).Catalog(ctx, url, backup.ID(from.ClusterID), backup.ID(old.ClusterID))
 	if err != nil {
 		why := remote.OneLine(cmp.Or(context.Cause(ctx), err))
 		from.warn("the archive may have newer data, because not all of it was read: %s", why)

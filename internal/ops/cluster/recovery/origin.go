@@ -97,7 +97,7 @@ func (j *restoreJob) findOrigin(ctx context.Context, env *frame.Env) (o origin, 
 	}
 	o = archiveOrigin(j.point, found)
 	o.Name = cluster
-	return o, tools(env).CanOpen(ctx, url, found.Backup)
+	return o, nil
 }
 
 func archiveOrigin(asked backup.Point, found backup.Located) origin {
@@ -114,6 +114,10 @@ func archiveOrigin(asked backup.Point, found backup.Located) origin {
 		o.Auth = survey.AuthOf(found.Auth.Enabled)
 		o.AuthRevision, o.Notes = found.Auth.Revision, []string{"It includes the " + found.Auth.String() + "."}
 	}
+	o.Warnings = slices.Clone(found.Warnings)
+if id := found.NewerSeparate; id != "" {
+o.warn("the newer backup %s is not used, because it is of a superseded or another cluster", id)
+}
 	if full.Stale {
 		o.warn("the full backup is POSSIBLY STALE: it was taken without a quorum, and may lack writes")
 	}

@@ -48,7 +48,7 @@ theseus cluster recover -f prod.yaml --gone m3`,
 		j.open = j.newRun
 		j.register(fs)
 		fs.StringVar(&j.from, "from", "", "use the data of the member `NAME`, even if it is suspect or damaged, "+
-			"another member or the archive is newer, or a quorum has intact data")
+			"another member or the archive is newer, the archive is unreadable, or a quorum has intact data")
 		fs.BoolVar(&j.keepRevisions, "keep-revisions", false,
 			"keep the history and reuse the revisions of lost writes; unsafe for Kubernetes")
 		return j
@@ -57,6 +57,8 @@ theseus cluster recover -f prod.yaml --gone m3`,
 
 // archiveTimeout bounds the comparison with the archive, which must not hold up a recovery.
 const archiveTimeout = 20 * time.Second
+
+var errNoArchive = errors.New("the inventory has no backup.archive, and --archive is not set")
 
 var errSlowArchive = fmt.Errorf("it was not read within %s", archiveTimeout)
 
@@ -115,9 +117,7 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		return p, err
 	}
 	d := recoverPlan{scope: scope{Members: names(reachable(sites))}}
-	if d.Archive, err = endOf(newest()); err != nil {
-		p.Warnings = append(p.Warnings, "the archive was not compared: "+remote.OneLine(err))
-	}
+	d.Archive, _ = endOf(newest()) // checkCompared deals with the error
 	c, err := choose(sites, j.from, d.Archive, command)
 	if err != nil {
 		return p, err
@@ -137,6 +137,9 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	p.Summary, p.Observed = describeAll(sites, source.ClusterID), len(sites)
 	d.Source, d.Log, d.Complete = c.Source.Name, source.Log, c.Complete && !d.Archive.newerThan(source.point())
 	if err := j.compareArchive(ctx, env, &p, d, source); err != nil {
+		return p, err
+	}
+	if err := j.checkCompared(&p, d, cmp.Or(unread, found.Damage), command); err != nil {
 		return p, err
 	}
 	if !d.Complete && !errors.Is(unread, errSlowArchive) {
@@ -197,7 +200,7 @@ type locator func() (backup.Located, error)
 func (j *recoverJob) locate(ctx context.Context, env *frame.Env) (backup.Located, error) {
 	url, cluster := j.location(env.Inventory)
 	if url == "" {
-		return backup.Located{}, errors.New("the inventory has no backup.archive, and --archive is not set")
+		return backup.Located{}, errNoArchive
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, archiveTimeout, errSlowArchive)
 	defer cancel()
@@ -218,6 +221,29 @@ func endOf(newest backup.Located, err error) (*archived, error) {
 		a.AuthRevision = newest.Auth.Revision
 	}
 	return a, nil
+}
+
+// mayHaveMore reports whether an error of [recoverJob.locate] leaves open what the archive holds.
+func mayHaveMore(err error) bool {
+	return err != nil && !errors.Is(err, errNoArchive) && !errors.Is(err, backup.ErrNoBackup)
+}
+
+// checkCompared refuses a recovery that may lose writes if the archive, which may have them, was not read.
+func (j *recoverJob) checkCompared(p *frame.Plan, d recoverPlan, unread error, command commandLine) error {
+	if unread == nil {
+		return nil
+	}
+	text := "the archive was not compared: " + remote.OneLine(unread)
+	if d.Complete || j.from != "" || !mayHaveMore(unread) {
+		p.Warnings = append(p.Warnings, text)
+		return nil
+	}
+	return &frame.Refusal{
+		Why: fmt.Sprintf("%s may lack acknowledged writes, and %s", d.Source, text),
+		Next: advice.Or(
+			advice.Steps(advice.Action("make the archive readable"), advice.Run(command("recover"))),
+			advice.Stepsf("give up what only the archive has with `%s`", command("recover", "--from", d.Source))),
+	}
 }
 
 // compareArchive adds the archive to the plan. If the archive is newer, the operator has to choose.

@@ -116,7 +116,8 @@ func (r *recoverRun) checkSource(ctx context.Context) error {
 		return nil
 	}
 	now, err := endOf(r.job.locate(ctx, r.Env))
-	if err != nil && d.Archive != nil {
+	needed := d.Archive != nil || (mayHaveMore(err) && r.job.from == "")
+	if err != nil && needed {
 		return unknown("the archive has nothing that "+d.Source+" lacks", remote.OneLine(err),
 			advice.Stepsf("run %s for a new plan", r.Again()))
 	}

@@ -41,7 +41,7 @@ type Tools struct {
 	Locate       func(ctx context.Context, url, cluster string, to backup.Point) (backup.Located, error)
 	End          func(ctx context.Context, url, cluster string) (backup.Located, error)
 	ChangesAfter func(ctx context.Context, url, cluster string, revision int64) (backup.Summary, error)
-	Catalog      func(ctx context.Context, url string) (*backup.Catalog, error)
+	Catalog      func(ctx context.Context, url string, clusterIDs ...backup.ID) (*backup.Catalog, error)
 	// CanOpen makes sure that a full backup can be read. Its manifest needs no key.
 	CanOpen func(ctx context.Context, url string, full backup.Manifest) error
 	// Export writes the state at a point to file.
@@ -57,7 +57,7 @@ func tools(env *frame.Env) Tools {
 		Replay: rebuild.Replay, Salvage: salvage.Run, Build: rebuild.Build,
 		NewMemberID: rand.Uint64, ReadSnapshot: rebuild.ReadSnapshot,
 		Accepts: (*rebuild.Database).Accepts, SetRootPassword: (*rebuild.Database).SetRootPassword,
-		Locate: backup.Locate, End: backup.End, ChangesAfter: backup.ChangesAfter, Catalog: backup.ReadCatalog,
+		Locate: backup.Locate, End: backup.End, ChangesAfter: backup.ChangesAfter, Catalog: backup.ReadEnds,
 		CanOpen: canOpen, Export: export,
 	}
 }

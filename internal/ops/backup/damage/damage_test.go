@@ -1,0 +1,38 @@
+package damage
+
+import (
+	"context"
+	"testing"
+
+	"theseus/archive"
+)
+
+type locked struct{ archive.Store }
+
+func (locked) Remove(_ context.Context, name string) error { return &archive.LockedError{Name: name} }
+
+func TestTheLastResultCounts(t *testing.T) {
+	ctx := t.Context()
+	dir, err := archive.Open("dir:" + t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := Mark(ctx, dir, "a.b", Snapshot, archive.ErrDamaged); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range []archive.Store{locked{dir}, dir} {
+		for _, part := range []Part{"", Snapshot, Snapshot, Changes, "", Snapshot, ""} {
+			if part == "" {
+				err = Clear(ctx, s, "a")
+			} else {
+				err = Mark(ctx, s, "a", part, archive.ErrDamaged)
+			}
+			if set, unread := List(ctx, s); err != nil || set["a"].Part != part || !set.Unusable("a.b") {
+				t.Fatalf("%T, %q: %v, %v, %v", s, part, set, err, unread)
+			}
+		}
+	}
+	if left, _ := dir.List(ctx, Folder); len(left) != 1 {
+		t.Errorf("left: %v", left)
+	}
+}

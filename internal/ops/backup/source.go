@@ -1,0 +1,165 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+
+	"theseus/archive"
+	"theseus/internal/ops/backup/damage"
+	"theseus/internal/ops/backup/index"
+)
+
+// maxAttempts is how many full backups one command tries to read.
+const maxAttempts = 8
+
+// source is the full backup that a command starts from.
+type source struct {
+	index.Base
+	path     string // of the snapshot; only from fetch
+	done     func() // removes that file
+	v2       []byte
+	warnings []string
+}
+
+// fetch returns a checked snapshot that leads to a point, with the v2 store if that is wanted.
+func (p *past) fetch(ctx context.Context, to Point, withV2 bool) (*source, error) {
+	return p.choose(ctx, to, withV2, func(s *source) (err error) {
+		s.path, s.done, err = snapshotOf(ctx, p.url, s.Backup)
+		return err
+	})
+}
+
+// check is fetch without keeping the snapshot.
+func (p *past) check(ctx context.Context, to Point) (*source, error) {
+	return p.choose(ctx, to, false, func(s *source) error { return copySnapshot(ctx, p.url, s.Backup, io.Discard) })
+}
+
+// choose calls read with the newest backup that leads to a point. If that backup is unusable, it falls back
+// on older ones that give the same state.
+func (p *past) choose(ctx context.Context, to Point, withV2 bool, read func(*source) error) (*source, error) {
+	defer p.refresh()
+	newest, err := p.base(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	var failure error // of newest
+	attempts := 0
+	for b := range p.candidates(ctx, newest, to) {
+		s := &source{Base: b}
+		err := p.readSource(ctx, s, newest.Backup, withV2, read)
+		if err == nil {
+			s.warnings = warnings(newest, b, failure)
+			return s, nil
+		}
+		if ctx.Err() != nil || !unusable(err) {
+			return nil, err
+		}
+		if d, ok := errors.AsType[*DamagedError](err); ok && p.records {
+			_ = damage.Mark(ctx, p.store, d.ID, damage.Snapshot, d) // the caller may only be allowed to read
+		}
+		if b.Backup.ID == newest.Backup.ID {
+			failure = err
+		}
+		if attempts++; attempts == maxAttempts || (failure != nil && errors.Is(failure, archive.ErrSealed)) {
+			return nil, cmp.Or(failure, err)
+		}
+	}
+	return nil, p.withoutSubstitute(newest.Backup, failure)
+}
+
+// candidates yields a base and its substitutes. One that has failed verification comes last, because it may
+// have been repaired. A backup that the user has named has no substitutes.
+func (p *past) candidates(ctx context.Context, newest index.Base, to Point) iter.Seq[index.Base] {
+	return func(yield func(index.Base) bool) {
+		if p.named != nil {
+			yield(newest)
+			return
+		}
+		failed := p.cluster.Failed.Unusable(newest.Backup.ID)
+		if !failed && !yield(newest) {
+			return
+		}
+		for b := range p.cluster.Substitutes(ctx, newest, index.Point(to)) {
+			if !yield(b) {
+				return
+			}
+		}
+		if failed {
+			yield(newest)
+		}
+	}
+}
+
+// readSource reads a backup that stands for newest. The logs have neither v2 data nor members, so those
+// come from newest.
+func (p *past) readSource(
+	ctx context.Context, s *source, newest *Manifest, withV2 bool, read func(*source) error,
+) (err error) {
+	if withV2 {
+		from := newest
+		if own := s.Backup.V2; own != nil && newest.V2 != nil && own.SHA256 == newest.V2.SHA256 {
+			from = s.Backup
+		}
+		if s.v2, err = ReadV2(ctx, p.url, from); err != nil {
+			return err
+		}
+	}
+	m := *s.Backup
+	m.V2 = newest.V2
+	m.V2Err = newest.V2Err
+	m.Members = newest.Members
+	m.Stale = newest.Stale
+	s.Backup = &m
+	return read(s)
+}
+
+// unreadableError means that the archive did not deliver a file of a backup, for another reason than damage.
+type unreadableError struct{ error }
+
+func (e unreadableError) Unwrap() error { return e.error }
+
+// unusable reports whether an error concerns one backup, so that another may work.
+func unusable(err error) bool {
+	_, unreadable := errors.AsType[unreadableError](err)
+	return unreadable || errors.Is(err, errDamaged)
+}
+
+// warnings tell how a command has worked around damage. failure is nil if newest was not tried.
+func warnings(newest, used index.Base, failure error) (all []string) {
+	if newest.Damage != nil {
+		all = append(all, fmt.Sprintf("the archive may have had changes after revision %d, which are lost: %s",
+			newest.End().Revision, oneLine(newest.Damage)))
+	}
+	if used.Backup.ID == newest.Backup.ID {
+		return all
+	}
+	why := "failed verification"
+	if errors.Is(failure, errDamaged) {
+		why = "is damaged"
+	} else if failure != nil {
+		why = "cannot be read (" + oneLine(failure) + ")"
+	}
+	return append(all, fmt.Sprintf("backup %s %s; using the older backup %s, which leads to the same state",
+		newest.Backup.ID, why, used.Backup.ID))
+}
+
+// withoutSubstitute adds the nearest earlier state to the failure of a backup.
+func (p *past) withoutSubstitute(bad *Manifest, failure error) error {
+	p.refresh()
+	for _, m := range slices.Backward(p.backups) {
+		if p.named != nil || m.ID == bad.ID || m.Taken.After(bad.Taken) || p.cluster.Failed.Unusable(m.ID) {
+			continue
+		}
+		end := index.Base{Backup: &m, Log: index.LogOf(p.logs, &m)}.End()
+		if end.Revision < bad.Revision {
+			return fmt.Errorf("%w; no other backup gives the same state: backup %s leads to an earlier one, "+
+				"which you get with --revision %d", failure, m.ID, end.Revision)
+		}
+	}
+	return failure
+}
