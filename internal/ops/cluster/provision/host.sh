@@ -66,7 +66,7 @@ survey() {
 	echo "uid $(id -u)"
 	echo "claim $(claimed)"
 	echo "arch $(od -An -j18 -N2 -tu2 /bin/sh)"
-	neighbors= reserved=
+	neighbors='' reserved=''
 	[ "$kind" = process ] || survey_supervisor
 	survey_wal
 	for file in "$home/data" "$home/data.birth"; do
