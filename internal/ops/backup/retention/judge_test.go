@@ -2,12 +2,17 @@ package retention
 
 import (
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"theseus/archive"
 	"theseus/internal/ops/backup/changelog"
+	"theseus/internal/ops/backup/damage"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/lists"
 	"theseus/segment"
 )
 
@@ -85,6 +90,87 @@ func TestJudge(t *testing.T) {
 	for _, bad := range []string{"", "7", "daily", "daily=0", "daily=x", "yearly=1", "changes=1m", "changes=xd", "daily=1,"} {
 		if _, err := Parse(bad); err == nil {
 			t.Errorf("--keep %q was taken", bad)
+		}
+	}
+}
+
+func keptNames(all []Fate) string {
+	kept := lists.Filter(all, func(f Fate) bool { return !f.Gone() })
+	return strings.ReplaceAll(strings.Join(lists.Map(kept, func(f Fate) string { return f.Name }), " "), ".log", "")
+}
+
+func TestJudgeKnowsFailures(t *testing.T) {
+	fails := func(id string, part damage.Part) func(*History) {
+		return func(h *History) { h.Failed = damage.Set{id: {Part: part}} }
+	}
+	for name, c := range map[string]struct {
+		change func(*History)
+		want   string
+	}{
+		"the newest is damaged": {fails("f11", damage.Snapshot), "f7 f10 f11 l7 l8 l9 l10 l11"},
+		"the base is damaged":   {fails("f7", damage.Snapshot), "f6 f7 f11 l6 l7 l8 l9 l10 l11"},
+		"an old one is damaged": {fails("f2", damage.Snapshot), "f7 f11 l7 l8 l9 l10 l11"},
+		"changes are damaged":   {fails("f8", damage.Changes), "f7 f8 f9 f11 l7 l8 l9 l10 l11"},
+		"no backup has succeeded since a gap": {func(h *History) {
+			h.Backups = h.Backups[:1]
+			h.Logs[0].Next = nil
+			h.Logs = []*changelog.Log{h.Logs[0], h.Logs[11]}
+		}, "f0 l0 l11"},
+		"a run resumes an old log": {func(h *History) {
+			h.Logs[0].Next = nil
+			h.Logs = h.Logs[:1]
+			h.Writing = h.Logs[0]
+		}, "f0 f11 l0"},
+	} {
+		h := History{LogOf: logOf}
+		h.Backups, h.Logs = history(12, 0)
+		c.change(&h)
+		if got := keptNames(Judge(Keep{Daily: 1, Changes: day}, begin.Add(week), h)); got != c.want {
+			t.Errorf("%s:\nkept %s\nwant %s", name, got, c.want)
+		}
+	}
+}
+
+// TestOldChangesExpire prunes after every backup, as a run does.
+func TestOldChangesExpire(t *testing.T) {
+	for _, k := range []Keep{{Changes: 13 * time.Hour}, {Daily: 1, Changes: week}, {Changes: 3 * week}} {
+		var backups []manifest.Manifest
+		for n := range 140 {
+			all, logs := history(n+1, 0)
+			backups = append(backups, all[n])
+			kept := strings.Fields(keptNames(judge(k, all[n].Taken, backups, logs)))
+			backups = lists.Filter(backups, func(m manifest.Manifest) bool { return slices.Contains(kept, m.ID) })
+		}
+		age := backups[len(backups)-1].Taken.Sub(backups[0].Taken)
+		if age < k.Changes || age > k.Changes+k.baseEvery()+6*time.Hour {
+			t.Errorf("%s keeps changes for %s", Text(k), age)
+		}
+	}
+}
+
+func TestOrphansAndDamaged(t *testing.T) {
+	const orphan, whole, recent = "c-20260101T000000Z-0000", "c-20260102T000000Z-0000", "c-20261202T000000Z-0000"
+	names := []string{orphan + ".db", whole + ".db", whole + ".json", recent + ".db", "x" + orphan + ".db", "mine.db"}
+	objects := lists.Map(names, func(name string) archive.Object { return archive.Object{Name: name} })
+	good := []manifest.Manifest{{Cluster: "c", Taken: begin}}
+	if got := Orphans(objects, good); len(got) != 1 || got[0].Name != orphan {
+		t.Errorf("orphans: %+v", got)
+	}
+	got := Damaged(objects, good, damage.Set{whole: {Part: damage.Snapshot}, recent: {Part: damage.Snapshot}})
+	if len(got) != 2 || keptNames(got) != recent {
+		t.Errorf("a damaged backup stays until it is replaced: %+v", got)
+	}
+}
+
+func TestPackagingHasTheDefault(t *testing.T) {
+	if k, err := Parse(Default); err != nil || Text(k) != Default {
+		t.Errorf("%s, %v", Text(k), err)
+	}
+	const chart = "chart/theseus/"
+	for _, file := range []string{"files/theseus-backup.default", chart + "values.yaml", chart + "templates/backup.yaml"} {
+		text, err := os.ReadFile("../../../../packaging/" + file)
+		if err != nil || !strings.Contains(string(text), Default) {
+			t.Errorf("%s lacks %s: %v", file, Default, err)
 		}
 	}
 }

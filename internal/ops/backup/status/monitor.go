@@ -3,8 +3,6 @@ package status
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -13,8 +11,6 @@ import (
 	"theseus/archive"
 	"theseus/internal/meter"
 	"theseus/internal/ops/backup/capacity"
-	"theseus/internal/ops/backup/damage"
-	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/remote"
 	"theseus/internal/wait"
@@ -202,19 +198,4 @@ func (m *Monitor) checkDamage(ctx context.Context) error {
 	m.damaged.Set(float64(len(failed)))
 	m.verifyFailed.Set(meter.Truth(m.failed || unusable))
 	return nil
-}
-
-// Failed returns the backups of a cluster that failed verification and still exist.
-func Failed(ctx context.Context, s archive.Store, cluster string) (damage.Set, error) {
-	failed, err := damage.List(ctx, s)
-	if err != nil || len(failed) == 0 {
-		return nil, err
-	}
-	objects, err := s.List(ctx, cluster)
-	maps.DeleteFunc(failed, func(id string, _ damage.Record) bool {
-		name, _ := manifest.ParseName(id)
-		exists := slices.ContainsFunc(objects, func(o archive.Object) bool { return o.Name == id+manifest.Suffix })
-		return name.Cluster != cluster || !exists
-	})
-	return failed, err
 }

@@ -1,0 +1,363 @@
+package backup_test
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/protobuf/proto"
+
+	"theseus/backend"
+	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/backup/retention"
+	"theseus/lease"
+	"theseus/test/short"
+)
+
+var yearSeed = flag.Uint64("year-seed", 1, "the first seed of TestYear")
+
+// The bounds that hold in every month.
+const (
+	yearRequests     = 100       // of a restore or of top, the data included
+	yearDayRequests  = 1000      // of a day without a fault
+	yearBackups      = 26        // the policy's 17, and the bases on both sides of gaps and damage
+	yearArchiveBytes = 6 << 20   // without pruning, the full backups alone pass this
+	yearStoreBytes   = 512 << 10 // of a restored store
+	yearHeapBytes    = 16 << 20  // of growth since the first month
+)
+
+const (
+	yearVerifyEvery = 15 * time.Second
+	yearLeaseTTL    = 1_000_000 // plus the lease's ID, so that each has its own
+)
+
+// TestYear backs up a member for a year on a virtual clock. A running second costs real time, so member and Run are
+// up for under a minute a day; THESEUS_FULL adds a whole day's run to each seed. The seed decides the writes, the
+// faults and the restored points, but not the order of goroutines or which backups Run verifies.
+func TestYear(t *testing.T) {
+	short.SkipSlow(t)
+	full := os.Getenv("THESEUS_FULL") != ""
+	seeds := uint64(1)
+	if full {
+		seeds = 5
+	}
+	for seed := *yearSeed; seed < *yearSeed+seeds; seed++ {
+		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
+			onSite(t, func(s *site) { newYear(s, seed).live(full) })
+		})
+	}
+}
+
+type year struct {
+	*site
+	random    *rand.Rand
+	care      backup.Care
+	model     keyModel
+	points    []modelPoint // of the last week
+	taken     []modelPoint // the good full backups
+	lastTaken string
+	lease     int64 // the last one granted
+	token     string
+	heap      int64
+}
+
+func newYear(s *site, seed uint64) *year {
+	keep, err := retention.Parse(retention.Default)
+	s.must(err)
+	return &year{
+		site: s, random: rand.New(rand.NewPCG(seed, 0)), token: "etcd-cluster",
+		care:  backup.Care{DefaultKeep: keep, VerifyEvery: yearVerifyEvery, PackEvery: 5 * time.Second},
+		model: keyModel{revision: 1, keys: map[string]modelKey{}},
+	}
+}
+
+func (y *year) live(full bool) {
+	faults := []func(){
+		y.damageSnapshot, y.damageChanges, y.fillDisk, y.restart, y.missChanges, y.restorePoint, y.restoreAsNew,
+	}
+	if full {
+		y.runWholeDay()
+	}
+	for range 12 {
+		order := y.random.Perm(len(faults) * 2)
+		for month := time.Now().UTC().Month(); time.Now().UTC().Month() == month; {
+			y.skip(time.Duration(20+y.random.IntN(60)) * time.Hour)
+			y.ordinaryDay()
+			if order[0] < len(faults) {
+				faults[order[0]]()
+				y.noteBackup()
+				y.write(3, false)
+			}
+			order = append(order[1:], order[0])
+			y.expect(y.health.Err() == nil && y.metric("prune_failed") == 0, "the day ends healthy")
+		}
+		y.stop()
+		y.checkRestores()
+		y.checkBounds()
+	}
+}
+
+func (y *year) ordinaryDay() {
+	before := y.store.requests.Load()
+	y.run(y.care)
+	y.expect(y.said("full backup prod") && !y.said("GAP"), "the day begins with a backup, and without a gap")
+	y.noteBackup()
+	y.write(8, false)
+	y.compact(y.model.revision - 2)
+	if y.random.IntN(4) == 0 {
+		pass(yearVerifyEvery)
+		y.expect(y.said("verified again") && !y.said("FAILED"), "verification passes")
+	}
+	y.within("requests of a day", y.store.requests.Load()-before, yearDayRequests)
+}
+
+// runWholeDay uses the default intervals.
+func (y *year) runWholeDay() {
+	y.run(backup.Care{DefaultKeep: y.care.DefaultKeep, VerifyEvery: day})
+	for range 4 {
+		y.write(8, false)
+		pass(6 * time.Hour)
+		y.noteBackup()
+	}
+	y.expect(len(y.taken) == 4 && y.health.Err() == nil, "a backup is taken every six hours")
+	y.t.Logf("an almost idle day takes %d requests", y.store.requests.Load())
+}
+
+// noteBackup records the newest backup if it is new. Nothing may have been written since it was taken.
+func (y *year) noteBackup() {
+	if m := y.newest(); m.ID != y.lastTaken {
+		y.lastTaken = m.ID
+		y.taken = append(y.taken, modelPoint{keyModel: y.model.clone(), at: m.Taken, backup: m.ID})
+	}
+}
+
+func (y *year) write(n int, late bool) {
+	for range n {
+		y.request()
+		pass(200 * time.Millisecond)
+		y.points = append(y.points, modelPoint{keyModel: y.model.clone(), at: time.Now(), late: late})
+		pass(200 * time.Millisecond)
+	}
+	pass(3 * time.Second)
+}
+
+// request makes at least one revision.
+func (y *year) request() {
+	ctx := y.t.Context()
+	key := fmt.Sprintf("k%02d", y.random.IntN(30))
+	attach := int64(0)
+	switch old := y.model.keys[key].lease; {
+	case old != 0:
+		_, err := y.client.Revoke(ctx, clientv3.LeaseID(old))
+		y.must(err)
+		y.model.remove(func(_ string, k modelKey) bool { return k.lease == old })
+	case y.random.IntN(20) == 0:
+		_, err := y.client.Delete(ctx, key[:2], clientv3.WithPrefix())
+		y.must(err)
+		y.model.remove(func(name string, _ modelKey) bool { return strings.HasPrefix(name, key[:2]) })
+	case y.random.IntN(4) == 0:
+		y.lease++
+		attach = y.lease
+		grant := &pb.LeaseGrantRequest{ID: attach, TTL: yearLeaseTTL + attach}
+		_, err := pb.NewLeaseClient(y.client.ActiveConnection()).LeaseGrant(ctx, grant)
+		y.must(err)
+	}
+	value := make([]byte, y.random.IntN(2000))
+	for i := range value {
+		value[i] = byte(y.random.Uint32())
+	}
+	put, err := y.client.Put(ctx, key, string(value), clientv3.WithLease(clientv3.LeaseID(attach)))
+	y.must(err)
+	y.model.put(key, value, attach)
+	y.expect(put.Header.Revision == y.model.revision, "the model has the member's revision")
+}
+
+func (y *year) compact(revision int64) {
+	_, err := y.client.Compact(y.t.Context(), revision, clientv3.WithCompactPhysical())
+	y.must(err)
+}
+
+// damageSnapshot loses no point, because the backup before it and all changes are intact.
+func (y *year) damageSnapshot() {
+	y.taken = y.taken[:len(y.taken)-1]
+	if len(y.taken) == 0 {
+		y.points = nil
+	}
+	y.damage(filepath.Join(y.dir, y.newest().File))
+}
+
+// damageChanges loses the points between the last backup and its replacement.
+func (y *year) damageChanges() {
+	segments := y.files("*.log/*")
+	y.write(2, false)
+	y.forgetAfter(y.newest().Revision)
+	y.damage(segments[len(segments)-1])
+}
+
+func (y *year) damage(file string) {
+	y.flip(file)
+	pass(2 * yearVerifyEvery)
+	y.expect(y.said("VERIFICATION FAILED") && y.newest().ID != y.lastTaken, "damage leads to a new backup")
+}
+
+func (y *year) forgetAfter(revision int64) {
+	y.points = slices.DeleteFunc(y.points, func(p modelPoint) bool { return p.revision > revision })
+}
+
+func (y *year) fillDisk() {
+	y.diskBytes.Store(1)
+	y.write(8, true)
+	pass(yearVerifyEvery)
+	y.expect(y.health.Err() != nil && y.upkeep().Space != "", "a full disk is reported")
+	y.diskBytes.Store(0)
+	pass(3 * yearVerifyEvery)
+	y.expect(y.upkeep().Space == "" && y.newest().ID == y.lastTaken, "it passes, and does not count as damage")
+}
+
+// restart also leaves what a kill during a backup would.
+func (y *year) restart() {
+	y.stopRun()
+	part := filepath.Join(y.dir, manifest.NewName("prod")+".db.part")
+	y.must(os.WriteFile(part, []byte("half a snapshot"), 0o600))
+	y.write(5, true)
+	y.run(y.care)
+	y.expect(!y.said("GAP") && !y.said("full backup"), "the run resumes")
+}
+
+func (y *year) missChanges() {
+	y.stopRun()
+	archived := y.model.revision
+	y.write(5, true)
+	y.forgetAfter(archived)
+	y.compact(y.model.revision - 1)
+	y.run(y.care)
+	y.expect(y.said("GAP: changes are missing"), "the gap is reported")
+}
+
+// restorePoint goes back a few writes, with the jump of `cluster restore`.
+func (y *year) restorePoint() {
+	p := y.points[len(y.points)-1-y.random.IntN(8)]
+	y.restoreTo(p.keyModel, y.model.revision-p.revision+backup.KubernetesBump-1)
+	y.expect(!y.said("GAP"), "no change is missing")
+}
+
+// restoreAsNew changes the cluster ID.
+func (y *year) restoreAsNew() {
+	y.token += "+"
+	y.restoreTo(y.model, backup.KubernetesBump)
+}
+
+func (y *year) restoreTo(state keyModel, bump int64) {
+	y.stopRun()
+	y.restoreMember(backup.Point{Revision: state.revision}, y.token, bump)
+	y.model = state.clone()
+	y.model.revision += bump
+	y.run(y.care)
+}
+
+func (y *year) checkRestores() {
+	y.points = slices.DeleteFunc(y.points, func(p modelPoint) bool { return time.Since(p.at) > 7*day })
+	y.checkRestore(backup.RewindOptions{}, y.model)
+	picks := []modelPoint{y.points[0]}
+	for range 6 {
+		picks = append(picks, y.points[y.random.IntN(len(y.points))])
+	}
+	for _, p := range picks {
+		to := backup.Point{Revision: p.revision}
+		if !p.late && y.random.IntN(2) == 0 && p.revision != y.model.revision {
+			to = backup.Point{Time: p.at}
+		}
+		y.checkRestore(backup.RewindOptions{To: to}, p.keyModel)
+	}
+	for _, p := range keptByDefault(y.taken) {
+		y.expect(len(y.files(p.backup+".*")) >= 2, "the policy keeps "+p.backup)
+		if y.random.IntN(4) == 0 {
+			y.checkRestore(backup.RewindOptions{Backup: p.backup}, p.keyModel)
+		}
+	}
+}
+
+func (y *year) checkRestore(o backup.RewindOptions, want keyModel) {
+	what := fmt.Sprintf("the restore of %s %s", o.To, o.Backup)
+	o.Archive = y.url
+	o.File = filepath.Join(y.t.TempDir(), "restored.db")
+	before := y.store.requests.Load()
+	at, err := backup.Rewind(y.t.Context(), o)
+	y.expect(err == nil, fmt.Sprintf("%s works: %v", what, err))
+	y.within("requests of "+what, y.store.requests.Load()-before, yearRequests)
+	info, err := os.Stat(o.File)
+	y.must(err)
+	y.within("bytes of "+what, info.Size(), yearStoreBytes)
+	y.expect(at.Revision == want.revision && maps.Equal(y.readKeys(o.File), want.keys), what+" equals the model")
+}
+
+// readKeys returns the keys of a snapshot, and checks their leases.
+func (y *year) readKeys(file string) map[string]modelKey {
+	b, err := backend.Open(backend.Options{Path: file, NoSync: true})
+	y.must(err)
+	defer b.Close()
+	keys := map[string]modelKey{}
+	y.must(b.Scan("key", nil, nil, func(_, record []byte) bool {
+		var kv mvccpb.KeyValue
+		y.must(proto.Unmarshal(record, &kv))
+		keys[string(kv.Key)] = modelOf(&kv)
+		if kv.Version == 0 { // a deletion, or the record of a revision jump
+			delete(keys, string(kv.Key))
+		}
+		return true
+	}))
+	leases, err := lease.Open(b, lease.Options{})
+	y.must(err)
+	for name, k := range keys {
+		l, exists := leases.Get(k.lease)
+		y.expect(k.lease == 0 || exists, name+" has its lease")
+		if k.lease != 0 && y.model.keys[name].lease == k.lease { // Run cannot ask for one that was soon revoked
+			y.expect(l.TTL == yearLeaseTTL+k.lease, name+" has its TTL")
+		}
+	}
+	return keys
+}
+
+func (y *year) checkBounds() {
+	before := y.store.requests.Load()
+	_, err := backup.Latest(y.t.Context(), y.url, "prod")
+	y.must(err)
+	y.upkeep()
+	y.within("requests of top", y.store.requests.Load()-before, yearRequests)
+	y.within("full backups", int64(len(y.backups())), yearBackups)
+	y.within("bytes in the archive", y.usedBytes(), yearArchiveBytes)
+	y.within("leftovers", int64(len(y.files(".*"))+len(y.files("*.db.*"))), 0)
+	oldest, _ := manifest.ParseName(filepath.Base(y.files("*.log")[0]))
+	y.within("days of changes", int64(time.Since(oldest.Time)/day), 21)
+
+	pass(time.Minute)
+	runtime.GC()
+	runtime.GC() // which empties the pools
+	var memory runtime.MemStats
+	runtime.ReadMemStats(&memory)
+	if y.heap == 0 {
+		y.heap = int64(memory.HeapAlloc)
+	}
+	y.within("growth of the heap", int64(memory.HeapAlloc)-y.heap, yearHeapBytes)
+	y.t.Logf("%s: %d backups, %d KiB, heap %d KiB", time.Now().UTC().Format(time.DateOnly), len(y.backups()),
+		y.usedBytes()>>10, memory.HeapAlloc>>10)
+}
+
+func (y *year) within(what string, got, limit int64) {
+	y.t.Helper()
+	if got > limit {
+		y.t.Errorf("%s: %s: %d, above %d", time.Now().UTC().Format(time.DateOnly), what, got, limit)
+	}
+}
