@@ -123,7 +123,7 @@ const (
 )
 
 // Take makes one full backup, verifies it and returns its manifest. A snapshot that fails
-// verification is kept beside the backups and named in the error.
+// verification is kept and named in the error, until a week has passed or the next one fails.
 func Take(ctx context.Context, o Options) (Manifest, error) { return backup.Take(ctx, o) }
 
 // Run takes full backups and archives every change between them, until ctx ends. It resumes
