@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/backup/status"
 	"theseus/internal/ops/remote"
 )
 
@@ -20,10 +21,18 @@ type Backup struct {
 	Err     string        `json:"err,omitempty"`    // why none is known
 	Stale   bool          `json:"stale,omitempty"`  // the full backup was taken without a quorum
 	None    bool          `json:"none,omitempty"`   // the archive was read, and has no backup
+	Keep    string        `json:"keep,omitempty"`   // the retention policy of the continuous backup
 }
 
-// Text is the age of the backup at a time, for display.
+// Text is the age of the backup at a time, and its retention policy, for display.
 func (b Backup) Text(now time.Time) string {
+	if b.Keep != "" {
+		return b.age(now) + "; keeping " + Plain(b.Keep)
+	}
+	return b.age(now)
+}
+
+func (b Backup) age(now time.Time) string {
 	switch {
 	case b.None:
 		return "none in the archive"
@@ -50,6 +59,9 @@ type archiveState struct {
 	read   time.Time
 	latest backup.Freshness
 	err    error
+
+	upkeep    status.Upkeep
+	upkeepErr error
 }
 
 // readArchive returns the last reading if it is recent, or reads the archive.
@@ -62,6 +74,12 @@ func (e *Eye) readArchive(ctx context.Context) *archiveState {
 		a.latest, err = latestBackup(ctx, a.Archive)
 		return err
 	})
+	if a.latest.Cluster != "" { // the archive responds
+		a.upkeepErr = remote.Bounded(ctx, archiveLimit, func(ctx context.Context) (err error) {
+			a.upkeep, err = backup.ReadUpkeep(ctx, a.URL, a.latest.Cluster)
+			return err
+		})
+	}
 	if ctx.Err() == nil {
 		e.archive = a
 	}
@@ -87,6 +105,8 @@ func latestBackup(ctx context.Context, a Archive) (backup.Freshness, error) {
 // judge sets c.Backup, and adds a problem if the backups are missing or old.
 func (a *archiveState) judge(c *Cluster, clusterID uint64) {
 	b := &Backup{ID: a.latest.Backup, Full: a.latest.Full, Changes: a.latest.Changes, Stale: a.latest.Stale}
+	b.Keep = a.upkeep.Keep
+	c.Problems = append(c.Problems, a.upkeepProblems()...)
 	c.Backup = b
 	p := Problem{Kind: BackupProblem, Who: theCluster, Next: "take one with theseus backup take, and keep theseus backup run running"}
 	if a.err == nil {

@@ -158,7 +158,7 @@ var rooms = []room{
 	{name: "upgrade/review", imports: []string{"upgrade/review/internal/input", "upgrade/review/internal/launch", "upgrade/review/internal/rules", "upgrade/review/internal/formats", "internal", tools}, pure: true},
 	{name: "upgrade/plan", imports: []string{"internal/samedata", "internal/ops/lists", "internal/ops/safety", "internal/ops/survey", "internal/facts", "internal/ops/quorum", "internal/cli/bytesize", "upgrade/review", "version", "internal/ops/finding", "internal/rules", "internal/parse", "internal/setting"}, pure: true},
 	{name: "upgrade/host", imports: []string{"internal", tools}, spawns: true},
-	{name: "glance", imports: []string{"version", "internal", tools}, spawns: true},
+	{name: "glance", imports: []string{"archive", "version", "internal", tools}, spawns: true},
 	{name: "internal/ops/inventory", imports: []string{"archive", "internal", tools}},
 	{name: "internal/ops/journal", imports: []string{"internal", tools}},
 	{name: "internal/ops/runner", imports: []string{ops, "internal/advice"}},

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/backup/authwatch"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/retention"
+	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/backup/status"
 	"theseus/internal/wait"
 	"theseus/segment"
@@ -73,6 +74,19 @@ func (r *runner) newMonitor(s archive.Store) *status.Monitor {
 		Verifies: r.o.Care.VerifyEvery > 0, Tell: r.once, Damaged: r.replace,
 		BackupBytes: func() int64 { return cmp.Or(r.auth.Full.Load(), &authwatch.Base{}).Size },
 	})
+}
+
+// ReadUpkeep returns what needs attention in the archive of a cluster.
+func ReadUpkeep(ctx context.Context, url, cluster string) (status.Upkeep, error) {
+	s, err := openArchive(url)
+	if err != nil {
+		return status.Upkeep{}, err
+	}
+	u, err := status.ReadUpkeep(ctx, s, cluster)
+	if usable, err := scratch.Usable(localDir(url)); err == nil && usable <= 0 { // a run may be unable to report it
+		u.Space = "its disk has no room left for it"
+	}
+	return u, err
 }
 
 // localDir returns the directory of an archive, encrypted or not, or "" for a bucket.

@@ -54,7 +54,7 @@ func (t *taking) unproven(part string, why error) error {
 	_ = leftovers.TrimUnverified(dir, t.o.Cluster, 0) // a run reports it when it sweeps
 	to := filepath.Join(dir, t.m.ID+leftovers.UnverifiedSuffix)
 	if err := t.rename(part, to); err != nil {
-		to = part
+		return fmt.Errorf("%w; no backup was created", why)
 	}
 	return fmt.Errorf("%w; no backup was created; the snapshot is kept as %s", why, to)
 }

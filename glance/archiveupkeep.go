@@ -1,0 +1,49 @@
+package glance
+
+import (
+	"maps"
+	"slices"
+
+	"theseus/archive"
+	"theseus/internal/advice"
+	"theseus/internal/cli/plural"
+	"theseus/internal/ops/lists"
+	"theseus/internal/ops/remote"
+)
+
+// upkeepProblems warns of damage, and of what the continuous backup has reported.
+func (a *archiveState) upkeepProblems() (all []Problem) {
+	warn := func(text, why string, next advice.Next) {
+		if why != "" {
+			all = append(all, Problem{
+				Kind: BackupProblem, Who: theCluster, Text: text, Why: why, Warning: true,
+				Advice: next, Next: next.String(),
+			})
+		}
+	}
+	u := a.upkeep
+	verify := a.command("verify", "--all")
+	failed := slices.Sorted(maps.Keys(u.Failed))
+	if ids := lists.Filter(failed, u.Failed.Unusable); len(ids) > 0 {
+		warn("the archive has "+plural.Count(len(ids), "damaged backup"), ids[len(ids)-1]+" failed verification",
+			advice.Orf("once there is a newer backup, run %s; or put back a copy and run %s",
+				a.command("prune", "--damaged"), verify))
+	}
+	if ids := slices.DeleteFunc(failed, u.Failed.Unusable); len(ids) > 0 {
+		warn("the archive has damaged changes", "those after "+ids[len(ids)-1]+" failed verification",
+			advice.Stepsf("find the file with %s, and put back a copy or let it expire", verify))
+	}
+	retries := advice.Action("fix that; the backup retries every ten minutes")
+	warn("the archive could not be verified", u.Verify, retries)
+	warn("pruning the archive fails", u.Prune, retries)
+	warn("the archive will soon be full", u.Space, advice.Action("enlarge its disk, or keep less with --keep"))
+	if a.upkeepErr != nil && a.err == nil {
+		warn("the archive's status cannot be read", remote.OneLine(a.upkeepErr),
+			advice.Action("check the credentials for the archive; if the status is damaged, restart the backup"))
+	}
+	return all
+}
+
+func (a *archiveState) command(verb, flag string) advice.Next {
+	return advice.Command("backup", verb, flag, "--archive", archive.Place(a.URL), "--cluster", a.latest.Cluster)
+}

@@ -1,0 +1,31 @@
+package glance
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"theseus/internal/ops/backup/damage"
+	"theseus/internal/ops/backup/status"
+	"theseus/internal/ops/lists"
+)
+
+func TestArchiveUpkeepIsShown(t *testing.T) {
+	c := Cluster{Taken: time.Now()}
+	var a archiveState
+	a.latest.Full = c.Taken
+	a.upkeep.Report = status.Report{Keep: "daily=1", Prune: "denied", Space: "1 MiB left"}
+	a.upkeep.Failed = damage.Set{"a": {Part: damage.Snapshot}, "b": {Part: damage.Changes}}
+	a.judge(&c, 0)
+	want := []string{
+		"the archive has 1 damaged backup", "the archive has damaged changes",
+		"pruning the archive fails", "the archive will soon be full",
+	}
+	if got := lists.Map(c.Problems, func(p Problem) string { return p.Text }); !slices.Equal(got, want) {
+		t.Errorf("problems: %q", got)
+	}
+	if text := c.Backup.Text(c.Taken); !strings.HasSuffix(text, "; keeping daily=1") {
+		t.Errorf("the policy is missing from %q", text)
+	}
+}
