@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -98,6 +99,8 @@ func onSite(t *testing.T, test func(*site)) {
 		}
 	}
 	startCodec(t)
+	emptyPools()
+	defer emptyPools()
 	synctest.Test(t, func(t *testing.T) {
 		s := &site{t: t, dataDir: t.TempDir(), dir: t.TempDir(), stopRun: func() {}}
 		s.url = "dir:" + s.dir
@@ -110,6 +113,12 @@ func onSite(t *testing.T, test func(*site)) {
 		defer s.stop()
 		test(s)
 	})
+}
+
+// emptyPools drops the server's pooled channels, which belong to the virtual clock that they were made under.
+func emptyPools() {
+	runtime.GC()
+	runtime.GC()
 }
 
 // startCodec makes the shared channels of the compression, which must not belong to one virtual clock.

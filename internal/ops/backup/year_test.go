@@ -343,8 +343,7 @@ func (y *year) checkBounds() {
 	y.within("days of changes", int64(time.Since(oldest.Time)/day), 21)
 
 	pass(time.Minute)
-	runtime.GC()
-	runtime.GC() // which empties the pools
+	emptyPools()
 	var memory runtime.MemStats
 	runtime.ReadMemStats(&memory)
 	if y.heap == 0 {
