@@ -101,6 +101,7 @@ func TestV2(t *testing.T) {
 			commandSays(t, 1, "verify --archive "+dir+" --id "+first[0].ID, "the v2 keys are damaged")
 			commandSays(t, 1, restore+" --data-dir "+filepath.Join(t.TempDir(), "d"), "--no-v2")
 			commandSays(t, 0, restore+" --no-v2 --data-dir "+filepath.Join(t.TempDir(), "d"))
+			commandSays(t, 0, "prune --damaged --archive "+dir)
 			commandSays(t, 0, "prune --keep monthly=1 --archive "+dir)
 			if left := names(t, dir); len(left) != 3 {
 				t.Errorf("after prune: %v", left)

@@ -35,7 +35,7 @@ const (
 	yearBackups      = 26        // the policy's 17, and the bases on both sides of gaps and damage
 	yearArchiveBytes = 6 << 20   // without pruning, the full backups alone pass this
 	yearStoreBytes   = 512 << 10 // of a restored store
-	yearHeapBytes    = 16 << 20  // of growth since the first month
+	yearHeapBytes    = 4 << 20   // of growth since the first month
 )
 
 const (
@@ -44,14 +44,14 @@ const (
 )
 
 // TestYear backs up a member for a year on a virtual clock. A running second costs real time, so member and Run are
-// up for under a minute a day; THESEUS_FULL adds a whole day's run to each seed. The seed decides the writes, the
-// faults and the restored points, but not the order of goroutines or which backups Run verifies.
+// up for about a minute every few days; with THESEUS_FULL every day, and once for a whole day. The seed decides the
+// writes, the faults and the restored points, but not the order of goroutines or which backups Run verifies.
 func TestYear(t *testing.T) {
 	short.SkipSlow(t)
 	full := os.Getenv("THESEUS_FULL") != ""
 	seeds := uint64(1)
 	if full {
-		seeds = 5
+		seeds = 4
 	}
 	for seed := *yearSeed; seed < *yearSeed+seeds; seed++ {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
@@ -87,13 +87,15 @@ func (y *year) live(full bool) {
 	faults := []func(){
 		y.damageSnapshot, y.damageChanges, y.fillDisk, y.restart, y.missChanges, y.restorePoint, y.restoreAsNew,
 	}
+	spread := 110 // of the hours between two days on which they run
 	if full {
+		spread = 10
 		y.runWholeDay()
 	}
 	for range 12 {
 		order := y.random.Perm(len(faults) * 2)
 		for month := time.Now().UTC().Month(); time.Now().UTC().Month() == month; {
-			y.skip(time.Duration(20+y.random.IntN(60)) * time.Hour)
+			y.skip(time.Duration(20+y.random.IntN(spread)) * time.Hour)
 			y.ordinaryDay()
 			if order[0] < len(faults) {
 				faults[order[0]]()
@@ -340,7 +342,7 @@ func (y *year) checkBounds() {
 	y.within("bytes in the archive", y.usedBytes(), yearArchiveBytes)
 	y.within("leftovers", int64(len(y.files(".*"))+len(y.files("*.db.*"))), 0)
 	oldest, _ := manifest.ParseName(filepath.Base(y.files("*.log")[0]))
-	y.within("days of changes", int64(time.Since(oldest.Time)/day), 21)
+	y.within("days of changes", int64(time.Since(oldest.Time)/day), 30)
 
 	pass(time.Minute)
 	emptyPools()
