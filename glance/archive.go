@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/status"
@@ -108,7 +109,7 @@ func (a *archiveState) judge(c *Cluster, clusterID uint64) {
 	b.Keep = a.upkeep.Keep
 	c.Problems = append(c.Problems, a.upkeepProblems()...)
 	c.Backup = b
-	p := Problem{Kind: BackupProblem, Who: theCluster, Next: "take one with theseus backup take, and keep theseus backup run running"}
+	p := Problem{Kind: BackupProblem, Who: theCluster}
 	if a.err == nil {
 		b.Age = max(0, min(c.Taken.Sub(b.Full), c.Taken.Sub(b.Changes)))
 	} else {
@@ -133,9 +134,12 @@ func (a *archiveState) judge(c *Cluster, clusterID uint64) {
 	case a.latest.Stale && !b.Changes.After(b.Full):
 		p.Text, p.Why, p.Warning = "the last backup is possibly stale", "it was taken without a quorum", true
 	case !b.Changes.IsZero() && behind > changesBehind:
-		p.Text, p.Next, p.Warning = "no changes were archived for "+span(behind), "check that theseus backup run is running, and read its log", true
+		p.Text, p.Next, p.Warning = "no changes were archived for "+span(behind), "check that the continuous backup is running, and read its log", true
 	default:
 		return
+	}
+	if p.Next == "" {
+		p.Advice = advice.Stepsf("take one with %s, and keep a continuous backup running", a.command("take"))
 	}
 	p.Warning = p.Warning || a.Advisory
 	c.Problems = append(c.Problems, p)

@@ -1,6 +1,7 @@
 package glance
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -15,10 +16,8 @@ import (
 func (a *archiveState) upkeepProblems() (all []Problem) {
 	warn := func(text, why string, next advice.Next) {
 		if why != "" {
-			all = append(all, Problem{
-				Kind: BackupProblem, Who: theCluster, Text: text, Why: why, Warning: true,
-				Advice: next, Next: next.String(),
-			})
+			p := Problem{Kind: BackupProblem, Who: theCluster, Text: text, Why: why, Warning: true, Advice: next}
+			all = append(all, p)
 		}
 	}
 	u := a.upkeep
@@ -44,6 +43,7 @@ func (a *archiveState) upkeepProblems() (all []Problem) {
 	return all
 }
 
-func (a *archiveState) command(verb, flag string) advice.Next {
-	return advice.Command("backup", verb, flag, "--archive", archive.Place(a.URL), "--cluster", a.latest.Cluster)
+func (a *archiveState) command(words ...string) advice.Next {
+	cluster := cmp.Or(a.latest.Cluster, a.Cluster, "NAME")
+	return advice.Command("backup").With(words...).With("--archive", archive.Place(a.URL), "--cluster", cluster)
 }
