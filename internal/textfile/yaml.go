@@ -144,6 +144,10 @@ func setScalar(to reflect.Value, text string) bool {
 		b, ok := Bool(text)
 		to.SetBool(b)
 		return ok
+	case to.CanUint():
+		n, err := strconv.ParseUint(text, 10, to.Type().Bits())
+		to.SetUint(n)
+		return err == nil
 	case to.CanInt():
 		n, err := strconv.ParseInt(text, 10, to.Type().Bits())
 		to.SetInt(n)
