@@ -15,6 +15,7 @@ import (
 	"theseus/backend"
 	"theseus/birth"
 	"theseus/internal/hexid"
+	"theseus/internal/removal"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/snap"
@@ -248,7 +249,8 @@ func (o *Opener) restore(x *Opened) (err error) {
 		return err
 	}
 	if x.Machine.Members().Removed(x.Self) {
-		return fmt.Errorf("%w: it can no longer use the data directory %s; to bring it back as a new member, run %s", ErrRemoved, o.DataDir, birth.ReplaceCommand(o.Name))
+		return fmt.Errorf("%w: it can no longer use the data directory %s; %s",
+			ErrRemoved, o.DataDir, removal.Advice(o.Name))
 	}
 	return nil
 }

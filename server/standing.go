@@ -8,6 +8,7 @@ import (
 
 	"theseus/birth"
 	"theseus/internal/hexid"
+	"theseus/internal/removal"
 	"theseus/internal/standing"
 	"theseus/internal/timeline"
 )
@@ -51,7 +52,7 @@ func (s *Server) publish(ctx context.Context) {
 // removedBy stops this member, which a peer reports as removed.
 func (s *core) removedBy(peer uint64) {
 	s.log.Error("the member has been permanently removed from the cluster", hexid.Field("local-member-id", s.id), hexid.Field("remote-peer-id", peer),
-		zap.String("next", "to bring it back as a new member, run "+birth.ReplaceCommand(s.o.Name)),
+		zap.Stringer("next", removal.Advice(s.o.Name)),
 		zap.String("note", "if the peer was started with --force-new-cluster, it may lack writes that this member has; "+
 			"to keep those instead, restore all members from a copy of "+s.o.DBPath()))
 	s.end(ErrRemoved)

@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
-	"theseus/birth"
 	"theseus/config"
 	"theseus/embed"
 	"theseus/internal/cli/command"
@@ -44,11 +43,10 @@ func serve(name string, args []string) int {
 		}
 		return servePod(p)
 	}
-	err = runMember(cfg, stopSignals(), managed.Hooks{}, nil)
-	if _, stopped := errors.AsType[removedError](err); stopped {
-		fmt.Fprintln(os.Stderr, "theseus: the member has been permanently removed from the cluster "+
-			"and cannot reuse its data directory; to rejoin, run "+birth.ReplaceCommand(cfg.Name))
-		return 0
+	signals := stopSignals()
+	err = runMember(cfg, signals, managed.Hooks{}, nil)
+	if errors.Is(err, server.ErrRemoved) {
+		return endRemoved(cfg, err, signals)
 	}
 	if err != nil {
 		return refuse(err)

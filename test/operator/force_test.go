@@ -165,7 +165,7 @@ func wantRemoved(t *testing.T, m *cluster.Member) {
 	if <-served {
 		t.Error("a removed member served a read")
 	}
-	if !strings.Contains(m.LogTail(50), "theseus cluster replace "+m.Name) {
+	if !strings.Contains(m.LogTail(50), "theseus cluster add "+m.Name) {
 		t.Errorf("the log does not name the next step: %s", m.LogTail(50))
 	}
 }

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"theseus/config"
+	"theseus/internal/removal"
+	"theseus/server"
+)
+
+func TestRemovedMemberIsNoFailureForSystemd(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "n")
+	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if err := conn.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("NOTIFY_SOCKET", socket)
+	for _, cause := range []error{removedError{}, server.ErrRemoved} { // from a peer, and from its own data
+		code := endRemoved(&config.Config{Name: "m3", DataDir: t.TempDir()}, cause, nil)
+		state := make([]byte, 64)
+		if _, err := conn.Read(state); err != nil || code != 0 || !strings.HasPrefix(string(state), "READY=1\n") {
+			t.Errorf("%T: exit code %d after %q, %v", cause, code, state, err)
+		}
+	}
+}
+
+func TestRemovedMemberWaitsInARestartLoop(t *testing.T) {
+	t.Setenv("NOTIFY_SOCKET", "")
+	t.Setenv("INVOCATION_ID", "")
+	cfg := &config.Config{Name: "m3", DataDir: t.TempDir()}
+	if err := os.Mkdir(filepath.Join(cfg.DataDir, "member"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	signals := make(chan os.Signal, 1)
+	signals <- syscall.SIGTERM
+	for start, want := range []int{1, 1, 0} {
+		code := endRemoved(cfg, server.ErrRemoved, signals)
+		if waited := len(signals) == 0; code != want || waited != (start == 2) {
+			t.Errorf("start %d: exit code %d; waited for a signal: %t", start+1, code, waited)
+		}
+	}
+	if removal.Looping(cfg.DataDir, time.Now().Add(time.Hour)) {
+		t.Error("a start an hour later counts as a loop")
+	}
+}
