@@ -169,6 +169,7 @@ var rooms = []room{
 	{name: "internal/ops/salvage/archived", imports: []string{"archive", "internal", tools}},
 	{name: "internal/ops/salvage", imports: []string{"birth", "machine", "member", "backend", "wal", "snap", "version", "api", "internal", tools}},
 	{name: "internal/ops/cluster/recovery", imports: []string{"archive", "member", "version", "internal", tools}, spawns: true},
+	{name: "internal/ops/leftover", imports: []string{"internal", tools}, spawns: true},
 	{name: "internal/ops/cluster", imports: []string{"wal", "version", "internal", tools}},
 	{name: "explain", imports: []string{"glance", "internal", tools}, spawns: true},
 	{name: "upgrade", imports: []string{"glance", "upgrade/review", "upgrade/plan", "upgrade/host", "backup", "offline", "backend", "load", "version", "api", "internal", tools}, spawns: true},

@@ -44,6 +44,10 @@ func TestApplicationOutlastsARotation(t *testing.T) {
 		t.Error("the second run has kept the member's key")
 	}
 
+	leaked := hosttest.MustCommand(t, "cat", store.PasswordFile("app"))
+	c.Expect(0, "keeps its certificate", "tls", "issue", "app", "--new-password", "--yes")
+	expectCtl(t, c, "authentication failed", "get", "/app/k", "--user", "app:"+leaked)
+
 	c.Expect(3, "describes cluster test", "destroy", "prod", "--yes")
 	c.MustRun("destroy", "test", "--yes")
 	kept, _ := filepath.Glob(filepath.Join(c.Dir, "data-test/m1/destroy-*/data/member/snap/db"))

@@ -18,6 +18,7 @@ import (
 // list, so the commands must keep those files current.
 type backupService struct {
 	host      *Host // nil unless it is installed
+	files     []backupservice.File
 	endpoints []string
 	cas       []*x509.Certificate
 	cert      *x509.Certificate
@@ -59,6 +60,16 @@ func (x serviceHost) Install(ctx context.Context, s backupservice.Service) error
 	return x.act(ctx, "install-backup", func() error { return x.configure(s.Files) })
 }
 
+func (x serviceHost) Read(ctx context.Context) (files []backupservice.File, err error) {
+	err = x.read(ctx, "read-backup", func() error {
+		if x.h.w.service.host == x.h {
+			files = x.h.w.service.files
+		}
+		return nil
+	})
+	return files, err
+}
+
 func (x serviceHost) Update(ctx context.Context, files []backupservice.File) error {
 	return x.act(ctx, "update-backup", func() error {
 		if x.h.w.service.host != x.h {
@@ -72,7 +83,7 @@ func (x serviceHost) configure(files []backupservice.File) error {
 	if x.h.Free == 0 {
 		return syscall.ENOSPC
 	}
-	b := backupService{host: x.h}
+	b := backupService{host: x.h, files: files}
 	for _, f := range files {
 		switch f.Name {
 		case backupservice.CAFile:

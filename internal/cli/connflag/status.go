@@ -13,6 +13,8 @@ import (
 type Status struct {
 	*Flags
 	archive reach.Archive
+	// Cluster is what the flags have selected. [Status.Reach] sets it.
+	Cluster Cluster
 }
 
 // AddStatus gives cmd the connection flags and those of the archive. Call [Status.Reach] after
@@ -35,6 +37,7 @@ func (s *Status) Reach() (reach.Reach, error) {
 	if err != nil {
 		return reach.Reach{}, err
 	}
+	s.Cluster = c
 	a := s.archive
 	if inv := c.Inventory; inv != nil && inv.Backup.Archive != "" && !s.cmd.Flags().Changed("archive") {
 		a.URL, a.Cluster, a.Advisory = inv.Backup.Archive, cmp.Or(a.Cluster, inv.Cluster), a.MaxAge == 0

@@ -54,7 +54,7 @@ Run 'theseus cluster COMMAND --help' for details.`,
 	}
 	tls := &cobra.Command{Use: "tls", Short: "turn on TLS, issue or renew certificates, or replace the CAs"}
 	for _, c := range commands {
-		c.Finally = backupservice.Update
+		c.Hooks = hooks
 		if strings.HasPrefix(c.Name, "tls ") {
 			tls.AddCommand(c.Cobra())
 		} else {

@@ -32,17 +32,17 @@ type Keeper interface {
 // keepRoom is the free space that a copy needs, in bytes. Its disk may be the member's data disk.
 const keepRoom = 512 << 20
 
-// keptDirs returns the directories for the copies of the member's binary, the best first. They are beside the
+// KeptDirs returns the directories for the copies of the member's binary, the best first. They are beside the
 // member's state files, unless those are in memory or among the host's configuration.
-func (s *Host) keptDirs() []string {
-	own := cmp.Or(s.Spec.PIDFile, s.Spec.Service, s.Spec.Unit)
+func KeptDirs(spec Spec) []string {
+	own := cmp.Or(spec.PIDFile, spec.Service, spec.Unit)
 	within := func(dir string) bool { return strings.HasPrefix(own, dir) }
 	switch {
 	case !path.IsAbs(own), slices.ContainsFunc([]string{"/run/", "/var/run/", "/dev/", "/etc/"}, within):
 		dir := "/theseus-upgrade/kept-" + strings.NewReplacer("/", "_", "@", "_").Replace(own)
 		// SELinux starts no service from /var/lib, which releases up to 0.5.0 used. But /opt may be read-only.
 		return []string{"/opt" + dir, "/var/lib" + dir}
-	case s.Spec.PIDFile != "":
+	case spec.PIDFile != "":
 		return []string{own + KeptSuffix}
 	}
 	return []string{path.Join(own, "program"+KeptSuffix)}
@@ -66,7 +66,7 @@ func (s *Host) Keep(ctx context.Context, st State, label string) (Program, error
 		}
 	}
 	var failures []error
-	for _, dir := range s.keptDirs() {
+	for _, dir := range KeptDirs(s.Spec) {
 		// Theseus behaves according to the name that it is started under.
 		kept := Program{Binary: path.Join(dir, label, path.Base(name))}
 		err := s.keepAs(ctx, from, kept, pid)
@@ -113,7 +113,7 @@ func (s *Host) DiscardKept(ctx context.Context, except ...Program) error {
 	done; rmdir -- "$d"/* "$d" 2>/dev/null
 	case $d in /opt/theseus-upgrade/*) rmdir /opt/theseus-upgrade 2>/dev/null ;; esac; true`
 	used := lists.Map(except, func(p Program) string { return p.Binary })
-	for _, dir := range s.keptDirs() {
+	for _, dir := range KeptDirs(s.Spec) {
 		if _, err := s.Script(ctx, script, append([]string{dir}, used...)...); err != nil {
 			return err
 		}

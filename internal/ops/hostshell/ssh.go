@@ -31,13 +31,10 @@ const (
 func DialSSH(ctx context.Context, spec Login) (*ssh.Client, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, sshLogin, fmt.Errorf("no response within %v", sshLogin))
 	defer cancel()
-	user, addr, err := parseLogin(spec.SSH)
+	to, err := targetOf(spec)
 	if err != nil {
 		return nil, err
 	}
-	to := target{Login: spec, user: user}
-	to.host, to.port, _ = net.SplitHostPort(addr)
-	to.hasUser, to.hasPort = strings.Contains(spec.SSH, "@"), strings.HasSuffix(spec.SSH, addr)
 	settings, err := askOpenSSH(ctx, to, configArgs())
 	switch {
 	case errors.Is(err, errNoOpenSSH):
@@ -53,6 +50,15 @@ type target struct {
 	Login
 	user, host, port string
 	hasUser, hasPort bool // false if user or port is a default, which ssh_config may replace
+}
+
+func targetOf(spec Login) (target, error) {
+	user, addr, err := parseLogin(spec.SSH)
+	to := target{Login: spec, user: user}
+	to.host, to.port, _ = net.SplitHostPort(addr)
+	to.hasUser = strings.Contains(spec.SSH, "@")
+	to.hasPort = strings.HasSuffix(spec.SSH, addr)
+	return to, err
 }
 
 // parseLogin reads [user@]host[:port]; an IPv6 address with a port has brackets.

@@ -145,7 +145,10 @@ func (inv *Inventory) validateForwards() error {
 		if !m.Forward {
 			continue
 		}
-		err := m.Host.Validate()
+		var err error
+		if m.Host.Kind != "" || m.Host.SSH != "" { // a forwardTo that is dialed from here needs no host
+			err = m.Host.Validate()
+		}
 		if executor.Kind(m.Host.Kind) == executor.KindStatefulSet {
 			err = cmp.Or(err, kube.CheckPod(executor.Spec(m.Host)))
 		} else if m.Host.SSH == "" && m.ForwardTo == "" {

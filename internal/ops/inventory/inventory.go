@@ -390,3 +390,10 @@ func CloseHosts(hosts map[string]executor.Executor) {
 func Names(inv *Inventory) []string {
 	return lists.Map(inv.Members, func(m Member) string { return m.Name })
 }
+
+// Only returns a copy of inv whose only member is m, which inv need not list.
+func Only(inv *Inventory, m Member) *Inventory {
+	one := *inv
+	one.Members = []Member{m}
+	return &one
+}

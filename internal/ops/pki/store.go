@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"theseus/internal/textfile"
@@ -160,15 +161,38 @@ func (s Store) RetireMember(name string) error {
 // the new CA, but members' still come from the old one, which is all that some clients trust.
 func (s Store) ServerKeyFile() string { return filepath.Join(s.Dir, "previous-client-ca.key") }
 
+// PreviousClientCA returns the CA of [Store.ServerKeyFile]. Outside a rotation, the error is [fs.ErrNotExist].
+// Release 0.4.0 leaves the key behind when it finishes one.
+func (s Store) PreviousClientCA() (*CA, error) {
+	ca, err := LoadCA(s.FS, s.CAFile(Client), s.ServerKeyFile())
+	if errors.Is(err, ErrOtherCA) {
+		return nil, fmt.Errorf("the CA of %s has been dropped: %w", s.ServerKeyFile(), fs.ErrNotExist)
+	}
+	return ca, err
+}
+
+// EarlierCAFiles returns the versions of [Store.CAFile] that were set aside, as far as they can be listed.
+func (s Store) EarlierCAFiles(side Side) (files []string) {
+	entries, _ := s.FS.ReadDir(s.Dir)
+	for _, entry := range entries {
+		if file := filepath.Join(s.Dir, entry.Name()); strings.HasPrefix(file, s.CAFile(side)+asideMark) {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
 func (s Store) serverCA() (*CA, error) {
-	if ca, err := LoadCA(s.FS, s.CAFile(Client), s.ServerKeyFile()); !errors.Is(err, fs.ErrNotExist) {
+	if ca, err := s.PreviousClientCA(); !errors.Is(err, fs.ErrNotExist) {
 		return ca, err
 	}
 	return s.CA(Client)
 }
 
+const asideMark = ".old-"
+
 func asideName(file string) string {
-	return file + ".old-" + time.Now().UTC().Format("20060102T150405.000000Z")
+	return file + asideMark + time.Now().UTC().Format("20060102T150405.000000Z")
 }
 
 // ClientFiles are the paths of a client's files in the store.
@@ -241,7 +265,7 @@ func (s Store) identity(ca *CA, base string, template *x509.Certificate) (Identi
 	if id.Cert, err = ReadFile(s.FS, base+".crt"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return Identity{}, err
 	}
-	if have := ParseCertificates(id.Cert); len(have) > 0 && Matches(have[0], key) && ca.fits(have[0], template) {
+	if ca.reusable(id.Cert, key, template) != nil {
 		return id, nil
 	}
 	cert, err := ca.Issue(template, key.Public(), Validity)
@@ -250,6 +274,25 @@ func (s Store) identity(ca *CA, base string, template *x509.Certificate) (Identi
 	}
 	id.Cert = EncodeCertificates(ca.Chain(cert)...)
 	return id, s.Write(base+".crt", id.Cert)
+}
+
+// KeptClient returns the stored certificate of user if [Store.ClientFrom] would keep it, and otherwise nil.
+func (s Store) KeptClient(ca *CA, user string) *x509.Certificate {
+	files := s.ClientFiles(user)
+	key, _, keyErr := ReadKey(s.FS, files.Key)
+	text, err := ReadFile(s.FS, files.Cert)
+	if keyErr != nil || err != nil {
+		return nil
+	}
+	return ca.reusable(text, key, clientTemplate(s.Cluster, user))
+}
+
+// reusable returns the certificate in text if it is for key and fits the template, and otherwise nil.
+func (ca *CA) reusable(text []byte, key crypto.Signer, template *x509.Certificate) *x509.Certificate {
+	if have := ParseCertificates(text); len(have) > 0 && Matches(have[0], key) && ca.fits(have[0], template) {
+		return have[0]
+	}
+	return nil
 }
 
 // fits reports whether cert can stand in for a new one from the template.

@@ -98,7 +98,7 @@ func (j Judge) namesMatch(Subject) error {
 func (j Judge) inventoryComplete(Subject) error {
 	if all := j.Unlisted(); len(all) > 0 {
 		return runner.Refuse(
-			advice.Orf("%s, or %s", advice.Action("use the current inventory, add an entry for it"),
+			advice.Or(FetchInventory, advice.Action("add an entry for it"),
 				advice.Run(j.Command("remove", hexid.Text(all[0].ID)))),
 			"the member %s (%x) is not in the inventory, and would be left out", all[0].Name, all[0].ID)
 	}
@@ -113,7 +113,8 @@ func (j Judge) noneElsewhere(s Subject) error {
 			h = survey.Host{Name: v.Name, StateErr: survey.ErrNotRead}
 		}
 		if why := j.Elsewhere(h); why != "" {
-			return runner.No(why, advice.Action("use the current inventory, or correct its entry"))
+			return runner.No(why,
+				advice.Or(FetchInventory, advice.Action("correct its entry").As(advice.EditInventory, h.Name)))
 		}
 	}
 	return nil

@@ -29,6 +29,9 @@ type pastFlags struct {
 }
 
 func (c *call) run(ctx context.Context) error {
+	if err := c.checkNotReplaced(ctx); err != nil {
+		return err
+	}
 	health := new(backup.Health)
 	if c.metricsURLs != "" {
 		r, stop, err := serveMetrics(c.metricsURLs, health)

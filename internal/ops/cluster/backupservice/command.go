@@ -18,6 +18,7 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
@@ -95,6 +96,8 @@ type change struct {
 	Old     *inventory.BackupService `json:"old,omitempty"`
 	New     *inventory.BackupService `json:"new,omitempty"`
 	Archive string                   `json:"archive"`
+	Adopted bool                     `json:"adopted,omitempty"` // New was there, and the inventory lacked it
+	Strays  []hostshell.Login        `json:"strays,omitempty"`
 }
 
 func (c change) moves() bool { return c.Old != nil && (c.New == nil || c.New.SSH != c.Old.SSH) }
@@ -164,15 +167,20 @@ func (j *job) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error
 		p.Warnings = []string{"nothing backs the cluster up afterwards"}
 	case c.Old == nil && j.host == "":
 		return p, runner.No("the inventory has no backup service", advice.Action("say with --host where it is to run"))
-	case c.Archive == "":
-		return p, runner.No("the inventory has no archive",
-			advice.Action("name a bucket or a shared directory with --archive"))
 	default:
 		c.New = j.wanted(inv)
+		if err := j.planExisting(ctx, env, &p, &c); err != nil {
+			return p, err
+		}
+		if c.Archive == "" {
+			return p, runner.No("the inventory has no archive",
+				advice.Action("name a bucket or a shared directory with --archive"))
+		}
 	}
 	if _, err := inventory.Prepare(inv, env.File, c.edits(inv)...); err != nil {
 		return p, err
 	}
+	planStrays(ctx, env, &p, &c)
 	if c.moves() {
 		p.Add(frame.Step{Kind: kindRemoveOld, Why: "remove the service from " + Where(c.Old.Login()), Recheck: true})
 	}
@@ -210,6 +218,7 @@ func (j *job) planInstall(ctx context.Context, env *frame.Env, p *frame.Plan, c 
 	if old != c.Archive && (unused == nil || env.Inventory.HasBucket()) {
 		p.Warnings = append(p.Warnings, "any earlier backups stay in "+old+", where only --archive finds them")
 	}
+	p.Warnings = append(p.Warnings, routeWarnings(inv, c.New.Login())...)
 	j.planRetention(ctx, inv, p, c)
 	p.Add(frame.Step{Kind: kindInstall, Why: "install and start the unit " + UnitName(inv.Cluster), Recheck: true},
 		frame.Step{Kind: kindVerify, Why: "write a test key, and wait until the archive has it", Recheck: true})
@@ -223,7 +232,7 @@ var plainWord = lazy.Regexp(`^[\w.,:/=\[\]@+-]*$`)
 func (j *job) service(
 	env *frame.Env, from *inventory.BackupService, location string,
 ) (inv *inventory.Inventory, s Service, err error) {
-	if inv, err = written(env); err != nil {
+	if inv, err = written(env.Inventory, env.File); err != nil {
 		return nil, s, err
 	}
 	inv.Backup.Archive = location
@@ -253,7 +262,7 @@ func (j *job) service(
 	if s.Program, err = provision.Program(j.binary); err != nil {
 		return nil, s, err
 	}
-	s.Files, err = filesFor(inv)
+	s.Files, err = filesFor(inv, new(from.Login()))
 	s.Files = append(s.Files, File{envFile, exportWord().ReplaceAll(variables, nil)})
 	return inv, s, err
 }

@@ -9,13 +9,17 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"theseus/internal/advice"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/succession"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
@@ -36,6 +40,8 @@ type Host interface {
 	Check(ctx context.Context, s Service) error
 	// Install installs or replaces the service, and starts it.
 	Install(ctx context.Context, s Service) error
+	// Read returns the files of the service, or none if it is not installed.
+	Read(ctx context.Context) ([]File, error)
 	// Update replaces the files that differ, and then fails unless the service runs.
 	Update(ctx context.Context, files []File) error
 	// Status returns the end of the service's log, and whether it has run without a break since Install.
@@ -61,6 +67,14 @@ func Open(inv *inventory.Inventory, login hostshell.Login) Host {
 
 // UnitName returns the name of a cluster's backup unit. No member's unit can have it.
 func UnitName(cluster string) string { return "theseus.backup-" + cluster }
+
+// Dirs returns the directories of a cluster's service on its host.
+func Dirs(cluster string) []string { return []string{filesDir(cluster), programDir(cluster)} }
+
+func filesDir(cluster string) string   { return path.Join("/etc/theseus/backup", cluster) }
+func programDir(cluster string) string { return provision.BinaryPath(cluster) + "-backup" }
+
+const unitDir = "/etc/systemd/system/"
 
 // Where names the host of a login in a message.
 func Where(login hostshell.Login) string { return cmp.Or(login.SSH, "this machine") }
@@ -91,9 +105,9 @@ type host struct {
 	cluster string
 }
 
-func (h *host) dir() string    { return path.Join("/etc/theseus/backup", h.cluster) }
+func (h *host) dir() string    { return filesDir(h.cluster) }
 func (h *host) unit() string   { return UnitName(h.cluster) + ".service" }
-func (h *host) binary() string { return provision.BinaryPath(h.cluster) + "-backup/theseus" }
+func (h *host) binary() string { return path.Join(programDir(h.cluster), "theseus") }
 
 func (h *host) argv(op operation, args ...string) []string {
 	return append([]string{string(op), h.unit(), h.dir(), h.binary()}, args...)
@@ -147,7 +161,7 @@ func (h *host) Install(ctx context.Context, s Service) error {
 		err = h.put(ctx, s.Files)
 	}
 	if err == nil {
-		err = h.WriteFile(ctx, "/etc/systemd/system/"+h.unit(), []byte(h.unitText(s, owner)))
+		err = h.WriteFile(ctx, unitDir+h.unit(), []byte(h.unitText(s, owner)))
 	}
 	if err == nil {
 		_, err = h.run(ctx, opStart)
@@ -162,6 +176,7 @@ func (h *host) unitText(s Service, owner string) string {
 	return strings.NewReplacer(
 		"@CLUSTER@", h.cluster, "@USER@", user, "@GROUP@", group, "@ENV@", path.Join(h.dir(), envFile),
 		"@COMMAND@", strings.Join(command, " "), "@ARCHIVE@", s.Dir,
+		"@STAMP@", stampSetting+"="+string(succession.StampAt(time.Now())),
 		"ProtectHome=yes", "ProtectHome=tmpfs", // which allows an archive in a home directory
 	).Replace(unitTemplate + provision.Sandbox())
 }
@@ -174,6 +189,21 @@ func (h *host) put(ctx context.Context, files []File) error {
 		}
 	}
 	return nil
+}
+
+func (h *host) Read(ctx context.Context) (files []File, err error) {
+	names := map[string]string{unitDir + h.unit(): unitFile} // by path
+	for _, name := range []string{InventoryFile, CAFile, ClientFile, passwordFile, v2PasswordFile, identityFile, envFile} {
+		names[path.Join(h.dir(), name)] = name
+	}
+	found, err := h.ReadFiles(ctx, slices.Sorted(maps.Keys(names))...)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", h.dir(), errors.Unwrap(err)) // without the list of files
+	}
+	for file, text := range found {
+		files = append(files, File{names[file], []byte(text)})
+	}
+	return files, nil
 }
 
 func (h *host) Update(ctx context.Context, files []File) error {

@@ -15,7 +15,7 @@ import (
 // planRetention shows the policy in the plan. A new service gets the default, unless that could remove backups
 // that are already there.
 func (j *job) planRetention(ctx context.Context, inv *inventory.Inventory, p *frame.Plan, c change) {
-	if c.Old == nil && !j.flags.Changed("keep") && hasNoBackup(ctx, inv) {
+	if c.Old == nil && !c.Adopted && !j.flags.Changed("keep") && hasNoBackup(ctx, inv) {
 		c.New.Keep = retention.Default
 	}
 	if c.New.Keep == "" {

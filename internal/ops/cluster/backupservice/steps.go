@@ -62,6 +62,8 @@ func (j *job) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, err
 	switch s.Kind {
 	case kindRemoveOld:
 		return Remove(ctx, run, c.Old)
+	case KindRemoveStrays:
+		return RemoveAll(ctx, run, c.Strays)
 	case kindRemoveNew:
 		return Remove(ctx, run, c.New)
 	case kindInstall:
@@ -155,7 +157,7 @@ func (*job) Undo(_ context.Context, run *frame.Run, after frame.Ending) (steps [
 	if run.Reached(kindList) && (after != frame.Abandoned || (recorded && run.Inventory.Backup.Archive == c.Archive)) {
 		return nil, nil
 	}
-	if run.Reached(kindInstall) && (c.Old == nil || c.moves()) {
+	if run.Reached(kindInstall) && (c.Old == nil || c.moves()) && !c.Adopted {
 		steps = append(steps, frame.Step{Kind: kindRemoveNew, Why: "remove the service from " + Where(c.New.Login())})
 	}
 	if c.Old != nil && (run.Reached(kindRemoveOld) || run.Reached(kindInstall)) {

@@ -75,7 +75,7 @@ func (c *call) withJournal(cmd Command, run func() error) error {
 	}
 	defer c.close()
 	c.newLock(cmd)
-	c.finally = cmd.Finally
+	c.hooks = cmd.Hooks
 	err := run()
 	if refusal, ok := errors.AsType[*Refusal](err); ok {
 		return c.refuse(refusal)

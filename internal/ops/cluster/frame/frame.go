@@ -50,6 +50,15 @@ type Command struct {
 	// Supply, if set, returns a job that installs what the members lack. It runs just before the command's own, whose
 	// request it receives. Its plan is either empty or marked with [Plan.Supplies].
 	Supply func(*pflag.FlagSet, Job) Job
+	Hooks  Hooks
+}
+
+// Hooks are what a command does around its job.
+type Hooks struct {
+	// Planned, if set, may add to a new plan that has steps, before it is shown. It changes nothing else.
+	Planned func(context.Context, *Env, *Plan)
+	// Starting, if set, is called before a run begins or resumes its steps.
+	Starting func(*Run)
 	// Finally, if set, is called once a run has reached its result, and returns lines of advice. It is called
 	// again if the process is killed before the run has ended.
 	Finally func(context.Context, *Run) (after []string)
@@ -85,8 +94,9 @@ type Env struct {
 
 	running bool // the steps of a run have begun
 
-	mu    sync.Mutex // guards hosts
-	hosts map[string]executor.Executor
+	mu     sync.Mutex     // guards what follows
+	judged survey.Cluster // the last observation that had a leader
+	hosts  map[string]executor.Executor
 }
 
 // Host returns the executor of a member. The frame closes it.
@@ -119,7 +129,25 @@ func (e *Env) Hosts() survey.Hosts { return survey.Hosts{Inventory: e.Inventory,
 
 // Judge applies the rules to an observation of the cluster.
 func (e *Env) Judge(ctx context.Context, c survey.Cluster) safety.Judge {
+	if c.ID != 0 {
+		e.mu.Lock()
+		e.judged = c
+		e.mu.Unlock()
+	}
 	return safety.Judge{Cluster: c, File: e.File, Unfinished: e.running, Last: e.Last, Observer: runner.ObserverOf(ctx)}
+}
+
+// LastJudged returns the last observation with a leader that was passed to [Env.Judge], if there is one.
+func (e *Env) LastJudged() safety.Judge {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return safety.Judge{Cluster: e.judged, File: e.File}
+}
+
+// Only returns an Env for one entry, which the inventory need not list. done closes its connections.
+func (e *Env) Only(m inventory.Member) (one *Env, done func()) {
+	one = &Env{Inventory: inventory.Only(e.Inventory, m), File: e.File, Limits: e.Limits, Stderr: e.Stderr}
+	return one, func() { inventory.CloseHosts(one.hosts) }
 }
 
 // Look observes the members on new connections.

@@ -38,6 +38,8 @@ type Plan struct {
 	Observed int `json:"observed,omitempty"`
 	// Restarts are the facts of the steps that a members.Restarter has added.
 	Restarts json.RawMessage `json:"restarts,omitempty"`
+	// Former are the facts of the steps on hosts that the inventory no longer lists.
+	Former json.RawMessage `json:"former,omitempty"`
 }
 
 // Risks are what the operator accepts with a plan. Each has a warning.
@@ -47,6 +49,8 @@ type Risks struct {
 	AuthOff      bool     `json:"authOff,omitempty"`
 	LeftOut      []string `json:"leftOut,omitempty"` // members that the run skips
 	Loss         *Loss    `json:"loss,omitempty"`
+	// BackupLeftOut means that the backup service does not get what the run changes.
+	BackupLeftOut bool `json:"backupLeftOut,omitempty"`
 }
 
 // Loss says that a plan replaces the cluster's data, and gives up the writes after a revision.

@@ -49,9 +49,9 @@ type call struct {
 	env         *Env
 	dryRun, yes bool
 	part        part
-	finally     func(context.Context, *Run) []string // may be nil
-	stepsShown  bool                                 // a plan with steps was shown
-	journal     *journal.Journal[Plan, Step]         // read-only with --dry-run
+	hooks       Hooks
+	stepsShown  bool                         // a plan with steps was shown
+	journal     *journal.Journal[Plan, Step] // read-only with --dry-run
 
 	lock     *clusterlock.Lock // nil with --dry-run
 	takeOver bool
@@ -166,12 +166,18 @@ func (c *call) start(name string, job Job, request []string, warning string) err
 	}
 	err := c.look(func(ctx context.Context) (err error) {
 		p, err = job.Plan(ctx, c.env)
+		p.Format = planFormat
+		p.Cluster = c.env.Inventory.Cluster
+		p.Command = name
+		p.Request = request
+		if err == nil && len(p.Steps) > 0 && c.hooks.Planned != nil {
+			c.hooks.Planned(ctx, c.env, &p)
+		}
 		return c.blameHolder(ctx, err, c.env.again(Plan{Command: name, Request: request}))
 	})
 	if err != nil {
 		return err
 	}
-	p.Format, p.Cluster, p.Command, p.Request = planFormat, c.env.Inventory.Cluster, name, request
 	if warning != "" && len(p.Steps) > 0 {
 		p.Warnings = append(p.Warnings, warning)
 	}
@@ -310,9 +316,12 @@ func (c *call) walk(job Job, run *Run) error {
 	c.print("\n")
 	began := time.Now()
 	c.env.running = true
+	if c.hooks.Starting != nil {
+		c.hooks.Starting(run)
+	}
 	err := run.runner.Complete(c.withProgress(ctx, run.Screen.Clear), p.Steps)
-	if err == nil && c.finally != nil {
-		p.After = slices.Concat(p.After, c.finally(ctx, run))
+	if err == nil && c.hooks.Finally != nil {
+		p.After = slices.Concat(p.After, c.hooks.Finally(ctx, run))
 	}
 	run.Screen.Clear()
 	if err == nil {

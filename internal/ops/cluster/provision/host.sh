@@ -164,11 +164,11 @@ remove_definition() {
 dispose_of_data() {
 	if [ "$fate" = delete ]; then
 		[ ! -d "$home/data" ] || find -H "$home/data" -mindepth 1 -maxdepth 1 ! -name lost+found -exec rm -rf -- {} +
-		rm -f -- "$home/data.birth"
+		rm -f -- "$home/data.birth" "$home/data.birth.removed"
 		rmdir -- "$home/data" "$home" 2>/dev/null || true
 		return
 	fi
-	for file in "$home/data" "$home/data.birth"; do
+	for file in "$home/data" "$home/data.birth" "$home/data.birth.removed"; do
 		[ -e "$file" ] && [ ! -L "$file" ] && [ "$(stat -c %d "$file")" = "$(stat -c %d "$home")" ] || continue
 		make_dirs "$home/$label"
 		mv -- "$file" "$home/$label/"

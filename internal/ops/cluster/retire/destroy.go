@@ -82,8 +82,15 @@ func (j *destroyJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 			env.File, inv.Cluster, j.name)
 	}
 	all, err := j.findAll(ctx, env, &p)
-	if err != nil || (len(all) == 0 && inv.BackupService == nil) {
-		p.Summary = []string{"No host has a member of cluster " + j.name + ": nothing to do."}
+	if err != nil {
+		return p, err
+	}
+	former := findAllFormer(ctx, env, &p, all)
+	if len(all) == 0 && inv.BackupService == nil {
+		p.Summary = []string{"Remove what is left of cluster " + j.name + " on its former hosts."}
+		if err = cmp.Or(former.addTo(&p, j.fate()), p.SetData(all)); len(p.Steps) == 0 {
+			p.Summary = []string{"No host has a member of cluster " + j.name + ": nothing to do."}
+		}
 		return p, err
 	}
 	p.Summary = []string{"Destroy cluster " + j.name + "."}
@@ -100,6 +107,9 @@ func (j *destroyJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	}
 	for _, m := range all {
 		m.addUninstall(&p, j.fate())
+	}
+	if err := former.addTo(&p, j.fate()); err != nil {
+		return p, err
 	}
 	p.After = []string{"keep " + env.File + ", the CAs and the archive for as long as you may want to restore the cluster"}
 	return p, p.SetData(all)
@@ -186,6 +196,8 @@ func (j *destroyJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (stri
 			return "", err
 		}
 		return result, inventory.Apply(run.Inventory, run.File, backupservice.Unlist)
+	case kindFormer, backupservice.KindRemoveStrays:
+		return cleanFormer(ctx, run, s, j.fate())
 	case kindUninstall:
 		return m.uninstall(ctx, run, j.fate())
 	case kindStart:
@@ -234,13 +246,17 @@ func lastBackup(ctx context.Context, run *frame.Run) (string, error) {
 }
 
 // Destructive implements frame.Guard.
-func (*destroyJob) Destructive(k frame.Kind) bool { return k == kindStop || k == kindUninstall }
+func (*destroyJob) Destructive(k frame.Kind) bool {
+	return k == kindStop || k == kindUninstall || k == kindFormer
+}
 
 // Requires implements frame.Guard.
 func (j *destroyJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
 	switch s.Kind {
 	case kindStart:
 		return []runner.Precondition{power.CanStart(run.Env, s.Member)}
+	case kindFormer:
+		return stillFormer(run, false)
 	case kindStop, kindUninstall:
 		check := func(ctx context.Context) error { return j.checkSame(ctx, run, s.Member) }
 		return []runner.Precondition{{What: "the hosts have the members that the plan shows", Check: check}}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"theseus/internal/advice"
+	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -27,7 +28,7 @@ import (
 const (
 	kindBackup    frame.Kind = "backup"
 	kindStop      frame.Kind = "stop"
-	kindService   frame.Kind = "end-backup"
+	kindService   frame.Kind = backupservice.KindEnd
 	kindUninstall frame.Kind = "uninstall"
 	kindUnlist    frame.Kind = "unlist"
 	kindStart     frame.Kind = "start"  // only undoes a run
@@ -40,6 +41,8 @@ type installed struct {
 	Data    string `json:"data,omitempty"` // the directory that its definition names
 	Running bool   `json:"running,omitempty"`
 	Defined bool   `json:"defined,omitempty"`
+
+	peerURLs []string // in its definition
 }
 
 // machineTimeout covers the stop of a member, or the deletion of its data.
@@ -84,6 +87,7 @@ func find(ctx context.Context, env *frame.Env, entry inventory.Member) (m instal
 	}
 	h := env.Hosts().One(ctx, survey.Definition, m.Name)
 	m.Data, m.Running = h.Settings.DataDir, h.Active()
+	m.peerURLs = h.Settings.PeerURLs
 	if home := path.Dir(m.Data); path.Base(home) == provision.ServiceName(m.Cluster) {
 		m.Home = home
 	}
@@ -94,7 +98,8 @@ func find(ctx context.Context, env *frame.Env, entry inventory.Member) (m instal
 // destroy a later cluster of the same name on the same hosts.
 func trustsOtherCAs(ctx context.Context, env *frame.Env, m provision.Member) bool {
 	var ours, theirs []*x509.Certificate
-	for _, file := range []string{env.Inventory.TLS.CACert, env.Store().CAFile(pki.Peer)} {
+	earlier := env.Store().EarlierCAFiles(pki.Peer) // a former host has missed the later rotations
+	for _, file := range append(earlier, env.Inventory.TLS.CACert, env.Store().CAFile(pki.Peer)) {
 		text, _ := pki.ReadFile(env.Inventory.FS(), file) // a file that is missing proves nothing
 		ours = append(ours, pki.ParseCertificates(text)...)
 	}

@@ -1,10 +1,11 @@
 package retire
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -14,7 +15,6 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
-	"theseus/internal/ops/safety"
 )
 
 // Retire is `theseus cluster retire`.
@@ -24,12 +24,19 @@ var Retire = frame.Command{
 	Short: "take a removed member off its host and the inventory",
 	Long: `Use it after 'theseus cluster remove', or for a member that a recovery has left out. It
 deletes the member's entry from the inventory. If 'theseus cluster create' has set the member
-up and its host can be reached, it also removes what was installed there. The data stays.`,
+up and its host can be reached, it also removes what was installed there. The data stays.
+
+After 'theseus cluster replace --host', it takes the old member off its former host, and
+leaves the new one as it is.`,
 	Example: "theseus cluster retire m4 -f prod/cluster.yaml",
-	New:     func(*pflag.FlagSet) frame.Job { return &retireJob{} },
+	New: func(flags *pflag.FlagSet) frame.Job {
+		j := &retireJob{}
+		flags.StringVar(&j.host, "host", "", "clean the former host at `ADDRESS` (default: those that commands have recorded)")
+		return j
+	},
 }
 
-type retireJob struct{ name string }
+type retireJob struct{ name, host string }
 
 // Request implements frame.Job.
 func (j *retireJob) Request(args []string) ([]string, error) {
@@ -37,18 +44,46 @@ func (j *retireJob) Request(args []string) ([]string, error) {
 		return nil, errors.New("give the name of one member")
 	}
 	j.name = args[0]
+	if strings.ContainsAny(j.host, "@/") {
+		return nil, fmt.Errorf("--host %q: use a DNS name or an IP address", j.host)
+	}
+	if j.host != "" {
+		return []string{j.name, "--host=" + j.host}, nil
+	}
 	return args, nil
 }
 
 // Plan implements frame.Job.
-func (j *retireJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
+func (j *retireJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) {
 	entry, listed := env.Inventory.Member(j.name)
-	if !listed {
-		return frame.Plan{Summary: []string{j.name + " is not in the inventory: nothing to do."}}, nil
+	if listed && j.host == "" {
+		judge, err := lookAtLeader(ctx, env)
+		if err != nil {
+			return frame.Plan{}, err
+		}
+		if judge.Removed(j.name) {
+			return j.planListed(ctx, env, entry)
+		}
 	}
-	if err := j.checkRemoved(ctx, env); err != nil {
-		return p, err
+	p, err := j.planFormer(ctx, env)
+	switch {
+	case err != nil || len(p.Steps) > 0:
+	case j.host != "" && len(p.Warnings) > 0:
+		err = runner.No(p.Warnings[0], runner.TryAgain)
+	case j.host != "":
+		p.Summary = []string{fmt.Sprintf("%s has no %s that has left the cluster: nothing to do.", j.host, j.name)}
+	case listed:
+		err = runner.No(strings.Join(slices.Insert(p.Warnings, 0, j.name+" is still a member"), "; "), advice.Cases(
+			advice.Whenf("if it is to leave the cluster, run %s", env.Command("remove", j.name)),
+			advice.Whenf("if you mean a host that it has left, %s", advice.Again("add --host ADDRESS", "--host", "ADDRESS"))))
+	default:
+		p.Summary = []string{j.name + " is not in the inventory: nothing to do."}
 	}
+	return p, err
+}
+
+// planListed plans to retire a removed member that the inventory has.
+func (j *retireJob) planListed(ctx context.Context, env *frame.Env, entry inventory.Member) (p frame.Plan, err error) {
 	if _, err := inventory.Prepare(env.Inventory, env.File, inventory.SetMember(j.name, "")); err != nil {
 		return p, err
 	}
@@ -60,16 +95,15 @@ func (j *retireJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 		m.addUninstall(&p, provision.KeepData)
 	}
 	if s := env.Inventory.BackupService; s != nil && s.SSH != "" && s.SSH == entry.Host.SSH {
-		p.After = []string{"the backup service is on that host; move it with " +
-			env.Command("backup", "--host", "ADDRESS").String()}
+		p.After = []string{moveService(env)}
 	}
 	p.Add(frame.Step{Kind: kindUnlist, Why: "delete its entry from " + env.File})
 	return p, p.SetData(m)
 }
 
 func (j *retireJob) checkRemoved(ctx context.Context, env *frame.Env) error {
-	judge, err := env.Look(ctx)
-	if err := cmp.Or(err, judge.May(safety.Lead)); err != nil {
+	judge, err := lookAtLeader(ctx, env)
+	if err != nil {
 		return err
 	}
 	if !judge.Removed(j.name) {
@@ -80,6 +114,9 @@ func (j *retireJob) checkRemoved(ctx context.Context, env *frame.Env) error {
 
 // Do implements frame.Job.
 func (j *retireJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error) {
+	if len(run.Plan.Former) > 0 {
+		return cleanFormer(ctx, run, s, provision.KeepData)
+	}
 	var m installed
 	if err := run.Plan.ReadData(&m); err != nil {
 		return "", err
@@ -94,10 +131,13 @@ func (j *retireJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (strin
 }
 
 // Destructive implements frame.Guard.
-func (*retireJob) Destructive(k frame.Kind) bool { return k == kindUninstall }
+func (*retireJob) Destructive(k frame.Kind) bool { return k == kindUninstall || k == kindFormer }
 
 // Requires implements frame.Guard.
 func (j *retireJob) Requires(run *frame.Run, _ frame.Step) []runner.Precondition {
+	if len(run.Plan.Former) > 0 {
+		return stillFormer(run, true)
+	}
 	if _, listed := run.Inventory.Member(j.name); !listed {
 		return nil
 	}
@@ -107,7 +147,7 @@ func (j *retireJob) Requires(run *frame.Run, _ frame.Step) []runner.Precondition
 
 // Outdated implements frame.Guard.
 func (j *retireJob) Outdated(_ context.Context, run *frame.Run) (string, error) {
-	if _, listed := run.Inventory.Member(j.name); !listed && !run.Reached(kindUnlist) {
+	if _, listed := run.Inventory.Member(j.name); !listed && !run.Reached(kindUnlist) && len(run.Plan.Former) == 0 {
 		return j.name + " is no longer in the inventory", nil
 	}
 	return "", nil

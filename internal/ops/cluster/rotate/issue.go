@@ -39,7 +39,8 @@ var Issue = frame.Command{
 	Long: `Issues a client certificate that logs in as the user NAME, and tries it. A new user gets a
 role of the same name that may read and write the keys under /NAME/, and a password for JSON
 clients. An existing user keeps its password and its roles; --prefix and --role add to them.
-During a rotation of the client CA, the certificate is from the new CA.
+During a rotation of the client CA, the certificate is from the new CA. A stored certificate
+with over 30 days left is kept, and the plan says so.
 
 If the inventory has no client certificate, that of root becomes the inventory's.`,
 	Example: `theseus cluster tls issue app -f prod/cluster.yaml
@@ -49,6 +50,7 @@ theseus cluster tls issue patroni --prefix /service/ -f prod/cluster.yaml`,
 		flags.StringVar(&j.prefix, "prefix", "", "let the role NAME read and write the keys with this `PREFIX`")
 		flags.StringVar(&j.role, "role", "", "grant the existing `ROLE`, such as root, instead of making one")
 		flags.StringVar(&j.caKey, "ca-key", "", "sign with the CA key in `FILE`, instead of that in the pki directory")
+		flags.BoolVar(&j.newPassword, "new-password", false, "give an existing user a new password, as after a leak")
 		return j
 	},
 }
@@ -61,6 +63,7 @@ const maxUserBytes = 64
 type issueJob struct {
 	flags                     *pflag.FlagSet
 	name, prefix, role, caKey string
+	newPassword               bool
 }
 
 // grant is the data of its plan.
@@ -81,7 +84,7 @@ func (j *issueJob) Request(args []string) ([]string, error) {
 		return nil, errors.New("--prefix cannot be used with --role, or for root")
 	}
 	j.name = args[0]
-	return slices.Concat(args, frame.Words(j.flags, "prefix", "role"), fileWords("ca-key", j.caKey)), nil
+	return slices.Concat(args, frame.Words(j.flags, "prefix", "role", "new-password"), fileWords("ca-key", j.caKey)), nil
 }
 
 // signer returns the CA whose certificates the members accept now and after any rotation that is in progress.
@@ -118,7 +121,10 @@ func (j *issueJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	if err != nil {
 		return p, err
 	}
-	p.Summary = []string{fmt.Sprintf("Issue a certificate for the user %s from the CA %q.", j.name, ca.Cert.Subject.CommonName)}
+	if err := j.mayChangePassword(env); err != nil {
+		return p, err
+	}
+	issue := j.describeCertificate(env, ca, &p)
 	if j.name == rootUser && env.Inventory.TLS.Cert == "" {
 		p.Add(frame.Step{Kind: kindLogin, Why: "issue it, and name it in " + env.File})
 		p.Warnings = []string{"the certificate is not tried, because the members' own may have expired"}
@@ -128,17 +134,21 @@ func (j *issueJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	if err != nil {
 		return p, err
 	}
-	p.Add(frame.Step{Kind: kindIssue, Why: "write the certificate and its key"})
+	p.Add(issue)
 	if g.NewUser {
 		p.Add(frame.Step{Kind: kindUser, Why: "add the user, with a new password and its role"})
 	} else if g.Role != "" {
 		p.Add(frame.Step{Kind: kindUser, Why: "grant the role"})
 	}
+	if j.newPassword { // a user that is added again would get its stored one
+		p.Add(frame.Step{Kind: kindPassword, Why: "give the user a new password"})
+		p.Warnings = append(p.Warnings, "a client that logs in with the old password fails until it has the new one")
+	}
 	p.Add(frame.Step{Kind: kindCheck, Why: "connect and log in with the certificate"})
 	store := env.Store()
 	own, anonymous := store.ClientFiles(j.name), store.ClientFiles("")
 	password := "its existing password"
-	if g.NewUser {
+	if g.NewUser || j.newPassword {
 		password = "the password in " + store.PasswordFile(j.name)
 	}
 	p.After = []string{
@@ -148,6 +158,22 @@ func (j *issueJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 			anonymous.Cert, j.name, password),
 	}
 	return p, p.SetData(g)
+}
+
+// describeCertificate says in p whether the user gets a new certificate, and returns the step for that.
+func (j *issueJob) describeCertificate(env *frame.Env, ca *pki.CA, p *frame.Plan) frame.Step {
+	step := frame.Step{Kind: kindIssue, Why: "write the certificate and its key"}
+	line := fmt.Sprintf("Issue a certificate for the user %s from the CA %q.", j.name, ca.Cert.Subject.CommonName)
+	store := env.Store()
+	if kept := store.KeptClient(ca, j.name); kept != nil {
+		step.Why = "keep the certificate and its key unchanged"
+		line = fmt.Sprintf("The user %s keeps its certificate, which is valid until %s; %s renews it.",
+			j.name, day(kept.NotAfter), env.Command("tls", "renew", "--only", "client"))
+	} else if _, err := store.FS.Stat(store.ClientFiles(j.name).Key); err == nil {
+		step.Why = "write a new certificate for the existing key"
+	}
+	p.Summary = []string{line}
+	return step
 }
 
 // planGrant decides what the user gets, and describes that in p.
@@ -213,6 +239,8 @@ func (j *issueJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string
 	case kindUser:
 		add := func(ctx context.Context, c *clientv3.Client) error { return j.addUser(ctx, c, run.Store(), g) }
 		return fmt.Sprintf("user %s has the role %s", j.name, g.Role), health.WithClient(ctx, run.Inventory, authTimeout, add)
+	case kindPassword:
+		return run.Store().PasswordFile(j.name), j.changePassword(ctx, run.Env)
 	case kindCheck:
 		return "it logs in", health.Retry(ctx, tryPatience, run.Screen, func() error { return j.try(ctx, run.Env, g) })
 	}
@@ -263,7 +291,7 @@ func (j *issueJob) try(ctx context.Context, env *frame.Env, g grant) error {
 		if _, err := c.UserGet(ctx, j.name); err != nil {
 			return fmt.Errorf("log in with the certificate: %w: check the members' --trusted-ca-file and --client-cert-auth", err)
 		}
-		if !g.NewUser {
+		if !g.NewUser && !j.newPassword {
 			return nil
 		}
 		password, err := j.password(env.Store())

@@ -242,7 +242,10 @@ func (j *renewJob) authorities(known []*x509.Certificate) (cas []*pki.CA, err er
 			cas = append(cas, ca)
 		}
 	}
-	stored := [][2]string{{store.CAFile(pki.Client), store.ServerKeyFile()}}
+	if ca, err := store.PreviousClientCA(); err == nil { // likewise
+		cas = append(cas, ca)
+	}
+	var stored [][2]string
 	for _, side := range bothSides {
 		stored = append(stored, [2]string{store.CAFile(side), store.CAKeyFile(side)}, nextCAFiles(store, side))
 	}

@@ -114,6 +114,9 @@ func (j *rotateJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	} else if err := b.addWithRestarts(ctx); err != nil {
 		return p, err
 	}
+	if err := b.keepBackupService(ctx); err != nil {
+		return p, err
+	}
 	j.promise(ctx, &p, judge.Cluster, all)
 	return p, p.SetData(b.data)
 }
@@ -349,6 +352,9 @@ func (b *builder) describe() {
 	}
 	b.p.After = []string{"back up the new CA's key, " + store.CAKeyFile(b.side) +
 		"; a tool that signs with the old key, such as kubeadm, needs it too"}
+	if b.newKeys && b.side == pki.Client {
+		b.p.After = append(b.p.After, passwordAdvice(b.env))
+	}
 	if b.newKeys {
 		b.p.After = append(b.p.After,
 			"end the connections that were opened with the old keys: "+b.env.Command("restart").String())

@@ -221,7 +221,7 @@ func (r rotation) signClients(store pki.Store) error {
 	}
 	others := slices.DeleteFunc(pki.ParseCertificates(text), r.ca.Cert.Equal)
 	old, err := pki.LoadCA(store.FS, store.CAFile(pki.Client), store.CAKeyFile(pki.Client))
-	if _, missing := store.FS.Stat(store.ServerKeyFile()); err == nil && missing != nil && r.isOld(old.Cert) {
+	if _, missing := store.PreviousClientCA(); err == nil && missing != nil && r.isOld(old.Cert) {
 		key, err := pki.EncodeKey(old.Key)
 		if err != nil {
 			return err

@@ -1,0 +1,173 @@
+package backupservice
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+
+	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/cluster/known"
+	"theseus/internal/ops/health"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
+	"theseus/internal/ops/pki"
+	"theseus/internal/ops/remote"
+)
+
+// described returns the service that inv describes.
+func described(inv *inventory.Inventory) Installed {
+	files, err := filesFor(inv, nil)
+	if err != nil {
+		return Installed{Err: err}
+	}
+	return withFiles(inv.BackupService.Login(), files)
+}
+
+// compareWith compares s with the service of an inventory as its file has it.
+func (s Installed) compareWith(inv *inventory.Inventory, file string) (difference, error) {
+	inv, err := written(inv, file)
+	if err != nil {
+		return difference{}, err
+	}
+	if inv.BackupService == nil {
+		return difference{}, errors.New("the inventory no longer lists the service")
+	}
+	wanted := described(inv)
+	record, _ := known.Load(inv) // without it, every difference is a conflict
+	return compare(s, wanted, record.Versions), cmp.Or(s.Err, wanted.Err)
+}
+
+// Conflict returns why commands with this inventory leave its service s as it is, or nil if none is known.
+func (s Installed) Conflict(inv *inventory.Inventory, file string) *Conflict {
+	d, err := s.compareWith(inv, file)
+	if err != nil {
+		return nil
+	}
+	return d.conflict(file)
+}
+
+// Announce says in a plan what [Update] will do. A conflict is no refusal, because the command may be urgent.
+func Announce(ctx context.Context, env *frame.Env, p *frame.Plan) {
+	listed := env.Inventory.BackupService
+	if listed == nil || p.Command == Backup.Name {
+		return
+	}
+	d, err := Read(ctx, env.Inventory, listed.Login()).compareWith(env.Inventory, env.File)
+	line := fmt.Sprintf("The backup service on %s gets any members, certificates or login that this changes",
+		Where(listed.Login()))
+	switch conflict := d.conflict(env.File); {
+	case err != nil:
+		p.Warnings = append(p.Warnings, "the backup service could not be examined: "+remote.OneLine(err))
+	case conflict != nil:
+		p.Accepts.BackupLeftOut = true
+		p.Warnings = append(p.Warnings,
+			fmt.Sprintf("%s. This command does not update the service: %s", conflict.Why, conflict.Next))
+		return
+	case len(d.parts) > 0:
+		line += ", and the inventory's new " + names(d.parts)
+	}
+	if !slices.ContainsFunc(p.Steps, func(s frame.Step) bool { return s.Kind == KindEnd }) {
+		p.Summary = append(p.Summary, line+".")
+	}
+}
+
+// KindEnd is the step with which another command removes the service.
+const KindEnd frame.Kind = "end-backup"
+
+// Remember adds the inventory's versions to the record, so that [Update] may replace them.
+func Remember(env *frame.Env, r *known.Record) {
+	inv, err := written(env.Inventory, env.File)
+	if err != nil || inv.BackupService == nil {
+		return // Update reports the error
+	}
+	wanted := described(inv)
+	for _, p := range parts {
+		if v := wanted.version(p); wanted.Exists() && !slices.Contains(r.Versions, v) {
+			r.AddVersion(v)
+		}
+	}
+}
+
+// Update gives the inventory's backup service, if it has one, the current members, certificates and login. It
+// returns advice if that fails. The cluster has been changed as planned, so that is no failure of the run.
+func Update(ctx context.Context, run *frame.Run) (after []string) {
+	if run.Inventory.BackupService == nil && run.Plan.Command != Backup.Name {
+		return nil
+	}
+	run.Waiting("updating the backup service")
+	err := update(context.WithoutCancel(ctx), run)
+	if err == nil {
+		return nil
+	}
+	if conflict, ok := errors.AsType[*Conflict](err); ok {
+		run.Note("warning: the backup service was not updated: %s", conflict.Why)
+		return []string{conflict.Next.String()}
+	}
+	run.Note("warning: the backup service was not updated, and may not be archiving: %s", remote.OneLine(err))
+	return []string{fmt.Sprintf("repair the backup service with %s; if its host is lost, add --host ADDRESS",
+		run.Command("backup"))}
+}
+
+func update(ctx context.Context, run *frame.Run) error {
+	inv, err := written(run.Inventory, run.File)
+	if err != nil || inv.BackupService == nil {
+		return err
+	}
+	wanted := described(inv)
+	if wanted.Err != nil {
+		return wanted.Err
+	}
+	record, _ := known.Load(inv) // without it, every difference is a conflict
+	if !run.Plan.Accepts.BackupLeftOut {
+		wanted.makeLatest(&record)
+		_ = known.Change(inv, wanted.makeLatest) // otherwise the next run records them
+	}
+	if run.Plan.Command == Backup.Name {
+		return nil
+	}
+	installed := Read(ctx, inv, wanted.Login)
+	if installed.Err != nil {
+		return installed.Err
+	}
+	if conflict := compare(installed, wanted, record.Versions).conflict(run.File); conflict != nil {
+		return conflict
+	}
+	if run.Plan.Accepts.BackupLeftOut {
+		return outdated(run.File, "it differed from the service before this run", run.Command("backup"))
+	}
+	if installed.hasRoutes() {
+		if wanted.files, err = filesFor(inv, &wanted.Login); err != nil {
+			return err
+		}
+	}
+	put := func(ctx context.Context, h Host) error { return h.Update(ctx, wanted.files) }
+	return onHost(ctx, run.Env, inv.BackupService, health.HostTimeout, put)
+}
+
+func (s Installed) makeLatest(r *known.Record) {
+	for _, p := range parts {
+		r.AddVersion(s.version(p))
+	}
+}
+
+// Stranded returns the conflict of a service that commands do not update, and that does not trust ca, which may
+// be nil. Dropping the other CAs would lock it out.
+func Stranded(ctx context.Context, env *frame.Env, ca *x509.Certificate) *Conflict {
+	inv := env.Inventory
+	lacksCA := func(s Installed) bool {
+		return s.Exists() && !slices.ContainsFunc(pki.ParseCertificates(s.file(CAFile)), ca.Equal)
+	}
+	if inv.BackupService != nil {
+		if s := Read(ctx, inv, inv.BackupService.Login()); lacksCA(s) {
+			return s.Conflict(inv, env.File)
+		}
+		return nil
+	}
+	if s, found := lists.Find(Unlisted(ctx, inv), lacksCA); found {
+		return s.NotListed(env.File)
+	}
+	return nil
+}

@@ -1,0 +1,85 @@
+// Package leftover finds what the commands have left on hosts: old members, data that was set aside, old programs
+// and old backup services. It only reads, never prompts, and names the command that removes each.
+package leftover
+
+import (
+	"fmt"
+	"strings"
+
+	"theseus/internal/advice"
+	"theseus/internal/cli/bytesize"
+	"theseus/internal/ops/display"
+)
+
+// Kind is what was left.
+type Kind string
+
+// The kinds.
+const (
+	OldMember  Kind = "old member"
+	AsideData  Kind = "data set aside"
+	OldProgram Kind = "old programs"
+	OldService Kind = "old backup service"
+)
+
+// Item is everything of one kind that a member has left on a host.
+type Item struct {
+	Kind   Kind        `json:"kind"`
+	Host   string      `json:"host"`
+	Member string      `json:"member,omitempty"`
+	Paths  []string    `json:"paths"`
+	Bytes  int64       `json:"bytes"` // on disk; 0 if unknown
+	Next   advice.Next `json:"next"`
+}
+
+// Warning is a difference between the inventory and a host that puts the backups at risk.
+type Warning struct {
+	Text string      `json:"text"`
+	Next advice.Next `json:"next"`
+}
+
+// Report is what the hosts have shown.
+type Report struct {
+	Leftovers []Item    `json:"leftovers,omitempty"`
+	Warnings  []Warning `json:"warnings,omitempty"`
+	// Unexamined names each host of the inventory that could not be read, with the reason.
+	Unexamined []string `json:"unexamined,omitempty"`
+}
+
+// Text returns the report as lines. Each part begins with an empty one. r may be nil.
+func (r *Report) Text() string {
+	if r == nil {
+		return ""
+	}
+	var lines []string
+	for _, w := range r.Warnings {
+		lines = append(lines, "", "warning: "+w.Text, "  fix: "+w.Next.String())
+	}
+	for _, item := range r.Leftovers {
+		lines = append(lines, "", item.title(), "  "+item.Next.String())
+	}
+	if len(r.Unexamined) > 0 {
+		lines = append(lines, "", "not checked for leftovers: "+strings.Join(r.Unexamined, "; "))
+	}
+	var b strings.Builder
+	for _, line := range lines {
+		b.WriteString(display.Plain(line) + "\n")
+	}
+	return b.String()
+}
+
+func (item Item) title() string {
+	what := string(item.Kind)
+	if item.Member != "" {
+		what += " (" + item.Member + ")"
+	}
+	size := "unknown size"
+	if item.Bytes > 0 {
+		size = bytesize.Text(item.Bytes)
+	}
+	where := fmt.Sprintf("%d places", len(item.Paths))
+	if len(item.Paths) == 1 {
+		where = item.Paths[0]
+	}
+	return fmt.Sprintf("left on %s: %s, %s in %s", item.Host, what, size, where)
+}
