@@ -35,6 +35,7 @@ type Report struct {
 	URLs         []glance.URL         `json:"urls,omitempty"`
 	Certificates []glance.Certificate `json:"certificates,omitempty"`
 	Backup       *glance.Backup       `json:"backup,omitempty"` // nil without an archive
+	Hosts        *glance.Hosts        `json:"hosts,omitempty"`
 }
 
 // Finding is one thing that costs time, or soon will.
@@ -120,6 +121,7 @@ func Explain(f Facts) Report {
 	paid, told := f.paid()
 	r := Report{Taken: f.Cluster.Taken, Told: told, Largest: largest(&f), Prefixes: prefixes(&f, &paid), Clients: clients(&paid), Requests: requests(&f), Limits: limits(&f), Leader: leader(&f), Notes: notes(&f)}
 	r.URLs, r.Certificates, r.Backup = f.Cluster.URLs, f.Cluster.Certificates, f.Cluster.Backup
+	r.Hosts = f.Cluster.Hosts
 	lead := f.leads()
 	answer, voters := quorum(f.Cluster)
 	r.Findings = append(r.Findings, health(f.Cluster)...)

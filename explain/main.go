@@ -13,6 +13,7 @@ import (
 	"theseus/internal/cli/command"
 	"theseus/internal/cli/connflag"
 	"theseus/internal/cli/help"
+	"theseus/internal/ops/leftover"
 )
 
 // Main runs explain and returns the exit code.
@@ -61,7 +62,9 @@ theseus explain -f inventory.yaml -o json | jq -r '.findings[] | .text, .next'`)
 		if format == "text" {
 			cmd.PrintErrf("sampling for %s ...\n", o.Span)
 		}
-		return run(ctx, o, format, cmd.OutOrStdout())
+		hosts := leftover.Start(ctx, conn.Cluster.Inventory, conn.Cluster.File)
+		defer hosts.Close()
+		return run(ctx, o, hosts, format, cmd.OutOrStdout())
 	})
 	return cmd
 }
@@ -77,11 +80,15 @@ func (o *Options) addMetrics(list string) error {
 	return nil
 }
 
-func run(ctx context.Context, o Options, format string, stdout io.Writer) error {
+// hostPatience is how long explain waits for the hosts, while it samples.
+const hostPatience = 10 * time.Second
+
+func run(ctx context.Context, o Options, hosts *leftover.Scanner, format string, stdout io.Writer) error {
 	facts, err := Gather(ctx, o)
 	if err != nil {
 		return err
 	}
+	facts.Cluster.Hosts = hosts.Report(ctx, hostPatience, facts.Cluster.Serving())
 	report := Explain(facts)
 	switch format {
 	case "facts":

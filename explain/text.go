@@ -22,6 +22,7 @@ func (r Report) Text() string {
 			fmt.Fprintf(&b, "   fix: %s\n", glance.Plain(f.Next))
 		}
 	}
+	b.WriteString(r.Hosts.Text())
 	table(&b, "MEMBER\tROLE\tSYNC\tCOMMIT\tAPPLY\tQUORUM\tLATENCY\tCORES\tREQUESTS/S", r.Members, func(m Member) string {
 		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s\t%s\t%.2f\t%.0f", glance.Plain(m.Name), m.Role, glance.Took(m.Sync), glance.Took(m.Commit), glance.Took(m.Apply),
 			glance.Took(m.Quorum), glance.Took(m.Answer), m.Cores, m.Requests)

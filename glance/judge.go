@@ -30,6 +30,7 @@ type Cluster struct {
 	URLs         []URL         `json:"urls,omitempty"`
 	Certificates []Certificate `json:"certificates,omitempty"` // the first to expire comes first
 	Backup       *Backup       `json:"backup,omitempty"`       // nil without an archive
+	Hosts        *Hosts        `json:"hosts,omitempty"`        // set by the commands, not by an Eye
 }
 
 // Member is one member of it.

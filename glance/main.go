@@ -13,6 +13,7 @@ import (
 	"theseus/internal/cli/command"
 	"theseus/internal/cli/connflag"
 	"theseus/internal/cli/help"
+	"theseus/internal/ops/leftover"
 )
 
 // Main runs top and returns the exit code.
@@ -33,6 +34,7 @@ list. It shows no keys or values and changes nothing. It works with etcd 3.0 to 
 
 It also checks every endpoint, client URL and peer URL, and shows when each certificate expires.
 A warning, such as a certificate with 20 days left, does not change the exit code.
+With an inventory, it lists the old members, data and programs that commands have left on the hosts.
 
 Press q to quit. With -o json, or if the output is not a terminal, it prints the status once.`,
 		Example: help.Indent(`theseus top --endpoints http://127.0.0.1:2379
@@ -56,6 +58,8 @@ theseus top -f inventory.yaml --once -o json | jq .verdict`),
 	}
 	cmd.RunE = command.UntilSignal(func(ctx context.Context, _ []string) error {
 		stdin, _ := cmd.InOrStdin().(*os.File)
+		t.hosts = leftover.Start(ctx, conn.Cluster.Inventory, conn.Cluster.File)
+		defer t.hosts.Close()
 		return t.run(ctx, stdin, cmd.OutOrStdout())
 	})
 	return cmd
@@ -67,6 +71,7 @@ type top struct {
 	every  time.Duration
 	once   bool
 	format string
+	hosts  *leftover.Scanner
 }
 
 func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
@@ -76,9 +81,9 @@ func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
 	}
 	defer eye.Close()
 	if out, ok := stdout.(*os.File); ok && !t.once && t.format == "text" && terminal(out) {
-		return screen{out, stdin, t.every}.run(ctx, eye)
+		return screen{out, stdin, t.every}.run(ctx, eye, t.hosts)
 	}
-	c := eye.Look(ctx)
+	c := eye.Look(ctx).withHosts(ctx, t.hosts, hostPatience)
 	if err := t.show(stdout, c); err != nil || c.Well {
 		return err
 	}

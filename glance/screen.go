@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"theseus/internal/ops/leftover"
 	"theseus/internal/platform"
 )
 
@@ -31,7 +32,7 @@ const (
 )
 
 // run paints until q is pressed or ctx ends, and leaves the terminal as it was.
-func (s screen) run(ctx context.Context, eye *Eye) error {
+func (s screen) run(ctx context.Context, eye *Eye, hosts *leftover.Scanner) error {
 	restore := s.hush()
 	defer restore()
 	if _, err := s.out.WriteString(enter); err != nil {
@@ -44,7 +45,7 @@ func (s screen) run(ctx context.Context, eye *Eye) error {
 	tick := time.NewTicker(s.every)
 	defer tick.Stop()
 	for {
-		c := eye.Look(ctx)
+		c := eye.Look(ctx).withHosts(ctx, hosts, 0)
 		if ctx.Err() != nil {
 			return nil
 		}

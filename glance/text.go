@@ -48,7 +48,7 @@ func (c Cluster) Text(width int, color bool) string {
 		}
 		b.WriteString(line + "\n")
 	}
-	return b.String() + c.notices(width) + c.Details(width)
+	return b.String() + c.notices(width) + c.hostsText(width) + c.Details(width)
 }
 
 // notices explains each problem. A lost quorum comes first, because it limits what else can be done.
