@@ -41,6 +41,8 @@ func (f *Forecast) Observe(now time.Time, usable, backupBytes int64) string {
 	spare := usable - backupsAhead*backupBytes
 	growth := f.samples[0].usable - usable
 	switch {
+	case usable < minBytes:
+		return fmt.Sprintf("its disk has %s left for it", left)
 	case spare < minBytes:
 		return fmt.Sprintf("its disk has %s left for it, and a full backup has %s", left, bytesize.Text(backupBytes))
 	case spare < noticeDays*growth:
