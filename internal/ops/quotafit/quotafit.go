@@ -5,14 +5,25 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"strconv"
 
 	"theseus/internal/cli/bytesize"
+	"theseus/internal/parse"
 )
 
 // Quota is a value of --quota-backend-bytes: 0 is the default, and a negative one is no limit.
 type Quota int64
 
 const defaultBytes = 2 << 30
+
+// Parse reads the flag's value: an integer, a size with a unit, or "" for the default.
+func Parse(text string) (Quota, error) {
+	bytes, err := strconv.ParseInt(cmp.Or(text, "0"), 0, 64)
+	if err != nil {
+		bytes, err = parse.Size(text)
+	}
+	return Quota(bytes), err
+}
 
 // Bytes returns the limit.
 func (q Quota) Bytes() int64 {

@@ -16,6 +16,7 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/hexid"
+	"theseus/internal/ops/quotafit"
 	"theseus/internal/timeline"
 	"theseus/internal/vfs"
 	"theseus/lease"
@@ -63,6 +64,8 @@ type Target struct {
 	BumpTo int64
 	// PinTTL is the TTL of the version pin in seconds; 0 means no pin.
 	PinTTL int64
+	// Quota is the smallest of the members. A file near it is defragmented, because etcd counts free pages.
+	Quota quotafit.Quota
 	// Parent is the ID of the history that the database is from, or 0.
 	Parent hexid.ID
 }
@@ -107,8 +110,10 @@ func Build(db *Database, t Target, out string) (r Result, err error) {
 		if shot, err = reconfigure(b, m, t); err != nil {
 			return err
 		}
-		r, err = seal(b, m, source)
-		return err
+		if r, err = seal(b, m, source); err != nil {
+			return err
+		}
+		return shrink(b, db.path, t.Quota)
 	})
 	if err != nil {
 		return r, fmt.Errorf("rebuild the database: %w", err)

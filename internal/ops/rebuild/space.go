@@ -2,11 +2,14 @@ package rebuild
 
 import (
 	"bytes"
+	"context"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
 	"theseus/backend"
+	"theseus/internal/ops/quotafit"
+	"theseus/internal/vfs"
 	"theseus/machine"
 )
 
@@ -20,4 +23,15 @@ func NoSpaceAlarms(b *backend.Backend) (keys [][]byte, err error) {
 		return true
 	})
 	return keys, err
+}
+
+// shrink defragments a file that is near the quota, if the disk has room for that.
+func shrink(b *backend.Backend, path string, quota quotafit.Quota) error {
+	if err := b.Flush(); err != nil || !quota.Near(b.Size()) {
+		return err
+	}
+	if vfs.Fits(path, b.SizeInUse()+vfs.SpareBytes) != nil {
+		return nil
+	}
+	return b.Defrag(context.Background(), nil)
 }

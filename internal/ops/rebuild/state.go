@@ -45,6 +45,8 @@ type State struct {
 type Database struct {
 	State
 	Bytes   int64   // of the file
+	InUse   int64   // about Bytes without the free pages
+	Warning string  // for the operator, from whoever made the file
 	History History // only from Replay
 	path    string
 	v2      []byte // the v2 store as JSON, or nil
@@ -133,6 +135,7 @@ func describe(path string, m *machine.Machine) *Database {
 	db := &Database{path: path, v2: m.SnapshotData(), State: State{
 		Members: members.Members(), Removed: members.RemovedIDs(), HasV2: members.V2().HasUserContent(),
 	}}
+	db.InUse = m.Space().InUse
 	db.Revision, _ = m.KV().Revision()
 	db.AuthRevision, db.AuthEnabled = m.Auth().Revision(), m.Auth().Enabled()
 	db.Version, _ = members.Version()

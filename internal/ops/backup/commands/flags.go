@@ -16,7 +16,7 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/retention"
-	"theseus/internal/parse"
+	"theseus/internal/ops/quotafit"
 )
 
 // group defines flags that belong together.
@@ -134,8 +134,9 @@ func (c *call) addRestore(flags *pflag.FlagSet) {
 	flags.Func("history", "`WHICH` old revisions to keep: cluster (those that it had; the default), all or none",
 		c.setHistory)
 	flags.Func("quota-backend-bytes", "warn unless the result fits a quota of `SIZE` "+
-		"(default: the quota at the time of the full backup)", func(text string) (err error) {
-		c.quotaBytes, err = parse.Size(text)
+		"(default: the quota at the time of the full backup)", func(text string) error {
+		quota, err := quotafit.Parse(text)
+		c.quotaBytes = int64(quota)
 		return err
 	})
 }

@@ -37,6 +37,8 @@ type origin struct {
 	Name    string       // in the archive; "" for a snapshot
 	SHA256  string       // of a snapshot
 
+	MostBytes int64 // an upper bound for the size of the restored database
+
 	// The lines of the plan.
 	Title           string
 	Notes, Warnings []string
@@ -105,6 +107,7 @@ func archiveOrigin(asked backup.Point, found backup.Located) origin {
 	o := origin{Term: max(full.Term, found.Term), Point: fixed(asked, found), Until: found.Until}
 	o.ClusterID, o.Revision = uint64(full.ClusterID), found.Revision
 	o.Bytes, o.HasV2 = full.Size, full.V2 != nil
+	o.MostBytes = full.Size + found.Growth
 	o.Version, _ = version.Parse(full.Versions.Cluster) // if it is unknown, the rebuild step checks
 	for _, m := range full.Members {
 		o.Members = append(o.Members, member.Member{ID: uint64(m.ID), Name: m.Name, PeerURLs: m.PeerURLs})
@@ -146,6 +149,7 @@ func snapshotOrigin(file string, s rebuild.Snapshot) origin {
 	o := origin{Members: s.Members, SHA256: s.SHA256, payload: payload{Version: s.Version, Bytes: s.Bytes}}
 	o.ClusterID, o.Revision, o.AuthRevision = member.ClusterID(member.IDs(s.Members)), s.Revision, s.AuthRevision
 	o.Auth = survey.AuthOf(s.AuthEnabled)
+	o.MostBytes = s.InUse
 	o.Title = plural.Count(s.Keys, "key") + " from " + file
 	o.Notes = []string{"It includes the users, roles and leases of that time. A snapshot has no v2 keys."}
 	if !s.Checksummed {

@@ -154,6 +154,7 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		explainSalvage(&p, sites, c.Source, command)
 	}
 	j.explain(&p, env.Inventory, c, d)
+	warnOfQuota(&p, sites, source.DB.InUse, !d.Complete && !j.keepRevisions)
 	if err := d.planKubernetes(ctx, env, &p, !d.Complete); err != nil {
 		return p, err
 	}

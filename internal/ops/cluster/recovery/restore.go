@@ -175,6 +175,9 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	d.Reached = cmp.Or(d.Reached, max(onHosts, inArchive))
 	p.Warnings = append(p.Warnings, moves(sites, old)...)
 	explainRestore(&p, d, from)
+	if err := j.compareQuota(ctx, env, &p, sites, from); err != nil {
+		return p, err
+	}
 	if err := d.planKubernetes(ctx, env, &p, true); err != nil {
 		return p, err
 	}

@@ -196,6 +196,9 @@ func (r *restoreRun) fromArchive(ctx context.Context, work string) (*rebuild.Dat
 		return nil, r.changed(fmt.Sprintf("the archive now gives revision %d, and the plan has %d",
 			db.Revision, d.Revision))
 	}
+	if db.Warning != "" {
+		r.Note("%s", db.Warning)
+	}
 	return db, nil
 }
 

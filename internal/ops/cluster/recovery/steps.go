@@ -89,7 +89,10 @@ func (w swap) do(ctx context.Context, s frame.Step) (string, error) {
 			w.Note("%v; correct it, and compare the hashes with 'theseus ctl endpoint hashkv --cluster'", err)
 			return result + "; their hashes were NOT compared", w.Refine(w.withoutLogin)
 		}
-		return result, err
+		if err != nil {
+			return result, err
+		}
+		return result, w.checkWritable(ctx)
 	case stepCheck:
 		want := safety.Result{Members: []safety.Expected{{Name: s.Member, State: safety.Running}}}
 		found := safety.Outcome{Hosts: hosts(w.Env).Some(ctx, survey.Process, []string{s.Member})}
@@ -138,6 +141,7 @@ func (w swap) upload(
 			b.OldHashes = append(b.OldHashes, s.Name)
 		}
 	}
+	t.Quota, _ = smallestQuota(sites)
 	out := filepath.Join(work, "new")
 	w.Waiting("building the new data")
 	db.OnRead = progress.Begin(ctx, "building the new data", rebuild.BuildPasses*db.Bytes).Add

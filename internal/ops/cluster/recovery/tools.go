@@ -9,6 +9,7 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
@@ -111,12 +112,16 @@ func canOpen(ctx context.Context, url string, full backup.Manifest) error {
 }
 
 func export(ctx context.Context, url, name string, to backup.Point, file string, v2 bool) (*rebuild.Database, error) {
-	_, store, err := backup.Export(ctx, url, name, to, file)
+	at, store, err := backup.ExportHistory(ctx, url, name, to, file, replay.HistoryNone) // the bump compacts it
 	if err != nil {
 		return nil, err
 	}
 	if !v2 {
 		store = nil
 	}
-	return rebuild.FromExport(file, store)
+	db, err := rebuild.FromExport(file, store)
+	if err == nil {
+		db.Warning = replay.LeaseWarning(at.Database.UnknownLeases)
+	}
+	return db, err
 }
