@@ -65,19 +65,32 @@ func (p *past) rebuildWith(
 	return at, err
 }
 
-func (p *past) replayOptions(m *Manifest, o RewindOptions) replay.Options {
-	hints := replay.Hints{Compacts: m.Compacted > 0, FileBytes: m.Size}
-	if next := p.next(m); next != nil && o.To.before(next) {
-		hints = replay.Hints{
-			Compacts: next.Compacted > 0, AtMost: max(next.Compacted, 1), FileBytes: max(m.Size, next.Size),
+// hints gathers what the backups from m to the first one after a point show about compactions.
+func (p *past) hints(m *Manifest, to Point) replay.Hints {
+	h := replay.Hints{Compacts: m.Compacted > 0, FileBytes: m.Size}
+	for i := range p.backups {
+		later := &p.backups[i]
+		if later.ClusterID != m.ClusterID || later.Taken.Before(m.Taken) || later.Revision <= m.Revision {
+			continue
 		}
-	} else if l := index.LogOf(p.logs, m); l != nil && l.End().Tail.Compaction != nil {
-		hints.AtMost = max(l.End().Tail.Compaction.Revision, 1)
-		hints.Compacts = hints.AtMost > 1
+		h.Compacts = h.Compacts || later.Compacted > 0
+		h.FileBytes = max(h.FileBytes, later.Size)
+		if to.before(later) {
+			h.AtMost = max(later.Compacted, 1)
+			return h
+		}
 	}
+	if l := index.LogOf(p.logs, m); l != nil && l.End().Tail.Compaction != nil {
+		h.AtMost = max(l.End().Tail.Compaction.Revision, 1)
+		h.Compacts = h.AtMost > 1
+	}
+	return h
+}
+
+func (p *past) replayOptions(m *Manifest, o RewindOptions) replay.Options {
 	return replay.Options{
 		Room: scratch.RoomToRestore, Revision: m.Revision, Compacted: m.Compacted,
-		History: o.History, Hints: hints, Quota: quotafit.Quota(cmp.Or(o.QuotaBytes, m.QuotaBytes)),
+		History: o.History, Hints: p.hints(m, o.To), Quota: quotafit.Quota(cmp.Or(o.QuotaBytes, m.QuotaBytes)),
 	}
 }
 

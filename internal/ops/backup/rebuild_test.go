@@ -112,6 +112,11 @@ func TestVerificationNeedsLittleSpace(t *testing.T) {
 	c.check(err)
 	second := c.addFull(file)
 
+	at, _, err := Export(t.Context(), c.url(), "", Point{Revision: second.Revision - 1}, filepath.Join(t.TempDir(), "db"))
+	if err != nil || !at.Database.Estimated { // only the second backup shows that the cluster compacts
+		t.Errorf("restored %+v, %v", at.Database, err)
+	}
+
 	was := scratch.FreeBytes
 	defer func() { scratch.FreeBytes = was }()
 	usable := int64(2 << 20)

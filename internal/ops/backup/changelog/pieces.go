@@ -10,6 +10,7 @@ import (
 	"math"
 	"slices"
 	"sort"
+	"sync"
 	"time"
 
 	"theseus/archive"
@@ -236,8 +237,36 @@ type loaded struct {
 	err  error
 }
 
-// ahead reads pieces in their order, several at a time.
+// ahead returns pieces in their order. It unpacks the next while the caller works on one, which takes about as long.
 func ahead(ctx context.Context, s archive.Store, all []piece) iter.Seq[loaded] {
+	return func(yield func(loaded) bool) {
+		ctx, cancel := context.WithCancel(ctx)
+		ready := make(chan loaded)
+		stopped := make(chan struct{}) // not ctx, whose end the caller must get as an error
+		var unpacking sync.WaitGroup
+		defer unpacking.Wait()
+		defer cancel()
+		defer close(stopped)
+		unpacking.Go(func() {
+			defer close(ready)
+			for one := range download(ctx, s, all) {
+				select {
+				case ready <- one:
+				case <-stopped:
+					return
+				}
+			}
+		})
+		for one := range ready {
+			if !yield(one) {
+				return
+			}
+		}
+	}
+}
+
+// download reads pieces in their order, several at a time, and unpacks each in its turn.
+func download(ctx context.Context, s archive.Store, all []piece) iter.Seq[loaded] {
 	return func(yield func(loaded) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
