@@ -180,6 +180,7 @@ func (e *Eye) discover(ctx context.Context, s *scene) []time.Duration {
 	}
 	blameLogin(s.views, login)
 	s.peers = membership(s.views)
+	identifyBlocked(s.peers, s.views)
 	s.members = settle(s.peers, s.views)
 	for i := range s.members {
 		s.members[i].Standby = memberurl.Contains(e.reach.Standbys, s.members[i].Endpoint)
