@@ -61,6 +61,7 @@ var rooms = []room{
 	{name: "internal/v2/stats", pure: true},
 	{name: "internal/ops/executor", imports: []string{"config", "version", "internal", tools}, spawns: true},
 	{name: "internal/ops/ask", imports: []string{"version", "internal", tools}},
+	{name: "internal/ops/hostdata", imports: []string{"wal", "internal", tools}, spawns: true},
 	{name: "internal/ops/survey", imports: []string{"version", "internal", tools}, spawns: true},
 	{name: "internal/ops/safety", imports: []string{"version", "internal", tools}, pure: true},
 	{name: "internal/ops/pin", imports: []string{"version"}},

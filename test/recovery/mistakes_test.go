@@ -68,7 +68,7 @@ var mistakes = map[string]mistake{
 		f.logs(a, "give this member its own directory")
 		f.serves(b, "newest", 2)
 	}},
-	"cloned, with flags of no member": {always: true, do: func(f *forked, a, b, _ *cluster.Member) {
+	"cloned, with flags of no member": {do: func(f *forked, a, b, _ *cluster.Member) {
 		f.putBack(a, f.copyOf(b))
 		f.start(a, "--name=default", "--initial-advertise-peer-urls="+a.PeerURL()+"0")
 		f.logs(a, "is a copy of member")

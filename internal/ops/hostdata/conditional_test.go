@@ -164,7 +164,7 @@ func TestRoom(t *testing.T) {
 func FuzzParseUsage(f *testing.F) {
 	f.Add("boot\x001 2\n\x00head\n/dev/a 9 9 -4 100% /\n\x001 2\n/wal\x00\x007\n\x00snap\x00db\x001 now\x00")
 	f.Fuzz(func(t *testing.T, out string) {
-		if u, _ := parseUsage(out); u.Free < 0 || u.WAL.Free < 0 || u.Reached < 0 || u.WALBytes > u.Bytes {
+		if u, _, _ := parseUsage(out); u.Free < 0 || u.WAL.Free < 0 || u.Reached < 0 || u.WALBytes > u.Bytes {
 			t.Fatalf("accepted %+v", u)
 		}
 	})

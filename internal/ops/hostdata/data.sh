@@ -351,6 +351,8 @@ usage)
 	for f in "$data/.theseus-birth.json" "$@"; do
 		[ ! -f "$f" ] || head -c 65536 "$f" 2>/dev/null | sed -n 's/^ *"revision": *\([0-9]*\).*/\1/p' || true
 	done
+	f=$data/member/theseus-history.json
+	[ ! -f "$f" ] || head -c 65536 "$f" 2>/dev/null | sed -n '/^{[[:graph:]]*$/p' || true
 	printf '\0'
 	list
 	;;

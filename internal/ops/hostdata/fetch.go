@@ -87,10 +87,7 @@ func (d *directory) copyFiles(ctx context.Context, l listing, to string, live bo
 		return err
 	}
 	for _, f := range l.files {
-		from := path.Join(d.member.DataDir, "member", string(f.dir), f.name)
-		if f.dir == walDir && d.member.WALDir != "" {
-			from = path.Join(d.member.WALDir, f.name)
-		}
+		from := d.pathOf(f)
 		local := filepath.Join(member, string(f.dir), f.name)
 		missing, err := d.copyFile(ctx, from, local, f.size, stage)
 		if live && hostshell.ExitCode(err) == hostshell.CodeMissing {
@@ -106,6 +103,14 @@ func (d *directory) copyFiles(ctx context.Context, l listing, to string, live bo
 	return nil
 }
 
+// pathOf returns where a file is on the host.
+func (d *directory) pathOf(f dataFile) string {
+	if f.dir == walDir && d.member.WALDir != "" {
+		return path.Join(d.member.WALDir, f.name)
+	}
+	return path.Join(d.member.DataDir, "member", string(f.dir), f.name)
+}
+
 // sendScript prints $3 blocks of $2 bytes of the file $1, and $4 bytes more. It exits with $5 if there is no
 // such file. head alone would write 8 KiB at a time.
 const sendScript = `export LC_ALL=C
@@ -118,7 +123,7 @@ send "$@" 3>&1 <"$1"`
 
 // copyFile streams at most size bytes of a file, and returns how many fewer it got.
 func (d *directory) copyFile(
-	ctx context.Context, from, to string, size int64, stage *progress.Stage,
+	ctx context.Context, from, to string, size int64, stage io.Writer,
 ) (missing int64, err error) {
 	f, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {

@@ -10,10 +10,12 @@ import (
 
 	"theseus/internal/advice"
 	"theseus/internal/cli/bytesize"
+	"theseus/internal/hexid"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/volume"
+	"theseus/internal/timeline"
 )
 
 // segmentBytes is the size of a WAL segment, which a member preallocates.
@@ -39,8 +41,11 @@ type Usage struct {
 	Fingerprint Fingerprint
 	// Written is when the WAL was last modified, by the host's clock. It is zero if that is unknown, as in a pod.
 	Written time.Time
-	// Restored is true if the files are as a snapshot restore leaves them.
+	// Restored is true if the log ends with a snapshot restore. It is not read if Written is unknown.
 	Restored bool
+	// History and RestoreTerm are the ID and the term in its history record; 0 without one.
+	History     hexid.ID
+	RestoreTerm uint64
 	// Reached is the highest revision in its birth records, which outlast its data; 0 if there is none.
 	Reached int64
 	// Idle is true if it is certain that no process has locked the database, or that none has locked the WAL.
@@ -146,15 +151,19 @@ func (d *directory) usage(ctx context.Context) (Usage, error) {
 	if err != nil {
 		return Usage{}, err
 	}
-	return parseUsage(out)
+	u, l, err := parseUsage(out)
+	if err == nil && !u.Written.IsZero() {
+		u.Restored, err = d.restored(ctx, l)
+	}
+	return u, err
 }
 
 // parseUsage reads NUL-terminated fields: the machine (with lines for Missing, Idle and WALLink, except in a pod),
-// two for each directory, the revisions in the birth records, and then a listing.
-func parseUsage(out string) (Usage, error) {
+// two for each directory, the revisions in the birth records with the history record, and then a listing.
+func parseUsage(out string) (Usage, listing, error) {
 	fields := strings.SplitN(out, "\x00", 7)
 	if len(fields) != 7 {
-		return Usage{}, errors.New("the host sent no usage")
+		return Usage{}, listing{}, errors.New("the host sent no usage")
 	}
 	l, err := parseListing(fields[6])
 	machine, rest, _ := strings.Cut(fields[0], "\n")
@@ -172,6 +181,9 @@ func parseUsage(out string) (Usage, error) {
 		// The bound leaves room to raise the revision.
 		if revision, err := strconv.ParseInt(word, 10, 62); err == nil {
 			u.Reached = max(u.Reached, revision)
+		} else if record, err := timeline.Decode([]byte(word)); err == nil {
+			u.History = record.ID
+			u.RestoreTerm = record.Term
 		}
 	}
 	for _, f := range l.files {
@@ -182,8 +194,7 @@ func parseUsage(out string) (Usage, error) {
 			}
 		}
 	}
-	u.Restored = l.restored(u.Written)
-	return u, err
+	return u, l, err
 }
 
 // parsePlace reads an ID that begins with a device, and the output of df -Pk.

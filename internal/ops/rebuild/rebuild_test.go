@@ -138,7 +138,7 @@ func TestEntriesBeyondTheCommitIndexAreKept(t *testing.T) {
 				t.Errorf("new log = %+v", next)
 			}
 			record := must(timeline.Read(vfs.OS, filepath.Join(dir, "member")))
-			if p := record.Parent; p.ID != 7 || p.Revision != 4 || p.Last.Index != 12 {
+			if p := record.Parent; p.ID != 7 || p.Revision != 4 || p.Last.Index != 13 { // Replay adds an entry
 				t.Errorf("parent = %+v", p)
 			}
 			if record.ID == 0 || record.Origin != (timeline.Position{Index: next.LastIndex, Term: next.LastTerm}) {

@@ -36,6 +36,8 @@ type Expected struct {
 	Settings []setting.Change `json:"settings,omitempty"`
 	// Written is when a stopped member last wrote to its WAL, for the next start.
 	Written time.Time `json:"written,omitzero"`
+	// RestoreTerm is that of its history record at the time.
+	RestoreTerm uint64 `json:"restoreTerm,omitzero"`
 	// Amended is accepted instead of Release. The operator has confirmed it when resuming the run.
 	Amended facts.Release `json:"-"`
 }

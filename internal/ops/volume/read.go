@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"theseus/internal/timeline"
 	"theseus/internal/vfs"
 )
 
@@ -159,6 +160,9 @@ func (d dir) usage() (string, error) {
 		if text, err := os.ReadFile(name); err == nil && json.Unmarshal(text, &record) == nil {
 			fmt.Fprintln(&revisions, record.Revision)
 		}
+	}
+	if record, err := os.ReadFile(d.in("member", timeline.FileName)); err == nil && json.Valid(record) {
+		revisions.Write(record)
 	}
 	listing, err := d.list()
 	return strings.Join(append(fields, revisions.String(), listing), "\x00"), err

@@ -19,7 +19,12 @@ func (s sinceStop) untouched(h survey.Host) bool {
 	return !h.Usage.Written.IsZero() && h.Usage.Written.Equal(s.stop.Member(h.Name).Written)
 }
 
-func (s sinceStop) restored(h survey.Host) bool { return h.Usage.Restored && !s.untouched(h) }
+// restored holds for a member that has not run since its restore, and for one whose record is of a later restore.
+func (s sinceStop) restored(h survey.Host) bool {
+	stopped := s.stop.Member(h.Name)
+	later := !stopped.Written.IsZero() && h.Usage.RestoreTerm > stopped.RestoreTerm
+	return later || (h.Usage.Restored && !s.untouched(h))
+}
 
 // most reports whether something holds for a quorum of the members.
 func (s sinceStop) most(holds func(survey.Host) bool) bool {

@@ -18,15 +18,19 @@ func TestStartAfterARestore(t *testing.T) {
 		{"bbb", "m1 m2 m3", 0},
 		{"aau", "m1 m2", 0},
 		{"auu", "m2 m3", 7},
+		{"sss", "m1 m2 m3", 0}, // restored, and started by hand since
 		{"ccc", "m1 m2 m3", 7},
 	} {
 		all := membersOf("ddd")
 		judge := judgeOf("ddd", nil)
 		judge.Last.Revision = 7
 		for i, kind := range c.data {
-			judge.Last.Expect(safety.Expected{Name: all[i].Name, State: safety.Stopped, Written: stoppedAt})
+			stopped := safety.Expected{Name: all[i].Name, State: safety.Stopped, Written: stoppedAt, RestoreTerm: 5000}
+			judge.Last.Expect(stopped)
+			all[i].Usage.RestoreTerm = map[rune]uint64{'u': 5000, 'c': 5000, 's': 6000}[kind]
 			all[i].Usage.Restored = kind == 'a' || kind == 'b'
-			all[i].Usage.Written = stoppedAt.Add(map[rune]time.Duration{'a': time.Hour, 'b': -time.Minute, 'c': time.Hour}[kind])
+			later := map[rune]time.Duration{'a': time.Hour, 'b': -time.Minute, 'c': time.Hour, 's': time.Hour}
+			all[i].Usage.Written = stoppedAt.Add(later[kind])
 			if err := judge.MayOn(safety.Continue, all[i]); err != nil {
 				t.Errorf("%s: %v", c.data, err)
 			}

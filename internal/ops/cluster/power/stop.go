@@ -170,9 +170,11 @@ func (j *stopJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string,
 	if err != nil {
 		return "", err
 	}
-	written := run.Hosts().One(context.WithoutCancel(ctx), survey.Data, s.Member).Usage.Written
+	data := run.Hosts().One(context.WithoutCancel(ctx), survey.Data, s.Member).Usage
 	return text, run.Refine(func(r *safety.Result) {
-		r.Expect(safety.Expected{Name: s.Member, State: safety.Stopped, Written: written})
+		r.Expect(safety.Expected{
+			Name: s.Member, State: safety.Stopped, Written: data.Written, RestoreTerm: data.RestoreTerm,
+		})
 	})
 }
 

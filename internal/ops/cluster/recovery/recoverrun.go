@@ -74,7 +74,9 @@ func (r *recoverRun) rebuild(ctx context.Context) (result string, err error) {
 		if err := checkFormers(ctx, r.Env, formers(sites, source.Members, r.Inventory.Endpoints())); err != nil {
 			return err
 		}
-		got, err := r.upload(ctx, sites, source.DB, r.job.target(sites, source, r.plan), work, copiedFrom(sites))
+		target := r.job.target(sites, source, r.plan)
+		target.Parent = from.Usage.History
+		got, err := r.upload(ctx, sites, source.DB, target, work, copiedFrom(sites))
 		result = fmt.Sprintf("%s from %s at revision %d; the new cluster starts at revision %d",
 			plural.Count(got.Keys, "key"), from.Name, source.Revision, got.Revision)
 		return err
