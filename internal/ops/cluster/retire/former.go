@@ -27,6 +27,8 @@ import (
 
 const kindFormer frame.Kind = "old-member"
 
+var errServes = errors.New("it serves clients, so check the address, and that the inventory is current")
+
 // formerMember is a member on a host that the inventory no longer lists.
 type formerMember struct {
 	Entry     inventory.Member `json:"entry"`
@@ -48,7 +50,7 @@ func findAt(ctx context.Context, env *frame.Env, entry inventory.Member) formerM
 	if err == nil && m.Running {
 		judge, _ := env.Look(ctx) // a removed member does not respond
 		if v := judge.View(entry.Name); facts.Fine(v) {
-			err = errors.New("it serves clients, so check that the inventory is current, and stop it first")
+			err = errServes
 		}
 	}
 	return formerMember{entry, m, err}

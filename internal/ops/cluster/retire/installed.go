@@ -43,6 +43,7 @@ type installed struct {
 	Defined bool   `json:"defined,omitempty"`
 
 	peerURLs []string // in its definition
+	walDir   string   // if that is outside its data directory
 }
 
 // machineTimeout covers the stop of a member, or the deletion of its data.
@@ -87,6 +88,7 @@ func find(ctx context.Context, env *frame.Env, entry inventory.Member) (m instal
 	}
 	h := env.Hosts().One(ctx, survey.Definition, m.Name)
 	m.Data, m.Running = h.Settings.DataDir, h.Active()
+	m.walDir = cmp.Or(h.Settings.WALDir, found.WALLink)
 	m.peerURLs = h.Settings.PeerURLs
 	if home := path.Dir(m.Data); path.Base(home) == provision.ServiceName(m.Cluster) {
 		m.Home = home
@@ -123,6 +125,9 @@ func (m installed) addUninstall(p *frame.Plan, fate provision.DataFate) {
 	}
 	if m.Data != "" && m.Data != m.DataDir() {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the data of %s has been moved to %s, and stays there", m.Name, m.Data))
+	}
+	if m.walDir != "" {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("the WAL of %s stays in %s", m.Name, m.walDir))
 	}
 	p.Add(frame.Step{Kind: kindUninstall, Member: m.Name, Why: why})
 }
