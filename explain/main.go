@@ -50,6 +50,7 @@ theseus explain -f inventory.yaml -o json | jq -r '.findings[] | .text, .next'`)
 		"metrics URLs as `URL,...`, in the order of the endpoints, for members whose client URLs serve only gRPC",
 		o.addMetrics)
 	cmd.Flags().DurationVar(&o.Span, "for", usualSpan, "sample for this `DURATION`")
+	patience := leftover.AddFlag(cmd.Flags(), hostPatience)
 	command.Output(cmd, &format, "text", "json", "facts")
 	cmd.PreRunE = func(*cobra.Command, []string) (err error) {
 		if o.Span < time.Second || o.Span > 10*time.Minute {
@@ -62,9 +63,17 @@ theseus explain -f inventory.yaml -o json | jq -r '.findings[] | .text, .next'`)
 		if format == "text" {
 			cmd.PrintErrf("sampling for %s ...\n", o.Span)
 		}
-		hosts := leftover.Start(ctx, conn.Cluster.Inventory, conn.Cluster.File)
-		defer hosts.Close()
-		return run(ctx, o, hosts, format, cmd.OutOrStdout())
+		var hosts *leftover.Scanner
+		if *patience > 0 {
+			hosts = leftover.Start(ctx, conn.Cluster.Inventory, conn.Cluster.File)
+			defer hosts.Close()
+		}
+		facts, err := Gather(ctx, o)
+		if err != nil {
+			return err
+		}
+		facts.Cluster.Hosts = hosts.Report(ctx, *patience, facts.Cluster.Serving())
+		return show(facts, format, cmd.OutOrStdout())
 	})
 	return cmd
 }
@@ -83,12 +92,7 @@ func (o *Options) addMetrics(list string) error {
 // hostPatience is how long explain waits for the hosts, while it samples.
 const hostPatience = 10 * time.Second
 
-func run(ctx context.Context, o Options, hosts *leftover.Scanner, format string, stdout io.Writer) error {
-	facts, err := Gather(ctx, o)
-	if err != nil {
-		return err
-	}
-	facts.Cluster.Hosts = hosts.Report(ctx, hostPatience, facts.Cluster.Serving())
+func show(facts Facts, format string, stdout io.Writer) (err error) {
 	report := Explain(facts)
 	switch format {
 	case "facts":

@@ -48,6 +48,7 @@ theseus top -f inventory.yaml --once -o json | jq .verdict`),
 	conn := connflag.AddStatus(cmd)
 	cmd.Flags().DurationVar(&t.every, "every", 2*time.Second, "refresh after each `DURATION`")
 	cmd.Flags().BoolVar(&t.once, "once", false, "print the status once and exit")
+	t.patience = leftover.AddFlag(cmd.Flags(), hostPatience)
 	command.Output(cmd, &t.format, "text", "json")
 	cmd.PreRunE = func(*cobra.Command, []string) (err error) {
 		if t.every < 100*time.Millisecond {
@@ -58,8 +59,10 @@ theseus top -f inventory.yaml --once -o json | jq .verdict`),
 	}
 	cmd.RunE = command.UntilSignal(func(ctx context.Context, _ []string) error {
 		stdin, _ := cmd.InOrStdin().(*os.File)
-		t.hosts = leftover.Start(ctx, conn.Cluster.Inventory, conn.Cluster.File)
-		defer t.hosts.Close()
+		if *t.patience > 0 {
+			t.hosts = leftover.Start(ctx, conn.Cluster.Inventory, conn.Cluster.File)
+			defer t.hosts.Close()
+		}
 		return t.run(ctx, stdin, cmd.OutOrStdout())
 	})
 	return cmd
@@ -67,11 +70,12 @@ theseus top -f inventory.yaml --once -o json | jq .verdict`),
 
 // top is one command line.
 type top struct {
-	reach  Reach
-	every  time.Duration
-	once   bool
-	format string
-	hosts  *leftover.Scanner
+	reach    Reach
+	every    time.Duration
+	once     bool
+	format   string
+	hosts    *leftover.Scanner
+	patience *time.Duration // for the hosts
 }
 
 func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
@@ -83,7 +87,7 @@ func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
 	if out, ok := stdout.(*os.File); ok && !t.once && t.format == "text" && terminal(out) {
 		return screen{out, stdin, t.every}.run(ctx, eye, t.hosts)
 	}
-	c := eye.Look(ctx).withHosts(ctx, t.hosts, hostPatience)
+	c := eye.Look(ctx).withHosts(ctx, t.hosts, *t.patience)
 	if err := t.show(stdout, c); err != nil || c.Well {
 		return err
 	}

@@ -2,6 +2,7 @@ package leftover
 
 import (
 	"cmp"
+	"errors"
 	"path"
 	"slices"
 	"strings"
@@ -29,9 +30,12 @@ type findings struct {
 }
 
 func (f findings) report() *Report {
+	var pending []string
 	for _, p := range f.places {
-		if p.err != nil && p.listed {
-			who := cmp.Or(p.entry.Name, "the backup service")
+		who := cmp.Or(p.entry.Name, "the backup service")
+		if p.listed && errors.Is(p.err, errPending) {
+			pending = append(pending, who)
+		} else if p.listed && p.err != nil {
 			f.out.Unexamined = append(f.out.Unexamined, who+" ("+remote.OneLine(p.err)+")")
 		}
 		if p.isService() {
@@ -39,6 +43,10 @@ func (f findings) report() *Report {
 		} else {
 			f.addMember(p)
 		}
+	}
+	if len(pending) > 0 {
+		const why = " (no response yet; see --wait-for-hosts)"
+		f.out.Unexamined = append(f.out.Unexamined, strings.Join(pending, ", ")+why)
 	}
 	if len(f.out.Leftovers)+len(f.out.Warnings)+len(f.out.Unexamined) == 0 {
 		return nil

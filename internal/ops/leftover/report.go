@@ -42,7 +42,7 @@ type Warning struct {
 type Report struct {
 	Leftovers []Item    `json:"leftovers,omitempty"`
 	Warnings  []Warning `json:"warnings,omitempty"`
-	// Unexamined names each host of the inventory that could not be read, with the reason.
+	// Unexamined names the hosts of the inventory that could not be read, with the reason.
 	Unexamined []string `json:"unexamined,omitempty"`
 }
 

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spf13/pflag"
+
 	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/known"
 	"theseus/internal/ops/hostshell"
@@ -25,8 +27,6 @@ const (
 	retryEvery = 15 * time.Minute
 	// formerFor is how long a host is examined after the inventory has last listed it.
 	formerFor = 90 * 24 * time.Hour
-	// formerGrace is how much longer than the listed hosts a former one may take. Most of those are gone.
-	formerGrace = 500 * time.Millisecond
 )
 
 var errPending = errors.New("no response yet")
@@ -42,6 +42,12 @@ type Scanner struct {
 
 	mu     sync.Mutex // guards places
 	places []place
+}
+
+// AddFlag adds the flag for the patience of [Scanner.Report]. With 0, a command starts no Scanner.
+func AddFlag(flags *pflag.FlagSet, usual time.Duration) *time.Duration {
+	return flags.Duration("wait-for-hosts", usual,
+		"wait up to `DURATION` for the inventory's hosts to show what is left on them; 0 does not check them")
 }
 
 // Start begins to read the hosts of the inventory in file. It returns nil without an inventory, or if no command
@@ -121,7 +127,7 @@ func (s *Scanner) Report(ctx context.Context, patience time.Duration, serving bo
 	ctx, cancel := context.WithDeadline(ctx, s.began.Add(patience))
 	defer cancel()
 	s.await(ctx, func(p place) bool { return p.listed })
-	ctx, cancel = context.WithTimeout(ctx, formerGrace)
+	ctx, cancel = context.WithTimeout(ctx, patience/4) // most former hosts are gone
 	defer cancel()
 	s.await(ctx, func(place) bool { return true })
 	return findings{inv: s.inv, file: s.file, places: s.snapshot(), serving: serving, unfinished: s.unfinished()}.report()
