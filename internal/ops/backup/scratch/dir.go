@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,15 +24,16 @@ const (
 	TempPrefix    Prefix = "theseus-backup-" // in TMPDIR
 )
 
-// lockName is the file that the owner of a directory keeps locked.
-const lockName = "theseus-scratch.lock"
+var prefixes = []Prefix{StorePrefix, RestorePrefix, TempPrefix}
 
-// idleLimits say when a directory without a lock, as releases up to 0.5.0 made them, counts as abandoned.
-var idleLimits = map[Prefix]time.Duration{
-	StorePrefix:   10 * time.Minute,
-	TempPrefix:    24 * time.Hour,
-	RestorePrefix: math.MaxInt64, // it is among the user's files, and may not be ours
-}
+// Only one of these files shows that a directory is ours: a user's directory can have any name.
+const (
+	lockName     = "theseus-scratch.lock" // the owner keeps it locked
+	unlockedName = lockName + ".new"      // the owner has not locked it yet, or cannot
+)
+
+// idleLimit is when a directory that could not be locked counts as abandoned.
+const idleLimit = 24 * time.Hour
 
 // Dir is a temporary directory. If its process dies, the next [Sweep] of the parent removes it.
 type Dir struct {
@@ -48,14 +49,14 @@ func NewDir(parent string, prefix Prefix) (*Dir, error) {
 	if err != nil {
 		return nil, MarkFull(fmt.Errorf("create a temporary directory: %w", err))
 	}
-	name := filepath.Join(path, lockName)
-	lock, err := vfs.OS.OpenFile(name+".new", os.O_CREATE|os.O_RDWR, 0o600)
+	name := filepath.Join(path, unlockedName)
+	lock, err := vfs.OS.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, MarkFull(errors.Join(err, os.RemoveAll(path)))
 	}
 	// A sweep must never find the file unlocked. Where locks do not work, the idle limit applies.
 	if vfs.OS.Lock(lock) == nil {
-		_ = os.Rename(name+".new", name)
+		_ = os.Rename(name, filepath.Join(path, lockName))
 	}
 	return &Dir{Path: path, lock: lock}, nil
 }
@@ -83,25 +84,27 @@ func (d *Dir) Remove() error {
 	return os.RemoveAll(d.Path)
 }
 
-// Sweep removes the temporary directories in parent whose processes have ended, as far as it may.
+// Sweep removes the directories that [NewDir] made in parent and whose processes have ended, as far as it may.
 func Sweep(parent string) {
 	entries, _ := os.ReadDir(parent)
 	for _, e := range entries {
 		prefix := strings.TrimRight(e.Name(), "0123456789")
-		limit, ours := idleLimits[Prefix(prefix)]
-		if !ours || prefix == e.Name() || !e.IsDir() {
+		if !slices.Contains(prefixes, Prefix(prefix)) || prefix == e.Name() || !e.IsDir() {
 			continue
 		}
-		if path := filepath.Join(parent, e.Name()); abandoned(path, limit) {
+		if path := filepath.Join(parent, e.Name()); abandoned(path) {
 			_ = os.RemoveAll(path)
 		}
 	}
 }
 
-func abandoned(dir string, idleLimit time.Duration) bool {
+func abandoned(dir string) bool {
+	if _, err := os.Lstat(filepath.Join(dir, unlockedName)); err == nil {
+		return idle(dir, idleLimit)
+	}
 	lock, err := vfs.OS.OpenFile(filepath.Join(dir, lockName), os.O_RDWR, 0)
 	if err != nil {
-		return errors.Is(err, os.ErrNotExist) && idle(dir, idleLimit)
+		return false
 	}
 	defer func() { _ = lock.Close() }()
 	return vfs.OS.Lock(lock) == nil

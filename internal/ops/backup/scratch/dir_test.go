@@ -21,14 +21,27 @@ func TestSweep(t *testing.T) {
 	}
 	killed.lock.Close()
 	stays := map[string]bool{used.Path: true, killed.Path: false}
-	for name, age := range map[string]time.Duration{
-		".proof-1": time.Hour, ".proof-2": 0, ".proof-mine": time.Hour, ".restore-1": 1000 * time.Hour,
-	} {
-		path := filepath.Join(parent, name)
-		if err := errors.Join(os.Mkdir(path, 0o700), os.Chtimes(path, time.Time{}, time.Now().Add(-age))); err != nil {
-			t.Fatal(err)
+	for _, prefix := range prefixes {
+		for number, c := range map[string]struct {
+			file  string
+			age   time.Duration
+			stays bool
+		}{
+			"20261201": {file: "snapshot.db", age: 100 * idleLimit, stays: true},
+			"1":        {file: unlockedName, stays: true},
+			"2":        {file: unlockedName, age: 2 * idleLimit},
+			"3-saved":  {file: lockName, age: 2 * idleLimit, stays: true},
+		} {
+			dir := filepath.Join(parent, string(prefix)+number)
+			file := filepath.Join(dir, c.file)
+			written := time.Now().Add(-c.age)
+			err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(file, nil, 0o600),
+				os.Chtimes(file, written, written), os.Chtimes(dir, written, written))
+			if err != nil {
+				t.Fatal(err)
+			}
+			stays[dir] = c.stays
 		}
-		stays[path] = name != ".proof-1"
 	}
 	Sweep(parent)
 	for path, want := range stays {
