@@ -204,7 +204,7 @@ func selectIn(w inventory.World, flag *pflag.Flag, endpoints []string) (Cluster,
 // endpoints returns those of --endpoints, or nil.
 func (f *Flags) endpoints() []string {
 	if text, ok := f.given(Endpoints); ok {
-		return strings.Split(text, ",")
+		return connect.SplitEndpoints(text)
 	}
 	return nil
 }
@@ -216,7 +216,7 @@ func halfKeyPair() bool { return hasVariable(Cert) != hasVariable(Key) }
 
 func variableEndpoints() []string {
 	if text := os.Getenv(Variable(Endpoints)); text != "" {
-		return strings.Split(text, ",")
+		return connect.SplitEndpoints(text)
 	}
 	return nil
 }

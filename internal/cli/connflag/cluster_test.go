@@ -103,6 +103,9 @@ func TestResolve_cluster(t *testing.T) {
 		{"", local},
 		{"--endpoints x:1 --endpoints y:1,z:1/", "http://y:1,http://z:1"},
 		{"--endpoints x:1 --cacert ca", "https://x:1 ca"},
+		{"--endpoints x:1,y:1,", "http://x:1,http://y:1"},
+		{"$ENDPOINTS=,x:1,,y:1", "http://x:1,http://y:1"},
+		{"--endpoints ,", `error: --endpoints "": use client URLs`},
 		{"--endpoints=", `error: --endpoints "": use client URLs`},
 		{"$ENDPOINTS=x", `error: ETCDCTL_ENDPOINTS "x": use client URLs`},
 		{foreign + "$ENDPOINTS=x:1", "https://x:1 ca cert key unverified u(p)"},
@@ -234,5 +237,12 @@ func TestMissingInventoryNamesTheCreatedOne(t *testing.T) {
 	}
 	if err := suggestCreated(DefaultInventory, missing); !strings.Contains(err.Error(), "pass -f local/cluster.yaml") {
 		t.Errorf("beside a cluster: %v", err)
+	}
+}
+
+func TestStatusKeepsTheInventoryForAdvice(t *testing.T) {
+	f, _ := parseLine(t, "-f other", Add)
+	if r, err := (&Status{Flags: f}).Reach(); err != nil || r.Inventory != "other" {
+		t.Errorf("%q, %v", r.Inventory, err)
 	}
 }

@@ -3,6 +3,7 @@ package connect
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
@@ -36,4 +37,14 @@ func URLs(endpoints []string, files transport.TLSInfo) ([]string, error) {
 		urls[i] = text
 	}
 	return urls, nil
+}
+
+// SplitEndpoints splits a list at its commas. It leaves out empty entries, as after the last comma of a list that
+// a script has built. A list of nothing else yields one empty endpoint, so that no default applies.
+func SplitEndpoints(list string) []string {
+	all := slices.DeleteFunc(strings.Split(list, ","), func(e string) bool { return strings.TrimSpace(e) == "" })
+	if len(all) == 0 {
+		return []string{""}
+	}
+	return all
 }

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"strings"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -55,7 +54,7 @@ func FromOptions(o connect.Options) (Reach, error) {
 // Complete fills in what was not given, and says what is wrong with what was.
 func (r *Reach) Complete() error {
 	if len(r.Endpoints) == 0 {
-		r.Endpoints = strings.Split(cmp.Or(os.Getenv("ETCDCTL_ENDPOINTS"), connect.DefaultEndpoint), ",")
+		r.Endpoints = connect.SplitEndpoints(cmp.Or(os.Getenv("ETCDCTL_ENDPOINTS"), connect.DefaultEndpoint))
 	}
 	if (r.TLS.CertFile == "") != (r.TLS.KeyFile == "") {
 		return errors.New("--cert and --key must be used together")
