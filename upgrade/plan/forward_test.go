@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/version"
 )
@@ -20,6 +21,22 @@ func TestAdviceForBrokenSSHForwards(t *testing.T) {
 	for text, want := range map[string]bool{"try ssh": true, "NO-QUORUM": true, "kubectl": false, "recover": false} {
 		if strings.Contains(advice.String(), text) != want {
 			t.Errorf("%q should appear: %v\n%s", text, want, &advice)
+		}
+	}
+}
+
+func TestAdviceForWhatCouldNotBeAsked(t *testing.T) {
+	peers := []Peer{{ID: 1, Name: "a"}, {ID: 2, Name: "b"}}
+	fixes := map[string]string{}
+	for _, r := range Check(Facts{Target: Target{Image: "theseus"}, Members: []Member{
+		{Name: "a", ID: 1, Leader: 1, Healthy: true, Server: version.V3_5, Cluster: version.V3_5, Sees: peers},
+		{Name: "b", Err: "no response", Cause: facts.NoResponse, HostErr: "docker.sock: permission denied"},
+	}}) {
+		fixes[r.Code] = r.Mend
+	}
+	for code, want := range map[string]string{"NO-QUORUM": "open the client ports", "TARGET-UNKNOWN": "that error"} {
+		if !strings.Contains(fixes[code], want) {
+			t.Errorf("%s: %q, want %q", code, fixes[code], want)
 		}
 	}
 }

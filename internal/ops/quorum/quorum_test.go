@@ -131,3 +131,10 @@ func TestEveryCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestVerdictOnALoneMember(t *testing.T) {
+	got := Verdict{Outcome: Lost, Member: "m1", Voters: 1}.String()
+	if want := "0 of 1 voters healthy without m1, quorum is 1"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -154,6 +154,7 @@ func (v *verb) result(s rollout.Summary, err error) error {
 	case v.Format == "json":
 		display.Summary(v.Stdout, s)
 	case s.Result == "": // it was refused before it began
+	case stop != nil && s.Stop == nil: // the summary is that of an earlier command
 	case v.brief && !v.verbose:
 		if err := rollout.ShowOutcome(v.Stdout, s); err != nil {
 			return err

@@ -17,6 +17,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"theseus/internal/advice"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/connect"
@@ -199,21 +200,19 @@ func (s *survey) useStore(membersCAs []byte) []byte {
 
 // remarks returns the end of the summary.
 func (v *hostView) remarks(s *survey) string {
-	next := "theseus top --once -f " + shellquote.Word(s.file)
-	rotate := safety.CommandLine(s.file, "tls", "rotate-ca", "client", "--new-keys").String()
+	next := advice.Command("top", "--once", "-f", s.file)
+	rotate := safety.CommandLine(s.file, "tls", "rotate-ca", "client", "--new-keys")
+	again := advice.Actionf("with --cert and --key, after deleting %s", shellquote.Word(s.file))
 	lacksLogin := connect.Secure(s.asked) && s.reach.TLS.CertFile == ""
-	options := "--cert and --key"
-	if errors.Is(v.why, errKeyNotCopied) {
-		options = "--copy-secrets, or with " + options
-	}
 	switch {
-	case lacksLogin && v.expired:
-		next = rotate + " to get a login and a new CA"
+	case lacksLogin && !v.expired && errors.Is(v.why, errKeyNotCopied): // a host has a login
+		next = advice.Actionf("init again with --copy-secrets, or %s", again)
 	case lacksLogin:
-		next = "init again with " + options + ", after deleting " + shellquote.Word(s.file) +
-			".\n         Only if every login and the CA's key are lost, run " + rotate
+		next = advice.Orf("init again %s.\n         %s", again,
+			advice.Whenf("Only if every login and the CA's key are lost, run %s", rotate))
 	case v.expired:
-		next = safety.CommandLine(s.file, "tls", "renew").String() + ", with --ca-key FILE for a CA from elsewhere"
+		renew := safety.CommandLine(s.file, "tls", "renew")
+		next = advice.Orf("%s; for a CA from elsewhere, %s", renew, renew.With("--ca-key", "FILE"))
 	}
 	return fmt.Sprintf("warning: no member confirmed this list, so check that none is missing: %s\n"+
 		"next:    run %s; see docs/operate/lost-access.md\n", remote.OneLine(v.why), next)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -227,11 +228,16 @@ func comment(indent, text string) string {
 
 // how says in a line how a member is run, or why that is not known.
 func (m surveyed) how() string {
+	login := "user@" + m.host()
+	if ip := net.ParseIP(m.host()); m.host() == "localhost" || ip.IsLoopback() || ip.IsUnspecified() {
+		login = "user@HOST" // the default peer URL says nothing about the host
+	}
 	switch {
 	case m.found == nil && !m.answers:
-		return "could not detect how it is run: write the host entry manually, or use --ssh user@" + m.host() + " if it is running"
+		return "could not detect how it is run: write the host entry manually, or use --ssh " + login +
+			" if it is running"
 	case m.found == nil:
-		return "could not detect how it is run: use --ssh user@" + m.host() + ", or write the host entry manually"
+		return "could not detect how it is run: use --ssh " + login + ", or write the host entry manually"
 	case m.found.Spec.Kind == "":
 		return m.found.Note
 	}

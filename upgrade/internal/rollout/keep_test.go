@@ -137,3 +137,13 @@ func TestResume_targetChanged(t *testing.T) {
 		}
 	})
 }
+
+func TestRollback_hostNeverHadTheOldProgram(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := updatedInPlace(t, false)
+		x.mustApply(t)
+		delete(x.f.programs, "/theseus")
+		_, err := Rollback(t.Context(), x.options(), "")
+		_ = mustStop(t, err, "theseus upgrade apply --binary FILE", "Nothing was rolled back")
+	})
+}

@@ -206,7 +206,7 @@ func (g guard) startable(swap plan.Step, ahead bool) runner.Precondition {
 func (g guard) tryStart(ctx context.Context, name string, t *plan.Target) error {
 	err := executor.CheckStart(ctx, g.o.Hosts[name], program(t))
 	if no, ok := errors.AsType[*executor.StartError](err); ok {
-		return runner.Refuse(advice.Action(no.Next), "%s would not start with %s: %s", name, program(t), no.Why)
+		return runner.Refuse(g.makeStartable(name, t, no), "%s would not start with %s: %s", name, program(t), no.Why)
 	}
 	if err != nil {
 		return err
@@ -215,6 +215,20 @@ func (g guard) tryStart(ctx context.Context, name string, t *plan.Target) error 
 		return runner.Refuse(advice.Actionf("install %s as %s", t, program(t)), "%s: %v", name, err)
 	}
 	return nil
+}
+
+// makeStartable is the advice for a program that would not start. A host that was set up after the upgrade
+// has never had the old one.
+func (g guard) makeStartable(name string, t *plan.Target, no *executor.StartError) advice.Next {
+	fix := advice.Action(no.Next).As(advice.FixCause, name)
+	if !g.rollingBack || no.Cause != executor.ProgramMissing {
+		return fix
+	}
+	instead := advice.Action(`see "In a migrated cluster" in docs/operate/membership.md`)
+	if t.Theseus != "" {
+		instead = advice.Stepsf("apply the old program instead, with %s", g.command("apply", "--binary", "FILE"))
+	}
+	return advice.Orf("%s (%s)", fix, advice.Whenf("if its host was set up since the upgrade, %s", instead))
 }
 
 // sameMember is the precondition that a member's definition starts that member, and no new cluster.
