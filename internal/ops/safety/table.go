@@ -145,6 +145,8 @@ type Judge struct {
 	File string // of the inventory, for advice
 	// Unfinished is true during a run, which must be abandoned before another command can start.
 	Unfinished bool
+	// Upgrading is true if an upgrade is unfinished, and so owns the version pin. Only changes of membership ask.
+	Upgrading bool
 	// SameData is true if the voters were compared and have the same hash. Only a restart under a
 	// CORRUPT alarm asks.
 	SameData bool

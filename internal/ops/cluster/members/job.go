@@ -129,6 +129,7 @@ func (j *changeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	if err != nil {
 		return p, err
 	}
+	r.Upgrading = upgrading(env)
 	p, err = j.planner(r, d)
 	// Members that were started empty stay at version 3.0 while one is missing, which a replacement refuses.
 	replaces := j.replaces && (err == nil || r.Version.Less(version.V3_4))

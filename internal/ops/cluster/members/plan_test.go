@@ -265,3 +265,12 @@ func (s scene) followAdvice(t *testing.T, lines []string) (followed int) {
 	}
 	return followed
 }
+
+func TestPinOfAnUpgradeEndsWithFinish(t *testing.T) {
+	s := parseScene("m1 cluster=3.5\nm2\nm3 dead program=3.6")
+	r := roster{safety.Judge{File: "c.yaml", Cluster: survey.Match(s.listed, s.found), Upgrading: true}}
+	p, err := planReplace(r, s.defs[2])
+	if err != nil || !strings.Contains(fmt.Sprint(p.Warnings), "theseus upgrade finish -f c.yaml lets it rise") {
+		t.Errorf("%q, %v", p.Warnings, err)
+	}
+}

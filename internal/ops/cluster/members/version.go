@@ -15,6 +15,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/journal"
 	"theseus/internal/ops/pin"
 	"theseus/version"
 )
@@ -48,9 +49,23 @@ func (r roster) planPin(p *frame.Plan, successor version.Version, gone ...uint64
 		return nil
 	case !successor.SameMinor(r.Version):
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the cluster version stays pinned at %s afterwards; "+
-			"theseus ctl hold end lets it rise to %s", now, to))
+			"%s lets it rise to %s", now, endPin(r.File, r.Upgrading), to))
 	}
 	return []frame.Step{{Kind: kindPin, Why: "keep the cluster version from rising above " + now, Recheck: true}}
+}
+
+// upgrading reports whether the state directory may hold an unfinished upgrade.
+func upgrading(env *frame.Env) bool {
+	unfinished, err := journal.Unfinished(env.Inventory.FS(), env.Inventory.State)
+	return unfinished || err != nil
+}
+
+// endPin returns the command that ends the version pin. An upgrade must end its own, after its checks.
+func endPin(file string, upgrading bool) advice.Next {
+	if upgrading {
+		return advice.Command("upgrade", "finish", "-f", file)
+	}
+	return advice.Command("ctl", "hold", "end", "-f", file)
 }
 
 func unpinStep() frame.Step {
@@ -184,7 +199,8 @@ func (s *step) unpin(ctx context.Context) (text string, err error) {
 		lifted := s.run.Saved(keyAlarmLifted) && !s.done(kindRemove)
 		alarm := len(r.Leader.View.Alarms) > 0 || lifted // it takes a lease to end a pin
 		if lease.GrantedTTL != ttl || !kept || alarm {
-			text = "the cluster version stays pinned at " + r.Version.MinorString() + ", until theseus ctl hold end"
+			text = fmt.Sprintf("the cluster version stays pinned at %s, until %s",
+				r.Version.MinorString(), endPin(r.File, upgrading(s.env)))
 			return nil
 		}
 		return s.atLeader(ctx, r, func(ctx context.Context, c *clientv3.Client) error {
