@@ -206,7 +206,7 @@ func (c connection) listener() (v verdict, direct bool) {
 	case c.to.up && len(c.to.sockets) > 0 && !slices.ContainsFunc(c.to.sockets, c.to.listening):
 		return verdictf(fails,
 			advice.Cases(advice.Action("set its --listen-peer-urls back"),
-				advice.Whenf("to change its address, use %s", advice.Command("cluster", "replace"))),
+				advice.Whenf("to change its address, use %s", advice.Command("cluster", "replace", c.to.name))),
 			"the others dial %s at %s, but its definition now listens at %s", c.to.name, c.url, s.listen[0]), false
 	}
 	return verdict{}, slices.ContainsFunc(s.listen, sameScheme) // behind a forwarded port

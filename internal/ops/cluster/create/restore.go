@@ -240,7 +240,7 @@ func checkLost(ctx context.Context, env *frame.Env, names []string) (warnings []
 func mayGiveUp(env *frame.Env, h survey.Host, responds bool) error {
 	next := advice.Or(advice.Action("keep its host in --hosts"),
 		advice.Stepsf("use its data with %s, and move members with '%s'", env.Command("recover"),
-			advice.Command("cluster", "replace", "--host")),
+			env.Command("replace", "NAME", "--host", "ADDRESS")),
 		advice.Stepsf("first take it down for good, as %s does", env.Command("destroy", env.Inventory.Cluster)))
 	switch {
 	case responds || h.Running:

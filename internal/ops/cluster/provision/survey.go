@@ -90,7 +90,7 @@ func (s Survey) Check(m Member) error {
 			advice.Orf("%s, or %s", advice.Action("free it"), otherPort))
 	case len(s.OtherData) > 0 && m.Port == DefaultPort && !m.local():
 		return runner.No(fmt.Sprintf("%s has the data of another member: %s", at, strings.Join(s.OtherData, ", ")),
-			advice.Cases(advice.Whenf("to replace etcd, use '%s'", advice.Command("upgrade")),
+			advice.Cases(advice.Whenf("to replace etcd, use '%s'", advice.Command("migrate")),
 				advice.Whenf("to run beside it, %s", otherPort)))
 	case s.Free == 0:
 		return runner.Unknown(fmt.Sprintf("%s reports no free space for %s", at, m.Home),
@@ -129,7 +129,8 @@ func (s Survey) capable(m Member) error {
 	case len(s.Missing) > 0:
 		next := advice.Action("install what is missing")
 		if m.Kind == executor.KindSystemd {
-			next = advice.Stepsf("%s; without systemd, use --docker", next)
+			next = advice.Actionf("%s; a new cluster can do without systemd, with %s", next,
+				advice.Command("cluster", "create", "NAME", "--docker"))
 		}
 		return runner.No(fmt.Sprintf("%s lacks %s", at, strings.Join(s.Missing, ", ")), next)
 	case s.NoImage:

@@ -50,7 +50,7 @@ func (j *job) checkNewKeys(p *frame.Plan, all sites, reissued []file) error {
 			if shares && sameKey && machine(other) == machine(f) {
 				return runner.Refuse(
 					advice.Stepsf("give each certificate its own key file, with '%s'",
-						advice.Command("cluster", "restart", "--set")),
+						advice.Command("cluster", "restart", "--set", "FLAG=FILE")),
 					"%s and %s share a file, so one would be left with the wrong key", f, other)
 			}
 		}

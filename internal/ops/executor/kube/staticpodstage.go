@@ -124,7 +124,7 @@ func (x *staticPod) checkNotRewritten(f manifestFile) error {
 			"in /etc/rancher/rke2/config.yaml, and restart rke2-server on one node at a time", x.manifest)
 	case f.namespace == "openshift-etcd":
 		return fmt.Errorf("OpenShift's etcd operator rewrites %s, which would undo the change, and has no setting "+
-			"for another image: keep its etcd, which theseus backup can back up", x.manifest)
+			"for another image: keep its etcd, which 'theseus backup' can back up", x.manifest)
 	}
 	return nil
 }
