@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/version"
 )

@@ -208,7 +208,9 @@ func (v *hostView) remarks(s *survey) string {
 	case lacksLogin && !v.expired && errors.Is(v.why, errKeyNotCopied): // a host has a login
 		next = advice.Actionf("init again with --copy-secrets, or %s", again)
 	case lacksLogin:
-		next = advice.Orf("init again %s.\n         %s", again,
+		issue := safety.CommandLine(s.file, "tls", "issue", "root", "--ca-key", "FILE")
+		next = advice.Orf("init again %s.\n         %s\n         %s", again,
+			advice.Whenf("If you have only the CA's key, run %s", issue),
 			advice.Whenf("Only if every login and the CA's key are lost, run %s", rotate))
 	case v.expired:
 		renew := safety.CommandLine(s.file, "tls", "renew")

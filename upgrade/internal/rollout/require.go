@@ -225,7 +225,7 @@ func (g guard) makeStartable(name string, t *plan.Target, no *executor.StartErro
 		return fix
 	}
 	instead := advice.Action(`see "In a migrated cluster" in docs/operate/membership.md`)
-	if t.Theseus != "" {
+	if t.Theseus {
 		instead = advice.Stepsf("apply the old program instead, with %s", g.command("apply", "--binary", "FILE"))
 	}
 	return advice.Orf("%s (%s)", fix, advice.Whenf("if its host was set up since the upgrade, %s", instead))
