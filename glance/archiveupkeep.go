@@ -35,7 +35,9 @@ func (a *archiveState) upkeepProblems() (all []Problem) {
 	retries := advice.Action("fix that; the backup retries every ten minutes")
 	warn("the archive could not be verified", u.Verify, retries)
 	warn("pruning the archive fails", u.Prune, retries)
-	warn("the archive will soon be full", u.Space, advice.Action("enlarge its disk, or keep less with --keep"))
+	warn("the archive will soon be full", u.Space,
+		advice.Orf("%s, or keep less with %s", advice.Action("enlarge its disk"),
+			a.command("prune", "--keep", "POLICY")))
 	if a.upkeepErr != nil && a.err == nil {
 		warn("the archive's status cannot be read", remote.OneLine(a.upkeepErr),
 			advice.Action("check the credentials for the archive; if the status is damaged, restart the backup"))

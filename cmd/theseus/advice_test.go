@@ -124,6 +124,8 @@ func (c *messageCheck) builtBy(call *ast.CallExpr) []string {
 		return append([]string{"upgrade"}, args[1:]...)
 	case inUpgrade && short == "command":
 		return append([]string{"upgrade"}, args...)
+	case strings.HasPrefix(c.file, "glance/archive") && short == "command":
+		return append([]string{"backup"}, args...)
 	case name == "clusterCommand", strings.EqualFold(short, "command") && printersOf(c.file) != nil:
 		return append([]string{"cluster"}, args...)
 	}

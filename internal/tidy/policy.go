@@ -162,7 +162,7 @@ var rooms = []room{
 	{name: "glance", imports: []string{"archive", "version", "internal", tools}, spawns: true},
 	{name: "internal/ops/inventory", imports: []string{"archive", "internal", tools}},
 	{name: "internal/ops/journal", imports: []string{"internal", tools}},
-	{name: "internal/ops/runner", imports: []string{ops, "internal/advice"}},
+	{name: "internal/ops/runner", imports: []string{ops, "internal/ops/journal", "internal/advice"}},
 	{name: "internal/storehash", imports: []string{"version", "api", "internal"}, spawns: true},
 	{name: "internal/ops/health", imports: []string{"version", "api", "internal", tools}, spawns: true},
 	{name: "internal/ops/peercheck", imports: []string{"version", "internal", tools}, spawns: true},

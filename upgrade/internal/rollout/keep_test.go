@@ -144,6 +144,6 @@ func TestRollback_hostNeverHadTheOldProgram(t *testing.T) {
 		x.mustApply(t)
 		delete(x.f.programs, "/theseus")
 		_, err := Rollback(t.Context(), x.options(), "")
-		_ = mustStop(t, err, "theseus upgrade apply --binary FILE", "Nothing was rolled back")
+		_ = mustStop(t, err, "theseus upgrade apply -f up.yaml --binary FILE", "Nothing was rolled back")
 	})
 }
