@@ -83,7 +83,8 @@ func (p *past) next(m *Manifest) *Manifest {
 	l := index.LogOf(p.logs, m)
 	for i := range p.backups {
 		newer := &p.backups[i]
-		if to := index.LogOf(p.logs, newer); l != nil && newer.Revision > m.Revision && to != nil && to.End() == l.End() {
+		to := index.LogOf(p.logs, newer)
+		if l != nil && newer.Revision > m.Revision && to != nil && to.End() == l.End() {
 			return newer
 		}
 	}

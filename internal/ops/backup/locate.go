@@ -46,6 +46,7 @@ func Locate(ctx context.Context, url, cluster string, to Point) (Located, error)
 	}
 	found.V2, found.V2Err, found.Stale = m.V2, m.V2Err, m.Stale
 	found.NewerSeparate = p.newerSeparate(m, to)
+	found.Backup.V2 = from.ownV2
 	found.Warnings = from.warnings
 	return found, err
 }

@@ -25,7 +25,9 @@ func (p *past) through(ctx context.Context, to Point, want replay.Filter, f repl
 		return Reached{}, err
 	}
 	defer from.done()
-	err = replay.Scan(from.path, want, func(rev int64, deleted bool, kv []byte) error { return f(rev, deleted, kv, nil) })
+	err = replay.Scan(from.path, want, func(rev int64, deleted bool, kv []byte) error {
+		return f(rev, deleted, kv, nil)
+	})
 	if err != nil {
 		return Reached{}, err
 	}

@@ -160,7 +160,9 @@ func (p *pruning) readLogs(ctx context.Context) (logs []*Log, unread []index.Unr
 func unreadOf(h retention.History, all []index.UnreadLog) (own []retention.UnreadLog) {
 	for _, l := range all {
 		name, _ := manifest.ParseName(l.Name)
-		owns := func(m Manifest) bool { return m.Cluster == name.Cluster && m.ClusterID == l.ClusterID && !m.Superseded }
+		owns := func(m Manifest) bool {
+			return m.Cluster == name.Cluster && m.ClusterID == l.ClusterID && !m.Superseded
+		}
 		if slices.ContainsFunc(h.Backups, owns) {
 			own = append(own, retention.UnreadLog{Name: l.Name, Ended: l.Ended})
 		}

@@ -20,8 +20,9 @@ const maxAttempts = 8
 // source is the full backup that a command starts from.
 type source struct {
 	index.Base
-	path     string // of the snapshot; only from fetch
-	done     func() // removes that file
+	ownV2    *V2Store // Backup.V2 is that of the backup that it stands for
+	path     string   // of the snapshot; only from fetch
+	done     func()   // removes that file
 	v2       []byte
 	warnings []string
 }
@@ -110,6 +111,7 @@ func (p *past) readSource(
 		}
 	}
 	m := *s.Backup
+	s.ownV2 = m.V2
 	m.V2 = newest.V2
 	m.V2Err = newest.V2Err
 	m.Members = newest.Members

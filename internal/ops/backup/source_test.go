@@ -50,7 +50,8 @@ func TestCommandsLeaveOldObjectsAlone(t *testing.T) {
 	c := cluster.New(t, cluster.Options{Size: 1, Binary: cluster.Theseus(t)})
 	dir := t.TempDir()
 	for n := range 300 {
-		name := filepath.Join(dir, time.Date(2020, 1, n+1, 0, 0, 0, 0, time.UTC).Format("prod-20060102T150405Z")+"-0000")
+		day := time.Date(2020, 1, n+1, 0, 0, 0, 0, time.UTC)
+		name := filepath.Join(dir, day.Format("prod-20060102T150405Z")+"-0000")
 		noError(t, os.Mkdir(name+".log", 0o700))
 		noError(t, os.WriteFile(name+".log/0000000001", nil, 0o600))
 		noError(t, os.WriteFile(name+".json", nil, 0o600))
@@ -66,7 +67,8 @@ func TestCommandsLeaveOldObjectsAlone(t *testing.T) {
 			t.Fatalf("%s: %d requests, %v", command, n, err)
 		}
 	}
-	m, err := backup.Take(ctx, backup.Options{Archive: url, Cluster: "prod", Source: c.Client(), Endpoint: c.Endpoints()[0]})
+	o := backup.Options{Archive: url, Cluster: "prod", Source: c.Client(), Endpoint: c.Endpoints()[0]}
+	m, err := backup.Take(ctx, o)
 	cheap("take", err)
 	told, stop := start(t, url, c)
 	hear(t, told, "full backup prod")

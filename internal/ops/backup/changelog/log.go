@@ -97,7 +97,9 @@ func Survey(ctx context.Context, s archive.Store, name string) (l *Log, modified
 
 // lastPiece prefers the last segment to a pack that ends with it, which is written later.
 func lastPiece(all []piece) piece {
-	return slices.MaxFunc(all, func(a, b piece) int { return cmp.Or(cmp.Compare(a.to, b.to), cmp.Compare(a.from, b.from)) })
+	return slices.MaxFunc(all, func(a, b piece) int {
+		return cmp.Or(cmp.Compare(a.to, b.to), cmp.Compare(a.from, b.from))
+	})
 }
 
 func look(ctx context.Context, s archive.Store, name string, all []piece) (*Log, error) {
@@ -135,8 +137,8 @@ func Walk(ctx context.Context, s archive.Store, l *Log, from int64) iter.Seq2[*s
 		for ; l != nil; l = l.Next {
 			for got, err := range l.Read(ctx, s, over) {
 				if err == nil && before != nil && !got.Follows(&before.Header, before.Sum) {
-					err = fmt.Errorf("segment %d of log %s does not continue the previous one: segments are missing or %w",
-						got.Number, l.Name, archive.ErrDamaged)
+					err = fmt.Errorf("segment %d of log %s does not continue the previous one: "+
+						"segments are missing or %w", got.Number, l.Name, archive.ErrDamaged)
 				}
 				if !yield(got, err) || err != nil {
 					return

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -170,5 +172,30 @@ func TestPackPowerLoss(t *testing.T) {
 		if all, err := pieces(t.Context(), s, l.Name); err != nil || len(all) != 6 {
 			t.Errorf("power lost after %d operations: %d pieces are left, %v", n, len(all), err)
 		}
+	}
+}
+
+// No checksum covers a header that is read by itself.
+func TestAWrongHeaderHidesNoSegments(t *testing.T) {
+	dir := t.TempDir()
+	s, err := archive.Dir(vfs.OS, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := fill(t, s, 9)
+	path := filepath.Join(dir, SegmentName(l.Name, 5))
+	file, err := os.ReadFile(path)
+	file = bytes.ReplaceAll(file, []byte("2026"), []byte("2024"))
+	if err := errors.Join(err, os.WriteFile(path, file, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	var numbers []int64
+	for got, err := range l.Read(t.Context(), s, func(h *segment.Header) bool { return h.Until.Year() < 2026 }) {
+		if err == nil {
+			numbers = append(numbers, got.Number)
+		}
+	}
+	if fmt.Sprint(numbers) != "[1 2 3 4 6 7 8 9]" {
+		t.Errorf("read segments %v", numbers)
 	}
 }

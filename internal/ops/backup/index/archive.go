@@ -2,7 +2,7 @@
 //
 // One listing gives all names, which sort by time. Manifests come from an index file or are read on demand,
 // and logs are always read on demand. The listing decides what exists, so the index may be missing or out of
-// date. See "Finding a point" in docs/format/archive.md. No type here is safe for concurrent use.
+// date. See "Finding a point" in docs/format/archive.md. Only Memo is safe for concurrent use.
 package index
 
 import (
@@ -30,6 +30,7 @@ type Archive struct {
 
 // Open lists an archive.
 func Open(ctx context.Context, s archive.Store) (*Archive, error) {
+	s = withMemo(ctx, s)
 	top, err := s.List(ctx, "")
 	if err != nil {
 		return nil, err

@@ -144,22 +144,30 @@ func TestAnOlderReleaseCannotTakeTheNameBack(t *testing.T) {
 	old := newSite(t)
 	old.run(2)
 	s := old.restored(5, 20)
+	s.write(6)
 	c := s.open()
 	restored := s.run(1)[0]
 	s.check(c.Add(t.Context(), restored))
-	old.now = 22
+	old.now = 28
+	old.backup(s.log) // before it notices that it cannot continue that log
+	old.now++
 	old.next.Before = ""
 	old.rotate()
 	returned := old.run(30)
 
 	s.finds(Point{}, restored, 30)
-	s.finds(Point{Time: hour(25)}, restored, 30)
+	s.finds(Point{Time: hour(31)}, restored, 30)
 	s.refuses(Point{Revision: returned[9].Revision}, ErrNotCovered)
 	if l, err := s.open().LastLog(t.Context()); err != nil || l.Name != s.log {
 		t.Errorf("the restored cluster would continue %+v, %v", l, err)
 	}
 	if until, _, err := s.open().ChangesUntil(t.Context(), &restored); err != nil || !until.Equal(hour(s.now)) {
 		t.Errorf("changes are archived until %v, %v", until, err)
+	}
+	s.buildIndex()
+	logs, err := s.open().Between(t.Context(), Point{}, Point{})
+	if err != nil || len(logs) != 4 || logs[3].Name != s.log {
+		t.Errorf("the history has %d logs, %v", len(logs), err)
 	}
 	chosen := old.backup("") // with --replace-cluster
 	chosen.Admitted = true
@@ -178,7 +186,9 @@ func TestSubstitutesGiveTheSameState(t *testing.T) {
 		c := s.open()
 		b, err := c.Latest(t.Context())
 		s.check(err)
-		got := lists.Map(slices.Collect(c.Substitutes(t.Context(), b, Point{})), func(b Base) string { return b.Backup.ID })
+		got := lists.Map(slices.Collect(c.Substitutes(t.Context(), b, Point{})), func(b Base) string {
+			return b.Backup.ID
+		})
 		if !slices.Equal(got, want) {
 			t.Errorf("for %s: got %v, want %v", b.Backup.ID, got, want)
 		}
@@ -192,6 +202,23 @@ func TestSubstitutesGiveTheSameState(t *testing.T) {
 	s.next.First++
 	s.backup("")
 	expect()
+}
+
+func TestAMemoSeesNewChanges(t *testing.T) {
+	s := newSite(t)
+	s.run(401)
+	ctx := new(Memo).With(t.Context(), "prod")
+	for _, limit := range []int{20, 10, 10} {
+		s.requests = 0
+		c, err := OpenCluster(ctx, s.bucket, "prod")
+		s.check(err)
+		b, err := c.Latest(ctx)
+		s.check(err)
+		if b.End().Revision != s.next.First-1 || s.requests > limit {
+			t.Errorf("the archive ends at %v, in %d requests", b.End(), s.requests)
+		}
+		s.run(1)
+	}
 }
 
 func FuzzIndex(f *testing.F) {

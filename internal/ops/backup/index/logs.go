@@ -14,6 +14,7 @@ import (
 	"theseus/archive"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/lists"
 )
 
 // folder is a listed log.
@@ -163,23 +164,28 @@ func LogOf(all []*changelog.Log, m *manifest.Manifest) *changelog.Log {
 	return all[i]
 }
 
-// foreign reports whether a log is one that a superseded cluster began after it was replaced.
+// foreign reports whether a log is one that a superseded cluster began after it was replaced. That cluster's
+// first backup may name a log of the owner, which it tried to continue.
 func (c *Cluster) foreign(ctx context.Context, l *changelog.Log) bool {
-	began := c.folder(l.Name).began
 	all := c.Backups()
-	owned := Owned(all)
-	if slices.ContainsFunc(owned, func(m manifest.Manifest) bool { return m.Log == l.Name }) {
-		return false
-	}
-	for _, m := range slices.Backward(all) {
-		if f := c.folder(m.Log); m.Superseded && f != nil && !f.began.After(began) {
-			_ = c.follow(ctx, f, Point{Time: l.Tail.Until}) // what cannot be linked is not known to be foreign
-			if f.log != nil && f.log.End() == l.End() {
-				return true
-			}
-			if f.began.Before(began) {
-				break
-			}
+	returned := lists.Filter(all, func(m manifest.Manifest) bool { return m.Superseded })
+	return c.leadsTo(ctx, returned, l) && !c.leadsTo(ctx, Owned(all), l)
+}
+
+// leadsTo reports whether the changes of the last of some backups before a log go through it.
+func (c *Cluster) leadsTo(ctx context.Context, backups []manifest.Manifest, l *changelog.Log) bool {
+	began := c.folder(l.Name).began
+	for _, m := range slices.Backward(backups) {
+		f := c.folder(m.Log)
+		if f == nil || f.began.After(began) {
+			continue
+		}
+		_ = c.follow(ctx, f, Point{Time: l.Tail.Until}) // what cannot be read is not linked
+		if f.log != nil && f.log.End() == l.End() {
+			return true
+		}
+		if f.began.Before(began) {
+			break
 		}
 	}
 	return false

@@ -50,6 +50,9 @@ func (c *Cluster) substitute(ctx context.Context, b Base, m manifest.Manifest, a
 		m.Log = want.Log // the snapshots hold the same data
 		return Base{Backup: &m, Log: b.Log}, true
 	}
+	if !sameHistory(&m, want) || m.Separate != want.Separate {
+		return Base{}, false
+	}
 	other, err := c.From(ctx, &m, at)
 	switch {
 	case err != nil || other.Log == nil:
@@ -57,9 +60,9 @@ func (c *Cluster) substitute(ctx context.Context, b Base, m manifest.Manifest, a
 	case b.Log != nil: // checksums link the segments, so this is the same history
 		same = other.Log.End() == b.Log.End()
 	case at.Revision > 0 && other.End().Time.After(want.Taken): // the log was being written at the time
-		same = sameHistory(&m, want)
+		same = true
 	default:
-		same = sameHistory(&m, want) && other.End().Revision == want.Revision
+		same = other.End().Revision == want.Revision
 	}
 	return other, same && other.hasAuthOf(want)
 }

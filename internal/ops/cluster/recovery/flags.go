@@ -10,6 +10,7 @@ import (
 
 	"theseus/internal/advice"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 )
@@ -18,6 +19,7 @@ import (
 type options struct {
 	gone                       []string
 	archive, cluster, identity string
+	memo                       *index.Memo // of the archive
 
 	open     func(*frame.Run) (swap, error) // reads the command's plan
 	examined bool                           // this process has stopped the members or checked all their hosts since
@@ -37,6 +39,7 @@ func (o *options) registerGone(fs *pflag.FlagSet) {
 
 func (o *options) register(fs *pflag.FlagSet) {
 	o.registerGone(fs)
+	o.memo = new(index.Memo)
 	fs.StringVar(&o.archive, "archive", "", "`URL` of the backup archive (default: backup.archive in the inventory)")
 	fs.StringVar(&o.cluster, "cluster", "",
 		"the cluster's `NAME` in the archive (default: cluster in the inventory)")

@@ -26,11 +26,11 @@ type archiveEnd struct {
 // old cluster got: of a dead one, only the archive may know that. It returns the highest such revision
 // under the old cluster's ID.
 func (o *options) findNewer(ctx context.Context, env *frame.Env, from *origin, old *past) (reached int64) {
-	url, _ := o.location(env.Inventory)
+	url, cluster := o.location(env.Inventory)
 	if url == "" {
 		return 0
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, archiveTimeout, errSlowArchive)
+	ctx, cancel := context.WithTimeoutCause(o.memo.With(ctx, cluster), archiveTimeout, errSlowArchive)
 	defer cancel()
 	catalog, err := tools(env).Catalog(ctx, url, backup.ID(from.ClusterID), backup.ID(old.ClusterID))
 	if err != nil {

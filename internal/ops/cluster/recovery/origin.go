@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -93,7 +94,7 @@ func (j *restoreJob) findOrigin(ctx context.Context, env *frame.Env) (o origin, 
 	if info, err := env.Inventory.FS().Stat(j.archive); err == nil && info.Mode().IsRegular() {
 		return o, fmt.Errorf("--archive %s is a file: give a snapshot file with --snapshot", j.archive)
 	}
-	found, err := tools(env).Locate(ctx, url, cluster, j.point)
+	found, err := tools(env).Locate(j.memo.With(ctx, cluster), url, cluster, j.point)
 	if err != nil {
 		return o, err
 	}
@@ -106,7 +107,7 @@ func archiveOrigin(asked backup.Point, found backup.Located) origin {
 	full := found.Backup
 	o := origin{Term: max(full.Term, found.Term), Point: fixed(asked, found), Until: found.Until}
 	o.ClusterID, o.Revision = uint64(full.ClusterID), found.Revision
-	o.Bytes, o.HasV2 = full.Size, full.V2 != nil
+	o.Bytes, o.HasV2 = full.Size, cmp.Or(found.V2, full.V2) != nil
 	o.MostBytes = full.Size + found.Growth
 	o.Version, _ = version.Parse(full.Versions.Cluster) // if it is unknown, the rebuild step checks
 	for _, m := range full.Members {
@@ -118,9 +119,9 @@ func archiveOrigin(asked backup.Point, found backup.Located) origin {
 		o.AuthRevision, o.Notes = found.Auth.Revision, []string{"It includes the " + found.Auth.String() + "."}
 	}
 	o.Warnings = slices.Clone(found.Warnings)
-if id := found.NewerSeparate; id != "" {
-o.warn("the newer backup %s is not used, because it is of a superseded or another cluster", id)
-}
+	if id := found.NewerSeparate; id != "" {
+		o.warn("the newer backup %s is not used, because it is of a superseded or another cluster", id)
+	}
 	if full.Stale {
 		o.warn("the full backup is POSSIBLY STALE: it was taken without a quorum, and may lack writes")
 	}

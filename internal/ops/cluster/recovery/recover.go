@@ -205,7 +205,7 @@ func (j *recoverJob) locate(ctx context.Context, env *frame.Env) (backup.Located
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, archiveTimeout, errSlowArchive)
 	defer cancel()
-	newest, err := tools(env).End(ctx, url, cluster)
+	newest, err := tools(env).End(j.memo.With(ctx, cluster), url, cluster)
 	if err != nil {
 		return newest, cmp.Or(context.Cause(ctx), err)
 	}
@@ -270,6 +270,7 @@ func (j *recoverJob) compareArchive(ctx context.Context, env *frame.Env, p *fram
 	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
 	url, cluster := j.location(env.Inventory)
+	ctx = j.memo.With(ctx, cluster)
 	if lost, err := tools(env).ChangesAfter(ctx, url, cluster, source.Revision); err == nil && len(lost.Keys) > 0 {
 		keys := lists.Map(lost.Keys, keytext.Key)
 		text += fmt.Sprintf("; revisions %d to %d have %s and %s, of keys such as %s", lost.From, lost.Last,

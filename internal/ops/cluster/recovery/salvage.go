@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"theseus/internal/advice"
+	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
@@ -66,6 +67,7 @@ func (j *recoverJob) salvage(ctx context.Context, env *frame.Env, sites []site, 
 // that exists cannot be read; the plan warns of an archive that cannot be read at all.
 func (j *recoverJob) fullBackup(ctx context.Context, env *frame.Env, newest locator) ([]salvage.Source, error) {
 	if found, err := newest(); err == nil {
+		found.Backup = j.intactBackup(ctx, env, found.Backup)
 		ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 		defer cancel()
 		url, _ := j.location(env.Inventory)
@@ -75,6 +77,18 @@ func (j *recoverJob) fullBackup(ctx context.Context, env *frame.Env, newest loca
 		return []salvage.Source{archivesource.Full(url, found.Backup)}, nil
 	}
 	return nil, nil
+}
+
+// intactBackup returns an older backup of the same history if newest turns out to be damaged.
+func (j *recoverJob) intactBackup(ctx context.Context, env *frame.Env, newest backup.Manifest) backup.Manifest {
+	url, cluster := j.location(env.Inventory)
+	ctx, cancel := context.WithTimeout(j.memo.With(ctx, cluster), archiveTimeout)
+	defer cancel()
+	found, err := tools(env).Locate(ctx, url, cluster, backup.Point{Revision: newest.Revision})
+	if err != nil || len(found.Warnings) == 0 {
+		return newest // the salvage checks it again
+	}
+	return found.Backup
 }
 
 // salvageCopy is [site.replay] for a copy that is known to be damaged.

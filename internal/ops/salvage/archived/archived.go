@@ -17,6 +17,9 @@ import (
 func Sources(ctx context.Context, location, cluster, identity string) ([]salvage.Source, error) {
 	url := backup.Location(location, nil, identity)
 	newest, err := backup.Locate(ctx, url, cluster, backup.Point{})
+	if _, damaged := errors.AsType[*backup.DamagedError](err); damaged { // the salvage reports that, and goes on
+		newest, err = backup.End(ctx, url, cluster)
+	}
 	if err != nil {
 		return nil, err
 	}
