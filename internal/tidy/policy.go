@@ -207,7 +207,10 @@ const (
 // flatTypes are exempt from maxFields, but not from maxMethods. Each is a flat
 // list of settings or facts that grows by one field per flag. The key is
 // "folder.Type".
-var flatTypes = []string{"config.Config", "node.Options", "server.Options", "internal/facts.Member"}
+var flatTypes = []string{
+	"config.Config", "node.Options", "server.Options", "internal/facts.Member",
+	"internal/ops/backup/manifest.Manifest",
+}
 
 // longFunctions are the exceptions to maxFunctionLines: the loop, the dispatch
 // switch, and tables that are code. The key is "folder.Function".
