@@ -21,6 +21,10 @@ import (
 // readHCL reads Terraform's files, of which the texts that become files and commands on a machine
 // count, and Nomad's jobs.
 func readHCL(s *input.Pass) {
+	if hclDepth(s.Text) > shell.MaxSyntaxDepth {
+		s.Add(finding.NotUnderstood, 0, "this could not be parsed: "+shell.ErrTooDeep.Error(), "")
+		return
+	}
 	f, diags := hclsyntax.ParseConfig([]byte(s.Text), "", hcl.InitialPos)
 	for _, d := range diags {
 		if d.Severity == hcl.DiagError {

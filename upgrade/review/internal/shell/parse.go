@@ -78,7 +78,11 @@ func parseShell(text string, o ...syntax.ParserOption) (f *syntax.File, err erro
 			f, err = nil, syntax.ParseError{Text: "not a shell script"}
 		}
 	}()
-	return syntax.NewParser(o...).Parse(strings.NewReader(text), "")
+	f, err = syntax.NewParser(o...).Parse(shallowReader{strings.NewReader(text)}, "")
+	if err == nil && tooDeep(f) {
+		return nil, ErrTooDeep
+	}
+	return f, err
 }
 
 // salvage reads what can be read of a broken script: with the missing ends of blocks put in,

@@ -47,6 +47,10 @@ func (r *Script) AddText(text input.Word) *Parsed {
 // parse reads a shell text, and reports where a syntax error ends the analysis.
 func (r *Script) parse(text input.Word) *Parsed {
 	sh, err := Parse(r.Pass, text.Text, text.Line-1, r.vars)
+	if errors.Is(err, ErrTooDeep) {
+		r.Add(finding.NotUnderstood, text.Line, "the script was not analyzed: "+err.Error(), "")
+		r.Skipped(text.Line, text.Line+1+strings.Count(text.Text, "\n"))
+	}
 	if mistake, ok := errors.AsType[syntax.ParseError](err); ok {
 		line := text.Line + max(int(mistake.Pos.Line()), 1) - 1
 		r.Add(finding.NotUnderstood, line, "shell syntax error; the script was analyzed only up to this line: "+mistake.Text, "")
