@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"theseus/internal/cli/keytext"
+	"theseus/internal/cli/kubeobject"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/lists"
@@ -25,6 +26,7 @@ type pastFlags struct {
 	prefix       string
 	since, until backup.Point
 	overwrite    bool
+	decode       bool
 	withAuth     bool // log: off by default, because scripts expect only keys and gaps
 }
 
@@ -182,6 +184,9 @@ func (c *call) warn(at backup.Reached) {
 }
 
 func (c *call) get(ctx context.Context) error {
+	if c.decode && c.format == "json" {
+		return errDecodeAsJSON
+	}
 	e, at, err := backup.Get(ctx, c.archive, c.cluster, []byte(c.args[0]), c.at)
 	if err != nil {
 		return err
@@ -196,6 +201,9 @@ func (c *call) get(ctx context.Context) error {
 		return fmt.Errorf("%s did not exist at revision %d: it was deleted at revision %d%s", c.args[0], at.Revision, e.Revision, seenText(e))
 	}
 	_, _ = fmt.Fprintf(c.stderr, "revision %d%s, version %d\n", e.Revision, seenText(e), e.Version)
+	if c.decode {
+		return kubeobject.Print(c.stdout, c.stderr, []byte(c.args[0]), e.Value)
+	}
 	_, err = fmt.Fprintf(c.stdout, "%s\n", e.Value)
 	return err
 }
@@ -260,6 +268,9 @@ func eventText(e backup.Event) string {
 }
 
 func (c *call) diff(ctx context.Context) error {
+	if c.decode && c.format == "json" {
+		return errDecodeAsJSON
+	}
 	var points [2]backup.Point
 	for i, text := range c.args {
 		var err error
@@ -280,6 +291,10 @@ func (c *call) diff(ctx context.Context) error {
 		c.warn(at[i])
 	}
 	for _, d := range all {
+		if c.decode {
+			fmt.Fprint(c.stdout, decodedDifference(d))
+			continue
+		}
 		if d.Old != nil && !d.Old.Deleted {
 			_, _ = fmt.Fprintf(c.stdout, "-%s %s\n", keytext.Key(d.Key), keytext.Value(d.Old.Value))
 		}

@@ -1,0 +1,28 @@
+package backup_test
+
+import (
+	"strings"
+	"testing"
+
+	"theseus/internal/ops/backup"
+	"theseus/test/cluster"
+)
+
+func TestGetAndDiffDecode(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{})
+	o := options(t, c)
+	ok := okay(t)
+	for _, node := range []string{"n1", "n2"} {
+		ok(c.Client().Put(t.Context(), "pod", "k8s\x00\x0a\x09\x0a\x02v1\x12\x03Pod\x12\x06\x12\x04\x52\x02"+node))
+		ok(backup.Take(t.Context(), o))
+	}
+	got := succeeds(t, "get", "pod", "--archive", o.Archive, "--revision", "2", "--decode")
+	if !strings.HasPrefix(got, "---\n# pod\napiVersion: v1\n") || !strings.Contains(got, "  nodeName: n1\n") {
+		t.Errorf("get prints\n%s", got)
+	}
+	got = succeeds(t, "diff", "rev:2", "rev:3", "--archive", o.Archive, "--decode")
+	if !strings.Contains(got, "\n-  nodeName: n1\n+  nodeName: n2\n") {
+		t.Errorf("diff prints\n%s", got)
+	}
+}
