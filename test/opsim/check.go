@@ -24,6 +24,11 @@ const (
 	Leftover     Rule = "leftover in Kubernetes"
 	Unmodelled   Rule = "not modelled"
 
+	DeadEnd        Rule = "advice that does not help"
+	CircularAdvice Rule = "circular advice"
+	HarmfulAdvice  Rule = "harmful advice"
+	LongWay        Rule = "too many commands"
+
 	RanAcrossRestore Rule = "control plane ran across a restore"
 )
 

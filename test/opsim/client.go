@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"theseus/internal/ops/remote"
 )
 
 // requestTimeout is how long a member waits for a proposal or a linearizable read.
@@ -71,8 +73,9 @@ func (c *connection) unary(
 		*pb.MoveLeaderRequest:
 		what.acts = true
 	}
+	began := time.Now()
 	for {
-		connected := false
+		var connected, slow bool
 		err := c.p.do(ctx, what, func() error {
 			s := c.p.w.pickServer(endpoints)
 			if connected = s != nil; !connected {
@@ -81,8 +84,15 @@ func (c *connection) unary(
 			if md, _ := metadata.FromOutgoingContext(ctx); s.Leader == nil && md[rpctypes.MetadataRequireLeaderKey] != nil {
 				return rpctypes.ErrGRPCNoLeader
 			}
+			slow = c.p.w.slowLogin && method == pb.Auth_Authenticate_FullMethodName && s.Leader != nil
+			if slow {
+				return errWait
+			}
 			return c.serve(s, request, response)
 		})
+		if slow && errors.Is(err, context.DeadlineExceeded) {
+			return remote.LoginTimeout(time.Since(began))
+		}
 		if connected || !errors.Is(err, rpctypes.ErrGRPCTimeout) { // gRPC waits for a connection without limit
 			return grpcError(err)
 		}

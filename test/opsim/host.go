@@ -262,6 +262,10 @@ func (h *Host) checkStart(p Program) error {
 	if !h.Images[p.Image] {
 		return &executor.StartError{Cause: executor.ProgramMissing, Why: p.Image + " is not on the host", Next: "pull it"}
 	}
+	if h.lacksCertificates() {
+		why := h.Flag("cert-file") + " does not exist"
+		return &executor.StartError{Cause: executor.FileUnusable, Why: why, Next: "put it back"}
+	}
 	for _, flag := range h.Args {
 		if flag == UnknownFlag || (flag == TheseusFlag && p.Theseus == "") {
 			return &executor.StartError{

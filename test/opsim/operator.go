@@ -60,6 +60,9 @@ func (o *Operator) work(goals []string) {
 			return
 		}
 	}
+	if o.w.script.Work != nil {
+		o.w.script.Work(o)
+	}
 	for o.w.script.Next != nil {
 		if goal := o.nextGoal(); goal == "" || !o.pursue(complete(strings.Fields(goal))) {
 			return

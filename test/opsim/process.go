@@ -40,7 +40,8 @@ type Process struct {
 
 	w           *World
 	output      strings.Builder
-	logged      int // bytes of output that are in the transcript
+	err         error // that its command has returned
+	logged      int   // bytes of output that are in the transcript
 	ended       bool
 	interrupted bool // by Ctrl-C
 	undisturbed bool // everything was repaired when it began
@@ -128,6 +129,7 @@ func (p *Process) main() {
 	}()
 	top := tools[p.Args[0]]()
 	command.Attach(top).SetContext(inventory.WithWorld(command.WithoutSignals(context.Background()), p))
+	p.keepErrors(top)
 	code := command.Main(top, p.Args[1:], p, p)
 	p.w.locked(func() { p.exit(code) })
 }

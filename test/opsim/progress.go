@@ -91,6 +91,9 @@ func words(args []string) []string {
 
 // verb returns the name of a command, such as "cluster add" or "cluster tls renew".
 func verb(args []string) string {
+	if args[0] == "top" {
+		return args[0]
+	}
 	if args[1] == "tls" {
 		return strings.Join(args[:3], " ")
 	}

@@ -19,12 +19,14 @@ type Scenario struct {
 	Setup func(*World) Script
 }
 
-// Script is the part of a run that depends on the command. Only Commands or Next is required.
+// Script is the part of a run that depends on the command. Only one of Commands, Next and Work is required.
 type Script struct {
 	// Commands are run in turn, such as "cluster restart m1", as long as each ends in success.
 	Commands []string
 	// Next, if set, returns the command after those, or "". The faults are repaired before each call.
 	Next func() string
+	// Work, if set, is what the operator does after Commands. It runs without the lock, and may block.
+	Work func(*Operator)
 	// Rival is what a second operator runs, from another machine.
 	Rival string
 	// Instead are commands that the operator may turn to after one was killed or has stopped.

@@ -28,4 +28,7 @@ var Scenarios = []Scenario{
 	{"statefulset-replace", replacePod},
 	{"statefulset-recover", recoverPods},
 	{"statefulset-restore", restorePods},
+	{"advice-top", adviceOfTop},
+	{"advice-refusal", adviceOfRefusal},
+	{"advice-failure", adviceOfFailure},
 }

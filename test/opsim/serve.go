@@ -97,7 +97,8 @@ func (c *connection) admit(s *Server, request any) error {
 	forLearner, open := false, false
 	switch q := request.(type) {
 	case *pb.StatusRequest:
-		forLearner, open = true, true
+		forLearner = true
+		open = !c.p.w.slowLogin // only releases that want a login here show a slow one to top
 	case *pb.RangeRequest:
 		forLearner = q.Serializable
 	case *pb.AuthenticateRequest, *pb.MemberListRequest:

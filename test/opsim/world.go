@@ -40,6 +40,7 @@ type World struct {
 	rand       *rand.Rand
 	over       bool
 	transcript strings.Builder
+	slowLogin  bool // every login times out
 	violation  *Violation
 	operators  []*Operator
 	faults     injector

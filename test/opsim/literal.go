@@ -1,0 +1,201 @@
+package opsim
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"theseus/internal/advice"
+	"theseus/internal/cli/runcli"
+)
+
+// commandsPerSetback is how many commands it may take to get from a refusal, a failed run or an unhealthy top
+// to the goal. The goal's own command counts. A last top that only confirms the result does not.
+const commandsPerSetback = 3
+
+// literal is the operator who does just what is printed. Nothing is repaired unless an advice names it.
+type literal struct {
+	w         *World
+	spare     []*Host // empty hosts, for --host
+	incidents []*incident
+	// misprint, if set, replaces the advice of each command. Tests use it to show that bad advice is noticed.
+	misprint func(*Process) advice.Next
+
+	goal      []string
+	allowance int              // the commands that are left
+	tried     map[attempt]bool // since the operator last changed something
+	// beyondRepair is set once a majority of the voters has lost its data, so that only a rebuild helps.
+	beyondRepair bool
+}
+
+// attempt is a command that was run on an advice.
+type attempt struct{ advice, command advice.Next }
+
+// befall brings one trouble upon some hosts. That is one setback.
+func (l *literal) befall(at Point, t trouble, hosts ...*Host) {
+	for _, h := range hosts {
+		if repair := l.w.Inject(at, t.Fault, h); repair != nil {
+			l.incidents = append(l.incidents, &incident{trouble: t, host: h, repair: repair})
+		}
+	}
+	l.allowance += commandsPerSetback
+	l.beyondRepair = l.beyondRepair || l.w.majorityLost()
+	clear(l.tried)
+}
+
+func (l *literal) isDead(h *Host) bool {
+	return slices.ContainsFunc(l.incidents, func(i *incident) bool { return i.host == h && i.Name == deadHost.Name })
+}
+
+// pursue runs first, and follows the advice until goal has succeeded. It reports whether that happened.
+func (l *literal) pursue(o *Operator, first, goal string) bool {
+	l.w.locked(func() {
+		l.goal = complete(strings.Fields(goal))
+		l.tried = map[attempt]bool{}
+		o.before = l.w.baseline()
+	})
+	p := o.run(complete(strings.Fields(first)))
+	for p != nil && !l.reached(p) {
+		var steps way
+		if p.Code != 0 {
+			l.w.locked(func() { steps = l.read(p) })
+		}
+		p = l.follow(p, steps)
+	}
+	return p != nil
+}
+
+func (l *literal) reached(p *Process) bool { return p.Code == 0 && p.pursues(l.goal) }
+
+// read returns what to do after p has stopped. If there is nothing, the run fails.
+func (l *literal) read(p *Process) way {
+	printed := p.advice()
+	for _, n := range printed {
+		if text := unprinted(n, p.Output()); text != "" {
+			l.w.Failf(BadAdvice, "%s has not printed %q, which its advice depends on", p, text)
+		}
+	}
+	n := advice.Or(printed...)
+	if l.misprint != nil {
+		n = l.misprint(p)
+	}
+	steps, ok := l.choose(p, n)
+	switch {
+	case ok:
+	case l.tried[attempt{advice: n}]:
+		l.w.Failf(CircularAdvice, "%s: %s", verb(p.Args), n)
+	default:
+		l.w.Failf(DeadEnd, "%s: %s", verb(p.Args), n)
+	}
+	l.tried[attempt{advice: n}] = true
+	for _, step := range steps {
+		l.tried[attempt{n, step}] = true
+	}
+	return steps
+}
+
+// follow takes the steps that p has advised until a command stops, and returns the last process. After actions
+// alone it repeats p, and without steps it returns to the goal. It returns nil if the run is over.
+func (l *literal) follow(p *Process, steps way) *Process {
+	if len(steps) == 0 {
+		return l.run(p.Operator, l.goal)
+	}
+	last := p
+	for _, step := range steps {
+		if step.Kind() == advice.KindAction {
+			l.w.locked(func() { l.act(p, step) })
+			time.Sleep(recoveryTime)
+			continue
+		}
+		l.w.locked(func() { l.checkHarmless(step.Args()) })
+		last = l.run(p.Operator, step.Args())
+		if last == nil || last.Code != 0 {
+			return last
+		}
+	}
+	switch {
+	case last != p:
+		return last
+	case p.Args[0] == "top" || l.needless(p.Args) != "":
+		return l.run(p.Operator, l.goal)
+	}
+	return l.run(p.Operator, p.Args)
+}
+
+// act does by hand what an action of p says.
+func (l *literal) act(p *Process, action advice.Next) {
+	w := l.w
+	w.Logf("%s follows: %s", p.Operator.Name, action)
+	before := w.quorums
+	for _, effect := range l.effects(p, action) {
+		effect()
+		clear(l.tried)
+	}
+	w.settle()
+	for _, q := range before {
+		if !q.Stray && len(w.quorums) == 0 {
+			w.Failf(HarmfulAdvice, "%q ends the quorum", action)
+		}
+	}
+}
+
+// run fills a command line in, runs it and counts it.
+func (l *literal) run(o *Operator, args []string) *Process {
+	args = slices.Clone(args)
+	l.w.locked(func() {
+		for i := range args {
+			args[i] = placeholder.ReplaceAllStringFunc(args[i], func(string) string { return l.takeSpare() })
+		}
+	})
+	p := o.run(complete(args))
+	if p == nil || (p.Args[0] == "top" && l.reached(p)) {
+		return p
+	}
+	l.w.locked(func() {
+		if l.allowance--; l.allowance < 0 {
+			l.w.Failf(LongWay, "%s takes more than %d commands for each setback", verb(l.goal), commandsPerSetback)
+		}
+	})
+	return p
+}
+
+// takeSpare returns the address of a host that has not been used yet.
+func (l *literal) takeSpare() string {
+	h := l.spare[0]
+	h.Unlisted = false
+	l.spare = l.spare[1:]
+	return h.Name + domain
+}
+
+// keepErrors makes cmd and its subcommands leave their error in p.
+func (p *Process) keepErrors(cmd *cobra.Command) {
+	if run := cmd.RunE; run != nil {
+		cmd.RunE = func(cmd *cobra.Command, args []string) error {
+			p.err = run(cmd, args)
+			return p.err
+		}
+	}
+	for _, sub := range cmd.Commands() {
+		p.keepErrors(sub)
+	}
+}
+
+// adviser is the error of an unhealthy top.
+type adviser interface {
+	error
+	Advice() []advice.Next
+}
+
+// advice returns the values behind the "next:" or "fix:" lines of a process that has stopped.
+func (p *Process) advice() []advice.Next {
+	if reported, ok := errors.AsType[runcli.Reported](p.err); ok {
+		return []advice.Next{reported.Stop.Advice}
+	}
+	if unhealthy, ok := errors.AsType[adviser](p.err); ok {
+		return unhealthy.Advice()
+	}
+	return nil
+}

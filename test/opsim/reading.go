@@ -1,0 +1,136 @@
+package opsim
+
+import (
+	"slices"
+	"strings"
+
+	"theseus/internal/advice"
+	"theseus/internal/ops/lists"
+)
+
+// This file decides which part of an advice the literal operator follows. It changes nothing.
+
+// way is a list of commands and actions, without choices or conditions.
+type way []advice.Next
+
+// newHost is the only placeholder that the operator can fill in, as long as there is a spare host.
+const newHost = "ADDRESS"
+
+// ways returns the ways to follow n that are open to the operator, the preferred one first. p has printed n.
+func (l *literal) ways(p *Process, n advice.Next) []way {
+	switch n.Kind() {
+	case advice.KindNone:
+		return nil
+	case advice.KindAction:
+		return []way{{n}}
+	case advice.KindAgain:
+		return l.ways(p, advice.Command(slices.Concat(p.Args, n.Args())...))
+	case advice.KindCommand:
+		if !l.canType(n.Args()) {
+			return nil
+		}
+		return []way{{n}}
+	case advice.KindChoice:
+		return slices.Concat(lists.Map(n.Parts(), func(part advice.Next) []way { return l.ways(p, part) })...)
+	case advice.KindCondition:
+		if !l.holds(n) {
+			return nil
+		}
+	}
+	all := []way{nil}
+	for _, part := range n.Parts() {
+		all = continued(all, l.ways(p, part))
+	}
+	return all
+}
+
+// continued returns each of heads, followed by each of tails.
+func continued(heads, tails []way) (all []way) {
+	for _, head := range heads {
+		for _, tail := range tails {
+			all = append(all, slices.Concat(head, tail))
+		}
+	}
+	return all
+}
+
+func (l *literal) canType(args []string) bool {
+	blanks := placeholder.FindAllString(strings.Join(args, " "), -1)
+	unknown := slices.ContainsFunc(blanks, func(blank string) bool { return blank != newHost })
+	return tools[args[0]] != nil && !unknown && len(blanks) <= len(l.spare)
+}
+
+// holds checks a condition, as a person who can look at the hosts would. One without a meaning never holds.
+func (l *literal) holds(n advice.Next) bool {
+	all := func(is func(*Host) bool) bool {
+		hosts := lists.Map(n.Subjects(), l.w.hostCalled)
+		return len(hosts) > 0 && !slices.ContainsFunc(hosts, func(h *Host) bool { return h == nil || !is(h) })
+	}
+	switch n.Condition() {
+	case advice.HostLost:
+		return all(l.isDead)
+	case advice.DataLost:
+		return all(func(h *Host) bool { return h.Data() == nil })
+	case advice.HolderStopped, advice.NothingHelped: // the operator is alone, and tries the ways in order
+		return true
+	}
+	return false
+}
+
+// choose returns the first way that can change something: one of its actions applies, or it begins with a command
+// that has not led to this advice before. Failing that, it returns one with such a command after idle actions.
+func (l *literal) choose(p *Process, n advice.Next) (way, bool) {
+	ways := l.ways(p, n)
+	untried := func(step advice.Next) bool {
+		return step.Kind() == advice.KindCommand && !l.tried[attempt{n, step}]
+	}
+	applies := func(step advice.Next) bool { return len(l.effects(p, step)) > 0 }
+	for _, steps := range ways {
+		if len(steps) > 0 && (untried(steps[0]) || slices.ContainsFunc(steps, applies)) {
+			return steps, true
+		}
+	}
+	return lists.Find(ways, func(steps way) bool { return slices.ContainsFunc(steps, untried) })
+}
+
+// effects returns what an action would change. It touches only the hosts that the action names.
+func (l *literal) effects(p *Process, action advice.Next) (all []func()) {
+	for _, i := range l.incidents {
+		if i.curedBy(action, p.Output()) {
+			all = append(all, func() {
+				i.repair()
+				i.repair = nil
+			})
+		}
+	}
+	for _, h := range lists.Map(action.Subjects(), l.w.hostCalled) {
+		switch task := action.Task(); {
+		case h == nil:
+		case task == advice.StopMember && h.Active():
+			all = append(all, h.Stop)
+		case (task == advice.StartMember || task == advice.FindOut) && h.couldStart():
+			all = append(all, h.startOrOwe)
+		}
+	}
+	return all
+}
+
+// couldStart reports whether the member is down, and has all that it needs to run.
+func (h *Host) couldStart() bool {
+	return h.Server == nil && !h.Down && h.w.isMember(h) && h.checkStart(h.Program) == nil
+}
+
+// unprinted returns a part of n or a subject that a person could not read in output, or "".
+func unprinted(n advice.Next, output string) string {
+	for _, text := range append(n.Subjects(), n.String()) {
+		if !strings.Contains(output, text) {
+			return text
+		}
+	}
+	for _, part := range n.Parts() {
+		if text := unprinted(part, output); text != "" {
+			return text
+		}
+	}
+	return ""
+}
