@@ -21,7 +21,7 @@ var noQuorum = advice.Orf("%s. %s",
 		advice.Action("repair the network or certificates between those that run").As(advice.OpenPeerNetwork)),
 	advice.Whenf("Only if a majority is lost for good: %s; both can lose recent writes",
 		advice.Orf("%s rebuilds the cluster from a survivor, and %s from a backup",
-			clusterCommand("recover"), clusterCommand("restore", "--at", "TIME"))).If(advice.DataLost))
+			clusterCommand("recover"), clusterCommand("restore", "--at", "TIME"))).If(advice.MajorityLost))
 
 // checkRunning is the first advice for a member that does not answer.
 var checkRunning = advice.Action("check on its host that it is running, and read the end of its log")
@@ -29,7 +29,8 @@ var checkRunning = advice.Action("check on its host that it is running, and read
 // revive is the advice for a member of which nothing shows whether it runs.
 func revive(name string) advice.Next {
 	return advice.Cases(checkRunning.As(advice.FindOut, name),
-		advice.Whenf("if it is stopped, run %s", clusterCommand("start")).If(advice.Stopped, name))
+		advice.Whenf("if it is stopped, run %s", clusterCommand("start")).If(advice.Stopped, name),
+		advice.Action("if it runs, open its client port").As(advice.OpenClientPort, name))
 }
 
 // replaceIfLost is the advice for a member that cannot be revived. It needs a quorum.

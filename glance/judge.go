@@ -164,7 +164,7 @@ func (m *Member) account(f *facts.Member) {
 	}
 	if f.Advice != "" {
 		m.Why = withoutAdvice(f)
-		m.Advice = advice.Action(f.Advice)
+		m.Advice = advice.Action(f.Advice).As(advice.FixCause, m.Name)
 		m.nameTLSFault(f.Cause)
 	}
 	m.Fault = cmp.Or(faults[f.Cause], m.Fault)

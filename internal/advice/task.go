@@ -10,6 +10,7 @@ const (
 	OpenPeerNetwork Task = "open the peer network"
 	StartMember     Task = "start the member"
 	StopMember      Task = "stop the member"
+	AddLater        Task = "add the member again, once the others are healthy"
 	FreeDisk        Task = "free disk space"
 	FixClock        Task = "correct the clock"
 	FetchFile       Task = "fetch a file"
@@ -27,6 +28,8 @@ const (
 	Stopped       Condition = "the member is stopped"
 	HostLost      Condition = "the host is lost for good"
 	DataLost      Condition = "the data is lost for good"
+	FilesLost     Condition = "the certificates are lost for good"
+	MajorityLost  Condition = "the hosts or the data of a majority are lost for good"
 	HolderStopped Condition = "the run that has the lock has stopped for good"
 	NothingHelped Condition = "the earlier ways did not help"
 )

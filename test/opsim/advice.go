@@ -154,6 +154,9 @@ func complete(args []string) []string {
 	if !slices.Contains(args, "-f") {
 		args = append(args, "-f", inventoryFile)
 	}
+	if args[0] == "top" && !slices.Contains(args, "--archive=") { // it would read the archive from a real disk
+		args = append(args, "--archive=")
+	}
 	if args[0] == "cluster" && !slices.Contains(args, "--yes") {
 		args = append(args, "--yes")
 	}

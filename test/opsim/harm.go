@@ -32,7 +32,10 @@ func (l *literal) needless(args []string) string {
 		return ""
 	}
 	switch verb(args) {
-	case "cluster recover", "cluster restore":
+	case "cluster recover": // it also installs certificates, which nothing else does without a quorum
+		supplies := l.w.Leader() == nil && slices.ContainsFunc(l.w.Hosts, (*Host).lacksCertificates)
+		return unless(l.beyondRepair || supplies, "a majority has its data")
+	case "cluster restore":
 		return unless(l.beyondRepair, "a majority has its data")
 	case "cluster replace", "cluster remove":
 		h := l.w.hostCalled(args[2])
@@ -74,7 +77,8 @@ func (w *World) lostEverywhere(e *Entry) bool {
 }
 
 // checkHealthy compares a healthy top with the model, and requires the voters that could have been kept.
-func (l *literal) checkHealthy(voters int) {
+// The errand was to add some to those that the cluster began with.
+func (l *literal) checkHealthy(voters, added int) {
 	w := l.w
 	leader := w.Leader()
 	if leader == nil {
@@ -84,6 +88,9 @@ func (l *literal) checkHealthy(voters int) {
 	serving := lists.Filter(w.peers(leader), func(s *Server) bool { return s.Host.responds() })
 	if len(serving) < len(leader.State().Members) {
 		w.Failf(FalseSuccess, "top finds no problem, but only %d members serve", len(serving))
+	}
+	if !l.beyondRepair || added < 0 {
+		voters += added
 	}
 	if len(l.spare) == 0 || l.beyondRepair {
 		voters -= len(lists.Filter(w.Hosts, l.isDead))

@@ -25,6 +25,7 @@ type literal struct {
 	misprint func(*Process) advice.Next
 
 	goal      []string
+	toAdd     []*Host          // the members that were removed, with the advice to add them again afterwards
 	allowance int              // the commands that are left
 	tried     map[attempt]bool // since the operator last changed something
 	// beyondRepair is set once a majority of the voters has lost its data, so that only a rebuild helps.
@@ -70,19 +71,28 @@ func (l *literal) pursue(o *Operator, first, goal string) bool {
 
 func (l *literal) reached(p *Process) bool { return p.Code == 0 && p.pursues(l.goal) }
 
+// reconsider makes a healthy cluster the goal, if a loss has made the errand pointless.
+func (l *literal) reconsider() {
+	homeless := verb(l.goal) == "cluster replace" && l.isDead(l.w.hostCalled(l.goal[2]))
+	if l.beyondRepair || homeless {
+		l.goal = complete([]string{statusLine})
+	}
+}
+
 // read returns what to do after p has stopped. If there is nothing, the run fails.
 func (l *literal) read(p *Process) way {
+	l.reconsider()
 	printed := p.advice()
 	for _, n := range printed {
 		if text := unprinted(n, p.Output()); text != "" {
 			l.w.Failf(BadAdvice, "%s has not printed %q, which its advice depends on", p, text)
 		}
 	}
-	n := advice.Or(printed...)
 	if l.misprint != nil {
-		n = l.misprint(p)
+		printed = []advice.Next{l.misprint(p)}
 	}
-	steps, ok := l.choose(p, n)
+	n := advice.Or(printed...)
+	steps, ok := l.choose(p, printed)
 	switch {
 	case ok:
 	case l.tried[attempt{advice: n}]:
@@ -192,7 +202,7 @@ type adviser interface {
 // advice returns the values behind the "next:" or "fix:" lines of a process that has stopped.
 func (p *Process) advice() []advice.Next {
 	if reported, ok := errors.AsType[runcli.Reported](p.err); ok {
-		return []advice.Next{reported.Stop.Advice}
+		return append(reported.Stop.FixAdvice.Parts(), reported.Stop.Advice)
 	}
 	if unhealthy, ok := errors.AsType[adviser](p.err); ok {
 		return unhealthy.Advice()

@@ -57,7 +57,8 @@ func continued(heads, tails []way) (all []way) {
 func (l *literal) canType(args []string) bool {
 	blanks := placeholder.FindAllString(strings.Join(args, " "), -1)
 	unknown := slices.ContainsFunc(blanks, func(blank string) bool { return blank != newHost })
-	return tools[args[0]] != nil && !unknown && len(blanks) <= len(l.spare)
+	aimed := slices.Contains(args, inventoryFile) // otherwise it would not reach this cluster
+	return tools[args[0]] != nil && aimed && !unknown && len(blanks) <= len(l.spare)
 }
 
 // holds checks a condition, as a person who can look at the hosts would. One without a meaning never holds.
@@ -70,27 +71,59 @@ func (l *literal) holds(n advice.Next) bool {
 	case advice.HostLost:
 		return all(l.isDead)
 	case advice.DataLost:
-		return all(func(h *Host) bool { return h.Data() == nil })
+		return all(func(h *Host) bool { return h.Data() == nil && !h.Down })
+	case advice.FilesLost:
+		return all((*Host).lacksCertificates)
+	case advice.MajorityLost:
+		return l.w.majorityLost()
+	case advice.Stopped:
+		stopped := func(h *Host) bool { return h != nil && h.Server == nil && !h.Down }
+		return slices.ContainsFunc(lists.Map(n.Subjects(), l.w.hostCalled), stopped)
 	case advice.HolderStopped, advice.NothingHelped: // the operator is alone, and tries the ways in order
 		return true
 	}
 	return false
 }
 
-// choose returns the first way that can change something: one of its actions applies, or it begins with a command
-// that has not led to this advice before. Failing that, it returns one with such a command after idle actions.
-func (l *literal) choose(p *Process, n advice.Next) (way, bool) {
-	ways := l.ways(p, n)
+// choose returns what to do about the lines of advice that p has printed. The operator first does all that they
+// ask to be done by hand and that applies. If there is nothing, it takes the first way with a command that has not
+// led to this advice before. It prefers a way for a loss that it knows of, and avoids one with an idle action.
+func (l *literal) choose(p *Process, printed []advice.Next) (way, bool) {
+	n := advice.Or(printed...)
+	applies := func(steps way) bool { return len(steps) > 0 && len(l.effects(p, steps[0])) > 0 }
 	untried := func(step advice.Next) bool {
 		return step.Kind() == advice.KindCommand && !l.tried[attempt{n, step}]
 	}
-	applies := func(step advice.Next) bool { return len(l.effects(p, step)) > 0 }
-	for _, steps := range ways {
-		if len(steps) > 0 && (untried(steps[0]) || slices.ContainsFunc(steps, applies)) {
-			return steps, true
+	direct := func(steps way) bool { return len(steps) > 0 && untried(steps[0]) }
+	var actions way
+	for _, line := range printed {
+		first := lists.First(l.ways(p, line), func(steps way) bool { return applies(steps) || direct(steps) })
+		if applies(first) {
+			actions = append(actions, first[0])
 		}
 	}
+	if actions != nil {
+		return actions, true
+	}
+	ways := slices.Concat(l.waysAfterLoss(p, n), l.ways(p, n))
+	if steps, ok := lists.Find(ways, direct); ok {
+		return steps, true
+	}
 	return lists.Find(ways, func(steps way) bool { return slices.ContainsFunc(steps, untried) })
+}
+
+// waysAfterLoss returns the ways that n offers for something that is lost for good, and really is.
+func (l *literal) waysAfterLoss(p *Process, n advice.Next) (all []way) {
+	switch n.Condition() {
+	case advice.HostLost, advice.DataLost, advice.FilesLost, advice.MajorityLost:
+		return l.ways(p, n)
+	}
+	if n.Kind() == advice.KindChoice || (n.Kind() == advice.KindSequence && len(n.Parts()) == 1) {
+		for _, part := range n.Parts() {
+			all = append(all, l.waysAfterLoss(p, part)...)
+		}
+	}
+	return all
 }
 
 // effects returns what an action would change. It touches only the hosts that the action names.
@@ -106,6 +139,10 @@ func (l *literal) effects(p *Process, action advice.Next) (all []func()) {
 	for _, h := range lists.Map(action.Subjects(), l.w.hostCalled) {
 		switch task := action.Task(); {
 		case h == nil:
+		case task == advice.AddLater:
+			all = append(all, func() { l.toAdd = lists.AppendNew(l.toAdd, h) })
+		case task == advice.EditInventory && l.isDead(h) && !h.Unlisted:
+			all = append(all, func() { h.Unlisted = true })
 		case task == advice.StopMember && h.Active():
 			all = append(all, h.Stop)
 		case (task == advice.StartMember || task == advice.FindOut) && h.couldStart():

@@ -10,8 +10,8 @@ import (
 
 // This file has the scenarios of the literal operator.
 
-// statusLine shows the cluster's health. It leaves out the archive, which top would read from a real disk.
-const statusLine = "top --once --archive="
+// statusLine shows the cluster's health. Without a terminal, top prints it once.
+const statusLine = "top"
 
 // troubles are those that the scenarios draw from. One that is listed twice is twice as likely.
 var troubles = []trouble{
@@ -106,14 +106,8 @@ func (l *literal) script(begin func(*literal) errand) Script {
 			e = begin(l)
 		})
 		time.Sleep(recoveryTime)
-		done := l.pursue(o, e.first, e.goal)
-		if done && e.goal != statusLine {
-			time.Sleep(recoveryTime)
-			w.locked(func() { l.allowance = max(l.allowance, commandsPerSetback) })
-			done = l.pursue(o, statusLine, statusLine)
-		}
-		if done {
-			w.locked(func() { l.checkHealthy(voters + e.voters) })
+		if l.pursue(o, e.first, e.goal) && l.tidyUp(o) {
+			w.locked(func() { l.checkHealthy(voters, e.voters) })
 		}
 	}
 	troubled := func(h *Host) bool {
@@ -123,6 +117,27 @@ func (l *literal) script(begin func(*literal) errand) Script {
 		Work: work, NoFaults: true, MayLose: w.lostEverywhere, MayStayDown: troubled,
 		Announced: warnedOfOutage,
 	}
+}
+
+// tidyUp gets the cluster healthy, and adds the members that an advice has asked to be added afterwards.
+func (l *literal) tidyUp(o *Operator) bool {
+	do := func(line string) bool {
+		time.Sleep(recoveryTime)
+		l.w.locked(func() { l.allowance = max(l.allowance, commandsPerSetback) })
+		return l.pursue(o, line, line)
+	}
+	ok := o.Last().Args[0] == statusLine || do(statusLine)
+	for _, h := range l.toAdd {
+		line := "cluster add " + h.Name
+		if l.isDead(h) && len(l.spare) == 0 {
+			continue
+		}
+		if l.isDead(h) {
+			l.w.locked(func() { line += " --host=" + l.takeSpare() })
+		}
+		ok = ok && do(line)
+	}
+	return ok
 }
 
 func (l *literal) members() []*Host { return lists.Filter(l.w.Hosts, l.w.isMember) }

@@ -116,7 +116,7 @@ func (u Usage) Room(bytes int64) error {
 // data cannot be read, and then only st counts. A host that does not see the data directory at all, as
 // in a StatefulSet, passes.
 func RoomToRestart(name string, st executor.State, u Usage) error {
-	next := advice.Action("free some space")
+	next := advice.Action("free some space").As(advice.FreeDisk, name)
 	if !u.HasWAL {
 		if st.DataDir != "" && st.Free < startBytes {
 			return runner.No("the disk of "+name+" is full, or df fails there, so it might not start again", next)

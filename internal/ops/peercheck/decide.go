@@ -123,7 +123,8 @@ func (e evidence) direction(from, to end) verdict {
 
 func hostSilent(s state, m end) verdict {
 	return verdictf(s,
-		advice.Actionf("make the host of %s reachable, or correct its host entry in the inventory", m.name),
+		advice.Actionf("make the host of %s reachable, or correct its host entry in the inventory", m.name).
+			As(advice.RestoreLogin, m.name),
 		"the host of %s does not respond: %v", m.name, m.hostErr)
 }
 
@@ -151,7 +152,7 @@ func (c connection) reported() bool { return c.to.up && c.from.reaches[c.to.id] 
 func (c connection) network() verdict {
 	from, to := c.from.name, c.to.name
 	open := advice.Actionf("allow connections from %s to %s; the existing ones hide this until a member stops", from,
-		c.url.Host)
+		c.url.Host).As(advice.OpenPeerNetwork, from, to)
 	switch result := c.link.Result; {
 	case result == TimedOut && !c.to.container, result != NotTried && result < Connected && c.to.up:
 		return verdictf(fails, open, "%s cannot open a new connection to %s at %s: %s", from, to, c.url, c.link.Detail)

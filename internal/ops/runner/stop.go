@@ -20,6 +20,11 @@ type Stop struct {
 
 	// Advice is Next as a value. It is not stored.
 	Advice advice.Next `json:"-"`
+
+	// Fix has a line for each member that needs attention before Next: what is wrong, and what to do.
+	Fix string `json:",omitempty"`
+	// FixAdvice is Fix as a value, with one part for each line. It is not stored.
+	FixAdvice advice.Next `json:"-"`
 }
 
 // SetAdvice sets Advice, and Next to its text.
@@ -53,6 +58,9 @@ func (s *Stop) Message() string {
 	}
 	line("undone:", s.Undid)
 	line("now:", s.State)
+	for fix := range strings.SplitSeq(s.Fix, "\n") {
+		line("fix:", fix)
+	}
 	line("next:", s.Next)
 	return b.String()
 }

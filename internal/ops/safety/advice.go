@@ -1,7 +1,6 @@
 package safety
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,7 +46,7 @@ func (j Judge) repair(m survey.Member) advice.Next {
 	v := m.View
 	switch {
 	case v.Cause.Unknown(), v.Cause.Certificate(), v.Cause == facts.TLSMismatch:
-		return cmp.Or(advice.Action(v.Advice), runner.TryAgain)
+		return ownAdvice(v)
 	case v.Cause.Denied():
 		return LoginAdvice
 	case j.Corrupt(m):
@@ -63,6 +62,20 @@ func (j Judge) repair(m survey.Member) advice.Next {
 			advice.Whenf("if they work, %s", j.Renew(m)).If(advice.NothingHelped, v.Name))
 	}
 	return advice.Cases(j.findOut(), j.ifDataLost(m))
+}
+
+// ownAdvice is the next step that came with the reason why a member could not be asked.
+func ownAdvice(v facts.Member) advice.Next {
+	if v.Advice == "" {
+		return runner.TryAgain
+	}
+	return advice.Action(v.Advice).As(advice.FixCause, v.Name)
+}
+
+func causeOf(v facts.Member) string { return strings.TrimSuffix(v.Err, "; "+v.Advice) }
+
+func reachHost(name string) advice.Next {
+	return advice.Action("make its host reachable").As(advice.RestoreLogin, name)
 }
 
 func (j Judge) findOut() advice.Next {
@@ -96,13 +109,17 @@ func (j Judge) ifDataLost(m survey.Member) advice.Next {
 }
 
 func (j Judge) ifHostLost(m survey.Member) advice.Next {
-	return advice.Whenf("if its host is lost, %s", j.Renew(m, "--host", "ADDRESS")).If(advice.HostLost, m.View.Name)
+	next := j.Renew(m, "--host", "ADDRESS")
+	if next != j.Renew(m) { // it needs a new host
+		next = advice.Orf("%s, or %s to do without it", next, j.Command("remove", m.View.Name))
+	}
+	return advice.Whenf("if its host is lost, %s", next).If(advice.HostLost, m.View.Name)
 }
 
 // ifMajorityLost is only for callers that have evidence of a loss, from a member or a host.
 func (j Judge) ifMajorityLost() advice.Next {
-	return advice.Whenf("if the hosts or the data of a majority are lost for good, run %s", j.Command("recover")).
-		If(advice.DataLost, j.silent()...)
+	return advice.Whenf("if the hosts or the data of a majority are lost for good, run %s",
+		CommandLine(j.File, "recover")).If(advice.MajorityLost) // it supersedes an unfinished run
 }
 
 // reachLeader says how to reach the leader of a healthy follower.
@@ -115,7 +132,7 @@ func (j Judge) reachLeader(follower facts.Member) advice.Next {
 	case v.Err == "": // the leadership has just moved
 		return advice.Again("try again in a few seconds")
 	case v.Advice != "" && (v.Cause.Unknown() || v.Cause.Certificate()):
-		return advice.Action(v.Advice)
+		return ownAdvice(v)
 	}
 	open := advice.Actionf("open the client port of %s to this machine, or correct its endpoint", v.Name)
 	return advice.Steps(open.As(advice.OpenClientPort, v.Name), advice.Retry)
@@ -125,7 +142,7 @@ func (j Judge) reachLeader(follower facts.Member) advice.Next {
 // leader, because silence may be a firewall's. The command start examines the hosts, and leads on from there.
 func (j Judge) RegainQuorum() advice.Next {
 	if v, ok := j.Unseen(); ok {
-		return cmp.Or(advice.Action(v.Advice), runner.TryAgain)
+		return ownAdvice(v)
 	}
 	if slices.ContainsFunc(j.Views, func(v facts.Member) bool { return v.Cause.Certificate() }) {
 		return advice.Cases(advice.Action("check tls in the inventory"),
@@ -157,7 +174,8 @@ func (j Judge) Renew(m survey.Member, flags ...string) advice.Next {
 }
 
 func (j Judge) drop(m survey.Member) advice.Next {
-	return advice.Stepsf("run %s, and add it again afterwards", j.Command("remove", m.View.Name))
+	return advice.Stepsf("run %s, and %s", j.Command("remove", m.View.Name),
+		advice.Action("add it again afterwards").As(advice.AddLater, m.View.Name))
 }
 
 // Warnings lists where the inventory and the cluster differ, apart from the subject of the

@@ -32,7 +32,7 @@ func (j Judge) readable(s Subject) error {
 	}
 	next := advice.Action("define the member on its host, and describe it under host in the inventory")
 	if s.StateErr != nil && !errors.Is(s.StateErr, executor.ErrNoManifest) {
-		next = advice.Or(advice.Action("make its host reachable").As(advice.RestoreLogin, s.Name), next)
+		next = advice.Or(reachHost(s.Name), next)
 		next = advice.Cases(next, j.withoutHost(s))
 	}
 	return unknown(s, s.HostErr, next)
@@ -46,7 +46,35 @@ func (j Judge) withoutHost(s Subject) advice.Next {
 	if m, ok := j.Entry(s.Name); ok {
 		return j.ifHostLost(m)
 	}
+	if slices.Contains(j.Outside, s.Name) {
+		without := advice.Action("delete its entry from the inventory").As(advice.EditInventory, s.Name)
+		if j.Unfinished {
+			without = advice.Steps(advice.Run(CommandLine(j.File, "abandon")), without)
+		}
+		ways := advice.Or(advice.Run(j.Command("add", s.Name, "--host", "ADDRESS")), without)
+		return advice.Whenf("if its host is lost, %s", ways).If(advice.HostLost, s.Name)
+	}
 	return j.withoutQuorum(s)
+}
+
+// withoutFiles says how a member that is down gets new certificates.
+func (j Judge) withoutFiles(s Subject) advice.Next {
+	if s.Running || s.action&comesBack == 0 {
+		return advice.Next{}
+	}
+	var next advice.Next
+	m, listed := j.DefinedBy(s.Host)
+	switch _, serves := j.Serving(); {
+	case listed && !m.Leftover(s.Name):
+		next = j.Renew(m)
+	case j.Leader.ID != 0:
+		next = advice.Run(j.Command("add", s.Name))
+	case serves:
+		return advice.Next{}
+	default:
+		next = advice.Stepsf("%s installs new ones", CommandLine(j.File, "recover"))
+	}
+	return advice.Whenf("if its certificates are lost, %s", next).If(advice.FilesLost, s.Name)
 }
 
 // withoutQuorum is the last resort for a cluster that does not serve, and whose member cannot be started.
@@ -100,7 +128,7 @@ func (j Judge) hasData(s Subject) error {
 		next = j.Renew(m)
 	}
 	return runner.Refuse(
-		advice.Cases(advice.Action("correct its data directory or mount its volume"),
+		advice.Cases(advice.Action("correct its data directory or mount its volume").As(advice.FixCause, s.Name),
 			advice.Whenf("if the data is lost, %s", next).If(advice.DataLost, s.Name), j.withoutQuorum(s)),
 		"%s has no data in %s", s.Name, s.Settings.DataDir)
 }
@@ -196,9 +224,13 @@ func (j Judge) roomForCopy(s Subject) error {
 		"%s cannot take the cluster's data: %v", s.Name, err)
 }
 
-func (Judge) programStarts(s Subject) error {
+func (j Judge) programStarts(s Subject) error {
 	if refused, ok := errors.AsType[*executor.StartError](s.StartErr); ok {
-		return runner.Refuse(advice.Action(refused.Next), "%s would not start: %s", s.Name, refused.Why)
+		next := advice.Action(refused.Next).As(advice.FixCause, s.Name)
+		if refused.Cause == executor.FileUnusable {
+			next = advice.Cases(next, j.withoutFiles(s))
+		}
+		return runner.Refuse(next, "%s would not start: %s", s.Name, refused.Why)
 	}
 	if s.StartErr == nil || errors.As(s.StartErr, new(*runner.Unmet)) {
 		return s.StartErr

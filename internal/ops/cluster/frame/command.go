@@ -74,6 +74,7 @@ func (c *call) withJournal(cmd Command, run func() error) error {
 		return err
 	}
 	defer c.close()
+	c.diagnoses = cmd.Diagnoses
 	c.newLock(cmd)
 	c.hooks = cmd.Hooks
 	err := run()

@@ -58,6 +58,7 @@ type call struct {
 	release  bool // this state directory may have the lock
 
 	superseded bool // another run has taken the lock from this one
+	diagnoses  bool // see Command.Diagnoses
 }
 
 // open reads the inventory and, unless this is a dry run, locks its state directory.
@@ -328,7 +329,9 @@ func (c *call) walk(job Job, run *Run) error {
 		err = c.end(endDone)
 	}
 	if err != nil {
-		return c.stop(c.retreat(ctx, job, run, err))
+		stop := c.retreat(ctx, job, run, err)
+		c.addRunFixes(ctx, stop, p)
+		return c.stop(stop)
 	}
 	c.event(event{Event: "end", Text: endDone, After: p.After})
 	if result, _ := run.Result(); result.String() != "" && len(run.amended) == 0 {
@@ -390,7 +393,9 @@ func (c *call) refuse(r *Refusal) error {
 	if c.env.Earlier != nil {
 		state += "; an earlier run is unfinished, and " + c.env.Command("abandon").String() + " gives it up"
 	}
-	return c.stop(runner.Stop{Block: true, What: r.Error(), State: state}.WithAdvice(r.Next))
+	stop := runner.Stop{Block: true, What: r.Error(), State: state}.WithAdvice(r.Next)
+	c.addRefusalFixes(stop)
+	return c.stop(stop)
 }
 
 // stop reports why the command ends early, and returns its exit code as an error.

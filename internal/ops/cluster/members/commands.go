@@ -23,6 +23,8 @@ member is healthy, it is removed only after the new one votes.`,
 	New: func(*pflag.FlagSet) frame.Job {
 		return &changeJob{job: job{installs: true}, planner: planReplace, replaces: true}
 	},
+
+	Diagnoses: true,
 }
 
 // Add is `theseus cluster add`.
@@ -40,6 +42,8 @@ A member whose entry has "standby: true" stays a learner. Every member then need
 	Example: `theseus cluster add m4 -f prod.yaml
 theseus cluster add s1 --standby -f prod.yaml`,
 	New: newAddJob,
+
+	Diagnoses: true,
 }
 
 func newAddJob(flags *pflag.FlagSet) frame.Job {
@@ -60,6 +64,8 @@ A unit from 'theseus cluster create' is disabled. Afterwards, 'theseus cluster r
 deletes the member's entry from the inventory.`,
 	Example: "theseus cluster remove m4 -f prod.yaml",
 	New:     func(*pflag.FlagSet) frame.Job { return &changeJob{planner: planRemove} },
+
+	Diagnoses: true,
 }
 
 // Restart is `theseus cluster restart`.
@@ -79,6 +85,8 @@ A member that does not come back gets its earlier settings again, and the comman
 theseus cluster restart -f prod.yaml --set snapshot-count=10000 --unset log-level`,
 	Leftover: keptChanges,
 	New:      newRestartJob,
+
+	Diagnoses: true,
 }
 
 func newRestartJob(flags *pflag.FlagSet) frame.Job {

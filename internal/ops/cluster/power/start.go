@@ -33,6 +33,8 @@ warning, a member that cannot start, has no data, or is defined with force-new-c
 		flags.BoolVar(&j.force, "force", false, "also start members whose data is older than at the last stop")
 		return j
 	},
+
+	Diagnoses: true,
 }
 
 type startJob struct{ job }

@@ -41,15 +41,15 @@ func checkSites(judge safety.Judge, sites []site, gone []string) error {
 					advice.Whenf("to leave it out, %s", addGone(s.Name))),
 			}
 		case s.StateErr != nil && s.Responds():
-			return &frame.Refusal{Why: s.Name + " responds to clients, but cannot be stopped: " +
-				remote.OneLine(s.StateErr), Next: advice.Action("repair the access to its host, or stop it there")}
+			return runner.Refuse(
+				advice.Action("repair the access to its host, or stop it there").As(advice.RestoreLogin, s.Name),
+				"%s responds to clients, but cannot be stopped: %s", s.Name, remote.OneLine(s.StateErr))
 		case s.unaccounted():
 			return s.refuseUnaccounted()
 		case s.StateErr != nil && !slices.Contains(gone, s.Name):
 			return &frame.Refusal{
-				Why: "cannot make sure that " + s.Name + " is stopped: " + remote.OneLine(s.StateErr),
-				Next: advice.Whenf("if its host is down for good, %s; the new cluster leaves it out, unless "+
-					"the inventory gives it a new host", addGone(s.Name)).If(advice.HostLost, s.Name),
+				Why:  "cannot make sure that " + s.Name + " is stopped: " + remote.OneLine(s.StateErr),
+				Next: reachOrLeaveOut(sites, gone),
 			}
 		case s.StateErr != nil:
 			continue
@@ -70,6 +70,24 @@ func checkSites(judge safety.Judge, sites []site, gone []string) error {
 			Next: advice.Action("define the members on new hosts, and list those in the inventory")}
 	}
 	return nil
+}
+
+// reachOrLeaveOut is the next step for all hosts that do not respond, so that one more attempt is enough.
+func reachOrLeaveOut(sites []site, gone []string) advice.Next {
+	silent := names(lists.Filter(sites, func(s site) bool {
+		unreachable := s.StateErr != nil && !errors.Is(s.StateErr, executor.ErrNoManifest)
+		return unreachable && !s.Responds() && !slices.Contains(gone, s.Name)
+	}))
+	who := strings.Join(silent, ", ")
+	reach := advice.Actionf("make the host of %s reachable", who)
+	leave := advice.Whenf("if its host is down for good, %s; the new cluster leaves it out, unless "+
+		"the inventory gives it a new host", addGone(silent...))
+	if len(silent) > 1 {
+		reach = advice.Actionf("make the hosts of %s reachable", who)
+		leave = advice.Whenf("if they are all down for good, %s; the new cluster leaves those members out, unless "+
+			"the inventory gives them new hosts", addGone(silent...))
+	}
+	return advice.Cases(reach.As(advice.RestoreLogin, silent...), leave.If(advice.HostLost, silent...))
 }
 
 // checkHost applies the rules for a member that is rebuilt.
@@ -180,7 +198,7 @@ func checkFit(sites []site, p payload) error {
 			return unknown(s.Name+" has room for the new data", err.Error(), runner.TryAgain)
 		case err != nil:
 			return &frame.Refusal{Why: s.Name + ": " + err.Error(),
-				Next: advice.Action("free some space on that file system")}
+				Next: advice.Action("free some space on that file system").As(advice.FreeDisk, s.Name)}
 		}
 	}
 	return nil
@@ -204,6 +222,10 @@ func names(sites []site) []string {
 	return lists.Map(sites, func(s site) string { return s.Name })
 }
 
-func addGone(name string) advice.Next {
-	return advice.Again("add --gone "+shellquote.Word(name), "--gone", name)
+func addGone(names ...string) advice.Next {
+	var flags []string
+	for _, name := range names {
+		flags = append(flags, "--gone", name)
+	}
+	return advice.Again("add "+shellquote.Join(flags...), flags...)
 }

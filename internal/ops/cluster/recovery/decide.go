@@ -123,6 +123,15 @@ func (a *archived) newerThan(d archived) bool {
 // commandLine returns the command line of a subcommand, for messages.
 type commandLine func(words ...string) advice.Next
 
+// top returns the command that shows the status of the same cluster.
+func (command commandLine) top() advice.Next {
+	args := command("abandon").Args()
+	if at := slices.Index(args, "-f"); at >= 0 {
+		return advice.Command("top", "--once", "-f", args[at+1])
+	}
+	return advice.Command("top")
+}
+
 // choice is the outcome of [choose].
 type choice struct {
 	Source *site
@@ -292,7 +301,7 @@ func (c choice) needsNoRecovery(command commandLine) *frame.Refusal {
 	stopped := namesOf(lists.Filter(c.Startable, func(s *site) bool { return !s.Running }))
 	r := &frame.Refusal{Why: "a quorum has intact data (" + strings.Join(all, ", ") + "), so the cluster needs no recovery"}
 	if len(stopped) > 0 {
-		r.Next = advice.Actionf("start %s", strings.Join(stopped, ", "))
+		r.Next = advice.Actionf("start %s", strings.Join(stopped, ", ")).As(advice.StartMember, stopped...)
 		for _, s := range c.Startable {
 			if s.State.StartCommand != "" {
 				r.Next = advice.Stepsf("%s; for %s, run `%s`", r.Next, s.Name, s.State.StartCommand)
@@ -300,7 +309,7 @@ func (c choice) needsNoRecovery(command commandLine) *frame.Refusal {
 		}
 	} else {
 		r.Next = advice.Stepsf("they run but do not serve: '%s' checks their addresses and certificates",
-			advice.Command("top"))
+			command.top())
 	}
 	r.Next = advice.Cases(r.Next,
 		advice.Whenf("if that cannot be made to work, run `%s`", command("recover", "--from", c.Source.Name)))

@@ -20,6 +20,8 @@ The CA keys come from the inventory's pki directory, or from --ca-key.`,
 	Example: `theseus cluster tls renew -f prod.yaml
 theseus cluster tls renew -f k8s.yaml --ca-key /etc/kubernetes/pki/etcd/ca.key`,
 	New: newRenewJob,
+
+	Diagnoses: true,
 }
 
 // RotateCA is `theseus cluster tls rotate-ca`.
@@ -43,6 +45,8 @@ theseus cluster tls rotate-ca client -f prod.yaml --clients-ready`,
 		return "the files stay as they are, which is safe; the same command continues the rotation later"
 	},
 	New: newRotateJob,
+
+	Diagnoses: true,
 }
 
 func newRenewJob(flags *pflag.FlagSet) frame.Job {

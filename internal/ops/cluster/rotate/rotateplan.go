@@ -78,8 +78,8 @@ func (j *rotateJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	j.newKeys = j.newKeys || begun.NewKeys
 	all, err := j.survey(ctx, append([]string{here}, inventory.Names(j.env.Inventory)...)...)
 	if err != nil {
-		return p, runner.Refuse(advice.Action("correct that first; a member that is left out would be cut off"), "%v",
-			err)
+		return p, runner.Refuse(advice.Action("correct that first; a member that is left out would be cut off").
+			As(advice.FixCause), "%v", err)
 	}
 	judge, _ := env.Look(ctx) // no member responds once the CA has expired
 	if err := judge.May(safety.ChangeAll); err != nil {
@@ -292,9 +292,10 @@ func (j *rotateJob) rotatable(ctx context.Context, r rotation, all sites) error 
 	if err == nil || errors.As(err, new(*frame.Refusal)) {
 		return err
 	}
-	next := advice.Steps(advice.Action("make every member healthy and list it in the inventory"), advice.Retry)
+	next := advice.Steps(advice.Action("make every member healthy and list it in the inventory").As(advice.FixCause),
+		advice.Retry)
 	if errors.As(err, new(peersError)) {
-		next = advice.Steps(advice.Action("correct the firewall or the peer settings"),
+		next = advice.Steps(advice.Action("correct the firewall or the peer settings").As(advice.FixCause),
 			advice.Action("run the command again; existing connections can hide this from the health checks"))
 	}
 	if slices.ContainsFunc(all.pick(presented, bothSides...), func(f file) bool { return expired(f.leaf()) }) {

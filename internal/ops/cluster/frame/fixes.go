@@ -1,0 +1,81 @@
+package frame
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"theseus/internal/advice"
+	"theseus/internal/ops/display"
+	"theseus/internal/ops/health"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
+)
+
+// fixesTimeout bounds the examination of a stopped command's members. It outlasts a host that does not respond.
+const fixesTimeout = 2 * health.HostTimeout
+
+// addRunFixes adds what is wrong with the members to the report of a run that has failed, or was refused because
+// of a member. The failure of a step often shows only a symptom, such as a timeout.
+func (c *call) addRunFixes(ctx context.Context, stop *runner.Stop, p Plan) {
+	if _, ailing := troubled(stop.Advice); stop.Block && !ailing {
+		return
+	}
+	c.addFixes(ctx, stop, nil, p)
+}
+
+// addRefusalFixes adds the other members that need attention to a refusal because of one. Otherwise the operator
+// would learn of them one refusal at a time.
+func (c *call) addRefusalFixes(stop *runner.Stop) {
+	examined, ailing := troubled(stop.Advice)
+	if !ailing {
+		return
+	}
+	ctx, release := c.Interruptible("stopping")
+	defer release()
+	c.addFixes(ctx, stop, examined, Plan{})
+}
+
+// addFixes examines the members, and the other entries of the inventory on which p has a step.
+func (c *call) addFixes(ctx context.Context, stop *runner.Stop, except []string, p Plan) {
+	if !c.diagnoses || c.superseded || ctx.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, fixesTimeout)
+	defer cancel()
+	judge, err := c.env.Look(ctx)
+	if err != nil {
+		return
+	}
+	judge.Unfinished = len(c.journal.Records) > 0 && c.journal.Progress.Ended == ""
+	names := lists.Filter(inventory.Names(c.env.Inventory), func(name string) bool {
+		planned := slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Member == name })
+		return !slices.Contains(except, name) && (planned || !slices.Contains(judge.Outside, name))
+	})
+	hosts := c.env.Hosts().Some(ctx, survey.Program, names)
+	if ctx.Err() != nil { // hosts that were not asked would look lost
+		return
+	}
+	fixes := slices.DeleteFunc(lists.Map(hosts, judge.Remedy), advice.Next.IsZero)
+	stop.FixAdvice = advice.Steps(fixes...)
+	stop.Fix = strings.Join(lists.Map(lists.Map(fixes, advice.Next.String), display.Plain), "\n")
+}
+
+// troubled reports whether next is about trouble with a member or its host. examined are the members for which it
+// already rests on what their hosts show.
+func troubled(next advice.Next) (examined []string, ailing bool) {
+	switch next.Task() {
+	case advice.RestoreLogin, advice.FreeDisk, advice.FixCause:
+		return next.Subjects(), true
+	case advice.StartMember, advice.OpenClientPort, advice.OpenPeerNetwork, advice.FindOut:
+		return nil, true
+	}
+	for _, part := range next.Parts() {
+		names, is := troubled(part)
+		examined = append(examined, names...)
+		ailing = ailing || is
+	}
+	return examined, ailing
+}

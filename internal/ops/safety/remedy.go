@@ -1,0 +1,74 @@
+package safety
+
+import (
+	"errors"
+
+	"theseus/internal/advice"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
+)
+
+// Remedy says what is wrong with a member that ought to serve, and what to do about it. It is zero if nothing is
+// known to be wrong. h must have been read to [survey.Program].
+func (j Judge) Remedy(h survey.Host) advice.Next {
+	found, ok := errors.AsType[*runner.Unmet](j.ailment(Subject{Host: h, action: PowerOn}))
+	if !ok {
+		return advice.Next{}
+	}
+	return advice.Stepsf("%s: %s", found.Why, found.Next)
+}
+
+// ailment returns the first thing that is wrong with a member: on its host, and then in its responses.
+func (j Judge) ailment(s Subject) error {
+	switch {
+	case s.Kind == "", errors.Is(s.StateErr, executor.ErrNoManifest):
+		return nil
+	case hostshell.Unanswered(s.StateErr) != nil:
+		return runner.Refuse(advice.Cases(reachHost(s.Name), j.withoutHost(s)),
+			"the host of %s cannot be read (%s)", s.Name, remote.OneLine(s.StateErr))
+	case s.HostErr != nil:
+		return nil
+	}
+	m, listed := j.DefinedBy(s.Host)
+	joining := j.Leader.ID != 0 && (!listed || m.Name == "") // it has no data yet, and must not be started by hand
+	running := s
+	running.Running = true // a full disk also keeps a stopped member from taking data
+	errs := []error{j.programStarts(s), j.roomToStart(running)}
+	if !joining {
+		errs = append(errs, j.notForced(s), j.hasData(s))
+	}
+	for _, err := range errs {
+		if unmet, ok := errors.AsType[*runner.Unmet](err); ok && !unmet.Unknown {
+			return err
+		}
+	}
+	if joining && !s.Running {
+		return nil
+	}
+	return j.outOfService(s)
+}
+
+// outOfService explains why a member does not serve, although its host has all that it needs.
+func (j Judge) outOfService(s Subject) error {
+	v := j.View(s.Name)
+	_, othersServe := j.Serving()
+	peers := advice.Action("check its peer port and its certificates").As(advice.OpenPeerNetwork, s.Name)
+	switch {
+	case survey.Serves(v), v.Cause.Denied():
+		return nil
+	case !s.Running:
+		return runner.Refuse(advice.Action("read its log, and start it").As(advice.StartMember, s.Name),
+			"%s is not running", s.Name)
+	case v.Cause.Unknown(), v.Cause.Certificate():
+		return runner.Refuse(ownAdvice(v), "%s cannot be asked (%s)", s.Name, causeOf(v))
+	case v.Err != "": // etcd serves no client until it has reached its peers
+		open := advice.Action("open its client port to this machine").As(advice.OpenClientPort, s.Name)
+		return runner.Refuse(advice.Or(open, peers), "%s runs, but does not respond", s.Name)
+	case LacksLeader(v) && (othersServe || CannotElect(j.Views)):
+		return runner.Refuse(peers, "%s has no leader", s.Name)
+	}
+	return nil
+}
