@@ -15,6 +15,12 @@
 // fault that was injected since then. Other excuses come from typed fields of its plan (plan.go) or from
 // the model (excuse.go), and never from its output.
 //
+// # Two operators
+//
+// The operator of most scenarios (advice.go) repairs every fault when an advice is not a command, so those
+// scenarios test the commands' safety. The literal operator (literal.go) tests the advice itself: it also reads
+// `theseus top`, does only what is named, and meets faults that are permanent (trouble.go, setbacks.go).
+//
 // # Determinism
 //
 // Every call to the model first sleeps for a time that is a hash of the seed, the operator, the

@@ -10,6 +10,7 @@ import (
 
 	"theseus/internal/advice"
 	"theseus/internal/cli/runcli"
+	"theseus/internal/ops/safety"
 )
 
 // commandsPerSetback is how many commands it may take to get from a refusal, a failed run or an unhealthy top
@@ -61,9 +62,12 @@ func (l *literal) pursue(o *Operator, first, goal string) bool {
 	p := o.run(complete(strings.Fields(first)))
 	for p != nil && !l.reached(p) {
 		var steps way
-		if p.Code != 0 {
-			l.w.locked(func() { steps = l.read(p) })
-		}
+		l.w.locked(func() {
+			l.reconsider(p)
+			if p.Code != 0 {
+				steps = l.read(p)
+			}
+		})
 		p = l.follow(p, steps)
 	}
 	return p != nil
@@ -71,17 +75,22 @@ func (l *literal) pursue(o *Operator, first, goal string) bool {
 
 func (l *literal) reached(p *Process) bool { return p.Code == 0 && p.pursues(l.goal) }
 
-// reconsider makes a healthy cluster the goal, if a loss has made the errand pointless.
-func (l *literal) reconsider() {
-	homeless := verb(l.goal) == "cluster replace" && l.isDead(l.w.hostCalled(l.goal[2]))
-	if l.beyondRepair || homeless {
+// reconsider makes a healthy cluster the goal, if a loss has made the errand pointless. A replacement that was
+// abandoned halfway is completed by the command that abandon prints.
+func (l *literal) reconsider(p *Process) {
+	replaces := verb(l.goal) == "cluster replace"
+	switch {
+	case l.beyondRepair, replaces && l.isDead(l.w.hostCalled(l.goal[2])):
 		l.goal = complete([]string{statusLine})
+	case replaces && verb(p.Args) == "cluster abandon":
+		if add := safety.CommandLine(inventoryFile, "add", l.goal[2]); strings.Contains(p.Output(), add.String()) {
+			l.goal = complete(add.Args())
+		}
 	}
 }
 
 // read returns what to do after p has stopped. If there is nothing, the run fails.
 func (l *literal) read(p *Process) way {
-	l.reconsider()
 	printed := p.advice()
 	for _, n := range printed {
 		if text := unprinted(n, p.Output()); text != "" {
@@ -125,6 +134,7 @@ func (l *literal) follow(p *Process, steps way) *Process {
 		if last == nil || last.Code != 0 {
 			return last
 		}
+		l.w.locked(func() { l.reconsider(last) })
 	}
 	switch {
 	case last != p:

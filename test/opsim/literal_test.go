@@ -1,6 +1,7 @@
 package opsim
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,11 +23,15 @@ func inTrouble(first string, t trouble, n int, misprint func(*Process) advice.Ne
 		w.Inventory = withArchive
 		w.TakeBackup()
 		w.Write()
-		return (&literal{w: w, misprint: misprint}).script(func(l *literal) errand {
-			l.befall(Point{Kind: BetweenRuns}, t, w.Hosts[3-n:]...)
-			return errand{first: first, goal: first}
-		})
+		return (&literal{w: w, misprint: misprint}).script(afterTrouble(first, t, n))
 	}}
+}
+
+func afterTrouble(line string, t trouble, n int) func(*literal) errand {
+	return func(l *literal) errand {
+		l.befall(Point{Kind: BetweenRuns}, t, l.w.Hosts[3-n:3]...)
+		return errand{first: line, goal: line}
+	}
 }
 
 func TestLiteralOperatorNoticesBadAdvice(t *testing.T) {
@@ -82,4 +87,29 @@ func TestAdviceMustPrintItsSubjects(t *testing.T) {
 			t.Errorf("after %q, got %q, want %q", why, got, want)
 		}
 	}
+}
+
+func TestPrintedAdviceEndsEachTrouble(t *testing.T) {
+	for _, each := range slices.CompactFunc(slices.Clone(troubles), func(a, b trouble) bool { return a.Name == b.Name }) {
+		for _, first := range []string{statusLine, "cluster restart"} {
+			for hosts := 1; hosts <= 2; hosts++ {
+				s := inTrouble(first, each, hosts, nil)
+				if each.Name == lostCertificates.Name || each.Name == deadHost.Name { // they need a CA, or a spare host
+					s.Setup = func(w *World) Script { return createdSite(w, afterTrouble(first, each, hosts)) }
+				}
+				if r := run(t, s, 1); r.Violation != nil {
+					t.Error(r.Report())
+				}
+			}
+		}
+	}
+}
+
+func TestFailedRunSaysHowToReplaceALostHost(t *testing.T) {
+	directed(t, func(w *World) Script {
+		return createdSite(w, func(l *literal) errand {
+			w.At(AfterAct, "stop m2", func(at Point) { l.befall(at, deadHost, w.Host("m2")) })
+			return errand{first: "cluster restart", goal: "cluster restart"}
+		})
+	}, "the host of m2 cannot be read", "$ theseus cluster replace m2 --host m4")
 }

@@ -97,7 +97,8 @@ func (l *literal) choose(p *Process, printed []advice.Next) (way, bool) {
 	direct := func(steps way) bool { return len(steps) > 0 && untried(steps[0]) }
 	var actions way
 	for _, line := range printed {
-		first := lists.First(l.ways(p, line), func(steps way) bool { return applies(steps) || direct(steps) })
+		ways := slices.Concat(l.waysAfterLoss(p, line), l.ways(p, line))
+		first := lists.First(ways, func(steps way) bool { return applies(steps) || direct(steps) })
 		if applies(first) {
 			actions = append(actions, first[0])
 		}

@@ -21,7 +21,7 @@ func (c Checker) Reach(
 		m := newMember(views, v.Name)
 		if !m.up {
 			return nil, runner.Unknown(v.Name+" does not respond, or has no leader",
-				advice.Action("start it, and try again"))
+				advice.Action("start it, and try again").As(advice.StartMember))
 		}
 		if urls, ok := targets[m.name]; ok {
 			m.urls = urls

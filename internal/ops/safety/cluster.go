@@ -224,7 +224,9 @@ func (j Judge) listed(s Subject) error {
 	if !serves || slices.ContainsFunc(j.Views, lists) {
 		return nil
 	}
-	return j.refuseOutsiders(v, s.Name)
+	refusal := j.refuseOutsiders(v, s.Name)
+	refusal.Next = advice.Cases(refusal.Next, j.withoutHost(s))
+	return refusal
 }
 
 // noRival refuses if a member serves without half of the inventory or more, and some of those run or could start.
@@ -247,7 +249,7 @@ func (j Judge) noRival(s Subject) error {
 	return nil
 }
 
-func (j Judge) refuseOutsiders(v facts.Member, names ...string) error {
+func (j Judge) refuseOutsiders(v facts.Member, names ...string) *runner.Unmet {
 	next := advice.Orf("%s; otherwise %s",
 		advice.Actionf("if %s was started with --force-new-cluster by mistake, stop it and replace it "+
 			"(docs/operate/recovery.md)", v.Name),

@@ -2,8 +2,10 @@ package safety
 
 import (
 	"errors"
+	"slices"
 
 	"theseus/internal/advice"
+	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/remote"
@@ -32,8 +34,7 @@ func (j Judge) ailment(s Subject) error {
 	case s.HostErr != nil:
 		return nil
 	}
-	m, listed := j.DefinedBy(s.Host)
-	joining := j.Leader.ID != 0 && (!listed || m.Name == "") // it has no data yet, and must not be started by hand
+	joining := j.joining(s.Name)
 	running := s
 	running.Running = true // a full disk also keeps a stopped member from taking data
 	errs := []error{j.programStarts(s), j.roomToStart(running)}
@@ -49,6 +50,13 @@ func (j Judge) ailment(s Subject) error {
 		return nil
 	}
 	return j.outOfService(s)
+}
+
+// joining reports whether an entry has yet to run as a member. It needs no data, and must not be started by hand.
+func (j Judge) joining(name string) bool {
+	list := survey.MemberList(j.All())
+	started := func(p facts.Peer) bool { return survey.StandsFor(j.View(name), p) }
+	return len(list) > 0 && !slices.ContainsFunc(list, started)
 }
 
 // outOfService explains why a member does not serve, although its host has all that it needs.

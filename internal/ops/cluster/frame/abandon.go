@@ -44,6 +44,7 @@ func (c *call) abandon(commands []Command) error {
 		return err
 	}
 	c.newLock(commandOf(commands, p))
+	c.diagnoses = commandOf(commands, p).Diagnoses
 	if p == nil {
 		c.release = true // a command may have been killed before its first record, or after its last
 		return c.show(c.nothingToAbandon(), nil)
@@ -138,8 +139,9 @@ func (c *call) giveUp(run *Run, steps []Step) error {
 	}
 	c.event(event{Event: "end", Text: endAbandoned, After: failures})
 	if unmet != nil && !unmet.Unknown {
-		return c.stop(runner.Stop{What: unmet.Why, State: "the run is abandoned, but not wholly undone"}.WithAdvice(
-			unmet.Next))
+		stop := runner.Stop{What: unmet.Why, State: "the run is abandoned, but not wholly undone"}.WithAdvice(unmet.Next)
+		c.addRunFixes(ctx, stop, run.Plan)
+		return c.stop(stop)
 	}
 	c.print("abandoned\n")
 	return nil

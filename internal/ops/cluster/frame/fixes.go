@@ -79,3 +79,11 @@ func troubled(next advice.Next) (examined []string, ailing bool) {
 	}
 	return examined, ailing
 }
+
+// aimTop gives the inventory to a bare top, which would look for a cluster on this machine.
+func (e *Env) aimTop(command advice.Next) advice.Next {
+	if command != advice.Command("top") {
+		return command
+	}
+	return command.With("--once", "-f", e.File)
+}

@@ -406,6 +406,7 @@ func (c *call) stop(s *runner.Stop) error {
 			advice.Stepsf("%s; afterwards, %s", advice.Action("let that run finish").As(advice.Wait),
 				advice.Stepsf("%s gives this one up", c.env.Command("abandon"))))
 	}
+	s.SetAdvice(s.Advice.MapCommands(c.env.aimTop))
 	s.What = display.Plain(s.What)
 	s.Next = display.Plain(s.Next)
 	c.event(event{Event: "stopped", Stop: s})

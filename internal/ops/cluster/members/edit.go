@@ -59,10 +59,12 @@ func (j *job) checkEdit(ctx context.Context, r *MemberRestart) error {
 	case ok && start.Cause == executor.FileUnusable && r.ahead: // the plan installs its files first
 		err = nil
 	case ok && start.Cause == executor.SettingRejected:
-		return refuse(advice.Action("correct the new settings; if the cause is another setting, change that one too"),
+		return refuse(advice.Action("correct the new settings; if the cause is another setting, change that one too").
+			As(advice.FixCause, r.Name),
 			"%s would not start with the new settings: %s", r.Name, start.Why)
 	case ok:
-		return refuse(advice.Action(start.Next), "%s would not start with the new settings: %s", r.Name, start.Why)
+		return refuse(advice.Action(start.Next).As(advice.FixCause),
+			"%s would not start with the new settings: %s", r.Name, start.Why)
 	}
 	if err != nil || len(e.Edits) == 0 || r.reversing {
 		return err

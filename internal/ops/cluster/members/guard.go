@@ -233,7 +233,7 @@ func (s record) mayLeave(r roster, old member) error {
 	}
 	if id := s.newID; id != 0 {
 		if m, ok := r.ByID(id); !ok || m.Learner || !m.Healthy() {
-			return refuse(advice.Steps(advice.Action("start it"), advice.Retry),
+			return refuse(advice.Steps(advice.Action("start it").As(advice.StartMember), advice.Retry),
 				"the successor of %s, member %x, is not a healthy voter", old.Label(), id)
 		}
 		return nil

@@ -345,7 +345,7 @@ func (s *step) start(ctx context.Context) (string, error) {
 	if s.joins() && d.DataErr == nil && !d.Usage.HasWAL {
 		return "",
 			refuse(advice.Cases(advice.Action("correct its data directory or mount its volume"),
-				advice.Whenf("if the data is lost, %s", s.startOver())),
+				advice.Whenf("if the data is lost, %s", s.startOver()).If(advice.DataLost, s.name)),
 				"%s has no data in %s", s.name, d.Settings.DataDir)
 	}
 	if err := s.mayOn(ctx, safety.Launch, d); err != nil {

@@ -123,15 +123,6 @@ func (a *archived) newerThan(d archived) bool {
 // commandLine returns the command line of a subcommand, for messages.
 type commandLine func(words ...string) advice.Next
 
-// top returns the command that shows the status of the same cluster.
-func (command commandLine) top() advice.Next {
-	args := command("abandon").Args()
-	if at := slices.Index(args, "-f"); at >= 0 {
-		return advice.Command("top", "--once", "-f", args[at+1])
-	}
-	return advice.Command("top")
-}
-
 // choice is the outcome of [choose].
 type choice struct {
 	Source *site
@@ -309,7 +300,7 @@ func (c choice) needsNoRecovery(command commandLine) *frame.Refusal {
 		}
 	} else {
 		r.Next = advice.Stepsf("they run but do not serve: '%s' checks their addresses and certificates",
-			command.top())
+			advice.Command("top"))
 	}
 	r.Next = advice.Cases(r.Next,
 		advice.Whenf("if that cannot be made to work, run `%s`", command("recover", "--from", c.Source.Name)))

@@ -37,7 +37,7 @@ func checkNoneServes(sites []site, command commandLine) error {
 	}
 	return &frame.Refusal{
 		Why: "the cluster has a quorum: " + sites[i].Name + " serves linearizable reads",
-		Next: advice.Cases(advice.Stepsf("`%s` shows what is wrong", command.top()),
+		Next: advice.Cases(advice.Stepsf("`%s` shows what is wrong", advice.Command("top")),
 			advice.Stepsf("replace a dead or damaged member with `%s`", command("replace", "NAME")),
 			advice.Action("but if the members that serve have lost their data and were started empty, stop them "+
 				"and recover again")),
