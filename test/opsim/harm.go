@@ -11,7 +11,16 @@ import (
 // from the model: end each temporary trouble, replace what is lost, and rebuild only if a majority is lost.
 
 // checkHarmless fails for an advised command that gives up too much, even if its own checks would then refuse.
-func (l *literal) checkHarmless(args []string) {
+// The advice of p is not to blame for a recovery that the operator has chosen already.
+func (l *literal) checkHarmless(p *Process, args []string) {
+	for _, name := range (&Process{Args: args}).flagValues("--gone") {
+		if !l.isDead(l.w.hostCalled(name)) {
+			l.w.Failf(HarmfulAdvice, "--gone %s is advised, although its host can come back", name)
+		}
+	}
+	if verb(p.Args) == "cluster recover" && verb(args) == "cluster recover" && !slices.Contains(args, "--from") {
+		return
+	}
 	if why := l.needless(args); why != "" {
 		l.w.Failf(HarmfulAdvice, "%s is advised, although %s", strings.Join(words(args), " "), why)
 	}
@@ -20,11 +29,6 @@ func (l *literal) checkHarmless(args []string) {
 // needless returns why a command gives up more than it has to, or "".
 func (l *literal) needless(args []string) string {
 	line := &Process{Args: args}
-	for _, name := range line.flagValues("--gone") {
-		if !l.isDead(l.w.hostCalled(name)) {
-			return "the host of " + name + " can come back"
-		}
-	}
 	if line.hasFlag("--force") || line.hasFlag("--without-quorum") {
 		return "no check has to be skipped"
 	}

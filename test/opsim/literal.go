@@ -76,13 +76,15 @@ func (l *literal) pursue(o *Operator, first, goal string) bool {
 func (l *literal) reached(p *Process) bool { return p.Code == 0 && p.pursues(l.goal) }
 
 // reconsider makes a healthy cluster the goal, if a loss has made the errand pointless. A replacement that was
-// abandoned halfway is completed by the command that abandon prints.
+// given up halfway is completed by the add that is then printed.
 func (l *literal) reconsider(p *Process) {
 	replaces := verb(l.goal) == "cluster replace"
+	abandoned := verb(p.Args) == "cluster abandon"
+	needsHost := replaces || (abandoned && verb(l.goal) == "cluster remove")
 	switch {
-	case l.beyondRepair, replaces && l.isDead(l.w.hostCalled(l.goal[2])):
+	case l.beyondRepair, needsHost && l.isDead(l.w.hostCalled(l.goal[2])):
 		l.goal = complete([]string{statusLine})
-	case replaces && verb(p.Args) == "cluster abandon":
+	case replaces && (abandoned || p.pursues(l.goal)) && !l.reached(p):
 		if add := safety.CommandLine(inventoryFile, "add", l.goal[2]); strings.Contains(p.Output(), add.String()) {
 			l.goal = complete(add.Args())
 		}
@@ -129,7 +131,7 @@ func (l *literal) follow(p *Process, steps way) *Process {
 			time.Sleep(recoveryTime)
 			continue
 		}
-		l.w.locked(func() { l.checkHarmless(step.Args()) })
+		l.w.locked(func() { l.checkHarmless(p, step.Args()) })
 		last = l.run(p.Operator, step.Args())
 		if last == nil || last.Code != 0 {
 			return last
@@ -175,11 +177,21 @@ func (l *literal) run(o *Operator, args []string) *Process {
 		return p
 	}
 	l.w.locked(func() {
+		l.deleteEntries(p)
 		if l.allowance--; l.allowance < 0 {
 			l.w.Failf(LongWay, "%s takes more than %d commands for each setback", verb(l.goal), commandsPerSetback)
 		}
 	})
 	return p
+}
+
+// deleteEntries does what remove asks for after its success, for the members that cannot come back.
+func (l *literal) deleteEntries(p *Process) {
+	for _, h := range l.w.Hosts {
+		if l.isDead(h) && strings.Contains(p.Output(), "next: delete "+h.Name+" from the inventory") {
+			h.Unlisted = true
+		}
+	}
 }
 
 // takeSpare returns the address of a host that has not been used yet.

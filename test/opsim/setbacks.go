@@ -128,16 +128,24 @@ func (l *literal) tidyUp(o *Operator) bool {
 	}
 	ok := o.Last().Args[0] == statusLine || do(statusLine)
 	for _, h := range l.toAdd {
-		line := "cluster add " + h.Name
-		if l.isDead(h) && len(l.spare) == 0 {
-			continue
-		}
-		if l.isDead(h) {
-			l.w.locked(func() { line += " --host=" + l.takeSpare() })
-		}
-		ok = ok && do(line)
+		var line string
+		l.w.locked(func() { line = l.addAgainLine(h) })
+		ok = ok && (line == "" || do(line))
 	}
 	return ok
+}
+
+// addAgainLine returns "" if the member is back already, or has no host.
+func (l *literal) addAgainLine(h *Host) string {
+	switch {
+	case l.w.hostCalled(h.Name).soundVoter():
+		return ""
+	case !l.isDead(h):
+		return "cluster add " + h.Name
+	case len(l.spare) > 0:
+		return "cluster add " + h.Name + " --host=" + l.takeSpare()
+	}
+	return ""
 }
 
 func (l *literal) members() []*Host { return lists.Filter(l.w.Hosts, l.w.isMember) }

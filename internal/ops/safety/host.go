@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
 )
 
 // walReserveBytes is what a new member needs besides its database: two preallocated WAL segments.
@@ -47,14 +48,23 @@ func (j Judge) withoutHost(s Subject) advice.Next {
 		return j.ifHostLost(m)
 	}
 	if slices.Contains(j.Outside, s.Name) {
-		without := advice.Action("delete its entry from the inventory").As(advice.EditInventory, s.Name)
-		if j.Unfinished {
-			without = advice.Steps(advice.Run(CommandLine(j.File, "abandon")), without)
-		}
-		ways := advice.Or(advice.Run(j.Command("add", s.Name, "--host", "ADDRESS")), without)
-		return advice.Whenf("if its host is lost, %s", ways).If(advice.HostLost, s.Name)
+		return j.ifOutsiderLost(s.Name)
 	}
 	return j.withoutQuorum(s)
+}
+
+// ifOutsiderLost is for an entry that is not a member. An unfinished run may have added a learner for it.
+func (j Judge) ifOutsiderLost(name string) advice.Next {
+	var first advice.Next
+	switch learner, added := j.Find(func(m survey.Member) bool { return m.Learner && m.Name == "" }); {
+	case j.Unfinished && added:
+		first = advice.Run(j.Command("remove", learner.View.Name))
+	case j.Unfinished:
+		first = advice.Run(CommandLine(j.File, "abandon"))
+	}
+	ways := advice.Orf("give it a new host with %s, or %s", CommandLine(j.File, "add", name, "--host", "ADDRESS"),
+		advice.Action("delete its entry from the inventory").As(advice.EditInventory, name))
+	return advice.Whenf("if its host is lost, %s", advice.Steps(first, ways)).If(advice.HostLost, name)
 }
 
 // withoutFiles says how a member that is down gets new certificates.

@@ -15,9 +15,13 @@ import (
 
 // Remedy says what is wrong with a member that ought to serve, and what to do about it. It is zero if nothing is
 // known to be wrong. h must have been read to [survey.Program].
-func (j Judge) Remedy(h survey.Host) advice.Next {
+//
+// It advises a start only if a running member has reached revision, because all may have been stopped for having an
+// older copy of the data.
+func (j Judge) Remedy(h survey.Host, revision int64) advice.Next {
 	found, ok := errors.AsType[*runner.Unmet](j.ailment(Subject{Host: h, action: PowerOn}))
-	if !ok {
+	current := slices.ContainsFunc(Answering(j.Views), func(v facts.Member) bool { return v.Revision >= revision })
+	if !ok || (found.Next.Task() == advice.StartMember && !current) {
 		return advice.Next{}
 	}
 	return advice.Stepsf("%s: %s", found.Why, found.Next)
@@ -39,7 +43,7 @@ func (j Judge) ailment(s Subject) error {
 	running.Running = true // a full disk also keeps a stopped member from taking data
 	errs := []error{j.programStarts(s), j.roomToStart(running)}
 	if !joining {
-		errs = append(errs, j.notForced(s), j.hasData(s))
+		errs = append(errs, j.notForced(s), j.hasData(s), j.exclusive(s), j.notOlder(s))
 	}
 	for _, err := range errs {
 		if unmet, ok := errors.AsType[*runner.Unmet](err); ok && !unmet.Unknown {

@@ -140,7 +140,7 @@ func (c *call) giveUp(run *Run, steps []Step) error {
 	c.event(event{Event: "end", Text: endAbandoned, After: failures})
 	if unmet != nil && !unmet.Unknown {
 		stop := runner.Stop{What: unmet.Why, State: "the run is abandoned, but not wholly undone"}.WithAdvice(unmet.Next)
-		c.addRunFixes(ctx, stop, run.Plan)
+		c.addFixes(ctx, stop, nil, run.Plan)
 		return c.stop(stop)
 	}
 	c.print("abandoned\n")

@@ -11,20 +11,12 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
+	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
 )
 
 // fixesTimeout bounds the examination of a stopped command's members. It outlasts a host that does not respond.
 const fixesTimeout = 2 * health.HostTimeout
-
-// addRunFixes adds what is wrong with the members to the report of a run that has failed, or was refused because
-// of a member. The failure of a step often shows only a symptom, such as a timeout.
-func (c *call) addRunFixes(ctx context.Context, stop *runner.Stop, p Plan) {
-	if _, ailing := troubled(stop.Advice); stop.Block && !ailing {
-		return
-	}
-	c.addFixes(ctx, stop, nil, p)
-}
 
 // addRefusalFixes adds the other members that need attention to a refusal because of one. Otherwise the operator
 // would learn of them one refusal at a time.
@@ -38,7 +30,8 @@ func (c *call) addRefusalFixes(stop *runner.Stop) {
 	c.addFixes(ctx, stop, examined, Plan{})
 }
 
-// addFixes examines the members, and the other entries of the inventory on which p has a step.
+// addFixes adds what is wrong with the members, and with the other entries on which p has a step. The failure of a
+// step often shows only a symptom, such as a timeout.
 func (c *call) addFixes(ctx context.Context, stop *runner.Stop, except []string, p Plan) {
 	if !c.diagnoses || c.superseded || ctx.Err() != nil {
 		return
@@ -46,7 +39,7 @@ func (c *call) addFixes(ctx context.Context, stop *runner.Stop, except []string,
 	ctx, cancel := context.WithTimeout(ctx, fixesTimeout)
 	defer cancel()
 	judge, err := c.env.Look(ctx)
-	if err != nil {
+	if err != nil || judge.May(safety.Observe) != nil { // in a split cluster, a start could help the wrong side
 		return
 	}
 	judge.Unfinished = len(c.journal.Records) > 0 && c.journal.Progress.Ended == ""
@@ -58,7 +51,8 @@ func (c *call) addFixes(ctx context.Context, stop *runner.Stop, except []string,
 	if ctx.Err() != nil { // hosts that were not asked would look lost
 		return
 	}
-	fixes := slices.DeleteFunc(lists.Map(hosts, judge.Remedy), advice.Next.IsZero)
+	fixes := lists.Map(hosts, func(h survey.Host) advice.Next { return judge.Remedy(h, p.Result.Revision) })
+	fixes = slices.DeleteFunc(fixes, advice.Next.IsZero)
 	stop.FixAdvice = advice.Steps(fixes...)
 	stop.Fix = strings.Join(lists.Map(lists.Map(fixes, advice.Next.String), display.Plain), "\n")
 }

@@ -330,7 +330,7 @@ func (c *call) walk(job Job, run *Run) error {
 	}
 	if err != nil {
 		stop := c.retreat(ctx, job, run, err)
-		c.addRunFixes(ctx, stop, p)
+		c.addFixes(ctx, stop, nil, p)
 		return c.stop(stop)
 	}
 	c.event(event{Event: "end", Text: endDone, After: p.After})

@@ -79,7 +79,7 @@ func checkHeard(sites []site) error {
 	for _, s := range sites {
 		if s.Running && !s.Restarted && (s.Service == survey.NoConnection || s.Service == survey.Rejected) {
 			return unknown(s.Name+" is not serving clients", "it runs, but cannot be asked: "+s.Problem,
-				advice.Actionf("check its endpoint, the firewall and the certificates with '%s'",
+				advice.Stepsf("check its endpoint, the firewall and the certificates with '%s'",
 					advice.Command("top")))
 		}
 	}

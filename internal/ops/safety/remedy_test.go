@@ -1,0 +1,29 @@
+package safety
+
+import (
+	"testing"
+
+	"theseus/internal/facts"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/survey"
+)
+
+func TestRemedyAdvisesOnlyASafeStart(t *testing.T) {
+	both := []facts.Peer{{ID: 1, Name: "m1"}, {ID: 2, Name: "m2"}}
+	for name, c := range map[string]struct {
+		other facts.Member
+		want  string
+	}{
+		"stopped":     {facts.Member{Revision: 9, Sees: both}, "m2 is not running: read its log, and start it"},
+		"removed":     {facts.Member{Revision: 9, Sees: both[:1]}, ""},
+		"older copy":  {facts.Member{Revision: 8, Sees: both}, ""},
+		"all stopped": {facts.Member{Err: "connection refused"}, ""},
+	} {
+		h := survey.Host{Name: "m2", Kind: executor.KindProcess}
+		h.Usage.HasWAL = true
+		j := Judge{Cluster: survey.Cluster{Views: []facts.Member{c.other, {Name: "m2", Err: "connection refused"}}}}
+		if got := j.Remedy(h, 9).String(); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
