@@ -134,7 +134,7 @@ var rooms = []room{
 	{name: "internal/ops/backup/scratch", imports: []string{"offline", "mvcc", "backend", "snap", "internal", tools}},
 	{name: "internal/ops/backup/replay", imports: []string{"segment", "lease", "machine", "mvcc", "backend", "api", "internal", tools}},
 	{name: "internal/ops/backup/observe", imports: []string{"segment", "internal", tools}, spawns: true},
-	{name: "internal/ops/quotafit", imports: []string{"internal/parse", "internal/cli/bytesize"}, pure: true},
+	{name: "internal/ops/quotafit", imports: []string{"internal", tools}, pure: true},
 	{name: "internal/ops/backup/undelete", imports: []string{"internal", tools}},
 	{name: "internal/ops/backup/manifest", imports: []string{"archive", "segment", "version", "internal", tools}},
 	{name: "internal/ops/backup/changelog", imports: []string{"archive", "segment", "internal", tools}, spawns: true},

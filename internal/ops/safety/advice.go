@@ -36,13 +36,13 @@ func (j Judge) Repair(except ...uint64) advice.Next {
 		if (m.Healthy() && !j.Corrupt(m)) || !quorum.MayRemove(j.MemberViews(), m.View.Name).Allowed() {
 			continue
 		}
-		return j.repair(m)
+		return repair(j, m)
 	}
-	return j.revive(j.silent()...)
+	return revive(j, silent(j)...)
 }
 
 // repair gives up the data of m only if that is known to be bad, or if the operator knows that it is lost.
-func (j Judge) repair(m survey.Member) advice.Next {
+func repair(j Judge, m survey.Member) advice.Next {
 	v := m.View
 	switch {
 	case v.Cause.Unknown(), v.Cause.Certificate(), v.Cause == facts.TLSMismatch:
@@ -51,17 +51,17 @@ func (j Judge) repair(m survey.Member) advice.Next {
 		return LoginAdvice
 	case j.Corrupt(m):
 		return j.Renew(m)
-	case v.Err != "" && j.Renew(m) == j.drop(m):
-		lost := advice.Whenf("if its data or its host is lost, %s", j.drop(m))
-		return advice.Cases(j.revive(v.Name), lost.If(advice.DataLost, v.Name))
+	case v.Err != "" && j.Renew(m) == drop(j, m):
+		lost := advice.Whenf("if its data or its host is lost, %s", drop(j, m))
+		return advice.Cases(revive(j, v.Name), lost.If(advice.DataLost, v.Name))
 	case v.Err != "":
-		return advice.Cases(j.revive(v.Name), j.ifDataLost(m), j.ifHostLost(m))
+		return advice.Cases(revive(j, v.Name), ifDataLost(j, m), ifHostLost(j, m))
 	case LacksLeader(v):
 		check := advice.Actionf("check the peer port and the certificates of %s", m.Label())
 		return advice.Cases(check.As(advice.OpenPeerNetwork, v.Name),
 			advice.Whenf("if they work, %s", j.Renew(m)).If(advice.NothingHelped, v.Name))
 	}
-	return advice.Cases(j.findOut(), j.ifDataLost(m))
+	return advice.Cases(findOut(j), ifDataLost(j, m))
 }
 
 // ownAdvice is the next step that came with the reason why a member could not be asked.
@@ -78,12 +78,12 @@ func reachHost(name string) advice.Next {
 	return advice.Action("make its host reachable").As(advice.RestoreLogin, name)
 }
 
-func (j Judge) findOut() advice.Next {
+func findOut(j Judge) advice.Next {
 	return advice.Stepsf("find the cause with %s", advice.Command("top", "--once", "-f", j.File))
 }
 
 // silent returns the names of the entries that do not respond.
-func (j Judge) silent() []string {
+func silent(j Judge) []string {
 	return namesOf(lists.Filter(j.Views, func(v facts.Member) bool { return v.Err != "" }))
 }
 
@@ -92,9 +92,9 @@ func namesOf(views []facts.Member) []string {
 }
 
 // revive says how to get a response from members, of which it is unknown whether they run.
-func (j Judge) revive(names ...string) advice.Next {
+func revive(j Judge, names ...string) advice.Next {
 	if len(names) == 0 {
-		return j.findOut()
+		return findOut(j)
 	}
 	who := strings.Join(names, " or ")
 	start := advice.Whenf("if %s is stopped, run %s", who, j.Command("start")).If(advice.Stopped, names...)
@@ -104,11 +104,11 @@ func (j Judge) revive(names ...string) advice.Next {
 	return advice.Cases(start, advice.Action("if it runs, open its client port").As(advice.OpenClientPort, names...))
 }
 
-func (j Judge) ifDataLost(m survey.Member) advice.Next {
+func ifDataLost(j Judge, m survey.Member) advice.Next {
 	return advice.Whenf("if its data is lost, %s", j.Renew(m)).If(advice.DataLost, m.View.Name)
 }
 
-func (j Judge) ifHostLost(m survey.Member) advice.Next {
+func ifHostLost(j Judge, m survey.Member) advice.Next {
 	next := j.Renew(m, "--host", "ADDRESS")
 	if next != j.Renew(m) { // it needs a new host
 		next = advice.Orf("%s, or %s to do without it", next, j.Command("remove", m.View.Name))
@@ -117,13 +117,13 @@ func (j Judge) ifHostLost(m survey.Member) advice.Next {
 }
 
 // ifMajorityLost is only for callers that have evidence of a loss, from a member or a host.
-func (j Judge) ifMajorityLost() advice.Next {
+func ifMajorityLost(j Judge) advice.Next {
 	return advice.Whenf("if the hosts or the data of a majority are lost for good, run %s",
 		CommandLine(j.File, "recover")).If(advice.MajorityLost) // it supersedes an unfinished run
 }
 
 // reachLeader says how to reach the leader of a healthy follower.
-func (j Judge) reachLeader(follower facts.Member) advice.Next {
+func reachLeader(j Judge, follower facts.Member) advice.Next {
 	leader := lists.First(follower.Sees, func(p facts.Peer) bool { return p.ID == follower.Leader })
 	v, listed := lists.Find(j.Views, func(v facts.Member) bool { return survey.StandsFor(v, leader) })
 	switch {
@@ -152,11 +152,11 @@ func (j Judge) RegainQuorum() advice.Next {
 	switch leaderless := namesOf(lists.Filter(j.Views, LacksLeader)); {
 	case CannotElect(j.Views):
 		check := advice.Actionf("check the peer ports and the certificates of %s", strings.Join(leaderless, ", "))
-		return advice.Or(check.As(advice.OpenPeerNetwork, leaderless...), j.findOut())
-	case len(leaderless) > 0 && len(j.silent()) > 0:
-		return advice.Cases(j.revive(j.silent()...), j.ifMajorityLost())
+		return advice.Or(check.As(advice.OpenPeerNetwork, leaderless...), findOut(j))
+	case len(leaderless) > 0 && len(silent(j)) > 0:
+		return advice.Cases(revive(j, silent(j)...), ifMajorityLost(j))
 	}
-	return j.revive(j.silent()...)
+	return revive(j, silent(j)...)
 }
 
 // Renew says how to give m a fresh copy of the data. flags are for replace.
@@ -168,12 +168,12 @@ func (j Judge) Renew(m survey.Member, flags ...string) advice.Next {
 	case !quorum.MayRemove(j.MemberViews(), m.View.Name).Allowed():
 		return advice.Action("start the members that are down, and then replace it")
 	case blocked || (m.Learner && !m.Standby) || !m.Listed || j.Version.Less(version.V3_4):
-		return j.drop(m)
+		return drop(j, m)
 	}
 	return advice.Run(j.Command(append([]string{"replace", m.View.Name}, flags...)...))
 }
 
-func (j Judge) drop(m survey.Member) advice.Next {
+func drop(j Judge, m survey.Member) advice.Next {
 	return advice.Stepsf("run %s, and %s", j.Command("remove", m.View.Name),
 		advice.Action("add it again afterwards").As(advice.AddLater, m.View.Name))
 }

@@ -45,7 +45,7 @@ func (j Judge) hasLeader(Subject) error {
 	}
 	why := cmp.Or(survey.Troubles(j.Views), "the leader does not respond at its client URL")
 	if follower, ok := j.Serving(); ok {
-		return runner.Refuse(j.reachLeader(follower), "the cluster serves, but its leader cannot be asked: %s", why)
+		return runner.Refuse(reachLeader(j, follower), "the cluster serves, but its leader cannot be asked: %s", why)
 	}
 	return runner.Refuse(j.RegainQuorum(), "no quorum is visible: %s", why)
 }
@@ -224,8 +224,8 @@ func (j Judge) listed(s Subject) error {
 	if !serves || slices.ContainsFunc(j.Views, lists) {
 		return nil
 	}
-	refusal := j.refuseOutsiders(v, s.Name)
-	refusal.Next = advice.Cases(refusal.Next, j.withoutHost(s))
+	refusal := refuseOutsiders(j, v, s.Name)
+	refusal.Next = advice.Cases(refusal.Next, withoutHost(j, s))
 	return refusal
 }
 
@@ -243,13 +243,13 @@ func (j Judge) noRival(s Subject) error {
 			}
 		}
 		if viable && 2*len(names) >= len(s.Hosts) {
-			return j.refuseOutsiders(v, names...)
+			return refuseOutsiders(j, v, names...)
 		}
 	}
 	return nil
 }
 
-func (j Judge) refuseOutsiders(v facts.Member, names ...string) *runner.Unmet {
+func refuseOutsiders(j Judge, v facts.Member, names ...string) *runner.Unmet {
 	next := advice.Orf("%s; otherwise %s",
 		advice.Actionf("if %s was started with --force-new-cluster by mistake, stop it and replace it "+
 			"(docs/operate/recovery.md)", v.Name),

@@ -34,27 +34,27 @@ func (j Judge) readable(s Subject) error {
 	next := advice.Action("define the member on its host, and describe it under host in the inventory")
 	if s.StateErr != nil && !errors.Is(s.StateErr, executor.ErrNoManifest) {
 		next = advice.Or(reachHost(s.Name), next)
-		next = advice.Cases(next, j.withoutHost(s))
+		next = advice.Cases(next, withoutHost(j, s))
 	}
 	return unknown(s, s.HostErr, next)
 }
 
 // withoutHost says how to do without a host, but only if neither it nor its member responds.
-func (j Judge) withoutHost(s Subject) advice.Next {
-	if hostshell.Unanswered(s.StateErr) == nil || !slices.Contains(j.silent(), s.Name) {
+func withoutHost(j Judge, s Subject) advice.Next {
+	if hostshell.Unanswered(s.StateErr) == nil || !slices.Contains(silent(j), s.Name) {
 		return advice.Next{}
 	}
 	if m, ok := j.Entry(s.Name); ok {
-		return j.ifHostLost(m)
+		return ifHostLost(j, m)
 	}
 	if slices.Contains(j.Outside, s.Name) {
-		return j.ifOutsiderLost(s.Name)
+		return ifOutsiderLost(j, s.Name)
 	}
-	return j.withoutQuorum(s)
+	return withoutQuorum(j, s)
 }
 
 // ifOutsiderLost is for an entry that is not a member. An unfinished run may have added a learner for it.
-func (j Judge) ifOutsiderLost(name string) advice.Next {
+func ifOutsiderLost(j Judge, name string) advice.Next {
 	var first advice.Next
 	switch learner, added := j.Find(func(m survey.Member) bool { return m.Learner && m.Name == "" }); {
 	case j.Unfinished && added:
@@ -68,7 +68,7 @@ func (j Judge) ifOutsiderLost(name string) advice.Next {
 }
 
 // withoutFiles says how a member that is down gets new certificates.
-func (j Judge) withoutFiles(s Subject) advice.Next {
+func withoutFiles(j Judge, s Subject) advice.Next {
 	if s.Running || s.action&comesBack == 0 {
 		return advice.Next{}
 	}
@@ -88,11 +88,11 @@ func (j Judge) withoutFiles(s Subject) advice.Next {
 }
 
 // withoutQuorum is the last resort for a cluster that does not serve, and whose member cannot be started.
-func (j Judge) withoutQuorum(s Subject) advice.Next {
-	if _, serves := j.Serving(); serves || s.action&comesBack == 0 || len(j.silent()) == 0 {
+func withoutQuorum(j Judge, s Subject) advice.Next {
+	if _, serves := j.Serving(); serves || s.action&comesBack == 0 || len(silent(j)) == 0 {
 		return advice.Next{}
 	}
-	return j.ifMajorityLost()
+	return ifMajorityLost(j)
 }
 
 func (Judge) ownName(s Subject) error {
@@ -139,7 +139,7 @@ func (j Judge) hasData(s Subject) error {
 	}
 	return runner.Refuse(
 		advice.Cases(advice.Action("correct its data directory or mount its volume").As(advice.FixCause, s.Name),
-			advice.Whenf("if the data is lost, %s", next).If(advice.DataLost, s.Name), j.withoutQuorum(s)),
+			advice.Whenf("if the data is lost, %s", next).If(advice.DataLost, s.Name), withoutQuorum(j, s)),
 		"%s has no data in %s", s.Name, s.Settings.DataDir)
 }
 
@@ -238,7 +238,7 @@ func (j Judge) programStarts(s Subject) error {
 	if refused, ok := errors.AsType[*executor.StartError](s.StartErr); ok {
 		next := advice.Action(refused.Next).As(advice.FixCause, s.Name)
 		if refused.Cause == executor.FileUnusable {
-			next = advice.Cases(next, j.withoutFiles(s))
+			next = advice.Cases(next, withoutFiles(j, s))
 		}
 		return runner.Refuse(next, "%s would not start: %s", s.Name, refused.Why)
 	}

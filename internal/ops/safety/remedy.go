@@ -19,7 +19,7 @@ import (
 // It advises a start only if a running member has reached revision, because all may have been stopped for having an
 // older copy of the data.
 func (j Judge) Remedy(h survey.Host, revision int64) advice.Next {
-	found, ok := errors.AsType[*runner.Unmet](j.ailment(Subject{Host: h, action: PowerOn}))
+	found, ok := errors.AsType[*runner.Unmet](ailment(j, Subject{Host: h, action: PowerOn}))
 	current := slices.ContainsFunc(Answering(j.Views), func(v facts.Member) bool { return v.Revision >= revision })
 	if !ok || (found.Next.Task() == advice.StartMember && !current) {
 		return advice.Next{}
@@ -28,17 +28,17 @@ func (j Judge) Remedy(h survey.Host, revision int64) advice.Next {
 }
 
 // ailment returns the first thing that is wrong with a member: on its host, and then in its responses.
-func (j Judge) ailment(s Subject) error {
+func ailment(j Judge, s Subject) error {
 	switch {
 	case s.Kind == "", errors.Is(s.StateErr, executor.ErrNoManifest):
 		return nil
 	case hostshell.Unanswered(s.StateErr) != nil:
-		return runner.Refuse(advice.Cases(reachHost(s.Name), j.withoutHost(s)),
+		return runner.Refuse(advice.Cases(reachHost(s.Name), withoutHost(j, s)),
 			"the host of %s cannot be read (%s)", s.Name, remote.OneLine(s.StateErr))
 	case s.HostErr != nil:
 		return nil
 	}
-	joining := j.joining(s.Name)
+	joining := joining(j, s.Name)
 	running := s
 	running.Running = true // a full disk also keeps a stopped member from taking data
 	errs := []error{j.programStarts(s), j.roomToStart(running)}
@@ -57,7 +57,7 @@ func (j Judge) ailment(s Subject) error {
 }
 
 // joining reports whether an entry has yet to run as a member. It needs no data, and must not be started by hand.
-func (j Judge) joining(name string) bool {
+func joining(j Judge, name string) bool {
 	list := survey.MemberList(j.All())
 	started := func(p facts.Peer) bool { return survey.StandsFor(j.View(name), p) }
 	return len(list) > 0 && !slices.ContainsFunc(list, started)
