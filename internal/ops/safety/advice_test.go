@@ -33,7 +33,7 @@ func TestAdviceNeedsEvidence(t *testing.T) {
 		{"slow login", causes{facts.LoginSlow, facts.LoginSlow, facts.LoginSlow}, lead, "again", "theseus"},
 		{"partition", causes{noLeader, noLeader, noLeader}, lead, "peer ports", "recover"},
 		{"lost quorum", causes{noLeader, silent, silent}, lead, "for good, run theseus cluster recover", "replace"},
-		{"silent voter", causes{2: silent}, join, "host is lost, run theseus cluster replace m3 --host", "remove"},
+		{"silent voter", causes{2: silent}, join, "host is lost, run theseus cluster replace m3 --host", "run theseus cluster remove"},
 		{"bad certificate", causes{2: facts.BadCertificate}, join, "again", "theseus"},
 		{"stalled disk", causes{2: facts.DiskStalled}, join, "find the cause with theseus top", "remove"},
 		{"dead host", causes{2: silent}, unreachable, "cluster replace m3 --host ADDRESS", "recover"},

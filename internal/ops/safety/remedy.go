@@ -38,11 +38,11 @@ func ailment(j Judge, s Subject) error {
 	case s.HostErr != nil:
 		return nil
 	}
-	joining := joining(j, s.Name)
+	isNew := joining(j, s.Name)
 	running := s
 	running.Running = true // a full disk also keeps a stopped member from taking data
 	errs := []error{j.programStarts(s), j.roomToStart(running)}
-	if !joining {
+	if !isNew {
 		errs = append(errs, j.notForced(s), j.hasData(s), j.exclusive(s), j.notOlder(s))
 	}
 	for _, err := range errs {
@@ -50,7 +50,7 @@ func ailment(j Judge, s Subject) error {
 			return err
 		}
 	}
-	if joining && !s.Running {
+	if isNew && !s.Running {
 		return nil
 	}
 	return j.outOfService(s)
