@@ -187,7 +187,7 @@ func TestWholeLifeOnSystemd(t *testing.T) {
 	)
 
 	r.follow("deploy", createLine)
-	r.follow("deploy", "theseus cluster backup --host 10.0.0.9 --archive /mnt/backups --keep hourly=48,daily=30,changes=7d")
+	r.follow("deploy", "theseus cluster backup --host 10.0.0.9 --archive /mnt/backups")
 	firstStart := h[4].Run(service)
 	r.follow("deploy", "theseus cluster tls issue app")
 	app, stopApp := startApplication(r.Cluster)
