@@ -59,16 +59,13 @@ func (c *call) verifyAll(ctx context.Context) error {
 	return err
 }
 
-// defaultKeepVariable is how the package and the chart set a policy. Unlike a flag, older releases ignore it.
-const defaultKeepVariable = "THESEUS_BACKUP_DEFAULT_KEEP"
-
 func (c *call) readDefaultKeep() (err error) {
-	text := os.Getenv(defaultKeepVariable)
+	text := os.Getenv(retention.DefaultVariable)
 	if c.keepAll || text == "" || text == retention.All {
 		return nil
 	}
 	if c.care.DefaultKeep, err = retention.Parse(text); err != nil {
-		return fmt.Errorf("%s: %w", defaultKeepVariable, err)
+		return fmt.Errorf("%s: %w", retention.DefaultVariable, err)
 	}
 	return nil
 }

@@ -13,6 +13,9 @@ import (
 // Default is the policy of a new installation. The package and the chart repeat it.
 const Default = "daily=7,weekly=4,monthly=6,changes=7d"
 
+// DefaultVariable gives a service a policy that is subject to [AdoptDefault]. Unlike a flag, older releases ignore it.
+const DefaultVariable = "THESEUS_BACKUP_DEFAULT_KEEP"
+
 // All is the value of --keep that removes nothing.
 const All = "all"
 

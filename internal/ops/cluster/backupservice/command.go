@@ -239,11 +239,8 @@ func (j *job) service(
 	if !inv.HasBucket() {
 		s.Dir, _ = backup.Dir(location) // the inventory has validated it
 	}
-	if from.Keep != "" {
-		if _, err := retention.Parse(from.Keep); err != nil {
-			return nil, s, fmt.Errorf("--keep: %w", err)
-		}
-		s.Flags = append(s.Flags, "--keep="+from.Keep)
+	if err := s.setKeep(from.Keep); err != nil {
+		return nil, s, err
 	}
 	if from.MetricsURLs != "" {
 		s.Flags = append(s.Flags, "--listen-metrics-urls="+from.MetricsURLs)

@@ -43,7 +43,7 @@ func (j *job) planExisting(ctx context.Context, env *frame.Env, p *frame.Plan, c
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the service has another %s than %s, which may be an outdated copy",
 			names(d.newer), env.File))
 	}
-	if keep := s.unitValue("--keep"); keep != "" && keep != c.New.Keep {
+	if keep := s.keep(); keep != "" && keep != c.New.Keep {
 		p.Warnings = append(p.Warnings, "this replaces the service's --keep "+keep)
 	}
 	return nil
@@ -60,7 +60,7 @@ func (j *job) adopt(env *frame.Env, p *frame.Plan, c *change, s Installed) error
 	c.Archive = cmp.Or(j.archive, s.inventory.Backup.Archive)
 	c.Adopted = true
 	if !j.flags.Changed("keep") {
-		c.New.Keep = s.unitValue("--keep")
+		c.New.Keep = s.keep()
 	}
 	if !j.flags.Changed("listen-metrics-urls") {
 		c.New.MetricsURLs = s.unitValue("--listen-metrics-urls")

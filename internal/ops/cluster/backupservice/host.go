@@ -32,6 +32,8 @@ type Service struct {
 	Dir     string // of the archive, unless that is a bucket
 	Flags   []string
 	Files   []File
+
+	DefaultKeep string // the policy if the service finds a new archive; may be empty
 }
 
 // Host is the machine of one cluster's backup service. Every method can be repeated.
@@ -176,6 +178,7 @@ func (h *host) unitText(s Service, owner string) string {
 	return strings.NewReplacer(
 		"@CLUSTER@", h.cluster, "@USER@", user, "@GROUP@", group, "@ENV@", path.Join(h.dir(), envFile),
 		"@COMMAND@", strings.Join(command, " "), "@ARCHIVE@", s.Dir,
+		"@KEEP@", defaultKeepSetting+"="+s.DefaultKeep,
 		"@STAMP@", stampSetting+"="+string(succession.StampAt(time.Now())),
 		"ProtectHome=yes", "ProtectHome=tmpfs", // which allows an archive in a home directory
 	).Replace(unitTemplate + provision.Sandbox())

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/ops/backup/retention"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 )
@@ -18,10 +17,10 @@ func TestOnlyNewServiceGetsDefaultPolicy(t *testing.T) {
 		old              *inventory.BackupService
 		file, flag, want string
 	}{
-		"new":                     {want: retention.Default},
+		"new":                     {want: keepDefault},
 		"new, keeps all":          {flag: "--keep=all"},
 		"new, with a policy":      {flag: "--keep=daily=1", want: "daily=1"},
-		"beside another cluster":  {file: "other-20260101T000000Z-0000.json", want: retention.Default},
+		"beside another cluster":  {file: "other-20260101T000000Z-0000.json", want: keepDefault},
 		"with an earlier backup":  {file: "prod-20260101T000000Z-0000.json"},
 		"again, without a policy": {old: &inventory.BackupService{}},
 		"again, with a policy":    {old: &inventory.BackupService{Keep: "daily=3"}, want: "daily=3"},
@@ -44,6 +43,21 @@ func TestOnlyNewServiceGetsDefaultPolicy(t *testing.T) {
 		j.planRetention(t.Context(), inv, &p, change{Old: c.old, New: service})
 		if service.Keep != c.want || !strings.Contains(strings.Join(p.Summary, " "), c.want) {
 			t.Errorf("%s: keeps %q, want %q; the plan says %q", name, service.Keep, c.want, p.Summary)
+		}
+	}
+}
+
+func TestUnitLeavesDefaultPolicyToTheService(t *testing.T) {
+	for keep, flag := range map[string]string{"": "", keepDefault: "", "daily=1": "daily=1"} {
+		var s Service
+		if err := s.setKeep(keep); err != nil {
+			t.Fatal(err)
+		}
+		h := host{cluster: "prod"}
+		unit := h.unitText(s, "1:1")
+		installed := Installed{files: []File{{unitFile, []byte(unit)}}}
+		if installed.keep() != keep || installed.unitValue("--keep") != flag {
+			t.Errorf("policy %q gives:\n%s", keep, unit)
 		}
 	}
 }
