@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -178,5 +179,5 @@ func (r *runner) prune(ctx context.Context) error {
 	if err == nil && len(all) > 0 {
 		r.o.Tell("old backups removed: " + retention.Summary(all))
 	}
-	return err
+	return errors.Join(err, trimUnverified(&r.o, p.good()))
 }

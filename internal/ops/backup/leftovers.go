@@ -21,15 +21,23 @@ func unverifiedDir(url string) string {
 	return os.TempDir()
 }
 
-// sweep removes what failed or killed backups of a cluster have left.
+// sweep removes the partial files that killed backups of a cluster have left.
 func sweep(url, cluster string) error {
-	err := leftovers.TrimUnverified(unverifiedDir(url), cluster, 1)
 	scratch.Sweep(os.TempDir())
-	if dir := localDir(url); dir != "" {
-		scratch.Sweep(dir)
-		err = errors.Join(err, leftovers.Sweep(dir, cluster))
+	dir := localDir(url)
+	if dir == "" {
+		return nil
 	}
-	return err
+	scratch.Sweep(dir)
+	return leftovers.Sweep(dir, cluster)
+}
+
+// trimUnverified removes snapshots that failed verification, if the run has a retention policy.
+func trimUnverified(o *RunOptions, good []Manifest) error {
+	if o.Care.Keep == (Keep{}) {
+		return nil
+	}
+	return leftovers.TrimUnverified(unverifiedDir(o.Archive), o.Cluster, good)
 }
 
 // makeRoom removes leftovers, and fails unless the snapshot and its verification then fit. A leftover that
@@ -41,20 +49,26 @@ func (t *taking) makeRoom() error {
 			return err
 		}
 	}
-	if scratch.Room(t.dir, 2*t.total) == nil {
-		return nil
+	err := scratch.Room(t.dir, 2*t.total)
+	if !errors.Is(err, ErrNoRoom) {
+		return err
 	}
-	_ = leftovers.TrimUnverified(unverifiedDir(t.o.Archive), t.o.Cluster, 0)
-	return scratch.Room(t.dir, 2*t.total)
+	if kept := leftovers.Unverified(unverifiedDir(t.o.Archive), t.o.Cluster); len(kept) > 0 {
+		return fmt.Errorf("%w; the unverified snapshot %s can be moved away", err, kept[0])
+	}
+	return err
 }
 
 // unproven keeps a snapshot for a person to look at, in place of the one that failed before.
 func (t *taking) unproven(part string, why error) error {
 	dir := unverifiedDir(t.o.Archive)
-	_ = leftovers.TrimUnverified(dir, t.o.Cluster, 0) // a run reports it when it sweeps
+	earlier := leftovers.Unverified(dir, t.o.Cluster)
 	to := filepath.Join(dir, t.m.ID+leftovers.UnverifiedSuffix)
 	if err := t.rename(part, to); err != nil {
 		return fmt.Errorf("%w; no backup was created", why)
+	}
+	if len(earlier) > 0 {
+		_ = os.Remove(earlier[0]) // only a retention policy removes more
 	}
 	return fmt.Errorf("%w; no backup was created; the snapshot is kept as %s", why, to)
 }

@@ -61,8 +61,16 @@ func TestFailedBackupsDoNotPileUp(t *testing.T) {
 			s.expect(err == nil && len(left) == 1, "one snapshot is kept in "+dir)
 		}
 		s.skip(8 * day)
+		s.diskBytes.Store(s.usedBytes())
+		s.run(backup.Care{Keep: keepOne})
+		s.expect(len(s.files("*.unproven")) == 1, "the only snapshot stays, although it is old and the disk is full")
+		s.stopRun()
+		s.diskBytes.Store(0)
+		s.must(os.WriteFile(filepath.Join(s.dir, "prod-19990101T000000Z-0000.db.unproven"), nil, 0o600))
 		s.run(backup.Care{})
-		s.expect(len(s.files("*.unproven")) == 0, "it is removed after a week")
+		s.expect(len(s.files("*.unproven")) == 2, "nothing is removed without a policy")
+		s.run(backup.Care{Keep: keepOne})
+		s.expect(len(s.files("*.unproven")) == 0, "a policy removes them after a verified backup")
 	})
 }
 

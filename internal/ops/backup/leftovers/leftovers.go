@@ -94,18 +94,26 @@ func abandoned(path string) bool {
 	return time.Since(info.ModTime()) > abandonedAfter
 }
 
-// TrimUnverified removes a cluster's unverified snapshots from a directory, except for the newest n of the last week.
-func TrimUnverified(dir, cluster string, n int) error {
-	entries, err := os.ReadDir(dir)
-	errs := []error{unlessGone(err)}
+// Unverified returns the paths of a cluster's unverified snapshots in a directory, the newest first.
+func Unverified(dir, cluster string) (paths []string) {
+	entries, _ := os.ReadDir(dir) // what cannot be listed stays
 	for _, e := range slices.Backward(entries) {
-		name, _ := manifest.ParseName(e.Name())
-		switch {
-		case name.Cluster != cluster || name.Suffix != UnverifiedSuffix:
-		case n > 0 && time.Since(name.Time) < keepUnverified:
-			n--
-		default:
-			errs = append(errs, unlessGone(os.Remove(filepath.Join(dir, e.Name()))))
+		if name, _ := manifest.ParseName(e.Name()); name.Cluster == cluster && name.Suffix == UnverifiedSuffix {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	return paths
+}
+
+// TrimUnverified removes a cluster's unverified snapshots. The newest may be the only copy of recent data, so it
+// stays for a week, and until one of the good backups is newer and verified.
+func TrimUnverified(dir, cluster string, good []manifest.Manifest) error {
+	var errs []error
+	for i, path := range Unverified(dir, cluster) {
+		name, _ := manifest.ParseName(filepath.Base(path))
+		replaces := func(m manifest.Manifest) bool { return m.Proven() > 0 && m.Taken.After(name.Time) }
+		if i > 0 || (time.Since(name.Time) > keepUnverified && slices.ContainsFunc(good, replaces)) {
+			errs = append(errs, unlessGone(os.Remove(path)))
 		}
 	}
 	return errors.Join(errs...)
