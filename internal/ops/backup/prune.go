@@ -39,7 +39,33 @@ func PruneDamaged(ctx context.Context, archive, cluster string, dry bool) ([]Fat
 	if err := p.read(ctx); err != nil {
 		return nil, err
 	}
-	return p.apply(ctx, retention.Damaged(p.objects, p.good(), p.failed))
+	all := retention.Damaged(p.objects, p.good(), p.failed)
+	var unchecked error
+	for i := range all {
+		if all[i].Gone() {
+			unchecked = errors.Join(unchecked, p.recheck(ctx, &all[i]))
+		}
+	}
+	all, err := p.apply(ctx, all)
+	return all, errors.Join(err, unchecked)
+}
+
+// recheck keeps a backup unless it fails verification again: it may have been repaired.
+func (p *pruning) recheck(ctx context.Context, f *Fate) error {
+	_, err := Verify(ctx, p.url, f.Name)
+	if errors.Is(err, errDamaged) {
+		return nil
+	}
+	if err != nil {
+		f.Kept = []string{"not checked"}
+		return fmt.Errorf("%s was kept because it could not be verified again: %w", f.Name, err)
+	}
+	f.Kept = []string{"no longer damaged"}
+	f.Damaged = false
+	if p.dry {
+		return nil
+	}
+	return damage.Clear(ctx, p.store, f.Name)
 }
 
 // pruning is one call of Prune.
@@ -53,7 +79,8 @@ type pruning struct {
 	objects  []archive.Object // of the cluster
 	backups  []Manifest
 	failed   damage.Set
-	invalid  error // of the manifests that are damaged
+	invalid  error                  // of the manifests that are damaged
+	unknown  map[string][]time.Time // when their backups began, by cluster
 }
 
 func (p *pruning) selects(name string) bool {
@@ -89,8 +116,11 @@ func (p *pruning) read(ctx context.Context) (err error) {
 		return fmt.Errorf("nothing was removed because a backup is unreadable: %w; "+
 			"if it cannot be recovered, move its file out of the archive", err)
 	}
+	p.unknown = map[string][]time.Time{}
 	for _, d := range damaged {
 		if p.selects(d.ID) {
+			name, _ := manifest.ParseName(d.ID)
+			p.unknown[name.Cluster] = append(p.unknown[name.Cluster], name.Time)
 			p.failed[d.ID] = damage.Record{ID: d.ID, Part: damage.Snapshot}
 			p.invalid = fmt.Errorf("a backup was kept because its manifest is damaged: %w; "+
 				"put back a copy of that file, or run theseus backup prune --damaged", d)
@@ -134,6 +164,7 @@ func (p *pruning) byPolicy(ctx context.Context, k Keep) ([]Fate, error) {
 	all := retention.Orphans(p.objects, p.good())
 	for _, h := range p.histories(logs) {
 		h.Failed = p.failed
+		h.Unknown = p.unknown[h.Backups[0].Cluster]
 		h.LogOf = index.LogOf
 		if p.running && len(h.Logs) > 0 {
 			h.Writing = slices.MaxFunc(h.Logs, func(a, b *Log) int { return a.Tail.Until.Compare(b.Tail.Until) }).End()
@@ -181,8 +212,12 @@ func (p *pruning) histories(logs []*Log) (all []retention.History) {
 			named[m.Cluster] = append(named[m.Cluster], m)
 		}
 	}
-	for _, backups := range superseded {
-		all = append(all, retention.History{Backups: backups})
+	for name, backups := range superseded {
+		theirs := chainEnds(logs, backups)
+		owners := chainEnds(logs, named[name])
+		own := func(l *Log) bool { return theirs[l.End()] && !owners[l.End()] }
+		all = append(all, retention.History{Backups: backups, Logs: lists.Filter(logs, own)})
+		logs = lists.Filter(logs, func(l *Log) bool { return !own(l) })
 	}
 	for name, backups := range named {
 		lines := ownership.Lines(lists.Map(backups, index.Identity))
@@ -195,6 +230,17 @@ func (p *pruning) histories(logs []*Log) (all []retention.History) {
 		}
 	}
 	return all
+}
+
+// chainEnds returns the last logs that the changes after some backups lead to.
+func chainEnds(logs []*Log, backups []Manifest) map[*Log]bool {
+	ends := map[*Log]bool{}
+	for i := range backups {
+		if l := index.LogOf(logs, &backups[i]); l != nil {
+			ends[l.End()] = true
+		}
+	}
+	return ends
 }
 
 func (p *pruning) apply(ctx context.Context, all []Fate) ([]Fate, error) {

@@ -39,6 +39,8 @@ type History struct {
 	Backups []manifest.Manifest // the oldest first
 	Logs    []*changelog.Log
 	Failed  damage.Set
+	// Unknown has the times of the backups that Backups lacks, because their manifests are damaged.
+	Unknown []time.Time
 	// LogOf returns the log in which the changes after a backup begin, or nil.
 	LogOf func([]*changelog.Log, *manifest.Manifest) *changelog.Log
 	// Writing is a log that a run may continue, however old it is. It may be nil.
@@ -57,6 +59,7 @@ func Judge(k Keep, now time.Time, h History) []Fate {
 	good.Backups = lists.Filter(h.Backups, func(m manifest.Manifest) bool { return !h.Failed.Unusable(m.ID) })
 	kept := k.choose(now, good)
 	ifIntact := k.choose(now, h)
+	k.keepAfterUnknown(kept, now, h)
 	var fates []Fate
 	for _, m := range h.Backups {
 		f := Fate{Name: m.ID, Until: m.Taken, Size: m.Size, Stale: m.Stale, Kept: kept[m.ID]}

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,14 +16,29 @@ type UnreadLog struct {
 	Ended time.Time // at the latest
 }
 
-// expired reports whether no point that the policy keeps can need a log: a good backup from after its end
+// expired reports whether no point that the policy keeps can need what ended at a time: a later good backup
 // already leads to the oldest of them.
-func expired(k Keep, now time.Time, h History, l UnreadLog) bool {
+func expired(k Keep, now time.Time, h History, ended time.Time) bool {
 	good := lists.Filter(h.Backups, func(m manifest.Manifest) bool { return !m.Stale && !h.Failed.Unusable(m.ID) })
 	since := newestState(now, good, nil).Add(-k.Changes)
 	return slices.ContainsFunc(good, func(m manifest.Manifest) bool {
-		return m.Taken.After(l.Ended) && m.Taken.Add(manifest.TakenSlack).Before(since) && h.LogOf(h.Logs, &m) != nil
+		return m.Taken.After(ended) && m.Taken.Add(manifest.TakenSlack).Before(since) && h.LogOf(h.Logs, &m) != nil
 	})
+}
+
+// keepAfterUnknown keeps the logs that a backup with a damaged manifest needs once it is repaired.
+func (k Keep) keepAfterUnknown(kept reasons, now time.Time, h History) {
+	for _, began := range h.Unknown {
+		if expired(k, now, h, began) {
+			continue
+		}
+		for _, l := range h.Logs {
+			// The log that the backup names may have its last record before the backup.
+			if !cmp.Or(l.Next, l).Tail.Until.Before(began) {
+				kept.add(l.Name+changelog.Suffix, keptChanges)
+			}
+		}
+	}
 }
 
 // JudgeWithUnread is [Judge] for a history that also has unread logs. Until they have all expired, nobody knows
@@ -34,7 +50,7 @@ func JudgeWithUnread(k Keep, now time.Time, h History, unread []UnreadLog) []Fat
 		fates = append(fates, Fate{Name: l.Name + changelog.Suffix, Until: l.Ended})
 		needed[l.Name+changelog.Suffix] = true
 	}
-	if !slices.ContainsFunc(unread, func(l UnreadLog) bool { return !expired(k, now, h, l) }) {
+	if !slices.ContainsFunc(unread, func(l UnreadLog) bool { return !expired(k, now, h, l.Ended) }) {
 		return fates
 	}
 	for _, l := range h.Logs {
