@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -19,6 +20,7 @@ type Located struct {
 	Term   uint64    // the highest Raft term of any backup under this name
 	Damage error     // of an object that may have held a later state; only from End
 	Growth int64     // the most bytes that the changes add to Backup, without history; only from Locate
+	BadV2  error     // why only a restore without the v2 keys can succeed; only from Locate
 }
 
 // Locate resolves a point without writing anything. It reads the snapshot and the changes that lead there,
@@ -28,13 +30,17 @@ func Locate(ctx context.Context, url, cluster string, to Point) (Located, error)
 	if err != nil {
 		return Located{}, err
 	}
-	from, err := p.check(ctx, to)
+	from, err := p.check(ctx, to, true)
+	badV2, withoutV2 := errors.AsType[v2Error](err)
+	if withoutV2 {
+		from, err = p.check(ctx, to, false)
+	}
 	if err != nil {
 		return Located{}, err
 	}
 	m := from.Backup
 	l := from.Log
-	found := Located{Backup: *m, Until: m.Taken, Term: highestTerm(p.all)}
+	found := Located{Backup: *m, Until: m.Taken, Term: highestTerm(p.all), BadV2: badV2.error}
 	if l != nil {
 		found.Until = latest(m.Taken, l.End().Tail.Until)
 	}
@@ -87,19 +93,19 @@ func End(ctx context.Context, url, cluster string) (Located, error) {
 // Export writes the state at a point to a new database file, unsynced, which the caller removes after
 // an error too. It returns the v2 store of the full backup that it started from, or nil if there is none.
 func Export(ctx context.Context, url, cluster string, to Point, file string) (at Reached, v2 []byte, err error) {
-	return ExportHistory(ctx, url, cluster, to, file, replay.HistoryCluster)
+	return ExportHistory(ctx, url, cluster, to, file, replay.HistoryCluster, true)
 }
 
-// ExportHistory is [Export] with a choice of the old revisions.
+// ExportHistory is [Export] with a choice of the old revisions, and of whether the v2 store is read.
 func ExportHistory(
-	ctx context.Context, url, cluster string, to Point, file string, history replay.History,
+	ctx context.Context, url, cluster string, to Point, file string, history replay.History, withV2 bool,
 ) (at Reached, v2 []byte, err error) {
 	p, err := openPast(ctx, url, cluster)
 	if err != nil {
 		return at, nil, err
 	}
 	p.records = true
-	from, err := p.fetch(ctx, to, true)
+	from, err := p.fetch(ctx, to, withV2)
 	if err != nil {
 		return at, nil, err
 	}

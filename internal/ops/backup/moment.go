@@ -117,6 +117,7 @@ func oneCluster(names []string, meant string) (string, error) {
 // base finds the newest backup from which the archive leads to a point, or takes the named one.
 func (p *past) base(ctx context.Context, at Point) (b index.Base, err error) {
 	defer p.refresh()
+	p.cluster.ReadRecent(ctx)
 	switch {
 	case p.backupOnly:
 		return index.Base{Backup: p.named}, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"theseus/internal/ops/backup/index"
@@ -23,12 +24,19 @@ var ErrNoQuorum = sources.ErrNoQuorum
 // ownerSilence is how long after its last archived record a cluster counts as running.
 const ownerSilence = idleEvery + 15*time.Second
 
-// admit marks or refuses a cluster whose name in the archive belongs to another one.
-func (t *taking) admit(ctx context.Context) error {
+// The limits of admit. Any manifest may show a restore, but the start of a run must not wait for them all.
+const (
+	allManifests    = math.MaxInt
+	recentManifests = index.CatchUp
+)
+
+// admit marks or refuses a cluster whose name in the archive belongs to another one. It reads at most
+// limit older manifests that the index lacks.
+func (t *taking) admit(ctx context.Context, limit int) error {
 	if want := t.o.logCluster; want != 0 && want != t.m.ClusterID {
 		return sources.Fault{Err: fmt.Errorf("%s is in cluster %s, not %s", t.o.Endpoint, t.m.ClusterID, want)}
 	}
-	all, err := t.history(ctx)
+	all, err := t.history(ctx, limit)
 	if err != nil {
 		return remote.Explain(ctx, err)
 	}
@@ -54,14 +62,18 @@ func (t *taking) admit(ctx context.Context) error {
 }
 
 // history returns the backups that decide who owns the name. What cannot be read must not stop new backups.
-func (t *taking) history(ctx context.Context) ([]Manifest, error) {
+func (t *taking) history(ctx context.Context, limit int) ([]Manifest, error) {
 	_, a, err := openIndex(ctx, t.o.Archive)
 	if err != nil {
 		return nil, context.Cause(ctx)
 	}
 	t.listed = a.Cluster(ctx, t.o.Cluster)
-	if own := index.Owned(t.listed.Backups()); len(own) > 0 && own[len(own)-1].ClusterID != t.m.ClusterID {
-		t.listed.ReadMore(ctx, index.CatchUp) // this cluster may have been here before
+	known := len(t.listed.Backups())
+	t.listed.ReadMore(ctx, limit)
+	if len(t.listed.Backups())-known > index.CatchUp {
+		saving, cancel := context.WithTimeout(ctx, createTimeout)
+		defer cancel()
+		_ = t.listed.Save(saving) // so that a backup that keeps failing does not read them again
 	}
 	return t.listed.Backups(), context.Cause(ctx)
 }

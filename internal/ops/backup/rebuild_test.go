@@ -56,7 +56,7 @@ func newChurn(tb testing.TB, keys int, length, retention time.Duration) (*churn,
 
 	random := rand.New(rand.NewPCG(1, 1))
 	var text []byte
-	for len(text) < 16<<20 {
+	for length > 0 && len(text) < 16<<20 {
 		text = fmt.Appendf(text, `{"type":"Condition%d","status":"True","uid":"%x"},`, random.IntN(20), random.Uint64())
 	}
 	rev := int64(1)
@@ -108,7 +108,7 @@ func (c *churn) addFull(file string) Manifest {
 func TestVerificationNeedsLittleSpace(t *testing.T) {
 	c, first := newChurn(t, 10, 4*time.Second, 0) // 12 MB
 	file := filepath.Join(t.TempDir(), "db")
-	_, _, err := ExportHistory(t.Context(), c.url(), "", Point{}, file, replay.HistoryNone)
+	_, _, err := ExportHistory(t.Context(), c.url(), "", Point{}, file, replay.HistoryNone, true)
 	c.check(err)
 	second := c.addFull(file)
 
@@ -168,7 +168,7 @@ func BenchmarkReplay(b *testing.B) {
 			before := cpuSeconds()
 			for b.Loop() {
 				dir := b.TempDir()
-				at, _, err := ExportHistory(b.Context(), c.url(), "", Point{}, filepath.Join(dir, "db"), history)
+				at, _, err := ExportHistory(b.Context(), c.url(), "", Point{}, filepath.Join(dir, "db"), history, true)
 				if err := errors.Join(err, os.RemoveAll(dir)); err != nil || at.Changes != length.Milliseconds() {
 					b.Fatalf("%v: %v", at, err)
 				}

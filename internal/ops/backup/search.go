@@ -103,7 +103,7 @@ func (r *runner) ask(ctx context.Context, endpoint string) (head, error) {
 	if err := t.ask(ctx); err != nil {
 		return head{}, err
 	}
-	return head{t.m.ClusterID, t.floor}, t.admit(ctx)
+	return head{t.m.ClusterID, t.floor}, t.admit(ctx, recentManifests)
 }
 
 // search chooses the members for one call of follow.Run, and belongs to its goroutine.

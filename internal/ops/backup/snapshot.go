@@ -57,7 +57,7 @@ func copySnapshot(ctx context.Context, url string, m *Manifest, w io.Writer) err
 	}
 	defer r.Close() //nolint:errcheck // only read
 	stage := progress.Begin(ctx, "fetching the full backup", m.Size)
-	sum, size, err := scratch.Copy(io.MultiWriter(w, stage), io.LimitReader(r, m.Size+1))
+	sum, size, err := scratch.Copy(io.MultiWriter(w, stage), io.LimitReader(archiveReader{r}, m.Size+1))
 	if err != nil {
 		return readError(m, err)
 	}
@@ -66,6 +66,17 @@ func copySnapshot(ctx context.Context, url string, m *Manifest, w io.Writer) err
 			"the backup is damaged, use another one", m.File, size, sum, m.Size, m.SHA256))
 	}
 	return nil
+}
+
+// archiveReader marks its errors, to tell them from those of a copy's destination.
+type archiveReader struct{ io.Reader }
+
+func (r archiveReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if err != nil && err != io.EOF { //nolint:errorlint // a wrapped EOF is a failure, as for io.Copy
+		err = unreadableError{err}
+	}
+	return n, err
 }
 
 // Fetch copies at most limit bytes of an archive's object to a new file, and also writes them to on.
@@ -138,7 +149,8 @@ func Restore(ctx context.Context, archive, id string, o RestoreOptions) error {
 	}
 	o.Term = max(o.Term, m.Term)
 	if p, err := openPast(ctx, archive, m.Cluster); err == nil { // one backup can be restored without the others
-		o.Term = max(o.Term, highestTerm(p.all))
+		p.cluster.ReadRecent(ctx)
+		o.Term = max(o.Term, highestTerm(p.cluster.Backups()))
 	}
 	if err := offline.Restore(path, o); err != nil {
 		return fmt.Errorf("restore %s: %w", id, err)

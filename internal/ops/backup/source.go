@@ -36,8 +36,8 @@ func (p *past) fetch(ctx context.Context, to Point, withV2 bool) (*source, error
 }
 
 // check is fetch without keeping the snapshot.
-func (p *past) check(ctx context.Context, to Point) (*source, error) {
-	return p.choose(ctx, to, false, func(s *source) error { return copySnapshot(ctx, p.url, s.Backup, io.Discard) })
+func (p *past) check(ctx context.Context, to Point, withV2 bool) (*source, error) {
+	return p.choose(ctx, to, withV2, func(s *source) error { return copySnapshot(ctx, p.url, s.Backup, io.Discard) })
 }
 
 // choose calls read with the newest backup that leads to a point. If that backup is unusable, it falls back
@@ -55,6 +55,9 @@ func (p *past) choose(ctx context.Context, to Point, withV2 bool, read func(*sou
 		err := p.readSource(ctx, s, newest.Backup, withV2, read)
 		if err == nil {
 			s.warnings = warnings(newest, b, failure)
+			if p.named == nil {
+				s.warnings = append(s.warnings, p.cluster.Doubts(newest, index.Point(to))...)
+			}
 			return s, nil
 		}
 		if ctx.Err() != nil || !unusable(err) {
@@ -107,7 +110,7 @@ func (p *past) readSource(
 			from = s.Backup
 		}
 		if s.v2, err = ReadV2(ctx, p.url, from); err != nil {
-			return err
+			return v2Error{err}
 		}
 	}
 	m := *s.Backup
@@ -124,6 +127,11 @@ func (p *past) readSource(
 type unreadableError struct{ error }
 
 func (e unreadableError) Unwrap() error { return e.error }
+
+// v2Error means that the v2 store of a backup cannot be used. Its snapshot may be intact.
+type v2Error struct{ error }
+
+func (e v2Error) Unwrap() error { return e.error }
 
 // unusable reports whether an error concerns one backup, so that another may work.
 func unusable(err error) bool {

@@ -177,7 +177,7 @@ func Take(ctx context.Context, o Options) (Manifest, error) {
 	if err := t.compareRevisions(ctx); err != nil {
 		return Manifest{}, sources.Fault{Err: err}
 	}
-	if err := t.admit(ctx); err != nil {
+	if err := t.admit(ctx, allManifests); err != nil {
 		return Manifest{}, err
 	}
 	if err := makeArchive(t.fs, t.dir); err != nil {

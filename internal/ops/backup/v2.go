@@ -166,7 +166,7 @@ func ReadV2(ctx context.Context, location string, m *Manifest) ([]byte, error) {
 	data, err := archive.ReadAll(ctx, s, name, maxV2Bytes)
 	if err != nil {
 		return nil, fmt.Errorf("read the v2 keys of %s: %w: "+
-			"use another backup, or restore the v3 keys alone with --no-v2", m.ID, readError(m, err))
+			"use another backup, or restore the v3 keys alone with --no-v2", m.ID, readError(m, unreadableError{err}))
 	}
 	if sum := sha256.Sum256(data); hex.EncodeToString(sum[:]) != m.V2.SHA256 {
 		return nil, damaged(m, fmt.Errorf("%s does not match the checksum in its manifest: the v2 keys are damaged; "+

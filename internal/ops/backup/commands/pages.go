@@ -125,7 +125,7 @@ store, and compares that store's hash with every endpoint's hash at the same rev
 3.3 reports no hash, so all keys are compared instead. It works with etcd 2.3 to 3.7 and Theseus.
 
 A snapshot that matches becomes a backup: ID.db and its manifest ID.json. One that does not match is
-kept as ID.db.unproven, for a week or until the next one fails. Nothing in the archive is
+kept as ID.db.unproven, in place of the previous such file. Nothing in the archive is
 overwritten, and only prune and a retention policy remove backups.
 
 Without a quorum, it warns and marks the backup as possibly stale. If the name in the archive belongs

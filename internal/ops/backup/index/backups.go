@@ -83,10 +83,29 @@ func (c *Cluster) read(ctx context.Context, backups []*backup) {
 	}
 }
 
-// ReadMore reads the newest n manifests that are still unread.
+// answered reports whether the store has delivered the manifest, intact or not.
+func (b *backup) answered() bool { return b.m != nil || errors.Is(b.err, archive.ErrDamaged) }
+
+// readBack reads manifests, the newest first, until the store refuses a whole batch, as cold storage does.
+func (c *Cluster) readBack(ctx context.Context, backups []*backup) {
+	for end := len(backups); end > 0; end -= readers {
+		batch := part(backups, end-readers, end)
+		c.read(ctx, batch)
+		if !slices.ContainsFunc(batch, (*backup).answered) {
+			return
+		}
+	}
+}
+
+// ReadMore reads up to n of the newest manifests that are still unread.
 func (c *Cluster) ReadMore(ctx context.Context, n int) {
 	unread := lists.Filter(c.backups, (*backup).unread)
-	c.read(ctx, part(unread, len(unread)-n, len(unread)))
+	c.readBack(ctx, part(unread, len(unread)-n, len(unread)))
+}
+
+// ReadRecent reads the last [CatchUp] manifests. The very last may all be of a superseded cluster.
+func (c *Cluster) ReadRecent(ctx context.Context) {
+	c.readBack(ctx, part(c.backups, len(c.backups)-CatchUp, len(c.backups)))
 }
 
 // ReadAll reads every manifest that the index lacks.
@@ -109,11 +128,10 @@ func (c *Cluster) readNewest(ctx context.Context) {
 // readBefore reads the manifests before a place, back to one of a good backup of the name's owner.
 func (c *Cluster) readBefore(ctx context.Context, end int) {
 	good := func(b *backup) bool { return b.m != nil && !b.m.Separate && !b.m.Stale && !c.Failed.Unusable(b.id) }
-	answered := func(b *backup) bool { return b.m != nil || errors.Is(b.err, archive.ErrDamaged) }
 	for ; end > 0; end -= nearby {
 		batch := part(c.backups, end-nearby, end)
 		c.read(ctx, batch)
-		if slices.ContainsFunc(batch, good) || !slices.ContainsFunc(batch, answered) {
+		if slices.ContainsFunc(batch, good) || !slices.ContainsFunc(batch, (*backup).answered) {
 			return
 		}
 	}

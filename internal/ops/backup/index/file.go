@@ -21,7 +21,7 @@ import (
 // Folder holds the index files. Releases up to 0.5.0 ignore it.
 const Folder = "index/"
 
-// CatchUp is how many older manifests one new backup adds to an incomplete index.
+// CatchUp is how many manifests beyond the index are read by a command whose requests are bounded.
 const CatchUp = 32
 
 const (
@@ -101,7 +101,7 @@ func (c *Cluster) readIndex(ctx context.Context) {
 	}
 }
 
-// Add notes a backup that was stored after the listing, and brings the index closer to being complete.
+// Add notes a backup that was stored after the listing, and saves the index.
 func (c *Cluster) Add(ctx context.Context, m manifest.Manifest) error {
 	file, err := m.Encode()
 	if err != nil {
@@ -109,7 +109,6 @@ func (c *Cluster) Add(ctx context.Context, m manifest.Manifest) error {
 	}
 	b := &backup{id: m.ID, began: m.Taken, m: &m, object: archive.Object{Size: int64(len(file))}}
 	c.backups = slices.Insert(c.backups, c.backupsUpTo(b.began), b)
-	c.ReadMore(ctx, CatchUp)
 	return c.Save(ctx)
 }
 
@@ -153,5 +152,10 @@ func (c *Cluster) Save(ctx context.Context) error {
 	if err := c.store.Create(ctx, c.fileName(number), bytes.NewReader(file)); err != nil {
 		return err
 	}
-	return changelog.RemoveAll(ctx, c.store, lists.Map(part(c.files, 0, maxRemovals), c.fileName))
+	for _, b := range c.backups {
+		b.indexed = b.m != nil
+	}
+	earlier := lists.Map(part(c.files, 0, maxRemovals), c.fileName)
+	c.files = append(c.files[len(earlier):], number)
+	return changelog.RemoveAll(ctx, c.store, earlier)
 }

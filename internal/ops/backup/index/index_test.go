@@ -55,6 +55,7 @@ func TestTheListingOverrulesTheIndex(t *testing.T) {
 	}
 	for range 2 {
 		c := s.open()
+		c.ReadMore(t.Context(), CatchUp)
 		s.check(c.Add(t.Context(), s.run(1)[0]))
 	}
 	if c := s.open(); len(c.Backups()) != 61 || len(c.files) != 1 || s.requests != 3 {

@@ -198,6 +198,9 @@ func (c *Cluster) FollowToNext(ctx context.Context, m *manifest.Manifest) error 
 	if f == nil {
 		return nil
 	}
+	if l := c.survey(ctx, f); l != nil && l.Head.First > m.Revision+1 {
+		return c.checkStart(ctx, l)
+	}
 	for _, b := range c.backups[c.position(m.ID)+1:] {
 		if next := b.read(ctx, c.store); next != nil && next.Log != "" {
 			to := Point{Time: next.Taken.Add(manifest.TakenSlack)}
@@ -209,6 +212,17 @@ func (c *Cluster) FollowToNext(ctx context.Context, m *manifest.Manifest) error 
 		}
 	}
 	return c.follow(ctx, f, Point{})
+}
+
+// checkStart fails unless a log has its first segment, intact. A survey reads the header without the checksum.
+func (c *Cluster) checkStart(ctx context.Context, l *changelog.Log) error {
+	if l.Head.Number != 1 {
+		return brokenBefore(l)
+	}
+	for _, err := range l.Read(ctx, c.store, nil) {
+		return err
+	}
+	return nil
 }
 
 // Between returns the logs that may have changes between two points, the oldest first. A zero point is no limit.

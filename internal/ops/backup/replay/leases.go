@@ -41,16 +41,17 @@ func (t leaseTable) learn(h *segment.Header) {
 
 func (t leaseTable) use(id, rev int64) { t[id] = leaseUse{ttl: t[id].ttl, rev: rev, used: true} }
 
-// trim keeps the leases that have keys, and the n newest of the others.
-func (t leaseTable) trim(n int, attached map[int64]bool) {
+// trim keeps the leases that have keys, and the n newest of the others. It returns the IDs of the rest.
+func (t leaseTable) trim(n int, attached map[int64]bool) []int64 {
 	idle := slices.DeleteFunc(slices.Collect(maps.Keys(t)), func(id int64) bool { return attached[id] })
 	if len(idle) <= n {
-		return
+		return nil
 	}
 	slices.SortFunc(idle, func(a, b int64) int { return cmp.Or(cmp.Compare(t[b].rev, t[a].rev), cmp.Compare(a, b)) })
 	for _, id := range idle[n:] {
 		delete(t, id)
 	}
+	return idle[n:]
 }
 
 // attached returns the leases that have keys now.
@@ -76,15 +77,19 @@ func (w *Writer) LateTTLs(h *segment.Header) (more bool) {
 	return more && h.LeasesPending > 0
 }
 
-// grant stores the leases, inside a unit. It returns how many have keys and got [UnknownTTL].
-func (w *Writer) grant() (unknown int, err error) {
+// grant stores the leases, inside a unit. It counts in r those that it cannot restore exactly.
+func (w *Writer) grant(r *Result) error {
 	store, err := lease.Open(w.b, lease.Options{})
 	if err != nil {
-		return 0, err
+		return err
 	}
 	attached := w.attached()
 	maps.DeleteFunc(w.leases, func(_ int64, use leaseUse) bool { return !use.used })
-	w.leases.trim(restoredLeases, attached)
+	for _, id := range w.leases.trim(restoredLeases, attached) {
+		if _, exists := store.Get(id); !exists {
+			r.DroppedLeases++
+		}
+	}
 	for id, use := range w.leases {
 		old, exists := store.Get(id)
 		switch {
@@ -93,11 +98,11 @@ func (w *Writer) grant() (unknown int, err error) {
 		case exists: // the ID was granted again
 			_, _ = store.Revoke(id) // fails only for a missing lease
 		case use.ttl == 0 && attached[id]:
-			unknown++
+			r.UnknownLeases++
 		}
 		if _, err := store.Grant(lease.Lease{ID: id, TTL: cmp.Or(use.ttl, UnknownTTL)}); err != nil {
-			return 0, fmt.Errorf("lease %x: %w", uint64(id), err)
+			return fmt.Errorf("lease %x: %w", uint64(id), err)
 		}
 	}
-	return unknown, nil
+	return nil
 }

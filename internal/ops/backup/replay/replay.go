@@ -134,7 +134,7 @@ func (w *Writer) Finish(ctx context.Context) (r Result, err error) {
 		return r, err
 	}
 	w.b.Begin()
-	r.UnknownLeases, err = w.grant()
+	err = w.grant(&r)
 	err = errors.Join(err, w.clearAlarms())
 	w.b.End()
 	if err := errors.Join(err, w.b.Flush()); err != nil {

@@ -205,6 +205,9 @@ func TestLeases(t *testing.T) {
 	if r.UnknownLeases != 1 || store.Len() != 3+restoredLeases {
 		t.Errorf("%d leases, %+v", store.Len(), r)
 	}
+	if r.DroppedLeases != restoredLeases-5 || !strings.Contains(r.LeaseWarning(), "at least 9995") {
+		t.Errorf("%+v warns %q", r, r.LeaseWarning())
+	}
 }
 
 func TestOnlyNoSpaceAlarmsAreCleared(t *testing.T) {

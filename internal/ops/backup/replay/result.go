@@ -3,6 +3,7 @@ package replay
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/cli/plural"
@@ -18,13 +19,15 @@ type Result struct {
 	Estimated  bool  `json:",omitempty"` // the cluster may have had revisions before Compacted
 	// UnknownLeases counts the leases that have keys, and whose TTL the archive lacks.
 	UnknownLeases int `json:",omitempty"`
+	// DroppedLeases is a lower bound of the leases without keys that were left out.
+	DroppedLeases int `json:",omitempty"`
 
 	grown bool // far beyond the size of the full backups
 }
 
 // Warnings are what the operator must know before starting the members.
 func (r Result) Warnings() []string {
-	all := []string{r.quotaWarning(), LeaseWarning(r.UnknownLeases)}
+	all := []string{r.quotaWarning(), r.LeaseWarning()}
 	if r.Estimated {
 		all = append(all, fmt.Sprintf("the archive does not record the cluster's compactions, so the history before "+
 			"revision %d was left out to limit the size; --history all keeps it", r.Compacted))
@@ -48,14 +51,20 @@ func (r Result) quotaWarning() string {
 	return ""
 }
 
-// LeaseWarning explains [Result.UnknownLeases], or is "" for none.
-func LeaseWarning(unknown int) string {
-	if unknown == 0 {
-		return ""
+// LeaseWarning explains UnknownLeases and DroppedLeases, or is "" if there are none.
+func (r Result) LeaseWarning() string {
+	var parts []string
+	if r.UnknownLeases > 0 {
+		parts = append(parts, fmt.Sprintf("the archive lacks the TTL of %s, so %d seconds are used: keys whose "+
+			"owners do not renew that often will expire, and theseus backup undelete brings them back",
+			plural.Count(r.UnknownLeases, "lease"), UnknownTTL))
 	}
-	return fmt.Sprintf("the archive lacks the TTL of %s, so %d seconds are used: keys whose owners do not "+
-		"renew that often will expire, and theseus backup undelete brings them back",
-		plural.Count(unknown, "lease"), UnknownTTL)
+	if r.DroppedLeases > 0 {
+		parts = append(parts, fmt.Sprintf("of the leases without keys, only the %d most recently used are restored, "+
+			"which leaves out at least %d: a client that still holds one must grant a new lease",
+			restoredLeases, r.DroppedLeases))
+	}
+	return strings.Join(parts, "; ")
 }
 
 // Growth has the size of the current value of each key that changes have written.

@@ -37,6 +37,7 @@ type origin struct {
 	Until   time.Time    // when the archive last saw the cluster in this history; zero for a snapshot
 	Name    string       // in the archive; "" for a snapshot
 	SHA256  string       // of a snapshot
+	BadV2   error        // why the archive's v2 keys cannot be restored
 
 	MostBytes int64 // an upper bound for the size of the restored database
 
@@ -56,6 +57,15 @@ func (o *origin) kind() string {
 		return "snapshot"
 	}
 	return "archive"
+}
+
+// checkV2 refuses a restore that would fail at the v2 keys.
+func (o *origin) checkV2(dropped bool) error {
+	if o.BadV2 == nil || dropped {
+		return nil
+	}
+	return runner.No(remote.OneLine(o.BadV2), advice.Action("put back a copy of that file; for the v3 keys alone, "+
+		"restore the backup to a snapshot file, and give that with --snapshot"))
 }
 
 // foreign says why the state may not be of the cluster that is replaced, or returns "".
@@ -105,7 +115,7 @@ func (j *restoreJob) findOrigin(ctx context.Context, env *frame.Env) (o origin, 
 
 func archiveOrigin(asked backup.Point, found backup.Located) origin {
 	full := found.Backup
-	o := origin{Term: max(full.Term, found.Term), Point: fixed(asked, found), Until: found.Until}
+	o := origin{Term: max(full.Term, found.Term), Point: fixed(asked, found), Until: found.Until, BadV2: found.BadV2}
 	o.ClusterID, o.Revision = uint64(full.ClusterID), found.Revision
 	o.Bytes, o.HasV2 = full.Size, cmp.Or(found.V2, full.V2) != nil
 	o.MostBytes = full.Size + found.Growth

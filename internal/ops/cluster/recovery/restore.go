@@ -153,6 +153,9 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	d.Members, d.Serving = names(reachable(sites)), slices.ContainsFunc(sites, site.Serves)
 	d.Stopped = fingerprints(slices.DeleteFunc(reachable(sites), func(s site) bool { return s.Running }))
 	d.DropV2 = from.HasV2 && slices.ContainsFunc(reachable(sites), site.rejectsV2)
+	if err := from.checkV2(d.DropV2); err != nil {
+		return p, err
+	}
 	if err := checkFit(sites, payload{Version: from.Version, Bytes: d.Bytes}); err != nil {
 		return p, err
 	}

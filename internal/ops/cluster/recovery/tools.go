@@ -112,16 +112,13 @@ func canOpen(ctx context.Context, url string, full backup.Manifest) error {
 }
 
 func export(ctx context.Context, url, name string, to backup.Point, file string, v2 bool) (*rebuild.Database, error) {
-	at, store, err := backup.ExportHistory(ctx, url, name, to, file, replay.HistoryNone) // the bump compacts it
+	at, store, err := backup.ExportHistory(ctx, url, name, to, file, replay.HistoryNone, v2) // the bump compacts it
 	if err != nil {
 		return nil, err
 	}
-	if !v2 {
-		store = nil
-	}
 	db, err := rebuild.FromExport(file, store)
 	if err == nil {
-		db.Warning = replay.LeaseWarning(at.Database.UnknownLeases)
+		db.Warning = at.Database.LeaseWarning()
 	}
 	return db, err
 }
