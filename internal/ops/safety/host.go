@@ -146,6 +146,7 @@ func (j Judge) hasData(s Subject) error {
 func (j Judge) exclusive(s Subject) error {
 	next := advice.Actionf("give %s a data directory and a WAL directory of its own, or correct its host entry", s.Name)
 	if s.Locked {
+		next = advice.Actionf("if that process is %s, started by hand, stop it; otherwise %s", s.Name, next)
 		return runner.Refuse(next, "%s is not running, but another process uses its data in %s", s.Name, places(s))
 	}
 	for _, other := range s.Sharers {
