@@ -26,6 +26,10 @@ var noQuorum = advice.Orf("%s. %s",
 // checkRunning is the first advice for a member that does not answer.
 var checkRunning = advice.Action("check on its host that it is running, and read the end of its log")
 
+// startIfNew is the advice for a member that is listed without client URLs. A restore lists all members so.
+var startIfNew = advice.Action("if it has no data, start it with --initial-cluster-state existing; " +
+	"if it has data, keep that and read its log: if the others were restored, it may have the newest writes")
+
 // revive is the advice for a member of which nothing shows whether it runs.
 func revive(name string) advice.Next {
 	return advice.Cases(checkRunning.As(advice.FindOut, name),

@@ -154,7 +154,7 @@ func (m *Member) account(f *facts.Member) {
 			advice.Command("top", "--user", "NAME:PASSWORD"))
 	case f.Cause == facts.NotStarted:
 		m.State = "never started"
-		m.Advice = advice.Action("start it with --initial-cluster-state existing and an empty data directory")
+		m.Advice = startIfNew
 	case f.Err != "":
 		m.State = "does not answer"
 		m.Why = cmp.Or(reason, f.Err)
@@ -248,7 +248,10 @@ const notStarted = "was added and has never started"
 func membership(views []facts.Member) []facts.Peer {
 	best := -1
 	for i := range views {
-		if len(views[i].Sees) > 0 && (best < 0 || Level(views[i]) > Level(views[best])) {
+		if len(views[i].Sees) == 0 || forcedCopy(&views[i], views) {
+			continue
+		}
+		if best < 0 || Level(views[i]) > Level(views[best]) {
 			best = i
 		}
 	}
@@ -302,7 +305,7 @@ func settle(peers []facts.Peer, views []facts.Member) (out []facts.Member) {
 		}
 		best := -1
 		for _, v := range views {
-			if isOf(&v, &p) && worth(&v) > best {
+			if isOf(&v, &p) && worth(&v) > best && !forcedCopy(&v, views) {
 				line, best = v, worth(&v)
 			}
 		}

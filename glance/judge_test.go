@@ -79,7 +79,7 @@ func TestJudge(t *testing.T) {
 				all[i].Sees = append(all[i].Sees[:3:3], facts.Peer{ID: 16})
 			}
 			return all
-		}, "10: never started", 0, "never started|", "start it"},
+		}, "10: never started", 0, "never started|", "if it has no data, start it"},
 		{"refuses its list", func(all []facts.Member) []facts.Member { all[0].Sees = nil; return all[:1] }, "healthy: 1 member, tolerates no failures", 0, "healthy|", ""},
 		{"no member", func(all []facts.Member) []facts.Member { return nil }, "no member is responding", -1, "", ""},
 	} {

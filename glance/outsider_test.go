@@ -1,9 +1,13 @@
 package glance
 
 import (
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"theseus/internal/facts"
+	"theseus/internal/removal"
 )
 
 func TestOutsiderIsShownAsBlocked(t *testing.T) {
@@ -14,5 +18,39 @@ func TestOutsiderIsShownAsBlocked(t *testing.T) {
 		if got := settle(peers, views)[0]; (got.HealthCause == facts.Blocked) != want {
 			t.Errorf("%s: got %+v", endpoint, got)
 		}
+	}
+}
+
+func TestBlockedMemberIsNoNetworkProblem(t *testing.T) {
+	s := connectedScene()
+	s.members[2].Err = "unavailable"
+	s.members[2].HealthCause = facts.Blocked
+	s.reports[1].active[3] = false
+	s.reports[2].active[3] = false
+	if c := s.judge(time.Now()); c.Well || len(c.Problems) > 0 {
+		t.Errorf("%s: %+v", c.Verdict, c.Problems)
+	}
+}
+
+func TestForcedCopyDoesNotRenameTheOriginal(t *testing.T) {
+	forced := three()[0]
+	forced.Endpoint = "http://d:1"
+	forced.Applied++
+	forced.Sees = []facts.Peer{{ID: 1, Name: "d", Clients: []string{forced.Endpoint}}}
+	for at := range 4 {
+		views := slices.Insert(three(), at, forced)
+		got := settle(membership(views), views)
+		if len(got) != 3 || got[0].Name != "a" || got[0].Endpoint != "http://a:1" {
+			t.Errorf("with the copy at %d: %+v", at, got)
+		}
+	}
+}
+
+func TestUnlistedEndpointMayHaveNewerData(t *testing.T) {
+	s := connectedScene()
+	s.given = []string{"http://d:1"}
+	s.views = append(s.views, silent("http://d:1"))
+	if c := s.judge(time.Now()); len(c.Problems) != 1 || !strings.Contains(c.Problems[0].Next, removal.Risk) {
+		t.Errorf("%+v", c.Problems)
 	}
 }

@@ -78,8 +78,8 @@ func (s *scene) peerURL(m *facts.Member, self *facts.Peer, address string) (URL,
 	switch {
 	case len(l.down) > 0 && len(l.up) == 0:
 		u.State, u.Why = Faulty, list(l.down)+" cannot connect to it; from here"+seen(p)
-		if !serves(m) {
-			return u, nil // the member is down, which its row says
+		if !serves(m) || m.HealthCause == facts.Blocked {
+			return u, nil // the member is down or blocked, which its row says
 		}
 		return u, s.deadPeerURL(m, u, p)
 	case p.Cause != "":

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/remote"
+	"theseus/internal/removal"
 )
 
 // URL is the state of one address that was given or that the cluster advertises.
@@ -174,6 +175,10 @@ func (s *scene) givenURL(address string) (URL, *Problem) {
 	u.State, u.Why = Faulty, why
 	if slices.ContainsFunc(s.members, viewAt(address)) {
 		return u, nil // it has a row of its own
+	}
+	if v.Advice == "" {
+		next = advice.Actionf("%s; if a member ran there, keep its data directory and read its log: %s",
+			next, removal.Risk)
 	}
 	return u, &Problem{Text: "endpoint " + address + " does not work", Why: why, Advice: next,
 		Warning: v.Cause != facts.OtherCluster}

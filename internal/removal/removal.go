@@ -25,6 +25,19 @@ func Advice(name string) advice.Next {
 			advice.Command("cluster", "add", name)))
 }
 
+// Risk is why a removal does not show that a member's data is obsolete. A peer reports both kinds of removal alike.
+const Risk = "if another member's --force-new-cluster removed it, its data may have writes that the cluster lacks"
+
+// Rescue states the [Risk], and how to get at such writes. walDir is empty unless the WAL has its own directory.
+func Rescue(dataDir, walDir string) advice.Next {
+	salvage := advice.Command("offline", "salvage", "--data-dir", dataDir, "--output-dir", "DIR", "--force-new-cluster")
+	if walDir != "" {
+		salvage = salvage.With("--wal-dir", walDir)
+	}
+	return advice.Whenf("%s: keep the directory; `%s` copies it into a separate cluster of one member, "+
+		"from which you can read those writes or go on", Risk, salvage)
+}
+
 // The markers are empty files below the data directory, whose modification times are those of recent exits. They
 // are in member/, so that they leave with the removed member's data.
 const (
