@@ -35,7 +35,7 @@ func (a *archiveState) upkeepProblems() (all []Problem) {
 	retries := advice.Action("fix that; the backup retries every ten minutes")
 	warn("the archive could not be verified", u.Verify, retries)
 	warn("pruning the archive fails", u.Prune, retries)
-	warn("the archive will soon be full", u.Space,
+	warn(u.SpaceProblem(), u.Space,
 		advice.Orf("%s, or keep less with %s", advice.Action("enlarge its disk"),
 			a.command("prune", "--keep", "POLICY")))
 	if a.upkeepErr != nil && a.err == nil {

@@ -29,3 +29,11 @@ func TestArchiveUpkeepIsShown(t *testing.T) {
 		t.Errorf("the policy is missing from %q", text)
 	}
 }
+
+func TestAFullArchiveIsCalledFull(t *testing.T) {
+	var a archiveState
+	a.upkeep.Report = status.Report{Space: "0 B left", Full: true}
+	if got := a.upkeepProblems(); len(got) != 1 || got[0].Text != "the archive is full" {
+		t.Errorf("problems: %+v", got)
+	}
+}

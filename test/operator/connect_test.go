@@ -246,9 +246,9 @@ func TestBackupFromInventory(t *testing.T) {
 		v.expect(t, "ctl "+line, "", 0)
 	}
 	v.eventually(t, "backup log", "delete  key2")
-	v.expect(t, "backup undelete key", "restored 1 keys", 0)
+	v.expect(t, "backup undelete key", "restored 1 key as", 0)
 	v.expect(t, "ctl get key --prefix -o json", `"value":"c2Vjb25k"}],"count":1`, 0)
-	v.expect(t, "backup undelete key --revision 3 --overwrite", "restored 1 keys", 0)
+	v.expect(t, "backup undelete key --revision 3 --overwrite", "restored 1 key as", 0)
 	v.expect(t, "ctl get key", "first", 0)
 	v.expect(t, "backup undelete key --revision 2", "did not exist at revision 2", 1)
 	v.expect(t, "backup undelete never", "found no deletion of never", 1)
@@ -256,7 +256,7 @@ func TestBackupFromInventory(t *testing.T) {
 
 	// The newest full backup has no trace of key2.
 	v.expect(t, "backup take", "prod-", 0)
-	v.expect(t, "backup undelete key2", "restored 1 keys", 0)
+	v.expect(t, "backup undelete key2", "restored 1 key as", 0)
 	v.expect(t, "ctl get key2", "other", 0)
 
 	v.expect(t, "backup take --cluster staging", "staging-", 0)

@@ -12,6 +12,7 @@ import (
 	"theseus/archive"
 	"theseus/internal/meter"
 	"theseus/internal/ops/backup/authwatch"
+	"theseus/internal/ops/backup/capacity"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/retention"
 	"theseus/internal/ops/backup/scratch"
@@ -84,7 +85,8 @@ func ReadUpkeep(ctx context.Context, url, cluster string) (status.Upkeep, error)
 		return status.Upkeep{}, err
 	}
 	u, err := status.ReadUpkeep(ctx, s, cluster)
-	if usable, err := scratch.Usable(localDir(url)); err == nil && usable <= 0 { // a run may be unable to report it
+	if usable, err := scratch.Usable(localDir(url)); err == nil && capacity.Full(usable) {
+		u.Full = true // a run may be unable to report it
 		u.Space = "its disk has no room left for it"
 	}
 	return u, err

@@ -435,7 +435,7 @@ func TestUndelete(t *testing.T) {
 		{"log --since %d", "delete  q/249"},
 		{"get q/007 --revision %d", strings.Repeat("v", 70) + "\n"},
 		{"undelete --revision %d --prefix q/", "restored 249 keys"},
-		{"undelete --revision %d --prefix q/ --overwrite", "restored 1 keys"},
+		{"undelete --revision %d --prefix q/ --overwrite", "restored 1 key as"},
 		{"undelete --revision %d --prefix q/", "restored 0 keys as of revision 251; 250 already had that value"},
 	} {
 		var out, errs bytes.Buffer

@@ -18,6 +18,12 @@ const (
 	minBytes = 32 << 20
 )
 
+// fullBytes is too little room to count on for the next segment.
+const fullBytes = 1 << 20
+
+// Full reports whether an archive that may still use this many bytes has run out of room.
+func Full(usable int64) bool { return usable < fullBytes }
+
 type sample struct {
 	at     time.Time
 	usable int64

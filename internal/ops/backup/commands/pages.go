@@ -163,7 +163,7 @@ cluster, or without an inventory the newest in the archive.`,
 		long: `Removes what --keep does not cover. hourly=48,daily=30,changes=7d keeps the newest full backup of
 each of the last 48 hours and 30 days that have one (weekly= and monthly= work the same way, in UTC),
 and everything needed to restore any state of the last 7 days. It never removes the newest backup,
-the last verified backup, or objects that the store has locked.
+the last verified backup, or objects that the store has locked. changes= must be at least 1h.
 
 A backup that failed verification does not count toward the policy. --damaged removes such backups,
 if there is a newer good one.`,

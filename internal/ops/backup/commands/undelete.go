@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/cli/keytext"
+	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup"
 )
 
@@ -41,7 +42,8 @@ func (c *call) undelete(ctx context.Context) error {
 	if c.dry {
 		return showDryRun(c.stdout, &n)
 	}
-	_, _ = fmt.Fprintf(c.stdout, "restored %d keys as of revision %d; %d already had that value, and %d have a different value and were skipped\n", n.Put, n.At.Revision, n.Same, n.Other)
+	_, _ = fmt.Fprintf(c.stdout, "restored %s as of revision %d; %d already had that value, "+
+		"and %d have a different value and were skipped\n", plural.Count(n.Put, "key"), n.At.Revision, n.Same, n.Other)
 	return nil
 }
 
@@ -83,7 +85,7 @@ func showDryRun(to io.Writer, n *backup.Undeleted) error {
 		}
 		_, _ = fmt.Fprintf(w, "%-9s  %s  (%s)\n", k.Action, keytext.Key(k.Key), detail)
 	}
-	_, _ = fmt.Fprintf(w, "--dry-run: nothing was written; would restore %d keys as of revision %d; %d already have that value, and %d have a different value and would be skipped\n",
-		n.Put, n.At.Revision, n.Same, n.Other)
+	_, _ = fmt.Fprintf(w, "--dry-run: nothing was written; would restore %s as of revision %d; %d already have that value, and %d have a different value and would be skipped\n",
+		plural.Count(n.Put, "key"), n.At.Revision, n.Same, n.Other)
 	return w.Flush()
 }

@@ -130,7 +130,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	m.resume(published)
 	for range wait.Every(ctx, checkEvery, m.wake) {
 		if warning := m.checkSpace(); warning != "" {
-			m.o.Tell("the archive will soon be full: " + warning + ": enlarge the disk, or keep less with --keep")
+			m.o.Tell(warning + ": enlarge the disk, or keep less with --keep")
 		}
 		err := m.checkDamage(ctx)
 		m.mu.Lock()
@@ -152,6 +152,7 @@ func (m *Monitor) Run(ctx context.Context) {
 func (m *Monitor) resume(last Report) {
 	m.update(func() {
 		m.report.Space = last.Space
+		m.report.Full = last.Full
 		if !m.owner {
 			m.pruneFailed.Set(meter.Truth(last.Prune != ""))
 		}
@@ -167,19 +168,22 @@ func (m *Monitor) checkSpace() string {
 	usable, err := scratch.Usable(m.o.Dir)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	before := m.report.Space
+	before := m.report
 	switch {
 	case err != nil: // a bucket, or a directory that does not exist yet
 		m.report.Space = ""
+		m.report.Full = false
 	case m.busy == 0:
 		m.report.Space = m.forecast.Observe(time.Now(), usable, m.o.BackupBytes())
+		m.report.Full = capacity.Full(usable)
 	}
 	m.usable.Set(float64(max(usable, 0)))
 	m.spaceLow.Set(meter.Truth(m.report.Space != ""))
-	if before != "" {
+	known := before.Space != "" && before.Full == m.report.Full
+	if known || m.report.Space == "" {
 		return ""
 	}
-	return m.report.Space
+	return m.report.SpaceProblem() + ": " + m.report.Space
 }
 
 // checkDamage also finds what other commands have recorded.

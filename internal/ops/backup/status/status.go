@@ -26,12 +26,21 @@ type Report struct {
 	Prune  string `json:"prune,omitempty"`  // why the last prune failed
 	Verify string `json:"verify,omitempty"` // why the last verification could not finish
 	Space  string `json:"space,omitempty"`  // why the archive will soon be full
+	Full   bool   `json:"full,omitempty"`   // it already is; only with Space
+}
+
+// SpaceProblem names the problem that Space explains.
+func (r Report) SpaceProblem() string {
+	if r.Full {
+		return "the archive is full"
+	}
+	return "the archive will soon be full"
 }
 
 // Like reports whether two reports have the same policy and kinds of problems. Their texts change more often
 // than is worth a write.
 func (r Report) Like(other Report) bool {
-	return r.Keep == other.Keep && r.problems() == other.problems()
+	return r.Keep == other.Keep && r.Full == other.Full && r.problems() == other.problems()
 }
 
 func (r Report) problems() [3]bool { return [3]bool{r.Prune != "", r.Verify != "", r.Space != ""} }
