@@ -20,6 +20,9 @@ type Led struct {
 	// Empty: there is none, or changes are missing between them.
 	To string
 	At *Reached // the last change; nil: nobody kept them
+
+	// Beside is a backup without a log, taken during the changes, whose hash a replay gives. Only without To.
+	Beside string `json:",omitempty"`
 }
 
 func (l Led) String() string {
@@ -29,8 +32,12 @@ func (l Led) String() string {
 	case l.To != "":
 		return fmt.Sprintf("replaying %s gives the same hash as %s", plural.Count(l.At.Changes, "change"), l.To)
 	}
-	return fmt.Sprintf("followed by %s without a gap, up to revision %d",
+	text := fmt.Sprintf("followed by %s without a gap, up to revision %d",
 		plural.Count(l.At.Changes, "change"), l.At.Revision)
+	if l.Beside != "" {
+		text += "; a replay gives the same hash as " + l.Beside
+	}
+	return text
 }
 
 // VerifyWithChanges verifies one full backup, the newest if id is empty, and the changes after
@@ -68,7 +75,9 @@ func (p *past) prove(ctx context.Context, m *Manifest) (led Led, err error) {
 		led, err = p.leads(ctx, m, path, next)
 	} else {
 		led, err = p.follows(ctx, m)
-		err = cmp.Or(err, broken)
+		if err = cmp.Or(err, broken); err == nil {
+			led.Beside, err = p.compareBeside(ctx, m, path)
+		}
 	}
 	if errors.Is(err, ErrNoRoom) {
 		err = fmt.Errorf("%s is valid, but the changes after it could not be checked: %w", m.ID, err)

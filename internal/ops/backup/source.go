@@ -41,7 +41,7 @@ func (p *past) check(ctx context.Context, to Point, withV2 bool) (*source, error
 }
 
 // choose calls read with the newest backup that leads to a point. If that backup is unusable, it falls back
-// on older ones that give the same state.
+// on older ones that give the same state, and then on later ones that were taken beside its log.
 func (p *past) choose(ctx context.Context, to Point, withV2 bool, read func(*source) error) (*source, error) {
 	defer p.refresh()
 	newest, err := p.base(ctx, to)
@@ -73,7 +73,18 @@ func (p *past) choose(ctx context.Context, to Point, withV2 bool, read func(*sou
 			return nil, cmp.Or(failure, err)
 		}
 	}
-	return nil, p.withoutSubstitute(newest.Backup, failure)
+	if p.named != nil {
+		return nil, failure
+	}
+	s, intact, err := p.laterBase(ctx, newest, to, withV2, read)
+	if err != nil {
+		return nil, errors.Join(failure, err)
+	}
+	if s == nil {
+		return nil, p.withoutSubstitute(newest.Backup, intact, failure)
+	}
+	s.warnings = append(warnings(newest, s.Base, failure), p.cluster.Doubts(newest, index.Point(to))...)
+	return s, nil
 }
 
 // candidates yields a base and its substitutes. One that has failed verification comes last, because it may
@@ -154,22 +165,39 @@ func warnings(newest, used index.Base, failure error) (all []string) {
 	} else if failure != nil {
 		why = "cannot be read (" + oneLine(failure) + ")"
 	}
-	return append(all, fmt.Sprintf("backup %s %s; using the older backup %s, which leads to the same state",
-		newest.Backup.ID, why, used.Backup.ID))
+	age := "older"
+	if used.Backup.Taken.After(newest.Backup.Taken) {
+		age = "later"
+	}
+	return append(all, fmt.Sprintf("backup %s %s; using the %s backup %s, which leads to the same state",
+		newest.Backup.ID, why, age, used.Backup.ID))
 }
 
-// withoutSubstitute adds the nearest earlier state to the failure of a backup.
-func (p *past) withoutSubstitute(bad *Manifest, failure error) error {
+// withoutSubstitute adds the latest state that can be restored to the failure of a backup. later is an intact
+// backup after it, or nil.
+func (p *past) withoutSubstitute(bad, later *Manifest, failure error) error {
+	best := index.Base{Backup: later}
+	if later == nil {
+		best = p.furthestBefore(bad)
+	}
+	if best.Backup == nil {
+		return failure
+	}
+	return fmt.Errorf("%w; no other backup gives the same state: backup %s leads to the nearest earlier one, "+
+		"which you get with --revision %d", failure, best.Backup.ID, best.End().Revision)
+}
+
+// furthestBefore returns the base that ends last before a backup, or the zero value.
+func (p *past) furthestBefore(bad *Manifest) (best index.Base) {
 	p.refresh()
 	for _, m := range slices.Backward(p.backups) {
-		if p.named != nil || m.ID == bad.ID || m.Taken.After(bad.Taken) || p.cluster.Failed.Unusable(m.ID) {
+		b := index.Base{Backup: &m, Log: index.LogOf(p.logs, &m)}
+		if m.Taken.After(bad.Taken) || p.cluster.Failed.Unusable(m.ID) || b.End().Revision >= bad.Revision {
 			continue
 		}
-		end := index.Base{Backup: &m, Log: index.LogOf(p.logs, &m)}.End()
-		if end.Revision < bad.Revision {
-			return fmt.Errorf("%w; no other backup gives the same state: backup %s leads to an earlier one, "+
-				"which you get with --revision %d", failure, m.ID, end.Revision)
+		if best.Backup == nil || b.End().Time.After(best.End().Time) {
+			best = b
 		}
 	}
-	return failure
+	return best
 }

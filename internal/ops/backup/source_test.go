@@ -126,3 +126,40 @@ func TestADamagedNewestBackupIsPassedOver(t *testing.T) {
 	takeDamaged("")
 	expect(t, restore+fmt.Sprint("4 --revision ", later), 1, fmt.Sprint("which you get with --revision ", bad.Revision))
 }
+
+func TestABackupTakenBesideTheLog(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{Size: 1, Binary: cluster.Theseus(t)})
+	dir := t.TempDir()
+	url := "dir:" + dir
+	told, stop := start(t, url, c)
+	hear(t, told, "full backup prod")
+	reaches(t, url, change(t, c.Client(), 5))
+	first, err := backup.End(t.Context(), url, "")
+	noError(t, err)
+	o := backup.Options{Archive: url, Cluster: "prod", Source: c.Client(), Endpoint: c.Endpoints()[0]}
+	single, err := backup.Take(t.Context(), o)
+	noError(t, err)
+	last := change(t, c.Client(), 1)
+	reaches(t, url, last)
+	_ = stop()
+	flag := " --archive " + dir
+	expect(t, "verify --all"+flag, 0, "the same hash as "+single.ID)
+
+	want := hashAt(t, url, last)
+	noError(t, os.Truncate(filepath.Join(dir, first.Backup.File), 8192))
+	restore := "restore" + flag + " --file " + t.TempDir() + "/"
+	expect(t, restore+"1", 0, "is damaged; using the later backup "+single.ID)
+	if got := hashAt(t, url, last); got != want {
+		t.Errorf("the later backup leads to hash %d, want %d", got, want)
+	}
+	expect(t, "verify --all"+flag, 1, "1 backup failed")
+
+	// Two backups of one revision with different hashes are not of the same history.
+	first.Backup.Revision = single.Revision
+	file, err := first.Backup.Encode()
+	noError(t, err)
+	noError(t, os.WriteFile(filepath.Join(dir, first.Backup.ID+".json"), file, 0o600))
+	noError(t, os.RemoveAll(filepath.Join(dir, "index")))
+	expect(t, restore+"2", 1, fmt.Sprint("which you get with --revision ", single.Revision))
+}

@@ -164,6 +164,11 @@ func damagedPart(m *Manifest, err error) damage.Part {
 // first, and all changes between them and after the last. It tells of each as it goes, and
 // returns how many are bad.
 func VerifyAll(ctx context.Context, archive, cluster string, tell func(m *Manifest, err error)) (bad int, err error) {
+	return VerifyEach(ctx, archive, cluster, func(m *Manifest, _ Led, err error) { tell(m, err) })
+}
+
+// VerifyEach is [VerifyAll], and also tells where the changes after each backup lead.
+func VerifyEach(ctx context.Context, archive, cluster string, tell func(*Manifest, Led, error)) (bad int, err error) {
 	backups, unread := List(ctx, archive)
 	err = unread
 	names := lists.AppendNew(nil, lists.Map(backups, func(m Manifest) string { return m.Cluster })...)
@@ -178,11 +183,11 @@ func VerifyAll(ctx context.Context, archive, cluster string, tell func(m *Manife
 			if m.Cluster != name || ctx.Err() != nil {
 				continue
 			}
-			_, err := p.verify(ctx, &m)
+			led, err := p.verify(ctx, &m)
 			if err != nil {
 				bad++
 			}
-			tell(&m, err)
+			tell(&m, led, err)
 		}
 	}
 	if len(names) == 0 {

@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"theseus/internal/cli/bytesize"
+	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/retention"
@@ -41,11 +42,13 @@ func (c *call) verifyAll(ctx context.Context) error {
 		ID  string `json:"id"`
 		Err string `json:"err,omitempty"`
 	}
-	bad, err := backup.VerifyAll(ctx, c.archive, c.cluster, func(m *backup.Manifest, err error) {
+	bad, err := backup.VerifyEach(ctx, c.archive, c.cluster, func(m *backup.Manifest, led backup.Led, err error) {
 		r, line := result{ID: m.ID}, "good  "+m.String()
 		if err != nil {
 			r.Err = strings.Join(strings.Fields(err.Error()), " ")
 			line = "BAD   " + m.ID + ": " + r.Err
+		} else if led.At != nil {
+			line += "; " + led.String()
 		}
 		if c.format == "json" {
 			_ = encodeLine(c.stdout, r)
@@ -54,7 +57,7 @@ func (c *call) verifyAll(ctx context.Context) error {
 		_, _ = fmt.Fprintln(c.stdout, line)
 	})
 	if err == nil && bad > 0 {
-		err = fmt.Errorf("%d backups failed verification: do not use them, and take a new backup now", bad)
+		err = fmt.Errorf("%s failed verification: take a new backup now", plural.Count(bad, "backup"))
 	}
 	return err
 }
