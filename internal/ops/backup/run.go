@@ -46,6 +46,8 @@ type RunOptions struct {
 	Reload func() (*Access, error)
 	// Health, if set, is kept up to date.
 	Health *Health
+	// FirstWrite, if set, is called once, when this run has archived a segment.
+	FirstWrite func()
 }
 
 // Access is how Run reaches a cluster.
@@ -119,6 +121,7 @@ func Run(ctx context.Context, o RunOptions) error {
 	r.g = newGauges(o.Care, o.Cluster)
 	r.w = writer{store: store, written: r.g.reached, lag: o.Lag - beat(o.Lag), tell: o.Tell, auth: r.auth.Take}
 	r.w.health = o.Health
+	r.w.first = o.FirstWrite
 	r.w.observer = observe.Observer{Connect: r.route.ConnectFollowed, Timeout: time.Second}
 	r.auth = authwatch.Watcher{
 		Route: &r.route, Health: o.Health, Lag: o.Lag, Pause: beat(o.Lag), Tell: o.Tell, Download: download,

@@ -36,6 +36,7 @@ type writer struct {
 	lag    time.Duration // how old a change has to be when add writes it
 	tell   func(string)
 	health *Health // may be nil
+	first  func()  // called after the first segment; may be nil
 	// written hears of each segment that is in the archive; may be nil.
 	written  func(*segment.Header)
 	observer observe.Observer
@@ -178,6 +179,10 @@ func (w *writer) write(ctx context.Context) error {
 	}
 	if w.written != nil {
 		w.written(&h)
+	}
+	if w.first != nil {
+		w.first()
+		w.first = nil
 	}
 	w.after(&h, sum)
 	return nil

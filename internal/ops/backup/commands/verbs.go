@@ -31,9 +31,6 @@ type pastFlags struct {
 }
 
 func (c *call) run(ctx context.Context) error {
-	if err := c.checkNotReplaced(ctx); err != nil {
-		return err
-	}
 	health := new(backup.Health)
 	if c.metricsURLs != "" {
 		r, stop, err := serveMetrics(c.metricsURLs, health)
@@ -44,6 +41,10 @@ func (c *call) run(ctx context.Context) error {
 		c.care.Metrics = r
 	}
 	reload := c.reloader(ctx)
+	claim := c.awaitTurn(ctx, health)
+	if ctx.Err() != nil {
+		return nil
+	}
 	a, err := c.access(ctx)
 	if err != nil {
 		return err
@@ -51,7 +52,7 @@ func (c *call) run(ctx context.Context) error {
 	err = backup.Run(ctx, backup.RunOptions{
 		Archive: c.archive, Cluster: cmp.Or(c.cluster, "etcd"),
 		Endpoints: a.Endpoints, Connect: a.Connect, Anonymous: a.Anonymous, V2: a.V2, Reload: reload,
-		FullEvery: c.fullEvery, Lag: c.lag, Care: c.care, Health: health, Tool: backup.Tool(),
+		FullEvery: c.fullEvery, Lag: c.lag, Care: c.care, Health: health, Tool: backup.Tool(), FirstWrite: claim,
 		Tell: func(line string) {
 			_, _ = fmt.Fprintf(c.stdout, "%s %s\n", time.Now().Format("2006-01-02 15:04:05"), line)
 		},

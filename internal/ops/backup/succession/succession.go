@@ -1,5 +1,5 @@
 // Package succession keeps a backup service that was replaced while its host was down from competing with its
-// successor. Each service records its installation in the archive (docs/format/archive.md).
+// successor. A service records in the archive that it has begun to write (docs/format/archive.md).
 package succession
 
 import (
@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"strconv"
 	"strings"
 	"time"
 
 	"theseus/archive"
+	"theseus/internal/wait"
 )
 
 // Variable holds the [Stamp] in the unit of a service.
@@ -19,7 +21,7 @@ const Variable = "THESEUS_BACKUP_INSTALLED"
 
 const layout = "20060102T150405.000Z"
 
-// Stamp is the time of an installation. Stamps sort in time order. Releases up to 0.5.0 wrote none.
+// Stamp identifies an installation. Its time is never compared. Releases up to 0.5.0 wrote none.
 type Stamp string
 
 // StampAt returns the stamp of a time.
@@ -30,33 +32,72 @@ func (s Stamp) valid() bool {
 	return err == nil
 }
 
-// ErrReplaced means that a service has a successor.
-var ErrReplaced = errors.New("a backup service that was installed later has replaced this one")
+// Service is one installation of a cluster's backup service.
+type Service struct {
+	Store   archive.Store
+	Cluster string
+	Stamp   Stamp
+}
 
-// Claim records a service in the archive, unless it has a successor.
-func Claim(ctx context.Context, s archive.Store, cluster string, own Stamp) error {
-	if !own.valid() {
-		return fmt.Errorf("%s=%q: use a time such as %s, or unset it", Variable, own, layout)
+func (s Service) folder() string { return s.Cluster + ".services/" }
+
+// claims returns the numbers of the service's own last claim, and of the last of all. 0 means none.
+func (s Service) claims(ctx context.Context) (own, last uint64, err error) {
+	if !s.Stamp.valid() {
+		return 0, 0, fmt.Errorf("%s=%q: use a time such as %s, or unset it", Variable, s.Stamp, layout)
 	}
-	folder := cluster + ".services/"
-	all, err := s.List(ctx, folder)
+	all, err := s.Store.List(ctx, s.folder())
 	if err != nil {
-		return fmt.Errorf("list the backup services in the archive: %w", err)
+		return 0, 0, fmt.Errorf("list the backup services in the archive: %w", err)
 	}
-	recorded := false
 	for _, o := range all {
-		other := Stamp(path.Base(o.Name))
-		if other.valid() && other > own {
-			return fmt.Errorf("%w, according to %s in the archive", ErrReplaced, o.Name)
+		digits, stamp, _ := strings.Cut(path.Base(o.Name), "-")
+		number, err := strconv.ParseUint(digits, 10, 32)
+		if err != nil {
+			continue
 		}
-		recorded = recorded || other == own
+		last = max(last, number)
+		if Stamp(stamp) == s.Stamp {
+			own = max(own, number)
+		}
 	}
-	if recorded { // a restart must not need space in the archive
-		return nil
+	return own, last, nil
+}
+
+// Replaced reports whether another service has begun to write after this one did.
+func (s Service) Replaced(ctx context.Context) (bool, error) {
+	own, last, err := s.claims(ctx)
+	return own > 0 && own < last, err
+}
+
+// Claim records that the service has written a segment.
+func (s Service) Claim(ctx context.Context) error {
+	own, last, err := s.claims(ctx)
+	if err != nil || (own > 0 && own == last) {
+		return err
 	}
-	err = s.Create(ctx, folder+string(own), strings.NewReader(""))
+	err = s.Store.Create(ctx, fmt.Sprintf("%s%010d-%s", s.folder(), last+1, s.Stamp), strings.NewReader(""))
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("record this backup service in the archive: %w", err)
 	}
 	return nil
+}
+
+const (
+	silence   = 150 * time.Second // even an idle service writes a segment every minute
+	pollEvery = 30 * time.Second
+)
+
+// StandBy returns when the archive is no longer known to be written, or ctx ends. end reads the time of its end.
+func StandBy(ctx context.Context, end func(context.Context) (time.Time, error)) {
+	written := time.Now()
+	for ctx.Err() == nil {
+		if t, err := end(ctx); err == nil {
+			written = t
+		}
+		if time.Since(written).Abs() > silence {
+			return
+		}
+		wait.Pause(ctx, pollEvery)
+	}
 }
