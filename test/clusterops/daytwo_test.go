@@ -96,7 +96,8 @@ func (d *dayTwo) bootReplacedHost() {
 	d.MustRun("backup", "--host", d.h[0].Address, "--yes")
 	old.Reboot()
 	awaitUnit(old, memberUnit, "dead", 0)
-	awaitUnit(old, backupUnit, "failed", 0)
+	old.Run("until journalctl -u " + backupUnit + " | grep -q 'standing by'; do sleep 0.5; done")
+	awaitUnit(old, backupUnit, "running", 0)
 	awaitUnit(d.h[0], backupUnit, "running", 0)
 	log := old.Run("journalctl -o cat -u " + memberUnit + " | grep 'permanently removed'")
 	if strings.Contains(log, "cluster replace") || !strings.Contains(log, "cluster retire m3") {
@@ -171,6 +172,7 @@ func (d *dayTwo) destroyWithFormerHost() {
 	d.MustRun("replace", "m1", "--host", d.h[2].Address, "--yes")
 	d.MustRun("backup", "--host", d.h[1].Address, "--yes")
 	d.h[0].Reboot()
+	awaitUnit(d.h[0], memberUnit, "dead", 0) // it has recorded its removal
 	d.MustRun("destroy", "prod", "--delete-data", "--yes")
 	for _, h := range d.h {
 		d.checkClean(h)

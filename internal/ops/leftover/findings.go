@@ -55,6 +55,10 @@ func (f findings) report() *Report {
 }
 
 func (f *findings) addMember(p place) {
+	if marked := p.removed && len(p.with(roleMarker)) > 0; !p.listed && !marked {
+		f.addUnproven(p)
+		return
+	}
 	aside := p.with(roleAside)
 	if p.removed && (p.listed || provision.Created(f.inv.Cluster, p.entry)) {
 		retire := safety.CommandLine(f.file, "retire", p.entry.Name)
@@ -68,6 +72,25 @@ func (f *findings) addMember(p place) {
 	f.add(p, AsideData, aside, remove(p, aside, "once you no longer need it"))
 	unused := lists.Filter(p.with(roleProgram), func(dir file) bool { return !f.inUse(p.login, dir.path) })
 	f.add(p, OldProgram, unused, remove(p, unused, "once you no longer need a rollback"))
+}
+
+// addUnproven reports a former host that another cluster may be using, where only marked data is known to be unused.
+func (f *findings) addUnproven(p place) {
+	check := advice.Action("keep it until you have checked on that host that it is not another cluster's")
+	if p.removed {
+		f.add(p, OldMember, p.with(roleData), check)
+	}
+	var marked, others []file
+	for _, dir := range p.with(roleAside) {
+		inside := func(marker file) bool { return strings.HasPrefix(marker.path, dir.path+"/") }
+		if slices.ContainsFunc(p.with(roleRetired), inside) {
+			marked = append(marked, dir)
+		} else {
+			others = append(others, dir)
+		}
+	}
+	f.add(p, AsideData, marked, remove(p, marked, "once you no longer need it"))
+	f.add(p, AsideData, others, check)
 }
 
 // inUse reports whether a member on a host may start the program in dir.
@@ -97,7 +120,7 @@ func (f *findings) addService(p place) {
 		f.out.Warnings = append(f.out.Warnings, Warning{conflict.Why, conflict.Next})
 	}
 	current := lists.First(f.places, func(other place) bool { return other.listed && other.isService() })
-	if current.service.Replaces(p.service) {
+	if current.service.Replaces(p.service) && !p.needed {
 		f.add(p, OldService, p.files, advice.Stepsf("%s removes it", safety.CommandLine(f.file, "backup")))
 	}
 }

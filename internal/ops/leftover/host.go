@@ -15,6 +15,7 @@ import (
 
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/backupservice"
+	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
@@ -33,7 +34,8 @@ type role string
 
 const (
 	roleData    role = "data"
-	roleMarker  role = "marker" // the member has learned of its removal
+	roleMarker  role = "marker"  // the member has learned of its removal
+	roleRetired role = "retired" // such a marker in data that retire or destroy has set aside
 	roleAside   role = "aside"
 	roleProgram role = "program"
 	roleService role = "service"
@@ -56,6 +58,7 @@ type place struct {
 	program  executor.Program
 	removed  bool // the member is still defined, and the cluster does not list it
 	service  backupservice.Installed
+	needed   bool // commands leave this unlisted service in place
 	conflict *backupservice.Conflict
 }
 
@@ -77,8 +80,9 @@ func (s *Scanner) read(ctx context.Context, p *place) (err error) {
 	}
 	p.service = backupservice.Read(ctx, s.inv, p.login)
 	if p.listed {
-		p.conflict = p.service.Conflict(s.inv, s.file)
-	} else if p.service.BacksUp(s.inv, s.record) {
+		p.conflict = p.service.Conflict(ctx, s.inv, s.file)
+	} else if p.service.BacksUp(s.inv) {
+		p.needed = p.service.ReasonToKeep(ctx, &frame.Env{Inventory: s.inv, File: s.file}) != ""
 		p.files, err = list(ctx, shell, slices.Concat([]string{string(roleService)}, backupservice.Dirs(s.inv.Cluster)))
 	}
 	return cmp.Or(p.service.Err, err)
@@ -98,7 +102,7 @@ func (s *Scanner) readMember(ctx context.Context, shell *hostshell.Shell, p *pla
 		return err
 	}
 	if h.HostErr != nil { // as after a retire, which has left only data
-		p.files = p.with(roleAside)
+		p.files = append(p.with(roleAside), p.with(roleRetired)...)
 		return h.HostErr
 	}
 	hasData := len(p.with(roleData)) > 0

@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/removal"
 )
 
 func TestPrintedCommandsRemoveOnlyLeftovers(t *testing.T) {
@@ -66,5 +67,28 @@ func TestRemovalUsesTheInventorysLogin(t *testing.T) {
 	const want = "later: ssh -t -i /k -l admin -p 2222 fd00::1 'sudo rm -r /a'"
 	if got := remove(p, []file{{path: "/a"}}, "later").String(); got != want {
 		t.Errorf("got %s", got)
+	}
+}
+
+func TestFormerHostNeedsTheMarker(t *testing.T) {
+	shell := hostshell.New(hostshell.Login{})
+	defer shell.Close()
+	for marked, want := range map[string]int{"elsewhere": 0, "retire-1Z/data": 1, "data": 3} {
+		home := t.TempDir()
+		const fill = `cd "$1" && mkdir -p data/member retire-1Z destroy-2Z "$2/member" && touch "$2/$3"`
+		_, fillErr := shell.Script(t.Context(), fill, home, marked, removal.FirstMarker)
+		files, err := list(t.Context(), shell, []string{"member", home + "/data", home, removal.FirstMarker, "", ""})
+		if err := errors.Join(fillErr, err); err != nil {
+			t.Fatal(err)
+		}
+		f := findings{inv: &inventory.Inventory{}, serving: true}
+		f.addMember(place{entry: inventory.Member{Name: "m1"}, files: files, removed: true})
+		advised := 0
+		for _, item := range f.out.Leftovers {
+			advised += strings.Count(item.Next.String(), home)
+		}
+		if advised != want {
+			t.Errorf("with a marker in %s:%s", marked, f.out.Text())
+		}
 	}
 }

@@ -35,7 +35,6 @@ var errPending = errors.New("no response yet")
 type Scanner struct {
 	inv     *inventory.Inventory
 	file    string
-	record  known.Record
 	began   time.Time
 	stop    func()
 	updated chan struct{} // signaled after each reading
@@ -60,8 +59,8 @@ func Start(ctx context.Context, inv *inventory.Inventory, file string) *Scanner 
 		return nil
 	}
 	s := &Scanner{inv: inv, file: file, began: time.Now(), updated: make(chan struct{}, 1)}
-	s.record, _ = known.Load(inv) // the cluster commands report a damaged record
-	s.places = placesOf(inv, s.record.Since(s.began.Add(-formerFor)))
+	record, _ := known.Load(inv) // the cluster commands report a damaged record
+	s.places = placesOf(inv, record.Since(s.began.Add(-formerFor)))
 	ctx, cancel := context.WithCancel(ctx)
 	disconnect := hostshell.Share()
 	var readers sync.WaitGroup

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/known"
@@ -13,6 +14,7 @@ import (
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
+	"theseus/internal/ops/pki"
 	"theseus/internal/ops/safety"
 )
 
@@ -63,6 +65,17 @@ func (s Installed) version(p part) known.Version {
 	return known.Version(fmt.Sprintf("%x", sum.Sum(nil)[:8]))
 }
 
+// issued returns the start of the newest certificate in a part, or zero if it has none.
+func (s Installed) issued(p part) (newest time.Time) {
+	files := map[part]string{partCA: s.inventory.TLS.CACert, partCertificate: s.inventory.TLS.Cert}
+	for _, cert := range pki.ParseCertificates(s.file(files[p])) {
+		if cert.NotBefore.After(newest) {
+			newest = cert.NotBefore
+		}
+	}
+	return newest
+}
+
 // difference says how an installed service differs from the one that an inventory describes.
 type difference struct {
 	installed Installed
@@ -82,6 +95,9 @@ func compare(installed, wanted Installed, history []known.Version) difference {
 		d.parts = append(d.parts, p)
 		theirs := slices.Index(history, installed.version(p))
 		ours := slices.Index(history, wanted.version(p))
+		if theirs < 0 && wanted.issued(p).After(installed.issued(p)) {
+			continue // renewed before this directory had a record
+		}
 		if theirs < 0 || (ours >= 0 && ours < theirs) {
 			d.newer = append(d.newer, p)
 		}

@@ -1,17 +1,25 @@
 package backupservice
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
 
 	"theseus/internal/ops/cluster/known"
 	memberhost "theseus/internal/ops/host"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/wait"
 )
 
 func serviceWith(archive, member, cert string) Installed {
@@ -89,6 +97,44 @@ func TestServiceUsesTheMembersRoutes(t *testing.T) {
 		}
 		if (err == nil) != c.reaches {
 			t.Errorf("case %d: %v", i, err)
+		}
+	}
+}
+
+func TestLaterCertificateNeedsNoRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old := serviceWith("dir:/a", "m1", string(newCA(t)))
+		wait.Pause(t.Context(), time.Hour)
+		renewed := serviceWith("dir:/a", "m1", string(newCA(t)))
+		if len(compare(old, renewed, nil).newer) > 0 || len(compare(renewed, old, nil).newer) == 0 {
+			t.Error("only the later certificate may replace the other")
+		}
+	})
+}
+
+// passwordChecker accepts the password "current".
+type passwordChecker struct{ pb.UnimplementedAuthServer }
+
+func (*passwordChecker) Authenticate(_ context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
+	if r.Password != "current" {
+		return nil, errors.New("wrong password")
+	}
+	return &pb.AuthenticateResponse{}, nil
+}
+
+func TestAcceptedPasswordNeedsNoRecord(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	server := grpc.NewServer()
+	pb.RegisterAuthServer(server, &passwordChecker{})
+	go func() { _ = server.Serve(listener) }()
+	defer server.Stop()
+	inv := &inventory.Inventory{Members: []inventory.Member{{Endpoint: "http://" + listener.Addr().String()}}}
+	for password, want := range map[string]int{"current\n": 0, "earlier\n": 1} {
+		d := difference{installed: serviceWith("dir:/a", "m1", ""), newer: []part{partPassword}}
+		d = d.tryPassword(t.Context(), inv, Installed{files: []File{{passwordFile, []byte(password)}}})
+		if len(d.newer) != want {
+			t.Errorf("with %q, the service has a newer %v", password, d.newer)
 		}
 	}
 }

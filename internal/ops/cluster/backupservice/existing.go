@@ -20,6 +20,11 @@ import (
 func (j *job) planExisting(ctx context.Context, env *frame.Env, p *frame.Plan, c *change) error {
 	inv := env.Inventory
 	s := Read(ctx, inv, cmp.Or(c.Old, c.New).Login())
+	target := s
+	if c.moves() {
+		target = Read(ctx, inv, c.New.Login())
+	}
+	p.Warnings = append(p.Warnings, target.overwriteWarnings(inv, c.Old != nil && !c.moves())...)
 	if c.Old != nil && s.Err == nil && !s.Exists() {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("%s has no service; if it was moved, %s is an outdated copy",
 			Where(s.Login), env.File))
@@ -30,7 +35,7 @@ func (j *job) planExisting(ctx context.Context, env *frame.Env, p *frame.Plan, c
 	if c.Old == nil {
 		return j.adopt(env, p, c, s)
 	}
-	d, err := s.compareWith(inv, env.File)
+	d, err := s.compareWith(ctx, inv, env.File)
 	if err != nil {
 		return runner.No(err.Error(), runner.TryAgain)
 	}
@@ -51,10 +56,7 @@ func (j *job) planExisting(ctx context.Context, env *frame.Env, p *frame.Plan, c
 
 // adopt keeps the settings of a service that the inventory does not list, as after the loss of the operator's files.
 func (j *job) adopt(env *frame.Env, p *frame.Plan, c *change, s Installed) error {
-	record, _ := known.Load(env.Inventory) // the inventory's own members are enough
-	if !s.BacksUp(env.Inventory, record) {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("this replaces a service that backs up %s to %s",
-			strings.Join(s.inventory.Endpoints(), ", "), s.inventory.Backup.Archive))
+	if !s.BacksUp(env.Inventory) {
 		return nil
 	}
 	c.Archive = cmp.Or(j.archive, s.inventory.Backup.Archive)
@@ -92,7 +94,7 @@ func planStrays(ctx context.Context, env *frame.Env, p *frame.Plan, c *change) {
 	}
 	for _, s := range Unlisted(ctx, env.Inventory) {
 		if c.New == nil || !known.SameHost(s.Login, c.New.Login()) {
-			c.Strays = append(c.Strays, s.Login)
+			c.Strays = append(c.Strays, Removable(ctx, env, p, s)...)
 		}
 	}
 	if len(c.Strays) > 0 {

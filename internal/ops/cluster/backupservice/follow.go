@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/known"
@@ -27,7 +28,7 @@ func described(inv *inventory.Inventory) Installed {
 }
 
 // compareWith compares s with the service of an inventory as its file has it.
-func (s Installed) compareWith(inv *inventory.Inventory, file string) (difference, error) {
+func (s Installed) compareWith(ctx context.Context, inv *inventory.Inventory, file string) (difference, error) {
 	inv, err := written(inv, file)
 	if err != nil {
 		return difference{}, err
@@ -37,12 +38,31 @@ func (s Installed) compareWith(inv *inventory.Inventory, file string) (differenc
 	}
 	wanted := described(inv)
 	record, _ := known.Load(inv) // without it, every difference is a conflict
-	return compare(s, wanted, record.Versions), cmp.Or(s.Err, wanted.Err)
+	return compare(s, wanted, record.Versions).tryPassword(ctx, inv, wanted), cmp.Or(s.Err, wanted.Err)
+}
+
+// tryPassword counts the inventory's password as the newer one if the cluster accepts it.
+func (d difference) tryPassword(ctx context.Context, inv *inventory.Inventory, wanted Installed) difference {
+	password := strings.TrimRight(string(wanted.file(passwordFile)), "\r\n")
+	if !d.installed.Exists() || !slices.Contains(d.newer, partPassword) || password == "" {
+		return d
+	}
+	client, err := inv.ClientAs("", "", inv.Endpoints())
+	if err != nil {
+		return d
+	}
+	defer func() { _ = client.Close() }() // only a connection
+	ctx, cancel := context.WithTimeout(ctx, health.LookTimeout)
+	defer cancel()
+	if _, err := client.Authenticate(ctx, inv.Auth.User, password); err == nil {
+		d.newer = lists.Filter(d.newer, func(p part) bool { return p != partPassword })
+	}
+	return d
 }
 
 // Conflict returns why commands with this inventory leave its service s as it is, or nil if none is known.
-func (s Installed) Conflict(inv *inventory.Inventory, file string) *Conflict {
-	d, err := s.compareWith(inv, file)
+func (s Installed) Conflict(ctx context.Context, inv *inventory.Inventory, file string) *Conflict {
+	d, err := s.compareWith(ctx, inv, file)
 	if err != nil {
 		return nil
 	}
@@ -55,7 +75,7 @@ func Announce(ctx context.Context, env *frame.Env, p *frame.Plan) {
 	if listed == nil || p.Command == Backup.Name {
 		return
 	}
-	d, err := Read(ctx, env.Inventory, listed.Login()).compareWith(env.Inventory, env.File)
+	d, err := Read(ctx, env.Inventory, listed.Login()).compareWith(ctx, env.Inventory, env.File)
 	line := fmt.Sprintf("The backup service on %s gets any members, certificates or login that this changes",
 		Where(listed.Login()))
 	switch conflict := d.conflict(env.File); {
@@ -132,7 +152,8 @@ func update(ctx context.Context, run *frame.Run) error {
 	if installed.Err != nil {
 		return installed.Err
 	}
-	if conflict := compare(installed, wanted, record.Versions).conflict(run.File); conflict != nil {
+	d := compare(installed, wanted, record.Versions).tryPassword(ctx, inv, wanted)
+	if conflict := d.conflict(run.File); conflict != nil {
 		return conflict
 	}
 	if run.Plan.Accepts.BackupLeftOut {
@@ -162,11 +183,12 @@ func Stranded(ctx context.Context, env *frame.Env, ca *x509.Certificate) *Confli
 	}
 	if inv.BackupService != nil {
 		if s := Read(ctx, inv, inv.BackupService.Login()); lacksCA(s) {
-			return s.Conflict(inv, env.File)
+			return s.Conflict(ctx, inv, env.File)
 		}
 		return nil
 	}
-	if s, found := lists.Find(Unlisted(ctx, inv), lacksCA); found {
+	stranded := func(s Installed) bool { return s.BacksUp(inv) && lacksCA(s) }
+	if s, found := lists.Find(Unlisted(ctx, inv), stranded); found {
 		return s.NotListed(env.File)
 	}
 	return nil

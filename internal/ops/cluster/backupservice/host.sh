@@ -25,6 +25,14 @@ prepare() {
 	echo "$owner"
 }
 
+# It may be the last copy of an archive's key, so it goes where a removal of the service leaves it.
+keep_identity() {
+	sum=$(sha256sum <"$dir/identity")
+	kept=$dir.old-identity-$(printf %.16s "$sum")
+	(umask 077 && cat "$dir/identity" >"$kept")
+	flush "$kept" "${dir%/*}"
+}
+
 # The arguments are the file's name, and the size of standard input.
 put() {
 	[ -s "$dir/owner" ] || fail "the service is not installed"
@@ -36,6 +44,7 @@ put() {
 		chown "$owner" "$dir/$1"
 		return
 	fi
+	[ "$1" != identity ] || [ ! -s "$dir/$1" ] || keep_identity
 	chown "$owner" "$new"
 	flush "$new"
 	mv -f -- "$new" "$dir/$1"

@@ -59,9 +59,10 @@ func withFiles(login hostshell.Login, files []File) Installed {
 // Exists reports whether the host is known to have the service.
 func (s Installed) Exists() bool { return s.Err == nil && len(s.file(InventoryFile)) > 0 }
 
-// Replaces reports whether s was installed after old, which also shows that they are not one host with two names.
+// Replaces reports whether old is another installation than the listed service s, and not its host by another name.
 func (s Installed) Replaces(old Installed) bool {
-	return s.Exists() && old.Exists() && s.unitValue(stampSetting) > old.unitValue(stampSetting)
+	stamp := s.unitValue(stampSetting)
+	return s.Exists() && old.Exists() && stamp != "" && stamp != old.unitValue(stampSetting)
 }
 
 const stampSetting = "Environment=" + succession.Variable
@@ -99,16 +100,15 @@ func Candidates(inv *inventory.Inventory, record known.Record) []hostshell.Login
 	return logins
 }
 
-// Unlisted returns the services of this cluster on [Candidates] that can be reached.
+// Unlisted returns the services with this cluster's name on [Candidates] that can be reached.
 func Unlisted(ctx context.Context, inv *inventory.Inventory) []Installed {
 	record, _ := known.Load(inv) // a run reports a damaged record when it begins
 	read := func(login hostshell.Login) Installed { return Read(ctx, inv, login) }
 	all := health.Collect(Candidates(inv, record), read)
-	return lists.Filter(all, func(s Installed) bool { return s.BacksUp(inv, record) })
+	return lists.Filter(all, Installed.Exists)
 }
 
-// BacksUp reports whether s belongs to this cluster, and not to another one of the same name.
-func (s Installed) BacksUp(inv *inventory.Inventory, record known.Record) bool {
-	ours := append(inv.Endpoints(), lists.Map(record.Members, func(m known.Member) string { return m.Endpoint })...)
-	return s.Exists() && memberurl.Overlap(ours, s.inventory.Endpoints())
+// BacksUp reports whether s reads from a current member. A former member's address may be another cluster's by now.
+func (s Installed) BacksUp(inv *inventory.Inventory) bool {
+	return s.Exists() && memberurl.Overlap(inv.Endpoints(), s.inventory.Endpoints())
 }

@@ -45,6 +45,8 @@ The data stays on the hosts, and the inventory, the CAs and the archive stay whe
 		flags.BoolVar(&j.deleteData, "delete-data", false, "also delete the members' data directories")
 		flags.BoolVar(&j.noBackup, "no-backup", false, "take no last backup, as for a cluster without a quorum")
 		flags.StringSliceVar(&j.gone, "gone", nil, "leave out the member `NAME`, whose host is lost; repeatable")
+		flags.StringSliceVar(&j.hosts, "host", nil,
+			"also clean the former host at `ADDRESS`, whose member has no record of its removal; repeatable")
 		return j
 	},
 }
@@ -53,7 +55,7 @@ type destroyJob struct {
 	flags                *pflag.FlagSet
 	name                 string
 	deleteData, noBackup bool
-	gone                 []string
+	gone, hosts          []string
 	restarted            []string // by the undo of this process
 }
 
@@ -64,7 +66,8 @@ func (j *destroyJob) Request(args []string) ([]string, error) {
 	}
 	j.name = args[0]
 	gone := lists.Map(slices.Sorted(slices.Values(j.gone)), func(name string) string { return "--gone=" + name })
-	return slices.Concat(args, frame.Words(j.flags, "delete-data", "no-backup"), gone), nil
+	hosts := lists.Map(slices.Sorted(slices.Values(j.hosts)), func(host string) string { return "--host=" + host })
+	return slices.Concat(args, frame.Words(j.flags, "delete-data", "no-backup"), gone, hosts), nil
 }
 
 func (j *destroyJob) fate() provision.DataFate {
@@ -81,11 +84,16 @@ func (j *destroyJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		return p, runner.Refuse(advice.Action("check which inventory you mean"), "%s describes cluster %s, not %s",
 			env.File, inv.Cluster, j.name)
 	}
+	for _, host := range j.hosts {
+		if len(recordedAt(inv, host)) == 0 {
+			return p, runner.Refuse(advice.Action("correct the address"), "--host %q is no recorded former host", host)
+		}
+	}
 	all, err := j.findAll(ctx, env, &p)
 	if err != nil {
 		return p, err
 	}
-	former := findAllFormer(ctx, env, &p, all)
+	former := j.findAllFormer(ctx, env, &p, all)
 	if len(all) == 0 && inv.BackupService == nil {
 		p.Summary = []string{"Remove what is left of cluster " + j.name + " on its former hosts."}
 		if err = cmp.Or(former.addTo(&p, j.fate()), p.SetData(all)); len(p.Steps) == 0 {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -23,6 +24,7 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/removal"
 )
 
 const kindFormer frame.Kind = "old-member"
@@ -33,6 +35,7 @@ var errServes = errors.New("it serves clients, so check the address, and that th
 type formerMember struct {
 	Entry     inventory.Member `json:"entry"`
 	Installed installed        `json:"installed"`
+	Marked    bool             `json:"marked,omitempty"` // its data records its removal
 
 	err error // why it is left as it is
 }
@@ -53,7 +56,49 @@ func findAt(ctx context.Context, env *frame.Env, entry inventory.Member) formerM
 			err = errServes
 		}
 	}
-	return formerMember{entry, m, err}
+	return formerMember{Entry: entry, Installed: m, Marked: err == nil && hasMarker(ctx, env, m), err: err}
+}
+
+// hasMarker reports whether m is known to have learned of its removal.
+func hasMarker(ctx context.Context, env *frame.Env, m installed) bool {
+	if m.Data == "" || inventory.WorldFor(env.Inventory) != nil { // a simulated member writes none
+		return false
+	}
+	shell := hostshell.New(m.Login)
+	defer func() { _ = shell.Close() }() // only a connection
+	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
+	defer cancel()
+	found, err := shell.Exists(ctx, path.Join(m.Data, removal.FirstMarker))
+	return err == nil && found
+}
+
+// hostOf returns the value of --host for an entry.
+func hostOf(entry inventory.Member) string {
+	_, login := provision.SplitLogin(entry.Host.SSH)
+	address, _ := provision.AddressOf(entry)
+	return cmp.Or(login, address)
+}
+
+func isAt(entry inventory.Member, host string) bool { return hostOf(entry) == strings.Trim(host, "[]") }
+
+// recordedAt returns the former members that the record has on a host.
+func recordedAt(inv *inventory.Inventory, host string) []inventory.Member {
+	record, _ := known.Load(inv) // a run reports a damaged record when it begins
+	return lists.Filter(record.FormerMembers(inv), func(entry inventory.Member) bool { return isAt(entry, host) })
+}
+
+// removable returns the members that are marked or on one of the named hosts, and warns of the others. After a
+// restore from a copied directory, the "former" members are those of the original cluster.
+func removable(p *frame.Plan, found []formerMember, hosts ...string) (members []formerMember) {
+	for _, m := range found {
+		if m.Marked || slices.ContainsFunc(hosts, func(host string) bool { return isAt(m.Entry, host) }) {
+			members = append(members, m)
+			continue
+		}
+		p.Warnings = append(p.Warnings, fmt.Sprintf("%s is left as it is, with its keys and data, because nothing "+
+			"there shows that it was removed; if no cluster needs it, add --host %s", m, hostOf(m.Entry)))
+	}
+	return members
 }
 
 // findFormer examines the former hosts of the named member, or of all if name is empty. left describes those that
@@ -95,6 +140,9 @@ func (m formerMember) hasLeft(judge safety.Judge) bool {
 func (f formerHosts) addTo(p *frame.Plan, fate provision.DataFate) (err error) {
 	if len(f.Services) > 0 {
 		p.Add(backupservice.RemovalStep(f.Services))
+	}
+	for _, m := range f.Members {
+		m.Installed.warnOfOtherDisks(p, m.String())
 	}
 	if len(f.Members) > 0 {
 		data := "keep the data"
@@ -158,7 +206,8 @@ func stillFormer(run *frame.Run, goesOn bool) []runner.Precondition {
 			case now.err != nil:
 				return now.err
 			case now.Installed.Claim == "":
-			case now.Installed.Claim != planned.Installed.Claim, goesOn && !now.hasLeft(judge):
+			case now.Installed.Claim != planned.Installed.Claim, goesOn && !now.hasLeft(judge),
+				planned.Marked && !now.Marked && now.Installed.started:
 				return run.Replan("%s has been set up or added again since the plan was made", planned)
 			}
 		}
@@ -188,14 +237,15 @@ func (j *retireJob) planFormer(ctx context.Context, env *frame.Env) (p frame.Pla
 		return p, err
 	}
 	f.Members = lists.Filter(f.Members, func(m formerMember) bool { return m.hasLeft(judge) })
+	f.Members = removable(&p, f.Members, j.host)
 	if listed := env.Inventory.BackupService; listed != nil {
 		current := backupservice.Read(ctx, env.Inventory, listed.Login())
 		for _, m := range f.Members {
 			login := inventory.LoginOf(m.Entry)
 			if known.SameHost(login, listed.Login()) {
 				p.After = []string{moveService(env)}
-			} else if current.Replaces(backupservice.Read(ctx, env.Inventory, login)) {
-				f.Services = append(f.Services, login)
+			} else if old := backupservice.Read(ctx, env.Inventory, login); current.Replaces(old) {
+				f.Services = append(f.Services, backupservice.Removable(ctx, env, &p, old)...)
 			}
 		}
 	}
@@ -205,8 +255,13 @@ func (j *retireJob) planFormer(ctx context.Context, env *frame.Env) (p frame.Pla
 	return p, err
 }
 
-// entryAt describes a member on a host that is reached like those of the inventory.
+// entryAt describes a member on a host. Unless that is recorded, it is reached like those of the inventory.
 func entryAt(inv *inventory.Inventory, name, address string) inventory.Member {
+	for _, entry := range recordedAt(inv, address) {
+		if entry.Name == name {
+			return entry
+		}
+	}
 	entry, listed := inv.Member(name)
 	if !listed {
 		entry = inv.Members[0]
@@ -223,15 +278,16 @@ func moveService(env *frame.Env) string {
 }
 
 // findAllFormer returns everything on former hosts for destroy, and warns of the hosts that it cannot clean.
-func findAllFormer(ctx context.Context, env *frame.Env, p *frame.Plan, current []installed) (f formerHosts) {
+func (j *destroyJob) findAllFormer(
+	ctx context.Context, env *frame.Env, p *frame.Plan, current []installed,
+) (f formerHosts) {
 	found, left := findFormer(ctx, env, "")
 	for _, why := range left {
 		p.Warnings = append(p.Warnings, why+"; if that host comes back, run this command again")
 	}
 	claims := lists.Map(current, func(m installed) string { return m.Claim })
 	f.Members = lists.Filter(found, func(m formerMember) bool { return !slices.Contains(claims, m.Installed.Claim) })
-	for _, s := range backupservice.Unlisted(ctx, env.Inventory) {
-		f.Services = append(f.Services, s.Login)
-	}
+	f.Members = removable(p, f.Members, j.hosts...)
+	f.Services = backupservice.Removable(ctx, env, p, backupservice.Unlisted(ctx, env.Inventory)...)
 	return f
 }

@@ -42,6 +42,7 @@ type installed struct {
 	Running bool   `json:"running,omitempty"`
 	Defined bool   `json:"defined,omitempty"`
 
+	started  bool     // it has a WAL
 	peerURLs []string // in its definition
 	walDir   string   // if that is outside its data directory
 }
@@ -89,6 +90,7 @@ func find(ctx context.Context, env *frame.Env, entry inventory.Member) (m instal
 	h := env.Hosts().One(ctx, survey.Definition, m.Name)
 	m.Data, m.Running = h.Settings.DataDir, h.Active()
 	m.walDir = cmp.Or(h.Settings.WALDir, found.WALLink)
+	m.started = found.Started
 	m.peerURLs = h.Settings.PeerURLs
 	if home := path.Dir(m.Data); path.Base(home) == provision.ServiceName(m.Cluster) {
 		m.Home = home
@@ -123,13 +125,18 @@ func (m installed) addUninstall(p *frame.Plan, fate provision.DataFate) {
 	if fate == provision.DeleteData {
 		why = "remove what create has installed, and DELETE " + m.DataDir()
 	}
+	m.warnOfOtherDisks(p, m.Name)
+	p.Add(frame.Step{Kind: kindUninstall, Member: m.Name, Why: why})
+}
+
+// warnOfOtherDisks names the data that an uninstall does not reach.
+func (m installed) warnOfOtherDisks(p *frame.Plan, who string) {
 	if m.Data != "" && m.Data != m.DataDir() {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("the data of %s has been moved to %s, and stays there", m.Name, m.Data))
+		p.Warnings = append(p.Warnings, fmt.Sprintf("the data of %s has been moved to %s, and stays there", who, m.Data))
 	}
 	if m.walDir != "" {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("the WAL of %s stays in %s", m.Name, m.walDir))
+		p.Warnings = append(p.Warnings, fmt.Sprintf("the WAL of %s stays in %s", who, m.walDir))
 	}
-	p.Add(frame.Step{Kind: kindUninstall, Member: m.Name, Why: why})
 }
 
 func (m installed) checker(run *frame.Run) (health.Checker, error) {
