@@ -38,7 +38,7 @@ func TestReplaceInstallsLostCertificates(t *testing.T) {
 	c.Expect(3, "add --ca-key FILE", "replace", "m2", "--yes")
 	c.Expect(0, "peer-ca.crt from m1", "replace", "m2", "--ca-key", "offline.key", "--dry-run")
 	c.must(os.Rename(c.Dir+"/offline.key", store+"/peer-ca.key"))
-	c.Expect(0, "install new keys and certificates", "replace", "m2", "--yes")
+	c.Expect(0, "install peer.crt, peer.key", "replace", "m2", "--yes")
 }
 
 func TestRecoverIssuesCertificatesForNewAddresses(t *testing.T) {

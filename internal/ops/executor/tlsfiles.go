@@ -13,6 +13,9 @@ import (
 	"theseus/internal/setting"
 )
 
+// RuntimeDir is the prefix of the files that a systemd unit creates at each start.
+const RuntimeDir = "/run/"
+
 // tlsSides are the prefixes of the TLS flags, each with the listeners that use its files.
 var tlsSides = []struct {
 	prefix    string

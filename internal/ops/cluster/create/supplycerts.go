@@ -23,11 +23,12 @@ import (
 // tlsSupply says which TLS files a member gets. Paths are those on its host.
 type tlsSupply struct {
 	Owner string `json:"owner,omitempty"`
-	// Dir, if set, gets all files of a created member, from Certs or else from the cluster's CAs.
-	Dir       string   `json:"dir,omitempty"`
-	Certs     string   `json:"certs,omitempty"`
-	Addresses []string `json:"addresses,omitempty"`
-	// Otherwise single files are written.
+	// Dir, if set, gets the Pairs of a created member, from Certs or else from the cluster's CAs.
+	Dir       string    `json:"dir,omitempty"`
+	Pairs     []keyPair `json:"pairs,omitempty"`
+	Certs     string    `json:"certs,omitempty"`
+	Addresses []string  `json:"addresses,omitempty"`
+	// Issued is used without Dir. CAs are written in either case.
 	Issued []issuedPair `json:"issued,omitempty"`
 	CAs    []pki.File   `json:"cas,omitempty"`
 }
@@ -60,6 +61,8 @@ func (p heldPair) lacksHost() bool {
 	})
 }
 
+func (p heldPair) needsCertificate() bool { return p.lost || p.lacksHost() }
+
 // fault says what is wrong, or returns "".
 func (p heldPair) fault() string {
 	switch {
@@ -76,7 +79,7 @@ func (p heldPair) fault() string {
 // readPair returns a zero value for a pair that is not in use or cannot be reached.
 func (s *supplier) readPair(ctx context.Context, h survey.Host, pair keyPair) heldPair {
 	at := func(flag string) string {
-		if h.Flags.Value(flag) == "" {
+		if h.Flags.Value(flag) == "" || madeAtStart(h.Kind, h.Flags.Value(flag)) {
 			return ""
 		}
 		file, err := h.Definition.HostPath(ctx, h.Flags.Value(flag))
@@ -106,6 +109,11 @@ func (s *supplier) readPair(ctx context.Context, h survey.Host, pair keyPair) he
 		return nil
 	})
 	return p
+}
+
+// madeAtStart reports whether the supervisor provides a file, which is then absent while the member is down.
+func madeAtStart(kind executor.Kind, file string) bool {
+	return kind == executor.KindSystemd && strings.HasPrefix(file, executor.RuntimeDir)
 }
 
 func secureHosts(urls string) (hosts []string) {
@@ -140,7 +148,7 @@ func (s *supplier) planCertificates(ctx context.Context) error {
 	}
 	lost := peer.lost || peer.casLost || server.lost || server.casLost
 	if standard && len(s.caKeys) == 0 && (lost || s.certs != "") {
-		return s.planAllFiles(ctx, peer, fault)
+		return s.planStandardFiles(ctx, peer, server, fault)
 	}
 	err := s.planSingleFiles(ctx, peer, server)
 	if errors.Is(err, errNoMeans) && !standard && len(s.caKeys) == 0 && !s.cannotStart(ctx) {
@@ -168,32 +176,6 @@ func (s *supplier) refuseFiles(fault string, standard bool, cause error) error {
 	return runner.Refuse(advice.Or(ways...), "%s: %s, and %v", s.entry.Name, fault, cause)
 }
 
-// planAllFiles gives the member the files of a new one.
-func (s *supplier) planAllFiles(ctx context.Context, peer heldPair, fault string) error {
-	s.TLS.Dir = path.Dir(peer.certFile)
-	s.TLS.Certs = s.certs
-	if s.host.Flags.Value(allowedName) == peerMark {
-		s.TLS.Addresses = append(s.TLS.Addresses, peerMark)
-	}
-	if err := s.setup().checkCertificates(s.env); err != nil {
-		return s.refuseFiles(fault, true, err)
-	}
-	if s.certs != "" {
-		s.add(kindCertify, "install its certificates from "+s.certs+", because "+fault)
-		return nil
-	}
-	for _, h := range append(s.others(ctx), s.host) {
-		if trusted := s.readPair(ctx, h, peerPair).cas; len(trusted) > 0 {
-			if err := checkTrusted(s.env, h.Name, trusted); err != nil {
-				return err
-			}
-			break
-		}
-	}
-	s.add(kindCertify, "install new keys and certificates from the cluster's CAs, because "+fault)
-	return nil
-}
-
 // planSingleFiles makes each file like the member's own, or else like another member's.
 func (s *supplier) planSingleFiles(ctx context.Context, pairs ...heldPair) error {
 	var actions []string
@@ -210,7 +192,7 @@ func (s *supplier) planSingleFiles(ctx context.Context, pairs ...heldPair) error
 			actions = lists.AppendNew(actions, "copy "+p.caFile+" from "+owner)
 		}
 		planned := slices.ContainsFunc(s.TLS.Issued, func(i issuedPair) bool { return i.CertFile == p.certFile })
-		if planned || (!p.lost && !p.lacksHost()) {
+		if planned || !p.needsCertificate() {
 			continue
 		}
 		r, err := s.requestFor(ctx, p, like, owner)

@@ -11,6 +11,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
@@ -156,11 +157,7 @@ func (l lack) setup() setup {
 }
 
 func (l lack) certify(ctx context.Context, run *frame.Run) error {
-	files := l.singleFiles
-	if l.TLS.Dir != "" {
-		files = l.allFiles
-	}
-	cas, pairs, err := files(run.Env)
+	cas, pairs, err := l.tlsFiles(run.Env)
 	if err != nil {
 		return err
 	}
@@ -180,7 +177,10 @@ func (l lack) certify(ctx context.Context, run *frame.Run) error {
 	})
 }
 
-func (l lack) singleFiles(env *frame.Env) (cas []pki.File, pairs []pki.Pair, err error) {
+func (l lack) tlsFiles(env *frame.Env) (cas []pki.File, pairs []pki.Pair, err error) {
+	if len(l.TLS.Pairs) > 0 {
+		return l.standardFiles(env)
+	}
 	for _, p := range l.TLS.Issued {
 		id, err := p.Request.issue(env.Inventory.FS())
 		if err != nil {
@@ -191,7 +191,7 @@ func (l lack) singleFiles(env *frame.Env) (cas []pki.File, pairs []pki.Pair, err
 	return l.TLS.CAs, pairs, nil
 }
 
-func (l lack) allFiles(env *frame.Env) (cas []pki.File, pairs []pki.Pair, err error) {
+func (l lack) standardFiles(env *frame.Env) (cas []pki.File, pairs []pki.Pair, err error) {
 	if l.TLS.Certs == "" { // whoever has the lost disk has the old keys
 		if err := env.Store().RetireMember(l.Member.Name); err != nil {
 			return nil, nil, err
@@ -199,9 +199,9 @@ func (l lack) allFiles(env *frame.Env) (cas []pki.File, pairs []pki.Pair, err er
 	}
 	m, err := l.setup().certificates(env, l.Member)
 	at := pki.PathsIn(l.TLS.Dir)
-	cas = []pki.File{{Path: at.PeerCA, Data: m.Peer.CA}, {Path: at.ClientCA, Data: m.Server.CA}}
-	return cas, []pki.Pair{
-		{CertFile: at.PeerCert, KeyFile: at.PeerKey, Certs: m.Peer.Cert, Key: m.Peer.Key},
-		{CertFile: at.ServerCert, KeyFile: at.ServerKey, Certs: m.Server.Cert, Key: m.Server.Key},
-	}, err
+	made := map[keyPair]pki.Pair{
+		peerPair:   {CertFile: at.PeerCert, KeyFile: at.PeerKey, Certs: m.Peer.Cert, Key: m.Peer.Key},
+		serverPair: {CertFile: at.ServerCert, KeyFile: at.ServerKey, Certs: m.Server.Cert, Key: m.Server.Key},
+	}
+	return l.TLS.CAs, lists.Map(l.TLS.Pairs, func(p keyPair) pki.Pair { return made[p] }), err
 }

@@ -20,7 +20,7 @@ func (x *systemd) Candidate(ctx context.Context, p executor.Program) (c executor
 	if u["RootDirectory"]+u["RootImage"] == "" || !unchanged { // otherwise the program is not the host's
 		c, err = x.Binary(ctx, x, p, defined)
 	}
-	c.Volatile = "/run/"
+	c.Volatile = executor.RuntimeDir
 	c.Ready = func(context.Context) error { return u.controllable(x.unit) }
 	if !unchanged && p.Binary != defined {
 		c.Swappable = func(ctx context.Context) error { return x.swappable(ctx, p, u, d) }
