@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/leftover"
 )
 
@@ -31,10 +32,20 @@ func (c Cluster) withHosts(ctx context.Context, hosts *leftover.Scanner, patienc
 	return c
 }
 
-// hostsText wraps its lines, because a command that is cut off would name other files.
+// hostsText leaves out a removal command that does not fit, because it would do something else if cut off or wrapped.
 func (c Cluster) hostsText(width int) string {
+	if c.Hosts == nil {
+		return ""
+	}
+	hosts := *c.Hosts
+	hosts.Leftovers = slices.Clone(hosts.Leftovers)
+	for i, item := range hosts.Leftovers {
+		if line := "  " + item.Next.String(); wrap(line, width) != wrap(line, 0) {
+			hosts.Leftovers[i].Next = advice.Action("--once shows what to do with it")
+		}
+	}
 	var b strings.Builder
-	for line := range strings.Lines(c.Hosts.Text()) {
+	for line := range strings.Lines(hosts.Text()) {
 		b.WriteString(wrap(strings.TrimSuffix(line, "\n"), width))
 	}
 	return b.String()
