@@ -4,26 +4,62 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"time"
 
 	"theseus/config"
 	"theseus/internal/removal"
 )
 
+// supervisor is what may start this process again.
+type supervisor int
+
+const (
+	unsupervised supervisor = iota
+	systemdUnit
+	containerEngine
+)
+
+// supervisorOf judges a process with this environment. A unit's variables alone prove nothing, because shells and
+// CI jobs inherit them.
+func supervisorOf(pid, parent int, onTerminal bool) supervisor {
+	unitPID := os.Getenv("SYSTEMD_EXEC_PID") // since systemd 248
+	childOfInit := parent == 1 && os.Getenv("INVOCATION_ID") != ""
+	switch {
+	case onTerminal:
+		return unsupervised
+	case unitPID == strconv.Itoa(pid):
+		return systemdUnit
+	case unitPID == "" && (childOfInit || os.Getenv("NOTIFY_SOCKET") != ""):
+		return systemdUnit
+	case pid == 1:
+		return containerEngine
+	}
+	return unsupervised
+}
+
+func ownSupervisor() supervisor {
+	tty, err := os.Open("/dev/tty")
+	if err == nil {
+		_ = tty.Close() // it was not used
+	}
+	return supervisorOf(os.Getpid(), os.Getppid(), err == nil)
+}
+
 // endRemoved returns the exit code of a member that is no longer in its cluster, so that it stays stopped.
 // cause is the error with which it has ended.
-func endRemoved(cfg *config.Config, cause error, signals <-chan os.Signal) int {
+func endRemoved(cfg *config.Config, cause error, by supervisor, signals <-chan os.Signal) int {
 	fmt.Fprintf(os.Stderr, "theseus: the member has been permanently removed from the cluster "+
 		"and cannot reuse its data directory %s; %s\n", cfg.ResolvedDataDir(), removal.Advice(cfg.Name))
 	// Under Type=notify, even an exit with 0 is a failure unless READY=1 came first.
 	if err := notify("READY=1\nSTATUS=removed from its cluster"); err != nil {
 		fmt.Fprintln(os.Stderr, "theseus: notify systemd:", err)
 	}
-	if removal.Looping(cfg.ResolvedDataDir(), time.Now()) {
+	looping := removal.Looping(cfg.ResolvedDataDir(), time.Now())
+	if looping && by != unsupervised {
 		return idle(cfg.ResolvedDataDir(), signals)
 	}
-	underSystemd := os.Getenv("NOTIFY_SOCKET") != "" || os.Getenv("INVOCATION_ID") != ""
-	if underSystemd || errors.As(cause, new(removedError)) {
+	if by == systemdUnit || errors.As(cause, new(removedError)) {
 		return 0
 	}
 	return 1 // it has refused to start

@@ -26,7 +26,7 @@ func TestRemovedMemberIsNoFailureForSystemd(t *testing.T) {
 	}
 	t.Setenv("NOTIFY_SOCKET", socket)
 	for _, cause := range []error{removedError{}, server.ErrRemoved} { // from a peer, and from its own data
-		code := endRemoved(&config.Config{Name: "m3", DataDir: t.TempDir()}, cause, nil)
+		code := endRemoved(&config.Config{Name: "m3", DataDir: t.TempDir()}, cause, systemdUnit, nil)
 		state := make([]byte, 64)
 		if _, err := conn.Read(state); err != nil || code != 0 || !strings.HasPrefix(string(state), "READY=1\n") {
 			t.Errorf("%T: exit code %d after %q, %v", cause, code, state, err)
@@ -36,7 +36,6 @@ func TestRemovedMemberIsNoFailureForSystemd(t *testing.T) {
 
 func TestRemovedMemberWaitsInARestartLoop(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", "")
-	t.Setenv("INVOCATION_ID", "")
 	cfg := &config.Config{Name: "m3", DataDir: t.TempDir()}
 	if err := os.Mkdir(filepath.Join(cfg.DataDir, "member"), 0o700); err != nil {
 		t.Fatal(err)
@@ -44,12 +43,39 @@ func TestRemovedMemberWaitsInARestartLoop(t *testing.T) {
 	signals := make(chan os.Signal, 1)
 	signals <- syscall.SIGTERM
 	for start, want := range []int{1, 1, 0} {
-		code := endRemoved(cfg, server.ErrRemoved, signals)
+		code := endRemoved(cfg, server.ErrRemoved, containerEngine, signals)
 		if waited := len(signals) == 0; code != want || waited != (start == 2) {
 			t.Errorf("start %d: exit code %d; waited for a signal: %t", start+1, code, waited)
 		}
 	}
+	signals <- syscall.SIGTERM
+	if code := endRemoved(cfg, server.ErrRemoved, unsupervised, signals); code != 1 {
+		t.Errorf("a start by hand exits with %d", code)
+	}
 	if removal.Looping(cfg.DataDir, time.Now().Add(time.Hour)) {
 		t.Error("a start an hour later counts as a loop")
+	}
+}
+
+func TestInheritedVariablesMakeNoService(t *testing.T) {
+	t.Setenv("NOTIFY_SOCKET", "")
+	t.Setenv("INVOCATION_ID", "1")
+	for _, c := range []struct {
+		unitPID     string
+		pid, parent int
+		onTerminal  bool
+		want        supervisor
+	}{
+		{"7", 7, 5, false, systemdUnit},
+		{"", 7, 1, false, systemdUnit},
+		{"", 1, 0, false, containerEngine},
+		{"5", 7, 1, false, unsupervised},
+		{"", 7, 5, false, unsupervised},
+		{"7", 7, 1, true, unsupervised},
+	} {
+		t.Setenv("SYSTEMD_EXEC_PID", c.unitPID)
+		if got := supervisorOf(c.pid, c.parent, c.onTerminal); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
 	}
 }

@@ -46,7 +46,7 @@ func serve(name string, args []string) int {
 	signals := stopSignals()
 	err = runMember(cfg, signals, managed.Hooks{}, nil)
 	if errors.Is(err, server.ErrRemoved) {
-		return endRemoved(cfg, err, signals)
+		return endRemoved(cfg, err, ownSupervisor(), signals)
 	}
 	if err != nil {
 		return refuse(err)
