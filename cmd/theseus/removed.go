@@ -51,6 +51,7 @@ func ownSupervisor() supervisor {
 func endRemoved(cfg *config.Config, cause error, by supervisor, signals <-chan os.Signal) int {
 	fmt.Fprintf(os.Stderr, "theseus: the member has been permanently removed from the cluster "+
 		"and cannot reuse its data directory %s; %s\n", cfg.ResolvedDataDir(), removal.Advice(cfg.Name))
+	fmt.Fprintln(os.Stderr, "theseus: before you do either:", removal.Rescue(cfg.ResolvedDataDir(), cfg.WALDir))
 	// Under Type=notify, even an exit with 0 is a failure unless READY=1 came first.
 	if err := notify("READY=1\nSTATUS=removed from its cluster"); err != nil {
 		fmt.Fprintln(os.Stderr, "theseus: notify systemd:", err)

@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/safety"
+	"theseus/internal/removal"
 )
 
 // findings decides what counts as left over, and what to advise. It does no I/O.
@@ -134,6 +135,10 @@ func (f *findings) add(p place, kind Kind, files []file, next advice.Next) {
 	}
 	for _, each := range files {
 		item.Bytes += each.bytes
+	}
+	retired := kind == AsideData && len(p.with(roleRetired)) > 0
+	if kind == OldMember || retired {
+		item.Risk = removal.Risk
 	}
 	if f.unfinished {
 		item.Next = advice.Action("keep it until the unfinished upgrade or cluster command has ended").As(advice.Wait)

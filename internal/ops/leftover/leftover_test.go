@@ -92,3 +92,12 @@ func TestFormerHostNeedsTheMarker(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedMembersDataComesWithItsRisk(t *testing.T) {
+	f := findings{inv: &inventory.Inventory{}, serving: true}
+	files := []file{{role: roleData, path: "/data/member"}, {role: roleMarker}}
+	f.addMember(place{entry: inventory.Member{Name: "m1"}, files: files, removed: true})
+	if text := f.out.Text(); !strings.Contains(text, removal.Risk) {
+		t.Error(text)
+	}
+}

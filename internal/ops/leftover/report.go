@@ -28,7 +28,8 @@ type Item struct {
 	Host   string      `json:"host"`
 	Member string      `json:"member,omitempty"`
 	Paths  []string    `json:"paths"`
-	Bytes  int64       `json:"bytes"` // on disk; 0 if unknown
+	Bytes  int64       `json:"bytes"`          // on disk; 0 if unknown
+	Risk   string      `json:"risk,omitempty"` // what to rule out before Next
 	Next   advice.Next `json:"next"`
 }
 
@@ -56,7 +57,11 @@ func (r *Report) Text() string {
 		lines = append(lines, "", "warning: "+w.Text, "  fix: "+w.Next.String())
 	}
 	for _, item := range r.Leftovers {
-		lines = append(lines, "", item.title(), "  "+item.Next.String())
+		lines = append(lines, "", item.title())
+		if item.Risk != "" {
+			lines = append(lines, "  check first: "+item.Risk)
+		}
+		lines = append(lines, "  "+item.Next.String())
 	}
 	if len(r.Unexamined) > 0 {
 		lines = append(lines, "", "not checked for leftovers: "+strings.Join(r.Unexamined, "; "))

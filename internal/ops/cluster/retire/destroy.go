@@ -103,7 +103,7 @@ func (j *destroyJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	}
 	p.Summary = []string{"Destroy cluster " + j.name + "."}
 	p.AcceptOutage("the cluster stops serving for good")
-	if err := j.planBackup(ctx, env, &p); err != nil {
+	if err := j.planBackup(ctx, env, &p, all); err != nil {
 		return p, err
 	}
 	p.Add(frame.Step{Kind: kindStop, Why: "stop all members", Recheck: true})
@@ -157,12 +157,13 @@ func (j *destroyJob) findAll(ctx context.Context, env *frame.Env, p *frame.Plan)
 // checkComplete refuses an inventory that would leave a member running.
 func checkComplete(judge safety.Judge) error { return judge.May(safety.ChangeAll | safety.ShutDown) }
 
-func (j *destroyJob) planBackup(ctx context.Context, env *frame.Env, p *frame.Plan) error {
+func (j *destroyJob) planBackup(ctx context.Context, env *frame.Env, p *frame.Plan, all []installed) error {
 	const skip = "; to destroy it without a last backup, add --no-backup"
 	judge, err := env.Look(ctx)
 	if err := checkComplete(judge); err != nil {
 		return err
 	}
+	j.warnOfRemoved(p, env.Inventory, judge, all)
 	switch _, serves := judge.Serving(); {
 	case j.noBackup && j.deleteData:
 		p.Warnings = append(p.Warnings, "the data is DELETED, and no last backup is taken")
@@ -180,6 +181,16 @@ func (j *destroyJob) planBackup(ctx context.Context, env *frame.Env, p *frame.Pl
 	}
 	p.Add(frame.Step{Kind: kindBackup, Why: "take a last backup in " + env.Inventory.Backup.Archive, Recheck: true})
 	return nil
+}
+
+// warnOfRemoved warns of deleting the data of members that the inventory lists and the cluster does not.
+func (j *destroyJob) warnOfRemoved(p *frame.Plan, inv *inventory.Inventory, judge safety.Judge, all []installed) {
+	for _, m := range all {
+		entry, _ := inv.Member(m.Name)
+		if old := (formerMember{Entry: entry, Installed: m}); old.hasLeft(judge) {
+			old.warnOfLostWrites(p, j.fate())
+		}
+	}
 }
 
 // Do implements frame.Job.

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"theseus/internal/facts"
+	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
 )
@@ -20,6 +22,19 @@ func TestInventoryFromBeforeAMove(t *testing.T) {
 		}
 		if err := checkComplete(safety.Judge{Cluster: survey.Match(views, nil)}); (err == nil) != current {
 			t.Errorf("with m2 at %s: %v", endpoint, err)
+		}
+	}
+}
+
+func TestDeletingARemovedMembersDataWarns(t *testing.T) {
+	var judge safety.Judge
+	judge.Leader.ID = 1
+	for _, deletes := range []bool{false, true} {
+		var p frame.Plan
+		j := destroyJob{deleteData: deletes}
+		j.warnOfRemoved(&p, &inventory.Inventory{}, judge, []installed{{}})
+		if (len(p.Warnings) > 0) != deletes {
+			t.Errorf("--delete-data=%t: %q", deletes, p.Warnings)
 		}
 	}
 }

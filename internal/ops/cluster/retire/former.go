@@ -136,6 +136,14 @@ func (m formerMember) hasLeft(judge safety.Judge) bool {
 	return judge.Leader.ID != 0 && !listed
 }
 
+// warnOfLostWrites warns if the plan deletes the data of m, which the last backup does not cover.
+func (m formerMember) warnOfLostWrites(p *frame.Plan, fate provision.DataFate) {
+	if fate == provision.DeleteData {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("the data of %s is DELETED without a backup: %s; "+
+			"to keep it, leave out --delete-data", m, removal.Risk))
+	}
+}
+
 // addTo adds the steps to a plan.
 func (f formerHosts) addTo(p *frame.Plan, fate provision.DataFate) (err error) {
 	if len(f.Services) > 0 {
@@ -143,6 +151,7 @@ func (f formerHosts) addTo(p *frame.Plan, fate provision.DataFate) (err error) {
 	}
 	for _, m := range f.Members {
 		m.Installed.warnOfOtherDisks(p, m.String())
+		m.warnOfLostWrites(p, fate)
 	}
 	if len(f.Members) > 0 {
 		data := "keep the data"

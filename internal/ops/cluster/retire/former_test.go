@@ -34,7 +34,7 @@ func TestFormerMemberNeedsAMarkerOrItsHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	removal.Looping(m.Installed.Data, time.Now())
-	if p := plan(); len(p.Steps) == 0 {
+	if p := plan(); len(p.Steps) == 0 || !strings.Contains(fmt.Sprint(p.Warnings), removal.Risk) {
 		t.Errorf("with the marker: %+v", p)
 	}
 }
