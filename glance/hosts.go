@@ -41,7 +41,7 @@ func (c Cluster) hostsText(width int) string {
 	hosts.Leftovers = slices.Clone(hosts.Leftovers)
 	for i, item := range hosts.Leftovers {
 		if line := "  " + item.Next.String(); wrap(line, width) != wrap(line, 0) {
-			hosts.Leftovers[i].Next = advice.Action("--once shows what to do with it")
+			hosts.Leftovers[i].Next = advice.Stepsf("see %s", advice.Command("top", "--once"))
 		}
 	}
 	var b strings.Builder
