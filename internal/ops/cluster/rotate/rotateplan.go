@@ -294,6 +294,9 @@ func (j *rotateJob) rotatable(ctx context.Context, r rotation, all sites) error 
 	}
 	next := advice.Steps(advice.Action("make every member healthy and list it in the inventory").As(advice.FixCause),
 		advice.Retry)
+	if judge, err := j.env.Look(ctx); err == nil && len(safety.Answering(judge.Views)) == 0 {
+		next = judge.RegainQuorum()
+	}
 	if errors.As(err, new(peersError)) {
 		next = advice.Steps(advice.Action("correct the firewall or the peer settings").As(advice.FixCause),
 			advice.Action("run the command again; existing connections can hide this from the health checks"))
