@@ -128,7 +128,7 @@ func (s *scene) advise(c *Cluster) {
 		switch {
 		case (m.Advice == checkRunning || f.Cause == facts.LookupFailed) && (s.connected(f.ID) || s.leads(f.ID)):
 			m.Fault, m.Why = string(Unreachable), m.Why+"; other members are connected to it, so it is running"
-			m.Advice = advice.Action("check its --advertise-client-urls and the route from this machine, "+
+			m.Advice = advice.Action("open its client port to this machine, check its --advertise-client-urls, "+
 				"or name a URL that works in --endpoints").As(advice.OpenClientPort, m.Name)
 		case m.Advice == checkRunning && quorum && m.Name != m.Endpoint:
 			m.Advice = advice.Cases(revive(m.Name), replaceIfLost(m.Name))
