@@ -73,7 +73,7 @@ type archiveReader struct{ io.Reader }
 
 func (r archiveReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
-	if err != nil && err != io.EOF { //nolint:errorlint // a wrapped EOF is a failure, as for io.Copy
+	if err != nil && err != io.EOF { // a wrapped EOF is a failure, as for io.Copy
 		err = unreadableError{err}
 	}
 	return n, err
