@@ -118,3 +118,14 @@ func TestNoCommandTrustsACopyFromBeforeTheStop(t *testing.T) {
 		directed(t, afterStopOnCopies(line), "is an older copy", "exit 3")
 	}
 }
+
+func TestStartGoesOnAfterAMemberFails(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Theseus)
+		for _, h := range w.Hosts {
+			h.Stop()
+		}
+		w.injectAt(BeforeAct, "start m1", BlockSSH, "m1")
+		return Script{Commands: []string{"cluster start"}}
+	}, "m2: started", "m3: started")
+}

@@ -72,8 +72,8 @@ func (j Judge) outOfService(s Subject) error {
 	case survey.Serves(v), v.Cause.Denied():
 		return nil
 	case !s.Running:
-		return runner.Refuse(advice.Action("read its log, and start it").As(advice.StartMember, s.Name),
-			"%s is not running", s.Name)
+		start := advice.Actionf("read its log, and start it on its host or with %s", j.Command("start"))
+		return runner.Refuse(start.As(advice.StartMember, s.Name), "%s is not running", s.Name)
 	case v.Cause.Unknown(), v.Cause.Certificate():
 		return runner.Refuse(ownAdvice(v), "%s cannot be asked (%s)", s.Name, causeOf(v))
 	case v.Err != "": // etcd serves no client until it has reached its peers

@@ -201,3 +201,43 @@ func TestStopWarnsOfAMemberThatCannotBeAsked(t *testing.T) {
 		t.Errorf("got %q with the warnings %q", outcome(p, err), p.Warnings)
 	}
 }
+
+func TestStartLeavesOutARemovedMember(t *testing.T) {
+	serving := servedBy("m1", "m1", "", "m3")
+	serving[0].Sees[1].Learner = true
+	leaderless := []facts.Member{{Name: "m1", ID: idOf("m1"), Sees: serving[0].Sees}}
+	for _, c := range []struct {
+		states string
+		views  []facts.Member
+		want   string
+	}{
+		{"udd", leaderless, "m3"},
+		{"udu", leaderless, "m2"}, // the list may be outdated
+		{"udu", serving, "m2 was removed, or has not finished joining"},
+	} {
+		if got := outcome(planStart(env, judgeOf(c.states, c.views), membersOf(c.states))); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.states, got, c.want)
+		}
+	}
+}
+
+func TestStartAdvisesARebuildIfMostDataIsLost(t *testing.T) {
+	for lost, verb := range map[int]string{2: "recover", 3: "restore"} {
+		all := membersOf("ddd")
+		for i := range lost {
+			all[i].Usage.HasWAL = false
+		}
+		_, err := planStart(env, judgeOf("ddd", nil), all)
+		if next := refusal(err).Next.String(); !strings.HasPrefix(next, "if the data is lost, run theseus cluster "+verb) {
+			t.Errorf("%d lost: got %q, want %s", lost, next, verb)
+		}
+	}
+}
+
+func TestRefusalOfAResumedStartAdvisesAbandonFirst(t *testing.T) {
+	resumed := &frame.Env{Inventory: env.Inventory, Earlier: &frame.Run{}}
+	_, err := planStart(resumed, judgeOf("ud", servedBy("m1", "m1")), membersOf("ud"))
+	if next := refusal(err).Next.String(); !strings.Contains(next, "run theseus cluster abandon") {
+		t.Errorf("got %q", next)
+	}
+}

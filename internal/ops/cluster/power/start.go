@@ -64,6 +64,7 @@ func (j startJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) 
 }
 
 func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.Plan, err error) {
+	judge.Unfinished = env.Earlier != nil // it would block the commands that a refusal advises
 	p.Result = safety.Keep(judge.Cluster).For()
 	if judge.ID == 0 && env.Last.AllStopped() {
 		p.Result = env.Last.For()
@@ -79,6 +80,7 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 	}
 	var names []string
 	var first *frame.Refusal
+	outside := outsiders(judge, all)
 	for _, h := range all {
 		if h.Running {
 			if v := judge.View(h.Name); !survey.Serves(v) {
@@ -86,7 +88,11 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 			}
 			continue
 		}
-		if why := refusal(cmp.Or(judge.MayOn(safety.PowerOn, h), since.sameHistory(judge, h))); why != nil {
+		why := refusal(cmp.Or(judge.MayOn(safety.PowerOn, h), since.sameHistory(judge, h)))
+		if slices.Contains(outside, h.Name) {
+			why = refuseOutsider(judge, h.Name)
+		}
+		if why != nil {
 			p.LeaveOut(h.Name, fmt.Sprintf("%s is left out: %v: %s", h.Name, why, why.Next))
 			first = cmp.Or(first, why)
 			continue
@@ -97,8 +103,8 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 	p.Warnings = append(p.Warnings, unlisted(judge)...)
 	v, serves := judge.Serving()
 	switch {
-	case first != nil && (len(names) == 0 || len(all)-len(p.Accepts.LeftOut) < quorum.Size(len(all))):
-		return p, first
+	case first != nil && (len(names) == 0 || len(all)-len(p.Accepts.LeftOut) < quorum.Size(len(all)-len(outside))):
+		return p, cmp.Or(refuseLostMajority(judge, all), error(first))
 	case len(names) == 0:
 		return frame.Plan{Summary: []string{"Every member is running: nothing to do."}, Warnings: p.Warnings}, nil
 	case serves && len(names) > 1 && 2*len(names) >= len(all):
@@ -116,18 +122,46 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 	return p, nil
 }
 
+// Do implements frame.Job. A failed step ends the run, so it first starts the plan's remaining members.
+func (j startJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string, error) {
+	text, err := j.job.Do(ctx, run, s)
+	if err == nil || s.Kind != kindStart {
+		return text, err
+	}
+	at := slices.IndexFunc(run.Plan.Steps, func(other frame.Step) bool { return other.ID == s.ID })
+	for _, later := range run.Plan.Steps[at+1:] {
+		if later.Kind != kindStart || ctx.Err() != nil {
+			break
+		}
+		failure := CanStart(run.Env, later.Member).Check(ctx)
+		if failure == nil {
+			text, failure = j.job.Do(ctx, run, later)
+		}
+		if failure != nil {
+			text = failure.Error()
+		}
+		run.Note("%s: %s", later.Member, text)
+	}
+	return "", err
+}
+
 // Outdated implements frame.Guard. Without a member that has stopped since, there may be no quorum.
 func (startJob) Outdated(ctx context.Context, run *frame.Run) (string, error) {
 	judge, all, err := examine(ctx, run.Env)
 	if err != nil {
 		return "", err
 	}
+	outside := outsiders(judge, all)
 	for _, m := range all {
 		if m.Running {
 			continue
 		}
 		planned := slices.ContainsFunc(run.Plan.Steps, func(s frame.Step) bool { return s.Member == m.Name })
-		if !planned && judge.MayOn(safety.PowerOn, m) == nil {
+		isOutside := slices.Contains(outside, m.Name)
+		if planned && isOutside {
+			return refuseOutsider(judge, m.Name).Why, nil
+		}
+		if !planned && !isOutside && judge.MayOn(safety.PowerOn, m) == nil {
 			return m.Name + " can be started too", nil
 		}
 		if why := refusal(judge.MayOn(safety.Include, m)); planned && why != nil {
