@@ -166,7 +166,8 @@ func warnings(newest, used index.Base, failure error) (all []string) {
 		why = "cannot be read (" + oneLine(failure) + ")"
 	}
 	age := "older"
-	if used.Backup.Taken.After(newest.Backup.Taken) {
+	byTime := used.Backup.Taken.Compare(newest.Backup.Taken) // in whole seconds
+	if cmp.Or(byTime, cmp.Compare(used.Backup.Revision, newest.Backup.Revision)) > 0 {
 		age = "later"
 	}
 	return append(all, fmt.Sprintf("backup %s %s; using the %s backup %s, which leads to the same state",
