@@ -109,8 +109,9 @@ func checkPeerPorts(ctx context.Context, env *frame.Env, added, existing []provi
 			warning := fmt.Sprintf("the peer port was not tried from %s: %s", r.from.Name, remote.OneLine(r.err))
 			warnings = lists.AppendNew(warnings, warning)
 		} else if r.blocked != "" {
+			open := advice.Action("open that port between the hosts in every firewall")
 			return nil, runner.Refuse(
-				advice.Orf("%s, or %s", advice.Action("open that port between the hosts in every firewall"), otherAddress),
+				advice.Orf("%s, or %s", open.As(advice.OpenPeerNetwork, r.from.Name, r.to.Name), otherAddress),
 				"%s cannot reach port %d of %s at %s: %s", r.from.Name, r.to.PeerPort(), r.to.Name, r.to.Address, r.blocked)
 		}
 	}
