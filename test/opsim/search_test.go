@@ -31,7 +31,7 @@ var (
 
 // The seeds of a run without flags, and with -short.
 const (
-	defaultSeeds = 2500
+	defaultSeeds = 2800
 	shortSeeds   = 60
 	// defaultSetSeeds is for each scenario of a StatefulSet, whose runs take several times as long.
 	defaultSetSeeds = 25
