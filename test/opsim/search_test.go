@@ -29,11 +29,11 @@ var (
 	allowed = flag.Duration("time", 0, "run seeds for this long")
 )
 
-// The seeds of a run without flags, and with -short.
+// The seeds of each scenario in a run without flags, and with -short.
 const (
-	defaultSeeds = 2800
-	shortSeeds   = 60
-	// defaultSetSeeds is for each scenario of a StatefulSet, whose runs take several times as long.
+	defaultSeeds = 96
+	shortSeeds   = 2
+	// defaultSetSeeds is for a StatefulSet, whose runs take several times as long.
 	defaultSetSeeds = 25
 )
 
@@ -105,16 +105,16 @@ func (t *tally) enough() bool {
 	return t.failed > 0 && flag.Lookup("test.failfast").Value.String() == "true"
 }
 
-func seedRange() (from, count uint64) {
+func seedRange(scenarios uint64) (from, count uint64) {
 	switch {
 	case *oneSeed != 0:
 		return *oneSeed, 1
 	case *seeds != 0:
 		return *first, *seeds
 	case testing.Short():
-		return *first, shortSeeds
+		return *first, shortSeeds * scenarios
 	}
-	return *first, defaultSeeds
+	return *first, defaultSeeds * scenarios
 }
 
 // nthRun numbers the runs from 1: seed 1 of each scenario, then seed 2 of each, and so on. A new scenario
@@ -131,7 +131,7 @@ func TestSearch(t *testing.T) {
 		searchInBatches(t)
 		return
 	}
-	from, count := seedRange()
+	from, count := seedRange(uint64(len(scenarios)))
 	all := tally{failures: map[string][]uint64{}, exits: map[string]int{}}
 	var taken atomic.Uint64
 	var workers sync.WaitGroup
@@ -144,7 +144,7 @@ func TestSearch(t *testing.T) {
 						return
 					}
 					s, seed := nthRun(scenarios, n)
-					if *oneSeed+*seeds == 0 && strings.HasPrefix(s.Name, "statefulset") && seed > defaultSetSeeds {
+					if *oneSeed+*seeds == 0 && strings.Contains(s.Name, "statefulset") && seed > defaultSetSeeds {
 						continue
 					}
 					all.add(run(t, s, seed))
