@@ -52,6 +52,27 @@ func packName(log string, from, to int64) string {
 
 // pieces lists those of a log by their first segments, the longest first.
 func pieces(ctx context.Context, s archive.Store, log string) ([]piece, error) {
+	all, err := listPieces(ctx, s, log)
+	if err != nil || contiguous(all) {
+		return all, err
+	}
+	// A listing is not atomic: it can miss both a new pack and the segments that the pack has replaced.
+	return listPieces(ctx, s, log)
+}
+
+// contiguous reports whether the pieces have every segment up to their last.
+func contiguous(all []piece) bool {
+	next := int64(1)
+	for _, p := range way(all, next, noEnd) {
+		if p.from > next {
+			return false
+		}
+		next = p.to + 1
+	}
+	return true
+}
+
+func listPieces(ctx context.Context, s archive.Store, log string) ([]piece, error) {
 	objects, err := s.List(ctx, log+Suffix+"/")
 	if err != nil {
 		return nil, err
