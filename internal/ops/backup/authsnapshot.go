@@ -64,5 +64,7 @@ func readAuth(b *backend.Backend) (state *authstate.State, err error) {
 // authBase describes a full backup to the watcher of users and roles.
 func authBase(m *Manifest) *authwatch.Base {
 	precedes := func(mark *segment.AuthMark) bool { return manifest.Precedes(m, mark) }
-	return &authwatch.Base{ID: m.ID, Auth: m.Auth, Size: m.Size, Precedes: precedes}
+	return &authwatch.Base{
+		ID: m.ID, Taken: m.Taken, Revision: m.Revision, Auth: m.Auth, Size: m.Size, Precedes: precedes,
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"theseus/archive"
+	"theseus/internal/ops/backup/authwatch"
 	"theseus/internal/ops/backup/damage"
 	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/backup/manifest"
@@ -105,9 +106,22 @@ func (r *runner) checkManifests(ctx context.Context) (p *past, current string, e
 		return p, "", err
 	case err == nil && slices.Contains(p.cluster.IDs(), base.ID):
 		return p, base.ID, nil
+	case err == nil && successorOf(base, p.backups) != "":
+		return p, successorOf(base, p.backups), nil
 	}
 	r.replace(base.ID)
 	return nil, "", fmt.Errorf("the manifest of %s is missing or %w", base.ID, errDamaged)
+}
+
+// successorOf returns the backup that a prune may have kept in place of base, or "". That is one of the same
+// second, or one that the run has stored but not yet made its base.
+func successorOf(base *authwatch.Base, backups []Manifest) string {
+	for _, m := range slices.Backward(backups) {
+		if m.Log != "" && m.Revision >= base.Revision && !m.Taken.Before(base.Taken) {
+			return m.ID
+		}
+	}
+	return ""
 }
 
 // markManifests records the damaged manifests that an error names.

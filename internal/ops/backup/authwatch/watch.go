@@ -43,6 +43,8 @@ const askTimeout = 10 * time.Second
 // Base is a full backup.
 type Base struct {
 	ID       string
+	Taken    time.Time
+	Revision int64
 	Auth     *authstate.Version           // nil: not recorded
 	Size     int64                        // bytes
 	Precedes func(*segment.AuthMark) bool // whether a state is newer than the backup's
