@@ -399,12 +399,9 @@ func (x *docker) restore(ctx context.Context, c container.InspectResponse) error
 }
 
 func (x *docker) setPolicy(ctx context.Context, c container.InspectResponse, policy container.RestartPolicy) error {
-	err := executor.Until(ctx, func() (bool, error) {
+	err := retryUpdate(ctx, func() error {
 		_, err := x.engine.ContainerUpdate(ctx, c.ID, client.ContainerUpdateOptions{RestartPolicy: &policy})
-		if justExited(err) {
-			return false, nil
-		}
-		return err == nil, err
+		return err
 	})
 	if err != nil {
 		return fmt.Errorf("set the restart policy of %s to %s: %w: run the command again when the container is neither starting nor being removed", strings.TrimPrefix(c.Name, "/"), policy.Name, err)
@@ -412,8 +409,18 @@ func (x *docker) setPolicy(ctx context.Context, c container.InspectResponse, pol
 	return nil
 }
 
-// justExited reports whether the container has exited, and the engine has not noticed yet. Docker's API gives
-// this cause no status code of its own.
-func justExited(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "container not running")
+// updateRetryTime is how long an engine gets to notice that a container has exited.
+const updateRetryTime = 30 * time.Second
+
+// retryUpdate repeats the update of a container after an internal error. Docker returns one if the container has
+// just exited, with a text that depends on how far runc and containerd have come in removing it.
+func retryUpdate(ctx context.Context, update func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, updateRetryTime)
+	defer cancel()
+	var err error
+	_ = executor.Until(ctx, func() (bool, error) { // the engine's last error says more than the timeout
+		err = update()
+		return !errdefs.IsInternal(err), nil
+	})
+	return err
 }
