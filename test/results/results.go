@@ -36,7 +36,7 @@ type Test struct {
 	Package string
 	Name    string // empty for a package that failed outside its tests
 	Outcome Outcome
-	Reason  string // why it was skipped, or the first messages of a failed test
+	Reason  string // why it was skipped, or some messages of a failed test
 	Elapsed time.Duration
 }
 
@@ -53,11 +53,16 @@ func SkipReason(output string) string {
 	return strings.TrimSpace(messages[len(messages)-1][1])
 }
 
-// FailureReason returns the first line of the first few messages in the output of a failed test. The logs that
-// follow them can be so long that a reader of a CI log sees only its end.
+// FailureReason returns the first line of the first and the last few messages of a failed test. The logs among
+// them can be so long that a reader of a CI log sees only its end.
 func FailureReason(output string) string {
 	var reason string
-	for _, message := range logLine.FindAllString(output, 5) {
+	const first, last = 4, 8
+	messages := logLine.FindAllString(output, -1)
+	if len(messages) > first+last {
+		messages = slices.Concat(messages[:first], []string{"..."}, messages[len(messages)-last:])
+	}
+	for _, message := range messages {
 		reason += fmt.Sprintf("    %.300s\n", strings.TrimSpace(message))
 	}
 	return reason
