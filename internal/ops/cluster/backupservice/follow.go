@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/known"
 	"theseus/internal/ops/health"
@@ -113,7 +114,7 @@ func Remember(env *frame.Env, r *known.Record) {
 
 // Update gives the inventory's backup service, if it has one, the current members, certificates and login. It
 // returns advice if that fails. The cluster has been changed as planned, so that is no failure of the run.
-func Update(ctx context.Context, run *frame.Run) (after []string) {
+func Update(ctx context.Context, run *frame.Run) (after []advice.Next) {
 	if run.Inventory.BackupService == nil && run.Plan.Command != Backup.Name {
 		return nil
 	}
@@ -124,10 +125,10 @@ func Update(ctx context.Context, run *frame.Run) (after []string) {
 	}
 	if conflict, ok := errors.AsType[*Conflict](err); ok {
 		run.Note("warning: the backup service was not updated: %s", conflict.Why)
-		return []string{conflict.Next.String()}
+		return []advice.Next{conflict.Next}
 	}
 	run.Note("warning: the backup service was not updated, and may not be archiving: %s", remote.OneLine(err))
-	return []string{fmt.Sprintf("repair the backup service with %s; if its host is lost, add --host ADDRESS",
+	return []advice.Next{advice.Stepsf("repair the backup service with %s; if its host is lost, add --host ADDRESS",
 		run.Command("backup"))}
 }
 

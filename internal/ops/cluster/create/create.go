@@ -271,13 +271,15 @@ func (j *createJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	if err != nil {
 		return p, err
 	}
-	backup := "theseus cluster backup --host ADDRESS --archive BUCKET installs a service that does"
+	backup := advice.Stepsf("%s installs a service that does",
+		advice.Command("cluster", "backup", "--host", "ADDRESS", "--archive", "BUCKET"))
 	if j.local > 0 {
-		backup = "theseus backup run does"
+		backup = advice.Stepsf("%s does", advice.Command("backup", "run"))
 	}
-	p.After = []string{
-		"export THESEUS_INVENTORY=" + shellquote.Word(file), "theseus ctl put greeting hello",
-		"nothing backs this cluster up yet; " + backup,
+	p.After = []advice.Next{
+		advice.Action("export THESEUS_INVENTORY=" + shellquote.Word(file)),
+		advice.Command("ctl", "put", "greeting", "hello"),
+		advice.Stepsf("nothing backs this cluster up yet; %s", backup),
 	}
 	return p, p.SetData(s)
 }

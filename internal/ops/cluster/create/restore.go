@@ -80,7 +80,10 @@ func (j *rehostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 		return p, checkNotRestored(ctx, env)
 	}
 	if env.Inventory.BackupService == nil {
-		p.After = []string{"after the restore, see that something backs the cluster up; 'theseus cluster backup' installs a service"}
+		p.After = []advice.Next{
+			advice.Actionf("after the restore, see that something backs the cluster up; %s installs a service",
+				env.Command("backup", "--host", "ADDRESS")),
+		}
 	}
 	source, err := j.second.Source(ctx, env)
 	if err != nil {

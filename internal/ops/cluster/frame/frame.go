@@ -64,7 +64,7 @@ type Hooks struct {
 	Starting func(*Run)
 	// Finally, if set, is called once a run has reached its result, and returns lines of advice. It is called
 	// again if the process is killed before the run has ended.
-	Finally func(context.Context, *Run) (after []string)
+	Finally func(context.Context, *Run) (after []advice.Next)
 }
 
 // Job is one invocation of a command.

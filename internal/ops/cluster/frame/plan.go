@@ -8,6 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
@@ -27,7 +28,7 @@ type Plan struct {
 	Summary  []string        `json:"summary,omitempty"`
 	Warnings []string        `json:"warnings,omitempty"`
 	Steps    []Step          `json:"steps"`
-	After    []string        `json:"after,omitempty"` // what the operator should do after success
+	After    []advice.Next   `json:"after,omitempty"` // what the operator should do after success
 	Data     json.RawMessage `json:"data,omitempty"`  // the command's own facts
 	// Result is verified before the run counts as done. The plans of releases up to 0.4.0 have none.
 	Result  safety.Result `json:"result,omitzero"`

@@ -333,13 +333,13 @@ func (c *call) walk(job Job, run *Run) error {
 		c.addFixes(ctx, stop, nil, p)
 		return c.stop(stop)
 	}
-	c.event(event{Event: "end", Text: endDone, After: p.After})
+	c.event(event{Event: "end", Text: endDone, After: lists.Map(p.After, advice.Next.String)})
 	if result, _ := run.Result(); result.String() != "" && len(run.amended) == 0 {
 		c.print("\nverified: " + display.Plain(result.String()))
 	}
 	c.print("\ndone in " + display.Short(time.Since(began)) + "\n")
-	for _, line := range p.After {
-		c.print("next: " + display.Plain(line) + "\n")
+	for _, next := range p.After {
+		c.print("next: " + display.Plain(next.String()) + "\n")
 	}
 	return nil
 }

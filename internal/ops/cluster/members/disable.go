@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -23,10 +24,10 @@ func planDisable(env *frame.Env, p *frame.Plan, name string) {
 	if entry.Host.Unit != "" && slices.ContainsFunc(p.Steps, ofKind(kindStop)) {
 		p.Add(frame.Step{Kind: kindDisable, Member: name, Why: "keep its unit from starting when the host boots"})
 	}
-	p.After = []string{
-		"unless " + name + " is to join again, take it off its host and the inventory: " +
-			env.Command("retire", name).String(),
-		"delete " + name + " from the endpoints of clients",
+	p.After = []advice.Next{
+		advice.Whenf("unless %s is to join again, take it off its host and the inventory: %s",
+			name, env.Command("retire", name)),
+		advice.Actionf("delete %s from the endpoints of clients", name),
 	}
 }
 

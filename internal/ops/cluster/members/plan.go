@@ -183,7 +183,9 @@ func planReplace(r roster, d definition) (p frame.Plan, err error) {
 	}
 	r.join(&p, d, old, orphan, overlap)
 	if !here {
-		p.After = append(p.After, fmt.Sprintf("if %s still exists at %s, stop and disable it; its data was left there, and it cannot rejoin", d.Name, urlList(old.Peers)))
+		p.After = append(p.After, advice.Actionf(
+			"if %s still exists at %s, stop and disable it; its data was left there, and it cannot rejoin",
+			d.Name, urlList(old.Peers)))
 	}
 	return p, r.planned(&p, d, old, orphan)
 }
@@ -229,9 +231,12 @@ func planRemove(r roster, d definition) (p frame.Plan, err error) {
 			p.Warnings = append(p.Warnings, "disable "+d.Name+" at once: if it runs etcd and is started again without its data, as after a reboot, it can start an empty cluster")
 		}
 	}
-	p.After = []string{"disable or delete the unit, container or manifest of " + d.Name + ", so that it does not start again"}
+	p.After = []advice.Next{
+		advice.Actionf("disable or delete the unit, container or manifest of %s, so that it does not start again", d.Name),
+	}
 	if d.Endpoint != "" {
-		p.After = append(p.After, "delete "+d.Name+" from the inventory and from the endpoints of clients")
+		p.After = append(p.After,
+			advice.Actionf("delete %s from the inventory and from the endpoints of clients", d.Name))
 	}
 	return p, r.planned(&p, d, old, member{})
 }

@@ -114,7 +114,9 @@ func (j *restartJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	if slices.Contains(j.changes, setting.Change{Flag: "unsafe-no-fsync", Value: "true"}) {
 		p.Warnings = append(p.Warnings, "with --unsafe-no-fsync, a power failure loses acknowledged writes")
 	}
-	p.After = []string{"if Ansible, kubeadm, Compose or the like writes the definitions, make the change there too"}
+	p.After = []advice.Next{
+		advice.Action("if Ansible, kubeadm, Compose or the like writes the definitions, make the change there too"),
+	}
 	return p, nil
 }
 

@@ -98,7 +98,9 @@ func (r roster) planStandby(d definition, old member) (p frame.Plan, err error) 
 	}
 	r.join(&p, d, old, orphan, false)
 	if old.ID != 0 && !d.Defines(old) {
-		p.After = []string{fmt.Sprintf("if %s still exists at %s, stop and disable it", d.Name, urlList(old.Peers))}
+		p.After = []advice.Next{
+			advice.Actionf("if %s still exists at %s, stop and disable it", d.Name, urlList(old.Peers)),
+		}
 	}
 	return p, r.planned(&p, d, old, orphan)
 }

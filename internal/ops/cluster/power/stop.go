@@ -124,7 +124,7 @@ func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool)
 	}
 	p.Summary = []string{fmt.Sprintf("Stop the members of cluster %s. Their data stays.", env.Inventory.Cluster)}
 	p.AcceptOutage("the cluster is unavailable until it is started again")
-	p.After = []string{env.Command("start").String() + " starts it again"}
+	p.After = []advice.Next{advice.Stepsf("%s starts it again", env.Command("start"))}
 	p.Add(append(steps, last...)...)
 	return p, nil
 }

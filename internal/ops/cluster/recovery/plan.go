@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
@@ -39,17 +40,18 @@ func (sc scope) finish(p *frame.Plan, env *frame.Env, command string, sites []si
 		}
 		p.LeaveOut(s.Name, "the new cluster does not include "+s.Name)
 		if sc.Kubernetes.Stops && len(pods) > 0 {
-			p.After = append(p.After, "the API server, controller manager and scheduler on "+s.Name+" were not "+
-				"stopped: reboot that node before it returns to the network")
+			p.After = append(p.After, advice.Actionf("the API server, controller manager and scheduler on %s were not "+
+				"stopped: reboot that node before it returns to the network", s.Name))
 		}
 		add := []string{"add", s.Name}
 		if entry, _ := env.Inventory.Member(s.Name); provision.Created(env.Inventory.Cluster, entry) {
 			add = append(add, "--host", "ADDRESS")
 		}
-		p.After = append(p.After, "give "+s.Name+" a host, and add it with `"+env.Command(add...).String()+"`")
+		p.After = append(p.After, advice.Stepsf("give %s a host, and add it with `%s`", s.Name, env.Command(add...)))
 	}
 	if len(aside) > 0 {
-		p.After = append(p.After, "once you no longer need the old data, remove "+strings.Join(aside, ", "))
+		p.After = append(p.After,
+			advice.Action("once you no longer need the old data, remove "+strings.Join(aside, ", ")))
 	}
 	sc.explainStandbys(p, env)
 }

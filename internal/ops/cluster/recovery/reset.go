@@ -131,9 +131,12 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	}
 	p.Add(frame.Step{Kind: stepStop, Recheck: true, Why: "stop all members"})
 	p.Add(frame.Step{Kind: stepRebuild, Why: "compare the final logs, set the password in the newest data, and upload it"})
-	p.After = []string{"give the new password to the inventory, 'theseus backup run' and root's other clients"}
+	p.After = []advice.Next{
+		advice.Actionf("give the new password to the inventory, '%s' and root's other clients",
+			advice.Command("backup", "run")),
+	}
 	if env.Inventory.BackupService != nil && env.Inventory.Auth.User != "" {
-		p.After = append(p.After, "then pass it on to the backup service with "+env.Command("backup").String())
+		p.After = append(p.After, advice.Stepsf("then pass it on to the backup service with %s", env.Command("backup")))
 	}
 	d.finish(&p, env, resetName, sites)
 	return p, p.SetData(d)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/member"
@@ -42,6 +43,7 @@ func (sc scope) explainStandbys(p *frame.Plan, env *frame.Env) {
 		"only standbys are left, so they become the voters: "+names,
 		"if the main site is only cut off, it still takes writes, and there will be two clusters")
 	p.After = slices.Insert(p.After, 0,
-		"delete 'standby: true' from the entries of "+names+" in "+env.File+", and point the clients at them",
-		"keep the members of the main site stopped: together they would serve the old cluster")
+		advice.Actionf("delete 'standby: true' from the entries of %s in %s, and point the clients at them",
+			names, env.File),
+		advice.Action("keep the members of the main site stopped: together they would serve the old cluster"))
 }

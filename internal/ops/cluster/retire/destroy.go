@@ -119,7 +119,9 @@ func (j *destroyJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	if err := former.addTo(&p, j.fate()); err != nil {
 		return p, err
 	}
-	p.After = []string{"keep " + env.File + ", the CAs and the archive for as long as you may want to restore the cluster"}
+	p.After = []advice.Next{
+		advice.Actionf("keep %s, the CAs and the archive for as long as you may want to restore the cluster", env.File),
+	}
 	return p, p.SetData(all)
 }
 

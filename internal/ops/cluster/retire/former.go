@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/backupservice"
@@ -252,7 +253,7 @@ func (j *retireJob) planFormer(ctx context.Context, env *frame.Env) (p frame.Pla
 		for _, m := range f.Members {
 			login := inventory.LoginOf(m.Entry)
 			if known.SameHost(login, listed.Login()) {
-				p.After = []string{moveService(env)}
+				p.After = []advice.Next{moveService(env)}
 			} else if old := backupservice.Read(ctx, env.Inventory, login); current.Replaces(old) {
 				f.Services = append(f.Services, backupservice.Removable(ctx, env, &p, old)...)
 			}
@@ -282,8 +283,9 @@ func entryAt(inv *inventory.Inventory, name, address string) inventory.Member {
 	return inventory.Member{Name: name, Endpoint: m.ClientURL(), Host: entry.Host, Forward: entry.Forward}
 }
 
-func moveService(env *frame.Env) string {
-	return fmt.Sprintf("the backup service is on that host; move it with %s", env.Command("backup", "--host", "ADDRESS"))
+func moveService(env *frame.Env) advice.Next {
+	return advice.Stepsf("the backup service is on that host; move it with %s",
+		env.Command("backup", "--host", "ADDRESS"))
 }
 
 // findAllFormer returns everything on former hosts for destroy, and warns of the hosts that it cannot clean.

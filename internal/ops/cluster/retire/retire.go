@@ -95,7 +95,7 @@ func (j *retireJob) planListed(ctx context.Context, env *frame.Env, entry invent
 		m.addUninstall(&p, provision.KeepData)
 	}
 	if s := env.Inventory.BackupService; s != nil && s.SSH != "" && s.SSH == entry.Host.SSH {
-		p.After = []string{moveService(env)}
+		p.After = []advice.Next{moveService(env)}
 	}
 	p.Add(frame.Step{Kind: kindUnlist, Why: "delete its entry from " + env.File})
 	return p, p.SetData(m)

@@ -3,7 +3,6 @@ package rotate
 import (
 	"context"
 	"crypto/x509"
-	"fmt"
 	"slices"
 
 	"theseus/internal/advice"
@@ -23,16 +22,16 @@ func (b *builder) keepBackupService(ctx context.Context) error {
 		next = b.r.ca.Cert
 	}
 	stranded := backupservice.Stranded(ctx, b.env, next)
-	var line string
+	var line advice.Next
 	switch {
 	case stranded != nil && b.finishes() && !b.data.Expired && !b.lockedOut:
 		return runner.No("this would lock the backup service out: "+stranded.Why, advice.Steps(stranded.Next, advice.Retry))
 	case b.env.Inventory.BackupService != nil: // the plan warns of a conflict
 		return nil
 	case stranded != nil:
-		line = fmt.Sprintf("%s: %s", stranded.Why, stranded.Next)
+		line = advice.Stepsf("%s: %s", stranded.Why, stranded.Next)
 	default:
-		line = fmt.Sprintf("if another host has a backup service, give it the new CA with %s",
+		line = advice.Whenf("if another host has a backup service, give it the new CA with %s",
 			b.env.Command("backup", "--host", "ADDRESS"))
 	}
 	at := 0

@@ -151,10 +151,11 @@ func (j *issueJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	if g.NewUser || j.newPassword {
 		password = "the password in " + store.PasswordFile(j.name)
 	}
-	p.After = []string{
-		"connect with " + shellquote.Join("--endpoints", strings.Join(env.Inventory.Connection().Endpoints, ","),
-			"--cacert", cmp.Or(env.Inventory.TLS.CACert, own.CACert), "--cert", own.Cert, "--key", own.Key),
-		fmt.Sprintf("a JSON client, such as Patroni, instead presents %s with its .key, and logs in as %s with %s",
+	connection := shellquote.Join("--endpoints", strings.Join(env.Inventory.Connection().Endpoints, ","),
+		"--cacert", cmp.Or(env.Inventory.TLS.CACert, own.CACert), "--cert", own.Cert, "--key", own.Key)
+	p.After = []advice.Next{
+		advice.Action("connect with " + connection),
+		advice.Actionf("a JSON client, such as Patroni, instead presents %s with its .key, and logs in as %s with %s",
 			anonymous.Cert, j.name, password),
 	}
 	return p, p.SetData(g)

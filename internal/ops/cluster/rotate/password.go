@@ -41,7 +41,7 @@ func (j *issueJob) changePassword(ctx context.Context, env *frame.Env) error {
 }
 
 // passwordAdvice follows a rotation with new keys.
-func passwordAdvice(env *frame.Env) string {
-	return fmt.Sprintf("passwords are unchanged; if an application's has leaked with its key, run %s",
+func passwordAdvice(env *frame.Env) advice.Next {
+	return advice.Whenf("passwords are unchanged; if an application's has leaked with its key, run %s",
 		env.Command("tls", "issue", "NAME", "--new-password"))
 }

@@ -115,7 +115,7 @@ func (j *renewJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 		return p, err
 	}
 	if own := r.due(all[0]); len(own) > 0 {
-		p.After = append(p.After, "if applications use copies of "+paths(own)+", give them the new ones")
+		p.After = append(p.After, advice.Actionf("if applications use copies of %s, give them the new ones", paths(own)))
 	}
 	j.promise(ctx, &p, judge.Cluster, all)
 	return p, p.SetData(r)
@@ -278,11 +278,12 @@ func (j *renewJob) planChecks(ctx context.Context, p *frame.Plan, r *renewal, al
 		r.Tried = nil
 		p.Warnings = append(p.Warnings, "too few members run for a quorum, so no connection is verified")
 		restart = slices.Concat(restart, restarts, []string{"--without-quorum"})
-		p.After = append(p.After, "start the members with "+j.env.Command(restart...).String())
+		p.After = append(p.After, advice.Stepsf("start the members with %s", j.env.Command(restart...)))
 		return nil
 	}
 	if len(stopped) > 0 {
-		p.After = append(p.After, "start the members that are not running with "+j.env.Command(restart...).String())
+		p.After = append(p.After,
+			advice.Stepsf("start the members that are not running with %s", j.env.Command(restart...)))
 	}
 	if r.WithoutQuorum = time.Now().After(r.TriedUntil); r.WithoutQuorum {
 		r.Tried = nil

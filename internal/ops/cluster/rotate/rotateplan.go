@@ -109,8 +109,8 @@ func (j *rotateJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 		b.addPhases(false, nil, nil)
 		p.Warnings = append(p.Warnings, "the old CA or its certificates have expired, "+
 			"so this run only replaces the files, and verifies no connection")
-		p.After = slices.Insert(p.After, 0, "once nothing is expired, Theseus members recover by themselves; "+
-			"restart etcd members with "+env.Command("restart", "--without-quorum").String())
+		p.After = slices.Insert(p.After, 0, advice.Whenf("once nothing is expired, Theseus members recover by themselves; "+
+			"restart etcd members with %s", env.Command("restart", "--without-quorum")))
 	} else if err := b.addWithRestarts(ctx); err != nil {
 		return p, err
 	}
@@ -343,25 +343,25 @@ func (b *builder) describe() {
 	switch {
 	case !b.finishes():
 		b.p.Summary = append(b.p.Summary, "This run only adds the new CA. No client is affected.")
-		b.p.After = []string{
-			"make every application trust both CAs, which are in " + store.CAFile(pki.Client),
-			"give every application a new certificate, from " + b.env.Command("tls", "issue", "NAME").String() +
-				"; to reissue one for its old key, run " + b.command("--client-cert", "FILE").String(),
-			"then finish with " + b.command("--clients-ready").String(),
+		b.p.After = []advice.Next{
+			advice.Action("make every application trust both CAs, which are in " + store.CAFile(pki.Client)),
+			advice.Orf("give every application a new certificate, from %s; to reissue one for its old key, run %s",
+				b.env.Command("tls", "issue", "NAME"), b.command("--client-cert", "FILE")),
+			advice.Stepsf("then finish with %s", b.command("--clients-ready")),
 		}
 		return
 	case b.side == pki.Client:
 		b.p.Warnings = append(b.p.Warnings,
 			"a client that lacks the new CA, or a certificate from it, can no longer connect")
 	}
-	b.p.After = []string{"back up the new CA's key, " + store.CAKeyFile(b.side) +
-		"; a tool that signs with the old key, such as kubeadm, needs it too"}
+	b.p.After = []advice.Next{advice.Action("back up the new CA's key, " + store.CAKeyFile(b.side) +
+		"; a tool that signs with the old key, such as kubeadm, needs it too")}
 	if b.newKeys && b.side == pki.Client {
 		b.p.After = append(b.p.After, passwordAdvice(b.env))
 	}
 	if b.newKeys {
 		b.p.After = append(b.p.After,
-			"end the connections that were opened with the old keys: "+b.env.Command("restart").String())
+			advice.Stepsf("end the connections that were opened with the old keys: %s", b.env.Command("restart")))
 	}
 }
 
@@ -402,7 +402,8 @@ func (b *builder) addWithRestarts(ctx context.Context) error {
 	}
 	own := b.all[0]
 	if !b.finishes() && len(loading)+len(b.r.untrusting(own))+len(b.r.unswitched(own)) == 0 && !b.lockedOut {
-		b.p.Summary = append([]string{b.p.Summary[0], "The members trust the new CA. What remains:"}, b.p.After...)
+		b.p.Summary = append([]string{b.p.Summary[0], "The members trust the new CA. What remains:"},
+			lists.Map(b.p.After, advice.Next.String)...)
 		return nil
 	}
 	var err error

@@ -125,9 +125,9 @@ func describe(p *frame.Plan, env *frame.Env, all []conversion) {
 		p.Summary = append(p.Summary, fmt.Sprintf("  %s: peers at %s, clients also at %s, certificates for %s",
 			c.Name, c.Secure, c.Endpoint, strings.Join(c.Hosts, ", ")))
 	}
-	p.After = []string{
-		"move the clients to the endpoints in " + env.File + ", with the files that it names under tls",
-		"then close the plain client port: " + env.Command("tls", "close-plain").String(),
+	p.After = []advice.Next{
+		advice.Actionf("move the clients to the endpoints in %s, with the files that it names under tls", env.File),
+		advice.Stepsf("then close the plain client port: %s", env.Command("tls", "close-plain")),
 	}
 }
 
