@@ -16,6 +16,7 @@ import (
 	"theseus/upgrade/host"
 	"theseus/upgrade/internal/cli"
 	"theseus/upgrade/internal/gather"
+	"theseus/upgrade/internal/prebackup"
 	"theseus/upgrade/internal/rehearsal"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
@@ -73,7 +74,7 @@ func Gather(ctx context.Context, inv *Inventory, hosts map[string]host.Executor)
 // TakeBackup takes a backup from a member that is up to date, and verifies it. It tries another
 // member if one cannot send its snapshot.
 func TakeBackup(ctx context.Context, inv *Inventory, progress func(backup.Progress)) (backup.Manifest, error) {
-	return rollout.TakeBackup(ctx, inv, progress)
+	return prebackup.Take(ctx, inv, progress)
 }
 
 // Types of a run.

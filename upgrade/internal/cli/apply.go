@@ -18,6 +18,7 @@ import (
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
 	"theseus/internal/textfile"
+	"theseus/upgrade/internal/prebackup"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
 )
@@ -133,7 +134,7 @@ func (v *verb) runOptions(c consent) (rollout.RunOptions, error) {
 		return rollout.RunOptions{}, err
 	}
 	o := rollout.RunOptions{Inventory: v.inv, Hosts: hosts, Dir: v.inv.State, File: v.file, Out: v.Stdout,
-		Yes: c.yes, TakeOver: c.takeOver, Backup: rollout.BackupOf(v.inv, nil)}
+		Yes: c.yes, TakeOver: c.takeOver, Backup: prebackup.Of(v.inv, nil)}
 	o.Verbose = v.verbose
 	o.Brief = v.brief && !v.verbose
 	o.Format, o.Ask = v.Terminal()
@@ -212,7 +213,7 @@ func (v *verb) checkMember(name string) error {
 
 func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) error {
 	o.PauseClients, o.Compared = a.pauseClients, health.Compared{}
-	o.Backup = rollout.BackupOf(v.inv, o.Compared)
+	o.Backup = prebackup.Of(v.inv, o.Compared)
 	o.Flags = a.planFlags()
 	o.Member = a.member
 	if err := v.checkMember(a.member); err != nil {

@@ -18,7 +18,7 @@ import (
 	v2client "theseus/internal/v2/client"
 	v2migrate "theseus/internal/v2/migrate"
 	v2tree "theseus/internal/v2/tree"
-	"theseus/upgrade/internal/rollout"
+	"theseus/upgrade/internal/prebackup"
 )
 
 func migrateCommand() *cobra.Command {
@@ -75,7 +75,7 @@ func (v *verb) migrate(from, to string, steps map[v2migrate.Step]*bool, o v2migr
 	ctx, stop := untilStopped()
 	defer stop()
 	m := v2migrate.Migration{From: path.Clean("/" + from)}
-	m.To, o.Backup = cmp.Or(to, m.From), rollout.BackupOf(v.inv, nil)
+	m.To, o.Backup = cmp.Or(to, m.From), prebackup.Of(v.inv, nil)
 	var err error
 	if m.V2, err = migrationSource(ctx, v.inv, o.Step == v2migrate.Remove); err != nil {
 		return err

@@ -24,6 +24,7 @@ import (
 	"theseus/internal/vfs"
 	"theseus/offline"
 	"theseus/upgrade/internal/gather"
+	"theseus/upgrade/internal/prebackup"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
 	"theseus/upgrade/review"
@@ -246,7 +247,7 @@ func (r *rehearsal) unlike(format string, args ...any) {
 func (r *rehearsal) backup(ctx context.Context) (backup.Manifest, error) {
 	archive := r.o.Inventory.ArchiveURL()
 	if r.o.Backup == "" || archive == "" { // TakeBackup says how to add an archive
-		return rollout.TakeBackup(ctx, r.o.Inventory, nil)
+		return prebackup.Take(ctx, r.o.Inventory, nil)
 	}
 	return backup.Verify(ctx, archive, r.o.Backup)
 }

@@ -1,4 +1,5 @@
-package rollout
+// Package prebackup takes and verifies the backup that precedes an upgrade, a rehearsal or a move of v2 keys.
+package prebackup
 
 import (
 	"cmp"
@@ -44,10 +45,10 @@ const levelEntries = 100
 // backupTries is how many members are asked before a backup is given up.
 const backupTries = 3
 
-// TakeBackup takes a backup of the inventory's cluster from a member that is up to date
+// Take takes a backup of the inventory's cluster from a member that is up to date
 // and proves it. Another member is tried when one cannot send its image, or when the
 // cluster was compacted meanwhile; what is found to differ is never tried again.
-func TakeBackup(ctx context.Context, inv *inventory.Inventory, progress func(backup.Progress)) (backup.Manifest, error) {
+func Take(ctx context.Context, inv *inventory.Inventory, progress func(backup.Progress)) (backup.Manifest, error) {
 	return takeBackup(ctx, inv, nil, progress)
 }
 
@@ -75,7 +76,7 @@ func takeBackup(
 	}
 	sources := backupSources(f)
 	if len(sources) == 0 {
-		return backup.Manifest{}, errors.New("no healthy member to take a backup from: run theseus upgrade check")
+		return backup.Manifest{}, errors.New("no healthy member to take a backup from")
 	}
 	var m backup.Manifest
 	for i := range backupTries {
@@ -113,18 +114,18 @@ func takeFrom(
 	return backup.Take(ctx, o)
 }
 
-// BackupTaker is an [inventory.World] that takes a run's backup.
-type BackupTaker interface {
+// Taker is an [inventory.World] that takes a run's backup.
+type Taker interface {
 	TakeBackup(ctx context.Context) (id string, err error)
 }
 
-// BackupOf takes and proves a backup of the inventory's cluster, showing how far it is.
+// Of takes and proves a backup of the inventory's cluster, showing how far it is.
 // It is nil when the inventory names no archive. compared may be nil.
-func BackupOf(inv *inventory.Inventory, compared health.Compared) func(ctx context.Context) (string, error) {
+func Of(inv *inventory.Inventory, compared health.Compared) func(ctx context.Context) (string, error) {
 	if inv.Backup.Archive == "" {
 		return nil
 	}
-	if w, ok := inventory.WorldFor(inv).(BackupTaker); ok {
+	if w, ok := inventory.WorldFor(inv).(Taker); ok {
 		return w.TakeBackup
 	}
 	return func(ctx context.Context) (string, error) {
