@@ -48,6 +48,14 @@ func Command(args ...string) Next {
 	return Next{kind: KindCommand, text: text, args: listOf(args)}
 }
 
+// Stored restores a [Command] from its text in a journal. One with quoted arguments becomes an [Action].
+func Stored(text string) Next {
+	if command := Command(strings.Fields(strings.TrimPrefix(text, "theseus "))...); command.text == text {
+		return command
+	}
+	return Action(text)
+}
+
 // Inventory stands for the path of an inventory where that is not known.
 const Inventory = "INVENTORY"
 

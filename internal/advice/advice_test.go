@@ -45,3 +45,11 @@ func TestIsAStringInJSON(t *testing.T) {
 		t.Errorf("got %s, %v", got, err)
 	}
 }
+
+func TestStoredKeepsTheText(t *testing.T) {
+	for command, want := range map[Next]Kind{Command("top", "-f", "a"): KindCommand, Command("top", "-f", "a b"): KindAction} {
+		if got := Stored(command.String()); got.Kind() != want || got.String() != command.String() {
+			t.Errorf("%s became %s, of kind %d", command, got, got.Kind())
+		}
+	}
+}

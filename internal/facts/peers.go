@@ -1,10 +1,16 @@
 package facts
 
+import (
+	"theseus/internal/advice"
+)
+
 // PeerProblem is a reason to doubt that two members accept each other on new connections.
 type PeerProblem struct {
 	Kind PeerProblemKind `json:"kind"`
 	Why  string          `json:"why"`
 	Next string          `json:"next,omitempty"`
+	// Advice is Next as a value. It is not stored.
+	Advice advice.Next `json:"-"`
 }
 
 // PeerProblemKind says how much is known about a PeerProblem.

@@ -3,6 +3,7 @@ package plan
 import (
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/version"
 )
@@ -29,6 +30,9 @@ type Facts struct {
 
 	PeerProblems []PeerProblem `json:"peerProblems,omitempty"` // of new connections, now or on the way to the target
 	Unsafe       []Unsafe      `json:"unsafe,omitempty"`
+
+	// Remedies say, by member, what its host shows to be wrong and what to do. They are not stored.
+	Remedies map[string]advice.Next `json:"-"`
 }
 
 // Unsafe is a reason why a healthy member might not come back with its data after a restart.
@@ -38,6 +42,8 @@ type Unsafe struct {
 	Next   string `json:"next"`
 	// Program, if set, is the only binary, image or package to which the reason applies.
 	Program string `json:"program,omitempty"`
+	// Advice is Next as a value. It is not stored.
+	Advice advice.Next `json:"-"`
 }
 
 // Learner is the name of a member that a rehearsal has in the cluster for a while.

@@ -19,7 +19,7 @@ import (
 // remarks among its own.
 func Make(f Facts) (Plan, []Remark) {
 	p := Plan{Format: 1, Cluster: f.Cluster, From: f.from(), To: f.Target.String(), Steps: []Step{}}
-	r := &remarks{}
+	r := &remarks{fixes: newFixer(f)}
 	c := see(f)
 	r.knowable(f, c)
 	route := r.route(f, c)

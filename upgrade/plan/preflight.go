@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/safety"
@@ -18,6 +19,8 @@ type Remark struct {
 	Member   string          `json:"member,omitempty"` // empty: the whole cluster
 	Why      string          `json:"why"`
 	Mend     string          `json:"mend"`
+	// Advice is Mend as a value. It is not stored.
+	Advice advice.Next `json:"-"`
 }
 
 // Blocked says whether any remark stands in the way of the upgrade.
@@ -37,17 +40,29 @@ func hazards(entries []finding.Hazard) []Hazard {
 }
 
 // remarks gathers what is found.
-type remarks struct{ all []Remark }
+type remarks struct {
+	all   []Remark
+	fixes fixer
+}
 
-// add notes a remark with the table's severity; mend "" takes the table's.
+// add notes a remark with the table's severity; mend "" takes the usual fix.
 func (r *remarks) add(code finding.Code, member, why, mend string) {
 	r.addAs(code, "", member, why, mend)
 }
 
 // addAs is add with another severity than the table's.
 func (r *remarks) addAs(code finding.Code, sev review.Severity, member, why, mend string) {
+	r.advise(code, sev, member, why, advice.Action(mend))
+}
+
+// advise is addAs for a fix that has a command or a task.
+func (r *remarks) advise(code finding.Code, sev review.Severity, member, why string, fix advice.Next) {
 	h := code.Hazard()
-	r.note(Remark{Code: h.Code, Severity: cmp.Or(sev, h.Severity), Member: member, Why: cmp.Or(why, h.Title), Mend: cmp.Or(mend, h.Mend)})
+	fix = cmp.Or(fix, r.fixes.usual(code, member), advice.Action(h.Mend))
+	r.note(Remark{
+		Code: h.Code, Severity: cmp.Or(sev, h.Severity), Member: member, Why: cmp.Or(why, h.Title),
+		Mend: fix.String(), Advice: fix,
+	})
 }
 
 // report notes the findings of package safety.
@@ -81,7 +96,7 @@ func (r *remarks) sorted(f Facts) []Remark {
 // Check asks all the questions of the preflight, of the facts and of the way to the
 // target. Without a target it looks at the cluster only.
 func Check(f Facts) []Remark {
-	r := &remarks{}
+	r := &remarks{fixes: newFixer(f)}
 	c := see(f)
 	var route []leg
 	if f.Target == (Target{}) {

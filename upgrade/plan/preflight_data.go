@@ -21,7 +21,9 @@ func (r *remarks) hashes(f Facts) {
 		byHash, _ := found.Differs(m.Name)
 		unknown, isUnknown := lists.Find(found.Unknown, func(u samedata.Finding) bool { return u.Name == m.Name })
 		if why := cmp.Or(byHash.Why, m.Differs); why != "" {
-			r.add(finding.HashDiffers, m.Name, "its data differs: "+why, "")
+			byHash.Outvoted = byHash.Outvoted || (byHash.Why == "" && aloneDiffers(members))
+			r.advise(finding.HashDiffers, "", m.Name, "its data differs: "+why,
+				byHash.Advice(clusterCommand("replace", m.Name)))
 		} else if isUnknown {
 			if m.HashErr != "" {
 				unknown.Why = m.Name + ": " + m.HashErr
@@ -39,4 +41,9 @@ func (r *remarks) hashes(f Facts) {
 	}
 	text := "the data of " + strings.Join(names, ", ") + " could not be compared at a common revision; "
 	r.addAs(finding.HashUnknown, severity, "", text+strings.Join(causes, "; "), "")
+}
+
+// aloneDiffers reports whether the comparison of statuses has singled out one member among three or more.
+func aloneDiffers(members []Member) bool {
+	return len(members) > 2 && len(lists.Filter(members, func(m Member) bool { return m.Differs != "" })) == 1
 }

@@ -61,7 +61,8 @@ func (r *remarks) member(f Facts, c cluster, m Member) {
 		r.add(finding.Lags, m.Name, fmt.Sprintf("is %d entries behind", lag), "")
 	}
 	for _, a := range m.Alarms {
-		r.add(finding.Alarm, safety.NameOf(f.Members, a.Member), fmt.Sprintf("the %s alarm is active", a.Name), "")
+		r.advise(finding.Alarm, "", safety.NameOf(f.Members, a.Member), fmt.Sprintf("the %s alarm is active", a.Name),
+			safety.ClearAlarm(r.fixes.judge, a))
 	}
 	if off := m.ClockOffset.Abs(); off >= clockLimit {
 		r.add(finding.Clock, m.Name, fmt.Sprintf("its clock differs from this machine's by %s", m.ClockOffset), "")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/safety"
@@ -27,12 +28,14 @@ func (r *remarks) knowable(f Facts, c cluster) {
 		case p.Learner && (p.Name == Learner || f.Learner != "" && slices.Contains(p.Peers, f.Learner)):
 			r.add(finding.LearnerLeft, "", fmt.Sprintf("learner %x at %s belongs to a rehearsal that is still running or was killed", p.ID, strings.Join(p.Peers, ",")), "")
 		case p.Name == "" && p.Learner:
-			r.addAs(finding.Unstarted, review.Warn, "", fmt.Sprintf("learner %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")),
-				fmt.Sprintf("start it, or run theseus cluster remove %x: until then the cluster version cannot change", p.ID))
+			r.advise(finding.Unstarted, review.Warn, "", fmt.Sprintf("learner %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")),
+				startOrRemove(p, "until then the cluster version cannot change"))
 		case p.Name == "":
-			r.add(finding.Unstarted, "", fmt.Sprintf("member %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")), "")
+			r.advise(finding.Unstarted, "", "", fmt.Sprintf("member %x at %s was added but never started", p.ID, strings.Join(p.Peers, ",")),
+				startOrRemove(p, "an unstarted voter raises the quorum size but cannot vote"))
 		case !judge.HasEntry(p):
-			r.add(finding.NotListed, "", fmt.Sprintf("member %s (%x) is in the cluster but not in the inventory", p.Name, p.ID), "")
+			r.advise(finding.NotListed, "", "", fmt.Sprintf("member %s (%x) is in the cluster but not in the inventory", p.Name, p.ID),
+				listOrRemove(p))
 		}
 	}
 }
@@ -50,13 +53,7 @@ func (r *remarks) margin(f Facts, c cluster, route []leg) {
 	}
 	if well < c.quorum() {
 		why := fmt.Sprintf("%d of %d voters are healthy; quorum needs %d", well, len(c.voters()), c.quorum())
-		fix := ""
-		if slices.ContainsFunc(f.Members, func(m Member) bool { return m.Cause.Unknown() }) {
-			fix = "first restore the way to the members that cannot be asked; they may be healthy"
-		} else if slices.ContainsFunc(f.Members, facts.Fine) {
-			fix = "a quorum serves: open the client ports of the members that do not respond, and let all catch up"
-		}
-		r.add(finding.NoQuorum, "", why, fix)
+		r.add(finding.NoQuorum, "", why, "")
 	}
 	for _, m := range f.Members {
 		if to := m.Lowering; !to.IsZero() && len(route) > 0 && !slices.ContainsFunc(route, func(l leg) bool { return l.await.SameMinor(to) }) {
@@ -104,12 +101,13 @@ func (r *remarks) rebuilt(m Member, target Target) {
 func (r *remarks) unsafe(f Facts, m Member, route []leg) {
 	for _, u := range f.Unsafe {
 		meets := func(l leg) bool { return !l.there(m) && (u.Program == "" || u.Program == l.target.of(m).program()) }
+		fix := cmp.Or(u.Advice, advice.Action(u.Next))
 		switch {
 		case u.Member != m.Name:
 		case slices.ContainsFunc(route, meets):
-			r.addAs(finding.RestartUnsafe, review.Block, m.Name, u.Why, u.Next)
+			r.advise(finding.RestartUnsafe, review.Block, m.Name, u.Why, fix)
 		case u.Program == "":
-			r.addAs(finding.RestartUnsafe, review.Warn, m.Name, u.Why, u.Next)
+			r.advise(finding.RestartUnsafe, review.Warn, m.Name, u.Why, fix)
 		}
 	}
 }
@@ -158,7 +156,8 @@ func (r *remarks) commandLine(m Member, route []leg) {
 			if found.Code == finding.FlagTooNew.String() && sev == review.Warn {
 				sev = review.Block // it runs now, and the target does not start with it
 			}
-			r.note(Remark{Code: found.Code, Severity: sev, Member: m.Name, Why: fmt.Sprintf("%s (target: %s)", found.Why, l.target), Mend: found.Mend})
+			r.note(Remark{Code: found.Code, Severity: sev, Member: m.Name, Why: fmt.Sprintf("%s (target: %s)", found.Why, l.target),
+				Mend: found.Mend, Advice: advice.Action(found.Mend)})
 		}
 		from, ours = l.target.Version, l.target.Theseus
 	}

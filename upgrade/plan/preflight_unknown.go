@@ -1,10 +1,12 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
 	"theseus/upgrade/review"
@@ -52,7 +54,8 @@ func (r *remarks) unasked(f Facts, m Member) (reported bool) {
 			"check the SSH login, or the access to Kubernetes, that its forward goes through")
 	case cause.Unknown(), cause == facts.NotForLearner:
 		why := strings.TrimSuffix(m.Err, "; "+m.Advice)
-		r.addAs(finding.NoAnswer, review.Block, m.Name, "cannot be asked: "+why, m.Advice)
+		fix := advice.Action(cmp.Or(m.Advice, "correct that, and check again")).As(advice.FixCause, m.Name)
+		r.advise(finding.NoAnswer, review.Block, m.Name, "cannot be asked: "+why, fix)
 	default:
 		return false
 	}
@@ -62,14 +65,15 @@ func (r *remarks) unasked(f Facts, m Member) (reported bool) {
 // peers reports members that may not accept each other on new connections.
 func (r *remarks) peers(f Facts) {
 	for _, p := range f.PeerProblems {
+		fix := cmp.Or(p.Advice, advice.Action(p.Next))
 		switch p.Kind {
 		case facts.PeersFail:
-			r.add(finding.PeersReject, "", p.Why, p.Next)
+			r.advise(finding.PeersReject, "", "", p.Why, fix)
 		case facts.PeersAssumed:
 			r.addAs(finding.PeersUnknown, review.Warn, "", "new peer connections are assumed to work: "+p.Why,
 				"check that no firewall rule, certificate or CA has changed since the members started")
 		default:
-			r.add(finding.PeersUnknown, "", p.Why, p.Next)
+			r.advise(finding.PeersUnknown, "", "", p.Why, fix)
 		}
 	}
 }

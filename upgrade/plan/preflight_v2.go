@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/finding"
 	"theseus/upgrade/review"
 	"theseus/version"
@@ -40,8 +41,8 @@ func (r *remarks) v2(f Facts, route []leg) {
 	case data && drops:
 		r.add(finding.V2Keys, "", "the v2 store contains "+v2Contents(use)+": etcd 3.6 exits with \"detected disallowed custom content in v2store\", and 3.7 discards them", "")
 	case data:
-		r.addAs(finding.V2Keys, review.Info, "", "the v2 store contains "+v2Contents(use)+": with v2 data, rollback goes to etcd 3.5 or older",
-			"none needed: before a move to etcd 3.6 or later, run theseus upgrade migrate-v2")
+		r.advise(finding.V2Keys, review.Info, "", "the v2 store contains "+v2Contents(use)+": with v2 data, rollback goes to etcd 3.5 or older",
+			advice.Actionf("none needed: before a move to etcd 3.6 or later, run %s", migrateV2()))
 	}
 	if v2Live(use) {
 		r.add(finding.V2Traffic, "", fmt.Sprintf("v2 clients are active: about %.1f requests per second, %d watchers", use.Rate, use.Watchers), "")
@@ -72,9 +73,9 @@ func (r *remarks) v2(f Facts, route []leg) {
 		switch {
 		case why == "":
 		case data || v2Live(use):
-			r.add(finding.V2CutOff, m.Name, "its v2 clients would be cut off: "+why, mend)
+			r.advise(finding.V2CutOff, "", m.Name, "its v2 clients would be cut off: "+why, mend)
 		case use.Requests > 0:
-			r.addAs(finding.V2CutOff, review.Warn, m.Name, "v2 clients are not active now, but have used this cluster, and would be cut off: "+why, mend)
+			r.advise(finding.V2CutOff, review.Warn, m.Name, "v2 clients are not active now, but have used this cluster, and would be cut off: "+why, mend)
 		}
 	}
 }
@@ -109,28 +110,30 @@ func v2Setting(m Member) (on, set bool) {
 
 // cutsOffV2 says why a member that serves the v2 API would stop serving it on the route, and
 // how to prevent that. why is empty if it goes on serving.
-func cutsOffV2(m Member, route []leg, data bool) (why, mend string) {
+func cutsOffV2(m Member, route []leg, data bool) (why string, fix advice.Next) {
 	if !m.V2.Served {
-		return "", ""
+		return "", advice.Next{}
 	}
 	on, set := v2Setting(m)
 	for _, l := range route {
 		switch t := l.target; {
 		case l.there(m):
 		case t.DropsV2():
-			return t.String() + " has no v2 API", "make Theseus the target, or move the clients to v3 first (theseus upgrade migrate-v2)"
+			return t.String() + " has no v2 API",
+				advice.Orf("%s, or move the clients to v3 first (%s)", advice.Action("make Theseus the target"), migrateV2())
 		case t.Theseus && running(m, "experimental-enable-v2v3") != "":
-			return t.String() + " does not serve v3 keys as v2 keys (--experimental-enable-v2v3)", "move the clients to the v3 API, and remove the flag"
+			return t.String() + " does not serve v3 keys as v2 keys (--experimental-enable-v2v3)",
+				advice.Action("move the clients to the v3 API, and remove the flag")
 		case on:
 		case set:
-			return "enable-v2 is set to false, which " + t.String() + " obeys", ""
+			return "enable-v2 is set to false, which " + t.String() + " obeys", advice.Next{}
 		case t.Theseus && slices.Contains([]string{"3.4", "3.5"}, running(m, "emulate-version")):
-			return "as an emulated etcd 3.4 or 3.5, " + t.String() + " serves the v2 API only with --enable-v2", ""
+			return "as an emulated etcd 3.4 or 3.5, " + t.String() + " serves the v2 API only with --enable-v2", advice.Next{}
 		case t.Theseus && !data && m.Theseus == "" && m.Server.Major > 2:
-			return "without --enable-v2, " + t.String() + " serves the v2 API only if the store has v2 keys", ""
+			return "without --enable-v2, " + t.String() + " serves the v2 API only if the store has v2 keys", advice.Next{}
 		case !t.Theseus && t.Version.AtLeast(version.V3_4):
-			return t.String() + " serves the v2 API only with --enable-v2", ""
+			return t.String() + " serves the v2 API only with --enable-v2", advice.Next{}
 		}
 	}
-	return "", ""
+	return "", advice.Next{}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/busy"
 	"theseus/internal/cli/command"
 	"theseus/internal/ops/display"
@@ -106,6 +107,12 @@ type Reported struct {
 }
 
 func (r Reported) Unwrap() error { return r.Exit }
+
+// Refusal is an error of one line, "why: next", which has yet to be printed.
+func Refusal(code int, why string, next advice.Next) Reported {
+	stop := runner.Stop{Block: code == command.CodeBlocked, What: why}.WithAdvice(next)
+	return Reported{Exit: command.Exit{Code: code, Text: why + ": " + stop.Next}, Stop: stop}
+}
 
 // Interruptible ends ctx at the first signal, and the program at the second: the journal
 // is right at every instruction. A terminal that went away is no second signal, and what

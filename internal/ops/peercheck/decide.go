@@ -52,7 +52,7 @@ func (v verdict) answer() error {
 }
 
 func (v verdict) problem() facts.PeerProblem {
-	p := facts.PeerProblem{Kind: facts.PeersUnknown, Why: v.why, Next: v.next.String()}
+	p := facts.PeerProblem{Kind: facts.PeersUnknown, Why: v.why, Next: v.next.String(), Advice: v.next}
 	if v.state == fails {
 		p.Kind = facts.PeersFail
 	} else if v.state == assumed {

@@ -107,7 +107,8 @@ and prints the restore commands. You can kill it and run it again to resume.`,
 			if v.dryRun {
 				return v.preview(rollout.PreviewRollback(ctx, o, *member))
 			}
-			return v.result(rollout.Rollback(ctx, o, *member))
+			s, err := rollout.Rollback(ctx, o, *member)
+			return v.result(s, withFixes(ctx, o, err))
 		})
 	})
 }
@@ -261,7 +262,7 @@ func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) er
 		}
 	}
 	s, err := rollout.Run(ctx, o)
-	if err := v.result(s, err); err != nil || v.Format == "json" {
+	if err := v.result(s, withFixes(ctx, o, err)); err != nil || v.Format == "json" {
 		return err
 	}
 	return v.showNext(s, a)

@@ -14,7 +14,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/cli/bytesize"
-	"theseus/internal/cli/command"
 	"theseus/internal/cli/help"
 	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
@@ -59,14 +58,14 @@ func (v *verb) check(binary string) error {
 		return err
 	}
 	_, findings := new(holdFlags).evaluate(f)
-	remarks := append(append([]plan.Remark{}, v.canary(ctx, f)...), findings...)
+	remarks := append(append([]plan.Remark{}, v.canary(ctx, f)...), v.aim(findings)...)
 	if v.Format == "json" {
 		err = encode(v.Stdout, map[string]any{"facts": f, "remarks": remarks, "blocks": plan.Blocked(remarks)})
 	} else if err = showMembers(v.Stdout, f); err == nil {
 		err = v.showRemarks(v.Stdout, remarks)
 	}
 	if err == nil && plan.Blocked(remarks) {
-		return command.ErrBlocked
+		return blockedBy(remarks, "")
 	}
 	return err
 }

@@ -132,6 +132,7 @@ func (v *verb) propose(ctx context.Context, o rollout.RunOptions, a applyFlags) 
 		f.Hold = slices.ContainsFunc(o.Plan.Steps, func(s plan.Step) bool { return s.Kind == plan.Hold })
 	}
 	p, remarks := rollout.Evaluate(f)
+	remarks = v.aim(remarks)
 	if plan.Blocked(remarks) {
 		return proposal{}, v.blocked(ctx, o, remarks)
 	}
@@ -161,8 +162,11 @@ func (v *verb) blocked(ctx context.Context, o rollout.RunOptions, remarks []plan
 	if err := v.showRemarks(v.prose(), remarks); err != nil {
 		return err
 	}
-	return command.Exit{Code: command.CodeBlocked, Text: "a finding blocks the upgrade; nothing was changed. " +
-		"Fix it, then run the command again"}
+	text := "a finding blocks the upgrade; nothing was changed. Fix it, then run the command again"
+	if v.unsaved {
+		text += ". Commands that name " + v.file + " need that file, which a run without --dry-run writes"
+	}
+	return blockedBy(remarks, text)
 }
 
 // prose returns the writer for text that is not part of the JSON output.

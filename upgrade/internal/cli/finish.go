@@ -8,7 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"theseus/internal/advice"
+	"theseus/internal/cli/command"
 	"theseus/internal/cli/help"
+	"theseus/internal/cli/runcli"
 	"theseus/internal/ops/traps"
 	"theseus/upgrade/internal/rollout"
 )
@@ -42,17 +45,21 @@ func (v *verb) finish(c consent) error {
 	case now.Ended == rollout.Ended:
 		return v.finishAgain(c)
 	case len(run.Records) == 0 || now.Ended != "":
-		return fmt.Errorf("no upgrade in %s is waiting for 'finish': to remove a version pin that was set manually, run 'theseus ctl hold end'", v.inv.State)
+		return runcli.Refusal(command.CodeFailure, "no upgrade in "+v.inv.State+" is waiting for 'finish'",
+			advice.Whenf("to remove a version pin that was set manually, run %s",
+				advice.Command("ctl", "hold", "end", "-f", v.file)))
 	case now.Back != nil && now.Back.Cause == "":
-		return fmt.Errorf("a rollback is unfinished: %s resumes it", rollout.Command(v.file, "rollback"))
+		return runcli.Refusal(command.CodeFailure, "a rollback is unfinished",
+			advice.Stepsf("%s resumes it", rollout.Command(v.file, rollout.Words("rollback", now.Back.Text)...)))
 	}
 	if _, ok := rollout.ToRelease(run.Progress, run.Plan.Steps); !ok {
 		remaining := ""
 		if names := run.Remaining(); len(names) > 0 {
 			remaining = " (remaining: " + strings.Join(names, ", ") + ")"
 		}
-		return fmt.Errorf("not all members are upgraded yet%s: %s continues, %s shows what remains",
-			remaining, rollout.Command(v.file, "apply"), rollout.Command(v.file, "status"))
+		return runcli.Refusal(command.CodeFailure, "not all members are upgraded yet"+remaining,
+			advice.Orf("%s continues, %s shows what remains",
+				rollout.Command(v.file, "apply"), rollout.Command(v.file, "status")))
 	}
 	return v.runFinish(c)
 }
@@ -75,6 +82,7 @@ func (v *verb) runFinish(c consent) error {
 		if v.dryRun {
 			return v.preview(rollout.Preview(ctx, o))
 		}
-		return v.result(rollout.Run(ctx, o))
+		s, err := rollout.Run(ctx, o)
+		return v.result(s, withFixes(ctx, o, err))
 	})
 }

@@ -49,6 +49,7 @@ type verb struct {
 	verbose bool // show routine findings and every step; it overrides brief
 	brief   bool // show only the main steps of a run, and a short summary
 	dryRun  bool
+	unsaved bool // a dry run has discovered the inventory, so file does not exist
 
 	manual []traps.Trap // those that the latest plan leaves to the operator
 }

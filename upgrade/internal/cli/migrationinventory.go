@@ -53,6 +53,7 @@ func (m *migration) openInventory(ctx context.Context, cmd *cobra.Command, login
 	s.namesArchive = true
 	s.copySecrets = s.copySecrets || m.flags.yes
 	if m.dryRun {
+		m.unsaved = true
 		if s.scratch, err = os.MkdirTemp("", "theseus-migrate-"); err != nil {
 			return cleanup, err
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/command"
 	"theseus/internal/cli/help"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/storehash"
@@ -99,6 +98,7 @@ func (v *verb) plan(hold *holdFlags, binary string) error {
 		return err
 	}
 	p, remarks := hold.evaluate(f)
+	remarks = v.aim(remarks)
 	p, v.manual = rollout.WithProtection(ctx, v.inv, p)
 	if v.Format == "json" {
 		err = encode(v.Stdout, p)
@@ -109,7 +109,7 @@ func (v *verb) plan(hold *holdFlags, binary string) error {
 		err = v.showPlan(v.Stdout, p, remarks)
 	}
 	if err == nil && plan.Blocked(remarks) {
-		return command.ErrBlocked
+		return blockedBy(remarks, "")
 	}
 	return err
 }

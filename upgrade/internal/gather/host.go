@@ -15,12 +15,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
+	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
@@ -35,12 +37,13 @@ func (g *gatherer) hosts(ctx context.Context, all map[string]host.Executor) {
 	s := survey.Opened(g.inv, all)
 	s.Swapping = true // the target is staged and tried below
 	read := s.All(ctx, survey.Program)
-	j := safety.Judge{Cluster: survey.Match(slices.Clone(g.facts.Members), nil), File: "INVENTORY"}
+	j := safety.Judge{Cluster: survey.Match(slices.Clone(g.facts.Members), nil), File: advice.Inventory}
+	g.facts.Remedies = g.remedies(ctx, read, all)
 	for _, h := range read {
 		unmet, ok := errors.AsType[*runner.Unmet](j.MayOn(safety.Restart, h.AsVisible()))
 		if ok && h.Running && facts.Fine(j.View(h.Name)) {
 			g.facts.Unsafe = append(g.facts.Unsafe,
-				plan.Unsafe{Member: h.Name, Why: unmet.Error(), Next: unmet.Next.String()})
+				plan.Unsafe{Member: h.Name, Why: unmet.Error(), Next: unmet.Next.String(), Advice: unmet.Next})
 		}
 	}
 	refusals := make([][]plan.Unsafe, len(read))
@@ -50,6 +53,25 @@ func (g *gatherer) hosts(ctx context.Context, all map[string]host.Executor) {
 		}
 	})
 	g.facts.Unsafe = append(g.facts.Unsafe, slices.Concat(refusals...)...)
+}
+
+// remedies says what to do about each member that does not serve.
+func (g *gatherer) remedies(ctx context.Context, read []survey.Host, hosts map[string]host.Executor) map[string]advice.Next {
+	j := safety.Judge{Cluster: survey.Match(lists.Map(g.facts.Members, quorum.ExcuseAlarm), nil), File: advice.Inventory}
+	if j.May(safety.Observe) != nil { // in a split cluster, a start could help the wrong side
+		return nil
+	}
+	all := map[string]advice.Next{}
+	for _, h := range read {
+		if hosts[h.Name] == nil || facts.Fine(j.View(h.Name)) {
+			continue
+		}
+		if h.StateErr == nil && !h.Running { // the survey has not tried its present program
+			h = survey.Opened(g.inv, hosts).One(ctx, survey.Program, h.Name)
+		}
+		all[h.Name] = j.Remedy(h.AsVisible(), 0)
+	}
+	return all
 }
 
 // host notes what runs on the member's host, and puts the target and the hops in place. It returns those that
@@ -84,8 +106,10 @@ func (g *gatherer) host(ctx context.Context, m *plan.Member, h survey.Host, x ho
 		} else if h.Running {
 			if no, ok := errors.AsType[*executor.StartError](executor.CheckStart(ctx, x, p)); ok {
 				why := fmt.Sprintf("would not start with %s: %s", p, no.Why)
-				refusals = append(refusals,
-					plan.Unsafe{Member: m.Name, Why: why, Next: no.Next, Program: p.String()})
+				refusals = append(refusals, plan.Unsafe{
+					Member: m.Name, Why: why, Next: no.Next, Program: p.String(),
+					Advice: advice.Action(no.Next).As(advice.FixCause, m.Name),
+				})
 			}
 		}
 		cancel()

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/command"
+	"theseus/internal/cli/runcli"
 	"theseus/internal/ops/journal"
 	"theseus/internal/vfs"
 )
@@ -18,11 +20,13 @@ func ClusterIdle(fs vfs.FS, state string) error {
 	if err != nil || len(recs) == 0 || journal.Replay(recs).Ended != "" {
 		return err
 	}
-	again := "the same command"
+	again := advice.Action("the same command")
 	for _, r := range recs {
 		if r.Kind == journal.Resume && r.Text != "" {
-			again = "`" + r.Text + "`"
+			again = advice.Stepsf("`%s`", advice.Stored(r.Text))
 		}
 	}
-	return command.Exit{Code: command.CodeBlocked, Text: fmt.Sprintf("a 'theseus cluster' command is unfinished (journal in %s); nothing was changed. Wait for it, or run %s again to complete it", dir, again)}
+	why := fmt.Sprintf("a 'theseus cluster' command is unfinished (journal in %s); nothing was changed", dir)
+	return runcli.Refusal(command.CodeBlocked, why,
+		advice.Orf("%s, or run %s again to complete it", advice.Action("wait for it").As(advice.Wait), again))
 }

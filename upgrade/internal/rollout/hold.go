@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pin"
@@ -234,9 +235,8 @@ func ToRelease(p *progress, steps []plan.Step) (end plan.Step, ok bool) {
 }
 
 // AfterHold is what the operator can do while the cluster version is held.
-func AfterHold(file string) string {
-	return Command(file, "finish").String() + " removes the version pin, " + Command(file, "rollback").String() +
-		" rolls back"
+func AfterHold(file string) advice.Next {
+	return advice.Orf("%s removes the version pin, %s rolls back", Command(file, "finish"), Command(file, "rollback"))
 }
 
 // Overtaken tells whether the run waits for its 'finish' and the inventory has come to name
@@ -273,7 +273,7 @@ func (s *Status) soak(ctx context.Context, w *liveWire, views []view, file strin
 	case err != nil:
 		s.State = "held when it was last asked (" + remote.OneLine(err) + ")"
 	case h == nil:
-		s.State, s.Next = "the hold is over", Command(file, "finish").String()+" completes the upgrade"
+		s.set("the hold is over", advice.Stepsf("%s completes the upgrade", Command(file, "finish")))
 	}
 	health.Each(len(views), func(i int) {
 		if views[i].Err == "" { // who does not tell counts nothing

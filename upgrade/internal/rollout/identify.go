@@ -65,7 +65,8 @@ func (r changes) findRemoved(j safety.Judge) error {
 		if slices.Contains(r.names, s.Member) {
 			return runner.Stop{Block: true, What: s.Member + " is not a member of the cluster",
 				State: r.check.State()}.WithAdvice(
-				advice.Steps(advice.Action("delete its entry from the inventory"), advice.Retry))
+				advice.Steps(advice.Action("delete its entry from the inventory").As(advice.EditInventory, s.Member),
+					advice.Retry))
 		}
 		r.removed[s.Member] = true
 	}

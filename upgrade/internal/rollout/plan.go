@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/advice"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
@@ -88,6 +89,7 @@ func ShowRemarks(w io.Writer, remarks []plan.Remark) error {
 		n[r.Severity]++
 		one := r
 		one.Member = ""
+		one.Advice = advice.Next{} // it may name the member where its text does not
 		if said[one] {
 			continue
 		}

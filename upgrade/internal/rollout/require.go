@@ -38,6 +38,11 @@ func (g guard) judge(ctx context.Context) safety.Judge {
 
 func (g guard) hosts() survey.Hosts { return survey.Opened(g.o.Inventory, g.o.Hosts) }
 
+// startOrRepair is the advice for members that do not serve. The command adds a line on each of them.
+func startOrRepair(who string) advice.Next {
+	return advice.Action("start or repair " + who).As(advice.StartMember)
+}
+
 // destructive reports whether a step stops or redefines a member, or changes the cluster version.
 func destructive(k plan.Kind) bool {
 	return k == plan.Stop || k == plan.Swap || k == plan.Lower || k == plan.Release
@@ -73,7 +78,8 @@ func (g guard) inspected(swap plan.Step, st *host.State) runner.Precondition {
 	check := func(ctx context.Context) error {
 		var err error
 		if *st, err = g.inspect(ctx, swap.Member); err != nil {
-			return runner.Unknown(remote.OneLine(err), advice.Action("make its host reachable"))
+			return runner.Unknown(remote.OneLine(err),
+				advice.Action("make its host reachable").As(advice.RestoreLogin, swap.Member))
 		}
 		before := program(swap.Before)
 		known := g.programs.replaces(swap, st.Program) || st.Program == program(swap.Target)
@@ -137,7 +143,7 @@ func (g guard) lowerRequires(s plan.Step) []runner.Precondition {
 	led := func(ctx context.Context) error {
 		j := g.judge(ctx)
 		if _, ok := facts.Leader(j.Views); !ok {
-			return runner.Unknown("no member answers as the leader", advice.Action("start or repair the members"))
+			return runner.Unknown("no member answers as the leader", startOrRepair("the members"))
 		}
 		return j.May(safety.ChangeVersion)
 	}
@@ -266,7 +272,7 @@ func (g guard) othersStand(ctx context.Context, swap plan.Step) error {
 	m := survey.Member{View: j.View(name), Listed: true}
 	switch verdict := j.Without(m); {
 	case j.MayLose(safety.Interrupt, m) != nil:
-		next := advice.Action("start or repair the other members")
+		next := startOrRepair("the other members")
 		if g.p.Back != nil {
 			next = advice.Orf("%s, or %s", next, advice.Actionf("stop %s yourself if the cluster has no quorum", name))
 		}
@@ -288,7 +294,7 @@ func (g guard) allUpgraded(ctx context.Context) error {
 	j := g.judge(ctx)
 	for _, v := range j.Views {
 		if bad := facts.Trouble(v); bad != "" {
-			return runner.No(stays+bad, advice.Action("start or repair it"))
+			return runner.No(stays+bad, startOrRepair("it"))
 		}
 		if v.Theseus == "" && v.Server.Trunc().Less(lastVersion(g.steps)) {
 			return runner.No(fmt.Sprintf("%s%s runs etcd %s", stays, v.Name, v.Server),
@@ -318,5 +324,5 @@ func (g guard) etcdRemains(ctx context.Context) error {
 	if slices.ContainsFunc(g.check.Observe(ctx), func(v view) bool { return v.Err == "" && v.Theseus == "" }) {
 		return nil
 	}
-	return runner.Unknown("no member answers as etcd", advice.Action("start or repair the members"))
+	return runner.Unknown("no member answers as etcd", startOrRepair("the members"))
 }

@@ -210,7 +210,7 @@ func (r rollback) endBack(ctx context.Context) error {
 		return runner.Stop{What: "the previous version runs again, but the cluster has no quorum",
 			State: r.check.State()}.WithAdvice(
 			advice.Stepsf("%s; %s rolls back what remains",
-				advice.Action("start or repair the other members").As(advice.StartMember), r.command("rollback")))
+				startOrRepair("the other members"), r.command("rollback")))
 	}
 	if err := r.verifyBack(ctx); err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"theseus/glance"
+	"theseus/internal/advice"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
@@ -40,6 +41,11 @@ type Status struct {
 	Members []glance.Row `json:"members"`
 	Summary *Summary     `json:"summary,omitempty"`
 	Traps   []traps.Trap `json:"traps,omitempty"` // that etcd's installer has left on the hosts
+}
+
+func (s *Status) set(state string, next advice.Next) {
+	s.State = state
+	s.Next = next.String()
 }
 
 // Report is a Status with what its text needs.
@@ -92,7 +98,7 @@ func Inspect(inv *inventory.Inventory, file string) (Report, error) {
 		s.Traps = traps.FindAll(context.Background(), exposed(inv, views, run.Plan.Steps, run.Progress), trapsTimeout)
 	}
 	if s.State == Ended && slices.ContainsFunc(s.Traps, traps.IsAutomatic) {
-		s.Next = Command(file, "finish").String() + " makes those of the fixes below that it can"
+		s.set(Ended, advice.Stepsf("%s makes those of the fixes below that it can", Command(file, "finish")))
 	}
 	return Report{s, run.Plan, views}, nil
 }
@@ -116,24 +122,24 @@ func readStatus(fs vfs.FS, dir, file string) (s Status, run Stored, err error) {
 		return Status{State: "none", Next: Command(file, "apply").String()}, run, err
 	}
 	now, steps := run.Progress, run.Plan.Steps
-	s.State, s.Next = "unfinished",
-		Command(file, "apply").String()+" continues, "+Command(file, "rollback").String()+" rolls back"
-	switch {
+	apply := Command(file, "apply")
+	back := Command(file, "rollback")
+	switch end, pinned := ToRelease(now, steps); {
+	case pinned && !now.Done[end.ID]:
+		s.set(resultHeld, AfterHold(file))
 	case now.Ended != "":
-		s.State, s.Next = now.Ended, ""
+		s.State = now.Ended
 	case now.Took != nil:
-		s.State = now.Took.Member + " was taken back, as asked"
-		s.Next = Command(file, "apply").String() + " upgrades it again, " + Command(file, "rollback").String() +
-			" rolls back the other members"
+		s.set(now.Took.Member+" was taken back, as asked",
+			advice.Orf("%s upgrades it again, %s rolls back the other members", apply, back))
 	case now.Back != nil && now.Back.Cause == "":
-		s.State, steps = "rolling back", now.Back.Steps
-		s.Next = Command(file, Words("rollback", now.Back.Text)...).String() + " resumes it"
+		s.set("rolling back", advice.Stepsf("%s resumes it", Command(file, Words("rollback", now.Back.Text)...)))
+		steps = now.Back.Steps
 	case now.Back != nil:
-		s.State, s.Next, steps = "undoing "+now.Back.Cause, Command(file, "apply").String()+" resumes it",
-			now.Back.Steps
-	}
-	if end, ok := ToRelease(now, steps); ok && !now.Done[end.ID] {
-		s.State, s.Next = resultHeld, AfterHold(file)
+		s.set("undoing "+now.Back.Cause, advice.Stepsf("%s resumes it", apply))
+		steps = now.Back.Steps
+	default:
+		s.set("unfinished", advice.Orf("%s continues, %s rolls back", apply, back))
 	}
 	waits := now.Ended != "" || now.Took != nil || s.State == resultHeld // for nothing but the operator
 	for _, st := range steps {

@@ -12,10 +12,12 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/advice"
 	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
@@ -185,8 +187,9 @@ func (r *run) awaitVersion(ctx context.Context, s plan.Step) (string, error) {
 	err := r.reachVersion(ctx, s, func(views []view, want version.Version) error {
 		if first { // one that was begun by hand; those of plans are over by now
 			if h, err := heldNow(ctx, r.w, views); err == nil && h != nil {
-				return health.Final(fmt.Errorf(
-					"cluster version %s cannot be reached: %s; 'theseus ctl hold end' removes the pin", s.Version, h))
+				end := advice.Command("ctl", "hold", "end", "-f", cmp.Or(r.o.File, advice.Inventory))
+				return health.Final(runner.Refuse(advice.Stepsf("%s removes the pin", end),
+					"cluster version %s cannot be reached: %s", s.Version, h))
 			}
 			if err := (guard{r}).judge(ctx).May(safety.ChangeVersion); err != nil {
 				return health.Final(err)

@@ -163,7 +163,7 @@ func (u *undoer) walkUndo(ctx context.Context, cause *stepFailed) error {
 		out := u.report(cause, u.retries())
 		if out.Undid = u.undone(b); u.noQuorum {
 			out.SetAdvice(
-				advice.Orf("%s, or %s", advice.Action("start or repair the other members"),
+				advice.Orf("%s, or %s", startOrRepair("the other members"),
 					advice.Stepsf("roll them back too: %s", u.command("rollback"))))
 		}
 		return out
@@ -268,6 +268,9 @@ func (u *undoer) mayBeDown(ctx context.Context, failed *stepFailed) bool {
 
 // resumesBack is the command that goes on with the rollback or undo in progress.
 func (u *undoer) resumesBack() advice.Next {
+	if u.undoing() && u.rollingBack { // it completes the undo first
+		return u.retries()
+	}
 	if u.undoing() {
 		return advice.Stepsf("%s resumes the undo and changes nothing else", u.command("apply"))
 	}

@@ -3,11 +3,8 @@ package frame
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"theseus/internal/advice"
-	"theseus/internal/ops/display"
-	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
@@ -15,13 +12,10 @@ import (
 	"theseus/internal/ops/survey"
 )
 
-// fixesTimeout bounds the examination of a stopped command's members. It outlasts a host that does not respond.
-const fixesTimeout = 2 * health.HostTimeout
-
 // addRefusalFixes adds the other members that need attention to a refusal because of one. Otherwise the operator
 // would learn of them one refusal at a time.
 func (c *call) addRefusalFixes(stop *runner.Stop) {
-	examined, ailing := troubled(stop.Advice)
+	examined, ailing := safety.Troubled(stop.Advice)
 	if !ailing {
 		return
 	}
@@ -36,7 +30,7 @@ func (c *call) addFixes(ctx context.Context, stop *runner.Stop, except []string,
 	if !c.diagnoses || c.superseded || ctx.Err() != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, fixesTimeout)
+	ctx, cancel := context.WithTimeout(ctx, safety.FixesTimeout)
 	defer cancel()
 	judge, err := c.env.Look(ctx)
 	if err != nil || judge.May(safety.Observe) != nil { // in a split cluster, a start could help the wrong side
@@ -52,26 +46,7 @@ func (c *call) addFixes(ctx context.Context, stop *runner.Stop, except []string,
 		return
 	}
 	fixes := lists.Map(hosts, func(h survey.Host) advice.Next { return judge.Remedy(h, p.Result.Revision) })
-	fixes = slices.DeleteFunc(fixes, advice.Next.IsZero)
-	stop.FixAdvice = advice.Steps(fixes...)
-	stop.Fix = strings.Join(lists.Map(lists.Map(fixes, advice.Next.String), display.Plain), "\n")
-}
-
-// troubled reports whether next is about trouble with a member or its host. examined are the members for which it
-// already rests on what their hosts show.
-func troubled(next advice.Next) (examined []string, ailing bool) {
-	switch next.Task() {
-	case advice.RestoreLogin, advice.FreeDisk, advice.FixCause:
-		return next.Subjects(), true
-	case advice.StartMember, advice.OpenClientPort, advice.OpenPeerNetwork, advice.FindOut:
-		return nil, true
-	}
-	for _, part := range next.Parts() {
-		names, is := troubled(part)
-		examined = append(examined, names...)
-		ailing = ailing || is
-	}
-	return examined, ailing
+	safety.SetFixes(stop, fixes)
 }
 
 // aimTop gives the inventory to a bare top, which would look for a cluster on this machine.
