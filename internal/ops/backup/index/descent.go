@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"theseus/internal/authstate"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/ownership"
@@ -27,7 +28,8 @@ func Identity(m manifest.Manifest) ownership.Cluster {
 // with Theseus 0.5.0 or older, which gave a name to any cluster with the owner's ID.
 func Order(all []manifest.Manifest) {
 	slices.SortStableFunc(all, func(a, b manifest.Manifest) int {
-		return cmp.Or(a.Taken.Compare(b.Taken), cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(a.Taken.Compare(b.Taken), cmp.Compare(a.Revision, b.Revision),
+			compareAuth(a.Auth, b.Auth), cmp.Compare(a.ID, b.ID))
 	})
 	owners := map[string]*manifest.Manifest{}
 	for i := range all {
@@ -41,6 +43,20 @@ func Order(all []manifest.Manifest) {
 			owners[m.Cluster] = m
 		}
 	}
+}
+
+// compareAuth orders states of the users and roles. One that a manifest does not record comes first.
+func compareAuth(a, b *authstate.Version) int {
+	var unknown authstate.Version
+	x := *cmp.Or(a, &unknown)
+	y := *cmp.Or(b, &unknown)
+	switch {
+	case x.After(y):
+		return 1
+	case y.After(x):
+		return -1
+	}
+	return 0
 }
 
 // restoredFrom reports whether the cluster of m has replaced that of old on other hosts, and kept its ID.

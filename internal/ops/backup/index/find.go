@@ -115,7 +115,7 @@ func (c *Cluster) findAt(ctx context.Context, place int, at Point) (Base, error)
 	c.readLogged(ctx, place+1, here.began)
 	limit := at.Time
 	if at.Revision > 0 {
-		limit = here.m.Taken
+		limit = c.lastTaken(place)
 	}
 	owned := Owned(c.Backups())
 	why := here.err
@@ -140,6 +140,19 @@ func (c *Cluster) findAt(ctx context.Context, place int, at Point) (Base, error)
 		}
 	}
 	return Base{}, cmp.Or(why, ErrNotCovered)
+}
+
+// lastTaken returns when the backup at a place, and the known ones before it in its history, were all complete.
+// One with an earlier name can end later.
+func (c *Cluster) lastTaken(place int) time.Time {
+	here := c.backups[place].m
+	last := here.Taken
+	for _, b := range c.backups[:place] {
+		if sameHistory(b.m, here) && b.m.Taken.After(last) {
+			last = b.m.Taken
+		}
+	}
+	return last
 }
 
 // readLogged reads back from a place to a backup that has a log, if a log was being written there.

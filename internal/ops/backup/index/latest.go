@@ -81,6 +81,8 @@ func (b Base) beats(earlier Base) bool {
 		return false // taken later, but not known to be of a newer state
 	case end.Time.Equal(other.Time) && b.Log != nil && sameID: // a log's time stands still after a wrong clock
 		return b.Backup.Revision >= earlier.Backup.Revision
+	case b.Log == nil && end.Revision > other.Revision && sameHistory(earlier.Backup, b.Backup):
+		return end.Time.Add(manifest.TakenSlack).After(other.Time)
 	}
 	return !end.Time.Before(other.Time)
 }
