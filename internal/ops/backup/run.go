@@ -255,6 +255,9 @@ func (r *runner) follow(ctx context.Context, place follow.Place) error {
 		if ctx.Err() != nil {
 			late, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWords)
 			defer cancel()
+			if failed := r.w.finish(late); failed != nil {
+				return errors.Join(err, failed)
+			}
 			return errors.Join(err, r.flush(late), r.w.drain(late))
 		}
 		if err := r.flush(ctx); err != nil {

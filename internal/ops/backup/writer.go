@@ -46,6 +46,14 @@ type writer struct {
 	log    string
 	b      *segment.Builder
 	oldest time.Time // when the first change that is not written was seen; zero: there is none
+
+	unconfirmed *encodedSegment // b, from the start of its write until the archive has confirmed it
+}
+
+// encodedSegment is the file of a segment, with its checksum.
+type encodedSegment struct {
+	file []byte
+	sum  string
 }
 
 // begin makes the first segment of the next log, and writes it, so that the log is there.
@@ -173,10 +181,22 @@ func (w *writer) write(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.unconfirmed = &encodedSegment{file: file, sum: sum}
+	return w.finish(ctx)
+}
+
+// finish completes a write, if one has begun. After an interrupted write it must succeed before the writer is used
+// again: the archive may already have those bytes, and only they have the TTLs that were read for them.
+func (w *writer) finish(ctx context.Context) error {
+	s := w.unconfirmed
+	if s == nil {
+		return nil
+	}
 	h := w.b.Header()
-	if err := w.put(ctx, changelog.SegmentName(w.log, h.Number), file); err != nil {
+	if err := w.put(ctx, changelog.SegmentName(w.log, h.Number), s.file); err != nil {
 		return err
 	}
+	w.unconfirmed = nil
 	if w.written != nil {
 		w.written(&h)
 	}
@@ -184,7 +204,7 @@ func (w *writer) write(ctx context.Context) error {
 		w.first()
 		w.first = nil
 	}
-	w.after(&h, sum)
+	w.after(&h, s.sum)
 	return nil
 }
 
