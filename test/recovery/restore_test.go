@@ -222,7 +222,7 @@ func TestSecondRestoreOfADeadMemberReusesNoRevision(t *testing.T) {
 	m := c.Member("m1")
 	m.Kill()
 	check(t, os.RemoveAll(filepath.Join(m.DataDir, "member")))
-	c.Expect(0, "no member's data shows the cluster's last revision", "restore", "--yes")
+	c.Expect(0, "no member's data shows its last one", "restore", "--yes")
 	if next := put(t, c.Client(), "key", "value"); next <= seen {
 		t.Errorf("a write got revision %d, and clients have seen %d", next, seen)
 	}

@@ -166,8 +166,10 @@ func (c connection) expired(owner end, certs []*x509.Certificate) verdict {
 }
 
 func (c connection) renew(owner, verifier end) advice.Next {
-	return advice.Actionf("correct the peer certificate of %s, or the peer TLS settings of %s; a member that "+
+	correct := advice.Actionf("correct the peer certificate of %s, or the peer TLS settings of %s; a member that "+
 		"needs a restart to load the correction must be restarted first", owner.name, verifier.name)
+	renew := advice.Command("cluster", "tls", "renew", "-f", advice.Inventory)
+	return advice.Cases(correct, advice.Whenf("if it has expired, run %s", renew).If(advice.Expired, owner.name))
 }
 
 // verify checks a chain against the CAs of verifier.

@@ -118,7 +118,8 @@ func (Judge) dataVisible(s Subject) error {
 	case errors.Is(s.DataErr, hostshell.ErrDenied):
 		return unknown(s, s.DataErr, advice.Action("log in as root, or set sudo in its host entry"))
 	}
-	return unknown(s, s.DataErr, advice.Action("fix that, or change the member by hand (docs/operate/membership.md)"))
+	return unknown(s, s.DataErr,
+		advice.Action("fix that, or change the member by hand (docs/operate/membership.md)").As(advice.FixCause, s.Name))
 }
 
 // hasData refuses a member that would follow its --initial-* flags, and could start a cluster of its own. Data that

@@ -69,8 +69,12 @@ func (j Judge) outOfService(s Subject) error {
 	_, othersServe := j.Serving()
 	peers := advice.Action("check its peer port and its certificates").As(advice.OpenPeerNetwork, s.Name)
 	switch {
+	case survey.Serves(v) && s.Kind == executor.KindStatefulSet && s.State.Waits != "": // it counts against a budget
+		return runner.Refuse(examinePods(s.Name), "%s serves, but %s", s.Name, s.State.Waits)
 	case survey.Serves(v), v.Cause.Denied():
 		return nil
+	case !s.Running && s.Kind == executor.KindStatefulSet:
+		return podDown(j, s)
 	case !s.Running:
 		start := advice.Actionf("read its log, and start it on its host or with %s", j.Command("start"))
 		return runner.Refuse(start.As(advice.StartMember, s.Name), "%s is not running", s.Name)
@@ -78,6 +82,9 @@ func (j Judge) outOfService(s Subject) error {
 		return runner.Refuse(ownAdvice(v), "%s cannot be asked (%s)", s.Name, causeOf(v))
 	case v.Err != "": // etcd serves no client until it has reached its peers
 		open := advice.Action("open its client port to this machine").As(advice.OpenClientPort, s.Name)
+		if s.Kind == executor.KindStatefulSet { // a pod on a dead node is still listed as running
+			peers = advice.Or(peers, examinePods(s.Name))
+		}
 		return runner.Refuse(advice.Or(open, peers), "%s runs, but does not respond", s.Name)
 	case LacksLeader(v) && (othersServe || CannotElect(j.Views)):
 		return runner.Refuse(peers, "%s has no leader", s.Name)

@@ -153,11 +153,12 @@ func (j Judge) Behind(r Result) bool {
 func hostReached(e Expected, s Subject) error {
 	switch {
 	case s.StateErr != nil:
-		return unknown(s, s.StateErr, advice.Action("make its host reachable"))
+		return unknown(s, s.StateErr, reachHost(e.Name))
 	case e.State == Stopped && s.Active():
 		return runner.Refuse(advice.Action("find out what starts it, and stop it"), "%s has been started again", e.Name)
 	case e.State != Stopped && !s.Running:
-		return runner.Refuse(advice.Action("see its log, and start it"), "%s is not running", e.Name)
+		return runner.Refuse(advice.Action("see its log, and start it").As(advice.StartMember, e.Name),
+			"%s is not running", e.Name)
 	case len(e.Settings) == 0:
 		return nil
 	case s.DefinitionErr != nil:

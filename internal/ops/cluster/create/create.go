@@ -51,6 +51,8 @@ SSH. The member then uses the host's own address, or INTERNAL.`,
 theseus cluster create prod --hosts 10.0.0.1,10.0.0.2,10.0.0.3 --ssh root@`,
 	Leftover: leftover,
 	New:      newCreateJob,
+
+	Diagnoses: frame.HostsWork,
 }
 
 // defaults are the settings of every new cluster.

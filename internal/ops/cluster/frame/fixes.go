@@ -27,30 +27,35 @@ func (c *call) addRefusalFixes(stop *runner.Stop) {
 // addFixes adds what is wrong with the members, and with the other entries on which p has a step. The failure of a
 // step often shows only a symptom, such as a timeout.
 func (c *call) addFixes(ctx context.Context, stop *runner.Stop, except []string, p Plan) {
-	if !c.diagnoses || c.superseded || ctx.Err() != nil {
+	if c.diagnoses == NoDiagnosis || c.superseded || ctx.Err() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, safety.FixesTimeout)
 	defer cancel()
-	judge, err := c.env.Look(ctx)
+	judge, err := c.lookAfter(ctx, p)
 	if err != nil || judge.May(safety.Observe) != nil { // in a split cluster, a start could help the wrong side
 		return
 	}
 	judge.Unfinished = len(c.journal.Records) > 0 && c.journal.Progress.Ended == ""
 	names := lists.Filter(inventory.Names(c.env.Inventory), func(name string) bool {
-		planned := slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Member == name })
+		planned := c.diagnoses != AllServe || slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Member == name })
 		return !slices.Contains(except, name) && (planned || !slices.Contains(judge.Outside, name))
 	})
-	hosts := c.env.Hosts().Some(ctx, survey.Program, names)
+	hosts := c.env.Hosts().Some(ctx, c.env.diagnosisDepth(), names)
 	if ctx.Err() != nil { // hosts that were not asked would look lost
 		return
 	}
-	fixes := lists.Map(hosts, func(h survey.Host) advice.Next { return judge.Remedy(h, p.Result.Revision) })
+	fixes := lists.Map(hosts, func(h survey.Host) advice.Next { return c.fix(judge, h, p) })
 	safety.SetFixes(stop, fixes)
 }
 
-// aimTop gives the inventory to a bare top, which would look for a cluster on this machine.
-func (e *Env) aimTop(command advice.Next) advice.Next {
+// aim fills in the inventory, and gives it to a bare top, which would look for a cluster on this machine.
+func (e *Env) aim(command advice.Next) advice.Next {
+	args := command.Args()
+	if file := slices.Index(args, "-f") + 1; file > 0 && args[file] == advice.Inventory {
+		args[file] = e.File
+		return advice.Command(args...)
+	}
 	if command != advice.Command("top") {
 		return command
 	}

@@ -41,9 +41,7 @@ type Command struct {
 	// Supersedes lets the command start while a different one is unfinished. That run is
 	// abandoned once the operator has confirmed the new plan.
 	Supersedes bool
-	// Diagnoses is for a command under which all members ought to serve. If it stops because of one, it examines
-	// them all, and reports a fix for each that needs one.
-	Diagnoses bool
+	Diagnoses  Diagnosis
 	// Leftover, if set, says what abandoning a run leaves for the operator to do, or returns "".
 	Leftover func(*Run) string
 	// New registers the command's own flags. If the job is an io.Closer, the frame closes it.

@@ -58,7 +58,7 @@ type call struct {
 	release  bool // this state directory may have the lock
 
 	superseded bool // another run has taken the lock from this one
-	diagnoses  bool // see Command.Diagnoses
+	diagnoses  Diagnosis
 }
 
 // open reads the inventory and, unless this is a dry run, locks its state directory.
@@ -126,8 +126,7 @@ func (c *call) run(cmd Command, job Job, request []string) error {
 	case c.founder != nil && !c.founder.Written():
 		return c.start(cmd.Name, job, request, "this abandons the unfinished "+c.env.again(*earlier).String())
 	case !cmd.Supersedes || earlier.Command == cmd.Name:
-		return &Refusal{Why: "an earlier command is unfinished",
-			Next: advice.Orf("%s resumes it, %s gives it up", c.env.again(*earlier), c.env.Command("abandon"))}
+		return &Refusal{Why: "an earlier command is unfinished", Next: c.env.resumeOrAbandon(*earlier)}
 	}
 	c.env.Earlier = c.newRun(job, *earlier)
 	return c.start(cmd.Name, job, request, "this abandons the unfinished "+c.env.again(*earlier).String())
@@ -406,7 +405,7 @@ func (c *call) stop(s *runner.Stop) error {
 			advice.Stepsf("%s; afterwards, %s", advice.Action("let that run finish").As(advice.Wait),
 				advice.Stepsf("%s gives this one up", c.env.Command("abandon"))))
 	}
-	s.SetAdvice(s.Advice.MapCommands(c.env.aimTop))
+	s.SetAdvice(s.Advice.MapCommands(c.env.aim))
 	s.What = display.Plain(s.What)
 	s.Next = display.Plain(s.Next)
 	c.event(event{Event: "stopped", Stop: s})

@@ -24,7 +24,7 @@ member is healthy, it is removed only after the new one votes.`,
 		return &changeJob{job: job{installs: true}, planner: planReplace, replaces: true}
 	},
 
-	Diagnoses: true,
+	Diagnoses: frame.AllServe,
 }
 
 // Add is `theseus cluster add`.
@@ -43,7 +43,7 @@ A member whose entry has "standby: true" stays a learner. Every member then need
 theseus cluster add s1 --standby -f prod.yaml`,
 	New: newAddJob,
 
-	Diagnoses: true,
+	Diagnoses: frame.AllServe,
 }
 
 func newAddJob(flags *pflag.FlagSet) frame.Job {
@@ -65,7 +65,7 @@ deletes the member's entry from the inventory.`,
 	Example: "theseus cluster remove m4 -f prod.yaml",
 	New:     func(*pflag.FlagSet) frame.Job { return &changeJob{planner: planRemove} },
 
-	Diagnoses: true,
+	Diagnoses: frame.AllServe,
 }
 
 // Restart is `theseus cluster restart`.
@@ -86,7 +86,7 @@ theseus cluster restart -f prod.yaml --set snapshot-count=10000 --unset log-leve
 	Leftover: keptChanges,
 	New:      newRestartJob,
 
-	Diagnoses: true,
+	Diagnoses: frame.AllServe,
 }
 
 func newRestartJob(flags *pflag.FlagSet) frame.Job {

@@ -6,6 +6,7 @@ import (
 
 	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
@@ -106,7 +107,12 @@ func (s guard) canReturn(ctx context.Context) error {
 		return nil
 	}
 	d := s.examine(ctx, s.name)
-	return s.whileUp(ctx, d, func(r roster, _ member) error {
+	return s.whileUp(ctx, d, func(r roster, m member) error {
+		// A pod that has lost its volume runs for moments, which the plan may have missed.
+		emptyPod := d.Kind == executor.KindStatefulSet && d.DataErr == nil && !d.Usage.HasWAL
+		if emptyPod && !m.Healthy() {
+			return nil
+		}
 		if why := r.stuckIfStopped(d); why != "" {
 			return s.replan(why)
 		}

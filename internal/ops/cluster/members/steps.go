@@ -470,7 +470,7 @@ func (s *step) verify(ctx context.Context) (string, error) {
 	if errors.Is(err, health.ErrDiffer) && s.restarts() { // a restart does not repair a corrupt member
 		r, _ := s.roster(ctx) // without one, the error stands
 		if m, ok := r.Find(r.Corrupt); ok {
-			return "", refuse(advice.Steps(s.abandon(), r.Renew(m)), "%s is still corrupt: %v", m.Label(), err)
+			return "", refuse(r.Renew(m), "%s is still corrupt: %v", m.Label(), err)
 		}
 	}
 	return text, err

@@ -34,15 +34,16 @@ warning, a member that cannot start, has no data, or is defined with force-new-c
 		return j
 	},
 
-	Diagnoses: true,
+	Diagnoses: frame.AllServe,
 }
 
 type startJob struct{ job }
 
 // Plan implements frame.Job.
 func (j startJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) {
-	if err := refuseStatefulSet(env); err != nil {
-		return frame.Plan{}, err
+	if r := refusal(refuseStatefulSet(env)); r != nil {
+		judge, _ := env.Look(ctx) // without it, the advice names no pod
+		return frame.Plan{}, runner.No(r.Why, safety.RevivePods(judge))
 	}
 	judge, all, err := examine(ctx, env)
 	if err != nil {

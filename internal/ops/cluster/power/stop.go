@@ -33,6 +33,8 @@ back. A member whose unit is enabled also starts when its host boots.`,
 		flags.BoolVar(&j.force, "force", false, "also stop members that could not start again, and skip unreachable hosts")
 		return j
 	},
+
+	Diagnoses: frame.AllServe,
 }
 
 type stopJob struct {

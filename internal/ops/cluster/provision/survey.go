@@ -94,10 +94,10 @@ func (s Survey) Check(m Member) error {
 				advice.Whenf("to run beside it, %s", otherPort)))
 	case s.Free == 0:
 		return runner.Unknown(fmt.Sprintf("%s reports no free space for %s", at, m.Home),
-			advice.Action("check that disk with df"))
+			advice.Action("check that disk with df, and free some space").As(advice.FreeDisk, m.Name))
 	case s.Free < minFreeBytes:
 		return runner.No(fmt.Sprintf("%s has only %s free for %s", at, bytesize.Text(s.Free), m.Home),
-			advice.Actionf("free at least %s", bytesize.Text(minFreeBytes)))
+			advice.Actionf("free at least %s", bytesize.Text(minFreeBytes)).As(advice.FreeDisk, m.Name))
 	}
 	return nil
 }

@@ -104,14 +104,17 @@ func checkTooFew(sites []site) error {
 		if len(running) > len(voters)/2 {
 			why := fmt.Sprintf("a quorum is running (%s), and %s does not say whether it has a leader: %s",
 				strings.Join(running, ", "), s.Name, s.Problem)
-			return unknown(noQuorum, why, findOut)
+			return unknown(noQuorum, why, findOut(running...))
 		}
 	}
 	return nil
 }
 
-var findOut = advice.Cases(advice.Stepsf("find the cause with '%s'", advice.Command("top")),
-	advice.Action("if the members cannot be made to work, stop them and run the command again"))
+func findOut(running ...string) advice.Next {
+	stop := advice.Action("stop them and run the command again").As(advice.StopMember, running...)
+	return advice.Cases(advice.Stepsf("find the cause with '%s'", advice.Command("top")),
+		advice.Whenf("if the members cannot be made to work, %s", stop).If(advice.MajorityLost))
+}
 
 // mayBe reports whether a site has, or may have, the data of m.
 func (s site) mayBe(m member.Member) bool { return s.Data == nil || s.Data.MemberID == m.ID }
@@ -120,7 +123,7 @@ func (s site) mayBe(m member.Member) bool { return s.Data == nil || s.Data.Membe
 func checkWhole(sites []site) error {
 	if i := slices.IndexFunc(sites, func(s site) bool { return s.Torn }); i >= 0 {
 		why := "it runs, and its files kept changing while they were copied"
-		return unknown("the data of "+sites[i].Name+" has no newer writes", why, findOut)
+		return unknown("the data of "+sites[i].Name+" has no newer writes", why, findOut(sites[i].Name))
 	}
 	return nil
 }

@@ -53,6 +53,8 @@ theseus cluster recover -f prod.yaml --gone m3`,
 			"keep the history and reuse the revisions of lost writes; unsafe for Kubernetes")
 		return j
 	},
+
+	Diagnoses: frame.HostsWorkOrGone,
 }
 
 // archiveTimeout bounds the comparison with the archive, which must not hold up a recovery.

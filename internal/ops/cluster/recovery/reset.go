@@ -37,6 +37,8 @@ acknowledged write is kept, the members are started again unchanged.`,
 		fs.StringVar(&j.file, "new-password-file", "", "read root's new password from `FILE`, which may be a pipe")
 		return j
 	},
+
+	Diagnoses: frame.HostsWorkOrGone,
 }
 
 // maxPasswordBytes is bcrypt's limit.

@@ -54,6 +54,8 @@ theseus cluster restore -f prod.yaml --snapshot nightly.db.gz`,
 		j.flags = fs
 		return j
 	},
+
+	Diagnoses: frame.HostsWorkOrGone,
 }
 
 type restoreJob struct {
@@ -240,8 +242,6 @@ func (j *restoreJob) findOld(
 		}
 	} else {
 		members, d.Old.UnseenTerms = from.Members, timeline.ClockTerm(time.Now())
-		p.Warnings = append(p.Warnings, "no member's data shows the cluster's last revision; if an earlier restore or "+
-			"recovery has raised it, revisions may be used again: restart every client that watches or caches keys")
 	}
 	d.Old.addData(sites)
 	p.Summary = describeAll(sites, d.Old.ClusterID)
@@ -261,14 +261,22 @@ func explainRestore(p *frame.Plan, d restorePlan, from origin) {
 	p.Accepts.Loss = &frame.Loss{After: d.Revision, Reached: d.Reached}
 	p.Result = safety.Result{Cluster: hexid.ID(d.Old.ClusterID), Revision: d.Revision, Auth: from.Auth}
 	warnOfAuth(p, d.Auth)
+	unseen := d.Old.UnseenTerms != 0
 	switch {
-	case d.Reached > d.Revision:
-		warn("every change after revision %d is undone; the cluster has reached revision %d", d.Revision, d.Reached)
 	case d.Serving && d.Reached > 0 && d.Reached < d.Revision: // the backup is not of its past
 		p.Accepts.Loss.After = 0
 		warn("the backup is ahead of the cluster, so any of the cluster's writes may be lost")
+	case unseen:
+		warn("every change after revision %d is undone; the cluster reached at least revision %d, "+
+			"but no member's data shows its last one", d.Revision, max(d.Revision, d.Reached))
+	case d.Reached > d.Revision:
+		warn("every change after revision %d is undone; the cluster has reached revision %d", d.Revision, d.Reached)
 	default:
 		warn("every change after revision %d is undone", d.Revision)
+	}
+	if unseen {
+		warn("if the cluster was restored or recovered after its last backup, the jump may be too small: " +
+			"in that case, restart every client that watches or caches keys")
 	}
 	if d.Serving {
 		p.AcceptOutage("the cluster is unavailable from the stop until the start")

@@ -108,3 +108,12 @@ func TestRestoreWarnsOfLosingAuthentication(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreDoesNotClaimAnUnseenRevision(t *testing.T) {
+	var p frame.Plan
+	explainRestore(&p, restorePlan{Revision: 4, Reached: 9, Old: past{UnseenTerms: 1}}, origin{})
+	got := strings.Join(p.Warnings, "\n")
+	if !strings.Contains(got, "at least revision 9") || strings.Contains(got, "has reached") {
+		t.Error(got)
+	}
+}

@@ -34,6 +34,8 @@ leaves the new one as it is.`,
 		flags.StringVar(&j.host, "host", "", "clean the former host at `ADDRESS` (default: those that commands have recorded)")
 		return j
 	},
+
+	Diagnoses: frame.AllServe,
 }
 
 type retireJob struct{ name, host string }

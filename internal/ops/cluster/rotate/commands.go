@@ -21,7 +21,7 @@ The CA keys come from the inventory's pki directory, or from --ca-key.`,
 theseus cluster tls renew -f k8s.yaml --ca-key /etc/kubernetes/pki/etcd/ca.key`,
 	New: newRenewJob,
 
-	Diagnoses: true,
+	Diagnoses: frame.AllServe,
 }
 
 // RotateCA is `theseus cluster tls rotate-ca`.
@@ -46,7 +46,7 @@ theseus cluster tls rotate-ca client -f prod.yaml --clients-ready`,
 	},
 	New: newRotateJob,
 
-	Diagnoses: true,
+	Diagnoses: frame.AllServe,
 }
 
 func newRenewJob(flags *pflag.FlagSet) frame.Job {

@@ -53,6 +53,8 @@ theseus cluster tls issue patroni --prefix /service/ -f prod/cluster.yaml`,
 		flags.BoolVar(&j.newPassword, "new-password", false, "give an existing user a new password, as after a leak")
 		return j
 	},
+
+	Diagnoses: frame.AllServe,
 }
 
 const kindUser frame.Kind = "user"

@@ -29,6 +29,8 @@ cannot reach over TLS, gets its previous settings again.`,
 			"another DNS name or IP address for the members' certificates, such as a load balancer's")
 		return j
 	},
+
+	Diagnoses: frame.AllServe,
 }
 
 // ClosePlain is `theseus cluster tls close-plain`.
@@ -47,4 +49,6 @@ as a nightly job, is not seen. Use --dry-run to only list the clients.`,
 			"close the port although it has clients, or they cannot be listed")
 		return j
 	},
+
+	Diagnoses: frame.AllServe,
 }

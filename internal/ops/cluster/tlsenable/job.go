@@ -81,6 +81,7 @@ func unreadable(h survey.Host) error {
 	if h.DefinitionErr == nil {
 		return nil
 	}
-	return runner.Refuse(advice.Action("make its host reachable, or correct its host entry in the inventory"),
+	return runner.Refuse(
+		advice.Action("make its host reachable, or correct its host entry in the inventory").As(advice.RestoreLogin, h.Name),
 		"cannot read the definition of %s: %s", h.Name, remote.OneLine(h.DefinitionErr))
 }

@@ -1,0 +1,70 @@
+package frame
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"theseus/internal/advice"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/safety"
+	"theseus/internal/ops/survey"
+	"theseus/internal/wait"
+)
+
+// Diagnosis is what a command looks for on all members when it stops because of one. It reports a fix for each.
+type Diagnosis int
+
+const (
+	// NoDiagnosis is for a command that needs no member.
+	NoDiagnosis Diagnosis = iota
+	// AllServe is for a command under which all members ought to serve.
+	AllServe
+	// HostsWork is for a command under which members may be down or lack their data.
+	HostsWork
+	// HostsWorkOrGone is HostsWork for a command that has the flag --gone.
+	HostsWorkOrGone
+)
+
+// electionTime is how long members that a run has started together get to elect a leader.
+const electionTime = 2 * time.Second
+
+// lookAfter observes the members after p has stopped, so that those that are just starting do not look broken.
+func (c *call) lookAfter(ctx context.Context, p Plan) (safety.Judge, error) {
+	judge, err := c.env.Look(ctx)
+	if _, serves := judge.Serving(); serves || c.diagnoses == AllServe || p.Command == "" {
+		return judge, err
+	}
+	wait.Pause(ctx, electionTime)
+	return c.env.Look(ctx)
+}
+
+// fix returns what to do about a member after the command has stopped. p is zero before a run.
+func (c *call) fix(judge safety.Judge, h survey.Host, p Plan) advice.Next {
+	_, serves := judge.Serving()
+	switch {
+	case c.diagnoses == AllServe:
+		return judge.Remedy(h, p.Result.Revision)
+	case slices.Contains(p.Accepts.LeftOut, h.Name):
+		return advice.Next{}
+	case serves && !h.Running && h.DataErr == nil && !h.Usage.HasWAL && h.HostErr == nil:
+		return judge.Remedy(h, p.Result.Revision) // without data, it is not advised to start
+	case c.diagnoses == HostsWork, p.Command == "":
+		return judge.Obstacle(h, advice.Next{})
+	case serves && judge.Unfinished: // it may be the new cluster, whose writes a second run would undo
+		return judge.Obstacle(h, advice.Next{})
+	}
+	again := c.env.again(p).With("--gone", h.Name)
+	if judge.Unfinished {
+		again = advice.Steps(c.env.Command("abandon"), again)
+	}
+	return judge.Obstacle(h, advice.Run(again))
+}
+
+// diagnosisDepth leaves out the trial of a pod's program, which takes a pod of its own, and a minute on a dead node.
+func (e *Env) diagnosisDepth() survey.Depth {
+	if slices.ContainsFunc(e.Inventory.Members, func(m inventory.Member) bool { return m.Host.Pod != "" }) {
+		return survey.Data
+	}
+	return survey.Program
+}

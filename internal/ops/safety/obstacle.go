@@ -1,0 +1,53 @@
+package safety
+
+import (
+	"errors"
+	"slices"
+
+	"theseus/internal/advice"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/remote"
+	"theseus/internal/ops/runner"
+	"theseus/internal/ops/survey"
+)
+
+// Obstacle is [Judge.Remedy] for a command under which a member may rightly be down or have no data, such as a
+// restore. It never advises a start. leaveOut is the command's own way past a lost host, or zero.
+func (j Judge) Obstacle(h survey.Host, leaveOut advice.Next) advice.Next {
+	found, ok := errors.AsType[*runner.Unmet](obstacle(j, Subject{Host: h}, leaveOut))
+	if !ok || found.Unknown {
+		return advice.Next{}
+	}
+	return advice.Stepsf("%s: %s", found.Why, found.Next)
+}
+
+func obstacle(j Judge, s Subject, leaveOut advice.Next) error {
+	switch {
+	case s.Kind == "", errors.Is(s.StateErr, executor.ErrNoManifest):
+		return nil
+	case hostshell.Unanswered(s.StateErr) != nil:
+		lost := withoutHost(j, s)
+		if !leaveOut.IsZero() && slices.Contains(silent(j), s.Name) {
+			lost = advice.Whenf("if its host is lost, %s", leaveOut).If(advice.HostLost, s.Name)
+		}
+		return runner.Refuse(advice.Cases(reachHost(s.Name), lost),
+			"the host of %s cannot be read (%s)", s.Name, remote.OneLine(s.StateErr))
+	case s.HostErr != nil:
+		return nil
+	case s.Kind == executor.KindStatefulSet: // a repair starts pods in its own way, and their data is hidden here
+		if _, serves := j.Serving(); serves || s.Running {
+			return j.outOfService(s)
+		}
+		return nil
+	}
+	if err := j.programStarts(s); err != nil {
+		return err
+	}
+	running := s
+	running.Running = true // a full disk also keeps a stopped member from taking data
+	if err := j.roomToStart(running); err != nil || !s.Running || !s.Usage.HasWAL {
+		return err
+	}
+	return j.outOfService(s)
+}
