@@ -11,6 +11,7 @@ import (
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 )
 
@@ -26,21 +27,28 @@ type backupService struct {
 
 // runBackupService brings the archive up to date, if the service can connect to a member that has a leader.
 func (w *World) runBackupService() {
+	if leader := w.backupSource(); leader != nil {
+		w.Archive = new(*leader.Data)
+	}
+}
+
+// backupSource returns the leader of a member that the service can connect to, or nil.
+func (w *World) backupSource() *Server {
 	b := w.service
 	if b.host == nil || b.host.Down {
-		return
+		return nil
 	}
 	for _, endpoint := range b.endpoints {
 		h := w.hostAt(endpoint)
-		if !h.responds() {
+		s := h.Server
+		if s == nil || s.Data == nil { // a blocked client port keeps out only the operator
 			continue
 		}
-		s := h.Server
 		if s.follows(s.Leader) && s.Trusts("trusted-ca-file", b.cert) && vouchedFor(s.Presents("cert-file"), b.cas) {
-			w.Archive = new(*s.Leader.Data)
-			return
+			return s.Leader
 		}
 	}
+	return nil
 }
 
 // serviceHost is the [backupservice.Host] of a host.
@@ -68,6 +76,16 @@ func (x serviceHost) Read(ctx context.Context) (files []backupservice.File, err 
 		return nil
 	})
 	return files, err
+}
+
+func (x serviceHost) Members(ctx context.Context) (ids []uint64, err error) {
+	err = x.read(ctx, "backup-members", func() error {
+		if leader := x.h.w.backupSource(); leader != nil {
+			ids = lists.Map(leader.State().Members, func(m Member) uint64 { return m.ID })
+		}
+		return nil
+	})
+	return ids, err
 }
 
 func (x serviceHost) Update(ctx context.Context, files []backupservice.File) error {

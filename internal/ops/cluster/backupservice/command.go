@@ -39,6 +39,8 @@ and certificates. Run this command again to update its program, to change a flag
 	Example: `theseus cluster backup --host 10.0.0.9 --archive s3://backups/prod --env-file aws.env
 theseus cluster backup --keep hourly=48,daily=30,changes=7d`,
 	New: newJob,
+
+	Diagnoses: frame.AllServe,
 }
 
 type job struct {
@@ -159,16 +161,26 @@ func (j *job) wanted(inv *inventory.Inventory) *inventory.BackupService {
 func (j *job) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	inv := env.Inventory
 	c := change{Old: inv.BackupService, Archive: cmp.Or(j.archive, inv.Backup.Archive)}
+	foreign := c.Old != nil && Read(ctx, inv, c.Old.Login()).foreign
+	if foreign {
+		p.Warnings = []string{"the service on " + Where(c.Old.Login()) + " keeps running, because it backs up another cluster"}
+		c.Old = nil
+	}
 	switch {
+	case j.remove && foreign:
+		p.Summary = []string{"Take the backup service out of the inventory."}
 	case j.remove && c.Old == nil:
 		return frame.Plan{Summary: []string{"The inventory has no backup service: nothing to do."}}, nil
 	case j.remove:
 		p.Summary = []string{"Remove the backup service of cluster " + inv.Cluster + ". Its archive stays."}
 		p.Warnings = []string{"nothing backs the cluster up afterwards"}
-	case c.Old == nil && j.host == "":
+	case inv.BackupService == nil && j.host == "":
 		return p, runner.No("the inventory has no backup service", advice.Action("say with --host where it is to run"))
 	default:
 		c.New = j.wanted(inv)
+		if err := spareForeign(ctx, inv, c); err != nil {
+			return p, err
+		}
 		if err := j.planExisting(ctx, env, &p, &c); err != nil {
 			return p, err
 		}

@@ -112,6 +112,8 @@ func (d difference) conflict(file string) *Conflict {
 	switch {
 	case !d.installed.Exists():
 		return outdated(file, service+" has been moved or removed", install)
+	case d.installed.foreign:
+		return d.installed.foreignConflict(file)
 	case slices.Contains(d.newer, partArchive):
 		archive := d.installed.inventory.Backup.Archive
 		c := outdated(file, service+" writes to "+archive, install.With("--archive", "LOCATION"))

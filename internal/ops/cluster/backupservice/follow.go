@@ -73,7 +73,7 @@ func (s Installed) Conflict(ctx context.Context, inv *inventory.Inventory, file 
 // Announce says in a plan what [Update] will do. A conflict is no refusal, because the command may be urgent.
 func Announce(ctx context.Context, env *frame.Env, p *frame.Plan) {
 	listed := env.Inventory.BackupService
-	if listed == nil || p.Command == Backup.Name {
+	if listed == nil || p.Command == Backup.Name || p.Accepts.BackupLeftOut {
 		return
 	}
 	d, err := Read(ctx, env.Inventory, listed.Login()).compareWith(ctx, env.Inventory, env.File)
@@ -153,6 +153,10 @@ func update(ctx context.Context, run *frame.Run) error {
 	if installed.Err != nil {
 		return installed.Err
 	}
+	if installed.foreign { // so that it stays a conflict while the other cluster is down
+		forget := func(r *known.Record) { r.DropVersion(installed.version(partMembers)) }
+		_ = known.Change(inv, forget) // the next run tries again
+	}
 	d := compare(installed, wanted, record.Versions).tryPassword(ctx, inv, wanted)
 	if conflict := d.conflict(run.File); conflict != nil {
 		return conflict
@@ -180,7 +184,7 @@ func (s Installed) makeLatest(r *known.Record) {
 func Stranded(ctx context.Context, env *frame.Env, ca *x509.Certificate) *Conflict {
 	inv := env.Inventory
 	lacksCA := func(s Installed) bool {
-		return s.Exists() && !slices.ContainsFunc(pki.ParseCertificates(s.file(CAFile)), ca.Equal)
+		return s.Exists() && !s.foreign && !slices.ContainsFunc(pki.ParseCertificates(s.file(CAFile)), ca.Equal)
 	}
 	if inv.BackupService != nil {
 		if s := Read(ctx, inv, inv.BackupService.Login()); lacksCA(s) {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"theseus/internal/advice"
+	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/succession"
 	"theseus/internal/ops/cluster/provision"
@@ -44,6 +45,9 @@ type Host interface {
 	Install(ctx context.Context, s Service) error
 	// Read returns the files of the service, or none if it is not installed.
 	Read(ctx context.Context) ([]File, error)
+	// Members returns the member IDs that the service's files lead to from its host. It returns none if no cluster
+	// serves there.
+	Members(ctx context.Context) ([]uint64, error)
 	// Update replaces the files that differ, and then fails unless the service runs.
 	Update(ctx context.Context, files []File) error
 	// Status returns the end of the service's log, and whether it has run without a break since Install.
@@ -98,6 +102,7 @@ const (
 	opStart   operation = "start"
 	opRunning operation = "running"
 	opStatus  operation = "status"
+	opMembers operation = "members"
 	opRemove  operation = "remove"
 )
 
@@ -207,6 +212,22 @@ func (h *host) Read(ctx context.Context) (files []File, err error) {
 		files = append(files, File{names[file], []byte(text)})
 	}
 	return files, nil
+}
+
+func (h *host) Members(ctx context.Context) ([]uint64, error) {
+	out, err := h.run(ctx, opMembers, InventoryFile)
+	return memberIDs(out), err
+}
+
+// memberIDs reads the output of `ctl member list`.
+func memberIDs(list string) (ids []uint64) {
+	for line := range strings.Lines(list) {
+		first, _, _ := strings.Cut(line, ",")
+		if id, err := hexid.Parse(first); err == nil {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 func (h *host) Update(ctx context.Context, files []File) error {

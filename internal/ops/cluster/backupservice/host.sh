@@ -51,6 +51,17 @@ put() {
 	flush "$dir"
 }
 
+# The argument is the inventory's name. The service's user can edit that file, so root must not act on it.
+members() {
+	owner=$(cat "$dir/owner")
+	set -- env -i "$binary" ctl member list -f "$dir/$1"
+	if [ "${owner%:*}" != "$(id -u)" ]; then
+		chroot --userspec="$owner" / true
+		set -- chroot --userspec="$owner" / "$@"
+	fi
+	"$@" </dev/null 2>/dev/null || true
+}
+
 case $op in
 check)
 	need cat chmod chown mv sha256sum stat sync wc
@@ -59,6 +70,7 @@ check)
 	;;
 prepare) prepare "$1" ;;
 put) put "$@" ;;
+members) members "$1" ;;
 start)
 	systemctl enable --quiet -- "$unit"
 	flush /etc/systemd/system /etc/systemd/system/*/

@@ -25,6 +25,7 @@ type Installed struct {
 
 	files     []File
 	inventory inventory.Inventory
+	foreign   bool // it reads from a running cluster other than the inventory's
 }
 
 // Read examines a host for the backup service of a cluster.
@@ -42,7 +43,11 @@ func Read(ctx context.Context, inv *inventory.Inventory, login hostshell.Login) 
 	if err != nil {
 		return Installed{Login: login, Err: err}
 	}
-	return withFiles(login, files)
+	s := withFiles(login, files)
+	if s.Exists() && !s.BacksUp(inv) {
+		s.foreign, s.Err = readsAnother(ctx, inv, h)
+	}
+	return s
 }
 
 func withFiles(login hostshell.Login, files []File) Installed {

@@ -44,6 +44,10 @@ const removeTimeout = health.HostTimeout + time.Minute
 // Remove takes a service off its host, and describes the result. A host that is lost must not block that for
 // good, so a failure is only a warning.
 func Remove(ctx context.Context, run *frame.Run, s *inventory.BackupService) (string, error) {
+	if now := Read(ctx, run.Inventory, s.Login()); now.foreign { // the plan may not have reached its host
+		run.Note("warning: %s", now.whyForeign())
+		return "NOT removed from " + Where(s.Login()), nil
+	}
 	err := onHost(ctx, run.Env, s, removeTimeout, func(ctx context.Context, h Host) error { return h.Remove(ctx) })
 	if err == nil || ctx.Err() != nil {
 		return "removed", err

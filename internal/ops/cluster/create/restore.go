@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"theseus/internal/advice"
+	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/cluster/recovery"
@@ -91,6 +92,9 @@ func (j *rehostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	}
 	if p.Warnings, err = checkLost(ctx, env, s.Lost); err != nil {
 		return p, err
+	}
+	if len(s.Lost) == len(env.Inventory.Members) {
+		backupservice.WarnOfOriginal(ctx, env, &p)
 	}
 	if len(places) > 0 {
 		if err := j.describeMembers(ctx, env, &p, &s, places); err != nil {

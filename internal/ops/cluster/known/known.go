@@ -116,6 +116,11 @@ func (r *Record) AddVersion(v Version) {
 	r.Versions = putLast(r.Versions, v, func(old Version) bool { return old == v }, maxVersions)
 }
 
+// DropVersion makes v a version that this directory has never had.
+func (r *Record) DropVersion(v Version) {
+	r.Versions = lists.Filter(r.Versions, func(old Version) bool { return old != v })
+}
+
 func putLast[T any](all []T, item T, same func(T) bool, limit int) []T {
 	all = append(slices.DeleteFunc(all, same), item)
 	return all[max(0, len(all)-limit):]

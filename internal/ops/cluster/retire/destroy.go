@@ -49,6 +49,8 @@ The data stays on the hosts, and the inventory, the CAs and the archive stay whe
 			"also clean the former host at `ADDRESS`, whose member has no record of its removal; repeatable")
 		return j
 	},
+
+	Diagnoses: frame.HostsWorkOrGone,
 }
 
 type destroyJob struct {
@@ -94,7 +96,8 @@ func (j *destroyJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		return p, err
 	}
 	former := j.findAllFormer(ctx, env, &p, all)
-	if len(all) == 0 && inv.BackupService == nil {
+	hasService := backupservice.EndsWithCluster(ctx, env)
+	if len(all) == 0 && !hasService {
 		p.Summary = []string{"Remove what is left of cluster " + j.name + " on its former hosts."}
 		if err = cmp.Or(former.addTo(&p, j.fate()), p.SetData(all)); len(p.Steps) == 0 {
 			p.Summary = []string{"No host has a member of cluster " + j.name + ": nothing to do."}
@@ -107,7 +110,7 @@ func (j *destroyJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		return p, err
 	}
 	p.Add(frame.Step{Kind: kindStop, Why: "stop all members", Recheck: true})
-	if s := inv.BackupService; s != nil {
+	if s := inv.BackupService; hasService {
 		if _, err := inventory.Prepare(inv, env.File, backupservice.Unlist); err != nil {
 			return p, err
 		}
@@ -160,7 +163,8 @@ func (j *destroyJob) findAll(ctx context.Context, env *frame.Env, p *frame.Plan)
 func checkComplete(judge safety.Judge) error { return judge.May(safety.ChangeAll | safety.ShutDown) }
 
 func (j *destroyJob) planBackup(ctx context.Context, env *frame.Env, p *frame.Plan, all []installed) error {
-	const skip = "; to destroy it without a last backup, add --no-backup"
+	noBackup := advice.Again("add --no-backup", "--no-backup")
+	skip := advice.Whenf("to destroy it without a last backup, %s", noBackup)
 	judge, err := env.Look(ctx)
 	if err := checkComplete(judge); err != nil {
 		return err
@@ -174,15 +178,16 @@ func (j *destroyJob) planBackup(ctx context.Context, env *frame.Env, p *frame.Pl
 		p.Warnings = append(p.Warnings, "no last backup is taken")
 		return nil
 	case env.Inventory.Backup.Archive == "":
-		return runner.No("the inventory has no archive", advice.Actionf("set backup.archive%s", skip))
+		return runner.No("the inventory has no archive", advice.Cases(advice.Action("set backup.archive"), skip))
 	case !serves:
-		return runner.Refuse(advice.Actionf("start or recover the cluster%s", skip), "no backup can be taken: %v",
+		return runner.Refuse(advice.Cases(judge.RegainQuorum(), skip), "no backup can be taken: %v",
 			cmp.Or(err, errors.New(survey.Troubles(judge.Views))))
 	case j.deleteData:
 		p.Warnings = append(p.Warnings, "the data is DELETED, so stop the clients first: the last backup lacks later writes")
 	}
-	p.Add(frame.Step{Kind: kindBackup, Why: "take a last backup in " + env.Inventory.Backup.Archive, Recheck: true})
-	return nil
+	archive := env.Inventory.Backup.Archive
+	p.Add(frame.Step{Kind: kindBackup, Why: "take a last backup in " + archive, Recheck: true})
+	return backupservice.CheckArchive(ctx, env.Inventory, archive, noBackup)
 }
 
 // warnOfRemoved warns of deleting the data of members that the inventory lists and the cluster does not.
