@@ -2,6 +2,7 @@ package glance
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"theseus/internal/ops/reach"
@@ -26,6 +27,10 @@ var noQuorum = advice.Orf("%s. %s",
 // checkRunning is the first advice for a member that does not answer.
 var checkRunning = advice.Action("check on its host that it is running, and read the end of its log")
 
+// useInventory is the advice for a client without the cluster's certificates.
+var useInventory = advice.Stepsf("take the endpoints and certificates from the cluster's inventory, as in %s",
+	advice.Command("top", "-f", advice.Inventory))
+
 // startIfNew is the advice for a member that is listed without client URLs. A restore lists all members so.
 var startIfNew = advice.Action("if it has no data, start it with --initial-cluster-state existing; " +
 	"if it has data, keep that and read its log: if the others were restored, it may have the newest writes")
@@ -44,6 +49,26 @@ func replaceIfLost(name string) advice.Next {
 	return advice.Cases(
 		advice.Whenf("if its data is lost, run %s", clusterCommand("replace", name)).If(advice.DataLost, name),
 		advice.Whenf("if its host is lost, %s", elsewhere).If(advice.HostLost, name))
+}
+
+// afterCorruption is the advice for a member with a CORRUPT alarm. The alarm alone is no proof, because a leader
+// whose own data is wrong may blame the others.
+func afterCorruption(name string) advice.Next {
+	hashes := advice.Command("ctl", "endpoint", "hashkv", "--cluster")
+	return advice.Cases(advice.Actionf("compare the members' data with %s", hashes),
+		advice.Whenf("if %s differs from the majority, run %s", name, clusterCommand("replace", name)).
+			If(advice.DataDiffers, name),
+		advice.Whenf("if another member does, run %s", clusterCommand("replace", "NAME")),
+		advice.Whenf("if the alarm stays once all agree, run %s", advice.Command("ctl", "alarm", "disarm")))
+}
+
+// afterNoSpace is the advice for a NOSPACE alarm. Compaction does not help if the current values fill the quota.
+func afterNoSpace(revision int64) advice.Next {
+	reclaim := advice.Steps(advice.Command("ctl", "compaction", fmt.Sprint(revision)),
+		advice.Command("ctl", "defrag", "--cluster"), advice.Command("ctl", "alarm", "disarm"))
+	makeRoom := advice.Orf("%s, or run %s", advice.Actionf("delete keys (%s shows the largest)", advice.Command("explain")),
+		clusterCommand("restart", "--set", "quota-backend-bytes=BYTES"))
+	return advice.Cases(reclaim, advice.Whenf("if the alarm returns, first %s", makeRoom))
 }
 
 // renderAdvice aims all advice at the cluster of r, and sets its text. A problem that has only
@@ -71,13 +96,9 @@ func (u *unwell) Unwrap() error { return u.error }
 
 // Advice returns the fixes in the order in which they were printed.
 func (u *unwell) Advice() []advice.Next {
-	all := lists.Map(u.cluster.Members, func(m Member) advice.Next { return m.Advice })
-	for _, p := range u.cluster.Problems {
-		if p.Kind == QuorumProblem {
-			all = slices.Insert(all, 0, p.Advice)
-		} else {
-			all = append(all, p.Advice)
-		}
-	}
+	members := lists.Map(u.cluster.Members, func(m Member) advice.Next { return m.Advice })
+	first, rest := u.cluster.splitProblems()
+	fix := func(p Problem) advice.Next { return p.Advice }
+	all := slices.Concat(lists.Map(first, fix), members, lists.Map(rest, fix))
 	return slices.DeleteFunc(all, advice.Next.IsZero)
 }

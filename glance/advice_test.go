@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"theseus/internal/facts"
 )
 
 func TestAdviceForSilentMembers(t *testing.T) {
@@ -31,5 +33,17 @@ func TestAdviceForSilentMembers(t *testing.T) {
 func TestNoQuorumAdviceIsCurrent(t *testing.T) {
 	if noQuorum.String() != NoQuorumAdvice {
 		t.Errorf("the constant must be %q", noQuorum)
+	}
+}
+
+func TestTLSErrorSuggestsTheInventory(t *testing.T) {
+	for _, cause := range []facts.Cause{facts.TLSMismatch, facts.BadCertificate} {
+		for file, want := range map[string]bool{"": true, "prod.yaml": false} {
+			v := facts.Member{Endpoint: "http://a:2379", Err: "TLS", Cause: cause, Advice: "give the CA"}
+			s := scene{reach: Reach{Inventory: file}, members: settle(nil, []facts.Member{v})}
+			if got := s.judge(time.Now()).Members[0].Next; strings.Contains(got, "theseus top -f") != want {
+				t.Errorf("%s with the inventory %q: %s", cause, file, got)
+			}
+		}
 	}
 }

@@ -125,6 +125,8 @@ func (a *archiveState) judge(c *Cluster, clusterID uint64) {
 		p.Text, p.Why, p.Next = "the archive cannot be read", b.Err, "check --archive, --cluster and the credentials for the archive"
 	case clusterID != 0 && a.latest.ClusterID != 0 && uint64(a.latest.ClusterID) != clusterID:
 		p.Text, p.Why = "the last backup is of another cluster", "its cluster ID differs: --archive or --cluster is wrong, or the cluster was rebuilt since"
+		p.Advice = advice.Cases(advice.Action("correct --archive and --cluster"),
+			advice.Whenf("if this cluster replaces that one, run %s", a.command("take", "--replace-cluster")))
 	case !a.Advisory && b.Age > cmp.Or(a.MaxAge, day):
 		p.Text = "the last backup is " + span(b.Age) + " old"
 	case !a.latest.Superseded.IsZero():
@@ -138,7 +140,7 @@ func (a *archiveState) judge(c *Cluster, clusterID uint64) {
 	default:
 		return
 	}
-	if p.Next == "" {
+	if p.Next == "" && p.Advice.IsZero() {
 		p.Advice = advice.Stepsf("take one with %s, and keep a continuous backup running", a.command("take"))
 	}
 	p.Warning = p.Warning || a.Advisory

@@ -172,15 +172,11 @@ func (m *Member) account(f *facts.Member) {
 
 // room is what there is to say of a member's alarms and of the room that is left to it.
 func (m *Member) room(f *facts.Member) (text string, next advice.Next) {
-	disarm := advice.Command("ctl", "alarm", "disarm")
 	switch {
 	case slices.Contains(m.Alarms, "CORRUPT"):
-		return "alarm CORRUPT", advice.Stepsf(
-			"members have different data: find the inconsistent one with %s, run %s, then %s",
-			advice.Command("ctl", "endpoint", "hashkv", "--cluster"), clusterCommand("replace", "NAME"), disarm)
+		return "alarm CORRUPT", afterCorruption(m.Name)
 	case slices.Contains(m.Alarms, "NOSPACE"):
-		return "alarm NOSPACE", advice.Steps(advice.Command("ctl", "compaction", fmt.Sprint(f.Revision)),
-			advice.Command("ctl", "defrag", "--cluster"), disarm)
+		return "alarm NOSPACE", afterNoSpace(f.Revision)
 	case f.Quota > 0 && float64(f.QuotaUsed()) > fullShare*float64(f.Quota) && f.DBInUse > 0 && f.DBInUse < f.QuotaUsed()/2:
 		return fmt.Sprintf("%d%% of its quota", 100*f.QuotaUsed()/f.Quota),
 			advice.Stepsf("%s reclaims the unused space", advice.Command("ctl", "defrag", "--endpoints", f.Endpoint))

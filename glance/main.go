@@ -13,6 +13,7 @@ import (
 	"theseus/internal/cli/command"
 	"theseus/internal/cli/connflag"
 	"theseus/internal/cli/help"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/leftover"
 )
 
@@ -55,6 +56,7 @@ theseus top -f inventory.yaml --once -o json | jq .verdict`),
 			return fmt.Errorf("--every %s: must be at least 100ms", t.every)
 		}
 		t.reach, err = conn.Reach()
+		t.inventory = conn.Cluster.Inventory
 		return err
 	}
 	cmd.RunE = command.UntilSignal(func(ctx context.Context, _ []string) error {
@@ -70,12 +72,13 @@ theseus top -f inventory.yaml --once -o json | jq .verdict`),
 
 // top is one command line.
 type top struct {
-	reach    Reach
-	every    time.Duration
-	once     bool
-	format   string
-	hosts    *leftover.Scanner
-	patience *time.Duration // for the hosts
+	reach     Reach
+	inventory *inventory.Inventory // may be nil
+	every     time.Duration
+	once      bool
+	format    string
+	hosts     *leftover.Scanner
+	patience  *time.Duration // for the hosts
 }
 
 func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
@@ -85,13 +88,17 @@ func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
 	}
 	defer eye.Close()
 	if out, ok := stdout.(*os.File); ok && !t.once && t.format == "text" && terminal(out) {
-		return screen{out, stdin, t.every}.run(ctx, eye, t.hosts)
+		return screen{out, stdin, t.every}.run(ctx, func(ctx context.Context) Cluster { return t.look(ctx, eye, 0) })
 	}
-	c := eye.Look(ctx).withHosts(ctx, t.hosts, *t.patience)
+	c := t.look(ctx, eye, *t.patience)
 	if err := t.show(stdout, c); err != nil || c.Well {
 		return err
 	}
 	return &unwell{command.ErrBlocked, c}
+}
+
+func (t top) look(ctx context.Context, eye *Eye, patience time.Duration) Cluster {
+	return eye.Look(ctx).withHosts(ctx, t.hosts, patience).withUnfinished(t.inventory, t.reach.Inventory)
 }
 
 func (t top) show(w io.Writer, c Cluster) error {

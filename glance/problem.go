@@ -34,6 +34,7 @@ const (
 	CompactionProblem  ProblemKind = "compaction"
 	ReplicationProblem ProblemKind = "replication"
 	DataProblem        ProblemKind = "data"
+	CommandProblem     ProblemKind = "command"
 )
 
 // The values of Problem.Who that are not members.
@@ -48,6 +49,18 @@ func (p Problem) Title() string {
 		return p.Text
 	}
 	return p.Who + ": " + p.Text
+}
+
+// splitProblems returns the problems that are shown before the members, and the others.
+func (c Cluster) splitProblems() (first, rest []Problem) {
+	for _, p := range c.Problems {
+		if p.Kind == CommandProblem || p.Kind == QuorumProblem {
+			first = append(first, p)
+		} else {
+			rest = append(rest, p)
+		}
+	}
+	return first, rest
 }
 
 // rank orders problems for display: the quorum, certificates, the rest, and then warnings.
@@ -134,8 +147,12 @@ func (s *scene) advise(c *Cluster) {
 			m.Advice = advice.Cases(revive(m.Name), replaceIfLost(m.Name))
 		case m.Advice == checkRunning && !c.NoQuorum && s.reach.Inventory != "":
 			m.Advice = revive(m.Name)
+		case s.lacksTLSFiles(f.Cause):
+			m.Advice = advice.Or(useInventory, m.Advice)
 		case m.Advice.Task() == advice.StartMember && quorum:
 			m.Advice = advice.Action("the others have a leader: "+checkPeers).As(advice.OpenPeerNetwork, m.Name)
+		case f.Cause == facts.NotStarted && quorum && m.Name != m.ID: // a member that was added has no name yet
+			m.Advice = advice.Cases(checkRunning.As(advice.FindOut, m.Name), m.Advice, replaceIfLost(m.Name))
 		case f.Cause == facts.NotStarted && quorum:
 			m.Advice = advice.Cases(m.Advice,
 				advice.Whenf("if %s was interrupted, run it again", clusterCommand("add", "NAME")),
@@ -149,6 +166,12 @@ func (s *scene) advise(c *Cluster) {
 		c.Problems = append(c.Problems,
 			Problem{Kind: QuorumProblem, Who: theCluster, Text: "no quorum", Why: s.whyNoQuorum(), Advice: noQuorum})
 	}
+}
+
+// lacksTLSFiles reports whether a connection has failed for want of what an inventory has.
+func (s *scene) lacksTLSFiles(cause facts.Cause) bool {
+	failed := cause == facts.TLSMismatch || cause == facts.BadCertificate
+	return failed && s.reach.Inventory == "" && s.reach.TLS.CertFile == ""
 }
 
 func (s *scene) whyNoQuorum() string {

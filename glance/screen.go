@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"theseus/internal/ops/leftover"
 	"theseus/internal/platform"
 )
 
@@ -32,7 +31,7 @@ const (
 )
 
 // run paints until q is pressed or ctx ends, and leaves the terminal as it was.
-func (s screen) run(ctx context.Context, eye *Eye, hosts *leftover.Scanner) error {
+func (s screen) run(ctx context.Context, look func(context.Context) Cluster) error {
 	restore := s.hush()
 	defer restore()
 	if _, err := s.out.WriteString(enter); err != nil {
@@ -45,7 +44,7 @@ func (s screen) run(ctx context.Context, eye *Eye, hosts *leftover.Scanner) erro
 	tick := time.NewTicker(s.every)
 	defer tick.Stop()
 	for {
-		c := eye.Look(ctx).withHosts(ctx, hosts, 0)
+		c := look(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}

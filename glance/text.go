@@ -62,10 +62,9 @@ func (c Cluster) notices(width int) string {
 			}
 		}
 	}
-	problems := c.Problems
-	if len(problems) > 0 && problems[0].Kind == QuorumProblem {
-		notice(problems[0].Title(), problems[0].Why, problems[0].Next)
-		problems = problems[1:]
+	first, problems := c.splitProblems()
+	for _, p := range first {
+		notice(p.Title(), p.Why, p.Next)
 	}
 	for _, m := range c.Members {
 		if m.Next+m.Why != "" {
