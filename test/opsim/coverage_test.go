@@ -13,7 +13,7 @@ import (
 	"theseus/test/short"
 )
 
-// coverage counts, for each verdict, the runs of all tests in which it was given.
+// coverage counts, for each verdict, the runs of directed tests in which it was given.
 var coverage = struct {
 	sync.Mutex
 	runs map[Verdict]int
@@ -39,12 +39,12 @@ func cover(r Result) {
 }
 
 // TestEveryRulePermitsAndRefuses fails for a rule of the table, or a precondition that a step has asked, that
-// gave only one answer in all runs of this package. To cover a new one, add a row to TestLateFaults.
+// gave only one answer in the directed tests. To cover a new one, add a row to TestRulesRefuse.
 func TestEveryRulePermitsAndRefuses(t *testing.T) {
 	short.SkipSlow(t)
 	flag.Visit(func(f *flag.Flag) {
-		if slices.Contains([]string{"test.run", "scenario", "seed", "seeds", "first", "time"}, f.Name) {
-			cluster.Missing(t, "it needs all tests and the default seeds, and -%s was given", f.Name)
+		if f.Name == "test.run" {
+			cluster.Missing(t, "it needs all tests, and -%s was given", f.Name)
 		}
 	})
 	t.Parallel() // waits for the other tests

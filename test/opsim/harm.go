@@ -52,7 +52,7 @@ func (l *literal) needless(args []string) string {
 
 // soundVoter reports whether h has all that a voter needs, once its temporary troubles have ended.
 func (h *Host) soundVoter() bool {
-	return h.w.isMember(h) && h.Data().Last.State.votes(h.Data().MemberID) && !h.lacksCertificates()
+	return h.w.isMember(h) && h.Data().Last.State.votes(h.Data().MemberID) && !h.lacksCertificates() && !h.isCorrupt()
 }
 
 // majorityLost reports whether too few voters have their data to form a quorum.

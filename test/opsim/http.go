@@ -117,5 +117,19 @@ func (s *Server) metrics() string {
 			fmt.Fprintf(&page, "etcd_network_active_peers{Remote=\"%x\"} 1\n", peer.Data.MemberID)
 		}
 	}
+	if s.Program.Theseus != "" {
+		s.writeExpiries(&page, "client", "")
+		s.writeExpiries(&page, "peer", "peer-")
+	}
 	return page.String()
+}
+
+func (s *Server) writeExpiries(page io.Writer, port, flagPrefix string) {
+	write := func(use, flag string) {
+		if cert := s.Presents(flagPrefix + flag); cert != nil {
+			fmt.Fprintf(page, "theseus_certificate_expiry_timestamp_seconds{port=%q,use=%q} %d\n", port, use, cert.NotAfter.Unix())
+		}
+	}
+	write("server", "cert-file")
+	write("ca", "trusted-ca-file")
 }

@@ -58,20 +58,28 @@ func TestLateFaults(t *testing.T) {
 func (c lateFault) run(t *testing.T) {
 	var hit *Process
 	r := run(t, c.command.scenario(t.Name(), func(w *World) {
-		inject := func(at Point) {
-			for _, name := range c.hosts {
-				w.Inject(at, c.fault, w.Host(name))
-			}
-			w.At(BetweenRuns, "", func(at Point) { hit = at.Process })
-		}
-		if c.step == "" {
-			inject(Point{Kind: BetweenRuns})
-		} else {
-			w.At(BetweenSteps, c.step, inject)
-		}
+		c.arm(w, func(at Point) { hit = at.Process })
 	}), 1)
 	if r.Violation != nil || hit == nil || hit.Code == 0 {
 		t.Errorf("want a command that stops for the fault in:\n%s", r.Report())
+	}
+}
+
+// arm schedules the fault. ended is called when the process that has met it ends.
+func (c lateFault) arm(w *World, ended func(Point)) {
+	inject := func(at Point) {
+		for _, name := range c.hosts {
+			w.Inject(at, c.fault, w.Host(name))
+		}
+		w.At(BetweenRuns, "", ended)
+	}
+	switch c.step {
+	case beforePlan:
+		inject(Point{Kind: BetweenRuns})
+	case afterPlan:
+		w.At(AtRecord, afterPlan, inject)
+	default:
+		w.At(BetweenSteps, c.step, inject)
 	}
 }
 

@@ -31,6 +31,7 @@ type literal struct {
 	tried     map[attempt]bool // since the operator last changed something
 	// beyondRepair is set once a majority of the voters has lost its data, so that only a rebuild helps.
 	beyondRepair bool
+	rewinds      bool // the errand is a restore
 }
 
 // attempt is a command that was run on an advice.
@@ -44,7 +45,7 @@ func (l *literal) befall(at Point, t trouble, hosts ...*Host) {
 		}
 	}
 	l.allowance += commandsPerSetback
-	l.beyondRepair = l.beyondRepair || l.w.majorityLost()
+	l.beyondRepair = l.beyondRepair || (t.permanent() && l.w.majorityLost())
 	clear(l.tried)
 }
 
@@ -57,7 +58,9 @@ func (l *literal) pursue(o *Operator, first, goal string) bool {
 	l.w.locked(func() {
 		l.goal = complete(strings.Fields(goal))
 		l.tried = map[attempt]bool{}
-		o.before = l.w.baseline()
+		if !slices.ContainsFunc(o.History, func(p *Process) bool { return p.Code == Killed }) { // its work counts
+			o.before = l.w.baseline()
+		}
 	})
 	p := o.run(complete(strings.Fields(first)))
 	for p != nil && !l.reached(p) {
@@ -73,7 +76,9 @@ func (l *literal) pursue(o *Operator, first, goal string) bool {
 	return p != nil
 }
 
-func (l *literal) reached(p *Process) bool { return p.Code == 0 && p.pursues(l.goal) }
+func (l *literal) reached(p *Process) bool {
+	return p.Code == 0 && (p.pursues(l.goal) || (rebuilds(l.goal) && rebuilds(p.Args)))
+}
 
 // reconsider makes a healthy cluster the goal, if a loss has made the errand pointless. A replacement that was
 // given up halfway is completed by the add that is then printed.
@@ -82,6 +87,11 @@ func (l *literal) reconsider(p *Process) {
 	abandoned := verb(p.Args) == "cluster abandon"
 	needsHost := replaces || (abandoned && verb(l.goal) == "cluster remove")
 	switch {
+	case rebuilds(l.goal) && abandoned && l.w.Leader() != nil:
+		l.goal = complete([]string{statusLine})
+	case verb(l.goal) == "cluster destroy" && p.pursues(l.goal): // the operator keeps an added --gone
+		l.goal = p.Args
+	case rebuilds(l.goal), verb(l.goal) == "cluster destroy":
 	case l.beyondRepair, needsHost && l.isDead(l.w.hostCalled(l.goal[2])):
 		l.goal = complete([]string{statusLine})
 	case replaces && (abandoned || p.pursues(l.goal)) && !l.reached(p):
@@ -89,6 +99,10 @@ func (l *literal) reconsider(p *Process) {
 			l.goal = complete(add.Args())
 		}
 	}
+}
+
+func rebuilds(args []string) bool {
+	return verb(args) == "cluster recover" || verb(args) == "cluster restore"
 }
 
 // read returns what to do after p has stopped. If there is nothing, the run fails.

@@ -113,3 +113,13 @@ func TestFailedRunSaysHowToReplaceALostHost(t *testing.T) {
 		})
 	}, "the host of m2 cannot be read", "$ theseus cluster replace m2 --host m4")
 }
+
+func TestTopNamesAnInterruptedCommand(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Theseus)
+		w.injectAt(AfterAct, "stop m2", KillCommand, "")
+		return (&literal{w: w, allowance: 1}).script(func(*literal) errand {
+			return errand{before: "cluster restart", first: statusLine, goal: statusLine}
+		})
+	}, "a command is unfinished", "cluster restart was last active")
+}

@@ -121,7 +121,7 @@ func (o *Operator) run(args []string) (p *Process) {
 	w := o.w
 	w.locked(func() {
 		if w.Login && !slices.Contains(args, "--user") {
-			args = append(slices.Clone(args), "--user", "root:secret")
+			args = append(slices.Clone(args), "--user", "root:"+w.password())
 		}
 		if !w.over {
 			p = o.start(args)

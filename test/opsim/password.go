@@ -1,6 +1,7 @@
 package opsim
 
 import (
+	"cmp"
 	"strings"
 
 	"theseus/internal/ops/rebuild"
@@ -8,9 +9,10 @@ import (
 )
 
 const (
-	lostPassword = "forgotten"
-	newPassword  = "correct-horse"
-	resetLine    = "cluster reset-password --new-password-file " + root + "password"
+	firstPassword = "secret"
+	lostPassword  = "forgotten"
+	newPassword   = "correct-horse"
+	resetLine     = "cluster reset-password --new-password-file " + root + "password"
 )
 
 // resetPassword gives root a new password in a cluster that is whole, lacks a member, is stopped, or has
@@ -26,6 +28,14 @@ func resetPassword(w *World) Script {
 	script.Announced = warnedOfOutage
 	script.Check = w.checkPassword
 	return script
+}
+
+// password returns the one with which operators log in.
+func (w *World) password() string {
+	if leader := w.Leader(); w.learnsPassword && leader != nil {
+		return cmp.Or(leader.State().Password, firstPassword)
+	}
+	return firstPassword
 }
 
 func (w *World) losePassword() {

@@ -3,6 +3,7 @@ package opsim
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"theseus/internal/advice"
 	"theseus/internal/ops/lists"
@@ -72,10 +73,14 @@ func (l *literal) holds(n advice.Next) bool {
 		return all(l.isDead)
 	case advice.DataLost:
 		return all(func(h *Host) bool { return h.Data() == nil && !h.Down })
+	case advice.DataDiffers:
+		return all((*Host).isCorrupt)
+	case advice.Expired:
+		return all(func(h *Host) bool { return time.Now().After(h.peerCertificate().NotAfter) })
 	case advice.FilesLost:
 		return all((*Host).lacksCertificates)
 	case advice.MajorityLost:
-		return l.w.majorityLost()
+		return l.w.majorityLost() || (l.beyondRepair && l.w.Leader() == nil) // an empty member may have made new data
 	case advice.Stopped:
 		stopped := func(h *Host) bool { return h != nil && h.Server == nil && !h.Down }
 		return slices.ContainsFunc(lists.Map(n.Subjects(), l.w.hostCalled), stopped)
@@ -144,6 +149,12 @@ func (l *literal) effects(p *Process, action advice.Next) (all []func()) {
 			all = append(all, func() { l.toAdd = lists.AppendNew(l.toAdd, h) })
 		case task == advice.EditInventory && l.isDead(h) && !h.Unlisted:
 			all = append(all, func() { h.Unlisted = true })
+		case l.w.set != nil && task == advice.StopMember && h.Active():
+			all = append(all, l.w.set.stopAll)
+		case l.w.set != nil:
+			if task == advice.StartMember && l.w.set.pod(h.Name).held() && strings.Contains(action.String(), "patch pod") {
+				all = append(all, func() { l.w.set.release(h) })
+			}
 		case task == advice.StopMember && h.Active():
 			all = append(all, h.Stop)
 		case (task == advice.StartMember || task == advice.FindOut) && h.couldStart():

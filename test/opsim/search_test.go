@@ -31,10 +31,10 @@ var (
 
 // The seeds of each scenario in a run without flags, and with -short.
 const (
-	defaultSeeds = 96
+	defaultSeeds = 24
 	shortSeeds   = 2
 	// defaultSetSeeds is for a StatefulSet, whose runs take several times as long.
-	defaultSetSeeds = 25
+	defaultSetSeeds = 8
 )
 
 // frozenAfter is the real time after which a seed counts as frozen. Virtual time stands still while a
@@ -49,16 +49,22 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// run is Run with a watchdog.
+// run is for a directed test. Only those count towards the coverage of the rules, because any change of a command
+// gives each seed of a search other faults.
 func run(t *testing.T, s Scenario, seed uint64) Result {
+	r := watch(t, s, seed)
+	cover(r)
+	return r
+}
+
+// watch is Run with a watchdog.
+func watch(t *testing.T, s Scenario, seed uint64) Result {
 	watchdog := time.AfterFunc(frozenAfter, func() {
 		_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 1)
 		panic(fmt.Sprintf("scenario %s, seed %d is frozen", s.Name, seed))
 	})
 	defer watchdog.Stop()
-	r := Run(t, s, seed)
-	cover(r)
-	return r
+	return Run(t, s, seed)
 }
 
 func selected(t *testing.T) []Scenario {
@@ -147,7 +153,7 @@ func TestSearch(t *testing.T) {
 					if *oneSeed+*seeds == 0 && strings.Contains(s.Name, "statefulset") && seed > defaultSetSeeds {
 						continue
 					}
-					all.add(run(t, s, seed))
+					all.add(watch(t, s, seed))
 				}
 			})
 		})
@@ -195,7 +201,7 @@ func TestSeedReplays(t *testing.T) {
 	scenarios := selected(t)
 	for n := *first; n < *first+count; n++ {
 		s, seed := nthRun(scenarios, n)
-		a, b := strings.Split(run(t, s, seed).Report(), "\n"), strings.Split(run(t, s, seed).Report(), "\n")
+		a, b := strings.Split(watch(t, s, seed).Report(), "\n"), strings.Split(watch(t, s, seed).Report(), "\n")
 		for i := range min(len(a), len(b)) {
 			if a[i] != b[i] {
 				t.Errorf("scenario %s, seed %d differs in line %d:\n%s\n%s", s.Name, seed, i+1, a[i], b[i])

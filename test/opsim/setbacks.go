@@ -24,6 +24,11 @@ type errand struct {
 	first  string // the command that is typed first
 	goal   string // the command that has to succeed
 	voters int    // how many it adds
+
+	before string        // a command that runs while all is well, or ""
+	idle   time.Duration // for which the cluster is then left alone
+	strike func()        // brings the trouble after that; may be nil
+	after  string        // a command that has to succeed after the goal, or ""
 }
 
 // adviceOfTop begins with top on a cluster in trouble, or sometimes with a hasty recovery.
@@ -46,14 +51,19 @@ func adviceOfRefusal(w *World) Script {
 // adviceOfFailure brings trouble upon one member in the middle of routine work.
 func adviceOfFailure(w *World) Script {
 	return randomSite(w, func(l *literal) errand {
-		t := l.pickTrouble()
-		h := Pick(w, l.members()...)
-		w.afterSteps(w.rand.IntN(8), func(at Point) {
-			if at.Process.pursues(l.goal) {
-				l.befall(at, t, h)
-			}
-		})
+		l.befallMidway()
 		return l.routine()
+	})
+}
+
+// befallMidway brings a trouble upon one member in one of the first steps towards the goal.
+func (l *literal) befallMidway() { l.befallInStep(l.pickTrouble(), Pick(l.w, l.members()...)) }
+
+func (l *literal) befallInStep(t trouble, h *Host) {
+	l.w.afterSteps(l.w.rand.IntN(8), func(at Point) {
+		if at.Process.pursues(l.goal) {
+			l.befall(at, t, h)
+		}
 	})
 }
 
@@ -103,34 +113,65 @@ func (l *literal) script(begin func(*literal) errand) Script {
 		time.Sleep(recoveryTime)
 		w.locked(func() {
 			voters = len(l.members())
+			o.before = w.baseline()
 			e = begin(l)
 		})
-		time.Sleep(recoveryTime)
-		if l.pursue(o, e.first, e.goal) && l.tidyUp(o) {
+		if l.runErrand(o, e) && l.tidyUp(o) {
 			w.locked(func() { l.checkHealthy(voters, e.voters) })
 		}
 	}
-	troubled := func(h *Host) bool {
-		return slices.ContainsFunc(l.incidents, func(i *incident) bool { return i.host == h })
-	}
 	return Script{
-		Work: work, NoFaults: true, MayLose: w.lostEverywhere, MayStayDown: troubled,
+		Work: work, NoFaults: true, MayLose: l.mayLose, MayStayDown: l.mayStayDown,
 		Announced: warnedOfOutage,
 	}
 }
 
+// runErrand reports whether e was done, and has left a cluster.
+func (l *literal) runErrand(o *Operator, e errand) bool {
+	if e.before != "" && o.run(complete(strings.Fields(e.before))) == nil {
+		return false
+	}
+	time.Sleep(e.idle)
+	if e.strike != nil {
+		l.w.locked(e.strike)
+	}
+	time.Sleep(recoveryTime)
+	if !l.pursue(o, e.first, e.goal) || verb(o.Last().Args) == "cluster destroy" {
+		return false
+	}
+	if strings.Contains(o.Last().Output(), "a command is unfinished") { // a warning does not make top fail
+		e.after = e.before
+	}
+	return e.after == "" || l.pursueNext(o, e.after)
+}
+
+// pursueNext turns to another goal, with a new allowance.
+func (l *literal) pursueNext(o *Operator, line string) bool {
+	time.Sleep(recoveryTime)
+	l.w.locked(func() { l.allowance = max(l.allowance, commandsPerSetback) })
+	return l.pursue(o, line, line)
+}
+
+// mayLose excuses the writes that nothing has kept, and those that the errand is meant to undo.
+func (l *literal) mayLose(e *Entry) bool {
+	return l.w.lostEverywhere(e) || (l.rewinds && (&disaster{w: l.w}).mayLose(e))
+}
+
+// mayStayDown excuses a member in trouble, a pod that waits for one, and the members of a command that stops them
+// all. The last top requires them.
+func (l *literal) mayStayDown(h *Host) bool {
+	stopsAll := slices.Contains([]string{"stop", "destroy", "recover", "restore", "reset-password"}, h.stopped.process.Args[1])
+	heldBack := l.w.set != nil && l.w.set.heldBack(h)
+	return stopsAll || heldBack || slices.ContainsFunc(l.incidents, func(i *incident) bool { return i.host == h })
+}
+
 // tidyUp gets the cluster healthy, and adds the members that an advice has asked to be added afterwards.
 func (l *literal) tidyUp(o *Operator) bool {
-	do := func(line string) bool {
-		time.Sleep(recoveryTime)
-		l.w.locked(func() { l.allowance = max(l.allowance, commandsPerSetback) })
-		return l.pursue(o, line, line)
-	}
-	ok := o.Last().Args[0] == statusLine || do(statusLine)
+	ok := o.Last().Args[0] == statusLine || l.pursueNext(o, statusLine)
 	for _, h := range l.toAdd {
 		var line string
 		l.w.locked(func() { line = l.addAgainLine(h) })
-		ok = ok && (line == "" || do(line))
+		ok = ok && (line == "" || l.pursueNext(o, line))
 	}
 	return ok
 }
@@ -183,7 +224,13 @@ func (l *literal) addLine() string {
 
 // pickTrouble returns one that this cluster can have.
 func (l *literal) pickTrouble() trouble {
+	if l.w.set != nil {
+		return Pick(l.w, podTroubles...)
+	}
 	return Pick(l.w, without(troubles, func(t trouble) bool {
+		if t.Name == deadHost.Name && l.w.URLsVary {
+			return true // the modelled operator cannot delete an entry from an inventory that commands edit
+		}
 		return (t.Name == slowLogin.Name && !l.w.Login) || (t.Name == lostCertificates.Name && l.w.Bare == nil)
 	})...)
 }
@@ -197,7 +244,7 @@ func (l *literal) befallSome() {
 	t := l.pickTrouble()
 	n := Pick(w, 1, 1, 1, len(hosts)/2+1, len(hosts))
 	restorable := t.Name == lostDisk.Name && w.Archive != nil
-	if t.cures == nil && t.symptoms == nil && !restorable {
+	if t.permanent() && !restorable {
 		n = min(n, len(hosts)/2+1)
 	}
 	l.befall(at, t, hosts[:n]...)

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"theseus/internal/advice"
 	"theseus/internal/ops/lists"
 )
@@ -18,6 +20,8 @@ type trouble struct {
 	// everywhere marks a trouble of the whole cluster, whose advice need not name a member.
 	everywhere bool
 }
+
+func (t trouble) permanent() bool { return t.cures == nil && t.symptoms == nil }
 
 // The troubles that a person can end. Whoever looks at a host finds that it or its member is down.
 var (
@@ -55,6 +59,7 @@ var (
 	deadHost         = trouble{Fault: Fault{Name: "destroy the host", OnHost: destroyHost}}
 	lostDisk         = trouble{Fault: Fault{Name: "lose the disk of", OnHost: loseDisk}}
 	lostCertificates = trouble{Fault: Fault{Name: "lose the certificates of", OnHost: loseCertificates}}
+	corruptData      = trouble{Fault: Fault{Name: "raise a CORRUPT alarm for", OnHost: corrupt}}
 )
 
 func stopMember(h *Host) func() {
@@ -80,9 +85,27 @@ func destroyHost(h *Host) func() {
 }
 
 func loseDisk(h *Host) func() {
-	lose(h)
+	if h.w.set != nil {
+		h.w.set.loseVolume(h)
+	} else {
+		lose(h)
+	}
 	return func() {}
 }
+
+func corrupt(h *Host) func() {
+	leader := h.w.Leader()
+	if leader == nil || !h.soundVoter() {
+		return nil
+	}
+	if !leader.Propose(func(s *State) { s.Alarms = []Alarm{{h.Data().MemberID, pb.AlarmType_CORRUPT}} }) {
+		return nil
+	}
+	h.Data().Damage++
+	return func() {}
+}
+
+func (h *Host) isCorrupt() bool { return h.Data() != nil && h.Data().Damage != 0 }
 
 func loseCertificates(h *Host) func() {
 	if h.TLSFiles == nil {
@@ -106,6 +129,10 @@ type incident struct {
 // curedBy reports whether an action ends the incident. output is what the person has read.
 func (i *incident) curedBy(action advice.Next, output string) bool {
 	named := i.everywhere || slices.ContainsFunc(action.Subjects(), i.host.answersTo)
+	if action.Task() == advice.FixCause && action.Subjects() == nil && !named { // the reason may name the host
+		output = reason("\n" + output)
+		named = strings.Contains(output, i.host.Name)
+	}
 	if i.repair == nil || !named {
 		return false
 	}

@@ -68,7 +68,7 @@ func (h *Host) dropsAt(at string) bool { return h.NewPortBlocked && !strings.Has
 
 // advertised returns the client URLs that s puts into the member list.
 func (s *Server) advertised() string {
-	if s.Host.w.URLsVary {
+	if s.Host.w.URLsVary || s.Host.w.Bare != nil {
 		return flagIn(s.Args, "advertise-client-urls")
 	}
 	return s.Host.ClientURL()

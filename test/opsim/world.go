@@ -36,14 +36,15 @@ type World struct {
 	began     time.Time
 	people    sync.WaitGroup // operators and their processes
 
-	mu         sync.Mutex // guards everything that belongs to the world
-	rand       *rand.Rand
-	over       bool
-	transcript strings.Builder
-	slowLogin  bool // every login times out
-	violation  *Violation
-	operators  []*Operator
-	faults     injector
+	mu             sync.Mutex // guards everything that belongs to the world
+	rand           *rand.Rand
+	over           bool
+	transcript     strings.Builder
+	slowLogin      bool // every login times out
+	learnsPassword bool // operators log in with the password that a reset has set
+	violation      *Violation
+	operators      []*Operator
+	faults         injector
 
 	changed       chan struct{} // closed and replaced by settle
 	written       chan struct{} // closed and replaced when a command writes a key
