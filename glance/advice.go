@@ -53,8 +53,8 @@ func replaceIfLost(name string) advice.Next {
 
 // afterCorruption is the advice for a member with a CORRUPT alarm. The alarm alone is no proof, because a leader
 // whose own data is wrong may blame the others.
-func afterCorruption(name string) advice.Next {
-	hashes := advice.Command("ctl", "endpoint", "hashkv", "--cluster")
+func afterCorruption(name string, revision int64) advice.Next {
+	hashes := advice.Command("ctl", "endpoint", "hashkv", "--cluster", "--rev", fmt.Sprint(revision))
 	return advice.Cases(advice.Actionf("compare the members' data with %s", hashes),
 		advice.Whenf("if %s differs from the majority, run %s", name, clusterCommand("replace", name)).
 			If(advice.DataDiffers, name),
@@ -64,8 +64,10 @@ func afterCorruption(name string) advice.Next {
 
 // afterNoSpace is the advice for a NOSPACE alarm. Compaction does not help if the current values fill the quota.
 func afterNoSpace(revision int64) advice.Next {
-	reclaim := advice.Steps(advice.Command("ctl", "compaction", fmt.Sprint(revision)),
-		advice.Command("ctl", "defrag", "--cluster"), advice.Command("ctl", "alarm", "disarm"))
+	const patience = "--command-timeout=5m"
+	compact := advice.Command("ctl", "compaction", fmt.Sprint(revision), "--physical", patience)
+	reclaim := advice.Steps(advice.Stepsf("%s (which discards the history)", compact),
+		advice.Command("ctl", "defrag", "--cluster", patience), advice.Command("ctl", "alarm", "disarm"))
 	makeRoom := advice.Orf("%s, or run %s", advice.Actionf("delete keys (%s shows the largest)", advice.Command("explain")),
 		clusterCommand("restart", "--set", "quota-backend-bytes=BYTES"))
 	return advice.Cases(reclaim, advice.Whenf("if the alarm returns, first %s", makeRoom))

@@ -174,7 +174,7 @@ func (m *Member) account(f *facts.Member) {
 func (m *Member) room(f *facts.Member) (text string, next advice.Next) {
 	switch {
 	case slices.Contains(m.Alarms, "CORRUPT"):
-		return "alarm CORRUPT", afterCorruption(m.Name)
+		return "alarm CORRUPT", afterCorruption(m.Name, f.Revision)
 	case slices.Contains(m.Alarms, "NOSPACE"):
 		return "alarm NOSPACE", afterNoSpace(f.Revision)
 	case f.Quota > 0 && float64(f.QuotaUsed()) > fullShare*float64(f.Quota) && f.DBInUse > 0 && f.DBInUse < f.QuotaUsed()/2:

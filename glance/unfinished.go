@@ -2,7 +2,6 @@ package glance
 
 import (
 	"encoding/json"
-	"errors"
 	"slices"
 	"time"
 
@@ -19,7 +18,7 @@ func (c Cluster) withUnfinished(inv *inventory.Inventory, file string) Cluster {
 	if !found {
 		return c
 	}
-	if running(inv) {
+	if journal.Locked(inv.FS(), inv.State) {
 		p.Text = "a command is running"
 		p.Advice = advice.Action("let it finish").As(advice.Wait)
 	}
@@ -53,12 +52,4 @@ func unfinished(inv *inventory.Inventory, file string) (Problem, bool) {
 
 func lastActive(what string, at time.Time) string {
 	return what + " was last active " + span(time.Since(at)) + " ago"
-}
-
-func running(inv *inventory.Inventory) bool {
-	lock, err := journal.Lock(inv.FS(), inv.State)
-	if err == nil {
-		_ = lock.Close() // nothing was written
-	}
-	return errors.Is(err, journal.ErrBusy)
 }

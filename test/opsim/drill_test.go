@@ -27,7 +27,7 @@ func TestDrillLeavesTheOriginalsBackupAlone(t *testing.T) {
 			lastBackup, destroy,
 		},
 		"unlisted":         {{"cluster backup --remove", 0, "keeps running"}, lastBackup, destroy},
-		"original is down": {{"cluster tls renew", 0, "was not updated"}, destroy},
+		"original is down": {{"cluster tls renew", 0, "was not updated"}, lastBackup, destroy},
 	} {
 		r := run(t, Scenario{name, func(w *World) Script {
 			l := newLife(w)

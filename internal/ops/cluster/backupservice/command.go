@@ -161,7 +161,7 @@ func (j *job) wanted(inv *inventory.Inventory) *inventory.BackupService {
 func (j *job) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error) {
 	inv := env.Inventory
 	c := change{Old: inv.BackupService, Archive: cmp.Or(j.archive, inv.Backup.Archive)}
-	foreign := c.Old != nil && Read(ctx, inv, c.Old.Login()).foreign
+	foreign := c.Old != nil && Read(ctx, inv, c.Old.Login()).foreign()
 	if foreign {
 		p.Warnings = []string{"the service on " + Where(c.Old.Login()) + " keeps running, because it backs up another cluster"}
 		c.Old = nil

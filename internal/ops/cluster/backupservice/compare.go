@@ -112,7 +112,7 @@ func (d difference) conflict(file string) *Conflict {
 	switch {
 	case !d.installed.Exists():
 		return outdated(file, service+" has been moved or removed", install)
-	case d.installed.foreign:
+	case d.installed.source != oursOrNone:
 		return d.installed.foreignConflict(file)
 	case slices.Contains(d.newer, partArchive):
 		archive := d.installed.inventory.Backup.Archive

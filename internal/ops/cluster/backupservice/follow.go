@@ -153,7 +153,7 @@ func update(ctx context.Context, run *frame.Run) error {
 	if installed.Err != nil {
 		return installed.Err
 	}
-	if installed.foreign { // so that it stays a conflict while the other cluster is down
+	if installed.foreign() { // so that it stays a conflict while the other cluster is down
 		forget := func(r *known.Record) { r.DropVersion(installed.version(partMembers)) }
 		_ = known.Change(inv, forget) // the next run tries again
 	}
@@ -184,7 +184,7 @@ func (s Installed) makeLatest(r *known.Record) {
 func Stranded(ctx context.Context, env *frame.Env, ca *x509.Certificate) *Conflict {
 	inv := env.Inventory
 	lacksCA := func(s Installed) bool {
-		return s.Exists() && !s.foreign && !slices.ContainsFunc(pki.ParseCertificates(s.file(CAFile)), ca.Equal)
+		return s.Exists() && !s.foreign() && !slices.ContainsFunc(pki.ParseCertificates(s.file(CAFile)), ca.Equal)
 	}
 	if inv.BackupService != nil {
 		if s := Read(ctx, inv, inv.BackupService.Login()); lacksCA(s) {

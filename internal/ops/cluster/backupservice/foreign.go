@@ -3,6 +3,7 @@ package backupservice
 import (
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -31,26 +32,60 @@ func reachedFrom(ctx context.Context, h Host) (ids []uint64, err error) {
 	return ids, err
 }
 
-// readsAnother reports whether the service on h reads from a cluster that has none of the members of inv. The
-// endpoints alone do not show that, because turning TLS on changes them all.
-func readsAnother(ctx context.Context, inv *inventory.Inventory, h Host) (bool, error) {
+// source is the cluster that a service reads from.
+type source int
+
+const (
+	oursOrNone source = iota
+	anotherCluster
+	unknownSource
+)
+
+// sourceOf compares the members that the service on h reaches with those of inv. The endpoints alone do not tell,
+// because turning TLS on changes them all.
+func sourceOf(ctx context.Context, inv *inventory.Inventory, h Host) source {
 	theirs, err := reachedFrom(ctx, h)
-	if len(theirs) == 0 {
-		return false, err
+	if err != nil {
+		return unknownSource
 	}
-	ours, err := survey.Look(ctx, inv)
-	shared := slices.ContainsFunc(ours.Views, func(v facts.Member) bool { return slices.Contains(theirs, v.ID) })
-	return !shared, err
+	if len(theirs) == 0 {
+		return oursOrNone
+	}
+	seen, _ := survey.Look(ctx, inv) // it then has no member list
+	switch ours := survey.MemberList(seen.Views); {
+	case len(ours) == 0:
+		return unknownSource
+	case slices.ContainsFunc(ours, func(p facts.Peer) bool { return slices.Contains(theirs, p.ID) }):
+		return oursOrNone
+	}
+	return anotherCluster
 }
+
+func (s Installed) foreign() bool { return s.source == anotherCluster }
 
 func (s Installed) whyForeign() string {
-	return fmt.Sprintf("the backup service on %s backs up another running cluster, at %s",
-		Where(s.Login), strings.Join(s.inventory.Endpoints(), ","))
+	what := "may back up another cluster"
+	if s.foreign() {
+		what = "backs up another running cluster"
+	}
+	return fmt.Sprintf("the backup service on %s %s, at %s", Where(s.Login), what, strings.Join(s.inventory.Endpoints(), ","))
 }
 
-// foreignConflict is the conflict with a listed service that reads from another cluster.
+// writesTo reports whether the service uses an archive, however that is spelled.
+func (s Installed) writesTo(archive string) bool {
+	place := func(location string) string {
+		location, _, _ = strings.Cut(strings.TrimPrefix(location, "dir:"), "?")
+		return path.Clean(location)
+	}
+	return place(s.inventory.Backup.Archive) == place(archive)
+}
+
+// foreignConflict is the conflict with a listed service that reads from another cluster, or may.
 func (s Installed) foreignConflict(file string) *Conflict {
 	install := safety.CommandLine(file, "backup")
+	if !s.foreign() {
+		return &Conflict{s.whyForeign(), advice.Whenf("if no other cluster needs it, run %s", install)}
+	}
 	return &Conflict{Why: s.whyForeign(), Next: advice.Cases(
 		advice.Whenf("if this cluster is a copy, %s only takes the service out of this inventory",
 			safety.CommandLine(file, "backup", "--remove")),
@@ -78,16 +113,30 @@ func WarnOfOriginal(ctx context.Context, env *frame.Env, p *frame.Plan) {
 	}
 }
 
-// CheckArchive refuses to write to an archive in which a service backs up another cluster under the same name. A
+// CheckLastBackup refuses a backup that may supersede the cluster of a service that does not end with this one.
+func CheckLastBackup(ctx context.Context, env *frame.Env, skip advice.Next) error {
+	inv := env.Inventory
+	if err := checkArchive(ctx, inv, inv.Backup.Archive, skip); err != nil || inv.BackupService == nil {
+		return err
+	}
+	s := Read(ctx, inv, inv.BackupService.Login())
+	if !s.outlives(ctx, env) || !s.writesTo(inv.Backup.Archive) {
+		return nil
+	}
+	next := advice.Cases(advice.Whenf("if this cluster is a copy, %s", skip), s.foreignConflict(env.File).Next)
+	return runner.Refuse(next, "%s, and a backup of this one would supersede it", s.whyForeign())
+}
+
+// checkArchive refuses to write to an archive in which a service backs up another cluster under the same name. A
 // backup of a restored copy would supersede the original there. ifCopy is the way around it.
-func CheckArchive(ctx context.Context, inv *inventory.Inventory, archive string, ifCopy advice.Next) error {
+func checkArchive(ctx context.Context, inv *inventory.Inventory, archive string, ifCopy advice.Next) error {
 	var services []Installed
 	if inv.BackupService != nil {
 		services = []Installed{Read(ctx, inv, inv.BackupService.Login())}
 	} else {
 		services = Unlisted(ctx, inv)
 	}
-	s, found := lists.Find(services, func(s Installed) bool { return s.foreign && s.inventory.Backup.Archive == archive })
+	s, found := lists.Find(services, func(s Installed) bool { return s.foreign() && s.writesTo(archive) })
 	if !found {
 		return nil
 	}
@@ -103,18 +152,18 @@ func (s Installed) refuseCopy(harm string, ifCopy advice.Next) error {
 // only other members stays if it is in conflict, because those may be down just now. [Announce] warns of that.
 func EndsWithCluster(ctx context.Context, env *frame.Env) bool {
 	inv := env.Inventory
-	if inv.BackupService == nil {
-		return false
-	}
-	s := Read(ctx, inv, inv.BackupService.Login())
-	return !s.Exists() || s.BacksUp(inv) || s.Conflict(ctx, inv, env.File) == nil
+	return inv.BackupService != nil && !Read(ctx, inv, inv.BackupService.Login()).outlives(ctx, env)
+}
+
+func (s Installed) outlives(ctx context.Context, env *frame.Env) bool {
+	return s.Exists() && !s.BacksUp(env.Inventory) && s.Conflict(ctx, env.Inventory, env.File) != nil
 }
 
 // spareForeign keeps an installation off the host and the archive of another cluster's service.
 func spareForeign(ctx context.Context, inv *inventory.Inventory, c change) error {
 	own := advice.Action("give it its own --host and --archive")
-	if target := Read(ctx, inv, c.New.Login()); target.foreign {
+	if target := Read(ctx, inv, c.New.Login()); target.foreign() {
 		return target.refuseCopy("this would replace it", own)
 	}
-	return CheckArchive(ctx, inv, c.Archive, own)
+	return checkArchive(ctx, inv, c.Archive, own)
 }

@@ -25,7 +25,7 @@ type Installed struct {
 
 	files     []File
 	inventory inventory.Inventory
-	foreign   bool // it reads from a running cluster other than the inventory's
+	source    source
 }
 
 // Read examines a host for the backup service of a cluster.
@@ -45,7 +45,7 @@ func Read(ctx context.Context, inv *inventory.Inventory, login hostshell.Login) 
 	}
 	s := withFiles(login, files)
 	if s.Exists() && !s.BacksUp(inv) {
-		s.foreign, s.Err = readsAnother(ctx, inv, h)
+		s.source = sourceOf(ctx, inv, h)
 	}
 	return s
 }

@@ -44,7 +44,7 @@ const removeTimeout = health.HostTimeout + time.Minute
 // Remove takes a service off its host, and describes the result. A host that is lost must not block that for
 // good, so a failure is only a warning.
 func Remove(ctx context.Context, run *frame.Run, s *inventory.BackupService) (string, error) {
-	if now := Read(ctx, run.Inventory, s.Login()); now.foreign { // the plan may not have reached its host
+	if now := Read(ctx, run.Inventory, s.Login()); now.source != oursOrNone { // the plan may not have reached its host
 		run.Note("warning: %s", now.whyForeign())
 		return "NOT removed from " + Where(s.Login()), nil
 	}

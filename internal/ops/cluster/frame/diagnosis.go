@@ -42,14 +42,15 @@ func (c *call) lookAfter(ctx context.Context, p Plan) (safety.Judge, error) {
 // fix returns what to do about a member after the command has stopped. p is zero before a run.
 func (c *call) fix(judge safety.Judge, h survey.Host, p Plan) advice.Next {
 	_, serves := judge.Serving()
+	stopping := judge.Unfinished && len(p.Result.Members) > 0 && p.Result.AllStopped()
 	switch {
-	case c.diagnoses == AllServe:
+	case c.diagnoses == AllServe && !stopping:
 		return judge.Remedy(h, p.Result.Revision)
 	case slices.Contains(p.Accepts.LeftOut, h.Name):
 		return advice.Next{}
 	case serves && !h.Running && h.DataErr == nil && !h.Usage.HasWAL && h.HostErr == nil:
 		return judge.Remedy(h, p.Result.Revision) // without data, it is not advised to start
-	case c.diagnoses == HostsWork, p.Command == "":
+	case c.diagnoses != HostsWorkOrGone, p.Command == "":
 		return judge.Obstacle(h, advice.Next{})
 	case serves && judge.Unfinished: // it may be the new cluster, whose writes a second run would undo
 		return judge.Obstacle(h, advice.Next{})

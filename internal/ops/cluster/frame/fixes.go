@@ -52,7 +52,7 @@ func (c *call) addFixes(ctx context.Context, stop *runner.Stop, except []string,
 // aim fills in the inventory, and gives it to a bare top, which would look for a cluster on this machine.
 func (e *Env) aim(command advice.Next) advice.Next {
 	args := command.Args()
-	if file := slices.Index(args, "-f") + 1; file > 0 && args[file] == advice.Inventory {
+	if file := slices.Index(args, advice.Inventory); file > 0 && args[file-1] == "-f" {
 		args[file] = e.File
 		return advice.Command(args...)
 	}

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"theseus/internal/advice"
+	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
-	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
@@ -108,9 +108,10 @@ func (s guard) canReturn(ctx context.Context) error {
 	}
 	d := s.examine(ctx, s.name)
 	return s.whileUp(ctx, d, func(r roster, m member) error {
-		// A pod that has lost its volume runs for moments, which the plan may have missed.
-		emptyPod := d.Kind == executor.KindStatefulSet && d.DataErr == nil && !d.Usage.HasWAL
-		if emptyPod && !m.Healthy() {
+		// A supervised member that has lost its data runs for moments, which the plan may have missed.
+		empty := d.DataErr == nil && !d.Usage.HasWAL
+		elsewhere := d.State.DataDir != "" && d.State.DataDir != d.Settings.DataDir
+		if empty && !elsewhere && m.View.Cause == facts.Unreachable {
 			return nil
 		}
 		if why := r.stuckIfStopped(d); why != "" {

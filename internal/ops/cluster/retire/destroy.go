@@ -187,7 +187,7 @@ func (j *destroyJob) planBackup(ctx context.Context, env *frame.Env, p *frame.Pl
 	}
 	archive := env.Inventory.Backup.Archive
 	p.Add(frame.Step{Kind: kindBackup, Why: "take a last backup in " + archive, Recheck: true})
-	return backupservice.CheckArchive(ctx, env.Inventory, archive, noBackup)
+	return backupservice.CheckLastBackup(ctx, env, noBackup)
 }
 
 // warnOfRemoved warns of deleting the data of members that the inventory lists and the cluster does not.
