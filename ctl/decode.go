@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"errors"
 	"fmt"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -9,16 +10,20 @@ import (
 )
 
 // printObjects prints the values that are Kubernetes objects, and fails afterwards if there are others.
-func (a keyCommands) printObjects(all []*mvccpb.KeyValue) error {
+func (a keyCommands) printObjects(all []*mvccpb.KeyValue, manifest bool) error {
+	if manifest && len(all) == 0 {
+		return errors.New("no such key: give an earlier --rev, or find a deleted object with `theseus backup get KEY --manifest`")
+	}
+	objects := kubeobject.Printer{Stdout: a.o.Stdout, Stderr: a.o.Stderr, Manifest: manifest}
 	failed := 0
 	for _, kv := range all {
-		if err := kubeobject.Print(a.o.Stdout, a.o.Stderr, kv.Key, kv.Value); err != nil {
+		if err := objects.Print(kv.Key, kv.Value, kv.ModRevision); err != nil {
 			fmt.Fprintln(a.o.Stderr, err)
 			failed++
 		}
 	}
 	if failed > 0 {
-		return fmt.Errorf("%d of %d values could not be decoded: read them without --decode", failed, len(all))
+		return fmt.Errorf("%d of %d values could not be decoded: read them without --decode or --manifest", failed, len(all))
 	}
 	return nil
 }

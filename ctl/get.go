@@ -15,7 +15,7 @@ type getFlags struct {
 	limit, rev                           int64
 	prefix, fromKey                      bool
 	keysOnly, countOnly, valueOnly       bool
-	stream, decode                       bool
+	stream, decode, manifest             bool
 	minCreate, maxCreate, minMod, maxMod int64
 }
 
@@ -24,6 +24,7 @@ func (a keyCommands) getCmd() *cobra.Command {
 	cmd := f.command(a.run(func(cmd *cobra.Command, args []string) error { return a.get(cmd, args, &f) }))
 	if !a.exact {
 		cmd.Flags().BoolVar(&f.decode, "decode", false, "Print Kubernetes objects as the YAML that kubectl prints")
+		cmd.Flags().BoolVar(&f.manifest, "manifest", false, "Print Kubernetes objects as YAML for kubectl apply")
 	}
 	return cmd
 }
@@ -71,8 +72,9 @@ func (a keyCommands) get(cmd *cobra.Command, args []string, f *getFlags) error {
 	if f.valueOnly && !a.print.Simple() {
 		return badArgs("print-value-only is only for `--write-out=simple`")
 	}
-	if f.decode && (f.keysOnly || !a.print.Simple()) {
-		return badArgs("--decode prints values as YAML: leave out --keys-only and --write-out")
+	asYAML := f.decode || f.manifest
+	if asYAML && (f.keysOnly || !a.print.Simple()) {
+		return badArgs("--decode and --manifest print values as YAML: leave out --keys-only and --write-out")
 	}
 	c, err := a.connect()
 	if err != nil {
@@ -90,8 +92,8 @@ func (a keyCommands) get(cmd *cobra.Command, args []string, f *getFlags) error {
 	} else {
 		resp, err = c.Get(ctx, key, opts...)
 	}
-	if f.decode && err == nil {
-		return a.printObjects(resp.Kvs)
+	if asYAML && err == nil {
+		return a.printObjects(resp.Kvs, f.manifest)
 	}
 	return a.answer(printer.Get(resp), err)
 }

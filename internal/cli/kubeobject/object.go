@@ -2,7 +2,7 @@
 //
 // It does not link the Kubernetes libraries, which would slow the start of every command. Field names come from
 // schema.txt, which `make k8s-objects` derives from k8s.io/api and compares with that module's own encoders.
-// Like kubectl, it leaves out managedFields. Stored objects have no resourceVersion, so the output can be applied.
+// Like kubectl, it leaves out managedFields.
 package kubeobject
 
 import (
@@ -72,10 +72,19 @@ type Object struct {
 
 // Decode decodes a stored value. It returns [ErrTooLarge] before it expands one to much more than limitBytes.
 func Decode(value []byte, limitBytes int) (Object, error) {
+	return decode(value, limitBytes, func(*decoder, members) {})
+}
+
+func decode(value []byte, limitBytes int, change func(*decoder, members)) (Object, error) {
 	d := decoder{leftBytes: limitBytes, messages: map[typeName][]field{}}
-	text, err := d.toJSON(value)
+	object, err := d.toJSON(value)
 	if err != nil {
 		return Object{}, err
+	}
+	change(&d, object)
+	text := encode(&d, object)
+	if d.err != nil {
+		return Object{}, d.err
 	}
 	if jsontext.YAMLBytes(text) > int64(limitBytes) {
 		return Object{}, ErrTooLarge
@@ -92,7 +101,7 @@ func Decode(value []byte, limitBytes int) (Object, error) {
 	return Object{YAML: out.String(), Unknown: d.unknown}, nil
 }
 
-func (d *decoder) toJSON(value []byte) ([]byte, error) {
+func (d *decoder) toJSON(value []byte) (members, error) {
 	switch {
 	case bytes.HasPrefix(value, []byte(encryptedPrefix)):
 		return nil, encrypted(value[len(encryptedPrefix):])
@@ -103,15 +112,13 @@ func (d *decoder) toJSON(value []byte) ([]byte, error) {
 	case Title(value) == "":
 		return nil, ErrNotObject
 	}
-	var object, metadata members
+	var object members
 	if err := json.Unmarshal(value, &object); err != nil {
 		return nil, ErrNotObject
 	}
-	if json.Unmarshal(object["metadata"], &metadata) == nil {
-		delete(metadata, managedFields)
-		object["metadata"] = encode(d, metadata)
-	}
-	return encode(d, object), d.err
+	d.edit(object, func(metadata members) { metadata.remove(managedFields) }, "metadata")
+	d.upgradeDefinition(object)
+	return object, d.err
 }
 
 // encrypted describes a value of the form PROVIDER:VERSION:KEY:DATA.

@@ -22,6 +22,8 @@ const (
 	testLimit = 256 << 10
 	podHead   = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: web\nspec:\n"
 	jsonHead  = `{"apiVersion":"a/v1","kind":"B","metadata":{"name":"c","managedFields":[{}]},"spec":`
+
+	definitionHead = `{"kind":"CustomResourceDefinition","apiVersion":"apiextensions.k8s.io/v1beta1","spec":`
 )
 
 var cases = []struct {
@@ -39,6 +41,11 @@ var cases = []struct {
 			"apiVersion: v1\nkind: New\nmetadata:\n  name: web\n"},
 	{name: "a custom resource", value: jsonHead + `[9007199254740993,"no"]}`,
 		want: "apiVersion: a/v1\nkind: B\nmetadata:\n  name: c\nspec:\n- 9007199254740993\n- \"no\"\n"},
+	{name: "a definition", value: definitionHead + `{"version":"v1","validation":{"a":1},"versions":[{"name":"v1"},null]}}`,
+		want: "apiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\n" +
+			"spec:\n  versions:\n  - name: v1\n    schema:\n      a: 1\n  - null\n"},
+	{name: "a schema for many versions", err: ErrTooLarge, value: definitionHead +
+		`{"validation":"` + strings.Repeat("a", 50_000) + `","versions":[` + strings.Repeat("{},", 50_000) + "{}]}}"},
 	{name: "other JSON", value: `{"kind":"B"}`, err: ErrNotObject},
 	{name: "encrypted", value: "k8s:enc:aescbc:v1:key1:\xff", err: ErrEncrypted},
 	{name: "CBOR", value: cborPrefix + "\xa0", err: ErrCBOR},
@@ -59,12 +66,23 @@ func TestDecode(t *testing.T) {
 	}
 }
 
+func TestManifest(t *testing.T) {
+	const value = `{"apiVersion":"a/v1","kind":"B","status":1,"metadata":{"name":"c","uid":"u","deletionTimestamp":"t",` +
+		`"finalizers":["orphan","a/b"],"ownerReferences":[{}]}}`
+	const want = "---\n# k\napiVersion: a/v1\nkind: B\nmetadata:\n  finalizers:\n  - a/b\n  name: c\nstatus: 1\n"
+	var out, warnings strings.Builder
+	err := Printer{Stdout: &out, Stderr: &warnings, Manifest: true}.Print([]byte("k"), []byte(value), 7)
+	if err != nil || out.String() != want || !strings.Contains(warnings.String(), "ownerReferences") {
+		t.Errorf("got %v and\n%s%s", err, &out, &warnings)
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	for _, c := range cases {
 		f.Add([]byte(c.value))
 	}
 	f.Fuzz(func(t *testing.T, value []byte) {
-		got, _ := Decode(value, testLimit)
+		got, _ := decode(value, testLimit, func(d *decoder, object members) { d.strip(object, true) })
 		if len(got.YAML) > 5*testLimit || !utf8.ValidString(got.YAML) || strings.Contains(got.YAML, "\x1b") {
 			t.Errorf("%q is decoded to %q", value, got.YAML)
 		}

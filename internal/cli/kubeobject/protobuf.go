@@ -49,7 +49,7 @@ func encode[T string | []byte | bool | int64 | members | []json.RawMessage](d *d
 	return text
 }
 
-func (d *decoder) object(value []byte) ([]byte, error) {
+func (d *decoder) object(value []byte) (members, error) {
 	h, object := unwrap(value)
 	if h.Kind == "" || object.bytes == nil {
 		return nil, ErrDamaged
@@ -64,8 +64,7 @@ func (d *decoder) object(value []byte) ([]byte, error) {
 	}
 	all["apiVersion"] = encode(d, h.APIVersion)
 	all["kind"] = encode(d, h.Kind)
-	text := encode(d, all)
-	return text, d.err
+	return all, d.err
 }
 
 // split groups the fields of a message by their numbers.

@@ -25,4 +25,10 @@ func TestGetAndDiffDecode(t *testing.T) {
 	if !strings.Contains(got, "\n-  nodeName: n1\n+  nodeName: n2\n") {
 		t.Errorf("diff prints\n%s", got)
 	}
+	ok(c.Client().Delete(t.Context(), "pod"))
+	ok(backup.Take(t.Context(), o))
+	got = succeeds(t, "get", "pod", "--archive", o.Archive, "--manifest")
+	if !strings.Contains(got, "  nodeName: n2\n") || strings.Contains(got, "resourceVersion") {
+		t.Errorf("the manifest of the deleted pod is\n%s", got)
+	}
 }

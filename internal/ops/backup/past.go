@@ -59,6 +59,24 @@ func Get(ctx context.Context, archive, cluster string, key []byte, to Point) (*E
 	return all[string(key)], at, err
 }
 
+// LastValue returns the newest value of a key, even if it was then deleted. It is nil if neither the newest full
+// backup nor a later change has one.
+func LastValue(ctx context.Context, archive, cluster string, key []byte) (*Entry, Reached, error) {
+	p, err := openPast(ctx, archive, cluster)
+	if err != nil {
+		return nil, Reached{}, err
+	}
+	values := replay.State{}
+	wanted := func(k []byte) bool { return bytes.Equal(k, key) }
+	at, err := p.through(ctx, Point{}, wanted, func(rev int64, deleted bool, kv []byte, c *segment.Change) error {
+		if deleted {
+			return nil
+		}
+		return values.Add(rev, false, kv, c)
+	})
+	return values[string(key)], at, err
+}
+
 // Difference is a key that differs between two points.
 type Difference = replay.Difference
 

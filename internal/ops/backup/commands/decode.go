@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -13,10 +14,31 @@ import (
 	"theseus/internal/ops/backup"
 )
 
-var errDecodeAsJSON = errors.New("--decode prints YAML: leave out --output")
+var errDecodeAsJSON = errors.New("objects are printed as YAML: leave out --output")
 
 func (c *call) addDecode(flags *pflag.FlagSet) {
 	flags.BoolVar(&c.decode, "decode", false, "show Kubernetes objects as the YAML that kubectl prints")
+}
+
+func (c *call) addManifest(flags *pflag.FlagSet) {
+	flags.BoolVar(&c.manifest, "manifest", false,
+		"print a Kubernetes object as YAML for kubectl apply; by default its last value, even if it was deleted")
+}
+
+// readEntry returns what get shows.
+func (c *call) readEntry(ctx context.Context, key []byte) (*backup.Entry, backup.Reached, error) {
+	if !c.manifest || c.at != (backup.Point{}) {
+		return backup.Get(ctx, c.archive, c.cluster, key, c.at)
+	}
+	e, at, err := backup.LastValue(ctx, c.archive, c.cluster, key)
+	if e != nil || err != nil {
+		return e, at, err
+	}
+	before, err := c.lastExisted(ctx, key) // it was compacted away before the newest full backup
+	if err != nil {
+		return nil, at, err
+	}
+	return backup.Get(ctx, c.archive, c.cluster, key, before)
 }
 
 // decodedDifference returns a unified diff of the two values of a key.

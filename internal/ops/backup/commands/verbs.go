@@ -27,6 +27,7 @@ type pastFlags struct {
 	since, until backup.Point
 	overwrite    bool
 	decode       bool
+	manifest     bool
 	withAuth     bool // log: off by default, because scripts expect only keys and gaps
 }
 
@@ -185,10 +186,11 @@ func (c *call) warn(at backup.Reached) {
 }
 
 func (c *call) get(ctx context.Context) error {
-	if c.decode && c.format == "json" {
+	asYAML := c.decode || c.manifest
+	if asYAML && c.format == "json" {
 		return errDecodeAsJSON
 	}
-	e, at, err := backup.Get(ctx, c.archive, c.cluster, []byte(c.args[0]), c.at)
+	e, at, err := c.readEntry(ctx, []byte(c.args[0]))
 	if err != nil {
 		return err
 	}
@@ -198,12 +200,15 @@ func (c *call) get(ctx context.Context) error {
 		return fmt.Errorf("%s did not exist at revision %d, and the archive has no record of it", c.args[0], at.Revision)
 	case c.format == "json":
 		return encode(c.stdout, e)
+	case e.Deleted && asYAML:
+		return fmt.Errorf("%s was deleted at revision %d%s: --manifest without a time or revision prints its last value",
+			c.args[0], e.Revision, seenText(e))
 	case e.Deleted:
 		return fmt.Errorf("%s did not exist at revision %d: it was deleted at revision %d%s", c.args[0], at.Revision, e.Revision, seenText(e))
 	}
 	_, _ = fmt.Fprintf(c.stderr, "revision %d%s, version %d\n", e.Revision, seenText(e), e.Version)
-	if c.decode {
-		return kubeobject.Print(c.stdout, c.stderr, []byte(c.args[0]), e.Value)
+	if asYAML {
+		return kubeobject.Printer{Stdout: c.stdout, Stderr: c.stderr, Manifest: c.manifest}.Print(e.Key, e.Value, e.Revision)
 	}
 	_, err = fmt.Fprintf(c.stdout, "%s\n", e.Value)
 	return err
