@@ -5,7 +5,8 @@
 //
 // [Gather] does all the I/O. It samples each member's metrics twice, a few seconds apart. In
 // between it times probe requests that need only the CPU or only a quorum, scans a bounded part
-// of the keyspace, and watches the writes. [Explain] is a pure function of the result:
+// of the keyspace, and watches the writes. Afterwards it measures what fills the database.
+// [Explain] is a pure function of the result:
 //
 //	facts, err := explain.Gather(ctx, explain.Options{Reach: reach})
 //	report := explain.Explain(facts)

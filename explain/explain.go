@@ -12,6 +12,7 @@ import (
 	"theseus/internal/advice"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/reach"
+	"theseus/internal/space"
 	"theseus/internal/toll"
 )
 
@@ -36,6 +37,12 @@ type Report struct {
 	Certificates []glance.Certificate `json:"certificates,omitempty"`
 	Backup       *glance.Backup       `json:"backup,omitempty"` // nil without an archive
 	Hosts        *glance.Hosts        `json:"hosts,omitempty"`
+
+	Space *space.Report `json:"space,omitempty"` // what fills the database of one member
+	// Sampled says that not all keys were read: the keys and bytes of Prefixes are estimates, and Largest may be
+	// incomplete or outdated.
+	Sampled   bool `json:"sampled,omitempty"`
+	Unwatched bool `json:"unwatched,omitempty"` // the writes of Prefixes are unknown
 }
 
 // Finding is one thing that costs time, or soon will.
@@ -63,6 +70,8 @@ type Member struct {
 	Answer   time.Duration `json:"answer"`   // to what needs nothing but the processor
 	Cores    float64       `json:"cores"`    // that it uses
 	Requests float64       `json:"requests"` // a second
+	// NoMetrics says that Cores and Requests are unknown.
+	NoMetrics bool `json:"noMetrics,omitempty"`
 }
 
 // Prefix is what keys with a common beginning cost.
@@ -122,6 +131,9 @@ func Explain(f Facts) Report {
 	r := Report{Taken: f.Cluster.Taken, Told: told, Largest: largest(&f), Prefixes: prefixes(&f, &paid), Clients: clients(&paid), Requests: requests(&f), Limits: limits(&f), Leader: leader(&f), Notes: notes(&f)}
 	r.URLs, r.Certificates, r.Backup = f.Cluster.URLs, f.Cluster.Certificates, f.Cluster.Backup
 	r.Hosts = f.Cluster.Hosts
+	r.Space = f.Space
+	r.Sampled = !f.Keys.complete()
+	r.Unwatched = f.Writes.Err != ""
 	lead := f.leads()
 	answer, voters := quorum(f.Cluster)
 	r.Findings = append(r.Findings, health(f.Cluster)...)
@@ -136,7 +148,7 @@ func Explain(f Facts) Report {
 		r.Findings = append(r.Findings, watchers(m, l)...)
 	}
 	for _, l := range r.Limits {
-		r.Findings = append(r.Findings, l.finding()...)
+		r.Findings = append(r.Findings, l.finding(f.Space)...)
 	}
 	load := f.load(&paid)
 	r.Findings = append(r.Findings, load...)
@@ -175,6 +187,7 @@ func (f *Facts) leads() *Look {
 
 func member(m *glance.Member, l *Look) Member {
 	out := Member{Name: m.Name, Role: m.Role, Quorum: l.Quorum, Answer: l.Answer, Cores: l.grew("process_cpu_seconds_total") / l.seconds()}
+	out.NoMetrics = len(l.After.Values) == 0
 	out.Sync, _ = l.mean("etcd_disk_wal_fsync_duration_seconds")
 	out.Commit, _ = l.mean("etcd_disk_backend_commit_duration_seconds")
 	out.Apply, _ = l.mean("etcd_server_apply_duration_seconds")
@@ -286,6 +299,9 @@ func apply(m *glance.Member, l *Look) []Finding {
 func processor(m *glance.Member, l *Look) []Finding {
 	used, cores := l.grew("process_cpu_seconds_total")/l.seconds(), l.now("go_sched_gomaxprocs_threads")
 	f := Finding{What: "processor", Who: m.Name, Figures: fmt.Sprintf("it uses %.2f cores", used)}
+	if l.Silent != "" {
+		f.Figures = "its CPU use is unknown"
+	}
 	if cores > 0 {
 		f.Figures += fmt.Sprintf(" of %.0f available", cores)
 	}
@@ -295,7 +311,7 @@ func processor(m *glance.Member, l *Look) []Finding {
 		f.Text, f.Weight = fmt.Sprintf("all of its %.0f cores are busy", cores), max(ms(own), 5)
 		f.Next = "find the heaviest load in the tables below, or give the member more cores"
 	case own > usualAnswer && l.Connect > 0:
-		f.Text, f.Weight = "it is starved of CPU: a trivial request takes "+glance.Took(l.Answer), ms(own)
+		f.Text, f.Weight = "it is probably starved of CPU: a trivial request takes "+glance.Took(l.Answer), ms(own)
 		f.Figures += "; a TCP connect takes " + glance.Took(l.Connect)
 		f.Next = "on its host, check top and nr_throttled in its cgroup's cpu.stat; raise the CPU limit, or move other workloads away"
 	default:
@@ -319,10 +335,10 @@ func network(m *glance.Member, l, lead *Look, peers bool) []Finding {
 	own := l.Quorum - l.Answer - time.Duration(syncs)*sync
 	f := Finding{What: "network", Who: m.Name, Next: "run ping, then mtr, between the hosts; look for a saturated link or a distant member"}
 	if l == lead {
-		f.Text = "the leader's round trip to a quorum takes " + glance.Took(own)
+		f.Text = "the leader's round trip to a quorum takes about " + glance.Took(own)
 	} else {
 		own -= lead.Quorum
-		f.Text = "the round trip to the leader takes " + glance.Took(own)
+		f.Text = "the round trip to the leader takes about " + glance.Took(own)
 		f.Figures = fmt.Sprintf("a read takes %s on this member and %s on the leader", glance.Took(l.Quorum), glance.Took(lead.Quorum))
 	}
 	if own <= usualRound {
@@ -344,7 +360,7 @@ func watchers(m *glance.Member, l *Look) []Finding {
 	}
 	_, port, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(m.Endpoint, "https://"), "http://"), ":")
 	out := Finding{What: "watchers", Who: m.Name, Weight: deaf,
-		Text:    fmt.Sprintf("%.0f of %.0f are not reading their events", max(n, 1), l.now("etcd_debugging_mvcc_watcher_total")),
+		Text:    fmt.Sprintf("at least %.0f of %.0f are not reading their events", max(n, 1), l.now("etcd_debugging_mvcc_watcher_total")),
 		Figures: fmt.Sprintf("%.0f events are queued", l.now("etcd_debugging_mvcc_pending_events_total")),
 		Next:    fmt.Sprintf("on its host, ss -tn 'sport = :%s' | sort -nk3 | tail -3 shows the clients that are not reading", port)}
 	if l.Toll != nil && len(l.Toll.Deaf) > 0 {
@@ -375,10 +391,10 @@ func (f *Facts) load(paid *toll.Page) (out []Finding) {
 		requests[name] = c.Reads + c.Writes
 	}
 	if name, text := half(reads, "reads"); name != "" {
-		out = append(out, Finding{What: "load", Who: name, Weight: heavy, Text: text, Next: "have the readers use a watch, or serializable reads"})
+		out = append(out, Finding{What: "load", Who: name, Weight: heavy, Text: "about " + text, Next: "have the readers use a watch, or serializable reads"})
 	}
 	if name, text := half(requests, "requests"); name != "" && len(requests) > 1 {
-		out = append(out, Finding{What: "load", Who: "client " + name, Weight: heavy, Text: text, Next: "on " + name + ", ss -tnp shows which program is connected"})
+		out = append(out, Finding{What: "load", Who: "client " + name, Weight: heavy, Text: "about " + text, Next: "on " + name + ", ss -tnp shows which program is connected"})
 	}
 	return out
 }

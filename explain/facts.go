@@ -12,6 +12,8 @@ import (
 	"github.com/prometheus/common/model"
 
 	"theseus/glance"
+	"theseus/internal/ops/spacescan"
+	"theseus/internal/space"
 	"theseus/internal/toll"
 )
 
@@ -21,6 +23,9 @@ type Facts struct {
 	Looks   []Look         `json:"looks"` // one a member, in the order of Cluster.Members
 	Keys    Keys           `json:"keys"`
 	Writes  Writes         `json:"writes"`
+
+	Space    *space.Report `json:"space,omitempty"`
+	SpaceErr string        `json:"spaceErr,omitempty"` // why there is none
 
 	reach glance.Reach // for the commands in advice; zero in recorded facts
 }
@@ -63,18 +68,18 @@ var wanted = map[string]string{
 	"etcd_server_proposals_pending":             "",
 	"etcd_debugging_mvcc_slow_watcher_total":    "",
 	"etcd_debugging_mvcc_pending_events_total":  "",
-	keysMetric:                             "",
-	"etcd_debugging_mvcc_watcher_total":    "",
-	"etcd_debugging_mvcc_current_revision": "",
-	"etcd_debugging_mvcc_compact_revision": "",
-	"grpc_server_started_total":            "grpc_method",
-	"process_cpu_seconds_total":            "",
-	"process_open_fds":                     "",
-	"process_max_fds":                      "",
-	"process_resident_memory_bytes":        "",
-	"process_start_time_seconds":           "",
-	"go_gc_gomemlimit_bytes":               "",
-	"go_sched_gomaxprocs_threads":          "",
+	spacescan.KeysMetric:                        "",
+	"etcd_debugging_mvcc_watcher_total":         "",
+	"etcd_debugging_mvcc_current_revision":      "",
+	"etcd_debugging_mvcc_compact_revision":      "",
+	"grpc_server_started_total":                 "grpc_method",
+	"process_cpu_seconds_total":                 "",
+	"process_open_fds":                          "",
+	"process_max_fds":                           "",
+	"process_resident_memory_bytes":             "",
+	"process_start_time_seconds":                "",
+	"go_gc_gomemlimit_bytes":                    "",
+	"go_sched_gomaxprocs_threads":               "",
 }
 
 // parse reads a page of metrics in Prometheus' text format.

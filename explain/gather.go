@@ -24,6 +24,7 @@ import (
 	"theseus/glance"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/spacescan"
 	"theseus/internal/toll"
 )
 
@@ -80,26 +81,34 @@ func Gather(ctx context.Context, o Options) (f Facts, err error) {
 			f.Looks[i].Toll = pays()
 		})
 	}
-	at := reader(f.Cluster.Members)
+	at := spacescan.Reader(f.Cluster.Members)
 	if at < 0 {
 		return f, unanswered(f.Cluster)
 	}
 	from := f.Cluster.Members[at]
 	c, err := o.client(from.Endpoint)
 	if err != nil {
-		f.Keys.Err, f.Writes.Err = remote.OneLine(err), remote.OneLine(err)
-	} else {
-		defer func() { _ = c.Close() }()
-		wg.Go(func() {
-			var spared bool
-			if f.Keys, spared = spare(ctx, from, watcher{http: h, url: o.metricsOf(from.Endpoint)}); !spared {
-				f.Keys = scan(ctx, c, o.Span, from.DBInUse)
-			}
-		})
-		wg.Go(func() { f.Writes = listen(ctx, c, o.Span) })
+		f.Keys.Err = remote.OneLine(err)
+		f.Writes.Err = f.Keys.Err
+		wg.Wait()
+		return f, ctx.Err()
 	}
+	defer func() { _ = c.Close() }()
+	wg.Go(func() { f.Writes = listen(ctx, c, o.Span) })
+	scan := spacescan.Options{Member: from, HTTP: h, Metrics: o.metricsOf(from.Endpoint), Span: o.Span}
+	sample := spacescan.Scan(ctx, c, scan)
 	wg.Wait()
+	f.Keys = keysOf(sample)
 	f.Looks[at].Own = f.Keys.asked
+	// Measured after the span, so that its load does not show up as the cluster's.
+	scan.Sample = &sample
+	scan.Span = usualSpan
+	scan.Patience = briefPatience
+	if report, err := spacescan.Measure(ctx, c, scan); err != nil {
+		f.SpaceErr = refusal(err)
+	} else {
+		f.Space = &report
+	}
 	return f, ctx.Err()
 }
 
@@ -113,7 +122,7 @@ func (o *Options) client(endpoint string) (*clientv3.Client, error) {
 
 // checkLogin fails if the password is wrong. Other failures are left to the report.
 func (o *Options) checkLogin(members []glance.Member) error {
-	at := reader(members)
+	at := spacescan.Reader(members)
 	if at < 0 || !members[at].Well {
 		return nil // a login needs a quorum
 	}
@@ -148,27 +157,6 @@ func unanswered(c glance.Cluster) error {
 		}
 	}
 	return errors.New(c.Verdict)
-}
-
-// reader is the member that keys are read from: of the followers that are well the one that
-// answered first, so as to spare the leader and to learn of changes at once. -1: nobody answers.
-func reader(members []glance.Member) int {
-	best, last := -1, 0
-	for i, m := range members {
-		rank := 1
-		switch {
-		case m.Role == "?":
-			continue
-		case m.Well && m.Role == "follower":
-			rank = 3
-		case m.Well && m.Role == "leader":
-			rank = 2
-		}
-		if rank > last || rank == last && m.Answered < members[best].Answered {
-			best, last = i, rank
-		}
-	}
-	return best
 }
 
 // toll asks Theseus who does what, and returns how to ask again for what was done meanwhile.

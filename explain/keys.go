@@ -65,6 +65,12 @@ func (k *Keys) seen() (keys, read int64) {
 	return keys, read
 }
 
+// complete reports whether every key was read.
+func (k *Keys) complete() bool {
+	keys, read := k.seen()
+	return keys == read && k.Err == "" && read >= k.Total
+}
+
 // Writes are the changes that were seen as they happened.
 type Writes struct {
 	Seconds  float64          `json:"seconds"`

@@ -94,14 +94,14 @@ func (f *Facts) guessed(at int) string {
 const seenAtStart = 2
 
 // byHand is what is left when nothing else explains a change.
-const byHand = `was a manual transfer, or the leader was paused or partitioned: search the logs for "lost leader" to find the time`
+const byHand = `was probably a manual transfer, or the leader was paused or partitioned: search the logs for "lost leader" to find the time`
 
 // suspects are what one former leader may have lost its leadership by.
 func (f *Facts) suspects(was int) string {
 	if why := f.late(was); why != "" {
 		return "probably lost leadership because of " + why
 	}
-	return "transferred leadership, or was paused or partitioned: its log shows which"
+	return "probably transferred leadership, or was paused or partitioned: its log shows which"
 }
 
 // late is what a member has been late with since it was started.

@@ -16,6 +16,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/glance"
+	"theseus/internal/ops/spacescan"
 	"theseus/test/cluster"
 	"theseus/test/short"
 )
@@ -100,8 +101,9 @@ func TestScan(t *testing.T) {
 			}
 		}
 	}
-	for _, inUse := range []int64{1, smallStore + 1} {
-		k := scan(t.Context(), cli, time.Minute, inUse)
+	for _, inUse := range []int64{1, 1 << 30} {
+		m := glance.Member{Row: glance.Row{Version: "Theseus"}, DBInUse: inUse}
+		k := keysOf(spacescan.Scan(t.Context(), cli, spacescan.Options{Member: m, Span: time.Minute}))
 		got := map[string]int64{}
 		for name, s := range k.Prefixes {
 			got[name] = s.Keys

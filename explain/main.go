@@ -24,19 +24,25 @@ func Main(args []string, stdout, stderr io.Writer) int {
 // Command returns the command line of theseus explain.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "explain [-f FILE | --endpoints URL,...]",
-		Short: "find out why a cluster is slow and what is loading it",
+		Use:   "explain [-f FILE | --endpoints URL,... | --snapshot FILE]",
+		Short: "find out why a cluster is slow, and what loads and fills it",
 		Long: `The first line names the bottleneck, or says that no problems were found. A bottleneck can be a
 member's disk, network or CPU, a watcher that is not reading its events, or a heavily written prefix.
 All findings follow, worst first, each with its measurements and a fix. Then come tables of members,
-prefixes, largest values, requests, limits, certificates and URLs, and the likely cause of the last
+space, prefixes, largest values, requests, limits, certificates and URLs, and the likely cause of the last
 leader change. -o facts prints the raw measurements instead, for a bug report.
 
 By default it samples for three seconds and usually ends within ten. It reads each member's /metrics
 twice, sends small probe requests in between, watches the writes, and scans the keys on one member:
 all of them up to 32 MiB, otherwise a sample of each prefix. It changes nothing. It works with
-etcd 3.4 to 3.7 and with Theseus.`,
+etcd 3.4 to 3.7 and with Theseus.
+
+--space reports only what fills the database: live data, history and free pages, by Kubernetes
+resource and namespace or by prefix, with the largest and the most changed keys. It is exact on a
+Theseus member, with --snapshot and with --backup. On a running etcd it is an estimate from the scan
+and the newest revisions. A ~ marks every estimate.`,
 		Example: help.Indent(`theseus explain --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key
+theseus explain -f inventory.yaml --space
 theseus explain -f inventory.yaml -o json | jq -r '.findings[] | .text, .next'`),
 		Annotations: map[string]string{
 			help.ExitCodes:   "0 no problems found   1 failure, or no member responds   2 usage error   3 problems found",
@@ -50,16 +56,20 @@ theseus explain -f inventory.yaml -o json | jq -r '.findings[] | .text, .next'`)
 		"metrics URLs as `URL,...`, in the order of the endpoints, for members whose client URLs serve only gRPC",
 		o.addMetrics)
 	cmd.Flags().DurationVar(&o.Span, "for", usualSpan, "sample for this `DURATION`")
+	var spaceOnly spaceFlags
+	spaceOnly.add(cmd)
 	patience := leftover.AddFlag(cmd.Flags(), hostPatience)
 	command.Output(cmd, &format, "text", "json", "facts")
-	cmd.PreRunE = func(*cobra.Command, []string) (err error) {
+	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if o.Span < time.Second || o.Span > 10*time.Minute {
 			return fmt.Errorf("--for %s: must be between 1s and 10m", o.Span)
 		}
-		o.Reach, err = conn.Reach()
-		return err
+		return spaceOnly.resolve(cmd, conn, &o)
 	}
 	cmd.RunE = command.UntilSignal(func(ctx context.Context, _ []string) error {
+		if spaceOnly.selected() {
+			return spaceOnly.run(ctx, o, format, cmd.OutOrStdout())
+		}
 		if format == "text" {
 			cmd.PrintErrf("sampling for %s ...\n", o.Span)
 		}

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
 	"theseus/glance"
+	"theseus/internal/ops/spacescan"
 	"theseus/test/cluster"
 )
 
@@ -15,14 +17,14 @@ import (
 func TestEtcdWithManyKeysIsNotScanned(t *testing.T) {
 	t.Parallel()
 	c := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.5")})
-	for keys, scanned := range map[int]bool{maxEtcdKeys: true, maxEtcdKeys + 1: false} {
+	for keys, scanned := range map[int]bool{spacescan.MaxKeys: true, spacescan.MaxKeys + 1: false} {
 		metrics := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			_, _ = fmt.Fprintf(w, "# TYPE %[1]s gauge\n%[1]s %d\n", keysMetric, keys)
+			_, _ = fmt.Fprintf(w, "# TYPE %[1]s gauge\n%[1]s %d\n", spacescan.KeysMetric, keys)
 		}))
 		t.Cleanup(metrics.Close)
 		o := Options{Reach: glance.Reach{Endpoints: c.Endpoints()}, Metrics: []string{metrics.URL}, Span: 100 * time.Millisecond}
 		f, err := Gather(t.Context(), o)
-		if err != nil || (f.Keys.asked > 0) != scanned || (f.Keys.Err == "") != scanned {
+		if err != nil || (f.Keys.asked > 0) != scanned || strings.HasPrefix(f.Keys.Err, "skipped") == scanned {
 			t.Errorf("%d keys: %+v, %v", keys, f.Keys, err)
 		}
 	}

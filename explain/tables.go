@@ -8,6 +8,8 @@ import (
 
 	"theseus/glance"
 	"theseus/internal/advice"
+	"theseus/internal/ops/spacescan"
+	"theseus/internal/space"
 	"theseus/internal/toll"
 )
 
@@ -72,7 +74,7 @@ func clients(paid *toll.Page) (out []Client) {
 // largest are the largest values that were read, or that Theseus saw written.
 func largest(f *Facts) []toll.Value {
 	all := slices.Clone(f.Keys.Largest)
-	if keys, read := f.Keys.seen(); keys == read && f.Keys.Err == "" && read >= f.Keys.Total {
+	if f.Keys.complete() {
 		return all // there are no others
 	}
 	for _, l := range f.Looks {
@@ -169,12 +171,16 @@ func (l Limit) share() float64 {
 	return float64(l.Now) / float64(l.Most)
 }
 
-func (l Limit) finding() []Finding {
+func (l Limit) finding(filled *space.Report) []Finding {
 	if l.share() < near {
 		return nil
 	}
+	figures := l.String()
+	if l.What == "quota" && filled != nil && len(filled.Prefixes) > 0 {
+		figures += "; " + spacescan.Summary(*filled)
+	}
 	return []Finding{{What: l.What, Who: l.Who, Text: fmt.Sprintf("%.0f%% of the limit", 100*l.share()),
-		Figures: l.String(), Advice: l.next, Weight: filling * l.share()}}
+		Figures: figures, Advice: l.next, Weight: filling * l.share()}}
 }
 
 // String is the limit in figures.
@@ -215,6 +221,9 @@ func unseen(f *Facts) (out []string) {
 	}
 	if f.Keys.Err != "" {
 		out = append(out, "the key scan is incomplete: "+f.Keys.Err)
+	}
+	if f.SpaceErr != "" && f.SpaceErr != f.Keys.Err {
+		out = append(out, "could not measure the space: "+f.SpaceErr)
 	}
 	if f.Writes.Err != "" {
 		out = append(out, "could not watch changes: "+f.Writes.Err)

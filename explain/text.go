@@ -6,6 +6,7 @@ import (
 	"text/tabwriter"
 
 	"theseus/glance"
+	"theseus/internal/ops/spacescan"
 	"theseus/internal/toll"
 )
 
@@ -24,24 +25,17 @@ func (r Report) Text() string {
 	}
 	b.WriteString(r.Hosts.Text())
 	table(&b, "MEMBER\tROLE\tSYNC\tCOMMIT\tAPPLY\tQUORUM\tLATENCY\tCORES\tREQUESTS/S", r.Members, func(m Member) string {
-		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s\t%s\t%.2f\t%.0f", glance.Plain(m.Name), m.Role, glance.Took(m.Sync), glance.Took(m.Commit), glance.Took(m.Apply),
-			glance.Took(m.Quorum), glance.Took(m.Answer), m.Cores, m.Requests)
-	})
-	names := "PREFIX\tCHANGES/S\tKEYS\tSIZE"
-	if r.Told {
-		names += "\tREADS/S\tWATCHERS"
-	}
-	table(&b, names, r.Prefixes, func(p Prefix) string {
-		line := fmt.Sprintf("%s\t%.1f\t%s\t%s", glance.Plain(p.Name), p.Writes, glance.Digits(p.Keys), glance.Bytes(p.Bytes))
-		if r.Told {
-			line += fmt.Sprintf("\t%.0f\t%d", p.Reads, p.Watchers)
+		load := fmt.Sprintf("%.2f\t%.0f", m.Cores, m.Requests)
+		if m.NoMetrics {
+			load = "?\t?"
 		}
-		return line
+		return fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s", glance.Plain(m.Name), m.Role, glance.Took(m.Sync), glance.Took(m.Commit), glance.Took(m.Apply),
+			glance.Took(m.Quorum), glance.Took(m.Answer), load)
 	})
-	table(&b, "CLIENT\tWRITES/S\tREADS/S\tBYTES/S", r.Clients, func(c Client) string {
-		return fmt.Sprintf("%s\t%.0f\t%.0f\t%s", glance.Plain(c.Name), c.Writes, c.Reads, glance.Bytes(int64(c.Bytes)))
-	})
-	table(&b, "LARGEST VALUE\tSIZE", r.Largest, func(v toll.Value) string { return glance.Plain(v.Key) + "\t" + glance.Bytes(v.Bytes) })
+	if r.Space != nil {
+		b.WriteString("\n" + spacescan.Text(*r.Space, briefRows))
+	}
+	r.writeLoad(&b)
 	table(&b, "REQUEST\tPER SECOND", r.Requests, func(q Requests) string { return fmt.Sprintf("%s\t%.1f", glance.Plain(q.Kind), q.Rate) })
 	table(&b, "LIMIT\tCLOSEST MEMBER\tUSAGE", r.Limits, func(l Limit) string { return l.What + "\t" + glance.Plain(l.Who) + "\t" + l.String() })
 	b.WriteString(glance.Cluster{Taken: r.Taken, URLs: r.URLs, Certificates: r.Certificates, Backup: r.Backup}.Details(0) + "\n")
@@ -51,6 +45,44 @@ func (r Report) Text() string {
 		}
 	}
 	return b.String()
+}
+
+// writeLoad writes the tables of prefixes, clients and values. A member counts only a sample of its requests.
+func (r Report) writeLoad(b *strings.Builder) {
+	names := "PREFIX\tCHANGES/S\tKEYS\tLIVE SIZE"
+	if r.Told {
+		names += "\tREADS/S\tWATCHERS"
+	}
+	table(b, names, r.Prefixes, r.prefixLine)
+	table(b, "CLIENT\tWRITES/S\tREADS/S\tBYTES/S", r.Clients, func(c Client) string {
+		return fmt.Sprintf("%s\t~%.0f\t~%.0f\t%s", glance.Plain(c.Name), c.Writes, c.Reads, spacescan.Estimated.Bytes(int64(c.Bytes)))
+	})
+	if len(r.Prefixes) > 0 && (r.Told || r.Sampled) {
+		b.WriteString("(~ marks an estimate from a sample)\n")
+	}
+	names = "LARGEST CURRENT VALUE\tSIZE"
+	if r.Sampled {
+		names = "LARGEST VALUE IN A SAMPLE\tSIZE WHEN SEEN"
+	}
+	table(b, names, r.Largest, func(v toll.Value) string { return glance.Plain(v.Key) + "\t" + glance.Bytes(v.Bytes) })
+}
+
+func (r Report) prefixLine(p Prefix) string {
+	changes := fmt.Sprintf("%.1f", p.Writes)
+	if r.Unwatched {
+		changes = "?"
+	}
+	stored := "?\t?"
+	if !r.Sampled {
+		stored = glance.Digits(p.Keys) + "\t" + glance.Bytes(p.Bytes)
+	} else if p.Keys > 0 {
+		stored = spacescan.Estimated.Count(p.Keys) + "\t" + spacescan.Estimated.Bytes(p.Bytes)
+	}
+	line := glance.Plain(p.Name) + "\t" + changes + "\t" + stored
+	if r.Told {
+		line += fmt.Sprintf("\t~%.0f\t%d", p.Reads, p.Watchers)
+	}
+	return line
 }
 
 // table writes rows below their names, and nothing where there is none.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"theseus/backend"
 	"theseus/internal/vfs"
@@ -67,4 +68,25 @@ func CopySnapshot(file string, w io.Writer) error {
 		return fmt.Errorf("%s is damaged: its stored checksum is %x, the computed one is %x", file, wrong.want, wrong.got)
 	}
 	return err
+}
+
+// ReadSnapshot calls read with the database in a snapshot, which may be compressed, or in the db file of a stopped
+// member. It compares the checksum if there is one, and leaves the file unchanged.
+func ReadSnapshot(file string, read func(*backend.Backend) error) error {
+	t := &tool{fs: vfs.OS, timeout: time.Second}
+	return t.withPlain(file, func(path string) error {
+		info, err := t.fs.Stat(path)
+		if err != nil {
+			return err
+		}
+		if info.IsDir() {
+			return fmt.Errorf("%s is a directory", path)
+		}
+		if hashed(info.Size()) {
+			if err := CheckSnapshot(path); err != nil {
+				return err
+			}
+		}
+		return t.readDB(path, read)
+	})
 }

@@ -56,6 +56,8 @@ type Maintenance struct {
 	copying, defragging                         atomic.Int32 // defragmentations: all, and those that a client has asked for
 	defragInflight                              prometheus.Gauge
 	defragSeconds, snapshotSeconds, hashSeconds prometheus.Histogram
+
+	measuring chan struct{} // holds a token while MeasureSpace runs
 }
 
 // disk reports free space. It is not a function, because Maintenance must stay comparable.
@@ -70,7 +72,7 @@ func (realDisk) free(dir string) (int64, error) { return vfs.Free(dir) }
 // NewMaintenance serves it for a member.
 func NewMaintenance(m Member, o MaintenanceOptions) *Maintenance {
 	return &Maintenance{
-		m: m, o: o, disk: realDisk{},
+		m: m, o: o, disk: realDisk{}, measuring: make(chan struct{}, 1),
 		defragInflight:  o.Metrics.Gauge("etcd_disk_defrag_inflight", "Whether or not defrag is active on the member. 1 means active, 0 means not."),
 		defragSeconds:   o.Metrics.Histogram("etcd_disk_backend_defrag_duration_seconds", "The latency distribution of backend defragmentation.", 0.1, 2, 13),
 		snapshotSeconds: o.Metrics.Histogram("etcd_disk_backend_snapshot_duration_seconds", "The latency distribution of backend snapshots.", 0.01, 2, 17),
