@@ -2,10 +2,7 @@ package console
 
 import (
 	"context"
-	"fmt"
-	"math"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -75,7 +72,7 @@ func (c *Console) cluster(ctx context.Context, r *request) (any, error) {
 	for _, m := range p.Cluster.Members {
 		p.Members = append(p.Members, memberLine{m, m.Quota / 2, m.Quota / 5 * 4})
 	}
-	p.Writes = draw(past, "Writes per second", func(m moment) float64 { return m.writes }, func(v float64) string { return glance.Digits(int64(v)) })
+	p.Writes = draw(past, "Writes per second", 1, func(m moment) float64 { return m.writes }, func(v float64) string { return glance.Digits(int64(v)) })
 	if p.NoQuorum {
 		p.Writes.Now, p.Writes.Note = "0", "no quorum"
 	}
@@ -111,42 +108,6 @@ func outside(c glance.Cluster) glance.Cluster {
 
 // answers draws how long members took to answer a linearizable read, as clients would feel.
 func answers(past []moment) graph {
-	return draw(past, "Slowest health check", func(m moment) float64 { return m.answer.Seconds() },
-		func(v float64) string { return glance.Took(time.Duration(v * float64(time.Second))) })
-}
-
-// The box in which a graph is drawn, which pages stretch.
-const graphWidth, graphHeight = 300.0, 40.0
-
-// graph is a line over the last minutes, with its figures as text for who cannot see it.
-type graph struct {
-	Title, Now, Most string
-	Note             string
-	Line             string   // of an SVG polyline
-	Marks            []string // where requests failed
-}
-
-func draw(past []moment, title string, of func(moment) float64, text func(float64) string) graph {
-	g := graph{Title: title}
-	most, last := 0.0, 0.0
-	for _, m := range past {
-		last = of(m)
-		most = max(most, last)
-	}
-	g.Now, g.Most = text(last), text(most)
-	if len(past) < 2 {
-		return g
-	}
-	first, span := past[0].at, past[len(past)-1].at.Sub(past[0].at)
-	var b strings.Builder
-	for _, m := range past {
-		x := graphWidth * m.at.Sub(first).Seconds() / span.Seconds()
-		y := graphHeight - 1 - (graphHeight-2)*of(m)/math.Max(most, 1e-9)
-		fmt.Fprintf(&b, "%.1f,%.1f ", x, y)
-		if m.failed > 0 {
-			g.Marks = append(g.Marks, fmt.Sprintf("%.1f", x))
-		}
-	}
-	g.Line = b.String()
-	return g
+	return draw(past, "Slowest health check", float64(time.Millisecond), func(m moment) float64 { return float64(m.answer) },
+		func(v float64) string { return glance.Took(time.Duration(v)) })
 }

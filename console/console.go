@@ -66,6 +66,8 @@ type Console struct {
 	cookie   string                     // cookies of one host are shared by its ports
 	ended    chan struct{}
 	end      sync.Once
+
+	measuring chan struct{} // holds a token while a Space page is made
 }
 
 // New listens, and serves once Run is called. An error is of the options or the address.
@@ -77,7 +79,7 @@ func New(o Options) (*Console, error) {
 		}
 	}
 	c := &Console{o: o, sessions: sessions{all: map[string]*session{}}, pages: make(chan struct{}, maxPages), watches: make(chan struct{}, maxWatches),
-		logins: make(chan struct{}, maxLogins), ended: make(chan struct{})}
+		logins: make(chan struct{}, maxLogins), ended: make(chan struct{}), measuring: make(chan struct{}, 1)}
 	var err error
 	if c.eye, err = glance.New(o.Reach); err != nil {
 		return nil, err
@@ -215,6 +217,7 @@ func (c *Console) handler() http.Handler {
 	mux.Handle("GET /key/history", c.page(toRead, "history", c.history))
 	mux.HandleFunc("POST /key/put", c.change("put", put))
 	mux.HandleFunc("POST /key/delete", c.change("delete", remove))
+	mux.HandleFunc("GET /space", c.serveSpace)
 	mux.Handle("GET /leases", c.page(toRead, "leases", c.leases))
 	mux.Handle("GET /lease", c.page(toRead, "lease", c.lease))
 	mux.Handle("GET /watch", c.page(toRead, "watch", c.watch))

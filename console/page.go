@@ -218,6 +218,7 @@ func (p place) Has(page string) bool { return slices.Contains(p.pages, page) }
 // places are the navigation.
 var places = []place{
 	{"/", "Cluster", []string{"cluster"}}, {"/upgrade", "Upgrade", []string{"upgrade", "confirm"}}, {"/keys", "Keys", []string{"keys", "key", "history"}},
+	{"/space", "Space", []string{"space"}},
 	{"/watch?prefix=", "Changes", []string{"watch"}}, {"/leases", "Leases", []string{"leases", "lease"}}, {"/users", "Users", []string{"users"}},
 }
 

@@ -65,7 +65,7 @@ func decode(b []byte) (v view) {
 // printable says whether bytes are text that can be read as it stands.
 func printable(b []byte) bool {
 	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool {
-		return unicode.IsControl(r) && r != '\n' && r != '\t' && r != '\r'
+		return unicode.IsControl(r) && !unicode.IsSpace(r)
 	})
 }
 

@@ -36,7 +36,7 @@ func TestDecode(t *testing.T) {
 			"spec:\n  containers: null\n  nodeName: n7\n  terminationGracePeriodSeconds: 30\nstatus: {}\n"},
 		{"k8s:enc:kms:v2:vault:\xff", "Kubernetes", "",
 			`This value is encrypted by the API server (provider "kms", key "vault").`},
-		{"\ufeffa\u00a0b\u3000c\u200cd\u00ad\uf8ff", "text", "", ""},
+		{"\ufeffa\u00a0b\u3000c\u200cd\u00ad\uf8ff\f\u0085", "text", "", ""},
 		{strings.Repeat("[", 9990) + strings.Repeat("]", 9990), "text", "", ""},
 	} {
 		v := decode([]byte(c.value))
@@ -46,6 +46,13 @@ func TestDecode(t *testing.T) {
 	}
 	if v := decode([]byte(strings.Repeat("é", 1_500_000))); !v.Cut || len(v.Text) > maxShown || !utf8.ValidString(v.Text) {
 		t.Errorf("%d bytes, cut %v", len(v.Text), v.Cut)
+	}
+}
+
+func TestGlimpseShowsText(t *testing.T) {
+	value := "a\u00a0\u200c" + strings.Repeat("é\u3000", eventText)
+	if got := glimpse([]byte(value)); !strings.HasPrefix(value, strings.TrimSuffix(got, "…")) || !utf8.ValidString(got) {
+		t.Errorf("the change is shown as %s", got)
 	}
 }
 

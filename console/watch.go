@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -210,8 +211,14 @@ func glimpse(b []byte) string {
 			return title
 		}
 	}
-	if len(b) > eventText {
-		return show(string(b[:eventText])) + "…"
+	head := string(b[:min(len(b), eventText)])
+	if printable(b) {
+		head = strings.ToValidUTF8(head, "") // the cut may split a character
+	} else {
+		head = strconv.Quote(head)
 	}
-	return show(string(b))
+	if len(b) > eventText {
+		return head + "…"
+	}
+	return head
 }

@@ -27,6 +27,9 @@ const patience = 5 * time.Minute
 // evil would set a mark if it became part of a page.
 const evil = `"'></textarea></pre><script>window.hacked=1</script><img src=x onerror="window.hacked=1">`
 
+// pod is a Pod with one container, as an API server stores it.
+const pod = "k8s\x00\x0a\x09\x0a\x02v1\x12\x03Pod\x12\x1b\x0a\x05\x0a\x03web\x12\x12\x12\x0c\x0a\x03web\x12\x05nginx\x52\x02n7"
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -77,8 +80,10 @@ func (c cluster) ctl(args ...string) (string, error) {
 
 func (c cluster) put(key, value string) {
 	c.t.Helper()
-	if out, err := c.ctl("put", "--", key, value); err != nil {
-		c.t.Fatal(out)
+	cmd := exec.CommandContext(c.t.Context(), os.Getenv("THESEUS"), "ctl", "--endpoints", c.endpoint, "put", "--", key)
+	cmd.Stdin = strings.NewReader(value) // an argument cannot hold a zero byte
+	if out, err := cmd.CombinedOutput(); err != nil {
+		c.t.Fatal(string(out))
 	}
 }
 
@@ -204,13 +209,14 @@ func TestConsole(t *testing.T) {
 	c.put("app/web/1", `{"port":80,"host":"<b>one</b>"}`)
 	c.put("app/web/1", `{"port":81,"host":"<b>one</b>"}`)
 	c.put("app/name", "shop")
+	c.put("/registry/pods/shop/web", pod)
 	c.put("app/"+evil, evil)
 	c.put("app/"+evil, "\xff"+evil)
 	key := "?key=" + strings.NewReplacer("%", "%25", " ", "%20", `"`, "%22", "'", "%27", "<", "%3C", ">", "%3E", "=", "%3D", "/", "%2F").Replace("app/"+evil)
 	for _, p := range [][2]string{
 		{"cluster", "/"}, {"keys", "/keys?prefix=app/"}, {"key", "/key?key=app/web/1"}, {"history", "/key/history?key=app/web/1"}, {"evil", "/key" + key},
 		{"evil-history", "/key/history" + key}, {"changes", "/watch?prefix=app/"}, {"leases", "/leases"}, {"users", "/users"},
-		{"upgrade", "/upgrade"}, {"confirm", "/upgrade/hold"},
+		{"space", "/space"}, {"pod", "/key?key=/registry/pods/shop/web"}, {"upgrade", "/upgrade"}, {"confirm", "/upgrade/hold"},
 	} {
 		look(t, ctx, c, p[0], p[1])
 	}
