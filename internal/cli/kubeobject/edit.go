@@ -126,10 +126,28 @@ func (d *decoder) strip(object members, builtIn bool) (owned bool) {
 			"deletionTimestamp", "deletionGracePeriodSeconds", "ownerReferences")
 		d.stripFinalizers(metadata)
 	}, "metadata")
-	if builtIn && object.is("kind", "Job") {
-		d.stripJobSelector(object)
+	if builtIn {
+		d.stripBindings(object)
 	}
 	return owned
+}
+
+// stripBindings removes what ties a built-in kind to a UID that a recreated object will not have.
+func (d *decoder) stripBindings(object members) {
+	unannotate := func(names ...string) {
+		d.edit(object, func(annotations members) { annotations.remove(names...) }, "metadata", "annotations")
+	}
+	switch {
+	case object.is("kind", "Job"):
+		d.stripJobSelector(object)
+	case object.is("kind", "PersistentVolume"): // with the UID of a claim that is gone, its storage would be reclaimed
+		d.edit(object, func(claim members) { claim.remove("uid", "resourceVersion") }, "spec", "claimRef")
+		unannotate("pv.kubernetes.io/bound-by-controller")
+	case object.is("kind", "PersistentVolumeClaim"):
+		unannotate("pv.kubernetes.io/bind-completed", "pv.kubernetes.io/bound-by-controller")
+	case object.is("kind", "Secret"):
+		unannotate("kubernetes.io/service-account.uid")
+	}
 }
 
 // stripFinalizers removes those that a deletion adds.

@@ -77,6 +77,15 @@ func TestManifest(t *testing.T) {
 	}
 }
 
+func TestManifestOfAVolumeNamesItsClaimWithoutUID(t *testing.T) {
+	value := stored("PersistentVolume", tagged(4, tagged(3, "data")+tagged(4, "old-uid")))
+	var out strings.Builder
+	err := Printer{Stdout: &out, Stderr: &out, Manifest: true}.Print([]byte("k"), []byte(value), 7)
+	if err != nil || !strings.HasSuffix(out.String(), "  claimRef:\n    name: data\n") {
+		t.Errorf("got %v and\n%s", err, &out)
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	for _, c := range cases {
 		f.Add([]byte(c.value))
