@@ -17,7 +17,7 @@ const minGraphSpan = 10 * time.Second
 type graph struct {
 	Title, Now, Most string
 	Note             string
-	Line             string   // of an SVG polyline
+	Line             string   // of an SVG path
 	Marks            []string // where requests failed
 	Values, Times    []string // the labels of the axes, evenly spaced from the top and from the left
 }
@@ -42,7 +42,10 @@ func draw(past []moment, title string, unit float64, of func(moment) float64, te
 		return g
 	}
 	var b strings.Builder
-	for _, m := range past {
+	for i, m := range past {
+		if i == 0 || m.at.Sub(past[i-1].at) > max(lookOn, span/20) { // nothing was measured in between
+			b.WriteString("M")
+		}
 		x := graphWidth * m.at.Sub(start).Seconds() / span.Seconds()
 		fmt.Fprintf(&b, "%.1f,%.1f ", x, graphHeight*(1-of(m)/(2*step)))
 		if m.failed > 0 {

@@ -172,7 +172,7 @@ func TestWithoutUsers(t *testing.T) {
 	b.want(http.StatusOK, "&lt;/textarea&gt;", link("/lease", "id", hexOf(int64(lease.ID))), nil)
 	b.want(http.StatusOK, "Deleted.", "/key/delete", write(evil, strconv.FormatInt(got.Kvs[0].ModRevision, 10), ""))
 	b.want(http.StatusOK, "There is no such key", link("/key", "key", evil), nil)
-	b.want(http.StatusOK, "&lt;/textarea&gt;", "/space", nil)
+	b.sees("&lt;/textarea&gt;", "/space")
 	b.want(http.StatusOK, "Authentication is off", "/users", nil)
 }
 
@@ -213,7 +213,7 @@ func TestUsers(t *testing.T) {
 			b.want(http.StatusOK, "You can read", "/keys", nil)
 			b.want(http.StatusForbidden, "The roles of app do not allow this", "/key?key=secret", nil)
 			b.want(http.StatusForbidden, "The roles of app do not allow this", "/key/put", write("secret", "0", "x"))
-			b.want(http.StatusForbidden, "The roles of app do not allow this", "/space", nil)
+			b.sees("The roles of app do not allow this", "/space")
 			b.want(http.StatusOK, "Saved.", "/key/put", write("app/x", "0", "x"))
 			b.want(http.StatusOK, "prefix app/", "/users", nil)
 			b.want(http.StatusForbidden, "requires the root role", "/upgrade/hold", url.Values{})
@@ -221,7 +221,7 @@ func TestUsers(t *testing.T) {
 			root.want(http.StatusOK, "<h1>Log in</h1>", "/upgrade/hold", url.Values{})
 			root.want(http.StatusOK, "<h1>Upgrade</h1>", "/login", url.Values{"user": {"root"}, "password": {"pw"}, "to": {"/upgrade"}})
 			root.want(http.StatusOK, "<h1>Upgrade</h1>", "/upgrade/hold", url.Values{})
-			root.want(http.StatusOK, "/key/history?key=secret", "/space", nil)
+			root.sees("/key/history?key=secret", "/space")
 			root.sees("The cluster version is pinned", "/upgrade")
 			visit(t, b.base).want(http.StatusOK, "<h1>Log in</h1>", "/keys", nil)
 			b.want(http.StatusOK, "Log in", "/logout", url.Values{})
