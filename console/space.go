@@ -16,6 +16,7 @@ import (
 
 const (
 	spaceRows     = 8
+	spaceRecords  = 20_000           // of an estimate, which may run inside a member
 	spacePatience = 20 * time.Second // for an exact count
 	spaceLimit    = 45 * time.Second // for the page, with its wait for other visitors
 )
@@ -99,7 +100,7 @@ func (c *Console) measure(ctx context.Context, r *request) (p spacePage, err err
 	defer h.CloseIdleConnections()
 	m := members[at]
 	report, err := spacescan.Measure(ctx, r.client, spacescan.Options{
-		Member: m, HTTP: h, Metrics: m.Endpoint, Patience: spacePatience, Span: readLimit,
+		Member: m, HTTP: h, Metrics: m.Endpoint, Patience: spacePatience, Span: readLimit, MaxRecords: spaceRecords,
 	})
 	return drawSpace(report, m.Quota), err
 }

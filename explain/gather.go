@@ -102,7 +102,8 @@ func Gather(ctx context.Context, o Options) (f Facts, err error) {
 	f.Looks[at].Own = f.Keys.asked
 	// Measured after the span, so that its load does not show up as the cluster's.
 	scan.Sample = &sample
-	scan.Span = usualSpan
+	scan.Brief = true
+	scan.Span = askLimit
 	scan.Patience = briefPatience
 	if report, err := spacescan.Measure(ctx, c, scan); err != nil {
 		f.SpaceErr = refusal(err)

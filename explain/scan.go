@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/spacescan"
+	"theseus/internal/toll"
 )
 
 // maxHeard is the most changes that are listened to.
@@ -19,7 +20,8 @@ func keysOf(s spacescan.Sample) Keys {
 	for _, r := range s.Records {
 		k.add(r.Key, r.ValueBytes)
 	}
-	for name, unread := range s.Unread {
+	for prefix, unread := range s.Unread {
+		name, _ := toll.Prefix(prefix)
 		if stored, known := k.Prefixes[name]; known {
 			stored.Keys += unread.Keys
 			k.Prefixes[name] = stored

@@ -44,6 +44,14 @@ func groupOf(key string, object bool) group {
 	return group{prefix: folder, namespace: ClusterScoped}
 }
 
+// PrefixOf returns the row of [Report.Prefixes] that a key counts under, and whether all keys with that prefix do.
+func PrefixOf(key string, object bool) (prefix string, whole bool) {
+	if g := groupOf(key, object); g.namespace != "" {
+		return g.prefix, true
+	}
+	return toll.Prefix(key)
+}
+
 // splitFolder splits "/a/b/" into "/a/" and "b".
 func splitFolder(folder string) (parent, last string) {
 	folder = strings.TrimSuffix(folder, "/")

@@ -53,6 +53,8 @@ type Report struct {
 	FreeBytes  int64 `json:"freeBytes"`
 	OtherBytes int64 `json:"otherBytes"` // page overhead, leases, users, and what an estimate has missed
 	Total      Usage `json:"total"`
+	// MissedKeys exist beyond Total. A sample has not reached their prefixes, so their size is in OtherBytes.
+	MissedKeys int64 `json:"missedKeys,omitempty"`
 
 	Prefixes    []Row `json:"prefixes,omitempty"`    // one for each Kubernetes resource; they add up to Total
 	Namespaces  []Row `json:"namespaces,omitempty"`  // only of Kubernetes objects

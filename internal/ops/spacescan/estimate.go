@@ -21,6 +21,7 @@ type evidence struct {
 	compacted, revision int64
 	replayedFrom        int64 // every change from here to revision was seen
 	replayedBytes       int64
+	changesLeft         int // that may still be replayed
 }
 
 // trace is what is known of one key. A tombstone is a record of version 0.
@@ -44,6 +45,7 @@ func (e *evidence) inUse() int64 { return cmp.Or(e.file.InUseBytes, e.file.Bytes
 
 func (e *evidence) addChanges(from int64, changes []Record) {
 	e.replayedFrom = from
+	e.changesLeft -= len(changes)
 	for _, r := range changes {
 		e.replayedBytes += r.bytes
 		if e.keys[r.Key] == nil {
@@ -144,7 +146,8 @@ func (e *evidence) entries() (all []entry) {
 			u.HistoryBytes -= u.LiveBytes
 		}
 		if k.sampled == 0 {
-			onlyReplayed[prefix] += u.Keys
+			row, _ := space.PrefixOf(name, like.object)
+			onlyReplayed[row] += u.Keys
 		}
 		key := space.Key{Name: name, Object: like.object, Usage: u}
 		all = append(all, entry{Key: key, guessedBytes: e.unseen(k) * like.size()})
@@ -181,6 +184,9 @@ func (e *evidence) estimate(why string) space.Report {
 	r := tally.Report(e.file)
 	r.Revision = e.revision
 	read := int64(len(e.sample.Records))
+	if !e.sample.reachedEnd {
+		r.MissedKeys = max(e.sample.Total-r.Total.Keys, 0)
+	}
 	r.Notes = append(r.Notes, why, fmt.Sprintf("the estimate is from %s of %s keys and the newest %s of %s revisions",
 		glance.Digits(read), glance.Digits(max(e.sample.Total, read)),
 		glance.Digits(e.revision+1-e.replayedFrom), glance.Digits(e.revision-e.compacted)))

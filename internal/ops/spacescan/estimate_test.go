@@ -1,6 +1,7 @@
 package spacescan
 
 import (
+	"strings"
 	"testing"
 
 	"theseus/internal/space"
@@ -41,5 +42,13 @@ func TestEstimate(t *testing.T) {
 		if r := e.estimate(""); r.Exact || r.Total != want || len(r.MostChanged) != 1 {
 			t.Errorf("with %d bytes in use: %+v", inUse, r)
 		}
+	}
+}
+
+func TestShortSampleBlamesNobody(t *testing.T) {
+	sample := Sample{Total: 900, Records: []Record{{Key: "/a/b/c", bytes: 400, version: 1}}}
+	r := newEvidence(sample, space.File{Bytes: 1000, InUseBytes: 1000}).estimate("")
+	if text := Text(r, 3); !strings.Contains(text, "without 899 keys") || strings.Contains(Summary(r), "/a/") {
+		t.Errorf("%s\n%s", Summary(r), text)
 	}
 }

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"theseus/internal/ops/remote"
 )
@@ -16,14 +19,24 @@ import (
 // the newest, and its writes wait meanwhile. So only the newest are replayed.
 const (
 	smallStoreWindow = 10_000 // revisions
-	firstWindow      = 16     // of a larger store; it doubles while the replay stays below historyBytes
-	maxWindow        = 1024
+	firstWindow      = 16     // of a larger store; it grows while the replay stays below historyBytes
+	maxGrowth        = 64     // revisions of unknown size in one step
+	maxWindow        = 512
 	historyBytes     = 16 << 20 // of the replay, and again of the single reads
 	maxProbed        = 64       // keys that are read at older revisions
 )
 
 // anyKey is for requests of which only the header or the error matters.
 const anyKey = "\x00"
+
+var errManyChanges = errors.New("too many changes to replay")
+
+// limitedWatch refuses a response that is larger than a small store, as one revision alone can be.
+type limitedWatch struct{ pb.WatchClient }
+
+func (w limitedWatch) Watch(ctx context.Context, options ...grpc.CallOption) (pb.Watch_WatchClient, error) {
+	return w.WatchClient.Watch(ctx, append(slices.Clip(options), grpc.MaxCallRecvMsgSize(smallStore))...)
+}
 
 // readHistory fails if it cannot find out which revisions exist. Later failures only leave less evidence.
 func (e *evidence) readHistory(ctx context.Context, kv clientv3.KV, w clientv3.Watcher, span time.Duration) error {
@@ -32,7 +45,7 @@ func (e *evidence) readHistory(ctx context.Context, kv clientv3.KV, w clientv3.W
 	if err := e.readBounds(replaying, kv, w); err != nil {
 		return err
 	}
-	for from := e.nextWindow(); from < e.replayedFrom; from = e.nextWindow() {
+	for from := e.nextWindow(); from < e.replayedFrom && e.changesLeft > 0; from = e.nextWindow() {
 		if e.replay(replaying, w, from) != nil {
 			break
 		}
@@ -71,7 +84,7 @@ func (e *evidence) nextWindow() int64 {
 	case e.inUse() > 0 && e.inUse() <= smallStore:
 		window = smallStoreWindow
 	case 2*expected <= historyBytes:
-		window = min(max(2*window, firstWindow), maxWindow)
+		window = min(max(2*window, firstWindow), window+maxGrowth, maxWindow)
 	}
 	return max(e.revision-window, e.compacted) + 1
 }
@@ -81,17 +94,17 @@ func (e *evidence) replay(ctx context.Context, w clientv3.Watcher, from int64) e
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var changes []Record
-	for response := range w.Watch(ctx, "\x00", clientv3.WithFromKey(), clientv3.WithRev(from), clientv3.WithFragment()) {
+	for response := range w.Watch(ctx, "\x00", clientv3.WithFromKey(), clientv3.WithRev(from)) {
 		if err := response.Err(); err != nil {
 			return err
-		}
-		if len(changes)+len(response.Events) > MaxKeys {
-			return errManyKeys
 		}
 		reached := int64(0)
 		for _, event := range response.Events {
 			if reached = event.Kv.ModRevision; reached < e.replayedFrom {
 				changes = append(changes, recordOf(event.Kv))
+			}
+			if len(changes) > e.changesLeft {
+				return errManyChanges
 			}
 		}
 		if reached >= e.replayedFrom-1 {

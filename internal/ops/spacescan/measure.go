@@ -5,6 +5,7 @@
 package spacescan
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,7 +38,19 @@ type Options struct {
 	Patience time.Duration // for the exact report
 	Span     time.Duration // for each reading of an estimate
 	Sample   *Sample       // if the caller has taken one already
+
+	MaxRecords int // that an estimate keeps in memory, of keys and again of changes; 0 means [MaxKeys]
+	// Brief neither counts nor replays a large store. It is for a report that was not asked for by name.
+	Brief bool
 }
+
+// The bytes in use above which a brief report does less.
+const (
+	briefCountBytes  = 1 << 30
+	briefReplayBytes = 128 << 20
+)
+
+func (o *Options) maxRecords() int { return cmp.Or(o.MaxRecords, MaxKeys) }
 
 func (o *Options) theseus() bool { return strings.HasPrefix(o.Member.Version, "Theseus") }
 
@@ -50,14 +63,16 @@ func Measure(ctx context.Context, c *clientv3.Client, o Options) (r space.Report
 	defer func() { _ = conn.Close() }()
 	defer func() { r.Source = o.Member.Name }()
 	why := "etcd does not report its space by key"
-	if o.theseus() {
+	if o.theseus() && o.Brief && o.Member.DBInUse > briefCountBytes {
+		why = "a store of this size is counted only by `theseus explain --space`"
+	} else if o.theseus() {
 		if r, err = ask(ctx, conn, o.Patience); err == nil {
 			return r, nil
 		}
 		why = whyNotExact(err, o.Patience)
 	}
 	kv := clientv3.NewKVFromKVClient(pb.NewKVClient(conn), c)
-	watcher := clientv3.NewWatchFromWatchClient(pb.NewWatchClient(conn), c)
+	watcher := clientv3.NewWatchFromWatchClient(limitedWatch{pb.NewWatchClient(conn)}, c)
 	defer func() { _ = watcher.Close() }()
 	if o.Sample == nil {
 		o.Sample = new(Scan(ctx, kv, o))
@@ -66,6 +81,10 @@ func Measure(ctx context.Context, c *clientv3.Client, o Options) (r space.Report
 		return r, err
 	}
 	e := newEvidence(*o.Sample, space.File{Bytes: o.Member.DBSize, InUseBytes: o.Member.DBInUse})
+	spared := o.Sample.Err != nil || (o.Brief && e.inUse() > briefReplayBytes)
+	if !spared {
+		e.changesLeft = o.maxRecords()
+	}
 	if err := e.readHistory(ctx, kv, watcher, o.Span); err != nil {
 		return r, err
 	}
@@ -97,7 +116,7 @@ func whyNotExact(err error, patience time.Duration) string {
 	case remote.Denied(err):
 		return "exact figures need the root role"
 	case status.Code(err) == codes.DeadlineExceeded:
-		return fmt.Sprintf("the member needs more than %s to count (`theseus explain --space` waits for it)", patience)
+		return fmt.Sprintf("the member did not finish counting within %s (`theseus explain --space` waits for it)", patience)
 	}
 	return "the member could not count (" + remote.OneLine(err) + ")"
 }

@@ -15,7 +15,6 @@ import (
 	"theseus/api"
 	"theseus/glance"
 	"theseus/internal/space"
-	"theseus/internal/toll"
 )
 
 // The limits of a scan, which sends one serializable request at a time.
@@ -66,9 +65,11 @@ func recordOf(kv *mvccpb.KeyValue) Record {
 type Sample struct {
 	Total    int64 // keys in the store
 	Records  []Record
-	Unread   map[string]Unread // by [toll.Prefix]
+	Unread   map[string]Unread // by [space.PrefixOf]
 	Requests int
 	Err      error
+
+	reachedEnd bool // every key is in Records or Unread
 }
 
 // Unread is the rest of a prefix of which some keys were read.
@@ -95,6 +96,7 @@ func (m mean) size() int64 { return m.bytes / max(m.records, 1) }
 // goes on where the most is unread.
 func Scan(ctx context.Context, kv clientv3.KV, o Options) Sample {
 	s := scanner{kv: kv, etcd: !o.theseus(), page: firstPage, Sample: Sample{Unread: map[string]Unread{}}}
+	s.maxRecords = o.maxRecords()
 	if s.etcd {
 		s.Total = countByMetrics(ctx, o)
 	}
@@ -123,19 +125,21 @@ func countByMetrics(ctx context.Context, o Options) int64 {
 
 type scanner struct {
 	Sample
-	kv    clientv3.KV
-	etcd  bool
-	bytes int64 // read so far
-	page  int64 // the limit of the next request
+	kv         clientv3.KV
+	etcd       bool
+	maxRecords int
+	bytes      int64 // read so far
+	page       int64 // the limit of the next request
 }
 
-func (s *scanner) mayRead() bool { return s.bytes < readBytes && len(s.Records) < MaxKeys }
+func (s *scanner) mayRead() bool { return s.bytes < readBytes && len(s.Records) < s.maxRecords }
 
 func (s *scanner) overAll(ctx context.Context, skip bool) error {
 	for at := "\x00"; s.mayRead(); {
 		if s.etcd && s.Total > MaxKeys {
 			return fmt.Errorf("%w its %d keys", errManyKeys, s.Total)
 		}
+		skip = skip || s.Total > int64(s.maxRecords)
 		if skip {
 			s.page = min(s.page, samples)
 		}
@@ -147,13 +151,15 @@ func (s *scanner) overAll(ctx context.Context, skip bool) error {
 			s.Total = got.Count
 		}
 		if !got.More || len(got.Kvs) == 0 {
+			s.reachedEnd = true
 			return nil
 		}
-		last := s.Records[len(s.Records)-1].Key
-		at = last + "\x00"
-		prefix, whole := toll.Prefix(last)
+		last := s.Records[len(s.Records)-1]
+		at = last.Key + "\x00"
+		prefix, whole := space.PrefixOf(last.Key, last.object)
 		recent := s.Records[max(len(s.Records)-samples, 0):]
-		sampled := len(recent) == samples && strings.HasPrefix(recent[0].Key, prefix)
+		first, _ := space.PrefixOf(recent[0].Key, recent[0].object)
+		sampled := len(recent) == samples && first == prefix
 		if skip && whole && sampled {
 			s.Unread[prefix] = Unread{from: at}
 			if err := s.readOn(ctx, prefix); err != nil { // its response counts the rest

@@ -45,12 +45,16 @@ func Parts(r space.Report) [4]Part {
 	if !r.Exact {
 		other = "page overhead, and whatever the estimate has missed"
 	}
+	live := "the current value of each key"
+	if r.MissedKeys > 0 {
+		live = "INCOMPLETE: without " + glance.Digits(r.MissedKeys) + " keys that the scan did not reach"
+	}
 	free := Part{"free pages", r.FreeBytes, "", "a defragmentation returns them to the disk"}
 	if r.FreeBytes == 0 { // an old etcd does not report them
 		free.Mark = mark
 	}
 	return [...]Part{
-		{"live data", r.Total.LiveBytes, mark, "the current value of each key"},
+		{"live data", r.Total.LiveBytes, mark, live},
 		{"history", r.Total.HistoryBytes, mark, "old revisions and deleted keys, until a compaction"},
 		{"other", r.OtherBytes, mark, other},
 		free,
@@ -136,7 +140,7 @@ func Summary(r space.Report) string {
 	switch {
 	case r.FreeBytes > r.FileBytes/2:
 		return fmt.Sprintf("on %s, %s are free pages", r.Source, bytesize.Text(r.FreeBytes))
-	case !r.Exact && r.OtherBytes > 2*r.Total.Bytes():
+	case !r.Exact && r.OtherBytes > 2*r.Total.Bytes(), r.MissedKeys > 0 && r.OtherBytes > top.Bytes():
 		return "the sample does not show what takes the space"
 	}
 	return fmt.Sprintf("%s has %s of live data and %s of history",
