@@ -27,7 +27,7 @@ func (m *Member) options(sec security) (server.Options, gate.Options, error) {
 	}
 	shares := memory.Share(Budget(c))
 	o := server.Options{
-		Self: self, BirthRecord: m.birthRecord(), Registerer: m.registry,
+		Self: self, BirthRecord: m.birthRecord(), Registerer: m.registry, MemoryBudgetBytes: shares.All,
 		Storage: opening.Storage{
 			QuotaBytes: c.QuotaBytes, FlushInterval: c.BatchInterval, FlushOps: c.BatchLimit,
 			UnsafeNoSync: c.UnsafeNoFsync, Mlock: c.MemoryMlock, DefragBytes: int64(c.DefragThresholdMB) << 20,

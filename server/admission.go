@@ -21,8 +21,10 @@ func (s *Server) wireAdmission(metrics meter.Set) {
 	s.admitting = &admitting{Leases: s.Leases, Changes: s.Changes, server: s}
 	s.leases, s.revoke = s.Leases, s.leaseRevoke
 	s.admission = intake.New(intake.Options{
-		Admission: admission.Options{Timeout: s.o.requestTimeout(), Audit: s.o.AuditLog, Metrics: metrics},
-		State:     s.state, Identities: s.Identities, Alarms: s.alarms, RateLimits: s.o.RateLimits, Done: s.done,
+		Admission: admission.Options{
+			Timeout: s.o.requestTimeout(), Audit: s.o.AuditLog, Metrics: metrics, MemoryBytes: s.o.MemoryBudgetBytes,
+		},
+		State: s.state, Identities: s.Identities, Alarms: s.alarms, RateLimits: s.o.RateLimits, Done: s.done,
 	})
 }
 

@@ -93,6 +93,9 @@ type Options struct {
 	WatchProgressInterval time.Duration
 	// WatchBytes is watch's BacklogBytes.
 	WatchBytes int64
+	// MemoryBudgetBytes bounds how many large reads run at once on a machine with many processors.
+	// Without it, the limits are those of a small machine.
+	MemoryBudgetBytes int64
 	// DowngradeCheckTime is how often the leader sees whether a downgrade is done.
 	// Default 5 s.
 	DowngradeCheckTime time.Duration

@@ -14,12 +14,12 @@ import (
 // all watchers and no goroutine serves them all. Its methods are those of Hub.
 type Hubs []*Hub
 
-const (
-	maxHubs = 16
-	// streamsInTurn is how many streams a Hub gets before the next gets any: each that has watchers is woken
-	// by every write, and encodes the events for itself.
-	streamsInTurn = 128
-)
+// maxHubs bounds the work of Notify, which visits every hub on the goroutine that applies.
+const maxHubs = 64
+
+// streamsInTurn is how many streams one of so many hubs gets before the next gets any. Each hub that has watchers
+// is woken by every write and encodes the events for itself, which only a machine with many processors can spare.
+func streamsInTurn(hubs int) int32 { return int32(min(max(1024/hubs, 32), 128)) }
 
 // common is what the Hubs of a member have together.
 type common struct {
@@ -48,7 +48,8 @@ func newHubs(kv history, o Options, n int) Hubs {
 
 // NewStream makes it at the first Hub of those that have the fewest, counted in streamsInTurn.
 func (all Hubs) NewStream() *Stream {
-	return slices.MinFunc(all, func(a, b *Hub) int { return int(a.open.Load()/streamsInTurn - b.open.Load()/streamsInTurn) }).NewStream()
+	turn := streamsInTurn(len(all))
+	return slices.MinFunc(all, func(a, b *Hub) int { return int(a.open.Load()/turn - b.open.Load()/turn) }).NewStream()
 }
 
 // Run is Hub.Run of all.

@@ -13,6 +13,7 @@ import (
 // TestHubs: streams are shared out in turn, and each Hub serves and judges its own.
 func TestHubs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const streamsInTurn = 128
 		d, refusal := newDumb(), ""
 		all := newHubs(d, Options{}, 3)
 		ctx, stop := context.WithCancel(t.Context())
@@ -42,4 +43,16 @@ func TestHubs(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestMoreProcessorsUseMoreHubs(t *testing.T) {
+	for hubs, want := range map[int]int{2: 1, 8: 1, 16: 2, 64: 4} {
+		all := newHubs(newDumb(), Options{}, hubs)
+		for range 128 {
+			all.NewStream()
+		}
+		if all[want-1].open.Load() == 0 || all[want].open.Load() != 0 {
+			t.Errorf("128 streams do not use exactly %d of %d hubs", want, hubs)
+		}
+	}
 }

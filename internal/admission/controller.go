@@ -29,8 +29,6 @@ const (
 	tickEvery = 100 * time.Millisecond
 	// sharedFor is how long the member counts as shared after it has seen two connections in turn.
 	sharedFor = 5 * time.Second
-	// maxScans bounds concurrent scans, whose results are in memory before they are accounted for.
-	maxScans = 16
 )
 
 // ErrAuditFull refuses a change that could not be recorded.
@@ -84,7 +82,7 @@ type Work int
 // The kinds of work.
 const (
 	Scan     Work = iota // a read of many keys
-	HugeScan             // a read whose result is so large that only one runs at a time
+	HugeScan             // a read whose result is so large that few run at a time
 	Login                // a password check
 	kindsOfWork
 )
@@ -94,6 +92,8 @@ type Options struct {
 	Timeout time.Duration // how long a write may wait in the queue
 	Audit   *audit.Log    // nil: none
 	Metrics meter.Set
+	// MemoryBytes is the member's memory budget. Without one, the limits on scans are those of a small machine.
+	MemoryBytes int64
 }
 
 // Controller admits the requests of one member. It is safe for concurrent use.
@@ -173,15 +173,13 @@ func (a *Controller) Run(ctx context.Context) {
 func (a *Controller) resize(shared bool) {
 	a.window.Set(float64(a.writes.fit(shared)))
 	procs := int64(runtime.GOMAXPROCS(0))
-	scans, reserve := int64(maxScans), int64(0)
-	if shared {
-		scans, reserve = min(procs, maxScans-1), 1
-	}
-	a.work[Scan].resize(scans, reserve)
-	a.work[HugeScan].resize(1, 0)
+	scans := scanLimitsFor(procs, a.o.MemoryBytes, shared)
+	a.work[Scan].resize(scans.usual, scans.reserve)
+	a.work[HugeScan].resize(scans.huge, 0)
 	a.work[Login].resize(procs, 0)
-	a.work[Scan].dispatch()
-	a.work[Login].dispatch()
+	for i := range a.work {
+		a.work[i].dispatch()
+	}
 }
 
 // SetLimits replaces the rate limits.

@@ -213,7 +213,7 @@ func (s *Intake) Result(c *admission.Call, req proto.Message, o replica.Outcome)
 	return r
 }
 
-// hugeKeys is the number of keys above which scans run one at a time.
+// hugeKeys is the number of keys above which a scan is an admission.HugeScan.
 const hugeKeys = 1 << 16
 
 // ScanTurn waits until a read of so many keys may run. On success the caller must call release.

@@ -1,4 +1,4 @@
-// Package readers runs reads whose read index has been applied, on a bounded number of goroutines.
+// Package readers runs reads whose read index has been applied, on one goroutine for each processor.
 package readers
 
 import (
@@ -10,11 +10,8 @@ import (
 	"theseus/replica"
 )
 
-// Limits of the readers.
-const (
-	readChunk  = 32 // reads that a reader goroutine takes at a time
-	maxReaders = 8
-)
+// readChunk is how many reads a reader goroutine takes at a time.
+const readChunk = 32
 
 // Pool hands reads that may run to the reader goroutines.
 type Pool struct {
@@ -30,7 +27,7 @@ func New() *Pool { return &Pool{wake: make(chan struct{}, 1)} }
 // Run runs the reader goroutines until ctx ends, and what is queued then.
 func (q *Pool) Run(ctx context.Context) {
 	var wg sync.WaitGroup
-	for range min(max(1, runtime.GOMAXPROCS(0)), maxReaders) {
+	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() { q.serve(ctx) })
 	}
 	wg.Wait()
