@@ -4,9 +4,6 @@ import (
 	"bytes"
 	"slices"
 	"sync"
-	"unsafe"
-
-	"golang.org/x/sys/unix"
 )
 
 // A Loan is a state of one bucket whose values are read where they lie, without a copy. It keeps
@@ -93,11 +90,11 @@ type window struct {
 const windowBytes = 256 << 10
 
 func (w *window) follow(file []byte, leaf node) {
-	at := int(uintptr(unsafe.Pointer(unsafe.SliceData(leaf.body)))-uintptr(unsafe.Pointer(&file[0]))) / windowBytes
+	at := offsetIn(file, leaf.body) / windowBytes
 	if at != w.at {
 		*w = window{at: at}
 	}
 	if w.leaves++; w.leaves == 3 {
-		_ = unix.Madvise(file[at*windowBytes:min((at+2)*windowBytes, len(file))], unix.MADV_WILLNEED) // advice only
+		_ = prefetch(file, at*windowBytes, min((at+2)*windowBytes, len(file))) // advice only
 	}
 }

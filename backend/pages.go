@@ -3,12 +3,9 @@ package backend
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"sort"
 	"sync/atomic"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 
 	"theseus/internal/crc32c"
 )
@@ -138,15 +135,13 @@ func (p *pages) span(id uint64) []byte {
 	return p.data[from:][:n:n]
 }
 
-// fetchBytes is the kernel's default read-ahead, beyond which it may cut one request short.
-const fetchBytes = 128 << 10
-
 // sumOfMapped is sumOf for a node in the map. It reads a large one ahead, which would otherwise come from the disk
 // one page at a time.
-func sumOfMapped(node []byte) uint32 {
+func sumOfMapped(data, node []byte) uint32 {
 	if len(node) >= fetchBytes {
-		for piece := range slices.Chunk(node, fetchBytes) {
-			_ = unix.Madvise(piece, unix.MADV_WILLNEED) // advice only
+		from := offsetIn(data, node)
+		for at := 0; at < len(node); at += fetchBytes {
+			_ = prefetch(data, from+at, from+min(at+fetchBytes, len(node))) // advice only
 		}
 	}
 	return sumOf(node)
@@ -154,7 +149,7 @@ func sumOfMapped(node []byte) uint32 {
 
 // check compares a node with its checksum.
 func (p *pages) check(id uint64) ([]byte, error) {
-	if b := p.span(id); b != nil && sumOfMapped(b) == p.sums[id] {
+	if b := p.span(id); b != nil && sumOfMapped(p.data, b) == p.sums[id] {
 		return b, nil
 	}
 	return nil, p.damage(id)
@@ -187,7 +182,7 @@ func (p *pages) readAhead(n node, first, end int) {
 			to = n.child(i)
 		}
 		if to > from {
-			_ = unix.Madvise(p.data[int64(from)*p.pageSize:int64(to+1)*p.pageSize], unix.MADV_WILLNEED) // advice only
+			_ = prefetch(p.data, int(int64(from)*p.pageSize), int(int64(to+1)*p.pageSize)) // advice only
 		}
 	}
 }
@@ -256,7 +251,7 @@ func (b *pageBucket) getFast(key []byte) (value []byte, leaf node) {
 		}
 		n := nodeOf(raw)
 		if n.leaf {
-			if sumOfMapped(raw) != b.sums[id] {
+			if sumOfMapped(b.data, raw) != b.sums[id] {
 				return nil, node{}
 			}
 			return n.get(key), n
