@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -10,30 +11,37 @@ import (
 	"theseus/test/cluster"
 )
 
-// TestApply_largeStore counts the snapshots that an upgrade reads instead of asking etcd for hashes:
-// of each member for the preflight, of two for the backup, and of one after each swap but the last.
-func TestApply_largeStore(t *testing.T) {
+// TestApply_snapshots counts the snapshots that three large etcd members send: one each for the check, two for the
+// backup, and one for each of the two new members that has an etcd left to be compared with.
+func TestApply_snapshots(t *testing.T) {
 	full(t)
 	l := start(t, cluster.Etcd(t, "3.5"), cluster.Theseus(t), nil)
-	cli := l.client()
-	for i := range 2 * storehash.SmallBytes >> 20 {
-		if _, err := cli.Put(t.Context(), fmt.Sprint("filler", i), strings.Repeat("x", 1<<20)); err != nil {
-			t.Fatal(err)
-		}
+	c := l.client(l.inv.Members[0].Endpoint)
+	for i := range storehash.SmallBytes>>20 + 2 {
+		_, err := c.Put(t.Context(), fmt.Sprint("filler", i), strings.Repeat("x", 1<<20))
+		noError(t, err)
 	}
-	_ = cli.Close()
-	out := l.must("apply", "--yes")
+	for _, m := range l.inv.Members {
+		noError(t, cluster.Eventually(t, func(ctx context.Context) error {
+			status, err := c.Status(ctx, m.Endpoint)
+			if err == nil && status.DbSizeInUse <= storehash.SmallBytes {
+				return fmt.Errorf("%s is still small", m.Name)
+			}
+			return err
+		}))
+	}
+	out := l.must("apply")
 	l.versions("Theseus")
-	snapshots := 0
+	if strings.Contains(out, "hash unknown") || !strings.Contains(out, "matches 2 live members") {
+		t.Errorf("a snapshot was not compared:\n%s", out)
+	}
+	sent := 0
 	for _, m := range l.inv.Members {
 		log, err := os.ReadFile(m.Host.Log)
-		if err != nil {
-			t.Fatal(err)
-		}
-		snapshots += strings.Count(string(log), "sending database snapshot to client")
+		noError(t, err)
+		sent += strings.Count(string(log), "sending database snapshot to client")
 	}
-	if snapshots != 3+2+2 || strings.Contains(out, "hash unknown") {
-		t.Errorf("%d snapshots were read:\n%s", snapshots, out)
+	if sent != 7 {
+		t.Errorf("the members sent %d snapshots, want 7:\n%s", sent, out)
 	}
-	t.Log(out)
 }
