@@ -83,7 +83,7 @@ const patience = 30 * time.Second
 func (w *Writers) write(ctx context.Context, client *clientv3.Client, member string) {
 	defer func() { _ = client.Close() }()
 	n := 0
-	for range wait.Every(ctx, 2*loadEvery, nil) {
+	for range wait.Every(ctx, memberLoadEvery, nil) {
 		n++
 		key := fmt.Sprintf("%s%s/%d", w.prefix, member, n)
 		request, cancel := context.WithTimeout(ctx, patience)

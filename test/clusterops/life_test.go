@@ -63,7 +63,7 @@ func startApplication(c *Cluster) (app *application, stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		for range wait.Every(ctx, loadEvery, nil) {
+		for range wait.Every(ctx, loadEvery(), nil) {
 			_ = app.withClient(func(client *clientv3.Client) error { return app.write(ctx, client) })
 		}
 	})
@@ -99,7 +99,7 @@ func (a *application) withClient(use func(*clientv3.Client) error) error {
 }
 
 func (a *application) write(ctx context.Context, client *clientv3.Client) error {
-	for range wait.Every(ctx, loadEvery, nil) {
+	for range wait.Every(ctx, loadEvery(), nil) {
 		key := fmt.Sprintf("/app/%d", time.Now().UnixNano())
 		request, cancel := context.WithTimeout(ctx, 2*time.Second)
 		_, err := client.Put(request, key, "")

@@ -3,6 +3,7 @@ package clusterops
 import (
 	"context"
 	"fmt"
+	"os"
 	"sync"
 	"time"
 
@@ -13,10 +14,19 @@ import (
 )
 
 const (
-	loadWriters = 2
-	loadEvery   = 50 * time.Millisecond // more load would starve the commands of CPU
-	loadTimeout = 2 * time.Second
+	loadWriters     = 2
+	memberLoadEvery = 100 * time.Millisecond // for a writer that uses only one member
+	loadTimeout     = 2 * time.Second
 )
+
+// loadEvery is the interval of each writer. CI runs several tests at once, where the full load would starve the
+// commands of CPU.
+func loadEvery() time.Duration {
+	if os.Getenv("THESEUS_FULL") != "" {
+		return 20 * time.Millisecond
+	}
+	return 50 * time.Millisecond
+}
 
 // Load is a set of writers that record which of their writes were acknowledged.
 type Load struct {
@@ -51,7 +61,7 @@ func (c *Cluster) Load() *Load {
 
 func (l *Load) write(ctx context.Context, client *clientv3.Client, writer int) {
 	n := 0
-	for range wait.Every(ctx, loadEvery, nil) {
+	for range wait.Every(ctx, loadEvery(), nil) {
 		n++
 		key := fmt.Sprintf("%s%d/%d", l.prefix, writer, n)
 		ctx, cancel := context.WithTimeout(ctx, loadTimeout)

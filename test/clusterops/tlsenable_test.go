@@ -86,7 +86,7 @@ func (c *Cluster) pinnedLoad(dial func(*Member) *clientv3.Client) (stop func() [
 		wg.Go(func() {
 			defer func() { _ = client.Close() }()
 			failed := map[string]error{} // by process
-			for range wait.Every(ctx, 2*loadEvery, nil) {
+			for range wait.Every(ctx, memberLoadEvery, nil) {
 				key, before := fmt.Sprintf("pinned/%s/%d", m.Name, time.Now().UnixNano()), process()
 				_, err := client.Put(ctx, key, key)
 				if err == nil {

@@ -310,7 +310,7 @@ func (x *load) write(id int, c *clientv3.Client) {
 		select {
 		case <-x.stop:
 			return
-		case <-time.After(time.Duration(rnd.IntN(50)) * time.Millisecond): // more load would starve the commands of CPU
+		case <-time.After(time.Duration(rnd.IntN(maxPauseMillis())) * time.Millisecond):
 		}
 		q := history.Request{Kind: history.Put, Key: fmt.Sprintf("k%d", rnd.IntN(5)), Value: fmt.Sprintf("c%d-%d", id, n)}
 		if rnd.IntN(2) == 0 {
@@ -407,4 +407,13 @@ func noError(t testing.TB, err error) {
 		t.Helper()
 		t.Fatal(err)
 	}
+}
+
+// maxPauseMillis bounds a client's pause between two requests. CI runs several tests at once, where the full load
+// would starve the commands of CPU.
+func maxPauseMillis() int {
+	if os.Getenv("THESEUS_FULL") != "" {
+		return 12
+	}
+	return 50
 }
