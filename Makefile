@@ -186,9 +186,10 @@ k8s-cluster: build runner dist ## test on real Kubernetes nodes, with kubeadm an
 	THESEUS_KUBERNETES=$(CURDIR)/build/kubernetes THESEUS_DIST=$(CURDIR)/build/dist THESEUS_BINARY=$(CURDIR)/build/theseus \
 		HELM=$(CURDIR)/build/kubernetes/v1.34.4/bin/helm $(GO_TEST) -vet off -count 1 -p 1 -timeout 2h -v $(if $(ONLY),-run '$(ONLY)') ./test/k8scluster/...
 
-bench-apiserver: build peers ## benchmark Theseus and etcd 3.7 under the first of APISERVERS, with 20,000 custom resources
+bench-apiserver: build peers ## benchmark Theseus and etcd 3.7 under the first of APISERVERS, with 50,000 pods (PODS=500 ROUNDS=1)
 	./test/k8scluster/build.sh build/kubernetes apiserver $(firstword $(APISERVERS))
-	cd test/kubernetes/apiserver && GOWORK=off THESEUS_BINARY=$(CURDIR)/build/theseus APISERVERS="$(APISERVERS)" $(GO) test -mod=mod -vet off -timeout 30m -run '^$$' -bench . -benchtime 1x
+	cd test/kubernetes/apiserver && GOWORK=off THESEUS_BINARY=$(CURDIR)/build/theseus APISERVERS="$(APISERVERS)" THESEUS_PODS=$(PODS) THESEUS_ROUNDS=$(ROUNDS) \
+		$(GO) test -mod=mod -vet off -timeout 2h -run '^$$' -bench . -benchtime 1x
 
 fuzz: runner ## run every fuzz test for 30 seconds
 	@$(STRICT) $(RUNNER) steps ./test/fuzz.sh 30s

@@ -1,133 +1,186 @@
 package apiserver
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
-	"k8s.io/client-go/rest"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	typed "k8s.io/client-go/kubernetes/typed/core/v1"
 
 	clients "theseus/load"
 	"theseus/test/cluster"
 )
 
 const (
-	planks          = "/apis/example.org/v1/planks"
-	plankDefinition = `{"metadata":{"name":"planks.example.org"},"spec":{"group":"example.org","scope":"Cluster","names":{"plural":"planks","kind":"Plank"},
-		"versions":[{"name":"v1","served":true,"storage":true,"schema":{"openAPIV3Schema":{"type":"object","x-kubernetes-preserve-unknown-fields":true}}}]}}`
+	benchClients = 32
+	updateRate   = 100 // a second; far below what either store sustains
+	// paddingBytes bring a stored pod to about 4,000 bytes.
+	paddingBytes = 3000
 )
 
-// BenchmarkCustomResources has 20,000 objects of 2 KB created, listed and watched through an API server
-// without its cache, so that all of it reaches the member: ours and etcd 3.7 in turn, three times.
-func BenchmarkCustomResources(b *testing.B) {
+// BenchmarkPods creates and updates pods through an API server with its default caches and intervals, and then
+// restarts that server. The store is one member with mutual TLS: Theseus and etcd 3.7 in turn.
+func BenchmarkPods(b *testing.B) {
 	name, _, _ := strings.Cut(os.Getenv("APISERVERS"), " ")
 	program := filepath.Join(programsOf(name), "kube-apiserver")
-	for _, binary := range slices.Repeat([]cluster.Binary{cluster.Theseus(b), cluster.Etcd(b, "3.7")}, 3) {
-		b.Run(binary.Name, func(b *testing.B) {
-			c := cluster.New(b, cluster.Options{Binary: binary})
-			api := startServer(b, program, 1, c.Endpoints(), "--watch-cache=false", "--etcd-compaction-interval=0").client(nil)
-			y := yard{b, api.Discovery().RESTClient()}
-			y.must(y.post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", plankDefinition))
-			y.must(cluster.Eventually(b, func(context.Context) error { return y.create("first") }))
-			time.Sleep(5 * time.Second) // so long the API server holds up the creates of a new kind
-			felt := clients.Loop(32, clients.Counted(20_000), func(w, i int) error { return y.create(fmt.Sprint("p", w, "-", i)) })
-			y.must(felt.Err)
-			b.ReportMetric(20_000/felt.Took.Seconds(), "creates/s")
-			y.weigh(c.Members[0].PID(), "created")
-			at := y.field("resourceVersion", "limit=1")
-			y.watch(at)
-			y.time("list-ms", 3, func(int) { y.field("kind", "resourceVersionMatch=Exact&resourceVersion="+at) })
-			y.time("pages-ms", 3, func(int) {
-				for next := y.field("continue", "limit=500"); next != ""; {
-					next = y.field("continue", "limit=500&continue="+next)
-				}
+	count := positive(b, "THESEUS_PODS", "50000")
+	binaries := []cluster.Binary{cluster.Theseus(b), cluster.Etcd(b, "3.7")}
+	for range positive(b, "THESEUS_ROUNDS", "3") {
+		for _, binary := range binaries {
+			b.Run(binary.Name, func(b *testing.B) {
+				p := &podBench{B: b, count: count}
+				p.start(binary, program)
+				p.phase("create", p.create)
+				p.phase("update", p.update)
+				p.phase("restart", p.restart)
+				b.ReportMetric(p.storeMiB("VmHWM"), "store-peak-MiB")
+				b.ReportMetric(0, "ns/op")
 			})
-			y.weigh(c.Members[0].PID(), "end")
-			b.ReportMetric(0, "ns/op")
-		})
-	}
-}
-
-// yard is an API server that keeps planks.
-type yard struct {
-	*testing.B
-	api rest.Interface
-}
-
-func (y yard) must(err error) {
-	y.Helper()
-	if err != nil {
-		y.Fatal(err)
-	}
-}
-
-func (y yard) post(path, object string) error {
-	return y.api.Post().AbsPath(path).SetHeader("Content-Type", "application/json").Body([]byte(object)).Do(y.Context()).Error()
-}
-
-func (y yard) create(name string) error {
-	return y.post(planks, fmt.Sprintf(`{"apiVersion":"example.org/v1","kind":"Plank","metadata":{"name":%q},"grain":%q}`, name, strings.Repeat("~", 1600)))
-}
-
-func (y yard) get(query string) *rest.Request {
-	return y.api.Get().RequestURI(planks+"?"+query).SetHeader("Accept", "application/json").Timeout(0)
-}
-
-// field lists, and returns the last text of that name, which is the list's own.
-func (y yard) field(name, query string) string {
-	list, err := y.get(query).DoRaw(y.Context())
-	y.must(err)
-	end := string(list[max(0, len(list)-1000):])
-	return strings.Split(end[strings.LastIndex(end, `"`+name+`":`):], `"`)[3]
-}
-
-// time reports the median of so many calls.
-func (y yard) time(unit string, n int, do func(i int)) {
-	took := make([]float64, n)
-	for i := range took {
-		begin := time.Now()
-		do(i)
-		took[i] = time.Since(begin).Seconds() * 1e3
-	}
-	slices.Sort(took)
-	y.ReportMetric(took[n/2], unit)
-}
-
-// watch reports how long it is from a create until 50 watchers have heard of it.
-func (y yard) watch(from string) {
-	var all []*bufio.Reader
-	for range 50 {
-		events, err := y.get("watch=1&resourceVersion=" + from).Stream(y.Context())
-		y.must(err)
-		defer events.Close()
-		all = append(all, bufio.NewReader(events))
-	}
-	y.time("watch-ms", 200, func(i int) {
-		y.must(y.create(fmt.Sprint("watched", i)))
-		for _, events := range all {
-			_, err := events.ReadBytes('\n')
-			y.must(err)
 		}
-	})
+		slices.Reverse(binaries)
+	}
 }
 
-// weigh reports the anonymous memory of a process, and its processor time so far.
-func (y yard) weigh(pid int, when string) {
-	number := func(file, before string) float64 {
-		text, err := os.ReadFile(fmt.Sprint("/proc/", pid, "/", file))
-		y.must(err)
-		n, err := strconv.ParseFloat(string(regexp.MustCompile(before + `(\d+)`).FindSubmatch(text)[1]), 64)
-		y.must(err)
-		return n
+func positive(b *testing.B, variable, otherwise string) int {
+	n, err := strconv.Atoi(cmp.Or(os.Getenv(variable), otherwise))
+	if err != nil || n < 1 {
+		b.Fatalf("%s must be a positive number", variable)
 	}
-	y.ReportMetric(number("status", `RssAnon:\s*`)/1024, when+"-MiB")
-	y.ReportMetric((number("stat", `\) (?:\S+ ){11}`)+number("stat", `\) (?:\S+ ){12}`))/100, when+"-cpu-s")
+	return n
+}
+
+// podBench is one round on one store.
+type podBench struct {
+	*testing.B
+	count  int
+	store  *cluster.Member
+	server *server
+	pods   typed.PodInterface
+}
+
+func (p *podBench) must(err error) {
+	p.Helper()
+	if err != nil {
+		p.Fatal(err)
+	}
+}
+
+func (p *podBench) start(binary cluster.Binary, program string) {
+	p.store = cluster.Prepare(p, cluster.Options{Binary: binary, Scheme: "https"}).Members[0]
+	endpoints := []string{p.store.ClientURL()}
+	address, err := url.Parse(endpoints[0])
+	p.must(err)
+	ca := cluster.NewAuthority(p)
+	ca.Issue("store", "store", 2, address.Hostname())
+	for _, prefix := range []string{"--", "--peer-"} {
+		p.store.Args = append(p.store.Args, prefix+"cert-file="+ca.Path("store.pem"), prefix+"key-file="+ca.Path("store.key"),
+			prefix+"trusted-ca-file="+ca.Path("ca.pem"), prefix+"client-cert-auth")
+	}
+	p.store.Args = append(p.store.Args, "--watch-progress-notify-interval=5s") // as kubeadm does
+	if !binary.Ours() {
+		// On a shared port, etcd serves gRPC through Go's slower HTTP server.
+		p.store.Args = append(p.store.Args, "--listen-client-http-urls=https://"+address.Hostname()+":2382")
+	}
+	p.store.Start()
+	client, err := clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: ca.Client("store")})
+	p.must(err)
+	defer client.Close()
+	p.must(cluster.Eventually(p, func(ctx context.Context) error {
+		_, err := client.Get(ctx, "ready")
+		return err
+	}))
+	p.server = startServer(p, program, 1, endpoints, "--etcd-compaction-interval=5m", "--event-ttl=1h",
+		"--etcd-cafile="+ca.Path("ca.pem"), "--etcd-certfile="+ca.Path("store.pem"), "--etcd-keyfile="+ca.Path("store.key"))
+	api := p.server.client(nil).CoreV1()
+	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "bench"}}
+	_, err = api.Namespaces().Create(p.Context(), namespace, metav1.CreateOptions{})
+	p.must(err)
+	p.pods = api.Pods(namespace.Name)
+}
+
+// phase reports the store's CPU time during run, and its anonymous memory afterwards.
+func (p *podBench) phase(name string, run func()) {
+	before := p.store.CPU()
+	run()
+	p.ReportMetric((p.store.CPU() - before).Seconds(), name+"-store-cpu-s")
+	p.ReportMetric(p.storeMiB("RssAnon"), name+"-store-MiB")
+}
+
+func (p *podBench) create() {
+	var next atomic.Int64
+	padding := map[string]string{"padding": strings.Repeat("~", paddingBytes)}
+	felt := clients.Loop(benchClients, clients.Counted(int64(p.count)), func(int, int) error {
+		_, err := p.pods.Create(p.Context(), &corev1.Pod{
+			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("pod-", next.Add(1)), Annotations: padding},
+			Spec:       corev1.PodSpec{Containers: []corev1.Container{{Name: "app", Image: "app:1"}}},
+		}, metav1.CreateOptions{})
+		return err
+	})
+	p.must(felt.Err)
+	p.ReportMetric(float64(p.count)/felt.Took.Seconds(), "creates/s")
+}
+
+// update labels every 25th pod at a fixed rate. Latency counts from when a request was due.
+func (p *podBench) update() {
+	const stride = 25
+	patch := []byte(`{"metadata":{"labels":{"updated":"yes"}}}`)
+	took := make([]time.Duration, max(1, p.count/stride))
+	var next atomic.Int64
+	began := time.Now()
+	felt := clients.Loop(benchClients, clients.Counted(int64(len(took))), func(int, int) error {
+		i := next.Add(1) - 1
+		due := began.Add(time.Duration(i) * time.Second / updateRate)
+		time.Sleep(time.Until(due))
+		_, err := p.pods.Patch(p.Context(), fmt.Sprint("pod-", 1+i*stride), types.MergePatchType, patch, metav1.PatchOptions{})
+		took[i] = time.Since(due)
+		return err
+	})
+	p.must(felt.Err)
+	slices.Sort(took)
+	p.ReportMetric(float64(len(took))/felt.Took.Seconds(), "updates/s")
+	p.ReportMetric(took[len(took)/2].Seconds()*1e3, "update-p50-ms")
+	p.ReportMetric(took[len(took)*99/100].Seconds()*1e3, "update-p99-ms")
+}
+
+// restart reports the time until a new process is ready and serves pods from its cache. /readyz alone does not
+// wait for the cache in every release, but a list with a selector does.
+func (p *podBench) restart() {
+	p.server.kill()
+	began := time.Now()
+	p.server.start()
+	p.server.waitReady()
+	p.must(cluster.Eventually(p, func(ctx context.Context) error {
+		_, err := p.pods.List(ctx, metav1.ListOptions{ResourceVersion: "0", LabelSelector: "absent"})
+		return err
+	}))
+	p.ReportMetric(time.Since(began).Seconds(), "restart-s")
+	cached, err := p.pods.List(p.Context(), metav1.ListOptions{ResourceVersion: "0"})
+	p.must(err)
+	if len(cached.Items) != p.count {
+		p.Fatalf("the cache has %d of %d pods", len(cached.Items), p.count)
+	}
+	p.ReportMetric(float64(cached.Items[0].Size()), "B/pod")
+}
+
+// storeMiB returns a size in the status of the store's process.
+func (p *podBench) storeMiB(field string) float64 {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.store.PID()))
+	p.must(err)
+	kib, err := strconv.ParseFloat(string(regexp.MustCompile(field + `:\s*(\d+)`).FindSubmatch(status)[1]), 64)
+	p.must(err)
+	return kib / 1024
 }

@@ -46,7 +46,7 @@ func startServer(t testing.TB, program string, number int, etcd []string, flags 
 	if err := os.WriteFile(tokens, []byte(token+",admin,1,system:masters\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := &server{t: t, host: cluster.FreeHost(t), done: make(chan struct{}), log: filepath.Join(t.TempDir(), "log")}
+	s := &server{t: t, host: cluster.FreeHost(t), log: filepath.Join(t.TempDir(), "log")}
 	log, err := os.Create(s.log)
 	if err != nil {
 		t.Fatal(err)
@@ -60,13 +60,27 @@ func startServer(t testing.TB, program string, number int, etcd []string, flags 
 	s.cmd.Args = append(s.cmd.Args, flags...)
 	s.cmd.Stdout, s.cmd.Stderr = log, log
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := s.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() { _ = s.cmd.Wait(); close(s.done) }()
+	s.start()
 	t.Cleanup(s.close)
 	s.waitReady()
 	return s
+}
+
+// start runs the process, also after kill.
+func (s *server) start() {
+	s.t.Helper()
+	old := s.cmd
+	cmd := &exec.Cmd{Path: old.Path, Args: old.Args, Stdout: old.Stdout, Stderr: old.Stderr, SysProcAttr: old.SysProcAttr}
+	if err := cmd.Start(); err != nil {
+		s.t.Fatal(err)
+	}
+	done := make(chan struct{})
+	s.cmd = cmd
+	s.done = done
+	go func() {
+		_ = cmd.Wait()
+		close(done)
+	}()
 }
 
 // waitReady has no time limit but the test's: to start takes a kube-apiserver many seconds of CPU.
