@@ -32,7 +32,7 @@ func BenchmarkBackup(b *testing.B) {
 	r.check(r.live.start())
 	r.load, err = kubeload.Start(b.Context(), kubeload.Options{
 		Endpoints: r.endpoints(), TLS: r.live.members[0].tls, Nodes: 5000, Pods: 50_000,
-		CompactEvery: min(5*time.Minute, length*2/5), ListEvery: 47 * time.Second,
+		Every: kubeload.Kubernetes(len(r.live.members)),
 	})
 	r.check(err)
 	defer r.load.Close()

@@ -24,9 +24,26 @@ func TestPrint(t *testing.T) {
 	var b bytes.Buffer
 	r.print(&b)
 	got := strings.Join(strings.Fields(b.String()), " ")
-	for _, want := range []string{"| put | /s | 200 | 100 | 51 | 2.00 |", "| put | p50 ms | 3.00 | 6.00 | 9.00 | 2.00 |"} {
+	for _, want := range []string{"| put | /s | 200 | 100 | 51 | 2.00 | 100 to 300 | 100 to 100 | 50 to 52 |", "| put | p50 ms | 3.00 | 6.00 | 9.00 | 2.00 |"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("missing %q in\n%s", want, b.String())
+		}
+	}
+}
+
+func TestLatencyUnderOverloadIsNotCompared(t *testing.T) {
+	for behind, want := range map[string]string{ours: "| p99 ms | | 1.00 | |", "etcd 3.7": "| p99 ms | 1.00 | | |"} {
+		r := &run{o: options{against: []string{"3.7"}, rounds: 1}, results: map[string]map[string][]sample{}}
+		for _, target := range r.names() {
+			r.add("load", target, sample{perSecond: 9, p99: time.Millisecond, sustained: sustained{overloaded: target == behind}})
+		}
+		var b bytes.Buffer
+		r.print(&b)
+		got := strings.Join(strings.Fields(b.String()), " ")
+		for _, want := range []string{want, "| /s | 9 | 9 |", "Not sustained: " + behind} {
+			if !strings.Contains(got, want) {
+				t.Errorf("missing %q in\n%s", want, &b)
+			}
 		}
 	}
 }

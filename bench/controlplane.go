@@ -18,10 +18,17 @@ const p99Limit = 100 * time.Millisecond
 type controlPlane struct {
 	nodes, pods int
 	rate        int // 0 searches for the highest
+	// scans adds keys-only ranges, and has lists and compactions overlap within a short run. It is a search for
+	// stalls, and not what Kubernetes sends.
+	scans bool
 }
 
 var controlPlanes = []controlPlane{
-	{5000, 10_000, 300}, {5000, 50_000, 1000}, {5000, 50_000, 0}, {130_000, 0, 13_000},
+	{nodes: 5000, pods: 10_000, rate: 300},
+	{nodes: 5000, pods: 50_000, rate: 1000},
+	{nodes: 5000, pods: 50_000},
+	{nodes: 130_000, rate: 13_000},
+	{nodes: 5000, pods: 50_000, rate: 1000, scans: true},
 }
 
 func controlPlaneRows(scale float64) (all []row) {
@@ -30,6 +37,9 @@ func controlPlaneRows(scale float64) (all []row) {
 		name := fmt.Sprintf("%d nodes, %d pods, %d writes/s", p.nodes, p.pods, p.rate)
 		if p.rate == 0 {
 			name = fmt.Sprintf("%d nodes, %d pods, highest rate", p.nodes, p.pods)
+		}
+		if p.scans {
+			name = fmt.Sprintf("%d nodes, %d pods, stress with scans", p.nodes, p.pods)
 		}
 		all = append(all, row{name: name, members: 3, security: noLogin, group: large, run: p.run})
 	}
@@ -48,18 +58,17 @@ func (r *run) measureControlPlanes(ctx context.Context) error {
 	return r.drawTimelines()
 }
 
-// run shortens Kubernetes' intervals so that a short run has two compactions and a list too.
 func (p controlPlane) run(c *cluster, length time.Duration, _ int) (sample, error) {
 	defer c.kill() // an orderly stop of etcd takes seconds
-	o := kubeload.Options{
-		TLS: c.members[0].tls, Nodes: p.nodes, Pods: p.pods,
-		CompactEvery: min(5*time.Minute, length*2/5), ListEvery: min(47*time.Second, length*3/5),
+	o := kubeload.Options{TLS: c.members[0].tls, Nodes: p.nodes, Pods: p.pods, Every: kubeload.Kubernetes(len(c.members))}
+	if p.scans {
+		o.Every = kubeload.Schedule{Compact: length * 2 / 5, List: length / 2, Keys: length / 7}
 	}
 	for _, m := range c.members {
 		o.Endpoints = append(o.Endpoints, m.clientURL())
 	}
 	const fillLimit = 30 * time.Minute
-	ctx, cancel := context.WithTimeout(context.Background(), fillLimit+maxTrials*length)
+	ctx, cancel := context.WithTimeout(context.Background(), fillLimit+2*maxTrials*(length+time.Minute))
 	defer cancel()
 	l, err := kubeload.Start(ctx, o)
 	if err != nil {
@@ -67,10 +76,21 @@ func (p controlPlane) run(c *cluster, length time.Duration, _ int) (sample, erro
 	}
 	defer l.Close()
 	trial := func(rate int) (sample, error) {
-		return record(ctx, c, length, func() (kubeload.Result, error) { return l.Run(ctx, rate, length) })
+		var result kubeload.Result
+		s, err := record(ctx, c, length, func() (_ kubeload.Result, err error) {
+			result, err = l.Run(ctx, rate, length)
+			return result, err
+		})
+		s.overloaded = err != nil || !result.Sustained(rate, length, p99Limit)
+		return s, err
 	}
 	if p.rate == 0 {
-		return highestRate(trial)
+		return highestRate(func(rate int) (sample, error) {
+			if err := l.DropHistory(ctx); err != nil {
+				return sample{}, fmt.Errorf("compact before a trial: %w", err)
+			}
+			return trial(rate)
+		})
 	}
 	s, err := trial(p.rate)
 	if errors.Is(err, kubeload.ErrBehind) { // the sample has the rate that it reached
@@ -79,18 +99,25 @@ func (p controlPlane) run(c *cluster, length time.Duration, _ int) (sample, erro
 	return s, err
 }
 
-// maxTrials bounds the search for the highest rate.
-const maxTrials = 10
+func (s sample) passes() bool { return !s.overloaded && s.p99 < p99Limit }
 
-// highestRate doubles the rate until the p99 passes the limit, and then bisects to within a fifth. It returns the
-// best trial that has passed.
+// maxTrials bounds the rates that the search for the highest one tries.
+const maxTrials = 16
+
+// highestRate doubles the rate until the p99 passes the limit, and then bisects to within 3%. It returns only the
+// rate of the best trial: latency and cost cannot be compared between servers that run at different rates.
 func highestRate(trial func(rate int) (sample, error)) (best sample, err error) {
 	passed, failed, rate := 0, math.MaxInt32, 1000
-	for n := 0; n < maxTrials && failed-passed > max(passed/5, 100); n++ {
+	for n := 0; n < maxTrials && failed-passed > max(passed*3/100, 10); n++ {
 		s, err := trial(rate)
+		if err == nil && !s.passes() { // one stall of the disk must not decide the search
+			s, err = trial(rate)
+		}
 		switch {
-		case err == nil && s.p99 < p99Limit:
-			best, passed = s, rate
+		case err == nil && s.passes():
+			best.perSecond = s.perSecond
+			best.timeline = s.timeline
+			passed = rate
 		case err == nil || errors.Is(err, kubeload.ErrBehind):
 			failed = rate
 		default:

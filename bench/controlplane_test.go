@@ -11,20 +11,22 @@ import (
 
 func TestHighestRate(t *testing.T) {
 	server := func(limit int) func(int) (sample, error) {
+		trials := 0
 		return func(rate int) (sample, error) {
+			trials++
 			s := sample{perSecond: float64(rate), p99: time.Millisecond}
 			if rate > limit*3/2 {
 				return s, kubeload.ErrBehind
 			}
-			if rate > limit {
+			if rate > limit || trials == 1 { // the first trial meets a stall
 				s.p99 = p99Limit
 			}
 			return s, nil
 		}
 	}
-	for _, limit := range []int{700, 1000, 2545, 7029, 40_000} {
+	for _, limit := range []int{437, 700, 1000, 2545, 7029, 40_000} {
 		s, err := highestRate(server(limit))
-		if got := int(s.perSecond); err != nil || got > limit || got < limit*4/5 {
+		if got := int(s.perSecond); err != nil || got > limit || got < limit*97/100 || s.p99 != 0 {
 			t.Errorf("a server that sustains %d writes/s is given %d: %v", limit, got, err)
 		}
 	}

@@ -52,11 +52,13 @@ type sample struct {
 type sustained struct {
 	cores    float64       // that all members keep busy
 	watch    time.Duration // p99 from a write's due time until a watcher has it
-	list     time.Duration // the median list of all pods
+	list     time.Duration // the median list of all pods and node leases
 	control  time.Duration // see longestSync
 	file     float64       // MiB of the largest database
 	device   float64       // MiB a second that reach the disk
 	timeline *timeline
+
+	overloaded bool // the servers did not sustain the rate, so only the rate that they reached counts
 }
 
 // closedLoop has workers that call without pause for the time given. Each

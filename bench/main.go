@@ -66,7 +66,7 @@ func (r *run) targets() ([]Target, error) {
 		if _, err := os.Stat(path); err != nil {
 			return nil, fmt.Errorf("real etcd %s: %w: run `make peers` first", v, err)
 		}
-		all = append(all, Target{Name: "etcd " + v, Path: path})
+		all = append(all, Target{Name: "etcd " + v, Path: path, Args: []string{etcdSnapshotCount}})
 	}
 	return all, nil
 }
@@ -119,6 +119,7 @@ func (r *run) all(ctx context.Context, todo []row) error {
 				r.failed = append(r.failed, err)
 			}
 		}
+		slices.Reverse(targets) // so that none always follows the same one
 	}
 	return nil
 }

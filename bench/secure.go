@@ -84,6 +84,7 @@ func (c *cluster) secure(s security) error {
 	c.security = s
 	for _, m := range c.members {
 		m.flags, m.tls = flags, &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots}
+		m.httpPort = m.target.wantsHTTPPort()
 	}
 	return nil
 }

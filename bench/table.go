@@ -12,6 +12,8 @@ import (
 // ours is the name of the target that all others are compared with.
 const ours = "theseus"
 
+const rateUnit = "/s"
+
 // figure is one kind of number in the table.
 type figure struct {
 	unit        string
@@ -21,7 +23,7 @@ type figure struct {
 }
 
 var figures = []figure{
-	{"/s", func(s sample) float64 { return s.perSecond }, false, "%.0f"},
+	{rateUnit, func(s sample) float64 { return s.perSecond }, false, "%.0f"},
 	{"p50 ms", func(s sample) float64 { return s.p50.Seconds() * 1e3 }, true, "%.2f"},
 	{"p99 ms", func(s sample) float64 { return s.p99.Seconds() * 1e3 }, true, "%.2f"},
 	{"cold p50 ms", func(s sample) float64 { return s.cold.Seconds() * 1e3 }, true, "%.2f"},
@@ -51,6 +53,50 @@ var figures = []figure{
 	{"MiB mapped", func(s sample) float64 { return s.mapped }, true, "%.0f"},
 }
 
+func overloaded(rounds []sample) bool {
+	return slices.ContainsFunc(rounds, func(s sample) bool { return s.overloaded })
+}
+
+// valid returns the rounds, or none if the figure would describe an overload.
+func (f figure) valid(rounds []sample) []sample {
+	if f.unit != rateUnit && overloaded(rounds) {
+		return nil
+	}
+	return rounds
+}
+
+// spread gives the lowest and the highest round.
+func (f figure) spread(rounds []sample) string {
+	var all []float64
+	for _, s := range f.valid(rounds) {
+		all = append(all, f.of(s))
+	}
+	if len(all) == 0 || slices.Max(all) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(f.format+" to "+f.format, slices.Min(all), slices.Max(all))
+}
+
+// names returns the targets in the order of their columns.
+func (r *run) names() []string {
+	all := []string{ours}
+	for _, v := range r.o.against {
+		all = append(all, "etcd "+v)
+	}
+	return all
+}
+
+// spreadCells returns a further cell for each target, if there are several rounds.
+func (r *run) spreadCells(text func(target string) string) (cells string) {
+	if r.o.rounds < 2 {
+		return ""
+	}
+	for _, target := range r.names() {
+		cells += " " + text(target) + "\t|"
+	}
+	return cells
+}
+
 // median of one figure over the rounds.
 func median(all []sample, of func(sample) float64) float64 {
 	if len(all) == 0 {
@@ -67,10 +113,10 @@ func median(all []sample, of func(sample) float64) float64 {
 // line is one figure of a row: of ours, of each etcd, and the ratio to the best of them,
 // which is above 1 where Theseus is better. A figure that the row does not have is not ok.
 func (r *run) line(row string, f figure) (values []float64, ratio float64, ok bool) {
-	values = []float64{median(r.results[row][ours], f.of)}
+	values = []float64{median(f.valid(r.results[row][ours]), f.of)}
 	best := 0.0
 	for _, v := range r.o.against {
-		m := median(r.results[row]["etcd "+v], f.of)
+		m := median(f.valid(r.results[row]["etcd "+v]), f.of)
 		if values = append(values, m); best == 0 || m != 0 && f.lowerBetter == (m < best) {
 			best = m
 		}
@@ -81,7 +127,7 @@ func (r *run) line(row string, f figure) (values []float64, ratio float64, ok bo
 	if best == 0 || values[0] == 0 {
 		ratio = math.NaN() // there is nothing to compare with
 	}
-	return values, ratio, values[0] != 0
+	return values, ratio, median(r.results[row][ours], f.of) != 0
 }
 
 // cell is empty where nothing was measured.
@@ -100,7 +146,8 @@ func (r *run) print(w io.Writer) {
 	for _, v := range r.o.against {
 		head, rule = head+"\t| etcd "+v, rule+"\t|---"
 	}
-	_, _ = fmt.Fprintf(tw, "%s\t| ratio\t|\n%s\t|---\t|\n", head, rule)
+	fmt.Fprintf(tw, "%s\t| ratio\t|%s\n", head, r.spreadCells(func(target string) string { return target + ", rounds" }))
+	fmt.Fprintf(tw, "%s\t|---\t|%s\n", rule, r.spreadCells(func(string) string { return "---" }))
 	for _, name := range r.order {
 		for _, f := range figures {
 			values, ratio, ok := r.line(name, f)
@@ -111,11 +158,23 @@ func (r *run) print(w io.Writer) {
 			for _, v := range values {
 				_, _ = fmt.Fprint(tw, "\t| ", cell(f.format, v))
 			}
-			_, _ = fmt.Fprintf(tw, "\t| %s\t|\n", cell("%.2f", ratio))
+			spreads := r.spreadCells(func(target string) string { return f.spread(r.results[name][target]) })
+			fmt.Fprintf(tw, "\t| %s\t|%s\n", cell("%.2f", ratio), spreads)
 		}
 		r.printFailed(tw, name)
 	}
 	_ = tw.Flush()
+	r.printOverloads(w)
+}
+
+func (r *run) printOverloads(w io.Writer) {
+	for _, row := range r.order {
+		for _, target := range r.names() {
+			if overloaded(r.results[row][target]) {
+				fmt.Fprintf(w, "\nNot sustained: %s: %s. Only the rate that it reached is shown.\n", target, row)
+			}
+		}
+	}
 }
 
 // printFailed writes the number of failed puts of a fault row, where zero is a result too.
@@ -123,17 +182,18 @@ func (r *run) printFailed(w io.Writer, row string) {
 	if r.results[row][ours][0].gap == 0 {
 		return
 	}
+	puts := figure{of: func(s sample) float64 { return float64(s.failed) }, format: "%.0f"}
 	failed := func(target string) string {
 		if len(r.results[row][target]) == 0 {
 			return ""
 		}
-		return fmt.Sprint(median(r.results[row][target], func(s sample) float64 { return float64(s.failed) }))
+		return fmt.Sprint(median(r.results[row][target], puts.of))
 	}
 	fmt.Fprintf(w, "| %s\t| puts failed\t| %s", row, failed(ours))
 	for _, v := range r.o.against {
 		fmt.Fprint(w, "\t| ", failed("etcd "+v))
 	}
-	fmt.Fprint(w, "\t|\t|\n")
+	fmt.Fprintf(w, "\t|\t|%s\n", r.spreadCells(func(target string) string { return puts.spread(r.results[row][target]) }))
 }
 
 // printRatios writes a Markdown table of ratios alone, with one line a row.

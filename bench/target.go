@@ -45,6 +45,7 @@ type member struct {
 	flags  []string    // besides the usual ones
 	tls    *tls.Config // for its clients; nil without TLS
 
+	httpPort  bool          // see httpPortFlag
 	pollEvery time.Duration // of waitHealthy, if the start is not measured
 
 	ns       *namespace // where it and its clients run; nil for the benchmark's own
@@ -137,6 +138,9 @@ func (m *member) start(initial string) error {
 		"--listen-client-urls", m.clientURL(), "--advertise-client-urls", m.clientURL(),
 		"--listen-peer-urls", m.peerURL(), "--initial-advertise-peer-urls", m.advertisedPeerURL(),
 		"--initial-cluster", initial)
+	if m.httpPort {
+		args = append(args, httpPortFlag, m.httpURL())
+	}
 	log, err := os.OpenFile(m.dir+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -170,7 +174,7 @@ func (m *member) waitHealthy() error {
 	cli := http.Client{Timeout: time.Second, Transport: transport}
 	defer cli.CloseIdleConnections()
 	for begin := time.Now(); time.Since(begin) < 2*time.Minute; {
-		resp, err := cli.Get(m.clientURL() + "/health")
+		resp, err := cli.Get(m.httpURL() + "/health")
 		if err == nil {
 			_ = resp.Body.Close()
 			if resp.StatusCode == http.StatusOK {
@@ -185,7 +189,7 @@ func (m *member) waitHealthy() error {
 
 // longestStall is the bound of the highest bucket of that histogram with anything in it; 0 of an etcd.
 func (m *member) longestStall() (longest time.Duration) {
-	resp, err := http.Get(m.clientURL() + "/metrics")
+	resp, err := http.Get(m.httpURL() + "/metrics")
 	if err != nil {
 		return 0
 	}

@@ -12,10 +12,12 @@ import (
 	"strconv"
 	"sync"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -30,12 +32,16 @@ const (
 type call struct {
 	method    string
 	streaming bool // more requests may follow the first
+	// byField passes the one response to onMessage in parts of whole fields. To collect a list of many megabytes
+	// would delay the connection's other responses, which would count as the server's latency.
+	byField   bool
 	onMessage func([]byte)
 	onEnd     func(error)
 
 	id     uint32 // guarded by conn.mu; 0 until it is sent
 	rest   []byte // of a message that is not complete yet
 	unread uint32
+	prefix int // bytes of the response's prefix that byField has skipped
 }
 
 type request struct {
@@ -133,10 +139,11 @@ func (c *conn) open(s *call) {
 	_ = c.framer.WriteHeaders(http2.HeadersFrameParam{StreamID: s.id, BlockFragment: c.head.Bytes(), EndHeaders: true})
 }
 
-// invoke makes a call with one request, and waits for its end.
+// invoke makes a call with one request, and waits for its end. The response of a Range comes in parts.
 func (c *conn) invoke(ctx context.Context, method string, m proto.Message, onMessage func([]byte)) error {
 	ended := make(chan error, 1)
-	c.send(&call{method: method, onMessage: onMessage, onEnd: func(err error) { ended <- err }}, m)
+	byField := method == pb.KV_Range_FullMethodName
+	c.send(&call{method: method, byField: byField, onMessage: onMessage, onEnd: func(err error) { ended <- err }}, m)
 	if err := c.flush(); err != nil {
 		return err
 	}
@@ -231,12 +238,37 @@ func (c *conn) control(frame http2.Frame) {
 	}
 }
 
-// take passes on the messages that data completes.
+// take passes on the messages or fields that data completes.
 func (s *call) take(data []byte) {
 	if len(s.rest) > 0 {
 		s.rest = append(s.rest, data...)
 		data = s.rest
 	}
+	if s.byField {
+		data = s.passFields(data)
+	} else {
+		data = s.passMessages(data)
+	}
+	if len(data) != len(s.rest) {
+		s.rest = append(s.rest[:0], data...)
+	}
+}
+
+func (s *call) passFields(data []byte) (rest []byte) {
+	skip := min(prefixBytes-s.prefix, len(data))
+	s.prefix += skip
+	data = data[skip:]
+	for end := 0; ; {
+		_, _, size := protowire.ConsumeField(data[end:])
+		if size < 0 {
+			s.onMessage(data[:end])
+			return data[end:]
+		}
+		end += size
+	}
+}
+
+func (s *call) passMessages(data []byte) (rest []byte) {
 	for len(data) >= prefixBytes {
 		end := prefixBytes + int(binary.BigEndian.Uint32(data[1:]))
 		if len(data) < end {
@@ -245,7 +277,5 @@ func (s *call) take(data []byte) {
 		s.onMessage(data[prefixBytes:end])
 		data = data[end:]
 	}
-	if len(data) != len(s.rest) {
-		s.rest = append(s.rest[:0], data...)
-	}
+	return data
 }

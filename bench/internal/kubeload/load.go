@@ -42,10 +42,7 @@ type Options struct {
 	TLS       *tls.Config // nil for plain connections
 	Nodes     int
 	Pods      int // without any, all writes are of node leases
-	// CompactEvery is also the age of the revision that is compacted, and the TTL of events.
-	CompactEvery time.Duration
-	// ListEvery is the time between two lists of all pods, and between two counts of their keys.
-	ListEvery time.Duration
+	Every     Schedule
 }
 
 // resource is the objects under one prefix.
@@ -88,6 +85,18 @@ type Result struct {
 	Writes []Timing // in the order of their responses
 	Events []Timing // until a watcher had the write
 	Lists  []time.Duration
+}
+
+// Sustained reports whether the servers kept up with a run: 99% of its writes were acknowledged by its end,
+// or within grace after it.
+func (r Result) Sustained(rate int, length, grace time.Duration) bool {
+	inTime := 0
+	for _, w := range r.Writes {
+		if w.Due+w.Took <= length+grace {
+			inTime++
+		}
+	}
+	return float64(inTime) >= 0.99*float64(rate)*length.Seconds()
 }
 
 // Timing is when a write was due, counted from the start of its run, and how much later it was acknowledged.
