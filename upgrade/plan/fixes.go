@@ -37,6 +37,12 @@ func (x fixer) usual(code finding.Code, member string) advice.Next {
 		return x.unwell(member)
 	case finding.HostLost:
 		return x.reachHost(member)
+	case finding.HostSilent:
+		return text.As(advice.RestoreLogin, member)
+	case finding.VersionUnknown:
+		if slices.ContainsFunc(x.judge.Views, facts.Fine) { // a new cluster has yet to decide on it
+			return advice.Again("try again in a few seconds")
+		}
 	case finding.NoLeader:
 		return cmp.Or(x.remedies[member], text.As(advice.Wait))
 	case finding.NoQuorum:

@@ -42,10 +42,10 @@ func TestDestructiveFixesNeedEvidence(t *testing.T) {
 		edit      func(*Member)
 		want, not string
 	}{
-		"full":        {alarmOnB("NOSPACE", 1000, 1000), "theseus ctl compaction 7 -f", "recover"},
-		"fragmented":  {alarmOnB("NOSPACE", 1000, 100), "run theseus ctl defrag --cluster -f", "compaction"},
+		"full":        {alarmOnB("NOSPACE", 1000, 1000), "theseus ctl compaction 7 --physical", "recover"},
+		"fragmented":  {alarmOnB("NOSPACE", 1000, 100), "run theseus ctl defrag --cluster", "compaction"},
 		"stale alarm": {alarmOnB("NOSPACE", 100, 100), "run theseus ctl alarm disarm -f", "defrag"},
-		"corrupt":     {alarmOnB("CORRUPT", 100, 100), "theseus cluster replace b -f", "disarm"},
+		"corrupt":     {alarmOnB("CORRUPT", 100, 100), "majority, run theseus cluster replace b -f", "recover"},
 		"outvoted":    {withHashes(1, 1, 2), "theseus cluster replace c -f", "replace a"},
 		"no majority": {withHashes(1, 2, 3), "no majority shows", "cluster replace"},
 		"only SSH":    {func(m *Member) { m.HostErr = "timeout" }, "correct the login", "cluster replace"},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -31,11 +32,16 @@ func (w *Client) Touch(ctx context.Context, without string) error {
 			eps = append(eps, m.Endpoint)
 		}
 	}
-	if t, ok := inventory.WorldFor(w.inv).(Toucher); ok {
-		return remote.Bounded(ctx, TouchTimeout, func(ctx context.Context) error { return t.Touch(ctx, eps) })
+	return TouchAt(ctx, w.inv, TouchTimeout, "gate", eps)
+}
+
+// TouchAt is [Touch] on a new client for some endpoints. name is the end of the key.
+func TouchAt(ctx context.Context, inv *inventory.Inventory, limit time.Duration, name string, eps []string) error {
+	if t, ok := inventory.WorldFor(inv).(Toucher); ok {
+		return remote.Bounded(ctx, limit, func(ctx context.Context) error { return t.Touch(ctx, eps) })
 	}
-	return WithClient(ctx, w.inv, TouchTimeout, func(ctx context.Context, c *clientv3.Client) error {
-		return Touch(ctx, c, CanaryPrefix(w.inv.Cluster)+"gate")
+	return WithClient(ctx, inv, limit, func(ctx context.Context, c *clientv3.Client) error {
+		return Touch(ctx, c, CanaryPrefix(inv.Cluster)+name)
 	}, eps...)
 }
 

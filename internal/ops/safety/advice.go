@@ -162,12 +162,13 @@ func (j Judge) RegainQuorum() advice.Next {
 // Renew says how to give m a fresh copy of the data. flags are for replace.
 func (j Judge) Renew(m survey.Member, flags ...string) advice.Next {
 	_, blocked := j.obstacle(m.ID)
+	noLearners := !j.Version.IsZero() && j.Version.Less(version.V3_4)
 	switch {
 	case len(j.Voters(m.ID)) == 0:
 		return advice.Action("take a backup while it still runs, and restore that (docs/operate/recovery.md)")
 	case !quorum.MayRemove(j.MemberViews(), m.View.Name).Allowed():
 		return advice.Action("start the members that are down, and then replace it")
-	case blocked || (m.Learner && !m.Standby) || !m.Listed || j.Version.Less(version.V3_4):
+	case blocked || (m.Learner && !m.Standby) || !m.Listed || noLearners:
 		return drop(j, m)
 	}
 	return advice.Run(j.Command(append([]string{"replace", m.View.Name}, flags...)...))

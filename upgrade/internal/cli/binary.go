@@ -70,7 +70,7 @@ func (v *verb) install(ctx context.Context, file, action string) error {
 	}
 	target, err := install(ctx, v.inv, file)
 	if err != nil {
-		return fmt.Errorf("%s: %w; no member was changed", action, err)
+		return v.withHostFixes(ctx, fmt.Errorf("%s: %w; no member was changed", action, err))
 	}
 	v.inv.Target = target
 	v.localProgram = file

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/advice"
 	"theseus/internal/cli/bytesize"
 	"theseus/internal/cli/help"
 	"theseus/internal/facts"
@@ -46,7 +46,7 @@ members' v2 keys.`,
 }
 
 func (v *verb) check(binary string) error {
-	ctx, stop := untilStopped()
+	ctx, stop := v.Interruptible("stopping")
 	defer stop()
 	if binary != "" { // check has no default target
 		if err := v.useBinary(ctx, binary); err != nil {
@@ -87,9 +87,7 @@ func (v *verb) canary(ctx context.Context, f plan.Facts) []plan.Remark {
 	}
 	var err error
 	if !health.ClusterVersion(f.Members).V2Only() {
-		err = health.WithClient(ctx, v.inv, health.AskTimeout, func(ctx context.Context, c *clientv3.Client) error {
-			return health.Touch(ctx, c, health.CanaryPrefix(v.inv.Cluster)+"check")
-		}, eps...)
+		err = health.TouchAt(ctx, v.inv, health.AskTimeout, "check", eps)
 	}
 	if err == nil {
 		err = rollout.TouchServingV2(ctx, v.inv, f)
@@ -98,7 +96,10 @@ func (v *verb) canary(ctx context.Context, f plan.Facts) []plan.Remark {
 		return nil
 	}
 	h := finding.Canary.Hazard()
-	return []plan.Remark{{Code: h.Code, Severity: h.Severity, Why: "the canary request failed: " + remote.OneLine(err), Mend: h.Mend}}
+	return []plan.Remark{{
+		Code: h.Code, Severity: h.Severity, Why: "the canary request failed: " + remote.OneLine(err),
+		Mend: h.Mend, Advice: advice.Action(h.Mend),
+	}}
 }
 
 // showMembers prints the members side by side: a row for each thing asked, a column for

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"slices"
+	"strings"
 
 	"theseus/internal/advice"
 	"theseus/internal/cli/command"
 	"theseus/internal/cli/runcli"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quotafit"
 	"theseus/internal/ops/reach"
@@ -44,15 +47,35 @@ func withFixes(ctx context.Context, o rollout.RunOptions, err error) error {
 	if !ok {
 		return err
 	}
-	if _, ailing := safety.Troubled(stop.Advice); ailing {
+	if _, ailing := safety.Troubled(stop.Advice); ailing || !stop.Block {
 		safety.SetFixes(stop, lists.Filter(examine(ctx, o), func(fix advice.Next) bool {
-			return !fix.IsZero() && !slices.Contains(stop.Advice.Parts(), fix.Parts()[0])
+			return !slices.Contains(stop.Advice.Parts(), fix.Parts()[0])
 		}))
 	}
 	return err
 }
 
-// examine returns the remedy for each member, which may be zero, and for each alarm.
+// withHostFixes adds what is wrong with the members to a failure to copy the target, which precedes the checks.
+func (v *verb) withHostFixes(ctx context.Context, cause error) error {
+	local := errors.As(cause, new(*os.PathError))
+	if local || v.midway() { // a member may be waiting for the run to resume
+		return cause
+	}
+	hosts, err := v.inv.Hosts()
+	if err != nil {
+		return cause
+	}
+	defer inventory.CloseHosts(hosts)
+	stop := runner.Stop{}.WithAdvice(runner.TryAgain)
+	safety.SetFixes(stop, examine(ctx, rollout.RunOptions{Inventory: v.inv, Hosts: hosts, File: v.file}))
+	if stop.Fix == "" {
+		return cause
+	}
+	text := cause.Error() + "\n" + strings.TrimSpace(stop.Message())
+	return runcli.Reported{Exit: command.Exit{Code: command.CodeFailure, Text: text}, Stop: stop}
+}
+
+// examine returns the remedy for each member that needs one, and for each alarm.
 func examine(ctx context.Context, o rollout.RunOptions) []advice.Next {
 	ctx, cancel := context.WithTimeout(ctx, safety.FixesTimeout)
 	defer cancel()
@@ -65,7 +88,22 @@ func examine(ctx context.Context, o rollout.RunOptions) []advice.Next {
 	if ctx.Err() != nil { // hosts that were not asked would look lost
 		return nil
 	}
-	fixes := lists.Map(hosts, func(h hostsurvey.Host) advice.Next { return j.Remedy(h.AsVisible(), 0) })
+	var fixes []advice.Next
+	run, _ := rollout.Load(o.Inventory.FS(), o.Inventory.State) // the command reports the error
+	for _, h := range hosts {
+		switch fix := j.Remedy(h.AsVisible(), 0); {
+		case fix.IsZero():
+		case run.NeedsDown(h.Name):
+			both := advice.Stepsf("%s; once it runs, %s", fix, rollout.Replan(o.File))
+			fixes = append(fixes, advice.Stepsf("%s", both)) // one part, as a remedy has
+		default:
+			fixes = append(fixes, fix)
+		}
+	}
+	stopped := func(h hostsurvey.Host) bool { return h.StateErr == nil && !h.Running }
+	if len(safety.Answering(j.Views)) == 0 && slices.ContainsFunc(hosts, stopped) { // no remedy advises a start then
+		fixes = append(fixes, advice.Stepsf("no member responds: %s", j.RegainQuorum()))
+	}
 	for i, h := range hosts { // etcd before 3.6 does not report its quota
 		if quota, err := quotafit.Parse(h.State.Settings().Value("quota-backend-bytes")); err == nil && h.Running {
 			j.Views[i].Quota = cmp.Or(j.Views[i].Quota, quota.Bytes())

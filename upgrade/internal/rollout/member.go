@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"theseus/internal/advice"
+	"theseus/internal/ops/journal"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 	"theseus/upgrade/plan"
@@ -104,4 +105,20 @@ func (s Stored) Remaining() (names []string) {
 		}
 	}
 	return names
+}
+
+// NeedsDown reports whether the run has yet to swap a member that its plan found down, and so cannot stop.
+func (s Stored) NeedsDown(member string) bool {
+	turned := slices.ContainsFunc(s.Records, func(r record) bool { return r.Kind == journal.Resume && r.Text == "rollback" })
+	return s.Progress.Ended == "" && !turned && slices.ContainsFunc(s.Plan.Steps, func(step plan.Step) bool {
+		swapped := s.Progress.Done[step.ID] && s.Progress.Back == nil
+		pending := step.Kind == plan.Swap && step.Member == member && !swapped
+		return pending && !hasStep(groupIn(s.Plan.Steps, step.ID), plan.Stop)
+	})
+}
+
+// Replan is the advice for a run whose plan no longer fits the cluster.
+func Replan(file string) advice.Next {
+	return advice.Stepsf("%s undoes this run, so that apply creates a new plan (give it its original flags)",
+		Command(file, "rollback"))
 }

@@ -128,8 +128,7 @@ func (g guard) swapRequires(s plan.Step) []runner.Precondition {
 			return nil
 		case !hasStep(groupIn(g.walking(), s.ID), plan.Stop):
 			return runner.No(s.Member+" was down when the plan was made, and is running now",
-				advice.Or(advice.Stepsf("%s ends this run, so that apply creates a new plan", g.command("rollback")),
-					advice.Actionf("stop %s yourself", s.Member)))
+				advice.Or(Replan(g.o.File), advice.Actionf("stop %s yourself", s.Member)))
 		}
 		return runner.No(s.Member+" is running, although it should be stopped",
 			advice.Action("find out what started it"))
@@ -228,6 +227,9 @@ func (g guard) tryStart(ctx context.Context, name string, t *plan.Target) error 
 func (g guard) makeStartable(name string, t *plan.Target, no *executor.StartError) advice.Next {
 	fix := advice.Action(no.Next).As(advice.FixCause, name)
 	if !g.rollingBack || no.Cause != executor.ProgramMissing {
+		return fix
+	}
+	if _, pinned := ToRelease(g.p, g.steps); t.Theseus && !pinned && g.p.Ended == "" { // apply would keep its plan
 		return fix
 	}
 	instead := advice.Action(`see "In a migrated cluster" in docs/operate/membership.md`)

@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
 	"theseus/backup"
 	"theseus/glance"
 	"theseus/internal/advice"
+	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
@@ -137,11 +139,33 @@ func (r rollback) rescue(ctx context.Context) error {
 
 // beginBack plans the rollback and records it.
 func (r rollback) beginBack(ctx context.Context) error {
+	recorded := maps.Clone(r.p.Intent)
 	back, err := r.planBack(ctx)
 	if err != nil {
 		return err
 	}
+	for _, s := range r.steps {
+		if r.p.Intent[s.ID] && !recorded[s.ID] { // see markReturned
+			_ = r.j.Append(record{Kind: journal.Intent, Step: s.ID}) // the next record meets the error too
+		}
+	}
 	return r.stopped(r.j.Append(back))
+}
+
+// markReturned finds the members that have gone back and run the new release again, as after a replacement that
+// has copied another member's program. They count as moved, in memory, so that they go back once more.
+func (r rollback) markReturned(views []view) {
+	for _, v := range views {
+		swap := r.programs.firstSwap(v.Name)
+		_, moved := r.lastSwap(v.Name)
+		other := r.member != "" && r.member != v.Name
+		if moved || other || v.Err != "" || !attempted(r.j.Records, swap) {
+			continue
+		}
+		if runs := facts.ReleaseOf(v); matches(runs, swap.Target) && !matches(runs, swap.Before) {
+			r.p.Intent[swap.ID] = true
+		}
+	}
 }
 
 // planBack returns the record that begins the rollback. It refuses if a previous program would not start,
@@ -151,6 +175,7 @@ func (r rollback) planBack(ctx context.Context) (record, error) {
 	if err := (changes{r.run}).mayBeRenamed(); err != nil {
 		return record{}, err
 	}
+	r.markReturned(views)
 	w := r.wayBack(ctx, views, r.member)
 	refusal := &runner.Stop{Block: true, What: w.refuse}
 	_, led := glance.Leader(views)

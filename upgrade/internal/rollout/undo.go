@@ -268,8 +268,8 @@ func (u *undoer) mayBeDown(ctx context.Context, failed *stepFailed) bool {
 
 // resumesBack is the command that goes on with the rollback or undo in progress.
 func (u *undoer) resumesBack() advice.Next {
-	if u.undoing() && u.rollingBack { // it completes the undo first
-		return u.retries()
+	if u.undoing() && u.rollingBack {
+		return advice.Stepsf("%s resumes the undo, and then the rollback", u.command(u.words()...))
 	}
 	if u.undoing() {
 		return advice.Stepsf("%s resumes the undo and changes nothing else", u.command("apply"))
