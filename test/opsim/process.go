@@ -28,7 +28,7 @@ const commandLimit = time.Hour
 
 // tools are the commands that can run in the model.
 var tools = map[string]func() *cobra.Command{
-	"cluster": cluster.Command, "upgrade": upgrade.Command, "top": glance.Command,
+	"cluster": cluster.Command, "upgrade": upgrade.Command, "top": glance.Command, "ctl": ctlCommand,
 }
 
 // Process is one invocation of the program. It implements [inventory.World].

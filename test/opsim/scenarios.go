@@ -40,4 +40,7 @@ var Scenarios = []Scenario{
 	{"advice-top", adviceOfTop},
 	{"advice-refusal", adviceOfRefusal},
 	{"advice-failure", adviceOfFailure},
+	{"advice-upgrade-refusal", adviceOfUpgradeRefusal},
+	{"advice-upgrade-failure", adviceOfUpgradeFailure},
+	{"advice-upgrade-kill", adviceOfUpgradeKill},
 }

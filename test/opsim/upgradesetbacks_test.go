@@ -1,0 +1,43 @@
+package opsim
+
+import (
+	"testing"
+)
+
+func TestPrintedAdviceCompletesAnUpdate(t *testing.T) {
+	const apply = "upgrade apply --binary=newer"
+	for name, c := range map[string]struct {
+		line    string
+		trouble trouble
+		after   string // the end of the ID of the step that the trouble follows; empty for before the command
+		want    string
+	}{
+		"dead host":              {apply, deadHost, "", "$ theseus cluster replace m2 --host"},
+		"lost data":              {apply, lostDisk, "", "once it runs, theseus upgrade rollback"},
+		"alarm":                  {apply, spaceAlarm, "-backup", "$ theseus ctl alarm disarm"},
+		"dead host in rollback":  {"upgrade rollback", deadHost, "", "$ theseus cluster replace m2 --host"},
+		"moved after going back": {"upgrade rollback", deadHost, "-m2-ready", "$ theseus cluster replace m2 --host"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			directed(t, func(w *World) Script {
+				life := newLife(w)
+				u := &upgrader{earlier: life.script().Commands, line: c.line}
+				u.literal = &literal{w: w, spare: life.spare}
+				if c.line != apply {
+					u.earlier = append(u.earlier, apply)
+				}
+				strike := func(at Point) { u.befall(at, c.trouble, w.Host("m2")) }
+				return u.after(func(*Operator) string {
+					w.locked(func() {
+						if c.after == "" {
+							strike(Point{Kind: BetweenRuns})
+						} else {
+							w.At(BetweenSteps, c.after, strike)
+						}
+					})
+					return u.line
+				})
+			}, c.want)
+		})
+	}
+}
