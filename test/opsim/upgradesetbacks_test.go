@@ -41,3 +41,17 @@ func TestPrintedAdviceCompletesAnUpdate(t *testing.T) {
 		})
 	}
 }
+
+func TestReplaceDuringTheDowngradeOfARollback(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Etcd36)
+		w.planMigration(Etcd36, Theseus)
+		u := &upgrader{&literal{w: w}, []string{"upgrade apply", "upgrade finish"}, "upgrade rollback"}
+		return u.after(func(*Operator) string {
+			w.locked(func() {
+				w.At(BetweenSteps, "-lower", func(at Point) { u.befall(at, corruptData, w.Host("m3")) })
+			})
+			return u.line
+		})
+	}, "$ theseus cluster replace m3")
+}

@@ -33,7 +33,8 @@ func (j Judge) RiseWithout(gone ...uint64) Rise {
 		case slices.Contains(gone, m.ID):
 			// A new cluster is at version 3.0 until all its members have run.
 			founding := len(m.Clients) == 0 && j.Version.SameMinor(version.Min)
-			needed = needed || j.KeepsVersion(m) || (v.Server.IsZero() && !founding)
+			lowered := j.Leader.View.Lowering.SameMinor(j.Version) // then the downgrade keeps it down
+			needed = needed || j.KeepsVersion(m) || (v.Server.IsZero() && !founding && !lowered)
 		case j.KeepsVersion(m):
 			return Rise{}
 		case !v.Server.IsZero():
