@@ -43,6 +43,7 @@ func (x fixer) usual(code finding.Code, member string) advice.Next {
 		if slices.ContainsFunc(x.judge.Views, facts.Fine) { // a new cluster has yet to decide on it
 			return advice.Again("try again in a few seconds")
 		}
+		return advice.Stepsf("%s: %s", code.Hazard().Mend, x.regainQuorum())
 	case finding.NoLeader:
 		return cmp.Or(x.remedies[member], text.As(advice.Wait))
 	case finding.NoQuorum:
