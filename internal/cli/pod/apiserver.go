@@ -36,13 +36,16 @@ func (a *apiServer) replicas(ctx context.Context) (int, error) {
 	return scale.Spec.Replicas, err
 }
 
-// record adds variables to the ConfigMap from which every later start of a pod takes them.
-func (a *apiServer) record(ctx context.Context, variables map[string]string) error {
-	patch, err := json.Marshal(map[string]map[string]string{"data": variables})
-	if err != nil {
-		return err
-	}
-	_, err = a.call(ctx, http.MethodPatch, "/api/v1/namespaces/"+a.namespace+"/configmaps/"+a.set+"-state", patch)
+// record sets a variable in the ConfigMap from which every later start of a pod takes it.
+//
+// Server-side apply makes the members an owner of the key even if it has that value already, so it stays when
+// Helm 4 gives it up. Each key has its own field manager, because a manager loses the keys that it leaves out.
+func (a *apiServer) record(ctx context.Context, variable, value string) error {
+	name := a.set + "-state"
+	patch := fmt.Appendf(nil, `{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": %q}, "data": {%q: %q}}`,
+		name, variable, value)
+	path := "/api/v1/namespaces/" + a.namespace + "/configmaps/" + name + "?force=true&fieldManager=theseus-" + variable
+	_, err := a.call(ctx, http.MethodPatch, path, patch)
 	return err
 }
 
@@ -55,7 +58,7 @@ func (a *apiServer) call(ctx context.Context, method, path string, patch []byte)
 		return nil, err
 	}
 	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
-	request.Header.Set("Content-Type", "application/merge-patch+json")
+	request.Header.Set("Content-Type", "application/apply-patch+yaml")
 	request.Header.Set("User-Agent", "theseus")
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca) // without a certificate, the handshake fails

@@ -61,11 +61,13 @@ func (p *Pod) BeforeStop(ctx context.Context, out io.Writer) error {
 
 // recordCluster keeps later pods from starting an empty cluster, and gives them the retention of a new one.
 func (p *Pod) recordCluster(ctx context.Context) error {
-	variables := map[string]string{"ETCD_INITIAL_CLUSTER_STATE": "existing"}
-	if retention := p.bootstrapRetention(); retention != "" {
-		variables[defaultRetention] = retention
+	if err := p.api.record(ctx, "ETCD_INITIAL_CLUSTER_STATE", "existing"); err != nil {
+		return err
 	}
-	return p.api.record(ctx, variables)
+	if retention := p.bootstrapRetention(); retention != "" {
+		return p.api.record(ctx, defaultRetention, retention)
+	}
+	return nil
 }
 
 // bootstrapRetention returns "" unless this process has created the cluster. Any other may have history that
