@@ -11,6 +11,8 @@ LINT_VERSION := v2.15.0
 LINT        := $(CURDIR)/build/tools/$(LINT_VERSION)/golangci-lint
 ACTIONLINT  := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 HELM_VERSION := v3.19.5
+HELM4_VERSION := v4.3.2
+HELM4       := $(CURDIR)/build/tools/$(HELM4_VERSION)/helm
 HELM        := $(CURDIR)/build/tools/$(HELM_VERSION)/helm
 # The nested modules that CI compiles anyway. The others have very large dependencies.
 LINT_MODULES := . packaging test/browser
@@ -179,12 +181,12 @@ k8s-apiserver: build runner ## upgrade and roll back etcd 3.5 under real kube-ap
 
 # test/k8scluster names the same two versions.
 k8s-cluster: ARCH = amd64
-k8s-cluster: build runner dist ## test on real Kubernetes nodes, with kubeadm and Helm; needs root and Docker (ONLY=TestCluster selects tests)
+k8s-cluster: build runner dist $(HELM4) ## test on real Kubernetes nodes, with kubeadm and Helm 3 and 4; needs root and Docker (ONLY=TestCluster selects tests)
 	./test/interop/peers/build.sh 3.5
 	./test/k8scluster/build.sh build/kubernetes node v1.34.4
 	./test/k8scluster/build.sh build/kubernetes upgrade v1.35.4
 	THESEUS_KUBERNETES=$(CURDIR)/build/kubernetes THESEUS_DIST=$(CURDIR)/build/dist THESEUS_BINARY=$(CURDIR)/build/theseus \
-		HELM=$(CURDIR)/build/kubernetes/v1.34.4/bin/helm $(GO_TEST) -vet off -count 1 -p 1 -timeout 2h -v $(if $(ONLY),-run '$(ONLY)') ./test/k8scluster/...
+		HELM=$(CURDIR)/build/kubernetes/v1.34.4/bin/helm HELM4=$(HELM4) $(GO_TEST) -vet off -count 1 -p 1 -timeout 2h -v $(if $(ONLY),-run '$(ONLY)') ./test/k8scluster/...
 
 bench-apiserver: build peers ## benchmark Theseus and etcd 3.7 under the first of APISERVERS, with 50,000 pods (PODS=500 ROUNDS=1)
 	./test/k8scluster/build.sh build/kubernetes apiserver $(firstword $(APISERVERS))
@@ -254,6 +256,9 @@ helm: $(HELM) ## build Helm, for the tests of the chart
 # Without optimization, the build takes much less time.
 $(HELM):
 	GOBIN=$(@D) $(GO) install -gcflags='k8s.io/...=-N -l -dwarf=false' -ldflags='-s -w' helm.sh/helm/v3/cmd/helm@$(HELM_VERSION)
+
+$(HELM4):
+	GOBIN=$(@D) $(GO) install -gcflags='all=-l -dwarf=false' -ldflags='-s -w' helm.sh/helm/v4/cmd/helm@$(HELM4_VERSION)
 
 dist-check: dist runner workflows portable helm ## check that the packages build reproducibly, install them, and publish them to a registry on loopback
 	./packaging/twice.sh $(ARCH)

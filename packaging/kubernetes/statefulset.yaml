@@ -16,8 +16,7 @@ spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: theseus}}
 ---
-# Once the cluster exists, this gets ETCD_INITIAL_CLUSTER_STATE=existing. The pods then start no
-# empty cluster even if all volumes are lost.
+# With a record that the cluster exists, the pods start no empty one even if all volumes are lost.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -132,7 +131,7 @@ spec:
             - {name: ETCD_INITIAL_CLUSTER_TOKEN, value: "theseus"}
             - {name: ETCD_LISTEN_METRICS_URLS, value: "http://0.0.0.0:2381"}
             - name: ETCD_INITIAL_CLUSTER_STATE
-              valueFrom: {configMapKeyRef: {name: theseus-state, key: ETCD_INITIAL_CLUSTER_STATE, optional: true}}
+              valueFrom: {configMapKeyRef: {name: theseus-state, key: "ETCD_INITIAL_CLUSTER_STATE", optional: true}}
             - name: THESEUS_DEFAULT_RETENTION
               valueFrom: {configMapKeyRef: {name: theseus-state, key: THESEUS_DEFAULT_RETENTION, optional: true}}
             - {name: ETCD_QUOTA_BACKEND_BYTES, value: "4294967296"}
@@ -163,7 +162,10 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/theseus}
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds these two fields, and Argo CD would report that as a difference.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]

@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"theseus/version"
@@ -13,6 +15,23 @@ import (
 var commits = map[string]string{
 	"0.1.0": "01dbe2d", "0.2.0": "1e57e85", "0.3.0": "ae46205", "0.4.0": "3495c90", "0.5.0": "ce5c933c",
 }
+
+// OwnReleases returns the releases of Theseus.
+func OwnReleases(t testing.TB) []version.Version {
+	t.Helper()
+	var all []version.Version
+	for _, name := range slices.Sorted(maps.Keys(commits)) {
+		release, err := version.Parse(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, release)
+	}
+	return all
+}
+
+// ReleaseCommit returns the commit of a release of Theseus.
+func ReleaseCommit(release version.Version) string { return commits[release.String()] }
 
 // Release builds a release of Theseus, or takes it from the directory THESEUS_RELEASE_DIR.
 func Release(t testing.TB, release version.Version) Binary {
@@ -28,7 +47,7 @@ func Release(t testing.TB, release version.Version) Binary {
 	const script = `git -C "$1" archive "$2" >source.tar
 		tar -xf source.tar
 		CGO_ENABLED=0 go build -buildvcs=false -o theseus ./cmd/theseus`
-	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", Root(), commits[release.String()])
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", Root(), ReleaseCommit(release))
 	cmd.Dir = t.TempDir()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build release %s: %v\n%s", release, err, out)

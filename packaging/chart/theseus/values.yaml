@@ -45,7 +45,7 @@ networkPolicy:
   # Who else may reach the client and metrics ports, as the "from" of a rule. Empty allows everybody.
   clients: []
 
-# The members' account. Without a name, one is created if the Role or the annotations need it.
+# The members' account. Unless one of these is set, it is the namespace's default, with its pull secrets.
 serviceAccount:
   create: false
   name: ""
@@ -53,7 +53,8 @@ serviceAccount:
 
 rbac:
   # A Role with which the members handle a scale-down and record that the cluster exists. With auto, they
-  # get it wherever the hooks do not run: under `helm template`, Kustomize and Argo CD. Or true, or false.
+  # get it wherever the hooks do not run: under `helm template`, Kustomize and Argo CD. They also get it
+  # in a release that Helm 4 installed from the 0.4.0 or 0.5.0 chart. Or true, or false.
   create: auto
 
 tls:
@@ -107,7 +108,8 @@ hooks:
 commonLabels: {}
 podLabels: {}
 podAnnotations: {}
-# On OpenShift, set the three IDs to null.
+# Leaves the three IDs out of podSecurityContext, so that OpenShift can assign them.
+openShift: false
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 1000

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/test/cluster"
 	"theseus/test/k8scluster"
+	"theseus/version"
 )
 
 func TestOtherWaysToInstall(t *testing.T) {
@@ -25,18 +25,33 @@ func (r *release) wantCompaction(t *testing.T, enabled int) {
 	}
 }
 
-func kustomize(t *testing.T, r *release) {
-	// The node has no kube-proxy, so the address of the API server's Service leads nowhere.
-	write(t, r.dir, "api.yaml", fmt.Sprintf(`extraEnvVars:
+// apiValues returns a file of values with which the members reach the API server. The node has no kube-proxy, so the
+// address of its Service leads nowhere.
+func (r *release) apiValues(t *testing.T) string {
+	return write(t, r.dir, "api.yaml", fmt.Sprintf(`extraEnvVars:
   - {name: KUBERNETES_SERVICE_HOST, value: %q}
   - {name: KUBERNETES_SERVICE_PORT, value: "6443"}`, r.c.Nodes[0].Address))
+}
+
+const addPullSecret = `kubectl patch serviceaccount default -p '{"imagePullSecrets": [{"name": "registry"}]}'`
+
+func (r *release) wantPullSecret(t *testing.T) {
+	t.Helper()
+	if got := r.sh(t, "kubectl get pod theseus-0 -o jsonpath={.spec.imagePullSecrets[*].name}"); got != "registry" {
+		t.Errorf("the pod has the pull secrets %q, want that of the default account", got)
+	}
+}
+
+func kustomize(t *testing.T, r *release) {
+	r.sh(t, addPullSecret)
 	write(t, r.dir, "kustomization.yaml", "resources: [all.yaml]")
 	for _, replicas := range []int{3, 3, 1, 3} {
-		r.sh(t, fmt.Sprintf("helm template theseus %s -f api.yaml --set replicas=%d,%s >all.yaml",
-			chartPath, replicas, r.values()))
+		r.sh(t, fmt.Sprintf("helm template theseus %s -f %s --set replicas=%d,%s >all.yaml",
+			chartPath, r.apiValues(t), replicas, r.values()))
 		r.sh(t, "kubectl apply -k .; kubectl rollout status statefulset/theseus --timeout 5m")
 		r.verify(t, replicas)
 		r.wantCompaction(t, 1)
+		r.wantPullSecret(t)
 		r.await(t, "kubectl get configmap theseus-state -o jsonpath={.data}", "existing")
 	}
 	r.whileStopped(t, "mv data lost", 0, 1, 2)
@@ -61,8 +76,7 @@ func enableLater(t *testing.T, r *release) {
 
 // upgradeRelease starts from the chart of release 0.4.0, with this tree's image.
 func upgradeRelease(t *testing.T, r *release) {
-	r.sh(t, "mkdir old; git -C '"+cluster.Root()+"' archive 3495c90 "+chartPath+" | tar -x -C old")
-	r.sh(t, "helm install theseus old/"+chartPath+" --wait --set "+r.values())
+	r.sh(t, "helm install theseus '"+releasedChart(t, version.Version{Minor: 4})+"' --wait --set "+r.values())
 	before := r.verify(t, 3)
 	r.underLoad(t, func() { r.sh(t, "helm upgrade theseus "+chartPath+" --reuse-values --wait") })
 	if after := r.verify(t, 3); !maps.Equal(before, after) {

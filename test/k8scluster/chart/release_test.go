@@ -56,7 +56,7 @@ func newRelease(t *testing.T, c *k8scluster.Cluster, name string) *release {
 
 // try runs a script as the user, and returns all its output.
 func (r *release) try(ctx context.Context, script string) (string, error) {
-	cmd := r.c.Command(ctx, "bash", "-euo", "pipefail", "-c", script)
+	cmd := r.c.Command(ctx, "bash", "-euo", "pipefail", "-c", "export PATH=$PWD/bin:$PATH HELM_PLUGINS=$PWD/plugins\n"+script)
 	cmd.Dir, cmd.Env = r.dir, append(cmd.Env, "KUBECONFIG="+filepath.Join(r.dir, "kubeconfig"))
 	out, err := cmd.CombinedOutput()
 	if err != nil {
@@ -242,11 +242,12 @@ func (r *release) status(t *testing.T, i int, field string) string {
 // whileStopped stops all pods, runs a line of shell in the volumes of some, and starts all again.
 func (r *release) whileStopped(t *testing.T, line string, pods ...int) {
 	t.Helper()
+	replicas := r.sh(t, "kubectl get statefulset "+r.name+" -o jsonpath={.spec.replicas}")
 	r.sh(t, "kubectl scale statefulset "+r.name+" --replicas 0; kubectl wait --for delete --timeout 5m pod -l app="+r.name)
 	for _, i := range pods {
 		r.c.Nodes[0].Run(t, "cd "+r.c.VolumeDir(t, r.namespace, "data-"+r.pod(i))+"; "+line)
 	}
-	r.sh(t, "kubectl scale statefulset "+r.name+" --replicas 3")
+	r.sh(t, "kubectl scale statefulset "+r.name+" --replicas "+replicas)
 }
 
 // blocked waits until pods give a reason for not starting and have passed their startup probes. It

@@ -28,8 +28,13 @@ const (
 // template renders the chart without a cluster. After an error, it returns Helm's message.
 func template(t *testing.T, args ...string) (string, error) {
 	t.Helper()
+	return templateOf(t, chartPath, args...)
+}
+
+func templateOf(t *testing.T, chart string, args ...string) (string, error) {
+	t.Helper()
 	cmd := exec.CommandContext(t.Context(), cluster.Helm(t),
-		append([]string{"template", "theseus", chartPath, "--namespace=prod"}, args...)...)
+		append([]string{"template", "theseus", chart, "--namespace=prod"}, args...)...)
 	cmd.Env = []string{"HOME=" + t.TempDir()} // no kubeconfig
 	var stderr strings.Builder
 	cmd.Dir, cmd.Stderr = cluster.Root(), &stderr
@@ -46,6 +51,7 @@ func render(t *testing.T, args ...string) string {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	parse(t, out) // whatever the values, Kustomize must take the output
 	return out
 }
 
@@ -70,10 +76,35 @@ func generated(t *testing.T, path, want string) {
 // TestWithoutHelm renders the chart as Kustomize and Argo CD do.
 func TestWithoutHelm(t *testing.T) {
 	expect(t, render(t),
-		[]string{"kind: RoleBinding", "kind: ServiceAccount\n", "THESEUS_SERVICE_ACCOUNT", "Token: true", `"4294967296"`},
+		[]string{"kind: RoleBinding", "kind: ServiceAccount\n", "THESEUS_SERVICE_ACCOUNT", `"4294967296"`},
 		[]string{"helm.sh/hook", "STATE: existing", `RETENTION: "`})
 	expect(t, render(t, "--set", "serviceAccount.name=own,storage.size=1.5T,global.imageRegistry=a,image.repository=b.c/d"),
-		[]string{`serviceAccountName: "own"`, `"8589934592"`, "image: b.c/d:"}, []string{"kind: ServiceAccount\n"})
+		[]string{`serviceAccountName: "own"`, "Token: true", `"8589934592"`, "image: b.c/d:"},
+		[]string{"kind: ServiceAccount\n", "kind: Secret"})
+}
+
+// The pods keep the default account for its pull secrets, but that account gets no rights.
+func TestDefaultAccount(t *testing.T) {
+	f := parse(t, render(t))
+	f.want(t, memberPod+".serviceAccountName", "")
+	f.want(t, memberPod+".automountServiceAccountToken", "false")
+	f.want(t, memberPod+".volumes[theseus-token].secret.secretName", "theseus-member-token")
+	f.want(t, "Secret/theseus-member-token.metadata.annotations.kubernetes.io/service-account.name", "theseus")
+	f.want(t, "RoleBinding/theseus-member.subjects[theseus].kind", "ServiceAccount")
+}
+
+func TestClaimsUnderGitOps(t *testing.T) {
+	f := parse(t, render(t, "--set", everything))
+	const annotations = "PersistentVolumeClaim/theseus-backup.metadata.annotations."
+	f.want(t, annotations+"argocd.argoproj.io/sync-options", "Prune=false,Delete=false")
+	f.want(t, annotations+"kustomize.toolkit.fluxcd.io/prune", "disabled")
+	f.want(t, "StatefulSet/theseus.spec.volumeClaimTemplates[0].apiVersion", "v1")
+	f.want(t, "StatefulSet/theseus.spec.volumeClaimTemplates[0].kind", "PersistentVolumeClaim")
+}
+
+func TestOpenShift(t *testing.T) {
+	expect(t, render(t, append(connected(t, objects{}), "--set", everything+",openShift=true")...),
+		[]string{"kind: Job", "runAsNonRoot: true"}, []string{"runAsUser", "runAsGroup", "fsGroup:"})
 }
 
 func TestGlobalPullSecrets(t *testing.T) {
@@ -123,7 +154,7 @@ func TestOtherValues(t *testing.T) {
 		"image: registry.example/theseus:", `azure.workload.identity/use: "true"`, "owner: ops", "logs: kept",
 		"type: NodePort", "nodePort: 31379", "role: member", `{"name":"GOGC","value":"50"}`, "mountPath: /jwt",
 		"secretName: jwt", "kind: NetworkPolicy", "client: app",
-	}, []string{"kind: PersistentVolumeClaim", "runAsUser", "podAntiAffinity"})
+	}, []string{"\nkind: PersistentVolumeClaim", "runAsUser", "podAntiAffinity"})
 }
 
 func expect(t *testing.T, out string, want, absent []string) {

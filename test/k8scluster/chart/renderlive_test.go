@@ -13,6 +13,8 @@ const (
 	sets     = "/apis/apps/v1/namespaces/prod/statefulsets"
 	setPath  = sets + "/theseus"
 	state    = "/api/v1/namespaces/prod/configmaps/theseus-state"
+	guard    = "/api/v1/namespaces/prod/configmaps/theseus-guard"
+	created  = "/api/v1/namespaces/prod/configmaps/theseus-created"
 	oldClaim = "/api/v1/namespaces/prod/persistentvolumeclaims/data-theseus-1"
 )
 
@@ -69,7 +71,7 @@ func TestWithHelm(t *testing.T) {
 		},
 		"upgrade": {
 			objects{setPath: set, state: exists + `, "THESEUS_DEFAULT_RETENTION": "1h"}`}, "replicas=1",
-			[]string{"existing\n  " + retention, "data:\n  " + retention}, nil,
+			[]string{"data:\n  " + retention}, nil,
 		},
 		"scale-down without the hook": {
 			objects{setPath: set}, "replicas=1,hooks.beforeUpgrade=false,rbac.create=true",

@@ -52,7 +52,11 @@ imagePullSecrets:
   - {{ ternary (dict "name" .) . (kindIs "string" .) | toJson }}
 {{- end }}
 {{- end }}
-securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- $context := .Values.podSecurityContext }}
+{{- if and $context .Values.openShift }}
+{{- $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}
+{{- end }}
+securityContext: {{- toYaml $context | nindent 2 }}
 {{- end -}}
 
 {{/* What all containers share. */}}

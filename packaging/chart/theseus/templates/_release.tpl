@@ -11,14 +11,24 @@ every lookup is empty. In a cluster, even a list without items is not.
 {{- $create := (.Values.rbac).create -}}
 {{- if kindIs "bool" $create -}}
 {{- if $create -}} true {{- end -}}
-{{- else if not (include "theseus.live" .) -}} true {{- end -}}
+{{- else if or (not (include "theseus.live" .)) (include "theseus.helmOwnsOldGuard" .) -}} true {{- end -}}
 {{- end -}}
 
 {{/* The members' service account, or nothing for the namespace's default. */}}
 {{- define "theseus.serviceAccount" -}}
 {{- $values := .Values.serviceAccount | default dict -}}
-{{- if or $values.name $values.create $values.annotations (include "theseus.rbac" .) -}}
+{{- if or $values.name $values.create $values.annotations -}}
 {{- $values.name | default (include "theseus.name" .) -}}
+{{- end -}}
+{{- end -}}
+
+{{/*
+The Secret with the token for the Role, if the pods run under the namespace's default account. Another account
+would lack its pull secrets, and a Role for the default account would serve every pod of the namespace.
+*/}}
+{{- define "theseus.tokenSecret" -}}
+{{- if and (include "theseus.rbac" .) (not (include "theseus.serviceAccount" .)) -}}
+{{- include "theseus.name" . }}-member-token
 {{- end -}}
 {{- end -}}
 

@@ -94,7 +94,11 @@ kind: PersistentVolumeClaim
 metadata:
   name: {{ $name }}-backup
   labels: {{- include "theseus.labels" (list $ "backup") | nindent 4 }}
-  annotations: {helm.sh/resource-policy: keep}
+  # Each tool has its own way to keep an object that is no longer rendered.
+  annotations:
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   {{- include "theseus.claim" $backup.storage | nindent 2 }}
 {{- end }}

@@ -1,12 +1,11 @@
 {{- /* Other tools would apply a hook at once, as an ordinary object. There the members do this work. */ -}}
 {{- if include "theseus.live" . -}}
 {{- $name := include "theseus.name" . -}}
-{{- $state := lookup "v1" "ConfigMap" .Release.Namespace (print $name "-state") -}}
-{{- $recorded := hasKey ($state.data | default dict) "ETCD_INITIAL_CLUSTER_STATE" -}}
+{{- $guard := include "theseus.guard" . | fromJson -}}
 {{- /* A subchart that is enabled later is installed by an upgrade. */ -}}
-{{- $jobs := dict "wait" ($recorded | ternary "post-install" "post-install,post-upgrade") -}}
+{{- $jobs := dict "wait" ($guard.isSet | ternary "post-install" "post-install,post-upgrade") -}}
 {{- if .Values.hooks.beforeUpgrade -}}
-{{- $isNew := not (or $recorded (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) -}}
+{{- $isNew := not (or $guard.isSet (lookup "apps/v1" "StatefulSet" .Release.Namespace $name)) -}}
 {{- $_ := set $jobs "prepare" ($isNew | ternary "pre-rollback" "pre-upgrade,pre-rollback") -}}
 {{- end -}}
 {{- /* With the members' limits, the jobs pass a ResourceQuota that demands some. */ -}}
@@ -14,24 +13,20 @@
 {{- with (.Values.resources).limits -}}
 {{- $_ := set $resources "limits" (pick . "cpu" "memory") -}}
 {{- end -}}
-# This takes the place of the ConfigMap in members.yaml when the job "wait" has seen the cluster.
-# That one stays in the release, so that an upgrade keeps this data and an uninstallation deletes it.
+{{- if and (eq $guard.writer "hook") (not $guard.isSet) -}}
+# When the job "wait" has seen the cluster, this records that it exists. A rollback may need the earlier keys.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $name }}-state
-  labels: {{- include "theseus.labels" (list $ "member" (dict "app.kubernetes.io/managed-by" .Release.Service)) | nindent 4 }}
+  name: {{ $guard.name }}
+  labels: {{- include "theseus.labels" (list $ "hook") | nindent 4 }}
   annotations:
     helm.sh/hook: post-install,post-upgrade
     helm.sh/hook-weight: "1"
     helm.sh/hook-delete-policy: before-hook-creation
-    meta.helm.sh/release-name: {{ quote .Release.Name }}
-    meta.helm.sh/release-namespace: {{ quote .Release.Namespace }}
-data:
-  ETCD_INITIAL_CLUSTER_STATE: existing
-  {{- with include "theseus.retention" . }}
-  THESEUS_DEFAULT_RETENTION: {{ quote . }}
-  {{- end }}
+{{- $earlier := (lookup "v1" "ConfigMap" .Release.Namespace $guard.name).data | default dict }}
+data: {{- set $earlier $guard.key "existing" | toYaml | nindent 2 }}
+{{- end }}
 {{- range $job, $events := $jobs }}
 ---
 apiVersion: batch/v1

@@ -1,5 +1,7 @@
 {{- $name := include "theseus.name" . -}}
 {{- $rbac := not (empty (include "theseus.rbac" .)) -}}
+{{- $tokenSecret := include "theseus.tokenSecret" . -}}
+{{- $guard := include "theseus.guard" . | fromJson -}}
 {{- $service := .Values.service | default dict -}}
 {{- /* The members of a running cluster could not reach a pod that came back with other peer URLs. */ -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
@@ -58,16 +60,28 @@ spec:
   maxUnavailable: 1
   selector: {matchLabels: {app: {{ $name }}}}
 ---
-# Once the cluster exists, this gets ETCD_INITIAL_CLUSTER_STATE=existing. The pods then start no
-# empty cluster even if all volumes are lost.
+# With a record that the cluster exists, the pods start no empty one even if all volumes are lost.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}-state
   labels: {{- include "theseus.labels" (list $ "member") | nindent 4 }}
-{{- with include "theseus.retention" . }}
+{{- with include "theseus.state" . }}
+data: {{- trim . | nindent 2 }}
+{{- end }}
+{{- if ne $guard.writer "members" }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-guard
+  labels: {{- include "theseus.labels" (list $ "member") | nindent 4 }}
 data:
-  THESEUS_DEFAULT_RETENTION: {{ quote . }}
+  {{- if eq $guard.writer "hook" }}
+  installation: {{ quote $guard.key }}
+  {{- else }}
+  cluster: existing
+  {{- end }}
 {{- end }}
 ---
 apiVersion: apps/v1
@@ -92,7 +106,7 @@ spec:
       {{- with include "theseus.serviceAccount" . }}
       serviceAccountName: {{ quote . }}
       {{- end }}
-      automountServiceAccountToken: {{ $rbac }}
+      automountServiceAccountToken: {{ and $rbac (not $tokenSecret) }}
       {{- include "theseus.pod" . | nindent 6 }}
       affinity:
         {{- with .Values.affinity }}
@@ -116,10 +130,12 @@ spec:
           env:
             {{- include "theseus.env" . | nindent 12 }}
             - name: ETCD_INITIAL_CLUSTER_STATE
-              valueFrom: {configMapKeyRef: {name: {{ $name }}-state, key: ETCD_INITIAL_CLUSTER_STATE, optional: true}}
+              valueFrom: {configMapKeyRef: {name: {{ $guard.name }}, key: {{ quote $guard.key }}, optional: true}}
             - name: THESEUS_DEFAULT_RETENTION
               valueFrom: {configMapKeyRef: {name: {{ $name }}-state, key: THESEUS_DEFAULT_RETENTION, optional: true}}
-            {{- if $rbac }}
+            {{- if $tokenSecret }}
+            - {name: THESEUS_SERVICE_ACCOUNT, value: /var/run/secrets/theseus}
+            {{- else if $rbac }}
             - {name: THESEUS_SERVICE_ACCOUNT, value: /var/run/secrets/kubernetes.io/serviceaccount}
             {{- end }}
             {{- with include "theseus.settings" . }}{{ trim . | nindent 12 }}{{ end }}
@@ -153,12 +169,23 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/theseus}
             {{- with include "theseus.secretMounts" . }}{{ trim . | nindent 12 }}{{ end }}
+            {{- if $tokenSecret }}
+            - {name: theseus-token, mountPath: /var/run/secrets/theseus, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
-      {{- with concat (include "theseus.secrets" . | fromYamlArray) (.Values.extraVolumes | default list) }}
+      {{- $volumes := include "theseus.secrets" . | fromYamlArray }}
+      {{- with $tokenSecret }}
+      {{- /* A member must be able to start without it. */}}
+      {{- $volumes = append $volumes (dict "name" "theseus-token" "secret" (dict "secretName" . "optional" true)) }}
+      {{- end }}
+      {{- with concat $volumes (.Values.extraVolumes | default list) }}
       volumes: {{- toYaml . | nindent 8 }}
       {{- end }}
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds these two fields, and Argo CD would report that as a difference.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         {{- include "theseus.claim" .Values.storage | nindent 8 }}

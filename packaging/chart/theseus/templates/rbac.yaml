@@ -1,5 +1,6 @@
 {{- $name := include "theseus.name" . -}}
-{{- $account := include "theseus.serviceAccount" . -}}
+{{- $tokenSecret := include "theseus.tokenSecret" . -}}
+{{- $account := empty $tokenSecret | ternary (include "theseus.serviceAccount" .) $name -}}
 {{- $values := .Values.serviceAccount | default dict -}}
 {{- if and $account (or $values.create (not $values.name)) }}
 ---
@@ -11,6 +12,17 @@ metadata:
   {{- with $values.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
+{{- end }}
+{{- with $tokenSecret }}
+---
+# Kubernetes fills in the token.
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/service-account-token
+metadata:
+  name: {{ . }}
+  labels: {{- include "theseus.labels" (list $ "member") | nindent 4 }}
+  annotations: {kubernetes.io/service-account.name: {{ quote $account }}}
 {{- end }}
 {{- if include "theseus.rbac" . }}
 ---

@@ -1,0 +1,67 @@
+package chart
+
+import (
+	"fmt"
+	"testing"
+)
+
+const (
+	stateKey  = "ETCD_INITIAL_CLUSTER_STATE"
+	memberPod = "StatefulSet/theseus.spec.template.spec"
+	// everything turns on each optional object.
+	everything = "backup.enabled=true,prometheus.enabled=true,networkPolicy.enabled=true"
+)
+
+func configMap(key, value string) string {
+	return fmt.Sprintf(`"kind": "ConfigMap", "data": {%q: %q}`, key, value)
+}
+
+// oldState is what the hook of the 0.4.0 and 0.5.0 charts left. Helm 3's operation is Update, and Helm 4's is Apply.
+func oldState(operation string) string {
+	return configMap(stateKey, "existing") + fmt.Sprintf(`, "metadata": {"managedFields": [{"operation": %q, "fieldsV1":
+		{"f:data": {"f:%s": {}}, "f:metadata": {"f:annotations": {"f:meta.helm.sh/release-name": {}}}}}]}`, operation, stateKey)
+}
+
+// TestGuard checks where the members look for the record that the cluster exists, and who writes it.
+// In no case may a hook have the name of an object.
+func TestGuard(t *testing.T) {
+	first := configMap("installation", "1")
+	ran := configMap("1", "existing")
+	for name, c := range map[string]struct {
+		objects          objects
+		rbac             string
+		source           string
+		rendered, oldKey bool // whether the output has the source, and the key of the earlier charts
+		role             bool
+	}{
+		"new":                  {objects{}, "auto", "created.data.1", true, false, false},
+		"new without a Role":   {objects{}, "false", "created.data.1", true, false, false},
+		"new with a Role":      {objects{}, "true", "state.data." + stateKey, false, false, true},
+		"failed installation":  {objects{guard: first}, "auto", "created.data.1", true, false, false},
+		"upgrade":              {objects{guard: first, created: ran}, "auto", "created.data.1", false, false, false},
+		"upgrade to a Role":    {objects{guard: first, created: ran}, "true", "guard.data.cluster", true, false, true},
+		"installed again":      {objects{created: ran}, "auto", "created.data.2", true, false, false},
+		"again with a Role":    {objects{created: ran}, "true", "state.data." + stateKey, false, false, true},
+		"old chart, Helm 3":    {objects{state: oldState("Update")}, "auto", "guard.data.cluster", true, false, false},
+		"old chart, Helm 4":    {objects{state: oldState("Apply")}, "auto", "guard.data.cluster", true, true, true},
+		"Helm 4 and no Role":   {objects{state: oldState("Apply")}, "false", "guard.data.cluster", true, true, false},
+		"old key was replaced": {objects{guard: configMap("cluster", "existing")}, "auto", "guard.data.cluster", true, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := parse(t, render(t, append(connected(t, c.objects), "--set", everything+",rbac.create="+c.rbac)...))
+			const ref = memberPod + ".containers[theseus].env[" + stateKey + "].valueFrom.configMapKeyRef"
+			if got := f.text(ref+".name") + ".data." + f.text(ref+".key"); got != "theseus-"+c.source {
+				t.Errorf("the members read %s, want %s", got, c.source)
+			}
+			present := func(path string, want bool) {
+				if got := f[path] != ""; got != want {
+					t.Errorf("%s is rendered: %v, want %v", path, got, want)
+				}
+			}
+			present("ConfigMap/theseus-"+c.source, c.rendered)
+			present("ConfigMap/theseus-state.data."+stateKey, c.oldKey)
+			present("Role/theseus-member.kind", c.role)
+			f.want(t, memberPod+".serviceAccountName", "")
+		})
+	}
+}
