@@ -19,9 +19,13 @@ func TestOtherWaysToInstall(t *testing.T) {
 
 func (r *release) wantCompaction(t *testing.T, enabled int) {
 	t.Helper()
-	_, metrics, err := r.get(t.Context(), r.host(0), "/metrics")
+	var metrics string
+	r.c.Await(t, "the metrics", func() (err error) { // DNS may still have the address of an earlier pod
+		_, metrics, err = r.get(t.Context(), r.host(0), "/metrics")
+		return err
+	})
 	if want := fmt.Sprint("\ntheseus_server_auto_compaction_enabled ", enabled); !strings.Contains(metrics, want) {
-		t.Errorf("the metrics lack %q: %v", want, err)
+		t.Errorf("the metrics lack %q", want)
 	}
 }
 
