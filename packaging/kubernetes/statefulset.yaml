@@ -85,6 +85,7 @@ spec:
         app.kubernetes.io/name: theseus
     spec:
       terminationGracePeriodSeconds: 60
+      serviceAccountName: "default"
       automountServiceAccountToken: false
       # Kubernetes would give a Service named etcd variables that read as settings.
       enableServiceLinks: false

@@ -26,6 +26,18 @@ func TestOwn_password(t *testing.T) {
 	}
 }
 
+func TestOwn_clusterState(t *testing.T) {
+	for recorded, want := range map[string]string{"": "new", "existing": "existing"} {
+		p, err := Own(config.New(), []string{clusterState + "=" + recorded})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p.Config.ClusterState != want {
+			t.Errorf("with the record %q, the state is %q", recorded, p.Config.ClusterState)
+		}
+	}
+}
+
 func TestOwn_retention(t *testing.T) {
 	const recorded = defaultRetention + "=1h "
 	for environ, want := range map[string]string{

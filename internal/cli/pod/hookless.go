@@ -61,13 +61,12 @@ func (p *Pod) BeforeStop(ctx context.Context, out io.Writer) error {
 
 // recordCluster keeps later pods from starting an empty cluster, and gives them the retention of a new one.
 func (p *Pod) recordCluster(ctx context.Context) error {
-	if err := p.api.record(ctx, "ETCD_INITIAL_CLUSTER_STATE", "existing"); err != nil {
-		return err
+	if retention := p.bootstrapRetention(); retention != "" { // first, because no later process knows it
+		if err := p.api.record(ctx, defaultRetention, retention); err != nil {
+			return err
+		}
 	}
-	if retention := p.bootstrapRetention(); retention != "" {
-		return p.api.record(ctx, defaultRetention, retention)
-	}
-	return nil
+	return p.api.record(ctx, "ETCD_INITIAL_CLUSTER_STATE", "existing")
 }
 
 // bootstrapRetention returns "" unless this process has created the cluster. Any other may have history that

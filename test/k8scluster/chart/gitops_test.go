@@ -12,7 +12,7 @@ import (
 
 func TestOtherWaysToInstall(t *testing.T) {
 	c := k8scluster.Shared(t)
-	for _, s := range []step{{"kustomize", kustomize}, {"subchart", enableLater}, {"from 0.4.0", upgradeRelease}} {
+	for _, s := range []step{{"kustomize", kustomize}, {"no hooks", withoutHooks}, {"subchart", enableLater}, {"from 0.4.0", upgradeRelease}} {
 		t.Run(s.name, func(t *testing.T) { s.run(t, newRelease(t, c, "theseus")) })
 	}
 }

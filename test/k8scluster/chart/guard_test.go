@@ -36,12 +36,11 @@ func TestGuard(t *testing.T) {
 	}{
 		"new":                  {objects{}, "auto", "created.data.1", true, false, false},
 		"new without a Role":   {objects{}, "false", "created.data.1", true, false, false},
-		"new with a Role":      {objects{}, "true", "state.data." + stateKey, false, false, true},
+		"new with a Role":      {objects{}, "true", "created.data.1", true, false, true},
 		"failed installation":  {objects{guard: first}, "auto", "created.data.1", true, false, false},
 		"upgrade":              {objects{guard: first, created: ran}, "auto", "created.data.1", false, false, false},
-		"upgrade to a Role":    {objects{guard: first, created: ran}, "true", "guard.data.cluster", true, false, true},
+		"upgrade with a Role":  {objects{guard: first, created: ran, state: configMap(stateKey, "existing")}, "true", "created.data.1", false, false, true},
 		"installed again":      {objects{created: ran}, "auto", "created.data.2", true, false, false},
-		"again with a Role":    {objects{created: ran}, "true", "state.data." + stateKey, false, false, true},
 		"old chart, Helm 3":    {objects{state: oldState("Update")}, "auto", "guard.data.cluster", true, false, false},
 		"old chart, Helm 4":    {objects{state: oldState("Apply")}, "auto", "guard.data.cluster", true, true, true},
 		"Helm 4 and no Role":   {objects{state: oldState("Apply")}, "false", "guard.data.cluster", true, true, false},
@@ -61,7 +60,7 @@ func TestGuard(t *testing.T) {
 			present("ConfigMap/theseus-"+c.source, c.rendered)
 			present("ConfigMap/theseus-state.data."+stateKey, c.oldKey)
 			present("Role/theseus-member.kind", c.role)
-			f.want(t, memberPod+".serviceAccountName", "")
+			f.want(t, memberPod+".containers[theseus].env[THESEUS_CLUSTER_STATE].valueFrom.configMapKeyRef.name", "theseus-state")
 		})
 	}
 }

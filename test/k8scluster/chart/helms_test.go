@@ -82,6 +82,12 @@ func newAndAgain(t *testing.T, r *release) {
 	r.wantGuard(t)
 }
 
+func withoutHooks(t *testing.T, r *release) {
+	r.sh(t, "helm install theseus "+chartPath+" --no-hooks --wait -f "+r.apiValues(t)+" --set rbac.create=true,replicas=1,"+r.values())
+	r.await(t, "kubectl get configmap theseus-state -o jsonpath={.data}", "existing")
+	r.wantGuard(t)
+}
+
 // upgradeAndRollBack starts from the chart of a release, with this tree's image.
 func upgradeAndRollBack(t *testing.T, r *release, from version.Version) {
 	r.sh(t, addPullSecret)

@@ -31,13 +31,13 @@ func releasedChart(t *testing.T, release version.Version) string {
 }
 
 // intended lists, by the release that made them, the changes to what the same values render. Each is a pattern
-// for "CASE added|removed|changed PATH". One that a user can notice needs an upgrade note.
+// for "CASE added|removed|changed PATH=NEW". One that a user can notice needs an upgrade note.
 var intended = map[version.Version][]string{
 	{Minor: 5}: {
 		`added .*\.labels\.(app\.kubernetes\.io|helm\.sh)/`,
 		`added .*\.env\[(ETCD_QUOTA_BACKEND_BYTES|THESEUS_DEFAULT_RETENTION)\]`,
 		`added Service/theseus\.spec\.ports\[client\]\.targetPort`,
-		`/global (changed .*\.image$|added .*\.imagePullSecrets)`,
+		`/global (changed .*\.image=|added .*\.imagePullSecrets)`,
 		// Without Helm, the members do the work of the hooks.
 		`^template/\w+ (removed Job/|added (Role|RoleBinding|ServiceAccount)/|added .*THESEUS_SERVICE_ACCOUNT)`,
 	},
@@ -46,10 +46,12 @@ var intended = map[version.Version][]string{
 		`added PersistentVolumeClaim/theseus-backup\.metadata\.annotations\.`,
 		`added .*\.volumeClaimTemplates\[0\]\.(apiVersion|kind)`,
 		// The guard is no longer in a hook that has the name of an object.
-		`^helm/\w+ (added ConfigMap/theseus-guard|changed .*\.env\[ETCD_INITIAL_CLUSTER_STATE\]\.valueFrom)`,
+		`^(install|upgrade)/\w+ (added ConfigMap/theseus-(guard|created)|added .*\.env\[THESEUS_CLUSTER_STATE\])`,
+		`^(install|upgrade)/\w+ changed .*\.env\[ETCD_INITIAL_CLUSTER_STATE\]\.valueFrom`,
 		// The pods keep the default account, and mount the token for their Role.
-		`^template/\w+ (added Secret/theseus-member-token|added .*\[theseus-token\])`,
-		`^template/\w+ (removed StatefulSet.*\.serviceAccountName|changed StatefulSet.*(\.automountServiceAccountToken|THESEUS_SERVICE_ACCOUNT))`,
+		`added StatefulSet.*\.serviceAccountName=default$`,
+		`^(template/\w+|install/role) (added Secret/theseus-member-token|added .*\[theseus-token\]|removed StatefulSet.*\.serviceAccountName)`,
+		`^(template/\w+|install/role) changed StatefulSet.*(\.automountServiceAccountToken=false|THESEUS_SERVICE_ACCOUNT)`,
 	},
 }
 
@@ -69,9 +71,10 @@ func TestReleasedValues(t *testing.T) {
 			compare := comparer(t, release)
 			for name, values := range cases {
 				compare("template/"+name, "--set", values)
-				compare("helm/"+name, append(connected(t, objects{state: oldState("Update")}), "--set", values)...)
+				compare("upgrade/"+name, append(connected(t, objects{state: oldState("Update")}), "--set", values)...)
 			}
 			if release != (version.Version{Minor: 4}) { // it lacks many of these values
+				compare("install/role", append(connected(t, objects{}), "--set", "rbac.create=true")...)
 				compare("all", "-f", "test/k8scluster/chart/testdata/values.yaml")
 			}
 		})
@@ -81,7 +84,7 @@ func TestReleasedValues(t *testing.T) {
 // comparer returns a function that reports the unintended changes since a release, for some arguments of Helm.
 func comparer(t *testing.T, release version.Version) func(name string, args ...string) {
 	old := releasedChart(t, release)
-	patterns := []string{`labels\.(app\.kubernetes\.io/version|helm\.sh/chart)$`, ` PrometheusRule/[\w-]+\.spec\.`}
+	patterns := []string{`labels\.(app\.kubernetes\.io/version|helm\.sh/chart)=`, ` PrometheusRule/[\w-]+\.spec\.`}
 	for since, changes := range intended {
 		if release.Less(since) {
 			patterns = append(patterns, changes...)
@@ -102,9 +105,9 @@ func comparer(t *testing.T, release version.Version) func(name string, args ...s
 		all := maps.Clone(before)
 		maps.Copy(all, after)
 		for _, path := range slices.Sorted(maps.Keys(all)) {
-			change := name + " " + verb(before[path], after[path]) + " " + path
+			change := name + " " + verb(before[path], after[path]) + " " + path + "=" + after.text(path)
 			if before[path] != after[path] && !allowed.MatchString(change) {
-				t.Errorf("%s: it was %s, and is %s", change, before[path], after[path])
+				t.Errorf("%s; it was %s", change, before[path])
 			}
 		}
 	}

@@ -57,7 +57,7 @@ func TestWithHelm(t *testing.T) {
 			objects{}, "resources.limits.memory=256Mi",
 			[]string{retention, "hook: pre-rollback\n", "post-upgrade\n    helm.sh/hook-delete-policy",
 				"memory: 256Mi\n            requests:\n              cpu: 10m"},
-			[]string{"pre-upgrade", "kind: Role", "serviceAccountName", "Token: true"},
+			[]string{"pre-upgrade", "kind: Role", `serviceAccountName: "theseus"`, "Token: true"},
 		},
 		"new on old volumes": {
 			objects{oldClaim: `"kind": "PersistentVolumeClaim"`}, "hooks.resources.limits.cpu=7",

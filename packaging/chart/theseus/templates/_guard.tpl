@@ -4,10 +4,11 @@ once the cluster exists. Each possible writer has its own ConfigMap. In a shared
 remove the keys of the others, and Kustomize refuses a hook that has the name of an object.
 
   writer    ConfigMap     key                         when
-  chart     NAME-guard    cluster                     a lookup shows that the cluster exists
-  members   NAME-state    ETCD_INITIAL_CLUSTER_STATE  they have their Role, or Helm runs no hooks
+  members   NAME-state    ETCD_INITIAL_CLUSTER_STATE  the chart is rendered without a cluster
+  chart     NAME-guard    cluster                     Helm finds a cluster that an older chart has recorded
   hook      NAME-created  the installation's number   otherwise
 
+The choice never changes for a release, because that would restart its pods. The members' key always counts too.
 Helm leaves a hook behind at an uninstallation, so the next installation takes the next number. NAME-guard keeps it.
 This returns the writer, the name, the key, and whether the key is set.
 */}}
@@ -23,15 +24,13 @@ This returns the writer, the name, the key, and whether the key is set.
 {{- $last = max $last (atoi .) -}}
 {{- end -}}
 {{- $number := $ownData.installation | default (add1 $last | toString) -}}
-{{- $hookRan := hasKey $installations $number -}}
-{{- $withoutHook := or (include "theseus.rbac" .) (not (include "theseus.live" .)) -}}
 {{- $recorded := has "existing" (list $ownData.cluster $stateData.ETCD_INITIAL_CLUSTER_STATE) -}}
-{{- if or $recorded (and $hookRan $withoutHook) -}}
-{{- dict "writer" "chart" "name" $own "key" "cluster" "isSet" true | toJson -}}
-{{- else if $withoutHook -}}
+{{- if not (include "theseus.live" .) -}}
 {{- dict "writer" "members" "name" $state "key" "ETCD_INITIAL_CLUSTER_STATE" "isSet" false | toJson -}}
+{{- else if and $recorded (not $ownData.installation) -}}
+{{- dict "writer" "chart" "name" $own "key" "cluster" "isSet" true | toJson -}}
 {{- else -}}
-{{- dict "writer" "hook" "name" $created "key" $number "isSet" $hookRan | toJson -}}
+{{- dict "writer" "hook" "name" $created "key" $number "isSet" (hasKey $installations $number) | toJson -}}
 {{- end -}}
 {{- end -}}
 

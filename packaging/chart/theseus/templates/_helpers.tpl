@@ -153,7 +153,7 @@ stored in the cluster, so their form must never change.
 {{/* The variables for the values "settings" and "extraEnvVars", and the default quota. */}}
 {{- define "theseus.settings" -}}
 {{- $taken := list "ETCD_CONFIG_FILE" "ETCD_INITIAL_CLUSTER_STATE" "ETCD_FORCE_NEW_CLUSTER" "ETCD_WAL_DIR"
-  "THESEUS_DEFAULT_RETENTION" "THESEUS_SERVICE_ACCOUNT" -}}
+  "THESEUS_CLUSTER_STATE" "THESEUS_DEFAULT_RETENTION" "THESEUS_SERVICE_ACCOUNT" -}}
 {{- range include "theseus.env" . | fromYamlArray -}}
 {{- $taken = append $taken .name -}}
 {{- end -}}

@@ -21,6 +21,7 @@ metadata:
   name: {{ $guard.name }}
   labels: {{- include "theseus.labels" (list $ "hook") | nindent 4 }}
   annotations:
+    kubernetes.io/description: Keeps the pods from starting an empty cluster. Do not delete it while the release is installed.
     helm.sh/hook: post-install,post-upgrade
     helm.sh/hook-weight: "1"
     helm.sh/hook-delete-policy: before-hook-creation

@@ -103,8 +103,9 @@ spec:
       {{- end }}
     spec:
       terminationGracePeriodSeconds: 60
-      {{- with include "theseus.serviceAccount" . }}
-      serviceAccountName: {{ quote . }}
+      {{- /* Without this field, a StatefulSet keeps its account. That suits one of 0.5.0, while the account exists. */}}
+      {{- if not $tokenSecret }}
+      serviceAccountName: {{ include "theseus.serviceAccount" . | default "default" | quote }}
       {{- end }}
       automountServiceAccountToken: {{ and $rbac (not $tokenSecret) }}
       {{- include "theseus.pod" . | nindent 6 }}
@@ -131,6 +132,11 @@ spec:
             {{- include "theseus.env" . | nindent 12 }}
             - name: ETCD_INITIAL_CLUSTER_STATE
               valueFrom: {configMapKeyRef: {name: {{ $guard.name }}, key: {{ quote $guard.key }}, optional: true}}
+            {{- if ne $guard.writer "members" }}
+            # A second variable, because server-side apply refuses two of one name.
+            - name: THESEUS_CLUSTER_STATE
+              valueFrom: {configMapKeyRef: {name: {{ $name }}-state, key: ETCD_INITIAL_CLUSTER_STATE, optional: true}}
+            {{- end }}
             - name: THESEUS_DEFAULT_RETENTION
               valueFrom: {configMapKeyRef: {name: {{ $name }}-state, key: THESEUS_DEFAULT_RETENTION, optional: true}}
             {{- if $tokenSecret }}
