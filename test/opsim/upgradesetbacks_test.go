@@ -42,16 +42,22 @@ func TestPrintedAdviceCompletesAnUpdate(t *testing.T) {
 	}
 }
 
-func TestReplaceDuringTheDowngradeOfARollback(t *testing.T) {
-	directed(t, func(w *World) Script {
-		w.Bootstrap(3, Etcd36)
-		w.planMigration(Etcd36, Theseus)
-		u := &upgrader{&literal{w: w}, []string{"upgrade apply", "upgrade finish"}, "upgrade rollback"}
-		return u.after(func(*Operator) string {
-			w.locked(func() {
-				w.At(BetweenSteps, "-lower", func(at Point) { u.befall(at, corruptData, w.Host("m3")) })
+func TestReplaceWhileTheClusterVersionChanges(t *testing.T) {
+	lines := []string{"upgrade apply", "upgrade finish", "upgrade rollback"}
+	for _, c := range []struct {
+		line    int
+		at      PointKind
+		step    string
+		trouble trouble
+	}{{1, AtRecord, "-release", lostDisk}, {2, BetweenSteps, "-lower", corruptData}} {
+		directed(t, func(w *World) Script {
+			w.Bootstrap(3, Etcd36)
+			w.planMigration(Etcd36, Theseus)
+			u := &upgrader{&literal{w: w}, lines[:c.line], lines[c.line]}
+			return u.after(func(*Operator) string {
+				w.locked(func() { w.At(c.at, c.step, func(at Point) { u.befall(at, c.trouble, w.Host("m3")) }) })
+				return u.line
 			})
-			return u.line
-		})
-	}, "$ theseus cluster replace m3")
+		}, "$ theseus cluster replace m3")
+	}
 }

@@ -28,3 +28,14 @@ func firstAfterPin(steps []plan.Step, s plan.Step) bool {
 	at := slices.IndexFunc(steps, func(t plan.Step) bool { return t.Kind == plan.Hold })
 	return at >= 0 && stepOf(steps[at:], s.Kind).ID == s.ID
 }
+
+// releaseAgain makes a resumed finish remove a new pin. The replacement of a member that was down leaves one.
+func releaseAgain(ctx context.Context, r *run) {
+	release := stepOf(r.steps, plan.Release)
+	if !r.o.Finish || r.p.Back != nil || r.p.Ended != "" || !r.p.Done[release.ID] {
+		return
+	}
+	if h, _ := r.w.held(ctx); h != nil { // the wait for the cluster version asks again
+		r.redo([]string{release.ID})
+	}
+}

@@ -25,6 +25,7 @@ import (
 // is down is started again.
 func (r *run) recheck(ctx context.Context, steps []plan.Step) {
 	ctx = context.WithoutCancel(ctx) // a member may be down
+	releaseAgain(ctx, r)
 	for _, swap := range steps {
 		group := groupIn(steps, swap.ID)
 		if swap.Kind != plan.Swap || r.removed[swap.Member] || r.p.Done[group[len(group)-1].ID] {
