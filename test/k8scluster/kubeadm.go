@@ -17,7 +17,6 @@ const (
 // The preflight checks that are ignored concern the kernel, which a node must leave alone.
 const nodeConfig = `
 nodeRegistration:
-  imagePullPolicy: Never
   taints: []
   kubeletExtraArgs: [{name: node-ip, value: %q}]
   ignorePreflightErrors: [SystemVerification, FileContent--proc-sys-net-ipv4-ip_forward]
@@ -97,14 +96,20 @@ func (c *Cluster) initialize(t *testing.T, n *Node, etcd string) {
 	c.write(t, "corednsdeployment.yaml", fmt.Sprintf(dnsPatch, n.Address))
 	config := fmt.Sprintf(initConfig, n.Address, token, certificateKey, Version, repository, tag,
 		fmt.Sprintf(nodeConfig, n.Address))
-	c.kubeadm(t, n, "init --upload-certs", config)
+	must(t, c.kubeadm(t, n, "init --upload-certs", config))
 	n.Run(t, "cp /etc/kubernetes/admin.conf /shared/kubeconfig")
 }
 
 // Join makes a node of [Cluster.AddNode] a control-plane node, with kubeadm join.
 func (c *Cluster) Join(t *testing.T, n *Node) {
 	t.Helper()
-	c.kubeadm(t, n, "join", fmt.Sprintf(joinConfig, n.Address, token, certificateKey, c.Nodes[0].Address,
+	must(t, c.TryJoin(t, n))
+}
+
+// TryJoin is Join, but returns kubeadm's error.
+func (c *Cluster) TryJoin(t *testing.T, n *Node) error {
+	t.Helper()
+	return c.kubeadm(t, n, "join", fmt.Sprintf(joinConfig, n.Address, token, certificateKey, c.Nodes[0].Address,
 		fmt.Sprintf(nodeConfig, n.Address)))
 }
 
@@ -116,12 +121,13 @@ func (c *Cluster) Reset(t *testing.T, n *Node) {
 	c.Nodes = slices.DeleteFunc(c.Nodes, func(other *Node) bool { return other == n })
 }
 
-func (c *Cluster) kubeadm(t *testing.T, n *Node, command, config string) {
+func (c *Cluster) kubeadm(t *testing.T, n *Node, command, config string) error {
 	t.Helper()
 	c.write(t, n.Name+".yaml", config)
 	n.Run(t, "install -D -t /etc/kubernetes/patches /shared/corednsdeployment.yaml")
-	n.Run(t, fmt.Sprintf("%s %s --config /shared/%s.yaml", Kubeadm(c.Version), command, n.Name))
+	_, err := n.Try(t.Context(), fmt.Sprintf("%s %s --config /shared/%s.yaml", Kubeadm(c.Version), command, n.Name))
 	t.Logf("kubeadm %s has finished on %s", command, n.Name)
+	return err
 }
 
 // Kubeadm returns the path, on a node, of a version's kubeadm.
@@ -133,11 +139,9 @@ kind: UpgradeConfiguration
 apply:
   kubernetesVersion: %s
   forceUpgrade: true
-  imagePullPolicy: Never
   ignorePreflightErrors: [SystemVerification, CreateJob]
   patches: {directory: /etc/kubernetes/patches}
 node:
-  imagePullPolicy: Never
   ignorePreflightErrors: [SystemVerification]
   patches: {directory: /etc/kubernetes/patches}
 timeouts: {upgradeManifests: 8m, etcdAPICall: 5m, kubernetesAPICall: 3m}
@@ -154,7 +158,7 @@ func (c *Cluster) Upgrade(t *testing.T) {
 	c.save(t)
 	command := "upgrade apply"
 	for _, n := range c.Nodes {
-		c.kubeadm(t, n, command, fmt.Sprintf(upgradeConfig, NextVersion))
+		must(t, c.kubeadm(t, n, command, fmt.Sprintf(upgradeConfig, NextVersion)))
 		command = "upgrade node"
 	}
 }

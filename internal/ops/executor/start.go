@@ -65,3 +65,9 @@ type SlowStarter interface {
 	// StartAdvice tells the operator what to do if the wait does not end.
 	StartAdvice() string
 }
+
+// Dependency is an executor whose member may have a client that cannot turn to another member.
+type Dependency interface {
+	// AwaitDependent waits, for a limited time, until that client works again.
+	AwaitDependent(ctx context.Context) error
+}

@@ -37,6 +37,7 @@ const (
 	Managed     Kind = "managed"
 	BirthRecord Kind = "birth-record"
 	HiddenEdit  Kind = "hidden-edit"
+	Kubeadm     Kind = "kubeadm"
 	Unknown     Kind = "unknown" // the host could not be examined
 )
 
@@ -61,12 +62,16 @@ type Member struct {
 	Theseus bool
 	// Planned is the program that the member is about to get. If it is zero, the present one counts.
 	Planned executor.Program
+	// Turn is its place in the plan. [FindAll] gives a trap of the whole cluster to the last member.
+	Turn int
+
+	among []Member // all that FindAll examines
 }
 
 // applies reports whether a member's kind of host can have traps. A simulated host has no installer.
 func applies(inv *inventory.Inventory, name string) bool {
 	entry, _ := inv.Member(name)
-	none := []executor.Kind{"", executor.KindProcess, executor.KindStaticPod, executor.KindStatefulSet}
+	none := []executor.Kind{"", executor.KindProcess, executor.KindStatefulSet}
 	if slices.Contains(none, executor.Kind(entry.Host.Kind)) {
 		return false
 	}
@@ -76,8 +81,8 @@ func applies(inv *inventory.Inventory, name string) bool {
 // Find returns the member's traps. What cannot be examined is a trap of the kind [Unknown].
 func (m Member) Find(ctx context.Context) (found []Trap) {
 	err := m.visit(ctx, func(s *site) (err error) {
-		checks := []check{s.packages, s.compose}
-		if s.Theseus {
+		checks := s.fixable()
+		if s.Theseus && !s.isPod() {
 			checks = append(checks, s.scripts, s.editedInPlace, s.managedUnit, s.hiddenEdit, s.birthRecord)
 		}
 		found, err = s.find(ctx, checks...)
@@ -96,6 +101,7 @@ func FindAll(ctx context.Context, members []Member, limit time.Duration) []Trap 
 	return slices.Concat(health.Collect(members, func(m Member) []Trap {
 		ctx, cancel := remote.WithLimit(ctx, limit)
 		defer cancel()
+		m.among = members
 		return m.Find(ctx)
 	})...)
 }
@@ -109,7 +115,8 @@ func (m Member) Protect(ctx context.Context) (fixes []string, err error) {
 	ctx, cancel := remote.WithLimit(ctx, protectTimeout)
 	defer cancel()
 	err = m.visit(ctx, func(s *site) error {
-		found, err := s.find(ctx, s.packages, s.compose)
+		s.protecting = true
+		found, err := s.find(ctx, s.fixable()...)
 		for _, t := range found {
 			if t.Automatic {
 				err = errors.Join(err, t.remove(ctx))
@@ -119,7 +126,7 @@ func (m Member) Protect(ctx context.Context) (fixes []string, err error) {
 		if err != nil || len(fixes) == 0 {
 			return err
 		}
-		found, err = s.find(ctx, s.packages, s.compose)
+		found, err = s.find(ctx, s.fixable()...)
 		if i := slices.IndexFunc(found, IsAutomatic); i >= 0 {
 			return fmt.Errorf("the change had no effect: %s", found[i].Why)
 		}
@@ -138,6 +145,8 @@ type site struct {
 	host   *executor.Host
 	state  executor.State   // with the planned program
 	origin container.Origin // zero unless the member is a container
+
+	protecting bool // the fixes are about to be made
 }
 
 func (m Member) visit(ctx context.Context, use func(*site) error) error {
@@ -170,6 +179,16 @@ func (m Member) visit(ctx context.Context, use func(*site) error) error {
 }
 
 func (s *site) planning() bool { return s.Planned != executor.Program{} }
+
+func (s *site) isPod() bool { return executor.Kind(s.host.Spec.Kind) == executor.KindStaticPod }
+
+// fixable returns the checks whose traps may have an automatic fix.
+func (s *site) fixable() []check {
+	if s.isPod() {
+		return []check{s.kubeadmConfig}
+	}
+	return []check{s.packages, s.compose}
+}
 
 // check looks for one kind of trap.
 type check func(context.Context) ([]Trap, error)

@@ -2,7 +2,6 @@ package controlplane
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,10 +13,7 @@ import (
 // TestControlPlane follows docs/operate/kubernetes.md. Each scenario starts where the last one ended.
 func TestControlPlane(t *testing.T) {
 	o := newOperator(t, k8scluster.Reuse(t, k8scluster.Options{Nodes: 3, Etcd: "3.5"}))
-	for _, scenario := range []struct {
-		name string
-		run  func(*testing.T)
-	}{
+	inOrder(t, []scenario{
 		{"control", o.kubeadmChangesEtcd},
 		{"migrate", o.migrate},
 		{"restart", o.restart},
@@ -25,75 +21,57 @@ func TestControlPlane(t *testing.T) {
 		{"kubeadm join and reset", o.kubeadmJoinAndReset},
 		{"restore", o.restore},
 		{"recover", o.recover},
-	} {
-		if !t.Run(scenario.name, scenario.run) {
+	})
+}
+
+type scenario struct {
+	name string
+	run  func(*testing.T)
+}
+
+func inOrder(t *testing.T, all []scenario) {
+	for _, s := range all {
+		if !t.Run(s.name, s.run) {
 			return
 		}
 	}
 }
 
-func (o *operator) migrate(t *testing.T) {
-	etcd, theseus := o.EtcdImage(t, "3.5"), o.ImageAsEtcd(t)
-	o.writeInventory(t, "registry.example/absent:1")
-	o.expect(t, 3, "registry.example/absent:1", "upgrade apply -f prod.yaml --yes")
-	o.writeInventory(t, theseus)
+// migration returns the command line that migrates the cluster.
+func (o *operator) migration() string { return "migrate root@" + o.Nodes[0].Address + " --yes" }
 
+func (o *operator) migrate(t *testing.T) {
+	etcd := o.EtcdImage(t, "3.5")
+	before := o.definitions(t)
 	load := startLoad(t, o.Cluster)
-	o.roll(t, "upgrade apply -f prod.yaml --yes")
-	o.wantMembers(t, theseus)
-	o.roll(t, "upgrade rollback -f prod.yaml --yes")
+	o.roll(t, o.migration())
+	o.wantMembers(t, o.configuredImage(t))
+	o.roll(t, "upgrade rollback --yes")
 	o.wantMembers(t, etcd)
-	o.roll(t, "upgrade apply -f prod.yaml --yes")
-	o.run(t, "upgrade finish -f prod.yaml --yes")
-	o.wantMembers(t, theseus)
+	o.wantDefinitions(t, before)
+
+	o.expect(t, 0, "the members run different images", o.migration()+" --no-rehearsal --member cp2")
+	o.run(t, o.migration())
+	o.run(t, "upgrade finish --yes")
+	o.wantMembers(t, o.configuredImage(t))
 	load.verify(t)
 }
 
 func (o *operator) restart(t *testing.T) {
 	load, n := startLoad(t, o.Cluster), o.Nodes[1]
 	n.Run(t, "systemctl stop kubelet")
-	o.expect(t, 3, "kubelet", "cluster restart -f prod.yaml --yes")
+	o.expect(t, 3, "kubelet", "cluster restart --yes")
 	n.Run(t, "test -e /etc/kubernetes/manifests/etcd.yaml; systemctl start kubelet")
 	o.Await(t, "the kubelet", func() error {
-		return o.command(t.Context(), "cluster", "restart", "-f", "prod.yaml", "--dry-run").Run()
+		return o.command(t.Context(), "cluster", "restart", "--dry-run").Run()
 	})
 
-	o.roll(t, "cluster restart -f prod.yaml --yes")
+	o.roll(t, "cluster restart --yes")
 	for _, n := range o.Nodes {
 		if lines := n.Run(t, "grep 'restarting failed container=etcd' /var/log/kubelet.log || true"); lines != "" {
 			t.Errorf("the kubelet of %s took a restart for a crash:\n%s", n.Name, lines)
 		}
 	}
-	load.verify(t)
-}
-
-func (o *operator) kubeadmUpgrade(t *testing.T) {
-	theseus := o.ImageAsEtcd(t)
-	repository, tag, _ := strings.Cut(theseus, "/etcd:")
-	config := o.Kubectl(t, "-n", "kube-system", "get", "configmap", "kubeadm-config", "-o", "yaml")
-	config = regexp.MustCompile(`(dataDir: /var/lib/etcd\s+imageRepository: )\S+(\s+imageTag: )\S+`).
-		ReplaceAllString(config, "${1}"+repository+"${2}"+tag)
-	o.Kubectl(t, "replace", "-f", write(t, config))
-
-	load := startLoad(t, o.Cluster)
-	o.outages(t, "kubeadm upgrade of Theseus members", func() { o.Upgrade(t) })
-	for _, n := range o.Nodes {
-		version := o.Kubectl(t, "--server", "https://"+n.Address+":6443", "get", "--raw", "/version")
-		if !strings.Contains(version, k8scluster.NextVersion) {
-			t.Errorf("the API server of %s is not upgraded: %s", n.Name, version)
-		}
-	}
-	o.wantMembers(t, theseus)
-	load.verify(t)
-}
-
-func (o *operator) kubeadmJoinAndReset(t *testing.T) {
-	theseus, load := o.ImageAsEtcd(t), startLoad(t, o.Cluster)
-	fourth := o.AddNode(t)
-	o.Join(t, fourth)
-	o.wantMembers(t, theseus)
-	o.Reset(t, fourth)
-	o.wantMembers(t, theseus)
 	load.verify(t)
 }
 
@@ -114,13 +92,13 @@ spec:
 `
 
 func (o *operator) restore(t *testing.T) {
-	o.run(t, "backup take -f prod.yaml")
-	archiver := o.command(t.Context(), "backup", "run", "-f", "prod.yaml")
+	o.run(t, "backup take")
+	archiver := o.command(t.Context(), "backup", "run")
 	must(t, archiver.Start())
 	t.Cleanup(func() { _ = archiver.Wait() }) // the end of the test kills it
 	archived := func(key string) {
 		o.Await(t, "the archive to have "+key, func() error {
-			return o.command(t.Context(), "backup", "get", key, "-f", "prod.yaml").Run()
+			return o.command(t.Context(), "backup", "get", key).Run()
 		})
 	}
 
@@ -133,7 +111,7 @@ func (o *operator) restore(t *testing.T) {
 	o.Kubectl(t, "create", "configmap", "after")
 	archived("/registry/configmaps/default/after")
 
-	o.expect(t, 0, "kube-apiserver", "cluster restore -f prod.yaml --yes --at "+at)
+	o.expect(t, 0, "kube-apiserver", "cluster restore --yes --at "+at)
 	o.awaitAPIServers(t)
 	for _, n := range o.Nodes {
 		cached := o.Kubectl(t, "--server", "https://"+n.Address+":6443", "get", "--raw",
@@ -144,7 +122,7 @@ func (o *operator) restore(t *testing.T) {
 	}
 	o.awaitWeb(t, 1)
 	o.scaleWeb(t, 2)
-	o.wantMembers(t, o.ImageAsEtcd(t))
+	o.wantMembers(t, o.configuredImage(t))
 }
 
 // recover wipes two nodes. The first loses its birth record too, and so starts an empty cluster of one.
@@ -160,14 +138,14 @@ func (o *operator) recover(t *testing.T) {
 		return o.command(t.Context(), slices.Concat([]string{"ctl", "get", "any",
 			"--endpoints", "https://" + o.Nodes[0].Address + ":2379"}, tlsFlags)...).Run()
 	})
-	o.expect(t, 3, "if the data at cp1 is not yours", "cluster recover -f prod.yaml --yes")
+	o.expect(t, 3, "if the data at cp1 is not yours", "cluster recover --yes")
 	o.Nodes[0].Run(t, `cd /etc/kubernetes; mkdir -p theseus-upgrade; mv manifests/etcd.yaml theseus-upgrade/
 		while [ -n "$(crictl ps -q --name '^etcd$')" ]; do sleep 1; done`)
-	o.run(t, "cluster recover -f prod.yaml --yes --from cp3")
+	o.run(t, "cluster recover --yes --from cp3")
 	o.awaitAPIServers(t)
 	load.verifyObjects(t)
 	o.scaleWeb(t, 4)
-	o.wantMembers(t, o.ImageAsEtcd(t))
+	o.wantMembers(t, o.configuredImage(t))
 }
 
 func (o *operator) scaleWeb(t *testing.T, replicas int) {

@@ -1,2 +1,2 @@
-// Package controlplane tests the migration, upgrade, restore and recovery of a kubeadm control plane of three nodes.
+// Package controlplane tests the migration, upgrade, restore and recovery of a kubeadm control plane.
 package controlplane

@@ -3,7 +3,9 @@ package controlplane
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
+	"net/http"
 	"slices"
 	"sync"
 	"testing"
@@ -12,50 +14,64 @@ import (
 	"theseus/test/k8scluster"
 )
 
-// outages runs a change that restarts every member. It logs for how long each client port was closed, and
-// which API servers were restarted.
+// outages runs a change that restarts every member. It logs for how long each client port was closed, and for how
+// long each API server could not read an object.
 func (o *operator) outages(t *testing.T, what string, change func()) {
 	t.Helper()
-	const apiServer = "crictl ps -q --name '^kube-apiserver$'"
 	o.awaitAPIServers(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var watching sync.WaitGroup
-	before, longest := make([]string, len(o.Nodes)), make([]time.Duration, len(o.Nodes))
+	client := adminClient(t, o.Cluster)
+	client.Timeout = probeLimit
+	members := make([]time.Duration, len(o.Nodes))
+	apiServers := make([]time.Duration, len(o.Nodes))
 	for i, n := range o.Nodes {
-		before[i] = n.Run(t, apiServer)
-		watching.Go(func() { longest[i] = longestClosed(ctx, n.Address+":2379").Round(time.Second) })
+		watching.Go(func() { members[i] = longestFailure(ctx, func() bool { return accepts(n) }) })
+		watching.Go(func() { apiServers[i] = longestFailure(ctx, func() bool { return serves(client, n) }) })
 	}
 	change()
 	o.awaitAPIServers(t)
 	cancel()
 	watching.Wait()
-	var restarted []string
-	for i, n := range o.Nodes {
-		if n.Run(t, apiServer) != before[i] {
-			restarted = append(restarted, n.Name)
-		}
-	}
-	t.Logf("%s: the members were down for %v; restarted API servers: %v", what, longest, restarted)
-	if slices.Contains(longest, 0) {
+	t.Logf("%s: the members were down for %v, the API servers for %v", what, members, apiServers)
+	if slices.Contains(members, 0) {
 		t.Errorf("%s has not restarted every member", what)
 	}
 }
 
-// longestClosed returns the longest time for which an address refused connections before ctx ended.
-func longestClosed(ctx context.Context, address string) (longest time.Duration) {
+const probeLimit = 2 * time.Second
+
+func accepts(n *k8scluster.Node) bool {
+	conn, err := net.DialTimeout("tcp", n.Address+":2379", probeLimit)
+	return err == nil && conn.Close() == nil
+}
+
+func serves(client *http.Client, n *k8scluster.Node) bool {
+	response, err := client.Get("https://" + n.Address + ":6443/api/v1/namespaces/default")
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	_, err = io.Copy(io.Discard, response.Body)
+	return err == nil && response.StatusCode == http.StatusOK
+}
+
+// longestFailure returns the longest time between two successes of probe that have a failure between them.
+func longestFailure(ctx context.Context, probe func() bool) (longest time.Duration) {
 	pace := time.NewTicker(250 * time.Millisecond)
 	defer pace.Stop()
-	for open := time.Now(); ctx.Err() == nil; <-pace.C {
-		conn, err := net.DialTimeout("tcp", address, time.Second)
-		if err != nil {
-			longest = max(longest, time.Since(open))
-			continue
+	failing := false
+	for last := time.Now(); ctx.Err() == nil; <-pace.C {
+		ok := probe()
+		if failing || !ok {
+			longest = max(longest, time.Since(last))
 		}
-		conn.Close()
-		open = time.Now()
+		if failing = !ok; ok {
+			last = time.Now()
+		}
 	}
-	return longest
+	return longest.Round(100 * time.Millisecond)
 }
 
 // kubeadmChangesEtcd is the control for the outages of the other scenarios. A patch changes etcd's manifest,

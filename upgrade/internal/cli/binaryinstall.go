@@ -15,6 +15,8 @@ import (
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
+	"theseus/internal/ops/podimage"
+	"theseus/internal/ops/remote"
 	hostsurvey "theseus/internal/ops/survey"
 )
 
@@ -24,6 +26,16 @@ type destination struct {
 	engine string           // identifies the engine on its host; empty for the file system
 	runs   executor.Program // what the first member there runs
 	loader container.Loader // nil for the file system
+}
+
+// nodeLoader is the loader of a Kubernetes node, whose runtime may not take an image.
+type nodeLoader interface {
+	CheckLoad(ctx context.Context) error
+}
+
+func (d destination) isNode() bool {
+	_, ok := d.loader.(nodeLoader)
+	return ok
 }
 
 // installProgram puts file where each member can run it. In a dry run it only returns the names that it would have.
@@ -85,6 +97,11 @@ func destinations(
 				return nil, fmt.Errorf("%s is a pod, and needs an image: set target.image in the inventory", m.Name)
 			}
 		}
+		if node, ok := d.loader.(nodeLoader); ok {
+			if err := remote.Bounded(ctx, health.HostTimeout, node.CheckLoad); err != nil {
+				return nil, fmt.Errorf("%s: %w", m.Name, err)
+			}
+		}
 		same := func(other destination) bool { return other.login.SSH == d.login.SSH && other.engine == d.engine }
 		if !slices.ContainsFunc(all, same) {
 			all = append(all, d)
@@ -117,6 +134,9 @@ func (v *verb) targetNames(all []destination, checksum string) (target inventory
 	switch {
 	case slices.ContainsFunc(engines, ofSite):
 		target.Image = provision.DerivedImage(cluster, checksum)
+		if slices.ContainsFunc(engines, destination.isNode) {
+			target.Image = podimage.Name(checksum)
+		}
 		if len(engines) == len(all) {
 			target.Binary = ""
 		}

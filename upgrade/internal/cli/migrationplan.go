@@ -100,7 +100,12 @@ func (m *migration) outline(steps []plan.Step) []string {
 		lines = append(lines, "Restart "+strings.Join(members, ", ")+" with the new program, one at a time.")
 	}
 	for _, name := range members {
-		if entry, _ := m.inv.Member(name); entry.Host.Unit != "" && entry.Host.Container != "" {
+		entry, _ := m.inv.Member(name)
+		if entry.Host.Manifest != "" {
+			lines = lists.AppendNew(lines, "For that, change the image in "+glance.Plain(entry.Host.Manifest)+
+				" and its mirror pod. An API server that has only this member is unavailable meanwhile.")
+		}
+		if entry.Host.Unit != "" && entry.Host.Container != "" {
 			lines = lists.AppendNew(lines, "For that, change the image's name in the unit "+entry.Host.Unit+" or its script.")
 		}
 	}

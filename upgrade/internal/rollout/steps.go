@@ -374,6 +374,12 @@ func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
 	if err != nil && !errors.Is(err, health.ErrUncompared) {
 		return "", err
 	}
+	if x, ok := r.o.Hosts[s.Member].(executor.Dependency); ok { // so that no two API servers are down at once
+		r.show.Waiting("waiting for the API server beside %s", s.Member)
+		if err := remote.Bounded(ctx, health.StageTimeout, x.AwaitDependent); err != nil {
+			r.show.Note("warning: %s", remote.OneLine(err))
+		}
+	}
 	v2, err := checkV2(ctx, r, views)
 	return text + v2, err
 }

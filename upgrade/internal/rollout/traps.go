@@ -36,7 +36,8 @@ func WithProtection(ctx context.Context, inv *inventory.Inventory, p plan.Plan) 
 	for _, name := range inventory.Names(inv) {
 		if swap := lastOf(p.Steps, name, isSwap); swap >= 0 && involvesTheseus(p.Steps) {
 			to := p.Steps[swap].Target
-			members = append(members, traps.Member{Inventory: inv, Name: name, Theseus: to.Theseus, Planned: program(to)})
+			members = append(members,
+				traps.Member{Inventory: inv, Name: name, Theseus: to.Theseus, Planned: program(to), Turn: swap})
 		}
 	}
 	found := traps.FindAll(ctx, members, health.HostTimeout)

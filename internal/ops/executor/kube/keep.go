@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"path"
 	"strings"
 
@@ -22,14 +23,22 @@ func byDigest(names ...string) (executor.Program, error) {
 	return executor.Program{}, errors.New("the runtime reports no registry digest for its image")
 }
 
-// Keep returns the digest of the newest container's image.
-func (x *staticPod) Keep(ctx context.Context, _ executor.State, _ string) (executor.Program, error) {
+// Keep protects the newest container's image on the node, and returns its digest. Either is enough.
+func (x *staticPod) Keep(ctx context.Context, st executor.State, _ string) (executor.Program, error) {
 	_, o, err := x.look(ctx)
 	if err != nil || len(o.containers) == 0 {
 		return executor.Program{}, cmp.Or(err, errors.New("it has no container"))
 	}
 	image, _ := x.findImage(ctx, o.containers[0].ImageRef) // the reference may be a digest itself
-	return byDigest(append(image.Status.RepoDigests, o.containers[0].ImageRef)...)
+	unprotected := x.retain(ctx, st.Program.Image)
+	digest, err := byDigest(append(image.Status.RepoDigests, o.containers[0].ImageRef)...)
+	switch {
+	case err == nil:
+		return digest, nil
+	case unprotected == nil:
+		return st.Program, nil
+	}
+	return executor.Program{}, fmt.Errorf("%w, and %w", err, unprotected)
 }
 
 // Keep returns the digest of the pod's image.

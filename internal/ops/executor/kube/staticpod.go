@@ -58,6 +58,7 @@ type manifestFile struct {
 	*podManifest
 	text      []byte
 	in        bool
+	delayed   bool // the file also has the lines of withDelay
 	neighbors []neighbor
 }
 
@@ -85,14 +86,15 @@ func (x *staticPod) read(ctx context.Context) (manifestFile, error) {
 	if err != nil {
 		return f, err
 	}
+	f.text = withoutDelay(text)
+	f.delayed = len(f.text) < len(text)
 	parse := parseManifest
 	if x.component {
 		parse = parseComponent
 	}
-	if f.podManifest, err = parse(text); err != nil {
+	if f.podManifest, err = parse(f.text); err != nil {
 		return f, fmt.Errorf("read %s%s: %w", x.manifest, x.Host.Where(), err)
 	}
-	f.text = text
 	f.neighbors, err = x.neighbors(ctx)
 	return f, err
 }
@@ -299,6 +301,9 @@ func (x *staticPod) Swap(ctx context.Context, p executor.Program) error {
 func (x *staticPod) Start(ctx context.Context) error {
 	f, before, err := x.look(ctx)
 	if err != nil {
+		return err
+	}
+	if err := x.removeDelay(ctx, f); err != nil {
 		return err
 	}
 	if !f.in {

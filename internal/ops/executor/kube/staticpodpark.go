@@ -5,9 +5,9 @@ import (
 	"context"
 	"fmt"
 	"path"
-	"slices"
 
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/lists"
 )
 
 // A placeholder takes the place of a parked manifest if the node's API server has only this member.
@@ -34,6 +34,10 @@ spec:
   - {name: stopped, image: theseus.invalid/none, imagePullPolicy: Never}
   - {name: placeholder, image: theseus.invalid/none, imagePullPolicy: Never}
 `
+	// kubeadm reset finds the data to delete by this volume.
+	dataVolume        = "etcd-data"
+	placeholderVolume = "  volumes: [{name: " + dataVolume + ", hostPath: {path: %q}}]\n"
+
 	osLabel       = "kubernetes.io/os"
 	placeholderOS = "stopped-by-theseus"
 )
@@ -42,7 +46,12 @@ func isPlaceholder(text []byte) bool { return bytes.HasPrefix(text, []byte(place
 
 // servesAPIServerAlone reports whether the node has an API server with no other member to turn to.
 func (f manifestFile) servesAPIServerAlone() bool {
-	return slices.ContainsFunc(f.neighbors, func(n neighbor) bool {
+	_, found := f.dependentAPIServer()
+	return found
+}
+
+func (f manifestFile) dependentAPIServer() (neighbor, bool) {
+	return lists.Find(f.neighbors, func(n neighbor) bool {
 		m, err := parseComponent([]byte(n.text))
 		return executor.Component(n.pod) == executor.APIServer && err == nil && len(etcdServers(m)) == 1
 	})
@@ -50,13 +59,20 @@ func (f manifestFile) servesAPIServerAlone() bool {
 
 // park takes the manifest out of the kubelet's directory.
 func (x *staticPod) park(ctx context.Context, f manifestFile) error {
+	if err := x.removeDelay(ctx, f); err != nil {
+		return err
+	}
 	if x.component || !f.servesAPIServerAlone() {
 		return x.move(ctx, x.manifest, x.side)
 	}
 	if err := x.transfer(ctx, copyScript, x.manifest, x.side); err != nil {
 		return err
 	}
-	return x.WriteFile(ctx, x.manifest, fmt.Appendf(nil, placeholderText, x.side, f.pod, f.namespace))
+	text := fmt.Appendf(nil, placeholderText, x.side, f.pod, f.namespace)
+	if dir := f.spec.volume(dataVolume).HostPath.Path; dir != "" {
+		text = fmt.Appendf(text, placeholderVolume, dir)
+	}
+	return x.WriteFile(ctx, x.manifest, text)
 }
 
 // Both scripts put $1 at $3 in one step. $2 is a temporary name that the kubelet ignores.

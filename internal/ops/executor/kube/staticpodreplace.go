@@ -32,7 +32,9 @@ func (x *staticPod) Replace(ctx context.Context, p executor.Program) error {
 		return err
 	}
 	x.removeExited(ctx, before) // in a rollback, one may be of the manifest that returns
+	mirror := x.delayStop(ctx, f, *old)
 	if err = x.WriteFile(ctx, x.manifest, text); err == nil {
+		mirror(ctx)
 		err = x.awaitEnd(ctx, f, *old)
 	}
 	if err == nil {

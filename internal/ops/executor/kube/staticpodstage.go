@@ -26,6 +26,7 @@ type criImage struct {
 		RepoTags, RepoDigests []string
 		UID                   struct{ Value json.Number }
 		Username              string
+		Pinned                bool
 	}
 	Info struct {
 		ImageSpec struct {
@@ -159,7 +160,7 @@ func parsePod(text []byte) (pod kubePod, err error) {
 // pull makes sure that the runtime has the image, and that it can be pulled if the kubelet will
 // insist on that: under the policy Always, which is the default for the tag latest.
 func (x *staticPod) pull(ctx context.Context, name, policy string) (criImage, error) {
-	image, err := x.findImage(ctx, name)
+	image, err := x.findOrReload(ctx, name)
 	always := policy == "Always" || policy == "" && strings.HasSuffix(executor.FullImage(name), ":latest")
 	if err == nil && !always {
 		return image, nil

@@ -80,3 +80,10 @@ func (x *staticPod) removeExited(ctx context.Context, o observed) {
 		}
 	}
 }
+
+// pollFor asks done until it says so, fails, or limit has passed.
+func pollFor(ctx context.Context, limit time.Duration, done func() (bool, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return executor.Poll(ctx, firstPause, lastPause, done)
+}

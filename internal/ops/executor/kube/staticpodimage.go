@@ -1,0 +1,173 @@
+package kube
+
+import (
+	"bytes"
+	"context"
+	_ "embed" // for staticpodimage.sh
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/podimage"
+)
+
+//go:embed staticpodimage.sh
+var imageScript string
+
+// imageOperation is the first argument of staticpodimage.sh.
+type imageOperation string
+
+const (
+	importImage   imageOperation = "import"
+	pinImage      imageOperation = "pin"
+	saveImage     imageOperation = "save"
+	reloadImage   imageOperation = "reload"
+	discardImages imageOperation = "discard"
+)
+
+const (
+	// imageRoom is the free space that an image needs. Its disk may be the member's data disk.
+	imageRoom     = 1 << 30
+	maxShellBytes = 16 << 20
+	pinPatience   = 2 * time.Second // containerd tells its CRI plugin of a change by an event
+)
+
+func (x *staticPod) onImages(ctx context.Context, op imageOperation, in io.Reader, images ...string) error {
+	f, err := x.read(ctx)
+	if err != nil {
+		return err
+	}
+	args := []string{string(op), f.pod}
+	for _, image := range images {
+		args = append(args, executor.FullImage(image))
+	}
+	return x.StreamScript(ctx, in, io.Discard, imageScript, args...)
+}
+
+// CheckLoad returns nil if LoadProgram can work on this node. It changes nothing.
+func (x *staticPod) CheckLoad(ctx context.Context) error {
+	if err := x.checkContainerd(ctx); err != nil {
+		return fmt.Errorf("%w: push the released image to a registry, or load it on each node. Then set target.image "+
+			"and host.tryImage in the inventory, as docs/operate/kubernetes.md shows, and run the command again", err)
+	}
+	return nil
+}
+
+func (x *staticPod) checkContainerd(ctx context.Context) error {
+	out, err := x.Run(ctx, append(slices.Clone(x.crictl), "version")...)
+	if err != nil {
+		return fmt.Errorf("query the container runtime: %w", err)
+	}
+	if !strings.Contains(out, "containerd") {
+		return fmt.Errorf("the runtime%s is not containerd, so this tool cannot load an image into it", x.Where())
+	}
+	if _, err := x.Run(ctx, "ctr", "version"); err != nil {
+		return fmt.Errorf("reach containerd with ctr: %w", err)
+	}
+	return nil
+}
+
+func (x *staticPod) checkImageRoom(ctx context.Context, dir string) error {
+	if x.FreeBytes(ctx, dir) < imageRoom {
+		return fmt.Errorf("%s%s needs %d MiB of free space", dir, x.Where(), imageRoom>>20)
+	}
+	return nil
+}
+
+// LoadProgram makes the image ref from a local file. Of the member's image, only the user and the shell stay:
+// containerd may have discarded the layers, and the image must be complete to be copied to a new node.
+func (x *staticPod) LoadProgram(ctx context.Context, file, ref string) error {
+	if _, err := x.findImage(ctx, ref); err == nil {
+		return x.retain(ctx, ref)
+	}
+	if err := x.checkImageRoom(ctx, "/var/lib/containerd"); err != nil {
+		return err
+	}
+	st, err := x.Inspect(ctx)
+	if err != nil {
+		return err
+	}
+	old, _ := x.findImage(ctx, st.Program.Image) // Stage compares the users
+	image := podimage.Image{Name: ref, User: old.user(), Shell: x.shellOf(ctx, st.PID)}
+	if image.Program, err = os.ReadFile(file); err != nil {
+		return err
+	}
+	archive, err := image.Archive()
+	if err != nil {
+		return err
+	}
+	if err := x.onImages(ctx, importImage, bytes.NewReader(archive)); err != nil {
+		return fmt.Errorf("load the image %s: %w", ref, err)
+	}
+	return x.retain(ctx, ref)
+}
+
+// shellOf returns the /bin/sh of a container's process, or nil. Backup jobs run etcdctl through it.
+func (x *staticPod) shellOf(ctx context.Context, pid int) []byte {
+	shell := hostshell.Limited{Left: maxShellBytes}
+	if err := x.Stream(ctx, nil, &shell, "cat", fmt.Sprintf("/proc/%d/root/bin/sh", pid)); err != nil || shell.Left == 0 {
+		return nil
+	}
+	return shell.Bytes()
+}
+
+// retain protects an image from the kubelet's garbage collection. Early releases of containerd 1.6 and 1.7
+// ignore the pin, so there it saves a copy for findOrReload.
+func (x *staticPod) retain(ctx context.Context, name string) error {
+	pinned := func() (bool, error) {
+		image, _ := x.findImage(ctx, name) // a new image appears a moment later
+		return image.Status.Pinned, nil
+	}
+	if already, _ := pinned(); already {
+		return nil
+	}
+	if err := x.checkContainerd(ctx); err != nil {
+		return err
+	}
+	if err := x.onImages(ctx, pinImage, nil, name); err != nil {
+		return fmt.Errorf("pin the image %s: %w", name, err)
+	}
+	if pollFor(ctx, pinPatience, pinned) == nil {
+		return nil
+	}
+	if err := x.checkImageRoom(ctx, "/var/lib"); err != nil {
+		return err
+	}
+	if err := x.onImages(ctx, saveImage, nil, name); err != nil {
+		return fmt.Errorf("save the image %s: %w", name, err)
+	}
+	return nil
+}
+
+// findOrReload is findImage, but loads the copy of an image that the kubelet has deleted.
+func (x *staticPod) findOrReload(ctx context.Context, name string) (image criImage, err error) {
+	found := func() (bool, error) {
+		image, err = x.findImage(ctx, name)
+		return err == nil, nil
+	}
+	if ok, _ := found(); !ok && x.onImages(ctx, reloadImage, nil, name) == nil {
+		_ = pollFor(ctx, executor.VersionTimeout, found) // err has the result
+	}
+	return image, err
+}
+
+// DiscardKept leaves to the kubelet the images that retain has protected, except those of the given programs.
+// The member's own image needs protection only if no registry has it.
+func (x *staticPod) DiscardKept(ctx context.Context, except ...executor.Program) error {
+	f, err := x.read(ctx)
+	if err != nil || x.checkContainerd(ctx) != nil { // nothing is kept in another runtime
+		return err
+	}
+	var needed []string
+	for _, p := range except {
+		if p.Image != f.image || podimage.IsBuilt(p.Image) {
+			needed = append(needed, p.Image)
+		}
+	}
+	return x.onImages(ctx, discardImages, nil, needed...)
+}

@@ -1,0 +1,101 @@
+package traps
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/health"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/kubeadm"
+	"theseus/internal/ops/lists"
+	"theseus/internal/ops/remote"
+)
+
+const (
+	kubeadmHarm = "kubeadm join may start a member that cannot join, and kubeadm upgrade may change the image " +
+		"or stop renewing etcd's certificates"
+	kubeadmByHand = "set etcd.local.imageRepository and imageTag with: kubectl -n kube-system edit configmap kubeadm-config"
+)
+
+// kubeadmConfig finds a kubeadm-config that does not name the members' image. That is a trap of the whole cluster.
+func (s *site) kubeadmConfig(ctx context.Context) ([]Trap, error) {
+	byTurn := func(a, b Member) int { return a.Turn - b.Turn }
+	if len(s.among) > 0 && slices.MaxFunc(s.among, byTurn).Name != s.Name {
+		return nil, nil
+	}
+	node := kubeadm.Node{Host: s.host.Shell, Manifest: s.host.Spec.Manifest}
+	if managed, err := node.Managed(ctx); err != nil || !managed {
+		return nil, err
+	}
+	if same, err := s.allHaveImage(ctx); err != nil {
+		return nil, err
+	} else if !same {
+		return []Trap{{Kind: Kubeadm, Why: "the members run different images, so " + kubeadmHarm,
+			Fix: "upgrade or roll back the other members before you run either"}}, nil
+	}
+	image := s.state.Program.Image
+	change, err := s.kubeadmChange(ctx, node)
+	t := Trap{Kind: Kubeadm, remove: func(ctx context.Context) error { return s.editKubeadm(ctx, node) }}
+	switch {
+	case errors.Is(err, kubeadm.ErrName):
+		return []Trap{{Kind: Kubeadm, unseen: true, Why: fmt.Sprintf("%v, not %s, so %s", err, image, kubeadmHarm),
+			Fix: "use the image under such a name, or give kubeadm --patches with a patch that sets it"}}, nil
+	case err != nil:
+		t.Why = remote.OneLine(err) + "; unless it names the members' image, " + kubeadmHarm
+		t.Fix = "make kubeadm-config agree with the image " + image + ", if it can be read by then"
+		if !s.planning() && !s.protecting {
+			t = Trap{Kind: Kubeadm, Why: t.Why, Fix: "for " + image + ", " + kubeadmByHand, unseen: true}
+		}
+	case change == nil:
+		return nil, nil
+	default:
+		t.Why = fmt.Sprintf("etcd's image in kubeadm-config is %s, so %s", change.From, kubeadmHarm)
+		t.Fix = fmt.Sprintf("set etcd's image in the ConfigMap kubeadm-config to %s", change.To)
+	}
+	return []Trap{t}, nil
+}
+
+// allHaveImage reports whether the other members have this one's image, or are about to get it.
+func (s *site) allHaveImage(ctx context.Context) (bool, error) {
+	errDiffers := errors.New("it has another image")
+	results := health.Collect(s.Inventory.Members, func(entry inventory.Member) error {
+		has := lists.First(s.among, func(m Member) bool { return m.Name == entry.Name }).Planned
+		var err error
+		if has == (executor.Program{}) {
+			err = Member{Inventory: s.Inventory, Name: entry.Name}.visit(ctx, func(other *site) error {
+				has = other.state.Program
+				return nil
+			})
+		}
+		if err == nil && executor.FullImage(has.Image) != executor.FullImage(s.state.Program.Image) {
+			return errDiffers
+		}
+		return err
+	})
+	if slices.Contains(results, errDiffers) {
+		return false, nil
+	}
+	return true, errors.Join(results...)
+}
+
+func (s *site) kubeadmChange(ctx context.Context, node kubeadm.Node) (*kubeadm.Change, error) {
+	config, err := node.Config(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return config.ChangeFor(s.state.Program.Image, s.Theseus)
+}
+
+// editKubeadm tries again while the API server is down, and after a conflict.
+func (s *site) editKubeadm(ctx context.Context, node kubeadm.Node) error {
+	return kubeadm.Retry(ctx, func() error {
+		change, err := s.kubeadmChange(ctx, node)
+		if change == nil {
+			return err
+		}
+		return node.Apply(ctx, change)
+	})
+}

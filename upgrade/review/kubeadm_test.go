@@ -1,0 +1,18 @@
+package review
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// With --etcd-upgrade=false, kubeadm no longer renews etcd's certificates.
+func TestKubeadmAdviceKeepsCertificatesRenewed(t *testing.T) {
+	script := Artefact{Name: "up.sh", Data: []byte("#!/bin/sh\nkubeadm upgrade apply v1.35.4\n")}
+	text := fmt.Sprintf("%+v", Read([]Artefact{script}, Options{}).Findings)
+	for _, want := range []string{"KUBE-ETCD-IMAGE", "kubeadm-config", "kubeadm certs renew"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the findings lack %q: %s", want, text)
+		}
+	}
+}
