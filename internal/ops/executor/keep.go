@@ -29,6 +29,9 @@ type Keeper interface {
 	DiscardKept(ctx context.Context, except ...Program) error
 }
 
+// ErrOnlyInRegistry comes from Keep together with a valid name, which the host may have to pull again.
+var ErrOnlyInRegistry = errors.New("the kubelet may delete the old image, and a rollback then needs its registry")
+
 // keepRoom is the free space that a copy needs, in bytes. Its disk may be the member's data disk.
 const keepRoom = 512 << 20
 

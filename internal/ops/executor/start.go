@@ -68,6 +68,6 @@ type SlowStarter interface {
 
 // Dependency is an executor whose member may have a client that cannot turn to another member.
 type Dependency interface {
-	// AwaitDependent waits, for a limited time, until that client works again.
-	AwaitDependent(ctx context.Context) error
+	// CheckDependent returns nil if that client works, or there is none.
+	CheckDependent(ctx context.Context) error
 }

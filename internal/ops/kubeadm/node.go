@@ -41,7 +41,7 @@ func (n Node) kubectl(ctx context.Context, args ...string) (string, error) {
 
 const (
 	// patience is how long an API server may take to reconnect after its member's restart.
-	patience   = 90 * time.Second
+	patience   = 2 * time.Minute
 	retryEvery = time.Second
 )
 

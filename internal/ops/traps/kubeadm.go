@@ -30,9 +30,8 @@ func (s *site) kubeadmConfig(ctx context.Context) ([]Trap, error) {
 	if managed, err := node.Managed(ctx); err != nil || !managed {
 		return nil, err
 	}
-	if same, err := s.allHaveImage(ctx); err != nil {
-		return nil, err
-	} else if !same {
+	same, unknown := s.allHaveImage(ctx)
+	if !same {
 		return []Trap{{Kind: Kubeadm, Why: "the members run different images, so " + kubeadmHarm,
 			Fix: "upgrade or roll back the other members before you run either"}}, nil
 	}
@@ -46,11 +45,15 @@ func (s *site) kubeadmConfig(ctx context.Context) ([]Trap, error) {
 	case err != nil:
 		t.Why = remote.OneLine(err) + "; unless it names the members' image, " + kubeadmHarm
 		t.Fix = "make kubeadm-config agree with the image " + image + ", if it can be read by then"
-		if !s.planning() && !s.protecting {
+		if unknown != nil || (!s.planning() && !s.protecting) {
 			t = Trap{Kind: Kubeadm, Why: t.Why, Fix: "for " + image + ", " + kubeadmByHand, unseen: true}
 		}
 	case change == nil:
 		return nil, nil
+	case unknown != nil:
+		t = Trap{Kind: Kubeadm, Fix: "for " + image + ", " + kubeadmByHand,
+			Why: fmt.Sprintf("etcd's image in kubeadm-config is still %s, because a member could not be examined, so %s",
+				change.From, kubeadmHarm)}
 	default:
 		t.Why = fmt.Sprintf("etcd's image in kubeadm-config is %s, so %s", change.From, kubeadmHarm)
 		t.Fix = fmt.Sprintf("set etcd's image in the ConfigMap kubeadm-config to %s", change.To)
@@ -58,11 +61,17 @@ func (s *site) kubeadmConfig(ctx context.Context) ([]Trap, error) {
 	return []Trap{t}, nil
 }
 
-// allHaveImage reports whether the other members have this one's image, or are about to get it.
+// allHaveImage reports whether the other members have this one's image, or are about to get it. The
+// error is that of those which are unknown.
 func (s *site) allHaveImage(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, health.TouchTimeout) // a host that is down must leave time for the rest
+	defer cancel()
 	errDiffers := errors.New("it has another image")
 	results := health.Collect(s.Inventory.Members, func(entry inventory.Member) error {
 		has := lists.First(s.among, func(m Member) bool { return m.Name == entry.Name }).Planned
+		if entry.Name == s.Name {
+			return nil
+		}
 		var err error
 		if has == (executor.Program{}) {
 			err = Member{Inventory: s.Inventory, Name: entry.Name}.visit(ctx, func(other *site) error {

@@ -79,6 +79,7 @@ func (o *operator) kubeadmJoinAndReset(t *testing.T) {
 	}
 	o.Nodes[0].Run(t, "ctr -n k8s.io images export - "+theseus+" | cat >/shared/copied")
 	fourth.Run(t, "cat /shared/copied | ctr -n k8s.io images import -")
+	fourth.Run(t, "ctr -n k8s.io images label "+theseus+" io.cri-containerd.pinned=pinned")
 	o.Join(t, fourth)
 	o.wantMembers(t, theseus)
 	o.Reset(t, fourth)

@@ -33,7 +33,7 @@ func (o *operator) rollbackAfterCollection(t *testing.T) {
 	before := o.definitions(t)
 
 	o.expect(t, 0, "kubeadm-config", o.migration()+" --dry-run")
-	n.Run(t, "! crictl images | grep localhost/theseus")
+	n.Run(t, "crictl images >/tmp/images; ! grep localhost/theseus /tmp/images")
 	o.roll(t, o.migration())
 	o.wantMembers(t, o.configuredImage(t))
 

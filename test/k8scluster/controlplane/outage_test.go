@@ -92,8 +92,16 @@ func (o *operator) kubeadmChangesEtcd(t *testing.T) {
 // roll runs a command line of theseus that restarts every member.
 func (o *operator) roll(t *testing.T, line string) {
 	t.Helper()
+	const waits = `grep -cE 'Failed (deleting|creating) a mirror pod.*Timeout.*/etcd-' /var/log/kubelet.log || true`
+	before := map[string]string{}
+	for _, n := range o.Nodes {
+		before[n.Name] = n.Run(t, waits)
+	}
 	o.outages(t, line, func() { o.run(t, line) })
 	for _, n := range o.Nodes {
+		if n.Run(t, waits) != before[n.Name] {
+			t.Errorf("the kubelet of %s has waited for its API server", n.Name)
+		}
 		n.Run(t, "grep -q -e --data-dir /etc/kubernetes/manifests/etcd.yaml")
 	}
 }

@@ -103,7 +103,8 @@ func (m *migration) outline(steps []plan.Step) []string {
 		entry, _ := m.inv.Member(name)
 		if entry.Host.Manifest != "" {
 			lines = lists.AppendNew(lines, "For that, change the image in "+glance.Plain(entry.Host.Manifest)+
-				" and its mirror pod. An API server that has only this member is unavailable meanwhile.")
+				", and keep the old one on the node.\n"+
+				"     Under kubeadm, also replace the mirror pod. A node's API server is down while its member restarts.")
 		}
 		if entry.Host.Unit != "" && entry.Host.Container != "" {
 			lines = lists.AppendNew(lines, "For that, change the image's name in the unit "+entry.Host.Unit+" or its script.")

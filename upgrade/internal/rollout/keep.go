@@ -69,7 +69,9 @@ func (r *programs) keep(ctx context.Context, swap plan.Step) error {
 		return fmt.Errorf("it has %s now", st.Program)
 	}
 	kept, err := keeper.Keep(ctx, st, r.j.Records[0].Time.Format("20060102T150405.000"))
-	if err != nil {
+	if errors.Is(err, executor.ErrOnlyInRegistry) {
+		r.show.Note("warning: %s: %s", swap.Member, remote.OneLine(err))
+	} else if err != nil {
 		return err
 	}
 	text, _ := json.Marshal(kept) // it has only strings

@@ -315,6 +315,7 @@ func (r *run) stopMember(ctx context.Context, s plan.Step) (string, error) {
 	}
 	_, restarts := r.o.Hosts[s.Member].(executor.Preparer)
 	text, err := r.check.StopIf(ctx, s.Member, program(next), func() error {
+		noteDependent(ctx, r, s.Member)
 		r.promise.advance(ctx)
 		err := r.checker().MayStop(ctx, r.transfer(s))
 		if err != nil && r.p.Back != nil && r.outOfQuorum(ctx, s.Member) {
@@ -374,11 +375,8 @@ func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
 	if err != nil && !errors.Is(err, health.ErrUncompared) {
 		return "", err
 	}
-	if x, ok := r.o.Hosts[s.Member].(executor.Dependency); ok { // so that no two API servers are down at once
-		r.show.Waiting("waiting for the API server beside %s", s.Member)
-		if err := remote.Bounded(ctx, health.StageTimeout, x.AwaitDependent); err != nil {
-			r.show.Note("warning: %s", remote.OneLine(err))
-		}
+	if err := awaitDependent(ctx, r, s.Member); err != nil {
+		return "", err
 	}
 	v2, err := checkV2(ctx, r, views)
 	return text + v2, err

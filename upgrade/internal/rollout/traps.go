@@ -102,6 +102,9 @@ func exposed(inv *inventory.Inventory, views []view, steps []plan.Step, p *progr
 		} else if v.Err != "" { // a plan leaves out the members that have its target
 			m.Theseus = involvesTheseus(steps)
 		}
+		if v.Err != "" {
+			m.Turn = -1 // its host may be down too
+		}
 		if m.Theseus || involvesTheseus(steps) {
 			members = append(members, m)
 		}

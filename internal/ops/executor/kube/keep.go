@@ -23,7 +23,7 @@ func byDigest(names ...string) (executor.Program, error) {
 	return executor.Program{}, errors.New("the runtime reports no registry digest for its image")
 }
 
-// Keep protects the newest container's image on the node, and returns its digest. Either is enough.
+// Keep protects the newest container's image on the node, and returns its digest.
 func (x *staticPod) Keep(ctx context.Context, st executor.State, _ string) (executor.Program, error) {
 	_, o, err := x.look(ctx)
 	if err != nil || len(o.containers) == 0 {
@@ -33,6 +33,8 @@ func (x *staticPod) Keep(ctx context.Context, st executor.State, _ string) (exec
 	unprotected := x.retain(ctx, st.Program.Image)
 	digest, err := byDigest(append(image.Status.RepoDigests, o.containers[0].ImageRef)...)
 	switch {
+	case err == nil && unprotected != nil:
+		return digest, fmt.Errorf("%w: %w", executor.ErrOnlyInRegistry, unprotected)
 	case err == nil:
 		return digest, nil
 	case unprotected == nil:

@@ -339,6 +339,10 @@ func (x *staticPod) Logs(ctx context.Context, lines int) ([]string, error) {
 // Finish removes the earlier manifests that releases up to 0.3.0 saved, and a copy that an interrupted
 // move has left. A manifest that is out stays, because it is the only one.
 func (x *staticPod) Finish(ctx context.Context) error {
+	f, _ := x.read(ctx) // a component may have no manifest
+	if err := x.removeDelay(ctx, f); err != nil {
+		return err
+	}
 	const script = `rm -f -- "$2.kept.json" && { ! has cmp || ! cmp -s -- "$1" "$2" || rm -f -- "$2"; } &&
 		{ rmdir -- "${2%/*}" 2>/dev/null || true; }`
 	if _, err := x.Script(ctx, script, x.manifest, x.side); err != nil {

@@ -73,8 +73,8 @@ func (x *staticPod) checkContainerd(ctx context.Context) error {
 }
 
 func (x *staticPod) checkImageRoom(ctx context.Context, dir string) error {
-	if x.FreeBytes(ctx, dir) < imageRoom {
-		return fmt.Errorf("%s%s needs %d MiB of free space", dir, x.Where(), imageRoom>>20)
+	if free := x.FreeBytes(ctx, dir); free < imageRoom {
+		return fmt.Errorf("df shows %d MiB free for %s%s: make %d MiB free there", free>>20, dir, x.Where(), imageRoom>>20)
 	}
 	return nil
 }

@@ -111,8 +111,8 @@ func (x *staticPod) removeDelay(ctx context.Context, f manifestFile) error {
 	return x.WriteFile(ctx, x.manifest, f.text)
 }
 
-// AwaitDependent implements [executor.Dependency] for the API server that kubeadm has put beside the member.
-func (x *staticPod) AwaitDependent(ctx context.Context) error {
+// CheckDependent implements [executor.Dependency] for the API server that kubeadm has put beside the member.
+func (x *staticPod) CheckDependent(ctx context.Context) error {
 	f, err := x.read(ctx)
 	if err != nil {
 		return err
@@ -123,5 +123,5 @@ func (x *staticPod) AwaitDependent(ctx context.Context) error {
 	if managed, err := x.node().Managed(ctx); err != nil || !managed || endpoint == "" {
 		return err
 	}
-	return kubeadm.Retry(ctx, func() error { return x.node().Ready(ctx, endpoint) })
+	return x.node().Ready(ctx, endpoint)
 }
