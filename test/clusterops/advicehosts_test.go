@@ -84,10 +84,14 @@ func (d *dayTwo) replaceDeadHost() {
 	d.outputOf(0, strings.Replace(move, "ADDRESS", d.h[3].Address, 1)+" --yes")
 }
 
-// rollBackAfterMove repeats the rollback that was refused. The new host has never run the old program.
+// rollBackAfterMove meets a host that has never had the old program.
 func (d *dayTwo) rollBackAfterMove() {
-	d.outputOf(0, "upgrade rollback")
+	out := d.outputOf(3, "upgrade rollback")
+	if strings.Contains(out, ": done") {
+		d.t.Error("the refusal has the summary of the update")
+	}
 	old := cluster.Theseus(d.t).Path
+	d.outputOf(0, strings.Replace(d.advised(out, `upgrade apply -f cluster.yaml --binary FILE`), "FILE", old, 1))
 	for _, h := range []*hosts.Host{d.h[0], d.h[1], d.h[3]} {
 		h.Copy(old, "/opt/expected")
 		h.Run("cmp /opt/expected /proc/$(systemctl show -P MainPID " + memberUnit + ")/exe")

@@ -125,6 +125,22 @@ func (r *programs) previous(ctx context.Context, swap plan.Step) *plan.Target {
 	return &back
 }
 
+// mayBeNewBuild reports whether an updated member has the old program's name, and nothing shows which build that
+// is. A new host gets the cluster's current build under the name that the first one had.
+func (r *programs) mayBeNewBuild(ctx context.Context, name string) bool {
+	swap := r.firstSwap(name)
+	keeper, ok := r.o.Hosts[name].(executor.Keeper)
+	sameVersion := releaseOf(swap.Before).Theseus && releaseOf(swap.Before) == releaseOf(swap.Target)
+	if !ok || !sameVersion || r.kept(swap) == (host.Program{}) {
+		return false
+	}
+	if st, err := r.inspect(ctx, name); err != nil || st.Program != program(swap.Before) {
+		return false
+	}
+	_, err := keeper.Unchanged(ctx, program(swap.Before), r.kept(swap))
+	return err != nil
+}
+
 // discardKept removes the copies that neither a member, which now has the given program, nor a rollback
 // of this run needs. A copy that stays only takes space.
 func (r *programs) discardKept(ctx context.Context, name string, now host.Program) {

@@ -217,26 +217,44 @@ func (g guard) tryStart(ctx context.Context, name string, t *plan.Target) error 
 		return err
 	}
 	if err := g.programs.wrongProgram(ctx, name, t); err != nil {
-		return runner.Refuse(advice.Actionf("install %s as %s", t, program(t)), "%s: %v", name, err)
+		return runner.Refuse(g.orOnNewHost(advice.Actionf("install %s as %s", t, program(t)), t), "%s: %v", name, err)
+	}
+	if g.rollingBack && g.canReplan() && g.programs.mayBeNewBuild(ctx, name) {
+		return runner.Refuse(g.applyOld(), "%s has %s already, which is the new build if its host was set up since "+
+			"the upgrade: both report the same version, and the host has no copy to compare it with", name, program(t))
 	}
 	return nil
 }
 
-// makeStartable is the advice for a program that would not start. A host that was set up after the upgrade
-// has never had the old one.
+// makeStartable is the advice for a program that would not start.
 func (g guard) makeStartable(name string, t *plan.Target, no *executor.StartError) advice.Next {
 	fix := advice.Action(no.Next).As(advice.FixCause, name)
-	if !g.rollingBack || no.Cause != executor.ProgramMissing {
+	if no.Cause != executor.ProgramMissing {
 		return fix
 	}
-	if _, pinned := ToRelease(g.p, g.steps); t.Theseus && !pinned && g.p.Ended == "" { // apply would keep its plan
+	return g.orOnNewHost(fix, t)
+}
+
+// orOnNewHost adds the way back for a host that was set up after the upgrade, and has never had the old program.
+func (g guard) orOnNewHost(fix advice.Next, old *plan.Target) advice.Next {
+	if !g.rollingBack || (old.Theseus && !g.canReplan()) {
 		return fix
 	}
 	instead := advice.Action(`see "In a migrated cluster" in docs/operate/membership.md`)
-	if t.Theseus {
-		instead = advice.Stepsf("apply the old program instead, with %s", g.command("apply", "--binary", "FILE"))
+	if old.Theseus {
+		instead = g.applyOld()
 	}
 	return advice.Orf("%s (%s)", fix, advice.Whenf("if its host was set up since the upgrade, %s", instead))
+}
+
+func (g guard) applyOld() advice.Next {
+	return advice.Stepsf("apply the old program instead, with %s", g.command("apply", "--binary", "FILE"))
+}
+
+// canReplan reports whether apply would take another target, and not keep the plan of this run.
+func (g guard) canReplan() bool {
+	_, pinned := ToRelease(g.p, g.steps)
+	return pinned || g.p.Ended != ""
 }
 
 // sameMember is the precondition that a member's definition starts that member, and no new cluster.
