@@ -170,6 +170,7 @@ var rooms = []room{
 	{name: "internal/ops/salvage/archived", imports: []string{"archive", "internal", tools}},
 	{name: "internal/ops/salvage", imports: []string{"birth", "machine", "member", "backend", "wal", "snap", "version", "api", "internal", tools}},
 	{name: "internal/ops/cluster/recovery", imports: []string{"archive", "member", "version", "internal", tools}, spawns: true},
+	{name: "internal/ops/podimage", imports: []string{"version", "internal", tools}},
 	{name: "internal/ops/leftover", imports: []string{"internal", tools}, spawns: true},
 	{name: "internal/ops/cluster", imports: []string{"wal", "version", "internal", tools}},
 	{name: "internal/space", imports: []string{"internal"}, pure: true},

@@ -12,7 +12,7 @@ import (
 // noteDependent records, before a member's stop, whether the API server that has only this member works.
 func noteDependent(ctx context.Context, r *run, name string) {
 	if x, ok := r.o.Hosts[name].(executor.Dependency); ok {
-		r.dependents[name] = remote.Bounded(ctx, health.HostTimeout, x.CheckDependent) == nil
+		r.promise.dependents[name] = remote.Bounded(ctx, health.HostTimeout, x.CheckDependent) == nil
 	}
 }
 
@@ -20,7 +20,7 @@ func noteDependent(ctx context.Context, r *run, name string) {
 // stop must work again.
 func awaitDependent(ctx context.Context, r *run, name string) error {
 	x, ok := r.o.Hosts[name].(executor.Dependency)
-	worked, known := r.dependents[name]
+	worked, known := r.promise.dependents[name]
 	if !ok || (known && !worked) {
 		return nil
 	}

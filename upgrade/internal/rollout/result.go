@@ -28,6 +28,8 @@ type promise struct {
 	*run
 	keeps safety.Result
 	found survey.Cluster // at the start of the command
+
+	dependents map[string]bool // by member: whether its API server worked before the stop
 }
 
 // begin observes the cluster. If an earlier command has left a member halfway, its revision still counts.

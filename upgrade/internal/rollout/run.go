@@ -98,7 +98,6 @@ type run struct {
 	noQuorum    bool                  // the last member that went back found no quorum
 	redone      map[string]bool       // members that were found on their old program, and upgraded again
 	idle        map[string]*stopwatch // how long a member has been out of the quorum, since the last start
-	dependents  map[string]bool       // by member: whether its API server worked before the stop
 	programs    *programs
 	traps       []traps.Trap // those that remain at the end
 	promise     *promise
@@ -117,8 +116,8 @@ func openRun(o RunOptions) (*run, error) {
 		o.Limits = l
 	}
 	r := &run{o: o, limits: o.Limits, w: o.wire, member: o.Member, began: time.Now(),
-		redone: map[string]bool{}, dependents: map[string]bool{}, idle: map[string]*stopwatch{}}
-	r.promise = &promise{run: r}
+		redone: map[string]bool{}, idle: map[string]*stopwatch{}}
+	r.promise = &promise{run: r, dependents: map[string]bool{}}
 	r.programs = &programs{run: r, tried: map[trial]bool{}}
 	for _, m := range o.Inventory.Members {
 		if o.Hosts[m.Name] == nil {
