@@ -88,14 +88,14 @@ func (w *Writers) Put(ctx context.Context, key, value string) (rev int64, err er
 		}
 		return err
 	})
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.res.LongestGap = max(w.res.LongestGap, time.Since(w.last))
 	if err != nil {
 		return 0, err
 	}
 	w.book.Wrote(rev)
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	w.acked[key] = rev
-	w.res.LongestGap = max(w.res.LongestGap, time.Since(w.last))
 	w.last = time.Now()
 	return rev, nil
 }

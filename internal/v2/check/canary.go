@@ -84,7 +84,7 @@ type Load struct {
 type Result struct {
 	Writes     int
 	Failed     int           // writes that no member accepted
-	LongestGap time.Duration // between two successful writes
+	LongestGap time.Duration // without a successful write
 	FirstError error
 }
 
@@ -102,8 +102,9 @@ func (l *Load) run(ctx context.Context) {
 	for n := range wait.Every(ctx, loadEvery, nil) {
 		l.result.Writes++
 		err := l.send(n, http.MethodPut, url.Values{"value": {strconv.Itoa(n)}, "ttl": {canaryTTL}})
+		l.result.LongestGap = max(l.result.LongestGap, time.Since(last))
 		if err == nil {
-			l.result.LongestGap, last = max(l.result.LongestGap, time.Since(last)), time.Now()
+			last = time.Now()
 			continue
 		}
 		if l.result.Failed++; l.result.FirstError == nil {

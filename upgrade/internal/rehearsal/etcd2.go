@@ -76,13 +76,14 @@ func (w *v2Writer) write(ctx context.Context) {
 	for n := range wait.Every(ctx, loadEvery, nil) {
 		key, began := fmt.Sprint(v2LoadDir, "/", n), time.Now()
 		_, err := w.send(context.WithoutCancel(ctx), n, http.MethodPut, key, url.Values{"value": {"load"}})
+		w.result.LongestGap = max(w.result.LongestGap, time.Since(last).Seconds())
 		if w.result.Requests++; err != nil {
 			w.result.Failed++
 			w.result.Failures = append(w.result.Failures, LoadFailed{Time: time.Now(), began: began, Text: "v2 write: " + remote.OneLine(err)})
 			continue
 		}
 		w.acked = append(w.acked, key)
-		w.result.LongestGap, last = max(w.result.LongestGap, time.Since(last).Seconds()), time.Now()
+		last = time.Now()
 	}
 }
 

@@ -87,8 +87,10 @@ func (c *canary) run(ctx context.Context) {
 	}
 	defer func() { _ = calls.Close() }()
 	key := health.CanaryPrefix(c.inv.Cluster) + "load"
+	begin := time.Now()
 	from, lease, err := c.first(ctx, calls, key)
 	if err != nil {
+		c.countFirst(begin, err)
 		c.fail(err)
 		return
 	}
@@ -109,6 +111,22 @@ func (c *canary) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.err = err
+}
+
+// countFirst counts a first write that has waited in vain, as it does without a quorum.
+func (c *canary) countFirst(begin time.Time, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.countGap(begin)
+	if time.Since(begin) >= CanaryTimeout {
+		c.felt.Writes++
+		c.count("write", begin, err)
+	}
+}
+
+// countGap notes that no write has succeeded since from. The caller holds the lock.
+func (c *canary) countGap(from time.Time) {
+	c.felt.LongestGap = max(c.felt.LongestGap, time.Since(from).Round(time.Millisecond).Seconds())
 }
 
 // first makes the lease and the first write, from whose revision the watcher starts.
@@ -150,12 +168,12 @@ func (c *canary) write(ctx context.Context, cli *clientv3.Client, key string, le
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.count("write", begin, err)
+		c.countGap(c.last) // after a failure too, because the gap may never close
 		if c.felt.Writes++; err != nil {
 			return
 		}
 		gap := time.Since(c.last)
 		c.last, c.worst = time.Now(), max(c.worst, gap)
-		c.felt.LongestGap = max(c.felt.LongestGap, gap.Round(time.Millisecond).Seconds())
 		c.book.Wrote(put.Header.Revision)
 	})
 }

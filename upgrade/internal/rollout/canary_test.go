@@ -1,8 +1,12 @@
 package rollout
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/inventory"
 )
@@ -26,4 +30,28 @@ func TestCanary_stalled(t *testing.T) {
 	if none.stalled(0) != "" || none.now() != "" || none.result() != (Felt{}) {
 		t.Error("no canary measures nothing")
 	}
+}
+
+// leaderless never answers a write.
+type leaderless struct{ clientv3.KV }
+
+func (leaderless) Put(ctx context.Context, _, _ string, _ ...clientv3.OpOption) (*clientv3.PutResponse, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestCanaryCountsAGapThatNeverCloses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		begin := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		var running, starting canary
+		running.write(ctx, &clientv3.Client{KV: leaderless{}}, "key", 0)
+		starting.countFirst(begin, ctx.Err())
+		for _, felt := range []Felt{running.result(), starting.result()} {
+			if felt.LongestGap < 10 || felt.Failed == 0 {
+				t.Errorf("after 10 s without a write: %+v", felt)
+			}
+		}
+	})
 }
