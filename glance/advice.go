@@ -62,30 +62,44 @@ func afterCorruption(name string, revision int64) advice.Next {
 		advice.Whenf("if the alarm stays once all agree, run %s", advice.Command("ctl", "alarm", "disarm")))
 }
 
-// afterNoSpace is the advice for a NOSPACE alarm. Compaction does not help if the current values fill the quota.
-func afterNoSpace(revision int64) advice.Next {
-	const patience = "--command-timeout=5m"
-	compact := advice.Command("ctl", "compaction", fmt.Sprint(revision), "--physical", patience)
-	reclaim := advice.Steps(advice.Stepsf("%s (which discards the history)", compact),
-		advice.Command("ctl", "defrag", "--cluster", patience), advice.Command("ctl", "alarm", "disarm"))
-	makeRoom := advice.Orf("%s, or run %s", advice.Actionf("delete keys (%s shows the largest)", advice.Command("explain")),
-		clusterCommand("restart", "--set", "quota-backend-bytes=BYTES"))
-	return advice.Cases(reclaim, advice.Whenf("if the alarm returns, first %s", makeRoom))
+// withNearby names the inventories in files where the advice needs one. Only top gets one filled in, because it may
+// be that of another cluster.
+func (c Cluster) withNearby(files []string) Cluster {
+	if len(files) == 0 {
+		return c
+	}
+	c.Nearby = files
+	top := func(file string) advice.Next { return advice.Command("top", "-f", file) }
+	fill := func(command advice.Next) advice.Next {
+		if command != top(advice.Inventory) {
+			return command
+		}
+		return advice.Or(lists.Map(files, top)...)
+	}
+	return c.mapAdvice(func(next advice.Next) advice.Next { return next.MapCommands(fill) })
+}
+
+// mapAdvice returns a copy of c in which each fix is replaced by the result of f.
+func (c Cluster) mapAdvice(f func(advice.Next) advice.Next) Cluster {
+	c.Members = slices.Clone(c.Members)
+	for i := range c.Members {
+		m := &c.Members[i]
+		m.Advice = f(m.Advice)
+		m.Next = m.Advice.String()
+	}
+	c.Problems = slices.Clone(c.Problems)
+	for i := range c.Problems {
+		p := &c.Problems[i]
+		p.Advice = f(cmp.Or(p.Advice, advice.Action(p.Next)))
+		p.Next = p.Advice.String()
+	}
+	return c
 }
 
 // renderAdvice aims all advice at the cluster of r, and sets its text. A problem that has only
 // a text advises an action by a person.
 func (c *Cluster) renderAdvice(r Reach) {
-	for i := range c.Members {
-		m := &c.Members[i]
-		m.Advice = reach.Aim(r, m.Advice)
-		m.Next = m.Advice.String()
-	}
-	for i := range c.Problems {
-		p := &c.Problems[i]
-		p.Advice = reach.Aim(r, cmp.Or(p.Advice, advice.Action(p.Next)))
-		p.Next = p.Advice.String()
-	}
+	*c = c.mapAdvice(func(next advice.Next) advice.Next { return reach.Aim(r, next) })
 }
 
 // unwell is the error of top after it has shown a cluster that has a problem.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"theseus/internal/facts"
+	"theseus/internal/ops/journal"
 )
 
 func TestAdviceForSilentMembers(t *testing.T) {
@@ -44,6 +45,27 @@ func TestTLSErrorSuggestsTheInventory(t *testing.T) {
 			if got := s.judge(time.Now()).Members[0].Next; strings.Contains(got, "theseus top -f") != want {
 				t.Errorf("%s with the inventory %q: %s", cause, file, got)
 			}
+		}
+	}
+}
+
+func TestNearbyInventoryIsFilledInOnlyForTop(t *testing.T) {
+	c := Cluster{Members: []Member{{Advice: useInventory}, {Advice: revive("b")}}}
+	got := c.withNearby([]string{"upgrade.yaml"}).notices(0)
+	for _, want := range []string{"top -f upgrade.yaml", "start -f INVENTORY", "INVENTORY is upgrade.yaml"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("want %q in%s", want, got)
+		}
+	}
+}
+
+func TestUpgradeIsUnfinishedBetweenSteps(t *testing.T) {
+	p := upgradePlan{Steps: []upgradeStep{{"1", "ready"}, {"2", "ready"}, {"3", "release"}}}
+	at := journal.Replay[upgradeStep](nil)
+	for i, want := range []string{"theseus upgrade apply", "", "theseus upgrade finish"} {
+		at.Done[p.Steps[i].ID] = true
+		if got, _, _ := strings.Cut(p.resume(at, "file").String(), " -f"); got != want {
+			t.Errorf("after %d steps: %q, want %q", i+1, got, want)
 		}
 	}
 }

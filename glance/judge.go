@@ -12,6 +12,7 @@ import (
 	"theseus/internal/hexid"
 	"theseus/internal/memberurl"
 	"theseus/internal/ops/remote"
+	"theseus/internal/ops/safety"
 )
 
 // Cluster is a cluster at one moment.
@@ -31,6 +32,9 @@ type Cluster struct {
 	Certificates []Certificate `json:"certificates,omitempty"` // the first to expire comes first
 	Backup       *Backup       `json:"backup,omitempty"`       // nil without an archive
 	Hosts        *Hosts        `json:"hosts,omitempty"`        // set by the commands, not by an Eye
+
+	// Nearby are the inventories near the working directory. Only top sets it.
+	Nearby []string `json:"-"`
 }
 
 // Member is one member of it.
@@ -89,7 +93,7 @@ func (s *scene) judge(taken time.Time) Cluster {
 			}
 		}
 		m.account(f)
-		if text, next := m.room(f); text != "" && (m.Well || m.Advice.IsZero()) {
+		if text, next := m.room(f, views); text != "" && (m.Well || m.Advice.IsZero()) {
 			m.State = text
 			m.Why = ""
 			m.Advice = next
@@ -171,12 +175,14 @@ func (m *Member) account(f *facts.Member) {
 }
 
 // room is what there is to say of a member's alarms and of the room that is left to it.
-func (m *Member) room(f *facts.Member) (text string, next advice.Next) {
+func (m *Member) room(f *facts.Member, all []facts.Member) (text string, next advice.Next) {
 	switch {
 	case slices.Contains(m.Alarms, "CORRUPT"):
 		return "alarm CORRUPT", afterCorruption(m.Name, f.Revision)
 	case slices.Contains(m.Alarms, "NOSPACE"):
-		return "alarm NOSPACE", afterNoSpace(f.Revision)
+		var judge safety.Judge
+		judge.Views = all
+		return "alarm NOSPACE", safety.RegainSpace(judge)
 	case f.Quota > 0 && float64(f.QuotaUsed()) > fullShare*float64(f.Quota) && f.DBInUse > 0 && f.DBInUse < f.QuotaUsed()/2:
 		return fmt.Sprintf("%d%% of its quota", 100*f.QuotaUsed()/f.Quota),
 			advice.Stepsf("%s reclaims the unused space", advice.Command("ctl", "defrag", "--endpoints", f.Endpoint))

@@ -61,9 +61,10 @@ func TestJudge(t *testing.T) {
 		{"full", func(all []facts.Member) []facts.Member {
 			for i := range all {
 				all[i].Healthy, all[i].Reason, all[i].Alarms = false, "ALARM NOSPACE", []facts.Alarm{{Member: 2, Name: "NOSPACE"}}
+				all[i].DBInUse = all[i].Quota
 			}
 			return all
-		}, "alarm NOSPACE: writes are refused", 1, "alarm NOSPACE|", "theseus ctl compaction 50"},
+		}, "alarm NOSPACE: writes are refused", 1, "alarm NOSPACE|", "run theseus ctl compaction 50"},
 		{"nearly full of nothing", func(all []facts.Member) []facts.Member {
 			all[0].Quota = 1<<20 + 9999
 			all[0].DBInUse = 1 << 10

@@ -98,7 +98,11 @@ func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
 }
 
 func (t top) look(ctx context.Context, eye *Eye, patience time.Duration) Cluster {
-	return eye.Look(ctx).withHosts(ctx, t.hosts, patience).withUnfinished(t.inventory, t.reach.Inventory)
+	c := eye.Look(ctx).withHosts(ctx, t.hosts, patience)
+	if c.NeedsInventory() {
+		c = c.withNearby(connflag.NearbyInventories())
+	}
+	return c.withUnfinished(t.inventory, t.reach.Inventory)
 }
 
 func (t top) show(w io.Writer, c Cluster) error {

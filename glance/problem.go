@@ -79,6 +79,13 @@ func (p Problem) rank() int {
 // InventoryHint explains the INVENTORY that advice mentions.
 const InventoryHint = "INVENTORY is the file that lists the members and their hosts; theseus upgrade init writes one."
 
+func (c Cluster) inventoryHint() string {
+	if len(c.Nearby) == 0 {
+		return InventoryHint
+	}
+	return "INVENTORY is " + strings.Join(c.Nearby, " or ") + ", if that file lists these members."
+}
+
 // NeedsInventory reports whether any advice names a command that takes an inventory.
 func (c Cluster) NeedsInventory() bool {
 	return slices.ContainsFunc(c.Members, func(m Member) bool { return strings.Contains(m.Next, "INVENTORY") }) ||

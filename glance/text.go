@@ -79,7 +79,7 @@ func (c Cluster) notices(width int) string {
 		}
 	}
 	if c.NeedsInventory() {
-		b.WriteString("\n" + wrap(InventoryHint, width))
+		b.WriteString("\n" + wrap(Plain(c.inventoryHint()), width))
 	}
 	return b.String()
 }

@@ -1,8 +1,8 @@
 package glance
 
 import (
-	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"theseus/internal/advice"
@@ -14,40 +14,116 @@ import (
 // withUnfinished warns of a command that has not ended in the state directory of inv, which may be nil. The warning
 // comes first, because that command may be why members are down, and others refuse until it has ended.
 func (c Cluster) withUnfinished(inv *inventory.Inventory, file string) Cluster {
-	p, found := unfinished(inv, file)
-	if !found {
+	if inv == nil {
 		return c
 	}
-	if journal.Locked(inv.FS(), inv.State) {
+	p, upgrading := unfinishedUpgrade(inv, file)
+	run, found := frame.FindUnfinished(inv, file)
+	if !found && !upgrading {
+		return c
+	}
+	if found {
+		p.Text = "a command is unfinished"
+		p.Why = lastActive("cluster "+run.Command, run.Active)
+		p.Advice = run.Next(!c.NoQuorum && slices.ContainsFunc(c.Members, Member.responds))
+	}
+	switch {
+	case journal.Locked(inv.FS(), inv.State):
 		p.Text = "a command is running"
 		p.Advice = advice.Action("let it finish").As(advice.Wait)
+		c = c.mapAdvice(postpone)
+	case found:
+		c = c.mapAdvice(run.Permit)
 	}
+	c.nameLearner(run.Learner, "cluster "+run.Command)
+	p.Kind = CommandProblem
+	p.Who = theCluster
+	p.Warning = true
 	p.Next = p.Advice.String()
 	c.Problems = slices.Concat([]Problem{p}, c.Problems)
 	c.Verdict += "; " + p.Text
 	return c
 }
 
-// unfinished ignores a journal that cannot be read, which the next command reports.
-func unfinished(inv *inventory.Inventory, file string) (Problem, bool) {
-	p := Problem{Kind: CommandProblem, Who: theCluster, Text: "a command is unfinished", Warning: true}
-	if inv == nil {
-		return p, false
+func (m Member) responds() bool { return m.DBSize > 0 || m.Answered > 0 || m.Well }
+
+// postpone marks a fix whose commands refuse while another one is running.
+func postpone(next advice.Next) advice.Next {
+	if !strings.Contains(next.String(), advice.Command("cluster").String()) {
+		return next
 	}
-	if run, found := frame.FindUnfinished(inv, file); found {
-		p.Why = lastActive("cluster "+run.Command, run.Active)
-		p.Advice = run.Next
-		return p, true
+	return advice.Stepsf("once the running command has ended: %s", next)
+}
+
+// nameLearner gives its name to the member that command has added, unless several have none. Only that command may
+// start it.
+func (c *Cluster) nameLearner(name, command string) {
+	unnamed := func(m Member) bool { return m.Name == m.ID }
+	i := slices.IndexFunc(c.Members, unnamed)
+	if name == "" || i < 0 || slices.ContainsFunc(c.Members[i+1:], unnamed) {
+		return
 	}
-	// An upgrade stays open between its commands, so only a step without a result counts.
-	records, _ := journal.Read[json.RawMessage](inv.FS(), inv.State)
-	if len(records) == 0 {
-		return p, false
+	m := &c.Members[i]
+	m.Name = name
+	m.Why = command + " has added it, and has not finished"
+	m.Advice = advice.Next{}
+	m.Next = ""
+	c.Verdict = strings.ReplaceAll(c.Verdict, m.ID, name)
+	c.URLs = slices.Clone(c.URLs)
+	for i, u := range c.URLs {
+		c.URLs[i].Member = strings.ReplaceAll(u.Member, m.ID, name)
 	}
-	last := records[len(records)-1]
-	p.Why = lastActive("an upgrade", last.Time)
-	p.Advice = advice.Stepsf("%s shows how to go on", advice.Command("upgrade", "status", "-f", file))
-	return p, last.Kind == journal.Intent
+	for i := range c.Problems {
+		p := &c.Problems[i]
+		p.Who = strings.ReplaceAll(p.Who, m.ID, name)
+		p.Why = strings.ReplaceAll(p.Why, m.ID, name)
+	}
+}
+
+// upgradePlan is what top reads of the plan of an upgrade, whose package imports this one.
+type upgradePlan struct {
+	To    string        `json:"to"`
+	Steps []upgradeStep `json:"steps"`
+}
+
+type upgradeStep struct {
+	ID   string `json:"id"`
+	Kind string `json:"kind"`
+}
+
+// unfinishedUpgrade ignores a journal that cannot be read, which the next command reports.
+func unfinishedUpgrade(inv *inventory.Inventory, file string) (Problem, bool) {
+	records, _ := journal.Read[upgradeStep](inv.FS(), inv.State)
+	plan, err := journal.ReadPlan[upgradePlan](inv.FS(), inv.State, records)
+	if err != nil {
+		return Problem{}, false
+	}
+	next := plan.resume(journal.Replay(records), file)
+	why := lastActive("the upgrade to "+plan.To, records[len(records)-1].Time)
+	return Problem{Text: "an upgrade is unfinished", Why: why, Advice: next}, !next.IsZero()
+}
+
+// resume says how to go on. It is zero if the upgrade has ended, or only waits for finish.
+func (p upgradePlan) resume(at *journal.Progress[upgradeStep], file string) advice.Next {
+	command := func(verb string) advice.Next { return advice.Command("upgrade", verb, "-f", file) }
+	release := slices.IndexFunc(p.Steps, func(s upgradeStep) bool { return s.Kind == "release" })
+	pending := func(s upgradeStep) bool { return s.Kind == "ready" && !at.Done[s.ID] }
+	applied := release > 0 && at.Done[p.Steps[release-1].ID] && !slices.ContainsFunc(p.Steps[:release], pending)
+	switch {
+	case at.Ended != "":
+		return advice.Next{}
+	case at.Back != nil && at.Back.Cause == "":
+		rollback := command("rollback")
+		if member := at.Back.Text; member != "" {
+			rollback = rollback.With("--member", member)
+		}
+		return advice.Stepsf("%s resumes the rollback", rollback)
+	case at.Back != nil, !applied:
+		return advice.Orf("%s resumes it, %s rolls back", command("apply"), command("rollback"))
+	case at.Intent[p.Steps[release].ID], at.Done[p.Steps[release].ID]:
+		return advice.Stepsf("%s resumes it", command("finish"))
+	}
+	return advice.Next{}
 }
 
 func lastActive(what string, at time.Time) string {

@@ -29,6 +29,7 @@ func ctlCommand() *cobra.Command {
 	flags := ctl.PersistentFlags()
 	flags.StringP("file", "f", "", "")
 	flags.String("command-timeout", "", "")
+	flags.String("endpoints", "", "")
 	flags.Bool("cluster", false, "")
 	flags.Bool("physical", false, "")
 	return ctl

@@ -18,7 +18,8 @@ func (l *literal) checkHarmless(p *Process, args []string) {
 			l.w.Failf(HarmfulAdvice, "--gone %s is advised, although its host can come back", name)
 		}
 	}
-	if verb(p.Args) == "cluster recover" && verb(args) == "cluster recover" && !slices.Contains(args, "--from") {
+	chosen := verb(p.Args) == "cluster recover" || verb(p.Args) == "cluster reset-password"
+	if chosen && verb(args) == verb(p.Args) && !slices.Contains(args, "--from") {
 		return
 	}
 	if why := l.needless(args); why != "" {

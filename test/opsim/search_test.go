@@ -170,7 +170,7 @@ func TestSearch(t *testing.T) {
 const summary = "%d seeds, %d failed, from seed %d on, in %s\n"
 
 // batchSeeds bounds the memory of a search. Cobra never frees the flags of a command that has completions.
-const batchSeeds = 4000
+const batchSeeds = 1000
 
 // searchInBatches runs TestSearch in one process after another, and shows the output of those that fail.
 func searchInBatches(t *testing.T) {

@@ -139,7 +139,7 @@ func (l *literal) runErrand(o *Operator, e errand) bool {
 	if !l.pursue(o, e.first, e.goal) || verb(o.Last().Args) == "cluster destroy" {
 		return false
 	}
-	if strings.Contains(o.Last().Output(), "a command is unfinished") { // a warning does not make top fail
+	if strings.Contains(o.Last().Output(), " is unfinished\n  why: ") { // a warning does not make top fail
 		e.after = e.before
 	}
 	return e.after == "" || l.pursueNext(o, e.after)

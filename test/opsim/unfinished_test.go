@@ -59,3 +59,34 @@ func TestAbandonNamesTheRunOfAnotherOperator(t *testing.T) {
 		return Script{Commands: []string{"cluster abandon"}}
 	}, "warning: the cluster is locked by")
 }
+
+func TestHalfReplacedClusterRegainsItsQuorum(t *testing.T) {
+	for first, want := range map[string]string{statusLine: "m2: never started", "cluster start": "is unfinished"} {
+		directed(t, func(w *World) Script {
+			w.Bootstrap(3, Theseus)
+			w.injectAt(BetweenSteps, "add-learner", KillCommand, "")
+			stop := func() {
+				w.Host("m3").Stop()
+				w.settle()
+			}
+			return (&literal{w: w, allowance: 1 + commandsPerSetback}).script(func(*literal) errand {
+				return errand{before: "cluster replace m2", strike: stop, first: first, goal: statusLine}
+			})
+		}, want, "then theseus cluster add m2")
+	}
+}
+
+func TestTopAdvisesNoStartDuringARecovery(t *testing.T) {
+	for _, transcript := range directed(t, func(w *World) Script {
+		w.Bootstrap(3, Theseus)
+		lose(w.Hosts[1:]...)
+		w.injectAt(BetweenSteps, "m3-activate", KillCommand, "")
+		return (&literal{w: w, allowance: commandsPerSetback, beyondRepair: true}).script(func(*literal) errand {
+			return errand{before: "cluster recover", first: statusLine, goal: statusLine}
+		})
+	}, "first finish theseus cluster recover") {
+		if strings.Contains(transcript, "theseus cluster start") {
+			t.Fatal(transcript)
+		}
+	}
+}

@@ -137,6 +137,15 @@ func (f *Flags) LoadInventory() (inv *inventory.Inventory, path string, err erro
 	return inv, path, nil
 }
 
+// NearbyInventories returns the default inventory and those of `cluster create`, if they exist. It reads none.
+func NearbyInventories() (files []string) {
+	for _, pattern := range []string{DefaultInventory, "cluster.yaml", "*/cluster.yaml"} {
+		found, _ := filepath.Glob(pattern) // the patterns are valid
+		files = append(files, found...)
+	}
+	return files
+}
+
 // suggestCreated names the inventories that `cluster create` has left nearby, if the default one is missing.
 // None is used unasked, because a command could then act on a cluster that was not meant.
 func suggestCreated(path string, err error) error {
@@ -144,9 +153,7 @@ func suggestCreated(path string, err error) error {
 	if path != DefaultInventory || !ok || !errors.Is(missing, fs.ErrNotExist) {
 		return err
 	}
-	here, _ := filepath.Glob("cluster.yaml") // the patterns are valid
-	below, _ := filepath.Glob("*/cluster.yaml")
-	found := slices.Concat(here, below)
+	found := NearbyInventories()
 	if len(found) == 0 {
 		return err
 	}

@@ -93,13 +93,17 @@ func namesOf(views []facts.Member) []string {
 
 // revive says how to get a response from members, of which it is unknown whether they run.
 func revive(j Judge, names ...string) advice.Next {
+	if j.Unfinished { // the run itself starts a member that it has removed or is adding
+		names = lists.Filter(names, func(name string) bool { return !joining(j, name) })
+	}
 	if len(names) == 0 {
 		return findOut(j)
 	}
 	who := strings.Join(names, " or ")
 	start := advice.Whenf("if %s is stopped, run %s", who, j.Command("start")).If(advice.Stopped, names...)
 	if j.Unfinished { // the command would cost the run
-		start = advice.Actionf("if %s is stopped, start it", who).As(advice.StartMember, names...)
+		start = advice.Actionf("if %s is stopped, start it on its host or with %s", who, j.Command("start")).
+			As(advice.StartMember, names...)
 	}
 	return advice.Cases(start, advice.Action("if it runs, open its client port").As(advice.OpenClientPort, names...))
 }

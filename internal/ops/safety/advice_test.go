@@ -63,3 +63,28 @@ func TestAdviceNeedsEvidence(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyRunningEtcdMembersAreDefragmented(t *testing.T) {
+	s := newScene()
+	s.silence(2)
+	if next := RegainSpace(s.judge()).String(); strings.Contains(next, "defrag") || !strings.Contains(next, "live data") {
+		t.Errorf("only Theseus: %s", next)
+	}
+	s.views[0].Theseus = ""
+	s.views[0].Endpoint = "a:1"
+	if next := RegainSpace(s.judge()).String(); !strings.Contains(next, "defrag --endpoints a:1 ") {
+		t.Errorf("one etcd: %s", next)
+	}
+}
+
+func TestRemovedMemberIsNotToBeStarted(t *testing.T) {
+	s := newScene()
+	s.silence(1)
+	s.silence(2)
+	s.views[0].Sees[1] = facts.Peer{ID: 4, Learner: true}
+	j := s.judge()
+	j.Unfinished = true
+	if next := j.RegainQuorum().String(); !strings.HasPrefix(next, "if m3 is stopped") {
+		t.Error(next)
+	}
+}

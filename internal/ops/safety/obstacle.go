@@ -41,7 +41,11 @@ func obstacle(j Judge, s Subject, leaveOut advice.Next) error {
 		}
 		return nil
 	}
-	if err := j.programStarts(s); err != nil {
+	starting := s
+	if !j.Unfinished { // only a new run installs the certificates that a member has lost
+		starting.action = PowerOn
+	}
+	if err := j.programStarts(starting); err != nil {
 		return err
 	}
 	running := s

@@ -126,7 +126,7 @@ func (c *call) run(cmd Command, job Job, request []string) error {
 	case c.founder != nil && !c.founder.Written():
 		return c.start(cmd.Name, job, request, "this abandons the unfinished "+c.env.again(*earlier).String())
 	case !cmd.Supersedes || earlier.Command == cmd.Name:
-		return &Refusal{Why: "an earlier command is unfinished", Next: c.env.resumeOrAbandon(*earlier)}
+		return c.refuseUnfinished(cmd, *earlier)
 	}
 	c.env.Earlier = c.newRun(job, *earlier)
 	return c.start(cmd.Name, job, request, "this abandons the unfinished "+c.env.again(*earlier).String())

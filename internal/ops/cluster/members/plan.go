@@ -27,12 +27,12 @@ const (
 	kindDropOrphan frame.Kind = "remove-orphan"
 	kindHandOver   frame.Kind = "move-leader"
 	kindStop       frame.Kind = "stop"
-	kindRemove     frame.Kind = "remove"
+	kindRemove     frame.Kind = frame.KindRemove
 	kindMoveAside  frame.Kind = "move-aside"
-	kindAddLearner frame.Kind = "add-learner"
-	kindInstall    frame.Kind = "install"
+	kindAddLearner frame.Kind = frame.KindAddLearner
+	kindInstall    frame.Kind = frame.KindInstall
 	kindStart      frame.Kind = "start"
-	kindPromote    frame.Kind = "promote"
+	kindPromote    frame.Kind = frame.KindPromote
 	kindVerify     frame.Kind = "verify"
 )
 

@@ -172,7 +172,8 @@ func chooseLossless(sites []site, gone []string, command commandLine) (*site, er
 	c, err := choose(sites, "", nil, command)
 	torn := slices.ContainsFunc(sites, func(s site) bool { return s.Torn })
 	next := advice.Cases(advice.Actionf("make all members run and agree, as '%s' shows", advice.Command("top")),
-		advice.Whenf("if the quorum is lost for good, first run `%s`, which needs no login", command("recover")))
+		advice.Whenf("if the quorum is lost for good, first run `%s`, which needs no login", command("recover")).
+			If(advice.MajorityLost))
 	if r, ok := errors.AsType[*frame.Refusal](err); ok {
 		if torn && c.Conflict == "" {
 			return nil, nil
