@@ -23,31 +23,28 @@ import (
 //
 // If any of this fails, the kubelet does the work itself, and the member only starts later.
 const (
-	stopDelay = 10 * time.Second
+	hookLimit = 10 * time.Second // for step 1
+	stopDelay = 15 * time.Second
 	delayMark = " # temporary: Theseus is about to replace this pod\n"
 	// firstDelayMinor is the first version of the kubelet that does not restart a container for a new hook.
 	firstDelayMinor = 31
 )
 
-func (x *staticPod) node() kubeadm.Node { return kubeadm.Node{Host: x.Shell, Manifest: x.manifest} }
+func nodeOf(x *staticPod) kubeadm.Node { return kubeadm.Node{Host: x.Shell, Manifest: x.manifest} }
 
-// delayStop is step 1, and returns step 3.
+// delayStop is step 1, and returns step 3, or nil if the stop is not delayed.
 func (x *staticPod) delayStop(ctx context.Context, f manifestFile, old criObject) (mirror func(context.Context)) {
-	skip := func(context.Context) {}
-	if end, ok := ctx.Deadline(); ok && time.Until(end) < 2*stopDelay+defaultGrace {
-		return skip
-	}
 	name := old.Labels["io.kubernetes.pod.name"]
 	uid := old.Labels["io.kubernetes.pod.uid"]
 	text, ok := withDelay(f, uid)
-	if managed, _ := x.node().Managed(ctx); !managed || !ok {
-		return skip
+	if managed, _ := nodeOf(x).Managed(ctx); !managed || !ok {
+		return nil
 	}
-	asking, cancel := context.WithTimeout(ctx, stopDelay)
+	asking, cancel := context.WithTimeout(ctx, hookLimit)
 	defer cancel()
-	kubelet, err := x.node().Kubelet(asking, strings.TrimPrefix(name, f.pod+"-"))
+	kubelet, err := nodeOf(x).Kubelet(asking, strings.TrimPrefix(name, f.pod+"-"))
 	if err != nil || kubelet.Minor < firstDelayMinor {
-		return skip
+		return nil
 	}
 	await := func(ctx context.Context, wanted func(kubeadm.Pod) bool) (p kubeadm.Pod, err error) {
 		err = executor.Poll(ctx, firstPause, lastPause, func() (_ bool, err error) {
@@ -57,7 +54,7 @@ func (x *staticPod) delayStop(ctx context.Context, f manifestFile, old criObject
 		return p, err
 	}
 	if err := x.WriteFile(ctx, x.manifest, text); err != nil { // not cut short, or it might land after step 2
-		return skip
+		return nil
 	}
 	// A kubelet that is slow to confirm the hook may have it all the same.
 	_, _ = await(asking, func(p kubeadm.Pod) bool { return bytes.Contains(p.Spec, []byte(`"preStop"`)) })
@@ -68,6 +65,14 @@ func (x *staticPod) delayStop(ctx context.Context, f manifestFile, old criObject
 			_ = kubelet.Mirror(ctx, p)
 		}
 	}
+}
+
+// allowDelay moves the deadline of a stop, so that the member keeps the time that the operator has given it.
+func allowDelay(ctx context.Context) (context.Context, context.CancelFunc) {
+	if end, ok := ctx.Deadline(); ok {
+		return context.WithDeadline(context.WithoutCancel(ctx), end.Add(hookLimit+stopDelay))
+	}
+	return context.WithCancel(ctx)
 }
 
 // withDelay returns the manifest of step 1, unless it has one of those fields or an unusual layout.
@@ -120,8 +125,8 @@ func (x *staticPod) CheckDependent(ctx context.Context) error {
 	apiServer, _ := f.dependentAPIServer()
 	pod, _ := parsePod([]byte(apiServer.text))
 	endpoint := pod.Metadata.Annotations["kubeadm.kubernetes.io/kube-apiserver.advertise-address.endpoint"]
-	if managed, err := x.node().Managed(ctx); err != nil || !managed || endpoint == "" {
+	if managed, err := nodeOf(x).Managed(ctx); err != nil || !managed || endpoint == "" {
 		return err
 	}
-	return x.node().Ready(ctx, endpoint)
+	return nodeOf(x).Ready(ctx, endpoint)
 }

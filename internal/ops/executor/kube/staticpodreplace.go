@@ -33,8 +33,15 @@ func (x *staticPod) Replace(ctx context.Context, p executor.Program) error {
 	}
 	x.removeExited(ctx, before) // in a rollback, one may be of the manifest that returns
 	mirror := x.delayStop(ctx, f, *old)
+	if mirror != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = allowDelay(ctx)
+		defer cancel()
+	}
 	if err = x.WriteFile(ctx, x.manifest, text); err == nil {
-		mirror(ctx)
+		if mirror != nil {
+			mirror(ctx)
+		}
 		err = x.awaitEnd(ctx, f, *old)
 	}
 	if err == nil {
