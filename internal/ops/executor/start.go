@@ -24,6 +24,13 @@ type StartError struct {
 
 func (e *StartError) Error() string { return e.Why + ": " + e.Next }
 
+const (
+	// NoPod begins State.Detail while a StatefulSet's member has no pod.
+	NoPod = "there is no pod "
+	// UseParallelPolicy is the fix for a pod that its controller holds back until another one is Ready.
+	UseParallelPolicy = "re-create the StatefulSet with podManagementPolicy: Parallel after kubectl delete --cascade=orphan"
+)
+
 // CheckStart is [Full.CheckStart] for any executor.
 func CheckStart(ctx context.Context, x Executor, p Program) error { return Adapt(x).CheckStart(ctx, p) }
 

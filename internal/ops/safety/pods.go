@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"theseus/internal/advice"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/runner"
 )
 
@@ -16,6 +17,10 @@ func examinePods(names ...string) advice.Next {
 // podDown explains a pod that does not run. Kubernetes starts it, and nothing here shows whether it has its data.
 func podDown(j Judge, s Subject) error {
 	next := examinePods(s.Name)
+	if strings.HasPrefix(s.State.Detail, executor.NoPod) {
+		parallel := advice.Action("if it waits for a pod that cannot become Ready, " + executor.UseParallelPolicy)
+		next = advice.Cases(next, parallel.As(advice.StartMember, s.Name))
+	}
 	if m, listed := j.Entry(s.Name); listed {
 		next = advice.Cases(next, ifDataLost(j, m))
 	}

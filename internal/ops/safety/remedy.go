@@ -85,7 +85,11 @@ func (j Judge) outOfService(s Subject) error {
 		if s.Kind == executor.KindStatefulSet { // a pod on a dead node is still listed as running
 			peers = advice.Or(peers, examinePods(s.Name))
 		}
-		return runner.Refuse(advice.Or(open, peers), "%s runs, but does not respond", s.Name)
+		next := advice.Or(open, peers)
+		if m, listed := j.Entry(s.Name); listed && othersServe { // etcd makes new files in an empty directory
+			next = advice.Cases(next, ifDataLost(j, m))
+		}
+		return runner.Refuse(next, "%s runs, but does not respond", s.Name)
 	case LacksLeader(v) && (othersServe || CannotElect(j.Views)):
 		return runner.Refuse(peers, "%s has no leader", s.Name)
 	}

@@ -10,6 +10,7 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shellquote"
 )
 
 // addRefusalFixes adds the other members that need attention to a refusal because of one. Otherwise the operator
@@ -60,4 +61,13 @@ func (e *Env) aim(command advice.Next) advice.Next {
 		return command
 	}
 	return command.With("--once", "-f", e.File)
+}
+
+// AddGone advises repeating the command without the members whose hosts are lost.
+func AddGone(names ...string) advice.Next {
+	var flags []string
+	for _, name := range names {
+		flags = append(flags, "--gone", name)
+	}
+	return advice.Again("add "+shellquote.Join(flags...), flags...)
 }

@@ -20,7 +20,6 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
-	"theseus/internal/shellquote"
 	"theseus/member"
 	"theseus/version"
 )
@@ -38,7 +37,7 @@ func checkSites(judge safety.Judge, sites []site, gone []string) error {
 			return &frame.Refusal{
 				Why: s.Name + ": " + remote.OneLine(s.StateErr),
 				Next: advice.Cases(advice.Action("move its manifest to one of those places"),
-					advice.Whenf("to leave it out, %s", addGone(s.Name))),
+					advice.Whenf("to leave it out, %s", frame.AddGone(s.Name))),
 			}
 		case s.StateErr != nil && s.Responds():
 			return runner.Refuse(
@@ -81,11 +80,11 @@ func reachOrLeaveOut(sites []site, gone []string) advice.Next {
 	who := strings.Join(silent, ", ")
 	reach := advice.Actionf("make the host of %s reachable", who)
 	leave := advice.Whenf("if its host is down for good, %s; the new cluster leaves it out, unless "+
-		"the inventory gives it a new host", addGone(silent...))
+		"the inventory gives it a new host", frame.AddGone(silent...))
 	if len(silent) > 1 {
 		reach = advice.Actionf("make the hosts of %s reachable", who)
 		leave = advice.Whenf("if they are all down for good, %s; the new cluster leaves those members out, unless "+
-			"the inventory gives them new hosts", addGone(silent...))
+			"the inventory gives them new hosts", frame.AddGone(silent...))
 	}
 	return advice.Cases(reach.As(advice.RestoreLogin, silent...), leave.If(advice.HostLost, silent...))
 }
@@ -140,7 +139,7 @@ func checkOldMembers(sites []site, old []member.Member, gone []string) error {
 		known = append(known, name)
 		if !accountedFor(sites, m) && !slices.Contains(gone, name) {
 			return runner.Refuse(
-				advice.Cases(advice.Whenf("if it is down for good, %s", addGone(name)).If(advice.HostLost, name),
+				advice.Cases(advice.Whenf("if it is down for good, %s", frame.AddGone(name)).If(advice.HostLost, name),
 					advice.Action("otherwise add it to the inventory").As(advice.EditInventory, name)),
 				"cannot make sure that the old member %q is stopped: "+
 					"no host in the inventory has its data or its peer URL %q",
@@ -220,12 +219,4 @@ func fingerprints(sites []site) map[string]hostdata.Fingerprint {
 
 func names(sites []site) []string {
 	return lists.Map(sites, func(s site) string { return s.Name })
-}
-
-func addGone(names ...string) advice.Next {
-	var flags []string
-	for _, name := range names {
-		flags = append(flags, "--gone", name)
-	}
-	return advice.Again("add "+shellquote.Join(flags...), flags...)
 }

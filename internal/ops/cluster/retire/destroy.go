@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -139,6 +140,7 @@ func (j *destroyJob) findAll(ctx context.Context, env *frame.Env, p *frame.Plan)
 	}
 	all, errs := make([]installed, len(entries)), make([]error, len(entries))
 	health.Each(len(entries), func(i int) { all[i], errs[i] = find(ctx, env, entries[i]) })
+	var unread, causes []string
 	for i, err := range errs {
 		switch name := entries[i].Name; {
 		case err == nil:
@@ -148,15 +150,35 @@ func (j *destroyJob) findAll(ctx context.Context, env *frame.Env, p *frame.Plan)
 		case errors.As(err, new(*frame.Refusal)):
 			return nil, err
 		default:
-			return nil, runner.Refuse(
-				advice.Cases(advice.Action("make its host reachable").As(advice.RestoreLogin, name),
-					advice.Whenf("if that is lost and the member is down, %s",
-						advice.Again("add --gone "+name, "--gone", name)).
-						If(advice.HostLost, name)),
-				"cannot examine %s: %s", name, remote.OneLine(err))
+			unread = append(unread, name)
+			causes = append(causes, name+": "+remote.OneLine(err))
 		}
 	}
+	if unread != nil {
+		return nil, runner.Refuse(reachOrLeaveOut(unread), "cannot examine %s", strings.Join(causes, "; "))
+	}
 	return lists.Filter(all, func(m installed) bool { return m.Claim != "" }), nil
+}
+
+// reachOrLeaveOut is the next step for all hosts that cannot be examined, so that one more attempt is enough.
+func reachOrLeaveOut(names []string) advice.Next {
+	reach := advice.Action("make its host reachable")
+	leave := advice.Whenf("if that is lost and the member is down, %s", frame.AddGone(names...))
+	if len(names) > 1 {
+		reach = advice.Action("make their hosts reachable")
+		leave = advice.Whenf("if they are all lost and the members are down, %s", frame.AddGone(names...))
+	}
+	return advice.Cases(reach.As(advice.RestoreLogin, names...), leave.If(advice.HostLost, names...))
+}
+
+// regainQuorum passes the lost hosts on to the recovery that it may advise, which would refuse without them.
+func (j *destroyJob) regainQuorum(judge safety.Judge) advice.Next {
+	return judge.RegainQuorum().MapCommands(func(command advice.Next) advice.Next {
+		if command != judge.Command("recover") {
+			return command
+		}
+		return command.With(frame.AddGone(j.gone...).Args()...)
+	})
 }
 
 // checkComplete refuses an inventory that would leave a member running.
@@ -180,7 +202,7 @@ func (j *destroyJob) planBackup(ctx context.Context, env *frame.Env, p *frame.Pl
 	case env.Inventory.Backup.Archive == "":
 		return runner.No("the inventory has no archive", advice.Cases(advice.Action("set backup.archive"), skip))
 	case !serves:
-		return runner.Refuse(advice.Cases(judge.RegainQuorum(), skip), "no backup can be taken: %v",
+		return runner.Refuse(advice.Cases(j.regainQuorum(judge), skip), "no backup can be taken: %v",
 			cmp.Or(err, errors.New(survey.Troubles(judge.Views))))
 	case j.deleteData:
 		p.Warnings = append(p.Warnings, "the data is DELETED, so stop the clients first: the last backup lacks later writes")

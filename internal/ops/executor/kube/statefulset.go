@@ -182,7 +182,7 @@ func (x *statefulSet) Inspect(ctx context.Context) (executor.State, error) {
 	if err != nil {
 		return executor.State{}, err
 	}
-	st := executor.State{Program: executor.Program{Image: c.Image}, Detail: "there is no pod " + x.pod}
+	st := executor.State{Program: executor.Program{Image: c.Image}, Detail: executor.NoPod + x.pod}
 	if p == nil {
 		return st, nil
 	}

@@ -62,8 +62,7 @@ func (x *statefulSet) checkOrder(ctx context.Context, s kubeSet) error {
 				Cause: executor.SupervisorFailed,
 				Why: fmt.Sprintf("pod %s is not Ready, and under podManagementPolicy OrderedReady "+
 					"pod %s is not re-created until it is", name, x.pod),
-				Next: "repair that pod first, or re-create the StatefulSet with podManagementPolicy: Parallel " +
-					"after kubectl delete --cascade=orphan",
+				Next: "repair that pod first, or " + executor.UseParallelPolicy,
 			}
 		}
 	}
