@@ -44,7 +44,7 @@ func (l *literal) needless(args []string) string {
 		return unless(l.beyondRepair, "a majority has its data")
 	case "cluster replace", "cluster remove":
 		h := l.w.hostCalled(args[2])
-		return unless(h == nil || !h.soundVoter(), "that member has lost nothing")
+		return unless(h == nil || !h.soundVoter() || l.startedEmpty(h), "that member has lost nothing")
 	case "cluster stop", "cluster destroy", "cluster reset-password", "cluster tls rotate-ca":
 		return "no trouble calls for it"
 	}

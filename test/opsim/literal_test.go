@@ -114,6 +114,12 @@ func TestFailedRunSaysHowToReplaceALostHost(t *testing.T) {
 	}, "the host of m2 cannot be read", "$ theseus cluster replace m2 --host m4")
 }
 
+func TestDestroyAfterTwoLostHosts(t *testing.T) {
+	directed(t, func(w *World) Script {
+		return createdSite(w, afterTrouble("cluster destroy test", deadHost, 2))
+	}, "if they are all lost and the members are down, add --gone")
+}
+
 func TestTopNamesAnInterruptedCommand(t *testing.T) {
 	directed(t, func(w *World) Script {
 		w.Bootstrap(3, Theseus)

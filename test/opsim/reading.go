@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"theseus/internal/advice"
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
 )
 
@@ -72,7 +73,7 @@ func (l *literal) holds(n advice.Next) bool {
 	case advice.HostLost:
 		return all(l.isDead)
 	case advice.DataLost:
-		return all(func(h *Host) bool { return h.Data() == nil && !h.Down })
+		return all(func(h *Host) bool { return !h.Down && (h.Data() == nil || l.startedEmpty(h)) })
 	case advice.DataDiffers:
 		return all((*Host).isCorrupt)
 	case advice.Expired:
@@ -88,6 +89,16 @@ func (l *literal) holds(n advice.Next) bool {
 		return true
 	}
 	return false
+}
+
+// startedEmpty reports whether a member has lost its disk, and has made new files that are of no use.
+func (l *literal) startedEmpty(h *Host) bool {
+	lost := func(i *incident) bool { return i.host == h && i.Name == lostDisk.Name }
+	leader := l.w.Leader()
+	if leader == nil || h.Server == nil || !slices.ContainsFunc(l.incidents, lost) {
+		return false
+	}
+	return h.Data().Last == nil || h.Data().Last.opensLineage() || !leader.Data.Last.Contains(h.Data().Last)
 }
 
 // choose returns what to do about the lines of advice that p has printed. The operator first does all that they
@@ -149,6 +160,13 @@ func (l *literal) effects(p *Process, action advice.Next) (all []func()) {
 			all = append(all, func() { l.toAdd = lists.AppendNew(l.toAdd, h) })
 		case task == advice.EditInventory && l.isDead(h) && !h.Unlisted:
 			all = append(all, func() { h.Unlisted = true })
+		case l.w.set != nil && strings.Contains(action.String(), executor.UseParallelPolicy):
+			if l.w.set.wouldHoldBack(h) {
+				all = append(all, func() {
+					l.w.set.Spec.Policy = parallel
+					l.allowance++ // the deadlock is a second fault, and one more command gets past it
+				})
+			}
 		case l.w.set != nil && task == advice.StopMember && h.Active():
 			all = append(all, l.w.set.stopAll)
 		case l.w.set != nil:

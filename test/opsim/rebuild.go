@@ -104,10 +104,15 @@ func (p *Process) database(e *Entry) *rebuild.Database {
 			IsLearner: m.Learner,
 		})
 	}
-	for at := e; !at.opensLineage(); at = at.Prev {
+	at := e
+	for ; !at.opensLineage(); at = at.Prev {
 		db.History.Entries = append(db.History.Entries, rebuild.EntrySum{Term: at.Term, Sum: uint32(at.At.UnixNano())})
 	}
 	slices.Reverse(db.History.Entries)
+	if at.Prev != nil { // the members of one rebuild begin with the same key
+		db.History.Horizon = e.Revision
+		db.History.Keys = []rebuild.KeySum{{Name: uint64(at.State.Lineage), Created: at.Revision, Modified: at.Revision}}
+	}
 	if p.databases == nil {
 		p.databases = map[*rebuild.Database]*Entry{}
 	}

@@ -159,9 +159,11 @@ func (s *statefulSet) crashLoopsDuring(p *Process) bool {
 }
 
 // heldBack reports whether the controller waits for another pod before it creates that of h.
-func (s *statefulSet) heldBack(h *Host) bool {
+func (s *statefulSet) heldBack(h *Host) bool { return s.pod(h.Name) == nil && s.wouldHoldBack(h) }
+
+func (s *statefulSet) wouldHoldBack(h *Host) bool {
 	unready := func(lower *Host) bool { return lower.Name < h.Name && !s.pod(lower.Name).ready() }
-	return s.Spec.Policy == ordered && s.pod(h.Name) == nil && slices.ContainsFunc(s.w.Hosts, unready)
+	return s.Spec.Policy == ordered && slices.ContainsFunc(s.w.Hosts, unready)
 }
 
 // catchUp does all chores at once.
