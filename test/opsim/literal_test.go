@@ -120,6 +120,16 @@ func TestDestroyAfterTwoLostHosts(t *testing.T) {
 	}, "if they are all lost and the members are down, add --gone")
 }
 
+func TestHostIsLostDuringAStart(t *testing.T) {
+	directed(t, func(w *World) Script {
+		w.Bootstrap(3, Etcd35)
+		return (&literal{w: w, allowance: 1}).script(func(l *literal) errand {
+			w.At(AfterAct, "start m1", func(at Point) { l.befall(at, deadHost, w.Host("m2")) })
+			return errand{before: "cluster stop", first: "cluster start", goal: "cluster start"}
+		})
+	}, "if its host is lost, start the others with")
+}
+
 func TestTopNamesAnInterruptedCommand(t *testing.T) {
 	directed(t, func(w *World) Script {
 		w.Bootstrap(3, Theseus)

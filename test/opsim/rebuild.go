@@ -96,7 +96,8 @@ func (e *Entry) opensLineage() bool { return e.Prev == nil || e.Prev.State.Linea
 // database describes the state after e.
 func (p *Process) database(e *Entry) *rebuild.Database {
 	db := &rebuild.Database{Bytes: dbBytes, History: rebuild.History{Commit: e.Index, Revision: e.Revision}}
-	db.State = rebuild.State{Revision: e.Revision, Keys: 1, Version: e.State.Version, Removed: e.State.Removed}
+	db.State = rebuild.State{Revision: e.Revision, Version: e.State.Version, Removed: e.State.Removed}
+	db.Keys = min(e.Revision-1, 1)
 	db.AuthEnabled = e.State.Auth
 	for _, m := range e.State.Members {
 		db.Members = append(db.Members, member.Member{

@@ -15,6 +15,7 @@ import (
 	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
@@ -162,6 +163,9 @@ func (startJob) Outdated(ctx context.Context, run *frame.Run) (string, error) {
 		if planned && isOutside {
 			return refuseOutsider(judge, m.Name).Why, nil
 		}
+		if planned && hostshell.Unanswered(m.StateErr) != nil {
+			return "the host of " + m.Name + " does not respond", nil
+		}
 		if !planned && !isOutside && judge.MayOn(safety.PowerOn, m) == nil {
 			return m.Name + " can be started too", nil
 		}
@@ -180,7 +184,15 @@ func (startJob) Requires(run *frame.Run, s frame.Step) []runner.Precondition {
 	if s.Kind != kindStart {
 		return nil
 	}
-	return []runner.Precondition{CanStart(run.Env, s.Member)}
+	can := CanStart(run.Env, s.Member)
+	return []runner.Precondition{{What: can.What, Check: func(ctx context.Context) error {
+		err := can.Check(ctx)
+		if r := refusal(err); r != nil && r.Unknown { // a new plan leaves the member out
+			others := advice.Whenf("if its host is lost, start the others with %s", run.Command("start"))
+			r.Next = advice.Cases(r.Next, others.If(advice.HostLost, s.Member))
+		}
+		return err
+	}}}
 }
 
 // Undo implements frame.Guard. Members that have started stay up.
