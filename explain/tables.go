@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"theseus/glance"
 	"theseus/internal/advice"
@@ -122,14 +123,13 @@ const keptEntries = 5000
 
 // limits are those of the member that is nearest to each.
 func limits(f *Facts) (out []Limit) {
-	shrink := advice.Steps(advice.Command("ctl", "compaction", fmt.Sprint(f.Cluster.Revision)),
-		advice.Command("ctl", "defrag", "--cluster"))
+	shrink := advice.Steps(advice.Command("ctl", "compaction", fmt.Sprint(f.Cluster.Revision)), defragment(f))
 	var all []Limit
 	for i := range f.Looks {
 		l, m := &f.Looks[i], &f.Cluster.Members[i]
 		kept := l.now("etcd_debugging_mvcc_current_revision") - max(l.now("etcd_debugging_mvcc_compact_revision"), 0)
 		all = append(all,
-			Limit{"quota", m.Name, m.DBSize, cmp.Or(m.Quota, int64(l.now("etcd_server_quota_backend_bytes"))), "B",
+			Limit{"quota", m.Name, m.DBSize, f.quota(i), "B",
 				advice.Or(shrink, advice.Action("raise --quota-backend-bytes"))},
 			Limit{"files", m.Name, int64(l.now("process_open_fds")), int64(l.now("process_max_fds")), "",
 				advice.Action("raise the open-file limit (LimitNOFILE, ulimit " +
@@ -154,6 +154,23 @@ func limits(f *Facts) (out []Limit) {
 		}
 	}
 	return out
+}
+
+func (f *Facts) quota(member int) int64 {
+	return cmp.Or(f.Cluster.Members[member].Quota, int64(f.Looks[member].now("etcd_server_quota_backend_bytes")))
+}
+
+// defragment names the members that report a file near their quota. With --cluster it would wait for silent ones.
+func defragment(f *Facts) advice.Next {
+	var endpoints []string
+	for i := range f.Looks {
+		m := &f.Cluster.Members[i]
+		size := Limit{Now: m.DBSize, Most: f.quota(i)}
+		if size.share() >= near {
+			endpoints = append(endpoints, m.Endpoint)
+		}
+	}
+	return advice.Command("ctl", "defrag", "--endpoints", strings.Join(endpoints, ","), "--command-timeout=10m")
 }
 
 // told is a limit in bytes; one that is not set is told as the largest number.
