@@ -68,7 +68,7 @@ theseus explain -f inventory.yaml -o json | jq -r '.findings[] | .text, .next'`)
 	}
 	cmd.RunE = command.UntilSignal(func(ctx context.Context, _ []string) error {
 		if spaceOnly.selected() {
-			return spaceOnly.run(ctx, o, format, cmd.OutOrStdout())
+			return spaceOnly.run(ctx, conn, o, format, cmd.OutOrStdout())
 		}
 		if format == "text" {
 			cmd.PrintErrf("sampling for %s ...\n", o.Span)
@@ -80,7 +80,7 @@ theseus explain -f inventory.yaml -o json | jq -r '.findings[] | .text, .next'`)
 		}
 		facts, err := Gather(ctx, o)
 		if err != nil {
-			return err
+			return conn.SuggestNearby(err)
 		}
 		facts.Cluster.Hosts = hosts.Report(ctx, *patience, facts.Cluster.Serving())
 		return show(facts, format, cmd.OutOrStdout())

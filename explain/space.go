@@ -71,8 +71,8 @@ func (s *spaceFlags) resolve(cmd *cobra.Command, conn *connflag.Status, o *Optio
 	return err
 }
 
-func (s *spaceFlags) run(ctx context.Context, o Options, format string, stdout io.Writer) error {
-	report, err := s.measure(ctx, o)
+func (s *spaceFlags) run(ctx context.Context, conn *connflag.Status, o Options, format string, stdout io.Writer) error {
+	report, err := s.measure(ctx, conn, o)
 	if err != nil {
 		return err
 	}
@@ -83,12 +83,13 @@ func (s *spaceFlags) run(ctx context.Context, o Options, format string, stdout i
 	return err
 }
 
-func (s *spaceFlags) measure(ctx context.Context, o Options) (space.Report, error) {
+func (s *spaceFlags) measure(ctx context.Context, conn *connflag.Status, o Options) (space.Report, error) {
 	switch archive := o.Reach.Archive; {
 	case s.backup != "":
 		return spacescan.Backup(ctx, backup.Location(archive.URL, nil, s.identity), archive.Cluster, s.point)
 	case s.snapshot == "":
-		return o.measureMember(ctx)
+		report, err := o.measureMember(ctx)
+		return report, conn.SuggestNearby(err)
 	}
 	report, err := spacescan.Snapshot(ctx, s.snapshot)
 	if err != nil && ctx.Err() == nil {

@@ -61,7 +61,8 @@ func (f *Flags) Resolve() (c Cluster, err error) {
 	}
 	switch {
 	case f.NoDefault && strings.Join(endpoints, "") == "":
-		return c, errors.New("--endpoints is required: list the client URLs of all members, or name an inventory with -f")
+		return c, f.SuggestNearby(
+			errors.New("--endpoints is required: list the client URLs of all members, or name an inventory with -f"))
 	case f.NoDefault && explicit:
 		c.Endpoints = endpoints
 	case endpoints == nil:
@@ -144,6 +145,20 @@ func NearbyInventories() (files []string) {
 		files = append(files, found...)
 	}
 	return files
+}
+
+// SuggestNearby adds the nearby inventories to err, unless a flag or variable names the cluster.
+func (f *Flags) SuggestNearby(err error) error {
+	named := f.set.Changed(Inventory) || f.set.Changed(Endpoints)
+	inherited := os.Getenv(InventoryVariable) != "" || hasVariable(Endpoints)
+	if err == nil || named || inherited {
+		return err
+	}
+	found := NearbyInventories()
+	if len(found) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; to use an inventory found here, pass -f %s", err, strings.Join(found, " or -f "))
 }
 
 // suggestCreated names the inventories that `cluster create` has left nearby, if the default one is missing.

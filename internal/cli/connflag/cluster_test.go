@@ -176,6 +176,23 @@ func TestResolve_noDefault(t *testing.T) {
 	})
 }
 
+func TestSuggestNearby(t *testing.T) {
+	for _, line := range []string{"", "-f other", "INV=other", "--endpoints x:1", "$ENDPOINTS=x:1"} {
+		f, _ := parseLine(t, line, Add)
+		if err := os.Symlink("other", DefaultInventory); err != nil {
+			t.Fatal(err)
+		}
+		f.NoDefault = true
+		_, err := f.Resolve()
+		if err == nil {
+			err = f.SuggestNearby(os.ErrDeadlineExceeded)
+		}
+		if strings.HasSuffix(err.Error(), "pass -f upgrade.yaml") != (line == "") {
+			t.Errorf("%q: %v", line, err)
+		}
+	}
+}
+
 func TestLoadInventory(t *testing.T) {
 	for _, c := range []struct {
 		line, want string
