@@ -251,7 +251,7 @@ func TestBackupFromInventory(t *testing.T) {
 	v.expect(t, "backup undelete key --revision 3 --overwrite", "restored 1 key as", 0)
 	v.expect(t, "ctl get key", "first", 0)
 	v.expect(t, "backup undelete key --revision 2", "did not exist at revision 2", 1)
-	v.expect(t, "backup undelete never", "found no deletion of never", 1)
+	v.expect(t, "backup undelete never", "key never was not found", 1)
 	v.expect(t, "backup undelete key --prefix key", "give either a KEY", 2)
 
 	// The newest full backup has no trace of key2.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/commands"
 	"theseus/test/cluster"
 )
 
@@ -30,5 +31,12 @@ func TestGetAndDiffDecode(t *testing.T) {
 	got = succeeds(t, "get", "pod", "--archive", o.Archive, "--manifest")
 	if !strings.Contains(got, "  nodeName: n2\n") || strings.Contains(got, "resourceVersion") {
 		t.Errorf("the manifest of the deleted pod is\n%s", got)
+	}
+	for key, want := range map[string]string{"pod": "in a full backup, as written at revision 3", "pdo": "key pdo was not found"} {
+		var out strings.Builder
+		commands.Main([]string{"get", key, "--archive", o.Archive, "--manifest"}, &out, &out)
+		if got = out.String(); !strings.Contains(got, want) || strings.Contains(got, "set --archive") {
+			t.Errorf("get %s prints\n%s", key, got)
+		}
 	}
 }

@@ -114,6 +114,9 @@ type Event struct {
 	Gap   string      `json:"gap,omitempty"` // the reason
 }
 
+// ErrNoChanges means that an archive has no change log of the cluster. It may have full backups.
+var ErrNoChanges = errors.New("no changes found")
+
 // Events is History with the changes of users and roles, which it reports if prefix is empty.
 func Events(ctx context.Context, url, cluster string, prefix []byte, since, until Point, f func(Event) error) error {
 	s, a, err := openIndex(ctx, url)
@@ -125,7 +128,8 @@ func Events(ctx context.Context, url, cluster string, prefix []byte, since, unti
 		return err
 	}
 	if !slices.Contains(names, cluster) {
-		return fmt.Errorf("no changes found for %s in %s: set --archive to the location used by theseus backup run", cmp.Or(cluster, "any cluster"), archive.Place(url))
+		return fmt.Errorf("%w for %s in %s: set --archive to the location used by theseus backup run",
+			ErrNoChanges, cmp.Or(cluster, "any cluster"), archive.Place(url))
 	}
 	all, err := a.Cluster(ctx, cluster).Between(ctx, index.Point(since), index.Point(until))
 	if err != nil {

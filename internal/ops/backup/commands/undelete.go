@@ -65,9 +65,12 @@ func (c *call) lastExisted(ctx context.Context, key []byte) (backup.Point, error
 			return nil
 		})
 	}
-	if e == nil || err != nil {
-		return c.at, errors.Join(fmt.Errorf("found no deletion of %s in the archive: give a time when it existed with --at",
-			keytext.Key(key)), err)
+	if err != nil && !errors.Is(err, backup.ErrNoChanges) {
+		return c.at, fmt.Errorf("search for the deletion of %s (--at skips the search): %w", keytext.Key(key), err)
+	}
+	if e == nil {
+		return c.at, fmt.Errorf("key %s was not found in the newest backup or among the archived deletions: "+
+			"check its spelling, or give a time when it existed with --at", keytext.Key(key))
 	}
 	return backup.Point{Revision: e.Revision - 1}, nil
 }

@@ -206,12 +206,23 @@ func (c *call) get(ctx context.Context) error {
 	case e.Deleted:
 		return fmt.Errorf("%s did not exist at revision %d: it was deleted at revision %d%s", c.args[0], at.Revision, e.Revision, seenText(e))
 	}
-	_, _ = fmt.Fprintf(c.stderr, "revision %d%s, version %d\n", e.Revision, seenText(e), e.Version)
+	_, _ = fmt.Fprintln(c.stderr, c.origin(e))
 	if asYAML {
 		return kubeobject.Printer{Stdout: c.stdout, Stderr: c.stderr, Manifest: c.manifest}.Print(e.Key, e.Value, e.Revision)
 	}
 	_, err = fmt.Fprintf(c.stdout, "%s\n", e.Value)
 	return err
+}
+
+// origin says which value of a key get prints.
+func (c *call) origin(e *backup.Entry) string {
+	switch {
+	case !c.manifest:
+		return fmt.Sprintf("revision %d%s, version %d", e.Revision, seenText(e), e.Version)
+	case e.Seen.IsZero():
+		return fmt.Sprintf("found the object in a full backup, as written at revision %d", e.Revision)
+	}
+	return fmt.Sprintf("found the object as written at revision %d%s", e.Revision, seenText(e))
 }
 
 func seenText(e *backup.Entry) string {
