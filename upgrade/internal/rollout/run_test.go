@@ -643,3 +643,13 @@ func TestRun_point(t *testing.T) {
 		}
 	})
 }
+
+func TestSummaryExplainsLostLeases(t *testing.T) {
+	for lost := range 2 {
+		var b strings.Builder
+		err := ShowSummary(&b, Summary{Clients: Felt{LeasesLost: lost}})
+		if err != nil || strings.Count(b.String(), "own test leases") != lost {
+			t.Errorf("%v\n%s", err, &b)
+		}
+	}
+}

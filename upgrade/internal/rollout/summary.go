@@ -184,6 +184,9 @@ func (s Summary) show(w io.Writer, full bool) error {
 		fmt.Fprintf(&b, "  clients      %d requests, %d failed, longest gap in writes %s, slowest %s, watcher missed %d of %d events, %d leases lost\n",
 			f.Writes+f.Reads, f.Failed, Seconds(f.LongestGap), Seconds(f.Slowest), f.Missed, f.Events+f.Missed, f.LeasesLost)
 	}
+	if f.LeasesLost > 0 {
+		b.WriteString("               the lost leases are this tool's own test leases; those of applications are not counted\n")
+	}
 	if f.V2Writes > 0 {
 		fmt.Fprintf(&b, "  v2 clients   %d writes, %d failed, longest gap %s\n", f.V2Writes, f.V2Failed, Seconds(f.V2LongestGap))
 	}
