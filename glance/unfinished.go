@@ -49,7 +49,7 @@ func (m Member) responds() bool { return m.DBSize > 0 || m.Answered > 0 || m.Wel
 
 // postpone marks a fix whose commands refuse while another one is running.
 func postpone(next advice.Next) advice.Next {
-	if !strings.Contains(next.String(), advice.Command("cluster").String()) {
+	if !strings.Contains(next.String(), "theseus cluster") {
 		return next
 	}
 	return advice.Stepsf("once the running command has ended: %s", next)
@@ -105,7 +105,7 @@ func unfinishedUpgrade(inv *inventory.Inventory, file string) (Problem, bool) {
 
 // resume says how to go on. It is zero if the upgrade has ended, or only waits for finish.
 func (p upgradePlan) resume(at *journal.Progress[upgradeStep], file string) advice.Next {
-	command := func(verb string) advice.Next { return advice.Command("upgrade", verb, "-f", file) }
+	upgrade := func(verb string) advice.Next { return advice.Command("upgrade", verb, "-f", file) }
 	release := slices.IndexFunc(p.Steps, func(s upgradeStep) bool { return s.Kind == "release" })
 	pending := func(s upgradeStep) bool { return s.Kind == "ready" && !at.Done[s.ID] }
 	applied := release > 0 && at.Done[p.Steps[release-1].ID] && !slices.ContainsFunc(p.Steps[:release], pending)
@@ -113,15 +113,15 @@ func (p upgradePlan) resume(at *journal.Progress[upgradeStep], file string) advi
 	case at.Ended != "":
 		return advice.Next{}
 	case at.Back != nil && at.Back.Cause == "":
-		rollback := command("rollback")
+		rollback := upgrade("rollback")
 		if member := at.Back.Text; member != "" {
 			rollback = rollback.With("--member", member)
 		}
 		return advice.Stepsf("%s resumes the rollback", rollback)
 	case at.Back != nil, !applied:
-		return advice.Orf("%s resumes it, %s rolls back", command("apply"), command("rollback"))
+		return advice.Orf("%s resumes it, %s rolls back", upgrade("apply"), upgrade("rollback"))
 	case at.Intent[p.Steps[release].ID], at.Done[p.Steps[release].ID]:
-		return advice.Stepsf("%s resumes it", command("finish"))
+		return advice.Stepsf("%s resumes it", upgrade("finish"))
 	}
 	return advice.Next{}
 }
