@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
@@ -55,10 +54,6 @@ func (c *call) fix(judge safety.Judge, h survey.Host, p Plan) advice.Next {
 		return judge.Obstacle(h, advice.Next{})
 	case serves && judge.Unfinished: // it may be the new cluster, whose writes a second run would undo
 		return judge.Obstacle(h, advice.Next{})
-	case judge.Unfinished && slices.ContainsFunc(judge.Views, deniesLogin): // likewise, with another password
-		replace := c.env.Command("replace", h.Name, "--host", "ADDRESS")
-		return judge.Obstacle(h, advice.Stepsf("run %s, then %s", c.env.Command("abandon"),
-			advice.Orf("%s or %s", replace, c.env.Command("remove", h.Name))))
 	}
 	again := c.env.again(p).With("--gone", h.Name)
 	if judge.Unfinished {
@@ -66,8 +61,6 @@ func (c *call) fix(judge safety.Judge, h survey.Host, p Plan) advice.Next {
 	}
 	return judge.Obstacle(h, advice.Run(again))
 }
-
-func deniesLogin(v facts.Member) bool { return v.Cause.Denied() }
 
 // diagnosisDepth leaves out the trial of a pod's program, which takes a pod of its own, and a minute on a dead node.
 func (e *Env) diagnosisDepth() survey.Depth {

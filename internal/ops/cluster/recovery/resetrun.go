@@ -74,18 +74,27 @@ func (r *resetRun) chooseAgain(ctx context.Context, sites []site) (*data, error)
 
 // do verifies the cluster as root, which proves the new password.
 func (r *resetRun) do(ctx context.Context, s frame.Step) (string, error) {
+	if s.Kind == stepStart {
+		_ = r.useNewPassword() // to examine the members if one fails; the start itself needs no login
+	}
 	if s.Kind != stepVerify {
 		return r.swap.do(ctx, s)
 	}
-	password, err := r.job.password(r.Env)
-	if err != nil {
+	if err := r.useNewPassword(); err != nil {
 		return "", err
 	}
-	r.Inventory.SetLogin(connect.Login{User: rebuild.Root, Password: password})
 	result, err := r.verify(ctx)
 	if errors.Is(err, errLoginDenied) {
 		err = fmt.Errorf("root cannot log in with the password in %s: put back the one that this run has set, "+
 			"or abandon the run and reset the password again", r.job.file)
 	}
 	return result, err
+}
+
+func (r *resetRun) useNewPassword() error {
+	password, err := r.job.password(r.Env)
+	if err == nil {
+		r.Inventory.SetLogin(connect.Login{User: rebuild.Root, Password: password})
+	}
+	return err
 }

@@ -201,6 +201,9 @@ func (j *destroyJob) planBackup(ctx context.Context, env *frame.Env, p *frame.Pl
 		return nil
 	case env.Inventory.Backup.Archive == "":
 		return runner.No("the inventory has no archive", advice.Cases(advice.Action("set backup.archive"), skip))
+	case !serves && !j.deleteData && len(all)+len(j.gone) < len(env.Inventory.Members):
+		return runner.Refuse(advice.Stepsf("to remove the rest and keep the data on the hosts, %s", noBackup),
+			"no backup can be taken: the cluster is down and partly removed")
 	case !serves:
 		return runner.Refuse(advice.Cases(j.regainQuorum(judge), skip), "no backup can be taken: %v",
 			cmp.Or(err, errors.New(survey.Troubles(judge.Views))))
