@@ -51,7 +51,7 @@ func (o *operator) wantDefinitions(t *testing.T, want string) {
 func (o *operator) kubeadmUpgrade(t *testing.T) {
 	theseus := o.configuredImage(t)
 	for _, n := range o.Nodes {
-		n.Run(t, "cp /etc/kubernetes/pki/etcd/*.crt /root")
+		n.Run(t, "cp /etc/kubernetes/pki/etcd/*.crt /tmp")
 	}
 	load := startLoad(t, o.Cluster)
 	o.outages(t, "kubeadm upgrade of Theseus members", func() { o.Upgrade(t) })
@@ -61,7 +61,7 @@ func (o *operator) kubeadmUpgrade(t *testing.T) {
 			t.Errorf("the API server of %s is not upgraded: %s", n.Name, version)
 		}
 		for _, name := range []string{"server.crt", "peer.crt", "healthcheck-client.crt"} {
-			if n.Run(t, "cat /root/"+name) == n.Run(t, "cat /etc/kubernetes/pki/etcd/"+name) {
+			if n.Run(t, "cat /tmp/"+name) == n.Run(t, "cat /etc/kubernetes/pki/etcd/"+name) {
 				t.Errorf("kubeadm has not renewed %s on %s", name, n.Name)
 			}
 		}

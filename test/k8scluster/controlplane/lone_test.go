@@ -98,11 +98,11 @@ func (o *operator) withoutAPIServer(t *testing.T) {
 	o.writeInventory(t, "registry.example/absent:1")
 	o.expect(t, 3, "registry.example/absent:1", "upgrade apply -f prod.yaml --yes")
 	o.writeInventory(t, theseus)
-	n.Run(t, `mv /etc/kubernetes/manifests/kube-apiserver.yaml /root
+	n.Run(t, `mv /etc/kubernetes/manifests/kube-apiserver.yaml /tmp
 		while [ -n "$(crictl ps -q --name '^kube-apiserver$')" ]; do sleep 1; done`)
 	o.expect(t, 0, "edit configmap kubeadm-config", "upgrade apply -f prod.yaml --yes")
 	o.wantMembers(t, theseus)
-	n.Run(t, "mv /root/kube-apiserver.yaml /etc/kubernetes/manifests")
+	n.Run(t, "mv /tmp/kube-apiserver.yaml /etc/kubernetes/manifests")
 	o.awaitAPIServers(t)
 	o.expect(t, 0, "kubeadm-config", "upgrade status -f prod.yaml")
 	o.run(t, "upgrade finish -f prod.yaml --yes")
