@@ -92,13 +92,13 @@ spec:
 `
 
 func (o *operator) restore(t *testing.T) {
-	o.run(t, "backup take")
-	archiver := o.command(t.Context(), "backup", "run")
+	o.run(t, "backup take -f upgrade.yaml")
+	archiver := o.command(t.Context(), "backup", "run", "-f", "upgrade.yaml")
 	must(t, archiver.Start())
 	t.Cleanup(func() { _ = archiver.Wait() }) // the end of the test kills it
 	archived := func(key string) {
 		o.Await(t, "the archive to have "+key, func() error {
-			return o.command(t.Context(), "backup", "get", key).Run()
+			return o.command(t.Context(), "backup", "get", key, "-f", "upgrade.yaml").Run()
 		})
 	}
 
