@@ -202,6 +202,10 @@ func health(c glance.Cluster) (out []Finding) {
 	for _, m := range c.Members {
 		f := Finding{What: "state", Who: m.Name, Text: m.Condition(), Figures: m.Why, Next: m.Next, Advice: m.Advice,
 			Weight: unwell}
+		if own := m.Advice.MapCommands(asExplain); own != m.Advice {
+			f.Advice = own
+			f.Next = own.String()
+		}
 		if m.Next == "" && m.Well || strings.Contains(m.State, "quota") { // that is among the limits
 			continue
 		}
@@ -230,6 +234,18 @@ func health(c glance.Cluster) (out []Finding) {
 			Text: "no quorum: " + why + ": writes and linearizable reads fail"})
 	}
 	return out
+}
+
+// asExplain turns top's examples of how to connect into those of explain.
+func asExplain(command advice.Next) advice.Next {
+	args := command.Args()
+	if len(args) < 2 || args[0] != "top" {
+		return command
+	}
+	if args[1] != "--user" && !slices.Contains(args, advice.Inventory) {
+		return command
+	}
+	return advice.Command("explain").With(args[1:]...)
 }
 
 // regainQuorum is the advice for a cluster without a quorum. Recorded facts have no advice values.
