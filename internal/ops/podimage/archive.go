@@ -19,6 +19,9 @@ import (
 
 const repository = "localhost/theseus/etcd:"
 
+// ErrNoShell is the error for an image that works, but lacks a shell that the old one may have had.
+var ErrNoShell = errors.New("the new image has no /bin/sh, which backup jobs may need")
+
 // Name returns the image's name for the program with a checksum. kubeadm accepts only REPOSITORY/etcd, with etcd's
 // version as the tag. The tag sorts below that of a released image, because kubeadm never goes to a lower one.
 func Name(checksum string) string {

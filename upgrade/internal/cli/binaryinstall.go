@@ -3,7 +3,9 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"path"
 	"path/filepath"
 	"slices"
@@ -68,7 +70,7 @@ func (v *verb) installProgram(
 		return target, err
 	}
 	_, _ = fmt.Fprintf(v.Stderr, "copying %s to the hosts that lack it ...\n", file)
-	return target, cmp.Or(health.Collect(all, func(d destination) error {
+	results := health.Collect(all, func(d destination) error {
 		if d.loader != nil && provision.ProgramOf(inv.Cluster, target.Image) == "" {
 			return d.loader.LoadProgram(ctx, file, target.Image)
 		}
@@ -78,7 +80,20 @@ func (v *verb) installProgram(
 			return err
 		}
 		return provision.BuildImage(ctx, host, target.Binary, target.Image)
-	})...)
+	})
+	return target, firstFailure(v.Stderr, results)
+}
+
+// firstFailure returns the first error of the copies. It only warns of an image without a shell.
+func firstFailure(warnings io.Writer, results []error) (first error) {
+	for _, err := range results {
+		if errors.Is(err, podimage.ErrNoShell) {
+			_, _ = fmt.Fprintf(warnings, "warning: %s\n", remote.OneLine(err))
+		} else {
+			first = cmp.Or(first, err)
+		}
+	}
+	return first
 }
 
 // destinations returns each place that needs the target, once.

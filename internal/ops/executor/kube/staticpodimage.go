@@ -2,6 +2,7 @@ package kube
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	_ "embed" // for staticpodimage.sh
 	"fmt"
@@ -81,11 +82,12 @@ func (x *staticPod) checkImageRoom(ctx context.Context, dir string) error {
 
 // LoadProgram makes the image ref from a local file. Of the member's image, only the user and the shell stay:
 // containerd may have discarded the layers, and the image must be complete to be copied to a new node.
+// After [podimage.ErrNoShell], the image is loaded all the same.
 func (x *staticPod) LoadProgram(ctx context.Context, file, ref string) error {
 	if _, err := x.findImage(ctx, ref); err == nil {
 		return x.retain(ctx, ref)
 	}
-	if err := x.checkImageRoom(ctx, "/var/lib/containerd"); err != nil {
+	if err := x.checkImageRoom(ctx, containerdRoot(ctx, x)); err != nil {
 		return err
 	}
 	st, err := x.Inspect(ctx)
@@ -93,7 +95,8 @@ func (x *staticPod) LoadProgram(ctx context.Context, file, ref string) error {
 		return err
 	}
 	old, _ := x.findImage(ctx, st.Program.Image) // Stage compares the users
-	image := podimage.Image{Name: ref, User: old.user(), Shell: x.shellOf(ctx, st.PID)}
+	shell, unread := x.shellOf(ctx, fmt.Sprintf("/proc/%d/root", st.PID))
+	image := podimage.Image{Name: ref, User: old.user(), Shell: shell}
 	if image.Program, err = os.ReadFile(file); err != nil {
 		return err
 	}
@@ -104,16 +107,30 @@ func (x *staticPod) LoadProgram(ctx context.Context, file, ref string) error {
 	if err := x.onImages(ctx, importImage, bytes.NewReader(archive)); err != nil {
 		return fmt.Errorf("load the image %s: %w", ref, err)
 	}
-	return x.retain(ctx, ref)
+	return cmp.Or(x.retain(ctx, ref), unread)
 }
 
-// shellOf returns the /bin/sh of a container's process, or nil. Backup jobs run etcdctl through it.
-func (x *staticPod) shellOf(ctx context.Context, pid int) []byte {
-	shell := hostshell.Limited{Left: maxShellBytes}
-	if err := x.Stream(ctx, nil, &shell, "cat", fmt.Sprintf("/proc/%d/root/bin/sh", pid)); err != nil || shell.Left == 0 {
-		return nil
+// containerdRoot returns the directory in which containerd keeps images.
+func containerdRoot(ctx context.Context, x *staticPod) string {
+	var info struct {
+		Config struct{ ContainerdRootDir string }
 	}
-	return shell.Bytes()
+	_ = x.ask(ctx, &info, "info") // the default is the best guess
+	return cmp.Or(info.Config.ContainerdRootDir, "/var/lib/containerd")
+}
+
+// shellOf returns the /bin/sh below a container's root, or nil if it has none. Backup jobs run etcdctl through it.
+func (x *staticPod) shellOf(ctx context.Context, root string) ([]byte, error) {
+	const script = `if [ ! -d "$1/." ] || [ -e "$1/bin/sh" ] || [ -L "$1/bin/sh" ]; then cat -- "$1/bin/sh"; fi`
+	shell := hostshell.Limited{Left: maxShellBytes}
+	err := x.StreamScript(ctx, nil, &shell, script, root)
+	if err == nil && shell.Left == 0 {
+		err = fmt.Errorf("it has %d MiB or more%s", maxShellBytes>>20, x.Where())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: read that of the running member: %w", podimage.ErrNoShell, err)
+	}
+	return shell.Bytes(), nil
 }
 
 // retain protects an image from the kubelet's garbage collection. Early releases of containerd 1.6 and 1.7
