@@ -97,7 +97,12 @@ func (o *operator) roll(t *testing.T, line string) {
 	for _, n := range o.Nodes {
 		before[n.Name] = n.Run(t, waits)
 	}
-	o.outages(t, line, func() { o.run(t, line) })
+	o.outages(t, line, func() {
+		o.run(t, line)
+		for _, n := range o.Nodes { // the command has waited for each
+			o.Kubectl(t, "--server", "https://"+n.Address+":6443", "get", "--raw", "/readyz")
+		}
+	})
 	for _, n := range o.Nodes {
 		if n.Run(t, waits) != before[n.Name] {
 			t.Errorf("the kubelet of %s has waited for its API server", n.Name)

@@ -9,6 +9,7 @@ import (
 
 	"theseus/internal/advice"
 	"theseus/internal/facts"
+	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
@@ -29,7 +30,7 @@ type promise struct {
 	keeps safety.Result
 	found survey.Cluster // at the start of the command
 
-	dependents map[string]bool // by member: whether its API server worked before the stop
+	dependents health.Dependents
 }
 
 // begin observes the cluster. If an earlier command has left a member halfway, its revision still counts.

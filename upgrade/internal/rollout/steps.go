@@ -315,7 +315,7 @@ func (r *run) stopMember(ctx context.Context, s plan.Step) (string, error) {
 	}
 	_, restarts := r.o.Hosts[s.Member].(executor.Preparer)
 	text, err := r.check.StopIf(ctx, s.Member, program(next), func() error {
-		noteDependent(ctx, r, s.Member)
+		r.promise.dependents.Note(ctx, s.Member, r.o.Hosts[s.Member])
 		r.promise.advance(ctx)
 		err := r.checker().MayStop(ctx, r.transfer(s))
 		if err != nil && r.p.Back != nil && r.outOfQuorum(ctx, s.Member) {

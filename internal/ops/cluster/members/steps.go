@@ -63,7 +63,7 @@ var actions = map[frame.Kind]func(*step, context.Context) (string, error){
 	kindStartAgain: (*step).startAgain,
 	kindDiscard:    (*step).discard,
 	kindRelease:    releasePod,
-	kindVerify:     (*step).verifyAndDiagnose,
+	kindVerify:     verifyWithDependent,
 }
 
 // Do implements frame.Job.
@@ -245,6 +245,7 @@ func (s *step) stop(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
+	noteDependent(ctx, s)
 	asked := false // etcd before 3.1 cannot hand over
 	var last survey.Cluster
 	err := s.whileUp(ctx, d, func(r roster, m member) error {

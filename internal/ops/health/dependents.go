@@ -1,0 +1,45 @@
+package health
+
+import (
+	"context"
+
+	"theseus/internal/ops/display"
+	"theseus/internal/ops/executor"
+	"theseus/internal/ops/kubeadm"
+	"theseus/internal/ops/remote"
+)
+
+// Dependents keeps a rolling restart from taking down two API servers at once, where each has only the member on
+// its own node. The zero value is ready for use.
+type Dependents struct {
+	worked map[string]bool // by member: whether its API server was ready before the stop
+}
+
+// Note records whether a member's API server is ready. Call it before the member's stop.
+func (d *Dependents) Note(ctx context.Context, name string, host executor.Executor) {
+	x, ok := host.(executor.Dependency)
+	if !ok {
+		return
+	}
+	if d.worked == nil {
+		d.worked = map[string]bool{}
+	}
+	d.worked[name] = remote.Bounded(ctx, HostTimeout, x.CheckDependent) == nil
+}
+
+// Await waits for the API server of a restarted member, unless it was down before. It fails if one that was ready
+// does not come back. If the earlier state is unknown, as after a resume, it only warns.
+func (d *Dependents) Await(ctx context.Context, name string, host executor.Executor, show *display.Screen) error {
+	x, ok := host.(executor.Dependency)
+	worked, known := d.worked[name]
+	if !ok || (known && !worked) {
+		return nil
+	}
+	show.Waiting("waiting for the API server beside %s", name)
+	err := kubeadm.Retry(ctx, func() error { return remote.Bounded(ctx, HostTimeout, x.CheckDependent) })
+	if err == nil || worked {
+		return err
+	}
+	show.Note("warning: %s", remote.OneLine(err))
+	return nil
+}
