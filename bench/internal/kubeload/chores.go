@@ -38,6 +38,8 @@ const (
 	// An API server shares a lease among the events of a minute, up to a thousand.
 	leaseEvery  = time.Minute
 	leaseEvents = 1000
+	// choreLimit leaves time for a list whose pages all have to come from the disk.
+	choreLimit = 5 * time.Minute
 )
 
 // startChores runs the periodic requests until stop is called. stop waits for those that are under way.
@@ -50,7 +52,7 @@ func (l *Load) startChores(ctx context.Context, rate int) (stop func()) {
 		}
 		all.Go(func() {
 			for range wait.Every(ticking, interval, nil) {
-				bounded, done := context.WithTimeout(ctx, time.Minute)
+				bounded, done := context.WithTimeout(ctx, choreLimit)
 				l.fail(chore(bounded))
 				done()
 			}
