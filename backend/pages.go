@@ -6,6 +6,7 @@ import (
 	"sort"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"theseus/internal/crc32c"
 )
@@ -243,6 +244,7 @@ func (b *pageBucket) getFast(key []byte) (value []byte, leaf node) {
 			value = nil
 		}
 	}()
+	began := time.Now()
 	id := b.root
 	for range maxDepth {
 		raw := b.span(id)
@@ -251,6 +253,7 @@ func (b *pageBucket) getFast(key []byte) (value []byte, leaf node) {
 		}
 		n := nodeOf(raw)
 		if n.leaf {
+			b.prefetchIfCold(raw, began)
 			if sumOfMapped(b.data, raw) != b.sums[id] {
 				return nil, node{}
 			}

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"os"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -14,6 +15,19 @@ const fetchBytes = 128 << 10
 // pages, which can be larger than the file's.
 func prefetch(data []byte, from, to int) error {
 	return unix.Madvise(data[from-from%os.Getpagesize():to], unix.MADV_WILLNEED)
+}
+
+// coldLookup is longer than a lookup in cached pages takes, and shorter than a read from a disk.
+const coldLookup = 20 * time.Microsecond
+
+// prefetchIfCold requests the rest of a leaf in one read if the lookup, which has touched only its first page, was
+// slow. Otherwise each page would be a read of its own. For a cached leaf, the request would cost as much as the lookup.
+func (p *pages) prefetchIfCold(leaf []byte, began time.Time) {
+	if int64(len(leaf)) <= 2*p.pageSize || time.Since(began) < coldLookup {
+		return
+	}
+	from := offsetIn(p.data, leaf)
+	_ = prefetch(p.data, from, from+min(len(leaf), fetchBytes)) // advice only
 }
 
 // offsetIn returns where part begins in data.
