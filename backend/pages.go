@@ -141,9 +141,7 @@ func (p *pages) span(id uint64) []byte {
 func sumOfMapped(data, node []byte) uint32 {
 	if len(node) >= fetchBytes {
 		from := offsetIn(data, node)
-		for at := 0; at < len(node); at += fetchBytes {
-			_ = prefetch(data, from+at, from+min(at+fetchBytes, len(node))) // advice only
-		}
+		_ = prefetch(data, from, from+len(node)) // advice only
 	}
 	return sumOf(node)
 }
@@ -176,10 +174,9 @@ const longWalk = 16
 // readAhead has the system fetch some children of a branch, neighbours in one piece. The map is
 // for reads at random: of a file that is larger than the memory a walk would wait for each page.
 func (p *pages) readAhead(n node, first, end int) {
-	const near = 8 // pages
 	for i := first; i < end; {
 		from, to := n.child(i), n.child(i)
-		for i++; i < end && n.child(i)-to <= near; i++ {
+		for i++; i < end && n.child(i)-to <= widePages; i++ {
 			to = n.child(i)
 		}
 		if to > from {

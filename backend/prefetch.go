@@ -2,6 +2,7 @@ package backend
 
 import (
 	"os"
+	"slices"
 	"time"
 	"unsafe"
 
@@ -14,7 +15,12 @@ const fetchBytes = 128 << 10
 // prefetch asks the kernel to read data[from:to] of a memory map. The request must begin at one of the kernel's
 // pages, which can be larger than the file's.
 func prefetch(data []byte, from, to int) error {
-	return unix.Madvise(data[from-from%os.Getpagesize():to], unix.MADV_WILLNEED)
+	for part := range slices.Chunk(data[from-from%os.Getpagesize():to], fetchBytes) {
+		if err := unix.Madvise(part, unix.MADV_WILLNEED); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // coldLookup is longer than a lookup in cached pages takes, and shorter than a read from a disk.
@@ -27,7 +33,7 @@ func (p *pages) prefetchIfCold(leaf []byte, began time.Time) {
 		return
 	}
 	from := offsetIn(p.data, leaf)
-	_ = prefetch(p.data, from, from+min(len(leaf), fetchBytes)) // advice only
+	_ = prefetch(p.data, from, from+len(leaf)) // advice only
 }
 
 // offsetIn returns where part begins in data.
