@@ -9,6 +9,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"path"
 	"slices"
 	"strings"
@@ -40,7 +42,8 @@ type Image struct {
 }
 
 // Archive returns the image in the format of "docker save". The same input gives the same bytes.
-func (i Image) Archive() ([]byte, error) {
+// It does not copy the program, because the images of all nodes are made at once.
+func (i Image) Archive() (io.Reader, error) {
 	arch, err := staticArch(i.Program)
 	if err != nil {
 		return nil, fmt.Errorf("%w: give --binary the file theseus from a release archive", err)
@@ -56,11 +59,18 @@ func (i Image) Archive() ([]byte, error) {
 	c.Config.Env = []string{"PATH=/usr/local/bin:/usr/bin:/bin", shipped.Marker}
 	c.Config.WorkingDir = shipped.WorkDir
 	c.RootFS.Type = "layers"
-	c.RootFS.DiffIDs = []string{fmt.Sprintf("sha256:%x", sha256.Sum256(layer))}
+	digest := sha256.New()
+	for _, part := range layer {
+		digest.Write(part)
+	}
+	c.RootFS.DiffIDs = []string{fmt.Sprintf("sha256:%x", digest.Sum(nil))}
 	m := manifest{Config: "config.json", RepoTags: []string{i.Name}, Layers: []string{"layer.tar"}}
 	configText, _ := json.Marshal(c) // both have only strings
 	manifestText, _ := json.Marshal([]manifest{m})
-	return pack([]entry{file("manifest.json", manifestText), file(m.Config, configText), file(m.Layers[0], layer)})
+	archive, err := pack([]entry{
+		file("manifest.json", manifestText), file(m.Config, configText), file(m.Layers[0], layer...),
+	})
+	return &archive, err
 }
 
 type manifest struct {
@@ -119,24 +129,30 @@ func staticArch(program []byte) (string, error) {
 
 type entry struct {
 	header  tar.Header
-	content []byte
+	content [][]byte
 }
 
-func file(name string, content []byte) entry {
-	return entry{tar.Header{Name: name, Mode: 0o755, Size: int64(len(content))}, content}
-}
-
-func pack(entries []entry) ([]byte, error) {
-	var all bytes.Buffer
-	w := tar.NewWriter(&all)
-	for _, e := range entries {
-		if err := w.WriteHeader(&e.header); err != nil {
-			return nil, err
-		}
-		if _, err := w.Write(e.content); err != nil {
-			return nil, err
-		}
+func file(name string, content ...[]byte) entry {
+	header := tar.Header{Name: name, Mode: 0o755}
+	for _, part := range content {
+		header.Size += int64(len(part))
 	}
-	err := w.Close()
-	return all.Bytes(), err
+	return entry{header, content}
+}
+
+// pack returns a tar archive whose parts refer to the entries' contents.
+func pack(entries []entry) (parts net.Buffers, err error) {
+	const blockBytes = 512
+	for _, e := range entries {
+		var header bytes.Buffer
+		if err := tar.NewWriter(&header).WriteHeader(&e.header); err != nil {
+			return nil, err
+		}
+		padding := make([]byte, (blockBytes-e.header.Size%blockBytes)%blockBytes)
+		parts = append(parts, header.Bytes())
+		parts = append(parts, e.content...)
+		parts = append(parts, padding)
+	}
+	end := make([]byte, 2*blockBytes)
+	return append(parts, end), nil
 }

@@ -1,9 +1,15 @@
 package podimage
 
 import (
+	"archive/tar"
 	"bytes"
+	"crypto/sha256"
 	"debug/elf"
 	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -27,11 +33,51 @@ func TestOnlyStaticProgramsAreTaken(t *testing.T) {
 	for _, content := range [][]byte{static, program(elf.EM_AARCH64, elf.PT_INTERP), []byte("#!/bin/bash\n"), nil} {
 		want := bytes.Equal(content, static)
 		image := Image{Program: content, Shell: content}
-		if archive, err := image.Archive(); bytes.Contains(archive, []byte(`"architecture":"arm64"`)) != want {
+		if _, err := image.Archive(); (err == nil) != want {
 			t.Errorf("%q as the program: %v", content, err)
 		}
 		if slices.ContainsFunc(image.files(), func(e entry) bool { return e.header.Name == "bin/sh" }) != want {
 			t.Errorf("%q as the shell: want it in the image: %t", content, want)
+		}
+	}
+}
+
+func TestArchiveDoesNotCopyTheProgram(t *testing.T) {
+	const size = 8<<20 + 1
+	image := Image{Program: append(program(elf.EM_AARCH64, elf.PT_LOAD), make([]byte, size)...)}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	archive, err := image.Archive()
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; err != nil || allocated > size/2 {
+		t.Fatalf("allocated %d bytes: %v", allocated, err)
+	}
+	files := unpack(t, archive)
+	layer := files["layer.tar"]
+	if !bytes.Equal(unpack(t, bytes.NewReader(layer))[programPath[1:]], image.Program) {
+		t.Error("the layer does not have the program")
+	}
+	for _, want := range []string{`"architecture":"arm64"`, fmt.Sprintf("%x", sha256.Sum256(layer))} {
+		if !bytes.Contains(files["config.json"], []byte(want)) {
+			t.Errorf("%s lacks %s", files["config.json"], want)
+		}
+	}
+}
+
+func unpack(t *testing.T, archive io.Reader) map[string][]byte {
+	t.Helper()
+	files := map[string][]byte{}
+	r := tar.NewReader(archive)
+	for {
+		header, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return files
+		}
+		if err == nil {
+			files[header.Name], err = io.ReadAll(r)
+		}
+		if err != nil {
+			t.Fatal(err)
 		}
 	}
 }

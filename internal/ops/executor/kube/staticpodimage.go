@@ -1,7 +1,6 @@
 package kube
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	_ "embed" // for staticpodimage.sh
@@ -104,7 +103,7 @@ func (x *staticPod) LoadProgram(ctx context.Context, file, ref string) error {
 	if err != nil {
 		return err
 	}
-	if err := x.onImages(ctx, importImage, bytes.NewReader(archive)); err != nil {
+	if err := x.onImages(ctx, importImage, archive); err != nil {
 		return fmt.Errorf("load the image %s: %w", ref, err)
 	}
 	return cmp.Or(x.retain(ctx, ref), unread)
