@@ -50,8 +50,9 @@ func (f Found) SameProcess(other Found) bool {
 // finder looks for members on one host.
 type finder struct {
 	*executor.Host
-	login Spec
-	boot  string
+	login  Spec
+	boot   string
+	cgroup string // of the login's own processes
 }
 
 // Find looks for members on the host that login reaches, or on this machine, and changes
@@ -60,12 +61,13 @@ type finder struct {
 func Find(ctx context.Context, login Spec) ([]Found, error) {
 	f := finder{Host: executor.NewHost(executor.Spec(login)), login: Spec{SSH: login.SSH, SSHKey: login.SSHKey}}
 	defer func() { _ = f.Close() }()
-	out, err := f.Script(ctx, `need head readlink sed tr; id -u && cat /proc/sys/kernel/random/boot_id`)
+	out, err := f.Script(ctx, `need head readlink sed tr; id -u && cat /proc/sys/kernel/random/boot_id &&
+{ cat /proc/self/cgroup 2>/dev/null || true; }`)
 	if err != nil {
 		return nil, fmt.Errorf("find members: %w", err)
 	}
-	who, boot, _ := strings.Cut(strings.TrimSpace(out), "\n")
-	f.boot = boot
+	who, rest, _ := strings.Cut(strings.TrimSpace(out), "\n")
+	f.boot, f.cgroup, _ = strings.Cut(rest, "\n")
 	if who != "0" {
 		return f.searchAsUser(ctx)
 	}
@@ -112,6 +114,9 @@ func (f finder) judge(ctx context.Context, p executor.Process) Found {
 	_, m.Started, _, _ = executor.ParseStat(p.Stat)
 	m.files = fileAccess{login: f.login, dir: p.Dir}
 	kind, name := keeper(p.Cgroup)
+	if startedInOwnContainer(p, f.cgroup) {
+		kind = ""
+	}
 	if unit := unitInContainer().FindStringSubmatch(p.Cgroup); unit != nil && f.mainOf(ctx, unit[1], p) {
 		kind, name = bySystemd, unit[1]
 	}

@@ -117,3 +117,14 @@ func (f finder) inContainer(ctx context.Context, m *Found, id string, engines ..
 		m.Note = err.Error()
 	}
 }
+
+// startedInOwnContainer reports whether p is an ordinary process on a host that is itself a container. ownCgroup is
+// the login's. The session of process 1 does not count, because the container may end with it.
+func startedInOwnContainer(p executor.Process, ownCgroup string) bool {
+	if p.Cgroup != ownCgroup || !containerID().MatchString(ownCgroup) {
+		return false
+	}
+	const session = 3 // among the fields after the program's name
+	fields := strings.Fields(p.Stat[strings.LastIndex(p.Stat, ")")+1:])
+	return len(fields) > session && fields[session] != "1"
+}

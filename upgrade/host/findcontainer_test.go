@@ -26,6 +26,25 @@ func TestContainerOnAHostThatIsAContainer(t *testing.T) {
 	}
 }
 
+func TestProcessOnAHostThatIsAContainer(t *testing.T) {
+	own := "1:cpu:/docker/" + strings.Repeat("a", 64)
+	const unit = "0::/system.slice/etcd.service"
+	for name, c := range map[string]struct {
+		login, cgroup, stat string
+		want                bool
+	}{
+		"a daemon":                {own, own, "40 (etcd) S 1 40 40 0", true},
+		"the container's command": {own, own, "7 (etcd) S 1 7 1 0", false},
+		"an inner container":      {own, own + "/docker/" + strings.Repeat("b", 64), "40 (etcd) S 30 40 40 0", false},
+		"no container":            {unit, unit, "40 (etcd) S 1 40 40 0", false},
+		"unreadable":              {own, own, "", false},
+	} {
+		if got := startedInOwnContainer(executor.Process{Cgroup: c.cgroup, Stat: c.stat}, c.login); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
+
 func TestCompanionsAreNoMembers(t *testing.T) {
 	for line, want := range map[string]bool{
 		"./etcdkeeper -p 8080":              true,
