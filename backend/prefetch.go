@@ -28,8 +28,9 @@ const coldLookup = 20 * time.Microsecond
 
 // prefetchIfCold requests the rest of a leaf in one read if the lookup, which has touched only its first page, was
 // slow. Otherwise each page would be a read of its own. For a cached leaf, the request would cost as much as the lookup.
+// A large leaf is left to sumOfMapped.
 func (p *pages) prefetchIfCold(leaf []byte, began time.Time) {
-	if int64(len(leaf)) <= 2*p.pageSize || time.Since(began) < coldLookup {
+	if int64(len(leaf)) <= 2*p.pageSize || len(leaf) >= fetchBytes || time.Since(began) < coldLookup {
 		return
 	}
 	from := offsetIn(p.data, leaf)
