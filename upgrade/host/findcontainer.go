@@ -124,6 +124,9 @@ func startedInOwnContainer(p executor.Process, ownCgroup string) bool {
 	if p.Cgroup != ownCgroup || !containerID().MatchString(ownCgroup) {
 		return false
 	}
+	if p.ParentName == "dumb-init" { // it gives the container's command a session of its own
+		return false
+	}
 	const session = 3 // among the fields after the program's name
 	fields := strings.Fields(p.Stat[strings.LastIndex(p.Stat, ")")+1:])
 	return len(fields) > session && fields[session] != "1"

@@ -43,6 +43,9 @@ func TestProcessOnAHostThatIsAContainer(t *testing.T) {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}
+	if startedInOwnContainer(executor.Process{Cgroup: own, Stat: "7 (etcd) S 1 7 7 0", ParentName: "dumb-init"}, own) {
+		t.Error("the command of dumb-init counts as an ordinary process")
+	}
 }
 
 func TestCompanionsAreNoMembers(t *testing.T) {
