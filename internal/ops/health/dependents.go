@@ -10,28 +10,21 @@ import (
 )
 
 // Dependents keeps a rolling restart from taking down two API servers at once, where each has only the member on
-// its own node. The zero value is ready for use.
-type Dependents struct {
-	worked map[string]bool // by member: whether its API server was ready before the stop
-}
+// its own node. It holds, by member, whether that API server was ready before the stop.
+type Dependents map[string]bool
 
 // Note records whether a member's API server is ready. Call it before the member's stop.
-func (d *Dependents) Note(ctx context.Context, name string, host executor.Executor) {
-	x, ok := host.(executor.Dependency)
-	if !ok {
-		return
+func (d Dependents) Note(ctx context.Context, name string, host executor.Executor) {
+	if x, ok := host.(executor.Dependency); ok {
+		d[name] = remote.Bounded(ctx, HostTimeout, x.CheckDependent) == nil
 	}
-	if d.worked == nil {
-		d.worked = map[string]bool{}
-	}
-	d.worked[name] = remote.Bounded(ctx, HostTimeout, x.CheckDependent) == nil
 }
 
 // Await waits for the API server of a restarted member, unless it was down before. It fails if one that was ready
-// does not come back. If the earlier state is unknown, as after a resume, it only warns.
-func (d *Dependents) Await(ctx context.Context, name string, host executor.Executor, show *display.Screen) error {
+// does not come back. If the earlier state is unknown, it only warns.
+func (d Dependents) Await(ctx context.Context, name string, host executor.Executor, show *display.Screen) error {
 	x, ok := host.(executor.Dependency)
-	worked, known := d.worked[name]
+	worked, known := d[name]
 	if !ok || (known && !worked) {
 		return nil
 	}

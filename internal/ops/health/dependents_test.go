@@ -36,7 +36,7 @@ func TestDependents(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var d Dependents
+				d := Dependents{}
 				began := time.Now()
 				if !c.resumed {
 					d.Note(t.Context(), "m1", apiServerHost{ready: began.Add(c.before)})

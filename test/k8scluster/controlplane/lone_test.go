@@ -19,6 +19,7 @@ func TestLoneNode(t *testing.T) {
 		{"rollback after garbage collection", o.rollbackAfterCollection},
 		{"resume", o.resume},
 		{"update", o.update},
+		{"restart loses the API server", o.restartLosesAPIServer},
 		{"no API server", o.withoutAPIServer},
 		{"kubeadm reset of a stopped member", o.resetStopped},
 	})
@@ -89,6 +90,18 @@ func (o *operator) update(t *testing.T) {
 	o.roll(t, "upgrade rollback --yes")
 	o.wantMembers(t, first)
 	o.wantDefinitions(t, before)
+}
+
+// restartLosesAPIServer checks that a resumed restart still requires the API server that was ready before it.
+// Without the CA, the node's kubectl never finds it ready.
+func (o *operator) restartLosesAPIServer(t *testing.T) {
+	const restart = "cluster restart --yes"
+	n := o.Nodes[0]
+	o.killAfterStop(t, restart)
+	n.Run(t, "cp /etc/kubernetes/admin.conf /tmp; sed -i /certificate-authority-data/d /etc/kubernetes/admin.conf")
+	o.expect(t, 3, "its API server has not come back", restart)
+	n.Run(t, "mv /tmp/admin.conf /etc/kubernetes")
+	o.run(t, restart)
 }
 
 // withoutAPIServer updates to an image that the inventory names. finish makes up for the edit of kubeadm-config.

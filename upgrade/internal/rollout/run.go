@@ -117,7 +117,7 @@ func openRun(o RunOptions) (*run, error) {
 	}
 	r := &run{o: o, limits: o.Limits, w: o.wire, member: o.Member, began: time.Now(),
 		redone: map[string]bool{}, idle: map[string]*stopwatch{}}
-	r.promise = &promise{run: r}
+	r.promise = &promise{run: r, dependents: health.Dependents{}}
 	r.programs = &programs{run: r, tried: map[trial]bool{}}
 	for _, m := range o.Inventory.Members {
 		if o.Hosts[m.Name] == nil {

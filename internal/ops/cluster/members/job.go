@@ -27,8 +27,6 @@ type job struct {
 
 	votersCompared bool // by this process
 	sourceChecked  bool // by this process
-
-	dependents health.Dependents
 }
 
 func (j *job) connect(env *frame.Env) (err error) {

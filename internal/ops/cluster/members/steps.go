@@ -245,7 +245,9 @@ func (s *step) stop(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	noteDependent(ctx, s)
+	if err := noteDependent(ctx, s); err != nil {
+		return "", err
+	}
 	asked := false // etcd before 3.1 cannot hand over
 	var last survey.Cluster
 	err := s.whileUp(ctx, d, func(r roster, m member) error {
