@@ -7,9 +7,9 @@ import (
 
 	"theseus/auth"
 	"theseus/backend"
-	"theseus/internal/authstate"
-	"theseus/internal/hexid"
-	"theseus/internal/wait"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/wait"
+	"theseus/internal/statemachine/authstate"
 	"theseus/state"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"theseus/api"
 	"theseus/auth"
-	"theseus/internal/parse"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/parse"
+	"theseus/internal/shared/textfile"
 	"theseus/replica"
 	"theseus/state"
 )

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/lazy"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/storage/vfs"
 )
 
 // Store is one archive. Every method may be called by any goroutine, and returns when its

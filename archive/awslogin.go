@@ -13,7 +13,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 // roleTimeout limits a request for the machine's role. Outside a cloud it gets no response.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // These are multiples of firstAgain.

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"syscall"
 
-	"theseus/internal/pace"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/pace"
+	"theseus/internal/storage/vfs"
 )
 
 // partPrefix begins the names of what is not an object yet; a crash leaves them, and they

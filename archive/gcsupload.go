@@ -14,7 +14,7 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/crc32c"
+	"theseus/internal/storage/crc32c"
 )
 
 // errSessionGone marks a resumable upload that Google no longer knows.

@@ -13,7 +13,7 @@ import (
 	"net/url"
 	"strings"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 )
 
 const maxAnswer = 16 << 20 // bytes, but for the content of objects

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"time"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // firstAgain is the pause before a request is repeated. It doubles each time. Tests shorten it.

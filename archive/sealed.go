@@ -13,8 +13,8 @@ import (
 
 	"filippo.io/age"
 
-	"theseus/internal/pace"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
+	"theseus/internal/storage/pace"
 )
 
 const (

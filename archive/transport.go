@@ -11,7 +11,7 @@ import (
 	"os"
 	"time"
 
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 )
 
 const (

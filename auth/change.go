@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 
 	"theseus/api"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 )
 
 // UserAdd adds a user; hash is what HashPassword returned, and nothing for a user

@@ -4,7 +4,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 
 	"theseus/api"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 )
 
 // Follow makes changes to users and roles imitate an older etcd release: follows reports whether a

@@ -13,7 +13,7 @@ import (
 
 	"theseus/api"
 	"theseus/backend"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 )
 
 // The buckets of authentication.

@@ -9,9 +9,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/internal/must"
-	"theseus/internal/stall"
-	"theseus/internal/wait"
+	"theseus/internal/shared/must"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/stall"
 )
 
 // ErrClosed is returned by what cannot be done after Close.

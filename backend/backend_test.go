@@ -21,8 +21,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.etcd.io/bbolt"
 
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // open opens a backend in a folder of the test and checks the file at the end.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 func revision(i int) []byte {

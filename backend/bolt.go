@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // Bolt is the engine of the product: the file of etcd, in the format of bbolt.

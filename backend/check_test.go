@@ -13,7 +13,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // sampleFile makes a small file with branches, an overflow page and inline buckets.

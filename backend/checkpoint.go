@@ -15,9 +15,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/internal/crc32c"
-	"theseus/internal/vfs"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/crc32c"
+	"theseus/internal/storage/vfs"
 )
 
 // The checkpoint (docs/format/checkpoint.md) is what the user of a large file has made of it up to

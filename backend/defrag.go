@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // A step of a defragmentation copies stepBytes at least, and hasteBytes while somebody waits for the

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"theseus/internal/must"
-	"theseus/internal/stall"
-	"theseus/internal/wait"
+	"theseus/internal/shared/must"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/stall"
 )
 
 // A layer is sealed at layerBytes, and a commit takes no further one beyond commitBytes: syncs of the

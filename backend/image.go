@@ -5,7 +5,7 @@ import (
 	"io"
 	"slices"
 
-	"theseus/internal/crc32c"
+	"theseus/internal/storage/crc32c"
 )
 
 // imageChunkBytes is how much of the file WriteTo reads, verifies and writes at a time.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // tmpSuffix follows the file's name in that of an unfinished defragmentation;

@@ -13,8 +13,8 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"theseus/internal/crc32c"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/crc32c"
+	"theseus/internal/storage/vfs"
 )
 
 // OpLog is the engine of simulations, on any file system: the file is a log of its

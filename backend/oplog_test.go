@@ -10,8 +10,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // simulated are the options of a member in a simulator.

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // Bucket is the name of a bucket: "key", "meta", "lease", "alarm", "auth",

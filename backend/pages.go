@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"theseus/internal/crc32c"
+	"theseus/internal/storage/crc32c"
 )
 
 // node is a branch or a leaf with its overflow, or the leaf within the record of a

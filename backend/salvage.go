@@ -5,7 +5,7 @@ import (
 	"io"
 	"os"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // Checksummed reports whether saved checksums cover every page of a database that was opened read-only.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"theseus/backend"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 func TestChecksummedAndDropLastCommit(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // The scrub reads all of the file once and again, so slowly that nobody notices: 30 GB in two hours, in

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"theseus/internal/crc32c"
+	"theseus/internal/storage/crc32c"
 )
 
 // Snapshot is a consistent image of the file.

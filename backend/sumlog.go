@@ -11,8 +11,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/internal/crc32c"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/crc32c"
+	"theseus/internal/storage/vfs"
 )
 
 // The file of checksums (docs/format/sums.md). Its first record has all of them, each

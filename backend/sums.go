@@ -8,9 +8,9 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
-	"theseus/internal/memory"
-	"theseus/internal/platform"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/memory"
+	"theseus/internal/shared/platform"
+	"theseus/internal/storage/vfs"
 )
 
 // pageFile is a mapped file with the checksum of every node in use, which it follows

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.etcd.io/bbolt"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/test/short"
 )
 

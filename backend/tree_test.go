@@ -13,8 +13,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/test/short"
 )
 

@@ -18,7 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/bench/internal/kubeload"
-	"theseus/internal/platform"
+	"theseus/internal/shared/platform"
 )
 
 // BenchmarkBackup runs `backup run` beside the control-plane load for THESEUS_LENGTH, and then the load alone for

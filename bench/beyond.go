@@ -13,7 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/load"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/help"
-	"theseus/internal/platform"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/help"
+	"theseus/internal/shared/platform"
 )
 
 // Main runs the benchmark and prints its table as Markdown; it returns the exit

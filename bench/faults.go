@@ -16,7 +16,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/platform"
+	"theseus/internal/shared/platform"
 	"theseus/load"
 )
 

@@ -17,7 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/proto"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 	"theseus/load"
 )
 

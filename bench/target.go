@@ -24,7 +24,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"theseus/internal/platform"
+	"theseus/internal/shared/platform"
 )
 
 // Target is one server program under measurement.

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/bench/internal/kubeload"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // periods is how many points a timeline has.

@@ -14,8 +14,8 @@ import (
 	"time"
 	"unicode"
 
-	"theseus/internal/hexid"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/shellquote"
 	"theseus/member"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/crc32c"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/storage/crc32c"
 	"theseus/member"
 )
 

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"time"
 
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // field is one setting: a row of etcd's flag table.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/filekey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/filekey"
+	"theseus/internal/shared/setting"
 )
 
 // fromFile reads the settings from a YAML or JSON file; nothing else counts

@@ -10,7 +10,7 @@ import (
 	"sort"
 	"strings"
 
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // UsageError reports an invalid command line, such as an unknown flag or a

@@ -14,9 +14,9 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
-	"theseus/internal/memberurl"
-	human "theseus/internal/parse"
-	"theseus/internal/placement"
+	"theseus/internal/consensus/placement"
+	"theseus/internal/shared/memberurl"
+	human "theseus/internal/shared/parse"
 )
 
 const maxElectionMs = 50_000

@@ -16,7 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/glance"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 )
 
 // Bounds of what the console takes and asks.

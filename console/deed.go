@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 	"theseus/upgrade"
 )
 

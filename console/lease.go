@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/version"
 )
 

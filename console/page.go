@@ -20,8 +20,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/glance"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/hexid"
 )
 
 //go:embed assets

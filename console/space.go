@@ -11,7 +11,7 @@ import (
 	"theseus/glance"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/spacescan"
-	"theseus/internal/space"
+	"theseus/internal/statemachine/space"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/glance"
-	"theseus/internal/cli/kubeobject"
+	"theseus/internal/ops/cli/kubeobject"
 	"theseus/internal/ops/remote"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 	"theseus/load"
 )
 

@@ -14,9 +14,9 @@ import (
 	"go.uber.org/zap/zapcore"
 	"google.golang.org/grpc/grpclog"
 
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/connect"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/textfile"
 	"theseus/printer"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/help"
 )
 
 func (a utilityCommands) completionCmd() *cobra.Command {

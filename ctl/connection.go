@@ -14,10 +14,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/facts"
 )
 
 // connectGrace bounds how much of --command-timeout the first connection may use: the flag is

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/help"
 )
 
 // run runs one command line in this process, without a server.

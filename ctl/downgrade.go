@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/parse"
+	"theseus/internal/shared/parse"
 	"theseus/printer"
 )
 

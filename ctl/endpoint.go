@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"theseus/api"
-	"theseus/internal/memory"
+	"theseus/internal/shared/memory"
 	"theseus/printer"
 )
 

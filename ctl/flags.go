@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.uber.org/zap"
 
-	"theseus/internal/cli/connflag"
+	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/connect"
 	"theseus/printer"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/help"
 )
 
 // helpTemplate is cobra's, and a line about the flags that help does not list.

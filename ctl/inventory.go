@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/connflag"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/diagnose"
 )

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/command"
-	v2ctl "theseus/internal/v2/ctl"
+	"theseus/internal/ops/cli/command"
+	v2ctl "theseus/internal/ops/v2/ctl"
 	"theseus/printer"
 )
 

@@ -1,6 +1,6 @@
 package ctl
 
-import "theseus/internal/cli/help"
+import "theseus/internal/ops/cli/help"
 
 const manRoot = `Reads, writes and watches keys, and administers a running Theseus or etcd cluster.
 

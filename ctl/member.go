@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 	"theseus/printer"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"theseus/internal/cli/connflag"
-	"theseus/internal/platform"
+	"theseus/internal/ops/cli/connflag"
+	"theseus/internal/shared/platform"
 )
 
 // askPassword prompts on stdout and reads a line from stdin, without echo where

@@ -10,7 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/printer"
 )
 

@@ -17,9 +17,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"theseus/internal/cli/help"
-	"theseus/internal/cli/outfile"
-	"theseus/internal/wait"
+	"theseus/internal/ops/cli/help"
+	"theseus/internal/ops/cli/outfile"
+	"theseus/internal/shared/wait"
 	"theseus/printer"
 )
 

@@ -8,7 +8,7 @@ import (
 	"os"
 	"strconv"
 
-	"theseus/internal/cli/bytesize"
+	"theseus/internal/ops/cli/bytesize"
 )
 
 const minInputLimitBytes = 16 << 20

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"theseus/internal/platform"
+	"theseus/internal/shared/platform"
 )
 
 // stopGrace is how long a command has between SIGTERM and SIGKILL. It is short because

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 	"theseus/printer"
 )
 

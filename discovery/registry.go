@@ -14,8 +14,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"theseus/internal/hexid"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/shellquote"
 	"theseus/member"
 )
 

@@ -21,7 +21,7 @@ import (
 
 	"theseus/access"
 	"theseus/config"
-	"theseus/internal/fair"
+	"theseus/internal/serving/fair"
 	"theseus/rpc/lockpb"
 	"theseus/test/cluster"
 )

@@ -13,7 +13,7 @@ import (
 
 	"theseus/config"
 	"theseus/discovery"
-	"theseus/internal/memberurl"
+	"theseus/internal/shared/memberurl"
 	"theseus/opening"
 )
 

@@ -14,7 +14,7 @@ import (
 	"theseus/birth"
 	"theseus/gate"
 	"theseus/httpapi"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/rpc"
 	"theseus/server"
 	"theseus/upkeep"

@@ -9,11 +9,11 @@ import (
 	"go.uber.org/zap"
 	"go.yaml.in/yaml/v3"
 
-	"theseus/internal/audit"
-	"theseus/internal/fair"
-	"theseus/internal/meter"
-	"theseus/internal/parse"
-	"theseus/internal/textfile"
+	"theseus/internal/serving/audit"
+	"theseus/internal/serving/fair"
+	"theseus/internal/shared/meter"
+	"theseus/internal/shared/parse"
+	"theseus/internal/shared/textfile"
 	"theseus/server"
 )
 

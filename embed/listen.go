@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/config"
-	"theseus/internal/fdlimit"
-	"theseus/internal/memberurl"
+	"theseus/internal/serving/fdlimit"
+	"theseus/internal/shared/memberurl"
 	"theseus/peer"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"theseus/config"
 	"theseus/gate"
-	"theseus/internal/memory"
+	"theseus/internal/shared/memory"
 	"theseus/opening"
 	"theseus/server"
 )

@@ -19,8 +19,8 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/config"
-	"theseus/internal/selfcert"
-	"theseus/internal/textfile"
+	"theseus/internal/serving/selfcert"
+	"theseus/internal/shared/textfile"
 )
 
 // security holds the TLS of both sides: of the client ports and of the peer ports.

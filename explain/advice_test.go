@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"theseus/glance"
-	"theseus/internal/advice"
+	"theseus/internal/shared/advice"
 )
 
 func TestConnectionExamplesUseExplain(t *testing.T) {

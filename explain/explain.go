@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"theseus/glance"
-	"theseus/internal/advice"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/reach"
-	"theseus/internal/space"
-	"theseus/internal/toll"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/toll"
+	"theseus/internal/statemachine/space"
 )
 
 // Report is a cluster explained.

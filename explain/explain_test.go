@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"theseus/glance"
-	"theseus/internal/toll"
+	"theseus/internal/shared/toll"
 )
 
 // TestFindings reads situations, and writes what is found.

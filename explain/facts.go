@@ -13,8 +13,8 @@ import (
 
 	"theseus/glance"
 	"theseus/internal/ops/spacescan"
-	"theseus/internal/space"
-	"theseus/internal/toll"
+	"theseus/internal/shared/toll"
+	"theseus/internal/statemachine/space"
 )
 
 // Facts are what findings are made of.

@@ -25,7 +25,7 @@ import (
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/spacescan"
-	"theseus/internal/toll"
+	"theseus/internal/shared/toll"
 )
 
 // Options say what is looked at.

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"theseus/internal/toll"
+	"theseus/internal/shared/toll"
 )
 
 // maxPrefixes bounds what is kept: the keys of those that come later are counted as others.

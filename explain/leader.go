@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"theseus/glance"
-	"theseus/internal/hexid"
-	"theseus/internal/toll"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/toll"
 )
 
 // leader says who leads and what the last change was caused by.

@@ -8,7 +8,7 @@ import (
 
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/spacescan"
-	"theseus/internal/toll"
+	"theseus/internal/shared/toll"
 )
 
 // maxHeard is the most changes that are listened to.

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"theseus/glance"
-	"theseus/internal/cli/connflag"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/spacescan"
-	"theseus/internal/space"
+	"theseus/internal/statemachine/space"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/backup/commands"
-	"theseus/internal/space"
+	"theseus/internal/statemachine/space"
 	"theseus/test/cluster"
 )
 

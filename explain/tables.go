@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"theseus/glance"
-	"theseus/internal/advice"
 	"theseus/internal/ops/spacescan"
-	"theseus/internal/space"
-	"theseus/internal/toll"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/toll"
+	"theseus/internal/statemachine/space"
 )
 
 // topRows is how many lines a table of the most expensive has.

@@ -7,7 +7,7 @@ import (
 
 	"theseus/glance"
 	"theseus/internal/ops/spacescan"
-	"theseus/internal/toll"
+	"theseus/internal/shared/toll"
 )
 
 // Text is the report as lines. The first names the bottleneck, or says that nothing is wrong.

@@ -18,7 +18,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/segment"
 )
 

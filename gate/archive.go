@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"theseus/birth"
-	"theseus/internal/hexid"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/storage/vfs"
 )
 
 // maxManifests bounds how many manifests of an archive are looked at, the last by name

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"theseus/birth"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/opening"
 	"theseus/peer"
 	"theseus/test/cluster"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"theseus/birth"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/opening"
 )
 

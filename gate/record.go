@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/birth"
-	"theseus/internal/platform"
-	"theseus/internal/vfs"
-	"theseus/internal/wait"
+	"theseus/internal/shared/platform"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/vfs"
 	"theseus/opening"
 )
 

@@ -9,7 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/birth"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // Who signals a member and clears its place at once is not to find a new file there.

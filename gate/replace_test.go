@@ -11,8 +11,8 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/birth"
-	"theseus/internal/hexid"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/storage/vfs"
 	"theseus/opening"
 	"theseus/peer"
 )

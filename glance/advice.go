@@ -7,8 +7,8 @@ import (
 
 	"theseus/internal/ops/reach"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/advice"
 )
 
 // clusterCommand returns a subcommand of cluster. [Cluster.renderAdvice] fills in its inventory.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/journal"
+	"theseus/internal/shared/facts"
 )
 
 func TestAdviceForSilentMembers(t *testing.T) {

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/status"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/advice"
 )
 
 // Backup is the newest backup in an archive.

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"theseus/archive"
-	"theseus/internal/advice"
-	"theseus/internal/cli/plural"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/advice"
 )
 
 // upkeepProblems warns of damage, and of what the continuous backup has reported.

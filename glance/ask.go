@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/ask"
+	"theseus/internal/shared/facts"
 )
 
 // Asker asks one member about itself, through its Client and HTTP. Each method adds what it learns to the

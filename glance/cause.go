@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"strings"
 
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
 )
 
 // Unconnectable returns, as a member's Err, the definite reason why no connection to the

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 )
 
 // Certificate is the end of one certificate's validity.

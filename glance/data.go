@@ -4,10 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/lists"
-	"theseus/internal/samedata"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
 )
 
 const uncomparedMetric = "theseus_server_data_uncompared"

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/facts"
-	"theseus/internal/samedata"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
 )
 
 func TestUncomparedDataIsAWarning(t *testing.T) {

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
 )
 
 // lookLimit bounds one question of a look, and so what a silent member delays.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 	"theseus/test/cluster"
 	"theseus/test/short"
 )

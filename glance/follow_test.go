@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/advice"
 	"theseus/test/cluster"
 	"theseus/test/short"
 )

@@ -8,7 +8,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 )
 
 func TestMissingCompaction(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/leftover"
+	"theseus/internal/shared/advice"
 )
 
 // Hosts is what the hosts of an inventory show: the Leftovers of earlier commands, Warnings about the backup

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/leftover"
+	"theseus/internal/shared/advice"
 )
 
 func TestRemovalCommandIsWholeOrAbsent(t *testing.T) {

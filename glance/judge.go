@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 )
 
 // Cluster is a cluster at one moment.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/url"
 	"slices"
 
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
 )
 
 // identifyBlocked gives a blocked endpoint the ID of the member on its host that has never started. That is how a

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/facts"
-	"theseus/internal/removal"
+	"theseus/internal/consensus/removal"
+	"theseus/internal/shared/facts"
 )
 
 func TestOutsiderIsShownAsBlocked(t *testing.T) {

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/diagnose"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
 )
 
 // defaultPeerURL is what a member registers if it is given no peer URL.

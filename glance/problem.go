@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 )
 
 // Problem is a finding that is not the state of one member.

@@ -3,7 +3,7 @@ package glance
 import (
 	"strings"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 )
 
 // Row is a member as a table shows it.

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/diagnose"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

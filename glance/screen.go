@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"theseus/internal/platform"
+	"theseus/internal/shared/platform"
 )
 
 // terminal says whether a table can be painted on f.

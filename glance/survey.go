@@ -15,11 +15,11 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
-	"theseus/internal/samedata"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
 	"theseus/version"
 )
 

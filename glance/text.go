@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode"
 
-	"theseus/internal/cli/bytesize"
+	"theseus/internal/ops/cli/bytesize"
 )
 
 // Text is the cluster as lines, none wider than so many columns (0: as wide as it takes).

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
+	"theseus/internal/shared/advice"
 )
 
 // withUnfinished warns of a command that has not ended in the state directory of inv, which may be nil. The warning

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
+	"theseus/internal/consensus/removal"
 	"theseus/internal/ops/remote"
-	"theseus/internal/removal"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 )
 
 // URL is the state of one address that was given or that the cluster advertises.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 // Conviction is what a member found out about itself. It keeps the member fenced.

@@ -3,8 +3,8 @@ package heal
 import (
 	"slices"
 
-	"theseus/internal/facts"
-	"theseus/internal/samedata"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
 )
 
 // Hash is a hash of a member's keys up to a revision.

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"theseus/internal/jsonstream"
+	"theseus/internal/serving/jsonstream"
 )
 
 // gateway serves the gRPC API as JSON, in the mapping that etcd's clients of it

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/api"
-	"theseus/internal/etcderr"
+	"theseus/internal/shared/etcderr"
 )
 
 // explainLogin adds the cause to a refusal whose text does not fit what the client sent. The

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"theseus/internal/memory"
+	"theseus/internal/shared/memory"
 )
 
 // Limits of the JSON gateway. It speaks for many clients over one connection in memory,

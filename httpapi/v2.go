@@ -15,10 +15,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/api"
-	"theseus/internal/audit"
-	v2auth "theseus/internal/v2/auth"
-	v2stats "theseus/internal/v2/stats"
-	v2store "theseus/internal/v2/store"
+	"theseus/internal/serving/audit"
+	v2stats "theseus/internal/serving/v2/stats"
+	v2auth "theseus/internal/statemachine/v2/auth"
+	v2store "theseus/internal/statemachine/v2/store"
 )
 
 // V2 is the least that the v2 routes need of the server. With nothing more, they serve members,

@@ -13,7 +13,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	v2store "theseus/internal/v2/store"
+	v2store "theseus/internal/statemachine/v2/store"
 )
 
 // The whole v2 API is tested against real etcd in test/interop.

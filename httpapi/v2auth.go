@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
-	"theseus/internal/audit"
-	v2auth "theseus/internal/v2/auth"
+	"theseus/internal/serving/audit"
+	v2auth "theseus/internal/statemachine/v2/auth"
 )
 
 var v2Empty = v2Response{status: http.StatusOK}

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
-	v2auth "theseus/internal/v2/auth"
+	v2auth "theseus/internal/statemachine/v2/auth"
 )
 
 // v2Caller is who sent a v2 request.

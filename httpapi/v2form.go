@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"theseus/api"
-	v2store "theseus/internal/v2/store"
+	v2store "theseus/internal/statemachine/v2/store"
 )
 
 // keyRequest is a parsed request of /v2/keys.

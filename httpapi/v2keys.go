@@ -11,11 +11,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"theseus/internal/admission"
-	"theseus/internal/audit"
-	"theseus/internal/meter"
-	v2auth "theseus/internal/v2/auth"
-	v2store "theseus/internal/v2/store"
+	"theseus/internal/serving/admission"
+	"theseus/internal/serving/audit"
+	"theseus/internal/shared/meter"
+	v2auth "theseus/internal/statemachine/v2/auth"
+	v2store "theseus/internal/statemachine/v2/store"
 )
 
 const v2KeysPath = "/v2/keys"

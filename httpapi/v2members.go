@@ -15,10 +15,10 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
 	"theseus/api"
-	"theseus/internal/audit"
-	"theseus/internal/hexid"
-	v2stats "theseus/internal/v2/stats"
-	v2store "theseus/internal/v2/store"
+	"theseus/internal/serving/audit"
+	v2stats "theseus/internal/serving/v2/stats"
+	"theseus/internal/shared/hexid"
+	v2store "theseus/internal/statemachine/v2/store"
 )
 
 const v2MembersPath = "/v2/members"

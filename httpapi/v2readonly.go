@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	v2store "theseus/internal/v2/store"
+	v2store "theseus/internal/statemachine/v2/store"
 )
 
 // v2ReadOnly counts the reads of readOnlyKeys.

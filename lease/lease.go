@@ -14,7 +14,7 @@ import (
 
 	"theseus/api"
 	"theseus/backend"
-	"theseus/internal/slab"
+	"theseus/internal/shared/slab"
 )
 
 // bucket is the room's own: 8 bytes of id, big endian, to the encoded record.

@@ -15,8 +15,8 @@ import (
 
 	"theseus/access"
 	"theseus/api"
-	"theseus/internal/meter"
-	"theseus/internal/wait"
+	"theseus/internal/shared/meter"
+	"theseus/internal/shared/wait"
 	"theseus/lease"
 	"theseus/node"
 	"theseus/peer"

@@ -7,7 +7,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // Book holds the writes that were acknowledged against the events that a watcher was

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // Felt is what a number of workers felt.

@@ -4,7 +4,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/api"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 	"theseus/version"
 )
 

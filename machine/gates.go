@@ -6,7 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/api"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 	"theseus/mvcc"
 	"theseus/version"
 )

@@ -5,7 +5,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 	"theseus/lease"
 	"theseus/version"
 )

@@ -9,8 +9,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/backend"
-	"theseus/internal/lazy"
-	v2store "theseus/internal/v2/store"
+	"theseus/internal/shared/lazy"
+	v2store "theseus/internal/statemachine/v2/store"
 	"theseus/member"
 	"theseus/version"
 )

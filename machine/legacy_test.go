@@ -21,7 +21,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/api"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/snap"
 	"theseus/test/cluster"
 	"theseus/wal"

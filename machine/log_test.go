@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/member"
 	"theseus/test/cluster"
 	"theseus/wal"

@@ -14,7 +14,7 @@ import (
 	"theseus/api"
 	"theseus/auth"
 	"theseus/backend"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 	"theseus/lease"
 	"theseus/member"
 	"theseus/mvcc"

@@ -5,7 +5,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/auth"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 	"theseus/version"
 )
 

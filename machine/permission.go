@@ -6,7 +6,7 @@ import (
 
 	"theseus/api"
 	"theseus/auth"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 	"theseus/lease"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"theseus/api"
 	"theseus/backend"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 	"theseus/member"
 	"theseus/version"
 )

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 	"theseus/member"
 	"theseus/version"
 )

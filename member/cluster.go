@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"theseus/backend"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/version"
 )
 

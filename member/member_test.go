@@ -14,7 +14,7 @@ import (
 
 	"theseus/api"
 	"theseus/backend"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/version"
 )
 

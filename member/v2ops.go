@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"theseus/api"
-	v2store "theseus/internal/v2/store"
+	v2store "theseus/internal/statemachine/v2/store"
 )
 
 // Errors of v2 requests, in the words of etcd's v2 API.

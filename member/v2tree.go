@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/hexid"
-	v2store "theseus/internal/v2/store"
+	"theseus/internal/shared/hexid"
+	v2store "theseus/internal/statemachine/v2/store"
 	"theseus/version"
 )
 

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"theseus/api"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/member"
 )
 

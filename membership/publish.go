@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
-	"theseus/internal/hexid"
-	"theseus/internal/wait"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/wait"
 	"theseus/member"
 	"theseus/version"
 )

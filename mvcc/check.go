@@ -3,7 +3,7 @@ package mvcc
 import (
 	"fmt"
 
-	"theseus/internal/must"
+	"theseus/internal/shared/must"
 )
 
 // holdTree checks the whole index in builds with costly assertions, once for as many

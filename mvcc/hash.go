@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"theseus/api"
-	"theseus/internal/crc32c"
+	"theseus/internal/storage/crc32c"
 )
 
 // Hash is the answer to HashKV.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"theseus/backend"
-	"theseus/internal/space"
+	"theseus/internal/statemachine/space"
 )
 
 // A step of a SpaceWalk ends after so much, even within a key.

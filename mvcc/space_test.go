@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"theseus/internal/space"
+	"theseus/internal/statemachine/space"
 )
 
 // measure calls between after each step but the last.

@@ -7,7 +7,7 @@ import (
 
 	"theseus/api"
 
-	"theseus/internal/must"
+	"theseus/internal/shared/must"
 )
 
 // Event is one change of one key.

@@ -5,7 +5,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
-	"theseus/internal/catchup"
+	"theseus/internal/consensus/catchup"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/timeline"
+	"theseus/internal/consensus/timeline"
 )
 
 // check refuses messages of peers that raft would take at face value: it indexes

@@ -7,10 +7,10 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/failover"
-	"theseus/internal/placement"
-	"theseus/internal/replication"
-	"theseus/internal/stall"
+	"theseus/internal/consensus/failover"
+	"theseus/internal/consensus/placement"
+	"theseus/internal/consensus/replication"
+	"theseus/internal/storage/stall"
 )
 
 // detectors are the part of a Core that reacts to stalled storage and to a failed leader. The decisions

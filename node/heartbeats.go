@@ -5,9 +5,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/placement"
-	"theseus/internal/replication"
-	"theseus/internal/stall"
+	"theseus/internal/consensus/placement"
+	"theseus/internal/consensus/replication"
+	"theseus/internal/storage/stall"
 )
 
 // The fault detectors exchange their data in fields that raft and etcd ignore:

@@ -12,10 +12,10 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/facts"
-	"theseus/internal/samedata"
-	"theseus/internal/timeline"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/consensus/timeline"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/wal"
 )
 

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // Node is one member's raft with the crew that runs its stages: raft, the log, the state

@@ -3,7 +3,7 @@ package node
 import (
 	"go.etcd.io/raft/v3"
 
-	"theseus/internal/placement"
+	"theseus/internal/consensus/placement"
 )
 
 // This file connects package placement to raft.

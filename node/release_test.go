@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // TestQueuedDatabasesOutliveAPurge: snapshots pile up behind a stalled disk, and each is installed in turn.

@@ -8,8 +8,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
-	"theseus/internal/replication"
-	"theseus/internal/stall"
+	"theseus/internal/consensus/replication"
+	"theseus/internal/storage/stall"
 )
 
 // gaveWayFor is how long a member that could not replicate as leader avoids the leadership.

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/snap"
 	"theseus/wal"
 )

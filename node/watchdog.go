@@ -8,9 +8,9 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.uber.org/zap"
 
-	"theseus/internal/hexid"
-	"theseus/internal/replication"
-	"theseus/internal/stall"
+	"theseus/internal/consensus/replication"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/storage/stall"
 )
 
 // Health connects the node's fault handling to the member around it. The functions are called on the

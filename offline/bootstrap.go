@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
-	"theseus/internal/memberurl"
+	"theseus/internal/shared/memberurl"
 	"theseus/member"
 )
 

@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/compressed"
-	"theseus/internal/pace"
-	"theseus/internal/vfs"
+	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/shared/compressed"
+	"theseus/internal/storage/pace"
+	"theseus/internal/storage/vfs"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 
 	"theseus/api"
 	"theseus/backend"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // The buckets and keys that commands read and write themselves (docs/format/db.md).

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"theseus/backend"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // RestoreOptions say which new member a snapshot becomes. Cluster is the text of

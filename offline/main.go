@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/help"
-	"theseus/internal/vfs"
-	"theseus/internal/wait"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/help"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/vfs"
 	"theseus/printer"
 )
 

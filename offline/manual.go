@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/help"
-	"theseus/internal/vfs"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/help"
+	"theseus/internal/storage/vfs"
 	"theseus/printer"
 )
 

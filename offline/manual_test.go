@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/help"
 )
 
 // TestOwnName checks what is different under our own name.

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
-	"theseus/internal/parse"
+	"theseus/internal/shared/parse"
 	"theseus/version"
 )
 

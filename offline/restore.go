@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // restoreFlags are the flags of `snapshot restore`.

@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/plural"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/progress"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/salvage"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 	"theseus/member"
 )
 

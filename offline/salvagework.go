@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // salvagePlacement works in a directory whose name is the same for each run, so that the next one finds the

@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/backend"
-	"theseus/internal/lazy"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/storage/vfs"
 	"theseus/member"
 	"theseus/snap"
 	"theseus/wal"

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"theseus/backend"
-	v2store "theseus/internal/v2/store"
-	"theseus/internal/vfs"
+	v2store "theseus/internal/statemachine/v2/store"
+	"theseus/internal/storage/vfs"
 	"theseus/machine"
 	"theseus/version"
 	"theseus/wal"

@@ -13,7 +13,7 @@ import (
 	"theseus/api"
 	"theseus/auth"
 	"theseus/backend"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/lease"
 	"theseus/member"
 	"theseus/version"

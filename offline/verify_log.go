@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/snap"
 	"theseus/wal"
 )

@@ -14,9 +14,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
-	"theseus/internal/peerversion"
+	"theseus/internal/consensus/peerversion"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 	"theseus/member"
 	"theseus/peer"
 	"theseus/version"

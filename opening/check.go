@@ -14,9 +14,9 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/storage/vfs"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/peer"

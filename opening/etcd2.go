@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/machine"
 	"theseus/snap"
 	"theseus/version"

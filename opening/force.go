@@ -18,11 +18,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
-	"theseus/internal/timeline"
-	"theseus/internal/vfs"
-	"theseus/internal/wait"
+	"theseus/internal/consensus/timeline"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/vfs"
 	"theseus/member"
 	"theseus/node"
 	"theseus/peer"

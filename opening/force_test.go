@@ -21,7 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/member"
 	"theseus/peer"
 	"theseus/test/short"

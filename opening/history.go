@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/internal/timeline"
+	"theseus/internal/consensus/timeline"
 	"theseus/mvcc"
 )
 

@@ -5,8 +5,8 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"theseus/internal/timeline"
-	"theseus/internal/vfs"
+	"theseus/internal/consensus/timeline"
+	"theseus/internal/storage/vfs"
 	"theseus/member"
 	"theseus/peer"
 )

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"theseus/birth"
-	"theseus/internal/hexid"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/storage/vfs"
 )
 
 // Note is in the data directory from before a member that has lost its data is removed

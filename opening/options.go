@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/wal"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"theseus/backend"
 	"theseus/birth"
-	"theseus/internal/hexid"
-	"theseus/internal/removal"
+	"theseus/internal/consensus/removal"
+	"theseus/internal/shared/hexid"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/snap"

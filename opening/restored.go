@@ -11,9 +11,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/backend"
-	"theseus/internal/shellquote"
-	"theseus/internal/timeline"
-	"theseus/internal/vfs"
+	"theseus/internal/consensus/timeline"
+	"theseus/internal/shared/shellquote"
+	"theseus/internal/storage/vfs"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/snap"

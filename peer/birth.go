@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 // PathBirth is where a member of ours tells, on its peer addresses, whether it has data.

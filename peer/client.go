@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 // Client makes the requests of Service at other members. Its methods may be called

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"theseus/internal/drain"
-	"theseus/internal/memberurl"
+	"theseus/internal/shared/drain"
+	"theseus/internal/shared/memberurl"
 )
 
 // timedConn has a deadline for each read and write: a peer that is stuck is found

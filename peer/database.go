@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 // headerHistory carries a timeline.Mark in every Raft request, and in the response that opens a stream.

@@ -9,7 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/timeline"
+	"theseus/internal/consensus/timeline"
 	"theseus/version"
 )
 

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 // errRemoved is a peer's word that this member is no longer in its cluster.

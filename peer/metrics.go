@@ -3,7 +3,7 @@ package peer
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 // metrics have etcd's names and labels: alerts are part of compatibility.

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"theseus/internal/timeline"
+	"theseus/internal/consensus/timeline"
 	"theseus/version"
 )
 

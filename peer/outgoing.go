@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // outgoing is one kind of stream to a peer, as its writer sees it: the queue, and the

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // Limits of the pool of one peer.

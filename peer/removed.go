@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/version"
 )
 

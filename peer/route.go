@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http/httptrace"
 
-	"theseus/internal/memberurl"
+	"theseus/internal/shared/memberurl"
 )
 
 // route is where a peer's message stream is connected. The peer has confirmed its member and cluster ID

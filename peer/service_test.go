@@ -18,7 +18,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/api"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 // office is a Service that answers what a test wants.

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/snap"
 	"theseus/version"
 )

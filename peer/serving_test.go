@@ -15,7 +15,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 func goodHeaders(from, to uint64) http.Header {

@@ -15,7 +15,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 // Transport sends raft's messages to the other members and takes theirs. Its methods

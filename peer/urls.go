@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"theseus/internal/memberurl"
+	"theseus/internal/shared/memberurl"
 )
 
 // urls picks one of a member's urls, and another after a failure.

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
-	"theseus/internal/etcderr"
+	"theseus/internal/shared/etcderr"
 )
 
 // feeds watch the cluster for the watchers of all clients: those who want to hear the same

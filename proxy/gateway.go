@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // Target is an address that the gateway forwards to. Those of the lowest priority are

@@ -15,8 +15,8 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/logutil"
 	"go.uber.org/zap"
 
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/help"
 )
 
 // Commands are the first words of the command lines that Main runs.

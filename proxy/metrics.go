@@ -7,8 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"theseus/internal/fdlimit"
-	"theseus/internal/meter"
+	"theseus/internal/serving/fdlimit"
+	"theseus/internal/shared/meter"
 )
 
 // metrics are etcd's of its gRPC proxy. All but one can fall, their names notwithstanding.

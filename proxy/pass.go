@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"theseus/internal/h2"
+	"theseus/internal/serving/h2"
 )
 
 // passed are the metadata of a call that the cluster is told: who asks, by the names that

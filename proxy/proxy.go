@@ -24,10 +24,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"theseus/internal/drain"
-	"theseus/internal/fdlimit"
-	"theseus/internal/h2"
 	"theseus/internal/ops/diagnose"
+	"theseus/internal/serving/fdlimit"
+	"theseus/internal/serving/h2"
+	"theseus/internal/shared/drain"
 )
 
 // Options of a Proxy. The zero value of a field means what is said beside it.

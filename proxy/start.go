@@ -22,8 +22,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/grpclog"
 
-	"theseus/internal/selfcert"
-	"theseus/internal/textfile"
+	"theseus/internal/serving/selfcert"
+	"theseus/internal/shared/textfile"
 )
 
 // settings are the flags of grpc-proxy start.

@@ -13,8 +13,8 @@ import (
 	"theseus/api"
 	"theseus/backend"
 	"theseus/heal"
-	"theseus/internal/meter"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/meter"
+	"theseus/internal/storage/vfs"
 	"theseus/machine"
 	"theseus/state"
 )

@@ -14,9 +14,9 @@ import (
 
 	"theseus/api"
 	"theseus/heal"
-	"theseus/internal/hexid"
-	"theseus/internal/peerversion"
-	"theseus/internal/wait"
+	"theseus/internal/consensus/peerversion"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/wait"
 	"theseus/member"
 	"theseus/mvcc"
 	"theseus/peer"

@@ -13,8 +13,8 @@ import (
 
 	"theseus/api"
 	"theseus/heal"
-	"theseus/internal/hexid"
-	"theseus/internal/storehash"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/storehash"
 	"theseus/member"
 	"theseus/peer"
 )

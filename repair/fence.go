@@ -13,9 +13,9 @@ import (
 
 	"theseus/api"
 	"theseus/heal"
-	"theseus/internal/hexid"
-	"theseus/internal/vfs"
-	"theseus/internal/wait"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/vfs"
 	"theseus/member"
 )
 

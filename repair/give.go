@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/api"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/peer"
 )
 

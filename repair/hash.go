@@ -11,8 +11,8 @@ import (
 
 	"theseus/api"
 	"theseus/heal"
-	"theseus/internal/storehash"
-	"theseus/internal/wait"
+	"theseus/internal/shared/storehash"
+	"theseus/internal/shared/wait"
 	"theseus/mvcc"
 	"theseus/peer"
 	"theseus/state"

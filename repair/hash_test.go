@@ -11,7 +11,7 @@ import (
 	"theseus/api"
 	"theseus/backend"
 	"theseus/heal"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/machine"
 	"theseus/mvcc"
 	"theseus/state"

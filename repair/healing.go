@@ -14,8 +14,8 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/heal"
-	"theseus/internal/meter"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/meter"
+	"theseus/internal/storage/vfs"
 	"theseus/peer"
 	"theseus/state"
 	"theseus/version"

@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/member"
 )
 

@@ -15,9 +15,9 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
-	"theseus/internal/meter"
-	"theseus/internal/vfs"
-	"theseus/internal/wait"
+	"theseus/internal/shared/meter"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/vfs"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/peer"

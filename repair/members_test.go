@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"theseus/heal"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/member"
 )
 

@@ -7,8 +7,8 @@ import (
 	"os"
 	"testing"
 
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // TestExchangeSurvivesPowerCuts cuts the power after each operation of a repair's receipt

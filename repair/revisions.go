@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"theseus/api"
-	"theseus/internal/facts"
-	"theseus/internal/samedata"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
 	"theseus/mvcc"
 )
 

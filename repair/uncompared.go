@@ -10,8 +10,8 @@ import (
 
 	"theseus/api"
 	"theseus/heal"
-	"theseus/internal/facts"
-	"theseus/internal/samedata"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
 )
 
 // obstacle is why a comparison had no result. It is the label of a metric.

@@ -17,9 +17,9 @@ import (
 
 	"theseus/access"
 	"theseus/api"
-	"theseus/internal/admission"
-	"theseus/internal/authstate"
-	"theseus/internal/h2"
+	"theseus/internal/serving/admission"
+	"theseus/internal/serving/h2"
+	"theseus/internal/statemachine/authstate"
 	"theseus/rpc/electionpb"
 	"theseus/server"
 )

@@ -11,8 +11,8 @@ import (
 
 	"theseus/access"
 	"theseus/api"
-	"theseus/internal/admission"
-	"theseus/internal/wait"
+	"theseus/internal/serving/admission"
+	"theseus/internal/shared/wait"
 )
 
 // This file removes the key of a lock or campaign call that has failed.

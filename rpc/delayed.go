@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 const (

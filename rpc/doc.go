@@ -1,4 +1,4 @@
-// Package rpc implements etcd's gRPC services on top of internal/h2. It validates
+// Package rpc implements etcd's gRPC services on top of internal/serving/h2. It validates
 // requests, checks that this member may serve them, calls package server, and maps the
 // results to etcd's responses and errors.
 //

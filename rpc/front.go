@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
-	"theseus/internal/h2"
-	"theseus/internal/memory"
+	"theseus/internal/serving/h2"
+	"theseus/internal/shared/memory"
 	"theseus/server"
 )
 

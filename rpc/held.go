@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/api"
-	"theseus/internal/h2"
+	"theseus/internal/serving/h2"
 )
 
 // HeldOptions configure a HeldFront.

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
-	"theseus/internal/h2"
+	"theseus/internal/serving/h2"
 	"theseus/server"
 )
 

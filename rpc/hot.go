@@ -11,8 +11,8 @@ import (
 
 	"theseus/access"
 	"theseus/api"
-	"theseus/internal/admission"
-	"theseus/internal/h2"
+	"theseus/internal/serving/admission"
+	"theseus/internal/serving/h2"
 	"theseus/server"
 )
 

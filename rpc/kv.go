@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/api"
-	"theseus/internal/h2"
+	"theseus/internal/serving/h2"
 )
 
 // kvService has the methods of KV that are neither hot nor raw.

@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/api"
-	"theseus/internal/h2"
+	"theseus/internal/serving/h2"
 )
 
 // leaseService has the methods of Lease that are neither hot nor raw.

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"theseus/api"
-	"theseus/internal/h2"
+	"theseus/internal/serving/h2"
 	"theseus/server"
 )
 

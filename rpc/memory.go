@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
-	"theseus/internal/memory"
-	"theseus/internal/meter"
+	"theseus/internal/shared/memory"
+	"theseus/internal/shared/meter"
 )
 
 // memoryUse is what the shares of the member's budget take now.

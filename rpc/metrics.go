@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc/codes"
 
-	"theseus/internal/h2"
-	"theseus/internal/meter"
+	"theseus/internal/serving/h2"
+	"theseus/internal/shared/meter"
 )
 
 // requestKind is the label type of etcd_server_client_requests_total.

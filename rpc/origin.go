@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
-	"theseus/internal/admission"
-	"theseus/internal/h2"
+	"theseus/internal/serving/admission"
+	"theseus/internal/serving/h2"
 )
 
 // The JSON gateway names its client in this metadata. It is believed only on the in-process connection,

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"theseus/internal/h2"
+	"theseus/internal/serving/h2"
 	"theseus/rpc/electionpb"
 	"theseus/rpc/lockpb"
 	"theseus/server"

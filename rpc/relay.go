@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
-	"theseus/internal/h2"
+	"theseus/internal/serving/h2"
 )
 
 // relay serves a call that arrived before this front existed. It repeats the call on a connection in

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"theseus/internal/h2"
+	"theseus/internal/serving/h2"
 )
 
 // spaceDesc describes space.Method, which etcd lacks. As a stream, it is not logged as a slow request, and does

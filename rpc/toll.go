@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"theseus/api"
-	"theseus/internal/toll"
+	"theseus/internal/shared/toll"
 )
 
 // tolls is the account of what clients cost, and who watches.

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"theseus/internal/toll"
+	"theseus/internal/shared/toll"
 )
 
 func tollPage(t *testing.T, c *clientv3.Client) (p toll.Page, err error) {

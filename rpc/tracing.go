@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
-	"theseus/internal/h2"
+	"theseus/internal/serving/h2"
 )
 
 // incoming reads the trace that a call belongs to out of its metadata, by name.

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
-	"theseus/internal/admission"
-	"theseus/internal/h2"
-	"theseus/internal/wait"
+	"theseus/internal/serving/admission"
+	"theseus/internal/serving/h2"
+	"theseus/internal/shared/wait"
 )
 
 // watchService is Watch, whose one method is raw.

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"theseus/api"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 // The fields of the body: moments, and in each what a WatchResponse has as field 11, and

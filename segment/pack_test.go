@@ -13,7 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/segment"
 )
 

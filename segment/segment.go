@@ -13,8 +13,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"theseus/internal/hexid"
-	"theseus/internal/lazy"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/lazy"
 )
 
 // magic is the first line of a segment; its number is that of the format.

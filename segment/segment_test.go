@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/segment"
 )
 

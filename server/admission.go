@@ -6,9 +6,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"theseus/internal/admission"
-	"theseus/internal/intake"
-	"theseus/internal/meter"
+	"theseus/internal/serving/admission"
+	"theseus/internal/serving/intake"
+	"theseus/internal/shared/meter"
 	"theseus/lessor"
 	"theseus/membership"
 	"theseus/replica"

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/api"
-	"theseus/internal/admission"
+	"theseus/internal/serving/admission"
 )
 
 // TestRecordsInDoubtStayWhole checks which failures the audit log may shorten.

@@ -5,11 +5,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/internal/diskhealth"
-	"theseus/internal/linkhealth"
-	"theseus/internal/peerversion"
-	"theseus/internal/servermetrics"
-	"theseus/internal/wait"
+	"theseus/internal/consensus/diskhealth"
+	"theseus/internal/consensus/linkhealth"
+	"theseus/internal/consensus/peerversion"
+	"theseus/internal/serving/servermetrics"
+	"theseus/internal/shared/wait"
 	"theseus/node"
 	"theseus/opening"
 	"theseus/peer"

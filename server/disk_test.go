@@ -12,8 +12,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/api"
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/test/short"
 	"theseus/upkeep"
 )

@@ -16,11 +16,11 @@
 // The caller's identity is an access.Credentials value, passed as an argument or attached
 // to the context with access.WithCredentials. It is ignored while authentication is off.
 //
-// Requests of both forms pass the admission controller (internal/intake), which applies rate limits,
+// Requests of both forms pass the admission controller (internal/serving/intake), which applies rate limits,
 // shares the member fairly between clients and feeds the audit log.
 //
 // This package implements the key-value service. Users, leases, versions, membership,
 // maintenance and repair are in the packages access, lessor, versions, membership, upkeep
-// and repair; the v2 API is in internal/v2/service. services.go creates them, and adapters.go
+// and repair; the v2 API is in internal/serving/v2/service. services.go creates them, and adapters.go
 // connects them to the member.
 package server

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/api"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/lease"
 	"theseus/machine"
 	"theseus/member"

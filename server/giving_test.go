@@ -11,7 +11,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/peer"
 	"theseus/repair"
 	"theseus/test/short"

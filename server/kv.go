@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/api"
-	"theseus/internal/intake"
+	"theseus/internal/serving/intake"
 	"theseus/lessor"
 	"theseus/machine"
 	"theseus/replica"

@@ -1,7 +1,7 @@
 package server
 
 import (
-	"theseus/internal/locks"
+	"theseus/internal/serving/locks"
 )
 
 type (

@@ -6,9 +6,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"theseus/internal/audit"
-	"theseus/internal/fair"
-	"theseus/internal/managed"
+	"theseus/internal/serving/audit"
+	"theseus/internal/serving/fair"
+	"theseus/internal/shared/managed"
 	"theseus/opening"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"theseus/access"
 	"theseus/api"
-	"theseus/internal/hexid"
-	"theseus/internal/peerversion"
+	"theseus/internal/consensus/peerversion"
+	"theseus/internal/shared/hexid"
 	"theseus/peer"
 )
 

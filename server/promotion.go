@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"theseus/internal/memberurl"
+	"theseus/internal/shared/memberurl"
 	"theseus/member"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"theseus/access"
 	"theseus/api"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/node"

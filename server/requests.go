@@ -6,8 +6,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/locks"
-	"theseus/internal/readers"
+	"theseus/internal/serving/locks"
+	"theseus/internal/serving/readers"
 	"theseus/machine"
 	"theseus/replica"
 )

@@ -2,11 +2,11 @@ package server
 
 import (
 	"theseus/access"
-	"theseus/internal/locks"
-	"theseus/internal/meter"
-	"theseus/internal/peerversion"
-	"theseus/internal/releases"
-	v2service "theseus/internal/v2/service"
+	"theseus/internal/consensus/peerversion"
+	"theseus/internal/consensus/releases"
+	"theseus/internal/serving/locks"
+	v2service "theseus/internal/serving/v2/service"
+	"theseus/internal/shared/meter"
 	"theseus/lessor"
 	"theseus/member"
 	"theseus/membership"

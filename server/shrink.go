@@ -7,7 +7,7 @@ import (
 
 	"theseus/access"
 	"theseus/api"
-	"theseus/internal/peerversion"
+	"theseus/internal/consensus/peerversion"
 	"theseus/machine"
 	"theseus/state"
 )

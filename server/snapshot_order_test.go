@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/version"
 	"theseus/wal"
 )

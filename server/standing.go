@@ -7,10 +7,10 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/birth"
-	"theseus/internal/hexid"
-	"theseus/internal/removal"
-	"theseus/internal/standing"
-	"theseus/internal/timeline"
+	"theseus/internal/consensus/removal"
+	"theseus/internal/consensus/standing"
+	"theseus/internal/consensus/timeline"
+	"theseus/internal/shared/hexid"
 )
 
 // Settle waits until the member may answer its clients, and calls held with the reason

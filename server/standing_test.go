@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"theseus/internal/timeline"
+	"theseus/internal/consensus/timeline"
 )
 
 func TestFreshMemberDoesNotPublish(t *testing.T) {

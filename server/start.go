@@ -13,7 +13,7 @@ import (
 
 	"theseus/access"
 	"theseus/api"
-	"theseus/internal/admission"
+	"theseus/internal/serving/admission"
 	"theseus/replica"
 	"theseus/state"
 	"theseus/version"

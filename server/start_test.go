@@ -9,7 +9,7 @@ import (
 
 	"theseus/access"
 	"theseus/api"
-	"theseus/internal/audit"
+	"theseus/internal/serving/audit"
 )
 
 // TestLoginStaysOnFastPath: a request that needs no goroutine has been read, or proposed, when its

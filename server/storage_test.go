@@ -18,8 +18,8 @@ import (
 
 	"theseus/api"
 	"theseus/backend"
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/test/short"
 	"theseus/wal"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"theseus/api"
-	v2service "theseus/internal/v2/service"
+	v2service "theseus/internal/serving/v2/service"
 	"theseus/node"
 	"theseus/replica"
 	"theseus/tenure"

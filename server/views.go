@@ -8,7 +8,7 @@ import (
 
 	"theseus/access"
 	"theseus/api"
-	"theseus/internal/forward"
+	"theseus/internal/consensus/forward"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/state"

@@ -6,7 +6,7 @@ import (
 	"io"
 	"os"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // DBPath returns the path of the .snap.db of a raft index, be it there or not.

@@ -13,7 +13,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // ErrNoSnapshot is returned, wrapped, by LoadNewest when there is no snapshot

@@ -8,7 +8,7 @@ import (
 	"theseus/api"
 	"theseus/auth"
 	"theseus/backend"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/machine"
 	"theseus/member"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/slab"
+	"theseus/internal/shared/slab"
 )
 
 // clock is one lease of the leader. Neither it nor a queue has a pointer, which spares the collector all of them.

@@ -9,8 +9,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/backup"
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/runner"
 	"theseus/upgrade/host"

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
-	"theseus/internal/meter"
+	"theseus/internal/shared/meter"
 	"theseus/machine"
 	"theseus/version"
 )

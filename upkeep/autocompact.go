@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
-	"theseus/internal/meter"
-	"theseus/internal/parse"
-	"theseus/internal/wait"
+	"theseus/internal/shared/meter"
+	"theseus/internal/shared/parse"
+	"theseus/internal/shared/wait"
 )
 
 // Rules of automatic compaction.

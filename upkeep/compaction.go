@@ -11,8 +11,8 @@ import (
 
 	"theseus/api"
 	"theseus/backend"
-	"theseus/internal/meter"
-	"theseus/internal/wait"
+	"theseus/internal/shared/meter"
+	"theseus/internal/shared/wait"
 	"theseus/machine"
 	"theseus/mvcc"
 )

@@ -13,8 +13,8 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
-	"theseus/internal/meter"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/meter"
+	"theseus/internal/storage/vfs"
 	"theseus/machine"
 	"theseus/mvcc"
 	"theseus/version"

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"theseus/backend"
-	"theseus/internal/space"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
+	"theseus/internal/statemachine/space"
 	"theseus/machine"
 	"theseus/mvcc"
 )

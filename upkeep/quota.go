@@ -8,8 +8,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
-	"theseus/internal/hexid"
-	"theseus/internal/wait"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/wait"
 	"theseus/machine"
 )
 

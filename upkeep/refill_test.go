@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/test/short"
 )
 

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
-	"theseus/internal/vfs"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/vfs"
 	"theseus/machine"
 )
 

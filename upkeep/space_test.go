@@ -15,8 +15,8 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/backend"
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/machine"
 	"theseus/test/short"
 )

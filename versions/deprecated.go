@@ -3,7 +3,7 @@ package versions
 import (
 	"context"
 
-	"theseus/internal/peerversion"
+	"theseus/internal/consensus/peerversion"
 )
 
 // BesideEtcd reports whether another member says that it runs etcd.

@@ -9,9 +9,9 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/api"
-	"theseus/internal/hexid"
-	"theseus/internal/peerversion"
-	"theseus/internal/wait"
+	"theseus/internal/consensus/peerversion"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/wait"
 	"theseus/member"
 	"theseus/peer"
 	"theseus/version"

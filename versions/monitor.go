@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/api"
-	"theseus/internal/meter"
-	"theseus/internal/wait"
+	"theseus/internal/shared/meter"
+	"theseus/internal/shared/wait"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/version"

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/backend"
-	"theseus/internal/meter"
+	"theseus/internal/shared/meter"
 	"theseus/member"
 	"theseus/peer"
 	"theseus/version"

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"theseus/api"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 	"theseus/version"
 )
 

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/api"
-	"theseus/internal/peerversion"
+	"theseus/internal/consensus/peerversion"
 	"theseus/version"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/internal/peerversion"
+	"theseus/internal/consensus/peerversion"
 	"theseus/peer"
 	"theseus/version"
 )

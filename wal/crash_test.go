@@ -8,8 +8,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/test/short"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // prepared is a segment file made ahead of time, under its temporary name.

@@ -8,7 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/crc32c"
+	"theseus/internal/storage/crc32c"
 )
 
 // encoder appends frames to one buffer, which is written to the segment in one

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // FuzzWALRead reads any bytes as a log of one segment. A log that is accepted

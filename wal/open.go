@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // Create makes the log of a new member in dir, which must not hold one: the

@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // Outline is what [Read] returns, except that the entries have no Data: a log can be larger than memory.

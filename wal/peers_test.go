@@ -19,7 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/snap"
 	"theseus/test/cluster"
 	"theseus/test/short"

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 const windowBytes = 1 << 20 // read at once

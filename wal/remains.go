@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // Remains is what [ReadRemains] could read of a log.

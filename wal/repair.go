@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // repair cuts a torn tail off, after keeping a copy of the segment. A crash in

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // scan reads segments in order and gathers what they hold.

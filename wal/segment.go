@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 const suffix = ".wal"

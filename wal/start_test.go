@@ -4,8 +4,8 @@ import (
 	"syscall"
 	"testing"
 
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // TestOpenSyncsWhatItFinds kills the writer at each of its syncs, opens the log, and then cuts the

@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/crc32c"
+	"theseus/internal/storage/crc32c"
 )
 
 func update(crc uint32, data []byte) uint32 { return crc32c.Update(crc, data) }

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // SegmentBytes is the nominal size of a segment, in bytes, the same in every etcd.

@@ -2,7 +2,7 @@ package watch
 
 import (
 	"theseus/api"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // Finish ends the stream for an orderly stop: Next returns what is queued, and then api.ErrStopped.

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"theseus/api"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/mvcc"
 )
 

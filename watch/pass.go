@@ -4,7 +4,7 @@ import (
 	"sort"
 
 	"theseus/api"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/mvcc"
 )
 

@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/api"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // Stream is the watchers of one gRPC stream. One goroutine calls Next; others may

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/lists"
 )
 

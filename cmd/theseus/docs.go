@@ -13,7 +13,7 @@ import (
 
 	"theseus/ctl"
 	"theseus/embed"
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/help"
 	"theseus/offline"
 )
 

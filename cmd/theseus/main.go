@@ -10,9 +10,9 @@ import (
 	"slices"
 
 	"theseus/ctl"
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/image"
-	"theseus/internal/cli/pod"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/image"
+	"theseus/internal/ops/cli/pod"
 	"theseus/internal/ops/salvage/archived"
 	"theseus/internal/ops/volume"
 	"theseus/offline"

@@ -11,7 +11,7 @@ import (
 	"syscall"
 
 	"theseus/embed"
-	"theseus/internal/cli/pod"
+	"theseus/internal/ops/cli/pod"
 	"theseus/server"
 	"theseus/version"
 )

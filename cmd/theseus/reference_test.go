@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/help"
 	"theseus/test/generated"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"theseus/config"
-	"theseus/internal/removal"
+	"theseus/internal/consensus/removal"
 )
 
 // supervisor is what may start this process again.

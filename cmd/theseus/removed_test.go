@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"theseus/config"
-	"theseus/internal/removal"
+	"theseus/internal/consensus/removal"
 	"theseus/server"
 )
 

@@ -16,11 +16,11 @@ import (
 
 	"theseus/config"
 	"theseus/embed"
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/pod"
-	"theseus/internal/managed"
-	"theseus/internal/memory"
-	"theseus/internal/setting"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/pod"
+	"theseus/internal/shared/managed"
+	"theseus/internal/shared/memory"
+	"theseus/internal/shared/setting"
 	"theseus/server"
 	"theseus/version"
 )

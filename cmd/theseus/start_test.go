@@ -15,7 +15,7 @@ import (
 // it, whatever it was called for; beyond 2.8 MB Go also collects garbage.
 const (
 	maxInitAllocs  = 1000    // of one package that is not ours
-	maxOwnAllocs   = 400     // of one that is: see internal/lazy
+	maxOwnAllocs   = 400     // of one that is: see internal/shared/lazy
 	maxInitedBytes = 5 << 19 // of all together: 2.5 MiB
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"theseus/internal/cli/connflag"
-	"theseus/internal/cli/help"
-	"theseus/internal/setting"
+	"theseus/internal/ops/cli/connflag"
+	"theseus/internal/ops/cli/help"
+	"theseus/internal/shared/setting"
 	"theseus/test/short"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"theseus/embed"
-	"theseus/internal/cli/command"
+	"theseus/internal/ops/cli/command"
 	"theseus/version"
 )
 

@@ -19,8 +19,8 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/pki"
-	"theseus/internal/vfs"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/vfs"
 	"theseus/test/cluster"
 )
 

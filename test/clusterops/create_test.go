@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/pki"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // freePorts returns the first of enough free ports for four local members, below the ephemeral ones. Each

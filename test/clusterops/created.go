@@ -13,7 +13,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/test/cluster"
 )
 

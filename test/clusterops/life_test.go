@@ -17,7 +17,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/test/cluster"
 	"theseus/test/hosts"
 	"theseus/test/hosttest"

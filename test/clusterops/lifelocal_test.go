@@ -12,7 +12,7 @@ import (
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/pki"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/test/hosttest"
 )
 

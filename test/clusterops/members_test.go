@@ -15,8 +15,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/shared/hexid"
 	"theseus/test/cluster"
 )
 

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/internal/ops/journal"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/test/cluster"
 )
 

@@ -14,7 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/inventory"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 func readText(t *testing.T, file string) string {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/test/cluster"
 	"theseus/test/hosts"
 )

@@ -13,7 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/glance"
-	"theseus/internal/cli/command"
+	"theseus/internal/ops/cli/command"
 	"theseus/test/cluster"
 )
 

@@ -19,7 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/inventory"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/test/cluster"
 )
 

@@ -14,7 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/backup"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // settings is the prefix that somebody deletes.

@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // path returns the path of a file in the demo's directory.

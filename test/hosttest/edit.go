@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // EditAndReverse takes a running member through an edit of its settings and back. After each, it checks

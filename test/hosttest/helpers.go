@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/test/cluster"
 )
 

@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/snap"
 	"theseus/test/cluster"
 	pins "theseus/version"

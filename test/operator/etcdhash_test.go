@@ -16,7 +16,7 @@ import (
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/storehash"
+	"theseus/internal/shared/storehash"
 	"theseus/test/cluster"
 	"theseus/upgrade"
 	"theseus/upgrade/plan"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/cli/command"
+	"theseus/internal/ops/cli/command"
 )
 
 // takeOver is advised for a lock whose holder has stopped for good. Operators know whether that is so.

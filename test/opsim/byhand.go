@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/pki"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // This file follows the advice that is neither a command nor the repair of a fault.

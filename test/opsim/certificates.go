@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/pki"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // certified is a cluster with mutual TLS, and an application that connects to it.

@@ -15,7 +15,7 @@ import (
 
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/pki"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/upgrade/host"
 )
 

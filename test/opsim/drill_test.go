@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/cli/command"
+	"theseus/internal/ops/cli/command"
 )
 
 // TestDrillLeavesTheOriginalsBackupAlone restores a cluster from a machine that reaches its backup service, but not

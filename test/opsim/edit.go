@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/host"
 )
 

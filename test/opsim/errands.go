@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/pki"
+	"theseus/internal/shared/advice"
 )
 
 // This file has the literal operator's scenarios for the rarer commands and sites.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/journal"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // FS implements [inventory.World]. It is the operator's disk, until the process is killed. A kill loses

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/diagnose"
+	"theseus/internal/shared/facts"
 )
 
 var errRefused = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}

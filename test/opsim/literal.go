@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/runcli"
+	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/advice"
 )
 
 // commandsPerSetback is how many commands it may take to get from a refusal, a failed run or an unhealthy top

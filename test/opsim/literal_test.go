@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/advice"
+	"theseus/internal/shared/advice"
 )
 
 // advised returns the advice to run a command line.

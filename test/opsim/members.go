@@ -7,7 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"theseus/internal/cli/command"
+	"theseus/internal/ops/cli/command"
 	"theseus/version"
 )
 

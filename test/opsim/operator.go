@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/cli/command"
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // inventoryFile is on each operator's own disk, with the state directory beside it.

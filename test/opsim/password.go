@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/rebuild"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 const (

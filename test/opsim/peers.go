@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/peercheck"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // This file models what members need to accept each other, and what peercheck can learn of it.

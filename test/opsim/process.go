@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"theseus/glance"
-	"theseus/internal/cli/command"
+	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cluster"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/advice"
 )
 
 // This file decides which part of an advice the literal operator follows. It changes nothing.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // The faults that matter while TLS is turned on.

@@ -22,7 +22,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/connect"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/test/cluster"
 )
 

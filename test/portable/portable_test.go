@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/platform"
+	"theseus/internal/shared/platform"
 	"theseus/test/cluster"
 	"theseus/test/hosts"
 	"theseus/test/hosttest"

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/timeline"
-	"theseus/internal/vfs"
+	"theseus/internal/consensus/timeline"
+	"theseus/internal/storage/vfs"
 	"theseus/offline"
 	"theseus/test/cluster"
 	"theseus/version"

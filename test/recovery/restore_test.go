@@ -14,9 +14,9 @@ import (
 	"filippo.io/age"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"theseus/internal/consensus/timeline"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/rebuild"
-	"theseus/internal/timeline"
 	"theseus/test/cluster"
 	"theseus/test/clusterops"
 	"theseus/version"

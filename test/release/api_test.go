@@ -45,10 +45,37 @@ func manualPage(t *testing.T) string {
 
 var typeName = regexp.MustCompile(`[\w./-]+\.\w+`)
 
-// movedPackages are the internal packages whose types appear in a released signature without an alias.
-var movedPackages = strings.NewReplacer("internal/v2store.", "internal/v2/store.", "internal/v2stats.", "internal/v2/stats.",
-	"internal/v2client.", "internal/v2/client.", "internal/v2tree.", "internal/v2/tree.",
-	"internal/ops/backuphealth.", "internal/ops/backup/liveness.")
+// movedPackages gives the current paths of internal packages whose types appear in a released signature.
+// A type without an alias needs its package here.
+var movedPackages = strings.NewReplacer(
+	"internal/audit.", "internal/serving/audit.",
+	"internal/authstate.", "internal/statemachine/authstate.",
+	"internal/facts.", "internal/shared/facts.",
+	"internal/fair.", "internal/serving/fair.",
+	"internal/hexid.", "internal/shared/hexid.",
+	"internal/locks.", "internal/serving/locks.",
+	"internal/managed.", "internal/shared/managed.",
+	"internal/memory.", "internal/shared/memory.",
+	"internal/meter.", "internal/shared/meter.",
+	"internal/ops/backuphealth.", "internal/ops/backup/liveness.",
+	"internal/peerversion.", "internal/consensus/peerversion.",
+	"internal/replication.", "internal/consensus/replication.",
+	"internal/rules.", "internal/statemachine/rules.",
+	"internal/setting.", "internal/shared/setting.",
+	"internal/stall.", "internal/storage/stall.",
+	"internal/toll.", "internal/shared/toll.",
+	"internal/v2/client.", "internal/ops/v2/client.",
+	"internal/v2/service.", "internal/serving/v2/service.",
+	"internal/v2/stats.", "internal/serving/v2/stats.",
+	"internal/v2/store.", "internal/statemachine/v2/store.",
+	"internal/v2/tree.", "internal/ops/v2/tree.",
+	"internal/v2client.", "internal/ops/v2/client.",
+	"internal/v2stats.", "internal/serving/v2/stats.",
+	"internal/v2store.", "internal/statemachine/v2/store.",
+	"internal/v2tree.", "internal/ops/v2/tree.",
+	"internal/vfs.", "internal/storage/vfs.",
+	"internal/wait.", "internal/shared/wait.",
+)
 
 // missing returns the lines of a released API list that the current list does not satisfy.
 func missing(released, current []string) []string {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/test/cluster"
 	"theseus/version"
 )

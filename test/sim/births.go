@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"theseus/birth"
-	"theseus/internal/hexid"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/storage/vfs/vfstest"
 	pmember "theseus/member"
 )
 

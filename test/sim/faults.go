@@ -14,7 +14,7 @@ import (
 
 	"theseus/api"
 	"theseus/heal"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 	pmember "theseus/member"
 	"theseus/test/sim/member"
 )

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/api"
-	"theseus/internal/replication"
+	"theseus/internal/consensus/replication"
 	pmember "theseus/member"
 	"theseus/test/sim/member"
 )

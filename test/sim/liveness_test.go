@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/api"
-	"theseus/internal/stall"
+	"theseus/internal/storage/stall"
 	"theseus/test/sim/member"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/machine"
 	pmember "theseus/member"
 	"theseus/test/sim/member"

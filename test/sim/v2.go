@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/api"
-	v2store "theseus/internal/v2/store"
+	v2store "theseus/internal/statemachine/v2/store"
 	"theseus/machine"
 	"theseus/test/sim/member"
 	"theseus/version"

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 func must(t testing.TB, err error) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/storehash"
+	"theseus/internal/shared/storehash"
 	"theseus/test/cluster"
 )
 

@@ -10,11 +10,11 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/kube"
 	"theseus/internal/ops/executor/systemd"
-	"theseus/internal/setting"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
 )
 
 // Found is a program on a host that looks like a member, and how it is run there.

@@ -9,10 +9,10 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/container"
-	"theseus/internal/setting"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
 )
 
 // fileAccess is how the files of a member that was found are read.

@@ -3,8 +3,8 @@ package plan
 import (
 	"time"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

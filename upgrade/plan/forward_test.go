@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

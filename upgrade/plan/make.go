@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/facts"
 	"theseus/upgrade/review"
 	"theseus/version"
 )

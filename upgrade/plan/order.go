@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

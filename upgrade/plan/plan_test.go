@@ -10,7 +10,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/advice"
 	"theseus/upgrade/review"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"theseus/internal/ops/finding"
-	"theseus/internal/rules"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
+	"theseus/internal/statemachine/rules"
 	"theseus/upgrade/review"
 	"theseus/version"
 )

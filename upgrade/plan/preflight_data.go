@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/lists"
-	"theseus/internal/samedata"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
 	"theseus/upgrade/review"
 )
 

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/facts"
+	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/safety"
-	"theseus/internal/parse"
-	"theseus/internal/setting"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/parse"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/review"
 	"theseus/version"
 )

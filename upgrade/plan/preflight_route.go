@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 	"theseus/upgrade/review"
 	"theseus/version"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/finding"
-	"theseus/internal/rules"
+	"theseus/internal/statemachine/rules"
 	"theseus/upgrade/review"
 	"theseus/version"
 )

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/memberurl"
+	"theseus/internal/shared/memberurl"
 )
 
 func TestStoredState(t *testing.T) {

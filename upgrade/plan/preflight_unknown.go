@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/finding"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 	"theseus/upgrade/review"
 )
 

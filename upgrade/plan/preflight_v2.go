@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strconv"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/finding"
+	"theseus/internal/shared/advice"
 	"theseus/upgrade/review"
 	"theseus/version"
 )

@@ -7,7 +7,7 @@ import (
 
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/lists"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/finding"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/review/internal/formats"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/rules"

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/test/short"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/version"

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // Schedule is the intervals of the periodic requests, over all API servers. Zero leaves a request out.

@@ -19,11 +19,11 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/facts"
-	"theseus/internal/lazy"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/memberurl"
 	"theseus/version"
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/facts"
 )
 
 func TestGetNamesALookupThatHangs(t *testing.T) {

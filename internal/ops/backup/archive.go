@@ -10,7 +10,7 @@ import (
 	"theseus/archive"
 	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/manifest"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // Dir returns the directory of an archive that is written dir:/path.

@@ -23,8 +23,8 @@ import (
 
 	"theseus/auth"
 	"theseus/backend"
-	"theseus/internal/authstate"
 	"theseus/internal/ops/backup"
+	"theseus/internal/statemachine/authstate"
 	"theseus/test/cluster"
 	"theseus/test/short"
 )

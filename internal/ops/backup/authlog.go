@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/authstate"
-	"theseus/internal/cli/plural"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/lists"
+	"theseus/internal/statemachine/authstate"
 	"theseus/segment"
 )
 

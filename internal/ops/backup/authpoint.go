@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"theseus/internal/authstate"
 	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/statemachine/authstate"
 	"theseus/segment"
 )
 

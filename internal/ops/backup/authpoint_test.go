@@ -9,9 +9,9 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"theseus/archive"
-	"theseus/internal/authstate"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/retention"
+	"theseus/internal/statemachine/authstate"
 	"theseus/segment"
 )
 

@@ -9,11 +9,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/backend"
-	"theseus/internal/authstate"
 	"theseus/internal/ops/backup/authwatch"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/remote"
+	"theseus/internal/statemachine/authstate"
 	"theseus/segment"
 )
 

@@ -10,14 +10,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"theseus/archive"
-	"theseus/internal/meter"
 	"theseus/internal/ops/backup/authwatch"
 	"theseus/internal/ops/backup/capacity"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/retention"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/backup/status"
-	"theseus/internal/wait"
+	"theseus/internal/shared/meter"
+	"theseus/internal/shared/wait"
 	"theseus/segment"
 )
 

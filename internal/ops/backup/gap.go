@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"theseus/follow"
-	"theseus/internal/cli/plural"
+	"theseus/internal/ops/cli/plural"
 )
 
 // reportGap tells why the log cannot be continued. It returns where the next log begins, and the reason to record.

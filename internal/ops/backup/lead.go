@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/scratch"
+	"theseus/internal/ops/cli/plural"
 	"theseus/segment"
 )
 

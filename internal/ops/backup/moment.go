@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"theseus/archive"
-	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/lists"
 	"theseus/segment"
 )

@@ -11,7 +11,7 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/ops/backup/changelog"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 const (

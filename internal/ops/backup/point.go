@@ -3,7 +3,7 @@ package backup
 import (
 	"time"
 
-	"theseus/internal/parse"
+	"theseus/internal/shared/parse"
 )
 
 // ParsePoint reads a revision or a time, as [parse.RevisionOrTime] does.

@@ -21,8 +21,8 @@ import (
 	"theseus/internal/ops/backup/observe"
 	"theseus/internal/ops/backup/routing"
 	"theseus/internal/ops/backup/status"
-	"theseus/internal/vfs"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/vfs"
 	"theseus/segment"
 )
 

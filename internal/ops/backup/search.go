@@ -15,7 +15,7 @@ import (
 	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/remote"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // admitEvery is the pause before a refused cluster is compared with the archive again, which reads a backup.

@@ -21,7 +21,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/archive"
-	"theseus/internal/etcderr"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/leftovers"
@@ -30,10 +29,11 @@ import (
 	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/progress"
 	"theseus/internal/ops/remote"
-	"theseus/internal/pace"
-	"theseus/internal/samedata"
-	"theseus/internal/storehash"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/etcderr"
+	"theseus/internal/shared/samedata"
+	"theseus/internal/shared/storehash"
+	"theseus/internal/storage/pace"
+	"theseus/internal/storage/vfs"
 )
 
 // Source is a client of the cluster; *clientv3.Client is one. Snapshot asks the member

@@ -19,8 +19,8 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/commands"
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/test/cluster"
 	"theseus/test/short"
 )

@@ -13,14 +13,14 @@ import (
 	"time"
 
 	"theseus/archive"
-	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/routing"
 	"theseus/internal/ops/backup/sources"
-	v2client "theseus/internal/v2/client"
-	v2tree "theseus/internal/v2/tree"
-	"theseus/internal/vfs"
+	"theseus/internal/ops/cli/plural"
+	v2client "theseus/internal/ops/v2/client"
+	v2tree "theseus/internal/ops/v2/tree"
+	"theseus/internal/storage/vfs"
 	"theseus/version"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/commands"
-	v2client "theseus/internal/v2/client"
-	v2tree "theseus/internal/v2/tree"
+	v2client "theseus/internal/ops/v2/client"
+	v2tree "theseus/internal/ops/v2/tree"
 	"theseus/test/cluster"
 )
 

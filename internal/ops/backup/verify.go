@@ -14,7 +14,7 @@ import (
 	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/lists"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/segment"
 )
 

@@ -13,15 +13,15 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
-	"theseus/internal/pace"
-	"theseus/internal/samedata"
-	"theseus/internal/storehash"
-	"theseus/internal/wait"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
+	"theseus/internal/shared/storehash"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/pace"
 )
 
 // compareRevisions rejects a source whose revision shows that its data is not that of most members.

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"theseus/archive"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/observe"
 	"theseus/internal/ops/remote"
-	"theseus/internal/vfs"
-	"theseus/internal/wait"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/wait"
+	"theseus/internal/storage/vfs"
 	"theseus/segment"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/runcli"
+	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/create"
 	"theseus/internal/ops/cluster/frame"

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/remote"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/advice"
+	"theseus/internal/storage/vfs"
 )
 
 const (

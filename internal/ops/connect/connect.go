@@ -1,7 +1,7 @@
 // Package connect creates the etcd and HTTP clients of the operator's commands.
 //
 // [Options] hold the endpoints, the TLS files and the login of one cluster. The package reads no
-// flags or variables: internal/cli/connflag and internal/ops/inventory fill in the options.
+// flags or variables: internal/ops/cli/connflag and internal/ops/inventory fill in the options.
 package connect
 
 import (
@@ -23,9 +23,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
-	"theseus/internal/drain"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/drain"
 )
 
 const (

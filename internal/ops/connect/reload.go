@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"theseus/internal/ops/diagnose"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 )
 
 // reloading reads the CA file again for each connection, so that a console or a continuous backup

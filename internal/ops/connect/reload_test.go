@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/internal/ops/pki"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 func TestClientsUseACAThatWasAddedLater(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/etcderr"
-	"theseus/internal/memberurl"
-	"theseus/internal/wait"
+	"theseus/internal/shared/etcderr"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/wait"
 )
 
 // standbyRefused reports whether a login has failed because its only endpoint is a standby.

@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 )
 
 // TLSConfig loads a client's TLS files, in any text encoding. A client certificate in plain PEM

@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 )
 
 // Limit bounds one diagnosis.

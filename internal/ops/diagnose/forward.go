@@ -6,7 +6,7 @@ import (
 	"errors"
 	"net"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 )
 
 // Dial opens a connection, as [net.Dialer.DialContext] does.

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"syscall"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 )
 
 // target is an endpoint as etcd's client reads it.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 )
 
 // connectProxy serves CONNECT to the user u with the password secret.

@@ -17,11 +17,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
-	"theseus/internal/platform"
-	"theseus/internal/wait"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/platform"
+	"theseus/internal/shared/wait"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 var shells = []string{"sh", "ash", "bash", "dash", "ksh", "zsh"}

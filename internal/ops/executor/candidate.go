@@ -9,10 +9,10 @@ import (
 	"path"
 	"slices"
 
-	shipped "theseus/internal/cli/image"
+	shipped "theseus/internal/ops/cli/image"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/setting"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/shellquote"
 )
 
 // Candidate is a program that a member may be started with, and the means to try it. Each executor

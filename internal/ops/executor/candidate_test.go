@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/test/cluster"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // Engines run a program in a container.

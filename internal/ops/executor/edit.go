@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/filekey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/filekey"
+	"theseus/internal/shared/setting"
 )
 
 // NotEditable is the error for a definition that only the operator can change.

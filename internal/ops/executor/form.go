@@ -3,7 +3,7 @@ package executor
 import (
 	"fmt"
 
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // Form is one way to write a member's settings, such as a unit or a manifest. T holds the text.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/test/hosttest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // Full is what every built-in executor can do. [Executor] is public, so it cannot gain these methods. They

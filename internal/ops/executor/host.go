@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/setting"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/textfile"
 )
 
 // Host is a member's host, with the commands that executors of several kinds run on it.

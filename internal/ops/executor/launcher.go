@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/lazy"
-	"theseus/internal/setting"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
 )
 
 // effect is what an option or an operand of a launcher does to the program that it runs.

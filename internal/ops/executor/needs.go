@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 // Need is a program or file that a member uses inside its container, and that no mount provides.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // Process is a process as /proc tells it.

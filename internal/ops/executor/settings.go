@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"theseus/config"
-	"theseus/internal/filekey"
-	"theseus/internal/lazy"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/setting"
+	"theseus/internal/shared/filekey"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
 	"theseus/version"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/lists"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // Word is one word of a command in the text of a unit or a script.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // maxTail is how far back into a log file Logs looks.

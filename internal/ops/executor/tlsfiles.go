@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // RuntimeDir is the prefix of the files that a systemd unit creates at each start.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/lazy"
 )
 
 var Comments = lazy.Regexp(`(?m)^[ \t]*#.*$`)

@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
-	"theseus/internal/wait"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/wait"
 )
 
 // Bounds of what is asked, and how often. A wait ends with what is measured; these only say

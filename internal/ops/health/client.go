@@ -21,12 +21,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"theseus/api"
-	"theseus/internal/etcderr"
-	"theseus/internal/facts"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
-	"theseus/internal/storehash"
+	"theseus/internal/shared/etcderr"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/storehash"
 )
 
 // View is what one member said of itself at one moment.

@@ -11,11 +11,11 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"theseus/internal/etcderr"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
-	"theseus/internal/samedata"
-	"theseus/internal/storehash"
+	"theseus/internal/shared/etcderr"
+	"theseus/internal/shared/samedata"
+	"theseus/internal/shared/storehash"
 )
 
 // compareTries is how often a difference must be seen, at successive revisions, to be believed,

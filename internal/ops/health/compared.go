@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"theseus/internal/ops/lists"
-	"theseus/internal/samedata"
-	"theseus/internal/storehash"
+	"theseus/internal/shared/samedata"
+	"theseus/internal/shared/storehash"
 )
 
 // comparedFor is how long a comparison of a large member is relied on.

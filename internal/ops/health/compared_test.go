@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/display"
-	"theseus/internal/storehash"
+	"theseus/internal/shared/storehash"
 )
 
 func TestChoose(t *testing.T) {

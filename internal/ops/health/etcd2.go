@@ -7,12 +7,12 @@ import (
 	"net/url"
 	"slices"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
-	v2client "theseus/internal/v2/client"
-	v2tree "theseus/internal/v2/tree"
+	v2client "theseus/internal/ops/v2/client"
+	v2tree "theseus/internal/ops/v2/tree"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

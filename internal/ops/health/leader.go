@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

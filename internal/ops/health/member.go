@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/facts"
 )
 
 // Stop stops a member gracefully, and keeps its supervisor from starting it again. It does not check the quorum.

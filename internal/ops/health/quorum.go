@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/facts"
-	"theseus/internal/samedata"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
 	"theseus/version"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 )
 
 // failingHashes is a healthy cluster in which one member gives no hash until a time.

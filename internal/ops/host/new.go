@@ -14,7 +14,7 @@ import (
 	"theseus/internal/ops/executor/systemd"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/lists"
-	"theseus/internal/platform"
+	"theseus/internal/shared/platform"
 )
 
 // Spec says how one member is run, as the inventory has it under "host". Its fields are the keys

@@ -13,7 +13,7 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/volume"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/test/short"
 )
 

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/volume"
+	"theseus/internal/shared/lazy"
 )
 
 var (

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/consensus/timeline"
 	"theseus/internal/ops/lists"
-	"theseus/internal/timeline"
 	"theseus/wal"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"theseus/internal/consensus/timeline"
 	"theseus/internal/ops/host"
-	"theseus/internal/timeline"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/wal"
 )
 

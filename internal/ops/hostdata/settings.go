@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/setting"
 )
 
 // ClusterState is a value of --initial-cluster-state.

@@ -10,7 +10,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/host"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 func TestReadSettings(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/volume"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // served is a member whose files are reached through package volume.

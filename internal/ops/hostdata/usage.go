@@ -8,14 +8,14 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/hexid"
+	"theseus/internal/consensus/timeline"
+	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/volume"
-	"theseus/internal/timeline"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/hexid"
 )
 
 // segmentBytes is the size of a WAL segment, which a member preallocates.

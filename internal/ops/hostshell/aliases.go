@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/lists"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 )
 
 // maxAliases bounds the runs of ssh that [Aliases] makes.

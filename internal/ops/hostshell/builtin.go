@@ -12,9 +12,9 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/agent"
 
-	"theseus/internal/shellquote"
-	"theseus/internal/textfile"
-	"theseus/internal/wait"
+	"theseus/internal/shared/shellquote"
+	"theseus/internal/shared/textfile"
+	"theseus/internal/shared/wait"
 )
 
 // dialBuiltin logs in from a machine without OpenSSH, such as the Theseus image. It connects

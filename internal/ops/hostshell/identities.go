@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"theseus/internal/platform"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/platform"
+	"theseus/internal/shared/textfile"
 )
 
 // certificateSuffix follows the name of a private key in the name of its certificate.

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"theseus/internal/ops/lists"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 )
 
 var systemKnownHosts = []string{"/etc/ssh/ssh_known_hosts", "/etc/ssh/ssh_known_hosts2"}

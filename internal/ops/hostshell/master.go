@@ -16,7 +16,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"theseus/internal/ops/lists"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 const (

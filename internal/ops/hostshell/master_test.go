@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 var errNoOpenSSH = errors.New("no usable OpenSSH client is installed")

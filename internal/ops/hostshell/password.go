@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 )
 
 // SudoPasswordVariable names a file or a pipe with the password for sudo. The password itself is in no variable,

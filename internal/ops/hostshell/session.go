@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 // loginLine is all that the login shell is given, and means the same to sh, csh and fish. The commands

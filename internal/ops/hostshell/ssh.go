@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
-	"theseus/internal/shellquote"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/shellquote"
+	"theseus/internal/shared/textfile"
 )
 
 const (

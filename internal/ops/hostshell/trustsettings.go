@@ -8,7 +8,7 @@ import (
 	"unicode"
 
 	"theseus/internal/ops/lists"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 )
 
 const (

@@ -8,10 +8,10 @@ import (
 	"strconv"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
-	"theseus/internal/textfile"
-	"theseus/internal/vfs"
-	"theseus/internal/yamledit"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/textfile"
+	"theseus/internal/shared/yamledit"
+	"theseus/internal/storage/vfs"
 )
 
 // EditCommand returns the edit of an inventory file that makes the edits in host.command and host.env of a

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
-	"theseus/internal/yamledit"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/yamledit"
 	"theseus/test/hosttest"
 )
 

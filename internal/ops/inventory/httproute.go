@@ -16,7 +16,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/container"
 	"theseus/internal/ops/lists"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // portTimeout bounds a trial of a port, which a firewall may leave unanswered.

@@ -11,16 +11,16 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/facts"
-	"theseus/internal/lazy"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/kube"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/lists"
-	"theseus/internal/parse"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/parse"
+	"theseus/internal/shared/textfile"
 )
 
 // Inventory is the one file that every verb reads. Keys that it does not know are errors.

@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/facts"
 	"theseus/test/cluster"
 	"theseus/test/sshd"
 )

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"theseus/internal/ops/connect"
-	v2client "theseus/internal/v2/client"
-	v2tree "theseus/internal/v2/tree"
+	v2client "theseus/internal/ops/v2/client"
+	v2tree "theseus/internal/ops/v2/tree"
 )
 
 // V2 is the inventory's section for the v2 API.

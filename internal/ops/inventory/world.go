@@ -6,8 +6,8 @@ import (
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/host"
-	"theseus/internal/textfile"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/textfile"
+	"theseus/internal/storage/vfs"
 )
 
 // World replaces everything outside a command's process. Only the simulator in test/opsim supplies

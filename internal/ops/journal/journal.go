@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // The files of a run's state directory.

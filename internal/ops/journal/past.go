@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // Past calls visit for every run in dir, from the oldest to the current one, with the IDs of the steps that have

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"theseus/internal/crc32c"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/storage/crc32c"
 )
 
 // Format is the version of the journal's records; docs/format/journal.md has them.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // nextPlanName holds the plan of a run that replaces another, until the journal has been replaced too.

@@ -3,8 +3,8 @@ package journal
 import (
 	"testing"
 
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // TestReplace cuts the power after each operation of a Replace.

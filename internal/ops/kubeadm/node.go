@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // Node is a host with a static pod. It reaches the cluster with its own kubectl and admin.conf, so no

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
+	"theseus/internal/consensus/removal"
 	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/known"
 	"theseus/internal/ops/cluster/provision"
@@ -16,7 +16,7 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/safety"
-	"theseus/internal/removal"
+	"theseus/internal/shared/advice"
 )
 
 // findings decides what counts as left over, and what to advise. It does no I/O.

@@ -13,7 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/memberurl"
+	"theseus/internal/consensus/removal"
 	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
@@ -23,7 +23,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/survey"
-	"theseus/internal/removal"
+	"theseus/internal/shared/memberurl"
 )
 
 //go:embed list.sh

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"theseus/internal/consensus/removal"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/removal"
 )
 
 func TestPrintedCommandsRemoveOnlyLeftovers(t *testing.T) {

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/bytesize"
+	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/display"
+	"theseus/internal/shared/advice"
 )
 
 // Kind is what was left.

@@ -17,7 +17,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/remote"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 const (

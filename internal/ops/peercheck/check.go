@@ -4,9 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
@@ -15,6 +12,9 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
 )
 
 // Checker asks about the members of one inventory. Its methods take fresh views of the members.

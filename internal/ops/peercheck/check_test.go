@@ -14,12 +14,12 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/facts"
 	"theseus/test/cluster"
 	"theseus/version"
 )

@@ -5,10 +5,10 @@ import (
 	"net/url"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
 )
 
 // state says whether new connections work, from best to worst.

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
 	"theseus/version"
 )
 

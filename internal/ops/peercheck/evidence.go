@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
-	"theseus/internal/setting"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/setting"
 	"theseus/version"
 )
 

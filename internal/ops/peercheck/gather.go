@@ -13,8 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/facts"
-	"theseus/internal/lazy"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
@@ -23,7 +21,9 @@ import (
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/survey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"crypto/x509"
 	"slices"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 )
 
 // Current is what new connections between the running members show.

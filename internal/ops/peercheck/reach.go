@@ -5,9 +5,9 @@ import (
 	"net/netip"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 )
 
 // Reach answers whether every other member, learners included, can open a new connection to each

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/test/cluster"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
-	"theseus/internal/platform"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/platform"
+	"theseus/internal/storage/vfs"
 )
 
 // Local returns the operator's own TLS files. It has no connection to close.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 func TestReplacePairAndPutItBack(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 func must[T any](v T, err error) T {

@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/textfile"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/textfile"
+	"theseus/internal/storage/vfs"
 )
 
 // Side is one of a cluster's two CAs.

@@ -15,7 +15,7 @@ import (
 	"slices"
 	"strings"
 
-	shipped "theseus/internal/cli/image"
+	shipped "theseus/internal/ops/cli/image"
 	"theseus/version"
 )
 

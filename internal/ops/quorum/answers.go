@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
 )
 
 // MaxLag is how many log entries a member may be behind and still count as caught up.

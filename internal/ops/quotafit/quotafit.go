@@ -7,8 +7,8 @@ import (
 	"math"
 	"strconv"
 
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/parse"
+	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/shared/parse"
 )
 
 // Quota is a value of --quota-backend-bytes: 0 is the default, and a negative one is no limit.

@@ -7,7 +7,7 @@ import (
 
 	"theseus/internal/ops/connect"
 
-	"theseus/internal/advice"
+	"theseus/internal/shared/advice"
 )
 
 // Aim makes the commands in next act on the cluster of r, and not on whatever serves the default endpoint.

@@ -3,7 +3,7 @@ package reach
 import (
 	"testing"
 
-	"theseus/internal/advice"
+	"theseus/internal/shared/advice"
 )
 
 func TestAim(t *testing.T) {

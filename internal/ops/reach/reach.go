@@ -13,8 +13,8 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/connect"
+	"theseus/internal/shared/memberurl"
 )
 
 // Reach is how a cluster is reached.

@@ -15,10 +15,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"theseus/backend"
-	"theseus/internal/hexid"
+	"theseus/internal/consensus/timeline"
 	"theseus/internal/ops/quotafit"
-	"theseus/internal/timeline"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/storage/vfs"
 	"theseus/lease"
 	"theseus/machine"
 	"theseus/member"

@@ -13,8 +13,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/backend"
-	"theseus/internal/rules"
-	"theseus/internal/vfs"
+	"theseus/internal/statemachine/rules"
+	"theseus/internal/storage/vfs"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/snap"

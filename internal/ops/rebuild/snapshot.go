@@ -10,11 +10,11 @@ import (
 	"os"
 
 	"theseus/backend"
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/compressed"
 	"theseus/internal/ops/backup/sources"
+	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/progress"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/compressed"
+	"theseus/internal/storage/vfs"
 )
 
 // Snapshot is the working copy of a user's snapshot or database file.

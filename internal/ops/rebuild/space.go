@@ -9,7 +9,7 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/ops/quotafit"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/machine"
 )
 

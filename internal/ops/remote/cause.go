@@ -13,9 +13,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"theseus/internal/etcderr"
-	"theseus/internal/facts"
 	"theseus/internal/ops/diagnose"
+	"theseus/internal/shared/etcderr"
+	"theseus/internal/shared/facts"
 )
 
 // A member's Err that has Advice begins with one of these.

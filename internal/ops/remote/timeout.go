@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/diagnose"
+	"theseus/internal/shared/facts"
 )
 
 // timeout is the cause of a call that ran out of time.

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/advice"
 )
 
 // checkTimeout bounds the check of one precondition. Without it, a host that hangs would hold up a

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/advice"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/shared/advice"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // requireOf gives the step of that ID one precondition.

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"theseus/internal/ops/journal"
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // errKilled is the panic that stands for kill -9.

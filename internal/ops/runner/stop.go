@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"theseus/internal/advice"
+	"theseus/internal/shared/advice"
 )
 
 // Stop is why a run ended before its end. Error is one line; Message has what a person

@@ -7,8 +7,8 @@ import (
 
 	"theseus/internal/ops/survey"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/facts"
 )
 
 // TestAdviceNeedsEvidence checks which commands the refusals name. m2 is the leader.

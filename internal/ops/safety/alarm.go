@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 )
 
 // ClearAlarm says how to end an alarm. The views of j must excuse alarms.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/facts"
 )
 
 func TestNeedAll(t *testing.T) {

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 )
 
 // FixesTimeout bounds the examination of a stopped command's members. It outlasts a host that does not respond.

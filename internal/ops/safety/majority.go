@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/lists"
-	"theseus/internal/samedata"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/samedata"
 )
 
 // Finding is a rule that does not hold, for a command that lists them all.

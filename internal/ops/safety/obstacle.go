@@ -4,12 +4,12 @@ import (
 	"errors"
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 )
 
 // Obstacle is [Judge.Remedy] for a command under which a member may rightly be down or have no data, such as a

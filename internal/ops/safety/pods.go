@@ -3,9 +3,9 @@ package safety
 import (
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 )
 
 // examinePods is the first advice for pods whose members do not respond.

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 )
 
 // Remedy says what is wrong with a member that ought to serve, and what to do about it. It is zero if nothing is

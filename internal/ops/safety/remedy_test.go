@@ -3,9 +3,9 @@ package safety
 import (
 	"testing"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/facts"
 )
 
 func TestRemedyAdvisesOnlyASafeStart(t *testing.T) {

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/setting"
 	"theseus/version"
 )
 

@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/survey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/setting"
 	"theseus/version"
 )
 

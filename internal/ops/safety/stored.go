@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/finding"
-	v2store "theseus/internal/v2/store"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
+	v2store "theseus/internal/statemachine/v2/store"
 	"theseus/version"
 )
 

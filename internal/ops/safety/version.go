@@ -3,9 +3,9 @@ package safety
 import (
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 	"theseus/version"
 )
 

@@ -18,7 +18,7 @@ import (
 	"theseus/backend"
 	"theseus/birth"
 	"theseus/internal/ops/rebuild"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/member"
 	"theseus/snap"
 	"theseus/wal"

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/cli/keytext"
-	"theseus/internal/cli/plural"
+	"theseus/internal/ops/cli/keytext"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/rebuild"
 	"theseus/wal"

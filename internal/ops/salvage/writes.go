@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/api"
-	"theseus/internal/crc32c"
+	"theseus/internal/storage/crc32c"
 )
 
 // write is a put or a deletion that an entry asks for. It may have failed.

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"theseus/glance"
-	"theseus/internal/space"
-	"theseus/internal/toll"
+	"theseus/internal/shared/toll"
+	"theseus/internal/statemachine/space"
 )
 
 // evidence is what was read of a member that cannot measure itself.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/space"
+	"theseus/internal/statemachine/space"
 )
 
 func TestReplayIsBounded(t *testing.T) {

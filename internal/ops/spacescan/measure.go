@@ -25,8 +25,8 @@ import (
 
 	"theseus/glance"
 	"theseus/internal/ops/remote"
-	"theseus/internal/space"
-	"theseus/internal/toll"
+	"theseus/internal/shared/toll"
+	"theseus/internal/statemachine/space"
 )
 
 // Options say which member is read, and for how long.

@@ -14,7 +14,7 @@ import (
 
 	"theseus/api"
 	"theseus/glance"
-	"theseus/internal/space"
+	"theseus/internal/statemachine/space"
 )
 
 // The limits of a scan, which sends one serializable request at a time.

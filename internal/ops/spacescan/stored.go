@@ -11,7 +11,7 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/scratch"
-	"theseus/internal/space"
+	"theseus/internal/statemachine/space"
 	"theseus/mvcc"
 	"theseus/offline"
 )

@@ -6,8 +6,8 @@ import (
 	"text/tabwriter"
 
 	"theseus/glance"
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/space"
+	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/statemachine/space"
 )
 
 // Mark stands before every figure that is an estimate.

@@ -8,11 +8,11 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/etcderr"
-	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/etcderr"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

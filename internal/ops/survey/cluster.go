@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 	"theseus/version"
 )
 

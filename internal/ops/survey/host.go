@@ -9,14 +9,14 @@ import (
 	"strconv"
 	"time"
 
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/setting"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/setting"
 )
 
 // Depth says how much of a host is read. Each depth includes those before it.

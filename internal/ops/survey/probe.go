@@ -6,14 +6,14 @@ import (
 	"sync"
 	"time"
 
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 )
 
 // Probe is a client that also finds the members that the inventory lacks, and does not wait for a dead member.

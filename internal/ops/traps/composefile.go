@@ -14,8 +14,8 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/container"
 	"theseus/internal/ops/lists"
-	"theseus/internal/textfile"
-	"theseus/internal/yamledit"
+	"theseus/internal/shared/textfile"
+	"theseus/internal/shared/yamledit"
 )
 
 // composeKey is a key of a Compose service.

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/shellquote"
 )
 
 // This file finds the traps that only the operator can remove.

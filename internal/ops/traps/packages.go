@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 )
 
 const (

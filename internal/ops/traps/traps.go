@@ -16,14 +16,14 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/crc32c"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/container"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
+	"theseus/internal/storage/crc32c"
 )
 
 // Kind is a kind of trap. It appears in JSON.

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
-	"theseus/internal/samedata"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
 )
 
 // patience outlasts an election, and a member that is applying the end of its log.

@@ -6,10 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/facts"
 )
 
 func TestNewWritesDoNotHideALowerRevision(t *testing.T) {

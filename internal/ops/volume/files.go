@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // change calls f, and then syncs the given directories.

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"theseus/internal/timeline"
-	"theseus/internal/vfs"
+	"theseus/internal/consensus/timeline"
+	"theseus/internal/storage/vfs"
 )
 
 // exists reports whether there is such a name. A directory that may not be read fails [dir.list] first.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"theseus/config"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // TestSettings checks the chart's list of the flags that a variable can set.

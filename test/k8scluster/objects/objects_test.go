@@ -11,8 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/cli/kubeobject"
-	"theseus/internal/space"
+	"theseus/internal/ops/cli/kubeobject"
+	"theseus/internal/statemachine/space"
 	"theseus/test/cluster"
 )
 

@@ -23,7 +23,7 @@ import (
 	"theseus/glance"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/remote"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 	"theseus/test/cluster"
 	"theseus/test/k8scluster"
 	"theseus/version"

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/backend"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/mvcc"
 )
 

@@ -6,14 +6,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"theseus/api"
-	"theseus/internal/replication"
-	"theseus/internal/stall"
+	"theseus/internal/consensus/replication"
+	"theseus/internal/storage/stall"
 	"theseus/machine"
 	"theseus/node"
 	"theseus/tenure"
 )
 
-// health stands in for node/watchdog.go, internal/diskhealth and server/leadership.go.
+// health stands in for node/watchdog.go, internal/consensus/diskhealth and server/leadership.go.
 type health struct {
 	log, apply, flush stall.Meter
 	condition         stall.Condition

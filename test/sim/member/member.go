@@ -5,10 +5,10 @@
 //	start.go     package opening
 //	apply.go     server/apply.go
 //	requests.go  server/propose.go and server/kv.go
-//	tenure.go    package lessor and internal/forward
+//	tenure.go    package lessor and internal/consensus/forward
 //	heal.go      repair/repair.go
 //	versions.go  server/adapters.go
-//	health.go    node/watchdog.go, internal/diskhealth and server/leadership.go
+//	health.go    node/watchdog.go, internal/consensus/diskhealth and server/leadership.go
 //	member.go    the scheduling in node.Node
 //
 // A member is started on a disk, receives ticks, messages and requests, and asks the World
@@ -28,8 +28,8 @@ import (
 
 	"theseus/api"
 	"theseus/backend"
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/node"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"theseus/backend"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/snap"
 	"theseus/wal"
 )

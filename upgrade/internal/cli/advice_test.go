@@ -7,7 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"theseus/internal/cli/runcli"
+	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/runner"
 	"theseus/upgrade/internal/rollout"
 )

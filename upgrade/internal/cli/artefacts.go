@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/cli/busy"
-	"theseus/internal/textfile"
+	"theseus/internal/ops/cli/busy"
+	"theseus/internal/shared/textfile"
 	"theseus/upgrade/review"
 )
 

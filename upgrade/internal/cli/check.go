@@ -12,14 +12,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/cli/help"
-	"theseus/internal/facts"
+	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
 	"theseus/version"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/cli/command"
+	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/traps"
 	"theseus/upgrade/internal/rollout"

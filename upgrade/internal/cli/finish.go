@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/help"
-	"theseus/internal/cli/runcli"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/help"
+	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/traps"
+	"theseus/internal/shared/advice"
 	"theseus/upgrade/internal/rollout"
 )
 

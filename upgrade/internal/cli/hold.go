@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/cli/command"
+	"theseus/internal/ops/cli/command"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
 )

@@ -12,13 +12,13 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/glance"
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
 	"theseus/upgrade/host"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"theseus/internal/ops/health"
-	v2client "theseus/internal/v2/client"
+	v2client "theseus/internal/ops/v2/client"
 )
 
 // etcd2Status returns the status of the member at an endpoint if its cluster is at the version

@@ -17,8 +17,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"theseus/internal/advice"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/executor"
@@ -28,8 +26,10 @@ import (
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/safety"
-	"theseus/internal/shellquote"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/shellquote"
+	"theseus/internal/storage/vfs"
 	"theseus/upgrade/host"
 	"theseus/upgrade/review"
 )

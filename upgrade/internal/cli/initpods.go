@@ -14,9 +14,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/glance"
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/connflag"
-	"theseus/internal/facts"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/kube"
@@ -24,6 +23,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/facts"
 	"theseus/upgrade/host"
 )
 

@@ -8,11 +8,11 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/memberurl"
 	"theseus/upgrade/host"
 )
 

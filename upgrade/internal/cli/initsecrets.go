@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"theseus/glance"
-	"theseus/internal/cli/connflag"
+	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/executor/kube"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // kubeTimeout bounds reading a StatefulSet and its Secrets, with the start of kubectl.

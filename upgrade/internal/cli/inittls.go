@@ -18,7 +18,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/host"
 )
 

@@ -22,8 +22,8 @@ import (
 	"theseus/internal/ops/executor/kube"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
-	"theseus/internal/shellquote"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/shellquote"
+	"theseus/internal/shared/textfile"
 	"theseus/upgrade/host"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/connflag"
-	"theseus/internal/cli/help"
-	"theseus/internal/cli/runcli"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/connflag"
+	"theseus/internal/ops/cli/help"
+	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/traps"
 )

@@ -10,14 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
-	v2client "theseus/internal/v2/client"
-	v2migrate "theseus/internal/v2/migrate"
-	v2tree "theseus/internal/v2/tree"
+	v2client "theseus/internal/ops/v2/client"
+	v2migrate "theseus/internal/ops/v2/migrate"
+	v2tree "theseus/internal/ops/v2/tree"
 	"theseus/upgrade/internal/prebackup"
 )
 

@@ -13,13 +13,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"theseus/glance"
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/connflag"
-	"theseus/internal/cli/plural"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/connflag"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 	"theseus/upgrade/internal/rollout"
 )
 

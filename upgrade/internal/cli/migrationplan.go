@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 
 	"theseus/glance"
-	"theseus/internal/cli/bytesize"
+	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/upgrade/internal/rollout"

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/storehash"
+	"theseus/internal/shared/storehash"
 	"theseus/upgrade/host"
 	"theseus/upgrade/internal/gather"
 	"theseus/upgrade/internal/rollout"

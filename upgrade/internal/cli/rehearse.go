@@ -10,13 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/clusterlock"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/upgrade/internal/learnerfile"
 	"theseus/upgrade/internal/rehearsal"
 	"theseus/upgrade/internal/rollout"

@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/help"
-	"theseus/internal/cli/plural"
-	"theseus/internal/cli/runcli"
-	"theseus/internal/parse"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/help"
+	"theseus/internal/ops/cli/plural"
+	"theseus/internal/ops/cli/runcli"
+	"theseus/internal/shared/parse"
 	"theseus/upgrade/review"
 	"theseus/version"
 )

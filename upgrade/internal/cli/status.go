@@ -3,7 +3,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/help"
 	"theseus/upgrade/internal/rollout"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	v2client "theseus/internal/v2/client"
+	v2client "theseus/internal/ops/v2/client"
 	"theseus/test/cluster"
 )
 

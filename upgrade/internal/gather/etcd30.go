@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/backend"
-	"theseus/internal/etcderr"
-	"theseus/internal/pace"
+	"theseus/internal/shared/etcderr"
+	"theseus/internal/storage/pace"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )

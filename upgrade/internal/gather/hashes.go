@@ -8,11 +8,11 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
-	"theseus/internal/storehash"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/storehash"
 	"theseus/upgrade/plan"
 )
 

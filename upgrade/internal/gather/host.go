@@ -15,9 +15,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
@@ -27,6 +24,9 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/lazy"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 	"theseus/version"

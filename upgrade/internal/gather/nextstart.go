@@ -9,8 +9,8 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/survey"
-	"theseus/internal/setting"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/textfile"
 	"theseus/upgrade/plan"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/survey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/plan"
 )
 

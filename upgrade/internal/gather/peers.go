@@ -3,8 +3,8 @@ package gather
 import (
 	"context"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/peercheck"
+	"theseus/internal/shared/facts"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 )

@@ -6,12 +6,12 @@ import (
 	"cmp"
 	"slices"
 
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
 	"theseus/upgrade/plan"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/facts"
+	"theseus/internal/shared/facts"
 )
 
 // viewsOf reads entries such as "a11": a name, an endpoint, and the ID that responds there, or 0.

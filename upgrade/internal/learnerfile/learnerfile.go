@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/journal"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/upgrade/plan"
 )
 

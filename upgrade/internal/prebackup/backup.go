@@ -12,11 +12,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/backup"
-	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
-	"theseus/internal/storehash"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/storehash"
 	"theseus/upgrade/internal/gather"
 	"theseus/upgrade/plan"
 )

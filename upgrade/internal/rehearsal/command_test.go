@@ -10,7 +10,7 @@ import (
 
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/test/cluster"
 	"theseus/upgrade/internal/cli"
 	"theseus/upgrade/internal/learnerfile"

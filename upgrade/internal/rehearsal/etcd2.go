@@ -13,9 +13,9 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
-	v2client "theseus/internal/v2/client"
-	v2tree "theseus/internal/v2/tree"
-	"theseus/internal/wait"
+	v2client "theseus/internal/ops/v2/client"
+	v2tree "theseus/internal/ops/v2/tree"
+	"theseus/internal/shared/wait"
 	"theseus/upgrade/internal/rollout"
 )
 

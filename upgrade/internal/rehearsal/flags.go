@@ -10,8 +10,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"theseus/internal/filekey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/filekey"
+	"theseus/internal/shared/setting"
 )
 
 // tlsFlags go along where the copies speak TLS, those that name files with others in their place.

@@ -15,7 +15,7 @@ import (
 
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/upgrade/internal/learnerfile"
 	"theseus/upgrade/internal/rollout"
 )

@@ -8,7 +8,7 @@ import (
 
 	"theseus/internal/ops/clusterlock"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/test/cluster"
 	"theseus/upgrade/internal/gather"
 	"theseus/upgrade/internal/learnerfile"

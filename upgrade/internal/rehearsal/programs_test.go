@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/shared/facts"
 	"theseus/test/cluster"
 	"theseus/test/sshd"
 	"theseus/upgrade/host"

@@ -19,7 +19,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"theseus/backup"
-	"theseus/internal/cli/bytesize"
+	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"

@@ -17,8 +17,8 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/safety"
-	"theseus/internal/setting"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/textfile"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 )

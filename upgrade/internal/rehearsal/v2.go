@@ -6,8 +6,8 @@ import (
 
 	"theseus/backup"
 	"theseus/internal/ops/remote"
-	v2check "theseus/internal/v2/check"
-	v2tree "theseus/internal/v2/tree"
+	v2check "theseus/internal/ops/v2/check"
+	v2tree "theseus/internal/ops/v2/tree"
 	"theseus/upgrade/internal/rollout"
 )
 

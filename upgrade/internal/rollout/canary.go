@@ -13,7 +13,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
-	v2check "theseus/internal/v2/check"
+	v2check "theseus/internal/ops/v2/check"
 	"theseus/load"
 )
 

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/runcli"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/journal"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/advice"
+	"theseus/internal/storage/vfs"
 )
 
 // ClusterIdle returns an error while a "theseus cluster" command in the state directory is

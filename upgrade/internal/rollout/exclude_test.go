@@ -6,9 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"theseus/internal/cli/command"
+	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/journal"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // TestRun_afterClusterCommand checks that no member is touched until a cluster command has ended.

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"theseus/glance"
-	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/quorum"
+	"theseus/internal/shared/facts"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 	"theseus/version"

@@ -13,12 +13,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pin"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/advice"
 	"theseus/upgrade/internal/gather"
 	"theseus/upgrade/plan"
 	"theseus/version"

@@ -6,12 +6,12 @@ import (
 	"maps"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 	"theseus/upgrade/internal/identity"
 	"theseus/upgrade/plan"
 )

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/facts"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 )

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"theseus/internal/ops/journal"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/upgrade/host"
 	"theseus/version"
 )

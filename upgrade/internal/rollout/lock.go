@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/clusterlock"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 )
 
 // acquire takes the cluster's lock. The state directory's lock must be held.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/version"
 )
 

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 	"theseus/upgrade/plan"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/upgrade/plan"
 	"theseus/upgrade/review"
 	"theseus/version"

@@ -14,7 +14,7 @@ import (
 
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/upgrade/plan"
 )
 

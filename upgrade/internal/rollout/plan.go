@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/advice"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 	"theseus/upgrade/review"

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // pulseName is the file by which a run tells who looks on how it goes. It is written anew

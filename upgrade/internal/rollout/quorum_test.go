@@ -7,9 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/runner"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/shared/facts"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/upgrade/plan"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/version"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 )
 
 // TestRun_pinsAgain revokes the pin while no Theseus member runs that could restore it.

@@ -12,7 +12,7 @@ import (
 
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )

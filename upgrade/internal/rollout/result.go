@@ -7,8 +7,6 @@ import (
 	"errors"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/lists"
@@ -16,6 +14,8 @@ import (
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
 	"theseus/internal/ops/verify"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )

@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 	"theseus/upgrade/plan"
 )
 

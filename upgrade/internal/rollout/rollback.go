@@ -10,12 +10,12 @@ import (
 
 	"theseus/backup"
 	"theseus/glance"
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/shellquote"
 	"theseus/upgrade/plan"
 )
 

@@ -13,7 +13,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/survey"
-	"theseus/internal/storehash"
+	"theseus/internal/shared/storehash"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 	"theseus/version"

@@ -15,8 +15,8 @@ import (
 
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
-	"theseus/internal/vfs"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/test/short"
 	"theseus/upgrade/plan"
 	"theseus/version"

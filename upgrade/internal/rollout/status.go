@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"theseus/glance"
-	"theseus/internal/advice"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
@@ -18,7 +17,8 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
 	"theseus/internal/ops/traps"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/advice"
+	"theseus/internal/storage/vfs"
 	"theseus/upgrade/internal/identity"
 	"theseus/upgrade/internal/learnerfile"
 	"theseus/upgrade/plan"

@@ -15,7 +15,7 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/traps"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/upgrade/plan"
 )
 

@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"theseus/glance"
-	"theseus/internal/advice"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
 )

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"theseus/internal/ops/runner"
-	"theseus/internal/vfs/vfstest"
+	"theseus/internal/storage/vfs/vfstest"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )

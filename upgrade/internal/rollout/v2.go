@@ -7,15 +7,15 @@ import (
 	"slices"
 
 	"theseus/glance"
-	"theseus/internal/advice"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
-	v2check "theseus/internal/v2/check"
-	v2client "theseus/internal/v2/client"
-	v2tree "theseus/internal/v2/tree"
+	v2check "theseus/internal/ops/v2/check"
+	v2client "theseus/internal/ops/v2/client"
+	v2tree "theseus/internal/ops/v2/tree"
+	"theseus/internal/shared/advice"
 	"theseus/upgrade/plan"
 )
 

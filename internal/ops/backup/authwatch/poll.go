@@ -10,12 +10,12 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/authstate"
 	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/remote"
-	v2client "theseus/internal/v2/client"
-	"theseus/internal/wait"
+	v2client "theseus/internal/ops/v2/client"
+	"theseus/internal/shared/wait"
+	"theseus/internal/statemachine/authstate"
 	"theseus/segment"
 	"theseus/version"
 )

@@ -18,13 +18,13 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"theseus/internal/authstate"
-	"theseus/internal/etcderr"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/backup/routing"
 	"theseus/internal/ops/remote"
-	"theseus/internal/wait"
+	"theseus/internal/shared/etcderr"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/wait"
+	"theseus/internal/statemachine/authstate"
 	"theseus/segment"
 )
 

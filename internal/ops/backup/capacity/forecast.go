@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"theseus/internal/cli/bytesize"
+	"theseus/internal/ops/cli/bytesize"
 )
 
 const (

@@ -18,11 +18,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/retention"
+	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/ops/cli/plural"
 )
 
 // headerTimeout bounds the wait for the headers of a metrics request.

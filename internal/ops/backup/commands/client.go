@@ -13,7 +13,7 @@ import (
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
-	v2client "theseus/internal/v2/client"
+	v2client "theseus/internal/ops/v2/client"
 )
 
 // client connects to any of the given endpoints, or of all.

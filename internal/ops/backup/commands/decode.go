@@ -9,9 +9,9 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 	"github.com/spf13/pflag"
 
-	"theseus/internal/cli/keytext"
-	"theseus/internal/cli/kubeobject"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/cli/keytext"
+	"theseus/internal/ops/cli/kubeobject"
 )
 
 var errDecodeAsJSON = errors.New("objects are printed as YAML: leave out --output")

@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/connflag"
-	"theseus/internal/cli/help"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/retention"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/connflag"
+	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/quotafit"
 )
 

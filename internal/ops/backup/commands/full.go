@@ -10,8 +10,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/cli/bytesize"
 )
 
 type takeFlags struct{ allowStale, requireQuorum, replaceCluster bool }

@@ -10,12 +10,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"theseus/archive"
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/connflag"
-	"theseus/internal/cli/help"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/connflag"
+	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // Main runs one verb and returns the exit code.

@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"theseus/internal/cli/outfile"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/scratch"
+	"theseus/internal/ops/cli/outfile"
 )
 
 // rewind is Rewind whose File may also be a pipe, or "-" for standard output. The snapshot is

@@ -10,7 +10,7 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/connect"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 )
 
 // access returns the connection settings for backup.Run.

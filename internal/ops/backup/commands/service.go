@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"theseus/archive"
-	"theseus/internal/advice"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/liveness"
 	"theseus/internal/ops/backup/succession"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/advice"
 )
 
 const claimTimeout = 30 * time.Second

@@ -9,10 +9,10 @@ import (
 	"fmt"
 	"io"
 
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/cli/keytext"
-	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/ops/cli/keytext"
+	"theseus/internal/ops/cli/plural"
 )
 
 func (c *call) undelete(ctx context.Context) error {

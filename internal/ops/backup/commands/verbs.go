@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/cli/keytext"
-	"theseus/internal/cli/kubeobject"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/cli/keytext"
+	"theseus/internal/ops/cli/kubeobject"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/progress"
 )

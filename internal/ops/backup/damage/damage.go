@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"theseus/archive"
-	"theseus/internal/lazy"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/shared/lazy"
 )
 
 // Folder holds the records. Releases up to 0.5.0 ignore it.

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/authstate"
-	"theseus/internal/memberurl"
+	"theseus/internal/consensus/timeline"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/lists"
-	"theseus/internal/timeline"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/statemachine/authstate"
 )
 
 // Identity returns the cluster that a backup was taken of.

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"theseus/archive"
-	"theseus/internal/authstate"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/damage"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/lists"
+	"theseus/internal/statemachine/authstate"
 )
 
 func TestAYearTakesFewRequests(t *testing.T) {

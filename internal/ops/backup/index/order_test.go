@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/authstate"
+	"theseus/internal/statemachine/authstate"
 )
 
 // Names have the second in which a backup began, and then a random part.

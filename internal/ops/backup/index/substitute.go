@@ -5,8 +5,8 @@ import (
 	"iter"
 	"slices"
 
-	"theseus/internal/authstate"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/statemachine/authstate"
 )
 
 // maxSubstitutes is how many older backups are considered in place of an unusable one.

@@ -13,7 +13,7 @@ import (
 
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/manifest"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // The names of a snapshot that is no backup, after its ID.

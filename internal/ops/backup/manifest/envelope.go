@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"theseus/internal/crc32c"
+	"theseus/internal/storage/crc32c"
 )
 
 // ErrFormat means that a file has a format version that this release does not know.

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/authstate"
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/cli/plural"
-	"theseus/internal/hexid"
-	"theseus/internal/lazy"
+	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/statemachine/authstate"
 	"theseus/segment"
 )
 

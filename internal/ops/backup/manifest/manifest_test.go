@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"theseus/internal/authstate"
+	"theseus/internal/statemachine/authstate"
 	"theseus/segment"
 )
 

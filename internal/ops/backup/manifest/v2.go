@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/cli/plural"
+	"theseus/internal/ops/cli/plural"
 	"theseus/version"
 )
 

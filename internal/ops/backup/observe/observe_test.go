@@ -7,7 +7,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/segment"
 )
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
-	"theseus/internal/timeline"
+	"theseus/internal/consensus/timeline"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 )
 
 // ErrSuperseded is a reason for ErrOtherCluster.

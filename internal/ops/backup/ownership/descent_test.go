@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 func TestCheckDescent(t *testing.T) {

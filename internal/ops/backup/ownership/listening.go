@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"theseus/internal/memberurl"
+	"theseus/internal/shared/memberurl"
 )
 
 const dialTimeout = 3 * time.Second

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 )
 
 // ErrOtherCluster means that the name in the archive belongs to another cluster.

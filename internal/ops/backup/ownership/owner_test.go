@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"theseus/api"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 )
 
 func TestAdmit(t *testing.T) {

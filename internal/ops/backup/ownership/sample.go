@@ -12,9 +12,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/api"
-	"theseus/internal/crc32c"
 	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/remote"
+	"theseus/internal/storage/crc32c"
 )
 
 const (

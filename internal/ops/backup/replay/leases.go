@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/lease"
 	"theseus/segment"
 )

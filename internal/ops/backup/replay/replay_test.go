@@ -17,7 +17,7 @@ import (
 
 	"theseus/api"
 	"theseus/backend"
-	"theseus/internal/hexid"
+	"theseus/internal/shared/hexid"
 	"theseus/lease"
 	"theseus/machine"
 	"theseus/mvcc"

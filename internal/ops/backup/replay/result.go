@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/cli/plural"
+	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/quotafit"
 	"theseus/segment"
 )

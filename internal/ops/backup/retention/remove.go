@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"theseus/archive"
-	"theseus/internal/cli/bytesize"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/damage"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/cli/bytesize"
 )
 
 // maxFailures is how many removals may fail in a row before the whole store counts as failing.

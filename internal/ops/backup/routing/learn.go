@@ -16,10 +16,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // Prefix begins the name of a temporary directory. Digits follow.

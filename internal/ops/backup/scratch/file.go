@@ -11,7 +11,7 @@ import (
 	"os"
 
 	"theseus/internal/ops/progress"
-	"theseus/internal/pace"
+	"theseus/internal/storage/pace"
 	"theseus/offline"
 )
 

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/vfs"
+	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/storage/vfs"
 )
 
 // ErrNoRoom means that a disk has too little free space.

@@ -9,9 +9,9 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/ops/progress"
-	"theseus/internal/pace"
-	v2tree "theseus/internal/v2/tree"
-	"theseus/internal/vfs"
+	v2tree "theseus/internal/ops/v2/tree"
+	"theseus/internal/storage/pace"
+	"theseus/internal/storage/vfs"
 	"theseus/mvcc"
 	"theseus/offline"
 	"theseus/snap"

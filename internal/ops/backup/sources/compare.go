@@ -7,10 +7,10 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/lists"
-	"theseus/internal/samedata"
-	"theseus/internal/storehash"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
+	"theseus/internal/shared/storehash"
 )
 
 // statusTimeout is what a member that hangs adds to a backup.

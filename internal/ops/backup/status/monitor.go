@@ -9,11 +9,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"theseus/archive"
-	"theseus/internal/meter"
 	"theseus/internal/ops/backup/capacity"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/remote"
-	"theseus/internal/wait"
+	"theseus/internal/shared/meter"
+	"theseus/internal/shared/wait"
 )
 
 // checkEvery is the longest pause between two checks. One costs a request.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"theseus/archive"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 // Variable holds the [Stamp] in the unit of a service.

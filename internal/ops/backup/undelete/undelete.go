@@ -16,10 +16,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/cli/keytext"
-	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/ops/cli/keytext"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 )

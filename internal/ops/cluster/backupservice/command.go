@@ -11,8 +11,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/advice"
-	"theseus/internal/lazy"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/retention"
 	"theseus/internal/ops/cluster/frame"
@@ -23,7 +21,9 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/textfile"
 )
 
 // Backup is `theseus cluster backup`.

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/known"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/hostshell"
@@ -16,6 +15,7 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/advice"
 )
 
 // part is something that the service has from the inventory. Its value is its name in messages.

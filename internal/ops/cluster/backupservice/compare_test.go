@@ -19,7 +19,7 @@ import (
 	memberhost "theseus/internal/ops/host"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/wait"
+	"theseus/internal/shared/wait"
 )
 
 func serviceWith(archive, member, cert string) Installed {

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/known"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 )
 
 // planExisting compares the inventory with the service that `cluster backup` is about to replace.

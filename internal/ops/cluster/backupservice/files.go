@@ -10,7 +10,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // The names of the service's files.

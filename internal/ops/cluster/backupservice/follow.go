@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/known"
 	"theseus/internal/ops/health"
@@ -17,6 +16,7 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/advice"
 )
 
 // described returns the service that inv describes.

@@ -17,14 +17,14 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/succession"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/hexid"
 )
 
 // Service is everything that is installed on the host.

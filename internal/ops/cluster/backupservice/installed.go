@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/backup/succession"
 	"theseus/internal/ops/cluster/known"
 	"theseus/internal/ops/executor"
@@ -15,7 +14,8 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/textfile"
 )
 
 // Installed is a service as its host has it.

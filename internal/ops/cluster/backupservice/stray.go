@@ -9,14 +9,14 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/survey"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/storage/vfs"
 )
 
 // Removable returns the hosts of the unlisted services that a plan may remove, and warns of the others.

@@ -12,15 +12,15 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/power"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/survey"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/storage/vfs"
 )
 
 // authTimeout covers a few writes and two password hashes.

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/advice"
+	"theseus/internal/storage/vfs"
 )
 
 // supplied is the directory of --certs, which has the layout of a [pki.Store] and is only read. It has

@@ -7,7 +7,7 @@ import (
 
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/pki"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 func TestCertsFromAnEarlierCluster(t *testing.T) {

@@ -18,7 +18,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -28,8 +27,9 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
-	"theseus/internal/shellquote"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/shellquote"
+	"theseus/internal/storage/vfs"
 )
 
 // Create is `theseus cluster create`.

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"theseus/internal/advice"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -22,6 +20,8 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/memberurl"
 )
 
 // setup is the data of a plan. It has no secret.

@@ -7,8 +7,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -16,6 +14,8 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/memberurl"
 )
 
 // examine checks the hosts of the members, which are at places, and settles their addresses. The members must

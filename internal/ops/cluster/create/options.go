@@ -12,14 +12,14 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/advice"
-	"theseus/internal/lazy"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/memberurl"
 )
 
 const (

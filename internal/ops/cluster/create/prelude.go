@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -16,6 +14,8 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/memberurl"
 )
 
 // prelude is a job that sets up members of an existing cluster and lists them. A second plan gives them data.

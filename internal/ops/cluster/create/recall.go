@@ -15,7 +15,7 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/remote"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // recorded are the members, by name, as the runs in the state directory have defined them. They stand in for a model

@@ -10,7 +10,7 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/cluster/provision"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 func TestRecalledSettings(t *testing.T) {

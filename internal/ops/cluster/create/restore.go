@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
@@ -21,6 +20,7 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 )
 
 // WithHosts returns `theseus cluster restore` with the flag --hosts.

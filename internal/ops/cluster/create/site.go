@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -21,6 +20,7 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 )
 
 // This file describes a new member of a migrated cluster. It gets the unit or container of a created member, and

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -19,6 +18,7 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 )
 
 // siteFiles says where the files of a new member of a migrated cluster come from. It is stored in plans.

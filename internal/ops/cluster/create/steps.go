@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/power"
 	"theseus/internal/ops/cluster/provision"
@@ -20,7 +19,8 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/advice"
+	"theseus/internal/storage/vfs"
 )
 
 // The kinds of steps. They are stored in plan.json.

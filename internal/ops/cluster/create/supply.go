@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/cluster/recovery"
@@ -19,7 +18,8 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/setting"
 )
 
 // rebuilder is the job of a command that gives members new data.

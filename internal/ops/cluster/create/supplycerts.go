@@ -11,13 +11,13 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 )
 
 // tlsSupply says which TLS files a member gets. Paths are those on its host.

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -18,7 +17,8 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/setting"
 )
 
 // planDefinition defines a member of a created cluster again, if its host has lost the unit, its settings or the

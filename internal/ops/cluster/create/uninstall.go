@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 )
 
 // keyStopping is the journal value that says that an undo has begun to stop the members.

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"theseus/internal/cli/help"
+	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/clusterlock"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/lists"

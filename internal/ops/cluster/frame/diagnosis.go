@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
-	"theseus/internal/wait"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/wait"
 )
 
 // Diagnosis is what a command looks for on all members when it stops because of one. It reports a fix for each.

@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/shellquote"
 )
 
 // addRefusalFixes adds the other members that need attention to a refusal because of one. Otherwise the operator

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/connflag"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/inventory"
 )
 

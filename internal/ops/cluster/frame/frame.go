@@ -20,8 +20,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
@@ -30,6 +28,8 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 )
 
 // Command is a subcommand.

@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"theseus/internal/cli/command"
+	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // script is a job of three steps that records what it does, and fails at the step failAt.

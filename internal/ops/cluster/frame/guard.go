@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 )
 
 // Guard is the part of a [Job] that keeps its steps from doing harm.

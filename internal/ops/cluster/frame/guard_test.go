@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/command"
+	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/advice"
 )
 
 // swapJob stops a member, swaps its data and starts it. Its fields say what goes wrong.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/clusterlock"
+	"theseus/internal/shared/advice"
 )
 
 // peekTimeout bounds the search for another run after planning has failed.

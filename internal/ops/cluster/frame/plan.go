@@ -8,10 +8,10 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 )
 
 // planFormat is the version of plan.json (docs/format/journal.md).

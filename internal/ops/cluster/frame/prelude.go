@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/cli/command"
+	"theseus/internal/ops/cli/command"
 )
 
 // Prelude is a [Job] that creates what the command's own job needs in order to plan, such as the

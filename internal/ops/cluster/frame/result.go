@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
 	"theseus/internal/ops/verify"
+	"theseus/internal/shared/facts"
 )
 
 // keyResult is the journal value that replaces the plan's result.

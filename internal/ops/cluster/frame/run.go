@@ -13,10 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/command"
-	"theseus/internal/cli/connflag"
-	"theseus/internal/cli/runcli"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/connflag"
+	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/clusterlock"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
@@ -25,6 +24,7 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/progress"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 )
 
 // The texts of the record that ends a run.

@@ -1,6 +1,6 @@
 package frame
 
-import "theseus/internal/cli/command"
+import "theseus/internal/ops/cli/command"
 
 // runSupplied runs the job, after a run of the command's [Command.Supply] if the members lack something.
 func (c *call) runSupplied(cmd Command, job Job, request []string) error {

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 )
 
 // undoSteps asks the job how to undo a run. The IDs are new each time, so that a step that succeeded

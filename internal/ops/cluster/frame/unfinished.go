@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/advice"
 )
 
 // The kinds of steps that show how far a change of membership has got.

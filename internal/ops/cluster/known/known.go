@@ -18,7 +18,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/lists"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 const (

@@ -5,11 +5,11 @@ import (
 	"context"
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/advice"
 )
 
 // CheckRoomAhead refuses a member that is not defined yet if the cluster's standbys and its --max-learners

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/peercheck"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
 )
 
 // installable refuses a definition that cannot be given the identity of a new member.

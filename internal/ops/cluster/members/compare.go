@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"theseus/internal/etcderr"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/etcderr"
 )
 
 // The limits of one page of a comparison.

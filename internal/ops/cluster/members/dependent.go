@@ -3,9 +3,9 @@ package members
 import (
 	"context"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/advice"
 )
 
 // keyDependent, with the ID of a restart's stop, names the journal's [health.Dependents] of that restart.

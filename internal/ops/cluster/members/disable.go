@@ -4,12 +4,12 @@ import (
 	"context"
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/advice"
 )
 
 const kindDisable frame.Kind = "disable"

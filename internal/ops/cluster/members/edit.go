@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
-	"theseus/internal/setting"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/setting"
 )
 
 // planEdit works out the edit of a member's current definition.

@@ -8,11 +8,11 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/bytesize"
+	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/safety"
-	"theseus/internal/parse"
-	"theseus/internal/setting"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/parse"
+	"theseus/internal/shared/setting"
 )
 
 // These rules refuse settings that a restart must not change, whatever the program says of them.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 func TestParseChanges(t *testing.T) {

@@ -8,13 +8,13 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/advice"
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 )
 
 // keyNewID is the journal value that holds the ID of the learner that this run has added.

@@ -10,12 +10,12 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/etcderr"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/etcderr"
 )
 
 // learnerClient connects to the step's member. A learner rejects logins but accepts a token, so the

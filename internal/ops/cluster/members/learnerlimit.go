@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strconv"
 
-	"theseus/internal/advice"
-	"theseus/internal/setting"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/setting"
 )
 
 // Each member applies its own --max-learners to the entry that adds a learner. Members with different

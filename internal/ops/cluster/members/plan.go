@@ -8,15 +8,15 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/plural"
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 	"theseus/version"
 )
 

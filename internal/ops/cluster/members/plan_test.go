@@ -11,13 +11,13 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

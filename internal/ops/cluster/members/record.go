@@ -4,10 +4,10 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/advice"
 )
 
 // record answers questions about a run from its plan and its journal. It asks no member and no host.

@@ -9,11 +9,11 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"theseus/internal/advice"
-	"theseus/internal/lazy"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/lists"
-	"theseus/internal/setting"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
 )
 
 // Limits of --set and --unset.

@@ -5,10 +5,10 @@ import (
 	"context"
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 )
 
 // restartRequest says which members are to be restarted, and how.

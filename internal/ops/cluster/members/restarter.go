@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/must"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
-	"theseus/internal/setting"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/must"
+	"theseus/internal/shared/setting"
 )
 
 // The kinds of steps that change a member's settings, and change them back.

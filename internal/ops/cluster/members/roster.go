@@ -3,11 +3,11 @@ package members
 import (
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/hexid"
 )
 
 type (

@@ -7,14 +7,14 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/recovery"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/hexid"
 )
 
 // smallDatabase is the size in bytes up to which the data of a member that is replaced is always read.

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

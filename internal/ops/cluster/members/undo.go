@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 )
 
 // The kinds of steps that only undo a run.

@@ -4,13 +4,13 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 )
 
 // outsiders returns the stopped entries that the member list lacks, or has only as a learner that never ran.

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
@@ -18,6 +16,8 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 	"theseus/version"
 )
 

@@ -1,12 +1,12 @@
 package power
 
 import (
-	"theseus/internal/advice"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 )
 
 // sinceStop tells what was done to the members' data since `cluster stop`.

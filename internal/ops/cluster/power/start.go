@@ -11,8 +11,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostshell"
@@ -20,6 +18,8 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 )
 
 // Start is `theseus cluster start`.

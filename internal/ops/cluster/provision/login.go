@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"strings"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 )
 
 var loginPattern = lazy.Regexp(`^([A-Za-z0-9_][\w.-]*@)?(:[1-9][0-9]{0,4})?$`)

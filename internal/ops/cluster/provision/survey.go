@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/bytesize"
+	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/shellquote"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	_ "embed" // for member.service
 	"strings"
 
-	"theseus/internal/lazy"
-	"theseus/internal/setting"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
 )
 
 // unitTemplate is packaging/files/theseus.service with the paths of one cluster.

@@ -8,10 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
@@ -20,6 +16,10 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 	"theseus/member"
 	"theseus/version"
 )

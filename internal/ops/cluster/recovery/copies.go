@@ -10,8 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/bytesize"
+	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostdata"
@@ -19,7 +18,8 @@ import (
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/shellquote"
 	"theseus/version"
 )
 

@@ -7,10 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/plural"
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
@@ -18,6 +15,9 @@ import (
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/salvage"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 	"theseus/member"
 )
 

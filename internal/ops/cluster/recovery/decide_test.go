@@ -7,14 +7,14 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 	"theseus/member"
 	"theseus/version"
 )

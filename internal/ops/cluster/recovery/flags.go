@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/shared/advice"
 )
 
 // options are the flags of the commands, and the state of one invocation.

@@ -6,14 +6,14 @@ import (
 	"maps"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/peercheck"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/memberurl"
 	"theseus/member"
 )
 

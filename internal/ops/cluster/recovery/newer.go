@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/hexid"
 )
 
 // archiveEnd is the newest state of a cluster under one name in the archive.

@@ -5,14 +5,14 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/hexid"
 )
 
 // finish adds the steps from the first swap on, the members of the result, and the advice.

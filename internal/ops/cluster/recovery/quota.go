@@ -6,13 +6,13 @@ import (
 	"path/filepath"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/bytesize"
-	"theseus/internal/facts"
+	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/quotafit"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 )
 
 const flagQuota = "quota-backend-bytes"

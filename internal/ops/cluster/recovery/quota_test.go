@@ -7,7 +7,7 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/survey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 func TestThePlanComparesWithTheSmallestQuota(t *testing.T) {

@@ -12,17 +12,17 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/keytext"
-	"theseus/internal/cli/plural"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/cli/keytext"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/hexid"
 )
 
 // Recover is `theseus cluster recover`.

@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 
-	"theseus/internal/advice"
-	"theseus/internal/cli/plural"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/remote"
+	"theseus/internal/shared/advice"
 )
 
 // recoverRun carries out a recoverPlan.

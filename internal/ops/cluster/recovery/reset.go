@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/rebuild"
+	"theseus/internal/shared/advice"
 	"theseus/member"
 )
 

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 
-	"theseus/internal/cli/plural"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/rebuild"

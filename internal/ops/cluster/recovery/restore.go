@@ -12,8 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
+	"theseus/internal/consensus/timeline"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/hostdata"
@@ -23,7 +22,8 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
-	"theseus/internal/timeline"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
 	"theseus/member"
 )
 

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"theseus/internal/cli/plural"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/rebuild"

@@ -7,13 +7,13 @@ import (
 	"path/filepath"
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/salvage"
 	archivesource "theseus/internal/ops/salvage/archived"
+	"theseus/internal/shared/advice"
 )
 
 // salvaged is what is known of data that was damaged, besides the state that could be built from it.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/shared/advice"
 	"theseus/member"
 )
 

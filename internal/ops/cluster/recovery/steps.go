@@ -17,7 +17,7 @@ import (
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
-	"theseus/internal/samedata"
+	"theseus/internal/shared/samedata"
 	"theseus/member"
 	"theseus/version"
 )

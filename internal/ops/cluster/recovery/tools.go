@@ -15,8 +15,8 @@ import (
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/salvage"
-	"theseus/internal/textfile"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/textfile"
+	"theseus/internal/storage/vfs"
 )
 
 // Tools are what the commands use on the operator's machine. The simulator's [inventory.World] has its own.

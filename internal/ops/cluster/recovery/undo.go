@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
@@ -19,6 +18,7 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 )
 
 // The steps of an undo.

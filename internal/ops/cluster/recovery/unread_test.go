@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"theseus/archive"
-	"theseus/internal/advice"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/shared/advice"
 )
 
 func TestAnUnreadArchiveDoesNotPermitALoss(t *testing.T) {

@@ -10,14 +10,14 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
-	"theseus/internal/samedata"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/samedata"
 )
 
 var (

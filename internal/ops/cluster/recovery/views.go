@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"slices"
 
-	"theseus/internal/advice"
-	"theseus/internal/hexid"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/hexid"
 	"theseus/member"
 	"theseus/version"
 )

@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/pflag"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/frame"
@@ -23,6 +22,7 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 )
 
 // Destroy is `theseus cluster destroy`.

@@ -3,11 +3,11 @@ package retire
 import (
 	"testing"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/facts"
 )
 
 func TestInventoryFromBeforeAMove(t *testing.T) {

@@ -10,9 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/memberurl"
+	"theseus/internal/consensus/removal"
 	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/known"
@@ -25,7 +23,9 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
-	"theseus/internal/removal"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/memberurl"
 )
 
 const kindFormer frame.Kind = "old-member"

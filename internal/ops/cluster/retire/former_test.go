@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"theseus/internal/consensus/removal"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/removal"
 )
 
 func TestFormerMemberNeedsAMarkerOrItsHost(t *testing.T) {

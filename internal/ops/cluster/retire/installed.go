@@ -11,7 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
@@ -22,6 +21,7 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
 )
 
 // The kinds of steps. They are stored in plan.json.

@@ -9,12 +9,12 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 )
 
 // Retire is `theseus cluster retire`.

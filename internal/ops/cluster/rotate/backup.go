@@ -5,10 +5,10 @@ import (
 	"crypto/x509"
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/backupservice"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 )
 
 // keepBackupService refuses to lock out a backup service that this inventory does not update. The runs before

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/display"
@@ -19,6 +18,7 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/facts"
 )
 
 // How long new connections may fail before that is reported.

@@ -17,7 +17,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/health"
@@ -27,8 +26,9 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
-	"theseus/internal/shellquote"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/shellquote"
+	"theseus/internal/storage/vfs"
 )
 
 // Issue is `theseus cluster tls issue`.

@@ -5,10 +5,10 @@ import (
 	"crypto"
 	"fmt"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 )
 
 // keyFor returns the public key for the next certificate in f, and with --new-keys its private key as PEM text.

@@ -4,12 +4,12 @@ import (
 	"path/filepath"
 	"slices"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/connect"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/facts"
 )
 
 const rootUser = "root"

@@ -7,10 +7,10 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 )
 
 const kindPassword frame.Kind = "password"

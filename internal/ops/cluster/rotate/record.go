@@ -11,7 +11,7 @@ import (
 
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 )
 
 // recordFormat is the version of SIDE-rotation.json (docs/format/journal.md).

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/connect"
@@ -18,6 +17,7 @@ import (
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
+	"theseus/internal/shared/advice"
 )
 
 // The steps of a rotation, besides issue and check.

@@ -9,11 +9,11 @@ import (
 	"io/fs"
 	"slices"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
+	"theseus/internal/shared/advice"
 )
 
 // load returns the plan's data, and the rotation as the store has it now.

@@ -17,7 +17,7 @@ import (
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/survey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/version"
 )
 

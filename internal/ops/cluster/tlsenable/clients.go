@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/cli/plural"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/peercheck"
 )

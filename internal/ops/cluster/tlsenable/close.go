@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
-	"theseus/internal/setting"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/setting"
 )
 
 // watchEvery is the pause between two readings of the connection tables.

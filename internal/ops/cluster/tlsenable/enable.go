@@ -11,9 +11,6 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/lazy"
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/members"
 	"theseus/internal/ops/executor"
@@ -22,6 +19,9 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/lazy"
 )
 
 // enableJob is `tls enable`.

@@ -9,8 +9,8 @@ import (
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
-	"theseus/internal/textfile"
-	"theseus/internal/yamledit"
+	"theseus/internal/shared/textfile"
+	"theseus/internal/shared/yamledit"
 )
 
 // certificateUser is the user of the client certificate. With none, it only opens connections, and

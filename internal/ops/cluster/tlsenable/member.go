@@ -6,14 +6,14 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/setting"
 )
 
 // The flags that hold URLs.

@@ -8,16 +8,16 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/advice"
-	"theseus/internal/facts"
-	"theseus/internal/hexid"
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/setting"
 	"theseus/version"
 )
 

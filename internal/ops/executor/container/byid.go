@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/moby/client"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 )
 
 // idLabel holds the ID by which the inventory names the member's container. A re-created one has another ID.

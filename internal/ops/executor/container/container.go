@@ -12,8 +12,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/shellquote"
 )
 
 // containers moves a member that is a container, whichever engine has it. The engine is

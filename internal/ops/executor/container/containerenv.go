@@ -7,9 +7,9 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	shipped "theseus/internal/cli/image"
+	shipped "theseus/internal/ops/cli/image"
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // containerEnv returns the environment that the member in c reads its settings from, including

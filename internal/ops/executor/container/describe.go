@@ -14,7 +14,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // Description is what an engine reports of a container.

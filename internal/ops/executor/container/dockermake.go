@@ -16,11 +16,11 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 
-	shipped "theseus/internal/cli/image"
+	shipped "theseus/internal/ops/cli/image"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/lists"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 // ofLabel marks every container that this tool made with the name of the member's.

@@ -11,7 +11,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // PlanEdit edits a mounted configuration file, or creates the container again with other flags and

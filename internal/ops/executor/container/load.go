@@ -21,7 +21,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // Loader is an executor that can make an image for its member without a registry.

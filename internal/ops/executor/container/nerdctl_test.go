@@ -22,7 +22,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 	"theseus/test/cluster"
 	"theseus/test/hosttest"
 )

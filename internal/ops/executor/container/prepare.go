@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/image"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 // Stage makes sure that the container can be re-created from p without losing anything, that p

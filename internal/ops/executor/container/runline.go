@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // runLine is a command line of "docker run" or "podman run". Its methods are pure.

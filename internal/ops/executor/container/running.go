@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // CopyProgram copies the server out of the member's container to a new file on this machine. It needs only the

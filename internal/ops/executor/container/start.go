@@ -9,8 +9,8 @@ import (
 	"github.com/moby/moby/api/types/image"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/shellquote"
-	"theseus/internal/wait"
+	"theseus/internal/shared/shellquote"
+	"theseus/internal/shared/wait"
 )
 
 // Candidate implements [executor.Trier]. The image is tried in containers without mounts or network.

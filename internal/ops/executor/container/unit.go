@@ -10,7 +10,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/systemd"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 // podmanUnit is the label in which Podman names a container's systemd unit. podman-compose sets it

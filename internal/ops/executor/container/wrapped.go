@@ -13,7 +13,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/systemd"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // wrapped runs a member whose container a systemd unit creates anew at each start. The unit's run command is the

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 var _ executor.ControlPlane = (*staticPod)(nil)

@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/shellquote"
 )
 
 // Set names a StatefulSet.

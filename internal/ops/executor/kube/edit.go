@@ -9,11 +9,11 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/advice"
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
-	"theseus/internal/shellquote"
-	"theseus/internal/yamledit"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/shellquote"
+	"theseus/internal/shared/yamledit"
 )
 
 // PlanEdit edits the configuration file or the manifest. Apply writes the manifest while it is outside

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/test/cluster"
 	"theseus/test/hosttest"
 )

@@ -4,8 +4,8 @@ import (
 	"regexp"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/lazy"
 )
 
 var reference = lazy.Regexp(`\$\$|\$\([^)]*\)`)

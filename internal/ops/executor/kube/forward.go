@@ -13,10 +13,10 @@ import (
 	"syscall"
 	"time"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/executor"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/shellquote"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 
 	"github.com/coder/websocket"
 
-	"theseus/internal/facts"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/executor"
+	"theseus/internal/shared/facts"
 )
 
 const forwardedAddress = "etcd-0.etcd.prod.svc:2379"

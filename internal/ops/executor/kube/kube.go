@@ -20,9 +20,9 @@ import (
 	"syscall"
 	"time"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/shellquote"
 )
 
 // kube asks an API server over HTTP. The way there is a `kubectl proxy` of its own, on a

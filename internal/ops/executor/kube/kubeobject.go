@@ -11,10 +11,10 @@ import (
 	"slices"
 	"strings"
 
-	shipped "theseus/internal/cli/image"
+	shipped "theseus/internal/ops/cli/image"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // kubeMeta, kubePod and kubeSet are what is read of Kubernetes' objects. They are written

@@ -12,10 +12,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	shipped "theseus/internal/cli/image"
+	shipped "theseus/internal/ops/cli/image"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
-	"theseus/internal/yamledit"
+	"theseus/internal/shared/yamledit"
 )
 
 // podManifest is what is read of a static pod's manifest.

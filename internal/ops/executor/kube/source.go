@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // The variables that give the root password in Bitnami's chart and in the Theseus chart.

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/shellquote"
 )
 
 // statefulSet runs a member as one pod of a StatefulSet, in whatever order the members

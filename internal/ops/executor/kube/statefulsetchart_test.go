@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"theseus/internal/cli/pod/decide"
+	"theseus/internal/ops/cli/pod/decide"
 	"theseus/internal/ops/executor"
 	"theseus/test/hosttest"
 )

@@ -6,7 +6,7 @@ import (
 	"path"
 	"strings"
 
-	"theseus/internal/cli/pod/decide"
+	"theseus/internal/ops/cli/pod/decide"
 	"theseus/internal/ops/executor"
 )
 

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"theseus/internal/cli/pod/decide"
+	"theseus/internal/ops/cli/pod/decide"
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // setRepair is the [executor.Repair] of a StatefulSet's pod. Kubernetes expects the other pods to be Ready,

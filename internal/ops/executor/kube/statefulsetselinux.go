@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/volume"
+	"theseus/internal/shared/lazy"
 )
 
 // With SELinux, a pod that names no level gets random categories, and the container runtime relabels a volume

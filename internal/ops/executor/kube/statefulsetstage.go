@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/cli/pod/decide"
+	"theseus/internal/ops/cli/pod/decide"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/lists"

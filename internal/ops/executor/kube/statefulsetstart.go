@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"theseus/internal/cli/pod/decide"
+	"theseus/internal/ops/cli/pod/decide"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 // Candidate makes sure that the controller would re-create the pod, and tries the image with the

@@ -16,7 +16,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/lists"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 // staticPod runs a member as a static pod of a kubelet: a manifest in the folder that

@@ -20,7 +20,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/vfs"
+	"theseus/internal/storage/vfs"
 	"theseus/test/cluster"
 	"theseus/test/hosttest"
 	"theseus/test/sshd"

@@ -16,7 +16,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/lists"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 )
 
 // criImage is what crictl inspecti prints.

@@ -9,7 +9,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/systemd"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 // kubeletPatience is how long a kubelet may take to react. It reads its manifests every 20 seconds.

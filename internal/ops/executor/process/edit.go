@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // PlanEdit edits the configuration file, or else this executor's copy of host.command and host.env.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // process runs a member as a plain process of this machine: a command line, a pid file

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // Definition is the inventory's command line, in this tool's environment.

@@ -18,8 +18,8 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/platform"
-	"theseus/internal/vfs"
+	"theseus/internal/shared/platform"
+	"theseus/internal/storage/vfs"
 )
 
 // definition is a program and the words that it wants before a member's arguments.

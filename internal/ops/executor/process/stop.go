@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
-	"theseus/internal/wait"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/wait"
 )
 
 // Stop sends SIGTERM and waits until the process has ended. A wrapper such as flock does not pass the

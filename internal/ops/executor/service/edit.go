@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/shellquote"
 )
 
 // PlanEdit edits the configuration file, the run script of runit or s6, or OpenRC's file in /etc/conf.d.

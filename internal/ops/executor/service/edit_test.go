@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/test/cluster"
 	"theseus/test/hosttest"
 )

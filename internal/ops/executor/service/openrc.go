@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/shellquote"
 )
 
 // openrc is a service of OpenRC, started by start-stop-daemon or supervise-daemon.

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/shellquote"
 )
 
 // Definition reads the service's script.

@@ -10,7 +10,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // ContainerUnit is a service that starts a container through the engine's command line, as

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
+	"theseus/internal/shared/lazy"
 )
 
 // originMark starts the line of our drop-in that holds the unit's own command at the time of the swap.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // PlanEdit edits the configuration file, ExecStart, an Environment line or an environment file. A unit

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 )
 
 // readEnvironmentFiles returns the files that EnvironmentFile= names, which may be a wildcard. A missing

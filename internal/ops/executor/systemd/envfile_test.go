@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // environmentCases are lines of one file, and what each sets. TestSystemdEnvironmentFiles checks them too.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 // generatedName is the drop-in that the generator writes below /run. It sorts after both names of ours.

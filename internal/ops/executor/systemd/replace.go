@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 var _ executor.Preparer = (*systemd)(nil)

@@ -12,7 +12,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // RunCommand is the engine's command line that the next start of a [RunUnit] would run, and the files it comes from.

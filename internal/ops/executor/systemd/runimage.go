@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
+	"theseus/internal/shared/lazy"
 )
 
 // expressionName is a file beside the unit's drop-ins. It holds the expression, such as ${IMAGE}, that a swap has

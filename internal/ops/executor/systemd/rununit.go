@@ -11,7 +11,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 // gentleName is a drop-in in /run. While a member is being stopped, it keeps the unit's ExecStop from killing it.

@@ -6,7 +6,7 @@ import (
 	"path"
 
 	"theseus/internal/ops/executor"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/shellquote"
 )
 
 // Candidate implements [executor.Trier].

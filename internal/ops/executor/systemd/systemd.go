@@ -10,8 +10,8 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
-	"theseus/internal/setting"
-	"theseus/internal/shellquote"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/shellquote"
 )
 
 const (

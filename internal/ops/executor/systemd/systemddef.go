@@ -11,7 +11,7 @@ import (
 
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/lists"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 // Definition reads the unit as systemd will have it after a daemon-reload, which Start does.

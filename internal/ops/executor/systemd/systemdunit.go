@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/shared/lazy"
 )
 
 // unitValues returns the values of key in section of a unit file, in order. An empty

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 )
 
 func TestEditUnitTexts(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
-	"theseus/internal/setting"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/rules"

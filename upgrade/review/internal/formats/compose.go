@@ -7,8 +7,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
+	"theseus/internal/shared/lazy"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/rules"

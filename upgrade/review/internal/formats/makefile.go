@@ -3,7 +3,7 @@ package formats
 import (
 	"strings"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/shell"
 )

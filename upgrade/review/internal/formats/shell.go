@@ -1,8 +1,8 @@
 package formats
 
 import (
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
+	"theseus/internal/shared/lazy"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/rules"

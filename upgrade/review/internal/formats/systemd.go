@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/finding"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/rules"

@@ -3,7 +3,7 @@ package formats
 import (
 	"strings"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 )
 
 // The characters that a shell interprets and systemd passes on. A semicolon also separates two

@@ -9,10 +9,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
-	"theseus/internal/setting"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/textfile"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/rules"

@@ -5,7 +5,7 @@ import (
 	"path"
 	"strings"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 )
 
 // Kind is the format of a text.

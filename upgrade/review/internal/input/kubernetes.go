@@ -3,8 +3,8 @@ package input
 import (
 	"strings"
 
-	"theseus/internal/lazy"
-	"theseus/internal/parse"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/parse"
 	"theseus/version"
 )
 

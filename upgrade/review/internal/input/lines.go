@@ -4,7 +4,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 )
 
 var (

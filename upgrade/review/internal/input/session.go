@@ -9,10 +9,10 @@ import (
 	"sort"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/lists"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/textfile"
 	"theseus/version"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/lists"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/textfile"
 )
 
 // Templates of Jinja, Go, Helm and Terraform are read as far as they go, and not by the

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
+	"theseus/internal/shared/lazy"
 )
 
 // A template can leave three things open: a value, which becomes a hole; a condition, whose first

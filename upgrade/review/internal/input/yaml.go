@@ -8,7 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"theseus/internal/ops/lists"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 )
 
 // Node wraps a YAML node with safe ways down. What has no value counts as not there.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/finding"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/review/internal/input"
 )
 

@@ -9,11 +9,11 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"theseus/config"
-	"theseus/internal/filekey"
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
-	"theseus/internal/setting"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/filekey"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
+	"theseus/internal/shared/textfile"
 	"theseus/upgrade/review/internal/input"
 )
 

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
-	"theseus/internal/setting"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/review/internal/input"
 )
 

@@ -4,7 +4,7 @@ import (
 	"path"
 	"strings"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 	"theseus/upgrade/review/internal/input"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"theseus/config"
-	"theseus/internal/filekey"
-	"theseus/internal/setting"
+	"theseus/internal/shared/filekey"
+	"theseus/internal/shared/setting"
 )
 
 // Flag is the history of one flag of etcd. The records of the released API name this alias.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strconv"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/lists"
-	"theseus/internal/setting"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/review/internal/input"
 	"theseus/version"
 )

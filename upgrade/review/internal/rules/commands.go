@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
-	"theseus/internal/parse"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/parse"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/shell"

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"theseus/internal/ops/finding"
-	"theseus/internal/textfile"
+	"theseus/internal/shared/textfile"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 )

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/filekey"
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
-	"theseus/internal/setting"
+	"theseus/internal/shared/filekey"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/version"
 )

@@ -5,10 +5,10 @@ import (
 	"maps"
 	"strings"
 
-	"theseus/internal/filekey"
 	"theseus/internal/ops/finding"
-	"theseus/internal/parse"
-	"theseus/internal/setting"
+	"theseus/internal/shared/filekey"
+	"theseus/internal/shared/parse"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/version"
 )

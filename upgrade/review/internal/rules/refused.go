@@ -6,7 +6,7 @@ import (
 
 	"theseus/config"
 	"theseus/internal/ops/finding"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/review/internal/launch"
 )
 

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"theseus/internal/cli/image"
+	"theseus/internal/ops/cli/image"
 	"theseus/internal/ops/finding"
-	"theseus/internal/setting"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/review/internal/launch"
 	"theseus/upgrade/review/internal/shell"
 )

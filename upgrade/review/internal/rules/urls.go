@@ -5,8 +5,8 @@ import (
 	"net/url"
 	"strings"
 
-	"theseus/internal/memberurl"
 	"theseus/internal/ops/finding"
+	"theseus/internal/shared/memberurl"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 )

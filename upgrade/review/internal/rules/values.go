@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"strconv"
 
-	"theseus/internal/filekey"
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
-	"theseus/internal/parse"
-	"theseus/internal/setting"
+	"theseus/internal/shared/filekey"
+	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/parse"
+	"theseus/internal/shared/setting"
 	"theseus/upgrade/review/internal/launch"
 )
 

@@ -3,7 +3,7 @@ package shell
 import (
 	"strings"
 
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 )

@@ -1,7 +1,7 @@
 package shell
 
 import (
-	"theseus/internal/lazy"
+	"theseus/internal/shared/lazy"
 	"theseus/upgrade/review/internal/input"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"mvdan.cc/sh/v3/syntax"
 
-	"theseus/internal/lazy"
 	"theseus/internal/ops/finding"
+	"theseus/internal/shared/lazy"
 	"theseus/upgrade/review/internal/input"
 	"theseus/upgrade/review/internal/launch"
 )

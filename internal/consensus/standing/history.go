@@ -1,0 +1,83 @@
+package standing
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"theseus/birth"
+	"theseus/internal/consensus/timeline"
+	"theseus/internal/shared/hexid"
+	"theseus/member"
+	"theseus/opening"
+	"theseus/state"
+)
+
+// Guarded is a running member as its timeline.Guard sees it. All fields are required.
+type Guarded struct {
+	State  *state.State
+	Opener *opening.Opener
+	URLOf  func(peer uint64) string
+}
+
+// Lookup implements timeline.Member.
+func (g Guarded) Lookup(id uint64) (listed, published bool) {
+	m, listed := g.State.Members().Member(id)
+	return listed, len(m.ClientURLs) > 0
+}
+
+// Applied implements timeline.Member.
+func (g Guarded) Applied() uint64 { return g.State.Applied.Current() }
+
+// Now implements timeline.Member.
+func (Guarded) Now() time.Time { return time.Now() }
+
+// AskPublished implements timeline.Member.
+func (g Guarded) AskPublished(peer uint64) (ids []uint64, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), g.Opener.DialTimeout()+standingTimeout)
+	defer cancel()
+	all, _, err := g.Opener.GetMembers(ctx, g.URLOf(peer))
+	for _, m := range all {
+		if len(m.ClientURLs) > 0 {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids, err
+}
+
+// Save implements timeline.Member.
+func (g Guarded) Save(r timeline.Record) { g.Opener.SaveHistory(r) }
+
+// Refused implements timeline.Member.
+func (g Guarded) Refused(peer uint64, why error) {
+	g.Opener.Logger.Warn("this member and a peer have different histories, and exchange no Raft messages",
+		hexid.Field("remote-peer-id", peer), zap.Error(why), zap.String("next",
+			"decide which history to keep, then run `theseus cluster replace NAME` for the members that have the other one"))
+}
+
+// outside returns why the member must not serve if its peers are of another history, and otherwise nil.
+func (s *Check) outside() *birth.Held {
+	members := s.State.Members()
+	foreign, why := s.History.Outside(member.IDs(member.Voters(member.Except(members.Members(), s.ID))))
+	if why == nil {
+		return nil
+	}
+	var names []string
+	for _, id := range foreign {
+		m, _ := members.Member(id)
+		names = append(names, cmp.Or(m.Name, hexid.Text(id)))
+	}
+	keep := "to keep its data instead, restore all members from a copy of " + s.Opener.DBPath()
+	if s.History.Fresh() {
+		keep = "to go back to the snapshot instead, stop the other members and restore them from the same file"
+	}
+	return &birth.Held{
+		Reason: fmt.Sprintf("this member's history differs from that of %s: %v", strings.Join(names, " and "), why),
+		Next: "its data is unchanged; to move it aside and join the others, run " +
+			birth.ReplaceCommand(s.Name) + "; " + keep,
+	}
+}

@@ -1,0 +1,34 @@
+package runcli
+
+import (
+	"github.com/spf13/cobra"
+
+	"theseus/internal/ops/cli/busy"
+	"theseus/internal/ops/cli/connflag"
+	"theseus/internal/ops/hostshell"
+)
+
+// Wrap makes every command at or below cmd log in to each host only once, ask for a sudo password at most once, and
+// show a busy indicator on a terminal unless its output is JSON. It returns cmd.
+func Wrap(cmd *cobra.Command) *cobra.Command {
+	for _, sub := range cmd.Commands() {
+		Wrap(sub)
+	}
+	run := cmd.RunE
+	if run == nil {
+		return cmd
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if format := cmd.Flags().Lookup("output"); format == nil || format.Value.String() != "json" {
+			stdout, stderr, stop := busy.Show(cmd.OutOrStdout(), cmd.ErrOrStderr())
+			defer stop()
+			cmd.SetOut(stdout)
+			cmd.SetErr(stderr)
+		}
+		defer hostshell.Share()()
+		hostshell.AskWith(connflag.ReadSecret)
+		defer hostshell.AskWith(nil)
+		return run(cmd, args)
+	}
+	return cmd
+}
