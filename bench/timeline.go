@@ -109,6 +109,7 @@ func record(ctx context.Context, c *cluster, length time.Duration, load func() (
 	observers.Wait()
 	writes, events, syncs := byPeriod(result.Writes, period), byPeriod(result.Events, period), byPeriod(control, period)
 	s := between(readings[0], last, slices.Concat(writes[:]...), slices.Concat(events[:]...))
+	s.perSecond = result.Rate()
 	s.list, s.control, s.timeline = percentile(result.Lists, 50), percentile(slices.Concat(syncs[:]...), 100), new(timeline)
 	readings = append(readings, last)
 	for i := range len(readings) - 1 {

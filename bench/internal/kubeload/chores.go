@@ -87,11 +87,18 @@ func (l *Load) grantLease(ctx context.Context) error {
 	})
 }
 
-// DropHistory compacts what earlier runs have written, and waits until the first member has removed it.
+// DropHistory compacts what earlier runs have written, and waits until every member has removed it.
 // It leaves the latest revision for the next run to compact.
 func (l *Load) DropHistory(ctx context.Context) error {
 	compact := &pb.CompactionRequest{Revision: l.latest() - 1, Physical: true}
-	return l.conns[0].invoke(ctx, pb.KV_Compact_FullMethodName, compact, func([]byte) {})
+	for _, c := range l.conns {
+		// The later members report that the revision is compacted, but etcd first finishes that compaction.
+		err := c.invoke(ctx, pb.KV_Compact_FullMethodName, compact, func([]byte) {})
+		if err != nil && status.Code(err) != codes.OutOfRange {
+			return err
+		}
+	}
+	return nil
 }
 
 // compactor returns a chore that compacts up to the revision of its previous call.

@@ -26,15 +26,18 @@ const (
 	podBytes   = 4000
 	eventBytes = 700
 	// maxInFlight bounds the writes that wait for a response. Later ones are sent late, which counts as latency.
-	maxInFlight = 2000
+	// A slow member of three can hold them all, and is then three times as many entries behind. etcd rejects
+	// requests when it is 5,000 behind.
+	maxInFlight = 1500
 	// fillRate is more than any server takes.
 	fillRate = 1_000_000
-	// maxDelay is how far a server may fall behind before a run gives up.
+	// maxDelay is how far a server may fall behind before a short run gives up. A long run allows a tenth of its
+	// length, so that a server can catch up after a compaction.
 	maxDelay = 10 * time.Second
 )
 
 // ErrBehind is the error of a run at a rate that the servers cannot sustain.
-var ErrBehind = errors.New("the servers fell more than " + maxDelay.String() + " behind")
+var ErrBehind = errors.New("the servers fell too far behind")
 
 // Options describe the cluster and its control plane.
 type Options struct {
@@ -97,6 +100,15 @@ func (r Result) Sustained(rate int, length, grace time.Duration) bool {
 		}
 	}
 	return float64(inTime) >= 0.99*float64(rate)*length.Seconds()
+}
+
+// Rate returns the writes per second, up to the last acknowledgement. A list that outlasts the writes does not count.
+func (r Result) Rate() float64 {
+	if len(r.Writes) == 0 {
+		return 0
+	}
+	last := r.Writes[len(r.Writes)-1]
+	return float64(len(r.Writes)) / (last.Due + last.Took).Seconds()
 }
 
 // Timing is when a write was due, counted from the start of its run, and how much later it was acknowledged.
@@ -163,7 +175,7 @@ func (l *Load) Run(ctx context.Context, rate int, length time.Duration) (Result,
 	l.mu.Unlock()
 	stop := l.startChores(ctx, rate)
 	err := l.pace(ctx, rate, int(float64(rate)*length.Seconds()), func(n int, c *conn, due time.Time) error {
-		if time.Since(due) > maxDelay {
+		if time.Since(due) > max(maxDelay, length/10) {
 			return ErrBehind
 		}
 		r, i := l.choose(n)

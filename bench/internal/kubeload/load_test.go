@@ -71,6 +71,16 @@ func TestSustained(t *testing.T) {
 	}
 }
 
+func TestRateEndsAtTheLastAcknowledgement(t *testing.T) {
+	r := Result{Writes: []Timing{{Due: time.Second}, {Took: 4 * time.Second}}}
+	if got := r.Rate(); got != 0.5 {
+		t.Errorf("two writes in 4 s give %v a second", got)
+	}
+	if got := (Result{}).Rate(); got != 0 {
+		t.Errorf("no writes give %v a second", got)
+	}
+}
+
 func TestALargeRangeIsNotCollected(t *testing.T) {
 	const keys = 50_000
 	response := bytes.Repeat([]byte("\x12\x05\x0a\x03key"), keys)
