@@ -21,11 +21,16 @@ func (d Dependents) Note(ctx context.Context, name string, host executor.Executo
 }
 
 // Await waits for the API server of a restarted member, unless it was down before. It fails if one that was ready
-// does not come back. If the earlier state is unknown, it only warns.
+// does not come back. If it cannot confirm any other as ready, it warns.
 func (d Dependents) Await(ctx context.Context, name string, host executor.Executor, show *display.Screen) error {
 	x, ok := host.(executor.Dependency)
 	worked, known := d[name]
-	if !ok || (known && !worked) {
+	if !ok {
+		return nil
+	}
+	if known && !worked {
+		show.Note("warning: not waiting for the API server beside %s: "+
+			"before the restart it was down or could not be checked; verify that it is ready", name)
 		return nil
 	}
 	show.Waiting("waiting for the API server beside %s", name)

@@ -3,10 +3,12 @@ package health
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"theseus/internal/ops/display"
 	"theseus/internal/ops/executor"
 )
 
@@ -28,11 +30,12 @@ func TestDependents(t *testing.T) {
 	for name, c := range map[string]struct {
 		before, after         time.Duration // until the API server is ready
 		resumed, waits, fails bool
+		warns                 bool
 	}{
 		"comes back":             {after: time.Minute, waits: true},
 		"stays down":             {after: never, waits: true, fails: true},
-		"was down before":        {before: never, after: never},
-		"unknown after a resume": {resumed: true, after: never, waits: true},
+		"was down before":        {before: never, after: never, warns: true},
+		"unknown after a resume": {resumed: true, after: never, waits: true, warns: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -41,7 +44,11 @@ func TestDependents(t *testing.T) {
 				if !c.resumed {
 					d.Note(t.Context(), "m1", apiServerHost{ready: began.Add(c.before)})
 				}
-				err := d.Await(t.Context(), "m1", apiServerHost{ready: began.Add(c.after)}, new(Checker).screen())
+				var out strings.Builder
+				err := d.Await(t.Context(), "m1", apiServerHost{ready: began.Add(c.after)}, display.New(&out, ""))
+				if strings.Contains(out.String(), "warning:") != c.warns {
+					t.Errorf("got output %q, want a warning: %v", &out, c.warns)
+				}
 				if (err != nil) != c.fails {
 					t.Errorf("got error %v, want a failure: %v", err, c.fails)
 				}
