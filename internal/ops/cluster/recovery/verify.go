@@ -110,16 +110,33 @@ func (w swap) awaitStandbys(ctx context.Context, client *health.Client, revision
 	return err
 }
 
+func loginDenied(err error) bool {
+	return errors.As(err, new(*inventory.LoginError)) || remote.Denied(err)
+}
+
+// hashAt returns a member's hash at a revision. It retries, because a member that has just started can be too busy
+// for a login. After a compaction it returns the zero hash, which is comparable with nothing.
+func hashAt(ctx context.Context, checker *health.Checker, name string, revision int64) (hash facts.Hash, err error) {
+	err = health.Retry(ctx, checker.Limits.Catchup, nil, func() (err error) {
+		hash, err = checker.Probe.Hash(ctx, name, revision)
+		switch {
+		case errors.Is(err, rpctypes.ErrCompacted):
+			return nil
+		case errors.Is(err, rpctypes.ErrFutureRev):
+			return health.Final(errOtherData)
+		case loginDenied(err):
+			return health.Final(err)
+		}
+		return err
+	})
+	return hash, err
+}
+
 func (w swap) compareHashes(ctx context.Context, checker *health.Checker, b built) (string, error) {
 	members := checker.Names
 	hashes := make([]facts.Hash, len(members))
 	err := each(members, func(i int, name string) (err error) {
-		if hashes[i], err = checker.Probe.Hash(ctx, name, b.Revision); errors.Is(err, rpctypes.ErrCompacted) {
-			return nil // the zero hash is comparable with nothing
-		}
-		if errors.Is(err, rpctypes.ErrFutureRev) {
-			return errOtherData
-		}
+		hashes[i], err = hashAt(ctx, checker, name, b.Revision)
 		return err
 	})
 	healthy := fmt.Sprintf("%d members serve", len(members))
@@ -127,7 +144,7 @@ func (w swap) compareHashes(ctx context.Context, checker *health.Checker, b buil
 	if len(members) == 1 {
 		healthy, theirs = "1 member serves", "its hash equals"
 	}
-	if login := new(inventory.LoginError); errors.As(err, &login) || remote.Denied(err) {
+	if loginDenied(err) {
 		return healthy, errLoginDenied
 	} else if err != nil {
 		return "", fmt.Errorf("get the hash: %w", err)
