@@ -515,7 +515,7 @@ func local(name string) bool {
 
 // match gives each member the program that runs it.
 func (s *survey) match(found []host.Found) {
-	found = distinct(found)
+	found = withoutNamesakes(distinct(found), s.members)
 	for i := range s.members {
 		best, same := 0, 0
 		for j := range found {

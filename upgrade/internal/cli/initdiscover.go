@@ -235,7 +235,7 @@ func (d *discovery) idOver(ctx context.Context, f host.Found, r route) (id uint6
 
 // place gives each member without a process the one that responds with its ID, and the best route to it.
 func (d *discovery) place(ctx context.Context, found []host.Found) {
-	for _, f := range distinct(found) {
+	for _, f := range withoutNamesakes(distinct(found), d.members) {
 		wanted := func(m surveyed) bool { return !m.answers && m.Name == nameOf(f) }
 		if !slices.ContainsFunc(d.members, wanted) {
 			if f.SudoErr != nil { // its name may be among the variables that could not be read

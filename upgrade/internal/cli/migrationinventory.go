@@ -197,7 +197,7 @@ func (s *survey) incomplete() error {
 		lines = append(lines, "authentication is enabled: give a user with the root role with --user and --password-file")
 	}
 	if len(lost) > 0 {
-		lines = append(lines, "could not find "+strings.Join(lost, ", ")+" on any host that accepted a login")
+		lines = append(lines, "could not find "+strings.Join(lost, ", ")+" running on any host that was inspected")
 	}
 	if len(lines) == 0 {
 		return nil
@@ -207,7 +207,7 @@ func (s *survey) incomplete() error {
 	}
 	if len(lost) > 0 {
 		lines = append(lines,
-			"next:    fix a login that failed, or name the host in the command as USER@HOST. Start a member that is down.",
+			"next:    start a member that is down. If it runs, fix the login, or name its host in the command as USER@HOST.",
 			"         If one is gone for good, repair the cluster first; see docs/operate/membership.md")
 	}
 	return command.Exit{Code: command.CodeBlocked, Text: strings.Join(lists.Map(lines, glance.Plain), "\n")}
