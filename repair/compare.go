@@ -210,6 +210,7 @@ func (s *Healing) compare(ctx context.Context, how urgency) (*heal.Poll, []peerH
 	for _, x := range peers {
 		s.named.WithLabelValues(hexid.Text(x.member.ID)) // from zero on
 	}
+	s.ForgetRemoved() // a member may have been removed during the comparison, or by a snapshot
 	return p, peers, nil
 }
 

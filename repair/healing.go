@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"theseus/heal"
+	"theseus/internal/shared/hexid"
 	"theseus/internal/shared/meter"
 	"theseus/internal/storage/vfs"
 	"theseus/peer"
@@ -93,6 +94,13 @@ func New(m Member, fence *Fence, o Options) *Healing {
 		Hashes: newHashes(&o), Valve: newValve(), Fence: fence, m: m, o: o, measures: newMeasures(o.Metrics),
 		proofs: make(seats, maxProofs), images: make(seats, maxImages), look: make(chan struct{}, 1),
 		snapshots: newSnapshots(o, time.Now()), uncompared: newUncompared(o),
+	}
+}
+
+// ForgetRemoved deletes the metric series of removed members.
+func (s *Healing) ForgetRemoved() {
+	for _, id := range s.o.State.Members().RemovedIDs() {
+		s.named.DeleteLabelValues(hexid.Text(id))
 	}
 }
 

@@ -110,6 +110,7 @@ func (s *Server) memberChanged(c member.Change) {
 		s.log.Info("removed member", append(fields, hexid.Field("removed-remote-peer-id", m.ID), zap.Strings("removed-remote-peer-urls", m.PeerURLs), zap.Bool("removed-remote-peer-is-learner", m.IsLearner))...)
 		if m.ID != s.id {
 			s.transport.RemovePeer(m.ID)
+			s.healing.ForgetRemoved()
 		}
 	case member.Updated:
 		s.log.Info("updated member", append(fields, hexid.Field("updated-remote-peer-id", m.ID), zap.Strings("updated-remote-peer-urls", m.PeerURLs), zap.Bool("updated-remote-peer-is-learner", m.IsLearner))...)
