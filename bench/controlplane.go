@@ -50,7 +50,7 @@ func controlPlaneRows(scale float64) (all []row) {
 func (r *run) measureControlPlanes(ctx context.Context) error {
 	todo := slices.DeleteFunc(controlPlaneRows(r.o.scale), func(w row) bool { return !r.o.only.MatchString(w.name) })
 	if len(todo) == 0 {
-		return fmt.Errorf("no row name matches %q", r.o.only)
+		return r.o.noMatch(controlPlaneRows(r.o.scale))
 	}
 	if err := r.all(ctx, todo); err != nil || r.o.graphs == "" {
 		return err

@@ -46,3 +46,17 @@ func TestABadDirectoryForGraphsFailsBeforeTheRun(t *testing.T) {
 		t.Errorf("exit code %d: %s", code, &out)
 	}
 }
+
+func TestAMistypedRowListsTheRows(t *testing.T) {
+	var out strings.Builder
+	if code := Main([]string{"--control-plane", "--only", "hihgest"}, &out, &out); code != 1 ||
+		!strings.Contains(out.String(), "50000 pods, highest rate") {
+		t.Errorf("exit code %d: %s", code, &out)
+	}
+}
+
+func TestTheMedianOfTwoRoundsLiesBetweenThem(t *testing.T) {
+	if got := median([]sample{{perSecond: 30}, {perSecond: 10}}, func(s sample) float64 { return s.perSecond }); got != 20 {
+		t.Errorf("the median of 10 and 30 is %v", got)
+	}
+}

@@ -9,6 +9,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
+
+	"theseus/internal/ops/lists"
 )
 
 // wants says whether a row is to run. Without a word about it the large ones are not.
@@ -64,7 +67,8 @@ func (r *run) targets() ([]Target, error) {
 	for _, v := range r.o.against {
 		path := filepath.Join(r.o.peers, v, "etcd")
 		if _, err := os.Stat(path); err != nil {
-			return nil, fmt.Errorf("real etcd %s: %w: run `make peers` first", v, err)
+			return nil, fmt.Errorf("real etcd %s: %w: run `make peers RELEASES=%s` in the repository, "+
+				"or give the directory of the releases with --peers", v, err, v)
 		}
 		all = append(all, Target{Name: "etcd " + v, Path: path, Args: []string{etcdSnapshotCount}})
 	}
@@ -83,11 +87,18 @@ func (r *run) measureAll(ctx context.Context) error {
 	if r.o.graphs != "" {
 		return r.draw(ctx)
 	}
-	todo := slices.DeleteFunc(slices.Concat(rows, secureRows(), v2Rows, largeRows, faultRows, greedyRows), func(w row) bool { return !r.o.wants(w) })
+	all := slices.Concat(rows, secureRows(), v2Rows, largeRows, faultRows, greedyRows)
+	todo := lists.Filter(all, r.o.wants)
 	if len(todo) == 0 {
-		return fmt.Errorf("no row name matches %q", r.o.only)
+		return r.o.noMatch(all)
 	}
 	return r.all(ctx, todo)
+}
+
+func (o options) noMatch(all []row) error {
+	names := lists.Map(all, func(w row) string { return w.title(o.scale) })
+	return fmt.Errorf("no row name matches %q; --control-plane switches between these rows and others:\n  %s",
+		o.only, strings.Join(names, "\n  "))
 }
 
 // all runs each row on one target after the other, so that what else the machine does

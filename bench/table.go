@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"slices"
 	"text/tabwriter"
+
+	"theseus/internal/ops/cli/plural"
 )
 
 // ours is the name of the target that all others are compared with.
@@ -107,7 +109,7 @@ func median(all []sample, of func(sample) float64) float64 {
 		v = append(v, of(s))
 	}
 	slices.Sort(v)
-	return v[len(v)/2]
+	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
 }
 
 // line is one figure of a row: of ours, of each etcd, and the ratio to the best of them,
@@ -140,7 +142,9 @@ func cell(format string, v float64) string {
 
 // print writes a Markdown table with a line a row and figure.
 func (r *run) print(w io.Writer) {
-	_, _ = fmt.Fprintf(w, "%s, %d CPUs, %d rounds of %s, medians. Ratios compare with the best etcd result; above 1 means Theseus is better.\n\n", runtime.GOOS+"/"+runtime.GOARCH, runtime.NumCPU(), r.o.rounds, r.o.length)
+	fmt.Fprintf(w, "%s/%s, %d CPUs, %s of %s, medians. ",
+		runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), plural.Count(r.o.rounds, "round"), r.o.length)
+	fmt.Fprint(w, "Ratios compare with the best etcd result; above 1 means Theseus is better.\n\n")
 	tw := tabwriter.NewWriter(w, 0, 0, 1, ' ', 0)
 	head, rule := "| row\t| unit\t| theseus", "|---\t|---\t|---"
 	for _, v := range r.o.against {
