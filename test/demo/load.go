@@ -41,6 +41,7 @@ func told(r load.Result) string {
 		r.Requests, r.Failed, r.LongestGap.Round(time.Millisecond), r.Acked, r.Lost, r.Missed)
 	if len(r.Failures) > 0 {
 		text += "\nFirst failure (the clients do not retry): " + r.Failures[0].Err.Error()
+		text += "\nA request that is in flight at an etcd member can fail when it stops: docs/operate/upgrade.md#client-impact"
 	}
 	return text
 }
