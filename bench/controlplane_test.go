@@ -1,7 +1,10 @@
 package bench
 
 import (
+	"context"
 	"errors"
+	"io"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -52,6 +55,22 @@ func TestAMistypedRowListsTheRows(t *testing.T) {
 	if code := Main([]string{"--control-plane", "--only", "hihgest"}, &out, &out); code != 1 ||
 		!strings.Contains(out.String(), "50000 pods, highest rate") {
 		t.Errorf("exit code %d: %s", code, &out)
+	}
+}
+
+func TestAnInterruptedRunPrintsWhatItMeasured(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	var out strings.Builder
+	r := &run{o: options{controlPlane: true, rounds: 3, scale: 1}, stderr: io.Discard, results: map[string]map[string][]sample{}}
+	r.o.only = regexp.MustCompile("")
+	r.noise.look()
+	r.add("earlier row", ours, sample{perSecond: 1234})
+	if err := r.execute(ctx, &out); !errors.Is(err, context.Canceled) {
+		t.Errorf("the run ended with %v", err)
+	}
+	if !strings.Contains(out.String(), "1234") || !strings.Contains(out.String(), "Incomplete") {
+		t.Errorf("it printed:\n%s", &out)
 	}
 }
 

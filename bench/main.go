@@ -47,7 +47,8 @@ func (r *run) execute(ctx context.Context, stdout io.Writer) error {
 		}
 		return r.matrix(ctx, stdout, networkScenarios(), networkExtraRounds)
 	}
-	if err := r.measureAll(ctx); err != nil {
+	err := r.measureAll(ctx)
+	if err != nil && len(r.order) == 0 {
 		return err
 	}
 	if r.o.quick {
@@ -59,7 +60,10 @@ func (r *run) execute(ctx context.Context, stdout io.Writer) error {
 		_, _ = fmt.Fprintf(stdout, "\nNot measured: %v\n", err)
 	}
 	r.noise.print(stdout)
-	return nil
+	if err != nil {
+		fmt.Fprint(stdout, "\nIncomplete: the run ended early, so rows or rounds may be missing.\n")
+	}
+	return err
 }
 
 func (r *run) targets() ([]Target, error) {
