@@ -37,7 +37,7 @@ func (w swap) verify(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer client.Close()
-	checker := &health.Checker{Probe: client, Names: w.voting(w.Members), Limits: w.Limits}
+	checker := &health.Checker{Probe: client, Names: w.voting(w.Members), Limits: w.Limits, Display: w.Screen}
 	var result string
 	if err = w.awaitVoters(ctx); err == nil {
 		result, err = w.compareHashes(ctx, checker, b)
@@ -89,10 +89,15 @@ func (w swap) checkServes(ctx context.Context, name string) error {
 	if err == nil || remote.Denied(err) {
 		return nil
 	}
+	return cmp.Or(w.checkExited(ctx, name), fmt.Errorf("%s does not serve: %w", name, err))
+}
+
+// checkExited returns a final error if the member's host reports that it has exited.
+func (w swap) checkExited(ctx context.Context, name string) error {
 	if exited, ok := errors.AsType[*executor.StartError](w.checkRuns(ctx, name)); ok {
 		return health.Final(fmt.Errorf("%s; its log ends: %s", exited.Why, strings.Join(w.LastLines(name), " ")))
 	}
-	return fmt.Errorf("%s does not serve: %w", name, err)
+	return nil
 }
 
 func (w swap) awaitStandbys(ctx context.Context, client *health.Client, revision int64) error {
@@ -116,18 +121,21 @@ func loginDenied(err error) bool {
 
 // hashAt returns a member's hash at a revision. It retries, because a member that has just started can be too busy
 // for a login. After a compaction it returns the zero hash, which is comparable with nothing.
-func hashAt(ctx context.Context, checker *health.Checker, name string, revision int64) (hash facts.Hash, err error) {
-	err = health.Retry(ctx, checker.Limits.Catchup, nil, func() (err error) {
+func hashAt(
+	ctx context.Context, checker *health.Checker, name string, revision int64,
+	checkExited func(ctx context.Context, name string) error,
+) (hash facts.Hash, err error) {
+	err = health.Retry(ctx, checker.Limits.Catchup, checker.Display, func() (err error) {
 		hash, err = checker.Probe.Hash(ctx, name, revision)
 		switch {
-		case errors.Is(err, rpctypes.ErrCompacted):
+		case err == nil, errors.Is(err, rpctypes.ErrCompacted):
 			return nil
 		case errors.Is(err, rpctypes.ErrFutureRev):
 			return health.Final(errOtherData)
 		case loginDenied(err):
 			return health.Final(err)
 		}
-		return err
+		return cmp.Or(checkExited(ctx, name), fmt.Errorf("the request for the hash failed: %w", err))
 	})
 	return hash, err
 }
@@ -136,7 +144,7 @@ func (w swap) compareHashes(ctx context.Context, checker *health.Checker, b buil
 	members := checker.Names
 	hashes := make([]facts.Hash, len(members))
 	err := each(members, func(i int, name string) (err error) {
-		hashes[i], err = hashAt(ctx, checker, name, b.Revision)
+		hashes[i], err = hashAt(ctx, checker, name, b.Revision, w.checkExited)
 		return err
 	})
 	healthy := fmt.Sprintf("%d members serve", len(members))
@@ -147,7 +155,7 @@ func (w swap) compareHashes(ctx context.Context, checker *health.Checker, b buil
 	if loginDenied(err) {
 		return healthy, errLoginDenied
 	} else if err != nil {
-		return "", fmt.Errorf("get the hash: %w", err)
+		return "", fmt.Errorf("verify the data: %w", err)
 	}
 	if equal, err := b.matches(members, hashes); err != nil || equal {
 		return fmt.Sprintf("%s; %s the source's at revision %d", healthy, theirs, b.Revision), err

@@ -27,18 +27,21 @@ func (p *failingOnce) Hash(_ context.Context, _ string, revision int64) (facts.H
 }
 
 func TestHashAtRetriesOnlyWhatCanChange(t *testing.T) {
+	exited := errors.New("m1 has exited")
 	for name, c := range map[string]struct {
-		first, want error
-		revision    int64
+		first, exit, want error
+		revision          int64
 	}{
 		"slow login":     {first: context.DeadlineExceeded, revision: 7},
+		"exited":         {first: context.DeadlineExceeded, exit: exited, want: exited},
 		"compacted":      {first: rpctypes.ErrCompacted},
 		"other data":     {first: rpctypes.ErrFutureRev, want: errOtherData},
 		"not authorized": {first: rpctypes.ErrPermissionDenied, want: rpctypes.ErrPermissionDenied},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				hash, err := hashAt(t.Context(), &health.Checker{Probe: &failingOnce{err: c.first}}, "m1", 7)
+				checkExited := func(context.Context, string) error { return health.Final(c.exit) }
+				hash, err := hashAt(t.Context(), &health.Checker{Probe: &failingOnce{err: c.first}}, "m1", 7, checkExited)
 				if !errors.Is(err, c.want) || hash.Revision != c.revision {
 					t.Errorf("got revision %d and error %v, want %d and %v", hash.Revision, err, c.revision, c.want)
 				}
