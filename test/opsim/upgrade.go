@@ -176,7 +176,11 @@ func (m migration) follow(p *Process, advice string, lines [][]string) [][]strin
 	}
 	if strings.Contains(advice, "so that apply creates a new plan") {
 		typed := lists.First(p.Operator.History, func(p *Process) bool { return p.Args[1] == "apply" })
-		return [][]string{complete([]string{"upgrade", "rollback"}), typed.Args}
+		lines = [][]string{complete([]string{"upgrade", "rollback"}), typed.Args}
+		if slices.Contains(typed.Args, "--member") && !slices.Contains(p.Args, "--member") {
+			lines = append(lines, p.Args) // for the other members
+		}
+		return lines
 	}
 	at := upgradeCommand.FindStringSubmatchIndex(advice)
 	if at == nil || (at[0] > 0 && !m.w.faults.healthy()) {
