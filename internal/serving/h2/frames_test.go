@@ -439,7 +439,13 @@ func TestFrames(t *testing.T) {
 				p.fr.WritePing(false, [8]byte{})
 			} else {
 				p.fr.WriteSettings()
-				go c.do(p)
+				go func() {
+					c.do(p)
+					if strings.HasSuffix(c.want, "too_many_resets") {
+						// If the server has tolerated the resets, this protocol error ends the wait.
+						_ = p.fr.WriteWindowUpdate(0, 0)
+					}
+				}()
 			}
 			if got := p.result(1); got != c.want {
 				t.Errorf("got  %s\nwant %s", got, c.want)
