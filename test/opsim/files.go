@@ -75,6 +75,7 @@ func (*file) Datasync() error { return nil }
 func (f *file) Preallocate(size int64) error {
 	return f.p.change(func() error {
 		if f.p.Operator.DiskFull {
+			f.p.outOfSpace = true
 			return syscall.ENOSPC
 		}
 		f.reserved = size
@@ -96,6 +97,7 @@ func (f *file) Write(data []byte) (n int, err error) {
 func (f *file) WriteAt(data []byte, at int64) (n int, err error) {
 	err = f.p.change(func() (err error) {
 		if f.p.Operator.DiskFull && at+int64(len(data)) > f.reserved {
+			f.p.outOfSpace = true
 			return syscall.ENOSPC
 		}
 		if n, err = f.File.WriteAt(data, at); err == nil && path.Base(f.Name()) == "journal.jsonl" {

@@ -95,7 +95,7 @@ func (w *World) checkPodsBack(when string, blamed func(*Host, *Pod) bool) {
 // on the pod's host is the cause or the run can be resumed. It must then have said so.
 func (p *Process) checkPodsAtExit() {
 	p.w.checkPodsBack(fmt.Sprintf("after exit %d", p.Code), func(h *Host, pod *Pod) bool {
-		if pod.parkedBy.Operator != p.Operator || p.Operator.DiskFull || p.w.abandonedPodsOf(h) {
+		if pod.parkedBy.Operator != p.Operator || p.lackedSpaceAfter(pod.parkedBy) || p.w.abandonedPodsOf(h) {
 			return false
 		}
 		if !p.hinderedOn(h) && p.ending != "" {

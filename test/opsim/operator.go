@@ -145,6 +145,12 @@ func (o *Operator) run(args []string) (p *Process) {
 	return p
 }
 
+// lackedSpaceAfter reports whether a full disk excuses p for leaving down what stopper has stopped.
+// A process must reserve space before it stops anything itself.
+func (p *Process) lackedSpaceAfter(stopper *Process) bool {
+	return stopper != p && (p.outOfSpace || p.Operator.DiskFull)
+}
+
 // checkExit blames a process that has ended by itself for the members that its run has left down,
 // unless a fault on their hosts came after the command had decided to stop them.
 func (o *Operator) checkExit(p *Process) {
@@ -154,7 +160,7 @@ func (o *Operator) checkExit(p *Process) {
 	if p.Code != Killed && p.journaled {
 		o.w.checkUp(fmt.Sprintf("after exit %d", p.Code), func(h *Host) bool {
 			ours := h.stopped.process.Operator == o && (p.Code == 0 || h.stopped.couldSee(h))
-			return ours && !o.DiskFull && !o.w.mayStayDown(h) && !keptDown(p, h)
+			return ours && !p.lackedSpaceAfter(h.stopped.process) && !o.w.mayStayDown(h) && !keptDown(p, h)
 		})
 		p.checkPodsAtExit()
 		o.w.set.checkTidy(p)

@@ -46,6 +46,7 @@ type Process struct {
 	interrupted bool // by Ctrl-C
 	undisturbed bool // everything was repaired when it began
 	journaled   bool
+	outOfSpace  bool // a full disk has failed a write or a reservation in its journal
 	stepBegan   time.Time
 	files       []*file
 	interrupt   context.CancelFunc

@@ -48,6 +48,12 @@ type Step struct {
 	Settles bool
 }
 
+// needsReserve reports whether the step may take something down, so that a full disk must stop the run before it.
+// A critical step has to go on regardless.
+func (s Step) needsReserve() bool {
+	return s.Risk == Disruptive || (s.Risk == Safe && s.Destructive)
+}
+
 // Display shows the progress of a walk.
 type Display interface {
 	// Checking shows which precondition is being checked, until done is called.
@@ -126,7 +132,7 @@ func (r *Runner[P, S]) Walk(ctx context.Context, steps []S) error {
 				return err
 			}
 		}
-		if step.Risk == Disruptive && !r.BestEffort {
+		if step.needsReserve() && !r.BestEffort {
 			if err := r.Journal.Reserve(); err != nil {
 				return err
 			}

@@ -49,6 +49,9 @@ func (c *call) retreat(ctx context.Context, job Job, run *Run, cause error) *run
 	completed := errors.As(cause, new(*runner.Mismatch))
 	failed = failed || (completed && run.Plan.Result.AllStopped())
 	if !failed && (completed || ctx.Err() == nil) {
+		if stop.State == "" { // the journal has failed, perhaps while members are stopped
+			stop.State, _ = run.partlyUndone(ctx)
+		}
 		return stop
 	}
 	after := Failed
