@@ -454,6 +454,7 @@ func TestOldViewKeepsOnlyItsOwn(t *testing.T) {
 	want := dump(t, b, names)
 	image, err := b.Snapshot()
 	noError(t, err)
+	defer func() { noError(t, image.Close()) }() // also after a panic, or the cleanup would wait for the image
 	for range 30 {
 		rewrite()
 	}
@@ -462,7 +463,8 @@ func TestOldViewKeepsOnlyItsOwn(t *testing.T) {
 	if !want.equal(readByBbolt(t, file.Bytes())) {
 		t.Error("the image has changed")
 	}
-	if noError(t, errors.Join(err, image.Close())); b.Size() > 7*b.SizeInUse() {
+	noError(t, err)
+	if b.Size() > 7*b.SizeInUse() {
 		t.Errorf("%d bytes of file for %d in use", b.Size(), b.SizeInUse())
 	}
 }
