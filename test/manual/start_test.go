@@ -77,8 +77,12 @@ func runPage(t *testing.T, name string, programs ...cluster.Binary) {
 func isolated(ctx context.Context, t *testing.T, script string) *exec.Cmd {
 	t.Helper()
 	command := func(script string) *exec.Cmd {
-		return exec.CommandContext(ctx, "unshare", "--map-root-user", "--net", "--pid", "--mount-proc", "--kill-child",
-			"bash", "-c", "PATH=$PATH:/usr/sbin ip link set lo up || exit\n"+script)
+		args := []string{"--net", "--pid", "--mount-proc", "--kill-child"}
+		if os.Geteuid() != 0 { // root needs no user namespace, and inside a container cannot mount /proc from one
+			args = append(args, "--map-root-user")
+		}
+		args = append(args, "bash", "-c", "PATH=$PATH:/usr/sbin ip link set lo up || exit\n"+script)
+		return exec.CommandContext(ctx, "unshare", args...)
 	}
 	if text, err := command("true").CombinedOutput(); err != nil {
 		cluster.Missing(t, "this test needs unshare, ip and the right to create namespaces: %v: %s", err, text)
