@@ -18,6 +18,12 @@ func Aim(r Reach, next advice.Next) advice.Next {
 		args := command.Args()
 		file := slices.Index(args, "-f") + 1
 		switch {
+		case slices.Contains(args, "--ssh"), args[0] == "offline":
+			return command
+		case r.SSH != "" && file > 0:
+			return advice.Command(slices.Replace(args, file-1, file+1, "--ssh", r.SSH)...)
+		case r.SSH != "":
+			return command.With("--ssh", r.SSH)
 		case file > 0:
 			args[file] = cmp.Or(r.Inventory, args[file])
 			return advice.Command(args...)

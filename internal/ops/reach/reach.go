@@ -31,6 +31,8 @@ type Reach struct {
 	HTTPRoutes connect.HTTPRoutes
 	// Inventory is the path of the inventory that names the cluster, for commands in advice. It may be empty.
 	Inventory string
+	// SSH is the login from which the cluster was discovered. If it is set, advice names it instead of an inventory.
+	SSH string
 
 	network connect.Network // nil outside the simulator
 }

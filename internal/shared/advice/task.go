@@ -18,6 +18,7 @@ const (
 	Wait            Task = "wait"
 	FindOut         Task = "find the cause"
 	FixCause        Task = "fix the reported cause"
+	RunShell        Task = "run the text in a shell"
 )
 
 // Condition is the meaning of the condition of [Whenf]. The zero value is a condition not listed here.

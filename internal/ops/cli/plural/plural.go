@@ -3,6 +3,7 @@ package plural
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 )
 
@@ -15,4 +16,13 @@ func Count[N int | int64 | uint64](n N, noun string) string {
 		noun = stem + "ie"
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// Digits returns the number with commas between thousands.
+func Digits(n int64) string {
+	s := strconv.FormatInt(n, 10)
+	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
+		s = s[:i] + "," + s[i:]
+	}
+	return s
 }

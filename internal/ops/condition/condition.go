@@ -1,0 +1,38 @@
+// Package condition defines what can be wrong with a cluster. Each condition has its evidence, its threshold and its
+// advice here and nowhere else. Commands gather the facts, and choose only the severity and the layout.
+//
+// To add a condition, give it a [Code], a row in list.go and a function that finds it. The package is pure.
+package condition
+
+import "theseus/internal/shared/advice"
+
+// Code names a condition. The values appear in JSON output, and must not change.
+type Code string
+
+// The values of [Found.Who] that are not members.
+const (
+	Cluster    = "the cluster"
+	ThisClient = "this client"
+)
+
+// Found is a condition that holds. Its texts may come from members and their logs, so escape them for display.
+type Found struct {
+	Code  Code
+	Who   string // a member's name, Cluster or ThisClient
+	Text  string // in a few words
+	Why   string // the evidence
+	Quote string // the line of a log that shows it
+	// Fix is the next step. Its commands name the inventory as [advice.Inventory]. It may be zero for the
+	// effect of another condition.
+	Fix advice.Next
+	// Warning is set if the cluster is healthy in spite of the condition.
+	Warning bool
+}
+
+// Title is the condition in one line.
+func (f Found) Title() string {
+	if f.Who == Cluster {
+		return f.Text
+	}
+	return f.Who + ": " + f.Text
+}
