@@ -24,7 +24,7 @@ func (x *systemd) Definition(ctx context.Context) (executor.Definition, error) {
 	if err != nil {
 		return executor.Definition{}, err
 	}
-	if l, err = x.launch(ctx, d.command(), l); err != nil {
+	if l, err = x.nextLaunch(ctx, d, l); err != nil {
 		return executor.Definition{}, fmt.Errorf("read %s: %w", x.unit, err)
 	}
 	def := l.OnHost(x.ReadFile)
@@ -37,6 +37,18 @@ func (x *systemd) Definition(ctx context.Context) (executor.Definition, error) {
 		def.Host = x.Host
 	}
 	return def, nil
+}
+
+// nextLaunch returns how Start starts the member. After an edit of the unit, the arguments are the unit's own, and the
+// program is still that of our drop-in.
+func (x *systemd) nextLaunch(ctx context.Context, d defined, from executor.Launch) (executor.Launch, error) {
+	l, err := x.launch(ctx, d.command(), from)
+	if err != nil || d.command() == d.current {
+		return l, err
+	}
+	swapped, err := x.launch(ctx, d.current, from)
+	l.Call = swapped.Call
+	return l, err
 }
 
 // startedAs returns the variables, directory and user that systemd gives the unit's command.

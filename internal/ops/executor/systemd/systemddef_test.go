@@ -37,6 +37,23 @@ func TestOutdatedDropIn(t *testing.T) {
 	}
 }
 
+func TestEditedUnitKeepsTheSwappedProgram(t *testing.T) {
+	const own = "/opt/none/etcd --name a"
+	d := defined{ownText: own + " --max-wals=3", dropName: swapName}
+	d.drop = withOrigin(dropIn("@/opt/none/theseus etcd --name a"), own)
+	var err error
+	d.own, err = parseExec(d.ownText)
+	must(t, err)
+	d.current, err = commandIn(d.drop)
+	must(t, err)
+	x := open(t, executor.Spec{Unit: "theseus-test-definition"}).(*systemd)
+	l, err := x.nextLaunch(t.Context(), d, executor.Launch{})
+	must(t, err)
+	if l.Call.Program != "/opt/none/theseus" || strings.Join(l.Args, " ") != "--name a --max-wals=3" {
+		t.Errorf("got %+v", l)
+	}
+}
+
 func TestSettingsIn(t *testing.T) {
 	got := settingsIn([]string{
 		"[Service]\nUser=a\nEnvironment=A=1\nEnvironmentFile=-/etc/default/%p\nWorkingDirectory=/w\n",
