@@ -169,7 +169,10 @@ func (f finder) launcherOf(ctx context.Context, name string) (unit, supervisor s
 // startedInOwnContainer reports whether p is an ordinary process on a host that is itself a container. ownCgroup is
 // the login's. The session of process 1 does not count, because the container may end with it.
 func startedInOwnContainer(p executor.Process, ownCgroup string) bool {
-	if p.Cgroup != ownCgroup || !containerID().MatchString(ownCgroup) {
+	// With systemd in the container, each session has a control group of its own, so only the IDs are compared.
+	ids := containerID().FindAllString(p.Cgroup, -1)
+	isInner := func(id string) bool { return !strings.Contains(ownCgroup, id) }
+	if len(ids) == 0 || slices.ContainsFunc(ids, isInner) {
 		return false
 	}
 	if p.ParentName == "dumb-init" { // it gives the container's command a session of its own

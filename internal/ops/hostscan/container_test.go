@@ -36,6 +36,7 @@ func TestProcessOnAHostThatIsAContainer(t *testing.T) {
 		"a daemon":                {own, own, "40 (etcd) S 1 40 40 0", true},
 		"the container's command": {own, own, "7 (etcd) S 1 7 1 0", false},
 		"an inner container":      {own, own + "/docker/" + strings.Repeat("b", 64), "40 (etcd) S 30 40 40 0", false},
+		"another session":         {own + "/ssh.service", own + "/session-1.scope", "40 (etcd) S 1 40 40 0", true},
 		"no container":            {unit, unit, "40 (etcd) S 1 40 40 0", false},
 		"unreadable":              {own, own, "", false},
 	} {
