@@ -48,7 +48,7 @@ func TestColleagueFinishes(t *testing.T) {
 			s := install(t, l, 0)
 			s.migrateWithRelease("")
 			s.asColleague("finish", ": done")
-			s.expectTheseus(finished)
+			s.expect("0.6.0", finished)
 			s.asColleague("rollback", "rolled back")
 			s.expectEtcd()
 		})
