@@ -163,3 +163,9 @@ type EditChecker interface {
 	// [ErrOpaque] if only the operator can replace the program.
 	CheckEditable(ctx context.Context) error
 }
+
+// ExitRecorder is an executor whose supervisor records how its member has ended.
+type ExitRecorder interface {
+	// Exits returns that record, with up to about this many lines of the log. It changes nothing.
+	Exits(ctx context.Context, lines int) (Exits, error)
+}

@@ -28,6 +28,9 @@ var relayFailures = map[int]string{
 // connection. It runs through sudo if the host's entry says so, and needs no forwarding from sshd.
 func (x *docker) dial(ctx context.Context, _, _ string) (conn net.Conn, err error) {
 	socket := strings.TrimPrefix(x.engine.DaemonHost(), "unix://")
+	if err := x.checkAwake(ctx, socket); err != nil {
+		return nil, err
+	}
 	if x.spec.SSH == "" {
 		conn, err = new(net.Dialer).DialContext(ctx, "unix", socket)
 	} else {

@@ -5,6 +5,7 @@ import "theseus/internal/ops/executor"
 var (
 	_ executor.Full         = (*staticPod)(nil)
 	_ executor.Recaller     = (*staticPod)(nil)
+	_ executor.ExitRecorder = (*staticPod)(nil)
 	_ executor.Keeper       = (*staticPod)(nil)
 	_ executor.Replacer     = (*staticPod)(nil)
 	_ executor.SlowStarter  = (*staticPod)(nil)

@@ -265,6 +265,10 @@ func (d serviceDir) finish(ctx context.Context) error { return d.RemoveFile(ctx,
 
 // log is what the logger has open under the name current, as both supervisors' loggers do.
 func (d serviceDir) log(ctx context.Context) string {
+	script, _ := d.ReadFile(ctx, d.file("run")) // the logger may still be found
+	if file := redirectedTo(string(script)); file != "" {
+		return executor.From(d.dir)(file)
+	}
 	out, _ := d.Script(ctx, `p=$(`+d.logger+`) && for f in /proc/"$p"/fd/*; do readlink "$f"; done | grep '/current$'`, d.dir)
 	return strings.TrimSpace(out) // empty after an error
 }

@@ -1,0 +1,14 @@
+package executor
+
+// Exits is what a supervisor has recorded of the starts and exits of its member.
+type Exits struct {
+	Restarts    int
+	Waiting     bool   // it is about to start the member again, although [State.Running] may be set
+	Paused      bool   // it has frozen the member
+	OutOfMemory bool   // the kernel ended the last run for lack of memory
+	Killed      bool   // SIGKILL ended the last run
+	StartError  string // why it could not start the program
+	// Log has the last lines of the member's output. Unlike [Executor.Logs], it reaches back before the latest start.
+	Log    []string
+	LogErr error
+}
