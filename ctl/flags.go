@@ -89,7 +89,7 @@ func complete(cmd *cobra.Command, flag string, words ...string) {
 func (a *app) begin(cmd *cobra.Command) error { return a.beginValueOnly(cmd, false) }
 
 func (a *app) beginValueOnly(cmd *cobra.Command, valueOnly bool) error {
-	if err := a.readInventory(cmd.InheritedFlags()); err != nil {
+	if err := a.readInventory(cmd); err != nil {
 		return err
 	}
 	if err := a.readEnv(cmd.InheritedFlags()); err != nil {
@@ -115,7 +115,7 @@ func (a *app) beginValueOnly(cmd *cobra.Command, valueOnly bool) error {
 func (a *app) readEnv(flags *pflag.FlagSet) error {
 	known, given := map[string]*pflag.Flag{}, map[string]bool{}
 	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Name == connflag.Inventory || f.Name == flagOutput { // these have no ETCDCTL_ variable
+		if f.Name == connflag.Inventory || f.Name == flagOutput || strings.HasPrefix(f.Name, connflag.SSH) { // these have no ETCDCTL_ variable
 			return
 		}
 		known[connflag.Variable(f.Name)] = f

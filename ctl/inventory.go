@@ -35,21 +35,32 @@ func (g *globals) defineShared(root *cobra.Command) {
 	f := root.PersistentFlags()
 	f.StringP(connflag.Inventory, "f", "", "take the endpoints, TLS files and login from the inventory in `FILE`")
 	f.StringVar(&g.passwordFile, connflag.PasswordFile, "", "read the user's password from `FILE`")
+	connflag.DefineSSH(f)
 	command.Alias(f, "write-out", flagOutput, "o")
 	f.VisitAll(func(fl *pflag.Flag) { fl.Hidden = true })
 }
 
 // readInventory fills in the settings that the flags leave open from the inventory, if one applies.
-func (a *app) readInventory(flags *pflag.FlagSet) error {
+func (a *app) readInventory(cmd *cobra.Command) error {
+	flags := cmd.InheritedFlags()
 	file := flags.Lookup(connflag.Inventory)
-	if file == nil || (flags.Changed(flagDiscovery) && !file.Changed) {
+	if file == nil || (flags.Changed(flagDiscovery) && !file.Changed && !flags.Changed(connflag.SSH)) {
 		return nil
 	}
 	var endpoints []string
 	if slices.ContainsFunc(endpointFlags, flags.Changed) {
 		endpoints = append([]string{}, a.g.endpoints...)
 	}
-	c, err := connflag.Select(file, endpoints)
+	var c connflag.Cluster
+	var err error
+	if flags.Changed(connflag.SSH) {
+		c, err = connflag.OverSSH(cmd)
+	} else {
+		c, err = connflag.Select(file, endpoints)
+	}
+	if exit, _ := errors.AsType[command.Exit](err); exit.Code == command.CodeFailure {
+		return fail(exitError, err)
+	}
 	if err != nil || c.Inventory == nil {
 		return fail(exitBadArgs, err)
 	}

@@ -57,6 +57,7 @@ func Main(args []string, o Options) int {
 		root.SetOut(o.Stdout)
 	}
 	cmd, err := command.ExecuteEtcd(root, args[1:], !a.exact)
+	defer command.RunDeferred(cmd)
 	if err != nil {
 		if !a.exact { // else cobra has said it
 			a.errorf("Error: %v\n%s\n", err, seeHelp(cmd.CommandPath()))

@@ -35,6 +35,8 @@ type discovery struct {
 	first   hostscan.Found // the process that tells the member list
 	visited []string       // SSH logins
 	trusted []byte         // the CAs that were taken from the hosts; nil if the operator has named them
+
+	anyState bool // the members may be down, and their certificates expired
 }
 
 func nameOf(f hostscan.Found) string { return cmp.Or(settingsOf(f)["name"], "default") }
@@ -67,8 +69,7 @@ func (s *Survey) discover(ctx context.Context, logins []string, found []hostscan
 			beside := func(f hostscan.Found) bool { return f.Spec.SSH == stranger.Spec.SSH }
 			return severalOnOneHost(lists.Filter(chosen, beside))
 		}
-		return fmt.Errorf("%s on %s and %s on %s are %w: name only the hosts of one",
-			nameOf(d.first), hostOf(d.first), nameOf(stranger), hostOf(stranger), errSeveralClusters)
+		return severalOnHosts(d.first, stranger)
 	}
 	d.visitOthers(ctx)
 	if s.forUpgrade {

@@ -42,8 +42,41 @@ func (s *Survey) FromHosts(ctx context.Context, logins []string) error {
 }
 
 // FromHostsOrEndpoints starts from the hosts that the operator has named, or else from the endpoints. A login of the
-// form user@ applies to every member's host. If no member responds, it lists the processes on the hosts.
+// form user@ applies to every member's host. If no member responds, the hosts tell the members.
 func (s *Survey) FromHostsOrEndpoints(ctx context.Context, logins []string) error {
+	down := *s
+	hosts := s.hosts(logins)
+	err := s.fromRunning(ctx, logins)
+	scope := Scope{Patience: 2 * health.AskTimeout, stoppedOnly: true}
+	hasName := func(f hostscan.Found) bool { return clusterOf(settingsOf(f)) == down.cluster }
+	switch {
+	case err != nil && len(logins) == 0 && onLoopback(down.reach.Endpoints[0]):
+		hosts = []string{""}
+		down.named = true // only the member of that endpoint is meant
+		scope.NamedOnly = true
+	case len(hosts) == 0, errors.Is(err, errSeveralClusters):
+		return err
+	case err != nil:
+	case s.blind != nil && s.blind.hangs():
+		scope.stoppedOnly = false
+	case down.cluster != "" && !slices.ContainsFunc(s.processes(), hasName): // it may name a stopped cluster
+		scope.ExactName = true
+	default:
+		return nil
+	}
+	if downErr := down.FromAnyState(ctx, hosts, scope); downErr != nil {
+		if err != nil && errors.Is(downErr, errKeyNotCopied) {
+			err = errors.Join(err, downErr)
+		}
+		return errors.Join(err, down.DiscardSecrets())
+	}
+	err = s.DiscardSecrets()
+	*s = down
+	return err
+}
+
+// fromRunning is FromHostsOrEndpoints for members that have a process.
+func (s *Survey) fromRunning(ctx context.Context, logins []string) error {
 	hosts := s.hosts(logins)
 	var there []hostscan.Found
 	if len(hosts) > 0 {

@@ -49,6 +49,10 @@ func (s *Survey) findStopped(ctx context.Context, login string, like ...host.Spe
 	defer cancel()
 	// The search for processes has reported a host that cannot be reached.
 	all, _ := hostscan.FindStopped(ctx, host.Spec{SSH: login, SSHKey: s.sshKey}, like...)
+	if len(all) == 0 && !s.forUpgrade {
+		scan, _ := hostscan.FindAll(ctx, host.Spec{SSH: login, SSHKey: s.sshKey})
+		all = lists.Filter(scan.Members, func(f hostscan.Found) bool { return f.PID == 0 })
+	}
 	return all
 }
 
@@ -112,7 +116,7 @@ func loginsOf(ctx context.Context, known hostscan.Found, m surveyed) []string {
 }
 
 // AddStopped looks for the members without a process on the hosts that the operator has named, and on those that
-// their peer URLs suggest. It finds only members that an upgrade has touched.
+// their peer URLs suggest. For an upgrade, it finds only members that one has touched.
 func (s *Survey) AddStopped(ctx context.Context, named []string) {
 	known, ok := lists.Find(s.members, func(m surveyed) bool { return m.found != nil && m.found.Spec.Pod == "" })
 	if !ok {
@@ -128,10 +132,7 @@ func (s *Survey) AddStopped(ctx context.Context, named []string) {
 }
 
 func (s *Survey) addStopped(ctx context.Context, m *surveyed, known surveyed, named []string) {
-	like := known.found.Spec
-	for _, name := range []*string{&like.Unit, &like.Service, &like.Container} {
-		*name = strings.ReplaceAll(*name, known.Name, m.Name)
-	}
+	like := renamed(known.found.Spec, known.Name, m.Name)
 	for _, login := range lists.AppendNew(slices.Clone(named), loginsOf(ctx, *known.found, *m)...) {
 		fitting := lists.Filter(s.findStopped(ctx, login, like), func(f hostscan.Found) bool {
 			return likeness(m.Member, settingsOf(f)) > 0

@@ -63,6 +63,7 @@ type Survey struct {
 	namesArchive bool   // the inventory sets the default archive, so that every command finds it
 	scratch      string // for a dry run: a directory for the files that belong beside the inventory
 
+	selector   string // an endpoint that selects the cluster, if the operator had to select it
 	forUpgrade bool
 	named      bool      // the operator has given an endpoint
 	blind      *hostView // set if no member responded, so that the hosts alone tell the members
@@ -88,6 +89,7 @@ type surveyed struct {
 	answers   bool
 	forward   bool
 	forwardTo string
+	via       string // see [inventory.Member.ForwardVia]
 	found     *hostscan.Found
 }
 

@@ -25,6 +25,8 @@ import (
 // errKeyNotCopied means that a host has a client certificate, and the operator has not agreed to use it.
 var errKeyNotCopied = errors.New("the members require a client certificate")
 
+var errNoClientCertificate = errors.New("the members require a client certificate, and no valid one can be read")
+
 // keyPair names a certificate and its key, as a member sees them.
 type keyPair struct{ cert, key string }
 
@@ -38,13 +40,20 @@ func aboutProcess(ctx context.Context, f hostscan.Found, script string, args ...
 	defer func() { _ = h.Close() }() // only a connection
 	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
 	defer cancel()
-	return h.Script(ctx, script, append([]string{"/proc/" + strconv.Itoa(f.PID)}, args...)...)
+	dir := "/proc/" + strconv.Itoa(f.PID)
+	if f.PID == 0 { // the host's own network stands in
+		dir = "/proc/self"
+	}
+	return h.Script(ctx, script, append([]string{dir}, args...)...)
 }
 
 // etcdctlFiles returns the TLS files that an installer has named for etcdctl among a member's variables.
 func etcdctlFiles(ctx context.Context, f hostscan.Found) (ca string, pair keyPair) {
 	out, _ := aboutProcess(ctx, f, `tr '\0' '\n' <"$1/environ" | grep -E '^ETCDCTL_(CA|CERT|KEY)'`)
 	env := setting.Environment(strings.Split(out, "\n"))
+	if f.PID == 0 {
+		env = f.Env
+	}
 	pair.cert = cmp.Or(env["ETCDCTL_CERT"], env["ETCDCTL_CERT_FILE"])
 	pair.key = cmp.Or(env["ETCDCTL_KEY"], env["ETCDCTL_KEY_FILE"])
 	return cmp.Or(env["ETCDCTL_CACERT"], env["ETCDCTL_CA_FILE"]), pair
@@ -69,17 +78,28 @@ func (d *discovery) takeTLS(ctx context.Context, f hostscan.Found) error {
 	if !usesTLS(f) {
 		return nil
 	}
-	d.useStore(nil)
+	if !d.anyState {
+		d.useStore(nil)
+	}
 	t := &d.reach.TLS
 	set := settingsOf(f)
 	clientCAs := cmp.Or(set["trusted-ca-file"], set["ca-file"])
 	if t.CertFile != "" || clientCAs == "" { // with a CA, etcd requires a certificate even without --client-cert-auth
 		return nil
 	}
-	pair, chain := chooseKeyPair(ctx, f, readCertificates(ctx, f, clientCAs))
+	cas := readCertificates(ctx, f, clientCAs)
+	issued := d.store().ClientFiles("root")
+	if text, err := os.ReadFile(issued.Cert); err == nil && d.anyState && acceptedAsClient(pki.ParseCertificates(text), cas, "") {
+		t.CertFile = issued.Cert
+		t.KeyFile = issued.Key
+		return nil
+	}
+	pair, chain := chooseKeyPair(ctx, f, cas, acceptedAsClient)
+	if chain == nil && d.anyState { // the failure then names the expiry, and a renewal has a certificate to renew
+		pair, chain = chooseKeyPair(ctx, f, cas, issuedToClient)
+	}
 	if chain == nil {
-		return fmt.Errorf("the members require a client certificate, and no valid one can be read on %s: "+
-			"give one with --cert and --key", hostOf(f))
+		return fmt.Errorf("%w on %s: give one with --cert and --key", errNoClientCertificate, hostOf(f))
 	}
 	if readableHere(f, pair.cert) && readableHere(f, pair.key) {
 		t.CertFile = pair.cert
@@ -112,11 +132,13 @@ func readableHere(f hostscan.Found, name string) bool {
 
 // chooseKeyPair returns a certificate on the host of f that the member accepts from a client, or a nil chain.
 // It prefers that of the user root, who needs no password.
-func chooseKeyPair(ctx context.Context, f hostscan.Found, cas []*x509.Certificate) (best keyPair, chain []*x509.Certificate) {
+func chooseKeyPair(
+	ctx context.Context, f hostscan.Found, cas []*x509.Certificate, accepts func(chain, cas []*x509.Certificate, hosts string) bool,
+) (best keyPair, chain []*x509.Certificate) {
 	set := settingsOf(f)
 	_, named := etcdctlFiles(ctx, f)
 	dir := path.Dir(set["cert-file"])
-	files, _ := aboutProcess(ctx, f, `case $2 in /*) ls "$1/root$2/";; *) ls "$1/cwd/$2/";; esac`, dir)
+	files, _ := aboutProcess(ctx, f, `[ -z "$2" ] || ls "$2/"`, hostscan.PathOf(ctx, f, dir))
 	var issued keyPair
 	issued.cert, issued.key = hostscan.DistroOf(f).ClientFiles(dir)
 	pairs := lists.AppendNew([]keyPair{named, issued}, clientPairs(dir, strings.Split(files, "\n"))...)
@@ -125,7 +147,7 @@ func chooseKeyPair(ctx context.Context, f hostscan.Found, cas []*x509.Certificat
 	}
 	for _, pair := range pairs {
 		certs := readCertificates(ctx, f, pair.cert)
-		if pair.key == "" || !acceptedAsClient(certs, cas, set["client-cert-allowed-hostname"]) {
+		if pair.key == "" || !accepts(certs, cas, set["client-cert-allowed-hostname"]) {
 			continue
 		}
 		if certs[0].Subject.CommonName == "root" {
@@ -147,6 +169,15 @@ func acceptedAsClient(chain, cas []*x509.Certificate, allowedHosts string) bool 
 	return slices.ContainsFunc(strings.Split(allowedHosts, ","), func(name string) bool {
 		return pki.Verify(chain, cas, name, x509.ExtKeyUsageClientAuth, time.Now()) == nil
 	})
+}
+
+// issuedToClient is acceptedAsClient without regard to dates and names.
+func issuedToClient(chain, cas []*x509.Certificate, _ string) bool {
+	if len(chain) == 0 || chain[0].IsCA || !pki.Descends(chain, cas) {
+		return false
+	}
+	usages := chain[0].ExtKeyUsage
+	return len(usages) == 0 || slices.Contains(usages, x509.ExtKeyUsageClientAuth)
 }
 
 // clientPairs returns the files of a directory that are named like a client's certificate and key.

@@ -41,6 +41,11 @@ type hostView struct {
 	ca      []byte // the client CAs, to be written beside the inventory; nil if the operator has them
 }
 
+// hangs reports whether the members are silent although this machine has what it needs to connect.
+func (v *hostView) hangs() bool {
+	return !v.expired && !errors.Is(v.why, errKeyNotCopied) && !errors.Is(v.why, errNoClientCertificate)
+}
+
 func settingsOf(f hostscan.Found) map[string]string {
 	return setting.ReadAll(f.Args, f.Env, f.File).Values()
 }
@@ -133,21 +138,17 @@ func (s *Survey) servesEndpoint(f hostscan.Found) bool {
 	return memberurl.Overlap(strings.Split(set["advertise-client-urls"]+","+set["listen-client-urls"], ","), s.reach.Endpoints)
 }
 
-// certificatesIn returns the certificates in a file of a running member, or nil.
+// certificatesIn returns the certificates in a file of a member, or nil.
 func certificatesIn(ctx context.Context, f hostscan.Found, name string) []byte {
-	base := "root"
 	if name == "" {
 		return nil
-	}
-	if !path.IsAbs(name) {
-		base = "cwd"
 	}
 	h := pki.Open(executor.Spec(f.Spec), nil)
 	defer func() { _ = h.Close() }() // only a connection
 	ctx, cancel := context.WithTimeout(ctx, health.HostTimeout)
 	defer cancel()
-	text, err := h.Certificates(ctx, fmt.Sprintf("/proc/%d/%s/%s", f.PID, base, name))
-	if err != nil && base == "root" { // a login that is not root cannot look through another user's process
+	text, err := h.Certificates(ctx, hostscan.PathOf(ctx, f, name))
+	if err != nil && path.IsAbs(name) { // a login that is not root cannot look through another user's process
 		text, _ = h.Certificates(ctx, name)
 	}
 	return pki.EncodeCertificates(pki.ParseCertificates(text)...)

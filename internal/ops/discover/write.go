@@ -246,6 +246,9 @@ func (m surveyed) text() string {
 	if m.forwardTo != "" {
 		text += "    forwardTo: " + flow(m.forwardTo) + "\n"
 	}
+	if m.via != "" {
+		text += "    forwardVia: " + flow(m.via) + "\n"
+	}
 	if port := m.httpPort(); port != "" {
 		text += "    httpPort: " + port + "\n"
 	}

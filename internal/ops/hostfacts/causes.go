@@ -38,13 +38,17 @@ var signs = []struct {
 	{facts.LogBadSetting, []string{
 		"flag provided but not defined", "flag needs an argument", "bad flag syntax", "invalid value",
 		"invalid boolean value", "verify flags", "verifying flags", "conflicting environment variable",
-		"--initial-cluster has", "--initial-advertise-peer-urls has", "couldn't find local name",
+		"--initial-cluster has", "--initial-advertise-peer-urls has", "couldn't find local name", "theseus: --",
 	}},
-	{facts.LogWALDamaged, []string{"walpb: ", "wal: ", "failed to read wal", "read wal error", "cannot use none as id"}},
+	{facts.LogWALDamaged, []string{
+		"walpb: ", "wal: max entry", "wal: crc", "wal: file not found", "wal: snapshot", "wal: slice bounds",
+		"failed to read wal", "read wal error", "cannot use none as id", ".wal at byte ",
+	}},
 	{facts.LogDatabaseDamaged, []string{
 		"invalid database", "checksum error", "freepages: ", "page expected to be", "invalid page type",
 		"invalid freelist page", "already freed", "file size too small", "failed to find database snapshot file",
 		"of the backend is missing", "database snapshot file path error", "failed to unmarshal mvccpb",
+		"db is damaged",
 	}},
 }
 

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/container"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
@@ -42,6 +43,7 @@ func One(ctx context.Context, inv *inventory.Inventory, m inventory.Member) (fac
 	if !m.Host.Traits().Shell || inventory.WorldFor(inv) != nil {
 		return facts.OnHost{}, false
 	}
+	defer hostshell.Share()()
 	defer container.LookOnly()()
 	r := &reader{host: executor.NewHost(executor.Spec(m.Host))}
 	defer func() { _ = r.host.Close() }() // only a connection
@@ -49,6 +51,7 @@ func One(ctx context.Context, inv *inventory.Inventory, m inventory.Member) (fac
 	r.Login = m.Host.SSH
 	r.Distribution = string(distro.OfEntry(r.host.Spec))
 	err := inventory.PrepareHost(ctx, inv, inventory.LoginOf(m))
+	r.Unreachable = hostshell.Unreachable(err) && ctx.Err() == nil
 	if err == nil {
 		r.x, err = inv.Host(m.Host)
 	}

@@ -24,14 +24,18 @@ type fileAccess struct {
 	dir       string // the member's working directory
 	engine    host.Spec
 	container string // its ID, if the engine has responded
-	stopped   bool   // it has no process
+
+	definition *executor.Definition // set if it has no process, or one that may end at any time
+	program    string               // the file or image of that definition
 }
 
 // ReadFile reads a file as the member sees it, also in a container. A relative name starts at the member's working
 // directory. It uses the login that has found the member.
 func (f Found) ReadFile(ctx context.Context, name string) ([]byte, error) {
-	if f.files.stopped {
-		return f.readDefined(ctx, name)
+	if f.files.definition != nil {
+		if text, err := f.files.definition.ReadFile(ctx, name); err == nil || f.PID == 0 {
+			return text, err
+		}
 	}
 	h := executor.NewHost(executor.Spec(f.files.login))
 	defer func() { _ = h.Close() }() // only a connection

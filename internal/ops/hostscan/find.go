@@ -288,14 +288,21 @@ func (f finder) ownsUnit(ctx context.Context, unit string, p executor.Process) b
 	return main == p.PID || main == p.Parent || f.sharesPIDs(ctx, p)
 }
 
-// manifestScript prints the manifests that the kubelet watches, each behind its name.
-const manifestScript = `k=$(grep -lsx kubelet /proc/[0-9]*/comm | head -n 1)
+// manifestDirScript defines the function manifest_dir, which prints the directory that the kubelet watches.
+const manifestDirScript = `manifest_dir() {
+k=$(grep -lsx kubelet /proc/[0-9]*/comm | head -n 1)
 flag() { [ -z "$k" ] || tr '\0=' '\n' <"${k%comm}cmdline" | sed -n "/^--$1\$/{n;p;q;}"; }
 d=$(flag pod-manifest-path) config=$(flag config)
 [ -n "$d" ] || d=$(tr -d "\"'," <"${config:-/var/lib/kubelet/config.yaml}" |
 	sed -n 's/^ *staticPodPath: *\(.*[^ ]\) *$/\1/p')
 d=${d%/}
-for f in "${d:-/etc/kubernetes/manifests}"/*; do [ -f "$f" ] && printf '%s\0' "$f" && cat -- "$f" && printf '\0'; done; true`
+echo "${d:-/etc/kubernetes/manifests}"
+}
+`
+
+// manifestScript prints the manifests that the kubelet watches, each behind its name.
+const manifestScript = manifestDirScript +
+	`for f in "$(manifest_dir)"/*; do [ -f "$f" ] && printf '%s\0' "$f" && cat -- "$f" && printf '\0'; done; true`
 
 // pod looks for the manifest of a member that a kubelet runs.
 func (f finder) pod(ctx context.Context, args []string) (host.Spec, string) {

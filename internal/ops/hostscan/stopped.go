@@ -109,34 +109,9 @@ func readStopped(ctx context.Context, spec host.Spec) (s Found, ok bool) {
 	if err != nil || st.Running || !recalls {
 		return s, false
 	}
-	d, err := executor.Adapt(x).Definition(ctx)
-	if err != nil {
+	if s, err = describe(ctx, spec, x, st); err != nil {
 		return s, false
-	}
-	s = Found{Spec: spec, Args: d.Args, Env: d.Env, File: st.File, files: fileAccess{stopped: true}}
-	s.Boot = spec.SSH + " " + definedBy(spec) // for SameProcess
-	if spec.Container != "" {
-		network, err := container.DescribeStopped(ctx, executor.Spec(spec))
-		if err != nil {
-			return s, false
-		}
-		s.Published = network.Published
-		s.Addresses = network.Addresses
 	}
 	earlier, err := recaller.Recall(ctx)
 	return s, err == nil && len(earlier) > 0
-}
-
-// readDefined is [Found.ReadFile] for a member without a process.
-func (f Found) readDefined(ctx context.Context, name string) ([]byte, error) {
-	x, err := host.New(f.Spec)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = x.Close() }() // only a connection
-	d, err := executor.Adapt(x).Definition(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return d.ReadFile(ctx, name)
 }

@@ -33,6 +33,7 @@ type link struct {
 	mu         sync.Mutex         // guards what follows; never held during I/O
 	current    *connection        // nil if the next command has to log in
 	attempt    *loginAttempt      // nil unless a login is under way
+	givenUp    error              // see PrepareWithin
 	cancelRoot context.CancelFunc // ends the making of a root session; may be nil
 }
 
@@ -243,7 +244,11 @@ func (l *link) acquire(ctx context.Context) (s *session, fresh bool, err error) 
 		if attempt == nil {
 			attempt = l.startLogin()
 		}
+		givenUp := l.givenUp
 		l.mu.Unlock()
+		if givenUp != nil {
+			return nil, false, givenUp
+		}
 		select {
 		case <-ctx.Done():
 			return nil, false, fmt.Errorf("log in to %s: %w", l.login.SSH, context.Cause(ctx))
@@ -268,6 +273,7 @@ func (l *link) startLogin() *loginAttempt {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if attempt.err == nil {
+			l.givenUp = nil
 			l.current = attempt.first.conn
 			l.current.idle = []*session{attempt.first}
 		}

@@ -18,6 +18,7 @@ import (
 	"theseus/internal/ops/executor/container"
 	"theseus/internal/ops/executor/kube"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/lists"
 )
 
 // forwarder returns the way to the members that have forward set, or nil if there is none.
@@ -36,10 +37,14 @@ func (inv *Inventory) forwarderOf(members ...Member) *forwarder {
 		pods:    &kube.Forwarder{Pods: map[string]executor.Spec{}, Proxies: cmp.Or(inv.proxies, new(kube.Proxies))},
 	}
 	for _, m := range members {
+		at := address(m.Endpoint)
+		if m.ForwardVia != "" && !m.Forward {
+			via := lists.First(inv.Members, func(other Member) bool { return other.Host.SSH == m.ForwardVia })
+			f.hosts[at] = hostshell.Login{SSH: m.ForwardVia, SSHKey: cmp.Or(via.Host.SSHKey, m.Host.SSHKey)}
+		}
 		if !m.Forward {
 			continue
 		}
-		at := address(m.Endpoint)
 		if m.ForwardTo != "" {
 			f.targets[at] = m
 		}

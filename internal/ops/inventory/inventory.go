@@ -69,6 +69,8 @@ type Member struct {
 	ForwardTo string `json:"forwardTo,omitempty"`
 	// HTTPPort is the port of --listen-client-http-urls. Without it, that setting is read from the host when needed.
 	HTTPPort uint16 `json:"httpPort,omitempty"`
+	// ForwardVia is the SSH login of another member's host, through which Endpoint is reached unless Forward is set.
+	ForwardVia string `json:"forwardVia,omitempty"`
 }
 
 // TLS are the client's files.

@@ -21,9 +21,9 @@ func Aim(r Reach, next advice.Next) advice.Next {
 		case slices.Contains(args, "--ssh"), args[0] == "offline":
 			return command
 		case r.SSH != "" && file > 0:
-			return advice.Command(slices.Replace(args, file-1, file+1, "--ssh", r.SSH)...)
+			return advice.Command(slices.Replace(args, file-1, file+1, "--ssh", r.SSH)...).With(lacking(args, r.SSHFlags)...)
 		case r.SSH != "":
-			return command.With("--ssh", r.SSH)
+			return command.With("--ssh", r.SSH).With(lacking(args, r.SSHFlags)...)
 		case file > 0:
 			args[file] = cmp.Or(r.Inventory, args[file])
 			return advice.Command(args...)
@@ -34,4 +34,14 @@ func Aim(r Reach, next advice.Next) advice.Next {
 		}
 		return command.With("--endpoints", strings.Join(r.Endpoints, ","))
 	})
+}
+
+// lacking returns the pairs of a flag and its value whose flag is not among args.
+func lacking(args, pairs []string) (words []string) {
+	for pair := range slices.Chunk(pairs, 2) {
+		if pair[0] == "--ssh" || !slices.Contains(args, pair[0]) {
+			words = append(words, pair...)
+		}
+	}
+	return words
 }

@@ -33,6 +33,8 @@ type Reach struct {
 	Inventory string
 	// SSH is the login from which the cluster was discovered. If it is set, advice names it instead of an inventory.
 	SSH string
+	// SSHFlags are the further flags that find the same cluster again.
+	SSHFlags []string
 
 	network connect.Network // nil outside the simulator
 }

@@ -9,6 +9,8 @@ type OnHost struct {
 	Login string `json:"login,omitempty"` // for SSH; empty on this machine
 	// Err says why the host could not be examined. Everything below is unknown then.
 	Err string `json:"err,omitempty"`
+	// Unreachable means that Err is a failure to connect to the host, and not a refused login or a missing unit.
+	Unreachable bool `json:"unreachable,omitempty"`
 	// Unread says which facts could not be read, and why. They have their zero values.
 	Unread []string `json:"unread,omitempty"`
 

@@ -89,6 +89,7 @@ func Main(top *cobra.Command, args []string, stdout, stderr io.Writer) int {
 	}
 	root.SetArgs(line.args)
 	root.SetFlagErrorFunc(flagError)
+	defer RunDeferred(cmd)
 	if err := root.Execute(); err != nil {
 		return report(cmd, err, code)
 	}

@@ -28,13 +28,20 @@ type Cluster struct {
 	connect.Options
 	Inventory *inventory.Inventory // nil if none names the cluster
 	File      string               // the path of Inventory
+	Found     *Found               // nil unless Inventory was discovered
 	// TLSFromVariables is set if --endpoints names the cluster, but only variables give its TLS files.
 	TLSFromVariables bool
 }
 
-// Resolve returns the cluster that the flags, the inventory and the variables name. It makes no
-// connection. On a terminal it prompts for the password of a --user that has none.
+// Resolve returns the cluster that the flags, the inventory and the variables name. It connects
+// only for --ssh. On a terminal it prompts for the password of a --user that has none.
 func (f *Flags) Resolve() (c Cluster, err error) {
+	if f.discovers && f.cmd.Flags().Changed(SSH) {
+		return f.resolveOverSSH()
+	}
+	if f.discovers && f.cmd.Flags().Changed(SSHKey) {
+		return c, errors.New("--ssh-key applies only with --ssh")
+	}
 	if f.set.Lookup(Inventory) != nil && !f.IgnoreInventory {
 		if c, err = f.InventoryCluster(); err != nil {
 			return c, err
@@ -78,7 +85,7 @@ func (f *Flags) Resolve() (c Cluster, err error) {
 // Reload returns a result of Resolve with its inventory read again, and without the delay that follows a
 // rejected login. It never prompts.
 func (f *Flags) Reload(old Cluster) (Cluster, error) {
-	if old.Inventory == nil {
+	if old.Inventory == nil || old.Found != nil {
 		old.Logins = new(connect.Logins)
 		return old, nil
 	}
@@ -149,7 +156,7 @@ func NearbyInventories() (files []string) {
 
 // SuggestNearby adds the nearby inventories to err, unless a flag or variable names the cluster.
 func (f *Flags) SuggestNearby(err error) error {
-	named := f.set.Changed(Inventory) || f.set.Changed(Endpoints)
+	named := f.set.Changed(Inventory) || f.set.Changed(Endpoints) || f.found != nil
 	inherited := os.Getenv(InventoryVariable) != "" || hasVariable(Endpoints)
 	if err == nil || named || inherited {
 		return err

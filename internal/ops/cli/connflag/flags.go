@@ -56,6 +56,10 @@ type Flags struct {
 
 	set *pflag.FlagSet
 	cmd *cobra.Command
+
+	discovers bool   // it has --ssh
+	diagnoses bool   // it shows the state of all members, also of those that have split off
+	found     *Found // by Resolve
 }
 
 // Add gives cmd all connection flags. Call [Flags.Resolve] after parsing.

@@ -25,9 +25,11 @@ func AddStatus(cmd *cobra.Command) *Status {
 	flags := cmd.Flags()
 	flags.StringVar(&s.archive.URL, "archive", "", "show the age of the last backup in the archive at `LOCATION` "+
 		"(default: backup.archive in the inventory)")
-	flags.StringVar(&s.archive.Cluster, "cluster", "", "the cluster's `NAME` in the archive, if that holds several")
+	flags.StringVar(&s.archive.Cluster, "cluster", "", "the cluster's `NAME` in the archive or on the host of --ssh, if that has several")
 	flags.DurationVar(&s.archive.MaxAge, "max-backup-age", 0,
 		"report a problem if the last backup is older than `DURATION` (default 24h with --archive)")
+	s.AddSSH()
+	s.diagnoses = true
 	return s
 }
 
@@ -37,10 +39,16 @@ func (s *Status) Reach() (reach.Reach, error) {
 	if err != nil {
 		return reach.Reach{}, err
 	}
+	if own, ok := s.ownMember(); ok {
+		c = own
+	}
 	s.Cluster = c
 	a := s.archive
 	if inv := c.Inventory; inv != nil && inv.Backup.Archive != "" && !s.cmd.Flags().Changed("archive") {
 		a.URL, a.Cluster, a.Advisory = inv.Backup.Archive, cmp.Or(a.Cluster, inv.Cluster), a.MaxAge == 0
+	}
+	if c.Found != nil && a.URL == "" {
+		a.Cluster = "" // it has selected the cluster
 	}
 	if err := a.Validate(); err != nil {
 		return reach.Reach{}, err
@@ -48,6 +56,10 @@ func (s *Status) Reach() (reach.Reach, error) {
 	r, err := reach.FromOptions(c.Options)
 	r.Endpoints = append(r.Endpoints, r.Standbys...) // without a quorum, nobody lists them
 	r.Inventory = c.File
+	if c.Found != nil {
+		r.SSH = c.Found.Flags[1]
+		r.SSHFlags = c.Found.Flags[2:]
+	}
 	r.Archive = a
 	r.Archive.URL = backup.Location(a.URL, nil, "")
 	return r, err
