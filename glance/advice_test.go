@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/journal"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 )
 
@@ -24,16 +26,11 @@ func TestAdviceForSilentMembers(t *testing.T) {
 		for _, i := range tc.silent {
 			views[i] = silent(views[i].Endpoint)
 		}
-		s := scene{reach: Reach{Inventory: "prod.yaml"}, members: settle(membership(views), views)}
+		s := scene{reach: Reach{Inventory: "prod.yaml"}}
+		s.Members = settle(facts.MemberList(views), views)
 		if got := s.judge(time.Now()).notices(0); !strings.Contains(got, tc.want) || strings.Contains(got, tc.never) {
 			t.Errorf("%s: want %q and not %q in%s", tc.name, tc.want, tc.never, got)
 		}
-	}
-}
-
-func TestNoQuorumAdviceIsCurrent(t *testing.T) {
-	if noQuorum.String() != NoQuorumAdvice {
-		t.Errorf("the constant must be %q", noQuorum)
 	}
 }
 
@@ -41,7 +38,8 @@ func TestTLSErrorSuggestsTheInventory(t *testing.T) {
 	for _, cause := range []facts.Cause{facts.TLSMismatch, facts.BadCertificate} {
 		for file, want := range map[string]bool{"": true, "prod.yaml": false} {
 			v := facts.Member{Endpoint: "http://a:2379", Err: "TLS", Cause: cause, Advice: "give the CA"}
-			s := scene{reach: Reach{Inventory: file}, members: settle(nil, []facts.Member{v})}
+			s := scene{reach: Reach{Inventory: file}}
+			s.Members = settle(nil, []facts.Member{v})
 			if got := s.judge(time.Now()).Members[0].Next; strings.Contains(got, "theseus top -f") != want {
 				t.Errorf("%s with the inventory %q: %s", cause, file, got)
 			}
@@ -50,7 +48,7 @@ func TestTLSErrorSuggestsTheInventory(t *testing.T) {
 }
 
 func TestNearbyInventoryIsFilledInOnlyForTop(t *testing.T) {
-	c := Cluster{Members: []Member{{Advice: useInventory}, {Advice: revive("b")}}}
+	c := Cluster{Members: []Member{{Advice: condition.UseInventory()}, {Advice: advice.Command("cluster", "start", "-f", advice.Inventory)}}}
 	got := c.withNearby([]string{"upgrade.yaml"}).notices(0)
 	for _, want := range []string{"top -f upgrade.yaml", "start -f INVENTORY", "INVENTORY is upgrade.yaml"} {
 		if !strings.Contains(got, want) {

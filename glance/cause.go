@@ -4,8 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"strings"
 
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/remote"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/hexid"
@@ -42,15 +42,18 @@ func isPeerPort(ctx context.Context, c *http.Client, endpoint string) bool {
 	return err == nil && r.StatusCode == http.StatusOK && json.Unmarshal(body, &probe) == nil && probe.OK
 }
 
-// disown turns the views of another cluster into failures, so that its members are not mixed in.
-func disown(views []facts.Member, clusterID uint64) {
+// disown turns the views of another cluster into failures, so that its members are not mixed in. It returns
+// them as they were.
+func disown(views []facts.Member, clusterID uint64) (foreign []facts.Member) {
 	for i, v := range views {
 		if v.ClusterID != 0 && clusterID != 0 && v.ClusterID != clusterID {
+			foreign = append(foreign, v)
 			views[i] = facts.Member{Endpoint: v.Endpoint}
 			why := remote.CannotConnect + "it belongs to another cluster, " + hexid.Text(v.ClusterID)
 			remote.SetAdvice(&views[i], facts.OtherCluster, why, "name the members of one cluster in --endpoints")
 		}
 	}
+	return foreign
 }
 
 // clusterOf returns the cluster ID of the first view that has one, or 0.
@@ -70,19 +73,8 @@ func blameLogin(views []facts.Member, login error) {
 		case !v.Cause.Denied():
 		case cause == facts.LoginRejected:
 			remote.SetAdvice(v, cause, remote.CannotLogIn+remote.OneLine(login), "check the user name and the password")
-		case cause == facts.LoginSlow && !hasNoLeader(v):
+		case cause == facts.LoginSlow && !condition.HasNoLeader(v):
 			remote.SetErr(v, login)
 		}
 	}
 }
-
-// faults are the conditions that are shown instead of "does not answer".
-var faults = map[facts.Cause]string{
-	facts.PeerPort:     "not a client port",
-	facts.LookupFailed: "name lookup failed",
-	facts.ProxyFailed:  "proxy failed",
-	facts.LoginSlow:    "login timed out",
-}
-
-// withoutAdvice returns a member's Err without the next step that it may end with.
-func withoutAdvice(v *facts.Member) string { return strings.TrimSuffix(v.Err, "; "+v.Advice) }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/ops/remote"
 	"theseus/internal/shared/facts"
@@ -38,6 +39,7 @@ type Eye struct {
 	clusterID uint64       // of the last look
 	surveyed  survey
 	archive   *archiveState
+	hosts     *hostReader
 }
 
 // link is the connection to one client URL.
@@ -54,7 +56,7 @@ func New(reach Reach) (*Eye, error) {
 		return nil, err
 	}
 	reach.Endpoints = distinct(reach.Endpoints)
-	return &Eye{reach: reach, http: h, ask: map[string]*link{}, who: reach.Endpoints}, nil
+	return &Eye{reach: reach, http: h, ask: map[string]*link{}, who: reach.Endpoints, hosts: newHostReader(reach)}, nil
 }
 
 // distinct returns the endpoints in their order, each once.
@@ -72,6 +74,7 @@ func (e *Eye) Close() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.over = true
+	e.hosts.close()
 	e.forget()
 	e.http.CloseIdleConnections()
 }
@@ -134,19 +137,25 @@ func (e *Eye) look(ctx context.Context) Cluster {
 		return e.last
 	}
 	began := time.Now()
-	s := scene{reach: e.reach, given: e.reach.Endpoints}
+	s := scene{reach: e.reach}
+	s.Given = e.reach.Endpoints
+	e.hosts.refresh(false)
 	var reading sync.WaitGroup
 	reading.Go(func() { s.archive = e.readArchive(ctx) })
 	took := e.discover(ctx, &s)
-	s.data = e.compare(ctx, s.processes())
-	s.survey = e.survey(ctx, &s)
+	troubled := slices.ContainsFunc(s.Members, func(m facts.Member) bool { return !Fine(m) })
+	e.hosts.observe(s.Members)
+	e.hosts.refresh(troubled)
+	s.Data = e.compare(ctx, s.processes())
+	s.Probes = e.survey(ctx, &s).Probes
+	s.Hosts = e.hosts.await(ctx, s.Members, troubled)
 	reading.Wait()
-	e.remember(s.members)
+	e.remember(s.Members)
 	c := s.judge(began)
 	for i := range c.Members {
 		m := &c.Members[i]
 		serves := func(v facts.Member) bool { return memberurl.Equal(v.Endpoint, m.Endpoint) && v.Healthy }
-		if at := slices.IndexFunc(s.views, serves); at >= 0 {
+		if at := slices.IndexFunc(s.Views, serves); at >= 0 {
 			m.Answered = took[at]
 		}
 	}
@@ -169,24 +178,27 @@ func rate(before, now Cluster) float64 {
 func (e *Eye) discover(ctx context.Context, s *scene) []time.Duration {
 	login := e.login(ctx)
 	views, took := e.all(ctx, e.who, nil)
-	s.clusterID = cmp.Or(clusterOf(views[:len(s.given)]), e.clusterID, clusterOf(views))
-	disown(views, s.clusterID)
-	peers := membership(views)
+	s.ClusterID = cmp.Or(clusterOf(views[:len(s.Given)]), e.clusterID, clusterOf(views))
+	for i := range views {
+		views[i].Name = e.reach.Hosts.NameAt(views[i].Endpoint)
+	}
+	s.Foreign = disown(views, s.ClusterID)
+	peers := facts.MemberList(views)
 	found, times := e.all(ctx, unasked(unseen(peers, views), views), peers)
-	disown(found, s.clusterID)
-	s.views, took = append(views, found...), append(took, times...)
-	if slices.ContainsFunc(s.views, func(v facts.Member) bool { return v.Cause.Denied() }) {
+	disown(found, s.ClusterID)
+	s.Views, took = append(views, found...), append(took, times...)
+	if slices.ContainsFunc(s.Views, func(v facts.Member) bool { return v.Cause.Denied() }) {
 		e.as = Login{} // a member that was started again does not know the token: the next look has a new one
 	}
-	blameLogin(s.views, login)
-	s.peers = membership(s.views)
-	identifyBlocked(s.peers, s.views)
-	s.members = settle(s.peers, s.views)
-	for i := range s.members {
-		s.members[i].Standby = memberurl.Contains(e.reach.Standbys, s.members[i].Endpoint)
+	blameLogin(s.Views, login)
+	s.Peers = facts.MemberList(s.Views)
+	identifyBlocked(s.Peers, s.Views)
+	s.Members = settle(s.Peers, s.Views)
+	for i := range s.Members {
+		s.Members[i].Standby = memberurl.Contains(e.reach.Standbys, s.Members[i].Endpoint)
 	}
-	if e.clusterID = s.clusterID; s.peers != nil {
-		e.peers = s.peers
+	if e.clusterID = s.ClusterID; s.Peers != nil {
+		e.peers = s.Peers
 	}
 	return took
 }
@@ -291,7 +303,7 @@ func (l *link) glance(ctx context.Context, m *facts.Member) (took time.Duration)
 		took = time.Since(began)
 	}
 	a.About(ctx, lookLimit, m, ask...)
-	if err == nil && !serves(m) { // an old HTTP connection can outlive the certificate that a new gRPC connection fails on
+	if err == nil && !condition.Responds(m) { // an old HTTP connection can outlive the certificate that a new gRPC connection fails on
 		remote.Diagnose(ctx, a.HTTP, m)
 	}
 	return took

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"theseus/internal/ops/leftover"
-	"theseus/internal/shared/advice"
 )
 
 // Hosts is what the hosts of an inventory show: the Leftovers of earlier commands, Warnings about the backup
@@ -32,20 +31,21 @@ func (c Cluster) withHosts(ctx context.Context, hosts *leftover.Scanner, patienc
 	return c
 }
 
-// hostsText leaves out a removal command that does not fit, because it would do something else if cut off or wrapped.
+// hostsText gives the leftovers one line, so that they do not crowd out what is wrong.
 func (c Cluster) hostsText(width int) string {
-	if c.Hosts == nil {
-		return ""
-	}
-	hosts := *c.Hosts
-	hosts.Leftovers = slices.Clone(hosts.Leftovers)
-	for i, item := range hosts.Leftovers {
-		if line := "  " + item.Next.String(); wrap(line, width) != wrap(line, 0) {
-			hosts.Leftovers[i].Next = advice.Stepsf("see %s", advice.Command("top", "--once"))
+	var text string
+	if c.Hosts != nil {
+		brief := Hosts{Warnings: c.Hosts.Warnings}
+		if len(c.Unexamined) == 0 && c.Well {
+			brief.Unexamined = c.Hosts.Unexamined
 		}
+		text = brief.Text() + c.Hosts.Summary()
+	}
+	if len(c.Unexamined) > 0 {
+		text += "\nhosts not checked: " + Plain(strings.Join(c.Unexamined, "; ")) + "\n"
 	}
 	var b strings.Builder
-	for line := range strings.Lines(hosts.Text()) {
+	for line := range strings.Lines(text) {
 		b.WriteString(wrap(strings.TrimSuffix(line, "\n"), width))
 	}
 	return b.String()

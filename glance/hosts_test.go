@@ -1,22 +1,73 @@
 package glance
 
 import (
+	"context"
 	"strings"
 	"testing"
+	"time"
 
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/leftover"
+	"theseus/internal/ops/reach"
 	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 )
 
-func TestRemovalCommandIsWholeOrAbsent(t *testing.T) {
-	const line = "later: ssh host 'rm -r /var/lib/theseus/aside-1 /var/lib/theseus/aside-2'"
-	c := Cluster{Hosts: &Hosts{Leftovers: []leftover.Item{{Next: advice.Action(line)}}}}
-	if text := c.hostsText(60); strings.Contains(text, "rm -r") || !strings.Contains(text, "--once") {
-		t.Errorf("on a narrow screen:%s", text)
+func TestLeftoversTakeOneLine(t *testing.T) {
+	item := leftover.Item{Kind: leftover.OldProgram, Bytes: 1 << 20, Next: advice.Action("rm -r /old")}
+	c := Cluster{Hosts: &Hosts{Leftovers: []leftover.Item{item, item, item}}}
+	if got := c.hostsText(0); got != "\nleft on hosts: old programs (3.0 MiB); --leftovers shows how to remove them\n" {
+		t.Errorf("%q", got)
 	}
-	for _, width := range []int{0, 100} {
-		if text := c.hostsText(width); !strings.Contains(text, line) {
-			t.Errorf("width %d:%s", width, text)
+	var out strings.Builder
+	if err := (top{format: "text", leftovers: true}).show(&out, c); err != nil || !strings.Contains(out.String(), "rm -r /old\n") {
+		t.Errorf("with --leftovers: %v\n%s", err, &out)
+	}
+}
+
+func TestPinIsShown(t *testing.T) {
+	s := connectedScene()
+	page := "etcd_server_id{server_id=\"1\"} 1\ntheseus_server_cluster_version_held 1\n"
+	s.Reports[1] = condition.Report{Pinned: condition.ParseReport([]byte(page), &s.Members[0]).Pinned}
+	if c := s.judge(time.Now()); !c.Well || !strings.Contains(c.Text(40, false), "pinned at cluster version 3.6") {
+		t.Error(c.Text(40, false))
+	}
+}
+
+func TestCauseLeadsWithOneCommand(t *testing.T) {
+	s := scene{reach: Reach{SSH: "admin@a.example.com"}}
+	s.Hosts = map[string]facts.OnHost{}
+	for _, name := range []string{"a", "b", "c"} {
+		s.Members = append(s.Members, facts.Member{Name: name, Err: "connection refused"})
+		s.Hosts[name] = facts.OnHost{Name: name, LastExit: &facts.LogFinding{Cause: facts.LogKilled, Line: "killed\x1b[2J"}}
+	}
+	got := s.judge(time.Now()).Text(45, false)
+	for _, want := range []string{
+		"a, b and c: not running; no quorum\n", "  log: killed", "fix:", "\n  fix: theseus cluster start --ssh admin@a.example.com\n",
+	} {
+		if strings.Count(got, want) != 1 || strings.Contains(got, "\x1b") {
+			t.Errorf("want %q once, and no escape, in:\n%s", want, got)
+		}
+	}
+}
+
+func TestHostIsReadAgainWhenItsMemberStops(t *testing.T) {
+	readings := 0
+	entry := reach.Entry{Name: "a", OnlyInTrouble: true, Read: func(context.Context) facts.OnHost {
+		readings++
+		return facts.OnHost{Name: "a", Restarts: readings}
+	}}
+	r := newHostReader(Reach{Hosts: reach.Hosts{Entries: []reach.Entry{entry}, PatienceInTrouble: time.Hour}})
+	defer r.close()
+	for want, look := range []struct {
+		err      string
+		troubled bool
+	}{{"", false}, {"", true}, {"connection refused", true}} {
+		members := []facts.Member{{Name: "a", Err: look.err}}
+		r.observe(members)
+		r.refresh(look.troubled)
+		if got := r.await(t.Context(), members, look.troubled)["a"].Restarts; got != want {
+			t.Errorf("%+v: reading %d, want %d", look, got, want)
 		}
 	}
 }

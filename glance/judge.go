@@ -7,8 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/ops/cli/plural"
+	"theseus/internal/ops/condition"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
-	"theseus/internal/ops/safety"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/hexid"
@@ -33,6 +35,14 @@ type Cluster struct {
 	Backup       *Backup       `json:"backup,omitempty"`       // nil without an archive
 	Hosts        *Hosts        `json:"hosts,omitempty"`        // set by the commands, not by an Eye
 
+	// Pinned is set while the cluster version is pinned, so that etcd can take the data back.
+	Pinned bool `json:"pinned,omitempty"`
+	// Unexamined names the hosts whose disks, files and logs could not be read, with the reason.
+	Unexamined []string `json:"unexamined,omitempty"`
+	// Found are the conditions behind the members' states and the Problems, the root cause first. It lacks the
+	// problems of the archive and of unfinished commands.
+	Found []condition.Found `json:"-"`
+
 	// Nearby are the inventories near the working directory. Only top sets it.
 	Nearby []string `json:"-"`
 }
@@ -51,7 +61,9 @@ type Member struct {
 	Why      string        `json:"why,omitempty"`      // more on the state
 	Next     string        `json:"next,omitempty"`     // what to do about it
 	Quiet    bool          `json:"-"`                  // /health may be asked
-	Fault    string        `json:"fault,omitempty"`    // what is behind the State "does not answer", if that is known
+	Fault    string        `json:"fault,omitempty"`    // what is behind the State, if that is known
+
+	Code condition.Code `json:"code,omitempty"` // of the condition that is its state
 
 	// Advice is Next as a value.
 	Advice advice.Next `json:"-"`
@@ -64,9 +76,6 @@ func (m Member) Condition() string { return cmp.Or(m.Fault, StateText(m.State)) 
 // while authentication is on. That it has Answered says that it is healthy.
 const WantsLogin = "wants a login"
 
-// fullShare is the part of its quota above which a member's file is worth a word.
-const fullShare = 0.8
-
 // Judge makes a cluster of what its members said. A member's own words come first: one
 // that is held or fenced says why, and what to do.
 func Judge(taken time.Time, views []facts.Member) Cluster {
@@ -74,51 +83,39 @@ func Judge(taken time.Time, views []facts.Member) Cluster {
 	for i := range views {
 		remote.InferCauses(&views[i])
 	}
-	return (&scene{members: views}).judge(taken)
+	return (&scene{Facts: condition.Facts{Members: views}}).judge(taken)
 }
 
 func (s *scene) judge(taken time.Time) Cluster {
-	views := s.members
-	c := Cluster{Taken: taken, NoQuorum: s.lostQuorum()}
-	rows := Rows(views)
-	for i := range views {
-		f := &views[i]
-		m := Member{Row: rows[i], Endpoint: f.Endpoint, Well: Fine(*f), DBSize: f.DBSize, DBInUse: f.DBInUse, Quota: f.Quota, Quiet: Quiet(f)}
-		if f.ID != 0 {
-			m.ID = hexid.Text(f.ID)
-		}
-		for _, a := range f.Alarms {
-			if a.Member == f.ID || a.Member == 0 {
-				m.Alarms = append(m.Alarms, a.Name)
-			}
-		}
-		m.account(f)
-		if text, next := m.room(f, views); text != "" && (m.Well || m.Advice.IsZero()) {
-			m.State = text
-			m.Why = ""
-			m.Advice = next
-		}
-		c.Members = append(c.Members, m)
+	s.Now = taken
+	s.HasInventory = s.reach.Inventory != "" || s.reach.SSH != ""
+	s.HasCertificate = s.reach.TLS.CertFile != ""
+	s.SkipsVerify = s.reach.TLS.InsecureSkipVerify
+	s.FillQuotas()
+	c := Cluster{Taken: taken, NoQuorum: s.LostQuorum(), URLs: s.URLs(), Certificates: s.Certificates()}
+	c.Found = condition.Find(s.Facts)
+	for i, row := range Rows(s.Members) {
+		f := &s.Members[i]
+		c.Members = append(c.Members, memberOf(row, f, c.Found))
 		c.Revision = max(c.Revision, f.Revision)
+		c.Pinned = c.Pinned || s.Reports[f.ID].Pinned
 		if f.ClusterID != 0 {
 			c.ID = hexid.Text(f.ClusterID)
 		}
 		if !f.Cluster.IsZero() {
 			c.Version = f.Cluster.MinorString()
 		}
+		if why := s.Hosts[f.Name].Err; why != "" && f.Err == "" { // otherwise its state says so
+			c.Unexamined = append(c.Unexamined, f.Name+" ("+why+")")
+		}
 	}
-	s.differences(&c)
-	s.advise(&c)
-	s.urls(&c)
-	s.certificates(&c)
-	s.sharedCA(&c)
-	s.compaction(&c)
-	s.replication(&c)
-	s.refusals(&c)
-	// An expired certificate is the cause of the URL failures that come with it.
-	slices.SortStableFunc(c.Problems, func(a, b Problem) int { return cmp.Compare(a.rank(), b.rank()) })
+	for _, found := range c.Found {
+		if found.Code.Topic() != condition.State {
+			c.Problems = append(c.Problems, problemOf(found))
+		}
+	}
 	if s.archive != nil {
-		s.archive.judge(&c, s.clusterID)
+		s.archive.judge(&c, s.ClusterID)
 	}
 	c.renderAdvice(s.reach)
 	c.Well, c.Verdict = s.verdict(&c)
@@ -126,82 +123,69 @@ func (s *scene) judge(taken time.Time) Cluster {
 	return c
 }
 
-// account says in the member's own words, where it has any, what is wrong with it.
-func (m *Member) account(f *facts.Member) {
-	_, reason := remote.ParseReason(f.Reason)
-	switch {
-	case f.HealthCause == facts.Blocked: // a Theseus that is held: what is wrong; what to do
-		m.State = "held"
-		why, next, _ := strings.Cut(reason, "; ")
-		m.Why = why
-		m.Advice = advice.Action(next)
-	case f.HealthCause == facts.Fenced:
-		m.State = "fenced"
-		m.Why = reason
-		m.Advice = advice.Action("wait: the member is downloading the quorum's data, and its log shows the progress").
-			As(advice.Wait, m.Name)
-	case f.HealthCause == facts.DiskStalled:
-		m.State = "disk stalled"
-		m.Why = reason
-		m.Advice = advice.Action("on its host, check dmesg and iostat -x 1 5; " +
-			"the member recovers by itself when the disk does")
-	case f.HealthCause == facts.NoReplication:
-		m.State = "replication stalled"
-		m.Why = reason
-		m.Advice = advice.Action(checkMTU)
-	case hasNoLeader(f):
-		m.State = "sees no leader"
-		m.Advice = advice.Action("start the members that are down: electing a leader needs a quorum").
-			As(advice.StartMember)
-	case f.Cause.Denied(): // since etcd 3.5
-		m.State = WantsLogin
-		m.Advice = advice.Stepsf("authentication is enabled: log in as any user, as in %s",
-			advice.Command("top", "--user", "NAME:PASSWORD"))
-	case f.Cause == facts.NotStarted:
-		m.State = "never started"
-		m.Advice = startIfNew
-	case f.Err != "":
-		m.State = "does not answer"
-		m.Why = cmp.Or(reason, f.Err)
-		m.Advice = checkRunning
-	case !f.Healthy:
-		m.State, m.Why = "not healthy", reason
+func memberOf(row Row, f *facts.Member, all []condition.Found) Member {
+	m := Member{
+		Row: row, Endpoint: f.Endpoint, Well: Fine(*f), DBSize: f.DBSize, DBInUse: f.DBInUse, Quota: f.Quota,
+		Quiet: Quiet(f), Alarms: condition.Alarms(f),
 	}
-	if f.Advice != "" {
-		m.Why = withoutAdvice(f)
-		m.Advice = advice.Action(f.Advice).As(advice.FixCause, m.Name)
-		m.nameTLSFault(f.Cause)
+	if f.ID != 0 {
+		m.ID = hexid.Text(f.ID)
 	}
-	m.Fault = cmp.Or(faults[f.Cause], m.Fault)
+	found, ok := condition.StateOf(all, f.Name)
+	if !ok {
+		return m
+	}
+	m.Code = found.Code
+	m.State = releasedState(found, f)
+	m.Why = found.Evidence()
+	m.Advice = found.Fix
+	m.Well = m.Well && found.Code != condition.DataDiffers
+	if found.Text != StateText(m.State) {
+		m.Fault = found.Text
+	}
+	return m
 }
 
-// room is what there is to say of a member's alarms and of the room that is left to it.
-func (m *Member) room(f *facts.Member, all []facts.Member) (text string, next advice.Next) {
+// releasedState returns the value of Row.State, which scripts read. A more exact cause goes into Member.Fault.
+func releasedState(found condition.Found, f *facts.Member) string {
 	switch {
-	case slices.Contains(m.Alarms, "CORRUPT"):
-		return "alarm CORRUPT", afterCorruption(m.Name, f.Revision)
-	case slices.Contains(m.Alarms, "NOSPACE"):
-		var judge safety.Judge
-		judge.Views = all
-		return "alarm NOSPACE", safety.RegainSpace(judge)
-	case f.Quota > 0 && float64(f.QuotaUsed()) > fullShare*float64(f.Quota) && f.DBInUse > 0 && f.DBInUse < f.QuotaUsed()/2:
-		return fmt.Sprintf("%d%% of its quota", 100*f.QuotaUsed()/f.Quota),
-			advice.Stepsf("%s reclaims the unused space", advice.Command("ctl", "defrag", "--endpoints", f.Endpoint))
-	case f.Quota > 0 && float64(f.QuotaUsed()) > fullShare*float64(f.Quota):
-		return fmt.Sprintf("%d%% of its quota", 100*f.QuotaUsed()/f.Quota),
-			advice.Action("delete unneeded keys and compact, or raise --quota-backend-bytes")
+	case f.HealthCause == facts.Blocked:
+		return "held"
+	case found.Code == condition.Fenced, found.Code == condition.DiskStalled, found.Code == condition.ReplicationStalled:
+		return found.Text
+	case condition.HasNoLeader(f):
+		return "sees no leader"
+	case f.Cause.Denied():
+		return WantsLogin
+	case f.Cause == facts.NotStarted:
+		return "never started"
+	case f.Err != "":
+		return "does not answer"
+	case found.Code == condition.Unhealthy:
+		return "not healthy"
 	}
-	return "", advice.Next{}
+	return found.Text
+}
+
+// cause returns the root cause in one line, with all the members that have it, or "".
+func (c Cluster) cause() string {
+	if len(c.Found) == 0 || !c.Found[0].Code.IsCause() {
+		return ""
+	}
+	first := c.Found[0]
+	alike := lists.Filter(c.Found, func(f condition.Found) bool { return f.Text == first.Text })
+	first.Who = condition.Names(lists.Map(alike, func(f condition.Found) string { return f.Who }))
+	return first.Title()
 }
 
 // verdict is the state of the whole in one line.
 func (s *scene) verdict(c *Cluster) (well bool, text string) {
-	views := s.members
-	voters, fine, worst, alarm := 0, 0, "", ""
+	views := s.Members
+	voters, fine, worst, alarm := 0, 0, c.cause(), ""
 	for i, m := range c.Members {
 		if !views[i].Learner {
 			voters++
-			if Fine(views[i]) || !serves(&views[i]) && s.connected(views[i].ID) { // it votes, though it does not answer here
+			if Fine(views[i]) || !condition.Responds(&views[i]) && s.Connected(views[i].ID) { // it votes, though it does not answer here
 				fine++
 			}
 		}
@@ -216,64 +200,46 @@ func (s *scene) verdict(c *Cluster) (well bool, text string) {
 	switch {
 	case len(c.Members) == 0:
 		return false, "no member is responding"
-	case c.NoQuorum && membership(views) == nil:
+	case c.NoQuorum && c.cause() != "":
+		return false, c.cause() + "; no quorum"
+	case c.NoQuorum && facts.MemberList(views) == nil:
 		return false, "no quorum: writes and linearizable reads fail"
 	case c.NoQuorum:
-		return false, fmt.Sprintf("no quorum: 0 of %s healthy, %d needed: writes and linearizable reads fail", count(voters, "voter"), voters/2+1)
-	case alarm != "":
+		return false, fmt.Sprintf("no quorum: 0 of %s healthy, %d needed: writes and linearizable reads fail", plural.Count(voters, "voter"), voters/2+1)
+	case alarm != "" && c.cause() == "":
 		return false, alarm
-	case worst != "" && fine < voters && spare >= 0 && membership(views) != nil:
+	case worst != "" && fine < voters && spare >= 0 && facts.MemberList(views) != nil:
 		return false, worst + "; " + tolerates(spare, "more failure")
 	case worst != "":
 		return false, worst
 	}
-	return true, fmt.Sprintf("healthy: %s, %s", count(len(c.Members), "member"), tolerates((voters-1)/2, "failure"))
+	return true, fmt.Sprintf("healthy: %s, %s", plural.Count(len(c.Members), "member"), tolerates((voters-1)/2, "failure"))
 }
 
 func tolerates(n int, failure string) string {
 	if n == 0 {
 		return "tolerates no " + failure + "s"
 	}
-	return "tolerates " + count(n, failure)
-}
-
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
+	return "tolerates " + plural.Count(n, failure)
 }
 
 // notStarted is the error of a member that others have heard of and nobody has seen.
 const notStarted = "was added and has never started"
 
-// membership is the list of members as the one has it that is furthest.
-func membership(views []facts.Member) []facts.Peer {
-	best := -1
-	for i := range views {
-		if len(views[i].Sees) == 0 || forcedCopy(&views[i], views) {
-			continue
-		}
-		if best < 0 || Level(views[i]) > Level(views[best]) {
-			best = i
-		}
-	}
-	if best < 0 {
-		return nil
-	}
-	return views[best].Sees
-}
-
 // isOf says whether a view is that of a peer: by its id or, when it did not answer, by
-// where it was asked.
+// where it was asked or its name in the inventory.
 func isOf(v *facts.Member, p *facts.Peer) bool {
-	return v.ID == p.ID || v.ID == 0 && memberurl.Contains(p.Clients, v.Endpoint)
+	if v.ID != 0 {
+		return v.ID == p.ID
+	}
+	named := v.Name != "" && v.Name == p.Name && len(p.Clients) > 0 && v.Cause != facts.OtherCluster
+	return named || memberurl.Contains(p.Clients, v.Endpoint)
 }
 
 // unseen are the peers that have answered at no URL yet.
 func unseen(peers []facts.Peer, views []facts.Member) (out []facts.Peer) {
 	for _, p := range peers {
-		if !slices.ContainsFunc(views, func(v facts.Member) bool { return isOf(&v, &p) && serves(&v) }) {
+		if !slices.ContainsFunc(views, func(v facts.Member) bool { return isOf(&v, &p) && condition.Responds(&v) }) {
 			out = append(out, p)
 		}
 	}
@@ -290,7 +256,7 @@ func worth(v *facts.Member) int {
 		return 4
 	case v.Err == "":
 		return 3
-	case serves(v):
+	case condition.Responds(v):
 		return 2
 	case v.Cause != facts.PeerPort:
 		return 1
@@ -308,21 +274,35 @@ func settle(peers []facts.Peer, views []facts.Member) (out []facts.Member) {
 		}
 		best := -1
 		for _, v := range views {
-			if isOf(&v, &p) && worth(&v) > best && !forcedCopy(&v, views) {
+			isCopy := facts.ForcedCopy(v, views) || (len(peers) == 1 && condition.Apart(v, withList(v, peers)))
+			if isOf(&v, &p) && worth(&v) > best && !isCopy {
 				line, best = v, worth(&v)
 			}
 		}
 		line.ID, line.Learner = p.ID, p.Learner
 		line.Name = cmp.Or(p.Name, hexid.Text(p.ID))
+		if slices.ContainsFunc(out, func(m facts.Member) bool { return m.Name == line.Name }) { // etcd allows that
+			line.Name += " (" + hexid.Text(p.ID) + ")"
+		}
 		out = append(out, line)
 	}
 	for _, v := range views {
-		known := slices.ContainsFunc(out, func(m facts.Member) bool { return m.ID != 0 && m.ID == v.ID || memberurl.Equal(m.Endpoint, v.Endpoint) })
+		known := slices.ContainsFunc(out, func(m facts.Member) bool {
+			same := m.ID != 0 && m.ID == v.ID && !condition.Apart(m, v)
+			return same || memberurl.Equal(m.Endpoint, v.Endpoint)
+		})
 		if !known && (v.Err == "" || len(peers) == 0) {
-			v.Name = cmp.Or(v.Name, v.Endpoint)
+			if v.Name == "" || slices.ContainsFunc(out, func(m facts.Member) bool { return m.Name == v.Name }) {
+				v.Name = v.Endpoint
+			}
 			out = append(out, v)
 		}
 	}
 	slices.SortStableFunc(out, func(a, b facts.Member) int { return strings.Compare(a.Name, b.Name) })
 	return out
+}
+
+func withList(v facts.Member, peers []facts.Peer) facts.Member {
+	v.Sees = peers
+	return v
 }

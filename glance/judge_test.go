@@ -36,7 +36,7 @@ func TestJudge(t *testing.T) {
 	}{
 		{"all well", func(all []facts.Member) []facts.Member { return all }, "healthy: 3 members, tolerates 1 failure", 0, "healthy|", ""},
 		{"one silent", func(all []facts.Member) []facts.Member { all[0] = silent("http://a:1"); return all },
-			"a: not responding; tolerates no more failures", 0, "does not answer|connection refused", "check on its host"},
+			"a: not responding; tolerates no more failures", 0, "does not answer|connection refused", "run theseus top --ssh USER@a"},
 		{"two silent", func(all []facts.Member) []facts.Member {
 			all[0].Leader, all[0].Healthy, all[1], all[2] = 0, false, silent("http://b:1"), silent("http://c:1")
 			return all
@@ -64,13 +64,13 @@ func TestJudge(t *testing.T) {
 				all[i].DBInUse = all[i].Quota
 			}
 			return all
-		}, "alarm NOSPACE: writes are refused", 1, "alarm NOSPACE|", "run theseus ctl compaction 50"},
+		}, "alarm NOSPACE: writes are refused", 1, "alarm NOSPACE|the database uses 1.0 MiB of its 2.0 GiB quota; a compaction discards the keys' history", "run theseus ctl compaction 50"},
 		{"nearly full of nothing", func(all []facts.Member) []facts.Member {
 			all[0].Quota = 1<<20 + 9999
 			all[0].DBInUse = 1 << 10
 			return all
 		},
-			"a: 99% of its quota", 0, "99% of its quota|", "theseus ctl defrag --endpoints http://a:1"},
+			"a: 99% of its quota", 0, "99% of its quota|the database uses 1.0 MiB of its 1.0 MiB quota, most of it for free pages", "run theseus ctl defrag --endpoints http://a:1"},
 		{"a Theseus that is full of nothing", func(all []facts.Member) []facts.Member {
 			all[0].Quota, all[0].Theseus = 1<<20+9999, "0.2.0"
 			return all
@@ -85,7 +85,7 @@ func TestJudge(t *testing.T) {
 		{"no member", func(all []facts.Member) []facts.Member { return nil }, "no member is responding", -1, "", ""},
 	} {
 		views := c.change(three())
-		got := Judge(time.Now(), settle(membership(views), views))
+		got := Judge(time.Now(), settle(facts.MemberList(views), views))
 		if !strings.HasPrefix(got.Verdict, c.verdict) || got.Well != strings.HasPrefix(c.verdict, "healthy") {
 			t.Errorf("%s: verdict %q, want %q", c.name, got.Verdict, c.verdict)
 		}
@@ -105,7 +105,7 @@ func TestTwoWaysToOneMember(t *testing.T) {
 	again := views[0]
 	again.Endpoint = "http://127.0.0.1:1"
 	views = append([]facts.Member{silent("http://nat:1"), again}, views...)
-	peers := membership(views)
+	peers := facts.MemberList(views)
 	if got := settle(peers, views); len(got) != 3 || got[0].Name != "a" || got[0].Err != "" {
 		t.Errorf("%+v", got)
 	}

@@ -27,7 +27,7 @@ func Main(args []string, stdin *os.File, stdout, stderr io.Writer) int {
 // Command returns the command line of theseus top.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "top [-f FILE | --endpoints URL,...]",
+		Use:   "top [--ssh LOGIN | -f FILE | --endpoints URL,...]",
 		Short: "show the live status of a cluster",
 		Long: `Lists the members with their version, role, lag and database size. For each unhealthy member it
 shows the reason and a fix. Members that --endpoints does not name are discovered from the member
@@ -35,10 +35,12 @@ list. It shows no keys or values and changes nothing. It works with etcd 3.0 to 
 
 It also checks every endpoint, client URL and peer URL, and shows when each certificate expires.
 A warning, such as a certificate with 20 days left, does not change the exit code.
-With an inventory, it lists the old members, data and programs that commands have left on the hosts.
+With --ssh or an inventory, it also reads the hosts: free space, file owners, certificates, and the
+reason for a member's last exit. No member needs to be running.
 
 Press q to quit. With -o json, or if the output is not a terminal, it prints the status once.`,
-		Example: help.Indent(`theseus top --endpoints http://127.0.0.1:2379
+		Example: help.Indent(`theseus top --ssh admin@node1
+theseus top --endpoints http://127.0.0.1:2379
 theseus top -f inventory.yaml --once -o json | jq .verdict`),
 		Annotations: map[string]string{
 			help.ExitCodes:   "0 success   1 failure   2 usage error   3 with --once, the cluster has a problem",
@@ -49,6 +51,8 @@ theseus top -f inventory.yaml --once -o json | jq .verdict`),
 	conn := connflag.AddStatus(cmd)
 	cmd.Flags().DurationVar(&t.every, "every", 2*time.Second, "refresh after each `DURATION`")
 	cmd.Flags().BoolVar(&t.once, "once", false, "print the status once and exit")
+	cmd.Flags().BoolVar(&t.leftovers, "leftovers", false,
+		"print the status once, and list the old members, data and programs on the hosts")
 	t.patience = leftover.AddFlag(cmd.Flags(), hostPatience)
 	command.Output(cmd, &t.format, "text", "json")
 	cmd.PreRunE = func(*cobra.Command, []string) (err error) {
@@ -76,6 +80,7 @@ type top struct {
 	inventory *inventory.Inventory // may be nil
 	every     time.Duration
 	once      bool
+	leftovers bool
 	format    string
 	hosts     *leftover.Scanner
 	patience  *time.Duration // for the hosts
@@ -87,7 +92,7 @@ func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
 		return err
 	}
 	defer eye.Close()
-	if out, ok := stdout.(*os.File); ok && !t.once && t.format == "text" && terminal(out) {
+	if out, ok := stdout.(*os.File); ok && !t.once && !t.leftovers && t.format == "text" && terminal(out) {
 		return screen{out, stdin, t.every}.run(ctx, func(ctx context.Context) Cluster { return t.look(ctx, eye, 0) })
 	}
 	c := t.look(ctx, eye, *t.patience)
@@ -102,12 +107,21 @@ func (t top) look(ctx context.Context, eye *Eye, patience time.Duration) Cluster
 	if c.NeedsInventory() {
 		c = c.withNearby(connflag.NearbyInventories())
 	}
-	return c.withUnfinished(t.inventory, t.reach.Inventory)
+	c = c.withUnfinished(t.inventory, t.reach.Inventory)
+	if t.reach.SSH != "" {
+		c.renderAdvice(t.reach)
+	}
+	return c
 }
 
 func (t top) show(w io.Writer, c Cluster) error {
 	if t.format == "text" {
-		_, err := io.WriteString(w, c.Text(0, false))
+		var listed string
+		if t.leftovers {
+			listed = c.Hosts.Text()
+			c.Hosts = nil
+		}
+		_, err := io.WriteString(w, c.Text(0, false)+listed)
 		return err
 	}
 	e := json.NewEncoder(w)

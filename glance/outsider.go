@@ -30,13 +30,6 @@ func identifyBlocked(peers []facts.Peer, views []facts.Member) {
 	}
 }
 
-// forcedCopy reports whether v has the ID of a healthy member that lists more members. A copy that was started with
-// --force-new-cluster does, and must neither rename the original nor take its row.
-func forcedCopy(v *facts.Member, views []facts.Member) bool {
-	original := func(w facts.Member) bool { return w.ID == v.ID && Fine(w) && len(w.Sees) > len(v.Sees) }
-	return len(v.Sees) > 0 && slices.ContainsFunc(views, original)
-}
-
 func sameHostname(a, b string) bool {
 	x, errA := url.Parse(a)
 	y, errB := url.Parse(b)

@@ -23,10 +23,10 @@ func TestOutsiderIsShownAsBlocked(t *testing.T) {
 
 func TestBlockedMemberIsNoNetworkProblem(t *testing.T) {
 	s := connectedScene()
-	s.members[2].Err = "unavailable"
-	s.members[2].HealthCause = facts.Blocked
-	s.reports[1].active[3] = false
-	s.reports[2].active[3] = false
+	s.Members[2].Err = "unavailable"
+	s.Members[2].HealthCause = facts.Blocked
+	s.Reports[1].Active[3] = false
+	s.Reports[2].Active[3] = false
 	if c := s.judge(time.Now()); c.Well || len(c.Problems) > 0 {
 		t.Errorf("%s: %+v", c.Verdict, c.Problems)
 	}
@@ -39,7 +39,7 @@ func TestForcedCopyDoesNotRenameTheOriginal(t *testing.T) {
 	forced.Sees = []facts.Peer{{ID: 1, Name: "d", Clients: []string{forced.Endpoint}}}
 	for at := range 4 {
 		views := slices.Insert(three(), at, forced)
-		got := settle(membership(views), views)
+		got := settle(facts.MemberList(views), views)
 		if len(got) != 3 || got[0].Name != "a" || got[0].Endpoint != "http://a:1" {
 			t.Errorf("with the copy at %d: %+v", at, got)
 		}
@@ -48,8 +48,8 @@ func TestForcedCopyDoesNotRenameTheOriginal(t *testing.T) {
 
 func TestUnlistedEndpointMayHaveNewerData(t *testing.T) {
 	s := connectedScene()
-	s.given = []string{"http://d:1"}
-	s.views = append(s.views, silent("http://d:1"))
+	s.Given = []string{"http://d:1"}
+	s.Views = append(s.Views, silent("http://d:1"))
 	if c := s.judge(time.Now()); len(c.Problems) != 1 || !strings.Contains(c.Problems[0].Next, removal.Risk) {
 		t.Errorf("%+v", c.Problems)
 	}

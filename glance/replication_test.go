@@ -3,13 +3,15 @@ package glance
 import (
 	"testing"
 	"time"
+
+	"theseus/internal/ops/condition"
 )
 
 func TestFormerLeaderThatGaveWay(t *testing.T) {
 	s := connectedScene()
-	r := parseReport([]byte(idMetric+"{server_id=\"1\"} 1\n"+gaveWayMetric+" 1\n"), &s.members[0])
-	r.active = s.reports[1].active
-	s.reports[1] = r
+	r := condition.ParseReport([]byte("etcd_server_id{server_id=\"1\"} 1\ntheseus_server_replication_gave_way 1\n"), &s.Members[0])
+	r.Active = s.Reports[1].Active
+	s.Reports[1] = r
 	if got := s.judge(time.Now()); !got.Well || len(got.Problems) != 1 || got.Problems[0].Kind != ReplicationProblem {
 		t.Errorf("want one warning about replication; got %q, %+v", got.Verdict, got.Problems)
 	}

@@ -10,21 +10,23 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/diagnose"
 	"theseus/internal/shared/facts"
-	"theseus/version"
 )
 
 // connectedScene is a healthy cluster whose peer ports all answer from another machine.
 func connectedScene() *scene {
-	s := &scene{views: three(), clusterID: 9, survey: survey{ports: map[string]diagnose.PeerPort{}, reports: map[uint64]report{}}}
-	s.peers = s.views[0].Sees
-	for i, p := range s.peers {
-		s.peers[i].Peers = []string{"http://" + p.Name + ":2"}
-		s.ports["http://"+p.Name+":2"] = diagnose.PeerPort{ClusterID: "9"}
-		s.reports[p.ID] = report{knowsLinks: true, active: map[uint64]bool{1: true, 2: true, 3: true}, unreachable: map[uint64]bool{}}
+	s := &scene{Facts: condition.Facts{Views: three(), ClusterID: 9}}
+	s.Ports = map[string]diagnose.PeerPort{}
+	s.Reports = map[uint64]condition.Report{}
+	s.Peers = s.Views[0].Sees
+	for i, p := range s.Peers {
+		s.Peers[i].Peers = []string{"http://" + p.Name + ":2"}
+		s.Ports["http://"+p.Name+":2"] = diagnose.PeerPort{ClusterID: "9"}
+		s.Reports[p.ID] = condition.Report{KnowsLinks: true, Active: map[uint64]bool{1: true, 2: true, 3: true}, Unreachable: map[uint64]bool{}}
 	}
-	s.members = settle(s.peers, s.views)
+	s.Members = settle(s.Peers, s.Views)
 	return s
 }
 
@@ -32,7 +34,7 @@ func TestPeerURL(t *testing.T) {
 	const c = "http://c:2"
 	refused, dropped := diagnose.PeerPort{Cause: "connection refused", Refused: true}, diagnose.PeerPort{Cause: "the host does not respond"}
 	all := func(p diagnose.PeerPort) func(*scene) {
-		return func(s *scene) { s.ports = map[string]diagnose.PeerPort{"http://a:2": p, "http://b:2": p, c: p} }
+		return func(s *scene) { s.Ports = map[string]diagnose.PeerPort{"http://a:2": p, "http://b:2": p, c: p} }
 	}
 	const healthy, warned, dead = "healthy: 3 members, tolerates 1 failure", "healthy: 3 members, tolerates 1 failure; 1 warning", "c: peer URL http://c:2 does not work"
 	for _, tc := range []struct {
@@ -43,19 +45,19 @@ func TestPeerURL(t *testing.T) {
 	}{
 		{"a firewall drops", all(dropped), Unreachable, healthy},
 		{"a firewall rejects", all(refused), Unreachable, healthy},
-		{"a firewall, and no metrics", func(s *scene) { all(refused)(s); s.reports = nil }, Unreachable, healthy},
+		{"a firewall, and no metrics", func(s *scene) { all(refused)(s); s.Reports = nil }, Unreachable, healthy},
 		{"another cluster has the address here", all(diagnose.PeerPort{ClusterID: "a", Local: true}), Unreachable, healthy},
 		{"a peer certificate is required", all(diagnose.PeerPort{WantsCertificate: true}), Working, healthy},
-		{"one port drops", func(s *scene) { s.ports[c] = dropped }, Unreachable, healthy},
-		{"one port refuses", func(s *scene) { s.ports[c] = refused }, Unreachable, warned},
-		{"it refuses a member's host", func(s *scene) { s.ports[c], s.ports["http://a:2"] = refused, diagnose.PeerPort{Local: true} }, Faulty, dead},
-		{"behind a firewall, members lost it", func(s *scene) { all(dropped)(s); s.reports[1].active[3], s.reports[2].active[3] = false, false }, Faulty, dead},
-		{"behind a firewall, members' probes fail", func(s *scene) { all(dropped)(s); s.reports[1].unreachable[3], s.reports[2].unreachable[3] = true, true }, Faulty, dead},
-		{"only this machine reaches it", func(s *scene) { s.reports[1].active[3], s.reports[2].active[3] = false, false }, Faulty, dead},
-		{"only this machine reaches it, and old connections last", func(s *scene) { s.reports[1].unreachable[3], s.reports[2].unreachable[3] = true, true }, Faulty, dead},
-		{"one member's probe fails", func(s *scene) { s.reports[1].unreachable[3] = true }, Working, healthy},
-		{"one link is down", func(s *scene) { s.reports[1].active[3] = false }, Working, warned},
-		{"not probed", func(s *scene) { delete(s.ports, c) }, Unchecked, healthy},
+		{"one port drops", func(s *scene) { s.Ports[c] = dropped }, Unreachable, healthy},
+		{"one port refuses", func(s *scene) { s.Ports[c] = refused }, Unreachable, warned},
+		{"it refuses a member's host", func(s *scene) { s.Ports[c], s.Ports["http://a:2"] = refused, diagnose.PeerPort{Local: true} }, Faulty, dead},
+		{"behind a firewall, members lost it", func(s *scene) { all(dropped)(s); s.Reports[1].Active[3], s.Reports[2].Active[3] = false, false }, Faulty, dead},
+		{"behind a firewall, members' probes fail", func(s *scene) { all(dropped)(s); s.Reports[1].Unreachable[3], s.Reports[2].Unreachable[3] = true, true }, Faulty, dead},
+		{"only this machine reaches it", func(s *scene) { s.Reports[1].Active[3], s.Reports[2].Active[3] = false, false }, Faulty, dead},
+		{"only this machine reaches it, and old connections last", func(s *scene) { s.Reports[1].Unreachable[3], s.Reports[2].Unreachable[3] = true, true }, Faulty, dead},
+		{"one member's probe fails", func(s *scene) { s.Reports[1].Unreachable[3] = true }, Working, healthy},
+		{"one link is down", func(s *scene) { s.Reports[1].Active[3] = false }, Working, warned},
+		{"not probed", func(s *scene) { delete(s.Ports, c) }, Unchecked, healthy},
 	} {
 		s := connectedScene()
 		tc.change(s)
@@ -85,7 +87,7 @@ func TestLostQuorum(t *testing.T) {
 		{"no login", []facts.Member{{Endpoint: "http://a:1", Err: "etcdserver: user name is empty", Reason: "RAFT NO LEADER"}}, true},
 		{"nobody responds", []facts.Member{silent("http://a:1")}, false},
 	} {
-		if got := Judge(time.Now(), settle(membership(tc.views), tc.views)); got.NoQuorum != tc.lost || strings.HasPrefix(got.Verdict, "no quorum") != tc.lost {
+		if got := Judge(time.Now(), settle(facts.MemberList(tc.views), tc.views)); got.NoQuorum != tc.lost || strings.HasPrefix(got.Verdict, "no quorum") != tc.lost {
 			t.Errorf("%s: %q", tc.name, got.Verdict)
 		}
 	}
@@ -95,15 +97,15 @@ func TestLostQuorum(t *testing.T) {
 // reason of its own, while it is connected to the others.
 func TestQuorumOutOfSight(t *testing.T) {
 	s := connectedScene()
-	s.views[0].Healthy, s.views[0].HealthCause = false, facts.DiskStalled
-	s.views[1], s.views[2] = silent("http://b:1"), silent("http://c:1")
-	s.members = settle(s.peers, s.views)
-	delete(s.reports, 2)
-	delete(s.reports, 3)
+	s.Views[0].Healthy, s.Views[0].HealthCause = false, facts.DiskStalled
+	s.Views[1], s.Views[2] = silent("http://b:1"), silent("http://c:1")
+	s.Members = settle(s.Peers, s.Views)
+	delete(s.Reports, 2)
+	delete(s.Reports, 3)
 	if got := s.judge(time.Now()); got.NoQuorum {
 		t.Errorf("connected: %q", got.Verdict)
 	}
-	clear(s.reports[1].active)
+	clear(s.Reports[1].Active)
 	if got := s.judge(time.Now()); !got.NoQuorum {
 		t.Errorf("not connected: %q", got.Verdict)
 	}
@@ -112,8 +114,8 @@ func TestQuorumOutOfSight(t *testing.T) {
 // TestExpiredCertificateFailsItsURL has connections that are older than the expiry and still work.
 func TestExpiredCertificateFailsItsURL(t *testing.T) {
 	s, expired := connectedScene(), &x509.Certificate{NotAfter: time.Now().Add(-time.Hour)}
-	s.ports["http://c:2"] = diagnose.PeerPort{WantsCertificate: true, Certificate: expired}
-	s.handshakes = map[string]diagnose.Handshake{"http://b:1": {Chain: []*x509.Certificate{expired}}}
+	s.Ports["http://c:2"] = diagnose.PeerPort{WantsCertificate: true, Certificate: expired}
+	s.Handshakes = map[string]diagnose.Handshake{"http://b:1": {Chain: []*x509.Certificate{expired}}}
 	got := s.judge(time.Now())
 	for _, u := range got.URLs {
 		if want := u.URL == "http://c:2" || u.URL == "http://b:1"; want != (u.State == Faulty && strings.Contains(u.Why, "certificate expired at")) {
@@ -176,21 +178,6 @@ func TestNoRateWithoutQuorum(t *testing.T) {
 	}
 }
 
-func TestCertificateUrgency(t *testing.T) {
-	now := time.Now()
-	for _, tc := range []struct {
-		left, lifetime time.Duration
-		warning        bool
-	}{
-		{8 * day, 365 * day, true}, {6 * day, 365 * day, false}, {6 * day, 0, false},
-		{12 * time.Hour, day, true}, {5 * time.Hour, day, false}, {50 * time.Second, time.Minute, false}, {-time.Second, day, false},
-	} {
-		if p := (Certificate{NotAfter: now.Add(tc.left), lifetime: tc.lifetime}).problem(now); p.Warning != tc.warning {
-			t.Errorf("%s left of %s: %+v", tc.left, tc.lifetime, p)
-		}
-	}
-}
-
 func TestOnlyPlainAddressesAreProbed(t *testing.T) {
 	p := facts.Peer{Clients: []string{"unix://a:1", "http://a:1/path", "http://user:word@a:1", "http://a:1?x", "http://a", "https://[::1]:1", "https://[::1]:1"}}
 	if got := unasked([]facts.Peer{p}, nil); !slices.Equal(got, []string{"https://[::1]:1"}) {
@@ -202,34 +189,4 @@ func TestOnlyPlainAddressesAreProbed(t *testing.T) {
 	if got := unasked([]facts.Peer{p}, nil); len(got) != maxURLs {
 		t.Errorf("%d URLs", len(got))
 	}
-}
-
-const metricsPage = `# TYPE etcd_server_id gauge
-etcd_server_id{server_id="a"} 1
-etcd_network_active_peers{Local="a",Remote="b"} 1
-etcd_network_active_peers{Local="a",Remote="c"} 0
-theseus_network_peer_url_unreachable{To="b"} 1
-theseus_certificate_expiry_timestamp_seconds{port="peer",use="ca"} 1.8e+09
-`
-
-func TestParseReport(t *testing.T) {
-	r := parseReport([]byte(metricsPage), &facts.Member{ID: 10, Server: version.V3_6})
-	if !r.knowsLinks || !r.active[11] || r.active[12] || !r.unreachable[11] ||
-		!slices.Equal(r.certificates, []Certificate{{Use: PeerCACertificate, NotAfter: time.Unix(1.8e9, 0)}}) {
-		t.Errorf("%+v", r)
-	}
-	if r := parseReport([]byte(metricsPage), &facts.Member{ID: 11, Server: version.V3_6}); r.knowsLinks {
-		t.Errorf("another member's metrics: %+v", r)
-	}
-}
-
-func FuzzParseReport(f *testing.F) {
-	f.Add([]byte(metricsPage))
-	f.Fuzz(func(t *testing.T, page []byte) {
-		for _, c := range parseReport(page, &facts.Member{ID: 10}).certificates {
-			if _, err := c.NotAfter.UTC().MarshalJSON(); err != nil {
-				t.Error(err)
-			}
-		}
-	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/cli/keytext"
+	"theseus/internal/ops/cli/plural"
 )
 
 // Text is the cluster as lines, none wider than so many columns (0: as wide as it takes).
@@ -19,6 +20,9 @@ func (c Cluster) Text(width int, color bool) string {
 	head := Plain(c.Verdict)
 	if c.Version != "" {
 		head += "   cluster version " + c.Version
+	}
+	if c.Pinned {
+		head += " (pinned)"
 	}
 	if c.Revision > 0 {
 		head += "   revision " + Digits(c.Revision)
@@ -48,40 +52,7 @@ func (c Cluster) Text(width int, color bool) string {
 		}
 		b.WriteString(line + "\n")
 	}
-	return b.String() + c.notices(width) + c.hostsText(width) + c.Details(width)
-}
-
-// notices explains each problem. A lost quorum comes first, because it limits what else can be done.
-func (c Cluster) notices(width int) string {
-	var b strings.Builder
-	notice := func(title, why, next string) {
-		b.WriteString("\n" + wrap(Plain(title), width))
-		for _, l := range [][2]string{{"why: ", why}, {"fix: ", next}} {
-			if l[1] != "" {
-				b.WriteString(wrap("  "+l[0]+Plain(l[1]), width))
-			}
-		}
-	}
-	first, problems := c.splitProblems()
-	for _, p := range first {
-		notice(p.Title(), p.Why, p.Next)
-	}
-	for _, m := range c.Members {
-		if m.Next+m.Why != "" {
-			notice(m.Name+": "+m.Condition(), m.Why, m.Next)
-		}
-	}
-	for _, p := range problems {
-		if p.Warning {
-			notice("warning: "+p.Title(), p.Why, p.Next)
-		} else {
-			notice(p.Title(), p.Why, p.Next)
-		}
-	}
-	if c.NeedsInventory() {
-		b.WriteString("\n" + wrap(Plain(c.inventoryHint()), width))
-	}
-	return b.String()
+	return b.String() + c.notices(width) + c.pinText(width) + c.hostsText(width) + c.Details(width)
 }
 
 // Details returns the age of the last backup and the tables of certificates and URLs, as lines
@@ -146,13 +117,7 @@ func wrap(s string, width int) string {
 }
 
 // Digits is a number with commas between thousands.
-func Digits(n int64) string {
-	s := strconv.FormatInt(n, 10)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
+func Digits(n int64) string { return plural.Digits(n) }
 
 // Lag is how far a member is behind, in entries.
 func Lag(n int64) string {

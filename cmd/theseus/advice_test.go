@@ -153,6 +153,7 @@ var printers = [][]string{
 	{"internal/ops/verify/", "cluster remove", "upgrade apply"},
 	{"upgrade/internal/", "upgrade"},
 	{"glance/", "top", "explain", "console"},
+	{"internal/ops/condition/", "top", "explain", "console"},
 	{"explain/", "explain"},
 }
 

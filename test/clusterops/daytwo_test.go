@@ -22,7 +22,7 @@ type dayTwo struct {
 
 const (
 	memberUnit  = "theseus-prod"
-	topLine     = "top --wait-for-hosts=1m"
+	topLine     = "top --leftovers --wait-for-hosts=1m"
 	explainLine = "explain --wait-for-hosts=1m"
 	backupUnit  = "theseus.backup-prod"
 )

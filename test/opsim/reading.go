@@ -189,7 +189,8 @@ func (h *Host) couldStart() bool {
 
 // unprinted returns a part of n or a subject that a person could not read in output, or "".
 func unprinted(n advice.Next, output string) string {
-	for _, text := range append(n.Subjects(), n.String()) {
+	lines := lists.Map(n.Lines(), func(l advice.Line) string { return l.Text })
+	for _, text := range append(n.Subjects(), lines...) {
 		if !strings.Contains(output, text) {
 			return text
 		}

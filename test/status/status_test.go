@@ -134,7 +134,7 @@ func TestLostQuorum(t *testing.T) {
 		eventually(t, func() error { return exec.CommandContext(t.Context(), cluster.Theseus(t).Path, put...).Run() })
 	}
 	c.Members[1].Kill()
-	advice := []string{"no quorum", "first start the stopped members", "theseus cluster recover -f INVENTORY", "theseus cluster restore --at TIME"}
+	advice := []string{"no quorum", "theseus cluster start -f INVENTORY", "theseus cluster recover -f INVENTORY", "theseus cluster restore --at TIME"}
 	out := says(t, top(flags...), 3, append(advice, "m1: no leader")...)
 	if strings.Contains(out, "cluster replace") || strings.Contains(out, "force-new-cluster") {
 		t.Errorf("unsafe advice:\n%s", out)

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/safety"
 	"theseus/internal/shared/facts"
-	"theseus/internal/shared/parse"
 	"theseus/internal/shared/setting"
 	"theseus/upgrade/review"
 	"theseus/version"
@@ -18,12 +18,9 @@ import (
 
 // Limits of what is put up with before an upgrade.
 const (
-	clockLimit    = 2 * time.Second     // dates in answers have a precision of one
-	certLimit     = 30 * 24 * time.Hour // left of a certificate
-	quotaWarn     = 80                  // percent of the quota
-	quotaBlock    = 95
-	spareBytes    = 64 << 20 // a log segment, which is written in full at once
-	defaultQuota  = 2 << 30
+	clockLimit    = 2 * time.Second // dates in answers have a precision of one
+	quotaBlock    = 0.95            // share of the quota
+	spareBytes    = condition.SegmentBytes
 	slowLimit     = 100 // slow applies or read indexes since the start
 	restlessLimit = 20  // leader changes since the start
 )
@@ -108,38 +105,26 @@ func (r *remarks) certificate(f Facts, m Member, port string, end time.Time) {
 	switch left := end.Sub(f.Taken); {
 	case left <= 0:
 		r.addAs(finding.CertSoon, review.Block, m.Name, fmt.Sprintf("its %s certificate expired on %s", port, end.Format(time.DateOnly)), "")
-	case left < certLimit:
+	case left < condition.CertificateWarning:
 		r.add(finding.CertSoon, m.Name, fmt.Sprintf("its %s certificate expires on %s, in %d days", port, end.Format(time.DateOnly), int(left.Hours()/24)), "")
 	}
 }
 
 // quota is a member's quota as far as it can be known.
 func quota(m Member) int64 {
-	if m.Quota != 0 {
-		return m.Quota
-	}
-	if n, err := parse.Size(running(m, "quota-backend-bytes")); err == nil && n > 0 {
-		return n
-	}
-	if len(m.Args) > 0 {
-		return defaultQuota
-	}
-	return 0
+	return condition.Quota(m.Quota, running(m, condition.QuotaFlag), len(m.Args) > 0)
 }
 
 // space asks for room: below the quota and on the disk.
 func (r *remarks) space(m Member) {
-	if q := quota(m); q > 0 {
-		sev := review.Severity("")
-		switch used := m.DBSize * 100 / q; {
-		case used >= quotaBlock:
-			sev = review.Block
-		case used >= quotaWarn:
-			sev = review.Warn
+	m.Quota = quota(m)
+	m.Theseus = "" // an upgrade or its rollback may run etcd, which counts the whole file
+	if found, near := condition.Filling(&m); near {
+		severity := review.Warn
+		if condition.QuotaShare(&m) >= quotaBlock {
+			severity = review.Block
 		}
-		if sev != "" {
-			r.addAs(finding.QuotaNear, sev, m.Name, fmt.Sprintf("the database uses %s of its %s quota", Size(m.DBSize), Size(q)), "")
-		}
+		r.advise(finding.QuotaNear, severity, m.Name, found.Text+": "+found.Why, found.Fix)
 	}
 	switch {
 	case m.Free == 0: // see unknowns

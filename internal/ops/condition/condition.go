@@ -4,7 +4,11 @@
 // To add a condition, give it a [Code], a row in list.go and a function that finds it. The package is pure.
 package condition
 
-import "theseus/internal/shared/advice"
+import (
+	"strings"
+
+	"theseus/internal/shared/advice"
+)
 
 // Code names a condition. The values appear in JSON output, and must not change.
 type Code string
@@ -35,4 +39,12 @@ func (f Found) Title() string {
 		return f.Text
 	}
 	return f.Who + ": " + f.Text
+}
+
+// Evidence is Why with the quoted line.
+func (f Found) Evidence() string {
+	if f.Quote == "" {
+		return f.Why
+	}
+	return strings.TrimPrefix(f.Why+"; its log says: "+f.Quote, "; ")
 }

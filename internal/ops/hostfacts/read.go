@@ -62,6 +62,7 @@ func One(ctx context.Context, inv *inventory.Inventory, m inventory.Member) (fac
 	if err != nil {
 		r.Err = remote.OneLine(err)
 	}
+	r.ClosedURLs = r.closedURLs(ctx, m)
 	return r.OnHost, true
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/display"
+	"theseus/internal/ops/lists"
 	"theseus/internal/shared/advice"
 )
 
@@ -71,6 +72,24 @@ func (r *Report) Text() string {
 		b.WriteString(display.Plain(line) + "\n")
 	}
 	return b.String()
+}
+
+// Summary returns an empty line and one line about all leftovers, or "" if there are none.
+func (r *Report) Summary() string {
+	var kinds []string
+	var bytes int64
+	for _, item := range r.Leftovers {
+		kinds = lists.AppendNew(kinds, string(item.Kind))
+		bytes += item.Bytes
+	}
+	if kinds == nil {
+		return ""
+	}
+	text := strings.Join(kinds, ", ")
+	if bytes > 0 {
+		text += " (" + bytesize.Text(bytes) + ")"
+	}
+	return "\nleft on hosts: " + text + "; --leftovers shows how to remove them\n"
 }
 
 func (item Item) title() string {

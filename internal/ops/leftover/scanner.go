@@ -46,7 +46,7 @@ type Scanner struct {
 // AddFlag adds the flag for the patience of [Scanner.Report]. With 0, a command starts no Scanner.
 func AddFlag(flags *pflag.FlagSet, usual time.Duration) *time.Duration {
 	return flags.Duration("wait-for-hosts", usual,
-		"wait up to `DURATION` for the inventory's hosts to show what is left on them; 0 does not check them")
+		"wait up to `DURATION` for the inventory's hosts; 0 does not check them")
 }
 
 // Start begins to read the hosts of the inventory in file. It returns nil without an inventory, or if no command

@@ -25,6 +25,8 @@ type Reach struct {
 	Archive   Archive // whose last backup an Eye reports
 	// Standbys are the client URLs of the learners that are meant to stay learners.
 	Standbys []string
+	// Hosts reads the hosts of an inventory. The zero value reads none.
+	Hosts Hosts
 	// Forwarder reaches the members of an inventory that has port forwards. It is nil otherwise.
 	Forwarder connect.Forwarder
 	// HTTPRoutes finds the separate HTTP ports of the members of an inventory. It is nil without one.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
@@ -19,6 +20,9 @@ import (
 // oneCluster refuses endpoints that reach different clusters, or one member twice.
 func (j Judge) oneCluster(Subject) error {
 	views := Answering(j.Views)
+	if found, ok := condition.Separate(views); ok {
+		return runner.No(found.Text+": "+found.Why, advice.Action(separateAdvice))
+	}
 	for i, v := range views {
 		if f, wrong := wrongEndpoint(v, views[:i]); wrong {
 			return runner.No(f.Why, advice.Action(f.Next))

@@ -3,16 +3,12 @@ package safety
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/runner"
 	"theseus/internal/shared/advice"
 )
-
-// FixesTimeout bounds the examination of a stopped command's members. It outlasts a host that does not respond.
-const FixesTimeout = time.Minute
 
 // SetFixes gives stop a line for each fix that is not zero.
 func SetFixes(stop *runner.Stop, fixes []advice.Next) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/finding"
 	"theseus/internal/ops/lists"
 	"theseus/internal/shared/facts"
@@ -28,14 +29,11 @@ type Majority struct {
 
 // MajorityOf counts the members' responses.
 func MajorityOf(views []facts.Member) (most Majority) {
-	lists, leaders, best := map[string]int{}, map[uint64]int{}, 0
+	most.List = facts.MemberList(views)
+	leaders := map[uint64]int{}
 	for _, v := range Answering(views) {
 		if leaders[v.Leader]++; v.Leader != 0 && leaders[v.Leader] > leaders[most.Leader] {
 			most.Leader = v.Leader
-		}
-		key := fmt.Sprint(v.Sees)
-		if lists[key]++; lists[key] > best && len(v.Sees) > 0 {
-			best, most.List = lists[key], v.Sees
 		}
 	}
 	return most
@@ -48,9 +46,16 @@ func (most Majority) Entry(v facts.Member) (facts.Peer, bool) {
 	})
 }
 
+const separateAdvice = "correct the endpoints in the inventory; if they are right, stop all members, " +
+	"and recover from the one whose data you keep"
+
 // Disagreements lists the members that differ from the majority. It covers all that [Observe] refuses.
 func (most Majority) Disagreements(views []facts.Member) (all []Finding) {
 	views = Answering(views)
+	if found, ok := condition.Separate(views); ok {
+		why := found.Text + ": " + found.Why
+		return []Finding{{Code: finding.ClusterDiffers, Why: why, Next: separateAdvice}}
+	}
 	label := func(id uint64) string { return cmp.Or(NameOf(views, id), hexid.Text(id)) }
 	for i, v := range views {
 		add := func(code finding.Code, why string) { all = append(all, Finding{Code: code, Member: v.Name, Why: why}) }

@@ -121,17 +121,8 @@ func (c Cluster) Unseen() (facts.Member, bool) {
 	return lists.Find(c.Views, func(v facts.Member) bool { return v.Cause.Unknown() })
 }
 
-// Revision returns a revision that the cluster has certainly reached, or 0. It is the lowest that a voter reports,
-// because a corrupt one may be ahead of the truth. Unhealthy voters count only if none is healthy.
-func (c Cluster) Revision() (lowest int64) {
-	_, serves := c.Serving()
-	for _, v := range c.Views {
-		if v.Revision > 0 && !v.Learner && facts.Fine(v) == serves {
-			lowest = min(cmp.Or(lowest, v.Revision), v.Revision)
-		}
-	}
-	return lowest
-}
+// Revision is [facts.Reached] for the entries of the inventory.
+func (c Cluster) Revision() int64 { return facts.Reached(c.Views) }
 
 // Serves reports whether a member is healthy, or a learner that follows a leader and rejects the health check.
 func Serves(v facts.Member) bool {
@@ -199,18 +190,8 @@ func StandsFor(v facts.Member, p facts.Peer) bool {
 	return v.Name == p.Name || memberurl.Contains(p.Clients, v.Endpoint)
 }
 
-// MemberList returns the list of the latest leader, or else of a member that follows it, or else of any member.
-func MemberList(views []facts.Member) []facts.Peer {
-	var best facts.Member
-	for _, v := range views {
-		leads := v.Term == best.Term && v.Leader == v.ID
-		newer := v.Leader != 0 && (best.Leader == 0 || v.Term > best.Term || leads)
-		if v.Err == "" && len(v.Sees) > 0 && (best.Sees == nil || newer) {
-			best = v
-		}
-	}
-	return best.Sees
-}
+// MemberList is [facts.MemberList].
+func MemberList(views []facts.Member) []facts.Peer { return facts.MemberList(views) }
 
 // ViewsOf returns the members' views.
 func ViewsOf(all []Member) []facts.Member {

@@ -36,6 +36,8 @@ type OnHost struct {
 	Denied       *DeniedFile       `json:"denied,omitempty"`
 	Certificates []CertificateFile `json:"certificates,omitempty"`
 	Addresses    []string          `json:"addresses,omitempty"` // the host's IP addresses, without loopback
+	// ClosedURLs are advertised client URLs that accept a connection neither from the host nor from this machine.
+	ClosedURLs []string `json:"closedURLs,omitempty"`
 
 	// Flags are its effective settings by flag name: those of its process, or else of its next start.
 	Flags map[string]string `json:"-"`

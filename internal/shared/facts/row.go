@@ -1,6 +1,10 @@
 package facts
 
-import "strings"
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
 
 // Level is how far a member has applied the log; before 3.4 only how far it has it.
 func Level(v Member) uint64 {
@@ -75,4 +79,16 @@ func Rows(views []Member) (out []Row) {
 		out = append(out, e)
 	}
 	return out
+}
+
+// Reached returns a revision that the cluster has certainly reached, or 0. It is the lowest that a voter reports,
+// because a corrupt one may be ahead of the truth. Unhealthy voters count only if none is healthy.
+func Reached(views []Member) (lowest int64) {
+	serves := slices.ContainsFunc(views, Fine)
+	for _, v := range views {
+		if v.Revision > 0 && !v.Learner && Fine(v) == serves {
+			lowest = min(cmp.Or(lowest, v.Revision), v.Revision)
+		}
+	}
+	return lowest
 }

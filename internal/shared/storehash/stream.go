@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"theseus/internal/shared/facts"
 	"theseus/internal/shared/wait"
 	"theseus/internal/storage/pace"
 )
@@ -98,7 +99,9 @@ func (u usage) fillsUp(before usage) bool {
 }
 
 func (m Member) usage(ctx context.Context) (u usage) {
-	for line := range strings.Lines(string(m.get(ctx, "/metrics"))) {
+	page := m.get(ctx, "/metrics")
+	u.quota = facts.QuotaInMetrics(page)
+	for line := range strings.Lines(string(page)) {
 		name, text, _ := strings.Cut(strings.TrimSpace(line), " ")
 		value, err := strconv.ParseFloat(text, 64)
 		if err != nil {
@@ -107,8 +110,6 @@ func (m Member) usage(ctx context.Context) (u usage) {
 		switch name {
 		case "etcd_mvcc_db_total_size_in_bytes", "etcd_debugging_mvcc_db_total_size_in_bytes":
 			u.size = int64(value)
-		case "etcd_server_quota_backend_bytes":
-			u.quota = int64(value)
 		}
 	}
 	return u

@@ -35,7 +35,7 @@ var rooms = []room{
 	{name: "config", imports: []string{"internal"}},
 	{name: "internal/shared/parse", imports: []string{"version", "internal"}, pure: true},
 	{name: "internal/statemachine/rules", imports: []string{"version"}, pure: true},
-	{name: "internal/shared/facts", imports: []string{"version", "internal/shared/advice"}, pure: true},
+	{name: "internal/shared/facts", imports: []string{"version", "internal/shared/memberurl", "internal/shared/advice"}, pure: true},
 	{name: "internal/shared/samedata", imports: []string{"version", "internal/shared/facts", "internal/shared/advice"}, pure: true},
 	{name: "internal/ops/cli/bytesize", pure: true},
 	{name: "internal/shared/setting", imports: []string{"internal"}, pure: true},

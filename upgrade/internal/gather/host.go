@@ -24,6 +24,7 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/ops/triage"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/lazy"
@@ -64,18 +65,20 @@ func (g *gatherer) hosts(ctx context.Context, all map[string]host.Executor) {
 // remedies says what to do about each member that does not serve.
 func (g *gatherer) remedies(ctx context.Context, read []survey.Host, hosts map[string]host.Executor) map[string]advice.Next {
 	j := safety.Judge{Cluster: survey.Match(lists.Map(g.facts.Members, quorum.ExcuseAlarm), nil), File: advice.Inventory}
-	if j.May(safety.Observe) != nil { // in a split cluster, a start could help the wrong side
-		return nil
-	}
-	all := map[string]advice.Next{}
+	scope := triage.Serving(j, survey.Opened(g.inv, hosts), nil)
 	for _, h := range read {
-		if hosts[h.Name] == nil || facts.Fine(j.View(h.Name)) {
-			continue
+		switch {
+		case hosts[h.Name] == nil || facts.Fine(j.View(h.Name)):
+		case h.StateErr == nil && !h.Running: // the survey has not tried its present program
+			scope.Names = append(scope.Names, h.Name)
+		default:
+			scope.Known = append(scope.Known, h)
 		}
-		if h.StateErr == nil && !h.Running { // the survey has not tried its present program
-			h = survey.Opened(g.inv, hosts).One(ctx, survey.Program, h.Name)
-		}
-		all[h.Name] = j.Remedy(h.AsVisible(), 0)
+	}
+	found := triage.Examine(ctx, scope)
+	all := map[string]advice.Next{}
+	for i, h := range found.Hosts {
+		all[h.Name] = found.Fixes[i]
 	}
 	return all
 }

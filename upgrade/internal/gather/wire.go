@@ -80,6 +80,7 @@ func Metrics(ctx context.Context, client *http.Client, m *plan.Member) error {
 	if err != nil || r.StatusCode != http.StatusOK {
 		return err
 	}
+	m.Quota = cmp.Or(facts.QuotaInMetrics(body), m.Quota)
 	for line := range strings.SplitSeq(string(body), "\n") {
 		name, text, _ := strings.Cut(line, " ")
 		v, err := strconv.ParseFloat(text, 64)
@@ -87,8 +88,6 @@ func Metrics(ctx context.Context, client *http.Client, m *plan.Member) error {
 			continue
 		}
 		switch name {
-		case "etcd_server_quota_backend_bytes":
-			m.Quota = int64(v)
 		case "etcd_server_proposals_applied_total":
 			m.Applied = cmp.Or(m.Applied, uint64(v))
 		case "etcd_mvcc_db_total_size_in_use_in_bytes":

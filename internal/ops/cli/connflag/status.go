@@ -62,5 +62,6 @@ func (s *Status) Reach() (reach.Reach, error) {
 	}
 	r.Archive = a
 	r.Archive.URL = backup.Location(a.URL, nil, "")
+	s.addHosts(&r)
 	return r, err
 }

@@ -6,8 +6,11 @@ import (
 	"time"
 
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/lists"
+	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	"theseus/internal/ops/survey"
+	"theseus/internal/ops/triage"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/wait"
 )
@@ -28,6 +31,43 @@ const (
 
 // electionTime is how long members that a run has started together get to elect a leader.
 const electionTime = 2 * time.Second
+
+// addRefusalFixes adds the other members that need attention to a refusal because of one. Otherwise the operator
+// would learn of them one refusal at a time.
+func (c *call) addRefusalFixes(stop *runner.Stop) {
+	examined, ailing := safety.Troubled(stop.Advice)
+	if !ailing {
+		return
+	}
+	ctx, release := c.Interruptible("stopping")
+	defer release()
+	c.addFixes(ctx, stop, examined, Plan{})
+}
+
+// addFixes adds what is wrong with the members, and with the other entries on which p has a step. The failure of a
+// step often shows only a symptom, such as a timeout.
+func (c *call) addFixes(ctx context.Context, stop *runner.Stop, except []string, p Plan) {
+	if c.diagnoses == NoDiagnosis || c.superseded || ctx.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, triage.Timeout)
+	defer cancel()
+	judge, err := c.lookAfter(ctx, p)
+	if err != nil {
+		return
+	}
+	judge.Unfinished = len(c.journal.Records) > 0 && c.journal.Progress.Ended == ""
+	names := lists.Filter(inventory.Names(c.env.Inventory), func(name string) bool {
+		planned := c.diagnoses != AllServe || slices.ContainsFunc(p.Steps, func(s Step) bool { return s.Member == name })
+		return !slices.Contains(except, name) && (planned || !slices.Contains(judge.Outside, name))
+	})
+	found := triage.Examine(ctx, triage.Scope{
+		Judge: judge, Hosts: c.env.Hosts(), Names: names, Depth: c.env.diagnosisDepth(),
+		Remedy:     func(h survey.Host) advice.Next { return c.fix(judge, h, p) },
+		Rebuilding: c.diagnoses != AllServe,
+	})
+	safety.SetFixes(stop, found.Fixes)
+}
 
 // lookAfter observes the members after p has stopped, so that those that are just starting do not look broken.
 func (c *call) lookAfter(ctx context.Context, p Plan) (safety.Judge, error) {

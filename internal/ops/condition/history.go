@@ -1,13 +1,13 @@
-package glance
+package condition
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
 
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 	"theseus/version"
 )
@@ -19,12 +19,11 @@ const (
 	compactionsMetric    = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count"
 	autoCompactionMetric = "theseus_server_auto_compaction_enabled"
 	keysMetric           = "etcd_debugging_mvcc_keys_total"
-	quotaMetric          = "etcd_server_quota_backend_bytes"
 	startMetric          = "process_start_time_seconds"
 )
 
 var historyMetrics = []string{
-	compactedMetric, lastCompactionMetric, compactionsMetric, autoCompactionMetric, keysMetric, quotaMetric, startMetric,
+	compactedMetric, lastCompactionMetric, compactionsMetric, autoCompactionMetric, keysMetric, startMetric,
 }
 
 // A client may compact instead of the members, and etcd does not report its own setting. So missing
@@ -45,8 +44,8 @@ type history struct {
 	never     bool  // the store is known never to have been compacted
 	compacted int64 // the revision of the last compaction; 0 if there was none or it is not reported
 	// since is a time after which no compaction has run, by the member's clock; zero if unknown.
-	since       time.Time
-	keys, quota int64
+	since time.Time
+	keys  int64
 }
 
 func parseHistory(families map[string]*dto.MetricFamily) history {
@@ -62,7 +61,6 @@ func parseHistory(families map[string]*dto.MetricFamily) history {
 	automatic, _ := value(autoCompactionMetric)
 	h.automatic = automatic > 0
 	h.keys, _ = value(keysMetric)
-	h.quota, _ = value(quotaMetric)
 	compacted, reported := value(compactedMetric)
 	h.compacted, h.never = compacted, reported && compacted == 0
 	last, _ := value(lastCompactionMetric)
@@ -76,17 +74,16 @@ func parseHistory(families map[string]*dto.MetricFamily) history {
 }
 
 // uncompacted returns the problem of a member whose history grows because nothing compacts it.
-func (h history) uncompacted(m *facts.Member, now time.Time) (p Problem, found bool) {
+func (h history) uncompacted(m *facts.Member, now time.Time) (p Found, found bool) {
 	noSpace := slices.ContainsFunc(m.Alarms, func(a facts.Alarm) bool { return a.Name == "NOSPACE" })
-	quota := cmp.Or(m.Quota, h.quota)
-	full := noSpace || (quota > 0 && float64(m.QuotaUsed()) > fullShare*float64(quota))
+	full := noSpace || QuotaShare(m) >= NearQuota
 	var idle time.Duration
 	if !h.since.IsZero() {
 		idle = now.Add(m.ClockOffset).Sub(h.since)
 	}
 	kept := m.Revision - max(h.compacted, 1) // an empty store has revision 1
 	mostlyHistory := kept > 2*h.keys
-	p = Problem{Kind: CompactionProblem, Who: theCluster, Warning: !noSpace, Next: compactionAdvice(m)}
+	p = Found{Who: Cluster, Warning: !noSpace, Fix: advice.Action(compactionAdvice(m))}
 	switch {
 	case h.automatic:
 		return p, false
@@ -109,20 +106,17 @@ func compactionAdvice(m *facts.Member) string {
 	return "to keep one hour of history, start every member with " + flags + "; if a retention is set already, shorten it"
 }
 
-// compaction reports missing compaction once for the cluster, because all members apply the same ones.
-func (s *scene) compaction(c *Cluster) {
-	var problem Problem
-	for i := range s.members {
-		m := &s.members[i]
-		h := s.reports[m.ID].history
+// uncompacted reports missing compaction once for the cluster, because all members apply the same ones.
+func uncompacted(f *Facts) (found []Found) {
+	for i := range f.Members {
+		m := &f.Members[i]
+		h := f.Reports[m.ID].history
 		if h.automatic {
-			return
+			return nil
 		}
-		if p, found := h.uncompacted(m, c.Taken); found && (problem.Kind == "" || !p.Warning) {
-			problem = p
+		if p, ok := h.uncompacted(m, f.Now); ok && (found == nil || !p.Warning) {
+			found = []Found{p}
 		}
 	}
-	if problem.Kind != "" {
-		c.Problems = append(c.Problems, problem)
-	}
+	return found
 }

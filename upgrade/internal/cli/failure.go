@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -12,11 +11,11 @@ import (
 	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
-	"theseus/internal/ops/quotafit"
 	"theseus/internal/ops/reach"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/safety"
 	hostsurvey "theseus/internal/ops/survey"
+	"theseus/internal/ops/triage"
 	"theseus/internal/shared/advice"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
@@ -77,21 +76,18 @@ func (v *verb) withHostFixes(ctx context.Context, cause error) error {
 
 // examine returns the remedy for each member that needs one, and for each alarm.
 func examine(ctx context.Context, o rollout.RunOptions) []advice.Next {
-	ctx, cancel := context.WithTimeout(ctx, safety.FixesTimeout)
+	ctx, cancel := context.WithTimeout(ctx, triage.Timeout)
 	defer cancel()
 	cluster, err := hostsurvey.Look(ctx, o.Inventory)
 	j := safety.Judge{Cluster: cluster, File: o.File}
-	if err != nil || j.May(safety.Observe) != nil { // in a split cluster, a start could help the wrong side
+	if err != nil {
 		return nil
 	}
-	hosts := hostsurvey.Opened(o.Inventory, o.Hosts).All(ctx, hostsurvey.Program)
-	if ctx.Err() != nil { // hosts that were not asked would look lost
-		return nil
-	}
+	found := triage.Examine(ctx, triage.Serving(j, hostsurvey.Opened(o.Inventory, o.Hosts), inventory.Names(o.Inventory)))
 	var fixes []advice.Next
 	run, _ := rollout.Load(o.Inventory.FS(), o.Inventory.State) // the command reports the error
-	for _, h := range hosts {
-		switch fix := j.Remedy(h.AsVisible(), 0); {
+	for i, h := range found.Hosts {
+		switch fix := found.Fixes[i]; {
 		case fix.IsZero():
 		case run.NeedsDown(h.Name):
 			both := advice.Stepsf("%s; once it runs, %s", fix, rollout.Replan(o.File))
@@ -101,16 +97,8 @@ func examine(ctx context.Context, o rollout.RunOptions) []advice.Next {
 		}
 	}
 	stopped := func(h hostsurvey.Host) bool { return h.StateErr == nil && !h.Running }
-	if len(safety.Answering(j.Views)) == 0 && slices.ContainsFunc(hosts, stopped) { // no remedy advises a start then
+	if len(safety.Answering(j.Views)) == 0 && slices.ContainsFunc(found.Hosts, stopped) { // no remedy advises a start then
 		fixes = append(fixes, advice.Stepsf("no member responds: %s", j.RegainQuorum()))
 	}
-	for i, h := range hosts { // etcd before 3.6 does not report its quota
-		if quota, err := quotafit.Parse(h.State.Settings().Value("quota-backend-bytes")); err == nil && h.Running {
-			j.Views[i].Quota = cmp.Or(j.Views[i].Quota, quota.Bytes())
-		}
-	}
-	for _, a := range j.Leader.View.Alarms {
-		fixes = lists.AppendNew(fixes, advice.Stepsf("the %s alarm is active: %s", a.Name, safety.ClearAlarm(j, a)))
-	}
-	return fixes
+	return append(fixes, found.Alarms...)
 }

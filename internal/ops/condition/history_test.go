@@ -1,4 +1,4 @@
-package glance
+package condition
 
 import (
 	"fmt"
@@ -17,7 +17,7 @@ func TestMissingCompaction(t *testing.T) {
 	never := metric(compactedMetric, -1) + metric(compactionsMetric, 0)
 	once := metric(compactedMetric, 1000) + metric(compactionsMetric, 1)
 	week, young := ago(startMetric, 7*24*time.Hour), ago(startMetric, time.Minute)
-	few, full := metric(keysMetric, 10), metric(quotaMetric, 1<<20)
+	few, full := metric(keysMetric, 10), metric("etcd_server_quota_backend_bytes", 1<<20)
 	for _, tc := range []struct {
 		name, metrics string
 		revision      int64
@@ -37,20 +37,16 @@ func TestMissingCompaction(t *testing.T) {
 		{"a long retention", never + week + few + metric(autoCompactionMetric, 1), 500_000, ""},
 		{"no metrics", "", 500_000, ""},
 	} {
-		s := connectedScene()
-		for i := range s.members {
-			m := &s.members[i]
-			m.Revision, m.DBSize, m.DBInUse, m.Quota = tc.revision, 1<<20, 1<<20, 0
-			r := s.reports[m.ID]
-			r.history = parseReport(fmt.Appendf(nil, "%s{server_id=\"%x\"} 1\n%s", idMetric, m.ID, tc.metrics), m).history
-			s.reports[m.ID] = r
-		}
-		c := s.judge(now)
-		named := slices.ContainsFunc(c.Problems, func(p Problem) bool {
-			return strings.Contains(p.Text, tc.want) && strings.Contains(p.Next, "--auto-compaction-retention")
+		m := facts.Member{ID: 1, Revision: tc.revision, DBSize: 1 << 20, DBInUse: 1 << 20}
+		f := Facts{Now: now, Members: []facts.Member{m}}
+		f.Reports = map[uint64]Report{1: ParseReport([]byte(idMetric+"{server_id=\"1\"} 1\n"+tc.metrics), &m)}
+		f.FillQuotas()
+		found := Find(f)
+		named := slices.ContainsFunc(found, func(p Found) bool {
+			return p.Warning && strings.Contains(p.Text, tc.want) && strings.Contains(p.Fix.String(), "--auto-compaction-retention")
 		})
-		if named != (tc.want != "") || !c.Well {
-			t.Errorf("%s: %q, %+v; want a warning with %q", tc.name, c.Verdict, c.Problems, tc.want)
+		if named != (tc.want != "") {
+			t.Errorf("%s: %+v; want a warning with %q", tc.name, found, tc.want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package glance
+package condition
 
 import (
 	"slices"
@@ -24,18 +24,18 @@ type links struct {
 func (l links) allFailing() bool { return len(l.up) > 0 && len(l.failing) == len(l.up) }
 
 func (l links) failure(p diagnose.PeerPort) string {
-	return "new connections to it fail on " + list(l.failing) + "; from here" + seen(p)
+	return "new connections to it fail on " + Names(l.failing) + "; from here" + seen(p)
 }
 
-func (s *scene) links(id uint64) (l links) {
-	for _, w := range s.members {
-		r, ok := s.reports[w.ID]
+func (f *Facts) links(id uint64) (l links) {
+	for _, w := range f.Members {
+		r, ok := f.Reports[w.ID]
 		switch {
-		case !ok || !r.knowsLinks || w.ID == id || !slices.ContainsFunc(w.Sees, func(p facts.Peer) bool { return p.ID == id }):
-		case !r.active[id]:
+		case !ok || !r.KnowsLinks || w.ID == id || !slices.ContainsFunc(w.Sees, func(p facts.Peer) bool { return p.ID == id }):
+		case !r.Active[id]:
 			l.down = append(l.down, w.Name)
 		default:
-			if l.up = append(l.up, w.Name); r.unreachable[id] {
+			if l.up = append(l.up, w.Name); r.Unreachable[id] {
 				l.failing = append(l.failing, w.Name)
 			}
 		}
@@ -43,22 +43,25 @@ func (s *scene) links(id uint64) (l links) {
 	return l
 }
 
-// connected reports whether another member has a working connection to a member.
-func (s *scene) connected(id uint64) bool { return len(s.links(id).up) > 0 }
+// Connected reports whether another member has a working connection to a member.
+func (f *Facts) Connected(id uint64) bool { return len(f.links(id).up) > 0 }
+
+// Missed reports whether a member responds here while another has no connection to it.
+func (f *Facts) Missed(m *facts.Member) bool { return Responds(m) && len(f.links(m.ID).down) > 0 }
 
 // probe returns what a peer URL showed. A port of another cluster counts as a failure.
-func (s *scene) probe(address string) (p diagnose.PeerPort, ok bool) {
-	p, ok = s.ports[address]
-	if p.ClusterID != "" && s.clusterID != 0 && p.ClusterID != hexid.Text(s.clusterID) {
+func (f *Facts) probe(address string) (p diagnose.PeerPort, ok bool) {
+	p, ok = f.Ports[address]
+	if p.ClusterID != "" && f.ClusterID != 0 && p.ClusterID != hexid.Text(f.ClusterID) {
 		p.Cause = "it belongs to another cluster, " + p.ClusterID
 	}
 	return p, ok
 }
 
 // reached reports whether one of the peer URLs answered here, and whether one is on this machine.
-func (s *scene) reached(urls []string) (answered, local bool) {
+func (f *Facts) reached(urls []string) (answered, local bool) {
 	for _, u := range urls {
-		if p, ok := s.probe(u); ok && p.Cause == "" {
+		if p, ok := f.probe(u); ok && p.Cause == "" {
 			answered, local = true, local || p.Local
 		}
 	}
@@ -68,30 +71,30 @@ func (s *scene) reached(urls []string) (answered, local bool) {
 // peerURL judges a peer URL. A failed probe proves little, because peer ports are often closed
 // to an operator's machine, so the members' reports come first. Those can be outdated too: a
 // connection outlives a change of the URL.
-func (s *scene) peerURL(m *facts.Member, self *facts.Peer, address string) (URL, *Problem) {
+func (f *Facts) peerURL(m *facts.Member, self *facts.Peer, address string) (URL, *Found) {
 	u := URL{URL: address, Kind: PeerURL, Member: m.Name, State: Working}
-	p, ok := s.probe(address)
+	p, ok := f.probe(address)
 	if !ok {
 		return unchecked(u), nil
 	}
-	l := s.links(m.ID)
+	l := f.links(m.ID)
 	switch {
 	case len(l.down) > 0 && len(l.up) == 0:
-		u.State, u.Why = Faulty, list(l.down)+" cannot connect to it; from here"+seen(p)
-		if !serves(m) || m.HealthCause == facts.Blocked {
+		u.State, u.Why = Faulty, Names(l.down)+" cannot connect to it; from here"+seen(p)
+		if !Responds(m) || m.HealthCause == facts.Blocked {
 			return u, nil // the member is down or blocked, which its row says
 		}
-		return u, s.deadPeerURL(m, u, p)
+		return u, f.deadPeerURL(m, u, p)
 	case p.Cause != "":
-		return s.unansweredPeerURL(m, self, u, p)
+		return f.unansweredPeerURL(m, self, u, p)
 	case len(self.Peers) == 1 && l.allFailing(): // with several URLs, the reports may be about another
 		u.State, u.Why = Faulty, l.failure(p)
-		return u, s.deadPeerURL(m, u, p)
+		return u, f.deadPeerURL(m, u, p)
 	case len(l.down) > 0:
-		u.Why = list(l.down) + " cannot connect to it, but " + list(l.up) + " can"
-		if slices.ContainsFunc(s.members, func(w facts.Member) bool { return slices.Contains(l.down, w.Name) && s.connected(w.ID) }) {
-			return u, &Problem{Text: "some members cannot connect to peer URL " + address, Why: u.Why,
-				Advice: advice.Action(checkPeers).As(advice.OpenPeerNetwork, m.Name), Warning: true}
+		u.Why = Names(l.down) + " cannot connect to it, but " + Names(l.up) + " can"
+		if slices.ContainsFunc(f.Members, func(w facts.Member) bool { return slices.Contains(l.down, w.Name) && f.Connected(w.ID) }) {
+			return u, &Found{Text: "some members cannot connect to peer URL " + address, Why: u.Why,
+				Fix: advice.Action(checkPeers).As(advice.OpenPeerNetwork, m.Name), Warning: true}
 		}
 	case p.WantsCertificate && len(l.up) == 0:
 		u.Why = "it listens, and requires a peer certificate"
@@ -101,19 +104,19 @@ func (s *scene) peerURL(m *facts.Member, self *facts.Peer, address string) (URL,
 
 // unansweredPeerURL judges a peer URL that fails from here, of a member that the others have
 // not lost.
-func (s *scene) unansweredPeerURL(m *facts.Member, self *facts.Peer, u URL, p diagnose.PeerPort) (URL, *Problem) {
+func (f *Facts) unansweredPeerURL(m *facts.Member, self *facts.Peer, u URL, p diagnose.PeerPort) (URL, *Found) {
 	var others []string
-	for _, peer := range s.peers {
+	for _, peer := range f.Peers {
 		if peer.ID != m.ID {
 			others = append(others, peer.Peers...)
 		}
 	}
-	l := s.links(m.ID)
-	othersAnswer, onMemberHost := s.reached(others)
-	hasAnother, _ := s.reached(self.Peers)
+	l := f.links(m.ID)
+	othersAnswer, onMemberHost := f.reached(others)
+	hasAnother, _ := f.reached(self.Peers)
 	u.State, u.Why = Unreachable, p.Cause
 	switch {
-	case !serves(m) && len(l.up) == 0:
+	case !Responds(m) && len(l.up) == 0:
 		return u, nil
 	case l.allFailing():
 		u.State, u.Why = Faulty, l.failure(p)
@@ -121,33 +124,33 @@ func (s *scene) unansweredPeerURL(m *facts.Member, self *facts.Peer, u URL, p di
 		u.State, u.Why = Faulty, "connection refused, on the host of another member"
 	default:
 		if len(l.up) > 0 {
-			u.Why += "; " + list(l.up) + " can reach the member"
+			u.Why += "; " + Names(l.up) + " can reach the member"
 		}
 		if !p.Refused || !othersAnswer && (len(others) > 0 || u.URL == defaultPeerURL) {
 			return u, nil
 		}
-		return u, &Problem{Text: "peer URL " + u.URL + " refuses connections from here", Warning: true,
-			Why:    "a firewall can cause this, but so can a wrong URL, which fails only when a member connects anew",
-			Advice: advice.Actionf("try the URL from another member's host; if it fails there, %s", correctPeerURL(m))}
+		return u, &Found{Text: "peer URL " + u.URL + " refuses connections from here", Warning: true,
+			Why: "a firewall can cause this, but so can a wrong URL, which fails only when a member connects anew",
+			Fix: advice.Actionf("try the URL from another member's host; if it fails there, %s", correctPeerURL(m))}
 	}
-	problem := s.deadPeerURL(m, u, p)
+	problem := f.deadPeerURL(m, u, p)
 	problem.Warning = hasAnother
 	return u, problem
 }
 
 const checkPeers = "check the firewall between the members and their peer certificates; their logs give the connection error"
 
-func (s *scene) deadPeerURL(m *facts.Member, u URL, p diagnose.PeerPort) *Problem {
-	problem := &Problem{Text: "peer URL " + u.URL + " does not work", Why: u.Why}
+func (f *Facts) deadPeerURL(m *facts.Member, u URL, p diagnose.PeerPort) *Found {
+	problem := &Found{Text: "peer URL " + u.URL + " does not work", Why: u.Why}
 	switch {
 	case p.Cause == "":
-		problem.Advice = advice.Actionf("check that this URL leads to %s from the other members' hosts too, and %s",
+		problem.Fix = advice.Actionf("check that this URL leads to %s from the other members' hosts too, and %s",
 			m.Name, checkPeers).As(advice.OpenPeerNetwork, m.Name)
-	case slices.ContainsFunc(s.members, Fine):
+	case slices.ContainsFunc(f.Members, facts.Fine):
 		move := clusterCommand("replace", m.Name, "--host", "ADDRESS")
-		problem.Advice = advice.Cases(correctPeerURL(m), advice.Whenf("to move it to another host, run %s", move))
+		problem.Fix = advice.Cases(correctPeerURL(m), advice.Whenf("to move it to another host, run %s", move))
 	default: // a change of membership needs a quorum
-		problem.Advice = advice.Actionf("make %s listen at this URL (--listen-peer-urls), and %s",
+		problem.Fix = advice.Actionf("make %s listen at this URL (--listen-peer-urls), and %s",
 			m.Name, checkPeers).As(advice.OpenPeerNetwork, m.Name)
 	}
 	return problem
@@ -167,8 +170,8 @@ func seen(p diagnose.PeerPort) string {
 	return ": " + p.Cause
 }
 
-// list joins names as a sentence does.
-func list(names []string) string {
+// Names joins names as a sentence does.
+func Names(names []string) string {
 	if last := len(names) - 1; last > 0 {
 		return strings.Join(names[:last], ", ") + " and " + names[last]
 	}
