@@ -20,6 +20,9 @@ import (
 // errRemoved is a peer's word that this member is no longer in its cluster.
 var errRemoved = errors.New("this member has been removed from the cluster")
 
+// errNoResponse is in the error of a request for a stream that got no HTTP response.
+var errNoResponse = errors.New("no response")
+
 // stream is a kind of stream that is dialed.
 type stream struct {
 	name, path string
@@ -66,8 +69,10 @@ func (p *peer) readStream(s *stream, url string) (opened bool, err error) {
 	at := route{url: url}
 	body, err := p.dial(at.record(ctx), s, url)
 	if err != nil {
+		p.noteDialFailure(at, err)
 		return false, fmt.Errorf("dial %s of %s: %w", s.name, url, err)
 	}
+	p.t.refusals.Connected(p.id)
 	defer body.Close()
 	p.streamOpened(true)
 	defer p.streamClosed()
@@ -132,7 +137,7 @@ func (p *peer) dial(ctx context.Context, s *stream, url string) (io.ReadCloser, 
 	req.Header.Set("X-Raft-To", hexid.Text(p.id))
 	resp, err := p.t.streams.RoundTrip(req)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %w", errNoResponse, err)
 	}
 	switch resp.StatusCode {
 	case http.StatusOK:
@@ -152,9 +157,17 @@ func (p *peer) dial(ctx context.Context, s *stream, url string) (io.ReadCloser, 
 // refusal reads why a peer did not do what it was asked for.
 func refusal(resp *http.Response) error {
 	defer resp.Body.Close()
-	b, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // the text only helps a reader of logs
-	return fmt.Errorf("status %d: %s", resp.StatusCode, strings.TrimSuffix(string(b), "\n"))
+	b, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // the text is only reported
+	return &statusError{code: resp.StatusCode, text: strings.TrimSuffix(string(b), "\n")}
 }
+
+// statusError is a peer's response to a Raft request that it has not accepted.
+type statusError struct {
+	code int
+	text string
+}
+
+func (e *statusError) Error() string { return fmt.Sprintf("status %d: %s", e.code, e.text) }
 
 // countedReader counts the bytes that pass.
 type countedReader struct {

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"theseus/internal/consensus/refused"
 	"theseus/internal/shared/hexid"
 	"theseus/snap"
 	"theseus/version"
@@ -22,6 +23,7 @@ import (
 const (
 	textIncompatible    = "incompatible version"
 	textClusterMismatch = "cluster ID mismatch"
+	textOtherMember     = "to field mismatch"
 )
 
 // Handler answers /raft and everything below it.
@@ -59,11 +61,13 @@ func (t *Transport) begin(w http.ResponseWriter, r *http.Request, method string)
 	w.Header().Set("X-Etcd-Cluster-ID", hexid.Text(t.o.ClusterID))
 	if err := t.compatible(r.Header); err != nil {
 		t.lg.Warn("refused a request of a peer", zap.String("from", r.Header.Get("X-Server-From")), zap.Error(err))
+		t.noteRequest(t.sender(r), refused.OtherVersion)
 		refuse(w, http.StatusPreconditionFailed, textIncompatible)
 		return false
 	}
 	if id := r.Header.Get("X-Etcd-Cluster-ID"); id != hexid.Text(t.o.ClusterID) {
 		t.lg.Warn("request cluster ID mismatch", zap.String("from", r.Header.Get("X-Server-From")), zap.String("remote-peer-cluster-id", id))
+		t.noteRequest(refused.Stranger, refused.OtherCluster)
 		refuse(w, http.StatusPreconditionFailed, textClusterMismatch)
 		return false
 	}
@@ -296,6 +300,7 @@ func (t *Transport) serveStream(w http.ResponseWriter, r *http.Request) {
 	}
 	if t.o.Handler.IsRemoved(from) {
 		t.lg.Warn("rejected stream from remote peer because it was removed", zap.String("remote-peer-id", hexid.Text(from)))
+		t.noteRequest(from, refused.RemovedMember)
 		t.refuseMarked(w, from, http.StatusGone, "removed member")
 		return
 	}
@@ -306,7 +311,7 @@ func (t *Transport) serveStream(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if to := r.Header.Get("X-Raft-To"); to != hexid.Text(t.o.ID) {
-		refuse(w, http.StatusPreconditionFailed, "to field mismatch")
+		refuse(w, http.StatusPreconditionFailed, textOtherMember)
 		return
 	}
 	p.release.note(r.Header)

@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"theseus/internal/consensus/refused"
 	"theseus/internal/shared/hexid"
 )
 
@@ -31,6 +32,7 @@ type Transport struct {
 
 	streams, posts, snaps *http.Transport
 	removed               sync.Once
+	refusals              refused.List
 	localURLs             string // as the header takes them
 
 	mu     sync.RWMutex // guards what follows, and wg.Add against Close

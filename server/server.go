@@ -109,7 +109,7 @@ func (s *Server) jobs() []func(context.Context) {
 	check := s.standing()
 	all := []func(context.Context){
 		s.housekeep, s.disk.Watch, s.publish, s.keepRecord, s.finishReplacement,
-		check.Arbitrate, check.ApproachPeers, check.ReportRefusals(meter.Set{R: s.o.Registerer}),
+		check.Arbitrate, check.ApproachPeers, check.ReportRefusals(meter.Set{R: s.o.Registerer}, s.transport.Refusals()),
 		s.versions.MonitorVersions, s.versions.MonitorDowngrade, s.versions.MigrateStorage,
 		s.releases.Run, s.releases.RunCuts, s.v2.Run, s.admission.Run, s.admission.FollowLimits,
 		s.compaction.Run, s.alarms.WatchQuota, s.Reclaim, s.lessor.Run, s.tokens.RunSaves, s.tokens.RunSharing,

@@ -2,42 +2,54 @@ package standing
 
 import (
 	"context"
+	"slices"
+	"time"
 
+	"theseus/internal/consensus/refused"
 	"theseus/internal/shared/hexid"
 	"theseus/internal/shared/meter"
 	"theseus/internal/shared/wait"
 	"theseus/member"
 )
 
-// ReportRefusals registers the metric of the peers that the member refuses, and returns the job that updates it.
-// It covers only listed members, so that a stranger chooses no labels.
-func (s *Check) ReportRefusals(b meter.Set) func(context.Context) {
-	refused := b.Gauges("theseus_network_peer_refused",
-		"1 while this member exchanges no Raft messages with a peer because of its history.", "To", "cause")
+// series has the label values of one refusal.
+type series [4]string
+
+func newSeries(id, by uint64, kind refused.Kind, cause string) series {
+	return series{hexid.Text(id), hexid.Text(by), string(kind), cause}
+}
+
+// ReportRefusals registers the metric of the refusals between the member and its peers, and returns the job that
+// updates it. It reports those in the transport's list, and those that are due to a history.
+func (s *Check) ReportRefusals(b meter.Set, list *refused.List) func(context.Context) {
+	gauges := b.Gauges("theseus_network_peer_refused",
+		"1 while one member refuses another for its history, cluster, version, removal or TLS. To is the refused one.",
+		"To", "by", "kind", "cause")
 	return func(ctx context.Context) {
-		var shown map[string]string
+		var shown []series
 		for range wait.Every(ctx, standingPause, nil) {
-			causes := s.refusals()
-			for peer, cause := range causes {
-				refused.WithLabelValues(peer, cause).Set(1)
+			current := s.refusals(list)
+			for _, labels := range current {
+				gauges.WithLabelValues(labels[:]...).Set(1)
 			}
-			for peer, cause := range shown {
-				if causes[peer] != cause {
-					refused.DeleteLabelValues(peer, cause)
+			for _, labels := range shown {
+				if !slices.Contains(current, labels) {
+					gauges.DeleteLabelValues(labels[:]...)
 				}
 			}
-			shown = causes
+			shown = current
 		}
 	}
 }
 
-// refusals returns the cause for each refused member, by its ID in hex.
-func (s *Check) refusals() map[string]string {
-	causes := map[string]string{}
+func (s *Check) refusals(list *refused.List) (all []series) {
 	for _, id := range member.IDs(s.State.Members().Members()) {
 		if why := s.History.Refusal(id); why != nil {
-			causes[hexid.Text(id)] = why.Error()
+			all = append(all, newSeries(id, s.ID, refused.History, why.Error()))
 		}
 	}
-	return causes
+	for _, r := range list.Current(time.Now()) {
+		all = append(all, newSeries(r.Member, r.By, r.Cause.Kind(), r.Cause.String()))
+	}
+	return all
 }
