@@ -214,12 +214,16 @@ const (
 )
 
 // Clocks wants a new member's clock to be near those of the others; warn are the members
-// from whom it is far enough to say so.
+// from whom it is far enough to say so. If one member's clock is near enough, the fault may be
+// another's, and does not block this member.
 func Clocks(words []Word) (warn []Word, held *Held) {
+	confirmed := slices.ContainsFunc(words, func(w Word) bool {
+		return !w.Silent && w.Timed && w.Offset.Abs() <= clockRefuse
+	})
 	for _, w := range words {
 		switch apart := w.Offset.Abs(); {
 		case w.Silent || !w.Timed:
-		case apart > clockRefuse:
+		case apart > clockRefuse && !confirmed:
 			ours := "ahead"
 			if w.Offset > 0 {
 				ours = "behind"

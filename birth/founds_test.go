@@ -128,3 +128,13 @@ func TestClocks(t *testing.T) {
 		}
 	}
 }
+
+func TestOnePeerWithAWrongClockBlocksNobody(t *testing.T) {
+	wrong := Word{Timed: true, Offset: time.Hour}
+	if warn, held := Clocks([]Word{wrong, {Timed: true}}); held != nil || len(warn) != 1 {
+		t.Errorf("beside a right clock: %v, with %d warnings", held, len(warn))
+	}
+	if _, held := Clocks([]Word{wrong, wrong, {Silent: true}}); held == nil {
+		t.Error("a clock that differs from all others is accepted")
+	}
+}
