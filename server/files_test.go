@@ -46,19 +46,25 @@ func TestMemberWithoutItsFilesGivesASnapshot(t *testing.T) {
 	}
 }
 
-func TestWritesResumeWhenTheDirectoryIsBack(t *testing.T) {
+func TestWritesStopAtOnceAndResumeWhenTheDirectoryIsBack(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1, func(_ int, o *Options) { o.SnapshotCount = 10 }) // some fall due before it notices
+	c := newCluster(t, 1, func(_ int, o *Options) { o.SnapshotCount = 1 }) // they fall due without a directory
 	m := c.members[0]
-	move := func(from, to string, writable bool) {
+	move := func(from, to string) {
 		if err := os.Rename(from, to); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually("the move is noticed", func() bool {
-			_, err := m.Put(m.context(), &pb.PutRequest{Key: []byte("k")}, nil)
-			return (err == nil) == writable
-		})
 	}
-	move(m.o.DataDir, m.o.DataDir+".old", false)
-	move(m.o.DataDir+".old", m.o.DataDir, true)
+	writes := func() bool {
+		_, err := m.Put(m.context(), &pb.PutRequest{Key: []byte("k")}, nil)
+		return err == nil
+	}
+	for range 2 {
+		move(m.o.DataDir, m.o.DataDir+".old")
+		if writes() {
+			t.Error("the first write after the move was acknowledged")
+		}
+		move(m.o.DataDir+".old", m.o.DataDir)
+		c.eventually("writes resume", writes)
+	}
 }

@@ -2,10 +2,12 @@ package server
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"theseus/api"
 	"theseus/internal/serving/locks"
 	"theseus/internal/serving/readers"
 	"theseus/machine"
@@ -71,15 +73,25 @@ func (r *requests) answer(results []machine.Result, told func(x replica.Waiting,
 		a.before()
 		defer a.after()
 	}
+	var gone error
+	if slices.ContainsFunc(results, func(res machine.Result) bool { return r.ids.Ours(res.ID) }) {
+		gone = r.disk.CheckGone()
+	}
 	for i := range results {
 		res := &results[i]
 		if res.ID == 0 {
 			continue
 		}
 		r.receipts.Deliver(res.ID, res.Resp)
-		if x, ok := r.take(res.ID); ok {
-			x.W.Done(Outcome{Resp: res.Resp, Err: res.Err})
-			told(x, res.Err == nil)
+		x, ok := r.take(res.ID)
+		if !ok {
+			continue
 		}
+		o := Outcome{Resp: res.Resp, Err: res.Err}
+		if gone != nil && x.Field != api.FieldAuthenticate { // see admitLogin
+			o = Outcome{Err: gone} // as after a timeout, the client cannot know whether the write lasts
+		}
+		x.W.Done(o)
+		told(x, o.Err == nil)
 	}
 }

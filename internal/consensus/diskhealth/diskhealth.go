@@ -26,6 +26,7 @@ type Monitor struct {
 	stalled  atomic.Pointer[stall.Condition] // nil while the storage works
 
 	files Files                     // set by Open
+	dbDir string                    // set by Open
 	gone  atomic.Pointer[api.Error] // nil while the files are there
 	// limitBytes is the size to which the database may grow on its volume; 0 for any.
 	limitBytes atomic.Int64

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"time"
 
 	"go.uber.org/zap"
@@ -35,6 +36,7 @@ type Files struct {
 // room on a full volume.
 func (d *Monitor) Open(f Files, b meter.Set) {
 	d.files = f
+	d.dbDir = filepath.Dir(f.DBPath())
 	b.GaugeFunc("theseus_server_volume_full",
 		"1 while this member refuses puts because its database has filled its volume.",
 		func() float64 { return meter.Truth(d.Full()) })
@@ -48,7 +50,7 @@ func (d *Monitor) Watch(ctx context.Context) {
 	var missed, full bool
 	for range wait.Every(ctx, pollEvery, nil) {
 		missing := d.files.missing()
-		if missed { // twice, because the member's own renames can hide a file from one poll
+		if missed || missing == "" { // twice, because the member's own renames can hide a file from one poll
 			d.setGone(missing)
 		}
 		if missed = missing != ""; missed {
@@ -73,6 +75,15 @@ func (d *Monitor) GoneError() error {
 		return err
 	}
 	return nil
+}
+
+// CheckGone is GoneError for writes that are about to be acknowledged, which must not wait for the next poll.
+// It costs one system call, and so looks only for the database's directory. Watch finds the loss of single files.
+func (d *Monitor) CheckGone() error {
+	if _, err := d.files.FS.Stat(d.dbDir); errors.Is(err, os.ErrNotExist) {
+		d.setGone("database")
+	}
+	return d.GoneError()
 }
 
 func (d *Monitor) setGone(what string) {
