@@ -44,6 +44,14 @@ func (d Descent) unique() bool { return d.ID != 0 && d.Cause != Restore }
 
 func (d Descent) dropped(member uint64) bool { return slices.Contains(d.Dropped, hexid.ID(member)) }
 
+// forcedAgo returns the milliseconds since the forced start, or 0 if its time is unknown.
+func (d Descent) forcedAgo(now time.Time) int64 {
+	if d.ForcedAt == 0 {
+		return 0
+	}
+	return now.UnixMilli() - d.ForcedAt
+}
+
 // Fork describes a forced start.
 type Fork struct {
 	ID, Cluster uint64 // ID is random

@@ -54,6 +54,9 @@ type Guard struct {
 	descent        Descent
 	origin, commit Position
 	peers          map[uint64]*contact
+	// inherited is the revision before the first entries of a later term than at the start, and 0 until then.
+	// Entries of the old term may have been written long before this process began.
+	inherited int64
 }
 
 // contact is what is known of one peer.
@@ -69,6 +72,7 @@ type contact struct {
 	refused  time.Time
 	blank    bool      // when it was last approached, it had never run
 	disputed time.Time // when it last reported a removal that a quorum may overrule
+	first    meeting
 }
 
 // NewGuard returns the guard of a member that is starting.
@@ -111,7 +115,7 @@ func (g *Guard) Installing(s raftpb.SnapshotMetadata) {
 
 func (g *Guard) advance(first, last Position) {
 	if first.Index > g.start.Commit.Index {
-		g.pastStart()
+		g.pastStart(first.Term)
 	}
 	g.mu.Lock()
 	begins := g.fresh && last.Index > g.commit.Index
@@ -142,17 +146,19 @@ func (g *Guard) mark(peer uint64) Mark {
 	return Mark{
 		Descent: g.descent, Source: g.start.Record.Source, Origin: g.origin, Commit: g.commit,
 		Fresh: g.fresh, Bootstrapped: g.start.Bootstrapped, Knows: knows, Replaying: replaying,
+		ForcedAgo: g.descent.forcedAgo(g.member.Now()),
 	}
 }
 
 // Meet takes the mark of a peer's request or response, which is empty for etcd and for Theseus up to 0.5.0.
 // After an error, the connection must carry no message.
 func (g *Guard) Meet(peer uint64, text string) error {
+	g.noteMeeting(peer)
 	theirs, marked := decodeMark(text)
 	if !marked {
 		g.update(peer, func(c *contact) {
 			if c.marked { // another program runs there now
-				*c = contact{}
+				*c = contact{first: c.first}
 			}
 		})
 		return nil

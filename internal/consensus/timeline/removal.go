@@ -7,14 +7,13 @@ import "time"
 func (g *Guard) Removes(peer uint64, text string) bool {
 	theirs, marked := decodeMark(text)
 	own := g.mark(peer)
+	undated := !marked || (theirs.dropped(g.self) && theirs.ForcedAt == 0)
 	switch {
 	case !marked && g.doubts(peer):
 		g.conclude(peer, errStarted)
-	case !marked:
-		return true
-	case precedes(theirs, own):
+	case marked && precedes(theirs, own):
 		g.conclude(peer, errEarlier)
-	case g.outlived(theirs, own):
+	case g.outlived(theirs, own), undated && g.strayed(peer):
 		g.update(peer, func(c *contact) { c.disputed = g.member.Now() })
 		g.conclude(peer, errDropped)
 	default:
@@ -49,16 +48,48 @@ func (g *Guard) outlived(theirs, own Mark) bool {
 	}
 	revision := g.member.Revision()
 	ahead := own.Replaying || revision > theirs.Parent.Revision
+	forced := g.member.Now().UnixMilli() - theirs.ForcedAgo
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return ahead && g.writes.last(revision).UnixMilli() > theirs.ForcedAt
+	return ahead && g.writes.last(revision).UnixMilli() > forced
+}
+
+// strayed stands in for outlived with a peer that does not say whether or when it was forced: etcd, or Theseus up
+// to 0.6.0. It reports whether this process took writes before it first met the peer, which then reported the
+// removal at once. A forced etcd accepts connections for a moment, while it replays its log.
+//
+// An ordinary removal is also reported by the leader of those writes, for which this is false.
+func (g *Guard) strayed(peer uint64) bool {
+	g.noteMeeting(peer)
+	c := g.contact(peer)
+	justMet := g.member.Now().Sub(c.first.at) <= evidenceTTL
+	return c.first.afterWrites && (justMet || !c.disputed.IsZero())
+}
+
+// meeting is the first contact of this process with a peer.
+type meeting struct {
+	at          time.Time
+	afterWrites bool
+}
+
+func (g *Guard) noteMeeting(peer uint64) {
+	if !g.contact(peer).first.at.IsZero() {
+		return
+	}
+	revision := g.member.Revision()
+	g.update(peer, func(c *contact) {
+		c.first = meeting{at: g.member.Now(), afterWrites: g.inherited != 0 && revision > g.inherited}
+	})
 }
 
 // pastStart is called before the member applies entries that were committed after its start. The first call
 // after a forced start sees the revision of the fork, because Raft elects no leader until the removals are applied.
-func (g *Guard) pastStart() {
+func (g *Guard) pastStart(term uint64) {
 	revision := g.member.Revision()
 	g.mu.Lock()
+	if g.inherited == 0 && term > g.start.Commit.Term {
+		g.inherited = revision
+	}
 	g.writes = writeClock{earlier: g.writes.last(revision), batch: g.member.Now(), revision: revision}
 	forking := g.forking
 	g.forking = false

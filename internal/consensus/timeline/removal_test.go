@@ -2,6 +2,7 @@ package timeline
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -55,6 +56,7 @@ func TestForcedRemovalIsDisputedAfterLaterWrites(t *testing.T) {
 	if got := disk.saved.Parent.Revision; got != 8 {
 		t.Errorf("the fork is recorded at revision %d", got)
 	}
+	disk.elapsed = time.Minute
 	for name, c := range map[string]struct {
 		before, after int64 // its revision around a batch of entries
 		written       time.Duration
@@ -65,8 +67,9 @@ func TestForcedRemovalIsDisputedAfterLaterWrites(t *testing.T) {
 		"writes since":             {8, 9, -time.Second, true},
 		"writes before a restart":  {9, 9, time.Second, true},
 	} {
-		m := bare{revision: c.before, elapsed: time.Minute}
-		g := NewGuard(2, Start{Written: fork.At.Add(c.written)}, &m)
+		const skew = -time.Hour
+		m := bare{revision: c.before, elapsed: disk.elapsed + skew}
+		g := NewGuard(2, Start{Written: fork.At.Add(c.written + skew)}, &m)
 		g.Applying([]raftpb.Entry{{Index: 11, Term: 3}})
 		m.revision = c.after
 		if g.Removes(1, forced.Mark(2)) == c.disputed || g.Disputed(1) != c.disputed {
@@ -75,6 +78,42 @@ func TestForcedRemovalIsDisputedAfterLaterWrites(t *testing.T) {
 		m.elapsed += 2 * evidenceTTL
 		if g.Disputed(1) || g.Refusal(1) != nil {
 			t.Errorf("%s: the refusal outlasts its cause", name)
+		}
+	}
+}
+
+func TestUndatedRemovalIsDisputedOnlyFromALatecomer(t *testing.T) {
+	forcedByOlderRelease := NewGuard(1, forcedWithout(6, 2, 3), &bare{}).Mark(2)
+	for events, disputed := range map[string]bool{
+		"write":               true,
+		"write meet":          true,
+		"write removal pause": true,
+		"write meet pause":    false,
+		"meet write":          false,
+		"election":            false,
+		"old-write election":  false,
+	} {
+		for _, mark := range []string{"", forcedByOlderRelease} {
+			m := bare{revision: 8}
+			g := NewGuard(2, beforeForce, &m)
+			apply := func(term uint64, writes int64) {
+				g.Applying([]raftpb.Entry{{Index: 11, Term: term}})
+				m.revision += writes
+			}
+			do := map[string]func(){
+				"old-write": func() { apply(2, 1) },
+				"election":  func() { apply(3, 0) },
+				"write":     func() { apply(3, 1) },
+				"meet":      func() { _ = g.Meet(1, "") },
+				"removal":   func() { g.Removes(1, mark) },
+				"pause":     func() { m.elapsed += time.Minute },
+			}
+			for event := range strings.FieldsSeq(events) {
+				do[event]()
+			}
+			if g.Removes(1, mark) == disputed || g.Disputed(1) != disputed {
+				t.Errorf("%s, with the mark %q: disputed is not %t", events, mark, disputed)
+			}
 		}
 	}
 }

@@ -76,6 +76,8 @@ type Mark struct {
 	// Replaying its log, it may not have found that out yet.
 	Knows     bool `json:"knows,omitzero"`
 	Replaying bool `json:"replaying,omitzero"`
+	// ForcedAgo is the age of a forced start, in milliseconds. Unlike its time, that holds on the peer's clock too.
+	ForcedAgo int64 `json:"forced_ago_ms,omitzero"`
 }
 
 // maxMarkBytes leaves room for the fields of later releases.
