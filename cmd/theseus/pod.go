@@ -12,6 +12,7 @@ import (
 
 	"theseus/embed"
 	"theseus/internal/ops/cli/pod"
+	"theseus/internal/ops/lists"
 	"theseus/server"
 	"theseus/version"
 )
@@ -55,15 +56,19 @@ func servePod(p *pod.Pod) int {
 		p.Tend(context.Background(), m.Log(), m.Server().ID(), cluster)
 	})
 	ended()
+	resumed := slices.Contains(os.Environ(), resumedMarker)
 	switch {
 	case errors.Is(err, server.ErrRemoved) && stopping.Err() != nil:
-	case errors.Is(err, server.ErrRemoved) && p.HadData && !wasReady.Load():
+	case errors.Is(err, server.ErrRemoved) && p.HadData && !wasReady.Load() && !resumed:
 		return refuse(rejoin(p, argv))
 	case errors.Is(err, server.ErrRemoved):
 		// A scale-down is about to end this pod. If the process exited, the kubelet would restart it,
 		// and it would add itself again.
 		fmt.Fprintln(os.Stderr, "theseus: this member was removed from its cluster; it joins again if the pod restarts")
-		<-signals
+		removed, _ := errors.AsType[removedError](err)
+		if waitWhileRemoved(removed.recheck, signals) && stopping.Err() == nil {
+			return refuse(resume(argv))
+		}
 	case err != nil:
 		return refuse(err)
 	}
@@ -97,4 +102,19 @@ func rejoin(p *pod.Pod, argv []string) error {
 	fmt.Fprintf(os.Stderr, "theseus: this member was removed from its cluster; its data is now in %s; "+
 		"joining as a new member\n", aside)
 	return syscall.Exec(program, argv, os.Environ())
+}
+
+// resumedMarker is in the environment of a process that resume has started. The peer may only have been shut
+// down by the same scale-down. So if another one reports the removal, that process waits again, and does not rejoin.
+const resumedMarker = "_THESEUS_RESUMED=1"
+
+// resume starts the program again on the same data, because the peer no longer reports the removal.
+// It returns only if that fails.
+func resume(argv []string) error {
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(os.Stderr, "theseus: the member no longer counts as removed; starting it again")
+	return syscall.Exec(program, argv, lists.AppendNew(os.Environ(), resumedMarker))
 }

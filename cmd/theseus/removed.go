@@ -74,21 +74,31 @@ func endRemoved(cfg *config.Config, cause error, by supervisor, signals <-chan o
 func idle(dataDir string, removed removedError, signals <-chan os.Signal) int {
 	fmt.Fprintln(os.Stderr, "theseus: the removed member keeps being restarted, "+
 		"so this process now waits, with its ports and data closed, until it is stopped or no longer counts as removed")
-	tick := time.NewTicker(2 * time.Second)
-	defer tick.Stop()
-	for removal.Marked(dataDir) {
-		select {
-		case <-signals:
-			return 0
-		case <-tick.C:
-		}
-		if removed.stands != nil && !removed.stands(context.Background()) {
-			fmt.Fprintln(os.Stderr, "theseus: the peer no longer reports the removal; exiting to be started again")
-			break
-		}
+	stands := func(ctx context.Context) bool { return removal.Marked(dataDir) && removed.recheck(ctx) }
+	if waitWhileRemoved(stands, signals) {
+		fmt.Fprintln(os.Stderr, "theseus: the member no longer counts as removed; exiting to be started again")
 	}
 	return 0
 }
+
+// waitWhileRemoved returns true once a removal no longer stands, and false at a signal.
+func waitWhileRemoved(stands func(context.Context) bool, signals <-chan os.Signal) bool {
+	tick := time.NewTicker(2 * time.Second)
+	defer tick.Stop()
+	for {
+		select {
+		case <-signals:
+			return false
+		case <-tick.C:
+		}
+		if !stands(context.Background()) {
+			return true
+		}
+	}
+}
+
+// recheck reports whether the member is still removed. One that never started found that in its own data.
+func (e removedError) recheck(ctx context.Context) bool { return e.stands == nil || e.stands(ctx) }
 
 // forgetRemoval deletes the markers of an earlier removal once the member is back in a cluster.
 func forgetRemoval(m *embed.Member, cfg *config.Config) {
