@@ -3,6 +3,7 @@ package procedures
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -34,12 +35,13 @@ func TestProcedures(t *testing.T) {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
 			own, best := compare(t, p, controls)
+			endsWorse := p.exception != "" && !p.hasWayOn()
 			switch {
 			case best == failed && !p.beyond:
 				t.Error("no control passes, so the procedure shows nothing")
-			case p.exception != "" && own >= best:
+			case endsWorse && own >= best:
 				t.Error("this is no exception any more")
-			case p.exception == "" && own < max(best, watchCanceled):
+			case own < watchCanceled, !endsWorse && own < best:
 				t.Errorf("this build: %s; the best control: %s", own, best)
 			}
 		})
@@ -69,15 +71,36 @@ func TestCombinations(t *testing.T) {
 	}
 }
 
-func TestExceptionsAreInTheManual(t *testing.T) {
+// testedElsewhere has the exceptions that a site cannot stage, with the file that tests each.
+var testedElsewhere = map[string]string{
+	"Start a new member whose clock":   "gate/gate_test.go",
+	"Let the database fill its volume": "test/faults/volume_test.go",
+	"Stop a member in order":           "watch/finish_test.go",
+}
+
+func TestExceptionsMatchTheManual(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference/exceptions.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, table, _ := strings.Cut(string(page), "---|\n")
+	table, _, _ = strings.Cut(table, "\n\n")
+	tested := maps.Clone(testedElsewhere)
 	for _, p := range load(t) {
-		if p.exception != "" && !strings.Contains(string(page), "\n| "+p.exception) {
-			t.Errorf("%s: no row begins with %q", p.name, p.exception)
+		if p.exception != "" {
+			tested[p.exception] = p.name
 		}
+	}
+	untested := strings.Split(strings.TrimSpace(table), "\n")
+	for text, test := range tested {
+		i := slices.IndexFunc(untested, func(row string) bool { return strings.HasPrefix(row, "| "+text) })
+		if i < 0 {
+			t.Fatalf("%s: no row begins with %q", test, text)
+		}
+		untested = slices.Delete(untested, i, i+1)
+	}
+	for _, row := range untested {
+		t.Errorf("no procedure covers this row: %s", row)
 	}
 }
 
@@ -100,6 +123,9 @@ func controls(t *testing.T) []server {
 
 // compare runs a procedure on this build and on the controls at once.
 func compare(t *testing.T, p procedure, controls []server) (own, best outcome) {
+	if p.hasWayOn() {
+		controls = controls[:1] // the last release would take the way on too, and so shows nothing
+	}
 	servers := append([]server{{"this build", cluster.Theseus(t)}}, controls...)
 	var sites []*site
 	for _, s := range servers {

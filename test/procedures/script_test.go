@@ -20,6 +20,12 @@ type procedure struct {
 type step struct {
 	text, verb    string
 	members, args []string
+	theseusOnly   bool
+}
+
+// hasWayOn reports whether Theseus takes steps that etcd does not need.
+func (p procedure) hasWayOn() bool {
+	return slices.ContainsFunc(p.steps, func(s step) bool { return s.theseusOnly })
 }
 
 func load(t *testing.T) (all []procedure) {
@@ -40,7 +46,7 @@ func load(t *testing.T) (all []procedure) {
 func parse(t *testing.T, name, text string) procedure {
 	p := procedure{name: name}
 	for line := range strings.Lines(text) {
-		line = strings.TrimSpace(line)
+		line, theseusOnly := strings.CutPrefix(strings.TrimSpace(line), "theseus ")
 		switch verb, rest, _ := strings.Cut(line, " "); verb {
 		case "", "#":
 		case "sample":
@@ -50,7 +56,7 @@ func parse(t *testing.T, name, text string) procedure {
 		case "exception":
 			p.exception = rest
 		default:
-			s := step{text: name + ": " + line, verb: verb, args: strings.Fields(rest)}
+			s := step{text: name + ": " + line, verb: verb, args: strings.Fields(rest), theseusOnly: theseusOnly}
 			for len(s.args) > 0 && slices.Contains(memberNames, s.args[0]) {
 				s.members = append(s.members, s.args[0])
 				s.args = s.args[1:]
@@ -60,6 +66,9 @@ func parse(t *testing.T, name, text string) procedure {
 			}
 			p.steps = append(p.steps, s)
 		}
+	}
+	if p.hasWayOn() && p.exception == "" {
+		t.Fatalf("%s: only an exception may have steps for Theseus alone", name)
 	}
 	return p
 }

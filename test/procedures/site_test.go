@@ -86,6 +86,9 @@ func (s *site) run(ctx context.Context, p procedure) (outcome, error) {
 func (s *site) take(ctx context.Context, steps ...step) error {
 	for _, step := range steps {
 		for _, name := range step.members {
+			if step.theseusOnly && !s.units[name].Binary.Ours() {
+				continue
+			}
 			if err := verbs[step.verb](action{s, s.units[name], step.args}, ctx); err != nil {
 				return fmt.Errorf("failed at %q: %s: %w", step.text, name, err)
 			}

@@ -33,7 +33,7 @@ var verbs = map[string]func(action, context.Context) error{
 	"kill":    action.kill,
 	"leave":   action.leave,   // DURATION: the operator does nothing
 	"install": action.install, // etcd@RELEASE|original; a cluster of etcd keeps its release
-	"shell":   action.shell,   // COMMAND, in which $D is the data directory
+	"shell":   action.shell,   // COMMAND, in which $D is the data directory and $S the snapshot
 	"move":    action.move,    // its data directory, and changes --data-dir
 	"save":    action.save,    // a snapshot
 	"restore": action.restore, // own|TOOL@RELEASE [FLAG...]
@@ -78,7 +78,7 @@ func (a action) install(context.Context) error {
 
 func (a action) execute(ctx context.Context, words ...string) error {
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...)
-	cmd.Env = append(os.Environ(), "ETCDCTL_API=3", "D="+a.u.Dir)
+	cmd.Env = append(os.Environ(), "ETCDCTL_API=3", "D="+a.u.Dir, "S="+a.snapshot)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
