@@ -278,6 +278,7 @@ func (m *Member) frontOptions(srv *server.Server) rpc.Options {
 		ClientCertAuth: m.cfg.ClientTLS.ClientCertAuth || m.cfg.ClientTLS.TrustedCA != "",
 		WarnUnary:      m.cfg.WarnUnary, Extensive: m.cfg.Metrics == "extensive", Tracer: m.tracer(),
 		StopOnDefrag: gates["StopGRPCServiceOnDefrag"], Logger: m.lg, Registerer: m.registry,
+		Rejections: &m.ls.clientTLS.rejections,
 	}
 }
 

@@ -33,11 +33,12 @@ func isSocket(u url.URL) bool { return u.Scheme == "unix" || u.Scheme == "unixs"
 // listeners are every address of a member, bound.
 type listeners struct {
 	peers, clients, http, metrics []listener
+	clientTLS                     *side
 }
 
 // bind takes every port the configuration names, or none.
 func bind(c *config.Config, sec security, files *fdlimit.Guard, lg *zap.Logger) (*listeners, error) {
-	var ls listeners
+	ls := listeners{clientTLS: sec.client}
 	lg.Info("configuring peer listeners", zap.Strings("listen-peer-urls", texts(c.ListenPeerURLs)))
 	lg.Info("configuring client listeners", zap.Strings("listen-client-urls", texts(c.ListenClientURLs)))
 	for _, kind := range []struct {

@@ -92,7 +92,7 @@ func (p *port) meet(c net.Conn) {
 		err = checkSAN(ctx, t)
 	}
 	if err != nil {
-		p.side.rejected(t, err)
+		p.side.reject(t, err)
 		_ = t.Close()
 		return
 	}

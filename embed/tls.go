@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
 	"go.etcd.io/etcd/client/pkg/v3/transport"
@@ -21,6 +22,7 @@ import (
 	"theseus/config"
 	"theseus/internal/serving/selfcert"
 	"theseus/internal/shared/textfile"
+	"theseus/internal/shared/toll"
 )
 
 // security holds the TLS of both sides: of the client ports and of the peer ports.
@@ -34,6 +36,8 @@ type side struct {
 	dial     func() *tls.Config // nil where it dials plain HTTP
 	checkSAN bool               // whether a client must come from where its certificate says
 	rejected func(*tls.Conn, error)
+
+	rejections toll.Rejections
 
 	files     []*certificateFile
 	generated *selfcert.Cert // nil unless the certificate comes from auto TLS
@@ -156,11 +160,35 @@ func rejected(lg *zap.Logger, message string) func(*tls.Conn, error) {
 		}
 		st := c.ConnectionState()
 		fields := []zap.Field{zap.String("remote-addr", c.RemoteAddr().String()), zap.String("server-name", st.ServerName)}
-		if len(st.PeerCertificates) > 0 {
-			of := st.PeerCertificates[0]
+		if of := presented(c, err); of != nil {
+			fields = append(fields, zap.Stringer("subject", of.Subject), zap.Time("expiry", of.NotAfter))
 			fields = append(fields, zap.Stringers("ip-addresses", of.IPAddresses), zap.Strings("dns-names", of.DNSNames))
 		}
 		lg.Warn(message, append(fields, zap.Error(err))...)
+	}
+}
+
+// presented returns the client's certificate in a handshake that failed with err, or nil if it has sent none.
+func presented(c *tls.Conn, err error) *x509.Certificate {
+	chain := c.ConnectionState().PeerCertificates
+	if failed, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		chain = failed.UnverifiedCertificates
+	}
+	if len(chain) == 0 {
+		return nil
+	}
+	return chain[0]
+}
+
+// reject logs a failed handshake, and records its certificate unless the connection merely broke.
+func (s *side) reject(c *tls.Conn, err error) {
+	s.rejected(c, err)
+	if _, broke := errors.AsType[net.Error](err); broke || errors.Is(err, io.EOF) {
+		return
+	}
+	if certificate := presented(c, err); certificate != nil {
+		host, _, _ := net.SplitHostPort(c.RemoteAddr().String()) // empty for a Unix socket
+		s.rejections.Add(cmp.Or(host, "localhost"), certificate, err, time.Now())
 	}
 }
 

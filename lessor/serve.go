@@ -31,6 +31,12 @@ type Leases struct {
 // NewLeases serves them.
 func NewLeases(l *Lessor) *Leases { return &Leases{m: l.m, o: l.o, lessor: l} }
 
+// Count returns the number of leases that this member has applied.
+func (s *Leases) Count() int { return s.o.State.Now().Machine.Leases().Len() }
+
+// Exists reports whether this member has a lease. It checks no permission.
+func (s *Leases) Exists(id int64) bool { return s.o.State.Now().Machine.Leases().Exists(id) }
+
 // LeaseGrant makes a lease.
 func (s *Leases) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
 	if err := s.AdmitGrant(r); err != nil {

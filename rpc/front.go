@@ -19,6 +19,7 @@ import (
 	"theseus/api"
 	"theseus/internal/serving/h2"
 	"theseus/internal/shared/memory"
+	"theseus/internal/shared/toll"
 	"theseus/server"
 )
 
@@ -44,6 +45,8 @@ type Options struct {
 	// ClientCertAuth says that client certificates are verified: the common name
 	// is who asks, where no token says otherwise.
 	ClientCertAuth bool
+	// Rejections are the certificates that the client ports have rejected, for theseus explain. Nil: none.
+	Rejections *toll.Rejections
 	// WarnUnary logs unary requests that take longer (300 ms); negative: none.
 	WarnUnary time.Duration
 	// Extensive adds the histogram grpc_server_handling_seconds.

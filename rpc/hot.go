@@ -129,7 +129,10 @@ func (h *hotCall) answer(o server.Outcome) {
 // answered accounts for an answer of so many bytes.
 func (h *hotCall) answered(o server.Outcome, size int) {
 	f, c := h.f, h.c
-	f.tolls.charge(h.req, len(c.Request())+size, c)
+	f.tolls.charge(h.req, len(c.Request())+size, c, h.from)
+	if lease, ok := o.Resp.(*pb.LeaseGrantResponse); ok && o.Err == nil {
+		f.granted(lease.ID, h.from)
+	}
 	if took := time.Since(h.began); f.slow(took) {
 		f.logSlow(slowCall{method: c.Method().Path, peer: c.Peer(), began: h.began, took: took,
 			req: h.req, resp: o.Resp, respBytes: size, respKVs: len(o.Range.KVs)})

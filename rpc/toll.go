@@ -4,32 +4,33 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"net"
 	"slices"
 	"sync"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"theseus/api"
+	"theseus/internal/serving/admission"
 	"theseus/internal/shared/toll"
 )
 
 // tolls is the account of what clients cost, and who watches.
 type tolls struct {
-	book toll.Book
+	book   toll.Book
+	grants toll.Grants
 
 	mu       sync.Mutex // guards what follows
-	watching map[watchers]*peer.Peer
+	watching map[watchers]*admission.Origin
 }
 
 // charge counts a request that moved so many bytes, its answer included.
-func (t *tolls) charge(req proto.Message, bytes int, by payer) {
+func (t *tolls) charge(req proto.Message, bytes int, by payer, from *admission.Origin) {
 	times := toll.Sample(bytes)
 	if times == 0 {
 		return
@@ -46,12 +47,18 @@ func (t *tolls) charge(req proto.Message, bytes int, by payer) {
 		c.Reads, c.Writes = 0, 1
 		t.book.Put(key, value)
 	}
-	t.book.Add(prefixOf(key), host(by.Peer()), times, c)
+	t.book.Add(prefixOf(key), from.Host(), times, c)
+}
+
+// granted attributes a sample of the new leases to their clients.
+func (f *Front) granted(id int64, from *admission.Origin) {
+	if times := toll.Sample(0); times > 0 {
+		f.tolls.grants.Add(id, from.Host(), times, f.srv.Leases.Exists)
+	}
 }
 
 // payer is the call of a request.
 type payer interface {
-	Peer() *peer.Peer
 	Header(name string) (value string, ok bool)
 }
 
@@ -91,34 +98,25 @@ func prefixOf(key []byte) string {
 	return prefix
 }
 
-// host is where a client is. The JSON gateway's calls come from this process.
-func host(p *peer.Peer) string {
-	if p == nil || p.Addr == nil {
-		return ""
-	}
-	if a, ok := p.Addr.(*net.TCPAddr); ok {
-		return a.IP.String()
-	}
-	return p.Addr.String()
-}
-
 // paying is the client of a stream, nil if what it gets is not to be counted.
-func paying(ctx context.Context) *peer.Peer {
+func paying(ctx context.Context) *admission.Origin {
 	if md, _ := metadata.FromIncomingContext(ctx); len(md[toll.Free]) > 0 {
 		return nil
 	}
-	p, _ := peer.FromContext(ctx)
-	return p
+	return admission.OriginOf(ctx)
 }
 
 // sent counts the events that went to a watcher's client.
-func (t *tolls) sent(p *peer.Peer, msgs [][]byte) {
+func (t *tolls) sent(p *admission.Origin, msgs [][]byte) {
+	if p == nil {
+		return
+	}
 	bytes := 0
 	for _, m := range msgs {
 		bytes += len(m)
 	}
 	if times := toll.Sample(bytes); times > 0 {
-		t.book.Add("", host(p), times, toll.Cost{Bytes: float64(bytes)})
+		t.book.Add("", p.Host(), times, toll.Cost{Bytes: float64(bytes)})
 	}
 }
 
@@ -131,7 +129,7 @@ func (t *tolls) watch(ctx context.Context, w watchers) (undo func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.watching == nil {
-		t.watching = map[watchers]*peer.Peer{}
+		t.watching = map[watchers]*admission.Origin{}
 	}
 	t.watching[w] = p
 	return func() {
@@ -148,6 +146,7 @@ const maxDeaf = 100
 func (t *tolls) page() toll.Page {
 	page := t.book.Page()
 	page.Watchers = map[string]int{}
+	page.ClientWatchers = map[string]int{}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for w, p := range t.watching {
@@ -155,9 +154,10 @@ func (t *tolls) page() toll.Page {
 		waiting := w.Each(func(key string) {
 			prefix = prefixOf([]byte(key))
 			page.Watchers[prefix]++
+			page.ClientWatchers[p.Host()]++
 		})
 		if waiting > 0 {
-			page.Deaf = append(page.Deaf, toll.Deaf{Client: p.Addr.String(), Prefix: prefix, Events: waiting})
+			page.Deaf = append(page.Deaf, toll.Deaf{Client: p.Address, Prefix: prefix, Events: waiting})
 		}
 	}
 	slices.SortFunc(page.Deaf, func(a, b toll.Deaf) int { return cmp.Compare(b.Events, a.Events) })
@@ -195,6 +195,10 @@ func (f *Front) Page(ctx context.Context, _ *emptypb.Empty) (*wrapperspb.BytesVa
 	}
 	page := f.tolls.page()
 	page.Leader.ID, page.Leader.Was, page.Leader.Since = f.srv.Led()
+	page.Taken = time.Now()
+	page.Leases = f.srv.Leases.Count()
+	page.ClientLeases = f.tolls.grants.ByClient(f.srv.Leases.Exists)
+	page.Rejected = f.o.Rejections.List()
 	b, err := json.Marshal(page)
 	return wrapperspb.Bytes(b), err
 }

@@ -3,7 +3,6 @@ package rpc
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -11,11 +10,11 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"theseus/internal/serving/admission"
 	"theseus/internal/shared/toll"
 )
 
@@ -38,6 +37,11 @@ func TestToll(t *testing.T) {
 	var wg sync.WaitGroup
 	for w := range 40 {
 		wg.Go(func() {
+			for range 10 {
+				if _, err := c.Grant(ctx, 3600); err != nil {
+					t.Error(err)
+				}
+			}
 			for n := range puts / 40 {
 				if _, err := c.Put(ctx, fmt.Sprintf("/shop/carts/%d-%d", w, n), "v"); err != nil {
 					t.Error(err)
@@ -60,6 +64,9 @@ func TestToll(t *testing.T) {
 	// One of 16 is counted, 16 times: 4000 are off by 250 as one standard deviation.
 	if w := p.Prefixes["/shop/carts/"].Writes; w < 2500 || w > 5500 || p.Clients["127.0.0.1"].Writes < w {
 		t.Errorf("%d puts are counted as %.0f: %+v", puts, w, p)
+	}
+	if p.Leases != 400 || p.ClientLeases["127.0.0.1"] == 0 || p.ClientWatchers["127.0.0.1"] != 1 {
+		t.Errorf("%d leases, of %v; watchers of %v", p.Leases, p.ClientLeases, p.ClientWatchers)
 	}
 	photos := p.Prefixes["/shop/photos/"]
 	if photos.Writes != 1 || photos.Reads != 1 || photos.Bytes < 200<<10 || photos.Bytes > 201<<10 {
@@ -100,9 +107,8 @@ func TestTollIsForRoot(t *testing.T) {
 	}
 }
 
-type anybody struct{ at *peer.Peer }
+type anybody struct{}
 
-func (a anybody) Peer() *peer.Peer           { return a.at }
 func (anybody) Header(string) (string, bool) { return "", false }
 
 // BenchmarkCharge is what the account adds to a small put, which takes a member about ten
@@ -110,8 +116,8 @@ func (anybody) Header(string) (string, bool) { return "", false }
 func BenchmarkCharge(b *testing.B) {
 	var t tolls
 	r := &pb.PutRequest{Key: []byte("/registry/pods/default/1"), Value: make([]byte, 256)}
-	p := &anybody{&peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 40000}}}
+	from := admission.NewOrigin("10.0.0.1:40000", "")
 	for b.Loop() {
-		t.charge(r, 300, p)
+		t.charge(r, 300, anybody{}, from)
 	}
 }

@@ -35,7 +35,7 @@ type Metrics struct {
 // diskMetrics tell how long the disk takes.
 type diskMetrics struct {
 	walSync, walWrite, backendCommit prometheus.Histogram
-	walBytes                         prometheus.Gauge
+	walBytes, lastSlowSync           prometheus.Gauge
 	snapSync, snapDBSync, SnapDBSave prometheus.Histogram
 	Stalls                           prometheus.Histogram
 	snapMarshal, snapSave            prometheus.Histogram
@@ -82,6 +82,8 @@ func (m *Metrics) raft(b meter.Set) {
 
 func (m *Metrics) disk(b meter.Set) {
 	m.walSync = b.Histogram("etcd_disk_wal_fsync_duration_seconds", "The latency distributions of fsync called by WAL.", 0.001, 2, 14)
+	m.lastSlowSync = b.Gauge("theseus_disk_last_slow_sync_timestamp_seconds",
+		"When the last WAL sync that took over a second ended, in seconds since 1970; 0 if there was none.")
 	m.walWrite = b.Histogram("etcd_disk_wal_write_duration_seconds", "The latency distributions of write called by WAL.", 0.001, 2, 14)
 	m.walBytes = b.Gauge("etcd_disk_wal_write_bytes_total", "Total number of bytes written in WAL.")
 	m.backendCommit = b.Histogram("etcd_disk_backend_commit_duration_seconds", "The latency distributions of commit called by backend.", 0.001, 2, 14)
@@ -137,7 +139,7 @@ func (m *Metrics) MemberChanged(kind member.Kind) {
 // Storage returns the metrics that the WAL, the snapshots and the database update.
 func (m *Metrics) Storage() opening.Measures {
 	return opening.Measures{
-		WALSync: m.walSync, WALWrite: m.walWrite, WALBytes: m.walBytes, Flush: m.backendCommit,
+		WALSync: syncObserver{m.walSync, m.lastSlowSync}, WALWrite: m.walWrite, WALBytes: m.walBytes, Flush: m.backendCommit,
 		SnapSync: m.snapSync, SnapDBSync: m.snapDBSync, SnapMarshal: m.snapMarshal, SnapSave: m.snapSave,
 		Rebalance: m.rebalance, Spill: m.spill, Write: m.write,
 	}

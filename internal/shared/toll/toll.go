@@ -81,6 +81,14 @@ type Page struct {
 	Watchers map[string]int  `json:"watchers,omitempty"` // that there are, by prefix
 	Deaf     []Deaf          `json:"deaf,omitempty"`     // those that the most events wait for
 	Leader   Leader          `json:"leader"`
+
+	// Members before 0.7.0 report none of the following.
+	Taken          time.Time      `json:"taken,omitzero"`           // by the member's clock
+	ClientWatchers map[string]int `json:"clientWatchers,omitempty"` // by host
+	// ClientLeases estimates, by host, the existing leases that were granted through this process.
+	ClientLeases map[string]int `json:"clientLeases,omitempty"`
+	Leases       int            `json:"leases,omitempty"`   // in the whole cluster
+	Rejected     []Rejection    `json:"rejected,omitempty"` // at the client ports
 }
 
 // Deaf is a stream of watchers whose client has not taken what waits for it.

@@ -11,6 +11,7 @@ func TestPrefix(t *testing.T) {
 	for key, want := range map[string]string{
 		"/registry/pods/default/a": "/registry/pods/ true", "/registry/health": "/registry/ false", "a/b/c": "a/b/ true", "/a": "/a false",
 		"user:17:name": "user: true", "app.yaml/x/y": "app. true", "key000017": "key false", "17": "17 false", "": " false", "/": "/ false", "//": "// false",
+		"jfs\xfdA/\x01": "jfs false", "/a/\x00/b": "/a/ false", "\x01\x02:": "\x01 false", "/é/ü/\x00": "/é/ü/ true",
 		"/" + strings.Repeat("x", 300) + "/y": "/" + strings.Repeat("x", 199) + " false",
 	} {
 		name, whole := Prefix(key)
