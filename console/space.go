@@ -89,7 +89,7 @@ func (c *Console) measure(ctx context.Context, r *request) (p spacePage, err err
 	members := slices.DeleteFunc(slices.Clone(c.look(ctx, r.eye, 0).Members), func(m glance.Member) bool {
 		return c.o.Reach.Downgrades(m.Endpoint)
 	})
-	at := spacescan.Reader(members)
+	at := glance.Reader(members)
 	if at < 0 {
 		return p, trouble{http.StatusServiceUnavailable, "No member reports its status to you. See the Cluster page for details."}
 	}
@@ -100,7 +100,10 @@ func (c *Console) measure(ctx context.Context, r *request) (p spacePage, err err
 	defer h.CloseIdleConnections()
 	m := members[at]
 	report, err := spacescan.Measure(ctx, r.client, spacescan.Options{
-		Member: m, HTTP: h, Metrics: m.Endpoint, Patience: spacePatience, Span: readLimit, MaxRecords: spaceRecords,
+		Member: spacescan.Member{
+			Name: m.Name, Endpoint: m.Endpoint, Version: m.Version, DBSize: m.DBSize, DBInUse: m.DBInUse,
+		},
+		HTTP: h, Metrics: m.Endpoint, Patience: spacePatience, Span: readLimit, MaxRecords: spaceRecords,
 	})
 	return drawSpace(report, m.Quota), err
 }

@@ -81,7 +81,7 @@ func Gather(ctx context.Context, o Options) (f Facts, err error) {
 			f.Looks[i].Toll = pays()
 		})
 	}
-	at := spacescan.Reader(f.Cluster.Members)
+	at := glance.Reader(f.Cluster.Members)
 	if at < 0 {
 		return f, unanswered(f.Cluster)
 	}
@@ -95,7 +95,7 @@ func Gather(ctx context.Context, o Options) (f Facts, err error) {
 	}
 	defer func() { _ = c.Close() }()
 	wg.Go(func() { f.Writes = listen(ctx, c, o.Span) })
-	scan := spacescan.Options{Member: from, HTTP: h, Metrics: o.metricsOf(from.Endpoint), Span: o.Span}
+	scan := spacescan.Options{Member: scanned(from), HTTP: h, Metrics: o.metricsOf(from.Endpoint), Span: o.Span}
 	sample := spacescan.Scan(ctx, c, scan)
 	wg.Wait()
 	f.Keys = keysOf(sample)
@@ -123,7 +123,7 @@ func (o *Options) client(endpoint string) (*clientv3.Client, error) {
 
 // checkLogin fails if the password is wrong. Other failures are left to the report.
 func (o *Options) checkLogin(members []glance.Member) error {
-	at := spacescan.Reader(members)
+	at := glance.Reader(members)
 	if at < 0 || !members[at].Well {
 		return nil // a login needs a quorum
 	}

@@ -20,8 +20,8 @@ func keysOf(s spacescan.Sample) Keys {
 	for _, r := range s.Records {
 		k.add(r.Key, r.ValueBytes)
 	}
-	for prefix, unread := range s.Unread {
-		name, _ := toll.Prefix(prefix)
+	for _, unread := range s.Unread {
+		name, _ := toll.Prefix(unread.Prefix)
 		if stored, known := k.Prefixes[name]; known {
 			stored.Keys += unread.Keys
 			k.Prefixes[name] = stored

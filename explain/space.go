@@ -105,7 +105,7 @@ func (o *Options) measureMember(ctx context.Context) (r space.Report, err error)
 	}
 	defer eye.Close()
 	cluster := eye.Look(ctx)
-	at := spacescan.Reader(cluster.Members)
+	at := glance.Reader(cluster.Members)
 	if at < 0 {
 		return r, unanswered(cluster)
 	}
@@ -121,10 +121,16 @@ func (o *Options) measureMember(ctx context.Context) (r space.Report, err error)
 	}
 	defer func() { _ = c.Close() }()
 	r, err = spacescan.Measure(ctx, c, spacescan.Options{
-		Member: m, HTTP: h, Metrics: o.metricsOf(m.Endpoint), Span: o.Span, Patience: spacePatience,
+		Member: scanned(m), HTTP: h, Metrics: o.metricsOf(m.Endpoint), Span: o.Span, Patience: spacePatience,
 	})
 	if err != nil {
 		return r, fmt.Errorf("measure the space of %s: %s", glance.Plain(m.Name), refusal(err))
 	}
 	return r, nil
+}
+
+func scanned(m glance.Member) spacescan.Member {
+	return spacescan.Member{
+		Name: m.Name, Endpoint: m.Endpoint, Version: m.Version, DBSize: m.DBSize, DBInUse: m.DBInUse,
+	}
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/glance"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/shared/toll"
 	"theseus/internal/statemachine/space"
 )
@@ -122,8 +122,8 @@ func (e *evidence) doubtful() (chosen []*trace) {
 // entry is a key or an unread prefix. Its usage has only the bytes that were seen.
 type entry struct {
 	space.Key
-	unread       bool
-	guessedBytes int64 // of history for a key, and of live data for a prefix
+	unreadPrefix string // empty for a key
+	guessedBytes int64  // of history for a key, and of live data for a prefix
 }
 
 func (e *evidence) entries() (all []entry) {
@@ -133,7 +133,7 @@ func (e *evidence) entries() (all []entry) {
 			neighbors[prefix] = neighbors[prefix].with(k.oldest)
 		}
 	}
-	onlyReplayed := map[string]int64{}
+	onlyReplayed := make([]int64, len(e.sample.Unread))
 	for name, k := range e.keys {
 		prefix, _ := toll.Prefix(name)
 		like := cmp.Or(k.old, neighbors[prefix])
@@ -145,17 +145,16 @@ func (e *evidence) entries() (all []entry) {
 			u.OldRevisions--
 			u.HistoryBytes -= u.LiveBytes
 		}
-		if k.sampled == 0 {
-			row, _ := space.PrefixOf(name, like.object)
-			onlyReplayed[row] += u.Keys
+		if at, unread := slices.BinarySearchFunc(e.sample.Unread, name, Unread.compare); unread {
+			onlyReplayed[at] += u.Keys
 		}
 		key := space.Key{Name: name, Object: like.object, Usage: u}
 		all = append(all, entry{Key: key, guessedBytes: e.unseen(k) * like.size()})
 	}
-	for prefix, u := range e.sample.Unread {
-		if n := u.Keys - onlyReplayed[prefix]; n > 0 {
-			key := space.Key{Name: prefix, Object: u.seen.object, Usage: space.Usage{Keys: n}}
-			all = append(all, entry{Key: key, unread: true, guessedBytes: n * u.seen.size()})
+	for at, u := range e.sample.Unread {
+		if n := u.Keys - onlyReplayed[at]; n > 0 {
+			key := space.Key{Name: u.common(), Object: u.seen.object, Usage: space.Usage{Keys: n}}
+			all = append(all, entry{Key: key, unreadPrefix: u.Prefix, guessedBytes: n * u.seen.size()})
 		}
 	}
 	slices.SortFunc(all, func(a, b entry) int { return strings.Compare(a.Name, b.Name) })
@@ -173,9 +172,9 @@ func (e *evidence) estimate(why string) space.Report {
 	scale := min(float64(max(e.inUse()-seen, 0))/float64(max(guessed, 1)), 1)
 	var tally space.Tally
 	for _, one := range all {
-		if guess := int64(scale * float64(one.guessedBytes)); one.unread {
+		if guess := int64(scale * float64(one.guessedBytes)); one.unreadPrefix != "" {
 			one.LiveBytes += guess
-			tally.AddUnread(one.Key)
+			tally.AddUnread(one.unreadPrefix, one.Key)
 		} else {
 			one.HistoryBytes += guess
 			tally.Add(one.Key)
@@ -188,8 +187,8 @@ func (e *evidence) estimate(why string) space.Report {
 		r.MissedKeys = max(e.sample.Total-r.Total.Keys, 0)
 	}
 	r.Notes = append(r.Notes, why, fmt.Sprintf("the estimate is from %s of %s keys and the newest %s of %s revisions",
-		glance.Digits(read), glance.Digits(max(e.sample.Total, read)),
-		glance.Digits(e.revision+1-e.replayedFrom), glance.Digits(e.revision-e.compacted)))
+		plural.Digits(read), plural.Digits(max(e.sample.Total, read)),
+		plural.Digits(e.revision+1-e.replayedFrom), plural.Digits(e.revision-e.compacted)))
 	if read < e.sample.Total || e.replayedFrom > e.compacted+1 {
 		r.Notes = append(r.Notes, "keys that were not read, or were deleted earlier, may be larger than those listed")
 	}

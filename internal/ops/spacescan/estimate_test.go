@@ -28,7 +28,8 @@ func TestReplayIsBounded(t *testing.T) {
 }
 
 func TestEstimate(t *testing.T) {
-	sample := Sample{Total: 12, Unread: map[string]Unread{"/a/b/": {Keys: 10, seen: mean{records: 2, bytes: 200}}}}
+	rest := Unread{Prefix: "/a/b/", Keys: 10, after: "/a/b/hot", shared: 5, seen: mean{records: 2, bytes: 200}}
+	sample := Sample{Total: 12, Unread: []Unread{rest}}
 	sample.Records = []Record{
 		{Key: "/a/b/compacted", bytes: 100, create: 2, mod: 900, version: 800},
 		{Key: "/a/b/hot", bytes: 100, create: 1001, mod: 1500, version: 51},

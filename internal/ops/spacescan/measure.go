@@ -23,15 +23,21 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"theseus/glance"
 	"theseus/internal/ops/remote"
 	"theseus/internal/shared/toll"
 	"theseus/internal/statemachine/space"
 )
 
+// Member is the member to read, as its status describes it.
+type Member struct {
+	Name, Endpoint  string
+	Version         string // begins with the product's name
+	DBSize, DBInUse int64
+}
+
 // Options say which member is read, and for how long.
 type Options struct {
-	Member  glance.Member
+	Member  Member
 	HTTP    *http.Client
 	Metrics string // the URL below which the member has /metrics
 
@@ -66,7 +72,7 @@ func Measure(ctx context.Context, c *clientv3.Client, o Options) (r space.Report
 	if o.theseus() && o.Brief && o.Member.DBInUse > briefCountBytes {
 		why = "a store of this size is counted only by `theseus explain --space`"
 	} else if o.theseus() {
-		if r, err = ask(ctx, conn, o.Patience); err == nil {
+		if r, err = askMember(ctx, conn, o.Patience); err == nil {
 			return r, nil
 		}
 		why = whyNotExact(err, o.Patience)
@@ -91,7 +97,7 @@ func Measure(ctx context.Context, c *clientv3.Client, o Options) (r space.Report
 	return e.estimate(why), ctx.Err()
 }
 
-func ask(ctx context.Context, conn *grpc.ClientConn, patience time.Duration) (r space.Report, err error) {
+func askMember(ctx context.Context, conn *grpc.ClientConn, patience time.Duration) (r space.Report, err error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, space.Method)
@@ -124,25 +130,4 @@ func whyNotExact(err error, patience time.Duration) string {
 // Unpaid is the context of requests that a Theseus member leaves out of its usage accounting.
 func Unpaid(ctx context.Context, span time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(metadata.AppendToOutgoingContext(ctx, toll.Free, "explain"), span)
-}
-
-// Reader returns the index of the member to read keys from, or -1 if none responds. It prefers the fastest healthy
-// follower, to spare the leader.
-func Reader(members []glance.Member) int {
-	best, last := -1, 0
-	for i, m := range members {
-		rank := 1
-		switch {
-		case m.Role == "?":
-			continue
-		case m.Well && m.Role == "follower":
-			rank = 3
-		case m.Well && m.Role == "leader":
-			rank = 2
-		}
-		if rank > last || rank == last && m.Answered < members[best].Answered {
-			best, last = i, rank
-		}
-	}
-	return best
 }

@@ -13,7 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/api"
-	"theseus/glance"
+	"theseus/internal/ops/ask"
 	"theseus/internal/statemachine/space"
 )
 
@@ -65,19 +65,11 @@ func recordOf(kv *mvccpb.KeyValue) Record {
 type Sample struct {
 	Total    int64 // keys in the store
 	Records  []Record
-	Unread   map[string]Unread // by [space.PrefixOf]
+	Unread   []Unread // in key order
 	Requests int
 	Err      error
 
 	reachedEnd bool // every key is in Records or Unread
-}
-
-// Unread is the rest of a prefix of which some keys were read.
-type Unread struct {
-	Keys int64
-
-	from string
-	seen mean
 }
 
 // mean is the average size of some records.
@@ -92,19 +84,23 @@ func (m mean) with(r Record) mean {
 
 func (m mean) size() int64 { return m.bytes / max(m.records, 1) }
 
-// Scan reads the keys in order. In a large store it reads some below each prefix and skips the rest, and then
-// goes on where the most is unread.
+// Scan reads the keys in order. In a large store it reads some below each prefix and skips the rest. It then
+// samples the skipped ranges at many points, and spends what is left of its limits where the most is unread.
 func Scan(ctx context.Context, kv clientv3.KV, o Options) Sample {
-	s := scanner{kv: kv, etcd: !o.theseus(), page: firstPage, Sample: Sample{Unread: map[string]Unread{}}}
+	s := scanner{kv: kv, etcd: !o.theseus(), page: firstPage}
 	s.maxRecords = o.maxRecords()
 	if s.etcd {
 		s.Total = countByMetrics(ctx, o)
 	}
 	ctx, cancel := Unpaid(ctx, o.Span)
 	defer cancel()
-	err := s.overAll(ctx, cmp.Or(o.Member.DBInUse, o.Member.DBSize) > smallStore)
+	inUse := cmp.Or(o.Member.DBInUse, o.Member.DBSize)
+	err := s.overAll(ctx, inUse > smallStore)
+	if err == nil {
+		err = s.spread(ctx, inUse/max(s.Total, 1))
+	}
 	for err == nil && s.mayRead() && len(s.Unread) > 0 {
-		err = s.readOn(ctx, s.mostUnread())
+		err = s.readOn(ctx, s.largestUnread(Unread.bytes))
 	}
 	if ctx.Err() == nil || len(s.Records) == 0 { // running out of time leaves a smaller sample
 		s.Err = err
@@ -116,7 +112,7 @@ func Scan(ctx context.Context, kv clientv3.KV, o Options) Sample {
 func countByMetrics(ctx context.Context, o Options) int64 {
 	ctx, cancel := context.WithTimeout(ctx, metricsLimit)
 	defer cancel()
-	page, _, _ := glance.Get(ctx, o.HTTP, o.Metrics+"/metrics")
+	page, _, _ := ask.Get(ctx, o.HTTP, o.Metrics+"/metrics")
 	_, rest, _ := strings.Cut(string(page), "\n"+KeysMetric+" ")
 	value, _, _ := strings.Cut(rest, "\n")
 	n, _ := strconv.ParseFloat(value, 64)
@@ -161,45 +157,13 @@ func (s *scanner) overAll(ctx context.Context, skip bool) error {
 		first, _ := space.PrefixOf(recent[0].Key, recent[0].object)
 		sampled := len(recent) == samples && first == prefix
 		if skip && whole && sampled {
-			s.Unread[prefix] = Unread{from: at}
-			if err := s.readOn(ctx, prefix); err != nil { // its response counts the rest
+			at = clientv3.GetPrefixRangeEnd(prefix)
+			s.Unread = append(s.Unread, Unread{Prefix: prefix, after: last.Key, shared: len(prefix)})
+			if err := s.readOn(ctx, len(s.Unread)-1); err != nil { // its response counts the rest
 				return err
 			}
-			at = clientv3.GetPrefixRangeEnd(prefix)
 		}
 	}
-	return nil
-}
-
-func (s *scanner) mostUnread() (prefix string) {
-	most := int64(-1)
-	for name, u := range s.Unread {
-		if bytes := u.Keys * u.seen.size(); bytes > most {
-			prefix = name
-			most = bytes
-		}
-	}
-	return prefix
-}
-
-// readOn reads another page below a prefix. A page is no larger than all before it, in case the values grow.
-func (s *scanner) readOn(ctx context.Context, prefix string) error {
-	u := s.Unread[prefix]
-	s.page = min(pageOf(u.seen), max(u.seen.records, firstPage))
-	got, err := s.read(ctx, u.from, clientv3.GetPrefixRangeEnd(prefix))
-	if err != nil {
-		return err
-	}
-	if !got.More || len(got.Kvs) == 0 {
-		delete(s.Unread, prefix)
-		return nil
-	}
-	for _, r := range s.Records[len(s.Records)-len(got.Kvs):] {
-		u.seen = u.seen.with(r)
-		u.from = r.Key + "\x00"
-	}
-	u.Keys = got.Count - int64(len(got.Kvs))
-	s.Unread[prefix] = u
 	return nil
 }
 

@@ -5,8 +5,9 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"theseus/glance"
 	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/ops/cli/keytext"
+	"theseus/internal/ops/cli/plural"
 	"theseus/internal/statemachine/space"
 )
 
@@ -28,7 +29,7 @@ func MarkOf(r space.Report) Mark {
 func (m Mark) Bytes(n int64) string { return string(m) + bytesize.Text(n) }
 
 // Count formats a number.
-func (m Mark) Count(n int64) string { return string(m) + glance.Digits(n) }
+func (m Mark) Count(n int64) string { return string(m) + plural.Digits(n) }
 
 // Part is a share of the file.
 type Part struct {
@@ -47,7 +48,7 @@ func Parts(r space.Report) [4]Part {
 	}
 	live := "the current value of each key"
 	if r.MissedKeys > 0 {
-		live = "INCOMPLETE: without " + glance.Digits(r.MissedKeys) + " keys that the scan did not reach"
+		live = "INCOMPLETE: without " + plural.Digits(r.MissedKeys) + " keys that the scan did not reach"
 	}
 	free := Part{"free pages", r.FreeBytes, "", "a defragmentation returns them to the disk"}
 	if r.FreeBytes == 0 { // an old etcd does not report them
@@ -106,19 +107,19 @@ func Text(r space.Report, rows int) string {
 		accuracy = "~ marks an estimate"
 	}
 	fmt.Fprintf(&b, "space of %s at revision %d: %s (%s)\n",
-		glance.Plain(r.Source), r.Revision, bytesize.Text(r.FileBytes), accuracy)
+		keytext.Plain(r.Source), r.Revision, bytesize.Text(r.FileBytes), accuracy)
 	for _, p := range Parts(r) {
 		fmt.Fprintf(&b, "  %-10s  %8s  %s\n", p.Name, p.Mark.Bytes(p.Bytes), p.Meaning)
 	}
 	for _, note := range r.Notes {
-		fmt.Fprintf(&b, "  note: %s\n", glance.Plain(note))
+		fmt.Fprintf(&b, "  note: %s\n", keytext.Plain(note))
 	}
 	mark := MarkOf(r)
 	for _, t := range Tables(r, rows) {
 		w := tabwriter.NewWriter(&b, 10, 0, 2, ' ', tabwriter.AlignRight)
 		fmt.Fprintf(w, "\nLIVE\tHISTORY\tKEYS\tOLD REVISIONS\t  %s\n", strings.ToUpper(t.Title))
 		for _, row := range t.Rows {
-			name := glance.Plain(row.Name)
+			name := keytext.Plain(row.Name)
 			if t.Of == OfKeys && row.Keys == 0 {
 				name += " (deleted)"
 			}

@@ -175,7 +175,7 @@ var rooms = []room{
 	{name: "internal/ops/leftover", imports: []string{"internal", tools}, spawns: true},
 	{name: "internal/ops/cluster", imports: []string{"wal", "version", "internal", tools}},
 	{name: "internal/statemachine/space", imports: []string{"internal"}, pure: true},
-	{name: "internal/ops/spacescan", imports: []string{"glance", "offline", "mvcc", "backend", "api", "internal", tools}},
+	{name: "internal/ops/spacescan", imports: []string{"offline", "mvcc", "backend", "api", "internal", tools}},
 	{name: "explain", imports: []string{"glance", "internal", tools}, spawns: true},
 	{name: "upgrade", imports: []string{"glance", "upgrade/review", "upgrade/plan", "upgrade/host", "backup", "offline", "backend", "load", "version", "api", "internal", tools}, spawns: true},
 	{name: "console", imports: []string{"glance", "upgrade", "version", "internal", tools}, spawns: true},

@@ -2,6 +2,7 @@ package space
 
 import (
 	"cmp"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -84,4 +85,23 @@ func FuzzGroup(f *testing.F) {
 			t.Errorf("%q is shown as %q", key, name)
 		}
 	})
+}
+
+func TestBinaryNumbersCountUnderTheirPrefix(t *testing.T) {
+	for start, want := range map[string]string{"jfs\xfdA": "jfs", "inode": "inode", "/app/": "/app/", "\x01": `"\x01"`} {
+		for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
+			keys := []string{"/other/a/b", "z:1"}
+			for i := range uint64(20_000) {
+				keys = append(keys, string(order.AppendUint64([]byte(start), i)))
+			}
+			slices.Sort(keys)
+			var tally Tally
+			for _, key := range keys {
+				tally.Add(Key{Name: key, Usage: Usage{Keys: 1, LiveBytes: 1}})
+			}
+			if rows := tally.Report(File{}).Prefixes; rows[0].Name != want || rows[0].Keys != 20_000 {
+				t.Errorf("%q, %v: %v", start, order, rows)
+			}
+		}
+	}
 }

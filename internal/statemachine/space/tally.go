@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"theseus/internal/shared/toll"
 )
 
 const (
@@ -31,21 +33,49 @@ type Tally struct {
 	namespaces            map[string]Usage
 	objects               Usage
 	largest, mostChanged  ranking
+	binaryPrefix          string // the last prefix that was directly followed by binary data
 }
 
 // Add counts a key.
 func (t *Tally) Add(k Key) {
-	t.count(k.Name, groupOf(k.Name, k.Object), k.Usage)
+	g := groupOf(k.Name, k.Object)
+	if g.namespace == "" {
+		g.prefix = t.beforeNumber(k.Name, g.prefix)
+	}
+	t.count(k.Name, g, k.Usage)
 	t.largest.offer(Row{k.Name, k.Usage}, Usage.Bytes)
 	if k.OldRevisions > 0 {
 		t.mostChanged.offer(Row{k.Name, k.Usage}, func(u Usage) int64 { return u.OldRevisions })
 	}
 }
 
-// AddUnread counts keys of which only a prefix is known. The prefix is k.Name, and takes its place in the order.
-func (t *Tally) AddUnread(k Key) {
-	g := group{prefix: k.Name}
-	if k.Object || strings.HasPrefix(k.Name, defaultRoot) {
+// chanceText is how many bytes at the start of a binary number may look like text.
+const chanceText = 4
+
+// beforeNumber corrects the prefix of a key whose binary number begins with bytes that look like text. One key does
+// not show where its number begins. But low bytes sort first, so an earlier key has shown it.
+func (t *Tally) beforeNumber(key, prefix string) string {
+	text := toll.LeadingText(key)
+	if text == key {
+		return prefix
+	}
+	rest, follows := strings.CutPrefix(text, t.binaryPrefix)
+	if follows && t.binaryPrefix != "" && len(rest) <= chanceText {
+		return t.binaryPrefix
+	}
+	if prefix == text {
+		t.binaryPrefix = prefix
+	}
+	return prefix
+}
+
+// AddUnread counts keys that were not read under prefix. k.Name is what all of them are known to begin with, which
+// is at least the prefix, and takes their place in the order.
+func (t *Tally) AddUnread(prefix string, k Key) {
+	g := group{prefix: prefix}
+	if known := groupOf(k.Name, k.Object); known.prefix == prefix && known.inNamespace != "" {
+		g = known
+	} else if k.Object || strings.HasPrefix(prefix, defaultRoot) {
 		g.namespace = NotRead
 	}
 	t.count(k.Name, g, k.Usage)
