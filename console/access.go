@@ -16,8 +16,9 @@ import (
 // Anyone is what somebody without a login may do, on a cluster that has no users.
 type Anyone string
 
-// The values of Anyone. The zero value stands for Reads where only this machine, or who has
-// a certificate, can ask; for Nothing elsewhere.
+// The values of Anyone. The zero value means Reads for browsers with a certificate of Options.ClientCA. Without that
+// option it means Reads on loopback for the user of this process and for visitors of [Console.TokenURL], and
+// Nothing for everyone else.
 const (
 	Nothing Anyone = "none"
 	Reads   Anyone = "read"

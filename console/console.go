@@ -67,11 +67,13 @@ type Console struct {
 	ended    chan struct{}
 	end      sync.Once
 
+	owner     *owner        // nil if Options.Anyone applies to every visitor
 	measuring chan struct{} // holds a token while a Space page is made
 }
 
 // New listens, and serves once Run is called. An error is of the options or the address.
 func New(o Options) (*Console, error) {
+	private := o.Anyone == "" && o.ClientCA == "" && onLoopback(o.Listen)
 	if o.Anyone == "" {
 		o.Anyone = Nothing
 		if onLoopback(o.Listen) || o.ClientCA != "" {
@@ -80,6 +82,9 @@ func New(o Options) (*Console, error) {
 	}
 	c := &Console{o: o, sessions: sessions{all: map[string]*session{}}, pages: make(chan struct{}, maxPages), watches: make(chan struct{}, maxWatches),
 		logins: make(chan struct{}, maxLogins), ended: make(chan struct{}), measuring: make(chan struct{}, 1)}
+	if private {
+		c.owner = newOwner()
+	}
 	var err error
 	if c.eye, err = glance.New(o.Reach); err != nil {
 		return nil, err
@@ -134,6 +139,9 @@ func (c *Console) URL() string {
 func (c *Console) Run(ctx context.Context) error {
 	s := &http.Server{Handler: c.handler(), MaxHeaderBytes: maxHeader, ReadHeaderTimeout: headerLimit, ReadTimeout: moveLimit, WriteTimeout: moveLimit, IdleTimeout: time.Minute,
 		BaseContext: func(net.Listener) context.Context { return ctx }}
+	if c.owner != nil {
+		s.ConnContext = c.owner.connected
+	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -228,6 +236,7 @@ func (c *Console) handler() http.Handler {
 	mux.HandleFunc("POST /upgrade/{deed}", c.do)
 	return guard(c.o.Hosts, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c.asked.Store(time.Now().UnixNano())
+		c.rememberToken(w, r)
 		mux.ServeHTTP(w, r)
 	}))
 }

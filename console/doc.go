@@ -7,8 +7,8 @@
 // Visitors never get more access than the cluster grants them. With authentication enabled,
 // each visitor logs in as a cluster user and the cluster authorizes every request; the console's
 // own client certificate gives them no rights. With authentication disabled, Options.Anyone
-// sets the access, and by default nobody can write (access.go). guard.go rejects cross-site
-// requests and unknown host names.
+// sets the access, and by default nobody can write (access.go) and only the console's owner can read
+// (owner.go). guard.go rejects cross-site requests and unknown host names.
 //
 // Every page limits what it requests and shows, so a store with millions of keys is read one
 // page at a time.

@@ -21,6 +21,7 @@ const (
 type historyPage struct {
 	Key      string
 	Versions []change
+	From     int64  // the revision where this page begins; 0 for now
 	Older    int64  // the revision where the next page begins; 0 for none
 	End      string // why there is nothing older
 }
@@ -28,10 +29,11 @@ type historyPage struct {
 // change is what one write made of a key.
 type change struct {
 	*mvccpb.KeyValue
-	Size  int64
-	Lines []line // what it changed; none of the first
-	Same  bool
-	Long  bool // too long to be compared
+	Size   int64
+	Lines  []line // what it changed; none of the first
+	Same   bool
+	Hidden bool // one of the two versions is a Secret
+	Long   bool // too long to be compared
 }
 
 // line is one of a difference.
@@ -45,7 +47,7 @@ func (c *Console) history(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	from, _ := strconv.ParseInt(r.FormValue("from"), 10, 64) // none is now
-	p := &historyPage{Key: key}
+	p := &historyPage{Key: key, From: from}
 	now, err := versionAt(ctx, r.client, key, max(0, from))
 	if err != nil || now == nil {
 		p.End = "The key does not exist" + ended(err)
@@ -53,12 +55,12 @@ func (c *Console) history(ctx context.Context, r *request) (any, error) {
 	}
 	for range pageVersions {
 		if now.Version == 1 {
-			p.Versions = append(p.Versions, compare(nil, now))
+			p.Versions = append(p.Versions, compare(nil, now, r.reveals()))
 			p.End = "Created at revision " + strconv.FormatInt(now.CreateRevision, 10) + "; before that, the key did not exist or had been deleted."
 			return p, nil
 		}
 		before, err := versionAt(ctx, r.client, key, now.ModRevision-1)
-		p.Versions = append(p.Versions, compare(before, now))
+		p.Versions = append(p.Versions, compare(before, now, r.reveals()))
 		if err != nil || before == nil {
 			p.End = "No older versions are available" + ended(err)
 			return p, unless(err)
@@ -94,13 +96,17 @@ func versionAt(ctx context.Context, c *clientv3.Client, key string, rev int64) (
 }
 
 // compare says what a write changed, in the lines that a page shows of a value.
-func compare(before, now *mvccpb.KeyValue) change {
+func compare(before, now *mvccpb.KeyValue, reveal bool) change {
 	c := change{KeyValue: now, Size: int64(len(now.Value))}
 	if before == nil {
 		return c
 	}
 	old, text := decode(before.Value).Text, decode(now.Value).Text
 	if c.Same = string(before.Value) == string(now.Value); c.Same {
+		return c
+	}
+	c.Hidden = !reveal && (isSecret(before) || isSecret(now))
+	if c.Hidden {
 		return c
 	}
 	if c.Long = len(old) > maxCompared || len(text) > maxCompared; !c.Long {

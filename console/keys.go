@@ -96,6 +96,7 @@ type keyPage struct {
 	At      int64            // the revision that was asked for; 0 is now
 	Header  int64
 	Value   view
+	Hidden  bool // Value is only the outline of a Secret
 	Size    int64
 	Write   bool
 	Text    string // to be edited, if it can be
@@ -137,11 +138,19 @@ func (c *Console) open(ctx context.Context, r *request, key string, at int64) (*
 		return nil, err
 	}
 	p := &keyPage{Key: key, At: at, Header: got.Header.Revision, Write: r.grant.Write && at == 0}
-	if len(got.Kvs) == 1 {
-		p.KV = got.Kvs[0]
-		p.Value, p.Size = decode(p.KV.Value), int64(len(p.KV.Value))
-		p.Text, p.NoEdit = editable(p.KV.Value)
+	if len(got.Kvs) != 1 {
+		return p, nil
 	}
+	p.KV = got.Kvs[0]
+	p.Size = int64(len(p.KV.Value))
+	p.Hidden = !r.reveals() && isSecret(p.KV)
+	if p.Hidden {
+		p.Value = outline(p.KV.Value)
+		p.NoEdit = "A Secret cannot be edited here while its values are hidden"
+		return p, nil
+	}
+	p.Value = decode(p.KV.Value)
+	p.Text, p.NoEdit = editable(p.KV.Value)
 	return p, nil
 }
 

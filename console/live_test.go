@@ -30,12 +30,15 @@ type browser struct {
 }
 
 // open starts a console of a cluster, on a port of its own.
-func open(t *testing.T, o Options) *browser {
+func open(t *testing.T, o Options, changes ...func(*Console)) *browser {
 	t.Helper()
 	o.Listen = "127.0.0.1:0"
 	c, err := New(o)
 	if err != nil {
 		t.Fatal(err)
+	}
+	for _, change := range changes {
+		change(c)
 	}
 	over := make(chan error, 1)
 	go func() { over <- c.Run(context.Background()) }()

@@ -20,8 +20,10 @@ loopback by default, stores nothing on disk, and loads no external resources. It
 etcd 3.0 to 3.7 and with Theseus.
 
 If authentication is enabled, visitors log in as cluster users and get the permissions of their
-roles. If it is not, visitors can read but not write, unless --anyone says otherwise. On an address
-other than loopback, they cannot even read unless --client-ca or --anyone read is set.
+roles. If it is not, only you can read, and other users of this machine need the token in the URL
+that the console prints. --anyone read or write admits everyone who can connect. On an address other
+than loopback, reading needs --client-ca or --anyone read. The values of a Kubernetes Secret are
+hidden until you ask for them.
 
 With -f it also shows the inventory's upgrade, and visitors with write access or the root role can
 finish, resume or roll it back. THESEUS_INVENTORY alone does not enable that. If --endpoints is
@@ -111,9 +113,13 @@ func serveUntil(ctx context.Context, o Options, format string, stdout, stderr io
 		_ = json.NewEncoder(stdout).Encode(struct {
 			URL       string   `json:"url"`
 			Endpoints []string `json:"endpoints"`
-		}{c.URL(), o.Reach.Endpoints})
+			TokenURL  string   `json:"tokenURL,omitempty"`
+		}{c.URL(), o.Reach.Endpoints, c.TokenURL()})
 	} else {
 		_, _ = fmt.Fprintf(stdout, "The console for %s is at %s\n", strings.Join(o.Reach.Endpoints, ", "), c.URL())
+		if c.TokenURL() != "" { // scripts take the last word of the standard output for the URL
+			fmt.Fprintln(stderr, "Other users of this machine need", c.TokenURL())
+		}
 	}
 	if o.CertFile == "" && !onLoopback(o.Listen) {
 		_, _ = fmt.Fprintln(stderr, "Warning: the console is reachable from other machines and passwords are sent "+

@@ -106,7 +106,7 @@ func (c *Console) enter(r *http.Request) *request {
 		q.client, q.user, q.eye = s.client, s.user, s.eye
 	}
 	c.seen.Store(q.eye)
-	q.grant = decide(have, s != nil, c.o.Anyone)
+	q.grant = decide(have, s != nil, c.withoutLogin(r))
 	return q
 }
 
@@ -121,6 +121,9 @@ func (c *Console) admit(r *http.Request, what need) (*request, error) {
 	case q.grant.Read:
 		return q, trouble{http.StatusForbidden, "The console is read-only because authentication is off in this cluster. Start it with --anyone write " +
 			"to let every visitor write."}
+	case c.owner != nil && !q.grant.Look:
+		return q, trouble{http.StatusForbidden, "This console belongs to another user. Open the URL with the token, which " +
+			"it printed or logged when it started."}
 	case c.o.Anyone == Nothing:
 		return q, trouble{http.StatusForbidden, "Access is denied because authentication is off in this cluster and other machines can reach the " +
 			"console. Listen on loopback, set --client-ca, or start it with --anyone read."}

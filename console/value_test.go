@@ -66,6 +66,7 @@ func FuzzDecode(f *testing.F) {
 			t.Errorf("%+v", v)
 		}
 		glimpse(b)
+		outline(b)
 		if s, _ := editable(b); s != "" && s != string(b) {
 			t.Errorf("%q would be changed to %q", b, s)
 		}

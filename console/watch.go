@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/glance"
@@ -193,7 +194,7 @@ func follow(ctx context.Context, client *clientv3.Client, prefix string, exact b
 			case e.IsCreate():
 				one.Kind = "made"
 			}
-			one.Value = glimpse(e.Kv.Value)
+			one.Value = preview(e.Kv)
 			events = append(events, one)
 		}
 		to.add(events)
@@ -202,6 +203,13 @@ func follow(ctx context.Context, client *clientv3.Client, prefix string, exact b
 		return remote.OneLine(err)
 	}
 	return "the cluster closed the watch"
+}
+
+func preview(kv *mvccpb.KeyValue) string {
+	if isSecret(kv) {
+		return hiddenText
+	}
+	return glimpse(kv.Value)
 }
 
 // glimpse is the beginning of a value on one line.

@@ -30,6 +30,10 @@ func openConsole(cfg *config.Config) (closeIt func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("--console %s: %w", cfg.Console, err)
 	}
+	if url := c.TokenURL(); url != "" {
+		const message = "serving the console; other users of this machine need this URL"
+		cfg.Warnings = append(cfg.Warnings, config.Warning{Info: true, Message: message, Fields: []any{"url", url}})
+	}
 	var running sync.WaitGroup
 	running.Go(func() {
 		if err := c.Run(context.Background()); err != nil {

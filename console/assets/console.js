@@ -1,6 +1,13 @@
 // What pages do beyond being read: they renew themselves, follow changes, and "/" leads to the search.
 "use strict";
 
+// The token is no longer needed in the address bar, where a shared screen would show it.
+const address = new URL(location.href);
+if (address.searchParams.has("token")) {
+  address.searchParams.delete("token");
+  history.replaceState(null, "", address);
+}
+
 // renew fetches the page's middle again, unless nobody looks or somebody is using it.
 function renew(part) {
   const used = () => part.contains(document.activeElement) || (getSelection().type === "Range" && part.contains(getSelection().anchorNode));

@@ -5,6 +5,7 @@ package browser
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -253,6 +254,8 @@ func TestConsole(t *testing.T) {
 		t.Errorf("%q, %v", out, err)
 	}
 
+	revealSecret(t, ctx, c)
+
 	// Another site's form is refused by what the browser itself says of it.
 	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html")
@@ -265,4 +268,21 @@ func TestConsole(t *testing.T) {
 	if out, err := c.ctl("get", "stolen"); err != nil || out != "" {
 		t.Errorf("another site wrote %q, %v", out, err)
 	}
+}
+
+// revealSecret opens a console that has default flags at the URL with its token.
+func revealSecret(t *testing.T, ctx context.Context, c cluster) {
+	t.Helper()
+	const key = "/registry/secrets/shop/db"
+	c.put(key, `{"apiVersion":"v1","kind":"Secret","metadata":{"name":"db"},"data":{"password":"c2VjcmV0"}}`)
+	var printed struct{ URL, TokenURL string }
+	output := start(t, "console", "--endpoints", c.endpoint, "--listen", "127.0.0.1:0", "-o", "json")
+	must(t, json.NewDecoder(output).Decode(&printed))
+	c.console = printed.URL
+	must(t, chromedp.Do(ctx, chromedp.Navigate(printed.TokenURL)))
+	wait(t, ctx, `location.search === "" && document.body.innerText.includes("Members")`)
+	look(t, ctx, c, "secret", "/key?key="+key)
+	wait(t, ctx, `document.body.innerText.includes("password: (hidden)") && !document.body.innerHTML.includes("c2VjcmV0")`)
+	press(t, ctx, `a[href*="reveal=1"]`, "\r")
+	wait(t, ctx, `document.body.innerText.includes("password: c2VjcmV0")`)
 }
