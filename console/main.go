@@ -52,7 +52,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 // Command returns the command line of theseus console.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:     "console [-f FILE | --endpoints URL,...]",
+		Use:     "console [--ssh LOGIN | -f FILE | --endpoints URL,...]",
 		Short:   "serve a web console for a cluster",
 		Long:    description,
 		Example: help.Indent(examples),

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"theseus/glance"
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/reach"
 	"theseus/internal/shared/advice"
@@ -38,6 +39,8 @@ type Report struct {
 	Backup       *glance.Backup       `json:"backup,omitempty"` // nil without an archive
 	Hosts        *glance.Hosts        `json:"hosts,omitempty"`
 
+	Holders []Holder `json:"holders,omitempty"` // the clients with the most watchers and leases
+
 	Space *space.Report `json:"space,omitempty"` // what fills the database of one member
 	// Sampled says that not all keys were read: the keys and bytes of Prefixes are estimates, and Largest may be
 	// incomplete or outdated.
@@ -53,6 +56,9 @@ type Finding struct {
 	Figures string  `json:"figures"` // that it is judged by
 	Next    string  `json:"next"`    // what to type or do
 	Weight  float64 `json:"weight"`  // milliseconds that a request waits for it, or what it is as bad as
+
+	Code  string `json:"code,omitempty"`  // the condition; empty for a measured bottleneck
+	Quote string `json:"quote,omitempty"` // a line of the member's log
 
 	// Advice is Next as a value.
 	Advice advice.Next `json:"-"`
@@ -116,13 +122,14 @@ const (
 
 // Weights of what is not a wait of so many milliseconds.
 const (
-	broken  = 100000 // no quorum, an alarm
-	unwell  = 50000  // a member that does not serve
-	moving  = 20000  // leadership moves
-	filling = 1000   // near a limit
-	deaf    = 12     // a watcher that does not listen
-	symptom = 2      // a member that is not well for a reason that is to be found here
-	heavy   = 1      // much load, and nothing waits for it
+	broken   = 100000 // no quorum, an alarm
+	unwell   = 50000  // a member that does not serve
+	moving   = 20000  // leadership moves
+	filling  = 1000   // near a limit
+	recorded = 8      // slow syncs or a leak, which the sample has not shown to delay requests
+	deaf     = 12     // a watcher that does not listen
+	symptom  = 2      // a member that is not well for a reason that is to be found here
+	heavy    = 1      // much load, and nothing waits for it
 )
 
 // Explain finds what is wrong, the worst first.
@@ -132,6 +139,7 @@ func Explain(f Facts) Report {
 	r.URLs, r.Certificates, r.Backup = f.Cluster.URLs, f.Cluster.Certificates, f.Cluster.Backup
 	r.Hosts = f.Cluster.Hosts
 	r.Space = f.Space
+	r.Holders = f.holders()
 	r.Sampled = !f.Keys.complete()
 	r.Unwatched = f.Writes.Err != ""
 	lead := f.leads()
@@ -149,6 +157,11 @@ func Explain(f Facts) Report {
 	}
 	for _, l := range r.Limits {
 		r.Findings = append(r.Findings, l.finding(f.Space)...)
+	}
+	for _, found := range f.recorded() {
+		if !found.Warning {
+			r.Findings = append(r.Findings, findingOf(found))
+		}
 	}
 	load := f.load(&paid)
 	r.Findings = append(r.Findings, load...)
@@ -275,8 +288,7 @@ func quorum(c glance.Cluster) (answer, voters int) {
 
 // disk judges the log first: every write waits for it, on a quorum of members.
 func disk(m *glance.Member, l *Look) []Finding {
-	f := Finding{What: "disk", Who: m.Name, Next: "run iostat -x 1 5 on its host and look for other writers; put the data directory, or --wal-dir, on " +
-		"a dedicated disk"}
+	f := Finding{What: "disk", Who: m.Name, Next: condition.SlowDiskAdvice}
 	if l.now("theseus_server_disk_space_low") > 0 {
 		f.Weight, f.Text, f.Next = filling, "the disk is almost full", "free some space on it; the member stops when its WAL or database cannot grow"
 		return []Finding{f}

@@ -103,7 +103,7 @@ func TestScan(t *testing.T) {
 	}
 	for _, inUse := range []int64{1, 1 << 30} {
 		m := glance.Member{Row: glance.Row{Version: "Theseus"}, DBInUse: inUse}
-		k := keysOf(spacescan.Scan(t.Context(), cli, spacescan.Options{Member: m, Span: time.Minute}))
+		k := keysOf(spacescan.Scan(t.Context(), cli, spacescan.Options{Member: scanned(m), Span: time.Minute}))
 		got := map[string]int64{}
 		for name, s := range k.Prefixes {
 			got[name] = s.Keys

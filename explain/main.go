@@ -24,7 +24,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 // Command returns the command line of theseus explain.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "explain [-f FILE | --endpoints URL,... | --snapshot FILE]",
+		Use:   "explain [--ssh LOGIN | -f FILE | --endpoints URL,... | --snapshot FILE]",
 		Short: "find out why a cluster is slow, and what loads and fills it",
 		Long: `The first line names the bottleneck, or says that no problems were found. A bottleneck can be a
 member's disk, network or CPU, a watcher that is not reading its events, or a heavily written prefix.
@@ -37,11 +37,15 @@ twice, sends small probe requests in between, watches the writes, and scans the 
 all of them up to 32 MiB, otherwise a sample of each prefix. It changes nothing. It works with
 etcd 3.4 to 3.7 and with Theseus.
 
+It also reports what the members have recorded since they started: slow syncs, and leaks of watchers
+and leases. Theseus members also name the clients, and the client certificates that they reject.
+
 --space reports only what fills the database: live data, history and free pages, by Kubernetes
 resource and namespace or by prefix, with the largest and the most changed keys. It is exact on a
 Theseus member, with --snapshot and with --backup. On a running etcd it is an estimate from the scan
 and the newest revisions. A ~ marks every estimate.`,
-		Example: help.Indent(`theseus explain --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key
+		Example: help.Indent(`theseus explain --ssh admin@node1
+theseus explain --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key
 theseus explain -f inventory.yaml --space
 theseus explain -f inventory.yaml -o json | jq -r '.findings[] | .text, .next'`),
 		Annotations: map[string]string{

@@ -223,6 +223,11 @@ func notes(f *Facts) (out []string) {
 			out = append(out, "warning: "+p.Title()+"; fix: "+p.Next)
 		}
 	}
+	for _, found := range f.recorded() {
+		if found.Warning {
+			out = append(out, warningOf(found))
+		}
+	}
 	if f.Cluster.NeedsInventory() {
 		out = append(out, glance.InventoryHint)
 	}

@@ -24,6 +24,9 @@ func (r Report) Text() string {
 		}
 	}
 	b.WriteString(r.Hosts.Text())
+	if r.Seconds >= 0.1 {
+		fmt.Fprintf(&b, "\nTimes and rates are from a sample of %.1f s.\n", r.Seconds)
+	}
 	table(&b, "MEMBER\tROLE\tSYNC\tCOMMIT\tAPPLY\tQUORUM\tLATENCY\tCORES\tREQUESTS/S", r.Members, func(m Member) string {
 		load := fmt.Sprintf("%.2f\t%.0f", m.Cores, m.Requests)
 		if m.NoMetrics {
@@ -56,6 +59,9 @@ func (r Report) writeLoad(b *strings.Builder) {
 	table(b, names, r.Prefixes, r.prefixLine)
 	table(b, "CLIENT\tWRITES/S\tREADS/S\tBYTES/S", r.Clients, func(c Client) string {
 		return fmt.Sprintf("%s\t~%.0f\t~%.0f\t%s", glance.Plain(c.Name), c.Writes, c.Reads, spacescan.Estimated.Bytes(int64(c.Bytes)))
+	})
+	table(b, "CLIENT\tWATCHERS NOW\tLEASES NOW", r.Holders, func(h Holder) string {
+		return fmt.Sprintf("%s\t%s\t~%s", glance.Plain(h.Name), glance.Digits(int64(h.Watchers)), glance.Digits(int64(h.Leases)))
 	})
 	if len(r.Prefixes) > 0 && (r.Told || r.Sampled) {
 		b.WriteString("(~ marks an estimate from a sample)\n")

@@ -1,0 +1,155 @@
+package explain
+
+import (
+	"slices"
+	"time"
+
+	"theseus/internal/ops/condition"
+	"theseus/internal/ops/spacescan"
+	"theseus/internal/shared/toll"
+)
+
+const (
+	syncMetric     = "etcd_disk_wal_fsync_duration_seconds"
+	slowSyncMetric = "theseus_disk_last_slow_sync_timestamp_seconds"
+	watchersMetric = "etcd_debugging_mvcc_watcher_total"
+	streamsMetric  = "etcd_debugging_mvcc_watch_stream_total"
+	grantedMetric  = "etcd_debugging_lease_granted_total"
+	revokedMetric  = "etcd_debugging_lease_revoked_total"
+)
+
+// Holder is a client host with what it holds now on the Theseus members.
+type Holder struct {
+	Name     string `json:"name"`
+	Watchers int    `json:"watchers"`
+	// Leases is an estimate. A member knows the clients only of the leases granted through it since it started.
+	Leases int `json:"leases"`
+}
+
+// recorded returns the conditions in what the members have recorded, also before the sample.
+func (f *Facts) recorded() []condition.Found {
+	found := f.rejections()
+	for i := range f.Looks {
+		name := f.Cluster.Members[i].Name
+		found = slices.Concat(found, f.Looks[i].syncs(name).Find(), f.Looks[i].watchers(name).Find())
+	}
+	return append(found, f.leases().Find()...)
+}
+
+// rejections reports each certificate once, and those first that are still being rejected.
+func (f *Facts) rejections() (found []condition.Found) {
+	var listed []toll.Rejection
+	for _, warnings := range []bool{false, true} {
+		for i, l := range f.Looks {
+			if l.Toll == nil {
+				continue
+			}
+			for _, r := range l.Toll.Rejected {
+				one := condition.Rejected(f.Cluster.Members[i].Name, r, l.Toll.Taken)
+				if one.Warning == warnings && !slices.ContainsFunc(listed, r.Same) {
+					listed = append(listed, r)
+					found = append(found, one)
+				}
+			}
+		}
+	}
+	return found[:min(len(found), topRows)]
+}
+
+// since returns the age of a timestamp metric, or zero if the member lacks it. It prefers the member's own clock.
+func (l *Look) since(metric string) time.Duration {
+	if l.now(metric) == 0 {
+		return 0
+	}
+	now := l.After.At
+	if l.reportsHolders() {
+		now = l.Toll.Taken
+	}
+	return max(now.Sub(time.Unix(int64(l.now(metric)), 0)), time.Second)
+}
+
+func (l *Look) uptime() time.Duration { return l.since("process_start_time_seconds") }
+
+func (l *Look) reportsHolders() bool { return l.Toll != nil && !l.Toll.Taken.IsZero() }
+
+func (l *Look) syncs(member string) condition.Syncs {
+	return condition.Syncs{
+		Member: member, All: int64(l.now(syncMetric + "_count")), Slow: int64(l.now(syncMetric + "_late")),
+		Uptime: l.uptime(), SinceSlow: l.since(slowSyncMetric),
+	}
+}
+
+func (l *Look) watchers(member string) condition.Watchers {
+	w := condition.Watchers{Member: member, Count: int64(l.now(watchersMetric)), Connections: int64(l.now(streamsMetric))}
+	if files := int64(l.now("process_open_fds")); files > 0 {
+		w.Connections = min(w.Connections, files)
+	}
+	if l.reportsHolders() {
+		w.Most = largestHolder(l.Toll.ClientWatchers)
+		w.Count = max(w.Count, w.Most.Count)
+	}
+	return w
+}
+
+// leases takes the exact count of a Theseus member, or else the highest that etcd's counters show.
+func (f *Facts) leases() (best condition.Leases) {
+	_, byClient := f.held()
+	for i := range f.Looks {
+		l := &f.Looks[i]
+		one := condition.Leases{
+			Member: f.Cluster.Members[i].Name, Count: int64(l.now(grantedMetric) - l.now(revokedMetric)),
+			Keys: max(f.Keys.Total, int64(l.now(spacescan.KeysMetric))), Uptime: l.uptime(), Most: largestHolder(byClient),
+		}
+		if l.reportsHolders() {
+			one.Count = int64(l.Toll.Leases)
+			one.Exact = true
+			return one
+		}
+		if one.Count > best.Count {
+			best = one
+		}
+	}
+	return best
+}
+
+// held adds up the members' watchers and leases by client.
+func (f *Facts) held() (watchers, leases map[string]int) {
+	watchers = map[string]int{}
+	leases = map[string]int{}
+	for _, l := range f.Looks {
+		if l.Toll == nil {
+			continue
+		}
+		for host, n := range l.Toll.ClientWatchers {
+			watchers[host] += n
+		}
+		for host, n := range l.Toll.ClientLeases {
+			leases[host] += n
+		}
+	}
+	return watchers, leases
+}
+
+func (f *Facts) holders() (out []Holder) {
+	watchers, leases := f.held()
+	all := f.leases().Count
+	for _, host := range append(mostHeld(watchers, topRows/2), mostHeld(leases, topRows/2)...) {
+		row := Holder{Name: host, Watchers: watchers[host], Leases: min(leases[host], int(all))}
+		if !slices.Contains(out, row) {
+			out = append(out, row)
+		}
+	}
+	return out
+}
+
+func mostHeld(counts map[string]int, rows int) []string {
+	return most(counts, rows, func(n int) int64 { return int64(n) })
+}
+
+func largestHolder(counts map[string]int) condition.Holder {
+	if len(counts) == 0 {
+		return condition.Holder{}
+	}
+	host := mostHeld(counts, 1)[0]
+	return condition.Holder{Host: host, Count: int64(counts[host])}
+}
