@@ -28,7 +28,9 @@ func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   command.Program,
 		Short: "an etcd-compatible key-value store",
-		Long: `Every command has its own help: 'theseus serve --help', 'theseus ctl get --help'.
+		Long: tasks + `
+
+Every command has its own help: 'theseus serve --help', 'theseus ctl get --help'.
 
 Invoked as etcd, etcdctl or etcdutl (through a symbolic link), the program behaves as that tool:
 serve accepts etcd's flags, ctl works as etcdctl does, and offline as etcdutl does.`,
@@ -53,6 +55,7 @@ source <(theseus completion bash)`),
 	group("Operations", upgrade.MigrateCommand(), upgrade.Command(), cluster.Command(), backup.Command(),
 		console.Command(), glance.Command(), explain.Command())
 	group("Other", bench.Command(), completionCommand(), docsCommand(), versionCommand())
+	addSuggestions(root)
 	return root
 }
 

@@ -80,7 +80,7 @@ func (l *line) descend(word string) error {
 		l.help = true
 		return nil
 	}
-	return fmt.Errorf("%q is not a command%s", word, suggestCommand(l.cmd, word))
+	return fmt.Errorf("%q is not a command%s", word, suggestAnywhere(l.cmd, word))
 }
 
 // addFlag adds the flag in word, takes its value from rest if it needs one, and returns the
