@@ -21,6 +21,8 @@ type Definition struct {
 	Owner string
 	// Active reports that the member runs, or that its supervisor is about to start it again.
 	Active bool
+	// HostNetwork reports that the member's container is known to have the addresses of its host.
+	HostNetwork bool
 	// HostPath returns where a path, as the member names it, is on the host. Its error wraps
 	// ErrUnreachable if the path is not there.
 	HostPath func(ctx context.Context, name string) (string, error)

@@ -8,9 +8,7 @@ import (
 	"crypto/x509/pkix"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -133,16 +131,7 @@ func memberTemplate(subject pkix.Name, hosts []string) *x509.Certificate {
 	t := &x509.Certificate{
 		Subject: subject, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
-	for _, host := range hosts {
-		address, _, _ := strings.Cut(strings.Trim(host, "[]"), "%")
-		switch ip := net.ParseIP(address); {
-		case ip == nil && host != "" && !slices.Contains(t.DNSNames, host):
-			t.DNSNames = append(t.DNSNames, host)
-		case ip != nil && !ip.IsUnspecified() && !slices.ContainsFunc(t.IPAddresses, ip.Equal):
-			t.IPAddresses = append(t.IPAddresses, ip)
-		}
-	}
-	return t
+	return WithHosts(t, hosts)
 }
 
 // clientTemplate describes a client. Members take the common name for the user.

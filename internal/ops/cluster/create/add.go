@@ -38,7 +38,8 @@ func WithNewHost(replace frame.Command) frame.Command {
 
 In a cluster from 'theseus cluster create', or a migrated one under systemd or Docker,
 --host does that: it sets the member up on a new or reinstalled host, with the program and
-the settings that the others have now.`
+the settings that the others have now. In any other cluster, --host takes a host on which
+you have defined the member.`
 	replace.Example += "\ntheseus cluster replace m3 --host 10.0.0.4 -f prod/cluster.yaml"
 	replace.Prelude = func(flags *pflag.FlagSet, _ frame.Job) frame.Prelude { return newHostJob(flags, true) }
 	return replace
@@ -102,8 +103,11 @@ func (j *hostJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err e
 	}
 	standby := j.standby(env)
 	like, err := readAnyModel(ctx, env, name)
-	if err := cmp.Or(j.checkCluster(ctx, env, standby), err); err != nil {
+	if err := j.checkCluster(ctx, env, standby); err != nil {
 		return p, err
+	}
+	if err != nil {
+		return j.planAdoption(ctx, env, err)
 	}
 	m, err := j.memberLike(env.Inventory, like, j.place)
 	if err != nil {

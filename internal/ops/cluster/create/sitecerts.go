@@ -190,6 +190,8 @@ type request struct {
 	CAs        string   `json:"cas"`               // in PEM form
 	CAKey      string   `json:"caKey"`             // a file on this machine
 	SameKey    bool     `json:"sameKey,omitempty"` // it succeeds Like, whose key stays on its host
+
+	OnHost frame.HostCA `json:"onHost,omitzero"` // takes the place of CAs and CAKey
 }
 
 // newRequest replaces the model's own names in its certificate. Others stay, such as that of a load balancer, and
@@ -221,25 +223,41 @@ func newRequest(leaf *x509.Certificate, from, to identity, values map[string]str
 
 // issue makes a certificate and, unless SameKey is set, its key.
 func (r request) issue(disk vfs.FS) (id pki.Identity, err error) {
-	caKey, _, keyErr := pki.ReadKey(disk, r.CAKey)
-	like, likeErr := x509.ParseCertificate(r.Like)
-	if err := cmp.Or(keyErr, likeErr); err != nil {
+	caKey, _, err := pki.ReadKey(disk, r.CAKey)
+	if err != nil {
 		return id, err
 	}
-	ca, caErr := pki.CAOf(pki.ParseCertificates([]byte(r.CAs)), caKey)
-	key, keyErr := pki.NewKeyLike(like)
-	if err := cmp.Or(caErr, keyErr); err != nil {
+	ca, err := pki.CAOf(pki.ParseCertificates([]byte(r.CAs)), caKey)
+	if err != nil {
+		return id, err
+	}
+	return r.issueFrom(ca)
+}
+
+// fulfill is issue for a step, which may also read the CA's key from a host.
+func (r request) fulfill(ctx context.Context, env *frame.Env) (pki.Identity, error) {
+	if r.OnHost.KeyFile == "" {
+		return r.issue(env.Inventory.FS())
+	}
+	ca, err := env.LoadHostCA(ctx, r.OnHost)
+	if err != nil {
+		return pki.Identity{}, err
+	}
+	return r.issueFrom(ca)
+}
+
+func (r request) issueFrom(ca *pki.CA) (id pki.Identity, err error) {
+	like, err := x509.ParseCertificate(r.Like)
+	if err != nil {
+		return id, err
+	}
+	key, err := pki.NewKeyLike(like)
+	if err != nil {
 		return id, err
 	}
 	template := &x509.Certificate{Subject: like.Subject, KeyUsage: like.KeyUsage, ExtKeyUsage: like.ExtKeyUsage}
 	template.Subject.CommonName = r.CommonName
-	for _, host := range r.Hosts {
-		if ip := net.ParseIP(host); ip != nil {
-			template.IPAddresses = append(template.IPAddresses, ip)
-		} else {
-			template.DNSNames = append(template.DNSNames, host)
-		}
-	}
+	template = pki.WithHosts(template, r.Hosts)
 	public := key.Public()
 	if r.SameKey {
 		public = like.PublicKey

@@ -67,6 +67,7 @@ type lack struct {
 	Member  provision.Member `json:"member"`
 	Program string           `json:"program,omitempty"` // where Member.Source goes
 	URLs    []setting.Change `json:"urls,omitempty"`
+	Listed  string           `json:"listed,omitempty"` // the address in its entry, if that is not the new one
 	TLS     tlsSupply        `json:"tls,omitzero"`
 }
 
@@ -123,7 +124,7 @@ func (j *supplyJob) covers(env *frame.Env, name string) bool {
 	}
 	_, noStore := inv.FS().Stat(env.Store().Dir)
 	hasCAs := noStore == nil || j.given("certs", "ca-key") != ""
-	return hasCAs || kind == executor.KindSystemd || provision.Created(inv.Cluster, entry)
+	return hasCAs || env.Discovered || kind == executor.KindSystemd || provision.Created(inv.Cluster, entry)
 }
 
 // checkEarlier refuses to replace a run that must pass what it has stopped on to the command's own plan.

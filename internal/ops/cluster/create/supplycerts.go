@@ -6,11 +6,11 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net/url"
 	"path"
 	"slices"
 	"strings"
 
+	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
@@ -54,10 +54,10 @@ type heldPair struct {
 	hosts                     []string // at which it is dialed
 }
 
-// lacksHost reports whether the certificate is valid for none of the hosts. Old releases of etcd accept a common name.
+// lacksHost reports whether the certificate is valid for none of the hosts.
 func (p heldPair) lacksHost() bool {
 	return len(p.chain) > 0 && !slices.ContainsFunc(p.hosts, func(host string) bool {
-		return p.chain[0].VerifyHostname(host) == nil || p.chain[0].Subject.CommonName == host
+		return pki.Names(p.chain[0], host)
 	})
 }
 
@@ -90,9 +90,9 @@ func (s *supplier) readPair(ctx context.Context, h survey.Host, pair keyPair) he
 	}
 	p := heldPair{pair: pair, certFile: at(pair.cert()), keyFile: at(pair.key())}
 	p.caFile = at(string(pair) + "trusted-ca-file")
-	p.hosts = secureHosts(h.Flags.Value("initial-advertise-peer-urls"))
+	p.hosts = pki.SecureHosts(h.Flags.Value("initial-advertise-peer-urls"))
 	if pair == serverPair {
-		p.hosts = secureHosts(h.Endpoint)
+		p.hosts = pki.SecureHosts(h.Endpoint)
 	}
 	if p.certFile == "" || p.keyFile == "" || len(p.hosts) == 0 {
 		return heldPair{}
@@ -114,15 +114,6 @@ func (s *supplier) readPair(ctx context.Context, h survey.Host, pair keyPair) he
 // madeAtStart reports whether the supervisor provides a file, which is then absent while the member is down.
 func madeAtStart(kind executor.Kind, file string) bool {
 	return kind == executor.KindSystemd && strings.HasPrefix(file, executor.RuntimeDir)
-}
-
-func secureHosts(urls string) (hosts []string) {
-	for text := range strings.SplitSeq(urls, ",") {
-		if u, err := url.Parse(strings.TrimSpace(text)); err == nil && u.Scheme == "https" {
-			hosts = lists.AppendNew(hosts, u.Hostname())
-		}
-	}
-	return hosts
 }
 
 // planCertificates replaces lost files, and adds new addresses to certificates.
@@ -223,7 +214,11 @@ func (s *supplier) requestFor(ctx context.Context, p, like heldPair, owner strin
 		chain = like.chain
 	}
 	ca, keyFile, err := findIssuer(s.env, chain[0], knownCAs(s.env, like.cas, chain), s.caKeys)
-	if ca == nil {
+	var onHost frame.HostCA
+	if ca == nil && len(s.caKeys) == 0 {
+		onHost, _ = s.env.FindHostCA(ctx, chain[0])
+	}
+	if ca == nil && onHost.KeyFile == "" {
 		return r, cmp.Or(err, fmt.Errorf("%w without the key of the CA %q", errNoMeans, chain[0].Issuer.CommonName))
 	}
 	r = request{Like: chain[0].Raw, CommonName: chain[0].Subject.CommonName, Hosts: hostsOf(chain[0]), SameKey: !p.lost}
@@ -236,6 +231,11 @@ func (s *supplier) requestFor(ctx context.Context, p, like heldPair, owner strin
 		r = newRequest(chain[0], from, to, s.host.Flags.Values())
 	}
 	r.Hosts = lists.AppendNew(r.Hosts, s.TLS.Addresses...)
+	if ca == nil {
+		r.OnHost = onHost
+		s.plan.Summary = lists.AppendNew(s.plan.Summary, onHost.Notice())
+		return r, nil
+	}
 	r.CAKey = keyFile
 	r.CAs = string(pki.EncodeCertificates(ca.Bundle...))
 	if _, err := r.issue(s.env.Inventory.FS()); err != nil { // a trial

@@ -53,7 +53,7 @@ func TestRepairWritesOnlyLostTLSFiles(t *testing.T) {
 			err = errors.Join(err, os.WriteFile(f.Path, f.Data, 0o600))
 		}
 		err = errors.Join(err, os.Remove(filepath.Join(dir, lost)), s.planCertificates(t.Context()))
-		cas, pairs, filesErr := s.tlsFiles(s.env)
+		cas, pairs, filesErr := s.tlsFiles(t.Context(), s.env)
 		if err := errors.Join(err, filesErr); err != nil {
 			t.Fatal(lost, err)
 		}

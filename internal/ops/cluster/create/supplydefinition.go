@@ -5,12 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"path"
 	"slices"
 	"strings"
 
-	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/inventory"
@@ -160,62 +158,4 @@ func (s *supplier) findProgram(ctx context.Context) (provision.Source, error) {
 		}
 	}
 	return provision.Program(s.binary)
-}
-
-// urlFlags are the settings that have a member's own address.
-var urlFlags = []string{
-	"listen-client-urls", "advertise-client-urls", "listen-peer-urls", "initial-advertise-peer-urls",
-	"listen-metrics-urls", "listen-client-http-urls", "initial-cluster",
-}
-
-// planAddress moves a definition to the address in the inventory, if its host has that one and has lost the old one.
-func (s *supplier) planAddress(ctx context.Context) error {
-	old := listenAddress(s.host)
-	if !s.installedByUs() || s.Member.Repair || old == s.Member.ListenAddress() {
-		return nil
-	}
-	if checkMoved(ctx, s.env, s.Member, old) != nil {
-		return nil //nolint:nilerr // the definition may well be right
-	}
-	s.URLs = movedURLs(s.host.Flags, old, s.Member.Address)
-	edit, err := s.planEdit(ctx, s.env)
-	if err != nil {
-		return runner.Refuse(advice.Actionf("replace %s with %s in its definition", old, s.Member.Address),
-			"cannot give %s its new address: %v", s.entry.Name, err)
-	}
-	s.add(kindAddress, fmt.Sprintf("stop it, and replace %s, which its host no longer has, with %s in its URLs",
-		old, s.Member.Address))
-	s.host.Flags, err = executor.ReadSettings(ctx, edit.Result)
-	return err
-}
-
-// listenAddress returns the address at which a member is defined to listen for peers, or "" for loopback.
-func listenAddress(h survey.Host) string {
-	if u, _ := outward(h.Flags.Value("listen-peer-urls")); u != nil {
-		return u.Hostname()
-	}
-	return ""
-}
-
-// checkMoved fails unless the host of m has its address, and is known to lack the old one.
-func checkMoved(ctx context.Context, env *frame.Env, m provision.Member, old string) error {
-	found, err := inspect(ctx, env, m)
-	if err != nil {
-		return err
-	}
-	if net.ParseIP(old).IsUnspecified() || !found.CannotBind(old) || !slices.Contains(found.Bound, m.Address) {
-		return runner.Refuse(advice.Steps(advice.Run(env.Command("abandon")), advice.Retry),
-			"the addresses of the host of %s have changed again", m.Name)
-	}
-	return nil
-}
-
-func movedURLs(flags setting.Member, from, to string) (changes []setting.Change) {
-	for _, flag := range urlFlags {
-		old := flags.Value(flag)
-		if value := strings.ReplaceAll(old, "//"+from+":", "//"+to+":"); value != old {
-			changes = append(changes, setting.Change{Flag: flag, Value: value})
-		}
-	}
-	return changes
 }

@@ -42,7 +42,8 @@ func lackOf(run *frame.Run, name string) (lack, error) {
 	}
 	l := all.Lacks[name]
 	entry, _ := run.Inventory.Member(name)
-	if now := provision.Listed(l.Member.Cluster, entry); now.Address != l.Member.Address {
+	address, _ := provision.AddressOf(entry)
+	if address != l.Member.Address && address != cmp.Or(l.Listed, l.Member.Address) {
 		return l, run.Replan("the entry of %s has changed since the plan was made", name)
 	}
 	return l, nil
@@ -137,6 +138,9 @@ func (l lack) planEdit(ctx context.Context, env *frame.Env) (*executor.Edit, err
 }
 
 func (l lack) move(ctx context.Context, run *frame.Run) error {
+	if err := l.relist(run.Env); err != nil {
+		return err
+	}
 	edit, err := l.planEdit(ctx, run.Env)
 	if err != nil || len(edit.Edits) == 0 {
 		return err
@@ -157,7 +161,7 @@ func (l lack) setup() setup {
 }
 
 func (l lack) certify(ctx context.Context, run *frame.Run) error {
-	cas, pairs, err := l.tlsFiles(run.Env)
+	cas, pairs, err := l.tlsFiles(ctx, run.Env)
 	if err != nil {
 		return err
 	}
@@ -177,12 +181,12 @@ func (l lack) certify(ctx context.Context, run *frame.Run) error {
 	})
 }
 
-func (l lack) tlsFiles(env *frame.Env) (cas []pki.File, pairs []pki.Pair, err error) {
+func (l lack) tlsFiles(ctx context.Context, env *frame.Env) (cas []pki.File, pairs []pki.Pair, err error) {
 	if len(l.TLS.Pairs) > 0 {
 		return l.standardFiles(env)
 	}
 	for _, p := range l.TLS.Issued {
-		id, err := p.Request.issue(env.Inventory.FS())
+		id, err := p.Request.fulfill(ctx, env)
 		if err != nil {
 			return nil, nil, err
 		}

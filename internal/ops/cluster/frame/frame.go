@@ -87,6 +87,8 @@ type Env struct {
 	File      string // the inventory's path, as the operator gave it
 	Limits    facts.Limits
 	Stderr    io.Writer // for notes that are not part of the plan
+	// Discovered means that Inventory was read from the hosts, and that File is not the operator's own.
+	Discovered bool
 	// Earlier is the unfinished run that a new plan would replace. It is set only during Job.Plan. The
 	// new run inherits the members that it stopped and the data that it uploaded.
 	Earlier *Run

@@ -37,10 +37,12 @@ func (j *changeJob) Rebuilds(*inventory.Inventory) []string { return []string{j.
 
 // CheckAhead refuses to install anything for a member that the cluster could not take now.
 func (j *changeJob) CheckAhead(ctx context.Context, env *frame.Env) error {
-	if err := j.connect(env); err != nil {
+	var ahead job // with its own connections, because the first plan may change an endpoint
+	if err := ahead.connect(env); err != nil {
 		return err
 	}
-	r, err := j.settledRoster(ctx)
+	defer func() { _ = ahead.Close() }() // only connections
+	r, err := ahead.settledRoster(ctx)
 	if err != nil {
 		return err
 	}

@@ -16,8 +16,11 @@ certificates on this machine. Each keeps its CA, names and path, and without --n
 key. Members are not restarted, unless they cannot reload a file. The command needs the
 hosts, but no quorum. It verifies new connections after each member.
 
-The CA keys come from the inventory's pki directory, or from --ca-key.`,
-	Example: `theseus cluster tls renew -f prod.yaml
+A certificate that lacks an address that its member advertises gets that address too.
+
+The CA keys come from --ca-key or the inventory's pki directory. Failing those, the plan names
+a key that lies beside its CA on a member's host, as kubeadm's does.`,
+	Example: `theseus cluster tls renew --ssh admin@node1
 theseus cluster tls renew -f k8s.yaml --ca-key /etc/kubernetes/pki/etcd/ca.key`,
 	New: newRenewJob,
 

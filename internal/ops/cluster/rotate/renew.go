@@ -42,6 +42,10 @@ type renewal struct {
 	TriedUntil time.Time `json:"triedUntil"`
 	// WithoutQuorum is for the restarts, if there are any.
 	WithoutQuorum bool `json:"withoutQuorum,omitempty"`
+	// OnHosts are the CAs whose keys are not on this machine.
+	OnHosts []frame.HostCA `json:"onHosts,omitempty"`
+	// Added are the hosts that a certificate gains, by its old fingerprint, because members may share one.
+	Added map[string][]string `json:"added,omitempty"`
 }
 
 func fingerprint(cert *x509.Certificate) string {
@@ -88,7 +92,7 @@ func (j *renewJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 		return p, runner.No(refusal.Why,
 			advice.Cases(refusal.Next, advice.Action("to renew only some members, name them")))
 	}
-	r, err := j.choose(&p, all)
+	r, err := j.choose(ctx, &p, all)
 	if err != nil {
 		return p, err
 	}
@@ -114,7 +118,11 @@ func (j *renewJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	if err := j.planChecks(ctx, &p, &r, all, restarts); err != nil {
 		return p, err
 	}
-	if own := r.due(all[0]); len(own) > 0 {
+	if len(r.OnHosts) > 0 && time.Now().After(r.TriedUntil) {
+		p.After = append(p.After, advice.Action("renew the applications' client certificates if they have expired too; "+
+			"under kubeadm, run 'kubeadm certs renew all' on each node"))
+	}
+	if own := r.due(all[0]); len(own) > 0 && !env.Discovered {
 		p.After = append(p.After, advice.Actionf("if applications use copies of %s, give them the new ones", paths(own)))
 	}
 	j.promise(ctx, &p, judge.Cluster, all)
@@ -156,7 +164,7 @@ func (j *renewJob) surveyNamed(ctx context.Context) (sites, error) {
 }
 
 // choose finds the CA of each certificate, and describes the renewal in p.
-func (j *renewJob) choose(p *frame.Plan, all sites) (r renewal, err error) {
+func (j *renewJob) choose(ctx context.Context, p *frame.Plan, all sites) (r renewal, err error) {
 	files := slices.Concat(all.pick(trusted, bothSides...), all.pick(presented, bothSides...))
 	cas, err := j.authorities(certificatesIn(files))
 	if err != nil {
@@ -165,6 +173,15 @@ func (j *renewJob) choose(p *frame.Plan, all sites) (r renewal, err error) {
 	sides := bothSides
 	if j.only != "" {
 		sides = []pki.Side{pki.Side(j.only)}
+	}
+	for _, f := range all.pick(presented, sides...) {
+		if issuerOf(f, cas) != nil || j.optional(f) || len(j.caKeys) > 0 {
+			continue
+		}
+		if onHost, found := j.env.FindHostCA(ctx, f.leaf()); found {
+			r.OnHosts = lists.AppendNew(r.OnHosts, onHost)
+			cas = append(cas, &pki.CA{Cert: onHost.Issuer(f.leaf())}) // a plan needs no key
+		}
 	}
 	var lines []string
 	for _, f := range all.pick(presented, sides...) {
@@ -193,12 +210,14 @@ func (j *renewJob) choose(p *frame.Plan, all sites) (r renewal, err error) {
 		}
 		lines = append(lines, fmt.Sprintf("  %s: extend from %s to %s", f, day(old.NotAfter), day(until)))
 		r.add(old, ca)
+		r.addHosts(p, f, ca.Cert)
 	}
 	if len(lines) == 0 {
 		return r, runner.Refuse(enableFirst, "there is no certificate file to renew")
 	}
 	lines = slices.Compact(lines) // a file may serve both sides
 	p.Summary = append([]string{"Renew these certificates, with the same CAs, keys and names:"}, lines...)
+	p.Summary = append(p.Summary, lists.Map(r.OnHosts, frame.HostCA.Notice)...)
 	if j.newKeys {
 		p.Summary[0] = "Renew these certificates, with new keys and the same CAs and names:"
 		p.Warnings = append(p.Warnings, "the old certificates stay valid until they expire; if a key has leaked, "+
@@ -344,12 +363,19 @@ func (j *renewJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (string
 	if err != nil {
 		return "", err
 	}
+	for _, onHost := range r.OnHosts {
+		ca, err := run.LoadHostCA(ctx, onHost)
+		if err != nil {
+			return "", err
+		}
+		cas = append(cas, ca)
+	}
 	change := rewrite{choose: r.due, next: func(f file, public crypto.PublicKey) ([]*x509.Certificate, error) {
 		ca := issuerOf(f, cas)
 		if ca == nil {
 			return nil, fmt.Errorf("the key of the CA of %s is no longer in %s", f, j.env.Store().Dir)
 		}
-		cert, err := j.reissue(ca, f.leaf(), public)
+		cert, err := j.reissue(ca, pki.WithHosts(f.leaf(), r.Added[fingerprint(f.leaf())]), public)
 		return append([]*x509.Certificate{cert}, f.certs[1:]...), err
 	}}
 	try := slices.Contains(r.Tried, s.Member) && time.Until(r.TriedUntil) > checkPatience

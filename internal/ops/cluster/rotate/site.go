@@ -50,7 +50,8 @@ type file struct {
 	side  pki.Side
 	role  role
 	certs []*x509.Certificate
-	key   string // the path of its key; known only with --new-keys, and never for --client-cert
+	key   string   // the path of its key; known only with --new-keys, and never for --client-cert
+	hosts []string // for which its certificate must be valid
 	// mounted means that a container mounts this one file, and so sees a replacement only after a restart.
 	mounted bool
 }
@@ -225,7 +226,7 @@ func (s *site) findMemberFiles(ctx context.Context, h survey.Host, withKeys bool
 	}
 	s.running = h.Running
 	for _, flag := range tlsFlags {
-		f := file{side: flag.side, role: flag.role}
+		f := file{side: flag.side, role: flag.role, hosts: dialedAt(h.Flags, flag.name)}
 		if f.path, f.mounted, err = locate(ctx, h, flag.name); err != nil {
 			return err
 		}

@@ -47,6 +47,8 @@ func (x *containers) definitionOf(ctx context.Context, c container.InspectRespon
 		Active:   c.State.Running || c.State.Restarting || c.Config.Labels[restartStatus] == "running",
 		HostPath: func(ctx context.Context, name string) (string, error) { return x.hostPath(ctx, c, at(name)) },
 		ReadFile: func(ctx context.Context, name string) ([]byte, error) { return x.on.readFile(ctx, c, at(name)) },
+
+		HostNetwork: c.HostConfig != nil && c.HostConfig.NetworkMode == "host",
 	}, nil
 }
 
