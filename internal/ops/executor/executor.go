@@ -37,6 +37,8 @@ type State struct {
 	StartCommand string `json:"-"`
 	// Stopping means that the member still runs, but its supervisor is known to be ending it.
 	Stopping bool `json:"-"`
+	// Restarting means that the program has exited, though its engine calls it running until the next start.
+	Restarting bool `json:"-"`
 }
 
 // Settings returns the member's effective settings.

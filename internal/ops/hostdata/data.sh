@@ -353,6 +353,8 @@ usage)
 	done
 	f=$data/member/theseus-history.json
 	[ ! -f "$f" ] || head -c 65536 "$f" 2>/dev/null | sed -n '/^{[[:graph:]]*$/p' || true
+	echo
+	(cd "$data" && ls -1dt .theseus-aside-*/.moved .theseus-stage-*) 2>/dev/null || true
 	printf '\0'
 	list
 	;;

@@ -48,6 +48,8 @@ type Usage struct {
 	RestoreTerm uint64
 	// Reached is the highest revision in its birth records, which outlast its data; 0 if there is none.
 	Reached int64
+	// Swaps is empty in a pod.
+	Swaps Swaps
 	// Idle is true if it is certain that no process has locked the database, or that none has locked the WAL.
 	// It is always false in a pod, and on a host without flock.
 	Idle bool
@@ -159,7 +161,7 @@ func (d *directory) usage(ctx context.Context) (Usage, error) {
 }
 
 // parseUsage reads NUL-terminated fields: the machine (with lines for Missing, Idle and WALLink, except in a pod),
-// two for each directory, the revisions in the birth records with the history record, and then a listing.
+// two for each directory, the revisions in the birth records with the history record and the swaps, and then a listing.
 func parseUsage(out string) (Usage, listing, error) {
 	fields := strings.SplitN(out, "\x00", 7)
 	if len(fields) != 7 {
@@ -177,6 +179,7 @@ func parseUsage(out string) (Usage, listing, error) {
 	if u.WALLinkBroken = link == "broken"; !u.WALLinkBroken {
 		u.WALLink = link
 	}
+	u.Swaps = parseSwaps(fields[5])
 	for word := range strings.FieldsSeq(fields[5]) {
 		// The bound leaves room to raise the revision.
 		if revision, err := strconv.ParseInt(word, 10, 62); err == nil {

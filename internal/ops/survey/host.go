@@ -240,7 +240,8 @@ func (s Hosts) read(ctx context.Context, depth Depth, name string) (h Host) {
 	if err == nil {
 		h.State, err = x.Inspect(short)
 	}
-	h.StateErr, h.Running = err, err == nil && h.State.Running
+	h.StateErr = err
+	h.Running = err == nil && h.State.Running && !h.State.Restarting
 	h.ReleaseErr, h.StartErr = cmp.Or(err, ErrNotRead), cmp.Or(err, ErrNotRead)
 
 	next := func(at Depth, read func() error) error {

@@ -37,6 +37,11 @@ func (j *job) checkRestarts(
 	}
 	j.expect(changed...)
 	defs := j.hosts().Some(ctx, survey.Program, q.members(r))
+	for _, d := range defs {
+		if err := frame.RefuseHalfSwap(r.Judge, defs, d.Name); err != nil {
+			return p, nil, err
+		}
+	}
 	r.SameData = !q.withoutQuorum && r.HasLastSoundCopy() && j.sameData(ctx, r)
 	if p, defs, err = q.plan(r, defs); err != nil {
 		return p, nil, err

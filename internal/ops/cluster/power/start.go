@@ -13,6 +13,7 @@ import (
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/health"
+	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/quorum"
 	"theseus/internal/ops/runner"
@@ -50,6 +51,11 @@ func (j startJob) Plan(ctx context.Context, env *frame.Env) (frame.Plan, error) 
 	if err != nil {
 		return frame.Plan{}, err
 	}
+	health.Each(len(all), func(i int) {
+		if h := &all[i]; h.Running && judge.View(h.Name).Err != "" {
+			h.Running = !env.Hosts().Loops(ctx, *h)
+		}
+	})
 	p, err := planStart(env, judge, all)
 	for _, h := range all {
 		older := judge.MayOn(safety.Continue, h)
@@ -84,6 +90,9 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 	var first *frame.Refusal
 	outside := outsiders(judge, all)
 	for _, h := range all {
+		if full := refusal(hostdata.RoomToRestart(h.Name, h.State, h.Usage)); full != nil && h.Usage.FreeKnown {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("%s: %s", full.Why, full.Next))
+		}
 		if h.Running {
 			if v := judge.View(h.Name); !survey.Serves(v) {
 				p.Warnings = append(p.Warnings, facts.Trouble(v))
@@ -94,7 +103,7 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 		if slices.Contains(outside, h.Name) {
 			why = refuseOutsider(judge, h.Name)
 		}
-		if why != nil {
+		if why = cmp.Or(refusal(frame.RefuseHalfSwap(judge, all, h.Name)), why); why != nil {
 			p.LeaveOut(h.Name, fmt.Sprintf("%s is left out: %v: %s", h.Name, why, why.Next))
 			first = cmp.Or(first, why)
 			continue

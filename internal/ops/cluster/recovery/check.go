@@ -92,7 +92,7 @@ func reachOrLeaveOut(sites []site, gone []string) advice.Next {
 // checkHost applies the rules for a member that is rebuilt.
 func (s site) checkHost(judge safety.Judge) error {
 	judge.Views = []facts.Member{{Name: s.Name, Cause: s.Cause, Err: s.Problem}}
-	if s.Restarted { // a member in a crash loop has no data open
+	if s.Restarted || s.Looping { // a member in a crash loop has no data open
 		s.Usage.Idle = false
 	}
 	if err := cmp.Or(judge.MayOn(safety.Rebuild, s.Host), s.checkSameDirectory()); err != nil {

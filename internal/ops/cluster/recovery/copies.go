@@ -83,7 +83,7 @@ func (e fetchError) Error() string {
 func (e fetchError) Unwrap() error { return e.cause }
 
 // readCopy fills in Data, Fault or Torn. The copy of a running member proves damage only if its files
-// have stayed the same meanwhile.
+// have stayed the same meanwhile. A crash loop touches them at each start, and they are read again after the stop.
 func (s *site) readCopy(
 	ctx context.Context, env *frame.Env, dir hostdata.Dir, local string, o rebuild.ReplayOptions,
 ) error {
@@ -100,7 +100,7 @@ func (s *site) readCopy(
 		} else if err != nil {
 			return fetchError{cause: err, name: s.Name}
 		}
-		if err := s.replay(ctx, env, local, o); err != nil || s.Fault == "" || !s.Running {
+		if err := s.replay(ctx, env, local, o); err != nil || s.Fault == "" || !s.keepsRunning() {
 			return err
 		}
 		if err := health.Pause(ctx, time.Second); err != nil { // some hosts report times in whole seconds

@@ -26,6 +26,7 @@ type site struct {
 	survey.Host
 	survey.Response        // of its endpoint
 	Restarted         bool // its process did not last through the survey
+	Looping           bool // it exits after each start, so it is part of no quorum, even in a moment when it runs
 	Older             bool // its data is from before the last cluster stop
 	hostdata.Progress      // of this run
 
@@ -82,7 +83,9 @@ func (s *site) describe(clusterID uint64) string {
 		return s.Name + ": unreachable, left out"
 	}
 	state := s.Name + ": stopped, "
-	if s.Running {
+	if s.Looping {
+		state = s.Name + ": restarts in a loop, "
+	} else if s.Running {
 		state = s.Name + ": running, "
 	}
 	switch {
@@ -164,7 +167,7 @@ func choose(sites []site, from string, archive *archived, command commandLine) (
 		return c, refusal("no member has intact data", sites, clusterID, withoutIntactData(sites, clusterID, archive, command))
 	}
 	if len(intact) > 0 {
-		newest := slices.MaxFunc(intact, func(a, b *site) int { return a.Data.Compare(b.Data.Log) })
+		newest := slices.MaxFunc(intact, compareLogs)
 		if c.Source = cmp.Or(c.Source, newest); newest.Data.Compare(c.Source.Data.Log) > 0 {
 			c.Newer = newest
 		}
@@ -172,7 +175,7 @@ func choose(sites []site, from string, archive *archived, command commandLine) (
 	}
 	if c.Conflict != "" {
 		if from == "" {
-			return c, refusal(c.Conflict, sites, clusterID, nameTheSource)
+			return c, refusal(c.Conflict, sites, clusterID, chooseSide(intact, command))
 		}
 		return c, nil
 	}
@@ -183,6 +186,23 @@ func choose(sites []site, from string, archive *archived, command commandLine) (
 }
 
 var nameTheSource = advice.Action("find out which data is right, and name its member with --from")
+
+// chooseSide is the next step after a conflict. If an unfinished run has caused it, it names the newest log of each side.
+func chooseSide(intact []*site, command commandLine) advice.Next {
+	half, found := survey.HalfSwapped(lists.Map(intact, func(s *site) survey.Host { return s.Host }))
+	if !found {
+		return nameTheSource
+	}
+	from := func(side []string) advice.Next {
+		copies := lists.Filter(intact, func(s *site) bool { return slices.Contains(side, s.Name) })
+		return command("recover", "--from", slices.MaxFunc(copies, compareLogs).Name)
+	}
+	return advice.Or(
+		advice.Stepsf("complete the unfinished 'cluster %s' with `%s`", half.Command, from(half.New)),
+		advice.Stepsf("go back to the old data with `%s`", from(half.Old)))
+}
+
+func compareLogs(a, b *site) int { return a.Data.Compare(b.Data.Log) }
 
 // conflict finds logs that cannot be ordered, although they have one cluster ID. Members that lose
 // their data and found the cluster again get their old IDs, and a rebuilt log looks newer than the
@@ -289,10 +309,14 @@ func (c choice) needsNoRecovery(command commandLine) *frame.Refusal {
 		return nil
 	}
 	all := namesOf(c.Startable)
-	stopped := namesOf(lists.Filter(c.Startable, func(s *site) bool { return !s.Running }))
+	stopped := namesOf(lists.Filter(c.Startable, func(s *site) bool { return !s.Running || s.Looping }))
 	r := &frame.Refusal{Why: "a quorum has intact data (" + strings.Join(all, ", ") + "), so the cluster needs no recovery"}
 	if len(stopped) > 0 {
-		r.Next = advice.Actionf("start %s", strings.Join(stopped, ", ")).As(advice.StartMember, stopped...)
+		r.Next = advice.Actionf("start %s", strings.Join(stopped, ", "))
+		if c.Source.Traits().Shell {
+			r.Next = advice.Actionf("%s with `%s`", r.Next.String(), command("start"))
+		}
+		r.Next = r.Next.As(advice.StartMember, stopped...)
 		for _, s := range c.Startable {
 			if s.State.StartCommand != "" {
 				r.Next = advice.Stepsf("%s; for %s, run `%s`", r.Next, s.Name, s.State.StartCommand)

@@ -77,7 +77,7 @@ func servesAlone(sites []site, command commandLine) error {
 // checkHeard refuses while a member runs that cannot be asked whether it serves.
 func checkHeard(sites []site) error {
 	for _, s := range sites {
-		if s.Running && !s.Restarted && (s.Service == survey.NoConnection || s.Service == survey.Rejected) {
+		if s.keepsRunning() && !s.Restarted && (s.Service == survey.NoConnection || s.Service == survey.Rejected) {
 			return unknown(s.Name+" is not serving clients", "it runs, but cannot be asked: "+s.Problem,
 				advice.Stepsf("check its endpoint, the firewall and the certificates with '%s'",
 					advice.Command("top")))
@@ -86,9 +86,11 @@ func checkHeard(sites []site) error {
 	return nil
 }
 
+func (s site) keepsRunning() bool { return s.Running && !s.Looping }
+
 // doubtful reports whether a member runs, and has not said whether it belongs to a quorum.
 func (s site) doubtful() bool {
-	return s.Running && s.Usage.Exists && s.Service != survey.Leaderless && s.Service != survey.Serving
+	return s.keepsRunning() && s.Usage.Exists && s.Service != survey.Leaderless && s.Service != survey.Serving
 }
 
 // checkTooFew refuses unless the doubtful members are too few for a quorum. Their data must have been read.

@@ -44,21 +44,34 @@ func hosts(env *frame.Env) survey.Hosts { return env.Hosts().ForRepair(executor.
 func observe(ctx context.Context, env *frame.Env, planned []string) ([]site, error) {
 	sites := glimpse(ctx, env, survey.Program, planned)
 	for range maxSettles {
-		if settled(sites) || health.Pause(ctx, settleTime) != nil {
+		if settled(sites) || settle(ctx, env, sites) != nil {
 			break
 		}
 		before, justStarted := sites, false
 		sites = glimpse(ctx, env, survey.Program, planned)
 		for i, s := range before {
 			now := &sites[i]
+			now.Looping = now.Looping || (s.Looping && now.Active() && !now.Responds())
 			now.Restarted = s.Running && now.State.ID != s.State.ID
-			justStarted = justStarted || (!s.Running && now.Running && now.Service == survey.NoConnection)
+			justStarted = justStarted || (!s.Running && now.Running && !now.Responds())
 		}
 		if !justStarted {
 			break
 		}
 	}
 	return sites, context.Cause(ctx)
+}
+
+// settle waits for settleTime, and meanwhile finds out which of the silent members are in a crash loop.
+func settle(ctx context.Context, env *frame.Env, sites []site) error {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	for i := range sites {
+		if s := &sites[i]; !s.Responds() {
+			watching.Go(func() { s.Looping = hosts(env).Loops(ctx, s.Host) })
+		}
+	}
+	return health.Pause(ctx, settleTime)
 }
 
 // settled reports whether asking again could not show anything else.
@@ -100,6 +113,9 @@ func glimpse(ctx context.Context, env *frame.Env, depth survey.Depth, planned []
 		}
 	}
 	asking.Wait()
+	for i, s := range sites {
+		sites[i].Looping = s.BetweenStarts()
+	}
 	return sites
 }
 

@@ -132,6 +132,7 @@ func (x *containers) Inspect(ctx context.Context) (executor.State, error) {
 	} else {
 		st.Detail += fmt.Sprintf(", exit status %d at %s", c.State.ExitCode, c.State.FinishedAt)
 	}
+	st.Restarting = c.State.Restarting
 	if p.temporary {
 		st.Waits = "its entrypoint is still running a temporary server"
 	}
@@ -267,6 +268,11 @@ func stoppable(c container.InspectResponse) error {
 // Start starts the container, and gives it the restart policy back that Stop took.
 func (x *containers) Start(ctx context.Context) error {
 	c, err := x.settle(ctx)
+	if err == nil && c.State.Restarting { // the engine would wait for up to a minute before it tries again
+		if err = x.Stop(ctx); err == nil {
+			c, err = x.settle(ctx)
+		}
+	}
 	if err != nil {
 		return err
 	}
