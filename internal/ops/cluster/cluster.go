@@ -46,9 +46,10 @@ func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
 		Short: "create, change, stop, start, recover, restore or destroy a cluster",
-		Long: `'create' writes an inventory, as 'theseus upgrade init' does for an existing cluster, and
-the other commands read it. Each shows its plan, and asks before it acts. If it is
-interrupted, run it again to resume. Data is moved aside; only 'destroy --delete-data' deletes it.
+		Long: `Name the cluster with --ssh admin@node1, which needs no running member, or with the inventory
+that 'create' or 'theseus migrate' has written. Each command shows its plan, and asks before it
+acts. If it is interrupted, run it again to resume. Data is moved aside; only
+'destroy --delete-data' deletes it.
 
 Run 'theseus cluster COMMAND --help' for details.`,
 	}

@@ -65,3 +65,11 @@ func (n Name) RestoreCommand() string {
 
 // RenewCommand renews the expired certificates of a server, which each distribution does when it starts.
 func (n Name) RenewCommand() string { return "systemctl restart " + n.Unit() }
+
+// LeaveCommand takes a server out of the cluster.
+func (n Name) LeaveCommand() string {
+	if n == K0s {
+		return "k0s etcd leave --peer-address ADDRESS"
+	}
+	return "kubectl delete node NODE"
+}

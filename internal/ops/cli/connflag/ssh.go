@@ -71,8 +71,11 @@ func ParseLogins(args []string) (logins []string, err error) {
 }
 
 // SSHLogins returns the logins of --ssh. An empty one is this machine.
-func (f *Flags) SSHLogins() ([]string, error) {
-	logins, err := ParseLogins(f.values(SSH))
+func (f *Flags) SSHLogins() ([]string, error) { return LoginsOf(f.values(SSH)) }
+
+// LoginsOf is [Flags.SSHLogins] for the flag's values.
+func LoginsOf(values []string) ([]string, error) {
+	logins, err := ParseLogins(values)
 	if i := slices.Index(logins, ThisMachine); i >= 0 {
 		logins[i] = ""
 	}

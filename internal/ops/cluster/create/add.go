@@ -67,7 +67,7 @@ func newHostJob(flags *pflag.FlagSet, replaces bool) *hostJob {
 var hostFlags = []string{"host", "ssh", "ssh-key", "sudo", "binary", "certs", "data-root", "port"}
 
 // Wanted implements frame.Prelude.
-func (j *hostJob) Wanted() bool { return j.given("host", "ssh", "ssh-key", "sudo", "port") != "" }
+func (j *hostJob) Wanted() bool { return j.setsUp("host") }
 
 // Request implements frame.Job.
 func (j *hostJob) Request(args []string) (words []string, err error) {

@@ -66,6 +66,7 @@ func (j *hostJob) entryLike(entry inventory.Member) (inventory.Member, error) {
 	entry.Name = j.place.name
 	entry.Endpoint = endpoint.String()
 	entry.ForwardTo = ""
+	entry.ForwardVia = ""
 	entry.Host.SSH = login.SSH
 	entry.Host.SSHKey = login.SSHKey
 	entry.Host.Sudo = login.Sudo

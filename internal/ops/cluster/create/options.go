@@ -160,6 +160,14 @@ func (o *hostOptions) login(address string) provision.Login {
 	return provision.Login{SSH: provision.JoinLogin(o.ssh, address), SSHKey: o.sshKey, Sudo: o.sudo}
 }
 
+// setsUp reports whether the command line has a flag that is only for new hosts. own are the command's further ones.
+func (o *hostOptions) setsUp(own ...string) bool {
+	if !frame.Discovers(o.flags) {
+		own = append(own, "ssh-key", "sudo")
+	}
+	return o.given(append(own, "ssh", "port")...) != ""
+}
+
 // given returns the first of the named flags that the command line has, or "".
 func (o *hostOptions) given(names ...string) string {
 	if name, ok := lists.Find(names, o.flags.Changed); ok {

@@ -53,9 +53,7 @@ type rehostJob struct {
 var rehostFlags = []string{"hosts", "ssh", "ssh-key", "sudo", "image", "binary", "certs", "data-root", "port"}
 
 // Wanted implements frame.Prelude.
-func (j *rehostJob) Wanted() bool {
-	return j.given("hosts", "ssh", "ssh-key", "sudo", "image", "port") != ""
-}
+func (j *rehostJob) Wanted() bool { return j.setsUp("hosts", "image") }
 
 // Request implements frame.Job.
 func (j *rehostJob) Request(second []string) ([]string, error) {

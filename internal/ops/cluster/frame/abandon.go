@@ -20,7 +20,7 @@ import (
 
 // Abandon returns the command that gives up the unfinished run of one of commands.
 func Abandon(commands ...Command) *cobra.Command {
-	return withCall(&cobra.Command{
+	line := &cobra.Command{
 		Use:   "abandon",
 		Short: "give up an unfinished command",
 		Long: `Shows how far the unfinished command got, and ends it so that other commands can run.
@@ -29,7 +29,9 @@ definitions back and removes its uploads. It does not undo a change of membershi
 'theseus cluster add' completes a member that was left half added, and 'theseus cluster
 remove' removes it.`,
 		Example: help.Indent("theseus cluster abandon -f prod.yaml --dry-run"),
-	}, func(c *call, _ []string) error { return c.abandon(commands) })
+	}
+	withCall(line, func(c *call, _ []string) error { return c.abandon(commands) }).addDiscovery(line)
+	return line
 }
 
 func (c *call) abandon(commands []Command) error {

@@ -29,18 +29,21 @@ func (cmd Command) Cobra() *cobra.Command {
 		Args:    cobra.ArbitraryArgs, // the job checks them
 	}
 	job, prelude, supply := cmd.jobs(line.Flags())
-	withCall(line, func(c *call, args []string) error {
+	c := withCall(line, func(c *call, args []string) error {
 		c.supply = supply
+		c.discovery.triesLocal = cmd.TriesLocal
 		return c.executeBoth(cmd, prelude, job, args)
 	})
 	if _, ok := job.(Founder); ok {
 		adaptToFounder(line)
+	} else {
+		c.addDiscovery(line)
 	}
 	return line
 }
 
 // withCall gives line the flags that all subcommands have, and makes it call run.
-func withCall(line *cobra.Command, run func(c *call, args []string) error) *cobra.Command {
+func withCall(line *cobra.Command, run func(c *call, args []string) error) *call {
 	c := &call{env: &Env{}, conn: connflag.AddWithoutEndpoints(line)}
 	var format string
 	command.Output(line, &format, "text", "json")
@@ -52,9 +55,14 @@ func withCall(line *cobra.Command, run func(c *call, args []string) error) *cobr
 	line.RunE = func(line *cobra.Command, args []string) error {
 		c.Call, c.env.Stderr = runcli.NewCall(line, format), line.ErrOrStderr()
 		c.line = line
+		var err error
+		if c.discovery.logins, err = c.readLogins(); err != nil {
+			return err
+		}
+		defer func() { c.discovery.found.Close() }()
 		return run(c, args)
 	}
-	return line
+	return c
 }
 
 // execute checks the arguments, opens the inventory and runs the job.
@@ -77,7 +85,10 @@ func (c *call) withJournal(cmd Command, run func() error) error {
 	c.diagnoses = cmd.Diagnoses
 	c.newLock(cmd)
 	c.hooks = cmd.Hooks
-	err := run()
+	err := c.env.refuseManaged(cmd.Name)
+	if err == nil {
+		err = run()
+	}
 	if refusal, ok := errors.AsType[*Refusal](err); ok {
 		return c.refuse(refusal)
 	}

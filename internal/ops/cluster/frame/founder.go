@@ -30,7 +30,7 @@ func adaptToFounder(line *cobra.Command) {
 
 func (c *call) loadInventory() (*inventory.Inventory, string, error) {
 	if c.founder == nil {
-		return c.conn.LoadInventory()
+		return c.findInventory()
 	}
 	if i := slices.IndexFunc(connflag.Credentials, c.line.Flags().Changed); i >= 0 {
 		return nil, "", command.Usagef("--%s does not apply: this command creates the login", connflag.Credentials[i])

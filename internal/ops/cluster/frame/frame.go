@@ -42,6 +42,9 @@ type Command struct {
 	// abandoned once the operator has confirmed the new plan.
 	Supersedes bool
 	Diagnoses  Diagnosis
+	// TriesLocal makes the command use the cluster of this machine if nothing names one. The operator may only be in
+	// the wrong directory, so it is for commands that leave a healthy cluster alone.
+	TriesLocal bool
 	// Leftover, if set, says what abandoning a run leaves for the operator to do, or returns "".
 	Leftover func(*Run) string
 	// New registers the command's own flags. If the job is an io.Closer, the frame closes it.

@@ -46,6 +46,7 @@ type call struct {
 	founder     Founder // nil unless the job creates the cluster
 	supply      Job     // may be nil
 	conn        *connflag.Flags
+	discovery   discovery
 	env         *Env
 	dryRun, yes bool
 	part        part
@@ -406,6 +407,9 @@ func (c *call) stop(s *runner.Stop) error {
 				advice.Stepsf("%s gives this one up", c.env.Command("abandon"))))
 	}
 	s.SetAdvice(s.Advice.MapCommands(c.env.aim))
+	for _, text := range []*string{&s.What, &s.State, &s.Next, &s.Fix} {
+		*text = c.usable(*text)
+	}
 	s.What = display.Plain(s.What)
 	s.Next = display.Plain(s.Next)
 	c.event(event{Event: "stopped", Stop: s})
@@ -426,6 +430,7 @@ type event struct {
 func (c *call) event(e event) {
 	if c.Format == "json" {
 		e.Time = time.Now().UTC().Truncate(time.Millisecond)
+		e.After = lists.Map(e.After, c.usable)
 		_ = json.NewEncoder(c.Stdout).Encode(e)
 	}
 }
@@ -433,7 +438,7 @@ func (c *call) event(e event) {
 // print writes text output.
 func (c *call) print(text string) {
 	if c.Format != "json" {
-		_, _ = io.WriteString(c.Stdout, text)
+		_, _ = io.WriteString(c.Stdout, c.usable(text))
 	}
 }
 
@@ -445,6 +450,8 @@ func (c *call) show(p Plan, done map[string]bool) error {
 	if c.stepsShown = len(p.Steps) > 0; !c.stepsShown && len(p.Summary) == 0 {
 		return nil // a prelude whose work is done
 	}
+	p.Warnings = lists.Map(p.Warnings, c.usable)
+	p.After = lists.Map(p.After, c.discovery.found.Aim)
 	if c.Format == "json" && c.dryRun {
 		out := json.NewEncoder(c.Stdout)
 		out.SetIndent("", "  ")

@@ -18,7 +18,7 @@ be healthy.
 To move a member, first define it on the new host or at the new address, without starting
 it, and point its inventory entry there. The old host need not be reachable. If the old
 member is healthy, it is removed only after the new one votes.`,
-	Example:  "theseus cluster replace m2 -f prod.yaml",
+	Example:  "theseus cluster replace m2 --ssh admin@node1",
 	Leftover: halfReplaced,
 	New: func(*pflag.FlagSet) frame.Job {
 		return &changeJob{job: job{installs: true}, planner: planReplace, replaces: true}

@@ -184,7 +184,7 @@ func (s *step) promote(ctx context.Context) (string, error) {
 	case errors.As(err, new(differenceError)):
 		return "",
 			refuse(advice.Steps(s.abandon(),
-				advice.Stepsf("%s; for the cause, see \"A learner has other data\" in docs/operate/membership.md",
+				advice.Stepsf("%s; for the cause, see \"A learner has other data\" in docs/reference/repairs.md",
 					s.env.Command("remove", s.learnerName(id)))),
 				"%s was not promoted, because it does not have the voters' data: %v", s.name, err)
 	}

@@ -36,7 +36,8 @@ warning, a member that cannot start, has no data, or is defined with force-new-c
 		return j
 	},
 
-	Diagnoses: frame.AllServe,
+	TriesLocal: true,
+	Diagnoses:  frame.AllServe,
 }
 
 type startJob struct{ job }

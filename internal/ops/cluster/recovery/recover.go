@@ -27,7 +27,7 @@ import (
 
 // Recover is `theseus cluster recover`.
 var Recover = frame.Command{
-	Name: "recover", Supersedes: true,
+	Name: "recover", Supersedes: true, TriesLocal: true,
 	Short: "rebuild a cluster that has lost its quorum for good",
 	Long: `Finds the survivor with the newest log, compares it with the archive, and shows what may
 be lost. Then it stops all members, moves their data aside, starts every member of the
@@ -41,7 +41,7 @@ Standbys stay standbys. If no other member is left, they become the voters.
 If writes may be lost, the revision jumps by a billion and all earlier ones are compacted,
 so that watchers and caches start again. A Kubernetes control plane whose static pods are
 beside the members is then stopped first, and started afterwards.`,
-	Example: `theseus cluster recover -f prod.yaml --dry-run
+	Example: `theseus cluster recover --ssh admin@node1 --dry-run
 theseus cluster recover -f prod.yaml --gone m3`,
 	New: func(fs *pflag.FlagSet) frame.Job {
 		j := &recoverJob{}
