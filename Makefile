@@ -36,7 +36,7 @@ TOOLS        = $$($(GO) list ./... | grep -v /test/ | grep -vxF "$(SERVER)")
 INTEGRATION := $(addprefix ./test/,interop clusterops installs upgrade operator recovery faults opsim catalogue sim ...)
 
 # The suites of `make nightly`. test/nightly checks that together they run every test.
-FULL   := full-unit full-interop full-faults full-clusterops full-operator full-opsim full-procedures full-recovery full-upgrade full-installs full-packages full-release
+FULL   := full-unit full-interop full-faults full-clusterops full-operator full-opsim full-procedures full-recovery full-upgrade full-installs full-emergencies full-packages full-release
 SUITES := quick check integration browser $(FULL) soak interop-newest etcd-suite robustness k8s-suite k8s-objects k8s-apiserver k8s-cluster ecosystem \
 	archives nerdctl dist-check prove fuzz mutants
 

@@ -1,0 +1,193 @@
+package emergencies
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+// way is one emergency. Afterwards, etcd's own client must find every key on every member.
+type way struct {
+	name     string
+	lone     bool   // the cluster has one member instead of three
+	flags    string // further ones for etcd
+	needsTLS bool
+	only     supervisor
+
+	// happen breaks the cluster. Without a cause, it is a task that runs its own commands.
+	happen   func(*site)
+	cause    string
+	person   string // a script for each host, for what no command can do
+	commands int
+}
+
+func onAll(script string) func(*site)  { return func(s *site) { s.on(script, s.members...) } }
+func onLast(script string) func(*site) { return func(s *site) { s.on(script, s.members[2]) } }
+
+const (
+	addWrongFlag = "stop; echo --snapshot-cuont=1000 >>/etc/etcd/flags; define; crash"
+	noData       = "no data|lost its data"
+)
+
+var ways = []way{
+	{name: "healthy", happen: healthy},
+	{name: "stopped", happen: onAll("stop"), cause: "stopped|not running"},
+	{name: "member-empty", happen: onLast("lose_data; crash"), cause: noData},
+	{name: "member-damaged", happen: onLast("damage_database; crash"), cause: "damaged"},
+	{name: "host-dead", happen: func(s *site) { s.lose(s.members[2]) }, cause: "m3.*host"},
+	{name: "quorum-lost", happen: func(s *site) { s.on("lose_data", s.members[1:]...) }, cause: noData},
+	{name: "survivor-restarted", happen: restartSurvivor, cause: "m2.*host"},
+	{name: "all-loop", happen: onAll("damage_database; crash"), cause: "damaged"},
+	{name: "lone-database", lone: true, happen: onAll("damage_database; crash"), cause: "damaged"},
+	{name: "lone-wal", lone: true, happen: onAll("ctl defrag; damage_wal; crash"), cause: "damaged"},
+	{name: "only-snapshot", happen: keepOnlySnapshot, cause: noData},
+	{name: "disk-full", happen: fillDisks, cause: "disk.* full|no space", person: "rm -f $data/filler"},
+	{name: "expired", needsTLS: true, happen: expire, cause: "expired"},
+	{name: "wrong-flag", happen: onLast(addWrongFlag), cause: "snapshot-cuont"},
+	{name: "all-wrong-flag", happen: onAll(addWrongFlag), cause: "snapshot-cuont"},
+	{
+		name: "no-program", only: systemd, // an engine keeps the image of a container
+		happen: onLast("stop; rm /opt/etcd/etcd; crash"), cause: "/opt/etcd/etcd", person: "install_program",
+	},
+	{name: "quota", flags: "--quota-backend-bytes=4000000", happen: exceedQuota, cause: "quota", commands: 3},
+	{name: "killed-restore", happen: killRestore, cause: "restore"},
+	{name: "wrong-restore", happen: undoRestore},
+	{name: "backup", happen: backUp},
+	{name: "init-while-down", happen: initWhileDown},
+	{name: "address-not-certified", lone: true, needsTLS: true, happen: moveDefinition, cause: "certificate"},
+	{name: "address-gone", lone: true, happen: moveHost, cause: "address"},
+	{name: "new-host", happen: replaceOnNewHost},
+}
+
+func TestMatrix(t *testing.T) {
+	if os.Getenv("THESEUS_FULL") == "" {
+		t.Skip("boots several hosts; set THESEUS_FULL=1")
+	}
+	for _, by := range []supervisor{systemd, compose} {
+		t.Run(string(by), func(t *testing.T) {
+			m := boot(t, by)
+			t.Run("plain", func(t *testing.T) { m.tryWays(t, false) })
+			t.Run("tls", func(t *testing.T) { m.tryWays(t, true) })
+		})
+	}
+}
+
+func (m machines) tryWays(t *testing.T, tls bool) {
+	for _, w := range ways {
+		if (w.needsTLS && !tls) || (w.only != "" && w.only != m.supervisor) {
+			continue
+		}
+		t.Run(w.name, func(t *testing.T) {
+			s := m.install(t, tls, w)
+			w.happen(s)
+			trouble := Trouble{Cause: w.cause, Commands: w.commands}
+			if w.person != "" {
+				trouble.Person = func() { s.on(w.person, s.members...) }
+			}
+			if w.cause != "" {
+				trouble.Repair(t, s.shell, s.login())
+			}
+			s.check()
+			s.theseus("top --once")
+		})
+	}
+}
+
+func healthy(s *site) {
+	if out := s.theseus("top --once"); !strings.HasPrefix(out, "healthy") || strings.Contains(out, "fix:") {
+		s.t.Error("top is not quiet")
+	}
+	if out, ok := s.shell("theseus cluster recover --yes --ssh " + s.login()); ok || !strings.Contains(out, "has a quorum") {
+		s.t.Errorf("recover does not refuse:\n%s", out)
+	}
+}
+
+func restartSurvivor(s *site) {
+	s.lose(s.members[1:]...)
+	s.on("stop; start", s.members...)
+}
+
+func keepOnlySnapshot(s *site) {
+	s.saveSnapshot()
+	s.on("lose_data", s.members...)
+}
+
+const largePut = `head -c 900000 /dev/zero | tr '\0' x | ctl put /large`
+
+func fillDisks(s *site) {
+	s.on("cat /dev/zero >$data/filler || true", s.members[1:]...)
+	s.on(largePut+" || true", s.members[0])
+}
+
+func exceedQuota(s *site) {
+	s.on("while "+largePut+"; do :; done; ctl alarm list | grep NOSPACE", s.members[0])
+}
+
+func expire(s *site) {
+	s.issue(time.Now().Add(-time.Minute))
+	s.on("stop; cp /srv/shared/$NAME/member.* $pki; start", s.members...)
+}
+
+// killRestore kills a restore after its first member, and loses the state directory. The lock on the second member's
+// directory holds the run there; the first member's swap leaves the time to take it.
+func killRestore(s *site) {
+	s.saveSnapshot()
+	s.on("ctl del --prefix /app/", s.members[0])
+	s.shell("theseus cluster restore --snapshot snapshot.db --yes --ssh " + s.login() + " >log 2>&1 & echo $! >pid")
+	s.on(`until [ -d $data/.theseus-stage-* ]; do sleep 0.05; done
+		exec 9<$data; flock 9; sleep 300 >/dev/null 2>&1 & echo $! >/run/holder`, s.members[1])
+	s.on("until [ -e $data/.theseus-aside-*/.activated ]; do sleep 0.1; done", s.members[0])
+	s.shell("kill -9 $(cat pid); rm -r .local")
+	// A script of the killed run may be waiting for that lock, and would go on.
+	s.on(`sleep 1; kill $(awk -v inode=":$(stat -c %i $data)$" '$2 == "->" && $7 ~ inode { print $6 }' /proc/locks) \
+		$(cat /run/holder)`, s.members[1])
+	out, ok := Shell(s.shell).Logged(s.t)("theseus cluster start --take-over --yes --ssh " + s.login())
+	if ok || !strings.Contains(out, "recover --from m1") {
+		s.t.Fatal("start does not refuse the two histories")
+	}
+}
+
+func undoRestore(s *site) {
+	s.on("ctl del /app/1", s.members[0])
+	s.saveSnapshot()
+	s.on("ctl put /app/1 value", s.members[0])
+	s.theseus("cluster restore --snapshot snapshot.db --yes")
+	s.on(`[ -z "$(ctl get /app/1)" ]`, s.members...)
+	s.theseus("cluster restore --undo --yes")
+}
+
+func backUp(s *site) {
+	s.theseus("backup take --archive backups")
+	s.on("lose_data", s.members...)
+	s.theseus("cluster restore --archive backups --yes")
+}
+
+func initWhileDown(s *site) {
+	s.on("stop", s.members...)
+	s.theseus("upgrade init")
+	if out, ok := s.shell("theseus cluster start --yes"); !ok {
+		s.t.Fatal(out)
+	}
+}
+
+func moveDefinition(s *site) {
+	h := s.members[0]
+	old := s.readdress(h)
+	s.on(fmt.Sprintf("sed -i 's,/%s:,/%s:,' /etc/etcd/flags; define; start", old, h.Address), h)
+	s.on("until ctl --insecure-skip-tls-verify get /probe; do sleep 1; done", h)
+}
+
+func moveHost(s *site) {
+	s.readdress(s.members[0])
+	s.on("crash", s.members...)
+}
+
+// replaceOnNewHost has a host that was made from an image of the lost one.
+func replaceOnNewHost(s *site) {
+	h := s.members[2]
+	s.readdress(h)
+	s.on("lose_data", h)
+	s.theseus("cluster replace m3 --yes --host " + h.Address)
+}
