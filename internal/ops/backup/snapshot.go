@@ -27,7 +27,7 @@ func snapshotOf(ctx context.Context, url string, m *Manifest) (path string, done
 	if dir, err := Dir(url); err == nil {
 		return filepath.Join(dir, m.File), func() {}, copySnapshot(ctx, url, m, io.Discard)
 	}
-	if err := scratch.RoomToRestore(os.TempDir(), m.Size); err != nil {
+	if err := scratch.RoomToDownload(os.TempDir(), m.Size); err != nil {
 		return "", nil, fmt.Errorf("download to TMPDIR: %w", err)
 	}
 	dir, err := scratch.NewDir("", scratch.TempPrefix)

@@ -19,7 +19,16 @@ var FreeBytes = vfs.Free
 
 // Reserve returns how much of the disk of dir is left to a member that may share it.
 func Reserve(dir string) (bytes int64) {
-	return min(max(vfs.Capacity(dir)/16, minReserveBytes), vfs.SpareBytes)
+	return reserveOf(vfs.Capacity(dir))
+}
+
+// reserveOf is the reserve of a disk whose capacity is given, or 0 if unknown. A disk that cannot hold two files
+// of a log, such as a container's /tmp, has no member to protect.
+func reserveOf(capacity int64) int64 {
+	if capacity > 0 && capacity <= 2*minReserveBytes {
+		return capacity / 16
+	}
+	return min(max(capacity/16, minReserveBytes), vfs.SpareBytes)
 }
 
 // Usable returns the free bytes on the disk of dir, less the reserve. The result may be negative.
@@ -32,7 +41,15 @@ func Usable(dir string) (int64, error) {
 func Room(dir string, need int64) error { return room(dir, need, Reserve(dir)) }
 
 // RoomToRestore is [Room] with the smallest reserve, because a restore cannot wait.
-func RoomToRestore(dir string, need int64) error { return room(dir, need, minReserveBytes) }
+func RoomToRestore(dir string, need int64) error {
+	return room(dir, need, min(Reserve(dir), minReserveBytes))
+}
+
+// RoomToDownload is [RoomToRestore] for one file of a known size. Its reserve is in proportion to the file, so
+// that a small backup can be read on a nearly full disk.
+func RoomToDownload(dir string, size int64) error {
+	return room(dir, size, min(size/16, minReserveBytes))
+}
 
 func room(dir string, need, reserve int64) error {
 	free, err := FreeBytes(dir)
