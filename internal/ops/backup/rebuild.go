@@ -67,13 +67,12 @@ func (p *past) rebuildWith(
 
 // hints gathers what the backups from m to the first one after a point show about compactions.
 func (p *past) hints(m *Manifest, to Point) replay.Hints {
-	h := replay.Hints{Compacts: m.Compacted > 0, FileBytes: m.Size}
+	h := replay.Hints{FileBytes: m.Size}
 	for i := range p.backups {
 		later := &p.backups[i]
 		if later.ClusterID != m.ClusterID || later.Taken.Before(m.Taken) || later.Revision <= m.Revision {
 			continue
 		}
-		h.Compacts = h.Compacts || later.Compacted > 0
 		h.FileBytes = max(h.FileBytes, later.Size)
 		if to.before(later) {
 			h.AtMost = max(later.Compacted, 1)
@@ -82,7 +81,6 @@ func (p *past) hints(m *Manifest, to Point) replay.Hints {
 	}
 	if l := index.LogOf(p.logs, m); l != nil && l.End().Tail.Compaction != nil {
 		h.AtMost = max(l.End().Tail.Compaction.Revision, 1)
-		h.Compacts = h.AtMost > 1
 	}
 	return h
 }

@@ -113,7 +113,7 @@ func TestVerificationNeedsLittleSpace(t *testing.T) {
 	second := c.addFull(file)
 
 	at, _, err := Export(t.Context(), c.url(), "", Point{Revision: second.Revision - 1}, filepath.Join(t.TempDir(), "db"))
-	if err != nil || !at.Database.Estimated { // only the second backup shows that the cluster compacts
+	if err != nil || at.Database.Compacted > 0 { // the history fits the quota, although the cluster compacts
 		t.Errorf("restored %+v, %v", at.Database, err)
 	}
 

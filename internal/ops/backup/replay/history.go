@@ -21,16 +21,15 @@ const (
 
 // Hints are what the rest of an archive shows about compactions that were not recorded.
 type Hints struct {
-	Compacts  bool  // the cluster was compacted at some time
-	AtMost    int64 // it was not compacted beyond this revision; 0: unknown
+	AtMost    int64 // the cluster was not compacted beyond this revision; 0: unknown
 	FileBytes int64 // the size of the larger one of the full backups before and after
 }
 
 // How much history is kept if compactions were not recorded.
 const (
 	minHistoryBytes = 8 << 20
-	// youngHistoryBytes is the minimum for a cluster that may never have been compacted.
-	youngHistoryBytes = 256 << 20
+	// maxSpaceBytes stands for a larger quota, or none.
+	maxSpaceBytes = 64 << 30
 	// maxGrownBytes keeps the allowance for growth from filling the default quota.
 	maxGrownBytes = 1 << 30
 )
@@ -43,6 +42,7 @@ type horizon struct {
 	history History
 	exactly int64
 	hints   Hints
+	space   int64 // bytes that the result may take
 
 	known      int64 // the cluster was compacted at least this far
 	estimated  int64
@@ -85,23 +85,31 @@ func (h *horizon) at(revision int64, records iter.Seq[*record]) int64 {
 	return min(max(h.known, h.estimated), revision)
 }
 
-// estimate returns the lowest compact revision that leaves no more history than the cluster can be
-// assumed to have had: its file did not grow beyond twice the size of the full backups.
+// spaceFor returns the quota, or less if the disk is too small for that.
+func spaceFor(o Options) int64 {
+	space := min(o.Quota.Bytes(), maxSpaceBytes)
+	for space > minHistoryBytes && o.Room(o.Dir, space) != nil {
+		space /= 2
+	}
+	return space
+}
+
+// estimate returns the lowest compact revision whose history certainly fits. History may take a third of the free
+// space, because pages can be half empty and the cluster needs room for writes. The full backups may show that
+// the members allow more.
 func (h *horizon) estimate(revision int64, records iter.Seq[*record]) int64 {
 	bytesAt := func(compacted int64) (sum int64) {
 		for r := range records {
 			if r.until > compacted {
-				sum += int64(r.size)
+				sum += int64(r.size) + recordBytes
 			}
 		}
 		return sum
 	}
-	least := int64(youngHistoryBytes)
-	if h.hints.Compacts {
-		least = minHistoryBytes
-	}
+	current := bytesAt(revision)
+	allowance := max((h.space-current)/3, minHistoryBytes)
 	file := h.hints.FileBytes
-	limit := max(bytesAt(revision)+least, file, min(2*file, maxGrownBytes))
+	limit := max(current+allowance, file, min(2*file, maxGrownBytes))
 	low := h.estimated
 	for high := revision; low < high; {
 		if middle := low + (high-low)/2; bytesAt(middle) <= limit {

@@ -71,7 +71,9 @@ func NewWriter(b *backend.Backend, o Options) (*Writer, error) {
 	}
 	return &Writer{
 		o: o, b: b, revision: o.Revision, spool: s, leases: leaseTable{}, trimAt: 2 * rememberedLeases,
-		horizon: horizon{history: o.History, exactly: o.Exactly, hints: o.Hints, known: max(o.Compacted, 0)},
+		horizon: horizon{
+			history: o.History, exactly: o.Exactly, hints: o.Hints, space: spaceFor(o), known: max(o.Compacted, 0),
+		},
 	}, nil
 }
 

@@ -128,7 +128,7 @@ func TestTheResultIsThatOfAMembersCompaction(t *testing.T) {
 
 func TestHistoryAndSpace(t *testing.T) {
 	const last = 201 // 20 MB in one key
-	compacts := Hints{Compacts: true}
+	const small = 24 << 20
 	for name, c := range map[string]struct {
 		o                    Options
 		recorded, kubernetes bool
@@ -137,12 +137,12 @@ func TestHistoryAndSpace(t *testing.T) {
 	}{
 		"verification":           {o: Options{Exactly: 200}, compacted: 200, spoolMiB: 2},
 		"none":                   {o: Options{History: HistoryNone}, compacted: last, spoolMiB: 2},
-		"recorded":               {o: Options{Hints: compacts, Quota: 16 << 20}, recorded: true, warning: "REFUSE WRITES"},
-		"all":                    {o: Options{Hints: compacts, History: HistoryAll, Quota: -1}},
-		"estimated":              {o: Options{Hints: compacts}, compacted: 118, warning: "--history all"},
-		"the next backup has it": {o: Options{Hints: Hints{Compacts: true, AtMost: 50}}, compacted: 50, warning: "50"},
-		"the file had room":      {o: Options{Hints: Hints{Compacts: true, FileBytes: 12 << 20}}},
-		"never seen to compact":  {warning: "does not record the members' quota"},
+		"recorded":               {o: Options{Quota: 16 << 20}, recorded: true, warning: "REFUSE WRITES"},
+		"all":                    {o: Options{History: HistoryAll, Quota: -1}},
+		"estimated":              {o: Options{Quota: small}, compacted: 118, warning: "--history all"},
+		"the next backup has it": {o: Options{Quota: small, Hints: Hints{AtMost: 50}}, compacted: 50, warning: "50"},
+		"the file had room":      {o: Options{Quota: small, Hints: Hints{FileBytes: 12 << 20}}},
+		"far below the quota":    {warning: "does not record the members' quota"},
 		"Kubernetes":             {o: Options{Quota: -1}, kubernetes: true, compacted: 180, spoolMiB: 8},
 	} {
 		t.Run(name, func(t *testing.T) {

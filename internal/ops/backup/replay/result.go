@@ -56,7 +56,7 @@ func (r Result) LeaseWarning() string {
 	var parts []string
 	if r.UnknownLeases > 0 {
 		parts = append(parts, fmt.Sprintf("the archive lacks the TTL of %s, so %d seconds are used: keys whose "+
-			"owners do not renew that often will expire, and theseus backup undelete brings them back",
+			"owners do not renew that often will expire, and theseus backup undelete --leases drop brings them back",
 			plural.Count(r.UnknownLeases, "lease"), UnknownTTL))
 	}
 	if r.DroppedLeases > 0 {
