@@ -1,5 +1,5 @@
 // Package compressed expands gzip, zstd and single-entry zip files, which it recognizes by their
-// content, up to a limit.
+// content, up to a limit. For some other formats, it names the program that reads them.
 package compressed
 
 import (
@@ -23,6 +23,14 @@ const (
 	Gzip Format = "gzip"
 	Zstd Format = "zstd"
 	Zip  Format = "zip"
+)
+
+// Formats that are only recognized, so that a good file is not called damaged. Each has the name of its program.
+const (
+	xz    Format = "xz"
+	bzip2 Format = "bzip2"
+	lz4   Format = "lz4"
+	age   Format = "age"
 )
 
 // MagicBytes is how much of a file Detect needs.
@@ -53,6 +61,14 @@ func Detect(head []byte) Format {
 		return Zstd
 	case bytes.HasPrefix(head, []byte("PK\x03\x04")):
 		return Zip
+	case bytes.HasPrefix(head, []byte("\xfd7zX")):
+		return xz
+	case bytes.HasPrefix(head, []byte("BZh")):
+		return bzip2
+	case bytes.HasPrefix(head, []byte("\x04\x22\x4d\x18")):
+		return lz4
+	case bytes.HasPrefix(head, []byte("age-")):
+		return age
 	}
 	return None
 }
@@ -96,6 +112,10 @@ func (f Format) open(from io.Reader) (io.ReadCloser, error) {
 		return d.IOReadCloser(), nil
 	case Zip:
 		return onlyEntry(from)
+	case xz, bzip2, lz4:
+		return nil, fmt.Errorf("it is compressed with %s: expand it first, with %s -dc <FILE >snapshot.db", f, f)
+	case age:
+		return nil, errors.New("it is encrypted: decrypt it first, with age -d -i KEY <FILE >snapshot.db")
 	case None:
 	}
 	return io.NopCloser(from), nil

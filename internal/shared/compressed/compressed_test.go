@@ -7,6 +7,7 @@ import (
 	"compress/gzip"
 	"errors"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
@@ -96,6 +97,16 @@ func TestTarIsRefused(t *testing.T) {
 	for _, file := range [][]byte{plain.Bytes(), packed.Bytes()} {
 		if got, err := expand(file, 1<<20); !errors.Is(err, errTar) || len(got) > 0 {
 			t.Errorf("%q: %d bytes, %v", Detect(file), len(got), err)
+		}
+	}
+}
+
+func TestOtherFormatsNameTheirProgram(t *testing.T) {
+	for head, want := range map[string]string{
+		"\xfd7zXZ\x00": "xz -dc", "BZh91AY": "bzip2 -dc", "\x04\x22\x4d\x18": "lz4 -dc", "age-encryption.org/v1": "age -d",
+	} {
+		if _, err := expand([]byte(head), 1<<20); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v", head, err)
 		}
 	}
 }
