@@ -24,7 +24,7 @@ func (a keyCommands) getCmd() *cobra.Command {
 	cmd := f.command(a.run(func(cmd *cobra.Command, args []string) error { return a.get(cmd, args, &f) }))
 	if !a.exact {
 		cmd.Flags().BoolVar(&f.decode, "decode", false, "Print Kubernetes objects as the YAML that kubectl prints")
-		cmd.Flags().BoolVar(&f.manifest, "manifest", false, "Print Kubernetes objects as YAML for kubectl apply")
+		cmd.Flags().BoolVar(&f.manifest, "manifest", false, "Print Kubernetes objects as YAML for kubectl create")
 	}
 	return cmd
 }

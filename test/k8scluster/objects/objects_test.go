@@ -92,13 +92,13 @@ func (p *plane) testManifest(t *testing.T) {
 
 	for _, name := range append(names, "job/web") {
 		manifest := p.theseus(t, "backup", "get", root+keys[name], p.archiveFlag, "--manifest")
-		if out := p.kubectl(t, manifest, "apply", "-f", "-"); !strings.HasSuffix(out, " created\n") {
+		if out := p.kubectl(t, manifest, "create", "-f", "-"); !strings.HasSuffix(out, " created\n") {
 			t.Errorf("%s: %s", name, out)
 		}
 		if strings.HasPrefix(name, "crd/") {
 			p.kubectl(t, "", "wait", "--for=jsonpath={.status.conditions[1].status}=True", name)
 		}
-		p.kubectl(t, manifest, "apply", "-f", "-") // a second run does no harm
+		p.kubectl(t, manifest, "apply", "-f", "-") // the object can be applied afterwards
 	}
 	for _, name := range names {
 		if got := p.kubectl(t, "", "get", name, content); got != want[name] {

@@ -5,8 +5,16 @@ import (
 	"slices"
 )
 
+// lastApplied is where kubectl keeps the user's last file. If a manifest has this annotation, even kubectl create
+// replaces it with the whole manifest, and the user's next apply then removes the fields that Kubernetes had added.
+const lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
+
 // is reports whether a member is this string, which needs no escapes.
 func (m members) is(name, text string) bool { return string(m[name]) == `"`+text+`"` }
+
+func (m members) isKind(version, kind string) bool {
+	return m.is("apiVersion", version) && m.is("kind", kind)
+}
 
 func (m members) remove(names ...string) {
 	for _, name := range names {
@@ -61,13 +69,12 @@ func (d *decoder) addDefaults(object members) {
 			}
 		}, part)
 	}
-	is := func(version, kind string) bool { return object.is("apiVersion", version) && object.is("kind", kind) }
 	switch {
-	case is("v1", "PersistentVolumeClaim"):
+	case object.isKind("v1", "PersistentVolumeClaim"):
 		fill("status", "phase", encode(d, "Pending"))
-	case is("batch/v1", "Job"):
+	case object.isKind("batch/v1", "Job"):
 		d.edit(object, func(pod members) { fill("metadata", "labels", pod["labels"]) }, "spec", "template", "metadata")
-	case is("apps/v1", "StatefulSet"):
+	case object.isKind("apps/v1", "StatefulSet"):
 		d.edit(object, func(spec members) {
 			d.editEach(spec, "volumeClaimTemplates", func(claim members) {
 				claim["apiVersion"] = encode(d, "v1")
@@ -114,22 +121,21 @@ func (d *decoder) upgradeDefinitionSpec(spec members) {
 	}, "conversion")
 }
 
-// strip removes what belongs to one incarnation of an object, and reports whether it had owners. An owner that was
-// deleted too would have the garbage collector delete the new object at once.
-func (d *decoder) strip(object members, builtIn bool) (owned bool) {
+// strip removes what belongs to one incarnation of an object. An owner that was deleted too would have the
+// garbage collector delete the new object at once.
+func (d *decoder) strip(object members, builtIn bool) {
 	if builtIn { // a custom resource may keep its user's data there
 		object.remove("status")
 	}
 	d.edit(object, func(metadata members) {
-		owned = metadata["ownerReferences"] != nil
 		metadata.remove("uid", "resourceVersion", "selfLink", "generation", "creationTimestamp",
 			"deletionTimestamp", "deletionGracePeriodSeconds", "ownerReferences")
 		d.stripFinalizers(metadata)
+		d.edit(metadata, func(annotations members) { annotations.remove(lastApplied) }, "annotations")
 	}, "metadata")
 	if builtIn {
 		d.stripBindings(object)
 	}
-	return owned
 }
 
 // stripBindings removes what ties a built-in kind to a UID that a recreated object will not have.

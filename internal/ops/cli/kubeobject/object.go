@@ -19,11 +19,12 @@ import (
 
 // The reasons why a value is not decoded.
 var (
-	ErrNotObject = errors.New("not a Kubernetes object")
-	ErrEncrypted = errors.New("encrypted by the API server")
-	ErrCBOR      = errors.New("stored as CBOR, which this release cannot decode")
-	ErrDamaged   = errors.New("a damaged Kubernetes object")
-	ErrTooLarge  = errors.New("too large or too deeply nested to decode")
+	ErrNotObject   = errors.New("not a Kubernetes object")
+	ErrEncrypted   = errors.New("encrypted by the API server")
+	ErrCBOR        = errors.New("stored as CBOR, which this release cannot decode")
+	ErrDamaged     = errors.New("a damaged Kubernetes object")
+	ErrUnknownKind = errors.New("of a kind whose fields this release does not know")
+	ErrTooLarge    = errors.New("too large or too deeply nested to decode")
 )
 
 const (

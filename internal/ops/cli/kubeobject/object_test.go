@@ -86,6 +86,42 @@ func TestManifestOfAVolumeNamesItsClaimWithoutUID(t *testing.T) {
 	}
 }
 
+func TestManifestWarnings(t *testing.T) {
+	object := func(version, kind, rest string) string {
+		return `{"apiVersion":"` + version + `","kind":"` + kind + `",` + rest + "}"
+	}
+	for value, want := range map[string]string{
+		stored("Pod", tagged(10, "n7")):                                              "spec.nodeName",
+		stored("Service", tagged(3, "10.0.0.9")):                                     "spec.clusterIP",
+		stored("Service", tagged(3, "None")):                                         "",
+		stored("PersistentVolumeClaim", tagged(3, "pv")):                             "spec.volumeName",
+		stored("PersistentVolume", tagged(5, "Delete")):                              "disk still exists",
+		stored("PersistentVolume", tagged(5, "Retain")):                              "",
+		object("v1", "Service", `"spec":{"ports":[{"nodePort":1}]}`):                 "nodePort",
+		object("batch/v1", "Job", `"spec":{}`):                                       "run again",
+		object("a/v1", "Job", `"metadata":{"annotations":{"`+lastApplied+`":"{}"}}`): "",
+	} {
+		var out, warnings strings.Builder
+		err := Printer{Stdout: &out, Stderr: &warnings, Manifest: true}.Print([]byte("k"), []byte(value), 7)
+		if err != nil || strings.Contains(out.String(), lastApplied) {
+			t.Errorf("%q: got %v and\n%s", value, err, &out)
+		}
+		if got := warnings.String(); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("%q: got the warnings %q, want %q", value, got, want)
+		}
+	}
+}
+
+func TestAnOpaqueValueHasNoManifest(t *testing.T) {
+	for _, value := range []string{stored("PodSecurityPolicy", "x"), "k8s:enc:aescbc:v1:key1:x", cborPrefix} {
+		var out strings.Builder
+		err := Printer{Stdout: &out, Stderr: &out, Manifest: true}.Print([]byte("k"), []byte(value), 7)
+		if err == nil || !strings.Contains(err.Error(), "theseus backup undelete k ") || out.Len() > 0 {
+			t.Errorf("%q: got %v and\n%s", value, err, &out)
+		}
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	for _, c := range cases {
 		f.Add([]byte(c.value))

@@ -23,11 +23,12 @@ const (
 
 // decoder converts one object from protobuf to the JSON that its Go type would write.
 type decoder struct {
-	leftBytes int
-	depth     int
-	messages  map[typeName][]field
-	unknown   []string
-	err       error // the first one; nothing is read after it
+	leftBytes    int
+	depth        int
+	messages     map[typeName][]field
+	unknown      []string
+	onlyMetadata bool  // the schema lacks the kind
+	err          error // the first one; nothing is read after it
 }
 
 func (d *decoder) fail(err error) { d.err = cmp.Or(d.err, err) }
@@ -60,6 +61,7 @@ func (d *decoder) object(value []byte) (members, error) {
 		all = d.message(name, object)
 	} else {
 		d.noteUnknown(fmt.Sprintf("all fields of %.100q but its metadata", name))
+		d.onlyMetadata = true
 		all = members{"metadata": d.value("meta/v1.ObjectMeta", object.get(1))}
 	}
 	all["apiVersion"] = encode(d, h.APIVersion)
