@@ -52,12 +52,12 @@ func packName(log string, from, to int64) string {
 
 // pieces lists those of a log by their first segments, the longest first.
 func pieces(ctx context.Context, s archive.Store, log string) ([]piece, error) {
-	all, err := listPieces(ctx, s, log)
+	all, err := listPieces(ctx, s, log, "")
 	if err != nil || contiguous(all) {
 		return all, err
 	}
 	// A listing is not atomic: it can miss both a new pack and the segments that the pack has replaced.
-	return listPieces(ctx, s, log)
+	return listPieces(ctx, s, log, "")
 }
 
 // contiguous reports whether the pieces have every segment up to their last.
@@ -72,8 +72,9 @@ func contiguous(all []piece) bool {
 	return true
 }
 
-func listPieces(ctx context.Context, s archive.Store, log string) ([]piece, error) {
-	objects, err := s.List(ctx, log+Suffix+"/")
+// listPieces lists the pieces whose ten-digit number begins with these digits.
+func listPieces(ctx context.Context, s archive.Store, log, digits string) ([]piece, error) {
+	objects, err := s.List(ctx, log+Suffix+"/"+digits)
 	if err != nil {
 		return nil, err
 	}
@@ -220,7 +221,7 @@ var errEnough = errors.New("the reader stopped")
 
 // goOn reads from the next segment on, until something has gone that was listed.
 func (r *reader) goOn(ctx context.Context) error {
-	listed, err := pieces(ctx, r.store, r.l.Name)
+	listed, err := piecesQuickly(ctx, r.store, r.l.Name)
 	if err != nil {
 		return err
 	}

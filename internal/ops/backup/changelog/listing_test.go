@@ -1,0 +1,45 @@
+package changelog
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"theseus/archive"
+	"theseus/internal/shared/wait"
+)
+
+// farBucket takes 150 ms for each page of a listing.
+type farBucket struct {
+	archive.Store
+	names []string
+}
+
+func (b farBucket) List(ctx context.Context, prefix string) (all []archive.Object, _ error) {
+	for _, name := range b.names {
+		if strings.HasPrefix(name, prefix) {
+			all = append(all, archive.Object{Name: name})
+		}
+	}
+	wait.Pause(ctx, time.Duration(1+len(all)/1000)*150*time.Millisecond)
+	return all, ctx.Err()
+}
+
+func TestALongLogIsListedInParallel(t *testing.T) {
+	// A log that has lost its beginning needs the plain listing.
+	for first, limit := range map[int64]time.Duration{1: 2 * time.Second, 20_000: 4 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			var b farBucket
+			for number := first; number <= 43_200; number++ {
+				b.names = append(b.names, SegmentName("prod", number))
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			if all, err := piecesQuickly(ctx, b, "prod"); err != nil || len(all) != len(b.names) {
+				t.Errorf("from segment %d: listed %d of %d: %v", first, len(all), len(b.names), err)
+			}
+		})
+	}
+}
