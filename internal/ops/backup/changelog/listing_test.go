@@ -35,9 +35,12 @@ func TestALongLogIsListedInParallel(t *testing.T) {
 			for number := first; number <= 43_200; number++ {
 				b.names = append(b.names, SegmentName("prod", number))
 			}
+			if last, err := lastThousand(t.Context(), b, "prod"); err != nil || lastPiece(last).to != 43_200 {
+				t.Errorf("from segment %d: the end was not found: %v", first, err)
+			}
 			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			defer cancel()
-			if all, err := piecesQuickly(ctx, b, "prod"); err != nil || len(all) != len(b.names) {
+			if all, err := piecesOr(ctx, b, "prod", inParallel); err != nil || len(all) != len(b.names) {
 				t.Errorf("from segment %d: listed %d of %d: %v", first, len(all), len(b.names), err)
 			}
 		})

@@ -84,7 +84,7 @@ func Link(all []*Log) {
 func Survey(ctx context.Context, s archive.Store, name string) (l *Log, modified time.Time, err error) {
 	for range relists {
 		var all []piece
-		if all, err = piecesQuickly(ctx, s, name); err != nil || len(all) == 0 {
+		if all, err = piecesOr(ctx, s, name, inParallel); err != nil || len(all) == 0 {
 			return nil, modified, err
 		}
 		modified = lastPiece(all).modified
@@ -151,7 +151,7 @@ func Walk(ctx context.Context, s archive.Store, l *Log, from int64) iter.Seq2[*s
 
 // Until returns the time up to which a log has all changes, or zero if it is empty.
 func Until(ctx context.Context, s archive.Store, log string) (until time.Time, estimated bool, err error) {
-	all, err := piecesQuickly(ctx, s, log)
+	all, err := piecesOr(ctx, s, log, lastThousand)
 	if err != nil || len(all) == 0 {
 		return until, false, err
 	}

@@ -221,7 +221,7 @@ var errEnough = errors.New("the reader stopped")
 
 // goOn reads from the next segment on, until something has gone that was listed.
 func (r *reader) goOn(ctx context.Context) error {
-	listed, err := piecesQuickly(ctx, r.store, r.l.Name)
+	listed, err := piecesOr(ctx, r.store, r.l.Name, inParallel)
 	if err != nil {
 		return err
 	}
