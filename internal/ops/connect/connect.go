@@ -55,7 +55,7 @@ type Options struct {
 	Polling bool
 	// Forwarder is nil if all members are reached directly.
 	Forwarder Forwarder
-	// HTTPRoutes is nil if the endpoints are the only way to the HTTP paths.
+	// HTTPRoutes is nil if nothing is known about separate HTTP ports. The usual ones are then tried.
 	HTTPRoutes HTTPRoutes
 	// Network is nil outside the simulator.
 	Network Network
@@ -131,6 +131,9 @@ func (o Options) HTTP() (*http.Client, error) {
 	}
 	t := &http.Transport{TLSClientConfig: conf, DialContext: DialOf(o.Forwarder), DisableKeepAlives: !o.Polling}
 	client := &http.Client{Transport: t}
+	if o.HTTPRoutes == nil && o.Forwarder == nil {
+		o.HTTPRoutes = &usualPorts{o: o}
+	}
 	if o.HTTPRoutes != nil {
 		client.Transport = &routingTransport{direct: t, routes: o.HTTPRoutes, tls: o.TLS}
 	}
