@@ -202,7 +202,8 @@ func Restore(ctx context.Context, archive, id string, o RestoreOptions) error {
 // Rewind recreates the state at a point, as data directories or as a snapshot file.
 func Rewind(ctx context.Context, o RewindOptions) (Reached, error) { return backup.Rewind(ctx, o) }
 
-// Undelete writes keys back to a running cluster as they were at a point, without their leases.
+// Undelete writes keys back to a running cluster as they were at a point. They lose their leases unless
+// o.Leases says otherwise, and the result counts those keys.
 // It uses several transactions; after a failure, call it again.
 func Undelete(ctx context.Context, o UndeleteOptions) (Undeleted, error) {
 	return backup.Undelete(ctx, o)

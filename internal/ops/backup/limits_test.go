@@ -136,6 +136,7 @@ func TestNoCommandUsesADamagedValue(t *testing.T) {
 	m, err := backup.Take(t.Context(), o)
 	ok(m, err)
 	ok(cli.Delete(t.Context(), "db"))
+	ok(cli.Compact(t.Context(), 3)) // only the backup has the value
 	dir := strings.TrimPrefix(o.Archive, "dir:")
 	data, err := os.ReadFile(filepath.Join(dir, m.File))
 	ok(data, err)

@@ -187,10 +187,17 @@ type Reached struct {
 	// NewerSeparate is set by a Rewind to the latest state: the ID of a later backup of another cluster.
 	NewerSeparate string        `json:",omitempty"`
 	Database      replay.Result `json:",omitzero"` // of Rewind
+	// Source says where keys were read, if not from a full backup and the changes after it.
+	Source string `json:",omitempty"`
+	// Compacted is the revision at which the history of those keys begins; 0 or less: unknown, or the first.
+	Compacted int64 `json:"-"`
 }
 
 // String says which state it is.
 func (r Reached) String() string {
+	if r.Source != "" {
+		return fmt.Sprintf("revision %d, from %s", r.Revision, r.Source)
+	}
 	seen := "at the time of the full backup"
 	if !r.Seen.IsZero() {
 		seen = "seen " + Point{Time: r.Seen}.String()

@@ -17,36 +17,9 @@ import (
 // Entry is what a key held after a change of it.
 type Entry = replay.Entry
 
-// through passes on the changes of wanted keys that lead to a point, those in the full
-// backup first; c is nil for them.
+// through is [Reader.Read] for an archive that is open.
 func (p *past) through(ctx context.Context, to Point, want replay.Filter, f replay.Visit) (Reached, error) {
-	from, err := p.fetch(ctx, to, false)
-	if err != nil {
-		return Reached{}, err
-	}
-	defer from.done()
-	err = replay.Scan(from.path, want, func(rev int64, deleted bool, kv []byte) error {
-		return f(rev, deleted, kv, nil)
-	})
-	if err != nil {
-		return Reached{}, err
-	}
-	at, err := p.changes(ctx, from.Log, from.Backup.Revision, to, func(c *segment.Change) error {
-		if !want(c.Key) {
-			return nil
-		}
-		return f(c.Rev, c.Delete, c.KV, c)
-	})
-	at.Stale = from.Backup.Stale
-	at.Warnings = from.warnings
-	return at, err
-}
-
-// state is what wanted keys held at a point; of a key that was deleted the deletion is told.
-func (p *past) state(ctx context.Context, to Point, want replay.Filter) (replay.State, Reached, error) {
-	all := replay.State{}
-	at, err := p.through(ctx, to, want, all.Add)
-	return all, at, err
+	return (&Reader{p}).Read(ctx, to, replay.Query{Want: want, Visit: f})
 }
 
 // Get returns what a key held at a point; nil if it had never been there.
@@ -55,26 +28,9 @@ func Get(ctx context.Context, archive, cluster string, key []byte, to Point) (*E
 	if err != nil {
 		return nil, Reached{}, err
 	}
-	all, at, err := p.state(ctx, to, func(k []byte) bool { return bytes.Equal(k, key) })
+	all := replay.State{}
+	at, err := p.through(ctx, to, replay.Keys{Prefix: key, Exact: true}.Has, all.Add)
 	return all[string(key)], at, err
-}
-
-// LastValue returns the newest value of a key, even if it was then deleted. It is nil if neither the newest full
-// backup nor a later change has one.
-func LastValue(ctx context.Context, archive, cluster string, key []byte) (*Entry, Reached, error) {
-	p, err := openPast(ctx, archive, cluster)
-	if err != nil {
-		return nil, Reached{}, err
-	}
-	values := replay.State{}
-	wanted := func(k []byte) bool { return bytes.Equal(k, key) }
-	at, err := p.through(ctx, Point{}, wanted, func(rev int64, deleted bool, kv []byte, c *segment.Change) error {
-		if deleted {
-			return nil
-		}
-		return values.Add(rev, false, kv, c)
-	})
-	return values[string(key)], at, err
 }
 
 // Difference is a key that differs between two points.

@@ -136,6 +136,7 @@ var rooms = []room{
 	{name: "internal/ops/backup/replay", imports: []string{"segment", "lease", "machine", "mvcc", "backend", "api", "internal", tools}},
 	{name: "internal/ops/backup/observe", imports: []string{"segment", "internal", tools}, spawns: true},
 	{name: "internal/ops/quotafit", imports: []string{"internal", tools}, pure: true},
+	{name: "internal/ops/backup/lookup", imports: []string{"offline", "backend", "segment", "api", "internal", tools}},
 	{name: "internal/ops/backup/undelete", imports: []string{"internal", tools}},
 	{name: "internal/ops/backup/manifest", imports: []string{"archive", "segment", "version", "internal", tools}},
 	{name: "internal/ops/backup/changelog", imports: []string{"archive", "segment", "internal", tools}, spawns: true},

@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -22,23 +21,7 @@ func (c *call) addDecode(flags *pflag.FlagSet) {
 
 func (c *call) addManifest(flags *pflag.FlagSet) {
 	flags.BoolVar(&c.manifest, "manifest", false,
-		"print a Kubernetes object as YAML for kubectl apply; by default its last value, even if it was deleted")
-}
-
-// readEntry returns what get shows.
-func (c *call) readEntry(ctx context.Context, key []byte) (*backup.Entry, backup.Reached, error) {
-	if !c.manifest || c.at != (backup.Point{}) {
-		return backup.Get(ctx, c.archive, c.cluster, key, c.at)
-	}
-	e, at, err := backup.LastValue(ctx, c.archive, c.cluster, key)
-	if e != nil || err != nil {
-		return e, at, err
-	}
-	before, err := c.lastExisted(ctx, key) // it was compacted away before the newest full backup
-	if err != nil {
-		return nil, at, err
-	}
-	return backup.Get(ctx, c.archive, c.cluster, key, before)
+		"print a Kubernetes object as YAML for kubectl create; by default its last value, even if it was deleted")
 }
 
 // decodedDifference returns a unified diff of the two values of a key.

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/retention"
+	"theseus/internal/ops/backup/undelete"
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/cli/help"
@@ -47,7 +48,7 @@ func (c *call) addFlags(cmd *cobra.Command, v verb) *connflag.Flags {
 	conn.Lookup(connflag.User).Usage = "log in as `NAME[:PASSWORD]`, a user with the root role, " +
 		"if authentication is enabled"
 	hidden := v.hidden
-	if !v.connects {
+	if !v.connects && !c.readsKeys {
 		hidden = slices.Concat(hidden, connflag.Credentials, []string{connflag.Endpoints})
 		cmd.Annotations[help.Environment] = "THESEUS_INVENTORY names the inventory if neither -f nor --archive is given."
 	}
@@ -94,6 +95,11 @@ func (c *call) addVerify(flags *pflag.FlagSet) {
 
 func (c *call) addUndelete(flags *pflag.FlagSet) {
 	flags.BoolVar(&c.all, "all", false, "all keys, instead of those with --prefix")
+	flags.StringVar(&c.saved, "saved", "", "use the values that an earlier run saved in `FILE`")
+	flags.Lookup("since").Usage = "restore all keys that were deleted from `WHEN` on, instead of the last deletion"
+	c.leases = undelete.KeepLeases
+	flags.Func("leases", "`POLICY` for keys that had a lease: keep (that lease, or a new one if it has ended; "+
+		"the default), drop (make them permanent) or skip", c.setLeases)
 	flags.BoolVar(&c.dry, "dry-run", false, "list what would be written and what would be left alone, and change nothing")
 }
 

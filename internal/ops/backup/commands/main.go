@@ -62,6 +62,7 @@ type call struct {
 	takeFlags
 	runFlags
 	pastFlags
+	keyFlags
 	restoreFlags
 	careFlags
 }
@@ -133,6 +134,11 @@ func (c *call) resolve(cmd *cobra.Command, conn *connflag.Flags, connects bool) 
 			c.archive = inv.Backup.Archive
 		}
 	}
+	if c.readsKeys {
+		if err := c.chooseSources(cmd, connects); err != nil || c.archive == "" {
+			return err
+		}
+	}
 	if c.archive == "" {
 		return errors.New("--archive is required, unless an inventory has backup.archive: use " + archive.Forms)
 	}
@@ -164,13 +170,8 @@ func (c *call) check(verb string) error {
 		return errors.New("--damaged and --keep cannot be used together: run prune once with each")
 	case verb == "prune" && !c.damaged && c.care.Keep == (backup.Keep{}):
 		return errors.New("--keep is required: give a retention policy, such as hourly=48,daily=30,changes=7d")
-	case verb == "undelete" && c.all && (len(c.args) == 1 || c.prefix != ""):
-		return errors.New("--all cannot be combined with a KEY or --prefix")
-	case verb == "undelete" && len(c.args) == 1 && (c.prefix != "" || c.args[0] == ""):
-		return errors.New("give either a KEY that is not empty, or --prefix")
-	case verb == "undelete" && len(c.args) == 0 && ((c.prefix == "" && !c.all) || c.at == backup.Point{}):
-		return errors.New("--prefix and either --at or --revision are required, unless you name one KEY; " +
-			"for all keys, use --all instead of --prefix")
+	case verb == "undelete":
+		return c.checkUndelete()
 	}
 	return nil
 }

@@ -26,6 +26,11 @@ WHEN is 03:12 or 03:12:30 (the most recent occurrence), 2026-12-19, 2026-12-19 0
 10m or '2 days ago', @ and a Unix time, or now. The default time zone is this machine's. rev:N or a
 plain number is a revision. A number with a leading zero, such as 0312, is refused.`
 
+const sourcesHelp = `
+
+No archive is needed: the running cluster has old values until its next compaction, and so has a
+snapshot. A revision that the archive lacks is read from the cluster. Times need a continuous backup.`
+
 const v2Help = `
 
 A full backup also holds the v2 keys, if there are any, as ID.v2. They are compared with every
@@ -73,27 +78,30 @@ that in place, use 'theseus cluster restore'.` + whenHelp,
 		run:     (*call).restore,
 	},
 	{
-		use:   "undelete (KEY | --prefix PREFIX --at WHEN | --all --at WHEN)",
+		use:   "undelete (KEY | --prefix PREFIX | --all) [--at WHEN | --revision N | --since WHEN]",
 		short: "write deleted keys back to the running cluster",
-		long: `Writes keys back as they were at a time or revision, and leaves other keys unchanged. For a single
-KEY, the default is its last value in the archive.` + whenHelp,
+		long: `Finds the last deletion of a key or under a prefix, and writes the values back. With a time or
+revision, it writes the keys back as they were then. Other keys stay unchanged.` + sourcesHelp + whenHelp,
 		example: `theseus backup undelete -f inventory.yaml /config/db
+theseus backup undelete --endpoints http://10.0.0.1:2379 --prefix /config/ --dry-run
+theseus backup undelete -f inventory.yaml --prefix /config/ --snapshot nightly.db
 theseus backup undelete --archive /var/backups/etcd --prefix /config/ --at 03:12 --endpoints http://10.0.0.1:2379`,
 		maxArgs:  1,
 		connects: true,
-		groups:   []group{(*call).addPast, (*call).addUndelete},
-		hidden:   []string{"id", "encrypt-to", "since", "until", "with-auth"},
+		groups:   []group{(*call).addPast, (*call).addSources, (*call).addUndelete},
+		hidden:   []string{"id", "encrypt-to", "until", "with-auth"},
 		run:      (*call).undelete,
 	},
 	{
-		use:   "get KEY (-f FILE | --archive LOCATION) [--at WHEN | --revision N]",
+		use:   "get KEY [--at WHEN | --revision N]",
 		short: "print the value that a key had",
-		long:  "Reads one key from the archive, by default in the latest state." + whenHelp,
+		long: `Reads one key, by default in the archive's latest state. Without an archive, the default is its last
+value, even if it was deleted.` + sourcesHelp + whenHelp,
 		example: "theseus backup get /config/db --archive /var/backups/etcd --at 03:12\n" +
-			"theseus backup get /registry/deployments/shop/web -f prod.yaml --manifest | kubectl apply -f -",
+			"theseus backup get /registry/deployments/shop/web -f prod.yaml --manifest | kubectl create -f -",
 		minArgs: 1,
 		maxArgs: 1,
-		groups:  []group{(*call).addPast, (*call).addDecode, (*call).addManifest},
+		groups:  []group{(*call).addPast, (*call).addSources, (*call).addDecode, (*call).addManifest},
 		hidden:  []string{"id", "encrypt-to", "since", "until", "prefix", "overwrite", "with-auth"},
 		run:     (*call).get,
 	},
@@ -107,13 +115,13 @@ theseus backup undelete --archive /var/backups/etcd --prefix /config/ --at 03:12
 		run:     (*call).log,
 	},
 	{
-		use:     "diff WHEN WHEN (-f FILE | --archive LOCATION)",
-		short:   "compare two past states",
-		long:    "Prints the keys that differ between two states, with their old and new values." + whenHelp,
+		use:   "diff [WHEN [WHEN]] [--prefix PREFIX]",
+		short: "compare two past states",
+		long: `Prints the keys that differ between two states, with their old and new values. The second state
+defaults to now. Without either, it prints what the last deletion removed.` + sourcesHelp + whenHelp,
 		example: "theseus backup diff 03:00 now --archive /var/backups/etcd --prefix /config/",
-		minArgs: 2,
 		maxArgs: 2,
-		groups:  []group{(*call).addPast, (*call).addDecode},
+		groups:  []group{(*call).addPast, (*call).addSources, (*call).addDecode},
 		hidden:  []string{"id", "encrypt-to", "at", "revision", "since", "until", "overwrite", "with-auth"},
 		run:     (*call).diff,
 	},

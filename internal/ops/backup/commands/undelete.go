@@ -1,94 +1,142 @@
 package commands
 
 import (
-	"bufio"
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"os"
+	"slices"
 
 	"theseus/internal/ops/backup"
-	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/ops/backup/lookup"
+	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/backup/undelete"
 	"theseus/internal/ops/cli/keytext"
-	"theseus/internal/ops/cli/plural"
+	"theseus/internal/shared/shellquote"
 )
 
-func (c *call) undelete(ctx context.Context) error {
-	o := backup.UndeleteOptions{
-		Archive: c.archive, Cluster: c.cluster, Prefix: []byte(c.prefix), To: c.at, Overwrite: c.overwrite, DryRun: c.dry,
+func (c *call) setLeases(text string) error {
+	c.leases = undelete.LeasePolicy(text)
+	return c.leases.Validate()
+}
+
+func (c *call) checkUndelete() error {
+	oneKey := len(c.args) == 1
+	switch {
+	case c.all && (oneKey || c.prefix != ""):
+		return errors.New("--all cannot be combined with a KEY or --prefix")
+	case oneKey && (c.prefix != "" || c.args[0] == ""):
+		return errors.New("give either a KEY that is not empty, or --prefix")
+	case !oneKey && c.prefix == "" && !c.all && c.saved == "":
+		return errors.New("name one KEY, or give --prefix; for all keys, use --all")
 	}
-	cli, err := c.client(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = cli.Close() }()
-	o.Client = cli
-	if len(c.args) == 1 {
-		o.Prefix, o.Exact = []byte(c.args[0]), true
-		if o.To, err = c.lastExisted(ctx, o.Prefix); err != nil {
-			return err
-		}
-	}
-	n, err := backup.Undelete(ctx, o)
-	if err != nil {
-		return err
-	}
-	c.warn(n.At)
-	if c.format == "json" {
-		return encode(c.stdout, n)
-	}
-	if c.dry {
-		return showDryRun(c.stdout, &n)
-	}
-	_, _ = fmt.Fprintf(c.stdout, "restored %s as of revision %d; %d already had that value, "+
-		"and %d have a different value and were skipped\n", plural.Count(n.Put, "key"), n.At.Revision, n.Same, n.Other)
 	return nil
 }
 
-// lastExisted returns the point at which undelete reads a single key: that of --at, or else the
-// last one at which the archive has the key.
-func (c *call) lastExisted(ctx context.Context, key []byte) (backup.Point, error) {
-	e, at, err := backup.Get(ctx, c.archive, c.cluster, key, c.at)
-	switch {
-	case err != nil || (e != nil && !e.Deleted):
-		return cmp.Or(c.at, backup.Point{Revision: at.Revision}), err
-	case c.at != backup.Point{}:
-		return c.at, fmt.Errorf("%s did not exist at revision %d: leave out the time or revision to restore its last value",
-			keytext.Key(key), at.Revision)
-	case e == nil: // it may have been deleted before the newest full backup
-		err = backup.Events(ctx, c.archive, c.cluster, key, backup.Point{}, backup.Point{}, func(ev backup.Event) error {
-			if ev.Entry != nil && ev.Entry.Deleted && bytes.Equal(ev.Entry.Key, key) {
-				e = &backup.Entry{Revision: ev.Entry.Revision}
-			}
-			return nil
-		})
+func (c *call) undelete(ctx context.Context) (err error) {
+	keys := replay.Keys{Prefix: []byte(c.prefix)}
+	if len(c.args) == 1 {
+		keys = replay.Keys{Prefix: []byte(c.args[0]), Exact: true}
 	}
-	if err != nil && !errors.Is(err, backup.ErrNoChanges) {
-		return c.at, fmt.Errorf("search for the deletion of %s (--at skips the search): %w", keytext.Key(key), err)
+	if c.connection, err = c.client(ctx); err != nil {
+		return err
 	}
-	if e == nil {
-		return c.at, fmt.Errorf("key %s was not found in the newest backup or among the archived deletions: "+
-			"check its spelling, or give a time when it existed with --at", keytext.Key(key))
-	}
-	return backup.Point{Revision: e.Revision - 1}, nil
+	return c.withFinder(ctx, keys, func(ctx context.Context, f *lookup.Finder) error {
+		found, err := c.findKeys(ctx, f, keys)
+		if err != nil {
+			return err
+		}
+		c.warn(found.At)
+		c.describe(&found)
+		saved := c.save(&found)
+		n, err := c.writeBack(ctx, &found, f.Before(ctx, &found))
+		if saved == "" {
+			return err
+		}
+		unwritten := n.Other + len(found.Earlier()) + n.Leases[undelete.LeaseSkipped] + n.Leases[undelete.LeaseReplaced]
+		if err == nil && !c.dry && unwritten == 0 {
+			return os.Remove(saved)
+		}
+		fmt.Fprintf(c.stderr, "A compaction can remove these values from the cluster, so they were saved. To use them, add "+
+			"%s\nDelete that file when you are done.\n", shellquote.Join("--saved", saved))
+		return err
+	})
 }
 
-func showDryRun(to io.Writer, n *backup.Undeleted) error {
-	w := bufio.NewWriter(to) // keeps the first error for Flush
-	for _, k := range n.Keys {
-		detail := fmt.Sprintf("%s from revision %d", bytesize.Text(int64(k.Size)), k.Revision)
-		switch k.Action {
-		case backup.UndeleteSame:
-			detail = "already has that value"
-		case backup.UndeleteSkip:
-			detail = "has a different value; --overwrite replaces it"
-		case backup.UndeleteCreate, backup.UndeleteOverwrite:
+// findKeys reads all values before anything is written.
+func (c *call) findKeys(ctx context.Context, f *lookup.Finder, keys replay.Keys) (found lookup.Found, err error) {
+	switch {
+	case c.saved != "":
+		return c.loadSaved(ctx, f, keys)
+	case c.at != backup.Point{}:
+		found, err = f.At(ctx, c.at)
+		absent := len(found.Keys) == 0 || found.Keys[0].Deleted
+		if err == nil && keys.Exact && absent {
+			err = fmt.Errorf("%s did not exist at revision %d: leave out the time or revision to restore its last value",
+				keytext.Key(keys.Prefix), found.At.Revision)
 		}
-		_, _ = fmt.Fprintf(w, "%-9s  %s  (%s)\n", k.Action, keytext.Key(k.Key), detail)
+		return found, err
+	case keys.Exact:
+		return f.LastValue(ctx, true)
 	}
-	_, _ = fmt.Fprintf(w, "--dry-run: nothing was written; would restore %s as of revision %d; %d already have that value, and %d have a different value and would be skipped\n",
-		plural.Count(n.Put, "key"), n.At.Revision, n.Same, n.Other)
-	return w.Flush()
+	since, err := f.FirstRevision(ctx, c.since)
+	if err != nil {
+		return found, err
+	}
+	return f.Deleted(ctx, since)
+}
+
+// loadSaved applies the command line to a file of saved keys. It accepts the line that saved them.
+func (c *call) loadSaved(ctx context.Context, f *lookup.Finder, keys replay.Keys) (lookup.Found, error) {
+	found, err := lookup.Load(c.saved)
+	if err != nil {
+		return found, err
+	}
+	searched := found.Deletion != lookup.Span{}
+	if c.at != (backup.Point{}) && (searched || c.at.Revision != found.At.Revision) {
+		return found, fmt.Errorf("%s was not saved for %s: leave out the time or revision", c.saved, c.at)
+	}
+	since, err := f.FirstRevision(ctx, c.since)
+	if err != nil {
+		return found, err
+	}
+	found.Keys = slices.DeleteFunc(found.Keys, func(k lookup.Key) bool { return !keys.Has(k.Key) })
+	if since > 0 || keys.Exact {
+		found.SelectSince(since)
+	}
+	if len(found.Selected()) == 0 {
+		return found, fmt.Errorf("%s has no such keys: --all --since rev:1 --dry-run lists what it has", c.saved)
+	}
+	return found, nil
+}
+
+// save keeps values that only the cluster's history has, so that a later run does not depend on that. It returns
+// the file's path, or "".
+func (c *call) save(found *lookup.Found) string {
+	if !found.Perishable() || len(found.Keys) == 0 {
+		return ""
+	}
+	path, err := found.Save()
+	if err != nil {
+		fmt.Fprintf(c.stderr, "warning: the values could not be saved, and the next compaction removes them: %v\n", err)
+	}
+	return path
+}
+
+// writeBack restores the selected keys, and prints the result.
+func (c *call) writeBack(ctx context.Context, found *lookup.Found, at backup.Reached) (backup.Undeleted, error) {
+	state := replay.State{}
+	for _, k := range found.Selected() {
+		state[string(k.Key)] = k.Entry
+	}
+	o := backup.UndeleteOptions{Client: c.connection, Overwrite: c.overwrite, DryRun: c.dry, Leases: c.leases}
+	n, err := backup.WriteBack(ctx, o, state, found.TTLs)
+	n.At = at
+	n.Earlier = len(found.Earlier())
+	if err == nil {
+		err = c.showUndeleted(&n)
+	}
+	c.showLeases(&n)
+	c.showOtherDeletions(found)
+	return n, err
 }

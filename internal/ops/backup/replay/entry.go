@@ -2,14 +2,12 @@ package replay
 
 import (
 	"bytes"
+	"context"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"theseus/api"
-	"theseus/backend"
-	"theseus/internal/ops/rebuild"
-	"theseus/mvcc"
 	"theseus/segment"
 )
 
@@ -42,15 +40,6 @@ func NewEntry(raw []byte, revision int64, deleted bool, c *segment.Change) (*Ent
 
 // Scan passes on each record of an image that is wanted, in order.
 func Scan(path string, want func(key []byte) bool, f func(rev int64, deleted bool, kv []byte) error) error {
-	b, err := backend.Open(backend.Options{Path: path, ReadOnly: true, Streaming: true})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = b.Close() }()
-	return rebuild.EachRecord(b.Scan, func(rev int64, deleted bool, kv []byte) error {
-		if key := (mvcc.KV{Raw: kv}).Key(); len(key) == 0 || !want(key) { // a revision bump leaves a record without a key
-			return nil
-		}
-		return f(rev, deleted, kv)
-	})
+	visit := func(rev int64, deleted bool, kv []byte, _ *segment.Change) error { return f(rev, deleted, kv) }
+	return Query{Want: want, Visit: visit}.ReadFile(context.Background(), path, 0)
 }

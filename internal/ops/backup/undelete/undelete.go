@@ -1,8 +1,9 @@
-// Package undelete writes archived keys back to a running cluster.
+// Package undelete writes old keys back to a running cluster.
 package undelete
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,22 +36,30 @@ const (
 	Skip      Action = "skip"      // it has another value, and is left alone
 )
 
+func (a Action) writes() bool { return a == Create || a == Overwrite }
+
 // Key is one key of a dry run.
 type Key struct {
 	Key      []byte `json:"key"`
 	Action   Action `json:"action"`
 	Revision int64  `json:"revision"` // of the archived value
 	Size     int    `json:"size"`     // of the archived value, in bytes
+
+	Lease LeaseOutcome `json:"lease,omitempty"`
+	TTL   int64        `json:"ttl,omitempty"` // of a new lease, in seconds
 }
 
 // decide decides about an archived key. now is nil if the cluster does not have it.
-func decide(archived *replay.Entry, now *mvccpb.KeyValue, overwrite bool) Action {
+func decide(archived *replay.Entry, now *mvccpb.KeyValue, o *Options) Action {
 	switch {
 	case now == nil:
 		return Create
 	case bytes.Equal(now.Value, archived.Value):
+		if o.Leases == DropLeases && now.Lease == Replacement(archived.Lease) { // an earlier run has restored it
+			return Overwrite
+		}
 		return Same
-	case overwrite:
+	case o.Overwrite:
 		return Overwrite
 	}
 	return Skip
@@ -70,18 +79,26 @@ type Options struct {
 	Client    *clientv3.Client
 	Overwrite bool // replace keys that have another value
 	DryRun    bool // write nothing, and list every key
+	Leases    LeasePolicy
+	TTLs      replay.TTLs // of the old leases, as far as they are known
 }
 
 // Result counts the keys that were written, that had the archived value, and that were skipped.
 type Result struct {
 	Put, Same, Other int
-	Keys             []Key // of a dry run, sorted
+	Keys             []Key                // of a dry run, sorted
+	Leases           map[LeaseOutcome]int // counts keys
 
-	refused []*replay.Entry // too large for the members
+	refused     []*replay.Entry      // too large for the members
+	attachments map[int64]attachment // by the old lease
 }
 
 // Run writes the keys that exist in a state to the cluster, in several transactions.
 func Run(ctx context.Context, o Options, all replay.State) (n Result, err error) {
+	if err := cmp.Or(o.Leases, DropLeases).Validate(); err != nil {
+		return n, err
+	}
+	n.attachments = map[int64]attachment{}
 	if o.DryRun {
 		n.Keys = []Key{}
 	}
@@ -137,43 +154,84 @@ func (n *Result) bring(ctx context.Context, o *Options, batch []*replay.Entry) e
 		fmt.Errorf("%w within %s: check that the cluster is running", remote.ErrSilent, requestTimeout))
 	defer cancel()
 	for len(batch) > 0 {
-		now, err := live(ctx, o.Client, batch)
+		w, err := n.plan(ctx, o, batch)
 		if err != nil {
 			return err
 		}
-		var still []clientv3.Cmp
-		var puts []clientv3.Op
-		same, other := 0, 0
-		for i, e := range batch {
-			kv := now[i]
-			action := decide(e, kv, o.Overwrite)
-			if o.DryRun {
-				n.Keys = append(n.Keys, Key{e.Key, action, e.Revision, len(e.Value)})
-			}
-			switch action {
-			case Same:
-				same++
-			case Skip:
-				other++
-			case Create, Overwrite:
-				still = append(still, clientv3.Compare(clientv3.ModRevision(string(e.Key)), "=", kv.GetModRevision()))
-				puts = append(puts, clientv3.OpPut(string(e.Key), string(e.Value)))
-			}
-		}
-		done := len(puts) == 0 || o.DryRun
-		if !done {
-			r, err := o.Client.Txn(ctx).If(still...).Then(puts...).Commit()
-			if err != nil {
+		if len(w.puts) > 0 && !o.DryRun {
+			r, err := o.Client.Txn(ctx).If(w.unchanged...).Then(w.puts...).Commit()
+			switch {
+			case errors.Is(err, rpctypes.ErrLeaseNotFound): // it has just expired
+				clear(n.attachments)
+				continue
+			case err != nil:
 				return fmt.Errorf("restore keys (%d done): %w; run the command again", n.Put, remote.Explain(ctx, err))
+			case !r.Succeeded:
+				continue
 			}
-			done = r.Succeeded
 		}
-		if done {
-			n.Put, n.Same, n.Other = n.Put+len(puts), n.Same+same, n.Other+other
-			return nil
+		for _, k := range w.keys {
+			n.count(k)
 		}
+		if o.DryRun {
+			n.Keys = append(n.Keys, w.keys...)
+		}
+		break
 	}
 	return nil
+}
+
+// write is the transaction of one batch.
+type write struct {
+	keys      []Key
+	unchanged []clientv3.Cmp
+	puts      []clientv3.Op
+}
+
+func (n *Result) plan(ctx context.Context, o *Options, batch []*replay.Entry) (w write, err error) {
+	now, err := live(ctx, o.Client, batch)
+	if err != nil {
+		return w, err
+	}
+	for i, e := range batch {
+		action := decide(e, now[i], o)
+		var lease attachment
+		if action.writes() {
+			if lease, err = n.attach(ctx, o, e.Lease, now[i].GetLease()); err != nil {
+				return w, err
+			}
+		}
+		if lease.outcome == LeaseSkipped {
+			action = Skip
+		}
+		w.keys = append(w.keys, Key{
+			Key: e.Key, Action: action, Revision: e.Revision, Size: len(e.Value), Lease: lease.outcome, TTL: lease.ttl,
+		})
+		if action.writes() {
+			key := string(e.Key)
+			w.unchanged = append(w.unchanged, clientv3.Compare(clientv3.ModRevision(key), "=", now[i].GetModRevision()))
+			w.puts = append(w.puts, clientv3.OpPut(key, string(e.Value), clientv3.WithLease(clientv3.LeaseID(lease.id))))
+		}
+	}
+	return w, nil
+}
+
+func (n *Result) count(k Key) {
+	switch {
+	case k.Action.writes():
+		n.Put++
+	case k.Action == Same:
+		n.Same++
+	case k.Lease != LeaseSkipped:
+		n.Other++
+	}
+	if k.Lease == "" {
+		return
+	}
+	if n.Leases == nil {
+		n.Leases = map[LeaseOutcome]int{}
+	}
+	n.Leases[k.Lease]++
 }
 
 // live reads what the cluster has of the keys; nil: nothing.

@@ -1,0 +1,89 @@
+package lookup
+
+import (
+	"maps"
+	"slices"
+
+	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/lists"
+)
+
+// Key is an old value.
+type Key struct {
+	*replay.Entry
+	DeletedAt int64 `json:"deletedAt,omitempty"` // a revision; 0 if no deletion was searched for or found
+	Back      bool  `json:"back,omitempty"`      // the key was created again
+	Survived  bool  `json:"-"`                   // it was not deleted, and is only part of the state before the deletion
+}
+
+// Span is a range of revisions, with both ends.
+type Span struct {
+	First int64 `json:"first"`
+	Last  int64 `json:"last"`
+}
+
+func (s Span) has(revision int64) bool { return s.First <= revision && revision <= s.Last }
+
+// Found is what one source has of the keys.
+type Found struct {
+	At   backup.Reached `json:"at"` // the state that was read
+	Keys []Key          `json:"-"`
+	TTLs replay.TTLs    `json:"ttls,omitempty"`
+	// Deletion selects the Keys to restore by their DeletedAt. Keys that were deleted at an unknown revision after At
+	// count as deleted at the next one.
+	Deletion Span `json:"deletion"`
+}
+
+// Perishable reports whether a compaction would make it impossible to find the keys again.
+func (f *Found) Perishable() bool { return f.At.Source == liveName }
+
+// Selected returns the keys to restore.
+func (f *Found) Selected() []Key {
+	return lists.Filter(f.Keys, func(k Key) bool { return f.Deletion.has(k.DeletedAt) })
+}
+
+// Earlier returns the keys without a lease that were deleted before the selected ones, and are still missing.
+func (f *Found) Earlier() []Key {
+	return lists.Filter(f.Keys, func(k Key) bool { return k.DeletedAt < f.Deletion.First && k.Lease == 0 && !k.Back })
+}
+
+// Later returns the missing keys that were deleted after the selected ones. They all had leases.
+func (f *Found) Later() []Key {
+	return lists.Filter(f.Keys, func(k Key) bool { return k.DeletedAt > f.Deletion.Last && !k.Back })
+}
+
+// SelectSince selects all keys that were deleted at a revision or later, and reports whether there are any.
+func (f *Found) SelectSince(revision int64) bool {
+	f.Deletion = SpanOf(lists.Filter(f.Keys, func(k Key) bool { return k.DeletedAt >= revision }))
+	return f.Deletion != Span{}
+}
+
+// SpanOf returns the revisions at which keys were deleted.
+func SpanOf(keys []Key) Span {
+	if len(keys) == 0 {
+		return Span{}
+	}
+	revisions := lists.Map(keys, func(k Key) int64 { return k.DeletedAt })
+	return Span{First: slices.Min(revisions), Last: slices.Max(revisions)}
+}
+
+// LastDeletion returns the last revision that deleted any of the keys. Consecutive revisions that delete one key
+// each, as a loop does, count as one deletion.
+//
+// Keys that were created again still count. Otherwise a second run would restore an older, intended deletion.
+func LastDeletion(keys []Key) Span {
+	counts := map[int64]int{}
+	for _, k := range keys {
+		counts[k.DeletedAt]++
+	}
+	if len(counts) == 0 {
+		return Span{}
+	}
+	last := slices.Max(slices.Collect(maps.Keys(counts)))
+	first := last
+	for counts[first] == 1 && counts[first-1] == 1 {
+		first--
+	}
+	return Span{First: first, Last: last}
+}

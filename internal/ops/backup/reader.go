@@ -1,0 +1,137 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+
+	"theseus/internal/ops/backup/index"
+	"theseus/internal/ops/backup/replay"
+	"theseus/segment"
+)
+
+// Reader reads old keys from the archive of one cluster.
+type Reader struct{ p *past }
+
+// OpenReader fails with [ErrNoBackup] if the archive has no full backup of the cluster.
+func OpenReader(ctx context.Context, url, cluster string) (*Reader, error) {
+	p, err := openPast(ctx, url, cluster)
+	if err != nil {
+		return nil, err
+	}
+	return &Reader{p}, nil
+}
+
+// ClusterID returns that of the newest backup, or 0.
+func (r *Reader) ClusterID() ID { return r.p.lastGood().ClusterID }
+
+// Read visits the records that lead to a point, those in the full backup first. If it fails with
+// [index.ErrNotCovered], it has visited none.
+func (r *Reader) Read(ctx context.Context, to Point, q replay.Query) (Reached, error) {
+	from, err := r.p.fetch(ctx, to, false)
+	if errors.Is(err, index.ErrNotCovered) && to.Revision > 0 {
+		return r.readLater(ctx, to.Revision, q, err)
+	}
+	if err != nil {
+		return Reached{}, err
+	}
+	defer from.done()
+	if err := q.ReadFile(ctx, from.path, 0); err != nil {
+		return Reached{}, err
+	}
+	noteTTLs := func(h *segment.Header) {
+		for id, ttl := range h.Leases {
+			q.TTLs.Add(int64(id), ttl)
+		}
+	}
+	at, err := r.p.segments(ctx, from.Log, from.Backup.Revision, to, noteTTLs, func(c *segment.Change) error {
+		if !q.Want(c.Key) {
+			return nil
+		}
+		return q.Visit(c.Rev, c.Delete, c.KV, c)
+	})
+	at.Stale = from.Backup.Stale
+	at.Warnings = from.warnings
+	at.Compacted = from.Backup.Compacted
+	return at, err
+}
+
+// readLater reads a revision from the history inside a later backup, or adds to why there is none. The search for the
+// revision has read the manifests around it. The newest one comes first, because the later use of a revision counts.
+func (r *Reader) readLater(ctx context.Context, revision int64, q replay.Query, why error) (Reached, error) {
+	later := slices.DeleteFunc(slices.Clone(r.p.backups), func(m Manifest) bool {
+		return revision < m.Compacted || revision > m.Revision
+	})
+	slices.Reverse(later)
+	for _, m := range later[:min(len(later), maxAttempts)] {
+		path, done, err := snapshotOf(ctx, r.p.url, &m)
+		if err != nil {
+			why = errors.Join(why, err)
+			continue
+		}
+		err = q.ReadFile(ctx, path, revision)
+		done()
+		return Reached{Revision: revision, Compacted: m.Compacted, Stale: m.Stale, Source: "backup " + m.ID}, err
+	}
+	return Reached{}, why
+}
+
+// Reach resolves a point from the log alone.
+func (r *Reader) Reach(ctx context.Context, to Point) (Reached, error) {
+	b, err := r.p.base(ctx, to)
+	if err != nil {
+		return Reached{}, err
+	}
+	return r.p.changes(ctx, b.Log, b.Backup.Revision, to, func(*segment.Change) error { return nil })
+}
+
+// Leads yields the points at which deleted keys are worth looking for: the latest state, the state before
+// their last deletion in the logs, and the last few full backups.
+func (r *Reader) Leads(ctx context.Context, keys replay.Keys) iter.Seq2[Point, error] {
+	return func(yield func(Point, error) bool) {
+		if !yield(Point{}, nil) {
+			return
+		}
+		deleted, err := r.lastDeletion(ctx, keys)
+		if err != nil {
+			yield(Point{}, err)
+			return
+		}
+		// A backup at the very revision of the deletion may be compacted, and lack the values.
+		for _, revision := range []int64{deleted, deleted - 1} {
+			if revision > 0 && !yield(Point{Revision: revision}, nil) {
+				return
+			}
+		}
+		older := r.p.backups[:max(len(r.p.backups)-1, 0)]
+		for _, m := range slices.Backward(older[max(len(older)-maxAttempts, 0):]) {
+			if !yield(Point{Revision: m.Revision}, nil) {
+				return
+			}
+		}
+	}
+}
+
+// lastDeletion returns the last revision in the logs that deleted one of the keys, or 0. Under a prefix, it
+// ignores the keys that it has seen with a lease.
+func (r *Reader) lastDeletion(ctx context.Context, keys replay.Keys) (revision int64, err error) {
+	leased := map[string]bool{}
+	err = History(ctx, r.p.url, r.p.cluster.Name, keys.Prefix, Point{}, Point{}, func(e *Entry, _ string) error {
+		if e == nil || !keys.Has(e.Key) {
+			return nil
+		}
+		if e.Deleted && !leased[string(e.Key)] {
+			revision = e.Revision
+		}
+		delete(leased, string(e.Key))
+		if e.Lease != 0 && !keys.Exact {
+			leased[string(e.Key)] = true
+		}
+		return nil
+	})
+	if errors.Is(err, ErrNoChanges) {
+		return 0, nil
+	}
+	return revision, err
+}
