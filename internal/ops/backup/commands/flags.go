@@ -43,6 +43,9 @@ func (c *call) addFlags(cmd *cobra.Command, v verb) *connflag.Flags {
 
 	conn := connflag.Add(cmd)
 	conn.NoDefault = true
+	if v.connects || c.readsKeys {
+		conn.AddSSH()
+	}
 	conn.Lookup(connflag.Inventory).Usage = "take the cluster, its archive and its keys from the inventory in `FILE`"
 	conn.Lookup(connflag.Endpoints).Usage = "client URLs of all members, as `URL,...`"
 	conn.Lookup(connflag.User).Usage = "log in as `NAME[:PASSWORD]`, a user with the root role, " +

@@ -119,7 +119,7 @@ func (v verb) checkArgs(_ *cobra.Command, args []string) error {
 func (c *call) resolve(cmd *cobra.Command, conn *connflag.Flags, connects bool) (err error) {
 	changed := cmd.Flags().Changed
 	switch {
-	case connects:
+	case connects || changed(connflag.SSH):
 		c.conn, err = conn.Resolve()
 	case changed(connflag.Inventory) || !changed("archive"):
 		c.conn, err = conn.InventoryCluster()
@@ -129,7 +129,10 @@ func (c *call) resolve(cmd *cobra.Command, conn *connflag.Flags, connects bool) 
 	}
 	var keys inventory.Encryption
 	if inv := c.conn.Inventory; inv != nil {
-		keys, c.cluster = inv.Encryption, cmp.Or(c.cluster, inv.Cluster)
+		keys = inv.Encryption
+		if c.conn.Found == nil || !c.readsKeys { // a discovered name need not be the one in the archive
+			c.cluster = cmp.Or(c.cluster, inv.Cluster)
+		}
 		if !changed("archive") {
 			c.archive = inv.Backup.Archive
 		}

@@ -51,7 +51,7 @@ func (c *call) chooseSources(cmd *cobra.Command, connects bool) error {
 	byVariable := !stored && os.Getenv(connflag.Variable(connflag.Endpoints)) != ""
 	c.hasCluster = connects || c.conn.Inventory != nil || changed(connflag.Endpoints) || byVariable
 	if !stored && !c.hasCluster {
-		return errors.New("name the cluster with --endpoints or -f, or a copy of it with --archive or --snapshot")
+		return errors.New("name the cluster with --endpoints, --ssh or -f, or a copy of it with --archive or --snapshot")
 	}
 	return nil
 }
