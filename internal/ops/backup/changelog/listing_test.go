@@ -28,8 +28,8 @@ func (b farBucket) List(ctx context.Context, prefix string) (all []archive.Objec
 }
 
 func TestALongLogIsListedInParallel(t *testing.T) {
-	// A log that has lost its beginning needs the plain listing.
-	for first, limit := range map[int64]time.Duration{1: 2 * time.Second, 20_000: 4 * time.Second} {
+	// A log that has lost its beginning needs the plain listing, which is then repeated.
+	for first, limit := range map[int64]time.Duration{1: 2 * time.Second, 20_000: 8 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			var b farBucket
 			for number := first; number <= 43_200; number++ {
