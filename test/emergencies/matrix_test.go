@@ -130,19 +130,13 @@ func expire(s *site) {
 	s.on("stop; cp /srv/shared/$NAME/member.* $pki; start", s.members...)
 }
 
-// killRestore kills a restore after its first member, and loses the state directory. The lock on the second member's
-// directory holds the run there; the first member's swap leaves the time to take it.
+// killRestore kills a restore after its first member, and loses the state directory. The checks before the second
+// member take many times longer than the kill.
 func killRestore(s *site) {
 	s.saveSnapshot()
 	s.on("ctl del --prefix /app/", s.members[0])
-	s.shell("theseus cluster restore --snapshot snapshot.db --yes --ssh " + s.login() + " >log 2>&1 & echo $! >pid")
-	s.on(`until [ -d $data/.theseus-stage-* ]; do sleep 0.05; done
-		exec 9<$data; flock 9; sleep 300 >/dev/null 2>&1 & echo $! >/run/holder`, s.members[1])
-	s.on("until [ -e $data/.theseus-aside-*/.activated ]; do sleep 0.1; done", s.members[0])
-	s.shell("kill -9 $(cat pid); rm -r .local")
-	// A script of the killed run may be waiting for that lock, and would go on.
-	s.on(`sleep 1; kill $(awk -v inode=":$(stat -c %i $data)$" '$2 == "->" && $7 ~ inode { print $6 }' /proc/locks) \
-		$(cat /run/holder)`, s.members[1])
+	Shell(s.shell).Logged(s.t)("mkfifo out; theseus cluster restore --snapshot snapshot.db --yes --ssh " + s.login() +
+		" >out & sed '/^ok.*activate m1/q' out; kill -9 $!; wait; rm -r .local")
 	out, ok := Shell(s.shell).Logged(s.t)("theseus cluster start --take-over --yes --ssh " + s.login())
 	if ok || !strings.Contains(out, "recover --from m1") {
 		s.t.Fatal("start does not refuse the two histories")
@@ -166,7 +160,7 @@ func backUp(s *site) {
 
 func initWhileDown(s *site) {
 	s.on("stop", s.members...)
-	s.theseus("upgrade init")
+	s.theseus("upgrade init --copy-secrets")
 	if out, ok := s.shell("theseus cluster start --yes"); !ok {
 		s.t.Fatal(out)
 	}

@@ -93,8 +93,5 @@ func (f *Facts) forDistribution(who string, fix advice.Next) advice.Next {
 
 // leave takes a server out of a distribution's cluster.
 func leave(name distro.Name) advice.Next {
-	if name == distro.K0s {
-		return advice.Action("k0s etcd leave --peer-address ADDRESS").As(advice.RunShell)
-	}
-	return advice.Action("kubectl delete node NODE").As(advice.RunShell)
+	return advice.Action(name.LeaveCommand()).As(advice.RunShell)
 }

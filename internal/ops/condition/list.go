@@ -22,6 +22,7 @@ const (
 	SettingRejected     Code = "setting-rejected"
 	AddressGone         Code = "address-gone"
 	AddressUncovered    Code = "address-not-in-certificate"
+	HalfRebuilt         Code = "half-rebuilt"
 	Removed             Code = "removed"
 	DataDamaged         Code = "data-damaged"
 	DataLost            Code = "data-lost"
@@ -94,6 +95,7 @@ var list = sync.OnceValue(func() []row {
 		{AddressGone, State, each(addressGone)},
 		{AddressUncovered, State, each(addressUncovered)},
 		{CertificateUnusable, State, each(certificateUnusable)},
+		{HalfRebuilt, State, each(halfRebuilt)},
 		{Removed, State, each(removed)},
 		{DataDamaged, State, each(dataDamaged)},
 		{DataLost, State, each(dataLost)},

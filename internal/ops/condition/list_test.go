@@ -85,6 +85,10 @@ func TestCausesOfAMemberThatIsDown(t *testing.T) {
 		{DiskFull, "on m1, free at least 104 MiB in /data", func(s *scene) {
 			s.exit(2, facts.LogDiskFull).Disks[0].FreeBytes = 40 << 20
 		}},
+		{HalfRebuilt, "theseus cluster recover --from m1", func(s *scene) {
+			s.exit(3, facts.LogStopped).Swaps.Last = "restore-T"
+			s.hosts[1].Swaps.Waiting = []string{"restore-T"}
+		}},
 		{DiskReadOnly, "on m1, look", func(s *scene) { s.exit(1, facts.LogReadOnly).Disks[0].ReadOnly = true }},
 		{ProgramMissing, "on m1, install", func(s *scene) { s.exit(1, facts.LogStopped).ProgramMissing = true }},
 		{FileDenied, "ssh -t admin@m1 'sudo chown -R etcd /data/etcd'", func(s *scene) {

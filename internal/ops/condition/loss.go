@@ -67,6 +67,9 @@ func removed(s subject) Found {
 	return Found{Text: "removed from the cluster", Why: removal.Risk, Quote: line, Fix: fix}
 }
 
+// NewHostNeeds qualifies the advice to use --host.
+const NewHostNeeds = "a new host must already define the member, unless the others run Theseus under systemd or Docker"
+
 func hostUnreachable(s subject) Found {
 	if !s.hostLost() {
 		return Found{}
@@ -79,6 +82,7 @@ func hostUnreachable(s subject) Found {
 		found.Why += onlyIfLost
 		found.Fix = advice.Or(advice.Run(clusterCommand("remove", s.entry())),
 			clusterCommand("replace", s.entry(), "--host", "ADDRESS"), back)
+		found.Why += "; " + NewHostNeeds
 	case s.all.noQuorumWithout(subject.lost):
 		found.Why += onlyIfLost + ", because it can lose recent writes"
 		found.Fix = advice.Or(s.all.rebuild(), back)

@@ -6,12 +6,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"theseus/internal/ops/host"
+	"theseus/internal/shared/facts"
 )
 
 func TestUsageShowsHowFarRunsHaveGot(t *testing.T) {
 	ctx := t.Context()
 	d := neverStarted(t, host.Spec{}, tree{"d/member/snap/db": "db"}.write(t, t.TempDir()), "--data-dir=d")
-	expect := func(want Swaps) {
+	expect := func(want facts.Swaps) {
 		t.Helper()
 		u, err := d.Usage(ctx)
 		must(t, err)
@@ -19,10 +20,10 @@ func TestUsageShowsHowFarRunsHaveGot(t *testing.T) {
 			t.Error(diff)
 		}
 	}
-	expect(Swaps{})
+	expect(facts.Swaps{})
 	must(t, d.Stage(ctx, "killed", newData.write(t, t.TempDir())))
-	expect(Swaps{Waiting: []string{"killed"}})
+	expect(facts.Swaps{Waiting: []string{"killed"}})
 	must(t, d.Stage(ctx, "later", newData.write(t, t.TempDir())))
 	must(t, d.Activate(ctx, "later", examine(t, d)))
-	expect(Swaps{Last: "later"})
+	expect(facts.Swaps{Last: "later"})
 }

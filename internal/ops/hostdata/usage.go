@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/volume"
 	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 	"theseus/internal/shared/hexid"
 )
 
@@ -49,7 +50,7 @@ type Usage struct {
 	// Reached is the highest revision in its birth records, which outlast its data; 0 if there is none.
 	Reached int64
 	// Swaps is empty in a pod.
-	Swaps Swaps
+	Swaps facts.Swaps
 	// Idle is true if it is certain that no process has locked the database, or that none has locked the WAL.
 	// It is always false in a pod, and on a host without flock.
 	Idle bool
@@ -179,7 +180,7 @@ func parseUsage(out string) (Usage, listing, error) {
 	if u.WALLinkBroken = link == "broken"; !u.WALLinkBroken {
 		u.WALLink = link
 	}
-	u.Swaps = parseSwaps(fields[5])
+	u.Swaps = facts.ParseSwaps(fields[5])
 	for word := range strings.FieldsSeq(fields[5]) {
 		// The bound leaves room to raise the revision.
 		if revision, err := strconv.ParseInt(word, 10, 62); err == nil {

@@ -72,6 +72,8 @@ func withFiles(h facts.OnHost, l layout, out string) facts.OnHost {
 			h = withProcess(h, rest)
 		case "noprogram":
 			h.ProgramMissing = true
+		case "swaps":
+			h.Swaps = facts.ParseSwaps(rest)
 		case "nodata":
 			h.NoData = true
 		case "hidden":

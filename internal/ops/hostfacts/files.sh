@@ -43,6 +43,8 @@ if ! visible "$wal"; then
 	exit 0
 fi
 [ -e "$1" ] || echo nodata
+# shellcheck disable=SC2012 # only ls sorts by time
+echo "swaps $(cd "$data" 2>/dev/null && ls -1dt .theseus-aside-*/.moved .theseus-stage-* 2>/dev/null | tr '\n' ' ')"
 for dir in "$data/member/snap" "$wal"; do
 	dir=$(nearest "$dir")
 	mount=$(df -Pk -- "$dir" | sed -n '2s/.*[%-] \(\/.*\)/\1/p')

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostdata"
 	"theseus/internal/ops/hostshell"
@@ -56,6 +57,9 @@ func withoutHost(j Judge, s Subject) advice.Next {
 		return advice.Next{}
 	}
 	if m, ok := j.Entry(s.Name); ok {
+		if traits := s.Traits(); traits.Remote && !traits.Installable {
+			return advice.Stepsf("%s (%s)", ifHostLost(j, m), condition.NewHostNeeds)
+		}
 		return ifHostLost(j, m)
 	}
 	if slices.Contains(j.Outside, s.Name) {

@@ -39,6 +39,7 @@ type OnHost struct {
 	// ClosedURLs are advertised client URLs that accept a connection neither from the host nor from this machine.
 	ClosedURLs []string `json:"closedURLs,omitempty"`
 
+	Swaps Swaps `json:"-"`
 	// Flags are its effective settings by flag name: those of its process, or else of its next start.
 	Flags map[string]string `json:"-"`
 }

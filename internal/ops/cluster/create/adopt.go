@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/cluster/provision"
+	"theseus/internal/ops/discover"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
@@ -31,6 +32,11 @@ func (j *hostJob) planAdoption(ctx context.Context, env *frame.Env, cannotSetUp 
 	entry, err := j.entryLike(like)
 	if err != nil {
 		return p, err
+	}
+	if inventory.WorldFor(env.Inventory) == nil { // a simulated host cannot be searched
+		if found, err := discover.DefinedOn(ctx, entry.Host, entry.Name); err == nil { // mayAdopt reports a failure
+			entry.Host = found
+		}
 	}
 	entry.Standby = j.standby(env)
 	one, done := env.Only(entry)

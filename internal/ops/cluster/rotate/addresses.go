@@ -1,6 +1,7 @@
 package rotate
 
 import (
+	"context"
 	"crypto/x509"
 	"fmt"
 	"slices"
@@ -8,8 +9,10 @@ import (
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/executor"
+	"theseus/internal/ops/hostfacts"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/pki"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/memberurl"
 	"theseus/internal/shared/setting"
 )
@@ -51,6 +54,19 @@ func (r *renewal) addHosts(p *frame.Plan, f file, ca *x509.Certificate) {
 	old := fingerprint(f.leaf())
 	r.Added[old] = lists.AppendNew(r.Added[old], lacks...)
 	p.Warnings = lists.AppendNew(p.Warnings, fault+", which the new one gets in addition")
+}
+
+// warnOfClosedURLs names the members that clients cannot reach, which no certificate changes.
+func warnOfClosedURLs(ctx context.Context, env *frame.Env, p *frame.Plan, names []string) {
+	for _, m := range env.Inventory.Members {
+		if !m.Forward || !slices.Contains(names, m.Name) {
+			continue
+		}
+		if h, _ := hostfacts.One(ctx, env.Inventory, m); h.Running && len(h.ClosedURLs) > 0 {
+			p.After = append(p.After, advice.Actionf("%s was verified only through SSH, and accepts no connection at %s: "+
+				"correct its client URLs, and renew again", m.Name, strings.Join(h.ClosedURLs, ", ")))
+		}
+	}
 }
 
 func constrainsNames(ca *x509.Certificate) bool {

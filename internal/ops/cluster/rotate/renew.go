@@ -125,6 +125,7 @@ func (j *renewJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	if own := r.due(all[0]); len(own) > 0 && !env.Discovered {
 		p.After = append(p.After, advice.Actionf("if applications use copies of %s, give them the new ones", paths(own)))
 	}
+	warnOfClosedURLs(ctx, env, &p, r.Members)
 	j.promise(ctx, &p, judge.Cluster, all)
 	return p, p.SetData(r)
 }
