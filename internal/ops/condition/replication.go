@@ -2,6 +2,7 @@ package condition
 
 import (
 	"cmp"
+	"slices"
 
 	"theseus/internal/ops/lists"
 	"theseus/internal/shared/advice"
@@ -53,7 +54,9 @@ func peerRefused(s subject) Found {
 	for _, r := range s.all.refusals() {
 		if r.to == hexid.Text(s.ID) && s.ID != 0 {
 			by = lists.AppendNew(by, cmp.Or(s.all.nameOfHex(r.by), r.by))
-			last = r
+			if last.why == "" || !slices.Contains(s.all.Reports[s.ID].refused, r) { // the refusing side knows more
+				last = r
+			}
 		}
 	}
 	if by == nil {
