@@ -120,7 +120,7 @@ func (r roster) tidied(initial roster) roster {
 			m.Name = initial.members[i].Name
 		}
 	}
-	r.members = lists.Filter(r.members, func(m *pb.Member) bool { return inventory.ValidName(m.Name) })
+	r.members = lists.Filter(r.members, func(m *pb.Member) bool { return m.Name != "" }) // it has never started
 	slices.SortFunc(r.members, func(a, b *pb.Member) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
 	return r
 }

@@ -1,0 +1,61 @@
+package discover
+
+import (
+	"fmt"
+	"os"
+	"testing"
+
+	bolt "go.etcd.io/bbolt"
+)
+
+func databaseWith(t testing.TB, members int) []byte {
+	file := t.TempDir() + "/db"
+	db, err := bolt.Open(file, 0o600, &bolt.Options{NoSync: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	for i := range members { // each transaction leaves an older list behind
+		err := db.Update(func(tx *bolt.Tx) error {
+			b, err := tx.CreateBucketIfNotExists([]byte("members"))
+			if err != nil {
+				return err
+			}
+			return b.Put([]byte{byte(i)}, fmt.Appendf(nil, `{"id":%d,"name":"m%[1]d","peerURLs":["http://h:1"]}`, i+1))
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	data, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+func pagesOf(data []byte) *pagedFile {
+	return &pagedFile{read: func(blockBytes, first, count uint64) ([]byte, error) {
+		rest := data[min(uint64(len(data)), blockBytes*first):]
+		return rest[:min(uint64(len(rest)), blockBytes*count)], nil
+	}}
+}
+
+func TestStoredRoster(t *testing.T) {
+	for _, n := range []int{2, 3, 30, 100} { // within the root, on one page, and below a branch
+		r, err := pagesOf(databaseWith(t, n)).roster()
+		if err != nil || len(r.members) != n || !r.has("m2") || r.members[0].ID == 0 || r.members[0].PeerURLs == nil {
+			t.Errorf("%d members: got %v, %v", n, r.members, err)
+		}
+	}
+}
+
+func FuzzStoredRoster(f *testing.F) {
+	f.Add(databaseWith(f, 3))
+	f.Add(databaseWith(f, 100)[:9000])
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if r, err := pagesOf(data).roster(); err != nil && r.members != nil {
+			t.Errorf("a part of the list came with %v", err)
+		}
+	})
+}
