@@ -96,10 +96,12 @@ members: [{name: controller, endpoint: "http://127.0.0.1:2379", host: {kind: sys
 func (s *site) migrateAndReboot() {
 	s.t.Helper()
 	s.expectEtcd()
+	s.expectQuiet()
 	s.migrate()
 	s.expectTheseus(s.etcd)
 	s.reboot()
 	s.expectTheseus(s.etcd)
+	s.expectQuiet()
 }
 
 func (s *site) migrate() {

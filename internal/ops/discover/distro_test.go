@@ -60,6 +60,7 @@ func TestDistributions(t *testing.T) {
 			l.host(site, "cp1", 1, fmt.Sprintf("etcd=%s pki=%s bash -e %s/node", l.etcd, a.Path(""), dir))
 			l.await(site, "https://127.0.0.1:2379",
 				"--cacert", a.Path("ca.pem"), "--cert", a.Path("client.pem"), "--key", a.Path("client.key"))
+			l.expect(laptop, "top --once --ssh cp1", "leader", "!note:")
 			if name == "RKE2" {
 				l.expect(laptop, "upgrade init -o - --ssh cp1 --copy-secrets",
 					"RKE2 runs it", "kind: manual", "/agent/pod-manifests/etcd.yaml", "httpPort: 2382", "client.key")
@@ -81,6 +82,16 @@ func TestDistributions(t *testing.T) {
 			l.expect(laptop, "migrate --dry-run -f "+dir+"/"+name+".yaml", "cannot be replaced")
 		})
 	}
+}
+
+func TestStoppedK3s(t *testing.T) {
+	a := cluster.NewAuthority(t)
+	a.Issue("server-client", "etcd-server", 2, "127.0.0.1")
+	a.Issue("client", "etcd-client", 3)
+	l := newLab(t)
+	site := l.site()
+	l.host(site, "cp1", 1, "top=/var/lib/rancher/k3s pki="+a.Path("")+"\n"+rancherNode+"true")
+	l.expect(site, "top --once --ssh cp1", "cp1-1234abcd", "k3s", "!theseus cluster")
 }
 
 func TestK3sWithSQLite(t *testing.T) {

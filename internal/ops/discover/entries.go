@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/hostscan"
 	"theseus/internal/ops/hostshell"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
 	"theseus/internal/shared/memberurl"
 )
@@ -97,14 +98,24 @@ func (x *search) assumeHost(m *surveyed, login string) {
 		return
 	}
 	spec := renamed(x.first.Spec, nameOf(x.first), m.Name)
+	taken := func(other surveyed) bool { return other.found != nil && RunBy(other.found.Spec, "") == RunBy(spec, "") }
 	spec.SSH = login
+	if slices.ContainsFunc(x.members, taken) {
+		return
+	}
 	spec.SSHKey = x.sshKey
 	m.found = &hostscan.Found{Spec: spec, Note: "not seen: this entry is modeled on that of " + nameOf(x.first)}
-	if all := listenersOf(x.first); !slices.ContainsFunc(all, func(l listener) bool { return l.open != "" }) {
-		m.forward = true // no other host can tell whether it runs
-		m.forwardTo = all[0].onHost
-		m.via = ""
+	all := listenersOf(x.first)
+	switch {
+	case login == x.first.Spec.SSH && len(x.first.Addresses) > 0:
+		m.forwardTo = inventory.OwnContainer + ":" + clientURLs(settingsOf(x.first)["listen-client-urls"])[0].Port()
+	case login != x.first.Spec.SSH && !slices.ContainsFunc(all, func(l listener) bool { return l.open != "" }):
+		m.forwardTo = all[0].onHost // no other host can tell whether it runs
+	default:
+		return
 	}
+	m.forward = true
+	m.via = ""
 }
 
 // renamed returns the host entry that another member would have, if it was set up in the same way.

@@ -106,7 +106,13 @@ func (x *search) locate(ctx context.Context, m *pb.Member, r roster) (result loc
 	if x.NamedOnly {
 		return result
 	}
-	for scan := range x.scanEach(ctx, x.loginsFor(ctx, m)) {
+	addresses := addressesOf(ctx, x.first, surveyed{Member: m})
+	if len(x.first.Addresses) > 0 && !slices.ContainsFunc(addresses, isIP) { // only containers know that name
+		result.why = hostOf(x.first) + ": no container was found for " + m.Name
+		result.login = x.first.Spec.SSH
+		return result
+	}
+	for scan := range x.scanEach(ctx, x.loginsFor(m, addresses)) {
 		f := x.fitting(scan, m, r)
 		switch {
 		case scan.err != nil:
@@ -132,13 +138,12 @@ func (x *search) locate(ctx context.Context, m *pb.Member, r roster) (result loc
 	return result
 }
 
-func (x *search) loginsFor(ctx context.Context, m *pb.Member) []string {
-	addresses := addressesOf(ctx, x.first, surveyed{Member: m})
+func (x *search) loginsFor(m *pb.Member, addresses []string) []string {
 	if len(addresses) == 0 {
 		return nil
 	}
 	logins := likelyLogins(x.first.Spec.SSH, nameOf(x.first), m.Name, addresses, x.aliases())
-	isOwn := func(address string) bool { return net.ParseIP(address) != nil && local(address) }
+	isOwn := func(address string) bool { return isIP(address) && local(address) }
 	if slices.ContainsFunc(addresses, isOwn) {
 		logins = append([]string{""}, logins...)
 	}

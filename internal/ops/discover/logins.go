@@ -52,13 +52,14 @@ func likelyLogins(example, firstName, name string, addresses []string, aliases [
 		pattern = first.User + "@" + pattern
 	}
 	// A host's key is usually known under a name or under an address, but not both.
-	isIP := func(address string) bool { return net.ParseIP(address) != nil }
 	alike := lists.Filter(addresses, func(address string) bool { return isIP(address) == isIP(firstHost) })
 	for _, address := range slices.Concat(alike, addresses) {
 		add(address)
 	}
 	return logins
 }
+
+func isIP(address string) bool { return net.ParseIP(address) != nil }
 
 // nearestFirst sorts the aliases so that discovery seldom logs in to another site: those with the example's proxy
 // come first, and then those with similar names.

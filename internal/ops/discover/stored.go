@@ -12,7 +12,9 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"theseus/internal/ops/health"
 	"theseus/internal/ops/hostscan"
+	"theseus/internal/ops/hostshell"
 	"theseus/internal/shared/setting"
 )
 
@@ -39,10 +41,13 @@ func dataPath(ctx context.Context, f hostscan.Found, name string) string {
 	return hostscan.PathOf(ctx, f, path.Join(setting.ReadAll(f.Args, f.Env, f.File).DataDir(), name))
 }
 
-// lastWritten returns when f last wrote its data, in Unix seconds. It is 0 if there is none that can be seen.
+// lastWritten returns when f last wrote its data, in Unix seconds. It is 0 if there is none, and 1 if it is hidden.
 func lastWritten(ctx context.Context, f hostscan.Found) (latest int64) {
-	const script = `[ -z "$2" ] || stat -c %Y -- "$2/snap/db" "$2"/wal/*.wal`
-	out, _ := aboutProcess(ctx, f, script, dataPath(ctx, f, "member")) // either may be missing
+	const script = `[ -z "$2" ] || LC_ALL=C stat -c %Y -- "$2/snap/db" "$2"/wal/*.wal`
+	out, err := aboutProcess(ctx, f, script, dataPath(ctx, f, "member")) // either may be missing
+	if errors.Is(err, hostshell.ErrDenied) {
+		latest = 1
+	}
 	for word := range strings.FieldsSeq(out) {
 		seconds, _ := strconv.ParseInt(word, 10, 64) // 0 for anything else
 		latest = max(latest, seconds)
@@ -53,6 +58,8 @@ func lastWritten(ctx context.Context, f hostscan.Found) (latest int64) {
 // storedRoster returns the members in the database of f. bbolt itself would need a copy of the whole file, and would
 // crash on damage. This transfers a few pages, and takes no lock.
 func storedRoster(ctx context.Context, f hostscan.Found) (roster, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*health.AskTimeout) // its disk may have stalled
+	defer cancel()
 	file := dataPath(ctx, f, "member/snap/db")
 	db := pagedFile{read: func(blockBytes, first, count uint64) ([]byte, error) {
 		number := func(n uint64) string { return strconv.FormatUint(n, 10) }

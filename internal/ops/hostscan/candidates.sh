@@ -26,7 +26,7 @@ containers() {
 }
 if runs dockerd; then
 	docker_dormant || DOCKER_HOST=unix:///var/run/docker.sock containers docker
-elif grep -qsE "$named" /var/lib/docker/containers/*/config.v2.json; then
+elif grep -qsE "$named" /var/lib/docker/containers/*/config.v2.json || { docker_dormant && [ ! -r /var/lib/docker ]; }; then
 	echo "dormant docker"
 fi
 ! grep -qsE "$named" /var/lib/containers/storage/*-containers/containers.json || containers podman

@@ -116,7 +116,7 @@ func (f finder) addCandidate(ctx context.Context, s *Scan, line string) {
 	var err error
 	switch kind {
 	case "dormant":
-		err = errors.New("Docker is not running, and one of its containers mentions etcd: run `systemctl start docker` there")
+		err = errors.New("Docker is not running, and may have a member: run `systemctl start docker` there")
 	case string(distro.K3s), string(distro.RKE2), string(distro.K0s):
 		m, err = f.stoppedDistribution(ctx, distro.Name(kind), name)
 	default:

@@ -42,7 +42,7 @@ members' v2 keys.`,
 	}
 	addVerbose(cmd, routineUsage)
 	binary := addBinaryFlag(cmd.Flags())
-	return withInventory(cmd, formatUsage, func(v *verb) error { return v.check(*binary) })
+	return withInventoryOrSSH(cmd, formatUsage, func(v *verb) error { return v.check(*binary) })
 }
 
 func (v *verb) check(binary string) error {

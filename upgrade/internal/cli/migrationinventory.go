@@ -15,7 +15,6 @@ import (
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/cli/plural"
-	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/discover"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
@@ -31,7 +30,7 @@ func (m *migration) openInventory(ctx context.Context, cmd *cobra.Command, login
 	if err := refuseVerb(cmd, logins); err != nil {
 		return cleanup, err
 	}
-	if logins, err = parseLogins(logins); err != nil {
+	if logins, err = connflag.ParseLogins(logins); err != nil {
 		return cleanup, err
 	}
 	if m.file, err = m.discovery.conn.InventoryFile(); err != nil {
@@ -102,24 +101,6 @@ func refuseVerb(cmd *cobra.Command, args []string) error {
 		meant = meant.With("--dry-run")
 	}
 	return command.Usagef("migrate has no subcommands: run `%s`. If %s is a host, write ssh://%s", meant, word, word)
-}
-
-// parseLogins accepts SSH logins as separate arguments, or separated by commas.
-func parseLogins(args []string) (logins []string, err error) {
-	for _, arg := range args {
-		for login := range strings.SplitSeq(strings.TrimSuffix(arg, ","), ",") {
-			login = strings.TrimPrefix(login, "ssh://")
-			_, address := provision.SplitLogin(login)
-			switch {
-			case strings.HasSuffix(login, ".yaml"):
-				return nil, command.Usagef("%q is not a host: name an inventory with -f", login)
-			case address == "" || strings.Contains(login, "/") || strings.HasSuffix(login, ":2379"):
-				return nil, command.Usagef("%q is not an SSH login: name a member's host, such as admin@node1", login)
-			}
-			logins = lists.AppendNew(logins, login)
-		}
-	}
-	return logins, nil
 }
 
 // loadInventory uses an existing inventory, unless the command line may mean another cluster. chosen means that the

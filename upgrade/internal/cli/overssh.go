@@ -43,7 +43,7 @@ func withInventoryOrSSH(cmd *cobra.Command, formats string, run func(*verb) erro
 
 // load sets the verb's inventory. Without --ssh, that is the usual file.
 func (s *overSSH) load(cmd *cobra.Command, v *verb) error {
-	logins, err := parseLogins(s.logins)
+	logins, err := connflag.ParseLogins(s.logins)
 	if err != nil {
 		return err
 	}
@@ -161,4 +161,4 @@ func (v *verb) usable(text string) string {
 }
 
 // standaloneVerbs are the verbs that have --ssh.
-var standaloneVerbs = []string{"status", "rollback", "finish"}
+var standaloneVerbs = []string{"check", "status", "rollback", "finish"}

@@ -25,10 +25,13 @@ func (x *staticPod) Exits(ctx context.Context, lines int) (e executor.Exits, err
 	if o.running() != nil {
 		return e, nil
 	}
-	type state struct{ Reason, Message string }
+	type state struct {
+		Code    string `json:"reason"` // one of a fixed set
+		Message string
+	}
 	ended, err := fromRuntime[struct{ Status state }](x.runtime().Container(ctx, newest.ID))
-	e.OutOfMemory = ended.Status.Reason == "OOMKilled"
-	if ended.Status.Reason == "StartError" {
+	e.OutOfMemory = ended.Status.Code == "OOMKilled"
+	if ended.Status.Code == "StartError" {
 		e.StartError = ended.Status.Message
 	}
 	return e, err

@@ -1,0 +1,48 @@
+package installs
+
+import (
+	"strings"
+	"testing"
+)
+
+func (s *site) top() string { return "theseus top --once --ssh " + s.login(s.machines[0]) + " 2>&1" }
+
+// expectQuiet checks that top finds every member from one login, and has nothing to complain about.
+func (s *site) expectQuiet() {
+	s.t.Helper()
+	out := s.operator.Run(s.top())
+	for _, complaint := range []string{"note:", "why:", "fix:", "log:"} {
+		if strings.Contains(out, complaint) {
+			s.t.Errorf("top prints %q for a healthy cluster:\n%s", complaint, out)
+		}
+	}
+}
+
+// TestLookingStartsNothing examines members that are down, and then a Docker that its socket would start.
+func TestLookingStartsNothing(t *testing.T) {
+	needFull(t)
+	for _, c := range []struct {
+		layout      layout
+		fault, want string
+	}{
+		{hardWay, "systemctl stop etcd; rm /usr/local/bin/etcd; systemctl start --no-block etcd", "/usr/local/bin/etcd"},
+		{debianDefault, "systemctl stop etcd; chown -R root: /var/lib/etcd/default; ! systemctl start etcd", "chown"},
+		{compose, "docker stop $(docker ps -q)", "cluster start"},
+		{kubesprayDocker, "systemctl stop etcd", "cluster start"},
+	} {
+		t.Run(c.layout.name, func(t *testing.T) {
+			s := install(t, c.layout, 0)
+			h := s.machines[0]
+			s.expectQuiet()
+			h.Run(c.fault)
+			s.expectMentions(s.operator.Run("! "+s.top()), c.want)
+			if c.layout.engine == docker {
+				h.Run("systemctl stop docker.service; systemctl start docker.socket")
+				s.expectMentions(s.operator.Run("! "+s.top()), "Docker is not running")
+				h.Run("! systemctl is-active docker.service")
+			}
+			h.Run("! grep -sx etcd /proc/[0-9]*/comm")
+			s.operator.Run("! ls -d /tmp/theseus-ssh-* && ! ls -d ~/.local/state/theseus")
+		})
+	}
+}
