@@ -1,5 +1,6 @@
 # Prints the definitions on a host that may be a member's, one "KIND NAME" a line. It asks no daemon that is not
 # running. See defined.go.
+exec 2>/dev/null
 named='etcd|theseus'
 runs() { grep -qsx "$1" /proc/[0-9]*/comm; }
 

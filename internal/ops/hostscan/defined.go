@@ -47,7 +47,7 @@ func FindAll(ctx context.Context, login host.Spec) (s Scan, err error) {
 		s.Unread = append(s.Unread, err)
 	}
 	s.Members = f.withoutEnded(ctx, running)
-	out, err := f.Script(ctx, container.DormantScript+manifestDirScript+"{\n"+candidatesScript+"} 2>/dev/null")
+	out, err := f.Script(ctx, container.DormantScript+manifestDirScript+candidatesScript)
 	if err != nil {
 		return s, fmt.Errorf("find stopped members: %w", err)
 	}

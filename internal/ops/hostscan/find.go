@@ -301,8 +301,8 @@ echo "${d:-/etc/kubernetes/manifests}"
 `
 
 // manifestScript prints the manifests that the kubelet watches, each behind its name.
-const manifestScript = manifestDirScript +
-	`for f in "$(manifest_dir)"/*; do [ -f "$f" ] && printf '%s\0' "$f" && cat -- "$f" && printf '\0'; done; true`
+const manifestScript = manifestDirScript + `
+for f in "$(manifest_dir)"/*; do [ -f "$f" ] && printf '%s\0' "$f" && cat -- "$f" && printf '\0'; done; true`
 
 // pod looks for the manifest of a member that a kubelet runs.
 func (f finder) pod(ctx context.Context, args []string) (host.Spec, string) {

@@ -54,6 +54,7 @@ type Found struct {
 
 	scratch  string // the directory of a temporary File
 	cleanups []func()
+	took     time.Duration // a measure of how slow the hosts are
 }
 
 // Discover turns SSH logins into an inventory. No member needs to run. The TLS and login flags apply to the result,
@@ -70,12 +71,14 @@ func (f *Flags) Discover(ctx context.Context, s Search) (*Found, error) {
 	if !s.Keep {
 		found.cleanups = append(found.cleanups, container.LookOnly())
 	}
+	began := time.Now()
 	login := o.Client.Login
 	o.Client.Login = connect.Login{} // discovery needs none, and must not save one
 	if err := f.search(ctx, s, o, found); err != nil {
 		found.Close()
 		return nil, err
 	}
+	found.took = time.Since(began)
 	inv := found.Inventory
 	given := inv.Connection()
 	if err := f.applyTLS(&given, noVariables); err != nil {

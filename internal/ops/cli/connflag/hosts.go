@@ -29,6 +29,9 @@ func (s *Status) addHosts(r *reach.Reach) {
 	if !chosen {
 		r.Hosts.PatienceInTrouble = max(patience, diagnosisPatience)
 	}
+	if found := s.Cluster.Found; found != nil && !chosen { // an overloaded host is slow, but has shown that it responds
+		r.Hosts.PatienceInTrouble = max(r.Hosts.PatienceInTrouble, 2*found.took)
+	}
 	if r.SSH != "" {
 		r.Hosts.Patience = r.Hosts.PatienceInTrouble
 	}
