@@ -107,6 +107,7 @@ func latestBackup(ctx context.Context, a Archive) (backup.Freshness, error) {
 func (a *archiveState) judge(c *Cluster, clusterID uint64) {
 	b := &Backup{ID: a.latest.Backup, Full: a.latest.Full, Changes: a.latest.Changes, Stale: a.latest.Stale}
 	b.Keep = a.upkeep.Keep
+	c.Problems = append(c.Problems, a.emptiedProblems()...)
 	c.Problems = append(c.Problems, a.upkeepProblems()...)
 	c.Backup = b
 	p := Problem{Kind: BackupProblem, Who: theCluster}

@@ -7,10 +7,27 @@ import (
 
 	"theseus/archive"
 	"theseus/internal/ops/cli/plural"
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/shared/advice"
 )
+
+// emptiedProblems reports a cluster that has lost its data. That is no mere warning even if nobody has asked to
+// check the archive, until the new history is established.
+func (a *archiveState) emptiedProblems() []Problem {
+	lost := a.latest.Lost
+	if lost == nil {
+		return nil
+	}
+	var flags []string
+	if !a.Advisory {
+		flags = []string{"--archive", archive.Place(a.URL), "--cluster", a.latest.Cluster}
+	}
+	p := problemOf(condition.EmptiedCluster(*lost, a.read, flags...))
+	p.Kind = BackupProblem
+	return []Problem{p}
+}
 
 // upkeepProblems warns of damage, and of what the continuous backup has reported.
 func (a *archiveState) upkeepProblems() (all []Problem) {

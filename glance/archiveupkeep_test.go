@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/backup/damage"
+	"theseus/internal/ops/backup/lineage"
 	"theseus/internal/ops/backup/status"
 	"theseus/internal/ops/lists"
 )
@@ -35,5 +36,18 @@ func TestAFullArchiveIsCalledFull(t *testing.T) {
 	a.upkeep.Report = status.Report{Space: "0 B left", Full: true}
 	if got := a.upkeepProblems(); len(got) != 1 || got[0].Text != "the archive is full" {
 		t.Errorf("problems: %+v", got)
+	}
+}
+
+func TestEmptiedClusterIsAProblemForAWeek(t *testing.T) {
+	now := time.Now()
+	for age, warning := range map[time.Duration]bool{time.Hour: false, 8 * day: true} {
+		a := archiveState{Archive: Archive{Advisory: true}, read: now}
+		a.latest.Lost = &lineage.Ending{Replaced: now.Add(-age), Open: true}
+		c := Cluster{Taken: now}
+		a.judge(&c, 0)
+		if len(c.Problems) != 1 || c.Problems[0].Code != "emptied" || c.Problems[0].Warning != warning {
+			t.Errorf("after %s: %+v", age, c.Problems)
+		}
 	}
 }

@@ -42,6 +42,7 @@ func (c Care) metrics(cluster string) meter.Set {
 // gauges are what Prometheus hears. Times are in seconds since 1970.
 type gauges struct {
 	full, changes prometheus.Gauge
+	emptied       prometheus.Gauge
 	gaps          prometheus.Counter
 }
 
@@ -50,6 +51,7 @@ func newGauges(c Care, cluster string) gauges {
 	return gauges{
 		full:    s.Gauge("theseus_backup_full_timestamp_seconds", "Time of the newest full backup, in seconds since the Unix epoch; 0 if there is none."),
 		changes: s.Gauge("theseus_backup_changes_timestamp_seconds", "Time up to which the archive has every change, in seconds since the Unix epoch."),
+		emptied: s.Gauge("theseus_backup_cluster_emptied", "1 if the cluster was started empty and its earlier data is only in the archive, otherwise 0."),
 		gaps:    s.Counter("theseus_backup_gaps_total", "Number of gaps in the change log, such as changes that were compacted before they could be archived."),
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/damage"
 	"theseus/internal/ops/backup/index"
+	"theseus/internal/ops/backup/lineage"
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/lists"
 )
@@ -26,6 +27,8 @@ type Listed struct {
 	Manifest
 	Through *Through    `json:"through,omitempty"`
 	Failed  damage.Part `json:"failed,omitempty"` // what failed its last verification
+
+	Ending *lineage.Ending `json:"ending,omitempty"` // of the history whose last state builds on this backup
 }
 
 // Through is the end of the archived changes.
@@ -59,6 +62,7 @@ func ReadCatalog(ctx context.Context, url string) (*Catalog, error) {
 	failed, err := damage.List(ctx, s)
 	bad = errors.Join(bad, err)
 	c.add(backups, all, failed)
+	bad = errors.Join(bad, c.markEndings(ctx, url))
 	for _, l := range all {
 		if l.Head.Gap != "" {
 			c.Gaps = append(c.Gaps, Gap{l.Head.First, l.Head.Gap})
@@ -75,6 +79,25 @@ func (c *Catalog) add(backups []Manifest, logs []*Log, failed damage.Set) {
 		}
 		c.Backups = append(c.Backups, one)
 	}
+}
+
+func (c *Catalog) markEndings(ctx context.Context, url string) error {
+	_, a, err := openIndex(ctx, url)
+	if err != nil {
+		return err
+	}
+	endings := map[string]*lineage.Ending{}
+	for _, name := range a.Names() {
+		cluster := a.Cluster(ctx, name)
+		cluster.ReadAll(ctx)
+		for _, e := range pastOf(url, cluster).endings(ctx) {
+			endings[e.Backup] = &e
+		}
+	}
+	for i := range c.Backups {
+		c.Backups[i].Ending = endings[c.Backups[i].ID]
+	}
+	return nil
 }
 
 // fewNames is the most names for which ReadEnds looks beyond the last manifest of each.

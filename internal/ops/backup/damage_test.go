@@ -32,6 +32,9 @@ func TestPruneDamagedChecksAgain(t *testing.T) {
 	newer.File = newer.ID + manifest.SnapshotSuffix
 	newer.Taken = m.Taken.Add(time.Hour)
 	c.writeManifest(newer)
+	snapshot, err := os.ReadFile(filepath.Join(c.dir, m.File))
+	c.check(err)
+	c.check(os.WriteFile(filepath.Join(c.dir, newer.File), snapshot, 0o600))
 	for _, size := range []int64{m.Size, 1} {
 		c.check(os.Truncate(filepath.Join(c.dir, m.File), size))
 		c.check(damage.Mark(t.Context(), c.w.store, m.ID, damage.Snapshot, errDamaged))
@@ -88,6 +91,15 @@ func TestMissingV2StoreMattersOnlyIfWanted(t *testing.T) {
 		_, _, err := ExportHistory(t.Context(), c.url(), "", Point{}, file, replay.HistoryNone, withV2)
 		if (err != nil) != withV2 {
 			t.Errorf("with v2 keys %v: %v", withV2, err)
+		}
+	}
+}
+
+func TestReadOnlyArchiveIsVerifiedInTempDir(t *testing.T) {
+	writable := t.TempDir()
+	for dir, want := range map[string]string{writable: writable, "/proc": os.TempDir()} { // not even root writes there
+		if got := scratchFor(filepath.Join(dir, "backup.db")); got != want {
+			t.Errorf("a snapshot in %s is restored in %s", dir, got)
 		}
 	}
 }

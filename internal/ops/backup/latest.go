@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/backup/index"
+	"theseus/internal/ops/backup/lineage"
 )
 
 // Freshness says how recent the backups of a cluster are.
@@ -21,7 +22,12 @@ type Freshness struct {
 	Estimated bool      // the segments are encrypted, so Changes is when the store received the last
 	// Superseded is when a cluster that this one has replaced was last backed up, if that was after Full.
 	Superseded time.Time
+	// Lost is the state before the cluster was emptied, or nil.
+	Lost *lineage.Ending
 }
+
+// traceTimeout bounds what Latest reads of an older release's backups. After it, their manifests decide.
+const traceTimeout = time.Second
 
 // Latest returns the times of the last full backup and of the last archived change. It needs no decryption key.
 func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
@@ -41,6 +47,9 @@ func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
 		}
 	}
 	f.Changes, f.Estimated, err = p.cluster.ChangesUntil(ctx, &m)
+	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
+	defer cancel()
+	f.Lost = p.endings(ctx).Lost()
 	return f, err
 }
 

@@ -69,13 +69,13 @@ func (p *past) prove(ctx context.Context, m *Manifest) (led Led, err error) {
 	if err := proveImage(ctx, p.url, path, m); err != nil {
 		return led, err
 	}
-	broken := p.cluster.FollowToNext(ctx, m)
+	broken := cmp.Or(p.cluster.FollowToNext(ctx, m), p.cluster.MissingLog(ctx, m, p.endings(ctx)))
 	p.refresh()
 	if next := p.next(m); next != nil {
 		led, err = p.leads(ctx, m, path, next)
 	} else {
 		led, err = p.follows(ctx, m)
-		if err = cmp.Or(err, broken); err == nil {
+		if err = cmp.Or(err, broken, p.cluster.MissingLastLog(ctx, m)); err == nil {
 			led.Beside, err = p.compareBeside(ctx, m, path)
 		}
 	}
@@ -116,7 +116,7 @@ func (p *past) follows(ctx context.Context, m *Manifest) (led Led, err error) {
 // leads makes the next backup of one, whose image is at a path, and the changes between them,
 // and compares hashes.
 func (p *past) leads(ctx context.Context, m *Manifest, path string, next *Manifest) (led Led, err error) {
-	work, err := scratch.NewDir(filepath.Dir(path), scratch.StorePrefix)
+	work, err := scratch.NewDir(scratchFor(path), scratch.StorePrefix)
 	if err != nil {
 		return led, err
 	}

@@ -20,6 +20,8 @@ type Located struct {
 	Term   uint64    // the highest Raft term of any backup under this name
 	Damage error     // of an object that may have held a later state; only from End
 	Growth int64     // the most bytes that the changes add to Backup, without history; only from Locate
+	Keys   int64     // only from Locate
+	Ended  bool      // the cluster has since begun another history; only from Locate
 	BadV2  error     // why only a restore without the v2 keys can succeed; only from Locate
 }
 
@@ -35,6 +37,9 @@ func Locate(ctx context.Context, url, cluster string, to Point) (Located, error)
 	if withoutV2 {
 		from, err = p.check(ctx, to, false)
 	}
+	if err == nil {
+		err = p.checkNotEmptied(ctx, from.Base, to)
+	}
 	if err != nil {
 		return Located{}, err
 	}
@@ -45,7 +50,13 @@ func Locate(ctx context.Context, url, cluster string, to Point) (Located, error)
 		found.Until = latest(m.Taken, l.End().Tail.Until)
 	}
 	growth := replay.Growth{}
-	found.Reached, err = p.changes(ctx, l, m.Revision, to, growth.Add)
+	lost := p.endings(ctx).Lost()
+	found.Ended = lost != nil && (m.ID == lost.Backup || m.Taken.Before(lost.Until.Add(-time.Second)))
+	found.Keys = m.Keys
+	found.Reached, err = p.changes(ctx, l, m.Revision, to, func(c *segment.Change) error {
+		found.Keys += addedKeys(c)
+		return growth.Add(c)
+	})
 	found.Growth = growth.Bytes()
 	if err == nil {
 		_, err = p.authAt(ctx, m, to, &found.Reached)

@@ -11,6 +11,7 @@ import (
 	"theseus/archive"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/index"
+	"theseus/internal/ops/backup/lineage"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/lists"
@@ -50,6 +51,8 @@ type past struct {
 	all     []Manifest // backups, and those of separate histories
 	logs    []*Log
 
+	ended *lineage.Endings // nil until endings has run
+
 	named      *Manifest // the backup that the user has chosen, or nil
 	backupOnly bool      // restore a full backup as it is, without later changes of users and roles
 	records    bool      // write to the archive which backups turn out to be damaged
@@ -79,6 +82,13 @@ func openPast(ctx context.Context, url, cluster string) (*past, error) {
 	p := &past{url: url, store: s, cluster: a.Cluster(ctx, cluster)}
 	p.refresh()
 	return p, context.Cause(ctx)
+}
+
+// pastOf is openPast for a cluster that has been listed.
+func pastOf(url string, c *index.Cluster) *past {
+	p := &past{url: url, store: c.Store(), cluster: c}
+	p.refresh()
+	return p
 }
 
 func (p *past) refresh() {
@@ -118,7 +128,9 @@ func oneCluster(names []string, meant string) (string, error) {
 func (p *past) base(ctx context.Context, at Point) (b index.Base, err error) {
 	defer p.refresh()
 	p.cluster.ReadRecent(ctx)
-	switch {
+	switch ending := p.endingAt(ctx, at); {
+	case ending != nil:
+		return p.cluster.AtEnding(ctx, *ending)
 	case p.backupOnly:
 		return index.Base{Backup: p.named}, nil
 	case p.named != nil:

@@ -54,11 +54,16 @@ func (t *taking) admit(ctx context.Context, limit int) error {
 	if errors.Is(err, ErrOtherCluster) && !t.o.RequireOwner {
 		t.m.Separate, err = true, nil
 	}
-	if n := len(all); err == nil && n > 0 && (all[n-1].ClusterID != t.m.ClusterID || all[n-1].Term > t.m.Term) {
+	if n := len(all); err == nil && n > 0 && t.wentBack(&all[n-1]) {
 		// Backups of one second are ordered by revision, which says nothing across clusters.
 		time.Sleep(min(time.Second, time.Until(all[n-1].Taken.Add(time.Second))))
 	}
 	return err
+}
+
+// wentBack reports whether the cluster's status shows that it does not continue a backup.
+func (t *taking) wentBack(last *Manifest) bool {
+	return last.ClusterID != t.m.ClusterID || last.Term > t.m.Term || (!t.m.Stale && last.Revision > t.floor)
 }
 
 // history returns the backups that decide who owns the name. What cannot be read must not stop new backups.
@@ -102,7 +107,7 @@ func (t *taking) sameData(ctx context.Context) (bool, error) {
 		sample.Add(rev, deleted, kv)
 		return nil
 	}
-	at, err := p.through(ctx, Point{}, func([]byte) bool { return true }, add)
+	at, err := p.through(ctx, Point{}, anyKey, add)
 	switch {
 	case err == nil && at.Revision == 1 && t.floor > KubernetesBump:
 		return true, nil // restored from a cluster that never had a key

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/damage"
 	"theseus/internal/ops/backup/index"
+	"theseus/internal/ops/backup/lineage"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/backup/retention"
@@ -39,15 +40,33 @@ func PruneDamaged(ctx context.Context, archive, cluster string, dry bool) ([]Fat
 	if err := p.read(ctx); err != nil {
 		return nil, err
 	}
-	all := retention.Damaged(p.objects, p.good(), p.failed)
+	all, err := p.checked(ctx, func() []Fate { return p.keepEndings(retention.Damaged(p.objects, p.good(), p.failed)) })
+	if err != nil {
+		return nil, err
+	}
 	var unchecked error
 	for i := range all {
 		if all[i].Gone() {
 			unchecked = errors.Join(unchecked, p.recheck(ctx, &all[i]))
 		}
 	}
-	all, err := p.apply(ctx, all)
+	all, err = p.apply(ctx, all)
 	return all, errors.Join(err, unchecked)
+}
+
+// PruneEnding removes the full backup with which a history ended. The policy then applies to the rest of it.
+func PruneEnding(ctx context.Context, archive, id string, dry bool) ([]Fate, error) {
+	name, _ := manifest.ParseName(id)
+	p := pruning{url: archive, cluster: name.Cluster, dry: dry}
+	if err := p.read(ctx); err != nil {
+		return nil, err
+	}
+	if !p.endings[name.Cluster].Has(id) {
+		return nil, fmt.Errorf("%q is not the end of a history: theseus backup list marks those, "+
+			"and --keep removes other backups", id)
+	}
+	m, _ := lists.Find(p.backups, func(m Manifest) bool { return m.ID == id }) // its manifest may be damaged
+	return p.apply(ctx, []Fate{{Name: id, Until: name.Time, Size: m.Size}})
 }
 
 // recheck keeps a backup unless it fails verification again: it may have been repaired.
@@ -79,8 +98,9 @@ type pruning struct {
 	objects  []archive.Object // of the cluster
 	backups  []Manifest
 	failed   damage.Set
-	invalid  error                  // of the manifests that are damaged
-	unknown  map[string][]time.Time // when their backups began, by cluster
+	endings  map[string]lineage.Endings // by cluster
+	invalid  error                      // of the manifests that are damaged
+	unknown  map[string][]time.Time     // when their backups began, by cluster
 }
 
 func (p *pruning) selects(name string) bool {
@@ -97,6 +117,7 @@ func (p *pruning) read(ctx context.Context) (err error) {
 		return err
 	}
 	p.objects = lists.Filter(a.Objects, func(o archive.Object) bool { return p.selects(o.Name) })
+	p.endings = map[string]lineage.Endings{}
 	var unread []error
 	for _, name := range a.Names() {
 		if p.cluster != "" && p.cluster != name {
@@ -107,6 +128,7 @@ func (p *pruning) read(ctx context.Context) (err error) {
 		if !p.dry {
 			_ = c.Save(ctx) // the archive may be full
 		}
+		p.endings[name] = pastOf(p.url, c).newTracer(writerBudget, time.Now().Add(clockSkew)).trace(ctx)
 		p.clusters = append(p.clusters, c)
 		p.backups = append(p.backups, c.Backups()...)
 		unread = append(unread, c.Unreadable(time.Time{})...)
@@ -161,6 +183,15 @@ func (p *pruning) byPolicy(ctx context.Context, k Keep) ([]Fate, error) {
 	if err != nil {
 		return nil, err
 	}
+	all, err := p.checked(ctx, func() []Fate { return p.keepEndings(p.judge(k, logs, unread)) })
+	if err != nil {
+		return nil, err
+	}
+	all, err = p.apply(ctx, all)
+	return all, errors.Join(err, p.invalid)
+}
+
+func (p *pruning) judge(k Keep, logs []*Log, unread []index.UnreadLog) []Fate {
 	all := retention.Orphans(p.objects, p.good())
 	for _, h := range p.histories(logs) {
 		h.Failed = p.failed
@@ -171,8 +202,14 @@ func (p *pruning) byPolicy(ctx context.Context, k Keep) ([]Fate, error) {
 		}
 		all = append(all, retention.JudgeWithUnread(k, time.Now(), h, unreadOf(h, unread))...)
 	}
-	all, err = p.apply(ctx, all)
-	return all, errors.Join(err, p.invalid)
+	return all
+}
+
+func (p *pruning) keepEndings(all []Fate) []Fate {
+	for _, c := range p.clusters {
+		retention.KeepEndings(all, retention.History{Backups: c.Backups(), Failed: p.failed}, p.endings[c.Name])
+	}
+	return all
 }
 
 // readLogs fails only if the last log of a cluster is unreadable: then the key or the access is wrong.

@@ -58,6 +58,9 @@ func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
 		return at, err
 	}
 	defer from.done()
+	if err := p.checkNotEmptied(ctx, from.Base, o.To); err != nil {
+		return at, err
+	}
 	if o.File == "" && !slices.ContainsFunc(o.Members, func(one RestoreOptions) bool { return one.Bump == 0 }) {
 		o.History = replay.HistoryNone // a revision bump compacts it anyway
 	}

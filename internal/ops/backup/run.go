@@ -75,6 +75,7 @@ type runner struct {
 
 	proving  sync.Mutex // nothing is removed while it is read
 	pruneDue chan struct{}
+	traceDue chan struct{}
 	monitor  *status.Monitor
 
 	mu       sync.Mutex
@@ -110,6 +111,7 @@ func Run(ctx context.Context, o RunOptions) error {
 	}
 	r := &runner{o: o, store: store, hurry: make(chan struct{}, 1), said: map[string]time.Time{}}
 	r.pruneDue = make(chan struct{}, 1)
+	r.traceDue = make(chan struct{}, 1)
 	r.replaced = map[string]bool{}
 	if err := r.choosePolicy(ctx); err != nil {
 		return err
@@ -119,7 +121,7 @@ func Run(ctx context.Context, o RunOptions) error {
 		store = capacity.Guard(store, dir)
 	}
 	r.g = newGauges(o.Care, o.Cluster)
-	r.w = writer{store: store, written: r.g.reached, lag: o.Lag - beat(o.Lag), tell: o.Tell, auth: r.auth.Take}
+	r.w = writer{store: store, written: r.written, lag: o.Lag - beat(o.Lag), tell: o.Tell, auth: r.auth.Take}
 	r.w.health = o.Health
 	r.w.first = o.FirstWrite
 	r.w.observer = observe.Observer{Connect: r.route.ConnectFollowed, Timeout: time.Second}
@@ -136,6 +138,7 @@ func Run(ctx context.Context, o RunOptions) error {
 	fulls.Go(func() { r.routes(ctx) })
 	fulls.Go(func() { r.monitor.Run(ctx) })
 	fulls.Go(func() { r.prunes(ctx) })
+	fulls.Go(func() { r.watchEndings(ctx) })
 	place, err := r.resume(ctx)
 	if err != nil {
 		return err
@@ -145,6 +148,12 @@ func Run(ctx context.Context, o RunOptions) error {
 	fulls.Go(func() { r.proofs(ctx) })
 	fulls.Go(func() { r.packs(ctx) })
 	return r.follow(ctx, place)
+}
+
+// written is called on the writer's goroutine.
+func (r *runner) written(h *segment.Header) {
+	r.g.reached(h)
+	r.monitor.Wrote(r.w.log)
 }
 
 // beat is how often the writer hears something, be it that nothing has happened: what is
@@ -245,6 +254,9 @@ func (r *runner) follow(ctx context.Context, place follow.Place) error {
 	for {
 		s := &search{runner: r}
 		err := follow.Run(ctx, s.options(ctx), place, func(m segment.Moment) error {
+			if err := s.checkContents(ctx); err != nil {
+				return err
+			}
 			r.auth.Start(ctx, r.w.b.Header(), s.followed) // a moment shows that the cluster has the archive's history
 			return r.take(ctx, m)
 		})
@@ -359,6 +371,7 @@ func (r *runner) fulls(ctx context.Context) {
 		}
 		r.o.Tell("full backup " + m.String())
 		r.g.full.Set(float64(m.Taken.Unix()))
+		wait.Signal(r.traceDue)
 		wait.Signal(r.pruneDue)
 	}
 }

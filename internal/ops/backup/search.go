@@ -116,6 +116,9 @@ type search struct {
 	refusal   error            // why that cluster may not write to the archive
 	refusedAt time.Time
 	successor *head // of the cluster that has replaced the followed one
+
+	connected bool              // the followed member has delivered nothing yet
+	sample    *ownership.Sample // of the last full backup; see checkContents
 }
 
 func (s *search) options(ctx context.Context) follow.Options {
@@ -127,6 +130,7 @@ func (s *search) options(ctx context.Context) follow.Options {
 				return
 			}
 			s.followed, s.refusal = endpoint, nil
+			s.connected = true
 			s.route.Use(endpoint, s.client)
 			s.o.Tell(fmt.Sprintf("following %s from revision %d", endpoint, revision+1))
 		},

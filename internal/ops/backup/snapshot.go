@@ -108,19 +108,31 @@ func Verify(ctx context.Context, archive, id string) (Manifest, error) {
 }
 
 func proveImage(ctx context.Context, archive, path string, m *Manifest) error {
-	if err := scratch.Room(filepath.Dir(path), m.Size); err != nil {
+	dir := scratchFor(path)
+	if err := scratch.Room(dir, m.Size); err != nil {
 		return err
 	}
 	v2, err := ReadV2(ctx, archive, m)
 	if err != nil {
 		return err
 	}
-	s, err := scratch.Open(ctx, filepath.Dir(path), path, m.Size, v2, false)
+	s, err := scratch.Open(ctx, dir, path, m.Size, v2, false)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = s.Close() }()
 	return matches(m, s)
+}
+
+// scratchFor returns where a snapshot is restored as a test: beside it, or in TMPDIR if the archive is read-only.
+func scratchFor(snapshot string) string {
+	dir := filepath.Dir(snapshot)
+	probe, err := scratch.NewDir(dir, scratch.StorePrefix)
+	if err != nil {
+		return os.TempDir()
+	}
+	_ = probe.Remove() // or else the next sweep does
+	return dir
 }
 
 // matches returns an error unless the store has the revision and the hash of the manifest.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"iter"
-	"slices"
 
 	"theseus/archive"
 	"theseus/internal/ops/backup/damage"
@@ -48,16 +47,23 @@ func (p *past) choose(ctx context.Context, to Point, withV2 bool, read func(*sou
 	if err != nil {
 		return nil, err
 	}
+	if to == (Point{}) && newest.Damage == nil {
+		newest.Damage = p.cluster.MissingLastLog(ctx, newest.Backup)
+	}
+	var doubts []string
+	if p.named == nil {
+		doubts = append(p.cluster.Doubts(newest, index.Point(to)), p.endingWarnings(ctx, newest, to)...)
+	}
+	if p.endingAt(ctx, to) != nil {
+		to = Point{} // the logs end before that time
+	}
 	var failure error // of newest
 	attempts := 0
 	for b := range p.candidates(ctx, newest, to) {
 		s := &source{Base: b}
 		err := p.readSource(ctx, s, newest.Backup, withV2, read)
 		if err == nil {
-			s.warnings = warnings(newest, b, failure)
-			if p.named == nil {
-				s.warnings = append(s.warnings, p.cluster.Doubts(newest, index.Point(to))...)
-			}
+			s.warnings = append(warnings(newest, b, failure), doubts...)
 			return s, nil
 		}
 		if ctx.Err() != nil || !unusable(err) {
@@ -81,9 +87,9 @@ func (p *past) choose(ctx context.Context, to Point, withV2 bool, read func(*sou
 		return nil, errors.Join(failure, err)
 	}
 	if s == nil {
-		return nil, p.withoutSubstitute(newest.Backup, intact, failure)
+		return nil, p.withoutSubstitute(ctx, newest.Backup, intact, to, failure)
 	}
-	s.warnings = append(warnings(newest, s.Base, failure), p.cluster.Doubts(newest, index.Point(to))...)
+	s.warnings = append(warnings(newest, s.Base, failure), doubts...)
 	return s, nil
 }
 
@@ -172,33 +178,4 @@ func warnings(newest, used index.Base, failure error) (all []string) {
 	}
 	return append(all, fmt.Sprintf("backup %s %s; using the %s backup %s, which leads to the same state",
 		newest.Backup.ID, why, age, used.Backup.ID))
-}
-
-// withoutSubstitute adds the latest state that can be restored to the failure of a backup. later is an intact
-// backup after it, or nil.
-func (p *past) withoutSubstitute(bad, later *Manifest, failure error) error {
-	best := index.Base{Backup: later}
-	if later == nil {
-		best = p.furthestBefore(bad)
-	}
-	if best.Backup == nil {
-		return failure
-	}
-	return fmt.Errorf("%w; no other backup gives the same state: backup %s leads to the nearest earlier one, "+
-		"which you get with --revision %d", failure, best.Backup.ID, best.End().Revision)
-}
-
-// furthestBefore returns the base that ends last before a backup, or the zero value.
-func (p *past) furthestBefore(bad *Manifest) (best index.Base) {
-	p.refresh()
-	for _, m := range slices.Backward(p.backups) {
-		b := index.Base{Backup: &m, Log: index.LogOf(p.logs, &m)}
-		if m.Taken.After(bad.Taken) || p.cluster.Failed.Unusable(m.ID) || b.End().Revision >= bad.Revision {
-			continue
-		}
-		if best.Backup == nil || b.End().Time.After(best.End().Time) {
-			best = b
-		}
-	}
-	return best
 }

@@ -161,5 +161,5 @@ func TestABackupTakenBesideTheLog(t *testing.T) {
 	noError(t, err)
 	noError(t, os.WriteFile(filepath.Join(dir, first.Backup.ID+".json"), file, 0o600))
 	noError(t, os.RemoveAll(filepath.Join(dir, "index")))
-	expect(t, restore+"2", 1, fmt.Sprint("which you get with --revision ", single.Revision))
+	expect(t, restore+"2", 1, fmt.Sprint(" --revision ", single.Revision))
 }

@@ -410,13 +410,16 @@ func (t *taking) prove(ctx context.Context, path string) (err error) {
 	t.o.Progress(Progress{Stage: Comparing, Done: t.m.Size, Total: t.m.Size})
 	progress.Note(ctx, "comparing with the members, which hash their data slowly to spare their clients")
 	if manifest.V2Only(t.m.Versions.Cluster) {
-		return t.witnessEtcd2()
+		return cmp.Or(t.witnessEtcd2(), t.recordLineage(ctx, path, s))
 	}
 	t.m.Witnesses = t.testimony(ctx, path)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	return t.judge(ctx, s)
+	if err := t.judge(ctx, s); err != nil {
+		return err
+	}
+	return t.recordLineage(ctx, path, s)
 }
 
 // keep gives the image its name, and then writes the manifest, which makes it a backup.

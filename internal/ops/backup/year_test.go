@@ -67,6 +67,7 @@ type year struct {
 	model     keyModel
 	points    []modelPoint // of the last week
 	taken     []modelPoint // the good full backups
+	lost      []modelPoint // the states before the wipes
 	lastTaken string
 	lease     int64 // the last one granted
 	token     string
@@ -86,12 +87,17 @@ func newYear(s *site, seed uint64) *year {
 func (y *year) live(full bool) {
 	faults := []func(){
 		y.damageSnapshot, y.damageChanges, y.fillDisk, y.restart, y.missChanges, y.restorePoint, y.restoreAsNew,
+		y.wipe,
 	}
 	spread := 110 // of the hours between two days on which they run
 	if full {
 		spread = 10
 		y.runWholeDay()
+		y.skip(day)
 	}
+	y.ordinaryDay()
+	y.wipe() // with the same cluster ID, whatever the seed
+	y.noteBackup()
 	for range 12 {
 		order := y.random.Perm(len(faults) * 2)
 		for month := time.Now().UTC().Month(); time.Now().UTC().Month() == month; {
@@ -107,6 +113,7 @@ func (y *year) live(full bool) {
 		}
 		y.stop()
 		y.checkRestores()
+		y.releaseLost()
 		y.checkBounds()
 	}
 }
@@ -261,6 +268,47 @@ func (y *year) restoreAsNew() {
 	y.restoreTo(y.model, backup.KubernetesBump)
 }
 
+// wipe empties the member. Its clients go on, and a day and a prune pass before the data is restored.
+func (y *year) wipe() {
+	before := y.model
+	points := y.points
+	y.wipeMember()
+	y.model = keyModel{revision: 1, keys: map[string]modelKey{}}
+	y.write(y.random.IntN(30), true)
+	y.run(y.care)
+	y.noteBackup()
+	y.skip(day)
+	y.run(y.care)
+	y.noteBackup()
+	lost := y.site.lost()
+	y.expect(lost != nil && y.metric("cluster_emptied") == 1, "the loss is reported")
+	y.lost = append(y.lost, modelPoint{keyModel: before.clone(), at: lost.Until, backup: lost.Backup})
+	// A revision that was used again means its later use.
+	y.points = slices.DeleteFunc(points, func(p modelPoint) bool { return p.revision <= y.model.revision })
+
+	y.stopRun()
+	y.restoreMember(backup.Point{Time: lost.Until}, y.token, backup.KubernetesBump)
+	y.model = before
+	y.model.revision += backup.KubernetesBump
+	y.run(y.care)
+	y.expect(y.site.lost() == nil && y.metric("cluster_emptied") == 0, "the restore ends the alert")
+}
+
+// releaseLost checks the states before the wipes, and then removes those that have outlived the policy.
+func (y *year) releaseLost() {
+	y.lost = slices.DeleteFunc(y.lost, func(p modelPoint) bool {
+		y.checkRestore(backup.RewindOptions{To: backup.Point{Time: p.at}}, p.keyModel)
+		if time.Since(p.at) < 7*30*day {
+			return false
+		}
+		_, err := backup.PruneEnding(y.t.Context(), y.url, p.backup, false)
+		y.must(err)
+		_, err = backup.Prune(y.t.Context(), y.url, "", y.care.DefaultKeep, false)
+		y.must(err)
+		return true
+	})
+}
+
 func (y *year) restoreTo(state keyModel, bump int64) {
 	y.stopRun()
 	y.restoreMember(backup.Point{Revision: state.revision}, y.token, bump)
@@ -338,11 +386,14 @@ func (y *year) checkBounds() {
 	y.must(err)
 	y.upkeep()
 	y.within("requests of top", y.store.requests.Load()-before, yearRequests)
-	y.within("full backups", int64(len(y.backups())), yearBackups)
+	y.within("full backups", int64(len(y.backups())-len(y.lost)), yearBackups)
 	y.within("bytes in the archive", y.usedBytes(), yearArchiveBytes)
 	y.within("leftovers", int64(len(y.files(".*"))+len(y.files("*.db.*"))), 0)
-	oldest, _ := manifest.ParseName(filepath.Base(y.files("*.log")[0]))
-	y.within("days of changes", int64(time.Since(oldest.Time)/day), 30)
+	old := slices.DeleteFunc(y.files("*.log"), func(path string) bool {
+		name, _ := manifest.ParseName(filepath.Base(path))
+		return time.Since(name.Time) < 31*day
+	})
+	y.within("logs older than a month", int64(len(old)), 4*int64(len(y.lost)))
 
 	pass(time.Minute)
 	emptyPools()

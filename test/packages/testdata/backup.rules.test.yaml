@@ -58,6 +58,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'theseus_backup_full_timestamp_seconds{job="b",instance="1",cluster="c"}', values: 1x70}
+      - {series: 'theseus_backup_cluster_emptied{job="b",instance="1",cluster="c"}', values: 1x60 0x10}
       - {series: 'theseus_backup_damaged{job="b",instance="1",cluster="c"}', values: 2x60 0x10}
       - {series: 'theseus_backup_prune_failed{job="b",instance="1",cluster="c"}', values: 1x60 0x10}
       - {series: 'theseus_backup_archive_space_low{job="b",instance="1",cluster="c"}', values: 1x60 0x10}
@@ -65,6 +66,7 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 1h
         exp_samples:
+          - {labels: '{alertname="theseusBackupClusterEmptied"}', value: 1}
           - {labels: '{alertname="theseusBackupDamaged"}', value: 1}
           - {labels: '{alertname="theseusBackupPruneFailing"}', value: 1}
           - {labels: '{alertname="theseusBackupArchiveFilling"}', value: 1}

@@ -75,9 +75,12 @@ func (c *call) readDefaultKeep() (err error) {
 
 func (c *call) prune(ctx context.Context) (err error) {
 	var all []backup.Fate
-	if c.damaged {
+	switch {
+	case c.damaged:
 		all, err = backup.PruneDamaged(ctx, c.archive, c.cluster, c.dry)
-	} else {
+	case c.care.Keep == (backup.Keep{}): // beside a policy, --id has always been ignored
+		all, err = backup.PruneEnding(ctx, c.archive, c.id, c.dry)
+	default:
 		all, err = backup.Prune(ctx, c.archive, c.cluster, c.care.Keep, c.dry)
 	}
 	if c.format == "json" {

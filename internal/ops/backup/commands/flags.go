@@ -74,7 +74,7 @@ func (c *call) addTake(flags *pflag.FlagSet) {
 		"without a quorum, take the backup anyway, and mark it as possibly stale (the default)")
 	flags.BoolVar(&c.requireQuorum, "require-quorum", false, "without a quorum, fail and store nothing")
 	flags.BoolVar(&c.replaceCluster, "replace-cluster", false,
-		"take over the cluster's name in the archive from another cluster, whose backups stay")
+		"take over the cluster's name in the archive from another cluster or from its own lost data, whose backups stay")
 }
 
 func (c *call) addRun(flags *pflag.FlagSet) {

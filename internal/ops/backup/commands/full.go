@@ -47,6 +47,9 @@ func (c *call) take(ctx context.Context) error {
 			"is kept as a separate history, which only restore --id uses: choose another name with --cluster, or, "+
 			"if this cluster replaces that one, run take once with --replace-cluster\n", m.Cluster)
 	}
+	if text := backup.EmptiedText(&m); text != "" {
+		fmt.Fprintln(c.stderr, "warning: "+text)
+	}
 	return c.show(&m)
 }
 
@@ -74,6 +77,9 @@ func (c *call) list(ctx context.Context) error {
 		}
 		if part := all[i].Failed; part != "" {
 			on += "  DAMAGED " + strings.ToUpper(string(part))
+		}
+		if e := all[i].Ending; e != nil {
+			on += "  END OF A HISTORY: --at " + e.At()
 		}
 		if m.Separate {
 			on += "  SEPARATE HISTORY"

@@ -171,7 +171,7 @@ func (c *call) check(verb string) error {
 		return c.readDefaultKeep()
 	case c.damaged && (c.keepAll || c.care.Keep != backup.Keep{}):
 		return errors.New("--damaged and --keep cannot be used together: run prune once with each")
-	case verb == "prune" && !c.damaged && c.care.Keep == (backup.Keep{}):
+	case verb == "prune" && !c.damaged && (c.id == "" || c.keepAll) && c.care.Keep == (backup.Keep{}):
 		return errors.New("--keep is required: give a retention policy, such as hourly=48,daily=30,changes=7d")
 	case verb == "undelete":
 		return c.checkUndelete()

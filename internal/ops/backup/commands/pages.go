@@ -6,14 +6,14 @@ const overview = `run keeps an archive up to date: a full backup at every interv
 restore and undelete bring back a past state. get, log and diff query the archive without a
 restore: the value of a key at 03:12, or the time when a prefix was deleted.
 
-An archive's LOCATION is a directory (dir:PATH or PATH) or a bucket
+An archive's LOCATION is a directory (dir:PATH, PATH or ssh://USER@HOST/PATH?sudo=yes) or a bucket
 (s3://BUCKET/PREFIX?endpoint=URL&region=NAME&sse=AES256, gs://BUCKET/PREFIX or
 azblob://CONTAINER/PREFIX). Credentials come from the same sources that the AWS, Google Cloud and
 Azure tools use. With -f, the archive, the cluster's name, the encryption keys and the connection
 come from an inventory, and flags override them.
 
-To start a cluster from a backup, use 'theseus backup restore' or 'etcdutl snapshot restore PATH/ID.db'.
-Only the first restores v2 keys.`
+To restore a cluster in place, use 'theseus cluster restore'. 'theseus backup restore' only writes data
+directories. So does 'etcdutl snapshot restore PATH/ID.db', but without later changes and v2 keys.`
 
 const overviewExample = `theseus backup run -f inventory.yaml
 theseus backup log -f inventory.yaml --prefix /config/ --since 03:00
@@ -167,7 +167,7 @@ cluster, or without an inventory the newest in the archive.`,
 		run:     (*call).verify,
 	},
 	{
-		use:   "prune (-f FILE | --archive LOCATION) (--keep POLICY | --damaged)",
+		use:   "prune (-f FILE | --archive LOCATION) (--keep POLICY | --damaged | --id ID)",
 		short: "remove old backups and changes",
 		long: `Removes what --keep does not cover. hourly=48,daily=30,changes=7d keeps the newest full backup of
 each of the last 48 hours and 30 days that have one (weekly= and monthly= work the same way, in UTC),
@@ -175,10 +175,12 @@ and everything needed to restore any state of the last 7 days. It never removes 
 the last verified backup, or objects that the store has locked. changes= must be at least 1h.
 
 A backup that failed verification does not count toward the policy. --damaged removes such backups,
-if there is a newer good one.`,
+if there is a newer good one. Before it removes anything, prune reads the backups that take its place.
+
+If the cluster was started empty, the last state before that stays until --id names its full backup.`,
 		example: "theseus backup prune --archive /var/backups/etcd --keep hourly=48,daily=30,changes=7d --dry-run",
 		groups:  []group{(*call).addPrune},
-		hidden:  []string{"id", "encrypt-to"},
+		hidden:  []string{"encrypt-to"},
 		run:     (*call).prune,
 	},
 }

@@ -137,6 +137,9 @@ func (c *Cluster) readBefore(ctx context.Context, end int) {
 	}
 }
 
+// Store returns the archive that the cluster is read from.
+func (c *Cluster) Store() archive.Store { return c.store }
+
 // IDs returns those of all backups, read or not, the oldest first.
 func (c *Cluster) IDs() []string { return lists.Map(c.backups, func(b *backup) string { return b.id }) }
 

@@ -29,11 +29,21 @@ func (c *Cluster) Latest(ctx context.Context) (Base, error) {
 	doubt := c.follow(ctx, c.folder(b.Backup.Log), Point{})
 	b.Log = LogOf(c.Logs(), b.Backup)
 	doubt = worse(doubt, c.laterDoubt(ctx, b))
+	doubt = worse(doubt, c.MissingLog(ctx, lastLogged(owned), nil))
 	if errors.Is(doubt, archive.ErrDamaged) {
 		b.Damage = doubt
 		doubt = nil
 	}
 	return b, cmp.Or(context.Cause(ctx), doubt)
+}
+
+// lastLogged returns the last backup that names a log, or else the first.
+func lastLogged(all []manifest.Manifest) *manifest.Manifest {
+	i := len(all) - 1
+	for i > 0 && all[i].Log == "" {
+		i--
+	}
+	return &all[i]
 }
 
 // contenders returns the last backup that has a log and, if a wrong clock hides it, one with a later state.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/internal/ops/backup/lineage"
 	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/lists"
@@ -58,6 +59,9 @@ type Manifest struct {
 	Superseded bool `json:"superseded,omitempty"`
 	// Admitted says that the writer has checked descent, so readers need not.
 	Admitted bool `json:"admitted,omitempty"`
+
+	// Lineage relates the backup to the earlier ones. It is nil if the writer has not compared them.
+	Lineage *lineage.Record `json:"lineage,omitempty"`
 
 	// Log names the log in which the changes after Revision begin; empty: nobody kept them.
 	Log string `json:"log,omitempty"`

@@ -88,3 +88,19 @@ func (s *Sample) In(ctx context.Context, live sources.Reader) (bool, error) {
 	}
 	return err == nil && votes > 0, err
 }
+
+// DiffersAt reports whether a live cluster is known to have had other keys at the backup's revision.
+func (s *Sample) DiffersAt(ctx context.Context, live sources.Reader, revision int64) bool {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	for _, r := range s.records {
+		got, err := live.Get(ctx, string(r.key), clientv3.WithSerializable(), clientv3.WithRev(revision))
+		if err != nil {
+			return false
+		}
+		if len(got.Kvs) == 0 || got.Kvs[0].ModRevision != r.revision || sha256.Sum256(got.Kvs[0].Value) != r.value {
+			return true
+		}
+	}
+	return false
+}

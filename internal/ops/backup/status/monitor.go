@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -92,6 +93,16 @@ func (m *Monitor) Pruned(keep string, err error) {
 	})
 }
 
+// Wrote records that the archive has a segment of a log.
+func (m *Monitor) Wrote(log string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.report.Log != log {
+		m.report.Log = log
+		m.Wake()
+	}
+}
+
 // Verified records the result of a verification.
 func (m *Monitor) Verified(err error) {
 	m.update(func() {
@@ -151,6 +162,7 @@ func (m *Monitor) Run(ctx context.Context) {
 // resume takes over the problems of the last run, since a restart fixes none.
 func (m *Monitor) resume(last Report) {
 	m.update(func() {
+		m.report.Log = cmp.Or(m.report.Log, last.Log)
 		m.report.Space = last.Space
 		m.report.Full = last.Full
 		if !m.owner {

@@ -27,6 +27,7 @@ type Report struct {
 	Verify string `json:"verify,omitempty"` // why the last verification could not finish
 	Space  string `json:"space,omitempty"`  // why the archive will soon be full
 	Full   bool   `json:"full,omitempty"`   // it already is; only with Space
+	Log    string `json:"log,omitempty"`    // the last one written to, which no manifest may name yet
 }
 
 // SpaceProblem names the problem that Space explains.
@@ -37,10 +38,10 @@ func (r Report) SpaceProblem() string {
 	return "the archive will soon be full"
 }
 
-// Like reports whether two reports have the same policy and kinds of problems. Their texts change more often
+// Like reports whether two reports have the same policy, log and kinds of problems. Their texts change more often
 // than is worth a write.
 func (r Report) Like(other Report) bool {
-	return r.Keep == other.Keep && r.Full == other.Full && r.problems() == other.problems()
+	return r.Keep == other.Keep && r.Log == other.Log && r.Full == other.Full && r.problems() == other.problems()
 }
 
 func (r Report) problems() [3]bool { return [3]bool{r.Prune != "", r.Verify != "", r.Space != ""} }

@@ -10,7 +10,7 @@ import (
 const format1 = `{"format":1,"checksum":"fc35a2e1","backup":{"keep":"k","prune":"p","verify":"v","space":"s"}}`
 
 func TestFormat1(t *testing.T) {
-	if got, err := decode([]byte(format1)); err != nil || got != (Report{"k", "p", "v", "s", false}) {
+	if got, err := decode([]byte(format1)); err != nil || got != (Report{"k", "p", "v", "s", false, ""}) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }

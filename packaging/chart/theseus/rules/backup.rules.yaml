@@ -53,6 +53,12 @@ groups:
         annotations:
           summary: Changes are missing from the archive.
           description: "{{ $labels.cluster }}: theseus backup list shows the first missing revision. Keep more history before compacting, or use a faster archive."
+      - alert: theseusBackupClusterEmptied
+        expr: theseus_backup_cluster_emptied == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster has lost its data and was started empty.
+          description: "{{ $labels.cluster }}: the archive keeps the state before the loss. theseus top shows the command that restores it."
       - alert: theseusBackupNotProven
         expr: theseus_backup_proof_failed == 1 or time() - theseus_backup_proof_timestamp_seconds > 2 * 24 * 3600
         for: 1h

@@ -1,0 +1,266 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"theseus/api"
+	"theseus/archive"
+	"theseus/internal/ops/backup/index"
+	"theseus/internal/ops/backup/lineage"
+	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/backup/scratch"
+	"theseus/internal/ops/lists"
+	"theseus/internal/shared/memberurl"
+	"theseus/segment"
+)
+
+// budget limits what is read to find the endings that no manifest records. Beyond it, the manifests decide.
+type budget struct {
+	bytes int64 // of one snapshot, or of the changes after it
+	steps int   // the newest ones, whose logs and snapshots are read
+}
+
+var (
+	readerBudget = budget{bytes: 256 << 20, steps: 4}
+	writerBudget = budget{bytes: math.MaxInt64, steps: 64}
+)
+
+// tracer finds the histories that ended without a restore. It starts from the newest manifest that records them,
+// and examines the backups after that: a new one, or those of releases up to 0.6.0.
+type tracer struct {
+	*past
+	budget  budget
+	line    []Manifest                 // the owner's confirmed backups, the oldest first
+	samples map[string]*lineage.Sample // by backup; nil for one that cannot be read
+	unread  error                      // of the last step, if a later attempt may succeed
+	// hashDiffers reports whether the last backup has another hash at the revision of an earlier one. It may be nil.
+	hashDiffers func(earlier *Manifest) bool
+}
+
+// newTracer leaves out the backups after a time, which a wrong clock has dated.
+func (p *past) newTracer(b budget, until time.Time) *tracer {
+	counts := func(m Manifest) bool { return !m.Stale && !m.Separate && !m.Taken.After(until) }
+	return &tracer{
+		past: p, budget: b, line: lists.Filter(p.cluster.Backups(), counts), samples: map[string]*lineage.Sample{},
+	}
+}
+
+func (t *tracer) trace(ctx context.Context) lineage.Endings {
+	all, last := t.recorded()
+	steps := t.doubtful(ctx, last)
+	for n, i := range steps {
+		t.unread = nil
+		all = all.After(t.step(ctx, all, i, len(steps)-n <= t.budget.steps))
+	}
+	return all
+}
+
+// recorded returns the endings in the manifests whose backups still exist, and the place of the last such record.
+func (t *tracer) recorded() (all lineage.Endings, last int) {
+	for i, m := range t.line {
+		if m.Lineage != nil {
+			older := lists.Filter(all, func(e lineage.Ending) bool { return !m.Lineage.Endings.Has(e.Backup) })
+			all = append(lineage.Endings(older).Closed(), m.Lineage.Endings...)
+			last = i
+		}
+	}
+	ids := t.cluster.IDs()
+	return lists.Filter(all, func(e lineage.Ending) bool { return slices.Contains(ids, e.Backup) }), last
+}
+
+// doubtful returns the places after first at which a new history may begin, in order. The manifests show most of
+// them. Each stretch between those is searched by its contents.
+func (t *tracer) doubtful(ctx context.Context, first int) (places []int) {
+	searches := 0
+	high := len(t.line) - 1
+	for i := high; i >= first; i-- {
+		if i > first && !t.standsOut(i) {
+			continue
+		}
+		if i < high && searches < t.budget.steps {
+			places = append(places, t.bisect(ctx, i, high)...)
+			searches++
+		}
+		if i > first {
+			places = append(places, i)
+		}
+		high = i - 1
+	}
+	slices.Sort(places)
+	return places
+}
+
+func (t *tracer) standsOut(i int) bool {
+	from := stateOf(&t.line[i-1])
+	to := stateOf(&t.line[i])
+	onlyInLog := from.Keys == 0 && t.line[i-1].Log != ""
+	return i == len(t.line)-1 || onlyInLog || from.Diverges(to) || from.RestoredAs(to) || from.Halved(to)
+}
+
+// bisect reads only the snapshots at both ends of a stretch, unless they contradict each other.
+func (t *tracer) bisect(ctx context.Context, low, high int) []int {
+	if !t.sampled(ctx, &t.line[low]).Diverges(t.sampled(ctx, &t.line[high])) {
+		return nil
+	}
+	if high == low+1 {
+		return []int{high}
+	}
+	middle := (low + high) / 2
+	return append(t.bisect(ctx, low, middle), t.bisect(ctx, middle, high)...)
+}
+
+// step describes how the archive gets to the backup at a place. Unless it may read, it uses only the manifests.
+func (t *tracer) step(ctx context.Context, known lineage.Endings, i int, read bool) lineage.Step {
+	next := &t.line[i]
+	b := index.Base{Backup: &t.line[i-1]}
+	s := lineage.Step{From: stateOf(b.Backup), To: stateOf(next)}
+	if s.From.RestoredAs(s.To) && len(known) == 0 {
+		return s
+	}
+	if read {
+		first := i - 1
+		for first > 0 && !known.Has(t.line[first-1].ID) {
+			first--
+		}
+		var err error
+		b, err = t.cluster.LastBefore(ctx, t.line[first:i], next)
+		t.note(err)
+		s.From = t.sampled(ctx, b.Backup)
+		s.To = t.sampled(ctx, next)
+		s.Base = s.From.Sample
+		s.Differs = s.From.Diverges(s.To)
+		// Beside a running log, every backup would otherwise read the last one and all changes since.
+		if s.Differs || !s.From.LastsIn(s.To) || b.End().Revision > next.Revision || next.Log != "" {
+			s.From = t.endOf(ctx, b)
+		}
+	}
+	if t.hashDiffers != nil && i == len(t.line)-1 && !s.Differs && !s.From.LastsIn(s.To) {
+		s.Differs = t.hashDiffers(b.Backup)
+	}
+	s.Moved = !memberurl.Overlap(index.Identity(*b.Backup).PeerURLs, index.Identity(*next).PeerURLs)
+	until := latest(b.Backup.Taken, b.End().Time).Add(time.Second - 1).Truncate(time.Second).UTC()
+	s.Ending = lineage.Ending{
+		Backup: b.Backup.ID, Changes: b.Log != nil, Until: until, Replaced: latest(until, next.Taken), Next: next.ID,
+	}
+	return s
+}
+
+func stateOf(m *Manifest) lineage.State {
+	s := lineage.State{ClusterID: m.ClusterID, Revision: m.Revision, Compacted: m.Compacted, Keys: m.Keys, Term: m.Term}
+	if m.V2 != nil {
+		s.V2Index = m.V2.Index
+	}
+	if m.Lineage != nil {
+		s.Sample = m.Lineage.Sample
+	}
+	return s
+}
+
+// sampled is stateOf, and reads the snapshot if the manifest has no sample.
+func (t *tracer) sampled(ctx context.Context, m *Manifest) lineage.State {
+	s := stateOf(m)
+	if _, tried := t.samples[m.ID]; !tried && s.Sample == nil {
+		t.samples[m.ID] = nil
+		if sampler := lineage.NewSampler(); t.scan(ctx, m, sampler) {
+			t.samples[m.ID] = sampler.Sample(m.Revision)
+		}
+	}
+	s.Sample = cmp.Or(s.Sample, t.samples[m.ID])
+	return s
+}
+
+// endOf returns the last state that a base leads to.
+func (t *tracer) endOf(ctx context.Context, b index.Base) lineage.State {
+	if b.End().Revision == b.Backup.Revision {
+		return t.sampled(ctx, b.Backup)
+	}
+	s := stateOf(b.Backup)
+	s.Revision = b.End().Revision
+	s.Sample = nil
+	if b.Log.End().Size > t.budget.bytes {
+		return s
+	}
+	sampler := lineage.NewSampler()
+	scanned := t.scan(ctx, b.Backup, sampler)
+	_, err := t.changes(ctx, b.Log, b.Backup.Revision, Point{}, func(c *segment.Change) error {
+		s.Keys += addedKeys(c)
+		return sampler.Add(c.Rev, c.Delete, c.KV)
+	})
+	t.note(err)
+	if scanned && err == nil {
+		s.Sample = sampler.Sample(s.Revision)
+	}
+	return s
+}
+
+// addedKeys returns by how much a change alters the number of keys.
+func addedKeys(c *segment.Change) int64 {
+	var kv mvccpb.KeyValue
+	switch {
+	case c.Delete:
+		return -1
+	case api.DecodeKV(c.KV, &kv) == nil && kv.Version == 1:
+		return 1
+	}
+	return 0
+}
+
+// scan gives the records of a snapshot to a sampler, and reports whether that worked.
+func (t *tracer) scan(ctx context.Context, m *Manifest, sampler *lineage.Sampler) bool {
+	if m.Size > t.budget.bytes {
+		return false
+	}
+	path, done, err := snapshotOf(ctx, t.url, m)
+	if err == nil {
+		err = replay.Scan(path, anyKey, sampler.Add)
+		done()
+	}
+	t.note(err)
+	return err == nil
+}
+
+func anyKey([]byte) bool { return true }
+
+func (t *tracer) note(err error) {
+	if !errors.Is(err, errDamaged) && !errors.Is(err, archive.ErrSealed) {
+		t.unread = cmp.Or(t.unread, err)
+	}
+}
+
+// recordLineage relates a verified snapshot to the archive. If that cannot be read now, the manifest gets no
+// record, and the next backup or prune makes the comparison.
+func (t *taking) recordLineage(ctx context.Context, path string, s *scratch.Store) error {
+	if t.listed == nil || t.m.Stale || t.m.Separate {
+		return nil
+	}
+	sampler := lineage.NewSampler()
+	if err := replay.Scan(path, anyKey, sampler.Add); err != nil {
+		return err
+	}
+	sample := sampler.Sample(t.m.Revision)
+	tr := pastOf(t.o.Archive, t.listed).newTracer(writerBudget, t.m.Taken.Add(clockSkew))
+	tr.line = append(tr.line, t.m)
+	tr.samples[t.m.ID] = sample
+	tr.hashDiffers = func(earlier *Manifest) bool {
+		if earlier.Compacted != s.Compacted {
+			return false
+		}
+		h, err := s.KV.HashKV(earlier.Revision)
+		return err == nil && h.Hash != earlier.HashKV
+	}
+	endings := tr.trace(ctx)
+	if t.o.ReplaceCluster && t.o.logCluster == 0 {
+		endings = endings.Closed()
+	}
+	if tr.unread == nil {
+		t.m.Lineage = lineage.NewRecord(sample, endings, archive.Place(t.o.Archive) != t.o.Archive)
+	}
+	return context.Cause(ctx)
+}
