@@ -84,6 +84,8 @@ func open(text string) (Store, error) {
 		switch at.Scheme {
 		case "s3":
 			return openS3(at)
+		case "ssh":
+			return openSSH(text)
 		case "gs":
 			return openGoogle(at)
 		case "azblob":

@@ -53,10 +53,10 @@ func BackupOptions(inv *Inventory) (backup.Options, error) {
 	}, err
 }
 
-// HasBucket reports whether backup.archive is in S3, Google Cloud Storage or Azure.
+// HasBucket reports whether backup.archive is in S3, Google Cloud Storage or Azure, or on another host.
 func (inv *Inventory) HasBucket() bool {
 	at, err := url.Parse(inv.Backup.Archive)
-	return err == nil && at.Host != "" && slices.Contains([]string{"s3", "gs", "azblob"}, at.Scheme)
+	return err == nil && at.Host != "" && slices.Contains([]string{"s3", "gs", "azblob", "ssh"}, at.Scheme)
 }
 
 // CheckBucket fails unless backup.archive can be listed. It writes nothing.

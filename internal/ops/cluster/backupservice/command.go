@@ -31,8 +31,8 @@ var Backup = frame.Command{
 	Name:  "backup",
 	Short: "install the continuous backup as a service on a host",
 	Long: `Installs 'theseus backup run' as a systemd unit, with a copy of the inventory's login, and
-waits until this machine finds a new write in the archive. The archive must be a bucket, or a
-directory that both machines mount at the same path. The host may be a member's.
+waits until this machine finds a new write in the archive. The archive is a bucket or a directory.
+A directory that this machine does not share is read over SSH. The host may be a member's.
 
 The inventory records the service, and every cluster command then gives it the current members
 and certificates. Run this command again to update its program, to change a flag, or to move it.`,
@@ -186,7 +186,10 @@ func (j *job) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err error
 		}
 		if c.Archive == "" {
 			return p, runner.No("the inventory has no archive",
-				advice.Action("name a bucket or a shared directory with --archive"))
+				advice.Action("name a bucket or a directory with --archive"))
+		}
+		if err := j.placeArchive(ctx, inv, &p, &c); err != nil {
+			return p, err
 		}
 	}
 	if _, err := inventory.Prepare(inv, env.File, c.edits(inv)...); err != nil {
@@ -250,6 +253,11 @@ func (j *job) service(
 	inv.Backup.Archive = location
 	if !inv.HasBucket() {
 		s.Dir, _ = backup.Dir(location) // the inventory has validated it
+	}
+	if at, err := hostshell.ParseLocation(location); err == nil {
+		s.Dir = at.Dir
+		s.OnHost = true
+		s.Flags = []string{"--archive=dir:" + at.Dir}
 	}
 	if err := s.setKeep(from.Keep); err != nil {
 		return nil, s, err

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
 	"path"
@@ -31,6 +30,7 @@ import (
 type Service struct {
 	Program provision.Source
 	Dir     string // of the archive, unless that is a bucket
+	OnHost  bool   // only the host has Dir
 	Flags   []string
 	Files   []File
 
@@ -132,30 +132,24 @@ func (h *host) Check(ctx context.Context, s Service) error {
 	if _, err := h.run(ctx, opCheck); err != nil {
 		return err
 	}
-	if err := s.Program.Fits(ctx, h.login); err != nil || s.Dir == "" || h.login.SSH == "" {
+	if err := s.Program.Fits(ctx, h.login); err != nil || s.Dir == "" || s.OnHost || h.login.SSH == "" {
 		return err
 	}
 	return h.checkShared(ctx, s.Dir)
 }
 
-// checkShared looks on the host for a file that it has made here. A restore runs here, and must see the archive.
+// checkShared refuses a directory that a restore, which runs on this machine, would not see.
 func (h *host) checkShared(ctx context.Context, dir string) error {
-	next := advice.Action("give --archive a bucket, or an existing directory that both machines mount at the same path")
-	probe, err := os.CreateTemp(dir, ".probe-")
-	shared := false
-	if err == nil {
-		shared, err = h.Exists(ctx, probe.Name())
-		err = errors.Join(err, probe.Close(), os.Remove(probe.Name()))
-	}
-	if shared || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
+	if shared, err := shares(ctx, h.Shell, dir); shared || err != nil {
 		return err
 	}
+	next := advice.Action("mount it there at the same path, or give --archive a bucket or a new directory on that host")
 	return runner.Refuse(next, "%s does not share %s with this machine, so a restore could not read its backups",
 		h.login.SSH, dir)
 }
 
 func (h *host) Install(ctx context.Context, s Service) error {
-	if s.Dir != "" {
+	if s.Dir != "" && !s.OnHost {
 		if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 			return err
 		}

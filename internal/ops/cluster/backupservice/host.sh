@@ -8,16 +8,23 @@ shift 4
 fail() { echo "$1" >&2; exit 1; }
 installed() { [ -e "/etc/systemd/system/$unit" ]; }
 
+make_archive() {
+	make_dirs "$1"
+	chmod 700 "$1"
+	chown "$owner" "$1"
+}
+
 # The argument is the archive's directory, or empty. Its owner runs the service, so that the operator and the service
 # can read each other's backups.
 prepare() {
 	! installed || systemctl stop -- "$unit"
-	if [ -n "$1" ]; then
+	if [ -e "$1" ]; then
 		owner=$(stat -L -c %u:%g -- "$1")
 	else
 		id theseus-backup >/dev/null 2>&1 ||
 			useradd --system --home-dir /nonexistent --no-create-home --shell /usr/sbin/nologin --user-group theseus-backup
 		owner=$(id -u theseus-backup):$(id -g theseus-backup)
+		[ -z "$1" ] || make_archive "$1"
 	fi
 	make_dirs "$dir"
 	echo "$owner" >"$dir/owner"
