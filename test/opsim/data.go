@@ -41,6 +41,12 @@ func openData(ctx context.Context, member executor.Full, x *Executor) (hostdata.
 
 func (d *dataDir) Settings() hostdata.Settings { return d.settings }
 
+func (d *dataDir) Aside(label string) hostdata.Reader {
+	aside := *d
+	aside.settings.DataDir = d.AsidePath(label)
+	return &aside
+}
+
 func (d *dataDir) AsidePath(label string) string {
 	return d.settings.DataDir + "/.theseus-aside-" + label
 }

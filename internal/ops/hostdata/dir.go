@@ -58,6 +58,8 @@ type Dir interface {
 	Progress(ctx context.Context, label string) (Progress, error)
 	// AsidePath returns the directory on the host to which the data is moved under label.
 	AsidePath(label string) string
+	// Aside returns the data at AsidePath, for a valid label. The member may be running.
+	Aside(label string) Reader
 	// Stage uploads local/member to the host and gives it to the member's user, without touching the
 	// member's data. The member may be running. Stage replaces an earlier upload under label, and does
 	// nothing once label is activated.

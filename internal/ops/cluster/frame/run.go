@@ -321,6 +321,9 @@ func (c *call) walk(job Job, run *Run) error {
 		c.hooks.Starting(run)
 	}
 	err := run.runner.Complete(c.withProgress(ctx, run.Screen.Clear), p.Steps)
+	if concluder, ok := job.(Concluder); ok {
+		p.After = slices.Concat(concluder.Conclude(run), p.After)
+	}
 	if err == nil && c.hooks.Finally != nil {
 		p.After = slices.Concat(p.After, c.hooks.Finally(ctx, run))
 	}
@@ -342,6 +345,11 @@ func (c *call) walk(job Job, run *Run) error {
 		c.print("next: " + display.Plain(next.String()) + "\n")
 	}
 	return nil
+}
+
+// Concluder is a [Job] with advice that depends on the run, so that [Plan.After] cannot hold it.
+type Concluder interface {
+	Conclude(*Run) []advice.Next
 }
 
 // stampLayout has milliseconds, so that two runs in one second move data to different places.

@@ -91,6 +91,9 @@ func (s *site) readCopy(
 	if s.Running {
 		fetch = dir.FetchLive
 	}
+	if s.Aside != "" {
+		fetch = dir.Aside(s.Aside).FetchLive
+	}
 	for range liveCopies {
 		if err := fetch(ctx, local); errors.Is(err, hostdata.ErrNoData) {
 			return nil

@@ -30,6 +30,8 @@ type site struct {
 	Older             bool // its data is from before the last cluster stop
 	hostdata.Progress      // of this run
 
+	Aside string // if set, Usage and the data are those that the run with this label has set aside
+
 	// Data that exists and was read sets one of these.
 	Data  *data
 	Fault string // why it cannot be used

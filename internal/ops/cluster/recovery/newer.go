@@ -51,7 +51,7 @@ func (o *options) findNewer(ctx context.Context, env *frame.Env, from *origin, o
 		if end.ClusterID == old.ClusterID {
 			reached = max(reached, end.Revision)
 		}
-		if end.Name == from.Name { // the operator has asked for an earlier state, or the archive has just grown
+		if end.Name == from.Name || from.Aside { // the operator has asked for an earlier state, or the archive has just grown
 			continue
 		}
 		other := *o

@@ -26,7 +26,8 @@ import (
 // maxSnapshotBytes bounds the expanded size of a snapshot file.
 const maxSnapshotBytes = 64 << 30
 
-// origin is the state that a restore goes back to: a point in the archive, or a snapshot file.
+// origin is the state that a restore goes back to: a point in the archive, a snapshot file, or data that
+// was set aside.
 type origin struct {
 	archived // a snapshot does not record its ClusterID, so that is the one of a cluster founded by Members
 	payload
@@ -37,6 +38,8 @@ type origin struct {
 	Until   time.Time    // when the archive last saw the cluster in this history; zero for a snapshot
 	Name    string       // in the archive; "" for a snapshot
 	SHA256  string       // of a snapshot
+	Aside   bool         // it is the data that an earlier run has set aside
+	Ended   bool         // it is from before the cluster was started empty
 	BadV2   error        // why the archive's v2 keys cannot be restored
 
 	MostBytes int64 // an upper bound for the size of the restored database
@@ -55,6 +58,9 @@ func (o *origin) isSnapshot() bool { return o.SHA256 != "" }
 func (o *origin) kind() string {
 	if o.isSnapshot() {
 		return "snapshot"
+	}
+	if o.Aside {
+		return "old data"
 	}
 	return "archive"
 }
@@ -84,11 +90,15 @@ func (o *origin) foreign(old past) string {
 }
 
 func (j *restoreJob) findOrigin(ctx context.Context, env *frame.Env) (o origin, err error) {
+	if j.undo != "" {
+		return j.findAside(ctx, env)
+	}
 	if j.snapshot != "" {
 		err = withWork(env, func(work string) error {
 			s, err := readSnapshot(ctx, env, j.snapshot, work)
 			if err == nil {
 				o = snapshotOrigin(j.snapshot, s)
+				o.Notes = slices.Insert(o.Notes, 0, describeState(s.Keys, "its file was written", modified(env, j.snapshot)))
 			}
 			return err
 		})
@@ -105,6 +115,9 @@ func (j *restoreJob) findOrigin(ctx context.Context, env *frame.Env) (o origin, 
 		return o, fmt.Errorf("--archive %s is a file: give a snapshot file with --snapshot", j.archive)
 	}
 	found, err := tools(env).Locate(j.memo.With(ctx, cluster), url, cluster, j.point)
+	if emptied, ok := errors.AsType[*backup.EmptiedError](err); ok {
+		return o, refuseEmptied(emptied, j.command(env))
+	}
 	if err != nil {
 		return o, err
 	}
@@ -118,15 +131,18 @@ func archiveOrigin(asked backup.Point, found backup.Located) origin {
 	o := origin{Term: max(full.Term, found.Term), Point: fixed(asked, found), Until: found.Until, BadV2: found.BadV2}
 	o.ClusterID, o.Revision = uint64(full.ClusterID), found.Revision
 	o.Bytes, o.HasV2 = full.Size, cmp.Or(found.V2, full.V2) != nil
+	o.Ended = found.Ended
 	o.MostBytes = full.Size + found.Growth
 	o.Version, _ = version.Parse(full.Versions.Cluster) // if it is unknown, the rebuild step checks
 	for _, m := range full.Members {
 		o.Members = append(o.Members, member.Member{ID: uint64(m.ID), Name: m.Name, PeerURLs: m.PeerURLs})
 	}
 	o.Title = fmt.Sprintf("full backup %s and %s", full.ID, plural.Count(found.Changes, "later change"))
+	o.Notes = []string{describeState(found.Keys, "was archived", cmp.Or(found.Seen, full.Taken))}
 	if found.Auth != nil {
 		o.Auth = survey.AuthOf(found.Auth.Enabled)
-		o.AuthRevision, o.Notes = found.Auth.Revision, []string{"It includes the " + found.Auth.String() + "."}
+		o.AuthRevision = found.Auth.Revision
+		o.Notes = append(o.Notes, "It includes the "+found.Auth.String()+".")
 	}
 	o.Warnings = slices.Clone(found.Warnings)
 	if id := found.NewerSeparate; id != "" {

@@ -56,7 +56,7 @@ func warnOfQuota(p *frame.Plan, sites []site, bytes int64, compacts bool) {
 // compareQuota is warnOfQuota for a restore. The archive gives only an upper bound for the size, so a state
 // that may not fit is built and measured.
 func (j *restoreJob) compareQuota(ctx context.Context, env *frame.Env, p *frame.Plan, sites []site, from origin) error {
-	if quota, _ := smallestQuota(sites); from.isSnapshot() || !quota.Near(from.MostBytes) {
+	if quota, _ := smallestQuota(sites); from.isSnapshot() || from.Aside || !quota.Near(from.MostBytes) {
 		warnOfQuota(p, sites, from.MostBytes, true)
 		return nil
 	}

@@ -30,10 +30,10 @@ import (
 // Restore is `theseus cluster restore`.
 var Restore = frame.Command{
 	Name: "restore", Supersedes: true,
-	Args:  "[--at TIME | --revision N | --snapshot FILE]",
+	Args:  "[--at TIME | --revision N | --snapshot FILE | --undo RUN]",
 	Short: "restore every member in place from the backup archive or a snapshot file",
 	Long: `Works on a running or a dead cluster. The new data is built and uploaded before any member
-is stopped, and the old data is moved aside.
+is stopped, and the old data is moved aside. The last lines show the command that brings it back.
 
 The revision jumps a billion above the old cluster's and all earlier ones are compacted,
 so that watchers and caches, such as those of Kubernetes, start again.
@@ -51,6 +51,8 @@ theseus cluster restore -f prod.yaml --snapshot nightly.db.gz`,
 		fs.StringVar(&j.revision, "revision", "", "the state at revision `N`")
 		fs.StringVar(&j.snapshot, "snapshot", "", "restore this `FILE` instead of the archive: "+
 			"a snapshot or a copied db file, plain or as gzip, zstd or zip")
+		fs.StringVar(&j.undo, "undo", "", "restore the data that the earlier restore `RUN` has set aside")
+		fs.StringVar(&j.from, "from", "", "with --undo, use the data of the member `NAME` (default: the newest)")
 		j.flags = fs
 		return j
 	},
@@ -63,6 +65,7 @@ type restoreJob struct {
 	flags        *pflag.FlagSet
 	at, revision string
 	snapshot     string
+	undo, from   string
 	point        backup.Point
 	note         string // about how --at was read
 	hostsLost    bool
@@ -78,6 +81,9 @@ type Restorer interface {
 
 // Source implements [Restorer].
 func (j *restoreJob) Source(ctx context.Context, env *frame.Env) (string, error) {
+	if j.undo != "" {
+		return "", errors.New("--undo reads data on the members' hosts: leave out --hosts")
+	}
 	from, err := j.findOrigin(ctx, env)
 	text := fmt.Sprintf("revision %d: %s", from.Revision, from.Title)
 	if j.point == (backup.Point{}) && !from.Until.IsZero() {
@@ -103,6 +109,8 @@ type restorePlan struct {
 	// Reached and Auth describe the old cluster, if they are known. Old.Revision also counts other clusters.
 	Reached int64       `json:"reached,omitempty"`
 	Auth    survey.Auth `json:"auth,omitempty"`
+	// SetsAside says that a member has data to which an undo can go back.
+	SetsAside bool `json:"setsAside,omitempty"`
 	// Stopped has the fingerprints of the members that were not running.
 	Stopped map[string]hostdata.Fingerprint `json:"stopped,omitempty"`
 }
@@ -110,7 +118,7 @@ type restorePlan struct {
 // Request implements [frame.Job].
 func (j *restoreJob) Request(args []string) (words []string, err error) {
 	j.flags.Visit(func(f *pflag.Flag) { // an unset shell variable must not select the latest state
-		selects := slices.Contains([]string{"at", "revision", "snapshot"}, f.Name)
+		selects := slices.Contains([]string{"at", "revision", "snapshot", "undo"}, f.Name)
 		if selects && strings.TrimSpace(f.Value.String()) == "" {
 			err = fmt.Errorf("--%s is empty: give a value, or leave the flag out for the latest state", f.Name)
 		}
@@ -124,6 +132,12 @@ func (j *restoreJob) Request(args []string) (words []string, err error) {
 		err = errors.New("give --at or --revision, not both")
 	case j.snapshot != "" && j.at+j.revision != "":
 		err = errors.New("a snapshot holds one state: leave out --at and --revision")
+	case j.undo != "" && j.at+j.revision+j.snapshot != "":
+		err = errors.New("--undo selects the state: leave out --at, --revision and --snapshot")
+	case j.undo != "" && !hostdata.ValidLabel(j.undo):
+		err = fmt.Errorf("--undo %q: give the name that the restore has printed, such as restore-20270101T031914.000Z", j.undo)
+	case j.undo == "" && j.from != "":
+		err = errors.New("--from needs --undo: to rebuild the cluster from a member's current data, use cluster recover")
 	case j.at != "":
 		j.point, j.note, err = backup.PointArgument("at", j.at, time.Now())
 	case j.revision != "":
@@ -132,7 +146,7 @@ func (j *restoreJob) Request(args []string) (words []string, err error) {
 		}
 	}
 	words = slices.Concat(given("--at", j.at), given("--revision", j.revision), given("--snapshot", j.snapshot))
-	return append(words, j.words()...), err
+	return slices.Concat(words, given("--undo", j.undo), given("--from", j.from), j.words()), err
 }
 
 // Plan implements [frame.Job].
@@ -154,7 +168,7 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	d := restorePlan{Point: from.Point, Revision: from.Revision, Bytes: from.Bytes, SHA256: from.SHA256}
 	d.Members, d.Serving = names(reachable(sites)), slices.ContainsFunc(sites, site.Serves)
 	d.Stopped = fingerprints(slices.DeleteFunc(reachable(sites), func(s site) bool { return s.Running }))
-	d.DropV2 = from.HasV2 && slices.ContainsFunc(reachable(sites), site.rejectsV2)
+	d.DropV2 = from.HasV2 && !from.Aside && slices.ContainsFunc(reachable(sites), site.rejectsV2)
 	if err := from.checkV2(d.DropV2); err != nil {
 		return p, err
 	}
@@ -179,6 +193,8 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	inArchive := j.findNewer(ctx, env, &from, &d.Old)
 	d.Reached = cmp.Or(d.Reached, max(onHosts, inArchive))
 	p.Warnings = append(p.Warnings, moves(sites, old)...)
+	d.SetsAside = slices.ContainsFunc(sites, func(s site) bool { return s.Usage.HasWAL && s.Fault == "" })
+	p.Summary = append(p.Summary, describeReplaced(ctx, env.Inventory, sites)...)
 	explainRestore(&p, d, from)
 	if err := j.compareQuota(ctx, env, &p, sites, from); err != nil {
 		return p, err
@@ -263,6 +279,11 @@ func explainRestore(p *frame.Plan, d restorePlan, from origin) {
 	warnOfAuth(p, d.Auth)
 	unseen := d.Old.UnseenTerms != 0
 	switch {
+	case from.Ended:
+		p.Accepts.Loss.After = 0
+		warn("every change since the cluster was started empty is undone")
+	case from.Aside:
+		warn("every change since that restore is undone")
 	case d.Serving && d.Reached > 0 && d.Reached < d.Revision: // the backup is not of its past
 		p.Accepts.Loss.After = 0
 		warn("the backup is ahead of the cluster, so any of the cluster's writes may be lost")

@@ -168,6 +168,9 @@ func (r *restoreRun) export(ctx context.Context, sites []site, work string) (*re
 	if r.plan.SHA256 != "" {
 		read = r.fromSnapshot
 	}
+	if r.job.undo != "" {
+		read = r.fromAside
+	}
 	db, err := read(ctx, work)
 	if err != nil {
 		return nil, err
