@@ -24,7 +24,7 @@ func (j *recoverJob) CheckAhead(ctx context.Context, env *frame.Env) error {
 
 // CheckAhead fails unless the state to restore can be read.
 func (j *restoreJob) CheckAhead(ctx context.Context, env *frame.Env) error {
-	_, err := j.Source(ctx, env)
+	_, err := j.findOrigin(ctx, env)
 	return err
 }
 
