@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"theseus/glance"
+	"theseus/internal/ops/condition"
+	"theseus/internal/shared/advice"
 )
 
 const (
@@ -70,7 +72,7 @@ func (c *Console) cluster(ctx context.Context, r *request) (any, error) {
 		p.Cluster = outside(p.Cluster)
 	}
 	for _, m := range p.Cluster.Members {
-		p.Members = append(p.Members, memberLine{m, m.Quota / 2, m.Quota / 5 * 4})
+		p.Members = append(p.Members, memberLine{m, m.Quota / 2, int64(condition.NearQuota * float64(m.Quota))})
 	}
 	p.Writes = draw(past, "Writes per second", 1, func(m moment) float64 { return m.writes }, func(v float64) string { return glance.Digits(int64(v)) })
 	if p.NoQuorum {
@@ -90,10 +92,13 @@ func outside(c glance.Cluster) glance.Cluster {
 	fine := 0
 	for i := range c.Members {
 		m := &c.Members[i]
-		if m.State != glance.WantsLogin {
+		if m.State != glance.WantsLogin || m.Code.IsCause() {
 			continue
 		}
-		if m.Next = ""; m.Answered > 0 {
+		m.Next = ""
+		m.Advice = advice.Next{}
+		if m.Answered > 0 {
+			m.Why = ""
 			m.State, m.Well, fine = "responding", true, fine+1
 		}
 	}

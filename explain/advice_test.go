@@ -1,9 +1,11 @@
 package explain
 
 import (
+	"strings"
 	"testing"
 
 	"theseus/glance"
+	"theseus/internal/ops/condition"
 	"theseus/internal/shared/advice"
 )
 
@@ -14,9 +16,30 @@ func TestConnectionExamplesUseExplain(t *testing.T) {
 		"run theseus top --once":           advice.Command("top", "--once"),
 	} {
 		next := advice.Run(command)
-		got := health(glance.Cluster{Members: []glance.Member{{Advice: next, Next: next.String()}}})[0]
+		got := Explain(Facts{Cluster: glance.Cluster{Members: []glance.Member{{Advice: next, Next: next.String()}}}}).Findings[0]
 		if got.Next != want || got.Advice.String() != want {
 			t.Errorf("got %q and %q, want %q", got.Next, got.Advice, want)
+		}
+	}
+}
+
+func TestRootCauseLeads(t *testing.T) {
+	f := idle()
+	fix := advice.Run(advice.Command("cluster", "start", "--ssh", "a@b"))
+	cause := condition.Found{Code: condition.DataDamaged, Who: "m3", Text: "WAL damaged", Quote: "crc\x1b", Fix: fix}
+	f.Cluster.Found = []condition.Found{cause}
+	f.Cluster.Members[2] = glance.Member{
+		Row: glance.Row{Name: "m3"}, Code: cause.Code, Why: cause.Evidence(), Advice: fix, Next: fix.String(),
+	}
+	f.Cluster.Problems = []glance.Problem{
+		{Kind: glance.QuorumProblem, Code: condition.NoQuorum, Who: condition.Cluster, Text: "no quorum", Advice: fix},
+	}
+	for _, text := range []string{Explain(f).Text(), unanswered(f.Cluster).Error()} {
+		before, after, _ := strings.Cut(text, "no quorum")
+		for _, want := range []string{"m3: WAL damaged\n", " log: crc", " fix: theseus cluster start --ssh a@b\n"} {
+			if !strings.Contains(before, want) || strings.Contains(after, want) || strings.Contains(text, "\x1b") {
+				t.Errorf("%q should precede its effect, once and as text:\n%s", want, text)
+			}
 		}
 	}
 }

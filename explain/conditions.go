@@ -1,16 +1,70 @@
 package explain
 
-import "theseus/internal/ops/condition"
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
 
-// findingOf lays out a condition as a finding.
-func findingOf(c condition.Found) Finding {
-	f := Finding{Code: string(c.Code), Who: c.Who, Text: c.Text, Figures: c.Why, Quote: c.Quote, Advice: c.Fix}
-	f.What, f.Weight = severity(c.Code)
-	return f
+	"theseus/glance"
+	"theseus/internal/ops/condition"
+	"theseus/internal/ops/lists"
+	"theseus/internal/ops/spacescan"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
+)
+
+// conditions returns those that top shows, followed by those whose facts only explain gathers.
+func (f *Facts) conditions() []condition.Found {
+	all := f.Cluster.Conditions()
+	for i := range f.Looks {
+		m := &f.Cluster.Members[i]
+		if !m.Well && m.Why == "" && m.Next == "" { // top has it only in its table
+			all = append(all, condition.Found{Code: condition.Unhealthy, Who: m.Name, Text: m.Condition()})
+		}
+		if m.Quota > 0 {
+			continue
+		}
+		size := facts.Member{Name: m.Name, Endpoint: m.Endpoint, DBSize: m.DBSize, DBInUse: m.DBInUse, Quota: f.quota(i)}
+		if found, near := condition.Filling(&size); near {
+			all = append(all, found)
+		}
+	}
+	return append(all, f.recorded()...)
 }
 
-func severity(code condition.Code) (what string, weight float64) {
-	switch code {
+// quota adds what only --metrics-url has shown.
+func (f *Facts) quota(member int) int64 {
+	return cmp.Or(f.Cluster.Members[member].Quota, int64(f.Looks[member].now("etcd_server_quota_backend_bytes")))
+}
+
+// health lays out the conditions as findings.
+func (f *Facts) health() (out []Finding) {
+	for _, c := range f.conditions() {
+		if c.Warning {
+			continue
+		}
+		found := Finding{Code: string(c.Code), Who: c.Who, Text: c.Text, Figures: c.Why, Quote: c.Quote}
+		found.What, found.Weight = f.severity(c)
+		found.Advice = cmp.Or(c.Fix.MapCommands(asExplain), advice.Action("check the other findings, then the member's log"))
+		full := c.Code == condition.QuotaNear || c.Code == condition.AlarmNoSpace
+		if full && f.Space != nil && len(f.Space.Prefixes) > 0 {
+			found.Figures = strings.TrimPrefix(found.Figures+"; "+spacescan.Summary(*f.Space), "; ")
+		}
+		out = append(out, found)
+	}
+	return out
+}
+
+// severity places a condition among the measured bottlenecks. Those of equal weight stay in the order of the list.
+func (f *Facts) severity(c condition.Found) (what string, weight float64) {
+	switch c.Code {
+	case condition.DiskFull:
+		return "disk", rootCause
+	case condition.QuotaNear:
+		return "quota", filling
+	case condition.ClientRejected:
+		return "certificate", filling
 	case condition.SlowSyncs:
 		return "disk", recorded
 	case condition.ManyWatchers:
@@ -18,14 +72,61 @@ func severity(code condition.Code) (what string, weight float64) {
 	case condition.ManyLeases:
 		return "leases", recorded
 	}
-	return "certificate", filling
+	kind := lists.First(f.Cluster.Problems, func(p glance.Problem) bool { return p.Title() == c.Title() }).Kind
+	alarmed := func(m glance.Member) bool { return m.Name == c.Who && len(m.Alarms) > 0 }
+	what = cmp.Or(string(kind), "state")
+	switch {
+	case c.Code.IsCause():
+		return what, rootCause
+	case kind == glance.QuorumProblem:
+		return "state", 2 * broken
+	case kind == glance.BackupProblem:
+		return what, filling
+	case kind == "" && slices.ContainsFunc(f.Cluster.Members, alarmed):
+		return what, broken
+	case c.Fix.IsZero():
+		return what, symptom
+	}
+	return what, unwell
 }
 
-// warningOf lays out a condition as a note.
-func warningOf(c condition.Found) string {
-	text := "warning: " + c.Title()
-	if c.Why != "" {
-		text += " (" + c.Why + ")"
+// warnings lays out the conditions that leave the cluster healthy, one in each line.
+func (f *Facts) warnings() (out []string) {
+	for _, c := range f.conditions() {
+		if !c.Warning {
+			continue
+		}
+		text := "warning: " + c.Title()
+		if c.Why != "" {
+			text += " (" + c.Why + ")"
+		}
+		out = append(out, text+"; fix: "+c.Fix.String())
 	}
-	return text
+	return out
+}
+
+// unanswered is the error for a cluster in which no member can be sampled.
+func unanswered(c glance.Cluster) error {
+	lines := []string{c.Verdict}
+	for _, n := range c.Notices() {
+		if n.Title != c.Verdict {
+			lines = append(lines, n.Title)
+		}
+		for _, line := range n.Lines {
+			lines = append(lines, "  "+string(line.Label)+": "+line.Text)
+		}
+	}
+	return errors.New(strings.Join(lists.Map(lines, glance.Plain), "\n"))
+}
+
+// asExplain turns top's examples of how to connect into those of explain.
+func asExplain(command advice.Next) advice.Next {
+	args := command.Args()
+	if len(args) < 2 || args[0] != "top" {
+		return command
+	}
+	if args[1] != "--user" && !slices.Contains(args, advice.Inventory) {
+		return command
+	}
+	return advice.Command("explain").With(args[1:]...)
 }

@@ -10,7 +10,6 @@ import (
 
 	"theseus/glance"
 	"theseus/internal/ops/condition"
-	"theseus/internal/ops/lists"
 	"theseus/internal/ops/reach"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/toll"
@@ -122,14 +121,15 @@ const (
 
 // Weights of what is not a wait of so many milliseconds.
 const (
-	broken   = 100000 // no quorum, an alarm
-	unwell   = 50000  // a member that does not serve
-	moving   = 20000  // leadership moves
-	filling  = 1000   // near a limit
-	recorded = 8      // slow syncs or a leak, which the sample has not shown to delay requests
-	deaf     = 12     // a watcher that does not listen
-	symptom  = 2      // a member that is not well for a reason that is to be found here
-	heavy    = 1      // much load, and nothing waits for it
+	rootCause = 300000 // it explains the others
+	broken    = 100000 // no quorum, an alarm
+	unwell    = 50000  // a member that does not serve
+	moving    = 20000  // leadership moves
+	filling   = 1000   // near a limit
+	recorded  = 8      // slow syncs or a leak, which the sample has not shown to delay requests
+	deaf      = 12     // a watcher that does not listen
+	symptom   = 2      // a member that is not well for a reason that is to be found here
+	heavy     = 1      // much load, and nothing waits for it
 )
 
 // Explain finds what is wrong, the worst first.
@@ -144,7 +144,7 @@ func Explain(f Facts) Report {
 	r.Unwatched = f.Writes.Err != ""
 	lead := f.leads()
 	answer, voters := quorum(f.Cluster)
-	r.Findings = append(r.Findings, health(f.Cluster)...)
+	r.Findings = append(r.Findings, f.health()...)
 	for i := range f.Looks {
 		l, m := &f.Looks[i], &f.Cluster.Members[i]
 		r.Seconds = max(r.Seconds, l.seconds())
@@ -156,12 +156,7 @@ func Explain(f Facts) Report {
 		r.Findings = append(r.Findings, watchers(m, l)...)
 	}
 	for _, l := range r.Limits {
-		r.Findings = append(r.Findings, l.finding(f.Space)...)
-	}
-	for _, found := range f.recorded() {
-		if !found.Warning {
-			r.Findings = append(r.Findings, findingOf(found))
-		}
+		r.Findings = append(r.Findings, l.finding()...)
 	}
 	load := f.load(&paid)
 	r.Findings = append(r.Findings, load...)
@@ -210,69 +205,6 @@ func member(m *glance.Member, l *Look) Member {
 	return out
 }
 
-// health is what a look at the cluster says by itself.
-func health(c glance.Cluster) (out []Finding) {
-	for _, m := range c.Members {
-		f := Finding{What: "state", Who: m.Name, Text: m.Condition(), Figures: m.Why, Next: m.Next, Advice: m.Advice,
-			Weight: unwell}
-		if own := m.Advice.MapCommands(asExplain); own != m.Advice {
-			f.Advice = own
-			f.Next = own.String()
-		}
-		if m.Next == "" && m.Well || strings.Contains(m.State, "quota") { // that is among the limits
-			continue
-		}
-		switch {
-		case len(m.Alarms) > 0:
-			f.Weight = broken
-		case m.Next == "":
-			f.Weight, f.Next = symptom, "check the other findings, then the member's log"
-		}
-		out = append(out, f)
-	}
-	for _, p := range c.Problems {
-		if !p.Warning && p.Kind != glance.QuorumProblem {
-			out = append(out,
-				Finding{What: string(p.Kind), Who: p.Who, Text: p.Text, Figures: p.Why, Next: p.Next,
-					Advice: p.Advice, Weight: problemWeights[p.Kind]})
-		}
-	}
-	// Facts that an earlier release recorded have neither NoQuorum nor URLs.
-	if answer, voters := quorum(c); c.NoQuorum || c.URLs == nil && answer <= voters/2 {
-		why := fmt.Sprintf("%d of %d voters are responding, %d needed", answer, voters, voters/2+1)
-		if answer > voters/2 {
-			why = fmt.Sprintf("%d of %d voters are responding, but they have no leader", answer, voters)
-		}
-		out = append(out, Finding{What: "state", Who: "the cluster", Weight: 2 * broken, Advice: regainQuorum(c),
-			Text: "no quorum: " + why + ": writes and linearizable reads fail"})
-	}
-	return out
-}
-
-// asExplain turns top's examples of how to connect into those of explain.
-func asExplain(command advice.Next) advice.Next {
-	args := command.Args()
-	if len(args) < 2 || args[0] != "top" {
-		return command
-	}
-	if args[1] != "--user" && !slices.Contains(args, advice.Inventory) {
-		return command
-	}
-	return advice.Command("explain").With(args[1:]...)
-}
-
-// regainQuorum is the advice for a cluster without a quorum. Recorded facts have no advice values.
-func regainQuorum(c glance.Cluster) advice.Next {
-	p := lists.First(c.Problems, func(p glance.Problem) bool { return p.Kind == glance.QuorumProblem })
-	return cmp.Or(p.Advice, advice.Action(glance.NoQuorumAdvice))
-}
-
-// problemWeights rank a certificate above the URL that fails because of it.
-var problemWeights = map[glance.ProblemKind]float64{
-	glance.CertificateProblem: unwell - 1, glance.URLProblem: unwell - 2, glance.CompactionProblem: unwell - 3,
-	glance.BackupProblem: filling, glance.DataProblem: unwell,
-}
-
 // quorum counts the voters, and those of them that answer.
 func quorum(c glance.Cluster) (answer, voters int) {
 	for _, m := range c.Members {
@@ -289,10 +221,6 @@ func quorum(c glance.Cluster) (answer, voters int) {
 // disk judges the log first: every write waits for it, on a quorum of members.
 func disk(m *glance.Member, l *Look) []Finding {
 	f := Finding{What: "disk", Who: m.Name, Next: condition.SlowDiskAdvice}
-	if l.now("theseus_server_disk_space_low") > 0 {
-		f.Weight, f.Text, f.Next = filling, "the disk is almost full", "free some space on it; the member stops when its WAL or database cannot grow"
-		return []Finding{f}
-	}
 	each, n := l.mean("etcd_disk_wal_fsync_duration_seconds")
 	if own := each - l.Answer; own > usualSync {
 		f.Weight, f.Text = ms(own), "a WAL sync takes "+glance.Took(each)

@@ -76,6 +76,9 @@ func idle() (f Facts) {
 func (f *Facts) change(words []string) error {
 	at := 0
 	switch words[0] {
+	case "no-quorum":
+		f.Cluster.Problems = []glance.Problem{{Kind: glance.QuorumProblem, Who: "the cluster", Text: "no quorum", Next: "start them"}}
+		return nil
 	case "writes":
 		n, err := strconv.ParseInt(words[2], 10, 64)
 		f.Writes.Prefixes = map[string]int64{words[1]: n, "/else/": 10}

@@ -57,7 +57,7 @@ func Gather(ctx context.Context, o Options) (f Facts, err error) {
 		return f, err
 	}
 	defer h.CloseIdleConnections()
-	f.reach = glance.Reach{Endpoints: o.Reach.Endpoints, Inventory: o.Reach.Inventory}
+	f.reach = o.target()
 	f.Cluster = eye.Look(ctx)
 	if err := o.checkLogin(f.Cluster.Members); err != nil {
 		return f, err
@@ -113,6 +113,12 @@ func Gather(ctx context.Context, o Options) (f Facts, err error) {
 	return f, ctx.Err()
 }
 
+// target is what names the cluster in advice, without the credentials.
+func (o *Options) target() glance.Reach {
+	r := o.Reach
+	return glance.Reach{Endpoints: r.Endpoints, Inventory: r.Inventory, SSH: r.SSH, SSHFlags: r.SSHFlags}
+}
+
 // client connects to one member. It does not log in at a URL that would downgrade TLS.
 func (o *Options) client(endpoint string) (*clientv3.Client, error) {
 	if o.Reach.Downgrades(endpoint) {
@@ -135,29 +141,6 @@ func (o *Options) checkLogin(members []glance.Member) error {
 		_ = c.Close() // it was only a trial
 	}
 	return nil
-}
-
-// unanswered is why there is nothing to look at, and what to do.
-func unanswered(c glance.Cluster) error {
-	if c.NoQuorum {
-		return fmt.Errorf("%s: %s", c.Verdict, regainQuorum(c))
-	}
-	if len(c.Members) > 1 {
-		var each []string
-		for _, m := range c.Members {
-			each = append(each, glance.Plain(m.Name+": "+m.Condition()+": "+cmp.Or(m.Why, "it gave no status")))
-		}
-		return fmt.Errorf("%s: %s", strings.Join(each, "; "), glance.Plain(c.Members[0].Next))
-	}
-	for _, m := range c.Members {
-		if m.Why != "" && m.Next != "" && !strings.Contains(c.Verdict, m.Why) {
-			return fmt.Errorf("%s: %s: %s", c.Verdict, m.Why, m.Next)
-		}
-		if m.Next != "" {
-			return fmt.Errorf("%s: %s", c.Verdict, m.Next)
-		}
-	}
-	return errors.New(c.Verdict)
 }
 
 // toll asks Theseus who does what, and returns how to ask again for what was done meanwhile.

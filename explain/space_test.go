@@ -89,7 +89,7 @@ func TestSpaceOfEachSource(t *testing.T) {
 		full := idle()
 		full.Space = &live
 		full.Space.FreeBytes = 0
-		full.Cluster.Members[0].Quota = full.Cluster.Members[0].DBSize
+		must(t, full.change([]string{"m1", "quota=0", "etcd_server_quota_backend_bytes=1100000"}))
 		figures := Explain(full).Findings[0].Figures
 		if !strings.Contains(figures, "/registry/configmaps/ has") || strings.Contains(figures, "~") == b.Ours() {
 			t.Errorf("%s: the finding says %q", b.Name, figures)

@@ -8,10 +8,8 @@ import (
 	"strings"
 
 	"theseus/glance"
-	"theseus/internal/ops/spacescan"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/toll"
-	"theseus/internal/statemachine/space"
 )
 
 // topRows is how many lines a table of the most expensive has.
@@ -106,12 +104,12 @@ func requests(f *Facts) (out []Requests) {
 
 // Limit is how far a member is from where something ends.
 type Limit struct {
-	What string `json:"what"`
-	Who  string `json:"who"`
-	Now  int64  `json:"now"`
-	Most int64  `json:"most,omitempty"` // 0: there is none that it told of
-	Unit string `json:"unit,omitempty"` // "B" are bytes
-	next advice.Next
+	What string      `json:"what"`
+	Who  string      `json:"who"`
+	Now  int64       `json:"now"`
+	Most int64       `json:"most,omitempty"` // 0: there is none that it told of
+	Unit string      `json:"unit,omitempty"` // "B" are bytes
+	next advice.Next // zero if the limit is only shown, or has a condition of its own
 }
 
 // near is the share of a limit that is worth a word.
@@ -123,14 +121,12 @@ const keptEntries = 5000
 
 // limits are those of the member that is nearest to each.
 func limits(f *Facts) (out []Limit) {
-	shrink := advice.Steps(advice.Command("ctl", "compaction", fmt.Sprint(f.Cluster.Revision)), defragment(f))
 	var all []Limit
 	for i := range f.Looks {
 		l, m := &f.Looks[i], &f.Cluster.Members[i]
 		kept := l.now("etcd_debugging_mvcc_current_revision") - max(l.now("etcd_debugging_mvcc_compact_revision"), 0)
 		all = append(all,
-			Limit{"quota", m.Name, m.DBSize, f.quota(i), "B",
-				advice.Or(shrink, advice.Action("raise --quota-backend-bytes"))},
+			Limit{"quota", m.Name, m.DBSize, f.quota(i), "B", advice.Next{}},
 			Limit{"files", m.Name, int64(l.now("process_open_fds")), int64(l.now("process_max_fds")), "",
 				advice.Action("raise the open-file limit (LimitNOFILE, ulimit " +
 					"-n), and find out which clients open so many connections")},
@@ -156,23 +152,6 @@ func limits(f *Facts) (out []Limit) {
 	return out
 }
 
-func (f *Facts) quota(member int) int64 {
-	return cmp.Or(f.Cluster.Members[member].Quota, int64(f.Looks[member].now("etcd_server_quota_backend_bytes")))
-}
-
-// defragment names the members that report a file near their quota. With --cluster it would wait for silent ones.
-func defragment(f *Facts) advice.Next {
-	var endpoints []string
-	for i := range f.Looks {
-		m := &f.Cluster.Members[i]
-		size := Limit{Now: m.DBSize, Most: f.quota(i)}
-		if size.share() >= near {
-			endpoints = append(endpoints, m.Endpoint)
-		}
-	}
-	return advice.Command("ctl", "defrag", "--endpoints", strings.Join(endpoints, ","), "--command-timeout=10m")
-}
-
 // told is a limit in bytes; one that is not set is told as the largest number.
 func told(v float64) int64 {
 	if v >= math.MaxInt64/2 {
@@ -188,16 +167,12 @@ func (l Limit) share() float64 {
 	return float64(l.Now) / float64(l.Most)
 }
 
-func (l Limit) finding(filled *space.Report) []Finding {
-	if l.share() < near {
+func (l Limit) finding() []Finding {
+	if l.share() < near || l.next.IsZero() {
 		return nil
 	}
-	figures := l.String()
-	if l.What == "quota" && filled != nil && len(filled.Prefixes) > 0 {
-		figures += "; " + spacescan.Summary(*filled)
-	}
 	return []Finding{{What: l.What, Who: l.Who, Text: fmt.Sprintf("%.0f%% of the limit", 100*l.share()),
-		Figures: figures, Advice: l.next, Weight: filling * l.share()}}
+		Figures: l.String(), Advice: l.next, Weight: filling * l.share()}}
 }
 
 // String is the limit in figures.
@@ -218,15 +193,9 @@ func (l Limit) String() string {
 
 // notes are the warnings, followed by what was not seen.
 func notes(f *Facts) (out []string) {
-	for _, p := range f.Cluster.Problems {
-		if p.Warning {
-			out = append(out, "warning: "+p.Title()+"; fix: "+p.Next)
-		}
-	}
-	for _, found := range f.recorded() {
-		if found.Warning {
-			out = append(out, warningOf(found))
-		}
+	out = f.warnings()
+	if f.Cluster.Pinned {
+		out = append(out, f.Cluster.Pin())
 	}
 	if f.Cluster.NeedsInventory() {
 		out = append(out, glance.InventoryHint)
@@ -240,6 +209,9 @@ func unseen(f *Facts) (out []string) {
 		if l.Silent != "" && f.Cluster.Members[i].Well {
 			out = append(out, f.Cluster.Members[i].Name+" returned no metrics ("+l.Silent+"): if it serves them at another URL, set --metrics-url")
 		}
+	}
+	if hosts := f.Cluster.Unexamined; len(hosts) > 0 {
+		out = append(out, "hosts not checked: "+strings.Join(hosts, "; "))
 	}
 	if f.Keys.Err != "" {
 		out = append(out, "the key scan is incomplete: "+f.Keys.Err)

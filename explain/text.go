@@ -1,12 +1,15 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"theseus/glance"
 	"theseus/internal/ops/spacescan"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/toll"
 )
 
@@ -19,8 +22,14 @@ func (r Report) Text() string {
 		if f.Figures != "" {
 			fmt.Fprintf(&b, "   %s\n", glance.Plain(f.Figures))
 		}
-		if f.Next != "" {
-			fmt.Fprintf(&b, "   fix: %s\n", glance.Plain(f.Next))
+		if f.Quote != "" {
+			fmt.Fprintf(&b, "   log: %s\n", glance.Plain(f.Quote))
+		}
+		if slices.ContainsFunc(r.Findings[:i], func(earlier Finding) bool { return earlier.Next == f.Next }) {
+			continue
+		}
+		for _, line := range cmp.Or(f.Advice, advice.Action(f.Next)).Lines() {
+			fmt.Fprintf(&b, "   %s: %s\n", line.Label, glance.Plain(line.Text))
 		}
 	}
 	b.WriteString(r.Hosts.Text())

@@ -64,6 +64,6 @@ func (u *unwell) Unwrap() error { return u.error }
 
 // Advice returns the fixes in the order in which they were printed.
 func (u *unwell) Advice() []advice.Next {
-	all := lists.Map(u.cluster.ordered(), func(n condition.Found) advice.Next { return n.Fix })
+	all := lists.Map(u.cluster.Conditions(), func(n condition.Found) advice.Next { return n.Fix })
 	return slices.DeleteFunc(all, advice.Next.IsZero)
 }

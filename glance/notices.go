@@ -10,10 +10,10 @@ import (
 	"theseus/internal/shared/advice"
 )
 
-// ordered returns the members' states and the problems in the order of display. It starts from those and not from
+// Conditions returns the members' states and the problems in the order of display. It starts from those and not from
 // c.Found, which a Cluster that was read from JSON lacks. An unfinished command comes first, because it may be why
 // members are down.
-func (c Cluster) ordered() []condition.Found {
+func (c Cluster) Conditions() []condition.Found {
 	var commands, all []condition.Found
 	for _, m := range c.Members {
 		n := condition.Found{Code: m.Code, Who: m.Name, Text: m.Condition(), Why: m.Why}
@@ -39,21 +39,63 @@ func (c Cluster) ordered() []condition.Found {
 	return append(commands, all...)
 }
 
-// notices explains each problem. Members with the same one share a notice, and no fix is printed twice.
-func (c Cluster) notices(width int) string {
-	var b strings.Builder
-	var printed []advice.Next
-	for rest := c.ordered(); len(rest) > 0; {
+// Notice is a problem as it is displayed. Its texts are not escaped.
+type Notice struct {
+	Title   string
+	Warning bool
+	Lines   []advice.Line // the evidence, a line of the log, and the steps of the fix
+}
+
+// Notices explains each problem. Members with the same one share a notice, and no fix appears twice.
+func (c Cluster) Notices() (all []Notice) {
+	var given []advice.Next
+	for rest := c.Conditions(); len(rest) > 0; {
 		first := rest[0]
 		alike := func(n condition.Found) bool {
 			return n == first || (n.Code.IsCause() && n.Text == first.Text && n.Fix == first.Fix)
 		}
-		b.WriteString(notice(lists.Filter(rest, alike), width))
-		if !slices.Contains(printed, first.Fix) {
-			b.WriteString(fixText(first.Fix, width))
+		n := notice(lists.Filter(rest, alike))
+		if !slices.Contains(given, first.Fix) {
+			n.Lines = append(n.Lines, first.Fix.Lines()...)
 		}
-		printed = append(printed, first.Fix)
+		all = append(all, n)
+		given = append(given, first.Fix)
 		rest = slices.DeleteFunc(rest, alike)
+	}
+	return all
+}
+
+func notice(group []condition.Found) Notice {
+	head := group[0]
+	head.Who = condition.Names(lists.Map(group, func(n condition.Found) string { return n.Who }))
+	out := Notice{Title: head.Title(), Warning: head.Warning}
+	if head.Warning {
+		out.Title = "warning: " + out.Title
+	}
+	for _, n := range group {
+		if n.Why != "" {
+			out.Lines = lists.AppendNew(out.Lines, advice.Line{Label: "why", Text: n.Why})
+		}
+	}
+	if quoted, ok := lists.Find(group, func(n condition.Found) bool { return n.Quote != "" }); ok {
+		out.Lines = append(out.Lines, advice.Line{Label: "log", Text: quoted.Quote})
+	}
+	return out
+}
+
+// notices never breaks a command, so that it can be copied.
+func (c Cluster) notices(width int) string {
+	var b strings.Builder
+	for _, n := range c.Notices() {
+		b.WriteString("\n" + wrap(Plain(n.Title), width))
+		for _, line := range n.Lines {
+			text := "  " + string(line.Label) + ": " + Plain(line.Text)
+			if line.Command {
+				b.WriteString(text + "\n")
+			} else {
+				b.WriteString(wrap(text, width))
+			}
+		}
 	}
 	if c.NeedsInventory() {
 		b.WriteString("\n" + wrap(Plain(c.inventoryHint()), width))
@@ -61,36 +103,9 @@ func (c Cluster) notices(width int) string {
 	return b.String()
 }
 
-func notice(group []condition.Found, width int) string {
-	head := group[0]
-	head.Who = condition.Names(lists.Map(group, func(n condition.Found) string { return n.Who }))
-	lines := []string{head.Title()}
-	if head.Warning {
-		lines[0] = "warning: " + lines[0]
-	}
-	for _, n := range group {
-		if n.Why != "" {
-			lines = lists.AppendNew(lines, "  why: "+n.Why)
-		}
-	}
-	if quoted, ok := lists.Find(group, func(n condition.Found) bool { return n.Quote != "" }); ok {
-		lines = append(lines, "  log: "+quoted.Quote)
-	}
-	return "\n" + strings.Join(lists.Map(lines, func(line string) string { return wrap(Plain(line), width) }), "")
-}
-
-// fixText never breaks a command, so that it can be copied.
-func fixText(fix advice.Next, width int) string {
-	var b strings.Builder
-	for _, line := range fix.Lines() {
-		text := "  " + string(line.Label) + ": " + Plain(line.Text)
-		if line.Command {
-			b.WriteString(text + "\n")
-		} else {
-			b.WriteString(wrap(text, width))
-		}
-	}
-	return b.String()
+// Pin describes the version pin of a cluster that is Pinned.
+func (c Cluster) Pin() string {
+	return "pinned at cluster version " + c.Version + ": a rollback is possible until theseus upgrade finish"
 }
 
 // pinText has a line of its own, because a narrow terminal cuts the first one.
@@ -98,5 +113,5 @@ func (c Cluster) pinText(width int) string {
 	if !c.Pinned {
 		return ""
 	}
-	return "\n" + wrap("pinned at cluster version "+c.Version+": a rollback is possible until theseus upgrade finish", width)
+	return "\n" + wrap(c.Pin(), width)
 }
