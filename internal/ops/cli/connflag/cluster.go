@@ -165,7 +165,8 @@ func (f *Flags) SuggestNearby(err error) error {
 	if len(found) == 0 {
 		return err
 	}
-	return fmt.Errorf("%w; to use an inventory found here, pass -f %s", err, strings.Join(found, " or -f "))
+	// The hint has its own line, because the error may end in a command.
+	return fmt.Errorf("%w\nto use an inventory found here, pass -f %s", err, strings.Join(found, " or -f "))
 }
 
 // suggestCreated names the inventories that `cluster create` has left nearby, if the default one is missing.
