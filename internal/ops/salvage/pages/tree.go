@@ -1,0 +1,181 @@
+package pages
+
+import (
+	"bytes"
+	"iter"
+)
+
+// Tree is a bucket as of one commit. The zero Tree is empty.
+type Tree struct {
+	Root   ID // 0 if the bucket is stored within its parent
+	inline []byte
+	offset int64 // of inline
+}
+
+// Root is the list of buckets as of one commit.
+type Root struct {
+	Buckets map[string]Tree
+	// Newest says that the newest meta page leads to it.
+	Newest bool
+}
+
+// Fault is a place where a walk could not go on.
+type Fault struct {
+	Page   ID
+	Offset int64
+	Flaw   Flaw
+}
+
+// Roots returns the lists of buckets that the meta pages lead to, the newest first, and what keeps the
+// newest from being read.
+func (f *File) Roots() (roots []Root, faults []Fault) {
+	if len(f.metas) == 0 {
+		return nil, []Fault{{Flaw: Malformed}}
+	}
+	for i, m := range f.metas {
+		root, flaw := f.readRoot(m.root)
+		root.Newest = i == 0
+		if flaw == "" {
+			roots = append(roots, root)
+		} else if root.Newest {
+			faults = append(faults, Fault{m.root, f.offset(m.root), flaw})
+		}
+	}
+	return roots, faults
+}
+
+// OldRoots searches the file for the lists of buckets that earlier commits have left. Their small buckets
+// are stored within them, but the pages of the others may have been used again.
+func (f *File) OldRoots() iter.Seq[Root] {
+	return func(yield func(Root) bool) {
+		for id := ID(firstNode); f.has(id) && f.err == nil; id++ {
+			head := f.Read(f.offset(id), headerBytes+elementBytes)
+			if !isHead(head, id) || order.Uint16(head[8:]) != flagLeaf || order.Uint32(head[headerBytes:]) != 1 {
+				continue
+			}
+			if root, flaw := f.readRoot(id); flaw == "" && !yield(root) {
+				return
+			}
+		}
+	}
+}
+
+func (f *File) readRoot(id ID) (Root, Flaw) {
+	root := Root{Buckets: map[string]Tree{}}
+	allBuckets := func(l Leaf) bool {
+		for _, item := range l.Items {
+			if !item.isBucket || len(item.Value) < bucketBytes {
+				return false
+			}
+			root.Buckets[string(item.Key)] = Tree{
+				Root: ID(order.Uint64(item.Value)), inline: item.Value[bucketBytes:], offset: item.offset + bucketBytes,
+			}
+		}
+		return true
+	}
+	if faults := f.Walk(Tree{Root: id}, allBuckets); len(faults) > 0 {
+		return root, faults[0].Flaw
+	}
+	if _, ok := root.Buckets["meta"]; !ok {
+		return root, Misplaced
+	}
+	return root, ""
+}
+
+// Leaf is a leaf that a walk has reached.
+type Leaf struct {
+	Items []Item
+	// Next is the first key of the next leaf, by the branches above; nil for the last leaf.
+	Next []byte
+	// Leftmost is true for the first leaf of the tree.
+	Leftmost bool
+	// Seen says that an earlier walk has accepted this leaf.
+	Seen     bool
+	verified bool
+}
+
+// Walk calls accept with each sound leaf of a tree, in order, and returns the faults. accept returns false
+// for a leaf that belongs to another bucket.
+func (f *File) Walk(t Tree, accept func(Leaf) bool) []Fault {
+	w := walk{File: f, accept: accept, visited: map[ID]bool{}}
+	switch {
+	case t.Root != 0:
+		w.visit(t.Root, place{leftmost: true})
+	case t.inline != nil:
+		if n, ok := parseNode(t.inline, t.offset); !ok || n.branch || !accept(Leaf{Items: n.items, Leftmost: true}) {
+			w.faults = append(w.faults, Fault{ID(t.offset / int64(f.pageBytes)), t.offset, Malformed})
+		}
+	}
+	return w.faults
+}
+
+type walk struct {
+	*File
+	accept  func(Leaf) bool
+	visited map[ID]bool // the branches; their bounds keep a leaf from being accepted twice
+	faults  []Fault
+}
+
+// place is what the branches above a node say about it.
+type place struct {
+	first, next []byte // nil if unknown
+	depth       int
+	leftmost    bool
+}
+
+// fits relies on a branch having the exact first key of each child, which bbolt and package backend both ensure.
+func (p place) fits(n node) bool {
+	if p.first == nil {
+		return true
+	}
+	if len(n.items) == 0 || !bytes.Equal(n.items[0].Key, p.first) {
+		return false
+	}
+	return p.next == nil || bytes.Compare(n.items[len(n.items)-1].Key, p.next) < 0
+}
+
+func (w *walk) visit(id ID, at place) {
+	n, flaw := w.readNode(id)
+	if flaw == "" && (!at.fits(n) || w.visited[id] || at.depth > maxDepth) {
+		flaw = Misplaced
+	}
+	if flaw == "" && !n.branch {
+		leaf := Leaf{
+			Items: n.items, Next: at.next, Leftmost: at.leftmost,
+			Seen: w.uses[id] == accepted, verified: n.verified,
+		}
+		if !w.accept(leaf) {
+			flaw = Misplaced
+		}
+	}
+	if flaw != "" {
+		w.fail(id, at, flaw)
+		return
+	}
+	for i := range n.pages {
+		w.uses[id+ID(i)] = accepted
+	}
+	if !n.branch {
+		return
+	}
+	w.visited[id] = true
+	for i, item := range n.items {
+		below := place{first: item.Key, next: at.next, depth: at.depth + 1, leftmost: at.leftmost && i == 0}
+		if i+1 < len(n.items) {
+			below.next = n.items[i+1].Key
+		}
+		w.visit(item.child, below)
+	}
+}
+
+func (w *walk) fail(id ID, at place, flaw Flaw) {
+	w.faults = append(w.faults, Fault{id, w.offset(id), flaw})
+	if !w.has(id) || w.uses[id] != unvisited || at.first == nil {
+		return
+	}
+	page := w.Read(w.offset(id), w.pageBytes)
+	firstKey := min(headerBytes+int(order.Uint16(page[10:]))*elementBytes, len(page))
+	if !isHead(page, id) || !bytes.HasPrefix(page[firstKey:], at.first) {
+		w.uses[id] = outdated
+	}
+}
