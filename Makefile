@@ -49,7 +49,7 @@ MAKEFLAGS += --no-print-directory
 
 .PHONY: $(SUITES) help build runner run demo fmt lint vet staticcheck unit unit-server unit-tools peers test nightly suites prove-server prove-commands interop-full \
 	etcd-quick systemd docs bench bench-quick bench-graphs bench-large bench-slow-disks bench-network bench-upgrade \
-	bench-recovery bench-backup bench-apiserver dist publish portable helm workflows clean
+	bench-recovery bench-salvage bench-backup bench-apiserver dist publish portable helm workflows clean
 
 build: ## build the binary, build/theseus
 	$(GO) build -o build/theseus ./cmd/theseus
@@ -221,6 +221,10 @@ bench-upgrade: build peers ## upgrade and roll back three etcd 3.5 members with 
 
 bench-recovery: build ## time and memory of backup take, backup restore, cluster recover and cluster restore (GB=4, VALUE=1100)
 	THESEUS_GB=$(GB) THESEUS_VALUE_BYTES=$(VALUE) THESEUS_BINARY=$(CURDIR)/build/theseus $(GO) test -vet off -timeout 2h -run '^$$' -bench LargeRecovery -benchtime 1x ./test/recovery
+
+bench-salvage: build peers ## time and memory of a best-effort salvage, and a comparison with bbolt surgery (GB=1, VALUE=1100)
+	$(GO) build -o build/bbolt go.etcd.io/bbolt/cmd/bbolt
+	THESEUS_GB=$(GB) THESEUS_VALUE_BYTES=$(VALUE) THESEUS_BBOLT=$(CURDIR)/build/bbolt THESEUS_BINARY=$(CURDIR)/build/theseus $(GO) test -vet off -timeout 2h -run '^$$' -bench . -benchtime 1x ./internal/ops/salvage
 
 bench-backup: build ## back up a control plane at 1,000 writes/s, then restore, compare and verify (TIME=30m)
 	THESEUS_LENGTH=$(TIME) THESEUS_BINARY=$(CURDIR)/build/theseus $(GO) test -vet off -timeout 0 -v -run '^$$' -bench Backup -benchtime 1x ./bench

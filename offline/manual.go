@@ -68,10 +68,16 @@ UTL verify --data-dir data --wal-dir /fast/wal -w json`},
 	"salvage": {`Finds the newest consistent state in a member's damaged files, its log and its backups, and writes it to a
 new data directory. It prints what is damaged, lost or uncertain, and never changes the original.
 
+If no consistent state is complete, --best-effort takes the newest value of each key from every readable
+page, the log and the backups. It lists the missing revisions and the keys that may be stale.
+
 The result is a cluster of one member, with the same name and peer URLs. Its revision is raised, so that
-watchers and caches start again. With an inventory, theseus cluster recover does all this and restarts
+watchers and caches start again. theseus cluster recover does all this over SSH, and restarts
 the members.`,
 		`UTL salvage --data-dir data --output-dir salvaged
+
+# pages are damaged, and there is no backup
+UTL salvage --data-dir data --output-dir salvaged --best-effort
 
 # the database is lost: continue the newest backup with the log
 UTL salvage --data-dir data --output-dir salvaged --archive /backups`},

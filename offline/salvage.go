@@ -17,7 +17,9 @@ import (
 	"theseus/internal/ops/rebuild"
 	"theseus/internal/ops/salvage"
 	"theseus/internal/shared/shellquote"
+	"theseus/internal/storage/vfs"
 	"theseus/member"
+	"theseus/wal"
 )
 
 // OpenArchive gives `salvage` the backups of a cluster. The packages that read archives import this one.
@@ -54,6 +56,8 @@ func (t *tool) salvageCommand() *cobra.Command {
 	flags.StringVar(&f.identity, "identity", "", "`FILE` with the age key of an encrypted archive")
 	flags.BoolVar(&f.TrustDB, "trust-db", false, "Use a database without checksums, such as etcd's, if it gives the newest state")
 	flags.BoolVar(&f.IgnoreDB, "ignore-db", false, "Use no database without checksums")
+	flags.BoolVar(&f.BestEffort, "best-effort", false,
+		"If no exact state is complete, take every key that a page, the log or a backup still has; implies --trust-db")
 	flags.Int64Var(&f.bump, "bump-revision", rebuild.RevisionGap,
 		"How far to raise the revision; 0 keeps the history and reuses the revisions of lost writes")
 	flags.BoolVar(&f.forceNewCluster, "force-new-cluster", false, "Go on although the cluster has other voters, which are down for good")
@@ -68,7 +72,12 @@ type salvaged struct {
 	salvage.Report
 	DataDir       string `json:"dataDir"`
 	StartRevision int64  `json:"startRevision"`
+	// DoubtsFile lists the doubtful keys of a best-effort result.
+	DoubtsFile string `json:"doubtsFile,omitempty"`
 }
+
+// doubtsName is the name of that file in member/.
+const doubtsName = "salvage-doubts.txt"
 
 func (t *tool) salvage(ctx context.Context, f salvageFlags) (err error) {
 	if err := t.checkSalvage(f); err != nil {
@@ -126,6 +135,10 @@ func (t *tool) checkSalvage(f salvageFlags) error {
 		return badArgs("--data-dir and --output-dir need a directory")
 	case f.TrustDB && f.IgnoreDB:
 		return badArgs("--trust-db and --ignore-db exclude each other")
+	case f.BestEffort && f.IgnoreDB:
+		return badArgs("--best-effort and --ignore-db exclude each other")
+	case f.BestEffort && f.bump == 0:
+		return badArgs("--best-effort must raise the revision, so that clients list their keys again: leave out --bump-revision 0")
 	case f.bump != 0 && (f.bump < minBump || f.bump > maxBump):
 		return badArgs("--bump-revision must be 0, or from %d to %d", minBump, int64(maxBump))
 	case f.archive == "" && (f.cluster != "" || f.identity != ""):
@@ -229,7 +242,21 @@ func (t *tool) salvageInto(ctx context.Context, f salvageFlags, memberDir string
 		}
 	}
 	s = salvaged{Report: result.Report, DataDir: f.output, StartRevision: built.Revision}
+	if s.BestEffort {
+		s.DoubtsFile = filepath.Join(f.output, "member", doubtsName)
+		if err := writeDoubts(filepath.Join(memberDir, doubtsName), s.Report); err != nil {
+			return s, err
+		}
+	}
 	return s, errors.Join(t.fs.RemoveAll(work), t.fs.SyncDir(memberDir))
+}
+
+func writeDoubts(path string, r salvage.Report) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(r.WriteDoubts(file), file.Sync(), file.Close())
 }
 
 func otherVoters(n int, known bool) error {
@@ -245,8 +272,12 @@ func (t *tool) explainRefusal(r *salvage.Refusal) error {
 		_, _ = fmt.Fprintln(t.stderr, line)
 	}
 	if r.NeedsTrust {
-		return fmt.Errorf("%w; its structure and revisions are intact, but a changed value would go unnoticed: "+
-			"accept that with --trust-db, or do without it with --ignore-db", r)
+		return fmt.Errorf("%w; no damage was found in it, but %s: "+
+			"accept that with --trust-db, or do without it with --ignore-db", r, salvage.Unnoticed)
+	}
+	if r.HasRemains {
+		return fmt.Errorf("%w: add --best-effort to take every key that is still readable; "+
+			"if you have them, add a backup with --snapshot or --archive, and a dedicated WAL directory with --wal-dir", r)
 	}
 	return fmt.Errorf("%w: add a backup with --snapshot or --archive, or a dedicated WAL directory with --wal-dir; "+
 		"to go back to a backup without the log, use `theseus cluster restore`", r)
@@ -263,10 +294,53 @@ func (t *tool) printSalvaged(f salvageFlags, s salvaged) error {
 	} else {
 		lines = append(lines, fmt.Sprintf("The member starts at revision %d, with all earlier ones compacted.", s.StartRevision))
 	}
+	if s.BestEffort {
+		lines = append(lines, "All missing revisions and doubtful keys are listed in "+shellquote.Word(s.DoubtsFile)+".")
+	} else if len(s.Lost) > 0 && !f.IgnoreDB {
+		lines = append(lines, "A salvage with --best-effort also takes what is readable of the lost writes.")
+	}
 	next := "next: start the member with --data-dir " + shellquote.Word(f.output)
 	if f.WALDir != "" {
 		next += " and without --wal-dir"
 	}
-	_, err := fmt.Fprintln(t.stdout, strings.Join(append(lines, next), "\n"))
+	lines = append(lines, next, "or, to keep its settings, run this while it is stopped, and then start it as usual:", "  "+swapCommand(f))
+	_, err := fmt.Fprintln(t.stdout, strings.Join(lines, "\n"))
 	return err
+}
+
+// swapCommand returns the shell command that puts the result in the place of the damaged files, and keeps
+// those. It leaves the directories themselves alone, because they may be mount points. The result is
+// first moved to their file system, so that a full disk cannot leave the member without data.
+func swapCommand(f salvageFlags) string {
+	word := func(parts ...string) string {
+		path, _ := filepath.Abs(filepath.Join(parts...)) // see isWithin
+		return shellquote.Word(path)
+	}
+	own := word(f.DataDir, "member")
+	staged := word(unusedPath(filepath.Join(f.DataDir, "member.salvaged")))
+	aside := unusedPath(filepath.Join(f.DataDir, "member.damaged"))
+	steps := []string{"mv " + word(f.output, "member") + " " + staged}
+	if _, err := os.Lstat(filepath.Join(f.DataDir, "member")); err == nil {
+		steps = append(steps, "mv "+own+" "+word(aside))
+	}
+	steps = append(steps, "mv "+staged+" "+own)
+	if f.WALDir != "" && word(f.WALDir) != word(f.DataDir, "member", "wal") {
+		if wal.Exists(vfs.OS, f.WALDir) {
+			old := word(aside, "dedicated-wal")
+			steps = append(steps, "mkdir -p "+old, "mv "+word(f.WALDir)+"/*.wal "+old)
+		}
+		steps = append(steps, "mv "+own+"/wal/*.wal "+word(f.WALDir))
+	}
+	return strings.Join(steps, " && ")
+}
+
+// unusedPath adds a number to a path that exists.
+func unusedPath(path string) string {
+	unused := path
+	for n := 2; ; n++ {
+		if _, err := os.Lstat(unused); err != nil {
+			return unused
+		}
+		unused = fmt.Sprintf("%s-%d", path, n)
+	}
 }

@@ -131,6 +131,8 @@ type verifier struct {
 	contents *wal.Contents  // from snapshot on; nil when the log cannot be read
 	snapshot wal.Snapshot   // that the member starts from
 	memberID uint64
+	// restoredAt is the index of the snapshot that a restore has written, or 0.
+	restoredAt uint64
 }
 
 // found notes what an error says, where it is about damage; other errors are

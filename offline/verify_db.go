@@ -13,8 +13,10 @@ import (
 	"theseus/api"
 	"theseus/auth"
 	"theseus/backend"
+	"theseus/internal/ops/salvage"
 	"theseus/internal/shared/hexid"
 	"theseus/lease"
+	"theseus/machine"
 	"theseus/member"
 	"theseus/version"
 )
@@ -33,7 +35,19 @@ func (v *verifier) db(path string, b *backend.Backend) error {
 	}
 	storage := v.storage(path, b)
 	v.membership(path, b, storage)
-	return v.position(path, b)
+	if err := v.position(path, b); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(v.report.Findings, func(f finding) bool { return f.File == path && !f.Harmless }) {
+		return nil
+	}
+	return v.found(salvage.Judge(b, path, v.walDir))
+}
+
+// justRestored reports whether the database has applied nothing since a restore. etcdctl 3.4 and older leave
+// the old cluster's term and members in it, and the first start takes the new ones from the Raft snapshot.
+func (v *verifier) justRestored(b *backend.Backend) bool {
+	return v.restoredAt != 0 && v.restoredAt == v.snapshot.Index && v.restoredAt == machine.StoredIndex(b)
 }
 
 // records decodes every record of bucket key.
@@ -113,7 +127,7 @@ func (v *verifier) membership(path string, b *backend.Backend, storage version.V
 	if storage.Less(version.V3_6) || v.contents == nil {
 		return
 	}
-	if _, there := c.Member(v.memberID); !there && !c.Removed(v.memberID) {
+	if _, there := c.Member(v.memberID); !there && !c.Removed(v.memberID) && !v.justRestored(b) {
 		v.damaged(path, "member %s, which owns this log, is not in the database's member list", hexid.Text(v.memberID))
 	}
 	raw := b.Get(bucketMeta, keyConfState)
@@ -187,7 +201,7 @@ func (v *verifier) appliedTerm(path string, b *backend.Backend, applied uint64) 
 	if applied > v.snapshot.Index {
 		want = v.contents.Entries[applied-v.snapshot.Index-1].Term
 	}
-	if term != want {
+	if term != want && !v.justRestored(b) {
 		v.damaged(path, "it has applied entry %d of term %d, but the log has that entry in term %d", applied, term, want)
 	}
 }

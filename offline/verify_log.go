@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"theseus/internal/consensus/timeline"
 	"theseus/internal/shared/hexid"
 	"theseus/snap"
 	"theseus/wal"
@@ -52,6 +53,9 @@ func (v *verifier) snaps() error {
 			continue
 		}
 		good = append(good, id)
+		if id.Term == timeline.RestoreTerm && id.Index == uint64(len(s.Metadata.ConfState.Voters)) {
+			v.restoredAt = id.Index
+		}
 	}
 	v.snapshot = newestSnapshot(good, v.logged)
 	v.report.Summary.SnapshotIndex = v.snapshot.Index

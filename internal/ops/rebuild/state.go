@@ -100,6 +100,31 @@ func (f workFile) takeOver(v2 []byte) (db *Database, err error) {
 	return db, db.measure()
 }
 
+// Amend lets change write to the file, and describes the database again.
+func (db *Database) Amend(change func(*backend.Backend) error) error {
+	err := db.file().with(func(b *backend.Backend) error {
+		if err := change(b); err != nil {
+			return err
+		}
+		if err := b.Flush(); err != nil {
+			return err
+		}
+		m, err := machine.Open(machineOptions(b, db.v2))
+		if err != nil {
+			return err
+		}
+		changed := describe(db.path, m)
+		db.State = changed.State
+		db.InUse = changed.InUse
+		db.History, err = sampleHistory(m.KV(), db.History.Commit, nil)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return db.measure()
+}
+
 func (db *Database) file() workFile { return workFile{path: db.path, checked: true, onRead: db.OnRead} }
 
 // measure sets Bytes, once the file is closed.

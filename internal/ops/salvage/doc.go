@@ -2,12 +2,14 @@
 //
 // A state is a database, continued by the log entries that follow it without a gap. The database may be
 // the member's own, its previous commit, one that it received, an empty one if the log is whole, or a
-// [Source] such as a backup. [Run] tries each on a copy and keeps the newest result. It never repairs a
-// database, and never applies an entry after a gap, because either would give a state that the cluster
-// never had. It only reads the member's files.
+// [Source] such as a backup. [Run] tries each on a copy and keeps the newest result. It only reads the
+// member's files.
+//
+// Repairing a database, or applying an entry after a gap, can give a state that the cluster never had.
+// Only Options.BestEffort allows that (glean.go), and only if no exact state is complete.
 //
 // The result goes to package rebuild, which makes data directories of it. A log can lose its end without
 // a trace, so callers raise the revision even if the report names no loss.
 //
-// join.go holds the decisions, which do no I/O.
+// join.go and package merge hold the decisions, which do no I/O.
 package salvage

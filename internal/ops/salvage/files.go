@@ -157,10 +157,11 @@ type base struct {
 	kind kind
 }
 
+func (b base) isOwn() bool { return b.kind == ownDB || b.kind == earlierCommit }
+
 // bases returns the candidates, the likeliest first.
 func (r *run) bases() []base {
-	name := filepath.Join(snapDir, "db")
-	own := r.inDataDir(name)
+	own := r.inDataDir(ownName)
 	earlier := func(ctx context.Context, to string) (Copied, error) {
 		_, err := own.Copy(ctx, to)
 		if err == nil {
@@ -175,7 +176,7 @@ func (r *run) bases() []base {
 	for _, name := range r.received {
 		all = append(all, base{r.inDataDir(name), receivedDB})
 	}
-	all = append(all, base{Source{Name: "the previous commit of " + name, Copy: earlier}, earlierCommit})
+	all = append(all, base{Source{Name: "the previous commit of " + ownName, Copy: earlier}, earlierCommit})
 	for _, s := range r.Sources {
 		all = append(all, base{s, external})
 	}
@@ -217,6 +218,9 @@ func ourFault(err error, work string) bool {
 // damageText words damage without the paths of copies, and without advice that is meant for a server.
 func damageText(err error) string {
 	if d, ok := errors.AsType[*backend.DamageError](err); ok {
+		if d.Offset < 0 {
+			return d.What
+		}
 		return fmt.Sprintf("at byte %d, %s", d.Offset, d.What)
 	}
 	if d, ok := errors.AsType[*wal.DamageError](err); ok {

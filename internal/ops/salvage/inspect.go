@@ -10,9 +10,12 @@ import (
 	"theseus/api"
 	"theseus/backend"
 	"theseus/internal/ops/rebuild"
+	"theseus/internal/ops/salvage/merge"
+	"theseus/internal/ops/salvage/pages"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/version"
+	"theseus/wal"
 )
 
 // facts describe a database before any entry is applied to it.
@@ -25,10 +28,16 @@ type facts struct {
 	selfContained bool
 	revision      int64
 	newestPuts    []uint32 // the sums of the last ones that are stored, at most samplePuts
+	// contradiction names a write of the log that it lacks. That is damage only if the log is its own.
+	contradiction string
+	// unlogged says that it is ahead of the log by its index, and yet has none of the last puts of the log.
+	unlogged bool
+	// oddValue says that it has no checksums, and a value that may have lost a page.
+	oddValue bool
 }
 
 // inspect checks the structure and the records of a copied database, and describes it.
-func inspect(path string, k kind, copied Copied, onRead func(int64)) (f facts, err error) {
+func inspect(path string, k kind, copied Copied, log *wal.Remains, onRead func(int64)) (f facts, err error) {
 	if err := rebuild.DropChecksum(path); err != nil {
 		return f, err
 	}
@@ -41,24 +50,45 @@ func inspect(path string, k kind, copied Copied, onRead func(int64)) (f facts, e
 		return f, err
 	}
 	f.checksummed = f.checksummed || copied.Verified
-	f.at = machine.Position{Index: machine.StoredIndex(b), Term: number(b, "term")}
-	storage, _ := version.Parse(string(meta(b, "storageVersion")))
-	f.selfContained = storage.AtLeast(version.V3_6) && meta(b, machine.V2Key) == nil
-	members, err := member.Open(b, member.Options{})
-	if err != nil {
-		return f, err
-	}
-	f.members, f.removed = members.Members(), members.RemovedIDs()
-	if cluster, _ := members.Version(); !version.LayoutOf(cluster).Term {
-		f.at.Term = 0 // etcd 3.4 never updates the one that a restore or a downgrade has left
-	}
-	if err := f.readRecords(b); err != nil {
+	if err := f.read(b, path, log); err != nil {
 		return f, err
 	}
 	if k != emptyDB && f.at.Index == 0 && f.revision <= 1 {
 		return f, errors.New("it holds nothing")
 	}
 	return f, nil
+}
+
+// read describes and judges b, which is the database at path.
+func (f *facts) read(b *backend.Backend, path string, log *wal.Remains) error {
+	f.at = machine.Position{Index: machine.StoredIndex(b), Term: number(b, "term")}
+	storage, _ := version.Parse(string(meta(b, "storageVersion")))
+	f.selfContained = storage.AtLeast(version.V3_6) && meta(b, machine.V2Key) == nil
+	members, err := member.Open(b, member.Options{})
+	if err != nil {
+		return err
+	}
+	f.members, f.removed = members.Members(), members.RemovedIDs()
+	if cluster, _ := members.Version(); !version.LayoutOf(cluster).Term {
+		f.at.Term = 0 // etcd 3.4 never updates the one that a restore or a downgrade has left
+	}
+	evidence, err := prepareAudit(b, f.at.Index, log)
+	if err != nil {
+		return err
+	}
+	logged, err := putsBefore(log, f.at.Index)
+	if err != nil {
+		return err
+	}
+	f.unlogged = len(logged) > 0
+	if err := f.readRecords(b, evidence, logged); err != nil {
+		return incomplete(path, "%v", err)
+	}
+	f.contradiction = contradictionText(evidence.Audit(f.revision))
+	if f.checksummed {
+		return nil
+	}
+	return f.checkPages(path)
 }
 
 func meta(b *backend.Backend, key string) []byte { return b.Get(machine.BucketMeta, []byte(key)) }
@@ -72,9 +102,9 @@ func number(b *backend.Backend, key string) uint64 {
 }
 
 // readRecords finds pages that are valid but outdated, as a disk leaves them that has dropped a write:
-// since the last compaction, no revision may be missing.
-func (f *facts) readRecords(b *backend.Backend) error {
-	compacted := int64(max(number(b, "scheduledCompactRev"), number(b, "finishedCompactRev")))
+// since the last compaction, no revision may be missing. It gives the evidence the records that the log mentions.
+func (f *facts) readRecords(b *backend.Backend, evidence *merge.Evidence, logged map[uint32]bool) error {
+	compacted := int64(max(number(b, scheduledKey), number(b, finishedKey)))
 	f.revision = max(compacted, 1)
 	var kv mvccpb.KeyValue
 	return rebuild.EachRecord(b.Scan, func(revision int64, deleted bool, record []byte) error {
@@ -87,9 +117,17 @@ func (f *facts) readRecords(b *backend.Backend) error {
 		case put && kv.ModRevision != revision:
 			return fmt.Errorf("the record of revision %d says that it is of revision %d", revision, kv.ModRevision)
 		case put:
-			f.newestPuts = append(f.newestPuts[max(len(f.newestPuts)-samplePuts+1, 0):], putSum(kv.Key, kv.Value))
+			sum := putSum(kv.Key, kv.Value)
+			f.newestPuts = append(f.newestPuts[max(len(f.newestPuts)-samplePuts+1, 0):], sum)
+			f.unlogged = f.unlogged && !logged[sum]
 		}
 		f.revision = max(f.revision, revision)
+		if evidence.Mentions(kv.Key) {
+			evidence.Add(pages.Record{
+				Revision: pages.Revision{Main: revision}, Key: kv.Key, Value: kv.Value, Deleted: !put,
+				Create: kv.CreateRevision, Version: kv.Version, Lease: kv.Lease, Trust: pages.OnePage,
+			}, merge.Tree)
+		}
 		return nil
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/rebuild"
+	"theseus/internal/ops/salvage/merge"
 	"theseus/wal"
 )
 
@@ -22,11 +23,22 @@ type Report struct {
 	Damage     []string `json:"damage"`
 	Lost       []string `json:"lost"`
 	Uncertain  []string `json:"uncertain"`
+	// BestEffort says that the state was pieced together. Only then are Missing and Doubts set.
+	BestEffort bool                     `json:"bestEffort"`
+	Missing    []merge.Range            `json:"missingRevisions,omitempty"`
+	Doubts     map[merge.Doubt][]string `json:"-"` // see WriteDoubts
 }
+
+// Unnoticed is the risk of a database without checksums.
+const Unnoticed = "a changed value or an outdated page can go unnoticed"
 
 // Lines returns the damage, the losses and the doubts, each with its kind in front.
 func (r Report) Lines() []string {
-	return slices.Concat(labeled("damaged: ", r.Damage), labeled("lost: ", r.Lost), labeled("uncertain: ", r.Uncertain))
+	lines := slices.Concat(labeled("damaged: ", r.Damage), labeled("lost: ", r.Lost), labeled("uncertain: ", r.Uncertain))
+	if r.BestEffort {
+		lines = append(lines, "incomplete: this is a best-effort result, and the cluster may never have had exactly this state")
+	}
+	return lines
 }
 
 func labeled(label string, texts []string) []string {
@@ -55,13 +67,18 @@ func span[N int64 | uint64](from, to N, one, many string) string {
 	return fmt.Sprintf("%s %d to %d", many, from, to)
 }
 
+// reached returns the highest revision that the member is known to have had.
+func (r *run) reached() int64 {
+	if uint64(r.record.MemberID) == r.owner.NodeID {
+		return max(r.revision, r.record.Revision)
+	}
+	return r.revision
+}
+
 // losses lists what is known to have existed, and is not in the state.
 func (r *run) losses(s *state) ([]string, error) {
 	lost := []string{}
-	reached := r.revision
-	if uint64(r.record.MemberID) == r.owner.NodeID {
-		reached = max(reached, r.record.Revision)
-	}
+	reached := r.reached()
 	rebuilt := r.rebuiltSince(s)
 	if s.Final { // the archive's changes go on across a recovery that has kept the revisions
 		rebuilt = rebuilt && reached-s.db.Revision >= rebuild.RevisionGap
@@ -136,7 +153,10 @@ func (r *run) doubts(s *state) []string {
 		addf("the log ends at entry %d; if the disk has dropped later writes without a trace, they are lost", r.log.LastIndex)
 	}
 	if !s.checksummed {
-		addf("%s has no checksums: its structure and revisions are intact, but a changed value would go unnoticed", s.Name)
+		addf("%s has no checksums: no damage was found in it, but %s", s.Name, Unnoticed)
+	}
+	if s.oddValue {
+		addf("%s has a value of which one page looks zeroed or outdated; --best-effort looks for another copy, or leaves it out", s.Name)
 	}
 	if s.uncommitted > 0 {
 		first := s.last.Index + 1 - uint64(s.uncommitted)

@@ -24,7 +24,9 @@ type Options struct {
 	Sources []Source
 	// TrustDB allows a database without checksums, and IgnoreDB leaves out all such databases.
 	TrustDB, IgnoreDB bool
-	Replay            rebuild.ReplayOptions // its OnRead is optional: progress also goes to the context
+	// BestEffort allows a state that the cluster never had, if no exact one is complete. It implies TrustDB.
+	BestEffort bool
+	Replay     rebuild.ReplayOptions // its OnRead is optional: progress also goes to the context
 }
 
 // Source is a database from outside the data directory.
@@ -72,6 +74,8 @@ type Refusal struct {
 	Damage []string
 	// NeedsTrust says that Options.TrustDB would give a result.
 	NeedsTrust bool
+	// HasRemains says that Options.BestEffort has something to work on.
+	HasRemains bool
 }
 
 func (r *Refusal) Error() string { return r.Why }
@@ -93,10 +97,31 @@ func Run(ctx context.Context, o Options, work string) (*Result, error) {
 		}
 	}
 	best, err := r.choose()
+	if err != nil && o.BestEffort {
+		return r.glean(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return r.result(best)
+	if !r.hasLastPages(best) {
+		if err := r.findLastRevision(ctx); err != nil {
+			return nil, err
+		}
+	}
+	report, err := r.report(best)
+	if err != nil {
+		return nil, err
+	}
+	if o.BestEffort && (len(report.Lost) > 0 || best.oddValue) {
+		return r.glean(ctx)
+	}
+	return r.resultOf(best, report), nil
+}
+
+// hasLastPages reports whether checksums or the log show that a state has the newest pages of the member's database.
+func (r *run) hasLastPages(s *state) bool {
+	endsWithLog := !s.estranged && !r.log.Ragged && s.last.Index == r.log.LastIndex
+	return s.kind == ownDB && (s.checksummed || endsWithLog)
 }
 
 // run is one salvage.
@@ -131,8 +156,11 @@ func (s *state) newerThan(other *state) bool {
 }
 
 // lastIndex is the highest index that any file names.
-func (r *run) lastIndex() uint64 {
-	last := max(r.log.LastIndex, r.index)
+func (r *run) lastIndex() uint64 { return max(r.lastLogged(), r.index) }
+
+// lastLogged is the highest index that the log or a Raft snapshot names.
+func (r *run) lastLogged() uint64 {
+	last := r.log.LastIndex
 	for _, s := range r.snapshots {
 		last = max(last, s.Metadata.Index)
 	}
@@ -220,7 +248,7 @@ func (r *run) build(ctx context.Context, s *state) (err error) {
 			observer(bytes)
 		}
 	}
-	if s.facts, err = inspect(path, s.kind, copied, replay.OnRead); err != nil {
+	if s.facts, err = inspect(path, s.kind, copied, r.log, replay.OnRead); err != nil {
 		return err
 	}
 	if !s.checksummed && r.IgnoreDB {
@@ -228,6 +256,9 @@ func (r *run) build(ctx context.Context, s *state) (err error) {
 	}
 	if err := r.checkOwner(s); err != nil {
 		return err
+	}
+	if s.kind != external && s.contradiction != "" && mismatch(s.facts, r.log, r.owner.NodeID) == "" {
+		return errors.New(s.contradiction)
 	}
 	if s.kind == ownDB {
 		r.own = &s.facts
@@ -281,7 +312,7 @@ func (r *run) planFor(s *state) (plan, error) {
 		}
 		return join(s.facts, r.log, r.snapshots), nil
 	}
-	why := mismatch(s.facts, r.log, r.owner.NodeID)
+	why := cmp.Or(mismatch(s.facts, r.log, r.owner.NodeID), s.contradiction)
 	if _, continued := r.log.Find(s.at.Index + 1); continued && why == "" && s.kind == external && !s.Final {
 		shared, err := r.sharesPuts(s.facts)
 		if err != nil {
@@ -290,6 +321,9 @@ func (r *run) planFor(s *state) (plan, error) {
 		if !shared {
 			why = "its last writes are not in the log"
 		}
+	}
+	if why == "" && s.kind == external && s.unlogged && !r.complete() { // a restore sets the index back
+		why = "it has none of the log's last writes"
 	}
 	switch {
 	case s.Final:
@@ -315,10 +349,10 @@ func (r *run) choose() (*state, error) {
 	switch {
 	case doubtful == nil && r.verified == nil:
 		why := "no database is usable, and the log does not reach back to the start of the cluster"
-		return nil, &Refusal{Why: why, Damage: r.damage}
+		return nil, &Refusal{Why: why, Damage: r.damage, HasRemains: r.hasRemains()}
 	case doubtful == nil || !doubtful.newerThan(r.verified):
 		return r.verified, nil
-	case r.TrustDB:
+	case r.TrustDB || r.BestEffort:
 		return doubtful, nil
 	}
 	why := fmt.Sprintf("the newest state, at revision %d, needs %s, which has no checksums",
@@ -329,11 +363,12 @@ func (r *run) choose() (*state, error) {
 	return nil, &Refusal{Why: why, Damage: r.damage, NeedsTrust: true}
 }
 
-func (r *run) result(s *state) (*Result, error) {
-	report, err := r.report(s)
-	if err != nil {
-		return nil, err
-	}
+func (r *run) hasRemains() bool {
+	info, err := os.Stat(filepath.Join(r.DataDir, ownName))
+	return len(r.log.Entries) > 0 || (err == nil && info.Size() > 0)
+}
+
+func (r *run) resultOf(s *state, report Report) *Result {
 	last := r.lastIndex()
 	// An entry makes at most one revision, and a recovery raises the index as far as the revision.
 	unapplied := int64(min(last-min(last, s.last.Index), maxUnapplied))
@@ -344,7 +379,7 @@ func (r *run) result(s *state) (*Result, error) {
 	return &Result{
 		Report: report, Log: r.describeLog(s), DB: s.db, Members: members,
 		Ceiling: Ceiling{Index: last, Revision: max(s.db.Revision+unapplied, r.revision, r.record.Revision)},
-	}, nil
+	}
 }
 
 // maxUnapplied keeps a damaged index from overflowing the revision.

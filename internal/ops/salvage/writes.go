@@ -8,6 +8,7 @@ import (
 
 	"theseus/api"
 	"theseus/internal/storage/crc32c"
+	"theseus/wal"
 )
 
 // write is a put or a deletion that an entry asks for. It may have failed.
@@ -16,8 +17,8 @@ type write struct {
 	deletes    bool
 }
 
-// writesOf returns the writes of an entry, those of both branches of a transaction included.
-func writesOf(e raftpb.Entry) []write {
+// requestOf returns the v3 request of an entry, or nil.
+func requestOf(e raftpb.Entry) *pb.InternalRaftRequest {
 	var r pb.InternalRaftRequest
 	if kind, err := api.Classify(e.Data); err != nil || kind != api.Internal || e.Type != raftpb.EntryNormal {
 		return nil
@@ -25,7 +26,13 @@ func writesOf(e raftpb.Entry) []write {
 	if err := api.UnmarshalAnyText(e.Data, &r); err != nil {
 		return nil
 	}
-	return appendWrites(nil, r.Put, r.DeleteRange, r.Txn)
+	return &r
+}
+
+// writesOf returns the writes of an entry, those of both branches of a transaction included.
+func writesOf(e raftpb.Entry) []write {
+	r := requestOf(e)
+	return appendWrites(nil, r.GetPut(), r.GetDeleteRange(), r.GetTxn())
 }
 
 func appendWrites(all []write, put *pb.PutRequest, del *pb.DeleteRangeRequest, txn *pb.TxnRequest) []write {
@@ -45,6 +52,26 @@ func appendWrites(all []write, put *pb.PutRequest, del *pb.DeleteRangeRequest, t
 const samplePuts = 16
 
 func putSum(key, value []byte) uint32 { return crc32c.Update(crc32c.Checksum(key), value) }
+
+// putsBefore returns the sums of the last puts of a log that ends before an index, and otherwise none.
+func putsBefore(log *wal.Remains, index uint64) (map[uint32]bool, error) {
+	const sampleEntries = 1000
+	sums := map[uint32]bool{}
+	if index <= log.LastIndex {
+		return sums, nil
+	}
+	for e, err := range log.Load(log.Entries[max(len(log.Entries)-sampleEntries, 0):]) {
+		if err != nil {
+			return nil, err
+		}
+		for _, w := range writesOf(e) {
+			if !w.deletes {
+				sums[putSum(w.key, w.value)] = true
+			}
+		}
+	}
+	return sums, nil
+}
 
 // sharesPuts reports whether the log has most of a database's last puts. The entry after the database's
 // must exist. A cluster that is restored or founded again with the same flags repeats its IDs, terms and
