@@ -1,6 +1,7 @@
 package recovery_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -75,6 +77,32 @@ func TestRecoverTheOnlyMember(t *testing.T) {
 			})
 		}
 	}
+}
+
+// No exact state is left, and the refusal names the command that brings back the other keys.
+func TestRecoverWithBestEffort(t *testing.T) {
+	c := setup{full: true, etcd: "3.5"}.start(t, clusterops.Options{Size: 1})
+	m := c.Members[0]
+	putKeys(t, c, "a", 200)
+	m.Stop()
+	c.MustRun("recover", "--yes", "--from", "m1") // the log begins anew
+	seen := putKeys(t, c, "b", 10)
+	m.Stop()
+	db := readTree(t, m.DataDir)[dbFile]
+	for page := range slices.Chunk(db, os.Getpagesize()) {
+		if bytes.Contains(page, []byte("value of a00")) || bytes.Contains(page, []byte("value of b05")) {
+			clear(page)
+		}
+	}
+	check(t, os.WriteFile(filepath.Join(m.DataDir, dbFile), db, 0o600))
+	c.Expect(3, "--from m1 --best-effort", "recover", "--yes")
+	c.Expect(0, "m1: lost: some or all writes of revisions 2 to", "recover", "--yes", "--from", "m1", "--best-effort")
+	c.Healthy("m1")
+	client := c.Client()
+	want(t, client, "a00", "")
+	want(t, client, "a99", "value of a99")
+	want(t, client, "b05", "value of b05")
+	wantBump(t, client, seen)
 }
 
 func TestRecoverWhenEveryCopyIsDamaged(t *testing.T) {

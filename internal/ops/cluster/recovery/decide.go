@@ -37,7 +37,8 @@ type site struct {
 	Fault string // why it cannot be used
 	Torn  bool   // it kept changing, and no copy could be read
 
-	Salvage *salvage.Options // set once its data is known to be damaged, and is needed all the same
+	Salvage    *salvage.Options // set once its data is known to be damaged, and is needed all the same
+	HasRemains bool             // no consistent state is left, but --best-effort may find keys
 }
 
 // data is a member's data after its whole log was applied.
@@ -57,6 +58,8 @@ func (s *site) suspect() string {
 		return "it is an older copy than the member was stopped with: correct its --data-dir"
 	case slices.Contains(s.Data.Corrupt, s.Data.MemberID):
 		return "a CORRUPT alarm names it"
+	case s.isSalvaged() && s.Data.Salvaged.BestEffort:
+		return "it is pieced together from damaged files"
 	case s.isSalvaged() && s.Data.Salvaged.Unverified:
 		return "it is salvaged from a database without checksums, in which a changed value would go unnoticed"
 	case s.blank():
@@ -150,7 +153,7 @@ func choose(sites []site, from string, archive *archived, command commandLine) (
 		i := slices.IndexFunc(sites, func(s site) bool { return s.Name == from })
 		if i < 0 || sites[i].Data == nil {
 			return c, refusal(from+" has no usable data", sites, 0,
-				advice.Action("name another member with --from, or leave the flag out"))
+				orBestEffort(advice.Action("name another member with --from, or leave the flag out"), sites, command))
 		}
 		c.Source, clusterID = &sites[i], sites[i].Data.ClusterID
 	} else {

@@ -34,7 +34,8 @@ be lost. Then it stops all members, moves their data aside, starts every member 
 inventory from the survivor's data, and compares their hashes.
 
 If every copy is damaged, or the one that --from names, it salvages the newest consistent
-state from the files and the newest full backup.
+state from the files and the newest full backup. If no such state is complete,
+--best-effort takes the newest readable value of each key.
 
 Standbys stay standbys. If no other member is left, they become the voters.
 
@@ -49,6 +50,8 @@ theseus cluster recover -f prod.yaml --gone m3`,
 		j.register(fs)
 		fs.StringVar(&j.from, "from", "", "use the data of the member `NAME`, even if it is suspect or damaged, "+
 			"another member or the archive is newer, the archive is unreadable, or a quorum has intact data")
+		fs.BoolVar(&j.bestEffort, "best-effort", false,
+			"if the data that --from names is damaged, take every key that is still readable; some may be missing or stale")
 		fs.BoolVar(&j.keepRevisions, "keep-revisions", false,
 			"keep the history and reuse the revisions of lost writes; unsafe for Kubernetes")
 		return j
@@ -68,6 +71,7 @@ type recoverJob struct {
 	options
 	from          string
 	keepRevisions bool
+	bestEffort    bool
 }
 
 // recoverPlan is the data of a plan.
@@ -93,6 +97,12 @@ func (j *recoverJob) Request(args []string) ([]string, error) {
 		return nil, fmt.Errorf("unexpected argument %q: name a survivor with --from", args[0])
 	}
 	words := append(given("--from", j.from), j.words()...)
+	if j.bestEffort {
+		if j.keepRevisions {
+			return nil, errors.New("--best-effort must raise the revision, so that clients list their keys again: leave out --keep-revisions")
+		}
+		words = append(words, "--best-effort")
+	}
 	if j.keepRevisions {
 		words = append(words, "--keep-revisions")
 	}

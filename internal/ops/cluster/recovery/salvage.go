@@ -48,7 +48,8 @@ func (j *recoverJob) salvage(ctx context.Context, env *frame.Env, sites []site, 
 	for i := range sites {
 		if s := &sites[i]; slices.Contains(damaged, s.Name) {
 			// The plan refuses a database without checksums, unless --from names its member.
-			s.Fault, s.Salvage = "", &salvage.Options{Name: s.Settings.Name, Sources: sources, TrustDB: true}
+			s.Fault = ""
+			s.Salvage = &salvage.Options{Name: s.Settings.Name, Sources: sources, TrustDB: true, BestEffort: j.bestEffort}
 			if err := env.Inventory.FS().RemoveAll(copyDir(work, i)); err != nil {
 				return err
 			}
@@ -98,6 +99,7 @@ func (s *site) salvageCopy(ctx context.Context, env *frame.Env, local string, re
 	r, err := tools(env).Salvage(ctx, o, filepath.Join(local, "salvage"))
 	if refusal, ok := errors.AsType[*salvage.Refusal](err); ok {
 		s.Fault = refusal.Why
+		s.HasRemains = refusal.HasRemains
 		if len(refusal.Damage) > 0 {
 			s.Fault += "; " + refusal.Damage[0]
 		}
@@ -127,17 +129,33 @@ func withoutIntactData(sites []site, clusterID uint64, archive *archived, comman
 		}
 	}
 	switch {
+	case newest != nil && newest.isSalvaged() && newest.Data.Salvaged.BestEffort:
+		return advice.Or(takeReadable(newest, command), next)
 	case newest != nil && newest.isSalvaged():
 		return advice.Or(advice.Stepsf("use the salvaged data with `%s`", command("recover", "--from", newest.Name)),
 			next)
 	case newest != nil:
 		return advice.Or(next,
 			advice.Stepsf("use the suspect data with `%s`", command("recover", "--from", newest.Name)))
+	case slices.ContainsFunc(sites, func(s site) bool { return s.HasRemains }):
+		return orBestEffort(next, sites, command)
 	case slices.ContainsFunc(sites, func(s site) bool { return s.Fault != "" }):
 		return advice.Orf("%s; on a member's host, '%s' continues a snapshot with the log", next,
 			advice.Command("offline", "salvage", "--snapshot", "FILE"))
 	}
 	return next
+}
+
+// orBestEffort puts a best-effort recovery before another step, if some member's files allow one.
+func orBestEffort(other advice.Next, sites []site, command commandLine) advice.Next {
+	if i := slices.IndexFunc(sites, func(s site) bool { return s.HasRemains }); i >= 0 {
+		return advice.Or(takeReadable(&sites[i], command), other)
+	}
+	return other
+}
+
+func takeReadable(s *site, command commandLine) advice.Next {
+	return advice.Stepsf("take every key that is still readable with `%s`", command("recover", "--from", s.Name, "--best-effort"))
 }
 
 // explainSalvage says what a salvaged source lacks, and which other members may have more.
@@ -147,6 +165,13 @@ func explainSalvage(p *frame.Plan, sites []site, source *site, command commandLi
 		p.Summary = append(p.Summary, fmt.Sprintf("The data of %s is damaged, and was salvaged from %s.", source.Name, report.From))
 		for _, line := range report.Lines() {
 			p.Warnings = append(p.Warnings, source.Name+": "+line)
+		}
+		switch {
+		case len(report.Doubts) > 0:
+			p.Warnings = append(p.Warnings, fmt.Sprintf("the damaged files are kept; `%s` on them lists every doubtful key",
+				advice.Command("offline", "salvage", "--best-effort")))
+		case len(report.Lost) > 0 && !report.BestEffort:
+			p.Warnings = append(p.Warnings, "to lose less, "+takeReadable(source, command).String())
 		}
 	}
 	for _, s := range sites {

@@ -55,7 +55,7 @@ func tools(env *frame.Env) Tools {
 	}
 	return Tools{
 		WithWork: withWorkIn, RemoveStaleWork: removeStaleWork, FreeBytes: vfs.Free, Passwords: textfile.Passwords,
-		Replay: rebuild.Replay, Salvage: salvage.Run, Build: rebuild.Build,
+		Replay: salvage.Replay, Salvage: salvage.Run, Build: rebuild.Build,
 		NewMemberID: rand.Uint64, ReadSnapshot: rebuild.ReadSnapshot,
 		Accepts: (*rebuild.Database).Accepts, SetRootPassword: (*rebuild.Database).SetRootPassword,
 		Locate: backup.Locate, End: backup.End, ChangesAfter: backup.ChangesAfter, Catalog: backup.ReadEnds,
