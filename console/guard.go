@@ -6,6 +6,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"theseus/internal/shared/memberurl"
 )
 
 // policy lets a page use what came with it and nothing else: no script or style in the
@@ -56,6 +58,5 @@ func ours(host string, names []string) bool {
 // onLoopback says whether only this machine reaches an address.
 func onLoopback(listen string) bool {
 	host, _, err := net.SplitHostPort(listen)
-	ip := net.ParseIP(host)
-	return err == nil && (host == "localhost" || ip != nil && ip.IsLoopback())
+	return err == nil && memberurl.Loopback(host)
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"theseus/internal/ops/condition"
+	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/hexid"
@@ -48,7 +49,7 @@ func disown(views []facts.Member, clusterID uint64) (foreign []facts.Member) {
 	for i, v := range views {
 		if v.ClusterID != 0 && clusterID != 0 && v.ClusterID != clusterID {
 			foreign = append(foreign, v)
-			views[i] = facts.Member{Endpoint: v.Endpoint}
+			views[i] = facts.Member{Name: v.Name, Endpoint: v.Endpoint}
 			why := remote.CannotConnect + "it belongs to another cluster, " + hexid.Text(v.ClusterID)
 			remote.SetAdvice(&views[i], facts.OtherCluster, why, "name the members of one cluster in --endpoints")
 		}
@@ -56,14 +57,17 @@ func disown(views []facts.Member, clusterID uint64) (foreign []facts.Member) {
 	return foreign
 }
 
-// clusterOf returns the cluster ID of the first view that has one, or 0.
-func clusterOf(views []facts.Member) uint64 {
+// clusterOf returns the cluster ID of most views, the first in a tie, or 0.
+func clusterOf(views []facts.Member) (id uint64) {
+	most := 0
 	for _, v := range views {
-		if v.ClusterID != 0 {
-			return v.ClusterID
+		same := lists.Filter(views, func(w facts.Member) bool { return w.ClusterID == v.ClusterID })
+		if v.ClusterID != 0 && len(same) > most {
+			id = v.ClusterID
+			most = len(same)
 		}
 	}
-	return 0
+	return id
 }
 
 // blameLogin names a failed login as the cause at the members that asked for one.

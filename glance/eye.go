@@ -143,7 +143,7 @@ func (e *Eye) look(ctx context.Context) Cluster {
 	var reading sync.WaitGroup
 	reading.Go(func() { s.archive = e.readArchive(ctx) })
 	took := e.discover(ctx, &s)
-	troubled := slices.ContainsFunc(s.Members, func(m facts.Member) bool { return !Fine(m) })
+	troubled := slices.ContainsFunc(s.Members, func(m facts.Member) bool { return !condition.Serves(m) })
 	e.hosts.observe(s.Members)
 	e.hosts.refresh(troubled)
 	s.Data = e.compare(ctx, s.processes())

@@ -98,6 +98,11 @@ func (r *hostReader) await(ctx context.Context, members []facts.Member, troubled
 			all[m.Name] = h.await(ctx, patience)
 		}
 	}
+	for _, h := range r.hosts {
+		if _, taken := all[h.Name]; !taken { // the cluster may have removed it
+			all[h.Name] = h.await(ctx, patience)
+		}
+	}
 	return all
 }
 

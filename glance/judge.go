@@ -232,7 +232,7 @@ func isOf(v *facts.Member, p *facts.Peer) bool {
 	if v.ID != 0 {
 		return v.ID == p.ID
 	}
-	named := v.Name != "" && v.Name == p.Name && len(p.Clients) > 0 && v.Cause != facts.OtherCluster
+	named := v.Name != "" && v.Name == p.Name && len(p.Clients) > 0
 	return named || memberurl.Contains(p.Clients, v.Endpoint)
 }
 
@@ -274,7 +274,7 @@ func settle(peers []facts.Peer, views []facts.Member) (out []facts.Member) {
 		}
 		best := -1
 		for _, v := range views {
-			isCopy := facts.ForcedCopy(v, views) || (len(peers) == 1 && condition.Apart(v, withList(v, peers)))
+			isCopy := facts.ForcedCopy(v, views) || condition.ListsOther(v, peers)
 			if isOf(&v, &p) && worth(&v) > best && !isCopy {
 				line, best = v, worth(&v)
 			}
@@ -300,9 +300,4 @@ func settle(peers []facts.Peer, views []facts.Member) (out []facts.Member) {
 	}
 	slices.SortStableFunc(out, func(a, b facts.Member) int { return strings.Compare(a.Name, b.Name) })
 	return out
-}
-
-func withList(v facts.Member, peers []facts.Peer) facts.Member {
-	v.Sees = peers
-	return v
 }

@@ -54,3 +54,25 @@ func TestUnlistedEndpointMayHaveNewerData(t *testing.T) {
 		t.Errorf("%+v", c.Problems)
 	}
 }
+
+func TestMemberThatRunsAloneIsBlamed(t *testing.T) {
+	s := scene{reach: Reach{Inventory: "prod.yaml"}}
+	views := three()
+	views[0].ClusterID++
+	views[0].Sees = views[0].Sees[:1]
+	s.Foreign = disown(views, clusterOf(views))
+	s.Members = settle(facts.MemberList(views), views)
+	if c := s.judge(time.Now()); !strings.HasPrefix(c.Verdict, "a: runs as a cluster of its own") {
+		t.Error(c.Verdict)
+	}
+}
+
+func TestRemovedMemberIsNamed(t *testing.T) {
+	s := connectedScene()
+	s.Given = []string{"http://d:1"}
+	s.Views = append(s.Views, facts.Member{Name: "d", Endpoint: "http://d:1", Err: "connection refused"})
+	s.Hosts = map[string]facts.OnHost{"d": {Name: "d", LastExit: &facts.LogFinding{Cause: facts.LogRemoved, Line: "gone"}}}
+	if text := s.judge(time.Now()).notices(0); !strings.Contains(text, "d: removed from the cluster") {
+		t.Error(text)
+	}
+}

@@ -22,6 +22,13 @@ func Apart(v, w facts.Member) bool {
 	return v.ClusterID != w.ClusterID || fmt.Sprint(v.Sees) != fmt.Sprint(w.Sees)
 }
 
+// ListsOther reports whether v is [Apart] from the cluster that has this member list.
+func ListsOther(v facts.Member, list []facts.Peer) bool {
+	listed := v
+	listed.Sees = list
+	return Apart(v, listed)
+}
+
 // Separate finds members that each run as a cluster of their own. If some still form a cluster together, the others
 // have merely left it, and it finds nothing.
 func Separate(views []facts.Member) (Found, bool) {
@@ -51,7 +58,34 @@ func separateClusters(f *Facts) []Found {
 	if found, ok := Separate(views); ok {
 		return []Found{found}
 	}
+	if alone := f.where(restoredAlone); len(alone) > 0 {
+		return []Found{{
+			Who: Cluster, Text: alone[0].Name + " was restored as a separate cluster",
+			Why: "it lists only itself, at the default peer URL, although its --initial-cluster names others",
+			Fix: advice.Action("run this command again, and name the host or the endpoint of every member"),
+		}}
+	}
 	return nil
+}
+
+// runsAlone finds a member that has started a cluster of its own beside the real one.
+func runsAlone(s subject) Found {
+	v, foreign := lists.Find(s.all.Foreign, facts.At(s.Endpoint))
+	if !foreign || len(v.Sees) != 1 || !s.all.HasInventory || !s.all.hasQuorum() {
+		return Found{}
+	}
+	return Found{
+		Text: "runs as a cluster of its own",
+		Why:  fmt.Sprintf("it has another cluster ID, and lists only itself; its data is at revision %d", v.Revision),
+		Fix:  advice.Steps(s.byHand("stop it"), clusterCommand("replace", s.entry())),
+	}
+}
+
+// restoredAlone finds what [Separate] does, when only one of the members was found.
+func restoredAlone(s subject) bool {
+	byDefault := len(s.Sees) == 1 && slices.Equal(s.Sees[0].Peers, []string{defaultPeerURL})
+	initial := s.host.Flags["initial-cluster"]
+	return byDefault && strings.Contains(initial, ",") && !strings.Contains(initial, defaultPeerURL)
 }
 
 func dataDiffers(s subject) Found {

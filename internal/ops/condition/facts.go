@@ -16,7 +16,7 @@ import (
 type Facts struct {
 	Now     time.Time
 	Members []facts.Member          // one for each member, under a name of its own
-	Hosts   map[string]facts.OnHost // by the names in Members
+	Hosts   map[string]facts.OnHost // by the names in Members, or in Views for those that are no members
 	Data    samedata.Result
 
 	ClusterID uint64
@@ -64,11 +64,14 @@ func (s subject) entry() string { return cmp.Or(s.host.Name, s.Name) }
 
 func (s subject) examined() bool { return s.host.Name != "" && s.host.Err == "" }
 
-// serves reports whether the member takes part in a quorum. Learners and members with an alarm fail their health check.
-func (s subject) serves() bool {
-	follows := s.Err == "" && s.Learner && s.Leader != 0
-	return follows || facts.Fine(quorum.ExcuseAlarm(*s.Member)) || (s.Healthy && s.Cause.Denied())
+// Serves reports whether a member takes part in a quorum. Learners and members with an alarm do, although they fail
+// their health check.
+func Serves(m facts.Member) bool {
+	follows := m.Err == "" && m.Learner && m.Leader != 0
+	return follows || facts.Fine(quorum.ExcuseAlarm(m)) || (m.Healthy && m.Cause.Denied())
 }
+
+func (s subject) serves() bool { return Serves(*s.Member) }
 
 // seenByPeers reports whether other members show that it runs.
 func (s subject) seenByPeers() bool { return s.all.Connected(s.ID) || s.all.leads(s.ID) }

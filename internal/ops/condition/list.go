@@ -12,6 +12,7 @@ import (
 // The conditions. docs/reference/conditions.md describes them.
 const (
 	SeparateClusters    Code = "separate-clusters"
+	RunsAlone           Code = "runs-alone"
 	DiskReadOnly        Code = "disk-read-only"
 	DiskFull            Code = "disk-full"
 	DiskFails           Code = "disk-fails"
@@ -85,6 +86,7 @@ type row struct {
 var list = sync.OnceValue(func() []row {
 	return []row{
 		{SeparateClusters, AboutData, separateClusters},
+		{RunsAlone, State, each(runsAlone)},
 		{DiskReadOnly, State, each(diskReadOnly)},
 		{DiskFull, State, each(diskFull)},
 		{DiskFails, State, each(diskFails)},

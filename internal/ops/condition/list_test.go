@@ -138,6 +138,10 @@ func TestTroublesOfMembersThatServe(t *testing.T) {
 			s.hosts[0].Certificates[0].Uncovered = []string{"m1"}
 		}},
 		{ClosedToClients, "on m1, set", func(s *scene) { s.hosts[0].ClosedURLs = []string{"https://m1:2379"} }},
+		{SeparateClusters, "run this command again", func(s *scene) {
+			s.members[0].Sees = []facts.Peer{{ID: 1, Peers: []string{defaultPeerURL}}}
+			s.hosts[0].Flags["initial-cluster"] = "m1=http://m1:2380,m2=http://m2:2380"
+		}},
 		{SeparateClusters, "theseus cluster stop", func(s *scene) {
 			for i := range s.members {
 				s.members[i].ID = 3

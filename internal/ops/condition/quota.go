@@ -61,9 +61,11 @@ func Filling(m *facts.Member) (Found, bool) {
 		found.Fix = advice.Run(advice.Command("ctl", "defrag", "--endpoints", m.Endpoint, patience))
 		return found, true
 	}
-	found.Fix = advice.Or(advice.Run(clusterCommand("restart", "--set", fmt.Sprintf("%s=%d", QuotaFlag, 2*m.Quota))),
-		advice.Actionf("delete unneeded keys (%s shows the largest), compact and defragment",
-			advice.Command("explain", "--space")))
+	raise := clusterCommand("restart", "--set", fmt.Sprintf("%s=%d", QuotaFlag, 2*m.Quota))
+	compact := advice.Steps(compaction([]facts.Member{*m}), advice.Command("ctl", "defrag", "--cluster", patience))
+	found.Fix = advice.Or(advice.Run(raise), // it discards nothing
+		advice.Whenf("if you do not need the keys' history, run %s", compact),
+		advice.Actionf("first delete unneeded keys; %s shows the largest", advice.Command("explain", "--space")))
 	return found, true
 }
 

@@ -93,7 +93,7 @@ func (f *Facts) judgeURLs() (all []URL, found []Found) {
 	for i := range f.Members {
 		m := &f.Members[i]
 		at := slices.IndexFunc(f.Peers, func(p facts.Peer) bool { return p.ID == m.ID })
-		if at < 0 || f.name(m.ID) != m.Name { // members of separate clusters can have one ID
+		if at < 0 || ListsOther(*m, f.Peers) {
 			continue
 		}
 		for _, u := range f.Peers[at].Clients {
@@ -163,6 +163,11 @@ func (f *Facts) givenURL(address string) (URL, *Found) {
 	u.State, u.Why = Faulty, why
 	if slices.ContainsFunc(f.Members, facts.At(address)) {
 		return u, nil // it has a row of its own
+	}
+	if found := removed(f.subject(v)); found.Text != "" {
+		u.Member = v.Name
+		found.Warning = true // the others are a cluster without it
+		return u, &found
 	}
 	if v.Advice == "" {
 		next = advice.Actionf("%s; if a member ran there, keep its data directory and read its log: %s",

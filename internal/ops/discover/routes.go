@@ -50,7 +50,7 @@ func isWildcard(name string) bool { return name == "" || net.ParseIP(name).IsUns
 
 // isPrivateToHost reports whether an address means another machine on every machine.
 func isPrivateToHost(name string) bool {
-	return name == "localhost" || isWildcard(name) || net.ParseIP(name).IsLoopback()
+	return name == "" || memberurl.Local(name)
 }
 
 func onLoopback(endpoint string) bool {

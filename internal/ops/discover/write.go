@@ -24,6 +24,7 @@ import (
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/pki"
+	"theseus/internal/shared/memberurl"
 	"theseus/internal/shared/shellquote"
 	"theseus/internal/shared/textfile"
 )
@@ -274,7 +275,7 @@ func comment(indent, text string) string {
 // how says in a line how a member is run, or why that is not known.
 func (m surveyed) how() string {
 	login := "user@" + m.host()
-	if ip := net.ParseIP(m.host()); m.host() == "localhost" || ip.IsLoopback() || ip.IsUnspecified() {
+	if memberurl.Local(m.host()) {
 		login = "user@HOST" // the default peer URL says nothing about the host
 	}
 	switch {

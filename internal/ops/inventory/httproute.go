@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/executor"
 	"theseus/internal/ops/executor/container"
 	"theseus/internal/ops/lists"
+	"theseus/internal/shared/memberurl"
 	"theseus/internal/shared/setting"
 )
 
@@ -153,7 +154,7 @@ func waysTo(m Member, at listenAddress) (ways []Member) {
 	}
 	ip := net.ParseIP(at.name)
 	everywhere := at.name == "" || ip.IsUnspecified()
-	private := at.internal || at.name == "localhost" || ip.IsLoopback()
+	private := at.internal || memberurl.Loopback(at.name)
 	local := m.Host.SSH == "" && m.Host.Pod == ""
 	direct := local || !m.Forward
 	switch {

@@ -21,6 +21,9 @@ const (
 // toolPackages must not be reachable from embed. A rule allows them by name or through tools.
 var toolPackages = []string{ops}
 
+// aboveTools are built on toolPackages, which must not import them, whatever a rule allows.
+var aboveTools = []string{"glance", "explain", "console", "upgrade"}
+
 // belowServer is what server assembles.
 var belowServer = []string{
 	"api", "version", "wal", "snap", "backend", "mvcc", "lease", "auth", "member",

@@ -171,6 +171,20 @@ func TestServerImportsNoTool(t *testing.T) {
 	}
 }
 
+// TestToolsImportNoCommand reads the imports themselves, so that no row of the policy can allow one.
+func TestToolsImportNoCommand(t *testing.T) {
+	_, all := load(t)
+	for _, s := range all {
+		for _, im := range s.file.Imports {
+			target, ours := strings.CutPrefix(strings.Trim(im.Path.Value, `"`), module+"/")
+			top, _, _ := strings.Cut(target, "/")
+			if ours && isTool(s.folder) && !s.test && slices.Contains(aboveTools, top) {
+				t.Errorf("%s: nothing in %s may import %s", s.path, ops, target)
+			}
+		}
+	}
+}
+
 func TestInternalExcludesTools(t *testing.T) {
 	for _, c := range []struct {
 		from, to string

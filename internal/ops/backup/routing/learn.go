@@ -6,7 +6,6 @@ package routing
 
 import (
 	"context"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -38,11 +37,7 @@ func Learn(advertised []string, via string) []string {
 
 func local(address string) bool {
 	u, err := url.Parse(address)
-	if err != nil || !strings.HasPrefix(u.Scheme, "http") || strings.EqualFold(u.Hostname(), "localhost") {
-		return true
-	}
-	ip, err := netip.ParseAddr(u.Hostname())
-	return err == nil && (ip.IsLoopback() || ip.IsUnspecified())
+	return err != nil || !strings.HasPrefix(u.Scheme, "http") || memberurl.Local(address)
 }
 
 // Fallbacks returns the learned addresses that are not among the given ones, and do not give up their TLS.

@@ -7,6 +7,7 @@ import (
 	"theseus/internal/ops/cluster/known"
 	"theseus/internal/ops/hostshell"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/shared/memberurl"
 )
 
 // entryFor returns a member's entry for a service, which has no SSH and connects from its own host. With a nil
@@ -30,9 +31,7 @@ func canDial(m inventory.Member, host hostshell.Login) bool {
 	if name == inventory.OwnContainer {
 		return false
 	}
-	ip := net.ParseIP(name)
-	local := name == "localhost" || ip.IsLoopback() || ip.IsUnspecified()
-	return !local || known.SameHost(inventory.LoginOf(m), host)
+	return !memberurl.Local(name) || known.SameHost(inventory.LoginOf(m), host)
 }
 
 // hasRoutes reports whether the service's program is known to accept forwardTo and httpPort.

@@ -22,6 +22,7 @@ import (
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/memberurl"
 )
 
 // model is an existing member, like which a new one is set up.
@@ -70,7 +71,7 @@ func (o *hostOptions) memberLike(inv *inventory.Inventory, like model, p place) 
 		Address: p.memberAddress(), Port: like.Port, Home: path.Dir(dataDir), Claim: newClaim(p.name),
 		Source: provision.Source{Login: like.Login, File: like.state.Program.Binary},
 	}
-	if isLoopback(like.Address) != isLoopback(m.Address) {
+	if memberurl.Loopback(like.Address) != memberurl.Loopback(m.Address) {
 		return m, fmt.Errorf("%s at %s and a member at %s could not reach each other", like.Name, like.Address, m.Address)
 	}
 	switch m.Kind {
@@ -153,7 +154,7 @@ func moveURLs(list string, m provision.Member, shift int) string {
 			continue
 		}
 		host := u.Hostname()
-		if !isLoopback(host) && !isWildcard(u) {
+		if !memberurl.Loopback(host) && !isWildcard(u) {
 			host = m.ListenAddress()
 		}
 		port, _ := strconv.Atoi(u.Port()) // the other member has accepted it

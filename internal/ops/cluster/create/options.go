@@ -206,8 +206,8 @@ func (p place) memberAddress() string { return cmp.Or(p.internal, p.address) }
 func (p place) holds(entry inventory.Member) bool {
 	listed, _ := provision.AddressOf(entry)
 	_, login := provision.SplitLogin(entry.Host.SSH)
-	if entry.Host.SSH == "" && isLoopback(listed) {
-		return isLoopback(p.address)
+	if entry.Host.SSH == "" && memberurl.Loopback(listed) {
+		return memberurl.Loopback(p.address)
 	}
 	return memberurl.Equal(listed, p.memberAddress()) || (p.internal == "" && memberurl.Equal(login, p.address))
 }
@@ -234,7 +234,7 @@ func parseHosts(list string) (all []place, err error) {
 			if other.name == p.name || memberurl.Equal(other.address, p.address) {
 				return nil, fmt.Errorf("--hosts %q: each member needs its own name and its own host", word)
 			}
-			if isLoopback(other.memberAddress()) != isLoopback(p.memberAddress()) {
+			if memberurl.Loopback(other.memberAddress()) != memberurl.Loopback(p.memberAddress()) {
 				return nil, errors.New("--hosts mixes loopback and other addresses, which cannot reach each other")
 			}
 		}
@@ -252,11 +252,6 @@ func parseAddress(text string) (string, error) {
 		return strings.ToLower(text), nil
 	}
 	return "", fmt.Errorf("%q: use a host's DNS name or IP address; the user goes in --ssh", text)
-}
-
-func isLoopback(address string) bool {
-	ip, _ := netip.ParseAddr(address) // the zero address is not loopback
-	return address == "localhost" || ip.IsLoopback()
 }
 
 func checkName(of, name string) error {

@@ -21,6 +21,7 @@ import (
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
 	"theseus/internal/shared/advice"
+	"theseus/internal/shared/memberurl"
 )
 
 // This file describes a new member of a migrated cluster. It gets the unit or container of a created member, and
@@ -94,7 +95,7 @@ func (like *model) readSite() error {
 func outward(list string) (*url.URL, int) {
 	for text := range strings.SplitSeq(list, ",") {
 		u, err := url.Parse(strings.TrimSpace(text))
-		if err != nil || !strings.HasPrefix(u.Scheme, "http") || isLoopback(u.Hostname()) {
+		if err != nil || !strings.HasPrefix(u.Scheme, "http") || memberurl.Loopback(u.Hostname()) {
 			continue
 		}
 		if port, err := strconv.Atoi(u.Port()); err == nil {

@@ -20,6 +20,7 @@ import (
 	"theseus/internal/ops/pki"
 	"theseus/internal/ops/runner"
 	"theseus/internal/shared/advice"
+	"theseus/internal/shared/memberurl"
 	"theseus/internal/storage/vfs"
 )
 
@@ -208,7 +209,7 @@ func newRequest(leaf *x509.Certificate, from, to identity, values map[string]str
 	admitted := strings.Split(values[allowedName]+","+values["client-cert-allowed-hostname"], ",")
 	for _, host := range hostsOf(leaf) {
 		switch label, _, _ := strings.Cut(host, "."); {
-		case slices.Contains(admitted, host), isLoopback(host):
+		case slices.Contains(admitted, host), memberurl.Loopback(host):
 		case label == from.hostname:
 			host = to.hostname + strings.TrimPrefix(host, label)
 		case host == from.name:

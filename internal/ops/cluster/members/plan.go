@@ -3,8 +3,6 @@ package members
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -367,12 +365,5 @@ func (r roster) joinWarnings(d definition) (all []string) {
 
 // loopback reports whether all URLs can be reached only from their own machine.
 func loopback(urls []string) bool {
-	return !slices.ContainsFunc(urls, func(text string) bool {
-		u, err := url.Parse(text)
-		if err != nil {
-			return true
-		}
-		ip, _ := netip.ParseAddr(u.Hostname()) // the zero address is not loopback
-		return u.Hostname() != "localhost" && !ip.IsLoopback()
-	})
+	return !slices.ContainsFunc(urls, func(text string) bool { return !memberurl.Loopback(text) })
 }

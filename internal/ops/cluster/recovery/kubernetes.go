@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"context"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/memberurl"
 )
 
 // kubernetes is what a plan does with the control plane whose static pods are beside the members.
@@ -90,7 +90,7 @@ func addressOf(text string) (a address, ok bool) {
 		return a, false
 	}
 	a = address{host: strings.ToLower(u.Hostname()), port: u.Port()}
-	if ip, _ := netip.ParseAddr(a.host); a.host == "localhost" || ip.IsLoopback() || ip.IsUnspecified() {
+	if memberurl.Local(a.host) {
 		a.host = ""
 	}
 	return a, true
