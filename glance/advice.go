@@ -19,7 +19,7 @@ func (c Cluster) withNearby(files []string) Cluster {
 	c.Nearby = files
 	top := func(file string) advice.Next { return advice.Command("top", "-f", file) }
 	fill := func(command advice.Next) advice.Next {
-		if command != top(advice.Inventory) {
+		if command != top(advice.Inventory) && command != condition.ExamineSomeHost() {
 			return command
 		}
 		return advice.Or(lists.Map(files, top)...)

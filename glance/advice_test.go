@@ -67,3 +67,10 @@ func TestUpgradeIsUnfinishedBetweenSteps(t *testing.T) {
 		}
 	}
 }
+
+func TestDeadDefaultEndpointLeadsToTheNearbyInventory(t *testing.T) {
+	c := Judge(time.Now(), settle(nil, []facts.Member{silent("http://127.0.0.1:2379")}))
+	if got := c.withNearby([]string{"upgrade.yaml"}).Text(0, false); !strings.Contains(got, "fix: theseus top -f upgrade.yaml\n") {
+		t.Error(got)
+	}
+}

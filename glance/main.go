@@ -60,6 +60,10 @@ theseus top -f inventory.yaml --once -o json | jq .verdict`),
 			return fmt.Errorf("--every %s: must be at least 100ms", t.every)
 		}
 		t.reach, err = conn.Reach()
+		if err == nil && t.live(cmd.OutOrStdout()) && conn.AdoptDefaultInventory() {
+			t.adopted = true
+			t.reach, err = conn.Reach()
+		}
 		t.inventory = conn.Cluster.Inventory
 		return err
 	}
@@ -80,6 +84,7 @@ type top struct {
 	inventory *inventory.Inventory // may be nil
 	every     time.Duration
 	once      bool
+	adopted   bool // nothing has named the inventory
 	leftovers bool
 	format    string
 	hosts     *leftover.Scanner
@@ -92,7 +97,7 @@ func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
 		return err
 	}
 	defer eye.Close()
-	if out, ok := stdout.(*os.File); ok && !t.once && !t.leftovers && t.format == "text" && terminal(out) {
+	if out, ok := stdout.(*os.File); ok && t.live(out) {
 		return screen{out, stdin, t.every}.run(ctx, func(ctx context.Context) Cluster { return t.look(ctx, eye, 0) })
 	}
 	c := t.look(ctx, eye, *t.patience)
@@ -102,12 +107,21 @@ func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
 	return &unwell{command.ErrBlocked, c}
 }
 
+// live reports whether top paints a screen for a person.
+func (t top) live(stdout io.Writer) bool {
+	out, ok := stdout.(*os.File)
+	return ok && !t.once && !t.leftovers && t.format == "text" && terminal(out)
+}
+
 func (t top) look(ctx context.Context, eye *Eye, patience time.Duration) Cluster {
 	c := eye.Look(ctx).withHosts(ctx, t.hosts, patience)
-	if c.NeedsInventory() {
+	if t.reach.Inventory == "" {
 		c = c.withNearby(connflag.NearbyInventories())
 	}
 	c = c.withUnfinished(t.inventory, t.reach.Inventory)
+	if t.adopted {
+		c.Verdict = t.reach.Inventory + ": " + c.Verdict
+	}
 	if t.reach.SSH != "" {
 		c.renderAdvice(t.reach)
 	}

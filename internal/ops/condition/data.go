@@ -46,7 +46,8 @@ func Separate(views []facts.Member) (Found, bool) {
 		Text: fmt.Sprintf("the members are %d separate clusters", len(lone)),
 		Why: "each lists only itself and takes its own writes, as after a restore without --initial-cluster. " +
 			"Only one member's data can be kept; the revisions are " + strings.Join(revisions, ", "),
-		Fix: advice.Run(advice.Steps(clusterCommand("stop"), clusterCommand("recover", "--from", furthest.Name))),
+		Fix: advice.Run(advice.Steps(clusterCommand("stop", "--force"), // their peer URLs may be wrong
+			clusterCommand("recover", "--from", furthest.Name))),
 	}, true
 }
 

@@ -156,10 +156,13 @@ func (s subject) examine() advice.Next {
 	case s.all.HasInventory, !Probeable(s.Endpoint):
 		return checkRunning(s.Name)
 	case memberurl.Local(s.Endpoint):
-		return advice.Run(advice.Command("top", "--ssh", "USER@HOST"))
+		return advice.Run(ExamineSomeHost())
 	}
 	return advice.Run(advice.Command("top", "--ssh", "USER@"+memberurl.Host(s.Endpoint)))
 }
+
+// ExamineSomeHost is the advice for an endpoint that does not respond, and whose address names no host.
+func ExamineSomeHost() advice.Next { return advice.Command("top", "--ssh", "USER@HOST") }
 
 func checkRunning(name string) advice.Next {
 	return advice.Action("check on its host that it is running, and read the end of its log").As(advice.FindOut, name)
