@@ -72,7 +72,7 @@ func TestHalfReplacedClusterRegainsItsQuorum(t *testing.T) {
 			return (&literal{w: w, allowance: 1 + commandsPerSetback}).script(func(*literal) errand {
 				return errand{before: "cluster replace m2", strike: stop, first: first, goal: statusLine}
 			})
-		}, want, "then theseus cluster add m2")
+		}, want, " theseus cluster add m2")
 	}
 }
 

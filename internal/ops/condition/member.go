@@ -105,6 +105,8 @@ func noResponse(s subject) Found {
 		found.Fix = advice.Cases(s.revive(), replaceIfLost(s.Name))
 	case s.all.HasInventory && !s.all.LostQuorum():
 		found.Fix = s.revive()
+	case s.all.HasInventory: // the fix is that of the quorum
+		found.Fix = advice.Action(checkRunning(s.Name).String())
 	default:
 		found.Fix = s.examine()
 	}

@@ -81,8 +81,8 @@ func (u Unfinished) Next(serving bool) advice.Next {
 	if u.missing != "" {
 		add = u.env.Command("add", u.missing)
 	}
-	return advice.Cases(advice.Run(advice.Steps(u.env.Command("abandon"), u.env.Command("start"), add)),
-		advice.Stepsf("or, once there is a quorum, %s resumes it", again))
+	return advice.Or(advice.Run(advice.Steps(u.env.Command("abandon"), u.env.Command("start"), add)),
+		advice.Stepsf("once there is a quorum, %s resumes it", again))
 }
 
 // Permit rewrites next so that the run blocks none of its commands.
