@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"theseus/internal/ops/backup"
@@ -71,12 +72,16 @@ func (e *Eye) readArchive(ctx context.Context) *archiveState {
 		return e.archive
 	}
 	a := &archiveState{Archive: e.reach.Archive, read: time.Now()}
-	a.err = remote.Bounded(ctx, archiveLimit, func(ctx context.Context) (err error) {
+	limit := archiveLimit
+	if strings.HasPrefix(a.URL, "ssh://") { // it takes a login, and a process on the host for each request
+		limit *= 3
+	}
+	a.err = remote.Bounded(ctx, limit, func(ctx context.Context) (err error) {
 		a.latest, err = latestBackup(ctx, a.Archive)
 		return err
 	})
 	if a.latest.Cluster != "" { // the archive responds
-		a.upkeepErr = remote.Bounded(ctx, archiveLimit, func(ctx context.Context) (err error) {
+		a.upkeepErr = remote.Bounded(ctx, limit, func(ctx context.Context) (err error) {
 			a.upkeep, err = backup.ReadUpkeep(ctx, a.URL, a.latest.Cluster)
 			return err
 		})
