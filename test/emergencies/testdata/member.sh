@@ -89,4 +89,9 @@ overwrite() { head -c "$3" /dev/zero | tr '\0' x | dd of="$1" bs=4096 seek="$2" 
 
 damage_database() { stop && overwrite $data/member/snap/db 8192 65536; }
 
-damage_wal() { stop && overwrite $data/member/wal/*.wal 600 64; }
+# damage_wal changes an entry. After damage to a record's length, etcd would cut off the log and start.
+damage_wal() {
+	stop
+	set -- $data/member/wal/*.wal
+	overwrite "$1" "$(head -c 65536 "$1" | grep -abo /app/25 | cut -d: -f1)" 4
+}

@@ -60,8 +60,7 @@ func (s *supplier) planAddress(ctx context.Context) error {
 // newAddresses returns where a member that is defined to listen at old may have to listen now.
 //
 // An operator's inventory says where a member belongs. A discovered one only repeats the definition, so there the
-// login counts too. It never takes a member from a private address to a public one, because the cause may be only a
-// private interface that is down.
+// login and the host count too.
 func (s *supplier) newAddresses(ctx context.Context, old string) []string {
 	onHostNetwork := s.entry.Host.Container == "" || s.host.Definition.HostNetwork
 	switch {
@@ -74,9 +73,25 @@ func (s *supplier) newAddresses(ctx context.Context, old string) []string {
 	}
 	_, login := provision.SplitLogin(s.entry.Host.SSH)
 	resolved, _ := net.DefaultResolver.LookupHost(ctx, login) // an alias of ssh has no address
-	return lists.Filter(lists.AppendNew([]string{s.Member.Address}, resolved...), func(address string) bool {
+	found, _ := inspect(ctx, s.env, s.Member)                 // without it, the definition stays
+	if !found.CannotBind(old) {
+		return nil
+	}
+	return successors(net.ParseIP(old), append([]string{s.Member.Address}, resolved...), found.Bound)
+}
+
+// successors returns the addresses that may take the place of old: those that the operator has named, and then the
+// host's only one in the same /16 network. None takes a member from a private address to a public one, because the
+// cause may be only a private interface that is down.
+func successors(old net.IP, named, bound []string) []string {
+	mask := net.CIDRMask(16, 32)
+	near := lists.Filter(bound, func(address string) bool { return net.ParseIP(address).Mask(mask).Equal(old.Mask(mask)) })
+	if len(near) == 1 {
+		named = lists.AppendNew(named, near...)
+	}
+	return lists.Filter(named, func(address string) bool {
 		ip := net.ParseIP(address)
-		return ip.IsGlobalUnicast() && ip.IsPrivate() == net.ParseIP(old).IsPrivate()
+		return slices.Contains(bound, address) && ip.IsGlobalUnicast() && ip.IsPrivate() == old.IsPrivate()
 	})
 }
 
