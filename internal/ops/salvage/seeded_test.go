@@ -41,6 +41,9 @@ func TestDamagedPages(t *testing.T) {
 				s.try(t, seed)
 			}
 			t.Log(s.counts)
+			if s.counts[wrongGuesses] > 2+seeds/50 {
+				t.Error("too many transactions were given the wrong outcome")
+			}
 			if s.counts["best effort"] == 0 {
 				t.Error("no seed has needed --best-effort")
 			}
@@ -117,6 +120,15 @@ func (s *search) survives(w wreck, kv *mvccpb.KeyValue) bool {
 	return bytes.Contains(record, kv.Value) && (bytes.Contains(w.files[dbFile], record) || bytes.Contains(w.backup, record))
 }
 
+const wrongGuesses = "wrong guesses"
+
+// guessed reports whether a value is only in a logged request that could fail, and the report lists its key.
+// The outcome of such a request cannot always be told, once the state that it depended on is lost.
+func (s *search) guessed(w wreck, o outcome, kv *mvccpb.KeyValue) bool {
+	onAPage := bytes.Contains(w.files[dbFile], kv.Value) || bytes.Contains(w.backup, kv.Value)
+	return s.conditional[string(kv.Value)] && !onAPage && o.doubts[string(kv.Key)] != ""
+}
+
 // spliced reports whether a wrong value has the length of a right one, and a part of a stale page in it.
 // The format gives no way to notice that, unless the value has another copy.
 func (s *search) spliced(w wreck, got *mvccpb.KeyValue) bool {
@@ -177,6 +189,8 @@ func (s *search) judge(w wreck, o outcome) (faults []string) {
 		switch {
 		case bytes.Equal(got.GetValue(), want.Value) && got.Lease == want.Lease:
 			s.counts["keys back"]++
+		case s.survives(w, want) && s.guessed(w, o, want):
+			s.counts[wrongGuesses]++
 		case s.survives(w, want):
 			addf(key, "survives, and has not come back")
 		case logless && want.ModRevision > o.Revision, got != nil && s.spliced(w, got):
@@ -194,6 +208,8 @@ func (s *search) judge(w wreck, o outcome) (faults []string) {
 			}
 		case s.spliced(w, got):
 			s.counts["spliced, listed as "+strconv.Quote(o.doubts[key])]++
+		case s.guessed(w, o, got):
+			s.counts[wrongGuesses]++
 		default:
 			addf(key, "has an invented value")
 		}

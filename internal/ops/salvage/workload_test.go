@@ -80,6 +80,8 @@ type history struct {
 	leases []clientv3.LeaseID
 	// written has each key and value of an acknowledged put.
 	written map[[2]string]bool
+	// conditional has the values of the puts that had a comparison.
+	conditional map[string]bool
 	// changedAt has the last revision of each key that the log has written or deleted.
 	changedAt map[string]int64
 	final     map[string]*mvccpb.KeyValue
@@ -95,7 +97,8 @@ func newHistory(t testing.TB, b cluster.Binary, seed uint64, requests int) *hist
 	args := []string{"--backend-batch-limit", "8", "--heartbeat-interval", "10", "--election-timeout", "100", "--unsafe-no-fsync"}
 	h := &history{
 		member: cluster.New(t, cluster.Options{Binary: b, Args: args}).Members[0], rng: rand.New(rand.NewPCG(seed, 1)),
-		written: map[[2]string]bool{}, current: map[int][]byte{}, before: map[int][]byte{},
+		written: map[[2]string]bool{}, conditional: map[string]bool{},
+		current: map[int][]byte{}, before: map[int][]byte{},
 	}
 	h.work(t, requests, true)
 	h.backup = save(t, h.member)
@@ -262,6 +265,7 @@ func (h *history) request(t testing.TB, c *clientv3.Client) int64 {
 		check(t, err)
 	}
 	for _, op := range ops {
+		h.conditional[string(op.ValueBytes())] = len(conditions) > 0
 		if err == nil && done.Succeeded && op.IsPut() {
 			h.written[[2]string{string(op.KeyBytes()), string(op.ValueBytes())}] = true
 		}
