@@ -1,8 +1,12 @@
 package installs
 
 import (
-	"strings"
+	"encoding/json"
+	"slices"
 	"testing"
+
+	"theseus/glance"
+	"theseus/internal/ops/condition"
 )
 
 func (s *site) top() string { return "theseus top --once --ssh " + s.login(s.machines[0]) + " 2>&1" }
@@ -10,11 +14,13 @@ func (s *site) top() string { return "theseus top --once --ssh " + s.login(s.mac
 // expectQuiet checks that top finds every member from one login, and has nothing to complain about.
 func (s *site) expectQuiet() {
 	s.t.Helper()
-	out := s.operator.Run(s.top())
-	for _, complaint := range []string{"note:", "why:", "fix:", "log:"} {
-		if strings.Contains(out, complaint) {
-			s.t.Errorf("top prints %q for a healthy cluster:\n%s", complaint, out)
-		}
+	out := s.operator.Run(s.top() + " -o json --wait-for-hosts 1m")
+	var c glance.Cluster
+	err := json.Unmarshal([]byte(out), &c) // it fails after a note about a member that was not found
+	// Kubespray does use one CA for clients and peers.
+	noisy := slices.ContainsFunc(c.Problems, func(p glance.Problem) bool { return p.Code != condition.SharedCA })
+	if err != nil || noisy || len(c.Unexamined) > 0 {
+		s.t.Errorf("top is not quiet on a healthy cluster (%v):\n%s", err, out)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/memberurl"
 )
 
 // defaultPeerURL is what a member registers if it is given no peer URL.
@@ -126,7 +127,8 @@ func (f *Facts) unansweredPeerURL(m *facts.Member, self *facts.Peer, u URL, p di
 		if len(l.up) > 0 {
 			u.Why += "; " + Names(l.up) + " can reach the member"
 		}
-		if !p.Refused || !othersAnswer && (len(others) > 0 || u.URL == defaultPeerURL) {
+		onItsHostOnly := memberurl.Local(u.URL) && f.Hosts[m.Name].Login != ""
+		if !p.Refused || onItsHostOnly || !othersAnswer && (len(others) > 0 || u.URL == defaultPeerURL) {
 			return u, nil
 		}
 		return u, &Found{Text: "peer URL " + u.URL + " refuses connections from here", Warning: true,
