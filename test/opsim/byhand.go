@@ -14,7 +14,7 @@ import (
 // This file follows the advice that is neither a command nor the repair of a fault.
 
 // namedMembers matches an advice that begins with the members to start or stop.
-var namedMembers = regexp.MustCompile(`^(start|stop) ([\w-]+(?:, [\w-]+)*);`)
+var namedMembers = regexp.MustCompile(`^(start|stop) ([\w-]+(?:, [\w-]+)*)(?:;| with )`)
 
 // startOrStop starts or stops the members that an advice names, and reports whether there were any.
 func (w *World) startOrStop(advice string) bool {
