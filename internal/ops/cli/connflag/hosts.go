@@ -15,8 +15,6 @@ const (
 	waitForHosts = "wait-for-hosts"
 	// diagnosisPatience is how long hosts get by default when they may show why a member is unhealthy.
 	diagnosisPatience = 8 * time.Second
-	// discoveredPatience replaces it after a discovery, which has already given up on the hosts that are down.
-	discoveredPatience = time.Minute
 )
 
 // addHosts lets r read the hosts of the inventory, if there is one.
@@ -34,8 +32,8 @@ func (s *Status) addHosts(r *reach.Reach) {
 	if found := s.Cluster.Found; found != nil && !chosen { // an overloaded host is slow, but has shown that it responds
 		r.Hosts.PatienceInTrouble = max(r.Hosts.PatienceInTrouble, 2*found.took)
 	}
-	if r.SSH != "" && !chosen {
-		r.Hosts = reach.Hosts{Patience: discoveredPatience, PatienceInTrouble: discoveredPatience}
+	if r.SSH != "" {
+		r.Hosts.Patience = r.Hosts.PatienceInTrouble
 	}
 	_, noState := os.Stat(inv.State)
 	mayLogIn := chosen || r.SSH != "" || noState == nil
