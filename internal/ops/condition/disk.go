@@ -73,7 +73,7 @@ func freeSpace(d facts.Disk) string {
 }
 
 func (s subject) freeUp(d facts.Disk) advice.Next {
-	return s.byHand(fmt.Sprintf("free at least %s in %s, but delete nothing in %s",
+	return s.byHand(fmt.Sprintf("free at least %s in %s, but delete nothing in %s/member",
 		bytesize.Text(neededBytes-d.FreeBytes), d.Mount, s.host.DataDir))
 }
 

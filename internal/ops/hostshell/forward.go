@@ -7,6 +7,7 @@ import (
 	"io"
 	"iter"
 	"net"
+	"net/http/httptrace"
 	"sync"
 	"syscall"
 	"time"
@@ -88,6 +89,10 @@ func (f *Forward) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrForwardFailed, err)
+	}
+	// As with a direct connection, this tells a member that waits for its peers from one behind a firewall.
+	if trace := httptrace.ContextClientTrace(ctx); trace != nil && trace.ConnectDone != nil {
+		trace.ConnectDone("tcp", address, nil)
 	}
 	return withDeadlines(conn), nil
 }
