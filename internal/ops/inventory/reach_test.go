@@ -1,13 +1,16 @@
 package inventory
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -130,5 +133,16 @@ func TestForwardingTurnedOff(t *testing.T) {
 	f := remote.Connect(t.Context(), client, m.Endpoint)
 	if f == nil || f.Kind != facts.ForwardBroken || !strings.Contains(f.Next, "AllowTcpForwarding") {
 		t.Errorf("got %v", f)
+	}
+}
+
+func TestAForwardedConnectionIsTraced(t *testing.T) {
+	m := behindSSH(t, sshd.Start(t))
+	var connected atomic.Bool
+	trace := &httptrace.ClientTrace{ConnectDone: func(_, to string, err error) {
+		connected.Store(err == nil && to == cmp.Or(m.ForwardTo, address(m.Endpoint)))
+	}}
+	if got := versionPage(httptrace.WithClientTrace(t.Context(), trace), m); !connected.Load() {
+		t.Errorf("the trace lacks the connection: %s", got)
 	}
 }
