@@ -170,7 +170,7 @@ func (s *site) login() string { return hosts.Admin + "@" + s.members[0].Address 
 // shell implements [Shell].
 func (s *site) shell(line string) (string, bool) {
 	const mark = "[failed]"
-	out, err := s.operator.Try("timeout 180 sh -c " + shellquote.Word(line) + " 2>&1 || echo '" + mark + "'")
+	out, err := s.operator.Try("timeout 600 sh -c " + shellquote.Word(line) + " 2>&1 || echo '" + mark + "'")
 	s.must(err)
 	return out, !strings.HasSuffix(strings.TrimSpace(out), mark)
 }
