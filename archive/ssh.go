@@ -124,10 +124,10 @@ func (d *sshDir) Read(ctx context.Context, name string) (io.ReadCloser, error) {
 	r := &sshReader{Reader: bufio.NewReaderSize(from, smallBytes), pipe: from, cancel: cancel}
 	r.running.Go(func() { _ = to.CloseWithError(d.run(ctx, sshRead, name, nil, to)) })
 	head, err := r.Peek(smallBytes)
-	switch err { //nolint:errorlint // a wrapped EOF is a lost connection
+	switch err {
 	case nil:
 		return r, nil
-	case io.EOF:
+	case io.EOF: //nolint:errorlint // a wrapped EOF is a lost connection
 		return io.NopCloser(bytes.NewReader(head)), r.Close()
 	}
 	return nil, errors.Join(err, r.Close())
