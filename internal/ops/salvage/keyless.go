@@ -29,11 +29,12 @@ import (
 	"theseus/wal"
 )
 
+const leaseBucket backend.Bucket = "lease"
+
 const (
-	leaseBucket  backend.Bucket = "lease"
-	indexKey                    = "consistent_index"
-	scheduledKey                = "scheduledCompactRev"
-	finishedKey                 = "finishedCompactRev"
+	indexKey     = "consistent_index"
+	scheduledKey = "scheduledCompactRev"
+	finishedKey  = "finishedCompactRev"
 )
 
 // commit is a list of buckets, and when it was written.
