@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"errors"
-	"iter"
 	"slices"
 
 	"theseus/internal/ops/backup/index"
@@ -86,52 +85,8 @@ func (r *Reader) Reach(ctx context.Context, to Point) (Reached, error) {
 	return r.p.changes(ctx, b.Log, b.Backup.Revision, to, func(*segment.Change) error { return nil })
 }
 
-// Leads yields the points at which deleted keys are worth looking for: the latest state, the state before
-// their last deletion in the logs, and the last few full backups.
-func (r *Reader) Leads(ctx context.Context, keys replay.Keys) iter.Seq2[Point, error] {
-	return func(yield func(Point, error) bool) {
-		if !yield(Point{}, nil) {
-			return
-		}
-		deleted, err := r.lastDeletion(ctx, keys)
-		if err != nil {
-			yield(Point{}, err)
-			return
-		}
-		// A backup at the very revision of the deletion may be compacted, and lack the values.
-		for _, revision := range []int64{deleted, deleted - 1} {
-			if revision > 0 && !yield(Point{Revision: revision}, nil) {
-				return
-			}
-		}
-		older := r.p.backups[:max(len(r.p.backups)-1, 0)]
-		for _, m := range slices.Backward(older[max(len(older)-maxAttempts, 0):]) {
-			if !yield(Point{Revision: m.Revision}, nil) {
-				return
-			}
-		}
-	}
-}
-
-// lastDeletion returns the last revision in the logs that deleted one of the keys, or 0. Under a prefix, it
-// ignores the keys that it has seen with a lease.
-func (r *Reader) lastDeletion(ctx context.Context, keys replay.Keys) (revision int64, err error) {
-	leased := map[string]bool{}
-	err = History(ctx, r.p.url, r.p.cluster.Name, keys.Prefix, Point{}, Point{}, func(e *Entry, _ string) error {
-		if e == nil || !keys.Has(e.Key) {
-			return nil
-		}
-		if e.Deleted && !leased[string(e.Key)] {
-			revision = e.Revision
-		}
-		delete(leased, string(e.Key))
-		if e.Lease != 0 && !keys.Exact {
-			leased[string(e.Key)] = true
-		}
-		return nil
-	})
-	if errors.Is(err, ErrNoChanges) {
-		return 0, nil
-	}
-	return revision, err
+// LostHistories returns warnings that name the earlier histories which the latest state does not continue.
+func (r *Reader) LostHistories(ctx context.Context) []string {
+	r.p.cluster.ReadRecent(ctx)
+	return r.p.endingWarnings(ctx, index.Base{Backup: new(r.p.lastGood())}, Point{})
 }

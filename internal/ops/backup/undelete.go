@@ -35,6 +35,7 @@ type Undeleted struct {
 
 	// Leases counts the keys that had a lease, by what became of it: "kept", "replaced", "dropped" or "skipped".
 	Leases map[undelete.LeaseOutcome]int `json:"leases,omitempty"`
+	undelete.Expiry
 	// Earlier counts the keys of earlier deletions, which the command's search found and left out.
 	Earlier int `json:"earlier,omitempty"`
 }
@@ -77,5 +78,7 @@ func WriteBack(ctx context.Context, o UndeleteOptions, all replay.State, ttls re
 	r, err := undelete.Run(ctx, undelete.Options{
 		Client: o.Client, Overwrite: o.Overwrite, DryRun: o.DryRun, Leases: o.Leases, TTLs: ttls,
 	}, all)
-	return Undeleted{Put: r.Put, Same: r.Same, Other: r.Other, DryRun: o.DryRun, Keys: r.Keys, Leases: r.Leases}, err
+	return Undeleted{
+		Put: r.Put, Same: r.Same, Other: r.Other, DryRun: o.DryRun, Keys: r.Keys, Leases: r.Leases, Expiry: r.Expiry,
+	}, err
 }

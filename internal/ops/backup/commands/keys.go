@@ -69,6 +69,9 @@ func (c *call) absent(at backup.Reached) error {
 	if at.Source != "" {
 		return fmt.Errorf("%s: choose another revision", text)
 	}
+	if len(at.Warnings) > 0 { // they may name an earlier history that has the key
+		return fmt.Errorf("%s: see the warning above; --live searches the running cluster instead", text)
+	}
 	return fmt.Errorf("%s, and the archive has no record of it; --live searches the running cluster instead", text)
 }
 

@@ -12,7 +12,6 @@ import (
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/undelete"
 	"theseus/internal/ops/cli/keytext"
-	"theseus/internal/shared/shellquote"
 )
 
 func (c *call) setLeases(text string) error {
@@ -48,17 +47,26 @@ func (c *call) undelete(ctx context.Context) (err error) {
 		}
 		c.warn(found.At)
 		c.describe(&found)
+		if later, routine := found.PassedOver(); !routine && c.leases != undelete.SkipLeases {
+			if found.Perishable() { // it has the later keys too
+				c.showSaved(c.save(&found))
+			} else {
+				c.showSaved(c.save(&later))
+			}
+			return ambiguousDeletion(&found, &later)
+		}
+		f.AddTTLs(ctx, &found)
 		saved := c.save(&found)
 		n, err := c.writeBack(ctx, &found, f.Before(ctx, &found))
 		if saved == "" {
 			return err
 		}
-		unwritten := n.Other + len(found.Earlier()) + n.Leases[undelete.LeaseSkipped] + n.Leases[undelete.LeaseReplaced]
+		unwritten := n.Other + len(found.Earlier()) + len(found.Later()) +
+			n.Leases[undelete.LeaseSkipped] + n.Leases[undelete.LeaseReplaced]
 		if err == nil && !c.dry && unwritten == 0 {
 			return os.Remove(saved)
 		}
-		fmt.Fprintf(c.stderr, "A compaction can remove these values from the cluster, so they were saved. To use them, add "+
-			"%s\nDelete that file when you are done.\n", shellquote.Join("--saved", saved))
+		c.showSaved(saved)
 		return err
 	})
 }

@@ -97,7 +97,7 @@ func TestGettingKeysBack(t *testing.T) {
 		c := cluster.New(t, cluster.Options{Binary: binary, Args: []string{"--max-txn-ops", "20000"}})
 		for name, test := range map[string]func(accident){
 			"live": fromLiveHistory, "saved": afterDryRunAndCompaction, "later": fromALaterBackup,
-			"earlier": fromAnEarlierBackup, "leases": withLeases, "many": withManyKeys,
+			"earlier": fromAnEarlierBackup, "leases": withLeases, "many": withManyKeys, "leased last": withLeasedKeysLast,
 		} {
 			if name == "many" && binary.Ours() { // once is enough
 				continue
@@ -202,6 +202,31 @@ func withLeases(a accident) {
 	_, err = a.cli.Revoke(a.Context(), alive)
 	a.check(err)
 	a.has("t/", "ended=1 plain=1")
+}
+
+func withLeasedKeysLast(a accident) {
+	a.put("1", "y/intended")
+	a.remove("y/")
+	l, err := a.cli.Grant(a.Context(), 3600)
+	a.check(err)
+	a.take()
+	a.compact()
+	a.write(clientv3.OpPut("y/a", "1", clientv3.WithLease(l.ID)), clientv3.OpPut("z/a", "1", clientv3.WithLease(l.ID)))
+	a.put("1", "z/p", "z/pp")
+	a.remove("z/p")
+	a.run(1, "undelete --prefix z/", fmt.Sprint("--since rev:", a.remove("z/")))
+	a.run(0, "undelete --prefix z/ --leases skip --dry-run", "would restore 2 keys")
+	a.has("z/", "")
+	since := fmt.Sprint(" --since rev:", a.remove("y/"))
+	_, err = a.cli.Revoke(a.Context(), l.ID)
+	a.check(err)
+	a.run(0, "undelete --prefix z/", "restored 2 keys", "1 key with a lease, deleted later")
+	a.run(0, "undelete --prefix y/ --dry-run", "after 60 s", "does not keep the TTL")
+	line := "undelete --prefix y/ --archive " + a.archive
+	a.run(1, line, "nothing was written", since)
+	a.run(0, line+since, "after 3600 s, at 2")
+	a.run(1, line, "nothing was written")
+	a.has("y/", "a=1*")
 }
 
 // withManyKeys reads a revision in pages, and from a snapshot.

@@ -4,13 +4,16 @@ import (
 	"bufio"
 	"cmp"
 	"fmt"
+	"time"
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/lookup"
+	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/undelete"
 	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/cli/keytext"
 	"theseus/internal/ops/cli/plural"
+	"theseus/internal/shared/shellquote"
 )
 
 // describe says where keys were found, unless that is the archive at the point that was asked for.
@@ -35,15 +38,37 @@ func spanText(s lookup.Span) string {
 	return fmt.Sprintf("revisions %d to %d", s.First, s.Last)
 }
 
+func ambiguousDeletion(older, later *lookup.Found) error {
+	last := *later
+	last.Deletion = lookup.LastDeletion(later.Selected())
+	choices := fmt.Sprintf("  --since rev:%d  for the last deletion, of %s with a lease\n"+
+		"  --leases skip  for the older deletion, without any keys that had a lease",
+		last.Deletion.First, plural.Count(len(last.Selected()), "key"))
+	if older.At.Source == later.At.Source {
+		choices += fmt.Sprintf("\n  --since rev:%d  for the older deletion and all after it", older.Deletion.First)
+	}
+	return fmt.Errorf("nothing was written, because keys with leases were deleted later, at %s; add one of these:\n%s",
+		spanText(later.Deletion), choices)
+}
+
+func (c *call) showSaved(path string) {
+	if path != "" {
+		fmt.Fprintf(c.stderr, "A compaction can remove these values from the cluster, so they were saved. To use them, add "+
+			"%s\nDelete that file when you are done.\n", shellquote.Join("--saved", path))
+	}
+}
+
 func (c *call) showOtherDeletions(found *lookup.Found) {
-	show := func(keys []lookup.Key, what string) {
+	show := func(keys []lookup.Key, what, restored string) {
 		if span := lookup.SpanOf(keys); len(keys) > 0 {
-			fmt.Fprintf(c.stderr, "not included: %s %s, at %s; see undelete --since rev:%d --dry-run\n",
-				plural.Count(len(keys), "key"), what, spanText(span), span.First)
+			fmt.Fprintf(c.stderr, "not included: %s %s, at %s; add --since rev:%d to undelete %s\n",
+				plural.Count(len(keys), "key"), what, spanText(span), span.First, restored)
 		}
 	}
-	show(found.Earlier(), "deleted earlier")
-	show(found.Later(), "with a lease that went later")
+	later := found.Later()
+	show(later, "with a lease, deleted later", "only those")
+	earlier := found.Earlier()
+	show(earlier, "deleted earlier", fmt.Sprintf("%d more", len(earlier)+len(later)))
 }
 
 func (c *call) showLeases(n *backup.Undeleted) {
@@ -53,8 +78,16 @@ func (c *call) showLeases(n *backup.Undeleted) {
 		}
 	}
 	show(undelete.LeaseKept, "note", "had a lease that still exists, and will expire with it")
-	show(undelete.LeaseReplaced, "warning", "had a lease that has ended, and will expire again on a new one; "+
-		"--leases drop makes such keys permanent")
+	deadline := fmt.Sprintf("the first after %d s", n.ExpiresIn)
+	if !n.DryRun {
+		deadline += ", at " + backup.Point{Time: n.Expires.Truncate(time.Second)}.String()
+	}
+	show(undelete.LeaseReplaced, "warning", "had a lease that has ended, and will expire again on a new one, "+
+		deadline+"; --leases drop makes such keys permanent")
+	if n.UnknownTTL {
+		fmt.Fprintf(c.stderr, "warning: a cluster does not keep the TTL of an ended lease, so %d s is used where no copy has it; "+
+			"an older --snapshot or an --archive may have it\n", replay.UnknownTTL)
+	}
 	show(undelete.LeaseDropped, "warning", "had a lease, and will now never expire; delete any lock or registration among them")
 	show(undelete.LeaseSkipped, "note", "had a lease, and will not be restored")
 }

@@ -1,6 +1,7 @@
 package lookup
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -33,6 +34,8 @@ type Found struct {
 	// Deletion selects the Keys to restore by their DeletedAt. Keys that were deleted at an unknown revision after At
 	// count as deleted at the next one.
 	Deletion Span `json:"deletion"`
+
+	newer *Found // a newer source in which only keys with leases were deleted, or nil
 }
 
 // Perishable reports whether a compaction would make it impossible to find the keys again.
@@ -43,14 +46,30 @@ func (f *Found) Selected() []Key {
 	return lists.Filter(f.Keys, func(k Key) bool { return f.Deletion.has(k.DeletedAt) })
 }
 
-// Earlier returns the keys without a lease that were deleted before the selected ones, and are still missing.
+// Earlier returns the missing keys that were deleted before the selected ones, from the first without a lease on.
 func (f *Found) Earlier() []Key {
-	return lists.Filter(f.Keys, func(k Key) bool { return k.DeletedAt < f.Deletion.First && k.Lease == 0 && !k.Back })
+	missing := lists.Filter(f.Keys, func(k Key) bool { return k.DeletedAt < f.Deletion.First && !k.Back })
+	first := SpanOf(lists.Filter(missing, func(k Key) bool { return k.Lease == 0 })).First
+	return lists.Filter(missing, func(k Key) bool { return first > 0 && k.DeletedAt >= first })
+}
+
+// PassedOver selects the keys with leases that were deleted after the selected ones, if any. They look like routine
+// expiry if they are fewer, and their leases are not known to have outlived them. Otherwise the user may well mean them.
+func (f *Found) PassedOver() (later Found, routine bool) {
+	later = *cmp.Or(f.newer, f)
+	if !later.SelectSince(later.Deletion.Last + 1) {
+		return Found{}, true
+	}
+	keys := later.Selected()
+	lost := lists.Filter(f.Selected(), func(k Key) bool { return !k.Survived })
+	leaseExists := func(k Key) bool { return k.DeletedAt <= later.At.Revision && later.TTLs[k.Lease] > 0 }
+	return later, len(keys) < len(lost) && !slices.ContainsFunc(keys, leaseExists)
 }
 
 // Later returns the missing keys that were deleted after the selected ones. They all had leases.
 func (f *Found) Later() []Key {
-	return lists.Filter(f.Keys, func(k Key) bool { return k.DeletedAt > f.Deletion.Last && !k.Back })
+	later, _ := f.PassedOver()
+	return lists.Filter(later.Selected(), func(k Key) bool { return !k.Back })
 }
 
 // SelectSince selects all keys that were deleted at a revision or later, and reports whether there are any.

@@ -84,6 +84,8 @@ func (h *history) lastDeletion(created map[string]int64, counts func(*replay.Ent
 		found.Keys = append(last, lists.Filter(found.Keys, func(k Key) bool { return !k.Back })...)
 		return found
 	}
+	gone := func(k Key) bool { return created != nil && created[string(k.Key)] == 0 }
+	found.Keys = append(found.Keys, lists.Filter(last, gone)...) // they do not count, but must be reported
 	end := SpanOf(lists.Filter(found.Keys, func(k Key) bool { return counts(k.Entry) })).Last
 	found.Deletion = LastDeletion(lists.Filter(found.Keys, func(k Key) bool { return k.DeletedAt <= end }))
 	return found

@@ -55,6 +55,7 @@ func TestLastDeletion(t *testing.T) {
 		"a second run":               {script: "+abc -a -bc +bc", selected: "bc", earlier: "a"},
 		"a loop":                     {script: "+abcd -a + -b -c -d", selected: "bcd", earlier: "a"},
 		"a lease ends later":         {script: "+ab ~lm -abl -m", selected: "abl"},
+		"earlier ones with leases":   {script: "+abc ~klm -k -alm -bc", selected: "bc", earlier: "alm"},
 		"being compacted":            {script: "+ab -ab", compacted: 3},
 		"inside the snapshot":        {script: "+abc -a", created: map[string]int64{"b": 2, "c": 2}, selected: "a"},
 		"after the snapshot":         {script: "+abc -a", created: map[string]int64{}, selected: "bc", earlier: "a"},
@@ -64,6 +65,13 @@ func TestLastDeletion(t *testing.T) {
 		if names(found.Selected()) != c.selected || names(found.Earlier()) != c.earlier {
 			t.Errorf("%s: selected %q, and left out %q", name, names(found.Selected()), names(found.Earlier()))
 		}
+	}
+}
+
+func TestLeasedKeysLostAfterASnapshotAreNotPassedOverSilently(t *testing.T) {
+	found := play(t, "+a -a ~lm", 0).lastDeletion(map[string]int64{}, permanent)
+	if later, routine := found.PassedOver(); routine || names(later.Selected()) != "lm" {
+		t.Errorf("passed over %q; routine: %t", names(later.Selected()), routine)
 	}
 }
 

@@ -8,12 +8,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/lists"
 )
 
 var errNoTimes = errors.New("only a continuous backup records times: " +
@@ -40,6 +42,7 @@ type Finder struct {
 	archive  *backup.Reader // or nil
 	noBackup error          // why archive is nil, although the options name one
 	live     *liveCluster   // or nil
+	latest   *history       // the archive's latest state, once a search has read it
 }
 
 // Open reads the list of the archive's backups. The caller must call Close.
@@ -137,6 +140,28 @@ func (f *Finder) read(ctx context.Context, to backup.Point, q replay.Query) (sou
 		at.Warnings = append(at.Warnings, f.noBackup.Error())
 	}
 	return f.live, at, err
+}
+
+// AddTTLs looks in the archive for the TTLs of ended leases, which a cluster does not keep.
+func (f *Finder) AddTTLs(ctx context.Context, found *Found) {
+	unknown := func(k Key) bool { return k.Lease != 0 && found.TTLs[k.Lease] == 0 }
+	if f.archive == nil || found.TTLs == nil {
+		return
+	}
+	keys := found.Selected()
+	first := slices.IndexFunc(keys, unknown)
+	if first < 0 {
+		return
+	}
+	for _, to := range []backup.Point{{}, {Revision: keys[first].Revision}} {
+		if slices.ContainsFunc(keys, unknown) {
+			q := replay.Query{Want: func([]byte) bool { return false }, TTLs: replay.TTLs{}}
+			_, _ = f.archive.Read(ctx, to, q) // the command reports a TTL that stays unknown
+			for _, k := range lists.Filter(keys, unknown) {
+				found.TTLs.Add(k.Lease, q.TTLs[k.Lease])
+			}
+		}
+	}
 }
 
 // FirstRevision returns the first revision from a point on, or 0 for the zero point.

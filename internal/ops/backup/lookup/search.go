@@ -20,9 +20,11 @@ type search struct {
 	*Finder
 	accept func(*history) (bool, error)
 
+	ended    bool // the search has reached a history that a wipe ended, whose revisions are not the cluster's
 	done     bool
 	places   []string // that were searched
 	warnings []string
+	lost     []string // warnings that name the histories which a wipe ended
 }
 
 // LastValue returns the last value of the one key, even if it was deleted. If only the cluster has the key,
@@ -45,20 +47,25 @@ func (f *Finder) LastValue(ctx context.Context, preferDeleted bool) (found Found
 	if !s.done {
 		return found, s.notFound("key " + keytext.Key(f.keys.Prefix) + " was not found")
 	}
-	found.At.Warnings = append(found.At.Warnings, s.warnings...)
+	s.addWarnings(&found)
 	return found, nil
 }
 
 // Deleted returns the keys of the last deletion or, unless since is 0, of all from that revision on. Keys with
-// leases come and go all the time, so their deletion counts as the last only if there is no other.
+// leases come and go all the time, so their deletion is selected only if there is no other.
+// [Found.PassedOver] then returns them.
 func (f *Finder) Deleted(ctx context.Context, since int64) (found Found, err error) {
 	var fallback Found
-	s := search{Finder: f, accept: func(h *history) (_ bool, err error) {
-		var created map[string]int64
-		if f.live != nil && f.live.err == nil && h.at.Source != liveName {
-			if created, err = f.live.created(ctx); err != nil {
-				return false, err
-			}
+	var newer *Found
+	s := search{Finder: f}
+	s.accept = func(h *history) (bool, error) {
+		if s.ended && since > 0 {
+			found = fallback
+			return true, nil
+		}
+		created, err := f.created(ctx, h)
+		if err != nil {
+			return false, err
 		}
 		found = h.lastDeletion(created, func(e *replay.Entry) bool { return e.Lease == 0 })
 		if since > 0 {
@@ -68,11 +75,20 @@ func (f *Finder) Deleted(ctx context.Context, since int64) (found Found, err err
 			// The source must reach back far enough, and must not end before a deletion that another one has shown.
 			return h.at.Compacted < since && found.Deletion.Last >= fallback.Deletion.Last, nil
 		}
+		all := h.lastDeletion(created, func(*replay.Entry) bool { return true })
+		if s.ended { // a wipe takes keys with leases too, and --since cannot select other deletions here
+			all.Keys = all.Selected()
+			found = all
+		}
 		if fallback.Deletion == (Span{}) {
-			fallback = h.lastDeletion(created, func(*replay.Entry) bool { return true })
+			fallback = all
+		}
+		found.newer = newer
+		if newer == nil && len(found.Keys) > 0 {
+			newer = new(found)
 		}
 		return found.Deletion != Span{}, nil
-	}}
+	}
 	if err := s.run(ctx, true); err != nil {
 		return found, err
 	}
@@ -86,9 +102,26 @@ func (f *Finder) Deleted(ctx context.Context, since int64) (found Found, err err
 		s.warnings = append(s.warnings, fmt.Sprintf("keys that were deleted up to revision %d are not included, because "+
 			"they are compacted: read those from an archive or a snapshot, with --revision", found.At.Compacted))
 	}
-	found.At.Warnings = append(found.At.Warnings, s.warnings...)
+	s.addWarnings(&found)
 	return found, nil
 }
+
+// created returns the create revisions of the keys in the newest known state, or nil if h is that state.
+func (f *Finder) created(ctx context.Context, h *history) (all map[string]int64, _ error) {
+	switch {
+	case h.at.Source == liveName:
+	case f.reachable():
+		return f.live.created(ctx)
+	case f.latest != nil && f.latest != h:
+		all = map[string]int64{}
+		for key, e := range f.latest.current {
+			all[key] = e.Create
+		}
+	}
+	return all, nil
+}
+
+func (f *Finder) reachable() bool { return f.live != nil && f.live.err == nil }
 
 // Before returns the state just before the selected deletion.
 func (f *Finder) Before(ctx context.Context, found *Found) backup.Reached {
@@ -107,7 +140,10 @@ func (f *Finder) Before(ctx context.Context, found *Found) backup.Reached {
 
 // After returns the first known state after the selected deletion.
 func (f *Finder) After(found *Found) backup.Reached {
-	if found.Deletion.Last > found.At.Revision { // only the running cluster can have shown that
+	if found.Deletion.Last > found.At.Revision { // see created
+		if !f.reachable() {
+			return f.latest.at
+		}
 		return backup.Reached{Revision: f.live.head.Header.GetRevision(), Source: liveName}
 	}
 	return backup.Reached{Revision: found.Deletion.Last, Source: cmp.Or(found.At.Source, "the archive")}
@@ -116,7 +152,10 @@ func (f *Finder) After(found *Found) backup.Reached {
 // run searches the sources. The cluster usually comes first: it has the newest values, and may soon lose them.
 func (s *search) run(ctx context.Context, liveFirst bool) error {
 	if s.file != "" {
-		return s.scan(ctx, s.file.Read, backup.Point{})
+		return s.scan(func(q replay.Query) (backup.Reached, error) { return s.file.Read(ctx, backup.Point{}, q) })
+	}
+	if s.archive != nil { // afterwards, because the cluster may be compacted meanwhile
+		defer func() { s.lost = s.archive.LostHistories(ctx) }()
 	}
 	steps := []func(context.Context) error{s.inArchive, s.inCluster}
 	if liveFirst {
@@ -130,11 +169,22 @@ func (s *search) run(ctx context.Context, liveFirst bool) error {
 	return nil
 }
 
+// addWarnings also names the lost histories, unless the keys are from one. Its own warnings name those before it.
+func (s *search) addWarnings(found *Found) {
+	all := s.warnings
+	if !s.ended || found.Perishable() {
+		all = slices.Concat(all, s.lost)
+	}
+	for _, text := range all {
+		found.At.Warnings = lists.AppendNew(found.At.Warnings, text)
+	}
+}
+
 func (s *search) inCluster(ctx context.Context) error {
 	if s.live == nil {
 		return nil
 	}
-	err := s.scan(ctx, s.live.readSnapshot, backup.Point{})
+	err := s.scan(func(q replay.Query) (backup.Reached, error) { return s.live.readSnapshot(ctx, backup.Point{}, q) })
 	if err == nil || s.archive == nil {
 		return err
 	}
@@ -149,9 +199,10 @@ func (s *search) inArchive(ctx context.Context) error {
 	if s.archive == nil {
 		return nil
 	}
-	for point, err := range s.archive.Leads(ctx, s.keys) {
+	for lead, err := range s.archive.Leads(ctx, s.keys) {
 		if err == nil {
-			err = s.scan(ctx, s.archive.Read, point)
+			s.ended = lead.Ending != nil
+			err = s.scan(func(q replay.Query) (backup.Reached, error) { return s.archive.ReadLead(ctx, lead, q) })
 		}
 		if err != nil && !errors.Is(err, index.ErrNotCovered) {
 			return fmt.Errorf("search the archive (a time or revision skips the search): %w", err)
@@ -163,17 +214,18 @@ func (s *search) inArchive(ctx context.Context) error {
 	return nil
 }
 
-func (s *search) scan(
-	ctx context.Context, read func(context.Context, backup.Point, replay.Query) (backup.Reached, error), to backup.Point,
-) error {
+func (s *search) scan(read func(replay.Query) (backup.Reached, error)) error {
 	h := newHistory()
-	at, err := read(ctx, to, replay.Query{Want: s.keys.Has, Visit: h.add, TTLs: h.ttls})
+	at, err := read(replay.Query{Want: s.keys.Has, Visit: h.add, TTLs: h.ttls})
 	if err != nil {
 		return err
 	}
 	h.finish(at)
+	if s.latest == nil && at.Source == "" {
+		s.latest = h
+	}
 	place := "the archive's logs and newest backups"
-	if at.Source != "" {
+	if at.Source != "" && !s.ended {
 		place = fmt.Sprintf("%s (revisions %d to %d)", at.Source, max(at.Compacted, 1), at.Revision)
 	}
 	s.places = lists.AppendNew(s.places, place)
@@ -184,5 +236,5 @@ func (s *search) scan(
 func (s *search) notFound(what string) error {
 	text := fmt.Sprintf("%s in %s: check the spelling, name an older copy with --snapshot or --archive, "+
 		"or give an earlier time or revision", what, strings.Join(s.places, " or in "))
-	return errors.New(strings.Join(append([]string{text}, s.warnings...), "\n"))
+	return errors.New(strings.Join(slices.Concat([]string{text}, s.warnings, s.lost), "\n"))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -49,6 +50,22 @@ const (
 // cannot renew it, and a fixed one, so that a later run recognizes it.
 func Replacement(id int64) int64 { return id ^ 0x2a5a5<<40 }
 
+// Expiry says when the first of the new leases ends.
+type Expiry struct {
+	Expires    time.Time `json:"expires,omitzero"`
+	ExpiresIn  int64     `json:"expiresIn,omitempty"`  // seconds after its keys were written
+	UnknownTTL bool      `json:"unknownTTL,omitempty"` // the TTL of some old lease was not found
+}
+
+func (e *Expiry) add(ttl int64, known bool) {
+	e.UnknownTTL = e.UnknownTTL || !known
+	end := time.Now().Add(time.Duration(ttl) * time.Second)
+	if e.Expires.IsZero() || end.Before(e.Expires) {
+		e.Expires = end
+		e.ExpiresIn = ttl
+	}
+}
+
 // attachment is the lease that a key is written with.
 type attachment struct {
 	outcome LeaseOutcome
@@ -76,6 +93,9 @@ func (n *Result) attach(ctx context.Context, o *Options, old, now int64) (attach
 			uint64(old), n.Put, remote.Explain(ctx, err))
 	}
 	n.attachments[old] = a
+	if a.outcome == LeaseReplaced {
+		n.Expiry.add(a.ttl, o.TTLs[old] > 0)
+	}
 	return a, nil
 }
 
@@ -94,6 +114,9 @@ func keepOrReplace(ctx context.Context, o *Options, id int64) (attachment, error
 	}
 	granted, err := clientv3.RetryLeaseClient(o.Client).LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: a.id, TTL: a.ttl})
 	if errors.Is(rpctypes.Error(err), rpctypes.ErrLeaseExist) { // from an earlier run
+		if left, err := o.Client.TimeToLive(ctx, clientv3.LeaseID(a.id)); err == nil {
+			a.ttl = max(left.TTL, 0)
+		}
 		return a, nil
 	}
 	a.id = granted.GetID()

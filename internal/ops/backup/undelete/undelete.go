@@ -88,6 +88,7 @@ type Result struct {
 	Put, Same, Other int
 	Keys             []Key                // of a dry run, sorted
 	Leases           map[LeaseOutcome]int // counts keys
+	Expiry           Expiry
 
 	refused     []*replay.Entry      // too large for the members
 	attachments map[int64]attachment // by the old lease
