@@ -16,15 +16,15 @@ import (
 // emptiedProblems reports a cluster that has lost its data. That is no mere warning even if nobody has asked to
 // check the archive, until the new history is established.
 func (a *archiveState) emptiedProblems() []Problem {
-	lost := a.latest.Lost
-	if lost == nil {
+	lost := a.latest.Unsettled
+	if len(lost) == 0 {
 		return nil
 	}
 	var flags []string
 	if !a.Advisory {
 		flags = []string{"--archive", archive.Place(a.URL), "--cluster", a.latest.Cluster}
 	}
-	p := problemOf(condition.EmptiedCluster(*lost, a.read, flags...))
+	p := problemOf(condition.EmptiedCluster(lost, a.read, flags...))
 	p.Kind = BackupProblem
 	return []Problem{p}
 }

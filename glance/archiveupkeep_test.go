@@ -43,7 +43,7 @@ func TestEmptiedClusterIsAProblemForAWeek(t *testing.T) {
 	now := time.Now()
 	for age, warning := range map[time.Duration]bool{time.Hour: false, 8 * day: true} {
 		a := archiveState{Archive: Archive{Advisory: true}, read: now}
-		a.latest.Lost = &lineage.Ending{Replaced: now.Add(-age), Open: true}
+		a.latest.Unsettled = lineage.Endings{{Replaced: now.Add(-age), Open: true}}
 		c := Cluster{Taken: now}
 		a.judge(&c, 0)
 		if len(c.Problems) != 1 || c.Problems[0].Code != "emptied" || c.Problems[0].Warning != warning {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"theseus/follow"
@@ -12,6 +13,7 @@ import (
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/cli/plural"
+	"theseus/internal/ops/lists"
 	"theseus/internal/shared/meter"
 	"theseus/internal/shared/wait"
 	"theseus/segment"
@@ -22,19 +24,19 @@ const clockSkew = time.Hour
 
 // EmptiedError refuses to take the state of a recently emptied cluster for the latest one.
 type EmptiedError struct {
-	Lost           lineage.Ending
-	Revision, Keys int64 // of the new history
+	Lost           lineage.Endings // the likeliest first
+	Revision, Keys int64           // of the new history
 }
 
 // Why is the message without the next step.
 func (e *EmptiedError) Why() string {
 	return fmt.Sprintf("the cluster was started empty, and its newest state in the archive has %s; %s",
-		plural.Count(e.Keys, "key"), e.Lost)
+		plural.Count(e.Keys, "key"), e.Lost.Summary())
 }
 
 func (e *EmptiedError) Error() string {
-	return fmt.Sprintf("%s: restore that with --at %s, or the new history with --revision %d",
-		e.Why(), e.Lost.At(), e.Revision)
+	return fmt.Sprintf("%s: restore the lost data with --at %s, or the new history with --revision %d",
+		e.Why(), e.Lost[0].At(), e.Revision)
 }
 
 // endings returns the histories that ended without a restore, as far as the manifests read so far show them.
@@ -69,8 +71,9 @@ func (p *past) checkNotEmptied(ctx context.Context, b index.Base, to Point) erro
 	if to != (Point{}) {
 		return nil
 	}
-	lost := p.endings(ctx).Lost()
-	if lost == nil || lost.Backup == b.Backup.ID || !lost.Recent(b.End().Time) {
+	lost := p.endings(ctx).Unsettled()
+	urgent := lists.Filter(lost, func(e lineage.Ending) bool { return e.Urgent(b.End().Time) })
+	if len(urgent) == 0 || lost.Has(b.Backup.ID) {
 		return nil
 	}
 	keys := b.Backup.Keys
@@ -78,10 +81,11 @@ func (p *past) checkNotEmptied(ctx context.Context, b index.Base, to Point) erro
 		keys += addedKeys(c)
 		return nil
 	})
-	if err != nil || (keys > 0 && keys >= lost.Keys) {
+	larger := func(e lineage.Ending) bool { return keys == 0 || e.Keys > keys }
+	if err != nil || !slices.ContainsFunc(urgent, larger) {
 		return err
 	}
-	return &EmptiedError{Lost: *lost, Revision: at.Revision, Keys: keys}
+	return &EmptiedError{Lost: lost, Revision: at.Revision, Keys: keys}
 }
 
 // endingWarnings name the earlier states that the user may want instead of a point.

@@ -123,6 +123,23 @@ func (s *site) checkWipe(c wipeCase, oldRelease bool) {
 	s.expect(err == nil && len(s.files(lost.Backup+".*")) == 0, "its name removes it")
 }
 
+func TestRefusalAfterTwoWipesLeadsToTheOriginal(t *testing.T) {
+	onSite(t, func(s *site) {
+		for _, keys := range []int{5, 12} {
+			s.putKeys(fmt.Sprint(keys, "/"), keys)
+			s.take(false)
+			s.wipeMember()
+		}
+		s.putKeys("last", 7)
+		s.take(false)
+		_, err := backup.Locate(s.t.Context(), s.url, "", backup.Point{})
+		s.expect(s.lost().Keys == 5, "top leads to the original")
+		for _, want := range []string{"with 5 keys", "with 12 keys", "--at " + s.lost().At()} {
+			s.expect(strings.Contains(fmt.Sprint(err), want), fmt.Sprintf("%v has %q", err, want))
+		}
+	})
+}
+
 func TestPruneChecksWhatItKeeps(t *testing.T) {
 	for name, harm := range map[string]func(*site, string){
 		"truncated": func(s *site, file string) { s.must(os.Truncate(file, 0)) },

@@ -24,6 +24,8 @@ type Freshness struct {
 	Superseded time.Time
 	// Lost is the state before the cluster was emptied, or nil.
 	Lost *lineage.Ending
+	// Unsettled has every lost state that was neither restored nor accepted, beginning with Lost.
+	Unsettled lineage.Endings
 }
 
 // traceTimeout bounds what Latest reads of an older release's backups. After it, their manifests decide.
@@ -49,6 +51,7 @@ func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
 	f.Changes, f.Estimated, err = p.cluster.ChangesUntil(ctx, &m)
 	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
 	defer cancel()
+	f.Unsettled = p.endings(ctx).Unsettled()
 	f.Lost = p.endings(ctx).Lost()
 	return f, err
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"theseus/internal/ops/backup/lineage"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/replay"
 	"theseus/segment"
@@ -50,8 +51,9 @@ func Locate(ctx context.Context, url, cluster string, to Point) (Located, error)
 		found.Until = latest(m.Taken, l.End().Tail.Until)
 	}
 	growth := replay.Growth{}
-	lost := p.endings(ctx).Lost()
-	found.Ended = lost != nil && (m.ID == lost.Backup || m.Taken.Before(lost.Until.Add(-time.Second)))
+	found.Ended = slices.ContainsFunc(p.endings(ctx), func(e lineage.Ending) bool {
+		return e.Open && (m.ID == e.Backup || m.Taken.Before(e.Until.Add(-time.Second)))
+	})
 	found.Keys = m.Keys
 	found.Reached, err = p.changes(ctx, l, m.Revision, to, func(c *segment.Change) error {
 		found.Keys += addedKeys(c)

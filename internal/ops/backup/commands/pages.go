@@ -18,6 +18,7 @@ directories. So does 'etcdutl snapshot restore PATH/ID.db', but without later ch
 const overviewExample = `theseus backup run -f inventory.yaml
 theseus backup log -f inventory.yaml --prefix /config/ --since 03:00
 theseus backup undelete -f inventory.yaml /config/db
+theseus cluster restore -f inventory.yaml --at 03:12
 theseus backup restore --archive /var/backups/etcd --at 03:12 --data-dir /var/lib/etcd-new`
 
 const whenHelp = `

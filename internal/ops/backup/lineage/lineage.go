@@ -7,12 +7,15 @@
 package lineage
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"theseus/internal/consensus/timeline"
 	"theseus/internal/ops/cli/plural"
+	"theseus/internal/ops/lists"
 	"theseus/internal/shared/hexid"
 )
 
@@ -67,6 +70,8 @@ type Ending struct {
 	Replaced time.Time `json:"replaced"`
 	// Open is true until the data is back, or an operator has accepted the new history.
 	Open bool `json:"open,omitempty"`
+	// Bypassed says that an earlier lost state has been restored instead. An open ending is then only a warning.
+	Bypassed bool `json:"bypassed,omitempty"`
 	// Doubtful replaces Open if the new history may be a restore by another tool.
 	Doubtful bool    `json:"doubtful,omitempty"`
 	Sample   *Sample `json:"sample,omitempty"`
@@ -81,6 +86,9 @@ func (e Ending) At() string { return e.Until.UTC().Format(time.RFC3339) }
 
 // Recent reports whether the new history was less than a week old at a time. After that it counts as established.
 func (e Ending) Recent(at time.Time) bool { return at.Sub(e.Replaced) < 7*24*time.Hour }
+
+// Urgent reports whether an operator has yet to react to a recent loss.
+func (e Ending) Urgent(at time.Time) bool { return e.Open && !e.Bypassed && e.Recent(at) }
 
 func (e Ending) String() string {
 	return fmt.Sprintf("an earlier history ended at %s with %s (revision %d, backup %s)",
@@ -105,17 +113,18 @@ type Step struct {
 // After returns the endings that hold after a step.
 func (all Endings) After(s Step) Endings {
 	// Nothing contradicts a store that was never written to, so there the data alone shows that it is back.
-	lost := all.Lost()
-	if lost != nil && s.From.Revision == 1 && (State{Keys: lost.Keys, Sample: lost.Sample}).LastsIn(s.To) {
-		return all.Closed()
+	lasts := func(e Ending) bool { return e.Open && (State{Keys: e.Keys, Sample: e.Sample}).LastsIn(s.To) }
+	if s.From.Revision == 1 && slices.ContainsFunc(all, lasts) {
+		return all.close(lasts)
 	}
 	restored := s.From.RestoredAs(s.To)
 	if !restored && !s.Differs && !s.From.Diverges(s.To) {
 		return all
 	}
 	returned := func(e Ending) bool { return (e.Open || (e.Doubtful && restored)) && e.returnsIn(s) }
-	if slices.ContainsFunc(all, returned) {
-		return all.Closed()
+	if candidates := lists.Filter(all, returned); len(candidates) > 0 {
+		back := likeliest(candidates, s.To)
+		return all.close(func(e Ending) bool { return e == back })
 	}
 	empty := s.From.Keys == 0 && s.From.V2Index == 0 && (s.From.Sample != nil || s.From.Revision <= 1)
 	if restored || empty || s.From.LastsIn(s.To) {
@@ -148,25 +157,81 @@ func (e Ending) returnsIn(s Step) bool {
 	return e.Sample.survivesIn(s.To)
 }
 
+// likeliest returns the candidate that a state continues. A matching sample decides, and then the number of keys.
+// In a tie it takes the latest, so that the original data stays reported.
+func likeliest(candidates []Ending, s State) Ending {
+	best := lists.Filter(candidates, func(e Ending) bool { return e.Sample.survivesIn(s) })
+	if len(best) == 0 {
+		best = slices.Clone(candidates)
+	}
+	slices.Reverse(best)
+	distance := func(e Ending) int64 { return max(e.Keys-s.Keys, s.Keys-e.Keys) }
+	return slices.MinFunc(best, func(a, b Ending) int { return cmp.Compare(distance(a), distance(b)) })
+}
+
 // Closed returns a copy in which none is open.
-func (all Endings) Closed() Endings {
+func (all Endings) Closed() Endings { return all.close(func(Ending) bool { return true }) }
+
+// close returns a copy in which the chosen endings are closed, and the open ones after them are bypassed.
+func (all Endings) close(chosen func(Ending) bool) Endings {
 	all = slices.Clone(all)
+	passed := false
 	for i := range all {
-		all[i].Open = false
-		all[i].Doubtful = false
-		all[i].Sample = nil
+		e := &all[i]
+		if chosen(*e) {
+			e.Open = false
+			e.Doubtful = false
+			e.Sample = nil
+			passed = true
+		}
+		e.Bypassed = e.Open && (e.Bypassed || passed)
 	}
 	return all
 }
 
-// Lost returns the open ending with the most keys, or nil. A script may have emptied the cluster several times.
-func (all Endings) Lost() (lost *Ending) {
+// Lost returns the open ending that an operator most likely wants back, or nil. A script may have emptied the cluster
+// several times. The histories in between lack the original data, however many keys they have, so a later ending
+// takes precedence only if its history was established.
+func (all Endings) Lost() *Ending {
+	var lost, previous *Ending
 	for i, e := range all {
-		if e.Open && (lost == nil || e.Keys > lost.Keys) {
+		if !e.Open || e.Bypassed {
+			continue
+		}
+		if previous == nil || !previous.Recent(e.Until) {
 			lost = &all[i]
 		}
+		previous = &all[i]
 	}
 	return lost
+}
+
+// Unsettled returns the open endings: [Endings.Lost] first, and then those with the most keys.
+func (all Endings) Unsettled() (open Endings) {
+	if lost := all.Lost(); lost != nil {
+		open = Endings{*lost}
+	}
+	others := lists.Filter(all, func(e Ending) bool { return e.Open && !slices.Contains(open, e) })
+	slices.SortStableFunc(others, func(a, b Ending) int { return cmp.Compare(b.Keys, a.Keys) })
+	return append(open, others...)
+}
+
+// maxNamed bounds the endings in one message.
+const maxNamed = 4
+
+// Named returns the first endings, for which a message has room.
+func (all Endings) Named() Endings { return all[:min(len(all), maxNamed)] }
+
+// Summary describes the result of [Endings.Unsettled], which must not be empty.
+func (all Endings) Summary() string {
+	parts := []string{all[0].String()}
+	for _, e := range all.Named()[1:] {
+		parts = append(parts, fmt.Sprintf("another ended at %s with %s", e.At(), plural.Count(e.Keys, "key")))
+	}
+	if len(all) > maxNamed {
+		parts = append(parts, fmt.Sprintf("%d were lost in all", len(all)))
+	}
+	return strings.Join(parts, "; ")
 }
 
 // Has reports whether a full backup is that of an ending.
@@ -190,13 +255,13 @@ func NewRecord(sample *Sample, endings Endings, encrypted bool) *Record {
 	if encrypted {
 		r.Sample = sample.withoutSums()
 	}
-	lost := endings.Lost()
+	named := endings.Unsettled().Named()
 	for i, e := range endings {
 		e.Next = ""
 		if encrypted {
 			e.Sample = e.Sample.withoutSums()
 		}
-		if i >= len(endings)-maxRecorded || &endings[i] == lost {
+		if i >= len(endings)-maxRecorded || named.Has(e.Backup) {
 			r.Endings = append(r.Endings, e)
 		}
 	}

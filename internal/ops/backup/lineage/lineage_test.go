@@ -108,3 +108,33 @@ func FuzzSample(f *testing.F) {
 		}
 	})
 }
+
+func TestEachLostStateStaysReported(t *testing.T) {
+	for _, sampled := range []bool{true, false} {
+		original := after(t, "a=1 b=1 c=1")
+		between := after(t, "v=1 w=1 x=1 y=1 z=1")
+		last := after(t, "q=1")
+		all := Endings(nil).After(Step{From: original, To: between}).After(Step{From: between, To: last})
+		if !sampled {
+			all[0].Sample = nil
+			all[1].Sample = nil
+		}
+		if open := all.Unsettled(); len(open) != 2 || open[0].Keys != 3 {
+			t.Fatalf("after two wipes: %v", open)
+		}
+		between.Term += 5000
+		open := all.After(Step{From: last, To: between}).Unsettled()
+		if len(open) != 1 || open[0].Keys != 3 || open[0].Bypassed {
+			t.Errorf("after a restore of the data in between: %v", open)
+		}
+		original.Term += 5000
+		open = all.After(Step{From: last, To: original}).Unsettled()
+		if len(open) != 1 || open[0].Keys != 5 || !open[0].Bypassed {
+			t.Errorf("after a restore of the original: %v", open)
+		}
+		all[1].Until = all[0].Replaced.AddDate(0, 1, 0)
+		if all.Lost().Keys != 5 {
+			t.Error("an old loss comes before that of an established history")
+		}
+	}
+}

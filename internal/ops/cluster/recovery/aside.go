@@ -82,7 +82,7 @@ func asideOrigin(label string, c choice) origin {
 		archived: d.point(), payload: d.payload(), Aside: true,
 		Term: d.Term, Auth: survey.AuthOf(d.AuthEnabled), Members: d.Members, MostBytes: d.DB.InUse,
 		Title: fmt.Sprintf("the data that %s set aside on %s", label, c.Source.Name),
-		Notes: []string{describeState(d.Keys, "was last written", c.Source.Usage.Written)},
+		Notes: []string{describeState(d.Keys, logModified, c.Source.Usage.Written)},
 	}
 	if !c.Complete {
 		o.warn("the data of %s may lack the last writes before that restore", c.Source.Name)

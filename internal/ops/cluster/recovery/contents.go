@@ -9,13 +9,18 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/lineage"
 	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/remote"
 	"theseus/internal/shared/advice"
 )
+
+// logModified is all that the time of a WAL file shows. A restart or an election changes it too.
+const logModified = "its WAL was last modified (not necessarily by a client)"
 
 // describeState is the plan's line about what is restored. event says what happened at the time, which may be zero.
 func describeState(keys int64, event string, at time.Time) string {
@@ -50,7 +55,7 @@ func describeReplaced(ctx context.Context, inv *inventory.Inventory, sites []sit
 	if err != nil {
 		count = "an unknown number of keys (" + remote.OneLine(err) + ")"
 	}
-	return []string{"The current state has " + count + atTime("was last written", newest.Usage.Written) + "."}
+	return []string{"The current state has " + count + atTime(logModified, newest.Usage.Written) + "."}
 }
 
 // countKeys costs a serving member one pass over its index, and reads no value.
@@ -72,10 +77,12 @@ func countKeys(ctx context.Context, inv *inventory.Inventory, s *site) (int64, e
 	return all.Count, nil
 }
 
-// refuseEmptied offers both histories of an emptied cluster.
+// refuseEmptied offers the histories of an emptied cluster.
 func refuseEmptied(e *backup.EmptiedError, command commandLine) *frame.Refusal {
+	restore := func(lost lineage.Ending) advice.Next { return command("restore", "--at", lost.At()) }
 	return &frame.Refusal{Why: e.Why(), Next: advice.Cases(
-		advice.Stepsf("get the earlier data back with `%s`", command("restore", "--at", e.Lost.At())),
+		advice.Stepsf("get the earlier data back with `%s`", restore(e.Lost[0])),
+		condition.RestoreInstead(e.Lost.Named()[1:], restore),
 		advice.Whenf("if you want the new data, run `%s`",
 			command("restore", "--revision", strconv.FormatInt(e.Revision, 10))))}
 }
