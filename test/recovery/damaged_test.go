@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -96,7 +97,14 @@ func TestRecoverWithBestEffort(t *testing.T) {
 	}
 	check(t, os.WriteFile(filepath.Join(m.DataDir, dbFile), db, 0o600))
 	c.Expect(3, "--from m1 --best-effort", "recover", "--yes")
-	c.Expect(0, "m1: lost: some or all writes of revisions 2 to", "recover", "--yes", "--from", "m1", "--best-effort")
+	r := c.Expect(0, "m1: lost: some or all writes of revisions 2 to", "recover", "--yes", "--from", "m1", "--best-effort")
+	file := regexp.MustCompile(`\S+salvage-doubts.txt`).FindString(r.Stdout)
+	if !filepath.IsAbs(file) {
+		file = filepath.Join(c.Dir, file)
+	}
+	if list, err := os.ReadFile(file); err != nil || !bytes.HasPrefix(list, []byte("missing\t2-")) {
+		t.Errorf("the list of doubts is %q, %v", list, err)
+	}
 	c.Healthy("m1")
 	client := c.Client()
 	want(t, client, "a00", "")

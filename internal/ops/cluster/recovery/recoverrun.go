@@ -74,6 +74,9 @@ func (r *recoverRun) rebuild(ctx context.Context) (result string, err error) {
 		if err := checkFormers(ctx, r.Env, formers(sites, source.Members, r.Inventory.Endpoints())); err != nil {
 			return err
 		}
+		if err := saveDoubts(r.Run, from); err != nil {
+			return err
+		}
 		target := r.job.target(sites, source, r.plan)
 		target.Parent = from.Usage.History
 		got, err := r.upload(ctx, sites, source.DB, target, work, copiedFrom(sites))

@@ -167,10 +167,9 @@ func explainSalvage(p *frame.Plan, sites []site, source *site, command commandLi
 			p.Warnings = append(p.Warnings, source.Name+": "+line)
 		}
 		switch {
-		case len(report.Doubts) > 0:
-			p.Warnings = append(p.Warnings, fmt.Sprintf("the damaged files are kept; `%s` on them lists every doubtful key",
-				advice.Command("offline", "salvage", "--best-effort")))
-		case len(report.Lost) > 0 && !report.BestEffort:
+		case report.BestEffort:
+			p.Warnings = append(p.Warnings, "the recovery lists all missing revisions and doubtful keys in a file, which it names at the end")
+		case len(report.Lost) > 0:
 			p.Warnings = append(p.Warnings, "to lose less, "+takeReadable(source, command).String())
 		}
 	}
