@@ -6,6 +6,7 @@ import (
 
 	"theseus/glance"
 	"theseus/internal/ops/condition"
+	"theseus/internal/ops/leftover"
 	"theseus/internal/shared/advice"
 )
 
@@ -41,5 +42,15 @@ func TestRootCauseLeads(t *testing.T) {
 				t.Errorf("%q should precede its effect, once and as text:\n%s", want, text)
 			}
 		}
+	}
+}
+
+func TestLeftoversNameNoTemporaryInventory(t *testing.T) {
+	f := idle()
+	f.reach.SSH = "a@b"
+	retire := advice.Command("cluster", "retire", "m4", "-f", "/tmp/inventory.yaml")
+	f.Cluster.Hosts = &glance.Hosts{Leftovers: []leftover.Item{{Next: retire}}}
+	if got := Explain(f).Text(); !strings.Contains(got, "theseus cluster retire m4 --ssh a@b\n") {
+		t.Error(got)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"theseus/glance"
 	"theseus/internal/ops/condition"
+	"theseus/internal/ops/leftover"
 	"theseus/internal/ops/reach"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/toll"
@@ -137,7 +138,7 @@ func Explain(f Facts) Report {
 	paid, told := f.paid()
 	r := Report{Taken: f.Cluster.Taken, Told: told, Largest: largest(&f), Prefixes: prefixes(&f, &paid), Clients: clients(&paid), Requests: requests(&f), Limits: limits(&f), Leader: leader(&f), Notes: notes(&f)}
 	r.URLs, r.Certificates, r.Backup = f.Cluster.URLs, f.Cluster.Certificates, f.Cluster.Backup
-	r.Hosts = f.Cluster.Hosts
+	r.Hosts = leftover.Aimed(f.Cluster.Hosts, f.reach)
 	r.Space = f.Space
 	r.Holders = f.holders()
 	r.Sampled = !f.Keys.complete()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"theseus/internal/ops/condition"
+	"theseus/internal/ops/leftover"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/reach"
 	"theseus/internal/shared/advice"
@@ -52,6 +53,7 @@ func (c Cluster) mapAdvice(f func(advice.Next) advice.Next) Cluster {
 // a text advises an action by a person.
 func (c *Cluster) renderAdvice(r Reach) {
 	*c = c.mapAdvice(func(next advice.Next) advice.Next { return reach.Aim(r, next) })
+	c.Hosts = leftover.Aimed(c.Hosts, r)
 }
 
 // unwell is the error of top after it has shown a cluster that has a problem.

@@ -71,3 +71,24 @@ func TestHostIsReadAgainWhenItsMemberStops(t *testing.T) {
 		}
 	}
 }
+
+func TestKilledRestoreHasTwoWaysOut(t *testing.T) {
+	choice := condition.ChooseHistory(facts.HalfSwap{New: []string{"a"}, Old: []string{"b"}})
+	if !strings.Contains(choice.String(), "--from b") {
+		t.Errorf("without the journal: %s", choice)
+	}
+	c := Cluster{Members: []Member{{Advice: choice}}, Found: []condition.Found{{Code: condition.HalfRebuilt, Fix: choice}}}
+	end := advice.Action("resume or abandon")
+	if got := c.withoutChoiceOfHistory(end).Members[0].Advice; got != end {
+		t.Errorf("with the journal: %s", got)
+	}
+}
+
+func TestLeftoversNameNoTemporaryInventory(t *testing.T) {
+	next := advice.Command("cluster", "backup", "-f", "/tmp/inventory.yaml")
+	c := Cluster{Hosts: &Hosts{Leftovers: []leftover.Item{{Next: next}}, Warnings: []leftover.Warning{{Next: next}}}}
+	c.renderAdvice(Reach{SSH: "a@b"})
+	if got := c.Hosts.Text(); strings.Count(got, "theseus cluster backup --ssh a@b\n") != 2 {
+		t.Error(got)
+	}
+}

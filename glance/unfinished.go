@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"theseus/internal/ops/cluster/frame"
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
+	"theseus/internal/ops/lists"
 	"theseus/internal/shared/advice"
 )
 
@@ -34,6 +36,9 @@ func (c Cluster) withUnfinished(inv *inventory.Inventory, file string) Cluster {
 		c = c.mapAdvice(postpone)
 	case found:
 		c = c.mapAdvice(run.Permit)
+		if run.Rebuilds() {
+			c = c.withoutChoiceOfHistory(p.Advice)
+		}
 	}
 	c.nameLearner(run.Learner, "cluster "+run.Command)
 	p.Kind = CommandProblem
@@ -43,6 +48,20 @@ func (c Cluster) withUnfinished(inv *inventory.Inventory, file string) Cluster {
 	c.Problems = slices.Concat([]Problem{p}, c.Problems)
 	c.Verdict += "; " + p.Text
 	return c
+}
+
+// withoutChoiceOfHistory replaces [condition.ChooseHistory], which is for an operator who lacks the run's journal.
+// With the journal, resuming and abandoning reach the same two ends.
+func (c Cluster) withoutChoiceOfHistory(end advice.Next) Cluster {
+	half, found := lists.Find(c.Found, func(f condition.Found) bool {
+		return f.Code == condition.HalfRebuilt && f.Fix.Kind() == advice.KindChoice
+	})
+	return c.mapAdvice(func(next advice.Next) advice.Next {
+		if found && next == half.Fix {
+			return end
+		}
+		return next
+	})
 }
 
 func (m Member) responds() bool { return m.DBSize > 0 || m.Answered > 0 || m.Well }

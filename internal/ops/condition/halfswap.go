@@ -35,6 +35,10 @@ func halfRebuilt(s subject) Found {
 // way needs the journal or the backup. A minority cannot have changed the new data, so any of its copies will do. The
 // old logs may differ, and only a recovery reads them.
 func ChooseHistory(half facts.HalfSwap) advice.Next {
-	return advice.Or(advice.Run(clusterCommand("recover", "--from", half.New[0])),
-		advice.Whenf("to go back to the old data instead, run %s", clusterCommand("recover")))
+	back := advice.Whenf("to go back to the old data instead, run %s", clusterCommand("recover", "--from", half.Old[0]))
+	if len(half.Old) > 1 {
+		back = advice.Whenf("to go back to the old data instead, get the command for its newest copy from %s",
+			clusterCommand("recover", "--dry-run"))
+	}
+	return advice.Or(advice.Run(clusterCommand("recover", "--from", half.New[0])), back)
 }

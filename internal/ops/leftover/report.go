@@ -9,6 +9,7 @@ import (
 	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/display"
 	"theseus/internal/ops/lists"
+	"theseus/internal/ops/reach"
 	"theseus/internal/shared/advice"
 )
 
@@ -46,6 +47,26 @@ type Report struct {
 	Warnings  []Warning `json:"warnings,omitempty"`
 	// Unexamined names the hosts of the inventory that could not be read, with the reason.
 	Unexamined []string `json:"unexamined,omitempty"`
+}
+
+// Aimed returns a copy of r whose commands name the cluster as the operator has. r may be nil.
+func Aimed(r *Report, at reach.Reach) *Report {
+	if r == nil {
+		return nil
+	}
+	aimed := Report{Unexamined: r.Unexamined}
+	for _, item := range r.Leftovers {
+		item.Next = reach.Aim(at, item.Next)
+		aimed.Leftovers = append(aimed.Leftovers, item)
+	}
+	for _, w := range r.Warnings {
+		w.Next = reach.Aim(at, w.Next)
+		if at.SSH != "" && at.Inventory != "" { // the file is temporary
+			w.Text = strings.ReplaceAll(w.Text, at.Inventory, "the discovered inventory")
+		}
+		aimed.Warnings = append(aimed.Warnings, w)
+	}
+	return &aimed
 }
 
 // Text returns the report as lines. Each part begins with an empty one. r may be nil.

@@ -85,6 +85,9 @@ func (u Unfinished) Next(serving bool) advice.Next {
 		advice.Stepsf("once there is a quorum, %s resumes it", again))
 }
 
+// Rebuilds reports whether the run replaces the data of all members.
+func (u Unfinished) Rebuilds() bool { return rebuilds(u.Command) }
+
 // Permit rewrites next so that the run blocks none of its commands.
 func (u Unfinished) Permit(next advice.Next) advice.Next {
 	permitted := next.MapCommands(func(command advice.Next) advice.Next {
@@ -93,7 +96,7 @@ func (u Unfinished) Permit(next advice.Next) advice.Next {
 		}
 		return advice.Steps(u.env.Command("abandon"), command)
 	})
-	if rebuilds(u.Command) && (permitted != next || next.Task() == advice.StartMember) {
+	if u.Rebuilds() && (permitted != next || next.Task() == advice.StartMember) {
 		// The members may be down on purpose, and have the data of two clusters.
 		return advice.Stepsf("first finish %s", u.env.again(u.plan))
 	}
