@@ -69,7 +69,7 @@ func (c *Core) trackVote(m *raftpb.Message) bool {
 	case m.Reject:
 		candidacy.Rejected(m.Term)
 	default:
-		return candidacy.Durable()
+		return candidacy.Granted()
 	}
 	return true
 }

@@ -93,6 +93,14 @@ func TestDeadLeaderIsReplacedAtOnce(t *testing.T) {
 	t.Parallel()
 	c, _ := patientCluster(t)
 	old, follower := c.members[0], c.members[1]
+	// Until its streams are open, a leader posts its messages, and one of those could arrive after its death.
+	for _, m := range c.members[1:] {
+		c.eventually("entries on a stream", func() bool {
+			m.put("a", "1")
+			return m.transport.EntryBytes(old.ID()) > 0
+		})
+		m.put("a", "2")
+	}
 	follower.node.Hold(1000)
 	done := make(chan error, 1)
 	go func() {

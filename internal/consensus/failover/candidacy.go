@@ -24,6 +24,7 @@ type Candidacy struct {
 	term     uint64
 	early    bool          // a tick has passed before the term was durable
 	durable  bool          // the term is durable
+	missed   bool          // a vote has arrived before that, and was not counted
 	rejected bool          // the vote may be split, which only a new election resolves
 	waited   time.Duration // since the term is durable, counted in ticks
 	patience time.Duration // for the current election; 0 after the member has known a leader
@@ -40,6 +41,7 @@ func (c *Candidacy) Begin(term uint64) {
 		c.patience = min(max(2*c.patience, firstPatience*c.unit), maxPatience*c.unit)
 	}
 	c.term, c.early, c.durable, c.rejected, c.waited = term, false, false, false, 0
+	c.missed = false
 }
 
 // Synced records that the member's vote for itself in a term is durable.
@@ -47,6 +49,13 @@ func (c *Candidacy) Synced(term uint64) { c.durable = c.durable || term == c.ter
 
 // Durable reports whether the term of the newest candidacy is durable.
 func (c *Candidacy) Durable() bool { return c.durable }
+
+// Granted records a vote for the member, and reports whether it counts. The requests leave as soon as the sync ends,
+// so a fast voter can respond before Synced is called. The next tick then repeats them.
+func (c *Candidacy) Granted() bool {
+	c.missed = c.missed || !c.durable
+	return c.durable
+}
 
 // Rejected records that a voter has refused its vote in a term.
 func (c *Candidacy) Rejected(term uint64) { c.rejected = c.rejected || term == c.term }
@@ -65,5 +74,7 @@ func (c *Candidacy) Tick() (wait, send bool) {
 		return false, false
 	}
 	c.waited += c.tick
-	return true, c.waited%c.repeat == 0
+	send = c.missed || c.waited%c.repeat == 0
+	c.missed = false
+	return true, send
 }

@@ -52,3 +52,17 @@ func TestCandidacyEndsWithARejection(t *testing.T) {
 		t.Error("it waits although the vote may be split")
 	}
 }
+
+func TestVoteThatOvertakesTheSyncIsRequestedAgain(t *testing.T) {
+	c := NewCandidacy(time.Second/10, time.Second)
+	c.Begin(3)
+	if c.Granted() {
+		t.Error("a vote counts before the term is durable")
+	}
+	c.Synced(3)
+	for i, want := range []bool{true, false} {
+		if _, send := c.Tick(); send != want {
+			t.Errorf("tick %d: send is %t", i, send)
+		}
+	}
+}
