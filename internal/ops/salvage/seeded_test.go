@@ -37,11 +37,16 @@ func TestDamagedPages(t *testing.T) {
 			s := search{history: h, dir: t.TempDir(), counts: map[string]int{}}
 			_, s.records, err = stored(filepath.Join(h.member.Dir, dbFile))
 			check(t, err)
+			misled := 0 // counts files, because one wrong outcome affects all keys of a transaction
 			for seed := range uint64(seeds) {
+				before := s.counts[wrongGuesses]
 				s.try(t, seed)
+				if s.counts[wrongGuesses] > before {
+					misled++
+				}
 			}
 			t.Log(s.counts)
-			if s.counts[wrongGuesses] > 2+seeds/50 {
+			if misled > 2+seeds/50 {
 				t.Error("too many transactions were given the wrong outcome")
 			}
 			if s.counts["best effort"] == 0 {
