@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/ops/executor"
 	"theseus/internal/ops/hostscan"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/lists"
@@ -109,6 +110,21 @@ func initialRoster(f hostscan.Found) roster {
 	return r
 }
 
+// stoppedName returns the name of a member without a process. If its start script computes that, its data has it.
+func stoppedName(ctx context.Context, f hostscan.Found) string {
+	own := initialRoster(f).members[0]
+	if !strings.Contains(own.Name, executor.Unknown) {
+		return own.Name
+	}
+	stored, _ := storedRoster(ctx, f) // without it, the name stays unknown
+	for _, m := range stored.members {
+		if len(stored.members) == 1 || memberurl.Overlap(m.PeerURLs, own.PeerURLs) {
+			return cmp.Or(m.Name, own.Name)
+		}
+	}
+	return own.Name
+}
+
 // tidied gives the members canonical URLs. One that has not published its name gets the name that the flags have
 // for its peer URL, and so does the owner of the flags, which may have been renamed while it was down.
 func (r roster) tidied(initial roster) roster {
@@ -116,7 +132,10 @@ func (r roster) tidied(initial roster) roster {
 		m.PeerURLs = memberurl.All(m.PeerURLs)
 		m.ClientURLs = memberurl.All(m.ClientURLs)
 		i := slices.IndexFunc(initial.members, func(o *pb.Member) bool { return memberurl.Overlap(o.PeerURLs, m.PeerURLs) })
-		if i >= 0 && (m.Name == "" || i == 0) && !r.has(initial.members[i].Name) {
+		if i < 0 || strings.Contains(initial.members[i].Name, executor.Unknown) {
+			continue
+		}
+		if (m.Name == "" || i == 0) && !r.has(initial.members[i].Name) {
 			m.Name = initial.members[i].Name
 		}
 	}

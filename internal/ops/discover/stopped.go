@@ -64,7 +64,8 @@ func (s *Survey) fromStopped(ctx context.Context, stopped []hostscan.Found) erro
 		return err
 	}
 	first := chosen[0]
-	peers := otherInitialMembers(first)
+	name := stoppedName(ctx, first)
+	peers := lists.Filter(otherInitialMembers(first), func(m surveyed) bool { return m.Name != name })
 	for _, m := range peers {
 		for _, login := range loginsOf(ctx, first, m) {
 			running := lists.Filter(s.find(ctx, login), func(f hostscan.Found) bool {
@@ -77,7 +78,7 @@ func (s *Survey) fromStopped(ctx context.Context, stopped []hostscan.Found) erro
 		}
 	}
 	s.cluster = cmp.Or(s.cluster, clusterOf(settingsOf(first)), "etcd")
-	s.members = append([]surveyed{{Member: &pb.Member{Name: nameOf(first)}}}, peers...)
+	s.members = append([]surveyed{{Member: &pb.Member{Name: name}}}, peers...)
 	d := &discovery{Survey: s}
 	if err := d.takeTLS(ctx, first); err != nil {
 		return err
@@ -89,7 +90,7 @@ func (s *Survey) fromStopped(ctx context.Context, stopped []hostscan.Found) erro
 	s.AddStopped(ctx, lists.Map(chosen, func(f hostscan.Found) string { return f.Spec.SSH }))
 	if m, lacking := lists.Find(s.members, func(m surveyed) bool { return m.found == nil }); lacking {
 		return errors.New(keytext.Plain(fmt.Sprintf("%s is not running on %s, and %s was not found: name its host too",
-			nameOf(first), hostOf(first), m.Name)))
+			name, hostOf(first), m.Name)))
 	}
 	return nil
 }
@@ -135,7 +136,9 @@ func (s *Survey) addStopped(ctx context.Context, m *surveyed, known surveyed, na
 	like := renamed(known.found.Spec, known.Name, m.Name)
 	for _, login := range lists.AppendNew(slices.Clone(named), loginsOf(ctx, *known.found, *m)...) {
 		fitting := lists.Filter(s.findStopped(ctx, login, like), func(f hostscan.Found) bool {
-			return likeness(m.Member, settingsOf(f)) > 0
+			settings := settingsOf(f)
+			settings["name"] = stoppedName(ctx, f)
+			return likeness(m.Member, settings) > 0
 		})
 		if len(fitting) != 1 {
 			continue

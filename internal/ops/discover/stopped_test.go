@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"theseus/internal/ops/executor"
 )
 
 func TestStoppedMemberIsReachedLikeARunningOne(t *testing.T) {
@@ -18,5 +20,14 @@ func TestStoppedMemberIsReachedLikeARunningOne(t *testing.T) {
 		if got, _ := directLike(known, surveyed{Member: &pb.Member{ClientURLs: strings.Fields(c.stopped)}}); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
+	}
+}
+
+func TestComputedNameDoesNotReplaceTheStoredOne(t *testing.T) {
+	named := func(name string) roster {
+		return roster{members: []*pb.Member{{Name: name, PeerURLs: []string{"http://a:2380"}}}}
+	}
+	if got := named("a").tidied(named(executor.Unknown)); !got.has("a") {
+		t.Errorf("got %v", got.members)
 	}
 }
