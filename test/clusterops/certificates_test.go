@@ -173,7 +173,9 @@ func TestRenewCertificatesKilled(t *testing.T) {
 func renewUnderLoad(t *testing.T, b cluster.Binary, run func(*Cluster, ...string)) {
 	c := New(t, Options{Binary: b, TLS: true})
 	load, started := c.reconnectingLoad(), c.startIDs()
-	old, renew := c.certificateIn(c.Members[0].CertFile()), []string{"tls", "renew", "--ca-key", c.CA.Path("ca.key")}
+	key := filepath.Join(t.TempDir(), "ca.key") // beside the CA, the command would find it
+	c.must(os.Rename(c.CA.Path("ca.key"), key))
+	old, renew := c.certificateIn(c.Members[0].CertFile()), []string{"tls", "renew", "--ca-key", key}
 	c.Expect(3, "--ca-key", "tls", "renew", "--yes")
 	c.MustRun(append(renew, "--dry-run")...)
 	if !old.Equal(c.certificateIn(c.Members[0].CertFile())) {

@@ -314,7 +314,7 @@ func TestAnotherCluster(t *testing.T) {
 	c.Members = append(c.Members, &stranger)
 	c.WriteInventory()
 	for _, command := range []string{"add", "replace", "remove", "restart"} {
-		c.Expect(3, "belongs to cluster", command, "m2", "--yes")
+		c.Expect(3, "correct the endpoints", command, "m2", "--yes")
 	}
 	other.Healthy("m1")
 }
