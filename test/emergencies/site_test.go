@@ -46,7 +46,7 @@ func boot(t *testing.T, by supervisor) machines {
 		m.shared + ":/srv/shared:ro",
 	}})
 	m.operator = hosts.NewOperator(m.all[0], theseus)
-	(&site{machines: m, t: t}).on("prepare; rm -r /root/.ssh; gpasswd -d admin docker", m.all...)
+	(&site{machines: m, t: t}).on("prepare; rm -r ~root/.ssh; gpasswd -d admin docker", m.all...)
 	return m
 }
 
