@@ -31,6 +31,8 @@ func (f *fakeCluster) replace(file, with string) {
 type keepingHost struct{ *fakeHost }
 
 func (x keepingHost) Keep(context.Context, host.State, string) (host.Program, error) {
+	x.f.mu.Lock()
+	defer x.f.mu.Unlock()
 	x.f.programs["/kept"] = x.f.runs(x.m)
 	return host.Program{Binary: "/kept"}, nil
 }

@@ -30,11 +30,15 @@ type recallingHost struct {
 }
 
 func (x recallingHost) Keep(_ context.Context, st host.State, _ string) (host.Program, error) {
+	x.f.mu.Lock()
+	defer x.f.mu.Unlock()
 	x.team.kept[x.m.name] = append([]executor.Earlier{{Name: st.Program, Copy: st.Program}}, x.team.kept[x.m.name]...)
 	return st.Program, nil
 }
 
 func (x recallingHost) Recall(context.Context) ([]executor.Earlier, error) {
+	x.f.mu.Lock()
+	defer x.f.mu.Unlock()
 	return x.team.kept[x.m.name], x.team.unread[x.m.name]
 }
 

@@ -316,6 +316,8 @@ type fakeHost struct {
 }
 
 func (x *fakeHost) Inspect(context.Context) (host.State, error) {
+	x.f.mu.Lock()
+	defer x.f.mu.Unlock()
 	return host.State{Running: x.m.running, ID: fmt.Sprint(x.m.starts), Program: host.Program{Binary: x.m.program}, Waits: x.f.programs[x.m.program].waits, Detail: "as the fake has it"}, nil
 }
 
