@@ -55,10 +55,10 @@ func (o *Opener) forkHistory(x *Opened) {
 	}
 }
 
-// SaveHistory stores the record of a history that the member has entered. A failure is only logged,
+// SaveHistory stores the record of the member's history. A failure is only logged,
 // because the terms in the log tell the histories apart too.
 func (o *Opener) SaveHistory(r timeline.Record) {
-	o.Logger.Info("this member has entered a new history", zap.Reflect("history", r))
+	o.Logger.Info("storing the record of this member's history", zap.Reflect("history", r))
 	if err := timeline.Write(o.FS, o.memberDir(), r); err != nil {
 		o.Logger.Warn("cannot write the history record", zap.Error(err))
 	}

@@ -29,7 +29,9 @@ func (s *Check) Arbitrate(ctx context.Context) {
 		bounded, cancel := context.WithTimeout(ctx, quorumPatience*s.ElectionTimeout)
 		confirmed := s.awaitQuorum(bounded)
 		cancel()
-		if !confirmed && ctx.Err() == nil && s.History.Disputed(peer) {
+		if confirmed {
+			s.History.Overrule(peer, s.ClusterID)
+		} else if ctx.Err() == nil && s.History.Disputed(peer) {
 			s.OnRemoved(peer)
 			return
 		}

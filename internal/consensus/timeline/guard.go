@@ -47,6 +47,9 @@ type Guard struct {
 	// joining is set until the member's first leader sends it entries or a snapshot.
 	joining atomic.Bool
 
+	saving sync.Mutex // guards record, and orders its writes
+	record Record
+
 	mu             sync.Mutex // guards what follows
 	fresh          bool
 	forking        bool // the revision of a forced start is not known yet
@@ -78,7 +81,7 @@ type contact struct {
 // NewGuard returns the guard of a member that is starting.
 func NewGuard(self uint64, start Start, member Member) *Guard {
 	g := &Guard{
-		self: self, member: member, start: start, begun: make(chan struct{}),
+		self: self, member: member, start: start, begun: make(chan struct{}), record: start.Record,
 		fresh: start.Fresh, origin: start.Record.Origin, commit: start.Commit, peers: map[uint64]*contact{},
 		descent: start.Record.Descent, forking: start.forking, writes: writeClock{earlier: start.Written},
 	}
@@ -128,11 +131,17 @@ func (g *Guard) advance(first, last Position) {
 	}
 	g.mu.Unlock()
 	if begins {
-		r := g.start.Record
-		r.Origin = first
-		g.member.Save(r)
+		g.save(func(r *Record) { r.Origin = first })
 		close(g.begun)
 	}
+}
+
+// save changes the record and stores it.
+func (g *Guard) save(change func(*Record)) {
+	g.saving.Lock()
+	defer g.saving.Unlock()
+	change(&g.record)
+	g.member.Save(g.record)
 }
 
 // Mark returns the text that the member shows to a peer.
@@ -213,7 +222,10 @@ func (g *Guard) adopt(m *raftpb.Message) {
 	g.descent = leader.Descent
 	g.origin = leader.Origin
 	g.mu.Unlock()
-	g.member.Save(Record{Descent: leader.Descent, Cluster: g.start.Record.Cluster, Origin: leader.Origin})
+	g.save(func(r *Record) {
+		r.Descent = leader.Descent
+		r.Origin = leader.Origin
+	})
 }
 
 // MaySend reports whether a message may go to a peer. One that is in doubt must speak first, as it does

@@ -17,12 +17,15 @@ const FileName = "theseus-history.json"
 
 const recordFormat = 1
 
-// Record is the identity of a member's history (docs/format/datadir.md). It is zero in that of a bootstrap.
+// Record is the identity of a member's history (docs/format/datadir.md). That of a bootstrap has none,
+// and gets a record only for Overruled.
 type Record struct {
 	Descent
 	Cluster hexid.ID `json:"cluster_id"`
 	// Origin is the first entry of this history that the member knows to be committed.
 	Origin Position `json:"origin,omitzero"`
+	// Overruled are the peers that reported this member as removed while its own cluster kept a quorum.
+	Overruled []hexid.ID `json:"overruled_member_ids,omitempty"`
 
 	// The rest is set only on a member that was itself restored from a snapshot.
 

@@ -1,6 +1,11 @@
 package timeline
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"theseus/internal/shared/hexid"
+)
 
 // Removes takes the mark of a peer that reports this member as removed, and reports whether the member must stop.
 // A removal counts in the member's own history and in a later one, but not in one that it has left behind.
@@ -13,7 +18,7 @@ func (g *Guard) Removes(peer uint64, text string) bool {
 		g.conclude(peer, errStarted)
 	case marked && precedes(theirs, own):
 		g.conclude(peer, errEarlier)
-	case g.outlived(theirs, own), undated && g.strayed(peer):
+	case g.outlived(theirs, own), undated && g.strayed(peer), undated && g.overruled(peer):
 		g.update(peer, func(c *contact) { c.disputed = g.member.Now() })
 		g.conclude(peer, errDropped)
 	default:
@@ -26,6 +31,24 @@ func (g *Guard) Removes(peer uint64, text string) bool {
 // The removal counts unless the member has a quorum, which the caller must find out.
 func (g *Guard) Disputed(peer uint64) bool {
 	return g.member.Now().Sub(g.contact(peer).disputed) <= evidenceTTL
+}
+
+// Overrule records that a quorum of the member's cluster has responded while a peer's removal was disputed. A peer
+// that does not say when it was forced is otherwise known as a stray only until this process ends.
+func (g *Guard) Overrule(peer, cluster uint64) {
+	if g.overruled(peer) {
+		return
+	}
+	g.save(func(r *Record) {
+		r.Cluster = hexid.ID(cluster)
+		r.Overruled = append(slices.Clone(r.Overruled), hexid.ID(peer))
+	})
+}
+
+func (g *Guard) overruled(peer uint64) bool {
+	g.saving.Lock()
+	defer g.saving.Unlock()
+	return slices.Contains(g.record.Overruled, hexid.ID(peer))
 }
 
 // precedes reports whether a peer's data is from before the member's history began.
@@ -97,12 +120,10 @@ func (g *Guard) pastStart(term uint64) {
 	if !forking {
 		return
 	}
-	r := g.start.Record
-	r.Parent.Revision = revision
 	g.mu.Lock()
-	g.descent = r.Descent
+	g.descent.Parent.Revision = revision
 	g.mu.Unlock()
-	g.member.Save(r)
+	g.save(func(r *Record) { r.Parent.Revision = revision })
 }
 
 // writeClock knows when the keys last changed. An election adds entries too, so only the revision can tell.

@@ -118,6 +118,26 @@ func TestUndatedRemovalIsDisputedOnlyFromALatecomer(t *testing.T) {
 	}
 }
 
+func TestOverruledRemovalIsDisputedAfterARestart(t *testing.T) {
+	var m bare
+	NewGuard(2, Start{}, &m).Overrule(1, 7)
+	start, err := Resume(Storage{Record: m.saved, Cluster: 7, Published: true}, m.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := NewGuard(2, start, &m)
+	if g.Removes(1, "") || !g.Disputed(1) {
+		t.Error("the stray stops the restarted member")
+	}
+	if !g.Removes(3, "") {
+		t.Error("another peer's removal does not count")
+	}
+	g.Overrule(1, 7)
+	if len(m.saved.Overruled) != 1 {
+		t.Errorf("the record lists %v", m.saved.Overruled)
+	}
+}
+
 func TestRestoredMemberSpeaksFirstToAnEmptyOne(t *testing.T) {
 	for name, c := range map[string]struct {
 		published   [][]uint64 // in each response
