@@ -167,3 +167,13 @@ type V2Use struct {
 
 // AuthOn reports whether the member has authentication enabled.
 func (m Member) AuthOn() bool { return m.Auth || m.AuthByCertificate }
+
+// ShowsProgram reports whether the facts tell Theseus from etcd. The status of Theseus is that of etcd 3.7, and only
+// /version, which also gives the cluster version, tells them apart. A slow member may respond only to the first.
+func (m Member) ShowsProgram() bool {
+	olderEtcd := !m.Server.IsZero() && m.Server.Less(version.V3_7)
+	return m.Err == "" && (m.Theseus != "" || olderEtcd || !m.Cluster.IsZero())
+}
+
+// RunsEtcd reports whether the member is known to run etcd, and not Theseus.
+func (m Member) RunsEtcd() bool { return m.ShowsProgram() && m.Theseus == "" }

@@ -43,9 +43,9 @@ type Cluster struct {
 	Pin   Pin
 }
 
-func silent(v facts.Member) bool      { return v.Err != "" }
+func silent(v facts.Member) bool      { return !v.ShowsProgram() }
 func runsTheseus(v facts.Member) bool { return !silent(v) && v.Theseus != "" }
-func runsEtcd(v facts.Member) bool    { return !silent(v) && v.Theseus == "" }
+func runsEtcd(v facts.Member) bool    { return v.RunsEtcd() }
 
 func (c Cluster) has(is func(facts.Member) bool) bool { return slices.ContainsFunc(c.Views, is) }
 

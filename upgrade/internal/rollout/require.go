@@ -347,7 +347,7 @@ func (g guard) sameData(ctx context.Context) error {
 
 // etcdRemains answers whether a return to etcd can remove the pin without letting the cluster version rise.
 func (g guard) etcdRemains(ctx context.Context) error {
-	if slices.ContainsFunc(g.check.Observe(ctx), func(v view) bool { return v.Err == "" && v.Theseus == "" }) {
+	if slices.ContainsFunc(g.check.Observe(ctx), view.RunsEtcd) {
 		return nil
 	}
 	return runner.Unknown("no member answers as etcd", startOrRepair("the members"))

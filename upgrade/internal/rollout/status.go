@@ -229,7 +229,7 @@ func stateText(state string) string {
 func (s Report) Show(w io.Writer) error {
 	p, views := s.plan, s.views
 	var b strings.Builder
-	mayBeMigrated := func(v view) bool { return v.Err != "" || v.Theseus != "" }
+	mayBeMigrated := func(v view) bool { return !v.RunsEtcd() }
 	switch {
 	case s.State == "none" && slices.ContainsFunc(views, mayBeMigrated):
 		b.WriteString("no record of an upgrade was found\n")

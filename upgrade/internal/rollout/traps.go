@@ -89,23 +89,17 @@ func protection(idPrefix string, m traps.Member, found []traps.Trap) (plan.Step,
 	return plan.Step{ID: idPrefix + string(kind), Kind: kind, Member: m.Name, Why: why}, len(own) > 0
 }
 
-// showsProgram reports whether a view tells Theseus from etcd. Only /version does, which also gives the cluster
-// version. A member that is slow or stopping may answer the status request and not that one.
-func showsProgram(v view) bool {
-	return v.Err == "" && (v.Theseus != "" || !v.Cluster.IsZero())
-}
-
 // exposed returns the members that may have traps. The journal speaks for one whose program is unknown.
 func exposed(inv *inventory.Inventory, views []view, steps []plan.Step, p *progress) (members []traps.Member) {
 	for _, v := range views {
 		m := traps.Member{Inventory: inv, Name: v.Name, Theseus: v.Theseus != ""}
-		if i := lastOf(steps, v.Name, isSwap); !showsProgram(v) && i >= 0 {
+		if i := lastOf(steps, v.Name, isSwap); !v.ShowsProgram() && i >= 0 {
 			has := steps[i].Before
 			if p.Done[steps[i].ID] {
 				has = steps[i].Target
 			}
 			m.Theseus = has != nil && has.Theseus
-		} else if !showsProgram(v) { // a plan leaves out the members that have its target
+		} else if !v.ShowsProgram() { // a plan leaves out the members that have its target
 			m.Theseus = involvesTheseus(steps)
 		}
 		if v.Err != "" {
@@ -122,7 +116,7 @@ func exposed(inv *inventory.Inventory, views []view, steps []plan.Step, p *progr
 // run: the trap is named at its end, and by status.
 func protect(r *run, ctx context.Context, s plan.Step) (string, error) {
 	m := traps.Member{Inventory: r.o.Inventory, Name: s.Member, Theseus: s.Kind == Protect}
-	if v := health.Named(r.check.Observe(ctx), s.Member); showsProgram(v) {
+	if v := health.Named(r.check.Observe(ctx), s.Member); v.ShowsProgram() {
 		m.Theseus = v.Theseus != "" // it may have been changed since an interrupted run
 	}
 	fixes, err := m.Protect(ctx)

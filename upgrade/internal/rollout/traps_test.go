@@ -14,8 +14,8 @@ func TestAMissingVersionDoesNotMeanEtcd(t *testing.T) {
 		seen    view
 		theseus bool
 	}{
-		"only the status":     {view{Name: "a", Server: version.V3_6}, true},
-		"outside of the plan": {view{Name: "b", Server: version.V3_6}, true},
+		"only the status":     {view{Name: "a", Server: version.V3_7}, true},
+		"outside of the plan": {view{Name: "b", Server: version.V3_7}, true},
 		"no response":         {view{Name: "a", Err: "connection refused"}, true},
 		"etcd again":          {view{Name: "a", Server: version.V3_6, Cluster: version.V3_6}, false},
 	} {
