@@ -220,7 +220,9 @@ func (s *site) find(ctx context.Context, checks ...check) (all []Trap, err error
 				if _, missing := s.Inventory.FS().Stat(marker); missing == nil {
 					continue
 				}
-				t.Fix += "; if this notice then stays, end it with: " + shellquote.Join("touch", marker)
+				if _, err := s.Inventory.FS().Stat(s.Inventory.State); err == nil { // a look with --ssh has none
+					t.Fix += "; if this notice then stays, end it with: " + shellquote.Join("touch", marker)
+				}
 			}
 			all = append(all, t)
 		}

@@ -97,6 +97,14 @@ func TestComposeFileOnHost(t *testing.T) {
 	if found := must(s.find(t.Context(), s.compose)); len(found) != 1 || found[0].Kind != Managed {
 		t.Fatalf("under Ansible: %+v", found)
 	}
+	state := s.Inventory.State
+	for dir, offered := range map[string]bool{state: true, filepath.Join(state, "missing"): false} {
+		s.Inventory.State = dir
+		if fix := must(s.find(t.Context(), s.compose))[0].Fix; strings.Contains(fix, "touch") != offered {
+			t.Errorf("with the state in %s: %s", dir, fix)
+		}
+	}
+	s.Inventory.State = state
 	write(t, s.marker(Managed), "")
 	if found := must(s.find(t.Context(), s.compose)); found != nil {
 		t.Fatalf("after the operator's confirmation: %+v", found)
