@@ -11,6 +11,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -126,7 +128,20 @@ func report(cmd *cobra.Command, err error, code int) int {
 	}
 	cmd.PrintErrf("%s: %v\n", cmd.CommandPath(), err)
 	if code == CodeUsage {
+		suggestSSH(cmd)
 		cmd.PrintErrf("Try '%s --help'.\n", cmd.CommandPath())
 	}
 	return code
+}
+
+// suggestSSH helps a user who has given a login as an argument, as migrate takes it.
+func suggestSSH(cmd *cobra.Command) {
+	flag := cmd.Flags().Lookup("ssh")
+	if flag == nil || flag.Changed {
+		return
+	}
+	args := cmd.Flags().Args()
+	if i := slices.IndexFunc(args, func(arg string) bool { return strings.Contains(arg, "@") }); i >= 0 {
+		cmd.PrintErrf("To name a member's host, write --ssh %q.\n", args[i])
+	}
 }

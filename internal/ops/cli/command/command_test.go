@@ -30,7 +30,9 @@ func tool() *cobra.Command {
 		return &cobra.Command{Use: name, RunE: func(*cobra.Command, []string) error { return err }}
 	}
 	top := &cobra.Command{Use: "tool", Short: "a group"}
-	top.AddCommand(verb("apply", nil), verb("get", map[string]string{FlagsAfterDashes: ""}),
+	look := failing("look", nil)
+	look.Flags().String("ssh", "", "")
+	top.AddCommand(look, verb("apply", nil), verb("get", map[string]string{FlagsAfterDashes: ""}),
 		failing("fail", errors.New("it broke")), failing("block", fmt.Errorf("wrapped: %w", ErrBlocked)),
 		failing("misuse", Usagef("not so")))
 	return top
@@ -70,6 +72,8 @@ func TestMain_commandLines(t *testing.T) {
 		{"apply -help --no-such", 0, "theseus tool apply - a verb"},
 		{"fail", 1, "theseus tool fail: it broke\n"},
 		{"fail now", 2, `unexpected argument "now"`},
+		{"fail admin@node1", 2, "only flags\nTry"},
+		{"look admin@node1", 2, `write --ssh "admin@node1"`},
 		{"misuse", 2, "theseus tool misuse: not so\nTry"},
 		{"block", 3, ""},
 	} {

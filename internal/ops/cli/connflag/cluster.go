@@ -68,8 +68,7 @@ func (f *Flags) Resolve() (c Cluster, err error) {
 	}
 	switch {
 	case f.NoDefault && strings.Join(endpoints, "") == "":
-		return c, f.SuggestNearby(
-			errors.New("--endpoints is required: list the client URLs of all members, or name an inventory with -f"))
+		return c, f.SuggestNearby(f.missingEndpoints())
 	case f.NoDefault && explicit:
 		c.Endpoints = endpoints
 	case endpoints == nil:
@@ -262,4 +261,12 @@ func namesOthers(a, b []string) bool {
 func sameEndpoint(a, b string) bool {
 	a, b = memberurl.Key(a), memberurl.Key(b)
 	return a == b || strings.HasSuffix(a, "://"+b) || strings.HasSuffix(b, "://"+a)
+}
+
+func (f *Flags) missingEndpoints() error {
+	text := "--endpoints is required: list the client URLs of all members, or name an inventory with -f"
+	if f.discovers {
+		text += ", or a member's host with --ssh USER@HOST"
+	}
+	return errors.New(text)
 }
