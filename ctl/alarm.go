@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/spf13/cobra"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/printer"
@@ -21,4 +22,24 @@ func (a clusterCommands) alarmCmd() *cobra.Command {
 				resp, err := c.AlarmList(ctx)
 				return printer.Alarms(resp), err
 			}))
+}
+
+// disarmNoSpace clears the NOSPACE alarms, and leaves any other.
+func (a clusterCommands) disarmNoSpace(c *clientv3.Client) error {
+	ctx, cancel := a.timeout()
+	defer cancel()
+	active, err := c.AlarmList(ctx)
+	if err != nil {
+		return err
+	}
+	for _, alarm := range active.Alarms {
+		if alarm.Alarm != pb.AlarmType_NOSPACE {
+			continue
+		}
+		if _, err := c.AlarmDisarm(ctx, (*clientv3.AlarmMember)(alarm)); err != nil {
+			return err
+		}
+		a.printf("Cleared the NOSPACE alarm of member %x\n", alarm.MemberID)
+	}
+	return nil
 }

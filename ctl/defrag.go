@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,17 +10,24 @@ import (
 
 func (a clusterCommands) defragCmd() *cobra.Command {
 	all, dataDir := false, ""
+	disarm := false
 	cmd := &cobra.Command{
 		Use:   "defrag",
 		Short: "Defragments the storage of the etcd members with given endpoints",
 		Run: a.run(func(cmd *cobra.Command, _ []string) error {
+			if dataDir != "" && disarm {
+				return fail(exitBadArgs, errors.New("--disarm needs a running cluster: leave out --data-dir"))
+			}
 			if dataDir != "" {
 				return a.offline("defrag", "--data-dir", dataDir)
 			}
-			return a.defrag(cmd, &all)
+			return a.defrag(cmd, &all, disarm)
 		}),
 	}
 	cmd.PersistentFlags().BoolVar(&all, "cluster", false, "use all endpoints from the cluster member list")
+	if !a.exact {
+		cmd.Flags().BoolVar(&disarm, "disarm", false, "then clear the NOSPACE alarms, unless a member has failed")
+	}
 	if a.o.Offline != nil { // as until 3.5
 		cmd.Flags().StringVar(&dataDir, "data-dir", "", "")
 		cmd.Flags().Lookup("data-dir").Hidden = true
@@ -28,7 +36,7 @@ func (a clusterCommands) defragCmd() *cobra.Command {
 }
 
 // defrag takes one member after the other, since each may be slow meanwhile.
-func (a clusterCommands) defrag(cmd *cobra.Command, all *bool) error {
+func (a clusterCommands) defrag(cmd *cobra.Command, all *bool, disarm bool) error {
 	c, endpoints, err := a.dialEndpoints(cmd, all)
 	if err != nil {
 		return err
@@ -44,7 +52,10 @@ func (a clusterCommands) defrag(cmd *cobra.Command, all *bool) error {
 		}
 		a.printf("Finished defragmenting etcd member[%s]. took %s\n", ep, took)
 	}
-	return failed
+	if failed != nil || !disarm {
+		return failed
+	}
+	return a.disarmNoSpace(c)
 }
 
 // defragment does one member.

@@ -26,21 +26,27 @@ func TestArchiveAdviceWorks(t *testing.T) {
 
 func TestNoSpaceAdviceWorks(t *testing.T) {
 	short.SkipSlow(t)
-	c := cluster.New(t, cluster.Options{Args: []string{"--quota-backend-bytes=4194304"}})
-	client := c.Client()
-	for range 1000 {
-		if _, err := client.Put(t.Context(), "key", strings.Repeat("x", 256<<10)); err != nil {
-			break
+	for _, binary := range []cluster.Binary{cluster.Theseus(t), cluster.Etcd(t, "3.5")} {
+		c := cluster.New(t, cluster.Options{Binary: binary, Args: []string{"--quota-backend-bytes=4194304"}})
+		client := c.Client()
+		for range 1000 {
+			if _, err := client.Put(t.Context(), "key", strings.Repeat("x", 256<<10)); err != nil {
+				break
+			}
 		}
+		follow(t, Reach{Endpoints: c.Endpoints()}, "alarm NOSPACE")
 	}
-	follow(t, Reach{Endpoints: c.Endpoints()}, "alarm NOSPACE")
 }
 
 // follow waits for a verdict, runs the commands of its first fix, and requires a healthy cluster.
 func follow(t *testing.T, r Reach, verdict string) {
 	t.Helper()
 	shown := unwell{cluster: awaitVerdict(t, r, verdict)}
-	for _, command := range firstWay(shown.Advice()[0]) {
+	commands := firstWay(shown.Advice()[0])
+	if len(commands) > 2 {
+		t.Errorf("the fix takes more than two commands: %v", commands)
+	}
+	for _, command := range commands {
 		if out, err := exec.Command(cluster.Theseus(t).Path, command.Args()...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", command, err, out)
 		}

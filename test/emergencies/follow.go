@@ -7,7 +7,6 @@
 package emergencies
 
 import (
-	"cmp"
 	"regexp"
 	"strings"
 	"testing"
@@ -19,10 +18,12 @@ type Shell func(line string) (out string, ok bool)
 
 // Trouble is what the tools must say and do about one breakage.
 type Trouble struct {
-	Cause    string // a regular expression
-	Person   func() // does what no command can, once the cause is named; may be nil
-	Commands int    // how many may follow the first; 0 means two
+	Cause  string // a regular expression
+	Person func() // does what no command can, once the cause is named; may be nil
 }
+
+// maxCommands is how many commands may follow the first.
+const maxCommands = 2
 
 // Repair runs top, which must name the cause, and then the commands that it and they advise. The operator's snapshot
 // is snapshot.db.
@@ -44,7 +45,7 @@ func (tr Trouble) Repair(t *testing.T, run Shell, login string) {
 	if len(todo) == 0 && tr.Person == nil {
 		t.Fatal("top advises no command")
 	}
-	for left := cmp.Or(tr.Commands, 2); len(todo) > 0; left-- {
+	for left := maxCommands; len(todo) > 0; left-- {
 		if left == 0 {
 			t.Fatalf("too many commands: %q are still to run", todo)
 		}

@@ -17,10 +17,9 @@ type way struct {
 	only     supervisor
 
 	// happen breaks the cluster. Without a cause, it is a task that runs its own commands.
-	happen   func(*site)
-	cause    string
-	person   string // a script for each host, for what no command can do
-	commands int
+	happen func(*site)
+	cause  string
+	person string // a script for each host, for what no command can do
 }
 
 func onAll(script string) func(*site)  { return func(s *site) { s.on(script, s.members...) } }
@@ -51,7 +50,7 @@ var ways = []way{
 		name: "no-program", only: systemd, // an engine keeps the image of a container
 		happen: onLast("stop; rm /opt/etcd/etcd; crash"), cause: "/opt/etcd/etcd", person: "install_program",
 	},
-	{name: "quota", flags: "--quota-backend-bytes=4000000", happen: exceedQuota, cause: "quota", commands: 3},
+	{name: "quota", flags: "--quota-backend-bytes=4000000", happen: exceedQuota, cause: "quota"},
 	{name: "killed-restore", happen: killRestore, cause: "restore"},
 	{name: "wrong-restore", happen: undoRestore},
 	{name: "backup", happen: backUp},
@@ -82,7 +81,7 @@ func (m machines) tryWays(t *testing.T, tls bool) {
 		t.Run(w.name, func(t *testing.T) {
 			s := m.install(t, tls, w)
 			w.happen(s)
-			trouble := Trouble{Cause: w.cause, Commands: w.commands}
+			trouble := Trouble{Cause: w.cause}
 			if w.person != "" {
 				trouble.Person = func() { s.on(w.person, s.members...) }
 			}

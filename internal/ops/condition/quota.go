@@ -109,7 +109,11 @@ func regainSpace(views []facts.Member, compact advice.Next) advice.Next {
 		advice.Actionf("delete keys (%s shows the largest) and repeat this at the new revision",
 			advice.Command("explain", "--space")),
 		clusterCommand("restart", "--set", "quota-backend-bytes=BYTES"))
-	return advice.Cases(advice.Run(advice.Steps(compact, defragment(views), advice.Command("ctl", "alarm", "disarm"))),
+	disarm := advice.Command("ctl", "alarm", "disarm")
+	if defrag := defragment(views); !defrag.IsZero() {
+		disarm = defrag.With("--disarm")
+	}
+	return advice.Cases(advice.Run(advice.Steps(compact, disarm)),
 		advice.Whenf("if the alarm returns, live data fills the store: %s", makeRoom))
 }
 
