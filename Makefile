@@ -7,6 +7,7 @@ SEED        ?= 1
 SIM         ?= server commands
 APISERVERS  ?= v1.37.2 v1.34.4
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.10.0
 LINT_VERSION := v2.15.0
 LINT        := $(CURDIR)/build/tools/$(LINT_VERSION)/golangci-lint
 ACTIONLINT  := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
@@ -38,7 +39,7 @@ INTEGRATION := $(addprefix ./test/,interop clusterops installs upgrade operator 
 # The suites of `make nightly`. test/nightly checks that together they run every test.
 FULL   := full-unit full-interop full-faults full-clusterops full-operator full-opsim full-procedures full-recovery full-upgrade full-installs full-emergencies full-packages full-release
 SUITES := quick check integration browser $(FULL) soak interop-newest etcd-suite robustness k8s-suite k8s-objects k8s-apiserver k8s-cluster ecosystem \
-	archives nerdctl dist-check prove fuzz mutants
+	archives nerdctl dist-check prove fuzz mutants vulnerabilities
 
 export GO
 # Everything but the race detector is built as we ship it, and so shares one set of compiled packages.
@@ -80,6 +81,9 @@ vet: ## run go vet
 
 staticcheck: ## run staticcheck, also on the code that lint leaves out
 	$(GO) run $(STATICCHECK) ./...
+
+vulnerabilities: ## look for known vulnerabilities in the code that the binary can reach; needs access to vuln.go.dev
+	$(GO) run $(GOVULNCHECK) ./cmd/theseus
 
 quick: build runner ## run the unit tests that are fast and a smoke test with one real member; needs only Go
 	CI= $(BUILT) $(RUNNER) test -short -vet off -count 1 -p 4 $(UNIT) ./test/smoke
