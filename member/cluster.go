@@ -45,6 +45,7 @@ type Cluster struct {
 	v2 *V2Tree
 	// rebuilding says that the buckets are left alone until Rewrite.
 	rebuilding bool
+	opened     version.Version // the cluster version in the bucket at Open
 }
 
 type state struct {
@@ -69,6 +70,7 @@ func Open(b *backend.Backend, o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.opened = stored.version
 	if o.Rebuild {
 		rebuilt, err := c.v2.state()
 		if err != nil {
@@ -115,6 +117,10 @@ func (c *Cluster) Downgrade() Downgrade { return c.now.Load().downgrade }
 
 // V2 is the v2 tree; it belongs to the goroutine that writes.
 func (c *Cluster) V2() *V2Tree { return c.v2 }
+
+// StoredVersion returns the cluster version that the database had when it was opened, or zero. After a restore by
+// etcd's tools, that is the version of the snapshot's cluster, while Version may report none.
+func (c *Cluster) StoredVersion() version.Version { return c.opened }
 
 // SetVersion records the cluster version, as major.minor.0.
 func (c *Cluster) SetVersion(v version.Version) {

@@ -29,6 +29,8 @@ type Facts struct {
 	UpToDate bool
 	// Hold says that there is a lease HoldLease: the cluster version does not rise.
 	Hold bool
+	// Stored is the cluster version in the database. It matters only while none has been decided.
+	Stored Version
 }
 
 // Decide returns the cluster version that a leader proposes now, and false if it
@@ -65,7 +67,13 @@ func follow(f Facts) (propose Version, ok bool) {
 	if role.IsZero() {
 		role = Current
 	}
+	// etcd's tools restore the pin with the database, but not the cluster version. Any other first version would
+	// then stay pinned: 3.0 if a member starts late, or else one at which the old etcd cannot start.
+	tooOld := func(v Version) bool { return !v.IsZero() && v.Less(f.Stored) }
+	pinRestored := f.Hold && !f.Stored.IsZero() && !slices.ContainsFunc(f.Servers, tooOld)
 	switch {
+	case f.Cluster.IsZero() && pinRestored:
+		return f.Stored, true
 	case f.Cluster.IsZero() && known:
 		return lowest, true
 	case f.Cluster.IsZero() && slices.ContainsFunc(f.Servers, Version.V2Only):

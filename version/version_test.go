@@ -130,6 +130,23 @@ func TestDecideFirst(t *testing.T) {
 	}
 }
 
+func TestDecideKeepsARestoredPin(t *testing.T) {
+	for name, c := range map[string]struct {
+		other, want Version
+		hold        bool
+	}{
+		"all have started":  {Current, V3_4, true},
+		"one starts late":   {Version{}, V3_4, true},
+		"beside older etcd": {V(3, 3, 10), V3_3, true},
+		"without a pin":     {Current, V3_7, false},
+	} {
+		got, ok := Decide(Facts{Servers: []Version{Current, c.other}, Stored: V3_4, Hold: c.hold})
+		if !ok || got != c.want {
+			t.Errorf("%s: proposes %v %v, want %v", name, got, ok, c.want)
+		}
+	}
+}
+
 // TestDecideHeld: a held cluster goes down as any other and never up, but for a new one,
 // which has no version yet or the one of before the first look.
 func TestDecideHeld(t *testing.T) {

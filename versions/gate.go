@@ -85,6 +85,7 @@ func (s *Gate) facts(of *survey) version.Facts {
 	members := s.m.Members()
 	cv, _ := members.Version()
 	f := version.Facts{Cluster: cv, Downgrade: downgradeState(members.Downgrade()), Role: s.o.Version, Hold: s.pinned()}
+	f.Stored = members.StoredVersion()
 	switch {
 	case of == nil:
 	case slices.Equal(of.members, member.IDs(members.Members())) && of.servers != nil:

@@ -9,9 +9,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/offline"
 	"theseus/test/cluster"
+	"theseus/version"
 )
 
 // forked is a running cluster whose key is "newest", and a snapshot in which it is "saved".
@@ -149,4 +154,38 @@ func TestEtcdOnARestoredDirectory(t *testing.T) {
 	for _, m := range f.Members {
 		f.serves(m, "saved", 1)
 	}
+}
+
+// TestRestoreByEtcdKeepsThePinnedVersion starts one member late, which would otherwise give cluster version 3.0.
+func TestRestoreByEtcdKeepsThePinnedVersion(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{Size: 3, Binary: cluster.Etcd(t, "3.4")})
+	pin := &pb.LeaseGrantRequest{ID: version.HoldLease, TTL: version.HoldTTL(time.Now(), 0)}
+	_, err := clientv3.RetryLeaseClient(c.Client(0)).LeaseGrant(t.Context(), pin)
+	check(t, err)
+	etcdctl := cluster.Peer(t, "3.4", "etcdctl")
+	snapshot := filepath.Join(t.TempDir(), "snapshot.db")
+	check(t, exec.Command(etcdctl, "--endpoints", c.Members[0].ClientURL(), "snapshot", "save", snapshot).Run())
+	for _, m := range c.Members {
+		m.Kill()
+		check(t, os.RemoveAll(m.Dir))
+		check(t, exec.Command(etcdctl, "snapshot", "restore", snapshot, "--data-dir", m.Dir, "--name", m.Name,
+			"--initial-cluster", c.InitialCluster(), "--initial-advertise-peer-urls", m.PeerURL()).Run())
+	}
+	for _, m := range c.Members[:2] {
+		m.Binary = cluster.Theseus(t)
+		m.Start()
+	}
+	var versions string
+	check(t, cluster.Eventually(t, func(context.Context) (err error) {
+		if versions, err = c.Members[0].HTTP("/version"); strings.Contains(versions, "not_decided") {
+			return errors.New(versions)
+		}
+		return err
+	}))
+	if !strings.Contains(versions, `"etcdcluster":"3.4.0"`) {
+		t.Fatalf("after the restore: %s", versions)
+	}
+	c.Members[2].Start() // it still has etcd
+	c.Members[2].WaitHealthy()
 }
