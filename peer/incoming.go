@@ -146,6 +146,10 @@ func (p *peer) dial(ctx context.Context, s *stream, url string) (io.ReadCloser, 
 		}
 		p.release.note(resp.Header)
 		return resp.Body, nil
+	case http.StatusNotFound:
+		// A member that joins knows no peers and dials none until a leader has sent it the log. Electing that
+		// leader can take its pre-vote, which is withheld while its release is unknown.
+		p.release.note(resp.Header)
 	case http.StatusGone:
 		if p.removes(resp) {
 			return nil, errors.Join(errRemoved, resp.Body.Close())
