@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -131,12 +132,18 @@ func (f *Front) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInf
 	ctx, traced := f.traceStream(s.Context(), info.FullMethod)
 	defer func() { traced(err) }()
 	md, _ := metadata.FromIncomingContext(ctx)
-	leader := first(md, mdLeader)
-	if err := f.admit(streamRequest, info.FullMethod == pb.Maintenance_Snapshot_FullMethodName, first(md, mdVersion), leader); err != nil {
+	forLearner := info.FullMethod == pb.Maintenance_Snapshot_FullMethodName
+	if err := f.admit(streamRequest, forLearner, first(md, mdVersion), ""); err != nil {
 		return err
 	}
-	f.streams.add(s, leader == "true")
+	f.streams.add(s, false)
 	defer f.streams.remove(s)
+	if first(md, mdLeader) == "true" {
+		if err := f.srv.AwaitLeader(ctx); err != nil {
+			return cmp.Or(s.Interrupted(), answerError(err))
+		}
+		f.streams.add(s, true)
+	}
 	defer f.useToken(s.Call())()
 	serve := func(ctx context.Context) server.Outcome {
 		return server.Outcome{Err: handler(srv, identifiedStream{s, ctx})}

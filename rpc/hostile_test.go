@@ -124,7 +124,7 @@ func say(ctx context.Context, cc *grpc.ClientConn, path string, msgs ...[]byte) 
 	return nil
 }
 
-// A member without a leader: who requires one is told at once, local reads work.
+// A member without a leader: who requires one is refused, local reads work.
 func TestNoLeader(t *testing.T) {
 	m := newMember(t, func(so *server.Options, _ *Options) {
 		so.InitialCluster = map[string][]string{"one": so.PeerURLs, "two": {"http://127.0.0.1:3"}}
@@ -133,7 +133,7 @@ func TestNoLeader(t *testing.T) {
 	_, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("k")})
 	checkStatus(t, err, codes.Unavailable, "etcdserver: no leader")
 	_, err = m.watchStream(ctx).Recv()
-	checkStatus(t, err, codes.Unavailable, "etcdserver: no leader")
+	checkStatus(t, err, codes.Unavailable, "etcdserver: not ready: this member has had no leader since it started")
 	if _, err := kv.Range(short10(t), &pb.RangeRequest{Key: []byte("k"), Serializable: true}); err != nil {
 		t.Fatal(err)
 	}
