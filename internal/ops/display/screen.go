@@ -56,6 +56,8 @@ type Screen struct {
 	said  time.Time // when something was last said on plain lines
 	told  string    // and what
 	notes map[string]bool
+
+	cleared bool // a question may be on the screen
 }
 
 // file is an [os.File], or a wrapper of one.
@@ -245,7 +247,7 @@ func (s *Screen) Table(views []facts.Member) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.views = views
-	if s.format == "live" {
+	if s.format == "live" && !s.cleared {
 		s.paint()
 	}
 }
@@ -259,10 +261,12 @@ func (s *Screen) line(text string) {
 	}
 }
 
-// Clear takes the table away, for a question or for good.
+// Clear takes the table away, for a question or for good. [Screen.Table], which is called in the background, does
+// not bring it back.
 func (s *Screen) Clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.cleared = true
 	s.erase()
 }
 
@@ -274,6 +278,7 @@ func (s *Screen) erase() {
 }
 
 func (s *Screen) paint() {
+	s.cleared = false
 	lines := s.render()
 	s.erase()
 	var b strings.Builder

@@ -78,6 +78,24 @@ func TestScreen(t *testing.T) {
 	}
 }
 
+func TestTableLeavesAQuestionOnTheScreen(t *testing.T) {
+	var out bytes.Buffer
+	s := New(&out, "live")
+	s.Table(tableViews())
+	s.Clear()
+	out.Reset()
+	s.Table(tableViews())
+	if out.Len() > 0 {
+		t.Errorf("painted over the question: %q", &out)
+	}
+	s.Note("the run goes on")
+	out.Reset()
+	s.Table(tableViews())
+	if out.Len() == 0 {
+		t.Error("the table has not come back")
+	}
+}
+
 func TestWaitingOutsideAStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
