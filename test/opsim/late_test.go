@@ -179,7 +179,7 @@ func (w *World) blockClientsOnTheWayBack() {
 }
 
 func TestDowngradeNeedsAQuorum(t *testing.T) {
-	refusedBy(t, "the cluster has a quorum", func(w *World) Script {
+	refusedBy(t, "the members can lower the cluster version", func(w *World) Script {
 		w.blockClientsOnTheWayBack()
 		return newMigration(w, 3, Etcd35, Theseus).script("upgrade apply", "upgrade finish", "upgrade rollback")
 	})

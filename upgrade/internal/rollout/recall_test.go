@@ -203,6 +203,19 @@ func TestRecall_memberDown(t *testing.T) {
 	})
 }
 
+func TestRollbackAfterFinishNeedsEveryMember(t *testing.T) {
+	withTeam(t, func(c *team) {
+		o := c.migrate("/theseus", "")
+		c.must(c.finish(o))
+		c.member("m3").running = false
+		c.settle()
+		_, err := Rollback(c.t.Context(), o, "")
+		if err == nil || !strings.Contains(err.Error(), "m3 is not running") || c.lowered > 0 {
+			t.Errorf("asked %d times for a downgrade: %v", c.lowered, err)
+		}
+	})
+}
+
 func TestRecall_memberWithoutEarlierProgram(t *testing.T) {
 	withTeam(t, func(c *team) {
 		c.migrate("/theseus", "")

@@ -150,11 +150,28 @@ func (g guard) lowerRequires(s plan.Step) []runner.Precondition {
 		if _, ok := facts.Leader(j.Views); !ok {
 			return runner.Unknown("no member answers as the leader", startOrRepair("the members"))
 		}
+		if name := g.stoppedMember(ctx, j.Views); name != "" && j.Version.MinorString() != s.Version {
+			return runner.No(name+" is not running, and a downgrade needs every member", startOrRepair("it"))
+		}
 		return j.May(safety.ChangeVersion)
 	}
 	steps := g.walking()
 	later := steps[slices.IndexFunc(steps, func(t plan.Step) bool { return t.ID == s.ID }):]
-	return append(g.allStartable(later), runner.Precondition{What: "the cluster has a quorum", Check: led})
+	return append(g.allStartable(later), runner.Precondition{What: "the members can lower the cluster version", Check: led})
+}
+
+// stoppedMember returns a member that its host shows as stopped, or "". One that only this machine cannot reach may
+// still respond to its peers.
+func (g guard) stoppedMember(ctx context.Context, views []view) string {
+	for _, v := range views {
+		if v.Err == "" || g.removed[v.Name] {
+			continue
+		}
+		if st, err := g.inspect(ctx, v.Name); err == nil && !st.Running {
+			return v.Name
+		}
+	}
+	return ""
 }
 
 // allStartable returns the preconditions that each swap among steps that is to come and is followed by a start
