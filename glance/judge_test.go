@@ -54,6 +54,12 @@ func TestJudge(t *testing.T) {
 			all[2].Healthy, all[2].Reason = false, "FENCED: data differs"
 			return all
 		}, "c: fenced", 2, "fenced|data differs", "wait"},
+		{"files gone", func(all []facts.Member) []facts.Member {
+			all[2].Healthy = false
+			all[2].Reason = "RANGE ERROR:etcdserver: member's data directory is gone: its WAL was deleted or moved; move it back"
+			return all
+		}, "c: its data directory is gone; tolerates no more failures", 2,
+			"its data directory is gone|its WAL was deleted or moved, so it refuses writes", "if the directory was moved"},
 		{"stalled", func(all []facts.Member) []facts.Member {
 			all[2].Healthy, all[2].Reason = false, "RANGE ERROR:etcdserver: member's disk is stalled: a WAL write does not finish"
 			return all

@@ -25,6 +25,7 @@ const (
 	AddressUncovered    Code = "address-not-in-certificate"
 	HalfRebuilt         Code = "half-rebuilt"
 	Removed             Code = "removed"
+	FilesGone           Code = "files-gone"
 	DataDamaged         Code = "data-damaged"
 	DataLost            Code = "data-lost"
 	HostUnreachable     Code = "host-unreachable"
@@ -99,6 +100,7 @@ var list = sync.OnceValue(func() []row {
 		{CertificateUnusable, State, each(certificateUnusable)},
 		{HalfRebuilt, State, each(halfRebuilt)},
 		{Removed, State, each(removed)},
+		{FilesGone, State, each(filesGone)},
 		{DataDamaged, State, each(dataDamaged)},
 		{DataLost, State, each(dataLost)},
 		{HostUnreachable, State, each(hostUnreachable)},

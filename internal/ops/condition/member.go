@@ -31,6 +31,18 @@ func blocked(s subject) Found {
 	return Found{Text: "blocked from starting", Why: why, Fix: fix}
 }
 
+// filesGone finds a member that still serves reads from files that were deleted. Stopping it may end the last copy.
+func filesGone(s subject) Found {
+	what, gone := remote.ParseFilesGone(s.Reason)
+	if !gone {
+		return Found{}
+	}
+	save := advice.Command("ctl", "snapshot", "save", "snapshot.db", "--endpoints", s.Endpoint)
+	fix := advice.Or(advice.Action("if the directory was moved, move it back"),
+		advice.Stepsf("save its data with %s before you stop it", save))
+	return Found{Text: "its data directory is gone", Why: what + ", so it refuses writes", Fix: fix}
+}
+
 func fenced(s subject) Found {
 	if s.HealthCause != facts.Fenced {
 		return Found{}

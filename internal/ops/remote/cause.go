@@ -136,6 +136,13 @@ func ParseReason(reason string) (cause facts.Cause, detail string) {
 	return CauseOf(errors.New(strings.TrimPrefix(reason, "RANGE ERROR:"))), reason
 }
 
+// ParseFilesGone reports whether a member's reason is that it runs without its files, and which they are.
+func ParseFilesGone(reason string) (detail string, ok bool) {
+	_, detail, ok = strings.Cut(reason, "member's data directory is gone: ")
+	detail, _, _ = strings.Cut(detail, "; ")
+	return detail, ok
+}
+
 // SetErr records why a member did not answer. It gives no advice for one that seems to be down, because
 // that depends on the command.
 func SetErr(m *facts.Member, err error) {
