@@ -59,9 +59,9 @@ func TestCombinations(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			var p procedure
-			for _, i := range rand.New(rand.NewPCG(seed, 0)).Perm(len(all))[:3] {
-				t.Log(all[i].name)
-				p.steps = append(p.steps, all[i].steps...)
+			for _, next := range combine(all, seed) {
+				t.Log(next.name)
+				p.steps = append(p.steps, next.steps...)
 			}
 			// A compaction in one procedure and a restart in another may cancel the watch.
 			if own, best := compare(t, p, controls); own < min(best, watchCanceled) {
@@ -69,6 +69,21 @@ func TestCombinations(t *testing.T) {
 			}
 		})
 	}
+}
+
+// combine draws three procedures. A restore by etcdctl 3.4 comes last, because a later step may force a member with
+// etcd 3.7. That release takes the voters from the WAL's snapshot record, where etcdctl 3.4 does not write them.
+func combine(all []procedure, seed uint64) []procedure {
+	restoresWithOldTool := func(s step) bool { return slices.Contains(s.args, "etcdctl@3.4") }
+	var first, last []procedure
+	for _, i := range rand.New(rand.NewPCG(seed, 0)).Perm(len(all))[:3] {
+		if slices.ContainsFunc(all[i].steps, restoresWithOldTool) {
+			last = append(last, all[i])
+		} else {
+			first = append(first, all[i])
+		}
+	}
+	return append(first, last...)
 }
 
 // testedElsewhere has the exceptions that a site cannot stage, with the file that tests each.
