@@ -3,6 +3,7 @@ package installs
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
 
 	"theseus/glance"
@@ -17,11 +18,18 @@ func (s *site) expectQuiet() {
 	out := s.operator.Run(s.top() + " -o json --wait-for-hosts 1m")
 	var c glance.Cluster
 	err := json.Unmarshal([]byte(out), &c) // it fails after a note about a member that was not found
-	// Kubespray does use one CA for clients and peers.
-	noisy := slices.ContainsFunc(c.Problems, func(p glance.Problem) bool { return p.Code != condition.SharedCA })
+	noisy := slices.ContainsFunc(c.Problems, func(p glance.Problem) bool { return !s.deserves(p) })
 	if err != nil || noisy || len(c.Unexamined) > 0 {
 		s.t.Errorf("top is not quiet on a healthy cluster (%v):\n%s", err, out)
 	}
+}
+
+// deserves reports whether a warning is about a flaw that the layout has on purpose: Kubespray's one CA for clients
+// and peers, or a peer port that is advertised to clients.
+func (s *site) deserves(p glance.Problem) bool {
+	const peerPort = 2380
+	advertised := slices.Contains(s.ports, peerPort) && strings.Contains(p.Why, "this is a peer port")
+	return p.Code == condition.SharedCA || (p.Warning && advertised)
 }
 
 // TestLookingStartsNothing examines members that are down, and then a Docker that its socket would start.
