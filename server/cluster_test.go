@@ -86,6 +86,12 @@ func newCluster(t *testing.T, n int, change func(i int, o *Options)) *testCluste
 	for _, m := range c.members {
 		c.eventually("the cluster's version", func() bool { v, _ := m.members().Version(); return version.Min.Less(v) })
 	}
+	// A dial that failed while a peer was starting leaves it inactive until the next one, even if its messages arrive.
+	for _, m := range c.members {
+		for _, other := range c.members {
+			c.eventually("the connections", func() bool { return m == other || !m.transport.ActiveSince(other.ID()).IsZero() })
+		}
+	}
 	return c
 }
 
