@@ -106,7 +106,7 @@ func (x *search) locate(ctx context.Context, m *pb.Member, r roster) (result loc
 	if x.NamedOnly {
 		return result
 	}
-	addresses := addressesOf(ctx, x.first, surveyed{Member: m})
+	addresses := addressesWithin(ctx, briefLookup, x.first, surveyed{Member: m})
 	if len(x.first.Addresses) > 0 && !slices.ContainsFunc(addresses, isIP) { // only containers know that name
 		result.why = hostOf(x.first) + ": no container was found for " + m.Name
 		result.login = x.first.Spec.SSH

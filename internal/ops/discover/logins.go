@@ -6,7 +6,9 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"theseus/internal/ops/cluster/provision"
 	"theseus/internal/ops/executor"
@@ -16,13 +18,25 @@ import (
 	"theseus/internal/ops/lists"
 )
 
+// namesScript prints what the host knows about the addresses after $1, within $1 seconds.
+const namesScript = `limit=$1 lookups=; shift
+for address; do getent -- hosts "$address" & lookups="$lookups $!"; done
+{ sleep "$limit"; kill $lookups; } </dev/null >/dev/null 2>&1 &
+timer=$!
+wait $lookups
+kill "$timer" 2>/dev/null; true`
+
+// briefLookup is how long a search for members that may be down waits for names. DNS may be down with them.
+const briefLookup = time.Second
+
 // addressesOf returns the addresses in a member's peer URLs, with the other names that the first host knows them by.
-func addressesOf(ctx context.Context, first hostscan.Found, m surveyed) (addresses []string) {
-	for _, text := range m.PeerURLs {
-		if u, err := url.Parse(text); err == nil && !isPrivateToHost(u.Hostname()) {
-			addresses = lists.AppendNew(addresses, u.Hostname())
-		}
-	}
+func addressesOf(ctx context.Context, first hostscan.Found, m surveyed) []string {
+	return addressesWithin(ctx, health.AskTimeout, first, m)
+}
+
+// addressesWithin is [addressesOf] with only the names that the host finds within limit.
+func addressesWithin(ctx context.Context, limit time.Duration, first hostscan.Found, m surveyed) []string {
+	addresses := m.peerAddresses()
 	if len(addresses) == 0 {
 		return nil
 	}
@@ -30,8 +44,19 @@ func addressesOf(ctx context.Context, first hostscan.Found, m surveyed) (address
 	defer func() { _ = h.Close() }() // only a connection
 	ctx, cancel := context.WithTimeout(ctx, health.AskTimeout)
 	defer cancel()
-	out, _ := h.Run(ctx, append([]string{"getent", "--", "hosts"}, addresses...)...) // further names are optional
+	seconds := strconv.Itoa(int(limit.Seconds()))
+	out, _ := h.Script(ctx, namesScript, append([]string{seconds}, addresses...)...) // further names are optional
 	return lists.AppendNew(addresses, slices.DeleteFunc(strings.Fields(out), isPrivateToHost)...)
+}
+
+// peerAddresses returns the hosts in the member's peer URLs that others can reach.
+func (m surveyed) peerAddresses() (addresses []string) {
+	for _, text := range m.PeerURLs {
+		if u, err := url.Parse(text); err == nil && !isPrivateToHost(u.Hostname()) {
+			addresses = lists.AppendNew(addresses, u.Hostname())
+		}
+	}
+	return addresses
 }
 
 // likelyLogins returns the SSH logins that may lead to the host of a member, the likeliest first. They follow the

@@ -212,7 +212,8 @@ func reachedAsPeer(ctx context.Context, f hostscan.Found) bool {
 		return false // the configuration may send it anywhere
 	}
 	urls := strings.Split(settingsOf(f)["initial-advertise-peer-urls"], ",")
-	return slices.Contains(addressesOf(ctx, f, surveyed{Member: &pb.Member{PeerURLs: urls}}), address)
+	m := surveyed{Member: &pb.Member{PeerURLs: urls}}
+	return slices.Contains(m.peerAddresses(), address) || slices.Contains(addressesOf(ctx, f, m), address)
 }
 
 // Unmanaged is [Survey.Incomplete] for a command that can do with members that are down.
