@@ -121,7 +121,8 @@ func fillDisks(s *site) {
 }
 
 func exceedQuota(s *site) {
-	s.on("while "+largePut+"; do :; done; ctl alarm list | grep NOSPACE", s.members[0])
+	const put = `head -c 150000 /dev/zero | tr '\0' x | ctl put /large`
+	s.on("while "+put+"; do :; done; ctl alarm list | grep NOSPACE", s.members[0])
 }
 
 func expire(s *site) {
@@ -146,9 +147,14 @@ func undoRestore(s *site) {
 	s.on("ctl del /app/1", s.members[0])
 	s.saveSnapshot()
 	s.on("ctl put /app/1 value", s.members[0])
-	s.theseus("cluster restore --snapshot snapshot.db --yes")
+	undo := advised(s.theseus("cluster restore --snapshot snapshot.db --yes"), "next")
 	s.on(`[ -z "$(ctl get /app/1)" ]`, s.members...)
-	s.theseus("cluster restore --undo --yes")
+	if len(undo) == 0 {
+		s.t.Fatal("restore does not say how to undo it")
+	}
+	if _, ok := Shell(s.shell).Logged(s.t)(undo[0] + " --yes"); !ok {
+		s.t.Fatal("the undo failed")
+	}
 }
 
 func backUp(s *site) {
