@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"fmt"
@@ -27,9 +28,10 @@ const (
 	valueBytes = 1100
 	logPerGB   = 10_000 // entries in the WAL, which every start reads
 	gapTarget  = 300 * time.Millisecond
+	migrate    = "migrate --yes"
 )
 
-// BenchmarkLargeUpgrade checks, upgrades, restarts and rolls back three etcd 3.5 members with THESEUS_GB
+// BenchmarkLargeUpgrade checks, migrates, restarts and rolls back three etcd 3.5 members with THESEUS_GB
 // gigabytes each (default 2), and fails if a target is missed. docs/benchmarks.md has the method.
 func BenchmarkLargeUpgrade(b *testing.B) {
 	gb, err := strconv.ParseFloat(cmp.Or(os.Getenv("THESEUS_GB"), "2"), 64)
@@ -59,7 +61,7 @@ func measureUpgrade(l *live, cold bool) (missed []string) {
 		return o
 	}
 	etcd := step("restart etcd", func() { restartAll(l) })
-	for _, verb := range []string{"upgrade check", "upgrade apply", "cluster restart --yes", "upgrade rollback"} {
+	for _, verb := range []string{"upgrade check", migrate, "cluster restart --yes", "upgrade rollback"} {
 		var out []byte
 		o := step(verb, func() { out = runUnbounded(l, verb) })
 		before := len(missed)
@@ -69,11 +71,11 @@ func measureUpgrade(l *live, cold bool) (missed []string) {
 		if o.gap > gapTarget {
 			missed = append(missed, fmt.Sprintf("%s: write gap of %s %s; the target is %s", verb, o.gap, o.gapAt, gapTarget))
 		}
-		if verb == "upgrade apply" && median(o.starts) > median(etcd.starts) {
+		if verb == migrate && median(o.starts) > median(etcd.starts) {
 			missed = append(missed, fmt.Sprintf("a first start took %s, etcd's restart %s", median(o.starts), median(etcd.starts)))
 		}
 		if len(missed) > before || testing.Verbose() {
-			l.t.Logf("%s:\n%s", verb, out)
+			fmt.Printf("%s", out) // the log of a benchmark is cut after ten lines
 		}
 	}
 	return missed
@@ -81,11 +83,30 @@ func measureUpgrade(l *live, cold bool) (missed []string) {
 
 // runUnbounded runs a subcommand that must succeed, however long it takes.
 func runUnbounded(l *live, verb string) []byte {
-	out, err := exec.CommandContext(l.t.Context(), l.bin, append(strings.Fields(verb), "-f", l.file)...).CombinedOutput()
-	if err != nil {
-		l.t.Fatalf("%s: %v\n%s", verb, err, out)
+	out := &timedOutput{began: time.Now()}
+	cmd := exec.CommandContext(l.t.Context(), l.bin, append(strings.Fields(verb), "-f", l.file)...)
+	cmd.Stdout = out
+	cmd.Stderr = out
+	if err := cmd.Run(); err != nil {
+		l.t.Fatalf("%s: %v\n%s", verb, err, out.text)
 	}
-	return out
+	return out.text
+}
+
+// timedOutput starts each line with the time at which it began.
+type timedOutput struct {
+	began time.Time
+	text  []byte
+}
+
+func (o *timedOutput) Write(p []byte) (int, error) {
+	for line := range bytes.Lines(p) {
+		if len(o.text) == 0 || o.text[len(o.text)-1] == '\n' {
+			o.text = fmt.Appendf(o.text, "%4.0f s  ", time.Since(o.began).Seconds())
+		}
+		o.text = append(o.text, line...)
+	}
+	return len(p), nil
 }
 
 // restartAll restarts the members in turn, with the executors that the tool uses.

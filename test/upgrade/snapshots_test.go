@@ -14,6 +14,16 @@ import (
 // TestApply_snapshots counts the snapshots that three large etcd members send: one each for the check, two for the
 // backup, and one for each of the two new members that has an etcd left to be compared with.
 func TestApply_snapshots(t *testing.T) {
+	countSnapshots(t, 7, func(l *live) string { return l.must("apply") })
+}
+
+// TestMigrate_snapshots adds two for the rehearsal's backup, and none for the check after the rehearsal. At this size,
+// the run takes a backup of its own.
+func TestMigrate_snapshots(t *testing.T) {
+	countSnapshots(t, 9, func(l *live) string { return string(runUnbounded(l, migrate)) })
+}
+
+func countSnapshots(t *testing.T, want int, upgrade func(*live) string) {
 	full(t)
 	l := start(t, cluster.Etcd(t, "3.5"), cluster.Theseus(t), nil)
 	c := l.client(l.inv.Members[0].Endpoint)
@@ -30,7 +40,7 @@ func TestApply_snapshots(t *testing.T) {
 			return err
 		}))
 	}
-	out := l.must("apply")
+	out := upgrade(l)
 	l.versions("Theseus")
 	if strings.Contains(out, "hash unknown") || !strings.Contains(out, "matches 2 live members") {
 		t.Errorf("a snapshot was not compared:\n%s", out)
@@ -41,7 +51,7 @@ func TestApply_snapshots(t *testing.T) {
 		noError(t, err)
 		sent += strings.Count(string(log), "sending database snapshot to client")
 	}
-	if sent != 7 {
-		t.Errorf("the members sent %d snapshots, want 7:\n%s", sent, out)
+	if sent != want {
+		t.Errorf("the members sent %d snapshots, want %d:\n%s", sent, want, out)
 	}
 }

@@ -22,6 +22,15 @@ func image(ctx context.Context, url, id string) (m Manifest, path string, done f
 	return m, path, done, err
 }
 
+// Intact returns a backup whose snapshot still has the bytes that its manifest describes.
+func Intact(ctx context.Context, url, id string) (Manifest, error) {
+	m, err := Load(ctx, url, id)
+	if err != nil {
+		return m, err
+	}
+	return m, copySnapshot(ctx, url, &m, io.Discard)
+}
+
 // snapshotOf is image for a manifest that has been read.
 func snapshotOf(ctx context.Context, url string, m *Manifest) (path string, done func(), err error) {
 	if dir, err := Dir(url); err == nil {

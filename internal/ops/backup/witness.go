@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/lists"
+	"theseus/internal/ops/progress"
 	"theseus/internal/ops/remote"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/samedata"
@@ -151,6 +153,7 @@ func (t *taking) hashOf(ctx context.Context, endpoint string, member facts.Membe
 	}
 	defer func() { _ = cli.Close() }()
 	m.Client = cli
+	m.Count = func(bytes int64) io.Writer { return progress.Begin(ctx, "comparing with "+endpoint, bytes) }
 	return m.Hash(ctx, t.m.Revision)
 }
 

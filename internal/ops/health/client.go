@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"sync"
@@ -23,6 +24,7 @@ import (
 	"theseus/api"
 	"theseus/internal/ops/ask"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/progress"
 	"theseus/internal/ops/remote"
 	"theseus/internal/shared/etcderr"
 	"theseus/internal/shared/facts"
@@ -194,6 +196,7 @@ func (w *Client) Hash(ctx context.Context, name string, rev int64) (h facts.Hash
 func (w *Client) Digest(ctx context.Context, name string) (d *storehash.Digest, err error) {
 	err = w.withMember(name, func(m storehash.Member) error {
 		m.Turn = nil // storehash.Collect decides whether members take turns
+		m.Count = func(bytes int64) io.Writer { return progress.Begin(ctx, "reading the snapshot of "+name, bytes) }
 		d, err = m.Digest(ctx)
 		return err
 	})

@@ -22,7 +22,8 @@ const minSample = 500 * time.Millisecond
 type reporterKey struct{}
 
 type reporter struct {
-	show func(line string)
+	show  func(line string)
+	pause time.Duration // the shortest between two lines
 
 	mu      sync.Mutex // guards the times and the counters of the stages, and is held during show
 	shown   time.Time  // the last line, or the first work
@@ -31,10 +32,15 @@ type reporter struct {
 
 // With returns a context whose stages report to show, one call at a time. A nil show changes nothing.
 func With(ctx context.Context, show func(line string)) context.Context {
+	return WithPause(ctx, minPause, show)
+}
+
+// WithPause is [With] with a longer pause between the lines of a stage, for a command that has many stages.
+func WithPause(ctx context.Context, pause time.Duration, show func(line string)) context.Context {
 	if show == nil {
 		return ctx
 	}
-	return context.WithValue(ctx, reporterKey{}, &reporter{show: show})
+	return context.WithValue(ctx, reporterKey{}, &reporter{show: show, pause: pause})
 }
 
 // Note names a stage whose length cannot be estimated, if the command has run long enough for a line.
@@ -45,7 +51,7 @@ func Note(ctx context.Context, line string) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.started.IsZero() && time.Since(r.started) >= minPause {
+	if !r.started.IsZero() && time.Since(r.started) >= r.pause {
 		r.shown = time.Now()
 		r.show(line)
 	}
@@ -89,7 +95,7 @@ func (s *Stage) Add(n int64) {
 	s.done += n
 	took := now.Sub(s.began)
 	sampled := took >= maxPause || (took >= minSample && s.done >= s.total/100)
-	if sampled && s.done < s.total && now.Sub(r.shown) >= min(max(took/10, minPause), maxPause) {
+	if sampled && s.done < s.total && now.Sub(r.shown) >= min(max(took/10, r.pause), maxPause) {
 		r.shown = now
 		r.show(s.name + ": " + estimate(s.done, s.total, took))
 	}

@@ -78,6 +78,8 @@ type Member struct {
 	HTTP *http.Client
 	// Turn, if set, is held while a snapshot is read. Members that share it are read one at a time.
 	Turn *sync.Mutex
+	// Count, if set, gets the expected size of a snapshot, or 0. The snapshot is also written to its result.
+	Count func(bytes int64) io.Writer
 }
 
 // Status returns the member's identity, program, revision and size.

@@ -46,7 +46,11 @@ func (m Member) Digest(ctx context.Context) (*Digest, error) {
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
 	defer func() { _ = r.Close() }()
-	d, err := Read(pace.Reader(ctx, progress{r, stall}))
+	stream := pace.Reader(ctx, progress{r, stall})
+	if m.Count != nil {
+		stream = io.TeeReader(stream, m.Count(start.size))
+	}
+	d, err := Read(stream)
 	if err != nil {
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}

@@ -24,11 +24,19 @@ const (
 	StepBytes = 8 << 20
 )
 
+type unlimitedKey struct{}
+
+// Unlimited returns a context in which a Reader has no limit. It is for a temporary cluster, whose clients are ours.
+func Unlimited(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unlimitedKey{}, true)
+}
+
 // Reader returns a reader that reads from r at no more than BytesPerSecond, until ctx ends.
 func Reader(ctx context.Context, r io.Reader) io.Reader {
+	limited := ctx.Value(unlimitedKey{}) == nil
 	due := time.Now() // when the bytes read so far are paid for
 	return readFunc(func(p []byte) (int, error) {
-		if ahead := time.Until(due) - burst; ahead > minRest {
+		if ahead := time.Until(due) - burst; limited && ahead > minRest {
 			wait.Pause(ctx, ahead)
 		}
 		if ctx.Err() != nil {

@@ -40,6 +40,16 @@ func TestReaderKeepsItsRate(t *testing.T) {
 	})
 }
 
+func TestUnlimitedReaderDoesNotWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		begin := time.Now()
+		_, err := io.CopyN(io.Discard, Reader(Unlimited(t.Context()), endless{}), 2*BytesPerSecond)
+		if took := time.Since(begin); err != nil || took != 0 {
+			t.Errorf("took %s: %v", took, err)
+		}
+	})
+}
+
 type recorder struct {
 	bytes.Buffer
 	synced, mostDirty int

@@ -274,7 +274,7 @@ func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) er
 		return v.preview(rollout.Preview(ctx, o))
 	}
 	if !going {
-		if o.Plan, err = v.decide(ctx, o, a); err != nil || len(o.Plan.Steps) == 0 {
+		if o.Plan, err = v.decide(ctx, &o, a); err != nil || len(o.Plan.Steps) == 0 {
 			return err
 		}
 	}

@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
 	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/health"
 	"theseus/internal/ops/lists"
 	"theseus/internal/ops/traps"
+	"theseus/upgrade/internal/prebackup"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
 	"theseus/upgrade/review"
@@ -20,15 +23,18 @@ type proposal struct {
 	facts   plan.Facts
 	plan    plan.Plan
 	remarks []plan.Remark
+
+	compared health.Compared // when the members were found to have the same data
+	backup   string          // the ID of a backup that was taken and verified since; may be empty
 }
 
 // decide checks the cluster, and returns the plan of a new run once it has been shown or reviewed. A plan
 // without steps says that there is nothing to do.
-func (v *verb) decide(ctx context.Context, o rollout.RunOptions, a applyFlags) (plan.Plan, error) {
+func (v *verb) decide(ctx context.Context, o *rollout.RunOptions, a applyFlags) (plan.Plan, error) {
 	if a.agreed != nil {
 		return v.renew(ctx, o, a, *a.agreed)
 	}
-	first, err := v.propose(ctx, o, a)
+	first, err := v.propose(ctx, *o, a)
 	if err != nil {
 		return plan.Plan{}, err
 	}
@@ -77,11 +83,11 @@ func untilFinish(steps []plan.Step) []plan.Step {
 }
 
 // renew plans again after a review, which can take minutes. Only the order of the members may have changed.
-func (v *verb) renew(ctx context.Context, o rollout.RunOptions, a applyFlags, reviewed proposal) (plan.Plan, error) {
+func (v *verb) renew(ctx context.Context, o *rollout.RunOptions, a applyFlags, reviewed proposal) (plan.Plan, error) {
 	if ctx.Err() != nil {
 		return plan.Plan{}, command.Exit{Code: command.CodeFailure, Text: "interrupted; no member was changed"}
 	}
-	now, err := v.propose(ctx, o, a)
+	now, err := v.propose(ctx, *o, a)
 	if err != nil {
 		return plan.Plan{}, err
 	}
@@ -98,6 +104,9 @@ func (v *verb) renew(ctx context.Context, o rollout.RunOptions, a applyFlags, re
 	})
 	if len(warnings) > 0 {
 		err = v.showRemarks(v.prose(), warnings)
+	}
+	if reviewed.backupServes(now) {
+		o.Backup = prebackup.Reuse(v.inv, reviewed.backup, o.Backup)
 	}
 	return now.plan, err
 }
@@ -121,12 +130,15 @@ func (p proposal) effects() (all []string) {
 
 // propose checks the cluster and makes a plan, or compares the one in o with it.
 func (v *verb) propose(ctx context.Context, o rollout.RunOptions, a applyFlags) (proposal, error) {
-	f, err := v.gather(ctx, o.Hosts)
+	f, err := v.gather(ctx, o.Hosts, a.agreed)
 	if err != nil {
 		return proposal{}, err
 	}
 	clear(o.Compared)
 	o.Compared.AddIfEqual(f.Members, time.Now())
+	if a.agreed.gaveHashes(f.Members) {
+		maps.Copy(o.Compared, a.agreed.compared) // a comparison does not get younger by being used again
+	}
 	a.hold.of(&f)
 	if a.planFile != "" {
 		f.Hold = slices.ContainsFunc(o.Plan.Steps, func(s plan.Step) bool { return s.Kind == plan.Hold })
@@ -151,7 +163,7 @@ func (v *verb) propose(ctx context.Context, o rollout.RunOptions, a applyFlags) 
 	if a.planFile == "" || len(rollout.TrapLines(o.Plan, nil)) > 0 {
 		p, v.manual = rollout.WithProtection(ctx, v.inv, p)
 	}
-	return proposal{f, p, remarks}, nil
+	return proposal{facts: f, plan: p, remarks: remarks, compared: maps.Clone(o.Compared)}, nil
 }
 
 // blocked shows the findings that block an apply, and returns its error.

@@ -130,7 +130,7 @@ func (m *migration) prepare(ctx context.Context) (proceed bool, err error) {
 	if err := m.useBinary(ctx, *m.flags.binary); err != nil || m.noRehearsal {
 		return true, err
 	}
-	return true, m.rehearseBriefly(ctx, p)
+	return true, m.rehearseBriefly(ctx, &p)
 }
 
 // checkState compares the stored run with the cluster, and makes the refusals that do not depend on a plan.
@@ -221,14 +221,15 @@ func (m *migration) confirm(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// rehearseBriefly rehearses the plan, and shows the details only if that fails.
-func (m *migration) rehearseBriefly(ctx context.Context, p proposal) error {
-	o := rehearsal.Options{Inventory: m.inv, Format: "text", To: m.localProgram}
+// rehearseBriefly rehearses the plan, and shows the details only if that fails. It notes the rehearsal's backup in p.
+func (m *migration) rehearseBriefly(ctx context.Context, p *proposal) error {
+	o := rehearsal.Options{Inventory: m.inv, Format: "text", To: m.localProgram, Compared: p.compared}
 	if m.verbose {
 		o.Out = m.Stdout
 	}
-	fmt.Fprintf(m.Stderr, "rehearsing the migration and a rollback on a copy in %s; this can take minutes ...\n", os.TempDir())
-	r, err := rehearsal.WithFacts(ctx, o, p.facts)
+	fmt.Fprintf(m.Stderr, "rehearsing the migration and a rollback on a copy in %s ...\n", os.TempDir())
+	r, err := rehearsal.WithFacts(m.withProgress(ctx), o, p.facts)
+	p.backup = r.Backup
 	switch {
 	case errors.Is(err, rehearsal.ErrSkipped):
 		fmt.Fprintf(m.Stdout, "warning: %v\n", err)

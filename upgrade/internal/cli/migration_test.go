@@ -36,7 +36,7 @@ func TestMigrationChangesNothingUnasked(t *testing.T) {
 	dir := t.TempDir()
 	const written = 4 // the inventory and three pid files
 	expect(dir, "http://10.0.0.1:2379", 2, "not an SSH login", 0)
-	expect(dir, "--cluster unasked --dry-run --yes", 0, "one at a time", 0)
+	expect(dir, "--cluster unasked --dry-run --yes", 0, "free for the backup in backups-unasked", 0)
 	expect(dir, "--cluster unasked", 3, "add --yes", written)
 	expect(dir, "admin@other.invalid --yes", 1, "its members are on this machine", written)
 	expect(dir, "--cluster other --yes", 1, "describes the cluster unasked", written)

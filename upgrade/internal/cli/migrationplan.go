@@ -44,7 +44,7 @@ func (m *migration) showProposal(p proposal) (err error) {
 	for _, line := range rollout.TrapLines(shown, m.manual) {
 		fmt.Fprintf(m.Stdout, "     %s\n", line)
 	}
-	fmt.Fprintln(m.Stdout)
+	fmt.Fprintf(m.Stdout, "\n%s\n\n", m.costText(p.facts.Members, untilFinish(shown.Steps)))
 	text := warningsText(p.remarks)
 	if point, _ := p.plan.PointOfNoReturn(); point.Kind == plan.Release { // the outline has no step IDs
 		text = strings.ReplaceAll(text, "step "+point.ID, "'theseus upgrade finish'")
@@ -84,7 +84,7 @@ func (m *migration) outline(steps []plan.Step) []string {
 	for _, s := range steps {
 		switch s.Kind {
 		case plan.Backup:
-			lines = append(lines, "Take a verified backup into "+shortPath(strings.TrimPrefix(m.inv.Backup.Archive, "dir:"))+".")
+			lines = append(lines, "Take a verified backup into "+m.archivePath()+".")
 		case plan.Hold:
 			lines = append(lines, "Pin the cluster version at "+s.Version+", so that you can roll back without losing a write.")
 		case plan.Lower:

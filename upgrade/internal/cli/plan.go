@@ -9,7 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"theseus/internal/ops/cli/help"
+	"theseus/internal/ops/display"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/progress"
 	"theseus/internal/shared/storehash"
 	"theseus/upgrade/host"
 	"theseus/upgrade/internal/gather"
@@ -45,21 +47,31 @@ to the hosts.
 // facts asks the cluster and, if its members have them, the hosts.
 func (v *verb) facts(ctx context.Context) (plan.Facts, error) {
 	if !slices.ContainsFunc(v.inv.Members, func(m inventory.Member) bool { return m.Host.Kind != "" }) {
-		return v.gather(ctx, nil)
+		return v.gather(ctx, nil, nil)
 	}
 	hosts, err := v.inv.Hosts()
 	if err != nil {
 		return plan.Facts{}, err
 	}
 	defer inventory.CloseHosts(hosts)
-	return v.gather(ctx, hosts)
+	return v.gather(ctx, hosts, nil)
 }
 
 // longRead is the time for reading snapshots from which the operator is told what takes so long.
 const longRead = 5 * time.Second
 
-// gather is gather.Gather with a note before a long comparison.
-func (v *verb) gather(ctx context.Context, hosts map[string]host.Executor) (plan.Facts, error) {
+// progressPause is the time between two lines about a long stage.
+const progressPause = 10 * time.Second
+
+// withProgress makes long stages report to standard error.
+func (v *verb) withProgress(ctx context.Context) context.Context {
+	return progress.WithPause(ctx, progressPause, func(line string) {
+		_, _ = fmt.Fprintln(v.Stderr, "  "+display.Plain(line))
+	})
+}
+
+// gather is gather.Gather with progress during a long comparison. earlier may be nil.
+func (v *verb) gather(ctx context.Context, hosts map[string]host.Executor, earlier *proposal) (plan.Facts, error) {
 	f, err := gather.WithoutHashes(ctx, v.inv, v.withoutTrials(hosts))
 	if err == nil {
 		err = v.checkDefault(f)
@@ -67,10 +79,13 @@ func (v *verb) gather(ctx context.Context, hosts map[string]host.Executor) (plan
 	if err != nil {
 		return f, err
 	}
+	if earlier.stillCompared(f.Members, time.Now()) {
+		return f, gather.KeepHashes(ctx, v.inv, f.Members, earlier.facts.Members)
+	}
 	if takes := storehash.ReadTime(f.Members); takes >= longRead {
 		_, _ = fmt.Fprintf(v.Stderr, "reading the etcd members' snapshots to compare their data; this takes at least %s\n", takes)
 	}
-	return f, gather.AddHashes(ctx, v.inv, f.Members)
+	return f, gather.AddHashes(v.withProgress(ctx), v.inv, f.Members)
 }
 
 // aimed says when an inventory names nothing to move the members to: there is no plan then.

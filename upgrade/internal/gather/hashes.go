@@ -22,6 +22,15 @@ const hashRetries = 2
 // AddHashes gives every member that answers its hash at one revision that all of them have, and
 // notes the differences that need no hash.
 func AddHashes(ctx context.Context, inv *inventory.Inventory, members []plan.Member) error {
+	return addHashes(ctx, inv, members, nil)
+}
+
+// KeepHashes is [AddHashes] with the hashes that the same members, in the same order, gave earlier.
+func KeepHashes(ctx context.Context, inv *inventory.Inventory, members, earlier []plan.Member) error {
+	return addHashes(ctx, inv, members, earlier)
+}
+
+func addHashes(ctx context.Context, inv *inventory.Inventory, members, earlier []plan.Member) error {
 	var asked []*plan.Member
 	var views []plan.Member
 	for i, m := range members {
@@ -41,6 +50,13 @@ func AddHashes(ctx context.Context, inv *inventory.Inventory, members []plan.Mem
 	for _, m := range asked {
 		f, _ := found.Differs(m.Name)
 		m.Differs = f.Why
+	}
+	if earlier != nil {
+		for i, m := range earlier {
+			members[i].Compacted = m.Compacted
+			members[i].Hash = m.Hash
+		}
+		return context.Cause(ctx)
 	}
 	answers := storehash.Collect(ctx, client, views, commonRevision(views), storehash.InTurn)
 	for try := 0; try < hashRetries && storehash.Overtaken(answers); try++ {

@@ -52,6 +52,11 @@ func Take(ctx context.Context, inv *inventory.Inventory, progress func(backup.Pr
 	return takeBackup(ctx, inv, nil, progress)
 }
 
+// TakeAfter is [Take] after a comparison of the members, which then need not all confirm the backup.
+func TakeAfter(ctx context.Context, inv *inventory.Inventory, compared health.Compared) (backup.Manifest, error) {
+	return takeBackup(ctx, inv, compared, nil)
+}
+
 // spareWitnesses returns the endpoints of the members that need not confirm a backup from source. They are large
 // etcd members that were just found to have its data. One of those still does.
 func spareWitnesses(healthy []plan.Member, source plan.Member, compared health.Compared, now time.Time) []string {

@@ -16,11 +16,13 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
 	"theseus/internal/ops/lists"
+	"theseus/internal/ops/progress"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/platform"
 	"theseus/internal/shared/samedata"
+	"theseus/internal/storage/pace"
 	"theseus/internal/storage/vfs"
 	"theseus/offline"
 	"theseus/upgrade/internal/gather"
@@ -43,6 +45,8 @@ type Options struct {
 	Keep      bool          // leave the scratch cluster's files for a person to look at
 	Out       io.Writer
 	Format    string // text (default), live or json
+
+	Compared health.Compared // of the real cluster, if the caller has just compared its members
 }
 
 // Rehearsal is what came of one.
@@ -161,7 +165,7 @@ func WithFacts(ctx context.Context, o Options, f plan.Facts) (_ Rehearsal, err e
 	if o.Keep {
 		r.res.Kept = r.s.dir
 	}
-	if err := r.perform(ctx); err != nil {
+	if err := r.perform(pace.Unlimited(ctx)); err != nil {
 		return r.res, err
 	}
 	r.res.Wall = time.Since(began).Seconds()
@@ -247,7 +251,7 @@ func (r *rehearsal) unlike(format string, args ...any) {
 func (r *rehearsal) backup(ctx context.Context) (backup.Manifest, error) {
 	archive := r.o.Inventory.ArchiveURL()
 	if r.o.Backup == "" || archive == "" { // TakeBackup says how to add an archive
-		return prebackup.Take(ctx, r.o.Inventory, nil)
+		return prebackup.TakeAfter(ctx, r.o.Inventory, r.o.Compared)
 	}
 	return backup.Verify(ctx, archive, r.o.Backup)
 }
@@ -255,6 +259,7 @@ func (r *rehearsal) backup(ctx context.Context) (backup.Manifest, error) {
 // perform brings the copy up, walks the plan under load, and looks at what became of
 // the data. An error is an interruption, or a fault of the rehearsal itself.
 func (r *rehearsal) perform(ctx context.Context) error {
+	progress.Note(ctx, "starting the copy")
 	unlike, err := r.s.start(ctx, health.ClusterVersion(r.facts.Members))
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -314,7 +319,9 @@ func (r *rehearsal) walk(ctx context.Context) bool {
 	r.steps = p.Steps
 	r.say("")
 	o := rollout.RunOptions{Inventory: r.s.inv, Hosts: r.s.hosts, Plan: p, Dir: r.s.inv.State, File: r.s.file(), Limits: f.Limits,
-		Out: r.o.Out, Format: r.o.Format, Yes: true}
+		Out: r.o.Out, Format: r.o.Format, Yes: true, Compared: health.Compared{}}
+	o.Compared.AddIfEqual(f.Members, time.Now())
+	progress.Note(ctx, "upgrading the copy")
 	sum, err := rollout.Run(ctx, o)
 	r.res.Run = &sum
 	if !r.went(ctx, p, err) {
@@ -326,6 +333,7 @@ func (r *rehearsal) walk(ctx context.Context) bool {
 	if sum.Held == nil {
 		return true
 	}
+	progress.Note(ctx, "removing the copy's version pin, and comparing its data with the backup")
 	r.say("\nremoving the version pin")
 	o.Finish = true
 	sum, err = rollout.Run(ctx, o) // r.res.Run now covers the whole run
@@ -350,6 +358,7 @@ func (r *rehearsal) backAndForth(ctx context.Context, p plan.Plan, o rollout.Run
 		return true
 	}
 	name := p.Steps[first].Member
+	progress.Note(ctx, "rolling one member of the copy back, and upgrading it again")
 	r.say("\nrolling %s back, then upgrading it again", name)
 	_, err := rollout.Rollback(ctx, o, name)
 	if !r.went(ctx, p, err) {

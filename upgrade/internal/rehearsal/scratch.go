@@ -22,6 +22,7 @@ import (
 	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/progress"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/survey"
 	"theseus/upgrade/host"
@@ -102,7 +103,7 @@ func copies(f plan.Facts, programs []program, s *sealed) (all []Member, err erro
 // Nothing runs yet.
 func (r *rehearsal) makeScratch(members []Member, t *sealed, fill func(*scratch) error) (*scratch, error) {
 	s := &scratch{dir: r.dir, members: members, loading: loadTime(r.m.Size, len(members))}
-	if err := roomFor(s.dir, int64(len(members))*2*(r.m.Size+scratchLog)); err != nil {
+	if err := roomFor(s.dir, Space(r.m.Size, len(members))); err != nil {
 		return nil, err
 	}
 	hosts, err := loopbacks(len(members))
@@ -131,6 +132,7 @@ func (s *scratch) token() string { return filepath.Base(s.dir) }
 // restore fills the directories from a backup.
 func (s *scratch) restore(ctx context.Context, archive, id string) error {
 	for _, c := range s.members {
+		progress.Note(ctx, "restoring a copy of "+c.Name)
 		err := backup.Restore(ctx, archive, id, backup.RestoreOptions{
 			DataDir: s.dataDir(c), Name: c.Name, Cluster: s.cluster, PeerURLs: c.peer(), Token: s.token()})
 		if err != nil {
@@ -139,6 +141,9 @@ func (s *scratch) restore(ctx context.Context, archive, id string) error {
 	}
 	return nil
 }
+
+// Space returns the free space that a copy of a cluster needs, in bytes.
+func Space(dbBytes int64, members int) int64 { return int64(members) * 2 * (dbBytes + scratchLog) }
 
 func roomFor(dir string, need int64) error {
 	free, _, err := host.Free(dir)

@@ -17,6 +17,7 @@ import (
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/journal"
+	stages "theseus/internal/ops/progress"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/traps"
@@ -203,7 +204,7 @@ func (r *run) perform(ctx context.Context, walk func(context.Context) error) (Su
 	r.startCanary()
 	r.show.Extra = r.canary.now
 	stopPainter := r.painter(ctx)
-	err := walk(ctx)
+	err := walk(stages.With(ctx, func(line string) { r.show.Waiting("%s", line) }))
 	stopPainter()
 	return r.finish(err), err
 }

@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"fmt"
+	"math"
+	"os"
+	"strings"
+	"time"
+
+	"theseus/internal/ops/cli/bytesize"
+	"theseus/internal/ops/cli/plural"
+	"theseus/internal/ops/condition"
+	"theseus/internal/ops/lists"
+	"theseus/internal/storage/pace"
+	"theseus/upgrade/internal/rehearsal"
+	"theseus/upgrade/plan"
+)
+
+// The estimate's rates, rounded from `make bench-upgrade` and test/installs.
+const (
+	restartTime       = 15 * time.Second // for each member, with the checks on its host
+	rehearsalPerGiB   = 30 * time.Second // for each member
+	snapshotsOfBackup = 3                // it is received, restored, and compared with a member
+)
+
+// cost is what a migration needs once the operator has agreed.
+type cost struct {
+	time                 time.Duration
+	backup, copiesInTemp int64 // bytes of free space
+}
+
+func costOf(members []plan.Member, steps []plan.Step, rehearses bool) (c cost) {
+	var size int64
+	for _, m := range members {
+		size = max(size, m.DBSize)
+	}
+	c.backup = 2*size + condition.SegmentBytes // the snapshot, its test restore, and that store's WAL
+	swaps := time.Duration(len(lists.Filter(steps, func(s plan.Step) bool { return s.Kind == plan.Swap })))
+	snapshot := time.Duration(size/pace.BytesPerSecond) * time.Second
+	c.time = swaps*(restartTime+snapshot) + snapshotsOfBackup*snapshot
+	if rehearses {
+		c.copiesInTemp = rehearsal.Space(size, len(members))
+		c.time += time.Duration(len(members)) * (restartTime/2 + time.Duration(size>>20)*rehearsalPerGiB/1024)
+	}
+	return c
+}
+
+// costText states the time and the local disk space in one line.
+func (m *migration) costText(members []plan.Member, steps []plan.Step) string {
+	c := costOf(members, steps, !m.noRehearsal)
+	archive := os.TempDir() // a backup is verified there before its upload
+	if !m.inv.HasBucket() {
+		archive = m.archivePath()
+	}
+	text := fmt.Sprintf("That takes about %s. This machine needs %s free for the backup in %s",
+		plural.Count(int(math.Ceil(c.time.Minutes())), "minute"), bytesize.Text(c.backup), archive)
+	if c.copiesInTemp > 0 {
+		text += fmt.Sprintf(", and %s for the rehearsal in %s", bytesize.Text(c.copiesInTemp), os.TempDir())
+	}
+	return text + "."
+}
+
+func (m *migration) archivePath() string {
+	return shortPath(strings.TrimPrefix(m.inv.Backup.Archive, "dir:"))
+}
