@@ -14,9 +14,12 @@ import (
 	"theseus/internal/shared/facts"
 )
 
+// remeasured are the conditions for which explain has more facts than top.
+var remeasured = []condition.Code{condition.SlowSyncs, condition.ManyWatchers, condition.ManyLeases}
+
 // conditions returns those that top shows, followed by those whose facts only explain gathers.
 func (f *Facts) conditions() []condition.Found {
-	all := f.Cluster.Conditions()
+	all := lists.Filter(f.Cluster.Conditions(), func(c condition.Found) bool { return !slices.Contains(remeasured, c.Code) })
 	for i := range f.Looks {
 		m := &f.Cluster.Members[i]
 		if !m.Well && m.Why == "" && m.Next == "" { // top has it only in its table

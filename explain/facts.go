@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"theseus/glance"
+	"theseus/internal/ops/condition"
 	"theseus/internal/ops/spacescan"
 	"theseus/internal/shared/toll"
 	"theseus/internal/statemachine/space"
@@ -69,11 +70,11 @@ var wanted = map[string]string{
 	"etcd_debugging_mvcc_slow_watcher_total":    "",
 	"etcd_debugging_mvcc_pending_events_total":  "",
 	spacescan.KeysMetric:                        "",
-	slowSyncMetric:                              "",
-	streamsMetric:                               "",
-	grantedMetric:                               "",
-	revokedMetric:                               "",
-	watchersMetric:                              "",
+	condition.SlowSyncMetric:                    "",
+	condition.StreamsMetric:                     "",
+	condition.GrantedMetric:                     "",
+	condition.RevokedMetric:                     "",
+	condition.WatchersMetric:                    "",
 	"etcd_debugging_mvcc_current_revision":      "",
 	"etcd_debugging_mvcc_compact_revision":      "",
 	"grpc_server_started_total":                 "grpc_method",

@@ -2,20 +2,9 @@ package explain
 
 import (
 	"slices"
-	"time"
 
 	"theseus/internal/ops/condition"
-	"theseus/internal/ops/spacescan"
 	"theseus/internal/shared/toll"
-)
-
-const (
-	syncMetric     = "etcd_disk_wal_fsync_duration_seconds"
-	slowSyncMetric = "theseus_disk_last_slow_sync_timestamp_seconds"
-	watchersMetric = "etcd_debugging_mvcc_watcher_total"
-	streamsMetric  = "etcd_debugging_mvcc_watch_stream_total"
-	grantedMetric  = "etcd_debugging_lease_granted_total"
-	revokedMetric  = "etcd_debugging_lease_revoked_total"
 )
 
 // Holder is a client host with what it holds now on the Theseus members.
@@ -31,7 +20,7 @@ func (f *Facts) recorded() []condition.Found {
 	found := f.rejections()
 	for i := range f.Looks {
 		name := f.Cluster.Members[i].Name
-		found = slices.Concat(found, f.Looks[i].syncs(name).Find(), f.Looks[i].watchers(name).Find())
+		found = slices.Concat(found, f.Looks[i].metrics(name).Syncs().Find(), f.Looks[i].watchers(name).Find())
 	}
 	return append(found, f.leases().Find()...)
 }
@@ -56,34 +45,19 @@ func (f *Facts) rejections() (found []condition.Found) {
 	return found[:min(len(found), topRows)]
 }
 
-// since returns the age of a timestamp metric, or zero if the member lacks it. It prefers the member's own clock.
-func (l *Look) since(metric string) time.Duration {
-	if l.now(metric) == 0 {
-		return 0
-	}
-	now := l.After.At
+// metrics prefers the member's own clock.
+func (l *Look) metrics(member string) condition.Metrics {
+	m := condition.Metrics{Member: member, Now: l.After.At, Values: l.After.Values}
 	if l.reportsHolders() {
-		now = l.Toll.Taken
+		m.Now = l.Toll.Taken
 	}
-	return max(now.Sub(time.Unix(int64(l.now(metric)), 0)), time.Second)
+	return m
 }
-
-func (l *Look) uptime() time.Duration { return l.since("process_start_time_seconds") }
 
 func (l *Look) reportsHolders() bool { return l.Toll != nil && !l.Toll.Taken.IsZero() }
 
-func (l *Look) syncs(member string) condition.Syncs {
-	return condition.Syncs{
-		Member: member, All: int64(l.now(syncMetric + "_count")), Slow: int64(l.now(syncMetric + "_late")),
-		Uptime: l.uptime(), SinceSlow: l.since(slowSyncMetric),
-	}
-}
-
 func (l *Look) watchers(member string) condition.Watchers {
-	w := condition.Watchers{Member: member, Count: int64(l.now(watchersMetric)), Connections: int64(l.now(streamsMetric))}
-	if files := int64(l.now("process_open_fds")); files > 0 {
-		w.Connections = min(w.Connections, files)
-	}
+	w := l.metrics(member).Watchers()
 	if l.reportsHolders() {
 		w.Most = largestHolder(l.Toll.ClientWatchers)
 		w.Count = max(w.Count, w.Most.Count)
@@ -96,10 +70,9 @@ func (f *Facts) leases() (best condition.Leases) {
 	_, byClient := f.held()
 	for i := range f.Looks {
 		l := &f.Looks[i]
-		one := condition.Leases{
-			Member: f.Cluster.Members[i].Name, Count: int64(l.now(grantedMetric) - l.now(revokedMetric)),
-			Keys: max(f.Keys.Total, int64(l.now(spacescan.KeysMetric))), Uptime: l.uptime(), Most: largestHolder(byClient),
-		}
+		one := l.metrics(f.Cluster.Members[i].Name).Leases()
+		one.Keys = max(one.Keys, f.Keys.Total)
+		one.Most = largestHolder(byClient)
 		if l.reportsHolders() {
 			one.Count = int64(l.Toll.Leases)
 			one.Exact = true

@@ -6,16 +6,17 @@ import (
 	"testing"
 	"time"
 
+	"theseus/internal/ops/condition"
 	"theseus/internal/shared/toll"
 )
 
 func TestWhatMembersHaveRecorded(t *testing.T) {
 	type metrics = map[string]float64
 	stalls := func(uptime, since time.Duration) metrics {
-		m := metrics{syncMetric + "_count": 900, syncMetric + "_late": 4}
+		m := metrics{condition.SyncMetric + "_count": 900, condition.SyncMetric + "_late": 4}
 		m["process_start_time_seconds"] = float64(taken.Add(-uptime).Unix())
 		if since > 0 {
-			m[slowSyncMetric] = float64(taken.Add(-since).Unix())
+			m[condition.SlowSyncMetric] = float64(taken.Add(-since).Unix())
 		}
 		return m
 	}
@@ -40,13 +41,13 @@ func TestWhatMembersHaveRecorded(t *testing.T) {
 		`"CN=app\x1b" is rejected, because it expired on 2025-12-03`: {page: rejected(0, taken.Add(-month))},
 		"10 minutes ago: unknown authority":                          {page: rejected(10*time.Minute, taken.Add(month)), well: true},
 
-		"on at most 2 connections":    {metrics: metrics{watchersMetric: 20_000, streamsMetric: 2}},
-		"on at most 30 connections":   {metrics: metrics{watchersMetric: 20_000, streamsMetric: 20_000, "process_open_fds": 30}},
-		"on at most 5000 connections": {metrics: metrics{watchersMetric: 20_000, streamsMetric: 5000}, well: true},
+		"on at most 2 connections":    {metrics: metrics{condition.WatchersMetric: 20_000, condition.StreamsMetric: 2}},
+		"on at most 30 connections":   {metrics: metrics{condition.WatchersMetric: 20_000, condition.StreamsMetric: 20_000, "process_open_fds": 30}},
+		"on at most 5000 connections": {metrics: metrics{condition.WatchersMetric: 20_000, condition.StreamsMetric: 5000}, well: true},
 		"10.0.0.9 holds 20,000":       {page: &toll.Page{Taken: taken, ClientWatchers: leak}},
 
-		"about 15,000 leases":       {metrics: metrics{grantedMetric: 16_000, revokedMetric: 1000}},
-		"no problems found":         {metrics: metrics{grantedMetric: 900_000, revokedMetric: 899_000}, well: true},
+		"about 15,000 leases":       {metrics: metrics{condition.GrantedMetric: 16_000, condition.RevokedMetric: 1000}},
+		"no problems found":         {metrics: metrics{condition.GrantedMetric: 900_000, condition.RevokedMetric: 899_000}, well: true},
 		"10.0.0.9 got about 19,000": {page: &toll.Page{Taken: taken, Leases: 19_000, ClientLeases: leak}},
 	} {
 		f := idle()

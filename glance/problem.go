@@ -39,6 +39,7 @@ const (
 	DataProblem        ProblemKind = "data"
 	CommandProblem     ProblemKind = "command"
 	DiskProblem        ProblemKind = "disk"
+	ClientsProblem     ProblemKind = "clients"
 )
 
 // theCluster is the Problem.Who of the whole.

@@ -74,6 +74,7 @@ const (
 	AboutReplication Topic = "replication"
 	AboutData        Topic = "data"
 	AboutDisk        Topic = "disk"
+	AboutClients     Topic = "clients"
 )
 
 type row struct {
@@ -135,6 +136,9 @@ var list = sync.OnceValue(func() []row {
 		{Outsider, AboutReplication, outsiders},
 		{VolumeFull, AboutCompaction, each(volumeFull)},
 		{DiskLow, AboutDisk, each(diskLow)},
+		{SlowSyncs, AboutDisk, each(slowSyncs)},
+		{ManyWatchers, AboutClients, each(manyWatchers)},
+		{ManyLeases, AboutClients, manyLeases},
 	}
 })
 

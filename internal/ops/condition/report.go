@@ -26,6 +26,7 @@ type Report struct {
 	Pinned       bool  // the cluster version is pinned below the member's own
 
 	history    history
+	values     map[string]float64 // see [Metrics]
 	refused    []refusal
 	volumeFull bool   // it refuses puts
 	spaceLow   bool   // its disk has less than fullDiskBytes free
@@ -62,6 +63,7 @@ func ParseReport(page []byte, m *facts.Member) Report {
 	var wanted bytes.Buffer
 	names := append([]string{idMetric, activeMetric, unreachableMetric, expiryMetric, gaveWayMetric}, historyMetrics...)
 	names = append(names, uncomparedMetric, refusedMetric, volumeFullMetric, spaceLowMetric, pinnedMetric)
+	names = append(names, recordedMetrics...)
 	for line := range bytes.Lines(page) {
 		if end := bytes.IndexAny(line, "{ "); end > 0 && slices.Contains(names, string(line[:end])) {
 			wanted.Write(line)
@@ -79,6 +81,7 @@ func ParseReport(page []byte, m *facts.Member) Report {
 		Quota:       facts.QuotaInMetrics(page),
 		Pinned:      isSet(families[pinnedMetric]),
 		history:     parseHistory(families),
+		values:      parseValues(families),
 		volumeFull:  isSet(families[volumeFullMetric]),
 		spaceLow:    isSet(families[spaceLowMetric]),
 		gaveWay:     isSet(families[gaveWayMetric]),
