@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"theseus/internal/ops/backup"
 	"theseus/test/cluster"
@@ -77,6 +78,79 @@ func TestRecoverTheOnlyMember(t *testing.T) {
 				wantNoCopies(t, c)
 			})
 		}
+	}
+}
+
+// The only intact member lags, and the writes that it lacks are in the log of a member whose database is destroyed.
+// That log no longer reaches back to the start of the cluster.
+func TestRecoverContinuesTheSurvivorWithADamagedMembersLog(t *testing.T) {
+	for _, s := range []setup{{etcd: "3.5"}, {full: true}, {full: true, etcd: "3.4"}} {
+		t.Run(s.String(), func(t *testing.T) {
+			c := s.start(t, clusterops.Options{Size: 3, Args: []string{"--snapshot-count", "10"}})
+			lost, damaged, survivor := c.Members[0], c.Members[1], c.Members[2]
+			putKeys(t, c, "a", 5)
+			for _, m := range c.Members {
+				m.Kill()
+			}
+			c.MustRun("recover", "--yes", "--from", "m1") // the log begins anew
+			putKeys(t, c, "b", 5)
+			survivor.Stop()
+			client := c.Client(lost)
+			var seen int64
+			for i := range 30 {
+				seen = put(t, client, fmt.Sprint("late", i), "acknowledged")
+			}
+			lost.Kill()
+			lost.Wipe()
+			damaged.Kill()
+			check(t, os.WriteFile(filepath.Join(damaged.DataDir, dbFile), make([]byte, 32<<10), 0o600))
+			c.Expect(0, "was salvaged from the database of m3", "recover", "--yes")
+			c.Healthy("m1", "m2", "m3")
+			client = c.Client()
+			want(t, client, "a00", "value of a00")
+			want(t, client, "late29", "acknowledged")
+			wantBump(t, client, seen)
+			wantNoCopies(t, c)
+		})
+	}
+}
+
+// The survivor is a former leader with entries that were never committed. The damaged member has others in their
+// place, so its log must not continue the survivor's data. A database of etcd 3.4 has no term that would show that.
+func TestRecoverJoinsNoLogsThatHaveDiverged(t *testing.T) {
+	c := setup{full: true, etcd: "3.4"}.start(t, clusterops.Options{Size: 3})
+	c.Members[0].Kill()
+	c.Members[1].Kill()
+	c.Members[2].Kill()
+	c.MustRun("recover", "--yes", "--from", "m1") // the log begins anew
+	putKeys(t, c, "a", 20)
+	survivor := c.Leader()
+	client := c.Client(survivor)
+	others := slices.DeleteFunc(slices.Clone(c.Members), func(m *clusterops.Member) bool { return m == survivor })
+	for _, m := range others {
+		m.Kill()
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if _, err := client.Put(ctx, "uncommitted", "value"); err == nil {
+		t.Fatal("a put succeeded without a quorum")
+	}
+	survivor.Kill()
+	for _, m := range others {
+		m.Start()
+	}
+	client = c.Client(others...)
+	for i := range 10 {
+		put(t, client, fmt.Sprint("late", i), "acknowledged")
+	}
+	for _, m := range others {
+		m.Kill()
+	}
+	others[0].Wipe()
+	check(t, os.WriteFile(filepath.Join(others[1].DataDir, dbFile), make([]byte, 32<<10), 0o600))
+	r := c.Expect(0, "from "+survivor.Name+", at revision", "recover", "--dry-run")
+	if !strings.Contains(r.Stdout, "the damaged data of "+others[1].Name+" may be newer") {
+		t.Errorf("the plan does not warn of the damaged member:\n%s", r.Stdout)
 	}
 }
 

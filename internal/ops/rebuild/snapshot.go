@@ -3,6 +3,7 @@ package rebuild
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"theseus/internal/ops/progress"
 	"theseus/internal/shared/compressed"
 	"theseus/internal/storage/vfs"
+	"theseus/machine"
 )
 
 // Snapshot is the working copy of a user's snapshot or database file.
@@ -103,4 +105,20 @@ func (c countingReader) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := c.r.ReadAt(p, offset)
 	c.stage.Add(int64(n))
 	return n, err
+}
+
+// CopyTo writes the result of [Replay] to a new file that a longer log can continue, and returns its v2 store.
+//
+// Replay ends with an empty entry of its own, after the log. The copy forgets that entry, because the longer log has
+// a real one at its index.
+func (d *Database) CopyTo(ctx context.Context, file string, log Log) (v2 []byte, err error) {
+	if _, err := CopySnapshot(ctx, d.path, file, d.Bytes); err != nil {
+		return nil, err
+	}
+	return d.v2, workFile{path: file}.with(func(b *backend.Backend) error {
+		b.Begin()
+		defer b.End()
+		b.Put(machine.BucketMeta, keyIndex, binary.BigEndian.AppendUint64(nil, log.LastIndex))
+		return nil
+	})
 }

@@ -1,6 +1,7 @@
 package salvage
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -53,6 +54,7 @@ func inspect(path string, k kind, copied Copied, log *wal.Remains, onRead func(i
 	if err := f.read(b, path, log); err != nil {
 		return f, err
 	}
+	f.at.Term = cmp.Or(copied.Term, f.at.Term)
 	if k != emptyDB && f.at.Index == 0 && f.revision <= 1 {
 		return f, errors.New("it holds nothing")
 	}

@@ -48,6 +48,9 @@ var ErrUnavailable = errors.New("it is unavailable")
 type Copied struct {
 	Verified bool   // a checksum has covered all of it
 	V2       []byte // the v2 store that belongs to it, or nil
+	// Term is that of its last entry, if known. It is needed if that entry may not be committed: the log may have
+	// another in its place, and a database of etcd 3.4 stores no term that would show it.
+	Term uint64
 }
 
 // Result is a salvaged state.

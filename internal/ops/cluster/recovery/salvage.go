@@ -37,14 +37,24 @@ func toSalvage(sites []site, from string) (damaged []string) {
 	return damaged
 }
 
-// salvage fills in the Data of the damaged members that are needed, where anything consistent is left. It
-// copies their files again, because the failed replay has changed the copies in work.
+// salvage fills in the Data of the damaged members that are needed, where anything consistent is left.
 func (j *recoverJob) salvage(ctx context.Context, env *frame.Env, sites []site, work string, newest locator) error {
-	damaged := toSalvage(sites, j.from)
-	if len(damaged) == 0 {
+	if damaged := toSalvage(sites, j.from); len(damaged) > 0 {
+		return j.salvageSome(ctx, env, sites, damaged, work, newest)
+	}
+	if j.from != "" {
 		return nil
 	}
-	sources, unread := j.fullBackup(ctx, env, newest)
+	return j.salvageNewer(ctx, env, sites, work, newest)
+}
+
+// salvageSome copies the files of the damaged members again, because the failed replay has changed the copies in work.
+func (j *recoverJob) salvageSome(
+	ctx context.Context, env *frame.Env, sites []site, damaged []string, work string, newest locator,
+	sources ...salvage.Source,
+) error {
+	backups, unread := j.fullBackup(ctx, env, newest)
+	sources = append(sources, backups...)
 	for i := range sites {
 		if s := &sites[i]; slices.Contains(damaged, s.Name) {
 			// The plan refuses a database without checksums, unless --from names its member.
