@@ -2,11 +2,13 @@ package console
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/glance"
@@ -32,6 +34,8 @@ const (
 	unknown users = iota // it does not answer
 	hasNone
 	hasSome
+	// hasNoneButChecksTokens is hasNone for older releases of etcd, which reject nobody's token even then.
+	hasNoneButChecksTokens
 )
 
 // grant is what a request may do here; the cluster judges what is left of it.
@@ -64,11 +68,18 @@ type census struct {
 	mu    sync.Mutex // guards what follows, and lets one ask at a time
 	found users
 	asked time.Time
+	tried time.Time // when a login last showed that authentication is on
 }
+
+// tryEvery spaces the failed logins by which the census confirms that authentication is on.
+const tryEvery = time.Minute
 
 func (c *census) users(ctx context.Context, nobody *clientv3.Client) users {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.found == hasNoneButChecksTokens { // its requests have the certificate's rights, so it is never assumed
+		c.found = unknown
+	}
 	if c.found != unknown && time.Since(c.asked) < authAge {
 		return c.found
 	}
@@ -85,6 +96,8 @@ func (c *census) users(ctx context.Context, nobody *clientv3.Client) users {
 	switch {
 	case err == nil:
 		c.found = hasNone
+	case errors.Is(err, rpctypes.ErrInvalidAuthToken) && c.authIsOff(ctx, nobody):
+		c.found = hasNoneButChecksTokens
 	case remote.Denied(err):
 		c.found = hasSome
 	default: // what was true is taken for true: the cluster judges each call in any case
@@ -92,6 +105,21 @@ func (c *census) users(ctx context.Context, nobody *clientv3.Client) users {
 	}
 	c.asked = time.Now()
 	return c.found
+}
+
+// authIsOff reports whether the cluster says so in response to a login.
+func (c *census) authIsOff(ctx context.Context, nobody *clientv3.Client) bool {
+	if time.Since(c.tried) < tryEvery {
+		return false
+	}
+	err := remote.Bounded(ctx, 2*time.Second, func(ctx context.Context) error {
+		_, err := nobody.Authenticate(ctx, "theseus-console-probe", rand.Text())
+		return err
+	})
+	if errors.Is(err, rpctypes.ErrAuthFailed) {
+		c.tried = time.Now()
+	}
+	return errors.Is(err, rpctypes.ErrAuthNotEnabled)
 }
 
 // nobody is the login of who has none. A console that shows the cluster a certificate

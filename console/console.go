@@ -67,6 +67,8 @@ type Console struct {
 	ended    chan struct{}
 	end      sync.Once
 
+	tokenless *clientv3.Client // replaces nobody; see hasNoneButChecksTokens
+
 	owner     *owner        // nil if Options.Anyone applies to every visitor
 	measuring chan struct{} // holds a token while a Space page is made
 }
@@ -94,9 +96,15 @@ func New(o Options) (*Console, error) {
 		c.eye.Close()
 		return nil, fmt.Errorf("create a client: %w", err)
 	}
+	if c.tokenless, err = o.Reach.Client(glance.Login{}); err != nil {
+		c.eye.Close()
+		_ = c.nobody.Close()
+		return nil, fmt.Errorf("create a client: %w", err)
+	}
 	if c.listener, err = c.listen(); err != nil {
 		c.eye.Close()
 		_ = c.nobody.Close()
+		_ = c.tokenless.Close()
 		return nil, err
 	}
 	_, port, _ := net.SplitHostPort(c.listener.Addr().String())
@@ -191,7 +199,7 @@ func (c *Console) look(ctx context.Context, eye *glance.Eye, age time.Duration) 
 	if len(well) == 0 {
 		well = c.o.Reach.Endpoints
 	}
-	for _, one := range append(c.sessions.clients(), c.nobody) {
+	for _, one := range append(c.sessions.clients(), c.nobody, c.tokenless) {
 		if !slices.Equal(one.Endpoints(), well) {
 			one.SetEndpoints(well...)
 		}
@@ -208,6 +216,7 @@ func (c *Console) Close() {
 		c.sessions.ending.Wait()
 		c.eye.Close()
 		_ = c.nobody.Close()
+		_ = c.tokenless.Close()
 	})
 }
 

@@ -184,16 +184,7 @@ func TestWithoutUsers(t *testing.T) {
 func TestUsers(t *testing.T) {
 	for _, bin := range []cluster.Binary{cluster.Theseus(t), cluster.Etcd(t, "3.5")} {
 		t.Run(bin.Name, func(t *testing.T) {
-			a := cluster.NewAuthority(t)
-			c := cluster.Prepare(t, cluster.Options{Scheme: "https", Binary: bin})
-			host := strings.TrimSuffix(strings.TrimPrefix(c.Members[0].ClientURL(), "https://"), ":2379")
-			a.Issue("server", "server", 2, host, "127.0.0.1")
-			a.Issue("root", "root", 3)
-			c.Members[0].Args = []string{"--cert-file", a.Path("server.pem"), "--key-file", a.Path("server.key"), "--trusted-ca-file", a.Path("ca.pem"), "--client-cert-auth",
-				"--peer-cert-file", a.Path("server.pem"), "--peer-key-file", a.Path("server.key"), "--peer-trusted-ca-file", a.Path("ca.pem")}
-			c.Members[0].Start()
-			reach := glance.Reach{Endpoints: []string{c.Members[0].ClientURL()}}
-			reach.TLS.TrustedCAFile, reach.TLS.CertFile, reach.TLS.KeyFile = a.Path("ca.pem"), a.Path("root.pem"), a.Path("root.key")
+			reach := withMutualTLS(t, bin)
 			accounts(t, reach)
 			b := open(t, Options{Reach: reach, Anyone: Writes})
 			for _, path := range []string{"/keys", "/key?key=secret", "/key/value?key=secret", "/users", "/leases", "/space", "/key/history?key=secret"} {
@@ -231,6 +222,35 @@ func TestUsers(t *testing.T) {
 			b.want(http.StatusOK, "<h1>Log in</h1>", "/keys", nil)
 		})
 	}
+}
+
+// withMutualTLS starts a member, and returns how to reach it with a certificate for the user root.
+func withMutualTLS(t *testing.T, bin cluster.Binary) glance.Reach {
+	a := cluster.NewAuthority(t)
+	c := cluster.Prepare(t, cluster.Options{Scheme: "https", Binary: bin})
+	m := c.Members[0]
+	a.Issue("server", "server", 2, strings.TrimSuffix(strings.TrimPrefix(m.ClientURL(), "https://"), ":2379"), "127.0.0.1")
+	a.Issue("root", "root", 3)
+	for _, side := range []string{"--", "--peer-"} {
+		m.Args = append(m.Args, side+"cert-file", a.Path("server.pem"), side+"key-file", a.Path("server.key"),
+			side+"trusted-ca-file", a.Path("ca.pem"))
+	}
+	m.Args = append(m.Args, "--client-cert-auth")
+	m.Start()
+	reach := glance.Reach{Endpoints: []string{m.ClientURL()}}
+	reach.TLS.TrustedCAFile = a.Path("ca.pem")
+	reach.TLS.CertFile = a.Path("root.pem")
+	reach.TLS.KeyFile = a.Path("root.key")
+	return reach
+}
+
+// etcd 3.4.23 rejects an invalid token even while authentication is off.
+func TestCertificateCountsOnlyWhileAuthenticationIsOff(t *testing.T) {
+	reach := withMutualTLS(t, cluster.Etcd(t, "3.4"))
+	b := open(t, Options{Reach: reach})
+	b.sees("<h1>Keys</h1>", "/keys")
+	accounts(t, reach)
+	b.want(http.StatusOK, "<h1>Log in</h1>", "/key/value?key=secret", nil)
 }
 
 // accounts makes root, a user app that may use prefix app/, and a secret.

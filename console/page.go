@@ -98,6 +98,10 @@ func (t trouble) Error() string { return t.text }
 func (c *Console) enter(r *http.Request) *request {
 	q := &request{Request: r, client: c.nobody, eye: c.eye}
 	have := c.census.users(r.Context(), c.nobody)
+	if have == hasNoneButChecksTokens {
+		have = hasNone
+		q.client = c.tokenless
+	}
 	if have == hasNone {
 		c.sessions.close() // whoever logged in is to do it again once there are users again
 	}
