@@ -139,6 +139,7 @@ func (e *Eye) look(ctx context.Context) Cluster {
 	began := time.Now()
 	s := scene{reach: e.reach}
 	s.Given = e.reach.Endpoints
+	s.Asked = began
 	e.hosts.refresh(false)
 	var reading sync.WaitGroup
 	reading.Go(func() { s.archive = e.readArchive(ctx) })

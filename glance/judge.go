@@ -9,7 +9,6 @@ import (
 
 	"theseus/internal/ops/cli/plural"
 	"theseus/internal/ops/condition"
-	"theseus/internal/ops/lists"
 	"theseus/internal/ops/remote"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
@@ -169,13 +168,10 @@ func releasedState(found condition.Found, f *facts.Member) string {
 
 // cause returns the root cause in one line, with all the members that have it, or "".
 func (c Cluster) cause() string {
-	if len(c.Found) == 0 || !c.Found[0].Code.IsCause() {
-		return ""
+	if first, found := condition.RootCause(c.Found); found {
+		return first.Title()
 	}
-	first := c.Found[0]
-	alike := lists.Filter(c.Found, func(f condition.Found) bool { return f.Text == first.Text })
-	first.Who = condition.Names(lists.Map(alike, func(f condition.Found) string { return f.Who }))
-	return first.Title()
+	return ""
 }
 
 // verdict is the state of the whole in one line.

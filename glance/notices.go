@@ -73,6 +73,9 @@ func notice(group []condition.Found) Notice {
 		out.Title = "warning: " + out.Title
 	}
 	for _, n := range group {
+		if slices.ContainsFunc(group, func(other condition.Found) bool { return other.Why != n.Why }) && n.Why != "" {
+			n.Why = n.Who + ": " + n.Why
+		}
 		if n.Why != "" {
 			out.Lines = lists.AppendNew(out.Lines, advice.Line{Label: "why", Text: n.Why})
 		}

@@ -20,6 +20,8 @@ type Shell func(line string) (out string, ok bool)
 type Trouble struct {
 	Cause  string // a regular expression
 	Person func() // does what no command can, once the cause is named; may be nil
+	// Refuse are further subcommands, which must fail and name the cause too.
+	Refuse []string
 }
 
 // maxCommands is how many commands may follow the first.
@@ -37,6 +39,11 @@ func (tr Trouble) Repair(t *testing.T, run Shell, login string) {
 	}
 	if explained, _ := run("theseus explain --ssh " + login); !cause.MatchString(explained) {
 		t.Errorf("explain does not name the cause %q", tr.Cause)
+	}
+	for _, words := range tr.Refuse {
+		if refusal, ok := run("theseus " + words + " --ssh " + login); ok || !cause.MatchString(refusal) {
+			t.Errorf("%s does not fail with the cause %q", words, tr.Cause)
+		}
 	}
 	if tr.Person != nil {
 		tr.Person()

@@ -20,6 +20,8 @@ type way struct {
 	happen func(*site)
 	cause  string
 	person string // a script for each host, for what no command can do
+	// refuse are further commands, which must fail and name the cause too.
+	refuse []string
 }
 
 func onAll(script string) func(*site)  { return func(s *site) { s.on(script, s.members...) } }
@@ -28,6 +30,10 @@ func onLast(script string) func(*site) { return func(s *site) { s.on(script, s.m
 const (
 	addWrongFlag = "stop; echo --snapshot-cuont=1000 >>/etc/etcd/flags; define; crash"
 	noData       = "no data|lost its data"
+
+	take       = "backup take --archive backups"
+	check      = "upgrade check"
+	recoverDry = "cluster recover --dry-run"
 )
 
 var ways = []way{
@@ -37,15 +43,16 @@ var ways = []way{
 	{name: "member-damaged", happen: onLast("damage_database; crash"), cause: "damaged"},
 	{name: "host-dead", happen: func(s *site) { s.lose(s.members[2]) }, cause: "m3.*host"},
 	{name: "quorum-lost", happen: func(s *site) { s.on("lose_data", s.members[1:]...) }, cause: noData},
+	{name: "majority-empty", happen: startMajorityEmpty, cause: "m3: has data that the others lack"},
 	{name: "survivor-restarted", happen: restartSurvivor, cause: "m2.*host"},
 	{name: "all-loop", happen: onAll("damage_database; crash"), cause: "damaged"},
 	{name: "lone-database", lone: true, happen: onAll("damage_database; crash"), cause: "damaged"},
 	{name: "lone-wal", lone: true, happen: onAll("ctl defrag; damage_wal; crash"), cause: "damaged"},
 	{name: "only-snapshot", happen: keepOnlySnapshot, cause: noData},
 	{name: "disk-full", happen: fillDisks, cause: "disk.* full|no space", person: "rm -f $data/filler"},
-	{name: "expired", needsTLS: true, happen: expire, cause: "expired"},
+	{name: "expired", needsTLS: true, happen: expire, cause: "expired", refuse: []string{take, check, recoverDry}},
 	{name: "wrong-flag", happen: onLast(addWrongFlag), cause: "snapshot-cuont"},
-	{name: "all-wrong-flag", happen: onAll(addWrongFlag), cause: "snapshot-cuont"},
+	{name: "all-wrong-flag", happen: onAll(addWrongFlag), cause: "snapshot-cuont", refuse: []string{take, check}},
 	{
 		name: "no-program", only: systemd, // an engine keeps the image of a container
 		happen: onLast("stop; rm /opt/etcd/etcd; crash"), cause: "/opt/etcd/etcd", person: "install_program",
@@ -81,7 +88,7 @@ func (m machines) tryWays(t *testing.T, tls bool) {
 		t.Run(w.name, func(t *testing.T) {
 			s := m.install(t, tls, w)
 			w.happen(s)
-			trouble := Trouble{Cause: w.cause}
+			trouble := Trouble{Cause: w.cause, Refuse: w.refuse}
 			if w.person != "" {
 				trouble.Person = func() { s.on(w.person, s.members...) }
 			}
@@ -106,6 +113,15 @@ func healthy(s *site) {
 func restartSurvivor(s *site) {
 	s.lose(s.members[1:]...)
 	s.on("stop; start", s.members...)
+}
+
+// startMajorityEmpty leaves the only copy of the data on a member that cannot join the others.
+func startMajorityEmpty(s *site) {
+	s.on("for i in $(seq 20); do ctl put /probe value; done", s.members[2])
+	s.on("ctl defrag", s.members[2]) // which commits its database
+	s.on("stop", s.members...)
+	s.on("lose_data; start", s.members[:2]...)
+	s.awaitWrites()
 }
 
 func keepOnlySnapshot(s *site) {

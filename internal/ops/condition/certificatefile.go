@@ -76,7 +76,11 @@ func certificateExpired(s subject) Found {
 		return Found{}
 	}
 	found.Text = string(use) + " expired"
-	found.Fix = advice.Cases(renewal(who, use), advice.Action("if the date has not passed, correct this machine's clock"))
+	var addKey advice.Next
+	if who != ThisClient && use != CACertificate && use != PeerCACertificate && s.host.Distribution == "" {
+		addKey = advice.Whenf("if no member's host has the CA's key, run %s", clusterCommand("tls", "renew", "--ca-key", "FILE"))
+	}
+	found.Fix = advice.Cases(renewal(who, use), addKey, advice.Action("if the date has not passed, correct this machine's clock"))
 	return found
 }
 

@@ -18,6 +18,7 @@ type Facts struct {
 	Members []facts.Member          // one for each member, under a name of its own
 	Hosts   map[string]facts.OnHost // by the names in Members, or in Views for those that are no members
 	Data    samedata.Result
+	Asked   time.Time // no status in Members is older; zero if unknown
 
 	ClusterID uint64
 	Peers     []facts.Peer   // the member list

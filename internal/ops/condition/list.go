@@ -28,6 +28,7 @@ const (
 	FilesGone           Code = "files-gone"
 	DataDamaged         Code = "data-damaged"
 	DataLost            Code = "data-lost"
+	OnlyCopy            Code = "only-copy"
 	HostUnreachable     Code = "host-unreachable"
 	Suspended           Code = "suspended"
 	StartFails          Code = "start-fails"
@@ -104,6 +105,7 @@ var list = sync.OnceValue(func() []row {
 		{FilesGone, State, each(filesGone)},
 		{DataDamaged, State, each(dataDamaged)},
 		{DataLost, State, each(dataLost)},
+		{OnlyCopy, State, each(onlyCopy)},
 		{HostUnreachable, State, each(hostUnreachable)},
 		{Suspended, State, each(suspended)},
 		{StartFails, State, each(startFails)},
@@ -169,6 +171,22 @@ func (c Code) Topic() Topic {
 
 // IsCause reports whether the condition is a root cause, and not the possible effect of another.
 func (c Code) IsCause() bool { return c.position() < NoQuorum.position() }
+
+// HidesMember reports whether the condition can keep a member that runs from responding, with its data intact.
+func (c Code) HidesMember() bool {
+	return slices.Contains([]Code{CertificateExpired, CertificateUnusable, AddressUncovered, Suspended}, c)
+}
+
+// RootCause returns the first of the conditions if it is a root cause. Its Who names all members that have it.
+func RootCause(all []Found) (Found, bool) {
+	if len(all) == 0 || !all[0].Code.IsCause() {
+		return Found{}, false
+	}
+	first := all[0]
+	alike := lists.Filter(all, func(f Found) bool { return f.Text == first.Text })
+	first.Who = Names(lists.Map(alike, func(f Found) string { return f.Who }))
+	return first, true
+}
 
 // Find returns the conditions that hold, with causes before their effects, and warnings last.
 func Find(f Facts) []Found {

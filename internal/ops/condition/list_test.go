@@ -195,3 +195,29 @@ func TestEveryConditionIsDocumented(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyCopyNeedsAnIndexFromBeforeTheStatuses(t *testing.T) {
+	asked := time.Now()
+	ahead := facts.Stored{Index: 84, MemberIDs: []uint64{1, 2, 3}, Since: asked.Add(-time.Minute)}
+	for name, c := range map[string]struct {
+		change func(*facts.OnHost)
+		found  bool
+	}{
+		"hangs":              {func(*facts.OnHost) {}, true},
+		"stopped":            {func(h *facts.OnHost) { h.Running, h.Stored.Since = false, asked.Add(time.Second) }, true},
+		"written since":      {func(h *facts.OnHost) { h.Stored.Since = asked.Add(time.Second) }, false},
+		"behind":             {func(h *facts.OnHost) { h.Stored.Index = 10 }, false},
+		"of another cluster": {func(h *facts.OnHost) { h.Stored.MemberIDs = []uint64{7} }, false},
+	} {
+		s := healthy()
+		s.members[0] = facts.Member{Name: "m1", ID: 1, Err: "no response", Cause: facts.NoResponse}
+		s.members[2].Index = 10
+		h := s.hosts[0]
+		h.Stored = ahead
+		c.change(&h)
+		all := Find(Facts{Now: asked, Asked: asked, Members: s.members[:], Hosts: map[string]facts.OnHost{"m1": h}})
+		if state, _ := StateOf(all, "m1"); (state.Code == OnlyCopy) != c.found {
+			t.Errorf("%s: the state is %q", name, state.Code)
+		}
+	}
+}

@@ -1,9 +1,12 @@
 package condition
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 
 	"theseus/internal/consensus/removal"
+	"theseus/internal/ops/lists"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 )
@@ -56,6 +59,36 @@ func dataLost(s subject) Found {
 		found.Why = s.host.DataDir + " has no data"
 	}
 	return found
+}
+
+// committed returns an index that the member had committed by the time at which the leader was asked, or 0.
+//
+// The host may have been read after that. So the file of a running member counts only if it has not changed since:
+// otherwise the member may simply follow a leader that has moved on.
+func (s subject) committed() uint64 {
+	stored := s.host.Stored
+	switch {
+	case Responds(s.Member), !slices.Contains(stored.MemberIDs, s.ID):
+		return 0
+	case s.down(), stored.Since.Before(s.all.Asked):
+		return stored.Index
+	}
+	return 0
+}
+
+// onlyCopy finds a member that has committed more than the leader, which cannot happen in one history. Members that
+// lose their data and start empty get their old IDs again, and a majority of them forms a quorum.
+func onlyCopy(s subject) Found {
+	leader, led := lists.Find(s.all.Members, func(m facts.Member) bool { return facts.Fine(m) && m.Leader == m.ID })
+	if !led || leader.Index == 0 || s.committed() <= leader.Index {
+		return Found{}
+	}
+	return Found{
+		Text: "has data that the others lack",
+		Why: fmt.Sprintf("it has committed %d entries and the leader only %d, so the others were probably started empty. "+
+			"Use the fix only if that is so, because it gives up what they have accepted since", s.committed(), leader.Index),
+		Fix: advice.Run(advice.Steps(clusterCommand("stop", "--force"), clusterCommand("recover", "--from", s.entry()))),
+	}
 }
 
 func removed(s subject) Found {

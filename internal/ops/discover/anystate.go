@@ -135,8 +135,11 @@ func nothingFound(scans []hostScan) error {
 			lines = append(lines, scan.failure()+"; if that host is down, name another member's")
 			continue
 		}
-		lines = append(lines, "found no etcd member on "+LoginText(scan.login)+
-			", running or stopped: name the host of one with --ssh USER@HOST")
+		next := ", running or stopped: name the host of one with --ssh USER@HOST"
+		if len(scan.unread) > 0 {
+			next = ", but could not read everything there"
+		}
+		lines = append(lines, "found no etcd member on "+LoginText(scan.login)+next)
 		for _, why := range scan.unread {
 			lines = append(lines, "not read: "+why.Error())
 		}

@@ -90,6 +90,7 @@ func (r *reader) read(ctx context.Context) (err error) {
 	r.note("its files", r.readFiles(ctx))
 	r.OnHost = withExits(r.OnHost, exits, r.definition.Active)
 	r.readCertificates(ctx)
+	r.Stored = r.readStored(ctx)
 	return nil
 }
 

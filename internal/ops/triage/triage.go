@@ -5,7 +5,6 @@ package triage
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -103,7 +102,7 @@ func (s Scope) explain(cause condition.Found, remedy advice.Next) advice.Next {
 	if !cause.Code.IsCause() || cause.Code == condition.Stopped || (s.Rebuilding && remedy.IsZero()) {
 		return remedy
 	}
-	title := fmt.Sprintf("%s (%s)", cause.Title(), cause.Evidence())
+	title := Text(cause)
 	examined, ailing := safety.Troubled(remedy)
 	guess := remedy.IsZero() || (ailing && len(examined) == 0)
 	fix := safety.Aimed(s.Judge, cause.Fix)

@@ -39,9 +39,18 @@ type OnHost struct {
 	// ClosedURLs are advertised client URLs that accept a connection neither from the host nor from this machine.
 	ClosedURLs []string `json:"closedURLs,omitempty"`
 
-	Swaps Swaps `json:"-"`
+	Swaps  Swaps  `json:"-"`
+	Stored Stored `json:"-"`
 	// Flags are its effective settings by flag name: those of its process, or else of its next start.
 	Flags map[string]string `json:"-"`
+}
+
+// Stored is what a member's database file shows. It is zero if that could not be read.
+type Stored struct {
+	Index     uint64 // of the last entry that it has applied
+	MemberIDs []uint64
+	// Since is a time, by this machine's clock, from which the file has not changed.
+	Since time.Time
 }
 
 // Disk is a file system that holds a member's data.

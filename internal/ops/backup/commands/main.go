@@ -14,7 +14,9 @@ import (
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/cli/help"
+	"theseus/internal/ops/display"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/triage"
 	"theseus/internal/storage/vfs"
 )
 
@@ -101,10 +103,25 @@ func (v verb) command() *cobra.Command {
 			return errors.New("interrupted: no partial result was kept; run the command again")
 		case vfs.IsFull(err):
 			return fmt.Errorf("%w: free some space on that disk, or use another disk", err)
+		case err != nil && v.connects && c.conn.Found != nil:
+			return c.withCause(ctx, err)
 		}
 		return err
 	})
 	return cmd
+}
+
+// withCause adds to an error why no member of a cluster that --ssh has found serves.
+func (c *call) withCause(ctx context.Context, err error) error {
+	cause, found := triage.Outage(ctx, c.conn.Inventory)
+	if !found {
+		return err
+	}
+	text := "cause: " + triage.Text(cause)
+	for _, line := range c.conn.Found.Aim(cause.Fix).Lines() {
+		text += fmt.Sprintf("\n  %s: %s", line.Label, display.Plain(line.Text))
+	}
+	return fmt.Errorf("%w\n%s", err, text)
 }
 
 func (v verb) checkArgs(_ *cobra.Command, args []string) error {

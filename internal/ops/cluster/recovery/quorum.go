@@ -2,14 +2,18 @@ package recovery
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/lists"
+	"theseus/internal/ops/reach"
 	"theseus/internal/ops/runner"
 	"theseus/internal/ops/survey"
+	"theseus/internal/ops/triage"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/memberurl"
 	"theseus/member"
@@ -21,6 +25,19 @@ const noQuorum = "the cluster has no quorum"
 // unknown is the refusal for a fact that could not be learned.
 func unknown(what, why string, next advice.Next) error {
 	return &runner.Unmet{What: what, Unknown: true, Why: why, Next: next}
+}
+
+// withCause names the cause in a refusal because of members that run and cannot be asked, if their hosts show it.
+func withCause(ctx context.Context, env *frame.Env, err error) error {
+	unmet, ok := errors.AsType[*runner.Unmet](err)
+	if !ok || !unmet.Unknown {
+		return err
+	}
+	if cause, found := triage.Outage(ctx, env.Inventory); found && cause.Code.HidesMember() {
+		unmet.Why += "; " + triage.Text(cause)
+		unmet.Next = advice.Or(reach.Aim(reach.Reach{Inventory: env.File}, cause.Fix), unmet.Next)
+	}
+	return err
 }
 
 // checkNoneServes refuses a recovery while a member serves.

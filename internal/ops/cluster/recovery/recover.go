@@ -35,7 +35,8 @@ inventory from the survivor's data, and compares their hashes.
 
 If every copy is damaged, or the one that --from names, it salvages the newest consistent
 state from the files and the newest full backup. If no such state is complete,
---best-effort takes the newest readable value of each key.
+--best-effort takes the newest readable value of each key. It also uses a damaged member's
+log if that has writes which the survivor lacks.
 
 Standbys stay standbys. If no other member is left, they become the voters.
 
@@ -126,7 +127,7 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	command := j.command(env)
 	sites, err := j.findSurvivors(ctx, env, newest)
 	if err != nil {
-		return p, err
+		return p, withCause(ctx, env, err)
 	}
 	d := recoverPlan{scope: scope{Members: names(reachable(sites))}}
 	d.Archive, _ = endOf(newest()) // checkCompared deals with the error

@@ -193,10 +193,14 @@ func (j *renewJob) choose(ctx context.Context, p *frame.Plan, all sites) (r rene
 				f, old.Issuer.CommonName))
 			continue
 		case ca == nil:
+			alike := func(other file) bool { return other.owner != here && other.leaf().Equal(old) }
+			if original, found := lists.Find(files, alike); found { // this machine has only a copy
+				f = original
+			}
 			return r, runner.Refuse(
 				advice.Cases(advice.Action("pass that key with --ca-key FILE, or leave that side out with --only"),
 					advice.Whenf("if the key is lost, run %s", j.env.Command("tls", "rotate-ca", string(f.side)))),
-				"%s was issued by the CA %q, whose key is neither given nor in %s",
+				"%s was issued by the CA %q, whose key was not given, and was found neither on the hosts nor in %s",
 				f, old.Issuer.CommonName, j.env.Store().Dir)
 		case expired(ca.Cert):
 			return r, runner.Refuse(advice.Run(j.env.Command("tls", "rotate-ca", string(f.side))),

@@ -1,4 +1,4 @@
-package discover
+package dbpeek
 
 import (
 	"fmt"
@@ -41,20 +41,20 @@ func pagesOf(data []byte) *pagedFile {
 	}}
 }
 
-func TestStoredRoster(t *testing.T) {
+func TestStored(t *testing.T) {
 	for _, n := range []int{2, 3, 30, 100} { // within the root, on one page, and below a branch
-		r, err := pagesOf(databaseWith(t, n)).roster()
-		if err != nil || len(r.members) != n || !r.has("m2") || r.members[0].ID == 0 || r.members[0].PeerURLs == nil {
-			t.Errorf("%d members: got %v, %v", n, r.members, err)
+		r, err := pagesOf(databaseWith(t, n)).stored()
+		if err != nil || len(r.Members) != n || r.Members[0].Name == "" || r.Members[0].ID == 0 || r.Members[0].PeerURLs == nil {
+			t.Errorf("%d members: got %v, %v", n, r.Members, err)
 		}
 	}
 }
 
-func FuzzStoredRoster(f *testing.F) {
+func FuzzStored(f *testing.F) {
 	f.Add(databaseWith(f, 3))
 	f.Add(databaseWith(f, 100)[:9000])
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if r, err := pagesOf(data).roster(); err != nil && r.members != nil {
+		if r, err := pagesOf(data).stored(); err != nil && r.Members != nil {
 			t.Errorf("a part of the list came with %v", err)
 		}
 	})
