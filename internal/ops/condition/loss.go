@@ -51,7 +51,8 @@ func dataLost(s subject) Found {
 	if !s.empty() {
 		return Found{}
 	}
-	mount := advice.Actionf("if the data is on a volume that is not mounted, mount it and run %s", clusterCommand("start"))
+	mount := advice.Actionf("if the data is on a volume that is not mounted, or --data-dir is wrong, correct that and run %s",
+		clusterCommand("start"))
 	found := Found{Text: "data lost", Why: s.host.DataDir + " lacks the data that the cluster knows it with"}
 	found.Quote = s.log().Line
 	found.Fix = advice.Cases(s.renew(), mount)

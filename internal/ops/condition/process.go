@@ -40,7 +40,8 @@ func programMissing(s subject) Found {
 
 func fileDenied(s subject) Found {
 	file := s.host.Denied
-	if file == nil || s.serves() {
+	uploading := s.host.NoData && len(s.host.Swaps.Waiting) > 0 // that run has made the directory, and will hand it over
+	if file == nil || s.serves() || uploading {
 		return Found{}
 	}
 	found := Found{Text: "permission denied", Quote: s.quote(facts.LogDenied)}
