@@ -32,7 +32,7 @@ const (
 	noData       = "no data|lost its data"
 
 	take       = "backup take --archive backups"
-	check      = "upgrade check"
+	check      = "upgrade check --copy-secrets"
 	recoverDry = "cluster recover --dry-run"
 )
 

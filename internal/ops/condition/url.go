@@ -161,7 +161,8 @@ func (f *Facts) givenURL(address string) (URL, *Found) {
 	}
 	why, next := fault(v)
 	u.State, u.Why = Faulty, why
-	if slices.ContainsFunc(f.Members, facts.At(address)) {
+	unpublished := func(m facts.Member) bool { return m.Name == v.Name && m.Cause == facts.NotStarted }
+	if slices.ContainsFunc(f.Members, facts.At(address)) || slices.ContainsFunc(f.Members, unpublished) {
 		return u, nil // it has a row of its own
 	}
 	if found := removed(f.subject(v)); found.Text != "" {

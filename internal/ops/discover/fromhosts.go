@@ -202,7 +202,7 @@ func (d *discovery) listFromAny(ctx context.Context, found []hostscan.Found) err
 		}
 		errs = append(errs, fmt.Errorf("query %s on %s: %w", nameOf(f), hostOf(f), cmp.Or(f.SudoErr, err)))
 	}
-	return errors.Join(errs...)
+	return queryError{errors.Join(errs...)}
 }
 
 const passwordTries = 3

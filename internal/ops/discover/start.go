@@ -23,6 +23,16 @@ import (
 // ErrNoMember means that the hosts could be inspected, and that none runs a member.
 var ErrNoMember = errors.New("no etcd member is running")
 
+// queryError is the failure of all the members that were found to list the others.
+type queryError struct{ error }
+
+func (e queryError) Unwrap() error { return e.error }
+
+// NoneResponds reports whether a discovery has reached a host, and has failed because no member serves there.
+func NoneResponds(err error) bool {
+	return errors.Is(err, ErrNoMember) || errors.Is(err, errNoClientCertificate) || errors.As(err, new(queryError))
+}
+
 // FromHosts discovers the cluster that has a member on the hosts with these SSH logins, or on this machine if there
 // are none. One of those members must respond.
 func (s *Survey) FromHosts(ctx context.Context, logins []string) error {

@@ -68,6 +68,7 @@ func (m *migration) openInventory(ctx context.Context, cmd *cobra.Command, login
 		return cleanup, err
 	}
 	if err := m.writeInventory(ctx, s, logins); err != nil {
+		err = connflag.ExplainSilence(ctx, cmd, logins, o.CopySecrets, err)
 		return cleanup, errors.Join(err, s.DiscardSecrets())
 	}
 	return cleanup, nil

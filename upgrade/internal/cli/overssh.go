@@ -108,7 +108,7 @@ func (s *overSSH) discover(cmd *cobra.Command, v *verb, logins []string) (err er
 		v.inv, err = s.save(survey, o.File)
 	}
 	if err != nil {
-		return errors.Join(err, survey.DiscardSecrets())
+		return errors.Join(connflag.ExplainSilence(ctx, cmd, logins, o.CopySecrets, err), survey.DiscardSecrets())
 	}
 	v.reportFound(survey)
 	inventory.AwaitForwards(v.inv)

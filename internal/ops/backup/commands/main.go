@@ -14,9 +14,7 @@ import (
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/cli/help"
-	"theseus/internal/ops/display"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/ops/triage"
 	"theseus/internal/storage/vfs"
 )
 
@@ -104,24 +102,11 @@ func (v verb) command() *cobra.Command {
 		case vfs.IsFull(err):
 			return fmt.Errorf("%w: free some space on that disk, or use another disk", err)
 		case err != nil && v.connects && c.conn.Found != nil:
-			return c.withCause(ctx, err)
+			return c.conn.Found.WithCause(ctx, err)
 		}
 		return err
 	})
 	return cmd
-}
-
-// withCause adds to an error why no member of a cluster that --ssh has found serves.
-func (c *call) withCause(ctx context.Context, err error) error {
-	cause, found := triage.Outage(ctx, c.conn.Inventory)
-	if !found {
-		return err
-	}
-	text := "cause: " + triage.Text(cause)
-	for _, line := range c.conn.Found.Aim(cause.Fix).Lines() {
-		text += fmt.Sprintf("\n  %s: %s", line.Label, display.Plain(line.Text))
-	}
-	return fmt.Errorf("%w\n%s", err, text)
 }
 
 func (v verb) checkArgs(_ *cobra.Command, args []string) error {

@@ -43,6 +43,7 @@ type Search struct {
 
 	listedOnly bool // see [discover.Scope]
 	unasked    bool // see ownMember
+	withoutKey bool // no client key is taken from a host
 }
 
 // Found is a cluster that was discovered. Call Close when the command ends.
@@ -96,7 +97,7 @@ func (f *Flags) Discover(ctx context.Context, s Search) (*Found, error) {
 }
 
 func (f *Flags) discoveryOptions(s Search) (o discover.Options, err error) {
-	o = discover.Options{Cluster: f.value(ClusterName), SSHKey: f.value(SSHKey), CopySecrets: true}
+	o = discover.Options{Cluster: f.value(ClusterName), SSHKey: f.value(SSHKey), CopySecrets: !s.withoutKey}
 	if o.Cluster != "" && !inventory.ValidName(o.Cluster) {
 		return o, fmt.Errorf("--cluster %q: use only letters, digits, dots and dashes", o.Cluster)
 	}

@@ -97,13 +97,16 @@ func (f *Flags) values(name string) []string {
 func (f *Flags) value(name string) string { return strings.Join(f.values(name), ",") }
 
 // OverSSH is [Flags.Resolve] for a command with --ssh that defines its flags itself, and applies its own login.
-func OverSSH(cmd *cobra.Command) (Cluster, error) {
+func OverSSH(cmd *cobra.Command) (Cluster, error) { return withoutLogin(cmd).resolveOverSSH() }
+
+// withoutLogin returns the flags of cmd that discovery reads.
+func withoutLogin(cmd *cobra.Command) *Flags {
 	f := newFlags()
 	f.cmd = cmd
 	for _, name := range tlsFlags {
 		f.set.AddFlag(cmd.Flags().Lookup(name))
 	}
-	return f.resolveOverSSH()
+	return f
 }
 
 func (f *Flags) resolveOverSSH() (Cluster, error) {
