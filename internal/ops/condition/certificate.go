@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/cli/plural"
+	"theseus/internal/ops/lists"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 )
@@ -85,7 +86,8 @@ func (f *Facts) Certificates() (all []Certificate) {
 		h := f.Handshakes[u.URL]
 		for i, x := range h.Chain {
 			if i == 0 {
-				add(cmp.Or(u.Member, u.URL), ServerCertificate, x)
+				silent := lists.First(f.Members, facts.At(u.URL)) // a URL names only a member that has responded
+				add(cmp.Or(u.Member, silent.Name, u.URL), ServerCertificate, x)
 			} else {
 				add(Cluster, CACertificate, x)
 			}
