@@ -16,9 +16,9 @@ import (
 	"theseus/upgrade/plan"
 )
 
-// The estimate's rates, rounded from `make bench-upgrade` and test/installs.
+// The estimate's rates, rounded from `make bench-upgrade`.
 const (
-	restartTime       = 15 * time.Second // for each member, with the checks on its host
+	restartTime       = 10 * time.Second // for each member, with the checks on its host
 	rehearsalPerGiB   = 30 * time.Second // for each member
 	snapshotsOfBackup = 3                // it is received, restored, and compared with a member
 )

@@ -161,6 +161,9 @@ func WithFacts(ctx context.Context, o Options, f plan.Facts) (_ Rehearsal, err e
 	if err := r.open(ctx); err != nil {
 		return r.res, err
 	}
+	if !o.Keep {
+		defer r.s.removeDatabases()
+	}
 	defer func() { err = cmp.Or(err, r.s.close()) }()
 	if o.Keep {
 		r.res.Kept = r.s.dir
@@ -295,7 +298,7 @@ func (r *rehearsal) perform(ctx context.Context) error {
 
 // walk is the plan, and one member back and forth. It tells whether the copy is whole.
 func (r *rehearsal) walk(ctx context.Context) bool {
-	f, err := gather.Gather(ctx, r.s.inv, r.s.hosts)
+	f, compared, err := r.s.check(ctx)
 	if err != nil {
 		r.predict("check", remote.OneLine(err), nil, "the same check would fail in production, before any change")
 		return true
@@ -319,8 +322,7 @@ func (r *rehearsal) walk(ctx context.Context) bool {
 	r.steps = p.Steps
 	r.say("")
 	o := rollout.RunOptions{Inventory: r.s.inv, Hosts: r.s.hosts, Plan: p, Dir: r.s.inv.State, File: r.s.file(), Limits: f.Limits,
-		Out: r.o.Out, Format: r.o.Format, Yes: true, Compared: health.Compared{}}
-	o.Compared.AddIfEqual(f.Members, time.Now())
+		Out: r.o.Out, Format: r.o.Format, Yes: true, Compared: compared}
 	progress.Note(ctx, "upgrading the copy")
 	sum, err := rollout.Run(ctx, o)
 	r.res.Run = &sum

@@ -1,6 +1,7 @@
 package rehearsal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,11 @@ import (
 	"theseus/internal/ops/progress"
 	"theseus/internal/ops/remote"
 	"theseus/internal/ops/survey"
+	"theseus/internal/shared/storehash"
+	"theseus/internal/storage/pace"
+	"theseus/internal/storage/vfs"
 	"theseus/upgrade/host"
+	"theseus/upgrade/internal/gather"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
@@ -131,15 +136,30 @@ func (s *scratch) token() string { return filepath.Base(s.dir) }
 
 // restore fills the directories from a backup.
 func (s *scratch) restore(ctx context.Context, archive, id string) error {
-	for _, c := range s.members {
-		progress.Note(ctx, "restoring a copy of "+c.Name)
+	progress.Note(ctx, "restoring a copy of each member")
+	return cmp.Or(health.Collect(s.members, func(c Member) error {
 		err := backup.Restore(ctx, archive, id, backup.RestoreOptions{
 			DataDir: s.dataDir(c), Name: c.Name, Cluster: s.cluster, PeerURLs: c.peer(), Token: s.token()})
 		if err != nil {
 			return fmt.Errorf("restore a copy of %s: %w", c.Name, err)
 		}
+		return nil
+	})...)
+}
+
+// check gathers the facts of the copy. It takes large members for equal without reading them, because they were just
+// made from the same data. Each is compared when it is upgraded, and with the backup at the end.
+func (s *scratch) check(ctx context.Context) (plan.Facts, health.Compared, error) {
+	compared := health.Compared{}
+	f, err := gather.WithoutHashes(ctx, s.inv, s.hosts)
+	if err != nil {
+		return f, compared, err
 	}
-	return nil
+	if slices.ContainsFunc(f.Members, storehash.Stalls) {
+		compared.Add(f.Members, time.Now())
+		return f, compared, nil
+	}
+	return f, compared, gather.AddHashes(ctx, s.inv, f.Members)
 }
 
 // Space returns the free space that a copy of a cluster needs, in bytes.
@@ -335,6 +355,13 @@ func (s *scratch) close() error {
 	defer inventory.CloseHosts(s.hosts)
 	errs := health.Collect(s.members, func(m Member) error { return stopCopy(s.hosts[m.Name]) })
 	return errors.Join(errs...)
+}
+
+// removeDatabases frees their space in steps, because a real member may sync to the same disk.
+func (s *scratch) removeDatabases() {
+	for _, m := range s.members {
+		_ = pace.Remove(vfs.OS, filepath.Join(s.dataDir(m), "member", "snap", "db")) // the guard removes what is left
+	}
 }
 
 // stopCopy stops a copy or a learner, and kills one that does not end in time: its process is our own, by the
