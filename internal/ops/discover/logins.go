@@ -19,11 +19,15 @@ import (
 )
 
 // namesScript prints what the host knows about the addresses after $1, within $1 seconds.
-const namesScript = `limit=$1 lookups=; shift
-for address; do getent -- hosts "$address" & lookups="$lookups $!"; done
-{ sleep "$limit"; kill $lookups; } </dev/null >/dev/null 2>&1 &
+const namesScript = `limit=$1; shift
+for address; do
+	getent -- hosts "$address" &
+	shift
+	set -- "$@" "$!"
+done
+{ sleep "$limit"; kill "$@"; } </dev/null >/dev/null 2>&1 &
 timer=$!
-wait $lookups
+wait "$@"
 kill "$timer" 2>/dev/null; true`
 
 // briefLookup is how long a search for members that may be down waits for names. DNS may be down with them.
