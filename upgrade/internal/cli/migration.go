@@ -223,12 +223,12 @@ func (m *migration) confirm(ctx context.Context) (bool, error) {
 
 // rehearseBriefly rehearses the plan, and shows the details only if that fails. It notes the rehearsal's backup in p.
 func (m *migration) rehearseBriefly(ctx context.Context, p *proposal) error {
-	o := rehearsal.Options{Inventory: m.inv, Format: "text", To: m.localProgram, Compared: p.compared}
+	o := rehearsal.Options{Inventory: m.inv, Format: "text", To: m.localProgram}
 	if m.verbose {
 		o.Out = m.Stdout
 	}
 	fmt.Fprintf(m.Stderr, "rehearsing the migration and a rollback on a copy in %s ...\n", os.TempDir())
-	r, err := rehearsal.WithFacts(m.withProgress(ctx), o, p.facts)
+	r, err := rehearsal.WithFacts(m.withProgress(ctx), o, p.facts, p.compared)
 	p.backup = r.Backup
 	switch {
 	case errors.Is(err, rehearsal.ErrSkipped):

@@ -45,8 +45,6 @@ type Options struct {
 	Keep      bool          // leave the scratch cluster's files for a person to look at
 	Out       io.Writer
 	Format    string // text (default), live or json
-
-	Compared health.Compared // of the real cluster, if the caller has just compared its members
 }
 
 // Rehearsal is what came of one.
@@ -91,6 +89,8 @@ type rehearsal struct {
 
 	target inventory.Program   // on this machine
 	hops   []inventory.Program // likewise
+
+	compared health.Compared // of the real cluster
 }
 
 // Rehearse carries the plan out on a copy of the cluster: made from a backup, on
@@ -107,7 +107,7 @@ func Rehearse(ctx context.Context, o Options) (Rehearsal, error) {
 	if err != nil {
 		return newResult(o), err
 	}
-	return WithFacts(ctx, o, f)
+	return WithFacts(ctx, o, f, nil)
 }
 
 // Possible returns an [ErrSkipped] if this operating system cannot run a rehearsal.
@@ -123,9 +123,9 @@ func newResult(o Options) Rehearsal {
 	return Rehearsal{Cluster: o.Inventory.Cluster, Predictions: []Prediction{}, Remarks: []plan.Remark{}}
 }
 
-// WithFacts is [Rehearse] with facts that the caller has just gathered.
-func WithFacts(ctx context.Context, o Options, f plan.Facts) (_ Rehearsal, err error) {
-	r := &rehearsal{o: o, res: newResult(o), facts: f}
+// WithFacts is [Rehearse] with facts that the caller has just gathered. compared may be nil.
+func WithFacts(ctx context.Context, o Options, f plan.Facts, compared health.Compared) (_ Rehearsal, err error) {
+	r := &rehearsal{o: o, res: newResult(o), facts: f, compared: compared}
 	if err := Possible(); err != nil {
 		return r.res, err
 	}
@@ -254,7 +254,7 @@ func (r *rehearsal) unlike(format string, args ...any) {
 func (r *rehearsal) backup(ctx context.Context) (backup.Manifest, error) {
 	archive := r.o.Inventory.ArchiveURL()
 	if r.o.Backup == "" || archive == "" { // TakeBackup says how to add an archive
-		return prebackup.TakeAfter(ctx, r.o.Inventory, r.o.Compared)
+		return prebackup.TakeAfter(ctx, r.o.Inventory, r.compared)
 	}
 	return backup.Verify(ctx, archive, r.o.Backup)
 }
