@@ -1,6 +1,7 @@
 package kubeload
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -34,7 +35,6 @@ func Kubernetes(servers int) Schedule {
 
 const (
 	pageKeys = 10_000 // of a watch cache's lists
-	eventTTL = time.Hour
 	// An API server shares a lease among the events of a minute, up to a thousand.
 	leaseEvery  = time.Minute
 	leaseEvents = 1000
@@ -79,7 +79,8 @@ func (l *Load) latest() int64 {
 }
 
 func (l *Load) grantLease(ctx context.Context) error {
-	grant := &pb.LeaseGrantRequest{TTL: int64((eventTTL + leaseEvery).Seconds())}
+	ttl := cmp.Or(l.o.EventTTL, time.Hour+leaseEvery)
+	grant := &pb.LeaseGrantRequest{TTL: int64(ttl.Seconds())}
 	return l.conns[0].invoke(ctx, pb.Lease_LeaseGrant_FullMethodName, grant, func(m []byte) {
 		l.mu.Lock()
 		defer l.mu.Unlock()

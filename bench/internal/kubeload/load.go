@@ -46,6 +46,8 @@ type Options struct {
 	Nodes     int
 	Pods      int // without any, all writes are of node leases
 	Every     Schedule
+	// EventTTL is that of the events' leases, by default an hour and a minute. It must outlast a thousand events.
+	EventTTL time.Duration
 }
 
 // resource is the objects under one prefix.
@@ -170,11 +172,16 @@ func (l *Load) Run(ctx context.Context, rate int, length time.Duration) (Result,
 	if err := l.grantLease(ctx); err != nil {
 		return Result{}, err
 	}
+	total := int(float64(rate) * length.Seconds())
+	// All timings get their room now. Growing these slices copies tens of megabytes under mu, which stops the
+	// load for hundreds of milliseconds, and that would count as the servers' latency.
+	result := Result{Writes: make([]Timing, 0, total), Events: make([]Timing, 0, total*len(l.conns))}
 	l.mu.Lock()
-	l.result, l.began = Result{}, time.Now()
+	l.result = result
+	l.began = time.Now()
 	l.mu.Unlock()
 	stop := l.startChores(ctx, rate)
-	err := l.pace(ctx, rate, int(float64(rate)*length.Seconds()), func(n int, c *conn, due time.Time) error {
+	err := l.pace(ctx, rate, total, func(n int, c *conn, due time.Time) error {
 		if time.Since(due) > max(maxDelay, length/10) {
 			return ErrBehind
 		}

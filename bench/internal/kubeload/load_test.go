@@ -30,6 +30,9 @@ func testLoad(t *testing.T, release string) {
 	if err != nil || len(got.Writes) != 100 || len(got.Events) != 90 {
 		t.Fatalf("%d writes, %d events: %v", len(got.Writes), len(got.Events), err)
 	}
+	if cap(got.Writes) != 100 || cap(got.Events) != 100 {
+		t.Errorf("the timings have grown during the run, to %d writes and %d events", cap(got.Writes), cap(got.Events))
+	}
 	to := l.conns[0]
 	err = errors.Join(l.DropHistory(ctx),
 		l.listAll(ctx, to), l.list(ctx, to, &l.pods, 50), l.listPodKeys(ctx, to), l.countEvents(ctx, to))
