@@ -111,3 +111,14 @@ func TestPicture(t *testing.T) {
 		t.Errorf("names of lines cover each other: %v", labels)
 	}
 }
+
+func TestAMemberThatExitsFailsItsStart(t *testing.T) {
+	c, err := newCluster(Target{Name: ours, Path: "sh", Args: []string{"-c", "echo bad flag"}}, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.remove()
+	if err := c.start(); err == nil || !strings.Contains(err.Error(), "exited") || !strings.Contains(err.Error(), "bad flag") {
+		t.Errorf("the start ended with %v", err)
+	}
+}

@@ -70,6 +70,7 @@ type options struct {
 	graphs  string
 
 	controlPlane bool
+	lockPages    bool
 	slowDisks    bool
 	network      bool
 	allFiles     bool
@@ -95,6 +96,8 @@ func (o *options) define(cmd *cobra.Command) {
 		"multiply the number of keys, leases and connections by `SHARE`, in rows that state one")
 	set.BoolVar(&o.controlPlane, "control-plane", false, "run the load of a large Kubernetes cluster at fixed rates, "+
 		"for a minute each unless --length is given; with --graphs, draw it over time")
+	set.BoolVar(&o.lockPages, "lock-pages", false, "with --control-plane: keep the members' database files in the page cache, "+
+		"for a machine that evicts idle pages; needs the right to lock that much memory")
 	set.BoolVar(&o.slowDisks, "slow-disks", false, "count failed requests in a matrix of slow disks, "+
 		"summed over the rounds, and fail if more fail than with etcd; --only selects cells; needs strace")
 	set.BoolVar(&o.network, "network", false, "like --slow-disks, for a matrix of network faults; "+
@@ -125,6 +128,9 @@ func (o *options) complete(against, only string) (err error) {
 	}
 	if o.controlPlane && (o.slowDisks || o.network || o.quick || o.large || o.length < time.Second) {
 		return errors.New("--control-plane needs a --length of 1s or more, and none of --slow-disks, --network, --quick and --large")
+	}
+	if o.lockPages && !o.controlPlane {
+		return errors.New("--lock-pages needs --control-plane")
 	}
 	if o.allFiles && !o.slowDisks {
 		return errors.New("--all-files needs --slow-disks")

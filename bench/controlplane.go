@@ -21,6 +21,9 @@ type controlPlane struct {
 	// scans adds keys-only ranges, and has lists and compactions overlap within a short run. It is a search for
 	// stalls, and not what Kubernetes sends.
 	scans bool
+	// constantKeys has events expire and history go within the run, so that memory can level off.
+	constantKeys bool
+	lockPages    bool
 }
 
 var controlPlanes = []controlPlane{
@@ -29,17 +32,22 @@ var controlPlanes = []controlPlane{
 	{nodes: 5000, pods: 50_000},
 	{nodes: 130_000, rate: 13_000},
 	{nodes: 5000, pods: 50_000, rate: 1000, scans: true},
+	{nodes: 5000, pods: 10_000, rate: 3000, constantKeys: true},
 }
 
-func controlPlaneRows(scale float64) (all []row) {
+func controlPlaneRows(o options) (all []row) {
 	for _, p := range controlPlanes {
-		p.nodes, p.pods = int(math.Ceil(float64(p.nodes)*scale)), int(math.Ceil(float64(p.pods)*scale))
+		p.lockPages = o.lockPages
+		p.nodes, p.pods = int(math.Ceil(float64(p.nodes)*o.scale)), int(math.Ceil(float64(p.pods)*o.scale))
 		name := fmt.Sprintf("%d nodes, %d pods, %d writes/s", p.nodes, p.pods, p.rate)
 		if p.rate == 0 {
 			name = fmt.Sprintf("%d nodes, %d pods, highest rate", p.nodes, p.pods)
 		}
 		if p.scans {
 			name = fmt.Sprintf("%d nodes, %d pods, stress with scans", p.nodes, p.pods)
+		}
+		if p.constantKeys {
+			name = fmt.Sprintf("%d nodes, %d pods, constant keys", p.nodes, p.pods)
 		}
 		all = append(all, row{name: name, members: 3, security: noLogin, group: large, run: p.run})
 	}
@@ -48,9 +56,9 @@ func controlPlaneRows(scale float64) (all []row) {
 
 // measureControlPlanes runs the selected rows, and draws the first round of each if --graphs is given.
 func (r *run) measureControlPlanes(ctx context.Context) error {
-	todo := slices.DeleteFunc(controlPlaneRows(r.o.scale), func(w row) bool { return !r.o.only.MatchString(w.name) })
+	todo := slices.DeleteFunc(controlPlaneRows(r.o), func(w row) bool { return !r.o.only.MatchString(w.name) })
 	if len(todo) == 0 {
-		return r.o.noMatch(controlPlaneRows(r.o.scale))
+		return r.o.noMatch(controlPlaneRows(r.o))
 	}
 	if err := r.all(ctx, todo); err != nil || r.o.graphs == "" {
 		return err
@@ -58,23 +66,43 @@ func (r *run) measureControlPlanes(ctx context.Context) error {
 	return r.drawTimelines()
 }
 
-func (p controlPlane) run(c *cluster, length time.Duration, _ int) (sample, error) {
-	defer c.kill() // an orderly stop of etcd takes seconds
+func (p controlPlane) loadOptions(c *cluster, length time.Duration) kubeload.Options {
 	o := kubeload.Options{TLS: c.members[0].tls, Nodes: p.nodes, Pods: p.pods, Every: kubeload.Kubernetes(len(c.members))}
 	if p.scans {
 		o.Every = kubeload.Schedule{Compact: length * 2 / 5, List: length / 2, Keys: length / 7}
 	}
+	if p.constantKeys {
+		o.Every.Compact = 20 * time.Second
+		o.EventTTL = 40 * time.Second
+	}
 	for _, m := range c.members {
 		o.Endpoints = append(o.Endpoints, m.clientURL())
 	}
+	return o
+}
+
+func (p controlPlane) run(c *cluster, length time.Duration, _ int) (sample, error) {
+	defer c.kill() // an orderly stop of etcd takes seconds
 	const fillLimit = 30 * time.Minute
 	ctx, cancel := context.WithTimeout(context.Background(), fillLimit+2*maxTrials*(length+time.Minute))
 	defer cancel()
-	l, err := kubeload.Start(ctx, o)
+	l, err := kubeload.Start(ctx, p.loadOptions(c, length))
 	if err != nil {
 		return sample{}, err
 	}
 	defer l.Close()
+	if !p.lockPages {
+		return p.measure(ctx, c, l, length)
+	}
+	release, err := c.lockPages(ctx)
+	if err != nil {
+		return sample{}, err
+	}
+	s, err := p.measure(ctx, c, l, length)
+	return s, errors.Join(err, release())
+}
+
+func (p controlPlane) measure(ctx context.Context, c *cluster, l *kubeload.Load, length time.Duration) (sample, error) {
 	trial := func(rate int) (sample, error) {
 		var result kubeload.Result
 		s, err := record(ctx, c, length, func() (_ kubeload.Result, err error) {

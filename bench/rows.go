@@ -71,6 +71,8 @@ var rows = []row{
 	{name: "list 20000 x 2 KB at a past revision", members: 1, run: withClient(listPast(0))},
 	{name: "the same in pages of 500", members: 1, run: withClient(listPast(500))},
 	{name: "one event to 50 watchers", members: 1, run: withClient(eventLatency)},
+	{name: "get, command line", members: 1, run: commandLineGet},
+	{name: "memory of a small store, after %d puts", size: 10_000, members: 1, run: afterPuts},
 	{name: "memory after %d puts", size: 500_000, members: 1, run: afterPuts},
 	{name: "put, 1 client, 3 members", members: 3, run: put(1, 1, value256)},
 	{name: "put, 64 clients, 3 members", group: quick, members: 3, run: put(64, 18, value256)},

@@ -27,6 +27,8 @@ import (
 	"theseus/internal/shared/platform"
 )
 
+const quotaBytes int64 = 64 << 30
+
 // Target is one server program under measurement.
 type Target struct {
 	Name string
@@ -54,6 +56,8 @@ type member struct {
 
 func (m *member) clientURL() string { return m.scheme() + m.host + ":2379" }
 func (m *member) peerURL() string   { return m.scheme() + m.host + ":2380" }
+
+func (m *member) database() string { return filepath.Join(m.dir, "member/snap/db") }
 
 func (m *member) advertisedPeerURL() string { return m.scheme() + cmp.Or(m.peerName, m.host) + ":2380" }
 
@@ -134,7 +138,8 @@ func (c *cluster) initial() string {
 
 func (m *member) start(initial string) error {
 	args := slices.Concat(m.target.Args, m.flags)
-	args = append(args, "--name", m.name, "--data-dir", m.dir, "--log-level", "error", "--quota-backend-bytes", "68719476736", "--max-txn-ops", "1000",
+	args = append(args, "--name", m.name, "--data-dir", m.dir, "--log-level", "error",
+		"--quota-backend-bytes", strconv.FormatInt(quotaBytes, 10), "--max-txn-ops", "1000",
 		"--listen-client-urls", m.clientURL(), "--advertise-client-urls", m.clientURL(),
 		"--listen-peer-urls", m.peerURL(), "--initial-advertise-peer-urls", m.advertisedPeerURL(),
 		"--initial-cluster", initial)
@@ -165,6 +170,12 @@ func (m *member) crash() error {
 	return m.log.Close()
 }
 
+// exited reports whether the member's process has ended. It does not collect the exit status.
+func (m *member) exited() bool {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", m.cmd.Process.Pid))
+	return err != nil || strings.Contains(string(stat), ") Z ")
+}
+
 // waitHealthy polls every millisecond by default, because some rows measure the server's start.
 func (m *member) waitHealthy() error {
 	transport := &http.Transport{TLSClientConfig: m.tls}
@@ -173,7 +184,7 @@ func (m *member) waitHealthy() error {
 	}
 	cli := http.Client{Timeout: time.Second, Transport: transport}
 	defer cli.CloseIdleConnections()
-	for begin := time.Now(); time.Since(begin) < 2*time.Minute; {
+	for begin := time.Now(); time.Since(begin) < 2*time.Minute && !m.exited(); {
 		resp, err := cli.Get(m.httpURL() + "/health")
 		if err == nil {
 			_ = resp.Body.Close()
@@ -184,6 +195,9 @@ func (m *member) waitHealthy() error {
 		time.Sleep(max(m.pollEvery, time.Millisecond))
 	}
 	text, _ := os.ReadFile(m.dir + ".log")
+	if m.exited() {
+		return fmt.Errorf("%s has exited; the end of its log: %s", m.target.Name, tail(string(text), 500))
+	}
 	return fmt.Errorf("%s did not become healthy; the end of its log: %s", m.target.Name, tail(string(text), 500))
 }
 

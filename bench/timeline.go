@@ -36,7 +36,7 @@ type counters struct {
 func (c *cluster) counters() counters {
 	now := counters{at: time.Now(), cpu: c.cpu(), client: ownCPU(), deviceBytes: deviceBytes(c.dir), sizes: c.weighed(sample{})}
 	for _, m := range c.members {
-		if info, err := os.Stat(filepath.Join(m.dir, "member/snap/db")); err == nil {
+		if info, err := os.Stat(m.database()); err == nil {
 			now.sizes.file = max(now.sizes.file, float64(info.Size())/(1<<20))
 		}
 	}
