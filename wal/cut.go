@@ -70,13 +70,11 @@ func (w *WAL) Prepare() (err error) {
 // fillNext writes the next zeroes of the prepared segment.
 func (w *WAL) fillNext() error {
 	p := w.next
-	for end := min(p.filled+fillStep, w.o.SegmentBytes); p.filled < end; {
-		n := min(end-p.filled, int64(len(zeroes)))
-		if _, err := p.file.WriteAt(zeroes[:n], p.filled); err != nil {
-			return fmt.Errorf("fill segment %s: %w", p.path, err)
-		}
-		p.filled += n
+	end := min(p.filled+fillStep, w.o.SegmentBytes)
+	if err := w.writeZeroes(p.file, p.filled, end); err != nil {
+		return fmt.Errorf("fill segment %s: %w", p.path, err)
 	}
+	p.filled = end
 	if err := p.file.Datasync(); err != nil {
 		return fmt.Errorf("fill segment %s: %w", p.path, err)
 	}

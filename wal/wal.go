@@ -234,10 +234,31 @@ func (w *WAL) fill() error {
 	if end <= w.off {
 		return nil
 	}
-	if _, err := w.tail.WriteAt(zeroes[:end-w.off], w.off); err != nil {
+	if err := w.writeZeroes(w.tail, w.off, end); err != nil {
 		return fmt.Errorf("write segment %s: %w", w.path(w.seg), err)
 	}
 	w.filled = end
+	return nil
+}
+
+// pageBytes is the smallest unit of the kernel's cache.
+const pageBytes = 4 << 10
+
+// writeZeroes fills a range of a segment, page by page while the log's writes are small. Recent kernels cache a
+// write in one unit of its own size. A later small write and its sync pay for the whole unit, and the kernel counts
+// all of it as written, in /proc and against the dirty limit. Large writes are faster in large units.
+func (w *WAL) writeZeroes(f vfs.File, from, to int64) error {
+	piece := int64(len(zeroes))
+	if _, cached := vfs.OSFile(f); cached && w.meanWrite.Load() < 2*pageBytes {
+		piece = pageBytes
+	}
+	for from < to {
+		n := min(to-from, piece)
+		if _, err := f.WriteAt(zeroes[:n], from); err != nil {
+			return err
+		}
+		from += n
+	}
 	return nil
 }
 
