@@ -14,6 +14,9 @@ const (
 	snapshotSurcharge = 4 << 20
 	// snapshotPatience is how many election timeouts it must save too.
 	snapshotPatience = 10
+	// farPatience replaces it for a follower that lacks more than Options.CatchUpEntries. etcd always sends such
+	// a follower a snapshot, so its clients lose no more than with etcd, and should not wait much longer either.
+	farPatience = 1
 	// entryOverhead is about what an entry takes on the wire besides its data.
 	entryOverhead = 16
 )
@@ -29,6 +32,7 @@ type catchUps struct {
 	snapshotBytes func() int64
 	surcharge     int64
 	patience      uint64 // in election timeouts
+	farEntries    uint64
 	electionTicks uint64
 	sizes         catchup.Sizes
 	leaderTerm    uint64 // that followers belongs to
@@ -52,7 +56,7 @@ var catchUpStates = map[tracker.StateType]catchup.State{
 func newCatchUps(o *Options, log *Log) *catchUps {
 	return &catchUps{
 		Log: log, snapshotBytes: o.SnapshotBytes, surcharge: snapshotSurcharge, electionTicks: uint64(o.ElectionTicks),
-		sizes: catchup.Sizes{StepBytes: snapshotSurcharge / 16}, patience: snapshotPatience,
+		sizes: catchup.Sizes{StepBytes: snapshotSurcharge / 16}, patience: snapshotPatience, farEntries: o.CatchUpEntries,
 	}
 }
 
@@ -138,10 +142,14 @@ func (u *catchUps) choose(c *Core, m *raftpb.Message) {
 	if progress.State == tracker.StateProbe {
 		received = progress.Next - 1 // a new leader has no Match yet
 	}
+	patience := u.patience
+	if applied > received+u.farEntries {
+		patience = min(patience, farPatience)
+	}
 	s := catchup.Sample{
 		Tick: c.tick, ElectionTicks: u.electionTicks, State: catchUpStates[progress.State],
 		LogBytes: u.sizes.Between(progress.Next, applied), SnapshotBytes: u.surcharge,
-		ReceivedBytes: u.sizes.Through(received), MessageBytes: maxMessageBytes, PatienceTicks: u.patience * u.electionTicks,
+		ReceivedBytes: u.sizes.Through(received), MessageBytes: maxMessageBytes, PatienceTicks: patience * u.electionTicks,
 	}
 	if s.LogBytes > s.SnapshotBytes {
 		s.SnapshotBytes += u.snapshotBytes()

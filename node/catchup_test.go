@@ -41,12 +41,17 @@ func (h heldSnapshots) SendSnapshot(m raftpb.Message, db io.ReadCloser, size int
 }
 
 // missWrites returns a cluster in which late has just returned, after missing twice snapshotSurcharge.
-func missWrites(t *testing.T, snapshotBytes int64, slow bool) (h heldSnapshots, lead, late *member) {
+func missWrites(
+	t *testing.T, snapshotBytes int64, slow bool, changes ...func(*Options),
+) (h heldSnapshots, lead, late *member) {
 	h.held = make(chan func(), 100)
 	h.slow = new(slowLink)
 	c, ms := three(t, func(o *Options) {
 		o.SnapshotBytes = func() int64 { return snapshotBytes }
 		o.Transport = heldSnapshots{o.Transport.(*cluster), h.held, h.slow}
+		for _, change := range changes {
+			change(o)
+		}
 	})
 	h.cluster, lead = c, c.leader()
 	late = ms[lead.id%3]
@@ -124,6 +129,28 @@ func TestCatchUpByTheLogAfterALostSnapshot(t *testing.T) {
 			<-h.held
 			lead.node.ReportSnapshot(late.id, reported)
 			h.wantCaughtUp(lead, late, 0)
+		})
+	}
+}
+
+func TestAFollowerThatEtcdWouldSendASnapshotWaitsLess(t *testing.T) {
+	for keptEntries, wantSoon := range map[uint64]bool{4: true, 5000: false} {
+		synctest.Test(t, func(t *testing.T) {
+			var timeout time.Duration
+			h, lead, late := missWrites(t, 1000, true, func(o *Options) {
+				o.CatchUpEntries = keptEntries
+				o.CatchUpBytes = func() int64 { return 1 << 30 }
+				o.setDefaults()
+				timeout = o.Tick * time.Duration(o.ElectionTicks)
+			})
+			h.until("a probe", func() bool { return h.slow.probes.Load() > 0 })
+			time.Sleep(timeout)
+			synctest.Wait()
+			if soon := len(h.held) > 0; soon != wantSoon {
+				t.Errorf("with %d catch-up entries, a snapshot within an election timeout: %t", keptEntries, soon)
+			}
+			(<-h.held)()
+			h.wantCaughtUp(lead, late, 1)
 		})
 	}
 }

@@ -1,6 +1,6 @@
 // Package catchup decides when a leader sends a snapshot to a follower although it still has the log.
 //
-// A snapshot costs the follower's clients their simple tokens and the compacted events of their watches. So every
+// A snapshot costs the follower's clients their newer logins and the compacted events of their watches. So every
 // follower begins with the log, and gets a snapshot only if its pace shows that this would save much time.
 //
 // One that stayed connected, or has had a snapshot and still lags, gets one only while it is gaining on the leader.
@@ -14,9 +14,6 @@ const (
 	trendTimeouts = 2  // over which a follower's lag is compared
 	restTimeouts  = 30 // after a snapshot, in which a follower that stays connected gets no other
 )
-
-// trialShare is the part of Sample.PatienceTicks for which the log is tried at least: one in so many.
-const trialShare = 20
 
 // State is how the leader replicates to a follower.
 type State int
@@ -98,7 +95,8 @@ func (f *Follower) slow(s Sample, wasAway bool) bool {
 	}
 	ticks := s.Tick - f.paceFrom.Tick
 	atMost := s.ReceivedBytes - f.paceFrom.ReceivedBytes + s.MessageBytes
-	return ticks >= s.PatienceTicks/trialShare && saved*int64(ticks) >= atMost*int64(s.PatienceTicks)
+	trial := min(s.PatienceTicks, s.ElectionTicks/2)
+	return ticks >= trial && saved*int64(ticks) >= atMost*int64(s.PatienceTicks)
 }
 
 func (f *Follower) sending(s Sample) {
