@@ -6,6 +6,7 @@ import (
 
 	"theseus/internal/ops/cluster/frame"
 	"theseus/internal/ops/lists"
+	"theseus/internal/ops/remote"
 	"theseus/internal/ops/salvage"
 )
 
@@ -13,8 +14,8 @@ import (
 // continue the intact survivor's database, as it would a backup.
 //
 // This is an improvement on a recovery that can go ahead anyway. So it changes sites only if the result is verified,
-// is newer than the survivor and has the survivor's history, and a failure is no error: the plan then warns that the
-// damaged data may be newer.
+// is newer than the survivor and has the survivor's history, and a failure is no error: it is kept in NotSalvaged, and the
+// plan warns that the damaged data may be newer.
 func (j *recoverJob) salvageNewer(ctx context.Context, env *frame.Env, sites []site, work string, newest locator) error {
 	command := j.command(env)
 	damaged := names(lists.Filter(sites, func(s site) bool { return s.Fault != "" }))
@@ -25,6 +26,11 @@ func (j *recoverJob) salvageNewer(ctx context.Context, env *frame.Env, sites []s
 	survivor := before.Source.Data
 	trial := slices.Clone(sites)
 	if err := j.salvageSome(ctx, env, trial, damaged, work, newest, before.Source.asSource()); err != nil {
+		for i := range sites {
+			if sites[i].Fault != "" {
+				sites[i].NotSalvaged = err
+			}
+		}
 		return context.Cause(ctx)
 	}
 	after, err := choose(trial, "", nil, command)
@@ -33,6 +39,18 @@ func (j *recoverJob) salvageNewer(ctx context.Context, env *frame.Env, sites []s
 	}
 	copy(sites, trial)
 	return nil
+}
+
+// lessThanPlanned says why the members' data no longer reaches as far as in the plan.
+func lessThanPlanned(sites []site) string {
+	if s, failed := lists.Find(sites, func(s site) bool { return s.NotSalvaged != nil }); failed {
+		return s.salvageFailure()
+	}
+	return "the members have less data than the plan found"
+}
+
+func (s *site) salvageFailure() string {
+	return "the damaged data of " + s.Name + " could not be salvaged: " + remote.OneLine(s.NotSalvaged)
 }
 
 // asSource offers a member's intact data to the salvage of another's.

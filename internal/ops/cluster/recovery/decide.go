@@ -39,6 +39,8 @@ type site struct {
 
 	Salvage    *salvage.Options // set once its data is known to be damaged, and is needed all the same
 	HasRemains bool             // no consistent state is left, but --best-effort may find keys
+	// NotSalvaged is why its log could not be tried on the survivor's data, such as a full local disk.
+	NotSalvaged error
 }
 
 // data is a member's data after its whole log was applied.

@@ -105,7 +105,7 @@ func (r *recoverRun) chooseAgain(sites []site) (*site, error) {
 	}
 	source := c.Source.Data
 	if source.ClusterID != d.Log.ClusterID || source.Compare(d.Log) < 0 || (d.Complete && !c.Complete) {
-		return nil, r.changed("the members have less data than the plan found")
+		return nil, r.changed(lessThanPlanned(sites))
 	}
 	return c.Source, cmp.Or(checkOldMembers(sites, source.Members, r.job.gone), checkFit(sites, source.payload()))
 }

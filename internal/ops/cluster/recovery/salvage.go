@@ -190,5 +190,8 @@ func explainSalvage(p *frame.Plan, sites []site, source *site, command commandLi
 			p.Warnings = append(p.Warnings, fmt.Sprintf("the damaged data of %s may be newer; `%s` shows what can be salvaged of it",
 				s.Name, command("recover", "--from", s.Name, "--dry-run")))
 		}
+		if s.NotSalvaged != nil {
+			p.Warnings = append(p.Warnings, s.salvageFailure())
+		}
 	}
 }
