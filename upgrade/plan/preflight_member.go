@@ -185,7 +185,7 @@ func (r *remarks) whole(f Facts) {
 		r.add(finding.ArchiveNone, "", "", "")
 	case a.Err != "":
 		r.add(finding.ArchiveFails, "", a.Err, "")
-	case a.Full, a.Free > 0 && a.Free < 2*biggest+spareBytes:
+	case a.Full, a.Free > 0 && a.Free < condition.BackupBytes(biggest):
 		r.add(finding.ArchiveSpace, "", fmt.Sprintf("%s free, too little to store and verify the backup of a %s database", Size(a.Free), Size(biggest)), "")
 	}
 }

@@ -21,6 +21,9 @@ const (
 	fewInodes = 8
 )
 
+// BackupBytes is the free space that a verified backup needs: the snapshot, its test restore, and that store's WAL.
+func BackupBytes(dbBytes int64) int64 { return 2*dbBytes + SegmentBytes }
+
 func diskReadOnly(s subject) Found {
 	disk, readOnly := lists.Find(s.host.Disks, func(d facts.Disk) bool { return d.ReadOnly })
 	if !readOnly || s.serves() { // a member that serves may see another mount than its host does

@@ -34,7 +34,7 @@ func costOf(members []plan.Member, steps []plan.Step, rehearses bool) (c cost) {
 	for _, m := range members {
 		size = max(size, m.DBSize)
 	}
-	c.backup = 2*size + condition.SegmentBytes // the snapshot, its test restore, and that store's WAL
+	c.backup = condition.BackupBytes(size)
 	swaps := time.Duration(len(lists.Filter(steps, func(s plan.Step) bool { return s.Kind == plan.Swap })))
 	snapshot := time.Duration(size/pace.BytesPerSecond) * time.Second
 	c.time = swaps*(restartTime+snapshot) + snapshotsOfBackup*snapshot
