@@ -9,11 +9,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/internal/shared/platform"
+	harness "theseus/test/cluster"
 )
 
 func TestLockedFileFollowsItsSize(t *testing.T) {
 	if !platform.Linux {
-		t.Skip("the benchmark needs Linux")
+		harness.Missing(t, "the benchmark needs Linux")
 	}
 	page := os.Getpagesize()
 	path := filepath.Join(t.TempDir(), "db")
