@@ -74,7 +74,7 @@ lint: $(LINT) ## check formatting, and run golangci-lint on the code changed sin
 	status=0; for module in $(LINT_MODULES); do (cd $$module && GOWORK=off $(LINT) run --config $(CURDIR)/.golangci.yml ./...) || status=1; done; exit $$status
 
 $(LINT):
-	GOBIN=$(@D) $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
+	GOBIN=$(@D) $(GO) install -ldflags='-s -w' github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
 
 vet: ## run go vet
 	$(GO) vet ./...
@@ -102,7 +102,7 @@ check: build vet staticcheck lint unit ## build, run the static checks and the p
 peers: ## build real etcd 2.3 to 3.7, nine other patch releases and 3.8's alpha (RELEASES="3.5 3.5.9" for some)
 	./test/interop/peers/build.sh $(RELEASES)
 
-# The etcd releases build on one core, beside the static checks.
+# The etcd releases build at a low priority, beside the static checks.
 test: ## run what CI runs: vet, lint, the package tests, the short form of the tests under test/, and the browser tests
 	$(MAKE) -j 2 peers build vet lint helm RELEASES="3.7 3.5 3.4 3.6 3.3 3.2 3.1 3.0 2.3 3.5.9"
 	@$(STEPS) $(MAKE) unit-server unit-tools integration etcd-quick browser

@@ -61,7 +61,7 @@ module() {
 		go list -mod=readonly -m -f '{{if not .Main}}	{{.}}{{end}}' all | grep -E '/etcd( |/)' || true
 		apply_patches "$ver"
 		for pair; do
-			nice go build -mod=readonly ${modfile:+-modfile="$modfile"} -p 1 -trimpath -ldflags='-s -w' \
+			nice go build -mod=readonly ${modfile:+-modfile="$modfile"} -trimpath -ldflags='-s -w' \
 				-o "$tmp/${pair%%=*}" "${pair#*=}"
 		done
 	)
