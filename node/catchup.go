@@ -14,8 +14,8 @@ const (
 	snapshotSurcharge = 4 << 20
 	// snapshotPatience is how many election timeouts it must save too.
 	snapshotPatience = 10
-	// farPatience replaces it for a follower that lacks more than Options.CatchUpEntries. etcd always sends such
-	// a follower a snapshot, so its clients lose no more than with etcd, and should not wait much longer either.
+	// farPatience replaces it for a follower that lacks more than Options.CatchUpEntries. etcd 3.7 sends such
+	// a follower a snapshot, so its clients lose no more than there, and should not wait much longer either.
 	farPatience = 1
 	// entryOverhead is about what an entry takes on the wire besides its data.
 	entryOverhead = 16
