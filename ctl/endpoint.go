@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -103,9 +104,11 @@ func (a clusterCommands) showHealth(found []printer.Health) error {
 // healthy too; an alarm is not.
 func (a clusterCommands) probe(cfg clientv3.Config) printer.Health {
 	h := printer.Health{Endpoint: cfg.Endpoints[0]}
+	var refused refusal
+	cfg.DialOptions = append(slices.Clone(cfg.DialOptions), grpc.WithChainUnaryInterceptor(refused.intercept))
 	c, err := a.open(cfg, "client")
 	if err != nil {
-		h.Error = err.Error()
+		h.Error = refused.explain(err)
 		return h
 	}
 	defer c.Close()
@@ -118,7 +121,7 @@ func (a clusterCommands) probe(cfg clientv3.Config) printer.Health {
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
 		h.Health = true
 	case err != nil:
-		h.Error = cmp.Or(api.Explained(err), err.Error())
+		h.Error = refused.explain(err)
 	default:
 		h.Error = alarms(ctx, c)
 		h.Health = h.Error == ""
