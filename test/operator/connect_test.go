@@ -197,7 +197,7 @@ func TestConnect(t *testing.T) {
 		}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v.expect(t, "ctl get k --debug -o json", `"value":"dg=="`, 0)
+			v.expect(t, "ctl get k --debug -o json --dial-timeout 1m", `"value":"dg=="`, 0)
 			v.expect(t, "top -o json", `"role": "leader"`, 0, 3)
 			v.expect(t, "explain --for 1s", "PREFIX", 0, 3)
 			v.expect(t, "backup take --cluster c --archive a --output json", `"keys": 1`, 0)
