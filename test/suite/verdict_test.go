@@ -40,3 +40,20 @@ func TestCause(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheNamedTimeoutIsExpected(t *testing.T) {
+	const timeout = "context done before matching log found: context deadline exceeded"
+	for _, c := range []struct {
+		name, cause string
+		expected    bool
+	}{
+		{tooSlow, timeout, true},
+		{tooSlow, "could not start etcd process cluster", false},
+		{"common/TestKVPut", timeout, false},
+	} {
+		err := judge([]result{{name: c.name, outcome: failed, cause: c.cause}})
+		if (err == nil) != c.expected {
+			t.Errorf("%s failed with %q: got %v, want an expected failure: %t", c.name, c.cause, err, c.expected)
+		}
+	}
+}
