@@ -193,6 +193,22 @@ func TestUnreadJSONRangesHoldLittleMemory(t *testing.T) {
 	}
 }
 
+// A member that stops closes its gateway before its clients' HTTP connections.
+func TestJSONRequestToAStoppingMemberIsUnavailable(t *testing.T) {
+	m, address := jsonMember(t)
+	succeed(t, m.gateway.Close())
+	for _, path := range []string{"/v3/kv/put", "/v3/watch", "/v3/lock/lock"} {
+		resp, err := http.Post("http://"+address+path, "application/json", strings.NewReader("{}"))
+		succeed(t, err)
+		body, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		succeed(t, err)
+		if resp.StatusCode != http.StatusServiceUnavailable || !bytes.Contains(body, []byte("server stopped")) {
+			t.Errorf("%s: %s: %s", path, resp.Status, body)
+		}
+	}
+}
+
 func TestLargeJSONEventIsOneChunk(t *testing.T) {
 	m, address := jsonMember(t)
 	putLarge(t, m, 1, 300_000)

@@ -10,12 +10,14 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb/gw"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"theseus/api"
 	"theseus/internal/serving/jsonstream"
 )
 
@@ -24,7 +26,7 @@ import (
 // in JSON has at most so many bytes, and s keeps its clients from each other.
 func gateway(conn *grpc.ClientConn, largest int, s *shares) (http.Handler, error) {
 	mux := runtime.NewServeMux(
-		runtime.WithErrorHandler(refused),
+		runtime.WithErrorHandler(errorHandler(conn)),
 		runtime.WithForwardResponseRewriter(jsonstream.Rewrite),
 		runtime.WithMarshalerOption(runtime.MIMEWildcard, &runtime.HTTPBodyMarshaler{Marshaler: bounded{olderErrors{&runtime.JSONPb{
 			MarshalOptions:   protojson.MarshalOptions{UseProtoNames: true},
@@ -49,6 +51,17 @@ func gateway(conn *grpc.ClientConn, largest int, s *shares) (http.Handler, error
 		_, write := runtime.MarshalerForRequest(mux, r)
 		runtime.HTTPError(r.Context(), mux, write, w, r, err)
 	})), nil
+}
+
+// errorHandler reports a closed conn as a stopped server, so that the client tries another member. gRPC's own
+// error says that the client has canceled its request.
+func errorHandler(conn *grpc.ClientConn) runtime.ErrorHandlerFunc {
+	return func(ctx context.Context, mux *runtime.ServeMux, m runtime.Marshaler, w http.ResponseWriter, r *http.Request, err error) {
+		if status.Code(err) == codes.Canceled && conn.GetState() == connectivity.Shutdown {
+			err = api.ErrStopped
+		}
+		refused(ctx, mux, m, w, r, err)
+	}
 }
 
 // recipes are the lock and election services, for which the api module brings no
