@@ -177,6 +177,11 @@ func fromAnEarlierBackup(a accident) {
 		a.run(0, "undelete --prefix e/"+source, "restored 0 keys")
 		a.has("e/", "a=1 b=1")
 	}
+	a.take()
+	a.put("2", "e/a")
+	a.remove("e/a")
+	a.compact()
+	a.run(0, "undelete e/a --archive "+a.archive, "restored 1 key ", "may not be its last")
 }
 
 func withLeases(a accident) {

@@ -47,6 +47,12 @@ func (f *Finder) LastValue(ctx context.Context, preferDeleted bool) (found Found
 	if !s.done {
 		return found, s.notFound("key " + keytext.Key(f.keys.Prefix) + " was not found")
 	}
+	archived := f.file == "" && found.At.Source != liveName
+	gone := f.reachable() && !exists
+	if archived && gone && found.Deletion == (Span{}) {
+		s.warnings = append(s.warnings, fmt.Sprintf("the deletion of %s was not found, so the archive's value, "+
+			"as of revision %d, may not be its last", keytext.Key(f.keys.Prefix), found.At.Revision))
+	}
 	s.addWarnings(&found)
 	return found, nil
 }
