@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"text/tabwriter"
 	"time"
 	"unicode"
@@ -270,6 +271,20 @@ func (s *Screen) Clear() {
 	s.erase()
 }
 
+// lastPainted is the screen whose table may be on the process's one terminal.
+var lastPainted atomic.Pointer[Screen]
+
+// Interject writes text from outside a run, such as the response to a signal. It removes the live table first,
+// because a table is erased by counting lines up from the cursor, which would erase the text instead.
+func Interject(w io.Writer, text string) {
+	if s := lastPainted.Load(); s != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.erase()
+	}
+	fmt.Fprint(w, text)
+}
+
 func (s *Screen) erase() {
 	if s.painted > 0 {
 		s.put(fmt.Sprintf("\x1b[%dA\x1b[J", s.painted))
@@ -278,6 +293,7 @@ func (s *Screen) erase() {
 }
 
 func (s *Screen) paint() {
+	lastPainted.Store(s)
 	s.cleared = false
 	lines := s.render()
 	s.erase()

@@ -128,3 +128,16 @@ func TestChecking_showsACheckThatBlocks(t *testing.T) {
 		}
 	})
 }
+
+func TestTableLeavesAnInterjectionOnTheScreen(t *testing.T) {
+	const erase = "\x1b[J"
+	var out strings.Builder
+	s := New(&out, "live")
+	s.Table(tableViews())
+	Interject(&out, "interrupted\n")
+	s.Table(tableViews())
+	before, after, _ := strings.Cut(out.String(), "interrupted\n")
+	if !strings.HasSuffix(before, erase) || strings.Contains(after, erase) {
+		t.Errorf("want the table erased before the text, and nothing after it: %q", &out)
+	}
+}

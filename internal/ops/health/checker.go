@@ -61,7 +61,9 @@ func (c *Checker) Observe(ctx context.Context) []View {
 			views[i] = quorum.ExcuseAlarm(views[i])
 		}
 	})
-	c.screen().Table(views)
+	if !errors.Is(ctx.Err(), context.Canceled) { // members that were not asked would look dead
+		c.screen().Table(views)
+	}
 	return views
 }
 

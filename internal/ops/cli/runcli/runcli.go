@@ -133,7 +133,7 @@ func (c *Call) Interruptible(stopping string) (context.Context, func()) {
 			if _, ok := <-signals; !ok {
 				return
 			}
-			_, _ = fmt.Fprintf(c.Stderr, "\n%s: %s; interrupt again to exit immediately\n", c.Name, stopping)
+			display.Interject(c.Stderr, fmt.Sprintf("\n%s: %s; interrupt again to exit immediately\n", c.Name, stopping))
 			cancel()
 		}
 		for s := range signals {
