@@ -45,7 +45,7 @@ func costOf(members []plan.Member, steps []plan.Step, rehearses bool) (c cost) {
 	return c
 }
 
-// costText states the time and the local disk space in one line.
+// costText states the time and the local disk space in one line, and warns of a rehearsal that cannot run.
 func (m *migration) costText(members []plan.Member, steps []plan.Step) string {
 	c := costOf(members, steps, !m.noRehearsal)
 	archive := os.TempDir() // a backup is verified there before its upload
@@ -54,10 +54,20 @@ func (m *migration) costText(members []plan.Member, steps []plan.Step) string {
 	}
 	text := fmt.Sprintf("That takes about %s. This machine needs %s free for the backup in %s",
 		plural.Count(int(math.Ceil(c.time.Minutes())), "minute"), bytesize.Text(c.backup), archive)
-	if c.copiesInTemp > 0 {
-		text += fmt.Sprintf(", and %s for the rehearsal in %s", bytesize.Text(c.copiesInTemp), os.TempDir())
+	if c.copiesInTemp == 0 {
+		return text + "."
 	}
-	return text + "."
+	text += fmt.Sprintf(", and %s for the rehearsal in %s.", bytesize.Text(c.copiesInTemp), os.TempDir())
+	fetches := true
+	for i, member := range members {
+		if m.inv.Members[i].Host.SSH == "" && member.Image == "" {
+			fetches = false
+		}
+	}
+	if err := rehearsal.Obstacle(os.TempDir(), c.copiesInTemp, fetches); err != nil {
+		text += fmt.Sprintf("\nwarning: the migration will probably go on without its rehearsal, because %v", err)
+	}
+	return text
 }
 
 func (m *migration) archivePath() string {

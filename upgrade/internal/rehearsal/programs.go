@@ -117,7 +117,7 @@ func (r *rehearsal) oldProgram(ctx context.Context, member string, want facts.Re
 	}
 	p, err := r.first(ctx, want.Is, sources...)
 	if err != nil {
-		return p, skipped(ctx, "the program of %s (%s): %w: pass one that runs here to 'upgrade rehearse --from-binary'",
+		return p, skipped(ctx, "the program of %s (%s): %w: pass a program that runs here to 'upgrade rehearse --from-binary'",
 			member, want, err)
 	}
 	return p, nil
@@ -136,7 +136,7 @@ func (r *rehearsal) newPrograms(ctx context.Context) (target inventory.Program, 
 	if r.o.To != "" {
 		p, err = named(ctx, "--to-binary", r.o.To, releaseOfTarget(r.facts.Target))
 	} else if p, err = r.newProgram(ctx, r.facts.Target); err != nil {
-		err = skipped(ctx, "the target (%s): %w: pass one that runs here to 'upgrade rehearse --to-binary'",
+		err = skipped(ctx, "the target (%s): %w: pass a program that runs here to 'upgrade rehearse --to-binary'",
 			r.facts.Target, err)
 	}
 	return inventory.Program{Binary: p.file}, hops, err

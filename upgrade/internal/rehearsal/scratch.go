@@ -20,7 +20,6 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"theseus/backup"
-	"theseus/internal/ops/cli/bytesize"
 	"theseus/internal/ops/health"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/progress"
@@ -160,21 +159,6 @@ func (s *scratch) check(ctx context.Context) (plan.Facts, health.Compared, error
 		return f, compared, nil
 	}
 	return f, compared, gather.AddHashes(ctx, s.inv, f.Members)
-}
-
-// Space returns the free space that a copy of a cluster needs, in bytes.
-func Space(dbBytes int64, members int) int64 { return int64(members) * 2 * (dbBytes + scratchLog) }
-
-func roomFor(dir string, need int64) error {
-	free, _, err := host.Free(dir)
-	if err != nil {
-		return fmt.Errorf("check free space in %s: %w", dir, err)
-	}
-	if free < need {
-		return fmt.Errorf("%w: the temporary cluster needs %s, but %s has %s free: set TMPDIR to another directory",
-			ErrSkipped, bytesize.Text(need), dir, bytesize.Text(free))
-	}
-	return nil
 }
 
 // loopback is an address with a client port. The next port is for peers.

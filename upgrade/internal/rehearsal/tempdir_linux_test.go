@@ -1,0 +1,29 @@
+package rehearsal
+
+import (
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"theseus/test/cluster"
+	"theseus/test/short"
+)
+
+func TestNoexecIsAnObstacleForFetchedPrograms(t *testing.T) {
+	short.SkipExternal(t)
+	dir := t.TempDir()
+	if err := Obstacle(dir, 1, true); err != nil {
+		t.Errorf("in an ordinary directory: %v", err)
+	}
+	if err := unix.Mount("none", dir, "tmpfs", unix.MS_NOEXEC, ""); err != nil {
+		cluster.Missing(t, "this test needs the right to mount: %v", err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+	if err := Obstacle(dir, 1, true); err == nil || !strings.Contains(err.Error(), "noexec") {
+		t.Errorf("with a fetched program: %v", err)
+	}
+	if err := Obstacle(dir, 1, false); err != nil {
+		t.Errorf("with a local program: %v", err)
+	}
+}
