@@ -186,6 +186,7 @@ func (r *remarks) whole(f Facts) {
 	case a.Err != "":
 		r.add(finding.ArchiveFails, "", a.Err, "")
 	case a.Full, a.Free > 0 && a.Free < condition.BackupBytes(biggest):
-		r.add(finding.ArchiveSpace, "", fmt.Sprintf("%s free, too little to store and verify the backup of a %s database", Size(a.Free), Size(biggest)), "")
+		r.add(finding.ArchiveSpace, "", fmt.Sprintf("%s free, too little to store and verify the backup of a %s database, which needs %s",
+			Size(a.Free), Size(biggest), Size(condition.BackupBytes(biggest))), "")
 	}
 }
