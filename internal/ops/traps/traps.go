@@ -221,7 +221,7 @@ func (s *site) find(ctx context.Context, checks ...check) (all []Trap, err error
 					continue
 				}
 				if _, err := s.Inventory.FS().Stat(s.Inventory.State); err == nil { // a look with --ssh has none
-					t.Fix += "; if this notice then stays, end it with: " + shellquote.Join("touch", marker)
+					t.Fix += "; if this notice then stays, end it on this machine with: " + shellquote.Join("touch", marker)
 				}
 			}
 			all = append(all, t)
