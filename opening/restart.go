@@ -177,23 +177,13 @@ func (o *Opener) openLog(x *Opened) (err error) {
 			return err
 		}
 	}
-	w, contents, err := wal.Open(o.WALDir, from, o.walOptions())
+	w, contents, err := wal.OpenChecked(o.WALDir, from, o.walOptions(), func(contents *wal.Contents) error {
+		return o.checkLogReaches(index, from, contents)
+	})
 	if err != nil {
 		return explainLocked(err, o.WALDir)
 	}
 	x.WAL, x.Contents = w, contents
-	last := from.Index
-	if n := len(contents.Entries); n > 0 {
-		last = contents.Entries[n-1].Index
-	}
-	if index > last {
-		if o.ForceNewCluster { // etcd's message, for those who look for it in the log
-			o.Logger.Error("adjusted commit index is ahead of the last WAL entry",
-				zap.Uint64("adjusted-commit-index", index), zap.Uint64("last-wal-entry-index", last))
-		}
-		return fmt.Errorf("write-ahead log %s ends at index %d, before index %d of the database %s: entries are missing; put the newest segments back, or replace this member with %s"+orSalvage,
-			o.WALDir, last, index, o.DBPath(), birth.ReplaceCommand(o.Name))
-	}
 	// What was applied was committed, also when the log does not say so: commit indexes are
 	// written without a sync. The database must not stay ahead of what is read again.
 	contents.State.Commit = max(contents.State.Commit, index)
@@ -208,6 +198,23 @@ func (o *Opener) openLog(x *Opened) (err error) {
 	}
 	if received {
 		return o.switchIn(x, from.Index)
+	}
+	return nil
+}
+
+// checkLogReaches refuses a log that ends before the database's index.
+func (o *Opener) checkLogReaches(index uint64, from wal.Snapshot, contents *wal.Contents) error {
+	last := from.Index
+	if n := len(contents.Entries); n > 0 {
+		last = contents.Entries[n-1].Index
+	}
+	if index > last {
+		if o.ForceNewCluster { // etcd's message, for those who look for it in the log
+			o.Logger.Error("adjusted commit index is ahead of the last WAL entry",
+				zap.Uint64("adjusted-commit-index", index), zap.Uint64("last-wal-entry-index", last))
+		}
+		return fmt.Errorf("write-ahead log %s ends at index %d, before index %d of the database %s: entries are missing; put the newest segments back, or replace this member with %s"+orSalvage,
+			o.WALDir, last, index, o.DBPath(), birth.ReplaceCommand(o.Name))
 	}
 	return nil
 }

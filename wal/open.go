@@ -93,6 +93,13 @@ func (w *WAL) createSegment(work string) error {
 // *DamageError and changes nothing. An error that wraps vfs.ErrLocked means that
 // another server uses dir.
 func Open(dir string, from Snapshot, o Options) (*WAL, *Contents, error) {
+	return OpenChecked(dir, from, o, func(*Contents) error { return nil })
+}
+
+// OpenChecked is like Open, but calls check before it repairs or extends a segment. If check returns
+// an error, the files stay unchanged. A log that lost its end can look like a torn write, and only
+// the caller knows how far the log must reach.
+func OpenChecked(dir string, from Snapshot, o Options, check func(*Contents) error) (*WAL, *Contents, error) {
 	o = o.withDefaults()
 	segs, err := listFrom(o.FS, dir, from.Index)
 	if err != nil {
@@ -105,6 +112,9 @@ func Open(dir string, from Snapshot, o Options) (*WAL, *Contents, error) {
 	}
 	s := &scan{dir: dir, from: from, entries: true}
 	err = w.scanHeld(s)
+	if err == nil {
+		err = check(&s.Contents)
+	}
 	if err == nil {
 		err = w.continueFrom(s)
 	}

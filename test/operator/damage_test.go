@@ -74,6 +74,9 @@ func TestDamageIsRefusedByName(t *testing.T) {
 		{"WAL shorter than the db", func(t *testing.T, dir string) {
 			edit(t, segment(t, dir), func(b []byte) []byte { clear(b[used(b)/2:]); return b })
 		}, []string{"member"}},
+		{"WAL shorter than the db, and ending like a torn write", func(t *testing.T, dir string) {
+			edit(t, segment(t, dir), func(b []byte) []byte { return b[:bytes.LastIndex(b[:used(b)/2], []byte("vvvv"))] })
+		}, []string{"entries are missing"}},
 		{"db missing", func(t *testing.T, dir string) { rm(t, filepath.Join(dir, "member", "snap", "db")) }, []string{filepath.Join("snap", "db")}},
 		{"db cut short", func(t *testing.T, dir string) {
 			edit(t, filepath.Join(dir, "member", "snap", "db"), func(b []byte) []byte { return b[:20480] })
