@@ -14,7 +14,7 @@ import (
 // Space returns the free space that a copy of a cluster needs, in bytes.
 func Space(dbBytes int64, members int) int64 { return int64(members) * 2 * (dbBytes + scratchLog) }
 
-// Obstacle returns what is known in advance to prevent a rehearsal in dir, or nil. fetches says that a program
+// Obstacle returns what is known in advance to skip a rehearsal in dir, or nil. fetches says that a program
 // would be copied there from a host or an image.
 func Obstacle(dir string, needBytes int64, fetches bool) error {
 	if !platform.Linux {
@@ -27,7 +27,7 @@ func Obstacle(dir string, needBytes int64, fetches bool) error {
 	if fetches && isNoexec(dir) {
 		return fmt.Errorf("%s is mounted noexec: set TMPDIR to another directory", dir)
 	}
-	return err
+	return nil // unknown free space does not skip the rehearsal, but fails it
 }
 
 type lackOfSpace struct {
