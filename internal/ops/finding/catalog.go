@@ -138,7 +138,7 @@ var (
 	HoldNone          = preflight.add("HOLD-NONE", Info, "the cluster version will not be pinned", "none needed: pass --no-hold to confirm that this is intended")
 	ArchiveNone       = preflight.add("ARCHIVE-NONE", Block, "no backup archive is configured", "set backup.archive, for example dir:/var/backups/etcd, on a disk that the members do not use")
 	ArchiveFails      = preflight.add("ARCHIVE-FAILS", Block, "the backup archive is unusable", "make the directory writable by the user who runs this command, or correct the bucket's name and credentials")
-	ArchiveSpace      = preflight.add("ARCHIVE-SPACE", Block, "the backup archive has too little free space", "free some space or use another directory: the backup and its verification need twice the database size")
+	ArchiveSpace      = preflight.add("ARCHIVE-SPACE", Block, "the backup archive has too little free space", "free some space or use another directory: the backup and its verification need twice the database size, plus 64 MiB")
 	Kubernetes        = preflight.add("KUBERNETES", Warn, "the kube-apiserver was released with a different etcd version", "read both release notes, and test with one kube-apiserver first")
 	KubernetesRestart = preflight.add("KUBERNETES-RESTART", Warn, "kube-apiservers must be restarted after a move to etcd below 3.4.31 or 3.5.13", "restart them one at a time, as soon as the members run that version")
 	Load              = preflight.add("LOAD", Info, "the cluster is serving traffic", "none needed: upgrading at a quiet time reduces client impact")
