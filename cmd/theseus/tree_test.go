@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -41,10 +42,18 @@ func invoke(t *testing.T, args ...string) (code int, output string) {
 // --help comes twice, so that nothing runs even if a flag takes the first as its value.
 func parses(t *testing.T, path string, words ...string) {
 	t.Helper()
+	if err := parseError(t, path, words); err != nil {
+		t.Error(err)
+	}
+}
+
+func parseError(t *testing.T, path string, words []string) error {
+	t.Helper()
 	code, output := invoke(t, slices.Concat(strings.Fields(path), words, []string{"--help", "--help"})...)
 	if code != 0 || !strings.HasPrefix(output, "NAME\n  "+path+" -") {
-		t.Errorf("%s %q: exit code %d, and not its help page:\n%.300s", path, words, code, output)
+		return fmt.Errorf("%s %q: exit code %d, and not its help page:\n%.300s", path, words, code, output)
 	}
+	return nil
 }
 
 // verbs returns the documented commands that do something themselves.
@@ -181,6 +190,7 @@ func TestReleasedCommandLines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	flags := map[string][][]string{}
 	var path string
 	for line := range strings.Lines(string(list)) {
 		words := strings.Fields(line)
@@ -188,9 +198,10 @@ func TestReleasedCommandLines(t *testing.T) {
 		case '#':
 		case '\t':
 			name := strings.TrimLeft(words[0], "-")
-			for _, dashes := range []string{"-", "--"} {
-				parses(t, path, append([]string{dashes + name}, words[1:]...)...)
-				parses(t, path, dashes+name+"="+append(words, "true")[1])
+			for _, flag := range []string{"-" + name, "--" + name} {
+				separate := append([]string{flag}, words[1:]...)
+				joined := []string{flag + "=" + append(words, "true")[1]}
+				flags[path] = append(flags[path], separate, joined)
 			}
 			// The flags that etcd ignores, such as --snapshot, take a value but never another flag.
 			ignored := path == "theseus serve" && setting.IsBoolean(name)
@@ -199,6 +210,23 @@ func TestReleasedCommandLines(t *testing.T) {
 			path = "theseus " + strings.Join(words, " ")
 			parses(t, path)
 		}
+	}
+	for path, spellings := range flags {
+		eachParses(t, path, spellings)
+	}
+}
+
+// eachParses tries many flags on one command line, because each run builds the command tree. It splits
+// a line that is refused, since some flags exclude each other.
+func eachParses(t *testing.T, path string, flags [][]string) {
+	t.Helper()
+	if len(flags) == 1 {
+		parses(t, path, flags[0]...)
+		return
+	}
+	if parseError(t, path, slices.Concat(flags...)) != nil {
+		eachParses(t, path, flags[:len(flags)/2])
+		eachParses(t, path, flags[len(flags)/2:])
 	}
 }
 
