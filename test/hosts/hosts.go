@@ -73,7 +73,7 @@ func Boot(t testing.TB, o Options) []*Host {
 		known += names + " " + h.Run("cut -d' ' -f1,2 /etc/ssh/ssh_host_ed25519_key.pub") + "\n"
 	}
 	hosttest.WriteFile(t, filepath.Join(home, ".ssh", "known_hosts"), known)
-	t.Setenv("HOME", home)
+	sshd.SetHome(t, home)
 	t.Setenv("SSH_AUTH_SOCK", "")
 	return all
 }

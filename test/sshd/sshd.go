@@ -85,7 +85,7 @@ func Start(t *testing.T, more ...func(*Server) string) *Server {
 	s.Known = knownhosts.Line([]string{"[127.0.0.1]:" + port}, key) + "\n"
 	home := filepath.Join(s.Dir, "home")
 	must(t, os.MkdirAll(filepath.Join(home, ".ssh"), 0o700))
-	t.Setenv("HOME", home)
+	SetHome(t, home)
 	t.Setenv("SSH_AUTH_SOCK", "")
 	s.Knows(t, s.Known)
 	return s

@@ -64,7 +64,7 @@ func bootMachine(t *testing.T, dir string, flags ...string) *machine {
 		return err
 	})
 	m.exec(t, fmt.Sprintf("mkdir -p -m 700 /root/.ssh && echo '%s' >/root/.ssh/authorized_keys", public))
-	t.Setenv("HOME", home)
+	sshd.SetHome(t, home)
 	t.Setenv("SSH_AUTH_SOCK", "")
 	hostKey := m.exec(t, "cut -d' ' -f1,2 /etc/ssh/ssh_host_ed25519_key.pub")
 	known, _, _, _, err := ssh.ParseAuthorizedKey([]byte(hostKey))
