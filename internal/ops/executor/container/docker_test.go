@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -56,7 +57,10 @@ func TestDockerRealMember(t *testing.T) {
 
 // tool is an executor that is killed after some requests that change something.
 func tool(t *testing.T, name string, requests int) executor.Executor {
+	var mu sync.Mutex // Stop sends its signal and waits for the exit at the same time
 	x, err := dockerWith(executor.Spec{Container: name}, client.WithHTTPRequestHook(func(r *http.Request) error {
+		mu.Lock()
+		defer mu.Unlock()
 		if requests <= 0 {
 			return errKilled
 		}
