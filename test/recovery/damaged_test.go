@@ -39,6 +39,7 @@ func logHas(m *clusterops.Member, text string) func(context.Context) error {
 
 // The member refuses to start, and the command that it names brings back every key.
 func TestRecoverTheOnlyMember(t *testing.T) {
+	t.Parallel()
 	for _, s := range []setup{{full: true}, {full: true, killed: true}, {full: true, etcd: "3.5"}, {full: true, etcd: "3.7"}} {
 		for _, damage := range []string{"old database", "bad byte in the log", "no log"} {
 			t.Run(s.String()+"/"+damage, func(t *testing.T) {
@@ -84,6 +85,7 @@ func TestRecoverTheOnlyMember(t *testing.T) {
 // The only intact member lags, and the writes that it lacks are in the log of a member whose database is destroyed.
 // That log no longer reaches back to the start of the cluster.
 func TestRecoverContinuesTheSurvivorWithADamagedMembersLog(t *testing.T) {
+	t.Parallel()
 	for _, s := range []setup{{etcd: "3.5"}, {full: true}, {full: true, etcd: "3.4"}} {
 		t.Run(s.String(), func(t *testing.T) {
 			c := s.start(t, clusterops.Options{Size: 3, Args: []string{"--snapshot-count", "10"}})
@@ -212,6 +214,7 @@ func TestRecoverWhenEveryCopyIsDamaged(t *testing.T) {
 
 // The database and the beginning of the log are gone.
 func TestSalvageWithTheArchive(t *testing.T) {
+	t.Parallel()
 	for _, s := range []setup{{full: true}, {full: true, etcd: "3.5"}} {
 		t.Run(s.String(), func(t *testing.T) {
 			c := s.start(t, clusterops.Options{Size: 1, Inventory: withArchive})

@@ -85,6 +85,7 @@ func (f *forked) logs(m *cluster.Member, text string) {
 }
 
 func TestRestoreOneMemberAtATime(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ old, etcdutl string }{
 		"Theseus": {}, "beside etcd": {old: "3.5"}, "by etcdutl": {etcdutl: "3.7"},
 	} {

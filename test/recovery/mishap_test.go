@@ -84,6 +84,7 @@ func restoreHosts(c *clusterops.Cluster, lost []*clusterops.Member) {
 }
 
 func TestGoneMembersComeBack(t *testing.T) {
+	t.Parallel()
 	for _, step := range []string{"stop", "m1-activate"} {
 		t.Run(step, func(t *testing.T) {
 			if step != "stop" {
@@ -146,6 +147,7 @@ func TestSecondOperatorFindsARecoveredCluster(t *testing.T) {
 
 // The members that were started empty have a longer log than the survivor, and the same terms or later ones.
 func TestEmptyMembersOvertakeTheSurvivor(t *testing.T) {
+	t.Parallel()
 	for name, args := range map[string][]string{"logs overlap": nil, "after a snapshot": {"--snapshot-count", "10"}} {
 		t.Run(name, func(t *testing.T) {
 			if args != nil {

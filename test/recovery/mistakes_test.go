@@ -134,6 +134,7 @@ func twoForced(f *forked, a, b, c *cluster.Member) {
 }
 
 func TestOperatorMistakes(t *testing.T) {
+	t.Parallel()
 	for beside, binary := range map[string]func(testing.TB) cluster.Binary{
 		"this build": cluster.Theseus,
 		"etcd":       func(t testing.TB) cluster.Binary { return cluster.Etcd(t, "3.5") },

@@ -46,6 +46,7 @@ func addWriter(t *testing.T, c *clusterops.Cluster) (login func() *clientv3.Clie
 }
 
 func TestResetPassword(t *testing.T) {
+	t.Parallel()
 	clusterops.Full(t)
 	for _, s := range []setup{{}, {killed: true}, {etcd: "3.4"}, {etcd: "3.5"}, {etcd: "3.7"}} {
 		t.Run(s.String(), func(t *testing.T) {

@@ -152,6 +152,7 @@ func wantUndone(t *testing.T, c *clusterops.Cluster) {
 // The survivor is a follower that every acknowledged write needed, so it may have the last of them
 // beyond its commit index.
 func TestRecover(t *testing.T) {
+	t.Parallel()
 	for _, s := range setups {
 		t.Run(s.String(), func(t *testing.T) {
 			c := s.start(t, clusterops.Options{Args: []string{"--snapshot-count", "20"}})
@@ -226,6 +227,7 @@ func TestRecoverRefuses(t *testing.T) {
 
 // Two old members would be a quorum of the old cluster.
 func TestOldMembersStayOut(t *testing.T) {
+	t.Parallel()
 	for _, s := range []setup{{}, {etcd: "3.4"}, {etcd: "3.7", full: true}} {
 		t.Run(s.String(), func(t *testing.T) {
 			c := s.start(t, clusterops.Options{})

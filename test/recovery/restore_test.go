@@ -71,6 +71,7 @@ func runBackup(t *testing.T, c *clusterops.Cluster) (await func(backup.Point)) {
 }
 
 func TestRestore(t *testing.T) {
+	t.Parallel()
 	for _, s := range setups {
 		t.Run(s.String(), func(t *testing.T) {
 			c := s.start(t, clusterops.Options{Inventory: withArchive})

@@ -20,6 +20,7 @@ import (
 
 // TestSalvageSeeds damages the files of a real member. Salvage must give a state that the cluster had, or refuse.
 func TestSalvageSeeds(t *testing.T) {
+	t.Parallel()
 	seeds := uint64(15)
 	if os.Getenv("THESEUS_FULL") != "" {
 		seeds = 500

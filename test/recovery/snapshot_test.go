@@ -27,6 +27,7 @@ func saveSnapshot(t *testing.T, c *clusterops.Cluster, name string) {
 }
 
 func TestRestoreSnapshot(t *testing.T) {
+	t.Parallel()
 	clusterops.Full(t)
 	for _, s := range []setup{{killed: true}, {etcd: "3.4"}, {etcd: "3.5", secure: true}, {etcd: "3.7"}} {
 		t.Run(s.String(), func(t *testing.T) {
@@ -47,6 +48,7 @@ func TestRestoreSnapshot(t *testing.T) {
 }
 
 func TestRestoreCopiedDatabaseAfterLosingAllDisks(t *testing.T) {
+	t.Parallel()
 	clusterops.Full(t)
 	for _, s := range []setup{{}, {etcd: "3.5"}} {
 		t.Run(s.String(), func(t *testing.T) {
