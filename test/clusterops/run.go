@@ -87,6 +87,7 @@ func (c *Cluster) RunKilled(args ...string) (kills int) {
 			c.t.Logf("cluster %s finished after %d kills", strings.Join(args, " "), kills)
 			return kills
 		}
+		c.t.Logf("killed at the event %q of step %q", at.Event, at.Step)
 		seen[at] = true
 		kills++
 		if at.Event == "done" || c.justFinished(at.Step) {
@@ -164,6 +165,9 @@ func (c *Cluster) runUntil(args []string, kill func(event) bool) (at event, kill
 		if all, line = append(all, packet[:n]...), append(line, packet[:n]...); bytes.HasSuffix(line, []byte("\n")) {
 			at = event{}
 			c.must(json.Unmarshal(line, &at))
+			if at.Event == "failed" { // a kill in the steps that undo it would hide the reason
+				c.t.Logf("cluster %s: %s", strings.Join(args, " "), line)
+			}
 			if line = nil; kill(at) {
 				c.must(cmd.Process.Signal(syscall.SIGKILL))
 				_ = cmd.Wait() // it reports the kill
