@@ -30,7 +30,7 @@ const NotTogether = "put back a database and a WAL from the same point in time, 
 const orSalvage = "; if it is the only member, run `theseus cluster recover` or `theseus offline salvage`"
 
 // restart opens what an earlier run, of ours or of etcd, left.
-// Everything that can be checked is checked before anything is changed.
+// It may repair a torn write in the log before the checks that need the restored state refuse the start.
 func (o *Opener) restart(ctx context.Context, x *Opened) (err error) {
 	if err := o.placeDB(); err != nil {
 		return err
