@@ -1,6 +1,7 @@
 package rehearsal
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -25,5 +26,15 @@ func TestNoexecIsAnObstacleForFetchedPrograms(t *testing.T) {
 	}
 	if err := Obstacle(dir, 1, false); err != nil {
 		t.Errorf("with a local program: %v", err)
+	}
+}
+
+func TestUnreadableFreeSpaceFailsTheRehearsal(t *testing.T) {
+	const dir = "/dev/null/tmp"
+	if err := Obstacle(dir, 1, false); err != nil {
+		t.Errorf("the plan says that the rehearsal is skipped: %v", err)
+	}
+	if err := roomFor(dir, 1); err == nil || errors.Is(err, ErrSkipped) {
+		t.Errorf("roomFor = %v, want a failure", err)
 	}
 }
