@@ -206,7 +206,7 @@ func (s *Survey) Text() string {
 		}))
 	}
 	b.WriteString(s.authText())
-	b.WriteString("# Backups need space for twice the database. By default, an upgrade keeps them beside this file:\n")
+	b.WriteString("# Backups need space for twice the database, plus 64 MiB. By default, an upgrade keeps them beside this file:\n")
 	if !s.namesArchive { // scripts append the key to the output of init
 		b.WriteString("# ")
 	}
