@@ -409,8 +409,9 @@ func TestNerdctlRealMember(t *testing.T) {
 	}
 	x := open(t, executor.Spec{Kind: "nerdctl", Container: "kv"})
 	hosttest.PutNth(t, at, 0)
+	original := hosttest.Inspect(t, x).Program // containerd keeps only the image's full name
 	hosttest.Conform(t, hosttest.Subject{
-		Executor: x, Programs: []executor.Program{{Image: "kv:b"}, {Image: "kv:a"}},
+		Executor: x, Programs: []executor.Program{{Image: "kv:b"}, original},
 		Moved: func(n int, _ executor.State) { hosttest.PutNth(t, at, n+1) },
 	})
 }
