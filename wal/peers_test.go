@@ -316,7 +316,11 @@ func TestRealSegments(t *testing.T) {
 	if testing.Short() {
 		t.Skip("writes 150 MB")
 	}
-	for _, version := range []string{"3.5", "3.7"} {
+	versions := []string{"3.5"}
+	if os.Getenv("THESEUS_FULL") != "" {
+		versions = append(versions, "3.7")
+	}
+	for _, version := range versions {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			m := newRealMember(t, version)

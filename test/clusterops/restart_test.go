@@ -44,7 +44,7 @@ func TestRestartUnderAlarms(t *testing.T) {
 // TestRestartWithLearner has a learner that rejects the login, or the read of the health check.
 func TestRestartWithLearner(t *testing.T) {
 	forEach(t, []setup{
-		{name: "theseus"},
+		{name: "theseus", full: true},
 		{name: "theseus with a login", Options: Options{Auth: true}},
 		{name: "etcd 3.5", etcd: "3.5"},
 		{name: "etcd 3.5 with a login", etcd: "3.5", Options: Options{Auth: true}, full: true},

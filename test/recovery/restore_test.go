@@ -73,6 +73,9 @@ func runBackup(t *testing.T, c *clusterops.Cluster) (await func(backup.Point)) {
 func TestRestore(t *testing.T) {
 	t.Parallel()
 	for _, s := range setups {
+		if s.docker || s.killed {
+			s.full = true // TestRecover rebuilds a cluster in these setups
+		}
 		t.Run(s.String(), func(t *testing.T) {
 			c := s.start(t, clusterops.Options{Inventory: withArchive})
 			client := c.Client()

@@ -64,6 +64,7 @@ func (l *live) felt(mayFail int) {
 }
 
 func TestApply_etcd34ToTheseus(t *testing.T) {
+	full(t)
 	ours := cluster.Theseus(t)
 	l := start(t, cluster.Etcd(t, "3.4"), ours, nil)
 	x := l.load()

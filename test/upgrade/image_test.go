@@ -15,6 +15,7 @@ import (
 // TestApply_shippedImage upgrades three containers of real etcd to the image that packaging
 // builds, and rolls them back. Each container finds its data in a different way.
 func TestApply_shippedImage(t *testing.T) {
+	t.Parallel()
 	etcd := cluster.Peer(t, "3.5", "etcd")
 	shipped := cluster.Image(t)
 	e := newEngine(t)

@@ -184,6 +184,9 @@ func TestKilledAnywhere(t *testing.T) {
 	archive := newArchive(t)
 	for name, l := range layouts {
 		t.Run(name, func(t *testing.T) {
+			if name != "separate WAL" && os.Getenv("THESEUS_FULL") == "" {
+				t.Skip("slow; set THESEUS_FULL=1")
+			}
 			for _, step := range []volume.Op{volume.Stage, volume.Activate} {
 				for n, killed := 1, true; killed; n++ {
 					ctx, dir := t.Context(), l.before.write(t, t.TempDir())
