@@ -28,7 +28,7 @@ func (r *remarks) unknowns(m Member, route []leg) {
 	if moves && m.Unmeasured {
 		r.addAs(finding.FactUnknown, review.Warn, m.Name,
 			"its data directory is not visible from its host, so its free space was not checked",
-			"check that its volume has room for twice the database, plus 64 MiB")
+			"check that its volume has room for twice the database, plus "+Size(2*spareBytes))
 	}
 }
 
