@@ -183,13 +183,13 @@ func TestSnapshotKeepsOld(t *testing.T) {
 }
 
 func FuzzSplitWords(f *testing.F) {
-	for _, s := range []string{`put a "x y"`, `put 'a b' c`, `put "a b`, `"\z"`, `''`, "\x00\xff", `a"b" 'c`} {
+	for _, s := range []string{`put a "x y"`, `put 'a b' c`, `put "a b`, `"\z"`, `''`, "\x00\xff", "\v", " \t", `a"b" 'c`} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		words, err := splitWords(s)
-		if err == nil && len(words) > 0 && strings.TrimSpace(s) == "" {
-			t.Errorf("words %q from nothing", words)
+		if err == nil && (len(words) == 0) != (strings.Trim(s, blanks) == "") {
+			t.Errorf("words %q from %q", words, s)
 		}
 	})
 }
