@@ -183,7 +183,7 @@ func (p *pruning) byPolicy(ctx context.Context, k Keep) ([]Fate, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := p.checked(ctx, func() []Fate { return p.keepEndings(p.judge(k, logs, unread)) })
+	all, err := p.checked(ctx, func() []Fate { return p.keepLinks(p.keepEndings(p.judge(k, logs, unread))) })
 	if err != nil {
 		return nil, err
 	}
@@ -208,6 +208,13 @@ func (p *pruning) judge(k Keep, logs []*Log, unread []index.UnreadLog) []Fate {
 func (p *pruning) keepEndings(all []Fate) []Fate {
 	for _, c := range p.clusters {
 		retention.KeepEndings(all, retention.History{Backups: c.Backups(), Failed: p.failed}, p.endings[c.Name])
+	}
+	return all
+}
+
+func (p *pruning) keepLinks(all []Fate) []Fate {
+	for _, c := range p.clusters {
+		retention.KeepLinks(all, c.Backups())
 	}
 	return all
 }

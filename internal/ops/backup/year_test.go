@@ -20,8 +20,12 @@ import (
 
 	"theseus/backend"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/backup/retention"
+	"theseus/internal/ops/lists"
+	"theseus/internal/shared/hexid"
 	"theseus/lease"
 	"theseus/test/short"
 )
@@ -30,12 +34,12 @@ var yearSeed = flag.Uint64("year-seed", 1, "the first seed of TestYear")
 
 // The bounds that hold in every month.
 const (
-	yearRequests     = 100       // of a restore or of top, the data included
-	yearDayRequests  = 1000      // of a day without a fault
-	yearBackups      = 26        // the policy's 17, and the bases on both sides of gaps and damage
-	yearArchiveBytes = 6 << 20   // without pruning, the full backups alone pass this
-	yearStoreBytes   = 512 << 10 // of a restored store
-	yearHeapBytes    = 4 << 20   // of growth since the first month
+	yearRequests    = 100       // of a restore or of top, the data included
+	yearDayRequests = 1000      // of a day without a fault
+	yearBackups     = 26        // the policy's 17, and the bases on both sides of gaps and damage
+	yearBackupBytes = 208 << 10 // of a full backup and its share of the logs
+	yearStoreBytes  = 512 << 10 // of a restored store
+	yearHeapBytes   = 4 << 20   // of growth since the first month
 )
 
 const (
@@ -71,6 +75,7 @@ type year struct {
 	lastTaken string
 	lease     int64 // the last one granted
 	token     string
+	firstID   hexid.ID
 	heap      int64
 }
 
@@ -96,6 +101,7 @@ func (y *year) live(full bool) {
 		y.skip(day)
 	}
 	y.ordinaryDay()
+	y.firstID = y.newest().ClusterID
 	y.wipe() // with the same cluster ID, whatever the seed
 	y.noteBackup()
 	for range 12 {
@@ -380,14 +386,28 @@ func (y *year) readKeys(file string) map[string]modelKey {
 	return keys
 }
 
+// checkRetention allows for two clusters: a wipe brings back the first cluster ID, whose backups the policy counts
+// separately. All the IDs that restores gave must count as one cluster.
+func (y *year) checkRetention() {
+	all := y.backups()
+	restored := lists.Filter(all, func(m backup.Manifest) bool { return m.ClusterID != y.firstID })
+	lines := ownership.Lines(lists.Map(all, index.Identity))
+	for _, m := range restored {
+		y.expect(lines[m.ClusterID] == lines[restored[0].ClusterID], m.ID+" continues the earlier backups")
+	}
+	lost := int64(len(y.lost))
+	y.within("full backups after restores", int64(len(restored))-lost, yearBackups)
+	y.within("full backups with the first ID", int64(len(all)-len(restored))-lost, yearBackups)
+	y.within("bytes in the archive", y.usedBytes(), (yearBackups+lost)*yearBackupBytes)
+}
+
 func (y *year) checkBounds() {
 	before := y.store.requests.Load()
 	_, err := backup.Latest(y.t.Context(), y.url, "prod")
 	y.must(err)
 	y.upkeep()
 	y.within("requests of top", y.store.requests.Load()-before, yearRequests)
-	y.within("full backups", int64(len(y.backups())-len(y.lost)), yearBackups)
-	y.within("bytes in the archive", y.usedBytes(), yearArchiveBytes)
+	y.checkRetention()
 	y.within("leftovers", int64(len(y.files(".*"))+len(y.files("*.db.*"))), 0)
 	old := slices.DeleteFunc(y.files("*.log"), func(path string) bool {
 		name, _ := manifest.ParseName(filepath.Base(path))
