@@ -49,6 +49,7 @@ func TestOpenRC(t *testing.T) {
 			}
 			must(t, x.Stop(t.Context())) // OpenRC loses track of a service whose script is removed while it runs
 			must(t, os.Remove(wrapper))
+			must(t, os.Remove(filepath.Join(dir, "local", "etc", name+"."+executor.UndoName)))
 		})
 	}
 }
