@@ -256,7 +256,7 @@ portable: build runner ## test on Linux the fallbacks that the macOS build uses;
 	./test/interop/peers/build.sh 3.5
 	$(GO) build -tags portable -o build/portable/theseus ./cmd/theseus
 	THESEUS_BINARY=$(CURDIR)/build/portable/theseus $(GO_TEST) -tags portable -vet off -count 1 -timeout 20m \
-		./internal/shared/platform ./internal/storage/vfs/... ./test/smoke ./test/portable
+		./internal/shared/platform ./internal/storage/vfs/... ./internal/ops/backup/leftovers ./test/smoke ./test/portable
 
 helm: $(HELM) ## build Helm, for the tests of the chart
 	@ln -sf $(HELM) build/helm

@@ -64,12 +64,18 @@ func (osFS) SyncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
+// lockMode is the system's constant for a shared or an exclusive lock.
+type lockMode int
+
+// LockShared makes the Lock of [OS] fail until f is closed, but allows other shared locks. f must be readable.
+func LockShared(f *os.File) error { return lockFile(f, sharedLock) }
+
 func (osFS) Lock(f File) error {
 	of, ok := f.(osFile)
 	if !ok {
 		return fmt.Errorf("lock %s: not a file of the operating system", f.Name())
 	}
-	if err := lockFile(of.File); err != nil {
+	if err := lockFile(of.File, exclusiveLock); err != nil {
 		return fmt.Errorf("lock %s: %w", f.Name(), err)
 	}
 	return nil

@@ -45,10 +45,15 @@ func setDirect(f *os.File, on bool) error {
 	return os.NewSyscallError("fcntl", err)
 }
 
+const (
+	sharedLock    lockMode = unix.F_RDLCK
+	exclusiveLock lockMode = unix.F_WRLCK
+)
+
 // lockFile takes an open-file-description lock. It must be of that kind: a
 // flock would not keep a real etcd out, nor would its locks keep us out.
-func lockFile(f *os.File) error {
-	lk := unix.Flock_t{Type: unix.F_WRLCK, Whence: io.SeekStart}
+func lockFile(f *os.File, mode lockMode) error {
+	lk := unix.Flock_t{Type: int16(mode), Whence: io.SeekStart}
 	err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &lk)
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
 		return ErrLocked

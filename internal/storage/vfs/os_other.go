@@ -18,8 +18,13 @@ func (f osFile) Preallocate(size int64) error { return f.extend(size) }
 
 func setDirect(*os.File, bool) error { return errors.ErrUnsupported }
 
-func lockFile(f *os.File) error {
-	err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+const (
+	sharedLock    lockMode = unix.LOCK_SH
+	exclusiveLock lockMode = unix.LOCK_EX
+)
+
+func lockFile(f *os.File, mode lockMode) error {
+	err := unix.Flock(int(f.Fd()), int(mode)|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		return ErrLocked
 	}

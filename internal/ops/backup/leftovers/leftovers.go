@@ -33,11 +33,15 @@ const (
 
 // Hold protects a partial snapshot from Sweep until release is called or the process ends. Call it before the
 // first write. Where locks do not work, Sweep cannot get one either, and goes by the file's age.
+//
+// The lock is shared because verification opens the snapshot as a database, which takes a shared flock. On macOS,
+// an exclusive lock would conflict with that.
 func Hold(path string) (release func()) {
-	f, err := lock(path)
+	f, err := os.Open(path)
 	if err != nil {
 		return func() {}
 	}
+	_ = vfs.LockShared(f)
 	return func() { _ = f.Close() }
 }
 

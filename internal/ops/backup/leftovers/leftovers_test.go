@@ -6,7 +6,22 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"theseus/internal/storage/vfs"
 )
+
+func TestHoldAllowsReaders(t *testing.T) {
+	reader, err := os.Create(filepath.Join(t.TempDir(), "snapshot"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	release := Hold(reader.Name())
+	defer release()
+	if err := vfs.LockShared(reader); err != nil {
+		t.Fatal(err)
+	}
+}
 
 func TestSweep(t *testing.T) {
 	const id = "prod-20260101T000000Z-0000"
