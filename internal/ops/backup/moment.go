@@ -103,6 +103,23 @@ var ErrNoBackup = errors.New("no full backup found")
 // NoBackupError is ErrNoBackup for an empty archive, with the next step for the user.
 func NoBackupError(url string) error { return noneOf("", url, false) }
 
+// CheckHasBackups returns ErrNoBackup, with the next step, if an archive has no full backup of a cluster. If cluster is
+// empty, a backup of any cluster counts.
+func CheckHasBackups(ctx context.Context, url, cluster string) error {
+	_, a, err := openIndex(ctx, url)
+	if err != nil {
+		return err
+	}
+	names := a.Names()
+	if len(names) == 0 {
+		return NoBackupError(url)
+	}
+	if cluster != "" && !slices.Contains(names, cluster) {
+		return noneOf(cluster, url, true)
+	}
+	return nil
+}
+
 // noneOf says what to look at where an archive has no full backup of a cluster.
 func noneOf(cluster, url string, hasOthers bool) error {
 	if hasOthers {

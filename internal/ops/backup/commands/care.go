@@ -83,6 +83,12 @@ func (c *call) prune(ctx context.Context) (err error) {
 	default:
 		all, err = backup.Prune(ctx, c.archive, c.cluster, c.care.Keep, c.dry)
 	}
+	if err == nil && len(all) == 0 {
+		// This is only a warning, because a scheduled prune may run before the first backup.
+		if missing := backup.CheckHasBackups(ctx, c.archive, c.cluster); missing != nil {
+			fmt.Fprintln(c.stderr, "warning:", missing)
+		}
+	}
 	if c.format == "json" {
 		return errors.Join(encode(c.stdout, append([]backup.Fate{}, all...)), err)
 	}
