@@ -198,9 +198,10 @@ func TestRecoverRefuses(t *testing.T) {
 	put(t, c.Client(), "key", "new")
 	c.Healthy(all...)
 	c.Expect(3, "cluster replace", "recover", "--yes")
-	for _, m := range c.Members {
-		m.Kill()
-	}
+	// m2 must fall behind m1. With a longer log, its data would be salvaged below.
+	c.Member("m2").Kill()
+	put(t, c.Client(c.Member("m1")), "key", "newest")
+	c.Member("m1").Kill()
 	c.Member("m3").Wipe()
 	c.Expect(3, "start m1, m2", "recover", "--yes")
 
