@@ -146,7 +146,7 @@ func TestGrowAndShrink(t *testing.T) {
 // short, so the new members receive snapshots.
 func TestReplaceBroken(t *testing.T) {
 	forEach(t, []setup{
-		{name: "theseus", Options: Options{Args: []string{"--snapshot-catchup-entries", "5"}}},
+		{name: "theseus", Options: Options{Args: []string{"--snapshot-catchup-entries", "5"}}, full: true},
 		{name: "etcd 3.5", etcd: "3.5"},
 		{name: "etcd 3.4", etcd: "3.4", full: true},
 		{name: "etcd 3.7", etcd: "3.7", full: true},

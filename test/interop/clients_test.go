@@ -98,7 +98,7 @@ func TestEveryEtcdctl(t *testing.T) {
 	ours := cluster.New(t, cluster.Options{Args: quick})
 	waitVersions(t, real, "3.7")
 	waitVersions(t, ours, "3.7")
-	for _, minor := range []string{"3.1", "3.2", "3.3", "3.4", "3.5", "3.6", "3.7"} {
+	for _, minor := range cells(t, "3.1", "3.2", "3.3", "3.4", "3.5", "3.6", "3.7") {
 		t.Run(minor, func(t *testing.T) {
 			etcdctl, answers := cluster.Peer(t, minor, "etcdctl"), make(chan []string, 1)
 			go func() {

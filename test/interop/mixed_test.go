@@ -100,6 +100,9 @@ func TestMixed(t *testing.T) {
 	t.Parallel()
 	for _, minor := range cells(t, "3.1", "3.2", "3.3", "3.4", "3.5", "3.6", "3.7") {
 		for _, leads := range []bool{true, false} {
+			if !full() && leads != (minor == "3.4") {
+				continue // the short form has each kind of leader once
+			}
 			who := map[bool]string{true: "theseus leads", false: "etcd leads"}[leads]
 			t.Run(minor+"/"+who, func(t *testing.T) {
 				t.Parallel() // they wait more than they work

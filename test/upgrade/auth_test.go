@@ -70,6 +70,7 @@ func startWithAuth(t *testing.T, from cluster.Binary, mode authMode, scheme stri
 // authentication, with and without TLS. It starts from etcd 3.5, whose simple tokens differ
 // from those of 3.4.
 func TestOnePass_auth(t *testing.T) {
+	full(t)      // in the short form, TestApply_secured upgrades a cluster with TLS and a login
 	t.Parallel() // most of its time is spent waiting for etcd to stop
 	for _, c := range []struct {
 		mode   authMode
@@ -79,9 +80,6 @@ func TestOnePass_auth(t *testing.T) {
 		{jwt, "https"}, {jwt, "http"}, {certificateName, "https"},
 	} {
 		t.Run(string(c.mode)+"-"+c.scheme, func(t *testing.T) {
-			if c.mode != password || c.scheme != "https" {
-				full(t)
-			}
 			t.Parallel()
 			l := startWithAuth(t, cluster.Etcd(t, "3.5"), c.mode, c.scheme)
 			l.initAgrees()
