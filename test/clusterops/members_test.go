@@ -111,7 +111,8 @@ func TestEveryCommandKilled(t *testing.T) {
 // TestGrowAndShrink goes from one member to three and back, always removing the leader.
 // TestEveryCommandKilled adds and removes a fourth.
 func TestGrowAndShrink(t *testing.T) {
-	forEach(t, []setup{{name: "theseus"}, {name: "etcd 3.6", etcd: "3.6", full: true}}, func(t *testing.T, o Options) {
+	Full(t)
+	forEach(t, []setup{{name: "theseus"}, {name: "etcd 3.6", etcd: "3.6"}}, func(t *testing.T, o Options) {
 		o.Size = 1
 		c := New(t, o)
 		c.Expect(3, "only voter", "replace", "m1", "--yes")

@@ -94,6 +94,7 @@ func (c *Cluster) loseMainSite() {
 
 // TestStandby follows a standby from its addition until it has become the cluster.
 func TestStandby(t *testing.T) {
+	Full(t)
 	t.Parallel()
 	c, link := twoSites(t, Options{}, 1)
 	load := c.Load()

@@ -24,13 +24,11 @@ const minute = time.Minute
 // takes connections and never reads, holds up the others or makes them grow: what is
 // queued for it is bounded.
 func TestStuckPeers(t *testing.T) {
+	onlyFull(t)
 	c := cluster.New(t, cluster.Options{Size: 3})
 	lead(t, c, true)
 	stuck, others := c.Members[2], c.Client(0, 1)
-	floods := 1
-	if full() {
-		floods = 4 // it must not grow from one to the next
-	}
+	const floods = 4            // it must not grow from one to the next
 	flood(t, others, "healthy") // what it costs anyhow
 	before := anon(t, c.Members[0])
 

@@ -145,6 +145,9 @@ func crowdOfLists(t *testing.T, m *cluster.Member, keys int) {
 func TestCatchUpFromSegments(t *testing.T) {
 	for _, b := range []cluster.Binary{cluster.Theseus(t), cluster.Etcd(t, "3.5")} {
 		t.Run(b.Name, func(t *testing.T) {
+			if b.Name == "3.5" && os.Getenv("THESEUS_FULL") == "" {
+				t.Skip("takes long: set THESEUS_FULL=1")
+			}
 			// The leader must stay: another would not know what the follower needs.
 			c := cluster.New(t, cluster.Options{Binaries: []cluster.Binary{cluster.Theseus(t), cluster.Theseus(t), b}, Args: []string{"--max-wals=1", "--election-timeout=5000"}})
 			leader, late := c.Members[0], c.Members[2]

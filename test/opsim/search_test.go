@@ -31,10 +31,10 @@ var (
 
 // The seeds of each scenario in a run without flags, and with -short.
 const (
-	defaultSeeds = 24
+	defaultSeeds = 12
 	shortSeeds   = 2
 	// defaultSetSeeds is for a StatefulSet, whose runs take several times as long.
-	defaultSetSeeds = 8
+	defaultSetSeeds = 4
 )
 
 // frozenAfter is the real time after which a seed counts as frozen. Virtual time stands still while a

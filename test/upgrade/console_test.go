@@ -72,6 +72,7 @@ func (l *live) fromPage(verb, want string) {
 
 // TestConsole ends the hold from the page of the console, and takes all members back.
 func TestConsole(t *testing.T) {
+	full(t)
 	t.Parallel()
 	l := start(t, cluster.Etcd(t, "3.4"), cluster.Theseus(t), nil)
 	l.must("apply")

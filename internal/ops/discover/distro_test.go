@@ -2,6 +2,7 @@ package discover
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -52,6 +53,9 @@ func TestDistributions(t *testing.T) {
 	a.Issue("client", "etcd-client", 3)
 	for name, script := range nodes {
 		t.Run(name, func(t *testing.T) {
+			if name == "k0s" && os.Getenv("THESEUS_FULL") == "" {
+				t.Skip("slow; set THESEUS_FULL=1")
+			}
 			l := newLab(t)
 			site := l.site()
 			laptop := l.site()

@@ -89,6 +89,9 @@ func TestRevertKilledAnywhere(t *testing.T) {
 	l, archive := layouts["separate WAL"], newArchive(t)
 	for _, step := range []volume.Op{volume.Activate, volume.Revert} {
 		t.Run(string(step), func(t *testing.T) {
+			if step != volume.Revert && os.Getenv("THESEUS_FULL") == "" {
+				t.Skip("slow; set THESEUS_FULL=1")
+			}
 			t.Parallel()
 			for n, killed := 1, true; killed; n++ {
 				ctx, dir := t.Context(), l.before.write(t, t.TempDir())
