@@ -352,7 +352,12 @@ func call(ctx context.Context, c *clientv3.Client, q history.Request) (a history
 // hand when it is ended, or that reaches it while it gives the leadership away. Theseus
 // does neither.
 func droppedByEtcd(err string) bool {
-	return tool.Dropped(plan.Stop, err) || strings.Contains(err, "raft proposal dropped") || strings.Contains(err, "possibly due to previous leader failure")
+	for _, text := range []string{"raft proposal dropped", "leader changed", "possibly due to previous leader failure"} {
+		if strings.Contains(err, text) {
+			return true
+		}
+	}
+	return tool.Dropped(plan.Stop, err)
 }
 
 // end stops the clients and holds what they were told against what may be: mayFail is for
