@@ -299,44 +299,6 @@ func (c *conn) onReset(f *http2.RSTStreamFrame) error {
 	return c.countReset(orphans)
 }
 
-func (c *conn) onSettings(f *http2.SettingsFrame) error {
-	if f.IsAck() {
-		return c.useless(1)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if err := f.ForeachSetting(c.setting); err != nil {
-		return err
-	}
-	c.control.WriteSettingsAck()
-	c.pump()
-	return c.uselessLocked(settingsWeight)
-}
-
-// setting takes one of the peer's settings. c.mu is held.
-func (c *conn) setting(s http2.Setting) error {
-	if err := s.Valid(); err != nil {
-		return err
-	}
-	switch s.ID {
-	case http2.SettingInitialWindowSize:
-		delta := int64(s.Val) - c.initWin
-		c.initWin = int64(s.Val)
-		for _, call := range c.streams {
-			call.sendWin += delta
-			if call.sendWin > maxWindow {
-				return http2.ConnectionError(http2.ErrCodeFlowControl)
-			}
-			call.enterRing()
-		}
-	case http2.SettingMaxFrameSize:
-		c.maxFrame = min(int(s.Val), 1<<20)
-	case http2.SettingHeaderTableSize:
-		c.table.limit(s.Val)
-	}
-	return nil
-}
-
 // resetStream resets a stream of which the peer broke the rules.
 func (c *conn) resetStream(id uint32, code http2.ErrCode) error {
 	c.mu.Lock()

@@ -50,6 +50,8 @@ type flood struct {
 	lastPing      time.Time
 	pingSent      uint64 // conn.sent at the last ping
 	pings, resets bucket
+	resizes       bucket // changes of the initial stream window
+	peakStreams   int    // the most streams that were open at once
 }
 
 // useless counts a frame that neither opened a stream nor carried data.

@@ -24,10 +24,10 @@
 // A client that exceeds a limit loses its stream or connection, and the server keeps running.
 // The limits cover message size, header list size, open streams, bytes buffered for incomplete
 // requests, bytes queued for sending (per connection and in total), pings, stream resets by
-// either side, useless frames, concurrent non-gRPC handlers, and how long a response waits for
-// a client that does not read. limits.go gives each limit and its overflow rule. Before building
-// a large response, reserve memory for it with Call.Room. An in-process client that multiplexes
-// many clients (ServeTrusted) must enforce its own limits.
+// either side, useless frames, changes of the initial window, concurrent non-gRPC handlers, and
+// how long a response waits for a client that does not read. limits.go gives each limit and its
+// overflow rule. Before building a large response, reserve memory for it with Call.Room. An
+// in-process client that multiplexes many clients (ServeTrusted) must enforce its own limits.
 //
 // Sources: RFC 9113 (HTTP/2), RFC 7541 (HPACK), the gRPC protocol over HTTP/2
 // (doc/PROTOCOL-HTTP2.md of the gRPC project), and grpc-go for the error texts that clients see.

@@ -83,6 +83,11 @@ const (
 	maxIdleFrames = 10_000
 	// settingsWeight is what a SETTINGS frame counts as among those.
 	settingsWeight = 50
+	// A change of the initial window resizes every open stream. After resizeBurst changes, a client
+	// gets ENHANCE_YOUR_CALM if its rate of changes, times its peak number of streams, exceeds
+	// resizedStreamsPerSecond.
+	resizeBurst             = 64
+	resizedStreamsPerSecond = 1 << 20
 	// resetBurst and resetsPerSecond bound the streams that a peer may reset while
 	// they are being answered ("rapid reset", CVE-2023-44487), or make us reset by a
 	// frame against the rules ("made you reset", CVE-2025-8671). Beyond:

@@ -100,6 +100,7 @@ func (c *conn) open(call *Call) error {
 	c.mu.Lock()
 	call.sendWin = c.initWin
 	c.streams[call.id] = call
+	c.flood.peakStreams = max(c.flood.peakStreams, len(c.streams))
 	for i := range call.fields {
 		call.held += len(call.fields[i].Name) + len(call.fields[i].Value)
 	}
