@@ -58,11 +58,12 @@ type namedFields struct {
 
 // incoming is the flow of a call's request.
 type incoming struct {
-	ended    bool // the peer has ended its side
-	recvWin  int
-	recvOwed int
-	untaken  int // bytes of whole messages that RecvMsg has not taken
-	held     int // the call's share of c.held
+	ended       bool  // the peer has ended its side
+	headerBytes int32 // the part of held that lasts until the stream closes
+	recvWin     int
+	recvOwed    int
+	untaken     int // memory of whole messages that RecvMsg has not taken
+	held        int // the call's share of c.held
 }
 
 // outgoing is the flow of a call's answer.

@@ -62,7 +62,7 @@ type flow struct {
 	ring     ring  // streams with DATA that may be sent
 	queued   int64 // bytes in the streams' queues, those with a place in srv.answers apart
 	parked   bool  // senders wait because the connection is clogged
-	held     int64 // bytes of requests not yet complete or not yet taken
+	held     int64 // bytes of headers, and of requests not yet complete or not yet taken
 }
 
 // life is whether a connection is still of use, and how it ends.

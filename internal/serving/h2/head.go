@@ -256,6 +256,7 @@ func (c *conn) onBlock() error {
 		return nil
 	}
 	full := c.full()
+	over := c.exceedsHeld(c.hd.heldBytes())
 	c.mu.Unlock()
 	h := &c.hd
 	switch {
@@ -265,6 +266,8 @@ func (c *conn) onBlock() error {
 		return c.resetStream(id, http2.ErrCodeProtocol)
 	case full:
 		return c.resetStream(id, http2.ErrCodeRefusedStream)
+	case over:
+		return c.resetStream(id, http2.ErrCodeEnhanceYourCalm)
 	}
 	return c.accept(h)
 }

@@ -26,6 +26,10 @@ const (
 	// stream messages and headers hold. The stream that goes beyond is reset
 	// with ENHANCE_YOUR_CALM.
 	maxHeldBytes = 256 << 20
+	// freeHeaderBytes of each header list do not count, so that only maxOpenStreams limits ordinary calls.
+	freeHeaderBytes = 1 << 10
+	// messageOverheadBytes is what a queued stream message uses beyond its size: its margin and its queue entry.
+	messageOverheadBytes = marginBytes + 32
 	// defaultAnswerBytes bounds the answers that Call.Room was asked for, from before they are
 	// made until they are sent, on all connections; one that is larger has to be alone. At
 	// most four times as much, and maxWaitingBytes, wait for their turn; beyond, calls end with ErrNoRoom.

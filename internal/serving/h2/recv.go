@@ -101,10 +101,8 @@ func (c *conn) open(call *Call) error {
 	call.sendWin = c.initWin
 	c.streams[call.id] = call
 	c.flood.peakStreams = max(c.flood.peakStreams, len(c.streams))
-	for i := range call.fields {
-		call.held += len(call.fields[i].Name) + len(call.fields[i].Value)
-	}
-	c.held += int64(call.held)
+	call.headerBytes = int32(c.hd.heldBytes())
+	call.hold(int(call.headerBytes))
 	c.mu.Unlock()
 	if call.m.stream != nil {
 		call.startStream()
@@ -174,9 +172,8 @@ func (c *conn) mayTake(f *http2.DataFrame, call *Call) error {
 // takeData takes a frame's data into its call: n is what it weighs in the window.
 func (c *conn) takeData(call *Call, data []byte, n int, end bool) error {
 	c.mu.Lock()
-	call.held += len(data)
-	c.held += int64(len(data))
-	over := c.held > c.srv.maxHeld && !c.trusted
+	over := c.exceedsHeld(len(data))
+	call.hold(len(data))
 	c.mu.Unlock()
 	if over {
 		return http2.StreamError{StreamID: call.id, Code: http2.ErrCodeEnhanceYourCalm}
@@ -208,12 +205,6 @@ func (call *Call) refill() {
 	call.c.control.WriteWindowUpdate(call.id, uint32(call.recvOwed))
 	call.recvWin += call.recvOwed
 	call.recvOwed = 0
-}
-
-// release forgets what a call holds of its request. c.mu is held.
-func (call *Call) releaseHeld() {
-	call.c.held -= int64(call.held)
-	call.held = 0
 }
 
 // deliver takes a complete message.
@@ -275,7 +266,7 @@ func (c *conn) complete(call *Call) error {
 		call.badRequest(status.New(codes.Internal, "cardinality violation: received no request message from non-client-streaming RPC"))
 	default:
 		c.mu.Lock()
-		call.releaseHeld()
+		call.hold(int(call.headerBytes) - call.held) // the handler takes the message, and the headers stay
 		c.mu.Unlock()
 		return c.start(call)
 	}

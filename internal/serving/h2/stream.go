@@ -429,7 +429,7 @@ func (s *Stream) next() (received, error) {
 	}
 	s.first = true
 	s.mu.Unlock()
-	s.call.taken(len(r.msg) + 5)
+	s.call.taken(len(r.msg) + prefixBytes + messageOverheadBytes)
 	return r, nil
 }
 
@@ -442,8 +442,7 @@ func (call *Call) taken(n int) {
 	if call.reset || call.done {
 		return
 	}
-	call.held -= n
-	c.held -= int64(n)
+	call.hold(-n)
 	before := c.out.n
 	call.refill()
 	if c.out.n != before {
@@ -455,7 +454,8 @@ func (call *Call) taken(n int) {
 func (s *Stream) push(msg []byte, compressed bool) {
 	call, c := s.call, s.call.c
 	c.mu.Lock()
-	call.untaken += len(msg) + 5
+	call.untaken += len(msg) + prefixBytes + messageOverheadBytes
+	call.hold(messageOverheadBytes) // takeData has counted the rest
 	c.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
