@@ -82,8 +82,8 @@ vet: ## run go vet
 staticcheck: ## run staticcheck, also on the code that lint leaves out
 	$(GO) run $(STATICCHECK) ./...
 
-vulnerabilities: ## look for known vulnerabilities in the code that the binary can reach; needs access to vuln.go.dev
-	$(GO) run $(GOVULNCHECK) ./cmd/theseus
+vulnerabilities: ## look for known vulnerabilities in the code that the binary can reach; needs vuln.go.dev, or a copy in VULNDB=file:///DIR
+	$(GO) run $(GOVULNCHECK) $(if $(VULNDB),-db '$(VULNDB)') ./cmd/theseus
 
 quick: build runner ## run the unit tests that are fast and a smoke test with one real member; needs only Go
 	CI= $(BUILT) $(RUNNER) test -short -vet off -count 1 -p 4 $(UNIT) ./test/smoke

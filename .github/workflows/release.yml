@@ -46,6 +46,7 @@ jobs:
           go-version: "1.26"
           check-latest: true
           cache: false # a release uses nothing that another run has compiled
+      - run: make vulnerabilities # with the Go version that builds the release
       - run: make dist
       - name: Attest the files
         if: env.ATTEST == 'true'
