@@ -35,7 +35,7 @@ func (c *conn) onSettings(f *http2.SettingsFrame) error {
 	if err := c.resizeStreams(window); err != nil {
 		return err
 	}
-	c.control.WriteSettingsAck()
+	_ = c.control.WriteSettingsAck() // it writes to a buffer
 	c.pump()
 	return c.uselessLocked(settingsWeight)
 }
