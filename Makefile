@@ -82,8 +82,10 @@ vet: ## run go vet
 staticcheck: ## run staticcheck, also on the code that lint leaves out
 	$(GO) run $(STATICCHECK) ./...
 
-vulnerabilities: ## look for known vulnerabilities in the code that the binary can reach; needs vuln.go.dev, or a copy in VULNDB=file:///DIR
-	$(GO) run $(GOVULNCHECK) $(if $(VULNDB),-db '$(VULNDB)') ./cmd/theseus
+# govulncheck passes if its directory has no entries.
+vulnerabilities: ## look for known vulnerabilities in the code that the binary can reach; needs vuln.go.dev, or a copy in VULNDB=DIR
+	@$(if $(VULNDB),ls '$(VULNDB)'/GO-*.json >/dev/null 2>&1 || { echo "VULNDB has no GO-*.json; name the directory data/osv of golang.org/x/vulndb"; exit 1; })
+	$(GO) run $(GOVULNCHECK) $(if $(VULNDB),-db "file://$$(cd '$(VULNDB)' && pwd)") ./cmd/theseus
 
 quick: build runner ## run the unit tests that are fast and a smoke test with one real member; needs only Go
 	CI= $(BUILT) $(RUNNER) test -short -vet off -count 1 -p 4 $(UNIT) ./test/smoke
