@@ -30,10 +30,13 @@ type Monitor struct {
 	gone  atomic.Pointer[api.Error] // nil while the files are there
 	// limitBytes is the size to which the database may grow on its volume; 0 for any.
 	limitBytes atomic.Int64
+	// measuredBytes is how much data the database had at the last measurement.
+	measuredBytes atomic.Int64
+	grown         chan struct{} // asks Watch to check the space before its next poll
 }
 
 // New returns a monitor of storage that works.
-func New(log *zap.Logger) *Monitor { return &Monitor{log: log} }
+func New(log *zap.Logger) *Monitor { return &Monitor{log: log, grown: make(chan struct{}, 1)} }
 
 // StallError describes a stall, and is nil if there is none.
 func (d *Monitor) StallError() error {

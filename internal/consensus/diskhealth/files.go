@@ -12,7 +12,6 @@ import (
 
 	"theseus/api"
 	"theseus/internal/shared/meter"
-	"theseus/internal/shared/wait"
 	"theseus/internal/storage/vfs"
 	"theseus/state"
 	"theseus/wal"
@@ -48,12 +47,21 @@ func (d *Monitor) Open(f Files, b meter.Set) {
 // Watch polls the files and their volumes until ctx ends. It needs its own goroutine, since a disk can hang.
 func (d *Monitor) Watch(ctx context.Context) {
 	var missed, full bool
-	for range wait.Every(ctx, pollEvery, nil) {
-		missing := d.files.missing()
-		if missed || missing == "" { // twice, because the member's own renames can hide a file from one poll
-			d.setGone(missing)
+	poll := time.NewTicker(pollEvery)
+	defer poll.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.grown:
+		case <-poll.C:
+			missing := d.files.missing()
+			if missed || missing == "" { // twice, because the member's own renames can hide a file from one poll
+				d.setGone(missing)
+			}
+			missed = missing != ""
 		}
-		if missed = missing != ""; missed {
+		if missed {
 			continue
 		}
 		if d.trimWAL() {

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"theseus/internal/shared/wait"
 	"theseus/internal/storage/vfs"
 	"theseus/wal"
 )
@@ -20,6 +21,9 @@ const (
 	leastSegments = 2
 	// tightBytes is the free space below which old WAL segments are not kept.
 	tightBytes = reserveBytes + leastSegments*wal.SegmentBytes
+	// recheckBytes is the growth after which the space is checked without waiting for a poll. The limit
+	// assumes that old WAL segments go in time, and fast writes fill a whole segment between two polls.
+	recheckBytes = 4 << 20
 )
 
 // volume describes the file system of a database, in bytes.
@@ -36,7 +40,7 @@ func (v volume) limit() int64 {
 }
 
 // Full reports whether more data would take the space that a compaction needs. It raises no alarm, which would
-// stop the members that have space too.
+// stop the members that have space too. If the database has grown, it also wakes Watch.
 func (d *Monitor) Full() bool {
 	limit := d.limitBytes.Load()
 	if limit == 0 {
@@ -45,7 +49,11 @@ func (d *Monitor) Full() bool {
 	be := d.files.State.Now().Backend
 	file := be.Size()
 	pending := be.Pending()
-	reusesPages := be.SizeInUse()+pending < file-file/4
+	used := be.SizeInUse() + pending
+	if used-d.measuredBytes.Load() >= recheckBytes {
+		wait.Signal(d.grown)
+	}
+	reusesPages := used < file-file/4
 	return file+pending > limit && !reusesPages
 }
 
@@ -54,6 +62,8 @@ const ampleBytes = 1 << 30
 
 // measure updates what follows from the free space.
 func (d *Monitor) measure() {
+	be := d.files.State.Now().Backend
+	d.measuredBytes.Store(be.SizeInUse() + be.Pending())
 	db := d.files.DBPath()
 	low := ""
 	for _, path := range []string{db, d.files.WALDir} {
@@ -65,7 +75,7 @@ func (d *Monitor) measure() {
 		d.log.Warn("disk is almost full; free some space, or this member will stop", zap.String("path", low))
 	}
 	free, err := vfs.Free(db)
-	v := volume{capacity: vfs.Capacity(db), free: free, file: d.files.State.Now().Backend.Size()}
+	v := volume{capacity: vfs.Capacity(db), free: free, file: be.Size()}
 	if err != nil || free > ampleBytes || v.capacity == 0 {
 		d.limitBytes.Store(0)
 		return
