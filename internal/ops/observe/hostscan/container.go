@@ -45,7 +45,12 @@ func (f Found) ReadFile(ctx context.Context, name string) ([]byte, error) {
 		return h.ReadFile(ctx, name)
 	}
 	if err != nil && f.files.container != "" {
-		return container.ReadFile(ctx, executor.Spec(f.files.engine), f.files.container, name)
+		text, err = container.ReadFile(ctx, executor.Spec(f.files.engine), f.files.container, name)
+	}
+	if err != nil {
+		if d := f.definitionIfEnded(ctx); d != nil {
+			return d.ReadFile(ctx, name)
+		}
 	}
 	return text, err
 }

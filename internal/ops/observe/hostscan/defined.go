@@ -94,12 +94,15 @@ func (f *finder) becomeRoot(ctx context.Context, running []Found) error {
 	return nil
 }
 
+// runsScript fails if the process $1 is gone or a zombie.
+const runsScript = `grep -q . "/proc/$1/cmdline"`
+
 // withoutEnded prepares for processes of a crash loop. One that has ended while it was examined may have been
 // misjudged, so it is left to its definition. A young one may end at any time, so its files are not read through it.
 func (f finder) withoutEnded(ctx context.Context, running []Found) (alive []Found) {
 	const ticksPerSecond, youngSeconds = 100, 30
 	for _, m := range running {
-		out, err := f.Script(ctx, `grep -q . "/proc/$1/cmdline" && cut -d . -f 1 /proc/uptime`, strconv.Itoa(m.PID))
+		out, err := f.Script(ctx, runsScript+" && cut -d . -f 1 /proc/uptime", strconv.Itoa(m.PID))
 		if hostshell.ExitCode(err) != 0 {
 			continue
 		}
@@ -254,9 +257,28 @@ func Wanted(m Found) bool {
 	return m.PID != 0 || (m.files.definition != nil && m.files.definition.Active)
 }
 
+// definitionIfEnded returns the definition of a member whose process has ended since it was found, or nil. Even an old
+// process may be in a loop: systemd and the kubelet kill an etcd that does not become ready.
+func (f Found) definitionIfEnded(ctx context.Context) *executor.Definition {
+	if f.PID == 0 || f.Spec.Kind == "" || f.Spec.Traits().ByHand {
+		return nil
+	}
+	h := executor.NewHost(executor.Spec(f.files.login))
+	defer func() { _ = h.Close() }() // only a connection
+	if _, err := h.Script(ctx, runsScript, strconv.Itoa(f.PID)); hostshell.ExitCode(err) == 0 {
+		return nil
+	}
+	defined, _ := readDefined(ctx, f.Spec) // the caller then reports that the process is gone
+	return defined.files.definition
+}
+
 // PathOf returns a path under which the host reaches a file of a member, or "" if there is none.
 func PathOf(ctx context.Context, m Found, name string) string {
-	if d := m.files.definition; d != nil {
+	d := m.files.definition
+	if d == nil {
+		d = m.definitionIfEnded(ctx)
+	}
+	if d != nil {
 		if at, err := d.HostPath(ctx, name); err == nil && !strings.Contains(at, executor.Unknown) {
 			return at
 		}
