@@ -35,7 +35,8 @@ func OwnReleases(t testing.TB) []version.Version {
 // ReleaseCommit returns the commit of a release of Theseus.
 func ReleaseCommit(release version.Version) string { return commits[release.String()] }
 
-// Release builds a release of Theseus, or takes it from the directory THESEUS_RELEASE_DIR.
+// Release returns a release of Theseus, which it builds once into build/releases. THESEUS_RELEASE_DIR names a directory
+// to take it from instead.
 func Release(t testing.TB, release version.Version) Binary {
 	t.Helper()
 	b := Theseus(t)
@@ -44,14 +45,19 @@ func Release(t testing.TB, release version.Version) Binary {
 		return b
 	}
 	tier.Need(t, tier.Release)
+	b.Path = filepath.Join(Root(), "build", "releases", ReleaseCommit(release), "theseus")
+	defer LockDir(t, filepath.Dir(b.Path))()
+	if _, err := os.Stat(b.Path); err == nil {
+		return b
+	}
 	const script = `git -C "$1" archive "$2" >source.tar
 		tar -xf source.tar
-		CGO_ENABLED=0 go build -buildvcs=false -o theseus ./cmd/theseus`
-	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", Root(), ReleaseCommit(release))
+		CGO_ENABLED=0 go build -buildvcs=false -o "$3.new" ./cmd/theseus
+		mv "$3.new" "$3"`
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", Root(), ReleaseCommit(release), b.Path)
 	cmd.Dir = t.TempDir()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build release %s: %v\n%s", release, err, out)
 	}
-	b.Path = filepath.Join(cmd.Dir, "theseus")
 	return b
 }

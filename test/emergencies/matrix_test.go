@@ -2,12 +2,8 @@ package emergencies
 
 import (
 	"fmt"
-	"slices"
 	"strings"
-	"testing"
 	"time"
-
-	"theseus/test/tier"
 )
 
 // way is one emergency. Afterwards, etcd's own client must find every key on every member.
@@ -69,41 +65,6 @@ var ways = []way{
 	{name: "address-not-certified", lone: true, needsTLS: true, happen: moveDefinition, cause: "certificate"},
 	{name: "address-gone", lone: true, happen: moveHost, cause: "address"},
 	{name: "new-host", happen: replaceOnNewHost},
-}
-
-func TestMatrix(t *testing.T) {
-	tier.Need(t, tier.Release)
-	for _, by := range []supervisor{systemd, compose} {
-		t.Run(string(by), func(t *testing.T) {
-			m := boot(t, by)
-			t.Run("plain", func(t *testing.T) { m.tryWays(t, false) })
-			t.Run("tls", func(t *testing.T) { m.tryWays(t, true) })
-		})
-	}
-}
-
-func (m machines) tryWays(t *testing.T, tls bool) {
-	for _, w := range slices.Concat(ways, comparisons) {
-		if (w.needsTLS && !tls) || (w.needsPlain && tls) || (w.only != "" && w.only != m.supervisor) {
-			continue
-		}
-		t.Run(w.name, func(t *testing.T) {
-			s := m.install(t, tls, w)
-			w.happen(s)
-			trouble := Trouble{Cause: w.cause, Refuse: w.refuse}
-			if w.person != "" {
-				trouble.Person = func() { s.on(w.person, s.members...) }
-			}
-			if w.cause != "" {
-				trouble.Repair(t, s.shell, s.login())
-			}
-			s.check()
-			if w.after != "" {
-				s.on(w.after, s.members...)
-			}
-			s.theseus("top --once")
-		})
-	}
 }
 
 func healthy(s *site) {

@@ -37,10 +37,10 @@ type machines struct {
 	shared     string // a directory that the hosts see as /srv/shared
 }
 
-func boot(t *testing.T, by supervisor) machines {
+func boot(t *testing.T, debian hosts.Debian, by supervisor) machines {
 	m := machines{supervisor: by, shared: t.TempDir()}
 	theseus := cluster.Theseus(t).Path
-	m.all = hosts.Boot(t, hosts.Options{Count: 3, Docker: by == compose, Mounts: []string{
+	m.all = hosts.Start(t, hosts.Options{Count: 3, Debian: debian, Docker: by == compose, Mounts: []string{
 		filepath.Dir(cluster.Peer(t, "3.5", "etcd")) + ":/srv/etcd:ro",
 		filepath.Dir(cluster.Peer(t, "3.4", "etcd")) + ":/srv/older:ro",
 		filepath.Dir(cluster.Peer(t, "3.6", "etcd")) + ":/srv/newer:ro",

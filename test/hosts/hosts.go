@@ -30,6 +30,7 @@ const Domain = ".site.test"
 // Options describe the hosts.
 type Options struct {
 	Count  int
+	Debian Debian
 	Docker bool     // each host runs its own Docker engine
 	Podman bool     // each host can run Podman containers
 	Mounts []string // as docker run -v takes them
@@ -40,6 +41,7 @@ type Options struct {
 type Host struct {
 	Name    string // its host name; it also resolves with [Domain] appended
 	Address string // its IP address
+	Home    string // a directory on this machine, whose .ssh has the default key and the keys of all hosts
 
 	t         testing.TB
 	options   Options
@@ -47,12 +49,19 @@ type Host struct {
 	container string
 }
 
-// Boot starts hosts and returns when they accept logins as root and as [Admin]. It sets HOME to a
-// directory with the default SSH key and the hosts' keys, so the test cannot be parallel. The test's
-// cleanup removes the hosts.
+// Boot is [Start] for a test that logs in from this machine. It sets HOME to [Host.Home], so the test cannot be parallel.
 func Boot(t testing.TB, o Options) []*Host {
 	t.Helper()
-	Image(t)
+	all := Start(t, o)
+	sshd.SetHome(t, all[0].Home)
+	t.Setenv("SSH_AUTH_SOCK", "")
+	return all
+}
+
+// Start starts hosts and returns when they accept logins as root and as [Admin]. The test's cleanup removes them.
+func Start(t testing.TB, o Options) []*Host {
+	t.Helper()
+	o.Debian.Image(t)
 	home := t.TempDir()
 	if err := os.Mkdir(filepath.Join(home, ".ssh"), 0o700); err != nil {
 		t.Fatal(err)
@@ -68,13 +77,12 @@ func Boot(t testing.TB, o Options) []*Host {
 	}
 	known := ""
 	for _, h := range all {
+		h.Home = home
 		h.await()
 		names := strings.Join([]string{h.Address, h.Name, h.Name + Domain}, ",")
 		known += names + " " + h.Run("cut -d' ' -f1,2 /etc/ssh/ssh_host_ed25519_key.pub") + "\n"
 	}
 	hosttest.WriteFile(t, filepath.Join(home, ".ssh", "known_hosts"), known)
-	sshd.SetHome(t, home)
-	t.Setenv("SSH_AUTH_SOCK", "")
 	return all
 }
 
@@ -120,7 +128,7 @@ func start(t testing.TB, o Options, network, name, public string) *Host {
 	h := &Host{Name: name, t: t, options: o, network: network, container: network + "-" + name}
 	argv := []string{
 		"docker", "run", "-d", "--name", h.container, "--hostname", name, "--network", network,
-		"--network-alias", name + Domain, "-v", programs() + ":/srv/usr:ro",
+		"--network-alias", name + Domain, "-v", o.Debian.programs() + ":/srv/usr:ro",
 		"--add-host", "registry.example:127.0.0.1", // so that a pull of a test's image stays on the host
 		"--cap-add", "SYS_ADMIN", // without it, systemd ignores the sandbox of a unit
 		"--cap-add", "SYS_PTRACE", // as on a real host, root can see what another user's process runs
@@ -142,7 +150,7 @@ func start(t testing.TB, o Options, network, name, public string) *Host {
 			t.Logf("the journal of %s:\n%s", name, log)
 		}
 	})
-	hosttest.MustCommand(t, append(argv, image, "sh", "-c", firstBoot, "sh", public, fmt.Sprint(o.Docker))...)
+	hosttest.MustCommand(t, append(argv, o.Debian.image(), "sh", "-c", firstBoot, "sh", public, fmt.Sprint(o.Docker))...)
 	h.Address = hosttest.MustCommand(t, "docker", "inspect", "-f",
 		"{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}", h.container)
 	return h
@@ -226,7 +234,7 @@ func (h *Host) Alias() string {
 	h.t.Helper()
 	ip := netip.MustParseAddr(h.Address).As4()
 	ip[3] += 100
-	alias, file := netip.AddrFrom4(ip).String(), filepath.Join(os.Getenv("HOME"), ".ssh", "config")
+	alias, file := netip.AddrFrom4(ip).String(), filepath.Join(h.Home, ".ssh", "config")
 	earlier, _ := os.ReadFile(file) // the first alias creates it
 	hosttest.WriteFile(h.t, file, fmt.Sprintf("%sHost %s\n  HostName %s\n", earlier, alias, h.Address))
 	return alias
@@ -241,7 +249,7 @@ func (h *Host) Readdress() {
 	pid := hosttest.MustCommand(h.t, "docker", "inspect", "-f", "{{.State.Pid}}", h.container)
 	hosttest.MustCommand(h.t, "nsenter", "-t", pid, "-n", "sh", "-c",
 		`ip -4 addr flush dev eth0 && ip addr add "$0/24" dev eth0`, h.Address)
-	file := filepath.Join(os.Getenv("HOME"), ".ssh", "known_hosts")
+	file := filepath.Join(h.Home, ".ssh", "known_hosts")
 	known, err := os.ReadFile(file)
 	if err != nil {
 		h.t.Fatal(err)

@@ -1,7 +1,6 @@
 package hosts
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -20,16 +19,17 @@ type Operator struct {
 func NewOperator(beside *Host, theseus string) *Operator {
 	t := beside.t
 	t.Helper()
+	debian := beside.options.Debian
 	o := &Operator{t: t, container: beside.network + "-operator"}
 	beside.options.cleanup(t, "rm", "-fv", o.container)
 	hosttest.MustCommand(t, "docker", "run", "-d", "--name", o.container, "--hostname", "laptop",
 		"--network", beside.network, "--user", "1000:1000", "--workdir", "/home/user",
 		"--security-opt", "seccomp=unconfined", "-v", "/home", "-v", "/tmp", "-v", "/usr/local/bin",
-		"-v", "/etc", "-v", programs()+":/usr", // faster than the image
+		"-v", "/etc", "-v", debian.programs()+":/usr", // faster than the image
 		"-v", "/dev/null:/usr/bin/docker", "-v", "/dev/null:/usr/bin/podman", "-v", "/dev/null:/usr/bin/sudo",
-		image, "sleep", "infinity")
+		debian.image(), "sleep", "infinity")
 	hosttest.MustCommand(t, "docker", "cp", "-L", theseus, o.container+":/usr/local/bin/theseus")
-	hosttest.MustCommand(t, "docker", "cp", filepath.Join(os.Getenv("HOME"), ".ssh"), o.container+":/home/user")
+	hosttest.MustCommand(t, "docker", "cp", filepath.Join(beside.Home, ".ssh"), o.container+":/home/user")
 	hosttest.MustCommand(t, "docker", "exec", "--user", "root", o.container, "sh", "-ec", `
 		useradd --uid 1000 user
 		chown -R user: /home/user

@@ -1,5 +1,7 @@
 package installs
 
+import "theseus/test/hosts"
+
 // access is how the operator logs in to the hosts. Every other way is closed.
 type access int
 
@@ -32,6 +34,7 @@ type layout struct {
 	name   string
 	etcd   string // the minor version
 	hosts  int
+	debian hosts.Debian
 	access access
 	route  route
 	engine engine
@@ -46,6 +49,7 @@ var (
 	debian        = layout{name: "debian", etcd: "3.4", hosts: 3, access: withSudo}
 	debianTuned   = layout{name: "debian-tuned", etcd: "3.4", hosts: 3, access: withSudo, v2: true}
 	debianDefault = layout{name: "debian-default", etcd: "3.4", hosts: 1, access: withSudo}
+	debian13      = layout{name: "debian", etcd: "3.5", hosts: 3, debian: hosts.Debian13, access: withSudo}
 	centos        = layout{name: "centos", etcd: "3.3", hosts: 3, access: withSudo, v2: true}
 	kubespray     = layout{name: "kubespray", etcd: "3.5", hosts: 3, access: withSudo, route: viaBastion, tls: true}
 	hardWay       = layout{name: "hard-way", etcd: "3.5", hosts: 1, route: byAlias}

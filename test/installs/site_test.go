@@ -3,7 +3,6 @@ package installs
 import (
 	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -26,12 +25,18 @@ type site struct {
 	written  int // how many keys the test has put
 }
 
-// install builds a layout, and returns when its etcd serves and has data.
+// install builds a layout, and returns when its etcd serves and has data. It makes the test parallel, because a site
+// spends much of its time waiting.
 func install(t testing.TB, l layout, spares int) *site {
 	t.Helper()
+	if t, ok := t.(*testing.T); ok {
+		t.Parallel()
+	}
 	theseus := cluster.Theseus(t).Path
 	count := l.hosts + spares
-	options := hosts.Options{Count: count, Docker: l.engine == docker, Podman: l.engine == podman, Keep: *keep}
+	options := hosts.Options{
+		Count: count, Debian: l.debian, Docker: l.engine == docker, Podman: l.engine == podman, Keep: *keep,
+	}
 	options.Mounts = []string{
 		filepath.Dir(cluster.Peer(t, l.etcd, "etcd")) + ":/srv/etcd:ro",
 		hosttest.Repository(t, "test/installs/testdata") + ":/srv/install:ro",
@@ -40,7 +45,7 @@ func install(t testing.TB, l layout, spares int) *site {
 	if l.route == viaBastion {
 		options.Count++
 	}
-	all := hosts.Boot(t, options)
+	all := hosts.Start(t, options)
 	s := &site{layout: l, t: t, machines: all[:l.hosts], spares: all[l.hosts:count]}
 	s.writeAliases(all)
 	s.operator = hosts.NewOperator(all[0], theseus)
@@ -108,7 +113,7 @@ func (s *site) writeAliases(all []*hosts.Host) {
 			config += "  ProxyJump " + s.login(last) + "\n"
 		}
 	}
-	hosttest.WriteFile(s.t, filepath.Join(os.Getenv("HOME"), ".ssh", "config"), config)
+	hosttest.WriteFile(s.t, filepath.Join(last.Home, ".ssh", "config"), config)
 }
 
 func (s *site) issueCertificates(addresses string) {
@@ -122,7 +127,7 @@ func (s *site) issueCertificates(addresses string) {
 
 // TestLayout checks the layouts themselves. With -keep, it leaves one to work on.
 func TestLayout(t *testing.T) {
-	tier.Need(t, tier.Release)
+	tier.Need(t, tier.Weekly) // the other tests install every layout too
 	for _, l := range layouts {
 		t.Run(l.name, func(t *testing.T) {
 			s := install(t, l, 0)

@@ -48,6 +48,21 @@ func TestUpgradeDebian(t *testing.T) {
 	first.Run("! dpkg -s theseus-guard-etcd")
 }
 
+func TestUpgradeDebian13(t *testing.T) {
+	tier.Need(t, tier.Release)
+	s := install(t, debian13, 0)
+	const settings = "systemctl cat etcd | cat - /etc/default/etcd"
+	before := s.words(settings)
+
+	s.upgrade("", "3.5", "3.6", "3.7") // the package's patch release is too old to go straight to 3.6
+	s.finishUpgrade("3.7")
+	s.expectOrdinaryUnit("/opt/etcd-bin/etcd/etcd")
+
+	s.rollBackAsColleague("")
+	s.expectOrdinaryUnit("/usr/bin/etcd")
+	s.expectWords(settings, before)
+}
+
 func TestUpgradeCompose(t *testing.T) {
 	tier.Need(t, tier.Release)
 	s := install(t, compose, 0)

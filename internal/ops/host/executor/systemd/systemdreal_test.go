@@ -41,7 +41,7 @@ type machine struct {
 func bootMachine(t *testing.T, dir string, flags ...string) *machine {
 	t.Helper()
 	tier.Need(t, tier.Release)
-	image := hosts.Image(t)
+	image := hosts.Debian12.Image(t)
 	m := &machine{name: fmt.Sprintf("theseus-test-systemd-%d", os.Getpid()), key: filepath.Join(dir, "id")}
 	public, home := sshd.NewKey(t, m.key), filepath.Join(dir, "home")
 	if err := os.MkdirAll(filepath.Join(home, ".ssh"), 0o700); err != nil {
