@@ -85,9 +85,22 @@ func dockerWith(spec executor.Spec, more ...client.Opt) (x *docker, err error) {
 	return x, nil
 }
 
+// requestInspect asks the engine about a container. Podman reads the container's process for its response, and fails
+// if that ends meanwhile, so an internal error is retried.
+func (x *docker) requestInspect(ctx context.Context, name string) (got client.ContainerInspectResult, err error) {
+	const maxTries = 5
+	tries := 0
+	_ = executor.Until(ctx, func() (bool, error) { // err has the last result
+		got, err = x.api(ctx).ContainerInspect(ctx, name, client.ContainerInspectOptions{})
+		tries++
+		return !errdefs.IsInternal(err) || tries == maxTries, nil
+	})
+	return got, err
+}
+
 // inspect returns the container of a name, and false if there is none.
 func (x *docker) inspect(ctx context.Context, name string) (client.ContainerInspectResult, bool, error) {
-	got, err := x.api(ctx).ContainerInspect(ctx, name, client.ContainerInspectOptions{})
+	got, err := x.requestInspect(ctx, name)
 	if closed, ok := errors.AsType[*socketError](err); ok {
 		return got, false, closed
 	}

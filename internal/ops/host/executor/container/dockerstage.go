@@ -109,7 +109,7 @@ func (x *docker) output(ctx context.Context, r *remake, argv []string) (out stri
 		// Poll, because Podman's wait misses a container that exits at once.
 		var got client.ContainerInspectResult
 		if err := executor.Until(ctx, func() (bool, error) {
-			got, err = x.api(ctx).ContainerInspect(ctx, id, client.ContainerInspectOptions{})
+			got, err = x.requestInspect(ctx, id)
 			return err == nil && !got.Container.State.Running, err
 		}); err != nil {
 			return err
