@@ -42,7 +42,7 @@ func TestLookingStartsNothing(t *testing.T) {
 	}{
 		{hardWay, "systemctl stop etcd; rm /usr/local/bin/etcd; systemctl start --no-block etcd", "/usr/local/bin/etcd"},
 		{debianDefault, "systemctl stop etcd; chown -R root: /var/lib/etcd/default; ! systemctl start etcd", "chown"},
-		{compose, "docker stop $(docker ps -q)", "cluster start"},
+		{compose, "docker stop $(docker ps -q)", "through their launchers"}, // the login cannot read the volumes
 		{kubesprayDocker, "systemctl stop etcd", "cluster start"},
 	} {
 		t.Run(c.layout.name, func(t *testing.T) {

@@ -92,12 +92,22 @@ func (f *Facts) uncontrolled(c call) []subject {
 // startsByHand reports whether start would refuse the member. It starts none whose data it cannot examine.
 func (s subject) startsByHand() bool { return s.host.ByHand || s.host.DataHidden }
 
+// startByHand returns one step for each host of the members.
+func startByHand(all []subject) (steps []advice.Next) {
+	for _, place := range lists.AppendNew(nil, lists.Map(all, subject.place)...) {
+		names := namesOf(lists.Filter(all, func(s subject) bool { return s.place() == place }))
+		task := "start it through its launcher"
+		if len(names) > 1 {
+			task = "start " + Names(names) + " through their launchers"
+		}
+		steps = append(steps, advice.Action(place+", "+task).As(advice.StartMember, names...))
+	}
+	return steps
+}
+
 // workableStart avoids start if that would also start a damaged member, and then fail because of it.
 func (f *Facts) workableStart(c call) advice.Next {
-	var steps []advice.Next
-	for _, s := range lists.Filter(f.uncontrolled(c), func(s subject) bool { return !s.lost() }) {
-		steps = append(steps, advice.Action(s.place()+", start it through its launcher").As(advice.StartMember, s.Name))
-	}
+	steps := startByHand(lists.Filter(f.uncontrolled(c), func(s subject) bool { return !s.lost() }))
 	intact := namesOf(f.where(func(s subject) bool { return (s.down() || s.lacksContainer()) && !s.lost() && !s.startsByHand() }))
 	switch damaged := f.where(func(s subject) bool { return s.damaged() && !s.host.ByHand }); {
 	case len(intact) == 0 && len(steps) > 0:

@@ -35,6 +35,11 @@ func TestFixMeetsThePreconditionsOfItsCommand(t *testing.T) {
 		"fix: on m1, start it through its launcher\n":    func(s *scene) { s.exit(1, facts.LogStopped).ByHand = true },
 		"fix: on m1, start it through its launcher":      func(s *scene) { s.exit(1, facts.LogStopped).DataHidden = true },
 		`fix: do the steps of "cluster replace" by hand`: func(s *scene) { s.exit(1, facts.LogWALDamaged).ByHand = true },
+		"fix: on box, start m1 and m2 through their launchers\n": func(s *scene) {
+			s.exit(2, facts.LogStopped).DataHidden = true
+			s.hosts[1].DataHidden = true
+			s.eachHost(func(h *facts.OnHost) { h.Login = "admin@box" })
+		},
 		`fix: do the steps of "cluster recover" by hand`: func(s *scene) {
 			s.exit(2, facts.LogWALDamaged)
 			s.hosts[2].ByHand = true
