@@ -12,13 +12,16 @@ import (
 // TestColleague undoes migrations of release 0.6.0 from an empty directory, with the last member stopped.
 func TestColleague(t *testing.T) {
 	tier.Need(t, tier.Release)
+	t.Parallel()
+	loneKubespray := kubespray
+	loneKubespray.hosts = 1
 	for _, c := range []struct {
 		layout     layout
 		stop       string
 		definition string // prints what the rollback must restore
 	}{
 		{debianDefault, "systemctl stop etcd", "systemctl cat etcd"},
-		{kubespray, "systemctl stop etcd", "systemctl cat etcd"},
+		{loneKubespray, "systemctl stop etcd", "systemctl cat etcd"},
 		{layout{name: "unit-script", etcd: "3.5", hosts: 1}, "systemctl stop etcd", "cat /opt/kv/start.sh"},
 		{compose, "docker stop $(docker ps -q | head -1)", "cat /home/admin/store/*ml; docker ps -a --format {{.Image}}"},
 		{kubesprayDocker, "systemctl stop etcd", "cat /usr/local/bin/etcd"},
@@ -44,6 +47,7 @@ func TestColleague(t *testing.T) {
 // TestColleagueFinishes also rolls back afterwards, when the hosts have only the kept program.
 func TestColleagueFinishes(t *testing.T) {
 	tier.Need(t, tier.Release)
+	t.Parallel()
 	for _, l := range []layout{hardWay, dockerPorts} {
 		t.Run(l.name, func(t *testing.T) {
 			s := install(t, l, 0)

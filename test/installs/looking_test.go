@@ -36,6 +36,7 @@ func (s *site) deserves(p glance.Problem) bool {
 // TestLookingStartsNothing examines members that are down, and then a Docker that its socket would start.
 func TestLookingStartsNothing(t *testing.T) {
 	tier.Need(t, tier.Release)
+	t.Parallel()
 	for _, c := range []struct {
 		layout      layout
 		fault, want string

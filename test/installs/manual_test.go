@@ -11,6 +11,7 @@ import (
 // TestRestartedByHand follows the instructions for launchers that the tool cannot edit.
 func TestRestartedByHand(t *testing.T) {
 	tier.Need(t, tier.Release)
+	t.Parallel()
 	const supervisor = "/usr/lib/python3/dist-packages/supervisor"
 	for _, c := range []struct {
 		layout

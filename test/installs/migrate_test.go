@@ -13,18 +13,6 @@ import (
 // finished is the cluster version without a pin.
 const finished = "3.7"
 
-// TestThreeHosts rolls back a migration of Debian's package. TestMatrix finishes one.
-func TestThreeHosts(t *testing.T) {
-	tier.Need(t, tier.Release)
-	s := install(t, debian, 0)
-	s.expectEtcd()
-	s.migrate()
-	s.machines[0].Reboot()
-	s.expectTheseus(s.etcd)
-	s.operator.Run("theseus upgrade rollback --yes")
-	s.expectEtcd()
-}
-
 // BenchmarkMigrate reports the time of a whole migration with its rehearsal, and the sudo calls of each host.
 func BenchmarkMigrate(b *testing.B) {
 	b.StopTimer()
@@ -47,6 +35,7 @@ func BenchmarkMigrate(b *testing.B) {
 // TestMatrix runs all layouts.
 func TestMatrix(t *testing.T) {
 	tier.Need(t, tier.Release)
+	t.Parallel()
 	type steps []func(*site)
 	for _, c := range []struct {
 		layout layout

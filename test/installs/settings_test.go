@@ -12,6 +12,7 @@ import (
 // The site's own files follow an upgrade to the next etcd, and its rollback.
 func TestSettingsTravel(t *testing.T) {
 	tier.Need(t, tier.Release)
+	t.Parallel()
 	const restart = " && systemctl daemon-reload && systemctl restart etcd"
 	for _, c := range []struct {
 		layout

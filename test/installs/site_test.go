@@ -128,6 +128,7 @@ func (s *site) issueCertificates(addresses string) {
 // TestLayout checks the layouts themselves. With -keep, it leaves one to work on.
 func TestLayout(t *testing.T) {
 	tier.Need(t, tier.Weekly) // the other tests install every layout too
+	t.Parallel()
 	for _, l := range layouts {
 		t.Run(l.name, func(t *testing.T) {
 			s := install(t, l, 0)

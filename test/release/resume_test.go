@@ -12,6 +12,7 @@ import (
 
 	"theseus/internal/shared/wait"
 	"theseus/test/cluster"
+	"theseus/test/tier"
 	"theseus/version"
 )
 
@@ -24,15 +25,20 @@ type handover struct {
 	percent      int // of a plan's steps that are done before the kill
 }
 
-// eachHandover runs f for every release since first, with an early, a middle and a late kill.
+// eachHandover runs f for every release since first, with an early, a middle or a late kill in turn. The weekly tier
+// runs all three for each.
 func eachHandover(t *testing.T, first version.Version, f func(handover)) {
-	for _, release := range released(t) {
+	for i, release := range released(t) {
 		if release.Less(first) {
 			continue
 		}
 		t.Run(release.String(), func(t *testing.T) {
 			old := cluster.Release(t, release).Path
-			for _, percent := range []int{20, 50, 80} {
+			percents := []int{20, 50, 80}
+			if !tier.Runs(tier.Weekly) {
+				percents = []int{percents[i%len(percents)]}
+			}
+			for _, percent := range percents {
 				t.Run(fmt.Sprint(percent), func(t *testing.T) {
 					f(handover{t, release, old, cluster.Theseus(t).Path, t.TempDir(), percent})
 				})
