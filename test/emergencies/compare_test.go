@@ -34,7 +34,7 @@ var comparisons = []way{
 		happen: onLast("stop; drop_in Environment=ETCD_NAME=m3; crash"),
 	},
 	{name: "v2-on-some", flags: "--enable-v2", happen: dropV2, cause: "m3: its --enable-v2 differs"},
-	{name: "quota-hidden", flags: "--quota-backend-bytes=4000000", happen: hideAlarm},
+	{name: "quota-hidden", flags: smallQuota, happen: hideAlarm},
 	{name: "no-inodes", happen: useUpInodes, cause: "m3: disk full(?s:.*)inodes", person: "rm -rf $data/junk"},
 	{name: "compose-down", only: compose, happen: composeDown},
 	{name: "no-sudo", only: systemd, needsPlain: true, happen: withoutSudo},

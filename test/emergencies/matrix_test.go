@@ -57,7 +57,7 @@ var ways = []way{
 		name: "no-program", only: systemd, // an engine keeps the image of a container
 		happen: onLast("stop; rm /opt/etcd/etcd; crash"), cause: "/opt/etcd/etcd", person: "install_program",
 	},
-	{name: "quota", flags: "--quota-backend-bytes=4000000", happen: exceedQuota, cause: "quota"},
+	{name: "quota", flags: smallQuota, happen: exceedQuota, cause: "quota"},
 	{name: "killed-restore", happen: killRestore, cause: "restore"},
 	{name: "wrong-restore", happen: undoRestore},
 	{name: "backup", happen: backUp},
@@ -102,8 +102,11 @@ func fillDisks(s *site) {
 	s.on(largePut+" || true", s.members[0])
 }
 
+const smallQuota = "--quota-backend-bytes=16000000"
+
+// exceedQuota fills the store with history. Large values would leave so many free pages that the advice varies.
 func exceedQuota(s *site) {
-	const put = `head -c 150000 /dev/zero | tr '\0' x | ctl put /large`
+	const put = `{ echo; seq -f "put /large/%g $(head -c 20000 /dev/zero | tr '\0' x)" 15; echo; echo; } | ctl txn`
 	s.on("while "+put+"; do :; done; ctl alarm list | grep NOSPACE", s.members[0])
 }
 
