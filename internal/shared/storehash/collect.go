@@ -25,30 +25,37 @@ type Answer struct {
 	Digest *Digest // nil unless a snapshot was read
 }
 
-// Order is how [Collect] reads the snapshots of large etcd members. Theseus paces its own hash, so all its members
-// are asked at once.
-type Order int
+// Order reports whether [Collect] waits for its turn to read the snapshot of a large etcd member. Theseus paces its own
+// hash, so all its members are asked at once.
+type Order func(name string) (takesTurn bool)
 
-const (
-	// InTurn spares a disk that the members share, but a compaction can overtake it (see [Overtaken]).
-	InTurn Order = iota
-	// AtOnce begins with all members at the same moment. A compaction does not affect an open snapshot.
-	AtOnce
-)
+// InTurn spares a disk that the members share, but a compaction can overtake it (see [Overtaken]).
+func InTurn(string) bool { return true }
+
+// AtOnce begins with all members at the same moment. A compaction does not affect an open snapshot.
+func AtOnce(string) bool { return false }
+
+// AfterStart is [InTurn] for all members but one that has just started. etcd reads its whole file at a start, so
+// that member's snapshot comes from the page cache.
+func AfterStart(started string) Order {
+	return func(name string) bool { return name != started }
+}
 
 // Collect returns the hashes of members at rev, which all of them must have reached. A compaction
-// between two turns does no harm unless it passes rev: the snapshots are read first, and hashed as of
-// the latest compaction that is seen.
+// between two turns does no harm unless it passes rev: the other members are asked when the last turn
+// begins, and the snapshots are hashed as of the latest compaction that is seen.
 func Collect(ctx context.Context, ask Asker, members []facts.Member, rev int64, order Order) []Answer {
 	all := make([]Answer, len(members))
-	var concurrent sync.WaitGroup
+	var concurrent, turn sync.WaitGroup
 	for i, m := range members {
-		if !streams(ctx, m) {
-			continue
-		}
-		concurrent.Go(func() { all[i].Digest, all[i].Err = ask.Digest(ctx, m.Name) })
-		if order == InTurn {
-			concurrent.Wait()
+		read := func() { all[i].Digest, all[i].Err = ask.Digest(ctx, m.Name) }
+		switch {
+		case !streams(ctx, m):
+		case order(m.Name):
+			turn.Wait()
+			turn.Go(read)
+		default:
+			concurrent.Go(read)
 		}
 	}
 	for i, m := range members {
@@ -56,6 +63,7 @@ func Collect(ctx context.Context, ask Asker, members []facts.Member, rev int64, 
 			concurrent.Go(func() { all[i].Hash, all[i].Err = ask.Hash(ctx, m.Name, rev) })
 		}
 	}
+	turn.Wait()
 	concurrent.Wait()
 	compacted := lastCompaction(all, rev)
 	for i, m := range members {

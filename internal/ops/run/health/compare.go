@@ -52,7 +52,7 @@ func (r comparison) missed(name string) bool {
 // leaves out large members that were compared a short while ago (see [Compared]), and says so.
 // An incomplete comparison is no error, so use [Checker.VerifyData] before a destructive step.
 func (c *Checker) SameData(ctx context.Context, views []View, excuse func(string) bool) (string, error) {
-	result, err := c.compareAll(ctx, views, excuse)
+	result, err := c.compareAll(ctx, views, excuse, storehash.InTurn)
 	if result.unknown != "" {
 		c.screen().Note("warning: %v: %s", ErrUncompared, result.unknown)
 	}
@@ -64,7 +64,7 @@ func (c *Checker) SameData(ctx context.Context, views []View, excuse func(string
 // such members, so VerifyData does not show that a learner may be promoted.
 func (c *Checker) VerifyData(ctx context.Context, views []View, excuse func(string) bool) (string, error) {
 	for begin := time.Now(); ; views = c.Observe(ctx) {
-		result, err := c.compareAll(ctx, views, excuse)
+		result, err := c.compareAll(ctx, views, excuse, storehash.InTurn)
 		if err != nil || result.unknown == "" {
 			return result.same, err
 		}
@@ -78,11 +78,12 @@ func (c *Checker) VerifyData(ctx context.Context, views []View, excuse func(stri
 }
 
 // compareAll compares until no compaction interferes, and until a difference is confirmed.
-func (c *Checker) compareAll(ctx context.Context, views []View, excuse func(string) bool) (comparison, error) {
+func (c *Checker) compareAll(
+	ctx context.Context, views []View, excuse func(string) bool, order storehash.Order,
+) (comparison, error) {
 	if ClusterVersion(views).V2Only() {
 		return comparison{same: "no v3 data"}, nil
 	}
-	order := storehash.InTurn
 	for try := 1; ; try++ {
 		views = slices.DeleteFunc(slices.Clone(views), func(v View) bool { return excuse(v.Name) })
 		silent := slices.DeleteFunc(slices.Clone(views), func(v View) bool { return v.Err == "" })

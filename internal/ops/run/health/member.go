@@ -12,6 +12,7 @@ import (
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/shared/facts"
+	"theseus/internal/shared/storehash"
 )
 
 // Stop stops a member gracefully, and keeps its supervisor from starting it again. It does not check the quorum.
@@ -147,7 +148,8 @@ func (c *Checker) ReadyViews(
 		case st.Waits != "":
 			return errors.New(st.Waits)
 		}
-		data, err = c.compareAll(ctx, views, func(name string) bool { return facts.Trouble(facts.Named(views, name)) != "" })
+		unwell := func(name string) bool { return facts.Trouble(facts.Named(views, name)) != "" }
+		data, err = c.compareAll(ctx, views, unwell, storehash.AfterStart(name))
 		if err != nil || !data.missed(name) {
 			return Final(err)
 		}
