@@ -50,6 +50,9 @@ func TestChangedValues(t *testing.T) {
 	args := []string{"--heartbeat-interval", "10", "--election-timeout", "100", "--unsafe-no-fsync"}
 	m := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.5"), Args: args}).Members[0]
 	create(t, m, "old", 30)
+	// A free page may hold a second copy of a value. spoiled would damage both alike, and they would outvote an intact one.
+	_, err := m.Client().Defragment(t.Context(), m.ClientURL())
+	check(t, err)
 	backup := save(t, m)
 	restore(t, m, backup)
 	m.Start()
