@@ -49,7 +49,8 @@ SUITES := check browser $(filter-out full-packages,$(FULL)) other-tests soak int
 # they run the release tier, and all that `make test` runs.
 GATE_TESTS := gate-tools gate-server gate-upgrade-apply gate-upgrade-rest gate-installs-migrate gate-installs-upgrade gate-installs-rest \
 	gate-emergencies-systemd gate-emergencies-rest gate-clusterops-killed gate-clusterops-rest gate-recovery gate-procedures gate-release
-PARTS      := gate-unit $(GATE_TESTS) gate-simulators gate-packages
+ALL_PARTS  := gate-unit $(GATE_TESTS) gate-simulators gate-packages
+PARTS      := $(ALL_PARTS)
 
 export GO
 # Everything but the race detector is built as we ship it, and so shares one set of compiled packages.
@@ -58,7 +59,7 @@ export CGO_ENABLED = 0
 export GOFLAGS := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath)
 MAKEFLAGS += --no-print-directory
 
-.PHONY: $(SUITES) $(FULL) $(PARTS) gate parts quick integration help build runner run demo fmt lint vet staticcheck unit unit-server unit-tools peers test nightly suites prove-server prove-commands interop-full \
+.PHONY: $(SUITES) $(FULL) $(ALL_PARTS) gate parts quick integration help build runner run demo fmt lint vet staticcheck unit unit-server unit-tools peers test nightly suites prove-server prove-commands interop-full \
 	etcd-quick systemd docs bench bench-quick bench-graphs bench-large bench-slow-disks bench-network bench-upgrade \
 	bench-recovery bench-salvage bench-backup bench-apiserver dist publish portable helm workflows clean
 
@@ -128,6 +129,7 @@ integration: build runner helm ## run the short form of the tests under test/
 # The parts do not inherit the variables that select fewer tests or another binary. The recipe must not name $(MAKE),
 # because `make -n` would then run it, and record the parts as passed.
 gate: runner ## run what a release needs, in parts; skips those that have passed on this commit (PARTS="gate-unit gate-release" selects some)
+	$(foreach part,$(filter-out $(ALL_PARTS),$(PARTS)),$(error $(part) is not a part of the gate; `make parts` lists them))
 	@env -u MAKEFLAGS -u THESEUS_BINARY -u ARCH -u SIM -u SCENARIO CI=true $(RUNNER) resume build/gate $(MAKE_COMMAND) $(PARTS)
 
 parts: ## list the parts of gate

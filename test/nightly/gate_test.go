@@ -1,6 +1,8 @@
 package nightly
 
 import (
+	"errors"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -52,8 +54,18 @@ func TestGateRunsTheReleaseTierAndCI(t *testing.T) {
 
 // A dry run that started the runner would record every part as passed.
 func TestDryRunOfTheGateStartsNoPart(t *testing.T) {
-	out := runMake(t, "-n", "gate", "PARTS=none", "RUNNER=false")
-	if want := strict + " false resume build/gate make none"; !strings.Contains(out, want) {
+	out := runMake(t, "-n", "gate", "PARTS=gate-unit", "RUNNER=false")
+	if want := strict + " false resume build/gate make gate-unit"; !strings.Contains(out, want) {
 		t.Errorf("no %q in\n%s", want, out)
+	}
+}
+
+func TestGateRefusesAnUnknownPart(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "make", "-C", cluster.Root(), "-n", "gate", "PARTS=gate-unit clean").CombinedOutput()
+	if errors.Is(err, exec.ErrNotFound) {
+		cluster.Missing(t, "needs make")
+	}
+	if err == nil || !strings.Contains(string(out), "clean is not a part of the gate") {
+		t.Errorf("got %v:\n%s", err, out)
 	}
 }
