@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/commands/cluster"
+	"theseus/internal/ops/host/hostshell"
 	"theseus/upgrade"
 )
 
@@ -22,6 +25,16 @@ func addAliases(root *cobra.Command) {
 	}
 	alias("cluster", "init", find(upgrade.Command(), "init"))
 	alias("backup", "install", find(cluster.Command(), "backup"))
+}
+
+// expandMigrateAlias turns "migrate status", "migrate finish" and "migrate rollback" into the commands of upgrade.
+// They cannot be subcommands, because the word after migrate remains a host if SSH knows one of that name.
+func expandMigrateAlias(args []string) []string {
+	if len(args) < 2 || args[0] != "migrate" || !slices.Contains([]string{"status", "finish", "rollback"}, args[1]) ||
+		hostshell.Knows(context.Background(), args[1]) {
+		return args
+	}
+	return append([]string{"upgrade"}, args[1:]...)
 }
 
 // unlist keeps the commands that few people need out of the lists of commands.

@@ -72,7 +72,7 @@ func run(args []string) int {
 			return 0
 		}
 	}
-	return command.Main(rootCommand(), args[1:], os.Stdout, os.Stderr)
+	return command.Main(rootCommand(), expandMigrateAlias(args[1:]), os.Stdout, os.Stderr)
 }
 
 // control runs the online command line; args[0] is the name it goes by.

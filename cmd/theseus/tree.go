@@ -27,7 +27,7 @@ import (
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   command.Program,
-		Short: "an etcd-compatible key-value store",
+		Short: "upgrade, repair and back up etcd, or run an etcd-compatible store",
 		Long: tasks + `
 
 Every command has its own help: 'theseus serve --help', 'theseus ctl get --help'.

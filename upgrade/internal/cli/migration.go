@@ -49,6 +49,9 @@ losing a write. 'theseus upgrade finish' removes the pin. Both work in the curre
 directory, where migrate leaves an inventory, and anywhere else with --ssh USER@HOST. If
 migrate is interrupted, run it again in the same directory to resume.
 
+'migrate status', 'migrate finish' and 'migrate rollback' run those commands of upgrade,
+unless SSH knows a host of that name.
+
 If the members require a client certificate, migrate asks before it copies one from the
 host. It keeps that key, and the password of etcd's user root, in secrets-CLUSTER, which
 only you can read. A sudo password is not stored.`,

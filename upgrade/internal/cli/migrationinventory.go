@@ -105,7 +105,7 @@ func refuseVerb(ctx context.Context, cmd *cobra.Command, args []string) error {
 	if cmd.HasSubCommands() {
 		return command.Usagef("--to takes no command: run `%s`. If %s is a host, write ssh://%s", meant, word, word)
 	}
-	return command.Usagef("migrate has no subcommands: run `%s`. If %s is a host, write ssh://%s", meant, word, word)
+	return command.Usagef("did you mean `%s`? If %s is a host, write ssh://%s", meant, word, word)
 }
 
 // loadInventory uses an existing inventory, unless the command line may mean another cluster. chosen means that the

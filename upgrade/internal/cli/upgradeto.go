@@ -35,8 +35,7 @@ directory. Write a host that is named like a command as ssh://HOST.
 The commands do the same in parts: init, review, check, plan, rehearse, apply and finish.
 All but init and review read the inventory that init writes. 'theseus migrate' runs them
 up to apply. status, rollback and finish also work without one, with --ssh USER@HOST.
-Unlike the cluster commands, apply does not ask before it starts, and plan --binary copies
-the program to the hosts.
+apply and rollback start without asking. plan --binary copies the program to the hosts.
 
 Run 'theseus upgrade COMMAND --help' for details.`,
 		Example: help.Indent(`theseus upgrade admin@node1 --to 3.7 --dry-run
@@ -56,7 +55,7 @@ theseus upgrade rollback`),
 	flags.StringVar(&r.to, "to", "", "the etcd to go to: a `VERSION` such as 3.7 or 3.7.5, a release archive, a binary or an image")
 	flags.StringVar(&r.releases, "releases", "", "take etcd's release archives from this directory or `URL` (default: GitHub)")
 	flags.BoolVar(&r.unverified, "allow-unverified", false, "download a release even if it has no published checksum")
-	flags.StringVar(&r.via, "via", "", "with `theseus`, run Theseus on the way, in place of each etcd release in between")
+	flags.StringVar(&r.via, "via", "", "set to `theseus` to run Theseus instead of the etcd releases in between")
 	flags.StringArrayVar(&r.dropSettings, "drop-setting", nil,
 		"do without the security setting `NAME`, which the target lacks (repeatable)")
 	flags.BoolVar(&r.removeV2, "remove-v2-keys", false, "save and remove v2 keys, if the target cannot keep them")
