@@ -37,7 +37,7 @@ func startLoad(ctx context.Context, inv *upgrade.Inventory) (*load.Writers, erro
 
 // told is the summary.
 func told(r load.Result) string {
-	text := fmt.Sprintf("Clients made %d requests: %d failed, the longest gap in writes was %s.\nOf %d acknowledged writes %d were lost, and the watcher missed %d.",
+	text := fmt.Sprintf("The demo's own clients made %d requests: %d failed, the longest gap in writes was %s.\nOf %d acknowledged writes %d were lost, and the watcher missed %d.",
 		r.Requests, r.Failed, r.LongestGap.Round(time.Millisecond), r.Acked, r.Lost, r.Missed)
 	if len(r.Failures) > 0 {
 		text += "\nFirst failure (the clients do not retry): " + r.Failures[0].Err.Error()
