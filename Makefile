@@ -31,7 +31,8 @@ BUILT        = THESEUS_BINARY=$(or $(THESEUS_BINARY),$(CURDIR)/build/theseus)
 STEPS        = $(GO) run ./test/runner steps
 UNIT         = $$($(GO) list ./... | grep -v /test/)
 QUICK        = -short -vet off -p 4 $(or $(PACKAGES),$(UNIT) ./test/smoke)
-SERVER       = $$($(GO) list -deps ./embed ./proxy | grep ^theseus/)
+# The tests of the storage packages are mostly sequential, and slow with the race detector. The server's tests run their code with it.
+SERVER       = $$($(GO) list -deps ./embed ./proxy | grep ^theseus/ | grep -vxE 'theseus/(mvcc|backend|wal|machine)')
 TOOLS        = $$($(GO) list ./... | grep -v /test/ | grep -vxF "$(SERVER)")
 OTHER_TESTS  = $$($(GO) list ./test/... | grep -vxF $(LONG:%=-e theseus/test/%))
 # The slowest start first, so that none of them runs alone at the end. Those that mostly wait

@@ -192,7 +192,8 @@ func TestReplaceBroken(t *testing.T) {
 
 // TestMove moves a healthy leader, and then a member whose host is gone.
 func TestMove(t *testing.T) {
-	forEach(t, []setup{{name: "theseus"}, {name: "etcd 3.5 with auth", etcd: "3.5", Options: Options{Auth: true}, full: true}}, func(t *testing.T, o Options) {
+	tier.Need(t, tier.Release)
+	forEach(t, []setup{{name: "theseus"}, {name: "etcd 3.5 with auth", etcd: "3.5", Options: Options{Auth: true}}}, func(t *testing.T, o Options) {
 		c := New(t, o)
 		load := c.Load()
 		old := c.Leader()
@@ -255,6 +256,7 @@ func TestUnfinishedRun(t *testing.T) {
 
 // TestStaleResume changes the cluster or a definition behind an interrupted run.
 func TestStaleResume(t *testing.T) {
+	tier.Need(t, tier.Release)
 	t.Parallel()
 	c := New(t, Options{Size: 1})
 	m2 := c.Define("m2")

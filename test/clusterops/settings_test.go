@@ -56,11 +56,12 @@ func takenPort(t *testing.T) string {
 
 // TestRestartWithSettings changes flags under load, has bad ones refused, and has one undone.
 func TestRestartWithSettings(t *testing.T) {
+	tier.Need(t, tier.Release)
 	forEach(t, []setup{
 		{name: "theseus"},
-		{name: "docker", Options: Options{Docker: true}, full: true},
-		{name: "etcd 3.5 with TLS and auth", etcd: "3.5", Options: Options{TLS: true, Auth: true}, full: true},
-		{name: "etcd 3.7 in docker", etcd: "3.7", Options: Options{Docker: true}, full: true},
+		{name: "docker", Options: Options{Docker: true}},
+		{name: "etcd 3.5 with TLS and auth", etcd: "3.5", Options: Options{TLS: true, Auth: true}},
+		{name: "etcd 3.7 in docker", etcd: "3.7", Options: Options{Docker: true}},
 	}, func(t *testing.T, o Options) {
 		o.Args, o.Inventory = []string{"--max-wals", "7", "--max-txn-ops", "200"}, "# the operator's comment\n"
 		c := New(t, o)

@@ -17,6 +17,7 @@ import (
 // TestReplaceOnlyCopy stops m1, and starts the others empty under their old IDs. Each case then follows
 // one half of the refusal's advice.
 func TestReplaceOnlyCopy(t *testing.T) {
+	tier.Need(t, tier.Release)
 	t.Parallel()
 	t.Run("recover", func(t *testing.T) {
 		t.Parallel()
@@ -27,7 +28,6 @@ func TestReplaceOnlyCopy(t *testing.T) {
 		c.holds(5, 0)
 	})
 	t.Run("keep the live data", func(t *testing.T) {
-		tier.Need(t, tier.Release)
 		t.Parallel()
 		c := refusedOnlyCopy(t, Options{Binary: cluster.Etcd(t, "3.5")})
 		m1 := c.Member("m1")

@@ -21,6 +21,7 @@ import (
 
 	"theseus/api"
 	"theseus/test/cluster"
+	"theseus/test/tier"
 )
 
 // mix is which members a cluster of three has: all ours, or ours beside two of etcd.
@@ -156,6 +157,9 @@ func TestWipedMemberIsHeld(t *testing.T) {
 	t.Parallel()
 	for _, state := range []string{"existing", "new"} {
 		t.Run(state, func(t *testing.T) {
+			if state == "existing" {
+				tier.Need(t, tier.Release)
+			}
 			eachMix(t, func(t *testing.T, c *cluster.Cluster) {
 				m := c.Members[0]
 				id := m.ID()

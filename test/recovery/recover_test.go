@@ -326,6 +326,7 @@ func v2(t *testing.T, method string, m *clusterops.Member, key string) string {
 }
 
 func TestResumeKeepsLaterWrites(t *testing.T) {
+	tier.Need(t, tier.Release)
 	t.Parallel()
 	c := clusterops.New(t, clusterops.Options{})
 	m2 := c.Member("m2")

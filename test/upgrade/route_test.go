@@ -89,6 +89,7 @@ func (l *live) hasV2Keys() {
 
 // TestRoute_raftSnapshot: a health probe has left an entry in the log, on which 3.6 exits.
 func TestRoute_raftSnapshot(t *testing.T) {
+	tier.Need(t, tier.Release)
 	t.Parallel()
 	l := start(t, cluster.Etcd(t, "3.5"), cluster.Etcd(t, "3.6"), nil, "--enable-v2", rareSnapshots)
 	l.probeHealth()

@@ -300,6 +300,7 @@ func TestTransferFile(t *testing.T) {
 // TestRehearse_beforeDowngrades checks that a rehearsal rolls a member back under the version
 // pin, for releases that have no other rollback path.
 func TestRehearse_beforeDowngrades(t *testing.T) {
+	tier.Need(t, tier.Release)
 	t.Parallel()
 	minors := []string{"3.3"}
 	if tier.Runs(tier.Weekly) {
