@@ -31,7 +31,7 @@ BUILT        = THESEUS_BINARY=$(or $(THESEUS_BINARY),$(CURDIR)/build/theseus)
 STEPS        = $(GO) run ./test/runner steps
 UNIT         = $$($(GO) list ./... | grep -v /test/)
 QUICK        = -short -vet off -p 4 $(or $(PACKAGES),$(UNIT) ./test/smoke)
-# The tests of the storage packages are mostly sequential, and slow with the race detector. The server's tests run their code with it.
+# CI tests these with the race detector and the assertions. It leaves out four packages whose tests are slow with both; gate-unit has them.
 SERVER       = $$($(GO) list -deps ./embed ./proxy | grep ^theseus/ | grep -vxE 'theseus/(mvcc|backend|wal|machine)')
 TOOLS        = $$($(GO) list ./... | grep -v /test/ | grep -vxF "$(SERVER)")
 OTHER_TESTS  = $$($(GO) list ./test/... | grep -vxF $(LONG:%=-e theseus/test/%))
