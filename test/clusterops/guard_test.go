@@ -260,9 +260,9 @@ func TestPlanOutOfDate(t *testing.T) {
 // TestAddComparesPages has more keys than one page, and a learner that needs a token.
 func TestAddComparesPages(t *testing.T) {
 	forEach(t, []setup{
-		{name: "theseus with a login", Options: Options{Auth: true}, full: true},
-		{name: "etcd 3.4 with a login", etcd: "3.4", Options: Options{Auth: true}, full: true},
-		{name: "etcd 3.7 with a login", etcd: "3.7", Options: Options{Auth: true}, full: true},
+		{name: "theseus with a login", Options: Options{Auth: true}, tier: tier.Release},
+		{name: "etcd 3.4 with a login", etcd: "3.4", Options: Options{Auth: true}, tier: tier.Release},
+		{name: "etcd 3.7 with a login", etcd: "3.7", Options: Options{Auth: true}, tier: tier.Release},
 	}, func(t *testing.T, o Options) {
 		o.Size = 1
 		c := New(t, o)

@@ -29,7 +29,7 @@ var three = []string{"m1", "m2", "m3"}
 type setup struct {
 	name, etcd string // without etcd, Theseus
 	Options
-	full bool
+	tier tier.Tier
 }
 
 func forEach(t *testing.T, setups []setup, test func(*testing.T, Options)) {
@@ -37,9 +37,7 @@ func forEach(t *testing.T, setups []setup, test func(*testing.T, Options)) {
 	t.Parallel()
 	for _, s := range setups {
 		t.Run(s.name, func(t *testing.T) {
-			if s.full {
-				tier.Need(t, tier.Release)
-			}
+			tier.Need(t, s.tier)
 			t.Parallel()
 			if s.etcd != "" {
 				s.Binary = cluster.Etcd(t, s.etcd)
@@ -61,13 +59,13 @@ func keptAside(t *testing.T, m *Member, want int) {
 func TestEveryCommandKilled(t *testing.T) {
 	secure := Options{TLS: true, Auth: true}
 	forEach(t, []setup{
-		{name: "docker", Options: Options{Docker: true}, full: true},
-		{name: "process", full: true},
-		{name: "etcd 3.5", etcd: "3.5", full: true},
-		{name: "TLS and auth", Options: secure, full: true},
-		{name: "etcd 3.4 with TLS and auth", etcd: "3.4", Options: secure, full: true},
-		{name: "etcd 3.6 with TLS and auth", etcd: "3.6", Options: secure, full: true},
-		{name: "etcd 3.7 in docker", etcd: "3.7", Options: Options{Docker: true}, full: true},
+		{name: "docker", Options: Options{Docker: true}, tier: tier.Release},
+		{name: "process", tier: tier.Weekly},
+		{name: "etcd 3.5", etcd: "3.5", tier: tier.Release},
+		{name: "TLS and auth", Options: secure, tier: tier.Weekly},
+		{name: "etcd 3.4 with TLS and auth", etcd: "3.4", Options: secure, tier: tier.Weekly},
+		{name: "etcd 3.6 with TLS and auth", etcd: "3.6", Options: secure, tier: tier.Release},
+		{name: "etcd 3.7 in docker", etcd: "3.7", Options: Options{Docker: true}, tier: tier.Weekly},
 	}, func(t *testing.T, o Options) {
 		c := New(t, o)
 		load := c.Load()
@@ -148,10 +146,10 @@ func TestGrowAndShrink(t *testing.T) {
 // short, so the new members receive snapshots.
 func TestReplaceBroken(t *testing.T) {
 	forEach(t, []setup{
-		{name: "theseus", Options: Options{Args: []string{"--snapshot-catchup-entries", "5"}}, full: true},
+		{name: "theseus", Options: Options{Args: []string{"--snapshot-catchup-entries", "5"}}, tier: tier.Release},
 		{name: "etcd 3.5", etcd: "3.5"},
-		{name: "etcd 3.4", etcd: "3.4", full: true},
-		{name: "etcd 3.7", etcd: "3.7", full: true},
+		{name: "etcd 3.4", etcd: "3.4", tier: tier.Release},
+		{name: "etcd 3.7", etcd: "3.7", tier: tier.Release},
 	}, func(t *testing.T, o Options) {
 		o.Args = append(o.Args, "--snapshot-count", "10")
 		c := New(t, o)

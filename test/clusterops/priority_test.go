@@ -62,7 +62,7 @@ func TestLeaderPriority(t *testing.T) {
 
 // TestLeaderPriorityBesideEtcd has a member with priority 0 give the leadership to etcd, which ignores the reports.
 func TestLeaderPriorityBesideEtcd(t *testing.T) {
-	setups := []setup{{name: "3.4", etcd: "3.4", full: true}, {name: "3.7", etcd: "3.7", full: true}}
+	setups := []setup{{name: "3.4", etcd: "3.4", tier: tier.Release}, {name: "3.7", etcd: "3.7", tier: tier.Release}}
 	forEach(t, setups, func(t *testing.T, o Options) {
 		o.Size = 2
 		c := New(t, o)

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"theseus/test/cluster"
+	"theseus/test/tier"
 )
 
 // TestRestartUnderAlarms restarts real members, all of which fail their health checks under an alarm.
@@ -44,10 +45,10 @@ func TestRestartUnderAlarms(t *testing.T) {
 // TestRestartWithLearner has a learner that rejects the login, or the read of the health check.
 func TestRestartWithLearner(t *testing.T) {
 	forEach(t, []setup{
-		{name: "theseus", full: true},
+		{name: "theseus", tier: tier.Release},
 		{name: "theseus with a login", Options: Options{Auth: true}},
 		{name: "etcd 3.5", etcd: "3.5"},
-		{name: "etcd 3.5 with a login", etcd: "3.5", Options: Options{Auth: true}, full: true},
+		{name: "etcd 3.5 with a login", etcd: "3.5", Options: Options{Auth: true}, tier: tier.Release},
 	}, func(t *testing.T, o Options) {
 		o.Size = 1
 		c := New(t, o)

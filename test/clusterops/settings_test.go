@@ -59,7 +59,7 @@ func TestRestartWithSettings(t *testing.T) {
 	tier.Need(t, tier.Release)
 	forEach(t, []setup{
 		{name: "theseus"},
-		{name: "docker", Options: Options{Docker: true}},
+		{name: "docker", Options: Options{Docker: true}, tier: tier.Weekly},
 		{name: "etcd 3.5 with TLS and auth", etcd: "3.5", Options: Options{TLS: true, Auth: true}},
 		{name: "etcd 3.7 in docker", etcd: "3.7", Options: Options{Docker: true}},
 	}, func(t *testing.T, o Options) {
@@ -118,7 +118,7 @@ func expectSettings(t *testing.T, c *Cluster, want map[string]string) {
 // variables, and one a configuration file.
 func TestRestartWithSettingsKilled(t *testing.T) {
 	tier.Need(t, tier.Release)
-	forEach(t, []setup{{name: "theseus"}, {name: "etcd 3.6", etcd: "3.6"}}, func(t *testing.T, o Options) {
+	forEach(t, []setup{{name: "theseus", tier: tier.Weekly}, {name: "etcd 3.6", etcd: "3.6"}}, func(t *testing.T, o Options) {
 		c := New(t, o)
 		file := filepath.Join(c.Dir, "m3.yaml")
 		redefine(c, c.Member("m2"), func(m *Member, s setting.Arg) {

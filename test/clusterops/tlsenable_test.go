@@ -138,8 +138,8 @@ func (c *Cluster) hasKeys(keys []string) {
 func TestEnableTLS(t *testing.T) {
 	forEach(t, []setup{
 		{name: "one theseus", Options: Options{Size: 1}},
-		{name: "etcd 3.5", etcd: "3.5", full: true},
-		{name: "theseus with a login", Options: Options{Auth: true}, full: true},
+		{name: "etcd 3.5", etcd: "3.5", tier: tier.Release},
+		{name: "theseus with a login", Options: Options{Auth: true}, tier: tier.Release},
 	}, func(t *testing.T, o Options) {
 		c := New(t, o)
 		stop := c.pinnedLoad(func(m *Member) *clientv3.Client { return c.Client(m) })
