@@ -3,7 +3,7 @@
 //	runner test ARGUMENT...        go test with these arguments, and with its exit code
 //	runner repeat N ARGUMENT...    the same N times on busy cores; ends with how often each test failed
 //	runner steps PROGRAM STEP...   PROGRAM STEP for each step, also after one fails; one summary of them all
-//	runner resume DIR PROGRAM STEP...
+//	runner resume [-jobs N] [-alone STEP] DIR PROGRAM STEP...
 //	                               the same, without the steps that have passed on this commit; DIR keeps results and logs
 //
 // The variable GO names another go command.
@@ -22,6 +22,9 @@ import (
 	"theseus/test/results"
 )
 
+var errUsage = errors.New("usage: runner test ARGUMENT... | repeat N ARGUMENT... | steps PROGRAM STEP... | " +
+	"resume [-jobs N] [-alone STEP] DIR PROGRAM STEP [STEP...]")
+
 func main() {
 	// Ctrl-C also reaches the child process. Wait for it, and report what ran.
 	interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -33,10 +36,10 @@ func main() {
 		err = repeat(interrupted, args[1], args[2:])
 	case len(args) > 2 && args[0] == "steps":
 		err = runSteps(interrupted, args[1], args[2:])
-	case len(args) > 3 && args[0] == "resume":
-		err = resume(interrupted, args[1], args[2], args[3:])
+	case len(args) > 0 && args[0] == "resume":
+		err = resume(interrupted, args[1:])
 	default:
-		err = errors.New("usage: runner test ARGUMENT... | repeat N ARGUMENT... | steps PROGRAM STEP... | resume DIR PROGRAM STEP [STEP...]")
+		err = errUsage
 	}
 	stop()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {

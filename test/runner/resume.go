@@ -30,7 +30,15 @@ type record struct {
 }
 
 // resume runs the steps that have not yet passed on the commit in the current directory. Git must ignore dir.
-func resume(interrupted context.Context, dir, program string, steps []string) error {
+func resume(interrupted context.Context, args []string) error {
+	s, args, err := parseSchedule(args)
+	if err != nil {
+		return err
+	}
+	if len(args) < 3 {
+		return errUsage
+	}
+	dir, program, steps := args[0], args[1], args[2:]
 	commit, err := cleanCommit()
 	if err != nil {
 		return err
@@ -39,10 +47,11 @@ func resume(interrupted context.Context, dir, program string, steps []string) er
 	if err := os.MkdirAll(l.dir, 0o755); err != nil {
 		return err
 	}
-	err = summarize(interrupted, program, steps, func(step string, cmd *exec.Cmd) (outcome, error) {
+	start := time.Now()
+	err = summarize(interrupted, s, program, steps, func(step string, cmd *exec.Cmd) (outcome, error) {
 		return l.run(interrupted, step, cmd)
 	})
-	fmt.Printf("The results and logs of commit %.8s are in %s\n", commit, l.dir)
+	fmt.Printf("This run took %v. The results and logs of commit %.8s are in %s\n", time.Since(start).Round(time.Second), commit, l.dir)
 	return err
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"time"
 
 	"theseus/test/results"
@@ -40,35 +41,34 @@ func (o outcome) line(step string) string {
 
 // runSteps returns the error of the first step that failed.
 func runSteps(interrupted context.Context, program string, steps []string) error {
-	return summarize(interrupted, program, steps, func(_ string, cmd *exec.Cmd) (outcome, error) { return runTimed(cmd) })
+	return summarize(interrupted, schedule{jobs: 1}, program, steps, func(_ string, cmd *exec.Cmd) (outcome, error) { return runTimed(cmd) })
 }
 
 // summarize passes the command of each step to run, and prints the outcomes and the tests' results. It returns the first error.
-func summarize(interrupted context.Context, program string, steps []string, run func(step string, cmd *exec.Cmd) (outcome, error)) error {
+func summarize(interrupted context.Context, s schedule, program string, steps []string, run func(step string, cmd *exec.Cmd) (outcome, error)) error {
 	file, err := os.CreateTemp("", "theseus-results-")
 	if err != nil {
 		return err
 	}
 	defer func() { _, _ = file.Close(), os.Remove(file.Name()) }()
 
-	var table string
-	var firstErr error
-	for _, step := range steps {
+	lines := make([]string, len(steps))
+	errs := make([]error, len(steps))
+	s.each(steps, func(i int, step string) {
 		if interrupted.Err() != nil {
-			table += outcome{verdict: notRun}.line(step)
-			continue
+			lines[i] = outcome{verdict: notRun}.line(step)
+			return
 		}
 		cmd := exec.Command(program, step)
 		cmd.Env = append(os.Environ(), results.FileVariable+"="+file.Name())
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 		o, err := run(step, cmd)
-		firstErr = cmp.Or(firstErr, err)
-		table += o.line(step)
-	}
+		lines[i], errs[i] = o.line(step), err
+	})
 
 	tests, err := results.Load(file)
-	fmt.Print("\nSummary\n", table, results.Summary(tests))
-	return cmp.Or(err, results.Save(tests), firstErr, interrupted.Err())
+	fmt.Print("\nSummary\n", strings.Join(lines, ""), results.Summary(tests))
+	return cmp.Or(err, results.Save(tests), cmp.Or(errs...), interrupted.Err())
 }
 
 func runTimed(cmd *exec.Cmd) (outcome, error) {
