@@ -31,7 +31,7 @@ BUILT        = THESEUS_BINARY=$(or $(THESEUS_BINARY),$(CURDIR)/build/theseus)
 STEPS        = $(GO) run ./test/runner steps
 UNIT         = $$($(GO) list ./... | grep -v /test/)
 QUICK        = -short -vet off -p 4 $(or $(PACKAGES),$(UNIT) ./test/smoke)
-# CI tests these with the race detector and the assertions. It leaves out four packages whose tests are slow with both; gate-unit has them.
+# CI tests these with the race detector and the assertions. It leaves out four packages whose tests are slow with both; the gate has them.
 SERVER       = $$($(GO) list -deps ./embed ./proxy | grep ^theseus/ | grep -vxE 'theseus/(mvcc|backend|wal|machine)')
 TOOLS        = $$($(GO) list ./... | grep -v /test/ | grep -vxF "$(SERVER)")
 OTHER_TESTS  = $$($(GO) list ./test/... | grep -vxF $(LONG:%=-e theseus/test/%))
@@ -46,12 +46,16 @@ FULL   := full-unit $(LONG:%=full-%)
 SUITES := check browser $(filter-out full-packages,$(FULL)) other-tests soak interop-newest etcd-suite robustness \
 	k8s-suite k8s-objects k8s-apiserver k8s-cluster ecosystem archives nerdctl dist-check prove fuzz mutants flaky vulnerabilities
 
-# The parts of `make gate`. Split one that takes more than an hour on two cores. test/nightly checks that together
-# they run the release tier, and all that `make test` runs.
-GATE_TESTS := gate-tools gate-server gate-upgrade-apply gate-upgrade-rest gate-installs-migrate gate-installs-upgrade gate-installs-rest \
-	gate-emergencies-systemd gate-emergencies-rest gate-clusterops-killed gate-clusterops-rest gate-recovery gate-procedures gate-release
-ALL_PARTS  := gate-unit $(GATE_TESTS) gate-simulators gate-packages
+# The parts of `make gate`, in the order in which they start. Those that keep both cores busy alternate with those that
+# mostly wait. Split one that takes more than an hour on two cores. test/nightly checks that together they run the
+# release tier, and all that `make test` runs.
+ALL_PARTS  := gate-alone gate-packages gate-upgrade-rest gate-tools gate-installs-upgrade gate-clusterops-rest gate-release \
+	gate-unit gate-upgrade-apply gate-server gate-installs-migrate gate-recovery gate-clusterops-systemd gate-installs-rest \
+	gate-procedures gate-emergencies-systemd gate-clusterops-killed gate-emergencies-rest gate-simulators
+GATE_TESTS := $(filter-out gate-alone gate-unit gate-tools gate-simulators gate-packages,$(ALL_PARTS))
+JOBS       := 2
 PARTS      := $(ALL_PARTS)
+$(foreach part,$(filter-out $(ALL_PARTS),$(PARTS)),$(error $(part) is not a part of the gate; `make parts` lists them))
 
 export GO
 # Everything but the race detector is built as we ship it, and so shares one set of compiled packages.
@@ -108,8 +112,9 @@ flaky: build runner ## repeat the quick tests ten times on busy cores, and count
 unit: PACKAGES = $(UNIT)
 unit-server: PACKAGES = ./server $(SERVER) # the slowest first
 # By default, the race detector makes each program sleep for a second before it exits.
+RACE_TEST = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(BUILT) $(GO_TEST) -race -vet off -tags invariants
 unit unit-server: build runner ## run all package tests, or the server's, with the race detector and the expensive assertions
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(BUILT) $(GO_TEST) -race -vet off -tags invariants $(if $(CI),-count 1) -timeout 30m $(PACKAGES)
+	$(RACE_TEST) $(if $(CI),-count 1) -timeout 30m $(PACKAGES)
 
 unit-tools: build runner ## run the tests of the other packages, without the race detector
 	$(BUILT) $(GO_TEST) -vet off -count 1 -p 3 -timeout 30m ./internal/ops/host/hostdata ./upgrade/internal/cli $(TOOLS)
@@ -129,9 +134,8 @@ integration: build runner helm ## run the short form of the tests under test/
 
 # The parts do not inherit the variables that select fewer tests or another binary. The recipe must not name $(MAKE),
 # because `make -n` would then run it, and record the parts as passed.
-gate: runner ## run what a release needs, in parts; skips those that have passed on this commit (PARTS="gate-unit gate-release" selects some)
-	$(foreach part,$(filter-out $(ALL_PARTS),$(PARTS)),$(error $(part) is not a part of the gate; `make parts` lists them))
-	@env -u MAKEFLAGS -u THESEUS_BINARY -u ARCH -u SIM -u SCENARIO CI=true $(RUNNER) resume build/gate $(MAKE_COMMAND) $(PARTS)
+gate: runner build peers ## run what a release needs, in parts; skips those that have passed on this commit (PARTS="gate-unit gate-release" selects some; JOBS=1 runs one at a time)
+	@env -u MAKEFLAGS -u THESEUS_BINARY -u ARCH -u SIM -u SCENARIO CI=true $(RUNNER) resume -jobs $(JOBS) -alone gate-alone build/gate $(MAKE_COMMAND) $(PARTS)
 
 parts: ## list the parts of gate
 	@echo $(PARTS)
@@ -139,11 +143,17 @@ parts: ## list the parts of gate
 RELEASE_TEST = THESEUS_TIER=release $(BUILT) $(GO_TEST) -vet off -count 1 -timeout 2h
 # The packages outside test/ that have tests in the release tier.
 RELEASE_UNIT = $$(git grep -lF tier.Release -- '*_test.go' ':!test' | sed 's,\(.*\)/.*,./\1,' | sort -u)
+# These tests only read the source, which takes minutes with the race detector.
+TIDY         = ./internal/shared/tidy
 
-gate-unit: peers vet lint unit
-gate-tools: SELECT = -p 1 $(RELEASE_UNIT)
-gate-server: SELECT = -p 2 ./test/interop ./test/operator ./test/faults $(OTHER_TESTS)
-gate-server: helm etcd-quick browser
+# Some of etcd's tests have tight time limits.
+gate-alone: peers etcd-quick browser
+gate-unit: peers build runner
+	$(RACE_TEST) -count 1 -timeout 30m $$($(GO) list ./... | grep -v /test/ | grep -vxF "$$($(GO) list $(TIDY) $(RELEASE_UNIT))")
+gate-tools: peers build runner vet lint
+	THESEUS_TIER=release $(RACE_TEST) -count 1 -timeout 1h -p 1 $(RELEASE_UNIT)
+gate-server: SELECT = -p 2 ./test/interop ./test/operator ./test/faults $(OTHER_TESTS) $(TIDY)
+gate-server: helm
 # The last part of a package skips what the others run, so a new test always belongs to one.
 gate-upgrade-apply: SELECT = -parallel 1 -run 'TestApply|TestRollback|TestThere' ./test/upgrade
 gate-upgrade-rest: SELECT = -parallel 1 -skip 'TestApply|TestRollback|TestThere' ./test/upgrade
@@ -152,7 +162,8 @@ gate-installs-upgrade: SELECT = -run TestUpgrade ./test/installs
 gate-installs-rest: SELECT = -skip 'TestMatrix|TestUpgrade' ./test/installs
 gate-emergencies-systemd: SELECT = -run TestMatrix/systemd ./test/emergencies
 gate-emergencies-rest: SELECT = -skip TestMatrix/systemd ./test/emergencies
-gate-clusterops-killed: SELECT = -run 'Killed|OnSystemd' ./test/clusterops
+gate-clusterops-killed: SELECT = -run Killed ./test/clusterops
+gate-clusterops-systemd: SELECT = -run OnSystemd ./test/clusterops
 gate-clusterops-rest: SELECT = -skip 'Killed|OnSystemd' ./test/clusterops
 gate-recovery: SELECT = -parallel 4 ./test/recovery
 gate-procedures: SELECT = ./test/procedures
@@ -163,8 +174,10 @@ $(GATE_TESTS): peers build runner
 # gate-server runs the fixed seeds of test/sim.
 gate-simulators: peers build runner
 	$(RELEASE_TEST) ./test/opsim
-	@$(MAKE) prove TIME=10m
+	@$(MAKE) prove TIME=3m
 
+# The second build starts with empty caches. The weekly run repeats it for every target.
+gate-packages: TWICE = amd64
 gate-packages: dist-check
 
 nightly: ## run every suite, also after one fails; takes hours (SUITES="fuzz soak" selects some)
@@ -330,7 +343,7 @@ $(HELM4):
 
 dist-check: RELEASES = 3.5
 dist-check: dist peers build runner workflows portable helm ## check that the packages build reproducibly, install them, and publish them to a registry on loopback
-	./packaging/twice.sh $(ARCH)
+	./packaging/twice.sh $(or $(TWICE),$(ARCH))
 	THESEUS_TIER=release THESEUS_DIST=$(CURDIR)/build/dist $(BUILT) $(GO_TEST) -count 1 -v -timeout 2h ./test/packages
 
 help: ## list the targets

@@ -3,7 +3,7 @@
 # elsewhere, for another user's umask and time zone and with empty caches of Go, and compares
 # every file. It takes some minutes.
 #
-#	twice.sh [TARGET]...     (as build.sh was called)
+#	twice.sh [TARGET]...     (some or all of those in build/dist)
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
@@ -21,5 +21,15 @@ modules=$(cd "$root" && go env GOMODCACHE GOPROXY | paste -sd' ')
 	git clone -q "$root" "$tmp/a clone"
 	"$tmp/a clone/packaging/build.sh" "$@"
 )
-diff -r "$root/build/dist" "$tmp/a clone/build/dist"
-echo "twice: all $(find "$root/build/dist" -type f | wc -l) files are identical"
+cd "$tmp/a clone/build/dist"
+files=0
+for file in *; do
+	[ "$file" != SHA256SUMS ] || continue
+	cmp "$file" "$root/build/dist/$file"
+	files=$((files + 1))
+done
+if grep -vxFf "$root/build/dist/SHA256SUMS" SHA256SUMS; then
+	echo "twice: build/dist/SHA256SUMS lacks these lines" >&2
+	exit 1
+fi
+echo "twice: all $files files and their checksums are identical"

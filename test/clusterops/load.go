@@ -19,10 +19,10 @@ const (
 	loadTimeout     = 2 * time.Second
 )
 
-// loadEvery is the interval of each writer. CI runs several tests at once, where the full load would starve the
-// commands of CPU.
+// loadEvery is the interval of each writer. CI and the gate run several tests at once, where the full load would
+// starve the commands of CPU.
 func loadEvery() time.Duration {
-	if tier.Runs(tier.Release) {
+	if tier.Runs(tier.Weekly) {
 		return 20 * time.Millisecond
 	}
 	return 50 * time.Millisecond

@@ -55,7 +55,7 @@ func TestGateRunsTheReleaseTierAndCI(t *testing.T) {
 // A dry run that started the runner would record every part as passed.
 func TestDryRunOfTheGateStartsNoPart(t *testing.T) {
 	out := runMake(t, "-n", "gate", "PARTS=gate-unit", "RUNNER=false")
-	if want := strict + " false resume build/gate make gate-unit"; !strings.Contains(out, want) {
+	if want := strict + " false resume -jobs 2 -alone gate-alone build/gate make gate-unit"; !strings.Contains(out, want) {
 		t.Errorf("no %q in\n%s", want, out)
 	}
 }
