@@ -19,6 +19,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"theseus/test/cluster"
 	"theseus/test/history"
@@ -193,6 +194,7 @@ func (l *live) client(endpoints ...string) *clientv3.Client {
 	}
 	conf := l.login
 	conf.Endpoints, conf.DialTimeout, conf.Logger = endpoints, time.Minute, zap.NewNop()
+	conf.DialOptions = []grpc.DialOption{grpc.WithChainUnaryInterceptor(loginWithoutToken(conf))}
 	var c *clientv3.Client
 	// A login is a proposal, which an election can drop.
 	if err := cluster.Eventually(l.t, func(context.Context) (err error) {
