@@ -30,6 +30,7 @@ func TestUpgradeTo_commandLine(t *testing.T) {
 		"--to 3.7 --releases . ssh://status/x": `"status/x" is not an SSH login`,
 		"--to 3.7 --releases . plan a/b":       `"a/b" is not an SSH login`,
 		"--to 3.7 --relases .":                 "did you mean --releases?",
+		"--too 3.7":                            "did you mean --to?",
 		"node1 --to latest":                    "give a version such as",
 		"node1 --to=":                          "give a version such as",
 		"node1 --to ./absent.tar.gz":           "an existing archive",

@@ -134,7 +134,7 @@ func (l *line) addFlag(word string, rest []string) ([]string, error) {
 			typed, l.cmd.Parent().CommandPath(), l.cmd.Name())
 	case f == nil && isJoinedFormat(l.cmd, word):
 		l.args = append(l.args, word)
-	case f == nil && l.wantsCommand():
+	case f == nil && l.wantsCommand() && !misspellsOwnFlag(l.cmd, name):
 		return nil, fmt.Errorf("%q is not a command: put flags after the command", typed)
 	case f == nil:
 		return nil, fmt.Errorf("unknown flag: %s%s", typed, SuggestFlag(l.cmd, name))
@@ -148,6 +148,11 @@ func (l *line) addFlag(word string, rest []string) ([]string, error) {
 		l.args, rest = append(l.args, "--"+f.Name+"="+rest[0]), rest[1:]
 	}
 	return rest, nil
+}
+
+// misspellsOwnFlag reports whether name is close to a flag with which cmd runs itself; see [RunsWithFlag].
+func misspellsOwnFlag(cmd *cobra.Command, name string) bool {
+	return cmd.Annotations[RunsWithFlag] != "" && len(name) > 1 && SuggestFlag(cmd, name) != ""
 }
 
 func isFlag(word string) bool { return len(word) > 1 && word[0] == '-' && word != "--" }
