@@ -74,11 +74,36 @@ func (t target) probe(ctx context.Context) *Failure {
 
 // dial returns a connection whose reads and writes end with ctx.
 func (t target) dial(ctx context.Context) (conn net.Conn, done func(), err error) {
-	if conn, err = Connect(ctx, t.network, t.address); err != nil {
+	raw, err := Connect(ctx, t.network, t.address)
+	if err != nil {
 		return nil, nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-	return conn, func() { stop(); _ = conn.Close() }, nil
+	stop := context.AfterFunc(ctx, func() { _ = raw.Close() })
+	return limitedConn{raw, ctx}, func() { stop(); _ = raw.Close() }, nil
+}
+
+// limitedConn is a connection that is closed when ctx ends. It then reports [net.ErrClosed], as a socket
+// does. A forwarded connection reports the same errors as when the server has closed it.
+type limitedConn struct {
+	net.Conn
+	ctx context.Context
+}
+
+func (c limitedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	return n, c.explain(err)
+}
+
+func (c limitedConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	return n, c.explain(err)
+}
+
+func (c limitedConn) explain(err error) error {
+	if c.ctx.Err() != nil && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe)) {
+		return net.ErrClosed
+	}
+	return err
 }
 
 // timedOut also recognizes a connection that dial has closed.
