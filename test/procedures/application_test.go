@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -28,6 +30,7 @@ type application struct {
 	client *clientv3.Client
 	lease  clientv3.LeaseID
 	events clientv3.WatchChan
+	next   int64 // the first revision that the watch has not covered
 }
 
 func enableAuth(ctx context.Context, c *clientv3.Client) error {
@@ -69,9 +72,10 @@ func (a *application) watch(ctx context.Context, endpoints []string, revision in
 	if a.client, err = connect(ctx, endpoints...); err != nil {
 		return err
 	}
-	a.events = a.client.Watch(ctx, "quiet", clientv3.WithRev(revision))
-	if a.await("first") != passed {
-		return errors.Join(errors.New("the watch delivers nothing"), a.client.Close())
+	a.next = revision
+	a.resume(ctx)
+	if result, err := a.await(ctx, "first"); result != passed {
+		return errors.Join(errors.New("the watch delivers nothing"), err, a.client.Close())
 	}
 	return nil
 }
@@ -88,22 +92,40 @@ func (a *application) check(ctx context.Context) (outcome, error) {
 	if err != nil {
 		return failed, fmt.Errorf("the application has lost its login or its lease: %w", err)
 	}
-	return a.await("last"), nil
+	return a.await(ctx, "last")
 }
 
-func (a *application) await(value string) outcome {
+// await waits for a value. The error is the reason for which the watch was canceled.
+func (a *application) await(ctx context.Context, value string) (outcome, error) {
 	timeout := time.After(patience)
 	for {
 		select {
 		case r, open := <-a.events:
-			if !open || r.Err() != nil {
-				return watchCanceled
-			}
-			if n := len(r.Events); n > 0 && string(r.Events[n-1].Kv.Value) == value {
-				return passed
+			switch n := len(r.Events); {
+			case rejectsToken(r):
+				a.resume(ctx)
+			case !open || r.Err() != nil:
+				return watchCanceled, r.Err()
+			case r.IsProgressNotify():
+				a.next = max(a.next, r.Header.Revision+1)
+			case n > 0:
+				a.next = r.Events[n-1].Kv.ModRevision + 1
+				if string(r.Events[n-1].Kv.Value) == value {
+					return passed, nil
+				}
 			}
 		case <-timeout:
-			return watchSilent
+			return watchSilent, nil
 		}
 	}
+}
+
+func (a *application) resume(ctx context.Context) {
+	a.events = a.client.Watch(ctx, "quiet", clientv3.WithRev(a.next))
+}
+
+// rejectsToken reports whether a member did not know the token with which the watch reconnected. The client logs in
+// at any member just before. Whether that one is forced, restored or killed meanwhile is chance, on every server.
+func rejectsToken(r clientv3.WatchResponse) bool {
+	return r.Err() != nil && strings.Contains(r.Err().Error(), rpctypes.ErrInvalidAuthToken.Error())
 }

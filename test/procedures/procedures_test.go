@@ -184,7 +184,7 @@ func compare(t *testing.T, p procedure, controls []server) (own, best outcome) {
 		wg.Go(func() {
 			var err error
 			if outcomes[i], err = s.run(t.Context(), p); err != nil {
-				t.Logf("%s: %v", servers[i].name, err)
+				t.Logf("%s: %s: %v", servers[i].name, outcomes[i], err)
 			} else {
 				t.Logf("%s: %s", servers[i].name, outcomes[i])
 			}

@@ -90,7 +90,7 @@ func (s *site) take(ctx context.Context, steps ...step) error {
 				continue
 			}
 			if err := verbs[step.verb](action{s, s.units[name], step.args}, ctx); err != nil {
-				return fmt.Errorf("failed at %q: %s: %w", step.text, name, err)
+				return fmt.Errorf("at %q: %s: %w", step.text, name, err)
 			}
 		}
 	}
