@@ -34,17 +34,23 @@ func (t Transfer) prefers(name string) bool { return t.Prefer != nil && t.Prefer
 func (c *Checker) MoveLeader(ctx context.Context, t Transfer) (string, error) {
 	begin := time.Now()
 	asked, to := false, View{}
+	var before []View // the members just before the first request
 	for {
 		views := c.Observe(ctx)
 		leader, ok := facts.Leader(views)
 		if ok && leader.Name != t.From && follow(views, leader.ID, t.From) {
+			if err := c.awaitReads(ctx, before, views, t.From); err != nil {
+				return "", err
+			}
 			return leader.Name + " is the leader", nil
 		}
 		if ok && leader.Name == t.From && (!asked || time.Since(begin) > probe.MoveTimeout/2) {
 			if to, ok = heir(views, t); !ok {
 				return "", fmt.Errorf("no other voter has caught up with leader %s: wait for one, or repair it", t.From)
 			}
-			asked = true
+			if !asked {
+				asked, before = true, views
+			}
 			c.screen().Waiting("transferring leadership from %s to %s", t.From, to.Name)
 			switch err := c.handOver(ctx, t, views, leader, to.ID); {
 			case errors.Is(err, probe.ErrNoMove):
@@ -61,6 +67,31 @@ func (c *Checker) MoveLeader(ctx context.Context, t Transfer) (string, error) {
 			return "", err
 		}
 	}
+}
+
+// readStallLimit is how long a member may take to serve reads again after a leadership transfer. Old
+// etcd releases can lose a read index request when the leader changes. Every linearizable read then
+// blocks until that request times out, after five seconds and two election timeouts.
+const readStallLimit = 20 * time.Second
+
+// awaitReads waits for the members that a transfer has left unhealthy. It fails only if it is
+// interrupted: the quorum check before a stop judges a member that does not recover.
+func (c *Checker) awaitReads(ctx context.Context, before, after []View, from string) error {
+	if stalled(before, after, from) == nil {
+		return nil
+	}
+	_ = Poll(ctx, readStallLimit, c.Display, func() error { return stalled(before, c.Observe(ctx), from) })
+	return context.Cause(ctx)
+}
+
+// stalled names a member, other than from, that was healthy before and now responds but is not healthy.
+func stalled(before, after []View, from string) error {
+	for _, v := range after {
+		if v.Name != from && v.Err == "" && !facts.Fine(v) && facts.Fine(facts.Named(before, v.Name)) {
+			return fmt.Errorf("waiting for %s to serve reads after the leadership transfer", v.Name)
+		}
+	}
+	return nil
 }
 
 // MayStop is the last check before a member is stopped. A leader hands over first, and
