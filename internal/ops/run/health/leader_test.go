@@ -18,12 +18,16 @@ type stallingCluster struct {
 	names   []string
 	leader  uint64
 	sick    string // unhealthy from the start
+	dies    string // stops responding at the transfer
 	stalls  string
 	stall   time.Duration
 	movedAt time.Time
 }
 
 func (s *stallingCluster) Look(_ context.Context, name string) View {
+	if name == s.dies && !s.movedAt.IsZero() {
+		return View{Name: name, Err: "connection refused"}
+	}
 	v := View{Name: name, Leader: s.leader, Healthy: true, Server: version.V3_3}
 	var id uint64
 	for _, n := range s.names {
@@ -59,6 +63,7 @@ func TestMayStop_readsStallAfterTransfer(t *testing.T) {
 		"the new leader recovers":   {stallingCluster{names: three, stalls: "b", stall: 7 * time.Second}, "", 8 * time.Second},
 		"a follower recovers":       {stallingCluster{names: three, stalls: "c", stall: 15 * time.Second}, "", 16 * time.Second},
 		"a member does not recover": {stallingCluster{names: three, stalls: "b", stall: time.Hour}, "b is not healthy", readStallLimit + time.Second},
+		"a member dies":             {stallingCluster{names: three, dies: "c"}, "c does not answer", time.Second},
 		"the old leader stalls":     {stallingCluster{names: three, stalls: "a", stall: time.Hour}, "", time.Second},
 		"a member was unhealthy":    {stallingCluster{names: five, sick: "e"}, "", time.Second},
 	} {
