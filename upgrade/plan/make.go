@@ -161,6 +161,11 @@ func (r *remarks) route(f Facts, c cluster) []leg {
 	switch to, cv := t.Version.Trunc(), c.version.Trunc(); {
 	case f.passesTheseus(c):
 		legs = r.throughTheseus(f, c)
+	case !t.Theseus && route.StillInitial(f.Members):
+		r.add(finding.VersionUnknown, "",
+			fmt.Sprintf("the members run %s, but the cluster version is still %s, as in a new cluster", f.from(), cv.MinorString()),
+			"start every member, and make its peer URL reachable from the leader: etcd then sets the version")
+		return nil
 	case to.Less(cv):
 		legs = r.down(f, c, to)
 	case t.Theseus || to == cv:

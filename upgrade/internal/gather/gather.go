@@ -50,8 +50,8 @@ func Gather(ctx context.Context, inv *inventory.Inventory, hosts map[string]host
 	return f, AddHashes(ctx, inv, f.Members)
 }
 
-// WithoutHashes is Gather without the comparison of data, which reads every member's whole store.
-func WithoutHashes(ctx context.Context, inv *inventory.Inventory, hosts map[string]host.Executor) (plan.Facts, error) {
+// askAll collects all facts but the hashes, once.
+func askAll(ctx context.Context, inv *inventory.Inventory, hosts map[string]host.Executor) (plan.Facts, error) {
 	g := &gatherer{inv: inv, began: time.Now(), etcd2: probe.AtEtcd2(ctx, inv)}
 	if err := g.open(); err != nil {
 		return plan.Facts{}, err

@@ -47,13 +47,8 @@ func (f Floor) Below(members []facts.Member) (facts.Member, bool) {
 //
 // A cluster that runs only Theseus needs none.
 func Hops(members []facts.Member, target version.Version) (hops []version.Version) {
-	var cluster version.Version
-	for _, m := range members {
-		if m.Err == "" && cluster.Less(m.Cluster) {
-			cluster = m.Cluster.Trunc()
-		}
-	}
-	if cluster.IsZero() || !slices.ContainsFunc(members, facts.Member.RunsEtcd) {
+	cluster := clusterVersion(members)
+	if cluster.IsZero() || StillInitial(members) || !slices.ContainsFunc(members, facts.Member.RunsEtcd) {
 		return nil
 	}
 	if target.Less(cluster) {
