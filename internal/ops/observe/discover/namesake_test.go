@@ -2,6 +2,7 @@ package discover
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -56,5 +57,17 @@ func TestANamesakeIsNotQueried(t *testing.T) {
 	d.place(t.Context(), []hostscan.Found{processIn("b", "127.0.2.2", 2)})
 	if d.members[1].found != nil || len(d.missed) > 0 {
 		t.Errorf("found %v, after the failed queries %q", d.members[1].found, d.missed)
+	}
+}
+
+// Clusters without a token all have the same name. The expired certificate of one must not speak for another.
+func TestAnEndpointSelectsOnlyItsOwnCluster(t *testing.T) {
+	s := &Survey{named: true}
+	s.reach.Endpoints = []string{"http://127.0.1.1:1"}
+	own := []hostscan.Found{processIn("a", "127.0.1.1", 1), processIn("b", "127.0.1.2", 1)}
+	other := []hostscan.Found{processIn("a", "127.0.2.1", 2), processIn("b", "127.0.2.2", 2)}
+	got, err := s.oneCluster(append(other, own...))
+	if err != nil || !reflect.DeepEqual(got, own) {
+		t.Errorf("got %v, %v; want %v", got, err, own)
 	}
 }

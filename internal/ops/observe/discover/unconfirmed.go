@@ -124,7 +124,11 @@ func (s *Survey) oneCluster(found []hostscan.Found) ([]hostscan.Found, error) {
 	})
 	switch names := lists.AppendNew(nil, lists.Map(found, clusterName)...); {
 	case ok:
-		return lists.Filter(found, func(f hostscan.Found) bool { return clusterName(f) == clusterName(chosen) }), nil
+		alike := lists.Filter(found, func(f hostscan.Found) bool { return clusterName(f) == clusterName(chosen) })
+		if s.named { // other clusters may have the same token, such as the default
+			alike = withoutNamesakes(alike, []surveyed{{Member: initialRoster(chosen).members[0], found: &chosen}})
+		}
+		return alike, nil
 	case len(found) == 0 || found[0].Spec.SSH == "":
 		return nil, nil
 	case len(names) > 1:
