@@ -101,6 +101,7 @@ func onSite(t *testing.T, test func(*site)) {
 	startCodec(t)
 	emptyPools()
 	defer emptyPools()
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(siteProcs))
 	synctest.Test(t, func(t *testing.T) {
 		s := &site{t: t, dataDir: t.TempDir(), dir: t.TempDir(), stopRun: func() {}}
 		s.url = "dir:" + s.dir
