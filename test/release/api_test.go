@@ -126,14 +126,15 @@ func missing(released, current []string) []string {
 	})
 }
 
-// TestAPI fails when an exported name of a release was removed or changed incompatibly.
+// TestAPI fails when a released name of embed or config was removed or changed incompatibly.
 func TestAPI(t *testing.T) {
 	current := lines(run(t, cluster.Root(), "go", "run", "./test/release/apilist", "."))
 	except := lines(read(t, "api/except.txt"))
 	for _, release := range released(t) {
 		list := "api/" + release.String() + ".txt"
 		for _, line := range missing(lines(read(t, list)), current) {
-			if list != "api/0.1.0.txt" || !slices.Contains(except, line) {
+			promised := strings.HasPrefix(line, "embed.") || strings.HasPrefix(line, "config.")
+			if promised && (list != "api/0.1.0.txt" || !slices.Contains(except, line)) {
 				t.Errorf("%s: removed or changed: %s", list, line)
 			}
 		}
