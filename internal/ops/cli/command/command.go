@@ -27,7 +27,8 @@ const Program = "theseus"
 const (
 	CodeFailure = 1
 	CodeUsage   = 2
-	CodeBlocked = 3 // a finding or a missing confirmation
+	CodeBlocked = 3 // a refusal, a problem or an incomplete result
+	CodeUnknown = 4 // the command could not tell whether its result is right
 )
 
 // Exit is an error with an exit code. Without a text, nothing more is printed.
@@ -84,7 +85,7 @@ func Main(top *cobra.Command, args []string, stdout, stderr io.Writer) int {
 	code, run := CodeUsage, cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		code = CodeFailure
-		return run(cmd, args)
+		return runWithOutcome(cmd, func() error { return run(cmd, args) })
 	}
 	if top != root {
 		line.args = append([]string{top.Name()}, line.args...)

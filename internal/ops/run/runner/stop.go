@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/output/sanitize"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/lists"
 )
@@ -40,6 +41,14 @@ func (s *Stop) SetAdvice(next advice.Next) {
 func (s Stop) WithAdvice(next advice.Next) *Stop {
 	s.SetAdvice(next)
 	return &s
+}
+
+// Outcome returns the outcome of the command that s ends.
+func (s *Stop) Outcome() outcome.Outcome {
+	if s.Block {
+		return outcome.Refused
+	}
+	return outcome.Failed
 }
 
 func (s *Stop) Error() string { return s.What }

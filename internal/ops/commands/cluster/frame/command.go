@@ -16,7 +16,7 @@ import (
 )
 
 const exitCodes = `0 done, or nothing to do   1 a step failed, or interrupted   2 usage error
-3 refused as unsafe, or not confirmed`
+3 refused as unsafe, not confirmed, or incomplete`
 
 // Cobra returns the command line of cmd, for one invocation.
 func (cmd Command) Cobra() *cobra.Command {

@@ -20,8 +20,10 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
@@ -101,6 +103,8 @@ type Env struct {
 	Earlier *Run
 	// Last is the result of the latest run from this state directory, if that succeeded. It is set for Job.Plan.
 	Last safety.Result
+	// Ask is the prompt for a [consent.Consent]. It is set only during Job.Plan and Job.Outdated.
+	Ask consent.Prompt
 
 	running bool // the steps of a run have begun
 
@@ -196,7 +200,14 @@ type Run struct {
 	runner  *runner.Runner[Plan, Step]
 	step    string                   // the ID of the running step
 	amended map[string]facts.Release // by member
+	gaps    []outcome.Gap
 }
+
+// AddGap records that the run will not be complete, even if all its steps succeed. It is not durable, so call it
+// from [Hooks.Finally] or a [Concluder].
+func (r *Run) AddGap(g outcome.Gap) { r.gaps = append(r.gaps, g) }
+
+func (r *Run) report() outcome.Report { return outcome.Of(r.gaps...) }
 
 // Save records a value as JSON. It is durable when Save returns.
 func (r *Run) Save(key string, v any) error {

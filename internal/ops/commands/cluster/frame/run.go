@@ -17,6 +17,7 @@ import (
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/output/progress"
 	"theseus/internal/ops/output/sanitize"
@@ -140,6 +141,10 @@ func (c *call) run(cmd Command, job Job, request []string) error {
 func (c *call) look(f func(ctx context.Context) error) error {
 	ctx, release := c.Interruptible("stopping")
 	defer release() // at the prompt, Ctrl-C ends the program at once
+	if !c.dryRun {
+		c.env.Ask = c.Prompt(ctx)
+		defer func() { c.env.Ask = nil }()
+	}
 	err := f(c.withProgress(ctx, func() {}))
 	if ctx.Err() != nil { // members that were not asked would look dead
 		return errors.New("interrupted; " + c.part.unchanged())
@@ -342,7 +347,8 @@ func (c *call) walk(job Job, run *Run) error {
 		c.addFixes(ctx, stop, nil, p)
 		return c.stop(stop)
 	}
-	c.event(event{Event: "end", Text: endDone, After: lists.Map(p.After, advice.Next.String)})
+	report := run.report()
+	c.event(event{Event: "end", Text: endDone, After: lists.Map(p.After, advice.Next.String), Report: &report})
 	if result, _ := run.Result(); result.String() != "" && len(run.amended) == 0 {
 		c.print("\nverified: " + sanitize.Text(result.String()))
 	}
@@ -350,7 +356,8 @@ func (c *call) walk(job Job, run *Run) error {
 	for _, next := range p.After {
 		c.print("next: " + sanitize.Text(next.String()) + "\n")
 	}
-	return nil
+	c.print(report.Text())
+	return command.Conclude(report)
 }
 
 // Concluder is a [Job] with advice that depends on the run, so that [Plan.After] cannot hold it.
@@ -429,7 +436,7 @@ func (c *call) stop(s *runner.Stop) error {
 	}
 	s.What = sanitize.Text(s.What)
 	s.Next = sanitize.Text(s.Next)
-	c.event(event{Event: "stopped", Stop: s})
+	c.event(event{Event: "stopped", Stop: s, Report: &outcome.Report{Outcome: s.Outcome()}})
 	return c.Stopped(s)
 }
 
@@ -441,6 +448,8 @@ type event struct {
 	Plan  *Plan        `json:"plan,omitempty"`
 	After []string     `json:"after,omitempty"`
 	Stop  *runner.Stop `json:"stop,omitempty"`
+
+	*outcome.Report // in the last event
 }
 
 // event writes a line of JSON output. Like print, it ignores a terminal that has gone away.

@@ -1,0 +1,68 @@
+package command
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"sync/atomic"
+
+	"github.com/spf13/cobra"
+
+	"theseus/internal/ops/judge/outcome"
+)
+
+// Conclude returns the error with which a command ends once it has printed r, or nil if r is complete.
+func Conclude(r outcome.Report) error {
+	if code := r.ExitCode(); code != 0 {
+		return Exit{Code: code}
+	}
+	return nil
+}
+
+// runWithOutcome calls the RunE of cmd. With --output json, a command that ends with an error before it has
+// printed anything still prints its outcome, so that a script can tell a refusal from an incomplete result.
+func runWithOutcome(cmd *cobra.Command, run func() error) error {
+	if !printsJSON(cmd) {
+		return run()
+	}
+	out := &watchedWriter{Writer: cmd.OutOrStdout()}
+	cmd.SetOut(out)
+	defer cmd.SetOut(nil)
+	err := run()
+	if err == nil || out.used.Load() {
+		return err
+	}
+	gap := outcome.Gap{Outcome: outcome.Failed, Why: err.Error()}
+	switch exit, _ := errors.AsType[Exit](err); exit.Code {
+	case CodeUsage:
+		return err
+	case CodeBlocked:
+		gap.Outcome = outcome.Refused
+	case CodeUnknown:
+		gap.Outcome = outcome.Unknown
+	}
+	_ = json.NewEncoder(out).Encode(outcome.Of(gap)) // err is reported on standard error too
+	return err
+}
+
+func printsJSON(cmd *cobra.Command) bool {
+	flag := cmd.Flags().Lookup("output")
+	if flag == nil {
+		return false
+	}
+	format, ours := flag.Value.(*choice)
+	return ours && *format.value == "json"
+}
+
+// watchedWriter notes whether anything was written.
+type watchedWriter struct {
+	io.Writer
+	used atomic.Bool
+}
+
+func (w *watchedWriter) Write(p []byte) (int, error) {
+	if len(p) > 0 {
+		w.used.Store(true)
+	}
+	return w.Writer.Write(p)
+}
