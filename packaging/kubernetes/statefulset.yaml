@@ -106,7 +106,7 @@ spec:
                 labelSelector: {matchLabels: {app: theseus}}
       containers:
         - name: theseus
-          image: theseus:0.8.0
+          image: theseus:0.9.0
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
