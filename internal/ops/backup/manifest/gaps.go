@@ -1,0 +1,54 @@
+package manifest
+
+import (
+	"fmt"
+	"strings"
+
+	"theseus/internal/ops/judge/lineage"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/shared/advice"
+)
+
+// V2Unknown begins a V2Err that leaves open whether the cluster has v2 data.
+const V2Unknown = "cannot ask "
+
+// Accepted names what the operator has agreed to do without.
+type Accepted struct {
+	Stale bool // --allow-stale
+	NoV2  bool // --no-v2
+	Break bool // the operator chose this state, or has accepted the new history since
+}
+
+// Gaps returns why a backup is not a complete copy of its cluster's data, leaving out what is accepted.
+func Gaps(m *Manifest, accepted Accepted) (gaps []outcome.Gap) {
+	if m.Stale && !accepted.Stale {
+		gaps = append(gaps, outcome.Missing(
+			fmt.Sprintf("backup %s was taken without a quorum, so it may lack acknowledged writes", m.ID),
+			advice.Or(advice.Action("take a backup when the cluster has a quorum"),
+				advice.Again("to accept this one, add --allow-stale", "--allow-stale"))))
+	}
+	if m.V2Err != "" && !accepted.NoV2 {
+		gap := outcome.Missing(fmt.Sprintf("backup %s has no v2 keys: %s", m.ID, m.V2Err),
+			advice.Again("if you need no v2 keys, add --no-v2", "--no-v2"))
+		if strings.HasPrefix(m.V2Err, V2Unknown) {
+			gap.Outcome = outcome.Unknown
+		}
+		gaps = append(gaps, gap)
+	}
+	if m.Lineage != nil && !accepted.Break {
+		gaps = append(gaps, BreakGaps(m.Lineage.Endings)...)
+	}
+	return gaps
+}
+
+// BreakGaps returns the gap of a history that does not continue an earlier one, until an operator has reacted.
+func BreakGaps(endings lineage.Endings) []outcome.Gap {
+	lost := endings.Lost()
+	if lost == nil {
+		return nil
+	}
+	return []outcome.Gap{outcome.Missing(
+		"the cluster was started empty or restored by another tool: "+lost.String(),
+		advice.Orf("get that state back with %s, or accept the new data with %s",
+			advice.Command("cluster", "restore", "--at", lost.At()), advice.Command("backup", "take", "--replace-cluster")))}
+}
