@@ -5,6 +5,9 @@
 package consent
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/spf13/pflag"
 
 	"theseus/internal/ops/cli/command"
@@ -18,15 +21,46 @@ type Prompt func(question string) bool
 
 // Consent is the agreement to one kind of loss. A nil *Consent must not be used.
 type Consent struct {
-	flag  string
+	words []string // the flag that gives it, with its value if it has one
 	given bool
 }
 
+// Named returns a consent that has not been given, and that the flag with this name would give.
+func Named(name string) *Consent { return &Consent{words: []string{"--" + name}} }
+
 // Flag registers the flag that gives a consent. name has no dashes in front.
 func Flag(flags *pflag.FlagSet, name, usage string) *Consent {
-	c := &Consent{flag: "--" + name}
+	c := Named(name)
 	flags.BoolVar(&c.given, name, false, usage)
 	return c
+}
+
+// Each is a flag whose value names one thing that may be lost. It can be repeated.
+type Each struct {
+	flag   string
+	values []string
+}
+
+// FlagEach registers such a flag.
+func FlagEach(flags *pflag.FlagSet, name, usage string) *Each {
+	e := &Each{flag: "--" + name}
+	flags.StringArrayVar(&e.values, name, nil, usage)
+	return e
+}
+
+// Given returns the values to which the operator has agreed.
+func (e *Each) Given() []string { return e.values }
+
+// Require is [Consent.Require] for the loss of one value.
+func (e *Each) Require(value string, ask Prompt, loss Loss) error {
+	if slices.Contains(e.values, value) {
+		return nil
+	}
+	err := (&Consent{words: []string{e.flag, value}}).Require(ask, loss)
+	if err == nil {
+		e.values = append(e.values, value)
+	}
+	return err
 }
 
 // Given reports whether the operator has agreed, with the flag or at the terminal.
@@ -48,7 +82,7 @@ func (c *Consent) Require(ask Prompt, loss Loss) error {
 	if c.given {
 		return nil
 	}
-	accept := advice.Again("to accept that, add "+c.flag, c.flag)
+	accept := advice.Again("to accept that, add "+strings.Join(c.words, " "), c.words...)
 	return &Missing{Why: loss.Why, Next: advice.Or(loss.Instead, accept)}
 }
 

@@ -2,6 +2,7 @@ package consent
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/spf13/pflag"
@@ -45,5 +46,19 @@ func TestRefusalNamesTheFlag(t *testing.T) {
 		if exit, _ := errors.AsType[command.Exit](err); exit.Code != command.CodeBlocked {
 			t.Errorf("%s: exit code %d", name, exit.Code)
 		}
+	}
+}
+
+func TestEachValueNeedsItsOwnConsent(t *testing.T) {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	e := FlagEach(flags, "drop", "")
+	if err := errors.Join(flags.Parse([]string{"--drop", "a"}), e.Require("a", nil, loss)); err != nil {
+		t.Error(err)
+	}
+	if err := e.Require("b", nil, loss); err == nil || !strings.HasSuffix(err.Error(), "add --drop b") {
+		t.Errorf("another value: %v", err)
+	}
+	if err := e.Require("b", func(string) bool { return true }, loss); err != nil || len(e.Given()) != 2 {
+		t.Errorf("at a terminal: %v, given %q", err, e.Given())
 	}
 }
