@@ -7,7 +7,6 @@ import (
 
 	"theseus/api"
 	"theseus/internal/statemachine/rules"
-	"theseus/mvcc"
 	"theseus/version"
 )
 
@@ -97,15 +96,4 @@ func CheckAlarms(raised []*pb.AlarmMember, field int, body []byte) error {
 		return api.ErrNoSpace
 	}
 	return nil
-}
-
-// ReadOptions is RangeOptions with the response format of the etcd members beside m. Any goroutine
-// may call it.
-func ReadOptions(m *Machine, r *pb.RangeRequest) mvcc.RangeOptions {
-	o := RangeOptions(r)
-	if r.KeysOnly {
-		cluster, _ := m.members.Version()
-		o.KeepLease = !m.Rules().Follows(rules.KeysOnlyOmitsLease, cluster)
-	}
-	return o
 }

@@ -139,7 +139,7 @@ func (m *Machine) rangeKeys(c *call, r *pb.RangeRequest) error {
 	if err := m.auth.Check(c.user, c.rev, r.Key, r.RangeEnd, authpb.READ); err != nil {
 		return c.refuse(err)
 	}
-	res, err := m.kv.Range(ReadOptions(m, r))
+	res, err := m.kv.Range(RangeOptions(r))
 	return c.answer(err, func() proto.Message { return rangeResponse(res) })
 }
 

@@ -314,7 +314,7 @@ func (x *runner) rangeKeys(r *pb.RangeRequest) *pb.ResponseOp {
 	if x.err != nil {
 		return nil
 	}
-	o := ReadOptions(x.m, r)
+	o := RangeOptions(r)
 	o.MaxBytes = x.left
 	res, err := x.v.Range(o)
 	for _, kv := range res.KVs {

@@ -158,7 +158,7 @@ func (p *pair) read() {
 	if p.rng.IntN(4) == 0 {
 		r.MaxModRevision, r.MinCreateRevision = p.rng.Int64N(current+1), p.rng.Int64N(current)
 	}
-	theirs, err := p.kv.Range(p.ctx(), r)
+	theirs, err := p.etcdRange(r)
 	ours, ourErr := p.f.s.Range(RangeOptions{
 		Key: r.Key, End: r.RangeEnd, Rev: r.Revision, Limit: r.Limit, CountOnly: r.CountOnly, KeysOnly: r.KeysOnly, SortTarget: r.SortTarget,
 		SortOrder: r.SortOrder, MinMod: r.MinModRevision, MaxMod: r.MaxModRevision, MinCreate: r.MinCreateRevision, MaxCreate: r.MaxCreateRevision,
@@ -173,7 +173,7 @@ func (p *pair) read() {
 	for _, raw := range ours.KVs {
 		kvs = append(kvs, string(raw))
 	}
-	diff := cmp.Diff(p.encoded(theirs, r), kvs)
+	diff := cmp.Diff(p.encoded(theirs), kvs)
 	if r.SortTarget == pb.RangeRequest_VERSION || r.SortTarget == pb.RangeRequest_VALUE || r.SortTarget == pb.RangeRequest_MOD {
 		diff = "" // transactions share revisions, too: see sameOrder
 		p.sameOrder(r, theirs, kvs)
@@ -183,6 +183,21 @@ func (p *pair) read() {
 	}
 }
 
+// etcdRange reads from etcd. Release 3.7 drops the leases from a keys-only response, so
+// it is asked for the values too, which are dropped here.
+func (p *pair) etcdRange(r *pb.RangeRequest) (*pb.RangeResponse, error) {
+	if !r.KeysOnly || p.member.Binary.Minor() < 7 {
+		return p.kv.Range(p.ctx(), r)
+	}
+	withValues := proto.CloneOf(r)
+	withValues.KeysOnly = false
+	resp, err := p.kv.Range(p.ctx(), withValues)
+	for _, kv := range resp.GetKvs() {
+		kv.Value = nil
+	}
+	return resp, err
+}
+
 func text(err error) string {
 	if err == nil {
 		return "ok"
@@ -190,13 +205,9 @@ func text(err error) string {
 	return status.Code(err).String() + ": " + status.Convert(err).Message()
 }
 
-// encoded is etcd's answer in our form. Members older than 3.7 leave the lease in
-// answers without values.
-func (p *pair) encoded(r *pb.RangeResponse, req *pb.RangeRequest) (kvs []string) {
+// encoded is etcd's answer in our form.
+func (p *pair) encoded(r *pb.RangeResponse) (kvs []string) {
 	for _, kv := range r.Kvs {
-		if req.KeysOnly && p.member.Binary.Minor() < 7 && req.SortTarget != pb.RangeRequest_VALUE {
-			kv.Lease = 0
-		}
 		raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(kv)
 		if err != nil {
 			p.t.Fatal(err)
@@ -232,7 +243,7 @@ func (p *pair) sameOrder(r *pb.RangeRequest, theirs *pb.RangeResponse, ours []st
 		}
 		return order
 	}
-	all := p.encoded(theirs, r)
+	all := p.encoded(theirs)
 	diff := cmp.Diff(list(all), list(ours))
 	if !theirs.More {
 		slices.Sort(all)

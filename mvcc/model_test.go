@@ -217,9 +217,6 @@ func (m *model) read(o RangeOptions) (kvs []*mvccpb.KeyValue, count int64, more 
 	for _, kv := range kvs {
 		if o.KeysOnly {
 			kv.Value = nil
-			if o.SortTarget != pb.RangeRequest_VALUE {
-				kv.Lease = 0
-			}
 		}
 	}
 	return kvs, count, more, nil

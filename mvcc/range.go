@@ -24,8 +24,6 @@ type RangeOptions struct {
 	SortTarget                           pb.RangeRequest_SortTarget
 	SortOrder                            pb.RangeRequest_SortOrder
 	MinMod, MaxMod, MinCreate, MaxCreate int64
-	// KeepLease keeps the lease in a KeysOnly result, as etcd does before 3.7.
-	KeepLease bool
 	// Lend allows a result with a Loan.
 	Lend bool
 	// MaxBytes, unless 0, is how much may be copied from the file; beyond: api.ErrAnswerTooLarge.
@@ -106,7 +104,7 @@ func (s *Store) readOne(o *RangeOptions, rev int64) (RangeResult, error) {
 		return res, nil
 	}
 	if o.KeysOnly {
-		f := o.keyOnly(o.Key, &kv)
+		f := keyOnly(o.Key, &kv)
 		kv.Raw = f.append(nil)
 	}
 	res.KVs = [][]byte{kv.Raw}
@@ -141,15 +139,10 @@ func (o *RangeOptions) wants(kv *KV) bool {
 		o.MaxCreate != 0 && kv.Create > o.MaxCreate || o.MinCreate != 0 && kv.Create < o.MinCreate)
 }
 
-// keyOnly returns kv without its value. As in etcd 3.7, which takes it from
-// the index, there is no lease either, except where the values had to be read to
-// sort by them.
-func (o *RangeOptions) keyOnly(key []byte, kv *KV) fields {
-	f := fields{key: key, create: kv.Create, mod: kv.Mod, version: kv.Version}
-	if o.KeepLease || o.SortTarget == pb.RangeRequest_VALUE {
-		f.lease = kv.Lease
-	}
-	return f
+// keyOnly returns kv without its value. The lease stays, although etcd 3.7 drops it:
+// clients such as Vitess tell by it whether a lock is held.
+func keyOnly(key []byte, kv *KV) fields {
+	return fields{key: key, create: kv.Create, mod: kv.Mod, version: kv.Version, lease: kv.Lease}
 }
 
 // gather collects what a walk finds: the answer itself where it is unfiltered and in
@@ -311,7 +304,7 @@ func (g *gather) stat(e *entry, r *record) (kv KV) {
 const maxBlockBytes = 32 << 10
 
 func (g *gather) encodeKey(key []byte, kv *KV) []byte {
-	f := g.o.keyOnly(key, kv)
+	f := keyOnly(key, kv)
 	if size := f.size(); cap(g.block)-len(g.block) < size {
 		g.block = make([]byte, 0, max(size, min(2*cap(g.block), maxBlockBytes)))
 	}

@@ -131,7 +131,7 @@ func (s *kvService) read(ctx context.Context, r *pb.RangeRequest, lend bool) (Ra
 	}
 	defer st.Release()
 	start := time.Since(processStart)
-	o := machine.ReadOptions(st.Machine, r)
+	o := machine.RangeOptions(r)
 	o.Lend = lend
 	res, err := st.Machine.KV().Range(o)
 	s.metrics.Ranges.Inc()

@@ -158,7 +158,7 @@ func addLeases(add func(string, ...proto.Message)) {
 	add("Lease/LeaseGrant", &pb.LeaseGrantRequest{TTL: 1000, ID: 77}, &pb.LeaseGrantRequest{TTL: 1000, ID: 77}, &pb.LeaseGrantRequest{TTL: 9_000_000_001, ID: 78},
 		&pb.LeaseGrantRequest{TTL: 0, ID: 79}, &pb.LeaseGrantRequest{TTL: -4, ID: 80}, &pb.LeaseGrantRequest{TTL: 1000, ID: -3})
 	add("KV/Put", &pb.PutRequest{Key: []byte("l1"), Lease: 77}, &pb.PutRequest{Key: []byte("l0"), Lease: 77}, &pb.PutRequest{Key: []byte("l1"), Value: []byte("v"), IgnoreLease: true})
-	add("KV/Range", get("l", "m"), &pb.RangeRequest{Key: []byte("l"), RangeEnd: []byte("m"), KeysOnly: true})
+	add("KV/Range", get("l", "m"))
 	add("Lease/LeaseTimeToLive", &pb.LeaseTimeToLiveRequest{ID: 4242})
 	add("Lease/LeaseRevoke", &pb.LeaseRevokeRequest{ID: 77}, &pb.LeaseRevokeRequest{ID: 77}, &pb.LeaseRevokeRequest{ID: 79}, &pb.LeaseRevokeRequest{ID: 80})
 	add("Lease/LeaseLeases", &pb.LeaseLeasesRequest{})

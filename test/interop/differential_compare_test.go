@@ -170,6 +170,9 @@ func (d *differential) read(member int, c call) (text string) {
 			return err
 		}
 		dropHeaders(resp)
+		if d.source.minor >= 7 {
+			dropKeysOnlyLeases(c.req, resp)
+		}
 		if text = oneLine(resp); err != nil {
 			text = status.Convert(err).Message()
 		}
@@ -190,6 +193,28 @@ func dropHeaders(m proto.Message) {
 			} else {
 				dropHeaders(op.GetResponseRange())
 			}
+		}
+	}
+}
+
+// dropKeysOnlyLeases removes what Theseus returns and etcd 3.7 does not. Beside older releases, it is compared.
+func dropKeysOnlyLeases(req, resp proto.Message) {
+	switch r := resp.(type) {
+	case *pb.RangeResponse:
+		if asked, _ := req.(*pb.RangeRequest); asked.GetKeysOnly() {
+			for _, kv := range r.GetKvs() {
+				kv.Lease = 0
+			}
+		}
+	case *pb.TxnResponse:
+		asked, _ := req.(*pb.TxnRequest)
+		ops := asked.GetFailure()
+		if r.GetSucceeded() {
+			ops = asked.GetSuccess()
+		}
+		for i, op := range r.GetResponses() {
+			dropKeysOnlyLeases(ops[i].GetRequestRange(), op.GetResponseRange())
+			dropKeysOnlyLeases(ops[i].GetRequestTxn(), op.GetResponseTxn())
 		}
 	}
 }

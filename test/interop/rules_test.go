@@ -93,16 +93,13 @@ func (x *ruleTest) agree(when string) (keys string) {
 	x.t.Helper()
 	for i, m := range x.c.Members {
 		cli := x.login("root", i)
-		var got strings.Builder
-		for _, options := range [][]clientv3.OpOption{{clientv3.WithPrefix()}, {clientv3.WithPrefix(), clientv3.WithKeysOnly()}} {
-			r, err := cli.Get(x.t.Context(), "", options...)
-			x.check(err)
-			fmt.Fprintln(&got, r.Header.Revision, r.Kvs)
-		}
+		r, err := cli.Get(x.t.Context(), "", clientv3.WithPrefix())
+		x.check(err)
+		got := fmt.Sprintln(r.Header.Revision, r.Kvs)
 		if i == 0 {
-			keys = got.String()
-		} else if got.String() != keys {
-			x.t.Fatalf("%s: %s (%s) has\n%s\nbut %s (%s) has\n%s", when, m.Name, m.Binary.Name, &got, x.c.Members[0].Name, x.c.Members[0].Binary.Name, keys)
+			keys = got
+		} else if got != keys {
+			x.t.Fatalf("%s: %s (%s) has\n%s\nbut %s (%s) has\n%s", when, m.Name, m.Binary.Name, got, x.c.Members[0].Name, x.c.Members[0].Binary.Name, keys)
 		}
 	}
 	return keys

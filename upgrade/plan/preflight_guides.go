@@ -9,7 +9,6 @@ import (
 
 	"theseus/internal/ops/judge/finding"
 	"theseus/internal/shared/advice"
-	"theseus/upgrade/internal/route"
 	"theseus/upgrade/review"
 	"theseus/version"
 )
@@ -18,13 +17,7 @@ import (
 
 // guides reports what stands between the oldest running etcd and an etcd target.
 func (r *remarks) guides(f Facts, c cluster, legs []leg) {
-	if len(legs) == 0 || c.lowest.IsZero() {
-		return
-	}
-	if f.Target.Theseus {
-		if c.lowest.Less(version.V3_7) && !c.lowest.V2Only() {
-			r.add(finding.ClientsNotice, "", "once the cluster version is 3.7, "+route.KeysOnlyNotice, "")
-		}
+	if len(legs) == 0 || c.lowest.IsZero() || f.Target.Theseus {
 		return
 	}
 	reaches := func(from, v version.Version) bool { return from.Less(v) && f.Target.Version.AtLeast(v) }
@@ -60,7 +53,7 @@ var notices = []struct {
 	{version.V3_5, "the log is JSON"},
 	{version.V3_5, "etcd_mvcc_* replaces the etcd_debugging_mvcc_* metrics of database size and operations"},
 	{version.V3_6, "'snapshot restore' and 'snapshot status' move from etcdctl to etcdutl"},
-	{version.V3_7, route.KeysOnlyNotice},
+	{version.V3_7, "a range request for keys only no longer returns their leases"},
 }
 
 // listenNames reports the listen URLs with a host name, which etcd refuses from 3.2 on.

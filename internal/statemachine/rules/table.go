@@ -27,7 +27,6 @@ const (
 	NestedTxnQuota
 	AlarmKeepsChecks
 	TxnRangesChecked
-	KeysOnlyOmitsLease
 	PermissionsOrderedByEnd
 	AuthRevisionChecked
 	TxnDeletePermissions
@@ -46,8 +45,6 @@ type Difference struct {
 	Description string
 	// NeedsAuth is true if the difference shows only while authentication is enabled.
 	NeedsAuth bool
-	// ResponseOnly is true if the difference changes responses and never the stored data.
-	ResponseOnly bool
 	// NotFromEtcd is true if the difference shows only in entries that no etcd member proposes.
 	NotFromEtcd bool
 }
@@ -114,10 +111,6 @@ var table = [...]Difference{
 	{
 		Rule: TxnRangesChecked, Since: since(version.V3_7),
 		Description: "only the member that received a write transaction checks its range requests, so the others apply a transaction that it refuses",
-	},
-	{
-		Rule: KeysOnlyOmitsLease, Since: since(version.V3_7), ResponseOnly: true,
-		Description: "a keys_only range returns the lease of each key",
 	},
 	{
 		Rule: PermissionsOrderedByEnd, Since: since(version.V3_7), NeedsAuth: true,
@@ -188,7 +181,7 @@ func (r Rule) Guaranteed(cluster version.Version) bool {
 // is zero until it is decided.
 func (r Rule) Native(cluster version.Version) bool {
 	switch r {
-	case LeasePermissions, TxnRangesChecked, KeysOnlyOmitsLease:
+	case LeasePermissions, TxnRangesChecked:
 		return cluster.IsZero() || r.In(cluster)
 	default:
 		return true
@@ -207,8 +200,7 @@ func Disagreements(releases []string) []Difference {
 	var found []Difference
 	for _, d := range table {
 		lacks := func(v version.Version) bool { return !d.Rule.In(v) }
-		possible := !d.ResponseOnly && !d.NotFromEtcd
-		if possible && slices.ContainsFunc(parsed, d.Rule.In) && slices.ContainsFunc(parsed, lacks) {
+		if !d.NotFromEtcd && slices.ContainsFunc(parsed, d.Rule.In) && slices.ContainsFunc(parsed, lacks) {
 			found = append(found, d)
 		}
 	}

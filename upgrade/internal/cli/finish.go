@@ -14,9 +14,6 @@ import (
 	"theseus/internal/ops/run/traps"
 	"theseus/internal/shared/advice"
 	"theseus/upgrade/internal/rollout"
-	"theseus/upgrade/internal/route"
-	"theseus/upgrade/plan"
-	"theseus/version"
 )
 
 func finishCommand() *cobra.Command {
@@ -64,16 +61,7 @@ func (v *verb) finish(c consent) error {
 			advice.Orf("%s continues, %s shows what remains",
 				rollout.Command(v.file, "apply"), rollout.Command(v.file, "status")))
 	}
-	if slices.ContainsFunc(run.Plan.Steps, pinsOlderV3) {
-		fmt.Fprintf(v.prose(), "At cluster version 3.7, %s.\n", route.KeysOnlyNotice)
-	}
 	return v.runFinish(c)
-}
-
-// pinsOlderV3 reports whether a step pins the cluster at a version of etcd 3 before 3.7.
-func pinsOlderV3(s plan.Step) bool {
-	at, err := version.Parse(s.Version + ".0")
-	return s.Kind == plan.Hold && err == nil && !at.V2Only() && at.Less(version.V3_7)
 }
 
 // finishAgain removes the traps that a complete upgrade has left, as one by an earlier release has.

@@ -101,6 +101,3 @@ func TheseusSaves(members []facts.Member, target version.Version) int {
 	}
 	return max(len(Hops(members, target))-1, 0)
 }
-
-// KeysOnlyNotice says what clients meet on any route that ends at cluster version 3.7.
-const KeysOnlyNotice = "a range request for keys only no longer returns their leases"
