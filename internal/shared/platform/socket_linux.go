@@ -21,16 +21,30 @@ import (
 // another. It returns false if that cannot be determined. Root in another container counts as another user, and so
 // do root's daemons, which connect on behalf of others: containerd does for "kubectl port-forward".
 func OwnsSocket(ctx context.Context, uid int, from, to netip.AddrPort) bool {
+	owner, inode := lookUpSocket(from, to)
+	return owner == strconv.Itoa(uid) && (uid != 0 || heldByRoot(ctx, inode))
+}
+
+// SocketOwner returns the user who holds the TCP socket of this machine that is connected from one address to
+// another, or -1 if there is none.
+func SocketOwner(from, to netip.AddrPort) int {
+	owner, _ := lookUpSocket(from, to)
+	if uid, err := strconv.Atoi(owner); err == nil {
+		return uid
+	}
+	return -1
+}
+
+func lookUpSocket(from, to netip.AddrPort) (uid, inode string) {
 	for range 3 { // a reading can skip rows while other sockets are closed
-		owner, inode := findSocket("/proc/net/tcp", from, to)
-		if inode == "" {
-			owner, inode = findSocket("/proc/net/tcp6", asIPv6(from), asIPv6(to))
+		if uid, inode = findSocket("/proc/net/tcp", from, to); inode == "" {
+			uid, inode = findSocket("/proc/net/tcp6", asIPv6(from), asIPv6(to))
 		}
 		if inode != "" {
-			return owner == strconv.Itoa(uid) && (uid != 0 || heldByRoot(ctx, inode))
+			break
 		}
 	}
-	return false
+	return uid, inode
 }
 
 func asIPv6(a netip.AddrPort) netip.AddrPort {

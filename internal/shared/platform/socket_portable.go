@@ -22,3 +22,6 @@ func OwnsSocket(ctx context.Context, uid int, from, to netip.AddrPort) bool {
 	out, _ := exec.CommandContext(ctx, lsof, "-nP", "-Fn", "-a", "-u", strconv.Itoa(uid), port).Output()
 	return strings.Contains(string(out), fmt.Sprintf("\nn%s->%s\n", from, to))
 }
+
+// SocketOwner returns -1.
+func SocketOwner(_, _ netip.AddrPort) int { return -1 }
