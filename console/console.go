@@ -70,6 +70,7 @@ type Console struct {
 	tokenless *clientv3.Client // replaces nobody; see hasNoneButChecksTokens
 
 	owner     *owner        // nil if Options.Anyone applies to every visitor
+	tokenFile string        // see SaveToken
 	measuring chan struct{} // holds a token while a Space page is made
 }
 
@@ -211,6 +212,7 @@ func (c *Console) look(ctx context.Context, eye *glance.Eye, age time.Duration) 
 func (c *Console) Close() {
 	c.end.Do(func() {
 		close(c.ended)
+		c.removeTokenFile()
 		_ = c.listener.Close()
 		c.sessions.close()
 		c.sessions.ending.Wait()

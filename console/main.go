@@ -13,17 +13,20 @@ import (
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/cli/help"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/run/display"
 )
 
 const description = `Shows member health, keys and their history, leases, users and live changes. It listens on
-loopback by default, stores nothing on disk, and loads no external resources. It works with
+loopback by default, stores no data on disk, and loads no external resources. It works with
 etcd 3.0 to 3.7 and with Theseus.
 
 If authentication is enabled, visitors log in as cluster users and get the permissions of their
 roles. If it is not, only you can read, and other users of this machine need the token in the URL
-that the console prints. --anyone read or write admits everyone who can connect. On an address other
-than loopback, reading needs --client-ca or --anyone read. The values of a Kubernetes Secret are
-hidden until you ask for them.
+that the console prints on a terminal. If its output is redirected, it writes that URL to a file of
+mode 0600, and prints the path. --anyone read or write admits everyone who can connect. On an address
+other than loopback, reading needs --client-ca or --anyone read. The values of a Kubernetes Secret
+are hidden until you ask for them.
 
 With -f it also shows the inventory's upgrade, and visitors with write access or the root role can
 finish, resume or roll it back. THESEUS_INVENTORY alone does not enable that. If --endpoints is
@@ -109,23 +112,43 @@ func serveUntil(ctx context.Context, o Options, format string, stdout, stderr io
 		return err
 	}
 	defer c.Close()
-	if format == "json" {
-		_ = json.NewEncoder(stdout).Encode(struct {
-			URL       string   `json:"url"`
-			Endpoints []string `json:"endpoints"`
-			TokenURL  string   `json:"tokenURL,omitempty"`
-		}{c.URL(), o.Reach.Endpoints, c.TokenURL()})
-	} else {
-		_, _ = fmt.Fprintf(stdout, "The console for %s is at %s\n", strings.Join(o.Reach.Endpoints, ", "), c.URL())
-		if c.TokenURL() != "" { // scripts take the last word of the standard output for the URL
-			fmt.Fprintln(stderr, "Other users of this machine need", c.TokenURL())
-		}
-	}
+	c.announce(format, stdout, stderr)
 	if o.CertFile == "" && !onLoopback(o.Listen) {
 		_, _ = fmt.Fprintln(stderr, "Warning: the console is reachable from other machines and passwords are sent "+
 			"in plain text: set --listen-cert and --listen-key")
 	}
 	return c.Run(ctx)
+}
+
+// announcement is the JSON that the console prints once it listens.
+type announcement struct {
+	outcome.Report
+	URL       string   `json:"url"`
+	Endpoints []string `json:"endpoints"`
+	TokenFile string   `json:"tokenFile,omitempty"`
+}
+
+// announce says where the console is. Only a terminal gets the token itself, because other output may go to a log.
+func (c *Console) announce(format string, stdout, stderr io.Writer) {
+	a := announcement{Report: outcome.Of(), URL: c.URL(), Endpoints: c.o.Reach.Endpoints}
+	need := c.TokenURL()
+	if format == "json" || !display.IsTerminal(stderr) {
+		var err error
+		if a.TokenFile, err = c.SaveToken(""); err != nil {
+			_, _ = fmt.Fprintf(stderr, "Warning: other users of this machine cannot open the console: %v\n", err)
+		}
+		if need = ""; a.TokenFile != "" {
+			need = "the URL in " + a.TokenFile
+		}
+	}
+	if format == "json" {
+		_ = json.NewEncoder(stdout).Encode(a)
+		return
+	}
+	_, _ = fmt.Fprintf(stdout, "The console for %s is at %s\n", strings.Join(a.Endpoints, ", "), a.URL)
+	if need != "" { // scripts take the last word of the standard output for the URL
+		_, _ = fmt.Fprintln(stderr, "Other users of this machine need", need)
+	}
 }
 
 // validate says what does not go together.

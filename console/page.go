@@ -127,7 +127,7 @@ func (c *Console) admit(r *http.Request, what need) (*request, error) {
 			"to let every visitor write."}
 	case c.owner != nil && !q.grant.Look:
 		return q, trouble{http.StatusForbidden, "This console belongs to another user. Open the URL with the token, which " +
-			"it printed or logged when it started."}
+			"it printed or wrote to a file when it started."}
 	case c.o.Anyone == Nothing:
 		return q, trouble{http.StatusForbidden, "Access is denied because authentication is off in this cluster and other machines can reach the " +
 			"console. Listen on loopback, set --client-ca, or start it with --anyone read."}

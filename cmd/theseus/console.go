@@ -30,9 +30,14 @@ func openConsole(cfg *config.Config) (closeIt func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("--console %s: %w", cfg.Console, err)
 	}
-	if url := c.TokenURL(); url != "" {
-		const message = "serving the console; other users of this machine need this URL"
-		cfg.Warnings = append(cfg.Warnings, config.Warning{Info: true, Message: message, Fields: []any{"url", url}})
+	// A service's temporary directory may be private or read-only, so the data directory comes first.
+	if file, err := c.SaveToken(cfg.ResolvedDataDir()); err != nil {
+		const message = "other users of this machine cannot open the console"
+		cfg.Warnings = append(cfg.Warnings, config.Warning{Message: message, Fields: []any{"error", err.Error()}})
+	} else if file != "" {
+		const message = "serving the console; other users of this machine need the URL in the token file"
+		fields := []any{"url", c.URL(), "token-file", file}
+		cfg.Warnings = append(cfg.Warnings, config.Warning{Info: true, Message: message, Fields: fields})
 	}
 	var running sync.WaitGroup
 	running.Go(func() {

@@ -110,6 +110,7 @@ func runMember(cfg *config.Config, signals <-chan os.Signal, hooks managed.Hooks
 	case s := <-signals:
 		m.Log().Info("received signal; shutting down", zap.String("signal", s.String()))
 		err := m.Close()
+		closeConsole() // deferred calls do not run after reraise
 		signal.Reset()
 		if err == nil {
 			reraise(s.(syscall.Signal))

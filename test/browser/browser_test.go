@@ -275,11 +275,13 @@ func revealSecret(t *testing.T, ctx context.Context, c cluster) {
 	t.Helper()
 	const key = "/registry/secrets/shop/db"
 	c.put(key, `{"apiVersion":"v1","kind":"Secret","metadata":{"name":"db"},"data":{"password":"c2VjcmV0"}}`)
-	var printed struct{ URL, TokenURL string }
+	var printed struct{ URL, TokenFile string }
 	output := start(t, "console", "--endpoints", c.endpoint, "--listen", "127.0.0.1:0", "-o", "json")
 	must(t, json.NewDecoder(output).Decode(&printed))
 	c.console = printed.URL
-	must(t, chromedp.Do(ctx, chromedp.Navigate(printed.TokenURL)))
+	tokenURL, err := os.ReadFile(printed.TokenFile)
+	must(t, err)
+	must(t, chromedp.Do(ctx, chromedp.Navigate(strings.TrimSpace(string(tokenURL)))))
 	wait(t, ctx, `location.search === "" && document.body.innerText.includes("Members")`)
 	look(t, ctx, c, "secret", "/key?key="+key)
 	wait(t, ctx, `document.body.innerText.includes("password: (hidden)") && !document.body.innerHTML.includes("c2VjcmV0")`)
