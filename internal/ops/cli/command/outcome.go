@@ -25,10 +25,17 @@ func runWithOutcome(cmd *cobra.Command, run func() error) error {
 	if !printsJSON(cmd) {
 		return run()
 	}
-	out := &watchedWriter{Writer: cmd.OutOrStdout()}
-	cmd.SetOut(out)
 	defer cmd.SetOut(nil)
-	err := run()
+	return PrintOutcome(cmd.OutOrStdout(), func(out io.Writer) error {
+		cmd.SetOut(out)
+		return run()
+	})
+}
+
+// PrintOutcome calls run, and writes the outcome as JSON if that fails without any output.
+func PrintOutcome(stdout io.Writer, run func(stdout io.Writer) error) error {
+	out := &watchedWriter{Writer: stdout}
+	err := run(out)
 	if err == nil || out.used.Load() {
 		return err
 	}
