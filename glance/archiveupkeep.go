@@ -14,7 +14,7 @@ import (
 )
 
 // emptiedProblems reports a cluster that has lost its data. That is no mere warning even if nobody has asked to
-// check the archive, until the new history is established.
+// check the archive.
 func (a *archiveState) emptiedProblems() []Problem {
 	lost := a.latest.Unsettled
 	if len(lost) == 0 {
@@ -24,7 +24,7 @@ func (a *archiveState) emptiedProblems() []Problem {
 	if !a.Advisory {
 		flags = []string{"--archive", archive.Place(a.URL), "--cluster", a.latest.Cluster}
 	}
-	p := problemOf(condition.EmptiedCluster(lost, a.read, flags...))
+	p := problemOf(condition.EmptiedCluster(lost, flags...))
 	p.Kind = BackupProblem
 	return []Problem{p}
 }

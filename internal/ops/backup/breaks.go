@@ -123,11 +123,25 @@ func restoredByTheseus(earlier, m *Manifest) bool {
 	if !stateOf(earlier).RestoredAs(stateOf(m)) {
 		return false
 	}
-	server, err := version.Parse(m.Versions.Server)
-	onlyEtcd := err == nil && server.Less(version.V3_7)
-	clockTerm := m.Term >= timeline.ClockTerm(earlier.Taken)
 	jumped := m.Revision >= earlier.Revision+KubernetesBump-1
-	return jumped || (onlyEtcd && clockTerm)
+	return jumped || (onlyEtcd(m) && m.Term >= timeline.ClockTerm(earlier.Taken))
+}
+
+func onlyEtcd(m *Manifest) bool {
+	server, err := version.Parse(m.Versions.Server)
+	return err == nil && server.Less(version.V3_7)
+}
+
+// raisedByTheseus is a weaker form of [restoredByTheseus], which decides about alarms and removes nothing. It also
+// accepts the jump from an earlier point, and the smaller rise of the term in a restore that keeps the revisions.
+func raisedByTheseus(earlier, m *Manifest) bool {
+	switch {
+	case restoredByTheseus(earlier, m), m.Revision >= earlier.Revision+KubernetesBump/2:
+		return true
+	case m.Term < timeline.ClockTerm(earlier.Taken): // failed elections after a wipe can look the same
+		return stateOf(earlier).Sample == nil || stateOf(m).Sample == nil || stateOf(earlier).Related(stateOf(m))
+	}
+	return m.Term >= timeline.ClockTerm(m.Taken)+timeline.TermMargin // ahead of what a member takes from the clock
 }
 
 // breaks returns the last states before the breaks among some transitions, except those that are endings already.

@@ -84,7 +84,7 @@ type reinstallCase struct {
 }
 
 func TestStateBeforeABreakStaysUntilItIsNamed(t *testing.T) {
-	as070 := func(m *backup.Manifest) { m.Lineage.Break = false }
+	as070 := func(m *backup.Manifest) { m.Lineage.Break, m.Lineage.Endings = false, nil }
 	as060 := func(m *backup.Manifest) { m.Lineage = nil }
 	old := func(m *backup.Manifest) bool { return m.Keys > defaultKeys+1 }
 	for name, c := range map[string]reinstallCase{
@@ -129,6 +129,7 @@ func (s *site) checkReinstall(c reinstallCase) {
 	s.take(false)
 	s.skip(day)
 	s.take(false)
+	s.expect(s.lost() != nil && s.lost().Keys == defaultKeys+10, fmt.Sprint("the loss is reported: ", s.lost()))
 	if c.rewrite != nil {
 		s.rewriteManifests(c.rewrite)
 	}
@@ -137,7 +138,8 @@ func (s *site) checkReinstall(c reinstallCase) {
 	kept := s.kept()
 	s.expect(len(kept) == 1 && kept.Has(good.ID), fmt.Sprint("the last good state is listed: ", kept))
 	first := s.backups()[0]
-	s.expect(len(s.backups()) == 2 || first.Stale, "the policy applies to the other backups")
+	unrecorded := first.Lineage == nil && len(s.backups()) == 3 // the start of the new history is the only evidence
+	s.expect(len(s.backups()) == 2 || first.Stale || unrecorded, "the policy applies to the other backups")
 	if !c.public && !first.Separate {
 		found, err := backup.Locate(ctx, s.url, "", backup.Point{Time: kept[0].Until})
 		s.must(err)
@@ -147,6 +149,27 @@ func (s *site) checkReinstall(c reinstallCase) {
 	s.must(err)
 	s.prune()
 	s.expect(len(s.backups()) == 1 && len(s.files("*.log/*")) == 0, "its name frees the space")
+}
+
+// The second installation passes the lost state's revision and number of keys, and is compacted.
+func TestSecondInstallationIsNotTheLostData(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.install("v")
+		s.putKeys("user", 3)
+		good := s.take(false)
+		for _, prefix := range []string{"first", "second"} {
+			s.wipeMember()
+			s.install("v")
+			s.putKeys(prefix, 5)
+			s.beat(3, true)
+			s.take(false)
+			s.expect(s.lost() != nil && s.lost().Backup == good.ID, prefix+": the loss is reported")
+		}
+		s.take(true)
+		s.beat(3, true)
+		s.take(false)
+		s.expect(s.lost() == nil, "a compaction is no break")
+	})
 }
 
 func TestNamingAStateGivesUpOnlyItsHistory(t *testing.T) {

@@ -30,7 +30,7 @@ type EmptiedError struct {
 
 // Why is the message without the next step.
 func (e *EmptiedError) Why() string {
-	return fmt.Sprintf("the cluster was started empty, and its newest state in the archive has %s; %s",
+	return fmt.Sprintf("the cluster was started empty or restored by hand, and its newest state in the archive has %s; %s",
 		plural.Count(e.Keys, "key"), e.Lost.Summary())
 }
 
@@ -95,26 +95,15 @@ func (p *past) endingWarnings(ctx context.Context, b index.Base, to Point) (all 
 	}
 	for _, e := range p.endings(ctx) {
 		earlier := e.Backup != b.Backup.ID && b.Backup.Taken.Add(time.Second).Compare(e.Replaced) >= 0
-		if earlier && (e.Open || (e.Doubtful && e.Recent(b.Backup.Taken))) {
+		if earlier && e.Open {
 			all = append(all, fmt.Sprintf("%s; this state does not continue it, and --at %s selects it", e, e.At()))
 		}
 	}
 	return all
 }
 
-// EmptiedText is the warning for a backup of a cluster that has lost its data, or "".
-func EmptiedText(m *Manifest) string {
-	if m.Lineage == nil {
-		return ""
-	}
-	return emptiedText(m.Lineage.Endings.Lost())
-}
-
 func emptiedText(lost *lineage.Ending) string {
-	if lost == nil {
-		return ""
-	}
-	return fmt.Sprintf("the cluster was STARTED EMPTY, and is backed up as a separate history; %s: get it back with "+
+	return fmt.Sprintf("the cluster was STARTED EMPTY or restored by hand, so its backups begin a new history; %s: get it back with "+
 		"theseus cluster restore --at %s, or accept the new data with theseus backup take --replace-cluster",
 		lost, lost.At())
 }

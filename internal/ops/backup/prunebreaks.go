@@ -64,7 +64,8 @@ func (p *pruning) findBreaksOf(ctx context.Context, history *past, gone map[stri
 	growth := func(t transition) int64 { return t.to.Keys - t.previous.Keys }
 	slices.SortStableFunc(unproven, func(a, b transition) int { return cmp.Compare(growth(a), growth(b)) })
 	for _, t := range unproven[:min(len(unproven), maxCompared)] {
-		switch differs, err := history.contentsDiffer(ctx, t); {
+		later := func(add visitRecord) error { return history.scanSnapshot(ctx, t.to, add) }
+		switch differs, err := history.contentsDiffer(ctx, t.from, later); {
 		case errors.Is(err, errDamaged), errors.Is(err, archive.ErrSealed), errors.Is(err, ErrNoRoom):
 			// A prune needs neither a key nor free space.
 		case err != nil:
@@ -93,22 +94,25 @@ func (p *pruning) keepBreak(ctx context.Context, t transition, marks breakmark.S
 	p.endings[name] = append(p.endings[name], e)
 }
 
-// contentsDiffer reads both sides of a transition, and reports whether they contradict each other.
-func (p *past) contentsDiffer(ctx context.Context, t transition) (bool, error) {
-	probe := lineage.NewProbe(t.from.End().Revision)
-	if err := p.scanSnapshot(ctx, t.to, probe.AddLater); err != nil || !probe.Differs() {
+// visitRecord takes a record of a store, with an encoded KeyValue.
+type visitRecord = func(revision int64, deleted bool, kv []byte) error
+
+// contentsDiffer reads an archived state and the records of a later one, and reports whether they contradict each other.
+func (p *past) contentsDiffer(ctx context.Context, from index.Base, later func(visitRecord) error) (bool, error) {
+	probe := lineage.NewProbe(from.End().Revision)
+	if err := later(probe.AddLater); err != nil || !probe.Differs() {
 		return false, err
 	}
-	if err := p.scanSnapshot(ctx, t.from.Backup, probe.AddEarlier); err != nil || !probe.Differs() {
+	if err := p.scanSnapshot(ctx, from.Backup, probe.AddEarlier); err != nil || !probe.Differs() {
 		return false, err
 	}
-	_, err := p.changes(ctx, t.from.Log, t.from.Backup.Revision, Point{}, func(c *segment.Change) error {
+	_, err := p.changes(ctx, from.Log, from.Backup.Revision, Point{}, func(c *segment.Change) error {
 		return probe.AddEarlier(c.Rev, c.Delete, c.KV)
 	})
 	return probe.Differs(), err
 }
 
-func (p *past) scanSnapshot(ctx context.Context, m *Manifest, add func(int64, bool, []byte) error) error {
+func (p *past) scanSnapshot(ctx context.Context, m *Manifest, add visitRecord) error {
 	path, done, err := snapshotOf(ctx, p.url, m)
 	if err != nil {
 		return err

@@ -41,9 +41,18 @@ type tracer struct {
 	samples map[string]*lineage.Sample // by backup; nil for one that cannot be read
 	unread  error                      // of the last step, if a later attempt may succeed
 	broke   bool                       // the last step is a break that has added no ending
-	// hashDiffers reports whether the last backup has another hash at the revision of an earlier one. It may be nil.
-	hashDiffers func(earlier *Manifest) bool
+	// compare tells how the contents of the last backup relate to an earlier state. Only its writer sets it.
+	compare func(earlier index.Base) descent
 }
+
+// descent is the result of comparing a new snapshot with an earlier state.
+type descent int
+
+const (
+	uncompared descent = iota
+	continues
+	contradicts
+)
 
 // newTracer leaves out the backups after a time, which a wrong clock has dated.
 func (p *past) newTracer(b budget, until time.Time) *tracer {
@@ -63,10 +72,30 @@ func (t *tracer) trace(ctx context.Context) lineage.Endings {
 		if read && (s.Breaks() || s.From.Revision == 1) {
 			t.decryptSamples(ctx, all)
 		}
+		s.Unconfirmed = t.unconfirmed(ctx, all, s, i)
 		all = all.After(s)
 		t.broke = s.Breaks() && s.From.Revision > 1 && !all.Has(s.Ending.Backup)
 	}
 	return all
+}
+
+// isNew reports whether a place is that of the backup that is being taken.
+func (t *tracer) isNew(i int) bool { return t.compare != nil && i == len(t.line)-1 }
+
+// unconfirmed returns the open endings that a new backup only resembles, as after a second installation.
+func (t *tracer) unconfirmed(ctx context.Context, all lineage.Endings, s lineage.Step, i int) (ids []string) {
+	if !t.isNew(i) || (!s.Breaks() && s.From.Revision != 1 && !s.From.RestoredAs(s.To)) {
+		return nil
+	}
+	for _, e := range all {
+		if !e.Open || !e.MayContinueIn(s.To) {
+			continue
+		}
+		if b, err := t.cluster.AtEnding(ctx, e); err != nil || t.compare(b) != continues {
+			ids = append(ids, e.Backup)
+		}
+	}
+	return ids
 }
 
 // decryptSamples reads the lost states of an encrypted archive, so that keys of the same sizes do not pass for them.
@@ -100,9 +129,9 @@ func (t *tracer) decrypted(ctx context.Context, m *Manifest) *lineage.Sample {
 // recorded returns the endings in the manifests whose backups still exist, and the place of the last such record.
 func (t *tracer) recorded() (all lineage.Endings, last int) {
 	for i, m := range t.line {
-		if m.Lineage != nil {
+		if m.Lineage != nil && !t.isNew(i) {
 			older := lists.Filter(all, func(e lineage.Ending) bool { return !m.Lineage.Endings.Has(e.Backup) })
-			all = append(lineage.Endings(older).Closed(), m.Lineage.Endings...)
+			all = append(lineage.Endings(older).Closed(), m.Lineage.Current()...)
 			last = i
 		}
 	}
@@ -156,7 +185,8 @@ func (t *tracer) step(ctx context.Context, known lineage.Endings, i int, read bo
 	next := &t.line[i]
 	b := index.Base{Backup: &t.line[i-1]}
 	s := lineage.Step{From: stateOf(b.Backup), To: stateOf(next)}
-	if s.From.RestoredAs(s.To) && len(known) == 0 {
+	s.Unproven = !raisedByTheseus(b.Backup, next)
+	if s.From.RestoredAs(s.To) && !s.Unproven && len(known) == 0 {
 		return s
 	}
 	if read {
@@ -172,17 +202,14 @@ func (t *tracer) step(ctx context.Context, known lineage.Endings, i int, read bo
 		if followed := b.Backup.Log != "" && next.Log != "" && b.Log == nil; !followed || s.Breaks() {
 			s.From.Sample = t.decrypted(ctx, b.Backup)
 		}
-		s.Base = s.From.Sample
-		s.Differs = s.From.Diverges(s.To)
+		s.Differs = s.From.Diverges(s.To) || (t.isNew(i) && t.compare(b) == contradicts)
 		// Beside a running log, every backup would otherwise read the last one and all changes since.
 		if s.Differs || !s.From.LastsIn(s.To) || b.End().Revision > next.Revision || next.Log != "" {
 			s.From = t.endOf(ctx, b)
 		}
 	}
-	if t.hashDiffers != nil && i == len(t.line)-1 && !s.Differs {
-		s.Differs = t.hashDiffers(b.Backup)
-	}
-	s.Moved = !memberurl.Overlap(index.Identity(*b.Backup).PeerURLs, index.Identity(*next).PeerURLs)
+	elsewhere := !memberurl.Overlap(index.Identity(*b.Backup).PeerURLs, index.Identity(*next).PeerURLs)
+	s.Moved = elsewhere && !t.isNew(i) && s.From.ClusterID != s.To.ClusterID
 	s.Ending = endingOf(b, next)
 	return s
 }
@@ -285,15 +312,11 @@ func (t *taking) recordLineage(ctx context.Context, path string, s *scratch.Stor
 	}
 	sample := sampler.Sample(t.m.Revision)
 	tr := pastOf(t.o.Archive, t.listed).newTracer(writerBudget, t.m.Taken.Add(clockSkew))
-	tr.line = append(tr.line, t.m)
+	sampled := t.m
+	sampled.Lineage = &lineage.Record{Sample: sample}
+	tr.line = append(tr.line, sampled)
 	tr.samples[t.m.ID] = sample
-	tr.hashDiffers = func(earlier *Manifest) bool {
-		if earlier.Compacted != s.Compacted {
-			return false
-		}
-		h, err := s.KV.HashKV(earlier.Revision)
-		return err == nil && h.Hash != earlier.HashKV
-	}
+	tr.compare = func(earlier index.Base) descent { return tr.compareContents(ctx, earlier, path, s) }
 	endings := tr.trace(ctx)
 	if t.o.ReplaceCluster && t.o.logCluster == 0 {
 		endings = endings.Closed()
@@ -303,4 +326,32 @@ func (t *taking) recordLineage(ctx context.Context, path string, s *scratch.Stor
 		t.m.Lineage.Break = tr.broke && !restoredByTheseus(&tr.line[len(tr.line)-2], &t.m)
 	}
 	return context.Cause(ctx)
+}
+
+// compareContents relates a new snapshot, which is in a file and restored in s, to an earlier state. The hash is
+// cheap, but covers only a full backup with the same compaction. Otherwise it reads that state, unless a running log
+// connects the two.
+func (t *tracer) compareContents(ctx context.Context, earlier index.Base, path string, s *scratch.Store) descent {
+	m := earlier.Backup
+	if m.Compacted == s.Compacted {
+		h, err := s.KV.HashKV(m.Revision)
+		switch {
+		case err != nil:
+		case h.Hash != m.HashKV:
+			return contradicts
+		case earlier.End().Revision == m.Revision:
+			return continues
+		}
+	}
+	if m.Log != "" && earlier.Log == nil && t.line[len(t.line)-1].Log != "" {
+		return uncompared
+	}
+	differs, err := t.contentsDiffer(ctx, earlier, func(add visitRecord) error { return replay.Scan(path, anyKey, add) })
+	switch {
+	case err != nil: // a backup needs neither a key nor room for the previous one
+		return uncompared
+	case differs:
+		return contradicts
+	}
+	return continues
 }

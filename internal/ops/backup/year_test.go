@@ -324,7 +324,7 @@ func (y *year) wipe(by installer) {
 	y.run(y.care)
 	y.noteBackup()
 	reported := y.site.lost() != nil && y.metric("cluster_emptied") == 1
-	y.expect(reported || by == sameDefaults, "the loss is reported")
+	y.expect(reported, "the loss is reported")
 	kept := y.kept()
 	y.expect(len(kept) == len(y.lost)+1, fmt.Sprint("exactly the states before the wipes are kept: ", kept))
 	lost := kept[len(kept)-1]

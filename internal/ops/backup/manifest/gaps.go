@@ -36,7 +36,7 @@ func Gaps(m *Manifest, accepted Accepted) (gaps []outcome.Gap) {
 		gaps = append(gaps, gap)
 	}
 	if m.Lineage != nil && !accepted.Break {
-		gaps = append(gaps, BreakGaps(m.Lineage.Endings)...)
+		gaps = append(gaps, BreakGaps(m.Lineage.Current())...)
 	}
 	return gaps
 }
@@ -48,7 +48,7 @@ func BreakGaps(endings lineage.Endings) []outcome.Gap {
 		return nil
 	}
 	return []outcome.Gap{outcome.Missing(
-		"the cluster was started empty or restored by another tool: "+lost.String(),
+		"the cluster was started empty or restored by hand: "+lost.String(),
 		advice.Orf("get that state back with %s, or accept the new data with %s",
 			advice.Command("cluster", "restore", "--at", lost.At()), advice.Command("backup", "take", "--replace-cluster")))}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/output/bytesize"
 )
 
@@ -47,11 +48,8 @@ func (c *call) take(ctx context.Context) error {
 			"is kept as a separate history, which only restore --id uses: choose another name with --cluster, or, "+
 			"if this cluster replaces that one, run take once with --replace-cluster\n", m.Cluster)
 	}
-	if text := backup.EmptiedText(&m); text != "" {
-		fmt.Fprintln(c.stderr, "warning: "+text)
-	} else if m.Lineage != nil && m.Lineage.Break {
-		fmt.Fprintln(c.stderr, "note: this backup does not continue the previous one, so the cluster was restored or "+
-			"set up again; theseus backup list shows the earlier state, which is kept")
+	for _, gap := range manifest.Gaps(&m, manifest.Accepted{Stale: true, NoV2: true}) {
+		fmt.Fprintln(c.stderr, "warning: "+gap.Why)
 	}
 	return c.show(&m)
 }

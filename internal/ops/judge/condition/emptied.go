@@ -1,9 +1,6 @@
 package condition
 
 import (
-	"slices"
-	"time"
-
 	"theseus/internal/ops/judge/lineage"
 	"theseus/internal/ops/output/plural"
 	"theseus/internal/shared/advice"
@@ -15,14 +12,14 @@ const Emptied Code = "emptied"
 
 // EmptiedCluster describes the lost states, of which the likeliest is the first. flags name the archive, unless the
 // inventory does.
-func EmptiedCluster(lost lineage.Endings, now time.Time, flags ...string) Found {
+func EmptiedCluster(lost lineage.Endings, flags ...string) Found {
 	restore := func(e lineage.Ending) advice.Next {
 		return advice.Command("cluster", "restore", "-f", advice.Inventory, "--at", e.At()).With(flags...)
 	}
 	accept := advice.Command("backup", "take", "--replace-cluster").With(flags...)
 	found := Found{
-		Code: Emptied, Who: Cluster, Text: "the cluster was started empty", Why: "in the archive, " + lost.Summary(),
-		Warning: !slices.ContainsFunc(lost, func(e lineage.Ending) bool { return e.Urgent(now) }),
+		Code: Emptied, Who: Cluster, Text: "the cluster was started empty or restored by hand", Why: "in the archive, " + lost.Summary(),
+		Warning: lost.Lost() == nil,
 	}
 	if lost[0].Bypassed { // another restore would replace the data that has just come back
 		found.Text = "data from between two losses was not restored"

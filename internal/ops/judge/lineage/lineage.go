@@ -45,13 +45,16 @@ func (s State) Diverges(later State) bool {
 // RestoredAs reports whether a later state has the term that a restore or a recovery by Theseus gives it.
 func (s State) RestoredAs(later State) bool { return later.Term >= s.Term+timeline.TermMargin }
 
+// Related reports whether a later state has most of the oldest keys that its revision allows it to have.
+func (s State) Related(later State) bool { return s.Sample.survivesIn(later) }
+
 // Halved reports whether a later state has less than half as many keys.
 func (s State) Halved(later State) bool { return 2*later.Keys < s.Keys }
 
 // LastsIn reports whether a later state has most of the oldest keys, one of them unchanged, and at least half as
 // many keys in all.
 func (s State) LastsIn(later State) bool {
-	if !s.Sample.survivesIn(later) || s.Halved(later) {
+	if !s.Related(later) || s.Halved(later) {
 		return false
 	}
 	return slices.ContainsFunc(s.Sample.Keys, func(old Key) bool {
@@ -72,7 +75,7 @@ type Ending struct {
 	Open bool `json:"open,omitempty"`
 	// Bypassed says that an earlier lost state has been restored instead. An open ending is then only a warning.
 	Bypassed bool `json:"bypassed,omitempty"`
-	// Doubtful replaces Open if the new history may be a restore by another tool.
+	// Doubtful replaced Open in 0.7.0 and 0.8.0 if the new history resembled the old one. See [Record.Current].
 	Doubtful bool    `json:"doubtful,omitempty"`
 	Sample   *Sample `json:"sample,omitempty"`
 
@@ -103,63 +106,70 @@ type Step struct {
 	From, To State
 	// Ending locates From in the archive.
 	Ending Ending
-	// Base is the sample of the full backup that From builds on, or nil. Differs says that To contradicts that backup.
-	Base    *Sample
+	// Differs says that To contradicts the contents of From, or of the full backup that From builds on.
 	Differs bool
-	// Moved says that To is at other addresses, where only its data or an operator can have given it the name.
+	// Moved says that To is another cluster at other addresses, which an earlier backup command gave the name.
 	Moved bool
+	// Unproven says that a raised term of To has an explanation other than a restore by Theseus.
+	Unproven bool
+	// Unconfirmed has the backups of the endings that To resembles, but was not confirmed to continue.
+	Unconfirmed []string
 }
+
+// restored reports whether Theseus has restored or recovered the cluster during the step.
+func (s Step) restored() bool { return s.From.RestoredAs(s.To) && !s.Unproven }
 
 // Breaks reports whether anything shows that To does not continue From.
 func (s Step) Breaks() bool { return s.Differs || s.From.Diverges(s.To) }
 
-// After returns the endings that hold after a step. It judges by similarity, so it decides what is reported, and
-// never that a state may be removed.
+// After returns the endings that hold after a step. Every break that Theseus did not make opens one, however much
+// the new data resembles the old: an installer writes the same first keys to an empty store.
 func (all Endings) After(s Step) Endings {
 	// Nothing contradicts a store that was never written to, so there the data alone shows that it is back.
-	lasts := func(e Ending) bool { return e.Open && (State{Keys: e.Keys, Sample: e.Sample}).LastsIn(s.To) }
-	if s.From.Revision == 1 && slices.ContainsFunc(all, lasts) {
-		return all.close(lasts)
-	}
-	restored := s.From.RestoredAs(s.To)
-	if !restored && !s.Breaks() {
+	if !s.restored() && !s.Breaks() && s.From.Revision != 1 {
 		return all
 	}
-	returned := func(e Ending) bool { return (e.Open || (e.Doubtful && restored)) && e.returnsIn(s) }
-	if candidates := lists.Filter(all, returned); len(candidates) > 0 {
+	if candidates := lists.Filter(all, s.bringsBack); len(candidates) > 0 {
 		back := likeliest(candidates, s.To)
 		return all.close(func(e Ending) bool { return e == back })
 	}
 	empty := s.From.Keys == 0 && s.From.V2Index == 0 && (s.From.Sample != nil || s.From.Revision <= 1)
-	if restored || empty || s.From.LastsIn(s.To) {
+	if s.restored() || empty || !s.Breaks() {
 		return all
-	}
-	// A related store is an old snapshot, or an empty store in which clients have repeated their first writes.
-	// In such doubt the state is kept, but raises no alarm.
-	related := s.From.Sample.survivesIn(s.To)
-	if s.Differs && s.Base != nil && len(s.Base.Keys) > 0 {
-		related = s.Base.survivesIn(s.To)
 	}
 	e := s.Ending
 	e.Revision = s.From.Revision
 	e.Keys = s.From.Keys
 	e.Sample = s.From.Sample
-	compared := s.From.Sample != nil && s.To.Sample != nil
-	e.Open = !related && !s.Moved && (compared || s.From.Halved(s.To) || s.To.Keys == 0)
-	e.Doubtful = !e.Open && !s.Moved
+	e.Open = !s.Moved
 	return append(slices.Clone(all), e)
 }
 
-// returnsIn reports whether a step brings the lost data back.
-func (e Ending) returnsIn(s Step) bool {
-	if 2*s.To.Keys < e.Keys {
+// bringsBack reports whether the step returns to the history of an open ending.
+func (s Step) bringsBack(e Ending) bool {
+	if !e.Open {
 		return false
 	}
-	if e.Keys == 0 || e.Sample == nil || s.To.Sample == nil {
-		return s.From.RestoredAs(s.To)
+	reseeded := e.Sample != nil && e.resembles(s.From)
+	if s.restored() && e.resembles(s.To) && (!reseeded || e.distance(s.To) < e.distance(s.From)) {
+		return true
 	}
-	return e.Sample.survivesIn(s.To)
+	return e.MayContinueIn(s.To) && !slices.Contains(s.Unconfirmed, e.Backup) && (!reseeded || s.To.Keys >= e.Keys)
 }
+
+// MayContinueIn reports whether the revisions and samples allow a state to descend from the ending.
+func (e Ending) MayContinueIn(s State) bool {
+	return s.Revision >= e.Revision && (State{Keys: e.Keys, Sample: e.Sample}).LastsIn(s) &&
+		!e.Sample.contradicts(s.Sample, e.Revision)
+}
+
+// resembles reports whether a state may be of the ending's history, at any point.
+func (e Ending) resembles(s State) bool {
+	uncompared := e.Keys == 0 || e.Sample == nil || s.Sample == nil
+	return 2*s.Keys >= e.Keys && (uncompared || e.Sample.survivesIn(s))
+}
+
+func (e Ending) distance(s State) int64 { return max(e.Keys-s.Keys, s.Keys-e.Keys) }
 
 // likeliest returns the candidate that a state continues. A matching sample decides, and then the number of keys.
 // In a tie it takes the latest, so that the original data stays reported.
@@ -169,8 +179,7 @@ func likeliest(candidates []Ending, s State) Ending {
 		best = slices.Clone(candidates)
 	}
 	slices.Reverse(best)
-	distance := func(e Ending) int64 { return max(e.Keys-s.Keys, s.Keys-e.Keys) }
-	return slices.MinFunc(best, func(a, b Ending) int { return cmp.Compare(distance(a), distance(b)) })
+	return slices.MinFunc(best, func(a, b Ending) int { return cmp.Compare(a.distance(s), b.distance(s)) })
 }
 
 // Closed returns a copy in which none is open.
@@ -184,7 +193,6 @@ func (all Endings) close(chosen func(Ending) bool) Endings {
 		e := &all[i]
 		if chosen(*e) {
 			e.Open = false
-			e.Doubtful = false
 			e.Sample = nil
 			passed = true
 		}
@@ -252,6 +260,14 @@ type Record struct {
 	Endings Endings `json:"endings,omitempty"`
 	// Break says that the backup does not continue the state before it, although no new ending reports that.
 	Break bool `json:"break,omitempty"`
+}
+
+// Current returns the endings by the present rules, under which a doubtful one is open.
+func (r *Record) Current() Endings {
+	return lists.Map(r.Endings, func(e Ending) Ending {
+		e.Open, e.Doubtful = e.Open || e.Doubtful, false
+		return e
+	})
 }
 
 // NewRecord returns the record of a backup. Manifests are never encrypted, so that of an encrypted backup

@@ -39,20 +39,20 @@ func TestAfter(t *testing.T) {
 	for name, c := range map[string]struct{ writes, want string }{
 		"continued":                {old + "a=2 e=1", ""},
 		"all keys deleted":         {old + "a b c d", ""},
-		"restored by hand":         {"a=1 b=1 c=1", ""},
-		"restored, and written to": {"a=1 b=1 c=1 x=1 y=1", ""},
+		"restored by hand":         {"a=1 b=1 c=1", "open"},
+		"restored, and written to": {"a=1 b=1 c=1 xx=1 y=1", "open"},
 		"empty":                    {"", "open"},
 		"other keys":               {"vv=1 ww=1 xx=1 yy=1 zz=1", "open"},
 		"other values":             {"a=22 b=22 c=22 d=22", "open"},
 		"only a heartbeat":         {"a=1 a=1 a=1", "open"},
-		"the first write again":    {"a=1", "doubtful"},
+		"the first write again":    {"a=1", "open"},
 	} {
 		for _, encrypted := range []bool{false, true} {
 			from := after(t, old)
 			from.Sample = NewRecord(from.Sample, nil, encrypted).Sample
 			got := ""
 			for _, e := range Endings(nil).After(Step{From: from, To: after(t, c.writes)}) {
-				got = map[bool]string{true: "open", false: "doubtful"}[e.Open]
+				got = map[bool]string{true: "open", false: "closed"}[e.Open]
 			}
 			if got != c.want {
 				t.Errorf("%s, encrypted %v: got %q, want %q", name, encrypted, got, c.want)
@@ -78,6 +78,37 @@ func TestOnlyTheLostDataClosesAnEnding(t *testing.T) {
 	empty := after(t, "")
 	if all = Endings(nil).After(Step{From: good, To: empty}).After(Step{From: empty, To: good}); all.Lost() != nil {
 		t.Errorf("after the disk is back: %v", all)
+	}
+}
+
+func TestReseededStoreIsNotTheLostData(t *testing.T) {
+	good := after(t, "a=1 b=1 c=1 user=1")
+	seeded := after(t, "a=1 b=1 c=1")
+	grown := after(t, "a=1 b=1 c=1 x=1 y=1")
+	raised := func(s State) State {
+		s.Term += 5000
+		return s
+	}
+	lost := Endings(nil).After(Step{From: good, To: seeded, Ending: Ending{Backup: "good"}})
+	for name, c := range map[string]struct {
+		step Step
+		back bool
+	}{
+		"installed again":            {Step{From: grown, To: seeded}, false},
+		"recovered":                  {Step{From: seeded, To: raised(seeded)}, false},
+		"only the sample is the old": {Step{From: grown, To: good, Unconfirmed: []string{"good"}}, false},
+		"restored by Theseus":        {Step{From: seeded, To: raised(good), Unconfirmed: []string{"good"}}, true},
+		"restored by hand":           {Step{From: grown, To: good}, true},
+	} {
+		if back := !lost.After(c.step)[0].Open; back != c.back {
+			t.Errorf("%s: the data counts as back: %v", name, back)
+		}
+	}
+	if all := Endings(nil).After(Step{From: good, To: raised(seeded), Unproven: true}); all.Lost() == nil {
+		t.Error("a restore by another tool passes because the member has raised its term")
+	}
+	if old := (&Record{Endings: Endings{{Doubtful: true}}}); old.Current().Lost() == nil {
+		t.Error("a doubtful ending of an earlier release is not reported")
 	}
 }
 
