@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/run/clusterlock"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/journal"
@@ -40,14 +41,16 @@ the real cluster, catches up, and is removed. If the rehearsal is killed during 
 time, the next one removes the learner. Without --with-log, the real cluster is only read.
 A target that the inventory does not name is copied to the hosts, so that it can be tried.
 
-If the members use TLS, the copy uses generated certificates with the same properties.
-The members' private keys are not read.
+Every port of the copy requires mutual TLS with throwaway keys, so other users of this machine
+cannot reach it. Where the members use mutual TLS, the certificates have the properties of the
+real ones. The members' private keys are not read.
 
 Temporary files and processes are removed at the end, even if the rehearsal is killed.
 The backup is kept.`,
 		Example: help.Indent("theseus upgrade rehearse -f prod.yaml"),
 		Annotations: map[string]string{
-			help.ExitCodes: "0 passed   1 could not run   2 usage error   3 a failure is predicted, or a finding blocks",
+			help.ExitCodes: "0 passed   1 could not run   2 usage error   3 a failure is predicted, or a finding blocks   " +
+				"4 the result could not be verified",
 		},
 	}
 	var o rehearsal.Options
@@ -74,8 +77,11 @@ func (v *verb) rehearse(o rehearsal.Options, binary string, onlyRemoveLearner bo
 	o.Out = v.Stdout
 	ctx, stop := untilStopped()
 	defer stop()
-	if err := v.tidyLearner(ctx); err != nil || onlyRemoveLearner {
+	if err := v.tidyLearner(ctx); err != nil {
 		return err
+	}
+	if onlyRemoveLearner {
+		return v.lastEvent(rehearsal.Rehearsal{Cluster: v.inv.Cluster, Report: outcome.Of()})
 	}
 	if err := rehearsal.Possible(); err != nil {
 		return err
@@ -96,27 +102,41 @@ func (v *verb) rehearse(o rehearsal.Options, binary string, onlyRemoveLearner bo
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("the rehearsal did not finish within %s: raise --timeout", limit))
 	defer cancel()
 	r, err := rehearsal.Rehearse(ctx, o)
-	held, locked := errors.AsType[*clusterlock.Held](err)
-	switch {
-	case locked:
-		again := rollout.Command(v.file, "rehearse", "--with-log")
-		return command.Exit{Code: command.CodeBlocked, Text: held.Error() + ": " + held.Next(again).String()}
-	case errors.Is(err, context.Canceled):
-		return errors.New("interrupted; the temporary cluster was removed")
-	case err != nil:
-		return err
-	case o.Format == "json":
-		err = json.NewEncoder(v.Stdout).Encode(struct { // the last of the lines
-			Event string `json:"event"`
-			rehearsal.Rehearsal
-		}{"rehearsal", r})
-	default:
+	if err != nil {
+		return v.rehearsalEnded(r, err)
+	}
+	if o.Format == "json" {
+		err = v.lastEvent(r)
+	} else {
 		err = rehearsal.Show(v.Stdout, r)
 	}
-	if err == nil && !r.Passed {
-		return command.ErrBlocked
+	return cmp.Or(err, command.Conclude(r.Report))
+}
+
+// rehearsalEnded reports the error that has cut a rehearsal short.
+func (v *verb) rehearsalEnded(r rehearsal.Rehearsal, err error) error {
+	how := outcome.Failed
+	if held, locked := errors.AsType[*clusterlock.Held](err); locked {
+		again := rollout.Command(v.file, "rehearse", "--with-log")
+		how = outcome.Refused
+		err = command.Exit{Code: command.CodeBlocked, Text: held.Error() + ": " + held.Next(again).String()}
+	} else if errors.Is(err, context.Canceled) {
+		err = errors.New("interrupted; the temporary cluster was removed")
 	}
-	return err
+	r.Passed = false
+	r.Add(outcome.Gap{Outcome: how, Why: err.Error()})
+	return cmp.Or(v.lastEvent(r), err)
+}
+
+// lastEvent ends the JSON output. It prints nothing in other formats.
+func (v *verb) lastEvent(r rehearsal.Rehearsal) error {
+	if v.Format != "json" {
+		return nil
+	}
+	return json.NewEncoder(v.Stdout).Encode(struct {
+		Event string `json:"event"`
+		rehearsal.Rehearsal
+	}{"rehearsal", r})
 }
 
 // tidyLearner removes what a rehearsal that was killed has left in the cluster. While one

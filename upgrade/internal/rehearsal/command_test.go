@@ -45,7 +45,7 @@ func TestRehearsePredicts(t *testing.T) {
 	if err := json.Unmarshal(lines[len(lines)-1], &r); err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
-	if len(r.Predictions) == 0 || !strings.Contains(r.Predictions[0].Step, "m") {
+	if r.Outcome != "problem" || len(r.Predictions) == 0 || !strings.Contains(r.Predictions[0].Step, "m") {
 		t.Fatalf("predicted %+v", r.Predictions)
 	}
 	if testing.Verbose() {

@@ -10,31 +10,26 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"theseus/config"
 	"theseus/internal/shared/filekey"
 	"theseus/internal/shared/setting"
 )
 
-// tlsFlags go along where the copies speak TLS, those that name files with others in their place.
-const tlsFlags = "cert-file key-file client-cert-auth trusted-ca-file auto-tls client-cert-allowed-hostname client-cert-file " +
-	"client-key-file ca-file peer-ca-file peer-cert-file peer-key-file peer-client-cert-auth peer-trusted-ca-file peer-auto-tls " +
-	"peer-cert-allowed-cn peer-cert-allowed-hostname peer-client-cert-file peer-client-key-file peer-skip-client-san-verification " +
-	"experimental-peer-skip-client-san-verification self-signed-cert-validity cipher-suites tls-min-version tls-max-version"
-
 // goes says what a flag's value is at a copy, if it is another one, and why it cannot go
-// along to a scratch cluster; empty: it can. files are those of a copy that speaks TLS.
-func goes(name string, files map[string]string) (value, why string) {
-	if files != nil && slices.Contains(strings.Fields(tlsFlags), name) {
-		return files[name], ""
+// along to a scratch cluster; empty: it can.
+func goes(name string, e tlsEdit) (value, why string) {
+	if e.replaces(name) {
+		return "", "the copy uses throwaway certificates"
 	}
-	return "", stays(name)
+	return e.clones[name], stays(name)
 }
 
-// stays says of a flag why it cannot go along to a scratch cluster that speaks plain HTTP.
+// stays says of a flag why it cannot go along to any scratch cluster.
 func stays(name string) string {
 	for _, f := range []struct{ why, names string }{
 		{"the copy uses its own value", "name data-dir wal-dir listen-client-urls listen-client-http-urls listen-peer-urls advertise-client-urls " +
 			"initial-advertise-peer-urls initial-cluster initial-cluster-state initial-cluster-token listen-metrics-urls addr bind-addr peer-addr peer-bind-addr"},
-		{"the copy runs without TLS", tlsFlags},
+		{"it would open another port", "experimental-v3demo experimental-grpc-addr experimental-gRPC-addr"},
 		{"it applies to the real certificates", "client-crl-file peer-crl-file"},
 		{"it refers to resources outside the copy", "discovery discovery-srv discovery-srv-name discovery-fallback discovery-proxy discovery-endpoints discovery-token " +
 			"proxy cors host-whitelist log-output log-outputs enable-log-rotation log-rotation-config-json socket-reuse-port socket-reuse-address " +
@@ -45,9 +40,12 @@ func stays(name string) string {
 		{"it is for disaster recovery", "force-new-cluster unsafe-no-fsync on-data-loss"},
 		{"the configuration file is copied instead", "config-file"},
 	} {
-		if slices.Contains(strings.Fields(f.names), name) {
+		if listed(f.names, name) {
 			return f.why
 		}
+	}
+	if strings.HasPrefix(name, "listen-") { // of a release that is newer than this list
+		return "it would open another port"
 	}
 	for _, prefix := range []string{"discovery-", "proxy-"} {
 		if strings.HasPrefix(name, prefix) {
@@ -59,7 +57,7 @@ func stays(name string) string {
 
 // transferFile is a member's configuration file as its copy is started with it: what cannot
 // go along is taken out, and told, and everything else stands as it was written.
-func transferFile(text string, own []string, files map[string]string) (file []byte, left []string, err error) {
+func transferFile(text string, own []string, e tlsEdit) (file []byte, left []string, err error) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal([]byte(text), &doc); err != nil || len(doc.Content) == 0 || doc.Content[0].Kind != yaml.MappingNode {
 		return nil, nil, errors.New("its configuration file is not a YAML mapping")
@@ -71,10 +69,7 @@ func transferFile(text string, own []string, files map[string]string) (file []by
 		for i := 0; i+1 < len(at.Content); i += 2 {
 			key, value := at.Content[i], at.Content[i+1]
 			name := filekey.Flag(section + strings.ToLower(key.Value))
-			other, why := goes(name, files)
-			if files == nil && strings.HasSuffix(name, "-transport-security") {
-				why = stays("cert-file")
-			}
+			other, why := goes(name, e)
 			switch {
 			case why != "":
 				left = append(left, name+": "+why)
@@ -86,31 +81,40 @@ func transferFile(text string, own []string, files map[string]string) (file []by
 		}
 		at.Content = kept
 	}
-	for i := 0; i+1 < len(top.Content) && files != nil; i += 2 {
+	keep(top, "")
+	for i := 0; i+1 < len(top.Content); i += 2 {
 		if key := strings.ToLower(top.Content[i].Value); strings.HasSuffix(key, "-transport-security") {
 			keep(top.Content[i+1], key+".")
 		}
 	}
-	keep(top, "")
+	for _, p := range e.throwaway {
+		section := &yaml.Node{Kind: yaml.MappingNode, Style: yaml.FlowStyle}
+		for _, s := range throwawaySettings {
+			section.Content = append(section.Content, scalar(s[0]), scalar(s[1]))
+		}
+		top.Content = append(top.Content, scalar(p.section()), section)
+	}
 	for i := 0; i+1 < len(own); i += 2 {
 		top.Content = append(top.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: strings.TrimPrefix(own[i], "--")}, &yaml.Node{Kind: yaml.ScalarNode, Value: own[i+1], Style: yaml.DoubleQuotedStyle})
 	}
 	if file, err = yaml.Marshal(top); err != nil {
 		return nil, nil, err
 	}
-	return file, left, checkCopyFile(file, own, files)
+	return file, left, checkCopyFile(file, own, e)
 }
+
+func scalar(text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Value: text} }
 
 // checkCopyFile refuses a copy's configuration file that still has a setting of the real member, such as
 // its WAL directory. YAML's merge keys and aliases can hide one from transferFile.
-func checkCopyFile(file []byte, own []string, files map[string]string) error {
+func checkCopyFile(file []byte, own []string, e tlsEdit) error {
 	copied, err := setting.Member{}.WithFile(file)
 	if err != nil {
 		return fmt.Errorf("its configuration file cannot be copied: %w", err)
 	}
-	allowed := setting.Read(own, nil)
+	allowed := setting.Read(slices.Concat(own, e.flags()), nil)
 	for _, name := range slices.Sorted(maps.Keys(copied.Values())) {
-		other, why := goes(name, files)
+		other, why := goes(name, e)
 		want := cmp.Or(allowed.Value(name), other)
 		if (why != "" || other != "") && copied.Value(name) != want {
 			return fmt.Errorf("its configuration file sets %s in a way that cannot be edited for the copy: "+
@@ -122,14 +126,14 @@ func checkCopyFile(file []byte, own []string, files map[string]string) error {
 
 // transfer splits a member's arguments and environment into what its copy is started
 // with and what is left out, each with why.
-func transfer(args []string, env, files map[string]string) (flags, environ, left []string) {
+func transfer(args []string, env map[string]string, e tlsEdit) (flags, environ, left []string) {
 	for _, arg := range setting.Split(args) {
 		name, words := arg.Name, args[arg.Start:arg.End]
 		if name == "" {
 			flags = append(flags, words...) // no flag: etcd refuses it, and so will the copy
 			continue
 		}
-		value, why := goes(name, files)
+		value, why := goes(name, e)
 		if why != "" {
 			left = append(left, "--"+name+": "+why)
 			continue
@@ -142,15 +146,24 @@ func transfer(args []string, env, files map[string]string) (flags, environ, left
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		flag, _ := setting.FlagOf(name)
 		ours := strings.HasPrefix(name, "ETCD_")
-		value, why := goes(flag, files)
+		value, why := goes(flag, e)
 		switch {
 		case !ours && !slices.Contains([]string{"GOGC", "GOMEMLIMIT", "GOMAXPROCS", "GODEBUG"}, name):
 			continue // of the machine, not of the member
 		case ours && why != "":
 			left = append(left, name+": "+why)
 			continue
+		case ours && !setting.IsReserved(name) && !isFlag(flag): // it may be a secret, which etcd would log
+			left = append(left, name+": it is not a known setting of the server")
+			continue
 		}
 		environ = append(environ, name+"="+cmp.Or(value, env[name]))
 	}
 	return flags, environ, left
+}
+
+// isFlag reports whether Theseus or a known release of etcd has a flag.
+func isFlag(name string) bool {
+	return setting.History()[name].Name != "" || setting.OnlyEtcd2(name) ||
+		slices.ContainsFunc(config.Describe("").Flags, func(f config.FlagHelp) bool { return f.Name == name })
 }

@@ -13,15 +13,15 @@ func TestCopyKeepsNoPathOfTheMember(t *testing.T) {
 		"WAL-Dir: /real\naudit-log: /real\n":              false,
 		"<<: {data-dir: /other, snapshot-count: 9}\n":     false,
 		"common: &c {wal-dir: /real}\n<<: *c\n":           true,
-		"<<: {peer-transport-security: {key-file: /k}}\n": true,
+		"<<: {peer-transport-security: {key-file: /k}}\n": false, // the copy's own section replaces it
 	} {
-		file, _, err := transferFile(text, own, nil)
+		file, _, err := transferFile(text, own, closed)
 		if (err != nil) != refused || (err == nil && strings.Contains(string(file), "/real")) {
 			t.Errorf("%q: %v, and the copy has\n%s", text, err, file)
 		}
 	}
 	args := strings.Fields("--audit-log /real --keep-free-pages --quota-backend-bytes -1 --initial-cluster-token -x")
-	flags, _, _ := transfer(args, nil, nil)
+	flags, _, _ := transfer(args, nil, closed)
 	if want := args[2:5]; !slices.Equal(flags, want) {
 		t.Errorf("the copy has the flags %q, want %q", flags, want)
 	}

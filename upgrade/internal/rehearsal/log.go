@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,6 +29,7 @@ import (
 	"theseus/internal/ops/run/journal"
 	"theseus/internal/shared/setting"
 	"theseus/internal/shared/textfile"
+	"theseus/internal/shared/wait"
 	"theseus/internal/storage/vfs"
 	"theseus/offline"
 	"theseus/upgrade/host"
@@ -82,6 +84,7 @@ func (r *rehearsal) learn(ctx context.Context, s *scratch) (err error) {
 	if err != nil {
 		return err
 	}
+	defer l.gate.close() // after the learner's removal
 	began := time.Now()
 	err = l.visit(ctx)
 	// It goes whatever has happened, also when the operator has had enough.
@@ -113,24 +116,34 @@ type learner struct {
 	s       *scratch
 	dir     string
 	peer    string // its peer URL
-	listen  string // the same by its address
-	metrics string // where it tells how far it is; no key can be read there
+	listen  string // the same by its address, or its socket behind the gate
+	gate    *gate  // nil if the learner authenticates its peers
 	program Member
 	flags   []string
 	joined  string // what --initial-cluster is, once it is added
 }
 
+// The learner's sockets in the copy's directory. etcd requires the form HOST:PORT.
+const (
+	learnerClients = "localhost:1"
+	learnerPeers   = "localhost:2"
+	learnerMetrics = "localhost:3"
+)
+
+func scheme(plain string, secure bool) string {
+	if secure {
+		return plain + "s://"
+	}
+	return plain + "://"
+}
+
 // newLearner finds out how a learner would be run, and whether the members reach it.
 func (r *rehearsal) newLearner(ctx context.Context, s *scratch) (*learner, error) {
-	ip, err := outward(ctx, r.facts)
+	ip, members, err := outward(ctx, r.facts)
 	if err != nil {
 		return nil, err
 	}
-	own, err := loopbacks(1)
-	if err != nil {
-		return nil, err
-	}
-	l := &learner{r: r, s: s, dir: filepath.Join(s.dir, plan.Learner+".etcd"), metrics: "http://" + own[0].client()}
+	l := &learner{r: r, s: s, dir: filepath.Join(s.dir, plan.Learner+".etcd")}
 	// The oldest program is one that the cluster takes.
 	i, secure := 0, false
 	for j, m := range r.facts.Members {
@@ -144,26 +157,30 @@ func (r *rehearsal) newLearner(ctx context.Context, s *scratch) (*learner, error
 		return nil, err
 	}
 	l.program = s.members[i]
-	for _, name := range strings.Fields(learnerFlags + " " + tlsFlags) {
-		if set[name] != "" && (strings.HasPrefix(name, "peer-") || strings.Contains(learnerFlags, name)) {
+	for _, name := range strings.Fields(learnerFlags + " " + peerPort.flags) {
+		if set[name] != "" && !strings.HasPrefix(name, "experimental-") {
 			l.flags = append(l.flags, "--"+name+"="+set[name])
 		}
 	}
-	if ip.IsLoopback() && !secure {
-		l.listen = "http://" + own[0].peer()
-		l.peer = l.listen
-		return l, nil
+	name, err := certified(set["peer-cert-file"], ip)
+	if err != nil {
+		return nil, err
 	}
-	free, err := net.Listen("tcp", net.JoinHostPort(ip.String(), "0"))
+	listener, err := net.Listen("tcp", net.JoinHostPort(ip.String(), "0"))
 	if err != nil {
 		return nil, fmt.Errorf("find a port for a learner: %w", err)
 	}
-	l.listen = web(secure) + free.Addr().String()
-	_, port, _ := net.SplitHostPort(free.Addr().String())
-	_ = free.Close()
-	name, err := certified(set["peer-cert-file"], ip)
-	l.peer = web(secure) + net.JoinHostPort(name, port)
-	return l, err
+	_, port, _ := net.SplitHostPort(listener.Addr().String())
+	l.peer = scheme("http", secure) + net.JoinHostPort(name, port)
+	if secure && set["peer-cert-file"] != "" && set["peer-trusted-ca-file"] != "" { // 3.4 and later then require a certificate
+		l.listen = "https://" + listener.Addr().String()
+		return l, listener.Close()
+	}
+	l.listen = scheme("unix", secure) + learnerPeers
+	l.gate = openGate(listener, members, func(ctx context.Context) (net.Conn, error) {
+		return dialSocket(ctx, s.dir, learnerPeers)
+	})
+	return l, nil
 }
 
 // certified is this machine's address, or the name that a certificate has for it instead.
@@ -217,31 +234,46 @@ func (r *rehearsal) papersOf(i int, secure bool) (map[string]string, error) {
 	return nil, errors.New("the learner needs a peer certificate, and this machine has none: pass one with --peer-cert, --peer-key and --peer-cacert, or rehearse on a member's host")
 }
 
-// outward is the address at which members reach this machine.
-func outward(ctx context.Context, f plan.Facts) (ip net.IP, err error) {
+// outward returns the address at which members reach this machine, and how their connections are recognized.
+func outward(ctx context.Context, f plan.Facts) (ip net.IP, members callers, err error) {
+	members.users = []int{0, os.Geteuid()}
+	visit := func(ctx context.Context, address string) error {
+		c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		if err != nil {
+			return err
+		}
+		if at, ok := c.LocalAddr().(*net.TCPAddr); ok && (ip == nil || ip.IsLoopback()) {
+			ip = at.IP
+		}
+		who := farEnd(c)
+		// The socket has no owner until the member accepts it, and none here if the port leads into a container.
+		for began := time.Now(); who.local && who.user < 0 && time.Since(began) < acceptTime && ctx.Err() == nil; {
+			wait.Pause(ctx, acceptTime/20)
+			who = farEnd(c)
+		}
+		if who.user >= 0 {
+			members.users = append(members.users, who.user)
+		}
+		members.hosts = append(members.hosts, who.addr)
+		return c.Close()
+	}
 	for _, m := range f.Members {
 		for _, raw := range peerURLs(f, m) {
 			u, err := url.Parse(raw)
 			if err != nil {
-				return nil, err
+				return nil, members, err
 			}
-			err = remote.Bounded(ctx, probe.AskTimeout, func(ctx context.Context) error {
-				c, err := new(net.Dialer).DialContext(ctx, "tcp", u.Host)
-				if err != nil {
-					return err
-				}
-				if at, ok := c.LocalAddr().(*net.TCPAddr); ok && (ip == nil || ip.IsLoopback()) {
-					ip = at.IP
-				}
-				return c.Close()
-			})
+			err = remote.Bounded(ctx, probe.AskTimeout, func(ctx context.Context) error { return visit(ctx, u.Host) })
 			if err != nil {
-				return nil, fmt.Errorf("cannot add a learner: this machine cannot reach %s at its peer URL %s: %s: rehearse on a member's host, or without --with-log", m.Name, raw, remote.OneLine(err))
+				return nil, members, fmt.Errorf("cannot add a learner: this machine cannot reach %s at its peer URL %s: %s: rehearse on a member's host, or without --with-log", m.Name, raw, remote.OneLine(err))
 			}
 		}
 	}
-	return ip, nil
+	return ip, members, nil
 }
+
+// acceptTime is how long a member on this machine may take to accept a connection.
+const acceptTime = time.Second
 
 // visit is all that happens between the learner's addition and its removal.
 func (l *learner) visit(ctx context.Context) error {
@@ -313,8 +345,9 @@ func (l *learner) spec() host.Spec {
 	args := append([]string{l.program.Program}, l.program.words...)
 	args = append(args, "--name", plan.Learner, "--data-dir", l.dir, "--initial-cluster", l.joined, "--initial-cluster-state", "existing",
 		"--listen-peer-urls", l.listen, "--initial-advertise-peer-urls", l.peer,
-		"--listen-client-urls", "unix://localhost:1", "--advertise-client-urls", web(l.program.tls.client)+"127.0.0.1:1",
-		"--listen-metrics-urls", l.metrics, "--quota-backend-bytes", "-1")
+		"--listen-client-urls", "unix://"+learnerClients,
+		"--advertise-client-urls", scheme("http", speaksTLS(l.r.facts.Members[0].Endpoint))+"127.0.0.1:1",
+		"--listen-metrics-urls", "unix://"+learnerMetrics, "--quota-backend-bytes", "-1")
 	env := slices.DeleteFunc(slices.Clone(l.program.env), func(kv string) bool { return strings.HasPrefix(kv, "ETCD_") })
 	return host.Spec{Kind: string(host.KindProcess), Command: append(args, l.flags...), Env: env, Dir: l.s.dir, PIDFile: base + ".pid", Log: base + ".log"}
 }
@@ -335,20 +368,23 @@ func (l *learner) known(ctx context.Context) error {
 
 // level waits until the learner has applied so many entries.
 func (l *learner) level(ctx context.Context, x host.Executor, want uint64) error {
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return dialSocket(ctx, l.s.dir, learnerMetrics)
+	}
+	client := &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
 	return l.wait(ctx, func() error {
 		if st, err := x.Inspect(ctx); err == nil && !st.Running {
 			return health.Final(fmt.Errorf("the learner exited: %s", st.Detail))
 		}
-		m := plan.Member{Endpoint: l.metrics}
+		m := plan.Member{Endpoint: "http://" + learnerMetrics}
 		if err := remote.Bounded(ctx, probe.AskTimeout, func(ctx context.Context) error { return gather.Metrics(ctx, client, &m) }); err != nil {
 			return fmt.Errorf("the learner does not respond yet: %w", err)
 		}
 		if m.Applied >= want {
 			return nil
 		}
-		return fmt.Errorf("the learner has %d of %d entries: check that the members can reach this machine at %s",
-			m.Applied, want, l.peer)
+		return fmt.Errorf("the learner has %d of %d entries: check that the members can reach this machine at %s%s",
+			m.Applied, want, l.peer, l.gate.explain())
 	})
 }
 
@@ -367,7 +403,7 @@ func (l *learner) addresses() func(string) string {
 	return func(u string) string {
 		if at[u] == "" {
 			n := len(at)
-			at[u] = fmt.Sprintf("http://127.255.%d.%d:1", n>>8&255, n&255)
+			at[u] = fmt.Sprintf("https://127.255.%d.%d:1", n>>8&255, n&255)
 		}
 		return at[u]
 	}

@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/finding"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/output/progress"
 	"theseus/internal/ops/run/health"
@@ -70,6 +71,7 @@ type Rehearsal struct {
 	Wall        float64          `json:"wall"`         // seconds
 	Kept        string           `json:"kept,omitempty"`
 	Passed      bool             `json:"passed"`
+	outcome.Report
 }
 
 // Prediction is a failure that the copy met and the real cluster would.
@@ -78,6 +80,8 @@ type Prediction struct {
 	Seen  string   `json:"seen"`
 	Log   []string `json:"log,omitempty"`
 	Means string   `json:"means"` // for production
+
+	unknown bool // the check could not be made, so production may be fine
 }
 
 // rehearsal is one under way.
@@ -149,8 +153,7 @@ func WithFacts(
 	r.res.From, r.res.To, r.res.Steps = p.From, p.To, len(p.Steps)
 	r.res.Remarks = append(r.res.Remarks, findings...)
 	if len(p.Steps) == 0 { // blocked, or nothing to do
-		r.res.Passed = !plan.Blocked(findings)
-		return r.res, nil
+		return concluded(r.res), nil
 	}
 	if o.WithLog {
 		if err := mayLearn(r.facts); err != nil {
@@ -179,8 +182,7 @@ func WithFacts(
 		return r.res, err
 	}
 	r.res.Wall = time.Since(began).Seconds()
-	r.res.Passed = len(r.res.Predictions) == 0 && !plan.Blocked(r.res.Remarks)
-	return r.res, nil
+	return concluded(r.res), nil
 }
 
 // say writes one line of progress.
@@ -200,8 +202,8 @@ func (r *rehearsal) open(ctx context.Context) error {
 		return err
 	}
 	tls, err := seal(ctx, r.o.Inventory, r.facts)
-	if err != nil {
-		r.unlike("the copy runs without TLS: %s", remote.OneLine(err))
+	if text := tls.difference(err); text != "" {
+		r.unlike("%s", text)
 	}
 	members, err := copies(r.facts, old, tls)
 	if err != nil {
@@ -280,10 +282,11 @@ func (r *rehearsal) perform(ctx context.Context) error {
 		if r.o.WithLog {
 			step, means = "log", "the members' current version cannot start from their own Raft log: do not restart any member until you know why"
 		}
+		report := r.predict
 		if name == "" {
-			means = "unknown: no member of the copy has exited, so this machine may be too busy; if it is not, " + means
+			report, means = r.doubt, "no member of the copy has exited, so this machine may be too busy; if it is not, "+means
 		}
-		r.predict(step, remote.OneLine(err), r.s.checker(nil).LastLines(cmp.Or(name, r.s.members[0].Name)), means)
+		report(step, remote.OneLine(err), r.s.checker(nil).LastLines(cmp.Or(name, r.s.members[0].Name)), means)
 		return nil
 	}
 	if unlike != "" {
@@ -327,7 +330,7 @@ func (r *rehearsal) walk(ctx context.Context) bool {
 	if plan.Blocked(remarks) {
 		for _, m := range remarks {
 			if m.Severity == review.Block {
-				r.predict("plan", m.Code+": "+m.Why, nil, blockMeans(m))
+				r.blocked(m)
 			}
 		}
 		return true
@@ -361,12 +364,14 @@ func (r *rehearsal) walk(ctx context.Context) bool {
 	return r.went(ctx, p, err)
 }
 
-// blockMeans says what a finding that blocks the copy's plan means for production, whose own plan is not blocked.
-func blockMeans(m plan.Remark) string {
+// blocked reports a finding that blocks the copy's plan, although production's own plan is not blocked.
+func (r *rehearsal) blocked(m plan.Remark) {
+	seen := m.Code + ": " + m.Why
 	if m.Code == finding.TargetUnknown.String() {
-		return "unknown: the target does not print its version on this machine, which may be too busy or unable to run it"
+		r.doubt("plan", seen, nil, "the target does not print its version on this machine, which may be too busy or unable to run it")
+		return
 	}
-	return "the plan for the copy is blocked: " + m.Mend
+	r.predict("plan", seen, nil, "the plan for the copy is blocked: "+m.Mend)
 }
 
 // backAndForth takes the member that was moved first back and moves it again, if there
@@ -450,6 +455,12 @@ func (r *rehearsal) predict(step, seen string, log []string, means string) {
 	r.res.Predictions = append(r.res.Predictions, Prediction{Step: step, Seen: seen, Log: log, Means: means})
 }
 
+// doubt records a failure that may lie in this machine rather than in the upgrade.
+func (r *rehearsal) doubt(step, seen string, log []string, why string) {
+	p := Prediction{Step: step, Seen: seen, Log: log, Means: "unknown: " + why, unknown: true}
+	r.res.Predictions = append(r.res.Predictions, p)
+}
+
 // judgeLoad ends the clients and says what they felt.
 func (r *rehearsal) judgeLoad(ctx context.Context, end func(context.Context) (LoadResult, error)) {
 	res, err := end(ctx)
@@ -531,7 +542,7 @@ func (r *rehearsal) judgeData(ctx context.Context) {
 	ctx = storehash.Direct(ctx) // the load has ended
 	w, err := probe.Dial(r.s.inv)
 	if err != nil {
-		r.predict("hashes", remote.OneLine(err), nil, "data consistency could not be checked")
+		r.doubt("hashes", remote.OneLine(err), nil, "data consistency could not be checked")
 		return
 	}
 	defer w.Close()
@@ -541,7 +552,7 @@ func (r *rehearsal) judgeData(ctx context.Context) {
 	case errors.Is(err, health.ErrDiffer):
 		r.predict("hashes", remote.OneLine(err), nil, "members would have different data: do not upgrade")
 	case err != nil:
-		r.predict("hashes", remote.OneLine(err), nil, "the members' data could not be verified")
+		r.doubt("hashes", remote.OneLine(err), nil, "the members' data could not be verified")
 	default:
 		r.say("data        %s", same)
 	}

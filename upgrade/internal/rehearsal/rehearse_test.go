@@ -25,8 +25,8 @@ import (
 	"theseus/upgrade/plan"
 )
 
-// production is a cluster of real processes and the file of its inventory.
-func production(t *testing.T, o cluster.Options, target string) (*cluster.Cluster, string) {
+// describeCluster starts a cluster of real processes and writes its inventory.
+func describeCluster(t *testing.T, o cluster.Options, target string) (*cluster.Cluster, string) {
 	t.Helper()
 	c := cluster.New(t, o)
 	dir := t.TempDir()
@@ -47,13 +47,20 @@ func production(t *testing.T, o cluster.Options, target string) (*cluster.Cluste
 	if err != nil {
 		t.Fatal(err)
 	}
+	return c, filepath.Join(dir, "upgrade.yaml")
+}
+
+// production is such a cluster with some keys.
+func production(t *testing.T, o cluster.Options, target string) (*cluster.Cluster, string) {
+	t.Helper()
+	c, file := describeCluster(t, o, target)
 	cli := c.Client()
 	for i := range 50 {
 		if _, err := cli.Put(t.Context(), fmt.Sprintf("k%02d", i), strings.Repeat("v", i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return c, filepath.Join(dir, "upgrade.yaml")
+	return c, file
 }
 
 // untouched checks that production is as it was: the same processes, the same revision.
@@ -235,12 +242,14 @@ func TestLoadDuring(t *testing.T) {
 	}
 }
 
+var closed = tlsEdit{throwaway: []port{clientPort, peerPort}}
+
 // TestTransfer says which flags go along to a copy.
 func TestTransfer(t *testing.T) {
 	flags, env, left := transfer(
 		[]string{"--name", "s1", "-data-dir=/var/lib/etcd", "--quota-backend-bytes", "8000000000", "--enable-pprof", "--cert-file=/x", "--client-cert-auth",
 			"--auto-compaction-retention=1h", "--initial-cluster", "a=b", "--proxy-refresh-interval=3", "--birth-record=/var/lib/etcd.birth", "--unheard-of", "x", "stray"},
-		map[string]string{"ETCD_HEARTBEAT_INTERVAL": "200", "ETCD_INITIAL_CLUSTER_TOKEN": "t", "HOME": "/root", "GOGC": "50"}, nil)
+		map[string]string{"ETCD_HEARTBEAT_INTERVAL": "200", "ETCD_INITIAL_CLUSTER_TOKEN": "t", "HOME": "/root", "GOGC": "50"}, closed)
 	if diff := cmp.Diff([]string{"--quota-backend-bytes", "8000000000", "--enable-pprof", "--auto-compaction-retention=1h", "--unheard-of", "x", "stray"}, flags); diff != "" {
 		t.Error("flags:", diff)
 	}
@@ -261,7 +270,8 @@ func TestTransfer(t *testing.T) {
 // TestTransfer_tls: where copies speak TLS, its flags go along, with files of their own.
 func TestTransfer_tls(t *testing.T) {
 	flags, env, left := transfer([]string{"--cert-file=/c", "--key-file", "/k", "--client-cert-auth", "--cipher-suites", "A,B", "--client-crl-file", "/r"},
-		map[string]string{"ETCD_PEER_CERT_FILE": "/p", "ETCD_PEER_AUTO_TLS": "true"}, map[string]string{"cert-file": "c", "key-file": "c", "peer-cert-file": "p"})
+		map[string]string{"ETCD_PEER_CERT_FILE": "/p", "ETCD_PEER_AUTO_TLS": "true"},
+		tlsEdit{clones: map[string]string{"cert-file": "c", "key-file": "c", "peer-cert-file": "p"}, protocol: true})
 	if diff := cmp.Diff([]string{"--cert-file", "c", "--key-file", "c", "--client-cert-auth", "--cipher-suites", "A,B"}, flags); diff != "" {
 		t.Error("flags:", diff)
 	}
@@ -277,22 +287,24 @@ func TestTransfer_tls(t *testing.T) {
 // is of the real cluster, and a wrong value in it is as wrong there.
 func TestTransferFile(t *testing.T) {
 	text := "name: a\ndata-dir: /d\ngrpc-keepalive-interval: 10s # wrong\nclient-transport-security: {cert-file: /c}\nsnapshot-count: 5000\n"
-	file, left, err := transferFile(text, []string{"--name", "copy", "--data-dir", "/scratch"}, nil)
+	file, left, err := transferFile(text, []string{"--name", "copy", "--data-dir", "/scratch"}, tlsEdit{throwaway: []port{clientPort}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := "grpc-keepalive-interval: 10s # wrong\nsnapshot-count: 5000\nname: \"copy\"\ndata-dir: \"/scratch\"\n"; string(file) != want {
+	const section = "client-transport-security: {cert-file: throwaway-member.pem, key-file: throwaway-member.pem, " +
+		"trusted-ca-file: throwaway-ca.pem, client-cert-auth: true}\n"
+	if want := "grpc-keepalive-interval: 10s # wrong\nsnapshot-count: 5000\n" + section + "name: \"copy\"\ndata-dir: \"/scratch\"\n"; string(file) != want {
 		t.Errorf("got\n%swant\n%s", file, want)
 	}
 	if len(left) != 3 || !strings.HasPrefix(left[2], "client-transport-security: ") {
 		t.Errorf("left out: %q", left)
 	}
 	file, left, err = transferFile("peer-transport-security: {cert-file: /c, key-file: /k, client-cert-auth: true}\npeer-crl-file: /r\n", nil,
-		map[string]string{"peer-cert-file": "twin", "peer-key-file": "twin"})
+		tlsEdit{clones: map[string]string{"peer-cert-file": "twin", "peer-key-file": "twin"}})
 	if want := "peer-transport-security: {cert-file: \"twin\", key-file: \"twin\", client-cert-auth: true}\n"; err != nil || string(file) != want || len(left) != 1 {
 		t.Errorf("%v, left out %q, got\n%swant\n%s", err, left, file, want)
 	}
-	if _, _, err := transferFile("- a", nil, nil); err == nil {
+	if _, _, err := transferFile("- a", nil, closed); err == nil {
 		t.Error("a list is taken for a configuration")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/output/plural"
 	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
@@ -21,6 +22,29 @@ const cannotShow = `  A backup has no Raft log, so the copy cannot reveal log en
 const cannotShowLog = `  The copy had the Raft log that a new member receives: %s. Older entries in the
   members' own logs, production disks, networks, private keys and client load are not reproduced.
   Findings for the real cluster, including its Raft log:`
+
+// concluded adds the verdict to a rehearsal that has ended.
+func concluded(r Rehearsal) Rehearsal {
+	r.Report = outcome.Of()
+	for _, m := range r.Remarks {
+		if m.Severity == review.Block {
+			r.Add(outcome.Gap{Outcome: outcome.Refused, Why: m.Code + ": " + m.Why})
+		}
+	}
+	for _, p := range r.Predictions {
+		gap := outcome.Gap{Outcome: outcome.Problem, Why: p.Step + ": " + p.Seen}
+		if p.unknown {
+			gap.Outcome = outcome.Unknown
+		}
+		r.Add(gap)
+	}
+	r.NotChecked = []string{"the disks, networks, private keys and client load of production"}
+	if r.Log == nil {
+		r.NotChecked = append(r.NotChecked, "how the target applies the members' Raft log")
+	}
+	r.Passed = r.Outcome == outcome.Complete
+	return r
+}
 
 // Show writes the end of a rehearsal for people.
 func Show(w io.Writer, r Rehearsal) error {
@@ -67,6 +91,8 @@ func Show(w io.Writer, r Rehearsal) error {
 	switch {
 	case r.Passed && r.Steps > 0:
 		fmt.Fprintf(&b, "\nThe rehearsal passed in %s: %d steps on a copy of %d members from backup %s.\n", rollout.Seconds(r.Wall), r.Steps, len(r.Members), r.Backup)
+	case r.Outcome == outcome.Unknown:
+		b.WriteString("\nThe outcome of the rehearsal is unknown. Production was not changed.\n")
 	case len(r.Predictions) > 0:
 		fmt.Fprintf(&b, "\nThe rehearsal failed with %s. Production was not changed.\n",
 			plural.Count(len(r.Predictions), "predicted failure"))

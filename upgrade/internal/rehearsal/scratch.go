@@ -55,19 +55,11 @@ type Member struct {
 	words   []string // before the flags
 	file    string   // the text of the real one's configuration file, if it has one
 	addr    loopback
-	tls     struct{ client, peer bool } // which ports speak it
-	files   map[string]string           // in place of its certificates, by flag; nil: the copies speak no TLS
+	tls     tlsEdit
 }
 
-func (m Member) client() string { return web(m.tls.client) + m.addr.client() }
-func (m Member) peer() string   { return web(m.tls.peer) + m.addr.peer() }
-
-func web(secure bool) string {
-	if secure {
-		return "https://"
-	}
-	return "http://"
-}
+func (m Member) client() string { return "https://" + m.addr.client() }
+func (m Member) peer() string   { return "https://" + m.addr.peer() }
 
 // scratch is a cluster of this machine's that has the real one's data.
 type scratch struct {
@@ -83,16 +75,13 @@ type scratch struct {
 func copies(f plan.Facts, programs []program, s *sealed) (all []Member, err error) {
 	for i, m := range f.Members {
 		path := programs[i].file
-		c := Member{Name: m.Name, Program: path, files: s.files(m.Name)}
-		if s != nil {
-			c.tls.client, c.tls.peer = speaksTLS(m.Endpoint), speaksTLS(peerURLs(f, m)...)
-		}
+		c := Member{Name: m.Name, Program: path, tls: s.edit(m.Name)}
 		if programs[i].is.Theseus && filepath.Base(path) != "etcd" {
 			c.words = []string{"serve"}
 		}
-		c.Flags, c.env, c.LeftOut = transfer(m.Args, m.Env, c.files)
+		c.Flags, c.env, c.LeftOut = transfer(m.Args, m.Env, c.tls)
 		if c.file = m.File; c.file != "" {
-			if _, c.LeftOut, err = transferFile(c.file, nil, c.files); err != nil {
+			if _, c.LeftOut, err = transferFile(c.file, nil, c.tls); err != nil {
 				return nil, fmt.Errorf("%s: %w", m.Name, err)
 			}
 			c.Flags, c.env = nil, slices.DeleteFunc(c.env, func(kv string) bool { return strings.HasPrefix(kv, "ETCD_") })
@@ -239,7 +228,7 @@ func (s *scratch) inventory(r *rehearsal, t inventory.TLS) error {
 			"--initial-cluster", s.cluster, "--initial-cluster-token", s.token(), "--initial-cluster-state", "existing"}
 		base := filepath.Join(s.dir, m.Name)
 		if m.file != "" {
-			text, _, err := transferFile(m.file, own, m.files)
+			text, _, err := transferFile(m.file, own, m.tls)
 			if err == nil {
 				err = os.WriteFile(base+".conf.yaml", text, 0o600)
 			}
@@ -247,6 +236,8 @@ func (s *scratch) inventory(r *rehearsal, t inventory.TLS) error {
 				return fmt.Errorf("write the configuration file of the copy of %s: %w", m.Name, err)
 			}
 			own = []string{"--config-file", base + ".conf.yaml"}
+		} else {
+			own = append(own, m.tls.flags()...)
 		}
 		args = append(args, own...)
 		inv.Members = append(inv.Members, inventory.Member{Name: m.Name, Endpoint: m.client(), Host: host.Spec{

@@ -17,10 +17,12 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/probe"
+	"theseus/internal/shared/lists"
 	"theseus/internal/shared/setting"
 	"theseus/internal/shared/textfile"
 	"theseus/upgrade/host"
 	"theseus/upgrade/plan"
+	"theseus/version"
 )
 
 // papers are the certificates that a member or a client shows and trusts, by the flag that
@@ -35,32 +37,63 @@ var (
 	trustFlags = []string{"trusted-ca-file", "ca-file", "peer-trusted-ca-file", "peer-ca-file"}
 )
 
-// sealed is what a rehearsal has in place of a cluster's certificates.
+// sealed is what a rehearsal has in place of a cluster's certificates. A port that has mutual TLS in the cluster gets
+// clones of them, and any other gets throwaway certificates.
 type sealed struct {
-	twins   twins
-	members map[string]papers // by name
-	client  papers
-	skip    bool // the client does not verify
+	twins     twins
+	members   map[string]papers // by name
+	client    papers
+	throwaway []port
+	protocol  bool   // the members' cipher suites and TLS versions are kept
+	withRSA   bool   // those suites need an RSA key
+	user      string // the common name of the throwaway client certificate
 }
 
-// seal reads the certificates of the members, at their hosts, and of the inventory. It is
-// nil where no member speaks TLS.
+// seal decides how the copy is closed. The error says why the real certificates could not be cloned; the result can
+// be used all the same.
 func seal(ctx context.Context, inv *inventory.Inventory, f plan.Facts) (*sealed, error) {
-	if !slices.ContainsFunc(f.Members, func(m plan.Member) bool { return speaksTLS(m.Endpoint) || speaksTLS(peerURLs(f, m)...) }) {
-		return nil, nil
+	s := &sealed{members: map[string]papers{}, client: papers{}, protocol: true}
+	var err error
+	if slices.ContainsFunc(f.Members, func(m plan.Member) bool { return speaksTLS(m.Endpoint) || speaksTLS(peerURLs(f, m)...) }) {
+		err = s.readAll(ctx, inv, f)
 	}
-	hosts, err := inv.Hosts()
-	if err != nil {
-		return nil, err
-	}
-	defer inventory.CloseHosts(hosts)
-	s := &sealed{members: map[string]papers{}, client: papers{}, skip: inv.TLS.SkipVerify || inv.TLS.CACert == ""}
+	clients := err == nil && !inv.TLS.SkipVerify && s.client["trusted-ca-file"] != nil && s.client["cert-file"] != nil
+	peers := err == nil
 	for _, m := range f.Members {
-		if s.members[m.Name], err = s.read(ctx, hosts[m.Name], m); err != nil {
-			return nil, fmt.Errorf("%s: %w", m.Name, err)
-		}
+		set := setting.ReadAll(m.Args, m.Env, m.File)
+		clients = clients && speaksTLS(m.Endpoint) && clientPort.isMutual(set)
+		peers = peers && speaksTLS(peerURLs(f, m)...) && peerPort.isMutual(set)
+		s.protocol = s.protocol && speaksTLS(m.Endpoint) // otherwise they need not work for clients
+		s.withRSA = s.withRSA || needsRSA(set.Value("cipher-suites"))
 	}
-	for flag, file := range map[string]string{"trusted-ca-file": inv.TLS.CACert, "cert-file": inv.TLS.Cert} {
+	if !clients {
+		s.throwaway = append(s.throwaway, clientPort)
+	}
+	if !peers {
+		s.throwaway = append(s.throwaway, peerPort)
+	}
+	s.user = clientName(inv.Auth.User, s.client["cert-file"], f)
+	return s, err
+}
+
+// clientName returns the common name with which the copy takes the client for the same user as the cluster does.
+func clientName(login string, shown []*x509.Certificate, f plan.Facts) string {
+	// etcd 3.2 prefers the name in a certificate to a login, even if it is empty.
+	meets32 := f.Target.Version.SameMinor(version.V3_2) ||
+		slices.ContainsFunc(f.Members, func(m plan.Member) bool { return m.Cluster.Less(version.V3_3) })
+	if login != "" && meets32 {
+		return login
+	}
+	if len(shown) == 0 {
+		return ""
+	}
+	return shown[0].Subject.CommonName
+}
+
+// readAll reads the certificates of the inventory, and those of the members at their hosts.
+func (s *sealed) readAll(ctx context.Context, inv *inventory.Inventory, f plan.Facts) error {
+	for _, c := range [][2]string{{"cert-file", inv.TLS.Cert}, {"trusted-ca-file", inv.TLS.CACert}} {
+		flag, file := c[0], c[1]
 		if file == "" {
 			continue
 		}
@@ -69,10 +102,33 @@ func seal(ctx context.Context, inv *inventory.Inventory, f plan.Facts) (*sealed,
 			s.client[flag], err = s.twins.parse(text)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("the inventory's %s: %w", file, err)
+			return fmt.Errorf("the inventory's %s: %w", file, err)
 		}
 	}
-	return s, nil
+	hosts, err := inv.Hosts()
+	if err != nil {
+		return err
+	}
+	defer inventory.CloseHosts(hosts)
+	for _, m := range f.Members {
+		if s.members[m.Name], err = s.read(ctx, hosts[m.Name], m); err != nil {
+			return fmt.Errorf("%s: %w", m.Name, err)
+		}
+	}
+	return nil
+}
+
+// difference describes the throwaway certificates for the report, or is empty if there are none.
+func (s *sealed) difference(unread error) string {
+	if len(s.throwaway) == 0 {
+		return ""
+	}
+	text := "the copy's " + strings.Join(lists.Map(s.throwaway, func(p port) string { return p.name }), " and ") +
+		" ports require throwaway certificates, which keeps other users of this machine out"
+	if unread != nil {
+		text += "; the real ones could not be cloned: " + remote.OneLine(unread)
+	}
+	return text
 }
 
 // read takes a member's certificates from its host.
@@ -96,11 +152,6 @@ func (s *sealed) read(ctx context.Context, x host.Executor, m plan.Member) (pape
 			return nil, fmt.Errorf("--%s: %w", flag, err)
 		}
 	}
-	switch {
-	case p["peer-cert-file"] != nil && p["peer-trusted-ca-file"] == nil && p["peer-ca-file"] == nil,
-		set["client-cert-auth"] == "true" && p["trusted-ca-file"] == nil:
-		return nil, errors.New("it trusts the system CAs, which cannot issue certificates for the copy")
-	}
 	return p, nil
 }
 
@@ -117,11 +168,9 @@ func peerURLs(f plan.Facts, m plan.Member) []string {
 // strange says why a member of today's etcd, or Theseus, would not talk to this one by its
 // peer certificate's names. The copies have other addresses, and cannot show it.
 func (s *sealed) strange(f plan.Facts, m plan.Member) error {
-	if s == nil {
-		return nil
-	}
-	shown := s.members[m.Name]["peer-cert-file"]
-	if len(shown) == 0 {
+	has := s.members[m.Name]
+	shown := has["peer-cert-file"]
+	if len(shown) == 0 || has["peer-trusted-ca-file"] == nil && has["peer-ca-file"] == nil {
 		return nil
 	}
 	domain := setting.ReadAll(m.Args, m.Env, m.File).Value("discovery-srv")
@@ -137,50 +186,50 @@ func (s *sealed) strange(f plan.Facts, m plan.Member) error {
 	return nil
 }
 
-// files are what a copy is given in place of its member's files, by flag: names in the
-// scratch directory. Certificate and key are one file.
-func (s *sealed) files(name string) map[string]string {
-	if s == nil {
-		return nil
-	}
-	all := map[string]string{}
+// edit returns the TLS settings for the copy of a member. The files are in the scratch directory, and a certificate
+// shares one with its key.
+func (s *sealed) edit(name string) tlsEdit {
+	e := tlsEdit{throwaway: s.throwaway, clones: map[string]string{}, protocol: s.protocol}
 	for flag := range s.members[name] {
-		all[flag] = name + "." + flag + ".pem"
+		if e.replaces(flag) {
+			continue
+		}
+		e.clones[flag] = name + "." + flag + ".pem"
 		if key := keyFlags[flag]; key != "" {
-			all[key] = all[flag]
+			e.clones[key] = e.clones[flag]
 		}
 	}
-	return all
+	return e
 }
 
 // write makes all of it for copies at their addresses, for this user only, and returns the
-// client's side for the copy's inventory.
+// client's side for the copy's inventory. The client always verifies the copy, because it sends the real password.
 func (s *sealed) write(dir string, members []Member) (inventory.TLS, error) {
-	if s == nil {
-		return inventory.TLS{}, nil
-	}
+	source := net.IPv4(127, 0, 0, 1) // a member's peers see it come from the first address of the machine
+	all := []net.IP{source}
 	for _, m := range members {
-		// A member's peers see it come from the first address of the machine.
-		at := []net.IP{net.ParseIP(m.addr.ip), net.IPv4(127, 0, 0, 1)}
+		own := net.ParseIP(m.addr.ip)
+		all = append(all, own)
 		for flag, certs := range s.members[m.Name] {
-			if err := s.file(filepath.Join(dir, s.files(m.Name)[flag]), certs, keyFlags[flag] != "", at...); err != nil {
+			file := m.tls.clones[flag]
+			if file == "" {
+				continue
+			}
+			if err := s.file(filepath.Join(dir, file), certs, keyFlags[flag] != "", own, source); err != nil {
 				return inventory.TLS{}, err
 			}
 		}
 	}
-	t := inventory.TLS{SkipVerify: s.skip}
-	if certs := s.client["trusted-ca-file"]; certs != nil {
-		t.CACert = filepath.Join(dir, "client.ca.pem")
-		if err := s.file(t.CACert, certs, false); err != nil {
-			return t, err
-		}
+	if err := writeThrowaway(dir, all, s.user, s.withRSA); err != nil {
+		return inventory.TLS{}, fmt.Errorf("create throwaway certificates for the copy: %w", err)
 	}
-	if certs := s.client["cert-file"]; certs != nil {
-		t.Cert = filepath.Join(dir, "client.pem")
-		t.Key = t.Cert
-		return t, s.file(t.Cert, certs, true)
+	if slices.Contains(s.throwaway, clientPort) {
+		cert := filepath.Join(dir, throwawayClient)
+		return inventory.TLS{CACert: filepath.Join(dir, throwawayCA), Cert: cert, Key: cert}, nil
 	}
-	return t, nil
+	cert := filepath.Join(dir, "client.pem")
+	t := inventory.TLS{CACert: filepath.Join(dir, "client.ca.pem"), Cert: cert, Key: cert}
+	return t, errors.Join(s.file(t.CACert, s.client["trusted-ca-file"], false), s.file(cert, s.client["cert-file"], true))
 }
 
 // file writes the twins of certificates. One that is shown is the first, and has its key

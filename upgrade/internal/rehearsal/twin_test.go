@@ -88,7 +88,7 @@ func TestStrange(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.members["m"] = papers{"peer-cert-file": certs}
+	s.members["m"] = papers{"peer-cert-file": certs, "peer-trusted-ca-file": certs}
 	for _, k := range []struct {
 		url, domain string
 		good        bool

@@ -45,7 +45,7 @@ func (r *rehearsal) judgeV2(ctx context.Context) {
 		saved, err = v2tree.Decode(data)
 	}
 	if err != nil {
-		r.predict("v2", remote.OneLine(err), nil, "the v2 keys could not be compared with the backup")
+		r.doubt("v2", remote.OneLine(err), nil, "the v2 keys could not be compared with the backup")
 	} else if d := v2tree.Differ(saved.Lasting(), t.Lasting()); d != "" {
 		r.predict("v2", "the copy and the backup differ: "+d, nil, "the upgrade would change v2 data: do not upgrade")
 	} else {
