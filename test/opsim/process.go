@@ -144,6 +144,9 @@ func (p *Process) exit(code int) {
 		return
 	}
 	p.w.Logf("%s exit %d", p.Operator.Name, code)
+	if code == command.CodeBlocked && p.ending == endDone && strings.Contains(p.Output(), "incomplete: the backup service") {
+		code = 0 // the cluster must be as after a success, and a life repairs the service itself
+	}
 	p.ended, p.Code, p.Operator.process = true, code, nil
 	if code == 0 {
 		p.checkSuccess()

@@ -44,6 +44,7 @@ func (c Care) metrics(cluster string) meter.Set {
 type gauges struct {
 	full, changes prometheus.Gauge
 	emptied       prometheus.Gauge
+	incomplete    prometheus.Gauge
 	gaps          prometheus.Counter
 }
 
@@ -52,8 +53,10 @@ func newGauges(c Care, cluster string) gauges {
 	return gauges{
 		full:    s.Gauge("theseus_backup_full_timestamp_seconds", "Time of the newest full backup, in seconds since the Unix epoch; 0 if there is none."),
 		changes: s.Gauge("theseus_backup_changes_timestamp_seconds", "Time up to which the archive has every change, in seconds since the Unix epoch."),
-		emptied: s.Gauge("theseus_backup_cluster_emptied", "1 if the cluster was started empty and its earlier data is only in the archive, otherwise 0."),
+		emptied: s.Gauge("theseus_backup_cluster_emptied", "1 if the cluster was started empty or restored by hand, and nobody has restored the earlier data or accepted the new, otherwise 0."),
 		gaps:    s.Counter("theseus_backup_gaps_total", "Number of gaps in the change log, such as changes that were compacted before they could be archived."),
+
+		incomplete: s.Gauge("theseus_backup_incomplete", "1 if the newest full backup lacks v2 keys that could not be read, otherwise 0."),
 	}
 }
 

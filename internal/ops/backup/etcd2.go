@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -26,6 +27,9 @@ func (t *taking) useEtcd2(ctx context.Context) {
 
 // witnessEtcd2 records as witnesses the members that have the same v2 data, or none at all.
 func (t *taking) witnessEtcd2() error {
+	if t.m.NoV2 {
+		return errors.New("the cluster has v2 data only: leave out --no-v2")
+	}
 	if t.m.V2Err != "" {
 		return fmt.Errorf("the cluster has v2 data only: %s", t.m.V2Err)
 	}

@@ -11,7 +11,9 @@ import (
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/client/remote"
+	"theseus/internal/ops/output/progress"
 	"theseus/internal/shared/lists"
+	"theseus/internal/shared/wait"
 	"theseus/segment"
 )
 
@@ -23,6 +25,9 @@ var ErrNoQuorum = sources.ErrNoQuorum
 
 // ownerSilence is how long after its last archived record a cluster counts as running.
 const ownerSilence = idleEvery + 15*time.Second
+
+// ownerPoll is the pause between two looks for such a record.
+const ownerPoll = 3 * time.Second
 
 // The limits of admit. Any manifest may show a restore, but the start of a run must not wait for them all.
 const (
@@ -51,7 +56,7 @@ func (t *taking) admit(ctx context.Context, limit int) error {
 	}
 	t.m.Admitted = err == nil && t.listed != nil
 	t.m.Superseded = errors.Is(err, ownership.ErrSuperseded)
-	if errors.Is(err, ErrOtherCluster) && !t.o.RequireOwner {
+	if errors.Is(err, ErrOtherCluster) && !errors.Is(err, ownership.ErrCopy) && !t.o.RequireOwner {
 		t.m.Separate, err = true, nil
 	}
 	if n := len(all); err == nil && n > 0 && t.wentBack(&all[n-1]) {
@@ -59,6 +64,29 @@ func (t *taking) admit(ctx context.Context, limit int) error {
 		time.Sleep(min(time.Second, time.Until(all[n-1].Taken.Add(time.Second))))
 	}
 	return err
+}
+
+// admitOrWait is admit for a backup. A cluster that was restored on other hosts looks like a copy until the archive
+// has been silent for a while, so it waits for that, unless the original proves to be running.
+func (t *taking) admitOrWait(ctx context.Context) error {
+	var seen time.Time
+	for {
+		err := t.admit(ctx, allManifests)
+		if !errors.Is(err, ownership.ErrCopy) || !errors.Is(err, ownership.ErrRecentOwner) {
+			return err
+		}
+		f, unread := Latest(ctx, t.o.Archive, t.o.Cluster)
+		if unread != nil || f.Changes.After(time.Now()) || (!seen.IsZero() && f.Changes.After(seen)) {
+			return err
+		}
+		if seen.IsZero() {
+			progress.Note(ctx, "waiting to see whether the cluster that this one was restored from is still being archived")
+		}
+		seen = f.Changes
+		if !(wait.System{}).Sleep(ctx, ownerPoll, nil) {
+			return context.Cause(ctx)
+		}
+	}
 }
 
 // wentBack reports whether the cluster's status shows that it does not continue a backup.
@@ -119,7 +147,7 @@ func (t *taking) sameData(ctx context.Context) (bool, error) {
 
 // gone returns nil if there is no sign that the owner of the name still runs.
 func (t *taking) gone(ctx context.Context, owner ownership.Cluster) error {
-	if owner.ID == t.lost {
+	if owner.ID == t.lost || owner.ID == t.o.logCluster { // the recent changes are those of the calling Run
 		return nil
 	}
 	live := index.Identity(t.m)

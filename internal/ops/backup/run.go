@@ -21,6 +21,8 @@ import (
 	"theseus/internal/ops/backup/poll"
 	"theseus/internal/ops/backup/routing"
 	"theseus/internal/ops/backup/status"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/shared/meter"
 	"theseus/internal/shared/wait"
 	"theseus/internal/storage/vfs"
 	"theseus/segment"
@@ -37,6 +39,7 @@ type RunOptions struct {
 	Tool      string
 	Care      Care
 	V2        V2Options    // for the v2 data of full backups; v2 changes between them are not archived
+	NoV2      bool         // leave out the v2 data
 	Tell      func(string) // one line for each thing that happens; from any goroutine
 
 	// Anonymous is Connect without a login, and must not wait for the connection. If it is set, Run falls
@@ -202,6 +205,7 @@ func (r *runner) resume(ctx context.Context) (follow.Place, error) {
 			r.o.Health.Set(liveness.TakingFull, "")
 			r.due = m.Taken.Add(r.o.FullEvery)
 			r.auth.Full.Store(authBase(&m))
+			r.g.incomplete.Set(meter.Truth(len(r.gapsOf(&m)) > 0))
 		}
 	}
 	return follow.Place{Revision: last.Tail.Last, Digest: last.Tail.Tail}, nil
@@ -370,9 +374,24 @@ func (r *runner) fulls(ctx context.Context) {
 			continue
 		}
 		r.o.Tell("full backup " + m.String())
+		r.reportIncomplete(&m)
 		r.g.full.Set(float64(m.Taken.Unix()))
 		wait.Signal(r.traceDue)
 		wait.Signal(r.pruneDue)
+	}
+}
+
+// gapsOf returns what a full backup lacks. A break in the history has its own report, which ends when it is accepted.
+func (r *runner) gapsOf(m *Manifest) []outcome.Gap {
+	return manifest.Gaps(m, manifest.Accepted{NoV2: r.o.NoV2, Break: true})
+}
+
+// reportIncomplete tells what a new full backup lacks. The run goes on, because the rest is worth having.
+func (r *runner) reportIncomplete(m *Manifest) {
+	gaps := r.gapsOf(m)
+	r.g.incomplete.Set(meter.Truth(len(gaps) > 0))
+	for _, gap := range gaps {
+		r.o.Tell(fmt.Sprintf("%s: %s; %s", gap.Outcome, gap.Why, gap.Next))
 	}
 }
 
@@ -384,7 +403,7 @@ func (r *runner) full(ctx context.Context, n int, log string, cluster ID) (Manif
 	n %= len(a.Endpoints)
 	o := Options{Archive: r.o.Archive, Cluster: r.o.Cluster,
 		Witnesses: slices.Concat(a.Endpoints[n:], a.Endpoints[:n]),
-		Connect:   a.Connect, Tool: r.o.Tool, Log: log, logCluster: cluster, V2: a.V2,
+		Connect:   a.Connect, Tool: r.o.Tool, Log: log, logCluster: cluster, V2: a.V2, NoV2: r.o.NoV2,
 		RequireQuorum: true, RequireOwner: log != ""}
 	o.ReplaceCluster = log != "" && r.auth.Full.Load() == nil // the cluster was admitted when its log began
 	return TakeFromBest(ctx, o, func(_ context.Context, e string) (*clientv3.Client, error) { return a.Connect(e) })

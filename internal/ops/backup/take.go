@@ -35,6 +35,7 @@ import (
 	"theseus/internal/shared/storehash"
 	"theseus/internal/storage/pace"
 	"theseus/internal/storage/vfs"
+	"theseus/version"
 )
 
 // Source is a client of the cluster; *clientv3.Client is one. Snapshot asks the member
@@ -60,7 +61,7 @@ type Options struct {
 	Log       string         // of the archive, where somebody keeps the changes that follow
 	V2        V2Options      // for the v2 data
 
-	AllowStale     bool // has no effect: it is the default
+	NoV2           bool // leave out the v2 data
 	RequireQuorum  bool // return ErrNoQuorum instead of marking the backup as possibly stale
 	RequireOwner   bool // return ErrOtherCluster instead of keeping the backup as a separate history
 	ReplaceCluster bool // take over the name Cluster if it belongs to another cluster
@@ -178,7 +179,7 @@ func Take(ctx context.Context, o Options) (Manifest, error) {
 	if err := t.compareRevisions(ctx); err != nil {
 		return Manifest{}, sources.Fault{Err: err}
 	}
-	if err := t.admit(ctx, allManifests); err != nil {
+	if err := t.admitOrWait(ctx); err != nil {
 		return Manifest{}, err
 	}
 	if err := makeArchive(t.fs, t.dir); err != nil {
@@ -377,10 +378,19 @@ func (t *taking) paced(ctx context.Context) bool {
 	return err == nil && status.Theseus == "" && !source.NearQuota(ctx)
 }
 
+// mayHaveV2 reports whether to look for v2 data. etcd 3.6 does not start with any, so its HTTP port need not be
+// reachable. Only that port tells etcd 3.7 from Theseus.
+func (t *taking) mayHaveV2() bool {
+	server, err := version.Parse(t.m.Versions.Server)
+	return !t.o.NoV2 && (err != nil || server.Trunc() != version.V3_6)
+}
+
 // prove restores the image and compares the result with the live members.
 func (t *taking) prove(ctx context.Context, path string) (err error) {
-	if t.v2, err = t.takeV2(ctx); err != nil {
-		return err
+	if t.m.NoV2 = t.o.NoV2; t.mayHaveV2() {
+		if t.v2, err = t.takeV2(ctx); err != nil {
+			return err
+		}
 	}
 	t.o.Progress(Progress{Stage: Restoring, Done: t.m.Size, Total: t.m.Size})
 	s, err := scratch.Open(ctx, t.dir, path, t.m.Size, t.v2, false)

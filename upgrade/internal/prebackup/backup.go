@@ -7,13 +7,18 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/probe"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/lists"
 	"theseus/internal/shared/storehash"
@@ -87,14 +92,39 @@ func takeBackup(
 	for i := range backupTries {
 		from := sources[i%len(sources)]
 		m, err = takeFrom(ctx, inv, from.Endpoint, spareWitnesses(sources, from, compared, time.Now()), progress)
-		if err == nil && m.V2Err != "" && f.V2InUse() {
-			return m, fmt.Errorf("backup %s lacks the v2 keys: %s", m.ID, m.V2Err)
+		if err == nil {
+			return m, checkComplete(inv, &m, f.V2InUse())
 		}
-		if err == nil || ctx.Err() != nil || errors.Is(err, backup.ErrDiffers) || errors.Is(err, backup.ErrNoRoom) {
+		if ctx.Err() != nil || errors.Is(err, backup.ErrDiffers) || errors.Is(err, backup.ErrNoRoom) {
 			break
 		}
 	}
 	return m, err
+}
+
+// checkComplete refuses to go on from an incomplete backup. v2InUse is what the survey of the members and their disks
+// has found, which settles whether v2 keys can be missing where the backup could not ask.
+func checkComplete(inv *inventory.Inventory, m *backup.Manifest, v2InUse bool) error {
+	noV2 := !v2InUse && strings.HasPrefix(m.V2Err, manifest.V2Unknown)
+	gaps := manifest.Gaps(m, manifest.Accepted{NoV2: noV2})
+	if len(gaps) == 0 {
+		return nil
+	}
+	next := gaps[0].Next.MapCommands(func(advised advice.Next) advice.Next {
+		return advised.With("-f", advice.Inventory, "--archive", inv.Backup.Archive)
+	})
+	if m.V2Err != "" && !noV2 {
+		next = advice.Action("make the v2 keys readable; if v2 authentication is on, set v2.auth in the inventory")
+	}
+	return Incomplete{verdict.Refuse(next, "the backup is incomplete: %s", gaps[0].Why)}
+}
+
+// Incomplete is the refusal to go on from a backup that was stored, but lacks something.
+type Incomplete struct{ *verdict.Unmet }
+
+// Unwrap returns the verdict, and the exit code of a refusal.
+func (e Incomplete) Unwrap() []error {
+	return []error{e.Unmet, command.Exit{Code: command.CodeBlocked, Text: e.Why + "; " + e.Next.String()}}
 }
 
 // takeFrom takes it from one member.

@@ -1,12 +1,36 @@
 package prebackup
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/lineage"
 	"theseus/upgrade/plan"
 )
+
+func TestNoUpgradeFromAnIncompleteBackup(t *testing.T) {
+	for name, c := range map[string]struct {
+		m                backup.Manifest
+		v2InUse, refused bool
+	}{
+		"complete":              {v2InUse: true},
+		"after a wipe":          {m: backup.Manifest{Lineage: &lineage.Record{Endings: lineage.Endings{{Open: true}}}}, refused: true},
+		"v2 keys are denied":    {m: backup.Manifest{V2Err: "denied"}, refused: true},
+		"v2 keys were not read": {m: backup.Manifest{V2Err: manifest.V2Unknown}, v2InUse: true, refused: true},
+		"there are no v2 keys":  {m: backup.Manifest{V2Err: manifest.V2Unknown}},
+	} {
+		err := checkComplete(&inventory.Inventory{}, &c.m, c.v2InUse)
+		if exit, _ := errors.AsType[command.Exit](err); (err != nil) != c.refused || (exit.Code == command.CodeBlocked) != c.refused {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
 
 // TestBackupSources ranks the members that a backup may be taken from.
 func TestBackupSources(t *testing.T) {

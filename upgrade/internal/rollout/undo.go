@@ -75,6 +75,7 @@ func (u *undoer) retreat(ctx context.Context, err error) error {
 		return err
 	}
 	out := u.report(failed, u.retries())
+	out.Block = failed.Step.Kind == plan.Backup && errors.As(failed.Err, new(*verdict.Unmet)) // it is incomplete
 	if failed.Step.Kind == plan.Stop {
 		if st, err := u.inspect(ctx, failed.Step.Member); err == nil && st.Running {
 			out.Undid = "nothing to undo: " + failed.Step.Member + " is still running its previous version"

@@ -70,6 +70,7 @@ type Manifest struct {
 
 	V2    *V2Store `json:"v2,omitempty"`    // nil: the backup has no v2 data
 	V2Err string   `json:"v2Err,omitempty"` // why v2 data that may exist could not be read
+	NoV2  bool     `json:"noV2,omitempty"`  // the operator has left out any v2 data
 }
 
 // Member is one of the cluster.

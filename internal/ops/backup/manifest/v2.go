@@ -33,6 +33,8 @@ func (m *Manifest) v2Text() string {
 	switch v := m.V2; {
 	case m.V2Err != "":
 		return "; WITHOUT v2 keys: " + m.V2Err
+	case m.NoV2:
+		return "; v2 keys left out"
 	case v == nil:
 		return ""
 	case v.Complete:

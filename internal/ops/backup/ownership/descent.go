@@ -13,6 +13,9 @@ import (
 // ErrSuperseded is a reason for ErrOtherCluster.
 var ErrSuperseded = errors.New("this cluster was superseded by a restore on other hosts, but is running")
 
+// ErrCopy is a reason for ErrOtherCluster. The archive could not tell the backups of both apart later, so nothing is stored.
+var ErrCopy = errors.New("this cluster is a restored copy of it, and a backup would supersede the original")
+
 // Supersedes reports whether c, which got a name in the archive after old, has replaced it on other hosts.
 // A restore that keeps the cluster ID gives new member IDs and a far higher term; replacing the members one by
 // one takes only a few elections. A cluster at the same addresses is never superseded: both cannot run there,

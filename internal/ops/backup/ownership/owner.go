@@ -52,8 +52,10 @@ func Admit(history []Cluster, live Cluster, replace bool, e Evidence) (continues
 	var why error
 	switch {
 	case owner == nil:
-	case owner.ID == live.ID:
+	case owner.ID == live.ID && (replace || !live.Supersedes(*owner)):
 		return owner.Continues, nil
+	case owner.ID == live.ID:
+		return owner.Continues, e.checkNotCopy(*owner)
 	case memberurl.Overlap(live.PeerURLs, owner.PeerURLs):
 		if same, err := e.SameData(); same && err == nil {
 			return owner.ID, nil
@@ -70,6 +72,17 @@ func Admit(history []Cluster, live Cluster, replace bool, e Evidence) (continues
 	return 0, fmt.Errorf("%w: the endpoints are of cluster %s, the name belongs to cluster %s, and %w: "+
 		"choose another name with --cluster, or, if this cluster replaces that one, "+
 		"run theseus backup take --replace-cluster once", ErrOtherCluster, live.ID, owner.ID, why)
+}
+
+// checkNotCopy refuses a cluster that was restored on other hosts with the owner's ID, while the owner still runs.
+func (e Evidence) checkNotCopy(owner Cluster) error {
+	why := e.Gone(owner)
+	if why == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w, but %w: for a drill, use another archive or another name with --cluster; if this "+
+		"cluster replaces that one, stop the old members, or run theseus backup take --replace-cluster once",
+		ErrOtherCluster, ErrCopy, why)
 }
 
 // moved returns nil if the live cluster is the owner at new addresses, and otherwise why it is not.

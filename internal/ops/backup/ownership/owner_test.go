@@ -46,6 +46,27 @@ func TestAdmit(t *testing.T) {
 	}
 }
 
+func TestAdmitRestoredCopy(t *testing.T) {
+	original := Cluster{ID: 1, Term: 2, Members: []hexid.ID{1}, PeerURLs: []string{"http://a:2380"}}
+	restored := Cluster{ID: 1, Term: 5000, Members: []hexid.ID{2}, PeerURLs: []string{"http://b:2380"}}
+	replaced := Cluster{ID: 1, Term: 9, Members: restored.Members, PeerURLs: restored.PeerURLs}
+	for name, c := range map[string]struct {
+		live             Cluster
+		running          error
+		replace, refused bool
+	}{
+		"a drill":                     {live: restored, running: ErrRecentOwner, refused: true},
+		"on request":                  {live: restored, running: ErrRecentOwner, replace: true},
+		"the original is gone":        {live: restored},
+		"members replaced one by one": {live: replaced, running: ErrRecentOwner},
+	} {
+		_, err := Admit([]Cluster{original}, c.live, c.replace, Evidence{Gone: func(Cluster) error { return c.running }})
+		if errors.Is(err, ErrCopy) != c.refused || (err != nil) != c.refused {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 func TestLines(t *testing.T) {
 	got := Lines([]Cluster{{ID: 1}, {ID: 2, Continues: 1}, {ID: 3}, {ID: 4, Continues: 2}, {ID: 5, Continues: 9}})
 	if want := (map[hexid.ID]hexid.ID{1: 1, 2: 1, 3: 3, 4: 1, 5: 5}); !maps.Equal(got, want) {

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/commands/cluster/known"
 	"theseus/internal/ops/host/pki"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/lists"
@@ -113,23 +114,40 @@ func Remember(env *frame.Env, r *known.Record) {
 }
 
 // Update gives the inventory's backup service, if it has one, the current members, certificates and login. It
-// returns advice if that fails. The cluster has been changed as planned, so that is no failure of the run.
+// returns advice if that fails. The run is then incomplete if it has changed any of those, unless its plan said that
+// the service is left out.
 func Update(ctx context.Context, run *frame.Run) (after []advice.Next) {
 	if run.Inventory.BackupService == nil && run.Plan.Command != Backup.Name {
 		return nil
 	}
 	run.Waiting("updating the backup service")
+	owed := hasNews(run) && !run.Plan.Accepts.BackupLeftOut
 	err := update(context.WithoutCancel(ctx), run)
 	if err == nil {
 		return nil
 	}
+	why := "the backup service was not updated, and may not be archiving: " + remote.OneLine(err)
+	next := advice.Stepsf("repair the backup service with %s; if its host is lost, add --host ADDRESS", run.Command("backup"))
 	if conflict, ok := errors.AsType[*Conflict](err); ok {
-		run.Note("warning: the backup service was not updated: %s", conflict.Why)
-		return []advice.Next{conflict.Next}
+		why, next = "the backup service was not updated: "+conflict.Why, conflict.Next
 	}
-	run.Note("warning: the backup service was not updated, and may not be archiving: %s", remote.OneLine(err))
-	return []advice.Next{advice.Stepsf("repair the backup service with %s; if its host is lost, add --host ADDRESS",
-		run.Command("backup"))}
+	if owed {
+		run.AddGap(outcome.Missing(why, next))
+		return nil
+	}
+	run.Note("warning: %s", why)
+	return []advice.Next{next}
+}
+
+// hasNews reports whether the inventory has members, certificates or a login that it lacked when the run began.
+func hasNews(run *frame.Run) bool {
+	inv, err := written(run.Inventory, run.File)
+	if err != nil || inv.BackupService == nil {
+		return err != nil
+	}
+	wanted := described(inv)
+	record, _ := known.Load(inv) // without it, everything is new
+	return slices.ContainsFunc(parts, func(p part) bool { return !slices.Contains(record.Versions, wanted.version(p)) })
 }
 
 func update(ctx context.Context, run *frame.Run) error {

@@ -12,9 +12,11 @@ import (
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/run/runner"
+	"theseus/internal/shared/advice"
 )
 
 // The kinds of steps. They are stored in plan.json.
@@ -43,7 +45,7 @@ func onHost(
 const removeTimeout = probe.HostTimeout + time.Minute
 
 // Remove takes a service off its host, and describes the result. A host that is lost must not block that for
-// good, so a failure is only a warning.
+// good, so a failure only makes the run incomplete.
 func Remove(ctx context.Context, run *frame.Run, s *inventory.BackupService) (string, error) {
 	if now := Read(ctx, run.Inventory, s.Login()); now.source != oursOrNone { // the plan may not have reached its host
 		run.Note("warning: %s", now.whyForeign())
@@ -53,8 +55,10 @@ func Remove(ctx context.Context, run *frame.Run, s *inventory.BackupService) (st
 	if err == nil || ctx.Err() != nil {
 		return "removed", err
 	}
-	run.Note("warning: %s; unless that host is lost, disable %s there, and delete its login in /etc/theseus/backup",
-		remote.OneLine(err), UnitName(run.Inventory.Cluster))
+	run.AddGap(outcome.Missing(
+		fmt.Sprintf("the backup service on %s was not removed: %s", Where(s.Login()), remote.OneLine(err)),
+		advice.Actionf("unless that host is lost, disable %s there, and delete its login in /etc/theseus/backup",
+			UnitName(run.Inventory.Cluster))))
 	return "NOT removed from " + Where(s.Login()), nil
 }
 

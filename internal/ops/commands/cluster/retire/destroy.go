@@ -11,12 +11,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/backupservice"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/commands/cluster/power"
 	"theseus/internal/ops/commands/cluster/provision"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
@@ -185,8 +187,9 @@ func (j *destroyJob) regainQuorum(judge safety.Judge) advice.Next {
 // checkComplete refuses an inventory that would leave a member running.
 func checkComplete(judge safety.Judge) error { return judge.May(safety.ChangeAll | safety.ShutDown) }
 
+var noBackup = advice.Again("add --no-backup", "--no-backup")
+
 func (j *destroyJob) planBackup(ctx context.Context, env *frame.Env, p *frame.Plan, all []installed) error {
-	noBackup := advice.Again("add --no-backup", "--no-backup")
 	skip := advice.Whenf("to destroy it without a last backup, %s", noBackup)
 	judge, err := env.Look(ctx)
 	if err := checkComplete(judge); err != nil {
@@ -235,7 +238,7 @@ func (j *destroyJob) Do(ctx context.Context, run *frame.Run, s frame.Step) (stri
 	m := lists.First(all, func(m installed) bool { return m.Name == s.Member })
 	switch s.Kind {
 	case kindBackup:
-		return lastBackup(ctx, run)
+		return lastBackup(ctx, run, j.deleteData)
 	case kindStop:
 		ctx = context.WithoutCancel(ctx) // an undo must not find a member on its way down
 		return "stopped", errors.Join(wait.Collect(all, func(m installed) error { return m.stop(ctx, run) })...)
@@ -273,7 +276,7 @@ type backupTaker interface {
 	TakeBackup(ctx context.Context) (id string, err error)
 }
 
-func lastBackup(ctx context.Context, run *frame.Run) (string, error) {
+func lastBackup(ctx context.Context, run *frame.Run, deletes bool) (string, error) {
 	inv := run.Inventory
 	if run.Reached(kindStop) {
 		judge, _ := run.Look(ctx) // the earlier backup stands, unless the cluster serves again
@@ -294,7 +297,25 @@ func lastBackup(ctx context.Context, run *frame.Run) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return m.String(), nil
+	gaps, err := judgeLastBackup(&m, deletes)
+	for _, gap := range gaps {
+		run.AddGap(gap)
+	}
+	return m.String(), err
+}
+
+// judgeLastBackup refuses to delete data that the last backup lacks. If the data stays, that is only a gap. A break
+// in the history is none, because the backup has all that the cluster has.
+func judgeLastBackup(m *backup.Manifest, deletes bool) ([]outcome.Gap, error) {
+	gaps := manifest.Gaps(m, manifest.Accepted{Break: true})
+	if deletes && len(gaps) > 0 {
+		next := advice.Or(verdict.TryAgain, advice.Stepsf("to delete the data without it, %s", noBackup))
+		return nil, verdict.Refuse(next, "the last backup is incomplete: %s", gaps[0].Why)
+	}
+	for i := range gaps {
+		gaps[i].Next = advice.Action("keep the members' data directories, which have what the backup lacks")
+	}
+	return gaps, nil
 }
 
 // Destructive implements frame.Guard.
