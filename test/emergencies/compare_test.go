@@ -213,12 +213,12 @@ func spoilNextStart(s *site) {
 	for i, flag := range []string{"--force-new-cluster", "--data-dir=$data/etdc", "--snapshot-cuont=1"} {
 		s.on(fmt.Sprintf("echo %s >>/etc/etcd/flags; define", flag), s.members[i])
 	}
-	s.top(true, "m1: its next start will split", "m2: its next start will use other data", "m3: its next start will fail")
+	s.top(false, "m1: its next start will split", "m2: its next start will use other data", "m3: its next start will fail")
 }
 
-// followWarning follows the fix of a warning, after which the last member must get through a restart.
-func (s *site) followWarning(text string) {
-	for _, line := range advised(s.top(true, text), "fix") {
+// avert follows the fix of harm at the next start, after which the last member must get through a restart.
+func (s *site) avert(text string) {
+	for _, line := range advised(s.top(false, text), "fix") {
 		s.follow(confirmed(line))
 	}
 	s.quiet()
@@ -227,12 +227,12 @@ func (s *site) followWarning(text string) {
 
 func replaceProgram(s *site) {
 	s.on("install /srv/older/etcd /opt/etcd", s.members[2])
-	s.followWarning("m3: its next start will run the wrong version")
+	s.avert("m3: its next start will run the wrong version")
 }
 
 func leaveForceFlag(s *site) {
 	s.on(addForceFlag, s.members[2])
-	s.followWarning("m3: its next start will split")
+	s.avert("m3: its next start will split")
 }
 
 func keepOldCopy(s *site) {

@@ -64,6 +64,8 @@ type NextStart struct {
 	WALDir   string   // likewise
 	Release  Release  // zero unless the member is down, or its program or definition has changed since its start
 	Rejected string   // why the program would refuse its settings or its files
+
+	MissingKey string // on the host: a private key that it names, and that does not exist
 }
 
 // Listener is a socket that takes a port which a stopped member needs.

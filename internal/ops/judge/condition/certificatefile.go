@@ -25,13 +25,16 @@ func useOf(file facts.CertificateFile) CertificateUse {
 
 // usedFiles leaves out the certificates of a port without TLS, which etcd ignores.
 func usedFiles(h facts.OnHost) []facts.CertificateFile {
-	return lists.Filter(h.Certificates, func(file facts.CertificateFile) bool {
-		urls := h.Flags["listen-client-urls"]
-		if strings.HasPrefix(file.Flag, "peer-") {
-			urls = h.Flags["listen-peer-urls"]
-		}
-		return strings.Contains(urls, "https:")
-	})
+	return lists.Filter(h.Certificates, func(file facts.CertificateFile) bool { return usesTLS(h.Flags, file.Flag) })
+}
+
+// usesTLS reports whether the port that a flag's file is for has TLS.
+func usesTLS(flags map[string]string, fileFlag string) bool {
+	urls := flags["listen-client-urls"]
+	if strings.HasPrefix(fileFlag, "peer-") {
+		urls = flags["listen-peer-urls"]
+	}
+	return strings.Contains(urls, "https:")
 }
 
 func onDisk(h facts.OnHost) (all []Certificate) {

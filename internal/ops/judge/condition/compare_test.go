@@ -3,6 +3,7 @@ package condition
 import (
 	"crypto/x509"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -225,10 +226,6 @@ func TestObservationsOutrankTheLog(t *testing.T) {
 
 func TestLaterHarmIsAWarning(t *testing.T) {
 	wantTexts(t, true, map[string]func(*scene){
-		"split the cluster|m1 --unset force-new-cluster":        func(s *scene) { s.hosts[0].Next.Flags["force-new-cluster"] = "true" },
-		"use other data|/etdc":                                  func(s *scene) { s.hosts[0].Next.DataDir = "/etdc" },
-		"lack its WAL|/wla":                                     func(s *scene) { s.hosts[0].Next.WALDir = "/wla" },
-		"cut it off|back to https://m1:2380":                    func(s *scene) { s.hosts[0].Next.Flags[peerListenFlag] = "https://m1:2381" },
 		"m2: its clock differs|5 seconds behind this machine's": func(s *scene) { s.members[1].ClockOffset = -5 * time.Second },
 		"this client: its clock differs|5 minutes behind those of all": func(s *scene) {
 			s.eachHost(func(h *facts.OnHost) { h.ClockOffset = 5 * time.Minute })
@@ -237,18 +234,54 @@ func TestLaterHarmIsAWarning(t *testing.T) {
 		"m1: is 6000 entries behind":                                          func(s *scene) { s.members[1].Index = 6000 },
 		"m1: disk almost full|for a database of 600":                          func(s *scene) { s.members[0].DBSize = 600 << 20 },
 		"after a boot":    func(s *scene) { s.hosts[0].Unmounted = &facts.Volume{Mount: "/data"} },
-		"wrong version":   func(s *scene) { s.hosts[0].Next.Release.Version = version.V3_4 },
 		"keep /data/real": func(s *scene) { s.spares(1, "/data/real", 6) },
-		"install -b /proc/7/exe": func(s *scene) {
-			s.hosts[0].Next.Release.Version = version.V3_4
-			s.hosts[0].Processor = "x86_64"
-			s.hosts[0].Replaced = "/proc/7/exe"
-		},
 		"restart m3 --set enable-v2=true": func(s *scene) {
 			s.hosts[0].Flags[v2Flag] = "true"
 			s.hosts[1].Flags[v2Flag] = "1"
 		},
 	})
+}
+
+func TestOnlyCertainHarmAtTheNextStartIsAProblem(t *testing.T) {
+	ours, theirs := newCA(t), newCA(t)
+	lacksFile := func(s *scene) {
+		s.hosts[0].Certificates[0].Err = "it does not exist"
+		s.hosts[0].Next.Flags = maps.Clone(s.hosts[0].Flags)
+	}
+	trusts := func(own, ca *x509.Certificate) func(*scene) {
+		return func(s *scene) {
+			s.eachHost(func(h *facts.OnHost) { trust(h, ours, ours) })
+			trust(&s.hosts[0], own, ca)
+			s.hosts[0].Next.Flags = s.hosts[0].Flags
+		}
+	}
+	wantTexts(t, false, map[string]func(*scene){
+		"split the cluster|m1 --unset force-new-cluster": func(s *scene) { s.hosts[0].Next.Flags["force-new-cluster"] = "true" },
+		"use other data|/etdc":                           func(s *scene) { s.hosts[0].Next.DataDir = "/etdc" },
+		"lack its WAL|/wla":                              func(s *scene) { s.hosts[0].Next.WALDir = "/wla" },
+		"cut it off|back to https://m1:2380":             func(s *scene) { s.hosts[0].Next.Flags[peerListenFlag] = "https://m1:2381" },
+		"wrong version":                                  func(s *scene) { s.hosts[0].Next.Release.Version = version.V3_4 },
+		"install -b /proc/7/exe": func(s *scene) {
+			s.hosts[0].Next.Release.Version = version.V3_4
+			s.hosts[0].Processor = "x86_64"
+			s.hosts[0].Replaced = "/proc/7/exe"
+		},
+		"will fail|put /tls back":      lacksFile,
+		"will fail|put /key back":      func(s *scene) { s.hosts[0].Next.MissingKey = "/key" },
+		"will cut it off|lacks the CA": trusts(ours, theirs),
+		"will exit within":             func(s *scene) { s.hosts[0].NoNextWAL = true },
+	})
+	wantTexts(t, true, map[string]func(*scene){
+		"may fail|put /tls back":           func(s *scene) { lacksFile(s); s.hosts[0].Next.Flags = nil },
+		"may fail|cannot skip":             func(s *scene) { s.hosts[0].Next.Release.Version = version.V3_7 },
+		"may cut it off|is not trusted by": trusts(theirs, ours),
+	})
+	s := withStores()
+	lacksFile(s)
+	s.hosts[0].Next.Flags["cert-file"] = "/new"
+	if found := s.find(); len(found) > 0 {
+		t.Errorf("a file that the next start does not need: %+v", found)
+	}
 }
 
 func TestNormalStatesAreQuiet(t *testing.T) {

@@ -79,7 +79,7 @@ func noNextWAL(s subject) Found {
 		return Found{}
 	}
 	return Found{
-		Text: "will exit within " + bytesize.Text(SegmentBytes) + " of writes", Fix: advice.Run(s.restart()), Warning: true,
+		Text: "will exit within " + bytesize.Text(SegmentBytes) + " of writes", Fix: advice.Run(s.restart()),
 		Why: "it has failed to allocate its next WAL segment, and etcd tries that again only after a restart",
 	}
 }

@@ -49,6 +49,16 @@ func (r *reader) readCertificates(ctx context.Context) {
 	r.CAKey = slices.ContainsFunc(cas, func(file string) bool { return pki.KeyBeside(ctx, pki.On(r.host), file) != "" })
 }
 
+// missingKey returns a private key that the settings need and that is known not to exist, or "".
+func (r *reader) missingKey(ctx context.Context, flags map[string]string) string {
+	for _, use := range [][2]string{{"key-file", "listen-client-urls"}, {"peer-key-file", "listen-peer-urls"}} {
+		if at := r.onHost(ctx, flags[use[0]]); at != "" && strings.Contains(flags[use[1]], "https:") && r.absent(ctx, at) {
+			return at
+		}
+	}
+	return ""
+}
+
 func (r *reader) certificatesAt(ctx context.Context, onHost, name string) ([]byte, error) {
 	if onHost != "" {
 		if text, err := r.host.Certificates(ctx, onHost); hostshell.ExitCode(err) == 0 {

@@ -38,6 +38,7 @@ func (r *reader) readNextStart(ctx context.Context) {
 		r.Next.Flags = knownValues(next)
 		r.Next.Shadowed = shadowed(r.definition)
 		r.Next.Ignored = next.Ignored()
+		r.Next.MissingKey = r.missingKey(ctx, r.Next.Flags)
 		if r.Running && changed && r.settings.Known() {
 			r.Next.DataDir = r.otherDir(ctx, r.onHost(ctx, next.DataDir()), r.onHost(ctx, r.settings.DataDir()))
 			r.Next.WALDir = r.otherDir(ctx, r.onHost(ctx, walDir(next)), r.onHost(ctx, walDir(r.settings)))
