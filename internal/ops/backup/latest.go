@@ -7,8 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"theseus/archive"
 	"theseus/internal/ops/backup/index"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/judge/lineage"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/shared/lists"
 )
 
 // Freshness says how recent the backups of a cluster are.
@@ -16,10 +20,16 @@ type Freshness struct {
 	Cluster   string
 	ClusterID ID        // of the newest full backup
 	Backup    string    // its ID
+	Revision  int64     // its revision
 	Full      time.Time // when it was taken
 	Stale     bool      // it was taken without a quorum
 	Changes   time.Time // changes are archived up to this time; zero if none are
 	Estimated bool      // the segments are encrypted, so Changes is when the store received the last
+	// Unusable says why the newest backup cannot be restored, if none can. It may come with an error.
+	Unusable string
+	// Lacks says what is missing from that backup, and NoneComplete that no other is known to have it all.
+	Lacks        []string
+	NoneComplete bool
 	// Superseded is when a cluster that this one has replaced was last backed up, if that was after Full.
 	Superseded time.Time
 	// Lost is the state before the cluster was emptied, or nil.
@@ -38,17 +48,24 @@ func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
 		return Freshness{}, err
 	}
 	m := p.lastGood()
-	f := Freshness{Cluster: p.cluster.Name}
-	if err := errors.Join(p.cluster.Unreadable(m.Taken)...); err != nil {
+	if m.ID != "" && p.cluster.Lacks(&m) { // the index has stopped reading at this one
+		p.cluster.ReadAll(ctx)
+		p.refresh()
+		m = p.lastGood()
+	}
+	unread := p.cluster.Unreadable(m.Taken)
+	f := Freshness{Cluster: p.cluster.Name, Unusable: p.unusable(&m, unread)}
+	if err := errors.Join(unread...); err != nil {
 		return f, err
 	}
-	f = Freshness{Cluster: f.Cluster, ClusterID: m.ClusterID, Backup: m.ID, Full: m.Taken, Stale: m.Stale}
+	f.ClusterID, f.Backup, f.Revision, f.Full, f.Stale = m.ClusterID, m.ID, m.Revision, m.Taken, m.Stale
 	for _, other := range p.all {
 		if other.Superseded && !other.Taken.Before(m.Taken) {
 			f.Superseded = other.Taken
 		}
 	}
 	f.Changes, f.Estimated, err = p.cluster.ChangesUntil(ctx, &m)
+	f.Lacks, f.NoneComplete = p.lacks(&m, f.Changes)
 	ctx, cancel := context.WithTimeout(ctx, traceTimeout)
 	defer cancel()
 	f.Unsettled = p.endings(ctx).Unsettled()
@@ -56,18 +73,61 @@ func Latest(ctx context.Context, url, cluster string) (Freshness, error) {
 	return f, err
 }
 
-// lastGood returns the owner's newest backup that a quorum confirmed and that has not failed verification,
+// lastGood returns the owner's newest undamaged backup that a quorum confirmed, or else the newest undamaged one,
 // or else the newest. It is zero if no manifest is readable.
-func (p *past) lastGood() (newest Manifest) {
+func (p *past) lastGood() Manifest {
+	var stale, newest Manifest
 	for _, m := range slices.Backward(p.backups) {
-		if !m.Stale && !p.cluster.Failed.Unusable(m.ID) {
+		switch damaged := p.damageOf(&m) != ""; {
+		case !damaged && !m.Stale:
 			return m
-		}
-		if newest.ID == "" {
+		case !damaged && stale.ID == "":
+			stale = m
+		case newest.ID == "":
 			newest = m
 		}
 	}
+	if stale.ID != "" {
+		return stale
+	}
 	return newest
+}
+
+// damageOf says why a backup is known not to restore, or returns "". It makes no request.
+func (p *past) damageOf(m *Manifest) string {
+	switch {
+	case p.cluster.Failed.Unusable(m.ID):
+		return m.ID + " failed verification"
+	case p.cluster.Lacks(m):
+		return m.File + " is missing or truncated"
+	}
+	return ""
+}
+
+// unusable says why no backup can be restored, or returns "". best is the result of lastGood, and unread has the
+// errors of later manifests. One that the store has not delivered may be of a good backup.
+func (p *past) unusable(best *Manifest, unread []error) string {
+	switch {
+	case slices.ContainsFunc(unread, func(err error) bool { return !errors.Is(err, archive.ErrDamaged) }):
+		return ""
+	case best.ID != "":
+		return p.damageOf(best)
+	case len(unread) > 0:
+		return unread[len(unread)-1].Error()
+	}
+	return ""
+}
+
+// lacks returns the gaps of a backup, and whether every undamaged one certainly has some. Later changes bring a
+// stale backup up to date.
+func (p *past) lacks(m *Manifest, changes time.Time) (why []string, noneComplete bool) {
+	gaps := manifest.Gaps(m, manifest.Accepted{Stale: changes.After(m.Taken), Break: true})
+	mayBeComplete := func(other Manifest) bool {
+		gaps := manifest.Gaps(&other, manifest.Accepted{Break: true})
+		return outcome.Of(gaps...).Outcome != outcome.Incomplete && p.damageOf(&other) == ""
+	}
+	noneComplete = outcome.Of(gaps...).Outcome == outcome.Incomplete && !slices.ContainsFunc(p.backups, mayBeComplete)
+	return lists.Map(gaps, func(g outcome.Gap) string { return g.Why }), noneComplete
 }
 
 // NewestID returns the ID of the owner's newest backup, damaged or not. Without a cluster's name, it looks at all.

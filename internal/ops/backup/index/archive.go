@@ -74,7 +74,7 @@ func (a *Archive) addLog(log string) {
 
 func (a *Archive) named(name string) *Cluster {
 	if a.clusters[name] == nil {
-		a.clusters[name] = &Cluster{Name: name, Failed: damage.Set{}, store: a.store}
+		a.clusters[name] = &Cluster{Name: name, Failed: damage.Set{}, store: a.store, objects: a.Objects}
 	}
 	return a.clusters[name]
 }

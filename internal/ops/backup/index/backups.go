@@ -29,9 +29,10 @@ type Cluster struct {
 	Failed damage.Set // of the backups that exist
 
 	store   archive.Store
-	backups []*backup // by the time in their names
-	logs    []*folder // likewise
-	files   []int     // numbers of the index files, ascending
+	objects []archive.Object // the archive's top level
+	backups []*backup        // by the time in their names
+	logs    []*folder        // likewise
+	files   []int            // numbers of the index files, ascending
 }
 
 // backup is a listed manifest. It is unread while m and err are both nil.
@@ -164,6 +165,12 @@ func (c *Cluster) Backups() []manifest.Manifest {
 	}
 	Order(all)
 	return all
+}
+
+// Lacks reports whether the listing shows that a backup's snapshot is missing or truncated. Encryption only adds
+// to its size.
+func (c *Cluster) Lacks(m *manifest.Manifest) bool {
+	return !slices.ContainsFunc(c.objects, func(o archive.Object) bool { return o.Name == m.File && o.Size >= m.Size })
 }
 
 // Unreadable returns the errors of the manifests that could not be read, of backups begun since a time.
