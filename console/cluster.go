@@ -103,7 +103,7 @@ func outside(c glance.Cluster) glance.Cluster {
 		}
 	}
 	if fine > 0 && fine == len(c.Members) {
-		c.Well, c.Verdict = true, "all members are responding"
+		c.Well, c.Verdict = len(c.Doubts().Gaps) == 0, "all members are responding"
 		if at := slices.IndexFunc(c.Problems, func(p glance.Problem) bool { return !p.Warning }); at >= 0 {
 			c.Well, c.Verdict = false, c.Problems[at].Title()
 		}

@@ -12,6 +12,7 @@ import (
 	"theseus/internal/ops/commands/cluster/leftover"
 	"theseus/internal/ops/inventory/reach"
 	"theseus/internal/ops/judge/condition"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/toll"
 	"theseus/internal/statemachine/space"
@@ -19,9 +20,11 @@ import (
 
 // Report is a cluster explained.
 type Report struct {
+	outcome.Report
+
 	Taken    time.Time    `json:"taken"`
 	Seconds  float64      `json:"seconds"` // that were looked at
-	Well     bool         `json:"well"`    // nothing was found
+	Well     bool         `json:"well"`    // the outcome is complete
 	Verdict  string       `json:"verdict"` // in one line
 	Findings []Finding    `json:"findings"`
 	Members  []Member     `json:"members"`
@@ -32,7 +35,7 @@ type Report struct {
 	Limits   []Limit      `json:"limits"`
 	Leader   string       `json:"leader,omitempty"` // who leads, and why it came to that
 	Told     bool         `json:"told"`             // reads, watchers and clients are known
-	Notes    []string     `json:"notes,omitempty"`  // what could not be seen, and why
+	Notes    []string     `json:"notes,omitempty"`  // warnings and hints
 
 	URLs         []glance.URL         `json:"urls,omitempty"`
 	Certificates []glance.Certificate `json:"certificates,omitempty"`
@@ -167,23 +170,30 @@ func Explain(f Facts) Report {
 		found.Next = found.Advice.String()
 	}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return cmp.Compare(b.Weight, a.Weight) })
-	r.Well, r.Verdict = verdict(f.Cluster, r.Findings, load)
-	if r.Well && len(unseen(&f)) > 0 {
-		r.Verdict += "; some checks could not run, see the last lines"
+	r.Report = f.doubts()
+	r.Verdict = verdict(f.Cluster, r, load)
+	if len(r.Findings) > 0 {
+		r.Add(outcome.Gap{Outcome: outcome.Problem, Why: r.Verdict})
 	}
+	r.Well = r.Outcome == outcome.Complete
 	return r
 }
 
 // verdict names the bottleneck and, where it is one of work, who makes the most of that.
-func verdict(c glance.Cluster, all, load []Finding) (well bool, text string) {
+func verdict(c glance.Cluster, r Report, load []Finding) string {
+	all := r.Findings
 	if len(all) == 0 {
-		return true, strings.Replace(c.Verdict, "healthy: ", "no problems found: ", 1)
+		start := "no problems found: "
+		if r.Outcome == outcome.Unknown {
+			start = "unknown, because some checks could not run; serving: "
+		}
+		return strings.Replace(c.Verdict, "healthy: ", start, 1)
 	}
-	text = all[0].What + " of " + all[0].Who + ": " + all[0].Text
+	text := all[0].What + " of " + all[0].Who + ": " + all[0].Text
 	if slices.Contains([]string{"disk", "processor", "apply"}, all[0].What) && len(load) > 0 {
 		text += "; load of " + load[0].Who + ": " + load[0].Text
 	}
-	return false, text
+	return text
 }
 
 // leads is the look at the leader, nil if nobody is known to lead.

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +14,9 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"theseus/glance"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/toll"
 )
 
@@ -165,4 +169,33 @@ func set(m *glance.Member, l *Look, name, value string) error {
 		}
 	}
 	return err
+}
+
+func TestOutcome(t *testing.T) {
+	slowHost := outcome.Of(outcome.Unverified("a host is slow", advice.Next{}))
+	for name, c := range map[string]struct {
+		change func(*Facts)
+		code   int
+	}{
+		"idle":                 {func(*Facts) {}, 0},
+		"a skipped scan":       {func(f *Facts) { f.Keys.Err = "skipped" }, 0},
+		"no right to watch":    {func(f *Facts) { f.Writes = Writes{Err: "permission denied", Denied: true} }, 0},
+		"a watch that failed":  {func(f *Facts) { f.Writes.Err = "no response" }, 4},
+		"no metrics":           {func(f *Facts) { f.Looks[0].Silent = "404" }, 4},
+		"a slow host":          {func(f *Facts) { f.Cluster.Report = slowHost }, 4},
+		"a doubt and a defect": {func(f *Facts) { f.Cluster.Report, f.Cluster.Members[0].Well = slowHost, false }, 3},
+	} {
+		f := idle()
+		c.change(&f)
+		var out strings.Builder
+		exit, _ := errors.AsType[command.Exit](show(f, "json", &out))
+		var r Report
+		if err := json.Unmarshal([]byte(out.String()), &r); err != nil {
+			t.Fatal(err)
+		}
+		fine := strings.HasPrefix(r.Verdict, "no problems")
+		if exit.Code != c.code || r.ExitCode() != c.code || r.Well != (c.code == 0) || fine != r.Well {
+			t.Errorf("%s: exit code %d, outcome %s, well %v: %s", name, exit.Code, r.Outcome, r.Well, r.Verdict)
+		}
+	}
 }

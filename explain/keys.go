@@ -76,6 +76,7 @@ type Writes struct {
 	Seconds  float64          `json:"seconds"`
 	Prefixes map[string]int64 `json:"prefixes,omitempty"`
 	Err      string           `json:"err,omitempty"`
+	Denied   bool             `json:"denied,omitempty"` // Err means that the user may not watch all keys
 }
 
 func (w *Writes) add(key string) {

@@ -49,7 +49,7 @@ theseus explain --endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.
 theseus explain -f inventory.yaml --space
 theseus explain -f inventory.yaml -o json | jq -r '.findings[] | .text, .next'`),
 		Annotations: map[string]string{
-			help.ExitCodes:   "0 no problems found   1 failure, or no member responds   2 usage error   3 problems found",
+			help.ExitCodes:   "0 no problems found   1 failure, or no member responds   2 usage error   3 problems found   4 a check could not be finished",
 			help.Environment: connflag.Environment,
 		},
 	}
@@ -116,10 +116,10 @@ func show(facts Facts, format string, stdout io.Writer) (err error) {
 	default:
 		_, err = io.WriteString(stdout, report.Text())
 	}
-	if err != nil || report.Well {
+	if err != nil {
 		return err
 	}
-	return command.ErrBlocked
+	return command.Conclude(report.Report)
 }
 
 func write(w io.Writer, v any) error {

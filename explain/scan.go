@@ -41,6 +41,7 @@ func listen(ctx context.Context, c *clientv3.Client, span time.Duration) (w Writ
 	for r := range c.Watch(ctx, "\x00", clientv3.WithFromKey(), clientv3.WithCreatedNotify(), clientv3.WithFragment()) {
 		if err := r.Err(); err != nil && ctx.Err() == nil {
 			w.Err = refusal(err)
+			w.Denied = remote.Denied(err)
 			return w
 		}
 		if r.Created {

@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/backup/measure"
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/inventory/archiveurl"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/observe/spacescan"
 	"theseus/internal/statemachine/space"
 )
@@ -73,13 +74,19 @@ func (s *spaceFlags) resolve(cmd *cobra.Command, conn *connflag.Status, o *Optio
 	return err
 }
 
+// spaceReport has the keys of the whole [Report] that apply to the space alone.
+type spaceReport struct {
+	outcome.Report
+	Space space.Report `json:"space"`
+}
+
 func (s *spaceFlags) run(ctx context.Context, conn *connflag.Status, o Options, format string, stdout io.Writer) error {
 	report, err := s.measure(ctx, conn, o)
 	if err != nil {
 		return err
 	}
 	if format != "text" {
-		return write(stdout, map[string]space.Report{"space": report}) // where the whole report has it
+		return write(stdout, spaceReport{outcome.Of(), report})
 	}
 	_, err = io.WriteString(stdout, spacescan.Text(report, space.MaxRows))
 	return err

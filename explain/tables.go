@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"theseus/glance"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/toll"
 )
@@ -191,7 +191,7 @@ func (l Limit) String() string {
 	return text
 }
 
-// notes are the warnings, followed by what was not seen.
+// notes are the warnings and the hints.
 func notes(f *Facts) (out []string) {
 	out = f.warnings()
 	if f.Cluster.Pinned {
@@ -200,27 +200,29 @@ func notes(f *Facts) (out []string) {
 	if f.Cluster.NeedsInventory() {
 		out = append(out, glance.InventoryHint)
 	}
-	return append(out, unseen(f)...)
+	return out
 }
 
-// unseen says which checks could not run, and why.
-func unseen(f *Facts) (out []string) {
+// doubts adds to those of top. The verdict is unknown without a measurement that findings are made of, unless the
+// user may not take it. The keys and the space only fill tables.
+func (f *Facts) doubts() outcome.Report {
+	r := f.Cluster.Doubts()
 	for i, l := range f.Looks {
-		if l.Silent != "" && f.Cluster.Members[i].Well {
-			out = append(out, f.Cluster.Members[i].Name+" returned no metrics ("+l.Silent+"): if it serves them at another URL, set --metrics-url")
+		if m := f.Cluster.Members[i]; l.Silent != "" && m.Well {
+			r.Add(outcome.Unverified(m.Name+" returned no metrics ("+l.Silent+")",
+				advice.Action("if it serves them at another URL, set --metrics-url")))
 		}
 	}
-	if hosts := f.Cluster.Unexamined; len(hosts) > 0 {
-		out = append(out, "hosts not checked: "+strings.Join(hosts, "; "))
-	}
 	if f.Keys.Err != "" {
-		out = append(out, "the key scan is incomplete: "+f.Keys.Err)
+		r.NotChecked = append(r.NotChecked, "the key scan is incomplete: "+f.Keys.Err)
 	}
 	if f.SpaceErr != "" && f.SpaceErr != f.Keys.Err {
-		out = append(out, "could not measure the space: "+f.SpaceErr)
+		r.NotChecked = append(r.NotChecked, "could not measure the space: "+f.SpaceErr)
 	}
-	if f.Writes.Err != "" {
-		out = append(out, "could not watch changes: "+f.Writes.Err)
+	if why := "could not watch changes: " + f.Writes.Err; f.Writes.Denied {
+		r.NotChecked = append(r.NotChecked, why)
+	} else if f.Writes.Err != "" {
+		r.Add(outcome.Unverified(why, advice.Action("try again with a longer --for")))
 	}
-	return out
+	return r
 }

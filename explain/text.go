@@ -56,7 +56,7 @@ func (r Report) Text() string {
 			b.WriteString(glance.Plain(line) + "\n")
 		}
 	}
-	return b.String()
+	return b.String() + glance.Cluster{Report: r.Report}.Doubts().Text()
 }
 
 // writeLoad writes the tables of prefixes, clients and values. A member counts only a sample of its requests.

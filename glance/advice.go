@@ -56,7 +56,7 @@ func (c *Cluster) renderAdvice(r Reach) {
 	c.Hosts = leftover.Aimed(c.Hosts, r)
 }
 
-// unwell is the error of top after it has shown a cluster that has a problem.
+// unwell is the error of top after it has shown a cluster that has a problem, or may have one.
 type unwell struct {
 	error
 	cluster Cluster

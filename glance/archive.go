@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"theseus/archive"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/status"
@@ -14,16 +17,17 @@ import (
 	"theseus/internal/shared/advice"
 )
 
-// Backup is the newest backup in an archive.
+// Backup is the newest backup in an archive that is not known to be damaged.
 type Backup struct {
-	ID      string        `json:"id,omitempty"`     // of the last full backup
-	Full    time.Time     `json:"full,omitzero"`    // when that was taken
-	Changes time.Time     `json:"changes,omitzero"` // up to when changes are archived
-	Age     time.Duration `json:"age,omitempty"`    // of the later of the two, in ns
-	Err     string        `json:"err,omitempty"`    // why none is known
-	Stale   bool          `json:"stale,omitempty"`  // the full backup was taken without a quorum
-	None    bool          `json:"none,omitempty"`   // the archive was read, and has no backup
-	Keep    string        `json:"keep,omitempty"`   // the retention policy of the continuous backup
+	ID      string        `json:"id,omitempty"`      // of the last full backup
+	Full    time.Time     `json:"full,omitzero"`     // when that was taken
+	Changes time.Time     `json:"changes,omitzero"`  // up to when changes are archived
+	Age     time.Duration `json:"age,omitempty"`     // of the later of the two, in ns
+	Err     string        `json:"err,omitempty"`     // why none is known
+	Stale   bool          `json:"stale,omitempty"`   // the full backup was taken without a quorum
+	None    bool          `json:"none,omitempty"`    // the archive was read, and has no backup
+	Damaged bool          `json:"damaged,omitempty"` // it has backups, and none can be restored
+	Keep    string        `json:"keep,omitempty"`    // the retention policy of the continuous backup
 }
 
 // Text is the age of the backup at a time, and its retention policy, for display.
@@ -38,6 +42,8 @@ func (b Backup) age(now time.Time) string {
 	switch {
 	case b.None:
 		return "none in the archive"
+	case b.Damaged:
+		return "none that can be restored"
 	case b.Err != "":
 		return "unknown"
 	case b.Changes.After(b.Full):
@@ -108,23 +114,73 @@ func latestBackup(ctx context.Context, a Archive) (backup.Freshness, error) {
 	}
 }
 
-// judge sets c.Backup, and adds a problem if the backups are missing or old.
+// judge sets c.Backup, and adds the problems of the archive.
 func (a *archiveState) judge(c *Cluster, clusterID uint64) {
-	b := &Backup{ID: a.latest.Backup, Full: a.latest.Full, Changes: a.latest.Changes, Stale: a.latest.Stale}
-	b.Keep = a.upkeep.Keep
+	b := a.backup(c.Taken)
+	c.Backup = b
 	c.Problems = append(c.Problems, a.emptiedProblems()...)
 	c.Problems = append(c.Problems, a.upkeepProblems()...)
-	c.Backup = b
-	p := Problem{Kind: BackupProblem, Who: theCluster}
+	if a.Advisory && a.err != nil && !b.None && !errors.Is(a.err, archive.ErrDamaged) {
+		c.doubt("the archive cannot be read", b.Err,
+			advice.Action("check the credentials for the archive, or pass --archive '' to leave it out"))
+		return
+	}
+	p := a.lossProblem(c, clusterID)
+	if p.Text == "" {
+		p = a.ageProblem(c, clusterID)
+		p.Warning = p.Warning || a.Advisory
+	}
+	if p.Text == "" {
+		return
+	}
+	if p.Next == "" && p.Advice.IsZero() {
+		p.Advice = advice.Stepsf("take one with %s, and keep a continuous backup running", a.command("take"))
+	}
+	p.Kind, p.Who = BackupProblem, theCluster
+	c.Problems = append(c.Problems, p)
+}
+
+// backup describes the last backup that can be restored.
+func (a *archiveState) backup(now time.Time) *Backup {
+	b := &Backup{Keep: a.upkeep.Keep, None: errors.Is(a.err, backup.ErrNoBackup)}
+	if a.latest.Unusable != "" {
+		b.Damaged, b.Err = true, a.latest.Unusable
+		return b
+	}
+	b.ID, b.Full, b.Changes, b.Stale = a.latest.Backup, a.latest.Full, a.latest.Changes, a.latest.Stale
 	if a.err == nil {
-		b.Age = max(0, min(c.Taken.Sub(b.Full), c.Taken.Sub(b.Changes)))
+		b.Age = max(0, min(now.Sub(b.Full), now.Sub(b.Changes)))
 	} else {
 		b.Err = remote.OneLine(a.err)
 	}
-	b.None = errors.Is(a.err, backup.ErrNoBackup)
+	return b
+}
+
+// lossProblem finds what is a problem even if nobody has asked to check the archive: that its backups cannot bring
+// the data back, or that the cluster has lost what they hold. It is zero otherwise.
+func (a *archiveState) lossProblem(c *Cluster, clusterID uint64) (p Problem) {
+	last := a.latest
+	// A healthy member has served a linearizable read, so it has every revision that was backed up before.
+	current := slices.ContainsFunc(c.Members, func(m Member) bool { return m.Well }) && last.Full.Before(c.Taken)
+	switch {
+	case last.Unusable != "":
+		p.Text, p.Why = "the archive has no good backup", last.Unusable
+	case current && uint64(last.ClusterID) == clusterID && c.Revision < last.Revision && len(last.Unsettled) == 0:
+		p.Text = "the cluster is behind its last backup"
+		p.Why = fmt.Sprintf("it is at revision %d, and %s at %d, so it was started empty or from older data",
+			c.Revision, last.Backup, last.Revision)
+		p.Advice = advice.Stepsf("run %s, which keeps both states and says how to choose one", a.command("take"))
+	case last.NoneComplete:
+		p.Text, p.Why = "the archive has no complete backup", strings.Join(last.Lacks, "; ")
+	}
+	return p
+}
+
+// ageProblem finds backups that are missing, old or of another cluster. It is zero otherwise.
+func (a *archiveState) ageProblem(c *Cluster, clusterID uint64) (p Problem) {
+	b := c.Backup
 	switch behind := c.Taken.Sub(b.Changes); {
 	case b.None && a.Advisory:
-		return
 	case b.None:
 		p.Text, p.Why = "the archive has no backup", b.Err
 	case a.err != nil:
@@ -141,14 +197,10 @@ func (a *archiveState) judge(c *Cluster, clusterID uint64) {
 		p.Next = "stop the members and the backup on the old hosts; the next full backup clears this"
 	case a.latest.Stale && !b.Changes.After(b.Full):
 		p.Text, p.Why, p.Warning = "the last backup is possibly stale", "it was taken without a quorum", true
+	case len(a.latest.Lacks) > 0:
+		p.Text, p.Why, p.Warning = "the last backup is incomplete", strings.Join(a.latest.Lacks, "; "), true
 	case !b.Changes.IsZero() && behind > changesBehind:
 		p.Text, p.Next, p.Warning = "no changes were archived for "+span(behind), "check that the continuous backup is running, and read its log", true
-	default:
-		return
 	}
-	if p.Next == "" && p.Advice.IsZero() {
-		p.Advice = advice.Stepsf("take one with %s, and keep a continuous backup running", a.command("take"))
-	}
-	p.Warning = p.Warning || a.Advisory
-	c.Problems = append(c.Problems, p)
+	return p
 }

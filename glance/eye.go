@@ -38,6 +38,7 @@ type Eye struct {
 	peers     []facts.Peer // the last member list
 	clusterID uint64       // of the last look
 	surveyed  survey
+	hashed    comparison
 	archive   *archiveState
 	hosts     *hostReader
 }
@@ -148,6 +149,8 @@ func (e *Eye) look(ctx context.Context) Cluster {
 	e.hosts.observe(s.Members)
 	e.hosts.refresh(troubled)
 	s.Data = e.compare(ctx, s.processes())
+	s.hashed = e.compareHashes(ctx, &s)
+	s.Data = s.hashed.settle(s.Data)
 	s.Probes = e.survey(ctx, &s).Probes
 	s.Hosts = e.hosts.await(ctx, s.Members, troubled)
 	reading.Wait()

@@ -31,7 +31,8 @@ func (c Cluster) withHosts(ctx context.Context, hosts *leftover.Scanner, patienc
 	return c
 }
 
-// hostsText gives the leftovers one line, so that they do not crowd out what is wrong.
+// hostsText gives the leftovers one line, so that they do not crowd out what is wrong. It ends with what is unknown
+// or was not checked.
 func (c Cluster) hostsText(width int) string {
 	var text string
 	if c.Hosts != nil {
@@ -41,8 +42,8 @@ func (c Cluster) hostsText(width int) string {
 		}
 		text = brief.Text() + c.Hosts.Summary()
 	}
-	if len(c.Unexamined) > 0 {
-		text += "\nhosts not checked: " + Plain(strings.Join(c.Unexamined, "; ")) + "\n"
+	if doubts := c.Doubts().Text(); doubts != "" {
+		text += "\n" + doubts
 	}
 	var b strings.Builder
 	for line := range strings.Lines(text) {

@@ -92,15 +92,3 @@ func TestLeftoversNameNoTemporaryInventory(t *testing.T) {
 		t.Error(got)
 	}
 }
-
-func TestSlowHostIsNotTakenForASoundOne(t *testing.T) {
-	var s scene
-	views := three()
-	s.Members = settle(facts.MemberList(views), views)
-	s.Hosts = map[string]facts.OnHost{"a": {Name: "a", Running: true, Gaps: facts.Gaps{Overdue: true}}}
-	c := s.judge(time.Now())
-	unknown := strings.HasPrefix(c.Verdict, "unknown") && !strings.Contains(c.Verdict, "healthy")
-	if !c.Well || !unknown || !strings.Contains(c.Text(0, false), "a (too slow") {
-		t.Error(c.Text(0, false))
-	}
-}

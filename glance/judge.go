@@ -9,6 +9,7 @@ import (
 
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/judge/condition"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/output/plural"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
@@ -18,12 +19,14 @@ import (
 
 // Cluster is a cluster at one moment.
 type Cluster struct {
+	outcome.Report
+
 	Taken    time.Time `json:"taken"`
 	ID       string    `json:"id,omitempty"`      // in hex
 	Version  string    `json:"version,omitempty"` // of the cluster, major.minor
 	Revision int64     `json:"revision"`
 	Rate     float64   `json:"rate"`    // revisions a second since the last look
-	Well     bool      `json:"well"`    // nothing is wrong
+	Well     bool      `json:"well"`    // the outcome is complete
 	Verdict  string    `json:"verdict"` // in one line
 	Members  []Member  `json:"members"`
 
@@ -93,7 +96,7 @@ func (s *scene) judge(taken time.Time) Cluster {
 	s.LacksLogin = s.reach.As == Login{} && !s.reach.Hosts.HasLogin
 	s.LacksOwnCA = s.reach.Hosts.LacksCA
 	s.FillQuotas()
-	c := Cluster{Taken: taken, NoQuorum: s.LostQuorum(), URLs: s.URLs(), Certificates: s.Certificates()}
+	c := Cluster{Report: outcome.Of(), Taken: taken, NoQuorum: s.LostQuorum(), URLs: s.URLs(), Certificates: s.Certificates()}
 	c.Found = condition.Find(s.Facts)
 	for i, row := range Rows(s.Members) {
 		f := &s.Members[i]
@@ -106,26 +109,22 @@ func (s *scene) judge(taken time.Time) Cluster {
 		if !f.Cluster.IsZero() {
 			c.Version = f.Cluster.MinorString()
 		}
-		if why := s.Hosts[f.Name].Err; why != "" && f.Err == "" { // otherwise its state says so
-			c.Unexamined = append(c.Unexamined, f.Name+" ("+why+")")
-		} else if s.Hosts[f.Name].Overdue {
-			c.Unexamined = append(c.Unexamined, f.Name+" (too slow to be read in full)")
-		}
 	}
 	for _, found := range c.Found {
 		if found.Code.Topic() != condition.State {
 			c.Problems = append(c.Problems, problemOf(found))
 		}
 	}
+	s.accountForHosts(&c)
+	s.accountForData(&c)
 	if s.archive != nil {
 		s.archive.judge(&c, s.ClusterID)
+	} else {
+		c.NotChecked = append(c.NotChecked, "backups (no archive was given)")
 	}
 	c.renderAdvice(s.reach)
 	c.Well, c.Verdict = s.verdict(&c)
 	c.conclude()
-	if c.Well && slices.ContainsFunc(s.Members, func(m facts.Member) bool { return s.Hosts[m.Name].Overdue }) {
-		c.Verdict = "unknown, because hosts were too slow to be checked; serving" + strings.TrimPrefix(c.Verdict, "healthy")
-	}
 	return c
 }
 

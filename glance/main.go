@@ -34,17 +34,19 @@ shows the reason and a fix. Members that --endpoints does not name are discovere
 list. It shows no keys or values and changes nothing. It works with etcd 3.0 to 3.7 and with Theseus.
 
 It also checks every endpoint, client URL and peer URL, and shows when each certificate expires.
-A warning, such as a certificate with 20 days left, does not change the exit code.
+It compares the members' data by their hashes if the stores are small. It lists what it has not
+checked. Neither that nor a warning, such as a certificate with 20 days left, changes the exit code.
 With --ssh or an inventory, it also reads the hosts: free space, file owners, certificates, and the
 reason for a member's last exit. No member needs to be running.
 
 On a terminal, the tables of certificates and URLs appear only if they show a problem, or with --all.
-Press q to quit. With -o json, or if the output is not a terminal, it prints the status once.`,
+Press q to quit, which exits with 0. With -o json, or if the output is not a terminal, it prints the
+status once.`,
 		Example: help.Indent(`theseus top --ssh admin@node1
 theseus top --endpoints http://127.0.0.1:2379
 theseus top -f inventory.yaml --once -o json | jq .verdict`),
 		Annotations: map[string]string{
-			help.ExitCodes:   "0 success   1 failure   2 usage error   3 with --once, the cluster has a problem",
+			help.ExitCodes:   "0 healthy   1 failure   2 usage error   3 the cluster has a problem   4 a check could not be finished",
 			help.Environment: connflag.Environment,
 		},
 	}
@@ -108,7 +110,7 @@ func (t top) run(ctx context.Context, stdin *os.File, stdout io.Writer) error {
 	if err := t.show(stdout, c); err != nil || c.Well {
 		return err
 	}
-	return &unwell{command.ErrBlocked, c}
+	return &unwell{command.Conclude(c.Report), c}
 }
 
 // live reports whether top paints a screen for a person.

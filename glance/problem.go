@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"theseus/internal/ops/judge/condition"
-	"theseus/internal/ops/output/plural"
 	"theseus/internal/shared/advice"
 )
 
@@ -79,18 +78,3 @@ const NoQuorumAdvice = "first start the stopped members with the data that they 
 	"(theseus cluster start -f INVENTORY), and repair the network or certificates between those that run. " +
 	"Only if a majority is lost for good: theseus cluster recover -f INVENTORY rebuilds the cluster from a survivor, and " +
 	"theseus cluster restore --at TIME -f INVENTORY from a backup; both can lose recent writes"
-
-// conclude folds the problems into the verdict.
-func (c *Cluster) conclude() {
-	serious := slices.IndexFunc(c.Problems, func(p Problem) bool { return !p.Warning })
-	switch {
-	case !c.Well:
-	case serious >= 0:
-		c.Well, c.Verdict = false, c.Problems[serious].Title()
-	case len(c.Problems) > 0:
-		c.Verdict += "; " + plural.Count(len(c.Problems), "warning")
-		if i := slices.IndexFunc(c.Problems, func(p Problem) bool { return p.Kind == BackupProblem }); i >= 0 {
-			c.Verdict += " (" + c.Problems[i].Text + ")"
-		}
-	}
-}

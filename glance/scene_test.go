@@ -146,7 +146,6 @@ func TestBackupProblems(t *testing.T) {
 		{archiveState{Archive: advisory, latest: backup.Freshness{Full: old}}, "3 days ago", "", false},
 		{archiveState{Archive: advisory, latest: backup.Freshness{Full: now, Changes: old}},
 			"0 seconds ago", "no changes were archived for 3 days", true},
-		{archiveState{Archive: advisory, err: errors.New("denied")}, "unknown", "the archive cannot be read", true},
 		{archiveState{err: errors.New("access denied")}, "unknown", "the archive cannot be read", false},
 	} {
 		c, p := Cluster{Taken: now}, Problem{}

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/client/dialerror"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/judge/condition"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/shared/facts"
 )
 
@@ -38,6 +39,7 @@ type scene struct {
 	condition.Facts
 	reach   Reach
 	archive *archiveState // nil without an archive
+	hashed  comparison
 }
 
 // outline changes when a member stops, starts or loses its leader, or when a URL changes.
@@ -53,7 +55,7 @@ func (s *scene) outline() string {
 // survey returns the last survey if it still applies, or makes a new one.
 func (e *Eye) survey(ctx context.Context, s *scene) survey {
 	every := surveyEvery
-	if !e.last.Well {
+	if e.last.Outcome == outcome.Problem {
 		every = surveyBrokenEvery
 	}
 	if e.surveyed.of == s.outline() && time.Since(e.surveyed.taken) < every {

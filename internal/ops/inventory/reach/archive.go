@@ -10,8 +10,8 @@ type Archive struct {
 	URL     string        // dir:PATH, s3://..., gs://... or azblob://...
 	Cluster string        // the cluster's name in the archive; "" if it holds one cluster
 	MaxAge  time.Duration // of the last backup; 0 means 24 hours
-	// Advisory is for an archive that nobody asked to check. Its findings are only warnings, and it
-	// need not have recent backups unless it has had a continuous one.
+	// Advisory is for an archive that nobody asked to check. It may be empty, and its backups may be old.
+	// Only the loss of data, or of all good backups, is more than a warning.
 	Advisory bool
 }
 
