@@ -12,6 +12,8 @@
 // A look also probes each given endpoint and each advertised client and peer URL, and no other
 // address. It sends no login to a discovered URL that is a peer port, or that lacks the TLS of a given one.
 //
+// At most once a minute while all is well, a look compares the hashes of members with small stores.
+//
 // An [Asker] queries a single member; `theseus upgrade` uses it to gather facts. [Judge] and
 // [Rows] are pure functions that turn the responses into a status. [Main] implements
 // `theseus top`.
