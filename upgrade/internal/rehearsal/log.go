@@ -309,6 +309,9 @@ func (l *learner) run(ctx context.Context, x host.Executor) error {
 	if err != nil || c.Leader.ID == 0 {
 		return cmp.Or(err, errors.New("the cluster has no leader"))
 	}
+	for _, socket := range []string{learnerClients, learnerPeers, learnerMetrics} {
+		_ = os.Remove(filepath.Join(l.s.dir, socket)) // etcd leaves them if it is stopped before it is ready
+	}
 	if err = remote.Bounded(ctx, probe.HostTimeout, x.Start); err == nil {
 		err = l.level(ctx, x, c.Leader.View.Index+1)
 	}
