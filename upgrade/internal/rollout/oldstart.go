@@ -46,7 +46,7 @@ func (g guard) needsNoPin() runner.Precondition {
 // confirmOldStarts warns before the step that removes the pin. It asks if it has found such a start. The script
 // of a plain process may be out of use, so for that an unattended run only warns.
 func (g guard) confirmOldStarts(ctx context.Context, s plan.Step) error {
-	if s.Kind != plan.Release || g.endsOnEtcd() || inventory.WorldFor(g.o.Inventory) != nil {
+	if s.Kind != plan.Release || g.endsOnEtcd() || g.o.Scratch || inventory.WorldFor(g.o.Inventory) != nil {
 		return nil
 	}
 	if unmet, ok := errors.AsType[*verdict.Unmet](runner.Verify(ctx, []runner.Precondition{g.needsNoPin()})); ok {
