@@ -30,12 +30,15 @@ type Record struct {
 	Revision  int64     `json:"revision"`
 	// Others is how many other members the cluster had.
 	Others int `json:"other_members,omitempty"`
-	// Checksum is the CRC-32C of the record's JSON with an empty checksum.
+	// PeerURLs are the member's advertised peer URLs, sorted and separated by commas.
+	PeerURLs string `json:"peer_urls,omitempty"`
+	// Checksum is the CRC-32C of the record's JSON with an empty checksum. It leaves out PeerURLs, so that
+	// releases before 0.9.0 can read the record after a rollback.
 	Checksum string `json:"crc32c"`
 }
 
 func (r Record) sum() string {
-	r.Checksum = ""
+	r.Checksum, r.PeerURLs = "", ""
 	b, err := json.Marshal(r)
 	if err != nil {
 		return ""

@@ -127,7 +127,7 @@ func (m *Member) start(sec security, hooks managed.Hooks) error {
 	if err != nil {
 		return err
 	}
-	so.Managed, o.Managed = hooks, hooks
+	so.Managed, o.Managed, o.FormerPlaces = hooks, hooks, formerPlaces(m.cfg, hooks.Service)
 	if err := m.admissionOptions(&so); err != nil {
 		return err
 	}

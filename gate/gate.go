@@ -43,6 +43,9 @@ type Options struct {
 	// BirthRecord is the file outside the data directory that tells whether this member
 	// ever had data; "" is none.
 	BirthRecord string
+	// FormerPlaces are the directories in which a lone member without a record looks for the one that
+	// it wrote for another data directory, as before a change of its name.
+	FormerPlaces []string
 	// BirthArchive is the archive of backups, as dir:PATH, that a new cluster must not be
 	// in; "" is none.
 	BirthArchive string
@@ -192,6 +195,10 @@ func (g *Gate) decide(ctx context.Context, rec *birth.Record) error {
 	local, err := g.Founding(ctx)
 	if err != nil {
 		return err
+	}
+	if held := g.moved(local, rec); held != nil {
+		g.tell(peer.Birth{State: peer.BirthLost, Reason: held.Reason})
+		return held
 	}
 	rec = g.forget(local, rec)
 	words := g.ask(ctx, local.Others())

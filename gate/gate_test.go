@@ -297,6 +297,7 @@ func TestAloneBeginsAgain(t *testing.T) {
 	}{
 		{"only this machine can reach it", func(*Options, *birth.Record) {}, true},
 		{"others can reach it", func(o *Options, _ *birth.Record) { o.Private = false }, false},
+		{"it is a service", func(o *Options, _ *birth.Record) { o.Managed.Service = true }, false},
 		{"it was not alone", func(_ *Options, r *birth.Record) { r.Others = 1 }, false},
 		{"it is one of several now", func(o *Options, _ *birth.Record) {
 			o.InitialCluster = map[string][]string{"m": o.PeerURLs, "b": {"http://127.0.0.1:2"}}

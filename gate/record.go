@@ -49,8 +49,12 @@ func (g *Gate) formerRecord() *birth.Record {
 	return r
 }
 
-// insideName is the record's name in the data directory.
-const insideName = ".theseus-birth.json"
+const (
+	// insideName is the record's name in the data directory.
+	insideName = ".theseus-birth.json"
+	// besideSuffix follows the data directory's name in the name of a record beside it.
+	besideSuffix = ".birth"
+)
 
 // RecordPlace is where the birth record of a data directory is kept when nobody has said
 // where: beside it, so that it outlives the directory. Where that cannot be written (a user
@@ -59,7 +63,7 @@ const insideName = ".theseus-birth.json"
 // removal of DIR/member take.
 func RecordPlace(dir string) (path string, inside bool) {
 	dir = filepath.Clean(dir)
-	beside, within := dir+".birth", filepath.Join(dir, insideName)
+	beside, within := dir+besideSuffix, filepath.Join(dir, insideName)
 	if _, err := os.Stat(beside); err == nil {
 		return beside, false
 	}
@@ -101,11 +105,11 @@ func writable(fs vfs.FS, path string) bool {
 	return errors.Join(f.Close(), fs.Remove(path+".try")) == nil
 }
 
-// forget drops the record of a member that was alone, and that nobody but this machine can
-// reach: whoever removed its data had nobody else to ask, and wants to begin again. For all
-// others the record stands.
+// forget drops the record of a member that was alone, is started by hand, and that nobody but this
+// machine can reach: whoever removed its data had nobody else to ask, and wants to begin again.
+// For all others the record stands.
 func (g *Gate) forget(c opening.Cluster, rec *birth.Record) *birth.Record {
-	if rec == nil || !g.o.Private || rec.Others > 0 || len(c.Members) > 1 || g.JoinExisting || g.o.OnDataLoss == LossExit {
+	if rec == nil || !g.o.Private || g.o.Managed.Service || rec.Others > 0 || len(c.Members) > 1 || g.JoinExisting || g.o.OnDataLoss == LossExit {
 		return rec
 	}
 	if err := g.FS.Remove(g.o.BirthRecord); err != nil {
@@ -153,7 +157,7 @@ func (r *Recorder) Begin(whose birth.Record) {
 		r.Logger.Warn("cannot read the birth record; rewriting it", zap.Error(err))
 	case old != nil && old.MemberID == whose.MemberID && old.ClusterID == whose.ClusterID:
 		r.record = *old // a start need not wait for a newer one
-		r.record.Name = whose.Name
+		r.record.Name, r.record.PeerURLs = whose.Name, whose.PeerURLs
 		return
 	case old != nil && old.ClusterID != whose.ClusterID:
 		r.Logger.Warn("the birth record belongs to another cluster, as after a restore; rewriting it", zap.String("path", r.Path),

@@ -134,7 +134,9 @@ func (s *Server) wire(x *opening.Opened) error {
 		Go: s.spawn, Log: s.log, Metrics: meter.Set{R: s.o.Registerer},
 	})
 	s.recorder = gate.Recorder{FS: s.o.FS, Logger: s.log, Path: s.o.BirthRecord, Now: s.comeTo}
-	s.recorder.Begin(birth.Record{ClusterID: hexid.ID(s.clusterID), MemberID: hexid.ID(s.id), Name: s.o.Name, How: x.How})
+	s.recorder.Begin(birth.Record{
+		ClusterID: hexid.ID(s.clusterID), MemberID: hexid.ID(s.id), Name: s.o.Name, How: x.How, PeerURLs: birth.JoinURLs(s.o.PeerURLs),
+	})
 	s.ids = replica.NewIDs(s.id, time.Now(), rand.Uint64())
 	s.history = s.newGuard()
 	s.transport = peer.New(peer.Options{

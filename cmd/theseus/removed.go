@@ -48,6 +48,15 @@ func ownSupervisor() supervisor {
 	return supervisorOf(os.Getpid(), os.Getppid(), err == nil)
 }
 
+// isService reports whether a member is started by a service definition, and not by hand. The units and containers
+// that we define say so in a variable, which a configuration file does not override, and which may also opt out.
+func isService(by supervisor) bool {
+	if said, err := strconv.ParseBool(os.Getenv("THESEUS_SERVICE")); err == nil {
+		return said
+	}
+	return by == systemdUnit
+}
+
 // endRemoved returns the exit code of a member that is no longer in its cluster, so that it stays stopped.
 // cause is the error with which it has ended.
 func endRemoved(cfg *config.Config, cause error, by supervisor, signals <-chan os.Signal) int {

@@ -104,3 +104,19 @@ func TestWaitEndsWhenThePeerNoLongerReportsTheRemoval(t *testing.T) {
 		t.Error("the marker is left")
 	}
 }
+
+func TestIsService(t *testing.T) {
+	for _, c := range []struct {
+		variable string
+		by       supervisor
+		want     bool
+	}{
+		{"", unsupervised, false}, {"", containerEngine, false}, {"", systemdUnit, true},
+		{"1", unsupervised, true}, {"0", systemdUnit, false},
+	} {
+		t.Setenv("THESEUS_SERVICE", c.variable)
+		if got := isService(c.by); got != c.want {
+			t.Errorf("THESEUS_SERVICE=%s under supervisor %d: got %t", c.variable, c.by, got)
+		}
+	}
+}

@@ -44,7 +44,8 @@ func serve(name string, args []string) int {
 		return servePod(p)
 	}
 	signals := stopSignals()
-	err = runMember(cfg, signals, managed.Hooks{}, func(m *embed.Member) { forgetRemoval(m, cfg) })
+	hooks := managed.Hooks{Service: isService(ownSupervisor())}
+	err = runMember(cfg, signals, hooks, func(m *embed.Member) { forgetRemoval(m, cfg) })
 	if errors.Is(err, server.ErrRemoved) {
 		return endRemoved(cfg, err, ownSupervisor(), signals)
 	}

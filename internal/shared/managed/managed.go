@@ -12,8 +12,11 @@ import (
 	"theseus/internal/shared/wait"
 )
 
-// Hooks are all nil for an ordinary member.
+// Hooks are all zero for a member that is started by hand.
 type Hooks struct {
+	// Service is true if a service manager starts the member, so that nobody is there to see a warning.
+	// Such a member never starts empty after a loss of its data, even if it is alone and on loopback.
+	Service bool
 	// Dial returns a client of other members that may change the membership. With it, a member that
 	// may replace itself also adds itself to a cluster that does not list it.
 	Dial func(endpoints []string) (*clientv3.Client, error)

@@ -129,7 +129,7 @@ define_container() {
 		--user "$(id -u theseus):$(id -g theseus)" --cap-drop ALL --security-opt no-new-privileges \
 		--log-driver json-file --log-opt max-size=100m --log-opt max-file=3 \
 		-v "$home:$home:z" -v "$certs:$certs:ro,z" ${wal:+-v "$wal:$wal:z"} \
-		--tmpfs /tmp "$image" serve "$@" >/dev/null
+		--tmpfs /tmp -e THESEUS_SERVICE=1 "$image" serve "$@" >/dev/null
 }
 
 remove_definition() {
