@@ -1,8 +1,29 @@
 # A three-member cluster for applications in Kubernetes, with one volume per member. Clients
-# connect to http://theseus:2379. There is no TLS, so allow only the members to reach port 2380.
+# connect to http://theseus:2379. There is no TLS, so a NetworkPolicy lets only the members reach
+# port 2380. It opens all other ports: if your own policies restrict them, delete its second rule.
 # docs/operate/helm.md has a step for after the first start.
 #
 # Generated from packaging/chart/theseus by TestSample in test/k8scluster/chart.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: theseus
+  labels:
+    app: theseus
+    app.kubernetes.io/component: member
+    app.kubernetes.io/instance: theseus
+    app.kubernetes.io/name: theseus
+spec:
+  podSelector: {matchLabels: {app: theseus}}
+  policyTypes: [Ingress]
+  ingress:
+    # Whoever reaches the peer port can act as a member.
+    - ports: [{port: 2380}]
+      from:
+        - podSelector: {matchLabels: {app: theseus}}
+    # All other ports stay open: those for clients and metrics, and those of any sidecar.
+    - ports: [{port: 2379}, {port: 2381}, {port: 1, endPort: 2378}, {port: 2382, endPort: 65535}]
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

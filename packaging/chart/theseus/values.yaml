@@ -40,9 +40,13 @@ service:
   annotations: {}
 
 networkPolicy:
-  # Lets only the members reach the peer port.
-  enabled: false
-  # Who else may reach the client and metrics ports, as the "from" of a rule. Empty allows everybody.
+  # Lets only the members reach the peer port, where anybody could act as a member. It is off only
+  # if this is false and "peers" is an empty list.
+  enabled: true
+  # Who else may reach the peer port, such as members outside this release, as the "from" of a rule.
+  peers: []
+  # Who may reach the client and metrics ports besides the chart's own pods, in the same form. Empty allows
+  # everybody, unless Helm finds that another NetworkPolicy already restricts the members.
   clients: []
 
 # The members' account. Unless one of these is set, it is the namespace's default, with its pull secrets.

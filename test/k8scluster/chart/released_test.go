@@ -53,6 +53,7 @@ var intended = map[version.Version][]string{
 		`^(template/\w+|install/role) (added Secret/theseus-member-token|added .*\[theseus-token\]|removed StatefulSet.*\.serviceAccountName)`,
 		`^(template/\w+|install/role) changed StatefulSet.*(\.automountServiceAccountToken=false|THESEUS_SERVICE_ACCOUNT)`,
 	},
+	{Minor: 9}: {`added NetworkPolicy/theseus\.`},
 }
 
 // TestReleasedValues renders the same values with the chart of each release and with this one.

@@ -18,7 +18,8 @@ const (
 	chartPath  = "packaging/chart/theseus"
 	samplePath = "packaging/kubernetes/statefulset.yaml"
 	sampleHead = `# A three-member cluster for applications in Kubernetes, with one volume per member. Clients
-# connect to http://theseus:2379. There is no TLS, so allow only the members to reach port 2380.
+# connect to http://theseus:2379. There is no TLS, so a NetworkPolicy lets only the members reach
+# port 2380. It opens all other ports: if your own policies restrict them, delete its second rule.
 # docs/operate/helm.md has a step for after the first start.
 #
 # Generated from packaging/chart/theseus by TestSample in test/k8scluster/chart.

@@ -15,6 +15,7 @@ const (
 	state    = "/api/v1/namespaces/prod/configmaps/theseus-state"
 	guard    = "/api/v1/namespaces/prod/configmaps/theseus-guard"
 	created  = "/api/v1/namespaces/prod/configmaps/theseus-created"
+	policies = "/apis/networking.k8s.io/v1/namespaces/prod/networkpolicies"
 	oldClaim = "/api/v1/namespaces/prod/persistentvolumeclaims/data-theseus-1"
 )
 
@@ -29,6 +30,7 @@ func connected(t *testing.T, all objects) []string {
 	const resources = `"kind": "APIResourceList", "resources": `
 	all["/api/v1"] = resources + "[" + resource("ConfigMap") + "," + resource("PersistentVolumeClaim") + "]"
 	all["/apis/apps/v1"] = resources + "[" + resource("StatefulSet") + "]"
+	all["/apis/networking.k8s.io/v1"] = resources + `[{"name": "networkpolicies", "kind": "NetworkPolicy", "namespaced": true}]`
 	all[sets] = `"kind": "StatefulSetList", "items": []`
 	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if all[r.URL.Path] == "" {
