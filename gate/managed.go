@@ -29,7 +29,7 @@ func (g *Gate) arrive(ctx context.Context, local opening.Cluster, words []birth.
 		return &birth.Held{
 			Reason: "this member may only join an existing cluster, and the others in --initial-cluster report none",
 			Next: "start them, or put their data back; a new cluster needs empty volumes " +
-				"and --initial-cluster-state=new",
+				"and --initial-cluster-state=new, without THESEUS_CLUSTER_STATE=existing",
 		}
 	}
 	return g.mayFound(ctx, local, words)

@@ -75,6 +75,10 @@ func Load(flags, environ []string) (*Pod, error) {
 	if err := p.settings.CheckAuth(); err != nil {
 		return nil, err
 	}
+	if p.HadData && p.Config.ClusterState != "existing" {
+		p.warn("nothing outside the volumes records that this cluster exists, so the pods would start an empty one " +
+			"if all volumes were lost; set " + clusterState + "=existing in the StatefulSet")
+	}
 	if err := p.becomeOwner(environ); err != nil {
 		p.warn("this member runs as root, so Bitnami's image could not open its files: " + err.Error() +
 			"; set runAsUser and fsGroup before a rollback")
@@ -107,6 +111,7 @@ func load(flags, environ []string, configFile string) (*Pod, error) {
 	if err != nil {
 		return nil, err
 	}
+	keepExisting(cfg, env)
 	p := New(cfg, s)
 	p.bitnami = true
 	for _, message := range s.Warnings() {

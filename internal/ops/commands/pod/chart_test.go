@@ -64,3 +64,17 @@ func TestRemovedMemberOnlyJoins(t *testing.T) {
 		t.Errorf("the next start may bootstrap: %v", err)
 	}
 }
+
+func TestRecordedClusterIsNotBootstrapped(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "etcd.yaml")
+	if err := os.WriteFile(file, []byte("initial-cluster-state: new\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	environ := []string{"ETCD_DATA_DIR=" + dir, "ETCD_INITIAL_CLUSTER_STATE=new", "THESEUS_CLUSTER_STATE=existing"}
+	for _, configFile := range []string{file, filepath.Join(dir, "none")} {
+		if p, err := load(nil, environ, configFile); err != nil || p.Config.ClusterState != "existing" {
+			t.Errorf("with %s, the pod may bootstrap: %v", configFile, err)
+		}
+	}
+}

@@ -28,7 +28,7 @@ const (
 	// defaultRetention comes from the ConfigMap. Only a cluster that was created with compaction has it.
 	defaultRetention = "THESEUS_DEFAULT_RETENTION"
 	// clusterState is the members' own record that the cluster exists, where ETCD_INITIAL_CLUSTER_STATE is Helm's.
-	clusterState = "THESEUS_CLUSTER_STATE"
+	clusterState = bitnami.ClusterState
 )
 
 // installTimeout allows for new volumes and image pulls. Helm usually gives up first.
@@ -57,9 +57,7 @@ func Own(cfg *config.Config, environ []string) (*Pod, error) {
 			return nil, fmt.Errorf("the root password in %s is empty: put one into its Secret", file)
 		}
 	}
-	if env[clusterState] == "existing" {
-		cfg.ClusterState = "existing"
-	}
+	keepExisting(cfg, env)
 	p := New(cfg, s)
 	p.setsCompaction = env["ETCD_AUTO_COMPACTION_MODE"] != "" || env["ETCD_AUTO_COMPACTION_RETENTION"] != ""
 	if !p.setsCompaction {

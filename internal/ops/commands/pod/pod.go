@@ -80,6 +80,13 @@ func New(cfg *config.Config, s bitnami.Settings) *Pod {
 	return p
 }
 
+// keepExisting keeps a member from bootstrapping if the StatefulSet records that its cluster exists.
+func keepExisting(cfg *config.Config, env map[string]string) {
+	if env[clusterState] == "existing" {
+		cfg.ClusterState = "existing"
+	}
+}
+
 // Hooks returns what the member calls while it starts.
 func (p *Pod) Hooks() managed.Hooks {
 	return managed.Hooks{

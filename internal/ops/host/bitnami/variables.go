@@ -23,6 +23,11 @@ const (
 	dataDir    = "/bitnami/etcd/data"
 )
 
+// ClusterState is the variable that records, with the value "existing", that the cluster of a StatefulSet exists.
+// Its pods then start no empty cluster, even if all volumes are lost. Bitnami's image ignores it, and its chart
+// does not set it.
+const ClusterState = "THESEUS_CLUSTER_STATE"
+
 // Settings describe a pod, whichever chart made it.
 type Settings struct {
 	Environ []string // the member's own variables, as NAME=value

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/ops/host/bitnami"
 	"theseus/internal/ops/host/executor"
 	shipped "theseus/internal/ops/host/image"
 	"theseus/internal/shared/lists"
@@ -298,6 +299,8 @@ type keptSet struct {
 	Version  int    `json:"version"`
 	Strategy any    `json:"updateStrategy"`
 	Template string `json:"template"` // its fingerprint
+	// Unmarked is the image that a StatefulSet of Bitnami's chart had without [bitnami.ClusterState]. Every other image gets that variable.
+	Unmarked string `json:"unmarked,omitempty"`
 }
 
 // parts returns the maps of a StatefulSet that are changed. An object without them is none.
@@ -333,21 +336,51 @@ func fingerprint(spec, member map[string]any) string {
 
 // setImage puts an image into the template, and keeps Kubernetes from replacing pods by
 // itself: with OnDelete each gets the template when it is made anew, and not before.
-func setImage(set map[string]any, container, image string) error {
-	notes, spec, member, err := parts(set, container)
+func setImage(set map[string]any, c kubeContainer, image string) error {
+	notes, spec, member, err := parts(set, c.Name)
 	if err != nil {
 		return err
 	}
-	if notes[keptNote] == nil {
-		raw, err := json.Marshal(keptSet{noteVersion, spec["updateStrategy"], fingerprint(spec, member)})
+	k, err := readKept(notes)
+	if err != nil {
+		return err
+	}
+	if k == nil {
+		k = &keptSet{Version: noteVersion, Strategy: spec["updateStrategy"], Template: fingerprint(spec, member)}
+		if c.lacksClusterMark() {
+			k.Unmarked = c.Image
+		}
+		raw, err := json.Marshal(k)
 		if err != nil {
 			return err
 		}
 		notes[keptNote] = string(raw)
 	}
+	if k.Unmarked != "" { // a rollback must restore the template of the pods that were not moved
+		setClusterMark(member, image != k.Unmarked)
+	}
 	spec["updateStrategy"] = map[string]any{"type": "OnDelete"}
 	member["image"] = image
 	return nil
+}
+
+// lacksClusterMark reports whether c is of Bitnami's chart, whose pods cannot record by themselves that their cluster exists.
+func (c kubeContainer) lacksClusterMark() bool {
+	_, marked := c.environment(kubeMeta{}, "", executor.Unknown)[bitnami.ClusterState]
+	return c.startsAsChart() && !marked
+}
+
+// setClusterMark adds or removes the variable that keeps the pods from starting an empty cluster.
+func setClusterMark(member map[string]any, on bool) {
+	env, _ := member["env"].([]any)
+	env = slices.DeleteFunc(slices.Clone(env), func(entry any) bool {
+		variable, _ := entry.(map[string]any)
+		return variable["name"] == bitnami.ClusterState
+	})
+	if on {
+		env = append(env, map[string]any{"name": bitnami.ClusterState, "value": "existing"})
+	}
+	member["env"] = env
 }
 
 // readKept reads the note; nil if there is none.
@@ -412,6 +445,9 @@ func same(set map[string]any, container string) error {
 	k, err := readKept(notes)
 	if k == nil {
 		return err
+	}
+	if k.Unmarked != "" {
+		setClusterMark(member, false) // set is not written back
 	}
 	strategy, _ := spec["updateStrategy"].(map[string]any)
 	if fingerprint(spec, member) != k.Template || strategy["type"] != "OnDelete" {

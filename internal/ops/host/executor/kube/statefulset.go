@@ -395,7 +395,7 @@ func (x *statefulSet) Swap(ctx context.Context, p executor.Program) error {
 	if err := x.hold(ctx); err != nil {
 		return err
 	}
-	if err := x.change(ctx, x.setPath(), func(set map[string]any) error { return setImage(set, c.Name, p.Image) }); err != nil {
+	if err := x.change(ctx, x.setPath(), func(set map[string]any) error { return setImage(set, c, p.Image) }); err != nil {
 		return fmt.Errorf("change the image of StatefulSet %s: %w", x.set, err)
 	}
 	return nil

@@ -67,3 +67,26 @@ func TestStatefulSetOfBitnamisChart(t *testing.T) {
 		}
 	})
 }
+
+// Bitnami's chart keeps nothing outside the volumes, so its pods would start an empty cluster after the loss of all.
+func TestUpgradeRecordsTheClusterOfBitnamisChart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newChart(t, func(object) {})
+		move := func(pod string, image executor.Program, want string) {
+			t.Helper()
+			x := k.member(pod)
+			must(t, hosttest.Move(t.Context(), x, image))
+			st, err := x.Inspect(t.Context())
+			must(t, err)
+			if got := st.Env[bitnami.ClusterState]; got != want {
+				t.Errorf("%s with %s has the cluster state %q, want %q", pod, image, got, want)
+			}
+		}
+		move("etcd-0", newImage, "existing")
+		move("etcd-0", chartImage, "")
+		k.want("RollingUpdate", fmt.Sprint("3 ", chartImage), fmt.Sprint("1 ", chartImage), fmt.Sprint("1 ", chartImage))
+		for _, pod := range []string{"etcd-0", "etcd-1", "etcd-2"} {
+			move(pod, newImage, "existing")
+		}
+	})
+}
