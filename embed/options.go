@@ -46,7 +46,10 @@ func (m *Member) options(sec security) (server.Options, gate.Options, error) {
 		LeaseCheckpoint: gates["LeaseCheckpoint"],
 		WatchBytes:      shares.Watches, WatchProgressInterval: c.WatchProgress, DowngradeCheckTime: c.DowngradeCheckTime, WarnApply: c.WarnApply,
 	}
-	return o, gate.Options{Self: self, BirthRecord: o.BirthRecord, BirthArchive: c.BirthArchive, OnDataLoss: c.OnDataLoss, Wait: c.BirthWait, Private: c.Private()}, nil
+	return o, gate.Options{
+		Self: self, BirthRecord: o.BirthRecord, BirthArchive: c.BirthArchive, OnDataLoss: c.OnDataLoss, Wait: c.BirthWait,
+		MaxLearners: c.MaxLearners, Private: c.Private(),
+	}, nil
 }
 
 // Budget returns the member's memory target in bytes: c.MemoryBudget, or one third

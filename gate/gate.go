@@ -55,6 +55,8 @@ type Options struct {
 	// Wait is how long a quorum of new members waits for the others of a new cluster; 0 is
 	// for ever.
 	Wait time.Duration
+	// MaxLearners is the member's --max-learners.
+	MaxLearners int
 	// Private says that nobody but this machine can reach the member.
 	Private bool
 	// Managed is set for a member that manages its own membership.

@@ -47,7 +47,7 @@ func (g *Gate) replace(ctx context.Context, l *birth.Loss, note *opening.Note) (
 		return nil, err
 	}
 	if note == nil || uint64(note.Old) != l.Member {
-		if err := g.WriteNote(opening.Note{Cluster: hexid.ID(l.Cluster), Old: hexid.ID(l.Member)}); err != nil {
+		if err := g.WriteNote(opening.Note{Cluster: hexid.ID(l.Cluster), Old: hexid.ID(l.Member), Standby: g.wasStandby(l)}); err != nil {
 			return nil, fmt.Errorf("write the replacement marker: %w", err)
 		}
 		if l.Member != 0 {
@@ -88,6 +88,13 @@ func (g *Gate) replace(ctx context.Context, l *birth.Loss, note *opening.Note) (
 		return nil, errors.New("the cluster does not list this member after its addition")
 	}
 	return c, nil
+}
+
+// wasStandby reports whether the cluster lists the lost member as a standby. The pods of a StatefulSet are all voters.
+func (g *Gate) wasStandby(l *birth.Loss) bool {
+	return !g.addsItself() && slices.ContainsFunc(l.Members, func(m member.Member) bool {
+		return m.ID == l.Member && m.MayBeStandby(g.o.MaxLearners)
+	})
 }
 
 // removed finds the loss of a member that its cluster no longer lists, as after a forced new cluster.
@@ -238,7 +245,7 @@ type Replaced interface {
 }
 
 // Finish has a member that was replaced promoted as soon as the leader says that it has
-// caught up.
+// caught up. A standby stays a learner.
 func Finish(ctx context.Context, self *opening.Self, id uint64, m Replaced) {
 	note, err := self.ReadNote()
 	if err != nil {
@@ -250,7 +257,7 @@ func Finish(ctx context.Context, self *opening.Self, id uint64, m Replaced) {
 	ticker := time.NewTicker(promoteEvery)
 	defer ticker.Stop()
 	said := ""
-	for !m.Votes() {
+	for !note.Standby && !m.Votes() {
 		_, err := step(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, m.Promote(ctx) })
 		if err != nil && err.Error() != said && ctx.Err() == nil {
 			said = err.Error()
@@ -265,5 +272,9 @@ func Finish(ctx context.Context, self *opening.Self, id uint64, m Replaced) {
 	if err := self.FS.Remove(self.NotePath()); err != nil {
 		self.Logger.Warn("cannot remove the replacement marker", zap.String("path", self.NotePath()), zap.Error(err))
 	}
-	self.Logger.Info("this member has been replaced and is a voter again", hexid.Field("local-member-id", id), zap.Stringer("removed-member-id", note.Old))
+	result := "this member has been replaced and is a voter again"
+	if note.Standby {
+		result = "this member has been replaced and stays a learner, as it was; if it should vote, run `theseus ctl member promote`"
+	}
+	self.Logger.Info(result, hexid.Field("local-member-id", id), zap.Stringer("removed-member-id", note.Old))
 }

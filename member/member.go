@@ -22,6 +22,10 @@ type Member struct {
 // Started reports whether the member has published itself.
 func (m Member) Started() bool { return m.Name != "" }
 
+// MayBeStandby reports whether m may be meant to stay a learner, if its --max-learners is limit. A standby needs a
+// limit above the default of 1, so any other learner is one that is joining.
+func (m Member) MayBeStandby(limit int) bool { return m.IsLearner && m.Started() && limit > 1 }
+
 // Downgrade is the replicated state of a downgrade; its JSON is the value of
 // cluster/downgrade.
 type Downgrade struct {

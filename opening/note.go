@@ -18,6 +18,8 @@ type Note struct {
 	Format  int      `json:"format"` // 1 (docs/format/datadir.md)
 	Cluster hexid.ID `json:"cluster_id"`
 	Old     hexid.ID `json:"old_member_id"`
+	// Standby is true if the old member was a standby, so that the new one is not promoted.
+	Standby bool `json:"standby,omitempty"`
 }
 
 // NotePath is the note's file. It begins with a dot: etcd warns of other names in the

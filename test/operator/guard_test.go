@@ -406,6 +406,40 @@ func TestReplacement(t *testing.T) {
 	})
 }
 
+// TestReplacedStandbyGetsNoVote: a wiped learner comes back by itself, as a learner.
+func TestReplacedStandbyGetsNoVote(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{Args: []string{"--max-learners=2", "--on-data-loss=replace"}})
+	m := c.Join(cluster.Theseus(t), true)
+	await := func(old uint64, said string) (id uint64) {
+		t.Helper()
+		err := cluster.Eventually(t, func(ctx context.Context) error {
+			done := strings.Contains(m.Log(), said)
+			r, err := c.Members[0].Client().MemberList(ctx)
+			if err != nil {
+				return err
+			}
+			for _, x := range r.Members {
+				if id = x.ID; done && x.Name == m.Name && x.ID != old {
+					if !x.IsLearner {
+						t.Fatal("the standby has become a voter")
+					}
+					return nil
+				}
+			}
+			return fmt.Errorf("the members are %v", r.Members)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return id
+	}
+	old := await(0, "")
+	wipe(t, m)
+	m.Start()
+	await(old, "this member has been replaced")
+}
+
 // replaced waits until a member is back under another id, as a voter, with all the data.
 func replaced(t *testing.T, c *cluster.Cluster, m *cluster.Member, old uint64) {
 	t.Helper()

@@ -108,6 +108,9 @@ func planAdd(r roster, d definition) (p frame.Plan, err error) {
 	if d.Standby {
 		return planAddStandby(r, d)
 	}
+	if err := r.checkUnmarked(d); err != nil {
+		return p, err
+	}
 	if m, ok := r.VoterNamed(d.Name); ok {
 		if !m.Listed || !m.Healthy() {
 			return p, refuse(advice.Whenf("to replace or move it, run %s", r.Command("replace", d.Name)),
@@ -145,6 +148,9 @@ func (r roster) noVoter(name string) error {
 func planReplace(r roster, d definition) (p frame.Plan, err error) {
 	if d.Standby {
 		return planReplaceStandby(r, d)
+	}
+	if err := r.checkUnmarked(d); err != nil {
+		return p, err
 	}
 	old, ok := r.VoterNamed(d.Name)
 	if _, _, err := r.byName(d.Name); err != nil && len(r.Voters()) == len(r.Members) {

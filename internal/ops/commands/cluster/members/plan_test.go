@@ -116,6 +116,8 @@ func applyWord(word string, peer *facts.Peer, v *facts.Member, d *definition) {
 		d.Usage.Free = 0
 	case "standby":
 		v.Standby, d.Standby = true, true
+	case "two-learners":
+		d.Settings.MaxLearners = 2
 	case "lags":
 		v.Index = 60
 	case "replaces-itself":

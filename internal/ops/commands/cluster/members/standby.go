@@ -13,7 +13,7 @@ import (
 )
 
 // A standby is a learner whose inventory entry has "standby: true". It joins like any member, without the
-// promotion. Nothing in the cluster marks it.
+// promotion. The cluster lists it as a learner, and a command does not give it a vote only because the mark is missing.
 
 // standbyKey is how messages quote the inventory's mark.
 const standbyKey = "'standby: true'"
@@ -66,6 +66,18 @@ func (r roster) refuseVoter(m member) error {
 	return refuse(
 		advice.Actionf("delete %s from its entry; to make it a standby, remove it from the cluster first", standbyKey),
 		"%s is a voter, but %s marks it as a standby", m.Name, r.File)
+}
+
+// checkUnmarked keeps an inventory that lacks the mark of a standby from making it a voter.
+func (r roster) checkUnmarked(d definition) error {
+	m, ok := r.Find(func(m member) bool { return m.Name == d.Name && m.Learner })
+	if !ok || d.MaxLearners() < 2 { // a standby needs a higher limit
+		return nil
+	}
+	return refuse(advice.Or(
+		advice.Whenf("if it is a standby, %s", advice.Actionf("add %s to its entry", standbyKey)),
+		advice.Whenf("if it should vote, run %s, and then %s", r.Command("remove", d.Name), r.Command("add", d.Name))),
+		"%s is a learner in the cluster, with the ID %x, but %s does not mark it as a standby", d.Name, m.ID, r.File)
 }
 
 // staysStandby refuses a standby that could promote itself.

@@ -36,6 +36,9 @@ type scope struct {
 func (sc *scope) complete(ctx context.Context, env *frame.Env, sites []site, old []member.Member) (err error) {
 	sc.Undoable, sc.Formers = true, formers(sites, old, env.Inventory.Endpoints())
 	sc.Standbys = keptStandbys(env.Inventory, sc.Members)
+	if err := checkUnmarked(env.Inventory, reachable(sites), old); err != nil {
+		return err
+	}
 	if sc.Inherited, err = inherit(env); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/shared/advice"
 	"theseus/member"
 )
@@ -18,6 +19,24 @@ func keptStandbys(inv *inventory.Inventory, members []string) []string {
 		return nil
 	}
 	return standbys
+}
+
+// checkUnmarked refuses to give a vote to a standby of the old cluster only because this inventory lacks its mark.
+// If only such members are left, they must become the voters.
+func checkUnmarked(inv *inventory.Inventory, sites []site, old []member.Member) error {
+	var unmarked []string
+	for _, s := range sites {
+		standby := func(m member.Member) bool { return s.definedAs(m) && m.MayBeStandby(s.MaxLearners()) }
+		if !inv.IsStandby(s.Name) && slices.ContainsFunc(old, standby) {
+			unmarked = append(unmarked, s.Name)
+		}
+	}
+	if len(unmarked) == 0 || len(unmarked) == len(sites) {
+		return nil
+	}
+	return verdict.Refuse(
+		advice.Actionf("add 'standby: true' to the entry of %s; to give it a vote, delete the mark afterwards and promote it", unmarked[0]),
+		"%s is a learner in the cluster, but the inventory does not mark it as a standby, so it would become a voter", unmarked[0])
 }
 
 // voting returns those of the names that are voters in the new cluster.
