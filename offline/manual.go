@@ -60,8 +60,10 @@ For a running member, use ctl defrag.`,
 version, which an older etcd also requires: use ctl downgrade enable on the running cluster.`,
 		`UTL migrate --data-dir data --target-version 3.6`},
 	"verify": {`Checks that the WAL, snapshots and database of a stopped member are consistent, without changing
-them. For each problem it prints the file, the offset, the cause and the fix, and exits with
-code 1.`,
+them. For each problem it prints the file, the offset, the cause and the fix.
+
+etcd's database has no checksums. A value in it that has a sector of zeros is reported as doubtful,
+unless the log has the same value.`,
 		`UTL verify --data-dir data
 
 UTL verify --data-dir data --wal-dir /fast/wal -w json`},
@@ -70,7 +72,8 @@ new data directory. It prints what is damaged, lost or uncertain, and never chan
 
 If no consistent state is complete, --best-effort takes the newest value of each key from every readable
 page, the log and the backups. It lists the missing revisions and the keys that may be stale.
---other-data-dir adds the pages and the log of another member.
+If that would save writes or values that the newest consistent state lacks, you must choose between
+--best-effort and --exact. --other-data-dir adds the pages and the log of another member.
 
 The result is a cluster of one member, with the same name and peer URLs. Its revision is raised, so that
 watchers and caches start again. theseus cluster recover does all this over SSH, and restarts
@@ -125,8 +128,13 @@ func Pages(name string) map[string]string { return help.Pages(Command(name)) }
 func (t *tool) ownError(path string, err error, usage bool) int {
 	coded := new(exitError)
 	usage = usage || errors.As(err, &coded)
-	_, _ = fmt.Fprintln(t.stderr, "Error:", err)
+	exit, concluded := errors.AsType[command.Exit](err)
+	if !concluded || exit.Text != "" {
+		_, _ = fmt.Fprintln(t.stderr, "Error:", err)
+	}
 	switch {
+	case concluded:
+		return exit.Code
 	case errors.Is(err, printer.ErrUnknownFormat):
 		_, _ = fmt.Fprintln(t.stderr, "The formats are fields, json, protobuf, simple and table.")
 	case errors.Is(err, errNoHash):

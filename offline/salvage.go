@@ -12,10 +12,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/consent"
+	"theseus/internal/ops/cli/help"
+	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/output/plural"
 	"theseus/internal/ops/output/progress"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/shellquote"
 	"theseus/internal/storage/vfs"
 	"theseus/member"
@@ -33,7 +39,11 @@ type salvageFlags struct {
 	archive, cluster, identity string
 	bump                       int64
 	forceNewCluster            bool
+	exact, authOff             *consent.Consent
 }
+
+const salvageExitCodes = `0 complete   1 failed   2 usage error
+3 refused, or the result lacks writes   4 the result has doubtful values`
 
 // Bounds of --bump-revision. The smallest leaves room for the compaction below the new revision.
 const minBump, maxBump = 2, 1 << 50
@@ -44,7 +54,9 @@ func (t *tool) salvageCommand() *cobra.Command {
 		Use:   "salvage --data-dir DIR --output-dir DIR",
 		Short: "Builds a new data directory from what is left of a damaged one",
 		Args:  cobra.NoArgs,
-		RunE:  run(func([]string) error { return t.salvage(context.Background(), f) }),
+		RunE:  t.withOutcome(func() error { return t.salvage(context.Background(), f) }),
+
+		Annotations: map[string]string{help.ExitCodes: salvageExitCodes},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&f.DataDir, "data-dir", "", "Required. Damaged data directory of a stopped member; it is only read")
@@ -59,6 +71,8 @@ func (t *tool) salvageCommand() *cobra.Command {
 	flags.BoolVar(&f.IgnoreDB, "ignore-db", false, "Use no database without checksums")
 	flags.BoolVar(&f.BestEffort, "best-effort", false,
 		"If no exact state is complete, take every key that a page, the log or a backup still has; implies --trust-db")
+	f.exact = consent.Flag(flags, "exact", "Take the newest exact state, even if --best-effort would save more")
+	f.authOff = consent.Flag(flags, "allow-auth-off", "Accept a result without authentication, although it was or may have been on")
 	flags.Int64Var(&f.bump, "bump-revision", rebuild.RevisionGap,
 		"How far to raise the revision; 0 keeps the history and reuses the revisions of lost writes")
 	flags.BoolVar(&f.forceNewCluster, "force-new-cluster", false, "Go on although the cluster has other voters, which are down for good")
@@ -68,8 +82,12 @@ func (t *tool) salvageCommand() *cobra.Command {
 	return t.readsCompressed(cmd)
 }
 
+// ending lets salvaged embed a second Report.
+type ending = outcome.Report
+
 // salvaged is the result in JSON.
 type salvaged struct {
+	ending
 	salvage.Report
 	DataDir       string `json:"dataDir"`
 	StartRevision int64  `json:"startRevision"`
@@ -129,7 +147,10 @@ func (t *tool) salvage(ctx context.Context, f salvageFlags) (err error) {
 	if err := place.publish(); err != nil {
 		return err
 	}
-	return t.printSalvaged(f, result)
+	if err := t.printSalvaged(f, result); err != nil {
+		return err
+	}
+	return command.Conclude(result.ending)
 }
 
 // checkSalvage refuses flags that contradict each other, and an output within the original.
@@ -143,6 +164,8 @@ func (t *tool) checkSalvage(f salvageFlags) error {
 		return badArgs("--trust-db and --ignore-db exclude each other")
 	case f.BestEffort && f.IgnoreDB:
 		return badArgs("--best-effort and --ignore-db exclude each other")
+	case f.BestEffort && f.exact.Given():
+		return badArgs("--best-effort and --exact exclude each other")
 	case f.BestEffort && f.bump == 0:
 		return badArgs("--best-effort must raise the revision, so that clients list their keys again: leave out --bump-revision 0")
 	case f.bump != 0 && (f.bump < minBump || f.bump > maxBump):
@@ -214,7 +237,7 @@ func otherMembers(ctx context.Context, f salvageFlags) (others []salvage.Member,
 	if err != nil || len(histories) == 1 {
 		return others, err
 	}
-	return nil, fmt.Errorf("nothing shows that %s and %s have one history: find out which is right, and leave out the other",
+	return nil, refusef("nothing shows that %s and %s have one history: find out which is right, and leave out the other",
 		histories[0][0].Name, histories[1][0].Name)
 }
 
@@ -260,6 +283,9 @@ func (t *tool) salvageInto(ctx context.Context, f salvageFlags, memberDir string
 	if !known {
 		return s, errors.New("the salvaged data does not list this member: use theseus cluster recover, which takes it from the inventory")
 	}
+	if err := t.obtainConsents(ctx, f, result.Report); err != nil {
+		return s, err
+	}
 	result.DB.OnRead = progress.Begin(ctx, "building the new data", rebuild.BuildPasses*result.DB.Bytes).Add
 	dir, built, err := result.BuildAlone(self, f.bump, work)
 	if err != nil {
@@ -270,7 +296,7 @@ func (t *tool) salvageInto(ctx context.Context, f salvageFlags, memberDir string
 			return s, err
 		}
 	}
-	s = salvaged{Report: result.Report, DataDir: f.output, StartRevision: built.Revision}
+	s = salvaged{ending: outcome.Of(result.Gaps()...), Report: result.Report, DataDir: f.output, StartRevision: built.Revision}
 	if s.HasList() {
 		s.DoubtsFile = filepath.Join(f.output, "member", doubtsName)
 		if err := writeDoubts(filepath.Join(memberDir, doubtsName), s.Report); err != nil {
@@ -278,6 +304,40 @@ func (t *tool) salvageInto(ctx context.Context, f salvageFlags, memberDir string
 		}
 	}
 	return s, errors.Join(t.fs.RemoveAll(work), t.fs.SyncDir(memberDir))
+}
+
+// obtainConsents refuses a result with a loss or an exposure that the operator has not accepted.
+func (t *tool) obtainConsents(ctx context.Context, f salvageFlags, r salvage.Report) (err error) {
+	var ask consent.Prompt
+	if t.format != "json" {
+		ask = (&runcli.Call{Stdout: t.stdout, Stderr: t.stderr, Format: "text"}).Prompt(ctx)
+	}
+	if r.Avoidable != "" && !f.IgnoreDB { // that flag asks for the older state
+		err = f.exact.Require(ask, consent.Loss{
+			Why: r.Avoidable, Question: "Take the exact state, and give up the rest?",
+			Instead: advice.Again("add --best-effort to take every key that is still readable", "--best-effort"),
+		})
+	}
+	if err == nil && r.AuthLost != "" {
+		err = f.authOff.Require(ask, consent.Loss{
+			Why: r.AuthLost + ", so every client that can connect would have full access", Question: "Turn authentication off?",
+			Instead: advice.Action("add a backup that has the users with --snapshot or --archive"),
+		})
+	}
+	if err != nil {
+		t.printDamage(r.Damage)
+	}
+	return err
+}
+
+func (t *tool) printDamage(damage []string) {
+	for _, line := range (salvage.Report{Damage: damage}).Lines() {
+		_, _ = fmt.Fprintln(t.stderr, line)
+	}
+}
+
+func refusef(format string, args ...any) error {
+	return command.Exit{Code: command.CodeBlocked, Text: fmt.Sprintf(format, args...)}
 }
 
 func writeDoubts(path string, r salvage.Report) error {
@@ -293,19 +353,17 @@ func otherVoters(n int, known bool) error {
 	if known {
 		next += "; if they are down for good, --force-new-cluster makes a cluster of this member alone"
 	}
-	return fmt.Errorf("the cluster has %s, which may have newer data: %s", plural.Count(n, "other voter"), next)
+	return refusef("the cluster has %s, which may have newer data: %s", plural.Count(n, "other voter"), next)
 }
 
 func (t *tool) explainRefusal(r *salvage.Refusal) error {
-	for _, line := range (salvage.Report{Damage: r.Damage}).Lines() {
-		_, _ = fmt.Fprintln(t.stderr, line)
-	}
+	t.printDamage(r.Damage)
 	if r.NeedsTrust {
-		return fmt.Errorf("%w; no damage was found in it, but %s: "+
+		return refusef("%v; no damage was found in it, but %s: "+
 			"accept that with --trust-db, or do without it with --ignore-db", r, salvage.Unnoticed)
 	}
 	if r.HasRemains {
-		return fmt.Errorf("%w: add --best-effort to take every key that is still readable; "+
+		return refusef("%v: add --best-effort to take every key that is still readable; "+
 			"if you have them, add a backup with --snapshot or --archive, and a dedicated WAL directory with --wal-dir", r)
 	}
 	return fmt.Errorf("%w: add a backup with --snapshot or --archive, or a dedicated WAL directory with --wal-dir; "+
@@ -326,8 +384,8 @@ func (t *tool) printSalvaged(f salvageFlags, s salvaged) error {
 	if s.HasList() {
 		lines = append(lines, "All missing revisions and doubtful keys are listed in "+shellquote.Word(s.DoubtsFile)+".")
 	}
-	if !s.BestEffort && len(s.Lost) > 0 && !f.IgnoreDB {
-		lines = append(lines, "A salvage with --best-effort also takes what is readable of the lost writes.")
+	if text := s.Text(); text != "" {
+		lines = append(lines, strings.TrimSuffix(text, "\n"))
 	}
 	next := "next: start the member with --data-dir " + shellquote.Word(f.output)
 	if f.WALDir != "" {

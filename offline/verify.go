@@ -10,21 +10,32 @@ import (
 	"github.com/spf13/cobra"
 
 	"theseus/backend"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/help"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/shared/advice"
 	"theseus/snap"
 	"theseus/version"
 	"theseus/wal"
 )
 
+const verifyExitCodes = `0 consistent   1 the files could not be read   2 usage error
+3 damaged   4 a value may be damaged`
+
 func (t *tool) verifyCommand() *cobra.Command {
 	var dataDir, wals string
+	var trustDB bool
 	cmd := &cobra.Command{
 		Use:   "verify",
 		Short: "Checks that a stopped member's files are consistent, without changing them",
 		Args:  cobra.NoArgs,
-		RunE:  run(func([]string) error { return t.verify(dataDir, wals) }),
+		RunE:  t.withOutcome(func() error { return t.verify(dataDir, wals, trustDB) }),
+
+		Annotations: map[string]string{help.ExitCodes: verifyExitCodes},
 	}
 	cmd.Flags().StringVar(&dataDir, "data-dir", "", "Required. Data directory of a stopped member.")
 	cmd.Flags().StringVar(&wals, "wal-dir", "", "Dedicated WAL directory, if the member has one")
+	cmd.Flags().BoolVar(&trustDB, "trust-db", false, "Accept values with a sector of zeros in a database without checksums")
 	_, _, _ = cmd.MarkFlagRequired("data-dir"), cmd.MarkFlagDirname("data-dir"), cmd.MarkFlagDirname("wal-dir") // fail for unknown flags only
 	return cmd
 }
@@ -38,6 +49,8 @@ type finding struct {
 	// Harmless findings are repaired by the next start and lose nothing that was
 	// acknowledged.
 	Harmless bool `json:"harmless,omitempty"`
+	// Doubtful findings look like damage, but an intact member can have them.
+	Doubtful bool `json:"doubtful,omitempty"`
 }
 
 func (f finding) String() string {
@@ -48,6 +61,8 @@ func (f finding) String() string {
 	kind := "damaged"
 	if f.Harmless {
 		kind = "note"
+	} else if f.Doubtful {
+		kind = "doubtful"
 	}
 	return fmt.Sprintf("%s: %s%s: %s; %s", kind, f.File, at, f.What, f.Do)
 }
@@ -56,11 +71,13 @@ func (f finding) String() string {
 const (
 	doReplace = "replace this member with theseus cluster replace NAME; " +
 		"if it is the only one, run theseus cluster recover or theseus offline salvage"
-	doRepair = "no action needed: it was never acknowledged, and the next start truncates it"
+	doCompare = "if clients write such values, add --trust-db; otherwise " + doReplace
+	doRepair  = "no action needed: it was never acknowledged, and the next start truncates it"
 )
 
 // report is the result in JSON.
 type report struct {
+	outcome.Report
 	OK       bool      `json:"ok"`
 	Findings []finding `json:"findings"`
 	Summary  summary   `json:"summary"`
@@ -81,26 +98,33 @@ type summary struct {
 
 // verify reads every file of a member and prints what is wrong. It fails when
 // something is that a start would not mend.
-func (t *tool) verify(dataDir, wals string) error {
+func (t *tool) verify(dataDir, wals string, trustDB bool) error {
 	if t.format != "simple" && t.format != "json" {
 		return &exitError{exitBadFeature, fmt.Errorf("%s not supported as output format", t.format)}
 	}
-	v := &verifier{tool: t, dataDir: dataDir, walDir: walDir(dataDir, wals)}
+	v := &verifier{tool: t, dataDir: dataDir, walDir: walDir(dataDir, wals), trustDB: trustDB}
+	v.report.Report = outcome.Of()
 	if err := v.look(); err != nil {
 		return err
 	}
 	bad := 0
 	for _, f := range v.report.Findings {
-		if !f.Harmless {
-			bad++
+		if f.Harmless {
+			continue
 		}
+		bad++
+		gap := outcome.Gap{Outcome: outcome.Problem, Why: f.File + ": " + f.What, Next: advice.Action(f.Do)}
+		if f.Doubtful {
+			gap.Outcome = outcome.Unknown
+		}
+		v.report.Add(gap)
 	}
 	v.report.OK = bad == 0
 	if err := v.print(); err != nil {
 		return err
 	}
 	if bad > 0 {
-		return fmt.Errorf("%s: %d problems found; nothing was changed", dataDir, bad)
+		return command.Exit{Code: v.report.ExitCode(), Text: fmt.Sprintf("%s: %d problems found; nothing was changed", dataDir, bad)}
 	}
 	return nil
 }
@@ -118,8 +142,8 @@ func (v *verifier) print() error {
 		return nil
 	}
 	s := v.report.Summary
-	_, err := fmt.Fprintf(v.stdout, "ok: member %s of cluster %s: snapshot %d, applied %d, committed %d, last entry %d; revision %d, %d keys\n",
-		s.MemberID, s.ClusterID, s.SnapshotIndex, s.AppliedIndex, s.CommitIndex, s.LastIndex, s.Revision, s.Keys)
+	_, err := fmt.Fprintf(v.stdout, "ok: member %s of cluster %s: snapshot %d, applied %d, committed %d, last entry %d; revision %d, %d keys\n%s",
+		s.MemberID, s.ClusterID, s.SnapshotIndex, s.AppliedIndex, s.CommitIndex, s.LastIndex, s.Revision, s.Keys, v.report.Text())
 	return err
 }
 
@@ -127,6 +151,7 @@ func (v *verifier) print() error {
 type verifier struct {
 	*tool
 	dataDir, walDir string
+	trustDB         bool
 	report          report
 
 	logged   []wal.Snapshot // that a member may start from

@@ -13,8 +13,12 @@ import (
 	"theseus/api"
 	"theseus/auth"
 	"theseus/backend"
+	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
+	"theseus/internal/ops/output/keytext"
+	"theseus/internal/ops/output/plural"
 	"theseus/internal/shared/hexid"
+	"theseus/internal/shared/lists"
 	"theseus/lease"
 	"theseus/machine"
 	"theseus/member"
@@ -42,7 +46,28 @@ func (v *verifier) db(path string, b *backend.Backend) error {
 	if slices.ContainsFunc(v.report.Findings, func(f finding) bool { return f.File == path && !f.Harmless }) {
 		return nil
 	}
-	return v.found(salvage.Judge(b, path, v.walDir))
+	suspects, err := salvage.Judge(b, path, v.walDir)
+	v.zeroedSectors(path, suspects)
+	return v.found(err)
+}
+
+// listedSectors is how many values with a zeroed sector get a finding of their own.
+const listedSectors = 10
+
+// zeroedSectors reports the values that may have lost a sector.
+func (v *verifier) zeroedSectors(path string, suspects []rebuild.Suspect) {
+	zeroed := lists.Filter(suspects, func(s rebuild.Suspect) bool { return s.Sign == rebuild.ZeroSector })
+	if len(zeroed) > 0 && v.trustDB {
+		v.report.NotChecked = append(v.report.NotChecked, "the sectors of zeros in "+plural.Count(len(zeroed), "value")+", because of --trust-db")
+		return
+	}
+	for _, s := range zeroed[:min(len(zeroed), listedSectors)] {
+		what := "a value of " + keytext.Key([]byte(s.Key)) + " has a sector of zeros, and neither a checksum nor the log confirms it"
+		v.add(finding{File: path, Offset: s.Offset, What: what, Do: doCompare, Doubtful: true})
+	}
+	if more := len(zeroed) - listedSectors; more > 0 {
+		v.add(finding{File: path, Offset: -1, What: "the same holds for " + plural.Count(more, "more value"), Do: doCompare, Doubtful: true})
+	}
 }
 
 // justRestored reports whether the database has applied nothing since a restore. etcdctl 3.4 and older leave

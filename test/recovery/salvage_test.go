@@ -74,9 +74,9 @@ func TestSalvageReportsAndRefusals(t *testing.T) {
 	expect(0, "may belong to another cluster", "--snapshot", foreign)
 
 	check(t, os.Remove(filepath.Join(s.dir, dbFile+".sums")))
-	expect(1, "can be verified is at revision 11")
+	expect(3, "can be verified is at revision 11")
 	expect(0, "uncertain: member/snap/db has no checksums", "--trust-db")
-	r := expect(0, "the 9 that are readable cannot be applied, and have 9 puts and 0 deletes, of keys such as key11, key12", "--ignore-db")
+	r := expect(3, "the 9 that are readable cannot be applied, and have 9 puts and 0 deletes, of keys such as key11, key12", "--ignore-db")
 	if r.Keys != 10 || r.Lost[0] != "revisions 12 to 21, at least" {
 		t.Errorf("from the log alone: %+v", r)
 	}
@@ -125,7 +125,7 @@ func TestSalvageWithABackupOfAnEarlierGeneration(t *testing.T) {
 	for _, lostLines := range []int{2, 1} { // with the log, and without it
 		var stderr string
 		check(t, os.RemoveAll(second))
-		r, _, stderr = runSalvage("--data-dir", s.dir, "--output-dir", second, "--snapshot", backup)
+		r, _, stderr = runSalvage("--data-dir", s.dir, "--output-dir", second, "--snapshot", backup, "--exact")
 		if r.Keys != 1 || len(r.Lost) != lostLines || !strings.Contains(r.Lost[0], "a restore or recovery") {
 			t.Fatalf("%+v\n%s", r, stderr)
 		}

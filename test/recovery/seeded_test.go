@@ -166,7 +166,7 @@ type salvageResult struct {
 func runSalvage(args ...string) (r salvageResult, code int, stderr string) {
 	var out, errs strings.Builder
 	code = offline.Run("theseus offline", append([]string{"salvage", "-w", "json"}, args...), nil, &out, &errs)
-	_ = json.Unmarshal([]byte(out.String()), &r) // a refusal prints none
+	_ = json.Unmarshal([]byte(out.String()), &r) // a usage error prints none
 	return r, code, errs.String()
 }
 
@@ -175,13 +175,13 @@ func (l *life) trySalvage(t *testing.T, seed uint64, d *damaged, dir string) (ou
 	defer func() { check(t, os.RemoveAll(dir)) }()
 	in, out := filepath.Join(dir, "in"), filepath.Join(dir, "out")
 	d.files.write(t, in)
-	args := []string{"--data-dir", in, "--output-dir", out}
+	args := []string{"--data-dir", in, "--output-dir", out, "--exact", "--allow-auth-off"}
 	if d.snapshot != nil {
 		args = append(args, "--snapshot", filepath.Join(dir, "snapshot.db"))
 		check(t, os.WriteFile(args[len(args)-1], d.snapshot, 0o600))
 	}
 	r, code, stderr := runSalvage(args...)
-	trusted := code != 0 && strings.Contains(stderr, "--trust-db")
+	trusted := r.From == "" && strings.Contains(stderr, "--trust-db")
 	if trusted { // a refusal, so the promise is kept; but with an untouched database the flag must keep it too
 		if d.db {
 			return refused + " without --trust-db", nil
@@ -197,7 +197,7 @@ func (l *life) trySalvage(t *testing.T, seed uint64, d *damaged, dir string) (ou
 			failf("%s was changed", name)
 		}
 	}
-	if code != 0 {
+	if r.From == "" {
 		untouched := !d.log && !d.db && bytes.Equal(d.files[dbFile], l.dirs[len(l.dirs)-1][dbFile])
 		if left, _ := filepath.Glob(out + "*"); len(left) > 0 || trusted || untouched || !strings.Contains(stderr, "--snapshot") {
 			failf("a wrong refusal, which has left %v", left)
@@ -208,6 +208,8 @@ func (l *life) trySalvage(t *testing.T, seed uint64, d *damaged, dir string) (ou
 	switch {
 	case !slices.Contains(l.states, state):
 		failf("the cluster never had this state:\n%s", state)
+	case len(r.Lost) > 0 && code != 3:
+		failf("exit code %d despite a loss", code)
 	case r.Unverified != trusted || revision != r.StartRevision || revision <= l.revision:
 		failf("it starts at revision %d, after %d", revision, l.revision)
 	case state == l.states[len(l.states)-1]:

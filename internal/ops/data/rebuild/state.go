@@ -13,6 +13,7 @@ import (
 	"theseus/api"
 	"theseus/auth"
 	"theseus/backend"
+	v2store "theseus/internal/statemachine/v2/store"
 	"theseus/machine"
 	"theseus/member"
 	"theseus/mvcc"
@@ -39,6 +40,7 @@ type State struct {
 	Corrupt      []uint64 // the members that a CORRUPT alarm names
 	PinTTL       int64    // the granted TTL of the version pin in seconds; 0 without a pin
 	HasV2        bool     // v2 clients have stored something
+	V2Auth       bool     // the v2 API needs a login
 }
 
 // Database is a closed database file with no log left to apply.
@@ -48,8 +50,12 @@ type Database struct {
 	InUse   int64   // about Bytes without the free pages
 	Warning string  // for the operator, from whoever made the file
 	History History // only from Replay
-	path    string
-	v2      []byte // the v2 store as JSON, or nil
+	// NoChecksums and Suspects describe the file that it was made from. Package salvage sets them.
+	NoChecksums bool
+	Suspects    []Suspect
+
+	path string
+	v2   []byte // the v2 store as JSON, or nil
 	// OnRead, if set, hears of the bytes that [Build] reads: about BuildPasses times the file.
 	OnRead func(bytes int64)
 }
@@ -163,6 +169,8 @@ func describe(path string, m *machine.Machine) *Database {
 	db.InUse = m.Space().InUse
 	db.Revision, _ = m.KV().Revision()
 	db.AuthRevision, db.AuthEnabled = m.Auth().Revision(), m.Auth().Enabled()
+	v2Auth, _ := members.V2().Get(v2store.AuthEnabledPath)
+	db.V2Auth = v2Auth == "true"
 	db.Version, _ = members.Version()
 	for _, alarm := range m.Alarms() {
 		if alarm.Alarm == pb.AlarmType_CORRUPT {

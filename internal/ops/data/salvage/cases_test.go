@@ -2,6 +2,7 @@ package salvage_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -66,6 +67,14 @@ func (o outcome) expect(t *testing.T, least, most int, texts ...string) {
 	}
 }
 
+func (o outcome) ends(t *testing.T, want string, code int) outcome {
+	t.Helper()
+	if o.Outcome != want || o.code != code {
+		t.Errorf("it ends as %s with %d, want %s with %d:\n%s%s", o.Outcome, o.code, want, code, o.refusal, strings.Join(o.Lines(), "\n"))
+	}
+	return o
+}
+
 func releases() []string {
 	if tier.Runs(tier.Weekly) {
 		return []string{"3.5", "3.4", "3.6", "3.7"}
@@ -88,9 +97,10 @@ func TestKindsOfDamage(t *testing.T) {
 			intact.zeroed("value of old50").write(t, m.Dir)
 			runSalvage(t, m.Dir, out, "--trust-db").expect(t, 0, 0, "--best-effort")
 			runSalvage(t, m.Dir, out, "--best-effort", "--bump-revision", "0").expect(t, 0, 0, "must raise the revision")
-			runSalvage(t, m.Dir, out, "--best-effort").expect(t, 112, 119, "lost: some or all writes of revisions", "incomplete:")
-			runSalvage(t, m.Dir, out, "--snapshot", snapshot).expect(t, 100, 100, "lost: revisions 102 to 121")
-			runSalvage(t, m.Dir, out, "--snapshot", snapshot, "--best-effort").expect(t, 120, 120)
+			runSalvage(t, m.Dir, out, "--best-effort").ends(t, "incomplete", 3).expect(t, 112, 119, "lost: some or all writes of revisions")
+			runSalvage(t, m.Dir, out, "--snapshot", snapshot).ends(t, "refused", 3).expect(t, 0, 0, "--best-effort", "--exact")
+			runSalvage(t, m.Dir, out, "--snapshot", snapshot, "--exact").ends(t, "incomplete", 3).expect(t, 100, 100, "lost: revisions 102 to 121")
+			runSalvage(t, m.Dir, out, "--snapshot", snapshot, "--best-effort").ends(t, "complete", 0).expect(t, 120, 120)
 
 			gap := intact.zeroed("value of new")
 			for name, content := range gap {
@@ -102,7 +112,7 @@ func TestKindsOfDamage(t *testing.T) {
 			intact.write(t, m.Dir)
 			dropLastRecord(t, filepath.Join(m.Dir, dbFile))
 			const lacks = "lacks that entry's write to new19"
-			if code, stdout, _ := runOffline("verify", "--data-dir", m.Dir); code != 1 || !strings.Contains(stdout, lacks) {
+			if code, stdout, _ := runOffline("verify", "--data-dir", m.Dir); code != 3 || !strings.Contains(stdout, lacks) {
 				t.Errorf("verify exits with %d:\n%s", code, stdout)
 			}
 			runSalvage(t, m.Dir, out, "--best-effort").expect(t, 120, 120, lacks)
@@ -112,7 +122,7 @@ func TestKindsOfDamage(t *testing.T) {
 
 			intact.zeroed("consistent_index").write(t, m.Dir)
 			o := runSalvage(t, m.Dir, out, "--best-effort")
-			o.expect(t, 120, 120, "AUTHENTICATION IS OFF")
+			o.expect(t, 120, 120, "Authentication was off") // as the log shows
 			startOn(t, m, out, o)
 
 			intact.zeroed("value of new10").write(t, m.Dir)
@@ -157,7 +167,7 @@ func followAdvice(t *testing.T, m *cluster.Member, out string) {
 
 func TestLostUsersAndLeases(t *testing.T) {
 	t.Parallel()
-	m, _ := restoredMember(t, cluster.Etcd(t, "3.5"))
+	m, backup := restoredMember(t, cluster.Etcd(t, "3.5"))
 	c := m.Client()
 	ctx := t.Context()
 	for i := range 40 { // so many get pages of their own
@@ -193,9 +203,27 @@ func TestLostUsersAndLeases(t *testing.T) {
 		t.Errorf("authentication is off:\n%s", strings.Join(o.Lines(), "\n"))
 	}
 
+	for _, lose := range []func(){
+		func() { intact.zeroed("consistent_index").write(t, m.Dir) },
+		func() {
+			intact.zeroed("value of old50").write(t, m.Dir)
+			check(t, os.RemoveAll(filepath.Join(m.Dir, "member", "wal")))
+		},
+	} {
+		lose()
+		_, _, err := salvage.Replay(t.Context(), m.Dir, rebuild.ReplayOptions{})
+		if _, shown := errors.AsType[salvage.AuthOnError](err); !shown {
+			t.Errorf("the damaged files do not show the setting: %v", err)
+		}
+	}
+	older := filepath.Join(t.TempDir(), "backup.db")
+	check(t, os.WriteFile(older, backup, 0o600))
+	runSalvage(t, m.Dir, out, "--snapshot", older, "--exact").ends(t, "refused", 3).expect(t, 0, 0, "was on", "--allow-auth-off")
+
 	intact.zeroed("consistent_index").write(t, m.Dir)
 	check(t, os.RemoveAll(filepath.Join(m.Dir, "member", "wal")))
-	runSalvage(t, m.Dir, out, "--best-effort").expect(t, 121, 121, "AUTHENTICATION IS OFF", "unless it is renewed (lock)")
+	runSalvage(t, m.Dir, out, "--best-effort").ends(t, "refused", 3).expect(t, 0, 0, "--allow-auth-off")
+	runSalvage(t, m.Dir, out, "--best-effort", "--allow-auth-off").expect(t, 121, 121, "AUTHENTICATION IS OFF", "unless it is renewed (lock)")
 }
 
 func TestChecksumsKeepAChangedValueOut(t *testing.T) {

@@ -1,6 +1,7 @@
 package salvage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
@@ -17,42 +18,52 @@ import (
 func (r *run) crossCheck(ctx context.Context, exact *state, result *Result) (*Result, error) {
 	hasPageSums := exact.checksummed && exact.kind != external
 	if hasPageSums || exact.estranged {
+		result.describeDoubts()
 		return result, nil
 	}
 	g := &gleaning{run: r}
 	defer g.close()
-	outweighed, err := g.check(ctx, exact, &result.Report)
+	better, err := g.check(ctx, exact, &result.Report)
+	result.describeDoubts()
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case err != nil: // the other copies must not stand in the way of a state that is sound by itself
-		result.Uncertain = append(result.Uncertain, "the values were not compared with their other copies: "+damageText(err))
-	case outweighed && r.BestEffort:
+		why := "the values were not compared with their other copies: " + damageText(err)
+		result.Uncertain, result.unsettled = append(result.Uncertain, why), append(result.unsettled, why)
+	case better != "" && r.BestEffort:
 		return g.finish(ctx)
-	case outweighed:
-		result.Uncertain = append(result.Uncertain, "the log or the members' pages contradict this state; --best-effort follows them")
+	case better != "":
+		result.Uncertain, result.unsettled = append(result.Uncertain, better), append(result.unsettled, better)
+		result.Avoidable = cmp.Or(result.Avoidable, better)
 	}
 	return result, nil
 }
 
-// check adds the doubts about an exact state to its report, and reports whether it lacks the best copy of a value.
-func (g *gleaning) check(ctx context.Context, exact *state, report *Report) (outweighed bool, err error) {
+// check adds the doubts about an exact state to its report. better says what a best effort would improve, if anything.
+func (g *gleaning) check(ctx context.Context, exact *state, report *Report) (better string, err error) {
 	defer func() { // the stores assume an intact database
 		if p := recover(); p != nil {
 			err = fmt.Errorf("their contents are inconsistent: %v", p)
 		}
 	}()
 	if err := g.weigh(ctx, exact); err != nil {
-		return false, err
+		return "", err
 	}
-	outweighed = exact.kind == external && g.older != exact // it is of another history than the members' records
-	doubts := map[merge.Doubt][]string{}
+	compared := map[string]bool{} // Mend has judged these records
+	for _, s := range exact.suspects {
+		compared[s.Record] = true
+	}
+	var outweighed []string
+	doubts := report.Doubts
 	err = eachDisputed(exact, g.merged.Disputes, func(stored pages.Record, best merge.Dispute) {
+		judged := compared[string(stored.Revision.Key())]
 		switch {
+		case judged && best.Doubt == merge.Zeroed:
 		case !best.Matches(stored):
-			outweighed = true
+			outweighed = append(outweighed, best.Key)
 			doubts[merge.Unconfirmed] = append(doubts[merge.Unconfirmed], string(stored.Key), best.Key)
-		case best.Doubt != merge.Corrected:
+		case best.Doubt != merge.Corrected && !judged:
 			doubts[best.Doubt] = append(doubts[best.Doubt], best.Key)
 		}
 	})
@@ -60,10 +71,16 @@ func (g *gleaning) check(ctx context.Context, exact *state, report *Report) (out
 		slices.Sort(keys)
 		doubts[doubt] = slices.Compact(keys)
 	}
-	report.Doubts = doubts
 	report.Unchecked = g.merged.Unchecked
-	report.describeDoubts()
-	return outweighed, err
+	switch {
+	case exact.kind == external && g.older != exact:
+		better = "the members' pages are of another history than " + exact.Name
+	case exact.Final && g.merged.Revision > exact.db.Revision:
+		better = fmt.Sprintf("the log has readable writes after revision %d, at which %s ends", exact.db.Revision, exact.Name)
+	case len(outweighed) > 0:
+		better = "the log or another copy contradicts the newest exact state in " + NameKeys(outweighed)
+	}
+	return better, err
 }
 
 // eachDisputed calls f with the records of a state that are disputed.

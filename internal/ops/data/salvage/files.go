@@ -35,6 +35,8 @@ type Member struct {
 // dbName is what a report calls the database of another member.
 func (m Member) dbName() string { return ownName + " of " + m.Name }
 
+func (m Member) walDir() string { return cmp.Or(m.WALDir, filepath.Join(m.DataDir, "member", "wal")) }
+
 // files is what a member's directories hold, apart from the contents of databases.
 type files struct {
 	log       *wal.Remains
@@ -59,7 +61,7 @@ func readFiles(m Member) (f files, err error) {
 	if _, err := os.Stat(filepath.Join(m.DataDir, snapDir, "db.etcd2")); err == nil {
 		return f, rebuild.ErrTooOld
 	}
-	if f.log, err = wal.ReadRemains(cmp.Or(m.WALDir, filepath.Join(m.DataDir, "member", "wal")), wal.Options{}); err != nil {
+	if f.log, err = wal.ReadRemains(m.walDir(), wal.Options{}); err != nil {
 		return f, err
 	}
 	for _, d := range f.log.Damage {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"theseus/auth"
 	"theseus/backend"
 	"theseus/internal/ops/data/salvage/merge"
 	"theseus/internal/ops/data/salvage/pages"
@@ -39,9 +40,7 @@ type gleaning struct {
 	leaseTTLs    map[int64]int64
 	// outdated are the small buckets that could not be read from the newest commit.
 	outdated []backend.Bucket
-	// sawLogins says that the log has requests of authenticated users.
-	sawLogins bool
-	report    Report
+	report   Report
 }
 
 // gleanPasses is about how often a gleaning reads the first database. It reads the others once.
@@ -58,7 +57,7 @@ func (r *run) glean(ctx context.Context) (*Result, error) {
 
 // weigh reads everything, and chooses the value of each key. It keeps the working copy of exact, which may be nil.
 func (g *gleaning) weigh(ctx context.Context, exact *state) (err error) {
-	g.evidence = &merge.Evidence{EndLost: true}
+	g.evidence = &merge.Evidence{EndLost: true, OfMember: map[merge.File]bool{}}
 	g.leaseTTLs = map[int64]int64{}
 	if err := g.openMembers(ctx); err != nil {
 		return err
@@ -91,7 +90,11 @@ func (g *gleaning) finish(ctx context.Context) (*Result, error) {
 	if s.db.Keys == 0 {
 		return nil, &Refusal{Why: "no key is left in the database or the log", Damage: g.damage}
 	}
-	result := g.resultOf(s, g.finishReport(s))
+	authLost, err := g.lostAuth(s, !g.isCurrent(auth.BucketAuth))
+	if err != nil {
+		return nil, err
+	}
+	result := g.resultOf(s, g.finishReport(s, authLost))
 	result.Log.LastIndex = max(s.last.Index, g.lastIndex())
 	return result, nil
 }
@@ -107,6 +110,9 @@ func (g *gleaning) openMembers(ctx context.Context) error {
 			return err
 		}
 		bytes += file.size
+	}
+	for _, file := range g.databases {
+		g.evidence.OfMember[file.id] = true
 	}
 	g.stage = progress.Begin(ctx, "reading every page", bytes)
 	return nil

@@ -73,8 +73,9 @@ func (g *gleaning) describeKeys(merged *merge.Result) {
 	}
 }
 
-func (g *gleaning) finishReport(s *state) Report {
+func (g *gleaning) finishReport(s *state, authLost string) Report {
 	r := g.report
+	r.AuthLost, r.unsettled = authLost, v2Doubts(s)
 	var names []string
 	for _, file := range g.databases {
 		fromLogOrMember := file == g.olderFile && (g.older.kind == emptyDB || g.older.isOwn())
@@ -87,7 +88,7 @@ func (g *gleaning) finishReport(s *state) Report {
 	r.Keys = s.db.Keys
 	r.Damage = append([]string{}, g.damage...)
 	r.describeDoubts()
-	if line := g.authLoss(s.db.AuthEnabled); line != "" {
+	if line := g.authLoss(s.db.AuthEnabled, authLost != ""); line != "" {
 		r.Lost = append(r.Lost, line)
 	}
 	if slices.Contains(g.outdated, leaseBucket) {
@@ -125,14 +126,12 @@ func (r *Report) describeDoubts() {
 }
 
 // authLoss says what has become of authentication, unless it is known to be as it was.
-func (g *gleaning) authLoss(enabled bool) string {
+func (g *gleaning) authLoss(enabled, turnedOff bool) string {
 	const turnOn = "check the users and roles, and run `theseus ctl auth enable` before clients can connect"
 	usersKnown := g.isCurrent(auth.BucketUsers) && g.isCurrent(auth.BucketRoles)
 	switch {
-	case !enabled && !g.isCurrent(auth.BucketAuth) && g.sawLogins:
-		return "the authentication setting. AUTHENTICATION IS OFF in the result, and the log shows that it was on: " + turnOn
-	case !enabled && !g.isCurrent(auth.BucketAuth):
-		return "any recent change to authentication. AUTHENTICATION IS OFF in the result; if it was on, " + turnOn
+	case turnedOff:
+		return "the authentication setting. AUTHENTICATION IS OFF in the result; if it was on, " + turnOn
 	case usersKnown:
 		return ""
 	case enabled:

@@ -33,8 +33,8 @@ type facts struct {
 	contradiction string
 	// unlogged says that it is ahead of the log by its index, and yet has none of the last puts of the log.
 	unlogged bool
-	// oddValue says that it has no checksums, and a value that may have lost a page.
-	oddValue bool
+	// suspects are the values that look damaged, and that neither a checksum nor the log confirms.
+	suspects []rebuild.Suspect
 }
 
 // inspect checks the structure and the records of a copied database, and describes it.
@@ -90,7 +90,7 @@ func (f *facts) read(b *backend.Backend, path string, log *wal.Remains) error {
 	if f.checksummed {
 		return nil
 	}
-	return f.checkPages(path)
+	return f.checkPages(path, log)
 }
 
 func meta(b *backend.Backend, key string) []byte { return b.Get(machine.BucketMeta, []byte(key)) }

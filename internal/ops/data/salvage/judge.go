@@ -21,29 +21,44 @@ import (
 
 // Judge looks for what a check of the structure misses: a page that is valid but outdated, because the
 // disk has dropped a write. b is the database at path, opened read-only. Judge returns a
-// [*backend.DamageError] if its revisions, its pages or the log show that it is incomplete.
-func Judge(b *backend.Backend, path, walDir string) error {
+// [*backend.DamageError] if its revisions, its pages or the log show that it is incomplete. Otherwise it returns the
+// values that look damaged, and that the log does not confirm.
+func Judge(b *backend.Backend, path, walDir string) ([]rebuild.Suspect, error) {
 	log, err := wal.ReadRemains(walDir, wal.Options{})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var f facts
 	if err := f.read(b, path, log); err != nil {
-		return err
+		return nil, err
 	}
 	owner, _ := wal.ParseMetadata(log.Metadata) // an unknown member is not compared
 	if f.contradiction != "" && mismatch(f, log, owner.NodeID) == "" {
-		return incomplete(path, "%s", f.contradiction)
+		return nil, incomplete(path, "%s", f.contradiction)
 	}
-	return nil
+	return f.suspects, nil
 }
 
 func incomplete(path, format string, args ...any) error {
 	return &backend.DamageError{File: path, Offset: -1, What: fmt.Sprintf(format, args...)}
 }
 
-// Replay is [rebuild.Replay] that first has [Judge] look at a database without checksums.
+// Replay is [rebuild.Replay] that first has [Judge] look at a database without checksums. Pass the
+// result to [Mend] before using its values.
 func Replay(ctx context.Context, dir string, o rebuild.ReplayOptions) (rebuild.Log, *rebuild.Database, error) {
+	log, db, err := judgeAndReplay(ctx, dir, o)
+	if err != nil && ctx.Err() == nil && showsAuth(dir) {
+		err = AuthOnError{err}
+	}
+	return log, db, err
+}
+
+// AuthOnError is an error of [Replay] for files that still show that authentication was last on.
+type AuthOnError struct{ error }
+
+func (e AuthOnError) Unwrap() error { return e.error }
+
+func judgeAndReplay(ctx context.Context, dir string, o rebuild.ReplayOptions) (rebuild.Log, *rebuild.Database, error) {
 	path := filepath.Join(dir, ownName)
 	if hasChecksums(path) {
 		return rebuild.Replay(ctx, dir, o)
@@ -52,14 +67,19 @@ func Replay(ctx context.Context, dir string, o rebuild.ReplayOptions) (rebuild.L
 	if err != nil { // the replay meets the same error, and knows the exceptions
 		return rebuild.Replay(ctx, dir, o)
 	}
-	err = errors.Join(Judge(b, path, filepath.Join(dir, "member", "wal")), b.Close())
+	suspects, err := Judge(b, path, filepath.Join(dir, "member", "wal"))
+	err = errors.Join(err, b.Close())
 	if _, damaged := errors.AsType[*backend.DamageError](err); damaged {
 		err = fmt.Errorf("%s is damaged: %s", ownName, damageText(err))
 	}
 	if err != nil {
 		return rebuild.Log{}, nil, err
 	}
-	return rebuild.Replay(ctx, dir, o)
+	log, db, err := rebuild.Replay(ctx, dir, o)
+	if err == nil {
+		db.NoChecksums, db.Suspects = true, suspects
+	}
+	return log, db, err
 }
 
 // hasChecksums is false for a db.sums that etcd has outdated, as after a rollback or a recovery.
@@ -135,35 +155,23 @@ func contradictionText(c *merge.Contradiction) string {
 }
 
 // checkPages applies the stricter rules of package pages to the keys of a database without checksums.
-func (f *facts) checkPages(path string) error {
+func (f *facts) checkPages(path string, log *wal.Remains) error {
 	file, err := openPages(path)
 	if err != nil {
 		return err
 	}
 	defer file.close()
-	roots, _ := file.Roots() // package backend has read it
-	if len(roots) == 0 {
-		return file.Err()
-	}
-	faults := file.Walk(roots[0].Buckets[keyBucket], func(leaf pages.Leaf) bool {
-		records, _ := file.Records(leaf) // readRecords has judged them
-		for _, r := range records {
-			f.oddValue = f.oddValue || r.Trust == pages.Broken
-		}
-		return true
-	})
+	suspects, faults := findSuspects(file)
 	if err := file.Err(); err != nil {
 		return err
 	}
 	for _, fault := range faults {
-		switch fault.Flaw {
-		case pages.ZeroFilled:
-			f.oddValue = true
-		case pages.Misplaced, pages.Overwritten:
+		if fault.Flaw == pages.Misplaced || fault.Flaw == pages.Overwritten {
 			return &backend.DamageError{File: path, Offset: fault.Offset, What: faultText(fault)}
 		}
 	}
-	return nil
+	f.suspects, err = unlogged(suspects, log)
+	return err
 }
 
 func faultText(f pages.Fault) string { return fmt.Sprintf("page %d %s", f.Page, f.Flaw) }

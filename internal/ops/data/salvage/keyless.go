@@ -278,13 +278,19 @@ func (g *gleaning) laterAuthChanges(last machine.Position) (changes []raftpb.Ent
 			return nil, err
 		}
 		at, _ := g.log.Find(e.Index)
-		field := machine.Decode(&e).Field
-		isAuth := field >= api.FieldAuthEnable && field < api.FieldClusterVersionSet && field != api.FieldAuthenticate
-		if isAuth && !g.log.Entries[at].Doubtful {
+		if changesAuth(e) && !g.log.Entries[at].Doubtful {
 			changes = append(changes, raftpb.Entry{Term: last.Term, Index: last.Index + uint64(len(changes)) + 1, Data: e.Data})
 		}
 	}
 	return changes, nil
+}
+
+func changesAuth(e raftpb.Entry) bool {
+	field := machine.Decode(&e).Field
+	reads := []int{
+		api.FieldAuthenticate, api.FieldAuthStatus, api.FieldAuthUserGet, api.FieldAuthUserList, api.FieldAuthRoleGet, api.FieldAuthRoleList,
+	}
+	return field >= api.FieldAuthEnable && field < api.FieldClusterVersionSet && !slices.Contains(reads, int(field))
 }
 
 // withoutKeys yields entries and then more. Those about keys, leases and alarms are emptied.

@@ -81,7 +81,6 @@ func (g *gleaning) readLog(ctx context.Context) error {
 		}
 		r := requestOf(entry)
 		e.AddEntry(entry.Index, r)
-		g.sawLogins = r.GetAuthDisable() == nil && (g.sawLogins || r.GetAuthEnable() != nil || r.GetHeader().GetUsername() != "")
 		if grant := r.GetLeaseGrant(); grant != nil && grant.ID != 0 && grant.TTL <= lease.MaxTTL {
 			g.leaseTTLs[grant.ID] = max(grant.TTL, machine.DefaultMinLeaseTTL)
 		}

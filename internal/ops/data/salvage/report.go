@@ -7,8 +7,10 @@ import (
 
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage/merge"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/output/keytext"
 	"theseus/internal/ops/output/plural"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/lists"
 	"theseus/wal"
 )
@@ -29,12 +31,46 @@ type Report struct {
 	Doubts     map[merge.Doubt][]string `json:"-"` // see WriteDoubts
 	// Unchecked counts the values in which a changed byte cannot be noticed.
 	Unchecked int `json:"uncheckedValues,omitempty"`
+
+	// Avoidable says what an exact state lacks although it is readable, so that a best effort would have it.
+	// Using such a state needs the operator's consent.
+	Avoidable string `json:"-"`
+	// AuthLost says why the state may turn authentication off, which needs a consent too.
+	AuthLost string `json:"-"`
+	// unsettled are those of Uncertain that are not about single keys, and keep the result from being complete.
+	unsettled []string
 }
 
-// Disputed returns the keys whose value is zeroed, or is not the same in all copies.
-func (r Report) Disputed() []string {
-	return slices.Concat(r.Doubts[merge.Zeroed], r.Doubts[merge.Corrected], r.Doubts[merge.Unconfirmed])
+// Doubted returns the keys in the result that may be wrong, sorted.
+func (r Report) Doubted() []string {
+	d := r.Doubts
+	keys := slices.Concat(d[merge.Stale], d[merge.Revived], d[merge.Unconfirmed], d[merge.Zeroed], d[LeaseLost])
+	slices.Sort(keys)
+	return slices.Compact(keys)
 }
+
+// Gaps says why the state is not a complete result. The risks that every salvage has are not among them.
+func (r Report) Gaps() (gaps []outcome.Gap) {
+	if len(r.Lost) > 0 {
+		gaps = append(gaps, outcome.Missing("the salvage has lost "+r.Lost[0], advice.Next{}))
+	}
+	if keys := r.Doubted(); len(keys) > 0 {
+		gaps = append(gaps, outcome.Unverified("the salvage has doubts about "+NameKeys(keys), advice.Next{}))
+	}
+	for _, why := range r.unsettled {
+		gaps = append(gaps, outcome.Unverified(why, advice.Next{}))
+	}
+	return gaps
+}
+
+// NameKeys counts keys, and names the first few.
+func NameKeys(keys []string) string {
+	names := firstOf(keys, func(key string) string { return keytext.Key([]byte(key)) })
+	return fmt.Sprintf("%s (%s)", plural.Count(len(keys), "key"), names)
+}
+
+// Disputed returns the keys whose copies differ, without a sign of which one is right.
+func (r Report) Disputed() []string { return r.Doubts[merge.Unconfirmed] }
 
 // HasList reports whether [Report.WriteDoubts] should be called.
 func (r Report) HasList() bool { return r.BestEffort || len(r.Doubts) > 0 }
@@ -46,7 +82,7 @@ const Unnoticed = "a changed value or an outdated page can go unnoticed"
 func (r Report) Lines() []string {
 	lines := slices.Concat(labeled("damaged: ", r.Damage), labeled("lost: ", r.Lost), labeled("uncertain: ", r.Uncertain))
 	if r.BestEffort {
-		lines = append(lines, "incomplete: this is a best-effort result, and the cluster may never have had exactly this state")
+		lines = append(lines, "uncertain: this is a best-effort result, and the cluster may never have had exactly this state")
 	}
 	return lines
 }
@@ -55,11 +91,31 @@ func labeled(label string, texts []string) []string {
 	return lists.Map(texts, func(text string) string { return label + text })
 }
 
-func (r *run) report(s *state) (Report, error) {
-	lost, err := r.losses(s)
+// report describes an exact state. mended are the keys that have got a better copy of their value.
+func (r *run) report(s *state, mended []string) (Report, error) {
+	lost, readable, err := r.losses(s)
+	if err != nil {
+		return Report{}, err
+	}
 	report := Report{
 		From: s.Name, Revision: s.db.Revision, Keys: s.db.Keys, Unverified: !s.checksummed,
 		Damage: append([]string{}, r.damage...), Lost: lost, Uncertain: r.doubts(s),
+		Doubts: map[merge.Doubt][]string{}, unsettled: v2Doubts(s),
+	}
+	if readable {
+		report.Avoidable = fmt.Sprintf("the newest exact state, with %s at revision %d, lacks writes that are still readable (lost: %s)",
+			plural.Count(s.db.Keys, "key"), s.db.Revision, lost[0])
+	}
+	if len(mended) > 0 {
+		report.Doubts[merge.Corrected] = mended
+	}
+	for _, suspect := range s.db.Suspects {
+		switch suspect.Sign {
+		case rebuild.ZeroSector:
+			report.Doubts[merge.Zeroed] = append(report.Doubts[merge.Zeroed], suspect.Key)
+		case rebuild.OddPage, rebuild.CopiesDiffer:
+			report.Doubts[merge.Unconfirmed] = append(report.Doubts[merge.Unconfirmed], suspect.Key)
+		}
 	}
 	switch applied := span(s.at.Index+1, s.last.Index, "entry", "entries"); {
 	case s.kind == emptyDB:
@@ -70,6 +126,7 @@ func (r *run) report(s *state) (Report, error) {
 	if len(r.Others) > 0 && s.last.Index > s.at.Index {
 		report.From += " of " + plural.Count(1+len(r.Others), "member")
 	}
+	report.AuthLost, err = r.lostAuth(s, len(lost) > 0)
 	return report, err
 }
 
@@ -88,9 +145,10 @@ func (r *run) reached() int64 {
 	return r.revision
 }
 
-// losses lists what is known to have existed, and is not in the state.
-func (r *run) losses(s *state) ([]string, error) {
-	lost := []string{}
+// losses lists what is known to have existed, and is not in the state. readable says that a page or the log still
+// has some of it.
+func (r *run) losses(s *state) (lost []string, readable bool, err error) {
+	lost, readable = []string{}, r.revision > s.db.Revision
 	reached := r.reached()
 	rebuilt := r.rebuiltSince(s)
 	if s.Final { // the archive's changes go on across a recovery that has kept the revisions
@@ -104,33 +162,36 @@ func (r *run) losses(s *state) ([]string, error) {
 	}
 	from, last := s.last.Index+1, r.lastIndex()
 	if rebuilt && len(r.log.Entries) == 0 {
-		return lost, nil
+		return lost, readable, nil
 	}
 	if s.estranged || rebuilt {
 		from, last = r.log.Entries[0].Index, r.log.LastIndex
 	}
 	if from <= last && !s.Final {
 		first, _ := r.log.Find(from)
-		writes, err := r.describeWrites(r.log.Entries[first:])
+		writes, changes, err := r.describeWrites(r.log.Entries[first:])
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
+		readable = readable || changes
 		lost = append(lost, "log "+span(from, last, "entry", "entries")+writes)
 	}
-	return lost, nil
+	return lost, readable, nil
 }
 
 // namedKeys is how many keys a report names.
 const namedKeys = 10
 
-// describeWrites summarizes entries that can be read, but not applied.
-func (r *run) describeWrites(entries []wal.Remnant) (string, error) {
+// describeWrites summarizes entries that can be read, but not applied. changes says that one of them writes to
+// keys, users or roles.
+func (r *run) describeWrites(entries []wal.Remnant) (text string, changes bool, err error) {
 	var puts, deletes int
 	var keys []string
 	for e, err := range r.log.Load(entries) {
 		if err != nil {
-			return "", err
+			return "", false, err
 		}
+		changes = changes || changesAuth(e)
 		for _, w := range writesOf(e) {
 			if w.deletes {
 				deletes++
@@ -143,14 +204,25 @@ func (r *run) describeWrites(entries []wal.Remnant) (string, error) {
 		}
 	}
 	if len(keys) == 0 {
-		return "", nil
+		return "", changes, nil
 	}
 	readable := fmt.Sprintf("the %d that are readable cannot be applied, and have", len(entries))
 	if len(entries) == 1 {
 		readable = "the one that is readable cannot be applied, and has"
 	}
 	return fmt.Sprintf("; %s %s and %s, of keys such as %s",
-		readable, plural.Count(puts, "put"), plural.Count(deletes, "delete"), strings.Join(keys, ", ")), nil
+		readable, plural.Count(puts, "put"), plural.Count(deletes, "delete"), strings.Join(keys, ", ")), true, nil
+}
+
+// v2Doubts says why the v2 data of a state may be outdated, if it has any.
+func v2Doubts(s *state) []string {
+	switch {
+	case !s.detached || !s.db.HasV2:
+		return nil
+	case s.from.Metadata.Index > 0:
+		return []string{fmt.Sprintf("the v2 data is that of entry %d: later v2 writes are lost", s.from.Metadata.Index)}
+	}
+	return []string{"the v2 data is that of the full backup: later v2 writes are lost"}
 }
 
 // doubts lists what could not be checked.
@@ -168,20 +240,12 @@ func (r *run) doubts(s *state) []string {
 	if !s.checksummed {
 		addf("%s has no checksums: no damage was found in it, but %s", s.Name, Unnoticed)
 	}
-	if s.oddValue {
-		addf("%s has a value of which one page looks zeroed or outdated; --best-effort looks for another copy, or leaves it out", s.Name)
-	}
 	if s.uncommitted > 0 {
 		first := s.last.Index + 1 - uint64(s.uncommitted)
 		addf("the state includes log %s, not known to be committed", span(first, s.last.Index, "entry", "entries"))
 	}
-	switch {
-	case !s.detached:
-	case s.db.HasV2 && s.from.Metadata.Index > 0:
-		addf("the v2 data is that of entry %d: later v2 writes are lost", s.from.Metadata.Index)
-	case s.db.HasV2:
-		addf("the v2 data is that of the full backup: later v2 writes are lost")
-	default:
+	all = append(all, v2Doubts(s)...)
+	if s.detached && !s.db.HasV2 {
 		addf("v2 data, if the cluster had any, is lost")
 	}
 	if r.owner.ClusterID == 0 && s.ClusterID == 0 {

@@ -39,6 +39,8 @@ type Source struct {
 	Revision  int64
 	// Final says that the database has changes beyond its applied index, so that no log continues it.
 	Final bool
+	// OfMember says that it is the data of another member, and no backup.
+	OfMember bool
 	// Copy writes the database to a new file.
 	Copy func(ctx context.Context, to string) (Copied, error)
 }
@@ -65,6 +67,19 @@ type Result struct {
 	Members []member.Member
 	// Ceiling is as far as the member may have got, by all that was read.
 	Ceiling Ceiling
+	// Readable is as far as the readable entries and records reach.
+	Readable Reach
+}
+
+// Reach is the end of what can be read of a member. Its parts are 0 where nothing is left.
+type Reach struct {
+	Entry    machine.Position
+	Revision int64
+}
+
+// Exceeds reports whether it goes beyond an intact member with this log and revision.
+func (r Reach) Exceeds(log rebuild.Log, revision int64) bool {
+	return r.Revision > revision || log.Compare(rebuild.Log{LastTerm: r.Entry.Term, LastIndex: r.Entry.Index}) < 0
 }
 
 // Ceiling bounds a member's past.
@@ -113,11 +128,15 @@ func Run(ctx context.Context, o Options, work string) (*Result, error) {
 			return nil, err
 		}
 	}
-	report, err := r.report(best)
+	mended, err := r.mend(ctx, best)
 	if err != nil {
 		return nil, err
 	}
-	if o.BestEffort && (len(report.Lost) > 0 || best.oddValue) {
+	report, err := r.report(best, mended)
+	if err != nil {
+		return nil, err
+	}
+	if o.BestEffort && (len(report.Lost) > 0 || len(report.Doubted()) > 0) {
 		return r.glean(ctx)
 	}
 	return r.crossCheck(ctx, best, r.resultOf(best, report))
@@ -405,7 +424,8 @@ func (r *run) resultOf(s *state, report Report) *Result {
 	}
 	return &Result{
 		Report: report, Log: r.describeLog(s), DB: s.db, Members: members,
-		Ceiling: Ceiling{Index: last, Revision: max(s.db.Revision+unapplied, r.revision, r.record.Revision)},
+		Ceiling:  Ceiling{Index: last, Revision: max(s.db.Revision+unapplied, r.revision, r.record.Revision)},
+		Readable: Reach{Entry: lastEntry(r.log), Revision: r.revision},
 	}
 }
 

@@ -85,7 +85,7 @@ func newSearch(t *testing.T, h *history) *search {
 		flags = append(flags, "--other-data-dir", d.Dir)
 	}
 	o := runSalvage(t, h.member.Dir, filepath.Join(s.dir, "out"), flags...)
-	if len(o.keys) != len(h.final) || len(o.doubts) > 0 {
+	if len(o.keys) != len(h.final) || len(o.doubts) > 0 || o.code != 0 {
 		t.Fatalf("the intact files give %d of %d keys, with the doubts %v %s", len(o.keys), len(h.final), o.doubts, o.refusal)
 	}
 	return s
@@ -189,7 +189,7 @@ func (s *search) try(t *testing.T, seed uint64) {
 	w := s.damage(seed)
 	out := filepath.Join(s.dir, "out")
 	in := func(i int) string { return filepath.Join(s.dir, fmt.Sprint("in", i)) }
-	flags := []string{"--best-effort", "--force-new-cluster"}
+	flags := []string{"--best-effort", "--force-new-cluster", "--allow-auth-off"}
 	named := max(slices.IndexFunc(w.disks, wreckedDisk.namesItsMember), 0)
 	for i, d := range w.disks {
 		if d.files.write(t, in(i)); i != named {

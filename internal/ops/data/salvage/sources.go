@@ -56,6 +56,7 @@ func (g *gleaning) readSource(ctx context.Context, s *state) error {
 	if err != nil {
 		return err
 	}
+	g.evidence.OfMember[file.id] = s.OfMember
 	if s.db != nil && (s.kind == external || !s.checksummed) {
 		file.Trust = pages.OnePage
 		if s.checksummed {

@@ -66,7 +66,7 @@ func TestChangedValues(t *testing.T) {
 		key       string
 		how       harm
 		backup    []byte
-		flag      string // --best-effort unless it is set
+		flags     string // --best-effort unless it is set
 		right     int
 		doubt, is string
 	}{
@@ -78,7 +78,7 @@ func TestChangedValues(t *testing.T) {
 		},
 		"the log corrects a transaction": {from: intact, key: "new05", how: flipBit, right: 40, doubt: "corrected"},
 		"also the last one":              {from: intact, key: "new09", how: flipBit, right: 40, doubt: "corrected"},
-		"an exact state lists it":        {from: intact, key: "new05", how: flipBit, flag: "--trust-db", right: 39, doubt: "unconfirmed"},
+		"an exact state lists it":        {from: intact, key: "new05", how: flipBit, flags: "--trust-db --exact", right: 39, doubt: "unconfirmed"},
 		"a zeroed sector is listed":      {from: intact, key: "old05", how: zeroSector, right: 39, doubt: "zeroed"},
 		"also in a best-effort result":   {from: intact.zeroed("value of new05"), key: "old05", how: zeroSector, right: 39, doubt: "zeroed"},
 		"a bit without another copy":     {from: intact, key: "old05", how: flipBit, right: 39, is: "cannot be noticed in 30 values"},
@@ -88,10 +88,10 @@ func TestChangedValues(t *testing.T) {
 			f := maps.Clone(c.from)
 			f[dbFile] = spoiled(f[dbFile], c.key, c.how)
 			f.write(t, filepath.Join(dir, "in"))
-			flags := []string{cmp.Or(c.flag, "--best-effort")}
+			flags := strings.Fields(cmp.Or(c.flags, "--best-effort"))
 			if c.backup != nil {
 				flags = append(flags, "--snapshot", filepath.Join(dir, "backup"))
-				check(t, os.WriteFile(flags[2], c.backup, 0o600))
+				check(t, os.WriteFile(flags[len(flags)-1], c.backup, 0o600))
 			}
 			o := runSalvage(t, filepath.Join(dir, "in"), filepath.Join(dir, "out"), flags...)
 			o.expect(t, 40, 40, c.is)

@@ -360,7 +360,9 @@ type outcome struct {
 	salvage.Report
 	StartRevision int64
 	DoubtsFile    string
+	Outcome       string
 
+	code    int
 	refusal string
 	keys    map[string]*mvccpb.KeyValue
 	doubts  map[string]string // by key
@@ -369,10 +371,13 @@ type outcome struct {
 func runSalvage(t testing.TB, in, out string, flags ...string) (o outcome) {
 	check(t, os.RemoveAll(out))
 	code, stdout, stderr := runOffline(append([]string{"salvage", "-w", "json", "--data-dir", in, "--output-dir", out}, flags...)...)
-	if code != 0 {
-		return outcome{refusal: stderr}
+	if code != 2 {
+		check(t, json.Unmarshal([]byte(stdout), &o))
 	}
-	check(t, json.Unmarshal([]byte(stdout), &o))
+	if o.code = code; o.From == "" {
+		o.refusal = stderr
+		return o
+	}
 	var err error
 	o.keys, _, err = stored(filepath.Join(out, dbFile))
 	check(t, err)

@@ -17,12 +17,12 @@ func (e *Evidence) Fold() {
 		if order := a.Compare(b.Revision); order != 0 {
 			return order
 		}
-		return compareContents(a, b)
+		return cmp.Or(compareContents(a, b), cmp.Compare(a.value.In, b.value.In))
 	})
 	kept := e.records[:0]
 	for _, r := range e.records {
 		if n := len(kept); n > 0 && kept[n-1].Revision == r.Revision && compareContents(kept[n-1], r) == 0 {
-			kept[n-1].absorb(r)
+			kept[n-1].absorb(r, e.OfMember[kept[n-1].value.In] && e.OfMember[r.value.In])
 		} else {
 			kept = append(kept, r)
 		}
@@ -48,10 +48,11 @@ func compareBools(a, b bool) int {
 	return -1
 }
 
-// absorb adds what an equal copy shows. Two files are unlikely to have the same damage.
-func (r *record) absorb(other *record) {
+// absorb adds what an equal copy shows. Two files are unlikely to have the same damage, but a backup may have
+// copied a zeroed sector.
+func (r *record) absorb(other *record, ofMembers bool) {
 	r.trust = max(r.trust, other.trust)
-	if r.value.In != other.value.In && r.trust > pages.Zeroed {
+	if r.value.In != other.value.In && (r.trust > pages.Zeroed || ofMembers) {
 		r.trust = max(r.trust, pages.Copied)
 	}
 	r.origin = max(r.origin, other.origin)

@@ -96,6 +96,8 @@ type Evidence struct {
 	// Alarmed says that an alarm was raised at Applied.
 	Alarmed bool
 	Auth    Auth
+	// OfMember has the files that are members' databases, and no backups. They should have the lowest numbers.
+	OfMember map[File]bool
 
 	ids      map[string]keyID
 	names    []string

@@ -37,6 +37,8 @@ type File struct {
 	// Trust, if set, is that of the records in sound leaves. It is for a working copy, whose own checksums say
 	// nothing about the original.
 	Trust Trust
+	// KeepZeros accepts a ZeroFilled node, for a caller that judges its values itself.
+	KeepZeros bool
 
 	r         io.ReaderAt
 	size      int64

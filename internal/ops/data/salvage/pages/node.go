@@ -59,7 +59,7 @@ func (f *File) readNode(id ID) (node, Flaw) {
 	case matches:
 	case n.pages > 1 && !isZero(b[n.bytes:]): // writers fill a node up with zeros
 		return node{}, Overwritten
-	case f.hasZeroFill(n, b):
+	case !f.KeepZeros && f.hasZeroFill(n, b):
 		return node{}, ZeroFilled
 	case saved:
 		return n, Mismatched

@@ -62,6 +62,7 @@ type Record struct {
 	Create, Version, Lease int64
 	Deleted                bool
 	Trust                  Trust
+	ZeroSector             bool  // in a sound leaf: it is Zeroed, even if its Trust is lower
 	ValueOffset            int64 // in the file
 }
 
@@ -78,7 +79,7 @@ func (f *File) Records(l Leaf) ([]Record, bool) {
 		}
 		r.Trust = cmp.Or(f.Trust, r.Trust)
 		if r.Trust != Verified && r.hasZeroSector(i == len(l.Items)-1 && r.Lease == 0) {
-			r.Trust = min(r.Trust, Zeroed)
+			r.Trust, r.ZeroSector = min(r.Trust, Zeroed), true
 		}
 		records[i] = r
 	}
