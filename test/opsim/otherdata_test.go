@@ -73,6 +73,7 @@ func TestRestorePlanDescribesTheClusterThatItReplaces(t *testing.T) {
 			w.Archive.Last = w.Archive.Last.Next(w.Archive.Term, nil).revise()
 		}
 		w.EnableAuth()
+		s.Commands[0] += " --allow-auth-off"
 		s.Check = func(p *Process) {
 			if !regexp.MustCompile(`is serving, at revision \d\d?\.`).MatchString(p.Output()) {
 				w.Failf(WrongResult, "the plan does not give the cluster's revision")

@@ -150,7 +150,8 @@ func TestRecoverJoinsNoLogsThatHaveDiverged(t *testing.T) {
 	}
 	others[0].Wipe()
 	check(t, os.WriteFile(filepath.Join(others[1].DataDir, dbFile), make([]byte, 32<<10), 0o600))
-	r := c.Expect(0, "from "+survivor.Name+", at revision", "recover", "--dry-run")
+	c.Expect(3, "--from "+others[1].Name+" --best-effort", "recover", "--yes")
+	r := c.Expect(0, "from "+survivor.Name+", at revision", "recover", "--exact", "--dry-run")
 	if !strings.Contains(r.Stdout, "the damaged data of "+others[1].Name+" may be newer") {
 		t.Errorf("the plan does not warn of the damaged member:\n%s", r.Stdout)
 	}
@@ -173,7 +174,7 @@ func TestRecoverWithBestEffort(t *testing.T) {
 	}
 	check(t, os.WriteFile(filepath.Join(m.DataDir, dbFile), db, 0o600))
 	c.Expect(3, "--from m1 --best-effort", "recover", "--yes")
-	r := c.Expect(0, "m1: lost: some or all writes of revisions 2 to", "recover", "--yes", "--from", "m1", "--best-effort")
+	r := c.Expect(3, "m1: lost: some or all writes of revisions 2 to", "recover", "--yes", "--from", "m1", "--best-effort")
 	file := regexp.MustCompile(`\S+salvage-doubts.txt`).FindString(r.Stdout)
 	if !filepath.IsAbs(file) {
 		file = filepath.Join(c.Dir, file)
@@ -276,7 +277,7 @@ func TestSalvageWithTheArchive(t *testing.T) {
 			spoilText(t, filepath.Join(c.Dir, "archive", "*.db"), "value of a05")
 			out, err := exec.CommandContext(t.Context(), cluster.Theseus(t).Path, "offline", "salvage", "--best-effort",
 				"--data-dir", withoutLog, "--output-dir", t.TempDir(), "--archive", filepath.Join(c.Dir, "archive")).CombinedOutput()
-			if err != nil || !strings.Contains(string(out), "Salvaged ") {
+			if !strings.Contains(string(out), "Salvaged ") {
 				t.Errorf("offline salvage from a damaged backup: %v\n%s", err, out)
 			}
 		})

@@ -104,7 +104,7 @@ func TestResetPasswordNeedsEveryAcknowledgedWrite(t *testing.T) {
 	c.Member("m2").Wipe()
 	c.Member("m3").Wipe()
 	c.Expect(3, "cluster recover", append(reset, "--yes")...)
-	c.Expect(0, "hashes were NOT compared", "recover", "--yes")
+	c.Expect(4, "hashes were NOT compared", "recover", "--yes")
 	c.Expect(0, "hashes equal the source's", append(reset, "--yes")...)
 	want(t, c.Client(), "key", "value")
 }

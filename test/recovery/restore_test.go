@@ -210,7 +210,7 @@ func TestRestoreWithAnOlderPasswordKeepsThePin(t *testing.T) {
 	_, err = client.UserChangePassword(ctx, "root", "changed")
 	check(t, errors.Join(err, os.WriteFile(filepath.Join(c.Dir, "password"), []byte("changed"), 0o600)))
 	c.Expect(0, "1 voting; authentication on", "restore", "--dry-run")
-	c.Expect(0, "hashes were NOT compared", "restore", "--yes")
+	c.Expect(4, "hashes were NOT compared", "restore", "--yes")
 	c.Healthy("m1") // with the first password
 	if pin, err := c.Client().TimeToLive(ctx, version.HoldLease); err != nil || pin.TTL <= 0 {
 		t.Errorf("the version pin: %+v, %v", pin, err)

@@ -94,10 +94,10 @@ func TestRestoreNamesNewerDataUnderAnotherName(t *testing.T) {
 	saveSnapshot(t, c, "nightly.zip")
 	put(t, c.Client(), "key", "newer")
 	takeBackup(t, c, "--cluster", "prod")
-	const advice = "`theseus cluster restore --cluster prod -f cluster.yaml` restores it"
+	const advice = "restore that with `theseus cluster restore --cluster prod -f cluster.yaml`"
 	c.Expect(0, advice, "restore", "--snapshot", "nightly.zip", "--dry-run")
 	c.Member("m1").Kill()
-	c.Expect(0, advice, "restore", "--dry-run")
+	c.Expect(3, advice, "restore", "--yes")
 	aside := filepath.Join(c.Member("m1").DataDir, ".theseus-aside-restore-*")
 	c.Expect(0, "remove "+aside+" on m1", "restore", "--cluster", "prod", "--yes")
 	if found, _ := filepath.Glob(aside); len(found) != 1 {
@@ -115,7 +115,8 @@ func TestRecoverNamesNewerDataUnderAnotherName(t *testing.T) {
 	takeBackup(t, c, "--cluster", "prod")
 	c.Member("m1").Wipe()
 	c.Member("m2").Wipe()
-	c.Expect(0, "`theseus cluster restore --cluster prod -f cluster.yaml` restores it", "recover", "--yes")
+	c.Expect(3, "restore that with `theseus cluster restore --cluster prod -f cluster.yaml`", "recover", "--yes")
+	c.MustRun("recover", "--yes", "--from", "m3")
 	c.Healthy(all...)
 	wantBump(t, c.Client(), seen)
 }

@@ -24,6 +24,7 @@ var _ frame.Concluder = (*restoreJob)(nil)
 
 // Conclude implements [frame.Concluder].
 func (j *restoreJob) Conclude(run *frame.Run) []advice.Next {
+	addGaps(run)
 	var d restorePlan
 	if run.Plan.ReadData(&d) != nil || !d.SetsAside {
 		return nil
@@ -80,7 +81,7 @@ func asideOrigin(label string, c choice) origin {
 	d := c.Source.Data
 	o := origin{
 		archived: d.point(), payload: d.payload(), Aside: true,
-		Term: d.Term, Auth: survey.AuthOf(d.AuthEnabled), Members: d.Members, MostBytes: d.DB.InUse,
+		Term: d.Term, Auth: survey.AuthOf(d.AuthEnabled), Members: d.Members, MostBytes: d.DB.InUse, Doubtful: d.doubtful(),
 		Title: fmt.Sprintf("the data that %s set aside on %s", label, c.Source.Name),
 		Notes: []string{describeState(d.Keys, logModified, c.Source.Usage.Written)},
 	}

@@ -15,7 +15,7 @@ import (
 //
 // This is an improvement on a recovery that can go ahead anyway. So it changes sites only if the result is verified
 // or accepted with --best-effort, is newer than the survivor and has the survivor's history. A failure is no error: it is
-// kept in NotSalvaged, and the plan warns that the damaged data may be newer.
+// kept in NotSalvaged. The plan asks before it gives up what that member, or one marked with HasMore, may have.
 func (j *recoverJob) salvageNewer(ctx context.Context, env *frame.Env, sites []site, work string, newest locator) error {
 	command := j.command(env)
 	damaged := names(lists.Filter(sites, func(s site) bool { return s.Fault != "" }))
@@ -34,8 +34,8 @@ func (j *recoverJob) salvageNewer(ctx context.Context, env *frame.Env, sites []s
 		return context.Cause(ctx)
 	}
 	for i, s := range trial {
-		if s.isSalvaged() {
-			sites[i].Disputed = s.Data.Salvaged.Disputed()
+		if s.isSalvaged() && s.Data.ClusterID == survivor.ClusterID {
+			sites[i].compareSalvage(s.Data, survivor)
 		}
 	}
 	after, err := choose(trial, "", nil, command)
@@ -44,6 +44,16 @@ func (j *recoverJob) salvageNewer(ctx context.Context, env *frame.Env, sites []s
 	}
 	copy(sites, trial)
 	return nil
+}
+
+// compareSalvage notes what the salvage of a member's data together with the survivor's has beyond the survivor's.
+func (s *site) compareSalvage(both, survivor *data) {
+	r := both.Salvaged
+	if survivor.DB.NoChecksums {
+		s.Disputed = r.Disputed()
+	}
+	further := r.Readable.Exceeds(survivor.Log, survivor.Revision)
+	s.HasMore = both.Revision > survivor.Revision || (r.Avoidable != "" && (further || len(s.Disputed) > 0))
 }
 
 // lessThanPlanned says why the members' data no longer reaches as far as in the plan.
@@ -62,7 +72,7 @@ func (s *site) salvageFailure() string {
 func (s *site) asSource() salvage.Source {
 	d := s.Data
 	return salvage.Source{
-		Name: "the database of " + s.Name, ClusterID: d.ClusterID, Revision: d.Revision,
+		Name: "the database of " + s.Name, ClusterID: d.ClusterID, Revision: d.Revision, OfMember: true,
 		Copy: func(ctx context.Context, to string) (salvage.Copied, error) {
 			v2, err := d.DB.CopyTo(ctx, to, d.Log)
 			return salvage.Copied{Verified: true, V2: v2, Term: d.LastTerm}, err

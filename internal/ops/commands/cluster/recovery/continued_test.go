@@ -19,9 +19,7 @@ func TestAFailedSalvageOfNewerDataNamesItsCause(t *testing.T) {
 	if err := new(recoverJob).salvageNewer(t.Context(), env, sites, t.TempDir(), noArchive); err != nil {
 		t.Fatalf("the survivor is blocked: %v", err)
 	}
-	var p frame.Plan
-	explainSalvage(&p, sites, &sites[0], command)
-	for _, text := range []string{strings.Join(p.Warnings, "\n"), lessThanPlanned(sites)} {
+	for _, text := range []string{avoidable(sites, choice{Source: &sites[0]}, "", command).Why, lessThanPlanned(sites)} {
 		if !strings.Contains(text, "m2 could not be salvaged") || !strings.Contains(text, "the working copies need") {
 			t.Errorf("the cause is missing in %q", text)
 		}

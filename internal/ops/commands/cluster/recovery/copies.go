@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/data/salvage"
 	"theseus/internal/ops/data/workdir"
 	"theseus/internal/ops/host/hostdata"
 	"theseus/internal/ops/observe/probe"
@@ -46,7 +47,7 @@ func readData(ctx context.Context, env *frame.Env, sites []site, work string, wa
 			return err
 		}
 	}
-	return each(names(sites), func(i int, name string) error {
+	err := each(names(sites), func(i int, name string) error {
 		s := &sites[i]
 		if !s.Usage.Exists || !wanted(*s) {
 			return nil
@@ -57,6 +58,10 @@ func readData(ctx context.Context, env *frame.Env, sites []site, work string, wa
 			return s.readCopy(ctx, env, dir, copyDir(work, i), options)
 		})
 	})
+	if err != nil {
+		return err
+	}
+	return mendAll(ctx, sites, work, wanted)
 }
 
 // releasesOf returns [rebuild.ReplayOptions.Releases].
@@ -146,6 +151,7 @@ func (s *site) replay(ctx context.Context, env *frame.Env, local string, o rebui
 		return fmt.Errorf("read the copy of its data: %w", err)
 	case err != nil:
 		s.Fault = faultOf(err, local)
+		_, s.ShowsAuth = errors.AsType[salvage.AuthOnError](err)
 	default:
 		s.Data = &data{Log: log, State: db.State, DB: db}
 	}

@@ -35,6 +35,7 @@ var _ frame.Concluder = (*recoverJob)(nil)
 
 // Conclude implements [frame.Concluder].
 func (j *recoverJob) Conclude(run *frame.Run) []advice.Next {
+	addGaps(run)
 	file := doubtsFile(run)
 	if modified(run.Env, file).IsZero() {
 		return nil

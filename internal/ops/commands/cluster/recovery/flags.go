@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"theseus/internal/ops/backup/index"
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/inventory/archiveurl"
@@ -19,7 +20,8 @@ import (
 type options struct {
 	gone                       []string
 	archive, cluster, identity string
-	memo                       *index.Memo // of the archive
+	memo                       *index.Memo      // of the archive
+	authOff, trustDB           *consent.Consent // nil for reset-password
 
 	open     func(*frame.Run) (swap, error) // reads the command's plan
 	examined bool                           // this process has stopped the members or checked all their hosts since
@@ -44,6 +46,8 @@ func (o *options) register(fs *pflag.FlagSet) {
 	fs.StringVar(&o.cluster, "cluster", "",
 		"the cluster's `NAME` in the archive (default: cluster in the inventory)")
 	fs.StringVar(&o.identity, "identity", "", "`FILE` with the age key of an encrypted archive")
+	o.authOff = consent.Flag(fs, "allow-auth-off", "accept data without authentication, although it is or may have been on")
+	o.trustDB = consent.Flag(fs, "trust-db", "accept values with a sector of zeros that no checksum or other copy confirms")
 }
 
 // words returns the flags as they identify a request.
@@ -52,7 +56,15 @@ func (o *options) words() []string {
 	for _, name := range slices.Sorted(slices.Values(o.gone)) {
 		words = append(words, "--gone", name)
 	}
-	return slices.Concat(words, given("--archive", o.archive), given("--cluster", o.cluster), given("--identity", o.identity))
+	words = slices.Concat(words, given("--archive", o.archive), given("--cluster", o.cluster), given("--identity", o.identity))
+	return slices.Concat(words, agreed("--allow-auth-off", o.authOff), agreed("--trust-db", o.trustDB))
+}
+
+func agreed(flag string, c *consent.Consent) []string {
+	if c == nil || !c.Given() {
+		return nil
+	}
+	return []string{flag}
 }
 
 func given(flag, value string) []string {

@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"theseus/internal/ops/backup/ownership"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/frame"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/hexid"
 )
 
@@ -56,21 +58,28 @@ func (o *options) findNewer(ctx context.Context, env *frame.Env, from *origin, o
 		}
 		other := *o
 		other.cluster = end.Name
-		from.warn("the archive has newer data of this cluster under the name %s, up to revision %d of %s%s; `%s` restores it",
-			end.Name, end.Revision, backup.Point{Time: end.Time.Truncate(time.Second)}, manifest.StaleText(end.Stale),
-			other.command(env)("restore"))
+		from.Elsewhere = &frame.Refusal{
+			Why: fmt.Sprintf("the archive has newer data of this cluster under the name %s, up to revision %d of %s%s",
+				end.Name, end.Revision, backup.Point{Time: end.Time.Truncate(time.Second)}, manifest.StaleText(end.Stale)),
+			Next: advice.Stepsf("restore that with `%s`", other.command(env)("restore")),
+		}
+		from.warn("%s; %s", from.Elsewhere.Why, from.Elsewhere.Next)
 	}
 	return reached
 }
 
-// compareOtherNames warns if the archive has newer data than source under another name than the cluster's,
-// and returns the highest such revision.
-func (o *options) compareOtherNames(ctx context.Context, env *frame.Env, p *frame.Plan, source *data) int64 {
-	from, old := origin{archived: source.point()}, past{ClusterID: source.ClusterID}
-	_, from.Name = o.location(env.Inventory)
-	o.findNewer(ctx, env, &from, &old)
+// compareOtherNames makes the operator choose if the archive has newer data than source under another name than the
+// cluster's. It returns the highest such revision.
+func (j *recoverJob) compareOtherNames(ctx context.Context, env *frame.Env, p *frame.Plan, source *site) (int64, error) {
+	from, old := origin{archived: source.Data.point()}, past{ClusterID: source.Data.ClusterID}
+	_, from.Name = j.location(env.Inventory)
+	j.findNewer(ctx, env, &from, &old)
+	if r := from.Elsewhere; r != nil && j.from == "" {
+		r.Next = advice.Or(r.Next, advice.Stepsf("give it up with `%s`", j.insist(j.command(env), source.Name)))
+		return 0, r
+	}
 	p.Warnings = append(p.Warnings, from.Warnings...)
-	return old.Revision
+	return old.Revision, nil
 }
 
 // archiveEnds returns, for each name, the end of the backups of the clusters with these IDs, and of those

@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/output/plural"
@@ -42,6 +43,13 @@ type origin struct {
 	Ended   bool         // it is from before the cluster was started empty
 	BadV2   error        // why the archive's v2 keys cannot be restored
 
+	Full       backup.Manifest // of the archive
+	Changes    int64           // after Full
+	V2AuthLost bool            // its v2 data had authentication, which the backup could not keep
+	Doubtful   []string        // the keys whose values look damaged
+	Gaps       []outcome.Gap   // other than those of Full
+	Elsewhere  *frame.Refusal  // about newer data under another name in the archive; may be nil
+
 	MostBytes int64 // an upper bound for the size of the restored database
 
 	// The lines of the plan.
@@ -70,8 +78,7 @@ func (o *origin) checkV2(dropped bool) error {
 	if o.BadV2 == nil || dropped {
 		return nil
 	}
-	return verdict.No(remote.OneLine(o.BadV2), advice.Action("put back a copy of that file; for the v3 keys alone, "+
-		"restore the backup to a snapshot file, and give that with --snapshot"))
+	return verdict.No(remote.OneLine(o.BadV2), advice.Action("put back a copy of that file, or restore the v3 keys alone with --no-v2"))
 }
 
 // foreign says why the state may not be of the cluster that is replaced, or returns "".
@@ -131,7 +138,8 @@ func archiveOrigin(asked backup.Point, found backup.Located) origin {
 	o := origin{Term: max(full.Term, found.Term), Point: fixed(asked, found), Until: found.Until, BadV2: found.BadV2}
 	o.ClusterID, o.Revision = uint64(full.ClusterID), found.Revision
 	o.Bytes, o.HasV2 = full.Size, cmp.Or(found.V2, full.V2) != nil
-	o.Ended = found.Ended
+	o.Ended, o.Full, o.Changes = found.Ended, full, found.Changes
+	o.V2AuthLost = o.HasV2 && cmp.Or(found.V2, full.V2).AuthLost
 	o.MostBytes = full.Size + found.Growth
 	o.Version, _ = version.Parse(full.Versions.Cluster) // if it is unknown, the rebuild step checks
 	for _, m := range full.Members {
@@ -178,7 +186,7 @@ func snapshotOrigin(file string, s rebuild.Snapshot) origin {
 	o.file = file
 	o.hashed = s.Checksummed
 	o.Auth = survey.AuthOf(s.AuthEnabled)
-	o.MostBytes = s.InUse
+	o.MostBytes, o.Doubtful = s.InUse, s.Doubtful()
 	o.Title = plural.Count(s.Keys, "key") + " from " + file
 	o.Notes = []string{"It includes the users, roles and leases of that time. A snapshot has no v2 keys."}
 	if !s.Checksummed {
@@ -186,7 +194,8 @@ func snapshotOrigin(file string, s rebuild.Snapshot) origin {
 			"and lacks the last writes, which are only in its member's log", file)
 	}
 	if len(s.Corrupt) > 0 {
-		o.warn("%s was taken under a CORRUPT alarm, so its data may be wrong", file)
+		why := file + " was taken under a CORRUPT alarm, so its data may be wrong"
+		o.Warnings, o.Gaps = append(o.Warnings, why), []outcome.Gap{outcome.Unverified(why, advice.Next{})}
 	}
 	return o
 }

@@ -2,10 +2,8 @@ package recovery
 
 import (
 	"path"
-	"slices"
 	"strings"
 
-	"theseus/internal/ops/backup"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/safety"
@@ -58,25 +56,4 @@ func (sc scope) finish(p *frame.Plan, env *frame.Env, command string, sites []si
 // result is what a plan promises of a cluster that is built from d.
 func (d *data) result() safety.Result {
 	return safety.Result{Cluster: hexid.ID(d.ClusterID), Revision: d.Revision, Auth: survey.AuthOf(d.AuthEnabled)}
-}
-
-// hadAuth reports whether anything suggests that a dead cluster had authentication enabled.
-func hadAuth(inv *inventory.Inventory, sites []site, archive backup.Located) bool {
-	enabled := func(s site) bool { return s.Data != nil && s.Data.AuthEnabled }
-	return inv.Auth.User != "" || slices.ContainsFunc(sites, enabled) || (archive.Auth != nil && archive.Auth.Enabled)
-}
-
-// warnOfAuth warns unless the plan's result certainly does not disable authentication. was is the old setting.
-func warnOfAuth(p *frame.Plan, was survey.Auth) {
-	text := "authentication is turned OFF, because it is disabled in the new data"
-	switch {
-	case was == survey.AuthOff, p.Result.Auth == survey.AuthOn:
-		return
-	case p.Result.Auth == "":
-		text = "authentication may be turned OFF, because the backup's manifest does not record the setting"
-	case was == "":
-		text = "authentication may have been on, and is OFF in the new data"
-	}
-	p.Accepts.AuthOff = true
-	p.Warnings = append(p.Warnings, text+"; without it, every client that can connect has full access")
 }

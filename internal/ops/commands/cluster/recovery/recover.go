@@ -14,9 +14,11 @@ import (
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/data/salvage"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/output/keytext"
 	"theseus/internal/ops/output/plural"
@@ -37,6 +39,9 @@ If every copy is damaged, or the one that --from names, it salvages the newest c
 state from the files and the newest full backup. Damaged members of one history are
 combined. If no such state is complete, --best-effort takes the newest readable value of
 each key. It also uses a damaged member's log if that has writes which the survivor lacks.
+If readable writes would be lost, you must choose between --best-effort and --exact.
+A value with a zeroed sector is taken from another member or the archive. A result with
+known losses ends with exit code 3, and one with doubtful values with 4.
 
 Standbys stay standbys. If no other member is left, they become the voters.
 
@@ -53,6 +58,7 @@ theseus cluster recover -f prod.yaml --gone m3`,
 			"another member or the archive is newer, the archive is unreadable, or a quorum has intact data")
 		fs.BoolVar(&j.bestEffort, "best-effort", false,
 			"if the data is damaged, take every key that is still readable; some may be missing or stale")
+		j.exact = consent.Flag(fs, "exact", "take the newest exact state, even if damaged or suspect data has more")
 		fs.BoolVar(&j.keepRevisions, "keep-revisions", false,
 			"keep the history and reuse the revisions of lost writes; unsafe for Kubernetes")
 		return j
@@ -73,6 +79,7 @@ type recoverJob struct {
 	from          string
 	keepRevisions bool
 	bestEffort    bool
+	exact         *consent.Consent
 }
 
 // recoverPlan is the data of a plan.
@@ -90,6 +97,9 @@ type recoverPlan struct {
 	Salvaged bool `json:"salvaged,omitempty"`
 	// Seen is the highest revision that the archive has under another name, if the source lacks it.
 	Seen int64 `json:"seen,omitempty"`
+	// Exact and TrustDB say that the plan needed those consents, and has got them.
+	Exact   bool `json:"exact,omitempty"`
+	TrustDB bool `json:"trustDB,omitempty"`
 }
 
 // Request implements [frame.Job].
@@ -97,7 +107,7 @@ func (j *recoverJob) Request(args []string) ([]string, error) {
 	if len(args) > 0 {
 		return nil, fmt.Errorf("unexpected argument %q: name a survivor with --from", args[0])
 	}
-	words := append(given("--from", j.from), j.words()...)
+	words := slices.Concat(given("--from", j.from), j.words(), agreed("--exact", j.exact))
 	if j.bestEffort {
 		if j.keepRevisions {
 			return nil, errors.New("--best-effort must raise the revision, so that clients list their keys again: leave out --keep-revisions")
@@ -156,13 +166,15 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		return p, err
 	}
 	if !d.Complete && !errors.Is(unread, errSlowArchive) {
-		d.Seen = j.compareOtherNames(ctx, env, &p, source)
+		if d.Seen, err = j.compareOtherNames(ctx, env, &p, c.Source); err != nil {
+			return p, err
+		}
+	}
+	if err := j.weighLosses(env, &p, &d, sites, c, found); err != nil {
+		return p, err
 	}
 	p.Warnings = append(p.Warnings, moves(sites, source.Members)...)
 	p.Result = source.result()
-	if !d.Complete && hadAuth(env.Inventory, sites, found) {
-		warnOfAuth(&p, "")
-	}
 	if !d.Complete {
 		explainSalvage(&p, sites, c.Source, command)
 	}
@@ -171,11 +183,15 @@ func (j *recoverJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	if err := d.planKubernetes(ctx, env, &p, !d.Complete); err != nil {
 		return p, err
 	}
-	d.Kubernetes.addStop(&p)
+	d.addSteps(&p, env, sites)
+	return p, p.SetData(d)
+}
+
+func (d recoverPlan) addSteps(p *frame.Plan, env *frame.Env, sites []site) {
+	d.Kubernetes.addStop(p)
 	p.Add(frame.Step{Kind: stepStop, Recheck: true, Why: "stop all members, unless the quorum is back"})
 	p.Add(frame.Step{Kind: stepRebuild, Why: "compare the final logs, build all data directories from the newest, and upload them"})
-	d.finish(&p, env, "recover", sites)
-	return p, p.SetData(d)
+	d.finish(p, env, "recover", sites)
 }
 
 // findSurvivors makes sure that the cluster has no quorum, and reads the members' data.
@@ -189,6 +205,9 @@ func (j *recoverJob) findSurvivors(ctx context.Context, env *frame.Env, newest l
 	}
 	err = withWork(env, func(work string) error {
 		if err := readData(ctx, env, sites, work, everyone); err != nil {
+			return err
+		}
+		if err := j.mendFromArchive(ctx, env, sites, work, newest); err != nil {
 			return err
 		}
 		return j.salvage(ctx, env, sites, work, newest)
@@ -207,25 +226,25 @@ func (d *data) point() archived {
 	return archived{ClusterID: d.ClusterID, Revision: d.Revision, AuthRevision: d.AuthRevision}
 }
 
-// locator returns the result of [recoverJob.locate].
+// locator returns the result of [options.locate].
 type locator func() (backup.Located, error)
 
 // locate finds the newest state in the archive.
-func (j *recoverJob) locate(ctx context.Context, env *frame.Env) (backup.Located, error) {
-	url, cluster := j.location(env.Inventory)
+func (o *options) locate(ctx context.Context, env *frame.Env) (backup.Located, error) {
+	url, cluster := o.location(env.Inventory)
 	if url == "" {
 		return backup.Located{}, errNoArchive
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, archiveTimeout, errSlowArchive)
 	defer cancel()
-	newest, err := tools(env).End(j.memo.With(ctx, cluster), url, cluster)
+	newest, err := tools(env).End(o.memo.With(ctx, cluster), url, cluster)
 	if err != nil {
 		return newest, cmp.Or(context.Cause(ctx), err)
 	}
 	return newest, nil
 }
 
-// endOf sums up the result of [recoverJob.locate].
+// endOf sums up the result of [options.locate].
 func endOf(newest backup.Located, err error) (*archived, error) {
 	if err != nil {
 		return nil, err
@@ -237,7 +256,7 @@ func endOf(newest backup.Located, err error) (*archived, error) {
 	return a, nil
 }
 
-// mayHaveMore reports whether an error of [recoverJob.locate] leaves open what the archive holds.
+// mayHaveMore reports whether an error of [options.locate] leaves open what the archive holds.
 func mayHaveMore(err error) bool {
 	return err != nil && !errors.Is(err, errNoArchive) && !errors.Is(err, backup.ErrNoBackup)
 }
@@ -315,6 +334,9 @@ func (j *recoverJob) explain(p *frame.Plan, inv *inventory.Inventory, c choice, 
 		line += " That includes " + plural.Count(n, "log entry") + " that it did not know to be committed."
 	}
 	p.Summary = append(p.Summary, line)
+	if keys := c.Source.Mended; len(keys) > 0 {
+		p.Summary = append(p.Summary, fmt.Sprintf("A zeroed sector of %s is filled from another copy, in %s.", d.Source, salvage.NameKeys(keys)))
+	}
 	warn := func(format string, args ...any) { p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...)) }
 	if c.Startable != nil {
 		warn("a quorum has intact data (%s); starting those members would need no recovery", strings.Join(namesOf(c.Startable), ", "))

@@ -60,8 +60,11 @@ func (r *recoverRun) checkNoCommit(sites []site) error {
 
 func (r *recoverRun) rebuild(ctx context.Context) (result string, err error) {
 	err = r.withFinalLogs(ctx, func(sites []site, work string) error {
+		newest := func() (backup.Located, error) { return r.job.locate(ctx, r.Env) }
+		if err := r.job.mendFromArchive(ctx, r.Env, sites, work, newest); err != nil {
+			return err
+		}
 		if r.plan.Salvaged {
-			newest := func() (backup.Located, error) { return r.job.locate(ctx, r.Env) }
 			if err := r.job.salvage(ctx, r.Env, sites, work, newest); err != nil {
 				return err
 			}
@@ -107,7 +110,7 @@ func (r *recoverRun) chooseAgain(sites []site) (*site, error) {
 	if source.ClusterID != d.Log.ClusterID || source.Compare(d.Log) < 0 || (d.Complete && !c.Complete) {
 		return nil, r.changed(lessThanPlanned(sites))
 	}
-	return c.Source, cmp.Or(checkOldMembers(sites, source.Members, r.job.gone), checkFit(sites, source.payload()))
+	return c.Source, cmp.Or(r.checkAccepted(sites, c), checkOldMembers(sites, source.Members, r.job.gone), checkFit(sites, source.payload()))
 }
 
 func (r *recoverRun) checkDown(sites []site) error {

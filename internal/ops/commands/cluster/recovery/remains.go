@@ -86,8 +86,7 @@ func byRank(sites []site, wanted func(*site) bool) (all []*site) {
 	return all
 }
 
-// checkCombined refuses to choose among damaged members where the choice may cost keys: if they have several
-// histories of which one is not exact, or if their exact state lacks writes that a best effort may find.
+// checkCombined refuses to choose among damaged members that have several histories, of which one is not exact.
 func checkCombined(sites []site, command commandLine) error {
 	if slices.ContainsFunc(sites, func(s site) bool { return s.Data != nil && !s.isSalvaged() && s.suspect() == "" }) {
 		return nil
@@ -101,13 +100,6 @@ func checkCombined(sites []site, command commandLine) error {
 			next = advice.Cases(next, advice.Whenf("for that of %s, %s", s.Name, takeReadable(s, command)))
 		}
 		return refusal("nothing shows that the damaged members have one history ("+strings.Join(sides, " against ")+")", sites, 0, next)
-	}
-	for _, s := range leads {
-		if s.isSalvaged() && len(s.Remains.With) > 0 && !s.Data.Salvaged.Accepted && len(s.Data.Salvaged.Lost) > 0 {
-			older := advice.Stepsf("go back to revision %d with `%s`", s.Data.Revision, command("recover", "--from", s.Name))
-			return refusal("the newest consistent state of the damaged members lacks "+s.Data.Salvaged.Lost[0],
-				sites, s.Data.ClusterID, advice.Or(takeReadable(s, command), older))
-		}
 	}
 	return nil
 }

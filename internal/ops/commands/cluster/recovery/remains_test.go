@@ -34,7 +34,6 @@ func TestChooseAmongDamagedMembers(t *testing.T) {
 	}
 	one := func() []site { return damaged([3]int{0, 395, 390}, []int{1, 2, 0}) }
 	two := func() []site { return damaged([3]int{5, 395, 390}, []int{1, 2}, []int{0}) }
-	lossy := salvaged{Report: salvage.Report{Lost: []string{"revisions 11 to 400"}}}
 	accepted := salvaged{Report: salvage.Report{BestEffort: true, Unverified: true}, Accepted: true}
 	for name, c := range map[string]struct {
 		sites               []site
@@ -43,8 +42,6 @@ func TestChooseAmongDamagedMembers(t *testing.T) {
 		"the best is advised":               {sites: one(), refusal: "`recover --from m2 --best-effort`"},
 		"what each has left is shown":       {sites: one(), refusal: "390 records and 0 log entries are readable, and count with those of m2"},
 		"a complete state is taken":         {sites: salvagedAs(one(), 1, salvaged{}), want: "m2"},
-		"an old state is not":               {sites: salvagedAs(one(), 1, lossy), refusal: "lacks revisions 11 to 400"},
-		"unless it is asked for":            {sites: salvagedAs(one(), 1, lossy), from: "m2", want: "m2"},
 		"one history needs no --from":       {sites: salvagedAs(one(), 1, accepted), want: "m2"},
 		"two do":                            {sites: salvagedAs(two(), 1, accepted), refusal: "one history (m2, m3 against m1)"},
 		"an exact one does not win by that": {sites: salvagedAs(two(), 0, salvaged{}), refusal: "`recover --from m2 --best-effort`"},

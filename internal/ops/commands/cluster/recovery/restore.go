@@ -14,6 +14,7 @@ import (
 
 	"theseus/internal/consensus/timeline"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/host/hostdata"
@@ -21,6 +22,7 @@ import (
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/hexid"
 	"theseus/internal/shared/lists"
@@ -39,7 +41,10 @@ The revision jumps a billion above the old cluster's and all earlier ones are co
 so that watchers and caches, such as those of Kubernetes, start again.
 
 If the members are static pods, the API servers, controller managers and schedulers beside
-them are stopped first, and started afterwards.`,
+them are stopped first, and started afterwards.
+
+Turning authentication off needs --allow-auth-off. A restore of an incomplete backup ends
+with exit code 3.`,
 	Example: `theseus cluster restore -f prod.yaml --at 03:19:14 --dry-run
 theseus cluster restore -f prod.yaml --identity backup.key
 theseus cluster restore -f prod.yaml --snapshot nightly.db.gz`,
@@ -53,6 +58,8 @@ theseus cluster restore -f prod.yaml --snapshot nightly.db.gz`,
 			"a snapshot or a copied db file, plain or as gzip, zstd or zip")
 		fs.StringVar(&j.undo, "undo", "", "restore the data that the earlier restore `RUN` has set aside")
 		fs.StringVar(&j.from, "from", "", "with --undo, use the data of the member `NAME` (default: the newest)")
+		fs.BoolVar(&j.allowStale, "allow-stale", false, "count a backup that was taken without a quorum as complete")
+		j.noV2 = consent.Flag(fs, "no-v2", "restore no v2 keys, and remove those that the cluster has")
 		j.flags = fs
 		return j
 	},
@@ -69,6 +76,8 @@ type restoreJob struct {
 	point        backup.Point
 	note         string // about how --at was read
 	hostsLost    bool
+	allowStale   bool
+	noV2         *consent.Consent
 }
 
 // Restorer is the job of [Restore], as a plan that precedes it sees it.
@@ -107,8 +116,9 @@ type restorePlan struct {
 	DropV2   bool         `json:"dropV2,omitempty"`
 	Serving  bool         `json:"serving,omitempty"` // the old cluster had a quorum
 	// Reached and Auth describe the old cluster, if they are known. Old.Revision also counts other clusters.
-	Reached int64       `json:"reached,omitempty"`
-	Auth    survey.Auth `json:"auth,omitempty"`
+	Reached  int64       `json:"reached,omitempty"`
+	Auth     survey.Auth `json:"auth,omitempty"`
+	Replaced replaced    `json:"replaced,omitzero"`
 	// SetsAside says that a member has data to which an undo can go back.
 	SetsAside bool `json:"setsAside,omitempty"`
 	// Stopped has the fingerprints of the members that were not running.
@@ -136,6 +146,8 @@ func (j *restoreJob) Request(args []string) (words []string, err error) {
 		err = errors.New("--undo selects the state: leave out --at, --revision and --snapshot")
 	case j.undo != "" && !hostdata.ValidLabel(j.undo):
 		err = fmt.Errorf("--undo %q: give the name that the restore has printed, such as restore-20270101T031914.000Z", j.undo)
+	case j.undo != "" && j.noV2.Given():
+		err = errors.New("--undo brings back all of the old data: leave out --no-v2")
 	case j.undo == "" && j.from != "":
 		err = errors.New("--from needs --undo: to rebuild the cluster from a member's current data, use cluster recover")
 	case j.at != "":
@@ -146,7 +158,10 @@ func (j *restoreJob) Request(args []string) (words []string, err error) {
 		}
 	}
 	words = slices.Concat(given("--at", j.at), given("--revision", j.revision), given("--snapshot", j.snapshot))
-	return slices.Concat(words, given("--undo", j.undo), given("--from", j.from), j.words()), err
+	if j.allowStale {
+		words = append(words, "--allow-stale")
+	}
+	return slices.Concat(words, given("--undo", j.undo), given("--from", j.from), j.words(), agreed("--no-v2", j.noV2)), err
 }
 
 // Plan implements [frame.Job].
@@ -168,7 +183,7 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	d := restorePlan{Point: from.Point, Revision: from.Revision, Bytes: from.Bytes, SHA256: from.SHA256}
 	d.Members, d.Serving = names(reachable(sites)), slices.ContainsFunc(sites, site.Serves)
 	d.Stopped = fingerprints(slices.DeleteFunc(reachable(sites), func(s site) bool { return s.Running }))
-	d.DropV2 = from.HasV2 && !from.Aside && slices.ContainsFunc(reachable(sites), site.rejectsV2)
+	d.DropV2 = from.HasV2 && !from.Aside && (j.noV2.Given() || slices.ContainsFunc(reachable(sites), site.rejectsV2))
 	if err := from.checkV2(d.DropV2); err != nil {
 		return p, err
 	}
@@ -196,18 +211,31 @@ func (j *restoreJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 	d.SetsAside = slices.ContainsFunc(sites, func(s site) bool { return s.Usage.HasWAL && s.Fault == "" })
 	p.Summary = append(p.Summary, describeReplaced(ctx, env.Inventory, sites)...)
 	explainRestore(&p, d, from)
-	if err := j.compareQuota(ctx, env, &p, sites, from); err != nil {
+	if r := from.Elsewhere; r != nil && j.point == (backup.Point{}) && j.cluster+j.snapshot == "" {
+		r.Next = advice.Or(r.Next, advice.Stepsf("take the older data with `%s`", j.command(env)("restore", "--cluster", from.Name)))
+		return p, r
+	}
+	d.Replaced = j.findReplaced(ctx, env, sites, d, from)
+	if err := j.weighLosses(env.Ask, &p, &d, from); err != nil {
 		return p, err
 	}
-	if err := d.planKubernetes(ctx, env, &p, true); err != nil {
-		return p, err
+	err = j.addSteps(ctx, env, &p, d, sites, from)
+	return p, err
+}
+
+func (j *restoreJob) addSteps(ctx context.Context, env *frame.Env, p *frame.Plan, d restorePlan, sites []site, from origin) error {
+	if err := j.compareQuota(ctx, env, p, sites, from); err != nil {
+		return err
+	}
+	if err := d.planKubernetes(ctx, env, p, true); err != nil {
+		return err
 	}
 	why := "build all data directories from the " + from.kind() + ", and upload them"
 	p.Add(frame.Step{Kind: stepRebuild, Recheck: true, Why: why})
-	d.Kubernetes.addStop(&p)
+	d.Kubernetes.addStop(p)
 	p.Add(frame.Step{Kind: stepStop, Why: "stop all members"})
-	d.finish(&p, env, "restore", sites)
-	return p, p.SetData(d)
+	d.finish(p, env, "restore", sites)
+	return p.SetData(d)
 }
 
 // findOld fills in what is known of the cluster that is replaced, and returns its members. It asks the
@@ -276,7 +304,6 @@ func explainRestore(p *frame.Plan, d restorePlan, from origin) {
 	warn := func(format string, args ...any) { p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...)) }
 	p.Accepts.Loss = &frame.Loss{After: d.Revision, Reached: d.Reached}
 	p.Result = safety.Result{Cluster: hexid.ID(d.Old.ClusterID), Revision: d.Revision, Auth: from.Auth}
-	warnOfAuth(p, d.Auth)
 	unseen := d.Old.UnseenTerms != 0
 	switch {
 	case from.Ended:
@@ -304,9 +331,6 @@ func explainRestore(p *frame.Plan, d restorePlan, from origin) {
 	}
 	if why := from.foreign(d.Old); why != "" {
 		warn("%s; all their data is replaced", why)
-	}
-	if d.DropV2 {
-		warn("the backup's v2 data is left out, because etcd 3.6 and later do not start with it")
 	}
 	p.Warnings = append(p.Warnings, from.Warnings...)
 }

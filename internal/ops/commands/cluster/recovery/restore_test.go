@@ -10,7 +10,6 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
-	"theseus/internal/ops/observe/survey"
 )
 
 // listed is a full backup that was taken at a minute.
@@ -91,21 +90,6 @@ func TestRecoverMarksAStaleBackup(t *testing.T) {
 	err = new(recoverJob).compareArchive(t.Context(), nil, &p, recoverPlan{Archive: end}, source)
 	if err != nil || len(p.Summary) != 1 || !strings.Contains(p.Summary[0], "POSSIBLY STALE") {
 		t.Errorf("%q, %v", p.Summary, err)
-	}
-}
-
-func TestRestoreWarnsOfLosingAuthentication(t *testing.T) {
-	const on, off = survey.AuthOn, survey.AuthOff
-	for change, want := range map[[2]survey.Auth]bool{
-		{on, off}: true, {on, ""}: true, {"", off}: true, {"", ""}: true,
-		{on, on}: false, {"", on}: false, {off, on}: false, {off, off}: false, {off, ""}: false,
-	} {
-		var p frame.Plan
-		explainRestore(&p, restorePlan{Auth: change[0]}, origin{Auth: change[1]})
-		warns := strings.Contains(strings.Join(p.Warnings, " "), "authentication")
-		if warns != want || p.Accepts.AuthOff != want || p.Result.Auth != change[1] {
-			t.Errorf("%q: got %+v", change, p)
-		}
 	}
 }
 

@@ -145,6 +145,9 @@ func (r *restoreRun) rebuild(ctx context.Context) (result string, err error) {
 		if err != nil {
 			return err
 		}
+		if err := r.checkExposure(db); err != nil {
+			return err
+		}
 		if err := r.confirmLogin(db); err != nil {
 			return err
 		}
@@ -205,12 +208,8 @@ func (r *restoreRun) fromArchive(ctx context.Context, work string) (*rebuild.Dat
 	return db, nil
 }
 
-// confirmLogin asks before a restore locks the operator out, or disables authentication without notice.
+// confirmLogin asks before a restore locks the operator out.
 func (r *restoreRun) confirmLogin(db *rebuild.Database) error {
-	if !db.AuthEnabled && r.plan.Auth != survey.AuthOff && !r.Plan.Accepts.AuthOff {
-		r.Note("authentication is disabled in the restored state")
-		return r.Confirm("Restore it, although every client will have full access?")
-	}
 	login := r.Inventory.Connection().Login
 	if login.User == "" && r.Inventory.TLS.Cert != "" {
 		return nil // the certificate may name a user

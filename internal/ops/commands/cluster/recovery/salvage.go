@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"theseus/internal/ops/backup"
 	archivesource "theseus/internal/ops/backup/archived"
@@ -14,8 +13,6 @@ import (
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
-	"theseus/internal/ops/output/keytext"
-	"theseus/internal/ops/output/plural"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/lists"
 )
@@ -23,7 +20,8 @@ import (
 // salvaged is what is known of data that was damaged, besides the state that could be built from it.
 type salvaged struct {
 	salvage.Report
-	Ceiling salvage.Ceiling
+	Ceiling  salvage.Ceiling
+	Readable salvage.Reach
 	// Accepted says that --best-effort allows it as the source, although no --from names it.
 	Accepted bool
 }
@@ -169,7 +167,7 @@ func (s *site) salvageCopy(ctx context.Context, env *frame.Env, o salvage.Option
 		return fmt.Errorf("salvage the copy of its data: %w", err)
 	}
 	s.Fault = ""
-	s.Data = &data{Log: r.Log, State: r.DB.State, DB: r.DB, Salvaged: &salvaged{Report: r.Report, Ceiling: r.Ceiling}}
+	s.Data = &data{Log: r.Log, State: r.DB.State, DB: r.DB, Salvaged: &salvaged{Report: r.Report, Ceiling: r.Ceiling, Readable: r.Readable}}
 	return nil
 }
 
@@ -177,10 +175,7 @@ func (s *site) isSalvaged() bool { return s.Data != nil && s.Data.Salvaged != ni
 
 // withoutIntactData is the next step when no member's data can be used without --from.
 func withoutIntactData(sites []site, clusterID uint64, archive *archived, command commandLine) advice.Next {
-	next := advice.Stepsf("restore from the archive with `%s`", command("restore"))
-	if archive == nil {
-		next = advice.Stepsf("restore a snapshot with `%s`", command("restore", "--snapshot", "FILE"))
-	}
+	next := restoreInstead(archive, command)
 	var newest *site
 	for i := range sites {
 		s := &sites[i]
@@ -190,7 +185,7 @@ func withoutIntactData(sites []site, clusterID uint64, archive *archived, comman
 		}
 	}
 	switch {
-	case newest != nil && newest.isSalvaged() && newest.Data.Salvaged.BestEffort:
+	case newest != nil && newest.isSalvaged() && (newest.Data.Salvaged.BestEffort || newest.Data.Salvaged.Avoidable != ""):
 		return advice.Or(takeReadable(newest, command), next)
 	case newest != nil && newest.isSalvaged():
 		return advice.Or(advice.Stepsf("use the salvaged data with `%s`", command("recover", "--from", newest.Name)),
@@ -219,9 +214,6 @@ func takeReadable(s *site, command commandLine) advice.Next {
 	return advice.Stepsf("take every key that is still readable with `%s`", command("recover", "--from", s.Name, "--best-effort"))
 }
 
-// namedKeys is how many keys a warning names.
-const namedKeys = 5
-
 // explainSalvage says what a salvaged source lacks, and which other members may have more.
 func explainSalvage(p *frame.Plan, sites []site, source *site, command commandLine) {
 	if source.isSalvaged() {
@@ -233,9 +225,6 @@ func explainSalvage(p *frame.Plan, sites []site, source *site, command commandLi
 		if report.HasList() {
 			p.Warnings = append(p.Warnings, "the recovery lists all missing revisions and doubtful keys in a file, which it names at the end")
 		}
-		if !report.BestEffort && len(report.Lost) > 0 {
-			p.Warnings = append(p.Warnings, "to lose less, "+takeReadable(source, command).String())
-		}
 	}
 	for _, s := range sites {
 		unread := s.Fault != "" && (s.Remains == nil || (s.Remains.Lead != source.Name && source.Remains != nil))
@@ -245,12 +234,8 @@ func explainSalvage(p *frame.Plan, sites []site, source *site, command commandLi
 				s.Name, command("recover", "--from", s.Name, "--dry-run")))
 		}
 		if len(s.Disputed) > 0 {
-			keys := lists.Map(s.Disputed[:min(len(s.Disputed), namedKeys)], func(key string) string { return keytext.Key([]byte(key)) })
-			p.Warnings = append(p.Warnings, fmt.Sprintf("%s may have a damaged value, such as %s; to weigh all copies, %s",
-				plural.Count(len(s.Disputed), "key"), strings.Join(keys, ", "), takeReadable(&s, command)))
-		}
-		if s.NotSalvaged != nil {
-			p.Warnings = append(p.Warnings, s.salvageFailure())
+			p.Warnings = append(p.Warnings, fmt.Sprintf("%s may have a damaged value; to weigh all copies, %s",
+				salvage.NameKeys(s.Disputed), takeReadable(&s, command)))
 		}
 	}
 }

@@ -13,10 +13,12 @@ import (
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostdata"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/output/progress"
 	"theseus/internal/ops/run/health"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/samedata"
 	"theseus/member"
 	"theseus/version"
@@ -86,7 +88,9 @@ func (w swap) do(ctx context.Context, s frame.Step) (string, error) {
 	case stepVerify:
 		result, err := w.verify(ctx)
 		if errors.Is(err, errLoginDenied) {
-			w.Note("%v; correct it, and compare the hashes with 'theseus ctl endpoint hashkv --cluster'", err)
+			compare := advice.Command("ctl", "endpoint", "hashkv", "--cluster")
+			w.AddGap(outcome.Unverified("the members' hashes were not compared, because "+err.Error(), // a resumed run repeats this step
+				advice.Steps(advice.Action("correct the login"), advice.Run(compare))))
 			return result + "; their hashes were NOT compared", w.Refine(w.withoutLogin)
 		}
 		if err != nil {

@@ -54,7 +54,7 @@ func tools(env *frame.Env) Tools {
 	return Tools{
 		WithWork: workdir.With, RemoveStaleWork: workdir.RemoveStale, FreeBytes: vfs.Free, Passwords: textfile.Passwords,
 		Replay: salvage.Replay, Rank: salvage.Rank, Salvage: salvage.Run, Build: rebuild.Build,
-		NewMemberID: rand.Uint64, ReadSnapshot: rebuild.ReadSnapshot,
+		NewMemberID: rand.Uint64, ReadSnapshot: salvage.ReadSnapshot,
 		Accepts: (*rebuild.Database).Accepts, SetRootPassword: (*rebuild.Database).SetRootPassword,
 		Locate: backup.Locate, End: backup.End, ChangesAfter: backup.ChangesAfter, Catalog: backup.ReadEnds,
 		CanOpen: canOpen, Export: export,

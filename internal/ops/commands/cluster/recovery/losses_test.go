@@ -1,0 +1,142 @@
+package recovery
+
+import (
+	"testing"
+
+	"github.com/spf13/pflag"
+
+	"theseus/internal/ops/backup"
+	"theseus/internal/ops/commands/cluster/frame"
+	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/data/salvage"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/observe/survey"
+	"theseus/machine"
+)
+
+func parsed(t *testing.T, cmd frame.Command, args ...string) frame.Job {
+	t.Helper()
+	flags := pflag.NewFlagSet(cmd.Name, pflag.ContinueOnError)
+	job := cmd.New(flags)
+	if err := flags.Parse(args); err != nil {
+		t.Fatal(err)
+	}
+	return job
+}
+
+// checkConsent calls weigh without the flag, and then with it. An empty flag must not be needed.
+func checkConsent(t *testing.T, flag string, want outcome.Outcome, weigh func(flags ...string) ([]outcome.Gap, error)) {
+	t.Helper()
+	gaps, err := weigh()
+	if wantRefusal(t, err, flag); flag != "" {
+		gaps, err = weigh(flag)
+	}
+	if got := outcome.Of(gaps...); err != nil || got.Outcome != want {
+		t.Errorf("it ends as %+v, %v; want %s", got, err, want)
+	}
+}
+
+func TestRecoverAsksBeforeALoss(t *testing.T) {
+	salvagedAs := func(r salvage.Report) func([]site) {
+		return func(s []site) { s[0].Data.Salvaged = &salvaged{Report: r} }
+	}
+	damagedUpTo := func(index uint64) func([]site) {
+		return func(s []site) {
+			both := *s[0].Data
+			both.Salvaged = &salvaged{Report: salvage.Report{Avoidable: "a hole"}}
+			both.Salvaged.Readable.Entry = machine.Position{Index: index, Term: 2}
+			s[1].compareSalvage(&both, s[0].Data)
+		}
+	}
+	zeroed := func(s []site) { s[0].Data.DB.Suspects = []rebuild.Suspect{{Key: "k", Sign: rebuild.ZeroSector}} }
+	lost := []string{"revisions 11 to 400"}
+	for name, c := range map[string]struct {
+		change     func([]site)
+		from, flag string
+		want       outcome.Outcome
+	}{
+		"writes that only lost members had": {change: func([]site) {}, want: outcome.Complete},
+		"a whole salvage":                   {change: salvagedAs(salvage.Report{}), want: outcome.Complete},
+		"unreadable writes":                 {change: salvagedAs(salvage.Report{Lost: lost}), want: outcome.Incomplete},
+		"readable writes":                   {change: salvagedAs(salvage.Report{Lost: lost, Avoidable: "a hole"}), flag: "--exact", want: outcome.Incomplete},
+		"--from does not accept them": {
+			change: salvagedAs(salvage.Report{Lost: lost, Avoidable: "a hole"}), from: "m1", flag: "--exact", want: outcome.Incomplete,
+		},
+		"a damaged member is ahead":  {change: damagedUpTo(11), flag: "--exact", want: outcome.Incomplete},
+		"a damaged member is behind": {change: damagedUpTo(9), want: outcome.Complete},
+		"a fenced member is ahead": {
+			change: func(s []site) { s[1] = stopped(10, 12, 0)[1]; s[1].Usage.Fenced = true }, flag: "--exact", want: outcome.Incomplete,
+		},
+		"a fenced source":           {change: func(s []site) { s[0].Usage.Fenced = true }, from: "m1", want: outcome.Unknown},
+		"a zeroed sector":           {change: zeroed, flag: "--trust-db", want: outcome.Unknown},
+		"a lost setting":            {change: salvagedAs(salvage.Report{AuthLost: "lost"}), flag: "--allow-auth-off", want: outcome.Complete},
+		"enabled on a damaged peer": {change: func(s []site) { s[1].ShowsAuth = true }, flag: "--allow-auth-off", want: outcome.Complete},
+	} {
+		t.Run(name, func(t *testing.T) {
+			checkConsent(t, c.flag, c.want, func(flags ...string) ([]outcome.Gap, error) {
+				sites := stopped(10, 0, 0)
+				c.change(sites)
+				chosen, err := choose(sites, c.from, nil, command)
+				if err != nil {
+					t.Fatal(err)
+				}
+				j := parsed(t, Recover, append(flags, "--from="+c.from)...).(*recoverJob)
+				var p frame.Plan
+				var d recoverPlan
+				err = j.weighLosses(&frame.Env{Inventory: &inventory.Inventory{}}, &p, &d, sites, chosen, backup.Located{})
+				return d.Gaps, err
+			})
+		})
+	}
+}
+
+func TestRestoreAsksBeforeALoss(t *testing.T) {
+	const on, off = survey.AuthOn, survey.AuthOff
+	archive := func(m backup.Manifest) origin { return archiveOrigin(backup.Point{}, backup.Located{Backup: m}) }
+	for name, c := range map[string]struct {
+		old  restorePlan
+		dead func([]site)
+		from origin
+		flag string
+		want outcome.Outcome
+	}{
+		"it stays on":             {old: restorePlan{Auth: on}, from: origin{Auth: on}},
+		"it stays off":            {old: restorePlan{Auth: off}, from: origin{Auth: off}},
+		"nothing suggests it":     {from: origin{Auth: off}},
+		"it goes off":             {old: restorePlan{Auth: on}, from: origin{Auth: off}, flag: "--allow-auth-off"},
+		"the cluster did not say": {old: restorePlan{Serving: true}, from: origin{Auth: off}, flag: "--allow-auth-off"},
+		"damaged data shows it":   {dead: func(s []site) { s[0].ShowsAuth = true }, from: origin{Auth: off}, flag: "--allow-auth-off"},
+		"the data was not read":   {dead: func(s []site) { s[0].Data = nil }, from: origin{Auth: off}, flag: "--allow-auth-off"},
+		"v2 passwords are lost":   {from: archive(backup.Manifest{V2: &backup.V2Store{AuthLost: true}}), flag: "--allow-auth-off"},
+		"v2 keys are removed":     {dead: func(s []site) { s[0].Data.HasV2 = true }, from: origin{SHA256: "0"}, flag: "--no-v2"},
+		"v2 keys are left out":    {old: restorePlan{DropV2: true}, want: outcome.Incomplete},
+		"a backup without them":   {from: archive(backup.Manifest{V2Err: "denied"}), want: outcome.Incomplete},
+		"a stale backup":          {from: archive(backup.Manifest{Stale: true}), want: outcome.Incomplete},
+		"a zeroed sector":         {from: origin{Doubtful: []string{"k"}}, flag: "--trust-db", want: outcome.Unknown},
+	} {
+		t.Run(name, func(t *testing.T) {
+			checkConsent(t, c.flag, outcome.Worst(c.want, outcome.Complete), func(flags ...string) ([]outcome.Gap, error) {
+				sites, d := stopped(10), c.old
+				if c.dead != nil {
+					c.dead(sites)
+				}
+				j := parsed(t, Restore, flags...).(*restoreJob)
+				d.Replaced = j.findReplaced(t.Context(), &frame.Env{Inventory: &inventory.Inventory{}}, sites, d, c.from)
+				var p frame.Plan
+				err := j.weighLosses(nil, &p, &d, c.from)
+				return d.Gaps, err
+			})
+		})
+	}
+}
+
+// The manifest of an old backup does not record the setting, so only the restored database shows it.
+func TestRestoreChecksTheDatabaseForAuthentication(t *testing.T) {
+	for _, was := range []replaced{{Auth: "it is on"}, {V2Auth: true}} {
+		r := restoreRun{job: parsed(t, Restore).(*restoreJob), plan: restorePlan{Replaced: was}}
+		r.Run = new(frame.Run)
+		wantRefusal(t, r.checkExposure(&rebuild.Database{}), "--allow-auth-off")
+		wantRefusal(t, r.checkExposure(&rebuild.Database{State: rebuild.State{AuthEnabled: true, V2Auth: true}}), "")
+	}
+}

@@ -1,0 +1,139 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/cli/consent"
+	"theseus/internal/ops/client/v2client"
+	"theseus/internal/ops/commands/cluster/frame"
+	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/observe/probe"
+	"theseus/internal/ops/observe/survey"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/lists"
+)
+
+// This file has the losses of a restore that --yes does not accept.
+
+// replaced is what a restore may take from the old cluster, apart from its later writes.
+type replaced struct {
+	Auth   string `json:"auth,omitempty"` // why authentication is or may be on; "" if nothing suggests that
+	HasV2  bool   `json:"hasV2,omitempty"`
+	V2Auth bool   `json:"v2Auth,omitempty"`
+}
+
+// findReplaced asks the serving cluster, and otherwise looks at the members' data and at the archive.
+func (j *restoreJob) findReplaced(ctx context.Context, env *frame.Env, sites []site, d restorePlan, from origin) (r replaced) {
+	unread := func(s site) bool { return s.Usage.Exists && s.Data == nil && s.Fault == "" }
+	switch {
+	case d.Auth == survey.AuthOff:
+	case d.Auth == survey.AuthOn:
+		r.Auth = "it is on in the cluster"
+	case d.Serving || slices.ContainsFunc(sites, unread):
+		r.Auth = "the cluster's setting could not be read"
+	case from.Auth != survey.AuthOn:
+		latest, _ := j.locate(ctx, env) // without an archive, the other signs remain
+		r.Auth = signOfAuth(env.Inventory, sites, latest, 0)
+	}
+	if s, serves := lists.Find(sites, site.Serves); serves && s.Data == nil {
+		r.askV2(ctx, env, s.Name)
+		return r
+	}
+	if withData := lists.Filter(sites, func(s site) bool { return s.Data != nil && !s.blank() }); len(withData) > 0 {
+		newest := slices.MaxFunc(withData, func(a, b site) int { return compareLogs(&a, &b) }).Data
+		r.HasV2, r.V2Auth = newest.HasV2, newest.V2Auth
+	}
+	return r
+}
+
+// askV2 fills in the v2 data of a serving member. One that does not serve the v2 API has no clients of it.
+func (r *replaced) askV2(ctx context.Context, env *frame.Env, name string) {
+	members, err := env.Inventory.V2Members(func(n string) bool { return n == name })
+	if err != nil || len(members) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probe.AskTimeout)
+	defer cancel()
+	switch tree, err := members[0].Read(ctx); {
+	case err == nil:
+		r.HasV2, r.V2Auth = !tree.Empty(), tree.AuthOn
+	case v2client.Code(err) == v2client.CodeUnauthorized:
+		r.V2Auth, _ = members[0].AuthEnabled(ctx) // Theseus also refuses this way with the API off
+		r.HasV2 = r.V2Auth
+	}
+}
+
+// exposure says why a state may turn authentication off, or returns "". auth is its setting, and v2Open says that
+// it is known to have no v2 authentication.
+func (r replaced) exposure(auth survey.Auth, v2Open bool) string {
+	switch {
+	case r.Auth != "" && auth == survey.AuthOff:
+		return "authentication is turned OFF, because it is disabled in the restored state, although " + r.Auth
+	case r.V2Auth && v2Open:
+		return "v2 authentication is turned OFF, because the restored state lacks it"
+	}
+	return ""
+}
+
+// weighLosses obtains the consents that a restore needs, and records in d what keeps its result from being complete.
+func (j *restoreJob) weighLosses(ask consent.Prompt, p *frame.Plan, d *restorePlan, from origin) error {
+	if len(from.Doubtful) > 0 {
+		gap, err := j.trustValues(ask, "the "+from.kind(), from.Doubtful, advice.Action("restore another backup"))
+		if err != nil {
+			return err
+		}
+		d.Gaps, p.Warnings = append(d.Gaps, gap), append(p.Warnings, gap.Why)
+	}
+	if d.Replaced.HasV2 && (from.isSnapshot() || from.Full.V2Err != "") {
+		loss := consent.Loss{
+			Why:      fmt.Sprintf("the cluster has v2 keys and the %s has none, so they are removed", from.kind()),
+			Question: "Remove the v2 keys?", Instead: advice.Action("restore a backup that has them"),
+		}
+		if err := j.noV2.Require(ask, loss); err != nil {
+			return err
+		}
+		p.Warnings = append(p.Warnings, loss.Why)
+	}
+	d.Gaps = append(d.Gaps, from.gaps(j.point, j.allowStale, j.noV2.Given())...)
+	if d.DropV2 && !j.noV2.Given() {
+		const why = "the backup's v2 data is left out, because etcd 3.6 and later do not start with it"
+		d.Gaps, p.Warnings = append(d.Gaps, outcome.Missing(why, advice.Next{})), append(p.Warnings, why)
+	}
+	why := d.Replaced.exposure(from.Auth, !from.HasV2 || d.DropV2)
+	if why == "" && from.V2AuthLost && !d.DropV2 {
+		why = "v2 authentication is turned OFF, because etcd does not give its v2 passwords to a backup"
+	}
+	if why != "" {
+		return j.allowAuthOff(ask, p, why, advice.Action("restore a state that has it"))
+	}
+	p.Accepts.AuthOff = j.authOff.Given() // for what only the restored database shows
+	return nil
+}
+
+// gaps returns why the state may not be what the cluster had at a point. A zero point is the latest.
+func (o *origin) gaps(to backup.Point, allowStale, noV2 bool) []outcome.Gap {
+	exact := o.Changes > 0 || to.Revision > 0 // later changes, or the operator, vouch for the revision
+	gaps := manifest.Gaps(&o.Full, manifest.Accepted{Stale: allowStale || exact, NoV2: noV2, Break: true})
+	for i := range gaps {
+		gaps[i].Next = advice.Next{} // a second restore would not help
+	}
+	return slices.Concat(gaps, o.Gaps)
+}
+
+// checkExposure refuses a database without authentication that the plan could not foresee.
+func (r *restoreRun) checkExposure(db *rebuild.Database) error {
+	was := r.plan.Replaced
+	if was.Auth == "" && r.plan.Auth == survey.AuthOn { // a plan of 0.8.0 or earlier
+		was.Auth = "it is on in the cluster"
+	}
+	why := was.exposure(survey.AuthOf(db.AuthEnabled), !db.V2Auth)
+	if why == "" || r.Plan.Accepts.AuthOff {
+		return nil
+	}
+	return r.job.allowAuthOff(nil, new(frame.Plan), why, advice.Action("restore a state that has it"))
+}
