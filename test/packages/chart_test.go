@@ -241,7 +241,7 @@ func olderChart(r *release) {
 	}
 }
 
-// startFromSnapshot saves a snapshot with the job, and starts a new release from it.
+// startFromSnapshot saves a snapshot with the job, loses all volumes, and starts a new release from the snapshot.
 func startFromSnapshot(r *release) {
 	install(r)
 	r.verify(3)
@@ -255,10 +255,20 @@ func startFromSnapshot(r *release) {
 	if err != nil || len(files) != 1 || files[0] == old {
 		r.t.Fatalf("the snapshots are %v, %v", files, err)
 	}
+	lost, err := r.root().Put(r.t.Context(), "lost", "")
+	check(r.t, err)
 	r.stop(1)
 	r.stop(2)
 	for pod := range 3 {
 		r.wipe(pod)
+	}
+	r.extra = variables{"THESEUS_CLUSTER_STATE": "existing"}
+	r.up(ours, 0, 1, 2)
+	for pod := range 3 {
+		r.logged(pod, "may only join an existing cluster")
+	}
+	for pod := range 3 {
+		r.stop(pod)
 	}
 	r.extra = variables{
 		"ETCD_START_FROM_SNAPSHOT": "yes", "ETCD_INIT_SNAPSHOTS_DIR": r.shared,
@@ -267,6 +277,11 @@ func startFromSnapshot(r *release) {
 	r.up(ours, 0, 1, 2)
 	r.ready(ours, 0, 1, 2)
 	before := r.verify(3)
+	next, err := r.root().Put(r.t.Context(), "next", "")
+	check(r.t, err)
+	if next.Header.Revision <= lost.Header.Revision {
+		r.t.Errorf("revision %d is used again", next.Header.Revision)
+	}
 	if !tier.Runs(tier.Release) {
 		return
 	}

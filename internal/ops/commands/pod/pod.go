@@ -31,6 +31,7 @@ import (
 	"theseus/config"
 	"theseus/internal/ops/client/connect"
 	"theseus/internal/ops/commands/pod/decide"
+	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/host/bitnami"
 	"theseus/internal/shared/lists"
 	"theseus/internal/shared/managed"
@@ -126,6 +127,7 @@ func (p *Pod) bootstrap() error {
 	err = offline.Restore(p.settings.InitSnapshot, offline.RestoreOptions{
 		DataDir: cfg.ResolvedDataDir(), Name: cfg.Name, Cluster: cfg.ResolvedInitialCluster(),
 		PeerURLs: config.JoinURLs(cfg.AdvertisePeerURLs), Token: cfg.ClusterToken,
+		Bump: rebuild.RevisionGap, // the clients of a lost cluster reconnect, and would miss changes at reused revisions
 	})
 	if err != nil {
 		return fmt.Errorf("start from snapshot %s: %w: give every pod the same, complete file", p.settings.InitSnapshot, err)
