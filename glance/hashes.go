@@ -184,6 +184,8 @@ func judgeHashes(members, asked []facts.Member, answers []storehash.Answer) (c c
 // cannotHash explains an error that a healthy member returns each time. It returns "" for any other.
 func cannotHash(err error) string {
 	switch {
+	case etcderr.Is(err, rpctypes.ErrInvalidAuthToken):
+		return "it has rejected the login's token"
 	case remote.Denied(err):
 		return "hashes need a login with the root role"
 	case etcderr.Is(err, rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner)):

@@ -43,12 +43,13 @@ func (s *Status) addHosts(r *reach.Reach) {
 	if r.SSH != "" && !chosen { // only the hosts can show that members which all serve have the wrong data
 		r.Hosts.Patience = max(r.Hosts.PatienceInTrouble, probe.HostTimeout)
 	}
-	r.Hosts.Wanted = chosen || r.SSH != ""
+	r.Hosts.Wanted = chosen || (r.SSH != "" && !s.unasked)
 	_, noState := os.Stat(inv.State)
 	mayLogIn := chosen || r.SSH != "" || noState == nil
 	for _, m := range inv.Members {
 		entry := reach.Entry{Name: m.Name, Endpoint: m.Endpoint, OnlyInTrouble: m.Host.SSH != "" && !mayLogIn}
-		if r.Hosts.PatienceInTrouble > 0 && m.Host.Traits().Shell && inventory.WorldFor(inv) == nil {
+		barred := s.unasked && !chosen && m.Host.SSH != "" // nobody has asked for a login
+		if r.Hosts.PatienceInTrouble > 0 && !barred && m.Host.Traits().Shell && inventory.WorldFor(inv) == nil {
 			entry.Read = func(ctx context.Context) facts.OnHost {
 				h, _ := hostfacts.One(ctx, inv, m) // it has a host
 				return h

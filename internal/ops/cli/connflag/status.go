@@ -15,6 +15,7 @@ type Status struct {
 	archive reach.Archive
 	// Cluster is what the flags have selected. [Status.Reach] sets it.
 	Cluster Cluster
+	unasked bool // Cluster is that of this machine's member, which no flag has named
 }
 
 // AddStatus gives cmd the connection flags and those of the archive. Call [Status.Reach] after
@@ -40,7 +41,7 @@ func (s *Status) Reach() (reach.Reach, error) {
 		return reach.Reach{}, err
 	}
 	if own, ok := s.ownMember(); ok {
-		c = own
+		c, s.unasked = own, true
 	}
 	s.Cluster = c
 	a := s.archive
