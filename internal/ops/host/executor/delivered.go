@@ -120,11 +120,11 @@ func (s *Host) otherService(ctx context.Context, program string) (string, error)
 		}
 		places = append(places, linesOf(out)...)
 	}
-	out, err := s.Script(ctx, deliveredScript, append([]string{"users", program}, places...)...)
+	unit := strings.TrimSuffix(s.Spec.Unit, ".service") + ".service"
+	out, err := s.Script(ctx, deliveredScript, append([]string{"users", program, unit}, places...)...)
 	if err != nil {
 		return "", fmt.Errorf("look for other users of %s: %w", program, err)
 	}
-	unit := strings.TrimSuffix(s.Spec.Unit, ".service") + ".service"
 	return lists.First(linesOf(out), func(file string) bool {
 		return path.Base(file) != unit && path.Base(path.Dir(file)) != unit+".d" && path.Base(file) != s.Spec.Service
 	}), nil

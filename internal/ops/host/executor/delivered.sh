@@ -1,4 +1,4 @@
-# Usage: obstacle FILE [DIRECTORY...], users FILE PATH..., or replace FILE SOURCE. The directories hold copies, two
+# Usage: obstacle FILE [DIRECTORY...], users FILE OWN PATH..., or replace FILE SOURCE. The directories hold copies, two
 # levels down.
 # shellcheck disable=SC3013 # dash, bash and BusyBox have -ef
 set -eu
@@ -62,10 +62,21 @@ obstacle() {
 	fi
 }
 
-# Prints the files at or below the paths that name the program, also through a link, and those that cannot be read.
+# Succeeds for what may not be read. A broken link, or one that masks a unit, starts nothing.
+unreadable() {
+	[ ! -r "$1" ] || return 1
+	[ -e "$1" ] || stat -L -- "$1" 2>&1 | grep -q 'Permission denied'
+}
+
+# Usage: users OWN PATH... Prints the files at or below the paths that name the program, also through a link, and those
+# that cannot be read. It follows links, such as those of "systemctl link". OWN is the name of the member's
+# unit, whose aliases do not count.
 users() {
-	find "$@" \( -type f -o -type d \) 2>/dev/null | while IFS= read -r user; do [ -r "$user" ] || echo "$user"; done
-	grep -rlsI /etcd -- "$@" | while IFS= read -r user; do
+	own=$1
+	shift
+	find -L "$@" 2>/dev/null | while IFS= read -r user; do ! unreadable "$user" || echo "$user"; done
+	find -L "$@" -type f -exec grep -lsI /etcd -- {} + 2>/dev/null | while IFS= read -r user; do
+		case $user in *.service) for dir; do [ ! "$user" -ef "$dir/$own" ] || continue 2; done ;; esac
 		grep -vE '^[[:space:]]*([#;]|Condition|Assert)' -- "$user" | tr " \t\"'=" '[\n*]' | sed -n 's/^[-@+!:]*\(\/.*\/etcd\)$/\1/p' |
 			while IFS= read -r name; do
 				if [ "$name" = "$file" ] || [ "$name" -ef "$file" ]; then echo "$user" && break; fi

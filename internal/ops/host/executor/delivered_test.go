@@ -89,8 +89,25 @@ func TestUnreadableServiceMayUseTheProgram(t *testing.T) {
 	if os.Getuid() == 0 {
 		host.Prefix = []string{"setpriv", "--reuid=4321", "--regid=4321", "--clear-groups"}
 	}
-	out, err := host.Script(t.Context(), deliveredScript, "users", "/bin/etcd", dir+"/other")
+	out, err := host.Script(t.Context(), deliveredScript, "users", "/bin/etcd", "etcd.service", dir+"/other")
 	if got := linesOf(out); err != nil || !slices.Equal(got, []string{dir + "/other/run"}) {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
+func TestLinkedUnitMayUseTheProgram(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	const files = `mkdir units srv srv/dropins; for f in srv/own srv/other srv/dropins/a.conf; do
+		echo ExecStart=/bin/etcd >$f; done; cd units
+		ln -s ../srv/own etcd.service; ln -s etcd.service alias.service; ln -s /dev/null masked.service
+		ln -s gone broken.service; ln -s ../srv/other linked.service; ln -s ../srv/dropins third.service.d; ln -s . loop`
+	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", files).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	out, err := NewHost(Spec{}).Script(t.Context(), deliveredScript, "users", "/bin/etcd", "etcd.service", dir+"/units")
+	want := []string{dir + "/units/linked.service", dir + "/units/third.service.d/a.conf"}
+	if got := slices.Sorted(slices.Values(linesOf(out))); err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %q, %v", got, err)
 	}
 }
