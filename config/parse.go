@@ -10,6 +10,7 @@ import (
 	"sort"
 	"strings"
 
+	"theseus/internal/shared/secret"
 	"theseus/internal/shared/setting"
 )
 
@@ -146,7 +147,7 @@ func (c *Config) fromEnvironment(environ []string, set *flag.FlagSet, byName map
 		_, isFlag := byName[flagName]
 		switch {
 		case !isFlag:
-			c.Warnings = append(c.Warnings, Warning{Message: "unrecognized environment variable", Fields: []any{"environment-variable", discreet(kv)}})
+			c.Warnings = append(c.Warnings, Warning{Message: "unrecognized environment variable", Fields: []any{"environment-variable", secret.Setting(kv)}})
 		case c.set[flagName]:
 			return fmt.Errorf("conflicting environment variable is shadowed by corresponding command-line flag (either unset environment variable or disable flag)): %s", name)
 		default:
@@ -154,7 +155,7 @@ func (c *Config) fromEnvironment(environ []string, set *flag.FlagSet, byName map
 				return fmt.Errorf("invalid value %q for %s: %w", value, name, err)
 			}
 			c.note(name, byName[flagName])
-			c.Warnings = append(c.Warnings, Warning{Info: true, Message: "recognized and used environment variable", Fields: []any{"variable-name", name, "variable-value", strings.TrimPrefix(discreet(kv), name+"=")}})
+			c.Warnings = append(c.Warnings, Warning{Info: true, Message: "recognized and used environment variable", Fields: []any{"variable-name", name, "variable-value", strings.TrimPrefix(secret.Setting(kv), name+"=")}})
 		}
 	}
 	return nil

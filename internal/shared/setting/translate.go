@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"theseus/internal/shared/lists"
+	"theseus/internal/shared/secret"
 	"theseus/version"
 )
 
@@ -366,10 +367,7 @@ func (t *translator) result() *Translation {
 
 // line returns the setting as it is written, without a password.
 func (s Setting) line() string {
-	value := s.Value
-	if strings.HasSuffix(s.Name, "password") {
-		value = "..."
-	}
+	value := secret.Value(s.Name, s.Value)
 	if s.Name == retention && s.Source == FromFile && s.Type == TypeString {
 		value = strconv.Quote(value)
 	}

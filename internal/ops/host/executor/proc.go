@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/host/hostshell"
+	"theseus/internal/shared/secret"
 	"theseus/internal/shared/setting"
 )
 
@@ -51,9 +52,7 @@ func (s *Host) Process(ctx context.Context, pid string) (Process, error) {
 		Args: strings.Split(strings.TrimSuffix(args, "\x00"), "\x00"),
 	}
 	p.OpenRC = p.Env["RC_SVCNAME"]
-	maps.DeleteFunc(p.Env, func(name, _ string) bool {
-		return !strings.HasPrefix(name, "ETCD_") && !slices.Contains([]string{"GOGC", "GOMEMLIMIT", "GOMAXPROCS", "GODEBUG"}, name)
-	})
+	maps.DeleteFunc(p.Env, func(name, _ string) bool { return !secret.IsMemberVariable(name) })
 	return p, nil
 }
 

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/host/hostshell"
 	"theseus/internal/shared/filekey"
 	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/secret"
 	"theseus/internal/shared/setting"
 	"theseus/version"
 )
@@ -109,6 +110,7 @@ func (s start) trialFlags(r release) []trialFlag {
 			return
 		}
 		word := "--" + st.Name + "=" + computedPart().ReplaceAllString(st.Value, "0")
+		word = secret.Setting(word) // any user can read the arguments of the trial
 		guessed := computed(st.Value) || (st.Value == "" && s.partial)
 		all = append(all, trialFlag{st.Name, word, st.Source, st.Key, guessed})
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"theseus/internal/ops/host/hostshell"
+	"theseus/internal/shared/secret"
 )
 
 // native is what is read of a container as containerd has it; sameAs compares the rest.
@@ -202,6 +203,24 @@ func (r *remake) nerdctlFlags() ([]string, error) {
 	}
 	add("label", ofLabel+"="+r.name, imageLabel+"="+r.ref)
 	return flags, nil
+}
+
+// withoutSecrets moves the variables that hold secrets from the arguments, which any user can read, into the text of a
+// file for standard input. Such a file cannot hold a line break, or blanks at the end of a value.
+func withoutSecrets(flags []string) (public []string, envFile string) {
+	for _, flag := range flags {
+		variable, ok := strings.CutPrefix(flag, "--env=")
+		fits := strings.TrimSpace(variable) == variable && !strings.Contains(variable, "\n")
+		if ok && fits && secret.Setting(variable) != variable {
+			envFile += variable + "\n"
+		} else {
+			public = append(public, flag)
+		}
+	}
+	if envFile != "" {
+		public = append(public, "--env-file=/dev/stdin")
+	}
+	return public, envFile
 }
 
 // ofEngine tells whether a label is nerdctl's, containerd's or this tool's.

@@ -6,12 +6,14 @@ import (
 	"maps"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/executor/systemd"
 	"theseus/internal/shared/lazy"
 	"theseus/internal/shared/lists"
+	"theseus/internal/shared/secret"
 	"theseus/internal/shared/shellquote"
 )
 
@@ -55,12 +57,27 @@ func (c change) underSnap(snap string) []string {
 		argv = append(argv, executor.ServeWord)
 	}
 	env := maps.Clone(c.now.Env)
-	for name, value := range env {
-		env[name] = current(value)
+	var private []string // any user can read a unit's variables and command
+	for name, value := range c.now.Env {
+		if env[name] = current(value); secret.Value(name, value) != value {
+			delete(env, name)
+			private = append(private, name)
+		}
 	}
-	lines := systemd.Override(append(argv, lists.Map(c.now.MemberArgs(), current)...), env)
+	args := secret.Args(c.now.MemberArgs())
+	lines := systemd.Override(append(argv, lists.Map(args, current)...), env)
+	var steps []string
+	if slices.Sort(private); len(private) > 0 {
+		secrets := strings.TrimSuffix(file, ".conf") + ".env"
+		lines = append(lines, "EnvironmentFile="+secrets)
+		steps = append(steps, fmt.Sprintf("create %s with mode 600, and set %s in it as the member has them",
+			secrets, strings.Join(private, ", ")))
+	}
+	if !slices.Equal(args, c.now.MemberArgs()) {
+		steps = append(steps, fmt.Sprintf("in %s, replace %s by the values of the member's flags", file, secret.Mask))
+	}
 	if path.IsAbs(c.now.Dir) {
 		lines = append(lines, "WorkingDirectory="+strings.ReplaceAll(current(c.now.Dir), "%", "%%"))
 	}
-	return []string{writeCommand(path.Dir(file), file, lines...), restartUnit(unit)}
+	return slices.Concat([]string{writeCommand(path.Dir(file), file, lines...)}, steps, []string{restartUnit(unit)})
 }

@@ -1,0 +1,14 @@
+package facts
+
+import (
+	"encoding/json"
+
+	"theseus/internal/shared/secret"
+)
+
+// MarshalJSON masks the secrets among the member's settings. Only what was read from a host has the real values.
+func (m Member) MarshalJSON() ([]byte, error) {
+	type plain Member
+	m.Args, m.Env, m.File = secret.Args(m.Args), secret.Variables(m.Env), secret.File(m.File)
+	return json.Marshal(plain(m))
+}
