@@ -57,7 +57,7 @@ type Traits struct {
 	Remote      bool // it takes ssh, sshKey and sudo
 	Images      bool // the member runs an image, so no package of the host is its own
 	Scheduled   bool // Kubernetes places and restarts the member, which is reached through the API server
-	InInventory bool // the inventory is the member's definition, and this tool's user runs it
+	InInventory bool // the inventory is the member's definition, and this tool starts it
 	Installable bool // the cluster commands can set up such a member on a new host
 	ByHand      bool // only the operator can stop, redefine and start the member
 }

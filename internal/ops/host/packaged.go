@@ -260,3 +260,14 @@ func (x *packaged) programOf(ctx context.Context, p executor.Program, id string)
 
 // Close ends both connections.
 func (x *packaged) Close() error { return errors.Join(x.Full.Close(), x.host.Close()) }
+
+// Remember implements [executor.Inheritor].
+func (x *packaged) Remember(ctx context.Context) error { return executor.Remember(ctx, x.Full) }
+
+// StartNote implements [executor.Inheritor].
+func (x *packaged) StartNote(ctx context.Context) string {
+	if inner, ok := x.Full.(executor.Inheritor); ok {
+		return inner.StartNote(ctx)
+	}
+	return ""
+}

@@ -182,6 +182,9 @@ func (r *run) startAll(ctx context.Context, _ plan.Step) (string, error) {
 func (o outage) startEach(ctx context.Context, members []string) error {
 	clear(o.check.Compared)
 	return downgrade.Each(members, func(name string) error {
+		if note := executor.StartNote(ctx, o.o.Hosts[name], name); note != "" {
+			o.show.Note("%s", note)
+		}
 		_, err := o.quiet().Start(ctx, name)
 		return err
 	})

@@ -78,6 +78,15 @@ type Dependency interface {
 	CheckDependent(ctx context.Context) error
 }
 
+// Inheritor is an executor whose member has no definition of its user, environment and limits. It keeps those that the
+// member had while it ran.
+type Inheritor interface {
+	// Remember records them, if the member runs. Stop does that too.
+	Remember(ctx context.Context) error
+	// StartNote says what Start would use because they are not known, or returns "".
+	StartNote(ctx context.Context) string
+}
+
 // Disabler is an executor whose stopped member would start again when its host boots.
 type Disabler interface {
 	// Disable prevents that, until the next Start.

@@ -90,7 +90,7 @@ type Spec struct {
 	Socket    string   `json:"socket,omitempty"`    // docker, nerdctl; empty means the engine's default
 	Manifest  string   `json:"manifest,omitempty"`  // staticpod
 	Command   []string `json:"command,omitempty"`   // process: program and arguments
-	Env       []string `json:"env,omitempty"`       // process: NAME=value, added to this environment
+	Env       []string `json:"env,omitempty"`       // process: NAME=value, added to the member's own environment
 	Dir       string   `json:"dir,omitempty"`       // process: working directory
 	PIDFile   string   `json:"pidFile,omitempty"`   // process: where the pid stands; our notes stand beside it
 	Log       string   `json:"log,omitempty"`       // process: where its output is appended; empty means PIDFile with .log behind it. openrc, runit, s6: where it is read

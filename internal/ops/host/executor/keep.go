@@ -30,13 +30,13 @@ func KeptDirs(spec Spec) []string {
 	}
 	own := cmp.Or(spec.PIDFile, spec.Service, spec.Unit)
 	within := func(dir string) bool { return strings.HasPrefix(own, dir) }
+	dir := "/theseus-upgrade/kept-" + strings.NewReplacer("/", "_", "@", "_").Replace(own)
 	switch {
 	case !path.IsAbs(own), slices.ContainsFunc([]string{"/run/", "/var/run/", "/dev/", "/etc/"}, within):
-		dir := "/theseus-upgrade/kept-" + strings.NewReplacer("/", "_", "@", "_").Replace(own)
 		// SELinux starts no service from /var/lib, which releases up to 0.5.0 used. But /opt may be read-only.
 		return []string{"/opt" + dir, "/var/lib" + dir}
-	case spec.PIDFile != "":
-		return []string{own + KeptSuffix}
+	case spec.PIDFile != "": // it may be in a directory of the operator's, which the member's user cannot enter
+		return []string{own + KeptSuffix, "/opt" + dir}
 	}
 	return []string{path.Join(own, "program"+KeptSuffix)}
 }
@@ -82,7 +82,11 @@ func (s *Host) keepAs(ctx context.Context, from string, kept Program, pid string
 	if _, err := s.TellVersion(ctx, kept); err != nil {
 		return err
 	}
-	return s.ExecutableBy(ctx, pid, kept.Binary)
+	err := s.ExecutableBy(ctx, pid, kept.Binary)
+	if err != nil { // a rollback must not find it
+		_, _ = s.Script(ctx, `rm -f -- "$1"; rmdir -- "${1%/*}" "${1%/*/*}"`, kept.Binary) // they may hold other copies
+	}
+	return err
 }
 
 // Unchanged compares the files.

@@ -39,6 +39,24 @@ func DefinedVersion(ctx context.Context, x Executor) (string, error) {
 	return Adapt(x).DefinedVersion(ctx)
 }
 
+// StartNote returns a line for the operator if x's member, called name, would start with defaults; see [Inheritor].
+func StartNote(ctx context.Context, x Executor, name string) string {
+	if heir, ok := x.(Inheritor); ok {
+		if how := heir.StartNote(ctx); how != "" {
+			return name + " starts " + how
+		}
+	}
+	return ""
+}
+
+// Remember is [Inheritor.Remember] for any executor.
+func Remember(ctx context.Context, x Executor) error {
+	if heir, ok := x.(Inheritor); ok {
+		return heir.Remember(ctx)
+	}
+	return nil
+}
+
 // PrepareStop returns the way to stop x's member that keeps it down for the shortest time. next is the program
 // that the caller will start at once, or zero.
 func PrepareStop(ctx context.Context, x Executor, next Program) (stop func(context.Context) error, err error) {

@@ -127,6 +127,13 @@ make_dir() {
 	flush "${1%/*}/"
 }
 
+# Creates a missing data directory for the member's user, who could not enter one of root's.
+make_data() {
+	[ ! -d "$data" ] || return 0
+	make_dir "$data"
+	[ -z "$owner" ] || [ "$(id -u)" != 0 ] || chown "$owner" "$data"
+}
+
 # Gives a directory to the owner of $2, if only root could write to it.
 hand_over() {
 	case $(stat -L -c '%u %A' "$1") in
@@ -367,7 +374,7 @@ progress)
 	if activated; then echo staged activated; fi
 	;;
 stage)
-	make_dir "$data"
+	make_data
 	lock
 	if activated; then exec cat >/dev/null; fi
 	unmounted
@@ -382,7 +389,7 @@ stage)
 	flush "$data"
 	;;
 move-aside)
-	make_dir "$data"
+	make_data
 	lock
 	[ ! -e "$aside/.moved" ] || exit 0
 	stopped

@@ -2,6 +2,7 @@ package discover
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/output/keytext"
 	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/secret"
 	"theseus/internal/shared/shellquote"
 	"theseus/internal/shared/textfile"
 )
@@ -56,10 +58,11 @@ func (s *Survey) Save() error {
 		return nil
 	}
 	for name, pid := range notes {
-		if err := create(name, strconv.Itoa(pid)+"\n"); err != nil {
+		if err := create(name, strconv.Itoa(pid)+"\n", 0o644); err != nil {
 			return err
 		}
 	}
+	s.rememberProcesses()
 	if s.blind != nil && s.blind.ca != nil {
 		if err := s.store().Write(s.store().CAFile(pki.Client), s.blind.ca); err != nil {
 			return err
@@ -68,7 +71,20 @@ func (s *Survey) Save() error {
 	if s.scratch != "" {
 		return nil
 	}
-	return create(s.file, text)
+	return create(s.file, text, 0o600) // host.env and host.command may hold secrets
+}
+
+// rememberProcesses records how the plain processes run, for one that dies before a command stops it. A failure does
+// not matter here, because a stop records the same, or refuses.
+func (s *Survey) rememberProcesses() {
+	for _, m := range s.members {
+		if m.found == nil || !m.found.Spec.Traits().InInventory || s.scratch != "" {
+			continue
+		}
+		if x, err := host.New(m.found.Spec); err == nil {
+			_ = errors.Join(executor.Remember(context.Background(), x), x.Close())
+		}
+	}
 }
 
 // Summarize says what the inventory has of each member, and what it lacks.
@@ -130,8 +146,8 @@ func (s *Survey) setRemarks() (lines []string) {
 }
 
 // create writes a file that must not be there yet.
-func create(name, text string) error {
-	f, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+func create(name, text string, mode fs.FileMode) error {
+	f, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%s already exists: move it, or choose another file with -o", name)
 	}
@@ -188,6 +204,9 @@ func (s *Survey) Text() string {
 			m.found = new(*m.found)
 			m.found.Spec.PIDFile = s.relative(m.found.Spec.PIDFile)
 			m.found.Spec.SSHKey = s.relative(m.found.Spec.SSHKey)
+			if s.file == "-" {
+				b.WriteString(hideSecrets(m.Name, &m.found.Spec))
+			}
 		}
 		if m.endpoint == "" { // a member that has never started has no client URL; its entry says to check this one
 			scheme, _, _ := strings.Cut(s.asked, ":")
@@ -218,6 +237,24 @@ func (s *Survey) Text() string {
 	b.WriteString("# The default target is the running program. This names a binary, an image or a package on the hosts:\n")
 	b.WriteString("# target: {binary: /usr/bin/theseus}\n")
 	return b.String()
+}
+
+// hideSecrets takes the secrets out of a host entry that is printed, and returns comments that say so.
+func hideSecrets(member string, spec *host.Spec) (comments string) {
+	var env []string
+	for _, variable := range spec.Env {
+		if name, _, _ := strings.Cut(variable, "="); secret.Setting(variable) != variable {
+			comments += comment("  ", name+" is not shown; "+member+" keeps it from its running process")
+		} else {
+			env = append(env, variable)
+		}
+	}
+	command := secret.Args(spec.Command)
+	if !slices.Equal(command, spec.Command) {
+		comments += comment("  ", todo+" the values in the place of "+secret.Mask+" in the command of "+member)
+	}
+	spec.Env, spec.Command = env, command
+	return comments
 }
 
 // relative names a file below the inventory's directory from there, so that the directory can be moved.

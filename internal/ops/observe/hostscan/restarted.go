@@ -38,5 +38,5 @@ func RecordRestarted(ctx context.Context, spec host.Spec, x executor.Executor) (
 	if err := f.WriteFile(ctx, spec.PIDFile, []byte(strconv.Itoa(pid)+"\n")); err != nil {
 		return 0, fmt.Errorf("record that the member runs as pid %d: %w", pid, err)
 	}
-	return pid, nil
+	return pid, executor.Remember(ctx, x)
 }

@@ -84,6 +84,9 @@ func (c *Checker) Start(ctx context.Context, name string) (string, error) {
 	if slow, ok := x.(executor.SlowStarter); ok {
 		what += "; " + slow.StartAdvice()
 	}
+	if note := executor.StartNote(ctx, x, name); note != "" {
+		c.screen().Note("%s", note)
+	}
 	defer c.screen().Blocking(what)()
 	if err := within(ctx, StageTimeout, x.Start); err != nil {
 		return "", withCause(ctx, x, err)

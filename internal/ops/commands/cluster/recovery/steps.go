@@ -274,7 +274,7 @@ func (w swap) startIf(ctx context.Context, name string, check func(context.Conte
 		return err
 	}
 	x, _ := hosts(w.Env).Open(name) // look has used it
-	checker := health.Checker{Hosts: map[string]executor.Executor{name: x}}
+	checker := health.Checker{Hosts: map[string]executor.Executor{name: x}, Display: w.Screen}
 	_, err := checker.Start(ctx, name)
 	return err
 }

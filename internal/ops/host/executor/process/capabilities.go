@@ -4,6 +4,7 @@ import "theseus/internal/ops/host/executor"
 
 var (
 	_ executor.Full        = (*process)(nil)
+	_ executor.Inheritor   = (*process)(nil)
 	_ executor.Keeper      = (*process)(nil)
 	_ executor.Recaller    = (*process)(nil)
 	_ executor.SwapChecker = (*process)(nil)

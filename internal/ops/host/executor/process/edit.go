@@ -17,14 +17,24 @@ func (x *process) PlanEdit(ctx context.Context, changes []setting.Change) (*exec
 	if err != nil || !e.Direct() {
 		return e, err
 	}
+	seen, _, _, err := x.look()
+	if err != nil {
+		return nil, err
+	}
 	edited, err := executor.Form[*process]{
 		Edit: (*process).withEdits,
 		Read: func(x *process) (setting.Member, error) { return executor.Settings(x.next(ctx, x.firstNote())) },
-	}.Rewrite(e, "the inventory", x)
+	}.Rewrite(e, "the inventory", seen)
 	e.InInventory = true
 	e.Commit = func(context.Context) error {
+		now, _, _, err := x.look()
+		if err == nil && now.own.source != fromNothing { // a removed variable must not come back from the record
+			r := now.own.launchRecord
+			r.Listed = slices.Concat(r.Listed, edited.own.Listed)
+			err = now.writeRecord(r)
+		}
 		x.spec, x.launcher = edited.spec, edited.launcher
-		return nil
+		return err
 	}
 	return e, err
 }
@@ -33,5 +43,10 @@ func (x *process) withEdits(edits setting.Edits) (*process, error) {
 	spec, command := x.spec, slices.Concat(x.launcher, x.spec.Command)
 	spec.Command = edits.Args(command)
 	spec.Env = setting.Spliced(spec.Env, edits.Outside(command).LineSplices(spec.Env))
-	return newProcess(spec), nil
+	edited := newProcess(spec)
+	edited.toolDir, edited.own = x.toolDir, x.own
+	for _, e := range edits.From(setting.FromVariable) {
+		edited.own.Listed = append(slices.Clone(edited.own.Listed), setting.VariableOf(e.Flag))
+	}
+	return edited, nil
 }

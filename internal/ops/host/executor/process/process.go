@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/host/executor"
+	"theseus/internal/shared/secret"
 	"theseus/internal/shared/setting"
 )
 
@@ -22,6 +24,7 @@ import (
 //
 //	PIDFILE.start   which start the pid is of: the boot, and the process's line of /proc
 //	PIDFILE.program the note: what Start starts, and what was there before
+//	PIDFILE.launch  the user, environment and limits with which the member ran
 //	PIDFILE.lock    held while a member is being started, by the tool and then by the
 //	                child until it has become the member
 type process struct {
@@ -29,15 +32,20 @@ type process struct {
 	executor.Trials
 	spec     executor.Spec // its Command is without the launcher
 	launcher []string      // the words before the program, such as nice -n 5
+	toolDir  string        // stands in for a working directory that is neither given nor known
+	own      inheritance   // set only in the copy that look returns
 }
 
 // New makes every path of spec absolute, so that a tool that is run from
 // another directory means the same member.
 func New(spec executor.Spec) (executor.Executor, error) {
-	for _, p := range []*string{&spec.PIDFile, &spec.Dir, &spec.Log} {
-		if *p == "" && p == &spec.Log {
-			*p = spec.PIDFile + ".log"
-		}
+	var toolDir string
+	spec.Log = cmp.Or(spec.Log, spec.PIDFile+".log")
+	dir := &spec.Dir
+	if spec.Dir == "" {
+		dir = &toolDir
+	}
+	for _, p := range []*string{&spec.PIDFile, dir, &spec.Log} {
 		abs, err := filepath.Abs(*p)
 		if err != nil {
 			return nil, fmt.Errorf("get the working directory: %w: run the command from a directory that exists", err)
@@ -49,7 +57,9 @@ func New(spec executor.Spec) (executor.Executor, error) {
 			return nil, fmt.Errorf("host.env: %q: use the form NAME=value", e)
 		}
 	}
-	return newProcess(spec), nil
+	x := newProcess(spec)
+	x.toolDir = toolDir
+	return x, nil
 }
 
 func newProcess(spec executor.Spec) *process {
@@ -64,17 +74,24 @@ func local() *executor.Host {
 	return executor.NewHost(executor.Spec{Kind: string(executor.KindProcess)})
 }
 
-// look returns the note, and the process if it runs.
-func (x *process) look() (n note, p proc, err error) {
+// look returns a copy of x that knows what the member inherits, the note, and the process if it runs.
+func (x *process) look() (seen *process, n note, p proc, err error) {
 	if n, err = x.note(); err == nil {
 		p, err = x.find()
 	}
-	return n, p, err
+	if err != nil {
+		return nil, n, p, err
+	}
+	seen = x.with(x.inherit(n, p))
+	if !filepath.IsAbs(x.spec.Command[0]) { // the member's directory and PATH may lead elsewhere
+		n, err = seen.note()
+	}
+	return seen, n, p, err
 }
 
 // Inspect looks into the pid file, the notes and /proc.
 func (x *process) Inspect(ctx context.Context) (executor.State, error) {
-	n, p, err := x.look()
+	x, n, p, err := x.look()
 	if err != nil {
 		return executor.State{}, err
 	}
@@ -82,8 +99,10 @@ func (x *process) Inspect(ctx context.Context) (executor.State, error) {
 	l, err := x.next(ctx, n)
 	if err == nil {
 		st.Args = slices.Clone(l.Args)
+		base := x.base()
 		for name, value := range l.Env {
-			if value != os.Getenv(name) && !strings.Contains(value, executor.Unknown) { // a launcher sets it
+			fromLauncher := value != base.Env[name]
+			if (fromLauncher || secret.IsMemberVariable(name)) && !strings.Contains(value, executor.Unknown) {
 				st.Env[name] = value
 			}
 		}
@@ -116,12 +135,12 @@ func (x *process) Stage(ctx context.Context, p executor.Program) (string, error)
 	return local().StageBinary(ctx, x, p)
 }
 
-func (x *process) CheckSwap(ctx context.Context, _ string, _ []string) error {
-	if err := x.ready(ctx); err != nil {
-		return err
-	}
+func (x *process) CheckSwap(ctx context.Context, program string, _ []string) error {
 	here := local()
-	n, p, err := x.look()
+	x, n, p, err := x.look()
+	if err == nil {
+		err = x.ready(ctx, program)
+	}
 	if err == nil && p.pid != 0 {
 		err = x.unedited(p)
 	}
@@ -188,7 +207,7 @@ func (x *process) Start(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = lock.Close() }()
-	n, p, err := x.look()
+	x, n, p, err := x.look()
 	if err == nil && p.pid == 0 {
 		if err = errors.Join(x.stray(n), x.dropStaleNote(n)); err == nil {
 			err = x.launch(n, lock)
@@ -207,7 +226,7 @@ func (x *process) Start(ctx context.Context) error {
 	return x.awaitProgram(ctx, n)
 }
 
-// awaitProgram waits until the child runs the member's program instead of the shell.
+// awaitProgram waits until the child runs the member's program instead of the launcher.
 func (x *process) awaitProgram(ctx context.Context, n note) error {
 	var start executor.Settling
 	err := executor.Until(ctx, func() (bool, error) {
@@ -265,5 +284,8 @@ func (x *process) lastWords() string {
 
 // Certificates reads a file of this machine.
 func (x *process) Certificates(ctx context.Context, file string) ([]byte, error) {
-	return local().Certificates(ctx, executor.From(x.spec.Dir)(file))
+	if seen, _, _, err := x.look(); err == nil { // otherwise only host.dir is known
+		x = seen
+	}
+	return local().Certificates(ctx, executor.From(x.base().Dir)(file))
 }

@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -16,25 +17,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"theseus/internal/ops/host/executor"
+	"theseus/internal/ops/host/executor/process/profile"
 	"theseus/test/cluster"
 	"theseus/test/hosttest"
 	"theseus/test/short"
 )
-
-// specVariable makes this test binary a tool that does one step and ends.
-const specVariable = "HOST_TEST_SPEC"
-
-func TestMain(m *testing.M) {
-	if dir := os.Getenv(specVariable); dir != "" {
-		x, err := New(scriptSpec(dir))
-		if err == nil {
-			err = x.Start(context.Background())
-		}
-		fmt.Println("started", err)
-		os.Exit(0)
-	}
-	os.Exit(m.Run())
-}
 
 // script stands for a member where only the process matters: it ends on SIGTERM, writes
 // that it did, and can tell a version.
@@ -124,40 +111,32 @@ func TestProcessState(t *testing.T) {
 	}
 }
 
-// TestProcessToolKilledWhileStarting kills the tool when its child has been forked and
-// has not written its pid yet. The next tool waits for that child, and starts no other.
+// TestProcessToolKilledWhileStarting leaves a child that has been forked and has not written its pid yet, as a killed
+// tool does. The next tool waits for that child, and starts no other.
 func TestProcessToolKilledWhileStarting(t *testing.T) {
-	for _, at := range []string{"1", "2"} { // the start record, the pid file
-		t.Run("before mv "+at, func(t *testing.T) {
-			x, dir := newScript(t)
-			stub := t.TempDir()
-			text := fmt.Sprintf("#!/bin/sh\necho >>%[1]s/calls\n[ $(wc -l <%[1]s/calls) = %[2]s ] && while ! [ -e %[1]s/go ]; do :; done\nexec /bin/mv \"$@\"\n", stub, at)
-			must(t, os.WriteFile(filepath.Join(stub, "mv"), []byte(text), 0o755))
-			tool := exec.Command(os.Args[0])
-			tool.Env = append(os.Environ(), specVariable+"="+dir, "PATH="+stub+":"+os.Getenv("PATH"))
-			must(t, tool.Start())
-			hosttest.WaitFor(t, "the child at mv "+at, func() bool {
-				raw, _ := os.ReadFile(filepath.Join(stub, "calls"))
-				return strings.Count(string(raw), "\n") == int(at[0]-'0')
-			})
-			must(t, tool.Process.Kill())
-			_ = tool.Wait()
-			short, cancel := context.WithTimeout(t.Context(), 10*executor.LookEvery)
-			defer cancel()
-			if err := x.Start(short); !errors.Is(err, context.DeadlineExceeded) {
-				t.Fatalf("Start beside a child that is about to be the member: %v, want to wait", err)
-			}
-			must(t, os.WriteFile(filepath.Join(stub, "go"), nil, 0o600))
-			must(t, x.Start(t.Context()))
-			onlyOne(t, dir)
-			raw, err := os.ReadFile(x.spec.PIDFile)
-			must(t, err)
-			if got := "pid " + strings.TrimSpace(string(raw)); got != hosttest.Inspect(t, x).Detail {
-				t.Fatalf("pid file says %s, the member is %s", got, hosttest.Inspect(t, x).Detail)
-			}
-			must(t, x.Stop(t.Context()))
-		})
+	x, dir := newScript(t)
+	seen, n, _, err := x.look()
+	must(t, err)
+	lock, err := x.lock(t.Context())
+	must(t, err)
+	orderR, orderW, err := os.Pipe()
+	must(t, err)
+	child := &exec.Cmd{Path: "/proc/self/exe", Args: []string{profile.ChildName}, ExtraFiles: []*os.File{orderR, os.Stderr, lock}}
+	must(t, errors.Join(child.Start(), orderR.Close(), lock.Close()))
+	short, cancel := context.WithTimeout(t.Context(), 10*executor.LookEvery)
+	defer cancel()
+	if err := x.Start(short); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("Start beside a child that is about to be the member: %v, want to wait", err)
 	}
+	must(t, errors.Join(json.NewEncoder(orderW).Encode(seen.order(seen.argv(n))), orderW.Close()))
+	must(t, x.Start(t.Context()))
+	onlyOne(t, dir)
+	raw, err := os.ReadFile(x.spec.PIDFile)
+	must(t, err)
+	if pid := hosttest.Inspect(t, x).PID; pid != child.Process.Pid || string(raw) != fmt.Sprintln(pid) {
+		t.Fatalf("the child is %d, the pid file says %s, and the member is %d", child.Process.Pid, raw, pid)
+	}
+	must(t, x.Stop(t.Context()))
 }
 
 // TestProcessPIDs is about pid files that are not, or no longer, about the member.

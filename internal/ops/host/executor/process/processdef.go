@@ -10,12 +10,13 @@ import (
 	"strings"
 
 	"theseus/internal/ops/host/executor"
+	"theseus/internal/ops/host/executor/process/profile"
 	"theseus/internal/shared/setting"
 )
 
-// Definition is the inventory's command line, in this tool's environment.
+// Definition is the inventory's command line, in the member's own environment.
 func (x *process) Definition(ctx context.Context) (executor.Definition, error) {
-	n, p, err := x.look()
+	x, n, p, err := x.look()
 	if err != nil {
 		return executor.Definition{}, err
 	}
@@ -26,17 +27,15 @@ func (x *process) Definition(ctx context.Context) (executor.Definition, error) {
 	d := l.OnHost(local().ReadFile)
 	d.Host = local()
 	d.Active = p.pid != 0
+	if d.Owner == "" && x.own.UID != os.Geteuid() && x.own.UID != 0 {
+		d.Owner = fmt.Sprintf("%d:%d", x.own.UID, x.own.GID)
+	}
 	return d, nil
 }
 
 // argv returns the command line that Start runs.
 func (x *process) argv(n note) []string {
 	return slices.Concat(x.launcher, []string{n.Program}, n.Words, executor.MemberArgs(x.spec.Command[1:]))
-}
-
-// base returns the directory and the variables that Start runs it with.
-func (x *process) base() executor.Launch {
-	return executor.Launch{Env: setting.Environment(append(os.Environ(), x.spec.Env...)), Dir: x.spec.Dir}
 }
 
 // launched is base after the launcher, as far as that can be told without reading a file.
@@ -79,6 +78,7 @@ func (x *process) edited(p proc) bool {
 		return filepath.Clean(executor.DataDir(args, env, dir))
 	}
 	running := identity(args[1:], setting.Environment(strings.Split(string(environ), "\x00")), dir)
+	x = x.with(inheritance{launchRecord: launchRecord{Profile: profile.Profile{Dir: dir}}})
 	l, err := x.next(context.Background(), x.firstNote())
 	if err != nil {
 		l = x.launched()

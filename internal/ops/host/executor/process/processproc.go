@@ -17,9 +17,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/internal/ops/host/executor"
+	"theseus/internal/ops/host/executor/process/profile"
 	"theseus/internal/ops/host/hostshell"
 	"theseus/internal/shared/platform"
-	"theseus/internal/storage/vfs"
+	"theseus/internal/shared/secret"
 )
 
 // definition is a program and the words that it wants before a member's arguments.
@@ -85,7 +86,7 @@ func (x *process) writeNote(n note) error {
 	if err != nil {
 		return err
 	}
-	if err := vfs.WriteFileAtomic(vfs.OS, x.spec.PIDFile+".program", append(raw, '\n'), 0o644); err != nil {
+	if err := profile.WriteFile(x.spec.PIDFile+".program", append(raw, '\n'), 0o644, profile.Self()); err != nil {
 		return fmt.Errorf("write the state file: %w: check free space and permissions, then run the command again", err)
 	}
 	return nil
@@ -143,11 +144,8 @@ func (p proc) args() []string {
 // loadingLooks is how often a command line is looked for, a millisecond apart.
 const loadingLooks = 1000
 
-// launching tells whether p is still the shell that is to become the member.
-func (p proc) launching() bool {
-	a := p.args()
-	return len(a) > 2 && a[1] == "-c" && a[2] == launchScript
-}
+// launching tells whether p is still the child that is to become the member.
+func (p proc) launching() bool { return slices.Equal(p.args(), []string{profile.ChildName}) }
 
 // find returns the member's process if it runs. The record of our own start decides;
 // without it, or when that start has ended, a pid file that something else wrote counts
@@ -186,7 +184,7 @@ func (x *process) find() (proc, error) {
 }
 
 func (x *process) mismatch(p proc) error {
-	return fmt.Errorf("pid file %s: pid %d runs %q, which does not match host.command: %s: correct host.command, or remove the file if the member is stopped", x.spec.PIDFile, p.pid, hostshell.Clip(strings.Join(p.args(), " ")), x.unlike(p))
+	return fmt.Errorf("pid file %s: pid %d runs %q, which does not match host.command: %s: correct host.command, or remove the file if the member is stopped", x.spec.PIDFile, p.pid, hostshell.Clip(strings.Join(secret.Args(p.args()), " ")), x.unlike(p))
 }
 
 // record reads which process our last start on this boot became.
@@ -198,10 +196,9 @@ func (x *process) record() (proc, error) {
 	if err != nil {
 		return proc{}, fmt.Errorf("read the start record: %w: run as the user who started the upgrade", err)
 	}
-	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	then, stat, _ := strings.Cut(string(raw), "\n")
 	pid, start, _, ok := executor.ParseStat(stat)
-	if !ok || then != strings.TrimSpace(string(boot)) {
+	if !ok || then != profile.BootID() {
 		return proc{}, nil
 	}
 	return proc{pid, start}, nil
@@ -260,7 +257,8 @@ func (x *process) unlike(p proc) string {
 	only := func(of, beside []string) int {
 		return slices.IndexFunc(of, func(a string) bool { return !slices.Contains(beside, a) })
 	}
-	switch more, less := only(has, want), only(want, has); {
+	more, less := only(has, want), only(want, has)
+	switch has, want = secret.Args(has), secret.Args(want); {
 	case more >= 0 && less >= 0:
 		return fmt.Sprintf("it has %q instead of %q", hostshell.Clip(has[more]), hostshell.Clip(want[less]))
 	case more >= 0:
@@ -283,7 +281,7 @@ func (x *process) stray(n note) error {
 			continue
 		}
 		name := filepath.Base(p.program(n.Program))
-		if cwd, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", p.pid)); cwd == x.spec.Dir {
+		if cwd, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", p.pid)); cwd == x.base().Dir {
 			return fmt.Errorf("start %s: pid %d (%s) is already running with the same arguments, but is not recorded in %s: write its pid to that file", n.Program, p.pid, name, x.spec.PIDFile)
 		}
 	}
@@ -305,39 +303,16 @@ func processes() (all []proc, err error) {
 	return all, nil
 }
 
-// launchScript writes which process it is, and then becomes the member: there is no
-// moment at which the member runs and nothing says so. Descriptor 3 is the lock, which
-// the tool's death leaves with this child until it has become the member.
-const launchScript = `read -r boot </proc/sys/kernel/random/boot_id && read -r stat </proc/$$/stat &&
-printf '%s\n%s\n' "$boot" "$stat" >"$1.start.new" && mv -f "$1.start.new" "$1.start" &&
-printf '%s\n' $$ >"$1.new" && mv -f "$1.new" "$1" || exit 126
-shift
-exec "$@" 3>&-`
-
-// launch starts the child that becomes the member, and gives it a share of the lock:
-// the same open file, so that it is free when both have closed it.
-func (x *process) launch(n note, lock *os.File) error {
-	log, err := os.OpenFile(x.spec.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return fmt.Errorf("open the member's log: %w: set host.log to a writable file", err)
-	}
-	defer func() { _ = log.Close() }()
-	cmd := exec.Command("/bin/sh", append([]string{"-c", launchScript, "sh", x.spec.PIDFile}, x.argv(n)...)...)
-	cmd.Env = append(os.Environ(), x.spec.Env...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = x.spec.Dir, log, log
-	cmd.ExtraFiles = []*os.File{lock}
-	cmd.SysProcAttr = &unix.SysProcAttr{Setsid: true}
-	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("start %s: %w: check that %s exists", n.Program, err, x.spec.Dir)
-	}
-	return cmd.Process.Release()
-}
-
 // lock keeps every other tool, and a child of one that has not become the member yet,
 // from starting or redefining this member. It waits for them until ctx ends. The lock
 // is held until the file is closed.
 func (x *process) lock(ctx context.Context) (*os.File, error) {
-	f, err := os.OpenFile(x.spec.PIDFile+".lock", os.O_CREATE|os.O_RDWR, 0o644)
+	f, err := os.OpenFile(x.spec.PIDFile+".lock", os.O_CREATE|os.O_RDWR|unix.O_NOFOLLOW, 0o644)
+	if errors.Is(err, os.ErrPermission) { // root may have created it
+		if readable, readErr := os.Open(x.spec.PIDFile + ".lock"); readErr == nil {
+			f, err = readable, nil
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("open the lock file next to the pid file: %w: create the directory, or change host.pidFile", err)
 	}

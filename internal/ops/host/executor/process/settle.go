@@ -10,12 +10,15 @@ import (
 // Settle implements [executor.Settler]. Only the program of host.command is known to be the site's, so a member
 // whose program cannot be replaced stays as it is.
 func (x *process) Settle(ctx context.Context, around executor.Neighbors) (executor.Settlement, error) {
-	n, err := x.note()
+	x, n, _, err := x.look()
+	if err != nil {
+		return executor.Settlement{}, err
+	}
 	host := executor.NewHost(x.spec)
 	named := x.spec.Command[0]
-	own := executor.From(x.spec.Dir)(named)
-	if err != nil || !host.IsCopy(n.Program) || !strings.Contains(named, "/") {
-		return executor.Settlement{}, err
+	own := executor.From(x.base().Dir)(named)
+	if !host.IsCopy(n.Program) || !strings.Contains(named, "/") {
+		return executor.Settlement{}, nil
 	}
 	if obstacle, err := host.Obstacle(ctx, own, around); obstacle != "" || err != nil {
 		return executor.Settlement{}, err

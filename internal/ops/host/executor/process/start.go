@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -11,21 +12,31 @@ import (
 
 // Candidate implements [executor.Trier].
 func (x *process) Candidate(ctx context.Context, p executor.Program) (executor.Candidate, error) {
-	n, err := x.note()
+	x, n, _, err := x.look()
 	if err != nil {
 		return executor.Candidate{}, err
 	}
 	c, err := local().Binary(ctx, x, p, n.Program)
-	c.PID = "" // the next process is this tool's user's, whoever owns the one that runs
-	c.Ready = x.ready
+	if x.own.SwitchesUser {
+		c.PID = "" // it may be the launcher's
+	}
+	c.Ready = func(ctx context.Context) error { return x.ready(ctx, cmp.Or(p.Binary, n.Program)) }
 	return c, err
 }
 
-// ready checks the working directory, and that the state files and the log can be written.
-func (x *process) ready(ctx context.Context) error {
-	if info, err := os.Stat(x.spec.Dir); err == nil && info.IsDir() {
-		return local().Writable(ctx, filepath.Dir(x.spec.PIDFile), x.spec.Log)
+// ready checks the working directory, that the state files and the log can be written, and that program can be
+// started with the member's profile.
+func (x *process) ready(ctx context.Context, program string) error {
+	dir := x.base().Dir
+	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
+		why := fmt.Sprintf("host.dir: %s is not a directory, so the member could not be started again", dir)
+		return &executor.StartError{Cause: executor.SupervisorFailed, Why: why, Next: "create that directory, or correct host.dir"}
 	}
-	why := fmt.Sprintf("host.dir: %s is not a directory, so the member could not be started again", x.spec.Dir)
-	return &executor.StartError{Cause: executor.SupervisorFailed, Why: why, Next: "create that directory, or correct host.dir"}
+	if err := local().Writable(ctx, filepath.Dir(x.spec.PIDFile), x.spec.Log); err != nil {
+		return err
+	}
+	if err := x.checkLog(); err != nil {
+		return err
+	}
+	return x.reproducible(program)
 }

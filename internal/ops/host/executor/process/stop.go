@@ -18,8 +18,11 @@ import (
 // Stop sends SIGTERM and waits until the process has ended. A wrapper such as flock does not pass the
 // signal on, so the member behind it ends first: until then the pid file still leads to it.
 func (x *process) Stop(ctx context.Context) error {
-	p, err := x.find()
+	x, _, p, err := x.look()
 	if err != nil || p.pid == 0 {
+		return err
+	}
+	if err := x.remember(); err != nil {
 		return err
 	}
 	members, err := p.wrapped()

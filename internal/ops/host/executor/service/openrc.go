@@ -204,7 +204,8 @@ func (o openrc) start(ctx context.Context) error {
 		_, err = o.Run(ctx, "rc-service", o.name, "zap")
 	}
 	if err == nil {
-		_, err = o.Run(ctx, "rc-service", o.name, "--nodeps", "start")
+		// With rc_env_allow, or under RC_RUNLEVEL, OpenRC passes the login's variables on to the member.
+		_, err = o.Script(ctx, `exec env -i PATH="$PATH" rc-service "$1" --nodeps start`, o.name)
 	}
 	return err
 }
