@@ -187,5 +187,5 @@ func (r *runner) prune(ctx context.Context) error {
 	if err == nil && len(all) > 0 {
 		r.o.Tell("old backups removed: " + retention.Summary(all))
 	}
-	return errors.Join(err, trimUnverified(&r.o, p.good()))
+	return errors.Join(err, trimUnverified(ctx, &r.o, p.good()))
 }

@@ -4,23 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 
+	"theseus/archive"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/leftovers"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/scratch"
-	"theseus/internal/ops/inventory/archiveurl"
+	"theseus/internal/storage/pace"
 )
-
-// unverifiedDir is where the last snapshot that failed verification is kept.
-func unverifiedDir(url string) string {
-	if dir, err := archiveurl.Dir(url); err == nil {
-		return dir
-	}
-	return os.TempDir()
-}
 
 // sweep removes the partial files that killed backups of a cluster have left.
 func sweep(url, cluster string) error {
@@ -34,16 +28,20 @@ func sweep(url, cluster string) error {
 }
 
 // trimUnverified removes snapshots that failed verification, if the run has a retention policy.
-func trimUnverified(o *RunOptions, good []Manifest) error {
+func trimUnverified(ctx context.Context, o *RunOptions, good []Manifest) error {
 	if o.Care.Keep == (Keep{}) {
 		return nil
 	}
-	return leftovers.TrimUnverified(unverifiedDir(o.Archive), o.Cluster, good)
+	s, err := openArchive(o.Archive)
+	if err != nil {
+		return err
+	}
+	return leftovers.TrimUnverified(ctx, s, o.Cluster, good)
 }
 
 // makeRoom removes leftovers, and fails unless the snapshot and its verification then fit. A leftover that
 // cannot be removed is no reason to go without a backup.
-func (t *taking) makeRoom() error {
+func (t *taking) makeRoom(ctx context.Context) error {
 	_ = sweep(t.o.Archive, t.o.Cluster)
 	if dir := localDir(t.o.Archive); dir != "" && t.far != nil { // encrypted on the way there
 		if err := scratch.Room(dir, t.total); errors.Is(err, ErrNoRoom) {
@@ -54,24 +52,51 @@ func (t *taking) makeRoom() error {
 	if !errors.Is(err, ErrNoRoom) {
 		return err
 	}
-	if kept := leftovers.Unverified(unverifiedDir(t.o.Archive), t.o.Cluster); len(kept) > 0 {
-		return fmt.Errorf("%w; the unverified snapshot %s can be moved away", err, kept[0])
+	if s, _ := openArchive(t.o.Archive); s != nil && t.far == nil {
+		if kept := leftovers.Unverified(ctx, s, t.o.Cluster); len(kept) > 0 {
+			return fmt.Errorf("%w; the unverified snapshot %s can be moved away", err, filepath.Join(t.dir, kept[0]))
+		}
 	}
 	return err
 }
 
-// unproven keeps a snapshot for a person to look at, in place of the one that failed before.
-func (t *taking) unproven(part string, why error) error {
-	dir := unverifiedDir(t.o.Archive)
-	earlier := leftovers.Unverified(dir, t.o.Cluster)
-	to := filepath.Join(dir, t.m.ID+leftovers.UnverifiedSuffix)
-	if err := t.rename(part, to); err != nil {
-		return fmt.Errorf("%w; no backup was created", why)
+// unproven keeps a snapshot for a person to look at, in place of the one that failed before. It goes into the
+// archive, where it has the same encryption and access rules as a backup.
+func (t *taking) unproven(ctx context.Context, part string, why error) error {
+	why = fmt.Errorf("%w; no backup was created", why)
+	s, err := openArchive(t.o.Archive)
+	if err != nil {
+		return why
+	}
+	earlier := leftovers.Unverified(ctx, s, t.o.Cluster)
+	name := t.m.ID + leftovers.UnverifiedSuffix
+	switch {
+	case t.far == nil:
+		err = t.rename(part, filepath.Join(t.dir, name))
+	case len(earlier) > 1: // the store refuses to remove them, so they would pile up
+		return why
+	default:
+		err = upload(ctx, s, name, part)
+	}
+	if err != nil {
+		return why
 	}
 	if len(earlier) > 0 {
-		_ = os.Remove(earlier[0]) // only a retention policy removes more
+		_ = s.Remove(ctx, earlier[0]) // only a retention policy removes more
 	}
-	return fmt.Errorf("%w; no backup was created; the snapshot is kept as %s", why, to)
+	return fmt.Errorf("%w; the snapshot is kept in the archive as %s", why, name)
+}
+
+func upload(ctx context.Context, s archive.Store, name, path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }()
+	return s.Create(ctx, name, struct {
+		io.Reader
+		io.Seeker
+	}{pace.Reader(ctx, f), f})
 }
 
 // withdraw removes the objects of a failed upload, unless its manifest may have arrived.

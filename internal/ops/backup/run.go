@@ -104,7 +104,7 @@ func Run(ctx context.Context, o RunOptions) error {
 	}
 	o.Health = cmp.Or(o.Health, new(Health))
 	_ = sweep(o.Archive, o.Cluster) // leftovers may fill the disk; a later sweep reports a failure
-	_ = trimUnverified(&o, nil)
+	_ = trimUnverified(ctx, &o, nil)
 	store, err := openArchive(o.Archive)
 	if err == nil {
 		err = store.Ready(ctx)

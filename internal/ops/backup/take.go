@@ -185,7 +185,7 @@ func Take(ctx context.Context, o Options) (Manifest, error) {
 	if err := makeArchive(t.fs, t.dir); err != nil {
 		return Manifest{}, err
 	}
-	if err := t.makeRoom(); err != nil {
+	if err := t.makeRoom(ctx); err != nil {
 		return Manifest{}, err
 	}
 	t.release = func() {}
@@ -198,7 +198,7 @@ func Take(ctx context.Context, o Options) (Manifest, error) {
 		if ctx.Err() != nil && !errors.Is(err, ErrDiffers) { // there is nothing about it to look at
 			return Manifest{}, errors.Join(err, t.fs.Remove(part))
 		}
-		return Manifest{}, t.unproven(part, err)
+		return Manifest{}, t.unproven(ctx, part, err)
 	}
 	if err := t.keep(ctx, part); err != nil {
 		return Manifest{}, err
@@ -440,13 +440,13 @@ func (t *taking) keep(ctx context.Context, part string) error {
 		err = t.keepV2(ctx)
 	}
 	if err != nil {
-		return t.unproven(part, err)
+		return t.unproven(ctx, part, err)
 	}
 	if t.far != nil {
 		return t.send(ctx, part, data)
 	}
 	if err := t.rename(part, filepath.Join(t.dir, t.m.File)); err != nil {
-		return t.unproven(part, err)
+		return t.unproven(ctx, part, err)
 	}
 	path := filepath.Join(t.dir, t.m.ID+manifest.Suffix)
 	if _, err := t.fs.Stat(path); !errors.Is(err, os.ErrNotExist) {

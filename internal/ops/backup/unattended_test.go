@@ -51,14 +51,13 @@ func TestFailedBackupsDoNotPileUp(t *testing.T) {
 		}}
 		bucket := "bucket:" + s.dir
 		backup.Store(bucket, s.store)
-		for url, dir := range map[string]string{s.url: s.dir, bucket: os.TempDir()} {
+		for _, url := range []string{s.url, bucket} {
 			for range 3 {
 				o := backup.Options{Archive: url, Cluster: "prod", Source: diverged, Endpoint: siteClientURL}
 				_, err := backup.Take(s.t.Context(), o)
 				s.expect(errors.Is(err, backup.ErrDiffers), "the comparison fails")
 			}
-			left, err := filepath.Glob(filepath.Join(dir, "*.unproven"))
-			s.expect(err == nil && len(left) == 1, "one snapshot is kept in "+dir)
+			s.expect(len(s.files("*.unproven")) == 1, "one snapshot is kept in "+url)
 		}
 		s.skip(8 * day)
 		s.diskBytes.Store(s.usedBytes())

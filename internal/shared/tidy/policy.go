@@ -173,7 +173,7 @@ var rooms = []room{
 	{name: "internal/ops/backup/routing", imports: []string{"internal", tools}, spawns: true},
 	{name: "internal/ops/backup/authwatch", imports: []string{"segment", "version", "internal", tools}, spawns: true},
 	{name: "internal/ops/backup/retention", imports: []string{"archive", "internal", tools}},
-	{name: "internal/ops/backup/leftovers", imports: []string{"internal", tools}},
+	{name: "internal/ops/backup/leftovers", imports: []string{"archive", "internal", tools}},
 	{name: "internal/ops/backup/capacity", imports: []string{"archive", "internal", tools}},
 	{name: "internal/ops/backup/status", imports: []string{"archive", "internal", tools}},
 	{name: "internal/ops/backup/liveness", imports: []string{"internal", tools}},

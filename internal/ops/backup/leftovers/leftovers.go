@@ -3,6 +3,7 @@
 package leftovers
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"theseus/archive"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/storage/vfs"
@@ -98,26 +100,29 @@ func abandoned(path string) bool {
 	return time.Since(info.ModTime()) > abandonedAfter
 }
 
-// Unverified returns the paths of a cluster's unverified snapshots in a directory, the newest first.
-func Unverified(dir, cluster string) (paths []string) {
-	entries, _ := os.ReadDir(dir) // what cannot be listed stays
-	for _, e := range slices.Backward(entries) {
-		if name, _ := manifest.ParseName(e.Name()); name.Cluster == cluster && name.Suffix == UnverifiedSuffix {
-			paths = append(paths, filepath.Join(dir, e.Name()))
+// Unverified returns the names of a cluster's unverified snapshots in an archive, the newest first.
+func Unverified(ctx context.Context, s archive.Store, cluster string) (names []string) {
+	objects, _ := s.List(ctx, cluster+"-") // what cannot be listed stays
+	for _, o := range slices.Backward(objects) {
+		if name, _ := manifest.ParseName(o.Name); name.Cluster == cluster && name.Suffix == UnverifiedSuffix {
+			names = append(names, o.Name)
 		}
 	}
-	return paths
+	return names
 }
 
 // TrimUnverified removes a cluster's unverified snapshots. The newest may be the only copy of recent data, so it
 // stays for a week, and until one of the good backups is newer and verified.
-func TrimUnverified(dir, cluster string, good []manifest.Manifest) error {
+func TrimUnverified(ctx context.Context, s archive.Store, cluster string, good []manifest.Manifest) error {
 	var errs []error
-	for i, path := range Unverified(dir, cluster) {
-		name, _ := manifest.ParseName(filepath.Base(path))
+	for i, object := range Unverified(ctx, s, cluster) {
+		name, _ := manifest.ParseName(object)
 		replaces := func(m manifest.Manifest) bool { return m.Proven() > 0 && m.Taken.After(name.Time) }
 		if i > 0 || (time.Since(name.Time) > keepUnverified && slices.ContainsFunc(good, replaces)) {
-			errs = append(errs, unlessGone(os.Remove(path)))
+			err := s.Remove(ctx, object)
+			if _, locked := errors.AsType[*archive.LockedError](err); !locked {
+				errs = append(errs, err)
+			}
 		}
 	}
 	return errors.Join(errs...)
