@@ -145,7 +145,7 @@ func (r *backupBench) hash(c *cluster, revision, compacted int64) *clientv3.Hash
 func (r *backupBench) restore(want *clientv3.HashKVResponse) {
 	c := r.newCluster(1)
 	m := c.members[0]
-	r.measure("restore", "--revision", strconv.FormatInt(want.HashRevision, 10),
+	r.measure("restore", "--keep-revisions", "--revision", strconv.FormatInt(want.HashRevision, 10),
 		"--data-dir", m.dir, "--name", m.name, "--initial-cluster", c.initial())
 	r.logSize("restored directory", m.dir)
 	r.check(c.start())

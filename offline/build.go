@@ -227,7 +227,11 @@ func (r *restoring) writeDB(path string) (v2 []byte, err error) {
 	b.Begin()
 	err = errors.Join(clearBucket(b, member.BucketMembers), clearBucket(b, member.BucketRemoved), b.CreateBuckets(bucketLease))
 	if err == nil { // the hold was of the old cluster's version
-		b.Delete(bucketLease, binary.BigEndian.AppendUint64(nil, version.HoldLease))
+		dropped := uint64(version.HoldLease)
+		if r.flags.keepPin {
+			dropped = version.HoldEndLease // it would let any client revoke the pin
+		}
+		b.Delete(bucketLease, binary.BigEndian.AppendUint64(nil, dropped))
 	}
 	if err == nil && b.Get(bucketCluster, keyDowngrade) != nil { // so was a downgrade, on which etcd 3.5 exits
 		b.Delete(bucketCluster, keyDowngrade)

@@ -28,6 +28,8 @@ type RestoreOptions struct {
 	Move bool
 	// Change puts into the database what the snapshot lacks, before it becomes the member's.
 	Change func(*backend.Backend) error
+	// KeepPin keeps the version pin, so that the new cluster can still go back to the old release.
+	KeepPin bool
 	// NoSync is for a member that nobody starts: a loss of power may leave anything of it.
 	NoSync bool
 	// V2 is the v2 store to start with, as the JSON of a Raft snapshot without membership. Nil: empty.
@@ -49,7 +51,7 @@ func Restore(file string, o RestoreOptions) error {
 	t := &tool{name: "theseus offline", stdin: nil, stdout: io.Discard, stderr: io.Discard, fs: vfs.OS, noSync: o.NoSync}
 	return t.restore(file, restoreFlags{dataDir: o.DataDir, name: o.Name, cluster: o.Cluster, token: o.Token, peer: o.PeerURLs,
 		bump: o.Bump, markCompacted: o.Bump > 0, move: o.Move, skipHash: o.Move, change: o.Change, v2: o.V2, onRead: o.OnRead,
-		term: o.Term})
+		term: o.Term, keepPin: o.KeepPin})
 }
 
 // CheckDataDir returns the error that Restore would give for a data directory that is in use.

@@ -30,10 +30,10 @@ import (
 const patience = 2 * time.Minute // for one thing to happen on a busy machine
 
 // TestInformerAfterRestore restores a backup under an informer that has seen more: client-go's, on
-// the API server's own storage. Restored as it was, the informer holds what is gone and misses what
-// came; with --kubernetes it reads all anew.
+// the API server's own storage. With --keep-revisions, the informer holds what is gone and misses what
+// came; by default it reads all anew.
 func TestInformerAfterRestore(t *testing.T) {
-	for flag, right := range map[string]bool{"": false, "--kubernetes": true} {
+	for flag, right := range map[string]bool{"": true, "--keep-revisions": false} {
 		t.Run("restore "+flag, func(t *testing.T) {
 			c := testserver.NewTestConfig(t)
 			member := start(t, c)

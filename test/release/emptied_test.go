@@ -24,8 +24,8 @@ func checkLineage(t *testing.T, dir string) {
 		"--data-dir", "latest", "--name", "m", "--initial-cluster", "m=http://127.0.0.1:0")
 	cmd.Dir = dir
 	out, err := cmd.CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "with 3 keys (revision 4, backup c-") {
-		t.Errorf("the restore does not warn of the earlier history: %v\n%s", err, out)
+	if cmd.ProcessState.ExitCode() != 3 || !strings.Contains(string(out), "with 3 keys (revision 4, backup c-") {
+		t.Errorf("the restore does not report the earlier history: %v\n%s", err, out)
 	}
 }
 

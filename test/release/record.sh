@@ -226,8 +226,10 @@ if ./theseus backup undelete --help 2>&1 | grep -q -- --saved; then # since 0.7.
 
 	# The saved value of a key whose history is then compacted.
 	ctl del new1 # 6
-	TMPDIR=$PWD ./theseus backup undelete new1 --endpoints $url --dry-run
-	mv theseus-undelete-*.json.gz saved.json.gz
+	mkdir state
+	TMPDIR=$PWD/state XDG_STATE_HOME=$PWD/state ./theseus backup undelete new1 --endpoints $url --dry-run
+	mv "$(find state -name '*undelete-*.json.gz')" saved.json.gz
+	rm -r state
 	ctl put new2 2 # 7
 	ctl compaction 7
 

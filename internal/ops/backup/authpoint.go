@@ -75,8 +75,9 @@ func (p *past) authAt(ctx context.Context, m *Manifest, to Point, at *Reached) (
 	if err := search.run(ctx, p, m, l); err != nil {
 		return nil, err
 	}
-	if at.Missed == nil {
+	if at.Missed == nil && search.missed != nil {
 		at.Missed = search.missed
+		at.Older = &Older{Why: at.Missed.why("the users and roles", to), Instead: Point{Time: at.Missed.From}}
 	}
 	switch found := search.found; {
 	case search.want == nil || !manifest.Precedes(m, search.want):

@@ -88,11 +88,8 @@ func (p *past) checkNotEmptied(ctx context.Context, b index.Base, to Point) erro
 	return &EmptiedError{Lost: lost, Revision: at.Revision, Keys: keys}
 }
 
-// endingWarnings name the earlier states that the user may want instead of a point.
-func (p *past) endingWarnings(ctx context.Context, b index.Base, to Point) (all []string) {
-	if e := p.endingAt(ctx, to); e != nil && to.Time.After(e.Until) {
-		all = append(all, fmt.Sprintf("the archive has nothing of that time; this is the state in which %s", e))
-	}
+// endingWarnings name the earlier states that the user may want instead of a base.
+func (p *past) endingWarnings(ctx context.Context, b index.Base) (all []string) {
 	for _, e := range p.endings(ctx) {
 		earlier := e.Backup != b.Backup.ID && b.Backup.Taken.Add(time.Second).Compare(e.Replaced) >= 0
 		if earlier && e.Open {

@@ -162,7 +162,7 @@ func TestMissingLogsAreNoticed(t *testing.T) {
 			s.expect(errors.Is(err, archive.ErrDamaged), "verify fails")
 		}
 		found, err := backup.Locate(s.t.Context(), s.url, "", backup.Point{})
-		s.expect(err == nil && len(found.Warnings) > 0, "a restore warns")
+		s.expect(err == nil && found.Older != nil, "a restore refuses")
 	})
 }
 

@@ -7,6 +7,9 @@ import (
 	"theseus/internal/ops/output/plural"
 )
 
+// nothingMissed ends the recorded reason of a gap that has no changes in it.
+const nothingMissed = ", and the archive has every change before that"
+
 // reportGap tells why the log cannot be continued. It returns where the next log begins, and the reason to record.
 func (r *runner) reportGap(gap *follow.GapError, now head) (head, string) {
 	// A recovery or restore adds KubernetesBump to the old cluster's last revision, and compacts all before that.
@@ -15,7 +18,7 @@ func (r *runner) reportGap(gap *follow.GapError, now head) (head, string) {
 	why := fmt.Sprintf("the revision jumped from %d to %d in a recovery or restore", gap.After, first)
 	switch {
 	case unseen == 0:
-		why += ", and the archive has every change before that"
+		why += nothingMissed
 		r.o.Tell(why + "; taking a full backup now")
 		now.revision = min(now.revision, first)
 		return now, why

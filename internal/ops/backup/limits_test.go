@@ -33,7 +33,7 @@ func rewrite(t *testing.T, cli *clientv3.Client, n int) (revision int64) {
 func startRestored(t *testing.T, url string, o cluster.Options) *clientv3.Client {
 	t.Helper()
 	c := cluster.Prepare(t, o)
-	succeeds(t, "restore", "--archive", url, "--initial-cluster", c.InitialCluster(), "--data-dir", c.Members[0].Dir)
+	succeeds(t, "restore", "--keep-revisions", "--archive", url, "--initial-cluster", c.InitialCluster(), "--data-dir", c.Members[0].Dir)
 	c.Members[0].Start()
 	c.WaitHealthy()
 	return c.Client()

@@ -63,10 +63,10 @@ func Locate(ctx context.Context, url, cluster string, to Point) (Located, error)
 	if err == nil {
 		_, err = p.authAt(ctx, m, to, &found.Reached)
 	}
-	found.V2, found.V2Err, found.Stale = m.V2, m.V2Err, m.Stale
+	found.V2, found.V2Err = m.V2, m.V2Err
 	found.NewerSeparate = p.newerSeparate(m, to)
 	found.Backup.V2 = from.ownV2
-	found.Warnings = from.warnings
+	from.describe(&found.Reached)
 	return found, err
 }
 
@@ -77,6 +77,10 @@ func End(ctx context.Context, url, cluster string) (Located, error) {
 	if err != nil {
 		return Located{}, err
 	}
+	return p.end(ctx)
+}
+
+func (p *past) end(ctx context.Context) (Located, error) {
 	b, err := p.base(ctx, Point{})
 	if err != nil {
 		return Located{}, err
@@ -124,7 +128,7 @@ func ExportHistory(
 	}
 	defer from.done()
 	at, err = p.rebuild(ctx, from.Backup, from.path, RewindOptions{To: to, History: history}, file)
-	at.Warnings = from.warnings
+	from.describe(&at)
 	return at, from.v2, err
 }
 

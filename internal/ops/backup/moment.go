@@ -13,6 +13,7 @@ import (
 	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/judge/lineage"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/output/plural"
 	"theseus/internal/shared/lists"
 	"theseus/segment"
@@ -213,6 +214,12 @@ type Reached struct {
 	Stale    bool       `json:",omitempty"` // the full backup was taken without a quorum
 	// Warnings tell of damage in the archive, and of the older backup that was used because of it.
 	Warnings []string `json:",omitempty"`
+	// Gaps tell why the keys may not be those that were asked for. See [Reached.Report].
+	Gaps []outcome.Gap `json:"-"`
+	// Older is set if the archive gives only an older state than the point, or may do so.
+	Older *Older `json:"-"`
+	// StartRevision is set by a Rewind that raises the revision: that of the new cluster.
+	StartRevision int64 `json:",omitempty"`
 	// NewerSeparate is set by a Rewind to the latest state: the ID of a later backup of another cluster.
 	NewerSeparate string        `json:",omitempty"`
 	Database      replay.Result `json:",omitzero"` // of Rewind
@@ -277,6 +284,7 @@ func (p *past) segments(
 			case to.beyond(c):
 				if c.Late && to.Time.After(s.From) && to.Revision == 0 {
 					at.Missed = &Missed{latest(at.Seen, s.From), c.Time}
+					at.Older = &Older{Why: at.Missed.why("the cluster", to), Instead: Point{Revision: at.Revision}}
 				}
 				return errThere
 			}

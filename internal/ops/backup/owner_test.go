@@ -51,7 +51,7 @@ func TestTakeIsCurrent(t *testing.T) {
 		t.Errorf("the last backup is %+v, %v", f, err)
 	}
 	expect(t, "list"+archive, 0, "POSSIBLY STALE")
-	expect(t, "diff rev:1 now"+archive, 0, "POSSIBLY STALE")
+	expect(t, "diff rev:1 now"+archive, 0, "+last") // a revision of a stale backup is exact
 	expect(t, "prune --keep daily=1"+archive, 0, "removed: 0 of 2")
 	expect(t, "get last"+archive, 0, "one\n") // the stale backup is newer, but is not the latest state
 }

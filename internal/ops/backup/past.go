@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"theseus/archive"
 	"theseus/internal/ops/backup/index"
@@ -63,11 +64,13 @@ func History(ctx context.Context, url, cluster string, prefix []byte, since, unt
 	})
 }
 
-// Event is one line of the history. Exactly one field is set.
+// Event is one line of the history. Exactly one of Entry, Auth and Gap is set.
 type Event struct {
 	Entry *Entry      `json:"-"` // is encoded by itself
 	Auth  *AuthChange `json:"auth,omitempty"`
 	Gap   string      `json:"gap,omitempty"` // the reason
+	// Lost accompanies a Gap if changes between the two points may be missing.
+	Lost bool `json:"-"`
 }
 
 // ErrNoChanges means that an archive has no change log of the cluster. It may have full backups.
@@ -96,7 +99,9 @@ func Events(ctx context.Context, url, cluster string, prefix []byte, since, unti
 			continue
 		}
 		if l.Head.Gap != "" && !begins(&l.Head, until) {
-			if err := f(Event{Gap: l.Head.Gap}); err != nil {
+			inside := since.Revision < l.Head.First && !since.Time.After(l.Head.From)
+			lost := inside && !strings.HasSuffix(l.Head.Gap, nothingMissed)
+			if err := f(Event{Gap: l.Head.Gap, Lost: lost}); err != nil {
 				return err
 			}
 		}
@@ -120,7 +125,7 @@ func historyOf(ctx context.Context, s archive.Store, l *Log, prefix []byte, sinc
 	for got, err := range l.Read(ctx, s, func(h *segment.Header) bool { return ends(h, since) }) {
 		switch {
 		case errors.Is(err, errDamaged):
-			err = f(Event{Gap: err.Error()})
+			err = f(Event{Gap: err.Error(), Lost: true})
 		case err != nil || until.endsBefore(&got.Header):
 			return err
 		default:

@@ -3,10 +3,13 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/shared/advice"
 	"theseus/segment"
 )
 
@@ -50,8 +53,12 @@ func (r *Reader) Read(ctx context.Context, to Point, q replay.Query) (Reached, e
 		}
 		return q.Visit(c.Rev, c.Delete, c.KV, c)
 	})
-	at.Stale = from.Backup.Stale
-	at.Warnings = from.warnings
+	from.describe(&at)
+	if r.p.mayBeStale(at, to) {
+		at.Gaps = append(at.Gaps, outcome.Missing(
+			fmt.Sprintf("backup %s was taken without a quorum, so it may lack acknowledged writes", from.Backup.ID),
+			advice.Action("to accept its state, select "+Point{Revision: at.Revision}.flag())))
+	}
 	at.Compacted = from.Backup.Compacted
 	return at, err
 }
@@ -88,5 +95,5 @@ func (r *Reader) Reach(ctx context.Context, to Point) (Reached, error) {
 // LostHistories returns warnings that name the earlier histories which the latest state does not continue.
 func (r *Reader) LostHistories(ctx context.Context) []string {
 	r.p.cluster.ReadRecent(ctx)
-	return r.p.endingWarnings(ctx, index.Base{Backup: new(r.p.lastGood())}, Point{})
+	return r.p.endingWarnings(ctx, index.Base{Backup: new(r.p.lastGood())})
 }

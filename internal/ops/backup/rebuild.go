@@ -3,14 +3,17 @@ package backup
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path/filepath"
 	"time"
 
 	"theseus/backend"
 	"theseus/internal/ops/backup/changelog"
 	"theseus/internal/ops/backup/index"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/scratch"
+	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/judge/quotafit"
 	"theseus/internal/ops/output/progress"
 	"theseus/segment"
@@ -61,8 +64,16 @@ func (p *past) rebuildWith(
 	if at.Stale = m.Stale; !o.NoV2 {
 		at.V2, at.V2Err = m.V2, m.V2Err
 	}
-	at.Database, err = w.Finish(ctx)
-	return at, err
+	if at.Database, err = w.Finish(ctx); err != nil || o.Jump == 0 || manifest.V2Only(m.Versions.Cluster) {
+		return at, err
+	}
+	if at.StartRevision = at.Revision + o.Jump; at.StartRevision <= at.Revision {
+		return at, fmt.Errorf("a jump of %d from revision %d is beyond the largest revision", o.Jump, at.Revision)
+	}
+	b.Begin()
+	at.Database.Compacted = rebuild.RaiseRevision(b, at.StartRevision)
+	b.End()
+	return at, b.Flush()
 }
 
 // hints gathers what the backups from m to the first one after a point show about compactions.

@@ -8,9 +8,14 @@ import (
 	"path/filepath"
 	"slices"
 
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/scratch"
+	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/output/plural"
 	"theseus/internal/ops/output/progress"
+	"theseus/internal/shared/advice"
 	"theseus/offline"
 )
 
@@ -30,11 +35,19 @@ type RewindOptions struct {
 	History    replay.History // the old revisions to keep: "cluster" (the default), "all" or "none"
 	QuotaBytes int64          // of the new members, for Reached.Database; 0: as the full backup records it
 
+	// Jump, unless 0, is added to the revision, and all earlier revisions are compacted, as in a restore in place.
+	Jump int64
+	// AllowStale accepts a backup that was taken without a quorum, which is otherwise among Reached.Gaps.
+	AllowStale bool
+	// Approve, unless nil, can refuse a state before anything is written. latest is the archive's newest state; it
+	// is zero if that cannot be read.
+	Approve func(at Reached, from Manifest, latest Located) error
+
 	Progress func(string) // hears now and then how far it has come, in a line for people; may be nil
 }
 
 // KubernetesBump is more revisions than a cluster writes between a backup and its loss.
-const KubernetesBump = 1_000_000_000
+const KubernetesBump = rebuild.RevisionGap
 
 // Rewind brings a state of the past back, exactly: values, leases, users, roles, and the revisions that the
 // cluster had, down to the order within a transaction. What fails leaves nothing behind.
@@ -61,15 +74,43 @@ func Rewind(ctx context.Context, o RewindOptions) (at Reached, err error) {
 	if err := p.checkNotEmptied(ctx, from.Base, o.To); err != nil {
 		return at, err
 	}
-	if o.File == "" && !slices.ContainsFunc(o.Members, func(one RestoreOptions) bool { return one.Bump == 0 }) {
+	if o.Jump > 0 || (o.File == "" && !slices.ContainsFunc(o.Members, func(one RestoreOptions) bool { return one.Bump == 0 })) {
 		o.History = replay.HistoryNone // a revision bump compacts it anyway
 	}
 	file := filepath.Join(work.Path, "snapshot.db")
 	if at, err = p.rebuild(ctx, from.Backup, from.path, o, file); err != nil {
 		return at, err
 	}
-	at.Warnings = from.warnings
-	return at, o.publish(ctx, file, at.Database.Bytes, from.v2, highestTerm(p.all))
+	from.describe(&at)
+	at.Gaps = append(at.Gaps, p.restoreGaps(ctx, from.Backup, at, o)...)
+	term := highestTerm(p.all)
+	if o.Approve != nil {
+		p.named, p.backupOnly = nil, false
+		latest, _ := p.end(ctx) // an earlier state does not depend on it
+		if err := o.Approve(at, *from.Backup, latest); err != nil {
+			return at, err
+		}
+	}
+	return at, o.publish(ctx, file, at.Database.Bytes, from.v2, term)
+}
+
+// restoreGaps returns what the result of a restore lacks.
+func (p *past) restoreGaps(ctx context.Context, m *Manifest, at Reached, o RewindOptions) []outcome.Gap {
+	gaps := manifest.Gaps(m, manifest.Accepted{Stale: o.AllowStale || !p.mayBeStale(at, o.To), NoV2: o.NoV2, Break: true})
+	if at.V2 != nil && len(o.Members) == 0 {
+		gaps = append(gaps, outcome.Missing(
+			fmt.Sprintf("a snapshot file cannot hold the backup's %s", plural.Count(at.V2.Keys, "v2 key")),
+			advice.Or(advice.Action("restore with --data-dir to get them"),
+				advice.Again("if you need no v2 keys, add --no-v2", "--no-v2"))))
+	}
+	if o.To != (Point{}) {
+		return gaps
+	}
+	if lost := p.endings(ctx).Lost(); lost != nil && lost.Backup != m.ID {
+		gaps = append(gaps, outcome.Missing("this state does not continue the cluster's earlier data: "+lost.String(),
+			advice.Action(fmt.Sprintf("select that data with --at %s, or this state with --revision %d", lost.At(), at.Revision))))
+	}
+	return gaps
 }
 
 // workDir checks the destinations, before the long work, and creates a directory on their disk.
@@ -105,6 +146,7 @@ func (o *RewindOptions) publish(ctx context.Context, file string, size int64, v2
 		one.Term = max(one.Term, term)
 		one.Move = move
 		one.V2 = v2
+		one.KeepPin = true
 		if !move && one.OnRead == nil { // it is copied, then checked
 			one.OnRead = progress.Begin(ctx, "restoring "+one.Name, 2*size).Add
 		}

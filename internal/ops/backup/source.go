@@ -11,6 +11,8 @@ import (
 	"theseus/archive"
 	"theseus/internal/ops/backup/damage"
 	"theseus/internal/ops/backup/index"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/shared/advice"
 )
 
 // maxAttempts is how many full backups one command tries to read.
@@ -24,6 +26,8 @@ type source struct {
 	done     func()   // removes that file
 	v2       []byte
 	warnings []string
+	doubts   []outcome.Gap // whether it is of the right history
+	older    *Older        // nil if it leads to the point
 }
 
 // fetch returns a checked snapshot that leads to a point, with the v2 store if that is wanted.
@@ -50,10 +54,31 @@ func (p *past) choose(ctx context.Context, to Point, withV2 bool, read func(*sou
 	if to == (Point{}) && newest.Damage == nil {
 		newest.Damage = p.cluster.MissingLastLog(ctx, newest.Backup)
 	}
-	var doubts []string
-	if p.named == nil {
-		doubts = append(p.cluster.Doubts(newest, index.Point(to)), p.endingWarnings(ctx, newest, to)...)
+	if p.named != nil {
+		return p.chooseFor(ctx, newest, to, withV2, read)
 	}
+	doubts, endings := p.cluster.Doubts(newest, index.Point(to)), p.endingWarnings(ctx, newest)
+	s, err := p.chooseFor(ctx, newest, to, withV2, read)
+	if err != nil {
+		return nil, err
+	}
+	s.warnings = append(s.warnings, endings...)
+	for _, why := range doubts {
+		s.doubts = append(s.doubts, outcome.Unverified(why,
+			advice.Actionf("if that is the right history, %s selects it", advice.Command("backup", "restore", "--id", s.Backup.ID))))
+	}
+	if e := p.endingAt(ctx, to); e != nil && to.Time.After(e.Until) {
+		s.older = &Older{Why: fmt.Sprintf("the archive has nothing of %s: %s", to, e), Instead: Point{Time: e.Until}}
+	} else if newest.Damage != nil {
+		end := newest.End().Revision
+		s.older = &Older{Instead: Point{Revision: end},
+			Why: fmt.Sprintf("the archive may have had changes after revision %d, which are lost: %s", end, oneLine(newest.Damage))}
+	}
+	return s, nil
+}
+
+// chooseFor is choose once the newest backup is known.
+func (p *past) chooseFor(ctx context.Context, newest index.Base, to Point, withV2 bool, read func(*source) error) (*source, error) {
 	if p.endingAt(ctx, to) != nil {
 		to = Point{} // the logs end before that time
 	}
@@ -63,7 +88,7 @@ func (p *past) choose(ctx context.Context, to Point, withV2 bool, read func(*sou
 		s := &source{Base: b}
 		err := p.readSource(ctx, s, newest.Backup, withV2, read)
 		if err == nil {
-			s.warnings = append(warnings(newest, b, failure), doubts...)
+			s.warnings = warnings(newest, b, failure)
 			return s, nil
 		}
 		if ctx.Err() != nil || !unusable(err) {
@@ -89,7 +114,7 @@ func (p *past) choose(ctx context.Context, to Point, withV2 bool, read func(*sou
 	if s == nil {
 		return nil, p.withoutSubstitute(ctx, newest.Backup, intact, to, failure)
 	}
-	s.warnings = append(warnings(newest, s.Base, failure), doubts...)
+	s.warnings = warnings(newest, s.Base, failure)
 	return s, nil
 }
 
@@ -157,13 +182,9 @@ func unusable(err error) bool {
 }
 
 // warnings tell how a command has worked around damage. failure is nil if newest was not tried.
-func warnings(newest, used index.Base, failure error) (all []string) {
-	if newest.Damage != nil {
-		all = append(all, fmt.Sprintf("the archive may have had changes after revision %d, which are lost: %s",
-			newest.End().Revision, oneLine(newest.Damage)))
-	}
+func warnings(newest, used index.Base, failure error) []string {
 	if used.Backup.ID == newest.Backup.ID {
-		return all
+		return nil
 	}
 	why := "failed verification"
 	if errors.Is(failure, errDamaged) {
@@ -176,6 +197,6 @@ func warnings(newest, used index.Base, failure error) (all []string) {
 	if cmp.Or(byTime, cmp.Compare(used.Backup.Revision, newest.Backup.Revision)) > 0 {
 		age = "later"
 	}
-	return append(all, fmt.Sprintf("backup %s %s; using the %s backup %s, which leads to the same state",
-		newest.Backup.ID, why, age, used.Backup.ID))
+	return []string{fmt.Sprintf("backup %s %s; using the %s backup %s, which leads to the same state",
+		newest.Backup.ID, why, age, used.Backup.ID)}
 }

@@ -175,26 +175,15 @@ func ReadV2(ctx context.Context, location string, m *Manifest) ([]byte, error) {
 	return data, nil
 }
 
-// V2Notes are the lines that a restore prints about the v2 data.
-func V2Notes(r Reached, dataDirs, file bool) (notes []string) {
-	v := r.V2
-	switch {
-	case r.V2Err != "":
-		return []string{"the full backup has no v2 keys: " + r.V2Err}
-	case v == nil:
-		return nil
-	}
-	if dataDirs {
-		notes = append(notes, fmt.Sprintf("%s, as of the full backup at %s: later v2 changes are not archived",
+// V2Notes are the lines that a restore prints about the v2 data in its data directories.
+func V2Notes(v *V2Store) []string {
+	notes := []string{
+		fmt.Sprintf("%s, as of the full backup at %s: later v2 changes are not archived",
 			plural.Count(v.Keys, "v2 key"), Point{Time: v.Taken}),
-			"start the members with their previous --enable-v2 setting; etcd 3.6 and later need a restore with --no-v2")
-		if !v.Complete {
-			notes = append(notes, manifest.V2Omits(v))
-		}
+		"start the members with their previous --enable-v2 setting; etcd 3.6 and later need a restore with --no-v2",
 	}
-	if file {
-		notes = append(notes, fmt.Sprintf(
-			"a snapshot file cannot hold the backup's %s: restore with --data-dir to get them", plural.Count(v.Keys, "v2 key")))
+	if !v.Complete {
+		notes = append(notes, manifest.V2Omits(v))
 	}
 	return notes
 }

@@ -93,7 +93,7 @@ func TestV2(t *testing.T) {
 			if _, err := v2Of(r).Key(t.Context(), http.MethodGet, "/app/_unnamed", nil); (err == nil) != c.from.Ours() {
 				t.Errorf("the hidden key that was not named: %v", err)
 			}
-			commandSays(t, 0, restore+" --file "+filepath.Join(t.TempDir(), "f.db"), "a snapshot file cannot hold")
+			commandSays(t, 3, restore+" --file "+filepath.Join(t.TempDir(), "f.db"), "a snapshot file cannot hold")
 
 			if err := os.WriteFile(filepath.Join(dir, first[0].ID+".v2"), []byte("{}"), 0o600); err != nil {
 				t.Fatal(err)

@@ -52,6 +52,9 @@ func ParseRelease(text string) (r Release) {
 	return r
 }
 
+// RejectsV2 reports whether the release does not start on data with v2 keys.
+func (r Release) RejectsV2() bool { return !r.Theseus && r.Version.AtLeast(version.V3_6) }
+
 // ReleaseOf returns the release that a member reports.
 func ReleaseOf(v Member) Release {
 	return Release{Version: v.Server, Theseus: v.Theseus != "", Product: v.Theseus}

@@ -360,7 +360,8 @@ func (r rollback) restoreText(ctx context.Context, views []view, name string) ad
 		}
 		lines = append(lines, shellquote.Join("theseus", "offline", "snapshot", "restore", file,
 			"--name", name, "--initial-cluster", strings.Join(initial, ","),
-			"--initial-advertise-peer-urls", peers[name], "--data-dir", dir+".restored"))
+			"--initial-advertise-peer-urls", peers[name], "--data-dir", dir+".restored",
+			"--bump-revision", "1000000000", "--mark-compacted")) // or watchers would miss changes
 	}
 	lines = append(lines, "then move each data directory aside, rename the restored directory to take its place, "+
 		"and start the old version")

@@ -2,11 +2,13 @@ package lookup
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/shared/lists"
 )
 
@@ -41,6 +43,15 @@ type Found struct {
 
 // Perishable reports whether a compaction would make it impossible to find the keys again.
 func (f *Found) Perishable() bool { return f.At.Source == liveName }
+
+// Report returns the outcome of reading the keys.
+func (f *Found) Report() outcome.Report {
+	r := f.At.Report()
+	if f.Deletion.Last > f.At.Revision {
+		r.NotChecked = []string{fmt.Sprintf("changes between revision %d and the deletion, which no source has", f.At.Revision)}
+	}
+	return r
+}
 
 // Selected returns the keys to restore.
 func (f *Found) Selected() []Key {

@@ -95,7 +95,7 @@ func TestFirstDeletionSince(t *testing.T) {
 }
 
 func TestSavedKeysOfRelease070(t *testing.T) {
-	found, err := Load("testdata/saved-0.7.0.json.gz")
+	found, err := Shelf{}.Load(t.Context(), "testdata/saved-0.7.0.json.gz")
 	if err != nil || len(found.Selected()) != 3 || len(found.Earlier()) != 1 {
 		t.Errorf("got %+v, %v", found, err)
 	}

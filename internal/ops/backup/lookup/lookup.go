@@ -15,6 +15,8 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/judge/verdict"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/lists"
 )
 
@@ -173,5 +175,8 @@ func (f *Finder) FirstRevision(ctx context.Context, since backup.Point) (int64, 
 		return 0, errNoTimes
 	}
 	at, err := f.archive.Reach(ctx, since)
+	if err == nil && at.Older != nil {
+		err = verdict.No(at.Older.Why, advice.Action(fmt.Sprintf("--since rev:%d includes all of them", at.Revision+1)))
+	}
 	return at.Revision + 1, err
 }

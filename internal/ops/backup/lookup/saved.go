@@ -1,14 +1,24 @@
 package lookup
 
 import (
+	"bytes"
 	"cmp"
 	"compress/gzip"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
+
+	"theseus/archive"
+	"theseus/internal/ops/inventory/archiveurl"
 )
 
 const (
@@ -23,31 +33,102 @@ type savedHeader struct {
 	Found
 }
 
-// Save writes the keys to a new file in TMPDIR that only its owner can read, and returns its path.
-func (f *Found) Save() (string, error) {
-	file, err := os.CreateTemp("", "theseus-undelete-*.json.gz")
+// The name of a file of saved keys.
+const (
+	savedPrefix = "undelete-"
+	savedSuffix = ".json.gz"
+)
+
+// Shelf is where keys are saved, and how they are encrypted.
+type Shelf struct {
+	Dir        string
+	Recipients []string
+	Identity   string // a file; without Recipients, the keys are encrypted to it
+}
+
+func (s Shelf) open(dir string) (archive.Store, error) {
+	return archive.Open(archiveurl.Of("dir:"+dir, s.Recipients, s.Identity))
+}
+
+// Save writes the keys to a new file that only its owner can read, and returns its path.
+func (s Shelf) Save(ctx context.Context, f *Found) (string, error) {
+	if len(s.Recipients) > 0 {
+		s.Identity = "" // it need not be on this machine
+	}
+	store, err := s.open(s.Dir)
 	if err != nil {
 		return "", err
 	}
-	if err := cmp.Or(f.encode(file), file.Sync(), file.Close()); err != nil {
-		return "", errors.Join(err, os.Remove(file.Name()))
+	var content bytes.Buffer
+	if err := f.encode(&content); err != nil {
+		return "", err
 	}
-	return file.Name(), nil
+	name := savedPrefix + rand.Text()[:8] + savedSuffix
+	if err := store.Create(ctx, name, bytes.NewReader(content.Bytes())); err != nil {
+		return "", err
+	}
+	return filepath.Join(s.Dir, name), nil
 }
 
-// Load reads a file that [Found.Save] wrote.
-func Load(path string) (Found, error) {
-	file, err := os.Open(path)
+// Load reads a file that [Shelf.Save] wrote, in any directory.
+func (s Shelf) Load(ctx context.Context, path string) (Found, error) {
+	found, err := readSaved(os.Open(path))
+	if errors.Is(err, gzip.ErrHeader) { // it may be encrypted
+		var store archive.Store
+		if store, err = s.open(filepath.Dir(path)); err == nil {
+			found, err = readSaved(store.Read(ctx, filepath.Base(path)))
+		}
+	}
+	if err != nil {
+		return Found{}, fmt.Errorf("read %s: %w", path, err)
+	}
+	found.At.Source = path
+	return found, nil
+}
+
+func readSaved(file io.ReadCloser, err error) (Found, error) {
 	if err != nil {
 		return Found{}, err
 	}
 	defer func() { _ = file.Close() }()
 	found, err := decode(file, maxSavedBytes)
 	if err != nil {
-		return Found{}, fmt.Errorf("%s is damaged, or was not saved by undelete: %w; for a snapshot, use --snapshot", path, err)
+		return Found{}, fmt.Errorf("it is damaged, or was not saved by undelete: %w; for a snapshot, use --snapshot", err)
 	}
-	found.At.Source = path
 	return found, nil
+}
+
+// Tidy removes the saved files that have no value beyond those in f.
+func (s Shelf) Tidy(ctx context.Context, f *Found) {
+	known := f.values()
+	entries, _ := os.ReadDir(s.Dir) // it need not exist
+	for _, e := range entries {
+		path := filepath.Join(s.Dir, e.Name())
+		if !strings.HasPrefix(e.Name(), savedPrefix) || !strings.HasSuffix(e.Name(), savedSuffix) {
+			continue
+		}
+		other, err := s.Load(ctx, path)
+		if err == nil && !slices.ContainsFunc(slices.Collect(maps.Keys(other.values())), func(v value) bool { return !known[v] }) {
+			_ = os.Remove(path) // the next run tries again
+		}
+	}
+}
+
+// value identifies one version of a key. Clusters can share a shelf, so the revision alone does not.
+type value struct {
+	key      string
+	revision int64
+	sum      [sha256.Size]byte
+}
+
+func (f *Found) values() map[value]bool {
+	all := map[value]bool{}
+	for _, k := range f.Keys {
+		for _, d := range k.deletions() {
+			all[value{string(d.Key), d.Revision, sha256.Sum256(d.Value)}] = true
+		}
+	}
+	return all
 }
 
 func (f *Found) encode(w io.Writer) error {

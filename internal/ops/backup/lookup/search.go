@@ -7,11 +7,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/output/keytext"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/lists"
 )
 
@@ -25,6 +28,7 @@ type search struct {
 	done     bool
 	places   []string // that were searched
 	warnings []string
+	gaps     []outcome.Gap
 	lost     []string // warnings that name the histories which a wipe ended
 }
 
@@ -109,8 +113,9 @@ func (f *Finder) Deleted(ctx context.Context, since int64) (found Found, err err
 		found.SelectFirstSince(since)
 	}
 	if since > 0 && since <= found.At.Compacted {
-		s.warnings = append(s.warnings, fmt.Sprintf("keys that were deleted up to revision %d are not included, because "+
-			"they are compacted: read those from an archive or a snapshot, with --revision", found.At.Compacted))
+		s.gaps = append(s.gaps, outcome.Unverified(
+			fmt.Sprintf("keys that were deleted up to revision %d are not included, because they are compacted", found.At.Compacted),
+			advice.Action("read those from an archive or a snapshot, with --revision")))
 	}
 	s.addWarnings(&found)
 	return found, nil
@@ -148,6 +153,30 @@ func (f *Finder) Before(ctx context.Context, found *Found) backup.Reached {
 	return at
 }
 
+// recentDeletion is how long before a deletion another one may be part of the same accident.
+const recentDeletion = time.Hour
+
+// Recent reports whether earlier deletions may belong to the selected one. They do not if a full backup or
+// snapshot lies in between, or if the archive shows that they were long before it. Other sources have no times.
+func (f *Finder) Recent(ctx context.Context, found *Found) bool {
+	earlier := found.Earlier()
+	backupBetween := found.Deletion.First > found.At.Revision && found.At.Changes == 0
+	if len(earlier) == 0 || backupBetween {
+		return false
+	}
+	if f.archive == nil {
+		return true
+	}
+	then, errThen := f.archive.Reach(ctx, backup.Point{Revision: SpanOf(earlier).Last})
+	now, errNow := f.archive.Reach(ctx, backup.Point{Revision: found.Deletion.First})
+	if errThen != nil || errNow != nil || then.Seen.IsZero() || now.Seen.Sub(then.Seen) < recentDeletion {
+		return true
+	}
+	// The later one may have been made earlier than it was seen, while the backup was not following the cluster.
+	between, err := f.archive.Reach(ctx, backup.Point{Time: then.Seen.Add(recentDeletion)})
+	return err != nil || between.Missed != nil
+}
+
 // After returns the first known state after the selected deletion.
 func (f *Finder) After(found *Found) backup.Reached {
 	if found.Deletion.Last > found.At.Revision { // see created
@@ -181,6 +210,7 @@ func (s *search) run(ctx context.Context, liveFirst bool) error {
 
 // addWarnings also names the lost histories, unless the keys are from one. Its own warnings name those before it.
 func (s *search) addWarnings(found *Found) {
+	found.At.Gaps = slices.Concat(found.At.Gaps, s.gaps)
 	all := s.warnings
 	if !s.ended || found.Perishable() {
 		all = slices.Concat(all, s.lost)
@@ -198,7 +228,8 @@ func (s *search) inCluster(ctx context.Context) error {
 	if err == nil || s.archive == nil {
 		return err
 	}
-	s.warnings = append(s.warnings, "only the archive was searched: "+err.Error())
+	s.gaps = append(s.gaps, outcome.Unverified("only the archive was searched: "+err.Error(),
+		advice.Action("a time or revision skips the search")))
 	return context.Cause(ctx)
 }
 
@@ -247,5 +278,6 @@ func (s *search) scan(read func(replay.Query) (backup.Reached, error)) error {
 func (s *search) notFound(what string) error {
 	text := fmt.Sprintf("%s in %s: check the spelling, name an older copy with --snapshot or --archive, "+
 		"or give an earlier time or revision", what, strings.Join(s.places, " or in "))
-	return errors.New(strings.Join(slices.Concat([]string{text}, s.warnings, s.lost), "\n"))
+	doubts := lists.Map(s.gaps, func(g outcome.Gap) string { return g.Why })
+	return errors.New(strings.Join(slices.Concat([]string{text}, doubts, s.warnings, s.lost), "\n"))
 }

@@ -99,7 +99,7 @@ func (w *Writer) Apply(c *segment.Change) error {
 		value = api.AppendKV(nil, &mvccpb.KeyValue{Key: c.Key})
 	}
 	if c.Lease != 0 {
-		w.leases.use(c.Lease, c.Rev)
+		w.leases.use(c)
 	}
 	if len(w.leases) > w.trimAt {
 		w.leases.trim(rememberedLeases, w.attached())
@@ -156,6 +156,7 @@ func (w *Writer) Finish(ctx context.Context) (r Result, err error) {
 func (w *Writer) supersede(key []byte, r *record) {
 	if old := w.newest[string(key)]; old != nil {
 		old.until = r.rev
+		w.leases.release(old.lease, r.rev)
 	}
 	if r.deleted {
 		r.until = r.rev + 1 // a deletion at the compact revision stays, for watchers

@@ -210,6 +210,30 @@ func TestLeases(t *testing.T) {
 	}
 }
 
+func TestLeasesThatMayBeShortened(t *testing.T) {
+	for name, c := range map[string]struct {
+		pending int
+		late    bool
+		knownAt int64
+	}{
+		"they ended at once":        {},
+		"their TTLs were not read":  {pending: 3, knownAt: 3},
+		"they ended during outages": {late: true, knownAt: 3},
+	} {
+		w := writer(t, open(t), Options{})
+		w.Segment(&segment.Header{Leases: map[hexid.ID]int64{1: 0, 2: 0, 3: 0}, LeasesPending: c.pending})
+		for _, change := range []*segment.Change{
+			put(2, "a", "", 1), put(3, "a", "", 0), put(4, "b", "", 2), put(5, "c", "", 3), put(6, "b", "", 0),
+		} {
+			change.Late = c.late
+			check(t, w.Apply(change))
+		}
+		if r := finish(t, w); r.LeasesKnownAt != c.knownAt || (r.ShortenedLeases == 1) != (c.knownAt > 0) {
+			t.Errorf("%s: %+v", name, r)
+		}
+	}
+}
+
 func TestOnlyNoSpaceAlarmsAreCleared(t *testing.T) {
 	for alarm, stays := range map[pb.AlarmType]bool{pb.AlarmType_NOSPACE: false, pb.AlarmType_CORRUPT: true} {
 		key, err := proto.Marshal(&pb.AlarmMember{MemberID: 1, Alarm: alarm})

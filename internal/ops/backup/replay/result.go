@@ -19,8 +19,14 @@ type Result struct {
 	Estimated  bool  `json:",omitempty"` // the cluster may have had revisions before Compacted
 	// UnknownLeases counts the leases that have keys, and whose TTL the archive lacks.
 	UnknownLeases int `json:",omitempty"`
+	// ShortenedLeases counts those of them whose TTL may have been longer than UnknownTTL. If there are any,
+	// LeasesKnownAt is the last revision that has none.
+	ShortenedLeases int   `json:",omitempty"`
+	LeasesKnownAt   int64 `json:",omitempty"`
 	// DroppedLeases is a lower bound of the leases without keys that were left out.
 	DroppedLeases int `json:",omitempty"`
+	// Pinned says that the cluster version does not rise until the version pin is ended.
+	Pinned bool `json:",omitempty"`
 
 	grown bool // far beyond the size of the full backups
 }

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"io/fs"
+	"os"
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
@@ -65,6 +67,14 @@ func printsJSON(cmd *cobra.Command) bool {
 type watchedWriter struct {
 	io.Writer
 	used atomic.Bool
+}
+
+// Stat lets a command recognize a file name that stands for its standard output.
+func (w *watchedWriter) Stat() (fs.FileInfo, error) {
+	if f, ok := w.Writer.(*os.File); ok {
+		return f.Stat()
+	}
+	return nil, errors.ErrUnsupported
 }
 
 func (w *watchedWriter) Write(p []byte) (int, error) {

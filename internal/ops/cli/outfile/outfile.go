@@ -64,7 +64,7 @@ func Create(path string, stdout io.Writer) (*File, error) {
 }
 
 func isStdout(info fs.FileInfo, stdout io.Writer) bool {
-	f, ok := stdout.(*os.File)
+	f, ok := stdout.(interface{ Stat() (fs.FileInfo, error) })
 	if !ok {
 		return false
 	}

@@ -11,13 +11,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"theseus/internal/ops/backup"
-	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/retention"
 	"theseus/internal/ops/backup/undelete"
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cli/connflag"
 	"theseus/internal/ops/cli/help"
-	"theseus/internal/ops/judge/quotafit"
 )
 
 // group defines flags that belong together.
@@ -124,38 +122,6 @@ func (c *call) addPast(flags *pflag.FlagSet) {
 	flags.StringVar(&c.prefix, "prefix", "", "only keys with this `PREFIX`")
 	flags.BoolVar(&c.overwrite, "overwrite", false, "also restore keys that have a different value in the cluster")
 	flags.BoolVar(&c.withAuth, "with-auth", false, "also show changes to users and roles; cannot be used with --prefix")
-}
-
-func (c *call) addRestore(flags *pflag.FlagSet) {
-	flags.StringVar(&c.dataDir, "data-dir", "", "create `DIR`, which must be empty or absent; "+
-		"for several members without --name, DIR/NAME for each")
-	flags.StringVar(&c.file, "file", "", "write a snapshot `FILE` instead of a data directory; "+
-		"may be a pipe, or - for stdout")
-	flags.StringVar(&c.name, "name", "", "restore only the member with this `NAME`")
-	flags.StringVar(&c.members, "initial-cluster", "default=http://localhost:2380",
-		"members of the new cluster and their peer URLs, as `NAME=URL,...`")
-	flags.StringVar(&c.token, "initial-cluster-token", "etcd-cluster", "`TOKEN` of the new cluster")
-	flags.Uint64Var(&c.bump, "bump-revision", 0, "add `N` to the revision, so that no revision is used twice")
-	flags.BoolVar(&c.compacted, "mark-compacted", false, "with --bump-revision, mark all earlier revisions as compacted")
-	flags.BoolVar(&c.noV2, "no-v2", false, "leave out the v2 keys, which etcd 3.6 and later do not accept")
-	flags.BoolVar(&c.informers, "kubernetes", false,
-		"make all clients list again: --bump-revision 1000000000 --mark-compacted")
-	flags.Func("history", "`WHICH` old revisions to keep: cluster (those that it had; the default), all or none",
-		c.setHistory)
-	flags.Func("quota-backend-bytes", "warn unless the result fits a quota of `SIZE` "+
-		"(default: the quota at the time of the full backup)", func(text string) error {
-		quota, err := quotafit.Parse(text)
-		c.quotaBytes = int64(quota)
-		return err
-	})
-}
-
-func (f *restoreFlags) setHistory(text string) error {
-	f.history = replay.History(text)
-	if !slices.Contains([]replay.History{replay.HistoryCluster, replay.HistoryAll, replay.HistoryNone}, f.history) {
-		return errors.New("use cluster, all or none")
-	}
-	return nil
 }
 
 func (c *call) setKeep(text string) (err error) {

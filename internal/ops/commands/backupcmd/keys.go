@@ -10,6 +10,7 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/lookup"
 	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/output/keytext"
 	"theseus/internal/ops/output/kubeobject"
 )
@@ -26,15 +27,21 @@ func (c *call) get(ctx context.Context) error {
 	at := found.At
 	c.warn(at)
 	c.describe(&found)
+	if absent := len(found.Keys) == 0 || found.Keys[0].Deleted; absent && at.Older != nil { // it may have existed
+		return asRefusal(at.Older.Refusal())
+	}
 	if len(found.Keys) == 0 {
 		return c.absent(at)
 	}
-	e := found.Keys[0].Entry
+	e, report := found.Keys[0].Entry, found.Report()
 	switch {
 	case e.Deleted && at.Source != "" && c.format != "json":
 		return c.absent(at)
 	case c.format == "json":
-		return encode(c.stdout, e)
+		return cmp.Or(encode(c.stdout, struct {
+			*backup.Entry
+			outcome.Report
+		}{e, report}), c.finish(report))
 	case e.Deleted && asYAML:
 		return fmt.Errorf("%s was deleted at revision %d%s: --manifest without a time or revision prints its last value",
 			c.args[0], e.Revision, seenText(e))
@@ -43,10 +50,11 @@ func (c *call) get(ctx context.Context) error {
 	}
 	_, _ = fmt.Fprintln(c.stderr, c.origin(e, at))
 	if asYAML {
-		return kubeobject.Printer{Stdout: c.stdout, Stderr: c.stderr, Manifest: c.manifest}.Print(e.Key, e.Value, e.Revision)
+		err = kubeobject.Printer{Stdout: c.stdout, Stderr: c.stderr, Manifest: c.manifest}.Print(e.Key, e.Value, e.Revision)
+	} else {
+		_, err = fmt.Fprintf(c.stdout, "%s\n", e.Value)
 	}
-	_, err = fmt.Fprintf(c.stdout, "%s\n", e.Value)
-	return err
+	return cmp.Or(err, c.finish(report))
 }
 
 // findValue returns what get shows. For an archive, the default is its latest state, even if the key is deleted there.
@@ -118,7 +126,13 @@ func (c *call) diff(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return c.showDifferences(all, at)
+		report := at[0].Report()
+		for _, gap := range at[1].Report().Gaps {
+			if !slices.Contains(report.Gaps, gap) {
+				report.Add(gap)
+			}
+		}
+		return c.showDifferences(all, at, report)
 	})
 }
 
@@ -129,7 +143,8 @@ func (c *call) diffDeletion(ctx context.Context, f *lookup.Finder) error {
 		return err
 	}
 	c.describe(&found)
-	c.showOtherDeletions(&found)
+	c.showLater(&found)
+	c.showEarlier(&found)
 	var all []backup.Difference
 	for _, k := range found.Selected() {
 		if !k.Survived {
@@ -139,12 +154,15 @@ func (c *call) diffDeletion(ctx context.Context, f *lookup.Finder) error {
 	slices.SortFunc(all, func(a, b backup.Difference) int { return bytes.Compare(a.Key, b.Key) })
 	before := f.Before(ctx, &found)
 	before.Source = cmp.Or(before.Source, "the archive")
-	return c.showDifferences(all, [2]backup.Reached{before, f.After(&found)})
+	return c.showDifferences(all, [2]backup.Reached{before, f.After(&found)}, found.Report())
 }
 
-func (c *call) showDifferences(all []backup.Difference, at [2]backup.Reached) error {
+func (c *call) showDifferences(all []backup.Difference, at [2]backup.Reached, report outcome.Report) error {
 	if c.format == "json" {
-		return encode(c.stdout, append([]backup.Difference{}, all...))
+		return cmp.Or(encode(c.stdout, struct {
+			Differences []backup.Difference `json:"differences"`
+			outcome.Report
+		}{append([]backup.Difference{}, all...), report}), c.finish(report))
 	}
 	for i, sign := range []string{"---", "+++"} {
 		_, _ = fmt.Fprintf(c.stdout, "%s %s\n", sign, at[i])
@@ -162,5 +180,5 @@ func (c *call) showDifferences(all []backup.Difference, at [2]backup.Reached) er
 			_, _ = fmt.Fprintf(c.stdout, "+%s %s\n", keytext.Key(d.Key), keytext.Value(d.New.Value))
 		}
 	}
-	return nil
+	return c.finish(report)
 }

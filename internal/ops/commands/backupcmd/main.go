@@ -102,7 +102,7 @@ func (v verb) command() *cobra.Command {
 			return errors.New("interrupted: no partial result was kept; run the command again")
 		case vfs.IsFull(err):
 			return fmt.Errorf("%w: free some space on that disk, or use another disk", err)
-		case err != nil && v.connects && c.conn.Found != nil:
+		case err != nil && err.Error() != "" && v.connects && c.conn.Found != nil: // an outcome has no text
 			return c.conn.Found.WithCause(ctx, err)
 		}
 		return err

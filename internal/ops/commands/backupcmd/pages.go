@@ -1,6 +1,6 @@
 package backupcmd
 
-const exitCodes = "0 success   1 failure   2 usage error"
+const exitCodes = "0 complete   1 failure   2 usage error   3 incomplete, refused, or a problem   4 unknown"
 
 const overview = `run keeps an archive up to date: a full backup at every interval, and every change in between.
 restore and undelete bring back a past state. get, log and diff query the archive without a
@@ -71,9 +71,15 @@ theseus backup run --archive s3://backups/etcd --identity backup.key --keep hour
 	{
 		use:   "restore (-f FILE | --archive LOCATION) [--at WHEN | --revision N] --data-dir DIR",
 		short: "recreate a past state as data directories or a snapshot file",
-		long: `Recreates the exact state at a time or revision, by default the latest, as the data directory of
-one member or of all members of a new cluster. It does not contact the running cluster: to restore
-that in place, use 'theseus cluster restore'.` + whenHelp,
+		long: `Recreates the state at a time or revision, by default the latest, as the data directory of one
+member or of all members of a new cluster. It does not change the running cluster: to restore that
+in place, use 'theseus cluster restore'.
+
+The revision jumps by a billion and all earlier ones are compacted, so that watchers and caches
+start again. Members that are restored one by one from the same state get the same revision.
+
+If the archive cannot give the state that you ask for, the command refuses, and names an earlier
+one. If the backup itself lacks something, it writes the result, and exits with 3.` + whenHelp,
 		example: "theseus backup restore --archive /var/backups/etcd --at 03:12 --data-dir /var/lib/etcd-new",
 		groups:  []group{(*call).addPast, (*call).addRestore},
 		hidden:  []string{"encrypt-to", "since", "until", "prefix", "overwrite", "with-auth"},
@@ -83,7 +89,10 @@ that in place, use 'theseus cluster restore'.` + whenHelp,
 		use:   "undelete (KEY | --prefix PREFIX | --all) [--at WHEN | --revision N | --since WHEN]",
 		short: "write deleted keys back to the running cluster",
 		long: `Finds the last deletion of a key or under a prefix, and writes the values back. With a time or
-revision, it writes the keys back as they were then. Other keys stay unchanged.` + sourcesHelp + whenHelp,
+revision, it writes the keys back as they were then. Other keys stay unchanged.
+
+If other keys under the prefix were deleted shortly before, as by a loop, it writes only those of
+the last deletion, and exits with 3. --since selects the first deletion to undo.` + sourcesHelp + whenHelp,
 		example: `theseus backup undelete -f inventory.yaml /config/db
 theseus backup undelete --endpoints http://10.0.0.1:2379 --prefix /config/ --dry-run
 theseus backup undelete -f inventory.yaml --prefix /config/ --snapshot nightly.db

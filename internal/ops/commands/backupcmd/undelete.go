@@ -1,6 +1,7 @@
 package backupcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,8 @@ import (
 	"theseus/internal/ops/backup/lookup"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/undelete"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/observe/discover"
 	"theseus/internal/ops/output/keytext"
 )
 
@@ -40,7 +43,7 @@ func (c *call) undelete(ctx context.Context) (err error) {
 	if c.connection, err = c.client(ctx); err != nil {
 		return err
 	}
-	return c.withFinder(ctx, keys, func(ctx context.Context, f *lookup.Finder) error {
+	return asRefusal(c.withFinder(ctx, keys, func(ctx context.Context, f *lookup.Finder) error {
 		found, err := c.findKeys(ctx, f, keys)
 		if err != nil {
 			return err
@@ -49,26 +52,34 @@ func (c *call) undelete(ctx context.Context) (err error) {
 		c.describe(&found)
 		if later, routine := found.PassedOver(); !routine && c.leases != undelete.SkipLeases {
 			if found.Perishable() { // it has the later keys too
-				c.showSaved(c.save(&found))
+				c.showSaved(c.save(ctx, &found))
 			} else {
-				c.showSaved(c.save(&later))
+				c.showSaved(c.save(ctx, &later))
 			}
 			return ambiguousDeletion(&found, &later)
 		}
 		f.AddTTLs(ctx, &found)
-		saved := c.save(&found)
-		n, err := c.writeBack(ctx, &found, f.Before(ctx, &found))
-		if saved == "" {
+		report := found.Report()
+		partial := c.since == backup.Point{} && f.Recent(ctx, &found)
+		if partial {
+			report.Add(partialDeletion(&found))
+		}
+		saved := c.save(ctx, &found)
+		n, err := c.writeBack(ctx, &found, f.Before(ctx, &found), report)
+		if !partial {
+			c.showEarlier(&found)
+		}
+		unwritten := n.Other + len(found.Later()) + len(found.DeletedAgain()) + n.Leases[undelete.LeaseReplaced]
+		if err == nil && !c.dry && !partial && unwritten == 0 {
+			err = c.removeSaved(ctx, &found, saved)
+		} else {
+			c.showSaved(saved)
+		}
+		if err != nil {
 			return err
 		}
-		unwritten := n.Other + len(found.Earlier()) + len(found.Later()) + len(found.DeletedAgain()) +
-			n.Leases[undelete.LeaseSkipped] + n.Leases[undelete.LeaseReplaced]
-		if err == nil && !c.dry && unwritten == 0 {
-			return os.Remove(saved)
-		}
-		c.showSaved(saved)
-		return err
-	})
+		return c.finish(report)
+	}))
 }
 
 // findKeys reads all values before anything is written.
@@ -77,7 +88,9 @@ func (c *call) findKeys(ctx context.Context, f *lookup.Finder, keys replay.Keys)
 	case c.saved != "":
 		return c.loadSaved(ctx, f, keys)
 	case c.at != backup.Point{}:
-		found, err = f.At(ctx, c.at)
+		if found, err = f.At(ctx, c.at); err == nil {
+			err = found.At.Older.Refusal()
+		}
 		absent := len(found.Keys) == 0 || found.Keys[0].Deleted
 		if err == nil && keys.Exact && absent {
 			err = fmt.Errorf("%s did not exist at revision %d: leave out the time or revision to restore its last value",
@@ -115,7 +128,7 @@ func (c *call) onlyDeletion(ctx context.Context, f *lookup.Finder, unusable erro
 
 // loadSaved applies the command line to a file of saved keys. It accepts the line that saved them.
 func (c *call) loadSaved(ctx context.Context, f *lookup.Finder, keys replay.Keys) (lookup.Found, error) {
-	found, err := lookup.Load(c.saved)
+	found, err := c.shelves()[0].Load(ctx, c.saved)
 	if err != nil {
 		return found, err
 	}
@@ -139,21 +152,66 @@ func (c *call) loadSaved(ctx context.Context, f *lookup.Finder, keys replay.Keys
 	return found, nil
 }
 
+// shelves returns the places for saved values, the preferred one first: the inventory's state directory, which this
+// user may not be able to write, and the user's own. There is at least one, though it may lack a directory.
+func (c *call) shelves() (all []lookup.Shelf) {
+	shelf := lookup.Shelf{Recipients: splitList(c.encryptTo), Identity: c.identity}
+	if inv := c.conn.Inventory; inv != nil {
+		shelf.Identity = cmp.Or(shelf.Identity, inv.Encryption.Identity)
+		if c.encryptTo == "" {
+			shelf.Recipients = inv.Encryption.Recipients
+		}
+		shelf.Dir = inv.State
+	}
+	if len(shelf.Recipients) == 0 {
+		shelf.Recipients = nil // an empty list asks for encryption too
+	}
+	if shelf.Dir != "" && c.conn.Found == nil { // a discovered inventory is temporary
+		all = append(all, shelf)
+	}
+	shelf.Dir, _ = discover.UserState() // save reports that there is none
+	return append(all, shelf)
+}
+
 // save keeps values that only the cluster's history has, so that a later run does not depend on that. It returns
 // the file's path, or "".
-func (c *call) save(found *lookup.Found) string {
+func (c *call) save(ctx context.Context, found *lookup.Found) string {
 	if !found.Perishable() || len(found.Keys) == 0 {
 		return ""
 	}
-	path, err := found.Save()
-	if err != nil {
-		fmt.Fprintf(c.stderr, "warning: the values could not be saved, and the next compaction removes them: %v\n", err)
+	failure := errors.New("there is no state directory: set XDG_STATE_HOME")
+	for _, shelf := range c.shelves() {
+		if shelf.Dir == "" {
+			continue
+		}
+		path, err := shelf.Save(ctx, found)
+		if err == nil {
+			return path
+		}
+		failure = err
 	}
-	return path
+	fmt.Fprintf(c.stderr, "warning: the values could not be saved, and the next compaction removes them: %v\n", failure)
+	return ""
+}
+
+// removeSaved ends a run that has written everything. It removes its own file, and those of earlier runs, such as a
+// dry run, that have nothing more.
+func (c *call) removeSaved(ctx context.Context, found *lookup.Found, own string) (err error) {
+	done := lookup.Found{Keys: found.Selected()}
+	if c.leases == undelete.SkipLeases {
+		done.Keys = slices.DeleteFunc(done.Keys, func(k lookup.Key) bool { return k.Lease != 0 })
+	}
+	if own != "" {
+		done, err = *found, os.Remove(own)
+	}
+	for _, shelf := range c.shelves() {
+		shelf.Tidy(ctx, &done)
+	}
+	return err
 }
 
 // writeBack restores the selected keys, and prints the result.
-func (c *call) writeBack(ctx context.Context, found *lookup.Found, at backup.Reached) (backup.Undeleted, error) {
+func (c *call) writeBack(ctx context.Context, found *lookup.Found, at backup.Reached, report outcome.Report) (backup.Undeleted, error) {
 	state := replay.State{}
 	for _, k := range found.Selected() {
 		state[string(k.Key)] = k.Entry
@@ -163,9 +221,9 @@ func (c *call) writeBack(ctx context.Context, found *lookup.Found, at backup.Rea
 	n.At = at
 	n.Earlier = len(found.Earlier())
 	if err == nil {
-		err = c.showUndeleted(&n, found)
+		err = c.showUndeleted(&n, found, report)
 	}
 	c.showLeases(&n)
-	c.showOtherDeletions(found)
+	c.showLater(found)
 	return n, err
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"filippo.io/age"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"theseus/internal/ops/commands/backupcmd"
@@ -19,6 +20,7 @@ type accident struct {
 	cli          *clientv3.Client
 	endpoint     string
 	tmp, archive string
+	state        string // where undelete saves values
 }
 
 func (a accident) check(err error) {
@@ -90,6 +92,22 @@ func (a accident) onlyFile(pattern string) string {
 	return all[0]
 }
 
+func (a accident) empty(dir string) {
+	a.Helper()
+	if left, _ := os.ReadDir(dir); len(left) > 0 {
+		a.Errorf("left behind in %s: %v", dir, left)
+	}
+}
+
+// copyOf returns a copy of a file of saved keys, which no run removes.
+func (a accident) copyOf(path string) string {
+	data, err := os.ReadFile(path)
+	a.check(err)
+	path = filepath.Join(a.TempDir(), "saved")
+	a.check(os.WriteFile(path, data, 0o600))
+	return path
+}
+
 func (a accident) take() { a.run(0, "take --cluster c --archive "+a.archive) }
 
 func TestGettingKeysBack(t *testing.T) {
@@ -98,7 +116,7 @@ func TestGettingKeysBack(t *testing.T) {
 		for name, test := range map[string]func(accident){
 			"live": fromLiveHistory, "saved": afterDryRunAndCompaction, "later": fromALaterBackup,
 			"earlier": fromAnEarlierBackup, "leases": withLeases, "many": withManyKeys, "leased last": withLeasedKeysLast,
-			"twice": withAPlaceholder,
+			"twice": withAPlaceholder, "loop": afterALoopBetweenWrites, "encrypted": withAKey,
 		} {
 			if name == "many" && binary.Ours() { // once is enough
 				continue
@@ -106,7 +124,10 @@ func TestGettingKeysBack(t *testing.T) {
 			t.Run(binary.Name+"/"+name, func(t *testing.T) {
 				a := accident{T: t, cli: c.Client(), endpoint: c.Endpoints()[0], tmp: t.TempDir(), archive: t.TempDir()}
 				t.Setenv("TMPDIR", a.tmp)
+				t.Setenv("XDG_STATE_HOME", t.TempDir())
+				a.state = os.Getenv("XDG_STATE_HOME") + "/theseus"
 				test(a)
+				a.empty(a.tmp)
 			})
 		}
 	}
@@ -117,8 +138,8 @@ func withAPlaceholder(a accident) {
 	since := fmt.Sprint(" --since rev:", a.remove("twice/"))
 	a.put("default", "twice/a", "twice/c")
 	again := fmt.Sprintf(" --since rev:%d --overwrite", a.remove("twice/"))
-	a.run(0, "undelete --prefix twice/ --dry-run")
-	saved := " --saved " + a.onlyFile(a.tmp+"/*.gz")
+	a.run(3, "undelete --prefix twice/ --dry-run")
+	saved := " --saved " + a.copyOf(a.onlyFile(a.state+"/*.gz"))
 	for _, source := range []string{"", saved} {
 		a.run(0, "undelete --prefix twice/"+since+source, "3 keys as of revisions", "more than once", again)
 		a.has("twice/", "a=tuned b=tuned c=default")
@@ -147,9 +168,43 @@ func fromLiveHistory(a accident) {
 	a.run(0, "undelete l/a --archive "+a.archive, "restored 1 key ") // the archive's value is outdated
 	a.run(0, "undelete --prefix l/", "restored 1 key ", "1 already")
 	a.has("l/", "a=new b=old")
-	if left, _ := os.ReadDir(a.tmp); len(left) > 0 {
-		a.Errorf("left behind: %v", left)
+	a.empty(a.state)
+}
+
+func afterALoopBetweenWrites(a accident) {
+	a.put("1", "loop/a", "loop/b", "loop/c")
+	var at []int64
+	for _, key := range []string{"a", "b", "c"} {
+		at = append(at, a.remove("loop/"+key))
+		a.put("", "tick")
 	}
+	first, last := fmt.Sprint(" --since rev:", at[0]), fmt.Sprint(" --since rev:", at[2])
+	a.run(3, "undelete --prefix loop/ --dry-run -o json", `"outcome": "incomplete"`)
+	a.run(3, "undelete --prefix loop/", "restored 1 key ", "incomplete: not included: 2 keys", first, last)
+	a.run(0, "undelete --prefix loop/"+last)
+	a.has("loop/", "c=1")
+	a.run(0, "undelete --prefix loop/ -o json"+first, `"outcome": "complete"`)
+	a.has("loop/", "a=1 b=1 c=1")
+	a.empty(a.state)
+}
+
+func withAKey(a accident) {
+	key, err := age.GenerateX25519Identity()
+	a.check(err)
+	identity := filepath.Join(a.archive, "key")
+	a.check(os.WriteFile(identity, []byte(key.String()), 0o600))
+	a.put("1", "k/a")
+	a.remove("k/")
+	a.run(0, "undelete --prefix k/ --dry-run --encrypt-to "+key.Recipient().String())
+	saved := a.onlyFile(a.state + "/*")
+	if data, _ := os.ReadFile(saved); !strings.HasPrefix(string(data), "age-encryption.org/") {
+		a.Errorf("%s is not encrypted", saved)
+	}
+	a.compact()
+	a.run(1, "undelete --saved "+saved, "--identity")
+	a.run(0, "undelete --saved "+saved+" --identity "+identity)
+	a.has("k/", "a=1")
+	a.empty(a.state)
 }
 
 func afterDryRunAndCompaction(a accident) {
@@ -157,16 +212,17 @@ func afterDryRunAndCompaction(a accident) {
 	first := a.remove("s/a")
 	a.remove("s/")
 	since := fmt.Sprint(" --since rev:", first)
-	a.run(0, "undelete --prefix s/ --dry-run", "would restore 2 keys", "--saved", since)
+	a.run(3, "undelete --prefix s/ --dry-run", "would restore 2 keys", "--saved", since)
 	a.run(0, "diff --prefix s/", "1 key deleted earlier")
 	a.has("s/", "")
 	a.compact()
 	a.run(1, fmt.Sprint("undelete --prefix s/ --revision ", first), "has compacted")
-	line := "undelete --prefix s/ --saved " + a.onlyFile(a.tmp+"/*")
-	a.run(0, line)
+	line := "undelete --prefix s/ --saved " + a.onlyFile(a.state+"/*")
+	a.run(3, line)
 	a.has("s/", "b=1 c=1")
 	a.run(0, line+since)
 	a.has("s/", "a=1 b=1 c=1")
+	a.empty(a.state)
 }
 
 func fromALaterBackup(a accident) {
@@ -239,7 +295,7 @@ func withLeasedKeysLast(a accident) {
 	a.write(clientv3.OpPut("y/a", "1", clientv3.WithLease(l.ID)), clientv3.OpPut("z/a", "1", clientv3.WithLease(l.ID)))
 	a.put("1", "z/p", "z/pp")
 	a.remove("z/p")
-	a.run(1, "undelete --prefix z/", fmt.Sprint("--since rev:", a.remove("z/")))
+	a.run(3, "undelete --prefix z/", fmt.Sprint("--since rev:", a.remove("z/")))
 	a.run(0, "undelete --prefix z/ --leases skip --dry-run", "would restore 2 keys")
 	a.has("z/", "")
 	since := fmt.Sprint(" --since rev:", a.remove("y/"))
@@ -248,9 +304,9 @@ func withLeasedKeysLast(a accident) {
 	a.run(0, "undelete --prefix z/", "restored 2 keys", "1 key with a lease, deleted later")
 	a.run(0, "undelete --prefix y/ --dry-run", "after 60 s", "does not keep the TTL")
 	line := "undelete --prefix y/ --archive " + a.archive
-	a.run(1, line, "nothing was written", since)
+	a.run(3, line, "nothing was written", since)
 	a.run(0, line+since, "after 3600 s, at 2")
-	a.run(1, line, "nothing was written")
+	a.run(3, line, "nothing was written")
 	a.has("y/", "a=1*")
 }
 

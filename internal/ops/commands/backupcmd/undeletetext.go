@@ -12,9 +12,12 @@ import (
 	"theseus/internal/ops/backup/lookup"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/backup/undelete"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/output/bytesize"
 	"theseus/internal/ops/output/keytext"
 	"theseus/internal/ops/output/plural"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/shellquote"
 )
 
@@ -49,34 +52,52 @@ func ambiguousDeletion(older, later *lookup.Found) error {
 	if older.At.Source == later.At.Source {
 		choices += fmt.Sprintf("\n  --since rev:%d  for the older deletion and all after it", older.Deletion.First)
 	}
-	return fmt.Errorf("nothing was written, because keys with leases were deleted later, at %s; add one of these:\n%s",
-		spanText(later.Deletion), choices)
+	return command.Exit{Code: command.CodeBlocked, Text: fmt.Sprintf(
+		"nothing was written, because keys with leases were deleted later, at %s; add one of these:\n%s",
+		spanText(later.Deletion), choices)}
+}
+
+// partialDeletion is the gap of a search that has found other deletions shortly before the last.
+func partialDeletion(found *lookup.Found) outcome.Gap {
+	earlier := found.Earlier()
+	span := lookup.SpanOf(earlier)
+	since := func(revision int64, what string) advice.Next {
+		return advice.Again(fmt.Sprintf("add --since rev:%d %s", revision, what), "--since", fmt.Sprint("rev:", revision))
+	}
+	return outcome.Missing(
+		fmt.Sprintf("not included: %s deleted earlier, at %s", plural.Count(len(earlier), "key"), spanText(span)),
+		advice.Or(since(span.First, fmt.Sprintf("to undelete %d more", len(earlier)+len(found.Later()))),
+			since(found.Deletion.First, "for the last deletion alone")))
 }
 
 func (c *call) showSaved(path string) {
 	if path != "" {
 		fmt.Fprintf(c.stderr, "A compaction can remove these values from the cluster, so they were saved. To use them, add "+
-			"%s\nDelete that file when you are done.\n", shellquote.Join("--saved", path))
+			"%s\nA run that writes all of them removes that file; otherwise delete it when you are done.\n", shellquote.Join("--saved", path))
 	}
 }
 
-func (c *call) showOtherDeletions(found *lookup.Found) {
-	show := func(keys []lookup.Key, what, restored string) {
-		if span := lookup.SpanOf(keys); len(keys) > 0 {
-			fmt.Fprintf(c.stderr, "not included: %s %s, at %s; add --since rev:%d to undelete %s\n",
-				plural.Count(len(keys), "key"), what, spanText(span), span.First, restored)
-		}
+func (c *call) showLeftOut(keys []lookup.Key, what, restored string) {
+	if span := lookup.SpanOf(keys); len(keys) > 0 {
+		fmt.Fprintf(c.stderr, "not included: %s %s, at %s; add --since rev:%d to undelete %s\n",
+			plural.Count(len(keys), "key"), what, spanText(span), span.First, restored)
 	}
+}
+
+func (c *call) showEarlier(found *lookup.Found) {
+	earlier := found.Earlier()
+	c.showLeftOut(earlier, "deleted earlier", fmt.Sprintf("%d more", len(earlier)+len(found.Later())))
+}
+
+// showLater names the deletions after the selected one.
+func (c *call) showLater(found *lookup.Found) {
 	if again := found.DeletedAgain(); len(again) > 0 {
 		k := slices.MinFunc(again, func(a, b lookup.Key) int { return bytes.Compare(a.Key, b.Key) })
 		fmt.Fprintf(c.stderr, "warning: for %s deleted more than once, the value before the first deletion is used; "+
 			"for the next value of %s, undelete it with --since rev:%d --overwrite\n",
 			plural.Count(len(again), "key"), keytext.Key(k.Key), k.DeletedAt)
 	}
-	later := found.Later()
-	show(later, "with a lease, deleted later", "only those")
-	earlier := found.Earlier()
-	show(earlier, "deleted earlier", fmt.Sprintf("%d more", len(earlier)+len(later)))
+	c.showLeftOut(found.Later(), "with a lease, deleted later", "only those")
 }
 
 func (c *call) showLeases(n *backup.Undeleted) {
@@ -100,9 +121,12 @@ func (c *call) showLeases(n *backup.Undeleted) {
 	show(undelete.LeaseSkipped, "note", "had a lease, and will not be restored")
 }
 
-func (c *call) showUndeleted(n *backup.Undeleted, found *lookup.Found) error {
+func (c *call) showUndeleted(n *backup.Undeleted, found *lookup.Found, report outcome.Report) error {
 	if c.format == "json" {
-		return encode(c.stdout, n)
+		return encode(c.stdout, struct {
+			*backup.Undeleted
+			outcome.Report
+		}{n, report})
 	}
 	w := bufio.NewWriter(c.stdout) // keeps the first error for Flush
 	for _, k := range n.Keys {

@@ -6,15 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"theseus/internal/ops/backup"
-	"theseus/internal/ops/backup/replay"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/output/keytext"
 	"theseus/internal/ops/output/progress"
-	"theseus/internal/shared/lists"
+	"theseus/internal/ops/output/sanitize"
+	"theseus/internal/shared/advice"
 )
 
 type runFlags struct{ fullEvery, lag time.Duration }
@@ -63,65 +64,6 @@ func (c *call) run(ctx context.Context) error {
 	return err
 }
 
-// restoreFlags say what a state of the past becomes.
-type restoreFlags struct {
-	dataDir, file        string
-	name, members, token string
-	bump                 uint64
-	compacted, informers bool
-	noV2                 bool
-	history              replay.History
-	quotaBytes           int64
-}
-
-func (f *restoreFlags) checkRestore() error {
-	switch {
-	case (f.dataDir == "") == (f.file == ""):
-		return errors.New("give either --data-dir for a data directory or --file for a snapshot file")
-	case f.file != "" && (f.bump > 0 || f.informers):
-		return errors.New("cannot bump the revision of a snapshot file: bump it when you restore the file, with etcdutl snapshot restore " +
-			"--bump-revision N --mark-compacted")
-	case f.history == replay.HistoryAll && (f.bump > 0 || f.informers):
-		return errors.New("a revision bump compacts all history: leave out either the bump or --history all")
-	case (f.bump > 0) != f.compacted:
-		return errors.New("--bump-revision and --mark-compacted must be used together: otherwise existing watchers would miss changes")
-	}
-	return nil
-}
-
-// made are the members whose data directories are made: all, each in a folder of its own,
-// or the one that is named.
-func (f *restoreFlags) made() ([]backup.RestoreOptions, error) {
-	if f.file != "" {
-		return nil, nil
-	}
-	if f.informers {
-		f.bump = max(f.bump, backup.KubernetesBump)
-	}
-	var names []string
-	urls := map[string][]string{}
-	for part := range strings.SplitSeq(f.members, ",") {
-		name, url, ok := strings.Cut(part, "=")
-		if !ok || name == "" {
-			return nil, fmt.Errorf("--initial-cluster %q: use NAME=URL,NAME=URL", f.members)
-		}
-		names = lists.AppendNew(names, name)
-		urls[name] = append(urls[name], url)
-	}
-	dir := func(name string) string { return filepath.Join(f.dataDir, name) }
-	if f.name != "" || len(names) == 1 {
-		names, dir = []string{cmp.Or(f.name, names[0])}, func(string) string { return f.dataDir }
-	}
-	var all []backup.RestoreOptions
-	for _, name := range names {
-		if urls[name] == nil {
-			return nil, fmt.Errorf("--name %s is not in --initial-cluster %s", name, f.members)
-		}
-		all = append(all, backup.RestoreOptions{DataDir: dir(name), Name: name, Cluster: f.members, PeerURLs: strings.Join(urls[name], ","), Token: f.token, Bump: f.bump})
-	}
-	return all, nil
-}
-
 // withProgress makes long stages report to standard error, unless the format is JSON.
 func (c *call) withProgress(ctx context.Context) context.Context {
 	if c.format == "json" {
@@ -130,58 +72,34 @@ func (c *call) withProgress(ctx context.Context) context.Context {
 	return progress.With(ctx, func(line string) { _, _ = fmt.Fprintln(c.stderr, line) })
 }
 
-func (c *call) restore(ctx context.Context) error {
-	members, err := c.made()
-	if err != nil {
-		return err
-	}
-	at, err := c.rewind(c.withProgress(ctx), backup.RewindOptions{
-		Archive: c.archive, Cluster: c.cluster, To: c.at, Backup: c.id, NoV2: c.noV2, File: c.file, Members: members,
-		History: c.history, QuotaBytes: c.quotaBytes,
-	})
-	if err != nil {
-		return err
-	}
-	for _, warning := range at.Database.Warnings() {
-		_, _ = fmt.Fprintln(c.stderr, "warning:", warning)
-	}
-	if c.format == "json" {
-		return encode(c.stdout, at)
-	}
-	_, _ = fmt.Fprintf(c.stdout, "%s\n", at)
-	c.warn(at)
-	if a := at.Auth; a != nil && a.Revision > 1 { // at revision 1 there never was a user or role
-		_, _ = fmt.Fprintln(c.stdout, a)
-	}
-	for _, note := range backup.V2Notes(at, len(members) > 0, c.file != "") {
-		_, _ = fmt.Fprintln(c.stdout, note)
-	}
-	for _, m := range members {
-		_, _ = fmt.Fprintf(c.stdout, "member %s: %s\n", m.Name, m.DataDir)
-	}
-	if c.file != "" {
-		_, _ = fmt.Fprintf(c.stdout, "snapshot: %s\n", c.file)
-	}
-	return nil
-}
-
-// warn says where a state may be older than the one asked for.
+// warn prints the warnings about a state that do not change the outcome.
 func (c *call) warn(at backup.Reached) {
 	for _, line := range at.Warnings {
 		fmt.Fprintln(c.stderr, "warning: "+line)
-	}
-	if at.Stale {
-		_, _ = fmt.Fprintln(c.stderr, "POSSIBLY STALE: the full backup was taken without a quorum, and may lack writes")
 	}
 	if at.NewerSeparate != "" {
 		_, _ = fmt.Fprintf(c.stderr, "warning: the archive has a newer backup of another cluster under this name: "+
 			"to restore that one, use --id %s\n", at.NewerSeparate)
 	}
-	if m := at.Missed; m != nil {
-		_, _ = fmt.Fprintf(c.stderr, "from %s to %s the backup was not following the cluster, or only polling its users and roles: changes that it "+
-			"saw late have no exact time and are not included; use --revision or a later time to include them\n",
-			backup.Point{Time: m.From}, backup.Point{Time: m.Until})
+}
+
+// finish ends a command whose standard output is data. With --output json, that has the report already.
+func (c *call) finish(r outcome.Report) error {
+	if c.format != "json" {
+		_, _ = io.WriteString(c.stderr, r.Text())
 	}
+	return command.Conclude(r)
+}
+
+// asRefusal gives the errors that decline to write a state the exit code of a refusal.
+func asRefusal(err error) error {
+	if unmet, ok := errors.AsType[*verdict.Unmet](err); ok {
+		return command.Exit{Code: command.CodeBlocked, Text: sanitize.Text(unmet.Why + "; " + unmet.Next.String())}
+	}
+	if _, ok := errors.AsType[*backup.EmptiedError](err); ok {
+		return command.Exit{Code: command.CodeBlocked, Text: err.Error()}
+	}
+	return err
 }
 
 func (c *call) log(ctx context.Context) error {
@@ -189,21 +107,33 @@ func (c *call) log(ctx context.Context) error {
 		return errors.New("--with-auth cannot be combined with --prefix: leave one of them out")
 	}
 	empty := true
+	report := outcome.Of()
 	err := backup.Events(ctx, c.archive, c.cluster, []byte(c.prefix), c.since, c.until, func(e backup.Event) error {
 		if e.Auth != nil && !c.withAuth {
 			return nil
 		}
 		empty = false
+		if e.Lost {
+			report.Add(outcome.Missing("the log has a gap: "+e.Gap, advice.Next{}))
+		}
 		if c.format == "json" {
 			return encodeEvent(c.stdout, e)
 		}
 		_, err := fmt.Fprintln(c.stdout, eventText(e))
 		return err
 	})
-	if err == nil && empty && c.since != (backup.Point{}) { // show how --since was read
+	if err != nil {
+		return err
+	}
+	if empty && c.since != (backup.Point{}) { // show how --since was read
 		_, _ = fmt.Fprintf(c.stderr, "no changes found from %s to %s\n", c.since, c.until)
 	}
-	return err
+	if c.format == "json" {
+		if err := encodeLine(c.stdout, report); err != nil {
+			return err
+		}
+	}
+	return c.finish(report)
 }
 
 func encodeEvent(w io.Writer, e backup.Event) error {

@@ -203,12 +203,18 @@ func advance(b *backend.Backend, t Target) (machine.Position, error) {
 		members.HoldDowngrade(index)
 	}
 	if t.BumpTo != 0 {
-		// The compaction is one revision earlier, because some etcd releases refuse to hash the
-		// compacted revision itself.
-		b.Put(bucketKey, revisionKey(t.BumpTo), nil)
-		b.Put(machine.BucketMeta, keyScheduled, revisionKey(t.BumpTo-1))
+		RaiseRevision(b, t.BumpTo)
 	}
 	return machine.Position{Index: index + 1, Term: term + termGap}, nil
+}
+
+// RaiseRevision moves a database to a higher revision, inside a unit, and schedules the compaction of the earlier
+// ones, so that a client which resumes at one of them gets an error. It returns the compact revision. That is one
+// lower, because some etcd releases refuse to hash the compacted revision itself.
+func RaiseRevision(b *backend.Backend, to int64) (compacted int64) {
+	b.Put(bucketKey, revisionKey(to), nil)
+	b.Put(machine.BucketMeta, keyScheduled, revisionKey(to-1))
+	return to - 1
 }
 
 // storedPosition returns the last entry that a database has applied. etcd 3.4 stores no term.

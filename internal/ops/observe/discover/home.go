@@ -23,18 +23,27 @@ type Home struct {
 	Saved *inventory.Inventory // as the last such command left it; may be nil
 }
 
-// HomeOf returns the home of the cluster at some logins. selection are the flags that choose it among the clusters of
-// a host; the end of the directory's name stands for them.
-func HomeOf(logins, selection []string) (Home, error) {
+// UserState returns the directory for what the commands keep without an inventory. It may not exist yet.
+func UserState() (string, error) {
 	base := os.Getenv("XDG_STATE_HOME")
 	if !filepath.IsAbs(base) {
 		user, err := os.UserHomeDir()
 		if err != nil {
-			return Home{}, fmt.Errorf("find a directory for the journal: %w: set XDG_STATE_HOME", err)
+			return "", fmt.Errorf("%w: set XDG_STATE_HOME", err)
 		}
 		base = filepath.Join(user, ".local/state")
 	}
-	base = filepath.Join(base, "theseus/clusters")
+	return filepath.Join(base, "theseus"), nil
+}
+
+// HomeOf returns the home of the cluster at some logins. selection are the flags that choose it among the clusters of
+// a host; the end of the directory's name stands for them.
+func HomeOf(logins, selection []string) (Home, error) {
+	base, err := UserState()
+	if err != nil {
+		return Home{}, fmt.Errorf("find a directory for the journal: %w", err)
+	}
+	base = filepath.Join(base, "clusters")
 	suffix := ""
 	if len(selection) > 0 {
 		suffix = fmt.Sprintf("%.4x", sha256.Sum256([]byte(strings.Join(selection, " "))))
