@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/client/v2client"
 	"theseus/test/cluster"
 	"theseus/test/tier"
@@ -168,8 +169,26 @@ func TestOldest_v3Auth(t *testing.T) {
 		t.Fatalf("apply: exit code %d", code)
 	}
 	must(l.client().AuthEnable(t.Context()))
+	closed := func(after string) {
+		t.Helper()
+		for _, m := range l.inv.Members {
+			anonymous, err := l.inv.ClientAs("", "", []string{m.Endpoint})
+			must(nil, err)
+			if _, err := anonymous.Get(t.Context(), "v3", clientv3.WithSerializable()); !remote.Denied(err) {
+				t.Errorf("after %s, %s answers a read without a login with: %v", after, m.Name, err)
+			}
+			must(nil, anonymous.Close())
+		}
+	}
+	l.must("apply")
+	l.must("rollback", "--member", "m2")
+	closed("its rollback")
+	l.must("rollback")
+	closed("a rollback")
 	l.must("apply")
 	l.must("finish", "--yes")
+	l.must("rollback", "--via", "snapshot", "--yes")
+	closed("a rollback through a snapshot")
 	if got, err := l.client().Get(t.Context(), "v3"); err != nil || len(got.Kvs) != 1 {
 		t.Errorf("the v3 key: %v, %v", got, err)
 	}

@@ -30,6 +30,8 @@ type Facts struct {
 	ViaTheseus bool `json:"viaTheseus,omitempty"`
 	// RemoveV2 is the consent to save and remove v2 keys that the target cannot keep.
 	RemoveV2 bool `json:"removeV2,omitempty"`
+	// GarbleV2 is the consent of [FlagGarbledV2].
+	GarbleV2 bool `json:"garbleV2,omitempty"`
 
 	LoginErr string `json:"loginErr,omitempty"` // why the cluster rejected the inventory's credentials
 

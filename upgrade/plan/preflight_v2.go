@@ -58,9 +58,7 @@ func (r *remarks) v2(f Facts, route []leg) {
 	if data && !drops && !use.Complete && !f.Scratch {
 		r.add(finding.V2Backup, "", "", "")
 	}
-	if use.Garbled > 0 {
-		r.add(finding.V2Bytes, "", "", "")
-	}
+	r.v2Bytes(f, use, route)
 	for _, m := range f.answering() {
 		if m.AuthOn() && m.V2.Open {
 			r.add(finding.V2Open, m.Name, "", "")
@@ -84,6 +82,21 @@ func (r *remarks) v2(f Facts, route []leg) {
 			}
 			r.advise(finding.V2CutOff, review.Warn, m.Name, "v2 clients are not active now, but have used this cluster, and would be cut off: "+why, mend)
 		}
+	}
+}
+
+// FlagGarbledV2 is the flag that accepts the finding V2-BYTES.
+const FlagGarbledV2 = "allow-garbled-v2-keys"
+
+// v2Bytes reports v2 keys that are not UTF-8, if an etcd has them or will get them.
+func (r *remarks) v2Bytes(f Facts, use V2Use, route []leg) {
+	toEtcd := slices.ContainsFunc(route, func(l leg) bool { return !l.target.Theseus })
+	switch {
+	case use.Garbled == 0, !toEtcd && !slices.ContainsFunc(f.Members, Member.RunsEtcd):
+	case f.GarbleV2 || f.Scratch:
+		r.addAs(finding.V2Bytes, review.Warn, "", "", "rewrite these keys as UTF-8")
+	default:
+		r.add(finding.V2Bytes, "", "", "")
 	}
 }
 

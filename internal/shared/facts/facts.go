@@ -163,7 +163,7 @@ type V2Use struct {
 	Rate     float64 `json:"rate,omitempty"`     // requests per second while facts were gathered
 	Open     bool    `json:"open,omitempty"`     // a client without credentials can read the root directory
 	Bytes    int64   `json:"bytes,omitempty"`    // of the keys that could be read, as Theseus counts them
-	Garbled  int     `json:"garbled,omitempty"`  // entries in which etcd replaces bytes that are not UTF-8
+	Garbled  int     `json:"garbled,omitempty"`  // entries in which etcd replaces, or would replace, bytes that are not UTF-8
 	Denied   bool    `json:"denied,omitempty"`   // the inventory's login may not read the keys
 	Err      string  `json:"err,omitempty"`      // why the keys could not be read
 }

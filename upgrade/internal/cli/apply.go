@@ -1,17 +1,19 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/observe/hostscan"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/run/clusterlock"
@@ -25,26 +27,24 @@ import (
 
 // applyFlags are the flags of apply alone.
 type applyFlags struct {
-	consent
+	runFlags
 	hold         holdFlags
 	planFile     string
 	binary       *string
 	pauseClients bool
 	member       string // the only one to upgrade; empty means all
 
-	agreed *proposal             // if set, the operator has seen it, and a new plan must have the same effects
-	next   func(rollout.Summary) // if set, it says what can follow a successful run
+	agreed *proposal // if set, the operator has seen it, and a new plan must have the same effects
+	// reviewed says that the operator has been asked already, also if an earlier run is resumed.
+	reviewed bool
+	next     func(rollout.Summary) // if set, it says what can follow a successful run
 
-	choose func(context.Context, *plan.Facts) // if set, it adds the operator's choices to the facts
+	ask     consent.Prompt // for a new plan and its consents; nil: no question
+	request *etcdRequest   // nil unless the command is upgrade --to
 }
 
-// consent is what the operator allows a command that changes the cluster.
-type consent struct{ yes, takeOver bool }
-
-func (c *consent) add(flags *pflag.FlagSet) {
-	flags.BoolVar(&c.yes, "yes", false, yesUsage)
-	flags.BoolVar(&c.takeOver, "take-over", false, clusterlock.TakeOverUsage)
-}
+// subject returns the name of what the command upgrades.
+func (a applyFlags) subject(cluster string) string { return cmp.Or(a.member, cluster) }
 
 func applyCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -55,6 +55,9 @@ at a time. Every step is recorded in a journal, so you can kill apply at any poi
 run it again to resume. A member that fails to start is rolled back. Ctrl-C stops once
 the current member is back up; a second Ctrl-C exits immediately.
 
+At a terminal, apply shows the plan and asks. Without one it starts at once, but if no
+flag, inventory or saved plan names a target, it needs --yes to replace etcd by Theseus.
+
 When the target is Theseus, the cluster version stays pinned at its old value, so any
 member can be rolled back without a downgrade. 'finish' removes the pin. If you change
 the target to a newer Theseus before then, apply installs it under the same pin. etcd
@@ -62,7 +65,8 @@ does not support the pin: its cluster version rises when the last member is upgr
 		Example: help.Indent("theseus upgrade apply -f prod.yaml\ntheseus upgrade apply -f prod.yaml --binary ./theseus"),
 		Annotations: map[string]string{
 			help.ExitCodes: `0 done, or nothing to do   1 a step failed, or interrupted   2 usage error
-3 blocked by a finding, a missing confirmation or another run`,
+3 blocked by a finding, a missing consent or another run; or done, but something was lost
+` + runExitCodes,
 		},
 	}
 	var a applyFlags
@@ -73,19 +77,22 @@ does not support the pin: its cluster version rises when the last member is upgr
 		"its leadership transfer, so that it drops no requests (needs root and nftables on its host)")
 	flags.StringVar(&a.planFile, "plan", "", "run the plan that 'plan -o json' saved in `FILE` instead of creating one")
 	flags.StringVar(&a.member, "member", "", "upgrade only the member `NAME`; a later 'apply' upgrades the others")
-	a.consent.add(flags)
+	a.add(flags, rollout.FlagUnkept, rollout.FlagGarbledV2)
 	addDryRun(cmd)
 	addVerbose(cmd, "also show routine findings, and explain what the members log")
 	return withInventory(cmd, liveFormatUsage, func(v *verb) error {
 		if err := a.hold.check(); err != nil {
 			return err
 		}
-		return v.withRun(a.consent, func(ctx context.Context, o rollout.RunOptions) error { return v.apply(ctx, o, a) })
+		return v.withRun(a.runFlags, func(ctx context.Context, o rollout.RunOptions) error {
+			a.ask = v.consentPrompt(ctx)
+			return v.apply(ctx, o, a)
+		})
 	})
 }
 
 // withRun calls do with the context and the options of a command that stops and starts members.
-func (v *verb) withRun(c consent, do func(context.Context, rollout.RunOptions) error) error {
+func (v *verb) withRun(c runFlags, do func(context.Context, rollout.RunOptions) error) error {
 	ctx, done := v.Interruptible("stopping once the current member is back up")
 	defer done()
 	o, err := v.runOptions(c)
@@ -93,6 +100,7 @@ func (v *verb) withRun(c consent, do func(context.Context, rollout.RunOptions) e
 		return err
 	}
 	defer inventory.CloseHosts(o.Hosts)
+	o.Ask = v.Prompt(ctx)
 	v.recordRestarted(ctx, o)
 	if v.dryRun {
 		if err := v.checkCanBegin(ctx, c); err != nil {
@@ -124,7 +132,7 @@ func explainInterruption(err error) error {
 }
 
 // runOptions opens the members' hosts, which the caller closes.
-func (v *verb) runOptions(c consent) (rollout.RunOptions, error) {
+func (v *verb) runOptions(c runFlags) (rollout.RunOptions, error) {
 	if err := rollout.ClusterIdle(v.inv.FS(), v.inv.State); err != nil {
 		return rollout.RunOptions{}, err
 	}
@@ -133,10 +141,10 @@ func (v *verb) runOptions(c consent) (rollout.RunOptions, error) {
 		return rollout.RunOptions{}, err
 	}
 	o := rollout.RunOptions{Inventory: v.inv, Hosts: hosts, Dir: v.inv.State, File: v.file, Out: v.Stdout,
-		Yes: c.yes, TakeOver: c.takeOver, Backup: prebackup.Of(v.inv, nil)}
+		Yes: c.yes, TakeOver: c.takeOver, Consents: c.consents, Backup: prebackup.Of(v.inv, nil)}
 	o.Verbose = v.verbose
 	o.Brief = v.brief && !v.verbose
-	o.Format, o.Ask = v.Terminal()
+	o.Format, _ = v.Terminal()
 	if v.dryRun {
 		o.Out = v.prose()
 		o.Format = "text"
@@ -146,13 +154,18 @@ func (v *verb) runOptions(c consent) (rollout.RunOptions, error) {
 
 // result shows how a run ended.
 func (v *verb) result(s rollout.Summary, err error) error {
-	var stop *runner.Stop
-	if err != nil && !errors.As(err, &stop) {
-		return err
+	stop, _ := errors.AsType[*runner.Stop](err)
+	if stop != nil {
+		stop.Next = v.usable(stop.Next)
+	}
+	report := s.Report
+	if err != nil {
+		report.Add(gapOf(err))
 	}
 	switch {
 	case v.Format == "json":
-		display.Summary(v.Stdout, s)
+		display.Summary(v.Stdout, report, s)
+	case err != nil && stop == nil:
 	case s.Result == "": // it was refused before it began
 	case stop != nil && s.Stop == nil: // the summary is that of an earlier command
 	case v.brief && !v.verbose:
@@ -164,11 +177,13 @@ func (v *verb) result(s rollout.Summary, err error) error {
 			return err
 		}
 	}
-	if stop == nil {
-		return nil
+	switch {
+	case stop != nil:
+		return v.Stopped(stop)
+	case err != nil:
+		return err
 	}
-	stop.Next = v.usable(stop.Next)
-	return v.Stopped(stop)
+	return v.conclude(report)
 }
 
 // preview shows the steps of a dry run.
@@ -177,7 +192,7 @@ func (v *verb) preview(p plan.Plan, err error) error {
 		return v.refused(err)
 	}
 	if v.Format == "json" {
-		return encode(v.Stdout, p)
+		return encode(v.Stdout, printedPlan{p, outcome.Of()})
 	}
 	if len(p.Steps) == 0 {
 		_, err = fmt.Fprintf(v.Stdout, "%s: nothing to do\n", p.Cluster)
@@ -262,11 +277,13 @@ func (v *verb) apply(ctx context.Context, o rollout.RunOptions, a applyFlags) er
 			return err
 		}
 	}
+	o.Review = going && !a.reviewed
 	if !going {
 		if err := v.settleTarget(o.Plan, *a.binary); err != nil {
 			return err
 		}
 	}
+	v.savePassword()
 	s, err := rollout.Run(ctx, o)
 	if err := v.result(s, withFixes(ctx, o, err)); err != nil || v.Format == "json" {
 		return err
@@ -319,10 +336,11 @@ func loadPlan(path string) (p plan.Plan, err error) {
 	if err != nil {
 		return p, fmt.Errorf("read the plan: %w", err)
 	}
-	if err := textfile.JSON(text, &p, true); err != nil {
+	var printed printedPlan
+	if err := textfile.JSON(text, &printed, true); err != nil {
 		return p, fmt.Errorf("plan %s: %w: write it again with 'theseus upgrade plan'", path, err)
 	}
-	if p.Format != 1 {
+	if p = printed.Plan; p.Format != 1 {
 		return p, fmt.Errorf("plan %s has format %d; this version supports only format 1", path, p.Format)
 	}
 	return p, nil

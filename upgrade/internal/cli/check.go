@@ -12,9 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/judge/finding"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/output/bytesize"
 	"theseus/internal/ops/run/health"
@@ -43,10 +45,11 @@ members' v2 keys.`,
 	}
 	addVerbose(cmd, routineUsage)
 	binary := addBinaryFlag(cmd.Flags())
-	return withInventoryOrSSH(cmd, formatUsage, func(v *verb) error { return v.check(*binary) })
+	garbled := addConsent(cmd.Flags(), rollout.FlagGarbledV2)
+	return withInventoryOrSSH(cmd, formatUsage, func(v *verb) error { return v.check(*binary, garbled) })
 }
 
-func (v *verb) check(binary string) error {
+func (v *verb) check(binary string, garbled *consent.Consent) error {
 	ctx, stop := v.Interruptible("stopping")
 	defer stop()
 	if binary != "" { // check has no default target
@@ -58,10 +61,16 @@ func (v *verb) check(binary string) error {
 	if err != nil {
 		return err
 	}
+	f.GarbleV2 = garbled.Given()
 	_, findings := new(holdFlags).evaluate(f)
 	remarks := append(append([]plan.Remark{}, v.canary(ctx, f)...), v.aim(findings)...)
 	if v.Format == "json" {
-		err = encode(v.Stdout, map[string]any{"facts": f, "remarks": remarks, "blocks": plan.Blocked(remarks)})
+		err = encode(v.Stdout, struct {
+			outcome.Report
+			Blocks  bool          `json:"blocks"`
+			Facts   plan.Facts    `json:"facts"`
+			Remarks []plan.Remark `json:"remarks"`
+		}{outcomeOfFindings(remarks), plan.Blocked(remarks), f, remarks})
 	} else if err = showMembers(v.Stdout, f); err == nil {
 		err = v.showRemarks(v.Stdout, remarks)
 	}

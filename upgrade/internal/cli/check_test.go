@@ -80,9 +80,21 @@ func TestRealEtcdIsAsked(t *testing.T) {
 	if r, err := cli.Get(t.Context(), "", clientv3.WithPrefix()); err != nil || r.Count != 0 {
 		t.Errorf("check left %v behind: %v", r, err)
 	}
-	var p plan.Plan
-	if err := json.Unmarshal([]byte(mustRun(t, 0, "plan", "-f", path, "-o", "json")), &p); err != nil || len(p.Steps) != 24 {
-		t.Errorf("%d steps: %v", len(p.Steps), err)
+	for _, verb := range []string{"check", "plan", "status"} {
+		out := mustRun(t, 0, verb, "-f", path, "-o", "json")
+		if !strings.Contains(out, `"outcome": "complete"`) {
+			t.Errorf("%s: %s", verb, out)
+		}
+		if verb != "plan" {
+			continue
+		}
+		saved := filepath.Join(t.TempDir(), "plan.json")
+		if err := os.WriteFile(saved, []byte(out), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if p, err := loadPlan(saved); err != nil || len(p.Steps) != 24 {
+			t.Errorf("%d steps: %v", len(p.Steps), err)
+		}
 	}
 	leader := c.Leader()
 	c.Members[(leader+1)%3].Kill()

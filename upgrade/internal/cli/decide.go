@@ -41,21 +41,21 @@ func (v *verb) decide(ctx context.Context, o *rollout.RunOptions, a applyFlags) 
 	p := first.plan
 	w := v.prose()
 	if v.nothingToDo(p, a.member) {
-		return plan.Plan{}, nil
+		return plan.Plan{}, v.reportNothingToDo(p)
 	}
 	shown := p
 	if shown.Steps, err = rollout.StepsFor(p, a.member); err != nil {
 		return plan.Plan{}, v.refused(err)
 	}
 	if v.dryRun {
-		shown.Steps = untilFinish(shown.Steps)
+		shown.Steps = rollout.UntilFinish(shown.Steps)
 		return plan.Plan{}, v.preview(shown, v.showRemarks(w, first.remarks))
 	}
 	if err := v.showPlan(w, shown, first.remarks); err != nil {
 		return plan.Plan{}, err
 	}
-	_, err = fmt.Fprintln(w)
-	return p, err
+	fmt.Fprintln(w)
+	return p, v.confirmPlan(a, first)
 }
 
 // nothingToDo says so if the cluster, or the one member that is named, already runs the target.
@@ -68,18 +68,6 @@ func (v *verb) nothingToDo(p plan.Plan, member string) bool {
 	}
 	fmt.Fprintf(v.prose(), "%s already runs %s: nothing to do\n", subject, p.To)
 	return true
-}
-
-// untilFinish returns the steps of a new plan that apply does not leave to finish.
-func untilFinish(steps []plan.Step) []plan.Step {
-	pinned := false
-	for i, s := range steps {
-		pinned = pinned || s.Kind == plan.Hold
-		if pinned && s.Kind == plan.Release {
-			return steps[:i]
-		}
-	}
-	return steps
 }
 
 // renew plans again after a review, which can take minutes. Only the order of the members may have changed.
@@ -140,9 +128,7 @@ func (v *verb) propose(ctx context.Context, o rollout.RunOptions, a applyFlags) 
 		maps.Copy(o.Compared, a.agreed.compared) // a comparison does not get younger by being used again
 	}
 	a.hold.of(&f)
-	if a.choose != nil {
-		a.choose(ctx, &f)
-	}
+	a.choose(&f)
 	if a.planFile != "" {
 		f.Hold = slices.ContainsFunc(o.Plan.Steps, func(s plan.Step) bool { return s.Kind == plan.Hold })
 	}
@@ -176,7 +162,7 @@ func (v *verb) blocked(ctx context.Context, o rollout.RunOptions, remarks []plan
 		if !v.wantedEtcd.IsZero() && len(o.Flags) == 0 {
 			again = v.again
 		}
-		return v.Stopped(rollout.Locked(held, again))
+		return v.refused(rollout.Locked(held, again))
 	}
 	shown := remarks
 	if !v.wantedEtcd.IsZero() && v.brief && !v.verbose { // the plan shows the others, once nothing blocks it

@@ -26,17 +26,19 @@ new formats. 'rollback' still works afterwards, but must downgrade the cluster v
 first. If that will be impossible, finish asks for confirmation.`,
 		Example: help.Indent("theseus upgrade finish -f prod.yaml"),
 		Annotations: map[string]string{
-			help.ExitCodes: "0 done   1 failed, or interrupted   2 usage error   3 refused, or not confirmed",
+			help.ExitCodes: `0 done   1 failed, or interrupted   2 usage error
+3 refused, or not confirmed; or done, but something was lost
+` + runExitCodes,
 		},
 	}
-	var c consent
-	c.add(cmd.Flags())
+	var c runFlags
+	c.add(cmd.Flags(), rollout.FlagUnkept)
 	addDryRun(cmd)
 	addVerbose(cmd, everyStepUsage)
 	return withInventoryOrSSH(cmd, liveFormatUsage, func(v *verb) error { return v.finish(c) })
 }
 
-func (v *verb) finish(c consent) error {
+func (v *verb) finish(c runFlags) error {
 	run, err := rollout.ToFinish(context.Background(), v.inv)
 	if err != nil {
 		return err
@@ -65,7 +67,7 @@ func (v *verb) finish(c consent) error {
 }
 
 // finishAgain removes the traps that a complete upgrade has left, as one by an earlier release has.
-func (v *verb) finishAgain(c consent) error {
+func (v *verb) finishAgain(c runFlags) error {
 	s, _ := rollout.Inspect(v.inv, v.file) // status reports why the hosts cannot be read
 	if slices.ContainsFunc(s.Traps, traps.IsAutomatic) && !v.dryRun {
 		return v.runFinish(c)
@@ -74,11 +76,11 @@ func (v *verb) finishAgain(c consent) error {
 	if rollout.EndsOnEtcd(v.storedPlan()) {
 		state = "is complete, and finish has nothing to change"
 	}
-	_, err := fmt.Fprintf(v.Stdout, "%s: the upgrade %s\n%s", v.inv.Cluster, state, traps.Text(s.Traps))
-	return err
+	fmt.Fprintf(v.prose(), "%s: the upgrade %s\n%s", v.inv.Cluster, state, traps.Text(s.Traps))
+	return v.reportNothingToDo(v.storedPlan())
 }
 
-func (v *verb) runFinish(c consent) error {
+func (v *verb) runFinish(c runFlags) error {
 	v.brief = true
 	return v.withRun(c, func(ctx context.Context, o rollout.RunOptions) error {
 		o.Finish = true

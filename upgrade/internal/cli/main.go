@@ -30,7 +30,7 @@ func Command() *cobra.Command {
 	return runcli.Wrap(cmd)
 }
 
-// Main runs one verb of the tool. Exit codes: 0 good, 1 failed, 2 usage, 3 findings that block.
+// Main runs one verb of the tool. Exit codes: 0 good, 1 failed, 2 usage, 3 refused or incomplete, 4 unknown.
 func Main(args []string, stdout, stderr io.Writer) int {
 	return command.Main(Command(), args, stdout, stderr)
 }
@@ -60,7 +60,7 @@ const (
 	liveFormatUsage = "output `FORMAT`: text (a live table on a terminal) or json (one object per line)"
 	everyStepUsage  = "show every step, and explain what the members log"
 	routineUsage    = "also show routine findings, which most healthy clusters have"
-	yesUsage        = "pass a point of no return, and accept changes in the cluster, without asking"
+	yesUsage        = "accept the plan, a point of no return and changes in the cluster, without asking"
 )
 
 // addVerbose adds the flag that withInventory reads into verb.verbose.
@@ -90,6 +90,9 @@ func withLoader(cmd *cobra.Command, formats string, source *overSSH, run func(*v
 		defer source.close()
 		if err := source.load(cmd, v); err != nil {
 			return err
+		}
+		if changes := cmd.Flags().Lookup("yes") != nil; changes {
+			defer v.settlePassword(cmd.Name() == "finish")
 		}
 		member, _ := cmd.Flags().GetString("member")
 		v.again = rollout.Command(v.file, rollout.Words(cmd.Name(), member)...)

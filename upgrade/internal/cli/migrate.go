@@ -16,6 +16,7 @@ import (
 	"theseus/internal/ops/client/v2tree"
 	"theseus/internal/ops/data/v2migrate"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/observe/probe"
 	"theseus/upgrade/internal/prebackup"
 )
@@ -32,7 +33,7 @@ clients first: later v2 writes are not copied. Every step can be repeated.`,
 theseus upgrade migrate-v2 -f prod.yaml --from /coreos.com/network
 theseus upgrade migrate-v2 -f prod.yaml --from /coreos.com/network --remove`),
 		Annotations: map[string]string{
-			help.ExitCodes: "0 done, and the keys are equal   1 error, or keys differ   2 usage error",
+			help.ExitCodes: "0 done, and the keys are equal   1 error   2 usage error\n3 keys differ or remain, or the step was refused",
 		},
 	}
 	var o v2migrate.Options
@@ -84,13 +85,33 @@ func (v *verb) migrate(from, to string, steps map[v2migrate.Step]*bool, o v2migr
 	}
 	defer func() { _ = m.V3.Close() }()
 	report, err := m.Run(ctx, o)
+	end := outcomeOfMigration(report, err)
+	if err != nil {
+		err = command.Exit{Code: end.ExitCode(), Text: err.Error()}
+	}
 	if v.Format == "json" {
-		return errors.Join(encode(v.Stdout, report), err)
+		type result v2migrate.Report // two embedded fields cannot have one name
+		return errors.Join(encode(v.Stdout, struct {
+			result
+			outcome.Report
+		}{result(report), end}), err)
 	}
 	if report.Show(v.Stdout); err == nil && o.Step == v2migrate.Copy {
 		fmt.Fprintln(v.Stdout, "next: switch the clients to v3, then run the same command with --remove")
 	}
 	return err
+}
+
+// outcomeOfMigration returns the outcome of a step that has ended with err.
+func outcomeOfMigration(r v2migrate.Report, err error) outcome.Report {
+	end := outcome.Of()
+	if r.Plan != nil && !r.Complete {
+		end.NotChecked = []string{"hidden v2 keys that neither --from nor v2.hidden names, because etcd does not list them"}
+	}
+	if err != nil {
+		end.Add(outcome.Gap{Outcome: v2migrate.OutcomeOf(err), Why: err.Error()})
+	}
+	return end
 }
 
 // migrationSource picks a member that serves the v2 keys. It prefers one that lists hidden keys.

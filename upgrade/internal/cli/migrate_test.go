@@ -64,8 +64,9 @@ func TestMigrateV2(t *testing.T) {
 
 			migrate(2, "--dry-run --remove", "only one of")
 			migrate(0, "--dry-run --overwrite", `missing    "/app/locks/a" -> "/new/locks/a", lease of `)
-			migrate(1, "", "nothing was written")
-			migrate(1, "--remove", "nothing was removed")
+			migrate(3, "", "nothing was written")
+			migrate(3, "-o json", `"outcome": "refused"`)
+			migrate(3, "--remove", "nothing was removed")
 			if value, _ := get("/new/locks/a"); value != "" {
 				t.Fatal("a dry run or a refused copy wrote a key")
 			}
@@ -81,13 +82,14 @@ func TestMigrateV2(t *testing.T) {
 			}
 
 			set("/app/plain", "value=changed")
-			migrate(1, "--compare", `differs    "/app/plain"`)
+			migrate(3, "--compare", `differs    "/app/plain"`)
+			migrate(3, "--compare -o json", `"outcome": "problem"`)
 			set("/app/_hidden", "value=4")
 			migrate(0, "--overwrite", "0 missing, 0 differ")
 			if b.Ours() {
 				migrate(0, "--remove", "removed 6 v2 keys")
 			} else { // what etcd does not list was not copied, so it must stay
-				migrate(1, "--remove", `"/app" was kept`)
+				migrate(3, "--remove", `"/app" was kept`)
 			}
 			if _, err := v2.Key(t.Context(), http.MethodGet, "/app/_hidden", nil); (err != nil) != b.Ours() {
 				t.Errorf("the hidden key: %v", err)

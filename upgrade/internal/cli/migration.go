@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cli/connflag"
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/inventory"
@@ -27,12 +27,14 @@ type migration struct {
 	verb
 	discovery   initFlags
 	flags       applyFlags
-	noRehearsal bool
+	noRehearsal *consent.Consent
 	to          *etcdRequest // nil for migrate
 }
 
 const migrationExitCodes = `0 done, or nothing to do   1 a step failed, or interrupted   2 usage error
-3 blocked by a finding, a failed rehearsal, a missing confirmation or another run`
+3 blocked by a finding, a failed rehearsal, a missing consent or another run;
+  or done, but something was lost
+` + runExitCodes
 
 // MigrationCommand returns the command "theseus migrate".
 func MigrationCommand() *cobra.Command {
@@ -54,7 +56,8 @@ unless SSH knows a host of that name.
 
 If the members require a client certificate, migrate asks before it copies one from the
 host. It keeps that key, and the password of etcd's user root, in secrets-CLUSTER, which
-only you can read. A sudo password is not stored.`,
+only you can read. The password is removed when the migration is finished or rolled back,
+or does not begin. A sudo password is not stored.`,
 		Example: help.Indent(`theseus migrate admin@node1 --dry-run
 theseus migrate admin@node1
 theseus migrate admin@node1 --member node3`),
@@ -73,12 +76,13 @@ theseus migrate admin@node1 --member node3`),
 
 func (m *migration) addFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	m.flags.consent.add(flags)
+	m.flags.add(flags, rollout.FlagUnkept, rollout.FlagGarbledV2)
+	m.flags.reviewed = true
 	flags.Lookup("yes").Usage = "do not ask: accept the plan, later changes in the cluster, and --copy-secrets"
 	flags.BoolVar(&m.dryRun, "dry-run", false, "check the cluster and show the plan, but change nothing")
 	flags.StringVar(&m.flags.member, "member", "",
 		fmt.Sprintf("%s only the member `NAME`; a later run %[1]ss the others", cmd.Name()))
-	flags.BoolVar(&m.noRehearsal, "no-rehearsal", false, "skip the rehearsal, which needs a copy of each member's data here")
+	m.noRehearsal = consent.Flag(flags, "no-rehearsal", "skip the rehearsal, which needs a copy of each member's data here")
 	flags.BoolVar(&m.verbose, "verbose", false, "show every step and every finding")
 	m.flags.binary = addBinaryFlag(flags)
 	d := &m.discovery
@@ -119,6 +123,7 @@ func (m *migration) run(cmd *cobra.Command, logins []string) error {
 	defer cleanup()
 	proceed := false
 	if err == nil {
+		defer m.settlePassword(false)
 		proceed, err = m.prepare(ctx)
 	}
 	if ctx.Err() != nil {
@@ -128,7 +133,7 @@ func (m *migration) run(cmd *cobra.Command, logins []string) error {
 		return err
 	}
 	m.flags.next = func(s rollout.Summary) { m.showNext(ctx, s) }
-	return m.withRun(m.flags.consent, func(ctx context.Context, o rollout.RunOptions) error {
+	return m.withRun(m.flags.runFlags, func(ctx context.Context, o rollout.RunOptions) error {
 		if m.to != nil && m.flags.agreed != nil {
 			o = rollout.WithPointAgreed(o) // the plan has shown it
 		}
@@ -164,7 +169,7 @@ func (m *migration) prepare(ctx context.Context) (proceed bool, err error) {
 		return false, err
 	}
 	m.flags.agreed = &p
-	if err := m.useTarget(ctx, &m.verb); err != nil || m.noRehearsal {
+	if err := m.useTarget(ctx, &m.verb); err != nil || m.noRehearsal.Given() {
 		return true, err
 	}
 	return true, m.rehearseBriefly(ctx, &p)
@@ -172,7 +177,7 @@ func (m *migration) prepare(ctx context.Context) (proceed bool, err error) {
 
 // checkState compares the stored run with the cluster, and makes the refusals that do not depend on a plan.
 func (m *migration) checkState(ctx context.Context) error {
-	o, err := m.runOptions(m.flags.consent)
+	o, err := m.runOptions(m.flags.runFlags)
 	if err != nil {
 		return err
 	}
@@ -180,7 +185,7 @@ func (m *migration) checkState(ctx context.Context) error {
 	if err := m.noteOutdated(ctx, o); err != nil {
 		return err
 	}
-	if err := m.checkCanBegin(ctx, m.flags.consent); err != nil || m.flags.yes || m.dryRun || !m.midway() {
+	if err := m.checkCanBegin(ctx, m.flags.runFlags); err != nil || m.flags.yes || m.dryRun || !m.midway() {
 		return err
 	}
 	if run, err := rollout.Load(m.inv.FS(), m.inv.State); err != nil || run.Halfway() {
@@ -214,7 +219,7 @@ func (m *migration) draft(ctx context.Context) (p proposal, resumes bool, err er
 		return p, false, err
 	}
 	v.Call = m.Call
-	o, err := v.runOptions(m.flags.consent)
+	o, err := v.runOptions(m.flags.runFlags)
 	if err != nil {
 		return p, false, err
 	}
@@ -228,7 +233,9 @@ func (m *migration) draft(ctx context.Context) (p proposal, resumes bool, err er
 		return p, resumes, err
 	}
 	o.Compared = probe.Compared{}
-	p, err = v.propose(ctx, o, m.flags)
+	flags := m.flags
+	flags.ask = m.consentPrompt(ctx) // only now: the plan is made again after the rehearsal
+	p, err = v.propose(ctx, o, flags)
 	m.manual = v.manual
 	return p, false, err
 }
@@ -267,7 +274,7 @@ func (m *migration) confirm(ctx context.Context) (bool, error) {
 		return true, nil
 	case ask == nil:
 		return refuse("not confirmed; no host was changed. Without a terminal, add --yes")
-	case !ask(m.terms().question + " " + cmp.Or(m.flags.member, m.inv.Cluster) + " now?"):
+	case !ask(m.terms().question + " " + m.flags.subject(m.inv.Cluster) + " now?"):
 		return refuse(`the answer was not "yes"; no host was changed`)
 	}
 	return true, nil
@@ -284,8 +291,8 @@ func (m *migration) rehearseBriefly(ctx context.Context, p *proposal) error {
 	p.backup = r.Backup
 	switch {
 	case errors.Is(err, rehearsal.ErrSkipped):
-		fmt.Fprintf(m.Stdout, "warning: %v\n", err)
-		return nil
+		return m.noRehearsal.Require(m.consentPrompt(ctx), consent.Loss{
+			Why: err.Error() + "; no member was changed", Question: "Go on without a rehearsal?"})
 	case err != nil:
 		return fmt.Errorf("rehearse: %w; no member was changed. To go on without a rehearsal, add --no-rehearsal", err)
 	case r.Passed && r.Load != nil && !m.verbose:

@@ -47,7 +47,7 @@ func costOf(members []plan.Member, steps []plan.Step, rehearses bool) (c cost) {
 
 // costText states the time and the local disk space in one line, and warns of a rehearsal that cannot run.
 func (m *migration) costText(members []plan.Member, steps []plan.Step) string {
-	c := costOf(members, steps, !m.noRehearsal)
+	c := costOf(members, steps, !m.noRehearsal.Given())
 	archive := os.TempDir() // a backup is verified there before its upload
 	if !m.inv.HasBucket() {
 		archive = m.archivePath()
@@ -65,7 +65,7 @@ func (m *migration) costText(members []plan.Member, steps []plan.Step) string {
 		}
 	}
 	if err := rehearsal.Obstacle(os.TempDir(), c.copiesInTemp, fetches); err != nil {
-		text += fmt.Sprintf("\nwarning: the %s will probably go on without its rehearsal, because %v", m.terms().noun, err)
+		text += fmt.Sprintf("\nwarning: the %s will probably need --no-rehearsal, because %v", m.terms().noun, err)
 	}
 	return text
 }

@@ -123,6 +123,9 @@ func (m *migration) loadInventory(cmd *cobra.Command, logins []string, chosen bo
 		return fmt.Errorf("%s already exists, and %s. To go on with that file, run `%s`. "+
 			"To start anew, run this command in another directory", m.file, why, m.command("-f", m.file))
 	}
+	if err := m.checkPassword(); err != nil {
+		return err
+	}
 	fmt.Fprintf(m.Stderr, "using the inventory %s\n", m.file)
 	return m.useDefaultArchive()
 }
@@ -168,7 +171,7 @@ func (m *migration) writeInventory(ctx context.Context, s *discover.Survey, logi
 
 // saveSurvey writes an inventory with its files, and returns it. named means that the operator has named the cluster.
 func saveSurvey(s *discover.Survey, file string, named bool) (*inventory.Inventory, error) {
-	if err := s.SavePassword(); err != nil {
+	if err := s.SavePassword(inventory.UpgradePassword); err != nil {
 		return nil, err
 	}
 	if err := checkStateUnused(file, s.Cluster(), named); err != nil {

@@ -39,7 +39,7 @@ func (m *migration) showProposal(p proposal) (err error) {
 		return err
 	}
 	fmt.Fprintln(m.Stdout)
-	for i, line := range m.outline(untilFinish(shown.Steps)) {
+	for i, line := range m.outline(rollout.UntilFinish(shown.Steps)) {
 		fmt.Fprintf(m.Stdout, "  %d. %s\n", i+1, line)
 	}
 	fmt.Fprintln(m.Stdout, "     Meanwhile, a test client writes temporary keys to measure the effect on clients.")
@@ -49,7 +49,7 @@ func (m *migration) showProposal(p proposal) (err error) {
 	if lines := rollout.SettingLines(shown); lines != nil {
 		fmt.Fprintf(m.Stdout, "\n%s\n", strings.Join(lines, "\n"))
 	}
-	fmt.Fprintf(m.Stdout, "\n%s\n", m.costText(p.facts.Members, untilFinish(shown.Steps)))
+	fmt.Fprintf(m.Stdout, "\n%s\n", m.costText(p.facts.Members, rollout.UntilFinish(shown.Steps)))
 	for _, line := range m.routeLines(p) {
 		fmt.Fprintln(m.Stdout, line)
 	}
@@ -109,7 +109,7 @@ func (m *migration) outline(steps []plan.Step) []string {
 	if m.to != nil || m.inv.Target == (inventory.Program{}) || *m.flags.binary != "" {
 		lines = append(lines, copyLine(passes))
 	}
-	if !m.noRehearsal {
+	if !m.noRehearsal.Given() {
 		lines = append(lines, "Rehearse the "+m.terms().noun+" on this machine, with a copy of the data.")
 	}
 	for i, s := range steps {

@@ -67,7 +67,7 @@ func (s *overSSH) load(cmd *cobra.Command, v *verb) error {
 		return fmt.Errorf("%s already exists, and %s. To use that file, leave out --ssh. "+
 			"For another cluster, run this command in another directory", shellquote.Word(v.file), why)
 	}
-	return nil
+	return v.checkPassword()
 }
 
 // discover writes the inventory, unless the verb only reads: a rollback that is interrupted needs it to resume.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/output/progress"
@@ -41,7 +42,8 @@ to the hosts.
 	hold.add(cmd.Flags())
 	binary := addBinaryFlag(cmd.Flags())
 	addVerbose(cmd, routineUsage)
-	return withInventory(cmd, formatUsage, func(v *verb) error { return v.plan(&hold, *binary) })
+	garbled := addConsent(cmd.Flags(), rollout.FlagGarbledV2)
+	return withInventory(cmd, formatUsage, func(v *verb) error { return v.plan(&hold, *binary, garbled) })
 }
 
 // facts asks the cluster and, if its members have them, the hosts.
@@ -96,7 +98,7 @@ func (v *verb) aimed() error {
 	return nil
 }
 
-func (v *verb) plan(hold *holdFlags, binary string) error {
+func (v *verb) plan(hold *holdFlags, binary string, garbled *consent.Consent) error {
 	if err := hold.check(); err != nil {
 		return err
 	}
@@ -112,11 +114,12 @@ func (v *verb) plan(hold *holdFlags, binary string) error {
 	if err != nil {
 		return err
 	}
+	f.GarbleV2 = garbled.Given()
 	p, remarks := hold.evaluate(f)
 	remarks = v.aim(remarks)
 	p, v.manual = rollout.WithProtection(ctx, v.inv, p)
 	if v.Format == "json" {
-		err = encode(v.Stdout, p)
+		err = encode(v.Stdout, printedPlan{p, outcomeOfFindings(remarks)})
 		if err == nil && len(remarks) > 0 {
 			err = rollout.ShowRemarks(v.Stderr, remarks)
 		}

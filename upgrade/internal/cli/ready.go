@@ -18,7 +18,7 @@ import (
 
 // checkCanBegin makes the refusals that a run would meet when it opens its journal and takes the cluster's lock.
 // It comes before a question, and in a dry run.
-func (v *verb) checkCanBegin(ctx context.Context, c consent) error {
+func (v *verb) checkCanBegin(ctx context.Context, c runFlags) error {
 	if inventory.WorldFor(v.inv) == nil {
 		_, nearest, _ := executor.Free(v.inv.State) // the next call has the error
 		if err := unix.Access(nearest, unix.W_OK); err != nil {

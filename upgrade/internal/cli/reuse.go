@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"theseus/internal/shared/storehash"
+	"theseus/upgrade/internal/rollout"
 	"theseus/upgrade/plan"
 )
 
@@ -35,7 +36,7 @@ func (p *proposal) gaveHashes(members []plan.Member) bool {
 // backupServes reports whether the run of a later proposal can use this one's backup. A new backup has more
 // writes, so the run takes one if that is quick, or if a restore may become its only rollback path.
 func (p *proposal) backupServes(later proposal) bool {
-	_, irreversible := plan.Plan{Steps: untilFinish(later.plan.Steps)}.PointOfNoReturn()
+	_, irreversible := plan.Plan{Steps: rollout.UntilFinish(later.plan.Steps)}.PointOfNoReturn()
 	return p.backup != "" && p.gaveHashes(later.facts.Members) && !irreversible && slowToBackUp(later.facts.Members)
 }
 

@@ -11,7 +11,9 @@ import (
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/cli/runcli"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/output/plural"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/parse"
 	"theseus/upgrade/review"
 	"theseus/version"
@@ -46,9 +48,6 @@ theseus upgrade review --values group_vars/etcd.yml roles/etcd`),
 	cmd.RunE = func(cmd *cobra.Command, files []string) error { return r.review(runcli.NewCall(cmd, r.format), files) }
 	return cmd
 }
-
-// errUnread ends a review that found nothing in the way, and could not read everything.
-var errUnread = command.Exit{Code: 4}
 
 // reviewFlags are the flags of review.
 type reviewFlags struct {
@@ -102,16 +101,22 @@ func (f *reviewFlags) review(v *runcli.Call, files []string) (err error) {
 	if in.unrelated > 0 {
 		_, _ = fmt.Fprintf(v.Stderr, "files left out because they do not mention etcd or Kubernetes: %d\n", in.unrelated)
 	}
-	err = show(v.Stdout, v.Format, r)
-	switch {
-	case err != nil:
+	if err := show(v.Stdout, v.Format, r); err != nil {
 		return err
-	case review.Blocks(r.Findings):
-		return command.ErrBlocked
-	case r.Unread > 0:
-		return errUnread
 	}
-	return nil
+	return command.Conclude(outcomeOfReview(r))
+}
+
+// outcomeOfReview says what the last line of the text says.
+func outcomeOfReview(r review.Report) outcome.Report {
+	report := outcome.Of()
+	if review.Blocks(r.Findings) {
+		report.Add(outcome.Gap{Outcome: outcome.Problem, Why: "a finding blocks the upgrade"})
+	}
+	if r.Unread > 0 {
+		report.Add(outcome.Unverified(fmt.Sprintf("%d of %d lines could not be analyzed", r.Unread, r.Lines), advice.Next{}))
+	}
+	return report
 }
 
 // minor reads a version of the minors whose flags are known; "3.4" will do.
@@ -129,10 +134,12 @@ func minor(name, text string) (version.Version, error) {
 func show(w io.Writer, format string, r review.Report) error {
 	switch format {
 	case "json":
+		type findings review.Report // two embedded fields cannot have one name
 		return encode(w, struct {
-			review.Report
+			findings
+			outcome.Report
 			Blocks bool `json:"blocks"`
-		}{r, review.Blocks(r.Findings)})
+		}{findings(r), outcomeOfReview(r), review.Blocks(r.Findings)})
 	case "sarif":
 		return encode(w, sarif(r.Findings))
 	}

@@ -18,7 +18,7 @@ import (
 
 // rollbackFlags are the flags of rollback alone.
 type rollbackFlags struct {
-	consent
+	runFlags
 	member string
 	toEtcd bool
 	via    string
@@ -30,7 +30,8 @@ func rollbackCommand() *cobra.Command {
 		Short: "roll back all members, or one",
 		Long: `Reinstalls the previous version on each upgraded member, with the same health checks as
 apply, and keeps every write. The cluster version is downgraded first if the previous
-version requires it. You can kill rollback and run it again to resume.
+version requires it. You can kill rollback and run it again to resume. At a terminal, it
+shows its steps and asks first.
 
 If the members cannot downgrade it, rollback changes nothing and names the other paths.
 --via theseus works online, back to etcd 3.4 or later: each member runs Theseus on the way.
@@ -42,7 +43,9 @@ hosts what each member ran before. --ssh writes an inventory into the current di
 theseus upgrade rollback --ssh admin@node1 --via theseus`),
 		Annotations: map[string]string{
 			help.ExitCodes: `0 done, or nothing to roll back   1 a step failed, or interrupted   2 usage error
-3 refused, for example because an old program would not start, or --via is needed`,
+3 refused, for example because an old program would not start, or --via is needed;
+  or done, but something was lost
+` + runExitCodes,
 		},
 	}
 	var f rollbackFlags
@@ -50,7 +53,7 @@ theseus upgrade rollback --ssh admin@node1 --via theseus`),
 	flags.StringVar(&f.member, "member", "", "roll back only the member `NAME`; 'apply' upgrades it again")
 	flags.BoolVar(&f.toEtcd, "to-etcd", false, "return to etcd, even if Theseus was updated since the migration")
 	flags.StringVar(&f.via, "via", "", "take this `PATH` back: theseus (online) or snapshot (with an outage)")
-	f.add(flags)
+	f.add(flags, rollout.FlagGarbledV2, rollout.FlagWithoutV2Keys)
 	addDryRun(cmd)
 	addVerbose(cmd, everyStepUsage)
 	cmd.PreRunE = func(*cobra.Command, []string) error { return f.check() }
@@ -70,7 +73,8 @@ func (f *rollbackFlags) check() error {
 
 func (v *verb) rollback(f rollbackFlags) error {
 	v.brief = true
-	return v.withRun(f.consent, func(ctx context.Context, o rollout.RunOptions) error {
+	return v.withRun(f.runFlags, func(ctx context.Context, o rollout.RunOptions) error {
+		o.Review = true
 		o.ToEtcd = f.toEtcd
 		o.Via = rollout.Via(f.via)
 		o.InstallTheseus = v.installForRollback

@@ -6,6 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"theseus/internal/ops/cli/help"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/shared/advice"
 	"theseus/upgrade/internal/rollout"
 )
 
@@ -18,7 +20,7 @@ changed the cluster since, it asks the hosts. It changes nothing and is safe to 
 an upgrade is in progress.`,
 		Example: help.Indent("theseus upgrade status -f prod.yaml\ntheseus upgrade status --ssh admin@node1"),
 		Annotations: map[string]string{
-			help.ExitCodes: "0 success   1 error   2 usage error",
+			help.ExitCodes: "0 success   1 error   2 usage error   4 the hosts could not tell how far the upgrade is",
 		},
 	}
 	return withInventoryOrSSH(cmd, formatUsage, (*verb).status)
@@ -45,8 +47,24 @@ func (v *verb) status() error {
 		v.foundTarget = last.Version.String()
 	}
 	s.Next = v.usable(s.Next)
-	if v.Format == "json" {
-		return encode(v.Stdout, s.Status)
+	report := outcome.Of()
+	for _, what := range s.Unknown {
+		if s.FromHosts || s.State == "none" {
+			report.Add(outcome.Unverified(what, advice.Next{}))
+		} else { // the journal has the answer
+			report.NotChecked = append(report.NotChecked, what)
+		}
 	}
-	return s.Show(v.Stdout)
+	if v.Format == "json" {
+		err = encode(v.Stdout, struct {
+			outcome.Report
+			rollout.Status
+		}{report, s.Status})
+	} else {
+		err = s.Show(v.Stdout)
+	}
+	if err != nil {
+		return err
+	}
+	return v.conclude(report)
 }

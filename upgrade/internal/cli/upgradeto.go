@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/cli/connflag"
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/shared/advice"
@@ -35,7 +36,8 @@ directory. Write a host that is named like a command as ssh://HOST.
 The commands do the same in parts: init, review, check, plan, rehearse, apply and finish.
 All but init and review read the inventory that init writes. 'theseus migrate' runs them
 up to apply. status, rollback and finish also work without one, with --ssh USER@HOST.
-apply and rollback start without asking. plan --binary copies the program to the hosts.
+At a terminal, apply and rollback show their steps and ask. plan --binary copies the program
+to the hosts.
 
 Run 'theseus upgrade COMMAND --help' for details.`,
 		Example: help.Indent(`theseus upgrade admin@node1 --to 3.7 --dry-run
@@ -54,11 +56,11 @@ theseus upgrade rollback`),
 	flags := cmd.Flags()
 	flags.StringVar(&r.to, "to", "", "the etcd to go to: a `VERSION` such as 3.7 or 3.7.5, a release archive, a binary or an image")
 	flags.StringVar(&r.releases, "releases", "", "take etcd's release archives from this directory or `URL` (default: GitHub)")
-	flags.BoolVar(&r.unverified, "allow-unverified", false, "download a release even if it has no published checksum")
+	r.unverified = consent.Flag(flags, "allow-unverified", "download a release even if it has no published checksum")
 	flags.StringVar(&r.via, "via", "", "set to `theseus` to run Theseus instead of the etcd releases in between")
-	flags.StringArrayVar(&r.dropSettings, "drop-setting", nil,
+	r.dropSettings = consent.FlagEach(flags, "drop-setting",
 		"do without the security setting `NAME`, which the target lacks (repeatable)")
-	flags.BoolVar(&r.removeV2, "remove-v2-keys", false, "save and remove v2 keys, if the target cannot keep them")
+	r.removeV2 = consent.Flag(flags, "remove-v2-keys", "save and remove v2 keys, if the target cannot keep them")
 	named := flags.StringArray("ssh", nil, "with --to: the same as giving `LOGIN` as an argument (repeatable)")
 	flags.Lookup("binary").Usage = "with --via theseus: run the Theseus in `FILE` on the way (default: this program)"
 	cmd.RunE = func(cmd *cobra.Command, logins []string) error {
@@ -67,7 +69,7 @@ theseus upgrade rollback`),
 		}
 		r.theseus = *m.flags.binary
 		m.flags.binary = new(string)
-		m.flags.choose = m.choose
+		m.flags.request = r
 		if err := r.parse(); err != nil {
 			return err
 		}
@@ -80,9 +82,9 @@ theseus upgrade rollback`),
 type etcdRequest struct {
 	to, releases, via string
 	theseus           string // the value of --binary
-	unverified        bool
-	removeV2          bool
-	dropSettings      []string
+	unverified        *consent.Consent
+	removeV2          *consent.Consent
+	dropSettings      *consent.Each
 
 	kind    targetKind
 	version version.Version // has no patch for a minor version, and may be zero, until the target is found
@@ -91,7 +93,6 @@ type etcdRequest struct {
 	reached bool       // the cluster runs the target already
 	target  delivery   // has no file for an image
 	hops    []delivery // the programs on the way
-	asked   bool       // the questions about the plan were put
 }
 
 // targetKind is what --to names.

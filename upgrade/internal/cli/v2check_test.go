@@ -45,7 +45,8 @@ func TestV2Warnings(t *testing.T) {
 			if r, err := v3.Get(ctx, "/caf\xe9"); err != nil || b.Ours() && (r.Count != 1 || string(r.Kvs[0].Value) != "\xe8") {
 				t.Fatalf("the v3 copy: %v, %v", r, err)
 			}
-			says("check", "V2-BYTES", !b.Ours())
+			says("check", "block V2-BYTES", !b.Ours())
+			says("check --allow-garbled-v2-keys", "warn V2-BYTES", !b.Ours())
 			must(errOnly(v2.Key(ctx, http.MethodDelete, "/caf\xe9", nil)))
 
 			must(errOnly(v3.RoleAdd(ctx, "root")))

@@ -154,7 +154,7 @@ func changes(db *rebuild.Database, use rebuild.AuthUse, etcd version.Version, qu
 			"so the roles %q lose that access", name, use.OpenEnded))
 	}
 	if db.AuthEnabled && etcd.Less(version.V3_1) {
-		lines = append(lines, "warning: etcd 3.0 lets everybody in until you enable authentication again")
+		lines = append(lines, "etcd 3.0 starts without authentication, which is enabled again as soon as it serves")
 	} else if db.AuthEnabled {
 		lines = append(lines, "clients have to log in again")
 	}

@@ -12,11 +12,27 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"theseus/backend"
+	"theseus/internal/ops/client/remote"
+	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/observe/probe"
 	"theseus/internal/shared/etcderr"
 	"theseus/internal/storage/pace"
 	"theseus/upgrade/plan"
 	"theseus/version"
 )
+
+// AuthLapsed reports whether a member that lets everybody in is an etcd 3.0 that has forgotten its setting.
+func AuthLapsed(ctx context.Context, inv *inventory.Inventory, m plan.Member) (bool, error) {
+	c, err := inv.ClientAs("", "", []string{m.Endpoint})
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = c.Close() }()
+	var a asker
+	a.Client = c
+	err = remote.Bounded(ctx, probe.HashTimeout, func(ctx context.Context) error { return a.lapsedAuth(ctx, &m) })
+	return m.AuthLapsed, err
+}
 
 // lapsedAuth finds out whether etcd 3.0 has authentication enabled in its database without
 // enforcing it, as it does after every restart. Any later release would enforce it, and would

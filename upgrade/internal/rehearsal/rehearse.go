@@ -115,6 +115,7 @@ func Rehearse(ctx context.Context, o Options) (Rehearsal, error) {
 	if err != nil {
 		return newResult(o), err
 	}
+	f.GarbleV2 = true // only the copy's keys are at stake
 	return WithFacts(ctx, o, f, nil)
 }
 

@@ -23,6 +23,8 @@ import (
 const (
 	canaryEvery   = 50 * time.Millisecond // between two calls
 	CanaryTimeout = 3 * time.Second       // of one call, after which a client has failed
+	// watcherPatience is how long the watcher may take for the last events, before they count as missed.
+	watcherPatience = 10 * time.Second
 )
 
 // Felt is what clients would have felt, as the canary measured it: one client with the
@@ -204,7 +206,7 @@ func (c *canary) watch(ctx context.Context, cli *clientv3.Client, key string, fr
 	stopAfter := context.AfterFunc(ctx, func() {
 		defer cancel()
 		<-wrote // the write in flight may be acknowledged only now
-		c.book.Settle(wctx, CanaryTimeout)
+		c.book.Settle(wctx, watcherPatience)
 	})
 	defer stopAfter()
 	c.book.Follow(wctx, cli, key, from)

@@ -57,6 +57,7 @@ func (r *run) gate(ctx context.Context, s plan.Step) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	r.noteCompared()
 	v2, err := checkV2(ctx, r, views)
 	if err != nil {
 		return "", err

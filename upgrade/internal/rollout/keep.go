@@ -7,9 +7,12 @@ import (
 	"fmt"
 	"slices"
 
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/host/executor"
+	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/run/health"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/wait"
 	"theseus/upgrade/host"
@@ -24,8 +27,7 @@ type programs struct {
 	keeps bool           // this process has called keepAll
 }
 
-// keepAll preserves the program of each member that has not been moved yet. If that fails it warns,
-// and asks if the program is already gone from its place.
+// keepAll preserves the program of each member that has not been moved yet. Going on without a copy needs a consent.
 func (r *programs) keepAll(ctx context.Context) error {
 	r.keeps = true
 	var swaps []plan.Step
@@ -40,22 +42,38 @@ func (r *programs) keepAll(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		name := swap.Member
-		err := failures[i]
-		if err == nil {
+		if failures[i] == nil {
 			continue
 		}
-		old := program(swap.Before)
-		r.show.Note("warning: the program of %s cannot be kept (%s), so a rollback needs the original %s",
-			name, remote.OneLine(err), old)
-		if old == program(swap.Target) || r.wrongProgram(ctx, name, swap.Before) != nil {
-			question := fmt.Sprintf("%s has been replaced, so %s cannot be rolled back. Continue?", old, name)
-			if err := r.runner.Confirm("unkept "+name, question); err != nil {
-				return err
-			}
+		if err := r.acceptUnkept(ctx, swap, failures[i]); err != nil {
+			return err
 		}
 	}
 	recordRoutes(ctx, r.run)
+	return nil
+}
+
+// errOtherProgram is the error for a member that someone else has given another program since the plan was made.
+var errOtherProgram = errors.New("it has another program now")
+
+// acceptUnkept stops the run unless the operator agrees to go on without a copy of the program that swap replaces.
+func (r *programs) acceptUnkept(ctx context.Context, swap plan.Step, cause error) error {
+	name, old := swap.Member, program(swap.Before)
+	why := fmt.Sprintf("the program of %s cannot be kept (%s)", name, remote.OneLine(cause))
+	replaced := old == program(swap.Target) || r.wrongProgram(ctx, name, swap.Before) != nil
+	if replaced {
+		why += fmt.Sprintf(", and %s has been replaced, so %s cannot be rolled back", old, name)
+	} else {
+		why += fmt.Sprintf(", so a rollback needs the original %s", old)
+	}
+	if replaced || !errors.Is(cause, errOtherProgram) { // else stopping here would save nothing
+		loss := consent.Loss{Why: why, Question: "Go on without a copy?",
+			Instead: advice.Stepsf("%s; %s", verdict.FixCause, (&undoer{run: r.run}).retries())}
+		if err := r.acceptOnce("unkept "+name, FlagUnkept, loss); err != nil {
+			return err
+		}
+	}
+	r.show.Note("warning: %s", why)
 	return nil
 }
 
@@ -90,7 +108,7 @@ func (r *programs) keep(ctx context.Context, swap plan.Step, label string) (host
 		return host.Program{}, err
 	}
 	if st.Program != program(swap.Before) {
-		return host.Program{}, fmt.Errorf("it has %s now", st.Program)
+		return host.Program{}, fmt.Errorf("%w: %s", errOtherProgram, st.Program)
 	}
 	return keeper.Keep(ctx, st, label)
 }

@@ -107,9 +107,9 @@ func TestKeep_impossible(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := updatedInPlace(t, false)
 		o := x.options()
-		o.Yes = false
+		o.Consents = nil
 		_, err := Run(t.Context(), o)
-		_ = mustStop(t, err, "cannot be rolled back")
+		_ = mustStop(t, err, "cannot be rolled back", "add --allow-unkept-program")
 		x.mustApply(t)
 		_, err = Rollback(t.Context(), x.options(), "")
 		_ = mustStop(t, err, "/theseus is Theseus 2, but the plan expects Theseus 1", "Nothing was rolled back")

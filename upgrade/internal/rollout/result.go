@@ -18,7 +18,6 @@ import (
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/lists"
 	"theseus/upgrade/plan"
-	"theseus/version"
 )
 
 // recordReached is the kind of record that holds the cluster's ID and revision before a stop.
@@ -41,9 +40,7 @@ func (r *promise) begin(ctx context.Context, c survey.Cluster) {
 	if r.o.wire == nil {
 		auth, warnings := survey.KeptAuth(ctx, r.o.Inventory, c)
 		r.keeps.Auth = auth
-		for _, text := range warnings {
-			r.show.Note("warning: %s", text)
-		}
+		r.ending.NotChecked = warnings
 	}
 	var earlier safety.Result
 	for _, rec := range r.j.Records {
@@ -90,9 +87,6 @@ func (r *promise) result() safety.Result {
 		release, promised := goal(name)
 		if !promised {
 			continue
-		}
-		if release.EtcdBefore(version.V3_1) { // it does not enforce authentication after a restart
-			want.Auth = ""
 		}
 		want.Expect(safety.Expected{Name: name, State: safety.Serving, Release: release})
 	}
@@ -143,11 +137,7 @@ func finalTarget(steps []plan.Step) (last *plan.Target) {
 
 // announce shows the result, and where it falls short of what the command's name suggests.
 func (r *promise) announce() {
-	want := r.result()
-	r.show.Note("expected result: %s", want)
-	if r.keeps.Auth == survey.AuthOn && want.Auth == "" {
-		r.show.Note("warning: a restarted etcd 3.0 does not enforce authentication until you enable it again")
-	}
+	r.show.Note("expected result: %s", r.result())
 	for _, name := range r.names {
 		if r.rollingBack && r.member == "" && r.programs.firstSwap(name).ID == "" {
 			r.show.Note("warning: %s keeps its program, because this upgrade did not change it", name)
@@ -188,12 +178,16 @@ func (r *promise) noneLeftOut() error {
 
 // complete verifies the result of a command whose steps are done.
 func (r *promise) complete(ctx context.Context) error {
+	r.ending.Add(r.enforceAuth(ctx, r.check.Observe(ctx))...)
 	err := r.runner.Complete(ctx, nil)
 	if m, ok := errors.AsType[*runner.Mismatch](err); ok {
 		return runner.Stop{What: "the result is not as planned: " + m.Error(), State: r.check.State()}.WithAdvice(
 			advice.Stepsf("%s; %s", m.Next, r.continues()))
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return r.settleDoubts(ctx)
 }
 
 // releaseOf returns the release of a program, or zero if the plan does not know it.

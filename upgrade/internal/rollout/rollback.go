@@ -87,6 +87,9 @@ func (r rollback) back(ctx context.Context) error {
 	}
 	if b := r.p.Back; b != nil {
 		r.recheck(ctx, b.Steps)
+		if err := r.review(b.Steps, "Resume the rollback of "+cmp.Or(b.Text, r.o.Plan.Cluster)+" now?"); err != nil {
+			return err
+		}
 		if err := r.walkBack(ctx); err != nil {
 			return err
 		}
@@ -218,14 +221,22 @@ func (r rollback) planBack(ctx context.Context) (record, error) {
 		refusal.State = r.check.State()
 		return record{}, refusal
 	}
-	if hasStep(w.steps, stepRebuild) { // the launchers are left to the sweep, when nothing is undone any more
-		if err := (outage{r.run, w.steps}).permit(ctx, views); err != nil {
-			return record{}, err
-		}
-	} else if r.o.real() && !r.o.Scratch {
-		w.steps, _ = protectSteps(ctx, r.o.Inventory, r.steps, w.steps)
+	steps, err := r.agreeTo(ctx, views, w.steps)
+	return record{Kind: journal.Back, Text: r.member, Steps: steps, Undoes: w.undoes}, err
+}
+
+// agreeTo completes the steps of a rollback, and obtains the operator's agreement to them.
+func (r rollback) agreeTo(ctx context.Context, views []view, steps []plan.Step) ([]plan.Step, error) {
+	if err := r.acceptLosses(ctx, steps); err != nil {
+		return nil, err
 	}
-	return record{Kind: journal.Back, Text: r.member, Steps: w.steps, Undoes: w.undoes}, nil
+	if hasStep(steps, stepRebuild) { // the launchers are left to the sweep, when nothing is undone any more
+		return steps, outage{r.run, steps}.permit(ctx, views)
+	}
+	if r.o.real() && !r.o.Scratch {
+		steps, _ = protectSteps(ctx, r.o.Inventory, r.steps, steps)
+	}
+	return steps, r.review(steps, "Roll "+cmp.Or(r.member, r.o.Plan.Cluster)+" back to "+r.o.Plan.From+" now?")
 }
 
 // foreseeable returns the preconditions of a rollback's steps that can be checked before the first one.

@@ -12,8 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/probe"
 	stages "theseus/internal/ops/output/progress"
@@ -61,6 +63,10 @@ type RunOptions struct {
 	Member  string // Run upgrades only this member; empty: all
 	Brief   bool   // text shows only the main steps, warnings and failures
 	Verbose bool   // text also explains what the members log
+
+	// Review makes a rollback, or an apply that resumes, show its steps and ask, if there is an Ask.
+	Review   bool
+	Consents map[string]*consent.Consent // by flag, such as [FlagUnkept]; one that is missing is not given
 
 	Via Via // the path that Rollback is to take; empty: one that needs no consent
 	// InstallTheseus puts Theseus on the hosts, if a rollback has to pass through it.
@@ -116,6 +122,9 @@ type run struct {
 	traps    []traps.Trap // those that remain at the end
 	promise  *promise
 
+	ending    outcome.Report // what this command has left open so far
+	v2Failure error          // of the latest v2 check of a rollback
+
 	filled map[version.Version]uint64 // entries that were appended for a Raft snapshot, by the release that needs it
 }
 
@@ -137,7 +146,7 @@ func openRun(o RunOptions) (*run, error) {
 		}
 		o.Limits = l
 	}
-	r := &run{o: o, limits: o.Limits, w: o.wire, scope: scope{member: o.Member}, began: time.Now(),
+	r := &run{o: o, limits: o.Limits, w: o.wire, scope: scope{member: o.Member}, began: time.Now(), ending: outcome.Of(),
 		redone: map[string]bool{}, idle: map[string]*stopwatch{}, filled: map[version.Version]uint64{}}
 	r.promise = &promise{run: r, dependents: health.Dependents{}}
 	r.programs = &programs{run: r, tried: map[trial]bool{}}
@@ -336,6 +345,9 @@ func (r rollforward) forward(ctx context.Context) error {
 		return err
 	}
 	r.recheck(ctx, r.steps)
+	if err := r.reviewRest(); err != nil {
+		return err
+	}
 	err := r.walkForward(ctx)
 	if err != nil && !errors.Is(err, errHeld) {
 		return u.retreat(ctx, err)

@@ -69,8 +69,9 @@ type fakeCluster struct {
 	hook     func(what string)
 	moves    int
 	alarms   []plan.Alarm
-	badHash  string // member with another hash
-	badCount string // member with another number of keys
+	badHash  string      // member with another hash
+	noHash   func() bool // if set, it says when the members give no hash
+	badCount string      // member with another number of keys
 
 	etcdVotersNeeded int // with fewer that run etcd, no leader is elected
 
@@ -227,6 +228,9 @@ func (f *fakeCluster) Hash(_ context.Context, name string, rev int64) (plan.Hash
 	defer f.mu.Unlock()
 	if f.programs[f.member(name).program].version.Less(version.V3_3) {
 		return plan.Hash{}, errors.New("unknown method HashKV")
+	}
+	if f.noHash != nil && f.noHash() {
+		return plan.Hash{}, context.DeadlineExceeded
 	}
 	h := plan.Hash{Revision: rev, Compacted: 1, Hash: 42}
 	if name == f.badHash {

@@ -13,6 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/spf13/pflag"
+
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/run/journal"
 	"theseus/internal/ops/run/runner"
 	"theseus/internal/storage/vfs"
@@ -39,7 +42,16 @@ type fakeRun struct {
 
 func (x *fakeRun) options() RunOptions {
 	return RunOptions{Inventory: x.f.inventory(), Hosts: x.f.hosts(), Plan: x.plan, Dir: "/state", FS: x.disk, Yes: true, Out: &x.out, File: "up.yaml",
-		Backup: func(context.Context) (string, error) { return "b1", nil }, Member: x.only, wire: x.f}
+		Backup: func(context.Context) (string, error) { return "b1", nil }, Member: x.only, wire: x.f,
+		Consents: given(FlagUnkept)} // most fake hosts cannot keep programs
+}
+
+// given returns the consent of a flag that is on the command line.
+func given(flag string) map[string]*consent.Consent {
+	flags := pflag.NewFlagSet("", pflag.PanicOnError)
+	c := consent.Flag(flags, flag, "")
+	_ = flags.Parse([]string{"--" + flag}) // it would panic
+	return map[string]*consent.Consent{flag: c}
 }
 
 // once runs until the end, or until the point with this number; -1 is never. It returns

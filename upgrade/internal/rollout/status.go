@@ -257,8 +257,7 @@ func (s Report) Show(w io.Writer) error {
 	}
 	for _, l := range [][2]string{
 		{"pin:", held}, {"rollback:", s.Back}, {"metrics:", s.Felt}, {"step:", s.At}, {"waiting:", s.Waits},
-		{"failed:", s.Failed}, {"learner:", s.Learner}, {"unknown:", strings.Join(s.Unknown, "; ")},
-		{"lock:", s.Lock}, {"next:", s.Next},
+		{"failed:", s.Failed}, {"learner:", s.Learner}, {"lock:", s.Lock}, {"next:", s.Next},
 	} {
 		if l[1] != "" {
 			fmt.Fprintf(&b, "%-9s %s\n", l[0], l[1])

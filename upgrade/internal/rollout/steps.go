@@ -379,6 +379,7 @@ func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
 		if !serving && facts.Trouble(v) == "" {
 			serving = true
 			_ = r.j.Append(record{Kind: recordServing, Step: s.ID}) // only the summary reads it
+			r.enforceAuth(ctx, views)                               // the end of the command tries again, and reports
 		}
 		switch {
 		case r.p.Back != nil && election.lasted(r.quorumLost(ctx, views)):
@@ -392,8 +393,10 @@ func (r *run) ready(ctx context.Context, s plan.Step) (string, error) {
 	if r.noQuorum = errors.Is(err, errNoQuorum); r.noQuorum {
 		return "running, but the cluster has no quorum", nil
 	}
-	// An unknown hash is no reason to roll a healthy member back. The gate before the next stop requires one.
-	if err != nil && !errors.Is(err, health.ErrUncompared) {
+	// An unknown hash is no reason to roll a healthy member back. The next gate, or the end of the command, asks again.
+	if errors.Is(err, health.ErrUncompared) {
+		_ = r.j.Append(record{Kind: recordUncompared, Step: s.ID}) // the step's own record reports the error
+	} else if err != nil {
 		return "", err
 	}
 	tellReplaced(ctx, r, s)

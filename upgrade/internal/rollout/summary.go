@@ -12,6 +12,7 @@ import (
 
 	"theseus/glance"
 	"theseus/internal/ops/client/remote"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/run/journal"
 	"theseus/internal/ops/run/runner"
 	"theseus/internal/ops/run/traps"
@@ -37,6 +38,9 @@ type Summary struct {
 	Members []MemberSummary `json:"members"`
 	Clients Felt            `json:"clients"`
 	Traps   []traps.Trap    `json:"traps,omitempty"` // that remain on the hosts; not stored
+
+	// Report is what the latest command has left open, apart from its error. It is not stored.
+	Report outcome.Report `json:"-"`
 }
 
 // MemberSummary is one member's part.
@@ -64,7 +68,9 @@ func (r *run) finish(err error) Summary {
 	s := Summary{Cluster: r.o.Plan.Cluster, From: r.o.Plan.From, To: r.o.Plan.To, Result: "stopped", Parts: old.Parts + 1,
 		Began: r.j.Records[0].Time, Ended: time.Now().UTC().Truncate(time.Millisecond),
 		Wall: old.Wall + time.Since(r.began).Round(time.Millisecond).Seconds(), Clients: old.Clients}
-	s.Clients.add(r.canary.result())
+	felt := r.canary.result()
+	s.Clients.add(felt)
+	s.Report = r.outcomeOf(felt)
 	var stop *runner.Stop
 	switch {
 	case err == nil && r.p.Ended != "":

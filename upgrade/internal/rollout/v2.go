@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"theseus/glance"
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/client/v2client"
 	"theseus/internal/ops/client/v2tree"
@@ -14,6 +15,7 @@ import (
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/observe/v2check"
+	"theseus/internal/ops/output/plural"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/lists"
@@ -62,7 +64,7 @@ func KeepsV2(steps []plan.Step, name string) bool {
 const v2Tries = 3
 
 // checkV2 is the v2 part of a health check. It returns the text to append to the check's result.
-// During a rollback a failure is only reported, because the rollback may be what repairs it.
+// During a rollback a failure does not stop the run, because the rollback may be what repairs it.
 func checkV2(ctx context.Context, r *run, views []view) (string, error) {
 	if r.o.wire != nil || !slices.ContainsFunc(r.steps, func(s plan.Step) bool { return s.V2 }) {
 		return "", nil
@@ -78,10 +80,12 @@ func checkV2(ctx context.Context, r *run, views []view) (string, error) {
 		t, err := TouchV2(ctx, members)
 		switch {
 		case err == nil:
+			r.v2Failure = nil
 			return fmt.Sprintf(", v2 canary passed, v2 keys equal (%d)", len(t.Entries)), nil
 		case try < v2Tries && ctx.Err() == nil:
 			_ = probe.Pause(ctx, probe.PollEvery) // the next try sees the end of ctx
 		case r.p.Back != nil:
+			r.v2Failure = err
 			r.show.Note("the v2 check failed: %s", remote.OneLine(err))
 			return ", v2 check failed", nil
 		default:
@@ -110,6 +114,30 @@ func fitsV2(ctx context.Context, r *run, swap plan.Step) error {
 				advice.Action("use etcd 3.5 or older")))
 	}
 	return nil // a member that is down, or has no v2 API, shows no data
+}
+
+// acceptGarbledV2 needs a consent if a rollback puts etcd on v2 keys that are not UTF-8.
+func (r rollback) acceptGarbledV2(ctx context.Context, steps []plan.Step) error {
+	toEtcd := func(s plan.Step) bool { return s.Kind == plan.Swap && !s.Target.Theseus }
+	if !r.o.real() || r.o.Scratch || !slices.ContainsFunc(steps, toEtcd) {
+		return nil
+	}
+	members, _ := r.v2Sources(ctx) // a rollback may be what makes them readable again
+	for _, m := range members {
+		var t *v2tree.Tree
+		err := remote.Bounded(ctx, probe.HostTimeout, func(ctx context.Context) (err error) {
+			t, err = m.Read(ctx)
+			return err
+		})
+		if err == nil && t.NotUTF8() > 0 {
+			return r.accept(FlagGarbledV2, consent.Loss{
+				Why:      "etcd may rename or merge " + plural.Count(t.NotUTF8(), "v2 key") + " with bytes that are not UTF-8",
+				Question: "Roll back anyway?",
+				Instead:  advice.Stepsf("rewrite them as UTF-8; %s", r.retries()),
+			})
+		}
+	}
+	return nil
 }
 
 // startV2Load starts the background v2 client of a run. It returns nil if v2 is not in use.

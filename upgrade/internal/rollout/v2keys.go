@@ -12,10 +12,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/client/v2client"
 	"theseus/internal/ops/client/v2tree"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/observe/v2check"
 	"theseus/internal/ops/output/plural"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 	"theseus/internal/storage/vfs"
 	"theseus/upgrade/internal/recall"
@@ -72,8 +75,21 @@ func (r *run) fetchV2(ctx context.Context) error {
 		return fmt.Errorf("read the saved v2 keys from the host of %s: correct that, or copy %s from the upgrade's "+
 			"state directory into %s", failures[0], r.v2Name(), r.o.Dir)
 	}
-	r.show.Note("warning: no host has %s, so the v2 keys cannot be put back; look in the upgrade's state directory", r.v2Name())
 	return nil
+}
+
+// acceptMissingV2 needs a consent if a rollback is to put removed v2 keys back, and fetchV2 has not found them.
+func (r rollback) acceptMissingV2(steps []plan.Step) error {
+	_, err := r.o.FS.Stat(r.v2File())
+	restores := hasStep(steps, restoreV2Keys) || hasStep(steps, stepRebuild)
+	if r.o.readOnly || !restores || !r.p.Done[stepOf(r.steps, plan.RemoveV2Keys).ID] || !errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return r.accept(FlagWithoutV2Keys, consent.Loss{
+		Why:      fmt.Sprintf("no host has %s, so the v2 keys that the upgrade has removed cannot be put back", r.v2Name()),
+		Question: "Roll back without them?",
+		Instead:  advice.Stepsf("copy that file from the upgrade's state directory into %s; %s", r.o.Dir, r.retries()),
+	})
 }
 
 // removedV2 returns the v2 keys that this run has saved, or nil.
@@ -207,7 +223,8 @@ func restoreV2(r *run, ctx context.Context, _ plan.Step) (string, error) {
 			return "put back the v2 keys from " + r.v2File(), err
 		}
 	}
-	r.show.Note("warning: no member serves the v2 API, so the v2 keys were not put back; they are in %s", r.v2File())
+	r.ending.Add(outcome.Missing("no member serves the v2 API, so the v2 keys were not put back",
+		advice.Actionf("start the members with --enable-v2, and write the keys in %s again", r.v2File())))
 	return "skipped: the v2 API is off", nil
 }
 

@@ -119,6 +119,9 @@ func (o outage) permit(ctx context.Context, views []view) error {
 		return nil
 	}
 	question := fmt.Sprintf("Stop all members, and rebuild their data for etcd %s?", o.job().Etcd.MinorString())
+	if o.reviews() {
+		question = o.stepsText(o.route) + question
+	}
 	return o.explainEnd(o.runner.Confirm(o.route[0].ID, question))
 }
 

@@ -222,6 +222,7 @@ func (r *run) verifyRebuilt(ctx context.Context, _ plan.Step) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	r.enforceAuth(ctx, views) // the end of the command tries again, and reports
 	text := fmt.Sprintf("the voters' hashes equal the source's at revision %d", up.Revision)
 	for _, v := range views {
 		if m, ok := up.Members[v.Name]; ok && (hexid.ID(v.ID) != m.ID || hexid.ID(v.ClusterID) != up.Cluster) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"theseus/internal/ops/client/connect"
+	"theseus/internal/ops/inventory"
 )
 
 // Credentials are the names of the TLS and login flags.
@@ -92,7 +93,7 @@ func (f *Flags) login(fallback connect.Login, getenv func(string) string) (conne
 			if fallback.Password == "" && fallback.PasswordFile == "" {
 				return connect.Login{}, nil // a name alone in ETCDCTL_USER is meant for etcdctl's prompt
 			}
-			return fallback, nil
+			return askIfRemoved(fallback), nil
 		}
 	}
 	inline, hasPassword := connect.ParseUser(user)
@@ -110,10 +111,20 @@ func (f *Flags) login(fallback connect.Login, getenv func(string) string) (conne
 	case variables != (secret{}):
 		return variables.of(user)
 	case user == fallback.User:
-		return fallback, nil
+		return askIfRemoved(fallback), nil
 	}
 	password, err := promptPassword(user)
 	return connect.Login{User: user, Password: password}, err
+}
+
+// askIfRemoved asks at a terminal for a password that was saved only until the end of an upgrade.
+func askIfRemoved(l connect.Login) connect.Login {
+	if inventory.PasswordRemoved(l.PasswordFile) {
+		if password := ReadSecret("Password of " + l.User + ": "); password != "" {
+			return connect.Login{User: l.User, Password: password}
+		}
+	}
+	return l
 }
 
 // variableLogin returns the login of ETCDCTL_USER, or otherwise if that is empty.

@@ -22,6 +22,17 @@ func (t *Tree) Garbled() (all []Entry) {
 	return all
 }
 
+// NotUTF8 counts the entries that have bytes which etcd would replace, or that it has returned with replaced bytes.
+func (t *Tree) NotUTF8() int {
+	n := len(t.Garbled())
+	for _, e := range t.Entries {
+		if !utf8.ValidString(e.Key) || !utf8.ValidString(e.Value) {
+			n++
+		}
+	}
+	return n
+}
+
 // ambiguous reports whether a copy from etcd may give this name to several entries.
 func ambiguous(key string) bool { return !utf8.ValidString(key) || v2store.HasReplacement(key) }
 

@@ -15,6 +15,7 @@ import (
 
 	"theseus/internal/ops/client/v2client"
 	"theseus/internal/ops/client/v2tree"
+	"theseus/internal/ops/judge/outcome"
 )
 
 const (
@@ -194,7 +195,7 @@ func (m Migration) Remove(ctx context.Context, p *Plan) (removed int, err error)
 		}
 	}
 	if len(kept) > 0 {
-		return removed, fmt.Errorf("%q was kept, because it holds new or hidden keys that were not copied: list hidden keys in v2.hidden of the inventory, and copy again", kept[0])
+		return removed, ends(outcome.Incomplete, fmt.Errorf("%q was kept, because it holds new or hidden keys that were not copied: list hidden keys in v2.hidden of the inventory, and copy again", kept[0]))
 	}
 	return removed, nil
 }

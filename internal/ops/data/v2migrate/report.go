@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"theseus/internal/ops/judge/outcome"
 )
 
 // Step is one of the command's modes.
@@ -49,12 +51,12 @@ func (m Migration) Run(ctx context.Context, o Options) (r Report, err error) {
 	}
 	switch r.Plan = p; o.Step {
 	case DryRun:
-		return r, p.Obstacle(o.Overwrite)
+		return r, ends(outcome.Refused, p.Obstacle(o.Overwrite))
 	case Compare:
-		return r, p.mismatch("copy again with --overwrite")
+		return r, ends(outcome.Problem, p.mismatch("copy again with --overwrite"))
 	case Copy:
 		if err := p.Obstacle(o.Overwrite); err != nil {
-			return r, fmt.Errorf("nothing was written: %w", err)
+			return r, ends(outcome.Refused, fmt.Errorf("nothing was written: %w", err))
 		}
 		if r.Written, err = m.Copy(ctx, p); err != nil {
 			return r, fmt.Errorf("%w; run the command again to continue", err)
@@ -62,13 +64,13 @@ func (m Migration) Run(ctx context.Context, o Options) (r Report, err error) {
 		if r.Plan, err = m.Read(ctx); err != nil {
 			return r, err
 		}
-		return r, r.mismatch("a client is still writing: stop it, and copy again with --overwrite")
+		return r, ends(outcome.Incomplete, r.mismatch("a client is still writing: stop it, and copy again with --overwrite"))
 	}
 	if err := p.mismatch("copy them first, or add --force if the v3 keys have replaced them"); err != nil && !o.Force {
-		return r, fmt.Errorf("nothing was removed: %w", err)
+		return r, ends(outcome.Refused, fmt.Errorf("nothing was removed: %w", err))
 	}
 	if o.Users && (!p.Complete || p.authOn) {
-		return r, errors.New("nothing was removed: --remove-users needs a Theseus member, and v2 authentication must be off (ETCDCTL_API=2 etcdctl auth disable)")
+		return r, ends(outcome.Refused, errors.New("nothing was removed: --remove-users needs a Theseus member, and v2 authentication must be off (ETCDCTL_API=2 etcdctl auth disable)"))
 	}
 	if o.Backup != nil {
 		if r.Backup, err = o.Backup(ctx); err != nil {
@@ -80,6 +82,28 @@ func (m Migration) Run(ctx context.Context, o Options) (r Report, err error) {
 		p.Auth = err != nil
 	}
 	return r, err
+}
+
+// ending is an error that is no failure.
+type ending struct {
+	error
+	outcome outcome.Outcome
+}
+
+// ends gives err, which may be nil, an outcome.
+func ends(o outcome.Outcome, err error) error {
+	if err == nil {
+		return nil
+	}
+	return ending{err, o}
+}
+
+// OutcomeOf returns the outcome of a step that has returned an error.
+func OutcomeOf(err error) outcome.Outcome {
+	if e, ok := errors.AsType[ending](err); ok {
+		return e.outcome
+	}
+	return outcome.Failed
 }
 
 func (p *Plan) mismatch(next string) error {

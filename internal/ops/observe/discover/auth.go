@@ -38,6 +38,9 @@ func (s *Survey) authText() string {
 	}
 	if s.auth.User != "" {
 		auth := s.auth
+		if inventory.IsUpgradePassword(auth.PasswordFile) {
+			text += comment("", "This password file is removed when the upgrade ends. For later commands, name one of your own.")
+		}
 		auth.PasswordFile = s.relative(auth.PasswordFile)
 		return text + "auth: " + flow(auth) + "\n"
 	}

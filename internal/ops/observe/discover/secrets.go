@@ -89,10 +89,10 @@ func (s *Survey) askPassword() bool {
 	return true
 }
 
-// SavePassword puts a password that is only in memory into a file, so that the inventory can name it.
-func (s *Survey) SavePassword() (err error) {
+// SavePassword puts a password that is only in memory into a file of this name, so that the inventory can name it.
+func (s *Survey) SavePassword(name string) (err error) {
 	if s.auth.PasswordFile == "" && s.reach.As.Password != "" {
-		s.auth.PasswordFile, err = s.saveSecret("password", []byte(s.reach.As.Password))
+		s.auth.PasswordFile, err = s.saveSecret(name, []byte(s.reach.As.Password))
 	}
 	return err
 }

@@ -35,7 +35,7 @@ import (
 // typed at a prompt is saved too; one from the options only by [Survey.SavePassword].
 func (s *Survey) Save() error {
 	if s.prompted {
-		if err := s.SavePassword(); err != nil {
+		if err := s.SavePassword("password"); err != nil {
 			return err
 		}
 	}

@@ -37,7 +37,7 @@ type Use struct {
 	Rate     float64 // requests per second during the survey
 	Open     bool    // a client without credentials can read the root directory
 	Bytes    int64   // of the keys that could be read, as Theseus counts them
-	Garbled  int     // entries in which etcd replaces bytes that are not UTF-8
+	Garbled  int     // entries in which etcd replaces, or would replace, bytes that are not UTF-8
 	Denied   bool    // the login may not read the keys
 	Err      error   // why the keys could not be read
 }
@@ -86,7 +86,7 @@ func inspect(ctx context.Context, m v2tree.Source) (u Use) {
 		return Use{Err: err}
 	default:
 		u.Keys, u.Complete, u.Auth = len(t.Entries), t.Complete, t.HasAuth()
-		u.Garbled = len(t.Garbled())
+		u.Garbled = t.NotUTF8()
 		for _, e := range t.Entries {
 			u.Bytes += v2store.KeyBytes(e.Key, e.Value)
 		}

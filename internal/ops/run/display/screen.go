@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"theseus/internal/ops/client/remote"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/run/runner"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/platform"
@@ -110,11 +111,12 @@ func (s *Screen) json(e event) {
 }
 
 // Summary writes the last line of a run in JSON format.
-func Summary[T any](w io.Writer, summary T) {
+func Summary[T any](w io.Writer, report outcome.Report, summary T) {
 	line := struct {
 		event
+		outcome.Report
 		Summary T `json:"summary"`
-	}{event{Time: time.Now().UTC().Truncate(time.Millisecond), Event: "summary"}, summary}
+	}{event{Time: time.Now().UTC().Truncate(time.Millisecond), Event: "summary"}, report, summary}
 	_ = json.NewEncoder(w).Encode(line) // a terminal that went away must not fail the run
 }
 
