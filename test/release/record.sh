@@ -221,7 +221,7 @@ if ./theseus backup undelete --help 2>&1 | grep -q -- --saved; then # since 0.7.
 	serve --auth-token-ttl 311040000 # 3,600 days
 	for key in new1 new2 new3 new4; do ctl put $key "value of $key"; done
 	sleep 1 # the names sort by the second
-	./theseus backup take "${backup[@]}"
+	./theseus backup take "${backup[@]}" || [ $? = 3 ] # incomplete since 0.9.0
 	grep -q '"endings"' archive/*.json
 
 	# The saved value of a key whose history is then compacted.

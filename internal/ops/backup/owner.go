@@ -51,7 +51,8 @@ func (t *taking) admit(ctx context.Context, limit int) error {
 	}
 	history := lists.Map(all, index.Identity)
 	err = ownership.CheckDescent(history, index.Identity(t.m))
-	if byOperator := t.o.ReplaceCluster && t.o.logCluster == 0; err == nil || byOperator {
+	byOperator := t.o.ReplaceCluster && t.o.logCluster == 0
+	if err == nil || byOperator {
 		t.m.Continues, err = ownership.Admit(history, index.Identity(t.m), t.o.ReplaceCluster, evidence)
 	}
 	t.m.Admitted = err == nil && t.listed != nil
@@ -59,8 +60,9 @@ func (t *taking) admit(ctx context.Context, limit int) error {
 	if errors.Is(err, ErrOtherCluster) && !errors.Is(err, ownership.ErrCopy) && !t.o.RequireOwner {
 		t.m.Separate, err = true, nil
 	}
-	if n := len(all); err == nil && n > 0 && t.wentBack(&all[n-1]) {
-		// Backups of one second are ordered by revision, which says nothing across clusters.
+	if n := len(all); err == nil && n > 0 && (byOperator || t.wentBack(&all[n-1])) {
+		// Backups of one second are ordered by revision, which says nothing across clusters. An operator's
+		// acceptance counts only if its backup comes last.
 		time.Sleep(min(time.Second, time.Until(all[n-1].Taken.Add(time.Second))))
 	}
 	return err

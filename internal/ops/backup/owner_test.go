@@ -44,7 +44,7 @@ func TestTakeIsCurrent(t *testing.T) {
 		})
 		t.Run("by default", func(t *testing.T) {
 			t.Parallel()
-			expect(t, alone, 0, "POSSIBLY STALE")
+			expect(t, alone, 3, "incomplete: backup prod-")
 		})
 	})
 	if f, err := backup.Latest(t.Context(), "dir:"+dir, "prod"); err != nil || f.Stale {
@@ -52,6 +52,9 @@ func TestTakeIsCurrent(t *testing.T) {
 	}
 	expect(t, "list"+archive, 0, "POSSIBLY STALE")
 	expect(t, "diff rev:1 now"+archive, 0, "+last") // a revision of a stale backup is exact
+	expect(t, "verify -o json"+archive, 3, `"outcome": "incomplete"`)
+	expect(t, "verify --all -o json"+archive, 3, `{"outcome":"incomplete"`)
+	expect(t, "verify --all --allow-stale"+archive, 0, "POSSIBLY STALE")
 	expect(t, "prune --keep daily=1"+archive, 0, "removed: 0 of 2")
 	expect(t, "get last"+archive, 0, "one\n") // the stale backup is newer, but is not the latest state
 }
@@ -103,7 +106,7 @@ func TestOneClusterPerName(t *testing.T) {
 	if _, err := drill.Client().Put(t.Context(), "last", "drill"); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, "take"+of(drill), 0, "SEPARATE HISTORY")
+	expect(t, "take"+of(drill), 3, "SEPARATE HISTORY")
 	expect(t, "get last"+archive, 0, "one\n")
 	out := expect(t, "restore --file "+t.TempDir()+"/db"+archive, 0, "use --id ")
 	_, id, _ := strings.Cut(out, "use --id ")
@@ -113,7 +116,7 @@ func TestOneClusterPerName(t *testing.T) {
 	}
 
 	first.Members[0].Kill()
-	expect(t, "take --allow-stale"+of(second), 0, "--replace-cluster")
+	expect(t, "take --allow-stale"+of(second), 3, "--replace-cluster")
 	moved := cluster.Prepare(t, o)
 	restoreTo(moved)
 	expect(t, "take"+of(moved), 0, "1 live member\n")

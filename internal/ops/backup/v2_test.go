@@ -10,7 +10,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/client/v2client"
@@ -188,8 +190,32 @@ func TestV2_unverifiable(t *testing.T) {
 		t.Fatal(err)
 	}
 	take := "take --cluster c --endpoints " + m.ClientURL() + " --archive " + t.TempDir()
-	commandSays(t, 0, take, "WITHOUT v2 keys: ")
+	verify := "verify" + take[strings.Index(take, " --archive"):]
+	commandSays(t, 3, take, "WITHOUT v2 keys: ", "incomplete: ")
+	commandSays(t, 3, verify, "incomplete: ")
+	commandSays(t, 0, verify+" --no-v2", "WITHOUT v2 keys: ")
+	commandSays(t, 0, take+" --no-v2", "v2 keys left out")
+	checkRunGoesOnWithoutV2(t, m)
 	commandSays(t, 0, take+" --v2-user root --v2-password-file "+password, "1 v2 key,", "v2 authentication is OFF after a restore")
+}
+
+// checkRunGoesOnWithoutV2 waits for two reports of a member whose v2 keys may not be read.
+func checkRunGoesOnWithoutV2(t *testing.T, m *cluster.Member) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var reports atomic.Int32
+	err := backup.Run(ctx, backup.RunOptions{
+		Archive: "dir:" + t.TempDir(), Cluster: "c", Endpoints: []string{m.ClientURL()}, Connect: connect,
+		V2: backup.V2Options{HTTP: v2Of(m).HTTP}, FullEvery: 100 * time.Millisecond,
+		Tell: func(line string) {
+			if strings.HasPrefix(line, "incomplete: ") && reports.Add(1) == 2 {
+				cancel()
+			}
+		},
+	})
+	if reports.Load() < 2 {
+		t.Errorf("%d reports, and then: %v", reports.Load(), err)
+	}
 }
 
 // TestTake_etcd2WithLogin checks that take does not wait for a gRPC login, which etcd 2 lacks.

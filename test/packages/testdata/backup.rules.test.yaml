@@ -59,6 +59,7 @@ tests:
     input_series:
       - {series: 'theseus_backup_full_timestamp_seconds{job="b",instance="1",cluster="c"}', values: 1x70}
       - {series: 'theseus_backup_cluster_emptied{job="b",instance="1",cluster="c"}', values: 1x60 0x10}
+      - {series: 'theseus_backup_incomplete{job="b",instance="1",cluster="c"}', values: 1x60 0x10}
       - {series: 'theseus_backup_damaged{job="b",instance="1",cluster="c"}', values: 2x60 0x10}
       - {series: 'theseus_backup_prune_failed{job="b",instance="1",cluster="c"}', values: 1x60 0x10}
       - {series: 'theseus_backup_archive_space_low{job="b",instance="1",cluster="c"}', values: 1x60 0x10}
@@ -67,6 +68,7 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="theseusBackupClusterEmptied"}', value: 1}
+          - {labels: '{alertname="theseusBackupIncomplete"}', value: 1}
           - {labels: '{alertname="theseusBackupDamaged"}', value: 1}
           - {labels: '{alertname="theseusBackupPruneFailing"}', value: 1}
           - {labels: '{alertname="theseusBackupArchiveFilling"}', value: 1}

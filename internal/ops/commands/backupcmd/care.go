@@ -1,6 +1,7 @@
 package backupcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"text/tabwriter"
@@ -22,8 +24,11 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/backup/retention"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/output/bytesize"
 	"theseus/internal/ops/output/plural"
+	"theseus/internal/shared/lists"
 	"theseus/internal/shared/shellquote"
 )
 
@@ -39,29 +44,59 @@ type careFlags struct {
 	damaged     bool
 }
 
+// verifyAll prints a line for each backup. Its outcome has the newest gap of each kind.
 func (c *call) verifyAll(ctx context.Context) error {
-	type result struct {
-		ID  string `json:"id"`
-		Err string `json:"err,omitempty"`
-	}
+	report := outcome.Of()
+	var newest []backup.Manifest // of each cluster
 	bad, err := backup.VerifyEach(ctx, c.archive, c.cluster, func(m *backup.Manifest, led backup.Led, err error) {
-		r, line := result{ID: m.ID}, "good  "+m.String()
-		if err != nil {
-			r.Err = strings.Join(strings.Fields(err.Error()), " ")
-			line = "BAD   " + m.ID + ": " + r.Err
-		} else if led.At != nil {
-			line += "; " + led.String()
+		if !m.Separate && !slices.ContainsFunc(newest, func(n backup.Manifest) bool { return n.Cluster == m.Cluster }) {
+			newest = append(newest, *m)
 		}
-		if c.format == "json" {
-			_ = encodeLine(c.stdout, r)
-			return
-		}
-		_, _ = fmt.Fprintln(c.stdout, line)
+		gaps := c.ownGaps(m)
+		c.showVerified(m, led, outcome.Of(gaps...).Outcome, err)
+		report.Add(lists.Filter(gaps, func(g outcome.Gap) bool {
+			return !slices.ContainsFunc(report.Gaps, func(o outcome.Gap) bool { return o.Outcome == g.Outcome && o.Next == g.Next })
+		})...)
 	})
 	if err == nil && bad > 0 {
 		err = fmt.Errorf("%s failed verification: take a new backup now", plural.Count(bad, "backup"))
 	}
-	return err
+	for i := 0; i < len(newest) && err == nil; i++ {
+		var broken []outcome.Gap
+		broken, err = backup.BreakGaps(ctx, c.archive, &newest[i])
+		report.Add(c.aimed(&newest[i], broken)...)
+	}
+	if c.format == "json" {
+		report.Add(reportOf(err).Gaps...)
+		_ = encodeLine(c.stdout, report) // fails with stdout, where nobody reads then
+	} else {
+		fmt.Fprint(c.stdout, report.Text())
+	}
+	return cmp.Or(err, command.Conclude(report))
+}
+
+// showVerified prints one line of verify --all. own is the outcome of the backup if it has passed.
+func (c *call) showVerified(m *backup.Manifest, led backup.Led, own outcome.Outcome, err error) {
+	result := struct {
+		ID      string          `json:"id"`
+		Err     string          `json:"err,omitempty"`
+		Outcome outcome.Outcome `json:"outcome"`
+	}{ID: m.ID, Outcome: own}
+	line := "good  " + m.String()
+	if own != outcome.Complete {
+		line = string(own) + "  " + m.String()
+	}
+	if err != nil {
+		result.Err, result.Outcome = strings.Join(strings.Fields(err.Error()), " "), outcome.Failed
+		line = "BAD   " + m.ID + ": " + result.Err
+	} else if led.At != nil {
+		line += "; " + led.String()
+	}
+	if c.format == "json" {
+		_ = encodeLine(c.stdout, result)
+		return
+	}
+	fmt.Fprintln(c.stdout, line)
 }
 
 func (c *call) readDefaultKeep() (err error) {
@@ -92,7 +127,10 @@ func (c *call) prune(ctx context.Context) (err error) {
 		}
 	}
 	if c.format == "json" {
-		return errors.Join(encode(c.stdout, append([]backup.Fate{}, all...)), err)
+		return errors.Join(encode(c.stdout, struct {
+			Objects []backup.Fate `json:"objects"`
+			outcome.Report
+		}{append([]backup.Fate{}, all...), reportOf(err)}), err)
 	}
 	showFates(c.stdout, all)
 	if err != nil {

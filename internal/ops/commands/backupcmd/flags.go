@@ -60,6 +60,7 @@ func (c *call) addFlags(cmd *cobra.Command, v verb) *connflag.Flags {
 }
 
 func (c *call) addV2(flags *pflag.FlagSet) {
+	flags.BoolVar(&c.noV2, "no-v2", false, "leave out the v2 keys")
 	flags.StringVar(&c.v2Hidden, "v2-hidden", "", "include the hidden v2 keys and directories in `PATH,...`, "+
 		"besides /_coreos.com and /_etcd (default: v2.hidden in the inventory)")
 	flags.StringVar(&c.v2User, "v2-user", "", "`NAME` of a v2 user with the root role, if v2 authentication "+
@@ -68,11 +69,10 @@ func (c *call) addV2(flags *pflag.FlagSet) {
 }
 
 func (c *call) addTake(flags *pflag.FlagSet) {
-	flags.BoolVar(&c.allowStale, "allow-stale", false,
-		"without a quorum, take the backup anyway, and mark it as possibly stale (the default)")
+	flags.BoolVar(&c.allowStale, "allow-stale", false, "accept a backup without a quorum, which may lack writes")
 	flags.BoolVar(&c.requireQuorum, "require-quorum", false, "without a quorum, fail and store nothing")
 	flags.BoolVar(&c.replaceCluster, "replace-cluster", false,
-		"take over the cluster's name in the archive from another cluster or from its own lost data, whose backups stay")
+		"accept a break in the history, or take over the name in the archive from another cluster; earlier backups stay")
 }
 
 func (c *call) addRun(flags *pflag.FlagSet) {
@@ -92,6 +92,8 @@ func (c *call) addPrune(flags *pflag.FlagSet) {
 
 func (c *call) addVerify(flags *pflag.FlagSet) {
 	flags.BoolVar(&c.all, "all", false, "verify every full backup and all changes between them, reading each once")
+	flags.BoolVar(&c.allowStale, "allow-stale", false, "accept a backup that was taken without a quorum")
+	flags.BoolVar(&c.noV2, "no-v2", false, "accept a backup whose v2 keys could not be read")
 }
 
 func (c *call) addUndelete(flags *pflag.FlagSet) {

@@ -1,6 +1,7 @@
 package backupcmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,9 +11,15 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"theseus/archive"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/backup/ownership"
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/output/bytesize"
+	"theseus/internal/shared/advice"
+	"theseus/internal/shared/lists"
 )
 
 type takeFlags struct{ allowStale, requireQuorum, replaceCluster bool }
@@ -25,7 +32,7 @@ func (c *call) take(ctx context.Context) error {
 	stage := backup.Stage("")
 	m, err := backup.TakeFromBest(c.withProgress(ctx), backup.Options{
 		Archive: c.archive, Cluster: c.cluster, Witnesses: c.conn.Endpoints,
-		RequireQuorum: c.requireQuorum, ReplaceCluster: c.replaceCluster,
+		RequireQuorum: c.requireQuorum, ReplaceCluster: c.replaceCluster, NoV2: c.noV2,
 		Connect: c.connector(ctx), V2: v2, Tool: backup.Tool(),
 		Progress: func(p backup.Progress) {
 			if p.Stage != stage && p.Stage != backup.Kept && c.format == "text" {
@@ -34,24 +41,44 @@ func (c *call) take(ctx context.Context) error {
 			stage = p.Stage
 		},
 	}, c.sourceAt)
-	if errors.Is(err, backup.ErrNoQuorum) && c.requireQuorum {
+	switch {
+	case errors.Is(err, backup.ErrNoQuorum) && c.requireQuorum:
 		return fmt.Errorf("%w\nleave out --require-quorum to take a backup that may lack writes", err)
-	}
-	if err != nil {
+	case errors.Is(err, ownership.ErrCopy):
+		return command.Exit{Code: command.CodeBlocked, Text: err.Error()}
+	case err != nil:
 		return err
 	}
-	if m.Stale {
-		_, _ = fmt.Fprintln(c.stderr, "warning: no quorum confirmed this backup, so it may lack acknowledged writes")
+	return c.show(&m, "", backup.TakeGaps(&m, c.accepted()))
+}
+
+// accepted returns what the flags allow a backup to lack.
+func (c *call) accepted() manifest.Accepted {
+	return manifest.Accepted{Stale: c.allowStale, NoV2: c.noV2}
+}
+
+// aimed returns gaps whose commands name the archive, and the cluster of a backup.
+func (c *call) aimed(m *backup.Manifest, gaps []outcome.Gap) []outcome.Gap {
+	aim := func(advised advice.Next) advice.Next {
+		advised = advised.With("--archive", archive.Place(c.archive), "--cluster", m.Cluster)
+		switch {
+		case c.conn.File != "" && c.conn.Found == nil:
+			return advised.With("-f", c.conn.File)
+		case advised.Args()[0] == "backup" && len(c.conn.Endpoints) > 0:
+			return advised.With("--endpoints", strings.Join(c.conn.Endpoints, ","))
+		}
+		return advised.With("-f", advice.Inventory)
 	}
-	if m.Separate {
-		_, _ = fmt.Fprintf(c.stderr, "warning: the name %s in the archive belongs to another cluster, so this backup "+
-			"is kept as a separate history, which only restore --id uses: choose another name with --cluster, or, "+
-			"if this cluster replaces that one, run take once with --replace-cluster\n", m.Cluster)
-	}
-	for _, gap := range manifest.Gaps(&m, manifest.Accepted{Stale: true, NoV2: true}) {
-		fmt.Fprintln(c.stderr, "warning: "+gap.Why)
-	}
-	return c.show(&m)
+	return lists.Map(gaps, func(g outcome.Gap) outcome.Gap {
+		g.Next = g.Next.MapCommands(aim)
+		return g
+	})
+}
+
+// listing is the JSON of list. Its outcome is that of the listing, and not of the backups.
+type listing struct {
+	Backups []backup.Listed `json:"backups"`
+	outcome.Report
 }
 
 func (c *call) list(ctx context.Context) error {
@@ -63,12 +90,14 @@ func (c *call) list(ctx context.Context) error {
 	if len(all) == 0 {
 		_, _ = fmt.Fprintf(c.stderr, "%v\n", backup.NoBackupError(c.archive))
 	}
+	report := reportOf(bad)
 	if catalog.Sealed {
-		_, _ = fmt.Fprintln(c.stderr, "The changes are encrypted: use --identity to see the last archived revision.")
+		report.NotChecked = []string{"how far the encrypted changes reach; --identity shows that"}
 	}
 	if c.format == "json" {
-		return errors.Join(encode(c.stdout, all), bad)
+		return errors.Join(encode(c.stdout, listing{all, report}), bad)
 	}
+	fmt.Fprint(c.stderr, outcome.Report{NotChecked: report.NotChecked}.Text())
 	w := tabwriter.NewWriter(c.stdout, 0, 0, 2, ' ', 0)
 	_, _ = fmt.Fprintln(w, "ID\tTAKEN\tREVISION\tKEYS\tSIZE\tVERSION\tVERIFIED BY\tCHANGES UP TO")
 	for i := range all {
@@ -87,6 +116,9 @@ func (c *call) list(ctx context.Context) error {
 		}
 		if m.Stale {
 			on += "  POSSIBLY STALE"
+		}
+		if m.V2Err != "" {
+			on += "  WITHOUT V2 KEYS"
 		}
 		_, _ = fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\t%d of %d\t%s\n", m.ID, m.Taken.Format(time.RFC3339), m.Revision, m.Keys, bytesize.Text(m.Size), m.Versions.Server, m.Proven(), len(m.Witnesses), on)
 	}
@@ -117,19 +149,40 @@ func (c *call) verify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := c.show(&m); err != nil || c.format == "json" {
+	broken, err := backup.BreakGaps(ctx, c.archive, &m)
+	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(c.stdout, led)
-	return err
+	return c.show(&m, led.String()+"\n", append(c.ownGaps(&m), broken...))
 }
 
-func (c *call) show(m *backup.Manifest) error {
+// ownGaps returns what a stored backup lacks. Whether a break before it still counts is up to the archive.
+func (c *call) ownGaps(m *backup.Manifest) []outcome.Gap {
+	accepted := c.accepted()
+	accepted.Break = true
+	return manifest.Gaps(m, accepted)
+}
+
+// show prints a backup, further lines of text and the outcome, and ends the command.
+func (c *call) show(m *backup.Manifest, more string, gaps []outcome.Gap) (err error) {
+	report := outcome.Of(c.aimed(m, gaps)...)
 	if c.format == "json" {
-		return encode(c.stdout, m)
+		err = encode(c.stdout, struct {
+			*backup.Manifest
+			outcome.Report
+		}{m, report})
+	} else {
+		_, err = fmt.Fprintf(c.stdout, "%s\n%s%s", m, more, report.Text())
 	}
-	_, err := fmt.Fprintln(c.stdout, m)
-	return err
+	return cmp.Or(err, command.Conclude(report))
+}
+
+// reportOf returns the report of a command that has printed a result, and ends with err, which may be nil.
+func reportOf(err error) outcome.Report {
+	if err == nil {
+		return outcome.Of()
+	}
+	return outcome.Of(outcome.Gap{Outcome: outcome.Failed, Why: err.Error()})
 }
 
 func encode(w io.Writer, v any) error {

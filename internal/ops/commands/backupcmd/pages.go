@@ -51,7 +51,7 @@ the cluster's name in the archive is etcd.
 
 It follows a cluster that changes: it reads the inventory, the certificates and the password file
 again, and falls back on the addresses in the member list. With --listen-metrics-urls, /health
-fails and gives the reason when it cannot archive.
+fails and gives the reason when it cannot archive. It reports an incomplete full backup, and goes on.
 
 With --keep, it prunes at its start, after each full backup, and at least every six hours. Without
 --keep, the policy in THESEUS_BACKUP_DEFAULT_KEEP applies, but only to an archive that was begun with
@@ -148,8 +148,10 @@ A snapshot that matches becomes a backup: ID.db and its manifest ID.json. One th
 kept as ID.db.unproven, in place of the previous such file. Nothing in the archive is
 overwritten, and only prune and a retention policy remove backups.
 
-Without a quorum, it warns and marks the backup as possibly stale. If the name in the archive belongs
-to another cluster, it warns and keeps the backup as a separate history.` + v2Help,
+It stores the backup, and exits with 3, if no quorum has confirmed it, if the v2 keys may not be
+read, if the cluster was started empty or restored by hand since an earlier backup, or if the name in
+the archive belongs to another cluster. It exits with 4 if it cannot ask for v2 keys, or cannot read
+the earlier backups. It refuses a copy that was restored on other hosts while the original runs.` + v2Help,
 		example: `theseus backup take -f inventory.yaml
 theseus backup take --archive dir:/var/backups/etcd --cluster prod \
   --endpoints https://10.0.0.2:2379,https://10.0.0.1:2379,https://10.0.0.3:2379 --cacert ca.crt`,
@@ -171,7 +173,10 @@ theseus backup take --archive dir:/var/backups/etcd --cluster prod \
 		short: "check that a backup and its changes can be restored",
 		long: `Restores a backup again and reads the changes after it. If they lead to a newer backup, it replays
 them and compares the result with that backup. The default is the newest backup of the inventory's
-cluster, or without an inventory the newest in the archive.`,
+cluster, or without an inventory the newest in the archive.
+
+It exits with 3 if an intact backup was taken without a quorum, lacks v2 keys, or follows a break in
+the history that nobody has accepted.`,
 		example: "theseus backup verify --archive dir:/var/backups/etcd",
 		groups:  []group{(*call).addVerify},
 		hidden:  []string{"encrypt-to"},

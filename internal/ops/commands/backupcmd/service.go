@@ -29,7 +29,7 @@ func (c *call) awaitTurn(ctx context.Context, state *backup.Health) (claim func(
 	}
 	try := func(do func(context.Context) error) {
 		if err := remote.Bounded(ctx, claimTimeout, do); err != nil {
-			fmt.Fprintln(c.stdout, "warning:", err)
+			c.tell("warning: " + err.Error())
 		}
 	}
 	service := succession.Service{Store: store, Cluster: c.cluster, Stamp: own}
@@ -41,7 +41,7 @@ func (c *call) awaitTurn(ctx context.Context, state *backup.Health) (claim func(
 	if replaced {
 		why := fmt.Sprintf("standing by while another backup service writes to the archive; "+
 			"`%s` removes the one that the inventory does not list", advice.Command("cluster", "backup"))
-		fmt.Fprintln(c.stdout, why)
+		c.tell(why)
 		state.Set(liveness.Following, why)
 		succession.StandBy(ctx, c.archiveEnd)
 		state.Set(liveness.Following, "")

@@ -31,7 +31,28 @@ type pastFlags struct {
 	withAuth     bool // log: off by default, because scripts expect only keys and gaps
 }
 
+// run ends as complete when it is told to stop. An incomplete full backup is one of its events.
 func (c *call) run(ctx context.Context) error {
+	err := c.keepRunning(ctx)
+	if c.format == "json" {
+		err = errors.Join(err, encodeLine(c.stdout, reportOf(err)))
+	}
+	return err
+}
+
+// tell prints one event of run.
+func (c *call) tell(line string) {
+	if c.format != "json" {
+		fmt.Fprintf(c.stdout, "%s %s\n", time.Now().Format(time.DateTime), line)
+		return
+	}
+	_ = encodeLine(c.stdout, struct { // the archive matters more than its log
+		Time time.Time `json:"time"`
+		Text string    `json:"text"`
+	}{time.Now(), line})
+}
+
+func (c *call) keepRunning(ctx context.Context) error {
 	health := new(backup.Health)
 	if c.metricsURLs != "" {
 		r, stop, err := serveMetrics(c.metricsURLs, health)
@@ -54,9 +75,7 @@ func (c *call) run(ctx context.Context) error {
 		Archive: c.archive, Cluster: cmp.Or(c.cluster, "etcd"),
 		Endpoints: a.Endpoints, Connect: a.Connect, Anonymous: a.Anonymous, V2: a.V2, Reload: reload,
 		FullEvery: c.fullEvery, Lag: c.lag, Care: c.care, Health: health, Tool: backup.Tool(), FirstWrite: claim,
-		Tell: func(line string) {
-			_, _ = fmt.Fprintf(c.stdout, "%s %s\n", time.Now().Format("2006-01-02 15:04:05"), line)
-		},
+		NoV2: c.noV2, Tell: c.tell,
 	})
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return nil // as it was told to

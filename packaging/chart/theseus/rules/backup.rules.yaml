@@ -57,8 +57,14 @@ groups:
         expr: theseus_backup_cluster_emptied == 1
         labels: {severity: critical}
         annotations:
-          summary: The cluster has lost its data and was started empty.
+          summary: The cluster was started empty, or restored by hand.
           description: "{{ $labels.cluster }}: the archive keeps the state before the loss. theseus top shows the command that restores it."
+      - alert: theseusBackupIncomplete
+        expr: theseus_backup_incomplete == 1
+        labels: {severity: warning}
+        annotations:
+          summary: The newest full backup lacks the v2 keys.
+          description: "{{ $labels.cluster }}: the output of theseus backup run says why. Give it the v2 login, or --no-v2 if you need no v2 keys."
       - alert: theseusBackupNotProven
         expr: theseus_backup_proof_failed == 1 or time() - theseus_backup_proof_timestamp_seconds > 2 * 24 * 3600
         for: 1h
