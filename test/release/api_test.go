@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"theseus/test/cluster"
+	"theseus/version"
 )
 
 // run runs a command in dir and returns its standard output.
@@ -131,6 +132,9 @@ func TestAPI(t *testing.T) {
 	current := lines(run(t, cluster.Root(), "go", "run", "./test/release/apilist", "."))
 	except := lines(read(t, "api/except.txt"))
 	for _, release := range released(t) {
+		if release.AtLeast(version.V(0, 8, 0)) {
+			continue // later releases have no list
+		}
 		list := "api/" + release.String() + ".txt"
 		for _, line := range missing(lines(read(t, list)), current) {
 			promised := strings.HasPrefix(line, "embed.") || strings.HasPrefix(line, "config.")
@@ -140,7 +144,7 @@ func TestAPI(t *testing.T) {
 		}
 	}
 	if t.Failed() {
-		t.Log("Keep the old name and signature, as a forwarder in deprecated.go if necessary. Do not edit the lists.")
+		t.Log("Keep the old name and signature. Do not edit the lists.")
 	}
 	gone, page := missing(except, current), read(t, cluster.Root(), "CHANGELOG.md")
 	for _, line := range except {

@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
 # Records what a release stores, as test/release/testdata/VERSION.tar.gz. See README.md.
 #
-#   test/release/record.sh VERSION THESEUS ETCD
+#   test/release/record.sh VERSION THESEUS ETCD NEWER
 #
-# THESEUS is the binary of that release, and ETCD a binary of etcd 3.5.
+# THESEUS is the binary of that release, ETCD a binary of etcd 3.5, and NEWER one of etcd 3.6.
 set -euo pipefail
 out=$(cd "$(dirname "$0")" && pwd)/testdata/$1.tar.gz
 work=$(mktemp -d /tmp/release.XXXXXX)
 cp "$2" "$work/theseus"
 cp "$3" "$work/etcd"
+cp "$4" "$work/newer"
 cd "$work"
 # shellcheck disable=SC2046 # several process IDs
 trap 'kill -9 $(cat "$work"/*.pid 2>/dev/null) 2>/dev/null || true; rm -rf "$work"' EXIT
@@ -259,8 +260,106 @@ if ./theseus backup undelete --help 2>&1 | grep -q -- --saved; then # since 0.7.
 	start o3 127.0.91.33 "$work/etcd" --force-new-cluster
 	retry grep -q overruled_member_ids o1/member/theseus-history.json
 	retry grep -q overruled_member_ids o2/member/theseus-history.json
+	url=http://127.0.91.33:2379
+	retry ctl put forced 1 # makes it log that both removals are committed
 	crash o1 o2 o3
 	recorded+=(emptied o[1-3] o[12].birth)
+fi
+
+# upgraded NAME ADDRESS takes one member with a v2 key from etcd 3.5 to 3.6, in a directory that it then enters.
+upgraded() {
+	local dir=/tmp/theseus-release-$1
+	mkdir -p "$dir"/{backups,bin,3.5,3.6}
+	cp etcd "$dir/3.5/etcd"
+	cp newer "$dir/3.6/etcd"
+	ln -s "$dir/3.5/etcd" "$dir/bin/etcd"
+	ln -s "$dir/r1.pid" "$1.pid"
+	cd "$dir"
+	cluster=r1=http://$2:2380
+	printf 'cluster: %s\nbackup: {archive: "dir:%s/backups"}\nlimits: {stall: 30s}\nmembers:\n' "$1" "$dir" >upgrade.yaml
+	work=$dir start r1 "$2" "$dir/bin/etcd" --enable-v2=true >>upgrade.yaml
+	retry curl -sf -X PUT "http://$2:2379/v2/keys/old" -d value=v2
+	"$work/theseus" upgrade -f upgrade.yaml --to "$dir/3.6/etcd" --remove-v2-keys --yes
+	"$work/theseus" ctl -f upgrade.yaml put "$1" 1
+}
+# keep NAME moves that directory into the recording. The test fills the programs again, as programs.txt says.
+keep() {
+	[ ! -s r1.pid ] || kill -9 "$(head -1 r1.pid)" || true
+	rm -f r1.pid ./*.log
+	find . -type f -perm -u+x -size +1M | sort | while read -r program; do
+		if cmp -s "$program" "$work/etcd"; then echo "$program 3.5"; else echo "$program 3.6"; fi
+	done >programs.txt
+	cut -d' ' -f1 programs.txt | xargs truncate -s 0
+	cd "$work"
+	mv "/tmp/theseus-release-$1" "$1"
+	recorded+=("$1")
+}
+
+if ./theseus upgrade --help 2>&1 | grep -q -- --remove-v2-keys; then # since 0.8.0
+	unset THESEUS_INVENTORY
+
+	# A finished upgrade to etcd: the route record, the saved v2 keys, wanted.json and the link that finish replaced.
+	upgraded routed 127.0.91.41
+	"$work/theseus" upgrade finish --yes
+	ls r1.pid.theseus-kept/{route.json,v2-keys-*.json} upgrade-routed/wanted.json bin/.etcd.theseus-link
+	keep routed
+
+	# A rollback through a snapshot that was killed once it had staged the rebuilt data.
+	upgraded staged 127.0.91.42
+	"$work/theseus" upgrade rollback --via snapshot --yes &
+	until grep -q '"kind":"staged"' upgrade-staged/journal.jsonl; do kill -0 $!; done
+	kill -9 $!
+	wait $! || true
+	if grep -q '"intent".*start-all' upgrade-staged/journal.jsonl; then exit 1; fi # killed too late
+	find /dev/shm -name 'theseus-*.lock' -lname '*theseus-release-staged*' -delete
+	keep staged
+
+	# A downgrade that has reached 3.4.
+	mkdir -p lowered
+	cd lowered
+	ln -s ../theseus .
+	ln -sf lowered/serve.pid ..
+	url=http://127.0.91.9:2379
+	serve
+	ctl downgrade enable 3.4
+	retry sh -c "curl -sf $url/version | grep -q 'etcdcluster.:.3.4'"
+	ctl put lowered 1
+	stop serve
+	grep -q theseus-target data/member/snap/db
+	rm theseus serve.log
+	cd "$work"
+
+	# The marks of a break, where a member was restored by hand, and of the history before it, which was given up.
+	mkdir -p breaks/archive
+	cd breaks
+	ln -s ../theseus .
+	ln -sf breaks/serve.pid ..
+	backup=(--archive dir:archive --cluster c --endpoints "$url")
+	serve
+	for key in a b c; do ctl put $key 1; done
+	ctl snapshot save early.db
+	for key in d e; do ctl put $key 1; done
+	./theseus backup take "${backup[@]}"
+	stop serve
+	rm -r data data.birth
+	./theseus offline snapshot restore early.db --data-dir data --name m --initial-cluster m=http://127.0.91.9:2380 \
+		--initial-advertise-peer-urls http://127.0.91.9:2380
+	serve
+	for key in f g; do
+		ctl put $key 1
+		sleep 2 # a mark has whole seconds
+		./theseus backup take "${backup[@]}"
+	done
+	stop serve
+	manifests=(archive/*.json)
+	cp "${manifests[0]}" last.json
+	cp "${manifests[1]}" next.json
+	./theseus backup prune --archive dir:archive --keep daily=1
+	./theseus backup prune --archive dir:archive --id "$(basename "${manifests[0]}" .json)"
+	ls archive/c.breaks/*.began archive/c.breaks/*.released
+	rm -r theseus serve.log early.db data data.birth
+	cd "$work"
+	recorded+=(lowered breaks)
 fi
 
 tar --sparse --sort=name --owner=0 --group=0 --numeric-owner -c "${recorded[@]}" | gzip -9n >"$out"

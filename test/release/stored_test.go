@@ -53,6 +53,12 @@ func TestStored(t *testing.T) {
 				checkSavedKeys(t, emptied, checkToken(t, emptied))
 				checkOverruledPeer(t, dir)
 			}
+			if release.AtLeast(version.V(0, 8, 0)) {
+				checkRouteRecord(t, dir)
+				checkStagedRollback(t, dir)
+				checkDowngradeRecord(t, dir)
+				checkBreakMarks(t, filepath.Join(dir, "breaks"))
+			}
 		})
 	}
 }

@@ -1,0 +1,29 @@
+package release
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"theseus/archive"
+	"theseus/internal/ops/backup/breakmark"
+)
+
+// checkBreakMarks reads the marks of a break whose backups on both sides have been pruned.
+func checkBreakMarks(t *testing.T, dir string) {
+	t.Helper()
+	store, err := archive.Open("dir:" + filepath.Join(dir, "archive"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	marks, err := breakmark.List(t.Context(), store, "c")
+	if err != nil {
+		t.Fatal(err)
+	}
+	type manifest struct{ Taken time.Time }
+	last := decode[manifest](t, read(t, dir, "last.json")).Taken
+	next := decode[manifest](t, read(t, dir, "next.json")).Taken
+	if !marks.Breaks(0, last, next) || !marks.Releases(0, last, next) || marks.Breaks(0, next, next.Add(time.Hour)) {
+		t.Errorf("the marks %v do not show one break, between %s and %s, that was given up", marks, last, next)
+	}
+}
