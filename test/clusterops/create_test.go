@@ -104,7 +104,7 @@ func TestCreateLocalKilledAtEveryStep(t *testing.T) {
 
 	c.MustRun("stop", "--yes")
 	c.must(os.Rename(filepath.Join(c.Dir, "data-test/m4/data"), filepath.Join(c.Dir, "lost")))
-	c.Expect(0, "m4 is left out: m4 has no data", "start", "--yes")
+	c.Expect(3, "incomplete: m4 is left out: m4 has no data", "start", "--yes")
 }
 
 func TestCreateRefusesDataAndAbandons(t *testing.T) {

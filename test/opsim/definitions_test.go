@@ -116,7 +116,7 @@ func (c commandCase) react(t *testing.T, defect Fault) (got reaction, r Result) 
 		stopped := func(h *Host) bool { return h.downAt.After(began) }
 		w.At(BetweenRuns, "", func(at Point) {
 			switch p := at.Process; {
-			case p.Code == 0 && p.leavesOut(m2):
+			case p.ending == endDone && p.leavesOut(m2):
 				got = skips
 			case p.Code == 0:
 				got = succeeds

@@ -11,10 +11,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"theseus/internal/ops/cli/help"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/output/sanitize"
 	"theseus/internal/ops/run/clusterlock"
 	"theseus/internal/ops/run/runner"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/lists"
 )
 
@@ -49,7 +51,11 @@ func (c *call) abandon(commands []Command) error {
 	c.diagnoses = commandOf(commands, p).Diagnoses
 	if p == nil {
 		c.release = true // a command may have been killed before its first record, or after its last
-		return c.show(c.nothingToAbandon(), nil)
+		none := c.nothingToAbandon()
+		if err := c.show(none, nil); err != nil {
+			return err
+		}
+		return c.nothingToDo(none)
 	}
 	job, cannot := c.jobOf(commands, *p)
 	defer closeJob(job)
@@ -139,14 +145,28 @@ func (c *call) giveUp(run *Run, steps []Step) error {
 	if err := c.end(endAbandoned); err != nil {
 		return err
 	}
-	c.event(event{Event: "end", Text: endAbandoned, After: failures})
 	if unmet != nil && !unmet.Unknown {
+		c.event(event{Event: "end", Text: endAbandoned, After: failures})
 		stop := runner.Stop{What: unmet.Why, State: "the run is abandoned, but not wholly undone"}.WithAdvice(unmet.Next)
 		c.addFixes(ctx, stop, nil, run.Plan)
 		return c.stop(stop)
 	}
+	report := c.report(undoGaps(failures, unmet, advice.Stepsf("%s shows what needs attention",
+		advice.Command("top", "--once", "-f", c.env.File))))
+	c.event(event{Event: "end", Text: endAbandoned, After: failures, Report: &report})
 	c.print("abandoned\n")
-	return nil
+	return c.conclude(report)
+}
+
+// undoGaps says what is missing from an undo. failures includes unverified, if that is not nil.
+func undoGaps(failures []string, unverified *Refusal, next advice.Next) []outcome.Gap {
+	switch {
+	case len(failures) == 0:
+		return nil
+	case len(failures) == 1 && unverified != nil:
+		return []outcome.Gap{outcome.Unverified("the run is abandoned, but its undo could not be verified", next)}
+	}
+	return []outcome.Gap{outcome.Missing("the run is abandoned, but not wholly undone", next)}
 }
 
 // commandOf returns the command that made a plan, or the zero Command.

@@ -16,7 +16,7 @@ import (
 )
 
 const exitCodes = `0 done, or nothing to do   1 a step failed, or interrupted   2 usage error
-3 refused as unsafe, not confirmed, or incomplete`
+3 refused as unsafe, not confirmed, or incomplete   4 the result could not be verified`
 
 // Cobra returns the command line of cmd, for one invocation.
 func (cmd Command) Cobra() *cobra.Command {

@@ -207,8 +207,6 @@ type Run struct {
 // from [Hooks.Finally] or a [Concluder].
 func (r *Run) AddGap(g outcome.Gap) { r.gaps = append(r.gaps, g) }
 
-func (r *Run) report() outcome.Report { return outcome.Of(r.gaps...) }
-
 // Save records a value as JSON. It is durable when Save returns.
 func (r *Run) Save(key string, v any) error {
 	text, err := json.Marshal(v)

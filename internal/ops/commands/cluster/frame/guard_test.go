@@ -133,7 +133,7 @@ func TestAbandonUndoes(t *testing.T) {
 	o.expect("change --yes", &swapJob{failAt: "swap"}, 1, "stop swap", "resumes")
 	o.expect("abandon --dry-run", &swapJob{}, 0, "", "abandoning it will start")
 	o.expect("abandon --dry-run", &swapJob{}, 0, "", "warning: left by change")
-	o.expect("abandon --yes", &swapJob{failAt: "discard"}, 0, "discard start", "warning: could not discard")
+	o.expect("abandon --yes", &swapJob{failAt: "discard"}, 3, "discard start", "warning: could not discard")
 	o.expect("abandon", &swapJob{}, 0, "", "No command is unfinished")
 }
 
@@ -171,7 +171,7 @@ func TestSecondOperator(t *testing.T) {
 	a.expect("change --yes", &swapJob{during: func(Step) {
 		b.expect("change --yes --take-over", &swapJob{failAt: "swap"}, 1, "stop swap", "took the lock over")
 	}}, 3, "stop", "gives this one up")
-	a.expect("abandon --yes", &swapJob{}, 0, "", "nothing was undone")
+	a.expect("abandon --yes", &swapJob{}, 3, "", "nothing was undone")
 	a.expect("change --yes", &swapJob{}, 3, "", "locked by")
 	b.expect("abandon --yes", &swapJob{}, 0, "discard start", "abandoned")
 	a.expect("change --yes", &swapJob{}, 0, "stop swap start", "done in")

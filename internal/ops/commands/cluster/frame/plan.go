@@ -8,6 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/output/sanitize"
@@ -33,6 +34,8 @@ type Plan struct {
 	// Result is verified before the run counts as done. The plans of releases up to 0.4.0 have none.
 	Result  safety.Result `json:"result,omitzero"`
 	Accepts Risks         `json:"accepts,omitzero"`
+	// Gaps are the parts of the command's job that the plan leaves undone.
+	Gaps []outcome.Gap `json:"gaps,omitempty"`
 	// Supplies marks the plan of a [Command.Supply].
 	Supplies bool `json:"supplies,omitempty"`
 	// Observed counts the first lines of Summary, which describe the cluster before the first step.
@@ -50,6 +53,8 @@ type Risks struct {
 	AuthOff      bool     `json:"authOff,omitempty"`
 	LeftOut      []string `json:"leftOut,omitempty"` // members that the run skips
 	Loss         *Loss    `json:"loss,omitempty"`
+	// Uncompared means that a member's data is set aside without a comparison with the others'.
+	Uncompared bool `json:"uncompared,omitempty"`
 	// BackupLeftOut means that the backup service does not get what the run changes.
 	BackupLeftOut bool `json:"backupLeftOut,omitempty"`
 }
@@ -70,6 +75,12 @@ func (p *Plan) AcceptOutage(warning string) {
 func (p *Plan) LeaveOut(name, warning string) {
 	p.Accepts.LeftOut = append(p.Accepts.LeftOut, name)
 	p.Warnings = append(p.Warnings, warning)
+}
+
+// Omit is [Plan.LeaveOut] for a member that the command was meant to include. The run then ends as incomplete.
+func (p *Plan) Omit(name, why string, next advice.Next) {
+	p.LeaveOut(name, why)
+	p.Gaps = append(p.Gaps, outcome.Missing(why, next))
 }
 
 // DescribeWAL says where a member that gets new data will have its WAL, if that is outside its data directory now.

@@ -200,10 +200,12 @@ func (c *call) start(name string, job Job, request []string, warning string) err
 	}
 	if len(p.Steps) == 0 && replanned { // what the earlier run was for has happened in another way
 		c.release = true
-		return c.end(endAbandoned)
+		if err := c.end(endAbandoned); err != nil {
+			return err
+		}
 	}
 	if len(p.Steps) == 0 {
-		return nil
+		return c.nothingToDo(p)
 	}
 	if err := c.admit(p); err != nil {
 		return err
@@ -347,7 +349,7 @@ func (c *call) walk(job Job, run *Run) error {
 		c.addFixes(ctx, stop, nil, p)
 		return c.stop(stop)
 	}
-	report := run.report()
+	report := c.report(slices.Concat(p.Gaps, run.gaps))
 	c.event(event{Event: "end", Text: endDone, After: lists.Map(p.After, advice.Next.String), Report: &report})
 	if result, _ := run.Result(); result.String() != "" && len(run.amended) == 0 {
 		c.print("\nverified: " + sanitize.Text(result.String()))
@@ -356,8 +358,7 @@ func (c *call) walk(job Job, run *Run) error {
 	for _, next := range p.After {
 		c.print("next: " + sanitize.Text(next.String()) + "\n")
 	}
-	c.print(report.Text())
-	return command.Conclude(report)
+	return c.conclude(report)
 }
 
 // Concluder is a [Job] with advice that depends on the run, so that [Plan.After] cannot hold it.
@@ -481,7 +482,10 @@ func (c *call) show(p Plan, done map[string]bool) error {
 	if c.Format == "json" && c.dryRun {
 		out := json.NewEncoder(c.Stdout)
 		out.SetIndent("", "  ")
-		return out.Encode(p)
+		return out.Encode(struct {
+			Plan
+			Outcome outcome.Outcome `json:"outcome"`
+		}{p, outcome.Complete})
 	}
 	c.event(event{Event: "plan", Plan: &p})
 	c.print(p.Text(done))

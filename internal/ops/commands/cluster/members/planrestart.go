@@ -13,6 +13,7 @@ import (
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/lists"
 	"theseus/internal/shared/memberurl"
+	"theseus/internal/shared/setting"
 )
 
 // kindPause gives a restarted member time to rejoin when its health cannot be required.
@@ -59,9 +60,9 @@ func (q restartRequest) plan(r roster, defs []definition) (p frame.Plan, order [
 		optional := m.Learner && len(q.names) == 0
 		switch err := r.restartable(d); {
 		case optional && err != nil:
-			p.LeaveOut(d.Name, fmt.Sprintf("the learner %s is left out: %v", d.Name, err))
+			q.leaveOut(&p, r, d, fmt.Sprintf("the learner %s is left out: %v", d.Name, err))
 		case optional && !d.Running:
-			p.LeaveOut(d.Name, "the learner "+d.Name+" is left out, because it is not running")
+			q.leaveOut(&p, r, d, "the learner "+d.Name+" is left out, because it is not running")
 		case !listed && !q.withoutQuorum:
 			return p, nil,
 				refuse(advice.Orf("%s, or %s", advice.Action("correct its endpoint in the inventory"),
@@ -170,4 +171,16 @@ func planBlindRestart(p *frame.Plan, r roster, defs []definition) error {
 func nameList(defs []definition) string {
 	names := lists.Map(defs, func(d definition) string { return d.Name })
 	return strings.Join(names, ", ")
+}
+
+// leaveOut skips a learner. That leaves the result incomplete, unless the request had nothing to do for it.
+func (q restartRequest) leaveOut(p *frame.Plan, r roster, d definition, why string) {
+	onlyForVoters := []string{setting.Change{Flag: "on-data-loss", Value: "replace"}.String()}
+	idle := !d.Running && len(q.flags) == 0
+	if idle || (d.Standby && slices.Equal(q.flags, onlyForVoters)) {
+		p.LeaveOut(d.Name, why)
+		return
+	}
+	again := r.Command(slices.Concat([]string{"restart", d.Name}, q.flags)...)
+	p.Omit(d.Name, why, advice.Stepsf("once it can start, run %s", again))
 }

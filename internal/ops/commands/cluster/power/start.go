@@ -106,7 +106,7 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 			why = refuseOutsider(judge, h.Name)
 		}
 		if why = cmp.Or(refusal(frame.RefuseHalfSwap(judge, all, h.Name)), why); why != nil {
-			p.LeaveOut(h.Name, fmt.Sprintf("%s is left out: %v: %s", h.Name, why, why.Next))
+			p.Omit(h.Name, fmt.Sprintf("%s is left out: %v", h.Name, why), why.Next)
 			first = cmp.Or(first, why)
 			continue
 		}

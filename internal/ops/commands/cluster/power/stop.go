@@ -83,6 +83,10 @@ func anyway(env *frame.Env) advice.Next {
 	return advice.Whenf("to stop the cluster anyway, run %s", env.Command("stop", "--force"))
 }
 
+func stopByHand(name string) advice.Next {
+	return advice.Actionf("if %s still runs, stop it on its host", name)
+}
+
 func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool) (p frame.Plan, err error) {
 	if r := refusal(judge.Check(safety.ShutDown, safety.Subject{Hosts: all})); r != nil && force {
 		p.Warnings = append(p.Warnings, r.Why)
@@ -102,7 +106,7 @@ func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool)
 			continue
 		}
 		if judge.Elsewhere(h) != "" { // only with --force
-			p.LeaveOut(h.Name, h.Name+" is left as it is, and may keep running")
+			p.Omit(h.Name, h.Name+" is left as it is, and may keep running", stopByHand(h.Name))
 			continue
 		}
 		switch unmet := refusal(mayStop(judge, h)); {
@@ -111,7 +115,7 @@ func planStop(env *frame.Env, judge safety.Judge, all []survey.Host, force bool)
 			unmet.Next = advice.Cases(unmet.Next, anyway(env))
 			return p, unmet
 		case h.StateErr != nil:
-			p.LeaveOut(h.Name, h.Name+" is left as it is: "+remote.OneLine(h.StateErr))
+			p.Omit(h.Name, h.Name+" is left as it is: "+remote.OneLine(h.StateErr), stopByHand(h.Name))
 			continue
 		default:
 			p.Warnings = append(p.Warnings, h.Name+" may not start again: "+unmet.Error())

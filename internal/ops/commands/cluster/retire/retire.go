@@ -93,7 +93,8 @@ func (j *retireJob) planListed(ctx context.Context, env *frame.Env, entry invent
 	p.Summary = []string{fmt.Sprintf("Retire %s, which is no longer a member of cluster %s.", j.name, env.Inventory.Cluster)}
 	m, err := find(ctx, env, entry)
 	if err != nil {
-		p.LeaveOut(j.name, "its host is left as it is, so make sure that it does not start again: "+remote.OneLine(err))
+		p.Omit(j.name, "the host of "+j.name+" is left as it is: "+remote.OneLine(err),
+			advice.Actionf("if that host still exists, make sure that %s does not start again", j.name))
 	} else if m.Claim != "" {
 		m.addUninstall(&p, provision.KeepData)
 	}

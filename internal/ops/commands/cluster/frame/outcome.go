@@ -1,0 +1,35 @@
+package frame
+
+import (
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/shared/lists"
+)
+
+// endUnchanged is the text of the last event of a command that had nothing to do.
+const endUnchanged = "unchanged"
+
+// report returns the report of a run with these gaps, whose advice names the cluster as the operator did.
+func (c *call) report(gaps []outcome.Gap) outcome.Report {
+	return outcome.Of(lists.Map(gaps, func(g outcome.Gap) outcome.Gap {
+		g.Why = c.usable(g.Why)
+		g.Next = c.discovery.found.Aim(g.Next)
+		return g
+	})...)
+}
+
+// conclude prints what is missing from the result, and returns the exit code as an error.
+func (c *call) conclude(r outcome.Report) error {
+	c.print(r.Text())
+	return command.Conclude(r)
+}
+
+// nothingToDo ends a command whose plan has no steps, unless another plan follows.
+func (c *call) nothingToDo(p Plan) error {
+	if c.dryRun || c.part == firstPlan || c.part == middlePlan {
+		return nil
+	}
+	report := c.report(p.Gaps)
+	c.event(event{Event: "end", Text: endUnchanged, Report: &report})
+	return c.conclude(report)
+}
