@@ -6,6 +6,7 @@ import (
 
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/data/salvage"
+	"theseus/internal/shared/lists"
 )
 
 // Wreck describes files from which no member starts.
@@ -59,7 +60,8 @@ func left(d *Data) int {
 func (p *Process) Rank(ctx context.Context, members []salvage.Member) (histories [][]salvage.Ranked, err error) {
 	err = p.do(ctx, call{method: "rank"}, func() error {
 		copies := p.Operator.Copies
-		members = slices.Clone(members)
+		// Replay has used up the copy of a member that it could not read.
+		members = lists.Filter(members, func(m salvage.Member) bool { _, copied := copies[m.DataDir]; return copied })
 		slices.SortStableFunc(members, func(a, b salvage.Member) int { return left(copies[b.DataDir]) - left(copies[a.DataDir]) })
 		for _, m := range members {
 			d := copies[m.DataDir]

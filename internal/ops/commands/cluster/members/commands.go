@@ -3,6 +3,7 @@ package members
 import (
 	"github.com/spf13/pflag"
 
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/commands/cluster/frame"
 )
 
@@ -12,16 +13,16 @@ var Replace = frame.Command{
 	Args:  "NAME",
 	Short: "replace a dead or damaged member, or move it",
 	Long: `Removes the member, moves its data aside, adds it again as a learner, and promotes it once
-it has caught up. Its unit, container or manifest is used unchanged. All other voters must
-be healthy.
+it has caught up. Its unit, container or manifest stays, but an etcd member gets
+--initial-cluster-state=existing. All other voters must be healthy.
 
 To move a member, first define it on the new host or at the new address, without starting
 it, and point its inventory entry there. The old host need not be reachable. If the old
 member is healthy, it is removed only after the new one votes.`,
 	Example:  "theseus cluster replace m2 --ssh admin@node1",
 	Leftover: halfReplaced,
-	New: func(*pflag.FlagSet) frame.Job {
-		return &changeJob{job: job{installs: true}, planner: planReplace, replaces: true}
+	New: func(flags *pflag.FlagSet) frame.Job {
+		return &changeJob{job: job{installs: true, skipComparison: skipComparison(flags)}, planner: planReplace, replaces: true}
 	},
 
 	Diagnoses: frame.AllServe,
@@ -61,12 +62,18 @@ var Remove = frame.Command{
 	Long: `Hands over leadership if the member has it, stops and removes the member, and moves its
 data aside. The remaining voters must have a healthy quorum. If its host is unreachable, the
 member is only removed from the cluster. NAME may also be a member ID in hexadecimal.
-A unit from 'theseus cluster create' is disabled. Afterwards, 'theseus cluster retire'
-deletes the member's entry from the inventory.`,
+Its systemd unit is disabled, and an etcd member gets --initial-cluster-state=existing.
+Afterwards, 'theseus cluster retire' deletes the member's entry from the inventory.`,
 	Example: "theseus cluster remove m4 -f prod.yaml",
-	New:     func(*pflag.FlagSet) frame.Job { return &changeJob{planner: planRemove} },
+	New: func(flags *pflag.FlagSet) frame.Job {
+		return &changeJob{job: job{skipComparison: skipComparison(flags)}, planner: planRemove}
+	},
 
 	Diagnoses: frame.AllServe,
+}
+
+func skipComparison(flags *pflag.FlagSet) *consent.Consent {
+	return consent.Flag(flags, "skip-comparison", "do not check whether the member has the only copy of the data")
 }
 
 // Restart is `theseus cluster restart`.

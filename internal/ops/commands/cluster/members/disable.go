@@ -14,15 +14,17 @@ import (
 
 const kindDisable frame.Kind = "disable"
 
-// planDisable completes the removal of a member that `cluster create` has set up. Any other definition belongs
-// to the operator. A container or a local process that has been stopped stays so.
+// planDisable keeps the unit of a removed member from starting at the next boot. A container or a local process that
+// has been stopped stays so.
 func planDisable(env *frame.Env, p *frame.Plan, name string) {
 	entry, _ := env.Inventory.Member(name)
+	x, _ := env.Host(name) // without a host, the plan stops nothing
+	_, hasUnit := x.(executor.Disabler)
+	if hasUnit && slices.ContainsFunc(p.Steps, ofKind(kindStop)) {
+		p.Add(frame.Step{Kind: kindDisable, Member: name, Why: "keep its unit from starting when the host boots"})
+	}
 	if !inventory.Created(env.Inventory.Cluster, entry) {
 		return
-	}
-	if entry.Host.Unit != "" && slices.ContainsFunc(p.Steps, ofKind(kindStop)) {
-		p.Add(frame.Step{Kind: kindDisable, Member: name, Why: "keep its unit from starting when the host boots"})
 	}
 	p.After = []advice.Next{
 		advice.Whenf("unless %s is to join again, take it off its host and the inventory: %s",

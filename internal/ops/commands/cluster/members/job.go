@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/judge/safety"
@@ -26,6 +27,8 @@ type job struct {
 	pending map[string]*MemberRestart
 
 	installs bool // the command gives a member new data
+
+	skipComparison *consent.Consent // of replace and remove
 
 	votersCompared bool // by this process
 	sourceChecked  bool // by this process
@@ -146,18 +149,20 @@ func (j *changeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 	replaces := j.replaces && (err == nil || r.Version.Less(version.V3_4))
 	removes := err == nil && slices.ContainsFunc(p.Steps, ofKind(kindMoveAside))
 	if old, ok := r.VoterNamed(j.name); ok && (replaces || removes) {
-		warning, err := j.checkSource(ctx, r, old, d)
-		if err != nil {
+		if err := j.checkSource(ctx, r, old, d); err != nil {
 			return p, err
 		}
-		if warning != "" {
-			p.Warnings = append(p.Warnings, warning)
+		if p.Accepts.Uncompared = j.skipComparison.Given(); p.Accepts.Uncompared {
+			p.Warnings = append(p.Warnings, "the data of "+d.Name+" is not compared with that of the others")
 		}
 	}
 	if err != nil || len(p.Steps) == 0 {
 		return p, err
 	}
 	if err := j.precheck(ctx, r, d, p); err != nil {
+		return p, err
+	}
+	if err := j.planJoinOnly(ctx, &p, d); err != nil {
 		return p, err
 	}
 	if !j.installs {

@@ -230,13 +230,13 @@ func planRemove(r roster, d definition) (p frame.Plan, err error) {
 	case r.MayOn(safety.MoveAside, d) != nil:
 		p.Warnings = append(p.Warnings, fmt.Sprintf("its data is left in place: %v", r.MayOn(safety.MoveAside, d)))
 	default:
-		p.Add(frame.Step{Kind: kindMoveAside, Member: d.Name, Why: "keep its data in a subdirectory of " + d.Settings.DataDir})
 		if r.mayFound(d) {
-			p.Warnings = append(p.Warnings, "disable "+d.Name+" at once: if it runs etcd and is started again without its data, as after a reboot, it can start an empty cluster")
+			p.Add(joinOnlyStep(d.Name))
 		}
+		p.Add(frame.Step{Kind: kindMoveAside, Member: d.Name, Why: "keep its data in a subdirectory of " + d.Settings.DataDir})
 	}
 	p.After = []advice.Next{
-		advice.Actionf("disable or delete the unit, container or manifest of %s, so that it does not start again", d.Name),
+		advice.Actionf("delete the unit, container or manifest of %s, so that nothing starts it again", d.Name),
 	}
 	if d.Endpoint != "" {
 		p.After = append(p.After,
@@ -296,9 +296,13 @@ func (r roster) join(p *frame.Plan, d definition, old, orphan member, overlap bo
 	down := slices.ContainsFunc(p.Steps, func(s frame.Step) bool { return s.Kind == kindRemove && s.Critical })
 	p.Add(frame.Step{Kind: kindAddLearner, Why: "add a learner at " + urlList(d.Settings.PeerURLs), Critical: down},
 		frame.Step{Kind: kindInstall, Member: d.Name, Why: "move any old data aside, and write the new member ID",
-			Critical: down},
-		frame.Step{Kind: kindStart, Member: d.Name, Why: "start it with its definition unchanged",
-			Critical: true, Recheck: true})
+			Critical: down})
+	if r.mayFound(d) {
+		step := joinOnlyStep(d.Name)
+		step.Critical = true
+		p.Add(step)
+	}
+	p.Add(frame.Step{Kind: kindStart, Member: d.Name, Why: "start it", Critical: true, Recheck: true})
 	if d.Standby {
 		p.Add(frame.Step{Kind: kindVerify, Member: d.Name, Why: "wait until it has caught up, and compare its keys"})
 	} else {
@@ -360,9 +364,6 @@ func (r roster) mayFound(d definition) bool {
 
 // joinWarnings points out settings that let the member join but are likely to cause trouble.
 func (r roster) joinWarnings(d definition) (all []string) {
-	if r.mayFound(d) {
-		all = append(all, fmt.Sprintf("set --initial-cluster-state=existing for %s: otherwise, if it runs etcd and loses its data, it can start an empty cluster", d.Name))
-	}
 	if m, ok := r.Find(func(m member) bool { return m.Name != d.Name && loopback(m.Peers) != loopback(d.Settings.PeerURLs) }); ok {
 		all = append(all, fmt.Sprintf("only one of the peer URLs %s (%s) and %s (%s) is a loopback address, so they may not reach each other", urlList(d.Settings.PeerURLs), d.Name, urlList(m.Peers), m.Label()))
 	}

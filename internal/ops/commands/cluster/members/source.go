@@ -7,17 +7,16 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/commands/cluster/recovery"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/shared/advice"
+	"theseus/internal/shared/facts"
 	"theseus/internal/shared/hexid"
 	"theseus/internal/shared/lists"
 )
-
-// smallDatabase is the size in bytes up to which the data of a member that is replaced is always read.
-const smallDatabase = 64 << 20
 
 // sampleRounds is how often each voter is tried, because a copy of a running member may be torn.
 const sampleRounds = 2
@@ -26,51 +25,78 @@ const sampleRounds = 2
 var errNoHost = errors.New("the inventory reaches the data of no other voter")
 
 // checkSource refuses to replace or remove a member that may hold the only copy of the data, because the
-// others have started again without theirs. It returns a warning if the data is moved aside uncompared.
+// others have started again without theirs. If that cannot be told, it needs the operator's consent.
 //
 // A live member gets one status request. If the old data is intact, one voter's files are also copied.
-func (j *job) checkSource(ctx context.Context, r roster, old member, d definition) (warning string, err error) {
+func (j *job) checkSource(ctx context.Context, r roster, old member, d definition) (err error) {
 	defer func() { j.sourceChecked = err == nil }()
 	follows := old.View.Err == "" && old.View.Leader == r.Leader.ID
-	if follows || !d.Usage.HasWAL || d.Usage.Fenced || r.Corrupt(old) {
-		return "", nil
-	}
-	if !worthReading(d.Usage.Bytes-d.Usage.WALBytes, r.Leader.View.DBSize) {
-		return uncompared(d.Name, "it is large, and so is theirs"), nil
+	if follows || !d.Usage.HasWAL || d.Usage.Fenced || r.Corrupt(old) || j.skipComparison.Given() {
+		return nil
 	}
 	own, err := recovery.ReadSample(ctx, j.env, d)
 	switch {
 	case err != nil:
-		return "", r.refuseUnknown(old, err)
-	case own.Fault != "":
-		return uncompared(d.Name, own.Fault), nil
-	case own.ClusterID != r.ID:
-		return uncompared(d.Name, fmt.Sprintf("it belongs to cluster %x", own.ClusterID)), nil
-	case (own.Keys == 0 && !own.HasV2) || slices.Contains(own.Corrupt, own.MemberID):
-		return "", nil
+		return j.uncompared(old, err)
+	case own.Fault != "" && !own.Damaged:
+		return j.uncompared(old, errors.New(own.Fault))
+	case !own.Damaged && ((own.Keys == 0 && !own.HasV2) || slices.Contains(own.Corrupt, own.MemberID)):
+		return nil
 	}
 	leader := j.probe.Look(ctx, r.Leader.View.Name) // after the copy, in case the old member still gets entries
-	if leader.Err != "" {
-		return "", r.refuseUnknown(old, fmt.Errorf("%s: %s", leader.Name, leader.Err))
+	switch {
+	case leader.Err != "":
+		return j.uncompared(old, fmt.Errorf("%s: %s", leader.Name, leader.Err))
+	case own.Damaged && endsBeyond(own, leader):
+		return j.uncompared(old, fmt.Errorf("its log goes further than the leader's, but it is damaged: %s", own.Fault))
+	case own.Damaged:
+		return nil
 	}
 	live, err := j.sampleVoter(ctx, r, old)
 	switch {
 	case errors.Is(err, errNoHost) && own.MemberID == old.ID && own.Commit > leader.Index:
-		return "", r.refuseSource(old, own, lacksEntries)
-	case errors.Is(err, errNoHost):
-		return uncompared(d.Name, err.Error()), nil
+		return r.refuseSource(old, own, lacksEntries)
 	case err != nil:
-		return "", r.refuseUnknown(old, err)
+		return j.uncompared(old, err)
+	case own.ClusterID != r.ID && outweighs(own, live):
+		return j.uncompared(old, fmt.Errorf("it has %d keys of cluster %x, and the others have only %d",
+			own.Keys, own.ClusterID, live.Keys))
+	case own.ClusterID != r.ID:
+		return nil
 	}
 	if why := estranged(own, live, leader.Index); why != "" {
-		return "", r.refuseSource(old, own, why)
+		return r.refuseSource(old, own, why)
 	}
-	return "", nil
+	return nil
 }
 
-// worthReading reports whether a database of own bytes is copied, if the leader's has live bytes. A
-// large one is copied only if most of it seems to be missing from the cluster.
-func worthReading(own, live int64) bool { return own <= smallDatabase || live < own/2 }
+// endsBeyond reports whether a log goes further than the leader's, as it does if the others were started empty.
+func endsBeyond(own recovery.Sample, leader facts.Member) bool {
+	return own.LastTerm > leader.Term || own.LastIndex > leader.Index
+}
+
+// outweighs reports whether the data of another cluster may be what the live one has lost. A member that was
+// started empty has fewer keys than the others, and a restored cluster has the keys of the one before it.
+func outweighs(own, live recovery.Sample) bool {
+	agree, conflict := own.History.MatchKeys(live.History)
+	return own.Keys > live.Keys && agree <= conflict
+}
+
+// uncompared asks for the consent to go on although cause has prevented the comparison.
+func (j *job) uncompared(old member, cause error) error {
+	next, why := verdict.TryAgain, remote.OneLine(cause)
+	if refusal, ok := errors.AsType[*frame.Refusal](cause); ok {
+		next, why = refusal.Next, refusal.Why
+	} else if errors.Is(cause, errNoHost) {
+		next = advice.Action("give another voter a host entry that works")
+	}
+	return j.skipComparison.Require(j.env.Ask, consent.Loss{
+		Why: fmt.Sprintf("could not learn whether %s holds the only copy of the data, as it does if the others "+
+			"were started empty: %s", old.Name, why),
+		Question: "Is the live cluster's data the right one?",
+		Instead:  next,
+	})
+}
 
 // sampleVoter reads the data of a voter other than old, and spares the leader if it can.
 func (j *job) sampleVoter(ctx context.Context, r roster, old member) (recovery.Sample, error) {
@@ -121,11 +147,6 @@ func estranged(own, live recovery.Sample, committed uint64) string {
 	}
 }
 
-func uncompared(name, why string) string {
-	return fmt.Sprintf("the data of %s is not compared with that of the others (%s): "+
-		"if they were started empty, it has the only copy", name, why)
-}
-
 func (r roster) refuseSource(old member, own recovery.Sample, why string) error {
 	others := lists.Map(r.Voters(old.ID), member.Label)
 	next := advice.Cases(
@@ -134,16 +155,6 @@ func (r roster) refuseSource(old member, own recovery.Sample, why string) error 
 		advice.Whenf("if the live data is, %s", r.giveUp(old)))
 	return refuse(next, "%s may hold the only copy of the data (revision %d, %d keys), "+
 		"and the others may have been started empty: %s", old.Name, own.Revision, own.Keys, why)
-}
-
-func (r roster) refuseUnknown(old member, err error) error {
-	next := verdict.TryAgain
-	why := remote.OneLine(err)
-	if refusal, ok := errors.AsType[*frame.Refusal](err); ok {
-		next, why = refusal.Next, refusal.Why
-	}
-	return refuse(advice.Cases(next, advice.Whenf("if the live data is known to be right, %s", r.giveUp(old))),
-		"could not learn whether %s holds the only copy of the data: %s", old.Name, why)
 }
 
 // giveUp says how to remove or replace a member without a comparison of its data. A removal by ID leaves
@@ -159,16 +170,12 @@ func (s *step) recheckSource(ctx context.Context, r roster) error {
 	if !ok || old.Learner || !s.dropsData() {
 		return nil
 	}
-	if err := recovery.RemoveStaleCopies(s.env); err != nil || s.sourceChecked {
+	if err := recovery.RemoveStaleCopies(s.env); err != nil || s.sourceChecked || s.run.Plan.Accepts.Uncompared {
 		return err
 	}
 	d := s.define(ctx, s.subject())
 	if err := errors.Join(d.HostErr, d.DataErr); err != nil {
 		return err
 	}
-	warning, err := s.checkSource(ctx, r, old, d)
-	if warning != "" {
-		s.run.Note("%s", warning)
-	}
-	return err
+	return s.checkSource(ctx, r, old, d)
 }

@@ -6,6 +6,7 @@ import (
 
 	"theseus/internal/ops/commands/cluster/recovery"
 	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/shared/facts"
 )
 
 // sampled has one key and three members, and a log that ends at commit.
@@ -48,11 +49,30 @@ func TestEstranged(t *testing.T) {
 	}
 }
 
-func TestWorthReading(t *testing.T) {
-	if worthReading(1<<30, 900<<20) {
-		t.Error("a gigabyte is copied for an ordinary replacement")
+func TestDamagedLogBeyondTheLeader(t *testing.T) {
+	leader := facts.Member{Term: 3, Index: 50}
+	for log, want := range map[rebuild.Log]bool{
+		{}: false, {LastTerm: 3, LastIndex: 50}: false, {LastTerm: 2, LastIndex: 900}: true, {LastTerm: 4, LastIndex: 9}: true,
+	} {
+		if got := endsBeyond(recovery.Sample{Log: log}, leader); got != want {
+			t.Errorf("%+v: got %v", log, got)
+		}
 	}
-	if !worthReading(1<<30, 1<<20) || !worthReading(1<<20, 1<<20) {
-		t.Error("small data, or data that the cluster lacks, is not read")
+}
+
+func TestDataOfAnotherCluster(t *testing.T) {
+	withKeys := func(s recovery.Sample, n int64) recovery.Sample { s.Keys = n; return s }
+	own := withKeys(sampled(10, 1), 100)
+	for name, c := range map[string]struct {
+		live recovery.Sample
+		want bool
+	}{
+		"the others were started empty": {withKeys(sampled(5, 7), 3), true},
+		"it was started empty":          {withKeys(sampled(99, 7), 900), false},
+		"the others were restored":      {withKeys(sampled(5, 1), 90), false},
+	} {
+		if got := outweighs(own, c.live); got != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
 	}
 }

@@ -51,6 +51,7 @@ var actions = map[frame.Kind]func(*step, context.Context) (string, error){
 	kindStop:       (*step).stop,
 	kindRemove:     func(s *step, ctx context.Context) (string, error) { return s.remove(ctx, uint64(s.Old)) },
 	kindMoveAside:  (*step).moveAside,
+	kindJoinOnly:   (*step).joinOnly,
 	kindDisable:    (*step).disable,
 	kindAddLearner: (*step).addLearner,
 	kindInstall:    (*step).install,

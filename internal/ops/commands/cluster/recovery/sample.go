@@ -7,6 +7,7 @@ import (
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/data/salvage"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/health"
 )
@@ -16,7 +17,10 @@ type Sample struct {
 	rebuild.Log
 	rebuild.State
 	History rebuild.History
-	Fault   string // why the data cannot be read; the rest is then zero
+	// Fault says why the data cannot be read. The rest is then zero, except for Damaged, and the end of the log.
+	Fault string
+	// Damaged means that the fault is in the files, and not in getting a copy of them.
+	Damaged bool
 }
 
 // ReadSample copies a member's data to the state directory, describes it, and removes the copy. The
@@ -25,7 +29,14 @@ func ReadSample(ctx context.Context, env *frame.Env, h survey.Host) (Sample, err
 	ctx, cancel := context.WithTimeout(ctx, health.StageTimeout)
 	defer cancel()
 	one := []site{{Host: survey.Host{Name: h.Name, Running: h.Running, Settings: h.Settings, Usage: h.Usage}}}
-	err := examine(ctx, env, one, everyone)
+	var log rebuild.Log
+	err := withWork(env, func(work string) error {
+		err := readData(ctx, env, one, work, everyone)
+		if err == nil && one[0].Fault != "" {
+			log = endOfDamagedLog(ctx, env, salvage.Member{Name: h.Name, DataDir: copyDir(work, 0)})
+		}
+		return err
+	})
 	s := one[0]
 	failed, uncopied := errors.AsType[fetchError](err)
 	switch {
@@ -36,11 +47,21 @@ func ReadSample(ctx context.Context, env *frame.Env, h survey.Host) (Sample, err
 	case err != nil:
 		return Sample{}, err
 	case s.Fault != "":
-		return Sample{Fault: s.Fault}, nil
+		return Sample{Fault: s.Fault, Damaged: true, Log: log}, nil
 	case s.Data == nil:
 		return Sample{Fault: "its files kept changing"}, nil
 	}
 	return Sample{Log: s.Data.Log, State: s.Data.State, History: s.Data.DB.History}, nil
+}
+
+// endOfDamagedLog returns how far a damaged member's files show that its log has got.
+func endOfDamagedLog(ctx context.Context, env *frame.Env, m salvage.Member) rebuild.Log {
+	groups, err := tools(env).Rank(ctx, []salvage.Member{m})
+	if err != nil || len(groups) == 0 { // nothing is left that shows it
+		return rebuild.Log{}
+	}
+	last := groups[0][0].Last
+	return rebuild.Log{LastTerm: last.Term, LastIndex: last.Index}
 }
 
 // RemoveStaleCopies removes the copies that killed commands have left. The caller holds the journal's lock.

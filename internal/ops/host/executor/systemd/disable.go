@@ -8,9 +8,9 @@ import (
 // disabledName marks a unit that Disable has disabled. One that the operator has disabled stays so.
 const disabledName = "theseus-removed"
 
-// Disable implements executor.Disabler.
+// Disable implements executor.Disabler. A static or generated unit cannot be disabled, and stays as it is.
 func (x *systemd) Disable(ctx context.Context) error {
-	const script = `systemctl is-enabled --quiet -- "$1" || exit 0
+	const script = `[ "$(systemctl is-enabled -- "$1")" = enabled ] || exit 0
 make_dirs "${2%/*}" && : >"$2" && flush "${2%/*}" && systemctl disable --quiet -- "$1" || exit
 flush /etc/systemd/system /etc/systemd/system/*/ && ! systemctl is-enabled --quiet -- "$1"`
 	if _, err := x.Script(ctx, script, x.unit, x.file(disabledName)); err != nil {
