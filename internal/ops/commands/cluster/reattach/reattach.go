@@ -15,6 +15,7 @@ import (
 
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/judge/condition"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/quorum"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
@@ -171,7 +172,9 @@ func leaveOutUnread(p *frame.Plan, f condition.Facts, moves []move) error {
 			return verdict.Refuse(advice.Action("restore the login to its host, or stop it").As(advice.RestoreLogin, v.Name),
 				"the data of %s could not be read, and it may have a young store too", v.Name)
 		default:
-			p.LeaveOut(v.Name, "the data of "+v.Name+" could not be read: if it was started empty too, keep it stopped")
+			why := "the data of " + v.Name + " could not be read"
+			p.LeaveOut(v.Name, why+": if it was started empty too, keep it stopped")
+			p.Gaps = append(p.Gaps, outcome.Unverified(why, advice.Action("restore the login to its host").As(advice.RestoreLogin, v.Name)))
 		}
 	}
 	return nil
@@ -192,8 +195,7 @@ func addSteps(p *frame.Plan, env *frame.Env, moves []move, quorate bool) {
 	each(moves, frame.Step{Kind: kindAside, Why: "keep its young store, if it has one", Critical: true})
 	for _, m := range moves {
 		if !m.returns() {
-			p.LeaveOut(m.Name, m.Name+" has no earlier data, and stays stopped")
-			p.After = append(p.After, advice.Run(env.Command("replace", m.Name)))
+			p.Omit(m.Name, m.Name+" has no earlier data, and stays stopped", advice.Run(env.Command("replace", m.Name)))
 			continue
 		}
 		why := fmt.Sprintf("change its data directory from %s to %s", m.From, m.To)

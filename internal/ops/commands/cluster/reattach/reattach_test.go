@@ -6,6 +6,7 @@ import (
 
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/judge/condition"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/lists"
 )
@@ -40,5 +41,16 @@ func TestRefusesAMemberThatMayStayYoung(t *testing.T) {
 	f.Hosts["c"] = facts.OnHost{Name: "c", Err: "login refused"}
 	if _, _, err := plan(&frame.Env{}, f); err == nil || !strings.Contains(err.Error(), "data of c") {
 		t.Error(err)
+	}
+}
+
+func TestAMemberThatIsLeftOutKeepsTheRunFromBeingComplete(t *testing.T) {
+	unread := startedEmpty()
+	unread.Hosts["c"] = facts.OnHost{Name: "c", Err: "login refused"}
+	unread.Members[2] = facts.Member{Name: "c", Err: "connection refused"}
+	for want, f := range map[outcome.Outcome]condition.Facts{outcome.Incomplete: startedEmpty(), outcome.Unknown: unread} {
+		if p, _, err := plan(&frame.Env{}, f); err != nil || outcome.Of(p.Gaps...).Outcome != want {
+			t.Errorf("got %v, %v; want %s", p.Gaps, err, want)
+		}
 	}
 }

@@ -24,7 +24,6 @@ var _ frame.Concluder = (*restoreJob)(nil)
 
 // Conclude implements [frame.Concluder].
 func (j *restoreJob) Conclude(run *frame.Run) []advice.Next {
-	addGaps(run)
 	var d restorePlan
 	if run.Plan.ReadData(&d) != nil || !d.SetsAside {
 		return nil

@@ -49,6 +49,7 @@ func (j *recoverJob) salvageNewer(ctx context.Context, env *frame.Env, sites []s
 // compareSalvage notes what the salvage of a member's data together with the survivor's has beyond the survivor's.
 func (s *site) compareSalvage(both, survivor *data) {
 	r := both.Salvaged
+	s.Compared = true
 	if survivor.DB.NoChecksums {
 		s.Disputed = r.Disputed()
 	}

@@ -39,6 +39,7 @@ type site struct {
 	Remains    *remains // set once its data is known to be damaged, and is needed all the same
 	HasRemains bool     // no consistent state is left, but --best-effort may find keys
 	ShowsAuth  bool     // its damaged files show that authentication was on
+	Compared   bool     // they were salvaged together with the survivor's data
 	HasMore    bool     // they have readable writes or better values that the survivor lacks
 	Mended     []string // the keys in Data that have got their values from a better copy
 	// NotSalvaged is why its log could not be tried on the survivor's data, such as a full local disk.

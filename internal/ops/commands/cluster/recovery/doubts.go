@@ -35,7 +35,6 @@ var _ frame.Concluder = (*recoverJob)(nil)
 
 // Conclude implements [frame.Concluder].
 func (j *recoverJob) Conclude(run *frame.Run) []advice.Next {
-	addGaps(run)
 	file := doubtsFile(run)
 	if modified(run.Env, file).IsZero() {
 		return nil

@@ -8,7 +8,6 @@ import (
 
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/host/executor"
-	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/peercheck"
@@ -31,8 +30,6 @@ type scope struct {
 	Inherited leftovers `json:"inherited,omitzero"`
 	// Kubernetes is the control plane on the members' hosts.
 	Kubernetes kubernetes `json:"kubernetes,omitzero"`
-	// Gaps say why the result is not complete, even if every step succeeds.
-	Gaps []outcome.Gap `json:"gaps,omitempty"`
 }
 
 // complete fills in the rest of a new plan's scope, and makes the last checks before it is shown.

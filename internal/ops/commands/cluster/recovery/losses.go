@@ -143,18 +143,24 @@ func avoidable(sites []site, c choice, from string, command commandLine) consent
 	return consent.Loss{}
 }
 
-// weighLosses obtains the consents that a recovery needs, and records in d what keeps its result from being complete.
+// weighLosses obtains the consents that a recovery needs, and records in p what keeps its result from being complete.
 func (j *recoverJob) weighLosses(env *frame.Env, p *frame.Plan, d *recoverPlan, sites []site, c choice, archive backup.Located) error {
 	source, command := c.Source, j.command(env)
-	d.Gaps = gapsOf(sites, source)
-	if loss := avoidable(sites, c, j.from, command); loss.Why != "" {
+	p.Gaps = gapsOf(sites, source)
+	loss := avoidable(sites, c, j.from, command)
+	// A database without checksums needs --from, which then says nothing about the archive.
+	if loss.Why == "" && source.isSalvaged() && d.Archive.newerThan(source.Data.point()) {
+		loss.Why = fmt.Sprintf("the salvaged data of %s ends at revision %d, and the archive has later changes", source.Name, source.Data.Revision)
+		loss.Question, loss.Instead = "Give up those changes?", restoreInstead(d.Archive, command)
+	}
+	if loss.Why != "" {
 		if err := j.exact.Require(env.Ask, loss); err != nil {
 			return err
 		}
 		d.Exact = true
 		p.Warnings = append(p.Warnings, loss.Why)
-		if len(d.Gaps) == 0 || !source.isSalvaged() {
-			d.Gaps = append(d.Gaps, outcome.Missing(loss.Why, advice.Next{}))
+		if len(p.Gaps) == 0 || !source.isSalvaged() {
+			p.Gaps = append(p.Gaps, outcome.Missing(loss.Why, advice.Next{}))
 		}
 	}
 	if keys := source.Data.doubtful(); len(keys) > 0 {
@@ -164,7 +170,7 @@ func (j *recoverJob) weighLosses(env *frame.Env, p *frame.Plan, d *recoverPlan, 
 		}
 		d.TrustDB = true
 		if !source.isSalvaged() { // the report of a salvage has them
-			d.Gaps, p.Warnings = append(d.Gaps, gap), append(p.Warnings, gap.Why)
+			p.Gaps, p.Warnings = append(p.Gaps, gap), append(p.Warnings, gap.Why)
 		}
 	}
 	if d.Complete || source.Data.AuthEnabled {
@@ -208,6 +214,8 @@ func gapsOf(sites []site, source *site) (gaps []outcome.Gap) {
 	}
 	if source.Usage.Fenced || slices.Contains(source.Data.Corrupt, source.Data.MemberID) {
 		gaps = append(gaps, outcome.Unverified("the data of "+source.Name+" may be wrong: "+source.suspect(), advice.Next{}))
+	} else if slices.Contains(source.Data.Corrupt, 0) {
+		gaps = append(gaps, outcome.Unverified("the data of "+source.Name+" may be wrong: a CORRUPT alarm was raised", advice.Next{}))
 	}
 	for _, s := range sites {
 		if len(s.Disputed) > 0 {
@@ -227,13 +235,4 @@ func (r *recoverRun) checkAccepted(sites []site, c choice) error {
 		return r.changed(fmt.Sprintf("in the data of %s, the values of %s look damaged", c.Source.Name, salvage.NameKeys(keys)))
 	}
 	return nil
-}
-
-// addGaps makes the gaps of a plan those of its run.
-func addGaps(run *frame.Run) {
-	var sc scope
-	_ = run.Plan.ReadData(&sc) // the steps have read it
-	for _, gap := range sc.Gaps {
-		run.AddGap(gap)
-	}
 }

@@ -85,10 +85,29 @@ func TestRecoverAsksBeforeALoss(t *testing.T) {
 				var p frame.Plan
 				var d recoverPlan
 				err = j.weighLosses(&frame.Env{Inventory: &inventory.Inventory{}}, &p, &d, sites, chosen, backup.Located{})
-				return d.Gaps, err
+				return p.Gaps, err
 			})
 		})
 	}
+}
+
+func TestASalvageDoesNotOverrideANewerArchive(t *testing.T) {
+	checkConsent(t, "--exact", outcome.Incomplete, func(flags ...string) ([]outcome.Gap, error) {
+		sites := stopped(10)
+		salvageAll(sites, true)
+		j := parsed(t, Recover, append(flags, "--from=m1")...).(*recoverJob)
+		var p frame.Plan
+		d := recoverPlan{Archive: &archived{ClusterID: 7, Revision: 11}}
+		err := j.weighLosses(&frame.Env{Inventory: &inventory.Inventory{}}, &p, &d, sites, choice{Source: &sites[0]}, backup.Located{})
+		return p.Gaps, err
+	})
+}
+
+func TestResetSpreadsNoDoubtfulValue(t *testing.T) {
+	sites := stopped(11, 10, 10)
+	sites[0].Data.DB.Suspects = []rebuild.Suspect{{Key: "k", Sign: rebuild.CopiesDiffer}}
+	_, err := chooseLossless(sites, nil, command)
+	wantRefusal(t, err, "replace m1")
 }
 
 func TestRestoreAsksBeforeALoss(t *testing.T) {
@@ -125,7 +144,7 @@ func TestRestoreAsksBeforeALoss(t *testing.T) {
 				d.Replaced = j.findReplaced(t.Context(), &frame.Env{Inventory: &inventory.Inventory{}}, sites, d, c.from)
 				var p frame.Plan
 				err := j.weighLosses(nil, &p, &d, c.from)
-				return d.Gaps, err
+				return p.Gaps, err
 			})
 		})
 	}

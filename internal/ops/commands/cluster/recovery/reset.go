@@ -12,7 +12,9 @@ import (
 
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
+	"theseus/internal/ops/data/salvage"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/shared/advice"
 	"theseus/member"
 )
@@ -117,7 +119,7 @@ func (j *resetJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 	var old []member.Member
 	if source != nil {
 		d.Log, d.Payload, old = source.Data.Log, source.Data.payload(), source.Data.Members
-		p.Result = source.Data.result()
+		p.Result, p.Gaps = source.Data.result(), gapsOf(nil, source)
 	} else if old = servedMembers(ctx, env.Inventory, sites); old != nil {
 		err = checkOldMembers(sites, old, j.gone)
 	}
@@ -191,9 +193,13 @@ func chooseLossless(sites []site, gone []string, command commandLine) (*site, er
 				Next: advice.Action("take it out of the inventory")}
 		}
 	}
+	spreads := len(source.doubtful()) > 0 && len(reachable(sites)) > 1
 	switch {
-	case !c.Complete && torn:
+	case (!c.Complete || spreads) && torn:
 		return nil, nil
+	case spreads:
+		return nil, verdict.Refuse(advice.Run(command("replace", c.Source.Name)),
+			"in the data of %s, the values of %s look damaged, and no other member confirms them", c.Source.Name, salvage.NameKeys(source.doubtful()))
 	case !c.Complete:
 		return nil, refusal("the logs do not prove that every acknowledged write would be kept",
 			sites, source.ClusterID, next)

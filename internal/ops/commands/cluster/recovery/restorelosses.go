@@ -80,14 +80,14 @@ func (r replaced) exposure(auth survey.Auth, v2Open bool) string {
 	return ""
 }
 
-// weighLosses obtains the consents that a restore needs, and records in d what keeps its result from being complete.
+// weighLosses obtains the consents that a restore needs, and records in p what keeps its result from being complete.
 func (j *restoreJob) weighLosses(ask consent.Prompt, p *frame.Plan, d *restorePlan, from origin) error {
 	if len(from.Doubtful) > 0 {
 		gap, err := j.trustValues(ask, "the "+from.kind(), from.Doubtful, advice.Action("restore another backup"))
 		if err != nil {
 			return err
 		}
-		d.Gaps, p.Warnings = append(d.Gaps, gap), append(p.Warnings, gap.Why)
+		p.Gaps, p.Warnings = append(p.Gaps, gap), append(p.Warnings, gap.Why)
 	}
 	if d.Replaced.HasV2 && (from.isSnapshot() || from.Full.V2Err != "") {
 		loss := consent.Loss{
@@ -99,10 +99,10 @@ func (j *restoreJob) weighLosses(ask consent.Prompt, p *frame.Plan, d *restorePl
 		}
 		p.Warnings = append(p.Warnings, loss.Why)
 	}
-	d.Gaps = append(d.Gaps, from.gaps(j.point, j.allowStale, j.noV2.Given())...)
+	p.Gaps = append(p.Gaps, from.gaps(j.point, j.allowStale, j.noV2.Given())...)
 	if d.DropV2 && !j.noV2.Given() {
 		const why = "the backup's v2 data is left out, because etcd 3.6 and later do not start with it"
-		d.Gaps, p.Warnings = append(d.Gaps, outcome.Missing(why, advice.Next{})), append(p.Warnings, why)
+		p.Gaps, p.Warnings = append(p.Gaps, outcome.Missing(why, advice.Next{})), append(p.Warnings, why)
 	}
 	why := d.Replaced.exposure(from.Auth, !from.HasV2 || d.DropV2)
 	if why == "" && from.V2AuthLost && !d.DropV2 {

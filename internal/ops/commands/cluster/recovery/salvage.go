@@ -229,7 +229,7 @@ func explainSalvage(p *frame.Plan, sites []site, source *site, command commandLi
 	for _, s := range sites {
 		unread := s.Fault != "" && (s.Remains == nil || (s.Remains.Lead != source.Name && source.Remains != nil))
 		passedOver := s.isSalvaged() && s.suspect() != "" && s.Data.Compare(source.Data.Log) > 0
-		if unread || passedOver {
+		if (unread && (!s.Compared || s.HasMore)) || passedOver {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("the damaged data of %s may be newer; `%s` shows what can be salvaged of it",
 				s.Name, command("recover", "--from", s.Name, "--dry-run")))
 		}
