@@ -50,7 +50,7 @@ var rooms = []room{
 	{name: "config", imports: []string{"internal"}},
 	{name: "internal/shared/parse", imports: []string{"version", "internal"}, pure: true},
 	{name: "internal/statemachine/rules", imports: []string{"version"}, pure: true},
-	{name: "internal/shared/facts", imports: []string{"version", "internal/shared/promtext", "internal/shared/memberurl", "internal/shared/advice"}, pure: true},
+	{name: "internal/shared/facts", imports: []string{"version", "internal/shared/secret", "internal/shared/promtext", "internal/shared/memberurl", "internal/shared/advice"}, pure: true},
 	{name: "internal/shared/samedata", imports: []string{"version", "internal/shared/facts", "internal/shared/advice"}, pure: true},
 	{name: "internal/ops/output/bytesize", pure: true},
 	{name: "internal/shared/setting", imports: []string{"internal", "version"}, pure: true},
