@@ -25,6 +25,7 @@ import (
 	"theseus/internal/shared/lists"
 	"theseus/internal/shared/platform"
 	"theseus/internal/shared/samedata"
+	"theseus/internal/shared/secret"
 	"theseus/internal/shared/storehash"
 	"theseus/internal/storage/pace"
 	"theseus/internal/storage/vfs"
@@ -213,7 +214,11 @@ func (r *rehearsal) open(ctx context.Context) error {
 	if r.m, err = r.backup(ctx); err != nil {
 		return err
 	}
-	r.res.Backup, r.res.Members = r.m.ID, members
+	r.res.Backup = r.m.ID
+	r.res.Members = lists.Map(members, func(m Member) Member {
+		m.Flags = secret.Args(m.Flags)
+		return m
+	})
 	r.say("backup      %s", r.m.String())
 	fill := func(s *scratch) error { return s.restore(ctx, r.o.Inventory.ArchiveURL(), r.m.ID) }
 	if r.o.WithLog {
@@ -251,7 +256,7 @@ func withFlags(m Member) string {
 	if len(m.Flags)+len(m.env) == 0 {
 		return ""
 	}
-	return ", with " + strings.Join(append(slices.Clone(m.env), m.Flags...), " ")
+	return ", with " + strings.Join(secret.Args(slices.Concat(m.env, m.Flags)), " ")
 }
 
 func (r *rehearsal) unlike(format string, args ...any) {
@@ -560,6 +565,9 @@ func (r *rehearsal) judgeData(ctx context.Context) {
 	for _, m := range r.s.members {
 		// What was compacted since the backup cannot be compared any more.
 		h, err := w.Hash(ctx, m.Name, r.m.Revision)
+		if errors.Is(err, remote.ErrSilent) || errors.Is(err, context.DeadlineExceeded) {
+			r.doubt("hashes", m.Name+": "+remote.OneLine(err), nil, "the data could not be compared with the backup")
+		}
 		original := facts.Hash{Revision: r.m.Revision, Compacted: r.m.Compacted, Hash: r.m.HashKV}
 		if err == nil && samedata.Hashes(h, original) == samedata.Different {
 			r.predict("hashes", fmt.Sprintf("%s has hash %d at the backup's revision %d, but the real cluster has %d", m.Name, h.Hash, r.m.Revision, r.m.HashKV), nil, "the upgrade would change data: do not upgrade")
