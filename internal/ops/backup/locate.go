@@ -67,6 +67,7 @@ func Locate(ctx context.Context, url, cluster string, to Point) (Located, error)
 	found.NewerSeparate = p.newerSeparate(m, to)
 	found.Backup.V2 = from.ownV2
 	from.describe(&found.Reached)
+	found.Gaps = append(found.Gaps, p.breakGaps(ctx, m, found.Reached, to)...)
 	return found, err
 }
 

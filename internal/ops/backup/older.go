@@ -69,12 +69,12 @@ func (p *past) mayBeStale(at Reached, to Point) bool {
 	return at.Stale && at.Changes == 0 && (to.Revision == 0 || p.backupOnly)
 }
 
-// ShortenedLeases describes the leases that a restore may cut short, and how to avoid that. why is "" if there are none.
-func ShortenedLeases(r replay.Result) (why string, instead advice.Next) {
-	if r.ShortenedLeases == 0 {
+// ShortenedLeases explains those fields of a [replay.Result], and how to avoid the loss. why is "" if there is none.
+func ShortenedLeases(count int, knownAt int64) (why string, instead advice.Next) {
+	if count == 0 {
 		return "", instead
 	}
 	return fmt.Sprintf("the archive lacks the TTL of %s with keys, which would expire after %d seconds unless renewed",
-			plural.Count(r.ShortenedLeases, "lease"), replay.UnknownTTL),
-		advice.Action("for the last state without them, select " + Point{Revision: r.LeasesKnownAt}.flag())
+			plural.Count(count, "lease"), replay.UnknownTTL),
+		advice.Action("for the last state without them, select " + Point{Revision: knownAt}.flag())
 }

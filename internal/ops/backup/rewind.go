@@ -103,14 +103,20 @@ func (p *past) restoreGaps(ctx context.Context, m *Manifest, at Reached, o Rewin
 			advice.Or(advice.Action("restore with --data-dir to get them"),
 				advice.Again("if you need no v2 keys, add --no-v2", "--no-v2"))))
 	}
-	if o.To != (Point{}) {
-		return gaps
+	return append(gaps, p.breakGaps(ctx, m, at, o.To)...)
+}
+
+// breakGaps reports a latest state that follows a break which nobody has accepted.
+func (p *past) breakGaps(ctx context.Context, m *Manifest, at Reached, to Point) []outcome.Gap {
+	if to != (Point{}) {
+		return nil
 	}
-	if lost := p.endings(ctx).Lost(); lost != nil && lost.Backup != m.ID {
-		gaps = append(gaps, outcome.Missing("this state does not continue the cluster's earlier data: "+lost.String(),
-			advice.Action(fmt.Sprintf("select that data with --at %s, or this state with --revision %d", lost.At(), at.Revision))))
+	lost := p.endings(ctx).Lost()
+	if lost == nil || lost.Backup == m.ID {
+		return nil
 	}
-	return gaps
+	return []outcome.Gap{outcome.Missing("this state does not continue the cluster's earlier data: "+lost.String(),
+		advice.Action(fmt.Sprintf("select that data with --at %s, or this state with --revision %d", lost.At(), at.Revision)))}
 }
 
 // workDir checks the destinations, before the long work, and creates a directory on their disk.

@@ -37,7 +37,7 @@ func (f *restoreFlags) approve(s restored) error {
 	if err := cmp.Or(s.Older.Refusal(), f.checkJump(s), f.checkV2(s)); err != nil {
 		return err
 	}
-	if why, instead := backup.ShortenedLeases(s.Database); why != "" {
+	if why, instead := backup.ShortenedLeases(s.Database.ShortenedLeases, s.Database.LeasesKnownAt); why != "" {
 		if err := f.shortLeases.Require(nil, consent.Loss{Why: why, Instead: instead}); err != nil {
 			return err
 		}

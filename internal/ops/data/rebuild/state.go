@@ -50,6 +50,10 @@ type Database struct {
 	InUse   int64   // about Bytes without the free pages
 	Warning string  // for the operator, from whoever made the file
 	History History // only from Replay
+
+	// ShortenedLeases counts the leases whose TTL an archive lacked. LeasesKnownAt is the last revision without any.
+	ShortenedLeases int
+	LeasesKnownAt   int64
 	// NoChecksums and Suspects describe the file that it was made from. Package salvage sets them.
 	NoChecksums bool
 	Suspects    []Suspect

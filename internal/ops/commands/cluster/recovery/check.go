@@ -235,7 +235,7 @@ func earlyEtcd(sites []site) (oldest version.Version) {
 	return oldest
 }
 
-func (s site) rejectsV2() bool { return !s.Release.Theseus && s.Release.Version.AtLeast(version.V3_6) }
+func (s site) rejectsV2() bool { return s.Release.RejectsV2() }
 
 func reachable(sites []site) []site {
 	return slices.DeleteFunc(slices.Clone(sites), func(s site) bool { return s.StateErr != nil })

@@ -125,7 +125,7 @@ func (j *restoreJob) findOrigin(ctx context.Context, env *frame.Env) (o origin, 
 	if emptied, ok := errors.AsType[*backup.EmptiedError](err); ok {
 		return o, refuseEmptied(emptied, j.command(env))
 	}
-	if err != nil {
+	if err := cmp.Or(err, found.Older.Refusal()); err != nil {
 		return o, err
 	}
 	o = archiveOrigin(j.point, found)
@@ -159,9 +159,9 @@ func archiveOrigin(asked backup.Point, found backup.Located) origin {
 	if full.Stale {
 		o.warn("the full backup is POSSIBLY STALE: it was taken without a quorum, and may lack writes")
 	}
-	if m := found.Missed; m != nil {
-		o.warn("the archive has no exact time for changes made from %s to %s, "+
-			"so the state may be older than the time asked for", backup.Point{Time: m.From}, backup.Point{Time: m.Until})
+	for _, gap := range found.Gaps {
+		o.warn("%s", gap.Why)
+		o.Gaps = append(o.Gaps, outcome.Gap{Outcome: gap.Outcome, Why: gap.Why})
 	}
 	if full.V2Err != "" {
 		o.warn("the backup has no v2 data: %s", full.V2Err)

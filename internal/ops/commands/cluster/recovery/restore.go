@@ -60,6 +60,7 @@ theseus cluster restore -f prod.yaml --snapshot nightly.db.gz`,
 		fs.StringVar(&j.from, "from", "", "with --undo, use the data of the member `NAME` (default: the newest)")
 		fs.BoolVar(&j.allowStale, "allow-stale", false, "count a backup that was taken without a quorum as complete")
 		j.noV2 = consent.Flag(fs, "no-v2", "restore no v2 keys, and remove those that the cluster has")
+		j.shortLeases = consent.Flag(fs, "allow-short-leases", "give 60 seconds to the leases whose TTL the archive lacks")
 		j.flags = fs
 		return j
 	},
@@ -78,6 +79,7 @@ type restoreJob struct {
 	hostsLost    bool
 	allowStale   bool
 	noV2         *consent.Consent
+	shortLeases  *consent.Consent
 }
 
 // Restorer is the job of [Restore], as a plan that precedes it sees it.

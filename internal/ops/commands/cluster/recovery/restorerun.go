@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"theseus/internal/ops/backup"
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/observe/survey"
@@ -201,6 +203,12 @@ func (r *restoreRun) fromArchive(ctx context.Context, work string) (*rebuild.Dat
 	if db.Revision != d.Revision {
 		return nil, r.changed(fmt.Sprintf("the archive now gives revision %d, and the plan has %d",
 			db.Revision, d.Revision))
+	}
+	if why, instead := backup.ShortenedLeases(db.ShortenedLeases, db.LeasesKnownAt); why != "" {
+		loss := consent.Loss{Why: why, Question: "Restore them with that TTL?", Instead: instead}
+		if err := r.job.shortLeases.Require(r.Ask, loss); err != nil {
+			return nil, err
+		}
 	}
 	if db.Warning != "" {
 		r.Note("%s", db.Warning)

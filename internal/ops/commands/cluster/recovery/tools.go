@@ -85,6 +85,7 @@ func export(ctx context.Context, url, name string, to backup.Point, file string,
 	db, err := rebuild.FromExport(file, store)
 	if err == nil {
 		db.Warning = at.Database.LeaseWarning()
+		db.ShortenedLeases, db.LeasesKnownAt = at.Database.ShortenedLeases, at.Database.LeasesKnownAt
 	}
 	return db, err
 }
