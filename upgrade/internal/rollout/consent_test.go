@@ -60,7 +60,7 @@ func TestTerminalShowsTheStepsAndAsks(t *testing.T) {
 }
 
 func TestMissedEventsMakeARunIncomplete(t *testing.T) {
-	r := &run{ending: outcome.Of()}
+	r := &promise{run: new(run), ending: outcome.Of()}
 	for missed, want := range []outcome.Outcome{outcome.Complete, outcome.Incomplete} {
 		if got := r.outcomeOf(Felt{Events: 9, Missed: missed, Failed: 2}).Outcome; got != want {
 			t.Errorf("%d missed: %s, want %s", missed, got, want)

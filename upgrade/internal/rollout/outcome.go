@@ -37,7 +37,7 @@ func (r *run) noteCompared() {
 }
 
 // settleDoubts ends a command by repeating the checks that its steps went on without. What stays open is a gap.
-func (r *run) settleDoubts(ctx context.Context) error {
+func (r *promise) settleDoubts(ctx context.Context) error {
 	if r.o.Scratch {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (r *run) settleDoubts(ctx context.Context) error {
 		}
 	}
 	if r.v2Failure != nil {
-		if _, _ = checkV2(ctx, r, r.check.Observe(ctx)); r.v2Failure != nil { // in a rollback it has no error
+		if _, _ = checkV2(ctx, r.run, r.check.Observe(ctx)); r.v2Failure != nil { // in a rollback it has no error
 			r.ending.Add(outcome.Unverified("the v2 check failed: "+remote.OneLine(r.v2Failure), check))
 		}
 	}
@@ -63,7 +63,7 @@ func (r *run) settleDoubts(ctx context.Context) error {
 }
 
 // outcomeOf returns what the command has left open, after the canary has measured felt.
-func (r *run) outcomeOf(felt Felt) outcome.Report {
+func (r *promise) outcomeOf(felt Felt) outcome.Report {
 	report := r.ending
 	if felt.Missed > 0 {
 		why := fmt.Sprintf("the test watcher missed %d of %d events, so other watchers may have missed some too",

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"slices"
 
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
@@ -31,6 +32,9 @@ type promise struct {
 	found survey.Cluster // at the start of the command
 
 	dependents health.Dependents
+
+	ending    outcome.Report // what the command has left open so far
+	v2Failure error          // of the latest v2 check of a rollback
 }
 
 // begin observes the cluster. If an earlier command has left a member halfway, its revision still counts.

@@ -122,9 +122,6 @@ type run struct {
 	traps    []traps.Trap // those that remain at the end
 	promise  *promise
 
-	ending    outcome.Report // what this command has left open so far
-	v2Failure error          // of the latest v2 check of a rollback
-
 	filled map[version.Version]uint64 // entries that were appended for a Raft snapshot, by the release that needs it
 }
 
@@ -146,9 +143,9 @@ func openRun(o RunOptions) (*run, error) {
 		}
 		o.Limits = l
 	}
-	r := &run{o: o, limits: o.Limits, w: o.wire, scope: scope{member: o.Member}, began: time.Now(), ending: outcome.Of(),
+	r := &run{o: o, limits: o.Limits, w: o.wire, scope: scope{member: o.Member}, began: time.Now(),
 		redone: map[string]bool{}, idle: map[string]*stopwatch{}, filled: map[version.Version]uint64{}}
-	r.promise = &promise{run: r, dependents: health.Dependents{}}
+	r.promise = &promise{run: r, dependents: health.Dependents{}, ending: outcome.Of()}
 	r.programs = &programs{run: r, tried: map[trial]bool{}}
 	for _, m := range o.Inventory.Members {
 		if o.Hosts[m.Name] == nil {

@@ -70,7 +70,7 @@ func (r *run) finish(err error) Summary {
 		Wall: old.Wall + time.Since(r.began).Round(time.Millisecond).Seconds(), Clients: old.Clients}
 	felt := r.canary.result()
 	s.Clients.add(felt)
-	s.Report = r.outcomeOf(felt)
+	s.Report = r.promise.outcomeOf(felt)
 	var stop *runner.Stop
 	switch {
 	case err == nil && r.p.Ended != "":

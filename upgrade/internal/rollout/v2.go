@@ -80,12 +80,12 @@ func checkV2(ctx context.Context, r *run, views []view) (string, error) {
 		t, err := TouchV2(ctx, members)
 		switch {
 		case err == nil:
-			r.v2Failure = nil
+			r.promise.v2Failure = nil
 			return fmt.Sprintf(", v2 canary passed, v2 keys equal (%d)", len(t.Entries)), nil
 		case try < v2Tries && ctx.Err() == nil:
 			_ = probe.Pause(ctx, probe.PollEvery) // the next try sees the end of ctx
 		case r.p.Back != nil:
-			r.v2Failure = err
+			r.promise.v2Failure = err
 			r.show.Note("the v2 check failed: %s", remote.OneLine(err))
 			return ", v2 check failed", nil
 		default:

@@ -223,7 +223,7 @@ func restoreV2(r *run, ctx context.Context, _ plan.Step) (string, error) {
 			return "put back the v2 keys from " + r.v2File(), err
 		}
 	}
-	r.ending.Add(outcome.Missing("no member serves the v2 API, so the v2 keys were not put back",
+	r.promise.ending.Add(outcome.Missing("no member serves the v2 API, so the v2 keys were not put back",
 		advice.Actionf("start the members with --enable-v2, and write the keys in %s again", r.v2File())))
 	return "skipped: the v2 API is off", nil
 }
