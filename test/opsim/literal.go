@@ -66,7 +66,7 @@ func (l *literal) pursue(o *Operator, first, goal string) bool {
 		var steps way
 		l.w.locked(func() {
 			l.reconsider(p)
-			if p.Code != 0 {
+			if !p.finished() {
 				steps = l.read(p)
 			}
 		})
@@ -76,7 +76,13 @@ func (l *literal) pursue(o *Operator, first, goal string) bool {
 }
 
 func (l *literal) reached(p *Process) bool {
-	return p.Code == 0 && (p.pursues(l.goal) || (rebuilds(l.goal) && rebuilds(p.Args)))
+	return p.finished() && (p.pursues(l.goal) || (rebuilds(l.goal) && rebuilds(p.Args)))
+}
+
+// finished reports whether p has come to the end of its run, even if its result is incomplete. What is missing then
+// shows in top, which the operator runs after the goal.
+func (p *Process) finished() bool {
+	return p.Code == 0 || (p.Code != Killed && p.ending != "" && len(p.advice()) == 0)
 }
 
 // reconsider makes a healthy cluster the goal, if a loss has made the errand pointless. A replacement that was
@@ -146,7 +152,7 @@ func (l *literal) follow(p *Process, steps way) *Process {
 		}
 		l.w.locked(func() { l.checkHarmless(p, step.Args()) })
 		last = l.run(p.Operator, step.Args())
-		if last == nil || last.Code != 0 {
+		if last == nil || !last.finished() {
 			return last
 		}
 		l.w.locked(func() { l.reconsider(last) })
