@@ -12,6 +12,7 @@ import (
 	"theseus/internal/ops/backup/breakmark"
 	"theseus/internal/ops/backup/index"
 	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/data/rebuild"
 	"theseus/internal/ops/judge/lineage"
 	"theseus/internal/shared/lists"
 	"theseus/version"
@@ -132,14 +133,14 @@ func onlyEtcd(m *Manifest) bool {
 	return err == nil && server.Less(version.V3_7)
 }
 
-// raisedByTheseus is a weaker form of [restoredByTheseus], which decides about alarms and removes nothing. It also
-// accepts the jump from an earlier point, and the smaller rise of the term in a restore that keeps the revisions.
+// raisedByTheseus reports whether a raised term is that of a restore by Theseus. It decides about alarms and removes
+// nothing, so unlike [restoredByTheseus] it accepts a jump from an earlier point, and restores without a jump.
 func raisedByTheseus(earlier, m *Manifest) bool {
 	switch {
 	case restoredByTheseus(earlier, m), m.Revision >= earlier.Revision+KubernetesBump/2:
 		return true
-	case m.Term < timeline.ClockTerm(earlier.Taken): // failed elections after a wipe can look the same
-		return stateOf(earlier).Sample == nil || stateOf(m).Sample == nil || stateOf(earlier).Related(stateOf(m))
+	case m.Term < timeline.ClockTerm(earlier.Taken):
+		return m.Term >= earlier.Term+rebuild.TermGap // beyond what failed elections add
 	}
 	return m.Term >= timeline.ClockTerm(m.Taken)+timeline.TermMargin // ahead of what a member takes from the clock
 }

@@ -129,7 +129,7 @@ func (t *tracer) decrypted(ctx context.Context, m *Manifest) *lineage.Sample {
 // recorded returns the endings in the manifests whose backups still exist, and the place of the last such record.
 func (t *tracer) recorded() (all lineage.Endings, last int) {
 	for i, m := range t.line {
-		if m.Lineage != nil && !t.isNew(i) {
+		if m.Lineage != nil {
 			older := lists.Filter(all, func(e lineage.Ending) bool { return !m.Lineage.Endings.Has(e.Backup) })
 			all = append(lineage.Endings(older).Closed(), m.Lineage.Current()...)
 			last = i
@@ -312,9 +312,7 @@ func (t *taking) recordLineage(ctx context.Context, path string, s *scratch.Stor
 	}
 	sample := sampler.Sample(t.m.Revision)
 	tr := pastOf(t.o.Archive, t.listed).newTracer(writerBudget, t.m.Taken.Add(clockSkew))
-	sampled := t.m
-	sampled.Lineage = &lineage.Record{Sample: sample}
-	tr.line = append(tr.line, sampled)
+	tr.line = append(tr.line, t.m)
 	tr.samples[t.m.ID] = sample
 	tr.compare = func(earlier index.Base) descent { return tr.compareContents(ctx, earlier, path, s) }
 	endings := tr.trace(ctx)

@@ -31,8 +31,8 @@ import (
 // The new generation starts this far ahead of what is known of the old one, whose lost members may
 // have been further.
 const (
-	// termGap makes every log of the new generation newer than every log of the old one.
-	termGap = 1_000_000
+	// TermGap makes every log of the new generation newer than every log of the old one.
+	TermGap = 1_000_000
 	// indexGap keeps old auth tokens in the past. A token names the index that created it, and a
 	// member waits until it has applied that index before it rejects the token.
 	indexGap = 1_000_000_000
@@ -89,7 +89,7 @@ const (
 
 // Separates reports whether [Build] has made a new generation between two positions in a cluster's log.
 func Separates(earlier, later machine.Position) bool {
-	return later.Index >= earlier.Index+indexGap && later.Term >= earlier.Term+termGap
+	return later.Index >= earlier.Index+indexGap && later.Term >= earlier.Term+TermGap
 }
 
 // Dir is the data directory that Build writes for a member.
@@ -205,7 +205,7 @@ func advance(b *backend.Backend, t Target) (machine.Position, error) {
 	if t.BumpTo != 0 {
 		RaiseRevision(b, t.BumpTo)
 	}
-	return machine.Position{Index: index + 1, Term: term + termGap}, nil
+	return machine.Position{Index: index + 1, Term: term + TermGap}, nil
 }
 
 // RaiseRevision moves a database to a higher revision, inside a unit, and schedules the compaction of the earlier

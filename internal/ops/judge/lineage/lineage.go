@@ -45,16 +45,13 @@ func (s State) Diverges(later State) bool {
 // RestoredAs reports whether a later state has the term that a restore or a recovery by Theseus gives it.
 func (s State) RestoredAs(later State) bool { return later.Term >= s.Term+timeline.TermMargin }
 
-// Related reports whether a later state has most of the oldest keys that its revision allows it to have.
-func (s State) Related(later State) bool { return s.Sample.survivesIn(later) }
-
 // Halved reports whether a later state has less than half as many keys.
 func (s State) Halved(later State) bool { return 2*later.Keys < s.Keys }
 
 // LastsIn reports whether a later state has most of the oldest keys, one of them unchanged, and at least half as
 // many keys in all.
 func (s State) LastsIn(later State) bool {
-	if !s.Related(later) || s.Halved(later) {
+	if !s.Sample.survivesIn(later) || s.Halved(later) {
 		return false
 	}
 	return slices.ContainsFunc(s.Sample.Keys, func(old Key) bool {
