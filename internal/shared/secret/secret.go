@@ -15,6 +15,10 @@ var (
 	secretName = lazy.Regexp(`passw|passphrase|secret|credential|access-key|(^|-)(pass|pwd|pw|token|key|apikey)$`)
 	// A URL's password ends at the last @ before the path.
 	urlPassword = lazy.Regexp(`(://[^/:@\s]*:)[^/\s]*@`)
+	// logged matches the start of a setting in a log: NAME=, or a JSON key, or etcd's pair of fields for a variable.
+	logged = lazy.Regexp(`"variable-name": ?"(\w+)", ?"variable-value": ?"|"([\w.-]+)": ?"|([\w.-]+)=`)
+	// loggedValue ends at the closing quote, or with the line.
+	loggedValue = lazy.Regexp(`^(?:\\.|[^"\\\n])*`)
 	// fileLine matches a key and its value in YAML or JSON.
 	fileLine = lazy.Regexp(`([\w.-]+)(["']?[ \t]*:[ \t]*)("(?:\\.|[^"\\])*"|'(?:''|[^'])*'|[^\s{\[].*)?`)
 )
@@ -94,6 +98,24 @@ func Variables(env map[string]string) map[string]string {
 // IsMemberVariable reports whether a variable is meant for etcd or the Go runtime.
 func IsMemberVariable(name string) bool {
 	return strings.HasPrefix(name, "ETCD_") || slices.Contains([]string{"GOGC", "GOMEMLIMIT", "GOMAXPROCS", "GODEBUG"}, name)
+}
+
+// Line masks a line of a member's log. etcd logs its variables, also those that it does not know.
+func Line(line string) string {
+	var out strings.Builder
+	for {
+		m := logged().FindStringSubmatch(line)
+		if m == nil {
+			return Value("", out.String()+line)
+		}
+		end := strings.Index(line, m[0]) + len(m[0])
+		out.WriteString(line[:end])
+		name, value := m[1]+m[2]+m[3], loggedValue().FindString(line[end:])
+		if line = line[end:]; name != "key" && Value(name, value) != Value("", value) { // "key" is a key of the store
+			out.WriteString(Mask)
+			line = line[len(value):]
+		}
+	}
 }
 
 // File masks the text of a configuration file, including its comments.

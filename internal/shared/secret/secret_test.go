@@ -43,3 +43,16 @@ func TestFile(t *testing.T) {
 		t.Errorf("a file without secrets became %q", got)
 	}
 }
+
+func TestLine(t *testing.T) {
+	for _, line := range []string{
+		`{"msg":"unrecognized environment variable","environment-variable":"ETCD_ROOT_PASSWORD=a \"hidden","a":"shown"}`,
+		`{"variable-name":"ETCD_DISCOVERY_PASSWORD","variable-value":"hidden","name":"shown"}`,
+		`{"discovery-proxy":"http://me:hidden@proxy","discovery-user":"root:hidden","key":"shown"}`,
+		`shown W | pkg/flags: unrecognized environment variable ETCD_ROOT_PASSWORD=is hidden`,
+	} {
+		if got := Line(line); strings.Contains(got, "hidden") || !strings.Contains(got, "shown") {
+			t.Errorf("%s became %s", line, got)
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"theseus/internal/shared/lists"
+	"theseus/internal/shared/secret"
 	"theseus/version"
 )
 
@@ -27,6 +28,26 @@ func (t *Translation) Reverse() *Translation {
 		return nil
 	}
 	return &Translation{Changes: t.Undo, Undo: t.Changes, Reversed: !t.Reversed}
+}
+
+// Masked returns t for output, without the secrets among its values.
+func (t *Translation) Masked() *Translation {
+	if t == nil {
+		return nil
+	}
+	masked := *t
+	masked.Changes, masked.Undo = slices.Clone(t.Changes), slices.Clone(t.Undo)
+	for _, changes := range [][]Change{masked.Changes, masked.Undo} {
+		for i, c := range changes {
+			changes[i].Value = secret.Value(c.Flag, c.Value)
+		}
+	}
+	return &masked
+}
+
+// IsMasked reports whether t has lost a value to [Translation.Masked].
+func (t *Translation) IsMasked() bool {
+	return t != nil && slices.ContainsFunc(slices.Concat(t.Changes, t.Undo), func(c Change) bool { return secret.IsMasked(c.Value) })
 }
 
 // Join returns one translation that does the same as all of them in turn.

@@ -145,6 +145,9 @@ func (v *verb) propose(ctx context.Context, o rollout.RunOptions, a applyFlags) 
 		}
 		for i := range given.Steps { // the cluster may have begun to use v2 since the plan was saved
 			given.Steps[i].V2 = p.Steps[i].V2
+			if given.Steps[i].Settings.IsMasked() {
+				given.Steps[i].Settings = p.Steps[i].Settings
+			}
 		}
 		p = given
 	}

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"io"
+	"slices"
 
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/client/remote"
@@ -24,6 +26,16 @@ const runExitCodes = "4 done, but the members' data could not be compared afterw
 type printedPlan struct {
 	plan.Plan
 	outcome.Report
+}
+
+// MarshalJSON masks the secrets among the changes of settings. apply --plan reads them from the members again.
+func (p printedPlan) MarshalJSON() ([]byte, error) {
+	type plain printedPlan
+	p.Steps = slices.Clone(p.Steps)
+	for i, s := range p.Steps {
+		p.Steps[i].Settings = s.Settings.Masked()
+	}
+	return json.Marshal(plain(p))
 }
 
 // outcomeOfFindings returns the report of check and plan. A warning about the cluster does not change it.

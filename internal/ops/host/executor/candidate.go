@@ -11,6 +11,7 @@ import (
 
 	"theseus/internal/ops/host/hostshell"
 	shipped "theseus/internal/ops/host/image"
+	"theseus/internal/shared/secret"
 	"theseus/internal/shared/setting"
 	"theseus/internal/shared/shellquote"
 )
@@ -105,7 +106,7 @@ func (c Candidate) checkSettings(ctx context.Context, s start, call Call) error 
 		s.env = setting.Environment(append(environ, shipped.Defaults(s.args, environ)...))
 	}
 	if err := s.validate(r); err != nil {
-		why := fmt.Sprintf("%s does not accept the member's settings: %v", c.Program, err)
+		why := fmt.Sprintf("%s does not accept the member's settings: %s", c.Program, secret.Line(err.Error()))
 		return &StartError{SettingRejected, why, "correct the member's definition, then run the command again"}
 	}
 	return nil

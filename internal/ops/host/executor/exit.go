@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"theseus/internal/ops/host/hostshell"
+	"theseus/internal/shared/secret"
 )
 
 // CauseLines is how many lines of a log [LastWords] needs to see past a usage text or a stack trace.
@@ -29,6 +30,7 @@ func LastWords(lines []string, err error) string {
 			}
 		}
 	}
+	last = secret.Line(last)
 	var entry struct {
 		Msg, Error string
 		Variable   string `json:"environment-variable"`

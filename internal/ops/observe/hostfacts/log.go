@@ -8,6 +8,7 @@ import (
 
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/lazy"
+	"theseus/internal/shared/secret"
 	"theseus/version"
 )
 
@@ -192,7 +193,7 @@ func findingOf(text string) *facts.LogFinding {
 }
 
 func clip(text string) string {
-	if len(text) > maxLineBytes {
+	if text = secret.Line(text); len(text) > maxLineBytes {
 		text = text[:maxLineBytes] + "..."
 	}
 	return strings.ToValidUTF8(strings.Join(strings.Fields(text), " "), "?")

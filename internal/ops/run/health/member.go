@@ -12,6 +12,7 @@ import (
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/shared/facts"
+	"theseus/internal/shared/secret"
 	"theseus/internal/shared/storehash"
 )
 
@@ -197,8 +198,8 @@ func Tail(x executor.Executor, n int, limit time.Duration) []string {
 	defer cancel()
 	lines, _ := x.Logs(ctx, n) // the failure that they explain matters more
 	for i, l := range lines {
-		if len(l) > 500 {
-			lines[i] = l[:500] + " ..."
+		if lines[i] = secret.Line(l); len(lines[i]) > 500 {
+			lines[i] = lines[i][:500] + " ..."
 		}
 	}
 	return lines

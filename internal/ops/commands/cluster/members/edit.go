@@ -14,6 +14,7 @@ import (
 	"theseus/internal/ops/run/health"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/lists"
+	"theseus/internal/shared/secret"
 	"theseus/internal/shared/setting"
 )
 
@@ -162,7 +163,7 @@ func describeChange(written string, c setting.Change) string {
 	if c.Unset {
 		return "remove " + written
 	}
-	return "set " + written + "=" + c.Value
+	return "set " + written + "=" + secret.Value(c.Flag, c.Value)
 }
 
 // describeEdit names each setting as it is written, with its earlier value and its place.
@@ -173,7 +174,7 @@ func describeEdit(e *executor.Edit) string {
 			setting.FromFlag: "--" + one.Flag, setting.FromVariable: setting.VariableOf(one.Flag),
 			setting.FromFile: one.Key,
 		}[one.Source]
-		was := one.Before.Value
+		was := secret.Value(one.Flag, one.Before.Value)
 		if one.Before.Unset {
 			was = "not set"
 		}
