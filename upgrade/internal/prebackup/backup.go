@@ -116,15 +116,17 @@ func checkComplete(inv *inventory.Inventory, m *backup.Manifest, v2InUse bool) e
 	if m.V2Err != "" && !noV2 {
 		next = advice.Action("make the v2 keys readable; if v2 authentication is on, set v2.auth in the inventory")
 	}
-	return Incomplete{verdict.Refuse(next, "the backup is incomplete: %s", gaps[0].Why)}
+	return incomplete{verdict.Refuse(next, "the backup is incomplete: %s", gaps[0].Why)}
 }
 
-// Incomplete is the refusal to go on from a backup that was stored, but lacks something.
-type Incomplete struct{ *verdict.Unmet }
+// incomplete is the refusal to go on from a backup that was stored, but lacks something.
+type incomplete struct{ unmet *verdict.Unmet }
+
+func (e incomplete) Error() string { return e.unmet.Why + "; " + e.unmet.Next.String() }
 
 // Unwrap returns the verdict, and the exit code of a refusal.
-func (e Incomplete) Unwrap() []error {
-	return []error{e.Unmet, command.Exit{Code: command.CodeBlocked, Text: e.Why + "; " + e.Next.String()}}
+func (e incomplete) Unwrap() []error {
+	return []error{e.unmet, command.Exit{Code: command.CodeBlocked, Text: e.Error()}}
 }
 
 // takeFrom takes it from one member.
@@ -165,6 +167,9 @@ func Of(inv *inventory.Inventory, compared probe.Compared) func(ctx context.Cont
 	}
 	return func(ctx context.Context) (string, error) {
 		m, err := takeBackup(ctx, inv, compared, nil)
+		if refusal, ok := errors.AsType[incomplete](err); ok {
+			return "", refusal.unmet // a run prints the next step on a line of its own
+		}
 		if err != nil {
 			return "", err
 		}

@@ -2,6 +2,7 @@ package prebackup
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -28,6 +29,9 @@ func TestNoUpgradeFromAnIncompleteBackup(t *testing.T) {
 		err := checkComplete(&inventory.Inventory{}, &c.m, c.v2InUse)
 		if exit, _ := errors.AsType[command.Exit](err); (err != nil) != c.refused || (exit.Code == command.CodeBlocked) != c.refused {
 			t.Errorf("%s: %v", name, err)
+		}
+		if c.m.Lineage != nil && !strings.Contains(err.Error(), "--replace-cluster") {
+			t.Errorf("%s: no next step in: %v", name, err)
 		}
 	}
 }
