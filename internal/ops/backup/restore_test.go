@@ -91,6 +91,7 @@ func TestAnOlderStateIsRefused(t *testing.T) {
 	url := "dir:" + dir
 	told, stop := start(t, url, c)
 	hear(t, told, "full backup prod")
+	time.Sleep(time.Second) // no time in the second of the first full backup can be restored
 	before := change(t, c.Client(), 1)
 	reaches(t, url, before)
 	_ = stop()
