@@ -214,6 +214,7 @@ func spoilNextStart(s *site) {
 		s.on(fmt.Sprintf("echo %s >>/etc/etcd/flags; define", flag), s.members[i])
 	}
 	s.top(false, "m1: its next start will split", "m2: its next start will use other data", "m3: its next start will fail")
+	s.on("sed -i '$d' /etc/etcd/flags; define", s.members...)
 }
 
 // avert follows the fix of harm at the next start, after which the last member must get through a restart.
