@@ -267,8 +267,7 @@ func (x *process) readRecord(n note) (inheritance, error) {
 		if own.untrusted = true; author.UID != owner.UID || author.UID != own.UID {
 			return inheritance{}, errForeignRecord
 		}
-		entitled := profile.Account(owner).AllGroups()
-		if slices.ContainsFunc(own.AllGroups(), func(g int) bool { return !slices.Contains(entitled, g) }) {
+		if !entitled(owner, own.User) {
 			return inheritance{}, fmt.Errorf("user %s has written it, and is not in all of the groups %v", own.Name(), own.AllGroups())
 		}
 	}
@@ -276,6 +275,23 @@ func (x *process) readRecord(n note) (inheritance, error) {
 		own.Resources.AfterReboot()
 	}
 	return own, nil
+}
+
+// entitled reports whether the account of a file's owner has all the groups of u.
+func entitled(owner, u profile.User) bool {
+	groups := profile.Account(owner).AllGroups()
+	return !slices.ContainsFunc(u.AllGroups(), func(g int) bool { return !slices.Contains(groups, g) })
+}
+
+// staysTheUsers reports whether root can leave the record to the member's user, who has managed the member so far and
+// could not read one of root's. Nothing in r may take privileges then.
+func (x *process) staysTheUsers(r launchRecord, dataOwner profile.User) bool {
+	info, err := os.Lstat(x.recordFile())
+	if err != nil || trusted(r.UID) || profile.OwnerOf(info).UID != r.UID || dataOwner.UID != r.UID {
+		return false
+	}
+	trial := profile.Order{Profile: r.Profile, Untrusted: true, Trial: true}
+	return entitled(dataOwner, r.User) && profile.Start(trial, nil, nil) == nil
 }
 
 // listed returns the names in host.env.
@@ -292,7 +308,7 @@ func (x *process) writeRecord(r launchRecord) error {
 	r.Version, r.PIDFile, r.DataDir, r.DataOwner, r.Boot = recordVersion, x.spec.PIDFile, dir, owner.UID, profile.BootID()
 	r.Listed = slices.Compact(slices.Sorted(slices.Values(slices.Concat(r.Listed, x.listed()))))
 	author := profile.Self()
-	if x.own.untrusted { // root must not vouch for it
+	if x.own.untrusted || x.staysTheUsers(r, owner) { // root must not vouch for an untrusted one
 		author = r.User
 	}
 	raw, err := json.Marshal(r)

@@ -176,6 +176,17 @@ func TestRecordGivesNoPrivileges(t *testing.T) {
 	}
 }
 
+func TestRecordStaysItsUsers(t *testing.T) {
+	for groups, want := range map[string]int{"--clear-groups": memberUID, "--groups 77": 0} {
+		s := newSite(t)
+		s.startByHand("exec setpriv --reuid 4321 --regid 4321 " + groups)
+		must(t, s.Remember(t.Context()))
+		s.shell("chown 4321 pid.launch")
+		s.restart()
+		s.wantFile("pid.launch", want, 0o600)
+	}
+}
+
 func TestRefusalsComeBeforeTheStop(t *testing.T) {
 	for want, c := range map[string]struct{ start, then string }{
 		"user 4321 cannot execute":     {"exec " + asMember, "chmod 700 etcd"},
