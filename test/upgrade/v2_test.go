@@ -74,6 +74,13 @@ func TestV2_clientsAreNotCutOff(t *testing.T) {
 	for i := range l.inv.Members {
 		l.setV2(i, "/service/pg/leader", "pg1", "3000")
 	}
+
+	l.setV2(0, "/caf\xe9", "not UTF-8", "")
+	code, out := l.run("rollback", "-f", l.file, "--yes")
+	if says(t, out, "add --allow-garbled-v2-keys"); code != 3 {
+		t.Errorf("rollback: exit code %d", code)
+	}
+	l.versions("Theseus")
 }
 
 // TestV2_rehearseAndFinish covers the rehearsal, and the v2 API after the version pin is gone.

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"theseus/internal/ops/judge/outcome"
+	"theseus/upgrade/plan"
 )
 
 func TestYesDoesNotGoOnWithoutTheOldProgram(t *testing.T) {
@@ -83,5 +84,29 @@ func TestUncomparedDataIsUnknown(t *testing.T) {
 		expect(outcome.Unknown)
 		x.f.noHash = nil
 		expect(outcome.Complete)
+	})
+}
+
+func TestRollbackWithoutTheSavedV2KeysNeedsAConsent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := pinnedRun(t, 3, "/etcd-3.4")
+		x.mustApply(t)
+		r, err := openRun(x.options())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.close()
+		r.steps = []plan.Step{{ID: "remove", Kind: plan.RemoveV2Keys}}
+		r.p.Done["remove"] = true
+		back := rollback{&undoer{run: r}}
+		restores := []plan.Step{{Kind: restoreV2Keys}}
+		_ = mustStop(t, back.acceptMissingV2(restores), "add --without-v2-keys")
+		if err := back.acceptMissingV2(nil); err != nil {
+			t.Errorf("a rollback that restores no v2 keys: %v", err)
+		}
+		r.o.Consents = given(FlagWithoutV2Keys)
+		if err := back.acceptMissingV2(restores); err != nil {
+			t.Errorf("with the consent: %v", err)
+		}
 	})
 }
