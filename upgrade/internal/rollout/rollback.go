@@ -264,7 +264,9 @@ func (r rollback) walkBack(ctx context.Context) error {
 		err = r.walk(ctx, b.Steps)
 	}
 	if err == nil {
-		adviseAPIServers(r.show, b.Steps)
+		if !r.o.Scratch {
+			adviseAPIServers(r.show, b.Steps)
+		}
 		return r.stopped(r.j.Append(record{Kind: journal.Backed}))
 	}
 	if r.lost {
