@@ -3,11 +3,14 @@ package recovery_test
 import (
 	"bytes"
 	"errors"
+	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"theseus/internal/ops/client/v2client"
 	"theseus/test/clusterops"
 )
 
@@ -67,4 +70,18 @@ func TestRestoreKeepsAuthenticationUnlessAsked(t *testing.T) {
 	check(t, os.Remove(filepath.Join(m.DataDir, dbFile)))
 	c.Expect(3, "it is on in the data of m1", restore...)
 	c.Expect(0, "authentication off", append(restore, "--allow-auth-off")...)
+}
+
+func TestRestoreKeepsV2KeysUnlessAsked(t *testing.T) {
+	c := setup{full: true, etcd: "3.5"}.start(t, clusterops.Options{Size: 1, Args: []string{"--enable-v2"}})
+	saveSnapshot(t, c, "v3.zip")
+	restore := []string{"restore", "--snapshot", "v3.zip"}
+	c.MustRun(append(restore, "--dry-run")...)
+	v2 := v2client.Client{Endpoint: c.Members[0].ClientURL(), HTTP: http.DefaultClient}
+	_, err := v2.Key(t.Context(), http.MethodPut, "/key", url.Values{"value": {"1"}})
+	check(t, err)
+	c.Expect(3, "--no-v2", append(restore, "--yes")...)
+	c.Members[0].Stop()
+	c.Expect(3, "--no-v2", append(restore, "--yes")...)
+	c.MustRun(append(restore, "--yes", "--no-v2")...)
 }
