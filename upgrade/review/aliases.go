@@ -61,3 +61,6 @@ type Flag = launch.Flag
 
 // Flags returns the flag history by name.
 var Flags = sync.OnceValue(func() map[string]launch.Flag { return maps.Clone(setting.History()) })
+
+// IsServerVariable reports whether Theseus or a known release of etcd reads an environment variable as a setting.
+func IsServerVariable(name string) bool { return launch.IsServerVariable(name) }

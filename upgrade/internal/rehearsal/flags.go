@@ -10,9 +10,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"theseus/config"
 	"theseus/internal/shared/filekey"
 	"theseus/internal/shared/setting"
+	"theseus/upgrade/review"
 )
 
 // goes says what a flag's value is at a copy, if it is another one, and why it cannot go
@@ -153,17 +153,11 @@ func transfer(args []string, env map[string]string, e tlsEdit) (flags, environ, 
 		case ours && why != "":
 			left = append(left, name+": "+why)
 			continue
-		case ours && !setting.IsReserved(name) && !isFlag(flag): // it may be a secret, which etcd would log
+		case ours && !setting.IsReserved(name) && !review.IsServerVariable(name): // it may be a secret, which etcd would log
 			left = append(left, name+": it is not a known setting of the server")
 			continue
 		}
 		environ = append(environ, name+"="+cmp.Or(value, env[name]))
 	}
 	return flags, environ, left
-}
-
-// isFlag reports whether Theseus or a known release of etcd has a flag.
-func isFlag(name string) bool {
-	return setting.History()[name].Name != "" || setting.OnlyEtcd2(name) ||
-		slices.ContainsFunc(config.Describe("").Flags, func(f config.FlagHelp) bool { return f.Name == name })
 }
