@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"theseus/internal/ops/output/sanitize"
 	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/output/sanitize"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/lists"
 )

@@ -1,6 +1,8 @@
 package frame
 
 import (
+	"slices"
+
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/shared/lists"
@@ -18,6 +20,16 @@ func (c *call) report(gaps []outcome.Gap) outcome.Report {
 	})...)
 }
 
+// reportOfRun is report, except that the gaps of a first plan must not keep the second from running. That run
+// finds those that are left.
+func (c *call) reportOfRun(gaps []outcome.Gap) outcome.Report {
+	if c.part.precedes() {
+		c.firstGaps = append(c.firstGaps, gaps...)
+		return outcome.Of()
+	}
+	return c.report(gaps)
+}
+
 // conclude prints what is missing from the result, and returns the exit code as an error.
 func (c *call) conclude(r outcome.Report) error {
 	c.print(r.Text())
@@ -26,10 +38,10 @@ func (c *call) conclude(r outcome.Report) error {
 
 // nothingToDo ends a command whose plan has no steps, unless another plan follows.
 func (c *call) nothingToDo(p Plan) error {
-	if c.dryRun || c.part == firstPlan || c.part == middlePlan {
+	if c.dryRun || c.part.precedes() {
 		return nil
 	}
-	report := c.report(p.Gaps)
+	report := c.report(slices.Concat(c.firstGaps, p.Gaps))
 	c.event(event{Event: "end", Text: endUnchanged, Report: &report})
 	return c.conclude(report)
 }

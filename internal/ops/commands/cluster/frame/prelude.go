@@ -28,6 +28,9 @@ const (
 	secondPlan      // after this process has run another plan
 )
 
+// precedes reports whether another plan follows.
+func (p part) precedes() bool { return p == firstPlan || p == middlePlan }
+
 // question asks the operator to confirm the plan.
 func (p part) question() string {
 	switch p {

@@ -64,6 +64,7 @@ type call struct {
 
 	superseded bool // another run has taken the lock from this one
 	diagnoses  Diagnosis
+	firstGaps  []outcome.Gap // of the runs before the last plan
 }
 
 // open reads the inventory and, unless this is a dry run, locks its state directory.
@@ -349,7 +350,7 @@ func (c *call) walk(job Job, run *Run) error {
 		c.addFixes(ctx, stop, nil, p)
 		return c.stop(stop)
 	}
-	report := c.report(slices.Concat(p.Gaps, run.gaps))
+	report := c.reportOfRun(slices.Concat(p.Gaps, run.gaps))
 	c.event(event{Event: "end", Text: endDone, After: lists.Map(p.After, advice.Next.String), Report: &report})
 	if result, _ := run.Result(); result.String() != "" && len(run.amended) == 0 {
 		c.print("\nverified: " + sanitize.Text(result.String()))

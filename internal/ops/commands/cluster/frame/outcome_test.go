@@ -1,0 +1,50 @@
+package frame
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"theseus/internal/ops/cli/command"
+	"theseus/internal/shared/advice"
+)
+
+// omittingJob is a swapJob whose plan leaves a member out.
+type omittingJob struct{ swapJob }
+
+func (j *omittingJob) Plan(ctx context.Context, env *Env) (Plan, error) {
+	p, err := j.swapJob.Plan(ctx, env)
+	p.Omit("m2", "m2 is left out", advice.Action("start it"))
+	return p, err
+}
+
+func TestOutcome(t *testing.T) {
+	for name, c := range map[string]struct {
+		supply, job Job
+		code        int
+		last        string
+	}{
+		"done":                    {nil, &swapJob{}, 0, `"text":"done","outcome":"complete"`},
+		"nothing to do":           {nil, &swapJob{idle: true}, 0, `"text":"unchanged","outcome":"complete"`},
+		"a member is left out":    {nil, &omittingJob{}, 3, `"outcome":"incomplete","gaps"`},
+		"refused":                 {nil, &swapJob{unmet: true}, 3, `"outcome":"refused"`},
+		"failed":                  {nil, &swapJob{failAt: "swap"}, 1, `"outcome":"failed"`},
+		"a gap in the first plan": {&omittingJob{}, &swapJob{}, 0, `"text":"done","outcome":"complete"`},
+		"and no second plan":      {&omittingJob{}, &swapJob{idle: true}, 3, `"text":"unchanged","outcome":"incomplete"`},
+	} {
+		change := Command{Name: "change", New: func(*pflag.FlagSet) Job { return c.job }}
+		change.Supply = func(*pflag.FlagSet, Job) Job { return c.supply }
+		tool := &cobra.Command{Use: "cluster"}
+		tool.AddCommand(change.Cobra())
+		var out strings.Builder
+		file := newOperator(t, onThisHost(t)).file
+		code := command.Main(tool, []string{"change", "--yes", "-o", "json", "-f", file}, &out, &out)
+		lines := strings.Split(strings.TrimSpace(out.String()), "\n")
+		if code != c.code || !strings.Contains(lines[len(lines)-1], c.last) {
+			t.Errorf("%s: exit code %d, want %d and %s at the end of:\n%s", name, code, c.code, c.last, &out)
+		}
+	}
+}
