@@ -20,9 +20,9 @@ func checkBreakMarks(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	type manifest struct{ Taken time.Time }
-	last := decode[manifest](t, read(t, dir, "last.json")).Taken
-	next := decode[manifest](t, read(t, dir, "next.json")).Taken
+	type manifest struct{ Backup struct{ Taken time.Time } }
+	last := decode[manifest](t, read(t, dir, "last.json")).Backup.Taken
+	next := decode[manifest](t, read(t, dir, "next.json")).Backup.Taken
 	if !marks.Breaks(0, last, next) || !marks.Releases(0, last, next) || marks.Breaks(0, next, next.Add(time.Hour)) {
 		t.Errorf("the marks %v do not show one break, between %s and %s, that was given up", marks, last, next)
 	}
