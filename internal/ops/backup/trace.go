@@ -186,6 +186,7 @@ func (t *tracer) step(ctx context.Context, known lineage.Endings, i int, read bo
 	b := index.Base{Backup: &t.line[i-1]}
 	s := lineage.Step{From: stateOf(b.Backup), To: stateOf(next)}
 	s.Unproven = !raisedByTheseus(b.Backup, next)
+	s.Jumped = next.Compacted >= b.Backup.Revision+KubernetesBump/2 // several etcd members start in term 1
 	if s.From.RestoredAs(s.To) && !s.Unproven && len(known) == 0 {
 		return s
 	}

@@ -109,12 +109,14 @@ type Step struct {
 	Moved bool
 	// Unproven says that a raised term of To has an explanation other than a restore by Theseus.
 	Unproven bool
+	// Jumped says that To was restored with a jump of its revision, which counts even without a raised term.
+	Jumped bool
 	// Unconfirmed has the backups of the endings that To resembles, but was not confirmed to continue.
 	Unconfirmed []string
 }
 
 // restored reports whether Theseus has restored or recovered the cluster during the step.
-func (s Step) restored() bool { return s.From.RestoredAs(s.To) && !s.Unproven }
+func (s Step) restored() bool { return s.Jumped || (s.From.RestoredAs(s.To) && !s.Unproven) }
 
 // Breaks reports whether anything shows that To does not continue From.
 func (s Step) Breaks() bool { return s.Differs || s.From.Diverges(s.To) }

@@ -107,6 +107,9 @@ func TestReseededStoreIsNotTheLostData(t *testing.T) {
 	if all := Endings(nil).After(Step{From: good, To: raised(seeded), Unproven: true}); all.Lost() == nil {
 		t.Error("a restore by another tool passes because the member has raised its term")
 	}
+	if all := Endings(nil).After(Step{From: grown, To: good, Differs: true, Unproven: true, Jumped: true}); all.Lost() != nil {
+		t.Error("a restore with a jump is reported because its etcd members began in term 1")
+	}
 	if old := (&Record{Endings: Endings{{Doubtful: true}}}); old.Current().Lost() == nil {
 		t.Error("a doubtful ending of an earlier release is not reported")
 	}
