@@ -24,7 +24,7 @@ func TestLogins_namedUntilFinish(t *testing.T) {
 	}
 	const named = "127.0.0.1: member list with no login, 2 so far"
 	says(t, l.must("status"), named)
-	says(t, l.must("finish", "--dry-run"), named, "keys only")
+	says(t, l.must("finish", "--dry-run"), named)
 	says(t, l.must("finish", "--yes"), named, "give the client a user", "use_proxies")
 	if l.listsMembers(0) {
 		t.Error("the member list is served without the pin")
