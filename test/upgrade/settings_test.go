@@ -47,6 +47,7 @@ func linesOf(t *testing.T, file string) []string {
 // failingSwap is an executor whose next Swap does something else.
 type failingSwap struct {
 	executor.Full
+	executor.Keeper
 	instead func() error
 }
 
@@ -72,7 +73,7 @@ func TestSettings_surviveAnUndoAndAKill(t *testing.T) {
 	noError(t, err)
 	f.Scratch = true // no backup
 	p, _ := plan.Make(f)
-	x := &failingSwap{Full: executor.Adapt(hosts["m1"])}
+	x := &failingSwap{Full: executor.Adapt(hosts["m1"]), Keeper: hosts["m1"].(executor.Keeper)}
 	o := tool.RunOptions{Inventory: inv, Hosts: map[string]host.Executor{"m1": x}, Plan: p, Dir: inv.State, Yes: true, NoCanary: true}
 
 	x.instead = func() error { return errors.New("no swap") }
