@@ -155,6 +155,7 @@ func (r *promise) verify(ctx context.Context, after *plan.Step) error {
 	if after == nil {
 		v := verify.Verifier{Hosts: g.hosts(), Judge: g.rules(ctx), Limits: r.limits, Screen: r.show}
 		v.Look = func(ctx context.Context) survey.Cluster { return g.judge(ctx).Cluster }
+		v.Doubt = func(g outcome.Gap) { r.ending.Add(g) }
 		return cmp.Or(v.Verify(ctx, r.result()), r.noneLeftOut())
 	}
 	// Waiting would let new writes hide lost ones, but the first status may be from before the log was applied.

@@ -6,17 +6,22 @@ import (
 	"slices"
 	"time"
 
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/health"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 	"theseus/internal/shared/samedata"
 )
 
 // patience outlasts an election, and a member that is applying the end of its log.
 const patience = 20 * time.Second
+
+// doubtRetries is how often the members are compared again after a suspicion, which writes alone can cause.
+const doubtRetries = 3
 
 // Verifier compares a cluster with a result.
 type Verifier struct {
@@ -26,6 +31,8 @@ type Verifier struct {
 	Screen *display.Screen
 	// Look, if set, observes the members. By default they are asked on new connections.
 	Look func(context.Context) survey.Cluster
+	// Doubt, if set, hears of each promised member that seems to have other data, although that cannot be proven.
+	Doubt func(outcome.Gap)
 }
 
 // Verify returns nil once the cluster is in the state want, and otherwise says how it differs.
@@ -71,11 +78,21 @@ func (v Verifier) Verify(ctx context.Context, want safety.Result) error {
 // sameData fails if a member that is promised to serve has other data than the rest. It only warns of other
 // members, so that they do not stop the command that removes them.
 func (v Verifier) sameData(ctx context.Context, want safety.Result) error {
-	found := samedata.Observe(v.Judge.Views, func([]facts.Member) []facts.Member { return v.Look(ctx).Views })
+	look := func([]facts.Member) []facts.Member { return v.Look(ctx).Views }
+	found := samedata.Observe(v.Judge.Views, look)
+	for n := 0; n < doubtRetries && len(found.Unknown) > 0; n++ {
+		found = samedata.Observe(look(nil), look)
+	}
 	for _, e := range want.Members {
 		if f, differs := found.Differs(e.Name); differs && e.State == safety.Serving {
 			return verdict.Refuse(f.Advice(v.Judge.Command("replace", f.Name)), "the data of %s differs: %s", f.Name,
 				f.Why)
+		}
+	}
+	for _, f := range found.Unknown {
+		if v.Doubt != nil && want.Member(f.Name).State == safety.Serving {
+			v.Doubt(outcome.Unverified("the data of "+f.Name+" may differ: "+f.Why,
+				advice.Stepsf("%s compares the members again", advice.Command("top", "--once", "-f", v.Judge.File))))
 		}
 	}
 	if v.Screen == nil {

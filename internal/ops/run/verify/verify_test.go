@@ -2,11 +2,13 @@ package verify
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/shared/facts"
@@ -45,5 +47,28 @@ func TestAMemberThatDiffersIsNotVerified(t *testing.T) {
 		if err := v.Verify(t.Context(), want); (err == nil) != verified {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// TestAnUnprovenDifferenceIsADoubt has a member that is a revision behind while clients write.
+func TestAnUnprovenDifferenceIsADoubt(t *testing.T) {
+	var views []facts.Member
+	for i, name := range []string{"m1", "m2", "m3"} {
+		views = append(views, facts.Member{Name: name, ID: uint64(i + 1), Leader: 1, Healthy: true, Applied: 20, Revision: 10})
+	}
+	views[2].Revision--
+	var gaps []outcome.Gap
+	v := Verifier{Doubt: func(g outcome.Gap) { gaps = append(gaps, g) }}
+	v.Look = func(context.Context) survey.Cluster { // writes go on, so that each look leaves room for the difference
+		for i := range views {
+			views[i].Applied += 5
+			views[i].Revision += 5
+		}
+		return survey.Cluster{Views: slices.Clone(views)}
+	}
+	v.Judge.Cluster = v.Look(t.Context())
+	want := safety.Result{Members: []safety.Expected{{Name: "m3", State: safety.Serving}}}
+	if err := v.sameData(t.Context(), want); err != nil || outcome.Of(gaps...).Outcome != outcome.Unknown {
+		t.Errorf("got %v and the gaps %v", err, gaps)
 	}
 }

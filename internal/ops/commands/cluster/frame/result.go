@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/journal"
@@ -76,9 +77,9 @@ func (r *Run) verifyPlan(ctx context.Context, after *Step) error {
 		if slices.ContainsFunc(later, func(s Step) bool { return s.Settles && s.Member == after.Member }) {
 			member.Settings = nil // a later restart completes them
 		}
-		want = want.For(member)
+		return r.verify(ctx, want.For(member), nil) // the end of the run compares it again
 	}
-	return r.verify(ctx, want)
+	return r.verify(ctx, want, r.AddGap)
 }
 
 // verifyUndo checks that the members that an undo was to bring back run, with the data that they had.
@@ -95,11 +96,12 @@ func (r *Run) verifyUndo(ctx context.Context, steps []Step) error {
 			want.Expect(safety.Expected{Name: s.Member, State: safety.Running})
 		}
 	}
-	return r.verify(context.WithoutCancel(ctx), want)
+	return r.verify(context.WithoutCancel(ctx), want, nil)
 }
 
-func (r *Run) verify(ctx context.Context, want safety.Result) error {
+func (r *Run) verify(ctx context.Context, want safety.Result, doubt func(outcome.Gap)) error {
 	v := verify.Verifier{Hosts: r.Hosts(), Judge: r.Judge(ctx, survey.Cluster{}), Limits: r.Limits, Screen: r.Screen}
+	v.Doubt = doubt
 	if r.Plan.Accepts.Loss != nil {
 		v.Judge.Lost = r.Plan.Accepts.LeftOut
 	}
