@@ -99,6 +99,9 @@ func (c *Cluster) must(err error) {
 
 // awaitVersion waits until the cluster has left its interim version.
 func (c *Cluster) awaitVersion() {
+	if c.o.Binary.Name == "3.0" { // every cluster begins at that version
+		return
+	}
 	c.t.Helper()
 	for _, m := range c.Members {
 		c.must(cluster.Eventually(c.t, func(ctx context.Context) error {

@@ -57,7 +57,7 @@ func (m *Member) define(initial string) {
 				port+"trusted-ca-file", c.CA.Path("ca.pem"), port+"client-cert-auth")
 		}
 	}
-	if c.o.Auth {
+	if c.o.Auth && c.o.Binary.Name != "3.0" {
 		flags = append(flags, "--bcrypt-cost", "4")
 	}
 	flags = append(flags, c.o.Args...)

@@ -99,6 +99,7 @@ theseus cluster restart -f prod.yaml --set snapshot-count=10000 --unset log-leve
 
 func newRestartJob(flags *pflag.FlagSet) frame.Job {
 	j := &restartJob{}
+	j.authOff = consent.Flag(flags, "allow-auth-off", "restart etcd 3.0, although that turns its authentication off")
 	flags.BoolVar(&j.withoutQuorum, "without-quorum", false, "restart even though no quorum is visible, "+
 		"as when certificates have expired; health is checked only after the last member")
 	flags.StringArrayVar(&j.set, "set", nil, "give each member the setting `FLAG=VALUE` (repeatable)")

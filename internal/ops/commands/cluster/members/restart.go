@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"theseus/internal/ops/cli/consent"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/judge/verdict"
@@ -65,6 +66,7 @@ type restartJob struct {
 	set, unset []string
 	merge      bool
 	changes    []setting.Change
+	authOff    *consent.Consent
 }
 
 // Harmless implements frame.Harmless.
@@ -104,6 +106,9 @@ func (j *restartJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, er
 		restarts = append(restarts, MemberRestart{Name: m.Name, Changes: slices.Concat(j.changes, merges)})
 	}
 	if p, restarts, err = j.checkRestarts(ctx, env, j.restartRequest, restarts); err != nil {
+		return p, err
+	}
+	if err := acceptAuthLapse(&p, j.authOff, env.Ask); err != nil {
 		return p, err
 	}
 	x := Restarter{WithoutQuorum: j.withoutQuorum}
