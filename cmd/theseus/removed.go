@@ -54,7 +54,7 @@ func isService(by supervisor) bool {
 	if said, err := strconv.ParseBool(os.Getenv("THESEUS_SERVICE")); err == nil {
 		return said
 	}
-	return by == systemdUnit
+	return by == systemdUnit && os.Getenv("SYSTEMD_EXEC_PID") != "" // without that, a CI job can look like a unit
 }
 
 // endRemoved returns the exit code of a member that is no longer in its cluster, so that it stays stopped.

@@ -106,6 +106,12 @@ func TestWaitEndsWhenThePeerNoLongerReportsTheRemoval(t *testing.T) {
 }
 
 func TestIsService(t *testing.T) {
+	t.Setenv("THESEUS_SERVICE", "")
+	t.Setenv("SYSTEMD_EXEC_PID", "")
+	if isService(systemdUnit) {
+		t.Error("variables that a CI job inherits under an old systemd make it a service")
+	}
+	t.Setenv("SYSTEMD_EXEC_PID", "7")
 	for _, c := range []struct {
 		variable string
 		by       supervisor
