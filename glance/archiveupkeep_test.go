@@ -39,14 +39,14 @@ func TestAFullArchiveIsCalledFull(t *testing.T) {
 	}
 }
 
-func TestEmptiedClusterIsAProblemForAWeek(t *testing.T) {
+func TestEmptiedClusterStaysAProblem(t *testing.T) {
 	now := time.Now()
-	for age, warning := range map[time.Duration]bool{time.Hour: false, 8 * day: true} {
+	for _, age := range []time.Duration{time.Hour, 8 * day} {
 		a := archiveState{Archive: Archive{Advisory: true}, read: now}
 		a.latest.Unsettled = lineage.Endings{{Replaced: now.Add(-age), Open: true}}
 		c := Cluster{Taken: now}
 		a.judge(&c, 0)
-		if len(c.Problems) != 1 || c.Problems[0].Code != "emptied" || c.Problems[0].Warning != warning {
+		if len(c.Problems) != 1 || c.Problems[0].Code != "emptied" || c.Problems[0].Warning {
 			t.Errorf("after %s: %+v", age, c.Problems)
 		}
 	}

@@ -87,7 +87,8 @@ func (s *scene) accountForHosts(c *Cluster) {
 	}
 	if len(failed) > 0 {
 		c.doubt("hosts could not be checked", strings.Join(failed, "; "),
-			advice.Action("correct the access to those hosts, or pass --wait-for-hosts 0 to check only the members"))
+			advice.Actionf("correct the access to those hosts, or check only the members with %s",
+				advice.Command("top", "--once", "--wait-for-hosts", "0")))
 	}
 }
 

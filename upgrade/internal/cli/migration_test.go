@@ -40,7 +40,7 @@ func TestMigrationChangesNothingUnasked(t *testing.T) {
 		}
 	}
 	dir := t.TempDir()
-	const written = 4 // the inventory and three pid files
+	const written = 7 // the inventory, and three pid files with their launch records
 	expect(dir, "http://10.0.0.1:2379", 2, "not an SSH login", 0)
 	expect(dir, "--cluster unasked --dry-run --yes", 0, "free for the backup in backups-unasked", 0)
 	withoutSpace(t, "migrate --cluster unasked --dry-run", 0, "need --no-rehearsal")
