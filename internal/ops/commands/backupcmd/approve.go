@@ -33,25 +33,27 @@ type restored struct {
 }
 
 // approve refuses a state that is not the one asked for, or that loses or exposes something without consent.
-func (f *restoreFlags) approve(s restored) error {
+func (f *restoreFlags) approve(ask consent.Prompt, s restored) error {
 	if err := cmp.Or(s.Older.Refusal(), f.checkJump(s), f.checkV2(s)); err != nil {
 		return err
 	}
 	if why, instead := backup.ShortenedLeases(s.Database.ShortenedLeases, s.Database.LeasesKnownAt); why != "" {
-		if err := f.shortLeases.Require(nil, consent.Loss{Why: why, Instead: instead}); err != nil {
+		if err := f.shortLeases.Require(ask, consent.Loss{Why: why, Question: "Restore them with that TTL?", Instead: instead}); err != nil {
 			return err
 		}
 	}
 	switch {
 	case s.Auth != nil && !s.Auth.Enabled && s.latest.Auth != nil && s.latest.Auth.Enabled:
-		return f.authOff.Require(nil, consent.Loss{
-			Why:     "authentication is on in the archive's latest state and off in this one, so every client would have full access",
-			Instead: advice.Action("select a later state"),
+		return f.authOff.Require(ask, consent.Loss{
+			Question: "Restore it without authentication?",
+			Why:      "authentication is on in the archive's latest state and off in this one, so every client would have full access",
+			Instead:  advice.Action("select a later state"),
 		})
 	case s.V2 != nil && s.V2.AuthLost && f.file == "":
-		return f.authOff.Require(nil, consent.Loss{
-			Why:     "etcd does not return v2 passwords, so v2 authentication would be off, and every client could use the v2 keys",
-			Instead: advice.Again("leave them out with --no-v2", "--no-v2"),
+		return f.authOff.Require(ask, consent.Loss{
+			Question: "Restore it without authentication?",
+			Why:      "etcd does not return v2 passwords, so v2 authentication would be off, and every client could use the v2 keys",
+			Instead:  advice.Again("leave them out with --no-v2", "--no-v2"),
 		})
 	}
 	return nil

@@ -46,7 +46,7 @@ func TestWhatARestoreRefuses(t *testing.T) {
 				s.StartRevision = s.Revision + cmd.jump()
 			}
 			c.state(&s)
-			return asRefusal(cmd.approve(s))
+			return asRefusal(cmd.approve(nil, s))
 		}
 		if err := approve(""); (err != nil) != (c.refusal != "") || (err != nil && !strings.Contains(err.Error(), c.refusal)) {
 			t.Errorf("%s: got %v, want %q", name, err, c.refusal)

@@ -15,6 +15,7 @@ import (
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/backup/replay"
 	"theseus/internal/ops/cli/consent"
+	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/quotafit"
 	"theseus/internal/shared/lists"
@@ -146,7 +147,8 @@ func (c *call) restore(ctx context.Context) error {
 			if at.V2 != nil && len(members) > 0 && !c.keepV2 {
 				state.programs = c.programs(ctx)
 			}
-			return c.approve(state)
+			terminal := runcli.Call{Stdout: c.stdout, Stderr: c.stderr, Format: c.format}
+			return c.approve(terminal.Prompt(ctx), state)
 		},
 	})
 	if err != nil {

@@ -129,6 +129,7 @@ func TestRestoreAsksBeforeALoss(t *testing.T) {
 		"the data was not read":   {dead: func(s []site) { s[0].Data = nil }, from: origin{Auth: off}, flag: "--allow-auth-off"},
 		"v2 passwords are lost":   {from: archive(backup.Manifest{V2: &backup.V2Store{AuthLost: true}}), flag: "--allow-auth-off"},
 		"v2 keys are removed":     {dead: func(s []site) { s[0].Data.HasV2 = true }, from: origin{SHA256: "0"}, flag: "--no-v2"},
+		"a backup with --no-v2":   {dead: func(s []site) { s[0].Data.HasV2 = true }, from: archive(backup.Manifest{NoV2: true}), flag: "--no-v2"},
 		"v2 keys are left out":    {old: restorePlan{DropV2: true}, want: outcome.Incomplete},
 		"a backup without them":   {from: archive(backup.Manifest{V2Err: "denied"}), want: outcome.Incomplete},
 		"a stale backup":          {from: archive(backup.Manifest{Stale: true}), want: outcome.Incomplete},

@@ -89,7 +89,7 @@ func (j *restoreJob) weighLosses(ask consent.Prompt, p *frame.Plan, d *restorePl
 		}
 		p.Gaps, p.Warnings = append(p.Gaps, gap), append(p.Warnings, gap.Why)
 	}
-	if d.Replaced.HasV2 && (from.isSnapshot() || from.Full.V2Err != "") {
+	if d.Replaced.HasV2 && (from.isSnapshot() || from.Full.V2Err != "" || from.Full.NoV2) {
 		loss := consent.Loss{
 			Why:      fmt.Sprintf("the cluster has v2 keys and the %s has none, so they are removed", from.kind()),
 			Question: "Remove the v2 keys?", Instead: advice.Action("restore a backup that has them"),
