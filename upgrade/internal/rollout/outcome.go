@@ -41,6 +41,7 @@ func (r *promise) settleDoubts(ctx context.Context) error {
 	if r.o.Scratch {
 		return nil
 	}
+	r.ending.Add(r.v2Gaps()...)
 	check := advice.Stepsf("%s compares the members again", r.command("check"))
 	if r.owesComparison() {
 		views := r.check.Observe(ctx)

@@ -18,6 +18,7 @@ import (
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/observe/v2check"
 	"theseus/internal/ops/output/plural"
+	"theseus/internal/ops/run/journal"
 	"theseus/internal/shared/advice"
 	"theseus/internal/shared/facts"
 	"theseus/internal/storage/vfs"
@@ -208,6 +209,20 @@ func (r *run) saveV2(t *v2tree.Tree) (*v2tree.Tree, error) {
 	return r.removedV2()
 }
 
+// v2Skipped is the result of that step if it could not put the keys back. The journal keeps it for [run.v2Gaps].
+const v2Skipped = "skipped: the v2 API is off"
+
+// v2Gaps reports v2 keys that the present rollback has not put back, also in an earlier process.
+func (r *run) v2Gaps() []outcome.Gap {
+	step := stepOf(r.walking(), restoreV2Keys)
+	skipped := func(rec record) bool { return rec.Kind == journal.Done && rec.Step == step.ID && rec.Text == v2Skipped }
+	if step.ID == "" || !slices.ContainsFunc(r.j.Records, skipped) {
+		return nil
+	}
+	return []outcome.Gap{outcome.Missing("no member serves the v2 API, so the v2 keys were not put back",
+		advice.Actionf("start the members with --enable-v2, and write the keys in %s again", r.v2File()))}
+}
+
 // restoreV2 puts the saved v2 keys back through the first member that takes them.
 func restoreV2(r *run, ctx context.Context, _ plan.Step) (string, error) {
 	saved, err := r.removedV2()
@@ -223,9 +238,7 @@ func restoreV2(r *run, ctx context.Context, _ plan.Step) (string, error) {
 			return "put back the v2 keys from " + r.v2File(), err
 		}
 	}
-	r.promise.ending.Add(outcome.Missing("no member serves the v2 API, so the v2 keys were not put back",
-		advice.Actionf("start the members with --enable-v2, and write the keys in %s again", r.v2File())))
-	return "skipped: the v2 API is off", nil
+	return v2Skipped, nil
 }
 
 // returnV2 adds the step that puts removed v2 keys back, unless the way has it already.

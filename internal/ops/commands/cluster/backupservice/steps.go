@@ -55,11 +55,10 @@ func Remove(ctx context.Context, run *frame.Run, s *inventory.BackupService) (st
 	if err == nil || ctx.Err() != nil {
 		return "removed", err
 	}
-	run.AddGap(outcome.Missing(
+	return "NOT removed from " + Where(s.Login()), run.SaveGap(outcome.Missing(
 		fmt.Sprintf("the backup service on %s was not removed: %s", Where(s.Login()), remote.OneLine(err)),
 		advice.Actionf("unless that host is lost, disable %s there, and delete its login in /etc/theseus/backup",
 			UnitName(run.Inventory.Cluster))))
-	return "NOT removed from " + Where(s.Login()), nil
 }
 
 // Do implements frame.Job.

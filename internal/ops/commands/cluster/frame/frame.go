@@ -103,7 +103,7 @@ type Env struct {
 	Earlier *Run
 	// Last is the result of the latest run from this state directory, if that succeeded. It is set for Job.Plan.
 	Last safety.Result
-	// Ask is the prompt for a [consent.Consent]. It is set only during Job.Plan and Job.Outdated.
+	// Ask is the prompt for a [consent.Consent]. It is set during Job.Plan, Job.Outdated and the steps.
 	Ask consent.Prompt
 
 	running bool // the steps of a run have begun
@@ -206,6 +206,23 @@ type Run struct {
 // AddGap records that the run will not be complete, even if all its steps succeed. It is not durable, so call it
 // from [Hooks.Finally] or a [Concluder].
 func (r *Run) AddGap(g outcome.Gap) { r.gaps = append(r.gaps, g) }
+
+// keyGaps is the journal value with the gaps that steps have left.
+const keyGaps = "gaps"
+
+// SaveGap is AddGap for a step that a resumed run does not repeat. It is durable.
+func (r *Run) SaveGap(g outcome.Gap) error {
+	saved := r.savedGaps()
+	if slices.ContainsFunc(saved, func(old outcome.Gap) bool { return old.Why == g.Why }) {
+		return nil
+	}
+	return r.Save(keyGaps, append(saved, g))
+}
+
+func (r *Run) savedGaps() (gaps []outcome.Gap) {
+	_, _ = r.Load(keyGaps, &gaps) // only SaveGap writes it, and the journal has checksums
+	return gaps
+}
 
 // Save records a value as JSON. It is durable when Save returns.
 func (r *Run) Save(key string, v any) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"theseus/internal/ops/cli/command"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/shared/advice"
 )
 
@@ -19,6 +20,28 @@ func (j *omittingJob) Plan(ctx context.Context, env *Env) (Plan, error) {
 	p, err := j.swapJob.Plan(ctx, env)
 	p.Omit("m2", "m2 is left out", advice.Action("start it"))
 	return p, err
+}
+
+// gapJob is a swapJob whose first step leaves a gap.
+type gapJob struct{ swapJob }
+
+func (j *gapJob) Do(ctx context.Context, run *Run, s Step) (string, error) {
+	if s.Kind == "stop" {
+		return "", run.SaveGap(outcome.Missing("a service is left", advice.Next{}))
+	}
+	return j.swapJob.Do(ctx, run, s)
+}
+
+func TestGapOfAStepOutlastsAFailure(t *testing.T) {
+	file := newOperator(t, onThisHost(t)).file
+	for i, job := range []*gapJob{{swapJob{failAt: "start"}}, {}} {
+		tool := &cobra.Command{Use: "cluster"}
+		tool.AddCommand(Command{Name: "change", New: func(*pflag.FlagSet) Job { return job }}.Cobra())
+		var out strings.Builder
+		if code := command.Main(tool, []string{"change", "--yes", "-f", file}, &out, &out); code != []int{1, 3}[i] {
+			t.Fatalf("run %d: exit code %d\n%s", i+1, code, &out)
+		}
+	}
 }
 
 func TestOutcome(t *testing.T) {

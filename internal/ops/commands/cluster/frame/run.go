@@ -328,6 +328,9 @@ func (c *call) walk(job Job, run *Run) error {
 	c.print("\n")
 	began := time.Now()
 	c.env.running = true
+	if ask := c.Prompt(ctx); ask != nil {
+		c.env.Ask = func(question string) bool { run.Screen.Clear(); return ask(question) }
+	}
 	if h, ok := job.(Harmless); ok {
 		c.harmless = h.Harmless()
 	}
@@ -350,7 +353,7 @@ func (c *call) walk(job Job, run *Run) error {
 		c.addFixes(ctx, stop, nil, p)
 		return c.stop(stop)
 	}
-	report := c.reportOfRun(slices.Concat(p.Gaps, run.gaps))
+	report := c.reportOfRun(slices.Concat(p.Gaps, run.savedGaps(), run.gaps))
 	c.event(event{Event: "end", Text: endDone, After: lists.Map(p.After, advice.Next.String), Report: &report})
 	if result, _ := run.Result(); result.String() != "" && len(run.amended) == 0 {
 		c.print("\nverified: " + sanitize.Text(result.String()))

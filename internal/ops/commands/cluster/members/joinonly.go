@@ -4,10 +4,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/commands/cluster/frame"
+	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/hostdata"
+	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/shared/advice"
 	"theseus/internal/shared/setting"
 )
 
@@ -34,10 +38,16 @@ func (j *job) planJoinOnly(ctx context.Context, p *frame.Plan, d definition) err
 		return err
 	}
 	why := remote.OneLine(err)
-	if j.installs {
+	initial := d.Settings.InitialCluster
+	switch alone := !strings.Contains(initial, ",") && !strings.Contains(initial, executor.Unknown); {
+	case j.installs && alone:
+		p.Gaps = append(p.Gaps, outcome.Missing(d.Name+" would start an empty cluster if it lost its data: "+why,
+			advice.Action("set --initial-cluster-state=existing in its definition")))
+		fallthrough
+	case j.installs: // otherwise that takes a majority of members without data
 		p.Warnings = append(p.Warnings, fmt.Sprintf("set --initial-cluster-state=existing for %s yourself, or it can "+
 			"start an empty cluster if it loses its data: %s", d.Name, why))
-	} else {
+	default:
 		p.Warnings = append(p.Warnings, "its data is left in place, because it could start an empty cluster "+
 			"without it: "+why)
 	}

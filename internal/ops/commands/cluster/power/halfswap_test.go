@@ -47,3 +47,14 @@ func TestStartNamesAFullDisk(t *testing.T) {
 		t.Errorf("got %v, with the warnings %q", err, p.Warnings)
 	}
 }
+
+func TestStartIsIncompleteUnlessTheMemberWasRemoved(t *testing.T) {
+	for label, gaps := range map[string]int{"": 1, "remove-20270101T000000.000Z": 0} {
+		all := membersOf("dddd")
+		all[3].Usage.Exists, all[3].Usage.HasWAL, all[3].Usage.Swaps.Last = false, false, label
+		p, err := planStart(env, judgeOf("dddd", nil), all)
+		if got := outcome(p, err); got != "m1 m2 m3" || len(p.Gaps) != gaps {
+			t.Errorf("%q: starts %s, with the gaps %v", label, got, p.Gaps)
+		}
+	}
+}

@@ -19,12 +19,7 @@ func outsiders(judge safety.Judge, all []survey.Host) (names []string) {
 	list := survey.MemberList(judge.All())
 	_, counts := judge.Serving()
 	for _, h := range all {
-		mayBe := func(p facts.Peer) bool {
-			if p.Name == "" {
-				return !p.Learner
-			}
-			return p.Name == h.Settings.Name || survey.StandsFor(judge.View(h.Name), p)
-		}
+		mayBe := standsFor(judge, h)
 		switch {
 		case h.Running, judge.MayOn(safety.PowerOn, h) != nil:
 		case slices.ContainsFunc(list, mayBe):
@@ -37,6 +32,26 @@ func outsiders(judge safety.Judge, all []survey.Host) (names []string) {
 		return nil
 	}
 	return names
+}
+
+// standsFor returns the test of whether an entry of a member list may be that of h.
+func standsFor(judge safety.Judge, h survey.Host) func(facts.Peer) bool {
+	return func(p facts.Peer) bool {
+		if p.Name == "" {
+			return !p.Learner
+		}
+		return p.Name == h.Settings.Name || survey.StandsFor(judge.View(h.Name), p)
+	}
+}
+
+// isFormer reports whether h is known to be no member, so that the cluster is complete without it. While nobody serves
+// a member list, only the data that its removal has set aside shows that.
+func isFormer(judge safety.Judge, h survey.Host) bool {
+	list := survey.MemberList(judge.All())
+	if len(list) == 0 {
+		return !h.Usage.HasWAL && strings.HasPrefix(h.Usage.Swaps.Last, "remove-")
+	}
+	return !slices.ContainsFunc(list, standsFor(judge, h))
 }
 
 func refuseOutsider(judge safety.Judge, name string) *verdict.Unmet {

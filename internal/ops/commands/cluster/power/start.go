@@ -28,8 +28,8 @@ import (
 var Start = frame.Command{
 	Name:  "start",
 	Short: "start the members that are stopped",
-	Long: `Starts the stopped members, and waits until they are healthy. It leaves out, with a
-warning, a member that cannot start, has no data, or is defined with force-new-cluster.`,
+	Long: `Starts the stopped members, and waits until they are healthy. It leaves out a member
+that cannot start, has no data, or is defined with force-new-cluster, and then exits with 3.`,
 	Example: "theseus cluster start -f local/cluster.yaml",
 	New: func(flags *pflag.FlagSet) frame.Job {
 		j := &startJob{}
@@ -106,7 +106,11 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 			why = refuseOutsider(judge, h.Name)
 		}
 		if why = cmp.Or(refusal(frame.RefuseHalfSwap(judge, all, h.Name)), why); why != nil {
-			p.Omit(h.Name, fmt.Sprintf("%s is left out: %v", h.Name, why), why.Next)
+			if isFormer(judge, h) {
+				p.LeaveOut(h.Name, fmt.Sprintf("%s is left out: %v: %s", h.Name, why, why.Next))
+			} else {
+				p.Omit(h.Name, fmt.Sprintf("%s is left out: %v", h.Name, why), why.Next)
+			}
 			first = cmp.Or(first, why)
 			continue
 		}

@@ -297,19 +297,20 @@ func lastBackup(ctx context.Context, run *frame.Run, deletes bool) (string, erro
 	if err != nil {
 		return "", err
 	}
-	gaps, err := judgeLastBackup(&m, deletes)
+	gaps, err := judgeLastBackup(&m, deletes, run.Command("abandon"), run.Again())
 	for _, gap := range gaps {
-		run.AddGap(gap)
+		err = cmp.Or(err, run.SaveGap(gap))
 	}
 	return m.String(), err
 }
 
 // judgeLastBackup refuses to delete data that the last backup lacks. If the data stays, that is only a gap. A break
 // in the history is none, because the backup has all that the cluster has.
-func judgeLastBackup(m *backup.Manifest, deletes bool) ([]outcome.Gap, error) {
+func judgeLastBackup(m *backup.Manifest, deletes bool, abandon, again advice.Next) ([]outcome.Gap, error) {
 	gaps := manifest.Gaps(m, manifest.Accepted{Break: true})
 	if deletes && len(gaps) > 0 {
-		next := advice.Or(verdict.TryAgain, advice.Stepsf("to delete the data without it, %s", noBackup))
+		next := advice.Or(verdict.TryAgain,
+			advice.Stepsf("to delete the data without it, run %s, then %s", abandon, again.With("--no-backup")))
 		return nil, verdict.Refuse(next, "the last backup is incomplete: %s", gaps[0].Why)
 	}
 	for i := range gaps {

@@ -4,17 +4,19 @@ import (
 	"testing"
 
 	"theseus/internal/ops/backup"
+	"theseus/internal/shared/advice"
 )
 
 func TestDataIsNotDeletedAfterAnIncompleteBackup(t *testing.T) {
-	if gaps, err := judgeLastBackup(&backup.Manifest{}, true); len(gaps) > 0 || err != nil {
+	abandon, again := advice.Command("cluster", "abandon"), advice.Command("cluster", "destroy", "c")
+	if gaps, err := judgeLastBackup(&backup.Manifest{}, true, abandon, again); len(gaps) > 0 || err != nil {
 		t.Errorf("a complete backup: %v, %v", gaps, err)
 	}
 	withoutV2 := &backup.Manifest{V2Err: "denied"}
-	if _, err := judgeLastBackup(withoutV2, true); err == nil {
+	if _, err := judgeLastBackup(withoutV2, true, abandon, again); err == nil {
 		t.Error("the only copy of the v2 keys may be deleted")
 	}
-	if gaps, err := judgeLastBackup(withoutV2, false); len(gaps) != 1 || err != nil {
+	if gaps, err := judgeLastBackup(withoutV2, false, abandon, again); len(gaps) != 1 || err != nil {
 		t.Errorf("the data stays: %v, %v", gaps, err)
 	}
 }
