@@ -266,8 +266,12 @@ func (x *nerdctl) create(ctx context.Context, r *remake, name string, ports []st
 	command := r.nerdctlCommand()
 	flags, envFile := withoutSecrets(flags)
 	args := slices.Concat([]string{"create", "--pull", "never", "--name", name}, flags, []string{"--entrypoint", command[0], r.ref}, command[1:])
-	// The login may not be allowed to open sshd's pipe by its name, so cat makes another.
-	if err := x.host.StreamScript(ctx, strings.NewReader(envFile), io.Discard, `cat | "$@"`, x.argv("nerdctl", args...)...); err != nil {
+	if envFile == "" {
+		_, err = x.run(ctx, args...)
+	} else { // the login may not be allowed to open sshd's pipe by its name, so cat makes another
+		err = x.host.StreamScript(ctx, strings.NewReader(envFile), io.Discard, `cat | "$@"`, x.argv("nerdctl", args...)...)
+	}
+	if err != nil {
 		return fmt.Errorf("re-create container %s from %s: %w: nothing was changed: fix the error that nerdctl reports", r.name, r.ref, err)
 	}
 	made, ok, err := x.inspect(ctx, name)
