@@ -245,9 +245,9 @@ func hideSecrets(member string, spec *host.Spec) (comments string) {
 	for _, variable := range spec.Env {
 		if name, _, _ := strings.Cut(variable, "="); secret.Setting(variable) != variable {
 			comments += comment("  ", name+" is not shown; "+member+" keeps it from its running process")
-		} else {
-			env = append(env, variable)
+			variable = name + "=" + secret.Mask // a variable that host.env no longer lists would be removed
 		}
+		env = append(env, variable)
 	}
 	command := secret.Args(spec.Command)
 	if !slices.Equal(command, spec.Command) {

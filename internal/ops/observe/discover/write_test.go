@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"theseus/internal/ops/host"
 	"theseus/internal/ops/inventory"
 )
 
@@ -51,5 +52,13 @@ func TestDefaultPeerURLIsNoLogin(t *testing.T) {
 	m := surveyed{Member: &pb.Member{PeerURLs: []string{"http://localhost:2380"}}}
 	if !strings.Contains(m.how(), "--ssh user@HOST") {
 		t.Error(m.how())
+	}
+}
+
+func TestPrintedInventoryStillListsASecretVariable(t *testing.T) {
+	spec := host.Spec{Env: []string{"ETCD_NAME=a", "ETCD_ROOT_PASSWORD=hidden"}}
+	hideSecrets("a", &spec)
+	if want := []string{"ETCD_NAME=a", "ETCD_ROOT_PASSWORD=***"}; !slices.Equal(spec.Env, want) {
+		t.Errorf("host.env is %q", spec.Env)
 	}
 }

@@ -5,13 +5,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/executor/process/profile"
 	"theseus/internal/shared/secret"
+	"theseus/internal/shared/shellquote"
 )
 
 // order returns how the child is to become the member.
@@ -37,12 +43,12 @@ func (x *process) reproducible(program string) error {
 		return fmt.Errorf("the member has its own %s, which a restart from here would lose: "+
 			"run the command in there, or set host.kind to manual", x.own.Confinement)
 	}
+	o := x.order([]string{program})
 	for _, word := range slices.Concat(x.spec.Command, x.spec.Env) {
-		if secret.IsMasked(word) {
+		if secret.IsMasked(word) && (slices.Contains(x.spec.Command, word) || slices.Contains(o.Env, word)) {
 			return errors.New("host.command or host.env has a masked value: write the real one in the place of " + secret.Mask)
 		}
 	}
-	o := x.order([]string{program})
 	if o.Trial = true; len(x.launcher) > 0 {
 		o.Argv = append(o.Argv, x.launcher[0])
 	}
@@ -74,7 +80,7 @@ func (x *process) explain(err error) error {
 // launch starts the child that becomes the member, and gives it a share of the lock:
 // the same open file, so that it is free when both have closed it.
 func (x *process) launch(n note, lock *os.File) error {
-	if err := cmp.Or(x.checkLog(), x.reproducible(n.Program)); err != nil {
+	if err := cmp.Or(x.checkLog(), x.tryLog(), x.reproducible(n.Program), x.checkData(n)); err != nil {
 		return err
 	}
 	log, err := x.openLog()
@@ -98,6 +104,49 @@ func (x *process) launch(n note, lock *os.File) error {
 	return x.writeRecord(r)
 }
 
+// checkData refuses to start a member without a record as a user who cannot open its data. Releases before 0.9.0
+// restarted members as root, which leaves root's files in the user's directory.
+func (x *process) checkData(n note) error {
+	if x.own.source != fromNothing || x.own.UID == 0 || x.own.SwitchesUser {
+		return nil
+	}
+	settings, at := x.settings(n)
+	member := filepath.Join(at(settings.DataDir()), "member")
+	trees, wal := []string{member}, member+"/wal"
+	if dir := settings.Value("wal-dir"); dir != "" {
+		wal = at(dir)
+		trees = append(trees, wal)
+	}
+	needed := []string{member, member + "/snap", member + "/snap/db", wal}
+	entries, _ := os.ReadDir(wal) // it is among the needed ones
+	for _, entry := range entries {
+		if strings.HasSuffix(entry.Name(), ".wal") {
+			needed = append(needed, filepath.Join(wal, entry.Name()))
+		}
+	}
+	for _, name := range needed {
+		info, err := os.Stat(name)
+		if err != nil || profile.OwnerOf(info).UID == x.own.UID {
+			continue
+		}
+		flags := os.O_RDONLY
+		if info.Mode().IsRegular() {
+			flags = os.O_RDWR
+		}
+		if f, err := x.own.Open(name, flags|unix.O_NONBLOCK); err == nil {
+			_ = f.Close() // nothing was written
+		} else if errors.Is(err, fs.ErrPermission) {
+			fix := "chown -R " + x.own.Name() + ":" + fmt.Sprint(x.own.GID)
+			for _, tree := range trees {
+				fix += " " + shellquote.Word(tree)
+			}
+			return fmt.Errorf("the member would run as user %s, who cannot open %s, which belongs to %s: as root, run %s",
+				x.own.Name(), name, profile.OwnerOf(info).Name(), fix)
+		}
+	}
+	return nil
+}
+
 // checkLog refuses a log through which a third user would read the member's output, or the member's user would write
 // to a file of root's. Whoever may write to the directory can plant one.
 func (x *process) checkLog() error {
@@ -117,11 +166,29 @@ func (x *process) checkLog() error {
 	return nil
 }
 
+// tryLog reports, without creating the log, whether a link on its path would make openLog fail.
+func (x *process) tryLog() error {
+	if info, err := os.Stat(x.spec.Log); err == nil && info.Mode()&fs.ModeNamedPipe != 0 {
+		return nil // its reader would take the close for the end
+	}
+	f, err := x.own.OpenFor(x.spec.Log, os.O_APPEND|os.O_WRONLY|unix.O_NONBLOCK|unix.O_NOCTTY)
+	if errors.Is(err, fs.ErrNotExist) {
+		f, err = x.own.OpenFor(filepath.Dir(x.spec.Log), os.O_WRONLY|profile.Unnamed)
+	}
+	if err == nil {
+		return f.Close()
+	}
+	if errors.Is(err, profile.ErrLink) {
+		return fmt.Errorf("open the member's log: %w: set host.log to a path without links", err)
+	}
+	return nil
+}
+
 // openLog opens the log for appending. etcd logs its variables, so a log of our own is for the member's user alone.
 func (x *process) openLog() (*os.File, error) {
 	const flags = os.O_APPEND | os.O_WRONLY | os.O_CREATE
 	_, missing := os.Stat(x.spec.Log)
-	f, err := os.OpenFile(x.spec.Log, flags, 0o600)
+	f, err := x.own.OpenFor(x.spec.Log, flags)
 	if err != nil {
 		return nil, err
 	}

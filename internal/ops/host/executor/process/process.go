@@ -76,7 +76,7 @@ func local() *executor.Host {
 
 // look returns a copy of x that knows what the member inherits, the note, and the process if it runs.
 func (x *process) look() (seen *process, n note, p proc, err error) {
-	if n, err = x.note(); err == nil {
+	if n, err = x.anyNote(); err == nil {
 		p, err = x.find()
 	}
 	if err != nil {
@@ -84,7 +84,10 @@ func (x *process) look() (seen *process, n note, p proc, err error) {
 	}
 	seen = x.with(x.inherit(n, p))
 	if !filepath.IsAbs(x.spec.Command[0]) { // the member's directory and PATH may lead elsewhere
-		n, err = seen.note()
+		n, err = seen.anyNote()
+	}
+	if err == nil && (seen.own.UID != n.author || seen.own.SwitchesUser) { // otherwise a start runs it as its author
+		err = x.trust(n)
 	}
 	return seen, n, p, err
 }
@@ -132,7 +135,18 @@ func (x *process) Inspect(ctx context.Context) (executor.State, error) {
 
 // Stage makes sure that the state files and the log can be written, and returns p's version.
 func (x *process) Stage(ctx context.Context, p executor.Program) (string, error) {
+	if _, err := x.note(); err != nil { // p may come from it
+		return "", err
+	}
 	return local().StageBinary(ctx, x, p)
+}
+
+// Keep implements [executor.Keeper]. It runs the copy, whose original the note may name.
+func (x *process) Keep(ctx context.Context, st executor.State, label string) (executor.Program, error) {
+	if _, err := x.note(); err != nil {
+		return executor.Program{}, err
+	}
+	return x.Keeper.Keep(ctx, st, label)
 }
 
 func (x *process) CheckSwap(ctx context.Context, program string, _ []string) error {

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -35,6 +36,8 @@ type note struct {
 	From    string `json:"from"` // the inventory's program when the note was made
 	definition
 	Kept []definition `json:"kept,omitempty"`
+	// author is the unprivileged user who has written it, if root reads it. Root must run nothing that it names.
+	author int
 }
 
 const noteVersion = 1
@@ -59,24 +62,51 @@ func (x *process) firstNote() note {
 	return first
 }
 
-// note reads the note, or makes the one that the inventory stands for. When the
-// inventory's program has been changed since, the operator's word is the newer one.
+// note is anyNote for a caller that may run the programs in it, or write it again.
 func (x *process) note() (note, error) {
-	first := x.firstNote()
+	n, err := x.anyNote()
+	return n, cmp.Or(err, x.trust(n))
+}
+
+// trust refuses an unprivileged user's note.
+func (x *process) trust(n note) error {
+	if n.author == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s.program belongs to user %s, so root does not run the programs that it names: "+
+		"run the command as that user, or check those programs and give the file to root", x.spec.PIDFile, profile.User{UID: n.author}.Name())
+}
+
+// anyNote reads the note, or makes the one that the inventory stands for. When the
+// inventory's program has been changed since, the operator's word is the newer one.
+func (x *process) anyNote() (note, error) {
+	n, err := x.readNote()
+	if errors.Is(err, os.ErrNotExist) || err == nil && n.From != x.spec.Command[0] {
+		return x.firstNote(), nil
+	}
+	return n, err
+}
+
+// readNote reads the file, and follows no link.
+func (x *process) readNote() (note, error) {
 	file := x.spec.PIDFile + ".program"
-	raw, err := os.ReadFile(file)
-	if errors.Is(err, os.ErrNotExist) {
-		return first, nil
+	f, err := os.OpenFile(file, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	if errors.Is(err, unix.ELOOP) {
+		return note{}, fmt.Errorf("read %s: it is a link: set the program in host.command, and remove the link", file)
 	}
 	if err != nil {
 		return note{}, fmt.Errorf("read the state file: %w: run as the user who started the upgrade", err)
 	}
+	defer func() { _ = f.Close() }()
 	var n note
-	if err := json.Unmarshal(raw, &n); err != nil || n.Version != noteVersion || n.Program == "" {
+	info, err := f.Stat()
+	if err != nil || json.NewDecoder(f).Decode(&n) != nil || n.Version != noteVersion || n.Program == "" {
 		return note{}, fmt.Errorf("read %s: not a version %d state file: set the program in host.command, and remove the file", file, noteVersion)
 	}
-	if n.From != x.spec.Command[0] {
-		return first, nil
+	first := x.firstNote()
+	harmless := n.From == first.From && len(n.Kept) == 0 && n.Program == first.Program && slices.Equal(n.Words, first.Words)
+	if os.Geteuid() == 0 && !harmless {
+		n.author = profile.OwnerOf(info).UID
 	}
 	return n, nil
 }

@@ -2,8 +2,6 @@ package process
 
 import (
 	"context"
-	"encoding/json"
-	"os"
 	"slices"
 
 	"theseus/internal/ops/host/executor"
@@ -13,9 +11,10 @@ import (
 // inventory that is written after a swap names the new program.
 func (x *process) Recall(ctx context.Context) ([]executor.Earlier, error) {
 	var named []string
-	var n note
-	raw, _ := os.ReadFile(x.spec.PIDFile + ".program") // Inspect reports a note that cannot be read
-	if json.Unmarshal(raw, &n) == nil && n.Version == noteVersion {
+	if n, err := x.readNote(); err == nil { // Inspect reports a note that cannot be read
+		if err := x.trust(n); err != nil {
+			return nil, err
+		}
 		for _, kept := range slices.Backward(n.Kept) {
 			named = append(named, kept.Program)
 		}

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -109,8 +110,11 @@ func (x *process) orDefault(n note, saved inheritance, err error) inheritance {
 	case errors.Is(err, errForeignRecord):
 		own.whyNothing = x.recordFile() + " " + errForeignRecord.Error()
 	case !errors.Is(err, fs.ErrNotExist):
-		own.err = fmt.Errorf("read how the member ran: %w: run the command as root, or remove %s to start it with defaults",
-			err, x.recordFile())
+		next := "remove " + x.recordFile() + " to start it with defaults"
+		if os.Geteuid() != 0 {
+			next = "run the command as root, or " + next
+		}
+		own.err = fmt.Errorf("read how the member ran: %w: %s", err, next)
 	}
 	user := profile.Self()
 	l, _ := x.with(own).next(context.Background(), n) // Definition reports the error
@@ -123,9 +127,8 @@ func (x *process) orDefault(n note, saved inheritance, err error) inheritance {
 	return own
 }
 
-// data returns the member's data directory and its owner. For one that is missing, that is the owner of the nearest
-// directory above it.
-func (x *process) data(n note) (dir string, owner profile.User) {
+// settings returns those of the next start, and a function that makes a path among them absolute.
+func (x *process) settings(n note) (setting.Member, func(string) string) {
 	ctx := context.Background()
 	l, err := x.next(ctx, n)
 	if err != nil {
@@ -136,7 +139,14 @@ func (x *process) data(n note) (dir string, owner profile.User) {
 	if file := settings.ConfigFile(); file != "" {
 		settings, _ = executor.ReadSettings(ctx, l.OnHost(local().ReadFile)) // CheckStart reports the error
 	}
-	dir = filepath.Clean(executor.From(l.Dir)(settings.DataDir()))
+	return settings, executor.From(l.Dir)
+}
+
+// data returns the member's data directory and its owner. For one that is missing, that is the owner of the nearest
+// directory above it.
+func (x *process) data(n note) (dir string, owner profile.User) {
+	settings, absolute := x.settings(n)
+	dir = filepath.Clean(absolute(settings.DataDir()))
 	at := dir
 	for _, err := os.Lstat(at); err != nil && at != filepath.Dir(at); _, err = os.Lstat(at) {
 		at = filepath.Dir(at)
@@ -196,14 +206,47 @@ func (x *process) observe(n note, p proc) (own inheritance, err error) {
 	if l.Dir != bare.base().Dir {
 		own.Dir = ""
 	}
-	if slices.ContainsFunc(x.launcher, func(word string) bool { return filepath.Base(word) == "nice" }) {
-		own.Resources.Nice = 0
-	}
+	own.Resources.Nice = niceBefore(x.launcher, own.Resources.Nice, os.Geteuid() == 0)
 	wrapper, _ := profile.Read(p.pid) // one that cannot be read is root's
 	if own.SwitchesUser = x.switchesUser(l) || (err != nil && wrapper.UID != own.UID); own.SwitchesUser {
 		own.Profile = beforeSwitch(own.Profile)
 	}
 	return own, nil
+}
+
+// niceBefore returns the nice value from which a launcher arrives at the member's.
+func niceBefore(launcher []string, nice int, root bool) int {
+	const lowest, highest = -20, 19
+	before := nice
+	for i, word := range launcher {
+		if filepath.Base(word) == "nice" {
+			before -= niceAdjustment(launcher[i+1:])
+		}
+	}
+	if !root { // nice runs its command even if it may not lower the value, and this user could not set a lower one
+		return min(max(before, min(nice, 0)), max(nice, 0))
+	}
+	if nice == highest { // nice stops there
+		before = max(before, 0)
+	}
+	return min(max(before, lowest), highest)
+}
+
+// niceAdjustment reads the arguments of nice: -n 5, -n5, --adjustment=5, --adjustment 5, or the obsolete -5.
+func niceAdjustment(args []string) int {
+	adjustment := 10
+	for ; len(args) > 0 && strings.HasPrefix(args[0], "-") && args[0] != "--"; args = args[1:] {
+		value := strings.TrimPrefix(args[0][1:], "n")
+		if strings.HasPrefix(args[0], "--a") {
+			_, value, _ = strings.Cut(args[0], "=")
+		}
+		if value == "" && len(args) > 1 {
+			args = args[1:]
+			value = args[0]
+		}
+		adjustment, _ = strconv.Atoi(value) // nice refuses anything else
+	}
+	return adjustment
 }
 
 // beforeSwitch returns the profile for a command that changes to the member's user by itself. It begins with this
@@ -259,11 +302,20 @@ func (x *process) readRecord(n note) (inheritance, error) {
 		return inheritance{}, fmt.Errorf("it is not a version %d record", recordVersion)
 	}
 	dir, owner := x.with(own).data(n)
-	handedOver := owner.UID != 0 && owner.UID != own.DataOwner && owner.UID != own.UID && !own.SwitchesUser
+	_, missing := os.Stat(dir)
+	handedOver := missing == nil && owner.UID != 0 && owner.UID != own.DataOwner && owner.UID != own.UID && !own.SwitchesUser
 	if handedOver || (own.PIDFile != x.spec.PIDFile && own.DataDir != dir) {
 		return inheritance{}, errForeignRecord
 	}
 	if author := profile.OwnerOf(info); !trusted(author.UID) {
+		if missing != nil && author.UID != owner.UID { // owner is that of a directory above, often root
+			home, err := os.Stat(filepath.Dir(x.recordFile()))
+			if err != nil || home.Mode().Perm()&0o002 != 0 || author.UID != own.UID {
+				return inheritance{}, fmt.Errorf("user %s has written it, and %s is missing, so nothing shows that the member is theirs "+
+					"(if it is, create that directory for them)", author.Name(), dir)
+			}
+			owner = author
+		}
 		if own.untrusted = true; author.UID != owner.UID || author.UID != own.UID {
 			return inheritance{}, errForeignRecord
 		}
@@ -300,7 +352,7 @@ func (x *process) listed() []string {
 }
 
 func (x *process) writeRecord(r launchRecord) error {
-	n, err := x.note()
+	n, err := x.anyNote()
 	if err != nil {
 		return err
 	}
@@ -340,8 +392,14 @@ func (x *process) remember() error {
 
 // base returns the directory and the variables that Start runs the command with.
 func (x *process) base() executor.Launch {
-	env := setting.Environment(x.own.Env)
+	inherited := setting.Environment(x.own.Env)
+	env := maps.Clone(inherited)
 	maps.DeleteFunc(env, func(name, _ string) bool { return slices.Contains(x.own.Listed, name) })
-	maps.Copy(env, setting.Environment(x.spec.Env))
+	for name, value := range setting.Environment(x.spec.Env) {
+		if kept, ok := inherited[name]; ok && value == secret.Mask { // as a printed inventory has it
+			value = kept
+		}
+		env[name] = value
+	}
 	return executor.Launch{Env: env, Dir: cmp.Or(x.spec.Dir, x.own.Dir, x.toolDir)}
 }

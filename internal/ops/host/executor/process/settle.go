@@ -20,6 +20,9 @@ func (x *process) Settle(ctx context.Context, around executor.Neighbors) (execut
 	if !host.IsCopy(n.Program) || !strings.Contains(named, "/") {
 		return executor.Settlement{}, nil
 	}
+	if err := x.trust(n); err != nil {
+		return executor.Settlement{}, err
+	}
 	if obstacle, err := host.Obstacle(ctx, own, around); obstacle != "" || err != nil {
 		return executor.Settlement{}, err
 	}

@@ -20,6 +20,9 @@ func (x *process) Candidate(ctx context.Context, p executor.Program) (executor.C
 	if x.own.SwitchesUser {
 		c.PID = "" // it may be the launcher's
 	}
+	if n.author != 0 { // a trial would run as root
+		c.Version, c.Try = nil, nil
+	}
 	c.Ready = func(ctx context.Context) error { return x.ready(ctx, cmp.Or(p.Binary, n.Program)) }
 	return c, err
 }
@@ -35,7 +38,7 @@ func (x *process) ready(ctx context.Context, program string) error {
 	if err := local().Writable(ctx, filepath.Dir(x.spec.PIDFile), x.spec.Log); err != nil {
 		return err
 	}
-	if err := x.checkLog(); err != nil {
+	if err := cmp.Or(x.checkLog(), x.tryLog()); err != nil {
 		return err
 	}
 	return x.reproducible(program)

@@ -10,6 +10,9 @@ import (
 	"theseus/internal/storage/vfs"
 )
 
+// ErrLink matches the error of [User.OpenFor] for a file that only root's rights would reach through a user's link.
+var ErrLink = errors.New("controls a link on its path")
+
 // OwnerOf returns a file's user and group.
 func OwnerOf(info fs.FileInfo) User {
 	stat := info.Sys().(*syscall.Stat_t)
