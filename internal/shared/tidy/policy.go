@@ -55,6 +55,7 @@ var rooms = []room{
 	{name: "internal/ops/output/bytesize", pure: true},
 	{name: "internal/shared/setting", imports: []string{"internal", "version"}, pure: true},
 	{name: "internal/shared/memberurl"},
+	{name: "internal/shared/secret", imports: []string{"internal"}, pure: true},
 	{name: "internal/shared/shellquote", pure: true},
 	{name: "internal/shared/promtext", pure: true},
 	{name: "internal/shared/advice", imports: []string{"internal/shared/shellquote"}, pure: true},

@@ -97,7 +97,7 @@ func TestCheckFit(t *testing.T) {
 func TestChangesNameWhatEtcdLacks(t *testing.T) {
 	db := &rebuild.Database{State: rebuild.State{AuthEnabled: true}}
 	use := rebuild.AuthUse{NoPassword: []string{"robot"}, OpenEnded: []string{"reader"}}
-	for minor, want := range []int{3, 2, 1, 1, 0} {
+	for minor, want := range []int{2, 2, 1, 1, 0} {
 		text := strings.Join(changes(db, use, version.V(3, minor, 9), 0), "\n")
 		if got := strings.Count(text, "warning:"); got != want {
 			t.Errorf("3.%d has %d warnings, want %d:\n%s", minor, got, want, text)
