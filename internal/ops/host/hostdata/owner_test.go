@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"theseus/internal/ops/host"
+	"theseus/test/cluster"
 )
 
 func TestMissingDataDirectoryGoesToTheMember(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("needs root")
+		cluster.Missing(t, "needs root")
 	}
 	dir := t.TempDir()
 	must(t, os.Chown(dir, 4321, 4321))

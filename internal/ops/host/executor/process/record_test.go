@@ -17,6 +17,7 @@ import (
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/host/executor/process/profile"
 	"theseus/internal/shared/setting"
+	"theseus/test/cluster"
 	"theseus/test/hosttest"
 )
 
@@ -31,7 +32,7 @@ type site struct {
 
 func newSite(t *testing.T, launcher ...string) site {
 	if os.Geteuid() != 0 {
-		t.Skip("needs root")
+		cluster.Missing(t, "needs root")
 	}
 	dir := t.TempDir()
 	s := site{t: t, dir: dir}
@@ -197,7 +198,7 @@ func TestRefusalsComeBeforeTheStop(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			s := newSite(t)
 			if exec.Command("unshare", "-n", "true").Run() != nil && strings.Contains(c.start, "unshare") {
-				t.Skip("needs a network namespace")
+				cluster.Missing(t, "needs a network namespace")
 			}
 			s.startByHand(c.start)
 			s.shell(c.then)
