@@ -86,7 +86,11 @@ func upgradeSample(t *testing.T, file string, setUp func(l *live, text string)) 
 			t.Errorf("under %s: %v, %v", version, got, err)
 		}
 	}
-	l.must("apply", "--yes")
+	apply := []string{"apply", "--yes"}
+	if filepath.Base(file) == "static-pod.yaml" { // the stand-in for the kubelet has no image store
+		apply = append(apply, "--allow-unkept-program")
+	}
+	l.must(apply...)
 	expect("Theseus")
 	if tier.Runs(tier.Release) {
 		l.must("rollback")

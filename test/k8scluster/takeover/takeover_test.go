@@ -64,7 +64,7 @@ func withUpgrade(r *release) {
 	inventory = fmt.Appendf(inventory, "backup: {archive: \"dir:backups\"}\ntarget: {image: %q}\nlimits: {stall: 30s}\n", r.newImage)
 	must(r.t, os.WriteFile(file, inventory, 0o600))
 
-	r.theseus("upgrade", "apply")
+	r.theseus("upgrade", "apply", "--allow-unkept-program") // the images were loaded from files, and have no digest
 	r.rolledOut(r.newImage)
 	r.verify()
 	r.wantVersion(oldVersion, true)
