@@ -86,11 +86,11 @@ func upgradeSample(t *testing.T, file string, setUp func(l *live, text string)) 
 			t.Errorf("under %s: %v, %v", version, got, err)
 		}
 	}
-	apply := []string{"apply", "--yes"}
+	flags := []string{"--yes"}
 	if filepath.Base(file) == "static-pod.yaml" { // the stand-in for the kubelet has no image store
-		apply = append(apply, "--allow-unkept-program")
+		flags = append(flags, "--allow-unkept-program")
 	}
-	l.must(apply...)
+	l.must("apply", flags...)
 	expect("Theseus")
 	if tier.Runs(tier.Release) {
 		l.must("rollback")
