@@ -29,15 +29,15 @@ theseus upgrade init --cluster prod --endpoints http://127.0.0.1:12379 -o prod.y
 // siteSpecific matches what depends on where and how the members run: addresses and host entries.
 var siteSpecific = regexp.MustCompile(`http://[\d.:]+|\{kind: .*\}`)
 
-// TestUpgradeInventory checks that the upgrade guide shows the inventory as "upgrade init" writes it.
+// TestUpgradeInventory checks that the reference shows the inventory as "upgrade init" writes it.
 func TestUpgradeInventory(t *testing.T) {
 	t.Parallel()
-	blocks := readPage(t, filepath.Join(cluster.Root(), "docs", "operate", "upgrade.md")).blocks
+	blocks := readPage(t, filepath.Join(cluster.Root(), "docs", "reference", "upgrades.md")).blocks
 	shown := slices.IndexFunc(blocks, func(b block) bool { return b.language == "yaml" })
 	if shown < 0 {
-		t.Fatal("upgrade.md shows no inventory")
+		t.Fatal("upgrades.md shows no inventory")
 	}
-	path := linkPrograms(t, []cluster.Binary{cluster.Theseus(t)}) + ":" + os.Getenv("PATH")
+	path := linkPrograms(t, cluster.Theseus(t).Path) + ":" + os.Getenv("PATH")
 	ctx, cancel := context.WithTimeout(t.Context(), pageTimeout)
 	defer cancel()
 	cmd := isolated(ctx, t, initScript)
@@ -51,6 +51,6 @@ func TestUpgradeInventory(t *testing.T) {
 	}
 	mask := func(s string) string { return siteSpecific.ReplaceAllString(s, "...") }
 	if diff := cmp.Diff(mask(string(written)), mask(blocks[shown].text)); diff != "" {
-		t.Errorf("upgrade.md:%d (-written +shown):\n%s", blocks[shown].line, diff)
+		t.Errorf("upgrades.md:%d (-written +shown):\n%s", blocks[shown].line, diff)
 	}
 }

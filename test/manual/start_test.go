@@ -16,29 +16,39 @@ import (
 )
 
 // pageTimeout ends a page whose cluster never becomes healthy.
-const pageTimeout = 4 * time.Minute
+const pageTimeout = 8 * time.Minute
 
 func TestOneMember(t *testing.T) {
-	runPage(t, "one-member.md", cluster.Theseus(t))
+	t.Parallel()
+	runPage(t, "one-member.md", "", cluster.Theseus(t).Path)
 }
 
 func TestThreeMembers(t *testing.T) {
-	runPage(t, "three-members.md", cluster.Theseus(t))
-}
-
-// TestMigrate starts from etcd 3.4, because later releases take seconds for every stop.
-func TestMigrate(t *testing.T) {
-	runPage(t, "migrate.md", cluster.Theseus(t), cluster.Etcd(t, "3.4"))
-}
-
-// runPage runs a Start page in an empty directory, with the programs on the PATH.
-func runPage(t *testing.T, name string, programs ...cluster.Binary) {
 	t.Parallel()
+	runPage(t, "three-members.md", "", cluster.Theseus(t).Path)
+}
+
+// localReleases makes "upgrade --to" take etcd's archives from a directory, because a page has no network.
+const localReleases = `theseus() {
+  case " $* " in *" --to "*) set -- "$@" --releases %q ;; esac
+  command theseus "$@"
+}
+`
+
+// TestUpgrade takes a real etcd 3.5 to 3.7, back again, and then to Theseus.
+func TestUpgrade(t *testing.T) {
+	t.Parallel()
+	setup := fmt.Sprintf(localReleases, cluster.EtcdArchives(t, "3.6", "3.7"))
+	runPage(t, "upgrade.md", setup, cluster.Theseus(t).Path, cluster.Peer(t, "3.5", "etcd"), cluster.Peer(t, "3.5", "etcdctl"))
+}
+
+// runPage runs the shell code in setup and then a Start page, in an empty directory and with the programs on the PATH.
+func runPage(t *testing.T, name, setup, theseus string, others ...string) {
 	blocks := readPage(t, filepath.Join(cluster.Root(), "docs", "start", name)).blocks
 	outputs := t.TempDir()
 	output := func(b block) string { return filepath.Join(outputs, fmt.Sprint(b.line)) }
 
-	script := "set -e\n"
+	script := "set -e\n" + setup
 	for _, b := range blocks {
 		if b.language == "sh" {
 			script += fmt.Sprintf("{\n%s} >%q 2>&1\n", b.text, output(b))
@@ -48,7 +58,10 @@ func runPage(t *testing.T, name string, programs ...cluster.Binary) {
 	defer cancel()
 	cmd := isolated(ctx, t, script)
 	cmd.Dir = t.TempDir()
-	cmd.Env = []string{"PATH=" + linkPrograms(t, programs) + ":" + os.Getenv("PATH"), "TMPDIR=" + t.TempDir(), cluster.NoObserve, cluster.NoProgress}
+	cmd.Env = []string{
+		"PATH=" + linkPrograms(t, theseus, others...) + ":" + os.Getenv("PATH"),
+		"HOME=" + t.TempDir(), "TMPDIR=" + t.TempDir(), cluster.NoObserve, cluster.NoProgress,
+	}
 	if text, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%s: the last command below failed: %v\n%s", name, err, text)
 	}
@@ -91,15 +104,15 @@ func isolated(ctx context.Context, t *testing.T, script string) *exec.Cmd {
 }
 
 // linkPrograms returns a directory in which the programs have the names that the pages use.
-func linkPrograms(t *testing.T, programs []cluster.Binary) string {
+func linkPrograms(t *testing.T, theseus string, others ...string) string {
 	t.Helper()
 	dir := t.TempDir()
-	for _, p := range programs {
-		name := "etcd"
-		if p.Ours() {
-			name = "theseus"
-		}
-		if err := os.Symlink(p.Path, filepath.Join(dir, name)); err != nil {
+	links := map[string]string{"theseus": theseus} // THESEUS_BINARY may have another name
+	for _, path := range others {
+		links[filepath.Base(path)] = path
+	}
+	for name, path := range links {
+		if err := os.Symlink(path, filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)
 		}
 	}
