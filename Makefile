@@ -73,7 +73,7 @@ MAKEFLAGS += --no-print-directory
 
 .PHONY: $(SUITES) $(FULL) $(ALL_PARTS) gate parts quick integration help build runner run demo fmt lint vet staticcheck unit unit-server unit-tools peers test nightly suites prove-server prove-commands interop-full \
 	etcd-quick systemd docs bench bench-quick bench-graphs bench-large bench-slow-disks bench-network bench-upgrade \
-	bench-recovery bench-salvage bench-backup bench-apiserver dist publish portable helm workflows clean
+	bench-commands bench-salvage bench-backup bench-apiserver dist publish portable helm workflows clean
 
 build: ## build the binary, build/theseus
 	$(GO) build -o build/theseus ./cmd/theseus
@@ -300,11 +300,12 @@ bench bench-quick bench-graphs bench-large: build peers ## benchmark against etc
 		as=$$([ "$$(id -u)" = 0 ] || echo sudo); $$as apt-get update -qq && $$as apt-get install -y -q nghttp2-client; }
 	$(GO) run ./test/bench $(BENCH)
 
-bench-upgrade: build peers ## migrate (ONLY=warm or cold; needs root) and upgrade etcd 3.4 to 3.7 (ONLY=small or large), under load (GB=0.2)
-	THESEUS_GB=$(GB) THESEUS_BINARY=$(CURDIR)/build/theseus $(GO) test -vet off -timeout 2h -run '^$$' -bench '(Large|Etcd)Upgrade/$(ONLY)' -benchtime 1x ./test/upgrade
+bench-commands: RELEASES = 3.5 3.6 3.7
+bench-commands: build peers ## time each operator command beside the same job by hand; needs runit and sshd (ONLY='^300MB/ssh/cluster' selects rows, V=1 shows their output)
+	THESEUS_ONLY='$(value ONLY)' $(BUILT) $(GO) test -vet off -timeout 0 $(if $(V),-v) -run '^$$' -bench . -benchtime 1x ./test/commandbench
 
-bench-recovery: build ## time and memory of backup take, backup restore, cluster recover and cluster restore (GB=4, VALUE=1100)
-	THESEUS_GB=$(GB) THESEUS_VALUE_BYTES=$(VALUE) THESEUS_BINARY=$(CURDIR)/build/theseus $(GO) test -vet off -timeout 2h -run '^$$' -bench LargeRecovery -benchtime 1x ./test/recovery
+bench-upgrade: build peers ## measure each member's downtime in a migration, with a warm or a cold page cache; needs root (ONLY=warm, GB=0.2)
+	THESEUS_GB=$(GB) THESEUS_BINARY=$(CURDIR)/build/theseus $(GO) test -vet off -timeout 2h -run '^$$' -bench 'LargeUpgrade/$(ONLY)' -benchtime 1x ./test/upgrade
 
 bench-salvage: build peers ## time and memory of a best-effort salvage, and a comparison with bbolt surgery (GB=1, VALUE=1100)
 	$(GO) build -o build/bbolt go.etcd.io/bbolt/cmd/bbolt

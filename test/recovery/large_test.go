@@ -1,7 +1,6 @@
 package recovery_test
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -22,34 +21,6 @@ import (
 )
 
 const megabyte = 1_000_000
-
-// BenchmarkLargeRecovery measures the commands that handle a whole store, at each size in THESEUS_GB
-// (default "0.3,1.3"). It fails if one needs more than 512 MB. docs/benchmarks.md has the method.
-func BenchmarkLargeRecovery(b *testing.B) {
-	valueBytes, err := strconv.Atoi(cmp.Or(os.Getenv("THESEUS_VALUE_BYTES"), "10000"))
-	if err != nil || valueBytes < 1 || valueBytes > megabyte {
-		b.Fatalf("THESEUS_VALUE_BYTES=%s: want 1 to %d", os.Getenv("THESEUS_VALUE_BYTES"), megabyte)
-	}
-	for size := range strings.SplitSeq(cmp.Or(os.Getenv("THESEUS_GB"), "0.3,1.3"), ",") {
-		gb, err := strconv.ParseFloat(size, 64)
-		if err != nil || !(gb >= 0.01 && gb <= 1000) {
-			b.Fatalf("THESEUS_GB=%s: want numbers of gigabytes from 0.01 to 1000, with commas between them", size)
-		}
-		b.Run(size+"GB", func(b *testing.B) {
-			c := clusterops.New(b, largeOptions(cluster.Binary{}))
-			keys := int(gb*1000*megabyte) / valueBytes
-			fill(b, c, keys, valueBytes)
-			fmt.Printf("\n| Values | Command | Took | CPU | Resident | Heap |\n|%s\n", strings.Repeat("---|", 6))
-			rebuildEveryWay(b, c, keys, 512*megabyte, func(command string, cost clusterops.Cost) {
-				fmt.Printf("| %s GB | `%s` | %.1f s | %.1f s | %d MB | %d MB |\n", size, command,
-					cost.Took.Seconds(), cost.CPU.Seconds(), cost.ResidentBytes/megabyte, cost.HeapBytes/megabyte)
-				if testing.Verbose() {
-					fmt.Print(cost.Stdout, cost.Stderr)
-				}
-			})
-		})
-	}
-}
 
 // etcd 3.5 takes a Raft snapshot every 100,000 entries, so all values are in its log too. So are they
 // in the archive's changes, which follow a backup of the empty store.

@@ -24,7 +24,7 @@ func writeTest(t testing.TB, name, content string) {
 }
 
 // waitFor waits until what holds; the test's own deadline is the limit.
-func waitFor(t *testing.T, what string, holds func() bool) {
+func waitFor(t testing.TB, what string, holds func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

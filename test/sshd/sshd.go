@@ -30,7 +30,7 @@ type Server struct {
 
 // Start starts one that takes the key dir/id and nothing else, unless one of more returns
 // further lines for its configuration.
-func Start(t *testing.T, more ...func(*Server) string) *Server {
+func Start(t testing.TB, more ...func(*Server) string) *Server {
 	t.Helper()
 	short.SkipExternal(t)
 	sshd, err := exec.LookPath("/usr/sbin/sshd")
@@ -101,7 +101,7 @@ func (s *Server) Logged(text string) (n int) {
 }
 
 // Knows makes lines the known hosts.
-func (s *Server) Knows(t *testing.T, lines string) {
+func (s *Server) Knows(t testing.TB, lines string) {
 	t.Helper()
 	writeTest(t, filepath.Join(s.Dir, "home", ".ssh", "known_hosts"), lines)
 }

@@ -1,11 +1,8 @@
 package upgrade
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/binary"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,11 +12,8 @@ import (
 	"testing"
 	"time"
 
-	bolt "go.etcd.io/bbolt"
-	"go.etcd.io/etcd/api/v3/mvccpb"
-	"google.golang.org/protobuf/proto"
-
 	generator "theseus/internal/ops/client/traffic"
+	"theseus/test/bigstore"
 	"theseus/test/cluster"
 )
 
@@ -86,30 +80,14 @@ func measureUpgrade(l *live, cold bool) (missed []string) {
 
 // runUnbounded runs a subcommand that must succeed, however long it takes.
 func runUnbounded(l *live, verb string) []byte {
-	out := &timedOutput{began: time.Now()}
+	out := cluster.NewTranscript(nil)
 	cmd := exec.CommandContext(l.t.Context(), l.bin, append(strings.Fields(verb), "-f", l.file)...)
 	cmd.Stdout = out
 	cmd.Stderr = out
 	if err := cmd.Run(); err != nil {
-		l.t.Fatalf("%s: %v\n%s", verb, err, out.text)
+		l.t.Fatalf("%s: %v\n%s", verb, err, out)
 	}
-	return out.text
-}
-
-// timedOutput starts each line with the time at which it began.
-type timedOutput struct {
-	began time.Time
-	text  []byte
-}
-
-func (o *timedOutput) Write(p []byte) (int, error) {
-	for line := range bytes.Lines(p) {
-		if len(o.text) == 0 || o.text[len(o.text)-1] == '\n' {
-			o.text = fmt.Appendf(o.text, "%4.0f s  ", time.Since(o.began).Seconds())
-		}
-		o.text = append(o.text, line...)
-	}
-	return len(p), nil
+	return []byte(out.String())
 }
 
 // restartAll restarts the members in turn, with the executors that the tool uses.
@@ -125,43 +103,10 @@ func restartAll(l *live) {
 	}
 }
 
-// writeDatabase writes an etcd database directly, which is much faster than through Raft. The keys
-// are created in random order, and the values do not compress.
-func writeDatabase(t testing.TB, path string, keys int) {
-	db, err := bolt.Open(path, 0o600, &bolt.Options{NoSync: true, NoFreelistSync: true, InitialMmapSize: keys * 2 * valueBytes})
-	noError(t, err)
-	random, rev := rand.NewChaCha8([32]byte{}), int64(1)
-	for batch := range slices.Chunk(rand.New(random).Perm(keys), 10_000) {
-		noError(t, db.Update(func(tx *bolt.Tx) error {
-			for _, name := range []string{"key", "meta", "members", "members_removed", "cluster"} {
-				_, err := tx.CreateBucketIfNotExists([]byte(name))
-				noError(t, err)
-			}
-			bucket, value := tx.Bucket([]byte("key")), make([]byte, valueBytes)
-			bucket.FillPercent = 1
-			for _, n := range batch {
-				rev++
-				_, _ = random.Read(value) // never fails
-				record, err := proto.Marshal(&mvccpb.KeyValue{Key: largeKey(n), Value: value, CreateRevision: rev, ModRevision: rev, Version: 1})
-				noError(t, err)
-				revision := binary.BigEndian.AppendUint64(nil, uint64(rev))
-				noError(t, bucket.Put(binary.BigEndian.AppendUint64(append(revision, '_'), 0), record))
-			}
-			return nil
-		}))
-	}
-	noError(t, db.Sync())
-	noError(t, db.Close())
-}
-
-func largeKey(n int) []byte {
-	return fmt.Appendf(nil, "/registry/pods/namespace-%03d/pod-%08d", n%1000, n)
-}
-
 // startLarge starts three members of an etcd release from one database, and writes some entries to their log.
 func startLarge(t testing.TB, release string, gb float64) *live {
 	db := filepath.Join(t.TempDir(), "db")
-	writeDatabase(t, db, int(gb*keysPerGB))
+	noError(t, bigstore.Shape{Keys: int(gb * keysPerGB), ValueBytes: valueBytes}.Write(db))
 	l := prepare(t, "http")
 	for i := 1; i <= 3; i++ {
 		l.process(i, cluster.Etcd(t, release), "--quota-backend-bytes", strconv.FormatInt(64<<30, 10))
@@ -178,7 +123,7 @@ func startLarge(t testing.TB, release string, gb float64) *live {
 	c, value := l.client(), strings.Repeat("v", valueBytes)
 	const writers = 64
 	noError(t, generator.Loop(writers, generator.Counted(int64(gb*logPerGB)), func(w, n int) error {
-		_, err := c.Put(t.Context(), string(largeKey(n*writers+w)), value)
+		_, err := c.Put(t.Context(), bigstore.Key(n*writers+w), value)
 		return err
 	}).Err)
 	return l
