@@ -33,7 +33,7 @@ func download(ctx context.Context, cli *clientv3.Client, size int64) (_ *authsta
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	t := taking{o: Options{Source: cli, Progress: func(Progress) {}}}
-	if err := t.stream(ctx, f); err != nil {
+	if err := t.stream(ctx, f, func() {}); err != nil {
 		return nil, fmt.Errorf("download a snapshot: %w", err)
 	}
 	b, err := backend.Open(backend.Options{Path: f.Name(), ReadOnly: true, Streaming: true})

@@ -13,7 +13,8 @@ import (
 	"theseus/internal/ops/backup/retention"
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/objectstore"
-	"theseus/internal/storage/pace"
+	"theseus/internal/ops/output/progress"
+	"theseus/internal/storage/storehash"
 )
 
 // sweep removes the partial files that killed backups of a cluster have left.
@@ -76,7 +77,7 @@ func (t *taking) unproven(ctx context.Context, part string, why error) error {
 	case len(earlier) > 1: // the store refuses to remove them, so they would pile up
 		return why
 	default:
-		err = upload(ctx, s, name, part)
+		err = t.upload(ctx, s, name, part)
 	}
 	if err != nil {
 		return why
@@ -87,16 +88,19 @@ func (t *taking) unproven(ctx context.Context, part string, why error) error {
 	return fmt.Errorf("%w; the snapshot is kept in the archive as %s", why, name)
 }
 
-func upload(ctx context.Context, s objectstore.Store, name, path string) error {
+// upload copies a snapshot to an archive. This machine may be a member's, so the upload yields to the clients.
+func (t *taking) upload(ctx context.Context, s objectstore.Store, name, path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = f.Close() }()
+	paced := t.reader(ctx, f, t.m.Size > storehash.SmallBytes)
+	defer func() { _ = paced.Close() }()
 	return s.Create(ctx, name, struct {
 		io.Reader
 		io.Seeker
-	}{pace.Reader(ctx, f), f})
+	}{io.TeeReader(paced, progress.Begin(ctx, "uploading the snapshot", t.m.Size)), f})
 }
 
 // withdraw removes the objects of a failed upload, unless its manifest may have arrived.

@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"strings"
-	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -138,7 +137,7 @@ type taking struct {
 
 	release func() // ends the hold on the partial snapshot
 
-	turn       sync.Mutex      // held while a witness sends a snapshot
+	digests    digests         // of the witnesses that send a snapshot
 	fileHashed bool            // the source's hash is that of the received file
 	hashless   []bool          // by witness: it has no hash to give, so its keys are compared
 	revisions  samedata.Result // of the witnesses
@@ -190,6 +189,7 @@ func Take(ctx context.Context, o Options) (manifest.Manifest, error) {
 	}
 	t.release = func() {}
 	defer func() { t.release() }()
+	defer t.digests.stop()
 	part, err := t.receive(ctx)
 	if err != nil {
 		return manifest.Manifest{}, err
@@ -310,7 +310,7 @@ func (t *taking) receive(ctx context.Context) (path string, err error) {
 		}
 	}()
 	t.release = scratch.HoldPart(path)
-	err = t.stream(ctx, pace.Writer(f))
+	err = t.stream(ctx, pace.Writer(f), func() { t.beginDigests(ctx) })
 	if err == nil {
 		err = f.Sync()
 	}
@@ -320,8 +320,9 @@ func (t *taking) receive(ctx context.Context) (path string, err error) {
 	return path, err
 }
 
-// stream copies the image. The last 32 bytes are the SHA-256 of all before them.
-func (t *taking) stream(ctx context.Context, to io.Writer) error {
+// stream copies the image. The last 32 bytes are the SHA-256 of all before them. It calls opened when the first bytes
+// have come, from which moment the image's revision is fixed.
+func (t *taking) stream(ctx context.Context, to io.Writer, opened func()) error {
 	paced := t.paced(ctx)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -334,10 +335,8 @@ func (t *taking) stream(ctx context.Context, to io.Writer) error {
 		return sources.Fault{Err: remote.Explain(ctx, err)}
 	}
 	defer snapshot.Close() //nolint:errcheck // only read
-	r := io.Reader(snapshot)
-	if paced {
-		r = pace.Reader(ctx, r)
-	}
+	r := t.reader(ctx, snapshot, paced)
+	defer func() { _ = r.Close() }()
 	sum := storehash.NewChecksum()
 	to = io.MultiWriter(sum, progress.Begin(ctx, "receiving the snapshot", t.total), to)
 	buf := make([]byte, chunkBytes)
@@ -346,6 +345,9 @@ func (t *taking) stream(ctx context.Context, to io.Writer) error {
 		stall.Reset(stallTimeout)
 		if _, werr := to.Write(buf[:n]); werr != nil {
 			return werr
+		}
+		if t.m.Size == 0 && n > 0 {
+			opened()
 		}
 		t.m.Size += int64(n)
 		t.o.Progress(Progress{Stage: Receiving, Done: t.m.Size, Total: t.total})
@@ -376,6 +378,14 @@ func (t *taking) paced(ctx context.Context) bool {
 	source := t.member(t.o.Endpoint)
 	status, err := source.Status(ctx)
 	return err == nil && status.Theseus == "" && !source.NearQuota(ctx)
+}
+
+// reader returns a reader of r that ends with ctx. If it is paced, it yields to the source's clients.
+func (t *taking) reader(ctx context.Context, r io.Reader, paced bool) io.ReadCloser {
+	if paced {
+		return t.member(t.o.Endpoint).Paced(ctx, r)
+	}
+	return pace.Reader(ctx, r, nil)
 }
 
 // mayHaveV2 reports whether to look for v2 data. etcd 3.6 does not start with any, so its HTTP port need not be
@@ -419,7 +429,7 @@ func (t *taking) prove(ctx context.Context, path string) (err error) {
 		return err
 	}
 	t.o.Progress(Progress{Stage: Comparing, Done: t.m.Size, Total: t.m.Size})
-	progress.Note(ctx, "comparing with the members, which hash their data slowly to spare their clients")
+	progress.Note(ctx, "comparing the snapshot with the members")
 	if manifest.V2Only(t.m.Versions.Cluster) {
 		return cmp.Or(t.witnessEtcd2(), t.recordLineage(ctx, path, s))
 	}
@@ -460,18 +470,11 @@ func (t *taking) keep(ctx context.Context, part string) error {
 
 // send is keep for an archive that is no directory.
 func (t *taking) send(ctx context.Context, part string, data []byte) error {
-	f, err := os.Open(part)
-	if err != nil {
-		return err
-	}
-	err = t.far.Create(ctx, t.m.File, struct {
-		io.Reader
-		io.Seeker
-	}{io.TeeReader(pace.Reader(ctx, f), progress.Begin(ctx, "uploading the snapshot", t.m.Size)), f})
+	err := t.upload(ctx, t.far, t.m.File, part)
 	if err == nil {
 		err = changelog.Create(ctx, t.far, t.m.ID+manifest.Suffix, data)
 	}
-	if err = errors.Join(err, f.Close(), pace.Remove(t.fs, part)); err != nil {
+	if err = errors.Join(err, pace.Remove(t.fs, part)); err != nil {
 		t.withdraw(ctx)
 		return fmt.Errorf("upload the backup to the archive: %w; no backup was created", err)
 	}

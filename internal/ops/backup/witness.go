@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -22,8 +21,6 @@ import (
 	"theseus/internal/ops/backup/scratch"
 	"theseus/internal/ops/backup/sources"
 	"theseus/internal/ops/client/remote"
-	"theseus/internal/ops/output/progress"
-	"theseus/internal/storage/pace"
 	"theseus/internal/storage/storehash"
 )
 
@@ -37,7 +34,7 @@ func (t *taking) compareRevisions(ctx context.Context) error {
 }
 
 // testimony gets the hashes of all live members at the revision of the image, which is in the
-// given file. Members that must send a snapshot take turns, because they may share a disk.
+// given file.
 func (t *taking) testimony(ctx context.Context, image string) []manifest.Witness {
 	all := make([]manifest.Witness, len(t.o.Witnesses))
 	t.hashless = make([]bool, len(all))
@@ -72,10 +69,6 @@ func (t *taking) witness(ctx context.Context, w *manifest.Witness, image string)
 	member, err := t.status(ctx, w.Endpoint)
 	if err != nil {
 		return err
-	}
-	if storehash.Stalls(member) && w.Endpoint != t.o.Endpoint {
-		t.turn.Lock()
-		defer t.turn.Unlock()
 	}
 	return t.level(ctx, func() error {
 		h, err := t.hashOf(ctx, w.Endpoint, member, image)
@@ -136,26 +129,23 @@ func (t *taking) member(endpoint string) storehash.Member {
 // hashOf gets a member's hash without stalling it. That of a large etcd member comes from a
 // snapshot; the source has just sent one.
 func (t *taking) hashOf(ctx context.Context, endpoint string, member facts.Member, image string) (facts.Hash, error) {
-	m := t.member(endpoint)
 	switch {
 	case !storehash.Stalls(member):
-		return m.Ask(ctx, member, t.m.Revision)
+		return t.member(endpoint).Ask(ctx, member, t.m.Revision)
 	case storehash.TooOld(member):
 		return facts.Hash{}, storehash.ErrTooOld
 	case endpoint == t.o.Endpoint:
 		t.fileHashed = true
 		return t.hashOfFile(ctx, image)
-	case t.o.Connect == nil:
-		return facts.Hash{}, errors.New("not compared: its store is too large to ask for a hash, and Options.Connect is not set")
 	}
-	cli, err := t.o.Connect(endpoint)
+	d, err := t.digests.take(endpoint)
+	if d == nil && err == nil {
+		d, err = t.digestOf(ctx, endpoint, t.m.Revision)
+	}
 	if err != nil {
 		return facts.Hash{}, err
 	}
-	defer func() { _ = cli.Close() }()
-	m.Client = cli
-	m.Count = func(bytes int64) io.Writer { return progress.Begin(ctx, "comparing with "+endpoint, bytes) }
-	return m.Hash(ctx, t.m.Revision)
+	return d.Hash(t.m.Revision, t.m.Compacted)
 }
 
 // hashOfFile hashes the image as it was received, with none of the code that restored it.
@@ -165,7 +155,9 @@ func (t *taking) hashOfFile(ctx context.Context, image string) (facts.Hash, erro
 		return facts.Hash{}, err
 	}
 	defer func() { _ = f.Close() }()
-	d, err := storehash.Read(pace.Reader(ctx, f))
+	r := t.reader(ctx, f, false)
+	defer func() { _ = r.Close() }()
+	d, err := storehash.Read(r)
 	if err != nil {
 		return facts.Hash{}, err
 	}

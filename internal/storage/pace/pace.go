@@ -7,53 +7,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"time"
 
-	"theseus/internal/base/wait"
 	"theseus/internal/storage/vfs"
 )
 
-const (
-	// BytesPerSecond is the limit of a Reader: about half of a gigabit link or a small cloud disk.
-	BytesPerSecond = 64 << 20
-	// burst is how far a Reader may run ahead of its limit, also after it was idle.
-	burst = 100 * time.Millisecond
-	// minRest keeps a Reader from setting a timer for every small read.
-	minRest = 10 * time.Millisecond
-	// StepBytes is how much a Writer leaves unsynced. Another file's sync may have to wait for it.
-	StepBytes = 8 << 20
-)
-
-type unlimitedKey struct{}
-
-// Unlimited returns a context in which a Reader has no limit. It is for a temporary cluster, whose clients are ours.
-func Unlimited(ctx context.Context) context.Context {
-	return context.WithValue(ctx, unlimitedKey{}, true)
-}
-
-// Reader returns a reader that reads from r at no more than BytesPerSecond, until ctx ends.
-func Reader(ctx context.Context, r io.Reader) io.Reader {
-	limited := ctx.Value(unlimitedKey{}) == nil
-	due := time.Now() // when the bytes read so far are paid for
-	return readFunc(func(p []byte) (int, error) {
-		if ahead := time.Until(due) - burst; limited && ahead > minRest {
-			wait.Pause(ctx, ahead)
-		}
-		if ctx.Err() != nil {
-			return 0, context.Cause(ctx)
-		}
-		if now := time.Now(); due.Before(now) {
-			due = now
-		}
-		n, err := r.Read(p[:min(len(p), StepBytes)])
-		due = due.Add(time.Duration(n) * time.Second / BytesPerSecond)
-		return n, err
-	})
-}
-
-type readFunc func(p []byte) (int, error)
-
-func (f readFunc) Read(p []byte) (int, error) { return f(p) }
+// StepBytes is how much a Writer leaves unsynced. Another file's sync may have to wait for it.
+const StepBytes = 2 << 20
 
 // File is what a Writer writes to.
 type File interface {

@@ -2,53 +2,13 @@ package pace
 
 import (
 	"bytes"
-	"context"
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"theseus/internal/storage/vfs"
 )
-
-// endless is a source that is always ready.
-type endless struct{}
-
-func (endless) Read(p []byte) (int, error) { return len(p), nil }
-
-func TestReaderKeepsItsRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithCancel(t.Context())
-		r := Reader(ctx, endless{})
-		for range 2 {
-			begin := time.Now()
-			if _, err := io.CopyN(io.Discard, r, 2*BytesPerSecond); err != nil {
-				t.Fatal(err)
-			}
-			if took := time.Since(begin); took < 2*time.Second-2*burst || took > 2*time.Second {
-				t.Errorf("two seconds of data took %s", took)
-			}
-			time.Sleep(time.Hour) // idle time is not saved up
-		}
-		cancel()
-		if _, err := r.Read(make([]byte, 1)); !errors.Is(err, context.Canceled) {
-			t.Errorf("read after cancel: %v", err)
-		}
-	})
-}
-
-func TestUnlimitedReaderDoesNotWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		begin := time.Now()
-		_, err := io.CopyN(io.Discard, Reader(Unlimited(t.Context()), endless{}), 2*BytesPerSecond)
-		if took := time.Since(begin); err != nil || took != 0 {
-			t.Errorf("took %s: %v", took, err)
-		}
-	})
-}
 
 type recorder struct {
 	bytes.Buffer

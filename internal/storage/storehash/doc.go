@@ -3,9 +3,9 @@
 // etcd holds its backend's read lock while it computes a hash, and commits nothing until it is done:
 // a second per gigabyte from the page cache, and over half a minute from the disk. A snapshot takes
 // no such lock. So etcd is asked for a hash only if its store is at most [SmallBytes]. Of a larger
-// one a snapshot is streamed at a limited rate and reduced to a [Digest], from which the same hash
-// is computed here. Nothing is written to disk. Theseus hashes without blocking writes, and is
-// always asked directly.
+// one a snapshot is streamed as fast as its clients allow and reduced to a [Digest], from which the
+// same hash is computed here. Nothing is written to disk. Theseus hashes without blocking writes,
+// and is always asked directly.
 //
 // An open snapshot has costs of its own. etcd cannot reuse pages that are freed meanwhile, so its
 // file grows with every commit; [Member.Digest] gives up before the file reaches the quota. A

@@ -87,8 +87,6 @@ type Member struct {
 	// HTTP reads /version and /metrics. If it is nil or gets no answer, the member is taken for
 	// etcd, and its quota is not watched.
 	HTTP *http.Client
-	// Turn, if set, is held while a snapshot is read. Members that share it are read one at a time.
-	Turn *sync.Mutex
 	// Count, if set, gets the expected size of a snapshot, or 0. The snapshot is also written to its result.
 	Count func(bytes int64) io.Writer
 }

@@ -127,7 +127,7 @@ func TestCollectFromIdleCompactedMembers(t *testing.T) {
 				members[name] = Member{Client: m.Client(), Endpoint: m.ClientURL(), HTTP: &http.Client{}}
 			}
 			views := []facts.Member{{Name: "running", Revision: rev}, {Name: "restarted", Revision: rev}}
-			if all := Collect(t.Context(), members, views, rev, InTurn); all[0].Err != nil || all[0] != all[1] {
+			if all := Collect(t.Context(), members, views, rev); all[0].Err != nil || all[0] != all[1] {
 				t.Errorf("the answers are %+v", all)
 			}
 		})

@@ -9,6 +9,10 @@ import (
 	"sync"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+
 	"theseus/internal/base/promtext"
 	"theseus/internal/base/wait"
 	"theseus/internal/etcd/facts"
@@ -24,12 +28,8 @@ const (
 var ErrNearQuota = errors.New("its database file grew close to the quota while its snapshot was read: " +
 	"compact and defragment the member, or raise --quota-backend-bytes")
 
-// Digest streams a snapshot of the member at a limited rate, and returns its digest.
+// Digest streams a snapshot of the member as fast as its clients allow, and returns its digest.
 func (m Member) Digest(ctx context.Context) (*Digest, error) {
-	if m.Turn != nil {
-		m.Turn.Lock()
-		defer m.Turn.Unlock()
-	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
@@ -45,7 +45,9 @@ func (m Member) Digest(ctx context.Context) (*Digest, error) {
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
 	defer func() { _ = r.Close() }()
-	stream := pace.Reader(ctx, progress{r, stall})
+	paced := m.Paced(ctx, progress{r, stall})
+	defer func() { _ = paced.Close() }()
+	stream := io.Reader(paced)
 	if m.Count != nil {
 		stream = io.TeeReader(stream, m.Count(start.size))
 	}
@@ -55,6 +57,35 @@ func (m Member) Digest(ctx context.Context) (*Digest, error) {
 	}
 	return d, nil
 }
+
+// Paced returns a reader of r that slows down while the member's clients are delayed. It measures that with
+// linearizable reads, which wait for the member's network, for the leader, and for the writes before them. They have
+// their own connection, so that they do not queue behind a snapshot. If none can be made, the reader has no limit.
+func (m Member) Paced(ctx context.Context, r io.Reader) io.ReadCloser {
+	dialer, ok := m.Client.(interface {
+		Dial(endpoint string) (*grpc.ClientConn, error)
+	})
+	if !ok {
+		return pace.Reader(ctx, r, nil)
+	}
+	conn, err := dialer.Dial(m.Endpoint)
+	if err != nil {
+		return pace.Reader(ctx, r, nil)
+	}
+	kv := pb.NewKVClient(conn) // unlike the client's own, it does not retry
+	return probed{conn: conn, ReadCloser: pace.Reader(ctx, r, func(ctx context.Context) error {
+		_, err := kv.Range(clientv3.WithRequireLeader(ctx), &pb.RangeRequest{Key: []byte{0}, CountOnly: true})
+		return err
+	})}
+}
+
+// probed is a paced reader with the connection of its probes.
+type probed struct {
+	io.ReadCloser
+	conn *grpc.ClientConn
+}
+
+func (p probed) Close() error { return errors.Join(p.ReadCloser.Close(), p.conn.Close()) }
 
 // NearQuota reports whether the member's file has reached 90% of its quota. A snapshot that is
 // needed all the same should then be read as fast as possible.

@@ -121,7 +121,7 @@ func (e *Eye) hashes(ctx context.Context, members []facts.Member) []storehash.An
 	ctx, cancel := context.WithTimeoutCause(ctx, hashLimit, fmt.Errorf("no hash within %s", hashLimit))
 	defer cancel()
 	revision := slices.Min(lists.Map(members, func(m facts.Member) int64 { return m.Revision }))
-	return storehash.Collect(ctx, ask, members, revision, storehash.AtOnce)
+	return storehash.Collect(ctx, ask, members, revision)
 }
 
 // hashAsker reaches members with small stores by name.

@@ -58,7 +58,7 @@ func (v *verb) check(binary string, garbled *consent.Consent) error {
 			return err
 		}
 	}
-	f, err := v.facts(ctx)
+	f, err := v.facts(ctx, nil)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"theseus/internal/base/lists"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/judge/finding"
 	"theseus/internal/ops/observe/probe"
@@ -23,8 +24,11 @@ type proposal struct {
 	plan    plan.Plan
 	remarks []plan.Remark
 
-	compared probe.Compared // when the members were found to have the same data
-	backup   string         // the ID of a backup that was taken and verified since; may be empty
+	compared probe.Compared    // when the members were found to have the same data
+	backup   manifest.Manifest // taken and verified since; may be zero
+	differs  error             // why that backup has failed, if a member has other data
+
+	local chosenTarget // names the programs on this machine, for the rehearsal
 }
 
 // decide checks the cluster, and returns the plan of a new run once it has been shown or reviewed. A plan
@@ -53,7 +57,17 @@ func (v *verb) decide(ctx context.Context, o *rollout.RunOptions, a applyFlags) 
 		return plan.Plan{}, err
 	}
 	fmt.Fprintln(w)
-	return p, v.confirmPlan(a, first)
+	if err := v.confirmPlan(a, first); err != nil || !first.facts.HashesOmitted {
+		return p, err
+	}
+	if first.comparesByBackup() {
+		_, _ = fmt.Fprintln(v.Stderr, backupLine)
+		if err := first.backUp(v.withProgress(ctx), v.inv); err != nil && ctx.Err() == nil {
+			return plan.Plan{}, err
+		}
+	}
+	a.agreed = &first
+	return v.renew(ctx, o, a, first)
 }
 
 // nothingToDo says so if the cluster, or the one member that is named, already runs the target.
@@ -77,6 +91,9 @@ func (v *verb) renew(ctx context.Context, o *rollout.RunOptions, a applyFlags, r
 	if err != nil {
 		return plan.Plan{}, err
 	}
+	if reviewed.differs != nil { // although the check has named no member
+		return plan.Plan{}, reviewed.differs
+	}
 	if v.nothingToDo(now.plan, a.member) { // only the copy on the hosts shows the same program under another path
 		return plan.Plan{}, v.reportNothingToDo(now.plan)
 	}
@@ -85,15 +102,15 @@ func (v *verb) renew(ctx context.Context, o *rollout.RunOptions, a applyFlags, r
 			Text: "the cluster has changed since the plan was shown; no member was changed. Run the command again"}
 	}
 	warnings := lists.Filter(rollout.Notable(now.remarks), func(r plan.Remark) bool {
-		known := slices.ContainsFunc(reviewed.remarks, func(old plan.Remark) bool { return old.Code == r.Code })
+		known := slices.ContainsFunc(reviewed.remarks, func(old plan.Remark) bool { return old.Code == r.Code && old.Severity != finding.Info })
 		return r.Severity == finding.Warn && !known
 	})
 	if len(warnings) > 0 {
 		v.emitFindings(warnings)
 		err = v.showRemarks(v.prose(), warnings)
 	}
-	if reviewed.backupServes(now) {
-		o.Backup = rollout.ReuseBackup(v.inv, reviewed.backup, o.Backup)
+	if reviewed.backup.ID != "" && reviewed.sameHistory(now.facts.Members) {
+		o.Backup = rollout.ReuseBackup(v.inv, reviewed.backup.ID, o.Backup)
 	}
 	return now.plan, err
 }
@@ -120,13 +137,13 @@ func (p proposal) effects() (all []string) {
 
 // propose checks the cluster and makes a plan, or compares the one in o with it.
 func (v *verb) propose(ctx context.Context, o rollout.RunOptions, a applyFlags) (proposal, error) {
-	f, err := v.gather(ctx, o.Hosts, a.agreed)
+	f, err := v.gather(ctx, o.Hosts, a.agreed.omitsHashes)
 	if err != nil {
 		return proposal{}, err
 	}
 	clear(o.Compared)
 	o.Compared.AddIfEqual(f.Members, time.Now())
-	if a.agreed.gaveHashes(f.Members) {
+	if a.agreed != nil && f.HashesOmitted {
 		maps.Copy(o.Compared, a.agreed.compared) // a comparison does not get younger by being used again
 	}
 	a.hold.of(&f)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -21,7 +20,6 @@ import (
 	"theseus/internal/ops/observe/discover"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/upgrade/plan"
-	"theseus/internal/ops/upgrade/rehearsal"
 	"theseus/internal/ops/upgrade/rollout"
 )
 
@@ -45,8 +43,8 @@ func MigrationCommand() *cobra.Command {
 		Use:   "migrate [[USER@]HOST...]",
 		Short: "replace a running etcd cluster with Theseus, one member at a time",
 		Long: `Logs in to one member's host with SSH, finds the rest of the cluster, checks it and shows a
-plan. Once you agree, it copies this program to the hosts, rehearses the migration on a
-copy of the data, takes a verified backup, and replaces the members. Name more hosts if
+plan. Once you agree, it copies this program to the hosts, takes a verified backup,
+rehearses the migration on a copy of it, and replaces the members. Name more hosts if
 their SSH names cannot be derived, and none if etcd runs on this machine.
 
 The cluster version stays pinned, so 'theseus upgrade rollback' can put etcd back without
@@ -83,7 +81,7 @@ func (m *migration) addFlags(cmd *cobra.Command) {
 	cmd.Flag(command.FlagOutput).Usage = liveFormatUsage
 	flags.StringVar(&m.flags.member, "member", "",
 		fmt.Sprintf("%s only the member `NAME`; a later run %[1]ss the others", cmd.Name()))
-	m.noRehearsal = consent.Flag(flags, "no-rehearsal", "skip the rehearsal, which needs a copy of each member's data here")
+	m.noRehearsal = consent.Flag(flags, "no-rehearsal", "skip the rehearsal, which needs a copy of the data on this machine")
 	flags.BoolVar(&m.verbose, "verbose", false, "show every step and every finding")
 	m.flags.binary = addBinaryFlag(flags)
 	m.source = addSource(cmd, migrates)
@@ -217,13 +215,7 @@ func (m *migration) prepare(ctx context.Context) (proceed bool, err error) {
 		return false, err
 	}
 	m.flags.agreed = &p
-	if err := m.useTarget(ctx, &m.verb); err != nil {
-		return true, err
-	}
-	if err := m.confirmImage(ctx, p.plan); err != nil || m.noRehearsal.Given() || stopsAll(p.plan) {
-		return true, err
-	}
-	return true, m.rehearseBriefly(ctx, &p)
+	return true, m.getReady(ctx, &p)
 }
 
 // checkState compares the stored run with the cluster, and makes the refusals that do not depend on a plan.
@@ -291,6 +283,7 @@ func (m *migration) draft(ctx context.Context) (p proposal, resumes bool, err er
 	flags := m.flags
 	flags.ask = m.consentPrompt(ctx) // only now: the plan is made again after the rehearsal
 	p, err = v.propose(ctx, o, flags)
+	p.local = v.chosenTarget
 	m.manual = v.manual
 	return p, false, err
 }
@@ -343,38 +336,6 @@ func (m *migration) confirm(ctx context.Context, action string) error {
 		return refuse(`the answer was not "yes"; no host was changed`)
 	}
 	return nil
-}
-
-// rehearseBriefly rehearses the plan, and shows the details only if that fails. It notes the rehearsal's backup in p.
-func (m *migration) rehearseBriefly(ctx context.Context, p *proposal) error {
-	o := rehearsal.Options{Inventory: m.inv, Format: "text", To: m.localProgram}
-	if m.verbose {
-		o.Out = m.prose()
-	}
-	fmt.Fprintf(m.Stderr, "rehearsing the %s and a rollback on a copy in %s ...\n", m.terms().noun, os.TempDir())
-	r, err := rehearsal.WithFacts(m.withProgress(ctx), o, p.facts, p.compared, m.localHops...)
-	p.backup = r.Backup
-	if err == nil {
-		m.emitRehearsal(r)
-	}
-	switch {
-	case errors.Is(err, rehearsal.ErrSkipped):
-		return m.noRehearsal.Require(m.consentPrompt(ctx), consent.Loss{
-			Why: err.Error() + "; no member was changed", Question: "Go on without a rehearsal?"})
-	case err != nil:
-		return fmt.Errorf("rehearse: %w; no member was changed. To go on without a rehearsal, add --no-rehearsal", err)
-	case r.Passed && r.Load != nil && !m.verbose:
-		_, _ = fmt.Fprintf(m.prose(), "the rehearsal passed: %d of %d acknowledged writes lost\n", r.Load.Lost, r.Load.Acked)
-		return nil
-	}
-	if !m.verbose {
-		r.Remarks = summarize(r.Remarks)
-	}
-	if err := rehearsal.Show(m.prose(), r); err != nil || r.Passed {
-		return err
-	}
-	return command.Exit{Code: command.CodeBlocked, Text: "the rehearsal failed; no member was changed. Fix the cause, " +
-		"and run the command again. If it lies in this machine, --no-rehearsal skips the rehearsal"}
 }
 
 // showNext prints the commands that can follow, each ready to be copied.

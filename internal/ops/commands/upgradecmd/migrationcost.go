@@ -14,14 +14,13 @@ import (
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/ops/upgrade/rehearsal"
 	"theseus/internal/ops/upgrade/rollout"
-	"theseus/internal/storage/pace"
 )
 
-// The estimate's rates, rounded from `make bench-upgrade`.
+// The estimate's rates, rounded from `make bench-commands`.
 const (
-	restartTime       = 10 * time.Second // for each member, with the checks on its host
-	rehearsalPerGiB   = 30 * time.Second // for each member
-	snapshotsOfBackup = 3                // it is received, restored, and compared with a member
+	restartTime   = 3 * time.Second // of a member or its copy, with the checks on its host
+	restartPerGiB = 8 * time.Second
+	readPerGiB    = 5 * time.Second // for one member's snapshot
 )
 
 // cost is what a migration needs once the operator has agreed.
@@ -36,13 +35,16 @@ func costOf(members []facts.Member, steps []plan.Step, rehearses bool) (c cost) 
 		size = max(size, m.DBSize)
 	}
 	c.backup = condition.BackupBytes(size)
-	swaps := time.Duration(len(lists.Filter(steps, func(s plan.Step) bool { return s.Kind == plan.Swap })))
-	snapshot := time.Duration(size/pace.BytesPerSecond) * time.Second
-	c.time = swaps*(restartTime+snapshot) + snapshotsOfBackup*snapshot
+	forSize := func(perGiB time.Duration) time.Duration { return time.Duration(size>>20) * perGiB / 1024 }
+	passes := len(passesOf(steps))
+	restarts := len(lists.Filter(steps, func(s plan.Step) bool { return s.Kind == plan.Swap }))
+	reads := 2*len(members) + 2*passes // all for the backup and at the end, and two for each release
 	if rehearses {
-		c.copiesInTemp = rehearsal.Space(size, len(members))
-		c.time += time.Duration(len(members)) * (restartTime/2 + time.Duration(size>>20)*rehearsalPerGiB/1024)
+		copies := rehearsal.Copies(members)
+		c.copiesInTemp = rehearsal.Space(size, copies)
+		restarts += copies * (1 + passes)
 	}
+	c.time = time.Duration(restarts)*(restartTime+forSize(restartPerGiB)) + time.Duration(reads)*forSize(readPerGiB)
 	return c
 }
 

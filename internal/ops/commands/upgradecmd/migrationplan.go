@@ -142,13 +142,14 @@ func (m *migration) outline(steps []plan.Step) []string {
 	if line := pullLine(passes); line != "" && m.to != nil && m.to.kind != imageTarget {
 		lines = append(lines, line)
 	}
+	if slices.ContainsFunc(steps, func(s plan.Step) bool { return s.Kind == plan.Backup }) {
+		lines = append(lines, "Take a verified backup into "+m.archivePath()+", and compare the members' data with it.")
+	}
 	if !m.noRehearsal.Given() {
 		lines = append(lines, "Rehearse the "+m.terms().noun+" on this machine, with a copy of the data.")
 	}
 	for i, s := range steps {
 		switch s.Kind {
-		case plan.Backup:
-			lines = append(lines, "Take a verified backup into "+m.archivePath()+".")
 		case plan.Hold:
 			lines = append(lines, "Pin the cluster version at "+s.Version+", so that you can roll back without losing a write.")
 		case plan.RemoveV2Keys:

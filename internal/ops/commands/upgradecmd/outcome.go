@@ -50,7 +50,7 @@ func outcomeOfFindings(remarks []plan.Remark) outcome.Report {
 		switch {
 		case x.Severity == finding.Block:
 			r.Add(outcome.Gap{Outcome: outcome.Problem, Why: why, Next: advice.Action(x.Mend)})
-		case warnings(finding.HashUnknown)(x), warnings(finding.FactUnknown)(x), warnings(finding.HostSilent)(x),
+		case x.Code == finding.HashUnknown.String(), warnings(finding.FactUnknown)(x), warnings(finding.HostSilent)(x),
 			warnings(finding.PeersUnknown)(x): // these do not block only if the upgrade does not depend on them
 			r.NotChecked = append(r.NotChecked, why)
 		}

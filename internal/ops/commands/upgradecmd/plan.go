@@ -18,7 +18,6 @@ import (
 	"theseus/internal/ops/upgrade/gather"
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/ops/upgrade/rollout"
-	"theseus/internal/storage/storehash"
 )
 
 func planCommand() *cobra.Command {
@@ -28,7 +27,8 @@ func planCommand() *cobra.Command {
 		Long: `Inspects every member and its host, stages the target, and prints the plan. Nothing else
 is changed. The same cluster state always gives the same plan, so you can review it,
 commit it, and run it with 'theseus upgrade apply --plan'. The findings of 'theseus
-upgrade check' follow the plan (on stderr with -o json).
+upgrade check' follow the plan (on stderr with -o json). The data of members above 8 MiB
+is compared only by check, and when the upgrade begins.
 
 Without --binary or a target in the inventory, the target is this program, which is copied
 to the hosts.
@@ -48,20 +48,17 @@ to the hosts.
 }
 
 // facts asks the cluster and, if its members have them, the hosts.
-func (v *verb) facts(ctx context.Context) (plan.Facts, error) {
+func (v *verb) facts(ctx context.Context, omit omitsHashes) (plan.Facts, error) {
 	if !slices.ContainsFunc(v.inv.Members, func(m inventory.Member) bool { return m.Host.Kind != "" }) {
-		return v.gather(ctx, nil, nil)
+		return v.gather(ctx, nil, omit)
 	}
 	hosts, err := v.inv.Hosts()
 	if err != nil {
 		return plan.Facts{}, err
 	}
 	defer inventory.CloseHosts(hosts)
-	return v.gather(ctx, hosts, nil)
+	return v.gather(ctx, hosts, omit)
 }
-
-// longRead is the time for reading snapshots from which the operator is told what takes so long.
-const longRead = 5 * time.Second
 
 // progressPause is the time between two lines about a long stage.
 const progressPause = 10 * time.Second
@@ -73,8 +70,8 @@ func (v *verb) withProgress(ctx context.Context) context.Context {
 	})
 }
 
-// gather is gather.Gather with progress during a long comparison. earlier may be nil.
-func (v *verb) gather(ctx context.Context, hosts map[string]executor.Executor, earlier *proposal) (plan.Facts, error) {
+// gather is gather.Gather with progress during a long comparison. omit may be nil.
+func (v *verb) gather(ctx context.Context, hosts map[string]executor.Executor, omit omitsHashes) (plan.Facts, error) {
 	f, err := gather.WithoutHashes(ctx, v.inv, v.withoutTrials(hosts))
 	if err == nil {
 		err = v.checkDefault(f)
@@ -82,11 +79,8 @@ func (v *verb) gather(ctx context.Context, hosts map[string]executor.Executor, e
 	if err != nil {
 		return f, err
 	}
-	if earlier.stillCompared(f.Members, time.Now()) {
-		return f, gather.KeepHashes(ctx, v.inv, f.Members, earlier.facts.Members)
-	}
-	if takes := storehash.ReadTime(f.Members); takes >= longRead {
-		_, _ = fmt.Fprintf(v.Stderr, "reading the etcd members' snapshots to compare their data; this takes at least %s\n", takes)
+	if f.HashesOmitted = omit != nil && omit(f.Members); f.HashesOmitted {
+		return f, gather.AddDifferences(ctx, v.inv, f.Members)
 	}
 	return f, gather.AddHashes(v.withProgress(ctx), v.inv, f.Members)
 }
@@ -111,7 +105,7 @@ func (v *verb) plan(hold *holdFlags, binary string, garbled *consent.Consent) er
 	if err := v.aimed(); err != nil {
 		return err
 	}
-	f, err := v.facts(ctx)
+	f, err := v.facts(ctx, slowToCompare)
 	if err != nil {
 		return err
 	}

@@ -122,7 +122,7 @@ func (v *verb) rehearse(o rehearsal.Options, binary string, onlyRemoveLearner bo
 
 // previewRehearsal shows what a rehearsal would do to the cluster, and the steps that it would run on the copy.
 func (v *verb) previewRehearsal(ctx context.Context, o rehearsal.Options) error {
-	f, err := v.facts(ctx)
+	f, err := v.facts(ctx, slowToCompare)
 	if err != nil {
 		return err
 	}

@@ -28,8 +28,8 @@ possible targets. That changes nothing.
 
 With --to, takes a cluster to that etcd release. It finds the cluster from one
 member's host, or from this machine, downloads the releases on the way and shows a plan.
-Once you agree, it copies them to the hosts, rehearses on a copy of the data, takes a
-verified backup, and replaces the members. If it is interrupted, run it again in the same
+Once you agree, it copies them to the hosts, takes a verified backup, rehearses on a
+copy of it, and replaces the members. If it is interrupted, run it again in the same
 directory. Write a host that is named like a command as ssh://HOST.
 
 The cluster may be half upgraded or down, whoever caused that. If it is down, the members'

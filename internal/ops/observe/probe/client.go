@@ -40,7 +40,6 @@ type Client struct {
 	inv *inventory.Inventory
 	// pastEtcd2 is true once a member has reported cluster version 3.0 or later.
 	pastEtcd2 atomic.Bool
-	streaming sync.Mutex // held while a snapshot is read
 
 	mu      sync.Mutex // guards members
 	members map[string]*connection
@@ -198,7 +197,6 @@ func (w *Client) Hash(ctx context.Context, name string, rev int64) (h facts.Hash
 // Digest implements [storehash.Asker].
 func (w *Client) Digest(ctx context.Context, name string) (d *storehash.Digest, err error) {
 	err = w.withMember(name, func(m storehash.Member) error {
-		m.Turn = nil // storehash.Collect decides whether members take turns
 		m.Count = func(bytes int64) io.Writer { return progress.Begin(ctx, "reading the snapshot of "+name, bytes) }
 		d, err = m.Digest(ctx)
 		return err
@@ -213,7 +211,7 @@ func (w *Client) withMember(name string, ask func(storehash.Member) error) error
 		if err != nil {
 			return err
 		}
-		err = ask(storehash.Member{Client: c, Endpoint: w.Endpoint(name), HTTP: w.HTTP, Turn: &w.streaming})
+		err = ask(storehash.Member{Client: c, Endpoint: w.Endpoint(name), HTTP: w.HTTP})
 		// What etcd 3.4 says here after a restart, its client does not know for a login that
 		// has ended.
 		if err == nil || again || !api.IsError(err, rpctypes.ErrInvalidAuthToken) {

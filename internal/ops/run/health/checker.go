@@ -51,7 +51,7 @@ type Checker struct {
 	Display *display.Screen // nil shows nothing
 	// Compared is shared by the checkers of one run. If it is nil, every comparison reads all members.
 	Compared probe.Compared
-	// ComparesLater leaves out a large member after its restart too, because the caller compares all at the end.
+	// ComparesLater leaves out a large member after its restart too, because the caller decides when to compare it.
 	ComparesLater bool
 	// DespiteAlarms lets a member be stopped, and count as healthy, while an alarm is active. It is
 	// false for an upgrade, which cannot test a new version while the cluster refuses writes.

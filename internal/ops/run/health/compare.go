@@ -52,7 +52,7 @@ func (r comparison) missed(name string) bool {
 // leaves out large members that were compared a short while ago (see [Compared]), and says so.
 // An incomplete comparison is no error, so use [Checker.VerifyData] before a destructive step.
 func (c *Checker) SameData(ctx context.Context, views []View, excuse func(string) bool) (string, error) {
-	result, err := c.compareAll(ctx, views, excuse, storehash.InTurn)
+	result, err := c.compareAll(ctx, views, excuse)
 	if result.unknown != "" {
 		c.screen().Note("warning: %v: %s", ErrUncompared, result.unknown)
 	}
@@ -64,7 +64,7 @@ func (c *Checker) SameData(ctx context.Context, views []View, excuse func(string
 // such members, so VerifyData does not show that a learner may be promoted.
 func (c *Checker) VerifyData(ctx context.Context, views []View, excuse func(string) bool) (string, error) {
 	for begin := time.Now(); ; views = c.Observe(ctx) {
-		result, err := c.compareAll(ctx, views, excuse, storehash.InTurn)
+		result, err := c.compareAll(ctx, views, excuse)
 		if err != nil || result.unknown == "" {
 			return result.same, err
 		}
@@ -78,9 +78,7 @@ func (c *Checker) VerifyData(ctx context.Context, views []View, excuse func(stri
 }
 
 // compareAll compares until no compaction interferes, and until a difference is confirmed.
-func (c *Checker) compareAll(
-	ctx context.Context, views []View, excuse func(string) bool, order storehash.Order,
-) (comparison, error) {
+func (c *Checker) compareAll(ctx context.Context, views []View, excuse func(string) bool) (comparison, error) {
 	if ClusterVersion(views).V2Only() {
 		return comparison{same: "no v3 data"}, nil
 	}
@@ -92,15 +90,14 @@ func (c *Checker) compareAll(
 			return comparison{}, fmt.Errorf("%s: %w", found[0].Why, ErrDiffer)
 		}
 		asked, skipped := c.Compared.Choose(views, time.Now())
-		result := c.compare(ctx, asked, order)
+		result := c.compare(ctx, asked)
 		if len(silent) > 0 {
 			result.unknown = "no answer from " + nameList(silent)
 		}
 		switch {
 		case ctx.Err() != nil:
 			return comparison{}, context.Cause(ctx)
-		case result.overtaken && try < compareTries:
-			order = storehash.AtOnce
+		case result.overtaken && try < compareTries: // a newer revision is past the compaction
 		case result.differ == "":
 			result.same = withSkipped(result.same, asked, skipped)
 			return result, nil
@@ -135,7 +132,7 @@ func withSkipped(same string, asked, skipped []View) string {
 }
 
 // compare collects and compares the hashes of members.
-func (c *Checker) compare(ctx context.Context, views []View, order storehash.Order) comparison {
+func (c *Checker) compare(ctx context.Context, views []View) comparison {
 	if len(views) < 2 {
 		return comparison{same: "no other member to compare data with"}
 	}
@@ -148,7 +145,7 @@ func (c *Checker) compare(ctx context.Context, views []View, order storehash.Ord
 		what += ": reading a snapshot of " + nameList(streamed)
 	}
 	done := c.screen().Blocking(what)
-	answers := storehash.Collect(ctx, c.Probe, views, rev, order)
+	answers := storehash.Collect(ctx, c.Probe, views, rev)
 	done()
 	result := c.evaluate(ctx, views, answers, rev)
 	result.overtaken = storehash.Overtaken(answers)

@@ -15,7 +15,6 @@ import (
 	"theseus/internal/ops/observe/hostfacts"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/run/display"
-	"theseus/internal/storage/storehash"
 )
 
 // Stop stops a member gracefully, and keeps its supervisor from starting it again. It does not check the quorum.
@@ -161,7 +160,7 @@ func (c *Checker) ReadyViews(
 			return errors.New(st.Waits)
 		}
 		unwell := func(name string) bool { return facts.Trouble(facts.Named(views, name)) != "" }
-		data, err = c.compareAll(ctx, views, unwell, storehash.AfterStart(name))
+		data, err = c.compareAll(ctx, views, unwell)
 		if err != nil || !data.missed(name) {
 			return Final(err)
 		}

@@ -20,6 +20,7 @@ import (
 	"theseus/internal/statemachine/auth"
 	"theseus/internal/storage/backend"
 	"theseus/internal/storage/pace"
+	"theseus/internal/storage/storehash"
 )
 
 // AuthLapsed reports whether a member that lets everybody in is an etcd 3.0 that has forgotten its setting.
@@ -76,6 +77,7 @@ func (a asker) saveSnapshot(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(pace.Writer(to), pace.Reader(ctx, from))
-	return errors.Join(err, to.Close())
+	paced := storehash.Member{Client: a.Client, Endpoint: a.Client.Endpoints()[0]}.Paced(ctx, from)
+	_, err = io.Copy(pace.Writer(to), paced)
+	return errors.Join(err, paced.Close(), to.Close())
 }

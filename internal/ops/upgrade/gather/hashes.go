@@ -23,15 +23,15 @@ const hashRetries = 2
 // AddHashes gives every member that answers its hash at one revision that all of them have, and
 // notes the differences that need no hash.
 func AddHashes(ctx context.Context, inv *inventory.Inventory, members []facts.Member) error {
-	return addHashes(ctx, inv, members, nil)
+	return compare(ctx, inv, members, true)
 }
 
-// KeepHashes is [AddHashes] with the hashes that the same members, in the same order, gave earlier.
-func KeepHashes(ctx context.Context, inv *inventory.Inventory, members, earlier []facts.Member) error {
-	return addHashes(ctx, inv, members, earlier)
+// AddDifferences notes only the differences that need no hash. It reads no member's data.
+func AddDifferences(ctx context.Context, inv *inventory.Inventory, members []facts.Member) error {
+	return compare(ctx, inv, members, false)
 }
 
-func addHashes(ctx context.Context, inv *inventory.Inventory, members, earlier []facts.Member) error {
+func compare(ctx context.Context, inv *inventory.Inventory, members []facts.Member, hashes bool) error {
 	var asked []*facts.Member
 	var views []facts.Member
 	for i, m := range members {
@@ -52,21 +52,17 @@ func addHashes(ctx context.Context, inv *inventory.Inventory, members, earlier [
 		f, _ := found.Differs(m.Name)
 		m.Differs = f.Why
 	}
-	if earlier != nil {
-		for i, m := range earlier {
-			members[i].Compacted = m.Compacted
-			members[i].Hash = m.Hash
-		}
+	if !hashes {
 		return context.Cause(ctx)
 	}
-	answers := storehash.Collect(ctx, client, views, commonRevision(views), storehash.InTurn)
+	answers := storehash.Collect(ctx, client, views, commonRevision(views))
 	for try := 0; try < hashRetries && storehash.Overtaken(answers); try++ {
 		wait.Each(len(views), func(i int) {
 			if now := client.Look(ctx, views[i].Name); now.Err == "" {
 				views[i].Revision = now.Revision
 			}
 		})
-		answers = storehash.Collect(ctx, client, views, commonRevision(views), storehash.AtOnce)
+		answers = storehash.Collect(ctx, client, views, commonRevision(views))
 	}
 	for i, a := range answers {
 		if a.Err != nil {

@@ -37,6 +37,9 @@ type Facts struct {
 	// GarbleV2 is the consent of [FlagGarbledV2].
 	GarbleV2 bool `json:"garbleV2,omitempty"`
 
+	// HashesOmitted says that the members were not asked for their hashes, because a backup compares their data.
+	HashesOmitted bool `json:"hashesOmitted,omitempty"`
+
 	LoginErr string `json:"loginErr,omitempty"` // why the cluster rejected the inventory's credentials
 
 	PeerProblems []facts.PeerProblem `json:"peerProblems,omitempty"` // of new connections, now or on the way to the target

@@ -34,6 +34,11 @@ func (r *remarks) hashes(f Facts) {
 	if len(names) == 0 || len(f.Members) < 2 || see(f).version.V2Only() {
 		return
 	}
+	if f.HashesOmitted {
+		r.addAs(finding.HashUnknown, finding.Info, "", "the members' data is compared when the upgrade begins",
+			"'theseus upgrade check' compares it now")
+		return
+	}
 	severity := finding.Warn // the members cannot give comparable hashes, which no retry changes
 	if slices.ContainsFunc(f.Members, func(m facts.Member) bool { return lacks(m, facts.FactHash) }) {
 		severity = finding.Block

@@ -31,7 +31,6 @@ import (
 	"theseus/internal/ops/upgrade/gather"
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/ops/upgrade/rollout"
-	"theseus/internal/storage/pace"
 	"theseus/internal/storage/storehash"
 	"theseus/internal/storage/vfs"
 )
@@ -99,7 +98,7 @@ type rehearsal struct {
 	hops   []inventory.Program // likewise
 	local  []string            // files that may be hops
 
-	compared probe.Compared // of the real cluster
+	brief bool // see [BeforeRun]
 }
 
 // Rehearse carries the plan out on a copy of the cluster: made from a backup, on
@@ -117,7 +116,7 @@ func Rehearse(ctx context.Context, o Options) (Rehearsal, error) {
 		return newResult(o), err
 	}
 	f.GarbleV2 = true // only the copy's keys are at stake
-	return WithFacts(ctx, o, f, nil)
+	return (&rehearsal{o: o, facts: f}).run(ctx)
 }
 
 // Possible returns an [ErrSkipped] if this operating system cannot run a rehearsal.
@@ -133,16 +132,20 @@ func newResult(o Options) Rehearsal {
 	return Rehearsal{Cluster: o.Inventory.Cluster, Predictions: []Prediction{}, Remarks: []plan.Remark{}}
 }
 
-// WithFacts is [Rehearse] with facts that the caller has just gathered. compared may be nil. programs are files on
-// this machine that may serve as hops.
-func WithFacts(
-	ctx context.Context, o Options, f plan.Facts, compared probe.Compared, programs ...string,
-) (_ Rehearsal, err error) {
-	r := &rehearsal{o: o, res: newResult(o), facts: f, compared: compared, local: programs}
+// BeforeRun is the rehearsal that precedes an upgrade. It uses the facts and the backup that the caller has, and tries
+// only what can differ: members that have the same release and settings get one copy, and a rollback is tried only
+// if it needs no downgrade. programs are files on this machine that may serve as hops.
+func BeforeRun(ctx context.Context, o Options, f plan.Facts, taken manifest.Manifest, programs ...string) (Rehearsal, error) {
+	return (&rehearsal{o: o, facts: f, m: taken, local: programs, brief: true}).run(ctx)
+}
+
+func (r *rehearsal) run(ctx context.Context) (_ Rehearsal, err error) {
+	o := r.o
+	r.res = newResult(o)
 	if err := Possible(); err != nil {
 		return r.res, err
 	}
-	if f.Target == (plan.Target{}) {
+	if r.facts.Target == (plan.Target{}) {
 		return r.res, errors.New("there is no target to rehearse: set target in the inventory")
 	}
 	if r.o.Out == nil {
@@ -180,7 +183,7 @@ func WithFacts(
 	if o.Keep {
 		r.res.Kept = r.s.dir
 	}
-	if err := r.perform(pace.Unlimited(ctx)); err != nil {
+	if err := r.perform(ctx); err != nil {
 		return r.res, err
 	}
 	r.res.Wall = time.Since(began).Seconds()
@@ -210,6 +213,10 @@ func (r *rehearsal) open(ctx context.Context) error {
 	members, err := copies(r.facts, old, tls)
 	if err != nil {
 		return err
+	}
+	if r.brief && Copies(r.facts.Members) < len(members) {
+		members = members[:1]
+		r.unlike("one copy stands for all members, which have the same release and settings")
 	}
 	if r.m, err = r.backup(ctx); err != nil {
 		return err
@@ -265,11 +272,14 @@ func (r *rehearsal) unlike(format string, args ...any) {
 	r.say("differs     %s", text)
 }
 
-// backup takes one, or looks at the one that was named.
+// backup takes one, or looks at the one that was named, unless the caller has just taken one.
 func (r *rehearsal) backup(ctx context.Context) (manifest.Manifest, error) {
+	if r.m.ID != "" {
+		return r.m, nil
+	}
 	archive := r.o.Inventory.ArchiveURL()
 	if r.o.Backup == "" || archive == "" { // TakeBackup says how to add an archive
-		return rollout.TakeBackup(ctx, r.o.Inventory, r.compared, nil)
+		return rollout.TakeBackup(ctx, r.o.Inventory, nil, nil)
 	}
 	return backup.Verify(ctx, archive, r.o.Backup)
 }
@@ -395,6 +405,10 @@ func (r *rehearsal) backAndForth(ctx context.Context, p plan.Plan, o rollout.Run
 		return true
 	case len(r.s.members) == 1 && p.Steps[first].Target.Theseus && !r.facts.Target.Theseus:
 		r.res.Back = "not tested: the only member would go back to Theseus, which raises the cluster version"
+		r.say("%s", r.res.Back)
+		return true
+	case r.brief && end == plan.LowerFirst:
+		r.res.Back = "not tested, because it needs a downgrade; 'theseus upgrade rehearse' tests it"
 		r.say("%s", r.res.Back)
 		return true
 	case end != plan.SwapBack && end != plan.LowerFirst:

@@ -90,7 +90,8 @@ func Show(w io.Writer, r Rehearsal) error {
 	}
 	switch {
 	case r.Passed && r.Steps > 0:
-		fmt.Fprintf(&b, "\nThe rehearsal passed in %s: %d steps on a copy of %d members from backup %s.\n", rollout.Seconds(r.Wall), r.Steps, len(r.Members), r.Backup)
+		fmt.Fprintf(&b, "\nThe rehearsal passed in %s: %d steps on a copy of %s from backup %s.\n",
+			rollout.Seconds(r.Wall), r.Steps, human.Count(len(r.Members), "member"), r.Backup)
 	case r.Outcome == outcome.Unknown:
 		b.WriteString("\nThe outcome of the rehearsal is unknown. Production was not changed.\n")
 	case len(r.Predictions) > 0:

@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"maps"
 	"time"
 
 	"theseus/internal/etcd/version"
@@ -44,10 +43,11 @@ func assemble(o *RunOptions, j *session, w wire, began time.Time) *run {
 		promise: promise, redone: map[string]bool{}}
 	monitor := &monitor{o: o, show: show, check: check, ledger: ledger, fleet: fleet}
 	sentry := &sentry{o: o, show: show, watch: watch, ledger: ledger, fleet: fleet}
+	comparisons := newComparisons(o, show, check.Compared, req, ledger)
 	gatekeeper := &gatekeeper{o: o, show: show, check: check, ledger: ledger, fleet: fleet, v2: v2, monitor: monitor,
-		filled: map[version.Version]uint64{}}
+		comparisons: comparisons, filled: map[version.Version]uint64{}}
 	restarter := &restarter{o: o, show: show, check: check, watch: watch, ledger: ledger, fleet: fleet, v2: v2, pin: pin,
-		promise: promise, sentry: sentry}
+		promise: promise, sentry: sentry, comparisons: comparisons}
 	versions := &versionMover{show: show, check: check, req: req, ledger: ledger, fleet: fleet, sentry: sentry}
 	operator := &operator{o: o, show: show, check: check, runner: steps, req: req, ledger: ledger, fleet: fleet,
 		walker: walker, pin: pin, promise: promise, releaseGuard: releaseGuard, guard: guard, restarter: restarter}
@@ -91,7 +91,9 @@ func newChecker(o *RunOptions, w wire) (*display.Screen, *health.Checker) {
 	show := display.New(o.Out, o.Format)
 	show.Brief = o.Brief && o.Format != "json"
 	check := &health.Checker{Probe: w, Names: inventory.Names(o.Inventory), Hosts: o.Hosts, Limits: o.Limits, Display: show,
-		Compared: probe.Compared{}, ComparesLater: o.Scratch}
-	maps.Copy(check.Compared, o.Compared)
+		Compared: o.Compared, ComparesLater: true} // type comparisons says when
+	if check.Compared == nil {
+		check.Compared = probe.Compared{}
+	}
 	return show, check
 }

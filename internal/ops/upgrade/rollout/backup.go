@@ -24,7 +24,6 @@ import (
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/upgrade/gather"
 	"theseus/internal/ops/upgrade/plan"
-	"theseus/internal/storage/storehash"
 )
 
 // backupSources are the members that a backup may be taken from, the best first: well,
@@ -51,21 +50,22 @@ const levelEntries = 100
 // backupTries is how many members are asked before a backup is given up.
 const backupTries = 3
 
-// spareWitnesses returns the endpoints of the members that need not confirm a backup from source. They are large
-// etcd members that were just found to have its data. One of those still does.
-func spareWitnesses(healthy []facts.Member, source facts.Member, compared probe.Compared, now time.Time) []string {
-	var endpoints []string
-	for _, m := range healthy {
-		if m.Name != source.Name && storehash.Stalls(m) && compared.Recent(m.Name, now) && compared.Recent(source.Name, now) {
-			endpoints = append(endpoints, m.Endpoint)
-		}
+// confirmed returns the members that a backup has shown to have the same data.
+func confirmed(members []facts.Member, m manifest.Manifest) []facts.Member {
+	same := lists.Filter(members, func(member facts.Member) bool {
+		return slices.ContainsFunc(m.Witnesses, func(w manifest.Witness) bool {
+			return w.Endpoint == member.Endpoint && w.Err == ""
+		})
+	})
+	if len(same) < min(2, len(members)) {
+		return nil
 	}
-	return endpoints[min(1, len(endpoints)):]
+	return same
 }
 
 // TakeBackup takes a backup of the inventory's cluster from a member that is up to date, and verifies it. Another member is
 // tried when one cannot send its snapshot, or when the cluster was compacted meanwhile; what is found to differ is
-// never tried again. Members that were just compared need not all confirm the backup. compared and progress may be nil.
+// never tried again. The members that confirm the backup are added to compared. That and progress may be nil.
 func TakeBackup(
 	ctx context.Context, inv *inventory.Inventory, compared probe.Compared, progress func(backup.Progress),
 ) (manifest.Manifest, error) {
@@ -83,8 +83,9 @@ func TakeBackup(
 	var m manifest.Manifest
 	for i := range backupTries {
 		from := sources[i%len(sources)]
-		m, err = takeFrom(ctx, inv, from.Endpoint, spareWitnesses(sources, from, compared, time.Now()), progress)
+		m, err = takeFrom(ctx, inv, from.Endpoint, progress)
 		if err == nil {
+			compared.Add(confirmed(f.Members, m), time.Now())
 			return m, checkComplete(inv, &m, f.V2InUse())
 		}
 		if ctx.Err() != nil || errors.Is(err, backup.ErrDiffers) || errors.Is(err, scratch.ErrNoRoom) {
@@ -118,7 +119,7 @@ func (e incomplete) Unwrap() []error {
 
 // takeFrom takes it from one member.
 func takeFrom(
-	ctx context.Context, inv *inventory.Inventory, endpoint string, spare []string, progress func(backup.Progress),
+	ctx context.Context, inv *inventory.Inventory, endpoint string, progress func(backup.Progress),
 ) (manifest.Manifest, error) {
 	o, err := backup.OptionsFor(inv)
 	if err != nil {
@@ -134,7 +135,6 @@ func takeFrom(
 	}
 	defer func() { _ = c.Close() }()
 	o.Source, o.Endpoint, o.Progress = c, endpoint, progress
-	o.Witnesses = lists.Filter(o.Witnesses, func(w string) bool { return !slices.Contains(spare, w) })
 	return backup.Take(ctx, o)
 }
 

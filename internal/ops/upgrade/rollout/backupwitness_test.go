@@ -3,26 +3,27 @@ package rollout
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"theseus/internal/etcd/facts"
-	"theseus/internal/ops/observe/probe"
+	"theseus/internal/ops/backup/manifest"
+	"theseus/internal/ops/run/health"
 )
 
-func TestSpareWitnesses(t *testing.T) {
-	var members []facts.Member
-	for _, name := range strings.Fields("a b c small") {
-		members = append(members, facts.Member{Name: name, Endpoint: name, DBSize: 1 << 30})
-	}
-	members[3].DBSize = 1
-	now := time.Now()
-	for equal, want := range map[string]string{"a b c small": "c", "a b": "", "b c": "", "": ""} {
-		compared := probe.Compared{}
-		for _, name := range strings.Fields(equal) {
-			compared[name] = now
+func TestWhichMembersABackupHasCompared(t *testing.T) {
+	// A member is + if it has confirmed the backup, and - if it has not.
+	for witnesses, want := range map[string]string{"+++": "abc", "+-+": "ac", "+--": "", "+": "a"} {
+		var members []facts.Member
+		var m manifest.Manifest
+		for i, mark := range witnesses {
+			name := string(rune('a' + i))
+			members = append(members, facts.Member{Name: name, Endpoint: "http://" + name})
+			m.Witnesses = append(m.Witnesses, manifest.Witness{Endpoint: "http://" + name})
+			if mark == '-' {
+				m.Witnesses[i].Err = "no response"
+			}
 		}
-		if got := strings.Join(spareWitnesses(members, members[0], compared, now), " "); got != want {
-			t.Errorf("with %q compared, %q are spared; want %q", equal, got, want)
+		if got := strings.Join(health.Names(confirmed(members, m)), ""); got != want {
+			t.Errorf("%s: %q, want %q", witnesses, got, want)
 		}
 	}
 }

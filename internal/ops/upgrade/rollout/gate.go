@@ -26,6 +26,8 @@ type gatekeeper struct {
 	v2      *v2Keys
 	monitor *monitor
 
+	comparisons *comparisons
+
 	filled map[version.Version]uint64 // entries that were appended for a Raft snapshot, by the release that needs it
 }
 
@@ -67,6 +69,10 @@ func (g *gatekeeper) gate(ctx context.Context, s plan.Step) (string, error) {
 		}
 		canary = ", canary passed"
 	}
+	if !excuse(s.Member) { // a member that is down does not wait for a backup
+		g.comparisons.backUpResumed(ctx)
+	}
+	g.comparisons.beforeGate(s)
 	same, err := g.check.VerifyData(ctx, views, excuse)
 	if err != nil {
 		return "", err

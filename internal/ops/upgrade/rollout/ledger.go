@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/judge/quorum"
 	"theseus/internal/ops/run/journal"
@@ -173,4 +174,26 @@ func (l *ledger) later(i int) []string { return ids(conclusions(l.steps[i:])) }
 // moved says whether any of the steps has stopped a member that is still in the cluster.
 func (l *ledger) moved(steps []plan.Step) bool {
 	return slices.ContainsFunc(steps, func(s plan.Step) bool { return tookDown(l.p, s) && !l.removed[s.Member] })
+}
+
+// backupToRestore returns the newest backup that the programs from before the upgrade can open, or "". That of a resumed
+// run counts only if it has the same versions as the first, and v2 keys if that has some.
+func (l *ledger) backupToRestore(load func(id string) (manifest.Manifest, error)) (id string, hasV2 bool) {
+	var first manifest.Manifest
+	for _, rec := range l.j.Records {
+		planned := rec.Kind == journal.Done && l.step(rec.Step).Kind == plan.Backup
+		if !planned && rec.Kind != recordBackup {
+			continue
+		}
+		name, _, _ := strings.Cut(rec.Text, ":")
+		m, err := load(name)
+		if planned {
+			first = m
+		}
+		if planned || (err == nil && m.Versions == first.Versions && (m.V2 != nil) == hasV2) {
+			id = name
+			hasV2 = m.V2 != nil
+		}
+	}
+	return id, hasV2
 }

@@ -34,6 +34,8 @@ type restarter struct {
 	pin     *versionPin
 	promise *promise
 	sentry  *sentry
+
+	comparisons *comparisons
 }
 
 // pauseClients keeps back what clients send to a real leader, if that is asked for, since it
@@ -112,6 +114,7 @@ func (r *restarter) start(ctx context.Context, s plan.Step) (string, error) {
 // way forward the step then fails, and on the way back the next member gets its turn.
 func (r *restarter) ready(ctx context.Context, s plan.Step) (string, error) {
 	serving, election := false, r.fleet.electionWatch(ctx, s.Member)
+	r.comparisons.beforeReady(s)
 	text, views, err := r.fleet.checker().ReadyViews(ctx, s.Member, func(views []view) error {
 		v := facts.Named(views, s.Member)
 		if !matches(facts.ReleaseOf(v), s.Target) && v.Err == "" && !v.Server.IsZero() {
@@ -136,7 +139,7 @@ func (r *restarter) ready(ctx context.Context, s plan.Step) (string, error) {
 		return "running, but the cluster has no quorum", nil
 	}
 	// An unknown hash is no reason to roll a healthy member back. The next gate, or the end of the command, asks again.
-	if errors.Is(err, health.ErrUncompared) {
+	if errors.Is(err, health.ErrUncompared) || (err == nil && r.comparisons.missed(views)) {
 		_ = r.ledger.j.Append(record{Kind: recordUncompared, Step: s.ID}) // the step's own record reports the error
 	} else if err != nil {
 		return "", err

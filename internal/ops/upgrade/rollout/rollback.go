@@ -14,6 +14,7 @@ import (
 	"theseus/internal/base/shellquote"
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/backup"
+	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/health"
@@ -372,14 +373,11 @@ func (r *backPlanner) otherPaths(ctx context.Context, views []view) advice.Next 
 func (r *backPlanner) restoreText(ctx context.Context, views []view, name string) advice.Next {
 	file, archiveID := "FILE", ""
 	keys := r.fleet.inv.Encryption
-	for _, rec := range r.ledger.j.Records {
-		if s := r.ledger.step(rec.Step); rec.Kind == journal.Done && s.Kind == plan.Backup {
-			id, _, _ := strings.Cut(rec.Text, ":")
-			file = strings.TrimPrefix(r.fleet.inv.Backup.Archive, "dir:") + "/" + id + ".db"
-			m, err := backup.Load(ctx, r.fleet.inv.Backup.Archive, id)
-			if keys.Enabled() || r.fleet.inv.HasBucket() || (err == nil && m.V2 != nil) {
-				archiveID = id
-			}
+	load := func(id string) (manifest.Manifest, error) { return backup.Load(ctx, r.fleet.inv.Backup.Archive, id) }
+	if id, hasV2 := r.ledger.backupToRestore(load); id != "" {
+		file = strings.TrimPrefix(r.fleet.inv.Backup.Archive, "dir:") + "/" + id + ".db"
+		if keys.Enabled() || r.fleet.inv.HasBucket() || hasV2 {
+			archiveID = id
 		}
 	}
 	peers, initial := map[string]string{}, []string(nil)

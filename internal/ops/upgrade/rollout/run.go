@@ -42,7 +42,7 @@ type RunOptions struct {
 	Backup    func(ctx context.Context) (id string, err error) // takes and proves one; nil: none can be made
 	Changing  func()                                           // called before each step that changes a member or the cluster; may be nil
 	NoCanary  bool
-	Compared  probe.Compared // members whose data was just found equal; nil: none
+	Compared  probe.Compared // members whose data was just found equal, which the run keeps up to date; may be nil
 	// Scratch says that the cluster is a rehearsal's copy. Nothing else starts its members, and the caller compares
 	// large ones at the end.
 	Scratch bool

@@ -3,7 +3,6 @@ package rollout
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -90,7 +89,7 @@ type stepFunc func(context.Context, plan.Step) (string, error)
 // action returns what carries out a step of that kind, or nil if the kind is unknown.
 func (a *actor) action(kind plan.Kind) stepFunc {
 	return map[plan.Kind]stepFunc{
-		plan.Backup:        a.backup,
+		plan.Backup:        a.gatekeeper.comparisons.backUp,
 		plan.Stage:         a.stage,
 		plan.Gate:          a.gatekeeper.gate,
 		plan.MoveLeader:    a.restarter.transferLeader,
@@ -115,14 +114,6 @@ func (a *actor) action(kind plan.Kind) stepFunc {
 		plan.VerifyData:    a.outages.ofOutage(outage.verifyData),
 		plan.Finish:        a.finishHosts,
 	}[kind]
-}
-
-func (a *actor) backup(ctx context.Context, _ plan.Step) (string, error) {
-	if a.o.Backup == nil {
-		return "", errors.New("cannot take a backup: set backup.archive in the inventory")
-	}
-	a.show.Waiting("taking a backup and verifying it with a test restore")
-	return a.o.Backup(ctx)
 }
 
 func (a *actor) stage(ctx context.Context, s plan.Step) (string, error) {

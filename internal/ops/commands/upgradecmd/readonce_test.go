@@ -10,12 +10,11 @@ import (
 	"theseus/internal/ops/upgrade/plan"
 )
 
-// largeProposal has three etcd members of 1 GiB that were compared at the given time, and a backup.
+// largeProposal has three etcd members of 1 GiB that were compared at the given time.
 func largeProposal(at time.Time) *proposal {
-	p := &proposal{compared: probe.Compared{}, backup: "prod-1"}
+	p := &proposal{compared: probe.Compared{}}
 	for i, name := range []string{"m1", "m2", "m3"} {
 		m := facts.Member{Name: name, ID: uint64(i + 1), ClusterID: 7, Revision: 50, Index: 60, DBSize: 1 << 30}
-		m.Hash = &facts.Hash{Revision: 50, Hash: 1}
 		p.facts.Members = append(p.facts.Members, m)
 		p.compared[name] = at
 	}
@@ -44,29 +43,36 @@ func TestComparisonIsKeptOnlyForTheSameMembers(t *testing.T) {
 			t.Errorf("%s: kept is %t", name, got)
 		}
 	}
-	small := largeProposal(now)
-	for i := range small.facts.Members {
-		small.facts.Members[i].DBSize = 1 << 20
-	}
-	if small.stillCompared(small.facts.Members, now) {
-		t.Error("small members are not compared again")
-	}
 }
 
-func TestBackupIsKeptOnlyIfItIsNotTheRollbackPath(t *testing.T) {
-	first := largeProposal(time.Now())
-	pinned := *first
-	pinned.plan.Steps = []plan.Step{{Kind: plan.Hold}, {Kind: plan.Swap}, {Kind: plan.Release, Point: true}}
-	if !first.backupServes(pinned) {
-		t.Error("a pinned migration takes a second backup")
+func TestWhichChecksReadTheData(t *testing.T) {
+	compared := largeProposal(time.Now())
+	large := compared.facts.Members
+	small := slices.Clone(large)
+	for i := range small {
+		small[i].DBSize = 1 << 20
 	}
-	unpinned := *first
-	unpinned.plan.Steps = []plan.Step{{Kind: plan.Swap, Point: true}}
-	if first.backupServes(unpinned) {
-		t.Error("a run without a rollback path takes no backup of its own")
-	}
-	if comparedAgain := largeProposal(time.Now()); first.backupServes(*comparedAgain) {
-		t.Error("the backup is kept although the comparison was not")
+	unconfirmed := largeProposal(time.Now())
+	delete(unconfirmed.compared, "m2")
+	oneDown := largeProposal(time.Now())
+	oneDown.facts.Members[1] = facts.Member{Name: "m2", Err: "refused"}
+	delete(oneDown.compared, "m2")
+	for name, c := range map[string]struct {
+		agreed  *proposal
+		members []facts.Member
+		reads   bool
+	}{
+		"before the plan":                       {members: large},
+		"before the plan of a small cluster":    {members: small, reads: true},
+		"after the backup":                      {agreed: compared, members: large},
+		"after the backup of a small cluster":   {agreed: compared, members: small, reads: true},
+		"a member has not confirmed the backup": {agreed: unconfirmed, members: large, reads: true},
+		"a member is still down":                {agreed: oneDown, members: oneDown.facts.Members},
+		"a member is back":                      {agreed: oneDown, members: large, reads: true},
+	} {
+		if reads := !c.agreed.omitsHashes(c.members); reads != c.reads {
+			t.Errorf("%s: reads is %t", name, reads)
+		}
 	}
 }
 
@@ -75,7 +81,7 @@ func TestCostGrowsWithTheData(t *testing.T) {
 	steps := slices.Repeat([]plan.Step{{Kind: plan.Swap}}, len(members))
 	with := costOf(members, steps, true)
 	without := costOf(members, steps, false)
-	if with.backup < 2<<30 || with.copiesInTemp < 3<<30 || without.copiesInTemp != 0 {
+	if with.backup < 2<<30 || with.copiesInTemp < 1<<30 || without.copiesInTemp != 0 {
 		t.Errorf("the space is %+v with a rehearsal, and %+v without", with, without)
 	}
 	if without.time < time.Minute || with.time <= without.time {

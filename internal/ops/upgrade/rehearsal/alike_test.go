@@ -1,0 +1,37 @@
+package rehearsal
+
+import (
+	"testing"
+
+	"theseus/internal/etcd/facts"
+	"theseus/internal/etcd/version"
+)
+
+func TestOneCopyStandsOnlyForMembersThatAreAlike(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(m *facts.Member)
+		copies int
+	}{
+		"own names, addresses and certificates": {func(*facts.Member) {}, 1},
+		"a setting in the environment instead": {func(m *facts.Member) {
+			m.Args = m.Args[1:]
+			m.Env = map[string]string{"ETCD_SNAPSHOT_COUNT": "500"}
+		}, 1},
+		"another value":     {func(m *facts.Member) { m.Args[0] = "--snapshot-count=9" }, 3},
+		"one more setting":  {func(m *facts.Member) { m.Args = append(m.Args, "--enable-v2") }, 3},
+		"one more key file": {func(m *facts.Member) { m.Args = append(m.Args, "--peer-key-file=/peer.key") }, 3},
+		"another release":   {func(m *facts.Member) { m.Server = version.V(3, 5, 9) }, 3},
+	} {
+		var members []facts.Member
+		for _, member := range []string{"a", "b", "c"} {
+			members = append(members, facts.Member{Name: member, Server: version.V(3, 5, 21), Args: []string{
+				"--snapshot-count=500", "--name=" + member, "--listen-peer-urls=https://" + member + ":2380",
+				"--cert-file=/" + member + ".crt", "--key-file=/" + member + ".key",
+			}})
+		}
+		c.change(&members[2])
+		if got := Copies(members); got != c.copies {
+			t.Errorf("%s: %d copies, want %d", name, got, c.copies)
+		}
+	}
+}

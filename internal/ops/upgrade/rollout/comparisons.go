@@ -1,0 +1,119 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"theseus/internal/etcd/facts"
+	"theseus/internal/ops/client/remote"
+	"theseus/internal/ops/observe/probe"
+	"theseus/internal/ops/run/display"
+	"theseus/internal/ops/run/journal"
+	"theseus/internal/ops/upgrade/plan"
+	"theseus/internal/storage/storehash"
+)
+
+// recordBackup is a backup that a resumed run has taken. Its text is that of a backup step.
+const recordBackup journal.Kind = "backup"
+
+// comparisons decides when a run reads the data of large members, for a comparison or a backup. Small members, and the
+// revisions of all, are compared at every health check.
+type comparisons struct {
+	o      *RunOptions
+	show   *display.Screen
+	req    *request
+	ledger *ledger
+
+	compared  probe.Compared       // a health check reads the members that are missing here
+	restarted map[string]time.Time // by this process
+	backedUp  bool                 // this process has taken a backup, or tried to
+}
+
+func newComparisons(o *RunOptions, show *display.Screen, compared probe.Compared, req *request, l *ledger) *comparisons {
+	return &comparisons{o: o, show: show, req: req, ledger: l, compared: compared,
+		restarted: map[string]time.Time{}}
+}
+
+// beforeGate has every restarted member compared, if the gate precedes a step that cannot be undone.
+func (c *comparisons) beforeGate(gate plan.Step) {
+	if slices.ContainsFunc(groupIn(c.ledger.walking(), gate.ID), func(s plan.Step) bool { return s.Point }) {
+		c.forgetRestarted()
+	}
+}
+
+// beforeReady has the first member on each release compared, and every restarted member after the last restart.
+func (c *comparisons) beforeReady(ready plan.Step) {
+	if c.o.Scratch {
+		return
+	}
+	c.restarted[ready.Member] = time.Now()
+	steps := c.ledger.walking()
+	if len(hopOf(steps, ready.ID).arrived(steps, c.ledger.p)) == 0 {
+		delete(c.compared, ready.Member)
+	}
+	if c.req.partial() || !restartFollows(steps, ready, c.ledger.pending) {
+		c.forgetRestarted()
+	}
+}
+
+func (c *comparisons) forgetRestarted() {
+	for name, at := range c.restarted {
+		if !c.compared[name].After(at) {
+			delete(c.compared, name)
+		}
+	}
+}
+
+// restartFollows reports whether another member restarts after a step, and before a version pin ends the command.
+func restartFollows(steps []plan.Step, after plan.Step, pending func(plan.Step) bool) bool {
+	for _, s := range steps[slices.Index(ids(steps), after.ID)+1:] {
+		if s.Kind == plan.Release {
+			break
+		}
+		if s.Kind == plan.Ready && pending(s) {
+			return true
+		}
+	}
+	return false
+}
+
+// missed reports whether a large member that serves was due for a comparison, and has not had it.
+func (c *comparisons) missed(views []view) bool {
+	return slices.ContainsFunc(views, func(v view) bool {
+		_, restarted := c.restarted[v.Name]
+		_, compared := c.compared[v.Name]
+		return restarted && !compared && facts.Fine(v) && storehash.Large(v)
+	})
+}
+
+// backUp is the backup step.
+func (c *comparisons) backUp(ctx context.Context, _ plan.Step) (string, error) {
+	if c.o.Backup == nil {
+		return "", errors.New("cannot take a backup: set backup.archive in the inventory")
+	}
+	c.backedUp = true
+	c.show.Waiting("taking a backup and verifying it with a test restore")
+	return c.o.Backup(ctx)
+}
+
+// backUpResumed takes a fresh backup if the run's own is from an earlier command. That also compares the members. A
+// failure does not stop the run, which has a verified backup.
+func (c *comparisons) backUpResumed(ctx context.Context) {
+	if c.backedUp || !hasStep(c.ledger.steps, plan.Backup) || c.ledger.p.Back != nil || c.o.Backup == nil {
+		return
+	}
+	c.backedUp = true
+	c.show.Waiting("taking a fresh backup")
+	text, err := c.o.Backup(ctx)
+	if err != nil {
+		if ctx.Err() == nil {
+			c.show.Note("warning: no fresh backup was taken, so the newest is from before the first restart: %s",
+				remote.OneLine(err))
+		}
+		return
+	}
+	_ = c.ledger.j.Append(record{Kind: recordBackup, Text: text}) // the step's own record reports the error
+	c.show.Note("took a fresh backup: %s", text)
+}
