@@ -212,10 +212,9 @@ func (s *source) options(ctx context.Context, cmd *cobra.Command, v *verb) (o di
 	if s.scratch, err = os.MkdirTemp("", "theseus-upgrade-"); err != nil {
 		return o, err
 	}
+	o.Scratch = s.scratch    // a dry run sees the paths of the real one
 	if s.purpose == visits { // a journal in this directory may be that of another cluster
 		o.File = filepath.Join(s.scratch, connflag.DefaultInventory)
-	} else { // the dry run sees the paths of the real one
-		o.Scratch = s.scratch
 	}
 	return o, nil
 }

@@ -1,0 +1,23 @@
+package upgrade
+
+import (
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"theseus/test/cluster"
+)
+
+func TestOverviewWritesNothingBesideTheData(t *testing.T) {
+	t.Parallel()
+	m := cluster.New(t, cluster.Options{Binary: cluster.Etcd(t, "3.5")}).Members[0]
+	cmd := exec.CommandContext(t.Context(), cluster.Theseus(t).Path, "upgrade", "localhost", "--endpoints", m.ClientURL())
+	cmd.Dir = t.TempDir()
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "BY WAY OF") {
+		t.Fatalf("%v:\n%s", err, out)
+	}
+	if files, err := filepath.Glob(filepath.Join(filepath.Dir(m.Dir), "*.pid")); err != nil || len(files) > 0 {
+		t.Errorf("pid files were written: %q, %v", files, err)
+	}
+}
