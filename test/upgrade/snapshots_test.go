@@ -62,7 +62,8 @@ func TestLargeMemberThatDiffersBlocksTheRun(t *testing.T) {
 	}
 }
 
-// The second member to restart is not compared at once, but the run does not succeed with its wrong value.
+// The second member to restart is not compared at once, but the run does not succeed with its wrong value. The last
+// member, whose check finds it, is not rolled back for that.
 func TestLargeMemberThatARestartDamagesIsFound(t *testing.T) {
 	tier.Need(t, tier.Release)
 	t.Parallel()
@@ -80,10 +81,9 @@ exec %[4]s "$@"
 	target.Path = filepath.Join(dir, "etcd")
 	noError(t, writeProgram(target.Path, []byte(script)))
 	l := startUnhashable(t, target)
-	if code, out := l.run("apply", "-f", l.file); code == 0 || !strings.Contains(out, "has hash") {
+	code, out := l.run("apply", "-f", l.file)
+	if code == 0 || !strings.Contains(out, "has hash") || strings.Contains(out, "undoing") {
 		t.Errorf("exit code %d\n%s", code, out)
-	} else {
-		t.Log(out)
 	}
 }
 

@@ -78,7 +78,10 @@ func TestWhichChecksReadTheData(t *testing.T) {
 
 func TestCostGrowsWithTheData(t *testing.T) {
 	members := largeProposal(time.Now()).facts.Members
-	steps := slices.Repeat([]plan.Step{{Kind: plan.Swap}}, len(members))
+	var steps []plan.Step
+	for _, m := range members {
+		steps = append(steps, plan.Step{Kind: plan.Swap, Member: m.Name, Target: &plan.Target{Theseus: true}})
+	}
 	with := costOf(members, steps, true)
 	without := costOf(members, steps, false)
 	if with.backup < 2<<30 || with.copiesInTemp < 1<<30 || without.copiesInTemp != 0 {

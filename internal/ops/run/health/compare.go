@@ -30,6 +30,9 @@ const verifyLimit = 20 * time.Second
 // ErrDiffer is the error for members whose data is not the same.
 var ErrDiffer = errors.New("find the inconsistent member before you stop any member ('theseus upgrade check')")
 
+// ErrAnotherDiffers accompanies [ErrDiffer] if the member that was waited for has the data of the majority.
+var ErrAnotherDiffers = errors.New("another member differs")
+
 // ErrUncompared is the error for data that was found neither equal nor different.
 var ErrUncompared = errors.New("could not compare the members' data")
 
@@ -40,7 +43,7 @@ type comparison struct {
 	unknown   string   // why the comparison is incomplete
 	overtaken bool     // by a compaction
 	failed    bool     // a member gave no hash, for a reason that may pass
-	agree     []string // if the comparison is incomplete, the members that have the same hash
+	agree     []string // unless all have, the members that have the same hash
 }
 
 // missed reports whether a failure has kept the member's hash from being compared with any other.
@@ -102,7 +105,9 @@ func (c *Checker) compareAll(ctx context.Context, views []View, excuse func(stri
 			result.same = withSkipped(result.same, asked, skipped)
 			return result, nil
 		case try == compareTries:
-			return comparison{}, fmt.Errorf("%s: %w", result.differ, ErrDiffer)
+			return result, fmt.Errorf("%s: %w", result.differ, ErrDiffer)
+		default:
+			clear(c.Compared) // a majority shows which member differs
 		}
 		if err := probe.Pause(ctx, probe.PollEvery); err != nil {
 			return comparison{}, err
@@ -181,7 +186,7 @@ func (c *Checker) evaluate(ctx context.Context, views []View, answers []storehas
 		found = samedata.Judge(all)
 	}
 	if len(found.Different) > 0 {
-		return comparison{differ: found.Different[0].Why}
+		return comparison{differ: found.Different[0].Why, agree: found.Same}
 	}
 	for _, f := range found.Unknown {
 		e := lists.First(all, func(e samedata.Evidence) bool { return e.Name == f.Name })

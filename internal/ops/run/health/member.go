@@ -120,7 +120,8 @@ func withCause(ctx context.Context, x executor.Executor, err error) error {
 // ReadyViews waits until the member is healthy, has caught up with the leader, and has the same data
 // as the others. It returns the members' last answers. accept judges each round of answers, and its
 // error ends the wait. A member that exits ends it at once, with an [*executor.StartError].
-// If requests for hashes keep failing, it returns [ErrUncompared] together with its other results.
+// If requests for hashes keep failing, it returns [ErrUncompared] together with its other results. So it does with
+// [ErrAnotherDiffers].
 func (c *Checker) ReadyViews(
 	ctx context.Context, name string, accept func([]View) error,
 ) (text string, last []View, err error) {
@@ -170,6 +171,9 @@ func (c *Checker) ReadyViews(
 		}
 		return cmp.Or(probe.Pause(ctx, time.Second), err) // the next try leaves out a member that has died
 	})
+	if errors.Is(err, ErrDiffer) && len(data.agree) > 1 && slices.Contains(data.agree, name) {
+		return facts.Program(v) + ", caught up, but " + data.differ, last, fmt.Errorf("%w: %w", ErrAnotherDiffers, err)
+	}
 	if err != nil && !errors.Is(err, ErrUncompared) {
 		return "", nil, err
 	}

@@ -33,7 +33,7 @@ func TestProgramsAreFetched(t *testing.T) {
 	r.facts, err = gather.All(t.Context(), inv, true)
 	must(t, err)
 	want := facts.ReleaseOf(r.facts.Members[0])
-	if res, err := WithFacts(t.Context(), r.o, r.facts, nil); err == nil || res.Passed {
+	if res, err := BeforeRun(t.Context(), r.o, r.facts, r.m); err == nil || res.Passed {
 		t.Errorf("a rehearsal without a target: %v", err)
 	}
 
