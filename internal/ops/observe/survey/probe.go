@@ -52,6 +52,9 @@ func (p *Probe) Look(ctx context.Context, name string) facts.Member {
 	return facts.ExcuseAlarm(v)
 }
 
+// Stopped tells the probe that a member was stopped, so that the next look does not wait for its response.
+func (p *Probe) Stopped(name string) { p.responded.Delete(name) }
+
 // Unreachable returns a definite reason why no connection can be made, such as an expired
 // certificate, or nil. The gRPC client would only time out.
 func (p *Probe) Unreachable(ctx context.Context, name string) *dialerror.Failure {

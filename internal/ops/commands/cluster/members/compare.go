@@ -2,6 +2,7 @@ package members
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,9 +15,12 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"theseus/internal/base/wait"
 	"theseus/internal/etcd/api"
+	"theseus/internal/etcd/samedata"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/observe/probe"
+	"theseus/internal/storage/storehash"
 )
 
 // The limits of one page of a comparison.
@@ -36,21 +40,70 @@ type differenceError string
 func (e differenceError) Error() string { return string(e) }
 
 // comparison compares the keys of a learner with those of a voter. A learner serves no hash, and in
-// etcd 3.4 no snapshot, so the keys are read.
+// etcd 3.4 no snapshot, so the keys are read unless [comparison.bySnapshots] has found them equal.
 //
 // Each page is compared at the revision that the learner has then, so a compaction costs one page at
 // most. The learner determines where a page ends and the voter is asked for just that range: etcd
 // walks its index to the end of a range whatever the limit, and blocks writes meanwhile.
 type comparison struct {
 	from  []byte // the first key that has not been compared; nil at the start
-	limit int64  // of the next page; 0 at the start
+	limit int64  // of the next page
 	keys  int64  // found equal so far
+
+	triedSnapshots bool
+}
+
+// replica is one side of a comparison.
+type replica struct {
+	kv     pb.KVClient
+	digest func(context.Context) (*storehash.Digest, error)
+}
+
+// bySnapshots reports whether snapshots show the same data at the learner's revision, which must have reached
+// minRevision. For a large etcd that is much faster than [comparison.run], which must follow any other outcome: it
+// names the key that differs, and works despite a compaction. Only the first call reads anything.
+func (c *comparison) bySnapshots(ctx context.Context, learner, voter replica, minRevision int64) bool {
+	if c.triedSnapshots {
+		return false
+	}
+	c.triedSnapshots = true
+	at, err := c.read(ctx, learner.kv, &pb.RangeRequest{Key: []byte{0}, CountOnly: true, Serializable: true})
+	revision := at.GetHeader().GetRevision()
+	if err != nil || revision < minRevision {
+		return false
+	}
+	// The voter responds once it has applied everything that the learner can have.
+	if _, err := c.read(ctx, voter.kv, &pb.RangeRequest{Key: []byte{0}, CountOnly: true, Revision: revision}); err != nil {
+		return false
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	digests := wait.Collect([]replica{learner, voter}, func(r replica) *storehash.Digest {
+		d, err := r.digest(ctx)
+		if err != nil {
+			cancel()
+			return nil
+		}
+		return d
+	})
+	if slices.Contains(digests, nil) {
+		return false
+	}
+	compacted := max(digests[0].Compacted, digests[1].Compacted)
+	got, gotErr := digests[0].Hash(revision, compacted)
+	want, wantErr := digests[1].Hash(revision, compacted)
+	keys, keysErr := digests[0].Keys(revision)
+	if cmp.Or(gotErr, wantErr, keysErr) != nil || samedata.Hashes(got, want) != samedata.Same {
+		return false
+	}
+	c.keys = keys
+	return true
 }
 
 // run compares the remaining keys. The learner must have reached minRevision. After an error other
 // than a differenceError, run can be called again.
 func (c *comparison) run(ctx context.Context, learner, voter pb.KVClient, minRevision int64, progress func()) error {
-	if c.limit == 0 {
+	if c.from == nil {
 		c.from, c.limit = []byte{0}, firstPageKeys
 	}
 	for {

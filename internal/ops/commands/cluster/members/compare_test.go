@@ -3,9 +3,12 @@ package members
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -13,6 +16,9 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+
+	"theseus/internal/storage/storehash"
+	"theseus/test/bigstore"
 )
 
 // store serves ranges of sorted keys at one revision.
@@ -111,5 +117,49 @@ func TestComparisonWalksTheVoterOnce(t *testing.T) {
 	voter := &store{keys: testKeys(n)}
 	if _, differ := compareAll(t, &store{keys: testKeys(n)}, voter, 0); differ || voter.walked != n {
 		t.Errorf("the voter walked %d of %d keys, differ is %t", voter.walked, n, differ)
+	}
+}
+
+// snapshotOf returns a replica at the revision of its snapshot, whose values have the given size.
+func snapshotOf(t *testing.T, keys, valueBytes int) replica {
+	file := filepath.Join(t.TempDir(), "db")
+	if err := (bigstore.Shape{Keys: keys, ValueBytes: valueBytes}).Write(file); err != nil {
+		t.Fatal(err)
+	}
+	return replica{&store{revision: int64(keys) + 1}, func(context.Context) (*storehash.Digest, error) {
+		db, err := os.ReadFile(file)
+		if err != nil {
+			return nil, err
+		}
+		sum := sha256.Sum256(db)
+		return storehash.Read(bytes.NewReader(append(db, sum[:]...)))
+	}}
+}
+
+func TestBySnapshotsConfirmsOnlyEqualData(t *testing.T) {
+	const keys, revision = 10, 11
+	voter := snapshotOf(t, keys, 8)
+	refusing := replica{voter.kv, func(context.Context) (*storehash.Digest, error) {
+		return nil, rpctypes.ErrGRPCNotSupportedForLearner
+	}}
+	for name, c := range map[string]struct {
+		learner     replica
+		minRevision int64
+		want        bool
+	}{
+		"equal":                    {snapshotOf(t, keys, 8), revision, true},
+		"other values":             {snapshotOf(t, keys, 9), revision, false},
+		"behind the voters":        {snapshotOf(t, keys, 8), revision + 1, false},
+		"ahead of the voter":       {snapshotOf(t, keys+1, 8), revision, false},
+		"a snapshot that lacks it": {replica{voter.kv, snapshotOf(t, keys-1, 8).digest}, revision, false},
+		"no snapshot":              {refusing, revision, false},
+	} {
+		var state comparison
+		if got := state.bySnapshots(t.Context(), c.learner, voter, c.minRevision); got != c.want || got != (state.keys == keys) {
+			t.Errorf("%s: got %t and %d keys, want %t", name, got, state.keys, c.want)
+		}
+		if state.bySnapshots(t.Context(), voter, voter, revision) {
+			t.Errorf("%s: the snapshots were read again", name)
+		}
 	}
 }

@@ -32,6 +32,7 @@ type job struct {
 
 	votersCompared bool // by this process
 	sourceChecked  bool // by this process
+	kept           keptData
 }
 
 func (j *job) connect(env *frame.Env) (err error) {

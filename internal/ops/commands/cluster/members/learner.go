@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -12,10 +13,14 @@ import (
 
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/api"
+	"theseus/internal/etcd/facts"
+	"theseus/internal/etcd/version"
 	"theseus/internal/ops/client/connect"
 	"theseus/internal/ops/client/remote"
 	"theseus/internal/ops/observe/probe"
+	"theseus/internal/ops/output/progress"
 	"theseus/internal/ops/run/display"
+	"theseus/internal/storage/storehash"
 )
 
 // learnerClient connects to the step's member. A learner rejects logins but accepts a token, so the
@@ -147,7 +152,26 @@ func (s *step) compareWith(ctx context.Context, c *comparison, learner *clientv3
 		return err
 	}
 	defer func() { _ = voter.Close() }()
-	return c.run(ctx, pb.NewKVClient(learner.ActiveConnection()), pb.NewKVClient(voter.ActiveConnection()), rev, func() {
+	learnerKV, voterKV := pb.NewKVClient(learner.ActiveConnection()), pb.NewKVClient(voter.ActiveConnection())
+	if storehash.Stalls(m.View) && r.Version.AtLeast(version.V3_5) {
+		done := s.run.Screen.Blocking("comparing a snapshot of " + s.name + " with one of " + m.Label())
+		same := c.bySnapshots(ctx, replica{learnerKV, s.digestOf(s.name, learner)}, replica{voterKV, s.digestOf(m.View.Name, voter)}, rev)
+		if done(); same {
+			view := r.View(s.name)
+			s.kept.note(view)
+			s.probe.Compared.Add([]facts.Member{view}, time.Now())
+			return nil
+		}
+	}
+	return c.run(ctx, learnerKV, voterKV, rev, func() {
 		s.run.Waiting("comparing the keys of %s with those of %s: %d are equal", s.name, m.Label(), c.keys)
 	})
+}
+
+// digestOf returns the function that reads a member's snapshot through its client.
+func (s *step) digestOf(name string, c *clientv3.Client) func(context.Context) (*storehash.Digest, error) {
+	return func(ctx context.Context) (*storehash.Digest, error) {
+		count := func(bytes int64) io.Writer { return progress.Begin(ctx, "reading the snapshot of "+name, bytes) }
+		return storehash.Member{Client: c, Endpoint: s.probe.Endpoint(name), HTTP: s.probe.HTTP, Count: count}.Digest(ctx)
+	}
 }

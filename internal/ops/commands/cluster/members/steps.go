@@ -250,10 +250,12 @@ func (s *step) stop(ctx context.Context) (string, error) {
 	if err := noteDependent(ctx, s); err != nil {
 		return "", err
 	}
+	s.kept.forget(s.name)
 	asked := false // etcd before 3.1 cannot hand over
 	var last survey.Cluster
 	err := s.whileUp(ctx, d, func(r roster, m member) error {
 		last = r.Cluster
+		s.kept.stopping(m.View, d, s.restart.MemberRestart)
 		if err := s.mayStop(r, m); err != nil || asked || r.Leader.ID != m.ID || len(r.Voters()) == 1 {
 			return err
 		}
@@ -274,6 +276,7 @@ func (s *step) stop(ctx context.Context) (string, error) {
 
 // halt stops the step's member without a check, and keeps its supervisor from starting it again.
 func (s *step) halt(ctx context.Context) (string, error) {
+	defer s.probe.Stopped(s.name)
 	return s.checker(nil).Stop(ctx, s.name)
 }
 
@@ -433,6 +436,7 @@ func (s *step) verify(ctx context.Context) (string, error) {
 	if running, err := s.running(ctx, s.name); err != nil {
 		return "", err
 	} else if !running && (s.joins() || s.blind()) {
+		s.kept.forget(s.name)
 		if _, err := s.start(ctx); err != nil {
 			return "", err
 		}
@@ -455,8 +459,12 @@ func (s *step) verify(ctx context.Context) (string, error) {
 		moved := v.ID == uint64(s.Old) && v.ID != 0 && v.Leader != v.ID
 		return v.Name != s.name && (moved || slices.ContainsFunc(peers, isLearner(v)))
 	}))
+	c.ComparesLater = true
 	text, _, err := c.ReadyViews(ctx, s.name, func(views []facts.Member) error {
 		v := facts.Named(views, s.name)
+		if !s.kept.covers(v) {
+			delete(c.Compared, s.name)
+		}
 		if v.Err != "" || v.Server.IsZero() {
 			return nil
 		}
