@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"time"
 
 	"theseus/internal/base/wait"
 	"theseus/internal/ops/data/rebuild"
@@ -18,6 +19,8 @@ type Swap struct {
 	Label string // of the attempt's directories on the hosts
 	// Stop stops a member, and keeps its supervisor from starting it. The member need not be running.
 	Stop func(ctx context.Context, name string) error
+	// Leader is the member that leads, or "" if none is known.
+	Leader string
 
 	// The other fields are needed only to put the old data back.
 
@@ -72,9 +75,18 @@ func (w Swap) WithProgress(ctx context.Context, h survey.Host) State {
 	return s
 }
 
-// StopAll stops members at the same time.
+// followersLead is enough for a follower to get its signal and to close its connections.
+const followersLead = 200 * time.Millisecond
+
+// StopAll stops members side by side. The leader begins a moment after the others: otherwise etcd tries to hand over
+// to one that is stopping too, and waits seven seconds for it.
 func (w Swap) StopAll(ctx context.Context, members []string) error {
-	return Each(members, func(name string) error { return w.Stop(ctx, name) })
+	return Each(members, func(name string) error {
+		if name == w.Leader && len(members) > 1 {
+			wait.Pause(context.WithoutCancel(ctx), followersLead)
+		}
+		return w.Stop(ctx, name)
+	})
 }
 
 // Activated is the result of [Swap.Activate].

@@ -32,6 +32,7 @@ type swap struct {
 	rules    rules
 	mayStop  runner.Precondition // of stopping the members
 	examined *bool               // see [options]
+	leader   string              // of the old cluster, if one was seen just before the stop
 
 	// What earlier steps have saved.
 	built built // zero before the upload

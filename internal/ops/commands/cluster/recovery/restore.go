@@ -76,6 +76,7 @@ type restoreJob struct {
 	undo, from   string
 	point        backup.Point
 	note         string // about how --at was read
+	leader       string // as the last check before the stop has found it
 	hostsLost    bool
 	allowStale   bool
 	noV2         *consent.Consent

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"theseus/internal/base/lists"
 	"theseus/internal/base/wait"
 	"theseus/internal/ops/backup"
 	"theseus/internal/ops/cli/consent"
@@ -29,7 +30,7 @@ type restoreRun struct {
 func (j *restoreJob) newRun(run *frame.Run) (swap, error) {
 	r := &restoreRun{job: j}
 	const same = "the cluster is the one that the plan shows"
-	r.swap = swap{rules: r, examined: &j.examined, mayStop: require(same, r.checkStop)}
+	r.swap = swap{rules: r, examined: &j.examined, leader: j.leader, mayStop: require(same, r.checkStop)}
 	err := cmp.Or(r.load(run), run.Plan.ReadData(&r.plan))
 	return r.swap, err
 }
@@ -115,10 +116,12 @@ func (r *restoreRun) checkShown(s site, mayGrow bool) error {
 
 // checkStop is the precondition of stopping the members.
 func (r *restoreRun) checkStop(ctx context.Context) error {
-	sites, _, err := r.surveySame(ctx)
+	sites, views, err := r.surveySame(ctx)
 	if err != nil {
 		return err
 	}
+	leader, _ := lists.Find(views, func(v view) bool { return v.Leader == v.ID })
+	r.job.leader = leader.Name
 	wait.Each(len(sites), func(i int) { r.readProgress(ctx, &sites[i]) })
 	if err := cmp.Or(readErrors(sites), r.checkTake(sites)); err != nil {
 		return err

@@ -114,7 +114,7 @@ func glimpse(ctx context.Context, env *frame.Env, depth survey.Depth, planned []
 
 // onHosts returns the operations on the members' data.
 func (w swap) onHosts() dataswap.Swap {
-	return dataswap.Swap{Hosts: hosts(w.Env), Label: w.Label(), Stop: w.stop}
+	return dataswap.Swap{Hosts: hosts(w.Env), Label: w.Label(), Stop: w.stop, Leader: w.leader}
 }
 
 // look asks the host of one member about its data and this run's progress. DataErr covers both.

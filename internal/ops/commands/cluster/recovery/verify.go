@@ -109,8 +109,20 @@ func (w swap) awaitStandbys(ctx context.Context, client *probe.Client, revision 
 	return err
 }
 
+// maxDirectBytes is etcd's default quota. A store of that size is hashed from the page cache in about two seconds.
+const maxDirectBytes = 2 << 30
+
+// hashesDirectly reports whether the members may stall for their hashes, instead of sending snapshots. That is so at
+// the end of the outage, because etcd has just read its whole file.
+func hashesDirectly(justStarted bool, views []facts.Member) bool {
+	return justStarted && !slices.ContainsFunc(views, func(v facts.Member) bool { return v.Err != "" || v.DBSize > maxDirectBytes })
+}
+
 func (w swap) compareHashes(ctx context.Context, checker *health.Checker, b built) (string, error) {
 	views := checker.Observe(ctx)
+	if hashesDirectly(*w.examined, views) { // the process that stops the members also starts them
+		ctx = storehash.Direct(ctx)
+	}
 	voters := lists.Map(checker.Names, func(name string) dataswap.Voter {
 		return dataswap.Voter{
 			Name: name, DropsTombstone: slices.Contains(b.OldHashes, name), NoHashKV: storehash.TooOld(facts.Named(views, name)),
