@@ -141,9 +141,9 @@ func (s *site) measure(j job, prepare func(*site), run func() clusterops.Cost) (
 	if testing.Verbose() {
 		echo = os.Stdout
 	}
+	l.begin()
 	out := cluster.NewTranscript(echo)
 	s.out = out
-	l.begin()
 	cost := run()
 	felt, acknowledged := l.end()
 	s.out = cluster.NewTranscript(nil)

@@ -224,6 +224,7 @@ var clusterJobs = []job{
 		name: "cluster-recover", command: words("cluster recover --yes"),
 		before: func(s *site) {
 			s.each(s.voters[1:], func(m member) { s.on(m, stopScript+" && rm -r data") })
+			s.awaitHTTP(s.voters[0], "/metrics", "etcd_server_has_leader 0")
 		},
 		byHand: func(s *site) { // as in etcd's guide, from the survivor's database
 			s.stop(s.voters[0])

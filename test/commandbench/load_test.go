@@ -15,6 +15,7 @@ const (
 	requestEvery   = 10 * time.Millisecond // puts and linearizable reads alternate
 	requestTimeout = 3 * time.Second
 	loadPrefix     = "load/"
+	loadBeforeJob  = 500 * time.Millisecond // so that a member has open requests when it is stopped
 	// The client goes on after a job, which may leave work to the members. A short job also needs the samples.
 	loadAfterJob = 2 * time.Second
 )
@@ -68,6 +69,7 @@ func (l *load) begin() {
 	var ctx context.Context
 	ctx, l.cancel = context.WithCancel(l.s.t.Context())
 	l.running.Go(func() { traffic.Beat(ctx, requestEvery, requestTimeout, int(2*requestTimeout/requestEvery), l.send) })
+	wait.Pause(ctx, loadBeforeJob)
 }
 
 func (l *load) stop() {
