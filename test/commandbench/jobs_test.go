@@ -89,7 +89,7 @@ func upgradeByHand(s *site) {
 // archive is where the backup commands keep their files: over SSH, on the hosts.
 func (s *site) archive() []string {
 	if s.via == overSSH {
-		return []string{"--archive", "ssh://" + s.sshd.Target + s.work("archive") + "?key=" + s.sshd.Dir + "/id"}
+		return []string{"-f", s.path("cluster.yaml"), "--archive", "ssh://" + s.sshd.Target + s.work("archive") + "?key=" + s.sshd.Dir + "/id"}
 	}
 	return nil
 }
