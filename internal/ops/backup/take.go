@@ -137,7 +137,7 @@ type taking struct {
 
 	release func() // ends the hold on the partial snapshot
 
-	digests    digests         // of the witnesses that send a snapshot
+	early      earlyHashes     // of the witnesses that send a snapshot
 	fileHashed bool            // the source's hash is that of the received file
 	hashless   []bool          // by witness: it has no hash to give, so its keys are compared
 	revisions  samedata.Result // of the witnesses
@@ -189,11 +189,12 @@ func Take(ctx context.Context, o Options) (manifest.Manifest, error) {
 	}
 	t.release = func() {}
 	defer func() { t.release() }()
-	defer t.digests.stop()
+	defer t.early.stop()
 	part, err := t.receive(ctx)
 	if err != nil {
 		return manifest.Manifest{}, err
 	}
+	t.early.received(part)
 	if err := t.prove(ctx, part); err != nil {
 		if ctx.Err() != nil && !errors.Is(err, ErrDiffers) { // there is nothing about it to look at
 			return manifest.Manifest{}, errors.Join(err, t.fs.Remove(part))
@@ -310,7 +311,7 @@ func (t *taking) receive(ctx context.Context) (path string, err error) {
 		}
 	}()
 	t.release = scratch.HoldPart(path)
-	err = t.stream(ctx, pace.Writer(f), func() { t.beginDigests(ctx) })
+	err = t.stream(ctx, pace.Writer(f), func() { t.beginHashes(ctx) })
 	if err == nil {
 		err = f.Sync()
 	}

@@ -136,20 +136,22 @@ func (t *taking) hashOf(ctx context.Context, endpoint string, member facts.Membe
 		return facts.Hash{}, storehash.ErrTooOld
 	case endpoint == t.o.Endpoint:
 		t.fileHashed = true
-		return t.hashOfFile(ctx, image)
 	}
-	d, err := t.digests.take(endpoint)
-	if d == nil && err == nil {
-		d, err = t.digestOf(ctx, endpoint, t.m.Revision)
+	if h, found := t.early.take(endpoint, t.m.Revision); found {
+		return h.Hash, h.err
 	}
+	if endpoint == t.o.Endpoint {
+		return t.hashOfFile(ctx, image, t.m.Revision)
+	}
+	d, err := t.digestOf(ctx, endpoint, t.m.Revision)
 	if err != nil {
 		return facts.Hash{}, err
 	}
 	return d.Hash(t.m.Revision, t.m.Compacted)
 }
 
-// hashOfFile hashes the image as it was received, with none of the code that restored it.
-func (t *taking) hashOfFile(ctx context.Context, image string) (facts.Hash, error) {
+// hashOfFile hashes the image as it was received, with none of the code that restored it. Revision 0 is its last.
+func (t *taking) hashOfFile(ctx context.Context, image string, revision int64) (facts.Hash, error) {
 	f, err := t.fs.OpenFile(image, os.O_RDONLY, 0)
 	if err != nil {
 		return facts.Hash{}, err
@@ -161,7 +163,7 @@ func (t *taking) hashOfFile(ctx context.Context, image string) (facts.Hash, erro
 	if err != nil {
 		return facts.Hash{}, err
 	}
-	return d.Hash(t.m.Revision, 0)
+	return d.Hash(cmp.Or(revision, d.Revision), 0)
 }
 
 // judge compares. The members may have been compacted since the image was made; the

@@ -3,8 +3,8 @@ package storehash
 import (
 	"fmt"
 	"io"
+	"iter"
 	"slices"
-	"sort"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -18,7 +18,7 @@ type Digest struct {
 	Revision  int64
 	Compacted int64 // -1: never
 
-	records []record // ascending by revision
+	leaves [][]record // ascending by revision; none is empty
 }
 
 // record stands for one element of bucket "key".
@@ -61,21 +61,17 @@ func (p *pages) digest() (*Digest, error) {
 	if leaves, err = p.bucketLeaves(keyBucket); err != nil {
 		return nil, err
 	}
-	count := 0
+	// A compaction may have removed the newest record, if that was a tombstone.
+	d.Revision = max(1, d.Compacted)
+	d.leaves = make([][]record, 0, len(leaves))
 	for _, n := range leaves {
 		if n.other != nil {
 			return nil, fmt.Errorf("page %d has a key that is not a revision", n.page)
 		}
-		count += n.to - n.from
-	}
-	d.records = make([]record, 0, count)
-	for _, n := range leaves {
-		d.records = append(d.records, p.records[n.from:n.to]...)
-	}
-	// A compaction may have removed the newest record, if that was a tombstone.
-	d.Revision = max(1, d.Compacted)
-	if count > 0 {
-		d.Revision = max(d.Revision, d.records[count-1].revision)
+		if len(n.records) > 0 {
+			d.leaves = append(d.leaves, n.records)
+			d.Revision = max(d.Revision, n.records[len(n.records)-1].revision)
+		}
 	}
 	return d, nil
 }
@@ -129,19 +125,30 @@ func (d *Digest) has(rev, compacted int64) error {
 	return nil
 }
 
-func (d *Digest) upTo(rev int64) []record {
-	return d.records[:sort.Search(len(d.records), func(i int) bool { return d.records[i].revision > rev })]
+// upTo yields the records up to rev, with their numbers.
+func (d *Digest) upTo(rev int64) iter.Seq2[int, record] {
+	return func(yield func(int, record) bool) {
+		i := 0
+		for _, leaf := range d.leaves {
+			for _, r := range leaf {
+				if r.revision > rev || !yield(i, r) {
+					return
+				}
+				i++
+			}
+		}
+	}
 }
 
 // current reports for each record up to rev whether it is the value of a key that exists at rev.
-func (d *Digest) current(rev int64) []bool {
-	records := d.upTo(rev)
-	is := make([]bool, len(records))
-	seen := map[uint64]struct{}{}
-	for i, r := range slices.Backward(records) {
-		if _, newer := seen[r.key]; !newer {
-			seen[r.key], is[i] = struct{}{}, !r.tombstone()
+func (d *Digest) current(rev int64) (is []bool) {
+	latest := map[uint64]int{}
+	for i, r := range d.upTo(rev) {
+		if older, found := latest[r.key]; found {
+			is[older] = false
 		}
+		latest[r.key] = i
+		is = append(is, !r.tombstone())
 	}
 	return is
 }

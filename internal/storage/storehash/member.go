@@ -60,7 +60,7 @@ func Stalls(m facts.Member) bool { return m.Theseus == "" && Large(m) }
 type directKey struct{}
 
 // Direct returns a context in which every member is asked for its hash, which is much faster than reading its
-// snapshot. It is for a temporary cluster that has no clients.
+// snapshot. It is for a cluster whose clients can wait: a temporary one, or one at the end of an outage.
 func Direct(ctx context.Context) context.Context { return context.WithValue(ctx, directKey{}, true) }
 
 // streams reports whether a member's hash must be computed from its snapshot.

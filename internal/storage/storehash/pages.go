@@ -37,9 +37,9 @@ const (
 
 // node is what is kept of a branch or a leaf.
 type node struct {
-	page     uint64
-	from, to int    // its records in pages.records
-	other    *other // nil for a leaf that holds nothing but records
+	page    uint64
+	records []record
+	other   *other // nil for a leaf that holds nothing but records
 }
 
 // other is the content of a node that is not a leaf of bucket "key".
@@ -59,11 +59,10 @@ type bucket struct {
 // known only at the end, so every page that looks like a node is summarized, including free pages
 // and parts of large values. The walk from the root then picks the real ones.
 type pages struct {
-	root    uint64
-	nodes   []node // ascending by page
-	records []record
-	seed    maphash.Seed
-	kv      mvccpb.KeyValue // reused for decoding
+	root  uint64
+	nodes []node // ascending by page
+	seed  maphash.Seed
+	kv    mvccpb.KeyValue // reused for decoding
 }
 
 // readPages summarizes a database file. It stops after the last page.
@@ -118,17 +117,18 @@ func (p *pages) parse(b boltpage.Page, withBuckets bool) (n node, ok bool) {
 		return n, stored.Count > 0
 	}
 	stored.Leaf = true // an inline page is read whatever kind it claims
-	n.from = len(p.records)
-	used := uint64(0) // elements must not overlap, which bounds the work
+	used := uint64(0)  // elements must not overlap, which bounds the work
 	for i := range stored.Count {
 		e := stored.Extent(i)
 		if used += e.End - e.Key; e.End > uint64(len(stored.Body)) || used > uint64(len(b)) {
-			p.records = p.records[:n.from]
 			return n, false
 		}
 		key, value, isBucket := stored.Key(i), stored.Value(i), stored.IsBucket(i)
 		if !isBucket && isRevision(key) {
-			p.records = append(p.records, p.record(key, value, stored.Body[e.Key:e.End]))
+			if n.records == nil {
+				n.records = make([]record, 0, stored.Count-i)
+			}
+			n.records = append(n.records, p.record(key, value, stored.Body[e.Key:e.End]))
 			continue
 		}
 		if n.other == nil {
@@ -141,7 +141,6 @@ func (p *pages) parse(b boltpage.Page, withBuckets bool) (n node, ok bool) {
 			n.other.compacted = max(n.other.compacted, mainRevision(value))
 		}
 	}
-	n.to = len(p.records)
 	return n, true
 }
 
