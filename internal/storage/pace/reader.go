@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	probeEvery   = 20 * time.Millisecond // between a response and the next probe
+	probeEvery   = 50 * time.Millisecond // between a response and the next probe
 	probeTimeout = time.Second
 	// tolerance is how much a probe may exceed twice the shortest latency before it counts as slow.
 	tolerance = 40 * time.Millisecond
@@ -119,7 +119,7 @@ func newGovernor(idle time.Duration) governor {
 
 // observe takes a probe's latency, and the bytes per second that were read since the probe before it.
 func (g *governor) observe(latency time.Duration, speed float64) {
-	const backOff, recovery, newWeight = 0.6, 1.04, 0.25
+	const backOff, recovery, newWeight = 0.7, 1.1, 0.25
 	if g.speed == 0 {
 		g.speed = speed
 	}
@@ -127,8 +127,9 @@ func (g *governor) observe(latency time.Duration, speed float64) {
 	if latency != refused {
 		g.shortest = min(g.shortest, latency)
 	}
-	if latency > 2*g.shortest+tolerance {
-		g.rate = max(minBytesPerSecond, backOff*min(g.rate, g.speed))
+	if limit := 2*g.shortest + tolerance; latency > limit {
+		share := min(backOff, float64(limit)/float64(latency)) // a long delay calls for a larger step
+		g.rate = max(minBytesPerSecond, share*min(g.rate, g.speed))
 	} else {
 		g.rate *= recovery
 	}

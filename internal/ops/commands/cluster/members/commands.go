@@ -83,8 +83,9 @@ var Restart = frame.Command{
 	Short: "restart members one at a time, the leader last",
 	Long: `Restarts the named members, or all, so that they pick up new flags or certificates.
 Unhealthy members go first, and the leader hands over before it stops. Each member must be
-healthy and have the same hash as the others before the next one stops. If a member does
-not come back, the command stops and shows its log; fix the cause and run it again.
+healthy and have the same data as the others before the next one stops. An etcd above 8 MiB
+is read for that only once, unless its release or settings change. If a member does not
+come back, the command stops and shows its log; fix the cause and run it again.
 
 With --set or --unset, each member's definition is edited while it is stopped, wherever the
 setting is written. The program and the other members are first checked against the result.
