@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -11,8 +12,11 @@ import (
 	"theseus/internal/etcd/version"
 	"theseus/internal/ops/backup/manifest"
 	"theseus/internal/ops/observe/probe"
+	"theseus/internal/ops/run/display"
 	"theseus/internal/ops/run/journal"
+	"theseus/internal/ops/run/runner"
 	"theseus/internal/ops/upgrade/plan"
+	"theseus/internal/storage/vfs"
 )
 
 // stepsTo37 takes the members a, b and c to etcd 3.6, and then to 3.7.
@@ -100,6 +104,48 @@ func TestNewestBackupThatTheOldReleaseOpensIsRestored(t *testing.T) {
 		l.j.Records = append(l.j.Records, record{Kind: recordBackup, Text: c[0] + ": revision 9"})
 		if id, _ := l.backupToRestore(load); id != c[1] {
 			t.Errorf("after the backup %s, %s is restored; want %s", c[0], id, c[1])
+		}
+	}
+}
+
+func TestOnlyAResumedRunTakesAFreshBackup(t *testing.T) {
+	for name, c := range map[string]struct {
+		ownBackup     bool
+		failure       error
+		wantRecords   int
+		wantOnDisplay string
+	}{
+		"a new run":       {ownBackup: true},
+		"a resumed run":   {wantRecords: 1, wantOnDisplay: "took a fresh backup: second"},
+		"a failed backup": {failure: errors.New("disk full"), wantOnDisplay: "warning: no fresh backup was taken"},
+	} {
+		j, err := runner.Open[plan.Plan, plan.Step](vfs.OS, t.TempDir(), "", false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(j.Close)
+		if err := j.Begin(plan.Plan{}, nil); err != nil {
+			t.Fatal(err)
+		}
+		taken := 0
+		o := &RunOptions{Backup: func(context.Context) (string, error) {
+			taken++
+			return "second: revision 9", c.failure
+		}}
+		var shown strings.Builder
+		l := &ledger{j: j, p: &progress{}, steps: []plan.Step{{ID: "1", Kind: plan.Backup}}}
+		run := newComparisons(o, display.New(&shown, "text"), nil, &request{}, l)
+		if c.ownBackup {
+			if _, err := run.backUp(t.Context(), l.steps[0]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for range 2 { // at two gates
+			run.backUpResumed(t.Context())
+		}
+		added := len(j.Records) - 1
+		if taken != 1 || added != c.wantRecords || !strings.Contains(shown.String(), c.wantOnDisplay) {
+			t.Errorf("%s: %d backups and %d records, with the output %q", name, taken, added, shown.String())
 		}
 	}
 }
