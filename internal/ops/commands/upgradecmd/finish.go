@@ -29,7 +29,7 @@ write new formats. 'rollback' still works afterwards, but must downgrade the clu
 version first. If that will be impossible, finish asks for confirmation. It refuses if a
 launcher that it cannot edit would start the old etcd.
 
-An upgrade to etcd needs no finish, unless it was made by Theseus 0.8 or earlier.`,
+An upgrade to etcd needs no finish.`,
 		Example: help.Indent("theseus upgrade finish -f prod.yaml"),
 		Annotations: map[string]string{
 			help.ExitCodes: `0 done, or nothing to do   1 failed, or interrupted   2 usage error
