@@ -115,6 +115,7 @@ func TestApply_killed(t *testing.T) {
 	x := l.load()
 	rnd := rand.New(rand.NewPCG(7, uint64(time.Now().UnixNano())))
 	lines, kills := 0, 0
+	var shown strings.Builder
 	for {
 		lines += 1 + rnd.IntN(8)
 		var out bytes.Buffer
@@ -130,6 +131,7 @@ func TestApply_killed(t *testing.T) {
 			sig = syscall.SIGINT
 		}
 		err, over := l.endAt(cmd, sig, lines, ended)
+		shown.Write(out.Bytes())
 		if over {
 			if err != nil {
 				t.Fatalf("after %d kills: %v\n%s", kills, err, out.String())
@@ -143,6 +145,9 @@ func TestApply_killed(t *testing.T) {
 	t.Logf("killed %d times", kills)
 	if out := l.must("status"); !strings.Contains(out, "all members upgraded, version pinned\n") {
 		t.Error(out)
+	}
+	if !strings.Contains(shown.String(), "took a fresh backup: ") {
+		t.Errorf("no resumed run took a fresh backup:\n%s", &shown)
 	}
 }
 
