@@ -32,9 +32,9 @@ type reader struct {
 // follow runs a command line that a page of the manual has, and fails the test unless it succeeds.
 func (r reader) follow(page, line string) string {
 	r.t.Helper()
-	text, err := os.ReadFile(hosttest.Repository(r.t, "docs/operate/"+page+".md"))
+	text, err := os.ReadFile(hosttest.Repository(r.t, page))
 	if r.must(err); !strings.Contains(string(text), line) {
-		r.t.Fatalf("%s.md lacks the command %s", page, line)
+		r.t.Fatalf("%s lacks the command %s", page, line)
 	}
 	args := strings.Fields(r.places.Replace(line))[1:]
 	if args[0] == "cluster" {
@@ -186,28 +186,28 @@ func TestWholeLifeOnSystemd(t *testing.T) {
 		service = "systemctl show -P InvocationID theseus.backup-prod"
 	)
 
-	r.follow("deploy", createLine)
-	r.follow("deploy", "theseus cluster backup --host 10.0.0.9 --archive /mnt/backups")
+	r.follow("docs/operate/deploy.md", createLine)
+	r.follow("docs/operate/deploy.md", "theseus cluster backup --host 10.0.0.9 --archive /mnt/backups")
 	firstStart := h[4].Run(service)
-	r.follow("deploy", "theseus cluster tls issue app")
+	r.follow("docs/operate/deploy.md", "theseus cluster tls issue app")
 	app, stopApp := startApplication(r.Cluster)
 
-	r.follow("update", "theseus upgrade apply --binary ./theseus-new")
+	r.follow("docs/operate/upgrade.md", "theseus upgrade apply --binary ./theseus-new")
 	h[0].Run(program + " | grep /build-")
-	r.follow("update", "theseus upgrade rollback")
+	r.follow("docs/operate/upgrade.md", "theseus upgrade rollback")
 	h[0].Run(program + " | grep -x /opt/theseus/prod/theseus")
-	r.follow("update", "theseus upgrade apply --binary ./theseus-new")
+	r.follow("docs/operate/upgrade.md", "theseus upgrade apply --binary ./theseus-new")
 
 	r.MustRun("restart", "--set", "snapshot-count=12345", "--yes")
 	h[2].Run("! journalctl -u theseus-prod | grep 'Failed with result'")
 	h[2].Lose()
-	r.follow("membership", "theseus cluster replace m3 --host 10.0.0.4")
+	r.follow("docs/operate/membership.md", "theseus cluster replace m3 --host 10.0.0.4")
 	h[3].Run("grep SNAPSHOT_COUNT=12345 /etc/theseus/prod.env")
 
-	r.follow("tls", "theseus cluster tls rotate-ca peer --new-keys")
-	r.follow("tls", "theseus cluster tls rotate-ca client --new-keys")
+	r.follow("docs/operate/tls.md", "theseus cluster tls rotate-ca peer --new-keys")
+	r.follow("docs/operate/tls.md", "theseus cluster tls rotate-ca client --new-keys")
 	app.takeFiles(r.Dir)
-	r.follow("tls", "theseus cluster tls rotate-ca client --clients-ready")
+	r.follow("docs/operate/tls.md", "theseus cluster tls rotate-ca client --clients-ready")
 	app.verify()
 
 	app.disaster(func() {
@@ -215,10 +215,10 @@ func TestWholeLifeOnSystemd(t *testing.T) {
 			host.Run("systemctl kill -s KILL theseus-prod; systemctl stop theseus-prod; rm -r /var/lib/theseus-prod/data")
 		}
 	})
-	r.follow("recovery", "theseus cluster recover")
+	r.follow("docs/operate/recovery.md", "theseus cluster recover")
 
 	app.disaster(func() { wait.Each(3, func(i int) { []*hosts.Host{h[0], h[1], h[3]}[i].Lose() }) })
-	r.follow("recovery", "theseus cluster restore --hosts 10.0.1.1,10.0.1.2,10.0.1.3")
+	r.follow("docs/operate/recovery.md", "theseus cluster restore --hosts 10.0.1.1,10.0.1.2,10.0.1.3")
 	app.verify()
 
 	expectCtl(t, r.Cluster, "OK", "put", "moved", "archived")
@@ -233,7 +233,7 @@ func TestWholeLifeOnSystemd(t *testing.T) {
 	}
 
 	stopApp()
-	r.follow("deploy", "theseus cluster destroy prod")
+	r.follow("docs/operate/deploy.md", "theseus cluster destroy prod")
 	for _, host := range h[4:] {
 		const left = "find /etc/theseus /opt/theseus /etc/systemd/system -path '*theseus*' ! -type d"
 		if files := host.Run(left); files != "" {
@@ -241,7 +241,7 @@ func TestWholeLifeOnSystemd(t *testing.T) {
 		}
 	}
 	h[5].Run("ls /var/lib/theseus-prod/destroy-*/data/member/snap/db")
-	plans := r.follow("recovery", "theseus cluster restore --hosts 10.0.1.1,10.0.1.2,10.0.1.3")
+	plans := r.follow("docs/operate/recovery.md", "theseus cluster restore --hosts 10.0.1.1,10.0.1.2,10.0.1.3")
 	if !strings.Contains(plans, "writes that no backup has") {
 		t.Error("the plan does not name the data that destroy has kept")
 	}
@@ -260,21 +260,21 @@ func TestCloudHostsAndLostAccess(t *testing.T) {
 	r.Expect(3, "cannot reach port 2380 of m2", strings.Fields(places.Replace(createLine) + " --yes")[2:]...)
 	h[0].Run("! test -e /etc/theseus")
 	unblock()
-	r.follow("deploy", createLine)
+	r.follow("docs/operate/deploy.md", createLine)
 	if m := r.Inventory().Members[0]; !m.Forward || !strings.Contains(m.Endpoint, h[0].Address+":") {
 		t.Fatalf("the entry is %+v", m)
 	}
-	r.follow("deploy", "theseus cluster tls issue app")
+	r.follow("docs/operate/deploy.md", "theseus cluster tls issue app")
 	app, _ := startApplication(r.Cluster)
 
 	r.MustRun("add", "m4", "--host", public[3], "--yes")
 	r.Expect(3, "still a member", "retire", "m4", "--yes")
-	r.follow("membership", "theseus cluster remove m4")
+	r.follow("docs/operate/membership.md", "theseus cluster remove m4")
 	h[3].Run("! systemctl is-enabled theseus-prod")
 	r.MustRun("add", "m4", "--yes")
 	h[3].Run("systemctl is-enabled theseus-prod")
-	r.follow("membership", "theseus cluster remove m4")
-	r.follow("membership", "theseus cluster retire m4")
+	r.follow("docs/operate/membership.md", "theseus cluster remove m4")
+	r.follow("docs/operate/membership.md", "theseus cluster retire m4")
 
 	lost := r
 	r = reader{Blank(t), places}
@@ -282,13 +282,13 @@ func TestCloudHostsAndLostAccess(t *testing.T) {
 	if strings.Count(partial, "no member runs there") != 1 {
 		t.Error("init does not name the host without a member")
 	}
-	r.follow("lost-access", "theseus upgrade init -o cluster.yaml --ssh root@10.0.0.1 --ssh root@10.0.0.2 --ssh root@10.0.0.3")
-	r.follow("lost-access", "theseus cluster tls rotate-ca client --new-keys")
-	r.follow("lost-access", "theseus cluster tls rotate-ca peer --new-keys")
+	r.follow("docs/operate/lost-access.md", "theseus upgrade init -o cluster.yaml --ssh root@10.0.0.1 --ssh root@10.0.0.2 --ssh root@10.0.0.3")
+	r.follow("docs/operate/lost-access.md", "theseus cluster tls rotate-ca client --new-keys")
+	r.follow("docs/operate/lost-access.md", "theseus cluster tls rotate-ca peer --new-keys")
 	app.verify()
-	r.follow("lost-access", "theseus cluster tls issue app")
+	r.follow("docs/operate/lost-access.md", "theseus cluster tls issue app")
 	app.takeFiles(r.Dir)
-	r.follow("lost-access", "theseus cluster tls rotate-ca client --clients-ready")
+	r.follow("docs/operate/lost-access.md", "theseus cluster tls rotate-ca client --clients-ready")
 	if lost.Theseus("ctl", "get", "k", "--insecure-skip-tls-verify").Code == 0 {
 		t.Error("the lost certificate still logs in")
 	}
