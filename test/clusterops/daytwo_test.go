@@ -93,8 +93,8 @@ func (d *dayTwo) bootReplacedHost() {
 	earlier := d.copyDirectory()
 	old := d.h[2]
 	old.Lose()
-	d.MustRun("replace", "m3", "--host", d.h[3].Address, "--yes")
-	d.MustRun("backup", "--host", d.h[0].Address, "--yes")
+	d.Expect(3, "incomplete: the backup service was not updated", "replace", "m3", "--host", d.h[3].Address, "--yes")
+	d.Expect(3, "was not removed", "backup", "--host", d.h[0].Address, "--yes")
 	old.Reboot()
 	awaitUnit(old, memberUnit, "dead", 0)
 	old.Run("until journalctl -u " + backupUnit + " | grep -q 'standing by'; do sleep 0.5; done")
@@ -170,8 +170,8 @@ func (d *dayTwo) regainAccess() {
 
 func (d *dayTwo) destroyWithFormerHost() {
 	d.h[0].Lose()
-	d.MustRun("replace", "m1", "--host", d.h[2].Address, "--yes")
-	d.MustRun("backup", "--host", d.h[1].Address, "--yes")
+	d.Expect(3, "incomplete: the backup service was not updated", "replace", "m1", "--host", d.h[2].Address, "--yes")
+	d.Expect(3, "was not removed", "backup", "--host", d.h[1].Address, "--yes")
 	d.h[0].Reboot()
 	awaitUnit(d.h[0], memberUnit, "dead", 0) // it has recorded its removal
 	d.MustRun("destroy", "prod", "--delete-data", "--yes")

@@ -114,14 +114,14 @@ func Remember(env *frame.Env, r *known.Record) {
 }
 
 // Update gives the inventory's backup service, if it has one, the current members, certificates and login. It
-// returns advice if that fails. The run is then incomplete if it has changed any of those, unless its plan said that
-// the service is left out.
+// returns advice if that fails. The run is then incomplete if the command has changed any of those, unless its plan
+// said that the service is left out.
 func Update(ctx context.Context, run *frame.Run) (after []advice.Next) {
 	if run.Inventory.BackupService == nil && run.Plan.Command != Backup.Name {
 		return nil
 	}
 	run.Waiting("updating the backup service")
-	owed := hasNews(run) && !run.Plan.Accepts.BackupLeftOut
+	owed := (run.RepeatsFinally || hasNews(run)) && !run.Plan.Accepts.BackupLeftOut
 	err := update(context.WithoutCancel(ctx), run)
 	if err == nil {
 		return nil
