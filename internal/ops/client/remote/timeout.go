@@ -25,6 +25,7 @@ func (t timeout) Unwrap() []error { return []error{t.error, ErrSilent, context.D
 // would drop. It searches during the last part of the call's time, so the error is not delayed. It asks
 // unconnected why there is no connection, and the member why a login has not completed.
 func KeepCause(unconnected func(context.Context) error) grpc.UnaryClientInterceptor {
+	shared := &sharedSearch{find: unconnected}
 	return func(ctx context.Context, method string, req, reply any,
 		conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption,
 	) error {
@@ -38,7 +39,7 @@ func KeepCause(unconnected func(context.Context) error) grpc.UnaryClientIntercep
 		search := time.AfterFunc(limit-min(dialerror.Limit, limit/2), func() {
 			defer close(searched)
 			if conn.GetState() != connectivity.Ready {
-				noConnection = unconnected(searching)
+				noConnection = shared.run(searching)
 			} else if method == pb.Auth_Authenticate_FullMethodName {
 				noLogin = stalledLogin(searching, conn, limit)
 			}
