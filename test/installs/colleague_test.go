@@ -1,6 +1,7 @@
 package installs
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -16,15 +17,16 @@ func TestColleague(t *testing.T) {
 	loneKubespray := kubespray
 	loneKubespray.hosts = 1
 	for _, c := range []struct {
-		layout     layout
-		stop       string
-		definition string // prints what the rollback must restore
+		layout      layout
+		stop        string
+		stoppedCode int    // of status; the version pin is unknown if no member is left
+		definition  string // prints what the rollback must restore
 	}{
-		{debianDefault, "systemctl stop etcd", "systemctl cat etcd"},
-		{loneKubespray, "systemctl stop etcd", "systemctl cat etcd"},
-		{layout{name: "unit-script", etcd: "3.5", hosts: 1}, "systemctl stop etcd", "cat /opt/kv/start.sh"},
-		{compose, "docker stop $(docker ps -q | head -1)", "cat /home/admin/store/*ml; docker ps -a --format {{.Image}}"},
-		{kubesprayDocker, "systemctl stop etcd", "cat /usr/local/bin/etcd"},
+		{debianDefault, "systemctl stop etcd", 4, "systemctl cat etcd"},
+		{loneKubespray, "systemctl stop etcd", 4, "systemctl cat etcd"},
+		{layout{name: "unit-script", etcd: "3.5", hosts: 1}, "systemctl stop etcd", 4, "cat /opt/kv/start.sh"},
+		{compose, "docker stop $(docker ps -q | head -1)", 0, "cat /home/admin/store/*ml; docker ps -a --format {{.Image}}"},
+		{kubesprayDocker, "systemctl stop etcd", 4, "cat /usr/local/bin/etcd"},
 	} {
 		t.Run(c.layout.name, func(t *testing.T) {
 			s := install(t, c.layout, 0)
@@ -33,7 +35,8 @@ func TestColleague(t *testing.T) {
 			s.migrateWithRelease("")
 			s.asColleague("status", "version pinned")
 			last.Run(c.stop)
-			s.asColleague("status --ssh "+s.login(last), "not running")
+			status := "cd $(mktemp -d) && theseus upgrade status --copy-secrets --ssh " + s.login(last)
+			s.expectMentions(s.operator.Run(fmt.Sprintf("%s 2>&1; [ $? = %d ]", status, c.stoppedCode)), "not running")
 			s.asColleague("rollback --yes", "rolled back")
 			s.expectEtcd()
 			if after := last.Run(c.definition); after != before {
@@ -81,13 +84,10 @@ func (s *site) migrateWithRelease(rest string) {
 	s.operator.Run("mkdir first; cd first; theseus-old migrate --yes --no-rehearsal " + login + " " + rest)
 }
 
-// asColleague runs a verb of upgrade in an empty directory, by default through the first host.
+// asColleague runs a verb of upgrade in an empty directory, through the first host.
 func (s *site) asColleague(verb, want string) {
 	s.t.Helper()
-	if !strings.Contains(verb, "--ssh") {
-		verb += " --ssh " + s.login(s.machines[0])
-	}
-	s.expectOutput("cd $(mktemp -d) && theseus upgrade "+verb+" --copy-secrets", want)
+	s.expectOutput("cd $(mktemp -d) && theseus upgrade "+verb+" --copy-secrets --ssh "+s.login(s.machines[0]), want)
 }
 
 func (s *site) expectOutput(line, want string) {
