@@ -139,7 +139,7 @@ func TestRollback_withoutQuorum(t *testing.T) {
 	l.must("apply")
 	l.restartAll(func() { issue() })
 	l.await("/version", `"theseus"`)
-	says(t, l.must("rollback"), "is not part of a quorum", "rolled back")
+	says(t, l.must("rollback"), "copied the data of 3 members", "rolled back")
 	l.versions("2.3.")
 	l.await("/v2/keys/k", "written by etcd")
 }
