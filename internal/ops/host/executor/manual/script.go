@@ -60,7 +60,10 @@ func (f launchFile) sharedPrograms(st executor.State) (programs []string) {
 	for i, line := range lines {
 		more := continuation(lines[i:])
 		s, found := startIn(strings.TrimSpace(line), more)
-		if _, differs := identifies(" "+line+more, st); found && differs {
+		if !found {
+			continue
+		}
+		if _, differs := identifies(" "+line+more, st); differs {
 			programs = append(programs, path.Clean(launch.From(path.Dir(f.name))(s.Program)))
 		}
 	}
