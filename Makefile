@@ -56,8 +56,8 @@ SUITES := check browser $(filter-out full-packages,$(FULL)) other-tests soak int
 # The parts of `make gate`, in the order in which they start. Those that keep both cores busy alternate with those that
 # mostly wait. Split one that takes more than an hour on two cores. test/nightly checks that together they run the
 # release tier, and all that `make test` runs.
-ALL_PARTS  := gate-alone gate-packages gate-upgrade-rest gate-tools gate-installs-upgrade gate-clusterops-rest gate-release \
-	gate-unit gate-upgrade-apply gate-server gate-installs-migrate gate-recovery gate-clusterops-systemd gate-installs-rest \
+ALL_PARTS  := gate-alone gate-installs-failed gate-packages gate-upgrade-rest gate-tools gate-installs-upgrade gate-clusterops-rest \
+	gate-release gate-unit gate-upgrade-apply gate-server gate-installs-migrate gate-recovery gate-clusterops-systemd gate-installs-rest \
 	gate-procedures gate-emergencies-systemd gate-clusterops-killed gate-emergencies-rest gate-simulators
 GATE_TESTS := $(filter-out gate-alone gate-unit gate-tools gate-simulators gate-packages,$(ALL_PARTS))
 JOBS       := 2
@@ -166,7 +166,8 @@ gate-upgrade-apply: SELECT = -parallel 1 -run 'TestApply|TestRollback|TestThere'
 gate-upgrade-rest: SELECT = -parallel 1 -skip 'TestApply|TestRollback|TestThere' ./test/upgrade
 gate-installs-migrate: SELECT = -run TestMatrix ./test/installs
 gate-installs-upgrade: SELECT = -run TestUpgrade ./test/installs
-gate-installs-rest: SELECT = -skip 'TestMatrix|TestUpgrade' ./test/installs
+gate-installs-failed: SELECT = -run TestFailedUpgrade ./test/installs
+gate-installs-rest: SELECT = -skip 'TestMatrix|TestUpgrade|TestFailedUpgrade' ./test/installs
 gate-emergencies-systemd: SELECT = -run TestMatrix/systemd ./test/emergencies
 gate-emergencies-rest: SELECT = -skip TestMatrix/systemd ./test/emergencies
 gate-clusterops-killed: SELECT = -run Killed ./test/clusterops
