@@ -286,22 +286,38 @@ func TestRotateClientCA(t *testing.T) {
 	})
 }
 
+// restartWithExpiredCA ends the CA's validity a minute ago.
+func (c *Cluster) restartWithExpiredCA() {
+	ca, err := pki.LoadCA(vfs.OS, c.CA.Path("ca.pem"), c.CA.Path("ca.key"))
+	c.must(err)
+	ca.Cert.NotAfter = time.Now().Add(-time.Minute)
+	der, err := x509.CreateCertificate(nil, ca.Cert, ca.Cert, ca.Key.Public(), ca.Key)
+	c.must(err)
+	c.must(os.WriteFile(c.CA.Path("ca.pem"), pki.EncodeCertificates(&x509.Certificate{Raw: der}), 0o600))
+	for _, m := range c.Members {
+		m.Kill()
+		m.Start()
+	}
+}
+
+func TestRenewExpiredCA(t *testing.T) {
+	eachProgram(t, func(t *testing.T, b cluster.Binary) {
+		c := New(t, Options{Binary: b, TLS: true})
+		load := c.Load()
+		load.Stop()
+		c.restartWithExpiredCA()
+		c.Expect(0, "give the applications the renewed CA", "tls", "renew", "--ca-key", c.CA.Path("ca.key"), "--yes")
+		c.Healthy("m1", "m2", "m3")
+		load.Verify()
+	})
+}
+
 func TestRotateExpiredCA(t *testing.T) {
 	eachProgram(t, func(t *testing.T, b cluster.Binary) {
 		c := New(t, Options{Binary: b, TLS: true})
 		load := c.Load()
 		load.Stop()
-		ca, err := pki.LoadCA(vfs.OS, c.CA.Path("ca.pem"), c.CA.Path("ca.key"))
-		c.must(err)
-		ca.Cert.NotAfter = time.Now().Add(-time.Minute)
-		der, err := x509.CreateCertificate(nil, ca.Cert, ca.Cert, ca.Key.Public(), ca.Key)
-		c.must(err)
-		c.must(os.WriteFile(c.CA.Path("ca.pem"), pki.EncodeCertificates(&x509.Certificate{Raw: der}), 0o600))
-		for _, m := range c.Members {
-			m.Kill()
-			m.Start()
-		}
-		c.Expect(3, "rotate-ca", "tls", "renew", "--ca-key", c.CA.Path("ca.key"), "--yes")
+		c.restartWithExpiredCA()
 		c.Expect(0, "only replaces the files", "tls", "rotate-ca", "client", "--yes")
 		if !b.Ours() {
 			c.MustRun("restart", "--without-quorum", "--yes")
