@@ -22,7 +22,7 @@ type timeout struct{ error }
 func (t timeout) Unwrap() []error { return []error{t.error, ErrSilent, context.DeadlineExceeded} }
 
 // KeepCause returns an interceptor that gives the cause of a call that times out, which etcd's client
-// would drop. It searches during the last part of the call's time, so the error is not delayed. It asks
+// would drop. It searches during the last part of the call's time, so the error is at most searchGrace late. It asks
 // unconnected why there is no connection, and the member why a login has not completed.
 func KeepCause(unconnected func(context.Context) error) grpc.UnaryClientInterceptor {
 	shared := &sharedSearch{find: unconnected}
