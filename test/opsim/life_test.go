@@ -40,3 +40,44 @@ func TestLateFaultsInALife(t *testing.T) {
 		}
 	}
 }
+
+// TestServiceThatMissesAChange kills a move to a new host at the end of a plan, while the backup service's host
+// refuses logins. The command that is run again must still report that the service has the old address.
+func TestServiceThatMissesAChange(t *testing.T) {
+	r := run(t, Scenario{t.Name(), func(w *World) Script {
+		l := newLife(w)
+		s := l.script()
+		s.Commands, s.Next, s.Check = append(s.Commands, "cluster backup --host="+l.take(1)), nil, nil
+		move := "cluster replace m3 --host=" + l.take(1)
+		s.Work = func(o *Operator) {
+			expect := func(line string, code int, want string) {
+				p := o.run(complete(strings.Fields(line)))
+				w.locked(func() {
+					if p != nil && (p.Code != code || !strings.Contains(p.Output(), want)) {
+						w.Failf(WrongResult, "%s: want exit code %d and %q", line, code, want)
+					}
+				})
+			}
+			block := func(blocked bool) { w.locked(func() { w.service.host.SSHBlocked = blocked }) }
+			const missed = "the backup service was not updated"
+
+			block(true)
+			expect("cluster restart m1", 0, "warning: "+missed) // it lacks nothing yet
+			w.locked(func() {
+				loseHost(w.Host("m3"))
+				w.injectAt(AtRecord, "end ", KillCommand, "")
+			})
+			expect(move, Killed, "")
+			expect(move, 0, "incomplete: "+missed) // Process.exit has checked it like a success
+			block(false)
+			expect("cluster restart m1", 0, "")
+			block(true)
+			expect("cluster restart m1", 0, "warning: "+missed)
+			block(false)
+		}
+		return s
+	}}, 1)
+	if r.Violation != nil {
+		t.Error(r.Report())
+	}
+}

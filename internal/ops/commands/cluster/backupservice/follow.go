@@ -105,23 +105,30 @@ func Remember(env *frame.Env, r *known.Record) {
 	if err != nil || inv.BackupService == nil {
 		return // Update reports the error
 	}
-	wanted := described(inv)
-	for _, p := range parts {
-		if v := wanted.version(p); wanted.Exists() && !slices.Contains(r.Versions, v) {
+	if wanted := described(inv); wanted.Exists() {
+		wanted.remember(r)
+	}
+}
+
+func (s Installed) remember(r *known.Record) {
+	for _, v := range s.versions() {
+		if !slices.Contains(r.Versions, v) {
 			r.AddVersion(v)
 		}
+	}
+	if len(r.Delivered) == 0 {
+		s.markDelivered(r)
 	}
 }
 
 // Update gives the inventory's backup service, if it has one, the current members, certificates and login. It
-// returns advice if that fails. The run is then incomplete if the command has changed any of those, unless its plan
-// said that the service is left out.
+// returns advice if that fails. The run is then incomplete if any of those has changed since the last update, unless
+// its plan said that the service is left out.
 func Update(ctx context.Context, run *frame.Run) (after []advice.Next) {
 	if run.Inventory.BackupService == nil && run.Plan.Command != Backup.Name {
 		return nil
 	}
 	run.Waiting("updating the backup service")
-	owed := (run.RepeatsFinally || hasNews(run)) && !run.Plan.Accepts.BackupLeftOut
 	err := update(context.WithoutCancel(ctx), run)
 	if err == nil {
 		return nil
@@ -131,7 +138,7 @@ func Update(ctx context.Context, run *frame.Run) (after []advice.Next) {
 	if conflict, ok := errors.AsType[*Conflict](err); ok {
 		why, next = "the backup service was not updated: "+conflict.Why, conflict.Next
 	}
-	if owed {
+	if !run.Plan.Accepts.BackupLeftOut && hasNews(run) {
 		run.AddGap(outcome.Missing(why, next))
 		return nil
 	}
@@ -139,15 +146,14 @@ func Update(ctx context.Context, run *frame.Run) (after []advice.Next) {
 	return []advice.Next{next}
 }
 
-// hasNews reports whether the inventory has members, certificates or a login that it lacked when the run began.
+// hasNews reports whether the inventory has members, certificates or a login that the service has not received.
 func hasNews(run *frame.Run) bool {
 	inv, err := written(run.Inventory, run.File)
 	if err != nil || inv.BackupService == nil {
 		return err != nil
 	}
-	wanted := described(inv)
 	record, _ := known.Load(inv) // without it, everything is new
-	return slices.ContainsFunc(parts, func(p part) bool { return !slices.Contains(record.Versions, wanted.version(p)) })
+	return !slices.Equal(record.Delivered, described(inv).versions())
 }
 
 func update(ctx context.Context, run *frame.Run) error {
@@ -164,9 +170,17 @@ func update(ctx context.Context, run *frame.Run) error {
 		wanted.makeLatest(&record)
 		_ = known.Change(inv, wanted.makeLatest) // otherwise the next run records them
 	}
-	if run.Plan.Command == Backup.Name {
-		return nil
+	if run.Plan.Command != Backup.Name { // which has installed these files
+		if err := deliver(ctx, run, inv, wanted, record.Versions); err != nil {
+			return err
+		}
 	}
+	_ = known.Change(inv, wanted.markDelivered) // otherwise the next update records it
+	return nil
+}
+
+// deliver writes the wanted files to the service, unless they conflict with those that it has.
+func deliver(ctx context.Context, run *frame.Run, inv *inventory.Inventory, wanted Installed, history []known.Version) (err error) {
 	installed := Read(ctx, inv, wanted.Login)
 	if installed.Err != nil {
 		return installed.Err
@@ -175,7 +189,7 @@ func update(ctx context.Context, run *frame.Run) error {
 		forget := func(r *known.Record) { r.DropVersion(installed.version(partMembers)) }
 		_ = known.Change(inv, forget) // the next run tries again
 	}
-	d := compare(installed, wanted, record.Versions).tryPassword(ctx, inv, wanted)
+	d := compare(installed, wanted, history).tryPassword(ctx, inv, wanted)
 	if conflict := d.conflict(run.File); conflict != nil {
 		return conflict
 	}
@@ -192,10 +206,14 @@ func update(ctx context.Context, run *frame.Run) error {
 }
 
 func (s Installed) makeLatest(r *known.Record) {
-	for _, p := range parts {
-		r.AddVersion(s.version(p))
+	for _, v := range s.versions() {
+		r.AddVersion(v)
 	}
 }
+
+func (s Installed) markDelivered(r *known.Record) { r.Delivered = s.versions() }
+
+func (s Installed) versions() []known.Version { return lists.Map(parts, s.version) }
 
 // Stranded returns the conflict of a service that commands do not update, and that does not trust ca, which may
 // be nil. Dropping the other CAs would lock it out.

@@ -198,9 +198,6 @@ type Run struct {
 	Dir    string          // the directory of the journal; a job may keep scratch files there
 	Stamp  string          // when the run began, such as 20261226T101500.000Z; the same after a resume
 	Screen *display.Screen // for health checks
-	// RepeatsFinally is true if [Hooks.Finally] has left a gap in the command's previous plan. That gap is not
-	// reported, so the hook must add it again if it remains.
-	RepeatsFinally bool
 
 	runner  *runner.Runner[Plan, Step]
 	step    string                   // the ID of the running step

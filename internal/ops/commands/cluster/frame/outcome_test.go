@@ -2,7 +2,6 @@ package frame
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"testing"
 
@@ -41,28 +40,6 @@ func TestGapOfAStepOutlastsAFailure(t *testing.T) {
 		var out strings.Builder
 		if code := command.Main(tool, []string{"change", "--yes", "-f", file}, &out, &out); code != []int{1, 3}[i] {
 			t.Fatalf("run %d: exit code %d\n%s", i+1, code, &out)
-		}
-	}
-}
-
-func TestFinallyLearnsOfItsGapInTheFirstPlan(t *testing.T) {
-	for _, firstFails := range []bool{false, true} {
-		var repeats []bool
-		change := Command{Name: "change", New: func(*pflag.FlagSet) Job { return &swapJob{} }}
-		change.Supply = func(*pflag.FlagSet, Job) Job { return &omittingJob{} } // a gap that is not the hook's
-		change.Hooks.Finally = func(_ context.Context, run *Run) []advice.Next {
-			repeats = append(repeats, run.RepeatsFinally)
-			if firstFails && len(repeats) == 1 {
-				run.AddGap(outcome.Missing("a service was not updated", advice.Next{}))
-			}
-			return nil
-		}
-		tool := &cobra.Command{Use: "cluster"}
-		tool.AddCommand(change.Cobra())
-		var out strings.Builder
-		code := command.Main(tool, []string{"change", "--yes", "-f", newOperator(t, onThisHost(t)).file}, &out, &out)
-		if want := []bool{false, firstFails}; code != 0 || !slices.Equal(repeats, want) {
-			t.Errorf("exit code %d, and the hook saw %v; want 0 and %v\n%s", code, repeats, want, &out)
 		}
 	}
 }

@@ -61,7 +61,6 @@ type call struct {
 	superseded bool // another run has taken the lock from this one
 	diagnoses  Diagnosis
 	firstGaps  []outcome.Gap // of the runs before the last plan
-	finallyGap bool          // Hooks.Finally has left one of those
 }
 
 // open reads the inventory and, unless this is a dry run, locks its state directory.
@@ -334,10 +333,7 @@ func (c *call) walk(job Job, run *Run) error {
 	}
 	if err == nil && c.hooks.Finally != nil {
 		c.change.Begin() // a resumed run may have had no step left
-		run.RepeatsFinally = c.finallyGap
-		gaps := len(run.gaps)
 		p.After = slices.Concat(p.After, c.hooks.Finally(ctx, run))
-		c.finallyGap = len(run.gaps) > gaps
 	}
 	if err == nil {
 		p.After = slices.Concat(p.After, c.stillMissing(ctx, p))

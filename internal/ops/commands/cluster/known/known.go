@@ -35,6 +35,9 @@ type Record struct {
 	Members  []Member  `json:"members,omitempty"`
 	Services []Service `json:"services,omitempty"`
 	Versions []Version `json:"versions,omitempty"`
+	// Delivered are the versions that the backup service last received. Before its first update from this
+	// directory, they are those that the inventory had when it was first recorded.
+	Delivered []Version `json:"delivered,omitempty"`
 }
 
 // Member is an entry that the inventory has had.
