@@ -20,7 +20,7 @@ type Holdings struct {
 
 	// StrayWAL is the directory in its data directory that has a WAL, while its --wal-dir has none.
 	StrayWAL string
-	// OnlyDatabase means that it has a database, but no WAL.
+	// OnlyDatabase means that it has a database that has been used, but no WAL.
 	OnlyDatabase bool
 	// Unserved is what its Raft log holds, and no member serves.
 	Unserved Unserved

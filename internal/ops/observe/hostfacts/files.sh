@@ -22,6 +22,11 @@ describe() {
 	stat -L -c "file $use %u %g %f %U %n" -- "$@" 2>/dev/null
 }
 
+# used succeeds if a database has been a member's. An etcd that fails to join leaves a small one that lists no members.
+used() {
+	[ -n "$(find -L "$1" -size +2048 2>/dev/null)" ] || grep -qsF peerURLs "$1"
+}
+
 # detached succeeds if the process has WAL segments open, and none of them is at its path.
 detached() {
 	# shellcheck disable=SC2012 # one process for all descriptors
@@ -87,7 +92,7 @@ fi
 if [ ! -e "$1" ]; then
 	set -- "$data"/member/wal/*.wal
 	if [ -e "$1" ]; then echo straywal; else echo nodata; fi
-	[ -e "$1" ] || [ ! -s "$data/member/snap/db" ] || echo onlydatabase
+	[ -e "$1" ] || ! used "$data/member/snap/db" || echo onlydatabase
 fi
 # shellcheck disable=SC2012 # only ls sorts by time
 echo "swaps $(cd "$data" 2>/dev/null && ls -1dt .theseus-aside-*/.moved .theseus-stage-* 2>/dev/null | tr '\n' ' ')"

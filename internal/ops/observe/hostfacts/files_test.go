@@ -2,6 +2,7 @@ package hostfacts
 
 import (
 	"os"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -32,5 +33,30 @@ func TestFilesOfThisMachine(t *testing.T) {
 	}
 	if h = read("54321:54321", ""); h.Denied == nil || h.Denied.Path != data || h.Denied.Tree != data {
 		t.Errorf("for another user: %+v", h.Denied)
+	}
+}
+
+func TestDatabaseOfAFailedJoinIsNoData(t *testing.T) {
+	empty := make([]byte, 20<<10)
+	for name, c := range map[string]struct {
+		database []byte
+		used     bool
+	}{
+		"failed join": {empty, false},
+		"small":       {slices.Concat(empty, []byte(`{"id":1,"peerURLs":["http://m1:2380"]}`)), true},
+		"large":       {make([]byte, 2<<20), true},
+	} {
+		data := t.TempDir()
+		l := layout{dataDir: data, walDir: data + "/member/wal"}
+		if err := os.MkdirAll(data+"/member/snap", 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(data+"/member/snap/db", c.database, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		out, err := executor.NewHost(executor.Spec{}).Script(t.Context(), filesScript, "0", "", "", l.dataDir, l.walDir)
+		if h := withFiles(facts.OnHost{}, l, out); err != nil || !h.NoData || h.OnlyDatabase != c.used {
+			t.Errorf("%s: NoData is %t and OnlyDatabase is %t: %v", name, h.NoData, h.OnlyDatabase, err)
+		}
 	}
 }
