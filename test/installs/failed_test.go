@@ -40,7 +40,8 @@ var failures = []failure{
 	{name: "v2-data", settings: "VARIABLE=ETCD_ENABLE_V2=true", v2: true, finish: "--remove-v2-keys", cause: replaceAll("3.6")},
 }
 
-// TestFailedUpgrade finishes and undoes each failure with one command. The cases of a layout share its hosts.
+// TestFailedUpgrade finishes and undoes each failure with one command. The release tier finishes a failure on one
+// layout and undoes it on the other, and the weekly tier does both on both. The cases of a layout share its hosts.
 func TestFailedUpgrade(t *testing.T) {
 	tier.Need(t, tier.Release)
 	t.Parallel()
@@ -51,7 +52,7 @@ func TestFailedUpgrade(t *testing.T) {
 	}))
 	composeWithSudo := compose
 	composeWithSudo.access = dockerAndSudo // a repair reads and copies the volumes
-	for _, c := range []struct {
+	for i, c := range []struct {
 		layout layout
 		hands  hands
 	}{{tarball, unitHands{}}, {composeWithSudo, composeHands{}}} {
@@ -60,9 +61,14 @@ func TestFailedUpgrade(t *testing.T) {
 			s := boot(t, c.layout, 0)
 			s.operator.Copy(releases, "releases")
 			s.operator.Copy(crashing, "releases-crashing")
-			for _, f := range failures {
-				t.Run(f.name+"-finished", func(t *testing.T) { f.try(t, s, c.hands, (*wreck).finish) })
-				t.Run(f.name+"-undone", func(t *testing.T) { f.try(t, s, c.hands, (*wreck).undo) })
+			for j, f := range failures {
+				finishesHere := i == j%2
+				if finishesHere || tier.Runs(tier.Weekly) {
+					t.Run(f.name+"-finished", func(t *testing.T) { f.try(t, s, c.hands, (*wreck).finish) })
+				}
+				if !finishesHere || tier.Runs(tier.Weekly) {
+					t.Run(f.name+"-undone", func(t *testing.T) { f.try(t, s, c.hands, (*wreck).undo) })
+				}
 			}
 		})
 	}
