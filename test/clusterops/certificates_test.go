@@ -173,6 +173,9 @@ func TestRenewCertificatesKilled(t *testing.T) {
 
 func renewUnderLoad(t *testing.T, b cluster.Binary, run func(*Cluster, ...string)) {
 	c := New(t, Options{Binary: b, TLS: true})
+	if !b.Ours() { // a CA that is about to expire is renewed too, and etcd reads it only when it starts
+		c.setCAExpiry(time.Now().Add(pki.CAValidity))
+	}
 	load, started := c.reconnectingLoad(), c.startIDs()
 	key := filepath.Join(t.TempDir(), "ca.key") // beside the CA, the command would find it
 	c.must(os.Rename(c.CA.Path("ca.key"), key))
@@ -286,14 +289,19 @@ func TestRotateClientCA(t *testing.T) {
 	})
 }
 
-// restartWithExpiredCA ends the CA's validity a minute ago.
-func (c *Cluster) restartWithExpiredCA() {
+// setCAExpiry rewrites the CA's certificate with another end of its validity.
+func (c *Cluster) setCAExpiry(end time.Time) {
 	ca, err := pki.LoadCA(vfs.OS, c.CA.Path("ca.pem"), c.CA.Path("ca.key"))
 	c.must(err)
-	ca.Cert.NotAfter = time.Now().Add(-time.Minute)
+	ca.Cert.NotAfter = end
 	der, err := x509.CreateCertificate(nil, ca.Cert, ca.Cert, ca.Key.Public(), ca.Key)
 	c.must(err)
 	c.must(os.WriteFile(c.CA.Path("ca.pem"), pki.EncodeCertificates(&x509.Certificate{Raw: der}), 0o600))
+}
+
+// restartWithExpiredCA ends the CA's validity a minute ago.
+func (c *Cluster) restartWithExpiredCA() {
+	c.setCAExpiry(time.Now().Add(-time.Minute))
 	for _, m := range c.Members {
 		m.Kill()
 		m.Start()

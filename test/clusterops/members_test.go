@@ -72,8 +72,12 @@ func TestEveryCommandKilled(t *testing.T) {
 
 		leader := c.Leader()
 		id := leader.ID()
-		if kills := c.RunKilled("replace", leader.Name); kills != 20 {
-			t.Errorf("%d kills, want two in each of 10 steps", kills)
+		steps := 10
+		if !c.o.Binary.Ours() {
+			steps++ // set-existing
+		}
+		if kills := c.RunKilled("replace", leader.Name); kills != 2*steps {
+			t.Errorf("%d kills, want two in each of %d steps", kills, steps)
 		}
 		c.Healthy(three...)
 		if leader.ID() == id {
