@@ -31,6 +31,9 @@ const (
 	logLines = 1000
 	// steadyAfter is the age from which a process is taken to have got past the cause of an earlier exit.
 	steadyAfter = time.Minute
+	// trialsEnd is the time after the login at which trials are given up. A caller that waits [probe.HostTimeout] for
+	// a host, login included, then still gets what was read before them.
+	trialsEnd = probe.HostTimeout - 7*time.Second
 )
 
 // Depth says how a host is examined.
@@ -70,7 +73,7 @@ func One(ctx context.Context, inv *inventory.Inventory, m inventory.Member, dept
 		r.x, err = inv.Host(m.Host)
 	}
 	if err == nil {
-		err = remote.Bounded(ctx, probe.HostTimeout, r.read)
+		err = remote.Bounded(ctx, probe.HostTimeout, func(ctx context.Context) error { return r.read(ctx, trialsEnd) })
 		_ = r.x.Close() // only connections
 	}
 	if r.NoContainer = errors.Is(err, executor.ErrNoContainer); r.NoContainer {
@@ -101,7 +104,10 @@ type reader struct {
 	depth Depth
 }
 
-func (r *reader) read(ctx context.Context) (err error) {
+// read gives up the trials once trialLimit has passed since it began.
+func (r *reader) read(ctx context.Context, trialLimit time.Duration) (err error) {
+	trials, cancel := remote.WithLimit(ctx, trialLimit)
+	defer cancel()
 	defer func() { r.Overdue = r.Overdue || ctx.Err() != nil }()
 	if r.state, err = r.x.Inspect(ctx); err != nil {
 		return err
@@ -127,7 +133,8 @@ func (r *reader) read(ctx context.Context) (err error) {
 	r.readDescriptors(ctx)
 	r.readClock(ctx)
 	if r.depth == Try {
-		r.try(ctx)
+		r.try(trials)
+		r.Overdue = r.Overdue || trials.Err() != nil
 	}
 	if slices.ContainsFunc(r.Tried.Start.Blockers, func(b facts.Blocker) bool { return b.Cause == facts.LogDenied }) {
 		r.Denied = denied

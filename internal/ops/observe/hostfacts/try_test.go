@@ -1,6 +1,7 @@
 package hostfacts
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/facts"
@@ -34,6 +36,25 @@ func stopped(t *testing.T, dir string, env []string, command ...string) *reader 
 		t.Fatal(err)
 	}
 	return r
+}
+
+// stalled is a launcher that takes too long to say why it does not start its member.
+type stalled struct{ executor.Executor }
+
+func (stalled) Objections(ctx context.Context) ([]executor.Objection, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestSlowTrialLeavesWhatWasRead(t *testing.T) {
+	dir := t.TempDir()
+	r := stopped(t, dir, nil, dir+"/etcd", "--data-dir", dir+"/data")
+	r.x, r.depth = stalled{r.x}, Try
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := r.read(ctx, time.Millisecond); err != nil || ctx.Err() != nil || !r.NoData || !r.Overdue {
+		t.Errorf("got %v, with the caller's context at %v: %+v", err, ctx.Err(), r.OnHost)
+	}
 }
 
 func tryStart(t *testing.T, r *reader) facts.StartTrial {
