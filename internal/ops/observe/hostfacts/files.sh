@@ -22,9 +22,10 @@ describe() {
 	stat -L -c "file $use %u %g %f %U %n" -- "$@" 2>/dev/null
 }
 
-# used succeeds if a database has been a member's. An etcd that fails to join leaves a small one that lists no members.
+# used succeeds if a database has been a member's. An etcd that fails to join leaves one of about 16 MiB that
+# lists no members. One of over 32 MiB is not searched.
 used() {
-	[ -n "$(find -L "$1" -size +2048 2>/dev/null)" ] || grep -qsF peerURLs "$1"
+	[ -n "$(find -L "$1" -size +65536 2>/dev/null)" ] || grep -qsF peerURLs "$1"
 }
 
 # detached succeeds if the process has WAL segments open, and none of them is at its path.

@@ -37,14 +37,14 @@ func TestFilesOfThisMachine(t *testing.T) {
 }
 
 func TestDatabaseOfAFailedJoinIsNoData(t *testing.T) {
-	empty := make([]byte, 20<<10)
+	empty := make([]byte, 16<<20+20<<10) // bbolt allocates ahead
 	for name, c := range map[string]struct {
 		database []byte
 		used     bool
 	}{
 		"failed join": {empty, false},
 		"small":       {slices.Concat(empty, []byte(`{"id":1,"peerURLs":["http://m1:2380"]}`)), true},
-		"large":       {make([]byte, 2<<20), true},
+		"large":       {make([]byte, 33<<20), true},
 	} {
 		data := t.TempDir()
 		l := layout{dataDir: data, walDir: data + "/member/wal"}
