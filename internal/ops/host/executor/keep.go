@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"theseus/internal/base/lists"
+	"theseus/internal/ops/host/hostshell"
 	"theseus/internal/ops/host/launch"
 )
 
@@ -49,8 +50,21 @@ const keepScript = `umask 022; make_dirs "${2%/*}" && cat -- "$1" >"$2.new" && c
 	flush "$2.new" && mv -f -- "$2.new" "$2" && flush "${2%/*}" && exit
 	rm -f -- "$2.new"; exit 1`
 
-// Keep copies the binary out of the running process, which still has it after its file was replaced.
+// Keep copies the binary out of the running process, which still has it after its file was replaced. If that process
+// ends first, as one that crashes at each start does, Keep copies the file as for a stopped member.
 func (s *Host) Keep(ctx context.Context, st State, label string) (Program, error) {
+	kept, err := s.keep(ctx, st, label)
+	if err == nil || st.PID == 0 || st.Program.Binary == "" {
+		return kept, err
+	}
+	if _, gone := s.Process(ctx, strconv.Itoa(st.PID)); hostshell.ExitCode(gone) == 0 {
+		return Program{}, err
+	}
+	st.PID = 0
+	return s.keep(ctx, st, label)
+}
+
+func (s *Host) keep(ctx context.Context, st State, label string) (Program, error) {
 	from, name, pid := st.Program.Binary, st.Program.Binary, ""
 	if st.PID != 0 {
 		pid = strconv.Itoa(st.PID)

@@ -98,6 +98,14 @@ func TestKeepReplacedBinary(t *testing.T) {
 	if text, err := x.Stage(ctx, kept); err != nil || !strings.Contains(text, "Version: 3.4.") {
 		t.Errorf("the copy prints %q: %v", text, err)
 	}
+
+	seen := hosttest.Inspect(t, x)
+	must(t, x.Stop(ctx))
+	kept, err := keeper.Keep(ctx, seen, "ended")
+	must(t, err)
+	if same, err := keeper.Unchanged(ctx, file, kept); !same || err != nil {
+		t.Errorf("the copy for a process that has just ended differs from its file: %v", err)
+	}
 }
 
 func TestProgramBehindALauncher(t *testing.T) {
