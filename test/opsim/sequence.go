@@ -187,10 +187,23 @@ func (s *sequence) mayStayDown(h *Host) bool {
 	return undoFailed(h)
 }
 
+// allowAuthOff is the consent that the restore of a backup from before authentication needs.
+const allowAuthOff = "--allow-auth-off"
+
+// wantsAuthOff reports whether p restores such a backup, or works on a cluster to which one was restored.
+func (s *sequence) wantsAuthOff(p *Process) bool {
+	if p.Args[1] == "restore" {
+		return !s.w.Archive.Last.State.Auth
+	}
+	return slices.ContainsFunc(p.Operator.History, func(earlier *Process) bool { return slices.Contains(earlier.Args, allowAuthOff) })
+}
+
 func (s *sequence) follow(p *Process, advice string, lines [][]string) [][]string {
 	switch {
 	case p.Args[0] == "upgrade":
 		return s.w.migration.follow(p, advice, lines)
+	case strings.HasSuffix(advice, allowAuthOff) && s.wantsAuthOff(p):
+		return [][]string{append(slices.Clone(p.Args), allowAuthOff)}
 	case slices.Contains([]string{"recover", "restore", "reset-password"}, p.Args[1]):
 		return s.disaster.follow(p, advice, lines)
 	}
