@@ -23,9 +23,10 @@ describe() {
 }
 
 # used succeeds if a database has been a member's. An etcd that fails to join leaves one of about 16 MiB that
-# lists no members. One of over 32 MiB is not searched.
+# lists no members. One of over 32 MiB, or one that cannot be read, counts as used.
 used() {
-	[ -n "$(find -L "$1" -size +65536 2>/dev/null)" ] || grep -qsF peerURLs "$1"
+	[ -s "$1" ] || return 1
+	[ -n "$(find -L "$1" -size +65536 2>/dev/null)" ] || grep -qsF peerURLs "$1" || [ $? != 1 ]
 }
 
 # detached succeeds if the process has WAL segments open, and none of them is at its path.

@@ -39,10 +39,11 @@ func TestFilesOfThisMachine(t *testing.T) {
 func TestDatabaseOfAFailedJoinIsNoData(t *testing.T) {
 	empty := make([]byte, 16<<20+20<<10) // bbolt allocates ahead
 	for name, c := range map[string]struct {
-		database []byte
+		database []byte // nil for one that cannot be read
 		used     bool
 	}{
 		"failed join": {empty, false},
+		"unreadable":  {nil, true},
 		"small":       {slices.Concat(empty, []byte(`{"id":1,"peerURLs":["http://m1:2380"]}`)), true},
 		"large":       {make([]byte, 33<<20), true},
 	} {
@@ -51,7 +52,12 @@ func TestDatabaseOfAFailedJoinIsNoData(t *testing.T) {
 		if err := os.MkdirAll(data+"/member/snap", 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(data+"/member/snap/db", c.database, 0o600); err != nil {
+		db := data + "/member/snap/db"
+		if c.database == nil { // root may read any file, but grep fails on a directory for every user
+			if err := os.MkdirAll(db+"/entry", 0o700); err != nil {
+				t.Fatal(err)
+			}
+		} else if err := os.WriteFile(db, c.database, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		out, err := executor.NewHost(executor.Spec{}).Script(t.Context(), filesScript, "0", "", "", l.dataDir, l.walDir)
