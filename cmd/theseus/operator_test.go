@@ -216,7 +216,7 @@ func TestEarlyFailureHasANextStep(t *testing.T) {
 	ssh := withStandIn(t)
 	for line, want := range map[string]string{
 		"cluster stop -o json":                "name a member's host",
-		"cluster stop -o json -f absent.yaml": "pass it with -f",
+		"cluster stop -o json -f absent.yaml": "give its correct path with -f",
 	} {
 		_, stdout, _, _ := ssh.run(t, strings.Fields(line))
 		var r outcome.Report

@@ -133,8 +133,9 @@ func load(w World, path string, validate func(*Inventory) error) (*Inventory, er
 		return nil, fmt.Errorf("inventory %w", err)
 	}
 	if err != nil {
-		return nil, advice.Wrap(fmt.Errorf("read the inventory: %w", err), advice.Actionf("pass it with -f FILE, go to the directory "+
-			"where you ran the upgrade or the migration, or create one with %s", advice.Command("upgrade", "init")))
+		return nil, advice.Wrap(fmt.Errorf("read the inventory: %w", err), advice.Actionf("give its correct path with -f FILE, "+
+			"go to the directory where you ran the upgrade or the migration, or create one with %s",
+			advice.Command("upgrade", "init")))
 	}
 	return decode(&Inventory{world: w, file: path}, path, data, validate)
 }
