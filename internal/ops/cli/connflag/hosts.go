@@ -45,12 +45,13 @@ func (s *Status) addHosts(r *inventory.Reach) {
 	r.Hosts.Wanted = chosen || (r.SSH != "" && !s.unasked)
 	_, noState := os.Stat(inv.State)
 	mayLogIn := chosen || r.SSH != "" || noState == nil
+	longest := r.Hosts.PatienceInTrouble
 	for _, m := range inv.Members {
 		entry := inventory.Entry{Name: m.Name, Endpoint: m.Endpoint, OnlyInTrouble: m.Host.SSH != "" && !mayLogIn}
 		barred := s.unasked && !chosen && m.Host.SSH != "" // nobody has asked for a login
 		if r.Hosts.PatienceInTrouble > 0 && !barred && m.Host.Traits().Shell && inventory.WorldFor(inv) == nil {
 			entry.Read = func(ctx context.Context) facts.OnHost {
-				h, _ := hostfacts.One(ctx, inv, m, hostfacts.Try) // it has a host
+				h, _ := hostfacts.TryWithin(ctx, inv, m, longest) // it has a host
 				return h
 			}
 		}

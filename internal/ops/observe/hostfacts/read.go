@@ -31,9 +31,8 @@ const (
 	logLines = 1000
 	// steadyAfter is the age from which a process is taken to have got past the cause of an earlier exit.
 	steadyAfter = time.Minute
-	// trialsEnd is the time after the login at which trials are given up. A caller that waits [probe.HostTimeout] for
-	// a host, login included, then still gets what was read before them.
-	trialsEnd = probe.HostTimeout - 7*time.Second
+	// loginReserve is the part of a caller's wait that is left for the login and for ending the trials.
+	loginReserve = 7 * time.Second
 )
 
 // Depth says how a host is examined.
@@ -56,6 +55,18 @@ func Read(ctx context.Context, inv *inventory.Inventory, depth Depth) []facts.On
 
 // One examines the host of a member. It reports false if the member has no host that runs commands.
 func One(ctx context.Context, inv *inventory.Inventory, m inventory.Member, depth Depth) (facts.OnHost, bool) {
+	return examine(ctx, inv, m, depth, probe.HostTimeout)
+}
+
+// TryWithin is [One] with trials, for a caller that waits only so long. It gives up the trials in time to return
+// what was read before them. A limit below [probe.HostTimeout] counts as that, because a late result is still of use.
+func TryWithin(ctx context.Context, inv *inventory.Inventory, m inventory.Member, limit time.Duration) (facts.OnHost, bool) {
+	return examine(ctx, inv, m, Try, max(limit, probe.HostTimeout)-loginReserve)
+}
+
+func examine(
+	ctx context.Context, inv *inventory.Inventory, m inventory.Member, depth Depth, trialLimit time.Duration,
+) (facts.OnHost, bool) {
 	if !inv.HasShell(m.Host) {
 		return facts.OnHost{}, false
 	}
@@ -73,7 +84,7 @@ func One(ctx context.Context, inv *inventory.Inventory, m inventory.Member, dept
 		r.x, err = inv.Host(m.Host)
 	}
 	if err == nil {
-		err = remote.Bounded(ctx, probe.HostTimeout, func(ctx context.Context) error { return r.read(ctx, trialsEnd) })
+		err = remote.Bounded(ctx, probe.HostTimeout, func(ctx context.Context) error { return r.read(ctx, trialLimit) })
 		_ = r.x.Close() // only connections
 	}
 	if r.NoContainer = errors.Is(err, executor.ErrNoContainer); r.NoContainer {
