@@ -88,12 +88,16 @@ func (d fakeDir) Discard(context.Context, string) error { return nil }
 func (d fakeDir) AsidePath(label string) string         { return "/data/" + d.x.m.name + "/" + label }
 
 func (d fakeDir) Usage(context.Context) (hostdata.Usage, error) {
+	d.x.f.mu.Lock()
+	defer d.x.f.mu.Unlock()
 	place := hostdata.Place{FileSystem: d.x.m.name, ID: d.x.m.name, Free: d.x.free, FreeKnown: true}
 	return hostdata.Usage{Exists: true, HasWAL: true, Bytes: 1 << 20, Fingerprint: hostdata.Fingerprint(d.fingerprint()),
 		Place: place, WAL: place}, nil
 }
 
 func (d fakeDir) Unused(context.Context) error {
+	d.x.f.mu.Lock()
+	defer d.x.f.mu.Unlock()
 	if d.x.locked {
 		return hostdata.ErrRunning
 	}
@@ -101,10 +105,14 @@ func (d fakeDir) Unused(context.Context) error {
 }
 
 func (d fakeDir) Progress(context.Context, string) (hostdata.Progress, error) {
+	d.x.f.mu.Lock()
+	defer d.x.f.mu.Unlock()
 	return hostdata.Progress{Copied: d.x.copied == d.fingerprint()}, nil
 }
 
 func (d fakeDir) CopyAside(context.Context, string, hostdata.Fingerprint) error {
+	d.x.f.mu.Lock()
+	defer d.x.f.mu.Unlock()
 	if d.x.m.running || d.x.looping {
 		return hostdata.ErrRunning
 	}
@@ -113,6 +121,8 @@ func (d fakeDir) CopyAside(context.Context, string, hostdata.Fingerprint) error 
 }
 
 func (d fakeDir) Describe(context.Context) (facts.Offline, facts.V2Disk, error) {
+	d.x.f.mu.Lock()
+	defer d.x.f.mu.Unlock()
 	o := facts.Offline{ID: d.x.m.id, ClusterID: 9, Cluster: d.x.f.cluster, Revision: 40}
 	for _, m := range d.x.f.members {
 		o.Peers = append(o.Peers, facts.Peer{ID: m.id, Name: m.name, Peers: []string{"http://" + m.name + ":2380"}})
