@@ -376,11 +376,11 @@ func TestFrames(t *testing.T) {
 			madeYouReset(p, func(id uint32) error { return p.fr.WritePriority(id, http2.PriorityParam{StreamDep: id}) })
 		}, "GOAWAY ENHANCE_YOUR_CALM too_many_resets"},
 		"made you reset, by nonsense": {func(p *peerConn) {
-			for i := range uint32(resetBurst + 20_000) {
+			for i := uint32(0); i < floodResets && p.t.Context().Err() == nil; i++ {
 				p.headers(3+2*i, true, request("connection", "close")...)
 			}
 		}, "GOAWAY ENHANCE_YOUR_CALM too_many_resets"},
-		"rapid reset":           {func(p *peerConn) { rapidReset(p, resetBurst+20_000) }, "GOAWAY ENHANCE_YOUR_CALM too_many_resets"},
+		"rapid reset":           {func(p *peerConn) { rapidReset(p, floodResets) }, "GOAWAY ENHANCE_YOUR_CALM too_many_resets"},
 		"headers on old stream": {func(p *peerConn) { p.headers(5, true, request(":method", "GET")...); p.headers(3, false, request()...) }, "GOAWAY PROTOCOL_ERROR "},
 		"headers on a stream that was answered": {func(p *peerConn) {
 			p.headers(3, true, request(":method", "GET")...)
@@ -454,6 +454,10 @@ func TestFrames(t *testing.T) {
 	}
 }
 
+// floodResets is the most resets that a test sends before the server must have ended the connection. The allowance
+// refills meanwhile, so a slow machine needs far more than resetBurst.
+const floodResets = 20 * resetBurst
+
 // manyFields sends a header list of n times 4 KiB.
 func manyFields(p *peerConn, id uint32, n int) {
 	kv := request()
@@ -491,7 +495,7 @@ func rapidReset(p *peerConn, n int) {
 // madeYouReset breaks the rules on stream after stream while each waits for its answer,
 // so that the server resets it.
 func madeYouReset(p *peerConn, wrong func(id uint32) error) {
-	for i := range uint32(resetBurst + 20_000) {
+	for i := uint32(0); i < floodResets && p.t.Context().Err() == nil; i++ {
 		id := 3 + 2*i
 		p.headers(id, false, request(":path", "/s.S/Never")...)
 		if p.fr.WriteData(id, true, message("hi")) != nil || wrong(id) != nil {
