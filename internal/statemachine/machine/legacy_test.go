@@ -75,6 +75,8 @@ func v2Request(t *testing.T, rnd *rand.Rand, base string) {
 		t.Fatal(err)
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	// A pool may keep a spare connection that has sent nothing, and etcd 3.5 does not stop while one is open.
+	req.Close = true
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		t.Fatal(err)
