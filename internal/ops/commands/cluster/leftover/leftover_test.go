@@ -16,9 +16,10 @@ import (
 
 func TestPrintedCommandsRemoveOnlyLeftovers(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "it's here")
+	// Every process on the machine is searched for these names, so none may be the start of a real build's hex ID.
 	stays := map[string]bool{
 		"upgrade-c/lock": true, "data/member/snap/db": true,
-		"programs-c/build-1/theseus": false, "programs-c/build-2/theseus": true, "programs-c/build-3/theseus": true,
+		"programs-c/build-old/theseus": false, "programs-c/build-now/theseus": true, "programs-c/build-next/theseus": true,
 		"data/.theseus-aside-1/db": false, "data/.theseus-aside-2/db": false, "data/member/snap/db.corrupt-7": false,
 	}
 	for name := range stays {
@@ -28,9 +29,9 @@ func TestPrintedCommandsRemoveOnlyLeftovers(t *testing.T) {
 		}
 	}
 	file := filepath.Join(dir, "cluster.yaml")
-	inv, err := inventory.Parse(nil, file, []byte(`{cluster: c, target: {binary: programs-c/build-3/theseus}, members: [
+	inv, err := inventory.Parse(nil, file, []byte(`{cluster: c, target: {binary: programs-c/build-next/theseus}, members: [
   {name: m1, endpoint: "http://127.0.0.1:1", host: {kind: process, dir: ., pidFile: pid,
-   command: [programs-c/build-2/theseus, serve, --data-dir=data]}}]}`))
+   command: [programs-c/build-now/theseus, serve, --data-dir=data]}}]}`))
 	if err != nil {
 		t.Fatal(err)
 	}
