@@ -126,9 +126,11 @@ func raiseFirewalls(s *site) {
 	s.top(false, "the members cannot reach each other: connections time out; no quorum")
 }
 
+// takePort takes the client port. At the peer port, sshd would fork for each of the other members' retries, and slow
+// the host down until top gives it up.
 func takePort(s *site) {
 	h := s.members[2]
-	s.on(`stop; /usr/sbin/sshd -p 2380 -o PidFile=/run/squatter.pid; drop_in Restart=no; fail`, h)
+	s.on(`stop; /usr/sbin/sshd -p 2379 -o PidFile=/run/squatter.pid; drop_in Restart=no; fail`, h)
 	s.top(false, "m3: its port is in use", "sshd (pid")
 	s.on(`kill "$(cat /run/squatter.pid)"`, h)
 	Trouble{Cause: "m3: not running"}.Repair(s.t, s.shell, s.login())
