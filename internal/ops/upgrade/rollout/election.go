@@ -45,6 +45,13 @@ func (f *fleet) isDown(ctx context.Context, name string) bool {
 	return err == nil && !st.Running
 }
 
+// downOrLooping is like isDown, but also counts a member that runs for only a part of each round of a crash loop.
+// It takes a few seconds if the member keeps running.
+func (f *fleet) downOrLooping(ctx context.Context, name string) bool {
+	h := f.hosts().One(ctx, survey.Process, name)
+	return h.StateErr == nil && (!h.Running || f.hosts().Loops(ctx, h))
+}
+
 // stopwatch measures how long a condition has held.
 type stopwatch struct {
 	limit time.Duration

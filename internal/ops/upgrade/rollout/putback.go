@@ -200,7 +200,7 @@ func (u *undoer) beforePutBack(ctx context.Context, s plan.Step) error {
 		return nil
 	}
 	var err error
-	if s.Kind == plan.Swap && u.fleet.isDown(ctx, s.Member) { // between two starts of a crash loop, the stop has done nothing
+	if s.Kind == plan.Swap && u.fleet.downOrLooping(ctx, s.Member) { // between two starts of a crash loop, the stop has done nothing
 		err = remote.Bounded(ctx, u.check.Limits.Stop, u.fleet.executors[s.Member].Stop)
 	}
 	if err == nil {

@@ -126,9 +126,9 @@ func (g *guard) comesBack(swap plan.Step) []runner.Precondition {
 // the stop. Now that the member is down, trying it is faster than asking again.
 func (g *guard) swapRequires(s plan.Step) []runner.Precondition {
 	var st executor.State
-	stopped := func(context.Context) error {
+	stopped := func(ctx context.Context) error {
 		switch {
-		case !st.Running || st.Program == program(s.Target):
+		case !st.Running || st.Program == program(s.Target) || g.fleet.downOrLooping(ctx, s.Member):
 			return nil
 		case !hasStep(groupIn(g.ledger.walking(), s.ID), plan.Stop):
 			return verdict.No(s.Member+" was down when the plan was made, and is running now",

@@ -160,7 +160,20 @@ func (sw *swapper) checkStart(ctx context.Context, steps []plan.Step, swap plan.
 	return executor.CheckStartWith(ctx, x, p, changes)
 }
 
+// swap carries out a swap step. A member in a crash loop has had no stop if it was seen between two starts, so its
+// supervisor may have started it again.
 func (sw *swapper) swap(ctx context.Context, s plan.Step) (string, error) {
+	text, err := sw.swapStopped(ctx, s)
+	if !errors.Is(err, executor.ErrStillRunning) || !sw.fleet.downOrLooping(ctx, s.Member) {
+		return text, err
+	}
+	if err := remote.Bounded(ctx, sw.fleet.checker().Limits.Stop, sw.fleet.executors[s.Member].Stop); err != nil {
+		return "", fmt.Errorf("end the crash loop of %s: %w", s.Member, err)
+	}
+	return sw.swapStopped(ctx, s)
+}
+
+func (sw *swapper) swapStopped(ctx context.Context, s plan.Step) (string, error) {
 	if err := sw.changeSettings(ctx, s); err != nil {
 		return "", err
 	}

@@ -83,7 +83,7 @@ func (u *undoer) undo(ctx context.Context, s plan.Step, cause *stepFailed) error
 	group := groupIn(u.ledger.steps, s.ID)
 	w := way{undoes: map[string][]string{}}
 	w.member(fmt.Sprintf("u%d", len(u.ledger.j.Records)), group, u.programs.previous(ctx, stepOf(group, plan.Swap)), false, u.ledger.p.Broken[s.Member])
-	if w.refuse == "" && !hasStep(group, plan.Stop) && !u.fleet.isDown(ctx, s.Member) {
+	if w.refuse == "" && !hasStep(group, plan.Stop) && !u.fleet.downOrLooping(ctx, s.Member) {
 		w.refuse = s.Member + " was down when the plan was made and may be running now, so it is not stopped"
 	}
 	if w.refuse == "" {
