@@ -65,6 +65,16 @@ func TestRecorded(t *testing.T) {
 	})
 }
 
+func TestUnknownLagIsNotShownAsUsage(t *testing.T) {
+	f := idle()
+	for i := range f.Cluster.Members {
+		f.Cluster.Members[i].Lag = -1
+	}
+	if text := Explain(f).Text(); strings.Contains(text, "entries behind") {
+		t.Error(text)
+	}
+}
+
 var taken = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 
 func idle() (f Facts) {

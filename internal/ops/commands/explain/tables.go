@@ -143,7 +143,7 @@ func limits(f *Facts) (out []Limit) {
 	for _, l := range all {
 		at := slices.IndexFunc(out, func(o Limit) bool { return o.What == l.What })
 		switch {
-		case l.Now <= 0 && l.What != "log":
+		case l.Now < 0, l.Now == 0 && l.What != "log":
 		case at < 0:
 			out = append(out, l)
 		case l.share() > out[at].share() || l.share() == out[at].share() && l.Now > out[at].Now:
