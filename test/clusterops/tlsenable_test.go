@@ -74,10 +74,15 @@ func (c *Cluster) secured() []*pb.Member {
 }
 
 // pinnedLoad sends writes, and lease requests that go on to the leader's peer URL, to each member. It
-// fails the test for an error from a process that later serves again. stop returns the acknowledged keys.
+// fails the test for an error from a process that later serves again, except where etcd has changed its leader, because
+// etcd drops requests during a transfer. stop returns the acknowledged keys.
 func (c *Cluster) pinnedLoad(dial func(*Member) *clientv3.Client) (stop func() []string) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
+	type failure struct {
+		err  error
+		term uint64 // of the latest write that was acknowledged before it
+	}
 	acked := make([][]string, len(c.Members))
 	for i, m := range c.Members {
 		client := dial(m)
@@ -86,18 +91,21 @@ func (c *Cluster) pinnedLoad(dial func(*Member) *clientv3.Client) (stop func() [
 		process := func() string { pid, _ := os.ReadFile(m.Spec.PIDFile); return string(pid) }
 		wg.Go(func() {
 			defer func() { _ = client.Close() }()
-			failed := map[string]error{} // by process
+			failed := map[string]failure{} // by process
+			term := lease.GetRaftTerm()
 			for range wait.Every(ctx, memberLoadEvery, nil) {
 				key, before := fmt.Sprintf("pinned/%s/%d", m.Name, time.Now().UnixNano()), process()
-				_, err := client.Put(ctx, key, key)
+				put, err := client.Put(ctx, key, key)
 				if err == nil {
-					acked[i] = append(acked[i], key)
+					acked[i], term = append(acked[i], key), put.Header.GetRaftTerm()
 					_, err = client.TimeToLive(ctx, lease.ID)
 				}
 				if now := process(); err != nil {
-					failed[before] = err
-				} else if failed[now] != nil {
-					c.t.Errorf("a request failed at %s while it was up: %v", m.Name, failed[now])
+					failed[before] = failure{err, term}
+				} else if f, ok := failed[now]; ok {
+					if c.o.Binary.Ours() || f.term == term {
+						c.t.Errorf("a request failed at %s while it was up: %v", m.Name, f.err)
+					}
 					delete(failed, now)
 				}
 			}
