@@ -24,6 +24,9 @@ type Result struct {
 	Revision int64       `json:"revision,omitempty"` // every healthy voter among Members has reached it
 	Auth     survey.Auth `json:"auth,omitempty"`
 	Members  []Expected  `json:"members,omitempty"` // those that the plan acts on
+	// Others must serve too, unless Members has them. The plan does not act on them, so one that does not serve
+	// leaves the run incomplete, but not unfinished.
+	Others []string `json:"others,omitempty"`
 	// Version is the cluster version at a stop, for the next start.
 	Version version.Version `json:"clusterVersion,omitzero"`
 }

@@ -14,6 +14,7 @@ import (
 	"theseus/internal/base/advice"
 	"theseus/internal/base/wait"
 	"theseus/internal/etcd/facts"
+	"theseus/internal/etcd/hexid"
 	"theseus/internal/ops/commands/cluster/frame"
 	"theseus/internal/ops/host/hostshell"
 	"theseus/internal/ops/judge/safety"
@@ -98,6 +99,7 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 			if v := judge.View(h.Name); !survey.Serves(v) {
 				p.Warnings = append(p.Warnings, facts.Trouble(v))
 			}
+			p.Result.Others = append(p.Result.Others, h.Name)
 			continue
 		}
 		why := refusal(cmp.Or(judge.MayOn(safety.PowerOn, h), since.sameHistory(judge, h)))
@@ -122,7 +124,8 @@ func planStart(env *frame.Env, judge safety.Judge, all []survey.Host) (p frame.P
 	case first != nil && (len(names) == 0 || len(all)-len(p.Accepts.LeftOut) < facts.Quorum(len(all)-len(outside))):
 		return p, cmp.Or(refuseLostMajority(judge, all), error(first))
 	case len(names) == 0:
-		return frame.Plan{Summary: []string{"Every member is running: nothing to do."}, Warnings: p.Warnings}, nil
+		p.Summary = []string{"Every member is running: nothing to do."}
+		return p, nil
 	case serves && len(names) > 1 && 2*len(names) >= len(all):
 		// After a recovery they may still have the data of the old cluster, and be a quorum of it.
 		return p, verdict.Refuse(
@@ -256,7 +259,7 @@ func compareWithStop(ctx context.Context, run *frame.Run, started []string) erro
 		return err
 	}
 	run.Note("warning: the members have the data of cluster %x, not of %x, which was stopped", judge.ID, stopped)
-	return run.Refine(func(r *safety.Result) { *r = safety.Keep(judge.Cluster).For(r.Members...) })
+	return run.Refine(func(r *safety.Result) { r.Cluster, r.Revision = hexid.ID(judge.ID), judge.Revision() })
 }
 
 // stopAgain stops members that serve an older copy of the data, because new writes would hide what it lacks.
