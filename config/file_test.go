@@ -19,6 +19,7 @@ func TestFileSpellings(t *testing.T) {
 		"Data-Dir: /srv/a":                                                    func(c *Config) bool { return c.DataDir == "/srv/a" },
 		"\ufeffname: a\r\nwal-dir: /café # caf\xe9\r\n":                       func(c *Config) bool { return c.Name == "a" && c.WALDir == "/café" },
 		"\xff\xfen\x00a\x00m\x00e\x00:\x00 \x00a\x00":                         func(c *Config) bool { return c.Name == "a" },
+		"\xff\xfe#\x00\xfd\xff\n\x00n\x00a\x00m\x00e\x00:\x00 \x00a\x00":      func(c *Config) bool { return c.Name == "a" },
 		"memory-budget: 1.5GiB":                                               func(c *Config) bool { return c.MemoryBudget == 3<<29 },
 		"memory-budget: 268435456":                                            func(c *Config) bool { return c.MemoryBudget == 256<<20 },
 		"quota-backend-bytes: 8GiB":                                           func(c *Config) bool { return c.QuotaBytes == 8<<30 },

@@ -84,15 +84,11 @@ func Decode(data []byte) ([]byte, error) {
 	return []byte(strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n").Replace(unmarked)), nil
 }
 
-// toUTF8 follows and removes a byte order mark, and changes nothing else. It refuses UTF-16 in which
-// the decoder would replace something, such as a byte that another tool has appended.
+// toUTF8 follows and removes a byte order mark, and changes nothing else.
 func toUTF8(data []byte) ([]byte, error) {
 	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
 	if bytes.IndexByte(text, 0) >= 0 {
 		return nil, ErrBinary
-	}
-	if utf16 := bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")); utf16 && bytes.Contains(text, []byte("\ufffd")) {
-		return nil, fmt.Errorf("it is damaged UTF-16, and %w", ErrNotUTF8)
 	}
 	return text, err
 }

@@ -129,7 +129,7 @@ func LoadCluster(path string) (*Inventory, error) {
 
 func load(w World, path string, validate func(*Inventory) error) (*Inventory, error) {
 	data, err := readIn(w, path)
-	if errors.Is(err, textfile.ErrBinary) || errors.Is(err, textfile.ErrNotUTF8) {
+	if errors.Is(err, textfile.ErrBinary) {
 		return nil, fmt.Errorf("inventory %w", err)
 	}
 	if err != nil {
