@@ -92,18 +92,6 @@ func TestCheckSettings(t *testing.T) {
 	}
 }
 
-func TestEarlierTheseusRefusesARepeatedFlag(t *testing.T) {
-	l := launch.Launch{Args: []string{"--name=a"}, Env: map[string]string{"ETCD_NAME": "a"}}
-	s, err := readStart(t.Context(), OnHost(l, nil))
-	must(t, err)
-	for product, refuses := range map[string]bool{"0.5.0": true, "0.6.0": false, "0.10.0": false} {
-		err := s.validate(readRelease("theseus Version: " + product + "\netcd Version: 3.7.3"))
-		if (err != nil) != refuses {
-			t.Errorf("%s: %v", product, err)
-		}
-	}
-}
-
 func TestCheckServeWord(t *testing.T) {
 	theseus, etcd := cluster.Theseus(t).Path, cluster.Peer(t, "3.5", "etcd")
 	here := NewHost(Spec{})

@@ -67,17 +67,15 @@ func (s start) variables() (environ []string) {
 type release struct {
 	etcd    version.Version
 	theseus bool
-	strict  bool // a Theseus before 0.6.0, which refuses a variable even if it repeats its flag
 }
 
 var (
 	etcdVersion = lazy.Regexp(`(?mi)^etcd version: *(\S+)`)
 	theseusMark = lazy.Regexp(`(?m)^(theseus Version:|Git SHA: theseus-)`)
-	strictMark  = lazy.Regexp(`(?m)^(theseus Version: |Git SHA: theseus-)0\.[1-5]\.`)
 )
 
 func readRelease(printed string) release {
-	r := release{theseus: theseusMark().MatchString(printed), strict: strictMark().MatchString(printed)}
+	r := release{theseus: theseusMark().MatchString(printed)}
 	if m := etcdVersion().FindStringSubmatch(printed); m != nil {
 		r.etcd, _ = version.Parse(m[1]) // without a version, only the flags are tried
 	}
@@ -186,9 +184,6 @@ func (s start) validate(r release) error {
 	if err := s.emptyFlag(r); err != nil {
 		return err
 	}
-	if r.strict {
-		return cmp.Or(s.shadowedVariable(r), s.validateTheseus())
-	}
 	if r.theseus {
 		return s.validateTheseus()
 	}
@@ -248,9 +243,6 @@ func (s start) shadowedVariable(r release) error {
 	for _, arg := range setting.Split(s.args) {
 		name := setting.VariableOf(arg.Name)
 		value, ok := s.env[name]
-		if r.theseus && value == "" {
-			continue
-		}
 		if ok && arg.Name != "" && value != launch.Unknown {
 			return fmt.Errorf("both --%s and the variable %s are set", arg.Name, name)
 		}
