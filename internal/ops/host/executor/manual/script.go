@@ -129,6 +129,10 @@ func (s Script) filesNaming(name string) []string {
 	})
 }
 
+// Settings returns those that the script gives the member. If they are in a configuration file that the script
+// does not write, they are not [setting.Member.Known].
+func (s Script) Settings() (setting.Member, error) { return executor.Settings(s.read(s.Texts)) }
+
 // With returns the texts with which the script starts a binary, with changes in its flags and variables.
 func (s Script) With(binary string, changes []setting.Change) (executor.Texts, error) {
 	texts, err := s.withProgram(binary)
