@@ -44,7 +44,7 @@ func (v *verb) decide(ctx context.Context, o *rollout.RunOptions, a applyFlags) 
 	p := first.plan
 	w := v.prose()
 	if v.nothingToDo(p, a.member) {
-		return plan.Plan{}, v.reportNothingToDo(p)
+		return plan.Plan{}, v.endUnchanged(ctx, p, a.member)
 	}
 	shown := p
 	if shown.Steps, err = rollout.StepsFor(p, a.member); err != nil {
@@ -95,7 +95,7 @@ func (v *verb) renew(ctx context.Context, o *rollout.RunOptions, a applyFlags, r
 		return plan.Plan{}, reviewed.differs
 	}
 	if v.nothingToDo(now.plan, a.member) { // only the copy on the hosts shows the same program under another path
-		return plan.Plan{}, v.reportNothingToDo(now.plan)
+		return plan.Plan{}, v.endUnchanged(ctx, now.plan, a.member)
 	}
 	if !slices.Equal(now.effects(), reviewed.effects()) {
 		return plan.Plan{}, command.Exit{Code: command.CodeBlocked,

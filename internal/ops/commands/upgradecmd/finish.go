@@ -93,7 +93,7 @@ func (v *verb) finishWithoutRun(c runFlags) error {
 		v.inv.Cluster); err != nil {
 		return err
 	}
-	return v.reportNothingToDo(plan.Plan{Format: 1, Cluster: v.inv.Cluster})
+	return v.endUnchanged(ctx, plan.Plan{Format: 1, Cluster: v.inv.Cluster}, "")
 }
 
 // finishAgain removes the traps that a complete upgrade has left, as one by an earlier release has.
@@ -107,7 +107,7 @@ func (v *verb) finishAgain(c runFlags) error {
 		state = "is complete, and finish has nothing to change"
 	}
 	fmt.Fprintf(v.prose(), "%s: the upgrade %s\n%s", v.inv.Cluster, state, oldinstaller.Text(s.Traps))
-	return v.reportNothingToDo(v.storedPlan())
+	return v.endUnchanged(context.Background(), v.storedPlan(), "")
 }
 
 func (v *verb) runFinish(c runFlags) error {

@@ -17,6 +17,7 @@ import (
 	"theseus/internal/ops/cli/help"
 	"theseus/internal/ops/cli/runcli"
 	"theseus/internal/ops/inventory"
+	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/observe/discover"
 	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/upgrade/plan"
@@ -202,7 +203,7 @@ func (m *migration) prepare(ctx context.Context) (proceed bool, err error) {
 		return m.confirmResume(ctx)
 	}
 	if m.nothingToDo(p.plan, m.flags.member) {
-		return false, m.reportNothingToDo(p.plan)
+		return false, m.endUnchanged(ctx, p.plan, m.flags.member)
 	}
 	if err := m.showProposal(p); err != nil {
 		return false, err
@@ -319,7 +320,7 @@ func (m *migration) endDryRun(p plan.Plan) {
 	_, _ = fmt.Fprintf(m.prose(), "This was a dry run: nothing was changed, and %s was not tried on the hosts.\n",
 		m.terms().target)
 	if m.events {
-		m.reportWithoutRun(p, resultDryRun)
+		m.reportWithoutRun(p, resultDryRun, outcome.Of())
 	}
 }
 

@@ -2,17 +2,24 @@ package upgradecmd
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 
 	"theseus/internal/base/advice"
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/client/remote"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/finding"
 	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/judge/safety"
+	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/output/human"
 	"theseus/internal/ops/run/display"
+	"theseus/internal/ops/run/health"
 	"theseus/internal/ops/run/runner"
 	"theseus/internal/ops/upgrade/plan"
 	"theseus/internal/ops/upgrade/rollout"
@@ -80,17 +87,46 @@ func (v *verb) conclude(r outcome.Report) error {
 	return command.Conclude(r)
 }
 
-// reportNothingToDo prints the JSON of a command that runs no step.
-func (v *verb) reportNothingToDo(p plan.Plan) error {
+// endUnchanged ends a command that has no step to run. Unless it is a dry run, that takes the check that ends a run.
+// member is the one that the command names, or "".
+func (v *verb) endUnchanged(ctx context.Context, p plan.Plan, member string) error {
+	report := outcome.Of()
+	if !v.dryRun {
+		report.Add(v.shortfalls(ctx, member)...)
+	}
 	switch {
 	case v.Format != "json":
 	case v.dryRun && !v.events:
 		p.Steps = []plan.Step{}
 		return v.reportDryRun(p)
 	default:
-		v.reportWithoutRun(p, "nothing to do")
+		v.reportWithoutRun(p, "nothing to do", report)
 	}
-	return nil
+	return v.conclude(report)
+}
+
+// shortfalls says how the cluster differs from one that a run would leave.
+func (v *verb) shortfalls(ctx context.Context, member string) []outcome.Gap {
+	now, err := survey.Look(ctx, v.inv)
+	if err != nil {
+		return []outcome.Gap{safety.GapOf(err)}
+	}
+	limits, err := v.inv.ParseLimits()
+	if err != nil {
+		return []outcome.Gap{safety.GapOf(err)}
+	}
+	hosts, _ := v.inv.Hosts() // they only make the advice more precise
+	defer inventory.CloseHosts(hosts)
+	goal := safety.Keep(now).Including(rollout.MustServe(v.inv, member)...)
+	check := health.Verifier{Hosts: survey.Opened(v.inv, hosts), Judge: safety.Judge{File: v.file}, Limits: limits}
+	gaps, err := check.Conclude(v.withProgress(ctx), goal)
+	if err != nil {
+		gaps = append(gaps, safety.GapOf(err))
+	}
+	if len(gaps) == 0 {
+		fmt.Fprintf(v.prose(), "verified: %s\n", human.Sanitize(goal.String()))
+	}
+	return gaps
 }
 
 // reportDryRun prints the JSON of a dry run that has found the steps of p. Without events, that is only the plan.
@@ -99,15 +135,15 @@ func (v *verb) reportDryRun(p plan.Plan) error {
 		return json.NewEncoder(v.Stdout).Encode(printedPlan{p, v.change.Result(outcome.Of())})
 	}
 	v.emitPlan(p)
-	v.reportWithoutRun(p, resultDryRun)
+	v.reportWithoutRun(p, resultDryRun, outcome.Of())
 	return nil
 }
 
 // resultDryRun is the result in the summary of a dry run.
 const resultDryRun = "dry run"
 
-// reportWithoutRun prints the last line of JSON for a command that has succeeded without a run.
-func (v *verb) reportWithoutRun(p plan.Plan, result string) {
+// reportWithoutRun prints the last line of JSON for a command that has had no run.
+func (v *verb) reportWithoutRun(p plan.Plan, result string, r outcome.Report) {
 	s := rollout.Summary{Cluster: v.inv.Cluster, From: p.From, To: p.To, Result: result}
-	display.Summary(v.Stdout, v.change.Result(outcome.Of()), s)
+	display.Summary(v.Stdout, v.change.Result(r), s)
 }

@@ -74,9 +74,10 @@ func (v *verb) inRounds(round func() error) error {
 	return command.Exit{Code: report.ExitCode(), Text: "the first run has left this open:\n" + strings.TrimSpace(report.Text())}
 }
 
-// leavesOpen reports whether an earlier round's gap outlasts this round. A run checks again what could not be checked.
+// leavesOpen reports whether an earlier round's gap outlasts this round. Every round checks its goal, and a run
+// checks again what could not be checked.
 func (r rounds) leavesOpen(g outcome.Gap) bool {
-	return g.Outcome != outcome.Unknown || r.left.Outcome == ""
+	return !g.OfGoal && (g.Outcome != outcome.Unknown || r.left.Outcome == "")
 }
 
 // rounds is what one round of [verb.inRounds] has found out.

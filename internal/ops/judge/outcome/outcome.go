@@ -53,6 +53,8 @@ type Gap struct {
 	Outcome Outcome     `json:"outcome"`
 	Why     string      `json:"why"`
 	Next    advice.Next `json:"next,omitzero"`
+	// OfGoal marks a finding of the check that ends a run. The check of a later run supersedes it.
+	OfGoal bool `json:"-"`
 }
 
 // Missing returns the gap of a result that certainly lacks something.

@@ -55,9 +55,16 @@ const (
 	Stopped State = "stopped"
 )
 
-// Keep returns the result of a plan that leaves the cluster's identity, voters and data as they are.
+// Keep returns the result of a plan that leaves the cluster's identity, voters and data as they are, and under which
+// the members that serve go on serving.
 func Keep(c survey.Cluster) Result {
-	return Result{Cluster: hexid.ID(c.ID), Voters: len(c.Voters()), Revision: c.Revision()}
+	r := Result{Cluster: hexid.ID(c.ID), Voters: len(c.Voters()), Revision: c.Revision()}
+	for _, v := range c.Views {
+		if survey.Serves(v) && !slices.Contains(c.Outside, v.Name) {
+			r.Others = append(r.Others, v.Name)
+		}
+	}
+	return r
 }
 
 // Expect adds a member, or replaces what was promised for it.
@@ -85,7 +92,7 @@ func (r Result) For(members ...Expected) Result {
 // AllStopped reports whether r leaves no cluster to ask.
 func (r Result) AllStopped() bool {
 	up := slices.ContainsFunc(r.Members, func(e Expected) bool { return e.State != Stopped })
-	return !up && r.Voters == 0 && r.Removed == 0 && r.Auth == ""
+	return !up && len(r.bystanders()) == 0 && r.Voters == 0 && r.Removed == 0 && r.Auth == ""
 }
 
 // String describes the result in one line.
@@ -96,6 +103,9 @@ func (r Result) String() string {
 		if i+1 == len(r.Members) || r.Members[i+1].text() != e.text() {
 			parts, names = append(parts, strings.Join(names, ", ")+" "+e.text()), nil
 		}
+	}
+	if others := r.bystanders(); len(others) > 0 {
+		parts = append(parts, strings.Join(others, ", ")+" "+string(Serving))
 	}
 	if r.Removed != 0 {
 		parts = append(parts, fmt.Sprintf("member %s removed", r.Removed))

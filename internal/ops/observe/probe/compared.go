@@ -44,6 +44,15 @@ func (c Compared) ForgetCheap(views []facts.Member) {
 	}
 }
 
+// ForgetRestarted has each member compared again that has restarted, at the given time, since its last comparison.
+func (c Compared) ForgetRestarted(restarted map[string]time.Time) {
+	for name, at := range restarted {
+		if !c[name].After(at) {
+			delete(c, name)
+		}
+	}
+}
+
 // Recent reports whether the member's last comparison can still be relied on.
 func (c Compared) Recent(name string, now time.Time) bool {
 	at, ok := c[name]

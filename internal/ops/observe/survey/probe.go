@@ -19,7 +19,6 @@ import (
 // Probe is a client that also finds the members that the inventory lacks, and does not wait for a dead member.
 type Probe struct {
 	*probe.Client
-	Compared probe.Compared // by the steps of this run
 
 	inv       *inventory.Inventory
 	responded sync.Map // has the names of the members that responded to the last look
@@ -31,7 +30,7 @@ func NewProbe(inv *inventory.Inventory) (*Probe, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Probe{Client: client, Compared: probe.Compared{}, inv: inv}, nil
+	return &Probe{Client: client, inv: inv}, nil
 }
 
 // Look implements health.Probe. An alarm makes every member report itself unhealthy, but it

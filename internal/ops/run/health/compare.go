@@ -43,7 +43,10 @@ type comparison struct {
 	unknown   string   // why the comparison is incomplete
 	overtaken bool     // by a compaction
 	failed    bool     // a member gave no hash, for a reason that may pass
+	denied    bool     // a member gave no hash to this login
 	agree     []string // unless all have, the members that have the same hash
+
+	different []samedata.Finding
 }
 
 // missed reports whether a failure has kept the member's hash from being compared with any other.
@@ -66,16 +69,23 @@ func (c *Checker) SameData(ctx context.Context, views []View, excuse func(string
 // has no hash of its keys before 3.3, and a learner may refuse to give one. Equal key counts suffice for
 // such members, so VerifyData does not show that a learner may be promoted.
 func (c *Checker) VerifyData(ctx context.Context, views []View, excuse func(string) bool) (string, error) {
+	result, err := c.verifyData(ctx, views, excuse)
+	if err == nil && result.unknown != "" {
+		return "", fmt.Errorf("%w: %s", ErrUncompared, result.unknown)
+	}
+	return result.same, err
+}
+
+// verifyData repeats an incomplete comparison for a while, unless the login is the cause.
+func (c *Checker) verifyData(ctx context.Context, views []View, excuse func(string) bool) (comparison, error) {
 	for begin := time.Now(); ; views = c.Observe(ctx) {
 		result, err := c.compareAll(ctx, views, excuse)
-		if err != nil || result.unknown == "" {
-			return result.same, err
-		}
-		if time.Since(begin) > min(verifyLimit, c.Limits.Catchup) {
-			return "", fmt.Errorf("%w: %s", ErrUncompared, result.unknown)
+		final := result.unknown == "" || (result.denied && !result.failed)
+		if err != nil || final || time.Since(begin) > min(verifyLimit, c.Limits.Catchup) {
+			return result, err
 		}
 		if err := probe.Pause(ctx, time.Second); err != nil {
-			return "", err
+			return comparison{}, err
 		}
 	}
 }
@@ -90,7 +100,7 @@ func (c *Checker) compareAll(ctx context.Context, views []View, excuse func(stri
 		silent := slices.DeleteFunc(slices.Clone(views), func(v View) bool { return v.Err == "" })
 		views = slices.DeleteFunc(views, func(v View) bool { return v.Err != "" })
 		if found := CompareStatuses(ctx, c.Probe, views).Different; len(found) > 0 {
-			return comparison{}, fmt.Errorf("%s: %w", found[0].Why, ErrDiffer)
+			return comparison{different: found}, fmt.Errorf("%s: %w", found[0].Why, ErrDiffer)
 		}
 		asked, skipped := c.Compared.Choose(views, time.Now())
 		result := c.compare(ctx, asked)
@@ -173,6 +183,7 @@ func (c *Checker) evaluate(ctx context.Context, views []View, answers []storehas
 		if !storehash.TooOld(views[i]) && !refusedAsLearner(a.Err) {
 			result.unknown = why
 			result.failed = result.failed || !remote.Denied(a.Err)
+			result.denied = result.denied || remote.Denied(a.Err)
 		}
 	}
 	found := samedata.Judge(all)
@@ -186,7 +197,7 @@ func (c *Checker) evaluate(ctx context.Context, views []View, answers []storehas
 		found = samedata.Judge(all)
 	}
 	if len(found.Different) > 0 {
-		return comparison{differ: found.Different[0].Why, agree: found.Same}
+		return comparison{differ: found.Different[0].Why, agree: found.Same, different: found.Different}
 	}
 	for _, f := range found.Unknown {
 		e := lists.First(all, func(e samedata.Evidence) bool { return e.Name == f.Name })

@@ -237,12 +237,13 @@ func (noDisplay) Clear()                          {}
 type Mismatch struct{ verdict.Unmet }
 
 // Complete is [Runner.Walk], and then verifies the plan's result. If that fails, it returns a [*Mismatch].
+// [Runner.Verify] decides how far the end of ctx interrupts that.
 func (r *Runner[P, S]) Complete(ctx context.Context, steps []S) error {
 	if err := r.Walk(ctx, steps); err != nil {
 		return err
 	}
 	defer r.display().Checking("the result is as planned")()
-	return r.verifyResult(context.WithoutCancel(ctx), nil)
+	return r.verifyResult(ctx, nil)
 }
 
 func (r *Runner[P, S]) verifyResult(ctx context.Context, after *S) error {

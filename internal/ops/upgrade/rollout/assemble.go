@@ -33,8 +33,9 @@ func assemble(o *RunOptions, j *session, w wire, began time.Time) *run {
 	swapper := &swapper{o: o, show: show, ledger: ledger, fleet: fleet}
 	programs := &programs{show: show, req: req, ledger: ledger, fleet: fleet, dialog: dialog, routes: routes,
 		tried: map[trial]bool{}}
+	comparisons := newComparisons(o, show, check.Compared, req, ledger)
 	promise := &promise{o: o, show: show, check: check, runner: steps, req: req, ledger: ledger, fleet: fleet,
-		walker: walker, v2: v2, dependents: health.Dependents{}, ending: outcome.Of()}
+		walker: walker, v2: v2, comparisons: comparisons, dependents: health.Dependents{}, ending: outcome.Of()}
 	releaseGuard := &releaseGuard{o: o, show: show, check: check, runner: steps, ledger: ledger, fleet: fleet, dialog: dialog}
 	guard := &guard{o: o, show: show, check: check, req: req, ledger: ledger, fleet: fleet, v2: v2,
 		swapper: swapper, programs: programs, releaseGuard: releaseGuard}
@@ -43,7 +44,6 @@ func assemble(o *RunOptions, j *session, w wire, began time.Time) *run {
 		promise: promise, redone: map[string]bool{}}
 	monitor := &monitor{o: o, show: show, check: check, ledger: ledger, fleet: fleet}
 	sentry := &sentry{o: o, show: show, watch: watch, ledger: ledger, fleet: fleet}
-	comparisons := newComparisons(o, show, check.Compared, req, ledger)
 	gatekeeper := &gatekeeper{o: o, show: show, check: check, ledger: ledger, fleet: fleet, v2: v2, monitor: monitor,
 		comparisons: comparisons, filled: map[version.Version]uint64{}}
 	restarter := &restarter{o: o, show: show, check: check, watch: watch, ledger: ledger, fleet: fleet, v2: v2, pin: pin,

@@ -10,7 +10,6 @@ import (
 	"theseus/internal/ops/client/v2tree"
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/ops/inventory"
-	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/display"
@@ -40,7 +39,6 @@ type outage struct {
 	startable func([]plan.Step) []runner.Precondition
 	removedV2 func() (*v2tree.Tree, error)
 	serving   func(context.Context, []view) // is called as soon as the members serve
-	doubt     func(...outcome.Gap)
 }
 
 // outageLog is what the plan and the journal say about an outage. It never looks at the cluster.

@@ -52,7 +52,7 @@ func (r *outages) newOutage(route []plan.Step) outage {
 			journal: r.ledger.j, progress: r.ledger.p},
 		hosts: r.fleet.hosts(), check: r.check, wire: r.fleet.w, show: r.show, dependents: r.promise.dependents,
 		rules: r.fleet.rules, judge: r.fleet.judge, startable: r.guard.allStartable,
-		removedV2: r.v2.removedV2, doubt: r.promise.ending.Add,
+		removedV2: r.v2.removedV2,
 		serving: func(ctx context.Context, views []view) {
 			r.promise.enforceAuth(ctx, views) // the end of the command tries again, and reports
 		},

@@ -5,15 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"theseus/internal/base/advice"
+	"theseus/internal/base/lists"
 	"theseus/internal/etcd/facts"
 	"theseus/internal/etcd/hexid"
 	"theseus/internal/etcd/samedata"
 	"theseus/internal/ops/client/remote"
 	dataswap "theseus/internal/ops/data/swap"
 	"theseus/internal/ops/host/executor"
-	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/run/health"
@@ -94,8 +95,7 @@ func (o outage) verifyKept(ctx context.Context, views []view) (string, error) {
 	}
 	same, err := o.check.VerifyData(ctx, j.Views, o.log.unplanned)
 	if errors.Is(err, health.ErrUncompared) {
-		o.doubt(outcome.Unverified(remote.OneLine(err), advice.Stepsf("%s compares the members again", Command(j.File, "check"))))
-		same = "data not compared"
+		same = "data not compared" // the end of the command tries again
 	} else if err != nil {
 		return "", err
 	}
@@ -135,6 +135,7 @@ func (o outage) verifyRebuilt(ctx context.Context, views []view) (string, error)
 	case err != nil:
 		return "", err
 	case equal:
+		o.check.Compared.Add(lists.Filter(views, func(v view) bool { return !v.Learner }), time.Now())
 		return fmt.Sprintf("the voters' hashes equal the source's at revision %d", up.Revision), nil
 	}
 	o.show.Note("warning: a compaction since the start keeps the hashes from being compared with the source's")

@@ -140,10 +140,7 @@ func (r *restarter) ready(ctx context.Context, s plan.Step) (string, error) {
 	}
 	// An unknown hash, or another member's wrong data, is no reason to roll a healthy member back. The next gate, or
 	// the end of the command, asks again.
-	open := errors.Is(err, health.ErrUncompared) || errors.Is(err, health.ErrAnotherDiffers)
-	if open || (err == nil && r.comparisons.missed(views)) {
-		_ = r.ledger.j.Append(record{Kind: recordUncompared, Step: s.ID}) // the step's own record reports the error
-	} else if err != nil {
+	if err != nil && !errors.Is(err, health.ErrUncompared) && !errors.Is(err, health.ErrAnotherDiffers) {
 		return "", err
 	}
 	r.pin.tellReplaced(ctx, s)

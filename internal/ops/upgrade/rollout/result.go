@@ -10,6 +10,7 @@ import (
 	"theseus/internal/base/advice"
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/facts"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
@@ -36,6 +37,8 @@ type promise struct {
 	fleet  *fleet
 	walker *walker
 	v2     *v2Keys
+
+	comparisons *comparisons
 
 	keeps safety.Result
 	found survey.Cluster // at the start of the command
@@ -103,6 +106,7 @@ func (r *promise) result() safety.Result {
 	if r.req.member != "" {
 		names = []string{r.req.member}
 	}
+	want = want.Including(MustServe(r.fleet.inv, r.req.member)...)
 	goal := r.upgraded
 	if r.req.rollingBack {
 		goal = r.rolledBack
@@ -115,6 +119,15 @@ func (r *promise) result() safety.Result {
 		want.Expect(safety.Expected{Name: name, State: safety.Serving, Release: release})
 	}
 	return want
+}
+
+// MustServe returns the members that must serve after a command, even if they were down before it: the one that it
+// names, or else all but the standbys.
+func MustServe(inv *inventory.Inventory, member string) []string {
+	if member != "" {
+		return []string{member}
+	}
+	return lists.Map(inv.Voters(), func(m inventory.Member) string { return m.Name })
 }
 
 // latestSteps returns the steps of the plan, or for a rollback those of the latest way back.
@@ -192,9 +205,16 @@ func (r *promise) announce() {
 func (r *promise) verify(ctx context.Context, after *plan.Step) error {
 	if after == nil {
 		v := health.Verifier{Hosts: r.fleet.hosts(), Judge: r.fleet.rules(ctx), Limits: r.check.Limits, Screen: r.show}
+		v.Probe = r.check.Probe
 		v.Look = func(ctx context.Context) survey.Cluster { return r.fleet.judge(ctx).Cluster }
-		v.Doubt = func(g outcome.Gap) { r.ending.Add(g) }
-		return cmp.Or(v.Verify(ctx, r.result()), r.noneLeftOut())
+		if r.o.Scratch { // a rehearsal compares its members itself
+			return cmp.Or(v.Verify(context.WithoutCancel(ctx), r.result()), r.noneLeftOut())
+		}
+		r.comparisons.forgetRestarted()
+		v.Compared = r.check.Compared
+		gaps, err := v.Conclude(ctx, r.result())
+		r.ending.Add(gaps...)
+		return cmp.Or(err, r.noneLeftOut())
 	}
 	// Waiting would let new writes hide lost ones, but the first status may be from before the log was applied.
 	want := r.keeps.For(safety.Expected{Name: after.Member, State: safety.Running, Release: releaseOf(after.Target)})
@@ -231,10 +251,10 @@ func (r *promise) complete(ctx context.Context) error {
 		return runner.Stop{What: "the result is not as planned: " + m.Error(), State: r.check.State()}.WithAdvice(
 			advice.Stepsf("%s; %s", m.Next, r.req.continues()))
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		r.settleV2(ctx)
 	}
-	return r.settleDoubts(ctx)
+	return err
 }
 
 // releaseOf returns the release of a program, or zero if the plan does not know it.

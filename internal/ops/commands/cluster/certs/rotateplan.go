@@ -90,7 +90,9 @@ func (j *rotateJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 		return p, err
 	}
 	if len(r.old) == 0 {
-		return frame.Plan{Summary: []string{"The members' certificates are already from " + j.caCert + "."}}, nil
+		p = frame.Plan{Summary: []string{"The members' certificates are already from " + j.caCert + "."}}
+		j.promise(ctx, &p, judge.Cluster, all)
+		return p, nil
 	}
 	if j.lockedOut, err = j.needsLogin(judge, all); err != nil {
 		return p, err

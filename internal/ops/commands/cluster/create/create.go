@@ -302,7 +302,7 @@ func (j *createJob) planExisting(ctx context.Context, env *frame.Env) (frame.Pla
 			verdict.Refuse(advice.Cases(advice.Whenf("if the cluster is stopped, run %s", env.Command("start")), other),
 				"%s exists, but %v", env.File, err)
 	}
-	return frame.Plan{Summary: []string{"Cluster " + j.name + " exists and serves: nothing to do."}}, nil
+	return frame.Plan{Summary: []string{"Cluster " + j.name + " exists and serves: nothing to do."}, Result: env.AllServe()}, nil
 }
 
 // describe returns a line for each member.

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -28,6 +29,7 @@ import (
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/judge/verdict"
+	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/output/human"
 	"theseus/internal/ops/run/display"
@@ -82,7 +84,7 @@ type Job interface {
 	// request. Only the same command with the same words resumes an unfinished run.
 	Request(args []string) ([]string, error)
 	// Plan changes nothing. It is not called when a run resumes. A plan without steps means
-	// that there is nothing to do.
+	// that there is nothing to do; its result is checked all the same.
 	Plan(ctx context.Context, env *Env) (Plan, error)
 	// Do runs one step and describes the result.
 	Do(ctx context.Context, run *Run, s Step) (string, error)
@@ -198,11 +200,17 @@ type Run struct {
 	Dir    string          // the directory of the journal; a job may keep scratch files there
 	Stamp  string          // when the run began, such as 20261226T101500.000Z; the same after a resume
 	Screen *display.Screen // for health checks
+	// Compared has the members whose data the steps have found equal. The check that ends the run does not read the
+	// large ones again, so a job that adds to it and then starts a member must call [Run.Restarting].
+	Compared probe.Compared
 
 	runner  *runner.Runner[Plan, Step]
 	step    string                   // the ID of the running step
 	amended map[string]facts.Release // by member
 	gaps    []outcome.Gap
+
+	restarted  map[string]time.Time // by this process
+	shortfalls []outcome.Gap        // of the goal
 }
 
 // AddGap records that the run will not be complete, even if all its steps succeed. It is not durable, so call it

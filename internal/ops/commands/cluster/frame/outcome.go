@@ -6,6 +6,8 @@ import (
 	"theseus/internal/base/lists"
 	"theseus/internal/ops/cli/command"
 	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/judge/safety"
+	"theseus/internal/ops/output/human"
 )
 
 // endUnchanged is the text of the last event of a command that had nothing to do.
@@ -50,12 +52,21 @@ func (c *call) conclude(r outcome.Report) error {
 	return command.Conclude(r)
 }
 
-// nothingToDo ends a command whose plan has no steps, unless another plan follows.
+// nothingToDo ends a command whose plan has no steps with the check of its goal, unless another plan follows.
 func (c *call) nothingToDo(p Plan) error {
 	if c.change.DryRun || c.part.precedes() {
 		return nil
 	}
-	report := c.report(slices.Concat(c.firstGaps, p.Gaps))
+	ctx, release := c.Interruptible("stopping")
+	defer release()
+	shortfalls, err := c.env.verifier(ctx, p).Conclude(c.withProgress(ctx, func() {}), p.Result)
+	if err != nil {
+		shortfalls = append(shortfalls, safety.GapOf(err))
+	}
+	if goal := p.Result.String(); goal != "" && len(shortfalls) == 0 {
+		c.print("\nverified: " + human.Sanitize(goal) + "\n")
+	}
+	report := c.report(slices.Concat(c.firstGaps, p.Gaps, shortfalls))
 	c.event(event{Event: "end", Text: endUnchanged, Report: c.result(report)})
 	return c.conclude(report)
 }

@@ -154,7 +154,7 @@ func (p *Plan) Text(done map[string]bool) string {
 		_, _ = fmt.Fprintf(rows, "%3d\t%s\t%s\n", i+1, human.Sanitize(s.title()), human.Sanitize(why))
 	}
 	_ = rows.Flush() // to memory
-	if result := p.Result.String(); result != "" && len(p.Steps) > 0 {
+	if result := p.Result.String(); result != "" {
 		b.WriteString("\ngoal: " + human.Sanitize(result) + "\n")
 	}
 	if len(p.Warnings) > 0 {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"theseus/internal/base/lists"
 	"theseus/internal/base/wait"
 	"theseus/internal/etcd/facts"
-	"theseus/internal/ops/judge/outcome"
+	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/safety"
 	"theseus/internal/ops/observe/survey"
 	"theseus/internal/ops/run/health"
@@ -70,16 +72,23 @@ func (r *Run) verifyPlan(ctx context.Context, after *Step) error {
 	if err != nil {
 		return err
 	}
-	if after != nil {
-		member := want.Member(after.Member)
-		later := r.Plan.Steps[slices.Index(r.Plan.Steps, *after)+1:]
-		if slices.ContainsFunc(later, func(s Step) bool { return s.Settles && s.Member == after.Member }) {
-			member.Settings = nil // a later restart completes them
-		}
-		return r.verify(ctx, want.For(member), nil) // the end of the run compares it again
+	if after == nil {
+		v := r.verifier(ctx, r.Plan)
+		r.Compared.ForgetRestarted(r.restarted)
+		v.Screen, v.Compared = r.Screen, r.Compared
+		r.shortfalls, err = v.Conclude(ctx, want)
+		return err
 	}
-	return r.verify(ctx, want, r.AddGap)
+	member := want.Member(after.Member)
+	later := r.Plan.Steps[slices.Index(r.Plan.Steps, *after)+1:]
+	if slices.ContainsFunc(later, func(s Step) bool { return s.Settles && s.Member == after.Member }) {
+		member.Settings = nil // a later restart completes them
+	}
+	return r.verify(ctx, want.For(member))
 }
+
+// Restarting makes the check that ends the run read a member's data, unless [Run.Compared] gets it again first.
+func (r *Run) Restarting(name string) { r.restarted[name] = time.Now() }
 
 // verifyUndo checks that the members that an undo was to bring back run, with the data that they had.
 func (r *Run) verifyUndo(ctx context.Context, steps []Step) error {
@@ -95,16 +104,26 @@ func (r *Run) verifyUndo(ctx context.Context, steps []Step) error {
 			want.Expect(safety.Expected{Name: s.Member, State: safety.Running})
 		}
 	}
-	return r.verify(context.WithoutCancel(ctx), want, nil)
+	return r.verify(context.WithoutCancel(ctx), want)
 }
 
-func (r *Run) verify(ctx context.Context, want safety.Result, doubt func(outcome.Gap)) error {
-	v := health.Verifier{Hosts: r.Hosts(), Judge: r.Judge(ctx, survey.Cluster{}), Limits: r.Limits, Screen: r.Screen}
-	v.Doubt = doubt
-	if r.Plan.Accepts.Loss != nil {
-		v.Judge.Lost = r.Plan.Accepts.LeftOut
-	}
+func (r *Run) verify(ctx context.Context, want safety.Result) error {
+	v := r.verifier(ctx, r.Plan)
+	v.Screen = r.Screen
 	return v.Verify(ctx, want)
+}
+
+func (e *Env) verifier(ctx context.Context, p Plan) health.Verifier {
+	v := health.Verifier{Hosts: e.Hosts(), Judge: e.Judge(ctx, survey.Cluster{}), Limits: e.Limits}
+	if p.Accepts.Loss != nil {
+		v.Judge.Lost = p.Accepts.LeftOut
+	}
+	return v
+}
+
+// AllServe returns the goal of a command for the whole cluster that has nothing to do.
+func (e *Env) AllServe() safety.Result {
+	return safety.Result{Others: lists.Map(e.Inventory.Voters(), func(m inventory.Member) string { return m.Name })}
 }
 
 // lastResult returns the result of the journal's run, if that has succeeded.

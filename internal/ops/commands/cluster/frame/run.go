@@ -21,6 +21,7 @@ import (
 	"theseus/internal/ops/inventory"
 	"theseus/internal/ops/judge/outcome"
 	"theseus/internal/ops/judge/safety"
+	"theseus/internal/ops/observe/probe"
 	"theseus/internal/ops/output/human"
 	"theseus/internal/ops/output/progress"
 	"theseus/internal/ops/run/display"
@@ -281,6 +282,7 @@ func (c *call) confirm(again advice.Next) error {
 func (c *call) newRun(job Job, p Plan) *Run {
 	format, ask := c.Terminal()
 	run := &Run{Env: c.env, Plan: p, Dir: c.dir(), Screen: display.New(c.Stdout, format)}
+	run.Compared, run.restarted = probe.Compared{}, map[string]time.Time{}
 	run.Stamp = c.session.Records[0].Time.UTC().Format(stampLayout)
 	run.runner = &runner.Runner[Plan, Step]{
 		Journal: c.session.Journal, Display: run.Screen, Ask: ask, Yes: c.change.Yes, Verify: run.verifyPlan,
@@ -347,9 +349,9 @@ func (c *call) walk(job Job, run *Run) error {
 		c.addFixes(ctx, stop, nil, p)
 		return c.stop(stop)
 	}
-	report := c.reportOfRun(slices.Concat(p.Gaps, run.savedGaps(), run.gaps))
+	report := c.reportOfRun(slices.Concat(p.Gaps, run.savedGaps(), run.shortfalls, run.gaps))
 	c.event(event{Event: "end", Text: endDone, After: lists.Map(p.After, advice.Next.String), Report: c.result(report)})
-	if result, _ := run.Result(); result.String() != "" && len(run.amended) == 0 {
+	if result, _ := run.Result(); result.String() != "" && len(run.amended)+len(run.shortfalls) == 0 {
 		c.print("\nverified: " + human.Sanitize(result.String()))
 	}
 	c.print("\ndone in " + display.Short(time.Since(began)) + "\n")

@@ -6,9 +6,9 @@ import (
 	"theseus/internal/storage/storehash"
 )
 
-// keptData names the members for which a comparison earlier in this process still counts after a restart or a
-// promotion. That comparison has read a large etcd's database file, which is the file that it then runs on.
-// The zero value is empty.
+// keptData names the members whose restart or promotion is not followed by a comparison, if this process has made one
+// before. That has read a large etcd's database file, which is the file that it then runs on. The check that ends the
+// run reads the restarted ones again. The zero value is empty.
 type keptData struct{ members map[string]incarnation }
 
 // incarnation is what must stay the same about such a member.

@@ -159,7 +159,7 @@ func (s *step) compareWith(ctx context.Context, c *comparison, learner *clientv3
 		if done(); same {
 			view := r.View(s.name)
 			s.kept.note(view)
-			s.probe.Compared.Add([]facts.Member{view}, time.Now())
+			s.run.Compared.Add([]facts.Member{view}, time.Now())
 			return nil
 		}
 	}

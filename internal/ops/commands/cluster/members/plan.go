@@ -60,6 +60,9 @@ func (r roster) planned(p *frame.Plan, d definition, old, orphan member) error {
 	r.describeStandbys(p, d.Name)
 	p.Result = safety.Keep(r.Cluster)
 	p.Result.Removed, p.Result.Voters = hexid.ID(old.ID), len(r.Voters(old.ID, orphan.ID))
+	p.Result.Others = slices.DeleteFunc(p.Result.Others, func(name string) bool {
+		return name == old.View.Name || name == orphan.View.Name
+	})
 	for _, s := range p.Steps {
 		switch {
 		case s.Member != d.Name:
@@ -75,6 +78,11 @@ func (r roster) planned(p *frame.Plan, d definition, old, orphan member) error {
 		Cluster: hexid.ID(r.ID), Old: hexid.ID(old.ID), Orphan: hexid.ID(orphan.ID), MovesFrom: movesFrom(old, d),
 		PeerURLs: d.Settings.PeerURLs, Voters: r.voterIDs(old.ID, orphan.ID), Standby: d.Standby,
 	})
+}
+
+// unchanged returns the plan of a change that has been made already.
+func (r roster) unchanged(summary string) frame.Plan {
+	return frame.Plan{Summary: []string{summary}, Result: safety.Keep(r.Cluster)}
 }
 
 // joinable refuses a definition that cannot become a new member of the cluster. old is the member
@@ -116,7 +124,7 @@ func planAdd(r roster, d definition) (p frame.Plan, err error) {
 			return p, refuse(advice.Whenf("to replace or move it, run %s", r.Command("replace", d.Name)),
 				"%s is already a member, with the ID %x", d.Name, m.ID)
 		}
-		return frame.Plan{Summary: []string{d.Name + " is already a healthy voter: nothing to do."}}, nil
+		return r.unchanged(d.Name + " is already a healthy voter: nothing to do."), nil
 	}
 	orphan, err := r.joinable(d, member{})
 	if err != nil {
@@ -204,7 +212,7 @@ func planRemove(r roster, d definition) (p frame.Plan, err error) {
 	case err != nil:
 		return p, err
 	case !ok && slices.Contains(r.Outside, d.Name):
-		return frame.Plan{Summary: []string{d.Name + " is not a member: nothing to do. Delete its entry from the inventory."}}, nil
+		return r.unchanged(d.Name + " is not a member: nothing to do. Delete its entry from the inventory."), nil
 	case !ok:
 		return p, refuse(advice.Stepsf("%s shows the names and IDs", advice.Command("ctl", "member", "list")),
 			"the cluster has no member with the name or ID %s", d.Name)

@@ -37,7 +37,7 @@ func planAddStandby(r roster, d definition) (frame.Plan, error) {
 	case ok && !m.Learner:
 		return frame.Plan{}, r.refuseVoter(m)
 	case ok && m.Listed && m.View.Err == "" && m.View.Leader != 0:
-		return frame.Plan{Summary: []string{d.Name + " is already a standby: nothing to do."}}, nil
+		return r.unchanged(d.Name + " is already a standby: nothing to do."), nil
 	case ok:
 		return frame.Plan{}, refuse(advice.Whenf("to replace or move it, run %s", r.Command("replace", d.Name)),
 			"%s is already a standby, with the ID %x", d.Name, m.ID)

@@ -134,7 +134,7 @@ func (s *step) atLeader(ctx context.Context, r roster, request func(context.Cont
 
 // checker checks the given members, and can stop and start the step's member.
 func (s *step) checker(views []facts.Member) *health.Checker {
-	c := &health.Checker{Probe: s.probe, Limits: s.env.Limits, Display: s.run.Screen, Compared: s.probe.Compared}
+	c := &health.Checker{Probe: s.probe, Limits: s.env.Limits, Display: s.run.Screen, Compared: s.run.Compared}
 	c.Names = lists.Filter(health.Names(views), s.probe.Knows)
 	if x, err := s.hosts().Open(s.name); err == nil { // the checker reports a host that it lacks
 		c.Hosts = map[string]executor.Executor{s.name: x}
@@ -380,6 +380,7 @@ func (s *step) launch(ctx context.Context, d definition) (string, error) {
 			return "", err
 		}
 	}
+	s.run.Restarting(s.name)
 	return s.checker(nil).Start(ctx, s.name)
 }
 

@@ -23,6 +23,7 @@ import (
 	"theseus/internal/ops/judge/verdict"
 	"theseus/internal/ops/observe/hostfacts"
 	"theseus/internal/ops/observe/survey"
+	"theseus/internal/ops/run/health"
 )
 
 // Reattach is `theseus cluster reattach`.
@@ -134,6 +135,7 @@ func plan(env *frame.Env, f condition.Facts) (p frame.Plan, moves []move, err er
 	}
 	if len(moves) == 0 {
 		p.Summary = []string{"No member was found to have started without its data: nothing to do."}
+		p.Result = env.AllServe()
 		return p, nil, nil
 	}
 	up := lists.Filter(f.Members, func(v facts.Member) bool {
@@ -142,7 +144,11 @@ func plan(env *frame.Env, f condition.Facts) (p frame.Plan, moves []move, err er
 		}
 		return f.Hosts[v.Name].Running && !f.Hosts[v.Name].Restarting
 	})
-	addSteps(&p, env, moves, len(up) >= facts.Quorum(len(f.Members)))
+	quorate := len(up) >= facts.Quorum(len(f.Members))
+	if quorate {
+		p.Result.Others = health.Names(up)
+	}
+	addSteps(&p, env, moves, quorate)
 	return p, moves, nil
 }
 

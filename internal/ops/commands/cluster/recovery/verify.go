@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"theseus/internal/base/lists"
 	"theseus/internal/etcd/facts"
@@ -140,9 +141,9 @@ func (w swap) compareHashes(ctx context.Context, checker *health.Checker, b buil
 	case err != nil:
 		return healthy, err
 	case equal:
+		w.Compared.Add(lists.Filter(views, facts.Fine), time.Now())
 		return fmt.Sprintf("%s; %s the source's at revision %d", healthy, theirs, b.Revision), nil
 	}
 	w.Note("the members' hashes cannot be compared with the source's, because of a compaction")
-	same, err := checker.SameData(ctx, checker.Observe(ctx), func(string) bool { return false })
-	return healthy + "; " + same, err
+	return healthy, nil // the check that ends the run compares them with each other
 }

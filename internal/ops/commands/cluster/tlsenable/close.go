@@ -69,7 +69,7 @@ func (j *closeJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err 
 		p.Warnings = append(p.Warnings, m.staysPlain()...)
 	}
 	if len(open) == 0 {
-		p.Summary = []string{"No member has a plain client port."}
+		p.Summary, p.Result = []string{"No member has a plain client port."}, env.AllServe()
 		return p, nil
 	}
 	p.Summary = []string{"Close the plain client port of " + env.Inventory.Cluster + "."}

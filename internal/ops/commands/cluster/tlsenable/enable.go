@@ -80,7 +80,8 @@ func (j *enableJob) Plan(ctx context.Context, env *frame.Env) (p frame.Plan, err
 		return p, err
 	}
 	if !slices.ContainsFunc(r, func(m member) bool { return !m.secure() }) {
-		return frame.Plan{Summary: []string{"The members already use TLS for their peers and their endpoints."}}, nil
+		p.Summary, p.Result = []string{"The members already use TLS for their peers and their endpoints."}, env.AllServe()
+		return p, nil
 	}
 	all, err := convert(r, cluster.Views, j.options)
 	if err != nil {
