@@ -404,6 +404,10 @@ func asked(rctx []byte) []byte { return rctx[:max(0, len(rctx)-attemptLen)] }
 
 // readIndex takes a request of this member, or a forwarded one.
 func (c *Core) readIndex(m raftpb.Message) {
+	// If one voter is left, raft would confirm the read at once, although that voter may have elected itself.
+	if !slices.Contains(c.conf.Voters, c.id) && c.rn.BasicStatus().RaftState == raft.StateLeader {
+		return
+	}
 	if c.loneLeaderIsNew() {
 		if len(c.reads) < maxReads {
 			c.reads = append(c.reads, m)
@@ -645,7 +649,7 @@ func (c *Core) releaseReads() {
 	reads := c.reads
 	c.reads = nil
 	for _, m := range reads {
-		_ = c.rn.Step(m)
+		c.readIndex(m)
 	}
 }
 

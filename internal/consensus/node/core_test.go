@@ -220,6 +220,19 @@ func TestLateAnswersConfirmNoOtherRead(t *testing.T) {
 	}
 }
 
+func TestRemovedLeaderConfirmsNoRead(t *testing.T) {
+	c, work := leads(t)
+	for _, id := range []uint64{5, 4, 3, 1} {
+		c.ApplyConfChange(raftpb.ConfChange{Type: raftpb.ConfChangeRemoveNode, NodeID: id})
+	}
+	work()
+	c.ReadIndex([]byte("read"))
+	var w Work
+	if c.Work(&w); len(w.Reads) > 0 {
+		t.Errorf("it has confirmed %v without the only voter", w.Reads)
+	}
+}
+
 func TestRepeatedReadHasItsOwnContext(t *testing.T) {
 	c, _, err := NewCore(Options{ID: 1, Peers: peersOf(1, 2, 3)})
 	must(t, err)
