@@ -165,7 +165,7 @@ func (s *Host) Put(ctx context.Context, file string, text []byte, like string) e
 		return s.RemoveFile(ctx, file)
 	}
 	const create = `[ -e "$1" ] || { mkdir -p -- "${1%/*}" &&
-		cp -p -- "$2" "$1.new" && : >"$1.new" && mv -- "$1.new" "$1"; }`
+		cp -aL -- "$2" "$1.new" && : >"$1.new" && mv -- "$1.new" "$1"; }`
 	if like != "" {
 		if _, err := s.Script(ctx, create, file, like); err != nil {
 			return fmt.Errorf("create %s: %w", file, err)

@@ -99,6 +99,14 @@ func TestWriteFileKeepsOwnerAndMode(t *testing.T) {
 	}
 }
 
+func TestWriteFileKeepsExtendedAttributes(t *testing.T) {
+	file := t.TempDir() + "/start.sh"
+	must(t, os.WriteFile(file, []byte("old"), 0o700))
+	kept := cluster.Label(t, file)
+	must(t, New(Login{}).WriteFile(t.Context(), file, []byte("new")))
+	kept()
+}
+
 func TestToolsAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../../../docs/operate/hosts.md")
 	must(t, err)

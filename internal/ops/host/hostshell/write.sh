@@ -13,8 +13,8 @@ in_place=false
 make_dirs "$dir"
 rm -f -- "$new"
 if [ -e "$1" ]; then
-	# cp -p also copies an ACL, but does not fail if it cannot keep the owner.
-	cp -p -- "$1" "$new"
+	# cp -a also copies the ACL, the SELinux label and other extended attributes, but does not fail if it cannot keep the owner.
+	cp -aL -- "$1" "$new"
 	owner=$(stat -L -c %u:%g -- "$1")
 	[ "$(stat -c %u:%g -- "$new")" = "$owner" ] || chown -- "$owner" "$new" 2>/dev/null || in_place=true
 	chmod u+w "$new"

@@ -20,7 +20,7 @@ activate() {
 	if [ -e "$file" ]; then
 		aside="$file.old-$(date -u +%Y%m%dT%H%M%SZ)"
 		[ ! -e "$aside" ] || aside="$aside-$$"
-		cp -p -- "$file" "$aside"
+		cp -aL -- "$file" "$aside"
 		flush "$aside"
 	fi
 	flush "$new"
@@ -35,14 +35,14 @@ give() {
 	[ -z "$owner" ] || chown -- "$owner" "$1"
 }
 
-# cp -p does not fail if it cannot keep the owner, and the member might then be unable to read the file.
+# cp does not fail if it cannot keep the owner, and the member might then be unable to read the file.
 owner_of() { ls -lnd -- "$1" | { read -r _ _ user group _ && echo "$user:$group"; }; }
 
 keys_in() { sed -n '/-BEGIN .*PRIVATE KEY-/,/-END .*PRIVATE KEY-/p' "$1"; }
 
 # stage FILE COPY writes standard input to COPY, with the owner and the mode of FILE.
 stage() {
-	(umask 077 && cp -p -- "$1" "$2")
+	(umask 077 && cp -aL -- "$1" "$2")
 	[ "$(owner_of "$2")" = "$(owner_of "$1")" ] || chown -- "$(owner_of "$1")" "$2"
 	if [ -w "$2" ]; then
 		cat >"$2"
@@ -86,7 +86,7 @@ replace-pair)
 	kept=$key.old-$6 new_key=${key%/*}/.theseus-$$.key
 	receive "$input"
 	if [ ! -e "$kept" ]; then
-		(umask 077 && cp -p -- "$key" "$new_key")
+		(umask 077 && cp -aL -- "$key" "$new_key")
 		flush "$new_key"
 		mv -- "$new_key" "$kept"
 	fi

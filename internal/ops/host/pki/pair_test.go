@@ -10,11 +10,29 @@ import (
 
 	"theseus/internal/ops/host/executor"
 	"theseus/internal/storage/vfs"
+	"theseus/test/cluster"
 )
 
 func TestReplacePairAndPutItBack(t *testing.T) {
 	t.Run("script", func(t *testing.T) { testReplacePair(t, Open(executor.Spec{}, nil)) })
 	t.Run("portable", func(t *testing.T) { testReplacePair(t, localFiles{}) })
+}
+
+func TestReplacePairKeepsExtendedAttributes(t *testing.T) {
+	dir := t.TempDir()
+	m, err := Store{FS: vfs.OS, Dir: dir, Cluster: "c"}.Member("m1", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := Pair{CertFile: dir + "/cert", KeyFile: dir + "/key", Label: "run", Certs: m.Server.Cert, Key: m.Server.Key}
+	if err := errors.Join(os.WriteFile(p.CertFile, m.Peer.Cert, 0o600), os.WriteFile(p.KeyFile, m.Peer.Key, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	defer cluster.Label(t, p.CertFile)()
+	defer cluster.Label(t, p.KeyFile)()
+	if err := Open(executor.Spec{}, nil).ReplacePair(t.Context(), p); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func testReplacePair(t *testing.T, h Host) {

@@ -77,7 +77,7 @@ func (x *staticPod) park(ctx context.Context, f manifestFile) error {
 
 // Both scripts put $1 at $3 in one step. $2 is a temporary name that the kubelet ignores.
 const (
-	copyScript = `mkdir -p -- "$(dirname -- "$3")" && cp -p -- "$1" "$2" && flush "$2" && ` +
+	copyScript = `mkdir -p -- "$(dirname -- "$3")" && cp -aL -- "$1" "$2" && flush "$2" && ` +
 		`mv -f -- "$2" "$3" && flush "$(dirname -- "$3")"`
 	moveScript = copyScript + ` && rm -f -- "$1" && flush "$(dirname -- "$1")"`
 )
