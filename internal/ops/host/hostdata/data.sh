@@ -2,7 +2,7 @@
 # Arguments: OPERATION DATA-DIR WAL-DIR LABEL OWNER FINGERPRINT [BIRTH-RECORD...]
 # WAL-DIR is empty unless it is separate.
 set -eu
-export LC_ALL=C
+export LC_ALL=C LANG=C # uutils reads only LANG
 umask 077
 op=$1 data=$2 wal=$3 label=$4 owner=$5 examined=$6
 shift 6
@@ -144,9 +144,11 @@ hand_over() {
 # Writes its input to the new file $1, and syncs that every 8 MiB. One sync of gigabytes would hold up
 # the WAL of a member that runs on this disk.
 receive() {
+	full=0
 	while :; do
 		said=$(dd bs=262144 count=32 iflag=fullblock conv=fsync,notrunc 2>&1 >>"$1") || unwritten "$said"
-		case $said in *'32+0 records in'*) ;; *) return 0 ;; esac
+		full=$((full + 262144 * 32))
+		[ "$(stat -c %s "$1")" = "$full" ] || return 0
 	done
 }
 
@@ -280,7 +282,7 @@ copy_dir() {
 # A hard link would not do, because a member changes its files in place.
 copy_file() {
 	[ -f "$1" ] || return 0
-	cp -pL "$1" "$2"
+	cp -aL "$1" "$2"
 	flush "$2"
 	cmp -s "$1" "$2" || fail 1 "the copy of $1 differs from it: check the disk"
 }

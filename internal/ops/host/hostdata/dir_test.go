@@ -221,7 +221,8 @@ func TestStageSyncsInSteps(t *testing.T) {
 	local, dir := files.write(t, t.TempDir()), t.TempDir()
 	d := neverStarted(t, host.Spec{}, dir, "--data-dir=d")
 	atSync := func(action string) string {
-		return `dd() { command dd "$@" && case $* in *conv=fsync*) ` + action + " ;; esac; }\n" + dataScript
+		// Some versions of dd translate their report, whatever LC_ALL says.
+		return `dd() { command dd "$@" 2>/dev/null && echo 32+0 enregistrements lus >&2 && case $* in *conv=fsync*) ` + action + " ;; esac; }\n" + dataScript
 	}
 	d.script = atSync("return 1")
 	if err := d.Stage(t.Context(), "L", local); err == nil || !strings.Contains(err.Error(), "check the disk") {

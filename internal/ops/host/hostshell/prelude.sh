@@ -23,7 +23,7 @@ make_dirs() {
 # Without -d, the sync of uutils flushes every disk and hides write errors. That is the last resort, for
 # a sync without the option, a directory that may not be read, or a file system without fdatasync.
 flush() {
-	flush_error=$(LC_ALL=C sync -d -- "$@" 2>&1) && return
+	flush_error=$(LC_ALL=C LANG=C sync -d -- "$@" 2>&1) && return
 	case $flush_error in
 	*' option'* | *'Permission denied' | *'Invalid argument') sync ;;
 	*) echo "$flush_error" >&2 && return 1 ;;
