@@ -16,7 +16,9 @@ lookup() {
 		END { exit !found }' "/proc/$pid/root/etc/hosts"; then
 		# shellcheck disable=SC2086 # a command with its arguments
 		$enter unshare -m sh -c 'mount -n --make-rprivate / && mount -n -t tmpfs etc /etc && cat "$1" >/etc/resolv.conf || exit 47
-			timeout 4 getent -s dns ahosts "$2" | { read -r address _ && echo "$address"; }; exit 0' sh "/proc/$pid/root/etc/resolv.conf" "$1"
+			found=$(timeout 4 getent -s dns ahosts "$2")
+			[ $? != 1 ] || exit 47 # wrong usage: the getent of musl has no options
+			echo "${found%% *}"' sh "/proc/$pid/root/etc/resolv.conf" "$1"
 	fi
 }
 
@@ -67,7 +69,7 @@ attempt() {
 	*:*) ;;
 	*[!0-9.]*)
 		if has getent; then
-			found=$(lookup "$host") || untried "this login cannot use the container's resolver"
+			found=$(lookup "$host") || untried "the container's resolver cannot be used from its host"
 			[ -n "$found" ] || fails "unknown the name has no address"
 			found=$(echo "$found" | awk '!first { first = $1 } !/:/ && !v4 { v4 = $1 } END { print v4 ? v4 : first }')
 			[ "$contained" != true ] || host=$found

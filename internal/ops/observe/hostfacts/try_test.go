@@ -9,8 +9,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -20,6 +22,7 @@ import (
 	"theseus/internal/etcd/facts"
 	"theseus/internal/ops/host"
 	"theseus/internal/ops/host/executor"
+	"theseus/internal/ops/host/hostshell"
 	"theseus/test/cluster"
 )
 
@@ -201,6 +204,22 @@ func TestEachStepOfAPeerConnection(t *testing.T) {
 	all, _ = r.tryPeers(t.Context(), map[string]string{"http_proxy": "http://user:secret@" + proxy})
 	if len(all) != 1 || all[0].Failed != 0 || all[0].Proxy != proxy {
 		t.Errorf("through a proxy: got %+v", all)
+	}
+}
+
+// The getent of Alpine has no options, and exits with 1. Others exit with 2 if the name has no address.
+func TestLookupInAContainerWithoutGetentOptions(t *testing.T) {
+	if out, err := exec.Command("unshare", "-m", "true").CombinedOutput(); err != nil {
+		cluster.Missing(t, "needs a mount namespace: %v: %s", err, out)
+	}
+	pid, bin := strconv.Itoa(os.Getpid()), t.TempDir()
+	for code, want := range map[string]string{"1": "0 untried", "2": "0 result unknown"} {
+		const stub = `printf '#!/bin/sh\nexit %s\n' "$2" >"$1/getent"; chmod +x "$1/getent"; PATH=$1:$PATH; shift 2` + "\n"
+		out, err := localReader(t, executor.Spec{}).host.Script(t.Context(), stub+hostshell.ConnectFunctions+peersScript,
+			bin, code, pid, "true", "", "", "tcp", "m2.invalid", "2380", "", "")
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("getent exits with %s: got %q, %v; want %q", code, out, err, want)
+		}
 	}
 }
 
