@@ -36,7 +36,7 @@ func TestRollback_repairsTheDowngradeOfRelease07(t *testing.T) {
 	old := cluster.Release(t, version.V(0, 7, 0))
 	l := start(t, cluster.Etcd(t, "3.4"), old, nil)
 	l.must("apply", "--yes", "--no-hold")
-	says(t, l.must("rollback"), "has left a downgrade enabled")
+	l.must("rollback")
 	l.target(cluster.Etcd(t, "3.5"))
 	code, out := l.run("apply", "-f", l.file, "--yes")
 	if says(t, out, "block DOWNGRADE-STALE"); code != 3 {

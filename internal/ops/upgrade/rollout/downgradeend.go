@@ -16,10 +16,6 @@ func (m *versionMover) awaitDowngradeEnd(ctx context.Context) error {
 	if !hasStep(m.ledger.walking(), plan.Lower) {
 		return nil
 	}
-	if leavesDowngradeEnabled(m.ledger.walking()) {
-		m.show.Note("warning: this older Theseus has left a downgrade enabled, on which etcd 3.5 would exit: %s names the repair",
-			m.req.command("check"))
-	}
 	return health.Wait(ctx, m.check.Limits.Catchup, m.show, func() error {
 		views := m.check.Observe(ctx)
 		if len(views) == 0 || !completesDowngrade(views) {
@@ -34,19 +30,6 @@ func (m *versionMover) awaitDowngradeEnd(ctx context.Context) error {
 		}
 		return nil
 	})
-}
-
-// leavesDowngradeEnabled reports whether steps have a Theseus before 0.8.0 lower the cluster version to 3.4.
-func leavesDowngradeEnabled(steps []plan.Step) bool {
-	lowers := func(s plan.Step) bool { return s.Kind == plan.Lower && s.Version == version.V3_4.MinorString() }
-	replacesOld := func(s plan.Step) bool {
-		if s.Kind != plan.Swap || s.Before == nil || !s.Before.Theseus {
-			return false
-		}
-		product, err := version.Parse(s.Before.Product)
-		return err == nil && product.Less(version.V(0, 8, 0))
-	}
-	return slices.ContainsFunc(steps, lowers) && slices.ContainsFunc(steps, replacesOld)
 }
 
 // completesDowngrade reports whether every member runs etcd of the cluster version.
