@@ -1,17 +1,32 @@
+# In a delegated task, variables such as ansible_host are the control node's, so the command is put together first.
+- name: Read the settings
+  ansible.builtin.set_fact:
+    theseus_command: >-
+      {{ [theseus_program, 'upgrade', theseus_login, '--output', 'json', '-f', inventory_hostname ~ '.yaml',
+          '--cluster', inventory_hostname] + theseus_connection_flags }}
+
 - name: Work on the control node
   delegate_to: localhost
   become: false
   vars:
-    theseus_command: >-
-      {{ [theseus_program, 'upgrade', theseus_login, '--output', 'json', '-f', inventory_hostname ~ '.yaml',
-          '--cluster', inventory_hostname] + theseus_connection_flags }}
-    theseus_target: "{{ theseus_to | string | regex_replace('^[vV]', '') }}"
+    ansible_become: false # an inventory's variable would override the keyword
+    theseus_target: "{{ theseus_to | default('', true) | string | regex_replace('^[vV]', '') }}"
   block:
     - name: Check the target
       ansible.builtin.assert:
-        that: theseus_to is string and theseus_target is match('^(3[.][0-9]+([.][0-9]+)?)?$')
+        # Without quotes, 3.10 is read as 3.1.
+        that: theseus_to != 3.1 and theseus_target is match('^(3[.][0-9]+([.][0-9]+)?)?$')
         fail_msg: theseus_to must be a version in quotes, such as "3.7" or "3.7.5"
         quiet: true
+
+    - name: Check that the play has batches
+      ansible.builtin.assert:
+        that: ansible_play_batch != ansible_play_hosts_all or ansible_play_batch | length <= theseus_batch | int
+        fail_msg: >-
+          this play would upgrade all {{ ansible_play_batch | length }} clusters at once:
+          give it "serial: 1" and "max_fail_percentage: 0", or raise theseus_batch
+        quiet: true
+      when: theseus_target != '' and not ansible_check_mode
 
     - name: Create the working directory
       ansible.builtin.file:
